@@ -101,5 +101,5 @@ linters:
       - path: services/kafka/configdef/(node|resolve)\.go
         linters: [forbidigo]
         text: panic
-      - path: services/metadata/image\.go
+      - path: services/lib/metadata/image\.go
         linters: [interfacebloat]

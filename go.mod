@@ -1,4 +1,4 @@
-module chancery
+module chancery.example/chancery.git
 
 go 1.26.0
 

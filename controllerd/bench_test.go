@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/services/clients/controllerclient"
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // BenchmarkCreateTopics makes topics of ten partitions with three replicas, by 64 clients at once; each answer waits for the

@@ -10,7 +10,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 	"google.golang.org/grpc"
 
-	"chancery/services/transport"
+	"chancery.example/chancery.git/services/lib/transport"
 )
 
 // Voter is a controller that takes part in the quorum.

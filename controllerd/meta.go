@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // lockFile is what keeps other processes out of a directory, Apache Kafka's too.

@@ -9,11 +9,11 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	controllerv1 "chancery/proto/controller/v1"
-	"chancery/services/metadata"
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/lib/metadata"
 
-	"chancery/controllerd/internal/controller"
-	"chancery/controllerd/internal/feed"
+	"chancery.example/chancery.git/controllerd/internal/controller"
+	"chancery.example/chancery.git/controllerd/internal/feed"
 )
 
 // metrics are shown when they are asked for, with Kafka's names of them.

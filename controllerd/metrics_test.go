@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/services/telemetry"
+	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
 func TestMetrics(t *testing.T) {

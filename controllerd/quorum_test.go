@@ -6,9 +6,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/controllerd"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/controllerd"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // voters are the directories of the voters by their ids, and observers the same of those that would be voters.

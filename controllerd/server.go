@@ -18,22 +18,22 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
-	controllerv1 "chancery/proto/controller/v1"
-	"chancery/services/clients/controllerclient"
-	"chancery/services/kafka/configdef"
-	"chancery/services/kafka/uuid"
-	"chancery/services/lifecycle"
-	"chancery/services/metadata"
-	"chancery/services/vfs"
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/vfs"
 
-	"chancery/controllerd/internal/control"
-	"chancery/controllerd/internal/controller"
-	"chancery/controllerd/internal/etcdlog"
-	"chancery/controllerd/internal/feed"
-	"chancery/controllerd/internal/kraftlog"
-	"chancery/controllerd/internal/listener"
-	"chancery/controllerd/internal/metalog"
-	"chancery/controllerd/internal/server"
+	"chancery.example/chancery.git/controllerd/internal/control"
+	"chancery.example/chancery.git/controllerd/internal/controller"
+	"chancery.example/chancery.git/controllerd/internal/etcdlog"
+	"chancery.example/chancery.git/controllerd/internal/feed"
+	"chancery.example/chancery.git/controllerd/internal/kraftlog"
+	"chancery.example/chancery.git/controllerd/internal/listener"
+	"chancery.example/chancery.git/controllerd/internal/metalog"
+	"chancery.example/chancery.git/controllerd/internal/server"
 )
 
 const (

@@ -11,15 +11,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/controllerd"
-	controllerv1 "chancery/proto/controller/v1"
-	"chancery/services/clients/controllerclient"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/uuid"
-	"chancery/services/metadata"
-	"chancery/services/telemetry"
-	"chancery/services/testkit/ports"
-	"chancery/services/transport"
+	"chancery.example/chancery.git/controllerd"
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/lib/transport"
+	"chancery.example/chancery.git/services/testkit/ports"
 )
 
 const patience = 30 * time.Second

@@ -12,17 +12,17 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
-	"chancery/coordinatord/internal/assignor"
-	"chancery/coordinatord/internal/group"
-	"chancery/coordinatord/internal/handler"
-	"chancery/coordinatord/internal/txn"
-	commonv1 "chancery/proto/common/v1"
-	"chancery/services/clients/controllerclient"
-	"chancery/services/kafka/configdef"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/kafka/uuid"
-	"chancery/services/metadata"
-	"chancery/services/storage"
+	"chancery.example/chancery.git/coordinatord/internal/assignor"
+	"chancery.example/chancery.git/coordinatord/internal/group"
+	"chancery.example/chancery.git/coordinatord/internal/handler"
+	"chancery.example/chancery.git/coordinatord/internal/txn"
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // Config says who this instance is. Kafka's settings of groups come as Properties.

@@ -8,11 +8,11 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"chancery/coordinatord/internal/group"
-	"chancery/coordinatord/internal/txn"
-	"chancery/services/kafka/internaltopic"
-	"chancery/services/statemachine"
-	"chancery/services/statemachine/shards"
+	"chancery.example/chancery.git/coordinatord/internal/group"
+	"chancery.example/chancery.git/coordinatord/internal/txn"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/lib/statemachine"
+	"chancery.example/chancery.git/services/lib/statemachine/shards"
 )
 
 // metrics shows the shards' counters when they are asked for.

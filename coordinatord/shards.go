@@ -4,10 +4,10 @@ import (
 	"context"
 	"strconv"
 
-	"chancery/coordinatord/internal/group"
-	"chancery/coordinatord/internal/handler"
-	"chancery/coordinatord/internal/txn"
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/coordinatord/internal/group"
+	"chancery.example/chancery.git/coordinatord/internal/handler"
+	"chancery.example/chancery.git/coordinatord/internal/txn"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 var (

@@ -7,13 +7,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery/coordinatord/internal/marker"
-	"chancery/coordinatord/internal/txn"
-	commonv1 "chancery/proto/common/v1"
-	"chancery/services/kafka/internaltopic"
-	"chancery/services/metadata"
-	"chancery/services/statemachine"
-	"chancery/services/statemachine/shards"
+	"chancery.example/chancery.git/coordinatord/internal/marker"
+	"chancery.example/chancery.git/coordinatord/internal/txn"
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/statemachine"
+	"chancery.example/chancery.git/services/lib/statemachine/shards"
 )
 
 // transactionVersion is the feature that says how transactions are written.

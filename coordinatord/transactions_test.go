@@ -9,14 +9,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	commonv1 "chancery/proto/common/v1"
-	controllerv1 "chancery/proto/controller/v1"
-	coordinatorv1 "chancery/proto/coordinator/v1"
-	storagev1 "chancery/proto/storage/v1"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/metarecord"
-	"chancery/services/kafka/uuid"
-	"chancery/services/metadata"
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	coordinatorv1 "chancery.example/chancery.git/proto/coordinator/v1"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // nextBlock is where the controllers' next block of producer ids begins.

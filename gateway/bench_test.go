@@ -13,11 +13,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/gateway"
-	"chancery/gateway/internal/fake"
-	"chancery/services/metadata"
-	"chancery/services/storage"
-	"chancery/services/transport"
+	"chancery.example/chancery.git/gateway"
+	"chancery.example/chancery.git/gateway/internal/fake"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/transport"
 )
 
 // discard is a storage node that takes every append at once and gives the same records to every fetch.

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"chancery/gateway/internal/handler"
-	"chancery/gateway/internal/routing"
-	"chancery/gateway/internal/server"
-	"chancery/services/kafka/configdef"
+	"chancery.example/chancery.git/gateway/internal/handler"
+	"chancery.example/chancery.git/gateway/internal/routing"
+	"chancery.example/chancery.git/gateway/internal/server"
+	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
 // Config is the settings of a gateway.

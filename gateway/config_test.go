@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/gateway"
+	"chancery.example/chancery.git/gateway"
 )
 
 func TestBadSettingsAreRefused(t *testing.T) {

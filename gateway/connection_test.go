@@ -13,9 +13,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/gateway/internal/fake"
-	"chancery/services/kafka/errcode"
-	"chancery/services/storage"
+	"chancery.example/chancery.git/gateway/internal/fake"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // header is the beginning of a frame without its length: key, version, correlation id, client id.

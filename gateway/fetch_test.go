@@ -5,9 +5,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/gateway/internal/fake"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/metarecord"
+	"chancery.example/chancery.git/gateway/internal/fake"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
 )
 
 func TestFetchInAllVersions(t *testing.T) {

@@ -20,17 +20,17 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc/mem"
 
-	"chancery/gateway/internal/handler"
-	"chancery/gateway/internal/pacer"
-	"chancery/gateway/internal/routing"
-	"chancery/gateway/internal/server"
-	"chancery/gateway/internal/session"
-	"chancery/gateway/internal/wire"
-	controllerv1 "chancery/proto/controller/v1"
-	"chancery/services/clients/controllerclient"
-	"chancery/services/lifecycle"
-	"chancery/services/metadata"
-	"chancery/services/storage"
+	"chancery.example/chancery.git/gateway/internal/handler"
+	"chancery.example/chancery.git/gateway/internal/pacer"
+	"chancery.example/chancery.git/gateway/internal/routing"
+	"chancery.example/chancery.git/gateway/internal/server"
+	"chancery.example/chancery.git/gateway/internal/session"
+	"chancery.example/chancery.git/gateway/internal/wire"
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // The services behind the gateway, as its handlers ask them.

@@ -12,11 +12,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/gateway"
-	"chancery/gateway/internal/fake"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/metadata"
-	"chancery/services/transport"
+	"chancery.example/chancery.git/gateway"
+	"chancery.example/chancery.git/gateway/internal/fake"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/transport"
 )
 
 // silence is how long a test waits to see that nothing comes.

@@ -13,11 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sys/unix"
 
-	"chancery/gateway"
-	"chancery/gateway/internal/fake"
-	commonv1 "chancery/proto/common/v1"
-	"chancery/services/metadata"
-	"chancery/services/transport"
+	"chancery.example/chancery.git/gateway"
+	"chancery.example/chancery.git/gateway/internal/fake"
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/transport"
 )
 
 // slowCoordinator keeps the first request until it is released, and answers commits.

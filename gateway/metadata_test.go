@@ -8,11 +8,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/gateway/internal/fake"
-	commonv1 "chancery/proto/common/v1"
-	storagev1 "chancery/proto/storage/v1"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/metarecord"
+	"chancery.example/chancery.git/gateway/internal/fake"
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
 )
 
 func TestMetadataInAllVersions(t *testing.T) {

@@ -11,11 +11,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/gateway"
-	"chancery/gateway/internal/fake"
-	commonv1 "chancery/proto/common/v1"
-	"chancery/services/metadata"
-	"chancery/services/transport"
+	"chancery.example/chancery.git/gateway"
+	"chancery.example/chancery.git/gateway/internal/fake"
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/transport"
 )
 
 // commitCoordinator answers commits with their topics, and keeps the first call until it is released.

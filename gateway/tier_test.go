@@ -10,13 +10,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"google.golang.org/grpc/mem"
 
-	"chancery/gateway/internal/fake"
-	tieringv1 "chancery/proto/tiering/v1"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/metarecord"
-	"chancery/services/metadata"
-	"chancery/services/storage"
-	"chancery/services/storagerpc"
+	"chancery.example/chancery.git/gateway/internal/fake"
+	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/storagerpc"
 )
 
 // coldCluster has three partitions of two nodes, of which everything before offset 10 is remote.

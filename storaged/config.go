@@ -9,10 +9,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.opentelemetry.io/otel/metric"
 
-	commonv1 "chancery/proto/common/v1"
-	"chancery/services/clients/controllerclient"
-	"chancery/services/metadata"
-	"chancery/services/storage"
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // Config says who this node is. What Kafka calls broker configs comes as Properties.

@@ -1,6 +1,6 @@
 package storaged
 
-import "chancery/services/metadata"
+import "chancery.example/chancery.git/services/lib/metadata"
 
 // supportedFeatures are the feature levels of Kafka 4.4.
 func supportedFeatures() map[string]metadata.VersionRange {

@@ -6,9 +6,9 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"chancery/storaged/internal/cleaner"
-	"chancery/storaged/internal/node"
-	"chancery/storaged/internal/replica"
+	"chancery.example/chancery.git/storaged/internal/cleaner"
+	"chancery.example/chancery.git/storaged/internal/node"
+	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
 // counter is a metric that only grows.

@@ -8,13 +8,13 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
-	"chancery/services/kafka/configdef"
-	"chancery/services/kafka/uuid"
-	"chancery/services/lifecycle"
-	"chancery/services/storage"
-	"chancery/storaged/internal/logdir"
-	"chancery/storaged/internal/membership"
-	"chancery/storaged/internal/node"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/internal/logdir"
+	"chancery.example/chancery.git/storaged/internal/membership"
+	"chancery.example/chancery.git/storaged/internal/node"
 )
 
 // Server is a storage node.

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"time"
 
-	"chancery/services/clients/tieringclient"
+	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 )
 
 // Admin is where an instance offers its status and checks; *telemetry.Admin is one. What changes something is only offered to

@@ -9,13 +9,13 @@ import (
 	"slices"
 	"time"
 
-	"chancery/services/clients/tieringclient"
-	"chancery/services/kafka/internaltopic"
-	"chancery/services/kafka/remotelog"
-	"chancery/services/kafka/uuid"
-	"chancery/services/objectstore"
-	"chancery/tiering/internal/keeper"
-	"chancery/tiering/internal/remotestate"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/lib/objectstore"
+	"chancery.example/chancery.git/tiering/internal/keeper"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
 // CheckOptions say what Check does beside comparing.

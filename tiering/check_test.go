@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"chancery/services/kafka/remotelog"
-	"chancery/services/kafka/uuid"
-	"chancery/services/objectstore"
-	"chancery/tiering/internal/remotestate"
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/objectstore"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
 // oneSegment is a store that lists nothing and answers reads of any segment alike.

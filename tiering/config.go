@@ -8,14 +8,14 @@ import (
 
 	"go.opentelemetry.io/otel/metric"
 
-	"chancery/services/clients/controllerclient"
-	"chancery/services/kafka/configdef"
-	"chancery/services/metadata"
-	"chancery/services/objectstore"
-	"chancery/services/objectstore/coldread"
-	"chancery/services/objectstore/registry"
-	"chancery/services/objectstore/segmentstore"
-	"chancery/services/storage"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/objectstore"
+	"chancery.example/chancery.git/services/lib/objectstore/coldread"
+	"chancery.example/chancery.git/services/lib/objectstore/registry"
+	"chancery.example/chancery.git/services/lib/objectstore/segmentstore"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // Config says who this instance is. What Kafka calls broker configs comes as Properties.

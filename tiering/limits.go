@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery/services/kafka/configdef"
-	"chancery/services/metadata"
-	"chancery/services/objectstore/quota"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/objectstore/quota"
 )
 
 // limits are the bounds of an instance that broker configs set, and that follow what is altered in the cluster while it runs.

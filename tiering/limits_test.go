@@ -10,10 +10,10 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"chancery/services/kafka/metarecord"
-	"chancery/services/kafka/uuid"
-	"chancery/services/metadata"
-	"chancery/services/objectstore/quota"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/objectstore/quota"
 )
 
 // The limits of the remote tier are those of the properties, until the cluster has others, or the node itself.

@@ -8,7 +8,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 
-	"chancery/tiering/internal/keeper"
+	"chancery.example/chancery.git/tiering/internal/keeper"
 )
 
 // metrics shows what the instance counts when it is asked for.

@@ -5,12 +5,12 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/remotelog"
-	"chancery/services/metadata"
-	"chancery/services/objectstore"
-	"chancery/services/telemetry"
-	"chancery/tiering/internal/keeper"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/objectstore"
+	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/tiering/internal/keeper"
 )
 
 // countingStore is a store that counts by topic.

@@ -5,8 +5,8 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"chancery/services/kafka/uuid"
-	"chancery/services/objectstore"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/objectstore"
 )
 
 // probe asks the store something when the instance starts, until it answers: a wrong bucket, or wrong credentials, should be

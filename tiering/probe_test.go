@@ -9,7 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"chancery/services/objectstore"
+	"chancery.example/chancery.git/services/lib/objectstore"
 )
 
 // lateStore is a store that answers from some request on.

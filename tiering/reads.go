@@ -7,15 +7,15 @@ import (
 	"sync"
 	"sync/atomic"
 
-	tieringv1 "chancery/proto/tiering/v1"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/remotelog"
-	"chancery/services/kafka/uuid"
-	"chancery/services/objectstore"
-	"chancery/services/objectstore/coldread"
-	"chancery/services/storagerpc"
-	"chancery/tiering/internal/keeper"
-	"chancery/tiering/internal/remotestate"
+	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/objectstore"
+	"chancery.example/chancery.git/services/lib/objectstore/coldread"
+	"chancery.example/chancery.git/services/lib/storagerpc"
+	"chancery.example/chancery.git/tiering/internal/keeper"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
 // reads is what cold reads need.

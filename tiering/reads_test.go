@@ -3,9 +3,9 @@ package tiering
 import (
 	"testing"
 
-	"chancery/services/kafka/remotelog"
-	"chancery/services/kafka/uuid"
-	"chancery/tiering/internal/remotestate"
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
 // TestHistoryOfAnEarlierLeader: after an unclean election the segments behind an offset are others, though the offset itself is in

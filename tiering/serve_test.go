@@ -8,17 +8,17 @@ import (
 	"testing/synctest"
 	"time"
 
-	storagev1 "chancery/proto/storage/v1"
-	tieringv1 "chancery/proto/tiering/v1"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/metarecord"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/kafka/remotelog"
-	"chancery/services/kafka/uuid"
-	"chancery/services/metadata"
-	"chancery/services/objectstore"
-	"chancery/tiering/internal/keeper"
-	"chancery/tiering/internal/remotestate"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/objectstore"
+	"chancery.example/chancery.git/tiering/internal/keeper"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
 // read reads from the remote tier of the first partition, and gives the offset of the first batch.

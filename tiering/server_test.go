@@ -15,18 +15,18 @@ import (
 
 	"go.opentelemetry.io/otel/metric/noop"
 
-	storagev1 "chancery/proto/storage/v1"
-	"chancery/services/kafka/internaltopic"
-	"chancery/services/kafka/metarecord"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/kafka/remotelog"
-	"chancery/services/kafka/uuid"
-	"chancery/services/metadata"
-	"chancery/services/objectstore"
-	"chancery/services/statemachine"
-	"chancery/services/statemachine/shards"
-	"chancery/services/storage"
-	"chancery/tiering/internal/remotestate"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/objectstore"
+	"chancery.example/chancery.git/services/lib/statemachine"
+	"chancery.example/chancery.git/services/lib/statemachine/shards"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
 // memoryLog is a shard's log that keeps nothing: what is appended is durable at once.

@@ -5,14 +5,14 @@ import (
 	"fmt"
 	"time"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/hash"
-	"chancery/services/kafka/internaltopic"
-	"chancery/services/kafka/remotelog"
-	"chancery/services/metadata"
-	"chancery/services/statemachine"
-	"chancery/services/statemachine/shards"
-	"chancery/tiering/internal/remotestate"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/hash"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/statemachine"
+	"chancery.example/chancery.git/services/lib/statemachine/shards"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
 // shard is a shard of remote log metadata.

@@ -9,12 +9,12 @@ import (
 	"sync"
 	"time"
 
-	"chancery/services/kafka/configdef"
-	"chancery/services/kafka/remotelog"
-	"chancery/services/metadata"
-	"chancery/services/storage"
-	"chancery/tiering/internal/keeper"
-	"chancery/tiering/internal/remotestate"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/tiering/internal/keeper"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
 // task is the passes over one partition, one after the other. The server's mutex guards it, but for lag while a pass runs.

@@ -8,12 +8,12 @@ import (
 	"sync"
 	"testing"
 
-	controllerv1 "chancery/proto/controller/v1"
-	"chancery/services/clients/controllerclient"
-	"chancery/services/metadata"
-	"chancery/services/telemetry"
-	"chancery/services/transport"
-	"chancery/tiering"
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/lib/transport"
+	"chancery.example/chancery.git/tiering"
 )
 
 // fakeController lets every member in and out.

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"io"
 
-	"chancery/services/objectstore"
-	"chancery/services/objectstore/segmentobject"
+	"chancery.example/chancery.git/services/lib/objectstore"
+	"chancery.example/chancery.git/services/lib/objectstore/segmentobject"
 )
 
 // damage reads a segment whole and says what is wrong with it; empty for nothing. An error means that nobody knows. It keeps to

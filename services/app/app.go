@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"chancery/services/config"
-	"chancery/services/lifecycle"
+	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 // Options say what a process is to be.

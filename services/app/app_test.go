@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/services/app"
-	"chancery/services/config"
+	"chancery.example/chancery.git/services/app"
+	"chancery.example/chancery.git/services/lib/config"
 )
 
 // allSettings are those of a process that runs everything in a folder, on free ports.

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"chancery/controllerd"
-	"chancery/services/kafka/configdef"
-	"chancery/services/transport"
+	"chancery.example/chancery.git/controllerd"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/lib/transport"
 )
 
 // controllerConfig is what the settings say about a controller.

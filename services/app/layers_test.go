@@ -14,7 +14,7 @@ import (
 	"testing"
 )
 
-const module = "chancery"
+const module = "chancery.example/chancery.git"
 
 // root is the module's folder, seen from this test.
 const root = "../.."
@@ -43,12 +43,12 @@ var leaves = []string{"services/testkit/s3", "services/testkit/ports"}
 var layers = []layer{
 	{[]string{"proto"}, []string{"proto"}, "contracts know nobody"},
 	{[]string{"services/kafka"}, []string{"services/kafka"}, "Kafka's formats and rules stand for themselves"},
-	{[]string{"services/cmd"}, []string{"services/app", "services/config", "services/telemetry"}, "main is thin"},
+	{[]string{"services/cmd"}, []string{"services/app", "services/lib/config", "services/lib/telemetry"}, "main is thin"},
 	{[]string{"services/e2e"}, []string{"services/e2e", "services/testkit"}, "tests with real clients see a cluster from outside"},
 	{leaves, leaves, "servers for tests, and their ports, know nothing of ours"},
-	{[]string{"services/testkit/sim"}, append([]string{"services/testkit/sim", "services/kafka", "services/metadata", "services/storage", "services/vfs"}, simulations...),
+	{[]string{"services/testkit/sim"}, append([]string{"services/testkit/sim", "services/kafka", "services/lib/metadata", "services/lib/storage", "services/lib/vfs"}, simulations...),
 		"the simulator plays services and has none"},
-	{[]string{"services/testkit"}, []string{"services/testkit", "services/app", "services/config"}, "test clusters are put together by app"},
+	{[]string{"services/testkit"}, []string{"services/testkit", "services/app", "services/lib/config"}, "test clusters are put together by app"},
 	{[]string{"services/app/playground"}, nil, "a playground knows its children as an operator does"},
 	{[]string{"services/app"}, append([]string{"proto", "services"}, services...), "app wires everything"},
 	{[]string{"gateway"}, []string{"gateway", "services", "proto"}, "no service imports another"},
@@ -56,12 +56,12 @@ var layers = []layer{
 	{[]string{"controllerd"}, []string{"controllerd", "services", "proto"}, "no service imports another"},
 	{[]string{"coordinatord"}, []string{"coordinatord", "services", "proto"}, "no service imports another"},
 	{[]string{"tiering"}, []string{"tiering", "services", "proto"}, "no service imports another"},
-	{[]string{"services"}, []string{"services", "proto"}, "shared packages do not know who uses them"},
+	{[]string{"services/lib"}, []string{"services/kafka", "proto"}, "libraries do not know who uses them"},
 }
 
 // external are packages of others that one folder alone may import.
 var external = map[string]string{
-	"google.golang.org/grpc/experimental": "services/transport",
+	"google.golang.org/grpc/experimental": "services/lib/transport",
 	"go.etcd.io/":                         "controllerd",
 	"github.com/spf13/":                   "services/cmd",
 }
@@ -226,13 +226,13 @@ func TestLayersForbid(t *testing.T) {
 		from, to string
 		ok       bool
 	}{
-		{"gateway/internal/server", "services/transport", true},
+		{"gateway/internal/server", "services/lib/transport", true},
 		{"gateway", "storaged", false},
-		{"services/metadata", "gateway", false},
-		{"services/kafka/recordbatch", "services/storage", false},
+		{"services/lib/metadata", "gateway", false},
+		{"services/kafka/recordbatch", "services/lib/storage", false},
 		{"services/kafka/recordbatch", "services/kafka/errcode", true},
-		{"services/storage", "services/kafka/errcode", true},
-		{"services/transport", "services/app", false},
+		{"services/lib/storage", "services/kafka/errcode", true},
+		{"services/lib/transport", "services/app", false},
 		{"gateway", "services/testkit", false},
 		{"services/app", "controllerd", true},
 		{"services/cmd/chancery", "gateway", false},

@@ -7,18 +7,18 @@ import (
 
 	"google.golang.org/grpc"
 
-	"chancery/gateway"
-	"chancery/services/clients/controllerclient"
-	"chancery/services/clients/coordinatorclient"
-	"chancery/services/clients/storageclient"
-	"chancery/services/clients/tieringclient"
-	"chancery/services/config"
-	"chancery/services/kafka/configdef"
-	"chancery/services/lifecycle"
-	"chancery/services/metadata"
-	"chancery/services/telemetry"
-	"chancery/services/transport"
-	"chancery/storaged"
+	"chancery.example/chancery.git/gateway"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/clients/coordinatorclient"
+	"chancery.example/chancery.git/services/lib/clients/storageclient"
+	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/lib/transport"
+	"chancery.example/chancery.git/storaged"
 )
 
 // The names of the channels inside a process.

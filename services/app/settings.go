@@ -8,10 +8,10 @@ import (
 	"path/filepath"
 	"strings"
 
-	"chancery/services/config"
-	"chancery/services/kafka/configdef"
-	"chancery/services/objectstore/registry"
-	"chancery/services/transport"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/lib/objectstore/registry"
+	"chancery.example/chancery.git/services/lib/transport"
 )
 
 // needed are the keys that a target cannot do without, and what to set where one is missing.

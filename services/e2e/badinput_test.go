@@ -20,7 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/services/testkit"
+	"chancery.example/chancery.git/services/testkit"
 )
 
 const (

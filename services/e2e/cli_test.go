@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/services/testkit"
+	"chancery.example/chancery.git/services/testkit"
 )
 
 // TestReadyAndEnd starts the binary with everything in one process: it prints one line when it is ready, soon, and ends in

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/services/testkit"
+	"chancery.example/chancery.git/services/testkit"
 )
 
 // quickFencing lets a cluster notice a lost member sooner than after Kafka's nine seconds, so that tests take less time.

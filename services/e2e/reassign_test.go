@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"chancery/services/testkit"
+	"chancery.example/chancery.git/services/testkit"
 )
 
 // TestReassignedWhileNodesDie moves replicas among five storage nodes, slowly, so that the moves are under way while nodes are killed, and

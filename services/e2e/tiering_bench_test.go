@@ -22,8 +22,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/services/testkit"
-	"chancery/services/testkit/s3"
+	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/s3"
 )
 
 // The benchmarks of tiered storage as a client sees it, over HTTP, with a store that is as far away as S3 within a region. The

@@ -13,8 +13,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chancery/services/testkit"
-	"chancery/services/testkit/s3"
+	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/s3"
 )
 
 // tieredWriter writes to the partitions of a topic until it is told to end, and knows which record is at which offset.

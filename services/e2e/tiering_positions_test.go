@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chancery/services/testkit"
+	"chancery.example/chancery.git/services/testkit"
 )
 
 // tierTimes are what the times of the records of oneEach are counted from: a while ago, so that a local retention of a second has

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"chancery/services/testkit"
-	"chancery/services/testkit/s3"
+	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/s3"
 )
 
 // storeFaults are what one of five requests to the store gets.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"chancery/services/app"
-	"chancery/services/config"
+	"chancery.example/chancery.git/services/app"
+	"chancery.example/chancery.git/services/lib/config"
 )
 
 // stopTime bounds the orderly end of a process in a test.

@@ -15,7 +15,7 @@ import (
 	"sync"
 	"testing"
 
-	"chancery/services/app/playground"
+	"chancery.example/chancery.git/services/app/playground"
 )
 
 // Network stands between the storage nodes and controllers of a playground and everybody who calls them, and can cut single

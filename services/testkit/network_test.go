@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/services/testkit/ports"
+	"chancery.example/chancery.git/services/testkit/ports"
 )
 
 // TestNetworkCutsProcessesOff sends lines to an echo while either end is cut off, and after that.

@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/services/app/playground"
+	"chancery.example/chancery.git/services/app/playground"
 )
 
 const (

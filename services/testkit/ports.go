@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"testing"
 
-	"chancery/services/testkit/ports"
+	"chancery.example/chancery.git/services/testkit/ports"
 )
 
 // FreeAddress is an address of the loopback interface that nobody listens on.

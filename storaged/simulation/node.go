@@ -8,15 +8,15 @@ import (
 	"slices"
 	"time"
 
-	"chancery/services/kafka/configdef"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/kafka/uuid"
-	"chancery/services/metadata"
-	"chancery/services/vfs"
-	"chancery/storaged/internal/log"
-	"chancery/storaged/internal/logdir"
-	"chancery/storaged/internal/partition"
-	"chancery/storaged/internal/replica"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/storaged/internal/log"
+	"chancery.example/chancery.git/storaged/internal/logdir"
+	"chancery.example/chancery.git/storaged/internal/partition"
+	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
 // Key names a partition.

@@ -3,13 +3,13 @@ package simulation
 import (
 	"google.golang.org/grpc/mem"
 
-	storagev1 "chancery/proto/storage/v1"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/kafka/uuid"
-	"chancery/services/storage"
-	"chancery/storaged/internal/partition"
-	"chancery/storaged/internal/replica"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/internal/partition"
+	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
 // State is what can be seen of a replica.

@@ -6,10 +6,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/metarecord"
-	"chancery/services/kafka/uuid"
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // checkBrokerEpoch refuses a storage node whose registration is not the present one.

@@ -3,9 +3,9 @@ package control
 import (
 	"slices"
 
-	"chancery/services/kafka/metarecord"
-	"chancery/services/kafka/uuid"
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // election says how far an election may go.

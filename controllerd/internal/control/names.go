@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 const (

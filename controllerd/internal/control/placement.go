@@ -5,9 +5,9 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/uuid"
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // placer spreads the replicas of new partitions over racks and nodes, as Kafka does: replicas go round the racks and, within

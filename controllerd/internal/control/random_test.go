@@ -11,10 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"pgregory.net/rapid"
 
-	controllerv1 "chancery/proto/controller/v1"
-	"chancery/services/kafka/metarecord"
-	"chancery/services/kafka/uuid"
-	"chancery/services/metadata"
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // lifeNodes is how many nodes a random life has.

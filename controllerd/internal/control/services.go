@@ -5,11 +5,11 @@ import (
 	"slices"
 	"time"
 
-	controllerv1 "chancery/proto/controller/v1"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/metarecord"
-	"chancery/services/kafka/uuid"
-	"chancery/services/metadata"
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // forgottenAfter is how many session time-outs a fenced service may be silent before its registration goes: instances come

@@ -6,10 +6,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	controllerv1 "chancery/proto/controller/v1"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/uuid"
-	"chancery/services/metadata"
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 const (

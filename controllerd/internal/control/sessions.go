@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // storageKind is the kind of storage nodes among the members; the others have metadata's kinds.

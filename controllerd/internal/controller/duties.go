@@ -4,12 +4,12 @@ import (
 	"context"
 	"time"
 
-	controllerv1 "chancery/proto/controller/v1"
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 
-	"chancery/controllerd/internal/control"
-	"chancery/controllerd/internal/feed"
-	"chancery/controllerd/internal/metalog"
-	"chancery/services/kafka/metarecord"
+	"chancery.example/chancery.git/controllerd/internal/control"
+	"chancery.example/chancery.git/controllerd/internal/feed"
+	"chancery.example/chancery.git/controllerd/internal/metalog"
+	"chancery.example/chancery.git/services/kafka/metarecord"
 )
 
 const (

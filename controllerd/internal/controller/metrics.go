@@ -4,9 +4,9 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"chancery/services/kafka/metarecord"
-	"chancery/services/metadata"
-	"chancery/services/telemetry"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
 // Metrics is what a controller counts.

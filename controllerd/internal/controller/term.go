@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"time"
 
-	"chancery/controllerd/internal/control"
-	"chancery/controllerd/internal/feed"
-	"chancery/controllerd/internal/metalog"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/metarecord"
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/controllerd/internal/control"
+	"chancery.example/chancery.git/controllerd/internal/feed"
+	"chancery.example/chancery.git/controllerd/internal/metalog"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"chancery/services/vfs"
+	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 const (

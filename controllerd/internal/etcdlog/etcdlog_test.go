@@ -13,10 +13,10 @@ import (
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"chancery/controllerd/internal/metalog"
-	"chancery/controllerd/internal/metalog/metalogtest"
-	"chancery/services/kafka/uuid"
-	"chancery/services/testkit/ports"
+	"chancery.example/chancery.git/controllerd/internal/metalog"
+	"chancery.example/chancery.git/controllerd/internal/metalog/metalogtest"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/testkit/ports"
 )
 
 const patience = 30 * time.Second

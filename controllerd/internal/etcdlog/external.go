@@ -12,8 +12,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
-	"chancery/controllerd/internal/metalog"
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/controllerd/internal/metalog"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 
 	"go.etcd.io/etcd/server/v3/embed"
 
-	"chancery/controllerd/internal/metalog"
-	"chancery/controllerd/internal/metalog/metalogtest"
+	"chancery.example/chancery.git/controllerd/internal/metalog"
+	"chancery.example/chancery.git/controllerd/internal/metalog/metalogtest"
 )
 
 // startEtcd starts an etcd as others run it, and gives its client address.

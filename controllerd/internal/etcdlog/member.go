@@ -18,8 +18,8 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.uber.org/zap"
 
-	"chancery/controllerd/internal/metalog"
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/controllerd/internal/metalog"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 const (

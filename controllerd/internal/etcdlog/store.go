@@ -13,7 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"chancery/controllerd/internal/metalog"
+	"chancery.example/chancery.git/controllerd/internal/metalog"
 )
 
 const (

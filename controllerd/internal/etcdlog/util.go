@@ -9,7 +9,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"chancery/controllerd/internal/metalog"
+	"chancery.example/chancery.git/controllerd/internal/metalog"
 )
 
 func serializable() []clientv3.OpOption {

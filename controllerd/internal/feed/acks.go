@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	controllerv1 "chancery/proto/controller/v1"
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 )
 
 const (

@@ -10,14 +10,14 @@ import (
 	"sort"
 	"sync"
 
-	controllerv1 "chancery/proto/controller/v1"
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 
 	"google.golang.org/protobuf/proto"
 
-	"chancery/controllerd/internal/metalog"
-	"chancery/services/kafka/metarecord"
-	"chancery/services/metadata"
-	"chancery/services/transport"
+	"chancery.example/chancery.git/controllerd/internal/metalog"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/transport"
 )
 
 // ringBytes is how much of the log is kept for followers; who is further behind gets a snapshot.

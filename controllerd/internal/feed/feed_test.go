@@ -16,11 +16,11 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"chancery/controllerd/internal/metalog"
-	controllerv1 "chancery/proto/controller/v1"
-	"chancery/services/kafka/metarecord"
-	"chancery/services/metadata"
-	"chancery/services/transport"
+	"chancery.example/chancery.git/controllerd/internal/metalog"
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/transport"
 )
 
 const clusterID = "the-cluster"

@@ -5,9 +5,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	controllerv1 "chancery/proto/controller/v1"
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 
-	"chancery/controllerd/internal/metalog"
+	"chancery.example/chancery.git/controllerd/internal/metalog"
 )
 
 // Read gives batches from an offset on, a few at a time, and the state that goes with them. False says that a reader who has

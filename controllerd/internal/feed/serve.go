@@ -9,8 +9,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	controllerv1 "chancery/proto/controller/v1"
-	"chancery/services/kafka/errcode"
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // heartbeatInterval is how often followers hear that the controller lives.

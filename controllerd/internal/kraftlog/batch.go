@@ -3,10 +3,10 @@ package kraftlog
 import (
 	"encoding/binary"
 
-	"chancery/services/kafka/metarecord"
-	"chancery/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 
-	"chancery/controllerd/internal/metalog"
+	"chancery.example/chancery.git/controllerd/internal/metalog"
 )
 
 // noOp stands for a record that Kafka does not know: the offsets must stay.

@@ -10,11 +10,11 @@ import (
 	"strings"
 	"time"
 
-	"chancery/services/kafka/uuid"
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
 
-	"chancery/controllerd/internal/feed"
-	"chancery/controllerd/internal/metalog"
+	"chancery.example/chancery.git/controllerd/internal/feed"
+	"chancery.example/chancery.git/controllerd/internal/metalog"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
 const (

@@ -13,11 +13,11 @@ import (
 
 	"pgregory.net/rapid"
 
-	"chancery/controllerd/internal/feed"
-	"chancery/controllerd/internal/metalog"
-	"chancery/services/kafka/metarecord"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/controllerd/internal/feed"
+	"chancery.example/chancery.git/controllerd/internal/metalog"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // world is a feed and the copy of it.

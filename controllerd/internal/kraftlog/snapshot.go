@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"chancery/services/kafka/metarecord"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // snapshotBatchBytes is how large the batches of a snapshot become.

@@ -8,13 +8,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	commonv1 "chancery/proto/common/v1"
-	"chancery/services/kafka/configdef"
-	"chancery/services/kafka/errcode"
-	"chancery/services/metadata"
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/metadata"
 
-	"chancery/controllerd/internal/control"
-	"chancery/controllerd/internal/server"
+	"chancery.example/chancery.git/controllerd/internal/control"
+	"chancery.example/chancery.git/controllerd/internal/server"
 )
 
 const (

@@ -12,9 +12,9 @@ import (
 	"sync"
 	"time"
 
-	commonv1 "chancery/proto/common/v1"
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
 
-	"chancery/controllerd/internal/feed"
+	"chancery.example/chancery.git/controllerd/internal/feed"
 )
 
 const (

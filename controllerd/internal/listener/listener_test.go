@@ -14,12 +14,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	commonv1 "chancery/proto/common/v1"
-	"chancery/services/kafka/errcode"
-	"chancery/services/metadata"
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/metadata"
 
-	"chancery/controllerd/internal/feed"
-	"chancery/controllerd/internal/metalog"
+	"chancery.example/chancery.git/controllerd/internal/feed"
+	"chancery.example/chancery.git/controllerd/internal/metalog"
 )
 
 const clusterID = "the-cluster"

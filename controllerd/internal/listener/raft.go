@@ -3,9 +3,9 @@ package listener
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 
-	"chancery/controllerd/internal/kraftlog"
+	"chancery.example/chancery.git/controllerd/internal/kraftlog"
 )
 
 // Kafka's controllers vote with these requests; here the quorum does so by itself. Whoever sends one learns what it could

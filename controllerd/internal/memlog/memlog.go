@@ -11,8 +11,8 @@ import (
 	"sort"
 	"sync"
 
-	"chancery/controllerd/internal/metalog"
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/controllerd/internal/metalog"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // Fault is what happens to one append or claim.

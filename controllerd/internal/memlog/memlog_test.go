@@ -3,9 +3,9 @@ package memlog_test
 import (
 	"testing"
 
-	"chancery/controllerd/internal/memlog"
-	"chancery/controllerd/internal/metalog"
-	"chancery/controllerd/internal/metalog/metalogtest"
+	"chancery.example/chancery.git/controllerd/internal/memlog"
+	"chancery.example/chancery.git/controllerd/internal/metalog"
+	"chancery.example/chancery.git/controllerd/internal/metalog/metalogtest"
 )
 
 func TestConformance(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"fmt"
 	"iter"
 
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // The errors of a log.

@@ -7,12 +7,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	controllerv1 "chancery/proto/controller/v1"
-	"chancery/services/kafka/errcode"
-	"chancery/services/metadata"
-	"chancery/services/transport"
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/transport"
 
-	"chancery/controllerd/internal/feed"
+	"chancery.example/chancery.git/controllerd/internal/feed"
 )
 
 const (

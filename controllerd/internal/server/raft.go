@@ -11,15 +11,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	commonv1 "chancery/proto/common/v1"
-	controllerv1 "chancery/proto/controller/v1"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/metarecord"
-	"chancery/services/kafka/uuid"
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/uuid"
 
-	"chancery/controllerd/internal/control"
-	"chancery/controllerd/internal/feed"
-	"chancery/controllerd/internal/metalog"
+	"chancery.example/chancery.git/controllerd/internal/control"
+	"chancery.example/chancery.git/controllerd/internal/feed"
+	"chancery.example/chancery.git/controllerd/internal/metalog"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"maps"
 	"slices"
 
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // ErrUnknownTopic says that a member is subscribed to a topic whose partitions are not known.

@@ -8,7 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 func topic(n int) uuid.UUID { return uuid.UUID{15: byte(n)} }

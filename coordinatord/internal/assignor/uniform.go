@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"slices"
 
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // maxBalanceRounds bounds how often the topics of a group with different subscriptions are gone through. Groups in which all

@@ -4,9 +4,9 @@ import (
 	"maps"
 	"slices"
 
-	"chancery/coordinatord/internal/assignor"
-	"chancery/services/kafka/grouprecord"
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/coordinatord/internal/assignor"
+	"chancery.example/chancery.git/services/kafka/grouprecord"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // Regex is the topics that a regular expression stands for; immutable.

@@ -9,9 +9,9 @@ import (
 	"maps"
 	"slices"
 
-	"chancery/coordinatord/internal/assignor"
-	"chancery/services/kafka/grouprecord"
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/coordinatord/internal/assignor"
+	"chancery.example/chancery.git/services/kafka/grouprecord"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // The member epochs that stand for something else.

@@ -3,8 +3,8 @@ package consumer
 import (
 	"maps"
 
-	"chancery/coordinatord/internal/assignor"
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/coordinatord/internal/assignor"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // Reconciliation is one step of a member towards its target assignment:

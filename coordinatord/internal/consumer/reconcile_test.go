@@ -6,12 +6,12 @@ import (
 	"slices"
 	"testing"
 
-	"chancery/coordinatord/internal/assignor"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/grouprecord"
-	"chancery/services/kafka/metarecord"
-	"chancery/services/kafka/uuid"
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/coordinatord/internal/assignor"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/grouprecord"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 var topicT, topicU = uuid.UUID{15: 1}, uuid.UUID{15: 2}

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"chancery/coordinatord/internal/assignor"
-	"chancery/services/kafka/grouprecord"
+	"chancery.example/chancery.git/coordinatord/internal/assignor"
+	"chancery.example/chancery.git/services/kafka/grouprecord"
 )
 
 // EpochRecord says that the group has reached an epoch.

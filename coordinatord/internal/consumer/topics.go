@@ -11,11 +11,11 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"chancery/coordinatord/internal/assignor"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/hash"
-	"chancery/services/kafka/uuid"
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/coordinatord/internal/assignor"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/hash"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // topicHashVersion is the first byte of what a topic's hash is made of.

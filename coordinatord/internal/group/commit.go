@@ -4,9 +4,9 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"chancery/coordinatord/internal/offsets"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/grouprecord"
+	"chancery.example/chancery.git/coordinatord/internal/offsets"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/grouprecord"
 )
 
 // The sizes that bound what a record takes in a batch beside its strings: lengths, times, ids and varints.

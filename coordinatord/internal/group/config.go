@@ -4,8 +4,8 @@ import (
 	"log/slog"
 	"time"
 
-	"chancery/services/metadata"
-	"chancery/services/statemachine"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/statemachine"
 )
 
 // newMemberJoinTimeout bounds how long a member that has no heartbeat yet may wait in its first JoinGroup: if its client is

@@ -10,11 +10,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/coordinatord/internal/assignor"
-	"chancery/coordinatord/internal/consumer"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/grouprecord"
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/coordinatord/internal/assignor"
+	"chancery.example/chancery.git/coordinatord/internal/consumer"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/grouprecord"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // Members of a consumer group that speak the classic protocol: JoinGroup is a heartbeat that takes a step towards the target,

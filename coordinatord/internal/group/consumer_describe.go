@@ -6,9 +6,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/coordinatord/internal/assignor"
-	"chancery/coordinatord/internal/consumer"
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/coordinatord/internal/assignor"
+	"chancery.example/chancery.git/coordinatord/internal/consumer"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // The types of members, as ConsumerGroupDescribe shows them.

@@ -3,10 +3,10 @@ package group
 import (
 	"time"
 
-	"chancery/coordinatord/internal/consumer"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/grouprecord"
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/coordinatord/internal/consumer"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/grouprecord"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // The types of groups, as lists show them.

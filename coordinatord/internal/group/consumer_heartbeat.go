@@ -9,10 +9,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/coordinatord/internal/consumer"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/grouprecord"
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/coordinatord/internal/consumer"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/grouprecord"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // consumerHeartbeat answers a ConsumerGroupHeartbeat: a member joins, goes on, or leaves.

@@ -1,8 +1,8 @@
 package group
 
 import (
-	"chancery/coordinatord/internal/consumer"
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/coordinatord/internal/consumer"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // commitMemberEpoch is the first version of OffsetCommit for members of the consumer protocol.

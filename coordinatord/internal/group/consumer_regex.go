@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"chancery/coordinatord/internal/consumer"
-	"chancery/services/kafka/grouprecord"
+	"chancery.example/chancery.git/coordinatord/internal/consumer"
+	"chancery.example/chancery.git/services/kafka/grouprecord"
 )
 
 // regexRefreshMinInterval is the shortest time between two look-ups of a group's regular expressions, however many of them

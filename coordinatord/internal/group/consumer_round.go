@@ -4,10 +4,10 @@ import (
 	"log/slog"
 	"time"
 
-	"chancery/coordinatord/internal/assignor"
-	"chancery/coordinatord/internal/consumer"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/grouprecord"
+	"chancery.example/chancery.git/coordinatord/internal/assignor"
+	"chancery.example/chancery.git/coordinatord/internal/consumer"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/grouprecord"
 )
 
 // round is one change of a consumer group in the making. Nothing of it happens before finish, so that a request can still

@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/coordinatord/internal/assignor"
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/coordinatord/internal/assignor"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // assigned is the assignment of partitions of topic t, as leaders write it.

@@ -4,8 +4,8 @@ import (
 	"log/slog"
 	"time"
 
-	"chancery/coordinatord/internal/offsets"
-	"chancery/services/kafka/grouprecord"
+	"chancery.example/chancery.git/coordinatord/internal/offsets"
+	"chancery.example/chancery.git/services/kafka/grouprecord"
 )
 
 // expire deletes the offsets that nobody has needed for long, and the groups of which nothing is left.

@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"time"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 func (m *Machine) heartbeat(now time.Time, c *Heartbeat) errcode.Code {

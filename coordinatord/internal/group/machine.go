@@ -4,12 +4,12 @@ import (
 	"slices"
 	"time"
 
-	"chancery/coordinatord/internal/consumer"
-	"chancery/coordinatord/internal/offsets"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/metadata"
-	"chancery/services/statemachine"
+	"chancery.example/chancery.git/coordinatord/internal/consumer"
+	"chancery.example/chancery.git/coordinatord/internal/offsets"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/statemachine"
 )
 
 var _ statemachine.Machine[Command, *Record, Reply] = (*Machine)(nil)

@@ -6,10 +6,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/coordinatord/internal/offsets"
-	"chancery/services/kafka/grouprecord"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/statemachine"
+	"chancery.example/chancery.git/coordinatord/internal/offsets"
+	"chancery.example/chancery.git/services/kafka/grouprecord"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/statemachine"
 )
 
 // noProducer is the producer id of a record outside transactions.

@@ -3,7 +3,7 @@ package group
 import (
 	"time"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // settlement is what follows when a group record is durable, or was taken back. Exactly one of assigned and replaced is set.

@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"time"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // replaceStatic is the return of a static member without its member id, after a restart of its client: it gets a new id,

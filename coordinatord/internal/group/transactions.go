@@ -4,9 +4,9 @@ import (
 	"math"
 	"time"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/grouprecord"
-	"chancery/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/grouprecord"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
 // The first versions of TxnOffsetCommit whose clients are told that a group does not exist, and that a member's epoch is not

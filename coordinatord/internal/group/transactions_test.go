@@ -6,9 +6,9 @@ import (
 
 	"pgregory.net/rapid"
 
-	"chancery/coordinatord/internal/offsets"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/coordinatord/internal/offsets"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 func txnCommit(producer int64, epoch int16, group string, partition int32, offset int64) *CommitInTransaction {

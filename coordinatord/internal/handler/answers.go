@@ -3,9 +3,9 @@ package handler
 import (
 	"slices"
 
-	"chancery/coordinatord/internal/group"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/coordinatord/internal/group"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // answers collects the codes of a request's partitions. Those that are refused without asking the shard come first in the

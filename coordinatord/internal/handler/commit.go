@@ -6,12 +6,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/coordinatord/internal/group"
-	"chancery/coordinatord/internal/offsets"
-	commonv1 "chancery/proto/common/v1"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/uuid"
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/coordinatord/internal/group"
+	"chancery.example/chancery.git/coordinatord/internal/offsets"
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // The first versions of OffsetCommit and OffsetFetch that name topics by id.

@@ -7,9 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/coordinatord/internal/group"
-	"chancery/services/kafka/errcode"
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/coordinatord/internal/group"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 const (

@@ -13,12 +13,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/coordinatord/internal/group"
-	commonv1 "chancery/proto/common/v1"
-	"chancery/services/clients/transactionclient"
-	"chancery/services/kafka/errcode"
-	"chancery/services/metadata"
-	"chancery/services/statemachine"
+	"chancery.example/chancery.git/coordinatord/internal/group"
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/clients/transactionclient"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/statemachine"
 )
 
 // AllShards is the shard of a request that is for every shard of the instance.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/coordinatord/internal/group"
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/coordinatord/internal/group"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // JoinGroup 0-9.

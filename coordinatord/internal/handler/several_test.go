@@ -7,10 +7,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	commonv1 "chancery/proto/common/v1"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/uuid"
-	"chancery/services/statemachine"
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/statemachine"
 )
 
 // several makes an envelope of requests of one version.

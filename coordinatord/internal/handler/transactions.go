@@ -9,12 +9,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/coordinatord/internal/txn"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/hash"
-	"chancery/services/kafka/internaltopic"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/coordinatord/internal/txn"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/hash"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // TransactionShards carries out commands on the transaction shards of this instance, as Shards does on those of groups.

@@ -6,12 +6,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/coordinatord/internal/group"
-	"chancery/services/clients/transactionclient"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/internaltopic"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/coordinatord/internal/group"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/clients/transactionclient"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // The versions of TxnOffsetCommit that matter.

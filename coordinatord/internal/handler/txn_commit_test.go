@@ -5,9 +5,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/services/clients/transactionclient"
-	"chancery/services/kafka/errcode"
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/clients/transactionclient"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // vouching makes the coordinators of transactions answer a question, and counts them.

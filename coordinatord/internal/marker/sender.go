@@ -14,12 +14,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	commonv1 "chancery/proto/common/v1"
-	storagev1 "chancery/proto/storage/v1"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/internaltopic"
-	"chancery/services/metadata"
-	"chancery/services/storage"
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 const (

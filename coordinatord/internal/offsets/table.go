@@ -7,7 +7,7 @@ package offsets
 import (
 	"iter"
 
-	"chancery/services/kafka/grouprecord"
+	"chancery.example/chancery.git/services/kafka/grouprecord"
 )
 
 // Value is a committed offset; immutable once it is in a table, but for the record's offset.

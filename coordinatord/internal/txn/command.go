@@ -3,7 +3,7 @@ package txn
 import (
 	"regexp"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // Command is what the machine can be asked: one of the types below. What a command is answered with stands beside it.

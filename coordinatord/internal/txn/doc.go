@@ -1,4 +1,4 @@
-// Package txn is the transactions of one shard: a pure state machine on services/statemachine, whose log is a partition of
+// Package txn is the transactions of one shard: a pure state machine on services/lib/statemachine, whose log is a partition of
 // __transaction_state.
 //
 // It owns which producer has a transactional id, with which epoch, and how far its transaction is. It must never write a marker

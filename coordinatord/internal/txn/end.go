@@ -4,8 +4,8 @@ import (
 	"math"
 	"time"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
 func failedEnd(code errcode.Code) EndReply { return EndReply{Code: code, Producer: noProducer} }

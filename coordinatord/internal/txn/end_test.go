@@ -5,7 +5,7 @@ import (
 	"math"
 	"testing"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 func TestCommitOfVersion1(t *testing.T) {

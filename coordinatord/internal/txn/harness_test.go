@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/statemachine/machinetest"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/statemachine/machinetest"
 )
 
 const none = recordbatch.NoProducerID

@@ -3,8 +3,8 @@ package txn
 import (
 	"time"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
 // noProducer is the producer in answers that have none.

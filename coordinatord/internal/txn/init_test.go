@@ -4,7 +4,7 @@ import (
 	"math"
 	"testing"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 func TestFirstInitGivesANewProducer(t *testing.T) {

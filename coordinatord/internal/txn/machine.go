@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/statemachine"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/statemachine"
 )
 
 var _ statemachine.Machine[Command, *Record, Reply] = (*Machine)(nil)

@@ -10,8 +10,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
 func TestAddPartitions(t *testing.T) {

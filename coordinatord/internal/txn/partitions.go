@@ -3,7 +3,7 @@ package txn
 import (
 	"time"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // The sizes that bound what a record takes in a batch beside its strings.

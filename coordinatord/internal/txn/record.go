@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
 // newestValueVersion is the newest version of a record's value that is understood.

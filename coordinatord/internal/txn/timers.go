@@ -4,8 +4,8 @@ import (
 	"log/slog"
 	"time"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
 // Due is when Tick has something to do.

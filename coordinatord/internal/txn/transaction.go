@@ -4,7 +4,7 @@ import (
 	"maps"
 	"math"
 
-	"chancery/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
 // State is how far a transaction is, with Kafka's numbers.

@@ -11,14 +11,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	commonv1 "chancery/proto/common/v1"
-	tieringv1 "chancery/proto/tiering/v1"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/metarecord"
-	"chancery/services/kafka/uuid"
-	"chancery/services/metadata"
-	"chancery/services/storage"
-	"chancery/services/storagerpc"
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/storagerpc"
 )
 
 // ClusterID is the id of every cluster of this package.

@@ -9,10 +9,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	storagev1 "chancery/proto/storage/v1"
-	"chancery/services/kafka/configdef"
-	"chancery/services/kafka/errcode"
-	"chancery/services/metadata"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // AlterConfigs (33), versions 0 to 2, replaces all configs of resources; IncrementalAlterConfigs (44), versions 0 to 1,

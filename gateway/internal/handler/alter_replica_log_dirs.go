@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // AlterReplicaLogDirs (34), versions 1 to 2: replicas move to other log directories of the node that the client means. Where it has

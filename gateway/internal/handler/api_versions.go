@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/gateway/internal/wire"
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // ApiVersions (18), versions 0 to 5: which APIs, versions and features there are.

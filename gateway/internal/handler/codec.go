@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/gateway/internal/wire"
+	"chancery.example/chancery.git/gateway/internal/wire"
 )
 
 // request is a pointer to a request of kmsg.

@@ -6,11 +6,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	storagev1 "chancery/proto/storage/v1"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/internaltopic"
-	"chancery/services/kafka/uuid"
-	"chancery/services/storage"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // DeleteRecords (21), versions 0 to 2: moves log start offsets up (KIP-107), at the leaders, which wait for their live

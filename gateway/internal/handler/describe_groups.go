@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // DescribeGroups (15), versions 0 to 6, ConsumerGroupDescribe (69), 0 to 1, and DeleteGroups (42), 0 to 3: each group is

@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	storagev1 "chancery/proto/storage/v1"
-	"chancery/services/kafka/errcode"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // DescribeLogDirs (35), versions 1 to 5: the log directories of a node, or of all of them where the client has not said

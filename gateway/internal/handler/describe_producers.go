@@ -5,8 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // DescribeProducers (61), version 0: the producers that write to partitions, as their leaders know them.

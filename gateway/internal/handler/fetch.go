@@ -4,12 +4,12 @@ import (
 	"context"
 	"time"
 
-	"chancery/gateway/internal/session"
-	"chancery/gateway/internal/wire"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/uuid"
-	"chancery/services/metadata"
-	"chancery/services/storage"
+	"chancery.example/chancery.git/gateway/internal/session"
+	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // Fetch (1), versions 4 to 18: read record batches.

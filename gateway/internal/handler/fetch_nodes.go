@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/storage"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // ask fetches from all nodes, waiting at most wait for the client's minimum of bytes.

@@ -3,10 +3,10 @@ package handler
 import (
 	"encoding/binary"
 
-	"chancery/gateway/internal/session"
-	"chancery/gateway/internal/wire"
-	"chancery/services/kafka/errcode"
-	"chancery/services/storage"
+	"chancery.example/chancery.git/gateway/internal/session"
+	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // fetchResponse makes the answer. It takes over the records of f, which is nil when the session failed.

@@ -6,10 +6,10 @@ import (
 	"sync"
 	"time"
 
-	tieringv1 "chancery/proto/tiering/v1"
-	"chancery/services/kafka/errcode"
-	"chancery/services/storage"
-	"chancery/services/storagerpc"
+	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/storagerpc"
 )
 
 // Partitions whose offset is below the local log are read from the remote tier, all beside each other, for at most

@@ -12,15 +12,15 @@ import (
 
 	"google.golang.org/grpc/mem"
 
-	"chancery/gateway/internal/pacer"
-	"chancery/gateway/internal/session"
-	tieringv1 "chancery/proto/tiering/v1"
-	"chancery/services/kafka/configdef"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/uuid"
-	"chancery/services/metadata"
-	"chancery/services/storage"
-	"chancery/services/storagerpc"
+	"chancery.example/chancery.git/gateway/internal/pacer"
+	"chancery.example/chancery.git/gateway/internal/session"
+	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/storagerpc"
 )
 
 // fakeTier answers reads as it is told, by partition.

@@ -6,9 +6,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/gateway/internal/wire"
-	commonv1 "chancery/proto/common/v1"
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/gateway/internal/wire"
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // Requests that the active controller answers: CreateTopics (19), versions 2 to 7; DeleteTopics (20), 1 to 6;

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"google.golang.org/grpc/mem"
 
-	"chancery/gateway/internal/session"
+	"chancery.example/chancery.git/gateway/internal/session"
 )
 
 func FuzzDecodeProduce(f *testing.F) {

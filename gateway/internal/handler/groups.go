@@ -3,7 +3,7 @@ package handler
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // Requests about one group that its coordinator answers: OffsetCommit (8), versions 2 to 10; JoinGroup (11), 0 to 9; Heartbeat

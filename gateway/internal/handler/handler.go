@@ -7,17 +7,17 @@ import (
 
 	"google.golang.org/grpc/mem"
 
-	"chancery/gateway/internal/pacer"
-	"chancery/gateway/internal/routing"
-	"chancery/gateway/internal/session"
-	"chancery/gateway/internal/wire"
-	commonv1 "chancery/proto/common/v1"
-	tieringv1 "chancery/proto/tiering/v1"
-	"chancery/services/clients/controllerclient"
-	"chancery/services/kafka/configdef"
-	"chancery/services/metadata"
-	"chancery/services/storage"
-	"chancery/services/storagerpc"
+	"chancery.example/chancery.git/gateway/internal/pacer"
+	"chancery.example/chancery.git/gateway/internal/routing"
+	"chancery.example/chancery.git/gateway/internal/session"
+	"chancery.example/chancery.git/gateway/internal/wire"
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/storagerpc"
 )
 
 // Anonymous is the principal of a connection without authentication.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/storage"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // TestTopicsAskedByName: when a topic is deleted while a request is under way, the storage node does not know the id any more. A

@@ -7,8 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // ListConfigResources (74), versions 0 and 1: the names of what can be configured.

@@ -5,9 +5,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/hash"
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/hash"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // ListGroups (16), versions 0 to 5: the groups of a node, or of the cluster where the client has not said which node it

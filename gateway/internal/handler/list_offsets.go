@@ -7,10 +7,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	storagev1 "chancery/proto/storage/v1"
-	tieringv1 "chancery/proto/tiering/v1"
-	"chancery/services/kafka/errcode"
-	"chancery/services/storage"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // ListOffsets (2), versions 1 to 11: offsets by timestamp or special position, from the leaders.

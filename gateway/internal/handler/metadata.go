@@ -7,12 +7,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/gateway/internal/routing"
-	"chancery/gateway/internal/wire"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/internaltopic"
-	"chancery/services/kafka/uuid"
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/gateway/internal/routing"
+	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // Metadata (3), versions 0 to 13: nodes, topics, partitions and their leaders.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/gateway/internal/wire"
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // offsetCommits answers OffsetCommits that a client has pipelined. Those of one shard go to its owner together, which carries

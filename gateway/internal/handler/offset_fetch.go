@@ -6,8 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/gateway/internal/wire"
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // OffsetFetch (9), versions 1 to 10: the committed offsets of groups.

@@ -10,12 +10,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery/gateway/internal/wire"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/internaltopic"
-	"chancery/services/kafka/uuid"
-	"chancery/services/metadata"
-	"chancery/services/storage"
+	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // Produce (0), versions 3 to 13: append record batches.

@@ -3,10 +3,10 @@ package handler
 import (
 	"encoding/binary"
 
-	"chancery/gateway/internal/routing"
-	"chancery/gateway/internal/wire"
-	"chancery/services/kafka/errcode"
-	"chancery/services/storage"
+	"chancery.example/chancery.git/gateway/internal/routing"
+	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // response makes the answer, whose topics and partitions are in the order of the request. A topic without partitions is

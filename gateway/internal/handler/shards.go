@@ -7,11 +7,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/gateway/internal/wire"
-	commonv1 "chancery/proto/common/v1"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/hash"
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/gateway/internal/wire"
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/hash"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // rebalanceWait bounds requests that wait for a group's other members. The coordinator ends the wait by the group's own

@@ -13,16 +13,16 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/gateway/internal/pacer"
-	"chancery/gateway/internal/routing"
-	"chancery/gateway/internal/wire"
-	commonv1 "chancery/proto/common/v1"
-	storagev1 "chancery/proto/storage/v1"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/hash"
-	"chancery/services/kafka/uuid"
-	"chancery/services/metadata"
-	"chancery/services/storage"
+	"chancery.example/chancery.git/gateway/internal/pacer"
+	"chancery.example/chancery.git/gateway/internal/routing"
+	"chancery.example/chancery.git/gateway/internal/wire"
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/hash"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // lookUpImage is an image with topics, whose partitions' leaders are given, and live nodes.

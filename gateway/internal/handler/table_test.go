@@ -10,15 +10,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"google.golang.org/grpc/mem"
 
-	"chancery/gateway/internal/fake"
-	"chancery/gateway/internal/pacer"
-	"chancery/gateway/internal/routing"
-	"chancery/gateway/internal/session"
-	"chancery/gateway/internal/wire"
-	commonv1 "chancery/proto/common/v1"
-	"chancery/services/kafka/configdef"
-	"chancery/services/kafka/errcode"
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/gateway/internal/fake"
+	"chancery.example/chancery.git/gateway/internal/pacer"
+	"chancery.example/chancery.git/gateway/internal/routing"
+	"chancery.example/chancery.git/gateway/internal/session"
+	"chancery.example/chancery.git/gateway/internal/wire"
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // noCoordinator is a coordinator that cannot be reached.

@@ -1,8 +1,8 @@
 package handler
 
 import (
-	"chancery/services/kafka/uuid"
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // maxTopicName is the longest name of a topic.

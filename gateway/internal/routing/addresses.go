@@ -7,7 +7,7 @@ package routing
 import (
 	"strconv"
 
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // Client is who asks for addresses. The same client gets the same ones from every gateway.

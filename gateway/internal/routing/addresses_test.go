@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"testing"
 
-	"chancery/gateway/internal/fake"
-	"chancery/gateway/internal/routing"
-	"chancery/services/kafka/metarecord"
+	"chancery.example/chancery.git/gateway/internal/fake"
+	"chancery.example/chancery.git/gateway/internal/routing"
+	"chancery.example/chancery.git/services/kafka/metarecord"
 )
 
 func endpoint(host string, port uint16) metarecord.Endpoint {

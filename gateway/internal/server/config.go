@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/grpc/mem"
 
-	"chancery/gateway/internal/handler"
+	"chancery.example/chancery.git/gateway/internal/handler"
 )
 
 // Listener is an address to listen on, and the name by which clients' requests tell the listeners apart.

@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery/gateway/internal/handler"
-	"chancery/gateway/internal/wire"
+	"chancery.example/chancery.git/gateway/internal/handler"
+	"chancery.example/chancery.git/gateway/internal/wire"
 )
 
 const (

@@ -6,8 +6,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"chancery/gateway/internal/handler"
-	"chancery/services/telemetry"
+	"chancery.example/chancery.git/gateway/internal/handler"
+	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
 // apiMetrics counts the requests of one API.

@@ -11,8 +11,8 @@ import (
 
 	"google.golang.org/grpc/mem"
 
-	"chancery/gateway/internal/wire"
-	"chancery/services/transport"
+	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/lib/transport"
 )
 
 const (

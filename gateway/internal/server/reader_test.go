@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/services/transport"
+	"chancery.example/chancery.git/services/lib/transport"
 )
 
 // pieces is a connection that gives its bytes in pieces of given sizes.

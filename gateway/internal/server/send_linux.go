@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"chancery/services/storage"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // canSendfile says that this system sends regions of files without copying them.

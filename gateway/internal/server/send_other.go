@@ -2,7 +2,7 @@
 
 package server
 
-import "chancery/services/storage"
+import "chancery.example/chancery.git/services/lib/storage"
 
 // canSendfile says that this system does not send regions of files by itself here: they are copied.
 const canSendfile = false

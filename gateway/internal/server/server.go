@@ -12,7 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"chancery/services/transport"
+	"chancery.example/chancery.git/services/lib/transport"
 )
 
 const (

@@ -5,8 +5,8 @@ import (
 	"net"
 	"syscall"
 
-	"chancery/gateway/internal/wire"
-	"chancery/services/storage"
+	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // Cache holds the sessions of a gateway, up to a limit. Its mutex guards the map, the order of use and the fields of

@@ -10,8 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // Epochs of a fetch that have a meaning of their own.

@@ -6,7 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 var start = time.Unix(1_000_000, 0)

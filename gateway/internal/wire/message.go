@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"sync"
 
-	"chancery/services/storage"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // lengthSize is the size of the length in front of each frame.

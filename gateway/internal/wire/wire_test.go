@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/grpc/mem"
 
-	"chancery/services/storage"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 func FuzzHeader(f *testing.F) {

@@ -9,7 +9,7 @@
 package controllerv1
 
 import (
-	v1 "chancery/proto/common/v1"
+	v1 "chancery.example/chancery.git/proto/common/v1"
 	context "context"
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"

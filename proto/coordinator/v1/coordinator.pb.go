@@ -9,7 +9,7 @@
 package coordinatorv1
 
 import (
-	v1 "chancery/proto/common/v1"
+	v1 "chancery.example/chancery.git/proto/common/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"

@@ -23,7 +23,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/services/testkit/ports"
+	"chancery.example/chancery.git/services/testkit/ports"
 )
 
 // envRole makes the test's own binary play a part: a service of the playground, or the playground itself.

@@ -19,7 +19,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"chancery/services/clients/tieringclient"
+	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 )
 
 // Instances are the admin ports of tiering instances, as host:port, and whether their answers are printed as JSON.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/services/clients/tieringclient"
+	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 )
 
 // instance answers as a tiering instance does.

@@ -17,7 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/services/app/tieringadmin"
+	"chancery.example/chancery.git/services/app/tieringadmin"
 )
 
 // version is set by the linker.

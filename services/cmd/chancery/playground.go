@@ -15,8 +15,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/services/app/playground"
-	"chancery/services/config"
+	"chancery.example/chancery.git/services/app/playground"
+	"chancery.example/chancery.git/services/lib/config"
 )
 
 func playgroundCommand() *cobra.Command {

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/services/app"
-	"chancery/services/config"
-	"chancery/services/telemetry"
+	"chancery.example/chancery.git/services/app"
+	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
 // service is a subcommand that runs one service.

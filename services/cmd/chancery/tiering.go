@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery/services/app/tieringadmin"
+	"chancery.example/chancery.git/services/app/tieringadmin"
 )
 
 // instanceFlags name the admin ports of tiering instances.

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"chancery/services/testkit/ports"
+	"chancery.example/chancery.git/services/testkit/ports"
 )
 
 // cluster is what is measured: where clients go, and the processes whose use counts.

@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/services/testkit"
+	"chancery.example/chancery.git/services/testkit"
 )
 
 // The topics that go from one program to the other. Those that begin with "kafka-" are written by Apache Kafka, the others here.

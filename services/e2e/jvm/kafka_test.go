@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"chancery/services/testkit"
+	"chancery.example/chancery.git/services/testkit"
 )
 
 const (

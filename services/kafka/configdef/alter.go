@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // Op is an operation of IncrementalAlterConfigs, with Kafka's number.

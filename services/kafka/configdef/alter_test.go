@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 func alteration(op Op, name, value string) Alteration { return Alteration{name, op, &value} }

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // CheckTopic says what is wrong with the configs of a topic on this node. Existing are those that it had before, nil for

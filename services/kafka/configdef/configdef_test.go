@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 var resources = []Resource{TopicResource, BrokerResource, GroupResource, ClientMetricsResource}

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // Layers are the places where a value may be set, as maps from names to values as they were given.

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // invalid makes the error of a value that a config refuses.

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // Validator checks a parsed value of a config beyond its type.

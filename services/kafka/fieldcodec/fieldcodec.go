@@ -10,7 +10,7 @@ import (
 	"fmt"
 	"math"
 
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // Codec walks a record's fields in their order on the wire, either reading or writing. Each record describes its fields

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kbin"
 
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // The record types of consumer groups (KIP-848). TypeConsumerPartitions is what brokers before 4.1 kept of topics; it is only

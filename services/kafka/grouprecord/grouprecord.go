@@ -15,7 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // The record types of offsets and classic groups.

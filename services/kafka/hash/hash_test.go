@@ -7,7 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 func TestString(t *testing.T) {

@@ -6,7 +6,7 @@ package internaltopic
 import (
 	"strconv"
 
-	"chancery/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
 // The internal topics.

@@ -3,7 +3,7 @@ package internaltopic
 import (
 	"testing"
 
-	"chancery/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
 func TestFor(t *testing.T) {

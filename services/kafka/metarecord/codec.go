@@ -3,7 +3,7 @@ package metarecord
 import (
 	"errors"
 
-	"chancery/services/kafka/fieldcodec"
+	"chancery.example/chancery.git/services/kafka/fieldcodec"
 )
 
 // The ways in which a record cannot be read.

@@ -2,7 +2,7 @@
 //
 // It owns KRaft's record schemas, so that Kafka's tools read the log, and our own records for the members that
 // Kafka does not know. It must never give a record a meaning: what it does to the cluster's state is the business of
-// services/metadata.
+// services/lib/metadata.
 //
 // A record is framed as Kafka frames it:
 //
@@ -19,7 +19,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"chancery/services/kafka/fieldcodec"
+	"chancery.example/chancery.git/services/kafka/fieldcodec"
 )
 
 // frameVersion is the only version of the frame that Kafka has.

@@ -11,7 +11,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // golden reads a file of lines that end in the hex of a record; what stands before it is returned too.

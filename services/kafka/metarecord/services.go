@@ -1,8 +1,8 @@
 package metarecord
 
 import (
-	"chancery/services/kafka/fieldcodec"
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/services/kafka/fieldcodec"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // RegisterServiceRecord makes a gateway, coordinator or tiering instance a member, or replaces its registration. A new

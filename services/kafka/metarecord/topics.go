@@ -1,8 +1,8 @@
 package metarecord
 
 import (
-	"chancery/services/kafka/fieldcodec"
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/services/kafka/fieldcodec"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // The special leaders of partition records.

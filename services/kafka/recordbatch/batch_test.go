@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"testing"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"google.golang.org/grpc/mem"

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/s2"

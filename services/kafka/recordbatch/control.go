@@ -3,7 +3,7 @@ package recordbatch
 import (
 	"encoding/binary"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // ControlType is the kind of a control record, with Kafka's numbers.

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // maxFilteredBytes bounds what a batch may become when the cleaner decompresses it. The leader that took it in has checked it

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 
 	"pgregory.net/rapid"
 )

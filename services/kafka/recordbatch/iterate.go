@@ -3,7 +3,7 @@ package recordbatch
 import (
 	"encoding/binary"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 
 	"google.golang.org/grpc/mem"
 )

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // What can be wrong with the structure of records. They become InvalidRecord where they meet a client.

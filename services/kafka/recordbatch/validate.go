@@ -6,7 +6,7 @@ import (
 	"hash/crc32"
 	"strings"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 
 	"google.golang.org/grpc/mem"
 )

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 
 	"pgregory.net/rapid"
 )

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"chancery/services/kafka/fieldcodec"
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/services/kafka/fieldcodec"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // ErrCorrupt says that bytes are no record of the topic.

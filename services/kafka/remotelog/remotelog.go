@@ -7,8 +7,8 @@ package remotelog
 import (
 	"fmt"
 
-	"chancery/services/kafka/fieldcodec"
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/services/kafka/fieldcodec"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // Partition names a user partition.

@@ -9,7 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 func genUUID(t *rapid.T) uuid.UUID {

@@ -25,7 +25,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/services/testkit/ports"
+	"chancery.example/chancery.git/services/testkit/ports"
 )
 
 // versitygwVersion is the one that the Makefile installs, too.

@@ -3,12 +3,12 @@ package sim
 import (
 	"slices"
 
-	"chancery/services/kafka/metarecord"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/kafka/uuid"
-	"chancery/services/metadata"
-	"chancery/services/storage"
-	"chancery/storaged/simulation"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/simulation"
 )
 
 // record is one record in a log: which one of which batch, and in which leader epoch it was written.

@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"time"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/metadata"
-	"chancery/services/storage"
-	"chancery/storaged/simulation"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/simulation"
 )
 
 const (

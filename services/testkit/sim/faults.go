@@ -6,9 +6,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/metadata"
-	"chancery/storaged/simulation"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/storaged/simulation"
 )
 
 // fault is something that goes wrong, or that somebody asks for.

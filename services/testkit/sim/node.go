@@ -9,14 +9,14 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/services/kafka/configdef"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/uuid"
-	"chancery/services/metadata"
-	"chancery/services/storage"
-	"chancery/services/vfs"
-	"chancery/services/vfs/memfs"
-	"chancery/storaged/simulation"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/lib/vfs/memfs"
+	"chancery.example/chancery.git/storaged/simulation"
 )
 
 const (

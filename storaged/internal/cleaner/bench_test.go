@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"chancery/services/kafka/configdef"
-	"chancery/services/kafka/recordbatch"
-	"chancery/storaged/internal/log"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/storaged/internal/log"
 
 	"golang.org/x/sys/unix"
 )

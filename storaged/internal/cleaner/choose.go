@@ -3,7 +3,7 @@ package cleaner
 import (
 	"time"
 
-	"chancery/storaged/internal/log"
+	"chancery.example/chancery.git/storaged/internal/log"
 )
 
 // candidate is a compacted log that somebody could clean now.

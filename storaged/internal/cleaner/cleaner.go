@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/recordbatch"
-	"chancery/storaged/internal/log"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/storaged/internal/log"
 )
 
 // Target is a replica whose log may be cleaned. It must be comparable, and the same for the same replica.

@@ -9,10 +9,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"chancery/services/kafka/configdef"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/vfs"
-	"chancery/storaged/internal/log"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/storaged/internal/log"
 
 	"pgregory.net/rapid"
 )

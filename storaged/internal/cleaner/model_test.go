@@ -9,12 +9,12 @@ import (
 	"testing"
 	"time"
 
-	"chancery/services/kafka/configdef"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/storage"
-	"chancery/services/vfs"
-	"chancery/storaged/internal/log"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/storaged/internal/log"
 
 	"pgregory.net/rapid"
 )

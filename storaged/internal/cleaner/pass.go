@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"chancery/services/kafka/recordbatch"
-	"chancery/storaged/internal/log"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/storaged/internal/log"
 )
 
 // Limits bound what one thread may use.

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
-	"chancery/services/kafka/recordbatch"
-	"chancery/storaged/internal/log"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/storaged/internal/log"
 )
 
 // transactions follows the transactions of a log while its batches are read in order.

@@ -15,10 +15,10 @@ import (
 	"sync"
 	"time"
 
-	"chancery/services/storage"
-	"chancery/storaged/internal/partition"
-	"chancery/storaged/internal/replica"
-	"chancery/storaged/internal/throttle"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/internal/partition"
+	"chancery.example/chancery.git/storaged/internal/replica"
+	"chancery.example/chancery.git/storaged/internal/throttle"
 )
 
 // Config is how a node copies.

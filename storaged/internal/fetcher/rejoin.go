@@ -4,8 +4,8 @@ import (
 	"context"
 	"math"
 
-	storagev1 "chancery/proto/storage/v1"
-	"chancery/services/kafka/errcode"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // The positions of ListOffsets that a follower asks for.

@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/storage"
-	"chancery/storaged/internal/replica"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
 // round is the handing out of one answer.

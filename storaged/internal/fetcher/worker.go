@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery/services/storage"
-	"chancery/storaged/internal/replica"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
 // minBackoff is the pause after a first failure; it doubles with each further one.

@@ -6,7 +6,7 @@ import (
 	"runtime"
 	"testing"
 
-	"chancery/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
 func benchmarkLog(b *testing.B) *fixture {

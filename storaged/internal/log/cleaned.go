@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/vfs"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 // CleanedSegment is a segment that is being made by the cleaner, in files with the suffix .cleaned.

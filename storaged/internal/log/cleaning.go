@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"time"
 
-	"chancery/services/kafka/configdef"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
 // ErrCleaningAborted says that the log has changed in a way that makes a cleaning that is under way worthless: it was cut,

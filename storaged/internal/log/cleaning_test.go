@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/vfs"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 // dropped runs a cleaning that keeps only some batches, in the place of the first n segments.

@@ -7,9 +7,9 @@ import (
 	"io"
 	"os"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/storage"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // TierSegment is a segment as tiering sees it.

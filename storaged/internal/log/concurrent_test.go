@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/vfs"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 // TestReadersBesideTheWriter reads in every way while the log grows, rolls, is cut and loses its oldest segments.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 
 	"pgregory.net/rapid"
 )

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/services/storage"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // epochs is the history of leader epochs: where each one begins. It grows in both fields.

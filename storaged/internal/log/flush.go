@@ -6,8 +6,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/vfs"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 // Flush makes everything that is in the log durable and moves the recovery point to the log's end. Any goroutine may call

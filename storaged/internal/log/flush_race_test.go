@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"chancery/services/vfs"
+	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 // beforeOpen does something before a file is opened.

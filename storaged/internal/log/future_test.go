@@ -6,7 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"chancery/storaged/internal/log"
+	"chancery.example/chancery.git/storaged/internal/log"
 )
 
 // The name of a copy's directory leads back to its partition, and is no other directory's.

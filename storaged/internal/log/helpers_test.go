@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"chancery/services/kafka/configdef"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/kafka/uuid"
-	"chancery/services/storage"
-	"chancery/services/vfs"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/vfs"
 
 	"google.golang.org/grpc/mem"
 )

@@ -7,7 +7,7 @@ import (
 	"os"
 	"sort"
 
-	"chancery/services/vfs"
+	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 const (

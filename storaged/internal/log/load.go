@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/vfs"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 func isNotExist(err error) bool { return errors.Is(err, os.ErrNotExist) }

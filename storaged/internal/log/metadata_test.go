@@ -3,7 +3,7 @@ package log
 import (
 	"testing"
 
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // TestTornTopicID: a power loss may leave any beginning of a file that was not made durable, or zeros in its place.

@@ -6,8 +6,8 @@ import (
 	"os"
 	"testing"
 
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/storage"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/storage"
 
 	"pgregory.net/rapid"
 )

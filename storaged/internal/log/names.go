@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // The suffixes of a log's files, and the names of its other files.

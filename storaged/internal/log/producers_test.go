@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/storage"
-	"chancery/services/vfs/memfs"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/vfs/memfs"
 )
 
 // produce checks and appends one batch, as a leader does for a client.

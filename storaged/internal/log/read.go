@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"io"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/storage"
-	"chancery/services/vfs"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 // readRetries is how often a read begins anew when the log is cut under it.

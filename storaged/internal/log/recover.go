@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"math"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/vfs"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/vfs"
 
 	"google.golang.org/grpc/mem"
 )

@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery/services/kafka/configdef"
-	"chancery/services/vfs"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 // maxSegmentBytes is what positions in an index can tell apart.

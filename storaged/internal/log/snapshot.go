@@ -8,7 +8,7 @@ import (
 	"os"
 	"slices"
 
-	"chancery/services/vfs"
+	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 // A producer snapshot is: version int16 (1), CRC-32C uint32 of everything after it, number of entries int32, and per

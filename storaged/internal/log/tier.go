@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/storage"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // A tiered log (remote.storage.enable) begins in the remote tier: its local segments may begin later than the log does.

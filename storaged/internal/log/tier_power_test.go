@@ -7,9 +7,9 @@ import (
 
 	"pgregory.net/rapid"
 
-	"chancery/services/storage"
-	"chancery/services/vfs"
-	"chancery/services/vfs/memfs"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/lib/vfs/memfs"
 )
 
 var errPower = errors.New("no power")

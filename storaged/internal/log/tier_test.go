@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/storage"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // tieredLog has ten segments of one record each, of which the newest is active.

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
 // TimestampOffset is a record's place and time.

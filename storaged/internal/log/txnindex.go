@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os"
 
-	"chancery/services/vfs"
+	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 const abortedTxnBytes = 34

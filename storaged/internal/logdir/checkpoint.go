@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/services/vfs"
+	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 // The names of the offset checkpoints at the root of a log directory.

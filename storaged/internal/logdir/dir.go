@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"chancery/services/kafka/uuid"
-	"chancery/services/vfs"
-	"chancery/storaged/internal/log"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/storaged/internal/log"
 )
 
 // Dir is one log directory. Its methods may be called from any goroutine.

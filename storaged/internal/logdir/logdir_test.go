@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 func quiet() *slog.Logger { return slog.New(slog.NewTextHandler(io.Discard, nil)) }

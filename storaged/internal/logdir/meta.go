@@ -12,8 +12,8 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery/services/kafka/uuid"
-	"chancery/services/vfs"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 const (

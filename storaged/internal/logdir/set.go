@@ -10,8 +10,8 @@ import (
 	"strings"
 	"sync"
 
-	"chancery/services/kafka/uuid"
-	"chancery/storaged/internal/log"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/storaged/internal/log"
 )
 
 // Set is the log directories of a node.

@@ -9,10 +9,10 @@ import (
 
 	"google.golang.org/grpc/mem"
 
-	"chancery/services/kafka/recordbatch"
-	"chancery/storaged/internal/log"
-	"chancery/storaged/internal/logdir"
-	"chancery/storaged/internal/replica"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/storaged/internal/log"
+	"chancery.example/chancery.git/storaged/internal/logdir"
+	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
 const (

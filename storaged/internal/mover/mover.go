@@ -6,12 +6,12 @@ import (
 	"sync"
 	"time"
 
-	"chancery/services/kafka/uuid"
-	"chancery/services/vfs"
-	"chancery/storaged/internal/log"
-	"chancery/storaged/internal/logdir"
-	"chancery/storaged/internal/replica"
-	"chancery/storaged/internal/throttle"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/storaged/internal/log"
+	"chancery.example/chancery.git/storaged/internal/logdir"
+	"chancery.example/chancery.git/storaged/internal/replica"
+	"chancery.example/chancery.git/storaged/internal/throttle"
 )
 
 // Config is how a node moves replicas.

@@ -5,10 +5,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/metadata"
-	"chancery/services/storage"
-	"chancery/storaged/internal/replica"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
 // Append is part of storage.Node.

@@ -1,10 +1,10 @@
 package node
 
 import (
-	"chancery/services/kafka/configdef"
-	"chancery/storaged/internal/cleaner"
-	"chancery/storaged/internal/logdir"
-	"chancery/storaged/internal/replica"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/storaged/internal/cleaner"
+	"chancery.example/chancery.git/storaged/internal/logdir"
+	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
 // newCleaner makes the cleaner of the node's logs. It is started with the other tasks.

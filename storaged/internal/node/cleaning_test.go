@@ -10,11 +10,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/metarecord"
-	"chancery/services/metadata"
-	"chancery/services/storage"
-	"chancery/storaged/internal/logdir"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/internal/logdir"
 )
 
 // TestCompaction: leader and follower clean their logs by themselves, with settings that change at run time, and know after a

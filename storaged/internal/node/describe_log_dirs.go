@@ -6,9 +6,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/services/kafka/errcode"
-	"chancery/storaged/internal/logdir"
-	"chancery/storaged/internal/replica"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/storaged/internal/logdir"
+	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
 // DescribeLogDirs (35), versions 1 to 5: the log directories of this node and the replicas in them. Version 4 adds the

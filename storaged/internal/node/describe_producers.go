@@ -3,8 +3,8 @@ package node
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/services/kafka/errcode"
-	"chancery/storaged/internal/replica"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
 // DescribeProducers (61), version 0: the producers that a partition's leader knows.

@@ -1,5 +1,5 @@
 // Package node is the replicas of a storage node taken together: it opens and closes them as the metadata image says, and
-// answers the data path (services/storage.Node) from them.
+// answers the data path (services/lib/storage.Node) from them.
 //
 // It owns which replicas there are. It must never decide about one: that is the replica's own business.
 //

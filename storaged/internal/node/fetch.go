@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/storage"
-	"chancery/storaged/internal/replica"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
 // fetch is a fetch under way.

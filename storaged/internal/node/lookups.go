@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	storagev1 "chancery/proto/storage/v1"
-	"chancery/services/kafka/errcode"
-	"chancery/storaged/internal/replica"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
 // defaultTimeout bounds requests that do not say how long they may take.

@@ -5,12 +5,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/uuid"
-	"chancery/storaged/internal/log"
-	"chancery/storaged/internal/logdir"
-	"chancery/storaged/internal/mover"
-	"chancery/storaged/internal/replica"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/storaged/internal/log"
+	"chancery.example/chancery.git/storaged/internal/logdir"
+	"chancery.example/chancery.git/storaged/internal/mover"
+	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
 // AlterReplicaLogDirs (34), versions 1 to 2: replicas of this node move to other log directories of it. The answer comes when

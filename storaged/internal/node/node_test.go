@@ -11,12 +11,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	storagev1 "chancery/proto/storage/v1"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/metarecord"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/kafka/uuid"
-	"chancery/services/storage"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 func TestProduceAndFetch(t *testing.T) {

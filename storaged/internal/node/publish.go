@@ -9,12 +9,12 @@ import (
 	"strings"
 	"sync"
 
-	"chancery/services/kafka/configdef"
-	"chancery/services/kafka/uuid"
-	"chancery/services/metadata"
-	"chancery/storaged/internal/log"
-	"chancery/storaged/internal/logdir"
-	"chancery/storaged/internal/replica"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/storaged/internal/log"
+	"chancery.example/chancery.git/storaged/internal/logdir"
+	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
 // publishing is the state of applying images, one at a time.

@@ -3,8 +3,8 @@ package node
 import (
 	"time"
 
-	"chancery/services/kafka/configdef"
-	"chancery/storaged/internal/throttle"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/storaged/internal/throttle"
 )
 
 // quotas are the bounds on copying: what leaders here give to followers that are not in sync (leader.replication.throttled.rate),

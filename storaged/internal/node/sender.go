@@ -9,11 +9,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery/services/clients/controllerclient"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/uuid"
-	"chancery/storaged/internal/partition"
-	"chancery/storaged/internal/replica"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/storaged/internal/partition"
+	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
 const (

@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/storage"
-	"chancery/storaged/internal/replica"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
 // Followers fetch in sessions (storage.FetchSession): the leader's node remembers where each follower is, and looks only at the

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"chancery/storaged/internal/logdir"
-	"chancery/storaged/internal/replica"
+	"chancery.example/chancery.git/storaged/internal/logdir"
+	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
 // waitingInterval is how often records that wait for followers are looked at, as often as a follower of Kafka's fetches

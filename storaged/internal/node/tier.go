@@ -5,9 +5,9 @@ import (
 	"hash/crc32"
 	"time"
 
-	storagev1 "chancery/proto/storage/v1"
-	"chancery/services/kafka/errcode"
-	"chancery/storaged/internal/replica"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
 const (

@@ -1,6 +1,6 @@
 package partition
 
-import "chancery/services/kafka/errcode"
+import "chancery.example/chancery.git/services/kafka/errcode"
 
 // Effects is what an event asks the caller to do, in the order of the fields. The zero value asks for nothing.
 type Effects struct {

@@ -1,7 +1,7 @@
 package partition
 
 import (
-	"chancery/services/storage"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // FollowsIn says whether the replica follows in this leader epoch, so that what a fetch in that epoch brought is to be

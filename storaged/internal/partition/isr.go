@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // inMaximalISR says whether a replica is in the ISR or on its way into it.

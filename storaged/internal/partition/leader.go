@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // follower is what a leader knows of another replica.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/metadata"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // Role is what a replica does for its partition.

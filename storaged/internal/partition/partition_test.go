@@ -4,10 +4,10 @@ import (
 	"testing"
 	"time"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/metadata"
-	"chancery/services/storage"
-	"chancery/storaged/internal/partition"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/internal/partition"
 )
 
 // bench is a replica on node 1 whose followers are nodes 2 and 3.

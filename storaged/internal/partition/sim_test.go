@@ -8,10 +8,10 @@ import (
 
 	"pgregory.net/rapid"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/metadata"
-	"chancery/services/storage"
-	"chancery/storaged/internal/partition"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/internal/partition"
 )
 
 // The simulation runs one partition on a few nodes against a model of the controller. Everything between them is a message

@@ -6,11 +6,11 @@ import (
 	"sort"
 	"time"
 
-	"chancery/services/kafka/configdef"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/storage"
-	"chancery/storaged/internal/log"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/internal/log"
 )
 
 const (

@@ -4,9 +4,9 @@ import (
 	"sync"
 	"time"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/storage"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // AppendOp is an append request under way: it collects the outcomes of its partitions, in whatever order they come, and

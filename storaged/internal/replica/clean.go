@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"chancery/services/kafka/errcode"
-	"chancery/storaged/internal/log"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/storaged/internal/log"
 )
 
 // LogDir is the path of the log directory; empty when it is not known.

@@ -3,7 +3,7 @@ package replica
 import (
 	"fmt"
 
-	"chancery/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // highWatermark in a DeleteRecords request stands for the high watermark.

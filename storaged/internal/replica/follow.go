@@ -6,9 +6,9 @@ import (
 
 	"google.golang.org/grpc/mem"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/storage"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // Copied is what a follower's fetch brought.

@@ -1,6 +1,6 @@
 package replica
 
-import "chancery/services/clients/transactionclient"
+import "chancery.example/chancery.git/services/lib/clients/transactionclient"
 
 // gather collects what the partitions of one request ask a transaction's coordinator, so that they ask together. Each
 // partition says once whether it asks. The mutex of its AppendOp guards it; nil collects nothing.

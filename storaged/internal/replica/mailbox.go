@@ -3,7 +3,7 @@ package replica
 import (
 	"sync"
 
-	"chancery/storaged/internal/partition"
+	"chancery.example/chancery.git/storaged/internal/partition"
 )
 
 // event is something for the loop to do: exactly one of the fields is set.

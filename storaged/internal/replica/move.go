@@ -3,8 +3,8 @@ package replica
 import (
 	"time"
 
-	"chancery/storaged/internal/log"
-	"chancery/storaged/internal/logdir"
+	"chancery.example/chancery.git/storaged/internal/log"
+	"chancery.example/chancery.git/storaged/internal/logdir"
 )
 
 // Home is where a replica lives after a move.

@@ -1,10 +1,10 @@
 package replica
 
 import (
-	storagev1 "chancery/proto/storage/v1"
-	"chancery/services/kafka/errcode"
-	"chancery/services/storage"
-	"chancery/storaged/internal/log"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/internal/log"
 )
 
 // The special positions that ListOffsets knows.

@@ -11,10 +11,10 @@ import (
 	"syscall"
 	"time"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/storage"
-	"chancery/services/vfs"
-	"chancery/storaged/internal/partition"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/storaged/internal/partition"
 )
 
 // Check says whether a reader that knows an epoch (-1 for none) may be served by this replica.

@@ -4,11 +4,11 @@ import (
 	"errors"
 	"fmt"
 
-	storagev1 "chancery/proto/storage/v1"
-	"chancery/services/kafka/errcode"
-	"chancery/services/metadata"
-	"chancery/services/storage"
-	"chancery/storaged/internal/log"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/internal/log"
 )
 
 // Tiered says whether the topic has remote.storage.enable.

@@ -3,10 +3,10 @@ package replica
 import (
 	"time"
 
-	"chancery/services/clients/transactionclient"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/storage"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/clients/transactionclient"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // addingVersion is the first version of Produce that adds its partitions to the transaction (KIP-890, transaction version 2).

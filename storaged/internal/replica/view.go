@@ -1,8 +1,8 @@
 package replica
 
 import (
-	"chancery/services/storage"
-	"chancery/storaged/internal/partition"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/internal/partition"
 )
 
 // View is what readers may know of a replica, all of one moment. It is immutable.

@@ -6,7 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"chancery/storaged/internal/throttle"
+	"chancery.example/chancery.git/storaged/internal/throttle"
 )
 
 func TestAQuotaIsExceededUntilTheBytesArePaidBack(t *testing.T) {

@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"math"
 
-	storagev1 "chancery/proto/storage/v1"
-	"chancery/services/kafka/configdef"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/remotelog"
-	"chancery/services/objectstore"
-	"chancery/tiering/internal/remotestate"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/lib/objectstore"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
 // Candidates are the segments that are to be copied now, the oldest first: closed ones that end at or below the last stable

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"chancery/services/kafka/remotelog"
-	"chancery/services/objectstore"
-	"chancery/tiering/internal/remotestate"
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/lib/objectstore"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
 // maxDelete is how many segments are deleted at a time: as many as S3 takes with one request.

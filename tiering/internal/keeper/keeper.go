@@ -13,14 +13,14 @@ import (
 	"log/slog"
 	"time"
 
-	"chancery/services/kafka/configdef"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/remotelog"
-	"chancery/services/kafka/uuid"
-	"chancery/services/objectstore"
-	"chancery/services/objectstore/quota"
-	"chancery/services/storage"
-	"chancery/tiering/internal/remotestate"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/objectstore"
+	"chancery.example/chancery.git/services/lib/objectstore/quota"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
 // Metadata is the shard that keeps a partition's records.

@@ -15,18 +15,18 @@ import (
 
 	"go.opentelemetry.io/otel/metric/noop"
 
-	storagev1 "chancery/proto/storage/v1"
-	"chancery/services/kafka/configdef"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/kafka/remotelog"
-	"chancery/services/kafka/uuid"
-	"chancery/services/objectstore"
-	"chancery/services/objectstore/quota"
-	"chancery/services/objectstore/registry"
-	"chancery/services/objectstore/segmentstore"
-	"chancery/services/statemachine"
-	"chancery/tiering/internal/remotestate"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/objectstore"
+	"chancery.example/chancery.git/services/lib/objectstore/quota"
+	"chancery.example/chancery.git/services/lib/objectstore/registry"
+	"chancery.example/chancery.git/services/lib/objectstore/segmentstore"
+	"chancery.example/chancery.git/services/lib/statemachine"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
 // errCrash is how everything ends that a test stops.

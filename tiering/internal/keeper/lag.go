@@ -7,9 +7,9 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"chancery/services/kafka/remotelog"
-	"chancery/services/objectstore"
-	"chancery/tiering/internal/remotestate"
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/lib/objectstore"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
 // Lag is how far the remote tier is behind a partition. It belongs to the partition's passes, which come one after the other.

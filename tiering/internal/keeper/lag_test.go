@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"chancery/services/kafka/uuid"
-	"chancery/services/objectstore"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/objectstore"
 )
 
 // awayStore is a store that can go away.

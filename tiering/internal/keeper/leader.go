@@ -4,11 +4,11 @@ import (
 	"context"
 	"fmt"
 
-	storagev1 "chancery/proto/storage/v1"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/remotelog"
-	"chancery/services/storage"
-	"chancery/tiering/internal/remotestate"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
 // leader is what a pass knows of the partition's leader.

@@ -12,11 +12,11 @@ import (
 	"testing"
 	"testing/synctest"
 
-	storagev1 "chancery/proto/storage/v1"
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/remotelog"
-	"chancery/services/objectstore"
-	"chancery/services/storage"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/lib/objectstore"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // oddLeader answers otherwise than it should.

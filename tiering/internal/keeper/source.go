@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	storagev1 "chancery/proto/storage/v1"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"math"
 	"sort"
 
-	"chancery/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/kafka/remotelog"
 )
 
 // Log is what a leader says about its log.

@@ -7,8 +7,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"chancery/services/kafka/remotelog"
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 func ep(epoch int32, start int64) remotelog.EpochStart {

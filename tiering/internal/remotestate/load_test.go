@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/kafka/remotelog"
-	"chancery/services/kafka/uuid"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // BenchmarkLoad replays the log of a shard with as many finished segments as an operation counts, in batches of 100 records as a

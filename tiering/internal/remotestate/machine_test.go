@@ -8,11 +8,11 @@ import (
 
 	"pgregory.net/rapid"
 
-	"chancery/services/kafka/errcode"
-	"chancery/services/kafka/recordbatch"
-	"chancery/services/kafka/remotelog"
-	"chancery/services/kafka/uuid"
-	"chancery/services/statemachine"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/statemachine"
 )
 
 var here = remotelog.Partition{TopicID: uuid.UUID{1}, Partition: 2}

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery/controllerd/internal/metalog"
+	"chancery.example/chancery.git/controllerd/internal/metalog"
 )
 
 // patience bounds each wait.

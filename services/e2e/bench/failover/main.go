@@ -25,7 +25,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chancery/services/testkit/ports"
+	"chancery.example/chancery.git/services/testkit/ports"
 )
 
 const (
