@@ -79,7 +79,7 @@ func (h *transactionHost) WriteMarkers(t *txn.Transaction, resumed bool) {
 		},
 	}
 	for p := range t.Partitions {
-		m.Partitions = append(m.Partitions, marker.Partition(p))
+		m.Partitions = append(m.Partitions, p)
 	}
 	h.server.markers.Send(m)
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -105,7 +106,7 @@ func (c *check) visit(o found) error {
 		c.report.Differences = append(c.report.Differences, tieringclient.Difference{Kind: "foreign", Key: o.Key, Bytes: o.SizeBytes})
 		return nil
 	}
-	number, ok := shardOf(c.server.image.Load(), remotelog.Partition{TopicID: o.Segment.TopicID, Partition: o.Segment.Partition})
+	number, ok := shardOf(c.server.image.Load(), kafka.TopicIDPartition{TopicID: o.Segment.TopicID, Partition: o.Segment.Partition})
 	if _, here := c.shards[number]; ok && here {
 		c.found[o.Key] = o
 		c.report.Objects++
@@ -215,7 +216,7 @@ func (c *check) forget(ctx context.Context, owned ownedShard, e *remotestate.Ent
 }
 
 // isListed asks the store again for an object: one that was listed may have been deleted since, and with it what was known of it.
-func (c *check) isListed(ctx context.Context, key string, p remotelog.Partition, former *string) (there bool, err error) {
+func (c *check) isListed(ctx context.Context, key string, p kafka.TopicIDPartition, former *string) (there bool, err error) {
 	err = c.inventory.ListObjects(ctx, objectstore.Scope{TopicID: p.TopicID, Partition: p.Partition, Former: former}, func(o objectstore.Object) error {
 		there = there || o.Key == key
 		return nil
@@ -225,7 +226,7 @@ func (c *check) isListed(ctx context.Context, key string, p remotelog.Partition,
 
 // orphan deals with an object that no segment has. A copy may have begun since the metadata was looked at.
 func (c *check) orphan(ctx context.Context, key string, o found) {
-	p := remotelog.Partition{TopicID: o.Segment.TopicID, Partition: o.Segment.Partition}
+	p := kafka.TopicIDPartition{TopicID: o.Segment.TopicID, Partition: o.Segment.Partition}
 	number, _ := shardOf(c.server.image.Load(), p)
 	view, err := c.shards[number].View(ctx, p)
 	if err != nil {

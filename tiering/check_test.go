@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/objectstore"
@@ -67,7 +68,7 @@ func TestDeletedObjectsAreNoOrphans(t *testing.T) {
 	store := listing{objects: map[int32][]objectstore.Object{1: {{Key: "a"}, {Key: "left"}}, 2: {{Key: "gone"}}}}
 	c := &check{inventory: store}
 	for key, want := range map[string]bool{"left": true, "gone": false} {
-		if there, err := c.isListed(t.Context(), key, remotelog.Partition{Partition: 1}, nil); there != want || err != nil {
+		if there, err := c.isListed(t.Context(), key, kafka.TopicIDPartition{Partition: 1}, nil); there != want || err != nil {
 			t.Errorf("%s: %t, %v", key, there, err)
 		}
 	}

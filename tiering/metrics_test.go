@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/objectstore"
 	"chancery.example/chancery.git/services/lib/telemetry"
@@ -31,8 +31,8 @@ func (s countingStore) KeepTopics(wanted func(string) bool) {
 // tier, and not longer.
 func TestSeriesEndWithTheirTopic(t *testing.T) {
 	store := countingStore{topics: map[string]bool{"deleted": true}}
-	p := remotelog.Partition{Partition: 3}
-	s := &Server{store: store, tasks: map[remotelog.Partition]*task{p: {topic: "deleted"}}}
+	p := kafka.TopicIDPartition{Partition: 3}
+	s := &Server{store: store, tasks: map[kafka.TopicIDPartition]*task{p: {topic: "deleted"}}}
 	s.image.Store(metadata.Empty("cluster"))
 	m := &keeper.Metrics{}
 	m.Of("deleted").CopyBytes.Add(5)

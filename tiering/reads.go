@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/objectstore"
 	"chancery.example/chancery.git/services/lib/objectstore/coldread"
@@ -25,7 +25,7 @@ type reads struct {
 
 	mu sync.Mutex
 	// logs are the leaders' logs as the last passes or reads have learned them.
-	logs map[remotelog.Partition]*history
+	logs map[kafka.TopicIDPartition]*history
 }
 
 // history is a partition's remote part in a leader's history. It is immutable.
@@ -38,12 +38,12 @@ type history struct {
 }
 
 // learn keeps what a leader has said of its log, unless a later one has spoken already.
-func (r *reads) learn(p remotelog.Partition, log remotestate.Log, epoch int32) *history {
+func (r *reads) learn(p kafka.TopicIDPartition, log remotestate.Log, epoch int32) *history {
 	h := &history{log: log, epoch: epoch}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.logs == nil {
-		r.logs = map[remotelog.Partition]*history{}
+		r.logs = map[kafka.TopicIDPartition]*history{}
 	}
 	if known := r.logs[p]; known == nil || known.epoch <= epoch {
 		r.logs[p] = h
@@ -52,20 +52,20 @@ func (r *reads) learn(p remotelog.Partition, log remotestate.Log, epoch int32) *
 }
 
 // keep drops what is known of all partitions but some. A read may have learned of one that was not ours any more by then.
-func (r *reads) keep(ours map[remotelog.Partition]bool) {
+func (r *reads) keep(ours map[kafka.TopicIDPartition]bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	maps.DeleteFunc(r.logs, func(p remotelog.Partition, _ *history) bool { return !ours[p] })
+	maps.DeleteFunc(r.logs, func(p kafka.TopicIDPartition, _ *history) bool { return !ours[p] })
 }
 
-func (r *reads) known(p remotelog.Partition) *history {
+func (r *reads) known(p kafka.TopicIDPartition) *history {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.logs[p]
 }
 
 // of gives the history with the segments of a view.
-func (r *reads) of(p remotelog.Partition, h *history, view *remotestate.View) *history {
+func (r *reads) of(p kafka.TopicIDPartition, h *history, view *remotestate.View) *history {
 	if h.view == view {
 		return h
 	}
@@ -84,7 +84,7 @@ func (r *reads) of(p remotelog.Partition, h *history, view *remotestate.View) *h
 }
 
 // usable gives what is known of a partition, if it is of a leader not before the one of an epoch and fits; otherwise nil.
-func (r *reads) usable(p remotelog.Partition, view *remotestate.View, leaderEpoch int32, fits func(*history) bool) *history {
+func (r *reads) usable(p kafka.TopicIDPartition, view *remotestate.View, leaderEpoch int32, fits func(*history) bool) *history {
 	h := r.known(p)
 	if h == nil || h.epoch < leaderEpoch {
 		return nil
@@ -105,7 +105,7 @@ func (h *history) holds(offset int64, epoch int32) bool {
 	return false
 }
 
-func epochAt(epochs []objectstore.EpochStart, offset int64) int32 {
+func epochAt(epochs []kafka.EpochStart, offset int64) int32 {
 	epoch := int32(-1)
 	for _, e := range epochs {
 		if e.StartOffset <= offset {
@@ -119,7 +119,7 @@ func epochAt(epochs []objectstore.EpochStart, offset int64) int32 {
 type service struct{ s *Server }
 
 // history finds the remote part of a partition, and asks the leader anew where what is known does not fit.
-func (s *Server) history(ctx context.Context, o ownedShard, p remotelog.Partition, leaderEpoch int32, fits func(*history) bool) (*history, error) {
+func (s *Server) history(ctx context.Context, o ownedShard, p kafka.TopicIDPartition, leaderEpoch int32, fits func(*history) bool) (*history, error) {
 	view, err := o.View(ctx, p)
 	if err != nil {
 		return nil, err
@@ -138,20 +138,20 @@ func (s *Server) history(ctx context.Context, o ownedShard, p remotelog.Partitio
 }
 
 // begin finds the shard of a request and takes a place for it.
-func (s *Server) begin(ctx context.Context, topicID []byte, partition int32, metadataOffset int64) (ownedShard, remotelog.Partition, error) {
+func (s *Server) begin(ctx context.Context, topicID []byte, partition int32, metadataOffset int64) (ownedShard, kafka.TopicIDPartition, error) {
 	id, ok := uuid.FromBytes(topicID)
 	if !ok {
-		return ownedShard{}, remotelog.Partition{}, errcode.InvalidRequest.Errorf("a topic id has 16 bytes")
+		return ownedShard{}, kafka.TopicIDPartition{}, errcode.InvalidRequest.Errorf("a topic id has 16 bytes")
 	}
 	if !s.settings.enabled {
-		return ownedShard{}, remotelog.Partition{}, errcode.NotCoordinator.Errorf("remote.log.storage.system.enable is not set here")
+		return ownedShard{}, kafka.TopicIDPartition{}, errcode.NotCoordinator.Errorf("remote.log.storage.system.enable is not set here")
 	}
 	if s.deps.Metadata.Image().Offset() < metadataOffset {
 		if err := s.deps.Metadata.Await(ctx, metadataOffset); err != nil {
-			return ownedShard{}, remotelog.Partition{}, err
+			return ownedShard{}, kafka.TopicIDPartition{}, err
 		}
 	}
-	p := remotelog.Partition{TopicID: id, Partition: partition}
+	p := kafka.TopicIDPartition{TopicID: id, Partition: partition}
 	o, err := s.find(p)
 	if err != nil {
 		return ownedShard{}, p, err
@@ -188,14 +188,14 @@ func (g service) Read(ctx context.Context, req *tieringv1.ReadRequest) (*storage
 }
 
 // countersOf are the counters of a partition's topic.
-func (s *Server) countersOf(p remotelog.Partition) *keeper.Counters {
+func (s *Server) countersOf(p kafka.TopicIDPartition) *keeper.Counters {
 	if topic := s.image.Load().Topic(p.TopicID); topic != nil {
 		return s.env.Metrics.Of(topic.Name)
 	}
 	return &keeper.Counters{} // it has just been deleted
 }
 
-func (s *Server) read(ctx context.Context, o ownedShard, p remotelog.Partition, req *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
+func (s *Server) read(ctx context.Context, o ownedShard, p kafka.TopicIDPartition, req *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
 	// Beyond an offset that two leaders have alike, their histories may differ: only that of the leader that was asked counts.
 	h, err := s.history(ctx, o, p, req.GetLeaderEpoch(), func(h *history) bool { return h.holds(req.GetFetchOffset(), req.GetEpoch()) })
 	if err != nil {
@@ -214,7 +214,7 @@ func (s *Server) read(ctx context.Context, o ownedShard, p remotelog.Partition, 
 }
 
 // readFailed tells a segment that has expired meanwhile from one that should be there.
-func (s *Server) readFailed(ctx context.Context, o ownedShard, p remotelog.Partition, offset int64, err error) error {
+func (s *Server) readFailed(ctx context.Context, o ownedShard, p kafka.TopicIDPartition, offset int64, err error) error {
 	if ctx.Err() != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
@@ -283,7 +284,7 @@ func TestCheck(t *testing.T) {
 
 		begun := &remotelog.Segment{
 			Topic: "tiered", Partition: tiered, ID: uuid.UUID{6}, StartOffset: 20, EndOffset: 24, State: remotelog.CopyStarted, SizeBytes: 10,
-			LeaderEpochs: []remotelog.EpochStart{{}},
+			LeaderEpochs: []kafka.EpochStart{{}},
 		}
 		w.write(begun)
 		expect("a copy of nobody", "6 objects, 7 segments, map[unfinished:1], 0 repaired", CheckOptions{Repair: true, OlderThan: ever})

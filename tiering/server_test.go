@@ -16,6 +16,7 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
@@ -143,7 +144,7 @@ func (w *world) Subscribe(metadata.Publisher)             {}
 
 var (
 	tieredID = uuid.UUID{7}
-	tiered   = remotelog.Partition{TopicID: tieredID}
+	tiered   = kafka.TopicIDPartition{TopicID: tieredID}
 )
 
 // run plays a test with an instance that has both shards, and the topic "tiered" of three partitions. Properties are pairs.
@@ -235,7 +236,7 @@ func (w *world) round() {
 }
 
 // view is what is known of a partition; nil for nothing.
-func (w *world) view(p remotelog.Partition) *remotestate.View {
+func (w *world) view(p kafka.TopicIDPartition) *remotestate.View {
 	w.t.Helper()
 	o, err := w.s.find(p)
 	if err != nil {
@@ -249,7 +250,7 @@ func (w *world) view(p remotelog.Partition) *remotestate.View {
 }
 
 // remote are the segments of a partition, by where they begin and how far their life has come.
-func (w *world) remote(p remotelog.Partition) string {
+func (w *world) remote(p kafka.TopicIDPartition) string {
 	w.t.Helper()
 	var out []string
 	if v := w.view(p); v != nil {
@@ -281,7 +282,7 @@ func (w *world) write(r remotelog.Record) {
 	}
 }
 
-func (w *world) task(p remotelog.Partition) task {
+func (w *world) task(p kafka.TopicIDPartition) task {
 	w.t.Helper()
 	w.s.mu.Lock()
 	defer w.s.mu.Unlock()
@@ -340,13 +341,13 @@ func TestPartitionsOfOthers(t *testing.T) {
 		w.round()
 		mine := map[bool]int32{}
 		for p := range int32(3) {
-			number, _ := shardOf(w.image, remotelog.Partition{TopicID: tieredID, Partition: p})
+			number, _ := shardOf(w.image, kafka.TopicIDPartition{TopicID: tieredID, Partition: p})
 			mine[number == 1] = p
 		}
 		w.push(&metarecord.ShardRecord{Kind: int8(metadata.RemoteLogShard), Shard: 0, Owner: 2, Epoch: 6})
 		w.look()
 		for here, p := range mine {
-			at := remotelog.Partition{TopicID: tieredID, Partition: p}
+			at := kafka.TopicIDPartition{TopicID: tieredID, Partition: p}
 			if _, err := w.s.find(at); (err == nil) != here {
 				t.Errorf("partition %d is found: %v", p, err)
 			}
@@ -362,9 +363,9 @@ func TestPlacesOfPasses(t *testing.T) {
 	run(t, func(w *world) {
 		w.node.held, w.node.entered = make(chan struct{}), make(chan struct{}, 100)
 		now := time.Now()
-		w.s.tasks[remotelog.Partition{TopicID: tieredID, Partition: 1}] = &task{due: now.Add(-time.Second)}
-		w.s.tasks[remotelog.Partition{TopicID: tieredID, Partition: 0}] = &task{due: now}
-		w.s.tasks[remotelog.Partition{TopicID: tieredID, Partition: 2}] = &task{due: now.Add(time.Second)}
+		w.s.tasks[kafka.TopicIDPartition{TopicID: tieredID, Partition: 1}] = &task{due: now.Add(-time.Second)}
+		w.s.tasks[kafka.TopicIDPartition{TopicID: tieredID, Partition: 0}] = &task{due: now}
+		w.s.tasks[kafka.TopicIDPartition{TopicID: tieredID, Partition: 2}] = &task{due: now.Add(time.Second)}
 		running := func() (list []int32) {
 			for p, t := range w.s.tasks {
 				if t.running {
@@ -378,7 +379,7 @@ func TestPlacesOfPasses(t *testing.T) {
 			w.look()
 			w.look()
 			got := running()
-			if len(got) != 1 || w.s.running != 1 || !w.s.passRuns(remotelog.Partition{TopicID: tieredID, Partition: got[0]}) {
+			if len(got) != 1 || w.s.running != 1 || !w.s.passRuns(kafka.TopicIDPartition{TopicID: tieredID, Partition: got[0]}) {
 				t.Fatalf("the passes over %v run", got)
 			}
 			order = append(order, got...)
@@ -399,7 +400,7 @@ func TestPlacesOfPasses(t *testing.T) {
 		if !slices.Equal(order, []int32{1, 0}) || len(running()) != 0 {
 			t.Errorf("the passes over %v ran, and those over %v do", order, running())
 		}
-		if w.s.passRuns(tiered) || w.s.passRuns(remotelog.Partition{Partition: 55}) {
+		if w.s.passRuns(tiered) || w.s.passRuns(kafka.TopicIDPartition{Partition: 55}) {
 			t.Error("a pass is said to run that does not")
 		}
 	}, "remote.log.manager.copier.thread.pool.size", "1")
@@ -462,7 +463,7 @@ func TestChanges(t *testing.T) {
 						tt.do(w)
 					}
 					due := func(p int32) bool {
-						return !w.task(remotelog.Partition{TopicID: tieredID, Partition: p}).due.After(time.Now())
+						return !w.task(kafka.TopicIDPartition{TopicID: tieredID, Partition: p}).due.After(time.Now())
 					}
 					if due(0) != tt.this || due(1) != tt.next {
 						t.Errorf("due: %v, another partition: %v", due(0), due(1))

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
@@ -117,7 +118,7 @@ func (s *Server) newShard(spec shards.Spec) *shard {
 }
 
 // shardOf is the number of the shard that keeps a partition's records; false while the topic does not exist.
-func shardOf(image *metadata.Image, p remotelog.Partition) (int32, bool) {
+func shardOf(image *metadata.Image, p kafka.TopicIDPartition) (int32, bool) {
 	topic := image.TopicByName(internaltopic.RemoteLogMetadata)
 	if topic == nil || len(topic.Partitions) == 0 {
 		return -1, false
@@ -126,7 +127,7 @@ func shardOf(image *metadata.Image, p remotelog.Partition) (int32, bool) {
 }
 
 // find gives the owned shard of a partition.
-func (s *Server) find(p remotelog.Partition) (ownedShard, error) {
+func (s *Server) find(p kafka.TopicIDPartition) (ownedShard, error) {
 	number, ok := shardOf(s.image.Load(), p)
 	if o := s.shards.Find(number); ok && o != nil {
 		return ownedShard{o}, nil
@@ -135,7 +136,7 @@ func (s *Server) find(p remotelog.Partition) (ownedShard, error) {
 }
 
 // View is part of keeper.Metadata.
-func (o ownedShard) View(ctx context.Context, p remotelog.Partition) (*remotestate.View, error) {
+func (o ownedShard) View(ctx context.Context, p kafka.TopicIDPartition) (*remotestate.View, error) {
 	reply, err := o.Shard.Do(ctx, remotestate.Get{Partition: p})
 	if err != nil {
 		return nil, err

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/tiering/internal/keeper"
@@ -48,7 +48,7 @@ func (s *Server) wake() {
 // noteChanges makes passes due for partitions whose leader, or whose topic's configs, have changed. The mutex is held.
 func (s *Server) noteChanges(delta *metadata.Delta) {
 	woken := false
-	soon := func(p remotelog.Partition) {
+	soon := func(p kafka.TopicIDPartition) {
 		if t := s.tasks[p]; t != nil {
 			t.due, t.changed, woken = time.Time{}, true, true
 		}
@@ -57,7 +57,7 @@ func (s *Server) noteChanges(delta *metadata.Delta) {
 		woken = woken || c.Old == nil || c.New == nil
 		for p := range c.Partitions() {
 			if p.New == nil || p.Old == nil || p.New.LeaderEpoch != p.Old.LeaderEpoch {
-				soon(remotelog.Partition{TopicID: c.ID(), Partition: p.Partition})
+				soon(kafka.TopicIDPartition{TopicID: c.ID(), Partition: p.Partition})
 			}
 		}
 	}
@@ -99,7 +99,7 @@ func (s *Server) schedule(ctx context.Context) {
 
 // job is a pass that is due.
 type job struct {
-	partition remotelog.Partition
+	partition kafka.TopicIDPartition
 	topic     string
 	shard     ownedShard
 	task      *task
@@ -141,8 +141,8 @@ func (s *Server) startDue(ctx context.Context, passes *sync.WaitGroup) {
 // jobs are all partitions that the owned shards look after: those of tiered topics, and those that have something remote.
 func (s *Server) jobs(ctx context.Context, image *metadata.Image, owned map[int32]ownedShard) []job {
 	var jobs []job
-	seen := map[remotelog.Partition]bool{}
-	add := func(p remotelog.Partition, topic string) {
+	seen := map[kafka.TopicIDPartition]bool{}
+	add := func(p kafka.TopicIDPartition, topic string) {
 		number, ok := shardOf(image, p)
 		if o, here := owned[number]; ok && here && !seen[p] {
 			seen[p] = true
@@ -155,7 +155,7 @@ func (s *Server) jobs(ctx context.Context, image *metadata.Image, owned map[int3
 			continue
 		}
 		for i := range topic.Partitions {
-			add(remotelog.Partition{TopicID: topic.ID, Partition: int32(i)}, name)
+			add(kafka.TopicIDPartition{TopicID: topic.ID, Partition: int32(i)}, name)
 		}
 	}
 	for _, o := range owned {
@@ -178,7 +178,7 @@ func (s *Server) outdated(t *task) bool {
 }
 
 // passRuns says whether a pass over a partition is under way.
-func (s *Server) passRuns(p remotelog.Partition) bool {
+func (s *Server) passRuns(p kafka.TopicIDPartition) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t := s.tasks[p]
@@ -187,7 +187,7 @@ func (s *Server) passRuns(p remotelog.Partition) bool {
 
 // forgetTasks drops the tasks of partitions that are not ours any more.
 func (s *Server) forgetTasks(jobs []job) {
-	ours := make(map[remotelog.Partition]bool, len(jobs))
+	ours := make(map[kafka.TopicIDPartition]bool, len(jobs))
 	for _, j := range jobs {
 		ours[j.partition] = true
 	}
@@ -285,7 +285,7 @@ func (s *Server) pass(ctx context.Context, j job, image *metadata.Image, lag *ke
 }
 
 // leaderOf is the node that leads a partition.
-func (s *Server) leaderOf(image *metadata.Image, p remotelog.Partition) (storage.Node, error) {
+func (s *Server) leaderOf(image *metadata.Image, p kafka.TopicIDPartition) (storage.Node, error) {
 	at := image.Partition(p.TopicID, p.Partition)
 	if at == nil || at.Leader == metadata.NoLeader {
 		return nil, fmt.Errorf("%w: there is none for %s-%d", keeper.ErrLeader, p.TopicID, p.Partition)
@@ -300,7 +300,7 @@ func (s *Server) leaderOf(image *metadata.Image, p remotelog.Partition) (storage
 var _ keeper.Metadata = ownedShard{}
 
 // lookup asks a leader for its log.
-func (s *Server) lookup(ctx context.Context, p remotelog.Partition) (remotestate.Log, int32, error) {
+func (s *Server) lookup(ctx context.Context, p kafka.TopicIDPartition) (remotestate.Log, int32, error) {
 	image := s.image.Load()
 	node, err := s.leaderOf(image, p)
 	if err != nil {

@@ -42,6 +42,7 @@ import (
 	"google.golang.org/grpc"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/remotelog"
@@ -80,7 +81,7 @@ type Server struct {
 	shards *shardSet
 
 	mu    sync.Mutex
-	tasks map[remotelog.Partition]*task
+	tasks map[kafka.TopicIDPartition]*task
 	// running counts the passes under way.
 	running int
 
@@ -109,7 +110,7 @@ func New(config Config, deps Deps) (*Server, error) {
 	}
 	s := &Server{
 		config: config, settings: newSettings(config), deps: deps, codecs: recordbatch.NewCodecs(), slots: make(chan struct{}, loadSlots),
-		tasks: map[remotelog.Partition]*task{}, kick: make(chan struct{}, 1),
+		tasks: map[kafka.TopicIDPartition]*task{}, kick: make(chan struct{}, 1),
 	}
 	s.image.Store(deps.Metadata.Image())
 	s.shards = shards.New(shards.Config[remotestate.Command, remotelog.Record, remotestate.Reply]{

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -18,14 +19,6 @@ import (
 	"chancery.example/chancery.git/storaged/internal/partition"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
-
-// Key names a partition.
-type Key struct {
-	TopicID   uuid.UUID
-	Partition int32
-}
-
-func (k Key) internal() replica.Key { return replica.Key{TopicID: k.TopicID, Partition: k.Partition} }
 
 // Checkpoint is what a node remembers of a replica beside the log.
 type Checkpoint struct {
@@ -48,10 +41,10 @@ type Options struct {
 	Directories []Directory
 	Static      *configdef.Node
 	// Checkpoints are those of the last run, Clean says that it ended in order.
-	Checkpoints map[Key]Checkpoint
+	Checkpoints map[kafka.TopicIDPartition]Checkpoint
 	Clean       bool
 	// Checkpoint takes new ones when they must be written at once.
-	Checkpoint func(map[Key]Checkpoint)
+	Checkpoint func(map[kafka.TopicIDPartition]Checkpoint)
 	// SegmentBytes is the size of segments, smaller than a topic's config may ask for.
 	SegmentBytes int
 	Now          func() time.Time
@@ -66,22 +59,22 @@ type Node struct {
 	epoch    int64
 	newest   *metadata.Image
 	base     *metadata.Image
-	replicas map[Key]*hosted
+	replicas map[kafka.TopicIDPartition]*hosted
 	failed   []bool
 
 	// What follows collects what the replicas ask for until it is taken.
 	proposals []Proposal
-	moved     []Key
+	moved     []kafka.TopicIDPartition
 	broken    bool
 	completed []func()
 	removals  []func()
-	rolled    []Key
+	rolled    []kafka.TopicIDPartition
 }
 
 // hosted is a replica and where it is.
 type hosted struct {
 	*replica.Replica
-	key Key
+	key kafka.TopicIDPartition
 	// dir is the index of its log directory; -1 when it is out of reach.
 	dir int
 	// from is whom it copies from; nil when it copies from nobody.
@@ -90,7 +83,7 @@ type hosted struct {
 
 // Proposal is an ISR that a leader asks the controller for.
 type Proposal struct {
-	Key            Key
+	Key            kafka.TopicIDPartition
 	LeaderEpoch    int32
 	PartitionEpoch int32
 	ISR            []Member
@@ -106,7 +99,7 @@ type Member struct {
 // New starts a node, which has no replicas before it has been registered and told the metadata.
 func New(o Options) *Node {
 	empty := metadata.Empty(o.ClusterID)
-	n := &Node{o: o, epoch: -1, newest: empty, base: empty, pools: &log.Pools{}, replicas: map[Key]*hosted{}, failed: make([]bool, len(o.Directories))}
+	n := &Node{o: o, epoch: -1, newest: empty, base: empty, pools: &log.Pools{}, replicas: map[kafka.TopicIDPartition]*hosted{}, failed: make([]bool, len(o.Directories))}
 	for i, d := range o.Directories {
 		n.failed[i] = d.Failed
 	}
@@ -160,7 +153,7 @@ func (n *Node) applyNewest() {
 	delta := metadata.Diff(n.base, n.newest)
 	for t := range delta.Topics() {
 		for p := range t.Partitions() {
-			n.change(Key{TopicID: t.ID(), Partition: p.Partition}, t.New, p.New)
+			n.change(kafka.TopicIDPartition{TopicID: t.ID(), Partition: p.Partition}, t.New, p.New)
 		}
 	}
 	changed := map[int32]bool{}
@@ -182,7 +175,7 @@ func (n *Node) applyNewest() {
 	n.base = n.newest
 }
 
-func (n *Node) change(k Key, topic *metadata.Topic, reg *metadata.Partition) {
+func (n *Node) change(k kafka.TopicIDPartition, topic *metadata.Topic, reg *metadata.Partition) {
 	r := n.replicas[k]
 	if reg == nil || !slices.Contains(reg.Replicas, n.o.ID) {
 		if r != nil {
@@ -209,14 +202,14 @@ func (n *Node) remove(r *hosted) {
 }
 
 // open opens a replica's log where it is, or where it is to be made.
-func (n *Node) open(k Key, topic *metadata.Topic, reg *metadata.Partition) *hosted {
+func (n *Node) open(k kafka.TopicIDPartition, topic *metadata.Topic, reg *metadata.Partition) *hosted {
 	config, err := n.o.Static.WithDynamic(n.newest.Config(metadata.ResourceBroker, ""), nil).Topic(n.newest.Config(metadata.ResourceTopic, topic.Name))
 	if err != nil {
 		n.o.Logger.Warn("config", "error", err)
 	}
 	config.SegmentBytes = n.o.SegmentBytes
-	options := replica.Options{Key: k.internal(), Topic: topic.Name, Config: &config}
-	name := logdir.Replica{Topic: topic.Name, Partition: k.Partition}
+	options := replica.Options{Key: k, Topic: topic.Name, Config: &config}
+	name := kafka.TopicPartition{Topic: topic.Name, Partition: k.Partition}
 	dir, isNew := n.place(name, n.assigned(reg))
 	if dir < 0 {
 		return &hosted{Replica: replica.New(n.env, options), key: k, dir: -1}
@@ -255,7 +248,7 @@ func (n *Node) assigned(reg *metadata.Partition) uuid.UUID {
 }
 
 // place finds the directory of a replica as a storage node does; -1 when it must not be made anew.
-func (n *Node) place(name logdir.Replica, assigned uuid.UUID) (dir int, isNew bool) {
+func (n *Node) place(name kafka.TopicPartition, assigned uuid.UUID) (dir int, isNew bool) {
 	path := log.DirName(name.Topic, name.Partition)
 	fewest, online := -1, 0
 	counts := make([]int, len(n.failed))
@@ -356,8 +349,8 @@ type host Node
 
 var _ replica.Host = (*host)(nil)
 
-func (h *host) keyOf(r *replica.Replica) Key {
-	return Key{TopicID: r.Key().TopicID, Partition: r.Key().Partition}
+func (h *host) keyOf(r *replica.Replica) kafka.TopicIDPartition {
+	return kafka.TopicIDPartition{TopicID: r.Key().TopicID, Partition: r.Key().Partition}
 }
 
 // AlterPartition is part of replica.Host.

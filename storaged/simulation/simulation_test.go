@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc/mem"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
@@ -21,7 +22,7 @@ import (
 
 var (
 	topicID = uuid.UUID{1}
-	key     = simulation.Key{TopicID: topicID}
+	key     = kafka.TopicIDPartition{TopicID: topicID}
 )
 
 // twoNodes is a leader, node 1, and a follower, node 2, both in sync.

@@ -4,6 +4,7 @@ import (
 	"google.golang.org/grpc/mem"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -21,7 +22,7 @@ type State struct {
 }
 
 // State tells the state of a replica; false when the node has none.
-func (n *Node) State(k Key) (State, bool) {
+func (n *Node) State(k kafka.TopicIDPartition) (State, bool) {
 	r := n.replicas[k]
 	if r == nil {
 		return State{}, false
@@ -35,8 +36,8 @@ func (n *Node) State(k Key) (State, bool) {
 }
 
 // Keys are the partitions that the node has replicas of.
-func (n *Node) Keys() []Key {
-	var out []Key
+func (n *Node) Keys() []kafka.TopicIDPartition {
+	var out []kafka.TopicIDPartition
 	for _, r := range n.sorted() {
 		out = append(out, r.key)
 	}
@@ -44,7 +45,7 @@ func (n *Node) Keys() []Key {
 }
 
 // Append writes a batch as a client would; done may be called much later, out of any other method.
-func (n *Node) Append(k Key, acks int16, batch []byte, done func(storage.PartitionAppendResult)) {
+func (n *Node) Append(k kafka.TopicIDPartition, acks int16, batch []byte, done func(storage.PartitionAppendResult)) {
 	op := replica.NewAppendOp(&storage.AppendRequest{
 		Acks: acks, WriterEpoch: storage.NoWriterEpoch, APIVersion: 12,
 		Partitions: []storage.PartitionAppend{{TopicID: k.TopicID, Partition: k.Partition, Records: mem.BufferSlice{mem.SliceBuffer(batch)}}},
@@ -64,7 +65,7 @@ func (n *Node) Append(k Key, acks int16, batch []byte, done func(storage.Partiti
 // Fetch answers a fetch of one partition. The records are copied out.
 func (n *Node) Fetch(req *storage.FetchRequest) storage.FetchPartitionResult {
 	p := &req.Partitions[0]
-	r := n.replicas[Key{TopicID: p.TopicID, Partition: p.Partition}]
+	r := n.replicas[kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition}]
 	if r == nil {
 		return replica.FailedFetch(p, errcode.NotLeaderOrFollower, storage.NoLeader)
 	}
@@ -86,7 +87,7 @@ func (n *Node) Fetch(req *storage.FetchRequest) storage.FetchPartitionResult {
 }
 
 // Copies says whom a follower copies from.
-func (n *Node) Copies(k Key) (leader, leaderEpoch int32, ok bool) {
+func (n *Node) Copies(k kafka.TopicIDPartition) (leader, leaderEpoch int32, ok bool) {
 	r := n.replicas[k]
 	if r == nil || r.from == nil {
 		return -1, -1, false
@@ -95,7 +96,7 @@ func (n *Node) Copies(k Key) (leader, leaderEpoch int32, ok bool) {
 }
 
 // Position is the next fetch of a follower.
-func (n *Node) Position(k Key, leaderEpoch, maxBytes int32) *storage.FetchRequest {
+func (n *Node) Position(k kafka.TopicIDPartition, leaderEpoch, maxBytes int32) *storage.FetchRequest {
 	return &storage.FetchRequest{
 		ReplicaID: n.o.ID, ReplicaEpoch: n.epoch, MetadataOffset: n.newest.Offset(),
 		Partitions: []storage.FetchPartition{n.replicas[k].Position(leaderEpoch, maxBytes)},
@@ -103,7 +104,7 @@ func (n *Node) Position(k Key, leaderEpoch, maxBytes int32) *storage.FetchReques
 }
 
 // Take gives a follower what a fetch in a leader epoch brought.
-func (n *Node) Take(k Key, leaderEpoch int32, fetchOffset int64, res *storage.FetchPartitionResult) {
+func (n *Node) Take(k kafka.TopicIDPartition, leaderEpoch int32, fetchOffset int64, res *storage.FetchPartitionResult) {
 	r := n.replicas[k]
 	if r == nil || !r.News(res) {
 		return
@@ -119,7 +120,7 @@ const (
 )
 
 // FindOffset answers ListOffsets.
-func (n *Node) FindOffset(k Key, replicaID, leaderEpoch int32, position int64) (offset int64, code errcode.Code) {
+func (n *Node) FindOffset(k kafka.TopicIDPartition, replicaID, leaderEpoch int32, position int64) (offset int64, code errcode.Code) {
 	r := n.replicas[k]
 	if r == nil {
 		return -1, errcode.NotLeaderOrFollower
@@ -132,7 +133,7 @@ func (n *Node) FindOffset(k Key, replicaID, leaderEpoch int32, position int64) (
 }
 
 // Rejoin brings a follower back whose offset the leader does not have.
-func (n *Node) Rejoin(k Key, leaderEpoch int32, start, end int64) {
+func (n *Node) Rejoin(k kafka.TopicIDPartition, leaderEpoch int32, start, end int64) {
 	if r := n.replicas[k]; r != nil {
 		r.Rejoin(leaderEpoch, start, end)
 		n.settle(r)
@@ -140,7 +141,7 @@ func (n *Node) Rejoin(k Key, leaderEpoch int32, start, end int64) {
 }
 
 // DeleteRecords moves the log start of a leader up; nobody waits for the followers.
-func (n *Node) DeleteRecords(k Key, offset int64) errcode.Code {
+func (n *Node) DeleteRecords(k kafka.TopicIDPartition, offset int64) errcode.Code {
 	r := n.replicas[k]
 	if r == nil {
 		return errcode.NotLeaderOrFollower
@@ -166,14 +167,14 @@ func (n *Node) TakeProposals() []Proposal {
 }
 
 // TakeMoved are the partitions whose copying has begun, ended or changed since the last call.
-func (n *Node) TakeMoved() []Key {
+func (n *Node) TakeMoved() []kafka.TopicIDPartition {
 	out := n.moved
 	n.moved = nil
 	return out
 }
 
 // TakeRolled are the partitions in whose logs a segment has ended since the last call: they are to be flushed.
-func (n *Node) TakeRolled() []Key {
+func (n *Node) TakeRolled() []kafka.TopicIDPartition {
 	out := n.rolled
 	n.rolled = nil
 	return out
@@ -206,7 +207,7 @@ func (n *Node) Tick() {
 }
 
 // Flush makes a log durable.
-func (n *Node) Flush(k Key) {
+func (n *Node) Flush(k kafka.TopicIDPartition) {
 	if r := n.replicas[k]; r != nil && r.dir >= 0 {
 		r.Flush()
 		n.settle(r)
@@ -214,7 +215,7 @@ func (n *Node) Flush(k Key) {
 }
 
 // Checkpoints are what a node writes down of its replicas from time to time. It also removes files that were to be removed.
-func (n *Node) Checkpoints() map[Key]Checkpoint {
+func (n *Node) Checkpoints() map[kafka.TopicIDPartition]Checkpoint {
 	for _, f := range n.removals {
 		f()
 	}
@@ -224,8 +225,8 @@ func (n *Node) Checkpoints() map[Key]Checkpoint {
 }
 
 // look gives the checkpoints as they would be now.
-func (n *Node) look() map[Key]Checkpoint {
-	out := map[Key]Checkpoint{}
+func (n *Node) look() map[kafka.TopicIDPartition]Checkpoint {
+	out := map[kafka.TopicIDPartition]Checkpoint{}
 	for k, r := range n.replicas {
 		if r.dir < 0 || n.failed[r.dir] {
 			continue
@@ -258,8 +259,8 @@ func (n *Node) OnlineDirectories() []uuid.UUID {
 }
 
 // Misplaced are the replicas that are in another directory than the controller has them.
-func (n *Node) Misplaced() map[Key]uuid.UUID {
-	out := map[Key]uuid.UUID{}
+func (n *Node) Misplaced() map[kafka.TopicIDPartition]uuid.UUID {
+	out := map[kafka.TopicIDPartition]uuid.UUID{}
 	for k, r := range n.replicas {
 		reg := n.base.Partition(k.TopicID, k.Partition)
 		if reg == nil || r.dir < 0 || n.failed[r.dir] {
@@ -273,7 +274,7 @@ func (n *Node) Misplaced() map[Key]uuid.UUID {
 }
 
 // Records are the batches of a replica's log from an offset on, as they are on disk.
-func (n *Node) Records(k Key, from int64) ([]byte, error) {
+func (n *Node) Records(k kafka.TopicIDPartition, from int64) ([]byte, error) {
 	l := n.replicas[k].Log()
 	var out []byte
 	end := l.LogEndOffset()
@@ -296,7 +297,7 @@ func (n *Node) Records(k Key, from int64) ([]byte, error) {
 }
 
 // Stop closes all logs in order and gives the last checkpoints.
-func (n *Node) Stop() map[Key]Checkpoint {
+func (n *Node) Stop() map[kafka.TopicIDPartition]Checkpoint {
 	before := n.Checkpoints()
 	for _, r := range n.sorted() {
 		if err := r.Close(false); err != nil {

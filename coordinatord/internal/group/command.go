@@ -3,7 +3,7 @@ package group
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/coordinatord/internal/offsets"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -91,7 +91,7 @@ type CommitOffsets struct {
 
 // OffsetToCommit is one offset of a CommitOffsets.
 type OffsetToCommit struct {
-	Key         offsets.Key
+	Key         kafka.TopicPartition
 	TopicID     uuid.UUID
 	Offset      int64
 	LeaderEpoch int32
@@ -150,7 +150,7 @@ type FetchOffsets struct {
 
 // PartitionToFetch is a partition by name; TopicID is zero when the client knows none.
 type PartitionToFetch struct {
-	Key     offsets.Key
+	Key     kafka.TopicPartition
 	TopicID uuid.UUID
 }
 
@@ -163,7 +163,7 @@ type FetchReply struct {
 
 // FetchedOffset is a committed offset; Offset is -1 when there is none.
 type FetchedOffset struct {
-	Key         offsets.Key
+	Key         kafka.TopicPartition
 	TopicID     uuid.UUID
 	Code        errcode.Code
 	Offset      int64
@@ -208,7 +208,7 @@ type DeleteGroups struct{ IDs []string }
 // DeleteOffsets deletes offsets of topics that the group does not consume, answered with CommitReply.
 type DeleteOffsets struct {
 	Group      string
-	Partitions []offsets.Key
+	Partitions []kafka.TopicPartition
 }
 
 // TopicsGone deletes the offsets of topics that do not exist any more. It is answered with nil.

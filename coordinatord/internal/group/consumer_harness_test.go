@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/coordinatord/internal/offsets"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -240,8 +240,8 @@ func heldPartitions(members ...*modern) []string {
 }
 
 // keys are the partitions of a commit.
-func (c *CommitOffsets) keys() []offsets.Key {
-	var keys []offsets.Key
+func (c *CommitOffsets) keys() []kafka.TopicPartition {
+	var keys []kafka.TopicPartition
 	for _, o := range c.Offsets {
 		keys = append(keys, o.Key)
 	}

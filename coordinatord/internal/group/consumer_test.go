@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/coordinatord/internal/offsets"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
@@ -247,7 +247,7 @@ func TestOffsetsOfConsumers(t *testing.T) {
 	// What is refused for its metadata is not looked at further.
 	late := (&client{w: w, group: "g", id: "a", generation: 2}).commitCommand("t", 0, 6)
 	late.Offsets[0].TopicID = topicOf("t")
-	late.Offsets = append(late.Offsets, OffsetToCommit{Key: offsets.Key{Topic: "t", Partition: 1}, TopicID: topicOf("t"), Metadata: strings.Repeat("x", 4097)})
+	late.Offsets = append(late.Offsets, OffsetToCommit{Key: kafka.TopicPartition{Topic: "t", Partition: 1}, TopicID: topicOf("t"), Metadata: strings.Repeat("x", 4097)})
 	if r := reply[CommitReply](w, w.Do(late)); r.Code != errcode.None || r.Codes[0] != errcode.None || r.Codes[1] != errcode.OffsetMetadataTooLarge {
 		t.Errorf("at an older epoch, with metadata that is too large: %+v", r)
 	}

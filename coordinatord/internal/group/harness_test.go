@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/coordinatord/internal/offsets"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -196,7 +196,7 @@ func (c *client) commit(topic string, partition int32, offset int64) errcode.Cod
 func (c *client) commitCommand(topic string, partition int32, offset int64) *CommitOffsets {
 	return &CommitOffsets{
 		Group: c.group, MemberID: c.id, InstanceID: c.instance, Generation: c.generation, APIVersion: 9, RetentionMs: -1,
-		Offsets: []OffsetToCommit{{Key: offsets.Key{Topic: topic, Partition: partition}, TopicID: uuid.UUID{1}, Offset: offset, LeaderEpoch: -1}},
+		Offsets: []OffsetToCommit{{Key: kafka.TopicPartition{Topic: topic, Partition: partition}, TopicID: uuid.UUID{1}, Offset: offset, LeaderEpoch: -1}},
 	}
 }
 
@@ -210,7 +210,7 @@ func (w *world) commitOutside(group, topic string, partition int32, offset int64
 func (w *world) fetch(group, topic string, partition int32, stable bool) FetchedOffset {
 	w.T.Helper()
 	r := reply[FetchReply](w, w.Do(&FetchOffsets{Group: group, RequireStable: stable, MemberEpoch: -1,
-		Partitions: []PartitionToFetch{{Key: offsets.Key{Topic: topic, Partition: partition}}}}))
+		Partitions: []PartitionToFetch{{Key: kafka.TopicPartition{Topic: topic, Partition: partition}}}}))
 	return r.Offsets[0]
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/coordinatord/internal/offsets"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -72,14 +73,14 @@ func TestCommitOfMembers(t *testing.T) {
 	}
 	long := a.commitCommand("t", 0, 7)
 	long.Offsets[0].Metadata = strings.Repeat("x", 4097)
-	long.Offsets = append(long.Offsets, OffsetToCommit{Key: offsets.Key{Topic: "t", Partition: 1}, Metadata: strings.Repeat("é", 4096)})
+	long.Offsets = append(long.Offsets, OffsetToCommit{Key: kafka.TopicPartition{Topic: "t", Partition: 1}, Metadata: strings.Repeat("é", 4096)})
 	r := reply[CommitReply](w, w.Do(long))
 	if r.Code != errcode.None || r.Codes[0] != errcode.OffsetMetadataTooLarge || r.Codes[1] != errcode.None {
 		t.Fatalf("%+v", r)
 	}
 	huge := a.commitCommand("t", 0, 7)
 	for i := range int32(20000) {
-		huge.Offsets = append(huge.Offsets, OffsetToCommit{Key: offsets.Key{Topic: "t", Partition: i}})
+		huge.Offsets = append(huge.Offsets, OffsetToCommit{Key: kafka.TopicPartition{Topic: "t", Partition: i}})
 	}
 	if r := reply[CommitReply](w, w.Do(huge)); r.Code != errcode.UnknownServerError {
 		t.Fatalf("a commit that does not fit into a batch: %+v", r.Code.Name())
@@ -99,7 +100,7 @@ func TestReadsSeeOnlyWhatIsDurable(t *testing.T) {
 	if f := w.fetch("g", "t", 0, false); f.Offset != 1 {
 		t.Fatalf("%+v", f)
 	}
-	stable := w.Do(&FetchOffsets{Group: "g", RequireStable: true, Partitions: []PartitionToFetch{{Key: offsets.Key{Topic: "t"}}}})
+	stable := w.Do(&FetchOffsets{Group: "g", RequireStable: true, Partitions: []PartitionToFetch{{Key: kafka.TopicPartition{Topic: "t"}}}})
 	w.Silent(stable)
 	fresh := &client{w: w, group: "new", generation: -1}
 	w.Do(fresh.commitCommand("t", 0, 2))
@@ -133,7 +134,7 @@ func TestFetchOfARemadeTopic(t *testing.T) {
 	w := newWorld(t)
 	w.commitOutside("g", "t", 0, 1)
 	for id, want := range map[uuid.UUID]int64{{1}: 1, {2}: -1, {}: 1} {
-		r := reply[FetchReply](w, w.Do(&FetchOffsets{Group: "g", Partitions: []PartitionToFetch{{Key: offsets.Key{Topic: "t"}, TopicID: id}}}))
+		r := reply[FetchReply](w, w.Do(&FetchOffsets{Group: "g", Partitions: []PartitionToFetch{{Key: kafka.TopicPartition{Topic: "t"}, TopicID: id}}}))
 		if r.Offsets[0].Offset != want {
 			t.Fatalf("%v: %+v", id, r)
 		}
@@ -143,7 +144,7 @@ func TestFetchOfARemadeTopic(t *testing.T) {
 func TestDeleteOffsets(t *testing.T) {
 	w := newWorld(t)
 	del := func(group, topic string, p int32) errcode.Code {
-		r := reply[CommitReply](w, w.Do(&DeleteOffsets{Group: group, Partitions: []offsets.Key{{Topic: topic, Partition: p}}}))
+		r := reply[CommitReply](w, w.Do(&DeleteOffsets{Group: group, Partitions: []kafka.TopicPartition{{Topic: topic, Partition: p}}}))
 		if r.Code != errcode.None {
 			return r.Code
 		}
@@ -318,7 +319,7 @@ func TestTransactionsInTheLog(t *testing.T) {
 	pending := func(producer, offset int64) *Record {
 		v := &offsets.Value{}
 		v.Offset.Offset = offset
-		return &Record{kind: offsetRecord, groupID: "g", key: offsets.Key{Topic: "t"}, producerID: producer, offset: v}
+		return &Record{kind: offsetRecord, groupID: "g", key: kafka.TopicPartition{Topic: "t"}, producerID: producer, offset: v}
 	}
 	end := func(producer int64, commit bool) *Record {
 		marker := recordbatch.EndTxnMarker{Type: recordbatch.Abort}
@@ -357,7 +358,7 @@ func TestTransactionsInTheLog(t *testing.T) {
 	}
 	// A deletion takes what is pending with it.
 	load(pending(9, 30))
-	load(&Record{kind: offsetRecord, groupID: "g", key: offsets.Key{Topic: "t"}, producerID: noProducer})
+	load(&Record{kind: offsetRecord, groupID: "g", key: kafka.TopicPartition{Topic: "t"}, producerID: noProducer})
 	load(end(9, true))
 	if f := w.fetch("g", "t", 0, true); f.Offset != -1 || f.Code != errcode.None {
 		t.Fatalf("%+v", f)

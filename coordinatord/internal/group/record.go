@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/coordinatord/internal/offsets"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/statemachine"
@@ -35,7 +36,7 @@ type Record struct {
 	// key and offset belong to offset records; a nil offset deletes. The producer is that of a commit in a transaction, or of
 	// the transaction that a marker ends; replaced is the transaction's earlier offset for the key, wasOpen whether the transaction was
 	// open before the record.
-	key           offsets.Key
+	key           kafka.TopicPartition
 	offset        *offsets.Value
 	replaced      *offsets.Value
 	producerID    int64
@@ -112,7 +113,7 @@ func (Codec) Decode(batch recordbatch.Header, record *recordbatch.Record) (*Reco
 		r.kind, r.metadata = groupRecord, decoded.Metadata
 		return r, true, nil
 	}
-	r.kind, r.key = offsetRecord, offsets.Key{Topic: decoded.Topic, Partition: decoded.Partition}
+	r.kind, r.key = offsetRecord, kafka.TopicPartition{Topic: decoded.Topic, Partition: decoded.Partition}
 	if batch.IsTransactional() {
 		r.producerID, r.producerEpoch = batch.ProducerID(), batch.ProducerEpoch()
 	}
@@ -142,7 +143,7 @@ func (Codec) Frame(r *Record) statemachine.Frame {
 }
 
 // offsetTombstone deletes a committed offset.
-func offsetTombstone(g anyGroup, k offsets.Key) *Record {
+func offsetTombstone(g anyGroup, k kafka.TopicPartition) *Record {
 	return &Record{kind: offsetRecord, groupID: g.groupID(), key: k, producerID: noProducer, group: g}
 }
 

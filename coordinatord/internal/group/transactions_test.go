@@ -6,7 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"chancery.example/chancery.git/coordinatord/internal/offsets"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
@@ -14,7 +14,7 @@ import (
 func txnCommit(producer int64, epoch int16, group string, partition int32, offset int64) *CommitInTransaction {
 	c := &CommitInTransaction{ProducerID: producer, ProducerEpoch: epoch}
 	c.Group, c.Generation, c.APIVersion, c.RetentionMs = group, -1, 4, -1
-	c.Offsets = []OffsetToCommit{{Key: offsets.Key{Topic: "t", Partition: partition}, Offset: offset, LeaderEpoch: -1}}
+	c.Offsets = []OffsetToCommit{{Key: kafka.TopicPartition{Topic: "t", Partition: partition}, Offset: offset, LeaderEpoch: -1}}
 	return c
 }
 
@@ -224,7 +224,7 @@ func TestDeletionBeforeTheTransaction(t *testing.T) {
 	w := newWorld(t)
 	w.commitOutside("g", "t", 0, 1)
 	w.Manual = true
-	w.Do(&DeleteOffsets{Group: "g", Partitions: []offsets.Key{{Topic: "t"}}})
+	w.Do(&DeleteOffsets{Group: "g", Partitions: []kafka.TopicPartition{{Topic: "t"}}})
 	c := txnCommit(7, 0, "g", 0, 5)
 	c.Trusted = true
 	w.Do(c)
@@ -257,14 +257,14 @@ func TestRolledBackTransactions(t *testing.T) {
 			case 5:
 				w.Fail(errcode.CoordinatorNotAvailable)
 			case 6:
-				w.Do(&DeleteOffsets{Group: "g", Partitions: []offsets.Key{{Topic: "t"}, {Topic: "t", Partition: 1}}})
+				w.Do(&DeleteOffsets{Group: "g", Partitions: []kafka.TopicPartition{{Topic: "t"}, {Topic: "t", Partition: 1}}})
 			}
 		}
 		w.Fail(errcode.CoordinatorNotAvailable)
 		w.Commit()
 		fresh := w.replay()
 		for _, partition := range []int32{0, 1} {
-			k := offsets.Key{Topic: "t", Partition: partition}
+			k := kafka.TopicPartition{Topic: "t", Partition: partition}
 			had, want := w.m.offsets.Newest("g", k), fresh.offsets.Newest("g", k)
 			if (had == nil) != (want == nil) || had != nil && had.Offset != want.Offset {
 				rt.Fatalf("partition %d: %+v, want %+v", partition, had, want)

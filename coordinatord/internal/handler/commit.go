@@ -7,8 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/coordinatord/internal/group"
-	"chancery.example/chancery.git/coordinatord/internal/offsets"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -184,7 +184,7 @@ func offsetToCommit(topic *metadata.Topic, byID bool, partition int32) (group.Of
 	case topic == nil || partition < 0 || int(partition) >= len(topic.Partitions):
 		return group.OffsetToCommit{}, errcode.UnknownTopicOrPartition
 	}
-	return group.OffsetToCommit{Key: offsets.Key{Topic: topic.Name, Partition: partition}, TopicID: topic.ID}, errcode.None
+	return group.OffsetToCommit{Key: kafka.TopicPartition{Topic: topic.Name, Partition: partition}, TopicID: topic.ID}, errcode.None
 }
 
 // OffsetDelete 0.
@@ -243,7 +243,7 @@ func offsetsToDelete(image metadata.Reader, req *kmsg.OffsetDeleteRequest) (*gro
 				all.refuse(t.Topic, uuid.UUID{}, p, errcode.UnknownTopicOrPartition)
 				continue
 			}
-			command.Partitions = append(command.Partitions, offsets.Key{Topic: t.Topic, Partition: p})
+			command.Partitions = append(command.Partitions, kafka.TopicPartition{Topic: t.Topic, Partition: p})
 			asked = append(asked, partitionCode{partition: p})
 		}
 		all.ask(t.Topic, uuid.UUID{}, asked)

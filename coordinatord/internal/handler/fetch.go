@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/coordinatord/internal/group"
-	"chancery.example/chancery.git/coordinatord/internal/offsets"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -99,7 +99,7 @@ func (h *Handler) fetchGroup(ctx context.Context, c call, req *kmsg.OffsetFetchR
 		}
 		for _, p := range t.Partitions {
 			command.Partitions = append(command.Partitions, group.PartitionToFetch{
-				Key: offsets.Key{Topic: t.Topic, Partition: p}, TopicID: t.TopicID,
+				Key: kafka.TopicPartition{Topic: t.Topic, Partition: p}, TopicID: t.TopicID,
 			})
 		}
 	}
@@ -135,7 +135,7 @@ func askedTopics(version int16, topics []kmsg.OffsetFetchRequestGroupTopic, fetc
 		to.Topic, to.TopicID = t.Topic, t.TopicID
 		unknown := version >= fetchTopicIDs && t.Topic == ""
 		for _, p := range t.Partitions {
-			f := group.FetchedOffset{Key: offsets.Key{Partition: p}, Offset: -1, LeaderEpoch: -1, Code: code}
+			f := group.FetchedOffset{Key: kafka.TopicPartition{Partition: p}, Offset: -1, LeaderEpoch: -1, Code: code}
 			switch {
 			case unknown:
 				f.Code = errcode.UnknownTopicId

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/coordinatord/internal/txn"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
@@ -187,10 +188,10 @@ func (h *Transactions) addToTransaction(ctx context.Context, c call, version int
 	if t.VerifyOnly {
 		t.Topics = distinct(t.Topics)
 	}
-	var partitions []txn.Partition
+	var partitions []kafka.TopicPartition
 	for _, topic := range t.Topics {
 		for _, p := range topic.Partitions {
-			partitions = append(partitions, txn.Partition{Topic: topic.Topic, Partition: p})
+			partitions = append(partitions, kafka.TopicPartition{Topic: topic.Topic, Partition: p})
 		}
 	}
 	image, err := h.imageKnowing(ctx, c, func(image metadata.Reader) bool { return missing(image, partitions) == 0 })
@@ -247,13 +248,13 @@ func (h *Transactions) addToTransaction(ctx context.Context, c call, version int
 func distinct(topics []kmsg.AddPartitionsToTxnRequestTransactionTopic) []kmsg.AddPartitionsToTxnRequestTransactionTopic {
 	var once []kmsg.AddPartitionsToTxnRequestTransactionTopic
 	place := make(map[string]int, len(topics))
-	named := map[txn.Partition]bool{}
+	named := map[kafka.TopicPartition]bool{}
 	for _, topic := range topics {
 		for _, p := range topic.Partitions {
-			if named[txn.Partition{Topic: topic.Topic, Partition: p}] {
+			if named[kafka.TopicPartition{Topic: topic.Topic, Partition: p}] {
 				continue
 			}
-			named[txn.Partition{Topic: topic.Topic, Partition: p}] = true
+			named[kafka.TopicPartition{Topic: topic.Topic, Partition: p}] = true
 			i, ok := place[topic.Topic]
 			if !ok {
 				i = len(once)
@@ -280,13 +281,13 @@ func fill(codes []errcode.Code, code errcode.Code) {
 	}
 }
 
-func exists(image metadata.Reader, p txn.Partition) bool {
+func exists(image metadata.Reader, p kafka.TopicPartition) bool {
 	t := image.TopicByName(p.Topic)
 	return t != nil && p.Partition >= 0 && int(p.Partition) < len(t.Partitions)
 }
 
 // missing counts the partitions that do not exist.
-func missing(image metadata.Reader, partitions []txn.Partition) int {
+func missing(image metadata.Reader, partitions []kafka.TopicPartition) int {
 	n := 0
 	for _, p := range partitions {
 		if !exists(image, p) {
@@ -312,9 +313,9 @@ func (h *Transactions) addOffsets(ctx context.Context, c call, req *kmsg.AddOffs
 		r.ErrorCode = int16(errcode.CoordinatorNotAvailable)
 		return r, nil
 	}
-	partition := txn.Partition{Topic: internaltopic.ConsumerOffsets, Partition: hash.GroupPartition(req.Group, len(topic.Partitions))}
+	partition := kafka.TopicPartition{Topic: internaltopic.ConsumerOffsets, Partition: hash.GroupPartition(req.Group, len(topic.Partitions))}
 	code, err := h.add(ctx, c, &txn.Add{
-		ID: req.TransactionalID, Producer: txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, Partitions: []txn.Partition{partition},
+		ID: req.TransactionalID, Producer: txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, Partitions: []kafka.TopicPartition{partition},
 	})
 	if err != nil {
 		return nil, err

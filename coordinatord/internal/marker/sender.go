@@ -16,6 +16,7 @@ import (
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -40,12 +41,6 @@ const (
 	unknownGrace = 3 * time.Second
 )
 
-// Partition is a partition by its topic's name.
-type Partition struct {
-	Topic     string
-	Partition int32
-}
-
 // Marker is what ends one transaction.
 type Marker struct {
 	TransactionalID  string
@@ -55,7 +50,7 @@ type Marker struct {
 	Commit           bool
 	// Version is the transaction.version by which the transaction ends.
 	Version    int16
-	Partitions []Partition
+	Partitions []kafka.TopicPartition
 	// Resumed says that another instance may have begun with it.
 	Resumed bool
 	// Wanted says whether the marker is still this instance's business.
@@ -86,7 +81,7 @@ type destination struct {
 // part is one partition of a marker on its way.
 type part struct {
 	*pending
-	partition Partition
+	partition kafka.TopicPartition
 	attempts  int
 }
 

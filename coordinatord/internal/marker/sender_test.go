@@ -14,6 +14,7 @@ import (
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -167,7 +168,7 @@ func (w *world) count() int {
 }
 
 // marker is one of producer 7 whose end can be waited for.
-func marker(partitions ...Partition) (Marker, chan time.Time) {
+func marker(partitions ...kafka.TopicPartition) (Marker, chan time.Time) {
 	done := make(chan time.Time, 1)
 	return Marker{
 		TransactionalID: "tx", ProducerID: 7, Commit: true, Partitions: partitions, Wanted: func() bool { return true },
@@ -178,7 +179,7 @@ func marker(partitions ...Partition) (Marker, chan time.Time) {
 func TestMarkersGoToLeadersAndShards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		m, done := marker(Partition{"t", 0}, Partition{"t", 1}, Partition{"t", 2}, Partition{"__consumer_offsets", 1})
+		m, done := marker(kafka.TopicPartition{Topic: "t", Partition: 0}, kafka.TopicPartition{Topic: "t", Partition: 1}, kafka.TopicPartition{Topic: "t", Partition: 2}, kafka.TopicPartition{Topic: "__consumer_offsets", Partition: 1})
 		w.sender().Send(m)
 		<-done
 		want := map[written]bool{
@@ -213,7 +214,7 @@ func TestMarkersComeAgainUntilTheyAreWritten(t *testing.T) {
 				}
 				return errcode.None
 			}
-			m, done := marker(Partition{"t", 0}, Partition{"t", 1})
+			m, done := marker(kafka.TopicPartition{Topic: "t", Partition: 0}, kafka.TopicPartition{Topic: "t", Partition: 1})
 			w.sender().Send(m)
 			<-done
 			if w.count() != 2 || failures != 0 {
@@ -239,7 +240,7 @@ func TestMarkersFollowTheLeader(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld(t)
 				c.away(w)
-				m, done := marker(Partition{"t", 2})
+				m, done := marker(kafka.TopicPartition{Topic: "t", Partition: 2})
 				w.sender().Send(m)
 				<-time.After(10*time.Second + 3*time.Millisecond)
 				began := time.Now()
@@ -258,14 +259,14 @@ func TestMarkersOfDeletedTopics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		s := w.sender()
-		m, done := marker(Partition{"gone", 0}, Partition{"t", 9}, Partition{"t", 0})
+		m, done := marker(kafka.TopicPartition{Topic: "gone", Partition: 0}, kafka.TopicPartition{Topic: "t", Partition: 9}, kafka.TopicPartition{Topic: "t", Partition: 0})
 		began := time.Now()
 		s.Send(m)
 		if at := <-done; at != began {
 			t.Fatal("a partition that this instance knew, and that is gone, holds nothing up")
 		}
 		// Another instance may have known a topic that this one is about to hear of.
-		m, done = marker(Partition{"new", 0})
+		m, done = marker(kafka.TopicPartition{Topic: "new", Partition: 0})
 		m.Resumed = true
 		s.Send(m)
 		<-time.After(time.Second)
@@ -274,7 +275,7 @@ func TestMarkersOfDeletedTopics(t *testing.T) {
 		if !slices.Contains(w.written, written{destination{id: 1}, 7, true, "new", 0}) {
 			t.Fatalf("%+v", w.written)
 		}
-		m, done = marker(Partition{"never", 0})
+		m, done = marker(kafka.TopicPartition{Topic: "never", Partition: 0})
 		m.Resumed = true
 		began = time.Now()
 		s.Send(m)
@@ -292,12 +293,12 @@ func TestRefusedMarkers(t *testing.T) {
 		code := errcode.InvalidProducerEpoch
 		w.answer = func(destination, *kmsg.WriteTxnMarkersRequestMarker, string, int32) errcode.Code { return code }
 		s := w.sender()
-		m, done := marker(Partition{"t", 0})
+		m, done := marker(kafka.TopicPartition{Topic: "t", Partition: 0})
 		s.Send(m)
 		<-done
 		code = errcode.TransactionCoordinatorFenced
 		wanted := true
-		m, done = marker(Partition{"t", 0})
+		m, done = marker(kafka.TopicPartition{Topic: "t", Partition: 0})
 		m.Wanted = func() bool { w.mu.Lock(); defer w.mu.Unlock(); return wanted }
 		s.Send(m)
 		<-time.After(time.Minute)
@@ -321,7 +322,7 @@ func TestManyMarkersShareRequests(t *testing.T) {
 		var all sync.WaitGroup
 		s := w.sender()
 		for range 500 {
-			m, _ := marker(Partition{"t", 0}, Partition{"t", 1})
+			m, _ := marker(kafka.TopicPartition{Topic: "t", Partition: 0}, kafka.TopicPartition{Topic: "t", Partition: 1})
 			all.Add(1)
 			m.Done = all.Done
 			s.Send(m)
@@ -338,7 +339,7 @@ func TestCloseDropsWhatIsNotWritten(t *testing.T) {
 		w := newWorld(t)
 		w.broken[destination{id: 1}] = true
 		s := w.sender()
-		m, done := marker(Partition{"t", 0})
+		m, done := marker(kafka.TopicPartition{Topic: "t", Partition: 0})
 		s.Send(m)
 		<-time.After(time.Second)
 		s.Close()

@@ -7,6 +7,7 @@ package offsets
 import (
 	"iter"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
 )
 
@@ -15,12 +16,6 @@ type Value struct {
 	grouprecord.Offset
 	// RecordOffset is where the commit is in the shard's log, -1 before it is durable.
 	RecordOffset int64
-}
-
-// Key is a partition of a topic.
-type Key struct {
-	Topic     string
-	Partition int32
 }
 
 // entry is one partition of a group. The two values differ only while a record that changes it is under way.
@@ -51,7 +46,7 @@ type Table struct {
 
 type pendingKey struct {
 	group string
-	key   Key
+	key   kafka.TopicPartition
 }
 
 // NewTable makes an empty table.
@@ -67,11 +62,11 @@ func NewTable() *Table {
 // Len is the number of durable offsets.
 func (t *Table) Len() int { return t.durable }
 
-func (t *Table) find(group string, k Key) *entry {
+func (t *Table) find(group string, k kafka.TopicPartition) *entry {
 	return t.groups[group][k.Topic][k.Partition]
 }
 
-func (t *Table) findOrMake(group string, k Key) *entry {
+func (t *Table) findOrMake(group string, k kafka.TopicPartition) *entry {
 	g := t.groups[group]
 	if g == nil {
 		g = groupOffsets{}
@@ -91,7 +86,7 @@ func (t *Table) findOrMake(group string, k Key) *entry {
 }
 
 // tidy drops an entry that says nothing any more.
-func (t *Table) tidy(group string, k Key, e *entry) {
+func (t *Table) tidy(group string, k kafka.TopicPartition, e *entry) {
 	if e.newest != nil || e.durable != nil || e.underWay > 0 {
 		return
 	}
@@ -106,14 +101,14 @@ func (t *Table) tidy(group string, k Key, e *entry) {
 }
 
 // Set changes the newest value; nil deletes it. Commit or Revert follows.
-func (t *Table) Set(group string, k Key, v *Value) {
+func (t *Table) Set(group string, k kafka.TopicPartition, v *Value) {
 	e := t.findOrMake(group, k)
 	e.newest = v
 	e.underWay++
 }
 
 // Commit makes a value, which Set has set before, the durable one; nil deletes it.
-func (t *Table) Commit(group string, k Key, v *Value) {
+func (t *Table) Commit(group string, k kafka.TopicPartition, v *Value) {
 	e := t.findOrMake(group, k)
 	e.underWay = max(e.underWay-1, 0)
 	t.makeDurable(e, v)
@@ -131,7 +126,7 @@ func (t *Table) makeDurable(e *entry, v *Value) {
 }
 
 // Revert takes a Set back and makes the durable value the newest again.
-func (t *Table) Revert(group string, k Key) {
+func (t *Table) Revert(group string, k kafka.TopicPartition) {
 	if e := t.find(group, k); e != nil {
 		e.newest = e.durable
 		e.underWay = max(e.underWay-1, 0)
@@ -140,7 +135,7 @@ func (t *Table) Revert(group string, k Key) {
 }
 
 // Newest is the newest value, nil when there is none.
-func (t *Table) Newest(group string, k Key) *Value {
+func (t *Table) Newest(group string, k kafka.TopicPartition) *Value {
 	if e := t.find(group, k); e != nil {
 		return e.newest
 	}
@@ -148,7 +143,7 @@ func (t *Table) Newest(group string, k Key) *Value {
 }
 
 // Durable is the durable value, nil when there is none.
-func (t *Table) Durable(group string, k Key) *Value {
+func (t *Table) Durable(group string, k kafka.TopicPartition) *Value {
 	if e := t.find(group, k); e != nil {
 		return e.durable
 	}
@@ -164,20 +159,20 @@ func (t *Table) Has(group string) bool {
 }
 
 // AllNewest are a group's offsets by the newest view, in no order. The table must not change meanwhile.
-func (t *Table) AllNewest(group string) iter.Seq2[Key, *Value] {
+func (t *Table) AllNewest(group string) iter.Seq2[kafka.TopicPartition, *Value] {
 	return t.all(group, func(e *entry) *Value { return e.newest })
 }
 
 // AllDurable are a group's offsets by the durable view, in no order. The table must not change meanwhile.
-func (t *Table) AllDurable(group string) iter.Seq2[Key, *Value] {
+func (t *Table) AllDurable(group string) iter.Seq2[kafka.TopicPartition, *Value] {
 	return t.all(group, func(e *entry) *Value { return e.durable })
 }
 
-func (t *Table) all(group string, view func(*entry) *Value) iter.Seq2[Key, *Value] {
-	return func(yield func(Key, *Value) bool) {
+func (t *Table) all(group string, view func(*entry) *Value) iter.Seq2[kafka.TopicPartition, *Value] {
+	return func(yield func(kafka.TopicPartition, *Value) bool) {
 		for topic, partitions := range t.groups[group] {
 			for p, e := range partitions {
-				if v := view(e); v != nil && !yield(Key{topic, p}, v) {
+				if v := view(e); v != nil && !yield(kafka.TopicPartition{Topic: topic, Partition: p}, v) {
 					return
 				}
 			}

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"chancery.example/chancery.git/services/kafka"
 )
 
 // TestTable compares with two plain maps: one for each view.
@@ -11,7 +13,7 @@ func TestTable(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		type key struct {
 			group string
-			Key
+			Key   kafka.TopicPartition
 		}
 		table := NewTable()
 		newest, durable := map[key]*Value{}, map[key]*Value{}
@@ -32,7 +34,7 @@ func TestTable(t *testing.T) {
 			case 0, 1:
 				c := change{key: key{
 					rapid.SampledFrom([]string{"g", "h"}).Draw(t, "group"),
-					Key{rapid.SampledFrom([]string{"t", "u"}).Draw(t, "topic"), rapid.Int32Range(0, 2).Draw(t, "partition")},
+					kafka.TopicPartition{rapid.SampledFrom([]string{"t", "u"}).Draw(t, "topic"), rapid.Int32Range(0, 2).Draw(t, "partition")},
 				}}
 				if rapid.Bool().Draw(t, "value") {
 					c.v = &Value{}

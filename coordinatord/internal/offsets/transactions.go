@@ -1,9 +1,13 @@
 package offsets
 
-import "iter"
+import (
+	"iter"
+
+	"chancery.example/chancery.git/services/kafka"
+)
 
 // AddPending adds the offset that a transaction of a producer will commit, and gives the one that it replaces; nil for none.
-func (t *Table) AddPending(producerID int64, group string, k Key, v *Value) *Value {
+func (t *Table) AddPending(producerID int64, group string, k kafka.TopicPartition, v *Value) *Value {
 	key := pendingKey{group, k}
 	offsets := t.pending[producerID]
 	if offsets == nil {
@@ -19,7 +23,7 @@ func (t *Table) AddPending(producerID int64, group string, k Key, v *Value) *Val
 }
 
 // RestorePending takes back an AddPending that gave before. What was added later must have been taken back.
-func (t *Table) RestorePending(producerID int64, group string, k Key, before *Value) {
+func (t *Table) RestorePending(producerID int64, group string, k kafka.TopicPartition, before *Value) {
 	key := pendingKey{group, k}
 	offsets := t.pending[producerID]
 	if offsets[key] == nil {
@@ -41,7 +45,7 @@ func (t *Table) forgetPending(producerID int64, key pendingKey) {
 
 // DropPending forgets what open transactions have for a partition, because its offset was deleted after them. What they get
 // later, and is not durable yet, stays.
-func (t *Table) DropPending(group string, k Key) {
+func (t *Table) DropPending(group string, k kafka.TopicPartition) {
 	key := pendingKey{group, k}
 	if t.open[key] == 0 {
 		return
@@ -109,7 +113,7 @@ func (t *Table) close(key pendingKey) {
 }
 
 // IsOpen says whether a transaction that has not ended has an offset for a partition.
-func (t *Table) IsOpen(group string, k Key) bool {
+func (t *Table) IsOpen(group string, k kafka.TopicPartition) bool {
 	return len(t.open) > 0 && t.open[pendingKey{group, k}] > 0
 }
 
@@ -122,8 +126,8 @@ func (t *Table) HasOpen(group string) bool {
 }
 
 // AllOpen are the partitions of a group for which open transactions have offsets, in no order.
-func (t *Table) AllOpen(group string) iter.Seq[Key] {
-	return func(yield func(Key) bool) {
+func (t *Table) AllOpen(group string) iter.Seq[kafka.TopicPartition] {
+	return func(yield func(kafka.TopicPartition) bool) {
 		for key := range t.open {
 			if key.group == group && !yield(key.key) {
 				return
@@ -134,7 +138,7 @@ func (t *Table) AllOpen(group string) iter.Seq[Key] {
 
 // Having are the partitions of groups with an offset of which something holds, be it the newest or that of a transaction that has
 // not ended. Each comes once, in no order.
-func (t *Table) Having(holds func(topic string, v *Value) bool) iter.Seq2[string, Key] {
+func (t *Table) Having(holds func(topic string, v *Value) bool) iter.Seq2[string, kafka.TopicPartition] {
 	found := map[pendingKey]struct{}{}
 	look := func(offsets map[pendingKey]*Value) {
 		for key, v := range offsets {
@@ -156,7 +160,7 @@ func (t *Table) Having(holds func(topic string, v *Value) bool) iter.Seq2[string
 	for e := range t.endings {
 		look(e.offsets)
 	}
-	return func(yield func(string, Key) bool) {
+	return func(yield func(string, kafka.TopicPartition) bool) {
 		for key := range found {
 			if !yield(key.group, key.key) {
 				return

@@ -3,6 +3,7 @@ package txn
 import (
 	"regexp"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
@@ -40,7 +41,7 @@ type InitReply struct {
 type Add struct {
 	ID         string
 	Producer   Producer
-	Partitions []Partition
+	Partitions []kafka.TopicPartition
 	// Version is the transaction.version by which the client speaks.
 	Version int16
 }
@@ -49,7 +50,7 @@ type Add struct {
 type Verify struct {
 	ID         string
 	Producer   Producer
-	Partitions []Partition
+	Partitions []kafka.TopicPartition
 }
 
 // VerifyReply has a code for the whole question, or else one for each partition in the order of the command.

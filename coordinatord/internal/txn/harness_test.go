@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/statemachine/machinetest"
@@ -97,7 +98,7 @@ func (w *world) addTo(p Producer, version int16, partitions ...int32) errcode.Co
 	w.T.Helper()
 	c := &Add{ID: "tx", Producer: p, Version: version}
 	for _, n := range partitions {
-		c.Partitions = append(c.Partitions, Partition{"t", n})
+		c.Partitions = append(c.Partitions, kafka.TopicPartition{Topic: "t", Partition: n})
 	}
 	return reply[errcode.Code](w, w.Do(c))
 }

@@ -10,6 +10,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
@@ -49,7 +50,7 @@ func TestVerify(t *testing.T) {
 	ask := func(p Producer, partitions ...int32) VerifyReply {
 		c := &Verify{ID: "tx", Producer: p}
 		for _, n := range partitions {
-			c.Partitions = append(c.Partitions, Partition{"t", n})
+			c.Partitions = append(c.Partitions, kafka.TopicPartition{Topic: "t", Partition: n})
 		}
 		return reply[VerifyReply](w, w.Do(c))
 	}
@@ -82,8 +83,8 @@ func TestAnswersWaitForTheLog(t *testing.T) {
 	w := newWorld(t)
 	p := w.begin()
 	w.Manual = true
-	add := w.Do(&Add{ID: "tx", Producer: p, Partitions: []Partition{{"t", 0}}})
-	verify := w.Do(&Verify{ID: "tx", Producer: p, Partitions: []Partition{{"t", 0}}})
+	add := w.Do(&Add{ID: "tx", Producer: p, Partitions: []kafka.TopicPartition{{"t", 0}}})
+	verify := w.Do(&Verify{ID: "tx", Producer: p, Partitions: []kafka.TopicPartition{{"t", 0}}})
 	end := w.Do(&End{ID: "tx", Producer: p, Commit: true, NewProducerID: none})
 	for _, ticket := range []Ticket{add, verify, end} {
 		w.Silent(ticket)
@@ -98,7 +99,7 @@ func TestAnswersWaitForTheLog(t *testing.T) {
 	}
 	w.Manual = false
 	w.mustAdd(p, 0, 1)
-	if s := w.state(Ongoing); !maps.Equal(s.Partitions, map[Partition]struct{}{{"t", 1}: {}}) {
+	if s := w.state(Ongoing); !maps.Equal(s.Partitions, map[kafka.TopicPartition]struct{}{{"t", 1}: {}}) {
 		t.Fatalf("%+v", s)
 	}
 }
@@ -184,7 +185,7 @@ func TestTimeOut(t *testing.T) {
 
 func TestTimeOutWithTheLastEpochNeedsAProducerID(t *testing.T) {
 	w := newWorld(t)
-	w.put(Transaction{ProducerID: 5, Epoch: 32766, State: Ongoing, StartMs: w.Now.UnixMilli(), Partitions: map[Partition]struct{}{{"t", 0}: {}}})
+	w.put(Transaction{ProducerID: 5, Epoch: 32766, State: Ongoing, StartMs: w.Now.UnixMilli(), Partitions: map[kafka.TopicPartition]struct{}{{"t", 0}: {}}})
 	w.After(71 * time.Second)
 	c := w.abandoned[0]
 	if r := reply[EndReply](w, w.Do(&c)); !r.NeedsID {
@@ -206,7 +207,7 @@ func TestTimeOutWithTheLastEpochNeedsAProducerID(t *testing.T) {
 func TestLateAbortAfterATimeOut(t *testing.T) {
 	for _, epoch := range []int16{3, 32766} {
 		w := newWorld(t)
-		w.put(Transaction{ProducerID: 5, Epoch: epoch, State: Ongoing, ClientVersion: 2, StartMs: w.Now.UnixMilli(), Partitions: map[Partition]struct{}{{"t", 0}: {}}})
+		w.put(Transaction{ProducerID: 5, Epoch: epoch, State: Ongoing, ClientVersion: 2, StartMs: w.Now.UnixMilli(), Partitions: map[kafka.TopicPartition]struct{}{{"t", 0}: {}}})
 		w.After(71 * time.Second)
 		c := w.abandoned[0]
 		c.NewProducerID = 77
@@ -235,7 +236,7 @@ func TestIDsExpire(t *testing.T) {
 	w := newWorld(t)
 	p := w.begin()
 	w.mustAdd(p, 0, 0)
-	w.put(Transaction{ProducerID: p.ID, Epoch: p.Epoch, State: Ongoing, TimeoutMs: noTimeout, StartMs: w.Now.UnixMilli(), UpdatedMs: w.Now.UnixMilli(), Partitions: map[Partition]struct{}{{"t", 0}: {}}})
+	w.put(Transaction{ProducerID: p.ID, Epoch: p.Epoch, State: Ongoing, TimeoutMs: noTimeout, StartMs: w.Now.UnixMilli(), UpdatedMs: w.Now.UnixMilli(), Partitions: map[kafka.TopicPartition]struct{}{{"t", 0}: {}}})
 	w.After(48 * time.Hour)
 	w.state(Ongoing)
 	if len(w.abandoned) != 0 {
@@ -273,7 +274,7 @@ func TestStatesThatExpire(t *testing.T) {
 			began := w.Now
 			tx := Transaction{ProducerID: p.ID, Epoch: p.Epoch, State: state, TimeoutMs: noTimeout, StartMs: began.UnixMilli(), UpdatedMs: began.UnixMilli()}
 			if !expires {
-				tx.Partitions = map[Partition]struct{}{{"t", 0}: {}}
+				tx.Partitions = map[kafka.TopicPartition]struct{}{{"t", 0}: {}}
 			}
 			w.put(tx)
 			if waits {
@@ -297,7 +298,7 @@ func TestList(t *testing.T) {
 	for i, id := range []string{"a", "ab", "b"} {
 		w.init(Init{ID: id})
 		if i > 0 {
-			w.Do(&Add{ID: id, Producer: Producer{1001 + int64(i), 0}, Partitions: []Partition{{"t", 0}}})
+			w.Do(&Add{ID: id, Producer: Producer{1001 + int64(i), 0}, Partitions: []kafka.TopicPartition{{"t", 0}}})
 		}
 	}
 	w.Now = w.Now.Add(5 * time.Second)
@@ -358,9 +359,9 @@ func TestRecords(t *testing.T) {
 		if x.State != Empty {
 			for range rapid.IntRange(0, 5).Draw(rt, "partitions") {
 				if x.Partitions == nil {
-					x.Partitions = map[Partition]struct{}{}
+					x.Partitions = map[kafka.TopicPartition]struct{}{}
 				}
-				x.Partitions[Partition{rapid.String().Draw(rt, "topic"), rapid.Int32().Draw(rt, "partition")}] = struct{}{}
+				x.Partitions[kafka.TopicPartition{rapid.String().Draw(rt, "topic"), rapid.Int32().Draw(rt, "partition")}] = struct{}{}
 			}
 		}
 		bytes, at, ok := Codec{}.Encode([]byte("before"), r)
@@ -451,7 +452,7 @@ func TestEveryProducerHasItsTransactionsForItself(t *testing.T) {
 			case 1, 2, 3:
 				if len(producers) > 0 {
 					p := rapid.SampledFrom(producers).Draw(rt, "producer")
-					w.Do(&Add{ID: "tx", Producer: p, Version: version, Partitions: []Partition{{"t", rapid.Int32Range(0, 2).Draw(rt, "partition")}}})
+					w.Do(&Add{ID: "tx", Producer: p, Version: version, Partitions: []kafka.TopicPartition{{"t", rapid.Int32Range(0, 2).Draw(rt, "partition")}}})
 				}
 			case 4:
 				if len(producers) > 0 {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
@@ -52,7 +53,7 @@ func (Codec) Encode(dst []byte, r *Record) (out []byte, valueAt int, hasValue bo
 }
 
 // topicsOf is the partitions sorted, and never null: Kafka reads null only where the state is Empty.
-func topicsOf(partitions map[Partition]struct{}) []kmsg.TxnMetadataValueTopic {
+func topicsOf(partitions map[kafka.TopicPartition]struct{}) []kmsg.TxnMetadataValueTopic {
 	topics := []kmsg.TxnMetadataValueTopic{}
 	for _, p := range sorted(partitions) {
 		n := len(topics)
@@ -67,12 +68,12 @@ func topicsOf(partitions map[Partition]struct{}) []kmsg.TxnMetadataValueTopic {
 	return topics
 }
 
-func sorted(partitions map[Partition]struct{}) []Partition {
-	list := make([]Partition, 0, len(partitions))
+func sorted(partitions map[kafka.TopicPartition]struct{}) []kafka.TopicPartition {
+	list := make([]kafka.TopicPartition, 0, len(partitions))
 	for p := range partitions {
 		list = append(list, p)
 	}
-	slices.SortFunc(list, func(a, b Partition) int {
+	slices.SortFunc(list, func(a, b kafka.TopicPartition) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	return list
@@ -136,9 +137,9 @@ func decodeValue(id string, value []byte) (*Transaction, error) {
 	for i := range v.Topics {
 		for _, p := range v.Topics[i].Partitions {
 			if t.Partitions == nil {
-				t.Partitions = map[Partition]struct{}{}
+				t.Partitions = map[kafka.TopicPartition]struct{}{}
 			}
-			t.Partitions[Partition{v.Topics[i].Topic, p}] = struct{}{}
+			t.Partitions[kafka.TopicPartition{Topic: v.Topics[i].Topic, Partition: p}] = struct{}{}
 		}
 	}
 	return t, nil

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"math"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
@@ -47,12 +48,6 @@ func (s State) ending() bool { return s == PrepareCommit || s == PrepareAbort }
 // expires says that the transactional id may be forgotten in this state.
 func (s State) expires() bool { return s == Empty || s == CompleteCommit || s == CompleteAbort }
 
-// Partition is a partition by its topic's name.
-type Partition struct {
-	Topic     string
-	Partition int32
-}
-
 // Transaction is what is known of a transactional id. It is immutable: each transition makes another one.
 type Transaction struct {
 	ID         string
@@ -65,7 +60,7 @@ type Transaction struct {
 	LastEpoch  int16
 	TimeoutMs  int32
 	State      State
-	Partitions map[Partition]struct{}
+	Partitions map[kafka.TopicPartition]struct{}
 	// StartMs is when the transaction began, -1 for none; UpdatedMs is when anything changed.
 	StartMs, UpdatedMs int64
 	// ClientVersion is the transaction.version by which the client speaks.
@@ -108,14 +103,14 @@ func (t *Transaction) initialized(producerID int64, epoch, lastEpoch int16, time
 }
 
 // added is the state with more partitions in the transaction.
-func (t *Transaction) added(partitions []Partition, clientVersion int16, nowMs int64) *Transaction {
+func (t *Transaction) added(partitions []kafka.TopicPartition, clientVersion int16, nowMs int64) *Transaction {
 	n := t.next(Ongoing, nowMs)
 	n.Partitions = maps.Clone(t.Partitions)
 	if t.State != Ongoing {
 		n.StartMs, n.Partitions = nowMs, nil
 	}
 	if n.Partitions == nil {
-		n.Partitions = make(map[Partition]struct{}, len(partitions))
+		n.Partitions = make(map[kafka.TopicPartition]struct{}, len(partitions))
 	}
 	for _, p := range partitions {
 		n.Partitions[p] = struct{}{}
@@ -125,7 +120,7 @@ func (t *Transaction) added(partitions []Partition, clientVersion int16, nowMs i
 }
 
 // has says whether all these partitions are in the transaction.
-func (t *Transaction) has(partitions []Partition) bool {
+func (t *Transaction) has(partitions []kafka.TopicPartition) bool {
 	for _, p := range partitions {
 		if _, ok := t.Partitions[p]; !ok {
 			return false
@@ -182,4 +177,4 @@ func (t *Transaction) completed(nowMs int64) *Transaction {
 }
 
 // SortedPartitions are the partitions by topic and number.
-func (t *Transaction) SortedPartitions() []Partition { return sorted(t.Partitions) }
+func (t *Transaction) SortedPartitions() []kafka.TopicPartition { return sorted(t.Partitions) }

@@ -307,7 +307,7 @@ const file_common_v1_common_proto_rawDesc = "" +
 	"KafkaError\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\x05R\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12!\n" +
-	"\fhint_address\x18\x03 \x01(\tR\vhintAddressB#Z!chancery/proto/common/v1;commonv1b\x06proto3"
+	"\fhint_address\x18\x03 \x01(\tR\vhintAddressB8Z6chancery.example/chancery.git/proto/common/v1;commonv1b\x06proto3"
 
 var (
 	file_common_v1_common_proto_rawDescOnce sync.Once

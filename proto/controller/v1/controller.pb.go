@@ -1298,7 +1298,7 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\x10ServiceHeartbeat\x12/.chancery.controller.v1.ServiceHeartbeatRequest\x1a0.chancery.controller.v1.ServiceHeartbeatResponse\x12s\n" +
 	"\x0eFollowMetadata\x12-.chancery.controller.v1.FollowMetadataRequest\x1a..chancery.controller.v1.FollowMetadataResponse(\x010\x01\x12c\n" +
 	"\n" +
-	"JoinQuorum\x12).chancery.controller.v1.JoinQuorumRequest\x1a*.chancery.controller.v1.JoinQuorumResponseB+Z)chancery/proto/controller/v1;controllerv1b\x06proto3"
+	"JoinQuorum\x12).chancery.controller.v1.JoinQuorumRequest\x1a*.chancery.controller.v1.JoinQuorumResponseB@Z>chancery.example/chancery.git/proto/controller/v1;controllerv1b\x06proto3"
 
 var (
 	file_controller_v1_controller_proto_rawDescOnce sync.Once

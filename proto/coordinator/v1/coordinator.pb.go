@@ -207,7 +207,7 @@ const file_coordinator_v1_coordinator_proto_rawDesc = "" +
 	"\x10SHARD_KIND_SHARE\x10\x03\x12\x19\n" +
 	"\x15SHARD_KIND_REMOTE_LOG\x10\x042h\n" +
 	"\vCoordinator\x12Y\n" +
-	"\x06Handle\x12&.chancery.coordinator.v1.HandleRequest\x1a'.chancery.coordinator.v1.HandleResponseB-Z+chancery/proto/coordinator/v1;coordinatorv1b\x06proto3"
+	"\x06Handle\x12&.chancery.coordinator.v1.HandleRequest\x1a'.chancery.coordinator.v1.HandleResponseBBZ@chancery.example/chancery.git/proto/coordinator/v1;coordinatorv1b\x06proto3"
 
 var (
 	file_coordinator_v1_coordinator_proto_rawDescOnce sync.Once

@@ -3509,7 +3509,7 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\n" +
 	"UpdateTier\x12&.chancery.storage.v1.UpdateTierRequest\x1a'.chancery.storage.v1.UpdateTierResponse\x12l\n" +
 	"\x0fDescribeSegment\x12+.chancery.storage.v1.DescribeSegmentRequest\x1a,.chancery.storage.v1.DescribeSegmentResponse\x12`\n" +
-	"\vReadSegment\x12'.chancery.storage.v1.ReadSegmentRequest\x1a(.chancery.storage.v1.ReadSegmentResponseB%Z#chancery/proto/storage/v1;storagev1b\x06proto3"
+	"\vReadSegment\x12'.chancery.storage.v1.ReadSegmentRequest\x1a(.chancery.storage.v1.ReadSegmentResponseB:Z8chancery.example/chancery.git/proto/storage/v1;storagev1b\x06proto3"
 
 var (
 	file_storage_v1_storage_proto_rawDescOnce sync.Once

@@ -482,7 +482,7 @@ const file_tiering_v1_tiering_proto_rawDesc = "" +
 	"\aTiering\x12K\n" +
 	"\x04Read\x12 .chancery.tiering.v1.ReadRequest\x1a!.chancery.tiering.v1.ReadResponse\x12]\n" +
 	"\n" +
-	"FindOffset\x12&.chancery.tiering.v1.FindOffsetRequest\x1a'.chancery.tiering.v1.FindOffsetResponseB%Z#chancery/proto/tiering/v1;tieringv1b\x06proto3"
+	"FindOffset\x12&.chancery.tiering.v1.FindOffsetRequest\x1a'.chancery.tiering.v1.FindOffsetResponseB:Z8chancery.example/chancery.git/proto/tiering/v1;tieringv1b\x06proto3"
 
 var (
 	file_tiering_v1_tiering_proto_rawDescOnce sync.Once

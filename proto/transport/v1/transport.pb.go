@@ -288,7 +288,7 @@ const file_transport_v1_transport_proto_rawDesc = "" +
 	"\x06status\x18\x03 \x01(\fR\x06status\x12\x18\n" +
 	"\arefused\x18\x04 \x01(\bR\arefused2Y\n" +
 	"\x05Calls\x12P\n" +
-	"\x05Carry\x12 .chancery.transport.v1.CallFrame\x1a!.chancery.transport.v1.ReplyFrame(\x010\x01B)Z'chancery/proto/transport/v1;transportv1b\x06proto3"
+	"\x05Carry\x12 .chancery.transport.v1.CallFrame\x1a!.chancery.transport.v1.ReplyFrame(\x010\x01B>Z<chancery.example/chancery.git/proto/transport/v1;transportv1b\x06proto3"
 
 var (
 	file_transport_v1_transport_proto_rawDescOnce sync.Once

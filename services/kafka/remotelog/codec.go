@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/fieldcodec"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
@@ -60,22 +61,22 @@ func Decode(b []byte) (Record, error) {
 	return r, nil
 }
 
-func epochs(c *fieldcodec.Codec, v *[]EpochStart) {
-	fieldcodec.Array(c, v, 13, func(c *fieldcodec.Codec, e *EpochStart) {
+func epochs(c *fieldcodec.Codec, v *[]kafka.EpochStart) {
+	fieldcodec.Array(c, v, 13, func(c *fieldcodec.Codec, e *kafka.EpochStart) {
 		c.Int32(&e.Epoch)
 		c.Int64(&e.StartOffset)
 		c.Tags()
 	})
 }
 
-func topicPartition(c *fieldcodec.Codec, topic *string, p *Partition) {
+func topicPartition(c *fieldcodec.Codec, topic *string, p *kafka.TopicIDPartition) {
 	c.String(topic)
 	c.UUID(&p.TopicID)
 	c.Int32(&p.Partition)
 	c.Tags()
 }
 
-func segmentID(c *fieldcodec.Codec, topic *string, p *Partition, id *uuid.UUID) {
+func segmentID(c *fieldcodec.Codec, topic *string, p *kafka.TopicIDPartition, id *uuid.UUID) {
 	topicPartition(c, topic, p)
 	c.UUID(id)
 	c.Tags()

@@ -7,21 +7,10 @@ package remotelog
 import (
 	"fmt"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/fieldcodec"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
-
-// Partition names a user partition.
-type Partition struct {
-	TopicID   uuid.UUID
-	Partition int32
-}
-
-// EpochStart is a leader epoch and the offset of its first record.
-type EpochStart struct {
-	Epoch       int32
-	StartOffset int64
-}
 
 // SegmentState is how far a remote segment is in its life.
 type SegmentState int8
@@ -80,7 +69,7 @@ func (s DeleteState) String() string {
 // Record is a record of the topic: *Segment, *SegmentUpdate or *PartitionDelete. Records are not changed once they are made.
 type Record interface {
 	// Of is the partition that the record is about.
-	Of() Partition
+	Of() kafka.TopicIDPartition
 	fields(c *fieldcodec.Codec)
 	recordType() uint32
 }
@@ -88,14 +77,14 @@ type Record interface {
 // Segment begins the life of a remote segment.
 type Segment struct {
 	Topic     string
-	Partition Partition
+	Partition kafka.TopicIDPartition
 	ID        uuid.UUID
 	// StartOffset and EndOffset are those of the first and the last record.
 	StartOffset, EndOffset int64
 	BrokerID               int32
 	MaxTimestampMs         int64
 	EventTimestampMs       int64
-	LeaderEpochs           []EpochStart
+	LeaderEpochs           []kafka.EpochStart
 	SizeBytes              int32
 	// CustomMetadata is what the store wants to be told again; nil for null.
 	CustomMetadata []byte
@@ -105,12 +94,12 @@ type Segment struct {
 }
 
 // Of is the segment's partition.
-func (s *Segment) Of() Partition { return s.Partition }
+func (s *Segment) Of() kafka.TopicIDPartition { return s.Partition }
 
 // SegmentUpdate moves a segment on in its life.
 type SegmentUpdate struct {
 	Topic            string
-	Partition        Partition
+	Partition        kafka.TopicIDPartition
 	ID               uuid.UUID
 	BrokerID         int32
 	EventTimestampMs int64
@@ -119,19 +108,19 @@ type SegmentUpdate struct {
 }
 
 // Of is the segment's partition.
-func (u *SegmentUpdate) Of() Partition { return u.Partition }
+func (u *SegmentUpdate) Of() kafka.TopicIDPartition { return u.Partition }
 
 // PartitionDelete says that everything remote of a partition is to go, or has gone.
 type PartitionDelete struct {
 	Topic            string
-	Partition        Partition
+	Partition        kafka.TopicIDPartition
 	BrokerID         int32
 	EventTimestampMs int64
 	State            DeleteState
 }
 
 // Of is the partition.
-func (d *PartitionDelete) Of() Partition { return d.Partition }
+func (d *PartitionDelete) Of() kafka.TopicIDPartition { return d.Partition }
 
 // The types of records. Snapshots are in files of Kafka's only, never in the topic.
 const (

@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -19,7 +20,7 @@ func genUUID(t *rapid.T) uuid.UUID {
 }
 
 func genRecord(t *rapid.T) Record {
-	p := Partition{TopicID: genUUID(t), Partition: rapid.Int32().Draw(t, "partition")}
+	p := kafka.TopicIDPartition{TopicID: genUUID(t), Partition: rapid.Int32().Draw(t, "partition")}
 	topic := rapid.String().Draw(t, "topic")
 	var custom []byte
 	if rapid.Bool().Draw(t, "custom") {
@@ -34,7 +35,7 @@ func genRecord(t *rapid.T) Record {
 			TxnIndexEmpty: rapid.Bool().Draw(t, "empty"),
 		}
 		for range rapid.IntRange(0, 5).Draw(t, "epochs") {
-			s.LeaderEpochs = append(s.LeaderEpochs, EpochStart{rapid.Int32().Draw(t, "epoch"), rapid.Int64().Draw(t, "offset")})
+			s.LeaderEpochs = append(s.LeaderEpochs, kafka.EpochStart{rapid.Int32().Draw(t, "epoch"), rapid.Int64().Draw(t, "offset")})
 		}
 		return s
 	case 1:
@@ -66,15 +67,15 @@ func TestBytes(t *testing.T) {
 		"010000" + "0274" + hex.EncodeToString(id[:]) + "00000003" + "00" + hex.EncodeToString(id[:]) + "00" +
 			"0000000000000005" + "0000000000000009" + "00000001" + "0000000000000007" + "0000000000000008" +
 			"02" + "00000002" + "0000000000000005" + "00" + "00000064" + "00" + "00" + "01000101": &Segment{
-			Topic: "t", Partition: Partition{id, 3}, ID: id, StartOffset: 5, EndOffset: 9, BrokerID: 1, MaxTimestampMs: 7, EventTimestampMs: 8,
-			LeaderEpochs: []EpochStart{{2, 5}}, SizeBytes: 100, TxnIndexEmpty: true,
+			Topic: "t", Partition: kafka.TopicIDPartition{TopicID: id, Partition: 3}, ID: id, StartOffset: 5, EndOffset: 9, BrokerID: 1, MaxTimestampMs: 7, EventTimestampMs: 8,
+			LeaderEpochs: []kafka.EpochStart{{2, 5}}, SizeBytes: 100, TxnIndexEmpty: true,
 		},
 		"010100" + "0274" + hex.EncodeToString(id[:]) + "00000003" + "00" + hex.EncodeToString(id[:]) + "00" +
 			"00000001" + "0000000000000008" + "03abcd" + "01" + "00": &SegmentUpdate{
-			Topic: "t", Partition: Partition{id, 3}, ID: id, BrokerID: 1, EventTimestampMs: 8, CustomMetadata: []byte{0xab, 0xcd}, State: CopyFinished,
+			Topic: "t", Partition: kafka.TopicIDPartition{TopicID: id, Partition: 3}, ID: id, BrokerID: 1, EventTimestampMs: 8, CustomMetadata: []byte{0xab, 0xcd}, State: CopyFinished,
 		},
 		"010200" + "0274" + hex.EncodeToString(id[:]) + "00000003" + "00" + "00000001" + "0000000000000008" + "02" + "00": &PartitionDelete{
-			Topic: "t", Partition: Partition{id, 3}, BrokerID: 1, EventTimestampMs: 8, State: PartitionFinished,
+			Topic: "t", Partition: kafka.TopicIDPartition{TopicID: id, Partition: 3}, BrokerID: 1, EventTimestampMs: 8, State: PartitionFinished,
 		},
 	} {
 		if got := hex.EncodeToString(Append(nil, r)); got != want {
@@ -100,7 +101,7 @@ func TestMayFollow(t *testing.T) {
 
 func FuzzDecode(f *testing.F) {
 	id := uuid.Random()
-	f.Add(Append(nil, &Segment{Topic: "t", ID: id, LeaderEpochs: []EpochStart{{1, 2}}, TxnIndexEmpty: true, CustomMetadata: []byte("x")}))
+	f.Add(Append(nil, &Segment{Topic: "t", ID: id, LeaderEpochs: []kafka.EpochStart{{1, 2}}, TxnIndexEmpty: true, CustomMetadata: []byte("x")}))
 	f.Add(Append(nil, &SegmentUpdate{Topic: "t", ID: id}))
 	f.Add(Append(nil, &PartitionDelete{Topic: "t"}))
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -3,17 +3,12 @@ package objectstore
 import (
 	"io"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // BlockBytes is the size of the blocks of a segment that have a checksum each. The last block of a segment may be shorter.
 const BlockBytes = 1 << 20
-
-// EpochStart is where a leader epoch begins in a partition.
-type EpochStart struct {
-	Epoch       int32
-	StartOffset int64
-}
 
 // SegmentMetadata describes a remote segment, as the records of __remote_log_metadata do. A manager takes all it needs
 // from here, so that a read needs no other request.
@@ -32,7 +27,7 @@ type SegmentMetadata struct {
 	// SizeBytes is the length of the log file.
 	SizeBytes int64
 	// LeaderEpochs are the epochs of the segment, each with where it begins; the first begins at or before BaseOffset.
-	LeaderEpochs []EpochStart
+	LeaderEpochs []kafka.EpochStart
 	// TxnIndexEmpty says that no aborted transaction ends in the segment, which saves reading its index.
 	TxnIndexEmpty bool
 	// Custom is what CopyLogSegmentData returned; nil while the copy is not finished.
@@ -71,7 +66,7 @@ type Indexes struct {
 	// Transaction is the .txnindex file: 34 bytes per entry; empty when no transaction was aborted.
 	Transaction []byte
 	// LeaderEpochs are the partition's epochs up to the segment's end.
-	LeaderEpochs []EpochStart
+	LeaderEpochs []kafka.EpochStart
 	// BlockCRCs are the CRC-32C of each block of BlockBytes of the log.
 	BlockCRCs []uint32
 	// SegmentCRC is the CRC-32C of the log.

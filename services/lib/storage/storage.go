@@ -10,6 +10,7 @@ import (
 	"context"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
@@ -186,13 +187,7 @@ type FetchSession struct {
 	// request is under way at a time.
 	Epoch int32
 	// Forgotten are partitions that leave the session.
-	Forgotten []PartitionKey
-}
-
-// PartitionKey names a partition.
-type PartitionKey struct {
-	TopicID   uuid.UUID
-	Partition int32
+	Forgotten []kafka.TopicIDPartition
 }
 
 // FetchPartition says where to read in one partition.
@@ -265,12 +260,6 @@ type AbortedTransaction struct {
 type EpochEndOffset struct {
 	Epoch     int32
 	EndOffset int64
-}
-
-// EpochStart is a leader epoch and the offset of its first record.
-type EpochStart struct {
-	Epoch       int32
-	StartOffset int64
 }
 
 // NoDivergence is the EpochEndOffset that says nothing.

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -217,7 +218,7 @@ func TestBulkLeavesTheSmallLane(t *testing.T) {
 		defer got.accept()
 	}
 	f.client.appends.mu.Lock()
-	if lane := f.client.appends.pins[partitionKey{topic, 0}].lane; lane == f.client.appends.lanes[0] {
+	if lane := f.client.appends.pins[kafka.TopicIDPartition{TopicID: topic, Partition: 0}].lane; lane == f.client.appends.lanes[0] {
 		t.Error("the partition is still on the small lane")
 	}
 	f.client.appends.mu.Unlock()

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
@@ -23,12 +23,7 @@ type appender struct {
 	mu     sync.Mutex
 	closed bool
 	// pins has the partitions with unanswered appends.
-	pins map[partitionKey]*pin
-}
-
-type partitionKey struct {
-	topicID   uuid.UUID
-	partition int32
+	pins map[kafka.TopicIDPartition]*pin
 }
 
 // pin ties a partition to a lane while it has unanswered appends there. Invariant: every unanswered append of the
@@ -66,7 +61,7 @@ type answer struct {
 }
 
 func newAppender(lanes []*appendLane, bulkBytes int, logger *slog.Logger) *appender {
-	a := &appender{logger: logger, bulkBytes: bulkBytes, lanes: lanes, pins: map[partitionKey]*pin{}}
+	a := &appender{logger: logger, bulkBytes: bulkBytes, lanes: lanes, pins: map[kafka.TopicIDPartition]*pin{}}
 	for _, lane := range lanes {
 		lane.start(a)
 	}
@@ -200,7 +195,7 @@ func (a *appender) finish(lane *appendLane, p *part, result *storage.AppendResul
 }
 
 // unpin notes an answer for a partition. With the last one the appends that were held move to a bulk lane.
-func (a *appender) unpin(key partitionKey) {
+func (a *appender) unpin(key kafka.TopicIDPartition) {
 	p := a.pins[key]
 	if p.unanswered--; p.unanswered > 0 {
 		return
@@ -305,6 +300,6 @@ func (a *appender) close() {
 	}
 }
 
-func keyOf(p *storage.PartitionAppend) partitionKey {
-	return partitionKey{topicID: p.TopicID, partition: p.Partition}
+func keyOf(p *storage.PartitionAppend) kafka.TopicIDPartition {
+	return kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition}
 }

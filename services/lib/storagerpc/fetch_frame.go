@@ -4,6 +4,7 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/transport"
@@ -129,14 +130,14 @@ func (f *fetchFrame) bytes(field protowire.Number, b []byte) error {
 		copy(f.files.token[:], b)
 	case 14:
 		x := f.session()
-		x.Forgotten = append(x.Forgotten, storage.PartitionKey{})
+		x.Forgotten = append(x.Forgotten, kafka.TopicIDPartition{})
 		return decodeNested(b, (*partitionKeyDecoder)(&x.Forgotten[len(x.Forgotten)-1]))
 	}
 	return nil
 }
 
 // partitionKeyDecoder reads one PartitionKey.
-type partitionKeyDecoder storage.PartitionKey
+type partitionKeyDecoder kafka.TopicIDPartition
 
 func (d *partitionKeyDecoder) number(field protowire.Number, v uint64) error {
 	if field == 2 {

@@ -11,6 +11,7 @@ import (
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -212,7 +213,7 @@ func TestFetchFrameIsTheProtobufMessage(t *testing.T) {
 		if rapid.Bool().Draw(t, "in a session") {
 			x := &storage.FetchSession{ID: max(1, rapid.Uint64().Draw(t, "session")), Epoch: rapid.Int32().Draw(t, "session epoch")}
 			for range rapid.IntRange(0, 3).Draw(t, "forgotten") {
-				x.Forgotten = append(x.Forgotten, storage.PartitionKey{TopicID: drawID(t), Partition: rapid.Int32().Draw(t, "forgotten partition")})
+				x.Forgotten = append(x.Forgotten, kafka.TopicIDPartition{TopicID: drawID(t), Partition: rapid.Int32().Draw(t, "forgotten partition")})
 			}
 			frame.req.Session = x
 		}

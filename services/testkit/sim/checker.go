@@ -3,6 +3,7 @@ package sim
 import (
 	"slices"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -58,12 +59,12 @@ type checker struct {
 	batches   map[int64]*batch
 	nextBatch int64
 	nextPID   int64
-	truths    map[simulation.Key]*truth
-	copies    map[int32]map[simulation.Key]*copied
+	truths    map[kafka.TopicIDPartition]*truth
+	copies    map[int32]map[kafka.TopicIDPartition]*copied
 }
 
 func newChecker() checker {
-	return checker{batches: map[int64]*batch{}, truths: map[simulation.Key]*truth{}, copies: map[int32]map[simulation.Key]*copied{}}
+	return checker{batches: map[int64]*batch{}, truths: map[kafka.TopicIDPartition]*truth{}, copies: map[int32]map[kafka.TopicIDPartition]*copied{}}
 }
 
 func (c *checker) newProducerID() int64 {
@@ -77,7 +78,7 @@ func (c *checker) newBatch(b *batch) {
 	c.batches[b.id] = b
 }
 
-func (c *checker) truth(k simulation.Key) *truth {
+func (c *checker) truth(k kafka.TopicIDPartition) *truth {
 	t := c.truths[k]
 	if t == nil {
 		t = &truth{leaders: map[int32]int32{}, unclean: -1}
@@ -92,9 +93,9 @@ func (t *truth) recount() {
 	t.seen, t.sequences, t.anew = map[int64]int64{}, map[int64]int32{}, map[int64]bool{}
 }
 
-func (c *checker) copyOf(node int32, k simulation.Key) *copied {
+func (c *checker) copyOf(node int32, k kafka.TopicIDPartition) *copied {
 	if c.copies[node] == nil {
-		c.copies[node] = map[simulation.Key]*copied{}
+		c.copies[node] = map[kafka.TopicIDPartition]*copied{}
 	}
 	l := c.copies[node][k]
 	if l == nil {
@@ -105,7 +106,7 @@ func (c *checker) copyOf(node int32, k simulation.Key) *copied {
 }
 
 // mayHaveLost says that an election was allowed to lose records of a partition.
-func (c *checker) mayHaveLost(k simulation.Key) bool { return c.truth(k).unclean >= 0 }
+func (c *checker) mayHaveLost(k kafka.TopicIDPartition) bool { return c.truth(k).unclean >= 0 }
 
 // booted says that a node has started: what its logs hold is read when they have been opened.
 func (c *checker) booted(_ *World, n *node) {
@@ -134,7 +135,7 @@ func (c *checker) look(w *World, n *node) {
 	}
 }
 
-func (c *checker) lookAt(w *World, n *node, k simulation.Key, s *simulation.State) {
+func (c *checker) lookAt(w *World, n *node, k kafka.TopicIDPartition, s *simulation.State) {
 	t := c.truth(k)
 	if s.Leads {
 		before, known := t.leaders[s.LeaderEpoch]
@@ -182,7 +183,7 @@ func (c *checker) lookAt(w *World, n *node, k simulation.Key, s *simulation.Stat
 }
 
 // update brings the copy of a log to what the log holds.
-func (c *checker) update(w *World, n *node, k simulation.Key, l *copied, s *simulation.State) bool {
+func (c *checker) update(w *World, n *node, k kafka.TopicIDPartition, l *copied, s *simulation.State) bool {
 	if l.stale {
 		*l = copied{doubtful: l.doubtful}
 	}
@@ -235,7 +236,7 @@ func (l *copied) compare(t *truth) {
 }
 
 // cutTo takes the log of a leader that was elected out of sync for what is committed.
-func (c *checker) cutTo(w *World, k simulation.Key, t *truth, l *copied) {
+func (c *checker) cutTo(w *World, k kafka.TopicIDPartition, t *truth, l *copied) {
 	l.compare(t)
 	w.note("partition %d goes on with %d of %d committed records", k.Partition, l.agrees, len(t.committed))
 	w.report.Unclean++
@@ -259,7 +260,7 @@ func (c *checker) cutTo(w *World, k simulation.Key, t *truth, l *copied) {
 }
 
 // commit takes what a leader's high watermark has passed for committed.
-func (c *checker) commit(w *World, n *node, k simulation.Key, t *truth, l *copied, s *simulation.State) {
+func (c *checker) commit(w *World, n *node, k kafka.TopicIDPartition, t *truth, l *copied, s *simulation.State) {
 	if !s.Leads {
 		w.fail("%s partition %d follows with the high watermark %d; only %d records were committed", n.name, k.Partition, s.HighWatermark, len(t.committed))
 		return
@@ -281,7 +282,7 @@ func (c *checker) commit(w *World, n *node, k simulation.Key, t *truth, l *copie
 	c.holders(w, k, t)
 }
 
-func (c *checker) commitBatch(w *World, k simulation.Key, t *truth, id, offset int64) {
+func (c *checker) commitBatch(w *World, k kafka.TopicIDPartition, t *truth, id, offset int64) {
 	b := c.batches[id]
 	if b == nil || b.key != k {
 		w.fail("partition %d offset %d: nobody has written batch %d there", k.Partition, offset, id)
@@ -307,7 +308,7 @@ func (c *checker) commitBatch(w *World, k simulation.Key, t *truth, id, offset i
 }
 
 // holders sees to it that all who may be elected have all that was committed.
-func (c *checker) holders(w *World, k simulation.Key, t *truth) {
+func (c *checker) holders(w *World, k kafka.TopicIDPartition, t *truth) {
 	p := w.quorum.image.Partition(k.TopicID, k.Partition)
 	if t.cut || p == nil {
 		return
@@ -410,7 +411,7 @@ func (c *checker) metadataChanged(w *World, before *metadata.Image, b metadataBa
 		return
 	}
 	for i, p := range topic.Partitions {
-		k := simulation.Key{TopicID: topic.ID, Partition: int32(i)}
+		k := kafka.TopicIDPartition{TopicID: topic.ID, Partition: int32(i)}
 		t, old := c.truth(k), before.Partition(topic.ID, int32(i))
 		t.elr = slices.DeleteFunc(t.elr, func(id int32) bool { return slices.Contains(restarted, id) })
 		if old == nil || old == p {
@@ -467,7 +468,7 @@ func nextELR(w *World, p *metadata.Partition, eligible []int32) []int32 {
 }
 
 // electedOutOfSync judges an election of a replica that may lack records.
-func (c *checker) electedOutOfSync(w *World, k simulation.Key, t *truth, p *metadata.Partition, eligible []int32) {
+func (c *checker) electedOutOfSync(w *World, k kafka.TopicIDPartition, t *truth, p *metadata.Partition, eligible []int32) {
 	for _, id := range eligible {
 		if !w.shape.unclean || isAble(w.quorum.image, p, id) {
 			w.fail("partition %d: node %d is elected in epoch %d, though %v have all that was committed", k.Partition, p.Leader, p.LeaderEpoch, eligible)

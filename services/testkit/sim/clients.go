@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -41,7 +42,7 @@ func (w *World) refresh(c *client) {
 }
 
 // leader is who leads a partition as far as the client knows.
-func (w *World) leader(c *client, k simulation.Key) (*node, int32) {
+func (w *World) leader(c *client, k kafka.TopicIDPartition) (*node, int32) {
 	p := c.image.Partition(k.TopicID, k.Partition)
 	if p == nil || p.Leader < 0 {
 		return nil, -1
@@ -52,7 +53,7 @@ func (w *World) leader(c *client, k simulation.Key) (*node, int32) {
 // producer writes batches to one partition.
 type producer struct {
 	*client
-	key  simulation.Key
+	key  kafka.TopicIDPartition
 	acks int16
 	// pid is -1 for a producer that is not idempotent.
 	pid      int64
@@ -72,7 +73,7 @@ type batch struct {
 	sequence int32
 	count    int32
 	acks     int16
-	key      simulation.Key
+	key      kafka.TopicIDPartition
 	// sent says that it is under way, done that it need not be sent any more.
 	sent, done bool
 	// acknowledged is the offset at which it was acknowledged; -1 before that.
@@ -81,7 +82,7 @@ type batch struct {
 	forgiven bool
 }
 
-func (w *World) newProducer(k simulation.Key, acks int16, idempotent bool) *producer {
+func (w *World) newProducer(k kafka.TopicIDPartition, acks int16, idempotent bool) *producer {
 	p := &producer{client: w.newClient("producer %d", len(w.producers)+1), key: k, acks: acks, pid: -1}
 	if idempotent {
 		p.pid = w.checker.newProducerID()
@@ -213,7 +214,7 @@ func (w *World) repeated(p *producer, b *batch) {
 }
 
 // isOld says whether a leader epoch has been followed by another one.
-func (w *World) isOld(k simulation.Key, epoch int32) bool {
+func (w *World) isOld(k kafka.TopicIDPartition, epoch int32) bool {
 	p := w.quorum.image.Partition(k.TopicID, k.Partition)
 	return p == nil || p.LeaderEpoch > epoch
 }
@@ -268,12 +269,12 @@ func (b *batch) encode() []byte {
 // consumer reads one partition.
 type consumer struct {
 	*client
-	key      simulation.Key
+	key      kafka.TopicIDPartition
 	position int64
 	latest   int64
 }
 
-func (w *World) newConsumer(k simulation.Key) *consumer {
+func (w *World) newConsumer(k kafka.TopicIDPartition) *consumer {
 	return &consumer{client: w.newClient("consumer of %d", k.Partition), key: k}
 }
 

@@ -6,9 +6,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/storaged/simulation"
 )
 
 // fault is something that goes wrong, or that somebody asks for.
@@ -401,7 +401,7 @@ func (w *World) together() string {
 	return ""
 }
 
-func (w *World) missing(k simulation.Key) string {
+func (w *World) missing(k kafka.TopicIDPartition) string {
 	p := w.quorum.image.Partition(k.TopicID, k.Partition)
 	if p.Leader == metadata.NoLeader || len(p.ISR) != len(p.Replicas) || len(p.AddingReplicas)+len(p.RemovingReplicas) > 0 {
 		return fmt.Sprintf("leader %d, ISR %v of %v, ELR %v, last known %v, adding %v, removing %v", p.Leader, p.ISR, p.Replicas, p.ELR,

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -55,15 +56,15 @@ type node struct {
 	// foundEpoch is the one that the present run has found, bootedClean says that there was one.
 	foundEpoch  int64
 	bootedClean bool
-	checkpoints map[simulation.Key]simulation.Checkpoint
+	checkpoints map[kafka.TopicIDPartition]simulation.Checkpoint
 	// lostData says that the disks lost something that the controller does not know of yet.
 	lostData bool
 	// lostIn is the incarnation before the loss: a registration of it that is still on its way tells the controller nothing.
 	lostIn uuid.UUID
 
-	proposals map[simulation.Key]simulation.Proposal
+	proposals map[kafka.TopicIDPartition]simulation.Proposal
 	proposing bool
-	copies    map[simulation.Key]int
+	copies    map[kafka.TopicIDPartition]int
 	failures  int
 	// slow is by how much each use of the disks may take longer.
 	slow time.Duration
@@ -94,7 +95,7 @@ func (d *disk) fs() vfs.FS {
 }
 
 func (w *World) newNode(id int32) *node {
-	n := &node{process: w.newProcess("node %d", id), id: id, cleanEpoch: -1, checkpoints: map[simulation.Key]simulation.Checkpoint{}}
+	n := &node{process: w.newProcess("node %d", id), id: id, cleanEpoch: -1, checkpoints: map[kafka.TopicIDPartition]simulation.Checkpoint{}}
 	n.repeats = true
 	w.add(&n.process)
 	for i := range 1 + w.draw(2) {
@@ -132,7 +133,7 @@ func (w *World) boot(n *node) {
 	o := simulation.Options{
 		ID: n.id, ClusterID: clusterID, Static: staticConfig(), Checkpoints: n.checkpoints, Clean: n.cleanEpoch >= 0, SegmentBytes: segmentBytes,
 		Now: func() time.Time { return w.clock(&n.process) }, Logger: w.logger(n),
-		Checkpoint: func(c map[simulation.Key]simulation.Checkpoint) { n.checkpoints = c },
+		Checkpoint: func(c map[kafka.TopicIDPartition]simulation.Checkpoint) { n.checkpoints = c },
 	}
 	for _, d := range n.disks {
 		o.Directories = append(o.Directories, simulation.Directory{Path: d.path, ID: d.id, FS: d.fs(), Failed: d.broken})
@@ -142,7 +143,7 @@ func (w *World) boot(n *node) {
 	n.image = n.loader.Image()
 	before := n.epoch
 	n.incarnation, n.epoch, n.leaving, n.failures = w.newID(), -1, false, 0
-	n.proposals, n.proposing, n.copies = map[simulation.Key]simulation.Proposal{}, false, map[simulation.Key]int{}
+	n.proposals, n.proposing, n.copies = map[kafka.TopicIDPartition]simulation.Proposal{}, false, map[kafka.TopicIDPartition]int{}
 	previous := n.cleanEpoch
 	n.foundEpoch, n.bootedClean, n.cleanEpoch = previous, previous >= 0, -1
 	w.checker.booted(w, n)
@@ -431,7 +432,7 @@ func (w *World) alterPartition(n *node, p simulation.Proposal) {
 }
 
 // startCopying begins a follower's round of fetches, unless it has stopped copying.
-func (w *World) startCopying(n *node, k simulation.Key) {
+func (w *World) startCopying(n *node, k kafka.TopicIDPartition) {
 	n.copies[k]++
 	round := n.copies[k]
 	if _, _, ok := n.core.Copies(k); !ok {
@@ -443,7 +444,7 @@ func (w *World) startCopying(n *node, k simulation.Key) {
 	w.later(&n.process, w.between(0, 5*time.Millisecond), func() { w.copyOnce(n, k, round) })
 }
 
-func (w *World) truncateToHighWatermark(n *node, k simulation.Key) {
+func (w *World) truncateToHighWatermark(n *node, k kafka.TopicIDPartition) {
 	s, _ := n.core.State(k)
 	_, epoch, _ := n.core.Copies(k)
 	n.core.Take(k, epoch, s.LogEnd, &storage.FetchPartitionResult{Diverging: storage.EpochEndOffset{Epoch: -1, EndOffset: s.HighWatermark}})
@@ -451,7 +452,7 @@ func (w *World) truncateToHighWatermark(n *node, k simulation.Key) {
 }
 
 // copyOnce is one fetch of a follower.
-func (w *World) copyOnce(n *node, k simulation.Key, round int) {
+func (w *World) copyOnce(n *node, k kafka.TopicIDPartition, round int) {
 	id, epoch, ok := n.core.Copies(k)
 	if n.copies[k] != round || !ok {
 		return
@@ -490,7 +491,7 @@ func (w *World) copyOnce(n *node, k simulation.Key, round int) {
 	}, func() { again(20*time.Millisecond, 300*time.Millisecond) })
 }
 
-func (w *World) rejoin(n, leader *node, k simulation.Key, epoch int32, done func()) {
+func (w *World) rejoin(n, leader *node, k kafka.TopicIDPartition, epoch int32, done func()) {
 	w.call(&n.process, &leader.process, requestTimeout, func(answer func(func())) {
 		start, code := leader.core.FindOffset(k, n.id, epoch, simulation.Earliest)
 		end, endCode := leader.core.FindOffset(k, n.id, epoch, simulation.Latest)

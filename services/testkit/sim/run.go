@@ -7,10 +7,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
-	"chancery.example/chancery.git/storaged/simulation"
 )
 
 const (
@@ -103,14 +103,14 @@ func (w *World) createTopic() {
 }
 
 // keys are all partitions.
-func (w *World) keys() []simulation.Key {
+func (w *World) keys() []kafka.TopicIDPartition {
 	topic := w.quorum.image.TopicByName(topicName)
 	if topic == nil {
 		return nil
 	}
-	var out []simulation.Key
+	var out []kafka.TopicIDPartition
 	for i := range topic.Partitions {
-		out = append(out, simulation.Key{TopicID: topic.ID, Partition: int32(i)})
+		out = append(out, kafka.TopicIDPartition{TopicID: topic.ID, Partition: int32(i)})
 	}
 	return out
 }

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/partition"
 	"chancery.example/chancery.git/storaged/internal/replica"
@@ -62,7 +63,7 @@ type Set struct {
 	fetchers int
 	workers  map[workerID]*worker
 	// placed says where a replica's copying is done.
-	placed map[replica.Key]*worker
+	placed map[kafka.TopicIDPartition]*worker
 }
 
 type workerID struct {
@@ -73,7 +74,7 @@ type workerID struct {
 // New makes a set without work.
 func New(c Config) *Set {
 	ctx, cancel := context.WithCancel(context.Background())
-	return &Set{config: c, ctx: ctx, cancel: cancel, fetchers: c.Fetchers, workers: map[workerID]*worker{}, placed: map[replica.Key]*worker{}}
+	return &Set{config: c, ctx: ctx, cancel: cancel, fetchers: c.Fetchers, workers: map[workerID]*worker{}, placed: map[kafka.TopicIDPartition]*worker{}}
 }
 
 // Start begins to copy a replica from a leader, in place of what it copied from before.
@@ -99,7 +100,7 @@ func (s *Set) startLocked(r *replica.Replica, from partition.FetchFrom) {
 }
 
 // spread chooses one of n fetchers for a replica.
-func spread(k replica.Key, n int) int {
+func spread(k kafka.TopicIDPartition, n int) int {
 	h := uint32(k.Partition)
 	for _, b := range k.TopicID {
 		h = h*31 + uint32(b)
@@ -125,7 +126,7 @@ func (s *Set) Reconfigure(fetchers int) {
 }
 
 // Touch says that a replica has another position than its leader was told, though nothing was copied: its log begins later.
-func (s *Set) Touch(k replica.Key) {
+func (s *Set) Touch(k kafka.TopicIDPartition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if w := s.placed[k]; w != nil {
@@ -134,13 +135,13 @@ func (s *Set) Touch(k replica.Key) {
 }
 
 // Stop ends the copying of a replica. What is on its way is still offered to it.
-func (s *Set) Stop(k replica.Key) {
+func (s *Set) Stop(k kafka.TopicIDPartition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.removeLocked(k)
 }
 
-func (s *Set) removeLocked(k replica.Key) {
+func (s *Set) removeLocked(k kafka.TopicIDPartition) {
 	if w := s.placed[k]; w != nil {
 		w.remove(k)
 		delete(s.placed, k)

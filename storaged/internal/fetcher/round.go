@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/replica"
@@ -65,7 +66,7 @@ func (w *worker) match(res *storage.FetchResult) []*part {
 	out := make([]*part, len(res.Partitions))
 	for i := range res.Partitions {
 		r := &res.Partitions[i]
-		if p := w.parts[replica.Key{TopicID: r.TopicID, Partition: r.Partition}]; p != nil && p.sent {
+		if p := w.parts[kafka.TopicIDPartition{TopicID: r.TopicID, Partition: r.Partition}]; p != nil && p.sent {
 			out[i] = p
 		}
 	}

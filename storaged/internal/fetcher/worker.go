@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
@@ -23,11 +24,11 @@ type worker struct {
 
 	// mu guards the partitions. Replicas are never called while it is held, but for what does not wait.
 	mu    sync.Mutex
-	parts map[replica.Key]*part
+	parts map[kafka.TopicIDPartition]*part
 	// due are the partitions that the leader is to be told of with the next fetch, or when their pause is over; forgotten
 	// those that it is to forget.
 	due       []*part
-	forgotten []storage.PartitionKey
+	forgotten []kafka.TopicIDPartition
 	running   bool
 	// interrupt ends the wait of the fetch under way, or the pause; nil when there is neither.
 	interrupt context.CancelFunc
@@ -56,7 +57,7 @@ type part struct {
 
 func newWorker(s *Set, leader int32) *worker {
 	return &worker{
-		set: s, config: &s.config, leader: leader, parts: map[replica.Key]*part{},
+		set: s, config: &s.config, leader: leader, parts: map[kafka.TopicIDPartition]*part{},
 		session: storage.FetchSession{ID: rand.Uint64() | 1},
 	}
 }
@@ -78,7 +79,7 @@ func (w *worker) add(r *replica.Replica, epoch int32) {
 	w.set.done.Go(w.run)
 }
 
-func (w *worker) remove(k replica.Key) {
+func (w *worker) remove(k kafka.TopicIDPartition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	p := w.parts[k]
@@ -88,7 +89,7 @@ func (w *worker) remove(k replica.Key) {
 	delete(w.parts, k)
 	p.removed = true
 	if p.sent {
-		w.forgotten = append(w.forgotten, storage.PartitionKey{TopicID: k.TopicID, Partition: k.Partition})
+		w.forgotten = append(w.forgotten, kafka.TopicIDPartition{TopicID: k.TopicID, Partition: k.Partition})
 	}
 	if len(w.parts) == 0 {
 		w.wake()
@@ -96,7 +97,7 @@ func (w *worker) remove(k replica.Key) {
 }
 
 // touch says that a replica has another position than the leader was told, though nothing was copied.
-func (w *worker) touch(k replica.Key) {
+func (w *worker) touch(k kafka.TopicIDPartition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if p := w.parts[k]; p != nil && p.sent {
@@ -183,7 +184,7 @@ func (w *worker) build(interrupt context.CancelFunc) (req *storage.FetchRequest,
 
 // take gives the partitions to tell the leader of now, and those to be forgotten. wait is when further ones are due; watched says
 // whether the leader watches any partition for this worker.
-func (w *worker) take(interrupt context.CancelFunc) (told []*part, forgotten []storage.PartitionKey, wait time.Duration, watched, ok bool) {
+func (w *worker) take(interrupt context.CancelFunc) (told []*part, forgotten []kafka.TopicIDPartition, wait time.Duration, watched, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.parts) == 0 || w.set.ctx.Err() != nil {
@@ -218,7 +219,7 @@ func (w *worker) take(interrupt context.CancelFunc) (told []*part, forgotten []s
 	w.due = kept
 	for _, k := range w.forgotten {
 		// One that has come back since is told anew instead.
-		if w.parts[replica.Key{TopicID: k.TopicID, Partition: k.Partition}] == nil {
+		if w.parts[kafka.TopicIDPartition{TopicID: k.TopicID, Partition: k.Partition}] == nil {
 			forgotten = append(forgotten, k)
 		}
 	}

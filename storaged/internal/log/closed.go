@@ -7,9 +7,9 @@ import (
 	"io"
 	"os"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // TierSegment is a segment as tiering sees it.
@@ -59,7 +59,7 @@ type ClosedSegment struct {
 	CRC32C                                                     uint32
 	OffsetIndex, TimeIndex, TransactionIndex, ProducerSnapshot []byte
 	// Epochs are those of the segment's records.
-	Epochs []storage.EpochStart
+	Epochs []kafka.EpochStart
 }
 
 var (
@@ -146,7 +146,7 @@ func (v *segmentView) describe() (*ClosedSegment, error) {
 		out.MaxTimestampMs = max(out.MaxTimestampMs, h.MaxTimestamp())
 		check.batch(h, position)
 		if n := len(out.Epochs); n == 0 || h.LeaderEpoch() > out.Epochs[n-1].Epoch {
-			out.Epochs = append(out.Epochs, storage.EpochStart{Epoch: h.LeaderEpoch(), StartOffset: h.BaseOffset()})
+			out.Epochs = append(out.Epochs, kafka.EpochStart{Epoch: h.LeaderEpoch(), StartOffset: h.BaseOffset()})
 		}
 		position += int64(len(batch))
 	}

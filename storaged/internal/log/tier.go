@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // A tiered log (remote.storage.enable) begins in the remote tier: its local segments may begin later than the log does.
@@ -122,7 +122,7 @@ type LocalStart struct {
 	// LogStart is where the log begins, LocalStart where its local part does.
 	LogStart, LocalStart int64
 	// Epochs are the leader epochs from the log's start up to the local one.
-	Epochs []storage.EpochStart
+	Epochs []kafka.EpochStart
 	// Producers is a producer snapshot of the local start; empty for none.
 	Producers []byte
 
@@ -171,13 +171,13 @@ func (l *Log) startLocally(at LocalStart, list []producer) error {
 }
 
 // Epochs are the leader epochs from the log's start on.
-func (l *Log) Epochs() []storage.EpochStart {
+func (l *Log) Epochs() []kafka.EpochStart {
 	l.mu.RLock()
 	history := l.epochs
 	l.mu.RUnlock()
-	out := make([]storage.EpochStart, len(history))
+	out := make([]kafka.EpochStart, len(history))
 	for i, e := range history {
-		out[i] = storage.EpochStart{Epoch: e.epoch, StartOffset: e.start}
+		out[i] = kafka.EpochStart{Epoch: e.epoch, StartOffset: e.start}
 	}
 	return out
 }

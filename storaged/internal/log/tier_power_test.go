@@ -7,7 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/services/lib/vfs/memfs"
 )
@@ -43,7 +43,7 @@ func TestPowerLossWhileStartingLocally(t *testing.T) {
 			checkpoint = f.RecoveryPoint()
 		}
 		left = rapid.IntRange(0, 60).Draw(t, "operations")
-		err := f.StartLocallyAt(LocalStart{LogStart: 0, LocalStart: 100, Epochs: []storage.EpochStart{{Epoch: 0, StartOffset: 0}, {Epoch: 3, StartOffset: 40}}})
+		err := f.StartLocallyAt(LocalStart{LogStart: 0, LocalStart: 100, Epochs: []kafka.EpochStart{{Epoch: 0, StartOffset: 0}, {Epoch: 3, StartOffset: 40}}})
 		for err == nil && f.LogEndOffset() < 110 {
 			batch := makeBatch(t, f.LogEndOffset(), int32(f.LogEndOffset()-100)/4+3, spec{bytes: 50})
 			if err = f.AppendAsFollower(buffers(batch, 1000)); err == nil && f.LogEndOffset() == 105 && rapid.Bool().Draw(t, "flush after") {

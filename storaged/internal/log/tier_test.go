@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // tieredLog has ten segments of one record each, of which the newest is active.
@@ -166,7 +166,7 @@ func TestStartLocallyAt(t *testing.T) {
 		if f.LogStartOffset() != 1 || f.LocalLogStartOffset() != 4 || f.LogEndOffset() != 4 || f.LatestEpoch() != 2 {
 			t.Fatal(f.LogStartOffset(), f.LocalLogStartOffset(), f.LogEndOffset(), f.LatestEpoch())
 		}
-		if got := f.Epochs(); !slices.Equal(got, []storage.EpochStart{{Epoch: 1, StartOffset: 1}, {Epoch: 2, StartOffset: 2}}) {
+		if got := f.Epochs(); !slices.Equal(got, []kafka.EpochStart{{Epoch: 1, StartOffset: 1}, {Epoch: 2, StartOffset: 2}}) {
 			t.Fatal(got)
 		}
 		if p := f.ActiveProducers(); len(p) != 1 || p[0].LastSequence != 3 {

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/lib/vfs"
 )
 
@@ -24,14 +25,8 @@ const (
 // checkpointVersion is the first line of every checkpoint.
 const checkpointVersion = "0"
 
-// Replica names a replica in a log directory.
-type Replica struct {
-	Topic     string
-	Partition int32
-}
-
 // Offsets is the contents of an offset checkpoint.
-type Offsets map[Replica]int64
+type Offsets map[kafka.TopicPartition]int64
 
 // ReadOffsets reads a checkpoint; a file that does not exist is an empty one.
 func ReadOffsets(path string) (Offsets, error) {
@@ -84,7 +79,7 @@ func parseOffsets(data []byte) (Offsets, error) {
 		if err != nil {
 			return nil, fmt.Errorf("offset in line %q: %w", line, err)
 		}
-		offsets[Replica{Topic: fields[0], Partition: int32(partition)}] = offset
+		offsets[kafka.TopicPartition{Topic: fields[0], Partition: int32(partition)}] = offset
 	}
 	if lines.Scan() || lines.Err() != nil {
 		return nil, errors.New("more lines than entries")

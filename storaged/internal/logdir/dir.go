@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/storaged/internal/log"
@@ -125,12 +126,12 @@ func (d *Dir) works() bool { return d.failure.Load() == nil }
 func (d *Dir) Fail(err error) bool { return d.failure.CompareAndSwap(nil, &err) }
 
 // Checkpointed gives what was checkpointed for a replica when the directory was opened; 0 where nothing was.
-func (d *Dir) Checkpointed(r Replica) (highWatermark, recoveryPoint, logStart int64) {
+func (d *Dir) Checkpointed(r kafka.TopicPartition) (highWatermark, recoveryPoint, logStart int64) {
 	return d.highWatermarks[r], d.recoveryPoints[r], d.logStarts[r]
 }
 
 // CleanedTo is the offset up to which a replica's log was clean when the directory was opened; 0 when it never was.
-func (d *Dir) CleanedTo(r Replica) int64 { return d.cleaned[r] }
+func (d *Dir) CleanedTo(r kafka.TopicPartition) int64 { return d.cleaned[r] }
 
 // Write replaces a checkpoint. The caller takes the directory offline when that fails.
 func (d *Dir) Write(name string, offsets Offsets) error {
@@ -157,7 +158,7 @@ func (d *Dir) Space() (total, usable int64, err error) {
 
 // Found is a replica's directory on disk.
 type Found struct {
-	Replica Replica
+	Replica kafka.TopicPartition
 	// TopicID is zero when the directory does not say.
 	TopicID uuid.UUID
 	Path    string
@@ -202,7 +203,7 @@ func (d *Dir) list() (out listing, err error) {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return out, err
 		}
-		f := Found{Replica: Replica{Topic: topic, Partition: partition}, TopicID: id, Path: d.file(name)}
+		f := Found{Replica: kafka.TopicPartition{Topic: topic, Partition: partition}, TopicID: id, Path: d.file(name)}
 		if future {
 			out.futures = append(out.futures, f)
 		} else {

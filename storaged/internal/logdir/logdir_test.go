@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -105,7 +106,7 @@ func TestCheckpoints(t *testing.T) {
 		t.Fatal(err)
 	}
 	got, err := ReadOffsets(path)
-	if err != nil || len(got) != 2 || got[Replica{"b.c-d", 12}] != 1<<40 {
+	if err != nil || len(got) != 2 || got[kafka.TopicPartition{Topic: "b.c-d", Partition: 12}] != 1<<40 {
 		t.Fatalf("%v, %v", got, err)
 	}
 	for _, empty := range []string{"", "0\n", "0", "0\n0\n"} {
@@ -125,7 +126,7 @@ func TestPlacement(t *testing.T) {
 	s := open(t, []string{a, b})
 	count := map[string]int{}
 	for i := range int32(6) {
-		p, err := s.Place(Replica{"t", i}, uuid.Random(), uuid.UnassignedDir, nil)
+		p, err := s.Place(kafka.TopicPartition{Topic: "t", Partition: i}, uuid.Random(), uuid.UnassignedDir, nil)
 		if err != nil || !p.New {
 			t.Fatalf("%+v, %v", p, err)
 		}
@@ -134,25 +135,25 @@ func TestPlacement(t *testing.T) {
 	if count[a] != 3 || count[b] != 3 {
 		t.Fatalf("not spread: %v", count)
 	}
-	if p, err := s.Place(Replica{"t", 6}, uuid.Random(), s.All()[1].ID(), nil); err != nil || p.Dir.Path() != b {
+	if p, err := s.Place(kafka.TopicPartition{Topic: "t", Partition: 6}, uuid.Random(), s.All()[1].ID(), nil); err != nil || p.Dir.Path() != b {
 		t.Fatalf("the assignment was not followed: %v", err)
 	}
-	if p, err := s.Place(Replica{"t", 7}, uuid.Random(), uuid.UnassignedDir, []uuid.UUID{s.All()[0].ID()}); err != nil || p.Dir.Path() != b {
+	if p, err := s.Place(kafka.TopicPartition{Topic: "t", Partition: 7}, uuid.Random(), uuid.UnassignedDir, []uuid.UUID{s.All()[0].ID()}); err != nil || p.Dir.Path() != b {
 		t.Fatalf("a cordoned directory was used: %v", err)
 	}
 	all := []uuid.UUID{s.All()[0].ID(), s.All()[1].ID()}
-	if p, err := s.Place(Replica{"t", 10}, uuid.Random(), uuid.UnassignedDir, all); err != nil || p.Dir.Path() != a {
+	if p, err := s.Place(kafka.TopicPartition{Topic: "t", Partition: 10}, uuid.Random(), uuid.UnassignedDir, all); err != nil || p.Dir.Path() != a {
 		t.Fatalf("a replica that came just before all directories were cordoned: %v", err)
 	}
 	s.All()[0].Fail(errors.New("broken"))
-	if _, err := s.Place(Replica{"t", 8}, uuid.Random(), s.All()[0].ID(), nil); !errors.Is(err, ErrOffline) {
+	if _, err := s.Place(kafka.TopicPartition{Topic: "t", Partition: 8}, uuid.Random(), s.All()[0].ID(), nil); !errors.Is(err, ErrOffline) {
 		t.Fatalf("a replica of a broken directory was made anew: %v", err)
 	}
-	if p, err := s.Place(Replica{"t", 9}, uuid.Random(), uuid.UnassignedDir, nil); err != nil || p.Dir.Path() != b {
+	if p, err := s.Place(kafka.TopicPartition{Topic: "t", Partition: 9}, uuid.Random(), uuid.UnassignedDir, nil); err != nil || p.Dir.Path() != b {
 		t.Fatalf("the working directory was not used: %v", err)
 	}
 	s.All()[1].Fail(errors.New("broken"))
-	if _, err := s.Place(Replica{"t", 11}, uuid.Random(), uuid.UnassignedDir, all); !errors.Is(err, ErrOffline) {
+	if _, err := s.Place(kafka.TopicPartition{Topic: "t", Partition: 11}, uuid.Random(), uuid.UnassignedDir, all); !errors.Is(err, ErrOffline) {
 		t.Fatalf("a replica was made in a broken directory: %v", err)
 	}
 }
@@ -175,10 +176,10 @@ func TestReplicasOnDisk(t *testing.T) {
 		}
 	}
 	s := open(t, []string{dir})
-	if p, err := s.Place(Replica{"kept", 0}, here, uuid.UnassignedDir, nil); err != nil || p.New {
+	if p, err := s.Place(kafka.TopicPartition{Topic: "kept", Partition: 0}, here, uuid.UnassignedDir, nil); err != nil || p.New {
 		t.Fatalf("the replica on disk was not found: %+v %v", p, err)
 	}
-	if p, err := s.Place(Replica{"again", 1}, uuid.Random(), uuid.UnassignedDir, nil); err != nil || !p.New {
+	if p, err := s.Place(kafka.TopicPartition{Topic: "again", Partition: 1}, uuid.Random(), uuid.UnassignedDir, nil); err != nil || !p.New {
 		t.Fatalf("another topic's replica was taken: %+v %v", p, err)
 	}
 	s.Strays()

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/storaged/internal/log"
 )
@@ -25,9 +26,9 @@ type Set struct {
 	mu sync.Mutex
 	// found are the replicas on disk that have not been claimed yet, futures those that were being copied to another
 	// directory.
-	found, futures map[Replica]foundIn
+	found, futures map[kafka.TopicPartition]foundIn
 	// preferred is where replicas that do not exist yet were told to go.
-	preferred map[Replica]*Dir
+	preferred map[kafka.TopicPartition]*Dir
 }
 
 type foundIn struct {
@@ -39,7 +40,7 @@ type foundIn struct {
 // one belongs to another node, cluster or process.
 func Open(paths []string, nodeID int32, clusterID string, logger *slog.Logger) (*Set, error) {
 	s := &Set{nodeID: nodeID, clusterID: clusterID, logger: logger,
-		found: map[Replica]foundIn{}, futures: map[Replica]foundIn{}, preferred: map[Replica]*Dir{}}
+		found: map[kafka.TopicPartition]foundIn{}, futures: map[kafka.TopicPartition]foundIn{}, preferred: map[kafka.TopicPartition]*Dir{}}
 	for _, path := range paths {
 		absolute, err := filepath.Abs(path)
 		if err != nil {
@@ -203,7 +204,7 @@ var ErrOffline = errors.New("the replica's log directory is offline")
 // here before it had heard of that, and a replica out of reach would be worse.
 //
 // A replica that is assigned to a directory which does not work is not made again elsewhere: it would come back empty.
-func (s *Set) Place(r Replica, topic, assigned uuid.UUID, cordoned []uuid.UUID) (Placement, error) {
+func (s *Set) Place(r kafka.TopicPartition, topic, assigned uuid.UUID, cordoned []uuid.UUID) (Placement, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if f, ok := s.found[r]; ok {
@@ -263,7 +264,7 @@ func (s *Set) Place(r Replica, topic, assigned uuid.UUID, cordoned []uuid.UUID) 
 
 // promote takes a copy for the replica that there is no other of: the controller had agreed to the move, and the former
 // directory does not have the replica any more, or does not work.
-func (s *Set) promote(r Replica, topic, assigned uuid.UUID) (Placement, bool, error) {
+func (s *Set) promote(r kafka.TopicPartition, topic, assigned uuid.UUID) (Placement, bool, error) {
 	f, ok := s.futures[r]
 	if !ok || f.dir.id != assigned || f.TopicID != topic || !f.dir.works() {
 		return Placement{}, false, nil
@@ -280,7 +281,7 @@ func (s *Set) promote(r Replica, topic, assigned uuid.UUID) (Placement, bool, er
 
 // Future gives the copy of a replica that was found in another directory, once, with the name of its directory. One of another
 // topic of that name, or in a directory that does not work, is not given.
-func (s *Set) Future(r Replica, topic uuid.UUID) (dir *Dir, name string, ok bool) {
+func (s *Set) Future(r kafka.TopicPartition, topic uuid.UUID) (dir *Dir, name string, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f, ok := s.futures[r]
@@ -304,7 +305,7 @@ func (s *Set) ByPath(path string) (*Dir, bool) {
 const maxPreferred = 10_000
 
 // Prefer says where a replica that does not exist yet is to be made, if the controller does not say otherwise.
-func (s *Set) Prefer(r Replica, d *Dir) {
+func (s *Set) Prefer(r kafka.TopicPartition, d *Dir) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, ok := s.preferred[r]; ok || len(s.preferred) < maxPreferred {

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/storaged/internal/log"
@@ -19,7 +20,7 @@ type Config struct {
 	// Open opens the log of a replica in a directory under a name; after is the present log of a new copy, where it begins.
 	Open func(r *replica.Replica, dir *logdir.Dir, name string, as OpenAs) (*log.Log, error)
 	// Assign has the controller agree to a replica's directory, and then calls done; it goes on trying until then.
-	Assign func(k replica.Key, dir uuid.UUID, done func())
+	Assign func(k kafka.TopicIDPartition, dir uuid.UUID, done func())
 	// Quota is that of replica.alter.log.dirs.io.max.bytes.per.second.
 	Quota *throttle.Quota
 	// Threads is how many replicas are copied at a time (num.replica.alter.log.dirs.threads).
@@ -48,7 +49,7 @@ type Set struct {
 	done   sync.WaitGroup
 
 	mu    sync.Mutex
-	moves map[replica.Key]*move
+	moves map[kafka.TopicIDPartition]*move
 	// queue are the moves that have something to do, in the order of their turns.
 	queue   []*move
 	running int
@@ -57,7 +58,7 @@ type Set struct {
 
 // New makes a set without moves.
 func New(c Config) *Set {
-	return &Set{config: c, moves: map[replica.Key]*move{}}
+	return &Set{config: c, moves: map[kafka.TopicIDPartition]*move{}}
 }
 
 // Begin starts the move of a replica to a directory, or goes on with one whose copy has a name already. It does nothing when
@@ -154,7 +155,7 @@ func (s *Set) work() {
 }
 
 // Cancel ends a replica's move and waits until its copy is gone. It says whether there was one.
-func (s *Set) Cancel(k replica.Key) bool {
+func (s *Set) Cancel(k kafka.TopicIDPartition) bool {
 	s.mu.Lock()
 	m := s.moves[k]
 	if m == nil || s.stopped {
@@ -204,7 +205,7 @@ func (s *Set) Copies() []Copy {
 }
 
 // To is where a replica is on its way to; nil when it is not.
-func (s *Set) To(k replica.Key) *logdir.Dir {
+func (s *Set) To(k kafka.TopicIDPartition) *logdir.Dir {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if m := s.moves[k]; m != nil && !m.cancelled {
@@ -221,7 +222,7 @@ func (s *Set) Close() {
 	s.done.Wait()
 	s.mu.Lock()
 	left := s.moves
-	s.moves = map[replica.Key]*move{}
+	s.moves = map[kafka.TopicIDPartition]*move{}
 	for _, m := range left {
 		if m.gone != nil {
 			close(m.gone)

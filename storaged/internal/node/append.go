@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -65,9 +66,9 @@ func (n *Node) place(op *replica.AppendOp, i int) (held bool) {
 	return false
 }
 
-func appendKey(op *replica.AppendOp, i int) replica.Key {
+func appendKey(op *replica.AppendOp, i int) kafka.TopicIDPartition {
 	p := &op.Request().Partitions[i]
-	return replica.Key{TopicID: p.TopicID, Partition: p.Partition}
+	return kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition}
 }
 
 type appendRoute int8
@@ -80,7 +81,7 @@ const (
 
 // routeAppend says where an append goes. It is held when this node would have to refuse it, but its sender knows a newer
 // image.
-func (n *Node) routeAppend(req *storage.AppendRequest, k replica.Key) (*replica.Replica, appendRoute) {
+func (n *Node) routeAppend(req *storage.AppendRequest, k kafka.TopicIDPartition) (*replica.Replica, appendRoute) {
 	r := n.lookup(k)
 	behind := n.applied.load().Offset() < req.MetadataOffset
 	switch {
@@ -118,7 +119,7 @@ func shardsOf(topic string) metadata.ShardKind {
 type heldAppends struct {
 	count atomic.Int64
 	mu    sync.Mutex
-	byKey map[replica.Key][]heldAppend
+	byKey map[kafka.TopicIDPartition][]heldAppend
 }
 
 type heldAppend struct {
@@ -126,9 +127,9 @@ type heldAppend struct {
 	index int
 }
 
-func (h *heldAppends) add(k replica.Key, op *replica.AppendOp, i int) {
+func (h *heldAppends) add(k kafka.TopicIDPartition, op *replica.AppendOp, i int) {
 	if h.byKey == nil {
-		h.byKey = map[replica.Key][]heldAppend{}
+		h.byKey = map[kafka.TopicIDPartition][]heldAppend{}
 	}
 	h.byKey[k] = append(h.byKey[k], heldAppend{op, i})
 	h.count.Add(1)

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/replica"
@@ -63,7 +64,7 @@ func (f *fetch) resolve() (refused bool) {
 	leaderOnly := f.follower || f.req.RackID == ""
 	for i := range f.targets {
 		t, p := &f.targets[i], &f.req.Partitions[i]
-		t.replica, t.code, t.leader = f.node.find(replica.Key{TopicID: p.TopicID, Partition: p.Partition})
+		t.replica, t.code, t.leader = f.node.find(kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition})
 		if t.replica == nil {
 			refused = true
 			continue
@@ -229,7 +230,7 @@ func (n *Node) countFetch(req *storage.FetchRequest, res *storage.FetchResult) {
 		if size == 0 || !follower {
 			continue
 		}
-		if r := n.lookup(replica.Key{TopicID: p.TopicID, Partition: p.Partition}); r != nil {
+		if r := n.lookup(kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition}); r != nil {
 			r.CountReplicated(time.Now(), size)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -38,7 +39,7 @@ func (n *Node) writeTxnMarkers(ctx context.Context, req *kmsg.WriteTxnMarkersReq
 				place := &topic.Partitions[j]
 				place.Default()
 				place.Partition = p
-				if known == nil || n.lookup(replica.Key{TopicID: known.ID, Partition: p}) == nil {
+				if known == nil || n.lookup(kafka.TopicIDPartition{TopicID: known.ID, Partition: p}) == nil {
 					place.ErrorCode = int16(errcode.UnknownTopicOrPartition)
 					continue
 				}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/storaged/internal/log"
@@ -45,7 +46,7 @@ func (n *Node) openMoved(r *replica.Replica, dir *logdir.Dir, name string, as mo
 
 // resumeMove goes on with a move that a stop has interrupted.
 func (n *Node) resumeMove(r *replica.Replica, topicID uuid.UUID) {
-	dir, name, ok := n.o.Dirs.Future(logdir.Replica{Topic: r.Topic(), Partition: r.Key().Partition}, topicID)
+	dir, name, ok := n.o.Dirs.Future(kafka.TopicPartition{Topic: r.Topic(), Partition: r.Key().Partition}, topicID)
 	if !ok {
 		return
 	}
@@ -105,10 +106,10 @@ func (n *Node) moveReplica(topic string, partition int32, path string) error {
 	var r *replica.Replica
 	known := image.TopicByName(topic)
 	if known != nil {
-		r = n.lookup(replica.Key{TopicID: known.ID, Partition: partition})
+		r = n.lookup(kafka.TopicIDPartition{TopicID: known.ID, Partition: partition})
 	}
 	if r == nil {
-		n.o.Dirs.Prefer(logdir.Replica{Topic: topic, Partition: partition}, dir)
+		n.o.Dirs.Prefer(kafka.TopicPartition{Topic: topic, Partition: partition}, dir)
 		if known == nil || image.Partition(known.ID, partition) == nil {
 			return errcode.UnknownTopicOrPartition.Err()
 		}

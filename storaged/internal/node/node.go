@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
@@ -73,7 +74,7 @@ type Node struct {
 	held    heldAppends
 
 	mu       sync.RWMutex
-	replicas map[replica.Key]*replica.Replica
+	replicas map[kafka.TopicIDPartition]*replica.Replica
 
 	publishing publishing
 	fetchers   *fetcher.Set
@@ -137,7 +138,7 @@ func New(o Options) *Node {
 		o.FS = vfs.OS{}
 	}
 	n := &Node{
-		o: o, metrics: &replica.Metrics{}, replicas: map[replica.Key]*replica.Replica{}, stopping: make(chan struct{}), pools: &log.Pools{},
+		o: o, metrics: &replica.Metrics{}, replicas: map[kafka.TopicIDPartition]*replica.Replica{}, stopping: make(chan struct{}), pools: &log.Pools{},
 		openFiles:  log.NewOpenFiles(max(leastKeptLogs, vfs.MaxOpenFiles()/filesPerLog)),
 		describing: make(chan struct{}, maxDescribing),
 		rackAware:  o.Static.String("replica.selector.class") == rackAwareSelector,
@@ -292,14 +293,14 @@ func (n *Node) all() []*replica.Replica {
 	return out
 }
 
-func (n *Node) lookup(k replica.Key) *replica.Replica {
+func (n *Node) lookup(k kafka.TopicIDPartition) *replica.Replica {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
 	return n.replicas[k]
 }
 
 // find gives the replica of a partition, or why there is none, with who leads as far as the image tells.
-func (n *Node) find(k replica.Key) (*replica.Replica, errcode.Code, storage.CurrentLeader) {
+func (n *Node) find(k kafka.TopicIDPartition) (*replica.Replica, errcode.Code, storage.CurrentLeader) {
 	if r := n.lookup(k); r != nil {
 		return r, errcode.None, storage.NoLeader
 	}
@@ -394,7 +395,7 @@ func (n *Node) await(ctx context.Context, offset int64, timeout time.Duration) b
 	}
 }
 
-func keyOf(topicID []byte, partition int32) (replica.Key, bool) {
+func keyOf(topicID []byte, partition int32) (kafka.TopicIDPartition, bool) {
 	id, ok := uuid.FromBytes(topicID)
-	return replica.Key{TopicID: id, Partition: partition}, ok
+	return kafka.TopicIDPartition{TopicID: id, Partition: partition}, ok
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -152,7 +153,7 @@ func (c *change) topics() {
 	var roles []opening
 	for t := range c.delta.Topics() {
 		for p := range t.Partitions() {
-			key := replica.Key{TopicID: t.ID(), Partition: p.Partition}
+			key := kafka.TopicIDPartition{TopicID: t.ID(), Partition: p.Partition}
 			r := n.lookup(key)
 			if p.New == nil || !slices.Contains(p.New.Replicas, n.o.ID) {
 				if r != nil {
@@ -249,7 +250,7 @@ func (c *change) open(opens []opening) {
 	var fresh []opening
 	onDisk := map[*logdir.Dir][]opening{}
 	for _, o := range opens {
-		name := logdir.Replica{Topic: o.topic.Name, Partition: o.partition}
+		name := kafka.TopicPartition{Topic: o.topic.Name, Partition: o.partition}
 		at, err := n.o.Dirs.Place(name, o.topic.ID, n.assignedDir(o.reg), cordoned)
 		if err != nil {
 			n.o.Logger.Error("replica is out of reach", "topic", name.Topic, "partition", name.Partition, "error", err)
@@ -280,13 +281,13 @@ func (c *change) open(opens []opening) {
 func (n *Node) openReplica(o opening, config *configdef.Topic) *replica.Replica {
 	at := o.at
 	options := replica.Options{
-		Key:   replica.Key{TopicID: o.topic.ID, Partition: o.partition},
+		Key:   kafka.TopicIDPartition{TopicID: o.topic.ID, Partition: o.partition},
 		Topic: o.topic.Name, Config: config, Shards: shardsOf(o.topic.Name), Dir: at.Dir,
 	}
 	if at.Dir == nil {
 		return replica.New(n.env, options)
 	}
-	name := logdir.Replica{Topic: o.topic.Name, Partition: o.partition}
+	name := kafka.TopicPartition{Topic: o.topic.Name, Partition: o.partition}
 	highWatermark, recoveryPoint, logStart := at.Dir.Checkpointed(name)
 	cleanedTo := at.Dir.CleanedTo(name)
 	if at.New {
@@ -310,7 +311,7 @@ func (n *Node) openReplica(o opening, config *configdef.Topic) *replica.Replica 
 }
 
 // logOptions are what all logs of a node are opened with.
-func (n *Node) logOptions(k replica.Key, topic string, dir *logdir.Dir, config *configdef.Topic) log.Options {
+func (n *Node) logOptions(k kafka.TopicIDPartition, topic string, dir *logdir.Dir, config *configdef.Topic) log.Options {
 	return log.Options{
 		Dir: dir.Path(), Topic: topic, Partition: k.Partition, TopicID: k.TopicID, Config: config,
 		ProducerIDExpiration: n.config.Load().Duration("producer.id.expiration.ms"),
@@ -336,7 +337,7 @@ func (c *change) assign(roles []opening) {
 	n := c.node
 	var done sync.WaitGroup
 	for _, o := range roles {
-		r := n.lookup(replica.Key{TopicID: o.topic.ID, Partition: o.partition})
+		r := n.lookup(kafka.TopicIDPartition{TopicID: o.topic.ID, Partition: o.partition})
 		done.Add(1)
 		r.Apply(n.o.ID, o.reg, done.Done)
 		// The move of a replica tells the controller where it is, at its end at the latest; two voices would take back what

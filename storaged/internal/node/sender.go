@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
@@ -132,7 +133,7 @@ func (s *isrSender) send(batch map[*replica.Replica]*partition.AlterPartition) e
 	req.Version = alterPartitionVersion
 	req.BrokerID, req.BrokerEpoch = s.node.o.ID, s.node.o.Epoch()
 	topics := map[uuid.UUID]int{}
-	byKey := map[replica.Key]*replica.Replica{}
+	byKey := map[kafka.TopicIDPartition]*replica.Replica{}
 	for r, p := range batch {
 		k := r.Key()
 		byKey[k] = r
@@ -184,7 +185,7 @@ func alterRequest(id int32, p *partition.AlterPartition) kmsg.AlterPartitionRequ
 	return out
 }
 
-func (s *isrSender) request(req *kmsg.AlterPartitionRequest) (map[replica.Key]*kmsg.AlterPartitionResponseTopicPartition, error) {
+func (s *isrSender) request(req *kmsg.AlterPartitionRequest) (map[kafka.TopicIDPartition]*kmsg.AlterPartitionResponseTopicPartition, error) {
 	resp, err := s.node.askController(s.ctx, req)
 	if err != nil {
 		return nil, err
@@ -196,11 +197,11 @@ func (s *isrSender) request(req *kmsg.AlterPartitionRequest) (map[replica.Key]*k
 	if r.ErrorCode != 0 {
 		return nil, errcode.Code(r.ErrorCode).Err()
 	}
-	out := map[replica.Key]*kmsg.AlterPartitionResponseTopicPartition{}
+	out := map[kafka.TopicIDPartition]*kmsg.AlterPartitionResponseTopicPartition{}
 	for i := range r.Topics {
 		t := &r.Topics[i]
 		for j := range t.Partitions {
-			out[replica.Key{TopicID: t.TopidID, Partition: t.Partitions[j].Partition}] = &t.Partitions[j]
+			out[kafka.TopicIDPartition{TopicID: t.TopidID, Partition: t.Partitions[j].Partition}] = &t.Partitions[j]
 		}
 	}
 	return out, nil
@@ -208,7 +209,7 @@ func (s *isrSender) request(req *kmsg.AlterPartitionRequest) (map[replica.Key]*k
 
 // placeSender tells the controller which log directory replicas are in, where it does not know.
 type placeSender struct {
-	*batcher[replica.Key, place]
+	*batcher[kafka.TopicIDPartition, place]
 	node *Node
 }
 
@@ -226,19 +227,19 @@ func newPlaceSender(n *Node) *placeSender {
 }
 
 // check notes a replica that is elsewhere than the controller has it.
-func (s *placeSender) check(k replica.Key, actual, assigned uuid.UUID) {
+func (s *placeSender) check(k kafka.TopicIDPartition, actual, assigned uuid.UUID) {
 	if actual != assigned {
 		s.assign(k, actual, nil)
 	}
 }
 
 // assign tells the controller where a replica is. Who still waits for the agreement to an earlier place waits in vain.
-func (s *placeSender) assign(k replica.Key, dir uuid.UUID, done func()) {
+func (s *placeSender) assign(k kafka.TopicIDPartition, dir uuid.UUID, done func()) {
 	s.add(k, place{dir, done})
 }
 
 // again queues what could not be sent, unless there is something newer.
-func (s *placeSender) again(batch map[replica.Key]place) {
+func (s *placeSender) again(batch map[kafka.TopicIDPartition]place) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for k, p := range batch {
@@ -249,7 +250,7 @@ func (s *placeSender) again(batch map[replica.Key]place) {
 }
 
 // send tells places and calls those who wait for the agreement; what could not be told is queued again.
-func (s *placeSender) send(batch map[replica.Key]place) error {
+func (s *placeSender) send(batch map[kafka.TopicIDPartition]place) error {
 	if err := s.request(batch); err != nil {
 		s.node.o.Logger.Warn("cannot tell where replicas are", "replicas", len(batch), "error", err)
 		s.again(batch)
@@ -263,7 +264,7 @@ func (s *placeSender) send(batch map[replica.Key]place) error {
 	return nil
 }
 
-func (s *placeSender) request(batch map[replica.Key]place) error {
+func (s *placeSender) request(batch map[kafka.TopicIDPartition]place) error {
 	req := kmsg.NewPtrAssignReplicasToDirsRequest()
 	req.Version = assignReplicasVersion
 	req.BrokerID, req.BrokerEpoch = s.node.o.ID, s.node.o.Epoch()

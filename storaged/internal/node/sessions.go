@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/replica"
@@ -42,7 +43,7 @@ type session struct {
 	// any more.
 	turn    chan struct{}
 	over    chan struct{}
-	entries map[replica.Key]*sessionEntry
+	entries map[kafka.TopicIDPartition]*sessionEntry
 
 	// ready are the partitions that may have news, in the order in which they had it first; wake has room for one signal that
 	// there is more than a new high watermark.
@@ -103,7 +104,7 @@ func (s *sessions) take(n *Node, req *storage.FetchRequest, now time.Time) (*ses
 	}
 	x = &session{
 		node: n, replicaEpoch: req.ReplicaEpoch, used: now, turn: make(chan struct{}, 1), over: make(chan struct{}),
-		entries: make(map[replica.Key]*sessionEntry, len(req.Partitions)), wake: make(chan struct{}, 1),
+		entries: make(map[kafka.TopicIDPartition]*sessionEntry, len(req.Partitions)), wake: make(chan struct{}, 1),
 	}
 	x.turn <- struct{}{}
 	if s.byID == nil {
@@ -183,7 +184,7 @@ func (n *Node) fetchInSession(ctx context.Context, req *storage.FetchRequest, at
 // update takes in what the follower says.
 func (x *session) update(ctx context.Context, req *storage.FetchRequest, maxWait time.Duration) {
 	for _, k := range req.Session.Forgotten {
-		key := replica.Key{TopicID: k.TopicID, Partition: k.Partition}
+		key := kafka.TopicIDPartition{TopicID: k.TopicID, Partition: k.Partition}
 		if e := x.entries[key]; e != nil {
 			e.forget()
 			delete(x.entries, key)
@@ -192,7 +193,7 @@ func (x *session) update(ctx context.Context, req *storage.FetchRequest, maxWait
 	refused := false
 	for i := range req.Partitions {
 		p := &req.Partitions[i]
-		key := replica.Key{TopicID: p.TopicID, Partition: p.Partition}
+		key := kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition}
 		e := x.entries[key]
 		if e == nil {
 			e = &sessionEntry{session: x, toldHigh: -1, toldRemote: -1}
@@ -207,18 +208,18 @@ func (x *session) update(ctx context.Context, req *storage.FetchRequest, maxWait
 	if refused && x.node.AppliedOffset() < req.MetadataOffset && x.node.await(ctx, req.MetadataOffset, maxWait) {
 		for i := range req.Partitions {
 			p := &req.Partitions[i]
-			x.entries[replica.Key{TopicID: p.TopicID, Partition: p.Partition}].place()
+			x.entries[kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition}].place()
 		}
 	}
 	for i := range req.Partitions {
 		p := &req.Partitions[i]
-		x.entries[replica.Key{TopicID: p.TopicID, Partition: p.Partition}].Woken(true)
+		x.entries[kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition}].Woken(true)
 	}
 }
 
 // place finds the entry's replica and says whether a newer image might find another answer.
 func (e *sessionEntry) place() (refused bool) {
-	r, code, leader := e.session.node.find(replica.Key{TopicID: e.position.TopicID, Partition: e.position.Partition})
+	r, code, leader := e.session.node.find(kafka.TopicIDPartition{TopicID: e.position.TopicID, Partition: e.position.Partition})
 	if e.registration != nil && e.registration.Replica() != r {
 		e.registration.Close()
 		e.registration = nil

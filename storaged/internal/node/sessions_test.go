@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -114,7 +115,7 @@ func TestFollowerSessions(t *testing.T) {
 		ask := func(epoch int32, forgotten []int32, partitions ...storage.FetchPartition) (*storage.FetchResult, errcode.Code) {
 			s := &storage.FetchSession{ID: 1, Epoch: epoch}
 			for _, p := range forgotten {
-				s.Forgotten = append(s.Forgotten, storage.PartitionKey{TopicID: topic, Partition: p})
+				s.Forgotten = append(s.Forgotten, kafka.TopicIDPartition{TopicID: topic, Partition: p})
 			}
 			res, err := c.node(1).Fetch(t.Context(), &storage.FetchRequest{
 				ReplicaID: 2, ReplicaEpoch: c.epoch(2), MaxWaitMs: 100, MinBytes: 1, MaxBytes: 1 << 20, Session: s, Partitions: partitions,

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
@@ -156,7 +157,7 @@ func (w *checkpointWriter) write(file string, offset func(*replica.Replica) (int
 			continue
 		}
 		if o, ok := offset(r); ok {
-			offsets[logdir.Replica{Topic: r.Topic(), Partition: r.Key().Partition}] = o
+			offsets[kafka.TopicPartition{Topic: r.Topic(), Partition: r.Key().Partition}] = o
 		}
 	}
 	if w.written == nil {

@@ -10,22 +10,16 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/storaged/internal/log"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/partition"
 	"chancery.example/chancery.git/storaged/internal/throttle"
 )
-
-// Key names a replica.
-type Key struct {
-	TopicID   uuid.UUID
-	Partition int32
-}
 
 // Host is the node around the replicas. Its methods are called from the loops of replicas and must not wait for one.
 type Host interface {
@@ -70,7 +64,7 @@ func (e *Env) now() time.Time {
 
 // Replica is one replica.
 type Replica struct {
-	key   Key
+	key   kafka.TopicIDPartition
 	topic string
 	env   *Env
 	home  atomic.Pointer[home]
@@ -112,7 +106,7 @@ type home struct {
 
 // Options is what a replica is made of.
 type Options struct {
-	Key    Key
+	Key    kafka.TopicIDPartition
 	Topic  string
 	Dir    *logdir.Dir
 	Config *configdef.Topic
@@ -141,7 +135,7 @@ func New(env *Env, o Options) *Replica {
 }
 
 // Key names the replica.
-func (r *Replica) Key() Key { return r.key }
+func (r *Replica) Key() kafka.TopicIDPartition { return r.key }
 
 // Topic is the topic's name.
 func (r *Replica) Topic() string { return r.topic }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -81,7 +82,7 @@ func startBehind(segments []log.TierSegment, v *View) int64 {
 	return start
 }
 
-func protoEpochs(list []storage.EpochStart) []*storagev1.EpochStart {
+func protoEpochs(list []kafka.EpochStart) []*storagev1.EpochStart {
 	out := make([]*storagev1.EpochStart, len(list))
 	for i, e := range list {
 		out[i] = &storagev1.EpochStart{Epoch: e.Epoch, StartOffset: e.StartOffset}
@@ -198,7 +199,7 @@ func (r *Replica) StartLocally(leaderEpoch int32, d *storagev1.TierDescription) 
 		}
 		at := log.LocalStart{LogStart: d.GetLogStartOffset(), LocalStart: d.GetLocalLogStartOffset(), Producers: d.GetProducerSnapshot()}
 		for _, e := range d.GetEpochs() {
-			at.Epochs = append(at.Epochs, storage.EpochStart{Epoch: e.GetEpoch(), StartOffset: e.GetStartOffset()})
+			at.Epochs = append(at.Epochs, kafka.EpochStart{Epoch: e.GetEpoch(), StartOffset: e.GetStartOffset()})
 		}
 		r.env.Logger.Info("log goes on where the leader's local log begins", "partition", r.String(), "own_end", r.machine.LogEnd(),
 			"start", at.LogStart, "local_start", at.LocalStart)

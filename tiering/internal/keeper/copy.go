@@ -7,6 +7,7 @@ import (
 	"math"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/remotelog"
@@ -175,18 +176,18 @@ func (p *Pass) copySegment(ctx context.Context, s Local) error {
 
 // segmentEpochs are the epochs of the segment's records. A segment without any, which transactions and retention can leave, has
 // that of its offset.
-func (p *Pass) segmentEpochs(d *storagev1.DescribeSegmentResponse) []remotelog.EpochStart {
+func (p *Pass) segmentEpochs(d *storagev1.DescribeSegmentResponse) []kafka.EpochStart {
 	list := epochs(d.GetEpochs())
 	if len(list) > 0 {
 		return list
 	}
-	last := remotelog.EpochStart{}
+	last := kafka.EpochStart{}
 	for _, e := range p.leader.log.Epochs {
 		if e.StartOffset < d.GetEndOffset() {
 			last = e
 		}
 	}
-	return []remotelog.EpochStart{last}
+	return []kafka.EpochStart{last}
 }
 
 // store copies a segment's bytes from the leader into the store.
@@ -201,7 +202,7 @@ func (p *Pass) store(ctx context.Context, s *remotelog.Segment, d *storagev1.Des
 	}
 	for _, e := range p.leader.log.Epochs {
 		if e.StartOffset <= s.EndOffset {
-			data.Indexes.LeaderEpochs = append(data.Indexes.LeaderEpochs, objectstore.EpochStart{Epoch: e.Epoch, StartOffset: e.StartOffset})
+			data.Indexes.LeaderEpochs = append(data.Indexes.LeaderEpochs, kafka.EpochStart{Epoch: e.Epoch, StartOffset: e.StartOffset})
 		}
 	}
 	custom, err := p.Env.Store.CopyLogSegmentData(ctx, SegmentMetadata(&entry), data)

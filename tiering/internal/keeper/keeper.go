@@ -13,6 +13,7 @@ import (
 	"log/slog"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/remotelog"
@@ -26,7 +27,7 @@ import (
 // Metadata is the shard that keeps a partition's records.
 type Metadata interface {
 	// View is what is known of a partition; nil for nothing.
-	View(ctx context.Context, p remotelog.Partition) (*remotestate.View, error)
+	View(ctx context.Context, p kafka.TopicIDPartition) (*remotestate.View, error)
 	// Write returns when the record is durable.
 	Write(ctx context.Context, r remotelog.Record) error
 }
@@ -54,7 +55,7 @@ type Env struct {
 type Pass struct {
 	Env       *Env
 	Metadata  Metadata
-	Partition remotelog.Partition
+	Partition kafka.TopicIDPartition
 	Topic     string
 	Config    *configdef.Topic
 	// Shard and ShardEpoch are what the leader knows the owner by.
@@ -205,7 +206,7 @@ func SegmentMetadata(e *remotestate.Entry) *objectstore.SegmentMetadata {
 		MaxTimestampMs: e.MaxTimestampMs, SizeBytes: int64(e.SizeBytes), TxnIndexEmpty: e.TxnIndexEmpty, Custom: e.CustomMetadata,
 	}
 	for _, s := range e.LeaderEpochs {
-		m.LeaderEpochs = append(m.LeaderEpochs, objectstore.EpochStart{Epoch: s.Epoch, StartOffset: s.StartOffset})
+		m.LeaderEpochs = append(m.LeaderEpochs, kafka.EpochStart{Epoch: s.Epoch, StartOffset: s.StartOffset})
 	}
 	return m
 }

@@ -16,6 +16,7 @@ import (
 	"go.opentelemetry.io/otel/metric/noop"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
@@ -55,7 +56,7 @@ type world struct {
 	written []string
 }
 
-var partition = remotelog.Partition{TopicID: uuid.UUID{7}, Partition: 3}
+var partition = kafka.TopicIDPartition{TopicID: uuid.UUID{7}, Partition: 3}
 
 func newWorld(t *testing.T) *world {
 	w := &world{t: t, machine: remotestate.New(), now: time.UnixMilli(1_000_000)}
@@ -82,7 +83,7 @@ func newWorld(t *testing.T) *world {
 }
 
 // View is part of Metadata.
-func (w *world) View(_ context.Context, p remotelog.Partition) (*remotestate.View, error) {
+func (w *world) View(_ context.Context, p kafka.TopicIDPartition) (*remotestate.View, error) {
 	var view *remotestate.View
 	var e statemachine.Effects[remotelog.Record, remotestate.Reply]
 	w.machine.Decide(w.now, 1, remotestate.Get{Partition: p}, &e)

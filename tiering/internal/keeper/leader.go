@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
@@ -60,10 +60,10 @@ func (l *leader) describe(ctx context.Context, from int64) error {
 	return nil
 }
 
-func epochs(list []*storagev1.EpochStart) []remotelog.EpochStart {
-	out := make([]remotelog.EpochStart, len(list))
+func epochs(list []*storagev1.EpochStart) []kafka.EpochStart {
+	out := make([]kafka.EpochStart, len(list))
 	for i, e := range list {
-		out[i] = remotelog.EpochStart{Epoch: e.GetEpoch(), StartOffset: e.GetStartOffset()}
+		out[i] = kafka.EpochStart{Epoch: e.GetEpoch(), StartOffset: e.GetStartOffset()}
 	}
 	return out
 }
@@ -74,7 +74,7 @@ func (p *Pass) Leader() (remotestate.Log, int32, bool) {
 }
 
 // Describe asks a partition's leader for its log alone.
-func Describe(ctx context.Context, node storage.Tier, metadataOffset int64, of remotelog.Partition) (remotestate.Log, int32, error) {
+func Describe(ctx context.Context, node storage.Tier, metadataOffset int64, of kafka.TopicIDPartition) (remotestate.Log, int32, error) {
 	p := &Pass{Partition: of, Topic: of.TopicID.String(), Node: node, MetadataOffset: metadataOffset}
 	l := leader{pass: p}
 	err := l.describe(ctx, beyondAll)

@@ -4,13 +4,14 @@ import (
 	"math"
 	"sort"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 )
 
 // Log is what a leader says about its log.
 type Log struct {
 	// Epochs are the leader epochs from the log's start on.
-	Epochs []remotelog.EpochStart
+	Epochs []kafka.EpochStart
 	// Start and LocalStart are where the log begins, and where its local part does; End is where it ends.
 	Start, LocalStart, End int64
 }

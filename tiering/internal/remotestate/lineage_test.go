@@ -7,12 +7,13 @@ import (
 
 	"pgregory.net/rapid"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-func ep(epoch int32, start int64) remotelog.EpochStart {
-	return remotelog.EpochStart{Epoch: epoch, StartOffset: start}
+func ep(epoch int32, start int64) kafka.EpochStart {
+	return kafka.EpochStart{Epoch: epoch, StartOffset: start}
 }
 
 func finished(s *remotelog.Segment) Entry {
@@ -28,7 +29,7 @@ func spans(l Lineage) string {
 }
 
 func TestLineage(t *testing.T) {
-	log := Log{Epochs: []remotelog.EpochStart{ep(1, 0), ep(2, 20), ep(5, 50)}, Start: 0, LocalStart: 40, End: 100}
+	log := Log{Epochs: []kafka.EpochStart{ep(1, 0), ep(2, 20), ep(5, 50)}, Start: 0, LocalStart: 40, End: 100}
 	for name, tt := range map[string]struct {
 		log      Log
 		segments []Entry
@@ -55,9 +56,9 @@ func TestLineage(t *testing.T) {
 			"1:0-39 end 40"},
 		"overlaps": {log, []Entry{finished(segment(1, 0, 14, ep(1, 0))), finished(segment(2, 5, 12, ep(1, 5))), finished(segment(3, 10, 29, ep(1, 10), ep(2, 20)))},
 			"1:0-14 3:15-29 end 30"},
-		"the log begins inside": {Log{Epochs: []remotelog.EpochStart{ep(2, 25)}, Start: 25, LocalStart: 40, End: 100},
+		"the log begins inside": {Log{Epochs: []kafka.EpochStart{ep(2, 25)}, Start: 25, LocalStart: 40, End: 100},
 			[]Entry{finished(segment(1, 0, 9, ep(1, 0))), finished(segment(2, 10, 29, ep(1, 10), ep(2, 20)))}, "2:25-29 end 30"},
-		"older epochs do not count before the start": {Log{Epochs: []remotelog.EpochStart{ep(2, 25)}, Start: 25, LocalStart: 40, End: 100},
+		"older epochs do not count before the start": {Log{Epochs: []kafka.EpochStart{ep(2, 25)}, Start: 25, LocalStart: 40, End: 100},
 			[]Entry{finished(segment(2, 10, 29, ep(0, 10), ep(2, 20)))}, "2:25-29 end 30"},
 	} {
 		if got := spans(LineageOf(tt.segments, &tt.log)); got != tt.want {
@@ -67,7 +68,7 @@ func TestLineage(t *testing.T) {
 }
 
 func TestExpire(t *testing.T) {
-	log := Log{Epochs: []remotelog.EpochStart{ep(1, 0)}, Start: 0, LocalStart: 30, End: 100}
+	log := Log{Epochs: []kafka.EpochStart{ep(1, 0)}, Start: 0, LocalStart: 30, End: 100}
 	segments := []Entry{finished(segment(1, 0, 9, ep(1, 0))), finished(segment(2, 10, 19, ep(1, 10))), finished(segment(3, 20, 29, ep(1, 20)))}
 	other := finished(segment(9, 0, 15, ep(7, 0)))
 	begun, ended := finished(segment(7, 0, 9, ep(1, 0))), finished(segment(8, 0, 9, ep(1, 0)))
@@ -107,7 +108,7 @@ func TestExpire(t *testing.T) {
 	} {
 		l := log
 		l.Start = tt.start
-		l.Epochs = []remotelog.EpochStart{ep(1, tt.start)}
+		l.Epochs = []kafka.EpochStart{ep(1, tt.start)}
 		all := append(tt.more[:len(tt.more):len(tt.more)], segments...)
 		line := LineageOf(all, &l)
 		out := Expire(all, &line, &l, tt.limits, tt.local, 1000)
@@ -123,7 +124,7 @@ func TestExpire(t *testing.T) {
 
 // TestYoungBeforeOld keeps an old segment behind a young one: the log has no gaps.
 func TestYoungBeforeOld(t *testing.T) {
-	log := Log{Epochs: []remotelog.EpochStart{ep(1, 0)}, LocalStart: 20, End: 100}
+	log := Log{Epochs: []kafka.EpochStart{ep(1, 0)}, LocalStart: 20, End: 100}
 	young := segment(1, 0, 9, ep(1, 0))
 	young.MaxTimestampMs = 990
 	// The last one goes on in another history.
@@ -139,7 +140,7 @@ func TestYoungBeforeOld(t *testing.T) {
 
 // TestHolds asks about segments at the log's ends, which a copy that has just been read from the leader may be.
 func TestHolds(t *testing.T) {
-	log := Log{Epochs: []remotelog.EpochStart{ep(1, 10)}, Start: 10, End: 30}
+	log := Log{Epochs: []kafka.EpochStart{ep(1, 10)}, Start: 10, End: 30}
 	for name, tt := range map[string]struct {
 		start, end int64
 		want       bool
@@ -157,7 +158,7 @@ func TestHolds(t *testing.T) {
 
 // TestRemoteEnd is 0 without segments, also where the log does not begin at 0.
 func TestRemoteEnd(t *testing.T) {
-	log := Log{Epochs: []remotelog.EpochStart{ep(1, 5)}, Start: 5, LocalStart: 5, End: 100}
+	log := Log{Epochs: []kafka.EpochStart{ep(1, 5)}, Start: 5, LocalStart: 5, End: 100}
 	none := LineageOf(nil, &log)
 	one := LineageOf([]Entry{finished(segment(1, 0, 9, ep(1, 0)))}, &log)
 	if none.RemoteEnd() != 0 || one.RemoteEnd() != 10 {
@@ -168,7 +169,7 @@ func TestRemoteEnd(t *testing.T) {
 // model is a partition under random appends, elections, copies and deletions: what each offset's record is, by the epoch it was
 // written in and when.
 type model struct {
-	epochs   []remotelog.EpochStart
+	epochs   []kafka.EpochStart
 	records  []record // by offset
 	start    int64
 	epoch    int32
@@ -259,7 +260,7 @@ func sorted(list []Entry) []Entry {
 // a record twice; retention takes the oldest first, never more than it may, and never leaves more than it must.
 func TestRetentionOverBothTiers(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		m := &model{epochs: []remotelog.EpochStart{ep(0, 0)}}
+		m := &model{epochs: []kafka.EpochStart{ep(0, 0)}}
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
 			switch rapid.IntRange(0, 5).Draw(t, "step") {
 			case 0, 1:

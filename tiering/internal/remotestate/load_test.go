@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -37,11 +38,11 @@ func BenchmarkLoad(b *testing.B) {
 	for i := range 3 * b.N {
 		id := uuid.UUID{1}
 		binary.BigEndian.PutUint64(id[8:], uint64(i))
-		p := remotelog.Partition{TopicID: uuid.UUID{2}, Partition: int32(i % 100)}
+		p := kafka.TopicIDPartition{TopicID: uuid.UUID{2}, Partition: int32(i % 100)}
 		at := int64(i) * 1000
 		write(&remotelog.Segment{
 			Topic: "orders", Partition: p, ID: id, StartOffset: at, EndOffset: at + 999, SizeBytes: 1 << 30, MaxTimestampMs: 1000, EventTimestampMs: 1000,
-			LeaderEpochs: []remotelog.EpochStart{{Epoch: 3, StartOffset: at}},
+			LeaderEpochs: []kafka.EpochStart{{Epoch: 3, StartOffset: at}},
 		})
 		states := []remotelog.SegmentState{remotelog.CopyFinished}
 		if i%3 > 0 {

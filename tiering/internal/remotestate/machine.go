@@ -11,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/remotelog"
@@ -25,7 +26,7 @@ type Command interface{ command() }
 type Write struct{ Record remotelog.Record }
 
 // Get asks for what is known of a partition: the answer is a *View, nil for nothing.
-type Get struct{ Partition remotelog.Partition }
+type Get struct{ Partition kafka.TopicIDPartition }
 
 // List asks for all partitions: the answer is a []*View.
 type List struct{}
@@ -49,7 +50,7 @@ type Entry struct {
 // View is what is known of a partition, all of one moment. It is immutable.
 type View struct {
 	Topic     string
-	Partition remotelog.Partition
+	Partition kafka.TopicIDPartition
 	// Segments are in the order of their start offsets.
 	Segments []Entry
 	// Deleting says that the partition's deletion has begun, and how far it is.
@@ -59,7 +60,7 @@ type View struct {
 
 // Machine is the state of a shard. It is a statemachine.Machine.
 type Machine struct {
-	partitions map[remotelog.Partition]*partition
+	partitions map[kafka.TopicIDPartition]*partition
 }
 
 type partition struct {
@@ -74,7 +75,7 @@ type partition struct {
 }
 
 // New makes an empty machine.
-func New() *Machine { return &Machine{partitions: map[remotelog.Partition]*partition{}} }
+func New() *Machine { return &Machine{partitions: map[kafka.TopicIDPartition]*partition{}} }
 
 var _ statemachine.Machine[Command, remotelog.Record, Reply] = (*Machine)(nil)
 
@@ -231,7 +232,7 @@ func (m *Machine) Due() time.Time { return time.Time{} }
 func (m *Machine) Tick(time.Time, *statemachine.Effects[remotelog.Record, Reply]) {}
 
 // look gives the view of what is durable.
-func (p *partition) look(k remotelog.Partition) *View {
+func (p *partition) look(k kafka.TopicIDPartition) *View {
 	if p.view != nil {
 		return p.view
 	}

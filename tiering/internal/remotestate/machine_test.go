@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/remotelog"
@@ -15,9 +16,9 @@ import (
 	"chancery.example/chancery.git/services/lib/statemachine"
 )
 
-var here = remotelog.Partition{TopicID: uuid.UUID{1}, Partition: 2}
+var here = kafka.TopicIDPartition{TopicID: uuid.UUID{1}, Partition: 2}
 
-func segment(id byte, start, end int64, epochs ...remotelog.EpochStart) *remotelog.Segment {
+func segment(id byte, start, end int64, epochs ...kafka.EpochStart) *remotelog.Segment {
 	return &remotelog.Segment{
 		Topic: "t", Partition: here, ID: uuid.UUID{id}, StartOffset: start, EndOffset: end, SizeBytes: int32(end - start + 1), MaxTimestampMs: end, LeaderEpochs: epochs,
 	}
@@ -253,8 +254,8 @@ func TestRollback(t *testing.T) {
 	})
 }
 
-func state(m *Machine) map[remotelog.Partition]string {
-	out := map[remotelog.Partition]string{}
+func state(m *Machine) map[kafka.TopicIDPartition]string {
+	out := map[kafka.TopicIDPartition]string{}
 	for k, p := range maps.All(m.partitions) {
 		v := p.look(k)
 		out[k] = fmt.Sprint(v.Deleting, v.Delete, len(p.pending))

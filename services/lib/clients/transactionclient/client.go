@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
@@ -197,18 +198,12 @@ func (c *Client) send(shard int32, batch []*Question) {
 	}
 }
 
-// place is a partition in an answer.
-type place struct {
-	topic     string
-	partition int32
-}
-
 // settle gives out the answers to one question, but puts it again where the transaction before is still being ended.
-func (c *Client) settle(q *Question, answers map[place]errcode.Code) {
+func (c *Client) settle(q *Question, answers map[kafka.TopicPartition]errcode.Code) {
 	var again []Partition
 	retry := q.Add && time.Now().Before(q.giveUp)
 	for _, p := range q.Partitions {
-		code, ok := answers[place{p.Topic, p.Partition}]
+		code, ok := answers[kafka.TopicPartition{Topic: p.Topic, Partition: p.Partition}]
 		switch {
 		case !ok:
 			p.Done(errcode.UnknownServerError)
@@ -239,7 +234,7 @@ func (q *Question) answerAll(code errcode.Code) {
 }
 
 // request asks the owner of a shard, and gives the answers by transactional id.
-func (c *Client) request(shard int32, batch []*Question) (map[string]map[place]errcode.Code, error) {
+func (c *Client) request(shard int32, batch []*Question) (map[string]map[kafka.TopicPartition]errcode.Code, error) {
 	req := kmsg.NewPtrAddPartitionsToTxnRequest()
 	req.Version = requestVersion
 	for _, q := range batch {
@@ -261,12 +256,12 @@ func (c *Client) request(shard int32, batch []*Question) (map[string]map[place]e
 	if resp.ErrorCode != 0 {
 		return nil, errcode.Code(resp.ErrorCode).Err()
 	}
-	answers := make(map[string]map[place]errcode.Code, len(resp.Transactions))
+	answers := make(map[string]map[kafka.TopicPartition]errcode.Code, len(resp.Transactions))
 	for _, t := range resp.Transactions {
-		codes := map[place]errcode.Code{}
+		codes := map[kafka.TopicPartition]errcode.Code{}
 		for _, topic := range t.Topics {
 			for _, p := range topic.Partitions {
-				codes[place{topic.Topic, p.Partition}] = errcode.Code(p.ErrorCode)
+				codes[kafka.TopicPartition{Topic: topic.Topic, Partition: p.Partition}] = errcode.Code(p.ErrorCode)
 			}
 		}
 		answers[t.TransactionalID] = codes

@@ -12,6 +12,7 @@ import (
 
 	"go.opentelemetry.io/otel/metric/noop"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/objectstore"
@@ -151,7 +152,7 @@ func (h *history) write(t testing.TB, f *fakeManager, random *rand.Rand, shape s
 	const indexInterval = 4096
 	base := h.end
 	var log []byte
-	x := objectstore.Indexes{LeaderEpochs: []objectstore.EpochStart{{Epoch: 3, StartOffset: 0}}}
+	x := objectstore.Indexes{LeaderEpochs: []kafka.EpochStart{{Epoch: 3, StartOffset: 0}}}
 	since := 0
 	for range shape.batches {
 		options := recordbatch.NewOptions()

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/objectstore"
@@ -45,7 +46,7 @@ func Batches(t testing.TB, topic uuid.UUID, base int64, batches, recordBytes int
 	m := &objectstore.SegmentMetadata{
 		TopicID: topic, Topic: "orders", ID: uuid.Random(), BaseOffset: base, EndOffset: base + int64(batches) - 1,
 		MaxTimestampMs: (base + int64(batches) - 1) * 1000, SizeBytes: int64(len(log)),
-		LeaderEpochs: []objectstore.EpochStart{{Epoch: 5, StartOffset: 0}}, TxnIndexEmpty: true,
+		LeaderEpochs: []kafka.EpochStart{{Epoch: 5, StartOffset: 0}}, TxnIndexEmpty: true,
 	}
 	d := &objectstore.SegmentData{
 		Log: bytes.NewReader(log), CRC32C: segmentobject.Checksum(log), HasCRC: true,

@@ -20,6 +20,7 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/objectstore"
 	"chancery.example/chancery.git/services/lib/objectstore/segmentobject"
@@ -41,7 +42,7 @@ func Segment(topic uuid.UUID, base int64, logBytes int) (*objectstore.SegmentMet
 	m := &objectstore.SegmentMetadata{
 		TopicID: topic, Topic: "orders", Partition: 0, ID: uuid.Random(), BaseOffset: base, EndOffset: base + 99,
 		MaxTimestampMs: 1000, SizeBytes: int64(logBytes),
-		LeaderEpochs: []objectstore.EpochStart{{Epoch: 2, StartOffset: 0}, {Epoch: 5, StartOffset: base + 3}},
+		LeaderEpochs: []kafka.EpochStart{{Epoch: 2, StartOffset: 0}, {Epoch: 5, StartOffset: base + 3}},
 	}
 	d := &objectstore.SegmentData{
 		Log: bytes.NewReader(log), CRC32C: segmentobject.Checksum(log), HasCRC: true,

@@ -3,6 +3,7 @@ package segmentobject
 import (
 	"encoding/binary"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/lib/objectstore"
 )
 
@@ -70,7 +71,7 @@ func (l Layout) KeyOf(prefix, clusterID string, s *objectstore.SegmentMetadata) 
 	named := *s
 	named.LeaderEpochs = nil
 	if c.LastLeaderEpoch >= 0 {
-		named.LeaderEpochs = []objectstore.EpochStart{{Epoch: c.LastLeaderEpoch}}
+		named.LeaderEpochs = []kafka.EpochStart{{Epoch: c.LastLeaderEpoch}}
 	}
 	return c.Layout.Key(c.Prefix, clusterID, &named), nil
 }

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/objectstore"
 )
@@ -134,7 +135,7 @@ func ParseKey(prefix, clusterID, key string) (*objectstore.SegmentMetadata, bool
 		s.Topic = parts[0]
 	}
 	if epoch >= 0 {
-		s.LeaderEpochs = []objectstore.EpochStart{{Epoch: int32(epoch), StartOffset: base}}
+		s.LeaderEpochs = []kafka.EpochStart{{Epoch: int32(epoch), StartOffset: base}}
 	}
 	// A key that is written otherwise than Key does, such as with a plus sign, is somebody else's.
 	return s, layout.Key(prefix, clusterID, s) == key

@@ -36,6 +36,7 @@ import (
 	"fmt"
 	"hash/crc32"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/objectstore"
 )
@@ -271,7 +272,7 @@ func addSection(x *objectstore.Indexes, kind uint16, section []byte) error {
 	return nil
 }
 
-func encodeEpochs(epochs []objectstore.EpochStart) []byte {
+func encodeEpochs(epochs []kafka.EpochStart) []byte {
 	out := make([]byte, 0, len(epochs)*epochBytes)
 	for _, e := range epochs {
 		out = binary.BigEndian.AppendUint32(out, uint32(e.Epoch))
@@ -280,10 +281,10 @@ func encodeEpochs(epochs []objectstore.EpochStart) []byte {
 	return out
 }
 
-func decodeEpochs(b []byte) []objectstore.EpochStart {
-	out := make([]objectstore.EpochStart, 0, len(b)/epochBytes)
+func decodeEpochs(b []byte) []kafka.EpochStart {
+	out := make([]kafka.EpochStart, 0, len(b)/epochBytes)
 	for ; len(b) > 0; b = b[epochBytes:] {
-		out = append(out, objectstore.EpochStart{
+		out = append(out, kafka.EpochStart{
 			Epoch:       int32(binary.BigEndian.Uint32(b)),
 			StartOffset: int64(binary.BigEndian.Uint64(b[4:])),
 		})

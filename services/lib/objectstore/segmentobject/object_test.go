@@ -12,6 +12,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/objectstore"
 	"chancery.example/chancery.git/services/lib/objectstore/segmentobject"
@@ -32,7 +33,7 @@ func example(t testing.TB, logBytes int) (uuid.UUID, *objectstore.Indexes, []byt
 		Time:             bytes.Repeat([]byte{2}, 12*3),
 		ProducerSnapshot: []byte("snapshot"),
 		Transaction:      bytes.Repeat([]byte{3}, 34*2),
-		LeaderEpochs:     []objectstore.EpochStart{{Epoch: 0, StartOffset: 0}, {Epoch: 7, StartOffset: 90}},
+		LeaderEpochs:     []kafka.EpochStart{{Epoch: 0, StartOffset: 0}, {Epoch: 7, StartOffset: 90}},
 	}
 	x.BlockCRCs, x.SegmentCRC = s.Sums()
 	id := uuid.UUID{1, 2, 3, 4}
@@ -191,10 +192,10 @@ func TestEpochOfAKey(t *testing.T) {
 	for _, epoch := range []int32{-1, 0, 7} {
 		s := &objectstore.SegmentMetadata{BaseOffset: 5}
 		if epoch >= 0 {
-			s.LeaderEpochs = []objectstore.EpochStart{{Epoch: epoch}}
+			s.LeaderEpochs = []kafka.EpochStart{{Epoch: epoch}}
 		}
 		want := segmentobject.ByTopicID.Key("p", "c", s)
-		s.LeaderEpochs = []objectstore.EpochStart{{Epoch: 9}}
+		s.LeaderEpochs = []kafka.EpochStart{{Epoch: 9}}
 		if got, err := segmentobject.ByTopicID.KeyOf("p", "c", s); err != nil || got != segmentobject.ByTopicID.Key("p", "c", s) {
 			t.Errorf("an announced copy: %s, %v", got, err)
 		}
@@ -225,7 +226,7 @@ func TestKeys(t *testing.T) {
 		copy(s.TopicID[:], rapid.SliceOfN(rapid.Byte(), 16, 16).Draw(t, "topic"))
 		copy(s.ID[:], rapid.SliceOfN(rapid.Byte(), 16, 16).Draw(t, "id"))
 		if epoch := rapid.Int32Range(-1, 1<<30).Draw(t, "epoch"); epoch >= 0 {
-			s.LeaderEpochs = []objectstore.EpochStart{{Epoch: epoch, StartOffset: s.BaseOffset}}
+			s.LeaderEpochs = []kafka.EpochStart{{Epoch: epoch, StartOffset: s.BaseOffset}}
 		}
 		prefix := rapid.SampledFrom([]string{"", "a", "tenant/b-1", "v1"}).Draw(t, "prefix")
 		layout := rapid.SampledFrom([]segmentobject.Layout{segmentobject.ByTopicID, segmentobject.ByTopicName}).Draw(t, "layout")
@@ -254,7 +255,7 @@ func TestKeys(t *testing.T) {
 func TestKeysStay(t *testing.T) {
 	s := &objectstore.SegmentMetadata{
 		Topic: "orders", TopicID: uuid.UUID{1}, Partition: 7, ID: uuid.UUID{2}, BaseOffset: 1234,
-		LeaderEpochs: []objectstore.EpochStart{{Epoch: 3}, {Epoch: 5, StartOffset: 1300}},
+		LeaderEpochs: []kafka.EpochStart{{Epoch: 3}, {Epoch: 5, StartOffset: 1300}},
 	}
 	for want, got := range map[string]string{
 		"a/v1/c/68/AQAAAAAAAAAAAAAAAAAAAA/7/00000000000000001234-5-AgAAAAAAAAAAAAAAAAAAAA.seg":   segmentobject.ByTopicID.Key("a", "c", s),
@@ -323,7 +324,7 @@ func FuzzDecodeCustom(f *testing.F) {
 }
 
 func FuzzParseKey(f *testing.F) {
-	s := &objectstore.SegmentMetadata{Topic: "orders", BaseOffset: 5, Partition: 3, LeaderEpochs: []objectstore.EpochStart{{Epoch: 7}}}
+	s := &objectstore.SegmentMetadata{Topic: "orders", BaseOffset: 5, Partition: 3, LeaderEpochs: []kafka.EpochStart{{Epoch: 7}}}
 	f.Add(segmentobject.ByTopicID.Key("p", "c", s))
 	f.Add(segmentobject.ByTopicName.Key("p", "c", s))
 	f.Fuzz(func(t *testing.T, key string) {
