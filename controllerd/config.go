@@ -6,10 +6,9 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-	"go.opentelemetry.io/otel/metric"
 	"google.golang.org/grpc"
 
+	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/services/lib/transport"
 )
 
@@ -174,9 +173,7 @@ type Deps struct {
 	// Registrar is where the controller registers its gRPC service: a server, a local channel, or both.
 	Registrar grpc.ServiceRegistrar
 	// Dialer reaches the other controllers.
-	Dialer Dialer
-	// Meter and Registry take the controller's metrics; both or none.
-	Meter    metric.Meter
-	Registry prometheus.Registerer
-	Logger   *slog.Logger
+	Dialer  Dialer
+	Metrics *telemetry.Metrics
+	Logger  *slog.Logger
 }

@@ -16,8 +16,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"go.opentelemetry.io/otel/metric"
-
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -64,12 +62,12 @@ type Server struct {
 	listener *listener.Listener
 	client   *controllerclient.Client
 
-	metrics  metric.Registration
-	stopping chan struct{}
-	cancel   context.CancelFunc
-	running  sync.WaitGroup
-	failed   chan error
-	started  atomic.Bool
+	unregisterMetrics func()
+	stopping          chan struct{}
+	cancel            context.CancelFunc
+	running           sync.WaitGroup
+	failed            chan error
+	started           atomic.Bool
 }
 
 var _ lifecycle.Service = (*Server)(nil)
@@ -92,12 +90,7 @@ func New(c Config, d Deps) (*Server, error) {
 		Logger: d.Logger,
 	})
 	controllerv1.RegisterControllerServer(d.Registrar, s.service)
-	if d.Meter != nil {
-		var err error
-		if s.metrics, err = registerMetrics(d.Meter, d.Registry, s); err != nil {
-			return nil, fmt.Errorf("metrics of the controller: %w", err)
-		}
-	}
+	s.unregisterMetrics = d.Metrics.Register(s.collect)
 	if c.Listener == nil {
 		return s, nil
 	}
@@ -415,9 +408,7 @@ func (s *Server) awaitReady(ctx context.Context) error {
 
 // Stop hands leadership over and ends the controller.
 func (s *Server) Stop(ctx context.Context) error {
-	if s.metrics != nil {
-		_ = s.metrics.Unregister() // It only fails where there is nothing to forget.
-	}
+	s.unregisterMetrics()
 	close(s.stopping)
 	s.cancel()
 	var err error

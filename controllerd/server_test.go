@@ -98,7 +98,7 @@ func (c *cluster) start(i int) {
 	defer cancel()
 	deps := controllerd.Deps{Registrar: c.local.Channel(fmt.Sprintf("controller-%d", i+1)), Dialer: c.dialer, Logger: testLogger(c.t)}
 	if c.metrics != nil {
-		deps.Meter, deps.Registry = c.metrics.Meter("controllerd"), c.metrics.Registerer()
+		deps.Metrics = c.metrics
 	}
 	s, err := controllerd.New(c.configs[i], deps)
 	if err == nil {

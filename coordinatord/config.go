@@ -10,8 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"go.opentelemetry.io/otel/metric"
-
 	"chancery.example/chancery.git/coordinatord/internal/assignor"
 	"chancery.example/chancery.git/coordinatord/internal/group"
 	"chancery.example/chancery.git/coordinatord/internal/handler"
@@ -23,6 +21,7 @@ import (
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
 // Config says who this instance is. Kafka's settings of groups come as Properties.
@@ -68,7 +67,7 @@ type Deps struct {
 	Coordinators Coordinators
 	// Controller is where the instance registers.
 	Controller *controllerclient.Client
-	Meter      metric.Meter
+	Metrics    *telemetry.Metrics
 	Logger     *slog.Logger
 }
 

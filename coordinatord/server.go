@@ -54,14 +54,14 @@ type shard = statemachine.Shard[group.Command, *group.Record, group.Reply]
 
 // Server is one instance of the coordinator. Its methods may be called from any goroutine.
 type Server struct {
-	config   Config
-	settings settings
-	deps     Deps
-	handler  *handler.Handler
-	member   *controllerclient.Member
-	codecs   *recordbatch.Codecs
-	slots    chan struct{}
-	metrics  *metrics
+	config            Config
+	settings          settings
+	deps              Deps
+	handler           *handler.Handler
+	member            *controllerclient.Member
+	codecs            *recordbatch.Codecs
+	slots             chan struct{}
+	unregisterMetrics func()
 
 	// image is the newest image that has been published here; it may be ahead of Deps.Metadata.Image.
 	image atomic.Pointer[metadata.Image]
@@ -136,9 +136,7 @@ func New(config Config, deps Deps) (*Server, error) {
 		HeartbeatInterval: set.heartbeatInterval,
 		Logger:            logger,
 	})
-	if s.metrics, err = newMetrics(deps.Meter, s); err != nil {
-		return nil, err
-	}
+	s.unregisterMetrics = deps.Metrics.Register(s.collect)
 	return s, nil
 }
 
@@ -215,7 +213,7 @@ func (s *Server) Stop(ctx context.Context) error {
 	s.groups.Drain(ctx)
 	s.questions.Close()
 	s.background.Wait()
-	s.metrics.close()
+	s.unregisterMetrics()
 	stopErr := s.member.Stop(ctx)
 	if errors.Is(stopErr, context.DeadlineExceeded) {
 		// The controllers cannot be reached: they will see that the heartbeats have ended.

@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"go.opentelemetry.io/otel/sdk/metric"
-	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 	"google.golang.org/grpc/mem"
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
@@ -25,6 +23,7 @@ import (
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/services/lib/transport"
 )
 
@@ -217,11 +216,11 @@ func own(shard, owner, epoch int32) metarecord.Record {
 
 // instance is a server with its client side.
 type instance struct {
-	c      *cluster
-	server *Server
-	client coordinatorv1.CoordinatorClient
-	reader *metric.ManualReader
-	once   sync.Once
+	c       *cluster
+	server  *Server
+	client  coordinatorv1.CoordinatorClient
+	metrics *telemetry.Metrics
+	once    sync.Once
 }
 
 func (c *cluster) start(id int32) *instance {
@@ -232,12 +231,12 @@ func (c *cluster) start(id int32) *instance {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	reader := metric.NewManualReader()
+	metrics := new(telemetry.Metrics)
 	s, err := New(Config{NodeID: id, Properties: map[string]string{"group.initial.rebalance.delay.ms": "0"}}, Deps{
 		Metadata:   c.metadata,
 		Nodes:      func(int32) (storage.Node, error) { return c.node, nil },
 		Controller: controller,
-		Meter:      metric.NewMeterProvider(metric.WithReader(reader)).Meter("coordinatord"),
+		Metrics:    metrics,
 		Logger:     logger,
 	})
 	if err != nil {
@@ -253,7 +252,7 @@ func (c *cluster) start(id int32) *instance {
 		c.t.Fatal(err)
 	}
 	synctest.Wait()
-	i := &instance{c: c, server: s, client: coordinatorv1.NewCoordinatorClient(conn), reader: reader}
+	i := &instance{c: c, server: s, client: coordinatorv1.NewCoordinatorClient(conn), metrics: metrics}
 	c.t.Cleanup(func() { i.stop() })
 	return i
 }
@@ -650,26 +649,11 @@ func TestManyShardsLoadFewAtATime(t *testing.T) {
 				t.Fatal(p, code.Name())
 			}
 		}
-		var out metricdata.ResourceMetrics
-		if err := one.reader.Collect(t.Context(), &out); err != nil {
-			t.Fatal(err)
-		}
-		found := map[string]int64{}
-		for _, m := range out.ScopeMetrics[0].Metrics {
-			switch data := m.Data.(type) {
-			case metricdata.Gauge[int64]:
-				for _, p := range data.DataPoints {
-					found[m.Name] += p.Value
-				}
-			case metricdata.Sum[int64]:
-				for _, p := range data.DataPoints {
-					found[m.Name] += p.Value
-				}
+		scrape := one.metrics.Scrape()
+		for _, name := range []string{"shards", "groups", "offsets", "records_total", "loads_total"} {
+			if got, _ := scrape.Sum("chancery_coordinator_" + name); got != 50 {
+				t.Errorf("%s: got %v, want 50", name, got)
 			}
-		}
-		if found["chancery_coordinator_shards"] != 50 || found["chancery_coordinator_groups"] != 50 || found["chancery_coordinator_offsets"] != 50 ||
-			found["chancery_coordinator_records"] != 50 || found["chancery_coordinator_loads"] != 50 {
-			t.Fatal(found)
 		}
 	})
 }

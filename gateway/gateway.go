@@ -11,13 +11,11 @@ package gateway
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"strconv"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc/mem"
 
 	"chancery.example/chancery.git/gateway/internal/handler"
@@ -31,6 +29,7 @@ import (
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
 // The services behind the gateway, as its handlers ask them.
@@ -60,7 +59,7 @@ type Deps struct {
 	// Buffers lends the buffers of produce requests; a *transport.Pool is one.
 	Buffers mem.BufferPool
 	// Metrics takes the gateway's metrics; nil leaves them unseen.
-	Metrics prometheus.Registerer
+	Metrics *telemetry.Metrics
 	Logger  *slog.Logger
 	// Listen opens sockets; nil means TCP.
 	Listen func(address string) (net.Listener, error)
@@ -108,16 +107,10 @@ func New(config Config, deps Deps) (*Gateway, error) {
 // Start opens the listeners and then registers the gateway. It does not wait until the registration is accepted: Ready
 // tells.
 func (g *Gateway) Start(ctx context.Context) error {
-	if g.deps.Metrics != nil {
-		for _, c := range []prometheus.Collector{g.server.Collector(), newSessionCollector(g.sessions), newPacerCollector(g.pacer)} {
-			if err := g.deps.Metrics.Register(c); err != nil {
-				return fmt.Errorf("metrics of the gateway: %w", err)
-			}
-		}
-	}
 	if err := g.server.Listen(ctx); err != nil {
 		return err
 	}
+	g.deps.Metrics.Register(g.collect)
 	endpoints, err := g.endpoints()
 	if err != nil {
 		return errors.Join(err, g.server.Stop(ctx))
@@ -191,73 +184,4 @@ func (g *Gateway) Ready() error {
 		return nil
 	}
 	return g.member.Ready()
-}
-
-// sessionCollector shows the numbers of the fetch session cache.
-type sessionCollector struct {
-	cache                           *session.Cache
-	sessions, partitions, evictions *prometheus.Desc
-}
-
-func newSessionCollector(cache *session.Cache) *sessionCollector {
-	desc := func(name, help string) *prometheus.Desc {
-		return prometheus.NewDesc("chancery_gateway_fetch_session"+name, help, nil, nil)
-	}
-	return &sessionCollector{
-		cache:      cache,
-		sessions:   desc("s", "Fetch sessions in the cache."),
-		partitions: desc("_partitions", "Partitions of the fetch sessions in the cache."),
-		evictions:  desc("_evictions_total", "Fetch sessions that had to make room for others."),
-	}
-}
-
-// Describe is part of prometheus.Collector.
-func (c *sessionCollector) Describe(descs chan<- *prometheus.Desc) {
-	descs <- c.sessions
-	descs <- c.partitions
-	descs <- c.evictions
-}
-
-// Collect is part of prometheus.Collector.
-func (c *sessionCollector) Collect(out chan<- prometheus.Metric) {
-	sessions, partitions, evictions := c.cache.Stats()
-	out <- prometheus.MustNewConstMetric(c.sessions, prometheus.GaugeValue, float64(sessions))
-	out <- prometheus.MustNewConstMetric(c.partitions, prometheus.GaugeValue, float64(partitions))
-	out <- prometheus.MustNewConstMetric(c.evictions, prometheus.CounterValue, float64(evictions))
-}
-
-// pacerCollector shows how reads from the remote tier yield to producers.
-type pacerCollector struct {
-	pacer                         *pacer.Pacer
-	limit, bytes, waited, refused *prometheus.Desc
-}
-
-func newPacerCollector(p *pacer.Pacer) *pacerCollector {
-	desc := func(name, help string) *prometheus.Desc {
-		return prometheus.NewDesc("chancery_gateway_cold_read"+name, help, nil, nil)
-	}
-	return &pacerCollector{
-		pacer:   p,
-		limit:   desc("_limit_bytes_per_second", "What all cold reads of this gateway may bring beside producers; 0 while nobody produces."),
-		bytes:   desc("_bytes_total", "Records that cold reads have brought."),
-		waited:  desc("_wait_seconds_total", "Time that cold reads have waited for producers."),
-		refused: desc("s_refused_total", "Cold reads that were answered as empty because their turn was too far away."),
-	}
-}
-
-// Describe is part of prometheus.Collector.
-func (c *pacerCollector) Describe(descs chan<- *prometheus.Desc) {
-	descs <- c.limit
-	descs <- c.bytes
-	descs <- c.waited
-	descs <- c.refused
-}
-
-// Collect is part of prometheus.Collector.
-func (c *pacerCollector) Collect(out chan<- prometheus.Metric) {
-	s := c.pacer.Stats()
-	out <- prometheus.MustNewConstMetric(c.limit, prometheus.GaugeValue, s.Limit)
-	out <- prometheus.MustNewConstMetric(c.bytes, prometheus.CounterValue, float64(s.Passed))
-	out <- prometheus.MustNewConstMetric(c.waited, prometheus.CounterValue, s.Waited.Seconds())
-	out <- prometheus.MustNewConstMetric(c.refused, prometheus.CounterValue, float64(s.Refused))
 }

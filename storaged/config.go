@@ -7,12 +7,12 @@ import (
 	"log/slog"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"go.opentelemetry.io/otel/metric"
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
 // Config says who this node is. What Kafka calls broker configs comes as Properties.
@@ -76,7 +76,7 @@ type Deps struct {
 	Nodes func(id int32) (storage.Node, error)
 	// Coordinators are where transactions are verified; nil where nobody writes any.
 	Coordinators Coordinators
-	Meter        metric.Meter
+	Metrics      *telemetry.Metrics
 	// LogLevel is the level of Logger, which the broker-logger resource shows and alters; nil when it cannot be changed.
 	LogLevel *slog.LevelVar
 	Logger   *slog.Logger

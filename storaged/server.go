@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"sync/atomic"
 
-	"go.opentelemetry.io/otel/metric"
-
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/lifecycle"
@@ -26,10 +24,10 @@ type Server struct {
 	failed chan error
 
 	// The following are made by Start.
-	dirs    *logdir.Set
-	node    *node.Node
-	member  *membership.Member
-	metrics metric.Registration
+	dirs              *logdir.Set
+	node              *node.Node
+	member            *membership.Member
+	unregisterMetrics func()
 	// facade is what Node gives out from the beginning.
 	facade facade
 }
@@ -77,9 +75,7 @@ func (s *Server) Start(ctx context.Context) error {
 		Logger:          s.deps.Logger,
 	})
 	s.member = membership.New(s.membership(), s.deps.Controller)
-	if s.metrics, err = registerMetrics(s.deps.Meter, s.node); err != nil {
-		return errors.Join(fmt.Errorf("storage node metrics: %w", err), dirs.Close())
-	}
+	s.unregisterMetrics = s.deps.Metrics.Register(s.collect)
 	s.node.Start(ctx)
 	s.facade.open(s.node)
 	s.deps.Metadata.Subscribe(s.node)
@@ -151,7 +147,8 @@ func (s *Server) Stop(ctx context.Context) error {
 	if opened {
 		mark = s.dirs.MarkClean
 	}
-	return errors.Join(mark(s.epoch.Load()), s.dirs.Close(), s.metrics.Unregister())
+	s.unregisterMetrics()
+	return errors.Join(mark(s.epoch.Load()), s.dirs.Close())
 }
 
 // Failed tells that the node cannot go on: no log directory works any more, or the controller is another cluster's.

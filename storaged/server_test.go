@@ -13,9 +13,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"go.opentelemetry.io/otel/metric"
-	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
-	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 	"google.golang.org/grpc/mem"
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
@@ -27,6 +24,7 @@ import (
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/storaged"
 )
 
@@ -114,14 +112,14 @@ func (w *world) last(want func(kmsg.Request) bool) kmsg.Request {
 	return nil
 }
 
-func start(t *testing.T, w *world, meter metric.Meter, dirs ...string) *storaged.Server {
+func start(t *testing.T, w *world, metrics *telemetry.Metrics, dirs ...string) *storaged.Server {
 	t.Helper()
 	s, err := storaged.New(storaged.Config{
 		NodeID: 1, LogDirs: dirs, Rack: "r1",
 		Endpoints:  []metadata.Endpoint{{Name: metadata.GRPCEndpoint, Host: "localhost", Port: 1}},
 		Properties: map[string]string{"node.id": "1", "log.retention.ms": "-1"},
 	}, storaged.Deps{
-		Metadata: w, Controller: w, Meter: meter,
+		Metadata: w, Controller: w, Metrics: metrics,
 		Nodes:    func(int32) (storage.Node, error) { return nil, errcode.BrokerNotAvailable.Err() },
 		LogLevel: &slog.LevelVar{},
 		Logger:   slog.New(slog.NewTextHandler(io.Discard, nil)),
@@ -147,11 +145,6 @@ func awaitReady(t *testing.T, s *storaged.Server) {
 			t.Fatal(s.Ready())
 		}
 	}
-}
-
-func meter() (metric.Meter, *sdkmetric.ManualReader) {
-	reader := sdkmetric.NewManualReader()
-	return sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter("test"), reader
 }
 
 func produce(t *testing.T, n storage.Node, topic uuid.UUID, value string) storage.PartitionAppendResult {
@@ -196,7 +189,7 @@ func read(t *testing.T, n storage.Node, topic uuid.UUID) []string {
 func TestRecordsOutliveTheNode(t *testing.T) {
 	dir := t.TempDir()
 	w := newWorld(t)
-	m, _ := meter()
+	m := new(telemetry.Metrics)
 	s := start(t, w, m, dir)
 	topic := w.topic("a")
 	for _, v := range []string{"0", "1"} {
@@ -239,7 +232,7 @@ func TestRecordsOutliveTheNode(t *testing.T) {
 func TestSeveralLogDirectories(t *testing.T) {
 	a, b := t.TempDir(), t.TempDir()
 	w := newWorld(t)
-	m, _ := meter()
+	m := new(telemetry.Metrics)
 	s := start(t, w, m, a, b)
 	for _, name := range []string{"w", "x", "y", "z"} {
 		if r := produce(t, s.Node(), w.topic(name), "0"); r.Error != errcode.None {
@@ -273,7 +266,7 @@ func handle[R kmsg.Response](t *testing.T, n storage.Node, req kmsg.Request, res
 
 func TestDescriptions(t *testing.T) {
 	w := newWorld(t)
-	m, reader := meter()
+	m := new(telemetry.Metrics)
 	s := start(t, w, m, t.TempDir())
 	topic := w.topic("a")
 	produce(t, s.Node(), topic, "0")
@@ -344,18 +337,8 @@ func TestDescriptions(t *testing.T) {
 		t.Errorf("%+v", p)
 	}
 
-	var got metricdata.ResourceMetrics
-	if err := reader.Collect(t.Context(), &got); err != nil {
-		t.Fatal(err)
-	}
-	found := map[string]bool{}
-	for _, scope := range got.ScopeMetrics {
-		for _, metric := range scope.Metrics {
-			found[metric.Name] = true
-		}
-	}
-	for _, name := range []string{"chancery_storage_messages_in", "chancery_storage_log_end_offset", "chancery_storage_leaders", "chancery_storage_purgatory_size"} {
-		if !found[name] {
+	for _, name := range []string{"chancery_storage_messages_in_total", "chancery_storage_log_end_offset", "chancery_storage_leaders", "chancery_storage_purgatory_size"} {
+		if _, ok := m.Scrape().Sum(name); !ok {
 			t.Errorf("no metric %s", name)
 		}
 	}

@@ -6,8 +6,6 @@ import (
 	"log/slog"
 	"time"
 
-	"go.opentelemetry.io/otel/metric"
-
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -16,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/lib/objectstore/registry"
 	"chancery.example/chancery.git/services/lib/objectstore/segmentstore"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
 // Config says who this instance is. What Kafka calls broker configs comes as Properties.
@@ -53,9 +52,9 @@ type Deps struct {
 	Metadata   Metadata
 	Controller *controllerclient.Client
 	// Nodes gives the storage nodes by id.
-	Nodes  func(id int32) (storage.Node, error)
-	Meter  metric.Meter
-	Logger *slog.Logger
+	Nodes   func(id int32) (storage.Node, error)
+	Metrics *telemetry.Metrics
+	Logger  *slog.Logger
 }
 
 // settings are the parsed Properties.
@@ -99,11 +98,11 @@ func open(ctx context.Context, c Config, s settings, deps Deps) (objectstore.Rem
 	if err != nil {
 		return nil, nil, err
 	}
-	manager, err := registry.Stores().Open(ctx, s.node.String(registry.ClassNameConfig), store, segmentstore.Deps{Meter: deps.Meter, Logger: deps.Logger, Step: c.Step})
+	manager, err := registry.Stores().Open(ctx, s.node.String(registry.ClassNameConfig), store, segmentstore.Deps{Metrics: deps.Metrics, Logger: deps.Logger, Step: c.Step})
 	if err != nil {
 		return nil, nil, err
 	}
-	reader, err := coldread.New(manager, store.ColdRead, coldread.Deps{Meter: deps.Meter, Logger: deps.Logger, FetchLimiter: s.limits.fetching})
+	reader, err := coldread.New(manager, store.ColdRead, coldread.Deps{Metrics: deps.Metrics, Logger: deps.Logger, FetchLimiter: s.limits.fetching})
 	if err != nil {
 		return nil, nil, fmt.Errorf("cold reads: %w", closeBoth(manager, err))
 	}

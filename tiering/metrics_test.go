@@ -52,10 +52,7 @@ func TestMetricsOfWork(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m, err := newMetrics(all.Meter("tiering"), w.s)
-		if err != nil {
-			t.Fatal(err)
-		}
+		all.Register(w.s.collect)
 		w.expectRead("the first", 0, errcode.None, at(0))
 		w.round()
 		answer := httptest.NewRecorder()
@@ -68,9 +65,6 @@ func TestMetricsOfWork(t *testing.T) {
 			if !strings.Contains(answer.Body.String(), want) {
 				t.Errorf("no %s in\n%s", want, answer.Body.String())
 			}
-		}
-		if err := m.close(); err != nil {
-			t.Error(err)
 		}
 	})
 }

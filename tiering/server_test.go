@@ -13,8 +13,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"go.opentelemetry.io/otel/metric/noop"
-
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
@@ -160,7 +158,7 @@ func run(t *testing.T, play func(w *world), properties ...string) {
 		}
 		var err error
 		w.s, err = New(config, Deps{
-			Metadata: w, Nodes: func(int32) (storage.Node, error) { return w.node, nil }, Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler),
+			Metadata: w, Nodes: func(int32) (storage.Node, error) { return w.node, nil }, Logger: slog.New(slog.DiscardHandler),
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -67,11 +67,11 @@ type Server struct {
 	codecs   *recordbatch.Codecs
 	slots    chan struct{}
 	// store and reader are made by Start where remote.log.storage.system.enable is set.
-	store   objectstore.RemoteStorageManager
-	reader  *coldread.Reader
-	env     *keeper.Env
-	reads   reads
-	metrics *metrics
+	store             objectstore.RemoteStorageManager
+	reader            *coldread.Reader
+	env               *keeper.Env
+	reads             reads
+	unregisterMetrics func()
 	// served is nil until Register.
 	served *storagerpc.TierServer
 
@@ -162,9 +162,7 @@ func (s *Server) Start(ctx context.Context) error {
 		}
 		s.env.Store, s.env.Forget = s.store, s.reader.Forget
 	}
-	if s.metrics, err = newMetrics(s.deps.Meter, s); err != nil {
-		return errors.Join(fmt.Errorf("metrics: %w", err), s.closeStore())
-	}
+	s.unregisterMetrics = s.deps.Metrics.Register(s.collect)
 	loopCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	s.cancel = cancel
 	if s.settings.enabled {
@@ -179,7 +177,8 @@ func (s *Server) Start(ctx context.Context) error {
 	if err := s.member.Start(ctx); err != nil {
 		cancel()
 		s.loops.Wait()
-		return errors.Join(err, s.metrics.close(), s.closeStore())
+		s.unregisterMetrics()
+		return errors.Join(err, s.closeStore())
 	}
 	return nil
 }
@@ -210,7 +209,8 @@ func (s *Server) Stop(ctx context.Context) error {
 		s.deps.Logger.Warn("left without the controller's word", "error", err)
 		err = nil
 	}
-	return errors.Join(err, s.metrics.close(), s.closeStore())
+	s.unregisterMetrics()
+	return errors.Join(err, s.closeStore())
 }
 
 // closeBoth closes a store and joins its error to another.

@@ -69,7 +69,7 @@ func TestMembership(t *testing.T) {
 		t.Fatal(err)
 	}
 	s, err := tiering.New(tiering.Config{NodeID: 3, ClusterID: "c", Rack: "r", Version: "v"},
-		tiering.Deps{Metadata: loaded{}, Controller: client, Meter: metrics.Meter("tiering"), Logger: slog.New(slog.DiscardHandler)})
+		tiering.Deps{Metadata: loaded{}, Controller: client, Metrics: metrics, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +136,7 @@ func TestMetrics(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	s, err := tiering.New(tiering.Config{NodeID: 1}, tiering.Deps{Metadata: loaded{}, Controller: client, Meter: metrics.Meter("tiering"), Logger: slog.New(slog.DiscardHandler)})
+	s, err := tiering.New(tiering.Config{NodeID: 1}, tiering.Deps{Metadata: loaded{}, Controller: client, Metrics: metrics, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -148,7 +148,7 @@ func buildController(p *parts) (lifecycle.Service, error) {
 	}
 	return controllerd.New(c, controllerd.Deps{
 		Registrar: p.registrar(localController), Dialer: p.dialer,
-		Meter: p.metrics.Meter("controllerd"), Registry: p.metrics.Registerer(), Logger: p.logger,
+		Metrics: p.metrics, Logger: p.logger,
 	})
 }
 
@@ -192,7 +192,7 @@ func buildStorage(p *parts) (lifecycle.Service, error) {
 		Controller:   p.controllers,
 		Nodes:        p.nodes.Node,
 		Coordinators: p.coordinators,
-		Meter:        p.metrics.Meter("storaged"),
+		Metrics:      p.metrics,
 		LogLevel:     p.logLevel,
 		Logger:       p.logger,
 	})
@@ -239,7 +239,7 @@ func buildCoordinator(p *parts) (lifecycle.Service, error) {
 		Nodes:        p.nodes.Node,
 		Coordinators: p.coordinators,
 		Controller:   p.controllers,
-		Meter:        p.metrics.Meter("coordinatord"),
+		Metrics:      p.metrics,
 		Logger:       p.logger,
 	})
 	if err != nil {
@@ -265,7 +265,7 @@ func buildTiering(p *parts) (lifecycle.Service, error) {
 		Version:    p.version,
 		Properties: p.settings.Map(),
 	}, tiering.Deps{
-		Metadata: p.follower, Controller: p.controllers, Nodes: p.nodes.Node, Meter: p.metrics.Meter("tiering"), Logger: p.logger,
+		Metadata: p.follower, Controller: p.controllers, Nodes: p.nodes.Node, Metrics: p.metrics, Logger: p.logger,
 	})
 	if err != nil {
 		return nil, err
@@ -303,7 +303,7 @@ func buildGateway(p *parts) (lifecycle.Service, error) {
 			return controllerclient.NewMember(p.controllers, c)
 		},
 		Buffers: p.buffers,
-		Metrics: p.metrics.Registerer(),
+		Metrics: p.metrics,
 		Logger:  p.logger,
 	})
 	if err != nil {

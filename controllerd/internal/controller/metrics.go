@@ -29,8 +29,8 @@ type Metrics struct {
 // NewMetrics makes metrics that start at zero.
 func NewMetrics() *Metrics {
 	return &Metrics{
-		QueueTime:      telemetry.NewHistogram("chancery_controller_event_queue_time_seconds", "Time that requests wait for their turn.", nil),
-		ProcessingTime: telemetry.NewHistogram("chancery_controller_event_queue_processing_time_seconds", "Time that a decision takes.", nil),
+		QueueTime:      telemetry.NewHistogram(),
+		ProcessingTime: telemetry.NewHistogram(),
 	}
 }
 

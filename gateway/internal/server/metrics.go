@@ -4,14 +4,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"chancery.example/chancery.git/gateway/internal/handler"
 	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
 // apiMetrics counts the requests of one API.
 type apiMetrics struct {
+	name     string
 	requests atomic.Int64
 	errors   atomic.Int64
 	queue    *telemetry.Histogram
@@ -34,90 +33,43 @@ func (m *apiMetrics) observe(x *exchange, now time.Time) {
 	m.total.Observe(now.Sub(x.req.Arrived))
 }
 
-// metrics is everything that a server counts. It is a prometheus.Collector; the package documentation names the metrics.
+// metrics is everything that a server counts.
 type metrics struct {
 	apis     map[int16]*apiMetrics
-	names    map[int16]string
 	inFlight atomic.Int64
 	received atomic.Int64
 	sent     atomic.Int64
-
-	server    *Server
-	histogram []*telemetry.Histogram
-	desc      metricDescs
 }
 
-type metricDescs struct {
-	requests, errors, connections, accepted, refused, inFlight, received, sent *prometheus.Desc
-}
-
-func newMetrics(s *Server, apis []handler.API) *metrics {
-	m := &metrics{apis: make(map[int16]*apiMetrics, len(apis)), names: make(map[int16]string, len(apis)), server: s}
-	histogram := func(name, help, api string) *telemetry.Histogram {
-		h := telemetry.NewHistogram("chancery_gateway_request_"+name, help, map[string]string{"api": api})
-		m.histogram = append(m.histogram, h)
-		return h
-	}
+func newMetrics(apis []handler.API) *metrics {
+	m := &metrics{apis: make(map[int16]*apiMetrics, len(apis))}
+	histogram := telemetry.NewHistogram
 	for _, a := range apis {
-		m.names[a.Key] = a.Name
-		m.apis[a.Key] = &apiMetrics{
-			queue:   histogram("queue_seconds", "From the complete request to the begin of its work.", a.Name),
-			wait:    histogram("wait_seconds", "Waiting for data, acknowledgements and other services.", a.Name),
-			service: histogram("service_seconds", "The gateway's own work on a request.", a.Name),
-			send:    histogram("send_seconds", "From the answer's being ready until it is written.", a.Name),
-			total:   histogram("seconds", "From the complete request until its answer is written.", a.Name),
-		}
-	}
-	desc := func(name, help string, labels ...string) *prometheus.Desc {
-		return prometheus.NewDesc("chancery_gateway_"+name, help, labels, nil)
-	}
-	m.desc = metricDescs{
-		requests:    desc("requests_total", "Requests answered.", "api"),
-		errors:      desc("request_errors_total", "Requests that closed their connection.", "api"),
-		connections: desc("connections", "Open connections.", "listener"),
-		accepted:    desc("connections_accepted_total", "Connections accepted.", "listener"),
-		refused:     desc("connections_refused_total", "Connections refused for a limit.", "listener"),
-		inFlight:    desc("requests_in_flight", "Requests begun and not yet answered."),
-		received:    desc("received_bytes_total", "Bytes received from clients."),
-		sent:        desc("sent_bytes_total", "Bytes sent to clients."),
+		m.apis[a.Key] = &apiMetrics{name: a.Name, queue: histogram(), wait: histogram(), service: histogram(), send: histogram(), total: histogram()}
 	}
 	return m
 }
 
 func (m *metrics) api(key int16) *apiMetrics { return m.apis[key] }
 
-// Describe is part of prometheus.Collector.
-func (m *metrics) Describe(descs chan<- *prometheus.Desc) {
-	for _, h := range m.histogram {
-		h.Describe(descs)
+// Collect reports the server's metrics.
+func (s *Server) Collect(to *telemetry.Scrape) {
+	m := s.metrics
+	for _, a := range m.apis {
+		to.Counter("chancery_gateway_requests_total", "Requests answered.", a.requests.Load(), "api", a.name)
+		to.Counter("chancery_gateway_request_errors_total", "Requests that closed their connection.", a.errors.Load(), "api", a.name)
+		to.Histogram("chancery_gateway_request_queue_seconds", "From the complete request to the start of its work.", a.queue, "api", a.name)
+		to.Histogram("chancery_gateway_request_wait_seconds", "Waiting for data, acknowledgements and other services.", a.wait, "api", a.name)
+		to.Histogram("chancery_gateway_request_service_seconds", "The gateway's own work on a request.", a.service, "api", a.name)
+		to.Histogram("chancery_gateway_request_send_seconds", "From the finished response until it is written.", a.send, "api", a.name)
+		to.Histogram("chancery_gateway_request_seconds", "From the complete request until its response is written.", a.total, "api", a.name)
 	}
-	d := &m.desc
-	for _, x := range []*prometheus.Desc{d.requests, d.errors, d.connections, d.accepted, d.refused, d.inFlight, d.received, d.sent} {
-		descs <- x
+	for _, l := range s.listeners {
+		to.Gauge("chancery_gateway_connections", "Open connections.", l.open.Load(), "listener", l.config.Name)
+		to.Counter("chancery_gateway_connections_accepted_total", "Connections accepted.", l.accepted.Load(), "listener", l.config.Name)
+		to.Counter("chancery_gateway_connections_refused_total", "Connections refused by a limit.", l.refused.Load(), "listener", l.config.Name)
 	}
-}
-
-// Collect is part of prometheus.Collector.
-func (m *metrics) Collect(out chan<- prometheus.Metric) {
-	for _, h := range m.histogram {
-		h.Collect(out)
-	}
-	counter := func(d *prometheus.Desc, v int64, labels ...string) {
-		out <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(v), labels...)
-	}
-	gauge := func(d *prometheus.Desc, v int64, labels ...string) {
-		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(v), labels...)
-	}
-	for key, a := range m.apis {
-		counter(m.desc.requests, a.requests.Load(), m.names[key])
-		counter(m.desc.errors, a.errors.Load(), m.names[key])
-	}
-	for _, l := range m.server.listeners {
-		gauge(m.desc.connections, l.open.Load(), l.config.Name)
-		counter(m.desc.accepted, l.accepted.Load(), l.config.Name)
-		counter(m.desc.refused, l.refused.Load(), l.config.Name)
-	}
-	gauge(m.desc.inFlight, m.inFlight.Load())
-	counter(m.desc.received, m.received.Load())
-	counter(m.desc.sent, m.sent.Load())
+	to.Gauge("chancery_gateway_requests_in_flight", "Requests started and not yet answered.", m.inFlight.Load())
+	to.Counter("chancery_gateway_received_bytes_total", "Bytes received from clients.", m.received.Load())
+	to.Counter("chancery_gateway_sent_bytes_total", "Bytes sent to clients.", m.sent.Load())
 }

@@ -10,8 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"chancery.example/chancery.git/services/lib/transport"
 )
 
@@ -64,13 +62,10 @@ func New(config Config, deps Deps) *Server {
 		conns: make(map[*conn]struct{}), perIP: make(map[string]int), failed: make(chan error, 1),
 	}
 	s.room.L = &s.mu
-	s.metrics = newMetrics(s, deps.Handlers.APIs())
+	s.metrics = newMetrics(deps.Handlers.APIs())
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }
-
-// Collector gives the server's metrics.
-func (s *Server) Collector() prometheus.Collector { return s.metrics }
 
 // since is the time since the server was made.
 func (s *Server) since() time.Duration { return s.deps.Now().Sub(s.began) }

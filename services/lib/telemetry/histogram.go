@@ -1,89 +1,79 @@
 package telemetry
 
 import (
-	"math/bits"
 	"runtime"
+	"slices"
 	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
+	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 )
 
-const (
-	// Durations fall into buckets whose bounds are powers of two of a microsecond: 1 us to 2^26 us, which is 67 s.
-	histogramBuckets = 27
-	// cacheLine keeps counters that different processors write apart.
-	cacheLine = 64
-)
+// defaultBuckets is the number of powers of two from 1 µs to 67 s.
+const defaultBuckets = 27
 
-// Histogram counts durations in fixed buckets. Observe takes about as long as two atomic additions and never allocates, so
-// it may stand on the way of every request. It is a Prometheus collector of seconds.
+// Histogram counts values in fixed buckets. Observing takes two atomic additions and never allocates, so it may be on the
+// path of every request.
 type Histogram struct {
-	desc *prometheus.Desc
-	// shards spread the writers; each sum of them is exact.
-	shards []histogramShard
+	// bounds are the buckets' inclusive upper bounds, ascending.
+	bounds []int64
+	// perUnit converts to the exported unit: 1e9 for nanoseconds to seconds.
+	perUnit float64
+	// shards keep processors off each other's cache lines. Each holds a count per bound, the overflow count, and the sum.
+	shards [][]atomic.Int64
 }
 
-type histogramShard struct {
-	counts   [histogramBuckets + 1]atomic.Uint64
-	sumNanos atomic.Int64
-	_        [cacheLine]byte
-}
-
-var _ prometheus.Collector = (*Histogram)(nil)
-
-// NewHistogram makes a histogram; labels are constant, one Histogram for each combination of them.
-func NewHistogram(name, help string, labels map[string]string) *Histogram {
-	return &Histogram{
-		desc:   prometheus.NewDesc(name, help, nil, labels),
-		shards: make([]histogramShard, max(1, min(8, runtime.GOMAXPROCS(0)))),
+// NewHistogram returns a histogram of durations, exported in seconds. Without bounds it has powers of two from 1 µs to 67 s.
+func NewHistogram(bounds ...time.Duration) *Histogram {
+	var nanos []int64
+	for _, b := range bounds {
+		nanos = append(nanos, int64(b))
 	}
+	if nanos == nil {
+		for i := range defaultBuckets {
+			nanos = append(nanos, int64(time.Microsecond)<<i)
+		}
+	}
+	h := NewSizeHistogram(nanos...)
+	h.perUnit = float64(time.Second)
+	return h
+}
+
+// NewSizeHistogram returns a histogram of bytes or other counts.
+func NewSizeHistogram(bounds ...int64) *Histogram {
+	h := &Histogram{bounds: bounds, perUnit: 1, shards: make([][]atomic.Int64, min(8, runtime.GOMAXPROCS(0)))}
+	for i := range h.shards {
+		h.shards[i] = make([]atomic.Int64, len(bounds)+2)
+	}
+	return h
 }
 
 // Observe counts a duration.
-func (h *Histogram) Observe(d time.Duration) {
-	d = max(0, d)
-	// The low bits of a duration are as good as random, which is all that choosing a shard needs.
-	s := &h.shards[uint64(d)%uint64(len(h.shards))]
-	s.counts[bucketOf(d)].Add(1)
-	s.sumNanos.Add(int64(d))
+func (h *Histogram) Observe(d time.Duration) { h.ObserveSize(int64(d)) }
+
+// ObserveSize counts a size.
+func (h *Histogram) ObserveSize(value int64) {
+	value = max(0, value)
+	// The low bits of a duration are random enough to choose a shard.
+	shard := h.shards[uint32(value)%uint32(len(h.shards))]
+	bucket, _ := slices.BinarySearch(h.bounds, value)
+	shard[bucket].Add(1)
+	shard[len(shard)-1].Add(value)
 }
 
-// bucketOf is the index of the smallest bucket that a duration fits in.
-func bucketOf(d time.Duration) int {
-	micros := uint64((d + time.Microsecond - 1) / time.Microsecond)
-	if micros <= 1 {
-		return 0
+// snapshot adds up the shards. Writers go on meanwhile, so Count is derived from the buckets, as Prometheus requires.
+func (h *Histogram) snapshot() metricdata.HistogramDataPoint[float64] {
+	p := metricdata.HistogramDataPoint[float64]{Bounds: make([]float64, len(h.bounds)), BucketCounts: make([]uint64, len(h.bounds)+1)}
+	for i, b := range h.bounds {
+		p.Bounds[i] = float64(b) / h.perUnit
 	}
-	return min(bits.Len64(micros-1), histogramBuckets)
-}
-
-// bound is the upper bound of a bucket in seconds.
-func bound(bucket int) float64 { return float64(uint64(1)<<bucket) / 1e6 }
-
-// Describe is part of prometheus.Collector.
-func (h *Histogram) Describe(descs chan<- *prometheus.Desc) { descs <- h.desc }
-
-// Collect is part of prometheus.Collector.
-func (h *Histogram) Collect(metrics chan<- prometheus.Metric) {
-	count, sum, buckets := h.snapshot()
-	metrics <- prometheus.MustNewConstHistogram(h.desc, count, sum, buckets)
-}
-
-// snapshot sums the shards up; buckets are cumulative. Counts are read bucket by bucket while others write, so count is
-// what the buckets add up to, which a reader of Prometheus's format relies on.
-func (h *Histogram) snapshot() (count uint64, sumSeconds float64, buckets map[float64]uint64) {
-	buckets = make(map[float64]uint64, histogramBuckets)
-	for b := range histogramBuckets + 1 {
-		for i := range h.shards {
-			count += h.shards[i].counts[b].Load()
+	for _, shard := range h.shards {
+		for i := range p.BucketCounts {
+			n := uint64(shard[i].Load())
+			p.BucketCounts[i] += n
+			p.Count += n
 		}
-		if b < histogramBuckets {
-			buckets[bound(b)] = count
-		}
+		p.Sum += float64(shard[len(shard)-1].Load()) / h.perUnit
 	}
-	for i := range h.shards {
-		sumSeconds += float64(h.shards[i].sumNanos.Load()) / 1e9
-	}
-	return count, sumSeconds, buckets
+	return p
 }

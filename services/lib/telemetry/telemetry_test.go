@@ -11,8 +11,6 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"pgregory.net/rapid"
 )
 
 func get(t *testing.T, url string) (int, string) {
@@ -38,13 +36,11 @@ func TestAdmin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	counter, err := metrics.Meter("test").Int64Counter("chancery_things")
-	if err != nil {
-		t.Fatal(err)
-	}
-	counter.Add(t.Context(), 3)
-	h := NewHistogram("chancery_wait_seconds", "How long.", map[string]string{"api": "Produce"})
-	metrics.Registerer().MustRegister(h)
+	h := NewHistogram()
+	metrics.Register(func(to *Scrape) {
+		to.Counter("chancery_things_total", "Things.", 3)
+		to.Histogram("chancery_wait_seconds", "How long.", h, "api", "Produce")
+	})
 	h.Observe(3 * time.Microsecond)
 
 	missing := errors.New("no metadata yet")
@@ -114,23 +110,26 @@ func TestProfilesAreForTheSameHost(t *testing.T) {
 }
 
 func TestBucketsHoldTheirDurations(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		d := time.Duration(rapid.Int64Range(0, int64(time.Minute)).Draw(t, "d"))
-		b := bucketOf(d)
-		if d.Seconds() > bound(b)*1.0000001 {
-			t.Fatalf("%v is above its bucket's bound %v s", d, bound(b))
+	for d, want := range map[time.Duration]int{-1: 0, 0: 0, 1000: 0, 1001: 1, 2000: 1, 2001: 2, time.Minute: 26, time.Hour: 27} {
+		h := NewHistogram()
+		h.Observe(d)
+		if got := h.snapshot().BucketCounts; got[want] != 1 {
+			t.Errorf("%v: got counts %v, want it in bucket %d", d, got, want)
 		}
-		if b > 0 && d.Seconds() <= bound(b-1)*0.9999999 {
-			t.Fatalf("%v fits in the bucket below, up to %v s", d, bound(b-1))
-		}
-	})
-	if got := bucketOf(time.Hour); got != histogramBuckets {
-		t.Errorf("an hour is in bucket %d", got)
+	}
+}
+
+func TestUnregisteredCollectorIsNotScraped(t *testing.T) {
+	var m Metrics
+	m.Register(func(to *Scrape) { to.Gauge("g", "", 1, "from", "kept") })
+	m.Register(func(to *Scrape) { to.Gauge("g", "", 2, "from", "removed") })()
+	if got, _ := m.Scrape().Sum("g"); got != 1 {
+		t.Errorf("got %v, want 1", got)
 	}
 }
 
 func TestHistogramCountsAll(t *testing.T) {
-	h := NewHistogram("x", "", nil)
+	h := NewHistogram()
 	var wg sync.WaitGroup
 	for range 4 {
 		wg.Go(func() {
@@ -140,9 +139,8 @@ func TestHistogramCountsAll(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	count, sum, buckets := h.snapshot()
-	if count != 4000 || sum < 1.99 || sum > 2.01 || buckets[bound(histogramBuckets-1)] != 4000 {
-		t.Errorf("count %d, sum %v, buckets %v", count, sum, buckets)
+	if p := h.snapshot(); p.Count != 4000 || p.Sum < 1.99 || p.Sum > 2.01 {
+		t.Errorf("got count %d and sum %v, want 4000 and 1.998", p.Count, p.Sum)
 	}
 }
 
@@ -169,7 +167,7 @@ func TestLogger(t *testing.T) {
 }
 
 func BenchmarkObserve(b *testing.B) {
-	h := NewHistogram("x", "", nil)
+	h := NewHistogram()
 	b.ReportAllocs()
 	b.RunParallel(func(pb *testing.PB) {
 		d := time.Duration(0)

@@ -13,8 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"go.opentelemetry.io/otel/metric/noop"
-
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -66,7 +64,7 @@ func newWorld(t *testing.T) *world {
 		t.Fatal(err)
 	}
 	store, err := registry.Stores().Open(t.Context(), "dir", config, segmentstore.Deps{
-		Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler), Step: w.fuse.step,
+		Logger: slog.New(slog.DiscardHandler), Step: w.fuse.step,
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -5,9 +5,8 @@ import (
 	"log/slog"
 	"time"
 
-	"go.opentelemetry.io/otel/metric"
-
 	"chancery.example/chancery.git/services/lib/objectstore/quota"
+	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
 // Config bounds what a reader uses. DefaultConfig has what suits most.
@@ -48,8 +47,8 @@ func (c *Config) Check() error {
 
 // Deps are what a reader works with.
 type Deps struct {
-	Meter  metric.Meter
-	Logger *slog.Logger
+	Metrics *telemetry.Metrics
+	Logger  *slog.Logger
 	// FetchLimiter, unless it is nil, bounds the bytes that are read from the store.
 	FetchLimiter *quota.Limiter
 }

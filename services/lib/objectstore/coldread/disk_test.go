@@ -5,8 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-
-	"go.opentelemetry.io/otel/metric/noop"
 )
 
 // TestUnusableDisk: a reader whose cache on disk cannot be used reads without one.
@@ -17,7 +15,7 @@ func TestUnusableDisk(t *testing.T) {
 	}
 	config := DefaultConfig()
 	config.DiskPath = filepath.Join(file, "cache")
-	r, err := New(nil, config, Deps{Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler)})
+	r, err := New(nil, config, Deps{Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -61,7 +61,7 @@ func (r *Reader) block(ctx context.Context, s *objectstore.SegmentMetadata, inde
 			}
 		}
 		if f.err == nil {
-			r.metrics.blockRead(ctx, hit)
+			r.metrics.blocks.count(hit)
 			return f.data, nil
 		}
 		// What failed for another reader, or ahead of all, gets an attempt of its own.
@@ -257,7 +257,7 @@ func (r *Reader) fromDisk(ctx context.Context, s *objectstore.SegmentMetadata, f
 		r.pool.Put(data)
 		return false
 	}
-	r.metrics.fromDisk(ctx, len(*data))
+	r.metrics.diskBytes.Add(int64(len(*data)))
 	r.land(f, data, crc, nil)
 	return true
 }
@@ -302,7 +302,7 @@ func (r *Reader) fromStore(ctx context.Context, s *objectstore.SegmentMetadata, 
 			r.pool.Put(data)
 			return i, err
 		}
-		r.metrics.fromStore(ctx, len(*data))
+		r.metrics.storeBytes.Add(int64(len(*data)))
 		crc := x.BlockCRCs[f.key.index]
 		if segmentobject.Checksum(*data) != crc {
 			err = r.again(ctx, s, f, *data, crc)
@@ -314,7 +314,7 @@ func (r *Reader) fromStore(ctx context.Context, s *objectstore.SegmentMetadata, 
 
 // again reads a block whose checksum was wrong once more: it may have been damaged on its way.
 func (r *Reader) again(ctx context.Context, s *objectstore.SegmentMetadata, f *flight, data []byte, crc uint32) error {
-	r.metrics.crcFailed(ctx)
+	r.metrics.crcFailures.Add(1)
 	start := int64(f.key.index) * objectstore.BlockBytes
 	body, err := r.manager.FetchLogSegment(ctx, s, start, start+int64(len(data)))
 	if err != nil {
@@ -325,7 +325,7 @@ func (r *Reader) again(ctx context.Context, s *objectstore.SegmentMetadata, f *f
 		return err
 	}
 	if got := segmentobject.Checksum(data); got != crc {
-		r.metrics.crcFailed(ctx)
+		r.metrics.crcFailures.Add(1)
 		r.deps.Logger.Error("a block of a remote segment is damaged", "topic", s.Topic, "partition", s.Partition, "segment", s.ID.String(), "block", f.key.index)
 		return fmt.Errorf("%w: the checksum of block %d of segment %s of %s-%d is %08x, want %08x", objectstore.ErrCorrupt, f.key.index, s.ID, s.Topic, s.Partition, got, crc)
 	}

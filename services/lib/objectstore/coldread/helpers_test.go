@@ -10,8 +10,6 @@ import (
 	"sync"
 	"testing"
 
-	"go.opentelemetry.io/otel/metric/noop"
-
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -219,7 +217,7 @@ func newReader(t testing.TB, m objectstore.RemoteStorageManager, change func(*co
 	config := coldread.DefaultConfig()
 	config.MemoryBytes = 32 << 20
 	config.ReadAheadMaxBytes = 8 << 20
-	deps := coldread.Deps{Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler)}
+	deps := coldread.Deps{Logger: slog.New(slog.DiscardHandler)}
 	if change != nil {
 		change(&config, &deps)
 	}

@@ -140,7 +140,7 @@ func (r *Reader) Indexes(ctx context.Context, s *objectstore.SegmentMetadata) (*
 	r.mu.Lock()
 	if x, ok := r.indexes.get(s.ID); ok {
 		r.mu.Unlock()
-		r.metrics.indexHit(ctx, true)
+		r.metrics.indexes.count(true)
 		return x, nil
 	}
 	f := r.indexes.flights[s.ID]
@@ -154,7 +154,7 @@ func (r *Reader) Indexes(ctx context.Context, s *objectstore.SegmentMetadata) (*
 		r.running.Go(func() { r.fillIndexes(s, f) })
 	}
 	r.mu.Unlock()
-	r.metrics.indexHit(ctx, false)
+	r.metrics.indexes.count(false)
 	select {
 	case <-f.done:
 		return f.indexes, f.err

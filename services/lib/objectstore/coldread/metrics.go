@@ -1,97 +1,68 @@
 package coldread
 
 import (
-	"context"
-	"errors"
+	"sync/atomic"
 
-	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/metric"
+	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
-// metrics are the instruments of a reader; the package's documentation lists them.
+// metrics is what a reader counts.
 type metrics struct {
-	blocks, bytes, indexes, evictions, crcFailures metric.Int64Counter
-	windows                                        metric.Int64Histogram
-	gauges                                         metric.Registration
-	// The attributes of what is counted for every block.
-	hit, miss, store, disk, evictRead, evictUnread metric.MeasurementOption
+	blocks, indexes            lookups
+	storeBytes, diskBytes      atomic.Int64
+	evictedRead, evictedUnread atomic.Int64
+	crcFailures                atomic.Int64
+	windows                    *telemetry.Histogram
 }
 
-func label(name, value string) metric.MeasurementOption {
-	return metric.WithAttributeSet(attribute.NewSet(attribute.String(name, value)))
-}
+type lookups struct{ hits, misses atomic.Int64 }
 
-func newMetrics(meter metric.Meter, r *Reader) (*metrics, error) {
-	x := &metrics{
-		hit: label("result", "hit"), miss: label("result", "miss"), store: label("from", "store"), disk: label("from", "disk"),
-		evictRead: label("read", "true"), evictUnread: label("read", "false"),
-	}
-	var errs []error
-	for _, c := range []struct {
-		counter    *metric.Int64Counter
-		name, text string
-	}{
-		{&x.blocks, "blocks", "Blocks that readers asked for; a hit was in memory."},
-		{&x.bytes, "bytes", "Bytes that came into memory."},
-		{&x.indexes, "index_reads", "Indexes that were asked for; a hit was in memory."},
-		{&x.evictions, "evictions", "Blocks that left the memory."},
-		{&x.crcFailures, "crc_failures", "Blocks whose checksum was wrong."},
-	} {
-		var err error
-		*c.counter, err = meter.Int64Counter("chancery_coldread_"+c.name, metric.WithDescription(c.text))
-		errs = append(errs, err)
-	}
-	var err error
-	x.windows, err = meter.Int64Histogram("chancery_coldread_read_ahead_window", metric.WithUnit("By"), metric.WithDescription("Window of read-ahead of a read."),
-		metric.WithExplicitBucketBoundaries(0, 1<<20, 2<<20, 4<<20, 8<<20, 16<<20, 32<<20, 64<<20))
-	errs = append(errs, err)
-	gauge := func(name, text string) metric.Int64ObservableGauge {
-		g, err := meter.Int64ObservableGauge("chancery_coldread_"+name, metric.WithDescription(text))
-		errs = append(errs, err)
-		return g
-	}
-	memoryBytes := gauge("memory_bytes", "Memory of blocks, those that are being read among them.")
-	indexBytes := gauge("index_bytes", "Memory of indexes.")
-	diskBytes := gauge("disk_bytes", "Disk space of blocks.")
-	inFlight := gauge("in_flight", "Blocks that are being read.")
-	if err := errors.Join(errs...); err != nil {
-		return nil, err
-	}
-	x.gauges, err = meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
-		r.mu.Lock()
-		memory, indexes, flights := r.memory.kept+r.memory.inFlight, r.indexes.kept, len(r.flights)
-		r.mu.Unlock()
-		o.ObserveInt64(memoryBytes, memory)
-		o.ObserveInt64(indexBytes, indexes)
-		o.ObserveInt64(inFlight, int64(flights))
-		if r.disk != nil {
-			o.ObserveInt64(diskBytes, r.disk.bytes())
-		}
-		return nil
-	}, memoryBytes, indexBytes, diskBytes, inFlight)
-	return x, err
-}
-
-func (x *metrics) close() error { return x.gauges.Unregister() }
-
-func (x *metrics) hitOrMiss(hit bool) metric.MeasurementOption {
+func (l *lookups) count(hit bool) {
 	if hit {
-		return x.hit
+		l.hits.Add(1)
+	} else {
+		l.misses.Add(1)
 	}
-	return x.miss
 }
 
-func (x *metrics) blockRead(ctx context.Context, hit bool) { x.blocks.Add(ctx, 1, x.hitOrMiss(hit)) }
-func (x *metrics) indexHit(ctx context.Context, hit bool)  { x.indexes.Add(ctx, 1, x.hitOrMiss(hit)) }
-func (x *metrics) fromStore(ctx context.Context, n int)    { x.bytes.Add(ctx, int64(n), x.store) }
-func (x *metrics) fromDisk(ctx context.Context, n int)     { x.bytes.Add(ctx, int64(n), x.disk) }
-func (x *metrics) crcFailed(ctx context.Context)           { x.crcFailures.Add(ctx, 1) }
-func (x *metrics) window(bytes int64)                      { x.windows.Record(context.Background(), bytes) }
+func (l *lookups) byResult() map[string]int64 {
+	return map[string]int64{"hit": l.hits.Load(), "miss": l.misses.Load()}
+}
 
-func (x *metrics) evicted(unread bool) {
+func newMetrics() *metrics {
+	return &metrics{windows: telemetry.NewSizeHistogram(0, 1<<20, 2<<20, 4<<20, 8<<20, 16<<20, 32<<20, 64<<20)}
+}
+
+func (m *metrics) evicted(unread bool) {
 	if unread {
-		x.evictions.Add(context.Background(), 1, x.evictUnread)
-		return
+		m.evictedUnread.Add(1)
+	} else {
+		m.evictedRead.Add(1)
 	}
-	x.evictions.Add(context.Background(), 1, x.evictRead)
+}
+
+func (r *Reader) collect(to *telemetry.Scrape) {
+	m := r.metrics
+	for result, n := range m.blocks.byResult() {
+		to.Counter("chancery_coldread_blocks_total", "Blocks requested; a hit was in memory.", n, "result", result)
+	}
+	for result, n := range m.indexes.byResult() {
+		to.Counter("chancery_coldread_index_reads_total", "Indexes requested; a hit was in memory.", n, "result", result)
+	}
+	for from, n := range map[string]int64{"store": m.storeBytes.Load(), "disk": m.diskBytes.Load()} {
+		to.Counter("chancery_coldread_bytes_total", "Bytes loaded into memory, from the store or the disk cache.", n, "from", from)
+	}
+	for read, n := range map[string]int64{"true": m.evictedRead.Load(), "false": m.evictedUnread.Load()} {
+		to.Counter("chancery_coldread_evictions_total", "Blocks evicted from memory, by whether anybody had read them.", n, "read", read)
+	}
+	to.Counter("chancery_coldread_crc_failures_total", "Blocks with a wrong checksum.", m.crcFailures.Load())
+	to.Histogram("chancery_coldread_read_ahead_window_bytes", "Read-ahead window of a read.", m.windows)
+	if r.disk != nil {
+		to.Gauge("chancery_coldread_disk_bytes", "Disk space of cached blocks.", r.disk.bytes())
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	to.Gauge("chancery_coldread_memory_bytes", "Memory of blocks, including those being read.", r.memory.kept+r.memory.inFlight)
+	to.Gauge("chancery_coldread_index_bytes", "Memory of indexes.", r.indexes.kept)
+	to.Gauge("chancery_coldread_in_flight", "Blocks being read.", int64(len(r.flights)))
 }

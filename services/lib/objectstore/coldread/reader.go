@@ -27,11 +27,12 @@ var closedChannel = func() chan struct{} {
 
 // Reader reads remote segments. Its methods may be called from any goroutine.
 type Reader struct {
-	manager objectstore.RemoteStorageManager
-	config  Config
-	deps    Deps
-	metrics *metrics
-	codecs  *recordbatch.Codecs
+	manager           objectstore.RemoteStorageManager
+	config            Config
+	deps              Deps
+	metrics           *metrics
+	unregisterMetrics func()
+	codecs            *recordbatch.Codecs
 	// ctx is that of all reads from the store; it ends with Close.
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -71,13 +72,8 @@ func New(manager objectstore.RemoteStorageManager, config Config, deps Deps) (*R
 		capacity = max(capacity/2, capacity-diskQueue*objectstore.BlockBytes)
 	}
 	r.memory = newMemory(capacity, r.evicted)
-	var err error
-	if r.metrics, err = newMetrics(deps.Meter, r); err != nil {
-		if r.disk != nil {
-			r.disk.close()
-		}
-		return nil, fmt.Errorf("metrics: %w", err)
-	}
+	r.metrics = newMetrics()
+	r.unregisterMetrics = deps.Metrics.Register(r.collect)
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	return r, nil
 }
@@ -96,7 +92,8 @@ func (r *Reader) Close() error {
 	if r.disk != nil {
 		r.disk.close()
 	}
-	return r.metrics.close()
+	r.unregisterMetrics()
+	return nil
 }
 
 // evicted is told about blocks that leave the memory; the caller holds the lock.
@@ -151,7 +148,7 @@ func (r *Reader) Read(ctx context.Context, req ReadRequest) (*ReadResult, error)
 	st, sequential := r.streams.get(streamKey{topic, partition, req.Offset})
 	if sequential {
 		r.streams.grow(began, &st, r.config.ReadAheadMaxBytes)
-		r.metrics.window(st.window)
+		r.metrics.windows.ObserveSize(st.window)
 	}
 	r.mu.Unlock()
 

@@ -10,8 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"go.opentelemetry.io/otel/metric/noop"
-
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/objectstore"
 	"chancery.example/chancery.git/services/lib/objectstore/blob"
@@ -32,7 +30,7 @@ func open(t *testing.T, root string, layout segmentobject.Layout, deps segmentst
 	}
 	config := segmentstore.DefaultConfig()
 	config.ClusterID, config.Layout = "cluster", layout
-	deps.Meter, deps.Logger = noop.Meter{}, slog.New(slog.DiscardHandler)
+	deps.Logger = slog.New(slog.DiscardHandler)
 	m, err := segmentstore.New(store, config, deps)
 	if err != nil {
 		t.Fatal(err)

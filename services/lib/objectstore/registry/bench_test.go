@@ -14,8 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"go.opentelemetry.io/otel/metric/noop"
-
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/objectstore"
 	"chancery.example/chancery.git/services/lib/objectstore/coldread"
@@ -224,7 +222,7 @@ func BenchmarkColdRead(b *testing.B) {
 	b.SetBytes(total)
 	b.ResetTimer()
 	for range b.N {
-		r, err := coldread.New(m, coldread.DefaultConfig(), coldread.Deps{Meter: noop.Meter{}, Logger: deps().Logger})
+		r, err := coldread.New(m, coldread.DefaultConfig(), coldread.Deps{Logger: deps().Logger})
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -282,7 +280,7 @@ func BenchmarkFirstRecord(b *testing.B) {
 	segments := []coldread.Segment{{SegmentMetadata: s, FirstOffset: 0, LastOffset: s.EndOffset}}
 	var times []time.Duration
 	for i := range b.N {
-		r, err := coldread.New(m, coldread.DefaultConfig(), coldread.Deps{Meter: noop.Meter{}, Logger: deps().Logger})
+		r, err := coldread.New(m, coldread.DefaultConfig(), coldread.Deps{Logger: deps().Logger})
 		if err != nil {
 			b.Fatal(err)
 		}

@@ -11,8 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"go.opentelemetry.io/otel/metric/noop"
-
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/objectstore"
 	"chancery.example/chancery.git/services/lib/objectstore/coldread"
@@ -123,7 +121,7 @@ func copyAll(t *testing.T, m objectstore.RemoteStorageManager) (segments []coldr
 // readAll reads everything back as a consumer does.
 func readAll(t *testing.T, m objectstore.RemoteStorageManager, segments []coldread.Segment, want []byte) {
 	t.Helper()
-	r, err := coldread.New(m, coldread.DefaultConfig(), coldread.Deps{Meter: noop.Meter{}, Logger: deps().Logger})
+	r, err := coldread.New(m, coldread.DefaultConfig(), coldread.Deps{Logger: deps().Logger})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -241,7 +239,7 @@ func TestDamageOnDisk(t *testing.T) {
 			if err := os.WriteFile(file, change(bytes.Clone(whole)), 0o644); err != nil {
 				t.Fatal(err)
 			}
-			r, err := coldread.New(m, coldread.DefaultConfig(), coldread.Deps{Meter: noop.Meter{}, Logger: deps().Logger})
+			r, err := coldread.New(m, coldread.DefaultConfig(), coldread.Deps{Logger: deps().Logger})
 			if err != nil {
 				t.Fatal(err)
 			}

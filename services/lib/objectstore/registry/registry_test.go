@@ -7,8 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"go.opentelemetry.io/otel/metric/noop"
-
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/objectstore"
 	"chancery.example/chancery.git/services/lib/objectstore/contract"
@@ -20,7 +18,7 @@ import (
 const prefix = "rsm.config."
 
 func deps() segmentstore.Deps {
-	return segmentstore.Deps{Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler)}
+	return segmentstore.Deps{Logger: slog.New(slog.DiscardHandler)}
 }
 
 // open makes a manager of settings.

@@ -62,7 +62,7 @@ func (m *Manager) CopyLogSegmentData(ctx context.Context, s *objectstore.Segment
 		err = m.put(ctx, o)
 	}
 	if err == nil {
-		m.metrics.topics.add(s.Topic, "put", o.Bytes, requests)
+		m.metrics.chargeTopic(s.Topic, "put", o.Bytes, requests)
 		err = m.verify(ctx, s, o)
 	}
 	if err == nil {
@@ -116,7 +116,7 @@ func (m *Manager) object(ctx context.Context, key string, s *objectstore.Segment
 	}
 	x.BlockCRCs, x.SegmentCRC = sums.Sums()
 	if d.HasCRC && x.SegmentCRC != d.CRC32C {
-		m.metrics.crcFailed(ctx, "local")
+		m.metrics.crcFailures.Of("local").Add(1)
 		return o, nil, nil, fmt.Errorf("%w: the log's checksum is %08x, want %08x", objectstore.ErrCorrupt, x.SegmentCRC, d.CRC32C)
 	}
 	tail, err := segmentobject.EncodeTail(s.ID, s.SizeBytes, &x)
@@ -172,7 +172,7 @@ func readLog(ctx context.Context, log io.ReaderAt, size int64, w io.Writer) erro
 // put makes an object in one request.
 func (m *Manager) put(ctx context.Context, o blob.PutObject) error {
 	err := m.do(ctx, "put", o.Key, o.Bytes, func(ctx context.Context) error {
-		m.metrics.moved(ctx, "put", o.Bytes)
+		m.metrics.ops.Of("put").bytes.Add(o.Bytes)
 		return m.store.Put(ctx, o)
 	})
 	if errors.Is(err, blob.ErrExists) {
@@ -256,7 +256,7 @@ func (m *Manager) abort(ctx context.Context, key, uploadID string) {
 	// It is tried also when the breaker lets nothing through: it was the failures of this very upload that opened it.
 	begun := time.Now()
 	err := store.AbortUpload(ctx, key, uploadID)
-	m.metrics.requested(ctx, "abort_upload", err, time.Since(begun))
+	m.metrics.requested("abort_upload", err, time.Since(begun))
 	if err != nil {
 		m.deps.Logger.Warn("an unfinished upload stays in the object store until the sweeper finds it", "key", key, "upload", uploadID, "error", err)
 	}
@@ -306,7 +306,7 @@ func (m *Manager) uploadParts(ctx context.Context, store blob.Multipart, uploadI
 
 func (m *Manager) uploadPart(ctx context.Context, store blob.Multipart, uploadID string, number int32, o blob.PutObject) (part blob.Part, err error) {
 	err = m.do(ctx, "upload_part", o.Key, o.Bytes, func(ctx context.Context) error {
-		m.metrics.moved(ctx, "put", o.Bytes)
+		m.metrics.ops.Of("put").bytes.Add(o.Bytes)
 		part, err = store.UploadPart(ctx, uploadID, number, o)
 		return err
 	})

@@ -28,11 +28,10 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"go.opentelemetry.io/otel/metric"
-
 	"chancery.example/chancery.git/services/lib/objectstore"
 	"chancery.example/chancery.git/services/lib/objectstore/blob"
 	"chancery.example/chancery.git/services/lib/objectstore/segmentobject"
+	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
 // Config says how a store is used. DefaultConfig has what suits S3.
@@ -92,8 +91,8 @@ func (c *Config) Check() error {
 
 // Deps are what a manager works with.
 type Deps struct {
-	Meter  metric.Meter
-	Logger *slog.Logger
+	Metrics *telemetry.Metrics
+	Logger  *slog.Logger
 	// Step is called at each named step of a copy or a deletion, for tests that stop there: an error ends the operation
 	// at once, and leaves everything as a crash would. Nil outside tests.
 	Step func(name string) error
@@ -101,12 +100,13 @@ type Deps struct {
 
 // Manager is a RemoteStorageManager with an Inventory.
 type Manager struct {
-	store   blob.Store
-	config  Config
-	deps    Deps
-	gate    *gate
-	breaker breaker
-	metrics *metrics
+	store             blob.Store
+	config            Config
+	deps              Deps
+	gate              *gate
+	breaker           breaker
+	metrics           *metrics
+	unregisterMetrics func()
 }
 
 var _ objectstore.InventoryManager = (*Manager)(nil)
@@ -117,15 +117,16 @@ func New(store blob.Store, config Config, deps Deps) (*Manager, error) {
 		return nil, err
 	}
 	m := &Manager{store: store, config: config, deps: deps, gate: newGate(config.RequestConcurrency)}
-	var err error
-	if m.metrics, err = newMetrics(deps.Meter, m); err != nil {
-		return nil, fmt.Errorf("metrics: %w", err)
-	}
+	m.metrics = newMetrics()
+	m.unregisterMetrics = deps.Metrics.Register(m.collect)
 	return m, nil
 }
 
 // Close ends the manager and its store.
-func (m *Manager) Close() error { return errors.Join(m.metrics.close(), m.store.Close()) }
+func (m *Manager) Close() error {
+	m.unregisterMetrics()
+	return m.store.Close()
+}
 
 // errStopped marks the error of a Step.
 var errStopped = errors.New("stopped at a step")
@@ -161,7 +162,7 @@ func (m *Manager) do(ctx context.Context, op, key string, bytes int64, request f
 		if err == nil || !m.again(ctx, attempt, err) || op == opComplete && errors.Is(err, blob.ErrConflict) {
 			return err
 		}
-		m.metrics.retried(ctx, op)
+		m.metrics.ops.Of(op).retries.Add(1)
 		m.deps.Logger.Debug("request to the object store is made again", "op", op, "key", key, "attempt", attempt, "error", err)
 		if wait(ctx, attempt, err) != nil {
 			return err
@@ -239,7 +240,7 @@ func (m *Manager) once(ctx context.Context, op, key string, bytes int64, request
 	defer cancel()
 	begun := time.Now()
 	err := kinded(op, key, request(attempt))
-	m.metrics.requested(ctx, op, err, time.Since(begun))
+	m.metrics.requested(op, err, time.Since(begun))
 	m.leave(ctx, err)
 	return err
 }

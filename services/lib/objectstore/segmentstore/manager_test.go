@@ -13,8 +13,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"go.opentelemetry.io/otel/metric/noop"
-
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/objectstore"
 	"chancery.example/chancery.git/services/lib/objectstore/blob"
@@ -26,7 +24,7 @@ func manager(t testing.TB, store blob.Store, change func(*segmentstore.Config, *
 	t.Helper()
 	config := segmentstore.DefaultConfig()
 	config.ClusterID, config.PutMaxBytes, config.PartBytes = "cluster", 6<<20, 5<<20
-	deps := segmentstore.Deps{Meter: noop.Meter{}, Logger: slog.New(slog.DiscardHandler)}
+	deps := segmentstore.Deps{Logger: slog.New(slog.DiscardHandler)}
 	if change != nil {
 		change(&config, &deps)
 	}

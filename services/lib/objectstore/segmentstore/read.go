@@ -54,7 +54,7 @@ func (m *Manager) FetchIndexes(ctx context.Context, s *objectstore.SegmentMetada
 		if !errors.Is(err, objectstore.ErrCorrupt) || attempt == 2 {
 			return x, err
 		}
-		m.metrics.crcFailed(ctx, "index")
+		m.metrics.crcFailures.Of("index").Add(1)
 	}
 }
 
@@ -108,7 +108,7 @@ func (r *rangeReader) open() error {
 		if !r.m.again(r.ctx, r.failures, err) {
 			return err
 		}
-		r.m.metrics.retried(r.ctx, "get")
+		r.m.metrics.ops.Of("get").retries.Add(1)
 		if wait(r.ctx, r.failures, err) != nil {
 			return err
 		}
@@ -133,7 +133,7 @@ func (r *rangeReader) openOnce() error {
 	if err != nil {
 		return r.finish(err)
 	}
-	r.m.metrics.firstByte(r.ctx, "get", time.Since(r.begun))
+	r.m.metrics.ops.Of("get").firstByte.Observe(time.Since(r.begun))
 	r.body = body
 	return nil
 }
@@ -144,9 +144,9 @@ func (r *rangeReader) finish(err error) error {
 		err = &objectstore.Error{Kind: objectstore.ErrTransient, Op: "get", Key: r.key, Err: errStalled}
 	}
 	err = kinded("get", r.key, err)
-	r.m.metrics.requested(r.ctx, "get", err, time.Since(r.begun))
-	r.m.metrics.moved(r.ctx, "get", r.got)
-	r.m.metrics.topics.add(r.topic, "get", r.got, 1)
+	r.m.metrics.requested("get", err, time.Since(r.begun))
+	r.m.metrics.ops.Of("get").bytes.Add(r.got)
+	r.m.metrics.chargeTopic(r.topic, "get", r.got, 1)
 	r.m.leave(r.ctx, err)
 	r.cancel(nil)
 	return err
@@ -192,7 +192,7 @@ func (r *rangeReader) Read(p []byte) (int, error) {
 		if !r.m.again(r.ctx, r.failures, err) {
 			return 0, err
 		}
-		r.m.metrics.retried(r.ctx, "get")
+		r.m.metrics.ops.Of("get").retries.Add(1)
 		if wait(r.ctx, r.failures, err) != nil {
 			return 0, err
 		}

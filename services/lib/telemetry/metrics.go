@@ -1,0 +1,91 @@
+package telemetry
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	"github.com/prometheus/otlptranslator"
+	otelprometheus "go.opentelemetry.io/otel/exporters/prometheus"
+	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
+	"go.opentelemetry.io/otel/sdk/metric/metricdata"
+)
+
+// Metrics is the set of collectors of one process.
+type Metrics struct {
+	registry *prometheus.Registry
+	provider *sdkmetric.MeterProvider
+
+	// mu is read-locked during a scrape, so that a collector never runs after it was unregistered.
+	mu         sync.RWMutex
+	collectors []*func(*Scrape)
+}
+
+// NewMetrics returns a set that already holds the metrics of the Go runtime and of the process.
+func NewMetrics() (*Metrics, error) {
+	m := &Metrics{registry: prometheus.NewRegistry()}
+	exporter, err := otelprometheus.New(
+		otelprometheus.WithRegisterer(m.registry),
+		otelprometheus.WithProducer(m),
+		otelprometheus.WithoutScopeInfo(),
+		otelprometheus.WithoutTargetInfo(),
+		otelprometheus.WithTranslationStrategy(otlptranslator.UnderscoreEscapingWithoutSuffixes))
+	if err != nil {
+		return nil, fmt.Errorf("metrics exporter: %w", err)
+	}
+	for _, c := range []prometheus.Collector{
+		collectors.NewGoCollector(),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
+	} {
+		if err := m.registry.Register(c); err != nil {
+			return nil, fmt.Errorf("runtime metrics: %w", err)
+		}
+	}
+	m.provider = sdkmetric.NewMeterProvider(sdkmetric.WithReader(exporter))
+	return m, nil
+}
+
+// Register has collect called at every scrape, from any goroutine, until unregister returns. On a nil set it does nothing.
+func (m *Metrics) Register(collect func(*Scrape)) (unregister func()) {
+	if m == nil {
+		return func() {}
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.collectors = append(m.collectors, &collect)
+	return func() {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.collectors = slices.DeleteFunc(m.collectors, func(c *func(*Scrape)) bool { return c == &collect })
+	}
+}
+
+// Scrape runs all collectors.
+func (m *Metrics) Scrape() *Scrape {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	s := new(Scrape)
+	for _, collect := range m.collectors {
+		(*collect)(s)
+	}
+	return s
+}
+
+// Produce implements OpenTelemetry's metric.Producer, through which exporters read the set.
+func (m *Metrics) Produce(context.Context) ([]metricdata.ScopeMetrics, error) {
+	return []metricdata.ScopeMetrics{{Metrics: m.Scrape().export()}}, nil
+}
+
+// Handler serves the metrics in Prometheus's text format. One bad series does not hide the others; it is counted in
+// promhttp_metric_handler_errors_total.
+func (m *Metrics) Handler() http.Handler {
+	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{Registry: m.registry, ErrorHandling: promhttp.ContinueOnError})
+}
+
+// Shutdown stops the exporter.
+func (m *Metrics) Shutdown(ctx context.Context) error { return m.provider.Shutdown(ctx) }
