@@ -3,11 +3,6 @@
 //
 // It owns which shards run here, and their loops. It must never serve a shard that the metadata gives to another
 // instance, nor keep anything that is not in a shard's log.
-//
-// Metrics, all with the attributes "topic" and "shard": chancery_coordinator_commands, _records, _batches, _rollbacks, _loads
-// (counters); chancery_coordinator_load_duration_ms, _loaded_records (of the last load), _groups, _members, _offsets,
-// _transactional_ids, _transactions_ongoing, _transactions_ending (gauges); and chancery_coordinator_shards with the attributes
-// "topic" and "state" (loading, serving).
 package coordinatord
 
 import (

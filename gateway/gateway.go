@@ -4,8 +4,7 @@
 // must never keep a copy of what storage nodes, controllers or coordinators own, but for the metadata image that it follows.
 //
 // A gateway accepts connections before it registers, so that nobody is sent to a port that is not open yet, and takes its
-// registration back before it stops, so that clients are sent elsewhere while what is in flight ends. Metrics:
-// see gateway/internal/server.
+// registration back before it stops, so that clients are sent elsewhere while what is in flight ends.
 package gateway
 
 import (

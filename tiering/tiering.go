@@ -9,26 +9,6 @@
 // Whoever owns the shard is the only one to copy and delete. Each step is a record in the shard's log first, which storage
 // nodes refuse from an owner of the past; so two instances can never both believe that a segment is theirs to delete. What an
 // owner of the past still does in the store is found by the next one, as a copy that was never finished, or by fsck.
-//
-// # Metrics
-//
-// Those that begin with remote_ are Kafka's tiered storage metrics by their names in snake case, with the attribute topic, and those of
-// what there is now (lags, sizes, counts) with the attribute partition, too. The reason of a lag is one of a few; what failed in
-// full is in the status. The series of a topic end with it.
-//
-//	chancery_tiering_registered            1 while the controller counts this instance as a member, else 0
-//	chancery_tiering_metadata_offset       the last offset of the metadata log that this instance has applied
-//	chancery_tiering_shards                shards of this instance, by state (loading, serving)
-//	remote_copy_bytes, remote_copy_requests, remote_copy_errors          segments copied to the store
-//	remote_fetch_bytes, remote_fetch_requests, remote_fetch_errors       reads from the remote tier
-//	remote_delete_requests, remote_delete_errors                         segments that the store was to delete
-//	chancery_tiering_expired_segments                                    segments that retention has ended
-//	remote_copy_lag_bytes, remote_copy_lag_segments                      closed segments that are not remote yet, with the reason
-//	remote_delete_lag_bytes, remote_delete_lag_segments                  segments whose deletion has begun
-//	remote_log_size_bytes, remote_log_metadata_count                     what the remote tier has
-//	remote_log_manager_tasks_avg_idle_percent                            share of the passes' places that are free
-//	remote_log_reader_avg_idle_percent                                   share of the places for reads that are free
-//	remote_log_reader_task_queue_size                                    reads that wait for a place
 package tiering
 
 import (

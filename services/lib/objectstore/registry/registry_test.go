@@ -150,9 +150,9 @@ func TestSettingsAreDescribed(t *testing.T) {
 	}
 }
 
-// The README has every setting with its default.
+// docs/object-stores.md has every setting with its default.
 func TestSettingsAreInTheReadme(t *testing.T) {
-	text, err := os.ReadFile("../../../../README.md")
+	text, err := os.ReadFile("../../../../docs/object-stores.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -162,7 +162,7 @@ func TestSettingsAreInTheReadme(t *testing.T) {
 			initial = "empty"
 		}
 		if row := "| `" + s.Name + "` | " + initial + " | "; !strings.Contains(string(text), row) {
-			t.Errorf("the README has no row that begins with %s", row)
+			t.Errorf("docs/object-stores.md has no row that begins with %s", row)
 		}
 	}
 }

@@ -3,21 +3,6 @@
 // It owns what all stores have in common: the objects' format and keys, uploads in one piece or in parts, attempts,
 // deadlines, back-off, how many requests are in flight, the breaker for a store that is away, and the metrics. It must never
 // know which store there is, nor remember a segment between two calls.
-//
-// # Metrics
-//
-//	chancery_objectstore_requests_total{op,result}     requests that were made; result is ok or the kind of the error
-//	chancery_objectstore_retries_total{op}             requests that were made again
-//	chancery_objectstore_throttles_total{op}           answers that asked for fewer requests
-//	chancery_objectstore_crc_failures_total{where}     checksums that were wrong: local (before a copy) or index
-//	chancery_objectstore_bytes_total{op}               bytes of bodies, of all attempts
-//	chancery_objectstore_topic_bytes_total{topic,op}   of each topic: bytes of copies that worked (put) and of reads (get)
-//	chancery_objectstore_topic_requests_total{topic,op} and the requests for them, which a store may charge for
-//	chancery_objectstore_topic_cost_dollars_total{topic,op}  what those cost at the prices of the configuration
-//	chancery_objectstore_first_byte_seconds{op}        until the store began to answer
-//	chancery_objectstore_request_seconds{op}           until the end of a request
-//	chancery_objectstore_request_limit                 how many requests may be in flight now
-//	chancery_objectstore_unavailable                   1 while the store is taken to be away, else 0
 package segmentstore
 
 import (
