@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -87,7 +88,7 @@ func (l *Listener) forward(ctx context.Context, c client, h header, req kmsg.Req
 func (l *Listener) unsupportedAPIVersions(h header) []byte {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.ErrorCode = int16(errcode.UnsupportedVersion)
-	resp.ApiKeys = []kmsg.ApiVersionsResponseApiKey{{ApiKey: h.key, MaxVersion: l.apis[h.key].max}}
+	resp.ApiKeys = []kmsg.ApiVersionsResponseApiKey{l.apis[h.key].Advertised()}
 	return resp.AppendTo(response(h, false))
 }
 
@@ -98,8 +99,10 @@ func (l *Listener) apiVersions(req *kmsg.ApiVersionsRequest) kmsg.Response {
 		resp.ErrorCode = int16(errcode.RebootstrapRequired)
 		return resp
 	}
-	for _, a := range table() {
-		resp.ApiKeys = append(resp.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: a.key, MinVersion: a.min, MaxVersion: a.max})
+	for spec := range api.On(api.Controller) {
+		if l.apis[spec.Key] != nil {
+			resp.ApiKeys = append(resp.ApiKeys, spec.Advertised())
+		}
 	}
 	for _, f := range control.ControllerFeatures() {
 		if f.MinSupportedVersion > 0 || req.Version >= 4 {

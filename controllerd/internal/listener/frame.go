@@ -30,7 +30,7 @@ func (l *Listener) parse(frame []byte) (header, kmsg.Request, []byte, error) {
 	if b.Ok() && a == nil {
 		return h, nil, nil, fmt.Errorf("API %d is not served on this listener", h.key)
 	}
-	if b.Ok() && (h.version < a.min || h.version > a.max) {
+	if b.Ok() && !a.Serves(h.version) {
 		if kmsg.Key(h.key) == kmsg.ApiVersions {
 			return h, nil, nil, nil
 		}

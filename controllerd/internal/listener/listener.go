@@ -13,6 +13,7 @@ import (
 	"time"
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/kafka/api"
 
 	"chancery.example/chancery.git/controllerd/internal/feed"
 )
@@ -53,7 +54,7 @@ type Config struct {
 // Listener serves clients; it is made by New and works from Start to Stop.
 type Listener struct {
 	Config
-	apis     map[int16]*api
+	apis     map[int16]*route
 	listener net.Listener
 	cancel   context.CancelFunc
 	running  sync.WaitGroup
@@ -64,10 +65,10 @@ type Listener struct {
 
 // New makes a listener.
 func New(c Config) *Listener {
-	l := &Listener{Config: c, apis: map[int16]*api{}, conns: map[net.Conn]bool{}}
-	rows := table()
-	for i := range rows {
-		l.apis[rows[i].key] = &rows[i]
+	l := &Listener{Config: c, apis: map[int16]*route{}, conns: map[net.Conn]bool{}}
+	for key, r := range table() {
+		r.Spec = api.Lookup(key)
+		l.apis[r.Key] = &r
 	}
 	return l
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
 
@@ -279,10 +280,11 @@ func FuzzAnswer(f *testing.F) {
 	l := start(f, func(context.Context, *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
 		return &commonv1.EnvelopeReply{}, nil
 	})
-	for _, a := range table() {
-		req := kmsg.RequestForKey(a.key)
-		req.SetVersion(a.max)
-		f.Add(frameOf(a.key, a.max, req.AppendTo(nil), req.IsFlexible()))
+	for key := range table() {
+		a := api.Lookup(key)
+		req := kmsg.RequestForKey(a.Key)
+		req.SetVersion(a.Max)
+		f.Add(frameOf(a.Key, a.Max, req.AppendTo(nil), req.IsFlexible()))
 	}
 	f.Fuzz(func(_ *testing.T, frame []byte) {
 		_, _ = l.answer(context.Background(), client{}, frame)

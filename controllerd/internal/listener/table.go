@@ -2,11 +2,13 @@ package listener
 
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/api"
 )
 
-// api is one row of the table of APIs.
-type api struct {
-	key, min, max int16
+// route is an API with its handler.
+type route struct {
+	*api.Spec
 	// answer gives the answer of this very controller; nil for what the active one answers.
 	answer func(l *Listener, c client, req kmsg.Request) (kmsg.Response, error)
 }
@@ -22,37 +24,37 @@ func here[Q kmsg.Request](answer func(l *Listener, req Q) kmsg.Response) func(*L
 	}
 }
 
-// table is what a controller serves, in the order of the keys: what stands here is what ApiVersions tells.
-func table() []api {
-	return []api{
-		{key: 18, max: 5, answer: here((*Listener).apiVersions)},
-		{key: 19, min: 2, max: 7},
-		{key: 20, min: 1, max: 6},
-		{key: 32, min: 1, max: 4, answer: here((*Listener).describeConfigs)},
-		{key: 33, max: 2},
-		{key: 37, max: 3},
-		{key: 43, max: 2},
-		{key: 44, max: 1},
-		{key: 45, max: 1},
-		{key: 46},
-		{key: 52, max: 2, answer: here((*Listener).vote)},
-		{key: 53, max: 1, answer: here((*Listener).beginQuorumEpoch)},
-		{key: 54, max: 1, answer: here((*Listener).endQuorumEpoch)},
-		{key: 55, max: 2},
-		{key: 56, min: 2, max: 3},
-		{key: 57, max: 2},
-		{key: 58},
-		{key: 59, max: 1, answer: here((*Listener).fetchSnapshot)},
-		{key: 60, max: 2, answer: here((*Listener).describeCluster)},
-		{key: 62, max: 4},
-		{key: 63, max: 2},
-		{key: 64},
-		{key: 67},
-		{key: 70},
-		{key: 73},
-		{key: 80, max: 1},
-		{key: 81},
-		{key: 82},
-		{key: 94},
+// table lists the APIs that a controller serves and advertises. Names and versions come from package api.
+func table() map[kmsg.Key]route {
+	return map[kmsg.Key]route{
+		kmsg.ApiVersions:                {answer: here((*Listener).apiVersions)},
+		kmsg.CreateTopics:               {},
+		kmsg.DeleteTopics:               {},
+		kmsg.DescribeConfigs:            {answer: here((*Listener).describeConfigs)},
+		kmsg.AlterConfigs:               {},
+		kmsg.CreatePartitions:           {},
+		kmsg.ElectLeaders:               {},
+		kmsg.IncrementalAlterConfigs:    {},
+		kmsg.AlterPartitionAssignments:  {},
+		kmsg.ListPartitionReassignments: {},
+		kmsg.Vote:                       {answer: here((*Listener).vote)},
+		kmsg.BeginQuorumEpoch:           {answer: here((*Listener).beginQuorumEpoch)},
+		kmsg.EndQuorumEpoch:             {answer: here((*Listener).endQuorumEpoch)},
+		kmsg.DescribeQuorum:             {},
+		kmsg.AlterPartition:             {},
+		kmsg.UpdateFeatures:             {},
+		kmsg.Envelope:                   {},
+		kmsg.FetchSnapshot:              {answer: here((*Listener).fetchSnapshot)},
+		kmsg.DescribeCluster:            {answer: here((*Listener).describeCluster)},
+		kmsg.BrokerRegistration:         {},
+		kmsg.BrokerHeartbeat:            {},
+		kmsg.UnregisterBroker:           {},
+		kmsg.AllocateProducerIDs:        {},
+		kmsg.ControllerRegistration:     {},
+		kmsg.AssignReplicasToDirs:       {},
+		kmsg.AddRaftVoter:               {},
+		kmsg.RemoveRaftVoter:            {},
+		kmsg.UpdateRaftVoter:            {},
+		kmsg.UnregisterController:       {},
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/transport"
@@ -41,7 +42,7 @@ type Server struct {
 
 // Handle answers a request in Kafka's format.
 func (s *Server) Handle(ctx context.Context, envelope *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
-	req, err := decode(envelope)
+	req, err := api.Decode(envelope.GetApiKey(), envelope.GetApiVersion(), envelope.GetBody())
 	if err != nil {
 		return nil, err
 	}
@@ -76,26 +77,6 @@ func (s *Server) noteApplied(m *control.Manager) {
 			m.Applied(metadata.ServiceKind(who.Kind), who.ID, ack.Epoch, ack.Offset)
 		}
 	}
-}
-
-// decode reads the request in an envelope.
-func decode(envelope *commonv1.Envelope) (kmsg.Request, error) {
-	if key := envelope.GetApiKey(); key < 0 || key > kmsg.MaxKey {
-		return nil, errcode.UnsupportedVersion.Errorf("there is no API with key %d", key)
-	}
-	req := kmsg.RequestForKey(int16(envelope.GetApiKey()))
-	if req == nil {
-		return nil, errcode.UnsupportedVersion.Errorf("there is no API with key %d", envelope.GetApiKey())
-	}
-	version := envelope.GetApiVersion()
-	if version < 0 || version > int32(req.MaxVersion()) {
-		return nil, errcode.UnsupportedVersion.Errorf("%s has no version %d", kmsg.NameForKey(req.Key()), version)
-	}
-	req.SetVersion(int16(version))
-	if err := req.ReadFrom(envelope.GetBody()); err != nil {
-		return nil, errcode.InvalidRequest.Wrap(fmt.Errorf("%s v%d: %w", kmsg.NameForKey(req.Key()), version, err))
-	}
-	return req, nil
 }
 
 func reply(response any, offset int64) (*commonv1.EnvelopeReply, error) {

@@ -9,6 +9,7 @@ import (
 	"chancery.example/chancery.git/coordinatord/internal/group"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -46,7 +47,7 @@ func (h *Handler) offsetCommit(ctx context.Context, c call, req *kmsg.OffsetComm
 // does not matter to who sends all of them again.
 func (h *Handler) HandleSeveral(ctx context.Context, shard int32, e *commonv1.Envelope) ([][]byte, error) {
 	key, version := kmsg.Key(e.GetApiKey()), int16(e.GetApiVersion())
-	if row := h.apis[key]; key != kmsg.OffsetCommit || version < row.min || version > row.max {
+	if key != kmsg.OffsetCommit || h.apis[key] == nil || !api.Lookup(key).Serves(version) {
 		return nil, errcode.UnsupportedVersion.Wrap(fmt.Errorf("several %s v%d are not served by coordinators", key.Name(), version))
 	}
 	c := call{shard: shard, envelope: e}

@@ -15,6 +15,7 @@ import (
 
 	"chancery.example/chancery.git/coordinatord/internal/group"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/clients/transactionclient"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -60,14 +61,11 @@ type Handler struct {
 	config Config
 	shards Shards
 	images Images
-	apis   map[kmsg.Key]api
+	apis   map[kmsg.Key]handleFunc
 }
 
-// api is one row of the table: which versions are served, and how.
-type api struct {
-	min, max int16
-	handle   func(ctx context.Context, c call, req kmsg.Request) (kmsg.Response, error)
-}
+// handleFunc answers one API. Its versions come from package api.
+type handleFunc func(ctx context.Context, c call, req kmsg.Request) (kmsg.Response, error)
 
 // call is a request without its body.
 type call struct {
@@ -78,28 +76,28 @@ type call struct {
 // New makes a handler.
 func New(config Config, shards Shards, images Images) *Handler {
 	h := &Handler{config: config, shards: shards, images: images}
-	h.apis = map[kmsg.Key]api{
-		kmsg.OffsetCommit:   {2, 10, typed(h.offsetCommit)},
-		kmsg.OffsetFetch:    {1, 10, typed(h.offsetFetch)},
-		kmsg.JoinGroup:      {0, 9, typed(h.joinGroup)},
-		kmsg.Heartbeat:      {0, 4, typed(h.heartbeat)},
-		kmsg.LeaveGroup:     {0, 5, typed(h.leaveGroup)},
-		kmsg.SyncGroup:      {0, 5, typed(h.syncGroup)},
-		kmsg.DescribeGroups: {0, 6, typed(h.describeGroups)},
-		kmsg.ListGroups:     {0, 5, typed(h.listGroups)},
-		kmsg.DeleteGroups:   {0, 3, typed(h.deleteGroups)},
-		kmsg.OffsetDelete:   {0, 0, typed(h.offsetDelete)},
+	h.apis = map[kmsg.Key]handleFunc{
+		kmsg.OffsetCommit:   typed(h.offsetCommit),
+		kmsg.OffsetFetch:    typed(h.offsetFetch),
+		kmsg.JoinGroup:      typed(h.joinGroup),
+		kmsg.Heartbeat:      typed(h.heartbeat),
+		kmsg.LeaveGroup:     typed(h.leaveGroup),
+		kmsg.SyncGroup:      typed(h.syncGroup),
+		kmsg.DescribeGroups: typed(h.describeGroups),
+		kmsg.ListGroups:     typed(h.listGroups),
+		kmsg.DeleteGroups:   typed(h.deleteGroups),
+		kmsg.OffsetDelete:   typed(h.offsetDelete),
 
-		kmsg.ConsumerGroupHeartbeat: {0, 1, typed(h.consumerGroupHeartbeat)},
-		kmsg.ConsumerGroupDescribe:  {0, 1, typed(h.consumerGroupDescribe)},
-		kmsg.TxnOffsetCommit:        {0, 6, typed(h.txnOffsetCommit)},
-		kmsg.WriteTxnMarkers:        {1, 2, typed(h.writeTxnMarkers)},
+		kmsg.ConsumerGroupHeartbeat: typed(h.consumerGroupHeartbeat),
+		kmsg.ConsumerGroupDescribe:  typed(h.consumerGroupDescribe),
+		kmsg.TxnOffsetCommit:        typed(h.txnOffsetCommit),
+		kmsg.WriteTxnMarkers:        typed(h.writeTxnMarkers),
 	}
 	return h
 }
 
 // typed makes a row's function of one that takes its own type of request.
-func typed[R kmsg.Request](f func(ctx context.Context, c call, req R) (kmsg.Response, error)) func(context.Context, call, kmsg.Request) (kmsg.Response, error) {
+func typed[R kmsg.Request](f func(ctx context.Context, c call, req R) (kmsg.Response, error)) handleFunc {
 	return func(ctx context.Context, c call, req kmsg.Request) (kmsg.Response, error) {
 		own, ok := req.(R)
 		if !ok {
@@ -114,15 +112,15 @@ func typed[R kmsg.Request](f func(ctx context.Context, c call, req R) (kmsg.Resp
 // served here.
 func (h *Handler) Handle(ctx context.Context, shard int32, e *commonv1.Envelope) ([]byte, error) {
 	key, version := kmsg.Key(e.GetApiKey()), int16(e.GetApiVersion())
-	row, ok := h.apis[key]
-	if !ok || version < row.min || version > row.max {
+	handle, ok := h.apis[key]
+	if !ok || !api.Lookup(key).Serves(version) {
 		return nil, errcode.UnsupportedVersion.Wrap(fmt.Errorf("%s v%d is not served by coordinators", key.Name(), version))
 	}
 	req := kmsg.RequestForKey(int16(key))
 	if err := read(req, version, e.GetBody()); err != nil {
 		return nil, err
 	}
-	resp, err := row.handle(ctx, call{shard: shard, envelope: e}, req)
+	resp, err := handle(ctx, call{shard: shard, envelope: e}, req)
 	if err != nil {
 		return nil, err
 	}

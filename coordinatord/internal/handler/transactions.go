@@ -56,13 +56,13 @@ const (
 // NewTransactions makes a handler.
 func NewTransactions(config TransactionConfig, shards TransactionShards, images Images) *Transactions {
 	h := &Transactions{config: config, shards: shards, Handler: Handler{images: images}}
-	h.apis = map[kmsg.Key]api{
-		kmsg.InitProducerID:       {0, 5, typed(h.initProducerID)},
-		kmsg.AddPartitionsToTxn:   {0, 5, typed(h.addPartitions)},
-		kmsg.AddOffsetsToTxn:      {0, 4, typed(h.addOffsets)},
-		kmsg.EndTxn:               {0, 5, typed(h.endTxn)},
-		kmsg.DescribeTransactions: {0, 0, typed(h.describeTransactions)},
-		kmsg.ListTransactions:     {0, 2, typed(h.listTransactions)},
+	h.apis = map[kmsg.Key]handleFunc{
+		kmsg.InitProducerID:       typed(h.initProducerID),
+		kmsg.AddPartitionsToTxn:   typed(h.addPartitions),
+		kmsg.AddOffsetsToTxn:      typed(h.addOffsets),
+		kmsg.EndTxn:               typed(h.endTxn),
+		kmsg.DescribeTransactions: typed(h.describeTransactions),
+		kmsg.ListTransactions:     typed(h.listTransactions),
 	}
 	return h
 }

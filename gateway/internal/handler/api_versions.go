@@ -46,7 +46,7 @@ func (h *Handlers) apiVersionsUnsupported(r *Request) *wire.Message {
 	row := h.byKey[r.Key]
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.ErrorCode = int16(errcode.UnsupportedVersion)
-	resp.ApiKeys = []kmsg.ApiVersionsResponseApiKey{{ApiKey: row.Key, MinVersion: row.Advertised, MaxVersion: row.Max}}
+	resp.ApiKeys = []kmsg.ApiVersionsResponseApiKey{row.Advertised()}
 	m := h.Messages.New(r.CorrelationID, false)
 	m.B = resp.AppendTo(m.B)
 	return m
@@ -72,7 +72,7 @@ func (h *Handlers) apiVersionsFor(r *Request, req *kmsg.ApiVersionsRequest) kmsg
 	}
 	for i := range h.apis {
 		a := &h.apis[i]
-		resp.ApiKeys = append(resp.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: a.Key, MinVersion: a.Advertised, MaxVersion: a.Max})
+		resp.ApiKeys = append(resp.ApiKeys, a.Advertised())
 	}
 	for _, f := range supportedFeatures {
 		if f.MinVersion > 0 || req.Version >= 4 {

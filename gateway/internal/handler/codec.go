@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/kafka/api"
 )
 
 // request is a pointer to a request of kmsg.
@@ -39,9 +40,7 @@ func (h *Handlers) encode(r *Request, resp kmsg.Response) *wire.Message {
 	return m
 }
 
-// newMessage begins the response to a request. The response header of ApiVersions never has tagged fields, so that a
-// client can read it whatever versions the two have in common.
+// newMessage begins the response to a request.
 func (h *Handlers) newMessage(r *Request) *wire.Message {
-	api := h.byKey[r.Key]
-	return h.Messages.New(r.CorrelationID, api.Flexible(r.Version) && r.Key != kmsg.ApiVersions.Int16())
+	return h.Messages.New(r.CorrelationID, api.Lookup(r.Key).FlexibleResponseHeader(r.Version))
 }

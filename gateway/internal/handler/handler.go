@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"google.golang.org/grpc/mem"
 
 	"chancery.example/chancery.git/gateway/internal/pacer"
@@ -13,6 +14,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/wire"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -85,15 +87,9 @@ const (
 	Fetches
 )
 
-// API is one row of the table of APIs.
+// API is an API with its handler.
 type API struct {
-	Key  int16
-	Name string
-	// Min to Max are the versions that are served; Advertised is the lowest that ApiVersions tells.
-	Min, Max   int16
-	Advertised int16
-	// FlexibleFrom is the first version with compact types, whose header has tagged fields; neverFlexible for none.
-	FlexibleFrom int16
+	*api.Spec
 	// LapsesWithClient is for an API whose late effect harms: when it was kept waiting behind another request until its client
 	// gave up and closed the connection, it is not carried out. A group's offset could go back otherwise, since the client has
 	// committed elsewhere by then.
@@ -111,15 +107,6 @@ type API struct {
 	// Start is instead of Handle for an API that does not block: done is called exactly once, from any goroutine.
 	Start func(h *Handlers, ctx context.Context, r *Request, done func(*wire.Message, error))
 }
-
-// neverFlexible is the FlexibleFrom of an API without flexible versions.
-const neverFlexible int16 = 32767
-
-// Flexible says whether requests of a version have compact types and a header with tagged fields.
-func (a *API) Flexible(version int16) bool { return version >= a.FlexibleFrom }
-
-// Serves says whether a version is served.
-func (a *API) Serves(version int16) bool { return version >= a.Min && version <= a.Max }
 
 // Controller takes requests to the active controller. An error carries a Kafka error code where there is one.
 type Controller interface {
@@ -203,7 +190,14 @@ type Handlers struct {
 
 // New makes the handlers of a gateway.
 func New(config Config, deps Deps) *Handlers {
-	h := &Handlers{config: config, Deps: deps, apis: table()}
+	h := &Handlers{config: config, Deps: deps}
+	handlers := table()
+	for spec := range api.On(api.Broker) {
+		if a, ok := handlers[kmsg.Key(spec.Key)]; ok {
+			a.Spec = spec
+			h.apis = append(h.apis, a)
+		}
+	}
 	h.producerIDs = controllerclient.NewProducerIDs(deps.Controller.Handle, config.RequestTimeout)
 	h.fetched.limit = config.AnswerBytes
 	h.creating.inFlight = make(map[string]bool)

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -44,7 +45,7 @@ func (h *Handlers) offsetCommits(ctx context.Context, rs []*Request) ([]*wire.Me
 	for i, r := range rs {
 		r.Waited += waited
 		if answers[i] == nil {
-			answers[i] = h.encode(r, offsetCommitFailed(&queries[i], codes[i]))
+			answers[i] = h.encode(r, api.ErrorResponse(&queries[i], codes[i].Err()))
 		}
 	}
 	return answers, malformed

@@ -7,7 +7,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/gateway/internal/wire"
-	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // OffsetFetch (9), versions 1 to 10: the committed offsets of groups.
@@ -18,32 +17,12 @@ import (
 
 func (h *Handlers) offsetFetch(ctx context.Context, r *Request) (*wire.Message, error) {
 	if r.Version < 8 {
-		return toGroup(offsetFetchGroup, offsetFetchFailed)(h, ctx, r)
+		return toGroup(offsetFetchGroup)(h, ctx, r)
 	}
 	return on((*Handlers).offsetFetchSeveral)(h, ctx, r)
 }
 
 func offsetFetchGroup(q *kmsg.OffsetFetchRequest) string { return q.Group }
-
-// offsetFetchFailed has the error in each partition in version 1, which has no other place for it.
-func offsetFetchFailed(q *kmsg.OffsetFetchRequest, code errcode.Code) kmsg.Response {
-	resp := kmsg.NewPtrOffsetFetchResponse()
-	if q.Version >= 2 {
-		resp.ErrorCode = int16(code)
-		return resp
-	}
-	for _, t := range q.Topics {
-		out := kmsg.NewOffsetFetchResponseTopic()
-		out.Topic = t.Topic
-		for _, p := range t.Partitions {
-			o := kmsg.NewOffsetFetchResponseTopicPartition()
-			o.Partition, o.Offset, o.ErrorCode, o.Metadata = p, -1, int16(code), kmsg.StringPtr("")
-			out.Partitions = append(out.Partitions, o)
-		}
-		resp.Topics = append(resp.Topics, out)
-	}
-	return resp
-}
 
 func (h *Handlers) offsetFetchSeveral(ctx context.Context, r *Request, req *kmsg.OffsetFetchRequest) (kmsg.Response, error) {
 	names := make([]string, len(req.Groups))

@@ -5,10 +5,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"chancery.example/chancery.git/gateway/internal/wire"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -66,7 +65,7 @@ func (h *Handlers) askShardOf(ctx context.Context, r *Request, kind metadata.Sha
 // askOwner sends an envelope to the owner of a shard.
 func (h *Handlers) askOwner(ctx context.Context, r *Request, kind metadata.ShardKind, shard int32, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
 	timeout := h.config.RequestTimeout
-	if api := h.byKey[r.Key]; api != nil && api.EndsOnDrain {
+	if a := h.byKey[r.Key]; a != nil && a.EndsOnDrain {
 		timeout = rebalanceWait
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -91,17 +90,17 @@ func coordinatorCode(err error) errcode.Code {
 }
 
 // toGroup makes a Handle for a request about one group: it goes to the group's coordinator, byte for byte, and so does
-// the answer back. The function group finds the group's name, failed makes the answer when there is none.
-func toGroup[Q any, PQ request[Q]](group func(PQ) string, failed func(PQ, errcode.Code) kmsg.Response) func(*Handlers, context.Context, *Request) (*wire.Message, error) {
-	return toShard(metadata.GroupShard, hash.GroupPartition, group, failed)
+// the answer back. The function group finds the group's name.
+func toGroup[Q any, PQ request[Q]](group func(PQ) string) func(*Handlers, context.Context, *Request) (*wire.Message, error) {
+	return toShard(metadata.GroupShard, hash.GroupPartition, group)
 }
 
 // toTransaction is toGroup for a request about one transactional id.
-func toTransaction[Q any, PQ request[Q]](id func(PQ) string, failed func(PQ, errcode.Code) kmsg.Response) func(*Handlers, context.Context, *Request) (*wire.Message, error) {
-	return toShard(metadata.TransactionShard, hash.TransactionPartition, id, failed)
+func toTransaction[Q any, PQ request[Q]](id func(PQ) string) func(*Handlers, context.Context, *Request) (*wire.Message, error) {
+	return toShard(metadata.TransactionShard, hash.TransactionPartition, id)
 }
 
-func toShard[Q any, PQ request[Q]](kind metadata.ShardKind, place func(id string, n int) int32, id func(PQ) string, failed func(PQ, errcode.Code) kmsg.Response) func(*Handlers, context.Context, *Request) (*wire.Message, error) {
+func toShard[Q any, PQ request[Q]](kind metadata.ShardKind, place func(id string, n int) int32, id func(PQ) string) func(*Handlers, context.Context, *Request) (*wire.Message, error) {
 	return func(h *Handlers, ctx context.Context, r *Request) (*wire.Message, error) {
 		q := PQ(new(Q))
 		q.SetVersion(r.Version)
@@ -113,7 +112,7 @@ func toShard[Q any, PQ request[Q]](kind metadata.ShardKind, place func(id string
 		reply, err := h.askShard(ctx, r, kind, func(n int) int32 { return place(key, n) }, r.Body)
 		r.Waited += h.Now().Sub(began)
 		if err != nil {
-			return h.encode(r, failed(q, coordinatorCode(err))), nil
+			return h.encode(r, api.ErrorResponse(q, coordinatorCode(err).WithMessage())), nil
 		}
 		m := h.newMessage(r)
 		m.B = append(m.B, reply...)

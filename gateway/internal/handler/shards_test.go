@@ -18,6 +18,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/wire"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -775,7 +776,7 @@ func TestSeveralCommitsAreTakenApart(t *testing.T) {
 			if err := q.ReadFrom(body); err != nil {
 				t.Error(err)
 			}
-			resp := offsetCommitFailed(q, errcode.None)
+			resp := api.ErrorResponse(q, nil)
 			resp.SetVersion(7)
 			return resp.AppendTo(nil)
 		}

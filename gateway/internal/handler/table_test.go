@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/session"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -42,25 +43,13 @@ func handlersOf(c *fake.Cluster) *Handlers {
 	})
 }
 
-func TestTheTableAgreesWithTheCodec(t *testing.T) {
-	last := int16(-1)
-	for _, a := range table() {
-		if a.Key <= last {
-			t.Errorf("%s stands in the wrong place", a.Name)
+func TestEveryHandlerIsOfABrokerAPI(t *testing.T) {
+	for key, a := range table() {
+		if spec := api.Lookup(key); spec == nil || spec.On&api.Broker == 0 {
+			t.Errorf("%s has a handler, but the API table does not put it on broker listeners", key.Name())
 		}
-		last = a.Key
 		if (a.Handle == nil) == (a.Start == nil) {
-			t.Errorf("%s must have one of Handle and Start", a.Name)
-		}
-		req := kmsg.RequestForKey(a.Key)
-		if req == nil || req.MaxVersion() < a.Max || a.Min > a.Max || a.Advertised > a.Min {
-			t.Fatalf("%s: versions %d to %d", a.Name, a.Min, a.Max)
-		}
-		for v := a.Min; v <= a.Max; v++ {
-			req.SetVersion(v)
-			if req.IsFlexible() != a.Flexible(v) {
-				t.Errorf("%s version %d: flexible %v", a.Name, v, a.Flexible(v))
-			}
+			t.Errorf("%s must have exactly one of Handle and Start", key.Name())
 		}
 	}
 }
@@ -126,7 +115,7 @@ func TestEveryVersionIsAnsweredInThatVersion(t *testing.T) {
 
 // FuzzRequests throws any body at any API: nothing may panic.
 func FuzzRequests(f *testing.F) {
-	for i, a := range table() {
+	for i, a := range handlersOf(fake.NewCluster(1)).APIs() {
 		for v := a.Min; v <= a.Max; v++ {
 			req := kmsg.RequestForKey(a.Key)
 			req.SetVersion(v)

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -23,25 +24,12 @@ const addPartitionsSeveral = 4
 
 func (h *Handlers) addPartitionsToTxn(ctx context.Context, r *Request) (*wire.Message, error) {
 	if r.Version < addPartitionsSeveral {
-		return toTransaction(addPartitionsID, addPartitionsFailed)(h, ctx, r)
+		return toTransaction(addPartitionsID)(h, ctx, r)
 	}
 	return on((*Handlers).addPartitionsToTxns)(h, ctx, r)
 }
 
 func addPartitionsID(q *kmsg.AddPartitionsToTxnRequest) string { return q.TransactionalID }
-
-func addPartitionsFailed(q *kmsg.AddPartitionsToTxnRequest, code errcode.Code) kmsg.Response {
-	resp := kmsg.NewPtrAddPartitionsToTxnResponse()
-	for _, t := range q.Topics {
-		out := kmsg.NewAddPartitionsToTxnResponseTopic()
-		out.Topic = t.Topic
-		for _, p := range t.Partitions {
-			out.Partitions = append(out.Partitions, kmsg.AddPartitionsToTxnResponseTopicPartition{Partition: p, ErrorCode: int16(code)})
-		}
-		resp.Topics = append(resp.Topics, out)
-	}
-	return resp
-}
 
 // addPartitionsToTxns asks for each transaction by itself: clients do not send several.
 func (h *Handlers) addPartitionsToTxns(ctx context.Context, r *Request, q *kmsg.AddPartitionsToTxnRequest) (kmsg.Response, error) {
@@ -90,41 +78,16 @@ func transactionPlace(id string) func(n int) int32 {
 // addOffsetsToTxn adds a group to a transaction, by the partition of the offsets topic that it is in: so there must be one.
 func (h *Handlers) addOffsetsToTxn(ctx context.Context, r *Request) (*wire.Message, error) {
 	if h.shardTopic(ctx, r, metadata.GroupShard) == nil {
-		return h.encode(r, addOffsetsFailed(nil, errcode.CoordinatorNotAvailable)), nil
+		return h.encode(r, api.ErrorResponse(kmsg.NewPtrAddOffsetsToTxnRequest(), errcode.CoordinatorNotAvailable.Err())), nil
 	}
-	return toTransaction(addOffsetsID, addOffsetsFailed)(h, ctx, r)
+	return toTransaction(addOffsetsID)(h, ctx, r)
 }
 
 func addOffsetsID(q *kmsg.AddOffsetsToTxnRequest) string { return q.TransactionalID }
 
-func addOffsetsFailed(_ *kmsg.AddOffsetsToTxnRequest, code errcode.Code) kmsg.Response {
-	resp := kmsg.NewPtrAddOffsetsToTxnResponse()
-	resp.ErrorCode = int16(code)
-	return resp
-}
-
 func endTxnID(q *kmsg.EndTxnRequest) string { return q.TransactionalID }
 
-func endTxnFailed(_ *kmsg.EndTxnRequest, code errcode.Code) kmsg.Response {
-	resp := kmsg.NewPtrEndTxnResponse()
-	resp.ErrorCode, resp.ProducerID, resp.ProducerEpoch = int16(code), -1, -1
-	return resp
-}
-
 func txnOffsetCommitGroup(q *kmsg.TxnOffsetCommitRequest) string { return q.Group }
-
-func txnOffsetCommitFailed(q *kmsg.TxnOffsetCommitRequest, code errcode.Code) kmsg.Response {
-	resp := kmsg.NewPtrTxnOffsetCommitResponse()
-	for _, t := range q.Topics {
-		out := kmsg.NewTxnOffsetCommitResponseTopic()
-		out.Topic, out.TopicID = t.Topic, t.TopicID
-		for _, p := range t.Partitions {
-			out.Partitions = append(out.Partitions, kmsg.TxnOffsetCommitResponseTopicPartition{Partition: p.Partition, ErrorCode: int16(code)})
-		}
-		resp.Topics = append(resp.Topics, out)
-	}
-	return resp
-}
 
 // DescribeTransactions (65), version 0: each id is described by the coordinator that has it.
 func (h *Handlers) describeTransactions(ctx context.Context, r *Request, q *kmsg.DescribeTransactionsRequest) (kmsg.Response, error) {

@@ -43,6 +43,9 @@ func (c Code) Err() error {
 	return &Error{Code: c}
 }
 
+// WithMessage returns an error whose text is the code's default message, for responses in which Kafka spells it out.
+func (c Code) WithMessage() error { return &Error{Code: c, Text: c.Message()} }
+
 // Errorf makes an error of a code with a text for the client.
 func (c Code) Errorf(format string, args ...any) error {
 	return &Error{Code: c, Text: fmt.Sprintf(format, args...)}

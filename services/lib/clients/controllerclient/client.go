@@ -17,6 +17,7 @@ import (
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/transport"
@@ -103,7 +104,7 @@ type Sender struct {
 // been carried out.
 func (c *Client) Handle(ctx context.Context, envelope *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
 	var reply *commonv1.EnvelopeReply
-	err := c.call(ctx, repeatable(int16(envelope.GetApiKey())), func(ctx context.Context, cc controllerv1.ControllerClient) (err error) {
+	err := c.call(ctx, api.Repeatable(envelope.GetApiKey()), func(ctx context.Context, cc controllerv1.ControllerClient) (err error) {
 		reply, err = cc.Handle(ctx, envelope)
 		return err
 	})
@@ -142,18 +143,6 @@ func (c *Client) Request(ctx context.Context, req kmsg.Request, from Sender) (km
 		return nil, fmt.Errorf("answer to %s v%d: %w", kmsg.NameForKey(req.Key()), req.GetVersion(), err)
 	}
 	return resp, nil
-}
-
-// repeatable says whether carrying a request out twice is the same as once: it only reads, or names the epoch or
-// incarnation that it is for, or a lost answer wastes no more than a block of ids.
-func repeatable(apiKey int16) bool {
-	switch kmsg.Key(apiKey) {
-	case kmsg.BrokerRegistration, kmsg.BrokerHeartbeat, kmsg.AlterPartition, kmsg.AllocateProducerIDs, kmsg.AssignReplicasToDirs,
-		kmsg.DescribeQuorum, kmsg.DescribeCluster, kmsg.DescribeConfigs, kmsg.DescribeACLs, kmsg.DescribeClientQuotas,
-		kmsg.DescribeUserSCRAMCredentials, kmsg.DescribeDelegationToken, kmsg.ListPartitionReassignments:
-		return true
-	}
-	return false
 }
 
 // SetActive tells where the active controller is, as heard from the metadata log's heartbeats.

@@ -11,10 +11,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	coordinatorv1 "chancery.example/chancery.git/proto/coordinator/v1"
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/clients/instances"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -85,7 +84,7 @@ func (c *Client) Handle(ctx context.Context, kind metadata.ShardKind, shard int3
 		envelope.MetadataOffset = image.Offset()
 		owner := image.Shard(kind, shard).Owner
 		grace := movedGrace
-		if repeatable(int16(envelope.GetApiKey())) {
+		if api.Repeatable(envelope.GetApiKey()) {
 			grace = movedGraceRepeatable
 		}
 		attemptCtx, done := c.whileOwned(ctx, kind, shard, owner, grace)
@@ -100,7 +99,7 @@ func (c *Client) Handle(ctx context.Context, kind metadata.ShardKind, shard int3
 		case errcode.Of(err) == errcode.NotCoordinator, transport.Unsent(err):
 		case transport.Answered(err):
 			return nil, err
-		case !repeatable(int16(envelope.GetApiKey())):
+		case !api.Repeatable(envelope.GetApiKey()):
 			return nil, errcode.CoordinatorNotAvailable.Wrap(err)
 		}
 		if time.Now().After(giveUp) || !c.config.AwaitNewer(ctx, image.Offset(), pause) {
@@ -197,18 +196,6 @@ func (c *Client) attempt(ctx context.Context, image metadata.Reader, owner int32
 		return nil, err
 	}
 	return coordinatorv1.NewCoordinatorClient(conn).Handle(ctx, req)
-}
-
-// repeatable says whether carrying a request out twice is the same as once for its client. Joining and leaving are not
-// among them, nor anything that moves a transaction on.
-func repeatable(apiKey int16) bool {
-	switch kmsg.Key(apiKey) {
-	case kmsg.OffsetCommit, kmsg.OffsetFetch, kmsg.Heartbeat, kmsg.SyncGroup, kmsg.DescribeGroups, kmsg.ListGroups,
-		kmsg.AddPartitionsToTxn, kmsg.AddOffsetsToTxn, kmsg.ConsumerGroupDescribe, kmsg.ShareGroupDescribe, kmsg.StreamsGroupDescribe, kmsg.DescribeTransactions,
-		kmsg.ListTransactions, kmsg.DescribeShareGroupOffsets, kmsg.ReadShareGroupState, kmsg.ReadShareGroupStateSummary:
-		return true
-	}
-	return false
 }
 
 func withDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
