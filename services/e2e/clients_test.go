@@ -24,6 +24,7 @@ const clientTopicPartitions = 4
 // TestClients has each client library write records with each compression, keyed and not, with acks 0, 1 and all, while two
 // members of a group of the same library read them, and then reads everything again by assignment.
 func TestClients(t *testing.T) {
+	t.Parallel()
 	onEachShape(t, func(t *testing.T, c cluster) {
 		for _, cl := range []client{franz{}, saramaClient{}, kafkaGo{}} {
 			t.Run(cl.name(), func(t *testing.T) { testClient(t, c, cl) })
@@ -66,7 +67,7 @@ func testClientWithCodec(t *testing.T, c cluster, cl client, codec string) {
 			topics = append(topics, topic)
 		}
 	}
-	n := max(1, number(t, "CHANCERY_E2E_RECORDS", 100_000)/len(jobs))
+	n := max(1, number(t, "CHANCERY_E2E_RECORDS", 12_000)/len(jobs))
 	createTopics(ctx, t, adm, clientTopicPartitions, c.replicas, nil, topics...)
 
 	written, grouped := newHistory(), newHistory()

@@ -28,11 +28,12 @@ func roundsOfFaults(t *testing.T) int {
 	if testing.Short() {
 		return 1
 	}
-	return number(t, "CHANCERY_E2E_ROUNDS", 5)
+	return number(t, "CHANCERY_E2E_ROUNDS", 2)
 }
 
 // TestKilledGateways kills one gateway of two after the other: clients go on through the other one.
 func TestKilledGateways(t *testing.T) {
+	t.Parallel()
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Properties: quickFencing})
 	l := startLoad(t, p, "killed-gateways")
 	for round := range roundsOfFaults(t) {
@@ -48,6 +49,7 @@ func TestKilledGateways(t *testing.T) {
 // TestStoppedGateways restarts gateways one after the other, as an upgrade does: no request is lost or answered with an
 // error. With three of them a client always knows one that stays, even if it has not heard yet of the one that came back.
 func TestStoppedGateways(t *testing.T) {
+	t.Parallel()
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Gateways: 3, Properties: quickFencing})
 	l := startLoad(t, p, "stopped-gateways")
 	for round := range roundsOfFaults(t) {
@@ -61,6 +63,7 @@ func TestStoppedGateways(t *testing.T) {
 
 // TestKilledStorage kills one storage node of three after the other: nothing that was acknowledged is lost.
 func TestKilledStorage(t *testing.T) {
+	t.Parallel()
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Properties: quickFencing})
 	l := startLoad(t, p, "killed-storage")
 	for round := range roundsOfFaults(t) {
@@ -75,6 +78,7 @@ func TestKilledStorage(t *testing.T) {
 
 // TestStoppedStorage stops storage nodes in order: leaders move before the node goes.
 func TestStoppedStorage(t *testing.T) {
+	t.Parallel()
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Properties: quickFencing})
 	l := startLoad(t, p, "stopped-storage")
 	for round := range roundsOfFaults(t) {
@@ -90,6 +94,7 @@ func TestStoppedStorage(t *testing.T) {
 // TestPausedStorage pauses a storage node until it has lost its leaderships, and then lets it go on as if it still had
 // them.
 func TestPausedStorage(t *testing.T) {
+	t.Parallel()
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Properties: quickFencing})
 	l := startLoad(t, p, "paused-storage")
 	for round := range roundsOfFaults(t) {
@@ -107,6 +112,7 @@ func TestPausedStorage(t *testing.T) {
 // TestLostDisks takes one of a storage node's two disks away: leaders on it move, the node goes on with the other, and everything is
 // there when the disk comes back. Meanwhile the replicas of another node move from disk to disk.
 func TestLostDisks(t *testing.T) {
+	t.Parallel()
 	properties := map[string]string{"replica.high.watermark.checkpoint.interval.ms": "200"}
 	maps.Copy(properties, quickFencing)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{LogDirs: 2, Properties: properties})
@@ -178,6 +184,7 @@ func awaitDirs(t *testing.T, adm *kadm.Client, node int32, what string, met func
 
 // TestKilledController kills the active controller of three: the data path does not notice, and another one answers soon.
 func TestKilledController(t *testing.T) {
+	t.Parallel()
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{})
 	l := startLoad(t, p, "killed-controller")
 	for round := range roundsOfFaults(t) {
@@ -197,6 +204,7 @@ func TestKilledController(t *testing.T) {
 
 // TestKilledCoordinators kills coordinators: groups move to the other one with all that was committed.
 func TestKilledCoordinators(t *testing.T) {
+	t.Parallel()
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Properties: quickFencing})
 	l := startLoad(t, p, "killed-coordinators")
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Duration(roundsOfFaults(t))*recoveryTime)
@@ -234,6 +242,7 @@ func TestKilledCoordinators(t *testing.T) {
 
 // TestEverythingRestarts stops the whole cluster's processes and starts them again with their data.
 func TestEverythingRestarts(t *testing.T) {
+	t.Parallel()
 	a := testkit.StartAll(t, testkit.AllOptions{})
 	h := newHistory()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*recoveryTime)

@@ -23,6 +23,8 @@ const (
 	loadProducers = 3
 	// loadWindow is how many records of a producer are under way at once.
 	loadWindow = 200
+	// loadBurst is how many records a producer sends at a time. Bursts keep several requests in flight at a low rate.
+	loadBurst = 20
 	// quickMetadata lets clients ask soon where to go after a fault; by default they wait for seconds.
 	quickMetadata = 100 * time.Millisecond
 	// recoveryTime is how long a cluster may take until work goes on after a fault. The fencing of a silent member alone
@@ -54,7 +56,7 @@ type load struct {
 
 // loadOptions say what a load does beside the rest.
 type loadOptions struct {
-	// perSecond is how many records each producer writes; 0 for as many as it can.
+	// perSecond is how many records each producer writes; 0 for CHANCERY_E2E_RATE.
 	perSecond int
 	// plain adds producers without idempotence on a topic of their own, tail a reader without a group.
 	plain, tail bool
@@ -70,6 +72,9 @@ func startLoad(t *testing.T, p *testkit.Playground, name string, options ...load
 
 	for _, o := range options {
 		l.options = o
+	}
+	if l.options.perSecond == 0 {
+		l.options.perSecond = number(t, "CHANCERY_E2E_RATE", 400)
 	}
 	workCtx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
 	l.stop = stop
@@ -106,12 +111,12 @@ func (l *load) produce(ctx context.Context, bootstrap []string, s source) error 
 	}
 	defer cl.Close()
 	window := make(chan struct{}, loadWindow)
-	pace := l.pace()
+	pace := time.NewTicker(loadBurst * time.Second / time.Duration(l.options.perSecond))
 	defer pace.Stop()
 	for seq := 0; ; seq++ {
 		select {
 		case window <- struct{}{}:
-			if l.options.perSecond > 0 {
+			if seq%loadBurst == 0 {
 				<-pace.C
 			}
 		case <-ctx.Done():

@@ -211,6 +211,7 @@ func (r *rebalancing) withConfluent() {
 // TestRebalances lets members of both protocols come and go, so that the group is converted while it works. No partition is
 // owned by two members at any time. CHANCERY_E2E_MEMBERS says how many members there are.
 func TestRebalances(t *testing.T) {
+	t.Parallel()
 	a := testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{
 		"group.consumer.min.heartbeat.interval.ms": "200", "group.consumer.heartbeat.interval.ms": "200", "group.consumer.assignment.interval.ms": "200",
 	}})
@@ -255,6 +256,7 @@ func TestRebalances(t *testing.T) {
 // TestRebalancesWhileCoordinatorsDie kills the group's coordinator in the middle of rebalances, of each protocol. All partitions get
 // their owners, and none is owned by two members at any time.
 func TestRebalancesWhileCoordinatorsDie(t *testing.T) {
+	t.Parallel()
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Properties: quickFencing})
 	adm := admin(t, p.Bootstrap)
 	members := number(t, "CHANCERY_E2E_MEMBERS", 6)

@@ -63,6 +63,7 @@ func faultKinds() []faultKind {
 // TestFaults strikes a cluster under load with CHANCERY_E2E_ROUNDS faults, one after the other, on nodes that CHANCERY_E2E_SEED
 // chooses. In the end nothing that was acknowledged may be missing, and no reader may have gone back: FAULTS.md has the table.
 func TestFaults(t *testing.T) {
+	t.Parallel()
 	kinds := faultKinds()
 	count := number(t, "CHANCERY_E2E_ROUNDS", len(kinds))
 	if testing.Short() {
@@ -283,6 +284,7 @@ func fillUp(name string) error {
 // TestCheckerFindsLoss sees to it that the checker finds what a topic loses that prefers lost records to none: it acknowledges what
 // one replica has, and elects any other one.
 func TestCheckerFindsLoss(t *testing.T) {
+	t.Parallel()
 	properties := map[string]string{"replica.lag.time.max.ms": "1500"}
 	for k, v := range quickFencing {
 		properties[k] = v

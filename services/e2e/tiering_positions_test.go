@@ -31,6 +31,7 @@ func oneEach(t *testing.T, bootstrap []string, topic string, base time.Time, sec
 // TestTieredPositions goes through the life of a tiered topic and compares each answer of ListOffsets with what Apache Kafka 4.4
 // gave for the same steps.
 func TestTieredPositions(t *testing.T) {
+	t.Parallel()
 	properties := map[string]string{"log.retention.check.interval.ms": "200"}
 	for k, v := range tieringOn {
 		properties[k] = v
@@ -120,6 +121,7 @@ func TestTieredPositions(t *testing.T) {
 // TestTieredTransactions reads committed records over both tiers: from transactions that are remote as a whole, whose marker is
 // local, and while an open one holds copying back.
 func TestTieredTransactions(t *testing.T) {
+	t.Parallel()
 	a := testkit.StartAll(t, testkit.AllOptions{Properties: tieringOn})
 	b := []string{a.Bootstrap}
 	const topic = "transactions"

@@ -21,6 +21,7 @@ var storeFaults = []s3.Fault{
 // TestTieringStoreFails copies to a store, and reads from it, that fails in every way, is away for a while, and comes back. Whoever
 // produces notices nothing; what was acknowledged is read back byte for byte; in the end the store has what the metadata says.
 func TestTieringStoreFails(t *testing.T) {
+	t.Parallel()
 	server := s3.Start(t, false)
 	server.CreateBucket(t, "segments")
 	proxy := s3.NewProxy(t, server.Endpoint)

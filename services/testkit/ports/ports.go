@@ -1,8 +1,7 @@
-// Package ports finds ports of this machine that nobody listens on.
+// Package ports finds free ports on this machine for tests.
 //
-// It owns the choice only, and gives no port to two test processes: each has a block of its own as long as it lives, so that the
-// port of a server that a test has ended, or has yet to start, is not another one's meanwhile. It must never give out a port that the
-// kernel may give to a client.
+// It never hands out a port twice, neither within a process nor to two processes, so a server that a test has stopped finds its
+// port free when it restarts. It must never hand out a port from the kernel's ephemeral range.
 package ports
 
 import (
@@ -14,61 +13,55 @@ import (
 	"sync"
 )
 
-// Blocks of ports are below the range from which kernels give ports to clients, so that no connection sits on a port that is about
-// to be used.
+// The blocks lie below the ephemeral range, so that no outgoing connection occupies a port that is about to be used.
 const (
 	first     = 12000
-	last      = 31000
-	blockSize = 500
+	last      = 32000
+	blockSize = 200
 )
 
-// block is a row of ports that one process has for itself while it listens on the first.
-type block struct {
-	guard net.Listener
-	base  int
-
-	mu sync.Mutex
-	// next is the port after those that were given out last; a port comes again only after all others.
-	next int
+// allocator hands out ports from blocks that it owns by listening on their first port.
+type allocator struct {
+	mu     sync.Mutex
+	guards []net.Listener
+	// next and end bound what is left of the newest block.
+	next, end int
 }
 
-// own takes this process's block.
-var own = sync.OnceValues(take)
+// process is this process's allocator.
+var process allocator
 
-func take() (*block, error) {
+// FreeRun finds n consecutive free ports and returns the first.
+func FreeRun(n int) (int, error) { return process.run(n) }
+
+func (a *allocator) run(n int) (int, error) {
+	if n >= blockSize {
+		return 0, fmt.Errorf("%d consecutive ports requested, the limit is %d", n, blockSize-1)
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for ; ; a.next++ {
+		if a.next+n > a.end {
+			if err := a.claimBlock(); err != nil {
+				return 0, err
+			}
+		}
+		if free(a.next, n) {
+			a.next += n
+			return a.next - n, nil
+		}
+	}
+}
+
+func (a *allocator) claimBlock() error {
 	for _, i := range rand.Perm((last - first) / blockSize) {
 		base := first + i*blockSize
-		if l, err := listen(base); err == nil {
-			return &block{guard: l, base: base, next: base + 1}, nil
+		if guard, err := listen(base); err == nil {
+			a.guards, a.next, a.end = append(a.guards, guard), base+1, base+blockSize
+			return nil
 		}
 	}
-	return nil, errors.New("no free block of ports")
-}
-
-// FreeRun finds n ports in a row on which nobody listens, and gives the first.
-func FreeRun(n int) (int, error) {
-	b, err := own()
-	if err != nil {
-		return 0, err
-	}
-	return b.run(n)
-}
-
-func (b *block) run(n int) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for range blockSize {
-		if b.next+n > b.base+blockSize {
-			b.next = b.base + 1
-		}
-		port := b.next
-		b.next++
-		if n < blockSize && free(port, n) {
-			b.next = port + n
-			return port, nil
-		}
-	}
-	return 0, fmt.Errorf("no %d free ports in a row from %d to %d", n, b.base+1, b.base+blockSize-1)
+	return errors.New("no free block of ports")
 }
 
 func free(base, n int) bool {

@@ -2,29 +2,25 @@ package ports
 
 import "testing"
 
-// TestNoPortIsGivenTwice plays two processes that take ports.
-func TestNoPortIsGivenTwice(t *testing.T) {
-	given := map[int]bool{}
-	for range 2 {
-		b, err := take()
+func TestNoPortIsHandedOutTwice(t *testing.T) {
+	var processes [2]allocator
+	seen := map[int]bool{}
+	for i := range 100 { // more than one block for each
+		port, err := processes[i%2].run(5)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer b.guard.Close()
-		for range 20 {
-			port, err := b.run(5)
-			if err != nil {
-				t.Fatal(err)
+		for p := port; p < port+5; p++ {
+			if seen[p] {
+				t.Fatalf("got port %d again, want a new one", p)
 			}
-			for p := port; p < port+5; p++ {
-				if given[p] || p <= b.base || p >= b.base+blockSize {
-					t.Fatalf("port %d of the block from %d", p, b.base)
-				}
-				given[p] = true
-			}
+			seen[p] = true
 		}
-		if port, err := b.run(blockSize); err == nil {
-			t.Fatalf("port %d is the first of more than there are", port)
-		}
+	}
+}
+
+func TestRunLongerThanABlockIsRefused(t *testing.T) {
+	if port, err := FreeRun(blockSize); err == nil {
+		t.Fatalf("got port %d, want an error", port)
 	}
 }
