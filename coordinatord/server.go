@@ -95,7 +95,7 @@ func New(config Config, deps Deps) (*Server, error) {
 	}
 	s.image.Store(deps.Metadata.Image())
 	s.groups = shards.New(shards.Config[group.Command, *group.Record, group.Reply]{
-		NodeID: config.NodeID, Kind: metadata.GroupShard, Topic: internaltopic.ConsumerOffsets, Image: s.image.Load, Build: s.newGroupShard,
+		NodeID: config.NodeID, Kind: metadata.GroupShard, Image: s.image.Load, Build: s.newGroupShard,
 	})
 	s.questions = transactionclient.New(transactionclient.Config{
 		Image:           images{deps.Metadata}.Image,
@@ -114,7 +114,7 @@ func New(config Config, deps Deps) (*Server, error) {
 	s.markers = s.newMarkerSender()
 	s.producerIDs = controllerclient.NewProducerIDs(deps.Controller.Handle, set.node.Duration("request.timeout.ms"))
 	s.transactions = shards.New(shards.Config[txn.Command, *txn.Record, txn.Reply]{
-		NodeID: config.NodeID, Kind: metadata.TransactionShard, Topic: internaltopic.TransactionState, Image: s.image.Load, Build: s.newTransactionShard,
+		NodeID: config.NodeID, Kind: metadata.TransactionShard, Image: s.image.Load, Build: s.newTransactionShard,
 	})
 	s.transactionHandler = handler.NewTransactions(handler.TransactionConfig{
 		MaxTimeout: set.maxTransactionTimeout, ProducerID: s.producerIDs.Next,

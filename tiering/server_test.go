@@ -168,7 +168,7 @@ func run(t *testing.T, play func(w *world), properties ...string) {
 		}
 		w.s.env.Store, w.s.env.Forget = w.s.store, w.s.reader.Forget
 		w.s.shards = shards.New(shards.Config[remotestate.Command, remotelog.Record, remotestate.Reply]{
-			NodeID: 1, Kind: metadata.RemoteLogShard, Topic: internaltopic.RemoteLogMetadata, Image: w.s.image.Load, Build: memoryShard,
+			NodeID: 1, Kind: metadata.RemoteLogShard, Image: w.s.image.Load, Build: memoryShard,
 		})
 		w.topic(internaltopic.RemoteLogMetadata, uuid.UUID{1}, 2)
 		w.push(&metarecord.ShardRecord{Kind: int8(metadata.RemoteLogShard), Shard: 0, Owner: 1, Epoch: 5},

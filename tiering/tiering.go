@@ -23,7 +23,6 @@ import (
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -94,7 +93,7 @@ func New(config Config, deps Deps) (*Server, error) {
 	}
 	s.image.Store(deps.Metadata.Image())
 	s.shards = shards.New(shards.Config[remotestate.Command, remotelog.Record, remotestate.Reply]{
-		NodeID: config.NodeID, Kind: metadata.RemoteLogShard, Topic: internaltopic.RemoteLogMetadata, Image: s.image.Load, Build: s.newShard,
+		NodeID: config.NodeID, Kind: metadata.RemoteLogShard, Image: s.image.Load, Build: s.newShard,
 	})
 	if s.settings.enabled {
 		if _, err := s.settings.store(config, config.ClusterID); err != nil {

@@ -1,12 +1,12 @@
 package control
 
 import (
-	"maps"
 	"slices"
 	"time"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -155,32 +155,14 @@ func (m *Manager) AssignShards() Decision {
 	return Decision{Records: records}
 }
 
-func isShardTopic(name string) bool {
-	for _, topic := range shardTopics() {
-		if topic == name {
-			return true
-		}
-	}
-	return false
-}
-
-// shardTopics are the topics whose partitions are shards.
-func shardTopics() map[metadata.ShardKind]string {
-	return map[metadata.ShardKind]string{
-		metadata.GroupShard:       "__consumer_offsets",
-		metadata.TransactionShard: "__transaction_state",
-		metadata.ShareShard:       "__share_group_state",
-		metadata.RemoteLogShard:   "__remote_log_metadata",
-	}
-}
+func isShardTopic(name string) bool { return internaltopic.ShardKindOf(name) != internaltopic.NoShard }
 
 // assignShards shares out the shards that services of a kind own.
 func (m *Manager) assignShards(owners metadata.ServiceKind, live []int32) []metarecord.Record {
 	var records []metarecord.Record
-	topics := shardTopics()
-	for _, kind := range slices.Sorted(maps.Keys(topics)) {
-		if kind.Owner() == owners {
-			records = append(records, m.assignKind(kind, m.image.TopicByName(topics[kind]), live)...)
+	for kind := range internaltopic.ShardKinds {
+		if metadata.OwnerOf(kind) == owners {
+			records = append(records, m.assignKind(kind, m.image.TopicByName(kind.Topic()), live)...)
 		}
 	}
 	return records

@@ -18,7 +18,7 @@ import (
 
 func (h *Handlers) listGroups(ctx context.Context, r *Request, req *kmsg.ListGroupsRequest) (kmsg.Response, error) {
 	resp := kmsg.NewPtrListGroupsResponse()
-	topic := h.Image().TopicByName(shardTopicName(metadata.GroupShard))
+	topic := h.Image().TopicByName(metadata.GroupShard.Topic())
 	if topic == nil {
 		return resp, nil // nobody has made a group yet
 	}

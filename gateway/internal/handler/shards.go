@@ -17,25 +17,13 @@ import (
 // time-outs; this only keeps a lost request from living for ever.
 const rebalanceWait = time.Hour
 
-// shardTopicName is the internal topic whose partitions are the shards of a kind.
-func shardTopicName(kind metadata.ShardKind) string {
-	switch kind {
-	case metadata.TransactionShard:
-		return "__transaction_state"
-	case metadata.ShareShard:
-		return "__share_group_state"
-	default:
-		return "__consumer_offsets"
-	}
-}
-
 // shardTopicWait bounds how long a request waits for the internal topic that it needs.
 const shardTopicWait = time.Second
 
 // shardTopic is the internal topic of a kind of shards, which is made when it is not there. It is nil when that takes
 // longer than a client should wait; it asks again.
 func (h *Handlers) shardTopic(ctx context.Context, r *Request, kind metadata.ShardKind) *metadata.Topic {
-	name := shardTopicName(kind)
+	name := kind.Topic()
 	if t := h.Image().TopicByName(name); t != nil && len(t.Partitions) > 0 {
 		return t
 	}

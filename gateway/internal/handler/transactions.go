@@ -131,7 +131,7 @@ func (h *Handlers) listTransactions(ctx context.Context, r *Request, q *kmsg.Lis
 			return resp, nil
 		}
 	}
-	topic := h.Image().TopicByName(shardTopicName(metadata.TransactionShard))
+	topic := h.Image().TopicByName(metadata.TransactionShard.Topic())
 	if topic == nil {
 		return resp, nil // nobody has begun a transaction yet
 	}

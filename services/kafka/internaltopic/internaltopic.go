@@ -1,9 +1,10 @@
-// Package internaltopic says which topics are the cluster's own and how they are made.
+// Package internaltopic is the table of the cluster's internal topics.
 //
-// It owns their names, sizes and configs; it must never make one.
+// It owns their names, sizes and configs, and which kind of shard each one stores. It must never create a topic.
 package internaltopic
 
 import (
+	"maps"
 	"strconv"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -15,72 +16,109 @@ const (
 	TransactionState  = "__transaction_state"
 	ShareGroupState   = "__share_group_state"
 	RemoteLogMetadata = "__remote_log_metadata"
-	ClusterMetadata   = "__cluster_metadata"
+	// ClusterMetadata is the metadata log. It is never created as a topic, so it has no row in the table.
+	ClusterMetadata = "__cluster_metadata"
 )
 
-// Is says whether clients see the topic as internal. Like Kafka, that is not so of __remote_log_metadata, which clients
-// may read, nor of __cluster_metadata, which they never see.
-func Is(name string) bool {
-	switch name {
-	case ConsumerOffsets, TransactionState, ShareGroupState:
-		return true
-	}
-	return false
+// ShardKind identifies an internal topic whose partitions are shards: each has one owner, which alone may append to it.
+// The numbers are stored in the metadata log and match proto/coordinator/v1.
+type ShardKind int8
+
+// The kinds of shards. NoShard is the kind of an ordinary topic.
+const (
+	NoShard          ShardKind = 0
+	GroupShard       ShardKind = 1
+	TransactionShard ShardKind = 2
+	ShareShard       ShardKind = 3
+	RemoteLogShard   ShardKind = 4
+)
+
+type row struct {
+	name string
+	// flagged topics are marked as internal in Metadata responses. Kafka does not mark __remote_log_metadata.
+	flagged bool
+	// prefix starts the node settings that size the topic: num.partitions, replication.factor and those in derived.
+	prefix string
+	// fixed maps topic configs to values, derived maps them to the node settings that hold their values.
+	fixed, derived map[string]string
 }
 
-// Spec is how an internal topic is made.
+var table = [...]row{
+	GroupShard: {
+		name: ConsumerOffsets, flagged: true, prefix: "offsets.topic.",
+		fixed:   map[string]string{"cleanup.policy": "compact", "compression.type": "producer"},
+		derived: map[string]string{"segment.bytes": "segment.bytes"},
+	},
+	TransactionShard: {
+		name: TransactionState, flagged: true, prefix: "transaction.state.log.",
+		fixed:   map[string]string{"cleanup.policy": "compact", "compression.type": "uncompressed", "unclean.leader.election.enable": "false"},
+		derived: map[string]string{"segment.bytes": "segment.bytes", "min.insync.replicas": "min.isr"},
+	},
+	ShareShard: {
+		name: ShareGroupState, flagged: true, prefix: "share.coordinator.state.topic.",
+		fixed:   map[string]string{"cleanup.policy": "delete", "compression.type": "producer", "retention.ms": "-1"},
+		derived: map[string]string{"segment.bytes": "segment.bytes", "min.insync.replicas": "min.isr"},
+	},
+	RemoteLogShard: {
+		name: RemoteLogMetadata, prefix: "rlmm.config.remote.log.metadata.topic.",
+		fixed:   map[string]string{"cleanup.policy": "delete", "remote.storage.enable": "false"},
+		derived: map[string]string{"retention.ms": "retention.ms", "min.insync.replicas": "min.isr"},
+	},
+}
+
+// ShardKinds iterates over all kinds in ascending order.
+func ShardKinds(yield func(ShardKind) bool) {
+	for k := NoShard + 1; int(k) < len(table); k++ {
+		if !yield(k) {
+			return
+		}
+	}
+}
+
+// ShardKindOf returns the kind of shard that a topic stores, or NoShard.
+func ShardKindOf(topic string) ShardKind {
+	for k := range table {
+		if table[k].name == topic {
+			return ShardKind(k)
+		}
+	}
+	return NoShard
+}
+
+// Topic returns the topic that stores shards of this kind; it is empty for an unknown kind.
+func (k ShardKind) Topic() string {
+	if k < 0 || int(k) >= len(table) {
+		return ""
+	}
+	return table[k].name
+}
+
+// Is reports whether clients see the topic as internal.
+func Is(name string) bool { return table[ShardKindOf(name)].flagged }
+
+// Spec describes how an internal topic is created.
 type Spec struct {
 	Name              string
 	Partitions        int32
 	ReplicationFactor int16
-	// Configs are set on the topic when it is made.
-	Configs map[string]string
+	Configs           map[string]string
 }
 
-// For gives how a topic is made in a cluster with these settings; false for a topic that is not internal.
+// For returns the Spec of a topic under the node's settings, or false for an ordinary topic.
 func For(name string, n *configdef.Node) (Spec, bool) {
-	s := Spec{Name: name}
-	number := func(config string) string { return strconv.FormatInt(n.Long(config), 10) }
-	switch name {
-	case ConsumerOffsets:
-		s.Partitions = int32(n.Int("offsets.topic.num.partitions"))
-		s.ReplicationFactor = int16(n.Int("offsets.topic.replication.factor"))
-		s.Configs = map[string]string{
-			"cleanup.policy":   "compact",
-			"compression.type": "producer",
-			"segment.bytes":    number("offsets.topic.segment.bytes"),
-		}
-	case TransactionState:
-		s.Partitions = int32(n.Int("transaction.state.log.num.partitions"))
-		s.ReplicationFactor = int16(n.Int("transaction.state.log.replication.factor"))
-		s.Configs = map[string]string{
-			"cleanup.policy":                 "compact",
-			"compression.type":               "uncompressed",
-			"unclean.leader.election.enable": "false",
-			"min.insync.replicas":            number("transaction.state.log.min.isr"),
-			"segment.bytes":                  number("transaction.state.log.segment.bytes"),
-		}
-	case ShareGroupState:
-		s.Partitions = int32(n.Int("share.coordinator.state.topic.num.partitions"))
-		s.ReplicationFactor = int16(n.Int("share.coordinator.state.topic.replication.factor"))
-		s.Configs = map[string]string{
-			"cleanup.policy":      "delete",
-			"retention.ms":        "-1",
-			"compression.type":    "producer",
-			"min.insync.replicas": number("share.coordinator.state.topic.min.isr"),
-			"segment.bytes":       number("share.coordinator.state.topic.segment.bytes"),
-		}
-	case RemoteLogMetadata:
-		s.Partitions = int32(n.Int("rlmm.config.remote.log.metadata.topic.num.partitions"))
-		s.ReplicationFactor = int16(n.Int("rlmm.config.remote.log.metadata.topic.replication.factor"))
-		s.Configs = map[string]string{
-			"cleanup.policy":        "delete",
-			"retention.ms":          number("rlmm.config.remote.log.metadata.topic.retention.ms"),
-			"remote.storage.enable": "false",
-			"min.insync.replicas":   number("rlmm.config.remote.log.metadata.topic.min.isr"),
-		}
-	default:
+	kind := ShardKindOf(name)
+	if kind == NoShard {
 		return Spec{}, false
+	}
+	r := &table[kind]
+	s := Spec{
+		Name:              name,
+		Partitions:        int32(n.Int(r.prefix + "num.partitions")),
+		ReplicationFactor: int16(n.Int(r.prefix + "replication.factor")),
+		Configs:           maps.Clone(r.fixed),
+	}
+	for config, setting := range r.derived {
+		s.Configs[config] = strconv.FormatInt(n.Long(r.prefix+setting), 10)
 	}
 	return s, true
 }

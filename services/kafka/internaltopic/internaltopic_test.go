@@ -23,7 +23,10 @@ func TestFor(t *testing.T) {
 	} {
 		s, ok := For(c.name, n)
 		if !ok || s.Name != c.name || s.Partitions != c.partitions || s.ReplicationFactor != c.replication || s.Configs[c.config] != c.want {
-			t.Errorf("%s: %+v", c.name, s)
+			t.Errorf("For(%s) = %+v, want %+v", c.name, s, c)
+		}
+		if got := ShardKindOf(c.name).Topic(); got != c.name {
+			t.Errorf("ShardKindOf(%s).Topic() = %q, want the same name", c.name, got)
 		}
 		if err := n.CheckTopic(s.Configs, nil); err != nil {
 			t.Errorf("%s: %v", c.name, err)

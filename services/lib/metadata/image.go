@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"iter"
 
+	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -47,19 +48,19 @@ func (k ServiceKind) String() string {
 	return fmt.Sprintf("service of kind %d", int8(k))
 }
 
-// ShardKind is the internal topic whose partitions are shards; the numbers are those of proto/coordinator/v1.
-type ShardKind int8
+// ShardKind identifies an internal topic whose partitions are shards.
+type ShardKind = internaltopic.ShardKind
 
-// The kinds of shards. Coordinators own the first three, tiering instances the last.
+// The kinds of shards, from the table of internal topics.
 const (
-	GroupShard       ShardKind = 1
-	TransactionShard ShardKind = 2
-	ShareShard       ShardKind = 3
-	RemoteLogShard   ShardKind = 4
+	GroupShard       = internaltopic.GroupShard
+	TransactionShard = internaltopic.TransactionShard
+	ShareShard       = internaltopic.ShareShard
+	RemoteLogShard   = internaltopic.RemoteLogShard
 )
 
-// Owner is the kind of the services that own shards of a kind.
-func (k ShardKind) Owner() ServiceKind {
+// OwnerOf returns the kind of service that owns shards of a kind.
+func OwnerOf(k ShardKind) ServiceKind {
 	if k == RemoteLogShard {
 		return Tiering
 	}

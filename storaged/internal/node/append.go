@@ -7,7 +7,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
@@ -97,22 +97,7 @@ func (n *Node) routeAppend(req *storage.AppendRequest, k kafka.TopicIDPartition)
 
 // writerAhead says whether a coordinator writes with a shard epoch that this node does not know yet.
 func (n *Node) writerAhead(req *storage.AppendRequest, r *replica.Replica) bool {
-	return req.WriterEpoch > n.newest.Load().Shard(shardsOf(r.Topic()), r.Key().Partition).Epoch
-}
-
-// shardsOf is the kind of shards whose state a topic holds; 0 for ordinary topics.
-func shardsOf(topic string) metadata.ShardKind {
-	switch topic {
-	case "__consumer_offsets":
-		return metadata.GroupShard
-	case "__transaction_state":
-		return metadata.TransactionShard
-	case "__share_group_state":
-		return metadata.ShareShard
-	case "__remote_log_metadata":
-		return metadata.RemoteLogShard
-	}
-	return 0
+	return req.WriterEpoch > n.newest.Load().Shard(internaltopic.ShardKindOf(r.Topic()), r.Key().Partition).Epoch
 }
 
 // heldAppends are the appends that wait for the image, in the order of the calls for each partition.

@@ -11,6 +11,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/storaged/internal/log"
@@ -282,7 +283,7 @@ func (n *Node) openReplica(o opening, config *configdef.Topic) *replica.Replica 
 	at := o.at
 	options := replica.Options{
 		Key:   kafka.TopicIDPartition{TopicID: o.topic.ID, Partition: o.partition},
-		Topic: o.topic.Name, Config: config, Shards: shardsOf(o.topic.Name), Dir: at.Dir,
+		Topic: o.topic.Name, Config: config, Shards: internaltopic.ShardKindOf(o.topic.Name), Dir: at.Dir,
 	}
 	if at.Dir == nil {
 		return replica.New(n.env, options)

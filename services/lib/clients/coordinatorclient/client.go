@@ -140,7 +140,7 @@ func (c *Client) HandleAll(ctx context.Context, kind metadata.ShardKind, envelop
 
 // Owners are the instances that own shards of a kind, by id.
 func Owners(image metadata.Reader, kind metadata.ShardKind) []int32 {
-	topic := image.TopicByName(shardTopic(kind))
+	topic := image.TopicByName(kind.Topic())
 	if topic == nil {
 		return nil
 	}
@@ -152,19 +152,6 @@ func Owners(image metadata.Reader, kind metadata.ShardKind) []int32 {
 	}
 	slices.Sort(owners)
 	return owners
-}
-
-// shardTopic is the internal topic whose partitions are the shards of a kind.
-func shardTopic(kind metadata.ShardKind) string {
-	switch kind {
-	case metadata.GroupShard:
-		return "__consumer_offsets"
-	case metadata.TransactionShard:
-		return "__transaction_state"
-	case metadata.ShareShard:
-		return "__share_group_state"
-	}
-	return ""
 }
 
 // whileOwned gives a context that ends some time after another instance owns the shard.

@@ -32,8 +32,6 @@ const (
 type Config[C, R, A any] struct {
 	NodeID int32
 	Kind   metadata.ShardKind
-	// Topic is the internal topic whose partitions are the shards.
-	Topic string
 	// Build makes a shard that does not run yet. It is called with the set's mutex held.
 	Build func(s Spec) *statemachine.Shard[C, R, A]
 	// Image is the newest image that has been published here.
@@ -90,7 +88,7 @@ func (s *Set[C, R, A]) Follow(ctx context.Context, delta *metadata.Delta, image 
 
 // assignmentChanged says whether the shards have to be looked at.
 func (s *Set[C, R, A]) assignmentChanged(delta *metadata.Delta, image *metadata.Image) bool {
-	if topic := image.TopicByName(s.config.Topic); topic == nil && !s.topicID.IsZero() || topic != nil && topic.ID != s.topicID {
+	if topic := image.TopicByName(s.config.Kind.Topic()); topic == nil && !s.topicID.IsZero() || topic != nil && topic.ID != s.topicID {
 		return true
 	}
 	for id := range delta.Shards() {
@@ -104,7 +102,7 @@ func (s *Set[C, R, A]) assignmentChanged(delta *metadata.Delta, image *metadata.
 // assign starts the shards that are ours and ends the others. The topic itself may have been made anew.
 func (s *Set[C, R, A]) assign(ctx context.Context, image *metadata.Image) {
 	wanted := map[int32]int32{} // epoch by shard
-	topic := image.TopicByName(s.config.Topic)
+	topic := image.TopicByName(s.config.Kind.Topic())
 	remade := topic == nil || topic.ID != s.topicID
 	s.topicID = uuid.Zero
 	if topic != nil {

@@ -65,7 +65,7 @@ var topicID = uuid.UUID{1}
 func newFixture(t *testing.T) *fixture {
 	f := &fixture{t: t, image: metadata.Empty("c")}
 	f.set = shards.New(shards.Config[int, int, int]{
-		NodeID: 7, Kind: metadata.GroupShard, Topic: "__consumer_offsets", Image: func() *metadata.Image { return f.image },
+		NodeID: 7, Kind: metadata.GroupShard, Image: func() *metadata.Image { return f.image },
 		Build: func(s shards.Spec) *statemachine.Shard[int, int, int] {
 			f.made = append(f.made, fmt.Sprintf("%d at %d", s.Number, s.Epoch))
 			return statemachine.NewShard(statemachine.Config[int, int, int]{
