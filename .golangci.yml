@@ -1,7 +1,12 @@
 version: "2"
 
 run:
-  timeout: 10m
+  timeout: 15m
+  build-tags: [jvm]
+
+issues:
+  max-issues-per-linter: 0
+  max-same-issues: 0
 
 linters:
   default: none

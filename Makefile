@@ -8,26 +8,31 @@ VERSITYGW_VERSION          := v1.8.0
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 TOOLS   := $(CURDIR)/.bin
 BINARY  := bin/chancery
+RELEASE := -trimpath -ldflags "-X main.version=$(VERSION)"
+# Tests on real processes mostly wait, so more of them run at once than there are cores.
+PARALLEL ?= 4
 GOFILES  = $(shell git ls-files '*.go' | grep -v '\.pb\.go$$')
 
-.PHONY: build run test check fmt lint layers generated race proto sim faults bench test-jvm fuzz s3-server clean
+.PHONY: build install run test check fmt lint layers generated platforms race long docs proto sim faults bench test-jvm fuzz s3-server clean
 
 build: ## the binary
-	go build -trimpath -ldflags "-X main.version=$(VERSION)" -o $(BINARY) ./services/cmd/chancery
+	go build $(RELEASE) -o $(BINARY) ./services/cmd/chancery
+
+install: ## the binary, into GOBIN
+	go install $(RELEASE) ./services/cmd/chancery
 
 run: build ## everything in one process, on localhost:9092
 	$(BINARY) all --data ./data --kafka-listen localhost:9092
 
 test: s3-server ## all tests; Go is all they need, and a C compiler for those with librdkafka
-	go test -timeout 30m ./...
+	go test -parallel $(PARALLEL) -timeout 20m ./...
 
-check: fmt lint layers generated race sim ## what must be clean before a commit
+check: fmt lint layers generated platforms race long sim ## what must be clean before a commit
 
 fmt: ## files that are not formatted fail the check
 	@unformatted=$$(gofmt -l $(GOFILES)); if [ -n "$$unformatted" ]; then echo "not formatted, run gofmt -w:"; echo "$$unformatted"; exit 1; fi
 
 lint: $(TOOLS)/golangci-lint-$(GOLANGCI_LINT_VERSION)
-	go vet ./...
 	$< run ./...
 
 layers: ## which package may import which
@@ -40,7 +45,17 @@ generated: $(TOOLS)/buf-$(BUF_VERSION) $(TOOLS)/protoc-gen-go $(TOOLS)/protoc-ge
 	done
 
 race: s3-server ## all tests under the race detector, in random order
-	go test -race -shuffle=on -timeout 60m ./...
+	go test -race -shuffle=on -parallel $(PARALLEL) -timeout 30m ./...
+
+long: ## the client and fault tests with more records and rounds, at full speed
+	CHANCERY_E2E_ROUNDS=5 CHANCERY_E2E_RATE=1000000 CHANCERY_E2E_RECORDS=100000 \
+		go test -count=1 -parallel 2 -timeout 30m -run '^Test(Clients$$|Killed|Stopped|Paused|EverythingRestarts)' ./services/e2e
+
+platforms: ## code and tests must compile for macOS on arm64
+	GOOS=darwin GOARCH=arm64 go vet ./...
+
+docs: ## regenerate the tables of metrics and config keys
+	go test ./docs -run '^TestGenerated' -update
 
 proto: $(TOOLS)/buf-$(BUF_VERSION) $(TOOLS)/protoc-gen-go $(TOOLS)/protoc-gen-go-grpc ## check the contracts and generate code from them
 	$< lint

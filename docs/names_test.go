@@ -1,0 +1,130 @@
+package docs
+
+import (
+	"go/ast"
+	"maps"
+	"os/exec"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/testkit"
+)
+
+// eachMention calls check with the first group of every match of a pattern in the manual.
+func eachMention(t *testing.T, pattern string, check func(page, mention string)) {
+	t.Helper()
+	re, found := regexp.MustCompile(pattern), false
+	for page, text := range pages(t) {
+		for _, m := range re.FindAllStringSubmatch(strings.ReplaceAll(text, "\\\n", ""), -1) {
+			found = true
+			check(page, m[1])
+		}
+	}
+	if !found {
+		t.Errorf("no page matches %s, so nothing was checked", pattern)
+	}
+}
+
+// matchesAny reports whether a name, which may contain *, stands for one of the known ones.
+func matchesAny(name string, known []string) bool {
+	return slices.ContainsFunc(known, func(k string) bool {
+		ok, _ := path.Match(name, k)
+		return ok
+	})
+}
+
+func TestLinksResolve(t *testing.T) {
+	all, punctuation := files(t), regexp.MustCompile(`[^a-z0-9#\n _-]`)
+	eachMention(t, `\]\(([^):]+)\)`, func(page, link string) {
+		name, anchor, _ := strings.Cut(link, "#")
+		target := page
+		if name != "" {
+			target = path.Join(path.Dir(page), name)
+		}
+		if !slices.Contains(all, target) {
+			t.Errorf("%s links to %s, which does not exist", page, target)
+		} else if anchor != "" {
+			slugs := strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(read(t, target)), ""), " ", "-")
+			if !strings.Contains(slugs, "#-"+anchor+"\n") {
+				t.Errorf("%s links to %s, which has no such heading", page, link)
+			}
+		}
+	})
+}
+
+func TestReadmeListsEveryPage(t *testing.T) {
+	for page := range pages(t) {
+		if path.Dir(page) == "docs" && !strings.Contains(read(t, "README.md"), "]("+page+")") {
+			t.Errorf("README.md has no link to %s", page)
+		}
+	}
+}
+
+func TestSourcePathsExist(t *testing.T) {
+	all := files(t)
+	eachMention(t, "`((?:services|proto|gateway|storaged|controllerd|coordinatord|tiering|deploy|internal)/[\\w/]*\\w|[\\w/]+\\.go)[`/]", func(page, name string) {
+		if !slices.ContainsFunc(all, func(f string) bool { return strings.HasSuffix("/"+f, "/"+name) }) {
+			t.Errorf("%s names %s, which does not exist", page, name)
+		}
+	})
+}
+
+func TestMetricsExist(t *testing.T) {
+	known, series := slices.Collect(maps.Keys(metrics(t))), regexp.MustCompile(`_(bucket|sum|count)$`)
+	eachMention(t, `\b((?:chancery|remote)_[a-z_*]+)[^a-z_*.]`, func(page, name string) {
+		if !matchesAny(name, known) && !matchesAny(series.ReplaceAllString(name, ""), known) {
+			t.Errorf("%s names the metric %s, which does not exist", page, name)
+		}
+	})
+}
+
+// foreignKeys are settings of clients and other programs.
+var foreignKeys = []string{}
+
+func TestConfigKeysExist(t *testing.T) {
+	known := slices.Clone(foreignKeys)
+	inspectProduct(t, func(node ast.Node) {
+		if s := literal(node); strings.Contains(s, ".") && !strings.Contains(s, " ") {
+			known = append(known, s, "rsm.config."+s)
+		} else if s != "" {
+			known = append(known, "rsm.config."+s)
+		}
+	})
+	fileName := regexp.MustCompile(`\.(go|md|sh|pem|properties|json|yaml|proto|log|txt|jks|p12)$`)
+	eachMention(t, "(?m)(?:`|^ {4,}|--set |--config )([a-z]+(?:\\.[a-z0-9_*-]+)+)[`=]", func(page, key string) {
+		if !fileName.MatchString(key) && configdef.Lookup(configdef.BrokerResource, key) == nil && !matchesAny(key, known) {
+			t.Errorf("%s names the key %s, which the code does not know", page, key)
+		}
+	})
+}
+
+func TestMakeTargetsExist(t *testing.T) {
+	makefile := read(t, "Makefile")
+	eachMention(t, "(?m)(?:`|^ {4,})make ([a-z0-9-]+)", func(page, target string) {
+		if !strings.Contains(makefile, "\n"+target+":") {
+			t.Errorf("%s names make %s, which does not exist", page, target)
+		}
+	})
+}
+
+// With --help the binary resolves the subcommand and parses the flags, and runs nothing.
+func TestCommandsParse(t *testing.T) {
+	eachMention(t, "(?m)(?:`|^ {4,})(?:bin/)?chancery ([a-z][^`#|>&\n]*)", func(page, line string) {
+		args := strings.Fields(strings.NewReplacer("[", "", "]", "").Replace(line))
+		out, err := exec.CommandContext(t.Context(), testkit.Binary(t), append(args, "--help")...).CombinedOutput()
+		if err != nil {
+			t.Errorf("%s: chancery %s: %v\n%s", page, line, err, out)
+			return
+		}
+		// An unknown subcommand gets the help of its parent, which lists the real ones.
+		if parent := regexp.MustCompile(`\n  chancery (.*)\[command\]`).FindSubmatch(out); parent != nil {
+			if rest := args[len(strings.Fields(string(parent[1]))):]; len(rest) > 0 && !strings.HasPrefix(rest[0], "-") {
+				t.Errorf("%s: chancery %s: there is no subcommand %q", page, line, rest[0])
+			}
+		}
+	})
+}
