@@ -10,14 +10,12 @@ import (
 	"chancery.example/chancery.git/coordinatord/internal/marker"
 	"chancery.example/chancery.git/coordinatord/internal/txn"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/statemachine"
 	"chancery.example/chancery.git/services/lib/statemachine/shards"
 )
-
-// transactionVersion is the feature that says how transactions are written.
-const transactionVersion = "transaction.version"
 
 // tellPause is the time between attempts to tell a shard something.
 const tellPause = 20 * time.Millisecond
@@ -34,7 +32,7 @@ func (s *Server) newTransactionShard(spec shards.Spec) *transactionShard {
 	host := &transactionHost{server: s, epoch: spec.Epoch}
 	config := s.settings.transactions
 	config.Host, config.Logger = host, logger
-	config.Version = func() int16 { return s.image.Load().FeatureLevel(transactionVersion) }
+	config.Version = func() int16 { return s.image.Load().FeatureLevel(feature.TransactionVersion) }
 	config.MaxBatchBytes = maxBatchBytes(spec.Image, internaltopic.TransactionState)
 	host.shard = statemachine.NewShard(statemachine.Config[txn.Command, *txn.Record, txn.Reply]{
 		Name: name,

@@ -1,16 +1,15 @@
 package storaged
 
-import "chancery.example/chancery.git/services/lib/metadata"
+import (
+	"chancery.example/chancery.git/services/kafka/feature"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
 
-// supportedFeatures are the feature levels of Kafka 4.4.
+// supportedFeatures returns the feature levels that a node registers with.
 func supportedFeatures() map[string]metadata.VersionRange {
-	return map[string]metadata.VersionRange{
-		"metadata.version":                 {Min: 7, Max: 33},
-		"kraft.version":                    {Min: 0, Max: 1},
-		"transaction.version":              {Min: 0, Max: 2},
-		"group.version":                    {Min: 0, Max: 1},
-		"eligible.leader.replicas.version": {Min: 0, Max: 1},
-		"share.version":                    {Min: 0, Max: 2},
-		"streams.version":                  {Min: 0, Max: 1},
+	ranges := map[string]metadata.VersionRange{}
+	for _, f := range feature.All() {
+		ranges[f.Name] = metadata.VersionRange{Min: f.Min, Max: f.Max}
 	}
+	return ranges
 }

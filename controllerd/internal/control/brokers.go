@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -127,11 +128,11 @@ func (m *Manager) checkRegistrationFeatures(req *kmsg.BrokerRegistrationRequest)
 	for _, f := range req.Features {
 		ranges[f.Name] = metadata.VersionRange{Min: f.MinSupportedVersion, Max: f.MaxSupportedVersion}
 	}
-	if _, ok := ranges[featureMetadataVersion]; !ok {
-		return errcode.InvalidRegistration.Errorf("Request features do not contain '%s'", featureMetadataVersion)
+	if _, ok := ranges[feature.MetadataVersion]; !ok {
+		return errcode.InvalidRegistration.Errorf("Request features do not contain '%s'", feature.MetadataVersion)
 	}
 	for name, level := range m.image.Features() {
-		if name == featureKRaftVersion {
+		if name == feature.KRaftVersion {
 			continue // Storage nodes do not vote.
 		}
 		if r := ranges[name]; level < r.Min || level > r.Max {

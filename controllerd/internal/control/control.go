@@ -6,13 +6,13 @@
 package control
 
 import (
-	"math/rand/v2"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -47,7 +47,7 @@ type Decision struct {
 // Beside the image it knows what is not in the log: the sessions of the members.
 type Manager struct {
 	settings Settings
-	random   *rand.Rand
+	random   Random
 	newID    func() uuid.UUID
 	logger   Logger
 
@@ -68,6 +68,12 @@ type Manager struct {
 	shardsChanged bool
 }
 
+// Random is the source of the choices in replica placement; *rand.Rand implements it.
+type Random interface {
+	IntN(n int) int
+	Shuffle(n int, swap func(i, j int))
+}
+
 // Logger takes the news that an operator wants to read; *slog.Logger is one.
 type Logger interface {
 	Info(msg string, args ...any)
@@ -75,7 +81,7 @@ type Logger interface {
 }
 
 // New makes a manager without a state; Reset gives it one.
-func New(s Settings, random *rand.Rand, newID func() uuid.UUID, logger Logger) *Manager {
+func New(s Settings, random Random, newID func() uuid.UUID, logger Logger) *Manager {
 	return &Manager{settings: s, random: random, newID: newID, logger: logger}
 }
 
@@ -140,7 +146,9 @@ func tooMany(records []metarecord.Record) error {
 }
 
 // elrEnabled says whether eligible leader replicas are kept (KIP-966).
-func (m *Manager) elrEnabled() bool { return m.image.FeatureLevel(featureELR) >= 1 }
+func (m *Manager) elrEnabled() bool {
+	return m.image.FeatureLevel(feature.EligibleLeaderReplicasVersion) >= 1
+}
 
 // topicConfig resolves the configs of a topic, with those of all brokers behind them.
 func (m *Manager) topicConfig(name string) configdef.Topic {

@@ -9,60 +9,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// The features that are asked about by name.
-const (
-	featureMetadataVersion = "metadata.version"
-	featureKRaftVersion    = "kraft.version"
-	featureELR             = "eligible.leader.replicas.version"
-)
-
-// feature is a feature that controllers know.
-type feature struct {
-	name string
-	// min and max are the levels that are supported, initial is the one of a new cluster of Kafka 4.4.
-	min, max, initial int16
-	// needs is the metadata.version that the levels above 0 need, 0 for any.
-	needs int16
-}
-
-// features are those of Kafka 4.4, in the order in which a new cluster's log has them.
-func features() []feature {
-	return []feature{
-		{name: featureMetadataVersion, min: 7, max: 33, initial: 33},
-		{name: featureELR, max: 1, initial: 1, needs: 23},
-		{name: "group.version", max: 1, initial: 1},
-		{name: "share.version", max: 2, initial: 2},
-		{name: "streams.version", max: 1, initial: 1},
-		{name: "transaction.version", max: 2, initial: 2},
-	}
-}
-
-// supportedFeatures are the features of Kafka 4.4 and that of the quorum, which a new cluster does not have: its voters
-// are those of the configuration.
-func supportedFeatures() []feature {
-	return append(features(), feature{name: featureKRaftVersion, max: 1})
-}
-
-func featureNamed(name string) (feature, bool) {
-	all := supportedFeatures()
-	i := slices.IndexFunc(all, func(f feature) bool { return f.name == name })
-	if i < 0 {
-		return feature{}, false
-	}
-	return all[i], true
-}
-
 // Bootstrap gives the first records of a new cluster, as one that is formatted with Kafka 4.4 has them.
 func (m *Manager) Bootstrap() Decision {
 	name := "Bootstrap records"
 	records := []metarecord.Record{&metarecord.BeginTransactionRecord{Name: &name}}
-	for _, f := range features() {
-		records = append(records, &metarecord.FeatureLevelRecord{Name: f.name, FeatureLevel: f.initial})
+	for _, f := range feature.Bootstrap() {
+		records = append(records, &metarecord.FeatureLevelRecord{Name: f.Name, FeatureLevel: f.Initial})
 	}
 	minISR := strconv.Itoa(m.settings.Node.Int(minInsyncReplicas))
 	records = append(records,
@@ -142,23 +100,23 @@ func (m *Manager) updateFeature(name string, level int16, kind int8, proposed ma
 		return nil, refuse("Can't downgrade to a newer version.")
 	}
 	switch name {
-	case featureMetadataVersion:
+	case feature.MetadataVersion:
 		return m.updateMetadataVersion(now, level, kind)
-	case featureKRaftVersion:
+	case feature.KRaftVersion:
 		if level < now {
 			return nil, refuse("Can't downgrade the version of this feature.")
 		}
 	default:
-		f, known := featureNamed(name)
+		f, known := feature.Lookup(name)
 		switch {
 		case !known:
 			return nil, refuse("Feature %s not found.", name)
-		case level > 0 && proposed[featureMetadataVersion] < f.needs:
-			return nil, refuse("%s could not be set to %d because it depends on %s level %d", name, level, featureMetadataVersion, f.needs)
+		case level > 0 && proposed[feature.MetadataVersion] < f.MinMetadataVersion:
+			return nil, refuse("%s could not be set to %d because it depends on %s level %d", name, level, feature.MetadataVersion, f.MinMetadataVersion)
 		}
 	}
 	var records []metarecord.Record
-	if name == featureELR && level > 0 {
+	if name == feature.EligibleLeaderReplicasVersion && level > 0 {
 		records = m.elrSafety()
 	}
 	return append(records, &metarecord.FeatureLevelRecord{Name: name, FeatureLevel: level}), nil
@@ -175,12 +133,12 @@ func (m *Manager) reasonNotSupported(name string, level int16) string {
 		}
 		return fmt.Sprintf("%s only supports versions %d-%d", who, r.Min, r.Max)
 	}
-	f, _ := featureNamed(name)
-	if reason := check(fmt.Sprintf("Local controller %d", m.settings.ControllerID), metadata.VersionRange{Min: f.min, Max: f.max}); reason != "" {
+	f, _ := feature.Lookup(name)
+	if reason := check(fmt.Sprintf("Local controller %d", m.settings.ControllerID), metadata.VersionRange{Min: f.Min, Max: f.Max}); reason != "" {
 		return reason
 	}
 	for _, b := range m.image.Brokers() {
-		if name == featureKRaftVersion {
+		if name == feature.KRaftVersion {
 			break // Storage nodes do not vote.
 		}
 		if reason := check(fmt.Sprintf("Broker %d", b.ID), b.SupportedFeatures[name]); reason != "" {
@@ -198,13 +156,9 @@ func (m *Manager) reasonNotSupported(name string, level int16) string {
 	return ""
 }
 
-// versionsWithChanges are the metadata versions that brought new records or fields; to go below one of them would lose
-// what those hold.
-var versionsWithChanges = []int16{8, 11, 13, 14, 15, 17, 23, 30, 32, 33}
-
 // updateMetadataVersion goes to a newer version, or to an older one that knows all that the present one knows.
 func (m *Manager) updateMetadataVersion(now, level int16, kind int8) ([]metarecord.Record, error) {
-	changed := slices.ContainsFunc(versionsWithChanges, func(v int16) bool { return v > level && v <= now })
+	changed := feature.LossyDowngrade(now, level)
 	switch {
 	case changed && kind == unsafeDowngrade:
 		return nil, errcode.InvalidUpdateVersion.Errorf("Unsupported metadata.version downgrade from %d to %d. Unsafe metadata downgrade "+
@@ -213,7 +167,7 @@ func (m *Manager) updateMetadataVersion(now, level int16, kind int8) ([]metareco
 		return nil, errcode.InvalidUpdateVersion.Errorf("Unsupported metadata.version downgrade from %d to %d. Refusing to perform the "+
 			"requested downgrade because it might delete metadata information.", now, level)
 	}
-	return []metarecord.Record{&metarecord.FeatureLevelRecord{Name: featureMetadataVersion, FeatureLevel: level}}, nil
+	return []metarecord.Record{&metarecord.FeatureLevelRecord{Name: feature.MetadataVersion, FeatureLevel: level}}, nil
 }
 
 // elrSafety gives the records that make min.insync.replicas the same on all brokers, which eligible leaders rely on.
@@ -287,9 +241,9 @@ func (m *Manager) UnregisterController(req *kmsg.UnregisterControllerRequest) De
 // ControllerFeatures are the features that this controller supports, for its registration.
 func ControllerFeatures() []kmsg.ControllerRegistrationRequestFeature {
 	var list []kmsg.ControllerRegistrationRequestFeature
-	for _, f := range supportedFeatures() {
+	for _, f := range feature.All() {
 		e := kmsg.NewControllerRegistrationRequestFeature()
-		e.Name, e.MinSupportedVersion, e.MaxSupportedVersion = f.name, f.min, f.max
+		e.Name, e.MinSupportedVersion, e.MaxSupportedVersion = f.Name, f.Min, f.Max
 		list = append(list, e)
 	}
 	return list

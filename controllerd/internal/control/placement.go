@@ -2,7 +2,6 @@ package control
 
 import (
 	"cmp"
-	"math/rand/v2"
 	"slices"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -15,7 +14,7 @@ import (
 // unfenced node; a fenced one is taken only when its rack has no other left. After as many partitions as there are nodes
 // everything is shuffled, so that the same pairs do not come again and again.
 type placer struct {
-	random   *rand.Rand
+	random   Random
 	racks    []*rack
 	total    int
 	unfenced int
@@ -60,14 +59,14 @@ func (r *ring) next(round int) int32 {
 	return n
 }
 
-func (r *ring) begin(random *rand.Rand) {
+func (r *ring) begin(random Random) {
 	if len(r.nodes) > 0 {
 		slices.Sort(r.nodes)
 		r.start = random.IntN(len(r.nodes))
 	}
 }
 
-func (r *ring) shuffle(random *rand.Rand) {
+func (r *ring) shuffle(random Random) {
 	random.Shuffle(len(r.nodes), func(i, j int) { r.nodes[i], r.nodes[j] = r.nodes[j], r.nodes[i] })
 }
 

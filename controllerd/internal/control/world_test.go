@@ -14,6 +14,7 @@ import (
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -99,9 +100,9 @@ func (w *world) registration(id int32, rack string) *kmsg.BrokerRegistrationRequ
 		w.dirs[id] = uuid.Random()
 	}
 	req.LogDirs = [][16]byte{w.dirs[id]}
-	for _, f := range features() {
+	for _, f := range feature.Bootstrap() {
 		e := kmsg.NewBrokerRegistrationRequestFeature()
-		e.Name, e.MinSupportedVersion, e.MaxSupportedVersion = f.name, f.min, f.max
+		e.Name, e.MinSupportedVersion, e.MaxSupportedVersion = f.Name, f.Min, f.Max
 		req.Features = append(req.Features, e)
 	}
 	return req

@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/feed"
 	"chancery.example/chancery.git/controllerd/internal/metalog"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -78,7 +79,7 @@ func (c *Controller) runTerm(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if c.manager.Image().FeatureLevel("metadata.version") == 0 {
+	if c.manager.Image().FeatureLevel(feature.MetadataVersion) == 0 {
 		t.run(nil, func(m *control.Manager) (control.Decision, error) { return m.Bootstrap(), nil })
 	}
 	t.startAppend()

@@ -3,6 +3,7 @@ package kraftlog
 import (
 	"encoding/binary"
 
+	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 
@@ -30,7 +31,7 @@ func readable(frame []byte) []byte {
 // kraft.version, which Kafka keeps in control records.
 func hasPlace(r metarecord.Record) bool {
 	f, ok := r.(*metarecord.FeatureLevelRecord)
-	return !r.RecordType().Own() && (!ok || f.Name != "kraft.version")
+	return !r.RecordType().Own() && (!ok || f.Name != feature.KRaftVersion)
 }
 
 // kafkaBatch is a batch of the log in Kafka's form.

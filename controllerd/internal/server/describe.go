@@ -9,6 +9,7 @@ import (
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/transport"
 
@@ -61,7 +62,7 @@ func (s *Server) describeLog(ctx context.Context, p *kmsg.DescribeQuorumResponse
 	p.LeaderID, p.LeaderEpoch, p.HighWatermark = state.Holder.ID, state.Holder.Epoch, state.Next
 	acks, now := s.Acks.All(), time.Now()
 	// Without kraft.version the voters are those of the configuration, and nobody's directory is told.
-	dynamic := state.Image.FeatureLevel("kraft.version") >= 1
+	dynamic := state.Image.FeatureLevel(feature.KRaftVersion) >= 1
 	isVoter := map[int32]bool{}
 	for _, v := range voters {
 		isVoter[v.ID] = true

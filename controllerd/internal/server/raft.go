@@ -14,6 +14,7 @@ import (
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
 
@@ -155,7 +156,7 @@ func checkVoterChange(state feed.State, clusterID *string, doing string) error {
 	if id := state.Image.ClusterID(); clusterID != nil && *clusterID != id {
 		return errcode.InconsistentClusterId.Errorf("The given id %q doesn't match the cluster id %q", *clusterID, id)
 	}
-	if level := state.Image.FeatureLevel("kraft.version"); level < 1 {
+	if level := state.Image.FeatureLevel(feature.KRaftVersion); level < 1 {
 		return errcode.UnsupportedVersion.Errorf("Cluster doesn't support %s voter because the kraft.version feature is %d", doing, level)
 	}
 	return nil

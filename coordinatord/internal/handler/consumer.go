@@ -9,21 +9,20 @@ import (
 
 	"chancery.example/chancery.git/coordinatord/internal/group"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 const (
 	// heartbeatOwnID is the first version of ConsumerGroupHeartbeat whose clients make up their member ids themselves.
 	heartbeatOwnID = 1
-	// groupFeature is the feature that must be at level 1 for consumer groups.
-	groupFeature = "group.version"
 	// The member epochs of members that join and leave, for good or for a while.
 	epochJoins, epochLeaves, epochLeavesForAWhile = 0, -1, -2
 )
 
 // consumerGroups says whether consumer groups are served.
 func (h *Handler) consumerGroups() bool {
-	return h.config.ConsumerProtocol && h.images.Image().FeatureLevel(groupFeature) >= 1
+	return h.config.ConsumerProtocol && h.images.Image().FeatureLevel(feature.GroupVersion) >= 1
 }
 
 // ConsumerGroupHeartbeat 0-1.

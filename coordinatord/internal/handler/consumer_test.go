@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -14,7 +15,7 @@ import (
 func withConsumers(t *testing.T) *cluster {
 	c := newCluster(t)
 	d := metadata.NewDelta(c.image)
-	if err := d.Apply(11, 1, &metarecord.FeatureLevelRecord{Name: groupFeature, FeatureLevel: 1}); err != nil {
+	if err := d.Apply(11, 1, &metarecord.FeatureLevelRecord{Name: feature.GroupVersion, FeatureLevel: 1}); err != nil {
 		t.Fatal(err)
 	}
 	c.image = d.Image()

@@ -9,6 +9,7 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/feature"
 )
 
 // ApiVersions (18), versions 0 to 5: which APIs, versions and features there are.
@@ -16,17 +17,6 @@ import (
 // Version 3 tells the client's software, 4 allows feature levels of zero in the answer, 5 says which cluster and node the client
 // believes to talk to (KIP-1242). A version that is not served is answered in version 0 with UNSUPPORTED_VERSION and the
 // versions of this API. Unlike a broker of Kafka, a gateway is any node of its cluster: each one that is live is right.
-
-// supportedFeatures are the features whose levels this cluster knows.
-var supportedFeatures = []kmsg.ApiVersionsResponseSupportedFeature{
-	{Name: "eligible.leader.replicas.version", MinVersion: 0, MaxVersion: 1},
-	{Name: "group.version", MinVersion: 0, MaxVersion: 1},
-	{Name: "kraft.version", MinVersion: 0, MaxVersion: 1},
-	{Name: "metadata.version", MinVersion: 7, MaxVersion: 33},
-	{Name: "share.version", MinVersion: 0, MaxVersion: 2},
-	{Name: "streams.version", MinVersion: 0, MaxVersion: 1},
-	{Name: "transaction.version", MinVersion: 0, MaxVersion: 2},
-}
 
 // apiVersions is a Handle of its own, since it answers versions that cannot be decoded.
 func (h *Handlers) apiVersions(_ context.Context, r *Request) (*wire.Message, error) {
@@ -74,9 +64,11 @@ func (h *Handlers) apiVersionsFor(r *Request, req *kmsg.ApiVersionsRequest) kmsg
 		a := &h.apis[i]
 		resp.ApiKeys = append(resp.ApiKeys, a.Advertised())
 	}
-	for _, f := range supportedFeatures {
-		if f.MinVersion > 0 || req.Version >= 4 {
-			resp.SupportedFeatures = append(resp.SupportedFeatures, f)
+	for _, f := range feature.All() {
+		if f.Min > 0 || req.Version >= 4 {
+			resp.SupportedFeatures = append(resp.SupportedFeatures, kmsg.ApiVersionsResponseSupportedFeature{
+				Name: f.Name, MinVersion: f.Min, MaxVersion: f.Max,
+			})
 		}
 	}
 	for name, level := range img.Features() {

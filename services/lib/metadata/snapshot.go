@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
@@ -28,18 +29,16 @@ func (i *Image) Records() iter.Seq[metarecord.Record] {
 	}
 }
 
-// metadataVersion is the feature that comes first in a snapshot, since it governs how the rest is read.
-const metadataVersion = "metadata.version"
-
+// featureRecords yields metadata.version first, since it governs how the rest is read.
 func (i *Image) featureRecords() iter.Seq[metarecord.Record] {
 	return func(yield func(metarecord.Record) bool) {
-		if level, ok := i.features[metadataVersion]; ok {
-			if !yield(&metarecord.FeatureLevelRecord{Name: metadataVersion, FeatureLevel: level}) {
+		if level, ok := i.features[feature.MetadataVersion]; ok {
+			if !yield(&metarecord.FeatureLevelRecord{Name: feature.MetadataVersion, FeatureLevel: level}) {
 				return
 			}
 		}
 		for _, name := range slices.Sorted(maps.Keys(i.features)) {
-			if name != metadataVersion && !yield(&metarecord.FeatureLevelRecord{Name: name, FeatureLevel: i.features[name]}) {
+			if name != feature.MetadataVersion && !yield(&metarecord.FeatureLevelRecord{Name: name, FeatureLevel: i.features[name]}) {
 				return
 			}
 		}

@@ -8,6 +8,7 @@ import (
 
 	"chancery.example/chancery.git/controllerd/simulation"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -75,7 +76,7 @@ func (w *World) claim(c *controller) {
 	c.core.Activate(w.clock(&c.process), w.quorum.image, c.epoch)
 	w.stamp(3, int64(c.id), int64(c.epoch))
 	w.note("%s is active in epoch %d", c.name, c.epoch)
-	if c.core.Image().FeatureLevel("metadata.version") == 0 {
+	if c.core.Image().FeatureLevel(feature.MetadataVersion) == 0 {
 		d, err := c.core.Bootstrap(w.clock(&c.process))
 		w.submit(c, d, err, func(bool) {})
 	}
