@@ -2,18 +2,15 @@ package tiering
 
 import (
 	"bytes"
-	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/objectstore/quota"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 // The limits of the remote tier are those of the properties, until the cluster has others, or the node itself.
@@ -32,21 +29,21 @@ func TestLimitsFollowTheCluster(t *testing.T) {
 	expect := func(when string, copied, fetched bool, passes int64, readers int, indexes int64) {
 		t.Helper()
 		for name, x := range map[string]struct {
-			limiter *quota.Limiter
+			limiter *ratelimit.Limiter
 			want    bool
 		}{"copies": {l.copying, copied}, "reads": {l.fetching, fetched}} {
-			if x.limiter.ThrottleTime() == 0 {
+			if x.limiter.Delay() == 0 {
 				if err := x.limiter.Wait(t.Context(), 1<<20); err != nil {
 					t.Fatal(err)
 				}
 			}
-			if got := x.limiter.ThrottleTime() > 0; got != x.want {
+			if got := x.limiter.Delay() > 0; got != x.want {
 				t.Errorf("%s: %s are throttled %v, want %v", when, name, got, x.want)
 			}
 		}
-		if l.passes.Load() != passes || l.readers.most != readers || l.indexBytes.Load() != indexes {
+		if l.passes.Load() != passes || l.readers.Size() != readers || l.indexBytes.Load() != indexes {
 			t.Errorf("%s: %d passes, %d readers and %d bytes of indexes, want %d, %d and %d",
-				when, l.passes.Load(), l.readers.most, l.indexBytes.Load(), passes, readers, indexes)
+				when, l.passes.Load(), l.readers.Size(), l.indexBytes.Load(), passes, readers, indexes)
 		}
 	}
 	expect("by the properties", true, false, 4, 10, 1<<30)
@@ -76,61 +73,6 @@ func TestLimitsFollowTheCluster(t *testing.T) {
 	expect("by the node", false, true, 6, 19, 1000)
 	s.followLimits(metadata.Empty("cluster"))
 	expect("by the properties again", true, false, 4, 10, 1<<30)
-}
-
-func TestPlaces(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := newPlaces(1)
-		if err := p.enter(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		if idle := p.idlePercent(); idle != 0 {
-			t.Fatalf("%d %% of the places are free", idle)
-		}
-		in := make(chan int, 4)
-		for i := range 3 {
-			go func() {
-				if p.enter(t.Context()) == nil {
-					in <- i
-				}
-			}()
-			synctest.Wait() // so that they wait in this order
-		}
-		given, cancel := context.WithCancel(t.Context())
-		up := make(chan error, 1)
-		go func() { up <- p.enter(given) }()
-		synctest.Wait()
-		expect := func(what string, want ...int) {
-			t.Helper()
-			synctest.Wait()
-			for _, w := range want {
-				if got := <-in; got != w {
-					t.Fatalf("%s: %d has got a place, want %d", what, got, w)
-				}
-			}
-			if len(in) > 0 {
-				t.Fatalf("%s: too many have a place", what)
-			}
-		}
-		expect("the place is taken")
-		p.leave()
-		expect("it is free", 0)
-		p.resize(2)
-		expect("there is another one", 1)
-		cancel()
-		if err := <-up; !errors.Is(err, context.Canceled) {
-			t.Fatal(err)
-		}
-		p.resize(1)
-		p.leave()
-		expect("one too many was there")
-		p.leave()
-		expect("the last one left", 2)
-		p.leave()
-		if p.taken != 0 || len(p.waiting) != 0 {
-			t.Fatal(p.taken, p.waiting)
-		}
-	})
 }
 
 // TestTieredTopicWithoutAStore wants one complaint where tiered storage was switched off and tiered topics are left.

@@ -14,7 +14,7 @@ func (s *Server) collect(to *telemetry.Scrape) {
 	if !s.settings.enabled {
 		return
 	}
-	to.Gauge("remote_log_reader_avg_idle_percent", "Share of the reader pool that is idle.", s.settings.limits.readers.idlePercent())
+	to.Gauge("remote_log_reader_avg_idle_percent", "Share of the reader pool that is idle.", s.settings.limits.readers.IdlePercent())
 	to.Gauge("remote_log_reader_task_queue_size", "Reads that wait for the reader pool.", s.reads.waiting.Load())
 	serving := int64(len(s.serving()))
 	for state, n := range map[string]int64{"serving": serving, "loading": max(0, int64(len(s.shards.All()))-serving)} {

@@ -161,7 +161,7 @@ func (s *Server) begin(ctx context.Context, topicID []byte, partition int32, met
 		return ownedShard{}, p, errcode.ThrottlingQuotaExceeded.Errorf("remote.log.reader.max.pending.tasks reads wait already")
 	}
 	defer s.reads.waiting.Add(-1)
-	if err := s.settings.limits.readers.enter(ctx); err != nil {
+	if err := s.settings.limits.readers.Acquire(ctx); err != nil {
 		return ownedShard{}, p, err
 	}
 	return o, p, nil
@@ -174,7 +174,7 @@ func (g service) Read(ctx context.Context, req *tieringv1.ReadRequest) (*storage
 	if err != nil {
 		return nil, err
 	}
-	defer s.settings.limits.readers.leave()
+	defer s.settings.limits.readers.Release()
 	counters := s.countersOf(p)
 	counters.Fetches.Add(1)
 	resp, err := s.read(ctx, o, p, req)
@@ -235,7 +235,7 @@ func (g service) FindOffset(ctx context.Context, req *tieringv1.FindOffsetReques
 	if err != nil {
 		return nil, err
 	}
-	defer s.settings.limits.readers.leave()
+	defer s.settings.limits.readers.Release()
 	h, err := s.history(ctx, o, p, req.GetLeaderEpoch(), func(h *history) bool {
 		n := len(h.segments)
 		return n > 0 && h.segments[n-1].LastOffset+1 >= req.GetLocalLogStartOffset()

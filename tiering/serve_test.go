@@ -154,7 +154,7 @@ func TestReadsOfWhatIsGone(t *testing.T) {
 // TestReadsWait for a place, in bounded numbers, and give it back.
 func TestReadsWait(t *testing.T) {
 	copied(t, func(w *world) {
-		if err := w.s.settings.limits.readers.enter(w.t.Context()); err != nil {
+		if err := w.s.settings.limits.readers.Acquire(w.t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithCancel(w.t.Context())
@@ -171,7 +171,7 @@ func TestReadsWait(t *testing.T) {
 		if code := <-codes; code == errcode.None {
 			t.Error("a read that was given up has been made")
 		}
-		w.s.settings.limits.readers.leave()
+		w.s.settings.limits.readers.Release()
 		if code := <-codes; code != errcode.None {
 			t.Error(code.Name())
 		}

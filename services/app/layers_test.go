@@ -72,6 +72,7 @@ var pure = []string{
 	"controllerd/internal/control",
 	"services/kafka",
 	"storaged/internal/partition",
+	"tiering/internal/remotestate",
 }
 
 // impure are the imports that a pure package does without.

@@ -3,6 +3,8 @@ package pacer
 import (
 	"math"
 	"time"
+
+	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 const (
@@ -52,10 +54,11 @@ type Governor struct {
 	// produced is when the last produce request ended.
 	produced time.Time
 	// rate is in bytes per second, grown the rounds that it has grown in since it was last too high.
-	rate  float64
-	grown int
-	// next is when the next bytes may pass, cold when the last ones did or will.
-	next, cold time.Time
+	rate   float64
+	grown  int
+	bucket ratelimit.Bucket
+	// cold is when the last cold bytes passed, or will.
+	cold time.Time
 
 	// quiet are the times of requests while no cold bytes passed.
 	quiet baseline
@@ -158,7 +161,7 @@ func (g *Governor) excess(slow int, usual float64) float64 {
 // most.
 func (g *Governor) Reserve(now time.Time, bytes int, most time.Duration) (granted int, wait time.Duration) {
 	if !g.limited(now) {
-		g.next, g.cold = now, now
+		g.bucket, g.cold = ratelimit.Bucket{}, now
 		return bytes, 0
 	}
 	if now.Sub(g.cold) > forgotten {
@@ -167,19 +170,15 @@ func (g *Governor) Reserve(now time.Time, bytes int, most time.Duration) (grante
 	if !now.Before(g.pauseAt) {
 		g.paused, g.pauseAt = now.Add(pause), now.Add(pause+pauseEvery)
 	}
-	at := now
-	for _, earliest := range []time.Time{g.next, g.paused} {
-		if earliest.After(at) {
-			at = earliest
-		}
-	}
-	wait = at.Sub(now)
+	g.bucket.SetRate(now, g.rate)
+	wait = max(g.bucket.Delay(now), g.paused.Sub(now))
+	at := now.Add(wait)
 	g.waited = g.waited || wait > 0
 	if wait > most {
 		return 0, most
 	}
 	granted = min(bytes, max(leastGrant, int(g.rate*grantTime.Seconds())))
-	g.next = at.Add(g.worth(granted))
+	g.bucket.Take(at, int64(granted))
 	if at.After(g.cold) {
 		g.cold = at
 	}
@@ -189,16 +188,11 @@ func (g *Governor) Reserve(now time.Time, bytes int, most time.Duration) (grante
 // Settle corrects a grant by what has passed: a first batch may be larger, and there may be less.
 func (g *Governor) Settle(now time.Time, granted, passed int) {
 	if g.limited(now) {
-		g.next = g.next.Add(g.worth(passed - granted))
+		g.bucket.Take(now, int64(passed-granted))
 	}
 	if passed > 0 && now.After(g.cold) {
 		g.cold = now
 	}
-}
-
-// worth is the time that bytes take at the present rate.
-func (g *Governor) worth(bytes int) time.Duration {
-	return time.Duration(float64(bytes) / g.rate * float64(time.Second))
 }
 
 const (

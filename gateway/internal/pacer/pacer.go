@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 // Pacer makes cold reads wait. Its methods may be called from any goroutine.
@@ -46,18 +48,11 @@ func (p *Pacer) Wait(ctx context.Context, bytes int, most time.Duration) (grante
 		p.stats.Refused++
 	}
 	p.mu.Unlock()
-	if wait <= 0 {
-		return granted
-	}
-	t := time.NewTimer(wait)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return granted
-	case <-ctx.Done():
+	if ratelimit.Sleep(ctx, wait) != nil {
 		p.Settle(granted, 0)
 		return 0
 	}
+	return granted
 }
 
 // Settle tells how many of the granted bytes have passed, or how many more.

@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/storaged/internal/log"
 )
 
@@ -68,7 +69,7 @@ type Options struct {
 // Cleaner cleans the compacted logs of a node.
 type Cleaner struct {
 	o        Options
-	throttle throttle
+	throttle *ratelimit.Limiter
 
 	// running ends the threads of the present settings.
 	stopMu  sync.Mutex
@@ -89,7 +90,11 @@ type Cleaner struct {
 
 // New makes a cleaner that does nothing until it is started.
 func New(o Options) *Cleaner {
-	return &Cleaner{o: o, busy: map[Target]bool{}, uncleanable: map[Target]error{}, lastRun: time.Now()}
+	const burst = 300 * time.Millisecond
+	return &Cleaner{
+		o: o, busy: map[Target]bool{}, uncleanable: map[Target]error{}, lastRun: time.Now(),
+		throttle: ratelimit.NewLimiter(ratelimit.Unlimited, burst),
+	}
 }
 
 // Start begins to clean.
@@ -98,7 +103,7 @@ func (c *Cleaner) Start(config Config) {
 	defer c.stopMu.Unlock()
 	ctx, cancel := context.WithCancel(context.Background())
 	c.cancel = cancel
-	c.throttle.set(config.MaxBytesPerSecond)
+	c.throttle.SetRate(config.MaxBytesPerSecond)
 	c.mu.Lock()
 	c.last = make([]Stats, config.Threads)
 	c.mu.Unlock()
@@ -238,7 +243,7 @@ func (c *Cleaner) clean(ctx context.Context, next *candidate, limits Limits, fil
 	defer cleaning.Close()
 	p := pass{
 		ctx: ctx, cleaning: cleaning, limits: limits, filter: filter, nowMs: now.UnixMilli(),
-		spend: c.throttle.spend, replace: next.target.Write,
+		spend: c.throttle.Wait, replace: next.target.Write,
 	}
 	end, err := p.run(next.bounds)
 	if err == nil {

@@ -2,19 +2,18 @@ package cleaner
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"pgregory.net/rapid"
+
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/storaged/internal/log"
-
-	"pgregory.net/rapid"
 )
 
 func TestOffsetMap(t *testing.T) {
@@ -78,36 +77,6 @@ func TestChoose(t *testing.T) {
 			t.Errorf("%s: chose %+v", c.name, next)
 		}
 	}
-}
-
-func TestThrottle(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var th throttle
-		th.set(1e6)
-		began := time.Now()
-		for range 100 {
-			if err := th.spend(t.Context(), 100_000); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if d := time.Since(began); d < 9500*time.Millisecond || d > 10*time.Second {
-			t.Fatalf("10 MB at 1 MB/s took %s", d)
-		}
-		th.set(1.7e308)
-		began = time.Now()
-		for range 100 {
-			_ = th.spend(t.Context(), 1<<30)
-		}
-		if d := time.Since(began); d > time.Second {
-			t.Fatalf("it took %s without a limit", d)
-		}
-		th.set(1)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		if err := th.spend(ctx, 1<<20); !errors.Is(err, context.DeadlineExceeded) {
-			t.Fatal(err)
-		}
-	})
 }
 
 // target is a log of its own, written to by whoever calls.

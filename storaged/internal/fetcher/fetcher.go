@@ -16,10 +16,10 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/partition"
 	"chancery.example/chancery.git/storaged/internal/replica"
-	"chancery.example/chancery.git/storaged/internal/throttle"
 )
 
 // Config is how a node copies.
@@ -45,7 +45,7 @@ type Config struct {
 	// Timeout bounds a fetch beyond MaxWait (replica.socket.timeout.ms).
 	Timeout time.Duration
 	// Quota bounds the copying of the partitions whose topics' configs name them (follower.replication.throttled.rate).
-	Quota   *throttle.Quota
+	Quota   *ratelimit.Quota
 	Metrics *replica.Metrics
 	Logger  *slog.Logger
 }

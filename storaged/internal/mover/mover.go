@@ -8,11 +8,11 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/storaged/internal/log"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/replica"
-	"chancery.example/chancery.git/storaged/internal/throttle"
 )
 
 // Config is how a node moves replicas.
@@ -22,7 +22,7 @@ type Config struct {
 	// Assign has the controller agree to a replica's directory, and then calls done; it goes on trying until then.
 	Assign func(k kafka.TopicIDPartition, dir uuid.UUID, done func())
 	// Quota is that of replica.alter.log.dirs.io.max.bytes.per.second.
-	Quota *throttle.Quota
+	Quota *ratelimit.Quota
 	// Threads is how many replicas are copied at a time (num.replica.alter.log.dirs.threads).
 	Threads int
 	// DirFailed says that a log directory does not work.

@@ -4,21 +4,21 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/storaged/internal/throttle"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 // quotas are the bounds on copying: what leaders here give to followers that are not in sync (leader.replication.throttled.rate),
 // what followers here take (follower.replication.throttled.rate), both for the partitions that their topics' configs name
 // (KIP-73), and what moves between log directories copy (replica.alter.log.dirs.io.max.bytes.per.second).
 type quotas struct {
-	leader, follower, moves *throttle.Quota
+	leader, follower, moves *ratelimit.Quota
 }
 
 func newQuotas(c *configdef.Node) quotas {
-	replication := func() *throttle.Quota {
-		return throttle.New(c.Int("replication.quota.window.num"), time.Duration(c.Int("replication.quota.window.size.seconds"))*time.Second)
+	replication := func() *ratelimit.Quota {
+		return ratelimit.NewQuota(c.Int("replication.quota.window.num"), time.Duration(c.Int("replication.quota.window.size.seconds"))*time.Second)
 	}
-	q := quotas{leader: replication(), follower: replication(), moves: throttle.New(
+	q := quotas{leader: replication(), follower: replication(), moves: ratelimit.NewQuota(
 		c.Int("alter.log.dirs.replication.quota.window.num"), time.Duration(c.Int("alter.log.dirs.replication.quota.window.size.seconds"))*time.Second)}
 	q.configure(c)
 	return q
@@ -41,7 +41,7 @@ type Throttle struct {
 // Throttles describes the quotas of copying.
 func (n *Node) Throttles() []Throttle {
 	now := time.Now()
-	describe := func(name string, q *throttle.Quota) Throttle {
+	describe := func(name string, q *ratelimit.Quota) Throttle {
 		return Throttle{Name: name, Bytes: q.Total(), Rate: int64(q.Rate(now)), Bound: q.Bound()}
 	}
 	return []Throttle{describe("leader", n.quotas.leader), describe("follower", n.quotas.follower), describe("log_dirs", n.quotas.moves)}

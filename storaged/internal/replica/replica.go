@@ -15,10 +15,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/storaged/internal/log"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/partition"
-	"chancery.example/chancery.git/storaged/internal/throttle"
 )
 
 // Host is the node around the replicas. Its methods are called from the loops of replicas and must not wait for one.
@@ -42,7 +42,7 @@ type Env struct {
 	// HeaderOnly is record.validation=header.
 	HeaderOnly bool
 	// LeaderQuota bounds what followers take of throttled partitions (leader.replication.throttled.rate).
-	LeaderQuota *throttle.Quota
+	LeaderQuota *ratelimit.Quota
 	// Transactions is how the coordinators of transactions are asked.
 	Transactions Transactions
 	// Image is the newest metadata image that the node has applied.

@@ -64,7 +64,7 @@ func (p *Pass) copyAll(ctx context.Context, lag *Lag) error {
 			p.noteFailure(lag, err)
 			return fmt.Errorf("copy segment %d of %s: %w", s.BaseOffset, p.name(), err)
 		}
-		if p.Env.Copying.ThrottleTime() > 0 {
+		if p.Env.Copying.Delay() > 0 {
 			p.note(lag, "waits for remote.log.manager.copy.max.bytes.per.second")
 		}
 		if err := p.Env.Copying.Wait(ctx, s.SizeBytes); err != nil {

@@ -19,7 +19,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/objectstore"
-	"chancery.example/chancery.git/services/lib/objectstore/quota"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
@@ -38,7 +38,7 @@ type Env struct {
 	// BrokerID is written into records.
 	BrokerID int32
 	// Copying bounds the bytes copied in a second.
-	Copying *quota.Limiter
+	Copying *ratelimit.Limiter
 	// Pace lets copies yield to producers.
 	Pace Pace
 	// MaxCustom is the largest custom metadata of a segment, remote.log.metadata.custom.metadata.max.bytes.

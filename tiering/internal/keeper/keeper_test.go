@@ -21,9 +21,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/objectstore"
-	"chancery.example/chancery.git/services/lib/objectstore/quota"
 	"chancery.example/chancery.git/services/lib/objectstore/registry"
 	"chancery.example/chancery.git/services/lib/objectstore/segmentstore"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/statemachine"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
@@ -74,7 +74,7 @@ func newWorld(t *testing.T) *world {
 	w.leader = &fakeLeader{world: w, epoch: 4, epochs: []*storagev1.EpochStart{{Epoch: 2}, {Epoch: 4, StartOffset: 25}}}
 	w.config = configdef.Topic{RemoteStorageEnable: true, RetentionMs: -1, RetentionBytes: -1}
 	w.env = &Env{
-		Store: store, BrokerID: 1, Copying: quota.NewLimiter(quota.Unlimited, 11, time.Second), Forget: func(...*objectstore.SegmentMetadata) {}, MaxCustom: 128,
+		Store: store, BrokerID: 1, Copying: ratelimit.NewLimiter(ratelimit.Unlimited, 10*time.Second), Forget: func(...*objectstore.SegmentMetadata) {}, MaxCustom: 128,
 		Metrics: &Metrics{}, Now: func() time.Time { return w.now }, NewID: uuid.Random, Logger: slog.New(slog.DiscardHandler),
 	}
 	return w

@@ -4,68 +4,49 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 const (
-	// leastPace is the rate of copies beside producers, in bytes per second. A store gives a request a second for each MiB, so
-	// it is enough for thirty at the same time.
-	leastPace = 32 << 20
-	// keepUp is how many times as much as is produced is copied at least, so that what waits becomes less.
-	keepUp = 2
-	// heardOf is for how long a node's word about its producers counts.
-	heardOf = 2 * time.Second
+	// minPace is the lowest copy rate while clients produce, in bytes per second.
+	minPace = 32 << 20
+	// catchUpFactor times the produce rate is copied at least, so that a backlog shrinks.
+	catchUpFactor = 2
+	// produceRateTTL is how long a produce rate reported by a node is valid.
+	produceRateTTL = 2 * time.Second
 )
 
-// Pace makes the copies of an instance yield to the producers of the nodes that they are made from: beside them all copies
-// together go at leastPace, or as fast as is needed to keep up. The zero value has heard of no producers. Its methods may be called from
-// any goroutine.
+// Pace makes an instance's copies yield to producers on the nodes they read from: all copies together run at minPace, or as fast
+// as it takes to catch up. The zero value is unlimited. It is safe for concurrent use.
 type Pace struct {
-	mu sync.Mutex
-	// heardAt is when a node last told of producers, perSecond how much they produced.
-	heardAt   time.Time
-	perSecond int64
-	// next is when the next bytes may be read.
-	next time.Time
+	mu         sync.Mutex
+	observedAt time.Time
+	bucket     ratelimit.Bucket
 }
 
-// heard notes how much is produced to a node; 0 says nothing of other nodes.
-func (p *Pace) heard(now time.Time, perSecond int64) {
+// observe records a node's produce rate. An idle node says nothing about the others.
+func (p *Pace) observe(now time.Time, bytesPerSecond int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if perSecond > 0 {
-		p.heardAt, p.perSecond = now, perSecond
+	if bytesPerSecond > 0 {
+		p.observedAt = now
+		p.bucket.SetRate(now, max(minPace, catchUpFactor*float64(bytesPerSecond)))
 	}
 }
 
-// reserve gives how long bytes have to wait.
+// reserve returns how long bytes have to wait.
 func (p *Pace) reserve(now time.Time, bytes int64) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.heardAt.IsZero() || now.Sub(p.heardAt) > heardOf {
-		p.next = now
-		return 0
+	if now.Sub(p.observedAt) > produceRateTTL {
+		p.bucket.SetRate(now, ratelimit.Unlimited)
 	}
-	at := now
-	if p.next.After(at) {
-		at = p.next
-	}
-	rate := float64(max(leastPace, keepUp*p.perSecond))
-	p.next = at.Add(time.Duration(float64(bytes) / rate * float64(time.Second)))
-	return at.Sub(now)
+	delay := p.bucket.Delay(now)
+	p.bucket.Take(now, bytes)
+	return delay
 }
 
-// wait waits until bytes may be read.
 func (p *Pace) wait(ctx context.Context, bytes int64) error {
-	d := p.reserve(time.Now(), bytes)
-	if d <= 0 {
-		return nil
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return ratelimit.Sleep(ctx, p.reserve(time.Now(), bytes))
 }

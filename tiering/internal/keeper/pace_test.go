@@ -22,7 +22,7 @@ func TestPace(t *testing.T) {
 				var p Pace
 				began := time.Now()
 				for range 65 {
-					p.heard(time.Now(), tt.produced)
+					p.observe(time.Now(), tt.produced)
 					if err := p.wait(t.Context(), 1<<20); err != nil {
 						t.Fatal(err)
 					}
@@ -35,16 +35,16 @@ func TestPace(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		var p Pace
-		p.heard(time.Now(), 1)
+		p.observe(time.Now(), 1)
 		p.reserve(time.Now(), 1<<30)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if p.wait(ctx, 1) == nil {
 			t.Error("it has not waited")
 		}
-		<-time.After(heardOf)
+		<-time.After(produceRateTTL)
 		if d := p.reserve(time.Now(), 1<<30); d != 0 {
-			t.Errorf("a word of long ago counts: %s", d)
+			t.Errorf("delay %s after the produce rate expired, want 0", d)
 		}
 	})
 }

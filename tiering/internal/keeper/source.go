@@ -99,7 +99,7 @@ func (s *source) fetch(at int64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.Env.Pace.heard(time.Now(), resp.GetProducedPerSecond())
+	p.Env.Pace.observe(time.Now(), resp.GetProducedPerSecond())
 	if int64(len(resp.GetData())) != length || crc32.Checksum(resp.GetData(), castagnoli) != resp.GetCrc32C() {
 		return nil, fmt.Errorf("%d bytes at %d of segment %d were damaged on the way", length, at, s.base)
 	}

@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/objectstore/quota"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
@@ -50,5 +50,5 @@ type Deps struct {
 	Metrics *telemetry.Metrics
 	Logger  *slog.Logger
 	// FetchLimiter, unless it is nil, bounds the bytes that are read from the store.
-	FetchLimiter *quota.Limiter
+	FetchLimiter *ratelimit.Limiter
 }

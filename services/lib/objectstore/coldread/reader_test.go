@@ -22,7 +22,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/objectstore"
 	"chancery.example/chancery.git/services/lib/objectstore/coldread"
-	"chancery.example/chancery.git/services/lib/objectstore/quota"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
@@ -711,7 +711,7 @@ func TestFetchLimit(t *testing.T) {
 		}
 		r := newReader(t, f, func(c *coldread.Config, d *coldread.Deps) {
 			c.FillTimeout = time.Hour
-			d.FetchLimiter = quota.NewLimiter(1<<20, 11, time.Second)
+			d.FetchLimiter = ratelimit.NewLimiter(1<<20, 10*time.Second)
 		})
 		begun := time.Now()
 		if got := consume(t, r, h, 0, 1<<20); !bytes.Equal(got, h.from(0)) {

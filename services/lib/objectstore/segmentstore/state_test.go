@@ -120,8 +120,8 @@ func TestGateOrder(t *testing.T) {
 		next(6)
 		g.leave(time.Now(), false, true)
 		g.leave(time.Now(), false, true)
-		if g.inFlight != 0 || len(g.waiting) != 0 || g.bound() != 2 {
-			t.Fatalf("%d in flight, %d wait, %d may be", g.inFlight, len(g.waiting), g.bound())
+		if idle := g.slots.IdlePercent(); idle != 100 || g.bound() != 2 {
+			t.Fatalf("%d %% of %d slots are free, want all of 2", idle, g.bound())
 		}
 		// The turn comes in the moment of giving up, which is then seen first or not: the place is there for another either way.
 		for range 50 {
@@ -139,8 +139,8 @@ func TestGateOrder(t *testing.T) {
 				g.leave(time.Now(), false, false)
 			}
 			g.leave(time.Now(), false, false)
-			if g.inFlight != 0 {
-				t.Fatalf("%d places are lost", g.inFlight)
+			if idle := g.slots.IdlePercent(); idle != 100 {
+				t.Fatalf("%d %% of the slots are free, want 100", idle)
 			}
 		}
 	})
@@ -153,7 +153,7 @@ func TestGateBound(t *testing.T) {
 	refuse := func(after time.Duration, want int64) {
 		t.Helper()
 		now = now.Add(after)
-		g.inFlight = 1
+		g.enter(t.Context())
 		if g.leave(now, true, false); g.bound() != want {
 			t.Fatalf("%d requests may be in flight, want %d", g.bound(), want)
 		}
@@ -164,7 +164,7 @@ func TestGateBound(t *testing.T) {
 	refuse(gateSettle, 2)
 	refuse(gateSettle, 2)
 	for n := range 10_000 {
-		g.inFlight = 1
+		g.enter(t.Context())
 		if g.leave(now, false, true); n == 8 && g.bound() != 2 {
 			t.Fatal("it grows too fast")
 		}

@@ -1,18 +1,10 @@
-// Package throttle measures byte rates against bounds: the quotas of replication between nodes (KIP-73) and of moves between
-// log directories (KIP-113).
-//
-// It owns the measuring only. It must never wait, nor decide what is left undone while a quota is used up: callers ask.
-package throttle
+package ratelimit
 
 import (
-	"math"
 	"sync"
 	"sync/atomic"
 	"time"
 )
-
-// Unlimited is the bound of a quota that limits nothing.
-const Unlimited int64 = math.MaxInt64
 
 // Quota is a bound on a rate. The rate is that of the last few windows, so that a burst is paid back over time. Its methods
 // may be called from any goroutine.
@@ -21,7 +13,7 @@ type Quota struct {
 	bound   atomic.Int64
 	mu      sync.Mutex
 	samples []sample
-	// newest is the place of the sample that is being filled.
+	// newest is the index of the sample that is being filled.
 	newest int
 	total  atomic.Int64
 }
@@ -32,8 +24,8 @@ type sample struct {
 	bytes int64
 }
 
-// New makes a quota without a bound, which looks back over as many windows of a length.
-func New(windows int, length time.Duration) *Quota {
+// NewQuota returns an unlimited quota that measures over the given windows.
+func NewQuota(windows int, length time.Duration) *Quota {
 	q := &Quota{window: max(length, time.Millisecond), samples: make([]sample, max(windows, 1))}
 	q.bound.Store(Unlimited)
 	return q
@@ -84,25 +76,24 @@ func (q *Quota) Wait(now time.Time) time.Duration {
 	if bound <= 0 {
 		return q.window
 	}
-	due := time.Duration((float64(bytes)/float64(bound) - elapsed.Seconds()) * float64(time.Second))
-	return min(max(due, time.Millisecond), q.window)
+	seconds := min(float64(bytes)/float64(bound)-elapsed.Seconds(), q.window.Seconds())
+	return max(time.Duration(seconds*float64(time.Second)), time.Millisecond)
 }
 
-// Rate is the present rate in bytes per second.
+// Rate is the current rate in bytes per second.
 func (q *Quota) Rate(now time.Time) float64 {
 	bytes, elapsed := q.measure(now)
 	return float64(bytes) / elapsed.Seconds()
 }
 
-// measure gives the bytes of the windows that still count and over what time they were counted.
+// measure returns the bytes of the windows that still count and over what time they were counted.
 func (q *Quota) measure(now time.Time) (bytes int64, elapsed time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	elapsed = q.window
-	horizon := q.window * time.Duration(len(q.samples))
 	for i := range q.samples {
 		s := &q.samples[i]
-		if age := now.Sub(s.begin); !s.begin.IsZero() && age < horizon {
+		if age := now.Sub(s.begin); !s.begin.IsZero() && age/q.window < time.Duration(len(q.samples)) {
 			bytes += s.bytes
 			elapsed = max(elapsed, age)
 		}

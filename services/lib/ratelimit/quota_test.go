@@ -1,4 +1,4 @@
-package throttle_test
+package ratelimit_test
 
 import (
 	"testing"
@@ -6,23 +6,23 @@ import (
 
 	"pgregory.net/rapid"
 
-	"chancery.example/chancery.git/storaged/internal/throttle"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 func TestAQuotaIsExceededUntilTheBytesArePaidBack(t *testing.T) {
 	now := time.Unix(1000, 0)
-	q := throttle.New(11, time.Second)
+	q := ratelimit.NewQuota(11, time.Second)
 	q.Record(now, 1<<30)
 	if q.Exceeded(now) {
 		t.Fatal("a quota without a bound is exceeded")
 	}
 	q.SetBound(1 << 28)
 	if got := q.Rate(now); got != 1<<30 {
-		t.Fatalf("rate %v", got)
+		t.Fatalf("rate %v, want 1 GiB/s", got)
 	}
 	for second, want := range []bool{true, true, true, true, false} {
 		if got := q.Exceeded(now.Add(time.Duration(second) * time.Second)); got != want {
-			t.Errorf("after %d s: %v", second, got)
+			t.Errorf("after %d s: exceeded %v, want %v", second, got, want)
 		}
 	}
 	q.SetBound(1)
@@ -33,7 +33,7 @@ func TestAQuotaIsExceededUntilTheBytesArePaidBack(t *testing.T) {
 		t.Error("what lies further back than all windows still counts")
 	}
 	if q.Total() != 1<<30 || q.Bound() != 1 {
-		t.Errorf("total %d, bound %d", q.Total(), q.Bound())
+		t.Errorf("total %d, bound %d; want 1 GiB and 1", q.Total(), q.Bound())
 	}
 }
 
@@ -42,7 +42,7 @@ func TestTheRateStaysNearTheBound(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		bound := rapid.Int64Range(1000, 1_000_000).Draw(t, "bound")
 		chunk := rapid.IntRange(1, 2000).Draw(t, "chunk")
-		q := throttle.New(11, time.Second)
+		q := ratelimit.NewQuota(11, time.Second)
 		q.SetBound(bound)
 		now := time.Unix(0, 0)
 		sent, end := int64(0), now.Add(60*time.Second)

@@ -1,4 +1,4 @@
-package quota_test
+package ratelimit_test
 
 import (
 	"context"
@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/objectstore/quota"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 // Over a minute, what passes is within a window's worth of the limit, whatever the sizes are.
@@ -16,7 +16,7 @@ func TestLimiterKeepsTheRate(t *testing.T) {
 	for _, size := range []int64{100, 5_000, 70_000} {
 		synctest.Test(t, func(t *testing.T) {
 			const limit = 10_000
-			l := quota.NewLimiter(limit, 11, time.Second)
+			l := ratelimit.NewLimiter(limit, 10*time.Second)
 			var mu sync.Mutex
 			var moved int64
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -43,7 +43,7 @@ func TestLimiterKeepsTheRate(t *testing.T) {
 func TestLargePiecesKeepTheRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit, size = 1000, 100_000
-		l := quota.NewLimiter(limit, 11, time.Second)
+		l := ratelimit.NewLimiter(limit, 10*time.Second)
 		began, moved := time.Now(), int64(0)
 		for time.Since(began) < 20*time.Minute {
 			if err := l.Wait(t.Context(), size); err != nil {
@@ -67,10 +67,10 @@ func TestBurst(t *testing.T) {
 		burst   int64
 	}{"eleven windows": {11, 10_000}, "one window": {1, 1000}} {
 		synctest.Test(t, func(t *testing.T) {
-			l := quota.NewLimiter(1000, tt.windows, time.Second)
+			l := ratelimit.NewLimiter(1000, ratelimit.BurstOf(tt.windows, time.Second))
 			pass := func(bytes int64, want time.Duration) {
 				t.Helper()
-				if got := l.ThrottleTime(); (got - want).Abs() > time.Millisecond {
+				if got := l.Delay(); (got - want).Abs() > time.Millisecond {
 					t.Errorf("%s: throttled for %s, want %s", name, got, want)
 				}
 				began := time.Now()
@@ -89,7 +89,7 @@ func TestBurst(t *testing.T) {
 				<-time.After(time.Hour)
 			}
 			pass(tt.burst+1_000_000_000, 0)
-			if got := l.ThrottleTime(); got != time.Hour {
+			if got := l.Delay(); got != time.Hour {
 				t.Errorf("%s: after an absurd piece it is looked again in %s, want an hour", name, got)
 			}
 		})
@@ -99,21 +99,22 @@ func TestBurst(t *testing.T) {
 // A limit of nothing is a byte in a second, which does not stop all for ever, and none is none.
 func TestExtremeLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		free := quota.NewLimiter(quota.Unlimited, 11, time.Second)
+		free := ratelimit.NewLimiter(ratelimit.Unlimited, 10*time.Second)
 		for range 3 {
-			if err := free.Wait(t.Context(), 1<<62); err != nil || free.Waited() > 0 {
-				t.Fatal(err, free.Waited())
+			if err := free.Wait(t.Context(), 1<<62); err != nil || free.Delay() > 0 {
+				t.Fatalf("unlimited: got error %v and delay %s, want neither", err, free.Delay())
 			}
 		}
-		free.SetLimit(0)
-		for name, l := range map[string]*quota.Limiter{"made": quota.NewLimiter(0, 11, time.Second), "set": free} {
+		free.SetRate(0)
+		for name, l := range map[string]*ratelimit.Limiter{"made": ratelimit.NewLimiter(0, 10*time.Second), "set": free} {
+			began := time.Now()
 			for range 2 {
 				if err := l.Wait(t.Context(), 12); err != nil {
 					t.Fatal(err)
 				}
 			}
-			if l.Waited() != 2*time.Second {
-				t.Errorf("%s: waited %s, want 2 s", name, l.Waited())
+			if time.Since(began) != 2*time.Second {
+				t.Errorf("%s: waited %s, want 2 s", name, time.Since(began))
 			}
 		}
 	})
@@ -122,30 +123,30 @@ func TestExtremeLimits(t *testing.T) {
 // A new limit counts for those who wait as soon as it is there, and again for the next one; the same limit is none.
 func TestLimiterChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := quota.NewLimiter(1, 11, time.Second)
+		l := ratelimit.NewLimiter(1, 10*time.Second)
 		if err := l.Wait(t.Context(), 1_000_000); err != nil {
 			t.Fatal(err)
 		}
-		if l.ThrottleTime() == 0 {
+		if l.Delay() == 0 {
 			t.Error("nothing is throttled after a large piece")
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if err := l.Wait(ctx, 1); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("a second piece: %v", err)
+			t.Errorf("a second piece: got %v, want a timeout", err)
 		}
 		done := make(chan error, 1)
 		go func() { done <- l.Wait(t.Context(), 1) }()
 		synctest.Wait()
-		l.SetLimit(1)
-		l.SetLimit(10) // a hundred thousand seconds
+		l.SetRate(1)
+		l.SetRate(10) // a hundred thousand seconds
 		synctest.Wait()
 		select {
 		case err := <-done:
 			t.Fatalf("a piece has passed at once: %v", err)
 		default:
 		}
-		l.SetLimit(quota.Unlimited)
+		l.SetRate(ratelimit.Unlimited)
 		synctest.Wait()
 		select {
 		case err := <-done:
@@ -154,9 +155,6 @@ func TestLimiterChanges(t *testing.T) {
 			}
 		default:
 			t.Fatal("a piece waits without a limit")
-		}
-		if l.Waited() != time.Second {
-			t.Errorf("waited %s, want a second", l.Waited())
 		}
 	})
 }

@@ -1,0 +1,14 @@
+// Package ratelimit has the rate and concurrency limiters of all services.
+//
+//   - Bucket is a token bucket without a clock or a lock, for state machines that compute a throttle time.
+//   - Limiter is a Bucket that blocks its callers.
+//   - Quota measures a rate over sampled windows, as Kafka's replication and client quotas do.
+//   - Semaphore bounds concurrency and can be resized.
+//
+// It owns the accounting and the waiting. It must never know what is counted, nor choose a limit.
+package ratelimit
+
+import "math"
+
+// Unlimited is the rate that limits nothing, and Kafka's default for its quotas.
+const Unlimited = math.MaxInt64
