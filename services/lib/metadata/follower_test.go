@@ -96,7 +96,7 @@ func (s *fakeStream) heartbeat(highWatermark int64) {
 		Heartbeat: &controllerv1.Heartbeat{ActiveControllerId: 7, ActiveControllerAddress: "h:1", Epoch: 3, HighWatermark: highWatermark}}}
 }
 
-func feature(name string, level int16) metarecord.Record {
+func featureLevel(name string, level int16) metarecord.Record {
 	return &metarecord.FeatureLevelRecord{Name: name, FeatureLevel: level}
 }
 
@@ -158,7 +158,7 @@ func TestFollow(t *testing.T) {
 		if m := s.first(); m.GetFromOffset() != 0 || m.GetLastEpoch() != -1 || m.GetId() != 4 || m.GetMemberEpoch() != 11 {
 			t.Errorf("first message %v", m)
 		}
-		s.snapshot("c", 9, 2, feature("a", 1), feature("b", 1))
+		s.snapshot("c", 9, 2, featureLevel("a", 1), featureLevel("b", 1))
 		synctest.Wait()
 		if f.Ready() == nil {
 			t.Error("ready before the high watermark is known")
@@ -168,7 +168,7 @@ func TestFollow(t *testing.T) {
 		if f.Ready() == nil {
 			t.Error("ready before the high watermark is reached")
 		}
-		s.batch(10, 2, feature("a", 2))
+		s.batch(10, 2, featureLevel("a", 2))
 		s.heartbeat(10)
 		if err := f.AwaitReady(t.Context()); err != nil || f.Ready() != nil {
 			t.Errorf("not ready: %v", err)
@@ -179,7 +179,7 @@ func TestFollow(t *testing.T) {
 		done := make(chan error)
 		go func() { done <- f.Await(t.Context(), 12) }()
 		synctest.Wait()
-		s.batch(11, 3, feature("a", 3), feature("b", 0))
+		s.batch(11, 3, featureLevel("a", 3), featureLevel("b", 0))
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
@@ -209,13 +209,13 @@ func TestFollow(t *testing.T) {
 func TestFollowLateSubscriber(t *testing.T) {
 	follow(t, nil, func(t *testing.T, f *Follower, source *fakeSource) {
 		s := <-source.opened
-		s.snapshot("c", 9, 2, feature("a", 1))
-		s.batch(10, 2, feature("b", 1))
+		s.snapshot("c", 9, 2, featureLevel("a", 1))
+		s.batch(10, 2, featureLevel("b", 1))
 		synctest.Wait()
 		p := &publications{}
 		f.Subscribe(p)
 		synctest.Wait()
-		s.batch(11, 2, feature("c", 1))
+		s.batch(11, 2, featureLevel("c", 1))
 		synctest.Wait()
 		if got := p.String(); got != "-1>10 10>11" {
 			t.Errorf("published %s", got)
@@ -226,8 +226,8 @@ func TestFollowLateSubscriber(t *testing.T) {
 func TestFollowGoesToAnotherController(t *testing.T) {
 	follow(t, nil, func(t *testing.T, f *Follower, source *fakeSource) {
 		s := <-source.opened
-		s.snapshot("c", 9, 2, feature("a", 1))
-		s.batch(10, 5, feature("b", 1))
+		s.snapshot("c", 9, 2, featureLevel("a", 1))
+		s.batch(10, 5, featureLevel("b", 1))
 		synctest.Wait()
 		began := time.Now()
 		for range 10 {
@@ -243,7 +243,7 @@ func TestFollowGoesToAnotherController(t *testing.T) {
 		if m := s.first(); m.GetFromOffset() != 11 || m.GetLastEpoch() != 5 {
 			t.Errorf("first message %v", m)
 		}
-		s.batch(11, 5, feature("c", 1))
+		s.batch(11, 5, featureLevel("c", 1))
 		synctest.Wait()
 		if got := s.acks(); !slices.Equal(got, []int64{11}) {
 			t.Errorf("acknowledged %v", got)
@@ -269,9 +269,9 @@ func TestFollowGoesToAnotherController(t *testing.T) {
 
 func TestFollowBadBatches(t *testing.T) {
 	for what, bad := range map[string]func(*fakeStream){
-		"gap":            func(s *fakeStream) { s.batch(12, 2, feature("x", 1)) },
-		"old epoch":      func(s *fakeStream) { s.batch(11, 1, feature("x", 1)) },
-		"does not fit":   func(s *fakeStream) { s.batch(11, 2, feature("x", 1), &metarecord.RemoveTopicRecord{}) },
+		"gap":            func(s *fakeStream) { s.batch(12, 2, featureLevel("x", 1)) },
+		"old epoch":      func(s *fakeStream) { s.batch(11, 1, featureLevel("x", 1)) },
+		"does not fit":   func(s *fakeStream) { s.batch(11, 2, featureLevel("x", 1), &metarecord.RemoveTopicRecord{}) },
 		"broken records": func(s *fakeStream) { s.batch(11, 2); s.batch(11, 2, &metarecord.TopicRecord{}) },
 	} {
 		t.Run(what, func(t *testing.T) {
@@ -279,11 +279,11 @@ func TestFollowBadBatches(t *testing.T) {
 				p := &publications{}
 				f.Subscribe(p)
 				s := <-source.opened
-				s.snapshot("c", 9, 2, feature("a", 1), feature("b", 1))
-				s.batch(10, 2, feature("c", 1))
+				s.snapshot("c", 9, 2, featureLevel("a", 1), featureLevel("b", 1))
+				s.batch(10, 2, featureLevel("c", 1))
 				synctest.Wait()
 				bad(s)
-				s.batch(12, 2, feature("x", 1))
+				s.batch(12, 2, featureLevel("x", 1))
 				s = <-source.opened
 				synctest.Wait()
 				if m := s.first(); m.GetFromOffset() != 0 {
@@ -295,8 +295,8 @@ func TestFollowBadBatches(t *testing.T) {
 				// An older snapshot is no help, a newer one is.
 				s.snapshot("c", 8, 2)
 				s = <-source.opened
-				s.snapshot("c", 20, 2, feature("a", 1), feature("y", 1))
-				s.batch(21, 2, feature("z", 1))
+				s.snapshot("c", 20, 2, featureLevel("a", 1), featureLevel("y", 1))
+				s.batch(21, 2, featureLevel("z", 1))
 				synctest.Wait()
 				features := f.Image().Features()
 				if len(features) != 3 || features["y"] != 1 || f.Image().Offset() != 21 {
@@ -313,7 +313,7 @@ func TestFollowBadBatches(t *testing.T) {
 func TestFollowAnotherCluster(t *testing.T) {
 	follow(t, func(c *Config) { c.ClusterID = "mine" }, func(t *testing.T, f *Follower, source *fakeSource) {
 		s := <-source.opened
-		s.snapshot("theirs", 9, 2, feature("a", 1))
+		s.snapshot("theirs", 9, 2, featureLevel("a", 1))
 		if err := <-f.Failed(); err == nil || !strings.Contains(err.Error(), "cluster theirs") {
 			t.Errorf("failed with %v", err)
 		}
@@ -328,11 +328,11 @@ func TestFollowSlowPublisher(t *testing.T) {
 		p := &publications{block: make(chan struct{})}
 		f.Subscribe(p)
 		s := <-source.opened
-		s.snapshot("c", 9, 2, feature("a", 1))
+		s.snapshot("c", 9, 2, featureLevel("a", 1))
 		synctest.Wait()
 		// A publisher that takes long does not make the controller look silent, even when the queue is full.
 		for n := range int64(200) {
-			s.batch(10+n, 2, feature("b", int16(1+n)))
+			s.batch(10+n, 2, featureLevel("b", int16(1+n)))
 		}
 		time.Sleep(10 * silenceLimit) //nolint:forbidigo // fake time
 		if f.Image().Offset() != -1 || len(s.acks()) != 0 {
@@ -357,7 +357,7 @@ func TestFollowTransaction(t *testing.T) {
 	follow(t, nil, func(t *testing.T, f *Follower, source *fakeSource) {
 		s := <-source.opened
 		s.snapshot("c", -1, -1)
-		s.batch(0, 1, &metarecord.BeginTransactionRecord{}, feature("a", 1))
+		s.batch(0, 1, &metarecord.BeginTransactionRecord{}, featureLevel("a", 1))
 		synctest.Wait()
 		if f.Image().Offset() != -1 || f.Image().FeatureLevel("a") != 0 {
 			t.Error("half a transaction is to be seen")
@@ -369,7 +369,7 @@ func TestFollowTransaction(t *testing.T) {
 		if m := s.first(); m.GetFromOffset() != 2 {
 			t.Errorf("first message %v", m)
 		}
-		s.batch(2, 1, feature("b", 1), &metarecord.EndTransactionRecord{})
+		s.batch(2, 1, featureLevel("b", 1), &metarecord.EndTransactionRecord{})
 		synctest.Wait()
 		if f.Image().Offset() != 3 || len(f.Image().Features()) != 2 {
 			t.Errorf("features %v at %d", f.Image().Features(), f.Image().Offset())
