@@ -3,8 +3,12 @@ package storagerpc
 import (
 	"context"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -14,6 +18,8 @@ const (
 	// A frame takes what has queued up, to these limits; there is no timer.
 	maxFrameAppends = 256
 	maxFrameBytes   = 512 << 10
+	// maxWholeBytes is what every node accepts, whatever its socket.request.max.bytes. A larger append is split by partition.
+	maxWholeBytes = 1 << 20
 )
 
 // appendLane sends appends over one connection in the order they were put there. Its fields are guarded by its appender's
@@ -187,8 +193,9 @@ func (l *appendLane) takeStale(now time.Time) []*part {
 // receive takes results until the stream ends, and then fails what is unanswered on it.
 func (s *appendStream) receive() {
 	var frame appendResultFrame
+	var err error
 	for {
-		if err := s.grpc.RecvMsg(&frame); err != nil {
+		if err = s.grpc.RecvMsg(&frame); err != nil {
 			break
 		}
 		s.lane.appender.answered(s, frame.results)
@@ -208,5 +215,14 @@ func (s *appendStream) receive() {
 	}
 	a.mu.Unlock()
 	s.sending.Unlock()
+	if status.Code(err) == codes.ResourceExhausted && len(lost) > 0 {
+		// Only a batch that has a frame to itself can exceed the node's limit, and then the largest one does.
+		slices.SortFunc(lost, func(a, b *part) int { return b.bytes - a.bytes })
+		if lost[0].bytes > maxFrameBytes {
+			a.logger.Warn("a record batch exceeds the storage node's socket.request.max.bytes; set it as high as on the gateways", "bytes", lost[0].bytes)
+			a.fail(s.lane, lost[:1], errcode.MessageTooLarge, false)
+			lost = lost[1:]
+		}
+	}
 	a.fail(s.lane, lost, errcode.NotLeaderOrFollower, true)
 }

@@ -364,3 +364,15 @@ func TestStockClientsAreUnderstood(t *testing.T) {
 		t.Error("the stream goes on")
 	}
 }
+
+func TestAppendAboveTheNodesLimit(t *testing.T) {
+	f := serveLimited(t, "127.0.0.1:0", &fakeNode{onAppend: accept}, 1<<20)
+	if got := (<-f.appendTo(uuid.Random(), 3<<20, 0)).Partitions[0]; got.Error != errcode.MessageTooLarge || got.OutcomeUnknown {
+		t.Errorf("one batch above the limit: got %+v, want MESSAGE_TOO_LARGE and nothing written", got)
+	}
+	for _, got := range (<-f.appendTo(uuid.Random(), 1<<20, 0, 1, 2)).Partitions {
+		if got.Error != errcode.None {
+			t.Errorf("batches that exceed the limit only together: got %+v, want success", got)
+		}
+	}
+}

@@ -80,7 +80,7 @@ func (a *appender) submit(req *storage.AppendRequest, done func(*storage.AppendR
 		return
 	}
 	whole := &part{req: req, bytes: bytes, deadline: deadline, done: done}
-	if lane, together := a.commonLane(req, bytes); together {
+	if lane, together := a.commonLane(req, bytes); together && bytes <= maxWholeBytes {
 		a.send(lane, whole)
 	} else {
 		a.sendSplit(whole)
@@ -163,8 +163,23 @@ func (a *appender) sendSplit(whole *part) {
 		}
 	}
 	for lane, list := range indexes {
-		lane.enqueue(split.part(whole, list))
+		for len(list) > 0 {
+			n := fitting(req, list)
+			lane.enqueue(split.part(whole, list[:n]))
+			list = list[n:]
+		}
 	}
+}
+
+// fitting returns how many of the partitions at these indexes fit in one frame; at least one.
+func fitting(req *storage.AppendRequest, indexes []int) int {
+	bytes := 0
+	for n, i := range indexes {
+		if bytes += req.Partitions[i].Records.Len(); bytes > maxFrameBytes && n > 0 {
+			return n
+		}
+	}
+	return len(indexes)
 }
 
 // part makes a part of an append out of some of its partitions.

@@ -75,12 +75,18 @@ func discard() *slog.Logger { return slog.New(slog.NewTextHandler(io.Discard, ni
 // serve starts a node at an address and a client of it; pools count what is lent unless it is a benchmark.
 func serve(t testing.TB, address string, node storage.Node) *fixture {
 	t.Helper()
+	return serveLimited(t, address, node, 0)
+}
+
+// serveLimited is serve with the node's socket.request.max.bytes.
+func serveLimited(t testing.TB, address string, node storage.Node, maxRequestBytes int) *fixture {
+	t.Helper()
 	f := &fixture{clientPool: transport.NewDebugPool(), serverPool: transport.NewDebugPool()}
 	if _, ok := t.(*testing.B); ok {
 		f.clientPool, f.serverPool = transport.NewPool(), transport.NewPool()
 	}
 	var err error
-	f.grpcServer, err = transport.NewServer(address, transport.Options{Pool: f.serverPool}, discard())
+	f.grpcServer, err = transport.NewServer(address, transport.Options{Pool: f.serverPool, MaxRequestBytes: maxRequestBytes}, discard())
 	if err != nil {
 		t.Fatal(err)
 	}
