@@ -14,6 +14,7 @@ import (
 
 	"chancery.example/chancery.git/gateway"
 	"chancery.example/chancery.git/gateway/internal/fake"
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/transport"
@@ -191,6 +192,13 @@ func (c *client) closed() {
 	}
 	if ne := net.Error(nil); errors.As(err, &ne) && ne.Timeout() {
 		c.t.Fatal("the connection is still open")
+	}
+}
+
+func wantCode(t testing.TB, what string, got int16, want errcode.Code) {
+	t.Helper()
+	if got != int16(want) {
+		t.Errorf("%s: got %s, want %s", what, errcode.Code(got).Name(), want.Name())
 	}
 }
 

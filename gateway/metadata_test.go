@@ -20,6 +20,7 @@ func TestMetadataInAllVersions(t *testing.T) {
 	c.AddTopic("a", 1, 2)
 	c.AddTopic("__consumer_offsets", 2)
 	k := dial(t, serve(t, c, map[string]string{"auto.create.topics.enable": "false"}))
+	k.introduce("apache-kafka-java", "4.4.0")
 	for v := int16(0); v <= 13; v++ {
 		got := ask[*kmsg.MetadataResponse](k, metadataOf(v, "a", "a", "nope", "no/such", "__consumer_offsets"))
 		if len(got.Brokers) != 2 || len(got.Topics) != 4 {

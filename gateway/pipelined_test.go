@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/gateway"
 	"chancery.example/chancery.git/gateway/internal/fake"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/transport"
 )
@@ -119,5 +120,19 @@ func TestPipelinedCommitsShareACall(t *testing.T) {
 	want := [][]string{{"0"}, {"1", "2", "3"}, {"4", "5"}, {"6"}}
 	if !slices.EqualFunc(coordinator.calls, want, slices.Equal[[]string]) {
 		t.Errorf("calls with %v, want %v", coordinator.calls, want)
+	}
+}
+
+func TestPipelinedCommitsBeforeTheOffsetsTopicExists(t *testing.T) {
+	c := fake.NewCluster(1)
+	c.Controller = func(context.Context, *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
+		return nil, errcode.RequestTimedOut.Err()
+	}
+	k := dial(t, serve(t, c, nil))
+	req := numberedCommit(0, 8)
+	req.Topics[0].Partitions = make([]kmsg.OffsetCommitRequestTopicPartition, 1)
+	k.send(req, req, req)
+	for range 3 {
+		wantCode(t, "commit", k.recv().(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode, errcode.CoordinatorNotAvailable)
 	}
 }

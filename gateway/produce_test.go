@@ -139,6 +139,7 @@ func TestAChangeOfLeadersIsHiddenFromTheProducer(t *testing.T) {
 		{"perhaps written, idempotent", errcode.NotLeaderOrFollower, true, 7, errcode.None},
 		{"perhaps written", errcode.NotLeaderOrFollower, true, -1, errcode.NotLeaderOrFollower},
 		{"the connection to the node broke", errcode.NetworkException, true, -1, errcode.NotLeaderOrFollower},
+		{"the producer's own sequence gap", errcode.OutOfOrderSequenceNumber, false, 7, errcode.OutOfOrderSequenceNumber},
 		{"something else", errcode.NotEnoughReplicas, false, 7, errcode.NotEnoughReplicas},
 	} {
 		t.Run(x.name, func(t *testing.T) {
@@ -278,4 +279,46 @@ func TestAPanicCostsOneConnection(t *testing.T) {
 	if p := partOf(ask[*kmsg.ProduceResponse](dial(t, g), produce(9, "a", 0, batchOf(t, 1, 50, -1)))); p.ErrorCode != 0 {
 		t.Errorf("%+v", p)
 	}
+}
+
+func wantBaseOffsets(k *client, offsets ...int64) {
+	k.t.Helper()
+	for i, want := range offsets {
+		if got := partOf(k.recv().(*kmsg.ProduceResponse)); got.ErrorCode != 0 || got.BaseOffset != want {
+			k.t.Errorf("request %d: got %s at offset %d, want success at %d", i, errcode.Code(got.ErrorCode).Name(), got.BaseOffset, want)
+		}
+	}
+}
+
+func TestAProduceDoesNotOvertakeOneAtTheOldLeader(t *testing.T) {
+	c := fake.NewCluster(1, 2)
+	c.AddTopic("a", 1)
+	h := holdAppends(c.Node(1))
+	refuse(c.Node(1), 1, errcode.NotLeaderOrFollower, false)
+	k := dial(t, serve(t, c, nil))
+	k.send(produce(9, "a", 0, batchOf(t, 1, 10, 7)))
+	h.await(t, 1)
+	c.Lead("a", 0, 2)
+	k.send(produce(9, "a", 0, batchOf(t, 1, 10, 7)))
+	k.silent()
+	h.finish(0)
+	wantBaseOffsets(k, 0, 1)
+}
+
+func TestASequenceGapBehindALostBatchIsRetried(t *testing.T) {
+	c := fake.NewCluster(1, 2)
+	c.AddTopic("a", 1)
+	h := holdAppends(c.Node(1))
+	code := errcode.NetworkException
+	c.Node(1).Refuse = func(*storage.AppendRequest, *storage.PartitionAppend) (res storage.PartitionAppendResult) {
+		res.Error, code = code, errcode.OutOfOrderSequenceNumber
+		return res
+	}
+	k := dial(t, serve(t, c, nil))
+	k.send(produce(9, "a", 0, batchOf(t, 1, 10, 7)), produce(9, "a", 0, batchOf(t, 1, 10, 7)))
+	h.await(t, 2)
+	c.Lead("a", 0, 2)
+	h.finish(1)
+	h.finish(0)
+	wantBaseOffsets(k, 0, 1)
 }

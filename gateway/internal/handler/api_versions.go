@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
@@ -59,6 +60,8 @@ func (h *Handlers) apiVersionsFor(r *Request, req *kmsg.ApiVersionsRequest) kmsg
 	}
 	if req.Version >= 3 {
 		r.Conn.SoftwareName, r.Conn.SoftwareVersion = req.ClientSoftwareName, req.ClientSoftwareVersion
+		// No client that keys by address is recent enough to send version 4.
+		r.Conn.keysByAddress = req.Version == 3 && routing.KeysByAddress(req.ClientSoftwareName, req.ClientSoftwareVersion)
 	}
 	for i := range h.apis {
 		a := &h.apis[i]

@@ -17,31 +17,33 @@ import (
 // the pause after which clients ask again, and then find the topic.
 const autoCreateGather = 50 * time.Millisecond
 
-// topicCreation knows which topics are being made because they were asked for, so that a thousand clients that ask for the
-// same one make the controller no work.
+// topicCreation tracks the topics being auto-created, so that many clients asking for one topic cause one request to the
+// controller.
 type topicCreation struct {
-	mu       sync.Mutex
-	inFlight map[string]bool
+	mu sync.Mutex
+	// inFlight has a channel for each topic, which is closed when the attempt to create it is over.
+	inFlight map[string]chan struct{}
 }
 
-// begin gives those of names that nobody is making yet; end must be called for them.
-func (c *topicCreation) begin(names []string) []string {
+// begin returns the names that nobody is creating yet, for which the caller must call end, and the channels of all names.
+func (c *topicCreation) begin(names []string) (mine []string, done []chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var mine []string
 	for _, n := range names {
-		if !c.inFlight[n] {
-			c.inFlight[n] = true
+		if c.inFlight[n] == nil {
+			c.inFlight[n] = make(chan struct{})
 			mine = append(mine, n)
 		}
+		done = append(done, c.inFlight[n])
 	}
-	return mine
+	return mine, done
 }
 
 func (c *topicCreation) end(names []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, n := range names {
+		close(c.inFlight[n])
 		delete(c.inFlight, n)
 	}
 }
@@ -61,17 +63,18 @@ func (h *Handlers) createUnknown(ctx context.Context, r *Request, resp *kmsg.Met
 // createTopics has the controller make topics with the settings that auto-creation gives them, internal topics with their
 // own, and returns when this gateway knows them, they failed, or ctx ends; the controller goes on in the last case.
 func (h *Handlers) createTopics(ctx context.Context, r *Request, names []string) {
-	select {
-	case <-h.startCreation(ctx, r, names, 0):
-	case <-ctx.Done():
+	for _, done := range h.startCreation(ctx, r, names, 0) {
+		select {
+		case <-done:
+		case <-ctx.Done():
+		}
 	}
 }
 
 // startCreation makes the topics that nobody is making yet, after a pause, and gives what is closed when it is done.
-func (h *Handlers) startCreation(ctx context.Context, r *Request, names []string, pause time.Duration) <-chan struct{} {
-	done := make(chan struct{})
-	if names = h.creating.begin(names); len(names) == 0 {
-		close(done)
+func (h *Handlers) startCreation(ctx context.Context, r *Request, names []string, pause time.Duration) []chan struct{} {
+	names, done := h.creating.begin(names)
+	if len(names) == 0 {
 		return done
 	}
 	// The request is over before the topics are made; they are wanted also when the client has gone meanwhile.
@@ -79,7 +82,6 @@ func (h *Handlers) startCreation(ctx context.Context, r *Request, names []string
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.config.RequestTimeout)
 	time.AfterFunc(pause, func() {
 		defer cancel()
-		defer close(done)
 		defer h.creating.end(names)
 		h.createNow(ctx, r, names)
 	})

@@ -35,7 +35,7 @@ func (h *Handlers) describeCluster(_ context.Context, r *Request, req *kmsg.Desc
 	}
 	img := h.Image()
 	resp.ClusterID = img.ClusterID()
-	nodes := h.nodes(img, r, req.Version >= 2 && req.IncludeFencedBrokers)
+	nodes := h.Addresses.Nodes(img, r.Conn.Listener, h.client(r), req.Version >= 2 && req.IncludeFencedBrokers)
 	for _, n := range nodes {
 		b := kmsg.NewDescribeClusterResponseBroker()
 		b.NodeID, b.Host, b.Port, b.Rack, b.IsFenced = n.ID, n.Host, n.Port, n.Rack, n.Fenced

@@ -42,14 +42,8 @@ type meantAnswer struct {
 // askMeant passes a request on to the storage node that the client means, or to all live ones where it has not said which.
 func (h *Handlers) askMeant(ctx context.Context, r *Request) []meantAnswer {
 	var answers []meantAnswer
-	if r.Conn.NodeID != UnknownNode {
-		answers = append(answers, meantAnswer{node: r.Conn.NodeID})
-	} else {
-		for _, b := range h.Image().Brokers() {
-			if !b.Fenced {
-				answers = append(answers, meantAnswer{node: b.ID})
-			}
-		}
+	for _, id := range addressedNodes(h.Image(), r) {
+		answers = append(answers, meantAnswer{node: id})
 	}
 	ctx, cancel := context.WithTimeout(ctx, h.config.RequestTimeout)
 	defer cancel()

@@ -203,6 +203,7 @@ func (w *fetchWriter) leaderOf(i int) storage.CurrentLeader {
 		leader = storage.CurrentLeader{ID: p.Leader, Epoch: p.LeaderEpoch}
 	}
 	if leader.ID >= 0 {
+		leader.ID = w.h.view(w.h.Image(), w.r).Leader(leader.ID)
 		w.leaders = append(w.leaders, leader.ID)
 	}
 	return leader

@@ -87,7 +87,7 @@ func (h *Handlers) coordinatorNode(ctx context.Context, r *Request, kind int8, k
 		return routing.Node{}, errcode.CoordinatorNotAvailable
 	}
 	leader := topic.Partitions[place(len(topic.Partitions))].Leader
-	node, live := h.Addresses.Node(h.Image(), r.Conn.Listener, routing.Client{ID: r.clientID(), Host: r.Conn.Host}, leader)
+	node, live := h.view(h.Image(), r).Node(leader)
 	if !live {
 		return routing.Node{}, errcode.CoordinatorNotAvailable
 	}

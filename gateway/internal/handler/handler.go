@@ -41,8 +41,11 @@ type Conn struct {
 	NodeID          int32
 	SoftwareName    string
 	SoftwareVersion string
+	// Rotation is updated for every request, so only those that run alone may read it.
+	Rotation routing.Rotation
 
-	produces produceOrder
+	keysByAddress bool
+	produces      produceOrder
 }
 
 // Request is one request of a client.
@@ -200,7 +203,7 @@ func New(config Config, deps Deps) *Handlers {
 	}
 	h.producerIDs = controllerclient.NewProducerIDs(deps.Controller.Handle, config.RequestTimeout)
 	h.fetched.limit = config.AnswerBytes
-	h.creating.inFlight = make(map[string]bool)
+	h.creating.inFlight = make(map[string]chan struct{})
 	h.byKey = make(map[int16]*API, len(h.apis))
 	for i := range h.apis {
 		h.byKey[h.apis[i].Key] = &h.apis[i]

@@ -3,7 +3,6 @@ package handler
 import (
 	"context"
 	"encoding/binary"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -53,7 +52,7 @@ func (h *Handlers) metadata(ctx context.Context, r *Request, req *kmsg.MetadataR
 	if !wanted.all && (r.Version < 4 || req.AllowAutoTopicCreation) && h.config.AutoCreateTopics {
 		h.createUnknown(ctx, r, resp)
 	}
-	h.addNodes(img, r, resp)
+	h.addNodes(img, r, resp, !wanted.all && len(req.Topics) == 0)
 	id := img.ClusterID()
 	resp.ClusterID = &id
 	if r.Version >= 8 && r.Version <= 10 && req.IncludeClusterAuthorizedOperations {
@@ -69,14 +68,15 @@ func wantedOf(req *kmsg.MetadataRequest) (wantedTopics, errcode.Code) {
 		w.all = true
 		return w, errcode.None
 	}
-	seen := make(map[string]bool, len(req.Topics))
+	seen, seenIDs := make(map[string]bool, len(req.Topics)), make(map[uuid.UUID]bool)
 	for _, t := range req.Topics {
 		id := uuid.UUID(t.TopicID)
 		if req.Version < 12 && (t.Topic == nil || !id.IsZero()) || t.Topic == nil && id.IsZero() {
 			return w, errcode.InvalidRequest
 		}
 		if !id.IsZero() {
-			if !slices.Contains(w.ids, id) {
+			if !seenIDs[id] {
+				seenIDs[id] = true
 				w.ids = append(w.ids, id)
 			}
 			continue
@@ -162,20 +162,24 @@ func describeTopic(img metadata.Reader, t *metadata.Topic, version int16) kmsg.M
 	return out
 }
 
-// addNodes lists the storage nodes. Any of them takes what is meant for the controller; which one is named depends on
-// the client, so that they share the work.
-func (h *Handlers) addNodes(img metadata.Reader, r *Request, resp *kmsg.MetadataResponse) {
-	nodes := h.nodes(img, r, false)
+// addNodes lists the nodes of the client's view, and names the leaders accordingly.
+func (h *Handlers) addNodes(img metadata.Reader, r *Request, resp *kmsg.MetadataResponse, nodesOnly bool) {
+	view := h.view(img, r)
+	for _, t := range resp.Topics {
+		for i := range t.Partitions {
+			t.Partitions[i].Leader = view.Leader(t.Partitions[i].Leader)
+		}
+	}
+	nodes := view.Nodes
+	if nodesOnly {
+		nodes = rotate(img, r, nodes)
+	}
 	for _, n := range nodes {
 		b := kmsg.NewMetadataResponseBroker()
 		b.NodeID, b.Host, b.Port, b.Rack = n.ID, n.Host, n.Port, n.Rack
 		resp.Brokers = append(resp.Brokers, b)
 	}
 	resp.ControllerID = controllerOf(r, nodes)
-}
-
-func (h *Handlers) nodes(img metadata.Reader, r *Request, fencedToo bool) []routing.Node {
-	return h.Addresses.Nodes(img, r.Conn.Listener, routing.Client{ID: r.clientID(), Host: r.Conn.Host}, fencedToo)
 }
 
 // controllerOf picks a live node to name as the controller; -1 when there is none.

@@ -33,8 +33,8 @@ func (h *Handlers) offsetCommits(ctx context.Context, rs []*Request) ([]*wire.Me
 	began := h.Now()
 	parts := h.splitGroups(ctx, rs[0], groups)
 	var wg sync.WaitGroup
-	for i := range parts[1:] {
-		wg.Go(func() { h.commitPart(ctx, rs, &parts[1+i], answers) })
+	for i := 1; i < len(parts); i++ {
+		wg.Go(func() { h.commitPart(ctx, rs, &parts[i], answers) })
 	}
 	if len(parts) > 0 {
 		h.commitPart(ctx, rs, &parts[0], answers)

@@ -194,20 +194,26 @@ func (p *produce) decode(r *Request) bool {
 	return !in.Failed()
 }
 
+// produceKey identifies a partition as the request does: by topic name or by topic id.
+type produceKey struct {
+	name      string
+	id        uuid.UUID
+	partition int32
+}
+
+func (p *produce) key(part *producePart) produceKey {
+	t := &p.topics[part.topic]
+	return produceKey{t.name, t.id, part.partition}
+}
+
 // dropRepeated keeps the last of what a request has for one partition, as Kafka does: the others are neither written nor answered.
 func (p *produce) dropRepeated() {
-	type key struct {
-		name      string
-		id        uuid.UUID
-		partition int32
-	}
 	if len(p.parts) < 2 {
 		return
 	}
-	last := make(map[key]int, len(p.parts))
+	last := make(map[produceKey]int, len(p.parts))
 	for i := range p.parts {
-		t := &p.topics[p.parts[i].topic]
-		last[key{t.name, t.id, p.parts[i].partition}] = i
+		last[p.key(&p.parts[i])] = i
 	}
 	if len(last) == len(p.parts) {
 		return
@@ -215,7 +221,7 @@ func (p *produce) dropRepeated() {
 	kept := p.parts[:0]
 	for i, part := range p.parts {
 		t := &p.topics[part.topic]
-		if last[key{t.name, t.id, part.partition}] == i {
+		if last[p.key(&part)] == i {
 			kept = append(kept, part)
 		} else {
 			t.parts--
@@ -253,8 +259,7 @@ func (p *produce) fail(part *producePart, code errcode.Code) {
 
 // attempt sends all pending parts to where the image says. The function in settled is called once all of them have a
 // result or are pending again; that may be before attempt returns.
-func (p *produce) attempt() {
-	img := p.h.Image()
+func (p *produce) attempt(img metadata.Reader) {
 	p.imageOffset = img.Offset()
 	p.attempts++
 	p.nodes = p.nodes[:0]

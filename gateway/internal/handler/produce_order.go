@@ -2,64 +2,83 @@ package handler
 
 import (
 	"cmp"
-	"context"
 	"slices"
 	"sync"
-	"time"
-)
 
-// The pause between attempts to find the leader of a partition, when the metadata does not change meanwhile.
-const (
-	minProduceRetry = 20 * time.Millisecond
-	maxProduceRetry = 500 * time.Millisecond
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // produceOrder keeps the produce requests of one connection in order.
 //
-// They run beside each other as long as all goes well: the storage nodes keep the order of the appends. When one of them must be
-// sent again, those behind it must not overtake it, or an idempotent producer would be refused for a gap in its sequence. So
-// from then on new requests wait; when all that are out have come back, one goroutine sends what is left, in the order in
-// which the requests came, round after round, until nothing is left; then all is as before.
+// Normally they run concurrently, since a storage node keeps the order of a partition's appends. That is not enough when a request
+// must be retried, or when a partition's leader changes while requests are in flight at the old one: a later batch could overtake
+// an earlier one, and the gap in the sequence is fatal for some idempotent producers. New requests then queue. Once nothing is in
+// flight, one goroutine sends the queue in arrival order, round after round, until it is empty.
 type produceOrder struct {
 	mu       sync.Mutex
 	sequence uint64
-	// running is the number of requests that have been sent and have not come back.
-	running int
-	// waiting are the requests to be sent by the goroutine, which runs while retrying is set.
+	// running counts the first attempts in flight. All of them went to the leaders that routedBy names.
+	running  int
+	routedBy metadata.Reader
+	// waiting is the queue of the goroutine, which runs while retrying is set.
 	waiting  []*produce
 	retrying bool
 }
 
-// start sends a request, or queues it behind those that must be sent again.
+// start sends a request, or queues it if it could overtake an earlier one.
 func (o *produceOrder) start(p *produce) {
+	img := p.h.Image()
 	o.mu.Lock()
 	o.sequence++
 	p.sequence = o.sequence
-	if o.retrying || len(o.waiting) > 0 {
+	if o.retrying || len(o.waiting) > 0 || o.running > 0 && p.leadersDiffer(o.routedBy, img) {
 		o.waiting = append(o.waiting, p)
 		o.mu.Unlock()
 		return
 	}
+	if o.running == 0 {
+		o.routedBy = img
+	}
 	o.running++
 	o.mu.Unlock()
 	p.settled = o.firstSettled
-	p.attempt()
+	p.attempt(img)
 }
 
-// firstSettled is called when the first attempt of a request has come back.
+// leadersDiffer reports whether any partition of the request changed leader, appeared or disappeared between two images.
+func (p *produce) leadersDiffer(before, after metadata.Reader) bool {
+	if before.Offset() == after.Offset() {
+		return false
+	}
+	for i := range p.parts {
+		t, partition := &p.topics[p.parts[i].topic], p.parts[i].partition
+		_, a := partitionOf(before, t.id, t.name, partition)
+		_, b := partitionOf(after, t.id, t.name, partition)
+		if a != b && (a == nil || b == nil || a.Leader != b.Leader || a.LeaderEpoch != b.LeaderEpoch) {
+			return true
+		}
+	}
+	return false
+}
+
+// firstSettled is called when the first attempt of a request has returned. A sequence gap is judged by the goroutine, once the
+// results of the earlier requests are known.
 func (o *produceOrder) firstSettled(p *produce) {
-	again := p.again(p.h.Now())
+	queued := p.again(p.h.Now()) || slices.ContainsFunc(p.parts, func(part producePart) bool { return sequenceGap(part.result.Error) })
 	o.mu.Lock()
-	o.running--
-	if again {
+	if queued {
 		o.waiting = append(o.waiting, p)
+	}
+	if o.running--; o.running == 0 {
+		o.routedBy = nil
 	}
 	begin := o.running == 0 && len(o.waiting) > 0
 	if begin {
 		o.retrying = true
 	}
 	o.mu.Unlock()
-	if !again {
+	if !queued {
 		p.finish()
 	}
 	if begin {
@@ -67,59 +86,65 @@ func (o *produceOrder) firstSettled(p *produce) {
 	}
 }
 
-// take gives the requests that wait, in order, behind those that are left; when there are none, the goroutine ends.
-func (o *produceOrder) take(left []*produce) []*produce {
+func sequenceGap(code errcode.Code) bool {
+	return code == errcode.OutOfOrderSequenceNumber || code == errcode.UnknownProducerId
+}
+
+// take adds the waiting requests to queue, in arrival order. If the result is empty, the goroutine must exit.
+func (o *produceOrder) take(queue []*produce) []*produce {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	out := append(left, o.waiting...)
+	queue = append(queue, o.waiting...)
 	o.waiting = nil
-	if len(out) == 0 {
-		o.retrying = false
-	}
-	slices.SortFunc(out, func(a, b *produce) int { return cmp.Compare(a.sequence, b.sequence) })
-	return out
+	o.retrying = len(queue) > 0
+	slices.SortFunc(queue, func(a, b *produce) int { return cmp.Compare(a.sequence, b.sequence) })
+	return queue
 }
 
 // retry is the goroutine.
 func (o *produceOrder) retry() {
-	pause := minProduceRetry
-	var left []*produce
+	pause := minLeaderRetry
+	queue := o.take(nil)
 	for {
-		queue := o.take(left)
-		if len(queue) == 0 {
+		if queue = o.take(finishSettled(queue)); len(queue) == 0 {
 			return
 		}
-		if len(left) > 0 || queue[0].attempts > 0 {
-			waitForChange(queue[0], pause)
-			pause = min(2*pause, maxProduceRetry)
+		if first := queue[0]; first.attempts > 0 {
+			first.h.awaitNewer(first.ctx, first.imageOffset, pause)
+			pause = min(2*pause, maxLeaderRetry)
+		} else {
+			pause = minLeaderRetry
 		}
-		left = attemptAll(queue)
-		if len(left) == 0 {
-			pause = minProduceRetry
-		}
+		attemptAll(queue)
 	}
 }
 
-// waitForChange waits until the image is newer than at the last attempt of p, or for a while.
-func waitForChange(p *produce, pause time.Duration) {
-	ctx, cancel := context.WithTimeout(p.ctx, pause)
-	defer cancel()
-	// An error means that nothing has changed; then the node may have.
-	_ = p.h.Await(ctx, p.imageOffset+1)
-}
-
-// attemptAll sends the requests in order, waits for all of them, answers those that are done and gives the rest.
-func attemptAll(queue []*produce) []*produce {
+// attemptAll sends the requests in order, all routed by one image, and waits for their results.
+func attemptAll(queue []*produce) {
+	img := queue[0].h.Image()
 	var wg sync.WaitGroup
 	wg.Add(len(queue))
 	for _, p := range queue {
 		p.settled = func(*produce) { wg.Done() }
-		p.attempt()
+		p.attempt(img)
 	}
 	wg.Wait()
-	var left []*produce
+}
+
+// finishSettled answers the requests that are done and returns the rest. A batch that was refused for a sequence gap behind a batch
+// that did not reach the leader is retried with it: the gap is not the producer's doing.
+func finishSettled(queue []*produce) (left []*produce) {
+	missed := make(map[produceKey]bool)
 	for _, p := range queue {
-		if p.again(p.h.Now()) {
+		for i := range p.parts {
+			part := &p.parts[i]
+			if part.state == partPending || leadershipLost(part.result.Error) {
+				missed[p.key(part)] = true
+			} else if sequenceGap(part.result.Error) && missed[p.key(part)] {
+				p.refuse(part, errcode.NotLeaderOrFollower)
+			}
+		}
+		if p.attempts == 0 || p.again(p.h.Now()) {
 			left = append(left, p)
 		} else {
 			p.finish()

@@ -69,6 +69,7 @@ func (p *produce) nameLeader(part *producePart) {
 	if _, partition := partitionOf(p.h.Image(), t.id, t.name, part.partition); partition != nil && partition.LeaderEpoch >= res.Leader.Epoch {
 		res.Leader = storage.CurrentLeader{ID: partition.Leader, Epoch: partition.LeaderEpoch}
 	}
+	res.Leader.ID = p.h.view(p.h.Image(), p.r).Leader(res.Leader.ID)
 }
 
 func appendProducePart(b []byte, v int16, part *producePart) []byte {
@@ -116,7 +117,7 @@ func (h *Handlers) appendNodeEndpoints(b []byte, r *Request, leaders []int32, ha
 		return append(b, 0)
 	}
 	var nodes []routing.Node
-	for _, n := range h.nodes(h.Image(), r, false) {
+	for _, n := range h.view(h.Image(), r).Nodes {
 		for _, l := range leaders {
 			if n.ID == l {
 				nodes = append(nodes, n)

@@ -248,7 +248,7 @@ func (c *lookUpCluster) askAs(t *testing.T, req kmsg.Request, version int16, nod
 		t.Fatalf("API %d v%d is not served", req.Key(), version)
 	}
 	r := &Request{Key: req.Key(), Version: version, CorrelationID: 7, Arrived: time.Now(), Body: req.AppendTo(nil),
-		Conn: &Conn{Listener: "PLAINTEXT", NodeID: node}}
+		Conn: &Conn{SoftwareName: "apache-kafka-java", Listener: "PLAINTEXT", NodeID: node}}
 	m, err := api.Handle(c.handlers, t.Context(), r)
 	if err != nil {
 		t.Fatal(err)

@@ -14,6 +14,8 @@ import (
 type Client struct {
 	ID   string
 	Host string
+	// KeysByAddress is set for a client that takes two nodes with one address for the same node.
+	KeysByAddress bool
 }
 
 // Node is a storage node with the address at which the client reaches it.
@@ -23,6 +25,8 @@ type Node struct {
 	Port   int32
 	Rack   *string
 	Fenced bool
+
+	ownPort bool
 }
 
 // Address is the host and port that clients dial.
@@ -70,7 +74,7 @@ func (a *Addresses) Nodes(img metadata.Reader, listener string, client Client, f
 		n := Node{ID: b.ID, Rack: b.Rack, Fenced: b.Fenced}
 		if c := choose(candidates, b, base); c != nil {
 			address := c.addressFor(listener, b.ID)
-			n.Host, n.Port = address.Host, address.Port
+			n.Host, n.Port, n.ownPort = address.Host, address.Port, address != c.address
 			if !b.Fenced {
 				c.taken++
 			}
@@ -78,16 +82,6 @@ func (a *Addresses) Nodes(img metadata.Reader, listener string, client Client, f
 		nodes = append(nodes, n)
 	}
 	return nodes
-}
-
-// Node gives one storage node; false when it is unknown or fenced.
-func (a *Addresses) Node(img metadata.Reader, listener string, client Client, id int32) (Node, bool) {
-	for _, n := range a.Nodes(img, listener, client, false) {
-		if n.ID == id {
-			return n, true
-		}
-	}
-	return Node{}, false
 }
 
 func (a *Addresses) candidates(img metadata.Reader, listener string) []candidate {

@@ -40,12 +40,12 @@ func TestDifferentNodesGetDifferentGateways(t *testing.T) {
 			t.Errorf("%d gateways: %v", id, got)
 		}
 		for _, n := range a.Nodes(c.Image(), "PLAINTEXT", client, false) {
-			if one, ok := a.Node(c.Image(), "PLAINTEXT", client, n.ID); !ok || one != n {
+			if one, ok := a.View(c.Image(), "PLAINTEXT", client).Node(n.ID); !ok || one != n {
 				t.Errorf("node %d alone has another address: %+v, %+v", n.ID, one, n)
 			}
 		}
 	}
-	if _, ok := a.Node(c.Image(), "PLAINTEXT", client, 9); ok {
+	if _, ok := a.View(c.Image(), "PLAINTEXT", client).Node(9); ok {
 		t.Error("an unknown node has an address")
 	}
 }
@@ -104,5 +104,31 @@ func TestNodePorts(t *testing.T) {
 	got := hosts(addresses().Nodes(c.Image(), "PLAINTEXT", routing.Client{}, false))
 	if got["gw:9092"] != 1 || got["gw:9192"] != 1 {
 		t.Errorf("%v", got)
+	}
+}
+
+func TestAFoldedAddressKeepsItsNodeID(t *testing.T) {
+	c := fake.NewCluster(1, 2, 3)
+	first := map[string]int32{}
+	check := func() {
+		t.Helper()
+		view := addresses().View(c.Image(), "PLAINTEXT", routing.Client{KeysByAddress: true})
+		if len(view.Nodes) == 0 || len(hosts(view.Nodes)) != len(view.Nodes) {
+			t.Errorf("got %+v, want nodes with distinct addresses", view.Nodes)
+		}
+		for _, n := range view.Nodes {
+			if id, seen := first[n.Host]; seen && id != n.ID {
+				t.Errorf("%s is node %d, want %d as before", n.Host, n.ID, id)
+			}
+			first[n.Host] = n.ID
+		}
+	}
+	for id := int32(1); id <= 8; id++ {
+		c.AddGateway(id, "", endpoint(fmt.Sprint("gw", id/2), 9092))
+		check()
+	}
+	for id := int32(1); id <= 2; id++ {
+		c.Apply(&metarecord.FenceBrokerRecord{ID: id, Epoch: int64(id)})
+		check()
 	}
 }

@@ -226,6 +226,7 @@ func (c *conn) parse(f *frame) (*exchange, error) {
 		return nil, err
 	}
 	c.clientID = header.ClientID
+	c.info.Rotation.Observe(header.CorrelationID)
 	x := &exchange{api: api, metrics: c.s.metrics.api(key), taken: f.taken}
 	x.req = handler.Request{
 		Key: key, Version: version, CorrelationID: header.CorrelationID, ClientID: header.ClientID,
