@@ -185,12 +185,21 @@ func checkStore(t *testing.T, p *testkit.Playground) {
 		}
 	}
 	slices.Sort(admins)
-	for _, args := range [][]string{{"--repair", "--older-than", "0s"}, nil} {
+	// With --older-than 0s a copy that is still in progress counts as a difference, so wait for the last ones to finish.
+	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
+	defer cancel()
+	fsck := func(args ...string) error {
 		args = append([]string{"tiering", "fsck", "--admin", strings.Join(admins, ",")}, args...)
-		out, err := exec.CommandContext(t.Context(), testkit.Binary(t), args...).CombinedOutput()
-		t.Logf("%s\n%s", strings.Join(args, " "), out)
-		if err != nil {
-			t.Fatal(err)
+		if out, err := exec.CommandContext(ctx, testkit.Binary(t), args...).CombinedOutput(); err != nil {
+			return fmt.Errorf("%s: %w\n%s", strings.Join(args, " "), err, out)
 		}
+		return nil
+	}
+	await(ctx, t, "the last copies to finish", func() (bool, error) {
+		err := fsck("--repair", "--older-than", "0s")
+		return err == nil || !strings.Contains(err.Error(), "unfinished"), err
+	})
+	if err := fsck(); err != nil {
+		t.Fatal(err)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
+	"runtime/debug"
 	"strings"
 	"syscall"
 
@@ -107,7 +108,11 @@ func noArgs(c *cobra.Command, args []string) error {
 
 // versionText is the product's version, and what it was built with and for.
 func versionText() string {
-	return fmt.Sprintf("%s (%s, %s/%s)", version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
+	name := version
+	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Sum != "" {
+		name = info.Main.Version // installed as a module, without the Makefile's linker flag
+	}
+	return fmt.Sprintf("%s (%s, %s/%s)", name, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }
 
 func versionCommand() *cobra.Command {
