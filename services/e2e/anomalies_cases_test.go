@@ -294,7 +294,7 @@ func TestSerialHistoriesHaveNoAnomalies(t *testing.T) {
 			}
 		}
 		if findings := h.check(); len(findings) > 0 {
-			rt.Fatalf("%v: %v", logs, findings)
+			rt.Fatalf("history %v: got findings %v, want none", logs, findings)
 		}
 		for p := range 2 {
 			for i := 1; i < len(logs[p]); i++ {

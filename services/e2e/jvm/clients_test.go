@@ -252,7 +252,7 @@ func readAll(t *testing.T, bootstrap, topic string, level kgo.IsolationLevel) []
 	defer client.Close()
 	ends, err := kadm.NewClient(client).ListCommittedOffsets(ctx, topic)
 	if err != nil || ends.Error() != nil {
-		t.Fatal(err, ends.Error())
+		t.Fatalf("list end offsets: %v, %v", err, ends.Error())
 	}
 	left := map[int32]int64{}
 	ends.Each(func(o kadm.ListedOffset) {
