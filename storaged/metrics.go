@@ -11,11 +11,11 @@ import (
 func (s *Server) collect(to *telemetry.Scrape) {
 	collectRequests(to, s.node)
 	collectReplicas(to, s.node)
-	collectCleaner(to, s.node.CleanerMetrics())
+	collectCleaner(to, s.replicas.CleanerMetrics())
 }
 
 func collectRequests(to *telemetry.Scrape, n *node.Node) {
-	m := n.Metrics()
+	m := n.Replicas().Env().Metrics
 	to.Counter("chancery_storage_bytes_in_total", "Bytes appended by clients.", m.BytesIn.Load())
 	to.Counter("chancery_storage_messages_in_total", "Records appended by clients.", m.MessagesIn.Load())
 	to.Counter("chancery_storage_bytes_out_total", "Bytes read by consumers.", m.BytesOut.Load())
@@ -38,7 +38,7 @@ func collectRequests(to *telemetry.Scrape, n *node.Node) {
 	} {
 		to.Gauge("chancery_storage_purgatory_size", "Waiting requests.", count, "operation", operation)
 	}
-	for _, t := range n.Throttles() {
+	for _, t := range n.Replicas().Throttles() {
 		to.Counter("chancery_storage_throttled_bytes_total", "Bytes copied under a replication quota.", t.Bytes, "quota", t.Name)
 		to.Gauge("chancery_storage_throttled_rate_bytes", "Bytes per second copied under a replication quota.", t.Rate, "quota", t.Name)
 	}
@@ -46,7 +46,7 @@ func collectRequests(to *telemetry.Scrape, n *node.Node) {
 
 func collectReplicas(to *telemetry.Scrape, n *node.Node) {
 	var replicas, leaders, offline, underReplicated, underMinISR, atMinISR int64
-	for _, r := range n.Replicas() {
+	for _, r := range n.Replicas().All() {
 		v := r.View()
 		replicas++
 		leaders += telemetry.OneIf(v.Leads())

@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/membership"
 	"chancery.example/chancery.git/storaged/internal/node"
+	"chancery.example/chancery.git/storaged/internal/replicaset"
 )
 
 // Server is a storage node.
@@ -23,13 +24,13 @@ type Server struct {
 	epoch  atomic.Int64
 	failed chan error
 
+	replicas *replicaset.Set
+	node     *node.Node
+
 	// The following are made by Start.
 	dirs              *logdir.Set
-	node              *node.Node
 	member            *membership.Member
 	unregisterMetrics func()
-	// facade is what Node gives out from the beginning.
-	facade facade
 }
 
 var _ lifecycle.Service = (*Server)(nil)
@@ -48,11 +49,17 @@ func New(c Config, d Deps) (*Server, error) {
 	}
 	s := &Server{config: c, deps: d, static: static, failed: make(chan error, 1)}
 	s.epoch.Store(-1)
+	s.replicas = replicaset.New(replicaset.Options{
+		ID: c.NodeID, Static: static, Epoch: s.epoch.Load, Nodes: d.Nodes, Controller: d.Controller, Coordinators: d.Coordinators,
+		DirectoryFailed: func() { s.member.DirectoryFailed() }, Fatal: s.fail, Logger: d.Logger,
+	})
+	s.node = node.New(s.replicas, node.Options{ID: c.NodeID, Static: static, LogLevel: d.LogLevel, Logger: d.Logger})
+	s.replicas.OnApplied(func() { s.member.Nudge() })
 	return s, nil
 }
 
 // Node is the data path of this node. It may be handed out before Start, and refuses everything until then.
-func (s *Server) Node() storage.Node { return &s.facade }
+func (s *Server) Node() storage.Node { return s.node }
 
 // BrokerEpoch is the node's epoch; -1 while it is not registered.
 func (s *Server) BrokerEpoch() int64 { return s.epoch.Load() }
@@ -65,20 +72,10 @@ func (s *Server) Start(ctx context.Context) error {
 		return fmt.Errorf("storage node %d: %w", s.config.NodeID, err)
 	}
 	s.dirs = dirs
-	s.node = node.New(node.Options{
-		ID: s.config.NodeID, Dirs: dirs, Static: s.static,
-		Epoch: s.epoch.Load, Nodes: s.deps.Nodes, Controller: s.deps.Controller, Coordinators: s.deps.Coordinators,
-		DirectoryFailed: func() { s.member.DirectoryFailed() },
-		Fatal:           s.fail,
-		Applied:         func() { s.member.Nudge() },
-		LogLevel:        s.deps.LogLevel,
-		Logger:          s.deps.Logger,
-	})
 	s.member = membership.New(s.membership(), s.deps.Controller)
+	s.replicas.Start(dirs)
 	s.unregisterMetrics = s.deps.Metrics.Register(s.collect)
-	s.node.Start(ctx)
-	s.facade.open(s.node)
-	s.deps.Metadata.Subscribe(s.node)
+	s.deps.Metadata.Subscribe(s.replicas)
 	s.member.Start(ctx)
 	return nil
 }
@@ -99,14 +96,14 @@ func (s *Server) membership() membership.Config {
 			return ids
 		},
 		OfflineDirs:   s.dirs.Offline,
-		Cordoned:      s.node.Cordoned,
+		Cordoned:      s.replicas.Cordoned,
 		PreviousEpoch: s.dirs.PreviousEpoch(),
 		Applied:       s.node.AppliedOffset,
 		Registered: func(epoch int64) {
 			s.epoch.Store(epoch)
 			// Opening the logs may take long, and heartbeats must go on meanwhile.
 			go func() {
-				s.node.Registered()
+				s.replicas.Registered()
 				s.deps.Metadata.Acknowledge()
 			}()
 		},
@@ -141,8 +138,8 @@ func (s *Server) Stop(ctx context.Context) error {
 		}
 	}
 	s.member.Stop()
-	opened := s.node.Ready() == nil
-	s.node.Stop()
+	opened := s.replicas.Ready() == nil
+	s.replicas.Stop()
 	mark := s.dirs.MarkAsFound
 	if opened {
 		mark = s.dirs.MarkClean
@@ -156,8 +153,8 @@ func (s *Server) Failed() <-chan error { return s.failed }
 
 // Ready is nil while the node is registered, unfenced, and its replicas have their roles.
 func (s *Server) Ready() error {
-	if s.node == nil {
-		return errors.New("the storage node has not started")
+	if !s.replicas.Running() {
+		return errors.New("the storage node is not running")
 	}
-	return errors.Join(s.node.Ready(), s.member.Ready())
+	return errors.Join(s.replicas.Ready(), s.member.Ready())
 }

@@ -73,6 +73,7 @@ var pure = []string{
 	"services/kafka",
 	"storaged/internal/partition",
 	"tiering/internal/remotestate",
+	"storaged/internal/reconcile",
 }
 
 // impure are the imports that a pure package does without.

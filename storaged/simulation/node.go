@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/log"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/partition"
+	"chancery.example/chancery.git/storaged/internal/reconcile"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
@@ -57,6 +58,7 @@ type Node struct {
 	env      *replica.Env
 	pools    *log.Pools
 	epoch    int64
+	planner  *reconcile.Machine
 	newest   *metadata.Image
 	base     *metadata.Image
 	replicas map[kafka.TopicIDPartition]*hosted
@@ -103,11 +105,13 @@ func New(o Options) *Node {
 	for i, d := range o.Directories {
 		n.failed[i] = d.Failed
 	}
+	n.planner = reconcile.New(o.ID, o.Static)
 	n.env = &replica.Env{
 		Host: (*host)(n),
 		Machine: partition.Config{
 			Self: o.ID, ReplicaLagTimeMax: o.Static.Duration("replica.lag.time.max.ms"),
-			Broker: n.brokerState, SelfEpoch: func() int64 { return n.epoch },
+			Broker:    func(id int32) (partition.BrokerState, bool) { return reconcile.BrokerState(n.newest, id) },
+			SelfEpoch: func() int64 { return n.epoch },
 		},
 		Codecs:  recordbatch.NewCodecs(),
 		Image:   func() metadata.Reader { return n.newest },
@@ -116,14 +120,6 @@ func New(o Options) *Node {
 		Now:     o.Now,
 	}
 	return n
-}
-
-func (n *Node) brokerState(id int32) (partition.BrokerState, bool) {
-	b := n.newest.Broker(id)
-	if b == nil {
-		return partition.BrokerState{}, false
-	}
-	return partition.BrokerState{Epoch: b.Epoch, Fenced: b.Fenced, ShuttingDown: b.InControlledShutdown}, true
 }
 
 // Registered says that the node has a broker epoch, or none any more.
@@ -144,51 +140,41 @@ func (n *Node) Publish(image *metadata.Image) {
 	n.applyNewest()
 }
 
-// applyNewest waits, as a storage node does, for the image to have the node's registration: before that it shows what the last
-// incarnation was.
+// applyNewest executes the same plan as a real node, one replica at a time.
 func (n *Node) applyNewest() {
-	if n.newest == n.base || n.base.Offset() < 0 && (n.epoch < 0 || n.newest.Offset() < n.epoch) {
+	plan := n.planner.Next(n.newest, nil, n.epoch)
+	if plan == nil {
 		return
 	}
-	delta := metadata.Diff(n.base, n.newest)
-	for t := range delta.Topics() {
-		for p := range t.Partitions() {
-			n.change(kafka.TopicIDPartition{TopicID: t.ID(), Partition: p.Partition}, t.New, p.New)
+	for _, k := range plan.Remove {
+		n.remove(n.replicas[k])
+	}
+	for _, r := range n.sorted() {
+		if config := plan.Configure[r.key.TopicID]; config != nil {
+			r.Configure(n.withSmallSegments(*config))
+			n.settle(r)
 		}
 	}
-	changed := map[int32]bool{}
-	for b := range delta.Brokers() {
-		if b.New != nil {
-			changed[b.New.ID] = true
-		} else {
-			changed[b.Old.ID] = true
-		}
+	for _, r := range plan.Open {
+		n.replicas[r.Key] = n.open(r)
 	}
-	if len(changed) > 0 {
-		for _, r := range n.sorted() {
-			if r.View().Leads() {
-				r.BrokersChanged()
-				n.settle(r)
-			}
+	for _, role := range plan.Roles {
+		r := n.replicas[role.Key]
+		r.Apply(n.o.ID, role.Partition, func() {})
+		n.settle(r)
+	}
+	for _, r := range n.sorted() {
+		if v := r.View(); v.Leads() && plan.Affects(v.Replicas) {
+			r.BrokersChanged()
+			n.settle(r)
 		}
 	}
 	n.base = n.newest
 }
 
-func (n *Node) change(k kafka.TopicIDPartition, topic *metadata.Topic, reg *metadata.Partition) {
-	r := n.replicas[k]
-	if reg == nil || !slices.Contains(reg.Replicas, n.o.ID) {
-		if r != nil {
-			n.remove(r)
-		}
-		return
-	}
-	if r == nil {
-		r = n.open(k, topic, reg)
-		n.replicas[k] = r
-	}
-	r.Apply(n.o.ID, reg, func() {})
-	n.settle(r)
+func (n *Node) withSmallSegments(config configdef.Topic) *configdef.Topic {
+	config.SegmentBytes = n.o.SegmentBytes
+	return &config
 }
 
 func (n *Node) remove(r *hosted) {
@@ -202,15 +188,10 @@ func (n *Node) remove(r *hosted) {
 }
 
 // open opens a replica's log where it is, or where it is to be made.
-func (n *Node) open(k kafka.TopicIDPartition, topic *metadata.Topic, reg *metadata.Partition) *hosted {
-	config, err := n.o.Static.WithDynamic(n.newest.Config(metadata.ResourceBroker, ""), nil).Topic(n.newest.Config(metadata.ResourceTopic, topic.Name))
-	if err != nil {
-		n.o.Logger.Warn("config", "error", err)
-	}
-	config.SegmentBytes = n.o.SegmentBytes
-	options := replica.Options{Key: k, Topic: topic.Name, Config: &config}
-	name := kafka.TopicPartition{Topic: topic.Name, Partition: k.Partition}
-	dir, isNew := n.place(name, n.assigned(reg))
+func (n *Node) open(r reconcile.NewReplica) *hosted {
+	k, config := r.Key, n.withSmallSegments(*r.Config)
+	options := replica.Options{Key: k, Topic: r.Name.Topic, Config: config}
+	dir, isNew := n.place(r.Name, r.Dir)
 	if dir < 0 {
 		return &hosted{Replica: replica.New(n.env, options), key: k, dir: -1}
 	}
@@ -220,7 +201,7 @@ func (n *Node) open(k kafka.TopicIDPartition, topic *metadata.Topic, reg *metada
 	}
 	d := &n.o.Directories[dir]
 	opened, err := log.Open(log.Options{
-		Dir: d.Path, Topic: topic.Name, Partition: k.Partition, TopicID: topic.ID, Config: &config,
+		Dir: d.Path, Topic: r.Name.Topic, Partition: k.Partition, TopicID: k.TopicID, Config: config,
 		LogStartOffset: checkpoint.LogStart, RecoveryPoint: checkpoint.RecoveryPoint, CleanShutdown: n.o.Clean,
 		Codecs: n.env.Codecs, Pools: n.pools, Logger: n.o.Logger, FS: d.FS, Now: n.o.Now,
 		After:  func(_ time.Duration, f func()) { n.removals = append(n.removals, f) },
@@ -237,14 +218,6 @@ func (n *Node) open(k kafka.TopicIDPartition, topic *metadata.Topic, reg *metada
 	}
 	options.Log, options.HighWatermark = opened, checkpoint.HighWatermark
 	return &hosted{Replica: replica.New(n.env, options), key: k, dir: dir}
-}
-
-func (n *Node) assigned(reg *metadata.Partition) uuid.UUID {
-	i := slices.Index(reg.Replicas, n.o.ID)
-	if i < 0 || i >= len(reg.Directories) || reg.Directories[i] == uuid.MigratingDir {
-		return uuid.UnassignedDir
-	}
-	return reg.Directories[i]
 }
 
 // place finds the directory of a replica as a storage node does; -1 when it must not be made anew.
@@ -349,13 +322,9 @@ type host Node
 
 var _ replica.Host = (*host)(nil)
 
-func (h *host) keyOf(r *replica.Replica) kafka.TopicIDPartition {
-	return kafka.TopicIDPartition{TopicID: r.Key().TopicID, Partition: r.Key().Partition}
-}
-
 // AlterPartition is part of replica.Host.
 func (h *host) AlterPartition(r *replica.Replica, p *partition.AlterPartition) {
-	out := Proposal{Key: h.keyOf(r), LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, asked: p}
+	out := Proposal{Key: r.Key(), LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, asked: p}
 	for _, m := range p.ISR {
 		out.ISR = append(out.ISR, Member(m))
 	}
@@ -364,16 +333,16 @@ func (h *host) AlterPartition(r *replica.Replica, p *partition.AlterPartition) {
 
 // StartFetching is part of replica.Host.
 func (h *host) StartFetching(r *replica.Replica, from partition.FetchFrom) {
-	h.replicas[h.keyOf(r)].from = &from
-	h.moved = append(h.moved, h.keyOf(r))
+	h.replicas[r.Key()].from = &from
+	h.moved = append(h.moved, r.Key())
 }
 
 // StopFetching is part of replica.Host.
 func (h *host) StopFetching(r *replica.Replica) {
-	if hosted := h.replicas[h.keyOf(r)]; hosted != nil {
+	if hosted := h.replicas[r.Key()]; hosted != nil {
 		hosted.from = nil
 	}
-	h.moved = append(h.moved, h.keyOf(r))
+	h.moved = append(h.moved, r.Key())
 }
 
 // PositionMoved is part of replica.Host. Each fetch of the simulation tells the follower's position, so there is nothing to do.

@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/partition"
+	"chancery.example/chancery.git/storaged/internal/reconcile"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
@@ -266,7 +267,7 @@ func (n *Node) Misplaced() map[kafka.TopicIDPartition]uuid.UUID {
 		if reg == nil || r.dir < 0 || n.failed[r.dir] {
 			continue
 		}
-		if actual := n.o.Directories[r.dir].ID; actual != n.assigned(reg) {
+		if actual := n.o.Directories[r.dir].ID; actual != reconcile.AssignedDir(reg, n.o.ID) {
 			out[k] = actual
 		}
 	}

@@ -106,7 +106,7 @@ func (f *fetchServer) begin(frame *fetchFrame) bool {
 
 // serve carries out one fetch.
 func (f *fetchServer) serve(ctx context.Context, id uint64, req *storage.FetchRequest, files fileTarget) {
-	result, err := f.server.node.Fetch(ctx, req)
+	result, err := f.server.Node.Fetch(ctx, req)
 	f.mu.Lock()
 	f.cancels[id]()
 	delete(f.cancels, id)

@@ -32,8 +32,11 @@ type ServerConfig struct {
 
 // Server offers a node to other processes.
 type Server struct {
-	storagev1.UnimplementedStorageServer
-	node   storage.Node
+	// Every call of the contract must be implemented: a missing one is a compile error.
+	storagev1.UnsafeStorageServer
+	// Node serves the unary calls directly. The server adds only the Append and Fetch streams.
+	storage.Node
+
 	pool   *transport.Pool
 	budget *transport.Budget
 	logger *slog.Logger
@@ -50,7 +53,7 @@ func Register(r grpc.ServiceRegistrar, node storage.Node, config ServerConfig) *
 		config.AppendBudget = transport.NewBudget(defaultAppendBudget)
 	}
 	s := &Server{
-		node:    node,
+		Node:    node,
 		pool:    config.Pool,
 		budget:  config.AppendBudget,
 		logger:  config.Logger,
@@ -77,46 +80,6 @@ func (s *Server) Close() {
 		}
 		s.files.close()
 	})
-}
-
-// ListOffsets asks the node.
-func (s *Server) ListOffsets(ctx context.Context, req *storagev1.ListOffsetsRequest) (*storagev1.ListOffsetsResponse, error) {
-	return s.node.ListOffsets(ctx, req)
-}
-
-// OffsetForLeaderEpoch asks the node.
-func (s *Server) OffsetForLeaderEpoch(ctx context.Context, req *storagev1.OffsetForLeaderEpochRequest) (*storagev1.OffsetForLeaderEpochResponse, error) {
-	return s.node.OffsetForLeaderEpoch(ctx, req)
-}
-
-// DeleteRecords asks the node.
-func (s *Server) DeleteRecords(ctx context.Context, req *storagev1.DeleteRecordsRequest) (*storagev1.DeleteRecordsResponse, error) {
-	return s.node.DeleteRecords(ctx, req)
-}
-
-// Handle asks the node.
-func (s *Server) Handle(ctx context.Context, req *storagev1.HandleRequest) (*storagev1.HandleResponse, error) {
-	return s.node.Handle(ctx, req)
-}
-
-// DescribeTier asks the node.
-func (s *Server) DescribeTier(ctx context.Context, req *storagev1.DescribeTierRequest) (*storagev1.DescribeTierResponse, error) {
-	return s.node.DescribeTier(ctx, req)
-}
-
-// UpdateTier asks the node.
-func (s *Server) UpdateTier(ctx context.Context, req *storagev1.UpdateTierRequest) (*storagev1.UpdateTierResponse, error) {
-	return s.node.UpdateTier(ctx, req)
-}
-
-// DescribeSegment asks the node.
-func (s *Server) DescribeSegment(ctx context.Context, req *storagev1.DescribeSegmentRequest) (*storagev1.DescribeSegmentResponse, error) {
-	return s.node.DescribeSegment(ctx, req)
-}
-
-// ReadSegment asks the node.
-func (s *Server) ReadSegment(ctx context.Context, req *storagev1.ReadSegmentRequest) (*storagev1.ReadSegmentResponse, error) {
-	return s.node.ReadSegment(ctx, req)
 }
 
 // errClosing is what a client sees when the node stops.
@@ -159,7 +122,7 @@ func (s *Server) receiveAppends(stream grpc.ServerStream, results *resultQueue) 
 				}
 				return errors.Join(err, stream.Context().Err())
 			}
-			s.node.Append(a.req, func(r *storage.AppendResult) {
+			s.Node.Append(a.req, func(r *storage.AppendResult) {
 				s.budget.Release(taken)
 				results.put(numberedResult{id: a.id, result: r})
 			})

@@ -377,6 +377,13 @@ func (l *Log) Segments() []SegmentInfo {
 	return out
 }
 
+// Config returns the topic's current configs.
+func (l *Log) Config() *configdef.Topic {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.config
+}
+
 // SetConfig changes the topic's configs. Writer only.
 func (l *Log) SetConfig(c *configdef.Topic) {
 	l.mu.Lock()

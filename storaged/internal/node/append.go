@@ -7,7 +7,6 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
@@ -24,6 +23,13 @@ func (n *Node) Append(req *storage.AppendRequest, done func(*storage.AppendResul
 	if len(req.Partitions) == 0 {
 		done(&storage.AppendResult{})
 		return
+	}
+	if req.WriterEpoch == storage.NoWriterEpoch {
+		bytes := 0
+		for i := range req.Partitions {
+			bytes += req.Partitions[i].Records.Len()
+		}
+		n.produced.add(time.Now(), bytes)
 	}
 	// The request belongs to the replicas from the moment when the last of them has its part.
 	acksAll, timeout := req.Acks == storage.AcksAll, time.Duration(req.TimeoutMs)*time.Millisecond
@@ -82,8 +88,8 @@ const (
 // routeAppend says where an append goes. It is held when this node would have to refuse it, but its sender knows a newer
 // image.
 func (n *Node) routeAppend(req *storage.AppendRequest, k kafka.TopicIDPartition) (*replica.Replica, appendRoute) {
-	r := n.lookup(k)
-	behind := n.applied.load().Offset() < req.MetadataOffset
+	r := n.replicas.Lookup(k)
+	behind := n.AppliedOffset() < req.MetadataOffset && n.replicas.Running()
 	switch {
 	case r == nil && behind:
 		return nil, toHold
@@ -97,7 +103,7 @@ func (n *Node) routeAppend(req *storage.AppendRequest, k kafka.TopicIDPartition)
 
 // writerAhead says whether a coordinator writes with a shard epoch that this node does not know yet.
 func (n *Node) writerAhead(req *storage.AppendRequest, r *replica.Replica) bool {
-	return req.WriterEpoch > n.newest.Load().Shard(internaltopic.ShardKindOf(r.Topic()), r.Key().Partition).Epoch
+	return req.WriterEpoch > n.replicas.Newest().Shard(r.Shards(), r.Key().Partition).Epoch
 }
 
 // heldAppends are the appends that wait for the image, in the order of the calls for each partition.

@@ -37,7 +37,7 @@ func TestCompaction(t *testing.T) {
 		backoff := "100"
 		c.commit(&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceBroker), Name: "log.cleaner.backoff.ms", Value: &backoff})
 		for id := range int32(2) {
-			log := c.node(id + 1).Replicas()[0].Log()
+			log := c.node(id + 1).Replicas().All()[0].Log()
 			eventually(t, "the log is clean", func() bool { return log.CleanedTo() == 4 && len(log.Segments()) == 2 })
 			synctest.Wait()
 			offsets, err := logdir.ReadOffsets(filepath.Join(c.dirs[id+1], logdir.CleanerFile))
@@ -48,13 +48,13 @@ func TestCompaction(t *testing.T) {
 		if got := remaining(); !slices.Equal(got, []string{"3"}) {
 			t.Fatalf("before the active segment there is %q", got)
 		}
-		if m := c.node(1).CleanerMetrics(); m.UncleanablePartitions[c.dirs[1]] != 0 || m.CleanerRecopyPercent == 0 {
+		if m := c.node(1).Replicas().CleanerMetrics(); m.UncleanablePartitions[c.dirs[1]] != 0 || m.CleanerRecopyPercent == 0 {
 			t.Fatalf("%+v", m)
 		}
 		c.stop(2)
 		n := c.start(2)
-		eventually(t, "the node is back", func() bool { return len(n.Replicas()) == 1 && n.Replicas()[0].Log() != nil })
-		if got := n.Replicas()[0].Log().CleanedTo(); got != 4 {
+		eventually(t, "the node is back", func() bool { return len(n.Replicas().All()) == 1 && n.Replicas().All()[0].Log() != nil })
+		if got := n.Replicas().All()[0].Log().CleanedTo(); got != 4 {
 			t.Fatalf("clean up to %d after the restart", got)
 		}
 		if _, err := os.Stat(filepath.Join(c.dirs[2], "a-0", "00000000000000000004.log")); err != nil {

@@ -28,6 +28,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/log"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/node"
+	"chancery.example/chancery.git/storaged/internal/replicaset"
 )
 
 // cluster is some nodes in one process with a model of the controller.
@@ -100,21 +101,21 @@ func (c *cluster) start(id int32) *node.Node {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	options := node.Options{
-		ID: id, Dirs: dirs, Static: configdef.NewNode(c.props),
+	options := replicaset.Options{
+		ID: id, Static: configdef.NewNode(c.props),
 		Epoch:           func() int64 { return c.epoch(id) },
 		Nodes:           func(to int32) (storage.Node, error) { return c.reach(id, to) },
 		Controller:      c,
 		FS:              c.disks[id],
 		OpenLog:         func(o log.Options) (*log.Log, error) { return c.log(id, o) },
-		DirectoryFailed: func() { c.set(func() { c.failed++ }) }, Fatal: func(error) {}, Applied: func() {},
+		DirectoryFailed: func() { c.set(func() { c.failed++ }) }, Fatal: func(error) {},
 		Logger: quiet(),
 	}
 	if c.coordinator != nil {
 		options.Coordinators = c.coordinator
 	}
-	n := node.New(options)
-	n.Start(c.t.Context())
+	n := node.New(replicaset.New(options), node.Options{ID: id, Static: options.Static, Logger: quiet()})
+	n.Replicas().Start(dirs)
 	c.mu.Lock()
 	c.nodes[id] = n
 	c.mu.Unlock()
@@ -131,7 +132,7 @@ func (c *cluster) stop(id int32) {
 	if n == nil {
 		return
 	}
-	n.Stop()
+	n.Replicas().Stop()
 }
 
 func (c *cluster) epoch(id int32) int64 {
@@ -194,7 +195,7 @@ func (c *cluster) commit(records ...metarecord.Record) int64 {
 	}
 	c.mu.Unlock()
 	for _, n := range nodes {
-		n.Publish(c.t.Context(), delta, c.image)
+		n.Replicas().Publish(c.t.Context(), delta, c.image)
 	}
 	return offset
 }

@@ -60,7 +60,7 @@ func (n *Node) describeResource(req *kmsg.DescribeConfigsRequest, res *kmsg.Desc
 
 // brokerLayers are where this node's own settings come from.
 func (n *Node) brokerLayers() configdef.Layers {
-	image := n.applied.load()
+	image := n.replicas.Applied()
 	return configdef.Layers{
 		Static:         n.o.Static.Layers(nil).Static,
 		ClusterDefault: image.Config(metadata.ResourceBroker, ""),

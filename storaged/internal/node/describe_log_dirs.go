@@ -17,20 +17,20 @@ import (
 func (n *Node) describeLogDirs(req *kmsg.DescribeLogDirsRequest) *kmsg.DescribeLogDirsResponse {
 	resp := kmsg.NewPtrDescribeLogDirsResponse()
 	byDir := map[*logdir.Dir][]held{}
-	for _, r := range n.all() {
+	for _, r := range n.replicas.All() {
 		if r.Log() == nil || !named(req, r) {
 			continue
 		}
 		v := r.View()
 		byDir[r.Dir()] = append(byDir[r.Dir()], held{r, r.Log().Size(), max(v.HighWatermark-v.LogEnd, 0), false})
 	}
-	for _, c := range n.moves.Copies() {
+	for _, c := range n.replicas.Moves().Copies() {
 		if named(req, c.Replica) {
 			byDir[c.Dir] = append(byDir[c.Dir], held{c.Replica, c.Size, c.Replica.View().LogEnd - c.LogEnd, true})
 		}
 	}
-	cordoned := n.cordoned()
-	for _, d := range n.o.Dirs.All() {
+	cordoned := n.replicas.Cordoned()
+	for _, d := range n.replicas.Dirs() {
 		out := kmsg.NewDescribeLogDirsResponseDir()
 		out.Dir = d.Path()
 		total, usable, err := d.Space()
@@ -40,7 +40,7 @@ func (n *Node) describeLogDirs(req *kmsg.DescribeLogDirsRequest) *kmsg.DescribeL
 			continue
 		}
 		out.TotalBytes, out.UsableBytes = total, usable
-		out.IsCordoned = isCordoned(cordoned, d)
+		out.IsCordoned = slices.Contains(cordoned, d.ID())
 		out.Topics = describeReplicas(byDir[d])
 		resp.Dirs = append(resp.Dirs, out)
 	}

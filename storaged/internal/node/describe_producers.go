@@ -42,7 +42,7 @@ func (n *Node) describePartitionProducers(topic string, id int32) kmsg.DescribeP
 }
 
 func (n *Node) leaderByName(topic string, id int32) (*replica.Replica, errcode.Code) {
-	t := n.applied.load().TopicByName(topic)
+	t := n.replicas.Applied().TopicByName(topic)
 	if t == nil {
 		return nil, errcode.UnknownTopicOrPartition
 	}

@@ -1,11 +1,6 @@
-// Package node is the replicas of a storage node taken together: it opens and closes them as the metadata image says, and
-// answers the data path (services/lib/storage.Node) from them.
+// Package node implements the storage contract (services/lib/storage.Node) on top of a node's replicas. A gateway in the
+// same process calls it directly; other processes reach it through services/lib/storagerpc.
 //
-// It owns which replicas there are. It must never decide about one: that is the replica's own business.
-//
-// # Two images
-//
-// An image is the newest one from the moment when the metadata follower brings it, and the applied one when every replica
-// has taken its role. Fencing goes by the newest; what this node refuses because it does not know better goes by the
-// applied one, and waits when the sender knows a newer one.
+// It owns the requests in flight: routing them to replicas, long polls, follower fetch sessions, and waiting for a
+// metadata image that the sender has already seen. It must never open, close or reassign a replica (package replicaset).
 package node

@@ -259,7 +259,7 @@ func TestReplicaThatIsMovedAway(t *testing.T) {
 		if got := <-waiting; got.Error != errcode.NotLeaderOrFollower {
 			t.Fatalf("%+v", got)
 		}
-		if n := len(c.node(1).Replicas()); n != 0 {
+		if n := len(c.node(1).Replicas().All()); n != 0 {
 			t.Fatalf("%d replicas are left", n)
 		}
 		if r := produce(c.node(1), appendRequest(topic, storage.AcksAll, batch("1"))); r.Error != errcode.NotLeaderOrFollower || r.Leader.ID != 2 {

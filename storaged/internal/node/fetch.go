@@ -32,15 +32,13 @@ type fetchTarget struct {
 
 // Fetch is part of storage.Node.
 func (n *Node) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.FetchResult, error) {
-	select {
-	case <-n.stopping:
-		return nil, errcode.NotLeaderOrFollower.Errorf("the storage node is stopping")
-	default:
+	if !n.replicas.Running() {
+		return nil, errNotRunning
 	}
 	f := &fetch{node: n, req: req, at: time.Now(), follower: req.ReplicaID >= 0, targets: make([]fetchTarget, len(req.Partitions))}
 	if f.follower {
 		n.metrics.FollowerFetches.Add(1)
-		n.sessions.contacted(req.ReplicaID, f.at)
+		n.replicas.FollowerFetched(req.ReplicaID, f.at)
 	} else {
 		n.metrics.ConsumerFetches.Add(1)
 	}
@@ -135,7 +133,7 @@ func (f *fetch) preferred(r *replica.Replica, p *storage.FetchPartition) int32 {
 
 // closest is the in-sync replica in a rack that is furthest; -1 when this one is in the rack as well, or none is.
 func (n *Node) closest(r *replica.Replica, offset int64, rack string) int32 {
-	image := n.newest.Load()
+	image := n.replicas.Newest()
 	best, bestEnd := int32(-1), int64(-1)
 	for id, end := range r.Readable(offset) {
 		b := image.Broker(id)
@@ -156,7 +154,7 @@ func (n *Node) closest(r *replica.Replica, offset int64, rack string) int32 {
 // it is for, and the follower is not in sync, so that no producer waits for it.
 func (n *Node) throttled(req *storage.FetchRequest, r *replica.Replica) bool {
 	asLeader, _ := r.Throttled()
-	return asLeader && req.ReplicaID >= 0 && !slices.Contains(r.View().ISR, req.ReplicaID) && n.quotas.leader.Exceeded(time.Now())
+	return asLeader && req.ReplicaID >= 0 && !slices.Contains(r.View().ISR, req.ReplicaID) && n.replicas.Env().LeaderQuota.Exceeded(time.Now())
 }
 
 func (f *fetch) redirect(t *fetchTarget, p *storage.FetchPartition, id int32) storage.FetchPartitionResult {
@@ -200,7 +198,7 @@ func (f *fetch) wait(ctx context.Context, res *storage.FetchResult, left time.Du
 			over = true
 		case <-ctx.Done():
 			over = true
-		case <-f.node.stopping:
+		case <-f.node.replicas.Stopping():
 			over = true
 		}
 	}
@@ -230,7 +228,7 @@ func (n *Node) countFetch(req *storage.FetchRequest, res *storage.FetchResult) {
 		if size == 0 || !follower {
 			continue
 		}
-		if r := n.lookup(kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition}); r != nil {
+		if r := n.replicas.Lookup(kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition}); r != nil {
 			r.CountReplicated(time.Now(), size)
 		}
 	}

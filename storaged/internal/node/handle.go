@@ -13,6 +13,9 @@ import (
 
 // Handle is part of storage.Node.
 func (n *Node) Handle(ctx context.Context, req *storagev1.HandleRequest) (*storagev1.HandleResponse, error) {
+	if !n.replicas.Running() {
+		return nil, errNotRunning
+	}
 	env := req.GetEnvelope()
 	key, version := int16(env.GetApiKey()), int16(env.GetApiVersion())
 	body := kmsg.RequestForKey(key)

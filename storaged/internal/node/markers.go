@@ -5,9 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/mem"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"google.golang.org/grpc/mem"
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -34,12 +33,12 @@ func (n *Node) writeTxnMarkers(ctx context.Context, req *kmsg.WriteTxnMarkersReq
 			topic := kmsg.NewWriteTxnMarkersResponseMarkerTopic()
 			topic.Topic = t.Topic
 			topic.Partitions = make([]kmsg.WriteTxnMarkersResponseMarkerTopicPartition, len(t.Partitions))
-			known := n.applied.load().TopicByName(t.Topic)
+			known := n.replicas.Applied().TopicByName(t.Topic)
 			for j, p := range t.Partitions {
 				place := &topic.Partitions[j]
 				place.Default()
 				place.Partition = p
-				if known == nil || n.lookup(kafka.TopicIDPartition{TopicID: known.ID, Partition: p}) == nil {
+				if known == nil || n.replicas.Lookup(kafka.TopicIDPartition{TopicID: known.ID, Partition: p}) == nil {
 					place.ErrorCode = int16(errcode.UnknownTopicOrPartition)
 					continue
 				}

@@ -81,7 +81,7 @@ func TestNothingIsReadBeforeItIsCommitted(t *testing.T) {
 		if got := c.everything(2, topic); !slices.Equal(got, []string{"0", "1", "2"}) {
 			t.Fatal(got)
 		}
-		if m := c.node(1).Metrics(); m.ISRShrinks.Load() != 1 || m.ISRExpands.Load() != 1 {
+		if m := c.node(1).Replicas().Env().Metrics; m.ISRShrinks.Load() != 1 || m.ISRExpands.Load() != 1 {
 			t.Errorf("%d shrinks, %d expands", m.ISRShrinks.Load(), m.ISRExpands.Load())
 		}
 	})
@@ -671,7 +671,7 @@ func TestManyPartitions(t *testing.T) {
 			t.Errorf("%d of %d places told", assigned, 3*partitions)
 		}
 		c.commit(&metarecord.RemoveTopicRecord{TopicID: topic})
-		if n := len(c.node(1).Replicas()); n != 0 {
+		if n := len(c.node(1).Replicas().All()); n != 0 {
 			t.Fatalf("%d replicas are left of a deleted topic", n)
 		}
 	})
@@ -765,11 +765,11 @@ func TestRetention(t *testing.T) {
 			return fetch(t, c.node(1), fetchRequest(topic, 0)).Error == errcode.OffsetOutOfRange
 		})
 		pass(time.Second)
-		v1, v2 := c.node(1).Replicas()[0].View(), c.node(2).Replicas()[0].View()
+		v1, v2 := c.node(1).Replicas().All()[0].View(), c.node(2).Replicas().All()[0].View()
 		if v1.LogStart == 0 || v1.LogStart != v2.LogStart || v1.LogEnd != 5 {
 			t.Fatalf("%+v %+v", v1, v2)
 		}
-		if p := c.node(1).Replicas()[0].Log().RecoveryPoint(); p != 5 {
+		if p := c.node(1).Replicas().All()[0].Log().RecoveryPoint(); p != 5 {
 			t.Fatalf("not flushed beyond %d", p)
 		}
 	})
@@ -792,7 +792,7 @@ func TestBusyPartitionsDoNotStarveOthers(t *testing.T) {
 		left.Wait()
 		c.set(func() { c.cut[2] = false })
 		eventually(t, "the follower has everything", func() bool {
-			for _, r := range c.node(2).Replicas() {
+			for _, r := range c.node(2).Replicas().All() {
 				if r.View().LogEnd != 20 {
 					return false
 				}

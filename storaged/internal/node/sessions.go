@@ -21,8 +21,6 @@ const sessionIdle = time.Minute
 type sessions struct {
 	mu   sync.Mutex
 	byID map[sessionID]*session
-	// contacts are when nodes last fetched.
-	contacts map[int32]time.Time
 }
 
 type sessionID struct {
@@ -67,22 +65,6 @@ type sessionEntry struct {
 	toldHigh, toldRemote int64
 	// queued says that the entry is among those that are ready; the session's mu guards it.
 	queued bool
-}
-
-// contacted notes that a node fetches.
-func (s *sessions) contacted(id int32, at time.Time) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.contacts == nil {
-		s.contacts = map[int32]time.Time{}
-	}
-	s.contacts[id] = at
-}
-
-func (s *sessions) lastContact(id int32) time.Time {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.contacts[id]
 }
 
 // take finds the session of a request, or begins it.
@@ -262,7 +244,7 @@ func (x *session) collect(ctx context.Context, req *storage.FetchRequest, at tim
 			over = true
 		case <-x.over:
 			over = true
-		case <-x.node.stopping:
+		case <-x.node.replicas.Stopping():
 			over = true
 		}
 	}

@@ -63,7 +63,7 @@ func (n *Node) DescribeSegment(ctx context.Context, req *storagev1.DescribeSegme
 		defer func() { <-n.describing }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
-	case <-n.stopping:
+	case <-n.replicas.Stopping():
 		return nil, errcode.NotLeaderOrFollower.Errorf("the storage node is stopping")
 	}
 	var resp *storagev1.DescribeSegmentResponse
@@ -94,7 +94,7 @@ func (n *Node) ReadSegment(_ context.Context, req *storagev1.ReadSegmentRequest)
 	if code := r.ReadSegment(req, data); code != errcode.None {
 		return nil, code.Err()
 	}
-	return &storagev1.ReadSegmentResponse{Data: data, Crc32C: crc32.Checksum(data, castagnoli)}, nil
+	return &storagev1.ReadSegmentResponse{Data: data, Crc32C: crc32.Checksum(data, castagnoli), ProducedPerSecond: n.produced.perSecond(time.Now())}, nil
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)

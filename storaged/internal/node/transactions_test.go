@@ -264,7 +264,7 @@ func TestMarkerVoidsVerification(t *testing.T) {
 		if r := <-done; r.Error != errcode.TransactionAbortable {
 			t.Fatalf("%+v", r)
 		}
-		if !slices.ContainsFunc(c.node(1).Replicas(), func(r *replica.Replica) bool { return r.View().LastStable == 1 }) {
+		if !slices.ContainsFunc(c.node(1).Replicas().All(), func(r *replica.Replica) bool { return r.View().LastStable == 1 }) {
 			t.Fatal("a transaction hangs")
 		}
 	})

@@ -140,6 +140,9 @@ func (r *Replica) Key() kafka.TopicIDPartition { return r.key }
 // Topic is the topic's name.
 func (r *Replica) Topic() string { return r.topic }
 
+// Shards returns the kind of coordinator shards that the topic stores, or 0 for an ordinary topic.
+func (r *Replica) Shards() metadata.ShardKind { return r.shards }
+
 // Dir is the replica's log directory; nil when it is not known.
 func (r *Replica) Dir() *logdir.Dir { return r.home.Load().dir }
 

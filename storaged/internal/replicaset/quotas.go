@@ -1,4 +1,4 @@
-package node
+package replicaset
 
 import (
 	"time"
@@ -39,10 +39,10 @@ type Throttle struct {
 }
 
 // Throttles describes the quotas of copying.
-func (n *Node) Throttles() []Throttle {
+func (s *Set) Throttles() []Throttle {
 	now := time.Now()
 	describe := func(name string, q *ratelimit.Quota) Throttle {
 		return Throttle{Name: name, Bytes: q.Total(), Rate: int64(q.Rate(now)), Bound: q.Bound()}
 	}
-	return []Throttle{describe("leader", n.quotas.leader), describe("follower", n.quotas.follower), describe("log_dirs", n.quotas.moves)}
+	return []Throttle{describe("leader", s.quotas.leader), describe("follower", s.quotas.follower), describe("log_dirs", s.quotas.moves)}
 }

@@ -1,28 +1,27 @@
-package node
+package replicaset
 
 import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/storaged/internal/cleaner"
-	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
 // newCleaner makes the cleaner of the node's logs. It is started with the other tasks.
-func newCleaner(n *Node) *cleaner.Cleaner {
+func newCleaner(s *Set) *cleaner.Cleaner {
 	return cleaner.New(cleaner.Options{
 		Targets: func() []cleaner.Target {
 			var out []cleaner.Target
-			for _, r := range n.all() {
+			for _, r := range s.All() {
 				if r.Log() != nil && !r.View().Failed {
 					out = append(out, r)
 				}
 			}
 			return out
 		},
-		Cleaned: func(cleaner.Target) { n.checkpoints.cleanerOffsets() },
-		Failed:  func(t cleaner.Target, err error) { n.LogFailed(t.(*replica.Replica).Dir(), err) },
-		Codecs:  n.env.Codecs,
-		Logger:  n.o.Logger,
+		Cleaned: func(cleaner.Target) { s.write(&s.checkpoints.cleanerOffsets) },
+		Failed:  func(t cleaner.Target, err error) { s.LogFailed(t.(*replica.Replica).Dir(), err) },
+		Codecs:  s.env.Codecs,
+		Logger:  s.o.Logger,
 	})
 }
 
@@ -39,25 +38,17 @@ func cleanerConfig(c *configdef.Node) cleaner.Config {
 }
 
 // reconfigureCleaner lets the cleaner go on with new settings, if they are different.
-func (n *Node) reconfigureCleaner(before, now *configdef.Node) {
-	if next := cleanerConfig(now); n.cleaning.Load() && next != cleanerConfig(before) {
-		n.cleaner.Reconfigure(next)
+func (s *Set) reconfigureCleaner(before, now *configdef.Node) {
+	if next := cleanerConfig(now); s.o.Static.Bool("log.cleaner.enable") && next != cleanerConfig(before) {
+		s.cleaner.Reconfigure(next)
 	}
 }
 
 // CleanerMetrics is what the cleaner of compacted logs measures.
-func (n *Node) CleanerMetrics() cleaner.Metrics {
-	m := n.cleaner.Metrics()
-	for _, d := range n.o.Dirs.All() {
+func (s *Set) CleanerMetrics() cleaner.Metrics {
+	m := s.cleaner.Metrics()
+	for _, d := range s.dirs.All() {
 		m.UncleanablePartitions[d.Path()] += 0 // each directory has its count, also when it is 0
 	}
 	return m
-}
-
-// cleanerOffsets writes up to where logs are clean. Logs that never were are left out.
-func (w *checkpointWriter) cleanerOffsets() {
-	w.write(logdir.CleanerFile, func(r *replica.Replica) (int64, bool) {
-		offset := r.Log().CleanedTo()
-		return offset, offset > 0
-	})
 }

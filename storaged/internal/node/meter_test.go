@@ -1,4 +1,4 @@
-package storaged
+package node
 
 import (
 	"testing"

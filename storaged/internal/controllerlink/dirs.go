@@ -1,0 +1,101 @@
+package controllerlink
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/uuid"
+)
+
+const assignReplicasVersion = 0
+
+type assignment struct {
+	dir  uuid.UUID
+	done func()
+}
+
+// AssignDir reports a replica's log directory, retrying until the controller accepts it, and then calls done, which may
+// be nil. A later assignment of the same replica supersedes this one, whose done may then never be called.
+func (l *Link) AssignDir(k kafka.TopicIDPartition, dir uuid.UUID, done func()) {
+	l.assignments.Add(k, assignment{dir, done})
+}
+
+func (l *Link) sendAssignments(ctx context.Context, batch map[kafka.TopicIDPartition]assignment) error {
+	if err := l.assignReplicas(ctx, batch); err != nil {
+		l.config.Logger.Warn("cannot report log directory assignments to the controller", "replicas", len(batch), "error", err)
+		for k, a := range batch {
+			if l.config.Hosts(k) {
+				l.assignments.Retry(k, a)
+			}
+		}
+		return err
+	}
+	for _, a := range batch {
+		if a.done != nil {
+			a.done()
+		}
+	}
+	return nil
+}
+
+func (l *Link) assignReplicas(ctx context.Context, batch map[kafka.TopicIDPartition]assignment) error {
+	req := kmsg.NewPtrAssignReplicasToDirsRequest()
+	req.Version = assignReplicasVersion
+	req.BrokerID, req.BrokerEpoch = l.config.NodeID, l.config.Epoch()
+	byDir := map[uuid.UUID]map[uuid.UUID][]int32{}
+	for k, p := range batch {
+		if byDir[p.dir] == nil {
+			byDir[p.dir] = map[uuid.UUID][]int32{}
+		}
+		byDir[p.dir][k.TopicID] = append(byDir[p.dir][k.TopicID], k.Partition)
+	}
+	for dir, topics := range byDir {
+		d := kmsg.NewAssignReplicasToDirsRequestDirectory()
+		d.ID = dir
+		for id, partitions := range topics {
+			t := kmsg.NewAssignReplicasToDirsRequestDirectoryTopic()
+			t.TopicID = id
+			for _, p := range partitions {
+				part := kmsg.NewAssignReplicasToDirsRequestDirectoryTopicPartition()
+				part.Partition = p
+				t.Partitions = append(t.Partitions, part)
+			}
+			d.Topics = append(d.Topics, t)
+		}
+		req.Directories = append(req.Directories, d)
+	}
+	resp, err := l.request(ctx, req)
+	if err != nil {
+		return err
+	}
+	r, ok := resp.(*kmsg.AssignReplicasToDirsResponse)
+	if !ok {
+		return fmt.Errorf("unexpected response type %T", resp)
+	}
+	if r.ErrorCode != 0 {
+		return errcode.Code(r.ErrorCode).Err()
+	}
+	return assignmentErrors(r)
+}
+
+// assignmentErrors returns the rejections, except those of replicas that have left this node.
+func assignmentErrors(r *kmsg.AssignReplicasToDirsResponse) error {
+	var errs []error
+	for _, d := range r.Directories {
+		for _, t := range d.Topics {
+			for _, p := range t.Partitions {
+				switch code := errcode.Code(p.ErrorCode); code {
+				case errcode.None, errcode.NotLeaderOrFollower, errcode.UnknownTopicId, errcode.UnknownTopicOrPartition:
+				default:
+					errs = append(errs, code.Err())
+				}
+			}
+		}
+	}
+	return errors.Join(errs...)
+}

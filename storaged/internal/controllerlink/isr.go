@@ -1,0 +1,105 @@
+package controllerlink
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/storaged/internal/partition"
+)
+
+const alterPartitionVersion = 3
+
+// Leader is a replica that proposes ISR changes.
+type Leader interface {
+	Key() kafka.TopicIDPartition
+	Altered(*partition.AlterPartition, partition.Altered)
+	AlterFailed(*partition.AlterPartition, errcode.Code)
+}
+
+// ProposeISR sends a proposal once and reports the outcome to the leader, which decides whether to try again.
+func (l *Link) ProposeISR(leader Leader, p *partition.AlterPartition) { l.proposals.Add(leader, p) }
+
+// sendProposals reports an outcome to every leader. It returns an error if the request as a whole failed.
+func (l *Link) sendProposals(ctx context.Context, batch map[Leader]*partition.AlterPartition) error {
+	req := kmsg.NewPtrAlterPartitionRequest()
+	req.Version = alterPartitionVersion
+	req.BrokerID, req.BrokerEpoch = l.config.NodeID, l.config.Epoch()
+	topics := map[uuid.UUID]int{}
+	byKey := map[kafka.TopicIDPartition]Leader{}
+	for r, p := range batch {
+		k := r.Key()
+		byKey[k] = r
+		at, ok := topics[k.TopicID]
+		if !ok {
+			at = len(req.Topics)
+			topics[k.TopicID] = at
+			t := kmsg.NewAlterPartitionRequestTopic()
+			t.TopicID = k.TopicID
+			req.Topics = append(req.Topics, t)
+		}
+		req.Topics[at].Partitions = append(req.Topics[at].Partitions, alterRequest(k.Partition, p))
+	}
+	answers, err := l.alterPartition(ctx, req)
+	if err != nil {
+		// The replicas propose again; returning the error makes that wait for a back-off.
+		l.config.Logger.Warn("cannot change in-sync replicas", "partitions", len(batch), "error", err)
+		code := errcode.Of(err)
+		if code == errcode.UnknownServerError {
+			code = errcode.NetworkException
+		}
+		for r, p := range batch {
+			r.AlterFailed(p, code)
+		}
+		return err
+	}
+	for k, r := range byKey {
+		a, ok := answers[k]
+		switch {
+		case !ok:
+			r.AlterFailed(batch[r], errcode.UnknownServerError)
+		case a.ErrorCode != 0:
+			r.AlterFailed(batch[r], errcode.Code(a.ErrorCode))
+		default:
+			r.Altered(batch[r], partition.Altered{LeaderEpoch: a.LeaderEpoch, PartitionEpoch: a.PartitionEpoch, ISR: a.ISR})
+		}
+	}
+	return nil
+}
+
+func alterRequest(id int32, p *partition.AlterPartition) kmsg.AlterPartitionRequestTopicPartition {
+	out := kmsg.NewAlterPartitionRequestTopicPartition()
+	out.Partition, out.LeaderEpoch, out.PartitionEpoch = id, p.LeaderEpoch, p.PartitionEpoch
+	for _, m := range p.ISR {
+		e := kmsg.NewAlterPartitionRequestTopicPartitionNewEpochISR()
+		e.BrokerID, e.BrokerEpoch = m.ID, m.BrokerEpoch
+		out.NewEpochISR = append(out.NewEpochISR, e)
+	}
+	return out
+}
+
+func (l *Link) alterPartition(ctx context.Context, req *kmsg.AlterPartitionRequest) (map[kafka.TopicIDPartition]*kmsg.AlterPartitionResponseTopicPartition, error) {
+	resp, err := l.request(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	r, ok := resp.(*kmsg.AlterPartitionResponse)
+	if !ok {
+		return nil, fmt.Errorf("unexpected response type %T", resp)
+	}
+	if r.ErrorCode != 0 {
+		return nil, errcode.Code(r.ErrorCode).Err()
+	}
+	out := map[kafka.TopicIDPartition]*kmsg.AlterPartitionResponseTopicPartition{}
+	for i := range r.Topics {
+		t := &r.Topics[i]
+		for j := range t.Partitions {
+			out[kafka.TopicIDPartition{TopicID: t.TopidID, Partition: t.Partitions[j].Partition}] = &t.Partitions[j]
+		}
+	}
+	return out, nil
+}

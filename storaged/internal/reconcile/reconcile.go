@@ -1,0 +1,197 @@
+// Package reconcile decides what a metadata image means for one storage node: which replicas to remove, open and
+// reconfigure, and which of them lead or follow.
+//
+// It owns the last planned image and the node's effective configuration. It is pure and must never touch a replica or a
+// file: package replicaset executes its plans, and so does the simulator.
+package reconcile
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/storaged/internal/partition"
+)
+
+// Machine turns a sequence of images into a sequence of plans. It is not safe for concurrent use.
+type Machine struct {
+	self   int32
+	config *configdef.Node
+	image  *metadata.Image
+	// hosted counts this node's replicas of each topic in image.
+	hosted map[uuid.UUID]int
+}
+
+// New returns the machine of a node that has no replicas yet.
+func New(self int32, static *configdef.Node) *Machine {
+	return &Machine{self: self, config: static, hosted: map[uuid.UUID]int{}}
+}
+
+// Plan takes a node from one image to the next. Its steps must be executed in field order; Remove precedes Open because
+// a new topic may reuse the name of a deleted one. Lists are sorted, so that a simulation is repeatable.
+type Plan struct {
+	// NodeConfig is the node's new configuration, or nil if it has not changed.
+	NodeConfig *configdef.Node
+	// Remove lists the replicas to close and delete.
+	Remove []kafka.TopicIDPartition
+	// Configure has the new configs of the remaining replicas, by topic id.
+	Configure map[uuid.UUID]*configdef.Topic
+	// Open lists the replicas to load from disk or create.
+	Open []NewReplica
+	// Roles lists the replicas whose leader, ISR or assignment has changed, including those in Open.
+	Roles []Role
+	// Brokers lists the nodes that were fenced, unfenced, restarted or unregistered. See Affects.
+	Brokers []int32
+	// First marks the node's first plan: replicas on disk that it does not open are strays.
+	First bool
+	// InvalidConfigs describes topic config values that were ignored because they cannot be parsed.
+	InvalidConfigs error
+}
+
+// Role is the state that the controller has assigned to one replica.
+type Role struct {
+	Key       kafka.TopicIDPartition
+	Partition *metadata.Partition
+	// Dir is the log directory that the controller has on record, or uuid.UnassignedDir.
+	Dir uuid.UUID
+}
+
+// NewReplica is a replica that is not open yet.
+type NewReplica struct {
+	Role
+	Name   kafka.TopicPartition
+	Config *configdef.Topic
+}
+
+// Affects reports whether the leader of a partition with these replicas must re-evaluate its ISR.
+func (p *Plan) Affects(replicas []int32) bool {
+	return slices.ContainsFunc(p.Brokers, func(id int32) bool { return slices.Contains(replicas, id) })
+}
+
+// Next returns the plan that leads to image, or nil if there is nothing to do yet. delta is optional; it saves a diff
+// when it starts at the previously planned image. brokerEpoch is -1 while the node is not registered.
+func (m *Machine) Next(image *metadata.Image, delta *metadata.Delta, brokerEpoch int64) *Plan {
+	if image == m.image {
+		return nil
+	}
+	plan := &Plan{First: m.image == nil}
+	if plan.First {
+		// An image from before this registration describes the previous incarnation. It may name this node the leader of
+		// records that a crash has lost. A broker epoch is the offset of its registration.
+		if brokerEpoch < 0 || image.Offset() < brokerEpoch {
+			return nil
+		}
+		m.image = metadata.Empty(image.ClusterID())
+	}
+	if delta == nil || delta.Base() != m.image {
+		delta = metadata.Diff(m.image, image)
+	}
+	m.image = image
+	m.planConfigs(plan, delta)
+	for topic := range delta.Topics() {
+		m.planTopic(plan, topic)
+	}
+	for b := range delta.Brokers() {
+		plan.Brokers = append(plan.Brokers, cmp.Or(b.New, b.Old).ID)
+	}
+	slices.SortFunc(plan.Remove, compare)
+	slices.SortFunc(plan.Open, func(a, b NewReplica) int { return compare(a.Key, b.Key) })
+	slices.SortFunc(plan.Roles, func(a, b Role) int { return compare(a.Key, b.Key) })
+	return plan
+}
+
+func compare(a, b kafka.TopicIDPartition) int {
+	return cmp.Or(bytes.Compare(a.TopicID[:], b.TopicID[:]), cmp.Compare(a.Partition, b.Partition))
+}
+
+func (m *Machine) planConfigs(plan *Plan, delta *metadata.Delta) {
+	self := strconv.Itoa(int(m.self))
+	var changed []*metadata.Topic
+	for res := range delta.Configs() {
+		switch {
+		case res.Type == metadata.ResourceBroker && (res.Name == "" || res.Name == self):
+			m.config = m.config.WithDynamic(m.image.Config(metadata.ResourceBroker, ""), m.image.Config(metadata.ResourceBroker, self))
+			plan.NodeConfig = m.config
+		case res.Type == metadata.ResourceTopic:
+			changed = append(changed, m.image.TopicByName(res.Name))
+		}
+	}
+	if plan.NodeConfig != nil {
+		// Broker configs are the defaults of every topic.
+		changed = changed[:0]
+		for id := range m.hosted {
+			changed = append(changed, m.image.Topic(id))
+		}
+	}
+	plan.Configure = map[uuid.UUID]*configdef.Topic{}
+	for _, topic := range changed {
+		if topic != nil && m.hosted[topic.ID] > 0 {
+			plan.Configure[topic.ID] = m.topicConfig(plan, topic.Name)
+		}
+	}
+}
+
+func (m *Machine) topicConfig(plan *Plan, topic string) *configdef.Topic {
+	config, err := m.config.Topic(m.image.Config(metadata.ResourceTopic, topic))
+	if err != nil {
+		plan.InvalidConfigs = errors.Join(plan.InvalidConfigs, fmt.Errorf("topic %s: %w", topic, err))
+	}
+	return &config
+}
+
+func (m *Machine) planTopic(plan *Plan, topic metadata.TopicChange) {
+	var config *configdef.Topic
+	id := topic.ID()
+	for p := range topic.Partitions() {
+		key := kafka.TopicIDPartition{TopicID: id, Partition: p.Partition}
+		if !m.hosts(p.New) {
+			if m.hosts(p.Old) {
+				plan.Remove = append(plan.Remove, key)
+				m.hosted[id]--
+			}
+			continue
+		}
+		role := Role{Key: key, Partition: p.New, Dir: AssignedDir(p.New, m.self)}
+		plan.Roles = append(plan.Roles, role)
+		if m.hosts(p.Old) {
+			continue
+		}
+		if config == nil {
+			config = m.topicConfig(plan, topic.New.Name)
+		}
+		plan.Open = append(plan.Open, NewReplica{role, kafka.TopicPartition{Topic: topic.New.Name, Partition: p.Partition}, config})
+		m.hosted[id]++
+	}
+	if m.hosted[id] == 0 {
+		delete(m.hosted, id)
+	}
+}
+
+func (m *Machine) hosts(p *metadata.Partition) bool {
+	return p != nil && slices.Contains(p.Replicas, m.self)
+}
+
+// AssignedDir returns the log directory that the controller has on record for a node's replica, or uuid.UnassignedDir.
+func AssignedDir(p *metadata.Partition, node int32) uuid.UUID {
+	i := slices.Index(p.Replicas, node)
+	if i < 0 || i >= len(p.Directories) || p.Directories[i] == uuid.MigratingDir {
+		return uuid.UnassignedDir
+	}
+	return p.Directories[i]
+}
+
+// BrokerState returns what a partition leader needs to know about a node, or false if the node is not registered.
+func BrokerState(image *metadata.Image, id int32) (partition.BrokerState, bool) {
+	b := image.Broker(id)
+	if b == nil {
+		return partition.BrokerState{}, false
+	}
+	return partition.BrokerState{Epoch: b.Epoch, Fenced: b.Fenced, ShuttingDown: b.InControlledShutdown}, true
+}

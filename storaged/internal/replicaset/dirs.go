@@ -1,0 +1,123 @@
+package replicaset
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/storaged/internal/log"
+	"chancery.example/chancery.git/storaged/internal/logdir"
+	"chancery.example/chancery.git/storaged/internal/mover"
+	"chancery.example/chancery.git/storaged/internal/replica"
+)
+
+// Dirs returns the log directories, including offline ones. It must not precede Start.
+func (s *Set) Dirs() []*logdir.Dir { return s.dirs.All() }
+
+// Moves returns the moves between log directories. It must not precede Start.
+func (s *Set) Moves() *mover.Set { return s.moves }
+
+// Cordoned returns the log directories that take no new replicas (cordoned.log.dirs).
+func (s *Set) Cordoned() []uuid.UUID {
+	paths := s.config.Load().List("cordoned.log.dirs")
+	var out []uuid.UUID
+	for _, d := range s.dirs.All() {
+		if slices.Contains(paths, "*") || slices.ContainsFunc(paths, func(p string) bool { return sameDir(p, d.Path()) }) {
+			out = append(out, d.ID())
+		}
+	}
+	return out
+}
+
+func sameDir(configured, path string) bool {
+	return strings.TrimSuffix(configured, "/") == path
+}
+
+func newMoves(s *Set) *mover.Set {
+	threads := s.o.Static.Int("num.replica.alter.log.dirs.threads")
+	if s.o.Static.IsNull("num.replica.alter.log.dirs.threads") {
+		threads = len(s.dirs.All())
+	}
+	return mover.New(mover.Config{
+		Open:      s.openMoved,
+		Assign:    s.link.AssignDir,
+		Quota:     s.quotas.moves,
+		Threads:   threads,
+		DirFailed: s.LogFailed,
+		Moved:     func(_ *replica.Replica, from, to *logdir.Dir) { s.dirs.Moved(from, to) },
+		FS:        s.o.FS,
+		Logger:    s.o.Logger,
+	})
+}
+
+// openMoved opens the log of a copy, or of a replica that has just moved.
+func (s *Set) openMoved(r *replica.Replica, dir *logdir.Dir, name string, as mover.OpenAs) (*log.Log, error) {
+	o := s.logOptions(r.Key(), r.Topic(), dir, r.Log().Config())
+	o.DirName, o.LogStartOffset, o.CleanShutdown = name, as.LogStart, as.Clean
+	if as.InService {
+		o.Rolled = func() { s.flushes.Add(r, struct{}{}) }
+	}
+	return s.o.OpenLog(o)
+}
+
+// resumeMove goes on with a move that a stop has interrupted.
+func (s *Set) resumeMove(r *replica.Replica, topicID uuid.UUID) {
+	dir, name, ok := s.dirs.Future(kafka.TopicPartition{Topic: r.Topic(), Partition: r.Key().Partition}, topicID)
+	if !ok {
+		return
+	}
+	if dir == r.Dir() {
+		if err := s.o.FS.RemoveAll(filepath.Join(dir.Path(), name)); err != nil {
+			s.LogFailed(dir, err)
+		}
+		return
+	}
+	if err := s.moves.Begin(r, dir, name); err != nil {
+		s.o.Logger.Error("cannot go on with the move of a replica", "partition", r.String(), "error", err)
+	}
+}
+
+// MoveReplica begins a replica's move to a directory; to the one that it is in, it ends a move elsewhere.
+func (s *Set) MoveReplica(topic string, partition int32, path string) error {
+	if _, ok := log.FutureDirName(topic, partition); !ok {
+		return errcode.InvalidTopicException.Errorf("The topic name is too long.")
+	}
+	dir, ok := s.dirs.ByPath(path)
+	switch {
+	case !ok:
+		return errcode.LogDirNotFound.Errorf("Log dir %s is not found in the config.", path)
+	case dir.Err() != nil:
+		return errcode.KafkaStorageError.Errorf("Log directory %s is offline", path)
+	case slices.Contains(s.Cordoned(), dir.ID()):
+		return errcode.InvalidReplicaAssignment.Errorf("Log directory %s is cordoned", path)
+	}
+	image := s.Applied()
+	var r *replica.Replica
+	known := image.TopicByName(topic)
+	if known != nil {
+		r = s.Lookup(kafka.TopicIDPartition{TopicID: known.ID, Partition: partition})
+	}
+	if r == nil {
+		s.dirs.Prefer(kafka.TopicPartition{Topic: topic, Partition: partition}, dir)
+		if known == nil || image.Partition(known.ID, partition) == nil {
+			return errcode.UnknownTopicOrPartition.Err()
+		}
+		// Kafka keeps this code for this request, where others would get NotLeaderOrFollower.
+		return errcode.ReplicaNotAvailable.Err()
+	}
+	if r.Log() == nil || r.View().Failed {
+		return errcode.KafkaStorageError.Errorf("Partition %s is offline", r)
+	}
+	if dir == r.Dir() {
+		s.moves.Cancel(r.Key())
+		return nil
+	}
+	if len(s.dirs.Online()) < len(s.dirs.All()) {
+		// The directory that does not work may hold a copy of the same replica.
+		return errcode.KafkaStorageError.Errorf("a log directory is offline: replicas do not move until it is back")
+	}
+	return s.moves.Begin(r, dir, "")
+}

@@ -1,0 +1,186 @@
+package replicaset
+
+import (
+	"slices"
+	"sync"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/storaged/internal/log"
+	"chancery.example/chancery.git/storaged/internal/logdir"
+	"chancery.example/chancery.git/storaged/internal/reconcile"
+	"chancery.example/chancery.git/storaged/internal/replica"
+)
+
+// execute carries out a plan. It returns false if Stop interrupted it.
+func (s *Set) execute(plan *reconcile.Plan) bool {
+	if plan.InvalidConfigs != nil {
+		s.o.Logger.Warn("ignoring invalid topic configs", "error", plan.InvalidConfigs)
+	}
+	if plan.NodeConfig != nil {
+		s.reconfigure(plan.NodeConfig)
+	}
+	s.remove(plan.Remove)
+	if len(plan.Configure) > 0 {
+		for _, r := range s.All() {
+			if config := plan.Configure[r.Key().TopicID]; config != nil {
+				r.Configure(config)
+			}
+		}
+	}
+	s.open(plan.Open)
+	if !s.Running() {
+		return false
+	}
+	s.checkpoints.enabled.Store(true)
+	s.assignRoles(plan.Roles)
+	if len(plan.Brokers) > 0 {
+		for _, r := range s.All() {
+			if v := r.View(); v.Leads() && plan.Affects(v.Replicas) {
+				r.BrokersChanged()
+			}
+		}
+	}
+	if plan.First {
+		s.dirs.Strays()
+	}
+	return true
+}
+
+// reconfigure takes new settings of the node itself.
+func (s *Set) reconfigure(config *configdef.Node) {
+	before := s.config.Load()
+	s.config.Store(config)
+	s.quotas.configure(config)
+	s.fetchers.Reconfigure(config.Int("num.replica.fetchers"))
+	s.reconfigureCleaner(before, config)
+	for _, path := range config.List("cordoned.log.dirs") {
+		known := func(d *logdir.Dir) bool { return sameDir(path, d.Path()) }
+		if path != "*" && !slices.ContainsFunc(s.dirs.All(), known) {
+			s.o.Logger.Warn("cordoned.log.dirs names what is not among log.dirs", "dir", path)
+		}
+	}
+}
+
+func (s *Set) remove(keys []kafka.TopicIDPartition) {
+	if len(keys) == 0 {
+		return
+	}
+	gone := make([]*replica.Replica, len(keys))
+	s.mu.Lock()
+	for i, k := range keys {
+		gone[i] = s.replicas[k]
+		delete(s.replicas, k)
+	}
+	s.mu.Unlock()
+	inParallel(waitingForDisks(), gone, func(r *replica.Replica) {
+		s.fetchers.Stop(r.Key())
+		s.moves.Cancel(r.Key())
+		if err := r.Close(true); err != nil {
+			s.LogFailed(r.Dir(), err)
+		}
+		if d := r.Dir(); d != nil {
+			s.dirs.Removed(d)
+		}
+	})
+	s.o.Logger.Info("replicas removed", "count", len(gone))
+}
+
+// placedReplica is a replica to open and its location, which has no directory if the replica is offline.
+type placedReplica struct {
+	reconcile.NewReplica
+	at logdir.Placement
+}
+
+func (s *Set) open(replicas []reconcile.NewReplica) {
+	if len(replicas) == 0 {
+		return
+	}
+	cordoned := s.Cordoned()
+	var fresh []placedReplica
+	onDisk := map[*logdir.Dir][]placedReplica{}
+	for _, r := range replicas {
+		at, err := s.dirs.Place(r.Name, r.Key.TopicID, r.Dir, cordoned)
+		if err != nil {
+			s.o.Logger.Error("replica is offline", "topic", r.Name.Topic, "partition", r.Name.Partition, "error", err)
+		}
+		if err != nil || at.New {
+			fresh = append(fresh, placedReplica{r, at})
+		} else {
+			onDisk[at.Dir] = append(onDisk[at.Dir], placedReplica{r, at})
+		}
+	}
+	open := func(p placedReplica) {
+		if !s.Running() {
+			return // A shutdown does not wait for the recovery of every log.
+		}
+		r := s.openReplica(p)
+		s.mu.Lock()
+		s.replicas[p.Key] = r
+		s.mu.Unlock()
+		if r.Log() != nil {
+			s.resumeMove(r, p.Key.TopicID)
+		}
+	}
+	inParallel(waitingForDisks(), fresh, open)
+	perDir(s, onDisk, open)
+	if s.Running() {
+		s.o.Logger.Info("replicas opened", "count", len(replicas))
+	}
+}
+
+// openReplica loads or creates a replica's log. If the log directory has failed, the replica exists but is offline.
+func (s *Set) openReplica(p placedReplica) *replica.Replica {
+	dir := p.at.Dir
+	options := replica.Options{Key: p.Key, Topic: p.Name.Topic, Config: p.Config, Shards: internaltopic.ShardKindOf(p.Name.Topic), Dir: dir}
+	if dir == nil {
+		return replica.New(s.env, options)
+	}
+	o := s.logOptions(p.Key, p.Name.Topic, dir, p.Config)
+	o.CleanShutdown = dir.Clean()
+	var highWatermark int64
+	if !p.at.New { // Otherwise the checkpoints describe an earlier replica of the same name.
+		highWatermark, o.RecoveryPoint, o.LogStartOffset = dir.Checkpointed(p.Name)
+		o.CleanedTo = dir.CleanedTo(p.Name)
+	}
+	// A log rolls only when its replica writes to it, so r is set by then.
+	var r *replica.Replica
+	o.Rolled = func() { s.flushes.Add(r, struct{}{}) }
+	opened, err := s.o.OpenLog(o)
+	if err != nil {
+		s.LogFailed(dir, err)
+		return replica.New(s.env, options)
+	}
+	options.Log, options.HighWatermark = opened, highWatermark
+	r = replica.New(s.env, options)
+	return r
+}
+
+// logOptions are what all logs of a node are opened with.
+func (s *Set) logOptions(k kafka.TopicIDPartition, topic string, dir *logdir.Dir, config *configdef.Topic) log.Options {
+	return log.Options{
+		Dir: dir.Path(), Topic: topic, Partition: k.Partition, TopicID: k.TopicID, Config: config,
+		ProducerIDExpiration: s.config.Load().Duration("producer.id.expiration.ms"),
+		Codecs:               s.env.Codecs, Pools: &s.pools, OpenFiles: s.openFiles, Logger: s.o.Logger,
+		RecoveryPointFell: func() { s.write(&s.checkpoints.recoveryPoints) },
+	}
+}
+
+// assignRoles returns when every replica has taken its role.
+func (s *Set) assignRoles(roles []reconcile.Role) {
+	var done sync.WaitGroup
+	for _, role := range roles {
+		r := s.Lookup(role.Key)
+		done.Add(1)
+		r.Apply(s.o.ID, role.Partition, done.Done)
+		// A running move reports the directory itself, and the two reports would overwrite each other.
+		if d := r.Dir(); d != nil && d.Err() == nil && d.ID() != role.Dir && s.moves.To(role.Key) == nil {
+			s.link.AssignDir(role.Key, d.ID(), nil)
+		}
+	}
+	done.Wait()
+	if len(roles) > 0 {
+		s.o.Logger.Info("replica roles applied", "changed", len(roles), "metadata_offset", s.Newest().Offset())
+	}
+}

@@ -1,0 +1,255 @@
+// Package replicaset hosts the replicas of a storage node. It executes the plans of package reconcile and runs the
+// background work around replicas: replication, flushes, checkpoints, retention, compaction and moves between disks.
+//
+// It owns which replicas exist and where. It must never answer a request (package node) or make a replica's decisions.
+//
+// # Two images
+//
+// An image is the newest as soon as the metadata follower delivers it, and the applied one once every replica has taken
+// its role. Fencing uses the newest image. Rejections such as "not the leader" use the applied one.
+package replicaset
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/clients/transactionclient"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/storaged/internal/batcher"
+	"chancery.example/chancery.git/storaged/internal/cleaner"
+	"chancery.example/chancery.git/storaged/internal/controllerlink"
+	"chancery.example/chancery.git/storaged/internal/fetcher"
+	"chancery.example/chancery.git/storaged/internal/log"
+	"chancery.example/chancery.git/storaged/internal/logdir"
+	"chancery.example/chancery.git/storaged/internal/mover"
+	"chancery.example/chancery.git/storaged/internal/partition"
+	"chancery.example/chancery.git/storaged/internal/reconcile"
+	"chancery.example/chancery.git/storaged/internal/replica"
+)
+
+// Options configures a Set.
+type Options struct {
+	ID     int32
+	Static *configdef.Node
+	// Epoch returns the node's broker epoch, or -1 while it is not registered.
+	Epoch      func() int64
+	Nodes      func(id int32) (storage.Node, error)
+	Controller controllerlink.Controller
+	// FS holds the logs; nil means the operating system's file system.
+	FS vfs.FS
+	// Coordinators verify transactions. If nil, appends that need verification are rejected.
+	Coordinators transactionclient.Coordinators
+	// OpenLog opens a replica's log; nil means log.Open.
+	OpenLog func(log.Options) (*log.Log, error)
+	// DirectoryFailed is called when a log directory goes offline, and Fatal when the node cannot continue.
+	DirectoryFailed func()
+	Fatal           func(error)
+	Logger          *slog.Logger
+}
+
+// Set is the replicas of one node. It is safe for concurrent use.
+type Set struct {
+	o      Options
+	env    *replica.Env
+	config atomic.Pointer[configdef.Node]
+	images images
+	// dirs is set by Start, before started.
+	dirs     *logdir.Set
+	started  atomic.Bool
+	stopping chan struct{}
+
+	mu       sync.RWMutex
+	replicas map[kafka.TopicIDPartition]*replica.Replica
+
+	contacts  contacts
+	pools     log.Pools
+	openFiles *log.OpenFiles
+	background
+}
+
+// background is the work that runs alongside the replicas.
+type background struct {
+	link        *controllerlink.Link
+	verifier    *transactionclient.Client
+	fetchers    *fetcher.Set
+	moves       *mover.Set
+	cleaner     *cleaner.Cleaner
+	flushes     *batcher.Batcher[*replica.Replica, struct{}]
+	quotas      quotas
+	checkpoints checkpoints
+	tasks       []task
+	running     sync.WaitGroup
+}
+
+// idleWorkers is how many goroutines are kept for the next replica that has work.
+const idleWorkers = 32
+
+// New returns an empty set. It touches no file before Start.
+func New(o Options) *Set {
+	if o.OpenLog == nil {
+		o.OpenLog = log.Open
+	}
+	if o.FS == nil {
+		o.FS = vfs.OS{}
+	}
+	if o.Coordinators == nil {
+		o.Coordinators = noCoordinators{}
+	}
+	s := &Set{o: o, replicas: map[kafka.TopicIDPartition]*replica.Replica{}, stopping: make(chan struct{})}
+	s.openFiles = log.NewOpenFiles(max(16, vfs.MaxOpenFiles()/4))
+	s.images.init(reconcile.New(o.ID, o.Static))
+	s.checkpoints.init()
+	s.config.Store(o.Static)
+	s.quotas = newQuotas(o.Static)
+	s.verifier = transactionclient.New(transactionclient.Config{
+		Image:           func() metadata.Reader { return s.Newest() },
+		Coordinators:    o.Coordinators,
+		Timeout:         o.Static.Duration("request.timeout.ms"),
+		RetryBackoff:    o.Static.Duration("add.partitions.to.txn.retry.backoff.ms"),
+		RetryBackoffMax: o.Static.Duration("add.partitions.to.txn.retry.backoff.max.ms"),
+		Logger:          o.Logger,
+	})
+	s.env = &replica.Env{
+		Transactions: replica.Transactions{
+			Ask:    s.verifier.Ask,
+			Verify: func() bool { return s.config.Load().Bool("transaction.partition.verification.enable") },
+		},
+		Host: s,
+		Machine: partition.Config{
+			Self:              o.ID,
+			ReplicaLagTimeMax: o.Static.Duration("replica.lag.time.max.ms"),
+			Broker:            func(id int32) (partition.BrokerState, bool) { return reconcile.BrokerState(s.Newest(), id) },
+			LastContact:       s.contacts.last,
+			SelfEpoch:         o.Epoch,
+		},
+		Codecs:      recordbatch.NewCodecs(),
+		LeaderQuota: s.quotas.leader,
+		HeaderOnly:  o.Static.String("record.validation") == "header",
+		Image:       func() metadata.Reader { return s.Newest() },
+		Metrics:     &replica.Metrics{},
+		Logger:      o.Logger,
+		Workers:     replica.NewWorkers(idleWorkers),
+	}
+	s.fetchers = fetcher.New(fetcher.Config{
+		Self:         o.ID,
+		Epoch:        o.Epoch,
+		Nodes:        o.Nodes,
+		BehindRemote: func() bool { return s.config.Load().Bool("follower.fetch.last.tiered.offset.enable") },
+		// A follower's role comes out of the newest image, so that is what its leader has to know.
+		MetadataOffset:    func() int64 { return s.Newest().Offset() },
+		Fetchers:          o.Static.Int("num.replica.fetchers"),
+		MaxWait:           o.Static.Duration("replica.fetch.wait.max.ms"),
+		MinBytes:          o.Static.Int("replica.fetch.min.bytes"),
+		ResponseMaxBytes:  o.Static.Int("replica.fetch.response.max.bytes"),
+		PartitionMaxBytes: o.Static.Int("replica.fetch.max.bytes"),
+		Backoff:           o.Static.Duration("replica.fetch.backoff.ms"),
+		Timeout:           o.Static.Duration("replica.socket.timeout.ms"),
+		Quota:             s.quotas.follower,
+		Metrics:           s.env.Metrics,
+		Logger:            o.Logger,
+	})
+	s.link = controllerlink.New(controllerlink.Config{
+		NodeID: o.ID, Epoch: o.Epoch, Controller: o.Controller, Logger: o.Logger,
+		Hosts: func(k kafka.TopicIDPartition) bool { return s.Lookup(k) != nil },
+	})
+	s.flushes = batcher.New(flushRolled)
+	s.cleaner = newCleaner(s)
+	s.scheduleMaintenance()
+	return s
+}
+
+// noCoordinators cannot be asked.
+type noCoordinators struct{}
+
+// Handle is part of transactionclient.Coordinators.
+func (noCoordinators) Handle(context.Context, metadata.ShardKind, int32, *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
+	return nil, errcode.CoordinatorNotAvailable.Errorf("this node knows no coordinators")
+}
+
+// Start takes over the log directories and starts the background work. It must precede Publish.
+func (s *Set) Start(dirs *logdir.Set) {
+	s.dirs = dirs
+	s.moves = newMoves(s)
+	for _, t := range s.tasks {
+		s.running.Go(func() { t.repeat(s.stopping) })
+	}
+	if s.o.Static.Bool("log.cleaner.enable") {
+		s.cleaner.Start(cleanerConfig(s.Config()))
+	}
+	s.started.Store(true)
+}
+
+// Stop stops the background work, fails waiting requests, closes the logs and writes the checkpoints.
+func (s *Set) Stop() {
+	close(s.stopping)
+	s.images.applying.Lock()
+	defer s.images.applying.Unlock()
+	s.running.Wait()
+	s.cleaner.Stop()
+	s.fetchers.Close()
+	s.moves.Close()
+	s.link.Close()
+	s.verifier.Close()
+	s.flushes.Close()
+	// High watermarks go first: they are what a crash during shutdown would miss most.
+	s.write(&s.checkpoints.highWatermarks)
+	byDir := map[*logdir.Dir][]*replica.Replica{}
+	for _, r := range s.All() {
+		byDir[r.Dir()] = append(byDir[r.Dir()], r)
+	}
+	perDir(s, byDir, func(r *replica.Replica) {
+		if err := r.Close(false); err != nil {
+			s.LogFailed(r.Dir(), err)
+		}
+	})
+	s.write(&s.checkpoints.recoveryPoints)
+	s.write(&s.checkpoints.logStarts)
+	s.write(&s.checkpoints.cleanerOffsets)
+	s.env.Workers.Close()
+}
+
+// Running reports whether Start has been called and Stop has not.
+func (s *Set) Running() bool {
+	select {
+	case <-s.stopping:
+		return false
+	default:
+		return s.started.Load()
+	}
+}
+
+// Stopping is closed when Stop begins.
+func (s *Set) Stopping() <-chan struct{} { return s.stopping }
+
+// Config returns the node's current configuration, including dynamic broker configs.
+func (s *Set) Config() *configdef.Node { return s.config.Load() }
+
+// Env returns what the replicas share: metrics, codecs and the leader quota.
+func (s *Set) Env() *replica.Env { return s.env }
+
+// All returns the replicas in no particular order.
+func (s *Set) All() []*replica.Replica {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	out := make([]*replica.Replica, 0, len(s.replicas))
+	for _, r := range s.replicas {
+		out = append(out, r)
+	}
+	return out
+}
+
+// Lookup returns the replica of a partition, or nil.
+func (s *Set) Lookup(k kafka.TopicIDPartition) *replica.Replica {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.replicas[k]
+}

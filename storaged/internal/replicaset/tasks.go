@@ -1,0 +1,123 @@
+package replicaset
+
+import (
+	"context"
+	"time"
+
+	"chancery.example/chancery.git/storaged/internal/replica"
+)
+
+// waitingInterval is how often records that wait for followers are looked at, as often as a follower of Kafka's fetches
+// (replica.fetch.wait.max.ms).
+const waitingInterval = 500 * time.Millisecond
+
+// task is periodic work.
+type task struct {
+	interval time.Duration
+	run      func()
+}
+
+// Schedule runs a function periodically from Start to Stop, or never if the interval is not positive. It must precede Start.
+func (s *Set) Schedule(interval time.Duration, run func()) {
+	if interval > 0 {
+		s.tasks = append(s.tasks, task{interval, run})
+	}
+}
+
+func (t task) repeat(stop <-chan struct{}) {
+	ticker := time.NewTicker(t.interval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			t.run()
+		case <-stop:
+			return
+		}
+	}
+}
+
+func (s *Set) scheduleMaintenance() {
+	every := func(setting string, run func()) { s.Schedule(s.o.Static.Duration(setting), run) }
+	// As in Kafka, a lagging follower leaves the ISR after at most 1.5 times the lag limit.
+	s.Schedule(max(time.Millisecond, s.o.Static.Duration("replica.lag.time.max.ms")/2), s.checkISR)
+	s.Schedule(waitingInterval, s.checkWaiting)
+	every("replica.high.watermark.checkpoint.interval.ms", func() { s.write(&s.checkpoints.highWatermarks) })
+	every("log.flush.offset.checkpoint.interval.ms", func() { s.write(&s.checkpoints.recoveryPoints) })
+	every("log.flush.offset.checkpoint.interval.ms", func() { s.write(&s.checkpoints.cleanerOffsets) })
+	every("log.flush.start.offset.checkpoint.interval.ms", func() { s.write(&s.checkpoints.logStarts) })
+	every("log.retention.check.interval.ms", s.retain)
+	every("producer.id.expiration.check.interval.ms", s.expireProducers)
+	every("remote.log.manager.task.interval.ms", s.retainTiered)
+	every("log.flush.scheduler.interval.ms", s.flushDue)
+}
+
+// flushRolled syncs logs that have rolled a segment, while appends continue in the next one.
+func flushRolled(ctx context.Context, batch map[*replica.Replica]struct{}) error {
+	for r := range batch {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		r.Flush()
+	}
+	return nil
+}
+
+// checkISR looks for followers that lag, or that could be back in the ISR.
+func (s *Set) checkISR() {
+	for _, r := range s.All() {
+		if v := r.View(); v.Leads() && (len(v.ISR) > 1 || v.UnderReplicated) {
+			r.Tick()
+		}
+	}
+}
+
+// checkWaiting looks at what waits for followers: with time alone, one of them may have stopped to count.
+func (s *Set) checkWaiting() {
+	for _, r := range s.All() {
+		if v := r.View(); v.Leads() && v.HighWatermark < v.LogEnd {
+			r.Tick()
+		}
+	}
+}
+
+// retain deletes what has been kept long enough.
+func (s *Set) retain() {
+	now := time.Now()
+	for _, r := range s.All() {
+		select {
+		case <-s.stopping:
+			return
+		default:
+		}
+		r.Retain(now)
+	}
+}
+
+// retainTiered is retain for tiered logs alone, whose local part may be meant to be short.
+func (s *Set) retainTiered() {
+	now := time.Now()
+	for _, r := range s.All() {
+		if r.Tiered() {
+			r.Retain(now)
+		}
+	}
+}
+
+// expireProducers forgets producers that have not written for producer.id.expiration.ms.
+func (s *Set) expireProducers() {
+	now, after := time.Now(), s.config.Load().Duration("producer.id.expiration.ms")
+	for _, r := range s.All() {
+		if l := r.Log(); l != nil {
+			l.ExpireProducers(now, after)
+		}
+	}
+}
+
+// flushDue makes logs durable that have not been flushed for flush.ms.
+func (s *Set) flushDue() {
+	now := time.Now()
+	for _, r := range s.All() {
+		r.FlushDue(now)
+	}
+}
