@@ -3,6 +3,7 @@ package coordinatord
 import (
 	"context"
 	"strconv"
+	"strings"
 
 	"chancery.example/chancery.git/coordinatord/internal/group"
 	"chancery.example/chancery.git/coordinatord/internal/handler"
@@ -25,7 +26,7 @@ const (
 // maxBatchBytes is the largest batch that an internal topic takes.
 func maxBatchBytes(image *metadata.Image, topic string) int {
 	configured := image.Config(metadata.ResourceTopic, topic)["max.message.bytes"]
-	if n, err := strconv.Atoi(configured); err == nil && n > 0 {
+	if n, err := strconv.Atoi(strings.TrimSpace(configured)); err == nil && n > 0 {
 		return n
 	}
 	return defaultMaxBatchBytes

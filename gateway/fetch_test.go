@@ -215,3 +215,15 @@ func TestPreferredReadReplicas(t *testing.T) {
 		t.Errorf("at the follower: %+v", p)
 	}
 }
+
+func TestAFetchWaitsAtThePreferredReplica(t *testing.T) {
+	c := fake.NewCluster(1, 2)
+	c.AddTopic("a", 2)
+	c.Lead("a", 0, 1)
+	c.Node(1).Preferred = 2
+	k := dial(t, serve(t, c, nil))
+	req := fetch(12, "a", from(0, 0))
+	req.Rack, req.MaxWaitMillis = "r2", 60000
+	k.send(req)
+	k.silent()
+}

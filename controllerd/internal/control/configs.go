@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
@@ -156,7 +157,7 @@ func (m *Manager) checkResource(r resourceName) (configdef.Resource, error) {
 		if r.name == "" {
 			return 0, errcode.InvalidRequest.Errorf("Default topic resources are not allowed.")
 		}
-		return configdef.TopicResource, checkTopicName(r.name)
+		return configdef.TopicResource, kafka.CheckTopicName(r.name)
 	case metadata.ResourceBroker:
 		if r.name == "" {
 			return configdef.BrokerResource, nil

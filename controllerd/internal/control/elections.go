@@ -97,6 +97,9 @@ func (m *Manager) afterUncleanShutdown(node int32) []metarecord.Record {
 func (m *Manager) ElectLeaders(req *kmsg.ElectLeadersRequest) Decision {
 	resp := kmsg.NewPtrElectLeadersResponse()
 	resp.Version = req.Version
+	if req.TimeoutMillis <= 0 {
+		return refuseElections(req, resp, errcode.RequestTimedOut.Errorf("The timeout is %d ms; an election needs a positive one.", req.TimeoutMillis))
+	}
 	if req.ElectionType != electionTypePreferred && req.ElectionType != electionTypeUnclean {
 		return refuseElections(req, resp, errcode.InvalidRequest.Errorf("Unknown election type %d", req.ElectionType))
 	}

@@ -4,36 +4,11 @@ import (
 	"slices"
 	"strings"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-const (
-	maxTopicNameBytes = 249
-	clusterMetadata   = "__cluster_metadata"
-)
-
-// checkTopicName says whether a topic may have a name.
-func checkTopicName(name string) error {
-	var reason string
-	switch {
-	case name == "":
-		reason = "the empty string is not allowed"
-	case name == "." || name == "..":
-		reason = "'" + name + "' is not allowed"
-	case len(name) > maxTopicNameBytes:
-		return errcode.InvalidTopicException.Errorf("Topic name is invalid: the length of '%s' is longer than the max allowed length %d",
-			name, maxTopicNameBytes)
-	case strings.ContainsFunc(name, func(r rune) bool { return !isTopicNameRune(r) }):
-		reason = "'" + name + "' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"
-	default:
-		return nil
-	}
-	return errcode.InvalidTopicException.Errorf("Topic name is invalid: %s", reason)
-}
-
-func isTopicNameRune(r rune) bool {
-	return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '.' || r == '_' || r == '-'
-}
+const clusterMetadata = "__cluster_metadata"
 
 // unified gives what names have in common that collide in metrics, and whether a name can collide at all.
 func unified(name string) (string, bool) {
@@ -62,7 +37,7 @@ func (m *Manager) forgetName(name string) {
 
 // checkNewTopicName says whether a topic can be made with a name.
 func (m *Manager) checkNewTopicName(name string) error {
-	if err := checkTopicName(name); err != nil {
+	if err := kafka.CheckTopicName(name); err != nil {
 		return err
 	}
 	if m.image.TopicByName(name) != nil {

@@ -191,6 +191,9 @@ func (m *Manager) effectiveConfigs(configs map[string]string) []kmsg.CreateTopic
 	for _, e := range entries {
 		c := kmsg.NewCreateTopicsResponseTopicConfig()
 		c.Name, c.Value, c.ReadOnly, c.Source, c.IsSensitive = e.Name, e.Value, e.ReadOnly, int8(e.Source), e.Sensitive
+		if given, ok := configs[e.Name]; ok && !e.Sensitive {
+			c.Value = &given // Kafka echoes the spelling here, and normalizes it only in DescribeConfigs
+		}
 		described = append(described, c)
 	}
 	return described

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
@@ -12,11 +13,7 @@ import (
 // not said which, every live node is asked, and each replica in a directory of that path moves.
 
 func (h *Handlers) alterReplicaLogDirs(ctx context.Context, r *Request, q *kmsg.AlterReplicaLogDirsRequest) (kmsg.Response, error) {
-	type partition struct {
-		topic string
-		id    int32
-	}
-	codes := map[partition]int16{}
+	codes := map[kafka.TopicPartition]int16{}
 	for _, a := range h.askMeant(ctx, r) {
 		own, _ := a.resp.(*kmsg.AlterReplicaLogDirsResponse)
 		if own == nil {
@@ -25,7 +22,7 @@ func (h *Handlers) alterReplicaLogDirs(ctx context.Context, r *Request, q *kmsg.
 		}
 		for _, t := range own.Topics {
 			for _, p := range t.Partitions {
-				at := partition{t.Topic, p.Partition}
+				at := kafka.TopicPartition{Topic: t.Topic, Partition: p.Partition}
 				// Nodes without the replica or the directory say so; what counts is what one that has them says.
 				if code, ok := codes[at]; !ok || moreTelling(p.ErrorCode, code) {
 					codes[at] = p.ErrorCode
@@ -34,7 +31,7 @@ func (h *Handlers) alterReplicaLogDirs(ctx context.Context, r *Request, q *kmsg.
 		}
 	}
 	resp := kmsg.NewPtrAlterReplicaLogDirsResponse()
-	index := map[string]int{}
+	index, answered := map[string]int{}, map[kafka.TopicPartition]bool{}
 	for _, d := range q.Dirs {
 		for _, t := range d.Topics {
 			i, ok := index[t.Topic]
@@ -46,9 +43,14 @@ func (h *Handlers) alterReplicaLogDirs(ctx context.Context, r *Request, q *kmsg.
 				resp.Topics = append(resp.Topics, out)
 			}
 			for _, id := range t.Partitions {
+				at := kafka.TopicPartition{Topic: t.Topic, Partition: id}
+				if answered[at] {
+					continue
+				}
+				answered[at] = true
 				out := kmsg.NewAlterReplicaLogDirsResponseTopicPartition()
 				out.Partition, out.ErrorCode = id, int16(errcode.BrokerNotAvailable)
-				if code, ok := codes[partition{t.Topic, id}]; ok {
+				if code, ok := codes[at]; ok {
 					out.ErrorCode = code
 				}
 				resp.Topics[i].Partitions = append(resp.Topics[i].Partitions, out)

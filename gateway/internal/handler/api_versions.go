@@ -9,6 +9,7 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
 )
@@ -27,7 +28,7 @@ func (h *Handlers) apiVersions(_ context.Context, r *Request) (*wire.Message, er
 	}
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.SetVersion(r.Version)
-	if err := req.ReadFrom(r.Body); err != nil {
+	if err := api.Parse(req, r.Body); err != nil {
 		return nil, wire.ErrMalformed
 	}
 	return h.encode(r, h.apiVersionsFor(r, req)), nil

@@ -21,7 +21,7 @@ func on[Q any, PQ request[Q]](f func(*Handlers, context.Context, *Request, PQ) (
 	return func(h *Handlers, ctx context.Context, r *Request) (*wire.Message, error) {
 		q := PQ(new(Q))
 		q.SetVersion(r.Version)
-		if err := q.ReadFrom(r.Body); err != nil {
+		if err := api.Parse(q, r.Body); err != nil {
 			return nil, wire.ErrMalformed
 		}
 		resp, err := f(h, ctx, r, q)

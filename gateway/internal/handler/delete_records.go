@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -21,19 +22,16 @@ import (
 func (h *Handlers) deleteRecords(ctx context.Context, r *Request, req *kmsg.DeleteRecordsRequest) (kmsg.Response, error) {
 	var calls []leaderCall
 	var offsets []int64
-	type key struct {
-		topic     string
-		partition int32
-	}
-	seen := make(map[key]int)
+	seen := make(map[kafka.TopicPartition]int)
 	img := h.Image()
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
-			if i, twice := seen[key{t.Topic, p.Partition}]; twice {
+			key := kafka.TopicPartition{Topic: t.Topic, Partition: p.Partition}
+			if i, twice := seen[key]; twice {
 				offsets[i] = p.Offset
 				continue
 			}
-			seen[key{t.Topic, p.Partition}] = len(calls)
+			seen[key] = len(calls)
 			call := leaderCall{topic: t.Topic, partition: p.Partition, pending: true}
 			if _, known := partitionOf(img, uuid.Zero, t.Topic, p.Partition); known != nil && internaltopic.Is(t.Topic) {
 				call.answer(errcode.InvalidTopicException)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -67,7 +68,7 @@ func (h *Handlers) entriesOf(img metadata.Reader, r *Request, q *kmsg.DescribeCo
 	layers := h.nodeConfig(img, r).Layers(img.Config(kind, name))
 	switch {
 	case kind == metadata.ResourceTopic:
-		if !validTopicName(name) {
+		if kafka.CheckTopicName(name) != nil {
 			return resourceEntries{}, errcode.InvalidTopicException.Err()
 		}
 		if img.TopicByName(name) == nil {

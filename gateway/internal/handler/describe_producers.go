@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -50,7 +51,7 @@ func (h *Handlers) describeProducers(ctx context.Context, r *Request, q *kmsg.De
 
 // leaderOf is the node that leads a partition by name, or why there is none.
 func leaderOf(img metadata.Reader, topic string, partition int32) (int32, errcode.Code) {
-	if !validTopicName(topic) {
+	if kafka.CheckTopicName(topic) != nil {
 		return 0, errcode.InvalidTopicException
 	}
 	t := img.TopicByName(topic)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -84,7 +85,7 @@ func (p *partitionsPage) add(name string, first int32, onlyExisting bool) bool {
 			return true
 		}
 		out.ErrorCode = int16(errcode.UnknownTopicOrPartition)
-		if !validTopicName(name) {
+		if kafka.CheckTopicName(name) != nil {
 			out.ErrorCode = int16(errcode.InvalidTopicException)
 		}
 		p.resp.Topics = append(p.resp.Topics, out)

@@ -28,8 +28,12 @@ import (
 // fetchRetryWait bounds how long a fetch waits for the new leader of a partition before the client is told to look itself.
 const fetchRetryWait = 500 * time.Millisecond
 
+// replicaStateTag is the tagged field that holds the replica id from version 15 on.
+const replicaStateTag = 1
+
 // fetchRequest is a decoded request.
 type fetchRequest struct {
+	replicaID    int32
 	maxWaitMs    int32
 	minBytes     int32
 	maxBytes     int32
@@ -62,10 +66,10 @@ func fetchesOrder(r *Request) Order {
 func decodeFetch(r *Request) (*fetchRequest, bool) {
 	v := r.Version
 	flexible, ids := v >= 12, v >= 13
-	q := &fetchRequest{sessionEpoch: session.FinalEpoch}
+	q := &fetchRequest{replicaID: storage.ConsumerReplicaID, sessionEpoch: session.FinalEpoch}
 	in := wire.NewReader(r.Body)
 	if v < 15 {
-		in.Int32() // replica id
+		q.replicaID = in.Int32()
 	}
 	q.maxWaitMs, q.minBytes, q.maxBytes, q.isolation = in.Int32(), in.Int32(), in.Int32(), in.Int8()
 	if v >= 7 {
@@ -94,7 +98,15 @@ func decodeFetch(r *Request) (*fetchRequest, bool) {
 		q.rack = string(in.String(flexible))
 	}
 	if flexible {
-		in.SkipTags()
+		in.Tags(func(tag uint32, value []byte) {
+			if tag != replicaStateTag {
+				return
+			}
+			state := wire.NewReader(value)
+			if q.replicaID = state.Int32(); state.Failed() || v < 15 {
+				in.Fail()
+			}
+		})
 	}
 	return q, !in.Failed()
 }
@@ -155,7 +167,11 @@ func (h *Handlers) fetch(ctx context.Context, r *Request) (*wire.Message, error)
 	}
 	f := &fetching{h: h, r: r, q: q, reads: about.Reads, results: make([]storage.FetchPartitionResult, len(about.Reads)),
 		outcomes: make([]session.Outcome, len(about.Reads)), places: make([]place, len(about.Reads))}
+	if len(f.reads) > 0 && q.replicaID < 0 && !validIsolation(q.isolation) {
+		return f.failAll(errcode.UnknownServerError), nil
+	}
 	f.run(ctx)
+	f.failNegativeSizes()
 	answer := about.Finish(h.Now(), f.outcome())
 	return h.fetchResponse(r, f, answer), nil
 }
@@ -205,7 +221,7 @@ func (f *fetching) run(ctx context.Context) {
 		f.route()
 		f.ask(ctx, wait-f.h.Now().Sub(began))
 		left := retryUntil.Sub(f.h.Now())
-		if !f.leadershipLost() || left <= 0 {
+		if !f.worthRetrying() || left <= 0 {
 			return
 		}
 		moved, cancel := context.WithTimeout(ctx, left)
@@ -229,16 +245,22 @@ func (f *fetching) route() {
 		at.node, at.unknown = noNode, false
 		switch {
 		case ids && (topic == nil || read.TopicID.IsZero()):
-			at.unknown = true
-			f.results[i] = failedResult(errcode.UnknownTopicId)
+			code := unknownIDCode(img, read)
+			at.unknown = code != errcode.InconsistentTopicId
+			f.failed = f.failed || !at.unknown
+			f.results[i] = failedResult(code)
 		case partition == nil:
 			at.unknown = true
 			f.results[i] = failedResult(errcode.UnknownTopicOrPartition)
 		default:
-			at.topicID = topic.ID
+			at.topicID, read.KnownAs = topic.ID, topic.Name
+			if code := f.check(i, partition); code != errcode.None {
+				f.refuse(i, code)
+				continue
+			}
 			at.node = f.nodeOf(partition)
 			if at.node == noNode {
-				f.refuse(i)
+				f.refuse(i, errcode.NotLeaderOrFollower)
 				continue
 			}
 			f.addNode(at.node)
@@ -255,11 +277,11 @@ func (f *fetching) addNode(id int32) {
 	f.nodes = append(f.nodes, id)
 }
 
-// refuse tells that nobody leads a partition for now.
-func (f *fetching) refuse(i int) {
+// refuse fails a partition with an error that ends the wait.
+func (f *fetching) refuse(i int, code errcode.Code) {
 	f.failed = true
 	f.places[i].node = noNode
-	f.results[i] = failedResult(errcode.NotLeaderOrFollower)
+	f.results[i] = failedResult(code)
 }
 
 // nodeOf is the leader, or the follower that the client has chosen.
@@ -277,14 +299,16 @@ func (f *fetching) nodeOf(p *metadata.Partition) int32 {
 	return p.Leader
 }
 
-// leadershipLost says whether a partition's leader has changed on the way.
-func (f *fetching) leadershipLost() bool {
+// worthRetrying reports whether a partition's leader is changing and no records of other partitions would be held up.
+func (f *fetching) worthRetrying() bool {
+	lost := false
 	for i := range f.results {
-		if f.results[i].Error == errcode.NotLeaderOrFollower {
-			return true
+		if f.results[i].Records.Len() > 0 {
+			return false
 		}
+		lost = lost || f.results[i].Error == errcode.NotLeaderOrFollower
 	}
-	return false
+	return lost && f.q.replicaID < 0
 }
 
 // release gives back all records.

@@ -18,19 +18,26 @@ func (f *fetching) ask(ctx context.Context, wait time.Duration) {
 	if f.failed || wait < 0 {
 		wait = 0
 	}
-	if len(f.nodes) == 1 {
-		f.askOne(ctx, f.nodes[0], wait, minBytes, maxBytes)
-	} else {
-		f.askSeveral(ctx, wait, minBytes, maxBytes)
+	began := f.h.Now()
+	f.askNodes(ctx, wait, minBytes, maxBytes)
+	if f.redirect() {
+		f.release()
+		f.askNodes(ctx, max(wait-f.h.Now().Sub(began), 0), minBytes, maxBytes)
+		for i := range f.results {
+			f.results[i].PreferredReadReplica = -1
+		}
 	}
-	f.followPreferred(ctx, maxBytes)
 	f.readTier(ctx, maxBytes)
 }
 
-// askOne fetches from one node on this goroutine.
-func (f *fetching) askOne(ctx context.Context, node int32, wait time.Duration, minBytes, maxBytes int32) {
-	res, err := f.fetchFrom(ctx, node, wait, minBytes, maxBytes)
-	f.take(node, res, err)
+// askNodes fetches from all nodes; from a single one without starting a goroutine.
+func (f *fetching) askNodes(ctx context.Context, wait time.Duration, minBytes, maxBytes int32) {
+	if len(f.nodes) > 1 {
+		f.askSeveral(ctx, wait, minBytes, maxBytes)
+		return
+	}
+	res, err := f.fetchFrom(ctx, f.nodes[0], wait, minBytes, maxBytes)
+	f.take(f.nodes[0], res, err)
 }
 
 // fetchFrom sends the partitions of a node to it.
@@ -168,23 +175,20 @@ func (f *fetching) askAll(ctx context.Context, ask func(context.Context, int32) 
 	}
 }
 
-// followPreferred reads from the replicas that leaders have named, for a client that cannot go there by itself.
-func (f *fetching) followPreferred(ctx context.Context, maxBytes int32) {
+// redirect routes partitions to the read replicas that their leaders prefer, for a client that cannot go there itself. It reports
+// whether there were any.
+func (f *fetching) redirect() (redirected bool) {
 	if f.q.rack == "" || f.r.Conn.NodeID != UnknownNode {
-		return
+		return false
 	}
 	f.nodes = f.nodes[:0]
 	for i := range f.results {
-		f.places[i].node = noNode
 		if to := f.results[i].PreferredReadReplica; to >= 0 && f.results[i].Error == errcode.None {
-			f.results[i].Records.Release()
-			f.places[i].node = to
-			f.addNode(to)
+			f.places[i].node, redirected = to, true
+		}
+		if node := f.places[i].node; node != noNode {
+			f.addNode(node)
 		}
 	}
-	for _, node := range f.nodes {
-		// The preferred replica of one rack is one node, or very few: one after the other will do. There is no wait, since
-		// what the leaders have told is due now.
-		f.askOne(ctx, node, 0, 0, maxBytes)
-	}
+	return redirected
 }

@@ -26,6 +26,8 @@ const (
 type leaderCall struct {
 	topic     string
 	partition int32
+	// invalidEpoch marks a current leader epoch below -1, which Kafka treats as older than any.
+	invalidEpoch bool
 	// topicID and leader are where the call went last.
 	topicID uuid.UUID
 	leader  int32
@@ -77,6 +79,8 @@ func routeCalls(img metadata.Reader, calls []leaderCall) map[int32][]int {
 		switch {
 		case partition == nil:
 			c.code = errcode.UnknownTopicOrPartition
+		case c.invalidEpoch:
+			c.code = errcode.FencedLeaderEpoch
 		case partition.Leader < 0:
 			c.code = errcode.NotLeaderOrFollower
 		default:

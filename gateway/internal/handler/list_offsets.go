@@ -9,6 +9,8 @@ import (
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/storage"
 )
@@ -20,6 +22,9 @@ import (
 // without partitions are left out of the answer.
 
 func (h *Handlers) listOffsets(ctx context.Context, r *Request, req *kmsg.ListOffsetsRequest) (kmsg.Response, error) {
+	if !validIsolation(req.IsolationLevel) {
+		return api.ErrorResponse(req, errcode.UnknownServerError.Err()), nil
+	}
 	asked := collectListOffsets(req)
 	timeoutMs := int32(leaderWait.Milliseconds())
 	if req.Version >= 10 && req.TimeoutMillis > 0 {
@@ -118,19 +123,16 @@ type listOffsetsCalls struct {
 
 func collectListOffsets(req *kmsg.ListOffsetsRequest) *listOffsetsCalls {
 	asked := &listOffsetsCalls{}
-	type key struct {
-		topic     string
-		partition int32
-	}
-	seen := make(map[key]int)
+	seen := make(map[kafka.TopicPartition]int)
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
-			if i, twice := seen[key{t.Topic, p.Partition}]; twice {
+			key := kafka.TopicPartition{Topic: t.Topic, Partition: p.Partition}
+			if i, twice := seen[key]; twice {
 				asked.calls[i].answer(errcode.InvalidRequest)
 				continue
 			}
-			seen[key{t.Topic, p.Partition}] = len(asked.calls)
-			call := leaderCall{topic: t.Topic, partition: p.Partition, pending: true}
+			seen[key] = len(asked.calls)
+			call := leaderCall{topic: t.Topic, partition: p.Partition, pending: true, invalidEpoch: p.CurrentLeaderEpoch < -1}
 			if timestampUnsupported(p.Timestamp, req.Version) {
 				call.answer(errcode.UnsupportedVersion)
 			}
@@ -171,6 +173,9 @@ func (asked *listOffsetsCalls) response(version int16) *kmsg.ListOffsetsResponse
 			t := kmsg.NewListOffsetsResponseTopic()
 			t.Topic = call.topic
 			resp.Topics = append(resp.Topics, t)
+		}
+		if call.code == errcode.OffsetNotAvailable && version < 5 {
+			call.code = errcode.LeaderNotAvailable // older clients do not know that they may retry the other
 		}
 		p := kmsg.NewListOffsetsResponseTopicPartition()
 		p.Partition, p.ErrorCode = call.partition, int16(call.code)

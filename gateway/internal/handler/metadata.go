@@ -2,12 +2,11 @@ package handler
 
 import (
 	"context"
-	"encoding/binary"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/gateway/internal/routing"
-	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -29,9 +28,6 @@ type wantedTopics struct {
 }
 
 func (h *Handlers) metadata(ctx context.Context, r *Request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
-	if r.Version == 0 && int32(binary.BigEndian.Uint32(r.Body)) < 0 {
-		return nil, wire.ErrMalformed
-	}
 	wanted, code := wantedOf(req)
 	if code != errcode.None {
 		return metadataError(req, code), nil
@@ -129,7 +125,7 @@ func (h *Handlers) addTopics(img metadata.Reader, r *Request, resp *kmsg.Metadat
 		unknown := kmsg.NewMetadataResponseTopic()
 		unknown.Topic, unknown.IsInternal = &name, internaltopic.Is(name)
 		unknown.ErrorCode = int16(errcode.UnknownTopicOrPartition)
-		if !validTopicName(name) {
+		if kafka.CheckTopicName(name) != nil {
 			unknown.ErrorCode = int16(errcode.InvalidTopicException)
 		}
 		add(unknown)

@@ -20,7 +20,7 @@ func (h *Handlers) offsetCommits(ctx context.Context, rs []*Request) ([]*wire.Me
 	for i, r := range rs {
 		q := &queries[i]
 		q.Version = r.Version
-		if err := q.ReadFrom(r.Body); err != nil {
+		if err := api.Parse(q, r.Body); err != nil {
 			rs, malformed = rs[:i], wire.ErrMalformed
 			break
 		}

@@ -20,7 +20,7 @@ func (h *Handlers) offsetForLeaderEpoch(ctx context.Context, r *Request, req *km
 	var epochs []kmsg.OffsetForLeaderEpochRequestTopicPartition
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
-			calls = append(calls, leaderCall{topic: t.Topic, partition: p.Partition, pending: true})
+			calls = append(calls, leaderCall{topic: t.Topic, partition: p.Partition, pending: true, invalidEpoch: p.CurrentLeaderEpoch < -1})
 			epochs = append(epochs, p)
 		}
 	}

@@ -1,6 +1,7 @@
 package handler
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -141,6 +142,8 @@ func (h *Handlers) startProduce(ctx context.Context, r *Request, done func(*wire
 		done(nil, wire.ErrMalformed)
 		return
 	}
+	p.mergeTopics()
+	p.dropRepeated()
 	if p.transactional && !p.identified {
 		p.failAll(errcode.TransactionalIdAuthorizationFailed)
 	}
@@ -190,7 +193,6 @@ func (p *produce) decode(r *Request) bool {
 	if flexible {
 		in.SkipTags()
 	}
-	p.dropRepeated()
 	return !in.Failed()
 }
 
@@ -204,6 +206,29 @@ type produceKey struct {
 func (p *produce) key(part *producePart) produceKey {
 	t := &p.topics[part.topic]
 	return produceKey{t.name, t.id, part.partition}
+}
+
+// mergeTopics moves the partitions of a topic that is named twice to its first entry, so that the response names it once.
+func (p *produce) mergeTopics() {
+	if len(p.topics) < 2 {
+		return
+	}
+	first := make(map[produceKey]int32)
+	for i := range p.parts {
+		part := &p.parts[i]
+		t := &p.topics[part.topic]
+		key := produceKey{name: t.name, id: t.id}
+		if at, seen := first[key]; seen {
+			t.parts--
+			p.topics[at].parts++
+			part.topic = at
+		} else {
+			first[key] = part.topic
+		}
+	}
+	if len(first) < len(p.topics) {
+		slices.SortStableFunc(p.parts, func(a, b producePart) int { return cmp.Compare(a.topic, b.topic) })
+	}
 }
 
 // dropRepeated keeps the last of what a request has for one partition, as Kafka does: the others are neither written nor answered.

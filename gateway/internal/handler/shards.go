@@ -92,7 +92,7 @@ func toShard[Q any, PQ request[Q]](kind metadata.ShardKind, place func(id string
 	return func(h *Handlers, ctx context.Context, r *Request) (*wire.Message, error) {
 		q := PQ(new(Q))
 		q.SetVersion(r.Version)
-		if err := q.ReadFrom(r.Body); err != nil {
+		if err := api.Parse(q, r.Body); err != nil {
 			return nil, wire.ErrMalformed
 		}
 		began := h.Now()

@@ -5,24 +5,6 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// maxTopicName is the longest name of a topic.
-const maxTopicName = 249
-
-// validTopicName says whether a topic may have this name.
-func validTopicName(name string) bool {
-	if name == "" || name == "." || name == ".." || len(name) > maxTopicName {
-		return false
-	}
-	for i := range len(name) {
-		switch c := name[i]; {
-		case c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z', c >= '0' && c <= '9', c == '.', c == '_', c == '-':
-		default:
-			return false
-		}
-	}
-	return true
-}
-
 // The operations that exist for a kind of resource, as a bit for each of Kafka's operation codes. Without access rules
 // everybody may do them all.
 const (

@@ -151,7 +151,7 @@ func (h *Handlers) listTransactions(ctx context.Context, r *Request, q *kmsg.Lis
 		if err := part.ReadFrom(reply.GetBody()); err != nil {
 			return nil, fmt.Errorf("a coordinator's answer to ListTransactions: %w", err)
 		}
-		resp.UnknownStateFilters = part.UnknownStateFilters
+		resp.UnknownStateFilters = unique(part.UnknownStateFilters)
 		if part.ErrorCode != 0 {
 			resp.ErrorCode, resp.TransactionStates = part.ErrorCode, nil
 			return resp, nil

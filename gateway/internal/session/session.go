@@ -40,6 +40,8 @@ type Read struct {
 	LeaderEpoch      int32
 	LastFetchedEpoch int32
 	MaxBytes         int32
+	// KnownAs is the name that TopicID last resolved to. The reader sets it, and a session remembers it.
+	KnownAs string
 }
 
 // Outcome is what came of a Read, as far as it decides whether the client must be told.
@@ -106,6 +108,7 @@ func (s *session) unlink(e *entry) {
 func (s *session) update(wanted []Read, forgotten []Key) {
 	for _, w := range wanted {
 		if e := s.entries[w.Key]; e != nil {
+			w.KnownAs = e.read.KnownAs
 			e.read = w
 			continue
 		}
@@ -170,6 +173,7 @@ func (f *Fetch) Finish(now time.Time, outcomes []Outcome) Answer {
 	}
 	tell := make([]bool, len(f.Reads))
 	for i, e := range f.entries {
+		e.read.KnownAs = f.Reads[i].KnownAs
 		tell[i] = e.mustTell(outcomes[i])
 		if outcomes[i].Bytes > 0 && e.next != nil {
 			s.unlink(e)

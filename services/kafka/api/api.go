@@ -110,7 +110,7 @@ func Decode[N int16 | int32](key, version N, body []byte) (kmsg.Request, error) 
 	}
 	req := kmsg.RequestForKey(s.Key)
 	req.SetVersion(int16(version))
-	if err := req.ReadFrom(body); err != nil {
+	if err := Parse(req, body); err != nil {
 		return nil, errcode.InvalidRequest.Wrap(fmt.Errorf("%s v%d: %w", s.Name, version, err))
 	}
 	return req, nil

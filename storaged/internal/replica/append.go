@@ -306,6 +306,8 @@ func (r *Replica) write(now time.Time) {
 	for _, s := range r.staged {
 		if s.op.req.Acks != storage.AcksAll {
 			s.settle(s.result)
+		} else {
+			s.op.replicating(s.index)
 		}
 	}
 	r.clearStaged()

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -27,6 +28,8 @@ type AppendOp struct {
 	stages  []stage
 	pending int
 	timer   *time.Timer
+	// overdue means that the timeout has passed and only writes are still awaited.
+	overdue bool
 }
 
 // stage says how far a partition of an append is.
@@ -39,8 +42,10 @@ const (
 	stageAside
 	// stageQueued is in a replica's mailbox.
 	stageQueued
-	// stageWriting is being written or has been.
+	// stageWriting is being written.
 	stageWriting
+	// stageReplicating is written and waits for the followers.
+	stageReplicating
 	stageSettled
 )
 
@@ -79,28 +84,54 @@ func NewMarkerOp(req *storage.AppendRequest, m Marker, done func(*storage.Append
 // Request is the request.
 func (op *AppendOp) Request() *storage.AppendRequest { return op.req }
 
+// minWriteTime is the time that a batch gets to reach the leader's log, however short the request's timeout. In Kafka the timeout
+// only bounds the wait for followers, so a timeout of 0 still writes.
+const minWriteTime = time.Second
+
 // Watch bounds the time of what has not settled yet.
 func (op *AppendOp) Watch(timeout time.Duration) {
 	op.mu.Lock()
 	defer op.mu.Unlock()
 	if op.pending > 0 && op.timer == nil {
-		op.timer = time.AfterFunc(timeout, op.expire)
+		op.timer = time.AfterFunc(timeout, func() { op.expire(minWriteTime - max(timeout, 0)) })
 	}
 }
 
-// expire settles everything that is left.
-func (op *AppendOp) expire() {
-	for i := range op.stages {
-		op.mu.Lock()
-		stage := op.stages[i]
-		op.mu.Unlock()
-		op.settle(i, func(r *storage.PartitionAppendResult) {
-			r.Error, r.OutcomeUnknown = errcode.RequestTimedOut, stage >= stageQueued
-			if stage == stageHeld {
-				// The node did not learn in time that it leads the partition: that is its answer.
-				r.Error = errcode.NotLeaderOrFollower
-			}
-		})
+// expire times out the unsettled partitions. Those on their way to the log get the extra time first, if there is any.
+func (op *AppendOp) expire(extra time.Duration) {
+	op.mu.Lock()
+	op.overdue = true
+	if extra > 0 && op.pending > 0 {
+		op.timer = time.AfterFunc(extra, func() { op.expire(0) })
+	}
+	stages := slices.Clone(op.stages)
+	op.mu.Unlock()
+	for i, s := range stages {
+		if extra <= 0 || s == stageHeld || s == stageReplicating {
+			op.timeOut(i)
+		}
+	}
+}
+
+// timeOut settles a partition according to how far it got.
+func (op *AppendOp) timeOut(i int) {
+	op.settle(i, func(r *storage.PartitionAppendResult) {
+		r.Error, r.OutcomeUnknown = errcode.RequestTimedOut, op.stages[i] >= stageQueued
+		if op.stages[i] == stageHeld {
+			// The node did not learn in time that it leads the partition.
+			r.Error = errcode.NotLeaderOrFollower
+		}
+	})
+}
+
+// replicating notes that a partition is written and, unless it is acknowledged already, waits for the followers.
+func (op *AppendOp) replicating(i int) {
+	op.mu.Lock()
+	op.stages[i] = max(op.stages[i], stageReplicating)
+	overdue := op.overdue
+	op.mu.Unlock()
+	if overdue {
+		op.timeOut(i)
 	}
 }
 
@@ -122,9 +153,9 @@ func (op *AppendOp) settle(i int, set func(*storage.PartitionAppendResult)) {
 		op.mu.Unlock()
 		return
 	}
-	op.stages[i] = stageSettled
 	questions := op.gather.said(i)
 	set(&op.result.Partitions[i])
+	op.stages[i] = stageSettled
 	op.pending--
 	last := op.pending == 0
 	timer := op.timer
