@@ -74,7 +74,7 @@ func TestBrokenFramesCloseTheConnection(t *testing.T) {
 		})
 	}
 	if got := ask[*kmsg.MetadataResponse](dial(t, g), metadataOf(12)); len(got.Brokers) != 1 {
-		t.Errorf("brokers: %v", got.Brokers)
+		t.Errorf("brokers: got %v, want one", got.Brokers)
 	}
 }
 
@@ -132,7 +132,7 @@ func TestApiVersionsOfTheFuture(t *testing.T) {
 		}
 		resp := kmsg.NewPtrApiVersionsResponse()
 		if err := resp.ReadFrom(got[4:]); err != nil || resp.ErrorCode != int16(errcode.UnsupportedVersion) || len(resp.ApiKeys) != 1 || resp.ApiKeys[0].MaxVersion != 5 {
-			t.Errorf("version %d: %v, %+v", v, err, resp)
+			t.Errorf("version %d: got %v, %+v, want UNSUPPORTED_VERSION and ApiVersions up to 5", v, err, resp)
 		}
 		ask[*kmsg.MetadataResponse](c, metadataOf(12))
 	}
@@ -147,7 +147,7 @@ func TestAnswersLeaveInOrder(t *testing.T) {
 	k.send(wait, metadataOf(12, "a"), metadataOf(1))
 	k.silent()
 	if got := k.recv().(*kmsg.FetchResponse); len(got.Topics) != 1 {
-		t.Errorf("fetch: %+v", got)
+		t.Errorf("fetch: got %+v, want one topic", got)
 	}
 	k.recv()
 	k.recv()

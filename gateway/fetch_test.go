@@ -23,18 +23,18 @@ func TestFetchInAllVersions(t *testing.T) {
 			req.Topics[0].TopicID = id
 			got := ask[*kmsg.FetchResponse](k, req)
 			if len(got.Topics) != 1 || len(got.Topics[0].Partitions) != 2 {
-				t.Fatalf("version %d: %+v", v, got)
+				t.Fatalf("version %d: got %+v, want one topic with two partitions", v, got)
 			}
 			// The partition that stands there twice is read once, at the later offset.
 			p, unknown := got.Topics[0].Partitions[0], got.Topics[0].Partitions[1]
 			if p.ErrorCode != 0 || p.HighWatermark != 2 || p.LastStableOffset != 2 || len(p.RecordBatches) != 0 || p.PreferredReadReplica != -1 {
-				t.Errorf("version %d: %+v", v, p)
+				t.Errorf("version %d: got %+v, want no records, and high watermark and last stable offset 2", v, p)
 			}
 			if (p.AbortedTransactions == nil) != (isolation == 0) {
 				t.Errorf("version %d, isolation %d: aborted transactions %v", v, isolation, p.AbortedTransactions)
 			}
 			if unknown.ErrorCode != int16(errcode.UnknownTopicOrPartition) || unknown.HighWatermark != -1 || unknown.AbortedTransactions == nil {
-				t.Errorf("version %d: %+v", v, unknown)
+				t.Errorf("version %d: got %+v, want UNKNOWN_TOPIC_OR_PARTITION with an empty list of aborted transactions", v, unknown)
 			}
 		}
 		req := fetch(v, "a", from(0, 1))
@@ -45,7 +45,7 @@ func TestFetchInAllVersions(t *testing.T) {
 	}
 	none := fetch(13, "", from(0, 0))
 	if p := ask[*kmsg.FetchResponse](k, none).Topics[0].Partitions[0]; p.ErrorCode != int16(errcode.UnknownTopicId) {
-		t.Errorf("zero id: %+v", p)
+		t.Errorf("zero id: got %+v, want UNKNOWN_TOPIC_ID", p)
 	}
 }
 
@@ -76,12 +76,12 @@ func TestFetchWaits(t *testing.T) {
 	req.MinBytes = 1 << 20
 	req.Topics[0].Partitions[2].FetchOffset = 9
 	if p := ask[*kmsg.FetchResponse](k, req).Topics[0].Partitions[2]; p.ErrorCode != int16(errcode.OffsetOutOfRange) {
-		t.Errorf("out of range: %+v", p)
+		t.Errorf("out of range: got %+v, want OFFSET_OUT_OF_RANGE", p)
 	}
 	c.Lead("a", 2, -1)
 	req.MaxWaitMillis = 100
 	if p := ask[*kmsg.FetchResponse](k, req).Topics[0].Partitions[2]; p.ErrorCode != int16(errcode.NotLeaderOrFollower) {
-		t.Errorf("no leader: %+v", p)
+		t.Errorf("no leader: got %+v, want NOT_LEADER_OR_FOLLOWER", p)
 	}
 }
 
@@ -98,7 +98,7 @@ func TestFetchFollowsTheLeader(t *testing.T) {
 	c.Lead("a", 0, 2)
 	ask[*kmsg.ProduceResponse](dial(t, g), produce(9, "a", 0, batchOf(t, 1, 10, -1)))
 	if p := k.recv().(*kmsg.FetchResponse).Topics[0].Partitions[0]; p.ErrorCode != 0 || len(p.RecordBatches) == 0 {
-		t.Errorf("%+v", p)
+		t.Errorf("got %+v, want records from the new leader", p)
 	}
 }
 
@@ -111,7 +111,7 @@ func TestFetchTellsTheNewLeader(t *testing.T) {
 	req.Topics[0].TopicID = id
 	got := ask[*kmsg.FetchResponse](dial(t, serve(t, c, nil)), req)
 	if p := got.Topics[0].Partitions[0]; p.ErrorCode != int16(errcode.NotLeaderOrFollower) || p.CurrentLeader.LeaderEpoch != 1 || p.CurrentLeader.LeaderID != -1 || len(got.Brokers) != 0 {
-		t.Errorf("%+v %+v", p, got.Brokers)
+		t.Errorf("got %+v and endpoints %+v, want NOT_LEADER_OR_FOLLOWER with no leader in epoch 1", p, got.Brokers)
 	}
 }
 
@@ -125,7 +125,7 @@ func TestFetchSessions(t *testing.T) {
 	full.SessionEpoch = 0
 	opened := ask[*kmsg.FetchResponse](k, full)
 	if opened.SessionID == 0 || len(opened.Topics[0].Partitions) != 2 {
-		t.Fatalf("%+v", opened)
+		t.Fatalf("got %+v, want a session with two partitions", opened)
 	}
 	next := func(epoch int32, ps ...kmsg.FetchRequestTopicPartition) *kmsg.FetchRequest {
 		r := fetch(12, "a", ps...)
@@ -178,7 +178,7 @@ func TestAnEmptyIncrementalFetchWaits(t *testing.T) {
 	k.silent()
 	ask[*kmsg.ProduceResponse](dial(t, g), produce(9, "a", 0, batchOf(t, 1, 10, -1)))
 	if got := k.recv().(*kmsg.FetchResponse); len(got.Topics) != 1 {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want the topic with the new record", got)
 	}
 }
 
@@ -196,7 +196,7 @@ func TestPreferredReadReplicas(t *testing.T) {
 	req.Rack = "r2"
 	// A client of whom nobody knows which node it means gets the data from the replica that the leader names.
 	if p := ask[*kmsg.FetchResponse](k, req).Topics[0].Partitions[0]; p.PreferredReadReplica != -1 || len(p.RecordBatches) == 0 {
-		t.Errorf("without a node: %+v", p)
+		t.Errorf("without a node: got %+v, want records and no preferred replica", p)
 	}
 	node := func(id int32) *client {
 		k := dial(t, g)
@@ -204,15 +204,15 @@ func TestPreferredReadReplicas(t *testing.T) {
 		v.Version, v.ClientSoftwareName, v.ClientSoftwareVersion = 5, "test", "1"
 		v.ClusterID, v.NodeID = kmsg.StringPtr(fake.ClusterID), id
 		if got := ask[*kmsg.ApiVersionsResponse](k, v); got.ErrorCode != 0 {
-			t.Fatalf("%+v", got)
+			t.Fatalf("got %+v, want success", got)
 		}
 		return k
 	}
 	if p := ask[*kmsg.FetchResponse](node(1), req).Topics[0].Partitions[0]; p.PreferredReadReplica != 2 || len(p.RecordBatches) != 0 {
-		t.Errorf("at the leader: %+v", p)
+		t.Errorf("at the leader: got %+v, want preferred replica 2 and no records", p)
 	}
 	if p := ask[*kmsg.FetchResponse](node(2), req).Topics[0].Partitions[0]; p.PreferredReadReplica != -1 || len(p.RecordBatches) == 0 {
-		t.Errorf("at the follower: %+v", p)
+		t.Errorf("at the follower: got %+v, want records and no preferred replica", p)
 	}
 }
 

@@ -24,15 +24,15 @@ func TestMetadataInAllVersions(t *testing.T) {
 	for v := int16(0); v <= 13; v++ {
 		got := ask[*kmsg.MetadataResponse](k, metadataOf(v, "a", "a", "nope", "no/such", "__consumer_offsets"))
 		if len(got.Brokers) != 2 || len(got.Topics) != 4 {
-			t.Fatalf("version %d: %+v", v, got)
+			t.Fatalf("version %d: got %+v, want two brokers and four topics", v, got)
 		}
 		for i, want := range []errcode.Code{errcode.None, errcode.UnknownTopicOrPartition, errcode.InvalidTopicException, errcode.None} {
 			if x := got.Topics[i]; x.ErrorCode != int16(want) || v >= 1 && x.IsInternal != (i == 3) {
-				t.Errorf("version %d, %s: %+v", v, *x.Topic, x)
+				t.Errorf("version %d, %s: got %+v, want %s, internal %t", v, *x.Topic, x, want.Name(), i == 3)
 			}
 		}
 		if p := got.Topics[0].Partitions[1]; p.Leader != 2 || p.Partition != 1 || !slices.Equal(p.Replicas, []int32{2}) {
-			t.Errorf("version %d: %+v", v, p)
+			t.Errorf("version %d: got %+v, want partition 1 on node 2", v, p)
 		}
 		if n := len(ask[*kmsg.MetadataResponse](k, metadataOf(v)).Topics); v == 0 && n < 2 || v > 0 && n != 0 {
 			t.Errorf("version %d: an empty list gives %d topics", v, n)
@@ -60,20 +60,20 @@ func TestMetadataByID(t *testing.T) {
 	}
 	got := ask[*kmsg.MetadataResponse](k, byID(12, id, [16]byte{1}))
 	if len(got.Topics) != 2 || got.Topics[0].ErrorCode != int16(errcode.UnknownTopicId) || got.Topics[0].Topic != nil || *got.Topics[1].Topic != "a" {
-		t.Errorf("%+v", got.Topics)
+		t.Errorf("got %+v, want UNKNOWN_TOPIC_ID without a name, then topic a", got.Topics)
 	}
 	got = ask[*kmsg.MetadataResponse](k, byID(10, id))
 	if got.Topics[0].ErrorCode != int16(errcode.InvalidRequest) || *got.Topics[0].Topic != "" || len(got.Brokers) != 0 {
-		t.Errorf("version 10: %+v", got)
+		t.Errorf("version 10: got %+v, want INVALID_REQUEST and no brokers", got)
 	}
 	got = ask[*kmsg.MetadataResponse](k, byID(13, [16]byte{}))
 	if got.ErrorCode == 0 || got.Topics[0].ErrorCode == 0 {
-		t.Errorf("neither name nor id: %+v", got)
+		t.Errorf("neither name nor id: got %+v, want errors for the request and the topic", got)
 	}
 	mixed := byID(12, id)
 	mixed.Topics = append(mixed.Topics, kmsg.MetadataRequestTopic{Topic: kmsg.StringPtr("nope")})
 	if got = ask[*kmsg.MetadataResponse](k, mixed); len(got.Topics) != 1 {
-		t.Errorf("mixed: %+v", got.Topics)
+		t.Errorf("mixed: got %+v, want only the topic named by id", got.Topics)
 	}
 }
 
@@ -84,23 +84,23 @@ func TestReplicasThatAreAway(t *testing.T) {
 	c.Apply(&metarecord.FenceBrokerRecord{ID: 1, Epoch: 1})
 	k := dial(t, serve(t, c, nil))
 	if p := ask[*kmsg.MetadataResponse](k, metadataOf(0, "a")).Topics[0].Partitions[0]; p.ErrorCode != int16(errcode.ReplicaNotAvailable) || !slices.Equal(p.Replicas, []int32{2}) {
-		t.Errorf("version 0: %+v", p)
+		t.Errorf("version 0: got %+v, want REPLICA_NOT_AVAILABLE and replica 2", p)
 	}
 	got := ask[*kmsg.MetadataResponse](k, metadataOf(13, "a"))
 	if p := got.Topics[0].Partitions[0]; p.ErrorCode != 0 || !slices.Equal(p.Replicas, []int32{1, 2}) || !slices.Equal(p.OfflineReplicas, []int32{1}) {
-		t.Errorf("version 13: %+v", p)
+		t.Errorf("version 13: got %+v, want replicas 1 and 2, with 1 offline", p)
 	}
 	if len(got.Brokers) != 1 || got.Brokers[0].NodeID != 2 || got.ControllerID != 2 {
-		t.Errorf("brokers: %+v", got.Brokers)
+		t.Errorf("brokers: got %+v, want only node 2, as the controller", got.Brokers)
 	}
 	c.Lead("a", 0, -1)
 	if p := ask[*kmsg.MetadataResponse](k, metadataOf(13, "a")).Topics[0].Partitions[0]; p.ErrorCode != int16(errcode.LeaderNotAvailable) || p.Leader != -1 {
-		t.Errorf("no leader: %+v", p)
+		t.Errorf("no leader: got %+v, want LEADER_NOT_AVAILABLE", p)
 	}
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.Version, req.IncludeFencedBrokers = 2, true
 	if cluster := ask[*kmsg.DescribeClusterResponse](k, req); len(cluster.Brokers) != 2 || !cluster.Brokers[0].IsFenced || cluster.ControllerID != 2 {
-		t.Errorf("%+v", cluster)
+		t.Errorf("got %+v, want node 1 fenced and node 2 as the controller", cluster)
 	}
 }
 
@@ -114,11 +114,11 @@ func TestAutoCreation(t *testing.T) {
 	req.AllowAutoTopicCreation = true
 	got := ask[*kmsg.MetadataResponse](k, req)
 	if got.Topics[0].ErrorCode != int16(errcode.UnknownTopicOrPartition) || got.Topics[2].ErrorCode != int16(errcode.InvalidTopicException) {
-		t.Errorf("at first: %+v", got.Topics)
+		t.Errorf("at first: got %+v, want UNKNOWN_TOPIC_OR_PARTITION first and INVALID_TOPIC_EXCEPTION third", got.Topics)
 	}
 	waitForTopic(t, c, "b")
 	if got = ask[*kmsg.MetadataResponse](k, req); got.Topics[0].ErrorCode != 0 {
-		t.Errorf("then: %+v", got.Topics)
+		t.Errorf("then: got %+v, want the created topic", got.Topics)
 	}
 	if n := len(c.Image().TopicByName("a").Partitions); n != 3 || len(c.Requests) != 1 {
 		t.Errorf("%d partitions, %d requests", n, len(c.Requests))
@@ -159,13 +159,13 @@ func TestApiVersions(t *testing.T) {
 		req.Version, req.ClientSoftwareName, req.ClientSoftwareVersion = v, "test", "1.0"
 		got := ask[*kmsg.ApiVersionsResponse](dial(t, g), req)
 		if got.ErrorCode != 0 || got.ApiKeys[0].ApiKey != 0 || got.ApiKeys[0].MinVersion != 0 || got.ApiKeys[0].MaxVersion != 13 {
-			t.Errorf("version %d: %+v", v, got)
+			t.Errorf("version %d: got %+v, want Produce 0 to 13 first", v, got)
 		}
 		if want := map[int16]int{0: 0, 1: 0, 2: 0, 3: 1}[v]; v <= 3 && len(got.SupportedFeatures) != want || v > 3 && len(got.SupportedFeatures) != 7 {
-			t.Errorf("version %d: %+v", v, got.SupportedFeatures)
+			t.Errorf("version %d: got %+v, want %d features up to version 3, then 7", v, got.SupportedFeatures, want)
 		}
 		if v >= 3 && (len(got.FinalizedFeatures) != 1 || got.FinalizedFeatures[0].MaxVersionLevel != 33) {
-			t.Errorf("version %d: %+v", v, got.FinalizedFeatures)
+			t.Errorf("version %d: got %+v, want one feature at level 33", v, got.FinalizedFeatures)
 		}
 	}
 	id := fake.ClusterID
@@ -194,7 +194,7 @@ func TestApiVersions(t *testing.T) {
 		req.Version, req.ClientSoftwareName, req.ClientSoftwareVersion, req.ClusterID, req.NodeID = 5, x.name, x.version, x.cluster, x.node
 		k := dial(t, g)
 		if got := ask[*kmsg.ApiVersionsResponse](k, req); got.ErrorCode != int16(x.want) || x.want != 0 && len(got.ApiKeys) != 0 {
-			t.Errorf("%+v: %s", x, errcode.Code(got.ErrorCode).Name())
+			t.Errorf("%+v: got %s, want %s", x, errcode.Code(got.ErrorCode).Name(), x.want.Name())
 		}
 		ask[*kmsg.MetadataResponse](k, metadataOf(12))
 	}
@@ -268,7 +268,7 @@ func TestForwardedRequestsAreAnsweredWhenTheGatewayHasSeenWhatTheyDid(t *testing
 		return nil, errcode.NotController.Err()
 	}
 	if got := ask[*kmsg.CreateTopicsResponse](k, req); len(got.Topics) != 1 || got.Topics[0].ErrorCode != int16(errcode.RequestTimedOut) {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want REQUEST_TIMED_OUT", got)
 	}
 }
 
@@ -304,11 +304,11 @@ func TestDescribeConfigs(t *testing.T) {
 	for v := int16(1); v <= 4; v++ {
 		got := describe(v, kmsg.ConfigResourceTypeTopic, "a", "retention.ms", "no.such")
 		if len(got.Configs) != 1 || *got.Configs[0].Value != value || got.Configs[0].Source != kmsg.ConfigSourceDynamicTopicConfig {
-			t.Errorf("version %d: %+v", v, got)
+			t.Errorf("version %d: got %+v, want the dynamic topic config %s", v, got, value)
 		}
 	}
 	if got := describe(4, kmsg.ConfigResourceTypeBroker, "2"); got.ErrorCode != 0 || got.Configs[0].Name != "of node 2" {
-		t.Errorf("node 2: %+v", got)
+		t.Errorf("node 2: got %+v, want the node's own configs", got)
 	}
 	for _, x := range []struct {
 		kind kmsg.ConfigResourceType
@@ -327,7 +327,7 @@ func TestDescribeConfigs(t *testing.T) {
 		{kmsg.ConfigResourceType(99), "x", errcode.InvalidRequest},
 	} {
 		if got := describe(4, x.kind, x.name); got.ErrorCode != int16(x.want) || got.ResourceName != x.name || got.ResourceType != x.kind {
-			t.Errorf("%v %q: %s", x.kind, x.name, errcode.Code(got.ErrorCode).Name())
+			t.Errorf("%v %q: got %s, want %s", x.kind, x.name, errcode.Code(got.ErrorCode).Name(), x.want.Name())
 		}
 	}
 }
@@ -377,7 +377,7 @@ func TestAlterConfigs(t *testing.T) {
 	got := ask[*kmsg.IncrementalAlterConfigsResponse](k, req)
 	for i, want := range []int16{0, bad, int16(errcode.InvalidConfig), bad, bad, bad, 0, 0, bad, bad} {
 		if x := got.Resources[i]; x.ErrorCode != want || x.ResourceName != req.Resources[i].ResourceName || (x.ErrorMessage == nil) != (want == 0) {
-			t.Errorf("resource %d: %+v", i, x)
+			t.Errorf("resource %d: got %+v, want code %d for %q", i, x, want, req.Resources[i].ResourceName)
 		}
 	}
 	if !slices.Equal(seen, []string{"", "1", "bad", "good"}) {
@@ -424,7 +424,7 @@ func TestCordonedDirectories(t *testing.T) {
 		req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: x.node,
 			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "cordoned.log.dirs", Op: x.op, Value: &x.value}}}}
 		if got := ask[*kmsg.IncrementalAlterConfigsResponse](k, req).Resources[0]; got.ErrorCode != int16(x.want) {
-			t.Errorf("%+v: %+v", x, got)
+			t.Errorf("%+v: got %+v, want %s", x, got, x.want.Name())
 		}
 	}
 }

@@ -27,7 +27,7 @@ func TestProduceInAllVersions(t *testing.T) {
 		req.Topics[0].TopicID = id
 		got := ask[*kmsg.ProduceResponse](k, req)
 		if p := partOf(got); p.ErrorCode != 0 || p.BaseOffset != int64(v-3)*2 || p.LogAppendTime != -1 || v >= 5 && p.LogStartOffset != 0 {
-			t.Errorf("version %d: %+v", v, p)
+			t.Errorf("version %d: got %+v, want success at offset %d", v, p, (v-3)*2)
 		}
 		if v >= 13 && got.Topics[0].TopicID != id || v < 13 && got.Topics[0].Topic != "a" {
 			t.Errorf("version %d answers about %+v", v, got.Topics[0])
@@ -67,7 +67,7 @@ func TestProduceErrorsOfPartitions(t *testing.T) {
 		req := produce(x.version, x.topic, x.part, x.records)
 		req.Acks = x.acks
 		if p := partOf(ask[*kmsg.ProduceResponse](k, req)); p.ErrorCode != int16(x.want) || p.BaseOffset != -1 || p.Partition != x.part {
-			t.Errorf("%s: %s, %+v", x.name, errcode.Code(p.ErrorCode).Name(), p)
+			t.Errorf("%s: got %s, %+v, want %s", x.name, errcode.Code(p.ErrorCode).Name(), p, x.want.Name())
 		}
 	}
 	if end := c.Node(1).End(id, 0); end != 0 {
@@ -105,7 +105,7 @@ func TestProduceToSeveralNodesIsAnsweredInTheOrderOfTheRequest(t *testing.T) {
 		}
 	}
 	if p := got.Topics[1].Partitions[0]; got.Topics[1].Topic != "b" || p.ErrorCode != 0 {
-		t.Errorf("b: %+v", p)
+		t.Errorf("b: got %+v, want success", p)
 	}
 	for id, want := range map[int32]int{1: 2, 2: 1, 3: 2} {
 		if n := c.Node(id); len(n.Appends) != 1 || len(n.Appends[0].Partitions) != want {
@@ -149,7 +149,7 @@ func TestAChangeOfLeadersIsHiddenFromTheProducer(t *testing.T) {
 			refuse(c.Node(1), 2, x.code, x.unknown)
 			got := partOf(ask[*kmsg.ProduceResponse](k, produce(13-4, "a", 0, batchOf(t, 1, 10, x.producer))))
 			if got.ErrorCode != int16(x.want) {
-				t.Errorf("%s", errcode.Code(got.ErrorCode).Name())
+				t.Errorf("got %s, want %s", errcode.Code(got.ErrorCode).Name(), x.want.Name())
 			}
 		})
 	}
@@ -164,7 +164,7 @@ func TestProduceWaitsForALeader(t *testing.T) {
 	k.silent()
 	c.Lead("a", 0, 2)
 	if got := partOf(k.recv().(*kmsg.ProduceResponse)); got.ErrorCode != 0 {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want success", got)
 	}
 	if c.Node(2).End(id, 0) != 1 {
 		t.Error("not written")
@@ -174,7 +174,7 @@ func TestProduceWaitsForALeader(t *testing.T) {
 	short := produce(12, "a", 0, batchOf(t, 1, 10, -1))
 	short.TimeoutMillis = 60
 	if got := partOf(ask[*kmsg.ProduceResponse](k, short)); got.ErrorCode != int16(errcode.NotLeaderOrFollower) || got.CurrentLeader.LeaderID != -1 || got.CurrentLeader.LeaderEpoch != 3 {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want NOT_LEADER_OR_FOLLOWER with no leader in epoch 3", got)
 	}
 }
 
@@ -186,7 +186,7 @@ func TestAProducerIsToldTheNewLeader(t *testing.T) {
 	refuse(c.Node(1), 1, errcode.NotLeaderOrFollower, true)
 	got := ask[*kmsg.ProduceResponse](k, produce(12, "a", 0, batchOf(t, 1, 10, -1)))
 	if p := partOf(got); p.CurrentLeader.LeaderID != 1 || len(got.Brokers) != 1 || got.Brokers[0].Host != "gw" || got.Brokers[0].Port != 7 {
-		t.Errorf("%+v, %+v", p.CurrentLeader, got.Brokers)
+		t.Errorf("got %+v, %+v, want leader 1 at gw:7", p.CurrentLeader, got.Brokers)
 	}
 }
 
@@ -229,7 +229,7 @@ func TestProduceWaitsAMomentForATopicThatOthersKnow(t *testing.T) {
 	timer := time.AfterFunc(10*time.Millisecond, func() { c.AddTopic("a", 1) })
 	defer timer.Stop()
 	if got := partOf(k.recv().(*kmsg.ProduceResponse)); got.ErrorCode != 0 {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want success", got)
 	}
 }
 
@@ -247,7 +247,7 @@ func TestTheLastOfARepeatedPartitionCounts(t *testing.T) {
 		for _, p := range x.Partitions {
 			answered[p.Partition]++
 			if p.ErrorCode != 0 {
-				t.Errorf("%+v", p)
+				t.Errorf("got %+v, want success", p)
 			}
 		}
 	}
@@ -277,7 +277,7 @@ func TestAPanicCostsOneConnection(t *testing.T) {
 	k.closed()
 	bug.Store(false)
 	if p := partOf(ask[*kmsg.ProduceResponse](dial(t, g), produce(9, "a", 0, batchOf(t, 1, 50, -1)))); p.ErrorCode != 0 {
-		t.Errorf("%+v", p)
+		t.Errorf("got %+v, want success on a new connection", p)
 	}
 }
 

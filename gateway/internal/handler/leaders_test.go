@@ -16,7 +16,7 @@ func TestTopicsAskedByName(t *testing.T) {
 	c.nodes[1].code = errcode.UnknownTopicId
 	resp := c.ask(t, listOffsetsOf(-1, map[string][]int32{"a": {0}}), 11).(*kmsg.ListOffsetsResponse)
 	if got := errcode.Code(resp.Topics[0].Partitions[0].ErrorCode); got != errcode.UnknownTopicOrPartition {
-		t.Errorf("ListOffsets: %s", got.Name())
+		t.Errorf("ListOffsets: got %s, want UNKNOWN_TOPIC_OR_PARTITION", got.Name())
 	}
 	for version, want := range map[int16]errcode.Code{12: errcode.UnknownTopicOrPartition, 13: errcode.UnknownTopicId} {
 		p := &produce{r: &Request{Version: version}, attempts: 1, parts: []producePart{{node: 1, attempt: 1}}}

@@ -310,7 +310,7 @@ func TestListOffsets(t *testing.T) {
 			}
 		}
 		if p := resp.Topics[1].Partitions[0]; p.ErrorCode != int16(errcode.InvalidRequest) || p.Offset != -1 {
-			t.Errorf("v%d: named twice: %+v", version, p)
+			t.Errorf("v%d: named twice: got %+v, want INVALID_REQUEST", version, p)
 		}
 		if q := c.nodes[1].last.(*storagev1.ListOffsetsRequest); q.GetMetadataOffset() != 5 || len(q.GetPartitions()) != 2 {
 			t.Errorf("v%d: node 1 was asked %v", version, q)
@@ -345,7 +345,7 @@ func TestLookUpsFollowTheLeader(t *testing.T) {
 		resp := c.ask(t, listOffsetsOf(-1, map[string][]int32{"a": {0}, "b": {0}, "c": {0}}), 11).(*kmsg.ListOffsetsResponse)
 		for _, topic := range resp.Topics {
 			if p := topic.Partitions[0]; p.ErrorCode != 0 || p.Offset != 200 {
-				t.Errorf("%s: %+v", topic.Topic, p)
+				t.Errorf("%s: got %+v, want offset 200", topic.Topic, p)
 			}
 		}
 		if time.Since(start) != time.Second || c.nodes[1].calls > 10 {
@@ -368,7 +368,7 @@ func TestUnknownTopicsAreBelievedAfterAMoment(t *testing.T) {
 		resp := c.ask(t, listOffsetsOf(-1, map[string][]int32{"a": {7}, "nope": {0}}), 11).(*kmsg.ListOffsetsResponse)
 		for _, topic := range resp.Topics {
 			if p := topic.Partitions[0]; p.ErrorCode != int16(errcode.UnknownTopicOrPartition) || p.Offset != -1 || p.LeaderEpoch != -1 {
-				t.Errorf("%s: %+v", topic.Topic, p)
+				t.Errorf("%s: got %+v, want UNKNOWN_TOPIC_OR_PARTITION", topic.Topic, p)
 			}
 		}
 		if d := time.Since(start); d > 2*unknownTopicGrace {
@@ -377,7 +377,7 @@ func TestUnknownTopicsAreBelievedAfterAMoment(t *testing.T) {
 		time.AfterFunc(unknownTopicGrace/2, func() { c.move(func(i *lookUpImage) { i.leaders = map[string][]int32{"new": {1}} }) })
 		resp = c.ask(t, listOffsetsOf(-1, map[string][]int32{"new": {0}}), 11).(*kmsg.ListOffsetsResponse)
 		if p := resp.Topics[0].Partitions[0]; p.ErrorCode != 0 {
-			t.Errorf("a topic that this gateway hears of a little late: %+v", p)
+			t.Errorf("a topic that this gateway hears of a little late: got %+v, want success", p)
 		}
 	})
 }
@@ -400,7 +400,7 @@ func TestFencedEpochsAreAnswers(t *testing.T) {
 	}
 	c.nodes[1].code = errcode.None
 	if p := c.ask(t, req, 4).(*kmsg.OffsetForLeaderEpochResponse).Topics[0].Partitions[0]; p.EndOffset != 9 || p.LeaderEpoch != 2 {
-		t.Errorf("%+v", p)
+		t.Errorf("got %+v, want epoch 2 to end at 9", p)
 	}
 }
 
@@ -490,7 +490,7 @@ func TestInitProducerIDErrors(t *testing.T) {
 		req := kmsg.NewPtrInitProducerIDRequest()
 		req.TransactionalID, req.ProducerID, req.ProducerEpoch = q.txn, q.id, q.epoch
 		if resp := c.ask(t, req, 4).(*kmsg.InitProducerIDResponse); resp.ErrorCode != int16(q.code) || resp.ProducerID != q.got {
-			t.Errorf("%s: %+v", name, resp)
+			t.Errorf("%s: got %+v, want %s and producer id %d", name, resp, q.code.Name(), q.got)
 		}
 	}
 	if want := hash.TransactionPartition("t", 2); !slices.Equal(c.asked, []int32{want}) {
@@ -544,7 +544,7 @@ func TestFindCoordinatorWithoutALeader(t *testing.T) {
 	c := newLookUpCluster(map[string][]int32{"__consumer_offsets": {-1}})
 	req := kmsg.NewPtrFindCoordinatorRequest()
 	if resp := c.ask(t, req, 3).(*kmsg.FindCoordinatorResponse); resp.ErrorCode != int16(errcode.CoordinatorNotAvailable) || resp.NodeID != -1 {
-		t.Errorf("%+v", resp)
+		t.Errorf("got %+v, want COORDINATOR_NOT_AVAILABLE", resp)
 	}
 }
 
@@ -558,7 +558,7 @@ func TestOneGroupGoesToItsShard(t *testing.T) {
 	req := kmsg.NewPtrHeartbeatRequest()
 	req.Group = "payments"
 	if resp := c.ask(t, req, 4).(*kmsg.HeartbeatResponse); resp.ErrorCode != int16(errcode.RebalanceInProgress) {
-		t.Errorf("%+v", resp)
+		t.Errorf("got %+v, want REBALANCE_IN_PROGRESS", resp)
 	}
 	if !slices.Equal(c.asked, []int32{hash.GroupPartition("payments", 50)}) {
 		t.Errorf("asked %v", c.asked)
@@ -750,12 +750,12 @@ func TestDescribeLogDirs(t *testing.T) {
 		all := c.ask(t, kmsg.NewPtrDescribeLogDirsRequest(), version).(*kmsg.DescribeLogDirsResponse)
 		one := c.askAs(t, kmsg.NewPtrDescribeLogDirsRequest(), version, 2).(*kmsg.DescribeLogDirsResponse)
 		if len(all.Dirs) != 2 || all.Dirs[0].Dir != "/data/1" || len(one.Dirs) != 1 || one.Dirs[0].Dir != "/data/2" {
-			t.Errorf("v%d: %+v, %+v", version, all.Dirs, one.Dirs)
+			t.Errorf("v%d: got %+v, %+v, want both nodes' directories, then only /data/2", version, all.Dirs, one.Dirs)
 		}
 		c.nodes[1].err = errcode.NetworkException.Err()
 		partly := c.ask(t, kmsg.NewPtrDescribeLogDirsRequest(), version).(*kmsg.DescribeLogDirsResponse)
 		if len(partly.Dirs) != 1 || version >= 3 && partly.ErrorCode != int16(errcode.RequestTimedOut) {
-			t.Errorf("v%d: %+v", version, partly)
+			t.Errorf("v%d: got %+v, want one directory and REQUEST_TIMED_OUT", version, partly)
 		}
 	}
 }

@@ -81,7 +81,7 @@ func TestTxnOffsetCommitGoesToTheGroup(t *testing.T) {
 		req.Topics = []kmsg.TxnOffsetCommitRequestTopic{{Topic: "a", TopicID: topicIDOf("a"), Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Partition: 1}}}}
 		r := c.ask(t, req, version).(*kmsg.TxnOffsetCommitResponse)
 		if p := r.Topics[0].Partitions[0]; p.Partition != 1 || errcode.Code(p.ErrorCode) != errcode.CoordinatorLoadInProgress {
-			t.Fatalf("v%d: %+v", version, r)
+			t.Fatalf("v%d: got %+v, want COORDINATOR_LOAD_IN_PROGRESS for partition 1", version, r)
 		}
 	}
 }
@@ -92,7 +92,7 @@ func TestSeveralTransactionsAreTakenApart(t *testing.T) {
 	c.coordinator = func(shard int32, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
 		q := decoded(t, e, kmsg.NewPtrAddPartitionsToTxnRequest())
 		if len(q.Transactions) != 1 || shard != hash.TransactionPartition(q.Transactions[0].TransactionalID, txnShards) {
-			t.Errorf("shard %d: %+v", shard, q)
+			t.Errorf("shard %d: got %+v, want one transaction of this shard", shard, q)
 		}
 		if q.Transactions[0].TransactionalID == "lost" {
 			return nil, errcode.NetworkException.Err()
@@ -111,7 +111,7 @@ func TestSeveralTransactionsAreTakenApart(t *testing.T) {
 	for i, want := range []errcode.Code{errcode.None, errcode.CoordinatorNotAvailable, errcode.None} {
 		x := r.Transactions[i]
 		if x.TransactionalID != req.Transactions[i].TransactionalID || errcode.Code(x.Topics[0].Partitions[0].ErrorCode) != want {
-			t.Errorf("%d: %+v", i, x)
+			t.Errorf("%d: got %+v, want %s for %s", i, x, want.Name(), req.Transactions[i].TransactionalID)
 		}
 	}
 }
@@ -121,7 +121,7 @@ func TestDescribeTransactions(t *testing.T) {
 	c.coordinator = func(shard int32, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
 		q := decoded(t, e, kmsg.NewPtrDescribeTransactionsRequest())
 		if shard != hash.TransactionPartition(q.TransactionalIDs[0], txnShards) {
-			t.Errorf("shard %d: %+v", shard, q)
+			t.Errorf("shard %d: got %+v, want a transactional id of this shard", shard, q)
 		}
 		if q.TransactionalIDs[0] == "lost" {
 			return nil, errcode.NetworkException.Err()
@@ -132,7 +132,7 @@ func TestDescribeTransactions(t *testing.T) {
 	}
 	r := c.ask(t, &kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{"x", "lost"}}, 0).(*kmsg.DescribeTransactionsResponse)
 	if r.TransactionStates[0].State != "Ongoing" || errcode.Code(r.TransactionStates[1].ErrorCode) != errcode.CoordinatorNotAvailable || r.TransactionStates[1].TransactionalID != "lost" {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want Ongoing, then COORDINATOR_NOT_AVAILABLE", r)
 	}
 }
 
@@ -155,24 +155,24 @@ func TestListTransactionsOfANode(t *testing.T) {
 				ids = append(ids, x.TransactionalID)
 			}
 			if len(r.UnknownStateFilters) != 1 {
-				t.Fatalf("%+v", r)
+				t.Fatalf("got %+v, want one unknown state filter", r)
 			}
 		}
 		slices.Sort(ids)
 		if len(ids) != 20 || len(slices.Compact(ids)) != 20 {
-			t.Fatalf("%d: %v", len(ids), ids)
+			t.Fatalf("%d: got %v, want 20 distinct ids", len(ids), ids)
 		}
 		if r := c.ask(t, kmsg.NewPtrListTransactionsRequest(), version).(*kmsg.ListTransactionsResponse); len(r.TransactionStates) != 20 {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want 20 transactions", r)
 		}
 	}
 	pattern := "("
 	if r := c.ask(t, &kmsg.ListTransactionsRequest{TransactionalIDPattern: &pattern}, 2).(*kmsg.ListTransactionsResponse); errcode.Code(r.ErrorCode) != errcode.InvalidRegularExpression {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want INVALID_REGULAR_EXPRESSION", r)
 	}
 	empty := newLookUpCluster(map[string][]int32{})
 	if r := empty.ask(t, kmsg.NewPtrListTransactionsRequest(), 2).(*kmsg.ListTransactionsResponse); r.ErrorCode != 0 || len(r.TransactionStates) != 0 {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want an empty list", r)
 	}
 }
 
@@ -183,7 +183,7 @@ func TestWriteTxnMarkersGoWhereTheyBelong(t *testing.T) {
 		c.coordinator = func(shard int32, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
 			q := decoded(t, e, kmsg.NewPtrWriteTxnMarkersRequest())
 			if shard != 2 || q.Markers[0].Topics[0].Partitions[0] != 2 {
-				t.Errorf("shard %d: %+v", shard, q)
+				t.Errorf("shard %d: got %+v, want partition 2 at shard 2", shard, q)
 			}
 			return reply(answerMarkers(q, errcode.InvalidProducerEpoch), e.GetApiVersion())
 		}

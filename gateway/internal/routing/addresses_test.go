@@ -30,14 +30,14 @@ func TestDifferentNodesGetDifferentGateways(t *testing.T) {
 	a := addresses()
 	client := routing.Client{ID: "x", Host: "/10.0.0.1"}
 	if got := hosts(a.Nodes(c.Image(), "PLAINTEXT", client, false)); got["own:1"] != 3 {
-		t.Errorf("no gateway is registered: %v", got)
+		t.Errorf("no gateway is registered: got %v, want all three nodes at own:1", got)
 	}
 	for id := int32(1); id <= 5; id++ {
 		c.AddGateway(id, "", endpoint(fmt.Sprintf("gw%d", id), 9092))
 		want := min(int(id), 3)
 		got := hosts(a.Nodes(c.Image(), "PLAINTEXT", client, false))
 		if len(got) != want {
-			t.Errorf("%d gateways: %v", id, got)
+			t.Errorf("%d gateways: got %v, want %d addresses", id, got, want)
 		}
 		for _, n := range a.Nodes(c.Image(), "PLAINTEXT", client, false) {
 			if one, ok := a.View(c.Image(), "PLAINTEXT", client).Node(n.ID); !ok || one != n {
@@ -90,11 +90,11 @@ func TestFencedMembersAreLeftOut(t *testing.T) {
 	c.Apply(&metarecord.FenceBrokerRecord{ID: 2, Epoch: 2})
 	nodes := addresses().Nodes(c.Image(), "PLAINTEXT", routing.Client{}, false)
 	if len(nodes) != 1 || nodes[0].ID != 1 || nodes[0].Host != "one" {
-		t.Errorf("%+v", nodes)
+		t.Errorf("got %+v, want only node 1, at host one", nodes)
 	}
 	nodes = addresses().Nodes(c.Image(), "PLAINTEXT", routing.Client{}, true)
 	if len(nodes) != 2 || !nodes[1].Fenced {
-		t.Errorf("%+v", nodes)
+		t.Errorf("got %+v, want two nodes, the second fenced", nodes)
 	}
 }
 
@@ -103,7 +103,7 @@ func TestNodePorts(t *testing.T) {
 	c.AddGateway(1, "", endpoint("gw", 9092), metarecord.Endpoint{Name: routing.NodeEndpoint("PLAINTEXT", 2), Host: "gw", Port: 9192})
 	got := hosts(addresses().Nodes(c.Image(), "PLAINTEXT", routing.Client{}, false))
 	if got["gw:9092"] != 1 || got["gw:9192"] != 1 {
-		t.Errorf("%v", got)
+		t.Errorf("got %v, want one node each at gw:9092 and gw:9192", got)
 	}
 }
 

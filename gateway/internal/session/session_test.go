@@ -129,7 +129,7 @@ func TestAnOvertakenFetchIsRefused(t *testing.T) {
 	fast, _ := c.Begin(start, id, 2, false, nil, nil)
 	fast.Finish(start, outcomes(1))
 	if a := slow.Finish(start, outcomes(1)); a.Error != errcode.InvalidFetchSessionEpoch || a.Tell[0] {
-		t.Errorf("%+v", a)
+		t.Errorf("got %+v, want INVALID_FETCH_SESSION_EPOCH and no partition", a)
 	}
 }
 
