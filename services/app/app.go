@@ -139,6 +139,9 @@ func Run(ctx context.Context, o Options, ready func(*Process)) error {
 	case ctx.Err() != nil:
 		failure = nil
 	}
+	if failure != nil {
+		o.Logger.Error("stopping after a failure", "error", failure)
+	}
 	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), o.Settings.Node().Duration("shutdown.timeout.ms"))
 	defer cancel()
 	stopErr := p.Stop(stopCtx)

@@ -151,7 +151,7 @@ func (f followed) Start(ctx context.Context) error {
 	}()
 	err := f.AwaitReady(ctx)
 	if err != nil {
-		err = errors.Join(context.Cause(ctx), f.Stop(context.WithoutCancel(ctx)))
+		err = errors.Join(context.Cause(ctx), lifecycle.Abort(ctx, f.Stop))
 	}
 	cancel(nil)
 	<-watched

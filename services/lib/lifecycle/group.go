@@ -35,28 +35,34 @@ func (g *Group) Add(name string, s Service) {
 	g.members = append(g.members, member{name: name, service: s})
 }
 
-// Start starts the members one after the other. When one cannot start, those before it are stopped again.
+// Start starts the members in order. If one cannot start, or a started one fails meanwhile, it stops those that run.
 func (g *Group) Start(ctx context.Context) error {
+	ctx, abort := context.WithCancel(ctx)
+	defer abort()
 	for _, m := range g.members {
 		begin := time.Now()
-		if err := m.service.Start(ctx); err != nil {
-			err = fmt.Errorf("start %s: %w", m.name, err)
-			// The start's context may be what ended the start, and it must not keep the others from an orderly end.
-			return errors.Join(err, g.Stop(context.WithoutCancel(ctx)))
+		if err := bounded(ctx, m.service.Start); err != nil {
+			select {
+			case err = <-g.failed:
+			default:
+				err = fmt.Errorf("start %s: %w", m.name, err)
+			}
+			return errors.Join(err, Abort(ctx, g.Stop))
 		}
 		g.started++
 		g.logger.Debug("started", "service", m.name, "took", time.Since(begin))
 		if failed := m.service.Failed(); failed != nil {
-			go g.watch(m.name, failed)
+			go g.watch(m.name, failed, abort)
 		}
 	}
 	return nil
 }
 
 // watch passes the first failure on.
-func (g *Group) watch(name string, failed <-chan error) {
+func (g *Group) watch(name string, failed <-chan error, abortStart func()) {
 	select {
 	case err := <-failed:
+		defer abortStart()
 		select {
 		case g.failed <- fmt.Errorf("%s failed: %w", name, err):
 		default: // Another one failed first; one failure is enough to end the group.
@@ -73,7 +79,7 @@ func (g *Group) Stop(ctx context.Context) error {
 	for ; g.started > 0; g.started-- {
 		m := g.members[g.started-1]
 		begin := time.Now()
-		if err := m.service.Stop(ctx); err != nil {
+		if err := bounded(ctx, m.service.Stop); err != nil {
 			errs = append(errs, fmt.Errorf("stop %s: %w", m.name, err))
 		}
 		g.logger.Debug("stopped", "service", m.name, "took", time.Since(begin))

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"chancery.example/chancery.git/services/lib/lifecycle"
 )
@@ -99,4 +101,52 @@ func TestReadyNamesWhoIsNot(t *testing.T) {
 	if err := g.Ready(); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// blocked ignores its context in one step.
+type blocked struct {
+	fake
+	step    string
+	release <-chan struct{}
+}
+
+func (b *blocked) in(step string) error {
+	if step == b.step {
+		<-b.release
+	}
+	return nil
+}
+
+func (b *blocked) Start(context.Context) error { return b.in("start") }
+func (b *blocked) Stop(context.Context) error  { return b.in("stop") }
+
+func TestBlockedServiceIsAbandoned(t *testing.T) {
+	for _, step := range []string{"start", "stop"} {
+		synctest.Test(t, func(t *testing.T) {
+			g, journal := group(&fake{name: "a"})
+			g.Add("b", &blocked{step: step, release: t.Context().Done()})
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			err := g.Start(ctx)
+			if err == nil {
+				err = g.Stop(ctx)
+			}
+			if !errors.Is(err, lifecycle.ErrStuck) {
+				t.Errorf("blocked in %s: got %v, want ErrStuck", step, err)
+			}
+			expect(t, journal, "start a, stop a")
+		})
+	}
+}
+
+func TestFailureInterruptsTheStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, want := &fake{name: "a", failed: make(chan error, 1)}, errors.New("disk full")
+		a.failed <- want
+		g, _ := group(a)
+		g.Add("waits for a", &blocked{step: "start", release: t.Context().Done()})
+		if err := g.Start(t.Context()); !errors.Is(err, want) {
+			t.Errorf("got %v, want %v", err, want)
+		}
+	})
 }
