@@ -165,12 +165,12 @@ func (c *Client) call(ctx context.Context, repeatable bool, do func(context.Cont
 	// Each controller is tried once, and one hint followed, before the client waits.
 	quick := len(c.targets) + 1
 	for delay := retryBase; ; {
-		address, cc, err := c.pick()
+		address, conn, err := c.pick()
 		if err != nil {
 			return err
 		}
-		err = attempt(ctx, repeatable, cc, do)
-		if !c.tryElsewhere(address, err, repeatable) {
+		sent, err := c.attempt(ctx, address, conn, repeatable, do)
+		if !c.tryElsewhere(address, err, repeatable || !sent) {
 			return err
 		}
 		if quick--; quick > 0 && ctx.Err() == nil {
@@ -182,15 +182,6 @@ func (c *Client) call(ctx context.Context, repeatable bool, do func(context.Cont
 		delay = min(2*delay, retryMax)
 		quick = len(c.targets) + 1
 	}
-}
-
-func attempt(ctx context.Context, repeatable bool, cc controllerv1.ControllerClient, do func(context.Context, controllerv1.ControllerClient) error) error {
-	if !repeatable {
-		return do(ctx, cc)
-	}
-	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
-	defer cancel()
-	return do(ctx, cc)
 }
 
 // tryElsewhere says whether the outcome of an attempt calls for another, and notes what it says about the address.
@@ -231,7 +222,7 @@ func (c *Client) forget(address, hint string) {
 }
 
 // pick chooses whom to ask.
-func (c *Client) pick() (string, controllerv1.ControllerClient, error) {
+func (c *Client) pick() (string, transport.Conn, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	address := c.active
@@ -242,7 +233,7 @@ func (c *Client) pick() (string, controllerv1.ControllerClient, error) {
 	return address, cc, err
 }
 
-func (c *Client) connLocked(address string) (controllerv1.ControllerClient, error) {
+func (c *Client) connLocked(address string) (transport.Conn, error) {
 	if c.closed {
 		return nil, errcode.NetworkException.Wrap(errors.New("controller client is closed"))
 	}
@@ -254,7 +245,7 @@ func (c *Client) connLocked(address string) (controllerv1.ControllerClient, erro
 		}
 		c.conns[address] = conn
 	}
-	return controllerv1.NewControllerClient(conn), nil
+	return conn, nil
 }
 
 // Open opens a stream of the metadata log to one of the controllers, each time to another than before: a Client is a
@@ -268,7 +259,7 @@ func (c *Client) Open(ctx context.Context) (metadata.Stream, error) {
 	if err != nil {
 		return nil, err
 	}
-	stream, err := cc.FollowMetadata(ctx)
+	stream, err := controllerv1.NewControllerClient(cc).FollowMetadata(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("follow metadata of %s: %w", address, err)
 	}
