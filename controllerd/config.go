@@ -50,20 +50,24 @@ type Config struct {
 	Voters []Voter
 	// JoinTargets are the addresses for services of other controllers, whose quorum this one wants to join: it is no voter until
 	// it is added (controller.quorum.bootstrap.servers, without controller.quorum.voters). QuorumAddress is where the voters
-	// will reach it then (controller.quorum.listener).
+	// will reach it then (controller.quorum.listener); with Voters it is the address to bind instead of its own entry.
 	JoinTargets   []string
 	QuorumAddress string
 	// EtcdEndpoints are those of an etcd that runs elsewhere; empty means that the controllers are the quorum themselves.
 	EtcdEndpoints []string
 	// EtcdPrefix is before all keys in an etcd that runs elsewhere, so that it can be shared.
 	EtcdPrefix string
+	// EtcdCompactionInterval is how often an external etcd is compacted; 0 leaves that to its operator.
+	EtcdCompactionInterval time.Duration
+	// SingleProcess is set when all services of the cluster run in this process.
+	SingleProcess bool
 
 	// ElectionTimeout is how long a voter waits for a silent leader before it stands for election; 0 means 500 ms, and 50 ms
 	// for a quorum of one. HeartbeatInterval is a tenth of it.
 	ElectionTimeout time.Duration
-	// BallastBytes is the size of a file beside the quorum's own that is given up when the disk is full, so that it can go on;
+	// ReserveBytes is the size of a file beside the quorum's own that is given up when the disk is full, so that it can go on;
 	// 0 means none.
-	BallastBytes int64
+	ReserveBytes int64
 	// UnsafeNoFsync leaves the quorum's files to the kernel. For tests: a crash of the machine then loses what was
 	// acknowledged.
 	UnsafeNoFsync bool
@@ -104,7 +108,7 @@ type Config struct {
 func DefaultConfig() Config {
 	return Config{
 		EtcdPrefix:                   "/chancery",
-		BallastBytes:                 128 << 20,
+		ReserveBytes:                 128 << 20,
 		SessionTimeout:               9 * time.Second,
 		SnapshotBytes:                20 << 20,
 		SnapshotInterval:             time.Hour,

@@ -81,7 +81,7 @@ func New(c Config, d Deps) (*Server, error) {
 	acks := feed.NewAcks()
 	s.service = &server.Server{
 		Feed: s.feed, Acks: acks,
-		Follow: &feed.Server{Feed: s.feed, Acks: acks, InContact: s.inContact, IsActive: s.Active, Stopping: s.stopping},
+		Follow: &feed.Server{Feed: s.feed, Acks: acks, InContact: s.inContact, EndOffset: s.endOffset, Stopping: s.stopping},
 	}
 	s.service.Controller = controller.New(controller.Options{
 		ID: c.NodeID, Address: c.Address, Feed: s.feed, Acks: acks, Control: s.settings(),
@@ -118,12 +118,16 @@ func (s *Server) settings() control.Settings {
 	properties["delete.topic.enable"] = strconv.FormatBool(s.config.DeleteTopicEnable)
 	settings := control.Settings{
 		Node: configdef.NewNode(properties), SessionTimeout: s.config.SessionTimeout, ControllerID: s.config.NodeID,
+		SingleProcess: s.config.SingleProcess,
 	}
 	return settings
 }
 
 // inContact says whether this controller's view of the log is live.
 func (s *Server) inContact() bool { return s.started.Load() && s.log.InContact() }
+
+// endOffset is only called once the feed is loaded, so the log is open.
+func (s *Server) endOffset(ctx context.Context) (int64, error) { return s.log.EndOffset(ctx) }
 
 // Start opens the metadata log and takes part in the quorum. It returns when the controller serves; where that takes other
 // controllers, it does not wait for them for long.
@@ -146,7 +150,7 @@ func (s *Server) Start(ctx context.Context) error {
 	}
 	endpoints, err := s.listen(ctx)
 	if err != nil {
-		return errors.Join(err, s.closeLog(context.WithoutCancel(ctx)))
+		return errors.Join(err, lifecycle.Abort(ctx, s.closeLog))
 	}
 	runCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	s.cancel = cancel
@@ -156,7 +160,7 @@ func (s *Server) Start(ctx context.Context) error {
 		s.serve(runCtx, meta, endpoints)
 	}
 	if err := s.awaitReady(ctx); err != nil {
-		return errors.Join(err, s.Stop(context.WithoutCancel(ctx)))
+		return errors.Join(err, lifecycle.Abort(ctx, s.Stop))
 	}
 	return nil
 }
@@ -268,7 +272,10 @@ func (s *Server) listen(ctx context.Context) ([]metadata.Endpoint, error) {
 func (s *Server) openLog(meta metaProperties, join []metalog.Member) (metalog.Log, error) {
 	c := s.config
 	if len(c.EtcdEndpoints) > 0 {
-		return etcdlog.Connect(etcdlog.ExternalConfig{ID: c.NodeID, Endpoints: c.EtcdEndpoints, Prefix: c.EtcdPrefix, Logger: s.deps.Logger})
+		return etcdlog.Connect(etcdlog.ExternalConfig{
+			ID: c.NodeID, Endpoints: c.EtcdEndpoints, Prefix: c.EtcdPrefix, CompactionInterval: c.EtcdCompactionInterval,
+			Logger: s.deps.Logger,
+		})
 	}
 	token := meta.clusterID
 	if token == "" {
@@ -293,7 +300,7 @@ func (s *Server) openLog(meta metaProperties, join []metalog.Member) (metalog.Lo
 	}
 	return etcdlog.Start(etcdlog.Config{
 		ID: c.NodeID, Dir: filepath.Join(c.Dir, quorumDir), Token: token, Address: c.Address, DirectoryID: meta.directoryID,
-		Voters: voters, Join: join, JoinAddress: joinAddress, BallastBytes: c.BallastBytes,
+		Voters: voters, Join: join, JoinAddress: joinAddress, ListenAddress: c.QuorumAddress, ReserveBytes: c.ReserveBytes,
 		Election: c.ElectionTimeout, UnsafeNoFsync: c.UnsafeNoFsync, WALSegmentBytes: c.WALSegmentBytes, Logger: s.deps.Logger,
 	})
 }

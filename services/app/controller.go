@@ -24,6 +24,8 @@ func controllerConfig(p *parts) (controllerd.Config, error) {
 	c.Address = p.address(localController)
 	c.EtcdEndpoints = n.List("controller.etcd.endpoints")
 	c.EtcdPrefix = n.String("controller.etcd.prefix")
+	c.EtcdCompactionInterval = n.Duration("controller.etcd.compaction.interval.ms")
+	c.SingleProcess = p.inOneProcess()
 	c.SessionTimeout = n.Duration("broker.session.timeout.ms")
 	c.SnapshotBytes = n.Long("metadata.log.max.record.bytes.between.snapshots")
 	c.SnapshotInterval = n.Duration("metadata.log.max.snapshot.interval.ms")
@@ -65,8 +67,8 @@ func controllerConfig(p *parts) (controllerd.Config, error) {
 			return c, err
 		}
 		c.JoinTargets = slices.DeleteFunc(targets, func(a string) bool { return a == c.Address })
-		c.QuorumAddress = n.String("controller.quorum.listener")
 	}
+	c.QuorumAddress = n.String("controller.quorum.listener")
 	return c, nil
 }
 

@@ -695,3 +695,15 @@ func TestEligibleReplicaWaitsForTheISR(t *testing.T) {
 	w.silence(3)
 	w.wantPartition("t", 0, 2, []int32{2}, []int32{3})
 }
+
+func TestRestartAfterCrash(t *testing.T) {
+	for single, want := range map[bool]errcode.Code{true: errcode.None, false: errcode.DuplicateBrokerRegistration} {
+		w := newWorld(t, nil)
+		w.m.settings.SingleProcess = single
+		w.up(1)
+		w.m.Reset(w.m.Image(), w.loader.NextOffset(), w.now)
+		if got := errcode.Code(w.register(1, "").ErrorCode); got != want {
+			t.Errorf("single process %t: got %s, want %s", single, got.Name(), want.Name())
+		}
+	}
+}

@@ -29,6 +29,8 @@ type Settings struct {
 	SessionTimeout time.Duration
 	// ControllerID is the id of this controller.
 	ControllerID int32
+	// SingleProcess is set when all members run in the controller's own process.
+	SingleProcess bool
 }
 
 // Decision is what a request leads to. The records are to be appended to the log and applied; the reply goes out when they

@@ -31,7 +31,7 @@ func (m *Manager) RegisterService(req *controllerv1.RegisterServiceRequest) (Dec
 			m.image.ClusterID(), req.GetClusterId())
 	}
 	old := m.image.Service(kind, req.GetId())
-	if old != nil && old.IncarnationID != incarnation && m.alive(memberKey{kind, old.ID}, old.Epoch) {
+	if old != nil && old.IncarnationID != incarnation && m.holdsID(memberKey{kind, old.ID}, old.Epoch) {
 		return Decision{}, errcode.DuplicateBrokerRegistration.Errorf("another instance of this kind is registered with id %d", old.ID)
 	}
 	record := &metarecord.RegisterServiceRecord{

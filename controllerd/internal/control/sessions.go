@@ -69,8 +69,12 @@ func (m *Manager) Disconnected(kind metadata.ServiceKind, id int32, connection a
 	}
 }
 
-// alive says whether a session still counts.
-func (m *Manager) alive(key memberKey, epoch int64) bool {
+// holdsID reports whether a registration keeps a new incarnation from taking its id. In a single process it never does: the old
+// incarnation died with the previous process.
+func (m *Manager) holdsID(key memberKey, epoch int64) bool {
+	if m.settings.SingleProcess {
+		return false
+	}
 	s := m.sessions[key]
 	return s != nil && s.epoch == epoch && !s.heard.IsZero() && !m.now.After(m.end(s))
 }

@@ -3,14 +3,17 @@ package etcdlog
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+	"google.golang.org/grpc"
 
 	"chancery.example/chancery.git/controllerd/internal/metalog"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -32,7 +35,9 @@ type ExternalConfig struct {
 	Endpoints []string
 	// Prefix is before all keys.
 	Prefix string
-	Logger *slog.Logger
+	// CompactionInterval is how often etcd's history is compacted; 0 leaves that, and a full etcd, to its operator.
+	CompactionInterval time.Duration
+	Logger             *slog.Logger
 }
 
 // External is the metadata log in an etcd that runs elsewhere; it is a metalog.Log.
@@ -58,6 +63,8 @@ type External struct {
 	claimed  int32
 	released bool
 	leads    bool
+	// revision is etcd's revision at the last poll, beatRevision that of the last heartbeat seen by a poll.
+	revision, beatRevision int64
 }
 
 var _ metalog.Log = (*External)(nil)
@@ -66,6 +73,7 @@ var _ metalog.Log = (*External)(nil)
 func Connect(c ExternalConfig) (*External, error) {
 	client, err := clientv3.New(clientv3.Config{
 		Endpoints:            c.Endpoints,
+		DialOptions:          []grpc.DialOption{grpc.WithNoProxy(), grpc.WithChainUnaryInterceptor(skipLeaderless)},
 		DialTimeout:          dialTimeout,
 		DialKeepAliveTime:    silence,
 		DialKeepAliveTimeout: silence,
@@ -83,10 +91,32 @@ func Connect(c ExternalConfig) (*External, error) {
 		cancel:     cancel,
 		seen:       time.Now(),
 	}
+	e.fail = func(err error) {
+		select {
+		case e.failed <- err:
+		default:
+		}
+	}
+	if c.CompactionInterval > 0 {
+		e.reclaim = e.makeRoom
+		e.loops.Go(func() { e.compactEvery(ctx, c.CompactionInterval) })
+	}
 	e.leadership <- false
 	e.loops.Go(func() { e.listen(ctx) })
 	e.loops.Go(func() { e.decide(ctx) })
 	return e, nil
+}
+
+// skipLeaderless makes a member that is cut off from its cluster refuse a call before it starts, and retries: the client sends
+// each call to the next endpoint.
+func skipLeaderless(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) (err error) {
+	const attempts = 10
+	for range attempts {
+		if err = invoke(clientv3.WithRequireLeader(ctx), method, req, reply, cc, opts...); !errors.Is(err, rpctypes.ErrGRPCNoLeader) {
+			break
+		}
+	}
+	return err
 }
 
 // Claim makes this controller the active one, and begins its signs of life.
@@ -114,6 +144,8 @@ func (e *External) beat(ctx context.Context, value string) error {
 	if t == nil {
 		return nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, silence)
+	defer cancel()
 	resp, err := e.client.Txn(ctx).If(t.claimed()).Then(clientv3.OpPut(e.beatKey(), value)).Commit()
 	if err != nil {
 		return err
@@ -132,12 +164,14 @@ func (e *External) decide(ctx context.Context) {
 	ticker := time.NewTicker(beatInterval)
 	defer ticker.Stop()
 	for {
-		beatCtx, cancel := context.WithTimeout(ctx, silence)
-		if err := e.beat(beatCtx, ""); err != nil && ctx.Err() == nil {
-			e.logger.Warn("sign of life to etcd", "error", err)
+		e.poll(ctx)
+		err := e.beat(ctx, "")
+		if errors.Is(err, rpctypes.ErrNoSpace) && e.reclaim != nil {
+			err = e.reclaimSpace(ctx)
 		}
-		e.look(beatCtx)
-		cancel()
+		if err != nil && ctx.Err() == nil {
+			e.logger.Warn("cannot write the active controller's heartbeat to etcd", "error", err)
+		}
 		e.settle(time.Now())
 		select {
 		case <-ticker.C:
@@ -147,22 +181,29 @@ func (e *External) decide(ctx context.Context) {
 	}
 }
 
-// look asks etcd for the claim. While the active controller is silent, only this shows that etcd is not.
-func (e *External) look(ctx context.Context) {
-	e.mu.Lock()
-	active := e.own != nil
-	e.mu.Unlock()
-	if active {
-		return
-	}
-	resp, err := e.client.Get(ctx, e.activeKey())
+// poll reads the claim and the heartbeat. Unlike the watch it proves that etcd is live, and notices if etcd went back in time.
+func (e *External) poll(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, silence/2)
+	defer cancel()
+	resp, err := e.client.Get(ctx, e.activeKey(), clientv3.WithRange(e.beatKey()+"\x00"))
 	if err != nil {
-		return // The lack of contact is what it tells.
+		return // InContact reports it.
 	}
 	for _, kv := range resp.Kvs {
-		e.hear(kv.Value)
+		if string(kv.Key) == e.activeKey() {
+			e.hear(kv.Value)
+		} else if kv.ModRevision > max(e.beatRevision, resp.Kvs[0].ModRevision) {
+			e.beatRevision = kv.ModRevision
+			e.heard(func() { e.seen = time.Now() })
+		}
 	}
-	e.heard(func() {})
+	e.heard(func() {
+		// A member's header may be ahead of what another has applied, but every later linearizable read waits for it.
+		if resp.Header.Revision < e.revision {
+			e.fail(fmt.Errorf("%w: its revision fell from %d to %d", errRestored, e.revision, resp.Header.Revision))
+		}
+		e.revision = resp.Header.Revision
+	})
 }
 
 // sign takes note of a sign of life, or of a farewell.

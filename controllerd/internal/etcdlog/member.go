@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"net/url"
 	"os"
 	"strings"
@@ -20,6 +21,7 @@ import (
 
 	"chancery.example/chancery.git/controllerd/internal/metalog"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 const (
@@ -73,13 +75,15 @@ type Config struct {
 	Join []metalog.Member
 	// JoinAddress is this member's "host:port" if it is not among the voters.
 	JoinAddress string
+	// ListenAddress is the "host:port" to bind; empty means the address that the others dial.
+	ListenAddress string
 	// Election is how long voters wait for a silent leader; 0 means the default.
 	Election time.Duration
 	// UnsafeNoFsync and WALSegmentBytes are for tests.
 	UnsafeNoFsync   bool
 	WALSegmentBytes int64
-	// BallastBytes is the size of a file that is given up when the disk is full; 0 means none.
-	BallastBytes int64
+	// ReserveBytes is the size of a file that is given up when the disk is full; 0 means none.
+	ReserveBytes int64
 	// QuotaBytes is where the store is full; 0 means 8 GiB.
 	QuotaBytes int64
 	Logger     *slog.Logger
@@ -88,8 +92,13 @@ type Config struct {
 // Member is the metadata log in a member of etcd in this process; it is a metalog.Log.
 type Member struct {
 	store
-	etcd   *embed.Etcd
-	logger *slog.Logger
+	etcd *embed.Etcd
+	// peers serves the other members; nil if portless.
+	peers *http.Server
+	// crashed is closed by a fatal error inside etcd, after which it cannot shut down cleanly.
+	crashed   chan struct{}
+	crashOnce sync.Once
+	logger    *slog.Logger
 	// portless says that nobody else can reach this member.
 	portless   bool
 	quota      int64
@@ -128,19 +137,20 @@ func Start(c Config) (*Member, error) {
 		leadership: make(chan bool, 1),
 		failed:     make(chan error, 1),
 		stop:       make(chan struct{}),
+		crashed:    make(chan struct{}),
 	}
-	config, err := embedConfig(c, newZapLogger(c.Logger, &m.closing, m.fail))
+	config, err := embedConfig(c, newZapLogger(c.Logger, &m.closing, m.crash))
 	if err != nil {
 		return nil, err
 	}
 	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("directory of the metadata quorum: %w", err)
 	}
-	if err := keepBallast(c.Dir, c.BallastBytes, c.Logger); err != nil {
-		c.Logger.Warn("ballast of the metadata quorum", "error", err) // It is for worse days; this one can go on.
+	if err := keepReserve(c.Dir, c.ReserveBytes, c.Logger); err != nil {
+		c.Logger.Warn("cannot reserve disk space for the metadata quorum", "error", err)
 	}
 	m.quota = config.QuotaBackendBytes
-	if m.etcd, err = embed.StartEtcd(config); err != nil {
+	if m.etcd, err = m.startEtcd(config); err != nil {
 		return nil, fmt.Errorf("start the metadata quorum in %s: %w", c.Dir, err)
 	}
 	m.store = store{
@@ -150,12 +160,45 @@ func Start(c Config) (*Member, error) {
 		read:    serializable(),
 		compact: true,
 		reclaim: m.makeRoom,
+		fail:    m.fail,
+	}
+	if err := m.servePeers(c, config.AdvertisePeerUrls[0].Host); err != nil {
+		return nil, errors.Join(err, lifecycle.Abort(context.Background(), m.Close))
 	}
 	m.watchers.Go(func() { m.announce(identity{c.ID, c.DirectoryID}, config.AdvertisePeerUrls[0].String()) })
 	m.watchers.Go(m.watchLeader)
 	m.watchers.Go(m.watchSize)
 	m.watchers.Go(m.watchEnd)
 	return m, nil
+}
+
+// startEtcd runs the start on a goroutine of its own: etcd reports a full disk or damaged files with a fatal log entry or a panic,
+// and neither returns.
+func (m *Member) startEtcd(config *embed.Config) (*embed.Etcd, error) {
+	started := make(chan *embed.Etcd, 1)
+	go func() {
+		defer func() {
+			if cause := recover(); cause != nil {
+				m.fail(fmt.Errorf("etcd: %v", cause))
+			}
+		}()
+		if e, err := embed.StartEtcd(config); err != nil {
+			m.fail(err)
+		} else {
+			started <- e
+		}
+	}()
+	select {
+	case e := <-started:
+		return e, nil
+	case err := <-m.failed:
+		return nil, err
+	}
+}
+
+func (m *Member) crash(err error) {
+	m.fail(err)
+	m.crashOnce.Do(func() { close(m.crashed) })
 }
 
 func embedConfig(c Config, logger *zap.Logger) (*embed.Config, error) {
@@ -165,7 +208,7 @@ func embedConfig(c Config, logger *zap.Logger) (*embed.Config, error) {
 	e.InitialClusterToken = c.Token
 	e.ClusterState = embed.ClusterStateFlagNew
 	e.ZapLoggerBuilder = embed.NewZapLoggerBuilder(logger)
-	e.ListenClientUrls = nil
+	e.ListenClientUrls, e.ListenPeerUrls = nil, nil
 	clientAddress := noAddress
 	if c.Address != "" && !strings.Contains(c.Address, "://") && !strings.HasPrefix(c.Address, "local:") {
 		clientAddress = c.Address
@@ -205,58 +248,6 @@ func embedConfig(c Config, logger *zap.Logger) (*embed.Config, error) {
 
 func memberName(id int32) string { return fmt.Sprintf("controller-%d", id) }
 
-// setVoters sets the addresses of the members. One member alone gets no port at all.
-func setVoters(e *embed.Config, c Config) error {
-	if c.JoinAddress != "" {
-		return setJoined(e, c)
-	}
-	if len(c.Voters) == 0 {
-		e.ListenPeerUrls = nil
-		e.AdvertisePeerUrls = []url.URL{{Scheme: "http", Host: noAddress}}
-		e.InitialCluster = e.Name + "=http://" + noAddress
-		return nil
-	}
-	members := make([]string, 0, len(c.Voters))
-	var own string
-	for _, v := range c.Voters {
-		members = append(members, memberName(v.ID)+"=http://"+v.Address)
-		if v.ID == c.ID {
-			own = v.Address
-		}
-	}
-	if own == "" {
-		return fmt.Errorf("controller %d is not among the voters", c.ID)
-	}
-	listen, err := listenURL(own)
-	if err != nil {
-		return err
-	}
-	e.ListenPeerUrls = []url.URL{listen}
-	e.AdvertisePeerUrls = []url.URL{{Scheme: "http", Host: own}}
-	e.InitialCluster = strings.Join(members, ",")
-	return nil
-}
-
-// setJoined sets the addresses of a member that comes to a quorum that is there already.
-func setJoined(e *embed.Config, c Config) error {
-	listen, err := listenURL(c.JoinAddress)
-	if err != nil {
-		return err
-	}
-	e.ClusterState = embed.ClusterStateFlagExisting
-	e.ListenPeerUrls = []url.URL{listen}
-	e.AdvertisePeerUrls = []url.URL{{Scheme: "http", Host: c.JoinAddress}}
-	members := []string{}
-	for _, m := range c.Join {
-		members = append(members, m.Name+"=http://"+m.Address)
-	}
-	if len(members) == 0 {
-		members = append(members, e.Name+"=http://"+c.JoinAddress) // Its files know the others.
-	}
-	e.InitialCluster = strings.Join(members, ",")
-	return nil
-}
-
 // fail tells of the first failure.
 func (m *Member) fail(err error) {
 	select {
@@ -290,8 +281,6 @@ func (m *Member) watchEnd() {
 	case <-m.stop:
 	case <-m.etcd.Server.StopNotify():
 		m.fail(errors.New("the member of the metadata quorum ended: it was removed, or its files failed"))
-	case err := <-m.etcd.Err():
-		m.fail(fmt.Errorf("the listener of the metadata quorum: %w", err))
 	}
 }
 
@@ -331,10 +320,7 @@ func (m *Member) makeRoom(ctx context.Context) error {
 		return err
 	}
 	m.defragment()
-	if _, err := m.client.AlarmDisarm(ctx, noAlarm()); err != nil {
-		return fmt.Errorf("take back the alarm: %w", err)
-	}
-	return nil
+	return m.disarmNoSpace(ctx)
 }
 
 // Leadership tells whether this member leads the quorum: then its controller should be the active one.
@@ -355,20 +341,25 @@ func (m *Member) Close(ctx context.Context) (err error) {
 func (m *Member) close(ctx context.Context) error {
 	m.closing.Store(true)
 	close(m.stop)
-	m.watchers.Wait()
-	_ = m.client.Close()
-	m.handOver()
+	if m.peers != nil {
+		defer m.peers.Close()
+	}
 	closed := make(chan struct{})
 	go func() {
 		defer close(closed)
+		m.watchers.Wait()
+		_ = m.client.Close()
+		m.handOver()
 		m.etcd.Server.HardStop()
 		m.etcd.Close()
 	}()
 	select {
 	case <-closed:
 		return nil
+	case <-m.crashed:
+		return nil // Failed has reported why.
 	case <-ctx.Done():
-		return fmt.Errorf("end the member of the metadata quorum: %w", ctx.Err())
+		return fmt.Errorf("stop the metadata quorum member: %w", ctx.Err())
 	}
 }
 

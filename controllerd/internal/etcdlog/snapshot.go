@@ -8,6 +8,7 @@ import (
 	"hash/crc32"
 	"iter"
 
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -222,43 +223,54 @@ func (s *store) compactTo(ctx context.Context, revision int64) error {
 	return nil
 }
 
-// makeRoom drops the log below the last snapshot without a claim, when a claim cannot be had for want of room. It deletes
-// nothing that anybody needs: the snapshot is durable.
+// makeRoom drops etcd's history and everything that the last snapshot covers. It needs no claim, which a full store would refuse:
+// the snapshot is durable, so nobody needs what is deleted.
 func (s *store) makeRoom(ctx context.Context) error {
 	m, err := s.readManifest(ctx)
 	if err != nil {
 		return err
 	}
-	if m == nil {
-		return errors.New("there is no snapshot, so nothing can be dropped")
+	var covered int64
+	if m != nil {
+		covered = m.End
 	}
-	newest, err := s.client.Get(ctx, s.key("log/"), append(clientv3.WithLastKey(), clientv3.WithKeysOnly())...)
+	last, _, err := s.tail(ctx)
 	if err != nil {
 		return err
 	}
-	var revision int64
-	if len(newest.Kvs) == 1 {
-		last, err := s.baseOf(newest.Kvs[0].Key)
+	deleteRange := func(ctx context.Context, op clientv3.Op) (int64, error) {
+		resp, err := s.client.Do(ctx, op)
 		if err != nil {
-			return err
+			return 0, fmt.Errorf("truncate the metadata log: %w", err)
 		}
-		err = s.dropLog(ctx, m.End, last, func(ctx context.Context, op clientv3.Op) (int64, error) {
-			resp, err := s.client.Do(ctx, op)
-			if err != nil {
-				return 0, fmt.Errorf("truncate the metadata log: %w", err)
-			}
-			revision = resp.Del().Header.Revision
-			return revision, nil
-		})
-		if err != nil {
-			return err
-		}
+		return resp.Del().Header.Revision, nil
 	}
-	if revision == 0 {
-		revision = newest.Header.Revision
+	if err := s.dropLog(ctx, covered, max(last, 0), deleteRange); err != nil {
+		return err
+	}
+	revision, err := deleteRange(ctx, clientv3.OpDelete(s.key("snap/"), clientv3.WithRange(s.snapshotPrefix(covered))))
+	if err != nil {
+		return err
 	}
 	if _, err = s.client.Compact(ctx, revision, clientv3.WithCompactPhysical()); errors.Is(err, rpctypes.ErrCompacted) {
 		return nil // An earlier attempt got this far.
 	}
 	return err
+}
+
+// disarmNoSpace clears the alarms of full members. Corruption alarms are for an operator.
+func (s *store) disarmNoSpace(ctx context.Context) error {
+	list, err := s.client.AlarmList(ctx)
+	if err != nil {
+		return fmt.Errorf("list etcd's alarms: %w", err)
+	}
+	for _, a := range list.Alarms {
+		if a.Alarm != etcdserverpb.AlarmType_NOSPACE {
+			continue
+		}
+		if _, err := s.client.AlarmDisarm(ctx, (*clientv3.AlarmMember)(a)); err != nil {
+			return fmt.Errorf("disarm etcd's NOSPACE alarm: %w", err)
+		}
+	}
+	return nil
 }

@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -23,7 +23,8 @@ const (
 	claimAttempts = 10
 	// reclaimAttempts bounds how often a claim makes room: each late alarm costs one, and each member raises at most one.
 	reclaimAttempts = 8
-	offsetDigits    = 20
+	// reclaimTimeout bounds freeing a full store. Gigabytes take much longer than a claim may.
+	reclaimTimeout = 10 * time.Minute
 )
 
 // store is the log on top of an etcd client.
@@ -38,6 +39,8 @@ type store struct {
 	compact bool
 	// reclaim makes room when etcd is full; nil when that is not ours to do.
 	reclaim func(ctx context.Context) error
+	// fail reports a failure that only a restart can resolve.
+	fail func(error)
 }
 
 func (s *store) key(name string) string        { return s.prefix + name }
@@ -47,15 +50,6 @@ func (s *store) manifestKey() string           { return s.key("ctl/snapshot") }
 func (s *store) logKey(base int64) string      { return fmt.Sprintf("%slog/%020d", s.prefix, base) }
 func (s *store) logEnd() string                { return s.key("log0") }
 func (s *store) snapshotPrefix(e int64) string { return fmt.Sprintf("%ssnap/%020d/", s.prefix, e) }
-
-// baseOf reads the base offset from a key of the log.
-func (s *store) baseOf(key []byte) (int64, error) {
-	digits, ok := strings.CutPrefix(string(key), s.key("log/"))
-	if !ok || len(digits) != offsetDigits {
-		return 0, fmt.Errorf("%w: key %q", metalog.ErrCorrupt, key)
-	}
-	return strconv.ParseInt(digits, 10, 64)
-}
 
 // ClusterID gives the id that was settled first.
 func (s *store) ClusterID(ctx context.Context, proposed string) (string, error) {
@@ -83,7 +77,7 @@ func (s *store) Claim(ctx context.Context, address string) (metalog.Term, error)
 	// Without a claim nobody could ever make room again, so this must not wait for an operator. Once is not enough: a member
 	// that finds itself full while it applies a change raises the alarm on its own, and that can land after it was taken back.
 	for attempt := 0; attempt < reclaimAttempts && errors.Is(err, metalog.ErrNoSpace) && s.reclaim != nil; attempt++ {
-		if err := s.reclaim(ctx); err != nil {
+		if err := s.reclaimSpace(ctx); err != nil {
 			return nil, fmt.Errorf("make room in the store of the metadata log: %w", err)
 		}
 		t, err = s.tryClaims(ctx, address)
@@ -92,6 +86,51 @@ func (s *store) Claim(ctx context.Context, address string) (metalog.Term, error)
 		return nil, fmt.Errorf("claim the metadata log: %w", err)
 	}
 	return t, nil
+}
+
+// reclaimSpace runs reclaim beyond the caller's deadline: a cure that is cut short has to start over.
+func (s *store) reclaimSpace(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reclaimTimeout)
+	defer cancel()
+	return s.reclaim(ctx)
+}
+
+// tail returns the base and end offset of the newest batch; -1 and 0 for an empty log. It searches with reads of one key, because
+// etcd answers a request for the last key of a range by loading and sorting the whole range.
+func (s *store) tail(ctx context.Context) (base, end int64, err error) {
+	base = -1
+	// The newest batch starts below beyond, once that is known.
+	for probe, beyond := int64(0), int64(-1); beyond < 0 || end < beyond; {
+		resp, err := s.client.Get(ctx, s.logKey(probe), append([]clientv3.OpOption{clientv3.WithRange(s.logEnd()), clientv3.WithLimit(1)}, s.read...)...)
+		if err != nil {
+			return 0, 0, fmt.Errorf("find the end of the metadata log: %w", err)
+		}
+		if len(resp.Kvs) == 0 {
+			beyond = probe
+		} else {
+			b, err := metalog.DecodeBatch(resp.Kvs[0].Value)
+			if err != nil {
+				return 0, 0, err
+			}
+			if base, end = b.BaseOffset, b.EndOffset(); !resp.More {
+				break
+			}
+		}
+		if probe = 2 * end; beyond >= 0 {
+			probe = (end + beyond) / 2
+		}
+	}
+	return base, end, nil
+}
+
+// EndOffset implements metalog.Reader.
+func (s *store) EndOffset(ctx context.Context) (int64, error) {
+	// After one linearizable read, local reads see everything that was committed before.
+	if _, err := s.client.Get(ctx, s.activeKey()); err != nil {
+		return 0, fmt.Errorf("find the end of the metadata log: %w", err)
+	}
+	_, end, err := s.tail(ctx)
+	return end, err
 }
 
 func (s *store) tryClaims(ctx context.Context, address string) (*term, error) {
@@ -125,8 +164,7 @@ func (s *store) tryClaim(ctx context.Context, address string) (*term, error) {
 	}
 	resp, err := s.client.Txn(ctx).
 		If(clientv3.Compare(clientv3.ModRevision(s.activeKey()), "=", revision)).
-		Then(clientv3.OpPut(s.activeKey(), string(value)),
-			clientv3.OpGet(s.key("log/"), clientv3.WithLastKey()...)).
+		Then(clientv3.OpPut(s.activeKey(), string(value))).
 		Commit()
 	if err != nil {
 		return nil, outcome(err)
@@ -134,13 +172,9 @@ func (s *store) tryClaim(ctx context.Context, address string) (*term, error) {
 	if !resp.Succeeded {
 		return nil, nil
 	}
-	t := &term{store: s, epoch: holder.Epoch, revision: resp.Header.Revision, last: -1}
-	if kvs := resp.Responses[1].GetResponseRange().GetKvs(); len(kvs) == 1 {
-		b, err := metalog.DecodeBatch(kvs[0].Value)
-		if err != nil {
-			return nil, err
-		}
-		t.last, t.start = b.BaseOffset, b.EndOffset()
+	t := &term{store: s, epoch: holder.Epoch, revision: resp.Header.Revision}
+	if t.last, t.start, err = s.tail(ctx); err != nil {
+		return nil, outcome(err)
 	}
 	t.next = t.start
 	return t, nil
@@ -295,26 +329,17 @@ func (f *follower) catchUp(ctx context.Context) (int64, error) {
 	}
 }
 
-// checkEnd makes sure that the log ends where the reader begins.
+// checkEnd verifies that the log reaches the reader's position. It may be longer: the watch delivers the rest.
 func (f *follower) checkEnd(ctx context.Context) error {
-	last, err := f.store.client.Get(ctx, f.store.key("log/"), append(clientv3.WithLastKey(), f.store.read...)...)
-	if err != nil {
-		return fmt.Errorf("read the metadata log: %w", err)
+	_, end, err := f.store.tail(ctx)
+	if err == nil && f.next > end {
+		err = fmt.Errorf("%w: the log ends at offset %d, this controller is at %d", errRestored, end, f.next)
+		f.store.fail(err)
 	}
-	var end int64
-	if len(last.Kvs) == 1 {
-		b, err := metalog.DecodeBatch(last.Kvs[0].Value)
-		if err != nil {
-			return err
-		}
-		end = b.EndOffset()
-	}
-	// A batch may have come since the page was read: then the watch gives it.
-	if f.next > end {
-		return fmt.Errorf("follow from offset %d, but the log ends at %d", f.next, end)
-	}
-	return nil
+	return err
 }
+
+var errRestored = errors.New("etcd was restored from a backup or lost data; restart this controller to adopt what it holds now")
 
 func (f *follower) holder(value []byte) error {
 	var h metalog.Holder
@@ -352,6 +377,10 @@ func (f *follower) batch(value []byte) error {
 // watch gives what comes from a revision on.
 func (f *follower) watch(ctx context.Context, revision int64) error {
 	s := f.store
+	// Without this, a watch on a member that is cut off from its cluster stays open and silent.
+	if s.read == nil {
+		ctx = clientv3.WithRequireLeader(ctx)
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	// Truncation deletes keys; that is no news to a follower.
@@ -380,6 +409,9 @@ func (f *follower) watch(ctx context.Context, revision int64) error {
 	}
 	if err := ctx.Err(); err != nil {
 		return err
+	}
+	if s.client.Ctx().Err() == nil {
+		return errors.New("etcd closed the watch of the metadata log")
 	}
 	return metalog.ErrClosed
 }

@@ -30,7 +30,7 @@ var harmless = map[string]bool{
 //
 // While quiet is set, the end is near and its noise expected.
 func newZapLogger(logger *slog.Logger, quiet *atomic.Bool, fail func(error)) *zap.Logger {
-	return zap.New(slogCore{logger: logger, quiet: quiet}, zap.WithFatalHook(fatalHook{fail}))
+	return zap.New(slogCore{logger: logger, quiet: quiet}, zap.WithFatalHook(fatalHook{fail}), zap.WithPanicHook(fatalHook{fail}))
 }
 
 type fatalHook struct{ fail func(error) }

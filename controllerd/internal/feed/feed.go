@@ -25,9 +25,10 @@ const ringBytes = 64 << 20
 
 // frame is a batch as followers get it, encoded once for all of them.
 type frame struct {
-	base, end int64
-	epoch     int32
-	encoded   transport.Encoded
+	base, end   int64
+	epoch       int32
+	timestampMs int64
+	encoded     transport.Encoded
 }
 
 // Feed is fed by one goroutine that follows the log and, in the active controller, by the one that appends; whichever
@@ -109,7 +110,7 @@ func (f *Feed) Offer(b *metalog.Batch, records []metarecord.Record) error {
 		f.image = delta.Image()
 	}
 	f.timestampMs = b.TimestampMs
-	f.ring = append(f.ring, frame{b.BaseOffset, b.EndOffset(), b.Epoch, encoded})
+	f.ring = append(f.ring, frame{b.BaseOffset, b.EndOffset(), b.Epoch, b.TimestampMs, encoded})
 	f.ringSize += len(encoded)
 	f.grown += int64(len(encoded))
 	f.trimLocked()
@@ -317,6 +318,18 @@ func (f *Feed) snapshotFor() (*encodedSnapshot, error) {
 		f.snapshot = s
 	}
 	return s, nil
+}
+
+// diverges reports whether the batch that holds offset end-1 is known and is not the one described. A timestamp of 0 matches any.
+func (f *Feed) diverges(end int64, epoch int32, timestampMs int64) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	i := f.findLocked(end) - 1
+	if i < 0 || end > f.ring[i].end {
+		return false
+	}
+	last := f.ring[i]
+	return last.end != end || last.epoch != epoch || timestampMs != 0 && timestampMs != last.timestampMs
 }
 
 // begin says where a follower begins: at its offset in the ring, or with a snapshot.

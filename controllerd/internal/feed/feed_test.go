@@ -7,6 +7,7 @@ import (
 	"io"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -150,16 +151,17 @@ type setup struct {
 	feed    *Feed
 	acks    *Acks
 	contact atomic.Bool
-	active  atomic.Bool
-	stop    chan struct{}
-	source  *source
+	// unapplied is how far the quorum is ahead of the feed.
+	unapplied int64
+	stop      chan struct{}
+	source    *source
 }
 
 func newSetup(t *testing.T) *setup {
 	s := &setup{feed: newFeed(t), acks: NewAcks(), stop: make(chan struct{})}
 	s.contact.Store(true)
 	channel := transport.NewLocal(transport.NewPool()).Channel("controller")
-	controllerv1.RegisterControllerServer(channel, followable{server: &Server{Feed: s.feed, Acks: s.acks, InContact: s.contact.Load, IsActive: s.active.Load, Stopping: s.stop}})
+	controllerv1.RegisterControllerServer(channel, followable{server: &Server{Feed: s.feed, Acks: s.acks, InContact: s.contact.Load, EndOffset: s.endOffset, Stopping: s.stop}})
 	s.source = &source{channel: channel}
 	return s
 }
@@ -296,7 +298,7 @@ func TestReportersGetNoLog(t *testing.T) {
 		stream := &rawStream{ctx: ctx, requests: make(chan *controllerv1.FollowMetadataRequest, 2)}
 		stream.requests <- &controllerv1.FollowMetadataRequest{Kind: controllerv1.ServiceKind_SERVICE_KIND_CONTROLLER, Id: 2, AcksOnly: true}
 		ended := make(chan error, 1)
-		server := &Server{Feed: s.feed, Acks: s.acks, InContact: s.contact.Load, IsActive: s.active.Load, Stopping: s.stop}
+		server := &Server{Feed: s.feed, Acks: s.acks, InContact: s.contact.Load, EndOffset: s.endOffset, Stopping: s.stop}
 		go func() { ended <- server.Serve(stream) }()
 		stream.requests <- &controllerv1.FollowMetadataRequest{AppliedOffset: 0, Relayed: []*controllerv1.FollowerAck{
 			{Kind: controllerv1.ServiceKind_SERVICE_KIND_STORAGE, Id: 7, MemberEpoch: 3, AppliedOffset: 9},
@@ -334,7 +336,7 @@ func TestSlowFollowerIsCut(t *testing.T) {
 		stream := &rawStream{ctx: ctx, requests: make(chan *controllerv1.FollowMetadataRequest, 1), block: make(chan struct{})}
 		stream.requests <- &controllerv1.FollowMetadataRequest{LastEpoch: -1}
 		ended := make(chan error, 1)
-		server := &Server{Feed: s.feed, Acks: s.acks, InContact: s.contact.Load, IsActive: s.active.Load, Stopping: s.stop}
+		server := &Server{Feed: s.feed, Acks: s.acks, InContact: s.contact.Load, EndOffset: s.endOffset, Stopping: s.stop}
 		go func() { ended <- server.Serve(stream) }()
 		synctest.Wait()
 		s.feed.limit = 1
@@ -351,8 +353,9 @@ func TestSlowFollowerIsCut(t *testing.T) {
 func TestStandbyDoesNotTakeFollowersBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSetup(t)
+		s.unapplied = 2
 		offer(t, s.feed, configBatch(0, 1, 1))
-		server := &Server{Feed: s.feed, Acks: s.acks, InContact: s.contact.Load, IsActive: s.active.Load, Stopping: s.stop}
+		server := &Server{Feed: s.feed, Acks: s.acks, InContact: s.contact.Load, EndOffset: s.endOffset, Stopping: s.stop}
 		serve := func() (*rawStream, <-chan error) {
 			stream := &rawStream{ctx: t.Context(), requests: make(chan *controllerv1.FollowMetadataRequest, 1)}
 			stream.requests <- &controllerv1.FollowMetadataRequest{FromOffset: 2, LastEpoch: 1}
@@ -385,7 +388,7 @@ func TestOtherClustersAreRefused(t *testing.T) {
 	s := newSetup(t)
 	stream := &rawStream{ctx: t.Context(), requests: make(chan *controllerv1.FollowMetadataRequest, 1)}
 	stream.requests <- &controllerv1.FollowMetadataRequest{ClusterId: "another"}
-	server := &Server{Feed: s.feed, Acks: s.acks, InContact: s.contact.Load, IsActive: s.active.Load, Stopping: s.stop}
+	server := &Server{Feed: s.feed, Acks: s.acks, InContact: s.contact.Load, EndOffset: s.endOffset, Stopping: s.stop}
 	if err := server.Serve(stream); err == nil {
 		t.Fatal("a member of another cluster may follow")
 	}
@@ -393,5 +396,48 @@ func TestOtherClustersAreRefused(t *testing.T) {
 	server.Feed = New()
 	if err := server.Serve(stream); err == nil {
 		t.Fatal("a controller without metadata serves it")
+	}
+}
+
+func (s *setup) endOffset(context.Context) (int64, error) {
+	return s.feed.State().Next + s.unapplied, nil
+}
+
+func TestFollowerStopsAfterRestore(t *testing.T) {
+	later := configBatch(1, 1, 4)
+	later.TimestampMs = 2000
+	for name, sinceRestore := range map[string]*metalog.Batch{
+		"shorter log":           configBatch(1, 1, 1),
+		"shorter, newer epoch":  configBatch(1, 2, 1),
+		"longer log":            configBatch(1, 2, 9),
+		"same offset and epoch": later,
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newSetup(t)
+				offer(t, s.feed, configBatch(0, 1, 1))
+				f := s.follow(t, 1)
+				defer f.Stop(t.Context())
+				synctest.Wait()
+				lost := configBatch(1, 1, 4)
+				lost.TimestampMs = 1000
+				offer(t, s.feed, lost)
+				synctest.Wait()
+				before := f.Image()
+
+				s.feed.Reset(metadata.Empty(clusterID), -1)
+				synctest.Wait()
+				offer(t, s.feed, configBatch(0, 1, 1))
+				offer(t, s.feed, sinceRestore)
+				select {
+				case err := <-f.Failed():
+					if !strings.Contains(err.Error(), "restored") || f.Ready() == nil || f.Image() != before {
+						t.Errorf("got %v, readiness %v, offset %d; want a restore reported, not ready, the old image", err, f.Ready(), f.Image().Offset())
+					}
+				case <-time.After(time.Minute):
+					t.Error("the follower keeps running, want it to fail")
+				}
+			})
+		})
 	}
 }

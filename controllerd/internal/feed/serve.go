@@ -33,8 +33,8 @@ type Server struct {
 	Acks *Acks
 	// InContact says whether the feed is live; while it is not, followers get no heartbeats and go elsewhere.
 	InContact func() bool
-	// IsActive says whether this controller is the active one, whose log no follower can be ahead of.
-	IsActive func() bool
+	// EndOffset asks the quorum where the log ends.
+	EndOffset func(context.Context) (int64, error)
 	// Stopping is closed when the controller stops.
 	Stopping <-chan struct{}
 }
@@ -72,16 +72,23 @@ func (s *Server) Serve(stream Stream) error {
 	return err
 }
 
-// catchUp waits until this controller has seen all that a follower has: a standby may be a little behind, and must not take
-// the follower back. Only the active controller knows that what a follower has is not in the log.
+// catchUp waits until this controller has everything that a follower has. Followers only see committed batches, so one that holds
+// a batch which the log lacks proves that the log was restored from a backup. It must not get a snapshot: a storage node would
+// delete every topic that the backup does not know.
 func (s *Server) catchUp(ctx context.Context, first *controllerv1.FollowMetadataRequest) error {
-	if first.GetAcksOnly() || s.IsActive() {
-		return nil
-	}
+	from := first.GetFromOffset()
 	ctx, cancel := context.WithTimeout(ctx, catchUpPatience)
 	defer cancel()
-	if _, err := s.Feed.Await(ctx, func(f State) bool { return f.Next >= first.GetFromOffset() }); err != nil {
-		return errcode.NotController.Wrap(fmt.Errorf("this controller is behind offset %d: %w", first.GetFromOffset(), err))
+	if from > s.Feed.State().Next {
+		if end, err := s.EndOffset(ctx); err == nil && from > end {
+			return errcode.PositionOutOfRange.Errorf("the metadata log ends at offset %d, but the follower is at offset %d", end, from)
+		}
+	}
+	if _, err := s.Feed.Await(ctx, func(f State) bool { return f.Next >= from }); err != nil {
+		return errcode.NotController.Wrap(fmt.Errorf("this controller is behind offset %d: %w", from, err))
+	}
+	if s.Feed.diverges(from, first.GetLastEpoch(), first.GetLastTimestampMs()) {
+		return errcode.PositionOutOfRange.Errorf("the metadata log differs from the follower's before offset %d", from)
 	}
 	return nil
 }

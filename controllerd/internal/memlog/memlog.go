@@ -348,3 +348,10 @@ func (n *Node) after(from int64, epoch int32) ([]metalog.Event, <-chan struct{},
 	}
 	return events, s.changed, nil
 }
+
+// EndOffset implements metalog.Reader.
+func (n *Node) EndOffset(context.Context) (int64, error) {
+	n.store.mu.Lock()
+	defer n.store.mu.Unlock()
+	return n.store.endLocked(), nil
+}

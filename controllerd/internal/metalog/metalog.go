@@ -91,6 +91,8 @@ type Reader interface {
 	// which must be the base of a batch or the end of the log, then what comes. It ends with an error: a *TruncatedError when
 	// the offset is gone, the context's error, or another.
 	Follow(ctx context.Context, from int64) iter.Seq2[Event, error]
+	// EndOffset returns the offset after the last batch, confirmed by the quorum: nobody has read beyond it before the call.
+	EndOffset(ctx context.Context) (int64, error)
 	// Snapshot opens the last snapshot.
 	Snapshot(ctx context.Context) (Snapshot, error)
 }

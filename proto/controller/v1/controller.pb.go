@@ -443,9 +443,12 @@ type FollowMetadataRequest struct {
 	// that follow it, to the active one.
 	Relayed []*FollowerAck `protobuf:"bytes,8,rep,name=relayed,proto3" json:"relayed,omitempty"`
 	// Whether the caller only reports: it gets heartbeats, and nothing of the log. In the first message only.
-	AcksOnly      bool `protobuf:"varint,9,opt,name=acks_only,json=acksOnly,proto3" json:"acks_only,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	AcksOnly bool `protobuf:"varint,9,opt,name=acks_only,json=acksOnly,proto3" json:"acks_only,omitempty"`
+	// The timestamp of the last batch seen; 0 if unknown. In the first message only. A log that was restored from a backup
+	// reuses offsets and epochs: a follower whose last batch is not in the log gets POSITION_OUT_OF_RANGE.
+	LastTimestampMs int64 `protobuf:"varint,10,opt,name=last_timestamp_ms,json=lastTimestampMs,proto3" json:"last_timestamp_ms,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *FollowMetadataRequest) Reset() {
@@ -539,6 +542,13 @@ func (x *FollowMetadataRequest) GetAcksOnly() bool {
 		return x.AcksOnly
 	}
 	return false
+}
+
+func (x *FollowMetadataRequest) GetLastTimestampMs() int64 {
+	if x != nil {
+		return x.LastTimestampMs
+	}
+	return 0
 }
 
 // FollowerAck is the last offset that a follower has applied.
@@ -1226,7 +1236,7 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\x0eapplied_offset\x18\x05 \x01(\x03R\rappliedOffset\"[\n" +
 	"\x18ServiceHeartbeatResponse\x12\x16\n" +
 	"\x06fenced\x18\x01 \x01(\bR\x06fenced\x12'\n" +
-	"\x0fshould_shutdown\x18\x02 \x01(\bR\x0eshouldShutdown\"\xe5\x02\n" +
+	"\x0fshould_shutdown\x18\x02 \x01(\bR\x0eshouldShutdown\"\x91\x03\n" +
 	"\x15FollowMetadataRequest\x127\n" +
 	"\x04kind\x18\x01 \x01(\x0e2#.chancery.controller.v1.ServiceKindR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x05R\x02id\x12\x1d\n" +
@@ -1239,7 +1249,9 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\x0eapplied_offset\x18\x06 \x01(\x03R\rappliedOffset\x12!\n" +
 	"\fmember_epoch\x18\a \x01(\x03R\vmemberEpoch\x12=\n" +
 	"\arelayed\x18\b \x03(\v2#.chancery.controller.v1.FollowerAckR\arelayed\x12\x1b\n" +
-	"\tacks_only\x18\t \x01(\bR\backsOnly\"\xa0\x01\n" +
+	"\tacks_only\x18\t \x01(\bR\backsOnly\x12*\n" +
+	"\x11last_timestamp_ms\x18\n" +
+	" \x01(\x03R\x0flastTimestampMs\"\xa0\x01\n" +
 	"\vFollowerAck\x127\n" +
 	"\x04kind\x18\x01 \x01(\x0e2#.chancery.controller.v1.ServiceKindR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x05R\x02id\x12!\n" +

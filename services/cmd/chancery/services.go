@@ -98,6 +98,11 @@ func run(c *cobra.Command, target app.Target, settings *config.Settings, dir str
 		return err
 	}
 	warnWithoutEffect(logger, settings)
+	if target == app.Controllerd {
+		if err := bypassProxyForQuorum(); err != nil {
+			return err
+		}
+	}
 	options := app.Options{Target: target, Settings: settings, Version: version, Logger: logger, LogLevel: level}
 	return app.Run(c.Context(), options, func(p *app.Process) {
 		// A closed standard output is no reason to end.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // How a follower deals with controllers.
@@ -85,9 +86,10 @@ type Follower struct {
 	config Config
 	logger *slog.Logger
 
-	image  atomic.Pointer[Image]
-	active atomic.Pointer[ActiveController]
-	ready  atomic.Bool
+	image   atomic.Pointer[Image]
+	active  atomic.Pointer[ActiveController]
+	ready   atomic.Bool
+	failure atomic.Pointer[error]
 
 	events chan event
 	// wake tells the applying goroutine of new subscribers or of a wish to acknowledge.
@@ -204,11 +206,20 @@ func (f *Follower) Stop(ctx context.Context) error {
 	}
 }
 
-// Failed tells when the controllers turn out to be those of another cluster.
+func (f *Follower) fail(err error) {
+	if f.failure.CompareAndSwap(nil, &err) {
+		f.failed <- err
+	}
+}
+
+// Failed reports controllers of another cluster, or metadata that was restored from a backup.
 func (f *Follower) Failed() <-chan error { return f.failed }
 
 // Ready is nil once the follower has caught up with the log for the first time.
 func (f *Follower) Ready() error {
+	if err := f.failure.Load(); err != nil {
+		return *err
+	}
 	if !f.ready.Load() {
 		return errors.New("the cluster's metadata is not loaded yet")
 	}
@@ -254,6 +265,15 @@ func (f *Follower) pull(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
+		switch errcode.Of(err) {
+		case errcode.PositionOutOfRange:
+			f.fail(fmt.Errorf("the controllers' metadata was restored from a backup; this process stops serving, "+
+				"restart it to adopt the restored metadata: %w", err))
+			return
+		case errcode.InconsistentClusterId:
+			f.fail(fmt.Errorf("the controllers belong to another cluster: %w", err))
+			return
+		}
 		f.logger.Info("metadata stream ended", "error", err, "next_offset", from.offset)
 		if time.Since(began) > retryMax {
 			wait = retryBase
@@ -278,8 +298,8 @@ func (f *Follower) followOnce(ctx context.Context, from position) error {
 		return errors.Join(err, context.Cause(ctx))
 	}
 	err = stream.Send(&controllerv1.FollowMetadataRequest{
-		Kind: f.config.Kind, Id: f.config.ID, ClusterId: f.config.ClusterID,
-		FromOffset: from.offset, LastEpoch: from.epoch, MemberEpoch: f.memberEpoch(),
+		Kind: f.config.Kind, Id: f.config.ID, ClusterId: f.Image().ClusterID(),
+		FromOffset: from.offset, LastEpoch: from.epoch, LastTimestampMs: from.timestampMs, MemberEpoch: f.memberEpoch(),
 	})
 	if err != nil {
 		return errors.Join(err, context.Cause(ctx))

@@ -11,8 +11,9 @@ import (
 
 // position is from where a stream must go on.
 type position struct {
-	offset int64
-	epoch  int32
+	offset      int64
+	epoch       int32
+	timestampMs int64
 }
 
 // event is a decoded message of a stream, or a question of the pulling goroutine.
@@ -62,6 +63,8 @@ func (f *Follower) position(ctx context.Context) (position, bool) {
 type applier struct {
 	*Follower
 	loader *Loader
+	// timestampMs is that of the last batch; 0 after a snapshot.
+	timestampMs int64
 	// loaded says that there was a first image. unusable says that the image does not fit the log, so that only a
 	// snapshot can help.
 	loaded, unusable bool
@@ -95,10 +98,10 @@ func (f *Follower) apply(ctx context.Context) {
 
 func (a *applier) handle(ctx context.Context, e event) {
 	if e.position != nil {
-		p := position{a.loader.NextOffset(), a.loader.Epoch()}
+		p := position{a.loader.NextOffset(), a.loader.Epoch(), a.timestampMs}
 		if a.unusable || !a.loaded {
 			// From the beginning always means with a snapshot.
-			p = position{0, -1}
+			p = position{epoch: -1}
 		}
 		e.position <- p
 		return
@@ -137,6 +140,7 @@ func (a *applier) addBatch(b *controllerv1.Batch, records []metarecord.Record) e
 		a.loader, a.unusable = NewLoader(a.loader.Image()), true
 		return err
 	}
+	a.timestampMs = b.GetTimestampMs()
 	return nil
 }
 
@@ -157,14 +161,12 @@ func (b *snapshotBuilder) add(records []metarecord.Record) error {
 func (a *applier) beginSnapshot(m *controllerv1.SnapshotBegin) error {
 	if want := a.loader.Image().ClusterID(); want != "" && want != m.GetClusterId() {
 		err := fmt.Errorf("the controllers are those of cluster %s, this member belongs to cluster %s", m.GetClusterId(), want)
-		select {
-		case a.failed <- err:
-		default:
-		}
+		a.fail(err)
 		return err
 	}
 	image := a.loader.Image()
-	if m.GetOffset() < image.Offset() && m.GetEpoch() <= image.Epoch() {
+	if m.GetOffset() < image.Offset() {
+		a.ready.Store(false)
 		return fmt.Errorf("snapshot at offset %d of controller epoch %d is older than the image at offset %d of epoch %d",
 			m.GetOffset(), m.GetEpoch(), image.Offset(), image.Epoch())
 	}
@@ -180,7 +182,7 @@ func (a *applier) endSnapshot(ctx context.Context) error {
 	}
 	a.session.snapshot = nil
 	a.logger.Info("metadata snapshot loaded", "offset", b.offset, "controller_epoch", b.epoch)
-	a.unusable = false
+	a.unusable, a.timestampMs = false, 0
 	// What was added before the snapshot is in it.
 	a.loader.Take()
 	a.publishSnapshot(ctx, b.delta.Image())

@@ -441,12 +441,12 @@ func TestLoaderTransactions(t *testing.T) {
 			t.Errorf("features %s at offset %d, want %s at %d", got, l.Image().Offset(), wantFeatures, wantOffset)
 		}
 	}
-	step(0, "a", featureLevel("a"))
-	step(1, "a,b", featureLevel("b"), begin, featureLevel("c"))
-	step(1, "a,b", featureLevel("d"))
-	step(6, "a,b,c,d,e", end, featureLevel("e"))
-	step(6, "a,b,c,d,e", begin, featureLevel("f"))
-	step(10, "a,b,c,d,e,g", abort, featureLevel("g"))
+	step(0, "a", feature("a"))
+	step(1, "a,b", feature("b"), begin, featureLevel("c"))
+	step(1, "a,b", feature("d"))
+	step(6, "a,b,c,d,e", end, feature("e"))
+	step(6, "a,b,c,d,e", begin, feature("f"))
+	step(10, "a,b,c,d,e,g", abort, feature("g"))
 	for _, bad := range []struct {
 		what string
 		add  func() error

@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-func TestBallast(t *testing.T) {
+func TestReserve(t *testing.T) {
 	dir := t.TempDir()
-	path := filepath.Join(dir, ballastName)
+	path := filepath.Join(dir, reserveFile)
 	logger := slog.New(slog.NewTextHandler(t.Output(), nil))
 	free, err := freeBytes(dir)
 	if err != nil {
@@ -17,7 +17,7 @@ func TestBallast(t *testing.T) {
 	}
 	keep := func(bytes int64) bool {
 		t.Helper()
-		if err := keepBallast(dir, bytes, logger); err != nil {
+		if err := keepReserve(dir, bytes, logger); err != nil {
 			t.Fatal(err)
 		}
 		_, err := os.Stat(path)
@@ -25,19 +25,19 @@ func TestBallast(t *testing.T) {
 	}
 	switch {
 	case keep(0):
-		t.Fatal("there is a ballast that was not asked for")
+		t.Fatal("there is a reserve that was not asked for")
 	case keep(free):
-		t.Fatal("the ballast takes the last room")
+		t.Fatal("the reserve takes the last room")
 	case !keep(1 << 20):
-		t.Fatal("there is no ballast")
+		t.Fatal("there is no reserve")
 	}
 	if info, err := os.Stat(path); err != nil || info.Size() != 1<<20 {
 		t.Fatal(info, err)
 	}
 	switch {
 	case !keep(1 << 20):
-		t.Fatal("the ballast went though there is room")
+		t.Fatal("the reserve went though there is room")
 	case keep(4 * free):
-		t.Fatal("the ballast stays though the disk is as good as full")
+		t.Fatal("the reserve stays though the disk is as good as full")
 	}
 }

@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	ballastName = "ballast"
-	// roomForBallast is how many times its own size must be free before a ballast is made.
-	roomForBallast = 8
+	reserveFile = "ballast"
+	// roomForReserve is how many times its own size must be free before a reserve is made.
+	roomForReserve = 8
 )
 
-// keepBallast keeps a file that takes room and has no other use: when the disk is full, which ends a member, the next start
+// keepReserve keeps a file that takes room and has no other use: when the disk is full, which ends a member, the next start
 // gives it up, and the quorum has room to go on and to become smaller. It comes back when there is plenty of room again.
-func keepBallast(dir string, bytes int64, logger *slog.Logger) error {
+func keepReserve(dir string, bytes int64, logger *slog.Logger) error {
 	if bytes <= 0 {
 		return nil
 	}
@@ -29,13 +29,13 @@ func keepBallast(dir string, bytes int64, logger *slog.Logger) error {
 	if err != nil {
 		return err
 	}
-	path := filepath.Join(dir, ballastName)
+	path := filepath.Join(dir, reserveFile)
 	switch _, err := os.Stat(path); {
 	case err == nil && free < bytes/2:
-		logger.Warn("the disk of the metadata quorum is full; giving up the ballast, so that it can go on: make room", "dir", dir, "free_bytes", free)
+		logger.Warn("the disk of the metadata quorum is full; giving up the reserve, so that it can go on: make room", "dir", dir, "free_bytes", free)
 		return os.Remove(path)
-	case errors.Is(err, fs.ErrNotExist) && free > roomForBallast*bytes:
-		return makeBallast(path, bytes)
+	case errors.Is(err, fs.ErrNotExist) && free > roomForReserve*bytes:
+		return makeReserve(path, bytes)
 	case errors.Is(err, fs.ErrNotExist) || err == nil:
 		return nil
 	default:
@@ -51,7 +51,7 @@ func freeBytes(dir string) (int64, error) {
 	return int64(st.Bavail) * int64(st.Bsize), nil //nolint:unconvert // Its type differs between systems.
 }
 
-func makeBallast(path string, bytes int64) error {
+func makeReserve(path string, bytes int64) error {
 	f, err := vfs.OS{}.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
