@@ -131,7 +131,9 @@ func TestPipelinedCommitsBeforeTheOffsetsTopicExists(t *testing.T) {
 	k := dial(t, serve(t, c, nil))
 	req := numberedCommit(0, 8)
 	req.Topics[0].Partitions = make([]kmsg.OffsetCommitRequestTopicPartition, 1)
-	k.send(req, req, req)
+	legacy := *req
+	legacy.Version = 1 // as old releases of sarama send it
+	k.send(req, req, &legacy)
 	for range 3 {
 		wantCode(t, "commit", k.recv().(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode, errcode.CoordinatorNotAvailable)
 	}

@@ -216,7 +216,7 @@ func (c *conn) parse(f *frame) (*exchange, error) {
 	b := f.bytes()
 	key, version, _ := wire.PeekKey(b)
 	api := c.s.deps.Handlers.API(key)
-	if api == nil || !api.Serves(version) && key != apiVersionsKey {
+	if api == nil || !api.Serves(version) && key != apiVersionsKey && !handler.Legacy(key, version) {
 		return nil, fmt.Errorf("%w: API %d version %d", wire.ErrMalformed, key, version)
 	}
 	// The header of an ApiVersions request of a future version is read as far as it is known.
@@ -232,7 +232,7 @@ func (c *conn) parse(f *frame) (*exchange, error) {
 		Key: key, Version: version, CorrelationID: header.CorrelationID, ClientID: header.ClientID,
 		Conn: &c.info, Arrived: c.s.deps.Now(), Body: b[header.Size:], Frame: f.buffer, BodyAt: header.Size,
 	}
-	return x, nil
+	return x, x.req.Upgrade()
 }
 
 // run begins a request when those before it allow, and ends it too if it is alone.
