@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -91,20 +90,25 @@ func New(c Config, d Deps) (*Server, error) {
 	})
 	controllerv1.RegisterControllerServer(d.Registrar, s.service)
 	s.unregisterMetrics = d.Metrics.Register(s.collect)
-	if c.Listener == nil {
+	endpoints, err := listener.Endpoints(c.Properties)
+	if err != nil {
+		return nil, err
+	}
+	if len(endpoints) == 0 {
 		return s, nil
 	}
-	var err error
 	// This controller's own word about who is active leads to the others.
 	s.client, err = controllerclient.New(controllerclient.Config{Targets: []string{c.Address}, Dialer: d.Dialer, Logger: d.Logger})
 	if err != nil {
 		return nil, err
 	}
-	s.listener = listener.New(listener.Config{
-		NodeID: c.NodeID, Name: c.Listener.Name, Address: c.Listener.Address, MaxRequestBytes: c.Listener.MaxRequestBytes,
-		IdleTimeout: c.Listener.IdleTimeout, Properties: c.Properties, SnapshotDir: filepath.Join(c.Dir, kraftlog.DirName),
+	s.listener, err = listener.New(listener.Config{
+		NodeID: c.NodeID, Endpoints: endpoints, Properties: c.Properties, SnapshotDir: filepath.Join(c.Dir, kraftlog.DirName),
 		Handle: s.client.Handle, State: s.feed.State, Logger: d.Logger,
 	})
+	if err != nil {
+		return nil, errors.Join(err, s.client.Close())
+	}
 	return s, nil
 }
 
@@ -259,13 +263,11 @@ func (s *Server) listen(ctx context.Context) ([]metadata.Endpoint, error) {
 	if err := s.listener.Start(ctx); err != nil {
 		return nil, err
 	}
-	e := metadata.Endpoint{Name: s.config.Listener.Name, Host: s.config.Listener.AdvertisedHost, Port: s.config.Listener.AdvertisedPort}
-	if e.Port == 0 {
-		if a, ok := s.listener.Addr().(*net.TCPAddr); ok {
-			e.Port = uint16(a.Port)
-		}
+	var endpoints []metadata.Endpoint
+	for _, e := range s.listener.Endpoints {
+		endpoints = append(endpoints, metadata.Endpoint{Name: e.Name, Host: e.Advertised.Host, Port: e.Advertised.Port, SecurityProtocol: int16(e.Protocol)})
 	}
-	return []metadata.Endpoint{e}, nil
+	return endpoints, nil
 }
 
 // openLog opens the metadata log; join are the members of the quorum if this controller joins it now.
@@ -420,7 +422,8 @@ func (s *Server) Stop(ctx context.Context) error {
 	s.cancel()
 	var err error
 	if s.listener != nil {
-		err = errors.Join(s.listener.Stop(), s.client.Close())
+		s.listener.Stop()
+		err = s.client.Close()
 	}
 	s.running.Wait()
 	return errors.Join(err, s.closeLog(ctx))
@@ -440,6 +443,8 @@ func (s *Server) Ready() error {
 		return errors.New("there is no active controller yet")
 	case state.Holder.ID == s.config.NodeID && !s.service.Controller.IsActive():
 		return errors.New("this controller is about to become active")
+	case s.listener != nil:
+		return s.listener.Ready()
 	}
 	return nil
 }

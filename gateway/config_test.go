@@ -11,7 +11,7 @@ func TestBadSettingsAreRefused(t *testing.T) {
 	for config, want := range map[string]string{
 		"listeners=nonsense":                               "not NAME://host:port",
 		"listeners=PLAINTEXT://x:70000":                    "no port",
-		"listeners=SSL://:1":                               "the gateway serves PLAINTEXT",
+		"listeners=SSL://:1":                               "set ssl.keystore.location",
 		"listeners=OTHER://:1":                             "no security protocol",
 		"listeners=PLAINTEXT://:1,PLAINTEXT://:2":          "two listeners",
 		"advertised.listeners=OTHER://a:1":                 "no listener OTHER",
@@ -24,7 +24,7 @@ func TestBadSettingsAreRefused(t *testing.T) {
 		key, value, _ := strings.Cut(config, "=")
 		_, err := gateway.New(gateway.Config{Properties: map[string]string{key: value}}, gateway.Deps{})
 		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), key) {
-			t.Errorf("%s: %v", config, err)
+			t.Errorf("%s: got %v, want an error that names the key and contains %q", config, err, want)
 		}
 	}
 }

@@ -26,6 +26,7 @@ import (
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/listener"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/telemetry"
@@ -68,14 +69,15 @@ type Deps struct {
 
 // Gateway is the service.
 type Gateway struct {
-	config   Config
-	settings *settings
-	deps     Deps
-	own      map[string]routing.Address
-	sessions *session.Cache
-	pacer    *pacer.Pacer
-	server   *server.Server
-	member   lifecycle.Service
+	config    Config
+	settings  *settings
+	deps      Deps
+	own       map[string]routing.Address
+	sessions  *session.Cache
+	pacer     *pacer.Pacer
+	listeners *listener.Server
+	server    *server.Server
+	member    lifecycle.Service
 }
 
 var _ lifecycle.Service = (*Gateway)(nil)
@@ -90,30 +92,28 @@ func New(config Config, deps Deps) (*Gateway, error) {
 		deps.Now = time.Now
 	}
 	g := &Gateway{config: config, settings: s, deps: deps, own: make(map[string]routing.Address), sessions: session.NewCache(s.sessions, s.sessionEviction), pacer: pacer.New(deps.Now)}
+	g.listeners, err = listener.New(listener.Config{Node: s.node, NodeID: config.NodeID, Endpoints: s.endpoints},
+		listener.Deps{Image: deps.Image, Logger: deps.Logger, Now: deps.Now, Listen: deps.Listen})
+	if err != nil {
+		return nil, err
+	}
 	handlers := handler.New(s.handler, handler.Deps{
 		Image: deps.Image, Await: deps.Await, Storage: deps.Storage, Controller: deps.Controller, Coordinator: deps.Coordinator, Tiering: deps.Tiering, Pacer: g.pacer,
 		Addresses: routing.NewAddresses(g.own), Sessions: g.sessions, Messages: new(wire.Pool), Now: deps.Now, Logger: deps.Logger,
 	})
-	for _, l := range s.listeners {
-		s.server.Listeners = append(s.server.Listeners, server.Listener{
-			Name: l.name, Address: net.JoinHostPort(l.host, strconv.Itoa(int(l.port))), NodeID: l.node, Listen: deps.Listen,
-		})
-	}
-	g.server = server.New(s.server, server.Deps{Handlers: handlers, Buffers: deps.Buffers, Now: deps.Now, Logger: deps.Logger})
+	g.server = server.New(s.server, server.Deps{Listeners: g.listeners, Handlers: handlers, Buffers: deps.Buffers, Now: deps.Now, Logger: deps.Logger})
 	return g, nil
 }
 
 // Start opens the listeners and then registers the gateway. It does not wait until the registration is accepted: Ready
 // tells.
 func (g *Gateway) Start(ctx context.Context) error {
-	if err := g.server.Listen(ctx); err != nil {
+	bound, err := g.listeners.Listen()
+	if err != nil {
 		return err
 	}
 	g.deps.Metrics.Register(g.collect)
-	endpoints, err := g.endpoints()
-	if err != nil {
-		return errors.Join(err, g.server.Stop(ctx))
-	}
+	endpoints := g.advertise(bound)
 	g.server.Serve() //nolint:contextcheck // what is served outlives the start
 	if g.deps.NewMember == nil {
 		return nil
@@ -130,27 +130,19 @@ func (g *Gateway) Start(ctx context.Context) error {
 	return nil
 }
 
-// endpoints are the addresses that the gateway registers, now that its ports are open.
-func (g *Gateway) endpoints() ([]*controllerv1.Endpoint, error) {
+// advertise records the gateway's own addresses and returns them as it registers them.
+func (g *Gateway) advertise(endpoints []listener.Endpoint) []*controllerv1.Endpoint {
 	var out []*controllerv1.Endpoint
-	for i, l := range g.settings.listeners {
-		port := l.port
-		if tcp, ok := g.server.ListenerAddr(i).(*net.TCPAddr); ok {
-			port = uint16(tcp.Port)
-		}
-		a, err := g.settings.advertise(l, port)
-		if err != nil {
-			return nil, err
-		}
-		name := l.name
-		if l.node == handler.UnknownNode {
-			g.own[name] = a
+	for i, e := range endpoints {
+		name, a := e.Name, e.Advertised
+		if node := g.settings.server.EndpointNodes[i]; node == handler.UnknownNode {
+			g.own[name] = routing.Address{Host: a.Host, Port: int32(a.Port)}
 		} else {
-			name = routing.NodeEndpoint(name, l.node)
+			name = routing.NodeEndpoint(name, node)
 		}
-		out = append(out, &controllerv1.Endpoint{Name: name, Host: a.Host, Port: uint32(a.Port), SecurityProtocol: plaintext})
+		out = append(out, &controllerv1.Endpoint{Name: name, Host: a.Host, Port: uint32(a.Port), SecurityProtocol: e.Protocol.String()})
 	}
-	return out, nil
+	return out
 }
 
 // Addresses are the addresses at which clients reach this gateway, by listener name, once it is started.
@@ -172,15 +164,15 @@ func (g *Gateway) Stop(ctx context.Context) error {
 }
 
 // Failed tells when a listener broke.
-func (g *Gateway) Failed() <-chan error { return g.server.Failed() }
+func (g *Gateway) Failed() <-chan error { return g.listeners.Failed() }
 
 // Ready is nil while the gateway is registered and has an image to work with.
 func (g *Gateway) Ready() error {
 	if g.deps.Image().Offset() < 0 {
 		return errors.New("no metadata yet")
 	}
-	if g.member == nil {
-		return nil
+	if err := g.listeners.Ready(); err != nil || g.member == nil {
+		return err
 	}
 	return g.member.Ready()
 }

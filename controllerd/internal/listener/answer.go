@@ -19,8 +19,6 @@ import (
 )
 
 const (
-	// anonymous is the principal of a connection without authentication.
-	anonymous = "User:ANONYMOUS"
 	// patience is how long the active controller may take for what has no time-out of its own, and how much longer for the
 	// rest.
 	patience = 30 * time.Second
@@ -29,15 +27,8 @@ const (
 // client is who asks.
 type client struct {
 	host, listener, principal string
-}
-
-// answer gives the whole answer to a frame. An error closes the connection.
-func (l *Listener) answer(ctx context.Context, c client, frame []byte) ([]byte, error) {
-	out, err := l.answerPart(ctx, c, frame)
-	if err != nil {
-		return nil, err
-	}
-	return framed(out), nil
+	// tokenRequests means that the client may manage delegation tokens.
+	tokenRequests bool
 }
 
 // answerPart gives the answer to a request with its header, without the length in front.

@@ -63,11 +63,6 @@ func response(h header, flexible bool) []byte {
 	return b
 }
 
-// framed puts the length in front of an answer.
-func framed(answer []byte) []byte {
-	return append(binary.BigEndian.AppendUint32(make([]byte, 0, len(answer)+4), uint32(len(answer))), answer...)
-}
-
 // hostOf is the text of an address of 4 or 16 bytes.
 func hostOf(address []byte) (string, bool) {
 	a, ok := netip.AddrFromSlice(address)

@@ -5,22 +5,23 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
-	"net"
-	"sync"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/kafka/api"
 
 	"chancery.example/chancery.git/controllerd/internal/feed"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/sasl"
+	"chancery.example/chancery.git/services/lib/listener"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 const (
-	// acceptPause is how long the listener waits when the system has no more files for connections.
-	acceptPause = 100 * time.Millisecond
 	// writeTimeout is how long a client may take to read an answer.
 	writeTimeout = 30 * time.Second
 	// bufferBytes is how much is read from a connection at once; larger frames are read into memory of their own.
@@ -30,15 +31,8 @@ const (
 // Config describes the listener.
 type Config struct {
 	// NodeID is the controller's id.
-	NodeID int32
-	// Name is the listener's name (controller.listener.names).
-	Name string
-	// Address is where it listens: "host:port".
-	Address string
-	// MaxRequestBytes bounds a request (socket.request.max.bytes), IdleTimeout the silence of a client
-	// (connections.max.idle.ms).
-	MaxRequestBytes int
-	IdleTimeout     time.Duration
+	NodeID    int32
+	Endpoints []listener.Endpoint
 	// Properties are this controller's static configs, which DescribeConfigs tells.
 	Properties map[string]string
 	// SnapshotDir has the copy of the metadata log, whose snapshots FetchSnapshot gives.
@@ -54,137 +48,113 @@ type Config struct {
 // Listener serves clients; it is made by New and works from Start to Stop.
 type Listener struct {
 	Config
-	apis     map[int16]*route
-	listener net.Listener
-	cancel   context.CancelFunc
-	running  sync.WaitGroup
+	apis   map[int16]*route
+	server *listener.Server
+	cancel context.CancelFunc
 
-	mu    sync.Mutex
-	conns map[net.Conn]bool
+	maxRequestBytes int
+	idleTimeout     time.Duration
 }
 
-// New makes a listener.
-func New(c Config) *Listener {
-	l := &Listener{Config: c, apis: map[int16]*route{}, conns: map[net.Conn]bool{}}
+// Endpoints returns the controller listeners that the properties configure, if any.
+func Endpoints(properties map[string]string) ([]listener.Endpoint, error) {
+	return listener.Endpoints(configdef.NewNode(properties), api.Controller)
+}
+
+// New checks the settings and creates a listener.
+func New(c Config) (*Listener, error) {
+	node := configdef.NewNode(c.Properties)
+	server, err := listener.New(listener.Config{Node: node, NodeID: c.NodeID, Endpoints: c.Endpoints},
+		listener.Deps{Image: func() metadata.Reader { return c.State().Image }, Logger: c.Logger, Now: time.Now})
+	if err != nil {
+		return nil, err
+	}
+	l := &Listener{
+		Config: c, apis: map[int16]*route{}, server: server, cancel: func() {},
+		maxRequestBytes: node.Int("socket.request.max.bytes"), idleTimeout: node.Duration("connections.max.idle.ms"),
+	}
 	for key, r := range table() {
 		r.Spec = api.Lookup(key)
 		l.apis[r.Key] = &r
 	}
-	return l
+	return l, nil
 }
 
-// Start binds the address and serves.
-func (l *Listener) Start(ctx context.Context) error {
-	var config net.ListenConfig
-	listener, err := config.Listen(ctx, "tcp", l.Address)
-	if err != nil {
-		return fmt.Errorf("listener %s: %w", l.Name, err)
+// Start opens the sockets, completes the advertised addresses in Endpoints, and serves.
+func (l *Listener) Start(ctx context.Context) (err error) {
+	if l.Endpoints, err = l.server.Listen(); err != nil {
+		return err
 	}
-	l.listener = listener
 	ctx, l.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	l.running.Go(func() { l.accept(ctx) })
+	l.server.Serve(func(c *listener.Conn) listener.Handler { return conn{c, l, ctx} })
 	return nil
 }
 
-// Addr is where the listener is, with the real port.
-func (l *Listener) Addr() net.Addr { return l.listener.Addr() }
+// Ready returns an error while changed certificates do not load.
+func (l *Listener) Ready() error { return l.server.Ready() }
 
-// Stop ends all connections.
-func (l *Listener) Stop() error {
-	if l.listener == nil {
-		return nil
-	}
+// Stop closes all connections.
+func (l *Listener) Stop() {
 	l.cancel()
-	err := l.listener.Close()
-	l.mu.Lock()
-	for c := range l.conns {
-		_ = c.Close()
-	}
-	l.mu.Unlock()
-	l.running.Wait()
-	return err
+	l.server.Close()
 }
 
-func (l *Listener) accept(ctx context.Context) {
-	for ctx.Err() == nil {
-		c, err := l.listener.Accept()
-		if errors.Is(err, net.ErrClosed) {
-			return
-		}
-		if err != nil {
-			l.Logger.Warn("accepting connections", "listener", l.Name, "error", err)
-			t := time.NewTimer(acceptPause)
-			select {
-			case <-t.C:
-			case <-ctx.Done():
-				t.Stop()
-			}
-			continue
-		}
-		l.mu.Lock()
-		l.conns[c] = true
-		l.mu.Unlock()
-		l.running.Go(func() {
-			defer func() {
-				l.mu.Lock()
-				delete(l.conns, c)
-				l.mu.Unlock()
-				_ = c.Close()
-			}()
-			if err := l.serve(ctx, c); err != nil && ctx.Err() == nil {
-				l.Logger.Info("closing a connection", "listener", l.Name, "client", c.RemoteAddr().String(), "reason", err)
-			}
-		})
+// conn handles the requests of one connection, one at a time.
+type conn struct {
+	*listener.Conn
+	l   *Listener
+	ctx context.Context
+}
+
+func (c conn) client() client {
+	return client{host: "/" + c.Address.String(), listener: c.Listener, principal: c.Principal, tokenRequests: c.TokenRequests}
+}
+
+func (c conn) APIVersions(frame []byte) ([]byte, error) {
+	return c.l.answerPart(c.ctx, c.client(), frame)
+}
+
+func (c conn) Serve() {
+	r := bufio.NewReaderSize(c.Stream, bufferBytes)
+	var err error
+	for err == nil {
+		err = c.serveRequest(r)
+	}
+	if !errors.Is(err, io.EOF) && c.ctx.Err() == nil {
+		c.l.Logger.Info("closing a connection", "listener", c.Listener, "client", c.Address, "reason", err)
 	}
 }
 
-// serve answers one request after the other until the client goes.
-func (l *Listener) serve(ctx context.Context, c net.Conn) error {
-	host, _, err := net.SplitHostPort(c.RemoteAddr().String())
+func (c conn) serveRequest(r io.Reader) error {
+	var idleDeadline time.Time
+	if c.l.idleTimeout > 0 {
+		idleDeadline = time.Now().Add(c.l.idleTimeout)
+	}
+	if err := c.Socket.SetDeadline(idleDeadline); err != nil {
+		return err
+	}
+	frame, err := listener.ReadFrame(r, c.l.maxRequestBytes)
 	if err != nil {
 		return err
 	}
-	client := client{host: "/" + host, listener: l.Name, principal: anonymous}
-	r := bufio.NewReaderSize(c, bufferBytes)
-	for {
-		if l.IdleTimeout > 0 {
-			if err := c.SetReadDeadline(time.Now().Add(l.IdleTimeout)); err != nil {
-				return err
-			}
-		}
-		frame, err := l.readFrame(r)
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		answer, err := l.answer(ctx, client, frame)
-		if err != nil {
-			return err
-		}
-		if err := c.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
-			return err
-		}
-		if _, err := c.Write(answer); err != nil {
-			return err
-		}
+	if len(frame) < minHeaderBytes {
+		return errMalformed
 	}
+	switch reauthenticate, err := c.Admit(int16(binary.BigEndian.Uint16(frame))); {
+	case err != nil:
+		return err
+	case reauthenticate:
+		return c.Reauthenticate(frame, r)
+	}
+	response, err := c.l.answerPart(c.ctx, c.client(), frame)
+	if err != nil {
+		return err
+	}
+	if err := c.Socket.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
+		return err
+	}
+	return c.WriteFrame(response)
 }
 
-func (l *Listener) readFrame(r io.Reader) ([]byte, error) {
-	var size [4]byte
-	if _, err := io.ReadFull(r, size[:]); err != nil {
-		return nil, err
-	}
-	n := int32(binary.BigEndian.Uint32(size[:]))
-	if n < minHeaderBytes || int(n) > l.MaxRequestBytes {
-		return nil, fmt.Errorf("a request of %d bytes, want %d to %d", n, minHeaderBytes, l.MaxRequestBytes)
-	}
-	// The memory grows with what arrives, not with what is claimed.
-	body, err := io.ReadAll(io.LimitReader(r, int64(n)))
-	if err == nil && len(body) < int(n) {
-		err = io.ErrUnexpectedEOF
-	}
-	return body, err
-}
+// outsideLogin answers SaslHandshake and SaslAuthenticate requests that are not part of a login.
+func (*Listener) outsideLogin(req kmsg.Request) kmsg.Response { return sasl.IllegalState(req) }

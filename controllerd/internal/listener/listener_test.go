@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -21,6 +20,7 @@ import (
 
 	"chancery.example/chancery.git/controllerd/internal/feed"
 	"chancery.example/chancery.git/controllerd/internal/metalog"
+	"chancery.example/chancery.git/services/lib/listener"
 )
 
 const clusterID = "the-cluster"
@@ -30,25 +30,25 @@ func start(t testing.TB, handle func(context.Context, *commonv1.Envelope) (*comm
 	f := feed.New()
 	f.Reset(metadata.Empty(clusterID), -1)
 	f.SetHolder(metalog.Holder{Epoch: 4, ID: 7})
-	l := New(Config{
-		NodeID: 7, Name: "CONTROLLER", Address: "127.0.0.1:0", MaxRequestBytes: 1 << 20, IdleTimeout: time.Minute,
-		Properties: map[string]string{"num.io.threads": "5"},
+	loopback := listener.Address{Host: "127.0.0.1"}
+	l, err := New(Config{
+		NodeID: 7, Endpoints: []listener.Endpoint{{Name: "CONTROLLER", Bind: loopback, Advertised: loopback}},
+		Properties: map[string]string{"num.io.threads": "5", "socket.request.max.bytes": "1048576"},
 		Handle:     handle, State: f.State, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 	})
+	if err != nil {
+		t.Fatal(err)
+	}
 	if err := l.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		if err := l.Stop(); err != nil {
-			t.Error(err)
-		}
-	})
+	t.Cleanup(l.Stop)
 	return l
 }
 
 func dial(t testing.TB, l *Listener) net.Conn {
 	t.Helper()
-	c, err := net.Dial("tcp", l.Addr().String())
+	c, err := net.Dial("tcp", l.Endpoints[0].Advertised.String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,6 +86,10 @@ func ask(t testing.TB, c net.Conn, req kmsg.Request) (kmsg.Response, error) {
 		t.Fatal(err)
 	}
 	return resp, nil
+}
+
+func framed(frame []byte) []byte {
+	return append(binary.BigEndian.AppendUint32(nil, uint32(len(frame))), frame...)
 }
 
 func exchange(c net.Conn, frame []byte) ([]byte, error) {
@@ -222,7 +226,7 @@ func TestForwards(t *testing.T) {
 		if err != nil || resp.(*kmsg.DeleteTopicsResponse).ThrottleMillis != 5 {
 			t.Fatalf("v%d: %+v, %v", version, resp, err)
 		}
-		if got.GetListener() != "CONTROLLER" || got.GetPrincipal() != anonymous || got.GetClientHost() != "/127.0.0.1" || got.GetClientId() != "test" {
+		if got.GetListener() != "CONTROLLER" || got.GetPrincipal() != "User:ANONYMOUS" || got.GetClientHost() != "/127.0.0.1" || got.GetClientId() != "test" {
 			t.Errorf("%+v", got)
 		}
 	}
@@ -287,6 +291,6 @@ func FuzzAnswer(f *testing.F) {
 		f.Add(frameOf(a.Key, a.Max, req.AppendTo(nil), req.IsFlexible()))
 	}
 	f.Fuzz(func(_ *testing.T, frame []byte) {
-		_, _ = l.answer(context.Background(), client{}, frame)
+		_, _ = l.answerPart(context.Background(), client{}, frame)
 	})
 }

@@ -27,6 +27,8 @@ func here[Q kmsg.Request](answer func(l *Listener, req Q) kmsg.Response) func(*L
 // table lists the APIs that a controller serves and advertises. Names and versions come from package api.
 func table() map[kmsg.Key]route {
 	return map[kmsg.Key]route{
+		kmsg.SASLHandshake:              {answer: here((*Listener).outsideLogin)},
+		kmsg.SASLAuthenticate:           {answer: here((*Listener).outsideLogin)},
 		kmsg.ApiVersions:                {answer: here((*Listener).apiVersions)},
 		kmsg.CreateTopics:               {},
 		kmsg.DeleteTopics:               {},

@@ -36,6 +36,8 @@ type Conn struct {
 	Host string
 	// Principal is who the client is: "User:alice".
 	Principal string
+	// TokenRequests means that the client may manage delegation tokens: it has authenticated, and not with a token.
+	TokenRequests bool
 	// NodeID is the node that the client believes to talk to: from its ApiVersions request (KIP-1242) or the port that it
 	// dialled; UnknownNode when neither tells.
 	NodeID          int32

@@ -18,6 +18,8 @@ func table() map[kmsg.Key]API {
 		kmsg.SyncGroup:                  {EndsOnDrain: true, Handle: toGroup(syncGroupGroup)},
 		kmsg.DescribeGroups:             {Handle: on((*Handlers).describeGroups)},
 		kmsg.ListGroups:                 {Handle: on((*Handlers).listGroups)},
+		kmsg.SASLHandshake:              {Handle: on(outsideLogin[*kmsg.SASLHandshakeRequest])},
+		kmsg.SASLAuthenticate:           {Handle: on(outsideLogin[*kmsg.SASLAuthenticateRequest])},
 		kmsg.ApiVersions:                {Handle: (*Handlers).apiVersions},
 		kmsg.CreateTopics:               {Handle: (*Handlers).toController},
 		kmsg.DeleteTopics:               {Handle: (*Handlers).toController},

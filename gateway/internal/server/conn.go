@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"os"
@@ -15,6 +14,7 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/handler"
 	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/lib/listener"
 )
 
 const (
@@ -22,8 +22,6 @@ const (
 	maxBatch = 128
 	// decodedShare is the part of the budget that one decoded request takes at most.
 	decodedShare = 8
-	// lingerTime is how long a client has to read the last answers.
-	lingerTime = 250 * time.Millisecond
 	// lapseAfter is how long a request must have been kept waiting before it is asked whether its client is still there. What
 	// was sent right before an orderly close is carried out.
 	lapseAfter = time.Second
@@ -54,9 +52,7 @@ type exchange struct {
 // conn is a client's connection.
 type conn struct {
 	s      *Server
-	nc     net.Conn
-	lis    *listener
-	ip     string
+	client *listener.Conn
 	info   handler.Conn
 	reader *frameReader
 	out    responseWriter
@@ -88,31 +84,41 @@ type conn struct {
 	closed   bool
 }
 
-func newConn(s *Server, lis *listener, nc net.Conn, ip string) *conn {
-	c := &conn{s: s, nc: nc, lis: lis, ip: ip}
+func newConn(s *Server, client *listener.Conn) *conn {
+	return &conn{s: s, client: client, info: handler.Conn{Listener: client.Listener, NodeID: s.config.EndpointNodes[client.Endpoint]}}
+}
+
+// open prepares an authenticated connection for requests.
+func (c *conn) open() {
+	s := c.s
 	c.ctx, c.cancel = context.WithCancel(s.ctx)
 	c.waits, c.stopWaits = context.WithCancel(c.ctx)
 	c.changed.L = &c.mu
-	c.info = handler.Conn{Listener: lis.config.Name, Host: "/" + ip, Principal: handler.Anonymous, NodeID: lis.config.NodeID}
-	c.reader = newFrameReader(nc)
+	c.identify()
+	c.reader = newFrameReader(c.client.Stream)
 	c.reader.chunks, c.reader.buffers = &s.chunks, s.deps.Buffers
 	c.reader.max, c.reader.budget, c.reader.mostDecoded = s.config.MaxRequestBytes, s.budget, s.config.MaxQueuedBytes/decodedShare
 	c.reader.received = func(n int) {
 		s.metrics.received.Add(int64(n))
 		c.touch()
 	}
-	c.out = newResponseWriter(nc, &s.chunks, func(n int) {
+	c.out = newResponseWriter(c.client, &s.chunks, func(n int) {
 		s.metrics.sent.Add(int64(n))
 		c.touch()
 	})
 	c.touch()
-	return c
 }
 
 func (c *conn) touch() { c.active.Store(int64(c.s.since())) }
 
-// serve reads and runs requests until the connection ends, then waits for what is still running.
-func (c *conn) serve() {
+// Serve reads and runs requests until the connection ends, then waits for what is still running.
+func (c *conn) Serve() {
+	c.open()
+	if !c.s.remember(c) {
+		c.cancel()
+		return
+	}
+	defer c.s.serving.Done()
 	err := c.readRequests()
 	c.stopWaits()
 	polite := c.settle()
@@ -122,9 +128,9 @@ func (c *conn) serve() {
 		level, polite = slog.LevelInfo, true
 	}
 	if polite {
-		c.linger()
+		c.client.Linger()
 	}
-	c.s.deps.Logger.Log(c.ctx, level, "connection closed", "client", c.ip, "listener", c.info.Listener, "reason", err)
+	c.s.deps.Logger.Log(c.ctx, level, "connection closed", "client", c.client.Address, "listener", c.info.Listener, "reason", err)
 	c.close()
 }
 
@@ -143,9 +149,17 @@ func (c *conn) readRequests() error {
 			}
 			return err
 		}
-		if x.api.Several != nil {
+		reauthenticate, err := c.client.Admit(x.req.Key)
+		switch {
+		case err != nil:
+			c.drop(x)
+			c.drain()
+		case reauthenticate:
+			c.drop(x)
+			err = c.reauthenticate(f.body)
+		case x.api.Several != nil:
 			err = c.runSeveral(x)
-		} else {
+		default:
 			err = c.run(x)
 		}
 		if err != nil {
@@ -174,7 +188,7 @@ func (c *conn) runSeveral(first *exchange) error {
 	if len(xs) == 1 {
 		return errors.Join(c.run(first), broken)
 	}
-	if first.api.LapsesWithClient && c.heldUp > lapseAfter && peerHasClosed(c.nc) {
+	if first.api.LapsesWithClient && c.heldUp > lapseAfter && peerHasClosed(c.client.Socket) {
 		c.drop(xs...)
 		return errClientGone
 	}
@@ -241,7 +255,7 @@ func (c *conn) run(x *exchange) error {
 	if x.api.Order != nil {
 		order = x.api.Order(&x.req)
 	}
-	if x.api.LapsesWithClient && c.heldUp > lapseAfter && peerHasClosed(c.nc) {
+	if x.api.LapsesWithClient && c.heldUp > lapseAfter && peerHasClosed(c.client.Socket) {
 		c.drop(x)
 		return errClientGone
 	}
@@ -456,9 +470,9 @@ func (c *conn) send(batch []*exchange) {
 func (c *conn) logFailure(failed, write error) {
 	switch {
 	case failed != nil && !errors.Is(failed, wire.ErrMalformed):
-		c.s.deps.Logger.Info("a request closes its connection", "client", c.ip, "reason", failed)
+		c.s.deps.Logger.Info("a request closes its connection", "client", c.client.Address, "reason", failed)
 	case write != nil && !errors.Is(write, net.ErrClosed) && !errors.Is(write, os.ErrDeadlineExceeded):
-		c.s.deps.Logger.Debug("an answer could not be sent", "client", c.ip, "error", write)
+		c.s.deps.Logger.Debug("an answer could not be sent", "client", c.client.Address, "error", write)
 	}
 }
 
@@ -470,7 +484,7 @@ func (c *conn) drain() {
 	c.stopWaits()
 	// The reader is woken from its wait for the next request. Requests that it has read are carried out first; a part of
 	// one is let go. An error means that the connection is closed already.
-	_ = c.nc.SetReadDeadline(time.Unix(1, 0))
+	_ = c.client.Socket.SetReadDeadline(time.Unix(1, 0))
 }
 
 // close breaks the connection. Everything that runs is told by its context.
@@ -485,18 +499,7 @@ func (c *conn) close() {
 	c.mu.Unlock()
 	// The socket first, so that nothing that the end of the context brings about is still sent. Whatever could fail here
 	// has no one to be told.
-	_ = c.nc.Close()
+	c.client.Close()
 	c.cancel()
 	c.s.forget(c)
-}
-
-// linger lets the client read the last answers before the connection is reset: a socket that is closed while bytes have not
-// been read would throw away what is on its way out.
-func (c *conn) linger() {
-	cw, ok := c.nc.(interface{ CloseWrite() error })
-	if !ok || cw.CloseWrite() != nil {
-		return
-	}
-	_ = c.nc.SetReadDeadline(time.Now().Add(lingerTime))
-	_, _ = io.Copy(io.Discard, c.nc)
 }

@@ -64,10 +64,15 @@ func (s *Server) Collect(to *telemetry.Scrape) {
 		to.Histogram("chancery_gateway_request_send_seconds", "From the finished response until it is written.", a.send, "api", a.name)
 		to.Histogram("chancery_gateway_request_seconds", "From the complete request until its response is written.", a.total, "api", a.name)
 	}
-	for _, l := range s.listeners {
-		to.Gauge("chancery_gateway_connections", "Open connections.", l.open.Load(), "listener", l.config.Name)
-		to.Counter("chancery_gateway_connections_accepted_total", "Connections accepted.", l.accepted.Load(), "listener", l.config.Name)
-		to.Counter("chancery_gateway_connections_refused_total", "Connections refused by a limit.", l.refused.Load(), "listener", l.config.Name)
+	for name, l := range s.deps.Listeners.Stats() {
+		to.Gauge("chancery_gateway_connections", "Open connections.", l.Open.Load(), "listener", name)
+		to.Counter("chancery_gateway_connections_accepted_total", "Connections accepted.", l.Accepted.Load(), "listener", name)
+		to.Counter("chancery_gateway_connections_refused_total", "Connections refused by a limit.", l.Refused.Load(), "listener", name)
+		to.Counter("chancery_gateway_successful_authentication_total", "Connections that completed PROXY, TLS and SASL.", l.Authentications.Load(), "listener", name)
+		to.Counter("chancery_gateway_failed_authentication_total", "Connections that failed or timed out in PROXY, TLS or SASL.", l.FailedAuthentications.Load(), "listener", name)
+		to.Counter("chancery_gateway_successful_reauthentication_total", "SASL sessions renewed.", l.Reauthentications.Load(), "listener", name)
+		to.Counter("chancery_gateway_failed_reauthentication_total", "SASL re-authentications that failed.", l.FailedReauthentications.Load(), "listener", name)
+		to.Counter("chancery_gateway_expired_connections_killed_total", "Connections closed for a request after their session expired.", l.ExpiredSessions.Load(), "listener", name)
 	}
 	to.Gauge("chancery_gateway_requests_in_flight", "Requests started and not yet answered.", m.inFlight.Load())
 	to.Counter("chancery_gateway_received_bytes_total", "Bytes received from clients.", m.received.Load())

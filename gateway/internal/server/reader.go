@@ -75,6 +75,8 @@ type frameReader struct {
 	chunk    *[]byte
 	from, to int
 	large    bool
+	// first is what a TLS connection waits with, so that it holds no chunk while idle.
+	first [sizeLength]byte
 	// ready is the function that raw calls, made once; p, n and err are its argument and results.
 	ready func(fd uintptr) bool
 	p     []byte
@@ -133,6 +135,14 @@ func (r *frameReader) next(ctx context.Context) (frame, error) {
 		return frame{}, err
 	}
 	return f, nil
+}
+
+// Read returns the raw bytes after the last frame, starting with those already buffered.
+func (r *frameReader) Read(p []byte) (int, error) {
+	if r.to > r.from {
+		return r.drain(p), nil
+	}
+	return r.count(r.nc.Read(p))
 }
 
 // cost is what a frame takes of the budget.
@@ -250,7 +260,10 @@ func (r *frameReader) readChunk() (int, error) {
 	}
 	if r.raw == nil {
 		if r.chunk == nil {
+			n, err := r.count(r.nc.Read(r.first[:]))
 			r.chunk = r.chunks.get()
+			copy(*r.chunk, r.first[:n])
+			return n, err
 		}
 		return r.count(r.nc.Read((*r.chunk)[r.to:limit]))
 	}

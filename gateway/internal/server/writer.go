@@ -2,10 +2,10 @@ package server
 
 import (
 	"io"
-	"net"
 	"syscall"
 
 	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/lib/listener"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
@@ -21,7 +21,7 @@ const (
 
 // responseWriter writes messages to a connection: small pieces together, large regions of files by the kernel alone.
 type responseWriter struct {
-	nc net.Conn
+	client *listener.Conn
 	// raw is nil when the connection is no socket; then regions of files are copied.
 	raw    syscall.RawConn
 	chunks *chunkPool
@@ -36,9 +36,9 @@ type responseWriter struct {
 	used    int
 }
 
-func newResponseWriter(nc net.Conn, chunks *chunkPool, sent func(int)) responseWriter {
-	w := responseWriter{nc: nc, chunks: chunks, sent: sent}
-	if sc, ok := nc.(syscall.Conn); ok && canSendfile {
+func newResponseWriter(client *listener.Conn, chunks *chunkPool, sent func(int)) responseWriter {
+	w := responseWriter{client: client, chunks: chunks, sent: sent}
+	if sc, ok := client.Stream.(syscall.Conn); ok && canSendfile {
 		if raw, err := sc.SyscallConn(); err == nil {
 			w.raw = raw
 		}
@@ -147,15 +147,10 @@ func (w *responseWriter) write(more bool) error {
 	}
 	n := w.bytes
 	var err error
-	switch {
-	case more && w.raw != nil:
+	if more && w.raw != nil {
 		err = w.writeMore()
-	case len(w.vector) == 1:
-		_, err = w.nc.Write(w.vector[0])
-	default:
-		// WriteTo takes the slice apart, so it gets a header of its own.
-		buffers := net.Buffers(w.vector)
-		_, err = buffers.WriteTo(w.nc)
+	} else {
+		err = w.client.WriteAll(w.vector)
 	}
 	if err == nil {
 		w.sent(n)

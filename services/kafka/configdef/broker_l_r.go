@@ -178,6 +178,8 @@ var brokerConfigsLToR = table{
 		Doc: "Idle producer ids are forgotten after this."},
 	{Name: "producer.purgatory.purge.interval.requests", Type: Int, Default: "1000", Importance: Medium, Mode: ReadOnly,
 		Doc: "Purge step of waiting produces."},
+	{Name: "proxy.protocol.sources", Type: List, Valid: anyList, Importance: Low, Mode: ReadOnly, Own: true,
+		Doc: "Addresses or CIDR ranges of load balancers. Their connections must start with a PROXY protocol header, v1 or v2."},
 	{Name: "queued.max.request.bytes", Type: Long, Default: "-1", Importance: Medium, Mode: ReadOnly,
 		Doc: "Bytes queued before reading stops; -1 = no limit."},
 	{Name: "queued.max.requests", Type: Int, Default: "500", Valid: atLeast(1), Importance: High, Mode: ReadOnly,

@@ -190,33 +190,6 @@ func Lookup(r Resource, name string) *Def {
 // All gives the definitions of a resource in the order of their names. They must not be changed.
 func All(r Resource) []Def { return r.defs() }
 
-const listenerPrefix = "listener.name."
-
-// listenerBase gives the config behind a listener's prefix. For the configs of a SASL mechanism, the mechanism's
-// name is part of the prefix too.
-func listenerBase(name string) (string, bool) {
-	rest, ok := strings.CutPrefix(name, listenerPrefix)
-	if !ok {
-		return "", false
-	}
-	_, base, ok := strings.Cut(rest, ".")
-	if !ok {
-		return "", false
-	}
-	for _, c := range mechanismConfigs {
-		if base == c || strings.HasSuffix(base, "."+c) {
-			return c, true
-		}
-	}
-	return base, true
-}
-
-// mechanismConfigs may have a SASL mechanism's name before them.
-var mechanismConfigs = []string{
-	"sasl.jaas.config", "sasl.login.callback.handler.class", "sasl.login.class", "sasl.server.callback.handler.class",
-	"connections.max.reauth.ms",
-}
-
 // pluginPrefixes begin the names of configs that are handed on to plug-ins as they are.
 var pluginPrefixes = []string{"rlmm.config.", "rsm.config.", "remote.log.metadata.", "config.providers."}
 

@@ -10,6 +10,7 @@ import (
 	"iter"
 
 	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -207,4 +208,9 @@ type Reader interface {
 	Features() map[string]int16
 	// NextProducerID is the first id of the next block to give out.
 	NextProducerID() int64
+
+	ScramCredential(user string, mechanism int8) *metarecord.UserScramCredentialRecord
+	ScramCredentials() iter.Seq2[ScramID, *metarecord.UserScramCredentialRecord]
+	DelegationToken(id string) *metarecord.DelegationTokenRecord
+	DelegationTokens() iter.Seq2[string, *metarecord.DelegationTokenRecord]
 }

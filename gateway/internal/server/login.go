@@ -1,0 +1,33 @@
+package server
+
+import "slices"
+
+// identify passes on to the handlers who the client is. No request may be running.
+func (c *conn) identify() {
+	c.info.Host, c.info.Principal, c.info.TokenRequests = "/"+c.client.Address.String(), c.client.Principal, c.client.TokenRequests
+}
+
+// APIVersions answers an ApiVersions request before the SASL login.
+func (c *conn) APIVersions(request []byte) ([]byte, error) {
+	c.identify()
+	x, err := c.parse(&frame{body: request})
+	if err != nil {
+		return nil, err
+	}
+	m, err := x.api.Handle(c.s.deps.Handlers, c.s.ctx, &x.req)
+	if err != nil {
+		return nil, err
+	}
+	defer m.Release()
+	return slices.Clone(m.B[sizeLength:]), nil
+}
+
+// reauthenticate hands the connection to the listener for a new login, once all earlier requests are answered.
+func (c *conn) reauthenticate(handshake []byte) error {
+	c.settle()
+	if err := c.client.Reauthenticate(handshake, c.reader); err != nil {
+		return err
+	}
+	c.info.TokenRequests = c.client.TokenRequests // The principal cannot change.
+	return nil
+}

@@ -1,0 +1,88 @@
+package listener
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/sasl"
+	"chancery.example/chancery.git/services/lib/oauth"
+)
+
+// Stats are the counters of one listener.
+type Stats struct {
+	Open, Accepted, Refused atomic.Int64
+	// Authentications counts connections that completed TLS and SASL, as far as the listener has them.
+	Authentications, FailedAuthentications     atomic.Int64
+	Reauthentications, FailedReauthentications atomic.Int64
+	ExpiredSessions                            atomic.Int64
+}
+
+// listener is the checked settings of one listener name.
+type listener struct {
+	name  string
+	stats Stats
+
+	maxConnections                      int
+	sendBufferBytes, receiveBufferBytes int
+	proxies                             []netip.Prefix
+	loginTimeout, failureDelay          time.Duration
+	maxLoginFrameBytes                  int
+
+	// tls, mechanisms and oauth are nil if the listener does not use them.
+	tls        *tlsServer
+	mechanisms []sasl.Mechanism
+	oauth      *oauth.Validator
+}
+
+func newListener(node *configdef.Node, e Endpoint, accounts *accounts) (l *listener, err error) {
+	own := node.ForListener(e.Name, "")
+	l = &listener{
+		name:               e.Name,
+		maxConnections:     own.Int("max.connections"),
+		sendBufferBytes:    socketBufferBytes(own, "socket.send.buffer.bytes"),
+		receiveBufferBytes: socketBufferBytes(own, "socket.receive.buffer.bytes"),
+		loginTimeout:       own.Duration("connection.authentication.timeout.ms"),
+		failureDelay:       own.Duration("connection.failed.authentication.delay.ms"),
+		maxLoginFrameBytes: own.Int("sasl.server.max.receive.size"),
+	}
+	if l.proxies, err = parseNetworks(own.List("proxy.protocol.sources")); err != nil {
+		return nil, fmt.Errorf("proxy.protocol.sources: %w", err)
+	}
+	if e.Protocol == Plaintext {
+		return l, nil
+	}
+	if err := refusePlugins(own, "principal.builder.class", "ssl.engine.factory.class"); err != nil {
+		return nil, err
+	}
+	if e.Protocol != SASLPlaintext {
+		if l.tls, err = newTLSServer(own, e); err != nil {
+			return nil, err
+		}
+	}
+	if e.Protocol != SSL {
+		err = l.enableMechanisms(node, accounts)
+	}
+	return l, err
+}
+
+// socketBufferBytes ignores Kafka's default of 100 KiB: setting any size turns off the kernel's automatic tuning.
+func socketBufferBytes(node *configdef.Node, key string) int {
+	if !node.IsSet(key) {
+		return -1
+	}
+	return node.Int(key)
+}
+
+// refusePlugins fails for Java classes other than Kafka's own. Ignoring one would silently change who can log in, or as whom.
+func refusePlugins(node *configdef.Node, keys ...string) error {
+	for _, key := range keys {
+		if class := node.String(key); class != "" && !strings.HasPrefix(class, "org.apache.kafka.common.security.") {
+			return fmt.Errorf("%s: cannot load the Java class %s; remove the setting to use the built-in behavior", key, class)
+		}
+	}
+	return nil
+}

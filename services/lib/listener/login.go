@@ -1,0 +1,190 @@
+package listener
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"runtime/debug"
+	"sync/atomic"
+	"syscall"
+
+	"chancery.example/chancery.git/services/kafka/principal"
+	"chancery.example/chancery.git/services/kafka/sasl"
+)
+
+const (
+	// smallLoginBytes is more than an ordinary client sends for TLS and SASL together. Only maxLargeLogins connections at a
+	// time may exceed it, which bounds the memory that unknown clients can occupy.
+	smallLoginBytes = 16 << 10
+	maxLargeLogins  = 64
+)
+
+// login is one authentication or re-authentication. Reading through it enforces the limits on time and memory.
+type login struct {
+	*Conn
+	ctx       context.Context
+	from      io.Reader
+	readBytes int
+	large     bool
+	// lastFrame tells the client of a failure, after the delay.
+	lastFrame []byte
+}
+
+func (l *login) Read(p []byte) (int, error) {
+	if l.readBytes > smallLoginBytes && !l.large {
+		select {
+		case l.server.largeLogins <- struct{}{}:
+			l.large = true
+		case <-l.ctx.Done():
+			return 0, l.ctx.Err()
+		}
+	}
+	n, err := l.from.Read(p)
+	l.readBytes += n
+	return n, err
+}
+
+// runLogin runs the steps of a login within the limits, and reports a failure to the log and to the client.
+func (c *Conn) runLogin(from io.Reader, failures *atomic.Int64, steps func(*login) error) (err error) {
+	ctx, cancel := context.WithTimeout(c.server.ctx, c.listener.loginTimeout)
+	defer cancel()
+	defer context.AfterFunc(ctx, c.Close)()
+	l := &login{Conn: c, ctx: ctx, from: from}
+	defer func() {
+		if l.large {
+			<-c.server.largeLogins
+		}
+		// Anyone can reach this code, so a bug in it must cost one connection, not the process.
+		if p := recover(); p != nil {
+			c.log(slog.LevelError, "authentication panicked", "panic", p, "stack", string(debug.Stack()))
+			err = fmt.Errorf("authentication panicked: %v", p)
+		}
+	}()
+	switch err = steps(l); {
+	case err == nil:
+		return nil
+	case errors.Is(ctx.Err(), context.DeadlineExceeded):
+		err = fmt.Errorf("not completed within %s (connection.authentication.timeout.ms)", c.listener.loginTimeout)
+	case ctx.Err() != nil, errors.Is(err, io.EOF), errors.Is(err, net.ErrClosed), errors.Is(err, syscall.ECONNRESET):
+		// Health checks of load balancers look like this.
+		c.log(slog.LevelDebug, "connection closed during authentication", "reason", err)
+		return err
+	}
+	failures.Add(1)
+	c.log(slog.LevelInfo, "authentication failed", "reason", err)
+	if sleep(ctx, c.listener.failureDelay) && (l.lastFrame == nil || c.WriteFrame(l.lastFrame) == nil) {
+		c.Linger()
+	}
+	return err
+}
+
+func (c *Conn) log(level slog.Level, message string, args ...any) {
+	c.server.deps.Logger.Log(c.server.ctx, level, message, append([]any{"listener", c.Listener, "client", c.Address}, args...)...)
+}
+
+// establish takes a new connection through PROXY, TLS and SASL.
+func (l *login) establish(proxied bool, h Handler) error {
+	if proxied {
+		address, err := readProxyHeader(l)
+		if err != nil {
+			return fmt.Errorf("PROXY header: %w", err)
+		}
+		if l.Address = cmp.Or(address, l.Address); !l.server.admit(l.Conn) {
+			return net.ErrClosed
+		}
+	}
+	frames := io.Reader(l)
+	if l.listener.tls != nil {
+		l.records = &tlsSocket{Conn: l.Socket, buffers: &l.server.buffers, login: l}
+		defer func() { l.records.login = nil }()
+		if err := l.handshake(); err != nil {
+			return err
+		}
+		frames = l.tls
+	}
+	if l.listener.mechanisms != nil {
+		l.session = sasl.NewSession(l.listener.mechanisms, h.APIVersions)
+		if err := l.exchange(frames); err != nil {
+			return err
+		}
+	}
+	l.listener.stats.Authentications.Add(1)
+	l.log(slog.LevelDebug, "authenticated", "principal", l.Principal)
+	return nil
+}
+
+func (l *login) handshake() (err error) {
+	l.tls = tls.Server(l.records, l.listener.tls.config())
+	l.Stream = l.tls
+	if err := l.tls.Handshake(); err != nil {
+		return fmt.Errorf("TLS handshake: %w", err)
+	}
+	// On SASL_SSL a certificate only admits the client; SASL names it.
+	if chain := l.tls.ConnectionState().PeerCertificates; len(chain) > 0 && l.listener.mechanisms == nil {
+		l.Principal, err = l.listener.tls.principalOf(chain[0])
+		l.TokenRequests = l.Principal != principal.Anonymous
+	}
+	return err
+}
+
+// exchange feeds frames to the SASL session until the client is authenticated.
+func (l *login) exchange(frames io.Reader) error {
+	for {
+		frame, err := ReadFrame(frames, l.listener.maxLoginFrameBytes)
+		if err != nil {
+			return cmp.Or(l.session.Failure(), err)
+		}
+		if err := l.receive(frame); err != nil {
+			return err
+		}
+		if id, done := l.session.Identity(); done {
+			l.Principal, l.TokenRequests = id.Principal, !id.Token
+			return nil
+		}
+	}
+}
+
+func (l *login) receive(frame []byte) error {
+	reply, err := l.session.Receive(frame, l.server.deps.Now())
+	if err == nil {
+		return l.WriteFrame(reply)
+	}
+	// Clients give up after SASL_AUTHENTICATION_FAILED, but retry after a plain disconnect.
+	if !errors.Is(err, errNoMetadata) {
+		l.lastFrame = reply
+	}
+	return err
+}
+
+// Admit must be called for each request. An error means that the session has expired and the connection must be closed. True
+// means that the request belongs to Reauthenticate.
+func (c *Conn) Admit(key int16) (reauthenticate bool, err error) {
+	if c.session == nil {
+		return false, nil
+	}
+	if reauthenticate, err = c.session.Admit(key, c.server.deps.Now()); err != nil {
+		c.listener.stats.ExpiredSessions.Add(1)
+		c.log(slog.LevelInfo, "closing a connection with an expired session", "reason", err)
+	}
+	return reauthenticate, err
+}
+
+// Reauthenticate runs the login that starts with a SaslHandshake frame. The caller must have sent all earlier responses; rest is
+// Stream preceded by whatever the caller has read ahead. After an error the connection must be closed.
+func (c *Conn) Reauthenticate(handshake []byte, rest io.Reader) error {
+	return c.runLogin(rest, &c.listener.stats.FailedReauthentications, func(l *login) error {
+		if err := l.receive(handshake); err != nil {
+			return err
+		}
+		if err := l.exchange(l); err != nil {
+			return err
+		}
+		c.listener.stats.Reauthentications.Add(1)
+		return nil
+	})
+}
