@@ -442,7 +442,7 @@ func TestLoaderTransactions(t *testing.T) {
 		}
 	}
 	step(0, "a", feature("a"))
-	step(1, "a,b", feature("b"), begin, featureLevel("c"))
+	step(1, "a,b", feature("b"), begin, feature("c"))
 	step(1, "a,b", feature("d"))
 	step(6, "a,b,c,d,e", end, feature("e"))
 	step(6, "a,b,c,d,e", begin, feature("f"))
