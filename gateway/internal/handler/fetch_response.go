@@ -32,7 +32,7 @@ func (h *Handlers) fetchResponse(r *Request, f *fetching, answer session.Answer)
 		m.B = wire.AppendCount(m.B, 0, v >= 12)
 	}
 	if v >= 12 {
-		m.B = h.appendNodeEndpoints(m.B, r, w.leaders, v >= 16)
+		m.B = h.appendNodeEndpoints(m.B, r, w.leaders, v >= 16 && f != nil && f.q.replicaID < 0)
 	}
 	return m
 }

@@ -1,6 +1,9 @@
 package wire
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"math"
+)
 
 // Reader reads the primitive fields of a message. After the first field that is cut short it only gives zeros, and
 // Failed is true; so a decoder need ask once, at the end, and before it allocates for a count.
@@ -96,7 +99,9 @@ func (r *Reader) Uvarint() uint32 {
 func (r *Reader) length(flexible bool, wide bool) int {
 	switch {
 	case flexible:
-		return int(int32(r.Uvarint())) - 1
+		n := int(int32(r.Uvarint())) - 1
+		r.failed = r.failed || !wide && n > math.MaxInt16
+		return n
 	case wide:
 		return int(r.Int32())
 	default:

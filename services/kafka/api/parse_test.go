@@ -2,12 +2,13 @@ package api
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func TestParseRejectsNullOnlyWhereTheSchemaDoes(t *testing.T) {
+func TestParseRejectsWhatKafkaDoes(t *testing.T) {
 	for _, x := range []struct {
 		name string
 		req  kmsg.Request
@@ -19,6 +20,8 @@ func TestParseRejectsNullOnlyWhereTheSchemaDoes(t *testing.T) {
 		{"null compact array", &kmsg.DeleteGroupsRequest{Version: 2}, "\x00\x00", errNull},
 		{"null bytes", &kmsg.SASLAuthenticateRequest{}, "\xff\xff\xff\xff", errNull},
 		{"not nullable yet", &kmsg.MetadataRequest{}, "\xff\xff\xff\xff", errNull},
+		{"longest string", &kmsg.DeleteGroupsRequest{Version: 2}, "\x02\x80\x80\x02" + strings.Repeat("a", 32767) + "\x00", nil},
+		{"string too long", &kmsg.DeleteGroupsRequest{Version: 2}, "\x02\x81\x80\x02" + strings.Repeat("a", 32768) + "\x00", errLongString},
 		{"nullable", &kmsg.MetadataRequest{Version: 1}, "\xff\xff\xff\xff", nil},
 		{"true as 0xff", &kmsg.MetadataRequest{Version: 4}, "\x00\x00\x00\x00\xff", nil},
 		{"unknown tag and trailing bytes", &kmsg.DeleteGroupsRequest{Version: 2}, "\x01\x01\x09\x01x\x00", nil},
