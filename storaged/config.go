@@ -10,6 +10,7 @@ import (
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/fdbudget"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/telemetry"
@@ -77,6 +78,8 @@ type Deps struct {
 	// Coordinators are where transactions are verified; nil where nobody writes any.
 	Coordinators Coordinators
 	Metrics      *telemetry.Metrics
+	// Descriptors is the budget that open segments and indexes count against; nil means no limit.
+	Descriptors *fdbudget.Budget
 	// LogLevel is the level of Logger, which the broker-logger resource shows and alters; nil when it cannot be changed.
 	LogLevel *slog.LevelVar
 	Logger   *slog.Logger

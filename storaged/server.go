@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/membership"
 	"chancery.example/chancery.git/storaged/internal/node"
@@ -51,7 +52,7 @@ func New(c Config, d Deps) (*Server, error) {
 	s.epoch.Store(-1)
 	s.replicas = replicaset.New(replicaset.Options{
 		ID: c.NodeID, Static: static, Epoch: s.epoch.Load, Nodes: d.Nodes, Controller: d.Controller, Coordinators: d.Coordinators,
-		DirectoryFailed: func() { s.member.DirectoryFailed() }, Fatal: s.fail, Logger: d.Logger,
+		DirectoryFailed: func() { s.member.DirectoryFailed() }, Fatal: s.fail, FS: d.Descriptors.FS(vfs.OS{}), Logger: d.Logger,
 	})
 	s.node = node.New(s.replicas, node.Options{ID: c.NodeID, Static: static, LogLevel: d.LogLevel, Logger: d.Logger})
 	s.replicas.OnApplied(func() { s.member.Nudge() })

@@ -12,7 +12,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
 	"time"
 )
 
@@ -50,17 +49,10 @@ type File interface {
 	Sync() error
 	Size() (int64, error)
 	Close() error
-	// OS is the file itself, for sendfile.
-	OS() *os.File
-}
-
-// unknownMaxOpenFiles is what MaxOpenFiles says where the system does not tell.
-const unknownMaxOpenFiles = 1024
-
-// OutOfFiles says whether an error means that the process, or the system, may not open any more files. The disk is well
-// then, and the same may go well a moment later.
-func OutOfFiles(err error) bool {
-	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
+	// Pin returns the operating system's file, for sendfile, and keeps it valid until Unpin, which must precede Close.
+	// It returns nil if there is no descriptor to spare; the caller then reads with ReadAt and does not call Unpin.
+	Pin() (*os.File, error)
+	Unpin()
 }
 
 // OS is the operating system's file system.
@@ -112,7 +104,9 @@ func (OS) SyncDir(name string) error {
 
 type osFile struct{ *os.File }
 
-func (f osFile) OS() *os.File { return f.File }
+func (f osFile) Pin() (*os.File, error) { return f.File, nil }
+
+func (osFile) Unpin() {}
 
 func (f osFile) Size() (int64, error) {
 	st, err := f.Stat()

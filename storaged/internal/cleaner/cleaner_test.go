@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"os"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -213,7 +214,12 @@ func TestUncleanable(t *testing.T) {
 		}
 		// A bit of the second segment's records has flipped on disk.
 		f := r.Files[0]
-		if _, err := f.File.WriteAt([]byte{0xff}, f.Offset+int64(f.Length)-3); err != nil {
+		file, err := os.OpenFile(f.File.Name(), os.O_WRONLY, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer file.Close()
+		if _, err := file.WriteAt([]byte{0xff}, f.Offset+int64(f.Length)-3); err != nil {
 			t.Fatal(err)
 		}
 		r.Release()

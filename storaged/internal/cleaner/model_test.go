@@ -4,19 +4,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"slices"
 	"testing"
 	"time"
 
+	"pgregory.net/rapid"
+
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/fdbudget"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/storaged/internal/log"
-
-	"pgregory.net/rapid"
 )
 
 var testCodecs = recordbatch.NewCodecs()
@@ -66,6 +68,9 @@ func newWorld(t *rapid.T, dir string) *world {
 			SegmentIndexBytes: 1 << 20, IndexIntervalBytes: rapid.SampledFrom([]int{0, 200}).Draw(t, "index.interval.bytes"),
 			FlushMessages: 1<<63 - 1, RetentionMs: -1, RetentionBytes: -1, MaxCompactionLagMs: 1<<63 - 1, DeleteRetentionMs: 1000,
 		},
+	}
+	if rapid.Bool().Draw(t, "one file descriptor") {
+		w.o.FS = fdbudget.New(1, slog.New(slog.DiscardHandler)).FS(vfs.OS{})
 	}
 	w.open()
 	return w

@@ -6,11 +6,11 @@ import (
 	"math"
 	"time"
 
+	"google.golang.org/grpc/mem"
+
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-
-	"google.golang.org/grpc/mem"
 )
 
 // Append writes batches whose headers have been stamped with consecutive offsets, from the log's end on, and the leader's
@@ -380,7 +380,7 @@ func (a *appender) flush() error {
 		return nil
 	}
 	l, s := a.log, a.segment
-	f, err := l.open(s)
+	f, err := l.openWriter(s)
 	if err == nil {
 		_, err = f.WriteBuffers(a.buffers, s.size)
 	}
@@ -409,7 +409,6 @@ func (a *appender) flush() error {
 	}
 	s.aborted = append(s.aborted, aborted...)
 	unflushed := l.logEnd - l.recoveryPoint
-	l.settleFiles(s)
 	l.mu.Unlock()
 	a.clear()
 	if unflushed >= l.config.FlushMessages {

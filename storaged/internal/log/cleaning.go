@@ -3,6 +3,7 @@ package log
 import (
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -69,6 +70,9 @@ func (l *Log) CleanBounds(now time.Time) (CleanBounds, error) {
 	if config.MinCompactionLagMs > 0 {
 		for _, s := range segments[dirty : len(segments)-1] {
 			largest, err := l.largestOf(s)
+			if errors.Is(err, errMoved) {
+				largest, err = math.MaxInt64, nil // The segment is being deleted; look again in the next round.
+			}
 			if err != nil {
 				return b, err
 			}
@@ -91,7 +95,7 @@ func (l *Log) CleanBounds(now time.Time) (CleanBounds, error) {
 		}
 		if i >= dirty && config.MaxCompactionLagMs < 1<<63-1 {
 			t, err := l.firstTimeOf(s)
-			if err != nil {
+			if err != nil && !errors.Is(err, errMoved) {
 				return b, err
 			}
 			if t > 0 {
@@ -294,13 +298,13 @@ func (c *Cleaning) positionOf(s *CleanSource, offset int64) (int64, error) {
 	}
 	defer v.close()
 	if err := v.prepare(); err != nil {
-		return 0, v.readError(err)
+		return 0, c.readError(s, err)
 	}
 	page := c.log.pools.page()
 	defer c.log.pools.freePage(page)
 	position, err := v.seek(offset-s.Base, entryOffset, *page)
 	if err != nil {
-		return 0, v.readError(err)
+		return 0, c.readError(s, err)
 	}
 	return position, nil
 }

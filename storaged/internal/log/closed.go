@@ -95,7 +95,7 @@ func (l *Log) DescribeClosed(base int64) (*ClosedSegment, error) {
 	}
 	defer v.close()
 	out, err := v.describe()
-	if err == nil && v.moved() {
+	if v.moved() {
 		err = fmt.Errorf("%w: %s was cut", ErrNoSegment, l.dir)
 	}
 	return out, err

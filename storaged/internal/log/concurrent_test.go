@@ -10,12 +10,13 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/fdbudget"
 	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 // TestReadersBesideTheWriter reads in every way while the log grows, rolls, is cut and loses its oldest segments.
 func TestReadersBesideTheWriter(t *testing.T) {
-	for name, files := range map[string]*OpenFiles{"files stay open": nil, "files are closed after each append": NewOpenFiles(0)} {
+	for name, files := range map[string]*fdbudget.Budget{"files stay open": nil, "files are evicted": budgetOf(5)} {
 		t.Run(name, func(t *testing.T) { readBesideTheWriter(t, files) })
 	}
 }
@@ -57,9 +58,9 @@ func (f *fixture) readSomewhere(r *rand.Rand) error {
 	return nil
 }
 
-func readBesideTheWriter(t *testing.T, files *OpenFiles) {
+func readBesideTheWriter(t *testing.T, files *fdbudget.Budget) {
 	f := newFixture(t, t.TempDir(), func(o *Options) {
-		o.OpenFiles = files
+		o.FS = files.FS(o.FS)
 		o.Config.SegmentBytes, o.Config.IndexIntervalBytes, o.Config.RetentionBytes = 20000, 300, 60000
 	})
 	var stop atomic.Bool

@@ -13,11 +13,12 @@ import (
 // Flush makes everything that is in the log durable and moves the recovery point to the log's end. Any goroutine may call
 // it: appends go on meanwhile, and are not part of it.
 func (l *Log) Flush() error {
+	l.ioMu.Lock()
+	defer l.ioMu.Unlock()
+	// Checked under the lock: the files of a log that was deleted meanwhile are gone, which is not a disk failure.
 	if err := l.writable(); err != nil {
 		return err
 	}
-	l.ioMu.Lock()
-	defer l.ioMu.Unlock()
 	return l.flushLocked()
 }
 
@@ -80,7 +81,7 @@ func (l *Log) flushLocked() error {
 
 // syncSegment makes a segment's files durable.
 func (l *Log) syncSegment(s *segment) error {
-	f, err := l.open(s)
+	f, err := l.openWriter(s)
 	if err != nil {
 		return err
 	}
@@ -144,7 +145,6 @@ func (l *Log) shut() {
 		return
 	}
 	l.mu.Lock()
-	l.yieldFiles()
 	segments := l.segments
 	l.mu.Unlock()
 	for _, s := range segments {

@@ -6,10 +6,10 @@ import (
 	"os"
 	"testing"
 
+	"pgregory.net/rapid"
+
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/storage"
-
-	"pgregory.net/rapid"
 )
 
 // model is what a log should be: the batches in it, and where it starts.
@@ -216,7 +216,7 @@ func TestAgainstModel(t *testing.T) {
 			o.Config.SegmentBytes, o.Config.IndexIntervalBytes, o.ProducerIDExpiration = 2000, 150, 1<<62
 			o.Config.CleanupCompact = true // the model's leader sends gaps
 			if rapid.Bool().Draw(t, "files do not stay open") {
-				o.OpenFiles = NewOpenFiles(0)
+				o.FS = budgetOf(1).FS(o.FS)
 			}
 		})
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 
+	"google.golang.org/grpc/mem"
+
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -160,7 +162,7 @@ func (l *Log) awaitNames() {
 func (v *segmentView) moved() bool {
 	v.log.mu.RLock()
 	defer v.log.mu.RUnlock()
-	return v.log.changes != v.changes || v.segment.leaving.Load()
+	return v.log.changes != v.changes || v.segment.leaving.Load() || v.log.closed.Load()
 }
 
 // readError tells a file that was cut during the read from a broken one.
@@ -201,10 +203,36 @@ func (v *segmentView) read(offset int64, maxBytes int, limit int64, minOne bool)
 	if err := v.prepare(); err != nil {
 		return storage.Records{}, false, err
 	}
+	pinned, err := v.file.Pin()
+	if err != nil {
+		return storage.Records{}, false, err
+	}
+	if pinned == nil {
+		records, err := v.copyOut(first, int(end-first.position), minOne)
+		return records, true, err
+	}
 	v.segment.retain()
 	return storage.Records{Files: []storage.FileRegion{{
-		File: v.file.OS(), Offset: first.position, Length: int(end - first.position), Done: v.segment.done,
+		File: pinned, Offset: first.position, Length: int(end - first.position), Done: v.segment.done,
 	}}}, true, nil
+}
+
+// copyOut reads size bytes from the first batch on into memory, for a read that cannot pin the file. When slow consumers
+// already hold too much memory that way, it returns only what a fetch needs to make progress.
+func (v *segmentView) copyOut(first recentBatch, size int, minOne bool) (storage.Records, error) {
+	pool := &v.log.pools.copies
+	if pool.lent.Load()+int64(size) > maxCopiedBytes {
+		if !minOne {
+			return storage.Records{}, nil
+		}
+		size = int(first.size)
+	}
+	data := pool.Get(size)
+	if err := readFull(v.file, *data, first.position); err != nil {
+		pool.Put(data)
+		return storage.Records{}, err
+	}
+	return storage.Records{Buffers: storage.Buffers{mem.NewBuffer(data, pool)}}, nil
 }
 
 // find gives the batch that holds an offset, or the next one; a batch of size 0 when there is none in the segment.

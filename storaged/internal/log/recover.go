@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"math"
 
+	"google.golang.org/grpc/mem"
+
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/vfs"
-
-	"google.golang.org/grpc/mem"
 )
 
 type header = recordbatch.Header
@@ -105,7 +105,7 @@ type recovery struct {
 
 func (r *recovery) run() (cut bool, err error) {
 	s, l := r.segment, r.log
-	f, err := l.open(s)
+	f, err := l.openWriter(s)
 	if err != nil {
 		return false, err
 	}

@@ -24,7 +24,7 @@ type segment struct {
 	fs   vfs.FS
 	// jitter is how much earlier than segment.ms this segment is rolled, so that not all partitions roll at once.
 	jitter time.Duration
-	// done is release, kept so that giving it out does not allocate.
+	// done releases a file region. It is stored so that a read does not allocate it.
 	done func()
 
 	// leaving says that the files are losing their names, to nobody or to the files of another segment: what is not open yet must
@@ -36,7 +36,8 @@ type segment struct {
 	// loadMu lets one reader at a time open files and load indexes.
 	loadMu sync.Mutex
 
-	file vfs.File
+	// file is read-only, because fetch responses lend its descriptor to other processes. writer is the same file, writable.
+	file, writer vfs.File
 	// size is how many bytes of the file are records.
 	size    int64
 	offsets index
@@ -70,7 +71,10 @@ func newSegment(fsys vfs.FS, dir string, base int64, created time.Time) *segment
 		times:   index{path: segmentPath(dir, base, timeIndexSuffix), entry: timeEntryBytes},
 	}
 	s.refs.Store(1)
-	s.done = s.release
+	s.done = func() {
+		s.file.Unpin()
+		s.release()
+	}
 	return s
 }
 
@@ -122,8 +126,10 @@ func (s *segment) release() {
 	if s.refs.Add(-1) > 0 {
 		return
 	}
-	if s.file != nil {
-		_ = s.file.Close() // nothing unwritten is lost: writes went to the kernel, syncs have their own errors
+	for _, f := range []vfs.File{s.file, s.writer} {
+		if f != nil {
+			_ = f.Close() // Writes have reached the kernel, and syncs report their own errors.
+		}
 	}
 	_ = s.offsets.close()
 	_ = s.times.close()
@@ -132,10 +138,12 @@ func (s *segment) release() {
 // closeFiles lets go of files that will be opened again when they are needed. An index of which memory has only a part stays
 // open. The log's lock is held, and nobody else has a hold on the segment.
 func (s *segment) closeFiles() {
-	if s.file != nil {
-		_ = s.file.Close() // see release
-		s.file = nil
+	for _, f := range []vfs.File{s.file, s.writer} {
+		if f != nil {
+			_ = f.Close() // See release.
+		}
 	}
+	s.file, s.writer = nil, nil
 	for _, x := range []*index{&s.offsets, &s.times} {
 		if len(x.sample) == 0 {
 			_ = x.close()
@@ -143,10 +151,16 @@ func (s *segment) closeFiles() {
 	}
 }
 
-// open opens the file of batches. The file is set under the log's lock, since readers look at it.
-func (l *Log) open(s *segment) (vfs.File, error) {
+// open returns the segment's log file for reading.
+func (l *Log) open(s *segment) (vfs.File, error) { return l.openOnce(s, &s.file, os.O_RDONLY) }
+
+// openWriter returns the segment's log file for writing.
+func (l *Log) openWriter(s *segment) (vfs.File, error) { return l.openOnce(s, &s.writer, os.O_RDWR) }
+
+// openOnce fills a field of the segment under the log's lock, because readers copy it.
+func (l *Log) openOnce(s *segment, field *vfs.File, flag int) (vfs.File, error) {
 	l.mu.RLock()
-	f := s.file
+	f := *field
 	l.mu.RUnlock()
 	if f != nil {
 		return f, nil
@@ -154,17 +168,17 @@ func (l *Log) open(s *segment) (vfs.File, error) {
 	s.loadMu.Lock()
 	defer s.loadMu.Unlock()
 	l.mu.RLock()
-	f = s.file
+	f = *field
 	l.mu.RUnlock()
 	if f != nil {
 		return f, nil
 	}
-	f, err := l.fs.OpenFile(s.path(logSuffix), os.O_RDWR, 0)
+	f, err := l.fs.OpenFile(s.path(logSuffix), flag, 0)
 	if err != nil {
 		return nil, err
 	}
 	l.mu.Lock()
-	s.file = f
+	*field = f
 	l.mu.Unlock()
 	return f, nil
 }

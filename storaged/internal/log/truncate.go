@@ -101,7 +101,7 @@ func (l *Log) truncate(offset int64) error {
 // cutSegment makes a segment the active one and lets it end at a position, where the log's end offset is then end. The
 // segments after it leave the log.
 func (l *Log) cutSegment(s *segment, position, end int64, removed []*segment) error {
-	f, err := l.open(s)
+	f, err := l.openWriter(s)
 	if err != nil {
 		return err
 	}
@@ -456,7 +456,6 @@ func (l *Log) unloadIdle() {
 	defer l.mu.Unlock()
 	if s := l.active(); s.refs.Load() == 1 && s.size == s.idleSize {
 		s.closeFiles()
-		l.yieldFiles()
 	} else {
 		s.idleSize = s.size
 	}

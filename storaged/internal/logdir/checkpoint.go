@@ -88,13 +88,13 @@ func parseOffsets(data []byte) (Offsets, error) {
 }
 
 // WriteOffsets replaces a checkpoint as a whole: a crash leaves the old or the new one.
-func WriteOffsets(path string, offsets Offsets) error {
+func WriteOffsets(fsys vfs.FS, path string, offsets Offsets) error {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "%s\n%d\n", checkpointVersion, len(offsets))
 	for r, offset := range offsets {
 		fmt.Fprintf(&b, "%s %d %d\n", r.Topic, r.Partition, offset)
 	}
-	if err := vfs.WriteFileAtomically(vfs.OS{}, path, b.Bytes(), true); err != nil {
+	if err := vfs.WriteFileAtomically(fsys, path, b.Bytes(), true); err != nil {
 		return fmt.Errorf("write checkpoint: %w", err)
 	}
 	return nil

@@ -134,11 +134,11 @@ func (d *Dir) Checkpointed(r kafka.TopicPartition) (highWatermark, recoveryPoint
 func (d *Dir) CleanedTo(r kafka.TopicPartition) int64 { return d.cleaned[r] }
 
 // Write replaces a checkpoint. The caller takes the directory offline when that fails.
-func (d *Dir) Write(name string, offsets Offsets) error {
+func (d *Dir) Write(fsys vfs.FS, name string, offsets Offsets) error {
 	if err := d.Err(); err != nil {
 		return err
 	}
-	return WriteOffsets(d.file(name), offsets)
+	return WriteOffsets(fsys, d.file(name), offsets)
 }
 
 // Check says whether the directory is still there.
@@ -153,7 +153,8 @@ func (d *Dir) Space() (total, usable int64, err error) {
 	if err := unix.Statfs(d.path, &st); err != nil {
 		return 0, 0, err
 	}
-	return int64(st.Blocks) * st.Bsize, int64(st.Bavail) * st.Bsize, nil
+	block := uint64(st.Bsize) // The field's type differs between systems.
+	return int64(st.Blocks * block), int64(st.Bavail * block), nil
 }
 
 // Found is a replica's directory on disk.

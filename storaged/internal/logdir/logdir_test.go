@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 func quiet() *slog.Logger { return slog.New(slog.NewTextHandler(io.Discard, nil)) }
@@ -102,7 +103,7 @@ func TestCleanStopIsSeenOnce(t *testing.T) {
 func TestCheckpoints(t *testing.T) {
 	path := filepath.Join(t.TempDir(), HighWatermarkFile)
 	want := Offsets{{Topic: "a", Partition: 0}: 5, {Topic: "b.c-d", Partition: 12}: 1 << 40}
-	if err := WriteOffsets(path, want); err != nil {
+	if err := WriteOffsets(vfs.OS{}, path, want); err != nil {
 		t.Fatal(err)
 	}
 	got, err := ReadOffsets(path)

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/storage"
-	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/storaged/internal/partition"
 )
 
@@ -64,13 +64,13 @@ func (r *Replica) Read(req *storage.FetchRequest, p *storage.FetchPartition, max
 		PreferredReadReplica: -1, Diverging: storage.NoDivergence, Leader: storage.NoLeader, RemoteEndOffset: v.RemoteEnd,
 	}
 	if code := r.checkDivergence(p, v, &res); code != errcode.None {
-		return r.outOfRange(p, v, code), v
+		return FailedFetch(p, code, v.CurrentLeader()), v
 	}
 	if res.Diverging.Epoch >= 0 {
 		return res, v
 	}
 	if p.FetchOffset < v.LogStart || p.FetchOffset > v.LogEnd {
-		return r.outOfRange(p, v, errcode.OffsetOutOfRange), v
+		return FailedFetch(p, errcode.OffsetOutOfRange, v.CurrentLeader()), v
 	}
 	if p.FetchOffset < v.LocalStart {
 		return r.movedToTier(req, p, v, &res), v
@@ -97,25 +97,25 @@ func (r *Replica) Read(req *storage.FetchRequest, p *storage.FetchPartition, max
 	return res, v
 }
 
-// abortedIn leaves only those of the aborted transactions that a reader of the records has to skip. Where the records end is
-// told by the batch behind them. They are given by their first offsets, as some clients need them.
+// abortedIn keeps the aborted transactions that overlap the returned records, sorted by first offset as some clients need.
 func abortedIn(res *storage.FetchPartitionResult, from, limit int64) []storage.AbortedTransaction {
-	list, files := res.AbortedTransactions, res.Records.Files
+	list := res.AbortedTransactions
 	slices.SortStableFunc(list, func(a, b storage.AbortedTransaction) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
-	if len(list) == 0 || len(files) == 0 {
+	if len(list) == 0 {
 		return list
 	}
-	last := &files[len(files)-1]
-	var base [8]byte
-	if _, err := last.File.ReadAt(base[:], last.Offset+int64(last.Length)); err == nil {
-		limit = min(limit, max(from+1, int64(binary.BigEndian.Uint64(base[:]))))
+	for it := recordbatch.IterateBuffers(res.Records.Buffers); it.Next(); {
+		limit = it.Header().NextOffset()
+	}
+	if files := res.Records.Files; len(files) > 0 {
+		// The base offset of the following batch tells where a region ends, without reading the region.
+		last := &files[len(files)-1]
+		var base [8]byte
+		if _, err := last.File.ReadAt(base[:], last.Offset+int64(last.Length)); err == nil {
+			limit = min(limit, max(from+1, int64(binary.BigEndian.Uint64(base[:]))))
+		}
 	}
 	return slices.DeleteFunc(list, func(t storage.AbortedTransaction) bool { return t.FirstOffset >= limit })
-}
-
-// outOfRange tells a reader where the log begins, which followers start again from.
-func (r *Replica) outOfRange(p *storage.FetchPartition, v *View, code errcode.Code) storage.FetchPartitionResult {
-	return FailedFetch(p, code, v.CurrentLeader())
 }
 
 // readFailed turns an error of the log into an answer. An offset may have fallen out of the log since the view was made; every
@@ -147,12 +147,12 @@ func (r *Replica) readError(err error) errcode.Code {
 	return code
 }
 
-// isDiskError says whether an error is the file system's, and not the process's, which has no file left to open. A file that
+// isDiskError says whether an error is the file system's. A file that
 // is not there may just have been deleted by retention; it is the disk's fault when its directory is gone as well.
 func isDiskError(err error, dir string) bool {
 	var path *fs.PathError
 	var errno syscall.Errno
-	if vfs.OutOfFiles(err) || !errors.As(err, &path) && !errors.As(err, &errno) {
+	if !errors.As(err, &path) && !errors.As(err, &errno) {
 		return false
 	}
 	if errors.Is(err, fs.ErrNotExist) {

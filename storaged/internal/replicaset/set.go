@@ -70,9 +70,8 @@ type Set struct {
 	mu       sync.RWMutex
 	replicas map[kafka.TopicIDPartition]*replica.Replica
 
-	contacts  contacts
-	pools     log.Pools
-	openFiles *log.OpenFiles
+	contacts contacts
+	pools    log.Pools
 	background
 }
 
@@ -105,7 +104,6 @@ func New(o Options) *Set {
 		o.Coordinators = noCoordinators{}
 	}
 	s := &Set{o: o, replicas: map[kafka.TopicIDPartition]*replica.Replica{}, stopping: make(chan struct{})}
-	s.openFiles = log.NewOpenFiles(max(16, vfs.MaxOpenFiles()/4))
 	s.images.init(reconcile.New(o.ID, o.Static))
 	s.checkpoints.init()
 	s.config.Store(o.Static)

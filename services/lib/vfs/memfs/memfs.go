@@ -52,8 +52,6 @@ type inode struct {
 	data     []byte
 	durable  []byte
 	modified time.Time
-	// mirror is a file of the operating system with the same bytes, once somebody has asked for one.
-	mirror *os.File
 }
 
 func (d *Disk) apply(c change) {
@@ -360,9 +358,6 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 	f.resize(max(len(f.data), int(off)+len(p)))
 	copy(f.data[off:], p)
 	f.modified = f.now()
-	if f.mirror != nil {
-		return f.mirror.WriteAt(p, off)
-	}
 	return len(p), nil
 }
 
@@ -394,9 +389,6 @@ func (f *file) Truncate(size int64) error {
 	defer f.mu.Unlock()
 	f.resize(int(size))
 	f.modified = f.now()
-	if f.mirror != nil {
-		return f.mirror.Truncate(size)
-	}
 	return nil
 }
 
@@ -415,23 +407,10 @@ func (f *file) Size() (int64, error) {
 
 func (f *file) Close() error { return nil }
 
-// OS is a file of the operating system that follows this one; nil when none can be made.
-func (f *file) OS() *os.File {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.mirror != nil {
-		return f.mirror
-	}
-	m, err := anonymousFile()
-	if err == nil {
-		_, err = m.WriteAt(f.data, 0)
-	}
-	if err != nil {
-		return nil
-	}
-	f.mirror = m
-	return m
-}
+// Pin returns nil: a file in memory has no descriptor.
+func (f *file) Pin() (*os.File, error) { return nil, nil }
+
+func (f *file) Unpin() {}
 
 // String helps when a test prints a disk.
 func (d *Disk) String() string {

@@ -5,7 +5,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 	"time"
 
@@ -175,32 +174,5 @@ func TestPowerLossTearsFiles(t *testing.T) {
 		if !seen[want] {
 			t.Errorf("%q was never left", want)
 		}
-	}
-}
-
-func TestMirror(t *testing.T) {
-	d := newDisk()
-	if err := d.MkdirAll("/", 0o755); err != nil {
-		t.Fatal(err)
-	}
-	f := create(t, d, "/f", "one")
-	m := f.OS()
-	if m == nil {
-		t.Fatal("no file of the operating system")
-	}
-	if _, err := f.WriteAt([]byte("two"), 3); err != nil {
-		t.Fatal(err)
-	}
-	if err := f.Truncate(5); err != nil {
-		t.Fatal(err)
-	}
-	got := make([]byte, 10)
-	n, _ := m.ReadAt(got, 0)
-	if string(got[:n]) != "onetw" || f.OS() != m {
-		t.Errorf("%q", got[:n])
-	}
-	entries, err := d.ReadDir("/")
-	if err != nil || len(entries) != 1 || slices.ContainsFunc(entries, fs.DirEntry.IsDir) {
-		t.Error(entries, err)
 	}
 }
