@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"fmt"
 	"log/slog"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -17,6 +16,7 @@ import (
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -94,7 +94,7 @@ func parseSettings(c Config, logger *slog.Logger) (settings, error) {
 			InitialRebalanceDelay:         node.Duration("group.initial.rebalance.delay.ms"),
 			MaxSize:                       node.Int("group.max.size"),
 			OffsetMetadataMaxBytes:        node.Int("offset.metadata.max.bytes"),
-			OffsetsRetention:              minutes(node.Long("offsets.retention.minutes")),
+			OffsetsRetention:              saturate.Duration(node.Long("offsets.retention.minutes"), time.Minute),
 			OffsetsRetentionCheckInterval: node.Duration("offsets.retention.check.interval.ms"),
 			ProducerIDExpiration:          node.Duration("producer.id.expiration.ms"),
 			NewUUID:                       newUUID,
@@ -165,19 +165,12 @@ func settingsOfGroups(node *configdef.Node) func(image metadata.Reader, id strin
 }
 
 func consumerSettings(node *configdef.Node, configs map[string]string) group.ConsumerSettings {
-	ms := func(name string) time.Duration { return configdef.Millis(node.GroupValue(name, configs).Int) }
+	ms := func(name string) time.Duration { return saturate.Millis(node.GroupValue(name, configs).Int) }
 	return group.ConsumerSettings{
 		SessionTimeout:     ms("consumer.session.timeout.ms"),
 		HeartbeatInterval:  ms("consumer.heartbeat.interval.ms"),
 		AssignmentInterval: ms("consumer.assignment.interval.ms"),
 	}
-}
-
-func minutes(n int64) time.Duration {
-	if n > int64(math.MaxInt64/time.Minute) {
-		return math.MaxInt64
-	}
-	return time.Duration(n) * time.Minute
 }
 
 // newUUID is a random UUID in its usual text form, as it stands in the ids of members.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/controllerd"
+	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/services/lib/transport"
 )
 
@@ -33,7 +34,7 @@ func controllerConfig(p *parts) (controllerd.Config, error) {
 	c.UncleanElectionCheckInterval = n.Duration("unclean.leader.election.interval.ms")
 	c.LeaderImbalanceCheckInterval = 0
 	if n.Bool("auto.leader.rebalance.enable") {
-		c.LeaderImbalanceCheckInterval = time.Duration(n.Long("leader.imbalance.check.interval.seconds")) * time.Second
+		c.LeaderImbalanceCheckInterval = saturate.Duration(n.Long("leader.imbalance.check.interval.seconds"), time.Second)
 	}
 	c.NumPartitions = int32(n.Int("num.partitions"))
 	c.DefaultReplicationFactor = int16(n.Int("default.replication.factor"))

@@ -7,6 +7,7 @@ import (
 	"chancery.example/chancery.git/coordinatord/internal/offsets"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
+	"chancery.example/chancery.git/services/kafka/saturate"
 )
 
 // The sizes that bound what a record takes in a batch beside its strings: lengths, times, ids and varints.
@@ -39,7 +40,7 @@ func (m *Machine) commitOffsets(now time.Time, c *CommitOffsets, out *Effects) C
 	}
 	expireMs := grouprecord.NoTimestamp
 	if c.RetentionMs != -1 {
-		expireMs = now.UnixMilli() + c.RetentionMs
+		expireMs = saturate.Add(now.UnixMilli(), c.RetentionMs)
 	}
 	return CommitReply{Codes: m.appendOffsets(now, c, Record{kind: offsetRecord, groupID: c.Group, producerID: noProducer, group: g}, expireMs, out)}
 }

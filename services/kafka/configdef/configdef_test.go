@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/saturate"
 )
 
 var resources = []Resource{TopicResource, BrokerResource, GroupResource, ClientMetricsResource}
@@ -313,7 +314,7 @@ func TestNode(t *testing.T) {
 	if got := n.List("log.dirs"); !slices.Equal(got, []string{"/a", "/b"}) {
 		t.Errorf("log.dirs: %q", got)
 	}
-	if n.Duration("connections.max.idle.ms") != math.MaxInt64 || n.Duration("broker.session.timeout.ms") != 9*time.Second {
+	if n.Duration("connections.max.idle.ms") != saturate.Forever || n.Duration("broker.session.timeout.ms") != 9*time.Second {
 		t.Error("wrong durations")
 	}
 	if !n.IsNull("log.retention.ms") || n.IsSet("log.roll.ms") || !n.IsSet("log.dirs") || n.Double("log.cleaner.io.buffer.load.factor") != 0.9 {

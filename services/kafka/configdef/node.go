@@ -4,11 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/saturate"
 )
 
 // Layers are the places where a value may be set, as maps from names to values as they were given.
@@ -113,20 +113,8 @@ func (n *Node) String(name string) string { return n.value(name, String, Class, 
 // List gives a list config, nil for null.
 func (n *Node) List(name string) []string { return n.value(name, List).List }
 
-// Duration gives a config in milliseconds as a duration; what is longer than a duration can be is the longest one.
-func (n *Node) Duration(name string) time.Duration { return Millis(n.Long(name)) }
-
-// Millis makes a duration of milliseconds; what is longer than a duration can be is the longest one.
-func Millis(ms int64) time.Duration {
-	const most = math.MaxInt64 / int64(time.Millisecond)
-	switch {
-	case ms > most:
-		return math.MaxInt64
-	case ms < -most:
-		return math.MinInt64
-	}
-	return time.Duration(ms) * time.Millisecond
-}
+// Duration returns a config in milliseconds as a duration of at most saturate.Forever.
+func (n *Node) Duration(name string) time.Duration { return saturate.Millis(n.Long(name)) }
 
 // LogRetentionMs, LogRollMs, LogRollJitterMs and LogFlushMs are broker configs that have several names for several
 // units, the finest of which wins.

@@ -26,7 +26,7 @@ type Filtering struct {
 	// Keep says whether a record stays.
 	Keep func(r *Record) bool
 	// DeleteHorizonMs is the delete horizon that a batch without one gets when tombstones stay in it, or when Marker is set: the
-	// batch is a marker whose transaction has no records any more.
+	// batch is a marker whose transaction has no records any more. A negative horizon, here or in the batch, counts as none.
 	DeleteHorizonMs int64
 	Marker          bool
 	// KeepEmpty says that the batch's header stays even if no record does.
@@ -59,8 +59,8 @@ func (f *Filter) Apply(batch []byte, how *Filtering) (Filtered, error) {
 	if err != nil {
 		return Filtered{}, err
 	}
-	_, hasHorizon := h.DeleteHorizon()
-	setHorizon := n.kept > 0 && !hasHorizon && (n.tombstones || how.Marker)
+	horizon, hasHorizon := h.DeleteHorizon()
+	setHorizon := n.kept > 0 && (!hasHorizon || horizon < 0) && how.DeleteHorizonMs >= 0 && (n.tombstones || how.Marker)
 	out := Filtered{Batch: batch, Read: n.read, Kept: n.kept}
 	switch {
 	case n.kept == 0 && !how.KeepEmpty:

@@ -16,6 +16,7 @@ import (
 
 	transportv1 "chancery.example/chancery.git/proto/transport/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/saturate"
 )
 
 // carriedServices carries out calls that share streams, on the services of a server.
@@ -112,7 +113,7 @@ func (s *carriedCalls) begin(frame *transportv1.CallFrame) {
 			s.put(&transportv1.Reply{Id: call.GetId(), Refused: true})
 			continue
 		}
-		ctx, cancel := context.WithTimeout(s.ctx, time.Duration(call.GetTimeoutUs())*time.Microsecond)
+		ctx, cancel := context.WithTimeout(s.ctx, saturate.Duration(call.GetTimeoutUs(), time.Microsecond))
 		s.running[call.GetId()] = cancel
 		go s.carryOut(ctx, call)
 	}

@@ -3,6 +3,7 @@ package cleaner
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"math"
 	"math/bits"
 )
 
@@ -28,7 +29,7 @@ type slot struct {
 
 // newOffsetMap makes a map within a bound of memory; where fewer keys can come it is smaller.
 func newOffsetMap(memoryBytes int64, loadFactor float64, keys int64) *offsetMap {
-	slots := max(2, memoryBytes/slotBytes)
+	slots := max(2, min(memoryBytes, math.MaxInt32)/slotBytes) // As in Kafka, a thread uses at most 2 GiB.
 	if loadFactor > 0 && float64(keys+1)/loadFactor < float64(slots) {
 		slots = max(2, int64(float64(keys+1)/loadFactor)+1)
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/storaged/internal/log"
 )
 
@@ -246,9 +247,9 @@ func (p *pass) rewriteSource(source int, last map[int64]log.LastRecord) error {
 // transaction.
 func (p *pass) filterBatch(batch []byte, last map[int64]log.LastRecord) (recordbatch.Filtered, *log.AbortedTxn, error) {
 	h := recordbatch.Header(batch)
-	how := recordbatch.Filtering{DeleteHorizonMs: p.nowMs + p.cleaning.Config().DeleteRetentionMs, KeepEmpty: p.keepsHeader(h, last)}
+	how := recordbatch.Filtering{DeleteHorizonMs: p.deleteHorizonMs(), KeepEmpty: p.keepsHeader(h, last)}
 	horizon, hasHorizon := h.DeleteHorizon()
-	over := hasHorizon && horizon <= p.nowMs
+	over := hasHorizon && horizon >= 0 && horizon <= p.nowMs
 	var kept *log.AbortedTxn
 	if h.IsControl() {
 		var err error
@@ -264,6 +265,16 @@ func (p *pass) filterBatch(batch []byte, last map[int64]log.LastRecord) (recordb
 	}
 	out, err := p.filter.Apply(batch, &how)
 	return out, kept, err
+}
+
+// deleteHorizonMs returns when tombstones first seen in this pass may be removed. If they are kept forever, it returns
+// -1, so that no horizon is stamped into the batch and a lower delete.retention.ms can still take effect later.
+func (p *pass) deleteHorizonMs() int64 {
+	retentionMs := p.cleaning.Config().DeleteRetentionMs
+	if saturate.Millis(retentionMs) == saturate.Forever {
+		return -1
+	}
+	return p.nowMs + retentionMs
 }
 
 // keepsHeader says whether a batch's header must stay: it is the last of its producer, or at the high watermark, which a

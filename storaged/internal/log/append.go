@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"iter"
 	"math"
-	"time"
 
 	"google.golang.org/grpc/mem"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/saturate"
 )
 
 // Append writes batches whose headers have been stamped with consecutive offsets, from the log's end on, and the leader's
@@ -267,23 +267,23 @@ func (a *appender) mustRoll(h recordbatch.Header) (bool, error) {
 		s.times.n+len(a.times)/timeEntryBytes >= c.SegmentIndexBytes/timeEntryBytes-1 {
 		return true, nil
 	}
-	waited, err := a.log.waitedForRoll(s, h.MaxTimestamp())
-	return waited > longestSegment(c)-s.jitter, err
+	waited, err := a.log.segmentSpanMs(s, h.MaxTimestamp())
+	return waited > maxSegmentMs(c)-s.jitterMs, err
 }
 
-// longestSegment is how much time a segment may cover: segment.ms, or less where records must be compacted earlier, since the
+// maxSegmentMs is how much time a segment may cover: segment.ms, or less where records must be compacted earlier, since the
 // cleaner leaves the active segment alone.
-func longestSegment(c *configdef.Topic) time.Duration {
+func maxSegmentMs(c *configdef.Topic) int64 {
 	ms := c.SegmentMs
 	if c.CleanupCompact && c.MaxCompactionLagMs > 0 {
 		ms = min(ms, c.MaxCompactionLagMs)
 	}
-	return configdef.Millis(ms)
+	return ms
 }
 
-// waitedForRoll is how much time a segment covers: by the records' clock if its first batch has a timestamp, else by the
+// segmentSpanMs is how much time a segment covers: by the records' clock if its first batch has a timestamp, else by the
 // machine's.
-func (l *Log) waitedForRoll(s *segment, timestamp int64) (time.Duration, error) {
+func (l *Log) segmentSpanMs(s *segment, timestamp int64) (int64, error) {
 	if s.firstTime == noFirstTime && s.size > 0 {
 		h, err := l.headerAt(s, 0)
 		switch {
@@ -297,10 +297,9 @@ func (l *Log) waitedForRoll(s *segment, timestamp int64) (time.Duration, error) 
 		}
 	}
 	if s.firstTime < 0 {
-		return l.now().Sub(s.created), nil
+		return l.now().Sub(s.created).Milliseconds(), nil
 	}
-	const most = math.MaxInt64 / int64(time.Millisecond)
-	return time.Duration(min(timestamp-s.firstTime, most)) * time.Millisecond, nil
+	return saturate.Sub(timestamp, s.firstTime), nil
 }
 
 // note does the bookkeeping for a batch whose bytes have been put. Its records begin in body at skip.

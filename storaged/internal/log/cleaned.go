@@ -271,7 +271,7 @@ func (s *CleanedSegment) segment(last *segment) *segment {
 	l := s.cleaning.log
 	out := newSegment(l.fs, l.dir, s.base, last.created)
 	out.size = s.size
-	out.jitter = last.jitter
+	out.jitterMs = last.jitterMs
 	out.aborted, out.abortedLoaded = s.aborted, true
 	return out
 }

@@ -9,6 +9,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/saturate"
 )
 
 // ErrCleaningAborted says that the log has changed in a way that makes a cleaning that is under way worthless: it was cut,
@@ -104,7 +105,7 @@ func (l *Log) CleanBounds(now time.Time) (CleanBounds, error) {
 		}
 	}
 	if until := now.UnixMilli() - max(0, config.MaxCompactionLagMs); oldest < until {
-		b.Overdue = configdef.Millis(until - oldest)
+		b.Overdue = saturate.Millis(until - oldest)
 	}
 	return b, nil
 }

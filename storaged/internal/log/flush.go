@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/services/lib/vfs"
 )
 
@@ -168,7 +169,7 @@ func (l *Log) Delete() error {
 
 // later runs the removal of files after file.delete.delay.ms. A removal that fails is made up for at the next start.
 func (l *Log) later(remove func() error) {
-	l.after(fileDeleteDelay(l.config), func() {
+	l.after(saturate.Millis(l.config.FileDeleteDelayMs), func() {
 		if err := remove(); err != nil {
 			l.logger.Warn("files could not be removed", "error", err)
 		}

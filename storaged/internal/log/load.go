@@ -207,7 +207,7 @@ func (l *Log) findSegments() error {
 		bases[base] = true
 		s := newSegment(l.fs, l.dir, base, st.ModTime())
 		s.size = st.Size()
-		s.jitter = segmentJitter(l.config, l.jitter)
+		s.jitterMs = segmentJitterMs(l.config, l.jitter)
 		l.segments = append(l.segments, s)
 	}
 	slices.SortFunc(l.segments, func(a, b *segment) int { return int(min(1, max(-1, a.base-b.base))) })

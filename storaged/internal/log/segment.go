@@ -22,8 +22,8 @@ type segment struct {
 	base int64
 	dir  string
 	fs   vfs.FS
-	// jitter is how much earlier than segment.ms this segment is rolled, so that not all partitions roll at once.
-	jitter time.Duration
+	// jitterMs is how much earlier than segment.ms this segment is rolled, so that not all partitions roll at once.
+	jitterMs int64
 	// done releases a file region. It is stored so that a read does not allocate it.
 	done func()
 
@@ -82,7 +82,7 @@ func newSegment(fsys vfs.FS, dir string, base int64, created time.Time) *segment
 func (l *Log) createSegment(base int64) (*segment, error) {
 	s := newSegment(l.fs, l.dir, base, l.now())
 	s.loaded, s.abortedLoaded = true, true
-	s.jitter = segmentJitter(l.config, l.jitter)
+	s.jitterMs = segmentJitterMs(l.config, l.jitter)
 	if err := removeIfThere(l.fs, s.path(txnIndexSuffix)); err != nil {
 		return nil, err
 	}
@@ -101,12 +101,12 @@ func (l *Log) createSegment(base int64) (*segment, error) {
 	return s, nil
 }
 
-func segmentJitter(c *configdef.Topic, random func(int64) int64) time.Duration {
+func segmentJitterMs(c *configdef.Topic, random func(int64) int64) int64 {
 	n := min(c.SegmentJitterMs, c.SegmentMs)
 	if n <= 0 {
 		return 0
 	}
-	return time.Duration(random(n)) * time.Millisecond
+	return random(n)
 }
 
 func (s *segment) path(suffix string) string { return segmentPath(s.dir, s.base, suffix) }

@@ -7,17 +7,12 @@ import (
 	"slices"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 func newDirID() uuid.UUID { return uuid.Random() }
-
-func fileDeleteDelay(c *configdef.Topic) time.Duration {
-	return time.Duration(c.FileDeleteDelayMs) * time.Millisecond
-}
 
 // TruncateTo removes everything from an offset on; a batch that has the offset inside goes as a whole. Writer only.
 func (l *Log) TruncateTo(offset int64) error {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,6 +13,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/storaged/internal/log"
@@ -184,7 +184,7 @@ func (r *Replica) Apply(self int32, reg *metadata.Partition, done func()) {
 
 func (r *Replica) configure(c *configdef.Topic) {
 	r.config = c
-	r.flushMs.Store(min(c.FlushMs, math.MaxInt64/int64(time.Millisecond)))
+	r.flushMs.Store(c.FlushMs)
 	r.leaderThrottled.Store(r.throttledBy(c.LeaderThrottledReplicas))
 	r.followerThrottled.Store(r.throttledBy(c.FollowerThrottledReplicas))
 	r.tiered.Store(c.RemoteStorageEnable)
@@ -388,7 +388,7 @@ func (r *Replica) startMoved() {
 
 // FlushDue makes the log durable when flush.ms have passed since the last time. Appends go on meanwhile.
 func (r *Replica) FlushDue(now time.Time) {
-	if r.Log() != nil && now.Sub(r.Log().LastFlush()) >= time.Duration(r.flushMs.Load())*time.Millisecond {
+	if r.Log() != nil && now.Sub(r.Log().LastFlush()) >= saturate.Millis(r.flushMs.Load()) {
 		r.Flush()
 	}
 }
