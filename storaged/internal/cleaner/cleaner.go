@@ -157,7 +157,7 @@ func (c *Cleaner) cleanNext(ctx context.Context, thread int, limits Limits, filt
 	var stats Stats
 	var end int64
 	var err error
-	besideOthers(func() { stats, end, err = c.clean(ctx, next, limits, filter, began) })
+	withExtraProc(func() { stats, end, err = c.clean(ctx, next, limits, filter, began) })
 	switch {
 	case err == nil:
 		stats.Time = time.Since(began)

@@ -1,7 +1,9 @@
 package cleaner
 
 import (
+	"os"
 	"runtime"
+	"strconv"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -17,19 +19,31 @@ func lowerPriority() {
 	_ = unix.Setpriority(unix.PRIO_PROCESS, unix.Gettid(), niceness)
 }
 
-// procs makes each change of GOMAXPROCS, which belongs to the process, one step.
-var procs sync.Mutex
+// extraProcs counts the running passes. It is global because GOMAXPROCS is.
+var extraProcs struct {
+	sync.Mutex
+	n int
+}
 
-// besideOthers runs a pass without taking one of the places from those who produce and fetch: GOMAXPROCS counts the cleaning
-// thread also while the system lets it wait for others, so there is one place more meanwhile.
-func besideOthers(pass func()) {
+// withExtraProc runs a pass with GOMAXPROCS raised by one. A low-priority thread keeps its Go scheduler slot while the
+// kernel makes it wait, which would otherwise take that slot away from produce and fetch.
+func withExtraProc(pass func()) {
 	changeProcs(+1)
 	defer changeProcs(-1)
 	pass()
 }
 
 func changeProcs(by int) {
-	procs.Lock()
-	defer procs.Unlock()
-	runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + by)
+	extraProcs.Lock()
+	defer extraProcs.Unlock()
+	extraProcs.n += by
+	if fixed, err := strconv.Atoi(os.Getenv("GOMAXPROCS")); err == nil && fixed > 0 {
+		runtime.GOMAXPROCS(fixed + extraProcs.n)
+		return
+	}
+	// Setting GOMAXPROCS stops the runtime from tracking the container's CPU limit; this call resumes it.
+	runtime.SetDefaultGOMAXPROCS()
+	if extraProcs.n > 0 {
+		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + extraProcs.n)
+	}
 }

@@ -4,4 +4,4 @@ package cleaner
 
 func lowerPriority() {}
 
-func besideOthers(pass func()) { pass() }
+func withExtraProc(pass func()) { pass() }
