@@ -6,7 +6,6 @@ import (
 	"sort"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -54,190 +53,69 @@ func (r *Replica) Append(op *AppendOp, index int) {
 	r.post(event{append: appendEvent{op, index}})
 }
 
-// makeRules turns the topic's configs into what batches are checked against.
-func (r *Replica) makeRules() {
-	c := r.config
-	rules := recordbatch.Rules{
-		Topic: r.topic, Partition: r.key.Partition,
-		MaxMessageBytes:      c.MaxMessageBytes,
-		MaxDecompressedBytes: c.MaxDecompressedMessageBytes,
-		SegmentBytes:         c.SegmentBytes,
-		Compacted:            c.CleanupCompact,
-		TimestampBeforeMaxMs: c.MessageTimestampBeforeMaxMs,
-		TimestampAfterMaxMs:  c.MessageTimestampAfterMaxMs,
-		HeaderOnly:           r.env.HeaderOnly,
-	}
-	if c.MessageTimestampType == "LogAppendTime" {
-		rules.TimestampType = recordbatch.LogAppendTime
-	}
-	rules.Recompress, rules.Codec, rules.Level = codecOf(c)
-	r.rules = rules
-}
-
-// codecOf reads compression.type and the level that belongs to it.
-func codecOf(c *configdef.Topic) (recompress bool, codec recordbatch.Compression, level int) {
-	switch c.CompressionType {
-	case "uncompressed":
-		return true, recordbatch.None, 0
-	case "gzip":
-		return true, recordbatch.Gzip, c.CompressionGzipLevel
-	case "snappy":
-		return true, recordbatch.Snappy, 0
-	case "lz4":
-		return true, recordbatch.LZ4, c.CompressionLz4Level
-	case "zstd":
-		return true, recordbatch.Zstd, c.CompressionZstdLevel
-	}
-	return false, recordbatch.None, 0 // producer
-}
-
-// appendAll checks appends one by one and writes those that pass together.
+// appendAll judges appends in order and writes those that pass together.
 func (r *Replica) appendAll(events []event) {
 	now := r.env.now()
 	r.rules.NowMs = now.UnixMilli()
-	next, size := r.machine.LogEnd(), 0
 	for i := range events {
-		if len(r.staged) >= maxWriteBatches || size >= maxWriteBytes {
-			r.write(now)
-			next, size = r.machine.LogEnd(), 0
-		}
 		a := events[i].append
+		// A marker is judged against the log itself, so nothing may be staged before it.
+		if a.op.marker != nil || len(r.staged) >= maxWriteBatches || r.stagedBytes >= maxWriteBytes {
+			r.write(now)
+		}
 		if !a.op.advance(a.index, stageWriting) {
 			a.op.free(a.index)
 			continue
 		}
-		if a.op.marker != nil && len(r.staged) > 0 {
-			// A marker is judged by what is in the log.
-			r.write(now)
-			next, size = r.machine.LogEnd(), 0
-		}
-		if n, ok := r.stage(now, a, next); ok {
-			size += n
-			next = r.batches[len(r.batches)-1].Header().NextOffset()
-			if a.op.marker != nil {
-				r.write(now)
-				next, size = r.machine.LogEnd(), 0
-			}
-		} else {
-			next = max(next, r.machine.LogEnd())
+		r.env.Metrics.ProducePartitions.Add(1)
+		batch := r.spareBatch()
+		switch v := r.judge(a, r.nextOffset(), batch); v.action {
+		case actionWrite:
+			r.stage(now, a, batch)
+		case actionDuplicate:
+			r.answerDuplicate(now, a, v.original)
+		case actionWait:
+			r.awaitVerification(now, a, batch.Header())
+		case actionRefuse:
+			r.refuse(a, v.err)
 		}
 	}
 	r.write(now)
 }
 
-// stage checks an append and puts its batch, stamped, with those to be written; it gives the batch's size. An append that
-// fails or repeats an earlier one is settled here.
-func (r *Replica) stage(now time.Time, a appendEvent, next int64) (size int, ok bool) {
-	req := a.op.req
-	r.env.Metrics.ProducePartitions.Add(1)
-	if err := r.admit(a.op); err != nil {
-		r.refuse(a, err)
-		return 0, false
+// spareBatch returns the zeroed slot after the staged batches, so that judging allocates nothing.
+func (r *Replica) spareBatch() *recordbatch.Batch {
+	n := len(r.batches)
+	grown := append(r.batches, recordbatch.Batch{})
+	r.batches = grown[:n]
+	return &grown[n]
+}
+
+// nextOffset returns where the log will end once the staged batches are written.
+func (r *Replica) nextOffset() int64 {
+	if n := len(r.batches); n > 0 {
+		return r.batches[n-1].Header().NextOffset()
 	}
-	// A conditional append that comes late must not land behind what its writer has appended or read since.
-	if at := req.Partitions[a.index].EndOffset; req.CheckEndOffset && at != next {
-		r.refuse(a, errcode.OffsetOutOfRange.Errorf("the log of %s ends at %d, not at %d", r.String(), next, at))
-		return 0, false
-	}
-	r.rules.APIVersion, r.rules.Origin = req.APIVersion, recordbatch.FromClient
-	if req.WriterEpoch >= 0 || a.op.marker != nil {
-		r.rules.Origin = recordbatch.FromCoordinator
-	}
-	r.batches = append(r.batches, recordbatch.Batch{})
-	last := len(r.batches) - 1
-	if err := r.env.Codecs.Validate(req.Partitions[a.index].Records, &r.rules, &r.batches[last]); err != nil {
-		h := r.batches[last].Header()
-		r.batches = r.batches[:last]
-		if !r.heardFirst(now, a, h) {
-			r.refuse(a, err)
-		}
-		return 0, false
-	}
-	h := r.batches[last].Header()
-	h.SetBaseOffset(next)
-	h.SetLeaderEpoch(r.machine.LeaderEpoch())
-	if h.HasProducerID() && r.settledByProducer(now, a, h) {
-		return 0, false
-	}
+	return r.machine.LogEnd()
+}
+
+// stage adds a batch to the next write. A marker is written at once, because it changes how later batches are judged.
+func (r *Replica) stage(now time.Time, a appendEvent, batch *recordbatch.Batch) {
+	h := batch.Header()
 	a.op.decided(a.index)
-	r.staged = append(r.staged, stagedAppend{a, appendResult{next, r.batches[last].LogAppendTimeMs, r.machine.LogStart()}})
+	r.batches = append(r.batches, *batch)
+	r.staged = append(r.staged, stagedAppend{a, appendResult{h.BaseOffset(), batch.LogAppendTimeMs, r.machine.LogStart()}})
+	r.stagedBytes += h.Size()
 	r.env.Metrics.BytesIn.Add(int64(h.Size()))
 	r.env.Metrics.MessagesIn.Add(int64(h.Count()))
-	return h.Size(), true
+	if a.op.marker != nil {
+		r.markerStaged(h.ProducerID())
+		r.write(now)
+	}
 }
 
-// heardFirst says that the coordinator of a transaction decides first about a batch that the log is going to refuse, as with Apache
-// Kafka: the append stands aside, or has been refused for what is known of its transaction.
-func (r *Replica) heardFirst(now time.Time, a appendEvent, h recordbatch.Header) bool {
-	if r.rules.Origin != recordbatch.FromClient || h.Magic() != recordbatch.Magic || !h.HasProducerID() || !h.IsTransactional() ||
-		h.ProducerID() == r.vouched.producerID {
-		return false
-	}
-	aside, err := r.standsAside(now, a, h)
-	if err != nil {
-		r.refuse(a, err)
-	}
-	return aside || err != nil
-}
-
-// admit checks what does not depend on the batch.
-func (r *Replica) admit(op *AppendOp) error {
-	req := op.req
-	if r.failed {
-		return errcode.KafkaStorageError.Err()
-	}
-	if code := r.machine.CheckAppend(req.Acks == storage.AcksAll); code != errcode.None {
-		return code.Err()
-	}
-	if req.WriterEpoch == storage.AdminWriterEpoch {
-		return nil
-	}
-	if req.WriterEpoch == storage.NoWriterEpoch {
-		if r.shards != 0 && op.marker != nil {
-			return errcode.InvalidRequest.Errorf("markers of %s are written by the owner of the shard", r.topic)
-		}
-		if r.shards != 0 {
-			return errcode.InvalidTopicException.Errorf("Cannot append to internal topic %s", r.topic)
-		}
-		return nil
-	}
-	return r.admitWriter(req)
-}
-
-// admitWriter fences coordinators that have lost their shard: no append of an epoch may follow one of a later epoch, nor what
-// the owner of a later epoch has read. The image is the newest one, and this runs right before the write.
-func (r *Replica) admitWriter(req *storage.AppendRequest) error {
-	if r.shards == 0 {
-		return errcode.InvalidRequest.Errorf("topic %s holds no coordinator's state", r.topic)
-	}
-	image := r.env.Image()
-	shard := image.Shard(r.shards, r.key.Partition)
-	switch {
-	case req.WriterEpoch < shard.Epoch:
-		return errcode.NotCoordinator.Errorf("the shard's epoch is %d, the writer's is %d", shard.Epoch, req.WriterEpoch)
-	case req.WriterEpoch > shard.Epoch:
-		return errcode.NotLeaderOrFollower.Wrap(fmt.Errorf("the writer of %s knows epoch %d, the image at %d only %d",
-			r, req.WriterEpoch, image.Offset(), shard.Epoch))
-	}
-	return nil
-}
-
-// settledByProducer judges the batch that was staged last by what its producer has written before. True means that it is not
-// to be written: the append was refused, or repeats an earlier one.
-func (r *Replica) settledByProducer(now time.Time, a appendEvent, h recordbatch.Header) bool {
-	dup, aside, err := r.checkProducer(now, a, h)
-	if err == nil && !dup.Found && !aside {
-		return false
-	}
-	last := len(r.batches) - 1
-	r.batches = r.batches[:last]
-	if aside && err == nil {
-		return true
-	}
-	if err != nil {
-		r.refuse(a, err)
-		return true
-	}
+// answerDuplicate acknowledges a retried batch once its original is as durable as the retry asks for.
+func (r *Replica) answerDuplicate(now time.Time, a appendEvent, dup log.Duplicate) {
 	a.op.free(a.index)
 	if dup.LastOffset >= r.machine.LogEnd() {
 		// It repeats one that is still to be written.
@@ -253,28 +131,6 @@ func (r *Replica) settledByProducer(now time.Time, a appendEvent, h recordbatch.
 	default:
 		a.settle(res)
 	}
-	return true
-}
-
-// checkProducer judges a batch with a producer id: it may repeat another one, or stand aside until the transaction's coordinator
-// has been heard. A coordinator that writes to its own shard has judged already.
-func (r *Replica) checkProducer(now time.Time, a appendEvent, h recordbatch.Header) (dup log.Duplicate, aside bool, err error) {
-	switch {
-	case a.op.marker != nil:
-		err = r.Log().CheckMarker(h.ProducerID(), h.ProducerEpoch(), a.op.marker.EndTxnMarker, a.op.marker.TransactionVersion)
-		if err == nil {
-			r.markerStaged(h.ProducerID())
-		}
-		return dup, false, err
-	case r.rules.Origin == recordbatch.FromCoordinator:
-		return dup, false, nil
-	case h.IsTransactional():
-		if aside, err = r.standsAside(now, a, h); aside || err != nil {
-			return dup, aside, err
-		}
-	}
-	dup, err = r.Log().CheckProducer(h, r.rules.Origin)
-	return dup, false, err
 }
 
 // write writes what is staged and answers, or lets wait, what was written.
@@ -316,7 +172,7 @@ func (r *Replica) write(now time.Time) {
 func (r *Replica) clearStaged() {
 	clear(r.staged)
 	clear(r.batches)
-	r.staged, r.batches = r.staged[:0], r.batches[:0]
+	r.staged, r.batches, r.stagedBytes = r.staged[:0], r.batches[:0], 0
 }
 
 // settle answers an append that has what it asked for.
@@ -396,7 +252,7 @@ func (r *Replica) refuse(a appendEvent, err error) {
 		p.ErrorMessage = text
 		if invalid == nil {
 			// As Kafka does, what the log itself refuses comes with the log's start.
-			if refusedByLog(code) {
+			if refusedByLog(code) && !errors.Is(err, errStaleProducer) {
 				p.LogStartOffset = r.machine.LogStart()
 			}
 			return

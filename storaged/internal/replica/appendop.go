@@ -38,8 +38,8 @@ type stage int8
 const (
 	// stageHeld waits for metadata: nothing has been decided.
 	stageHeld stage = iota
-	// stageAside waits for a transaction's coordinator: nothing has been written, and nothing will if the time is over.
-	stageAside
+	// stageVerifying waits for a transaction's coordinator: nothing has been written, and nothing will if the time is over.
+	stageVerifying
 	// stageQueued is in a replica's mailbox.
 	stageQueued
 	// stageWriting is being written.

@@ -83,18 +83,19 @@ type Replica struct {
 	tiered atomic.Bool
 
 	// The rest belongs to the loop.
-	machine *partition.Partition
-	config  *configdef.Topic
-	rules   recordbatch.Rules
-	failed  bool
-	closed  bool
-	staged  []stagedAppend
-	batches []recordbatch.Batch
-	acks    []waitingAck
-	deletes []waitingDelete
+	machine     *partition.Partition
+	config      *configdef.Topic
+	rules       recordbatch.Rules
+	failed      bool
+	closed      bool
+	staged      []stagedAppend
+	batches     []recordbatch.Batch
+	stagedBytes int
+	acks        []waitingAck
+	deletes     []waitingDelete
 	// verifications are the producers whose transaction is being asked about, by id.
 	verifications map[int64]*verification
-	vouched       vouched
+	verified      verified
 }
 
 // home is where a replica lives. It changes when the replica moves to another log directory of the node.
@@ -119,7 +120,7 @@ type Options struct {
 
 // New makes a replica without a role.
 func New(env *Env, o Options) *Replica {
-	r := &Replica{key: o.Key, topic: o.Topic, env: env, shards: o.Shards, failed: o.Log == nil, vouched: noOneVouched}
+	r := &Replica{key: o.Key, topic: o.Topic, env: env, shards: o.Shards, failed: o.Log == nil, verified: noneVerified}
 	r.home.Store(&home{o.Dir, o.Log})
 	var start, end int64
 	if o.Log != nil {

@@ -44,35 +44,8 @@ type verification struct {
 	higher *verification
 }
 
-// standsAside says whether an append of a transaction has to wait for the coordinator, or is refused at once. The batch was
-// staged last.
-func (r *Replica) standsAside(now time.Time, a appendEvent, h recordbatch.Header) (bool, error) {
-	if h.ProducerID() == r.vouched.producerID && h.ProducerEpoch() == r.vouched.epoch {
-		return false, r.checkVouched(h)
-	}
-	s := r.Log().Standing(h)
-	switch {
-	case s.Duplicate.Found:
-		return false, nil
-	case h.ProducerEpoch() < s.Epoch:
-		r.refuseUnverified(a, errcode.InvalidProducerEpoch, "")
-		return true, nil
-	case s.InTransaction:
-		return false, nil
-	}
-	adds := a.op.req.APIVersion >= addingVersion
-	if !adds && !r.env.Transactions.Verify() {
-		return false, nil
-	}
-	if a.op.req.TransactionalID == "" {
-		return false, errcode.InvalidRequest.Errorf("there is no transaction with an empty transactional id")
-	}
-	r.putAside(now, a, h, adds)
-	return true, nil
-}
-
-// putAside lets an append wait for the coordinator's answer, and asks for it where that has not been done.
-func (r *Replica) putAside(now time.Time, a appendEvent, h recordbatch.Header, adds bool) {
+// awaitVerification lets an append wait for the coordinator's answer, and asks for it where that has not been done.
+func (r *Replica) awaitVerification(now time.Time, a appendEvent, h recordbatch.Header) {
 	id := h.ProducerID()
 	v := r.verifications[id]
 	switch {
@@ -82,13 +55,10 @@ func (r *Replica) putAside(now time.Time, a appendEvent, h recordbatch.Header, a
 			r.verifications = map[int64]*verification{}
 		}
 		r.verifications[id] = v
-	case h.ProducerEpoch() < v.epoch && !v.asked:
+	case h.ProducerEpoch() < v.epoch:
 		// Anybody can name a higher epoch: as long as the coordinator has not vouched for it, it fences nobody.
 		v = &verification{epoch: h.ProducerEpoch(), lowest: h.BaseSequence(), higher: v}
 		r.verifications[id] = v
-	case h.ProducerEpoch() < v.epoch:
-		r.refuseUnverified(a, errcode.InvalidProducerEpoch, "")
-		return
 	case h.ProducerEpoch() > v.epoch:
 		r.refuseWaiting(v, errcode.InvalidProducerEpoch)
 		if v = v.higher; v == nil || v.epoch != h.ProducerEpoch() {
@@ -96,8 +66,8 @@ func (r *Replica) putAside(now time.Time, a appendEvent, h recordbatch.Header, a
 		}
 		r.verifications[id] = v
 	}
-	v.lowest, v.adds, v.at = min(v.lowest, h.BaseSequence()), adds, now
-	if !a.op.advance(a.index, stageAside) {
+	v.lowest, v.adds, v.at = min(v.lowest, h.BaseSequence()), a.op.req.APIVersion >= addingVersion, now
+	if !a.op.advance(a.index, stageVerifying) {
 		a.op.free(a.index)
 		return
 	}
@@ -142,13 +112,13 @@ func (r *Replica) answered(id int64, v *verification, code errcode.Code) {
 	default:
 		waiting := v.waiting
 		v.waiting = nil
-		r.vouched = vouched{producerID: id, epoch: v.epoch, verification: v}
+		r.verified = verified{producerID: id, epoch: v.epoch, verification: v}
 		events := make([]event, len(waiting))
 		for i, a := range waiting {
 			events[i].append = a
 		}
 		r.appendAll(events)
-		r.vouched = noOneVouched
+		r.verified = noneVerified
 		r.endVerified(id, v)
 	}
 }
@@ -170,18 +140,18 @@ func (r *Replica) endVerified(id int64, v *verification) {
 	}
 }
 
-// vouched is the producer whose appends are written because the coordinator has just vouched for them.
-type vouched struct {
+// verified is the producer whose appends are written because the coordinator has just vouched for them.
+type verified struct {
 	producerID   int64
 	epoch        int16
 	verification *verification
 }
 
-var noOneVouched = vouched{producerID: recordbatch.NoProducerID}
+var noneVerified = verified{producerID: recordbatch.NoProducerID}
 
-// checkVouched refuses a batch that must not begin the transaction in this partition, since one before it has not come.
-func (r *Replica) checkVouched(h recordbatch.Header) error {
-	s, v, first := r.Log().Standing(h), r.vouched.verification, h.BaseSequence()
+// checkVerified refuses a batch that must not begin the transaction in this partition, since one before it has not come.
+func (r *Replica) checkVerified(h recordbatch.Header) error {
+	s, v, first := r.Log().Standing(h), r.verified.verification, h.BaseSequence()
 	switch {
 	case s.Duplicate.Found, s.InTransaction:
 		return nil

@@ -1,0 +1,195 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/internal/log"
+)
+
+// action is what happens to one partition of an append.
+type action int8
+
+const (
+	// actionWrite appends the batch to the log.
+	actionWrite action = iota
+	// actionDuplicate answers with the offsets of an earlier copy of the batch.
+	actionDuplicate
+	// actionWait parks the append until the transaction coordinator has verified the partition.
+	actionWait
+	// actionRefuse fails the append.
+	actionRefuse
+)
+
+// verdict is the decision about one partition of an append.
+type verdict struct {
+	action action
+	// original is set with actionDuplicate, and err with actionRefuse.
+	original log.Duplicate
+	err      error
+}
+
+// writeUnless refuses an append if there is an error.
+func writeUnless(err error) verdict {
+	if err != nil {
+		return verdict{action: actionRefuse, err: err}
+	}
+	return verdict{action: actionWrite}
+}
+
+// errStaleProducer marks an old producer epoch found during verification, before the log has seen the batch.
+var errStaleProducer = errors.New("the producer has a newer epoch")
+
+// judge decides about an append whose first record would get offset next, and decodes its stamped batch into batch. It
+// answers nobody and writes nothing; the log only notes the sequence numbers of a batch that passes, so that the batches
+// of one write can be judged in a row. The order of the steps determines the error code and matches Kafka's.
+func (r *Replica) judge(a appendEvent, next int64, batch *recordbatch.Batch) verdict {
+	req, part := a.op.req, &a.op.req.Partitions[a.index]
+
+	// 1. This replica must lead, with enough in-sync replicas, and the writer must be allowed to write here.
+	if err := r.admit(a.op); err != nil {
+		return writeUnless(err)
+	}
+
+	// 2. A delayed conditional append must not land after what its writer has appended or read since.
+	if req.CheckEndOffset && part.EndOffset != next {
+		return writeUnless(errcode.OffsetOutOfRange.Errorf("the log of %s ends at %d, not at %d", r.String(), next, part.EndOffset))
+	}
+
+	// 3. The batch must be valid. Kafka verifies a transaction first, so that verdict takes precedence.
+	fromClient := req.WriterEpoch < 0 && a.op.marker == nil
+	r.rules.APIVersion, r.rules.Origin = req.APIVersion, recordbatch.FromCoordinator
+	if fromClient {
+		r.rules.Origin = recordbatch.FromClient
+	}
+	invalid := r.env.Codecs.Validate(part.Records, &r.rules, batch)
+	h := batch.Header()
+	transactional := fromClient && h.Magic() == recordbatch.Magic && h.HasProducerID() && h.IsTransactional()
+	h.SetBaseOffset(next)
+	h.SetLeaderEpoch(r.machine.LeaderEpoch())
+	if transactional && (invalid == nil || h.ProducerID() != r.verified.producerID) {
+		if v := r.judgeTransaction(req, h); v.action != actionWrite {
+			return v
+		}
+	}
+	if invalid != nil || !h.HasProducerID() {
+		return writeUnless(invalid)
+	}
+
+	// 4. The batch must follow its producer's earlier ones. A coordinator has checked that for its own shard.
+	if m := a.op.marker; m != nil {
+		return writeUnless(r.Log().CheckMarker(h.ProducerID(), h.ProducerEpoch(), m.EndTxnMarker, m.TransactionVersion))
+	}
+	if !fromClient {
+		return verdict{action: actionWrite}
+	}
+	original, err := r.Log().CheckProducer(h, recordbatch.FromClient)
+	if original.Found {
+		return verdict{action: actionDuplicate, original: original}
+	}
+	return writeUnless(err)
+}
+
+// judgeTransaction decides whether a client's transactional batch needs verification. actionWrite means no objection.
+func (r *Replica) judgeTransaction(req *storage.AppendRequest, h recordbatch.Header) verdict {
+	if h.ProducerID() == r.verified.producerID && h.ProducerEpoch() == r.verified.epoch {
+		return writeUnless(r.checkVerified(h))
+	}
+	s, pending := r.Log().Standing(h), r.verifications[h.ProducerID()]
+	switch {
+	case s.Duplicate.Found:
+		return verdict{action: actionWrite} // Step 4 answers it.
+	case h.ProducerEpoch() < s.Epoch:
+		return writeUnless(errcode.InvalidProducerEpoch.Wrap(errStaleProducer))
+	case s.InTransaction, req.APIVersion < addingVersion && !r.env.Transactions.Verify():
+		return verdict{action: actionWrite}
+	case req.TransactionalID == "":
+		return writeUnless(errcode.InvalidRequest.Errorf("there is no transaction with an empty transactional id"))
+	case pending != nil && pending.asked && h.ProducerEpoch() < pending.epoch:
+		return writeUnless(errcode.InvalidProducerEpoch.Wrap(errStaleProducer))
+	}
+	return verdict{action: actionWait}
+}
+
+// admit checks what does not depend on the batch.
+func (r *Replica) admit(op *AppendOp) error {
+	req := op.req
+	if r.failed {
+		return errcode.KafkaStorageError.Err()
+	}
+	if code := r.machine.CheckAppend(req.Acks == storage.AcksAll); code != errcode.None {
+		return code.Err()
+	}
+	if req.WriterEpoch == storage.AdminWriterEpoch {
+		return nil
+	}
+	if req.WriterEpoch == storage.NoWriterEpoch {
+		if r.shards != 0 && op.marker != nil {
+			return errcode.InvalidRequest.Errorf("markers of %s are written by the owner of the shard", r.topic)
+		}
+		if r.shards != 0 {
+			return errcode.InvalidTopicException.Errorf("Cannot append to internal topic %s", r.topic)
+		}
+		return nil
+	}
+	return r.admitWriter(req)
+}
+
+// admitWriter fences coordinators that have lost their shard: no append of an epoch may follow one of a later epoch, nor what
+// the owner of a later epoch has read. The image is the newest one, and this runs right before the write.
+func (r *Replica) admitWriter(req *storage.AppendRequest) error {
+	if r.shards == 0 {
+		return errcode.InvalidRequest.Errorf("topic %s holds no coordinator's state", r.topic)
+	}
+	image := r.env.Image()
+	shard := image.Shard(r.shards, r.key.Partition)
+	switch {
+	case req.WriterEpoch < shard.Epoch:
+		return errcode.NotCoordinator.Errorf("the shard's epoch is %d, the writer's is %d", shard.Epoch, req.WriterEpoch)
+	case req.WriterEpoch > shard.Epoch:
+		return errcode.NotLeaderOrFollower.Wrap(fmt.Errorf("the writer of %s knows epoch %d, the image at %d only %d",
+			r, req.WriterEpoch, image.Offset(), shard.Epoch))
+	}
+	return nil
+}
+
+// makeRules turns the topic's configs into what batches are checked against.
+func (r *Replica) makeRules() {
+	c := r.config
+	rules := recordbatch.Rules{
+		Topic: r.topic, Partition: r.key.Partition,
+		MaxMessageBytes:      c.MaxMessageBytes,
+		MaxDecompressedBytes: c.MaxDecompressedMessageBytes,
+		SegmentBytes:         c.SegmentBytes,
+		Compacted:            c.CleanupCompact,
+		TimestampBeforeMaxMs: c.MessageTimestampBeforeMaxMs,
+		TimestampAfterMaxMs:  c.MessageTimestampAfterMaxMs,
+		HeaderOnly:           r.env.HeaderOnly,
+	}
+	if c.MessageTimestampType == "LogAppendTime" {
+		rules.TimestampType = recordbatch.LogAppendTime
+	}
+	rules.Recompress, rules.Codec, rules.Level = codecOf(c)
+	r.rules = rules
+}
+
+// codecOf reads compression.type and the level that belongs to it.
+func codecOf(c *configdef.Topic) (recompress bool, codec recordbatch.Compression, level int) {
+	switch c.CompressionType {
+	case "uncompressed":
+		return true, recordbatch.None, 0
+	case "gzip":
+		return true, recordbatch.Gzip, c.CompressionGzipLevel
+	case "snappy":
+		return true, recordbatch.Snappy, 0
+	case "lz4":
+		return true, recordbatch.LZ4, c.CompressionLz4Level
+	case "zstd":
+		return true, recordbatch.Zstd, c.CompressionZstdLevel
+	}
+	return false, recordbatch.None, 0 // producer
+}
