@@ -1,0 +1,90 @@
+package reconcile
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// describe lists the steps of a plan; topics are named by the last byte of their id.
+func describe(p *Plan) string {
+	if p == nil {
+		return "wait"
+	}
+	var steps []string
+	add := func(format string, args ...any) { steps = append(steps, fmt.Sprintf(format, args...)) }
+	if p.NodeConfig != nil {
+		add("node config")
+	}
+	for _, k := range p.Remove {
+		add("remove %c", k.TopicID[15])
+	}
+	for id, c := range p.Configure {
+		add("configure %c retention=%d", id[15], c.RetentionMs)
+	}
+	for _, r := range p.Open {
+		add("open %c as %s retention=%d", r.Key.TopicID[15], r.Name, r.Config.RetentionMs)
+	}
+	for _, r := range p.Roles {
+		add("%c led by %d", r.Key.TopicID[15], r.Partition.Leader)
+	}
+	if len(p.Brokers) > 0 {
+		add("brokers %v", p.Brokers)
+	}
+	if p.First {
+		add("strays")
+	}
+	return strings.Join(steps, ", ")
+}
+
+func TestPlans(t *testing.T) {
+	type records = []metarecord.Record
+	a, b, c := uuid.UUID{1, 15: 'a'}, uuid.UUID{1, 15: 'b'}, uuid.UUID{1, 15: 'c'}
+	create := func(name string, id uuid.UUID, replicas ...int32) records {
+		return records{
+			&metarecord.TopicRecord{Name: name, TopicID: id},
+			&metarecord.PartitionRecord{TopicID: id, Replicas: replicas, ISR: replicas, Leader: replicas[0]},
+		}
+	}
+	assign := func(id uuid.UUID, replicas ...int32) records {
+		r := metarecord.NewPartitionChange(id, 0)
+		r.Replicas, r.ISR, r.Leader, r.Directories = replicas, replicas, replicas[0], make([]uuid.UUID, len(replicas))
+		return records{r}
+	}
+	set := func(kind metadata.ResourceType, resource, name, value string) records {
+		return records{&metarecord.ConfigRecord{ResourceType: int8(kind), ResourceName: resource, Name: name, Value: &value}}
+	}
+	const epoch = 2
+	m, image := New(1, configdef.NewNode(map[string]string{"log.retention.ms": "5"})), metadata.Empty("cluster")
+	for _, step := range []struct {
+		name    string
+		records records
+		want    string
+	}{
+		{"image of the previous incarnation", create("t", a, 1, 2), "wait"},
+		{"registration", records{&metarecord.RegisterBrokerRecord{BrokerID: 1, BrokerEpoch: epoch}}, "open a as t-0 retention=5, a led by 1, brokers [1], strays"},
+		{"topic on another node", create("other", b, 2), ""},
+		{"config of that topic", set(metadata.ResourceTopic, "other", "retention.ms", "6"), ""},
+		{"config of another node", set(metadata.ResourceBroker, "2", "log.retention.ms", "7"), ""},
+		{"cluster default", set(metadata.ResourceBroker, "", "log.retention.ms", "8"), "node config, configure a retention=8"},
+		{"topic config", set(metadata.ResourceTopic, "t", "retention.ms", "9"), "configure a retention=9"},
+		{"election", assign(a, 2, 1), "a led by 2"},
+		{"topic recreated", append(records{&metarecord.RemoveTopicRecord{TopicID: a}}, create("t", c, 1)...), "remove a, open c as t-0 retention=8, c led by 1"},
+		{"reassigned here", assign(b, 2, 1), "open b as other-0 retention=6, b led by 2"},
+		{"reassigned away", assign(b, 2), "remove b"},
+	} {
+		delta, err := image.Apply(image.Offset()+int64(len(step.records)), 1, step.records...)
+		if err != nil {
+			t.Fatalf("%s: %v", step.name, err)
+		}
+		image = delta.Image()
+		if got := describe(m.Next(image, delta, epoch)); got != step.want {
+			t.Errorf("%s: plan is %q, want %q", step.name, got, step.want)
+		}
+	}
+}
