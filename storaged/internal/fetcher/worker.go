@@ -89,7 +89,7 @@ func (w *worker) remove(k kafka.TopicIDPartition) {
 	delete(w.parts, k)
 	p.removed = true
 	if p.sent {
-		w.forgotten = append(w.forgotten, kafka.TopicIDPartition{TopicID: k.TopicID, Partition: k.Partition})
+		w.forgotten = append(w.forgotten, k)
 	}
 	if len(w.parts) == 0 {
 		w.wake()
@@ -219,7 +219,7 @@ func (w *worker) take(interrupt context.CancelFunc) (told []*part, forgotten []k
 	w.due = kept
 	for _, k := range w.forgotten {
 		// One that has come back since is told anew instead.
-		if w.parts[kafka.TopicIDPartition{TopicID: k.TopicID, Partition: k.Partition}] == nil {
+		if w.parts[k] == nil {
 			forgotten = append(forgotten, k)
 		}
 	}

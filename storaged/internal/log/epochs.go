@@ -8,16 +8,12 @@ import (
 	"strconv"
 	"strings"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // epochs is the history of leader epochs: where each one begins. It grows in both fields.
-type epochs []epochStart
-
-type epochStart struct {
-	epoch int32
-	start int64
-}
+type epochs []kafka.EpochStart
 
 // assign notes that an epoch begins at an offset, and says whether that was news. Entries that contradict it go: the
 // leader's word is newer.
@@ -26,15 +22,15 @@ func (e *epochs) assign(epoch int32, start int64) bool {
 		return false
 	}
 	s := *e
-	if n := len(s); n > 0 && s[n-1].epoch == epoch && start >= s[n-1].start {
+	if n := len(s); n > 0 && s[n-1].Epoch == epoch && start >= s[n-1].StartOffset {
 		return false
 	}
 	n := len(s)
-	for n > 0 && (s[n-1].epoch >= epoch || s[n-1].start >= start) {
+	for n > 0 && (s[n-1].Epoch >= epoch || s[n-1].StartOffset >= start) {
 		n--
 	}
 	// A new slice, since readers may hold the old one.
-	*e = append(append(make(epochs, 0, n+1), s[:n]...), epochStart{epoch, start})
+	*e = append(append(make(epochs, 0, n+1), s[:n]...), kafka.EpochStart{Epoch: epoch, StartOffset: start})
 	return true
 }
 
@@ -42,7 +38,7 @@ func (e *epochs) assign(epoch int32, start int64) bool {
 func (e *epochs) truncateFromEnd(end int64) bool {
 	s := *e
 	n := len(s)
-	for n > 0 && s[n-1].start >= end {
+	for n > 0 && s[n-1].StartOffset >= end {
 		n--
 	}
 	*e = s[:n:n]
@@ -53,13 +49,13 @@ func (e *epochs) truncateFromEnd(end int64) bool {
 func (e *epochs) truncateFromStart(start int64) bool {
 	s := *e
 	n := 0
-	for n < len(s) && s[n].start <= start {
+	for n < len(s) && s[n].StartOffset <= start {
 		n++
 	}
-	if n == 0 || n == 1 && s[0].start == start {
+	if n == 0 || n == 1 && s[0].StartOffset == start {
 		return false
 	}
-	out := append(epochs{{s[n-1].epoch, start}}, s[n:]...)
+	out := append(epochs{{Epoch: s[n-1].Epoch, StartOffset: start}}, s[n:]...)
 	*e = out
 	return true
 }
@@ -68,7 +64,7 @@ func (e epochs) latest() int32 {
 	if len(e) == 0 {
 		return -1
 	}
-	return e[len(e)-1].epoch
+	return e[len(e)-1].Epoch
 }
 
 // endOffsetFor finds the largest epoch that is not above the asked one, and where it ends, as KIP-101 and KIP-279 have
@@ -80,21 +76,21 @@ func (e epochs) endOffsetFor(epoch int32, logEnd int64) storage.EpochEndOffset {
 	if epoch == e.latest() {
 		return storage.EpochEndOffset{Epoch: epoch, EndOffset: logEnd}
 	}
-	above := sort.Search(len(e), func(i int) bool { return e[i].epoch > epoch })
+	above := sort.Search(len(e), func(i int) bool { return e[i].Epoch > epoch })
 	found := epoch
 	if above > 0 {
-		found = e[above-1].epoch
+		found = e[above-1].Epoch
 	}
-	return storage.EpochEndOffset{Epoch: found, EndOffset: e[above].start}
+	return storage.EpochEndOffset{Epoch: found, EndOffset: e[above].StartOffset}
 }
 
 // forOffset is the epoch that is current at an offset; -1 for one before the history.
 func (e epochs) forOffset(offset int64) int32 {
-	above := sort.Search(len(e), func(i int) bool { return e[i].start > offset })
+	above := sort.Search(len(e), func(i int) bool { return e[i].StartOffset > offset })
 	if above == 0 {
 		return -1
 	}
-	return e[above-1].epoch
+	return e[above-1].Epoch
 }
 
 // encode writes the checkpoint: version, number of entries, and a line for each.
@@ -102,7 +98,7 @@ func (e epochs) encode() []byte {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "0\n%d\n", len(e))
 	for _, x := range e {
-		fmt.Fprintf(&b, "%d %d\n", x.epoch, x.start)
+		fmt.Fprintf(&b, "%d %d\n", x.Epoch, x.StartOffset)
 	}
 	return b.Bytes()
 }
@@ -128,15 +124,15 @@ func parseEpochs(data []byte) (epochs, error) {
 	}
 	var out epochs
 	for _, line := range lines[2:] {
-		var x epochStart
+		var x kafka.EpochStart
 		epoch, start, ok := strings.Cut(line, " ")
 		v, err1 := strconv.ParseInt(epoch, 10, 32)
 		w, err2 := strconv.ParseInt(strings.TrimSpace(start), 10, 64)
 		if !ok || err1 != nil || err2 != nil {
 			return nil, fmt.Errorf("line %q is not an epoch and an offset", line)
 		}
-		x.epoch, x.start = int32(v), w
-		out.assign(x.epoch, x.start)
+		x.Epoch, x.StartOffset = int32(v), w
+		out.assign(x.Epoch, x.StartOffset)
 	}
 	return out, nil
 }

@@ -266,7 +266,7 @@ func (l *Log) rebuildEpochs() error {
 		}
 	}
 	if l.tiered() && len(l.epochs) > 0 {
-		l.epochs[0].start = min(l.epochs[0].start, l.logStart)
+		l.epochs[0].StartOffset = min(l.epochs[0].StartOffset, l.logStart)
 	}
 	return nil
 }

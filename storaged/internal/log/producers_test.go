@@ -411,14 +411,14 @@ func TestSnapshotsDoNotComeBack(t *testing.T) {
 }
 
 func TestEpochsThatContradict(t *testing.T) {
-	e := epochs{{1, 0}, {2, 10}}
-	if !e.assign(3, 5) || !slices.Equal(e, epochs{{1, 0}, {3, 5}}) {
+	e := epochs{{Epoch: 1, StartOffset: 0}, {Epoch: 2, StartOffset: 10}}
+	if !e.assign(3, 5) || !slices.Equal(e, epochs{{Epoch: 1, StartOffset: 0}, {Epoch: 3, StartOffset: 5}}) {
 		t.Errorf("an epoch that begins before its predecessor: %v", e)
 	}
-	if !e.assign(2, 8) || !slices.Equal(e, epochs{{1, 0}, {2, 8}}) {
+	if !e.assign(2, 8) || !slices.Equal(e, epochs{{Epoch: 1, StartOffset: 0}, {Epoch: 2, StartOffset: 8}}) {
 		t.Errorf("an epoch after a later one: %v", e)
 	}
-	if e.assign(2, 9) || !slices.Equal(e, epochs{{1, 0}, {2, 8}}) {
+	if e.assign(2, 9) || !slices.Equal(e, epochs{{Epoch: 1, StartOffset: 0}, {Epoch: 2, StartOffset: 8}}) {
 		t.Errorf("the same epoch again: %v", e)
 	}
 }

@@ -2,6 +2,7 @@ package log
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka"
@@ -28,7 +29,7 @@ func (l *Log) loadedStart(epochsKnown bool) int64 {
 		if len(l.epochs) == 0 {
 			return max(l.logStart, l.segments[0].base)
 		}
-		return min(max(l.logStart, l.epochs[0].start), l.logEnd)
+		return min(max(l.logStart, l.epochs[0].StartOffset), l.logEnd)
 	}
 	return l.logStart
 }
@@ -170,14 +171,9 @@ func (l *Log) startLocally(at LocalStart, list []producer) error {
 	return l.takeSnapshot()
 }
 
-// Epochs are the leader epochs from the log's start on.
+// Epochs returns the leader epochs from the log start offset on.
 func (l *Log) Epochs() []kafka.EpochStart {
 	l.mu.RLock()
-	history := l.epochs
-	l.mu.RUnlock()
-	out := make([]kafka.EpochStart, len(history))
-	for i, e := range history {
-		out[i] = kafka.EpochStart{Epoch: e.epoch, StartOffset: e.start}
-	}
-	return out
+	defer l.mu.RUnlock()
+	return slices.Clone(l.epochs)
 }

@@ -166,7 +166,7 @@ func (n *Node) fetchInSession(ctx context.Context, req *storage.FetchRequest, at
 // update takes in what the follower says.
 func (x *session) update(ctx context.Context, req *storage.FetchRequest, maxWait time.Duration) {
 	for _, k := range req.Session.Forgotten {
-		key := kafka.TopicIDPartition{TopicID: k.TopicID, Partition: k.Partition}
+		key := k
 		if e := x.entries[key]; e != nil {
 			e.forget()
 			delete(x.entries, key)

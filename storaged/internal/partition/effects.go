@@ -1,11 +1,14 @@
 package partition
 
-import "chancery.example/chancery.git/services/kafka/errcode"
+import (
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/errcode"
+)
 
 // Effects is what an event asks the caller to do, in the order of the fields. The zero value asks for nothing.
 type Effects struct {
 	// AssignEpoch is to be written to the log's leader epochs before anything else.
-	AssignEpoch *EpochStart
+	AssignEpoch *kafka.EpochStart
 	// StopFetching ends copying from the leader; Fetch starts it anew, from the log's end.
 	StopFetching bool
 	Fetch        *FetchFrom
@@ -23,12 +26,6 @@ type Effects struct {
 	LowWatermarkMoved bool
 	// LookAgain says that the leader, its epoch or the log itself is another one: waiting readers must look again.
 	LookAgain bool
-}
-
-// EpochStart is a leader epoch and the offset of its first record.
-type EpochStart struct {
-	Epoch  int32
-	Offset int64
 }
 
 // FetchFrom says whom to copy from.

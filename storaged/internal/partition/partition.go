@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -167,7 +168,7 @@ func (p *Partition) BecomeLeader(now time.Time, reg *metadata.Partition, minISR 
 		p.leaderEpoch, p.epochStart = reg.LeaderEpoch, p.logEnd
 		// Followers may have records of epochs that this log has never seen. They can find where to cut only if the new
 		// epoch and its start are known before the first fetch.
-		out.AssignEpoch = &EpochStart{Epoch: p.leaderEpoch, Offset: p.epochStart}
+		out.AssignEpoch = &kafka.EpochStart{Epoch: p.leaderEpoch, StartOffset: p.epochStart}
 		for i := range p.followers {
 			p.followers[i].reset(now, p.logEnd, !wasLeading, slices.Contains(p.isr, p.followers[i].id))
 		}

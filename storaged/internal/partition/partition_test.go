@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -42,7 +43,7 @@ func (b *bench) fetched(id int32, offset int64) partition.Effects {
 func TestBecomingLeader(t *testing.T) {
 	b := newBench(5)
 	out := b.lead(1, 1, 2, 3)
-	if out.AssignEpoch == nil || *out.AssignEpoch != (partition.EpochStart{Epoch: 4, Offset: 5}) || !out.LookAgain || out.HighWatermarkMoved {
+	if out.AssignEpoch == nil || *out.AssignEpoch != (kafka.EpochStart{Epoch: 4, StartOffset: 5}) || !out.LookAgain || out.HighWatermarkMoved {
 		t.Fatalf("%+v", out)
 	}
 	// What the metadata log tells after the controller's own answer is old news.

@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -28,7 +29,7 @@ type simNode struct {
 	id          int32
 	machine     *partition.Partition
 	log         []simRecord
-	epochs      []partition.EpochStart
+	epochs      []kafka.EpochStart
 	brokerEpoch int64
 	up          bool
 	// seen is the registration that the node applied last.
@@ -164,27 +165,27 @@ func epochEnd(n *simNode, epoch int32) (storage.EpochEndOffset, bool) {
 		}
 		end := int64(len(n.log))
 		if i+1 < len(n.epochs) {
-			end = n.epochs[i+1].Offset
+			end = n.epochs[i+1].StartOffset
 		}
 		return storage.EpochEndOffset{Epoch: n.epochs[i].Epoch, EndOffset: end}, true
 	}
 	if len(n.epochs) > 0 {
-		return storage.EpochEndOffset{Epoch: epoch, EndOffset: n.epochs[0].Offset}, true
+		return storage.EpochEndOffset{Epoch: epoch, EndOffset: n.epochs[0].StartOffset}, true
 	}
 	return storage.NoDivergence, false
 }
 
 // assign notes the start of an epoch; entries that it contradicts go.
-func (n *simNode) assign(e partition.EpochStart) {
+func (n *simNode) assign(e kafka.EpochStart) {
 	if k := len(n.epochs); k > 0 && n.epochs[k-1].Epoch == e.Epoch {
 		return
 	}
-	n.epochs = append(slices.DeleteFunc(n.epochs, func(o partition.EpochStart) bool { return o.Epoch >= e.Epoch || o.Offset >= e.Offset }), e)
+	n.epochs = append(slices.DeleteFunc(n.epochs, func(o kafka.EpochStart) bool { return o.Epoch >= e.Epoch || o.StartOffset >= e.StartOffset }), e)
 }
 
 func (n *simNode) cut(end int64) {
 	n.log = n.log[:end]
-	n.epochs = slices.DeleteFunc(n.epochs, func(e partition.EpochStart) bool { return e.Offset >= end })
+	n.epochs = slices.DeleteFunc(n.epochs, func(e kafka.EpochStart) bool { return e.StartOffset >= end })
 }
 
 // fetch lets a follower ask its leader; the answer stays on its way.
@@ -243,7 +244,7 @@ func (s *sim) deliver(n *simNode) {
 		return
 	}
 	for _, r := range f.records {
-		n.assign(partition.EpochStart{Epoch: r.epoch, Offset: int64(len(n.log))})
+		n.assign(kafka.EpochStart{Epoch: r.epoch, StartOffset: int64(len(n.log))})
 		n.log = append(n.log, r)
 	}
 	s.effects(n, n.machine.Followed(int64(len(n.log)), f.hw))

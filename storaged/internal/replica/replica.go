@@ -261,7 +261,7 @@ func (r *Replica) usable() bool { return r.Log() != nil && !r.failed && !r.close
 // apply carries out what the machine asks for, in the order that partition.Effects gives.
 func (r *Replica) apply(out partition.Effects) {
 	if out.AssignEpoch != nil {
-		if err := r.Log().AssignEpochStart(out.AssignEpoch.Epoch, out.AssignEpoch.Offset); err != nil {
+		if err := r.Log().AssignEpochStart(out.AssignEpoch.Epoch, out.AssignEpoch.StartOffset); err != nil {
 			r.fail(fmt.Errorf("note leader epoch: %w", err))
 			return
 		}
