@@ -5,6 +5,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -25,13 +26,15 @@ type Settings struct {
 	values map[string]string
 	// where is "file:line" or "--set".
 	where map[string]string
+	// unresolved are the original texts of values with variables, which are logged in place of what may be a secret.
+	unresolved map[string]string
 }
 
 // Load reads a properties file, unless path is empty, and lays the key=value pairs of the command line over it. When a
 // key comes twice, the last one counts, as in Java. The error names each unknown key and each bad value, with where
 // it stands and what would be right.
 func Load(path string, sets []string) (*Settings, error) {
-	s := &Settings{values: make(map[string]string), where: make(map[string]string)}
+	s := &Settings{values: make(map[string]string), where: make(map[string]string), unresolved: make(map[string]string)}
 	if path != "" {
 		data, err := os.ReadFile(path)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -51,6 +54,9 @@ func Load(path string, sets []string) (*Settings, error) {
 			return nil, fmt.Errorf("%s %s: want key=value", commandLine, set)
 		}
 		s.Set(key, value, commandLine)
+	}
+	if err := s.resolveVariables(); err != nil {
+		return nil, err
 	}
 	if err := s.Check(); err != nil {
 		return nil, err
@@ -73,6 +79,7 @@ func (s *Settings) addFile(name string, data []byte) error {
 func (s *Settings) Set(key, value, where string) {
 	s.values[key] = value
 	s.where[key] = where
+	delete(s.unresolved, key)
 }
 
 // SetDefault sets a key that is not set yet.
@@ -209,7 +216,7 @@ type Setting struct {
 func (s *Settings) Changed() []Setting {
 	var changed []Setting
 	for _, key := range slices.Sorted(maps.Keys(s.values)) {
-		set := Setting{Key: key, Value: s.values[key], Where: s.where[key]}
+		set := Setting{Key: key, Value: cmp.Or(s.unresolved[key], s.values[key]), Where: s.where[key]}
 		d := configdef.Lookup(configdef.BrokerResource, key)
 		switch {
 		case d == nil || d.Sensitive():
