@@ -82,9 +82,15 @@ func New(c Config, d Deps) (*Server, error) {
 		Feed: s.feed, Acks: acks,
 		Follow: &feed.Server{Feed: s.feed, Acks: acks, InContact: s.inContact, EndOffset: s.endOffset, Stopping: s.stopping},
 	}
+	settings := s.settings()
+	var err error
+	if settings.BootstrapUsers, err = bootstrapUsers(settings.Node, c.Dir); err != nil {
+		return nil, err
+	}
 	s.service.Controller = controller.New(controller.Options{
-		ID: c.NodeID, Address: c.Address, Feed: s.feed, Acks: acks, Control: s.settings(),
-		SnapshotBytes: c.SnapshotBytes, SnapshotInterval: c.SnapshotInterval,
+		ID: c.NodeID, Address: c.Address, Feed: s.feed, Acks: acks, Control: settings,
+		TokenSweepInterval: settings.Node.Duration("delegation.token.expiry.check.interval.ms"),
+		SnapshotBytes:      c.SnapshotBytes, SnapshotInterval: c.SnapshotInterval,
 		BalanceInterval: c.LeaderImbalanceCheckInterval, UncleanInterval: c.UncleanElectionCheckInterval,
 		Logger: d.Logger,
 	})

@@ -98,7 +98,8 @@ func New(config Config, deps Deps) (*Gateway, error) {
 		return nil, err
 	}
 	handlers := handler.New(s.handler, handler.Deps{
-		Image: deps.Image, Await: deps.Await, Storage: deps.Storage, Controller: deps.Controller, Coordinator: deps.Coordinator, Tiering: deps.Tiering, Pacer: g.pacer,
+		CheckStores: g.listeners.CheckConfigs,
+		Image:       deps.Image, Await: deps.Await, Storage: deps.Storage, Controller: deps.Controller, Coordinator: deps.Coordinator, Tiering: deps.Tiering, Pacer: g.pacer,
 		Addresses: routing.NewAddresses(g.own), Sessions: g.sessions, Messages: new(wire.Pool), Now: deps.Now, Logger: deps.Logger,
 	})
 	g.server = server.New(s.server, server.Deps{Listeners: g.listeners, Handlers: handlers, Buffers: deps.Buffers, Now: deps.Now, Logger: deps.Logger})

@@ -69,7 +69,7 @@ type Decided struct {
 // Handle decides about a request.
 func (c *Controller) Handle(now time.Time, req kmsg.Request) (Decided, error) {
 	c.manager.At(now)
-	d, ok := c.manager.Handle(req, true)
+	d, ok := c.manager.Handle(req, "", true)
 	if !ok {
 		return Decided{}, fmt.Errorf("controllers do not answer %T", req)
 	}

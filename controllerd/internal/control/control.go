@@ -6,6 +6,7 @@
 package control
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -29,6 +30,8 @@ type Settings struct {
 	SessionTimeout time.Duration
 	// ControllerID is the id of this controller.
 	ControllerID int32
+	// BootstrapUsers are the SCRAM users of a new cluster.
+	BootstrapUsers []*metarecord.UserScramCredentialRecord
 	// SingleProcess is set when all members run in the controller's own process.
 	SingleProcess bool
 }
@@ -59,6 +62,7 @@ type Manager struct {
 	next  int64
 
 	sessions map[memberKey]*session
+	tokens   tokenIndex
 	// similar are the topics by their names with dots as underscores: those two collide in metric names. Only names with
 	// either are in it.
 	similar map[string][]string
@@ -98,6 +102,7 @@ func (m *Manager) Reset(image *metadata.Image, next int64, now time.Time) {
 	m.haveDefaults = false
 	m.shardsChanged = true
 	m.resetSessions()
+	m.resetTokens()
 }
 
 // At sets the time of what is decided next.
@@ -129,6 +134,9 @@ func (m *Manager) Apply(delta *metadata.Delta, next int64) {
 	}
 	m.haveDefaults = m.haveDefaults && sameMap(m.defaultsOf, m.image.Config(metadata.ResourceBroker, ""))
 	m.applySessions(delta)
+	for change := range delta.DelegationTokens() {
+		m.indexToken(cmp.Or(change.New, change.Old).TokenID)
+	}
 }
 
 // fail is the code and the message of a response for an error.

@@ -22,6 +22,9 @@ func (m *Manager) Bootstrap() Decision {
 	for _, f := range feature.Bootstrap() {
 		records = append(records, &metarecord.FeatureLevelRecord{Name: f.Name, FeatureLevel: f.Initial})
 	}
+	for _, user := range m.settings.BootstrapUsers {
+		records = append(records, user)
+	}
 	minISR := strconv.Itoa(m.settings.Node.Int(minInsyncReplicas))
 	records = append(records,
 		&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceBroker), Name: minInsyncReplicas, Value: &minISR},

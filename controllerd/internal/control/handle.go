@@ -6,7 +6,7 @@ import (
 
 // Handle decides about a request in Kafka's format. Trusted says that a service of the cluster asks. False says that
 // controllers do not answer such requests.
-func (m *Manager) Handle(req kmsg.Request, trusted bool) (Decision, bool) {
+func (m *Manager) Handle(req kmsg.Request, principal string, trusted bool) (Decision, bool) {
 	switch r := req.(type) {
 	case *kmsg.CreateTopicsRequest:
 		return m.CreateTopics(r), true
@@ -24,6 +24,14 @@ func (m *Manager) Handle(req kmsg.Request, trusted bool) (Decision, bool) {
 		return m.AlterPartitionReassignments(r), true
 	case *kmsg.ListPartitionReassignmentsRequest:
 		return m.ListPartitionReassignments(r), true
+	case *kmsg.AlterUserSCRAMCredentialsRequest:
+		return m.AlterUserScramCredentials(r), true
+	case *kmsg.CreateDelegationTokenRequest:
+		return m.CreateDelegationToken(r, principal), true
+	case *kmsg.RenewDelegationTokenRequest:
+		return m.RenewDelegationToken(r, principal), true
+	case *kmsg.ExpireDelegationTokenRequest:
+		return m.ExpireDelegationToken(r, principal), true
 	case *kmsg.UpdateFeaturesRequest:
 		return m.UpdateFeatures(r), true
 	case *kmsg.UnregisterBrokerRequest:

@@ -52,7 +52,9 @@ type Options struct {
 	// BalanceInterval and UncleanInterval are the periods of the two kinds of elections; 0 means never.
 	BalanceInterval time.Duration
 	UncleanInterval time.Duration
-	Logger          *slog.Logger
+	// TokenSweepInterval is how often expired delegation tokens are removed; 0 means never.
+	TokenSweepInterval time.Duration
+	Logger             *slog.Logger
 }
 
 // Controller is one controller; Run makes it work.

@@ -34,7 +34,7 @@ func (t *activeTerm) periodic(now time.Time) time.Duration {
 		t.nextSweep = now.Add(tick)
 		expiry = c.manager.NextExpiry()
 	}
-	t.elections(now)
+	t.scheduled(now)
 	next := t.nextSweep
 	if !expiry.IsZero() && expiry.Before(next) {
 		next = expiry
@@ -57,15 +57,15 @@ func (t *activeTerm) sweep() {
 	}
 }
 
-// elections moves leaders where time has come for that.
-func (t *activeTerm) elections(now time.Time) {
-	due := func(next *time.Time, interval time.Duration, elect func(*control.Manager) (control.Decision, bool)) {
+// scheduled runs the periodic tasks that are due.
+func (t *activeTerm) scheduled(now time.Time) {
+	due := func(next *time.Time, interval time.Duration, task func(*control.Manager) (control.Decision, bool)) {
 		if interval <= 0 || now.Before(*next) {
 			return
 		}
 		*next = now.Add(interval)
 		t.run(nil, func(m *control.Manager) (control.Decision, error) {
-			d, more := elect(m)
+			d, more := task(m)
 			if more {
 				*next = now
 			}
@@ -74,6 +74,7 @@ func (t *activeTerm) elections(now time.Time) {
 	}
 	due(&t.nextBalance, t.c.BalanceInterval, (*control.Manager).BalanceLeaders)
 	due(&t.nextUnclean, t.c.UncleanInterval, (*control.Manager).ElectUncleanLeaders)
+	due(&t.nextTokenSweep, t.c.TokenSweepInterval, (*control.Manager).RemoveExpiredTokens)
 }
 
 // deliver gives an answer out; one about new partitions first waits until their leaders serve.

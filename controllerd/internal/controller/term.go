@@ -65,12 +65,13 @@ type activeTerm struct {
 	next    int64
 	failure error
 
-	snapshotting bool
-	snapshotDone chan error
-	lastSnapshot time.Time
-	nextBalance  time.Time
-	nextUnclean  time.Time
-	nextSweep    time.Time
+	snapshotting   bool
+	snapshotDone   chan error
+	lastSnapshot   time.Time
+	nextBalance    time.Time
+	nextUnclean    time.Time
+	nextTokenSweep time.Time
+	nextSweep      time.Time
 }
 
 // runTerm claims the log and is the active controller until that fails or the context ends.

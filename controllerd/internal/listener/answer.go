@@ -3,6 +3,7 @@ package listener
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 
 	"chancery.example/chancery.git/controllerd/internal/control"
 	"chancery.example/chancery.git/controllerd/internal/server"
+	"chancery.example/chancery.git/services/kafka/delegation"
 )
 
 const (
@@ -39,6 +41,9 @@ func (l *Listener) answerPart(ctx context.Context, c client, frame []byte) ([]by
 	}
 	if req == nil {
 		return l.unsupportedAPIVersions(h), nil
+	}
+	if resp := delegation.NotAllowed(req, c.principal); resp != nil && !c.tokenRequests {
+		return resp.AppendTo(response(h, resp.IsFlexible())), nil
 	}
 	if q, ok := req.(*kmsg.EnvelopeRequest); ok {
 		resp := l.envelope(ctx, c, q)
@@ -113,8 +118,21 @@ func (l *Listener) apiVersions(req *kmsg.ApiVersionsRequest) kmsg.Response {
 	return resp
 }
 
-func (l *Listener) describeCluster(req *kmsg.DescribeClusterRequest) kmsg.Response {
-	return server.DescribeCluster(req, l.State())
+// describeCluster lists each controller at the listener that the client came in on, so that its security protocol fits.
+func (l *Listener) describeCluster(c client, req kmsg.Request) (kmsg.Response, error) {
+	q, ok := req.(*kmsg.DescribeClusterRequest)
+	if !ok {
+		return nil, errMalformed
+	}
+	state := l.State()
+	resp := server.DescribeCluster(q, state)
+	for _, controller := range state.Image.Controllers() {
+		i := slices.IndexFunc(resp.Brokers, func(b kmsg.DescribeClusterResponseBroker) bool { return b.NodeID == controller.ID })
+		if e, ok := controller.Endpoint(c.listener); ok && i >= 0 {
+			resp.Brokers[i].Host, resp.Brokers[i].Port = e.Host, int32(e.Port)
+		}
+	}
+	return resp, nil
 }
 
 // describeConfigs tells of this controller's configs, and of the dynamic ones of everything else.

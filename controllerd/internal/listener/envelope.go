@@ -28,7 +28,9 @@ func (l *Listener) envelope(ctx context.Context, c client, req *kmsg.EnvelopeReq
 		// Only what the active controller answers is worth passing on.
 		return refuse(errcode.InvalidRequest)
 	}
-	answer, err := l.answerPart(ctx, client{host: "/" + host, listener: c.listener, principal: principal.Type + ":" + principal.Name}, req.RequestData)
+	// A sender that may not manage tokens itself cannot do so in another's name either.
+	c.host, c.principal, c.tokenRequests = "/"+host, principal.Type+":"+principal.Name, c.tokenRequests && !principal.TokenAuthenticated
+	answer, err := l.answerPart(ctx, c, req.RequestData)
 	if err != nil {
 		return refuse(errcode.NotController)
 	}

@@ -9,14 +9,11 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/kafka/api"
 
 	"chancery.example/chancery.git/controllerd/internal/feed"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/kafka/sasl"
 	"chancery.example/chancery.git/services/lib/listener"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -155,6 +152,3 @@ func (c conn) serveRequest(r io.Reader) error {
 	}
 	return c.WriteFrame(response)
 }
-
-// outsideLogin answers SaslHandshake and SaslAuthenticate requests that are not part of a login.
-func (*Listener) outsideLogin(req kmsg.Request) kmsg.Response { return sasl.IllegalState(req) }

@@ -58,7 +58,7 @@ func (s *Server) Handle(ctx context.Context, envelope *commonv1.Envelope) (*comm
 		if h, ok := req.(*kmsg.BrokerHeartbeatRequest); ok && h.WantShutdown {
 			s.noteApplied(m)
 		}
-		d, ok := m.Handle(req, envelope.GetTrusted())
+		d, ok := m.Handle(req, envelope.GetPrincipal(), envelope.GetTrusted())
 		if !ok {
 			return d, errcode.UnsupportedVersion.Errorf("a controller does not answer %s", kmsg.NameForKey(req.Key()))
 		}

@@ -37,12 +37,18 @@ type altered struct {
 	keys, nulls []string
 	// cordons are the log directories that a node is told to cordon.
 	cordons []string
+	// values are the configs that are set.
+	values map[string]string
 }
 
 // cordonedLogDirs is the config that names log directories of one node, which only that node knows.
 const cordonedLogDirs = "cordoned.log.dirs"
 
 func (a *altered) set(key, value string) {
+	if a.values == nil {
+		a.values = map[string]string{}
+	}
+	a.values[key] = value
 	if key == cordonedLogDirs {
 		a.cordons = append(a.cordons, configdef.SplitList(value)...)
 	}
@@ -127,6 +133,7 @@ func (h *Handlers) alterConfigs(ctx context.Context, r *Request, q *kmsg.AlterCo
 	}
 	outcomes := checkAltered(h.Image(), resources, false)
 	h.checkCordons(ctx, r, resources, outcomes)
+	h.checkStores(resources, outcomes)
 	rest := kmsg.NewPtrAlterConfigsRequest()
 	rest.Version, rest.ValidateOnly = q.Version, q.ValidateOnly
 	for i, x := range q.Resources {
@@ -168,6 +175,7 @@ func (h *Handlers) incrementalAlterConfigs(ctx context.Context, r *Request, q *k
 	}
 	outcomes := checkAltered(h.Image(), resources, true)
 	h.checkCordons(ctx, r, resources, outcomes)
+	h.checkStores(resources, outcomes)
 	rest := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	rest.Version, rest.ValidateOnly = q.Version, q.ValidateOnly
 	for i, x := range q.Resources {

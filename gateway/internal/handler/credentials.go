@@ -5,10 +5,57 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/delegation"
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/sasl"
+	"chancery.example/chancery.git/services/kafka/scram"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // outsideLogin answers SaslHandshake and SaslAuthenticate. Those of a login never get here: the listener handles them.
 func outsideLogin[Q kmsg.Request](_ *Handlers, _ context.Context, _ *Request, q Q) (kmsg.Response, error) {
 	return sasl.IllegalState(q), nil
+}
+
+// guardTokenAPI makes a delegation token API reject connections that may not use it, which Kafka does before it checks ACLs.
+// It returns other APIs unchanged.
+func guardTokenAPI(a API) API {
+	if delegation.NotAllowed(kmsg.RequestForKey(a.Key), "") == nil {
+		return a
+	}
+	inner := a.Handle
+	a.Handle = func(h *Handlers, ctx context.Context, r *Request) (*wire.Message, error) {
+		if r.Conn.TokenRequests {
+			return inner(h, ctx, r)
+		}
+		q, err := api.Decode(r.Key, r.Version, r.Body)
+		if err != nil {
+			return nil, wire.ErrMalformed
+		}
+		return h.encode(r, delegation.NotAllowed(q, r.Conn.Principal)), nil
+	}
+	return a
+}
+
+func (h *Handlers) describeScramCredentials(_ context.Context, _ *Request, q *kmsg.DescribeUserSCRAMCredentialsRequest) (kmsg.Response, error) {
+	image := h.Image()
+	return scram.Describe(q, image.ScramCredentials(), image.ScramCredential), nil
+}
+
+func (h *Handlers) describeTokens(_ context.Context, _ *Request, q *kmsg.DescribeDelegationTokenRequest) (kmsg.Response, error) {
+	return delegation.SecretOf(h.config.Node).Describe(q, h.Image().DelegationTokens()), nil
+}
+
+// checkStores rejects broker configs that name unusable key or trust stores.
+func (h *Handlers) checkStores(resources []altered, outcomes map[int]outcome) {
+	for i, x := range resources {
+		if _, done := outcomes[i]; done || x.kind != metadata.ResourceBroker || x.name == "" || h.CheckStores == nil {
+			continue
+		}
+		if err := h.CheckStores(h.Image().Config(x.kind, x.name), x.values); err != nil {
+			outcomes[i] = outcomeOf(errcode.InvalidRequest.Errorf("Invalid dynamic configuration: %v", err))
+		}
+	}
 }

@@ -175,6 +175,8 @@ type Deps struct {
 	// Addresses gives each node the address of a gateway.
 	Addresses *routing.Addresses
 	Sessions  *session.Cache
+	// CheckStores validates changes to the TLS stores of listeners; nil accepts all.
+	CheckStores func(kept, set map[string]string) error
 	// Messages are the buffers of responses.
 	Messages *wire.Pool
 	Now      func() time.Time
@@ -200,7 +202,7 @@ func New(config Config, deps Deps) *Handlers {
 	for spec := range api.On(api.Broker) {
 		if a, ok := handlers[kmsg.Key(spec.Key)]; ok {
 			a.Spec = spec
-			h.apis = append(h.apis, a)
+			h.apis = append(h.apis, guardTokenAPI(a))
 		}
 	}
 	h.producerIDs = controllerclient.NewProducerIDs(deps.Controller.Handle, config.RequestTimeout)

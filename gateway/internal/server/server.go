@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/lib/listener"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/transport"
 )
 
@@ -119,7 +120,7 @@ func (s *Server) sweep() {
 			interval = min(interval, max(d/4, time.Millisecond))
 		}
 	}
-	for pause(s.ctx, interval) {
+	for ratelimit.Sleep(s.ctx, interval) == nil {
 		idle, old := s.overdue(s.since())
 		for _, c := range idle {
 			s.deps.Logger.Debug("an idle connection is closed", "client", c.client.Address, "listener", c.client.Listener)
@@ -145,16 +146,4 @@ func (s *Server) overdue(now time.Duration) (idle, old []*conn) {
 		}
 	}
 	return idle, old
-}
-
-// pause waits; false when ctx has ended.
-func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

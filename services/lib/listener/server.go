@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/delegation"
 	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/tlsconfig"
 )
 
@@ -121,7 +122,7 @@ func (s *Server) Serve(newHandler func(*Conn) Handler) {
 	}
 	if slices.ContainsFunc(s.config.Endpoints, func(e Endpoint) bool { return e.Protocol != Plaintext }) {
 		s.running.Go(func() {
-			for sleep(s.ctx, tlsconfig.PollInterval) {
+			for ratelimit.Sleep(s.ctx, tlsconfig.PollInterval) == nil {
 				s.Reload()
 				s.accounts.prune()
 			}
@@ -180,7 +181,7 @@ func (s *Server) accept(endpoint int, newHandler func(*Conn) Handler) {
 			return
 		default:
 			s.deps.Logger.Warn("cannot accept a connection", "listener", l.name, "error", err)
-			sleep(s.ctx, acceptBackoff)
+			_ = ratelimit.Sleep(s.ctx, acceptBackoff) // On stop, the next Accept fails.
 		}
 	}
 }
@@ -235,15 +236,5 @@ func (l *listener) setBuffers(socket net.Conn) {
 	}
 	if ok && l.receiveBufferBytes > 0 {
 		_ = tcp.SetReadBuffer(l.receiveBufferBytes)
-	}
-}
-
-// sleep returns false if ctx is done first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
