@@ -9,7 +9,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -308,27 +307,4 @@ func (h *Handlers) alterLoggers(ctx context.Context, r *Request, q *kmsg.Increme
 	answers.failed = outcome{errcode.UnknownServerError, errcode.UnknownServerError.Message()}
 	answers.read(resp)
 	return answers.of(x.ResourceType, x.ResourceName)
-}
-
-// askNode has a storage node answer a request that addresses this very node; resp is filled.
-func (h *Handlers) askNode(ctx context.Context, r *Request, id int32, q kmsg.Request, resp kmsg.Response) error {
-	node, err := h.Storage(id)
-	if err != nil {
-		return errcode.BrokerNotAvailable.Wrap(err)
-	}
-	ctx, cancel := context.WithTimeout(ctx, h.config.RequestTimeout)
-	defer cancel()
-	began := h.Now()
-	e := h.envelope(r, q.AppendTo(nil))
-	e.ApiKey, e.ApiVersion = int32(q.Key()), int32(q.GetVersion())
-	reply, err := node.Handle(ctx, &storagev1.HandleRequest{Envelope: e})
-	r.Waited += h.Now().Sub(began)
-	if err != nil {
-		return err
-	}
-	resp.SetVersion(q.GetVersion())
-	if err := resp.ReadFrom(reply.GetReply().GetBody()); err != nil {
-		return errcode.UnknownServerError.Wrap(err)
-	}
-	return nil
 }

@@ -14,7 +14,7 @@ import (
 
 func (h *Handlers) alterReplicaLogDirs(ctx context.Context, r *Request, q *kmsg.AlterReplicaLogDirsRequest) (kmsg.Response, error) {
 	codes := map[kafka.TopicPartition]int16{}
-	for _, a := range h.askMeant(ctx, r) {
+	for _, a := range h.askAddressed(ctx, r, q) {
 		own, _ := a.resp.(*kmsg.AlterReplicaLogDirsResponse)
 		if own == nil {
 			h.Logger.Warn("a storage node has not taken a change of log directories", "node", a.node, "error", a.err)

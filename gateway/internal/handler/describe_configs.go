@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -19,6 +20,11 @@ import (
 // whichever address the client asks at; Kafka does so only at that node.
 
 func (h *Handlers) describeConfigs(ctx context.Context, r *Request, q *kmsg.DescribeConfigsRequest) (kmsg.Response, error) {
+	for _, x := range q.Resources {
+		if !describable(metadata.ResourceType(x.ResourceType)) {
+			return api.ErrorResponse(q, errcode.InvalidRequest.Errorf("Unexpected resource type %d for resource %s", x.ResourceType, x.ResourceName)), nil
+		}
+	}
 	resp := kmsg.NewPtrDescribeConfigsResponse()
 	img := h.Image()
 	for i := range q.Resources {
@@ -31,7 +37,7 @@ func (h *Handlers) describeConfigs(ctx context.Context, r *Request, q *kmsg.Desc
 func (h *Handlers) describeResource(ctx context.Context, r *Request, img metadata.Reader, q *kmsg.DescribeConfigsRequest, x *kmsg.DescribeConfigsRequestResource) kmsg.DescribeConfigsResponseResource {
 	out := kmsg.NewDescribeConfigsResponseResource()
 	out.ResourceType, out.ResourceName = x.ResourceType, x.ResourceName
-	entries, err := h.entriesOf(img, r, q, x)
+	entries, err := h.entriesOf(img, r, x)
 	// Kafka's text for "no error", and for topics that do not exist, is an empty one, not null.
 	out.ErrorMessage = kmsg.StringPtr("")
 	switch {
@@ -54,15 +60,9 @@ type resourceEntries struct {
 	node int32
 }
 
-func (h *Handlers) entriesOf(img metadata.Reader, r *Request, q *kmsg.DescribeConfigsRequest, x *kmsg.DescribeConfigsRequestResource) (resourceEntries, error) {
+func (h *Handlers) entriesOf(img metadata.Reader, r *Request, x *kmsg.DescribeConfigsRequestResource) (resourceEntries, error) {
 	here := func(list []configdef.Entry) (resourceEntries, error) {
 		return resourceEntries{list: list, node: -1}, nil
-	}
-	for i := range q.Resources {
-		// One resource of no known type fails the request as a whole.
-		if !describable(metadata.ResourceType(q.Resources[i].ResourceType)) {
-			return resourceEntries{}, errcode.InvalidRequest.Errorf("Unexpected resource type %d for resource %s", q.Resources[i].ResourceType, q.Resources[i].ResourceName)
-		}
 	}
 	kind, name := metadata.ResourceType(x.ResourceType), x.ResourceName
 	layers := h.nodeConfig(img, r).Layers(img.Config(kind, name))

@@ -7,6 +7,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -54,12 +55,12 @@ func leaderOf(img metadata.Reader, topic string, partition int32) (int32, errcod
 	if kafka.CheckTopicName(topic) != nil {
 		return 0, errcode.InvalidTopicException
 	}
-	t := img.TopicByName(topic)
-	if t == nil || partition < 0 || int(partition) >= len(t.Partitions) {
+	_, p := partitionOf(img, uuid.Zero, topic, partition)
+	if p == nil {
 		return 0, errcode.UnknownTopicOrPartition
 	}
-	if leader := t.Partitions[partition].Leader; leader >= 0 {
-		return leader, errcode.None
+	if p.Leader >= 0 {
+		return p.Leader, errcode.None
 	}
 	return 0, errcode.NotLeaderOrFollower
 }

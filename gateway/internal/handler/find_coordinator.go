@@ -33,6 +33,9 @@ func (h *Handlers) findCoordinator(ctx context.Context, r *Request, req *kmsg.Fi
 	if req.Version < 4 {
 		keys = []string{req.CoordinatorKey}
 	}
+	// All keys share one wait for the internal topic.
+	ctx, cancel := context.WithTimeout(ctx, shardTopicWait)
+	defer cancel()
 	for _, key := range keys {
 		resp.Coordinators = append(resp.Coordinators, h.coordinatorOf(ctx, r, req.CoordinatorType, key))
 	}
@@ -72,7 +75,7 @@ func (h *Handlers) coordinatorNode(ctx context.Context, r *Request, kind int8, k
 	case groupKey:
 		shard, place = metadata.GroupShard, func(n int) int32 { return hash.GroupPartition(key, n) }
 	case transactionKey:
-		shard, place = metadata.TransactionShard, func(n int) int32 { return hash.TransactionPartition(key, n) }
+		shard, place = metadata.TransactionShard, transactionPlace(key)
 	case shareKey:
 		group, topic, partition, ok := parseShareKey(key)
 		if !ok || r.Version < 6 {

@@ -6,7 +6,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -42,7 +41,7 @@ func (h *Handlers) initTransactional(ctx context.Context, r *Request, id string,
 		failed.ErrorCode = int16(errcode.InvalidRequest)
 		return failed, nil
 	}
-	reply, err := h.askShard(ctx, r, metadata.TransactionShard, func(n int) int32 { return hash.TransactionPartition(id, n) }, r.Body)
+	reply, err := h.askShard(ctx, r, metadata.TransactionShard, transactionPlace(id), r.Body)
 	if err == nil {
 		resp := kmsg.NewPtrInitProducerIDResponse()
 		resp.SetVersion(r.Version)

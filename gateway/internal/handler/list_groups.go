@@ -2,6 +2,7 @@ package handler
 
 import (
 	"context"
+	"errors"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -22,24 +23,9 @@ func (h *Handlers) listGroups(ctx context.Context, r *Request, req *kmsg.ListGro
 	if topic == nil {
 		return resp, nil // nobody has made a group yet
 	}
-	ctx, cancel := context.WithTimeout(ctx, h.config.RequestTimeout)
-	defer cancel()
-	began := h.Now()
-	replies, err := h.Coordinator.HandleAll(ctx, metadata.GroupShard, h.envelope(r, r.Body))
-	r.Waited += h.Now().Sub(began)
-	if err != nil {
-		h.Logger.Warn("groups cannot be listed", "error", err)
-		resp.ErrorCode = int16(coordinatorCode(err))
-		return resp, nil
-	}
-	for _, reply := range replies {
-		part := kmsg.NewPtrListGroupsResponse()
-		part.SetVersion(req.Version)
-		if err := part.ReadFrom(reply.GetBody()); err != nil {
-			h.Logger.Error("a coordinator's answer to ListGroups is broken", "error", err)
-			resp.ErrorCode = int16(errcode.UnknownServerError)
-			return resp, nil
-		}
+	parts, code := listShards[*kmsg.ListGroupsResponse](ctx, h, r, metadata.GroupShard, req)
+	resp.ErrorCode = int16(code)
+	for _, part := range parts {
 		if part.ErrorCode != 0 {
 			resp.ErrorCode, resp.Groups = part.ErrorCode, nil
 			return resp, nil
@@ -52,4 +38,23 @@ func (h *Handlers) listGroups(ctx context.Context, r *Request, req *kmsg.ListGro
 		}
 	}
 	return resp, nil
+}
+
+// listShards sends a listing request to every owner of a kind of shard. It returns all their responses, or an error code.
+func listShards[R kmsg.Response](ctx context.Context, h *Handlers, r *Request, kind metadata.ShardKind, q kmsg.Request) ([]R, errcode.Code) {
+	ctx, cancel := context.WithTimeout(ctx, h.config.RequestTimeout)
+	defer cancel()
+	began := h.Now()
+	replies, err := h.Coordinator.HandleAll(ctx, kind, h.envelope(r, r.Body))
+	r.Waited += h.Now().Sub(began)
+	parts := make([]R, len(replies))
+	for i, reply := range replies {
+		parts[i], _ = q.ResponseKind().(R)
+		err = errors.Join(err, parts[i].ReadFrom(reply.GetBody()))
+	}
+	if err != nil {
+		h.Logger.Warn("request to the coordinators failed", "api", h.byKey[r.Key].Name, "error", err)
+		return nil, coordinatorCode(err)
+	}
+	return parts, errcode.None
 }

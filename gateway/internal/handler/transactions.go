@@ -2,7 +2,6 @@ package handler
 
 import (
 	"context"
-	"fmt"
 	"regexp"
 	"sync"
 
@@ -135,22 +134,9 @@ func (h *Handlers) listTransactions(ctx context.Context, r *Request, q *kmsg.Lis
 	if topic == nil {
 		return resp, nil // nobody has begun a transaction yet
 	}
-	ctx, cancel := context.WithTimeout(ctx, h.config.RequestTimeout)
-	defer cancel()
-	began := h.Now()
-	replies, err := h.Coordinator.HandleAll(ctx, metadata.TransactionShard, h.envelope(r, r.Body))
-	r.Waited += h.Now().Sub(began)
-	if err != nil {
-		h.Logger.Warn("transactions cannot be listed", "error", err)
-		resp.ErrorCode = int16(coordinatorCode(err))
-		return resp, nil
-	}
-	for _, reply := range replies {
-		part := kmsg.NewPtrListTransactionsResponse()
-		part.Version = q.Version
-		if err := part.ReadFrom(reply.GetBody()); err != nil {
-			return nil, fmt.Errorf("a coordinator's answer to ListTransactions: %w", err)
-		}
+	parts, code := listShards[*kmsg.ListTransactionsResponse](ctx, h, r, metadata.TransactionShard, q)
+	resp.ErrorCode = int16(code)
+	for _, part := range parts {
 		resp.UnknownStateFilters = unique(part.UnknownStateFilters)
 		if part.ErrorCode != 0 {
 			resp.ErrorCode, resp.TransactionStates = part.ErrorCode, nil

@@ -2,13 +2,11 @@ package handler
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -117,23 +115,14 @@ func (h *Handlers) writeMarkersAt(ctx context.Context, r *Request, target marker
 }
 
 func (h *Handlers) askForMarkers(ctx context.Context, r *Request, target markerTarget, q *kmsg.WriteTxnMarkersRequest) (*kmsg.WriteTxnMarkersResponse, error) {
-	body := q.AppendTo(nil)
 	answer := kmsg.NewPtrWriteTxnMarkersResponse()
 	answer.Version = q.Version
 	if target.group {
-		reply, err := h.askShardOf(ctx, r, metadata.GroupShard, target.id, body)
+		reply, err := h.askShardOf(ctx, r, metadata.GroupShard, target.id, q.AppendTo(nil))
 		if err != nil {
 			return nil, err
 		}
 		return answer, answer.ReadFrom(reply)
 	}
-	node, err := h.Storage(target.id)
-	if err != nil {
-		return nil, err
-	}
-	reply, err := node.Handle(ctx, &storagev1.HandleRequest{Envelope: h.envelope(r, body)})
-	if err != nil {
-		return nil, fmt.Errorf("node %d: %w", target.id, err)
-	}
-	return answer, answer.ReadFrom(reply.GetReply().GetBody())
+	return answer, h.callNode(ctx, r, target.id, q, answer)
 }

@@ -1,0 +1,67 @@
+package handler
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+)
+
+// callNode sends a Kafka request to one storage node and reads its response into resp. It may be called concurrently for one r.
+func (h *Handlers) callNode(ctx context.Context, r *Request, id int32, q kmsg.Request, resp kmsg.Response) error {
+	node, err := h.Storage(id)
+	if err != nil {
+		return errcode.BrokerNotAvailable.Wrap(err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, h.config.RequestTimeout)
+	defer cancel()
+	e := h.envelope(r, q.AppendTo(nil))
+	e.ApiKey, e.ApiVersion = int32(q.Key()), int32(q.GetVersion())
+	reply, err := node.Handle(ctx, &storagev1.HandleRequest{Envelope: e})
+	if err != nil {
+		return fmt.Errorf("node %d: %w", id, err)
+	}
+	resp.SetVersion(q.GetVersion())
+	if err := resp.ReadFrom(reply.GetReply().GetBody()); err != nil {
+		return fmt.Errorf("%s response of node %d: %w", kmsg.NameForKey(q.Key()), id, err)
+	}
+	return nil
+}
+
+// askNode is callNode for the request's own goroutine; the time counts as waiting.
+func (h *Handlers) askNode(ctx context.Context, r *Request, id int32, q kmsg.Request, resp kmsg.Response) error {
+	began := h.Now()
+	defer func() { r.Waited += h.Now().Sub(began) }()
+	return h.callNode(ctx, r, id, q, resp)
+}
+
+// nodeResponse is a storage node's response, or why there is none.
+type nodeResponse struct {
+	node int32
+	resp kmsg.Response
+	err  error
+}
+
+// askAddressed forwards a request about "this node" to the nodes that it may mean.
+func (h *Handlers) askAddressed(ctx context.Context, r *Request, q kmsg.Request) []nodeResponse {
+	nodes := addressedNodes(h.Image(), r)
+	out := make([]nodeResponse, len(nodes))
+	began := h.Now()
+	var wg sync.WaitGroup
+	for i, id := range nodes {
+		wg.Go(func() {
+			resp := q.ResponseKind()
+			out[i] = nodeResponse{node: id, err: h.callNode(ctx, r, id, q, resp)}
+			if out[i].err == nil {
+				out[i].resp = resp
+			}
+		})
+	}
+	wg.Wait()
+	r.Waited += h.Now().Sub(began)
+	return out
+}
