@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/coordinatord/internal/assignor"
 	"chancery.example/chancery.git/coordinatord/internal/group"
 	"chancery.example/chancery.git/coordinatord/internal/handler"
+	"chancery.example/chancery.git/coordinatord/internal/streams"
 	"chancery.example/chancery.git/coordinatord/internal/txn"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -36,13 +37,7 @@ type Config struct {
 	Endpoints []metadata.Endpoint
 	// Version is the product's version.
 	Version string
-	// Properties are the settings as given at start, by Kafka's names; what is missing has its default. These are read:
-	// group.initial.rebalance.delay.ms, group.max.session.timeout.ms, group.min.session.timeout.ms, group.max.size,
-	// offset.metadata.max.bytes, offsets.commit.timeout.ms, offsets.load.buffer.size, offsets.retention.minutes,
-	// offsets.retention.check.interval.ms, offsets.topic.compression.codec, group.coordinator.threads (how many
-	// shards load at once), broker.heartbeat.interval.ms, group.coordinator.rebalance.protocols,
-	// group.consumer.*, request.timeout.ms, add.partitions.to.txn.retry.backoff.ms and .max.ms, producer.id.expiration.ms,
-	// transactional.id.expiration.ms and transaction.*.
+	// Properties are the settings as given at start, by Kafka's names; what is missing has its default.
 	Properties map[string]string
 }
 
@@ -93,6 +88,9 @@ func parseSettings(c Config, logger *slog.Logger) (settings, error) {
 		groups: group.Config{
 			InitialRebalanceDelay:         node.Duration("group.initial.rebalance.delay.ms"),
 			MaxSize:                       node.Int("group.max.size"),
+			ShareMaxSize:                  node.Int("group.share.max.size"),
+			StreamsMaxSize:                node.Int("group.streams.max.size"),
+			ShareOperationTimeout:         node.Duration("group.share.initialize.retry.interval.ms"),
 			OffsetMetadataMaxBytes:        node.Int("offset.metadata.max.bytes"),
 			OffsetsRetention:              saturate.Duration(node.Long("offsets.retention.minutes"), time.Minute),
 			OffsetsRetentionCheckInterval: node.Duration("offsets.retention.check.interval.ms"),
@@ -105,6 +103,7 @@ func parseSettings(c Config, logger *slog.Logger) (settings, error) {
 			MinSessionTimeout: node.Duration("group.min.session.timeout.ms"),
 			MaxSessionTimeout: node.Duration("group.max.session.timeout.ms"),
 			ConsumerProtocol:  slices.Contains(node.List("group.coordinator.rebalance.protocols"), "consumer"),
+			StreamsProtocol:   slices.Contains(node.List("group.coordinator.rebalance.protocols"), "streams"),
 			Assignors:         node.List("group.consumer.assignors"),
 		},
 		node:              node,
@@ -117,6 +116,12 @@ func parseSettings(c Config, logger *slog.Logger) (settings, error) {
 	for _, name := range s.bounds.Assignors {
 		if assignor.ByName(name) == nil {
 			return s, fmt.Errorf("group.consumer.assignors: there is no assignor %q, only %s and %s", name, assignor.Uniform, assignor.Range)
+		}
+	}
+	for key, only := range map[string]string{"group.share.assignors": assignor.Simple, "group.streams.assignors": streams.Sticky} {
+		// Not an error: configuration files that name Java classes here have always started.
+		if names := node.List(key); !slices.Equal(names, []string{only}) {
+			logger.Warn("custom assignors are not supported; using the built-in one", "setting", key, "value", names, "assignor", only)
 		}
 	}
 	s.groups.Consumer = consumerConfig(node)
@@ -145,31 +150,42 @@ func consumerConfig(node *configdef.Node) group.ConsumerConfig {
 	}
 }
 
-// settingsOfGroups gives the settings of consumer groups, which their own configs and the dynamic ones of all nodes change. What
-// holds for groups without configs is kept, because every heartbeat asks for it. The result belongs to one goroutine.
-func settingsOfGroups(node *configdef.Node) func(image metadata.Reader, id string) group.ConsumerSettings {
+// settingsOfGroups returns the lookup of a modern group's settings, for use by one goroutine. Every heartbeat calls it, so
+// results are cached until the image changes; groups without configs share one entry.
+func settingsOfGroups(node *configdef.Node) func(image metadata.Reader, groupType, id string) group.Settings {
+	type key struct{ groupType, id string }
 	var seen metadata.Reader
-	var common group.ConsumerSettings
-	current := node
-	return func(image metadata.Reader, id string) group.ConsumerSettings {
+	cache := map[key]group.Settings{}
+	return func(image metadata.Reader, groupType, id string) group.Settings {
 		if image != seen {
-			current = node.WithDynamic(image.Config(metadata.ResourceBroker, ""), nil)
-			seen, common = image, consumerSettings(current, nil)
+			seen = image
+			clear(cache)
 		}
 		configs := image.Config(metadata.ResourceGroup, id)
-		if len(configs) == 0 {
-			return common
+		k := key{groupType: groupType}
+		if len(configs) > 0 {
+			k.id = id
 		}
-		return consumerSettings(current, configs)
+		s, ok := cache[k]
+		if !ok {
+			s = groupSettings(node.WithDynamic(image.Config(metadata.ResourceBroker, ""), nil), groupType, configs)
+			cache[k] = s
+		}
+		return s
 	}
 }
 
-func consumerSettings(node *configdef.Node, configs map[string]string) group.ConsumerSettings {
+func groupSettings(node *configdef.Node, groupType string, configs map[string]string) group.Settings {
 	ms := func(name string) time.Duration { return saturate.Millis(node.GroupValue(name, configs).Int) }
-	return group.ConsumerSettings{
-		SessionTimeout:     ms("consumer.session.timeout.ms"),
-		HeartbeatInterval:  ms("consumer.heartbeat.interval.ms"),
-		AssignmentInterval: ms("consumer.assignment.interval.ms"),
+	return group.Settings{
+		SessionTimeout:        ms(groupType + ".session.timeout.ms"),
+		HeartbeatInterval:     ms(groupType + ".heartbeat.interval.ms"),
+		AssignmentInterval:    ms(groupType + ".assignment.interval.ms"),
+		InitialRebalanceDelay: ms("streams.initial.rebalance.delay.ms"),
+		TaskOffsetInterval:    ms("streams.task.offset.interval.ms"),
+		AcceptableRecoveryLag: node.GroupValue("streams.acceptable.recovery.lag", configs).Int,
+		StandbyReplicas:       int(node.GroupValue("streams.num.standby.replicas", configs).Int),
+		RackAwareTags:         node.GroupValue("streams.rack.aware.assignment.tags", configs).List,
 	}
 }
 

@@ -28,6 +28,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/clients/sharestateclient"
 	"chancery.example/chancery.git/services/lib/clients/transactionclient"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -106,6 +107,8 @@ func New(config Config, deps Deps) (*Server, error) {
 		Logger:          logger,
 	})
 	set.bounds.AskTransaction = s.questions.Ask
+	set.bounds.ShareState = sharestateclient.Client{Image: images{deps.Metadata}.Image, Coordinators: deps.Coordinators}.Do
+	set.bounds.EndOffsets = s.endOffsets
 	set.bounds.VerifyTransactions = func(image metadata.Reader) bool {
 		current := set.node.WithDynamic(image.Config(metadata.ResourceBroker, ""), nil)
 		return current.Bool("transaction.partition.verification.enable")
@@ -180,11 +183,11 @@ func (g service) Handle(ctx context.Context, req *coordinatorv1.HandleRequest) (
 	default:
 		return nil, errcode.UnsupportedVersion.Wrap(fmt.Errorf("shards of kind %s are not served", req.GetKind()))
 	}
-	body, err := handle(ctx, req.GetShard(), req.GetEnvelope())
+	reply, err := handle(ctx, req.GetShard(), req.GetEnvelope())
 	if err != nil {
 		return nil, err
 	}
-	return &coordinatorv1.HandleResponse{Reply: &commonv1.EnvelopeReply{Body: body}}, nil
+	return &coordinatorv1.HandleResponse{Reply: reply}, nil
 }
 
 // Start makes the instance a member and begins to follow which shards are its own.
@@ -284,7 +287,7 @@ func (s *Server) newGroupShard(spec shards.Spec) *shard {
 		New: func() statemachine.Machine[group.Command, *group.Record, group.Reply] {
 			c := config
 			c.Image = s.image.Load()
-			c.Consumer.Settings = settingsOfGroups(s.settings.node)
+			c.Settings = settingsOfGroups(s.settings.node)
 			return group.New(c)
 		},
 		Codec:          group.Codec{},

@@ -12,6 +12,7 @@ import (
 	"maps"
 	"slices"
 
+	"chancery.example/chancery.git/services/kafka/grouprecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -24,6 +25,44 @@ type Partitions map[uuid.UUID][]int32
 // Equal says whether two assignments are the same.
 func (p Partitions) Equal(other Partitions) bool {
 	return maps.EqualFunc(p, other, func(a, b []int32) bool { return slices.Equal(a, b) })
+}
+
+// Encode returns the value of a target assignment record.
+func (p Partitions) Encode() grouprecord.Value {
+	return &grouprecord.TargetPartitions{Topics: p.List()}
+}
+
+// Decode reads the value of a target assignment record.
+func (Partitions) Decode(value grouprecord.Value) Partitions {
+	if v, ok := value.(*grouprecord.TargetPartitions); ok {
+		return FromList(v.Topics)
+	}
+	return nil
+}
+
+// List returns the partitions as records store them.
+func (p Partitions) List() []grouprecord.TopicPartitions {
+	list := make([]grouprecord.TopicPartitions, 0, len(p))
+	for _, topic := range SortedTopics(p) {
+		list = append(list, grouprecord.TopicPartitions{TopicID: topic, Partitions: p[topic]})
+	}
+	return list
+}
+
+// FromList is the inverse of List.
+func FromList(list []grouprecord.TopicPartitions) Partitions {
+	p := make(Partitions, len(list))
+	for _, t := range list {
+		if len(t.Partitions) > 0 {
+			p[t.TopicID] = slices.Sorted(slices.Values(t.Partitions))
+		}
+	}
+	return p
+}
+
+// SortedTopics returns the keys of a map in ascending order.
+func SortedTopics[V any](m map[uuid.UUID]V) []uuid.UUID {
+	return slices.SortedFunc(maps.Keys(m), compareIDs)
 }
 
 // Member is a member of a group as assignors see it.

@@ -4,6 +4,7 @@ import (
 	"maps"
 
 	"chancery.example/chancery.git/coordinatord/internal/assignor"
+	"chancery.example/chancery.git/coordinatord/internal/membership"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -50,7 +51,7 @@ func (r Reported) Within(o Owned) bool {
 func (r *Reconciliation) Step() *Member {
 	m := r.Member
 	switch m.State {
-	case Stable:
+	case membership.Stable:
 		switch {
 		case m.Epoch != r.TargetEpoch:
 			return r.advance()
@@ -58,12 +59,12 @@ func (r *Reconciliation) Step() *Member {
 			return r.dropUnsubscribed()
 		}
 		return m
-	case Unreleased:
+	case membership.Unreleased:
 		return r.advance()
 	default:
 		// Unrevoked, or a state that is not known, of which the safe side is taken: the member has given partitions up when it
 		// does not report them any more.
-		if !r.stillHas(m.PendingRemoval) {
+		if !r.stillHas(m.PendingRevocation) {
 			return r.advance()
 		}
 		if r.SubscriptionChanged {
@@ -89,16 +90,16 @@ func (r *Reconciliation) stillHas(o Owned) bool {
 }
 
 // at is the member at an epoch, with what it has then.
-func (r *Reconciliation) at(epoch int32, s State, assigned, pending Owned) *Member {
+func (r *Reconciliation) at(epoch int32, s membership.MemberState, assigned, pending Owned) *Member {
 	m := *r.Member
-	m.PreviousEpoch, m.Epoch, m.State, m.Assigned, m.PendingRemoval = m.Epoch, epoch, s, assigned, pending
+	m.PreviousEpoch, m.Epoch, m.State, m.Assigned, m.PendingRevocation = m.Epoch, epoch, s, assigned, pending
 	return &m
 }
 
 // dropUnsubscribed takes away what the member does not subscribe to any more, without moving it on.
 func (r *Reconciliation) dropUnsubscribed() *Member {
 	m := r.Member
-	assigned, pending := maps.Clone(m.Assigned), maps.Clone(m.PendingRemoval)
+	assigned, pending := maps.Clone(m.Assigned), maps.Clone(m.PendingRevocation)
 	dropped := false
 	for topic, partitions := range m.Assigned {
 		if _, ok := r.Subscribed[topic]; ok {
@@ -115,10 +116,10 @@ func (r *Reconciliation) dropUnsubscribed() *Member {
 	case !dropped:
 		return m
 	case r.stillHas(pending):
-		return r.at(m.Epoch, Unrevoked, assigned, pending)
+		return r.at(m.Epoch, membership.Unrevoked, assigned, pending)
 	}
 	// It has given them up already.
-	return r.at(m.Epoch, m.State, assigned, m.PendingRemoval)
+	return r.at(m.Epoch, m.State, assigned, m.PendingRevocation)
 }
 
 func union(a, b map[int32]int32) map[int32]int32 {
@@ -134,11 +135,11 @@ func (r *Reconciliation) advance() *Member {
 	added, waits := r.additions(kept)
 	switch {
 	case len(pending) > 0 && r.stillHas(pending):
-		return r.at(m.Epoch, Unrevoked, kept, pending)
+		return r.at(m.Epoch, membership.Unrevoked, kept, pending)
 	case waits:
-		return r.at(r.TargetEpoch, Unreleased, added, nil)
+		return r.at(r.TargetEpoch, membership.Unreleased, added, nil)
 	}
-	return r.at(r.TargetEpoch, Stable, added, nil)
+	return r.at(r.TargetEpoch, membership.Stable, added, nil)
 }
 
 // divide parts what the member has into what it keeps and what it must give up.
@@ -180,7 +181,7 @@ func (r *Reconciliation) additions(kept Owned) (all Owned, waits bool) {
 		for p := range r.wanted(topic) {
 			switch {
 			case kept.Has(topic, p):
-			case r.Owned(topic, p) && !r.Member.PendingRemoval.Has(topic, p):
+			case r.Owned(topic, p) && !r.Member.PendingRevocation.Has(topic, p):
 				waits = true
 			default:
 				put(all, topic, p, r.TargetEpoch)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/coordinatord/internal/assignor"
+	"chancery.example/chancery.git/coordinatord/internal/membership"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
 	"chancery.example/chancery.git/services/kafka/metarecord"
@@ -28,14 +29,14 @@ func owned(epoch int32, partitions ...int32) Owned {
 func show(m *Member) string {
 	text := func(o Owned) string {
 		s := ""
-		for _, topic := range slices.SortedFunc(maps.Keys(o), compareIDs) {
+		for _, topic := range assignor.SortedTopics(o) {
 			for _, p := range slices.Sorted(maps.Keys(o[topic])) {
 				s += fmt.Sprintf(" %d-%d@%d", topic[15], p, o[topic][p])
 			}
 		}
 		return s
 	}
-	return fmt.Sprintf("%d<%d %d has%s gives%s", m.Epoch, m.PreviousEpoch, m.State, text(m.Assigned), text(m.PendingRemoval))
+	return fmt.Sprintf("%d<%d %d has%s gives%s", m.Epoch, m.PreviousEpoch, m.State, text(m.Assigned), text(m.PendingRevocation))
 }
 
 func TestSteps(t *testing.T) {
@@ -53,29 +54,29 @@ func TestSteps(t *testing.T) {
 		reported   Reported
 		want       string
 	}{
-		{"stable stays", Member{Epoch: 3, PreviousEpoch: 2, Assigned: owned(2, 0)}, 3, target(0), both, false, nil, nil, "3<2 0 has 1-0@2 gives"},
-		{"nothing changes but the epoch", Member{Epoch: 3, Assigned: owned(2, 0)}, 4, target(0), both, false, nil, nil, "4<3 0 has 1-0@2 gives"},
-		{"gets what is free", Member{Epoch: 3, Assigned: owned(2, 0)}, 4, target(0, 1), both, false, nil, nil, "4<3 0 has 1-0@2 1-1@4 gives"},
-		{"waits for what is another's", Member{Epoch: 3, Assigned: owned(2, 0)}, 4, target(0, 1), both, false, []int32{1}, nil, "4<3 2 has 1-0@2 gives"},
-		{"gets what is free and waits for the rest", Member{Epoch: 3}, 4, target(0, 1), both, false, []int32{1}, nil, "4<3 2 has 1-0@4 gives"},
-		{"waiting goes on", Member{Epoch: 4, PreviousEpoch: 3, State: Unreleased, Assigned: owned(2, 0)}, 4, target(0, 1), both, false, nil, nil, "4<4 0 has 1-0@2 1-1@4 gives"},
-		{"must give up first", Member{Epoch: 3, Assigned: owned(2, 0, 1)}, 4, target(0, 2), both, false, nil, Reported{topicT: {0, 1}}, "3<3 1 has 1-0@2 gives 1-1@2"},
-		{"does not say what it has", Member{Epoch: 3, Assigned: owned(2, 0, 1)}, 4, target(0), both, false, nil, nil, "3<3 1 has 1-0@2 gives 1-1@2"},
-		{"has given up already", Member{Epoch: 3, Assigned: owned(2, 0, 1)}, 4, target(0), both, false, nil, Reported{topicT: {0}}, "4<3 0 has 1-0@2 gives"},
-		{"has not given up yet", Member{Epoch: 3, PreviousEpoch: 2, State: Unrevoked, Assigned: owned(2, 0), PendingRemoval: owned(2, 1)}, 4, target(0), both, false, nil,
+		{"stable stays", Member{Base: membership.Base{Epoch: 3, PreviousEpoch: 2}, Assigned: owned(2, 0)}, 3, target(0), both, false, nil, nil, "3<2 0 has 1-0@2 gives"},
+		{"nothing changes but the epoch", Member{Base: membership.Base{Epoch: 3}, Assigned: owned(2, 0)}, 4, target(0), both, false, nil, nil, "4<3 0 has 1-0@2 gives"},
+		{"gets what is free", Member{Base: membership.Base{Epoch: 3}, Assigned: owned(2, 0)}, 4, target(0, 1), both, false, nil, nil, "4<3 0 has 1-0@2 1-1@4 gives"},
+		{"waits for what is another's", Member{Base: membership.Base{Epoch: 3}, Assigned: owned(2, 0)}, 4, target(0, 1), both, false, []int32{1}, nil, "4<3 2 has 1-0@2 gives"},
+		{"gets what is free and waits for the rest", Member{Base: membership.Base{Epoch: 3}}, 4, target(0, 1), both, false, []int32{1}, nil, "4<3 2 has 1-0@4 gives"},
+		{"waiting goes on", Member{Base: membership.Base{Epoch: 4, PreviousEpoch: 3, State: membership.Unreleased}, Assigned: owned(2, 0)}, 4, target(0, 1), both, false, nil, nil, "4<4 0 has 1-0@2 1-1@4 gives"},
+		{"must give up first", Member{Base: membership.Base{Epoch: 3}, Assigned: owned(2, 0, 1)}, 4, target(0, 2), both, false, nil, Reported{topicT: {0, 1}}, "3<3 1 has 1-0@2 gives 1-1@2"},
+		{"does not say what it has", Member{Base: membership.Base{Epoch: 3}, Assigned: owned(2, 0, 1)}, 4, target(0), both, false, nil, nil, "3<3 1 has 1-0@2 gives 1-1@2"},
+		{"has given up already", Member{Base: membership.Base{Epoch: 3}, Assigned: owned(2, 0, 1)}, 4, target(0), both, false, nil, Reported{topicT: {0}}, "4<3 0 has 1-0@2 gives"},
+		{"has not given up yet", Member{Base: membership.Base{Epoch: 3, PreviousEpoch: 2, State: membership.Unrevoked}, Assigned: owned(2, 0), PendingRevocation: owned(2, 1)}, 4, target(0), both, false, nil,
 			Reported{topicT: {0, 1}}, "3<2 1 has 1-0@2 gives 1-1@2"},
-		{"has given up", Member{Epoch: 3, State: Unrevoked, Assigned: owned(2, 0), PendingRemoval: owned(2, 1)}, 4, target(0, 2), both, false, nil,
+		{"has given up", Member{Base: membership.Base{Epoch: 3, State: membership.Unrevoked}, Assigned: owned(2, 0), PendingRevocation: owned(2, 1)}, 4, target(0, 2), both, false, nil,
 			Reported{topicT: {0}}, "4<3 0 has 1-0@2 1-2@4 gives"},
-		{"gets back what it has given up", Member{Epoch: 3, State: Unrevoked, PendingRemoval: owned(2, 1)}, 5, target(1), both, false, []int32{1},
+		{"gets back what it has given up", Member{Base: membership.Base{Epoch: 3, State: membership.Unrevoked}, PendingRevocation: owned(2, 1)}, 5, target(1), both, false, []int32{1},
 			Reported{}, "5<3 0 has 1-1@5 gives"},
-		{"a topic that it does not subscribe to any more", Member{Epoch: 3, Assigned: owned(2, 0)}, 3, target(0), onlyU, true, nil,
+		{"a topic that it does not subscribe to any more", Member{Base: membership.Base{Epoch: 3}, Assigned: owned(2, 0)}, 3, target(0), onlyU, true, nil,
 			Reported{topicT: {0}}, "3<3 1 has gives 1-0@2"},
-		{"and that it has given up already", Member{Epoch: 3, Assigned: owned(2, 0)}, 3, target(0), onlyU, true, nil, Reported{}, "3<3 0 has gives"},
-		{"its subscription changed, not its topics", Member{Epoch: 3, PreviousEpoch: 1, Assigned: owned(2, 0)}, 3, target(0), both, true, nil, nil, "3<1 0 has 1-0@2 gives"},
-		{"one more to give up", Member{Epoch: 3, State: Unrevoked, Assigned: owned(2, 0), PendingRemoval: owned(2, 1)}, 4, target(0), onlyU, true, nil,
+		{"and that it has given up already", Member{Base: membership.Base{Epoch: 3}, Assigned: owned(2, 0)}, 3, target(0), onlyU, true, nil, Reported{}, "3<3 0 has gives"},
+		{"its subscription changed, not its topics", Member{Base: membership.Base{Epoch: 3, PreviousEpoch: 1}, Assigned: owned(2, 0)}, 3, target(0), both, true, nil, nil, "3<1 0 has 1-0@2 gives"},
+		{"one more to give up", Member{Base: membership.Base{Epoch: 3, State: membership.Unrevoked}, Assigned: owned(2, 0), PendingRevocation: owned(2, 1)}, 4, target(0), onlyU, true, nil,
 			nil, "3<3 1 has gives 1-0@2 1-1@2"},
-		{"a target of an unsubscribed topic is not taken", Member{Epoch: 3}, 4, target(0), onlyU, false, nil, nil, "4<3 0 has gives"},
-		{"a state from the future", Member{Epoch: 3, State: 99}, 4, target(0), both, false, nil, Reported{}, "4<3 0 has 1-0@4 gives"},
+		{"a target of an unsubscribed topic is not taken", Member{Base: membership.Base{Epoch: 3}}, 4, target(0), onlyU, false, nil, nil, "4<3 0 has gives"},
+		{"a state from the future", Member{Base: membership.Base{Epoch: 3, State: 99}}, 4, target(0), both, false, nil, Reported{}, "4<3 0 has 1-0@4 gives"},
 	} {
 		step := Reconciliation{
 			Member: &tt.member, TargetEpoch: tt.epoch, Target: tt.target, Subscribed: tt.subscribed, SubscriptionChanged: tt.changed,
@@ -90,8 +91,8 @@ func TestSteps(t *testing.T) {
 
 func TestOlderRecordsHaveNoEpochs(t *testing.T) {
 	g := NewGroup("g")
-	g.Apply(&grouprecord.Consumer{Type: grouprecord.TypeConsumerCurrent, Group: "g", Name: "a", Current: &grouprecord.ConsumerCurrent{
-		Epoch: LeftForAWhile, Assigned: []grouprecord.TopicPartitions{{TopicID: topicT, Partitions: []int32{1}}},
+	g.Apply(&grouprecord.Entry{Type: grouprecord.TypeConsumerCurrent, Group: "g", Name: "a", Value: &grouprecord.ConsumerCurrent{
+		Epoch: membership.StaticLeaveEpoch, Assigned: []grouprecord.TopicPartitions{{TopicID: topicT, Partitions: []int32{1}}},
 	}})
 	if got := show(g.Members["a"]); got != "-2<0 0 has 1-1@0 gives" {
 		t.Fatal(got)
@@ -117,13 +118,13 @@ func TestCounts(t *testing.T) {
 	} {
 		c := NewGroup("g").Counts
 		for _, m := range tt.members {
-			c = c.With(nil, m)
+			c.add(m, 1)
 		}
 		if c.Homogeneous() != tt.homogeneous || c.PreferredAssignor(c, "uniform") != tt.assignor {
 			t.Errorf("%s: %+v", tt.name, c)
 		}
 		for _, m := range tt.members {
-			c = c.With(m, nil)
+			c.add(m, -1)
 		}
 		if c.Members != 0 || len(c.Topics)+len(c.Regexes)+len(c.Assignors) != 0 {
 			t.Errorf("%s, afterwards: %+v", tt.name, c)
@@ -133,13 +134,12 @@ func TestCounts(t *testing.T) {
 
 // TestPreferredAssignorOfEquallyLiked: one that is named for the first time wins, as long as the request is being decided that names it.
 func TestPreferredAssignorOfEquallyLiked(t *testing.T) {
-	name := func(s string) *string { return &s }
 	for _, tt := range []struct{ has, names, now, later string }{
 		{"uniform", "range", "range", "uniform"},
 		{"range", "uniform", "uniform", "uniform"},
 	} {
-		before := NewGroup("g").Counts.With(nil, &Member{ID: "a", Assignor: name(tt.has)})
-		after := before.With(nil, &Member{ID: "b", Assignor: name(tt.names)})
+		before := Counts{Assignors: map[string]int{tt.has: 1}}
+		after := Counts{Assignors: map[string]int{tt.has: 1, tt.names: 1}}
 		if now, later := after.PreferredAssignor(before, "uniform"), after.PreferredAssignor(after, "uniform"); now != tt.now || later != tt.later {
 			t.Errorf("%s against %s: %s, later %s", tt.names, tt.has, now, later)
 		}
@@ -184,16 +184,16 @@ func TestResolve(t *testing.T) {
 
 func TestHashesSeeWhatMatters(t *testing.T) {
 	plain, racked := image(t, false), image(t, true)
-	h := NewHashes()
+	h := membership.NewHashes()
 	names := []string{"orders", "orders-dead"}
 	base := h.Of(plain, names)
-	if base == 0 || base != h.Of(plain, names) || base != NewHashes().Of(plain, names) {
+	if base == 0 || base != h.Of(plain, names) || base != membership.NewHashes().Of(plain, names) {
 		t.Fatal("a hash depends on more than the topics")
 	}
 	if h.Of(plain, nil) != 0 || h.Of(plain, []string{"nothing"}) != 0 {
 		t.Fatal("topics that do not exist have a hash")
 	}
-	if NewHashes().Of(racked, names) == base || h.Of(plain, names[:1]) == base {
+	if membership.NewHashes().Of(racked, names) == base || h.Of(plain, names[:1]) == base {
 		t.Fatal("other racks or topics do not change the hash")
 	}
 }

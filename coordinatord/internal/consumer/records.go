@@ -4,87 +4,52 @@ import (
 	"maps"
 	"slices"
 
-	"chancery.example/chancery.git/coordinatord/internal/assignor"
+	"chancery.example/chancery.git/coordinatord/internal/membership"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
 )
 
-// EpochRecord says that the group has reached an epoch.
-func (g *Group) EpochRecord(epoch int32, metadataHash int64) *grouprecord.Consumer {
-	return &grouprecord.Consumer{
-		Type: grouprecord.TypeConsumerGroup, Group: g.ID, Epoch: &grouprecord.ConsumerEpoch{Epoch: epoch, MetadataHash: metadataHash},
-	}
+// EpochRecord stores the group epoch.
+func (g *Group) EpochRecord(epoch int32, metadataHash int64) *grouprecord.Entry {
+	return g.Record(g.Layout.Group, "", &grouprecord.ConsumerEpoch{Epoch: epoch, MetadataHash: metadataHash})
 }
 
-// TargetRecord says for which epoch the target assignment is.
-func (g *Group) TargetRecord(epoch int32, timestampMs int64) *grouprecord.Consumer {
-	return &grouprecord.Consumer{
-		Type: grouprecord.TypeConsumerTarget, Group: g.ID, Target: &grouprecord.ConsumerTarget{Epoch: epoch, TimestampMs: timestampMs},
-	}
+// RegexRecord stores the topics that match a regular expression.
+func (g *Group) RegexRecord(expression string, r *Regex) *grouprecord.Entry {
+	return g.Record(grouprecord.TypeConsumerRegex, expression, r)
 }
 
-// PlannedRecord says what a member is to have.
-func (g *Group) PlannedRecord(member string, p assignor.Partitions) *grouprecord.Consumer {
-	planned := &grouprecord.ConsumerPlanned{Topics: make([]grouprecord.TopicPartitions, 0, len(p))}
-	for _, topic := range slices.SortedFunc(maps.Keys(p), compareIDs) {
-		planned.Topics = append(planned.Topics, grouprecord.TopicPartitions{TopicID: topic, Partitions: p[topic]})
-	}
-	return &grouprecord.Consumer{Type: grouprecord.TypeConsumerTargetMember, Group: g.ID, Name: member, Planned: planned}
-}
-
-// DescriptionRecord is what a member says about itself.
-func (g *Group) DescriptionRecord(m *Member) *grouprecord.Consumer {
-	return &grouprecord.Consumer{Type: grouprecord.TypeConsumerMember, Group: g.ID, Name: m.ID, Member: m.description()}
-}
-
-// ProgressRecord is how far a member has come.
-func (g *Group) ProgressRecord(m *Member) *grouprecord.Consumer {
-	return &grouprecord.Consumer{Type: grouprecord.TypeConsumerCurrent, Group: g.ID, Name: m.ID, Current: m.progress()}
-}
-
-// RegexRecord says what a regular expression stands for.
-func (g *Group) RegexRecord(expression string, r *Regex) *grouprecord.Consumer {
-	return &grouprecord.Consumer{Type: grouprecord.TypeConsumerRegex, Group: g.ID, Name: expression, Regex: &grouprecord.ConsumerRegex{
-		Topics: r.Topics, Version: r.Version, TimestampMs: r.TimestampMs,
-	}}
-}
-
-// Deletion deletes what records of a type say about a name.
-func (g *Group) Deletion(recordType int16, name string) *grouprecord.Consumer {
-	return &grouprecord.Consumer{Type: recordType, Group: g.ID, Name: name}
-}
-
-// MemberDeletions delete a member.
-func (g *Group) MemberDeletions(id string) []*grouprecord.Consumer {
-	return []*grouprecord.Consumer{
-		g.Deletion(grouprecord.TypeConsumerCurrent, id),
-		g.Deletion(grouprecord.TypeConsumerTargetMember, id),
-		g.Deletion(grouprecord.TypeConsumerMember, id),
-	}
-}
-
-// Deletions delete the group with everything that it has. The member named old, if any, has been replaced by the one named new
-// in records before.
-func (g *Group) Deletions(old, replacement string) []*grouprecord.Consumer {
-	ids := make([]string, 0, len(g.Members))
-	for _, m := range g.SortedMembers() {
-		if m.ID == old {
-			ids = append(ids, replacement)
-			continue
-		}
-		ids = append(ids, m.ID)
-	}
-	var list []*grouprecord.Consumer
-	each := func(recordType int16) {
-		for _, id := range ids {
-			list = append(list, g.Deletion(recordType, id))
-		}
-	}
-	each(grouprecord.TypeConsumerCurrent)
-	each(grouprecord.TypeConsumerTargetMember)
-	list = append(list, g.Deletion(grouprecord.TypeConsumerTarget, ""))
-	each(grouprecord.TypeConsumerMember)
+// Tombstones delete the group.
+func (g *Group) Tombstones() []*grouprecord.Entry {
+	var extra []*grouprecord.Entry
 	for _, expression := range slices.Sorted(maps.Keys(g.Resolved)) {
-		list = append(list, g.Deletion(grouprecord.TypeConsumerRegex, expression))
+		extra = append(extra, g.Record(grouprecord.TypeConsumerRegex, expression, nil))
 	}
-	return append(list, g.Deletion(grouprecord.TypeConsumerPartitions, ""), g.Deletion(grouprecord.TypeConsumerGroup, ""))
+	return g.TombstonesWith(append(extra, g.Record(grouprecord.TypeConsumerPartitions, "", nil))...)
+}
+
+// Apply changes the group by a record and returns the function that undoes the change.
+func (g *Group) Apply(e *grouprecord.Entry) (undo func()) {
+	if v, ok := e.Value.(*grouprecord.ConsumerEpoch); ok {
+		return g.SetEpoch(v.Epoch, v.MetadataHash)
+	}
+	switch e.Type {
+	case grouprecord.TypeConsumerPartitions:
+		return membership.Set(&g.OutdatedPartitions, e.Value != nil)
+	case grouprecord.TypeConsumerRegex:
+		v, ok := e.Value.(*Regex)
+		if ok {
+			v = &Regex{Topics: membership.SortedSet(v.Topics), Version: v.Version, TimestampMs: v.TimestampMs}
+		}
+		return membership.Put(g.Resolved, e.Name, v, ok)
+	}
+	return g.ApplyCommon(e, g.index)
+}
+
+func (g *Group) index(m *Member, by int) {
+	g.Counts.add(m, by)
+	if by > 0 {
+		g.own(m)
+	} else {
+		g.disown(m)
+	}
 }

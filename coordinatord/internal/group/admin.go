@@ -3,6 +3,7 @@ package group
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -20,7 +21,7 @@ func (m *Machine) listGroups(c *ListGroups) []ListedGroup {
 		if len(c.Types) > 0 && !slices.ContainsFunc(c.Types, func(t string) bool { return strings.EqualFold(t, g.typeName()) }) {
 			continue
 		}
-		state := g.stateName()
+		state := g.State()
 		if len(c.States) > 0 && !slices.ContainsFunc(c.States, func(s string) bool { return strings.EqualFold(strings.TrimSpace(s), state) }) {
 			continue
 		}
@@ -64,7 +65,7 @@ func describe(g *Group) DescribedGroup {
 	return d
 }
 
-func (m *Machine) deleteGroups(c *DeleteGroups, out *Effects) []errcode.Code {
+func (m *Machine) deleteGroups(now time.Time, c *DeleteGroups, out *Effects) []errcode.Code {
 	codes := make([]errcode.Code, len(c.IDs))
 	// The group's own tombstone comes last, so that a group of which a part is left can still be deleted.
 	out.Split()
@@ -73,8 +74,10 @@ func (m *Machine) deleteGroups(c *DeleteGroups, out *Effects) []errcode.Code {
 		switch {
 		case g == nil:
 			codes[i] = errcode.GroupIdNotFound
-		case !isEmpty(g):
+		case !g.isEmpty():
 			codes[i] = errcode.NonEmptyGroup
+		case hasShareState(g):
+			codes[i] = ShareStateRemains
 		default:
 			for k := range m.offsets.AllNewest(id) {
 				out.Append(offsetTombstone(g, k))
@@ -84,37 +87,26 @@ func (m *Machine) deleteGroups(c *DeleteGroups, out *Effects) []errcode.Code {
 					out.Append(offsetTombstone(g, k))
 				}
 			}
-			m.deleteGroup(g, out)
+			m.deleteGroup(now, g, out)
 		}
 	}
 	return codes
 }
 
 // deleteGroup deletes a group without members, but for its offsets.
-func (m *Machine) deleteGroup(g anyGroup, out *Effects) {
+func (m *Machine) deleteGroup(now time.Time, g anyGroup, out *Effects) {
 	switch g := g.(type) {
 	case *Group:
 		out.Append(groupTombstone(g))
-	case *consumerGroup:
-		m.deleteConsumerGroup(g, out)
+	case modernGroup:
+		m.write(now, g, out, g.Tombstones()...)
 	}
-}
-
-// deleteConsumerGroup deletes a consumer group without members; nil is none.
-func (m *Machine) deleteConsumerGroup(g *consumerGroup, out *Effects) {
-	if g == nil {
-		return
-	}
-	r := &round{m: m, g: g, state: g.Group}
-	for _, c := range g.Deletions("", "") {
-		r.write(c)
-	}
-	r.finish(out)
 }
 
 // topicsGone deletes the offsets of topics that are gone, also those of open transactions: else their end would bring them back.
-func (m *Machine) topicsGone(c *TopicsGone, out *Effects) {
+func (m *Machine) topicsGone(now time.Time, c *TopicsGone, out *Effects) {
 	out.Split()
+	m.dropShareTopics(now, c, out)
 	gone := func(topic string, v *offsets.Value) bool { return c.Gone(topic, v.TopicID) }
 	for id, k := range m.offsets.Having(gone) {
 		if g := m.find(id); g != nil {

@@ -12,7 +12,7 @@ import (
 // Command is what the machine can be asked: one of the types below. What a command is answered with stands beside it.
 type Command interface{ command() }
 
-// Reply is the answer to a command.
+// Reply is the answer to a command. Commands for modern groups are refused with a Reply that is an error.
 type Reply any
 
 // Join is a JoinGroup request, answered with *kmsg.JoinGroupResponse when the group has gathered.

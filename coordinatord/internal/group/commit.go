@@ -76,10 +76,10 @@ func (m *Machine) validateCommitTo(now time.Time, g anyGroup, c *CommitOffsets) 
 	switch g := g.(type) {
 	case *Group:
 		return m.validateCommit(now, g, c)
-	case *consumerGroup:
-		return m.validateConsumerCommit(g, c)
+	case committingGroup:
+		return m.validateModernCommit(g, c)
 	}
-	return errcode.UnknownServerError
+	return errcode.GroupIdNotFound // a share group has no committed offsets
 }
 
 // validateCommit checks who commits. A member's commit shows that it is alive.
@@ -127,8 +127,8 @@ func (m *Machine) metadataTooLarge(s string) bool {
 }
 
 func (m *Machine) fetchOffsets(t Ticket, c *FetchOffsets, out *Effects) {
-	if g, ok := m.find(c.Group).(*consumerGroup); ok {
-		if code := g.validateFetch(c); code != errcode.None {
+	if g, ok := m.find(c.Group).(committingGroup); ok {
+		if code := validateFetch(g, c); code != errcode.None {
 			out.Answer(t, FetchReply{Code: code})
 			return
 		}
@@ -171,16 +171,16 @@ func (m *Machine) fetched(c *FetchOffsets, p PartitionToFetch, v *offsets.Value)
 
 func (m *Machine) deleteOffsets(c *DeleteOffsets, out *Effects) CommitReply {
 	g := m.find(c.Group)
-	if g == nil {
+	if g == nil || isShareGroup(g) {
 		return CommitReply{Code: errcode.GroupIdNotFound}
 	}
-	if !isEmpty(g) && g.protocolTypeName() != consumerProtocolType {
+	if classic, ok := g.(*Group); ok && !g.isEmpty() && classic.protocolType != consumerProtocolType {
 		return CommitReply{Code: errcode.NonEmptyGroup}
 	}
 	codes := make([]errcode.Code, len(c.Partitions))
 	for i, k := range c.Partitions {
 		switch {
-		case g.subscribedTo(k.Topic):
+		case g.SubscribedTo(k.Topic):
 			codes[i] = errcode.GroupSubscribedToTopic
 		case m.offsets.Newest(c.Group, k) != nil || m.offsets.IsOpen(c.Group, k):
 			out.Append(offsetTombstone(g, k))

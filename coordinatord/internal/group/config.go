@@ -1,7 +1,6 @@
 package group
 
 import (
-	"log/slog"
 	"time"
 
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -37,7 +36,13 @@ type Config struct {
 	Background func(work func() Command)
 	// Consumer is the settings of consumer groups.
 	Consumer ConsumerConfig
-	Logger   *slog.Logger
+	// ShareMaxSize and StreamsMaxSize limit the members of a share and a streams group.
+	ShareMaxSize, StreamsMaxSize int
+	// ShareOperationTimeout is how long an unfinished ShareOperation blocks the next one of its group.
+	ShareOperationTimeout time.Duration
+	// Settings returns the settings of a modern group, including its group configs.
+	Settings func(image metadata.Reader, groupType, id string) Settings
+	Logger   statemachine.Logger
 }
 
 // ConsumerConfig is the settings of consumer groups.
@@ -50,16 +55,19 @@ type ConsumerConfig struct {
 	Upgrade, Downgrade bool
 	// RegexRefreshInterval is after which time the topics of regular expressions are looked up again in any case.
 	RegexRefreshInterval time.Duration
-	// Settings are those of a group by some metadata, with its own configs counted in.
-	Settings func(image metadata.Reader, id string) ConsumerSettings
 }
 
-// ConsumerSettings are the settings of one consumer group.
-type ConsumerSettings struct {
-	// SessionTimeout is after which silence a member is taken for dead, HeartbeatInterval how often it is to speak.
+// Settings are the settings of one modern group.
+type Settings struct {
 	SessionTimeout, HeartbeatInterval time.Duration
-	// AssignmentInterval is the shortest time between two target assignments.
+	// AssignmentInterval is the minimum time between two target assignments.
 	AssignmentInterval time.Duration
+
+	// The remaining settings apply to streams groups only.
+	InitialRebalanceDelay, TaskOffsetInterval time.Duration
+	AcceptableRecoveryLag                     int64
+	StandbyReplicas                           int
+	RackAwareTags                             []string
 }
 
 // Effects is what the machine wants done.

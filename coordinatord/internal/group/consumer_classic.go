@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"time"
 
@@ -12,6 +11,7 @@ import (
 
 	"chancery.example/chancery.git/coordinatord/internal/assignor"
 	"chancery.example/chancery.git/coordinatord/internal/consumer"
+	"chancery.example/chancery.git/coordinatord/internal/membership"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -29,8 +29,8 @@ func (m *Machine) joinConsumer(now time.Time, t Ticket, g *consumerGroup, c *Joi
 	out.Answer(t, resp)
 }
 
-func (m *Machine) classicStep(now time.Time, g *consumerGroup, c *Join, out *Effects) (*kmsg.JoinGroupResponse, error) {
-	req := c.Request
+func (m *Machine) classicStep(now time.Time, g *consumerGroup, join *Join, out *Effects) (*kmsg.JoinGroupResponse, error) {
+	req := join.Request
 	if policy := m.config.Consumer; !policy.Upgrade && !policy.Downgrade {
 		return nil, errcode.InconsistentGroupProtocol.Errorf("group %s takes no members of the classic protocol", g.ID)
 	}
@@ -38,8 +38,8 @@ func (m *Machine) classicStep(now time.Time, g *consumerGroup, c *Join, out *Eff
 	if isNew {
 		id = m.config.NewID()
 	}
-	r := &round{m: m, now: now, g: g, state: g.Group}
-	if err := r.checkRoom(id, req.InstanceID); err != nil {
+	claim := membership.Claim{ID: id, InstanceID: req.InstanceID, Joining: req.InstanceID == nil || isNew, Classic: true}
+	if err := g.CheckCapacity(claim, m.config.Consumer.MaxSize); err != nil {
 		return nil, err
 	}
 	protocols := protocolsOf(req)
@@ -49,7 +49,7 @@ func (m *Machine) classicStep(now time.Time, g *consumerGroup, c *Join, out *Eff
 	if isNew && req.InstanceID == nil && req.Version >= joinMemberIDRequired {
 		return joinError(id, errcode.MemberIdRequired), nil
 	}
-	before, known, err := r.member(newcomer{id: id, instance: req.InstanceID, joins: req.InstanceID == nil || isNew, classic: true})
+	before, replacement, err := g.Admit(claim, m.config.Consumer.MaxSize)
 	if err != nil {
 		return nil, err
 	}
@@ -57,56 +57,46 @@ func (m *Machine) classicStep(now time.Time, g *consumerGroup, c *Join, out *Eff
 	if err != nil {
 		return nil, errcode.InconsistentGroupProtocol.Wrap(err)
 	}
-	u := &update{before: before, after: classicMember(before, c, sub, protocols)}
-	if !known {
-		u.before = nil
-	}
-	if err := m.stepClassic(r, before, u, sub, out); err != nil {
+	downgrade := req.InstanceID != nil && m.canReplaceLast(g, g.StaticMember(*req.InstanceID))
+	c := m.begin(now, g)
+	defer c.discard()
+	c.write(replacement...)
+	mem, err := g.rejoin(c, before, classicMember(before, join, sub, protocols), m.reportedByName(sub.OwnedPartitions), downgrade, out)
+	if err != nil {
 		return nil, err
 	}
 	resp := kmsg.NewPtrJoinGroupResponse()
 	protocolType := consumerProtocolType
-	resp.MemberID, resp.Generation, resp.ProtocolType, resp.Protocol = id, u.after.Epoch, &protocolType, &protocols[0].name
+	resp.MemberID, resp.Generation, resp.ProtocolType, resp.Protocol = id, mem.Epoch, &protocolType, &protocols[0].name
 	return resp, nil
 }
 
-// stepClassic takes a member that has joined a step further, or turns the group into a classic one if the member comes in
-// the place of the last one that does not speak the classic protocol.
-func (m *Machine) stepClassic(r *round, before *consumer.Member, u *update, sub *kmsg.ConsumerMemberMetadata, out *Effects) error {
-	var owner *consumer.Member
-	if u.after.InstanceID != nil {
-		owner = r.g.StaticMember(*u.after.InstanceID)
-	}
-	r.describe(u)
-	regex, err := r.updateRegex(before.Regex, u.after.Regex, u.counts)
+// rejoin runs the steps of a heartbeat for a JoinGroup and finishes the change. With downgrade, the member replaces the last
+// one that used the consumer protocol, and the group becomes a classic group.
+func (g *consumerGroup) rejoin(c *change, before, mem *consumer.Member, reported consumer.Reported, downgrade bool, out *Effects) (*consumer.Member, error) {
+	resubscribed, assignorName, err := g.subscribe(c, before, mem)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	u.subscribed = !slices.Equal(before.Topics, u.after.Topics) || regex != regexSame
-	r.raiseEpoch(u, u.subscribed)
-	reported := m.reportedByName(sub.OwnedPartitions)
-	if m.canReplaceLast(r.g, owner) {
-		reason := ""
-		if r.state.TargetEpoch < u.epoch {
-			reason = "the consumer group had not made a new assignment yet"
-		} else {
-			r.reconcile(u, r.state.TargetEpoch, r.targetOf(u.after), reported)
+	if downgrade {
+		reason := "the consumer group's target assignment was outdated"
+		if g.TargetEpoch >= g.Epoch {
+			mem, reason = g.reconcile(c, mem, resubscribed, reported), ""
 		}
-		m.downgrade(r, []*consumer.Member{owner}, u.after, reason, out)
-		return nil
+		g.downgrade(c, nil, mem.ID, reason, out)
+		return mem, nil
 	}
-	epoch, target, err := r.plan(u)
-	if err != nil {
-		return err
+	if err := g.assign(c, assignorName); err != nil {
+		return nil, err
 	}
-	r.reconcile(u, epoch, target, reported)
-	r.finish(out)
-	a := m.alarmsOf(r.g, u.after.ID)
-	m.alarms.cancel(&a.join)
-	m.alarms.cancel(&a.revoke)
-	m.alarms.set(&a.session, r.now.Add(millis(u.after.Classic.SessionTimeoutMs)))
-	m.alarms.set(&a.sync, r.now.Add(millis(u.after.RebalanceTimeoutMs)))
-	return nil
+	mem = g.reconcile(c, mem, resubscribed, reported)
+	c.finish(out)
+	a := c.m.alarmsOf(g, mem.ID)
+	c.m.alarms.cancel(&a.join)
+	c.m.alarms.cancel(&a.revoke)
+	c.m.alarms.set(&a.session, c.now.Add(millis(mem.Classic.SessionTimeoutMs)))
+	c.m.alarms.set(&a.sync, c.now.Add(millis(mem.RebalanceTimeoutMs)))
+	return mem, nil
 }
 
 // takesProtocols says whether a member with these assignors can take part together with the others of the classic protocol.
@@ -129,7 +119,7 @@ func classicMember(before *consumer.Member, c *Join, sub *kmsg.ConsumerMemberMet
 	if ms := rebalanceTimeoutMs(req); ms != -1 {
 		mem.RebalanceTimeoutMs = ms
 	}
-	mem.Topics, mem.Regex, mem.ClientID, mem.ClientHost = consumer.SortTopics(sub.Topics), "", c.ClientID, c.ClientHost
+	mem.Topics, mem.Regex, mem.ClientID, mem.ClientHost = membership.SortedSet(sub.Topics), "", c.ClientID, c.ClientHost
 	mem.Classic = &grouprecord.ClassicMember{SessionTimeoutMs: req.SessionTimeoutMillis}
 	for _, p := range protocols {
 		mem.Classic.Protocols = append(mem.Classic.Protocols, grouprecord.ClassicProtocol{Name: p.name, Metadata: p.metadata})
@@ -150,15 +140,11 @@ func (m *Machine) reportedByName(owned []kmsg.ConsumerMemberMetadataOwnedPartiti
 
 // classicMemberOf finds who asks in the classic protocol at a generation.
 func (g *consumerGroup) classicMemberOf(id string, instance *string, generation int32) (*consumer.Member, errcode.Code) {
-	mem := g.Members[id]
-	if instance != nil {
-		mem = g.StaticMember(*instance)
-		if err := checkInstance(mem, id, *instance); err != nil {
-			return nil, errcode.Of(err)
-		}
-	}
+	mem, err := g.Find(id, instance)
 	switch {
-	case mem == nil || mem.Classic == nil:
+	case err != nil:
+		return nil, errcode.Of(err)
+	case mem.Classic == nil:
 		return nil, errcode.UnknownMemberId
 	case mem.Epoch != generation:
 		return nil, errcode.IllegalGeneration
@@ -176,7 +162,7 @@ func (m *Machine) syncConsumer(now time.Time, g *consumerGroup, req *kmsg.SyncGr
 	if req.ProtocolType != nil && *req.ProtocolType != consumerProtocolType || req.Protocol != nil && *req.Protocol != name {
 		return syncError(errcode.InconsistentGroupProtocol)
 	}
-	if g.TargetEpoch > mem.Epoch && mem.State != consumer.Unrevoked {
+	if g.TargetEpoch > mem.Epoch && mem.State != membership.Unrevoked {
 		m.awaitJoin(now, g, mem)
 		return syncError(errcode.RebalanceInProgress)
 	}
@@ -204,7 +190,7 @@ func (m *Machine) heartbeatConsumer(now time.Time, g *consumerGroup, c *Heartbea
 		return code
 	}
 	m.alarms.set(&m.alarmsOf(g, mem.ID).session, now.Add(millis(mem.Classic.SessionTimeoutMs)))
-	if mem.Epoch < g.TargetEpoch || mem.State == consumer.Unrevoked || mem.State == consumer.Unreleased && !g.WaitsForOthers(mem) {
+	if mem.Epoch < g.TargetEpoch || mem.State == membership.Unrevoked || mem.State == membership.Unreleased && !g.WaitsForOthers(mem) {
 		m.awaitJoin(now, g, mem)
 		return errcode.RebalanceInProgress
 	}
@@ -214,24 +200,19 @@ func (m *Machine) heartbeatConsumer(now time.Time, g *consumerGroup, c *Heartbea
 // leaveConsumer removes members of a consumer group by LeaveGroup.
 func (m *Machine) leaveConsumer(now time.Time, g *consumerGroup, c *Leave, out *Effects) LeaveReply {
 	reply := LeaveReply{Found: true, Codes: make([]errcode.Code, len(c.Members))}
-	var leaving []*consumer.Member
+	var leaving, reasons []string
 	for i, who := range c.Members {
-		mem := g.Members[who.ID]
-		if who.InstanceID != nil {
-			mem = g.StaticMember(*who.InstanceID)
-			if who.ID != "" {
-				reply.Codes[i] = errcode.Of(checkInstance(mem, who.ID, *who.InstanceID))
-			}
+		if who.ID == "" && who.InstanceID != nil {
+			who.ID = g.Static[*who.InstanceID]
 		}
-		if mem == nil {
-			reply.Codes[i] = errcode.UnknownMemberId
-		}
-		if reply.Codes[i] == errcode.None && !slices.Contains(leaving, mem) {
-			leaving = append(leaving, mem)
-			m.config.Logger.Info("member leaves", slog.String("group", g.ID), slog.String("member", mem.ID), slog.String("reason", who.Reason))
+		_, err := g.Find(who.ID, who.InstanceID)
+		if reply.Codes[i] = errcode.Of(err); err == nil {
+			leaving, reasons = append(leaving, who.ID), append(reasons, who.Reason)
 		}
 	}
-	m.fence(now, g, leaving, out)
+	if len(leaving) > 0 {
+		m.removeMembers(now, g, membership.SortedSet(leaving), cmp.Or(cmp.Or(reasons...), "left the group"), out)
+	}
 	return reply
 }
 

@@ -8,7 +8,7 @@ import (
 
 	"chancery.example/chancery.git/coordinatord/internal/assignor"
 	"chancery.example/chancery.git/coordinatord/internal/consumer"
-	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/grouprecord"
 )
 
 // The types of members, as ConsumerGroupDescribe shows them.
@@ -21,11 +21,11 @@ const (
 func (m *Machine) describeConsumerGroups(c *DescribeConsumerGroups) []kmsg.ConsumerGroupDescribeResponseGroup {
 	list := make([]kmsg.ConsumerGroupDescribeResponseGroup, len(c.IDs))
 	for i, id := range c.IDs {
-		g, err := m.consumerGroupByID(id)
+		g, err := describable[*consumerGroup](m, grouprecord.ConsumerGroup, id)
 		if err != nil {
-			text := errcode.Text(err)
 			list[i] = kmsg.NewConsumerGroupDescribeResponseGroup()
-			list[i].Group, list[i].ErrorCode, list[i].ErrorMessage = id, int16(errcode.Of(err)), &text
+			list[i].Group = id
+			list[i].ErrorCode, list[i].ErrorMessage = errorFields(err)
 			continue
 		}
 		list[i] = m.describeConsumerGroup(g)
@@ -55,7 +55,7 @@ func (m *Machine) describeConsumerGroup(g *consumerGroup) kmsg.ConsumerGroupDesc
 // heldBy is what a member has, including what it must still give up.
 func heldBy(mem *consumer.Member) assignor.Partitions {
 	held := mem.Assigned.Partitions()
-	for topic, partitions := range mem.PendingRemoval {
+	for topic, partitions := range mem.PendingRevocation {
 		held[topic] = slices.AppendSeq(held[topic], maps.Keys(partitions))
 		slices.Sort(held[topic])
 	}
@@ -65,7 +65,7 @@ func heldBy(mem *consumer.Member) assignor.Partitions {
 // named are partitions with the names of their topics; topics that do not exist any more are left out.
 func (m *Machine) named(p assignor.Partitions) []kmsg.AssignmentTopicPartition {
 	list := []kmsg.AssignmentTopicPartition{}
-	for _, topic := range sortedTopics(p) {
+	for _, topic := range assignor.SortedTopics(p) {
 		if t := m.image.Topic(topic); t != nil {
 			x := kmsg.NewAssignmentTopicPartition()
 			x.TopicID, x.Topic, x.Partitions = topic, t.Name, p[topic]

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/coordinatord/internal/assignor"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
@@ -102,7 +103,7 @@ func (c *modern) request() *kmsg.ConsumerGroupHeartbeatRequest {
 		req.RebalanceTimeoutMillis, req.SubscribedTopicNames, req.SubscribedTopicRegex, req.ServerAssignor = 60000, c.topics, c.regex, c.assignor
 		return req
 	}
-	for _, topic := range sortedTopics(c.owned) {
+	for _, topic := range assignor.SortedTopics(c.owned) {
 		t := kmsg.NewConsumerGroupHeartbeatRequestTopic()
 		t.TopicID, t.Partitions = topic, c.owned[topic]
 		req.Topics = append(req.Topics, t)
@@ -125,8 +126,8 @@ func (c *modern) hear() errcode.Code {
 	if a.Code != errcode.None {
 		return a.Code
 	}
-	resp := a.Reply.(*kmsg.ConsumerGroupHeartbeatResponse)
-	code := errcode.Code(resp.ErrorCode)
+	resp, _ := a.Reply.(*kmsg.ConsumerGroupHeartbeatResponse)
+	code := refusal(a.Reply)
 	switch code {
 	case errcode.None:
 		c.epoch = resp.MemberEpoch
@@ -162,17 +163,17 @@ func (c *modern) leave(epoch int32) errcode.Code {
 	c.w.T.Helper()
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	req.Version, req.Group, req.MemberID, req.MemberEpoch, req.InstanceID = 1, c.group, c.id, epoch, c.instance
-	resp := reply[*kmsg.ConsumerGroupHeartbeatResponse](c.w, c.w.Do(&ConsumerHeartbeat{Request: req}))
+	resp := reply[Reply](c.w, c.w.Do(&ConsumerHeartbeat{Request: req}))
 	c.epoch = 0
 	clear(c.owned)
-	return errcode.Code(resp.ErrorCode)
+	return refusal(resp)
 }
 
 // has checks what the member has.
 func (c *modern) has(epoch int32, want string) *modern {
 	c.w.T.Helper()
 	got := ""
-	for _, topic := range sortedTopics(c.owned) {
+	for _, topic := range assignor.SortedTopics(c.owned) {
 		got += fmt.Sprint(c.w.image.Topic(topic).Name, c.owned[topic])
 	}
 	if c.epoch != epoch || got != want {
@@ -246,4 +247,10 @@ func (c *CommitOffsets) keys() []kafka.TopicPartition {
 		keys = append(keys, o.Key)
 	}
 	return keys
+}
+
+// refusal returns the code of a reply that is an error, else None.
+func refusal(r Reply) errcode.Code {
+	err, _ := r.(error)
+	return errcode.Of(err)
 }

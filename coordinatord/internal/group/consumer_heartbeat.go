@@ -1,108 +1,142 @@
 package group
 
 import (
-	"cmp"
-	"log/slog"
 	"maps"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/coordinatord/internal/assignor"
 	"chancery.example/chancery.git/coordinatord/internal/consumer"
+	"chancery.example/chancery.git/coordinatord/internal/membership"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
-	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// consumerHeartbeat answers a ConsumerGroupHeartbeat: a member joins, goes on, or leaves.
-func (m *Machine) consumerHeartbeat(now time.Time, c *ConsumerHeartbeat, out *Effects) *kmsg.ConsumerGroupHeartbeatResponse {
-	var resp *kmsg.ConsumerGroupHeartbeatResponse
-	var err error
-	if c.Request.MemberEpoch < consumer.Joining {
-		resp, err = m.consumerLeave(now, c.Request, out)
-	} else {
-		resp, err = m.memberHeartbeat(now, c, out)
-	}
-	if err != nil {
-		text := errcode.Text(err)
-		resp = kmsg.NewPtrConsumerGroupHeartbeatResponse()
-		resp.ErrorCode, resp.ErrorMessage = int16(errcode.Of(err)), &text
-	}
-	return resp
+// consumerGroup is a consumer group (KIP-848).
+type consumerGroup struct {
+	*consumer.Group
+	softState
+	// resolving is set while regular expressions are being matched in the background.
+	resolving bool
 }
 
-func (m *Machine) memberHeartbeat(now time.Time, c *ConsumerHeartbeat, out *Effects) (*kmsg.ConsumerGroupHeartbeatResponse, error) {
-	req := c.Request
-	joins := req.MemberEpoch == consumer.Joining
-	r, err := m.openRound(now, req.Group, joins, out)
+// consumerHeartbeat answers a ConsumerGroupHeartbeat.
+func (m *Machine) consumerHeartbeat(now time.Time, hb *ConsumerHeartbeat, out *Effects) (*kmsg.ConsumerGroupHeartbeatResponse, error) {
+	req := hb.Request
+	if req.MemberEpoch < membership.JoinEpoch {
+		return m.consumerLeave(now, req, out)
+	}
+	claim := membership.Claim{ID: req.MemberID, InstanceID: req.InstanceID, Joining: req.MemberEpoch == membership.JoinEpoch}
+	if claim.ID == "" {
+		claim.ID = m.config.NewID()
+	}
+
+	// 1. Find, create or convert the group.
+	c, g, err := open[*consumerGroup](m, now, grouprecord.ConsumerGroup, req.Group, claim.Joining, out)
 	if err != nil {
 		return nil, err
 	}
-	if err := r.checkRoom(req.MemberID, req.InstanceID); err != nil {
+	defer c.discard()
+
+	// 2. Admit the member and check its epoch.
+	before, replacement, err := g.Admit(claim, m.config.Consumer.MaxSize)
+	if err != nil {
 		return nil, err
 	}
-	id := req.MemberID
-	if id == "" {
-		id = m.config.NewID()
-	}
+	c.write(replacement...)
 	reported := reportedBy(req)
-	before, known, err := r.member(newcomer{id: id, instance: req.InstanceID, epoch: req.MemberEpoch, joins: joins, reported: reported})
+	if err := g.CheckEpoch(&before.Base, req.MemberEpoch, reported != nil && reported.Within(before.Assigned)); err != nil {
+		return nil, err
+	}
+
+	// 3. Store its subscription, and bump the group epoch if the target assignment is affected.
+	mem := updatedConsumer(before, hb)
+	resubscribed, assignorName, err := g.subscribe(c, before, mem)
 	if err != nil {
 		return nil, err
 	}
-	u := &update{before: before, after: described(before, c)}
-	if !known {
-		u.before = nil
-	}
-	r.describe(u)
-	named := !slices.Equal(before.Topics, u.after.Topics)
-	regex, err := r.updateRegex(before.Regex, u.after.Regex, u.counts)
-	if err != nil {
+
+	// 4. Compute a new target assignment if one is due.
+	if err := g.assign(c, assignorName); err != nil {
 		return nil, err
 	}
-	fallback := m.config.Consumer.Assignors[0]
-	reassign := r.state.Counts.PreferredAssignor(r.state.Counts, fallback) != u.counts.PreferredAssignor(r.state.Counts, fallback)
-	u.subscribed = named || regex != regexSame
-	r.raiseEpoch(u, named || regex == regexResolvedAlready || reassign)
-	epoch, target, err := r.plan(u)
-	if err != nil {
-		return nil, err
-	}
-	r.reconcile(u, epoch, target, reported)
-	r.finish(out)
-	settings := m.settingsOf(req.Group)
-	m.alarms.set(&m.alarmsOf(r.g, id).session, now.Add(settings.SessionTimeout))
-	if joins {
-		m.config.Logger.Info("member joins the consumer group", slog.String("group", req.Group), slog.String("member", id))
-	}
+
+	// 5. Move the member one step towards its target.
+	mem = g.reconcile(c, mem, resubscribed, reported)
+	c.finishHeartbeat(&mem.Base, claim.Joining, out)
+
+	// 6. Send the assignment if it changed, or if a full request shows that the member may have missed it.
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
-	resp.MemberID, resp.MemberEpoch, resp.HeartbeatIntervalMillis = &u.after.ID, u.after.Epoch, int32(settings.HeartbeatInterval.Milliseconds())
+	resp.MemberID, resp.MemberEpoch, resp.HeartbeatIntervalMillis = &mem.ID, mem.Epoch, int32(c.settings.HeartbeatInterval.Milliseconds())
 	full := req.RebalanceTimeoutMillis != -1 && (req.SubscribedTopicNames != nil || req.SubscribedTopicRegex != nil) && reported != nil
-	if joins || full || !before.Assigned.Equal(u.after.Assigned) {
-		resp.Assignment = assignmentOf(u.after)
+	if claim.Joining || full || !before.Assigned.Equal(mem.Assigned) {
+		resp.Assignment = assignmentOf(mem)
 	}
 	return resp, nil
 }
 
-// described is a member with what its heartbeat says; what the heartbeat leaves out stays as it is.
-func described(before *consumer.Member, c *ConsumerHeartbeat) *consumer.Member {
+// subscribe stores a member's metadata and bumps the group epoch if needed. It returns whether the member's subscription
+// changed, and the assignor that the group now prefers.
+func (g *consumerGroup) subscribe(c *change, before, mem *consumer.Member) (resubscribed bool, assignorName string, err error) {
+	fallback := c.m.config.Consumer.Assignors[0]
+	oldAssignor := g.Counts.PreferredAssignor(g.Counts, fallback)
+	assignorName = oldAssignor
+	if g.MetadataChanged(mem) {
+		votes := consumer.Counts{Assignors: maps.Clone(g.Counts.Assignors)}
+		c.write(g.MetadataRecord(mem))
+		assignorName = g.Counts.PreferredAssignor(votes, fallback)
+	}
+	regex, err := g.updateRegex(c, before.Regex, mem.Regex)
+	if err != nil {
+		return false, "", err
+	}
+	namesChanged := !slices.Equal(before.Topics, mem.Topics)
+	c.bumpEpoch(namesChanged || regex == regexResolvedAlready || assignorName != oldAssignor)
+	if g.OutdatedPartitions {
+		c.write(g.Record(grouprecord.TypeConsumerPartitions, "", nil))
+	}
+	return namesChanged || regex != regexSame, assignorName, nil
+}
+
+func (g *consumerGroup) assign(c *change, assignorName string) error {
+	if !c.assignmentDue() {
+		return nil
+	}
+	target, err := g.Assign(c.m.image, assignor.ByName(assignorName))
+	if err != nil {
+		return errcode.UnknownServerError.Errorf("Failed to compute a new target assignment for epoch %d: %v", g.Epoch, err)
+	}
+	c.writeTarget(assignorName, g.TargetRecords(target, c.now.UnixMilli()))
+	return nil
+}
+
+func (g *consumerGroup) reconcile(c *change, mem *consumer.Member, resubscribed bool, reported consumer.Reported) *consumer.Member {
+	if !resubscribed && mem.ReconciledTo(g.TargetEpoch) {
+		return mem
+	}
+	step := consumer.Reconciliation{
+		Member: mem, TargetEpoch: g.TargetEpoch, Target: g.Target[mem.ID], Subscribed: membership.IDs(c.m.image, g.TopicsOf(mem)),
+		SubscriptionChanged: resubscribed, Owned: g.Owned, Reported: reported,
+	}
+	next := step.Step()
+	if !next.SameProgress(mem) {
+		c.writeCurrent(g.CurrentRecord(next))
+	}
+	return next
+}
+
+// updatedConsumer applies a heartbeat to a member; omitted fields keep their values.
+func updatedConsumer(before *consumer.Member, c *ConsumerHeartbeat) *consumer.Member {
 	req := c.Request
 	mem := *before
-	if req.InstanceID != nil {
-		mem.InstanceID = req.InstanceID
-	}
-	if req.RackID != nil {
-		mem.RackID = req.RackID
-	}
-	if req.RebalanceTimeoutMillis != -1 {
-		mem.RebalanceTimeoutMs = req.RebalanceTimeoutMillis
-	}
+	mem.Update(req.InstanceID, req.RackID, req.RebalanceTimeoutMillis)
 	if req.ServerAssignor != nil {
 		mem.Assignor = req.ServerAssignor
 	}
 	if req.SubscribedTopicNames != nil {
-		mem.Topics = consumer.SortTopics(req.SubscribedTopicNames)
+		mem.Topics = membership.SortedSet(req.SubscribedTopicNames)
 	}
 	if req.SubscribedTopicRegex != nil {
 		mem.Regex = *req.SubscribedTopicRegex
@@ -127,7 +161,7 @@ func reportedBy(req *kmsg.ConsumerGroupHeartbeatRequest) consumer.Reported {
 func assignmentOf(mem *consumer.Member) *kmsg.ConsumerGroupHeartbeatResponseAssignment {
 	a := kmsg.NewConsumerGroupHeartbeatResponseAssignment()
 	a.Topics = []kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic{}
-	for _, topic := range sortedTopics(mem.Assigned) {
+	for _, topic := range assignor.SortedTopics(mem.Assigned) {
 		t := kmsg.NewConsumerGroupHeartbeatResponseAssignmentTopic()
 		t.TopicID, t.Partitions = topic, slices.Sorted(maps.Keys(mem.Assigned[topic]))
 		a.Topics = append(a.Topics, t)
@@ -135,84 +169,37 @@ func assignmentOf(mem *consumer.Member) *kmsg.ConsumerGroupHeartbeatResponseAssi
 	return &a
 }
 
-func sortedTopics[V any](m map[uuid.UUID]V) []uuid.UUID {
-	return slices.SortedFunc(maps.Keys(m), func(a, b uuid.UUID) int { return slices.Compare(a[:], b[:]) })
-}
-
-// consumerLeave lets a member go; a static one may say that it is going to come back, and then keeps what it has.
+// consumerLeave removes a member, or suspends a static member that will return.
 func (m *Machine) consumerLeave(now time.Time, req *kmsg.ConsumerGroupHeartbeatRequest, out *Effects) (*kmsg.ConsumerGroupHeartbeatResponse, error) {
-	g, err := m.consumerGroupByID(req.Group)
+	g, err := lookup[*consumerGroup](m, grouprecord.ConsumerGroup, req.Group)
 	if err != nil {
 		return nil, err
 	}
-	mem := g.Members[req.MemberID]
-	if req.InstanceID != nil {
-		mem = g.StaticMember(*req.InstanceID)
-		if err := checkInstance(mem, req.MemberID, *req.InstanceID); err != nil {
-			return nil, err
-		}
+	mem, err := g.Find(req.MemberID, req.InstanceID)
+	if err != nil {
+		return nil, err
 	}
-	if mem == nil {
-		return nil, errcode.UnknownMemberId.Errorf("Member %s is not a member of group %s.", req.MemberID, req.Group)
-	}
-	m.config.Logger.Info("member leaves the consumer group", slog.String("group", g.ID), slog.String("member", mem.ID),
-		slog.Bool("comes back", req.MemberEpoch == consumer.LeftForAWhile))
-	if req.InstanceID != nil && req.MemberEpoch == consumer.LeftForAWhile {
-		away := *mem
-		away.Epoch, away.PendingRemoval, away.Assigned = consumer.LeftForAWhile, nil, mem.Assigned.Since(0)
-		r := &round{m: m, now: now, g: g, state: g.Group}
-		r.write(g.ProgressRecord(&away))
-		r.finish(out)
+	if req.InstanceID != nil && req.MemberEpoch == membership.StaticLeaveEpoch {
+		m.suspendMember(now, g, g.CurrentRecord(mem.Suspended()), out)
 	} else {
-		m.fence(now, g, []*consumer.Member{mem}, out)
+		m.removeMembers(now, g, []string{mem.ID}, "left the group", out)
 	}
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
 	resp.MemberID, resp.MemberEpoch = &mem.ID, req.MemberEpoch
 	return resp, nil
 }
 
-// fenceByAlarm takes a member out because of a time-out.
-func (m *Machine) fenceByAlarm(now time.Time, g *consumerGroup, id, reason string, out *Effects) {
-	mem := g.Members[id]
-	if mem == nil || m.find(g.ID) != anyGroup(g) {
+// remove removes members and finishes the change. If only classic members remain, the group becomes a classic group.
+func (g *consumerGroup) remove(c *change, ids []string, out *Effects) {
+	if c.m.canDowngrade(g, ids) {
+		g.downgrade(c, ids, "", "members have left", out)
 		return
 	}
-	m.config.Logger.Info("member is fenced from the consumer group", slog.String("group", g.ID), slog.String("member", id),
-		slog.String("reason", reason))
-	m.fence(now, g, []*consumer.Member{mem}, out)
-}
-
-// fence takes members out of a group. When only members that speak the classic protocol are left, the group becomes a
-// classic one.
-func (m *Machine) fence(now time.Time, g *consumerGroup, members []*consumer.Member, out *Effects) {
-	if len(members) == 0 {
-		return
-	}
-	r := &round{m: m, now: now, g: g, state: g.Group}
-	if m.canDowngrade(g, members) {
-		m.downgrade(r, members, nil, "members have left", out)
-		return
-	}
-	slices.SortFunc(members, func(a, b *consumer.Member) int { return cmp.Compare(a.ID, b.ID) })
-	counts := g.Counts
-	for _, mem := range members {
-		for _, c := range g.MemberDeletions(mem.ID) {
-			r.write(c)
-		}
-		before := counts
-		counts = counts.With(mem, nil)
-		if mem.Regex != "" && before.Regexes[mem.Regex] == 1 {
-			r.write(g.Deletion(grouprecord.TypeConsumerRegex, mem.Regex))
+	c.remove(ids...)
+	for _, expression := range slices.Sorted(maps.Keys(g.Resolved)) {
+		if g.Counts.Regexes[expression] == 0 {
+			c.write(g.Record(grouprecord.TypeConsumerRegex, expression, nil))
 		}
 	}
-	epoch := g.Epoch + 1
-	r.write(g.EpochRecord(epoch, m.hashes.Of(m.image, g.Subscribed(counts))))
-	if counts.Members == 0 {
-		// As for a new group: the first target assignment afterwards must not wait.
-		r.write(g.TargetRecord(epoch, 0))
-	}
-	r.finish(out)
-	for _, mem := range members {
-		m.cancelAlarms(g, mem.ID)
-	}
+	c.finish(out)
 }

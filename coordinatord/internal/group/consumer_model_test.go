@@ -12,7 +12,9 @@ import (
 
 	"chancery.example/chancery.git/coordinatord/internal/assignor"
 	"chancery.example/chancery.git/coordinatord/internal/consumer"
+	"chancery.example/chancery.git/coordinatord/internal/membership"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/grouprecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -218,7 +220,7 @@ func (p *consumerPlay) checkBooks(g *consumerGroup) {
 	holders := map[partition]string{}
 	again := consumer.NewGroup("g")
 	for _, mem := range g.SortedMembers() {
-		for _, o := range []consumer.Owned{mem.Assigned, mem.PendingRemoval} {
+		for _, o := range []consumer.Owned{mem.Assigned, mem.PendingRevocation} {
 			for topic, partitions := range o {
 				for n := range partitions {
 					if other := holders[partition{topic, n}]; other != "" {
@@ -231,13 +233,13 @@ func (p *consumerPlay) checkBooks(g *consumerGroup) {
 				}
 			}
 		}
-		again.Apply(g.DescriptionRecord(mem))
-		again.Apply(g.ProgressRecord(mem))
+		again.Apply(g.MetadataRecord(mem))
+		again.Apply(g.CurrentRecord(mem))
 		a := g.alarms[mem.ID]
 		if a == nil || a.session.due.IsZero() {
 			p.rt.Fatalf("nobody watches over %s", mem.ID)
 		}
-		if mem.State == consumer.Unrevoked && mem.Classic == nil && a.revoke.due.IsZero() {
+		if mem.State == membership.Unrevoked && mem.Classic == nil && a.revoke.due.IsZero() {
 			p.rt.Fatalf("%s has for ever to give up its partitions", mem.ID)
 		}
 	}
@@ -263,7 +265,7 @@ func (p *consumerPlay) checkClients(g *consumerGroup) {
 		}
 		for topic, partitions := range c.owned {
 			for _, n := range partitions {
-				if !mem.Assigned.Has(topic, n) && !mem.PendingRemoval.Has(topic, n) {
+				if !mem.Assigned.Has(topic, n) && !mem.PendingRevocation.Has(topic, n) {
 					p.rt.Fatalf("%s has %s-%d, which the books do not give it: %+v", c.id, topic, n, mem)
 				}
 			}
@@ -287,7 +289,7 @@ func (p *consumerPlay) checkReplay() {
 	}
 	for id, mem := range want.Members {
 		o := got.Members[id]
-		if o == nil || !o.SameDescription(mem) || !o.SameProgress(mem) || !got.Target[id].Equal(want.Target[id]) {
+		if o == nil || !grouprecord.Equal(o.Metadata(), mem.Metadata()) || !o.SameProgress(mem) || !got.Target[id].Equal(want.Target[id]) {
 			p.rt.Fatalf("member %+v, after a replay %+v", mem, o)
 		}
 	}

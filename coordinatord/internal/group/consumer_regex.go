@@ -1,7 +1,6 @@
 package group
 
 import (
-	"log/slog"
 	"maps"
 	"slices"
 	"time"
@@ -31,43 +30,39 @@ type regexResolved struct {
 	resolved map[string]*consumer.Regex
 }
 
-// updateRegex takes over a member's expression, and has the group's expressions looked up where that is due. Counts are those
-// after the request.
-func (r *round) updateRegex(before, after string, counts consumer.Counts) (regexChange, error) {
-	change, refresh := regexSame, false
-	if before != after {
-		change = regexChanged
-		if before != "" && r.state.Counts.Regexes[before] == 1 {
-			r.write(r.g.Deletion(grouprecord.TypeConsumerRegex, before))
+// updateRegex follows up on a member's stored expression, and schedules matching of the group's expressions when that is due.
+func (g *consumerGroup) updateRegex(c *change, before, after string) (regexChange, error) {
+	result, refresh := regexChanged, false
+	switch {
+	case before == after:
+		result = regexSame
+	case after != "" && g.Counts.Regexes[after] == 1:
+		if err := consumer.CheckRegex(after); err != nil {
+			return result, err
 		}
-		switch {
-		case after == "":
-			change = regexResolvedAlready
-		case r.state.Counts.Regexes[after] == 0:
-			if err := consumer.CheckRegex(after); err != nil {
-				return change, err
-			}
-			refresh = true
-		case r.state.Resolved[after] != nil:
-			change = regexResolvedAlready
-		}
+		refresh = true
+	case after == "" || g.Resolved[after] != nil:
+		result = regexResolvedAlready
 	}
-	if len(counts.Regexes) > 0 && !r.g.resolving && r.regexDue(counts, refresh) {
-		r.then = append(r.then, func(*Effects) { r.m.resolve(r.now, r.g, slices.Sorted(maps.Keys(counts.Regexes))) })
+	if len(g.Counts.Regexes) > 0 && !g.resolving && g.regexDue(c, refresh) {
+		c.then = append(c.then, func(*Effects) { c.m.resolve(c.now, g, slices.Sorted(maps.Keys(g.Counts.Regexes))) })
 	}
-	return change, nil
+	if before != "" && g.Counts.Regexes[before] == 0 {
+		c.write(g.Record(grouprecord.TypeConsumerRegex, before, nil))
+	}
+	return result, nil
 }
 
 // regexDue says whether the group's expressions are to be looked up: because some never were, because there are new topics, or
 // because the last time is long ago; but not more often than every few seconds.
-func (r *round) regexDue(counts consumer.Counts, force bool) bool {
-	for _, known := range r.state.Resolved {
+func (g *consumerGroup) regexDue(c *change, force bool) bool {
+	for _, known := range g.Resolved {
 		last := time.UnixMilli(known.TimestampMs)
-		if !r.now.After(last.Add(regexRefreshMinInterval)) {
+		if !c.now.After(last.Add(regexRefreshMinInterval)) {
 			return false
 		}
-		return force || len(counts.Regexes) != len(r.state.Resolved) || known.Version < r.m.topicsSince ||
-			r.now.After(last.Add(r.m.config.Consumer.RegexRefreshInterval))
+		return force || len(g.Counts.Regexes) != len(g.Resolved) || known.Version < c.m.topicsSince ||
+			c.now.After(last.Add(c.m.config.Consumer.RegexRefreshInterval))
 	}
 	return true
 }
@@ -82,33 +77,23 @@ func (m *Machine) resolve(now time.Time, g *consumerGroup, expressions []string)
 }
 
 // takeResolved takes over what the expressions of a group stand for.
-func (m *Machine) takeResolved(now time.Time, c *regexResolved, out *Effects) {
-	g := c.group
+func (m *Machine) takeResolved(now time.Time, result *regexResolved, out *Effects) {
+	g := result.group
 	g.resolving = false
 	if m.find(g.ID) != anyGroup(g) {
 		return
 	}
-	r := &round{m: m, now: now, g: g, state: g.Group}
+	c := m.begin(now, g)
 	changed := false
-	resolved := maps.Clone(g.Resolved)
-	for _, expression := range slices.Sorted(maps.Keys(c.resolved)) {
+	for _, expression := range slices.Sorted(maps.Keys(result.resolved)) {
 		if g.Counts.Regexes[expression] == 0 {
 			continue // nobody uses it any more
 		}
-		found := c.resolved[expression]
+		found := result.resolved[expression]
 		old := g.Resolved[expression]
 		changed = changed || old == nil && len(found.Topics) > 0 || old != nil && !slices.Equal(old.Topics, found.Topics)
-		resolved[expression] = found
-		r.write(g.RegexRecord(expression, found))
+		c.write(g.RegexRecord(expression, found))
 	}
-	view := *g.Group
-	view.Resolved = resolved
-	hash := m.hashes.Of(m.image, view.Subscribed(g.Counts))
-	if changed || hash != g.MetadataHash {
-		epoch := g.Epoch + 1
-		r.write(g.EpochRecord(epoch, hash))
-		g.seen, g.seenEpoch = m.image, epoch
-		m.config.Logger.Info("regular expressions of a consumer group stand for other topics", slog.String("group", g.ID), slog.Int("epoch", int(epoch)))
-	}
-	r.finish(out)
+	c.bumpEpoch(changed)
+	c.finish(out)
 }

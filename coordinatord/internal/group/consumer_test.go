@@ -52,8 +52,8 @@ func TestConsumerHeartbeatErrors(t *testing.T) {
 	} {
 		req := a.request()
 		req.MemberEpoch = tt.epoch
-		r := reply[*kmsg.ConsumerGroupHeartbeatResponse](w, w.Do(&ConsumerHeartbeat{Request: req}))
-		w.code(tt.name, r.ErrorCode, tt.want)
+		r := reply[Reply](w, w.Do(&ConsumerHeartbeat{Request: req}))
+		w.code(tt.name, int16(refusal(r)), tt.want)
 	}
 	w.m.config.Consumer.MaxSize = 1
 	w.code("full", int16(w.modern("g", "b", "t").try()), errcode.GroupMaxSizeReached)

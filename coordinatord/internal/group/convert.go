@@ -3,14 +3,14 @@ package group
 import (
 	"errors"
 	"fmt"
-	"log/slog"
+	"maps"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/coordinatord/internal/assignor"
 	"chancery.example/chancery.git/coordinatord/internal/consumer"
+	"chancery.example/chancery.git/coordinatord/internal/membership"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
 )
@@ -18,50 +18,52 @@ import (
 var errCustomAssignor = errors.New("an unsupported custom assignor is in use. Please refer to the documentation or switch to a default " +
 	"assignor before re-attempting the upgrade")
 
-// upgrade begins a change that turns a classic group into a consumer group. An empty one is just replaced; the members of
-// another one go on with the classic protocol, with what they have, at their generation as epoch. As in Apache Kafka, those who wait
-// in a rebalance are told to come again also when it then turns out that the group cannot be converted.
-func (m *Machine) upgrade(now time.Time, old *Group, out *Effects) (*round, error) {
-	g := newConsumerGroup(old.id)
-	r := &round{m: m, now: now, g: g, state: g.Group, converted: old}
-	r.records = append(r.records, groupTombstone(old))
-	if old.state == empty {
-		return r, nil
+// convert makes the change's new group replace a classic group. Committed offsets stay.
+func (c *change) convert(old *Group, out *Effects) error {
+	c.records = append(c.records, groupTombstone(old))
+	c.then = append(c.then, func(out *Effects) {
+		c.m.abandon(old, errcode.RebalanceInProgress, out)
+		for _, id := range slices.Sorted(maps.Keys(old.members)) {
+			if mem := c.group.Lookup(id); mem != nil {
+				c.m.alarms.set(&c.m.alarmsOf(c.group, id).session, c.now.Add(sessionTimeout(mem, c.settings)))
+			}
+		}
+		c.log("converted a classic group", "members", len(old.members))
+	})
+	if g, ok := c.group.(*consumerGroup); ok && !old.isEmpty() {
+		return g.upgrade(c, old, out)
 	}
+	return nil
+}
+
+// upgrade copies the members of a classic group, which keep their protocol and partitions; the generation becomes the epoch.
+// As in Kafka, members that wait in a rebalance must rejoin even if the conversion fails.
+func (g *consumerGroup) upgrade(c *change, old *Group, out *Effects) error {
+	m := c.m
 	if err := m.canUpgrade(old); err != nil {
-		return nil, err
+		return err
 	}
-	scratch := consumer.NewGroup(old.id)
-	scratch.Epoch, scratch.TargetEpoch = old.generation, old.generation
+	var members []*consumer.Member
+	target := map[string]assignor.Partitions{}
 	for _, mem := range old.order {
 		converted, err := m.upgradeMember(old, mem)
 		if err != nil {
-			m.config.Logger.Warn("classic group cannot become a consumer group", slog.String("group", old.id), slog.Any("error", err))
+			m.config.Logger.Warn("classic group cannot become a consumer group", "group", old.id, "error", err)
 			for _, mem := range old.order {
 				m.answerJoin(old, mem, joinError(mem.id, errcode.RebalanceInProgress), out)
 				m.answerSync(mem, syncError(errcode.RebalanceInProgress), out)
 			}
-			return nil, errcode.GroupIdNotFound.Errorf("Cannot upgrade classic group %s to consumer group because %s.", old.id, whyNot(err))
+			return errcode.GroupIdNotFound.Errorf("Cannot upgrade classic group %s to consumer group because %s.", old.id, whyNot(err))
 		}
-		scratch.Apply(g.DescriptionRecord(converted))
-		scratch.Apply(g.PlannedRecord(converted.ID, converted.Assigned.Partitions()))
-		scratch.Apply(g.ProgressRecord(converted))
+		members, target[mem.id] = append(members, converted), converted.Assigned.Partitions()
+		c.write(g.MetadataRecord(converted))
 	}
-	members := scratch.SortedMembers()
+	c.write(g.EpochRecord(old.generation, c.metadataHash(true)))
+	c.write(g.TargetRecords(target, 0)...)
 	for _, mem := range members {
-		r.write(g.DescriptionRecord(mem))
+		c.write(g.CurrentRecord(mem))
 	}
-	scratch.MetadataHash = m.hashes.Of(m.image, scratch.Subscribed(scratch.Counts))
-	r.write(g.EpochRecord(scratch.Epoch, scratch.MetadataHash))
-	for _, mem := range members {
-		r.write(g.PlannedRecord(mem.ID, scratch.Target[mem.ID]))
-	}
-	r.write(g.TargetRecord(scratch.TargetEpoch, 0))
-	for _, mem := range members {
-		r.write(g.ProgressRecord(mem))
-	}
-	r.state = scratch
-	return r, nil
+	return nil
 }
 
 // whyNot is what clients are told about a member that cannot be taken over.
@@ -85,7 +87,7 @@ func (m *Machine) canUpgrade(g *Group) error {
 	default:
 		return nil
 	}
-	m.config.Logger.Info("classic group cannot become a consumer group", slog.String("group", g.id), slog.String("reason", reason))
+	m.config.Logger.Info("classic group cannot become a consumer group", "group", g.id, "reason", reason)
 	return errcode.GroupIdNotFound.Errorf("Cannot upgrade classic group %s to consumer group because %s.", g.id, reason)
 }
 
@@ -104,10 +106,12 @@ func (m *Machine) upgradeMember(g *Group, mem *member) (*consumer.Member, error)
 		return nil, err
 	}
 	n := &consumer.Member{
-		ID: mem.id, Epoch: g.generation, PreviousEpoch: g.generation, InstanceID: mem.instanceID,
-		ClientID: mem.clientID, ClientHost: mem.clientHost, RebalanceTimeoutMs: mem.rebalanceTimeoutMs,
-		Topics: consumer.SortTopics(sub.Topics), Assigned: consumer.AtEpoch(assigned, g.generation),
-		Classic: &grouprecord.ClassicMember{SessionTimeoutMs: mem.sessionTimeoutMs},
+		Base: membership.Base{
+			ID: mem.id, Epoch: g.generation, PreviousEpoch: g.generation, InstanceID: mem.instanceID,
+			ClientID: mem.clientID, ClientHost: mem.clientHost, RebalanceTimeoutMs: mem.rebalanceTimeoutMs,
+			Classic: &grouprecord.ClassicMember{SessionTimeoutMs: mem.sessionTimeoutMs},
+		},
+		Topics: membership.SortedSet(sub.Topics), Assigned: consumer.AtEpoch(assigned, g.generation),
 	}
 	if sub.Rack != nil && *sub.Rack != "" {
 		n.RackID = sub.Rack
@@ -141,10 +145,10 @@ func (m *Machine) readAssignment(b []byte) (assignor.Partitions, error) {
 
 // canDowngrade says whether a consumer group becomes a classic one when some members leave: when all others speak the
 // classic protocol, of which there must be one.
-func (m *Machine) canDowngrade(g *consumerGroup, leaving []*consumer.Member) bool {
+func (m *Machine) canDowngrade(g *consumerGroup, leaving []string) bool {
 	classic := g.Counts.Classic
-	for _, mem := range leaving {
-		if mem.Classic != nil {
+	for _, id := range leaving {
+		if g.Members[id].Classic != nil {
 			classic--
 		}
 	}
@@ -161,7 +165,7 @@ func (m *Machine) canDowngrade(g *consumerGroup, leaving []*consumer.Member) boo
 	default:
 		return true
 	}
-	m.config.Logger.Info("consumer group cannot become a classic group", slog.String("group", g.ID), slog.String("reason", reason))
+	m.config.Logger.Info("consumer group cannot become a classic group", "group", g.ID, "reason", reason)
 	return false
 }
 
@@ -172,45 +176,37 @@ func (m *Machine) canReplaceLast(g *consumerGroup, owner *consumer.Member) bool 
 		m.config.Consumer.Downgrade && len(g.Members) <= m.config.MaxSize
 }
 
-// downgrade turns a consumer group into a classic one, without the members that leave. One of them may be replaced by a
-// member that joins. The members go on with what they were to have, or join again if there is a reason for a rebalance.
-func (m *Machine) downgrade(r *round, leaving []*consumer.Member, joining *consumer.Member, reason string, out *Effects) {
-	g := r.g
-	classic := newGroup(g.ID, r.now.UnixMilli())
-	classic.state, classic.protocolType, classic.generation = stable, consumerProtocolType, g.Epoch
+// downgrade finishes a change by turning the group into a classic group, without the leaving members. A joining member comes
+// last, so that it is not the leader. Members keep their target assignment, or rejoin if there is a reason to rebalance.
+func (g *consumerGroup) downgrade(c *change, leaving []string, joining, reason string, out *Effects) {
+	m := c.m
+	classic := newGroup(g.ID, c.now.UnixMilli())
 	for _, mem := range g.SortedMembers() {
-		if !slices.Contains(leaving, mem) {
+		if mem.ID != joining && !slices.Contains(leaving, mem.ID) {
 			classic.insert(downgradeMember(mem))
 		}
 	}
-	old, replacement := "", ""
-	if joining != nil {
-		old, replacement = leaving[0].ID, joining.ID
-		classic.insert(downgradeMember(joining))
+	if joining != "" {
+		classic.insert(downgradeMember(g.Members[joining]))
 	}
 	chosen := classic.selectProtocol()
-	classic.protocol = &chosen
+	classic.state, classic.protocolType, classic.protocol = stable, consumerProtocolType, &chosen
 	classic.subscribed = classic.subscriptions()
 	for _, mem := range classic.order {
-		from := mem.id
-		if from == replacement {
-			from = old
-		}
-		mem.assignment = writeAssignment(m.image, g.Target[from], mem.metadata(chosen))
+		mem.assignment = writeAssignment(m.image, g.Target[mem.id], mem.metadata(chosen))
 	}
-	for _, c := range g.Deletions(old, replacement) {
-		r.write(c)
-	}
-	r.records = append(r.records, classic.record(classic.assignments()))
-	r.finish(out)
-	m.silence(g)
+	c.write(g.Tombstones()...)
+	c.finish(out)
+	// As in Kafka, the generation is the group epoch from before this change.
+	classic.generation = g.Epoch
+	out.Append(classic.record(classic.assignments()))
 	m.prepareAlarms(classic)
 	for _, mem := range classic.order {
-		m.keepAlive(r.now, mem)
+		m.keepAlive(c.now, mem)
 	}
-	m.config.Logger.Info("consumer group is a classic group now", slog.String("group", g.ID), slog.Int("members", len(classic.members)))
+	c.log("converted to a classic group", "members", len(classic.members))
 	if reason != "" {
-		m.prepareRebalance(r.now, classic, reason, out)
+		m.prepareRebalance(c.now, classic, reason, out)
 	}
 }
 

@@ -311,7 +311,7 @@ func TestConversionThatCouldNotBeStored(t *testing.T) {
 	a.epoch = 2
 	a.beat()
 	w.After(46 * time.Second)
-	if w.m.find("g") != nil && !isEmpty(w.m.find("g")) {
+	if w.m.find("g") != nil && !w.m.find("g").isEmpty() {
 		t.Fatal("the members' sessions have not ended")
 	}
 }

@@ -1,7 +1,6 @@
 package group
 
 import (
-	"log/slog"
 	"time"
 
 	"chancery.example/chancery.git/coordinatord/internal/offsets"
@@ -16,18 +15,18 @@ func (m *Machine) expire(now time.Time, out *Effects) {
 	before := len(out.Records())
 	for id, s := range m.groups {
 		g := s.newest
-		if g == nil || !m.expireOffsets(now, g, out) {
+		if g == nil || isShareGroup(g) || !m.expireOffsets(now, g, out) {
 			continue
 		}
 		// An id that was given out is about to be joined with.
 		classic, _ := g.(*Group)
 		awaited := classic != nil && len(classic.pendingJoin) > 0
-		if isEmpty(g) && !awaited && !m.offsets.HasOpen(id) {
-			m.deleteGroup(g, out)
+		if g.isEmpty() && !awaited && !m.offsets.HasOpen(id) {
+			m.deleteGroup(now, g, out)
 		}
 	}
 	if n := len(out.Records()) - before; n > 0 {
-		m.config.Logger.Info("deleting expired offsets and empty groups", slog.Int("records", n))
+		m.config.Logger.Info("deleting expired offsets and empty groups", "records", n)
 	}
 }
 
@@ -36,7 +35,7 @@ func (m *Machine) expireOffsets(now time.Time, g anyGroup, out *Effects) bool {
 	base, may := expiryBase(g)
 	none := true
 	for k, v := range m.offsets.AllNewest(g.groupID()) {
-		if may && !g.subscribedTo(k.Topic) && m.expired(now, v, base(v)) && !m.offsets.IsOpen(g.groupID(), k) {
+		if may && !g.SubscribedTo(k.Topic) && m.expired(now, v, base(v)) && !m.offsets.IsOpen(g.groupID(), k) {
 			out.Append(offsetTombstone(g, k))
 		} else {
 			none = false
@@ -47,9 +46,9 @@ func (m *Machine) expireOffsets(now time.Time, g anyGroup, out *Effects) bool {
 
 // expiryBase gives the time from which the retention of an offset counts, and whether the group's offsets may expire at all:
 // not while it has members, but for a consumer group's offsets of topics that it does not subscribe to any more.
-func expiryBase(any anyGroup) (base func(*offsets.Value) int64, may bool) {
+func expiryBase(group anyGroup) (base func(*offsets.Value) int64, may bool) {
 	committed := func(v *offsets.Value) int64 { return v.CommitTimestampMs }
-	g, ok := any.(*Group)
+	g, ok := group.(*Group)
 	switch {
 	case !ok:
 		return committed, true

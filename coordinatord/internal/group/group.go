@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/grouprecord"
 	"chancery.example/chancery.git/services/kafka/hash"
 )
 
@@ -353,8 +354,8 @@ func (g *Group) validateMember(memberID string, instanceID *string) (*member, er
 	return m, errcode.None
 }
 
-// subscribedTo says whether members consume a topic; when their subscriptions cannot be read, consumers may.
-func (g *Group) subscribedTo(topic string) bool {
+// SubscribedTo says whether members consume a topic; when their subscriptions cannot be read, consumers may.
+func (g *Group) SubscribedTo(topic string) bool {
 	if g.subscribed == nil {
 		return g.protocolType == consumerProtocolType
 	}
@@ -413,3 +414,14 @@ func subscribedTopics(b []byte) ([]string, error) {
 	}
 	return topics, nil
 }
+
+func (g *Group) groupID() string          { return g.id }
+func (g *Group) typeName() string         { return grouprecord.ClassicGroup }
+func (g *Group) protocolTypeName() string { return g.protocolType }
+func (g *Group) isEmpty() bool            { return g.state == empty }
+
+// State returns the group's state as clients see it.
+func (g *Group) State() string { return g.state.String() }
+
+// Size returns the number of members.
+func (g *Group) Size() int { return len(g.members) }

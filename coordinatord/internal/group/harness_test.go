@@ -56,9 +56,10 @@ func newWorld(t *testing.T) *world {
 		Background: func(work func() Command) { w.background = append(w.background, work) },
 		Consumer: ConsumerConfig{
 			MaxSize: 1 << 30, Assignors: []string{"uniform", "range"}, Upgrade: true, Downgrade: true, RegexRefreshInterval: 10 * time.Minute,
-			Settings: func(metadata.Reader, string) ConsumerSettings {
-				return ConsumerSettings{SessionTimeout: 45 * time.Second, HeartbeatInterval: 5 * time.Second, AssignmentInterval: w.assignmentInterval}
-			},
+		},
+		ShareMaxSize: 200, StreamsMaxSize: 200, ShareOperationTimeout: 30 * time.Second,
+		Settings: func(metadata.Reader, string, string) Settings {
+			return Settings{SessionTimeout: 45 * time.Second, HeartbeatInterval: 5 * time.Second, AssignmentInterval: w.assignmentInterval}
 		},
 		Logger: slog.New(slog.DiscardHandler),
 	}

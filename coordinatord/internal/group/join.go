@@ -1,7 +1,6 @@
 package group
 
 import (
-	"log/slog"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -63,16 +62,20 @@ func (m *Machine) await(g *Group, mem *member, t Ticket, out *Effects) {
 func (m *Machine) join(now time.Time, t Ticket, c *Join, out *Effects) {
 	req := c.Request
 	m.see(c.Image)
-	consumers, _ := m.find(req.Group).(*consumerGroup)
-	if consumers != nil && !isEmpty(consumers) {
+	old := m.find(req.Group)
+	if consumers, ok := old.(*consumerGroup); ok && !old.isEmpty() {
 		m.joinConsumer(now, t, consumers, c, out)
 		return
 	}
-	g, _ := m.find(req.Group).(*Group)
+	if _, ok := old.(modernGroup); ok && !old.isEmpty() || isShareGroup(old) {
+		out.Answer(t, joinError("", errcode.InconsistentGroupProtocol))
+		return
+	}
+	g, _ := old.(*Group)
 	isNew := g == nil
 	if isNew {
-		// An empty consumer group goes, also for a member that is refused, as in Apache Kafka. Its offsets stay.
-		m.deleteConsumerGroup(consumers, out)
+		// As in Kafka, an empty consumer or streams group is deleted even if the member is refused. Its offsets stay.
+		m.deleteGroup(now, old, out)
 		if req.MemberID != "" {
 			out.Answer(t, joinError(req.MemberID, errcode.UnknownMemberId))
 			return
@@ -272,8 +275,8 @@ func (m *Machine) prepareRebalance(now time.Time, g *Group, reason string, out *
 	m.alarms.cancel(&g.syncAlarm)
 	initial := g.state == empty
 	g.transition(preparingRebalance, now.UnixMilli())
-	m.config.Logger.Info("group rebalances", slog.String("group", g.id), slog.String("reason", reason),
-		slog.Int("generation", int(g.generation)), slog.Int("members", len(g.members)))
+	m.config.Logger.Info("group rebalances", "group", g.id, "reason", reason,
+		"generation", int(g.generation), "members", len(g.members))
 	if initial {
 		delay := m.config.InitialRebalanceDelay
 		m.delayInitial(now, g, delay, max(g.rebalanceTimeout()-delay, 0))
@@ -318,12 +321,12 @@ func (m *Machine) completeJoin(now time.Time, g *Group, out *Effects) {
 	}
 	g.nextGeneration(now.UnixMilli())
 	if g.state == empty {
-		m.config.Logger.Info("group is empty", slog.String("group", g.id), slog.Int("generation", int(g.generation)))
+		m.config.Logger.Info("group is empty", "group", g.id, "generation", int(g.generation))
 		out.Append(g.record(nil))
 		return
 	}
-	m.config.Logger.Info("group has a new generation", slog.String("group", g.id),
-		slog.Int("generation", int(g.generation)), slog.Int("members", len(g.members)))
+	m.config.Logger.Info("group has a new generation", "group", g.id,
+		"generation", int(g.generation), "members", len(g.members))
 	for _, mem := range g.order {
 		m.answerJoin(g, mem, joined(g, mem), out)
 		m.keepAlive(now, mem)
@@ -345,7 +348,7 @@ func (m *Machine) dropAbsent(g *Group, out *Effects) {
 		m.remove(g, mem, out)
 	}
 	if len(absent) > 0 {
-		m.config.Logger.Info("members did not join in time", slog.String("group", g.id), slog.Int("count", len(absent)))
+		m.config.Logger.Info("members did not join in time", "group", g.id, "count", len(absent))
 	}
 }
 
@@ -377,7 +380,7 @@ func (m *Machine) expireSession(now time.Time, g *Group, mem *member, out *Effec
 	if g.members[mem.id] != mem || !mem.isNew && (mem.join != 0 || mem.sync != 0) {
 		return
 	}
-	m.config.Logger.Info("member's session has ended", slog.String("group", g.id), slog.String("member", mem.id))
+	m.config.Logger.Info("member's session has ended", "group", g.id, "member", mem.id)
 	m.remove(g, mem, out)
 	m.afterRemoval(now, g, "the session of member "+mem.id+" has ended", out)
 }

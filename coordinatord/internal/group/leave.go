@@ -1,7 +1,6 @@
 package group
 
 import (
-	"log/slog"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -68,7 +67,7 @@ func (m *Machine) leaveOne(g *Group, who LeavingMember, out *Effects) errcode.Co
 			return code
 		}
 	}
-	m.config.Logger.Info("member leaves", slog.String("group", g.id), slog.String("member", mem.id), slog.String("reason", who.Reason))
+	m.config.Logger.Info("member leaves", "group", g.id, "member", mem.id, "reason", who.Reason)
 	m.remove(g, mem, out)
 	return errcode.None
 }

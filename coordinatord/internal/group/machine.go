@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"chancery.example/chancery.git/coordinatord/internal/consumer"
+	"chancery.example/chancery.git/coordinatord/internal/membership"
 	"chancery.example/chancery.git/coordinatord/internal/offsets"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
@@ -29,7 +29,7 @@ type Machine struct {
 	// there were topics that had not been there before.
 	image       metadata.Reader
 	topicsSince int64
-	hashes      *consumer.Hashes
+	hashes      *membership.Hashes
 }
 
 // slot is a group by both views: the newest one, by which commands are decided, and the durable one, which clients
@@ -39,7 +39,7 @@ type slot struct{ newest, durable anyGroup }
 // New makes an empty machine.
 func New(c Config) *Machine {
 	m := &Machine{
-		config: c, groups: map[string]*slot{}, offsets: offsets.NewTable(), image: c.Image, topicsSince: c.Image.Offset(), hashes: consumer.NewHashes(),
+		config: c, groups: map[string]*slot{}, offsets: offsets.NewTable(), image: c.Image, topicsSince: c.Image.Offset(), hashes: membership.NewHashes(),
 		producers: map[int64]*producer{},
 	}
 	m.expiry.fire = m.expire
@@ -70,17 +70,39 @@ func (m *Machine) Decide(now time.Time, t Ticket, c Command, out *Effects) {
 	case *DescribeGroups:
 		out.AnswerNow(t, m.describeGroups(c))
 	case *DeleteGroups:
-		out.Answer(t, m.deleteGroups(c, out))
+		out.Answer(t, m.deleteGroups(now, c, out))
 	case *DeleteOffsets:
 		out.Answer(t, m.deleteOffsets(c, out))
 	case *Count:
 		out.AnswerNow(t, m.count())
 	case *TopicsGone:
-		m.topicsGone(c, out)
+		m.topicsGone(now, c, out)
 		out.Answer(t, nil)
 	case *ConsumerHeartbeat:
 		m.see(c.Image)
-		out.Answer(t, m.consumerHeartbeat(now, c, out))
+		out.Answer(t, replyOrError(m.consumerHeartbeat(now, c, out)))
+	case *ShareHeartbeat:
+		m.see(c.Image)
+		out.Answer(t, replyOrError(m.shareHeartbeat(now, c, out)))
+	case *DescribeShareGroups:
+		out.Answer(t, m.describeShareGroups(c))
+	case *ListSharePartitions:
+		out.Answer(t, m.listSharePartitions(c))
+	case *AlterShareOffsets:
+		m.see(c.Image)
+		out.Answer(t, replyOrError(m.alterShareOffsets(now, c, out)))
+	case *DeleteShareOffsets:
+		m.see(c.Image)
+		out.Answer(t, replyOrError(m.deleteShareOffsets(now, c, out)))
+	case *FinishShareOperation:
+		out.Answer(t, m.finishShareOperation(now, c, out))
+	case *StreamsHeartbeat:
+		m.see(c.Image)
+		out.Answer(t, replyOrError(m.streamsHeartbeat(now, c, out)))
+	case *DescribeStreamsGroups:
+		out.Answer(t, m.describeStreamsGroups(c))
+	case *UpdateTopologyDescription:
+		out.Answer(t, replyOrError(m.updateTopologyDescription(now, c.Request, out)))
 	case *DescribeConsumerGroups:
 		m.see(c.Image)
 		out.Answer(t, m.describeConsumerGroups(c))
@@ -93,6 +115,21 @@ func (m *Machine) Decide(now time.Time, t Ticket, c Command, out *Effects) {
 	case *regexResolved:
 		m.takeResolved(now, c, out)
 		out.Answer(t, nil)
+	}
+}
+
+// replyOrError makes a refusal the reply. Unlike Effects.Fail, it keeps the message and waits for the log.
+func replyOrError(reply Reply, err error) Reply {
+	if err != nil {
+		return err
+	}
+	return reply
+}
+
+// see adopts an image if it is newer than the current one.
+func (m *Machine) see(image metadata.Reader) {
+	if image != nil && image.Offset() > m.image.Offset() {
+		m.image = image
 	}
 }
 
@@ -115,8 +152,8 @@ func (m *Machine) Apply(r *Record) {
 			m.prepareAlarms(g)
 			s.newest = g
 		}
-	case consumerRecord:
-		m.applyConsumer(r)
+	case modernRecord:
+		m.applyModern(r)
 	}
 }
 
@@ -177,8 +214,8 @@ func (m *Machine) Commit(now time.Time, offset int64, r *Record, out *Effects) {
 		} else {
 			s.durable = m.groupOf(r, s)
 		}
-	case consumerRecord:
-		m.commitConsumer(r)
+	case modernRecord:
+		m.commitModern(r)
 	}
 	m.tidy(r.groupID)
 	if g, ok := r.group.(*Group); ok && r.settled != nil {
@@ -211,13 +248,16 @@ func (m *Machine) Rollback(now time.Time, records []*Record, reasons []errcode.C
 			m.abandon(s.newest, reasons[i], out)
 			s.newest = s.durable
 			m.revive(now, s.newest, out)
-		} else if s != nil && r.kind == consumerRecord {
+		} else if s != nil && r.kind == modernRecord {
 			m.revive(now, s.newest, out)
 		}
 		m.tidy(r.groupID)
 	}
 	for i, r := range slices.Backward(records) {
 		m.takeBack(r)
+		if g, ok := r.group.(*shareGroup); ok {
+			g.rolledBack(r)
+		}
 		if g, ok := r.group.(*Group); ok && r.settled != nil {
 			r.settled.rolledBack(m, now, g, reasons[i], out)
 		}
@@ -225,12 +265,14 @@ func (m *Machine) Rollback(now time.Time, records []*Record, reasons []errcode.C
 }
 
 // abandon tells everyone who waits for a group that is not there any more, and stops its alarms.
-func (m *Machine) abandon(any anyGroup, reason errcode.Code, out *Effects) {
-	if c, ok := any.(*consumerGroup); ok {
-		m.silence(c)
+func (m *Machine) abandon(group anyGroup, reason errcode.Code, out *Effects) {
+	if c, ok := group.(modernGroup); ok {
+		for id := range c.soft().alarms {
+			m.forgetMember(c, id)
+		}
 		return
 	}
-	g, ok := any.(*Group)
+	g, ok := group.(*Group)
 	if !ok {
 		return
 	}
@@ -247,10 +289,10 @@ func (m *Machine) abandon(any anyGroup, reason errcode.Code, out *Effects) {
 }
 
 // revive lets a group live on that was not to be replaced after all: members get the time of their sessions again.
-func (m *Machine) revive(now time.Time, any anyGroup, out *Effects) {
-	switch g := any.(type) {
-	case *consumerGroup:
-		m.watchMembers(now, g)
+func (m *Machine) revive(now time.Time, group anyGroup, out *Effects) {
+	switch g := group.(type) {
+	case modernGroup:
+		m.resetSoftState(now, g)
 	case *Group:
 		for _, mem := range g.order {
 			m.keepAlive(now, mem)
@@ -265,8 +307,8 @@ func (m *Machine) revive(now time.Time, any anyGroup, out *Effects) {
 func (m *Machine) Loaded(now time.Time, out *Effects) {
 	m.alarms.set(&m.expiry, now.Add(m.config.OffsetsRetentionCheckInterval))
 	for _, s := range m.groups {
-		if c, ok := s.newest.(*consumerGroup); ok {
-			m.watchMembers(now, c)
+		if c, ok := s.newest.(modernGroup); ok {
+			m.resetSoftState(now, c)
 		}
 		g, ok := s.newest.(*Group)
 		if !ok {
@@ -349,7 +391,7 @@ func (m *Machine) count() Counts {
 	for _, s := range m.groups {
 		if s.durable != nil {
 			c.Groups++
-			c.Members += memberCount(s.durable)
+			c.Members += s.durable.Size()
 		}
 	}
 	return c

@@ -24,8 +24,8 @@ const (
 	groupRecord
 	// transactionRecord is a marker that ends a transaction.
 	transactionRecord
-	// consumerRecord is one of a consumer group.
-	consumerRecord
+	// modernRecord belongs to a consumer, share or streams group.
+	modernRecord
 )
 
 // Record is one record of the shard's log, with what the machine has to remember until it is settled.
@@ -50,9 +50,9 @@ type Record struct {
 	marker recordbatch.EndTxnMarker
 	ending *offsets.Ending
 
-	// consumer belongs to records of consumer groups, undo takes one back that was applied and is not durable.
-	consumer *grouprecord.Consumer
-	undo     func()
+	// entry is set for records of modern groups; undo reverts one that is applied but not yet durable.
+	entry *grouprecord.Entry
+	undo  func()
 
 	// group is the group that the record was decided for; nil for a replayed record.
 	group anyGroup
@@ -77,10 +77,10 @@ func (Codec) Encode(dst []byte, r *Record) (out []byte, valueAt int, hasValue bo
 			return dst, valueAt, false
 		}
 		return grouprecord.AppendOffsetValue(dst, &r.offset.Offset), valueAt, true
-	case consumerRecord:
-		dst = grouprecord.AppendConsumerKey(dst, r.consumer)
+	case modernRecord:
+		dst = grouprecord.AppendEntryKey(dst, r.entry)
 		valueAt = len(dst)
-		dst, hasValue = grouprecord.AppendConsumerValue(dst, r.consumer)
+		dst, hasValue = grouprecord.AppendValue(dst, r.entry.Value)
 		return dst, valueAt, hasValue
 	default:
 		dst = grouprecord.AppendGroupKey(dst, r.groupID)
@@ -92,7 +92,7 @@ func (Codec) Encode(dst []byte, r *Record) (out []byte, valueAt int, hasValue bo
 	}
 }
 
-// Decode reads a record of the log. Records of other kinds of groups are skipped.
+// Decode reads a record of the log. Records of unknown types are skipped.
 func (Codec) Decode(batch recordbatch.Header, record *recordbatch.Record) (*Record, bool, error) {
 	if batch.IsControl() {
 		return decodeMarker(batch, record)
@@ -105,8 +105,8 @@ func (Codec) Decode(batch recordbatch.Header, record *recordbatch.Record) (*Reco
 		return nil, false, fmt.Errorf("record at offset %d: %w", record.Offset, err)
 	}
 	r := &Record{groupID: decoded.Group, producerID: noProducer}
-	if decoded.Consumer != nil {
-		r.kind, r.consumer = consumerRecord, decoded.Consumer
+	if decoded.Entry != nil {
+		r.kind, r.entry = modernRecord, decoded.Entry
 		return r, true, nil
 	}
 	if decoded.Type == grouprecord.TypeGroupMetadata {

@@ -1,7 +1,6 @@
 package group
 
 import (
-	"log/slog"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -16,8 +15,8 @@ func (m *Machine) replaceStatic(now time.Time, t Ticket, g *Group, old *member, 
 	m.keepAlive(now, mem)
 	m.updateMember(g, mem, c.Request, protocols)
 	m.await(g, mem, t, out)
-	m.config.Logger.Info("static member is back", slog.String("group", g.id), slog.String("instance", *mem.instanceID),
-		slog.String("old", old.id), slog.String("new", id))
+	m.config.Logger.Info("static member is back", "group", g.id, "instance", *mem.instanceID,
+		"old", old.id, "new", id)
 	switch g.state {
 	case stable:
 		if g.selectProtocol() != g.chosenProtocol() {

@@ -1,7 +1,6 @@
 package group
 
 import (
-	"log/slog"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -98,7 +97,7 @@ func (m *Machine) storeAssignment(g *Group, req *kmsg.SyncGroupRequest, out *Eff
 		}
 	}
 	if missing > 0 {
-		m.config.Logger.Warn("leader has left members without an assignment", slog.String("group", g.id), slog.Int("count", missing))
+		m.config.Logger.Warn("leader has left members without an assignment", "group", g.id, "count", missing)
 	}
 	g.assigning = g.generation
 	r := g.record(assignments)

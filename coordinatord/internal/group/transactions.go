@@ -85,16 +85,19 @@ func (m *Machine) commitTransactional(now time.Time, c *CommitInTransaction, out
 // validateTransactional checks who commits in a transaction. Older clients name neither member nor generation, and the
 // group's state does not matter.
 func (m *Machine) validateTransactional(g anyGroup, c *CommitOffsets) errcode.Code {
+	if isShareGroup(g) {
+		return errcode.GroupIdNotFound
+	}
 	if c.Generation < 0 && c.MemberID == "" && c.InstanceID == nil {
 		return errcode.None
 	}
 	switch g := g.(type) {
 	case *Group:
 		return g.validateTransactional(c)
-	case *consumerGroup:
+	case committingGroup:
 		known := *c
 		known.APIVersion = commitMemberEpoch // every version knows the members of consumer groups
-		code := m.validateConsumerCommit(g, &known)
+		code := m.validateModernCommit(g, &known)
 		if code == errcode.StaleMemberEpoch && c.APIVersion < txnStaleMemberEpoch {
 			return errcode.IllegalGeneration
 		}

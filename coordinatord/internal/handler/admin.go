@@ -110,6 +110,9 @@ func (h *Handler) deleteGroups(ctx context.Context, c call, req *kmsg.DeleteGrou
 		g := kmsg.NewDeleteGroupsResponseGroup()
 		g.Group, g.ErrorCode = id, int16(code)
 		if code == errcode.None {
+			if codes[i] == group.ShareStateRemains {
+				codes[i] = h.deleteShareGroup(ctx, c, id)
+			}
 			g.ErrorCode = int16(codes[i])
 		}
 		r.Groups = append(r.Groups, g)

@@ -15,8 +15,11 @@ import (
 
 	"chancery.example/chancery.git/coordinatord/internal/group"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/grouprecord"
+	"chancery.example/chancery.git/services/kafka/sharestate"
 	"chancery.example/chancery.git/services/lib/clients/transactionclient"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/statemachine"
@@ -47,9 +50,14 @@ type Images interface {
 type Config struct {
 	// MinSessionTimeout and MaxSessionTimeout bound what a member of a classic group may ask for.
 	MinSessionTimeout, MaxSessionTimeout time.Duration
-	// ConsumerProtocol says that consumer groups are served; Assignors are those that their members may name.
-	ConsumerProtocol bool
-	Assignors        []string
+	// ConsumerProtocol and StreamsProtocol enable those types of groups.
+	ConsumerProtocol, StreamsProtocol bool
+	// Assignors are those that members of consumer groups may ask for.
+	Assignors []string
+	// ShareState sends a request to the share coordinators and returns the results in the order of the entries.
+	ShareState func(ctx context.Context, key kmsg.Key, group string, entries []sharestate.Entry) []sharestate.Entry
+	// EndOffsets returns a result for each of some partitions of an image.
+	EndOffsets func(ctx context.Context, image metadata.Reader, partitions []kafka.TopicIDPartition) map[kafka.TopicIDPartition]EndOffset
 	// AskTransaction asks the coordinators of transactions whether groups are in them; VerifyTransactions is
 	// transaction.partition.verification.enable.
 	AskTransaction     func(q *transactionclient.Question)
@@ -71,6 +79,8 @@ type handleFunc func(ctx context.Context, c call, req kmsg.Request) (kmsg.Respon
 type call struct {
 	shard    int32
 	envelope *commonv1.Envelope
+	// reply collects what goes back beside the response.
+	reply *commonv1.EnvelopeReply
 }
 
 // New makes a handler.
@@ -88,10 +98,21 @@ func New(config Config, shards Shards, images Images) *Handler {
 		kmsg.DeleteGroups:   typed(h.deleteGroups),
 		kmsg.OffsetDelete:   typed(h.offsetDelete),
 
-		kmsg.ConsumerGroupHeartbeat: typed(h.consumerGroupHeartbeat),
-		kmsg.ConsumerGroupDescribe:  typed(h.consumerGroupDescribe),
-		kmsg.TxnOffsetCommit:        typed(h.txnOffsetCommit),
-		kmsg.WriteTxnMarkers:        typed(h.writeTxnMarkers),
+		kmsg.TxnOffsetCommit: typed(h.txnOffsetCommit),
+		kmsg.WriteTxnMarkers: typed(h.writeTxnMarkers),
+
+		kmsg.ConsumerGroupHeartbeat: modern(h, grouprecord.ConsumerGroup, h.consumerGroupHeartbeat),
+		kmsg.ConsumerGroupDescribe:  modern(h, grouprecord.ConsumerGroup, h.consumerGroupDescribe),
+
+		kmsg.ShareGroupHeartbeat:       modern(h, grouprecord.ShareGroup, h.shareGroupHeartbeat),
+		kmsg.ShareGroupDescribe:        modern(h, grouprecord.ShareGroup, h.shareGroupDescribe),
+		kmsg.DescribeShareGroupOffsets: modern(h, grouprecord.ShareGroup, h.describeShareGroupOffsets),
+		kmsg.AlterShareGroupOffsets:    modern(h, grouprecord.ShareGroup, h.alterShareGroupOffsets),
+		kmsg.DeleteShareGroupOffsets:   modern(h, grouprecord.ShareGroup, h.deleteShareGroupOffsets),
+
+		kmsg.StreamsGroupHeartbeat:                 modern(h, grouprecord.StreamsGroup, h.streamsGroupHeartbeat),
+		kmsg.StreamsGroupDescribe:                  modern(h, grouprecord.StreamsGroup, h.streamsGroupDescribe),
+		kmsg.StreamsGroupTopologyDescriptionUpdate: modern(h, grouprecord.StreamsGroup, h.updateTopologyDescription),
 	}
 	return h
 }
@@ -107,10 +128,10 @@ func typed[R kmsg.Request](f func(ctx context.Context, c call, req R) (kmsg.Resp
 	}
 }
 
-// Handle answers a request with the body of the response. An error says that there is no response: the shard is not ours,
+// Handle answers a request. An error says that there is no response: the shard is not ours,
 // nothing was carried out, and another instance may be asked; or the context has ended; or the request is none that is
 // served here.
-func (h *Handler) Handle(ctx context.Context, shard int32, e *commonv1.Envelope) ([]byte, error) {
+func (h *Handler) Handle(ctx context.Context, shard int32, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
 	key, version := kmsg.Key(e.GetApiKey()), int16(e.GetApiVersion())
 	handle, ok := h.apis[key]
 	if !ok || !api.Lookup(key).Serves(version) {
@@ -120,12 +141,14 @@ func (h *Handler) Handle(ctx context.Context, shard int32, e *commonv1.Envelope)
 	if err := read(req, version, e.GetBody()); err != nil {
 		return nil, err
 	}
-	resp, err := handle(ctx, call{shard: shard, envelope: e}, req)
+	reply := &commonv1.EnvelopeReply{}
+	resp, err := handle(ctx, call{shard: shard, envelope: e, reply: reply}, req)
 	if err != nil {
 		return nil, err
 	}
 	resp.SetVersion(version)
-	return resp.AppendTo(nil), nil
+	reply.Body = resp.AppendTo(nil)
+	return reply, nil
 }
 
 // read decodes a request.
@@ -140,19 +163,11 @@ func read(req kmsg.Request, version int16, body []byte) error {
 // do carries out a command on the call's shard. The error is one to return to the caller without a response; the code is one
 // for the response.
 func do[A any](ctx context.Context, h *Handler, c call, command group.Command) (A, errcode.Code, error) {
-	var none A
-	reply, err := h.shards.Do(ctx, c.shard, c.envelope.GetMetadataOffset(), command)
-	if err != nil {
-		if elsewhere(ctx, err) {
-			return none, errcode.None, err
-		}
-		return none, errcode.Of(err), nil
+	reply, err := decide[A](ctx, h, c, command)
+	if err != nil && elsewhere(ctx, err) {
+		return reply, errcode.None, err
 	}
-	own, ok := reply.(A)
-	if !ok {
-		return none, errcode.None, fmt.Errorf("a %T where another reply was expected", reply)
-	}
-	return own, errcode.None, nil
+	return reply, errcode.Of(err), nil
 }
 
 // elsewhere says whether an error means that the caller has gone, or should ask the instance that has the shard now.

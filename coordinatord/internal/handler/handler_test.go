@@ -386,13 +386,13 @@ func TestMetadataIsWaitedFor(t *testing.T) {
 		c.next = d.Image()
 		req := commitRequest("g", "", -1, place{"new", other, 0, 1, ""})
 		req.Version = 10
-		body, err := c.h.Handle(t.Context(), 0, &commonv1.Envelope{ApiKey: int32(req.Key()), ApiVersion: 10, Body: req.AppendTo(nil), MetadataOffset: known})
+		reply, err := c.h.Handle(t.Context(), 0, &commonv1.Envelope{ApiKey: int32(req.Key()), ApiVersion: 10, Body: req.AppendTo(nil), MetadataOffset: known})
 		if err != nil {
 			t.Fatal(err)
 		}
 		r := kmsg.NewPtrOffsetCommitResponse()
 		r.Version = 10
-		if err := r.ReadFrom(body); err != nil {
+		if err := r.ReadFrom(reply.GetBody()); err != nil {
 			t.Fatal(err)
 		}
 		want := errcode.UnknownTopicId

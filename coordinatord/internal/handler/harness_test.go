@@ -47,9 +47,10 @@ func newCluster(t *testing.T) *cluster {
 		Image:   metadata.Empty("c"),
 		Consumer: group.ConsumerConfig{
 			MaxSize: 1 << 30, Assignors: []string{"uniform", "range"}, Upgrade: true, Downgrade: true, RegexRefreshInterval: time.Hour,
-			Settings: func(metadata.Reader, string) group.ConsumerSettings {
-				return group.ConsumerSettings{SessionTimeout: 45 * time.Second, HeartbeatInterval: 5 * time.Second}
-			},
+		},
+		ShareMaxSize: 200, StreamsMaxSize: 200, ShareOperationTimeout: 30 * time.Second,
+		Settings: func(metadata.Reader, string, string) group.Settings {
+			return group.Settings{SessionTimeout: 45 * time.Second, HeartbeatInterval: 5 * time.Second}
 		},
 		Logger: slog.New(slog.DiscardHandler),
 	})
@@ -135,7 +136,7 @@ func send[R kmsg.Response](c *cluster, version int16, req kmsg.Request) R {
 	c.t.Helper()
 	req.SetVersion(version)
 	client := "kdiff"
-	body, err := c.h.Handle(c.t.Context(), 0, &commonv1.Envelope{
+	reply, err := c.h.Handle(c.t.Context(), 0, &commonv1.Envelope{
 		ApiKey: int32(req.Key()), ApiVersion: int32(version), ClientId: &client, ClientHost: "/1.2.3.4", Body: req.AppendTo(nil), MetadataOffset: 10,
 	})
 	if err != nil {
@@ -143,7 +144,7 @@ func send[R kmsg.Response](c *cluster, version int16, req kmsg.Request) R {
 	}
 	resp := kmsg.ResponseForKey(req.Key())
 	resp.SetVersion(version)
-	if err := resp.ReadFrom(body); err != nil {
+	if err := resp.ReadFrom(reply.GetBody()); err != nil {
 		c.t.Fatalf("%s v%d: %v", kmsg.NameForKey(req.Key()), version, err)
 	}
 	return resp.(R)

@@ -113,13 +113,13 @@ func (l *ledger) carryOut(out *txn.Effects) {
 func ask[R kmsg.Response](l *ledger, version int16, req kmsg.Request) R {
 	l.t.Helper()
 	req.SetVersion(version)
-	body, err := l.h.Handle(l.t.Context(), 0, &commonv1.Envelope{ApiKey: int32(req.Key()), ApiVersion: int32(version), Body: req.AppendTo(nil), MetadataOffset: 10})
+	reply, err := l.h.Handle(l.t.Context(), 0, &commonv1.Envelope{ApiKey: int32(req.Key()), ApiVersion: int32(version), Body: req.AppendTo(nil), MetadataOffset: 10})
 	if err != nil {
 		l.t.Fatalf("%s v%d: %v", kmsg.NameForKey(req.Key()), version, err)
 	}
 	resp := kmsg.ResponseForKey(req.Key())
 	resp.SetVersion(version)
-	if err := resp.ReadFrom(body); err != nil {
+	if err := resp.ReadFrom(reply.GetBody()); err != nil {
 		l.t.Fatalf("%s v%d: %v", kmsg.NameForKey(req.Key()), version, err)
 	}
 	return resp.(R)

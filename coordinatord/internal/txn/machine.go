@@ -1,7 +1,6 @@
 package txn
 
 import (
-	"log/slog"
 	"slices"
 	"time"
 
@@ -44,7 +43,7 @@ type Config struct {
 	Expiration, ExpireInterval time.Duration
 	// MaxBatchBytes is the largest record batch that the log takes.
 	MaxBatchBytes int
-	Logger        *slog.Logger
+	Logger        statemachine.Logger
 }
 
 // Machine is the transactions of one shard.

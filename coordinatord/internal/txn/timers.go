@@ -1,7 +1,6 @@
 package txn
 
 import (
-	"log/slog"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -118,6 +117,6 @@ func (m *Machine) expire(now time.Time, out *Effects) {
 		}
 	}
 	if n := len(out.Records()) - before; n > 0 {
-		m.config.Logger.Info("forgetting transactional ids that nobody uses", slog.Int("ids", n))
+		m.config.Logger.Info("forgetting transactional ids that nobody uses", "ids", n)
 	}
 }

@@ -6,110 +6,113 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/api"
 )
 
-// DescribeGroups (15), versions 0 to 6, ConsumerGroupDescribe (69), 0 to 1, and DeleteGroups (42), 0 to 3: each group is
-// described or deleted by its own coordinator. The answers are in the order of the request; a group that is named twice is
-// asked about once.
+// Requests about several groups: each coordinator gets its own groups, and the results are merged in request order.
 
-func (h *Handlers) describeGroups(ctx context.Context, r *Request, req *kmsg.DescribeGroupsRequest) (kmsg.Response, error) {
-	names := unique(req.Groups)
-	parts := h.splitGroups(ctx, r, names)
-	answers := make(map[string]kmsg.DescribeGroupsResponseGroup, len(names))
-	h.askGroups(ctx, r, parts, func(groups []int) []byte {
-		part := *req
-		part.Groups = pick(names, groups)
-		return part.AppendTo(nil)
-	}, func(_ *groupPart, reply []byte) error {
-		resp := kmsg.NewPtrDescribeGroupsResponse()
-		resp.SetVersion(r.Version)
+// perGroup fans out a request with a list of items I whose response has a list of results R. The functions items and results
+// locate those lists, itemID and resultID the group ids. A group that is named twice is asked about once.
+func perGroup[Q any, PQ request[Q], S kmsg.Response, I, R any](
+	ctx context.Context, h *Handlers, r *Request, req PQ, items func(PQ) *[]I, itemID func(*I) string, results func(S) *[]R, resultID func(*R) string,
+) (kmsg.Response, error) {
+	var ids, distinct []string
+	byID := map[string]I{}
+	for _, item := range *items(req) {
+		id := itemID(&item)
+		if _, seen := byID[id]; !seen {
+			byID[id], distinct = item, append(distinct, id)
+		}
+		ids = append(ids, id)
+	}
+	subset := func(indexes []int) PQ {
+		part := PQ(new(*req))
+		*items(part) = nil
+		for _, i := range indexes {
+			*items(part) = append(*items(part), byID[distinct[i]])
+		}
+		return part
+	}
+	answers := make(map[string]R, len(distinct))
+	collect := func(resp kmsg.Response) {
+		for _, result := range *results(resp.(S)) {
+			answers[resultID(&result)] = result
+		}
+	}
+	parts := h.splitGroups(ctx, r, distinct)
+	h.askGroups(ctx, r, parts, func(indexes []int) []byte { return subset(indexes).AppendTo(nil) }, func(_ *groupPart, reply []byte) error {
+		resp := req.ResponseKind()
 		if err := resp.ReadFrom(reply); err != nil {
-			return fmt.Errorf("answer to DescribeGroups: %w", err)
+			return fmt.Errorf("decode the %s response: %w", kmsg.NameForKey(r.Key), err)
 		}
-		for _, g := range resp.Groups {
-			answers[g.Group] = g
-		}
+		collect(resp)
 		return nil
 	})
-	codes := codesByName(names, groupCodes(len(names), parts))
-	resp := kmsg.NewPtrDescribeGroupsResponse()
-	for _, name := range req.Groups {
-		out, ok := answers[name]
-		if !ok {
-			out = kmsg.NewDescribeGroupsResponseGroup()
-			out.Group, out.ErrorCode = name, int16(codes[name])
+	for i, code := range groupCodes(len(distinct), parts) {
+		if _, ok := answers[distinct[i]]; !ok {
+			collect(api.ErrorResponse(subset([]int{i}), code.Err()))
 		}
-		resp.Groups = append(resp.Groups, out)
+	}
+	resp := req.ResponseKind().(S)
+	for _, id := range ids {
+		*results(resp) = append(*results(resp), answers[id])
 	}
 	return resp, nil
+}
+
+func plainID(id *string) string { return *id }
+
+func (h *Handlers) describeGroups(ctx context.Context, r *Request, req *kmsg.DescribeGroupsRequest) (kmsg.Response, error) {
+	return perGroup(ctx, h, r, req,
+		func(q *kmsg.DescribeGroupsRequest) *[]string { return &q.Groups }, plainID,
+		func(s *kmsg.DescribeGroupsResponse) *[]kmsg.DescribeGroupsResponseGroup { return &s.Groups },
+		func(g *kmsg.DescribeGroupsResponseGroup) string { return g.Group })
 }
 
 func (h *Handlers) consumerGroupDescribe(ctx context.Context, r *Request, req *kmsg.ConsumerGroupDescribeRequest) (kmsg.Response, error) {
-	names := unique(req.Groups)
-	parts := h.splitGroups(ctx, r, names)
-	answers := make(map[string]kmsg.ConsumerGroupDescribeResponseGroup, len(names))
-	h.askGroups(ctx, r, parts, func(groups []int) []byte {
-		part := *req
-		part.Groups = pick(names, groups)
-		return part.AppendTo(nil)
-	}, func(_ *groupPart, reply []byte) error {
-		resp := kmsg.NewPtrConsumerGroupDescribeResponse()
-		resp.SetVersion(r.Version)
-		if err := resp.ReadFrom(reply); err != nil {
-			return fmt.Errorf("answer to ConsumerGroupDescribe: %w", err)
-		}
-		for i := range resp.Groups {
-			answers[resp.Groups[i].Group] = resp.Groups[i]
-		}
-		return nil
-	})
-	codes := codesByName(names, groupCodes(len(names), parts))
-	resp := kmsg.NewPtrConsumerGroupDescribeResponse()
-	for _, name := range req.Groups {
-		out, ok := answers[name]
-		if !ok {
-			out = kmsg.NewConsumerGroupDescribeResponseGroup()
-			out.Group, out.ErrorCode = name, int16(codes[name])
-		}
-		resp.Groups = append(resp.Groups, out)
-	}
-	return resp, nil
+	return perGroup(ctx, h, r, req,
+		func(q *kmsg.ConsumerGroupDescribeRequest) *[]string { return &q.Groups }, plainID,
+		func(s *kmsg.ConsumerGroupDescribeResponse) *[]kmsg.ConsumerGroupDescribeResponseGroup {
+			return &s.Groups
+		},
+		func(g *kmsg.ConsumerGroupDescribeResponseGroup) string { return g.Group })
+}
+
+func (h *Handlers) shareGroupDescribe(ctx context.Context, r *Request, req *kmsg.ShareGroupDescribeRequest) (kmsg.Response, error) {
+	return perGroup(ctx, h, r, req,
+		func(q *kmsg.ShareGroupDescribeRequest) *[]string { return &q.GroupIDs }, plainID,
+		func(s *kmsg.ShareGroupDescribeResponse) *[]kmsg.ShareGroupDescribeResponseGroup { return &s.Groups },
+		func(g *kmsg.ShareGroupDescribeResponseGroup) string { return g.GroupID })
+}
+
+func (h *Handlers) streamsGroupDescribe(ctx context.Context, r *Request, req *kmsg.StreamsGroupDescribeRequest) (kmsg.Response, error) {
+	return perGroup(ctx, h, r, req,
+		func(q *kmsg.StreamsGroupDescribeRequest) *[]string { return &q.Groups }, plainID,
+		func(s *kmsg.StreamsGroupDescribeResponse) *[]kmsg.StreamsGroupDescribeResponseGroup { return &s.Groups },
+		func(g *kmsg.StreamsGroupDescribeResponseGroup) string { return g.Group })
+}
+
+func (h *Handlers) describeShareGroupOffsets(ctx context.Context, r *Request, req *kmsg.DescribeShareGroupOffsetsRequest) (kmsg.Response, error) {
+	return perGroup(ctx, h, r, req,
+		func(q *kmsg.DescribeShareGroupOffsetsRequest) *[]kmsg.DescribeShareGroupOffsetsRequestGroup {
+			return &q.Groups
+		},
+		func(g *kmsg.DescribeShareGroupOffsetsRequestGroup) string { return g.GroupID },
+		func(s *kmsg.DescribeShareGroupOffsetsResponse) *[]kmsg.DescribeShareGroupOffsetsResponseGroup {
+			return &s.Groups
+		},
+		func(g *kmsg.DescribeShareGroupOffsetsResponseGroup) string { return g.GroupID })
 }
 
 func (h *Handlers) deleteGroups(ctx context.Context, r *Request, req *kmsg.DeleteGroupsRequest) (kmsg.Response, error) {
-	names := unique(req.Groups)
-	parts := h.splitGroups(ctx, r, names)
-	answers := make(map[string]kmsg.DeleteGroupsResponseGroup, len(names))
-	h.askGroups(ctx, r, parts, func(groups []int) []byte {
-		part := *req
-		part.Groups = pick(names, groups)
-		return part.AppendTo(nil)
-	}, func(_ *groupPart, reply []byte) error {
-		resp := kmsg.NewPtrDeleteGroupsResponse()
-		resp.SetVersion(r.Version)
-		if err := resp.ReadFrom(reply); err != nil {
-			return fmt.Errorf("answer to DeleteGroups: %w", err)
-		}
-		for _, g := range resp.Groups {
-			answers[g.Group] = g
-		}
-		return nil
-	})
-	codes := groupCodes(len(names), parts)
-	resp := kmsg.NewPtrDeleteGroupsResponse()
-	for i, name := range names {
-		out, ok := answers[name]
-		if !ok {
-			out = kmsg.NewDeleteGroupsResponseGroup()
-			out.Group, out.ErrorCode = name, int16(codes[i])
-		}
-		resp.Groups = append(resp.Groups, out)
-	}
-	return resp, nil
+	req.Groups = unique(req.Groups)
+	return perGroup(ctx, h, r, req,
+		func(q *kmsg.DeleteGroupsRequest) *[]string { return &q.Groups }, plainID,
+		func(s *kmsg.DeleteGroupsResponse) *[]kmsg.DeleteGroupsResponseGroup { return &s.Groups },
+		func(g *kmsg.DeleteGroupsResponseGroup) string { return g.Group })
 }
 
-// unique drops what has been there before.
+// unique drops duplicates and keeps the order.
 func unique(names []string) []string {
 	seen := make(map[string]bool, len(names))
 	var out []string
@@ -118,22 +121,6 @@ func unique(names []string) []string {
 			seen[n] = true
 			out = append(out, n)
 		}
-	}
-	return out
-}
-
-func pick(names []string, indexes []int) []string {
-	out := make([]string, len(indexes))
-	for k, i := range indexes {
-		out[k] = names[i]
-	}
-	return out
-}
-
-func codesByName(names []string, codes []errcode.Code) map[string]errcode.Code {
-	out := make(map[string]errcode.Code, len(names))
-	for i, n := range names {
-		out[n] = codes[i]
 	}
 	return out
 }

@@ -62,5 +62,15 @@ func table() map[kmsg.Key]API {
 		kmsg.AddRaftVoter:                 {Handle: (*Handlers).toController},
 		kmsg.RemoveRaftVoter:              {Handle: (*Handlers).toController},
 		kmsg.UnregisterController:         {Handle: (*Handlers).toController},
+
+		kmsg.ShareGroupHeartbeat:       {Handle: toShareGroup(shareHeartbeatGroup)},
+		kmsg.ShareGroupDescribe:        {Handle: on((*Handlers).shareGroupDescribe)},
+		kmsg.DescribeShareGroupOffsets: {Handle: on((*Handlers).describeShareGroupOffsets)},
+		kmsg.AlterShareGroupOffsets:    {Handle: toShareGroup(alterShareOffsetsGroup)},
+		kmsg.DeleteShareGroupOffsets:   {Handle: toGroup(deleteShareOffsetsGroup)},
+
+		kmsg.StreamsGroupHeartbeat:                 {Handle: on((*Handlers).streamsGroupHeartbeat)},
+		kmsg.StreamsGroupDescribe:                  {Handle: on((*Handlers).streamsGroupDescribe)},
+		kmsg.StreamsGroupTopologyDescriptionUpdate: {Handle: toGroup(topologyDescriptionGroup)},
 	}
 }

@@ -9,11 +9,12 @@
 package commonv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -160,7 +161,10 @@ type EnvelopeReply struct {
 	// answer; 0 when it does not matter. With it a client that made a topic finds it at once.
 	MetadataOffset int64 `protobuf:"varint,2,opt,name=metadata_offset,json=metadataOffset,proto3" json:"metadata_offset,omitempty"`
 	// The responses to the further requests.
-	More          [][]byte `protobuf:"bytes,3,rep,name=more,proto3" json:"more,omitempty"`
+	More [][]byte `protobuf:"bytes,3,rep,name=more,proto3" json:"more,omitempty"`
+	// A CreateTopics request (key, version and body) that the sender should run on the client's behalf: the missing internal
+	// topics of a streams group.
+	CreateTopics  *Envelope `protobuf:"bytes,4,opt,name=create_topics,json=createTopics,proto3" json:"create_topics,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -212,6 +216,13 @@ func (x *EnvelopeReply) GetMetadataOffset() int64 {
 func (x *EnvelopeReply) GetMore() [][]byte {
 	if x != nil {
 		return x.More
+	}
+	return nil
+}
+
+func (x *EnvelopeReply) GetCreateTopics() *Envelope {
+	if x != nil {
+		return x.CreateTopics
 	}
 	return nil
 }
@@ -298,11 +309,12 @@ const file_common_v1_common_proto_rawDesc = "" +
 	"\x04more\x18\n" +
 	" \x03(\fR\x04moreB\f\n" +
 	"\n" +
-	"_client_id\"`\n" +
+	"_client_id\"\xa3\x01\n" +
 	"\rEnvelopeReply\x12\x12\n" +
 	"\x04body\x18\x01 \x01(\fR\x04body\x12'\n" +
 	"\x0fmetadata_offset\x18\x02 \x01(\x03R\x0emetadataOffset\x12\x12\n" +
-	"\x04more\x18\x03 \x03(\fR\x04more\"]\n" +
+	"\x04more\x18\x03 \x03(\fR\x04more\x12A\n" +
+	"\rcreate_topics\x18\x04 \x01(\v2\x1c.chancery.common.v1.EnvelopeR\fcreateTopics\"]\n" +
 	"\n" +
 	"KafkaError\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\x05R\x04code\x12\x18\n" +
@@ -328,11 +340,12 @@ var file_common_v1_common_proto_goTypes = []any{
 	(*KafkaError)(nil),    // 2: chancery.common.v1.KafkaError
 }
 var file_common_v1_common_proto_depIdxs = []int32{
-	0, // [0:0] is the sub-list for method output_type
-	0, // [0:0] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	0, // 0: chancery.common.v1.EnvelopeReply.create_topics:type_name -> chancery.common.v1.Envelope
+	1, // [1:1] is the sub-list for method output_type
+	1, // [1:1] is the sub-list for method input_type
+	1, // [1:1] is the sub-list for extension type_name
+	1, // [1:1] is the sub-list for extension extendee
+	0, // [0:1] is the sub-list for field type_name
 }
 
 func init() { file_common_v1_common_proto_init() }

@@ -1,5 +1,5 @@
 // Package grouprecord is the format of the records in __consumer_offsets: committed offsets, the metadata of classic
-// groups and the state of consumer groups, as Apache Kafka writes them.
+// groups and the state of consumer, share and streams groups, as Apache Kafka writes them.
 //
 // It owns keys and values as bytes; it must never decide what to write or what a record means for a group.
 //
@@ -38,7 +38,7 @@ const (
 const NoTimestamp int64 = -1
 
 // ErrUnknownType says that the record belongs to something that this package does not know; such records are skipped.
-var ErrUnknownType = errors.New("record type is not one of offsets, classic or consumer groups")
+var ErrUnknownType = errors.New("unknown record type")
 
 // Offset is a committed offset.
 type Offset struct {
@@ -55,7 +55,7 @@ type Offset struct {
 
 // Record is a decoded record: an offset or the metadata of a group. Both pointers are nil for a deletion.
 type Record struct {
-	// Type is TypeOffsetCommit, TypeGroupMetadata or one of consumer groups.
+	// Type is TypeOffsetCommit, TypeGroupMetadata or the type of an Entry.
 	Type  int16
 	Group string
 	// Topic and Partition belong to offsets.
@@ -63,8 +63,8 @@ type Record struct {
 	Partition int32
 	Offset    *Offset
 	Metadata  *kmsg.GroupMetadataValue
-	// Consumer is set for the record types of consumer groups, and then the only field beside Type and Group.
-	Consumer *Consumer
+	// Entry is set for records of consumer, share and streams groups.
+	Entry *Entry
 }
 
 // AppendOffsetKey appends the key of a committed offset.
@@ -104,7 +104,7 @@ func AppendGroupValue(dst []byte, v *kmsg.GroupMetadataValue) []byte {
 }
 
 // Decode reads a record; a nil value is a deletion. The result shares no memory with the bytes. It fails with ErrUnknownType
-// for records of other kinds of groups.
+// for record types that Kafka 4.4 does not have.
 func Decode(key, value []byte) (Record, error) {
 	if len(key) < 2 {
 		return Record{}, errors.New("record key is shorter than its type")
@@ -114,15 +114,12 @@ func Decode(key, value []byte) (Record, error) {
 		return decodeOffset(key, value)
 	case TypeGroupMetadata:
 		return decodeGroup(key, value)
-	case TypeConsumerGroup, TypeConsumerPartitions, TypeConsumerMember, TypeConsumerTarget, TypeConsumerTargetMember,
-		TypeConsumerCurrent, TypeConsumerRegex:
-		c, err := decodeConsumer(recordType, key, value)
+	default:
+		e, err := decodeEntry(recordType, key, value)
 		if err != nil {
 			return Record{}, err
 		}
-		return Record{Type: recordType, Group: c.Group, Consumer: c}, nil
-	default:
-		return Record{}, fmt.Errorf("%w: %d", ErrUnknownType, recordType)
+		return Record{Type: recordType, Group: e.Group, Entry: e}, nil
 	}
 }
 

@@ -86,7 +86,7 @@ func TestDecodeRefuses(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if _, err := Decode([]byte{0, 11, 0, 0}, nil); !errors.Is(err, ErrUnknownType) {
+	if _, err := Decode([]byte{0, 99, 0, 0}, nil); !errors.Is(err, ErrUnknownType) {
 		t.Errorf("another kind of group: %v", err)
 	}
 	if r, err := Decode(key, nil); err != nil || r.Offset != nil || r.Type != TypeOffsetCommit {
@@ -135,12 +135,12 @@ func FuzzDecode(f *testing.F) {
 	f.Add(AppendOffsetKey(nil, "g", "t", 7), AppendOffsetValue(nil, &Offset{Offset: 5, ExpireTimestampMs: NoTimestamp}))
 	f.Add(AppendGroupKey(nil, "g"), AppendGroupValue(nil, &kmsg.GroupMetadataValue{}))
 	f.Add([]byte{0, 2, 0, 1, 'g'}, []byte{0, 3, 0, 0, 0, 0, 0, 0, 255, 255, 255, 255, 0, 0, 0, 0, 0, 0, 0, 0, 127, 255, 255, 255})
-	f.Add(AppendConsumerKey(nil, &Consumer{Type: TypeConsumerMember, Group: "g", Name: "m"}), []byte{0, 0, 0, 0, 2, 'c', 1, 1, 1, 0, 0, 0, 0, 0, 1, 0, 3, 1, 0, 0})
+	f.Add(AppendEntryKey(nil, &Entry{Type: TypeConsumerMember, Group: "g", Name: "m"}), []byte{0, 0, 0, 0, 2, 'c', 1, 1, 1, 0, 0, 0, 0, 0, 1, 0, 3, 1, 0, 0})
 	f.Add([]byte{0, 8, 0, 1, 'g', 0, 1, 'm'}, []byte{0, 0, 0, 0, 0, 4, 0, 0, 0, 3, 1, 1, 1, 0})
 	f.Fuzz(func(t *testing.T, key, value []byte) {
 		r, err := Decode(key, value)
-		if err == nil && r.Consumer != nil {
-			fuzzConsumer(t, r.Consumer)
+		if err == nil && r.Entry != nil {
+			fuzzEntry(t, r.Entry)
 			return
 		}
 		if err != nil || r.Offset == nil {
@@ -153,18 +153,15 @@ func FuzzDecode(f *testing.F) {
 	})
 }
 
-// fuzzConsumer writes a record that was read, and reads it again.
-func fuzzConsumer(t *testing.T, r *Consumer) {
-	value, has := AppendConsumerValue(nil, r)
+// fuzzEntry writes a record that was read, and reads it again.
+func fuzzEntry(t *testing.T, r *Entry) {
+	value, has := AppendValue(nil, r.Value)
 	if !has {
 		value = nil
 	}
-	if r.Partitions {
-		return // its value is never written
-	}
-	again, err := Decode(AppendConsumerKey(nil, r), value)
-	if err != nil || !reflect.DeepEqual(again.Consumer, r) {
-		t.Fatalf("%+v %+v %v", r, again.Consumer, err)
+	again, err := Decode(AppendEntryKey(nil, r), value)
+	if err != nil || !reflect.DeepEqual(again.Entry, r) {
+		t.Fatalf("%+v %+v %v", r, again.Entry, err)
 	}
 }
 
@@ -175,35 +172,34 @@ func TestGoldenConsumer(t *testing.T) {
 	regex, uniform := "", "uniform"
 	for _, tt := range []struct {
 		name       string
-		record     Consumer
+		record     Entry
 		key, value string
 	}{
-		{"epoch", Consumer{Type: TypeConsumerGroup, Group: "g", Epoch: &ConsumerEpoch{Epoch: 7, MetadataHash: 258}},
+		{"epoch", Entry{Type: TypeConsumerGroup, Group: "g", Value: &ConsumerEpoch{Epoch: 7, MetadataHash: 258}},
 			"0003" + "000167", "0000" + "00000007" + "010008" + "0000000000000102"},
-		{"epoch without hash", Consumer{Type: TypeConsumerGroup, Group: "g", Epoch: &ConsumerEpoch{Epoch: 7}}, "0003" + "000167", "0000" + "00000007" + "00"},
-		{"member", Consumer{Type: TypeConsumerMember, Group: "g", Name: "m", Member: &ConsumerMember{
+		{"epoch without hash", Entry{Type: TypeConsumerGroup, Group: "g", Value: &ConsumerEpoch{Epoch: 7}}, "0003" + "000167", "0000" + "00000007" + "00"},
+		{"member", Entry{Type: TypeConsumerMember, Group: "g", Name: "m", Value: &ConsumerMember{
 			ClientID: "c", ClientHost: "/h", Topics: []string{"t"}, Regex: &regex, RebalanceTimeoutMs: 5, Assignor: &uniform,
 		}}, "0005" + "000167" + "00016d", "0000" + "00" + "00" + "0263" + "032f68" + "02" + "0274" + "01" + "00000005" + "08756e69666f726d" + "00"},
-		{"classic member", Consumer{Type: TypeConsumerMember, Group: "g", Name: "m", Member: &ConsumerMember{
-			ClientID: "c", ClientHost: "/h", Topics: []string{}, Regex: &regex, RebalanceTimeoutMs: -1,
+		{"classic member", Entry{Type: TypeConsumerMember, Group: "g", Name: "m", Value: &ConsumerMember{
+			ClientID: "c", ClientHost: "/h", Regex: &regex, RebalanceTimeoutMs: -1,
 			Classic: &ClassicMember{SessionTimeoutMs: 9, Protocols: []ClassicProtocol{{Name: "r", Metadata: []byte{1}}}},
 		}}, "0005" + "000167" + "00016d", "0000" + "00" + "00" + "0263" + "032f68" + "01" + "01" + "ffffffff" + "00" +
 			"01000c" + "01" + "00000009" + "02" + "0272" + "0201" + "00" + "00"},
-		{"target", Consumer{Type: TypeConsumerTarget, Group: "g", Target: &ConsumerTarget{Epoch: 3, TimestampMs: 5}}, "0006" + "000167",
+		{"target", Entry{Type: TypeConsumerTarget, Group: "g", Value: &TargetEpoch{Epoch: 3, TimestampMs: 5}}, "0006" + "000167",
 			"0000" + "00000003" + "010008" + "0000000000000005"},
-		{"target of a member", Consumer{Type: TypeConsumerTargetMember, Group: "g", Name: "m", Planned: &ConsumerPlanned{
+		{"target of a member", Entry{Type: TypeConsumerTargetMember, Group: "g", Name: "m", Value: &TargetPartitions{
 			Topics: []TopicPartitions{{TopicID: id, Partitions: []int32{0, 2}}},
 		}}, "0007" + "000167" + "00016d", "0000" + "02" + topic + "03" + "00000000" + "00000002" + "00" + "00"},
-		{"current", Consumer{Type: TypeConsumerCurrent, Group: "g", Name: "m", Current: &ConsumerCurrent{
+		{"current", Entry{Type: TypeConsumerCurrent, Group: "g", Name: "m", Value: &ConsumerCurrent{
 			Epoch: 4, PreviousEpoch: 3, State: 1, Assigned: []TopicPartitions{{TopicID: id, Partitions: []int32{1}, Epochs: []int32{4}}},
-			PendingRemoval: []TopicPartitions{},
 		}}, "0008" + "000167" + "00016d", "0000" + "00000004" + "00000003" + "01" + "02" + topic + "02" + "00000001" + "0100" + "05" + "02" + "00000004" + "01" + "00"},
-		{"regex", Consumer{Type: TypeConsumerRegex, Group: "g", Name: "a.*", Regex: &ConsumerRegex{Topics: []string{"ab"}, Version: 1, TimestampMs: 2}},
+		{"regex", Entry{Type: TypeConsumerRegex, Group: "g", Name: "a.*", Value: &ConsumerRegex{Topics: []string{"ab"}, Version: 1, TimestampMs: 2}},
 			"0010" + "000167" + "0003612e2a", "0000" + "02" + "036162" + "0000000000000001" + "0000000000000002" + "00"},
-		{"deletion", Consumer{Type: TypeConsumerPartitions, Group: "g"}, "0004" + "000167", ""},
+		{"deletion", Entry{Type: TypeConsumerPartitions, Group: "g"}, "0004" + "000167", ""},
 	} {
-		key := AppendConsumerKey(nil, &tt.record)
-		value, has := AppendConsumerValue(nil, &tt.record)
+		key := AppendEntryKey(nil, &tt.record)
+		value, has := AppendValue(nil, tt.record.Value)
 		if hex.EncodeToString(key) != tt.key || hex.EncodeToString(value) != tt.value || has != (tt.value != "") {
 			t.Errorf("%s:\n got %x %x\nwant %s %s", tt.name, key, value, tt.key, tt.value)
 		}
@@ -211,8 +207,8 @@ func TestGoldenConsumer(t *testing.T) {
 			value = nil
 		}
 		decoded, err := Decode(key, value)
-		if err != nil || !reflect.DeepEqual(*decoded.Consumer, tt.record) {
-			t.Errorf("%s: %v\n got %+v\nwant %+v", tt.name, err, decoded.Consumer, tt.record)
+		if err != nil || !reflect.DeepEqual(*decoded.Entry, tt.record) {
+			t.Errorf("%s: %v\n got %+v\nwant %+v", tt.name, err, decoded.Entry, tt.record)
 		}
 	}
 }

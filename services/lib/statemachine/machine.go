@@ -51,6 +51,14 @@ type Machine[C, R, A any] interface {
 	Timers[R, A]
 }
 
+// Logger receives a machine's log events; *slog.Logger implements it. Nothing flows back, so the machine stays deterministic.
+type Logger interface {
+	Debug(message string, keysAndValues ...any)
+	Info(message string, keysAndValues ...any)
+	Warn(message string, keysAndValues ...any)
+	Error(message string, keysAndValues ...any)
+}
+
 // Timers is the part of a machine that time drives.
 type Timers[R, A any] interface {
 	// Due is when Tick has to be called next; the zero time means never.

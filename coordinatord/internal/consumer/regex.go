@@ -1,0 +1,48 @@
+package consumer
+
+import (
+	"errors"
+	"regexp"
+	"regexp/syntax"
+	"slices"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// CheckRegex says what is wrong with a regular expression.
+func CheckRegex(expression string) error {
+	_, err := regexp.Compile(expression)
+	if err == nil {
+		return nil
+	}
+	reason := err.Error()
+	var syntaxErr *syntax.Error
+	if errors.As(err, &syntaxErr) {
+		reason = syntaxErr.Code.String()
+	}
+	return errcode.InvalidRegularExpression.Errorf("SubscribedTopicRegex `%s` is not a valid regular expression: %s.", expression, reason)
+}
+
+// Resolve finds the topics whose whole names match regular expressions. One that is not valid matches nothing.
+func Resolve(image metadata.Reader, expressions []string, nowMs int64) map[string]*Regex {
+	resolved := make(map[string]*Regex, len(expressions))
+	compiled := make(map[string]*regexp.Regexp, len(expressions))
+	for _, e := range expressions {
+		resolved[e] = &Regex{Version: image.Offset(), TimestampMs: nowMs}
+		if re, err := regexp.Compile(`\A(?:` + e + `)\z`); err == nil {
+			compiled[e] = re
+		}
+	}
+	for t := range image.Topics() {
+		for e, re := range compiled {
+			if re.MatchString(t.Name) {
+				resolved[e].Topics = append(resolved[e].Topics, t.Name)
+			}
+		}
+	}
+	for _, r := range resolved {
+		slices.Sort(r.Topics)
+	}
+	return resolved
+}

@@ -1,0 +1,149 @@
+package group
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/coordinatord/internal/assignor"
+	"chancery.example/chancery.git/coordinatord/internal/membership"
+	"chancery.example/chancery.git/coordinatord/internal/sharegroup"
+	"chancery.example/chancery.git/services/kafka/grouprecord"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// shareGroup is a share group (KIP-932).
+type shareGroup struct {
+	*sharegroup.Group
+	softState
+	// operation is the last ShareOperation that was started and not finished.
+	operation *ShareOperation
+}
+
+func isShareGroup(g anyGroup) bool {
+	_, ok := g.(*shareGroup)
+	return ok
+}
+
+// ShareHeartbeat is a ShareGroupHeartbeat request, answered with *ShareHeartbeatReply.
+type ShareHeartbeat struct {
+	Request              *kmsg.ShareGroupHeartbeatRequest
+	ClientID, ClientHost string
+	Image                metadata.Reader
+}
+
+// ShareHeartbeatReply is the response, and the state that the caller must initialize, if any.
+type ShareHeartbeatReply struct {
+	Response  *kmsg.ShareGroupHeartbeatResponse
+	Operation *ShareOperation
+}
+
+// DescribeShareGroups is answered with []kmsg.ShareGroupDescribeResponseGroup in the order of IDs.
+type DescribeShareGroups struct{ IDs []string }
+
+func (*ShareHeartbeat) command()      {}
+func (*DescribeShareGroups) command() {}
+
+func (m *Machine) shareHeartbeat(now time.Time, hb *ShareHeartbeat, out *Effects) (*ShareHeartbeatReply, error) {
+	req := hb.Request
+	resp := kmsg.NewPtrShareGroupHeartbeatResponse()
+	resp.MemberID, resp.MemberEpoch = &req.MemberID, req.MemberEpoch
+	if req.MemberEpoch == membership.LeaveEpoch {
+		return &ShareHeartbeatReply{Response: resp}, m.shareLeave(now, req, out)
+	}
+	claim := membership.Claim{ID: req.MemberID, Joining: req.MemberEpoch == membership.JoinEpoch}
+
+	// 1. Find or create the group.
+	c, g, err := open[*shareGroup](m, now, grouprecord.ShareGroup, req.GroupID, claim.Joining, out)
+	if err != nil {
+		return nil, err
+	}
+	defer c.discard()
+
+	// 2. Admit the member and check its epoch.
+	before, _, err := g.Admit(claim, m.config.ShareMaxSize)
+	if err != nil {
+		return nil, err
+	}
+	if err := g.CheckEpoch(&before.Base, req.MemberEpoch, true); err != nil {
+		return nil, err
+	}
+
+	// 3. Store its subscription. Bump the group epoch for that, or for partitions that have become assignable.
+	mem := new(*before)
+	mem.RackID, mem.ClientID, mem.ClientHost = cmp.Or(req.RackID, mem.RackID), hb.ClientID, hb.ClientHost
+	if req.SubscribedTopicNames != nil {
+		mem.Topics = membership.SortedSet(req.SubscribedTopicNames)
+	}
+	if g.MetadataChanged(mem) {
+		c.write(g.MetadataRecord(mem))
+	}
+	c.bumpEpoch(!slices.Equal(before.Topics, mem.Topics) || g.TargetEpoch >= g.Epoch && g.HasUnassigned(m.image))
+
+	// 4. Compute a new target assignment if one is due.
+	if c.assignmentDue() {
+		c.writeTarget(assignor.Simple, g.TargetRecords(g.Assign(m.image), now.UnixMilli()))
+	}
+
+	// 5. Move the member to its target.
+	mem = g.Reconcile(m.image, *mem)
+	reassigned := !before.Assigned.Equal(mem.Assigned)
+	if reassigned || mem.Epoch != before.Epoch {
+		c.writeCurrent(g.CurrentRecord(mem))
+	}
+
+	// 6. Start initializing subscribed partitions that have no state yet.
+	reply := &ShareHeartbeatReply{Response: resp, Operation: g.initializeSubscribed(c)}
+	c.finishHeartbeat(&mem.Base, claim.Joining, out)
+
+	// 7. Send the assignment if it changed, or if the member may have missed it.
+	resp.MemberEpoch, resp.HeartbeatIntervalMillis = mem.Epoch, int32(c.settings.HeartbeatInterval.Milliseconds())
+	if reassigned || req.SubscribedTopicNames != nil {
+		resp.Assignment = &kmsg.ShareGroupHeartbeatResponseAssignment{}
+		for _, t := range mem.Assigned.List() {
+			resp.Assignment.TopicPartitions = append(resp.Assignment.TopicPartitions,
+				kmsg.ShareGroupHeartbeatResponseAssignmentTopicPartition{TopicID: t.TopicID, Partitions: t.Partitions})
+		}
+	}
+	return reply, nil
+}
+
+func (m *Machine) shareLeave(now time.Time, req *kmsg.ShareGroupHeartbeatRequest, out *Effects) error {
+	g, err := lookup[*shareGroup](m, grouprecord.ShareGroup, req.GroupID)
+	if err != nil {
+		return err
+	}
+	if _, err := g.Find(req.MemberID, nil); err != nil {
+		return err
+	}
+	m.removeMembers(now, g, []string{req.MemberID}, "left the group", out)
+	return nil
+}
+
+func (m *Machine) describeShareGroups(c *DescribeShareGroups) []kmsg.ShareGroupDescribeResponseGroup {
+	list := make([]kmsg.ShareGroupDescribeResponseGroup, len(c.IDs))
+	for i, id := range c.IDs {
+		d := &list[i]
+		d.Default()
+		d.GroupID = id
+		g, err := describable[*shareGroup](m, grouprecord.ShareGroup, id)
+		if err != nil {
+			d.ErrorCode, d.ErrorMessage = errorFields(err)
+			continue
+		}
+		d.GroupState, d.GroupEpoch, d.AssignmentEpoch, d.Assignor = g.State(), g.Epoch, g.TargetEpoch, assignor.Simple
+		for _, mem := range g.SortedMembers() {
+			x := kmsg.ShareGroupDescribeResponseGroupMember{
+				MemberID: mem.ID, RackID: mem.RackID, MemberEpoch: mem.Epoch, ClientID: mem.ClientID, ClientHost: mem.ClientHost,
+				SubscribedTopicNames: mem.Topics,
+			}
+			for _, t := range m.named(mem.Assigned) {
+				x.Assignment.TopicPartitions = append(x.Assignment.TopicPartitions, kmsg.ShareGroupDescribeResponseGroupMemberAssignmentTopicPartition(t))
+			}
+			d.Members = append(d.Members, x)
+		}
+	}
+	return list
+}
