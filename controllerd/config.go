@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"time"
 
 	"google.golang.org/grpc"
@@ -164,4 +165,6 @@ type Deps struct {
 	Dialer  Dialer
 	Metrics *telemetry.Metrics
 	Logger  *slog.Logger
+	// Listen opens the sockets of the Kafka listeners; nil means plain TCP sockets.
+	Listen func(address string) (net.Listener, error)
 }

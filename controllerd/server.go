@@ -15,14 +15,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
-	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/clients/controllerclient"
-	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/vfs"
-
 	"chancery.example/chancery.git/controllerd/internal/control"
 	"chancery.example/chancery.git/controllerd/internal/controller"
 	"chancery.example/chancery.git/controllerd/internal/etcdlog"
@@ -31,6 +23,13 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/listener"
 	"chancery.example/chancery.git/controllerd/internal/metalog"
 	"chancery.example/chancery.git/controllerd/internal/server"
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 const (
@@ -110,7 +109,7 @@ func New(c Config, d Deps) (*Server, error) {
 	}
 	s.listener, err = listener.New(listener.Config{
 		NodeID: c.NodeID, Endpoints: endpoints, Properties: c.Properties, SnapshotDir: filepath.Join(c.Dir, kraftlog.DirName),
-		Handle: s.client.Handle, State: s.feed.State, Logger: d.Logger,
+		Handle: s.client.Handle, State: s.feed.State, Logger: d.Logger, Listen: d.Listen,
 	})
 	if err != nil {
 		return nil, errors.Join(err, s.client.Close())

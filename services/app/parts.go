@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/lib/clients/storageclient"
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/lib/fdbudget"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/telemetry"
@@ -42,6 +43,7 @@ type parts struct {
 	ready    func() error
 	metrics  *telemetry.Metrics
 	buffers  *transport.Pool
+	fds      *fdbudget.Budget
 	local    *transport.Local
 	dialer   *transport.Dialer
 	options  transport.Options
@@ -80,6 +82,9 @@ func newParts(o Options, ready func() error) (*parts, error) {
 		local:    transport.NewLocal(buffers),
 		options:  transport.Options{Pool: buffers, MaxRequestBytes: node.Int("socket.request.max.bytes")},
 	}
+	p.fds = fdbudget.New(fdbudget.ProcessLimit(), o.Logger)
+	p.options.Descriptors = p.fds
+	metrics.Register(p.fds.Collect)
 	p.dialer = transport.NewDialer(p.options, p.local)
 	return p, nil
 }

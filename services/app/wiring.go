@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 
 	"chancery.example/chancery.git/controllerd"
@@ -15,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/lib/clients/instances"
 	"chancery.example/chancery.git/services/lib/clients/storageclient"
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/lib/fdbudget"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storagerpc"
@@ -30,7 +32,10 @@ func buildAdmin(p *parts) (lifecycle.Service, error) {
 	if len(addresses) == 0 {
 		return nil, nil
 	}
-	p.admin = telemetry.NewAdmin(telemetry.AdminConfig{Address: addresses[0], Ready: p.ready, Metrics: p.metrics, Logger: p.logger})
+	p.admin = telemetry.NewAdmin(telemetry.AdminConfig{
+		Address: addresses[0], Ready: p.ready, Metrics: p.metrics, Logger: p.logger,
+		Limit: func(l net.Listener) net.Listener { return p.fds.Listener(l, fdbudget.Admin) },
+	})
 	return p.admin, nil
 }
 
@@ -118,7 +123,7 @@ func buildClients(p *parts) (lifecycle.Service, error) {
 	p.nodes = storageclient.New(storageclient.Config{
 		Image: images.Image,
 		Connect: func(address string) (storageclient.RemoteNode, error) {
-			return storagerpc.NewClient(address, storagerpc.ClientConfig{Dialer: p.dialer, Logger: p.logger})
+			return storagerpc.NewClient(address, storagerpc.ClientConfig{Dialer: p.dialer, Descriptors: p.fds, Logger: p.logger})
 		},
 	})
 	p.coordinators = coordinatorclient.New(instances.Config{Image: images.Image, Await: images.Await, Dialer: p.dialer})
@@ -147,7 +152,7 @@ func buildController(p *parts) (lifecycle.Service, error) {
 		return nil, err
 	}
 	return controllerd.New(c, controllerd.Deps{
-		Registrar: p.registrar(localController), Dialer: p.dialer,
+		Registrar: p.registrar(localController), Dialer: p.dialer, Listen: p.fds.ListenFunc(fdbudget.Client),
 		Metrics: p.metrics, Logger: p.logger,
 	})
 }
@@ -193,6 +198,7 @@ func buildStorage(p *parts) (lifecycle.Service, error) {
 		Nodes:        p.nodes.Node,
 		Coordinators: p.coordinators,
 		Metrics:      p.metrics,
+		Descriptors:  p.fds,
 		LogLevel:     p.logLevel,
 		Logger:       p.logger,
 	})
@@ -302,6 +308,7 @@ func buildGateway(p *parts) (lifecycle.Service, error) {
 		NewMember: func(c controllerclient.MemberConfig) lifecycle.Service {
 			return controllerclient.NewMember(p.controllers, c)
 		},
+		Listen:  p.fds.ListenFunc(fdbudget.Client),
 		Buffers: p.buffers,
 		Metrics: p.metrics,
 		Logger:  p.logger,

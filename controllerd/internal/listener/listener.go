@@ -7,12 +7,12 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"net"
 	"time"
 
+	"chancery.example/chancery.git/controllerd/internal/feed"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/kafka/api"
-
-	"chancery.example/chancery.git/controllerd/internal/feed"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/lib/listener"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -40,6 +40,8 @@ type Config struct {
 	// State is what is durable, as this controller knows it.
 	State  func() feed.State
 	Logger *slog.Logger
+	// Listen opens the sockets; nil means plain TCP sockets.
+	Listen func(address string) (net.Listener, error)
 }
 
 // Listener serves clients; it is made by New and works from Start to Stop.
@@ -62,7 +64,7 @@ func Endpoints(properties map[string]string) ([]listener.Endpoint, error) {
 func New(c Config) (*Listener, error) {
 	node := configdef.NewNode(c.Properties)
 	server, err := listener.New(listener.Config{Node: node, NodeID: c.NodeID, Endpoints: c.Endpoints},
-		listener.Deps{Image: func() metadata.Reader { return c.State().Image }, Logger: c.Logger, Now: time.Now})
+		listener.Deps{Image: func() metadata.Reader { return c.State().Image }, Logger: c.Logger, Now: time.Now, Listen: c.Listen})
 	if err != nil {
 		return nil, err
 	}

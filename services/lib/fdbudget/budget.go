@@ -101,7 +101,7 @@ func (b *Budget) Acquire(u Use) bool {
 	}
 	if !b.hold(u) {
 		if u != Pinned {
-			b.warn("refusing connections: too many open files; raise the limit (ulimit -n, LimitNOFILE)",
+			b.warn("refusing connections for lack of file descriptors; raise the limit (ulimit -n, LimitNOFILE)",
 				"kind", u.String(), "connections", b.shares[u].held.Load())
 		}
 		return false

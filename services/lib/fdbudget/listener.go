@@ -13,6 +13,17 @@ func (b *Budget) Listener(l net.Listener, u Use) net.Listener {
 	return &listener{l, b, u}
 }
 
+// ListenFunc returns a function that opens budgeted TCP listeners.
+func (b *Budget) ListenFunc(u Use) func(address string) (net.Listener, error) {
+	return func(address string) (net.Listener, error) {
+		l, err := net.Listen("tcp", address)
+		if err != nil {
+			return nil, err
+		}
+		return b.Listener(l, u), nil
+	}
+}
+
 type listener struct {
 	net.Listener
 	budget *Budget

@@ -12,6 +12,7 @@ import (
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/fdbudget"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/transport"
 )
@@ -40,7 +41,9 @@ type ClientConfig struct {
 	BulkConnections int
 	// BulkBytes is the size up to which a request counts as small; 0 means 64 KiB.
 	BulkBytes int
-	Logger    *slog.Logger
+	// Descriptors limits the segment files that a node on the same host passes; nil means no limit.
+	Descriptors *fdbudget.Budget
+	Logger      *slog.Logger
 }
 
 // Client is a storage node in another process.
@@ -121,7 +124,7 @@ func (c *Client) channel(renew bool) *fileChannel {
 	if !renew || present.alive() {
 		return present
 	}
-	opened, err := dialFiles(c.address)
+	opened, err := dialFiles(c.address, c.config.Descriptors)
 	if err != nil {
 		return nil // the usual case: the node is elsewhere
 	}

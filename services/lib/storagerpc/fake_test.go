@@ -96,7 +96,7 @@ func serveLimited(t testing.TB, address string, node storage.Node, maxRequestByt
 	}
 	f.address = f.grpcServer.Address()
 	dialer := transport.NewDialer(transport.Options{Pool: f.clientPool}, nil)
-	f.client, err = NewClient(f.address, ClientConfig{Dialer: dialer, Logger: discard()})
+	f.client, err = NewClient(f.address, ClientConfig{Dialer: dialer, Descriptors: testBudget(), Logger: discard()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/fdbudget"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
@@ -26,8 +27,6 @@ const (
 	minPassedBytes = 64 << 10
 	// maxPassedFiles is how many files are passed for one fetch; the system's limit for one message is 253.
 	maxPassedFiles = 64
-	// maxOpenFiles is how many passed files a client has open at a time before it asks for records over the stream again.
-	maxOpenFiles = 2048
 	// passTimeout bounds the passing, and the wait for files that were announced.
 	passTimeout = 5 * time.Second
 )
@@ -45,7 +44,8 @@ var errNoFiles = errcode.NetworkException.Wrap(errors.New("files that the storag
 type fileChannel struct {
 	token [channelTokenBytes]byte
 	conn  passConn
-	open  atomic.Int64
+	// budget counts the received files until they are closed.
+	budget *fdbudget.Budget
 
 	mu       sync.Mutex
 	closed   bool
@@ -59,8 +59,8 @@ type expectedFiles struct {
 	came  chan struct{}
 }
 
-func newFileChannel(token [channelTokenBytes]byte, conn passConn) *fileChannel {
-	return &fileChannel{token: token, conn: conn, expected: map[uint64]*expectedFiles{}}
+func newFileChannel(token [channelTokenBytes]byte, conn passConn, budget *fdbudget.Budget) *fileChannel {
+	return &fileChannel{token: token, conn: conn, budget: budget, expected: map[uint64]*expectedFiles{}}
 }
 
 // alive says whether there is a channel that works.
@@ -75,7 +75,7 @@ func (c *fileChannel) alive() bool {
 
 // expect gives a number for a fetch; 0 when no files are wanted at present.
 func (c *fileChannel) expect() uint64 {
-	if c == nil || c.open.Load() >= maxOpenFiles {
+	if c == nil || c.budget.Available(fdbudget.Pinned) < maxPassedFiles {
 		return 0
 	}
 	c.mu.Lock()
@@ -133,7 +133,7 @@ func (c *fileChannel) receive() {
 			c.close()
 			return
 		}
-		c.open.Add(int64(len(files)))
+		files = c.admit(files)
 		c.mu.Lock()
 		e := c.expected[id]
 		known := e != nil && e.files == nil && !c.closed
@@ -148,9 +148,22 @@ func (c *fileChannel) receive() {
 	}
 }
 
+// admit closes the files that exceed the budget, which concurrent fetches may have used up since expect. Their fetch
+// then fails with a retriable error.
+func (c *fileChannel) admit(files []passedFile) []passedFile {
+	n := 0
+	for n < len(files) && c.budget.Acquire(fdbudget.Pinned) {
+		n++
+	}
+	for _, f := range files[n:] {
+		_ = f.Close() // only read from
+	}
+	return files[:n]
+}
+
 func (c *fileChannel) drop(files []passedFile) {
 	for _, f := range files {
-		c.open.Add(-1)
+		c.budget.Release(fdbudget.Pinned)
 		_ = f.Close() // only read from
 	}
 }

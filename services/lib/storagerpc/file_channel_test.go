@@ -3,6 +3,7 @@ package storagerpc
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"os"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 
 	"google.golang.org/grpc/mem"
 
+	"chancery.example/chancery.git/services/lib/fdbudget"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
@@ -73,12 +75,12 @@ func TestRecordsComeAsFiles(t *testing.T) {
 				t.Errorf("round %d, partition %d: %d bytes, want %d, %v", round, i, len(got), len(want[i]), err)
 			}
 		}
-		if n := f.client.files.Load().open.Load(); n != 3 {
+		if n := f.client.files.Load().openFiles(); n != 3 {
 			t.Errorf("%d files are open", n)
 		}
 		res.Release()
 		res.Release()
-		if n := f.client.files.Load().open.Load(); n != 0 {
+		if n := f.client.files.Load().openFiles(); n != 0 {
 			t.Errorf("%d files are open after the release", n)
 		}
 	}
@@ -121,7 +123,7 @@ func (p pipePass) Close() error { return nil }
 // Files that nobody claims are closed: of fetches that were given up, that were never made, and that came twice.
 func TestUnclaimedFilesAreClosed(t *testing.T) {
 	p := pipePass{in: make(chan []passedFile), ids: make(chan uint64, 1)}
-	c := newFileChannel([channelTokenBytes]byte{}, p)
+	c := newFileChannel([channelTokenBytes]byte{}, p, testBudget())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -151,7 +153,7 @@ func TestUnclaimedFilesAreClosed(t *testing.T) {
 	come(third)
 	close(p.in)
 	<-done
-	if n := c.open.Load(); n != 0 {
+	if n := c.openFiles(); n != 0 {
 		t.Errorf("%d files are open", n)
 	}
 	for i, f := range all {
@@ -178,7 +180,7 @@ func TestBadRegionsAreRefused(t *testing.T) {
 		"no length":       {},
 	} {
 		p := pipePass{in: make(chan []passedFile), ids: make(chan uint64, 1)}
-		c := newFileChannel([channelTokenBytes]byte{}, p)
+		c := newFileChannel([channelTokenBytes]byte{}, p, testBudget())
 		go c.receive()
 		id := c.expect()
 		f, err := os.CreateTemp(t.TempDir(), "")
@@ -192,9 +194,32 @@ func TestBadRegionsAreRefused(t *testing.T) {
 			t.Errorf("%s: accepted", name)
 		}
 		res.Release()
-		if n := c.open.Load(); n != 0 {
+		if n := c.openFiles(); n != 0 {
 			t.Errorf("%s: %d files are open", name, n)
 		}
 		close(p.in)
+	}
+}
+
+func testBudget() *fdbudget.Budget { return fdbudget.New(1024, discard()) }
+
+func (c *fileChannel) openFiles() int {
+	return testBudget().Available(fdbudget.Pinned) - c.budget.Available(fdbudget.Pinned)
+}
+
+func TestPassedFilesStayWithinTheBudget(t *testing.T) {
+	c := newFileChannel([channelTokenBytes]byte{}, pipePass{}, testBudget())
+	for c.budget.Available(fdbudget.Pinned) > 1 {
+		c.budget.Acquire(fdbudget.Pinned)
+	}
+	if id := c.expect(); id != 0 {
+		t.Errorf("expect() = %d with one descriptor left, want 0", id)
+	}
+	files := []passedFile{segment(t, 1), segment(t, 1)}
+	if got := len(c.admit(files)); got != 1 {
+		t.Errorf("%d files admitted, want 1", got)
+	}
+	if _, err := files[1].Stat(); !errors.Is(err, os.ErrClosed) {
+		t.Errorf("Stat of the excess file: %v, want it closed", err)
 	}
 }

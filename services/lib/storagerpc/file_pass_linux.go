@@ -11,7 +11,12 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"chancery.example/chancery.git/services/lib/fdbudget"
 )
+
+// acceptBackoff is the pause after a failed accept, most likely for lack of file descriptors.
+const acceptBackoff = 100 * time.Millisecond
 
 // channelName is the name of the socket, in the machine's (the network namespace's) list of abstract ones, that the node at an
 // address listens on.
@@ -112,8 +117,12 @@ func listenSamePeer(ctx context.Context, address *net.UnixAddr, serve func(conn 
 	go func() {
 		for {
 			conn, err := l.AcceptUnix()
-			if err != nil {
+			if errors.Is(err, net.ErrClosed) {
 				return
+			}
+			if err != nil {
+				<-time.After(acceptBackoff)
+				continue
 			}
 			go func() {
 				token, err := tokenOf(conn)
@@ -148,12 +157,12 @@ func tokenOf(conn *net.UnixConn) (token [channelTokenBytes]byte, err error) {
 }
 
 // dialFiles opens a channel to the node at an address, if it is on this machine.
-func dialFiles(address string) (*fileChannel, error) {
+func dialFiles(address string, budget *fdbudget.Budget) (*fileChannel, error) {
 	conn, token, err := dialSamePeer(channelName(address))
 	if err != nil {
 		return nil, err
 	}
-	return newFileChannel(token, unixPass{conn}), nil
+	return newFileChannel(token, unixPass{conn}, budget), nil
 }
 
 // listenFiles takes clients' channels until the context ends.

@@ -5,10 +5,12 @@ package storagerpc
 import (
 	"context"
 	"errors"
+
+	"chancery.example/chancery.git/services/lib/fdbudget"
 )
 
 var errNoFilePassing = errors.New("files are passed between processes on Linux only")
 
-func dialFiles(string) (*fileChannel, error) { return nil, errNoFilePassing }
+func dialFiles(string, *fdbudget.Budget) (*fileChannel, error) { return nil, errNoFilePassing }
 
 func (c *fileChannels) listenFiles(context.Context, string) error { return errNoFilePassing }

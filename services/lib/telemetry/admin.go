@@ -19,6 +19,8 @@ const headerTimeout = 10 * time.Second
 type AdminConfig struct {
 	// Address is the "host:port" to listen on; port 0 means any free one.
 	Address string
+	// Limit, if set, wraps the listener to bound its connections.
+	Limit func(net.Listener) net.Listener
 	// Ready says whether the process can take work, and otherwise what is missing.
 	Ready   func() error
 	Metrics *Metrics
@@ -70,6 +72,9 @@ func (a *Admin) Start(ctx context.Context) error {
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", a.config.Address)
 	if err != nil {
 		return fmt.Errorf("admin port: %w", err)
+	}
+	if a.config.Limit != nil {
+		l = a.config.Limit(l)
 	}
 	bound := l.Addr().String()
 	a.bound.Store(&bound)

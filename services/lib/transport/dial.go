@@ -14,6 +14,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/experimental"
 	"google.golang.org/grpc/keepalive"
+
+	"chancery.example/chancery.git/services/lib/fdbudget"
 )
 
 const (
@@ -55,6 +57,8 @@ type Options struct {
 	// MaxRequestBytes is the largest client request, which a message must be able to carry; 0 means Kafka's default of
 	// socket.request.max.bytes.
 	MaxRequestBytes int
+	// Descriptors limits the connections that servers accept; nil means no limit.
+	Descriptors *fdbudget.Budget
 	// ClientCredentials and ServerCredentials secure the connections; nil means plaintext.
 	ClientCredentials credentials.TransportCredentials
 	ServerCredentials credentials.TransportCredentials

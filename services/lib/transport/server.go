@@ -14,6 +14,7 @@ import (
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 
 	transportv1 "chancery.example/chancery.git/proto/transport/v1"
+	"chancery.example/chancery.git/services/lib/fdbudget"
 )
 
 // Server listens on an address and serves the services registered on it, with gRPC's health service beside them. It is a
@@ -22,6 +23,7 @@ type Server struct {
 	address string
 	logger  *slog.Logger
 	grpc    *grpc.Server
+	fds     *fdbudget.Budget
 	health  *health.Server
 	carried *carriedServices
 	bound   atomic.Pointer[string]
@@ -38,6 +40,7 @@ func NewServer(address string, o Options, logger *slog.Logger) (*Server, error) 
 		address: address,
 		logger:  logger,
 		grpc:    grpc.NewServer(o.withDefaults().serverOptions(address)...),
+		fds:     o.Descriptors,
 		health:  health.NewServer(),
 		carried: newCarriedServices(),
 		failed:  make(chan error, 1),
@@ -75,7 +78,7 @@ func (s *Server) Start(ctx context.Context) error {
 	s.bound.Store(&bound)
 	s.serving.Store(true)
 	go func() {
-		err := s.grpc.Serve(growingListener{l})
+		err := s.grpc.Serve(s.fds.Listener(growingListener{l}, fdbudget.Service))
 		if s.serving.Swap(false) {
 			s.failed <- fmt.Errorf("serve on %s: %w", s.address, err)
 		}
