@@ -10,11 +10,11 @@ import (
 	"strings"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/metadata"
-
 	"chancery.example/chancery.git/controllerd/internal/feed"
 	"chancery.example/chancery.git/controllerd/internal/metalog"
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 const (
@@ -55,7 +55,7 @@ type Copy struct {
 
 	segments  []segment
 	snapshots []snapshot
-	epochs    []epochStart
+	epochs    []kafka.EpochStart
 	// next is the offset after the last batch, lastTimestampMs that batch's time.
 	next            int64
 	lastTimestampMs int64
@@ -155,7 +155,7 @@ func wait(ctx context.Context, news <-chan struct{}, tick <-chan time.Time) erro
 
 func (c *Copy) lastEpoch() int32 {
 	if len(c.epochs) > 0 {
-		return c.epochs[len(c.epochs)-1].epoch
+		return c.epochs[len(c.epochs)-1].Epoch
 	}
 	return noEpoch
 }
@@ -174,7 +174,7 @@ func (c *Copy) open(now time.Time) error {
 	if n := len(c.snapshots); n > 0 {
 		last := c.snapshots[n-1]
 		c.next, c.snapshotted = last.end, last.made
-		c.epochs = []epochStart{{last.epoch, last.end}}
+		c.epochs = []kafka.EpochStart{{Epoch: last.epoch, StartOffset: last.end}}
 	}
 	if err := c.openSegments(); err != nil {
 		return err
@@ -190,7 +190,7 @@ func (c *Copy) openSegments() error {
 	if c.segments[0].base > 0 && (len(c.snapshots) == 0 || c.segments[0].base > c.snapshots[len(c.snapshots)-1].end) {
 		return c.giveUp("the log begins after its snapshots")
 	}
-	var epochs []epochStart
+	var epochs []kafka.EpochStart
 	next := c.segments[0].base
 	for i := range c.segments {
 		s := &c.segments[i]
@@ -213,7 +213,7 @@ func (c *Copy) openSegments() error {
 			s.began = found.began
 		}
 		for _, e := range found.epochs {
-			if n := len(epochs); n == 0 || epochs[n-1].epoch != e.epoch {
+			if n := len(epochs); n == 0 || epochs[n-1].Epoch != e.Epoch {
 				epochs = append(epochs, e)
 			}
 		}
@@ -276,7 +276,7 @@ func (c *Copy) append(b *metalog.Batch) error {
 	c.grown += int64(len(raw))
 	c.next, c.lastTimestampMs = b.EndOffset(), b.TimestampMs
 	if b.Epoch != c.lastEpoch() || len(c.epochs) == 0 {
-		c.epochs = append(c.epochs, epochStart{b.Epoch, b.BaseOffset})
+		c.epochs = append(c.epochs, kafka.EpochStart{Epoch: b.Epoch, StartOffset: b.BaseOffset})
 		return c.storeEpochs()
 	}
 	return nil
@@ -323,7 +323,7 @@ func (c *Copy) storeEpochs() error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "0\n%d\n", len(c.epochs))
 	for _, e := range c.epochs {
-		fmt.Fprintf(&b, "%d %d\n", e.epoch, e.start)
+		fmt.Fprintf(&b, "%d %d\n", e.Epoch, e.StartOffset)
 	}
 	return replaceFile(filepath.Join(c.Dir, "leader-epoch-checkpoint"), b.String())
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
@@ -43,12 +44,6 @@ func segmentName(base int64) string { return fmt.Sprintf("%020d%s", base, segmen
 
 func snapshotName(end int64, epoch int32) string {
 	return fmt.Sprintf("%020d-%010d%s", end, epoch, snapshotSuffix)
-}
-
-// epochStart is where an epoch began.
-type epochStart struct {
-	epoch int32
-	start int64
 }
 
 // listing is what a directory has, in the order of the offsets.
@@ -112,7 +107,7 @@ func clearAll(dir string) error {
 type scanned struct {
 	next   int64
 	bytes  int64
-	epochs []epochStart
+	epochs []kafka.EpochStart
 	began  time.Time
 }
 
@@ -147,8 +142,8 @@ func scan(path string, base int64) (scanned, error) {
 		if out.bytes == 0 {
 			out.began = time.UnixMilli(h.BaseTimestamp())
 		}
-		if n := len(out.epochs); n == 0 || out.epochs[n-1].epoch != h.LeaderEpoch() {
-			out.epochs = append(out.epochs, epochStart{h.LeaderEpoch(), h.BaseOffset()})
+		if n := len(out.epochs); n == 0 || out.epochs[n-1].Epoch != h.LeaderEpoch() {
+			out.epochs = append(out.epochs, kafka.EpochStart{Epoch: h.LeaderEpoch(), StartOffset: h.BaseOffset()})
 		}
 		out.next, out.bytes = h.NextOffset(), out.bytes+int64(size)
 	}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -52,7 +53,7 @@ func (c *Copy) snapshot(image *metadata.Image, now time.Time) error {
 	c.snapshots = append(c.snapshots, s)
 	c.grown, c.snapshotted = 0, now
 	if len(c.segments) == 0 {
-		c.next, c.epochs = s.end, []epochStart{{s.epoch, s.end}}
+		c.next, c.epochs = s.end, []kafka.EpochStart{{Epoch: s.epoch, StartOffset: s.end}}
 		return c.storeEpochs()
 	}
 	return nil
@@ -165,10 +166,10 @@ func (c *Copy) dropSegments(below int64) (freed int64, err error) {
 		return 0, nil
 	}
 	first := c.segments[0].base
-	for len(c.epochs) > 1 && c.epochs[1].start <= first {
+	for len(c.epochs) > 1 && c.epochs[1].StartOffset <= first {
 		c.epochs = c.epochs[1:]
 	}
-	c.epochs[0].start = max(c.epochs[0].start, first)
+	c.epochs[0].StartOffset = max(c.epochs[0].StartOffset, first)
 	return freed, c.storeEpochs()
 }
 
