@@ -216,6 +216,9 @@ func TestProcessThatEndsAtStart(t *testing.T) {
 // TestKilledSupervisor looks at what only the kernel can do: children end with a supervisor that had no time to end them.
 func TestKilledSupervisor(t *testing.T) {
 	if runtime.GOOS != "linux" {
+		t.Skip("only Linux kills children along with their parent")
+	}
+	if runtime.GOOS != "linux" {
 		t.Skip("only Linux ends children with their parent")
 	}
 	dir := t.TempDir()

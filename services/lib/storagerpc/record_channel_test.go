@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"net"
+	"runtime"
 	"testing"
 
 	"google.golang.org/grpc"
@@ -40,6 +41,9 @@ func (i patternInstance) Read(_ context.Context, req *tieringv1.ReadRequest) (*T
 
 // Records of an instance on the same machine come over the socket where that pays, and in the answer otherwise.
 func TestRecordsComeOverTheSocket(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("the record channel exists on Linux only")
+	}
 	pool := transport.NewDebugPool()
 	var served *TierServer
 	conn, stop := dialTier(t, pool, func(r grpc.ServiceRegistrar) func() {
