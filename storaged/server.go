@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -134,9 +135,7 @@ func (s *Server) fail(err error) {
 // the stop as clean.
 func (s *Server) Stop(ctx context.Context) error {
 	if s.static.Bool("controlled.shutdown.enable") {
-		if err := s.member.Leave(ctx); err != nil {
-			s.deps.Logger.Warn("stopping without the controller's consent", "error", err)
-		}
+		s.handOver(ctx)
 	}
 	s.member.Stop()
 	opened := s.replicas.Ready() == nil
@@ -147,6 +146,19 @@ func (s *Server) Stop(ctx context.Context) error {
 	}
 	s.unregisterMetrics()
 	return errors.Join(mark(s.epoch.Load()), s.dirs.Close())
+}
+
+// handOver waits for the controller to move leadership away. It leaves half of the time for closing the logs, since a
+// process that exits before that has to recover them at its next start.
+func (s *Server) handOver(ctx context.Context) {
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		defer cancel()
+	}
+	if err := s.member.Leave(ctx); err != nil {
+		s.deps.Logger.Warn("controlled shutdown did not complete; stopping anyway", "error", err)
+	}
 }
 
 // Failed tells that the node cannot go on: no log directory works any more, or the controller is another cluster's.

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -35,6 +36,8 @@ type world struct {
 	image     *metadata.Image
 	publisher metadata.Publisher
 	requests  []kmsg.Request
+	// neverReleases makes a controlled shutdown hang.
+	neverReleases bool
 }
 
 func newWorld(t *testing.T) *world { return &world{t: t, image: metadata.Empty("cluster-1")} }
@@ -87,7 +90,7 @@ func (w *world) Request(_ context.Context, req kmsg.Request, _ controllerclient.
 		w.commit(&metarecord.RegisterBrokerRecord{BrokerID: r.BrokerID, IncarnationID: r.IncarnationID, BrokerEpoch: epoch, Fenced: true})
 		return &kmsg.BrokerRegistrationResponse{BrokerEpoch: epoch}, nil
 	case *kmsg.BrokerHeartbeatRequest:
-		return &kmsg.BrokerHeartbeatResponse{IsFenced: r.WantFence, ShouldShutdown: r.WantShutdown}, nil
+		return &kmsg.BrokerHeartbeatResponse{IsFenced: r.WantFence, ShouldShutdown: r.WantShutdown && !w.neverReleases}, nil
 	case *kmsg.AssignReplicasToDirsRequest:
 		return kmsg.NewPtrAssignReplicasToDirsResponse(), nil
 	}
@@ -371,4 +374,21 @@ func TestBadConfigs(t *testing.T) {
 	if r := produce(t, s.Node(), uuid.Random(), "x"); r.Error != errcode.NotLeaderOrFollower {
 		t.Errorf("%+v", r)
 	}
+}
+
+func TestStopClosesLogsBeforeItsDeadline(t *testing.T) {
+	metrics, err := telemetry.NewMetrics()
+	if err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.neverReleases = true
+		s := start(t, w, metrics, t.TempDir())
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		if err := errors.Join(s.Stop(ctx), ctx.Err()); err != nil {
+			t.Errorf("Stop: %v, want a clean stop before the deadline", err)
+		}
+	})
 }
