@@ -52,7 +52,9 @@ linters:
           deny:
             - pkg: os
               desc: formats and rules of Kafka are pure; files belong to the services
-            - pkg: net
+            - pkg: net/http
+              desc: formats and rules of Kafka are pure; sockets belong to the services
+            - pkg: net$
               desc: formats and rules of Kafka are pure; sockets belong to the services
             - pkg: log
               desc: pure code returns errors

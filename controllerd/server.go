@@ -26,6 +26,7 @@ import (
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/authorizer"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -48,6 +49,9 @@ const (
 
 // Server is a controller; it is a lifecycle.Service.
 type Server struct {
+	// incarnation identifies this run of the controller in its registration.
+	incarnation uuid.UUID
+
 	config Config
 	deps   Deps
 	// service is what gRPC calls; it refuses while the controller is not there yet.
@@ -75,7 +79,7 @@ func New(c Config, d Deps) (*Server, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
-	s := &Server{config: c, deps: d, feed: feed.New(), stopping: make(chan struct{}), failed: make(chan error, 1)}
+	s := &Server{incarnation: uuid.Random(), config: c, deps: d, feed: feed.New(), stopping: make(chan struct{}), failed: make(chan error, 1)}
 	acks := feed.NewAcks()
 	s.service = &server.Server{
 		Feed: s.feed, Acks: acks,
@@ -102,6 +106,10 @@ func New(c Config, d Deps) (*Server, error) {
 	if len(endpoints) == 0 {
 		return s, nil
 	}
+	acls, err := authorizer.New(c.Properties, d.Logger)
+	if err != nil {
+		return nil, err
+	}
 	// This controller's own word about who is active leads to the others.
 	s.client, err = controllerclient.New(controllerclient.Config{Targets: []string{c.Address}, Dialer: d.Dialer, Logger: d.Logger})
 	if err != nil {
@@ -109,7 +117,7 @@ func New(c Config, d Deps) (*Server, error) {
 	}
 	s.listener, err = listener.New(listener.Config{
 		NodeID: c.NodeID, Endpoints: endpoints, Properties: c.Properties, SnapshotDir: filepath.Join(c.Dir, kraftlog.DirName),
-		Handle: s.client.Handle, State: s.feed.State, Logger: d.Logger, Listen: d.Listen,
+		Authorizer: acls, CaughtUp: s.caughtUp, Handle: s.client.Handle, State: s.feed.State, Logger: d.Logger, Listen: d.Listen,
 	})
 	if err != nil {
 		return nil, errors.Join(err, s.client.Close())
@@ -130,6 +138,11 @@ func (s *Server) settings() control.Settings {
 		SingleProcess: s.config.SingleProcess,
 	}
 	return settings
+}
+
+// caughtUp reports whether the image has this run's registration, and so everything that was written before the start.
+func (s *Server) caughtUp() bool {
+	return slices.ContainsFunc(s.feed.Image().Controllers(), func(c *metadata.Controller) bool { return c.IncarnationID == s.incarnation })
 }
 
 // inContact says whether this controller's view of the log is live.
@@ -324,7 +337,7 @@ func (s *Server) run(ctx context.Context, meta metaProperties, endpoints []metad
 	c := s.service.Controller
 	c.ClusterID, c.Log = id, s.log
 	reporter := &server.Reporter{
-		ID: s.config.NodeID, Address: s.config.Address, Incarnation: uuid.Random(), Listeners: endpoints,
+		ID: s.config.NodeID, Address: s.config.Address, Incarnation: s.incarnation, Listeners: endpoints,
 		Server: s.service, Dialer: s.deps.Dialer, Logger: s.deps.Logger,
 	}
 	var parts sync.WaitGroup

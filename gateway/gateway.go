@@ -24,6 +24,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/session"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/lib/authorizer"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/listener"
@@ -78,6 +79,7 @@ type Gateway struct {
 	listeners *listener.Server
 	server    *server.Server
 	member    lifecycle.Service
+	acls      *authorizer.Authorizer
 }
 
 var _ lifecycle.Service = (*Gateway)(nil)
@@ -92,14 +94,17 @@ func New(config Config, deps Deps) (*Gateway, error) {
 		deps.Now = time.Now
 	}
 	g := &Gateway{config: config, settings: s, deps: deps, own: make(map[string]routing.Address), sessions: session.NewCache(s.sessions, s.sessionEviction), pacer: pacer.New(deps.Now)}
+	if g.acls, err = authorizer.New(config.Properties, deps.Logger); err != nil {
+		return nil, err
+	}
 	g.listeners, err = listener.New(listener.Config{Node: s.node, NodeID: config.NodeID, Endpoints: s.endpoints},
 		listener.Deps{Image: deps.Image, Logger: deps.Logger, Now: deps.Now, Listen: deps.Listen})
 	if err != nil {
 		return nil, err
 	}
 	handlers := handler.New(s.handler, handler.Deps{
-		CheckStores: g.listeners.CheckConfigs,
-		Image:       deps.Image, Await: deps.Await, Storage: deps.Storage, Controller: deps.Controller, Coordinator: deps.Coordinator, Tiering: deps.Tiering, Pacer: g.pacer,
+		Authorizer: g.acls, CheckStores: g.listeners.CheckConfigs,
+		Image: deps.Image, Await: deps.Await, Storage: deps.Storage, Controller: deps.Controller, Coordinator: deps.Coordinator, Tiering: deps.Tiering, Pacer: g.pacer,
 		Addresses: routing.NewAddresses(g.own), Sessions: g.sessions, Messages: new(wire.Pool), Now: deps.Now, Logger: deps.Logger,
 	})
 	g.server = server.New(s.server, server.Deps{Listeners: g.listeners, Handlers: handlers, Buffers: deps.Buffers, Now: deps.Now, Logger: deps.Logger})

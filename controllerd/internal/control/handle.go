@@ -1,8 +1,6 @@
 package control
 
-import (
-	"github.com/twmb/franz-go/pkg/kmsg"
-)
+import "github.com/twmb/franz-go/pkg/kmsg"
 
 // Handle decides about a request in Kafka's format. Trusted says that a service of the cluster asks. False says that
 // controllers do not answer such requests.
@@ -18,6 +16,10 @@ func (m *Manager) Handle(req kmsg.Request, principal string, trusted bool) (Deci
 		return m.IncrementalAlterConfigs(r), true
 	case *kmsg.AlterConfigsRequest:
 		return m.AlterConfigs(r), true
+	case *kmsg.CreateACLsRequest:
+		return m.CreateACLs(r), true
+	case *kmsg.DeleteACLsRequest:
+		return m.DeleteACLs(r), true
 	case *kmsg.ElectLeadersRequest:
 		return m.ElectLeaders(r), true
 	case *kmsg.AlterPartitionAssignmentsRequest:

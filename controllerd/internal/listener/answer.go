@@ -43,27 +43,37 @@ func (l *Listener) answerPart(ctx context.Context, c client, frame []byte) ([]by
 		return l.unsupportedAPIVersions(h), nil
 	}
 	if resp := delegation.NotAllowed(req, c.principal); resp != nil && !c.tokenRequests {
-		return resp.AppendTo(response(h, resp.IsFlexible())), nil
+		return resp.AppendTo(response(h)), nil
 	}
+	reply, err := l.authorized(ctx, c, h, req, body)
+	if err != nil {
+		return nil, err
+	}
+	return append(response(h), reply...), nil
+}
+
+// execute returns the response body for an authorized request.
+func (l *Listener) execute(ctx context.Context, c client, h header, req kmsg.Request, body []byte) ([]byte, error) {
 	if q, ok := req.(*kmsg.EnvelopeRequest); ok {
 		resp := l.envelope(ctx, c, q)
-		return resp.AppendTo(response(h, resp.IsFlexible())), nil
+		return resp.AppendTo(nil), nil
 	}
 	if a := l.apis[h.key]; a.answer != nil {
 		resp, err := a.answer(l, c, req)
 		if err != nil {
 			return nil, err
 		}
-		resp.SetVersion(h.version)
-		return resp.AppendTo(response(h, resp.IsFlexible())), nil
+		if resp != nil {
+			resp.SetVersion(h.version)
+			return resp.AppendTo(nil), nil
+		}
 	}
 	reply, err := l.forward(ctx, c, h, req, body)
 	if err != nil {
 		// No answer is a reason for the client to look for another controller; it would take a made-up one for the truth.
 		return nil, fmt.Errorf("no answer to %s from the active controller: %w", kmsg.NameForKey(h.key), err)
 	}
-	resp := req.ResponseKind()
-	return append(response(h, resp.IsFlexible()), reply...), nil
+	return reply, nil
 }
 
 // forward has the active controller answer.
@@ -76,7 +86,7 @@ func (l *Listener) forward(ctx context.Context, c client, h header, req kmsg.Req
 	defer cancel()
 	reply, err := l.Handle(ctx, &commonv1.Envelope{
 		ApiKey: int32(h.key), ApiVersion: int32(h.version), ClientId: h.clientID, Principal: c.principal, ClientHost: c.host,
-		Listener: c.listener, Body: body, Trusted: true,
+		Listener: c.listener, Body: body, Trusted: l.access(c, h).ActsAsCluster(),
 	})
 	return reply.GetBody(), err
 }
@@ -85,7 +95,7 @@ func (l *Listener) unsupportedAPIVersions(h header) []byte {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.ErrorCode = int16(errcode.UnsupportedVersion)
 	resp.ApiKeys = []kmsg.ApiVersionsResponseApiKey{l.apis[h.key].Advertised()}
-	return resp.AppendTo(response(h, false))
+	return resp.AppendTo(response(h))
 }
 
 func (l *Listener) apiVersions(req *kmsg.ApiVersionsRequest) kmsg.Response {

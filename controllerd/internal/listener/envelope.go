@@ -24,7 +24,7 @@ func (l *Listener) envelope(ctx context.Context, c client, req *kmsg.EnvelopeReq
 		return refuse(errcode.InvalidRequest)
 	}
 	_, inner, _, err := l.parse(req.RequestData)
-	if err != nil || inner == nil || l.apis[inner.Key()].answer != nil || kmsg.Key(inner.Key()) == kmsg.Envelope {
+	if err != nil || inner == nil || l.apis[inner.Key()].answer != nil && !l.apis[inner.Key()].forwards || kmsg.Key(inner.Key()) == kmsg.Envelope {
 		// Only what the active controller answers is worth passing on.
 		return refuse(errcode.InvalidRequest)
 	}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/api"
 )
 
 // minHeaderBytes is the size of the shortest header: key, version, correlation id and client id.
@@ -54,10 +56,10 @@ func (l *Listener) parse(frame []byte) (header, kmsg.Request, []byte, error) {
 	return h, req, b.Src, nil
 }
 
-// response begins an answer: its header. ApiVersions never has a flexible one, so that every client can read it.
-func response(h header, flexible bool) []byte {
+// response returns the header of a response.
+func response(h header) []byte {
 	b := binary.BigEndian.AppendUint32(nil, uint32(h.correlationID))
-	if flexible && kmsg.Key(h.key) != kmsg.ApiVersions {
+	if api.Lookup(h.key).FlexibleResponseHeader(h.version) {
 		b = append(b, 0)
 	}
 	return b

@@ -14,6 +14,7 @@ import (
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/lib/authorizer"
 	"chancery.example/chancery.git/services/lib/listener"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -37,6 +38,9 @@ type Config struct {
 
 	// Handle takes a request to the active controller.
 	Handle func(ctx context.Context, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error)
+	// Authorizer is nil if authorization is off. CaughtUp reports whether State has the ACLs from before this start.
+	Authorizer *authorizer.Authorizer
+	CaughtUp   func() bool
 	// State is what is durable, as this controller knows it.
 	State  func() feed.State
 	Logger *slog.Logger

@@ -11,6 +11,8 @@ type route struct {
 	*api.Spec
 	// answer gives the answer of this very controller; nil for what the active one answers.
 	answer func(l *Listener, c client, req kmsg.Request) (kmsg.Response, error)
+	// forwards means that answer only screens requests, and returns nil for those that go on to the active controller.
+	forwards bool
 }
 
 // here makes an answer function of one for a request's type.
@@ -38,6 +40,9 @@ func table() map[kmsg.Key]route {
 		kmsg.ApiVersions:                  {answer: here((*Listener).apiVersions)},
 		kmsg.CreateTopics:                 {},
 		kmsg.DeleteTopics:                 {},
+		kmsg.DescribeACLs:                 {answer: (*Listener).acls},
+		kmsg.CreateACLs:                   {answer: (*Listener).acls, forwards: true},
+		kmsg.DeleteACLs:                   {answer: (*Listener).acls, forwards: true},
 		kmsg.DescribeConfigs:              {answer: here((*Listener).describeConfigs)},
 		kmsg.AlterConfigs:                 {},
 		kmsg.CreatePartitions:             {},

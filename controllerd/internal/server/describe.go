@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -163,6 +164,9 @@ func DescribeCluster(req *kmsg.DescribeClusterRequest, state feed.State) *kmsg.D
 		return resp
 	}
 	resp.EndpointType, resp.ClusterID, resp.ControllerID = endpointControllers, state.Image.ClusterID(), state.Holder.ID
+	if req.IncludeClusterAuthorizedOperations {
+		resp.ClusterAuthorizedOperations = acl.ClusterOperations
+	}
 	for _, c := range state.Image.Controllers() {
 		e, ok := controllerEndpoint(state.Image, c.ID)
 		if !ok {

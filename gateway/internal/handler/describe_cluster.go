@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
@@ -43,7 +44,7 @@ func (h *Handlers) describeCluster(_ context.Context, r *Request, req *kmsg.Desc
 	}
 	resp.ControllerID = controllerOf(r, nodes)
 	if req.IncludeClusterAuthorizedOperations {
-		resp.ClusterAuthorizedOperations = clusterOperations
+		resp.ClusterAuthorizedOperations = acl.ClusterOperations
 	}
 	return resp, nil
 }

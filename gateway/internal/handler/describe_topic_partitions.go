@@ -7,6 +7,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -16,7 +18,7 @@ import (
 //
 // Topics come in the order of their names; no topics means all. The cursor is where the next page begins.
 
-func (h *Handlers) describeTopicPartitions(_ context.Context, _ *Request, req *kmsg.DescribeTopicPartitionsRequest) (kmsg.Response, error) {
+func (h *Handlers) describeTopicPartitions(_ context.Context, r *Request, req *kmsg.DescribeTopicPartitionsRequest) (kmsg.Response, error) {
 	img := h.Image()
 	from, names := "", make([]string, 0, len(req.Topics))
 	if req.Cursor != nil {
@@ -35,14 +37,14 @@ func (h *Handlers) describeTopicPartitions(_ context.Context, _ *Request, req *k
 	slices.Sort(names)
 	names = slices.Compact(names)
 	if req.Cursor != nil && (req.Cursor.Partition < 0 || !all && !slices.Contains(names, from)) {
-		return topicPartitionsError(req), nil
+		return api.ErrorResponse(req, errcode.InvalidRequest.Err()), nil
 	}
 	page := partitionsPage{
 		img:  img,
 		left: max(1, int(min(req.ResponsePartitionLimit, h.config.MaxRequestPartitionSizeLimit))),
 		resp: kmsg.NewPtrDescribeTopicPartitionsResponse(),
 	}
-	for _, name := range names {
+	for _, name := range slices.DeleteFunc(names, r.Access.Hides) {
 		first := int32(0)
 		if req.Cursor != nil && name == from {
 			first = req.Cursor.Partition
@@ -52,16 +54,6 @@ func (h *Handlers) describeTopicPartitions(_ context.Context, _ *Request, req *k
 		}
 	}
 	return page.resp, nil
-}
-
-func topicPartitionsError(req *kmsg.DescribeTopicPartitionsRequest) kmsg.Response {
-	resp := kmsg.NewPtrDescribeTopicPartitionsResponse()
-	for _, t := range req.Topics {
-		answer := kmsg.NewDescribeTopicPartitionsResponseTopic()
-		answer.ErrorCode, answer.Topic = int16(errcode.InvalidRequest), &t.Topic
-		resp.Topics = append(resp.Topics, answer)
-	}
-	return resp
 }
 
 // partitionsPage is one page in the making.
@@ -78,7 +70,7 @@ func (p *partitionsPage) add(name string, first int32, onlyExisting bool) bool {
 		return false
 	}
 	out := kmsg.NewDescribeTopicPartitionsResponseTopic()
-	out.Topic, out.IsInternal, out.AuthorizedOperations = &name, internaltopic.Is(name), topicOperations
+	out.Topic, out.IsInternal, out.AuthorizedOperations = &name, internaltopic.Is(name), acl.TopicOperations
 	t := p.img.TopicByName(name)
 	if t == nil {
 		if onlyExisting {

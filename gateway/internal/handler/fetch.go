@@ -181,7 +181,7 @@ type place struct {
 	topicID uuid.UUID
 	// node is noNode for a partition that cannot be read, whose result is set already.
 	node int32
-	// unknown says that the topic or partition does not exist, which does not end the wait for others.
+	// unknown says that the topic or partition does not exist for this client, which does not end the wait for others.
 	unknown bool
 }
 
@@ -244,11 +244,17 @@ func (f *fetching) route() {
 		topic, partition := partitionOf(img, read.TopicID, read.Topic, read.Partition)
 		at.node, at.unknown = noNode, false
 		switch {
+		case f.q.replicaID >= 0 && f.r.Access.DeniesReplication():
+			at.unknown = true
+			f.results[i] = failedResult(errcode.TopicAuthorizationFailed)
 		case ids && (topic == nil || read.TopicID.IsZero()):
 			code := unknownIDCode(img, read)
 			at.unknown = code != errcode.InconsistentTopicId
 			f.failed = f.failed || !at.unknown
 			f.results[i] = failedResult(code)
+		case f.q.replicaID < 0 && f.r.Access.DeniesTopic(topic, read.Topic):
+			at.unknown = true
+			f.results[i] = failedResult(errcode.TopicAuthorizationFailed)
 		case partition == nil:
 			at.unknown = true
 			f.results[i] = failedResult(errcode.UnknownTopicOrPartition)

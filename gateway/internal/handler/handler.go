@@ -16,6 +16,7 @@ import (
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/lib/authorizer"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -58,6 +59,8 @@ type Request struct {
 	// ClientID is nil when the header had null.
 	ClientID *string
 	Conn     *Conn
+	// Access makes the ACL checks that only a handler can make; it is nil without an authorizer.
+	Access *authorizer.Access
 	// Arrived is when the frame was complete.
 	Arrived time.Time
 	// Body is the request without its header. It stays valid as long as anybody holds it, but for Produce: there it is a
@@ -170,6 +173,8 @@ type Deps struct {
 	Controller  Controller
 	Coordinator Coordinator
 	Tiering     Tiering
+	// Authorizer is nil if authorization is off.
+	Authorizer *authorizer.Authorizer
 	// Pacer lets reads from the remote tier yield to producers.
 	Pacer *pacer.Pacer
 	// Addresses gives each node the address of a gateway.
@@ -202,6 +207,9 @@ func New(config Config, deps Deps) *Handlers {
 	for spec := range api.On(api.Broker) {
 		if a, ok := handlers[kmsg.Key(spec.Key)]; ok {
 			a.Spec = spec
+			if deps.Authorizer != nil {
+				a = authorized(a)
+			}
 			h.apis = append(h.apis, guardTokenAPI(a))
 		}
 	}
@@ -232,6 +240,7 @@ func (h *Handlers) envelope(r *Request, body []byte) *commonv1.Envelope {
 		Listener:       r.Conn.Listener,
 		Body:           body,
 		MetadataOffset: h.Image().Offset(),
-		Trusted:        true,
+		Trusted:        h.Authorizer.Trusts(r.Conn.Principal),
+		AllowIfNoAcl:   h.Authorizer.DefaultFor(r.Conn.Principal),
 	}
 }

@@ -7,6 +7,8 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -30,7 +32,7 @@ type wantedTopics struct {
 func (h *Handlers) metadata(ctx context.Context, r *Request, req *kmsg.MetadataRequest) (kmsg.Response, error) {
 	wanted, code := wantedOf(req)
 	if code != errcode.None {
-		return metadataError(req, code), nil
+		return api.ErrorResponse(req, code.Err()), nil
 	}
 	img := h.Image()
 	resp := kmsg.NewPtrMetadataResponse()
@@ -46,13 +48,14 @@ func (h *Handlers) metadata(ctx context.Context, r *Request, req *kmsg.MetadataR
 	operations := r.Version >= 8 && req.IncludeTopicAuthorizedOperations
 	h.addTopics(img, r, resp, wanted, operations)
 	if !wanted.all && (r.Version < 4 || req.AllowAutoTopicCreation) && h.config.AutoCreateTopics {
+		r.Access.DenyAutoCreation(resp)
 		h.createUnknown(ctx, r, resp)
 	}
 	h.addNodes(img, r, resp, !wanted.all && len(req.Topics) == 0)
 	id := img.ClusterID()
 	resp.ClusterID = &id
 	if r.Version >= 8 && r.Version <= 10 && req.IncludeClusterAuthorizedOperations {
-		resp.AuthorizedOperations = clusterOperations
+		resp.AuthorizedOperations = acl.ClusterOperations
 	}
 	return resp, nil
 }
@@ -89,25 +92,10 @@ func wantedOf(req *kmsg.MetadataRequest) (wantedTopics, errcode.Code) {
 	return w, errcode.None
 }
 
-func metadataError(req *kmsg.MetadataRequest, code errcode.Code) kmsg.Response {
-	resp := kmsg.NewPtrMetadataResponse()
-	resp.ErrorCode = int16(code)
-	for _, t := range req.Topics {
-		answer := kmsg.NewMetadataResponseTopic()
-		answer.Topic = t.Topic
-		if answer.Topic == nil {
-			answer.Topic = kmsg.StringPtr("")
-		}
-		answer.TopicID, answer.ErrorCode = t.TopicID, int16(code)
-		resp.Topics = append(resp.Topics, answer)
-	}
-	return resp
-}
-
 func (h *Handlers) addTopics(img metadata.Reader, r *Request, resp *kmsg.MetadataResponse, wanted wantedTopics, operations bool) {
 	add := func(t kmsg.MetadataResponseTopic) {
 		if operations {
-			t.AuthorizedOperations = topicOperations
+			t.AuthorizedOperations = acl.TopicOperations
 		}
 		resp.Topics = append(resp.Topics, t)
 	}

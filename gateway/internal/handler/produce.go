@@ -144,7 +144,7 @@ func (h *Handlers) startProduce(ctx context.Context, r *Request, done func(*wire
 	}
 	p.mergeTopics()
 	p.dropRepeated()
-	if p.transactional && !p.identified {
+	if p.transactional && (!p.identified || r.Access.DeniesTransaction(p.transactionalID)) {
 		p.failAll(errcode.TransactionalIdAuthorizationFailed)
 	}
 	p.deadline = r.Arrived.Add(time.Duration(max(p.timeoutMs, 0)) * time.Millisecond)
@@ -315,6 +315,8 @@ func (p *produce) route(img metadata.Reader, part *producePart) {
 	switch {
 	case ids && (topic == nil || t.id.IsZero()):
 		p.refuse(part, errcode.UnknownTopicId)
+	case p.r.Access.DeniesTopic(topic, t.name):
+		p.fail(part, errcode.TopicAuthorizationFailed)
 	case partition == nil:
 		p.refuse(part, errcode.UnknownTopicOrPartition)
 	case part.size < 0:

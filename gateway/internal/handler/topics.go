@@ -5,13 +5,6 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// The operations that exist for a kind of resource, as a bit for each of Kafka's operation codes. Without access rules
-// everybody may do them all.
-const (
-	clusterOperations int32 = 1<<5 | 1<<7 | 1<<8 | 1<<9 | 1<<10 | 1<<11 | 1<<12
-	topicOperations   int32 = 1<<3 | 1<<4 | 1<<5 | 1<<6 | 1<<7 | 1<<8 | 1<<10 | 1<<11
-)
-
 // replicaOnline says whether a replica of a partition can serve: its node is there and its log directory too.
 func replicaOnline(img metadata.Reader, p *metadata.Partition, i int) bool {
 	b := img.Broker(p.Replicas[i])

@@ -9,12 +9,11 @@
 package commonv1
 
 import (
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -45,6 +44,9 @@ type Envelope struct {
 	MetadataOffset int64 `protobuf:"varint,8,opt,name=metadata_offset,json=metadataOffset,proto3" json:"metadata_offset,omitempty"`
 	// Whether a super user or a service of the cluster itself asks; then access rules do not apply.
 	Trusted bool `protobuf:"varint,9,opt,name=trusted,proto3" json:"trusted,omitempty"`
+	// The sender's allow.everyone.if.no.acl.found. Present only if ACLs apply to the principal; coordinators then resolve regular
+	// expressions with its rights.
+	AllowIfNoAcl *bool `protobuf:"varint,15,opt,name=allow_if_no_acl,json=allowIfNoAcl,proto3,oneof" json:"allow_if_no_acl,omitempty"`
 	// The bodies of further requests of the same kind and client, to be carried out after the first one in this order: commits of
 	// offsets that a client has pipelined. They are answered together, and all of them fail with an error of the call.
 	More          [][]byte `protobuf:"bytes,10,rep,name=more,proto3" json:"more,omitempty"`
@@ -141,6 +143,13 @@ func (x *Envelope) GetMetadataOffset() int64 {
 func (x *Envelope) GetTrusted() bool {
 	if x != nil {
 		return x.Trusted
+	}
+	return false
+}
+
+func (x *Envelope) GetAllowIfNoAcl() bool {
+	if x != nil && x.AllowIfNoAcl != nil {
+		return *x.AllowIfNoAcl
 	}
 	return false
 }
@@ -293,7 +302,7 @@ var File_common_v1_common_proto protoreflect.FileDescriptor
 
 const file_common_v1_common_proto_rawDesc = "" +
 	"\n" +
-	"\x16common/v1/common.proto\x12\x12chancery.common.v1\"\xba\x02\n" +
+	"\x16common/v1/common.proto\x12\x12chancery.common.v1\"\xfa\x02\n" +
 	"\bEnvelope\x12\x17\n" +
 	"\aapi_key\x18\x01 \x01(\x05R\x06apiKey\x12\x1f\n" +
 	"\vapi_version\x18\x02 \x01(\x05R\n" +
@@ -305,11 +314,13 @@ const file_common_v1_common_proto_rawDesc = "" +
 	"\blistener\x18\x06 \x01(\tR\blistener\x12\x12\n" +
 	"\x04body\x18\a \x01(\fR\x04body\x12'\n" +
 	"\x0fmetadata_offset\x18\b \x01(\x03R\x0emetadataOffset\x12\x18\n" +
-	"\atrusted\x18\t \x01(\bR\atrusted\x12\x12\n" +
+	"\atrusted\x18\t \x01(\bR\atrusted\x12*\n" +
+	"\x0fallow_if_no_acl\x18\x0f \x01(\bH\x01R\fallowIfNoAcl\x88\x01\x01\x12\x12\n" +
 	"\x04more\x18\n" +
 	" \x03(\fR\x04moreB\f\n" +
 	"\n" +
-	"_client_id\"\xa3\x01\n" +
+	"_client_idB\x12\n" +
+	"\x10_allow_if_no_acl\"\xa3\x01\n" +
 	"\rEnvelopeReply\x12\x12\n" +
 	"\x04body\x18\x01 \x01(\fR\x04body\x12'\n" +
 	"\x0fmetadata_offset\x18\x02 \x01(\x03R\x0emetadataOffset\x12\x12\n" +

@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -97,7 +96,6 @@ func run(c *cobra.Command, target app.Target, settings *config.Settings, dir str
 	if err != nil {
 		return err
 	}
-	warnWithoutEffect(logger, settings)
 	if target == app.Controllerd {
 		if err := bypassProxyForQuorum(); err != nil {
 			return err
@@ -108,17 +106,6 @@ func run(c *cobra.Command, target app.Target, settings *config.Settings, dir str
 		// A closed standard output is no reason to end.
 		_, _ = fmt.Fprintln(c.OutOrStdout(), readyLine(target, p, dir))
 	})
-}
-
-// warnWithoutEffect says loudly which settings for access control are taken but not obeyed: nobody should believe to be
-// protected who is not.
-func warnWithoutEffect(logger *slog.Logger, settings *config.Settings) {
-	for _, key := range []string{"authorizer.class.name", "super.users", "delegation.token.secret.key"} {
-		if v, ok := settings.Get(key); ok && v != "" {
-			logger.Warn("this setting has no effect: access control is not available in this version, and every client may do everything",
-				"key", key, "where", settings.Where(key))
-		}
-	}
 }
 
 // readyLine says where the process can be reached.

@@ -1,5 +1,5 @@
-// Package api is the table of Kafka's APIs: their names and versions, the listeners they belong on, and whether a request
-// may be retried. It also builds the error response of any request.
+// Package api is the table of Kafka's APIs: their names and versions, the listeners they belong on, the rights they need,
+// and whether a request may be retried. It also builds the error response of any request.
 //
 // Services bind handlers to the keys of this table and state none of these facts themselves. The package must never know
 // how a request is handled.
@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
@@ -41,6 +42,17 @@ type Spec struct {
 	// Repeatable means that executing a request twice is the same as once for its client, so a service may resend it after a
 	// lost response: it only reads, or names the epoch it is meant for, or wastes no more than a block of ids.
 	Repeatable bool
+	// Needs is what ACLs must allow.
+	Needs Rights
+}
+
+// Rights has the operation that a client needs on each resource of a type that its request is about.
+type Rights struct {
+	TransactionalID, Group, Topic, Cluster acl.Operation
+	// OrCluster is an operation on the cluster that suffices instead.
+	OrCluster acl.Operation
+	// None marks an API that every client may use, as opposed to one whose rights were forgotten.
+	None bool
 }
 
 // byKey indexes the table; it is never modified.

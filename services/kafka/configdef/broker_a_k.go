@@ -18,6 +18,8 @@ var brokerConfigsAToK = table{
 		Doc: "Samples kept for the log directory move quota."},
 	{Name: "alter.log.dirs.replication.quota.window.size.seconds", Type: Int, Default: "1", Valid: atLeast(1), Importance: Low, Mode: ReadOnly,
 		Doc: "Length of one such sample."},
+	{Name: "authorizer.audit", Type: String, Default: "denied", Valid: oneOf("none", "denied", "all"), Importance: Low, Mode: ReadOnly, Own: true,
+		Doc: "Which authorization decisions are logged, regardless of log.level."},
 	{Name: "authorizer.class.name", Type: String, Importance: Low, Mode: ReadOnly,
 		Doc: "Authorizer plugin; empty = no authorization."},
 	{Name: "auto.create.topics.enable", Type: Boolean, Default: "true", Importance: High, Mode: ReadOnly,

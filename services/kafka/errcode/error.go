@@ -44,7 +44,12 @@ func (c Code) Err() error {
 }
 
 // WithMessage returns an error whose text is the code's default message, for responses in which Kafka spells it out.
-func (c Code) WithMessage() error { return &Error{Code: c, Text: c.Message()} }
+func (c Code) WithMessage() error {
+	if c == None {
+		return nil
+	}
+	return &Error{Code: c, Text: c.Message()}
+}
 
 // Errorf makes an error of a code with a text for the client.
 func (c Code) Errorf(format string, args ...any) error {

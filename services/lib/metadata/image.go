@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"iter"
 
+	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -198,6 +199,10 @@ type Reader interface {
 	Services(kind ServiceKind) []*Service
 	Controllers() []*Controller
 	Shard(kind ShardKind, shard int32) Shard
+
+	// ACLs are in no order; ACLIndex has them indexed for authorization.
+	ACLs() iter.Seq[*metarecord.AccessControlEntryRecord]
+	ACLIndex() *acl.Index
 
 	// Config gives the dynamic configs of a resource; broker "" is the default of all brokers. Nil when there are none.
 	Config(t ResourceType, name string) map[string]string

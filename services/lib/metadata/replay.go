@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
@@ -245,12 +246,18 @@ func (d *Delta) replayFeatureLevel(r *metarecord.FeatureLevelRecord) {
 func (d *Delta) replaySecurity(r metarecord.Record) error {
 	switch r := r.(type) {
 	case *metarecord.AccessControlEntryRecord:
+		if old, ok := d.acls.get(r.ID); ok {
+			d.next.aclIndex = d.next.aclIndex.Without(acl.FromRecord(old))
+		}
+		d.next.aclIndex = d.next.aclIndex.With(acl.FromRecord(r))
 		d.acls.set(r.ID, r)
 		mark(&d.touchedACLs, r.ID)
 	case *metarecord.RemoveAccessControlEntryRecord:
-		if _, ok := d.acls.get(r.ID); !ok {
+		old, ok := d.acls.get(r.ID)
+		if !ok {
 			return fmt.Errorf("there is no access rule %s", r.ID)
 		}
+		d.next.aclIndex = d.next.aclIndex.Without(acl.FromRecord(old))
 		d.acls.remove(r.ID)
 		mark(&d.touchedACLs, r.ID)
 	case *metarecord.UserScramCredentialRecord:

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
@@ -65,6 +66,8 @@ type Image struct {
 	scram   shardMap[ScramID, *metarecord.UserScramCredentialRecord]
 	tokens  shardMap[string, *metarecord.DelegationTokenRecord]
 	quotas  shardMap[QuotaEntity, map[string]float64]
+	// aclIndex has the same ACLs as acls.
+	aclIndex *acl.Index
 
 	// The lists are in the order of their ids.
 	brokers        []*Broker
@@ -225,6 +228,9 @@ func (i *Image) ACLs() iter.Seq[*metarecord.AccessControlEntryRecord] {
 		}
 	}
 }
+
+// ACLIndex returns the ACLs, indexed for authorization. The pointer stays the same until they change.
+func (i *Image) ACLIndex() *acl.Index { return i.aclIndex }
 
 // ACL finds an access rule; nil when there is none.
 func (i *Image) ACL(id uuid.UUID) *metarecord.AccessControlEntryRecord {

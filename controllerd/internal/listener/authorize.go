@@ -1,0 +1,44 @@
+package listener
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/lib/authorizer"
+)
+
+// errLoading closes the connection, so that the client tries again or elsewhere; it would take a denial as final.
+var errLoading = errors.New("this controller is still loading the ACLs and serves only super users")
+
+// authorized returns the response body for as much of a request as the client is allowed.
+func (l *Listener) authorized(ctx context.Context, c client, h header, req kmsg.Request, body []byte) ([]byte, error) {
+	if !l.Authorizer.Trusts(c.principal) && kmsg.Key(h.key) != kmsg.ApiVersions && !l.CaughtUp() {
+		return nil, errLoading
+	}
+	v := l.access(c, h).Check(req)
+	if v.Response != nil {
+		return v.Response.AppendTo(nil), nil
+	}
+	if v.Narrowed {
+		body = req.AppendTo(nil)
+	}
+	reply, err := l.execute(ctx, c, h, req, body)
+	if err != nil {
+		return nil, err
+	}
+	return v.Amend(h.key, h.version, reply)
+}
+
+func (l *Listener) access(c client, h header) *authorizer.Access {
+	return l.Authorizer.Begin(l.State().Image, api.Lookup(h.key), authorizer.Client{
+		Principal: c.principal, Host: c.host, ID: *cmp.Or(h.clientID, new("")), Listener: c.listener, On: api.Controller,
+	})
+}
+
+func (l *Listener) acls(_ client, req kmsg.Request) (kmsg.Response, error) {
+	return l.Authorizer.Answer(l.State().Image, req)
+}

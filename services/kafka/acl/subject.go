@@ -1,0 +1,52 @@
+package acl
+
+import (
+	"net/netip"
+	"strings"
+)
+
+// Subject is a client that ACLs apply to. Subjects are comparable.
+type Subject struct {
+	principal string
+	// address is the client's address as a key of a host tree.
+	address      string
+	allowIfNoACL bool
+}
+
+// NewSubject describes a client. The host is its IP address, with or without the slash that Kafka puts in front;
+// allowIfNoACL is allow.everyone.if.no.acl.found.
+func NewSubject(principal, host string, allowIfNoACL bool) Subject {
+	s := Subject{principal: principal, allowIfNoACL: allowIfNoACL}
+	if addr, err := netip.ParseAddr(strings.TrimPrefix(host, "/")); err == nil {
+		s.address = addressKey(addr, addr.BitLen())
+	}
+	return s
+}
+
+// hostKey returns a key that is a prefix of the keys of exactly those addresses that an ACL's host matches.
+func hostKey(host string) string {
+	if host == Wildcard {
+		return ""
+	}
+	if addr, err := netip.ParseAddr(host); err == nil {
+		return addressKey(addr, addr.BitLen())
+	}
+	if cidr, err := netip.ParsePrefix(host); err == nil {
+		return addressKey(cidr.Addr(), cidr.Bits())
+	}
+	return "?" + host
+}
+
+// addressKey spells out the family and the leading bits of an address, one byte for each bit.
+func addressKey(addr netip.Addr, bits int) string {
+	const mappedPrefixBits = 96
+	if addr.Is4In6() && bits >= mappedPrefixBits {
+		addr, bits = addr.Unmap(), bits-mappedPrefixBits
+	}
+	raw := addr.AsSlice()
+	key := [1 + 128]byte{byte(len(raw))}
+	for i := range bits {
+		key[1+i] = raw[i/8] >> (7 - i%8) & 1
+	}
+	return string(key[:1+bits])
+}

@@ -1,0 +1,85 @@
+// Package authorizer enforces ACLs on Kafka requests, for gateways and for the listeners of controllers alike.
+//
+// It is a layer around the handlers: Access.Check answers a request that is denied, removes the denied items from one that
+// is partly allowed, and completes or filters the response. The API table says which operation an API needs; the rules here
+// say where its resources are named and what a denial looks like. The package also writes the audit log. It must never
+// execute a request or change an ACL.
+package authorizer
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+
+	"chancery.example/chancery.git/services/kafka/configdef"
+)
+
+// StandardAuthorizer is the value of authorizer.class.name that turns authorization on.
+const StandardAuthorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+
+// Authorizer holds a process's authorization settings. A nil *Authorizer means that authorization is off.
+type Authorizer struct {
+	superUsers   map[string]bool
+	allowIfNoACL bool
+
+	audit                     slog.Handler
+	auditDenials, auditGrants bool
+	denials                   atomic.Int64
+}
+
+// New reads the settings from static properties. It returns nil if authorizer.class.name is not set.
+func New(properties map[string]string, logger *slog.Logger) (*Authorizer, error) {
+	node := configdef.NewNode(properties)
+	switch class := node.String("authorizer.class.name"); class {
+	case StandardAuthorizer:
+	case "":
+		if properties["super.users"] != "" {
+			logger.Warn("super.users is set but authorizer.class.name is not: every client may do everything")
+		}
+		return nil, nil
+	default:
+		return nil, fmt.Errorf("authorizer.class.name=%s: Java plug-ins cannot be loaded; want %s, or no value", class, StandardAuthorizer)
+	}
+	audit := node.String("authorizer.audit")
+	z := &Authorizer{
+		superUsers: map[string]bool{},
+		audit:      logger.With("logger", "audit").Handler(), auditDenials: audit != "none", auditGrants: audit == "all",
+	}
+	switch value := properties["allow.everyone.if.no.acl.found"]; strings.ToLower(strings.TrimSpace(value)) {
+	case "true":
+		z.allowIfNoACL = true
+	case "false", "":
+	default:
+		return nil, fmt.Errorf("allow.everyone.if.no.acl.found=%s: want true or false", value)
+	}
+	for user := range strings.SplitSeq(properties["super.users"], ";") {
+		switch user = strings.TrimSpace(user); {
+		case strings.Contains(user, ":"):
+			z.superUsers[user] = true
+		case user != "":
+			return nil, fmt.Errorf("super.users: %q is not a principal; want a list such as User:admin;User:ops", user)
+		}
+	}
+	return z, nil
+}
+
+// Trusts reports whether a principal is exempt from ACLs: it is a super user, or authorization is off.
+func (z *Authorizer) Trusts(principal string) bool { return z == nil || z.superUsers[principal] }
+
+// DefaultFor returns allow.everyone.if.no.acl.found for a principal that ACLs apply to, and nil for a trusted one. Envelopes
+// carry it, so that coordinators need no authorization settings.
+func (z *Authorizer) DefaultFor(principal string) *bool {
+	if z.Trusts(principal) {
+		return nil
+	}
+	return new(z.allowIfNoACL)
+}
+
+// Denials returns the number of operations denied so far.
+func (z *Authorizer) Denials() int64 {
+	if z == nil {
+		return 0
+	}
+	return z.denials.Load()
+}

@@ -1,0 +1,65 @@
+package authorizer
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// Checks that handlers make themselves, because the resources are not in the request (sessions, pages, topics to create) or
+// because its records must not be copied.
+
+// Inline reports whether an API's handler makes all of its checks, so that its requests do not go through Check.
+func Inline(key kmsg.Key) bool { return key == kmsg.Produce || key == kmsg.Fetch }
+
+// DeniesTopic reports whether the client lacks the API's right on a topic, or on the requested name if the topic is nil.
+func (a *Access) DeniesTopic(topic *metadata.Topic, name string) bool {
+	return a != nil && a.deniesTopic(topic, name)
+}
+
+func (a *Access) deniesTopic(topic *metadata.Topic, name string) bool {
+	if topic != nil {
+		name = topic.Name
+	}
+	return a.topic(name) != errcode.None
+}
+
+// DeniesTransaction reports whether the client lacks the API's right on a transactional id.
+func (a *Access) DeniesTransaction(id string) bool {
+	return a != nil && a.transaction(id) != errcode.None
+}
+
+// DeniesReplication reports whether the client may not fetch as a replica.
+func (a *Access) DeniesReplication() bool {
+	return a != nil && a.cluster(acl.ClusterAction) != errcode.None
+}
+
+// DeniesCreation reports whether a topic may not be created on the client's behalf.
+func (a *Access) DeniesCreation(topic string) bool {
+	return a != nil && !a.clusterGrants(acl.Create) && !a.demand(acl.Create, acl.Topic, topic)
+}
+
+// Hides reports whether the client must not learn of a topic.
+func (a *Access) Hides(topic string) bool { return a != nil && !a.may(acl.Describe, acl.Topic, topic) }
+
+// ActsAsCluster reports whether the client may do what the cluster's own services do.
+func (a *Access) ActsAsCluster() bool {
+	return a == nil || a.may(acl.ClusterAction, acl.Cluster, acl.ClusterName)
+}
+
+// DenyAutoCreation marks the missing topics of a Metadata response as denied if the client may not create them.
+func (a *Access) DenyAutoCreation(resp *kmsg.MetadataResponse) {
+	if a == nil {
+		return
+	}
+	for i := range resp.Topics {
+		t := &resp.Topics[i]
+		code := errcode.Code(t.ErrorCode)
+		missing := code == errcode.UnknownTopicOrPartition || code == errcode.InvalidTopicException
+		if missing && (a.Hides(*t.Topic) || a.DeniesCreation(*t.Topic)) {
+			*t = deniedMetadata(kmsg.MetadataResponseTopic{Topic: t.Topic, IsInternal: t.IsInternal})
+		}
+	}
+}

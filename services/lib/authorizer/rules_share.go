@@ -1,0 +1,127 @@
+package authorizer
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/errcode"
+)
+
+func (a *Access) shareGroupHeartbeat(q *kmsg.ShareGroupHeartbeatRequest) Verdict {
+	return whole(q, a.subscription(q.GroupID, q.SubscribedTopicNames))
+}
+
+func (a *Access) shareFetch(q *kmsg.ShareFetchRequest) Verdict {
+	return a.shareSession(q, q.GroupID)
+}
+
+func (a *Access) shareAcknowledge(q *kmsg.ShareAcknowledgeRequest) Verdict {
+	return a.shareSession(q, q.GroupID)
+}
+
+// shareSession checks the group. The handler checks the topics, since a session has more of them than its requests name.
+func (a *Access) shareSession(q kmsg.Request, group *string) Verdict {
+	if group == nil {
+		return whole(q, errcode.InvalidRequest)
+	}
+	return whole(q, a.group(*group))
+}
+
+func (a *Access) shareGroupDescribe(q *kmsg.ShareGroupDescribeRequest) Verdict {
+	v := each(q, &q.GroupIDs, func(r *kmsg.ShareGroupDescribeResponse) *[]kmsg.ShareGroupDescribeResponseGroup { return &r.Groups }, a.groupError)
+	return amending(v, func(r *kmsg.ShareGroupDescribeResponse) {
+		for i := range r.Groups {
+			g := &r.Groups[i]
+			a.operations(&g.AuthorizedOperations, acl.Group, g.GroupID)
+			var topics []string
+			for j := range g.Members {
+				m := &g.Members[j]
+				m.SubscribedTopicNames = slices.DeleteFunc(m.SubscribedTopicNames, a.Hides)
+				for _, t := range m.Assignment.TopicPartitions {
+					topics = append(topics, t.Topic)
+				}
+			}
+			if code := a.topics(topics); code != errcode.None {
+				*g = kmsg.ShareGroupDescribeResponseGroup{
+					GroupID: g.GroupID, ErrorCode: int16(code), ErrorMessage: new(hiddenAssignment), AuthorizedOperations: api.OperationsOmitted,
+				}
+			}
+		}
+	})
+}
+
+func (a *Access) describeShareGroupOffsets(q *kmsg.DescribeShareGroupOffsetsRequest) Verdict {
+	v := each(q, &q.Groups, func(r *kmsg.DescribeShareGroupOffsetsResponse) *[]kmsg.DescribeShareGroupOffsetsResponseGroup {
+		return &r.Groups
+	},
+		func(g kmsg.DescribeShareGroupOffsetsRequestGroup) error { return a.groupError(g.GroupID) })
+	denied := map[string][]kmsg.DescribeShareGroupOffsetsResponseGroupTopic{}
+	for i := range q.Groups {
+		g := &q.Groups[i]
+		topics := split(&g.Topics, func(t kmsg.DescribeShareGroupOffsetsRequestGroupTopic) []kmsg.DescribeShareGroupOffsetsResponseGroupTopic {
+			code := a.topic(t.Topic)
+			if code == errcode.None {
+				return nil
+			}
+			out := kmsg.DescribeShareGroupOffsetsResponseGroupTopic{Topic: t.Topic}
+			for _, p := range t.Partitions {
+				out.Partitions = append(out.Partitions, kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{
+					Partition: p, StartOffset: -1, Lag: -1, ErrorCode: int16(code), ErrorMessage: new(code.Message()),
+				})
+			}
+			return []kmsg.DescribeShareGroupOffsetsResponseGroupTopic{out}
+		})
+		denied[g.GroupID] = append(denied[g.GroupID], topics...)
+		v.Narrowed = v.Narrowed || len(topics) > 0
+	}
+	return amending(v, func(r *kmsg.DescribeShareGroupOffsetsResponse) {
+		for i := range r.Groups {
+			g := &r.Groups[i]
+			g.Topics = slices.DeleteFunc(g.Topics, func(t kmsg.DescribeShareGroupOffsetsResponseGroupTopic) bool { return a.Hides(t.Topic) })
+			if g.ErrorCode == 0 {
+				g.Topics = append(g.Topics, denied[g.GroupID]...)
+				delete(denied, g.GroupID)
+			}
+		}
+	})
+}
+
+func (a *Access) alterShareGroupOffsets(q *kmsg.AlterShareGroupOffsetsRequest) Verdict {
+	if err := a.group(q.GroupID).WithMessage(); err != nil {
+		return Verdict{Response: api.ErrorResponse(q, err)}
+	}
+	denied := split(&q.Topics, func(t kmsg.AlterShareGroupOffsetsRequestTopic) []kmsg.AlterShareGroupOffsetsResponseTopic {
+		code := a.topic(t.Topic)
+		if code == errcode.None {
+			return nil
+		}
+		out := kmsg.AlterShareGroupOffsetsResponseTopic{Topic: t.Topic}
+		for _, p := range t.Partitions {
+			out.Partitions = append(out.Partitions, kmsg.AlterShareGroupOffsetsResponseTopicPartition{
+				Partition: p.Partition, ErrorCode: int16(code), ErrorMessage: new(code.Message()),
+			})
+		}
+		return []kmsg.AlterShareGroupOffsetsResponseTopic{out}
+	})
+	return narrowed(denied, func(r *kmsg.AlterShareGroupOffsetsResponse) *[]kmsg.AlterShareGroupOffsetsResponseTopic {
+		return unlessFailed(r.ErrorCode, &r.Topics)
+	})
+}
+
+func (a *Access) deleteShareGroupOffsets(q *kmsg.DeleteShareGroupOffsetsRequest) Verdict {
+	if err := a.group(q.GroupID).WithMessage(); err != nil {
+		return Verdict{Response: api.ErrorResponse(q, err)}
+	}
+	denied := split(&q.Topics, func(t kmsg.DeleteShareGroupOffsetsRequestTopic) []kmsg.DeleteShareGroupOffsetsResponseTopic {
+		if code := a.topic(t.Topic); code != errcode.None {
+			return []kmsg.DeleteShareGroupOffsetsResponseTopic{{Topic: t.Topic, ErrorCode: int16(code), ErrorMessage: new(code.Message())}}
+		}
+		return nil
+	})
+	return narrowed(denied, func(r *kmsg.DeleteShareGroupOffsetsResponse) *[]kmsg.DeleteShareGroupOffsetsResponseTopic {
+		return unlessFailed(r.ErrorCode, &r.Topics)
+	})
+}

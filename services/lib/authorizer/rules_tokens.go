@@ -1,0 +1,40 @@
+package authorizer
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/delegation"
+	"chancery.example/chancery.git/services/kafka/errcode"
+)
+
+// createDelegationToken needs a right only for a token that somebody else will own.
+func (a *Access) createDelegationToken(q *kmsg.CreateDelegationTokenRequest) Verdict {
+	owner := delegation.Owner(q, a.client.Principal)
+	if owner == a.client.Principal || a.demand(acl.CreateTokens, acl.User, owner) {
+		return Verdict{}
+	}
+	resp := api.ErrorResponse(q, errcode.DelegationTokenAuthorizationFailed.Err()).(*kmsg.CreateDelegationTokenResponse)
+	resp.PrincipalType, resp.PrincipalName, _ = strings.Cut(owner, ":")
+	resp.TokenRequesterPrincipalType, resp.TokenRequesterPrincipalName, _ = strings.Cut(a.client.Principal, ":")
+	return Verdict{Response: resp}
+}
+
+func (a *Access) describeDelegationToken(*kmsg.DescribeDelegationTokenRequest) Verdict {
+	return amending(Verdict{}, func(r *kmsg.DescribeDelegationTokenResponse) {
+		r.TokenDetails = slices.DeleteFunc(r.TokenDetails, func(t kmsg.DescribeDelegationTokenResponseTokenDetail) bool { return !a.seesToken(t.TokenID) })
+	})
+}
+
+// seesToken looks the token up in the image, because older versions of the response do not name its requester.
+func (a *Access) seesToken(id string) bool {
+	if a.may(acl.Describe, acl.DelegationToken, id) {
+		return true
+	}
+	t, me := a.image.DelegationToken(id), a.client.Principal
+	return t != nil && (t.Owner == me || t.Requester == me || slices.Contains(t.Renewers, me) || a.may(acl.DescribeTokens, acl.User, t.Owner))
+}

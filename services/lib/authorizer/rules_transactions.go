@@ -1,0 +1,93 @@
+package authorizer
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+)
+
+func (a *Access) initProducerID(q *kmsg.InitProducerIDRequest) Verdict {
+	if q.TransactionalID != nil {
+		return whole(q, a.transaction(*q.TransactionalID))
+	}
+	if d := a.image.ACLIndex().AuthorizeAny(&a.subject, acl.Write, acl.Topic); d.Allowed {
+		a.record(action{acl.Write, acl.Topic, ""}, d)
+		return Verdict{}
+	}
+	return whole(q, a.cluster(acl.IdempotentWrite))
+}
+
+// addPartitionsToTxn adds all partitions or none. From version 4 on it is a request between brokers.
+func (a *Access) addPartitionsToTxn(q *kmsg.AddPartitionsToTxnRequest) Verdict {
+	if q.Version >= 4 {
+		return a.onCluster(q, acl.ClusterAction)
+	}
+	if code := a.transaction(q.TransactionalID); code != errcode.None {
+		return whole(q, code)
+	}
+	resp := api.ErrorResponse(q, errcode.OperationNotAttempted.Err()).(*kmsg.AddPartitionsToTxnResponse)
+	var v Verdict
+	for _, t := range resp.Topics {
+		denied := internaltopic.Is(t.Topic) || a.topic(t.Topic) != errcode.None
+		known := a.image.TopicByName(t.Topic)
+		for i := range t.Partitions {
+			switch p := &t.Partitions[i]; {
+			case denied:
+				p.ErrorCode, v.Response = int16(errcode.TopicAuthorizationFailed), resp
+			case known == nil || a.image.Partition(known.ID, p.Partition) == nil:
+				p.ErrorCode = int16(errcode.UnknownTopicOrPartition)
+			}
+		}
+	}
+	return v
+}
+
+func (a *Access) addOffsetsToTxn(q *kmsg.AddOffsetsToTxnRequest) Verdict {
+	if code := a.transaction(q.TransactionalID); code != errcode.None {
+		return whole(q, code)
+	}
+	return whole(q, a.group(q.Group))
+}
+
+func (a *Access) endTxn(q *kmsg.EndTxnRequest) Verdict {
+	return whole(q, a.transaction(q.TransactionalID))
+}
+
+func (a *Access) txnOffsetCommit(q *kmsg.TxnOffsetCommitRequest) Verdict {
+	if code := a.transaction(q.TransactionalID); code != errcode.None {
+		return whole(q, code)
+	}
+	if code := a.group(q.Group); code != errcode.None {
+		return whole(q, code)
+	}
+	return each(q, &q.Topics, func(r *kmsg.TxnOffsetCommitResponse) *[]kmsg.TxnOffsetCommitResponseTopic { return &r.Topics },
+		func(t kmsg.TxnOffsetCommitRequestTopic) error {
+			return a.topicRef(q.Version >= 6, t.TopicID, t.Topic).Err()
+		})
+}
+
+func (a *Access) describeTransactions(q *kmsg.DescribeTransactionsRequest) Verdict {
+	v := each(q, &q.TransactionalIDs, func(r *kmsg.DescribeTransactionsResponse) *[]kmsg.DescribeTransactionsResponseTransactionState {
+		return &r.TransactionStates
+	},
+		func(id string) error { return a.transaction(id).Err() })
+	return amending(v, func(r *kmsg.DescribeTransactionsResponse) {
+		for i := range r.TransactionStates {
+			s := &r.TransactionStates[i]
+			s.Topics = slices.DeleteFunc(s.Topics, func(t kmsg.DescribeTransactionsResponseTransactionStateTopic) bool { return a.Hides(t.Topic) })
+		}
+	})
+}
+
+func (a *Access) listTransactions(*kmsg.ListTransactionsRequest) Verdict {
+	return amending(Verdict{}, func(r *kmsg.ListTransactionsResponse) {
+		r.TransactionStates = slices.DeleteFunc(r.TransactionStates, func(s kmsg.ListTransactionsResponseTransactionState) bool {
+			return !a.may(a.spec.Needs.TransactionalID, acl.TransactionalID, s.TransactionalID)
+		})
+	})
+}

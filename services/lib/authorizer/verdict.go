@@ -1,0 +1,107 @@
+package authorizer
+
+import (
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/errcode"
+)
+
+// Verdict says what to do with a request. The zero value passes request and response through untouched.
+type Verdict struct {
+	// Response, if not nil, is the whole answer: the request must not be executed.
+	Response kmsg.Response
+	// Narrowed means that denied items were removed from the request, which must be encoded again.
+	Narrowed bool
+	amend    func(kmsg.Response)
+}
+
+// Amends reports whether Amend changes the handler's response.
+func (v Verdict) Amends() bool { return v.amend != nil }
+
+// Amend turns the handler's response body into the client's: it adds the denied items and removes what the client may not see.
+func (v Verdict) Amend(key, version int16, body []byte) ([]byte, error) {
+	if v.amend == nil {
+		return body, nil
+	}
+	resp := kmsg.ResponseForKey(key)
+	resp.SetVersion(version)
+	if err := resp.ReadFrom(body); err != nil {
+		return nil, fmt.Errorf("decoding the %s v%d response to authorize it: %w", api.Lookup(key).Name, version, err)
+	}
+	v.amend(resp)
+	return resp.AppendTo(nil), nil
+}
+
+// whole fails the whole request unless the code is None.
+func whole(q kmsg.Request, code errcode.Code) Verdict {
+	if code == errcode.None {
+		return Verdict{}
+	}
+	return Verdict{Response: api.ErrorResponse(q, code.Err())}
+}
+
+// amending adds a step that sees the handler's response before the verdict's other amendments.
+func amending[R kmsg.Response](v Verdict, step func(R)) Verdict {
+	rest := v.amend
+	v.amend = func(resp kmsg.Response) {
+		step(resp.(R))
+		if rest != nil {
+			rest(resp)
+		}
+	}
+	return v
+}
+
+// split removes the items that deny returns results for, and returns those. An emptied list does not become nil, which
+// several APIs read as "all".
+func split[I, O any](items *[]I, deny func(I) []O) (denied []O) {
+	kept := (*items)[:0]
+	for _, item := range *items {
+		if results := deny(item); results != nil {
+			denied = append(denied, results...)
+		} else {
+			kept = append(kept, item)
+		}
+	}
+	*items = kept
+	return denied
+}
+
+// narrowed is the verdict on a request that split has run on: results points to the response's list for the denied items, or
+// is nil if the response has no place for them.
+func narrowed[R kmsg.Response, O any](denied []O, results func(R) *[]O) Verdict {
+	if len(denied) == 0 {
+		return Verdict{}
+	}
+	return amending(Verdict{Narrowed: true}, func(resp R) {
+		if list := results(resp); list != nil {
+			*list = append(*list, denied...)
+		}
+	})
+}
+
+// each checks the items of a request one by one. A denied item gets the result it would have in the error response to a
+// request for it alone. If no item is left, the request is answered here.
+func each[R kmsg.Response, I, O any](q kmsg.Request, items *[]I, results func(R) *[]O, check func(I) error) Verdict {
+	denied := split(items, func(item I) []O {
+		err := check(item)
+		if err == nil {
+			return nil
+		}
+		*items = []I{item}
+		return *results(api.ErrorResponse(q, err).(R))
+	})
+	return answerIfEmpty(q, len(*items), narrowed(denied, results))
+}
+
+func answerIfEmpty(q kmsg.Request, left int, v Verdict) Verdict {
+	if left > 0 || !v.Narrowed {
+		return v
+	}
+	resp := q.ResponseKind()
+	v.amend(resp)
+	return Verdict{Response: resp}
+}
