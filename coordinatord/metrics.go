@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"chancery.example/chancery.git/coordinatord/internal/group"
+	"chancery.example/chancery.git/coordinatord/internal/sharestore"
 	"chancery.example/chancery.git/coordinatord/internal/txn"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/lib/statemachine/shards"
@@ -16,6 +17,7 @@ func (s *Server) collect(to *telemetry.Scrape) {
 	defer cancel()
 	collectShards(ctx, to, internaltopic.ConsumerOffsets, s.groups.All(), group.Command(&group.Count{}))
 	collectShards(ctx, to, internaltopic.TransactionState, s.transactions.All(), txn.Command(&txn.Count{}))
+	collectShards(ctx, to, internaltopic.ShareGroupState, s.shareStates.All(), sharestore.Command(sharestore.Count{}))
 }
 
 // collectShards reports the shards of one topic. Only a shard's own goroutine may read its machine, hence the count command.
@@ -47,6 +49,8 @@ func collectCounts(to *telemetry.Scrape, topic, shard string, counts any) {
 		to.Gauge("chancery_coordinator_groups", "Groups.", int64(c.Groups), "topic", topic, "shard", shard)
 		to.Gauge("chancery_coordinator_members", "Members of groups.", int64(c.Members), "topic", topic, "shard", shard)
 		to.Gauge("chancery_coordinator_offsets", "Committed offsets.", int64(c.Offsets), "topic", topic, "shard", shard)
+	case sharestore.Reply:
+		to.Gauge("chancery_coordinator_share_partitions", "Share-partitions with a stored state.", int64(c.Partitions), "topic", topic, "shard", shard)
 	case txn.Counts:
 		to.Gauge("chancery_coordinator_transactional_ids", "Transactional ids.", int64(c.IDs), "topic", topic, "shard", shard)
 		to.Gauge("chancery_coordinator_transactions_ongoing", "Open transactions.", int64(c.Ongoing), "topic", topic, "shard", shard)

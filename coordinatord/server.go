@@ -19,6 +19,7 @@ import (
 	"chancery.example/chancery.git/coordinatord/internal/group"
 	"chancery.example/chancery.git/coordinatord/internal/handler"
 	"chancery.example/chancery.git/coordinatord/internal/marker"
+	"chancery.example/chancery.git/coordinatord/internal/sharestore"
 	"chancery.example/chancery.git/coordinatord/internal/txn"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
@@ -64,7 +65,8 @@ type Server struct {
 	// gone are the topics that this instance has seen go, the last maxGone of them.
 	gone goneTopics
 
-	groups *groupShards
+	groups      *groupShards
+	shareStates *shareStateShards
 	// background waits for what shards have done beside them.
 	background         sync.WaitGroup
 	transactions       *transactionShards
@@ -114,6 +116,7 @@ func New(config Config, deps Deps) (*Server, error) {
 		return current.Bool("transaction.partition.verification.enable")
 	}
 	s.life, s.end = context.WithCancel(context.Background())
+	s.shareStates = s.newShareStateShards()
 	s.markers = s.newMarkerSender()
 	s.producerIDs = controllerclient.NewProducerIDs(deps.Controller.Handle, set.node.Duration("request.timeout.ms"))
 	s.transactions = shards.New(shards.Config[txn.Command, *txn.Record, txn.Reply]{
@@ -180,6 +183,8 @@ func (g service) Handle(ctx context.Context, req *coordinatorv1.HandleRequest) (
 	case coordinatorv1.ShardKind_SHARD_KIND_GROUP:
 	case coordinatorv1.ShardKind_SHARD_KIND_TRANSACTION:
 		handle = g.s.transactionHandler.Handle
+	case coordinatorv1.ShardKind_SHARD_KIND_SHARE:
+		handle = g.s.handleShareState
 	default:
 		return nil, errcode.UnsupportedVersion.Wrap(fmt.Errorf("shards of kind %s are not served", req.GetKind()))
 	}
@@ -203,12 +208,14 @@ func (s *Server) Stop(ctx context.Context) error {
 	if err == nil {
 		s.groups.AwaitEmpty(leaveCtx)
 		s.transactions.AwaitEmpty(leaveCtx)
+		s.shareStates.AwaitEmpty(leaveCtx)
 	}
 	cancel()
 	s.end()
 	s.transactions.Drain(ctx)
 	s.markers.Close()
 	s.groups.Drain(ctx)
+	s.shareStates.Drain(ctx)
 	s.questions.Close()
 	s.background.Wait()
 	s.unregisterMetrics()
@@ -232,6 +239,7 @@ func (s *Server) publish(ctx context.Context, delta *metadata.Delta, image *meta
 	s.image.Store(image)
 	s.groups.Follow(ctx, delta, image)
 	s.transactions.Follow(ctx, delta, image)
+	s.shareStates.Follow(ctx, delta, image)
 	s.forgetTopics(delta)
 	s.tellImage(delta, image)
 }
@@ -269,6 +277,7 @@ func (s *Server) forgetTopics(delta *metadata.Delta) {
 	if len(gone) == 0 {
 		return
 	}
+	s.shareStates.Tell(sharestore.TopicsDeleted{})
 	s.groups.Tell(&group.TopicsGone{Gone: func(name string, id uuid.UUID) bool { return gone[topic{name, id}] }})
 }
 

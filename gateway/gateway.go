@@ -22,6 +22,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/gateway/internal/server"
 	"chancery.example/chancery.git/gateway/internal/session"
+	"chancery.example/chancery.git/gateway/internal/sharesession"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/lib/authorizer"
@@ -80,6 +81,8 @@ type Gateway struct {
 	server    *server.Server
 	member    lifecycle.Service
 	acls      *authorizer.Authorizer
+
+	shareSessions *sharesession.Cache
 }
 
 var _ lifecycle.Service = (*Gateway)(nil)
@@ -102,11 +105,13 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.handler.GatewayID = config.NodeID
 	handlers := handler.New(s.handler, handler.Deps{
 		Authorizer: g.acls, CheckStores: g.listeners.CheckConfigs,
 		Image: deps.Image, Await: deps.Await, Storage: deps.Storage, Controller: deps.Controller, Coordinator: deps.Coordinator, Tiering: deps.Tiering, Pacer: g.pacer,
 		Addresses: routing.NewAddresses(g.own), Sessions: g.sessions, Messages: new(wire.Pool), Now: deps.Now, Logger: deps.Logger,
 	})
+	g.shareSessions = handlers.ShareSessions()
 	g.server = server.New(s.server, server.Deps{Listeners: g.listeners, Handlers: handlers, Buffers: deps.Buffers, Now: deps.Now, Logger: deps.Logger})
 	return g, nil
 }

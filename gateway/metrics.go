@@ -10,6 +10,9 @@ func (g *Gateway) collect(to *telemetry.Scrape) {
 	to.Gauge("chancery_gateway_fetch_sessions", "Fetch sessions in the cache.", int64(sessions))
 	to.Gauge("chancery_gateway_fetch_session_partitions", "Partitions of the fetch sessions in the cache.", int64(partitions))
 	to.Counter("chancery_gateway_fetch_session_evictions_total", "Fetch sessions evicted to make room for others.", evictions)
+	sessions, partitions = g.shareSessions.Size()
+	to.Gauge("chancery_gateway_share_sessions", "Open share sessions.", int64(sessions))
+	to.Gauge("chancery_gateway_share_session_partitions", "Partitions of the open share sessions.", int64(partitions))
 
 	cold := g.pacer.Stats()
 	to.FloatGauge("chancery_gateway_cold_read_limit_bytes_per_second", "Rate allowed to all remote reads while clients produce; 0 means unlimited.",

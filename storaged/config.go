@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/storaged/internal/share"
 )
 
 // Config says who this node is. What Kafka calls broker configs comes as Properties.
@@ -80,6 +81,8 @@ type Deps struct {
 	Metrics      *telemetry.Metrics
 	// Descriptors is the budget that open segments and indexes count against; nil means no limit.
 	Descriptors *fdbudget.Budget
+	// Tiering serves share groups that read below the local log.
+	Tiering share.Tiering
 	// LogLevel is the level of Logger, which the broker-logger resource shows and alters; nil when it cannot be changed.
 	LogLevel *slog.LevelVar
 	Logger   *slog.Logger

@@ -9,6 +9,7 @@ import (
 )
 
 func (s *Server) collect(to *telemetry.Scrape) {
+	s.node.Shares().Collect(to)
 	collectRequests(to, s.node)
 	collectReplicas(to, s.node)
 	collectCleaner(to, s.replicas.CleanerMetrics())

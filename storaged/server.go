@@ -9,13 +9,16 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/clients/sharestateclient"
 	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/membership"
 	"chancery.example/chancery.git/storaged/internal/node"
 	"chancery.example/chancery.git/storaged/internal/replicaset"
+	"chancery.example/chancery.git/storaged/internal/share"
 )
 
 // Server is a storage node.
@@ -55,7 +58,13 @@ func New(c Config, d Deps) (*Server, error) {
 		ID: c.NodeID, Static: static, Epoch: s.epoch.Load, Nodes: d.Nodes, Controller: d.Controller, Coordinators: d.Coordinators,
 		DirectoryFailed: func() { s.member.DirectoryFailed() }, Fatal: s.fail, FS: d.Descriptors.FS(vfs.OS{}), Logger: d.Logger,
 	})
-	s.node = node.New(s.replicas, node.Options{ID: c.NodeID, Static: static, LogLevel: d.LogLevel, Logger: d.Logger})
+	s.node = node.New(s.replicas, node.Options{
+		ID: c.NodeID, Static: static, LogLevel: d.LogLevel, Logger: d.Logger,
+		Share: share.Services{
+			States:  sharestateclient.Client{Image: func() metadata.Reader { return d.Metadata.Image() }, Coordinators: d.Coordinators},
+			Tiering: d.Tiering, Controller: d.Controller, Nodes: d.Nodes,
+		},
+	})
 	s.replicas.OnApplied(func() { s.member.Nudge() })
 	return s, nil
 }
@@ -139,6 +148,7 @@ func (s *Server) Stop(ctx context.Context) error {
 	}
 	s.member.Stop()
 	opened := s.replicas.Ready() == nil
+	s.node.Shares().Close()
 	s.replicas.Stop()
 	mark := s.dirs.MarkAsFound
 	if opened {

@@ -80,6 +80,8 @@ var pure = []string{
 	"coordinatord/internal/sharegroup",
 	"coordinatord/internal/streams",
 	"coordinatord/internal/txn",
+	"storaged/internal/sharewindow",
+	"coordinatord/internal/sharestore",
 	"tiering/internal/remotestate",
 	"storaged/internal/reconcile",
 }

@@ -194,6 +194,7 @@ func buildStorage(p *parts) (lifecycle.Service, error) {
 		Properties: storageSettings(p),
 	}, storaged.Deps{
 		Metadata:     p.follower,
+		Tiering:      p.tiers,
 		Controller:   p.controllers,
 		Nodes:        p.nodes.Node,
 		Coordinators: p.coordinators,

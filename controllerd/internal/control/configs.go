@@ -200,7 +200,10 @@ func (m *Manager) checkConfigs(r resourceName, kind configdef.Resource, after, b
 		}
 		return node.CheckBroker(after, r.name != "")
 	case configdef.GroupResource:
-		return node.CheckGroup(after)
+		if err := node.CheckGroup(after); err != nil {
+			return err
+		}
+		return m.checkDeadLetterTopic(after, before)
 	case configdef.ClientMetricsResource:
 		return configdef.CheckClientMetrics(r.name, after)
 	}

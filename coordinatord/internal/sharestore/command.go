@@ -11,7 +11,7 @@ import (
 	"chancery.example/chancery.git/services/lib/statemachine"
 )
 
-// Command is a *Request or TopicsDeleted.
+// Command is a *Request, TopicsDeleted or Count.
 type Command interface{ command() }
 
 // Request is one partition of a request of the five share state APIs.
@@ -24,20 +24,27 @@ type Request struct {
 // TopicsDeleted deletes the state of all topics that the metadata no longer has.
 type TopicsDeleted struct{}
 
+// Count asks for Reply.Partitions.
+type Count struct{}
+
+func (Count) command()         {}
 func (*Request) command()      {}
 func (TopicsDeleted) command() {}
 
-// Reply answers a Request.
+// Reply answers a Command.
 type Reply struct {
 	sharestate.State
 	Err error
 	// Superseded says that the partition's leader may still be serving a state that was reset or deleted.
 	Superseded bool
+	Partitions int
 }
 
 // Decide implements statemachine.Machine.
 func (m *Machine) Decide(now time.Time, t statemachine.Ticket, command Command, out *effects) {
 	switch c := command.(type) {
+	case Count:
+		out.AnswerNow(t, Reply{Partitions: len(m.committed)})
 	case TopicsDeleted:
 		m.dropDeletedTopics(out)
 	case *Request:

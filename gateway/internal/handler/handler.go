@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/pacer"
 	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/gateway/internal/session"
+	"chancery.example/chancery.git/gateway/internal/sharesession"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
@@ -49,6 +50,7 @@ type Conn struct {
 
 	keysByAddress bool
 	produces      produceOrder
+	shares        sharesession.Conn
 }
 
 // Request is one request of a client.
@@ -93,7 +95,11 @@ const (
 	Produces
 	// Fetches without a session run beside each other.
 	Fetches
+	// Watched is like Alone, but the connection is read meanwhile, so that the request stops waiting when its client disconnects.
+	Watched
 )
+
+func watchedOrder(*Request) Order { return Watched }
 
 // API is an API with its handler.
 type API struct {
@@ -149,6 +155,10 @@ type Config struct {
 	MaxRequestPartitionSizeLimit int32
 	// RequestTimeout bounds requests to other services that carry no time-out of their own (request.timeout.ms).
 	RequestTimeout time.Duration
+	// MaxShareSessionsPerNode is group.share.max.share.sessions; a gateway stands for every node.
+	MaxShareSessionsPerNode int
+	// GatewayID is the id under which this gateway registers.
+	GatewayID int32
 }
 
 // NewConfig takes the settings out of a configuration.
@@ -159,6 +169,7 @@ func NewConfig(node *configdef.Node) Config {
 		FetchMaxBytes:                int32(node.Int("fetch.max.bytes")),
 		MaxRequestPartitionSizeLimit: int32(node.Int("max.request.partition.size.limit")),
 		RequestTimeout:               node.Duration("request.timeout.ms"),
+		MaxShareSessionsPerNode:      node.Int("group.share.max.share.sessions"),
 	}
 }
 
@@ -198,6 +209,8 @@ type Handlers struct {
 	producerIDs *controllerclient.ProducerIDs
 	produces    producePool
 	fetched     fetchMemory
+
+	shareSessions sharesession.Cache
 }
 
 // New makes the handlers of a gateway.

@@ -75,5 +75,12 @@ func table() map[kmsg.Key]API {
 		kmsg.StreamsGroupHeartbeat:                 {Handle: on((*Handlers).streamsGroupHeartbeat)},
 		kmsg.StreamsGroupDescribe:                  {Handle: on((*Handlers).streamsGroupDescribe)},
 		kmsg.StreamsGroupTopologyDescriptionUpdate: {Handle: toGroup(topologyDescriptionGroup)},
+		kmsg.ShareFetch:                            {Order: watchedOrder, EndsOnDrain: true, Handle: (*Handlers).shareFetch},
+		kmsg.ShareAcknowledge:                      {Handle: on((*Handlers).shareAcknowledge)},
+		kmsg.InitializeShareGroupState:             {Handle: (*Handlers).shareState},
+		kmsg.ReadShareGroupState:                   {Handle: (*Handlers).shareState},
+		kmsg.WriteShareGroupState:                  {Handle: (*Handlers).shareState},
+		kmsg.DeleteShareGroupState:                 {Handle: (*Handlers).shareState},
+		kmsg.ReadShareGroupStateSummary:            {Handle: (*Handlers).shareState},
 	}
 }

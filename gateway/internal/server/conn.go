@@ -132,6 +132,7 @@ func (c *conn) Serve() {
 	}
 	c.s.deps.Logger.Log(c.ctx, level, "connection closed", "client", c.client.Address, "listener", c.info.Listener, "reason", err)
 	c.close()
+	c.s.deps.Handlers.Disconnected(c.ctx, &c.info)
 }
 
 // readRequests ends with the reason why there are no more requests.
@@ -350,7 +351,7 @@ func (c *conn) mayBegin(order handler.Order) bool {
 	if len(c.queue)-c.head >= c.s.config.MaxInFlight {
 		return false
 	}
-	return c.running == 0 || order != handler.Alone && order == c.order
+	return c.running == 0 || order != handler.Alone && order != handler.Watched && order == c.order
 }
 
 // end takes the answer to a request; here says that this goroutine may write it.

@@ -556,8 +556,9 @@ type FetchFrame struct {
 	Forgotten []*PartitionKey `protobuf:"bytes,14,rep,name=forgotten,proto3" json:"forgotten,omitempty"`
 	// The channel on which the sender, on the same machine, takes open files, and the number under which it expects those of this
 	// fetch; 0 for none.
-	FileChannel   []byte `protobuf:"bytes,16,opt,name=file_channel,json=fileChannel,proto3" json:"file_channel,omitempty"`
-	FileNumber    uint64 `protobuf:"varint,17,opt,name=file_number,json=fileNumber,proto3" json:"file_number,omitempty"`
+	FileChannel   []byte      `protobuf:"bytes,16,opt,name=file_channel,json=fileChannel,proto3" json:"file_channel,omitempty"`
+	FileNumber    uint64      `protobuf:"varint,17,opt,name=file_number,json=fileNumber,proto3" json:"file_number,omitempty"`
+	Share         *ShareFetch `protobuf:"bytes,30,opt,name=share,proto3" json:"share,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -702,6 +703,13 @@ func (x *FetchFrame) GetFileNumber() uint64 {
 		return x.FileNumber
 	}
 	return 0
+}
+
+func (x *FetchFrame) GetShare() *ShareFetch {
+	if x != nil {
+		return x.Share
+	}
+	return nil
 }
 
 type PartitionKey struct {
@@ -959,8 +967,10 @@ type FetchPartitionResult struct {
 	Regions []*PassedRegion `protobuf:"bytes,19,rep,name=regions,proto3" json:"regions,omitempty"`
 	// For a tiered offset, the leader epoch in whose history it is to be read.
 	TieredLeaderEpoch int32 `protobuf:"zigzag32,20,opt,name=tiered_leader_epoch,json=tieredLeaderEpoch,proto3" json:"tiered_leader_epoch,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// The records that a share fetch has locked. For such a fetch, tiered says that the records came from the remote tier.
+	Acquired      []*AcquiredRange `protobuf:"bytes,30,rep,name=acquired,proto3" json:"acquired,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FetchPartitionResult) Reset() {
@@ -1131,6 +1141,13 @@ func (x *FetchPartitionResult) GetTieredLeaderEpoch() int32 {
 		return x.TieredLeaderEpoch
 	}
 	return 0
+}
+
+func (x *FetchPartitionResult) GetAcquired() []*AcquiredRange {
+	if x != nil {
+		return x.Acquired
+	}
+	return nil
 }
 
 type PassedRegion struct {
@@ -3184,6 +3201,584 @@ func (x *ReadSegmentResponse) GetProducedPerSecond() int64 {
 	return 0
 }
 
+// The share session that acquires or acknowledges records. Group and member are the client's bytes, which need not be UTF-8.
+type ShareSession struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Group  []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Member []byte                 `protobuf:"bytes,2,opt,name=member,proto3" json:"member,omitempty"`
+	// Chosen by the gateway. Closing a session releases only the locks that were acquired under its id.
+	Id uint64 `protobuf:"fixed64,3,opt,name=id,proto3" json:"id,omitempty"`
+	// The locks are also released when this gateway's registration ends.
+	GatewayId     int32 `protobuf:"varint,4,opt,name=gateway_id,json=gatewayId,proto3" json:"gateway_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShareSession) Reset() {
+	*x = ShareSession{}
+	mi := &file_storage_v1_storage_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShareSession) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShareSession) ProtoMessage() {}
+
+func (x *ShareSession) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_v1_storage_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShareSession.ProtoReflect.Descriptor instead.
+func (*ShareSession) Descriptor() ([]byte, []int) {
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *ShareSession) GetGroup() []byte {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
+func (x *ShareSession) GetMember() []byte {
+	if x != nil {
+		return x.Member
+	}
+	return nil
+}
+
+func (x *ShareSession) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *ShareSession) GetGatewayId() int32 {
+	if x != nil {
+		return x.GatewayId
+	}
+	return 0
+}
+
+// Makes a fetch a share fetch: the leader chooses the offsets and the isolation level, and locks the records that it returns.
+type ShareFetch struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Session *ShareSession          `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
+	// With 0 the fetch acquires nothing, and returns as soon as it could.
+	MaxRecords int32 `protobuf:"varint,2,opt,name=max_records,json=maxRecords,proto3" json:"max_records,omitempty"`
+	BatchSize  int32 `protobuf:"varint,3,opt,name=batch_size,json=batchSize,proto3" json:"batch_size,omitempty"`
+	// Whether max_records is exact; otherwise the last record batch is acquired whole.
+	RecordLimit   bool `protobuf:"varint,4,opt,name=record_limit,json=recordLimit,proto3" json:"record_limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShareFetch) Reset() {
+	*x = ShareFetch{}
+	mi := &file_storage_v1_storage_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShareFetch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShareFetch) ProtoMessage() {}
+
+func (x *ShareFetch) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_v1_storage_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShareFetch.ProtoReflect.Descriptor instead.
+func (*ShareFetch) Descriptor() ([]byte, []int) {
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *ShareFetch) GetSession() *ShareSession {
+	if x != nil {
+		return x.Session
+	}
+	return nil
+}
+
+func (x *ShareFetch) GetMaxRecords() int32 {
+	if x != nil {
+		return x.MaxRecords
+	}
+	return 0
+}
+
+func (x *ShareFetch) GetBatchSize() int32 {
+	if x != nil {
+		return x.BatchSize
+	}
+	return 0
+}
+
+func (x *ShareFetch) GetRecordLimit() bool {
+	if x != nil {
+		return x.RecordLimit
+	}
+	return false
+}
+
+type AcquiredRange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	FirstOffset   int64                  `protobuf:"varint,1,opt,name=first_offset,json=firstOffset,proto3" json:"first_offset,omitempty"`
+	LastOffset    int64                  `protobuf:"varint,2,opt,name=last_offset,json=lastOffset,proto3" json:"last_offset,omitempty"`
+	DeliveryCount int32                  `protobuf:"varint,3,opt,name=delivery_count,json=deliveryCount,proto3" json:"delivery_count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AcquiredRange) Reset() {
+	*x = AcquiredRange{}
+	mi := &file_storage_v1_storage_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AcquiredRange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AcquiredRange) ProtoMessage() {}
+
+func (x *AcquiredRange) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_v1_storage_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AcquiredRange.ProtoReflect.Descriptor instead.
+func (*AcquiredRange) Descriptor() ([]byte, []int) {
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *AcquiredRange) GetFirstOffset() int64 {
+	if x != nil {
+		return x.FirstOffset
+	}
+	return 0
+}
+
+func (x *AcquiredRange) GetLastOffset() int64 {
+	if x != nil {
+		return x.LastOffset
+	}
+	return 0
+}
+
+func (x *AcquiredRange) GetDeliveryCount() int32 {
+	if x != nil {
+		return x.DeliveryCount
+	}
+	return 0
+}
+
+type ShareAcknowledgeRequest struct {
+	state          protoimpl.MessageState       `protogen:"open.v1"`
+	MetadataOffset int64                        `protobuf:"varint,1,opt,name=metadata_offset,json=metadataOffset,proto3" json:"metadata_offset,omitempty"`
+	Session        *ShareSession                `protobuf:"bytes,2,opt,name=session,proto3" json:"session,omitempty"`
+	Partitions     []*ShareAcknowledgePartition `protobuf:"bytes,3,rep,name=partitions,proto3" json:"partitions,omitempty"`
+	// Whether acknowledgements may be of the type renew.
+	Renewing bool `protobuf:"varint,4,opt,name=renewing,proto3" json:"renewing,omitempty"`
+	// Whether to release, after the acknowledgements, what the session still holds on any partition of the node.
+	CloseSession  bool `protobuf:"varint,5,opt,name=close_session,json=closeSession,proto3" json:"close_session,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShareAcknowledgeRequest) Reset() {
+	*x = ShareAcknowledgeRequest{}
+	mi := &file_storage_v1_storage_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShareAcknowledgeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShareAcknowledgeRequest) ProtoMessage() {}
+
+func (x *ShareAcknowledgeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_v1_storage_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShareAcknowledgeRequest.ProtoReflect.Descriptor instead.
+func (*ShareAcknowledgeRequest) Descriptor() ([]byte, []int) {
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *ShareAcknowledgeRequest) GetMetadataOffset() int64 {
+	if x != nil {
+		return x.MetadataOffset
+	}
+	return 0
+}
+
+func (x *ShareAcknowledgeRequest) GetSession() *ShareSession {
+	if x != nil {
+		return x.Session
+	}
+	return nil
+}
+
+func (x *ShareAcknowledgeRequest) GetPartitions() []*ShareAcknowledgePartition {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+func (x *ShareAcknowledgeRequest) GetRenewing() bool {
+	if x != nil {
+		return x.Renewing
+	}
+	return false
+}
+
+func (x *ShareAcknowledgeRequest) GetCloseSession() bool {
+	if x != nil {
+		return x.CloseSession
+	}
+	return false
+}
+
+type ShareAcknowledgePartition struct {
+	state         protoimpl.MessageState  `protogen:"open.v1"`
+	Key           *PartitionKey           `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Batches       []*AcknowledgementBatch `protobuf:"bytes,2,rep,name=batches,proto3" json:"batches,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShareAcknowledgePartition) Reset() {
+	*x = ShareAcknowledgePartition{}
+	mi := &file_storage_v1_storage_proto_msgTypes[46]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShareAcknowledgePartition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShareAcknowledgePartition) ProtoMessage() {}
+
+func (x *ShareAcknowledgePartition) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_v1_storage_proto_msgTypes[46]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShareAcknowledgePartition.ProtoReflect.Descriptor instead.
+func (*ShareAcknowledgePartition) Descriptor() ([]byte, []int) {
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{46}
+}
+
+func (x *ShareAcknowledgePartition) GetKey() *PartitionKey {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *ShareAcknowledgePartition) GetBatches() []*AcknowledgementBatch {
+	if x != nil {
+		return x.Batches
+	}
+	return nil
+}
+
+type AcknowledgementBatch struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	FirstOffset int64                  `protobuf:"varint,1,opt,name=first_offset,json=firstOffset,proto3" json:"first_offset,omitempty"`
+	LastOffset  int64                  `protobuf:"varint,2,opt,name=last_offset,json=lastOffset,proto3" json:"last_offset,omitempty"`
+	// Kafka's acknowledge types: one for all offsets, or one for each.
+	Types         []byte `protobuf:"bytes,3,opt,name=types,proto3" json:"types,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AcknowledgementBatch) Reset() {
+	*x = AcknowledgementBatch{}
+	mi := &file_storage_v1_storage_proto_msgTypes[47]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AcknowledgementBatch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AcknowledgementBatch) ProtoMessage() {}
+
+func (x *AcknowledgementBatch) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_v1_storage_proto_msgTypes[47]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AcknowledgementBatch.ProtoReflect.Descriptor instead.
+func (*AcknowledgementBatch) Descriptor() ([]byte, []int) {
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *AcknowledgementBatch) GetFirstOffset() int64 {
+	if x != nil {
+		return x.FirstOffset
+	}
+	return 0
+}
+
+func (x *AcknowledgementBatch) GetLastOffset() int64 {
+	if x != nil {
+		return x.LastOffset
+	}
+	return 0
+}
+
+func (x *AcknowledgementBatch) GetTypes() []byte {
+	if x != nil {
+		return x.Types
+	}
+	return nil
+}
+
+// Partitions are in the order of the request.
+type ShareAcknowledgeResponse struct {
+	state         protoimpl.MessageState    `protogen:"open.v1"`
+	Partitions    []*ShareAcknowledgeResult `protobuf:"bytes,1,rep,name=partitions,proto3" json:"partitions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShareAcknowledgeResponse) Reset() {
+	*x = ShareAcknowledgeResponse{}
+	mi := &file_storage_v1_storage_proto_msgTypes[48]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShareAcknowledgeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShareAcknowledgeResponse) ProtoMessage() {}
+
+func (x *ShareAcknowledgeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_v1_storage_proto_msgTypes[48]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShareAcknowledgeResponse.ProtoReflect.Descriptor instead.
+func (*ShareAcknowledgeResponse) Descriptor() ([]byte, []int) {
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{48}
+}
+
+func (x *ShareAcknowledgeResponse) GetPartitions() []*ShareAcknowledgeResult {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+type ShareAcknowledgeResult struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ErrorCode     int32                  `protobuf:"varint,1,opt,name=error_code,json=errorCode,proto3" json:"error_code,omitempty"`
+	ErrorMessage  string                 `protobuf:"bytes,2,opt,name=error_message,json=errorMessage,proto3" json:"error_message,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShareAcknowledgeResult) Reset() {
+	*x = ShareAcknowledgeResult{}
+	mi := &file_storage_v1_storage_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShareAcknowledgeResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShareAcknowledgeResult) ProtoMessage() {}
+
+func (x *ShareAcknowledgeResult) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_v1_storage_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShareAcknowledgeResult.ProtoReflect.Descriptor instead.
+func (*ShareAcknowledgeResult) Descriptor() ([]byte, []int) {
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *ShareAcknowledgeResult) GetErrorCode() int32 {
+	if x != nil {
+		return x.ErrorCode
+	}
+	return 0
+}
+
+func (x *ShareAcknowledgeResult) GetErrorMessage() string {
+	if x != nil {
+		return x.ErrorMessage
+	}
+	return ""
+}
+
+type ShareForgetRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         []byte                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Partitions    []*PartitionKey        `protobuf:"bytes,2,rep,name=partitions,proto3" json:"partitions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShareForgetRequest) Reset() {
+	*x = ShareForgetRequest{}
+	mi := &file_storage_v1_storage_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShareForgetRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShareForgetRequest) ProtoMessage() {}
+
+func (x *ShareForgetRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_v1_storage_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShareForgetRequest.ProtoReflect.Descriptor instead.
+func (*ShareForgetRequest) Descriptor() ([]byte, []int) {
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *ShareForgetRequest) GetGroup() []byte {
+	if x != nil {
+		return x.Group
+	}
+	return nil
+}
+
+func (x *ShareForgetRequest) GetPartitions() []*PartitionKey {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+type ShareForgetResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShareForgetResponse) Reset() {
+	*x = ShareForgetResponse{}
+	mi := &file_storage_v1_storage_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShareForgetResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShareForgetResponse) ProtoMessage() {}
+
+func (x *ShareForgetResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_v1_storage_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShareForgetResponse.ProtoReflect.Descriptor instead.
+func (*ShareForgetResponse) Descriptor() ([]byte, []int) {
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{51}
+}
+
 var File_storage_v1_storage_proto protoreflect.FileDescriptor
 
 const file_storage_v1_storage_proto_rawDesc = "" +
@@ -3238,7 +3833,7 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\vRecordError\x12\x1f\n" +
 	"\vbatch_index\x18\x01 \x01(\x05R\n" +
 	"batchIndex\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"\xc0\x04\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"\xf7\x04\n" +
 	"\n" +
 	"FetchFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
@@ -3262,7 +3857,8 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\tforgotten\x18\x0e \x03(\v2!.chancery.storage.v1.PartitionKeyR\tforgotten\x12!\n" +
 	"\ffile_channel\x18\x10 \x01(\fR\vfileChannel\x12\x1f\n" +
 	"\vfile_number\x18\x11 \x01(\x04R\n" +
-	"fileNumber\"G\n" +
+	"fileNumber\x125\n" +
+	"\x05share\x18\x1e \x01(\v2\x1f.chancery.storage.v1.ShareFetchR\x05share\"G\n" +
 	"\fPartitionKey\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\"\x93\x02\n" +
@@ -3282,7 +3878,7 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x04 \x03(\v2).chancery.storage.v1.FetchPartitionResultR\n" +
 	"partitions\x12\x18\n" +
-	"\apayload\x18\x0f \x01(\fR\apayload\"\xcb\x06\n" +
+	"\apayload\x18\x0f \x01(\fR\apayload\"\x8b\a\n" +
 	"\x14FetchPartitionResult\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x1d\n" +
@@ -3305,7 +3901,8 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\x16local_log_start_offset\x18\x11 \x01(\x03R\x13localLogStartOffset\x12*\n" +
 	"\x11remote_end_offset\x18\x12 \x01(\x03R\x0fremoteEndOffset\x12;\n" +
 	"\aregions\x18\x13 \x03(\v2!.chancery.storage.v1.PassedRegionR\aregions\x12.\n" +
-	"\x13tiered_leader_epoch\x18\x14 \x01(\x11R\x11tieredLeaderEpoch\"R\n" +
+	"\x13tiered_leader_epoch\x18\x14 \x01(\x11R\x11tieredLeaderEpoch\x12>\n" +
+	"\bacquired\x18\x1e \x03(\v2\".chancery.storage.v1.AcquiredRangeR\bacquired\"R\n" +
 	"\fPassedRegion\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\x05R\x04file\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x16\n" +
@@ -3497,7 +4094,56 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\x13ReadSegmentResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x16\n" +
 	"\x06crc32c\x18\x02 \x01(\aR\x06crc32c\x12.\n" +
-	"\x13produced_per_second\x18\x03 \x01(\x03R\x11producedPerSecond2\xe4\a\n" +
+	"\x13produced_per_second\x18\x03 \x01(\x03R\x11producedPerSecond\"k\n" +
+	"\fShareSession\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\fR\x05group\x12\x16\n" +
+	"\x06member\x18\x02 \x01(\fR\x06member\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\x06R\x02id\x12\x1d\n" +
+	"\n" +
+	"gateway_id\x18\x04 \x01(\x05R\tgatewayId\"\xac\x01\n" +
+	"\n" +
+	"ShareFetch\x12;\n" +
+	"\asession\x18\x01 \x01(\v2!.chancery.storage.v1.ShareSessionR\asession\x12\x1f\n" +
+	"\vmax_records\x18\x02 \x01(\x05R\n" +
+	"maxRecords\x12\x1d\n" +
+	"\n" +
+	"batch_size\x18\x03 \x01(\x05R\tbatchSize\x12!\n" +
+	"\frecord_limit\x18\x04 \x01(\bR\vrecordLimit\"z\n" +
+	"\rAcquiredRange\x12!\n" +
+	"\ffirst_offset\x18\x01 \x01(\x03R\vfirstOffset\x12\x1f\n" +
+	"\vlast_offset\x18\x02 \x01(\x03R\n" +
+	"lastOffset\x12%\n" +
+	"\x0edelivery_count\x18\x03 \x01(\x05R\rdeliveryCount\"\x90\x02\n" +
+	"\x17ShareAcknowledgeRequest\x12'\n" +
+	"\x0fmetadata_offset\x18\x01 \x01(\x03R\x0emetadataOffset\x12;\n" +
+	"\asession\x18\x02 \x01(\v2!.chancery.storage.v1.ShareSessionR\asession\x12N\n" +
+	"\n" +
+	"partitions\x18\x03 \x03(\v2..chancery.storage.v1.ShareAcknowledgePartitionR\n" +
+	"partitions\x12\x1a\n" +
+	"\brenewing\x18\x04 \x01(\bR\brenewing\x12#\n" +
+	"\rclose_session\x18\x05 \x01(\bR\fcloseSession\"\x95\x01\n" +
+	"\x19ShareAcknowledgePartition\x123\n" +
+	"\x03key\x18\x01 \x01(\v2!.chancery.storage.v1.PartitionKeyR\x03key\x12C\n" +
+	"\abatches\x18\x02 \x03(\v2).chancery.storage.v1.AcknowledgementBatchR\abatches\"p\n" +
+	"\x14AcknowledgementBatch\x12!\n" +
+	"\ffirst_offset\x18\x01 \x01(\x03R\vfirstOffset\x12\x1f\n" +
+	"\vlast_offset\x18\x02 \x01(\x03R\n" +
+	"lastOffset\x12\x14\n" +
+	"\x05types\x18\x03 \x01(\fR\x05types\"g\n" +
+	"\x18ShareAcknowledgeResponse\x12K\n" +
+	"\n" +
+	"partitions\x18\x01 \x03(\v2+.chancery.storage.v1.ShareAcknowledgeResultR\n" +
+	"partitions\"\\\n" +
+	"\x16ShareAcknowledgeResult\x12\x1d\n" +
+	"\n" +
+	"error_code\x18\x01 \x01(\x05R\terrorCode\x12#\n" +
+	"\rerror_message\x18\x02 \x01(\tR\ferrorMessage\"m\n" +
+	"\x12ShareForgetRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\fR\x05group\x12A\n" +
+	"\n" +
+	"partitions\x18\x02 \x03(\v2!.chancery.storage.v1.PartitionKeyR\n" +
+	"partitions\"\x15\n" +
+	"\x13ShareForgetResponse2\xb7\t\n" +
 	"\aStorage\x12V\n" +
 	"\x06Append\x12 .chancery.storage.v1.AppendFrame\x1a&.chancery.storage.v1.AppendResultFrame(\x010\x01\x12S\n" +
 	"\x05Fetch\x12\x1f.chancery.storage.v1.FetchFrame\x1a%.chancery.storage.v1.FetchResultFrame(\x010\x01\x12`\n" +
@@ -3509,7 +4155,9 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\n" +
 	"UpdateTier\x12&.chancery.storage.v1.UpdateTierRequest\x1a'.chancery.storage.v1.UpdateTierResponse\x12l\n" +
 	"\x0fDescribeSegment\x12+.chancery.storage.v1.DescribeSegmentRequest\x1a,.chancery.storage.v1.DescribeSegmentResponse\x12`\n" +
-	"\vReadSegment\x12'.chancery.storage.v1.ReadSegmentRequest\x1a(.chancery.storage.v1.ReadSegmentResponseB:Z8chancery.example/chancery.git/proto/storage/v1;storagev1b\x06proto3"
+	"\vReadSegment\x12'.chancery.storage.v1.ReadSegmentRequest\x1a(.chancery.storage.v1.ReadSegmentResponse\x12o\n" +
+	"\x10ShareAcknowledge\x12,.chancery.storage.v1.ShareAcknowledgeRequest\x1a-.chancery.storage.v1.ShareAcknowledgeResponse\x12`\n" +
+	"\vShareForget\x12'.chancery.storage.v1.ShareForgetRequest\x1a(.chancery.storage.v1.ShareForgetResponseB:Z8chancery.example/chancery.git/proto/storage/v1;storagev1b\x06proto3"
 
 var (
 	file_storage_v1_storage_proto_rawDescOnce sync.Once
@@ -3523,7 +4171,7 @@ func file_storage_v1_storage_proto_rawDescGZIP() []byte {
 	return file_storage_v1_storage_proto_rawDescData
 }
 
-var file_storage_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
+var file_storage_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
 var file_storage_v1_storage_proto_goTypes = []any{
 	(*AppendFrame)(nil),                         // 0: chancery.storage.v1.AppendFrame
 	(*Append)(nil),                              // 1: chancery.storage.v1.Append
@@ -3567,8 +4215,18 @@ var file_storage_v1_storage_proto_goTypes = []any{
 	(*DescribeSegmentResponse)(nil),             // 39: chancery.storage.v1.DescribeSegmentResponse
 	(*ReadSegmentRequest)(nil),                  // 40: chancery.storage.v1.ReadSegmentRequest
 	(*ReadSegmentResponse)(nil),                 // 41: chancery.storage.v1.ReadSegmentResponse
-	(*v1.Envelope)(nil),                         // 42: chancery.common.v1.Envelope
-	(*v1.EnvelopeReply)(nil),                    // 43: chancery.common.v1.EnvelopeReply
+	(*ShareSession)(nil),                        // 42: chancery.storage.v1.ShareSession
+	(*ShareFetch)(nil),                          // 43: chancery.storage.v1.ShareFetch
+	(*AcquiredRange)(nil),                       // 44: chancery.storage.v1.AcquiredRange
+	(*ShareAcknowledgeRequest)(nil),             // 45: chancery.storage.v1.ShareAcknowledgeRequest
+	(*ShareAcknowledgePartition)(nil),           // 46: chancery.storage.v1.ShareAcknowledgePartition
+	(*AcknowledgementBatch)(nil),                // 47: chancery.storage.v1.AcknowledgementBatch
+	(*ShareAcknowledgeResponse)(nil),            // 48: chancery.storage.v1.ShareAcknowledgeResponse
+	(*ShareAcknowledgeResult)(nil),              // 49: chancery.storage.v1.ShareAcknowledgeResult
+	(*ShareForgetRequest)(nil),                  // 50: chancery.storage.v1.ShareForgetRequest
+	(*ShareForgetResponse)(nil),                 // 51: chancery.storage.v1.ShareForgetResponse
+	(*v1.Envelope)(nil),                         // 52: chancery.common.v1.Envelope
+	(*v1.EnvelopeReply)(nil),                    // 53: chancery.common.v1.EnvelopeReply
 }
 var file_storage_v1_storage_proto_depIdxs = []int32{
 	1,  // 0: chancery.storage.v1.AppendFrame.appends:type_name -> chancery.storage.v1.Append
@@ -3578,49 +4236,62 @@ var file_storage_v1_storage_proto_depIdxs = []int32{
 	6,  // 4: chancery.storage.v1.AppendPartitionResult.record_errors:type_name -> chancery.storage.v1.RecordError
 	9,  // 5: chancery.storage.v1.FetchFrame.partitions:type_name -> chancery.storage.v1.FetchPartition
 	8,  // 6: chancery.storage.v1.FetchFrame.forgotten:type_name -> chancery.storage.v1.PartitionKey
-	11, // 7: chancery.storage.v1.FetchResultFrame.partitions:type_name -> chancery.storage.v1.FetchPartitionResult
-	13, // 8: chancery.storage.v1.FetchPartitionResult.aborted_transactions:type_name -> chancery.storage.v1.AbortedTransaction
-	12, // 9: chancery.storage.v1.FetchPartitionResult.regions:type_name -> chancery.storage.v1.PassedRegion
-	15, // 10: chancery.storage.v1.ListOffsetsRequest.partitions:type_name -> chancery.storage.v1.ListOffsetsPartition
-	17, // 11: chancery.storage.v1.ListOffsetsResponse.partitions:type_name -> chancery.storage.v1.ListOffsetsPartitionResult
-	19, // 12: chancery.storage.v1.OffsetForLeaderEpochRequest.partitions:type_name -> chancery.storage.v1.OffsetForLeaderEpochPartition
-	21, // 13: chancery.storage.v1.OffsetForLeaderEpochResponse.partitions:type_name -> chancery.storage.v1.OffsetForLeaderEpochPartitionResult
-	23, // 14: chancery.storage.v1.DeleteRecordsRequest.partitions:type_name -> chancery.storage.v1.DeleteRecordsPartition
-	25, // 15: chancery.storage.v1.DeleteRecordsResponse.partitions:type_name -> chancery.storage.v1.DeleteRecordsPartitionResult
-	42, // 16: chancery.storage.v1.HandleRequest.envelope:type_name -> chancery.common.v1.Envelope
-	43, // 17: chancery.storage.v1.HandleResponse.reply:type_name -> chancery.common.v1.EnvelopeReply
-	30, // 18: chancery.storage.v1.DescribeTierRequest.partitions:type_name -> chancery.storage.v1.DescribeTierPartition
-	32, // 19: chancery.storage.v1.DescribeTierResponse.partitions:type_name -> chancery.storage.v1.TierDescription
-	28, // 20: chancery.storage.v1.TierDescription.epochs:type_name -> chancery.storage.v1.EpochStart
-	33, // 21: chancery.storage.v1.TierDescription.segments:type_name -> chancery.storage.v1.LocalSegment
-	35, // 22: chancery.storage.v1.UpdateTierRequest.partitions:type_name -> chancery.storage.v1.UpdateTierPartition
-	37, // 23: chancery.storage.v1.UpdateTierResponse.partitions:type_name -> chancery.storage.v1.UpdateTierPartitionResult
-	28, // 24: chancery.storage.v1.DescribeSegmentResponse.epochs:type_name -> chancery.storage.v1.EpochStart
-	0,  // 25: chancery.storage.v1.Storage.Append:input_type -> chancery.storage.v1.AppendFrame
-	7,  // 26: chancery.storage.v1.Storage.Fetch:input_type -> chancery.storage.v1.FetchFrame
-	14, // 27: chancery.storage.v1.Storage.ListOffsets:input_type -> chancery.storage.v1.ListOffsetsRequest
-	18, // 28: chancery.storage.v1.Storage.OffsetForLeaderEpoch:input_type -> chancery.storage.v1.OffsetForLeaderEpochRequest
-	22, // 29: chancery.storage.v1.Storage.DeleteRecords:input_type -> chancery.storage.v1.DeleteRecordsRequest
-	26, // 30: chancery.storage.v1.Storage.Handle:input_type -> chancery.storage.v1.HandleRequest
-	29, // 31: chancery.storage.v1.Storage.DescribeTier:input_type -> chancery.storage.v1.DescribeTierRequest
-	34, // 32: chancery.storage.v1.Storage.UpdateTier:input_type -> chancery.storage.v1.UpdateTierRequest
-	38, // 33: chancery.storage.v1.Storage.DescribeSegment:input_type -> chancery.storage.v1.DescribeSegmentRequest
-	40, // 34: chancery.storage.v1.Storage.ReadSegment:input_type -> chancery.storage.v1.ReadSegmentRequest
-	3,  // 35: chancery.storage.v1.Storage.Append:output_type -> chancery.storage.v1.AppendResultFrame
-	10, // 36: chancery.storage.v1.Storage.Fetch:output_type -> chancery.storage.v1.FetchResultFrame
-	16, // 37: chancery.storage.v1.Storage.ListOffsets:output_type -> chancery.storage.v1.ListOffsetsResponse
-	20, // 38: chancery.storage.v1.Storage.OffsetForLeaderEpoch:output_type -> chancery.storage.v1.OffsetForLeaderEpochResponse
-	24, // 39: chancery.storage.v1.Storage.DeleteRecords:output_type -> chancery.storage.v1.DeleteRecordsResponse
-	27, // 40: chancery.storage.v1.Storage.Handle:output_type -> chancery.storage.v1.HandleResponse
-	31, // 41: chancery.storage.v1.Storage.DescribeTier:output_type -> chancery.storage.v1.DescribeTierResponse
-	36, // 42: chancery.storage.v1.Storage.UpdateTier:output_type -> chancery.storage.v1.UpdateTierResponse
-	39, // 43: chancery.storage.v1.Storage.DescribeSegment:output_type -> chancery.storage.v1.DescribeSegmentResponse
-	41, // 44: chancery.storage.v1.Storage.ReadSegment:output_type -> chancery.storage.v1.ReadSegmentResponse
-	35, // [35:45] is the sub-list for method output_type
-	25, // [25:35] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	43, // 7: chancery.storage.v1.FetchFrame.share:type_name -> chancery.storage.v1.ShareFetch
+	11, // 8: chancery.storage.v1.FetchResultFrame.partitions:type_name -> chancery.storage.v1.FetchPartitionResult
+	13, // 9: chancery.storage.v1.FetchPartitionResult.aborted_transactions:type_name -> chancery.storage.v1.AbortedTransaction
+	12, // 10: chancery.storage.v1.FetchPartitionResult.regions:type_name -> chancery.storage.v1.PassedRegion
+	44, // 11: chancery.storage.v1.FetchPartitionResult.acquired:type_name -> chancery.storage.v1.AcquiredRange
+	15, // 12: chancery.storage.v1.ListOffsetsRequest.partitions:type_name -> chancery.storage.v1.ListOffsetsPartition
+	17, // 13: chancery.storage.v1.ListOffsetsResponse.partitions:type_name -> chancery.storage.v1.ListOffsetsPartitionResult
+	19, // 14: chancery.storage.v1.OffsetForLeaderEpochRequest.partitions:type_name -> chancery.storage.v1.OffsetForLeaderEpochPartition
+	21, // 15: chancery.storage.v1.OffsetForLeaderEpochResponse.partitions:type_name -> chancery.storage.v1.OffsetForLeaderEpochPartitionResult
+	23, // 16: chancery.storage.v1.DeleteRecordsRequest.partitions:type_name -> chancery.storage.v1.DeleteRecordsPartition
+	25, // 17: chancery.storage.v1.DeleteRecordsResponse.partitions:type_name -> chancery.storage.v1.DeleteRecordsPartitionResult
+	52, // 18: chancery.storage.v1.HandleRequest.envelope:type_name -> chancery.common.v1.Envelope
+	53, // 19: chancery.storage.v1.HandleResponse.reply:type_name -> chancery.common.v1.EnvelopeReply
+	30, // 20: chancery.storage.v1.DescribeTierRequest.partitions:type_name -> chancery.storage.v1.DescribeTierPartition
+	32, // 21: chancery.storage.v1.DescribeTierResponse.partitions:type_name -> chancery.storage.v1.TierDescription
+	28, // 22: chancery.storage.v1.TierDescription.epochs:type_name -> chancery.storage.v1.EpochStart
+	33, // 23: chancery.storage.v1.TierDescription.segments:type_name -> chancery.storage.v1.LocalSegment
+	35, // 24: chancery.storage.v1.UpdateTierRequest.partitions:type_name -> chancery.storage.v1.UpdateTierPartition
+	37, // 25: chancery.storage.v1.UpdateTierResponse.partitions:type_name -> chancery.storage.v1.UpdateTierPartitionResult
+	28, // 26: chancery.storage.v1.DescribeSegmentResponse.epochs:type_name -> chancery.storage.v1.EpochStart
+	42, // 27: chancery.storage.v1.ShareFetch.session:type_name -> chancery.storage.v1.ShareSession
+	42, // 28: chancery.storage.v1.ShareAcknowledgeRequest.session:type_name -> chancery.storage.v1.ShareSession
+	46, // 29: chancery.storage.v1.ShareAcknowledgeRequest.partitions:type_name -> chancery.storage.v1.ShareAcknowledgePartition
+	8,  // 30: chancery.storage.v1.ShareAcknowledgePartition.key:type_name -> chancery.storage.v1.PartitionKey
+	47, // 31: chancery.storage.v1.ShareAcknowledgePartition.batches:type_name -> chancery.storage.v1.AcknowledgementBatch
+	49, // 32: chancery.storage.v1.ShareAcknowledgeResponse.partitions:type_name -> chancery.storage.v1.ShareAcknowledgeResult
+	8,  // 33: chancery.storage.v1.ShareForgetRequest.partitions:type_name -> chancery.storage.v1.PartitionKey
+	0,  // 34: chancery.storage.v1.Storage.Append:input_type -> chancery.storage.v1.AppendFrame
+	7,  // 35: chancery.storage.v1.Storage.Fetch:input_type -> chancery.storage.v1.FetchFrame
+	14, // 36: chancery.storage.v1.Storage.ListOffsets:input_type -> chancery.storage.v1.ListOffsetsRequest
+	18, // 37: chancery.storage.v1.Storage.OffsetForLeaderEpoch:input_type -> chancery.storage.v1.OffsetForLeaderEpochRequest
+	22, // 38: chancery.storage.v1.Storage.DeleteRecords:input_type -> chancery.storage.v1.DeleteRecordsRequest
+	26, // 39: chancery.storage.v1.Storage.Handle:input_type -> chancery.storage.v1.HandleRequest
+	29, // 40: chancery.storage.v1.Storage.DescribeTier:input_type -> chancery.storage.v1.DescribeTierRequest
+	34, // 41: chancery.storage.v1.Storage.UpdateTier:input_type -> chancery.storage.v1.UpdateTierRequest
+	38, // 42: chancery.storage.v1.Storage.DescribeSegment:input_type -> chancery.storage.v1.DescribeSegmentRequest
+	40, // 43: chancery.storage.v1.Storage.ReadSegment:input_type -> chancery.storage.v1.ReadSegmentRequest
+	45, // 44: chancery.storage.v1.Storage.ShareAcknowledge:input_type -> chancery.storage.v1.ShareAcknowledgeRequest
+	50, // 45: chancery.storage.v1.Storage.ShareForget:input_type -> chancery.storage.v1.ShareForgetRequest
+	3,  // 46: chancery.storage.v1.Storage.Append:output_type -> chancery.storage.v1.AppendResultFrame
+	10, // 47: chancery.storage.v1.Storage.Fetch:output_type -> chancery.storage.v1.FetchResultFrame
+	16, // 48: chancery.storage.v1.Storage.ListOffsets:output_type -> chancery.storage.v1.ListOffsetsResponse
+	20, // 49: chancery.storage.v1.Storage.OffsetForLeaderEpoch:output_type -> chancery.storage.v1.OffsetForLeaderEpochResponse
+	24, // 50: chancery.storage.v1.Storage.DeleteRecords:output_type -> chancery.storage.v1.DeleteRecordsResponse
+	27, // 51: chancery.storage.v1.Storage.Handle:output_type -> chancery.storage.v1.HandleResponse
+	31, // 52: chancery.storage.v1.Storage.DescribeTier:output_type -> chancery.storage.v1.DescribeTierResponse
+	36, // 53: chancery.storage.v1.Storage.UpdateTier:output_type -> chancery.storage.v1.UpdateTierResponse
+	39, // 54: chancery.storage.v1.Storage.DescribeSegment:output_type -> chancery.storage.v1.DescribeSegmentResponse
+	41, // 55: chancery.storage.v1.Storage.ReadSegment:output_type -> chancery.storage.v1.ReadSegmentResponse
+	48, // 56: chancery.storage.v1.Storage.ShareAcknowledge:output_type -> chancery.storage.v1.ShareAcknowledgeResponse
+	51, // 57: chancery.storage.v1.Storage.ShareForget:output_type -> chancery.storage.v1.ShareForgetResponse
+	46, // [46:58] is the sub-list for method output_type
+	34, // [34:46] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_storage_v1_storage_proto_init() }
@@ -3634,7 +4305,7 @@ func file_storage_v1_storage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_storage_v1_storage_proto_rawDesc), len(file_storage_v1_storage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   42,
+			NumMessages:   52,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -31,6 +31,8 @@ const (
 	Storage_UpdateTier_FullMethodName           = "/chancery.storage.v1.Storage/UpdateTier"
 	Storage_DescribeSegment_FullMethodName      = "/chancery.storage.v1.Storage/DescribeSegment"
 	Storage_ReadSegment_FullMethodName          = "/chancery.storage.v1.Storage/ReadSegment"
+	Storage_ShareAcknowledge_FullMethodName     = "/chancery.storage.v1.Storage/ShareAcknowledge"
+	Storage_ShareForget_FullMethodName          = "/chancery.storage.v1.Storage/ShareForget"
 )
 
 // StorageClient is the client API for Storage service.
@@ -61,6 +63,10 @@ type StorageClient interface {
 	DescribeSegment(ctx context.Context, in *DescribeSegmentRequest, opts ...grpc.CallOption) (*DescribeSegmentResponse, error)
 	// ReadSegment reads a part of the records of a closed segment.
 	ReadSegment(ctx context.Context, in *ReadSegmentRequest, opts ...grpc.CallOption) (*ReadSegmentResponse, error)
+	// ShareAcknowledge applies a share consumer's acknowledgements and returns when they are durable.
+	ShareAcknowledge(ctx context.Context, in *ShareAcknowledgeRequest, opts ...grpc.CallOption) (*ShareAcknowledgeResponse, error)
+	// ShareForget drops what the node holds of share-partitions whose durable state was reset or deleted.
+	ShareForget(ctx context.Context, in *ShareForgetRequest, opts ...grpc.CallOption) (*ShareForgetResponse, error)
 }
 
 type storageClient struct {
@@ -177,6 +183,26 @@ func (c *storageClient) ReadSegment(ctx context.Context, in *ReadSegmentRequest,
 	return out, nil
 }
 
+func (c *storageClient) ShareAcknowledge(ctx context.Context, in *ShareAcknowledgeRequest, opts ...grpc.CallOption) (*ShareAcknowledgeResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ShareAcknowledgeResponse)
+	err := c.cc.Invoke(ctx, Storage_ShareAcknowledge_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *storageClient) ShareForget(ctx context.Context, in *ShareForgetRequest, opts ...grpc.CallOption) (*ShareForgetResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ShareForgetResponse)
+	err := c.cc.Invoke(ctx, Storage_ShareForget_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // StorageServer is the server API for Storage service.
 // All implementations must embed UnimplementedStorageServer
 // for forward compatibility.
@@ -205,6 +231,10 @@ type StorageServer interface {
 	DescribeSegment(context.Context, *DescribeSegmentRequest) (*DescribeSegmentResponse, error)
 	// ReadSegment reads a part of the records of a closed segment.
 	ReadSegment(context.Context, *ReadSegmentRequest) (*ReadSegmentResponse, error)
+	// ShareAcknowledge applies a share consumer's acknowledgements and returns when they are durable.
+	ShareAcknowledge(context.Context, *ShareAcknowledgeRequest) (*ShareAcknowledgeResponse, error)
+	// ShareForget drops what the node holds of share-partitions whose durable state was reset or deleted.
+	ShareForget(context.Context, *ShareForgetRequest) (*ShareForgetResponse, error)
 	mustEmbedUnimplementedStorageServer()
 }
 
@@ -244,6 +274,12 @@ func (UnimplementedStorageServer) DescribeSegment(context.Context, *DescribeSegm
 }
 func (UnimplementedStorageServer) ReadSegment(context.Context, *ReadSegmentRequest) (*ReadSegmentResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReadSegment not implemented")
+}
+func (UnimplementedStorageServer) ShareAcknowledge(context.Context, *ShareAcknowledgeRequest) (*ShareAcknowledgeResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ShareAcknowledge not implemented")
+}
+func (UnimplementedStorageServer) ShareForget(context.Context, *ShareForgetRequest) (*ShareForgetResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ShareForget not implemented")
 }
 func (UnimplementedStorageServer) mustEmbedUnimplementedStorageServer() {}
 func (UnimplementedStorageServer) testEmbeddedByValue()                 {}
@@ -424,6 +460,42 @@ func _Storage_ReadSegment_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Storage_ShareAcknowledge_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ShareAcknowledgeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServer).ShareAcknowledge(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Storage_ShareAcknowledge_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServer).ShareAcknowledge(ctx, req.(*ShareAcknowledgeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Storage_ShareForget_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ShareForgetRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServer).ShareForget(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Storage_ShareForget_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServer).ShareForget(ctx, req.(*ShareForgetRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Storage_ServiceDesc is the grpc.ServiceDesc for Storage service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -462,6 +534,14 @@ var Storage_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReadSegment",
 			Handler:    _Storage_ReadSegment_Handler,
+		},
+		{
+			MethodName: "ShareAcknowledge",
+			Handler:    _Storage_ShareAcknowledge_Handler,
+		},
+		{
+			MethodName: "ShareForget",
+			Handler:    _Storage_ShareForget_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -166,7 +166,7 @@ var table = []Spec{
 		Needs: Rights{Cluster: acl.ClusterAction}},
 	{Key: 84, Name: "ReadShareGroupState", Min: 0, Max: 0, FlexibleFrom: 0, On: Broker, Repeatable: true,
 		Needs: Rights{Cluster: acl.ClusterAction}},
-	{Key: 85, Name: "WriteShareGroupState", Min: 0, Max: 1, FlexibleFrom: 0, On: Broker,
+	{Key: 85, Name: "WriteShareGroupState", Min: 0, Max: 1, FlexibleFrom: 0, On: Broker, Repeatable: true,
 		Needs: Rights{Cluster: acl.ClusterAction}},
 	{Key: 86, Name: "DeleteShareGroupState", Min: 0, Max: 0, FlexibleFrom: 0, On: Broker,
 		Needs: Rights{Cluster: acl.ClusterAction}},

@@ -21,11 +21,8 @@ const (
 // Terminal reports whether the record needs no more work.
 func (s DeliveryState) Terminal() bool { return s == Acknowledged || s == Archived }
 
-// Feature is the feature that enables share groups; from DeadLetterLevel on it also enables dead-letter topics.
-const (
-	Feature         = "share.version"
-	DeadLetterLevel = 2
-)
+// DeadLetterLevel is the level of share.version that enables dead-letter topics and the state Archiving.
+const DeadLetterLevel = 2
 
 // Unset is the StartOffset and DeliveryCompleteCount of a share-partition that nobody has fetched from yet.
 const Unset = -1

@@ -370,6 +370,9 @@ func (p *Partition) fetch(ctx context.Context, l *load, node storage.Node, epoch
 		// Records were deleted since the load began: they are not needed.
 		l.next = r.LogStartOffset
 		return nil
+	case r.Error == errcode.OffsetOutOfRange:
+		// The previous owner's pruning has overtaken the load. Only a fresh machine can continue from the new start.
+		return &brokenError{fmt.Errorf("offset %d was deleted during the load: %w", l.next, r.Error.Err())}
 	case r.Error != errcode.None:
 		return r.Error.Err()
 	}

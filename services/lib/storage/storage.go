@@ -19,6 +19,7 @@ import (
 type Node interface {
 	Partitions
 	Tier
+	Shares
 
 	// Handle answers client requests that address this very node: DescribeLogDirs, AlterReplicaLogDirs,
 	// DescribeConfigs of its broker resource, DescribeProducers.
@@ -172,6 +173,8 @@ type FetchRequest struct {
 	// Session is set in the fetches of a follower's session, nil in all others.
 	Session    *FetchSession
 	Partitions []FetchPartition
+	// Share is set in the fetches of share groups, nil in all others.
+	Share *storagev1.ShareFetch
 }
 
 // FetchSession lets a follower say only what has changed. The node remembers which partitions the session has, and where the
@@ -242,6 +245,8 @@ type FetchPartitionResult struct {
 	LocalLogStart                  int64
 	// RemoteEndOffset is the offset after the last record that is in the remote tier, as far as the node knows; 0 for none.
 	RemoteEndOffset int64
+	// Acquired are the records that a share fetch has locked. For such a fetch, Tiered says that they came from the remote tier.
+	Acquired []AcquiredRange
 }
 
 // ExpectsPosition says whether a follower, which fetched from a position, has to tell where it is after it has taken this in: there

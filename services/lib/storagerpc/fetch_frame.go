@@ -66,7 +66,8 @@ func (f *fetchFrame) MarshalBuffers() (mem.BufferSlice, error) {
 		b = appendNumber(b, 7, uint64(p.MaxBytes))
 		b = closeNested(b, mark)
 	}
-	return mem.BufferSlice{mem.SliceBuffer(b)}, nil
+	b, err := appendShare(b, r.Share)
+	return mem.BufferSlice{mem.SliceBuffer(b)}, err
 }
 
 // UnmarshalBuffers reads a frame.
@@ -119,6 +120,8 @@ func (f *fetchFrame) bytes(field protowire.Number, b []byte) error {
 	switch field {
 	case 9:
 		return toString(b, &f.req.RackID)
+	case shareField:
+		return decodeShare(b, f.req)
 	case 11:
 		f.req.Partitions = append(f.req.Partitions, storage.FetchPartition{})
 		p := &f.req.Partitions[len(f.req.Partitions)-1]
@@ -264,7 +267,7 @@ func encodePartitionPart(b []byte, p *partitionPart) []byte {
 	if p.Tiered {
 		b = appendZigZag(b, 20, int64(p.TieredLeaderEpoch))
 	}
-	return closeNested(b, mark)
+	return closeNested(appendAcquired(b, p.Acquired), mark)
 }
 
 // UnmarshalBuffers reads a frame. Each part then owns its records, as slices of the frame's buffers.
@@ -385,6 +388,9 @@ func (p *partitionPart) bytes(field protowire.Number, b []byte) error {
 			return err
 		}
 		p.regions = append(p.regions, passedRegion(r))
+	case acquiredField:
+		p.Acquired = append(p.Acquired, storage.AcquiredRange{})
+		return decodeNested(b, (*acquiredDecoder)(&p.Acquired[len(p.Acquired)-1]))
 	}
 	return nil
 }

@@ -185,7 +185,7 @@ func (c *chunker) next(frame *fetchResultFrame, pool *transport.Pool) error {
 			part.regions = c.passed[c.partition]
 		}
 		if c.offset > 0 {
-			part.AbortedTransactions = nil // they went out with the first part
+			part.AbortedTransactions, part.Acquired = nil, nil // they went out with the first part
 		}
 		frame.partitions = append(frame.partitions, part)
 		if part.more {

@@ -29,6 +29,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/node"
 	"chancery.example/chancery.git/storaged/internal/replicaset"
+	"chancery.example/chancery.git/storaged/internal/share"
 )
 
 // cluster is some nodes in one process with a model of the controller.
@@ -65,6 +66,7 @@ type cluster struct {
 	failed int
 	// coordinator is the model of the transaction coordinators; nil when there are none.
 	coordinator *fakeCoordinator
+	shares      share.Services
 }
 
 func newBenchCluster(b *testing.B, nodes int) *cluster {
@@ -114,7 +116,7 @@ func (c *cluster) start(id int32) *node.Node {
 	if c.coordinator != nil {
 		options.Coordinators = c.coordinator
 	}
-	n := node.New(replicaset.New(options), node.Options{ID: id, Static: options.Static, Logger: quiet()})
+	n := node.New(replicaset.New(options), node.Options{ID: id, Static: options.Static, Share: c.shares, Logger: quiet()})
 	n.Replicas().Start(dirs)
 	c.mu.Lock()
 	c.nodes[id] = n

@@ -35,6 +35,9 @@ func (n *Node) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.F
 	if !n.replicas.Running() {
 		return nil, errNotRunning
 	}
+	if req.Share != nil {
+		return n.shareFetch(ctx, req), nil
+	}
 	f := &fetch{node: n, req: req, at: time.Now(), follower: req.ReplicaID >= 0, targets: make([]fetchTarget, len(req.Partitions))}
 	if f.follower {
 		n.metrics.FollowerFetches.Add(1)

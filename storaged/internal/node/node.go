@@ -13,12 +13,14 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/replica"
 	"chancery.example/chancery.git/storaged/internal/replicaset"
+	"chancery.example/chancery.git/storaged/internal/share"
 )
 
 // Options configures a Node.
 type Options struct {
 	ID     int32
 	Static *configdef.Node
+	Share  share.Services
 	// LogLevel backs the broker-logger config resource; nil if the level cannot be changed.
 	LogLevel *slog.LevelVar
 	Logger   *slog.Logger
@@ -28,6 +30,7 @@ type Options struct {
 type Node struct {
 	o        Options
 	replicas *replicaset.Set
+	shares   *share.Manager
 	metrics  *replica.Metrics
 	// rackAware redirects consumers to replicas in their own rack.
 	rackAware bool
@@ -57,6 +60,7 @@ func New(replicas *replicaset.Set, o Options) *Node {
 		rackAware:  o.Static.String("replica.selector.class") == rackAwareSelector,
 	}
 	n.imageApplied.Store(new(make(chan struct{})))
+	n.serveShares()
 	replicas.OnApplied(func() {
 		close(*n.imageApplied.Swap(new(make(chan struct{}))))
 		n.releaseHeld()

@@ -1,0 +1,128 @@
+package coordinatord
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/coordinatord/internal/sharestore"
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/sharestate"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/statemachine"
+	"chancery.example/chancery.git/services/lib/statemachine/shards"
+)
+
+type shareStateShards = shards.Set[sharestore.Command, *sharestore.Record, sharestore.Reply]
+
+func (s *Server) newShareStateShards() *shareStateShards {
+	return shards.New(shards.Config[sharestore.Command, *sharestore.Record, sharestore.Reply]{
+		NodeID: s.config.NodeID, Kind: metadata.ShareShard, Image: s.image.Load, Build: s.newShareStateShard,
+	})
+}
+
+func (s *Server) newShareStateShard(spec shards.Spec) *statemachine.Shard[sharestore.Command, *sharestore.Record, sharestore.Reply] {
+	node := s.settings.node
+	log := s.logOf(internaltopic.ShareGroupState, spec, int32(node.Int("share.coordinator.load.buffer.size")))
+	config := sharestore.Config{
+		UpdatesPerSnapshot:   node.Int("share.coordinator.snapshot.update.records.per.snapshot"),
+		ColdSnapshotInterval: node.Duration("share.coordinator.cold.partition.snapshot.interval.ms"),
+		PruneInterval:        node.Duration("share.coordinator.state.topic.prune.interval.ms"),
+		Image:                func() metadata.Reader { return s.image.Load() },
+		Prune: func(offset int64) {
+			s.background.Go(func() {
+				if err := log.Prune(s.life, offset); err != nil && s.life.Err() == nil {
+					s.deps.Logger.Warn("cannot prune share state", slog.String("shard", log.String()), slog.Any("error", err))
+				}
+			})
+		},
+	}
+	return statemachine.NewShard(statemachine.Config[sharestore.Command, *sharestore.Record, sharestore.Reply]{
+		Name: log.String(),
+		New: func() statemachine.Machine[sharestore.Command, *sharestore.Record, sharestore.Reply] {
+			return sharestore.New(config)
+		},
+		Codec:          sharestore.Codec{},
+		Log:            log,
+		Compression:    recordbatch.Compression(node.Int("share.coordinator.state.topic.compression.codec")),
+		Codecs:         s.codecs,
+		MaxBatchBytes:  maxBatchBytes(spec.Image, internaltopic.ShareGroupState),
+		MaxQueuedBytes: maxQueuedBytes,
+		AnswerTimeout:  node.Duration("share.coordinator.write.timeout.ms"),
+		Logger:         s.deps.Logger,
+	})
+}
+
+// handleShareState serves the five share state APIs for the partitions of one shard.
+func (s *Server) handleShareState(ctx context.Context, shard int32, e *commonv1.Envelope) ([]byte, error) {
+	req, err := api.Decode(e.GetApiKey(), e.GetApiVersion(), e.GetBody())
+	if err != nil {
+		return nil, err
+	}
+	op := kmsg.Key(req.Key())
+	group, entries := sharestate.ParseRequest(req)
+	if group == "" {
+		return nil, errcode.InvalidRequest.Errorf("%s is not a share state request that names a group.", op.Name())
+	}
+	if err := s.catchUp(ctx, e.GetMetadataOffset()); err != nil {
+		return nil, err
+	}
+	commands := make([]sharestore.Command, len(entries))
+	for i := range entries {
+		commands[i] = &sharestore.Request{Op: op, Key: sharestate.Key{Group: group, TopicIDPartition: entries[i].TopicIDPartition}, State: entries[i].State}
+	}
+	replies, errs := s.shareStates.DoEach(ctx, shard, commands)
+	var superseded []*sharestate.Entry
+	for i, reply := range replies {
+		if errs[i] != nil && (ctx.Err() != nil || errcode.Of(errs[i]) == errcode.NotCoordinator) {
+			return nil, errs[i] // every one of these APIs may be repeated at the next owner
+		}
+		entries[i].State, entries[i].Err = reply.State, errors.Join(errs[i], reply.Err)
+		if reply.Superseded {
+			superseded = append(superseded, &entries[i])
+		}
+	}
+	s.forgetAtLeaders(ctx, group, superseded)
+	resp := sharestate.NewResponse(op, entries)
+	resp.SetVersion(req.GetVersion())
+	return resp.AppendTo(nil), nil
+}
+
+// forgetAtLeaders makes a reset or deletion take effect before it is answered. Entries whose leader cannot be reached fail with a
+// retriable error; a leader that is elected later loads the new state anyway.
+func (s *Server) forgetAtLeaders(ctx context.Context, group string, entries []*sharestate.Entry) {
+	image := s.image.Load()
+	byLeader := map[int32][]*sharestate.Entry{}
+	for _, e := range entries {
+		if p := image.Partition(e.TopicID, e.Partition); p != nil && p.Leader != metadata.NoLeader {
+			byLeader[p.Leader] = append(byLeader[p.Leader], e)
+		}
+	}
+	for leader, led := range byLeader {
+		req := &storagev1.ShareForgetRequest{Group: []byte(group)}
+		for _, e := range led {
+			req.Partitions = append(req.Partitions, &storagev1.PartitionKey{TopicId: e.TopicID[:], Partition: e.Partition})
+		}
+		node, err := s.deps.Nodes(leader)
+		if err == nil {
+			_, err = node.ShareForget(ctx, req)
+		}
+		if err == nil || errcode.Of(err) == errcode.UnsupportedVersion { // a node that predates share groups holds nothing
+			continue
+		}
+		for _, e := range led {
+			e.Err = &errcode.Error{
+				Code: errcode.CoordinatorNotAvailable, Cause: err,
+				Text: fmt.Sprintf("The change is stored, but the partition's leader, node %d, could not be reached. Retry.", leader),
+			}
+		}
+	}
+}

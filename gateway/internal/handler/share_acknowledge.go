@@ -1,0 +1,164 @@
+package handler
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/gateway/internal/sharesession"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/errcode"
+)
+
+const (
+	// shareAcknowledgeTimeout exceeds a leader's own wait for the share coordinator.
+	shareAcknowledgeTimeout = 10 * time.Second
+	// shareReleaseTimeout is short because locks that are not released expire.
+	shareReleaseTimeout = 2 * time.Second
+)
+
+// shareAck holds one partition's acknowledgements and their outcome.
+type shareAck struct {
+	key     kafka.TopicIDPartition
+	batches []*storagev1.AcknowledgementBatch
+	code    errcode.Code
+	message string
+}
+
+// shareAcknowledge serves ShareAcknowledge (79). The partitions' leaders judge acknowledgements by who holds the locks.
+func (h *Handlers) shareAcknowledge(ctx context.Context, r *Request, q *kmsg.ShareAcknowledgeRequest) (kmsg.Response, error) {
+	s, err := h.newShareRequest(r, q.GroupID, q.MemberID, q.ShareSessionEpoch, q.IsRenewAck)
+	if err != nil {
+		return api.ErrorResponse(q, err), nil
+	}
+	for _, t := range q.Topics {
+		for _, p := range t.Partitions {
+			ack := s.ackOf(kafka.TopicIDPartition{TopicID: t.TopicID, Partition: p.Partition})
+			for _, b := range p.AcknowledgementBatches {
+				s.addBatch(ack, b.FirstOffset, b.LastOffset, b.AcknowledgeTypes)
+			}
+		}
+	}
+	if s.ref, err = h.shareSessions.Acknowledge(&s.session); err != nil {
+		return api.ErrorResponse(q, err), nil
+	}
+	s.acknowledge(ctx)
+
+	resp := &kmsg.ShareAcknowledgeResponse{AcquisitionLockTimeoutMillis: s.lockTimeoutMs()}
+	for _, acks := range byTopic(s.acks, func(a *shareAck) kafka.TopicIDPartition { return a.key }) {
+		t := kmsg.ShareAcknowledgeResponseTopic{TopicID: acks[0].key.TopicID}
+		for _, a := range acks {
+			leader := s.leaderHint(a.key, a.code)
+			t.Partitions = append(t.Partitions, kmsg.ShareAcknowledgeResponseTopicPartition{
+				Partition: a.key.Partition, ErrorCode: int16(a.code), ErrorMessage: optional(a.message),
+				CurrentLeader: kmsg.ShareAcknowledgeResponseTopicPartitionCurrentLeader{LeaderID: leader.ID, LeaderEpoch: leader.Epoch},
+			})
+		}
+		resp.Topics = append(resp.Topics, t)
+	}
+	for _, n := range s.endpoints {
+		resp.NodeEndpoints = append(resp.NodeEndpoints, kmsg.ShareAcknowledgeResponseNodeEndpoint{NodeID: n.ID, Host: n.Host, Port: n.Port, Rack: n.Rack})
+	}
+	return resp, nil
+}
+
+// ackOf returns a partition's entry, which is valid until the next call.
+func (s *shareRequest) ackOf(key kafka.TopicIDPartition) *shareAck {
+	i, ok := s.ackIndex[key]
+	if !ok {
+		if s.ackIndex == nil {
+			s.ackIndex = map[kafka.TopicIDPartition]int{}
+		}
+		i = len(s.acks)
+		s.ackIndex[key], s.acks = i, append(s.acks, shareAck{key: key})
+	}
+	return &s.acks[i]
+}
+
+func (s *shareRequest) addBatch(ack *shareAck, first, last int64, types []int8) {
+	b := &storagev1.AcknowledgementBatch{FirstOffset: first, LastOffset: last, Types: make([]byte, len(types))}
+	for i, t := range types {
+		b.Types[i] = byte(t)
+	}
+	ack.batches = append(ack.batches, b)
+	if !s.renewing {
+		s.session.Acknowledged += last - first + 1
+	}
+}
+
+// acknowledge sends the request's acknowledgements and, if it closes the session, releases what is left. Neither stops when the client
+// disconnects or the gateway drains.
+func (s *shareRequest) acknowledge(ctx context.Context) {
+	byLeader := map[int32][]*shareAck{}
+	for i := range s.acks {
+		var leader int32
+		a := &s.acks[i]
+		if leader, a.code = s.route(a.key); a.code == errcode.None && len(a.batches) > 0 {
+			byLeader[leader] = append(byLeader[leader], a)
+		}
+	}
+	began := s.h.Now()
+	var wg sync.WaitGroup
+	for leader, acks := range byLeader {
+		if len(byLeader) == 1 {
+			s.acknowledgeAt(ctx, leader, acks)
+		} else {
+			wg.Go(func() { s.acknowledgeAt(ctx, leader, acks) })
+		}
+	}
+	wg.Wait()
+	s.h.releaseShareSession(ctx, s.ref)
+	s.r.Waited += s.h.Now().Sub(began)
+}
+
+func (s *shareRequest) acknowledgeAt(ctx context.Context, leader int32, acks []*shareAck) {
+	req := &storagev1.ShareAcknowledgeRequest{MetadataOffset: s.image.Offset(), Session: s.h.lockOwner(s.ref), Renewing: s.renewing}
+	for _, a := range acks {
+		req.Partitions = append(req.Partitions, &storagev1.ShareAcknowledgePartition{
+			Key: &storagev1.PartitionKey{TopicId: a.key.TopicID[:], Partition: a.key.Partition}, Batches: a.batches,
+		})
+	}
+	results := s.h.sendShareAcknowledge(ctx, leader, req, shareAcknowledgeTimeout)
+	for i, a := range acks {
+		a.code = errcode.NotLeaderOrFollower
+		if i < len(results) {
+			a.code, a.message = errcode.Code(results[i].GetErrorCode()), results[i].GetErrorMessage()
+		}
+	}
+}
+
+// sendShareAcknowledge returns no results if the node did not respond.
+func (h *Handlers) sendShareAcknowledge(ctx context.Context, id int32, req *storagev1.ShareAcknowledgeRequest, timeout time.Duration) []*storagev1.ShareAcknowledgeResult {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
+	defer cancel()
+	var resp *storagev1.ShareAcknowledgeResponse
+	node, err := h.Storage(id)
+	if err == nil {
+		resp, err = node.ShareAcknowledge(ctx, req)
+	}
+	if err != nil {
+		h.Logger.Debug("ShareAcknowledge to a storage node failed", "node", id, "error", err)
+	}
+	return resp.GetPartitions()
+}
+
+// releaseShareSession releases the locks of a session if it is closed.
+func (h *Handlers) releaseShareSession(ctx context.Context, ref sharesession.Ref) {
+	var wg sync.WaitGroup
+	for _, node := range ref.Release {
+		req := &storagev1.ShareAcknowledgeRequest{Session: h.lockOwner(ref), CloseSession: true}
+		wg.Go(func() { h.sendShareAcknowledge(ctx, node, req, shareReleaseTimeout) })
+	}
+	wg.Wait()
+}
+
+// Disconnected ends the share sessions of a connection whose requests have all ended.
+func (h *Handlers) Disconnected(ctx context.Context, conn *Conn) {
+	for _, ref := range h.shareSessions.Disconnect(&conn.shares) {
+		h.releaseShareSession(ctx, ref)
+	}
+}

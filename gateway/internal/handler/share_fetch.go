@@ -1,0 +1,273 @@
+package handler
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/gateway/internal/sharesession"
+	"chancery.example/chancery.git/gateway/internal/wire"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/storage"
+)
+
+const (
+	// The values of ShareAcquireMode.
+	batchOptimized = 0
+	recordLimit    = 1
+
+	// shareErrorPause keeps clients, which fetch again at once, from spinning on a partition that fails.
+	shareErrorPause = 100 * time.Millisecond
+)
+
+// shareFetching is a ShareFetch in progress. Partitions and results have the same indexes.
+type shareFetching struct {
+	*shareRequest
+	q          *kmsg.ShareFetchRequest
+	partitions []sharesession.Partition
+	results    []shareResult
+	nodes      []shareNode
+
+	maxBytes         int
+	bytes, coldBytes int
+	records          int64
+	// failed says that a node has returned an error, moved that the client must learn of a new leader. Both end the wait.
+	failed, moved bool
+}
+
+// shareResult is one partition of the response.
+type shareResult struct {
+	key      kafka.TopicIDPartition
+	code     errcode.Code
+	records  storage.Records
+	acquired []storage.AcquiredRange
+	// report includes the partition although it has neither records nor an error.
+	report bool
+}
+
+// shareNode is a leader and the indexes of its partitions.
+type shareNode struct {
+	id      int32
+	indexes []int
+}
+
+// shareFetch serves ShareFetch (78): it applies the acknowledgements, and then acquires records at the partitions' leaders.
+func (h *Handlers) shareFetch(ctx context.Context, r *Request) (*wire.Message, error) {
+	q := kmsg.NewPtrShareFetchRequest()
+	q.Version = r.Version
+	if api.Parse(q, r.Body) != nil {
+		return nil, wire.ErrMalformed
+	}
+	deadline := h.Now().Add(time.Duration(q.MaxWaitMillis) * time.Millisecond)
+	f, err := h.beginShareFetch(r, q)
+	if err != nil {
+		if errcode.Of(err) == errcode.ShareSessionLimitReached {
+			_ = ratelimit.Sleep(ctx, deadline.Sub(h.Now())) // clients retry at once; the response is the same if the wait is cut short
+		}
+		return h.encode(r, api.ErrorResponse(q, err)), nil
+	}
+	f.acknowledge(ctx)
+	if len(f.partitions) > 0 && !q.IsRenewAck {
+		began := h.Now()
+		f.fetch(ctx, deadline)
+		r.Waited += h.Now().Sub(began)
+	}
+	return f.response(), nil
+}
+
+func (h *Handlers) beginShareFetch(r *Request, q *kmsg.ShareFetchRequest) (*shareFetching, error) {
+	s, err := h.newShareRequest(r, q.GroupID, q.MemberID, q.ShareSessionEpoch, q.IsRenewAck)
+	if err != nil {
+		return nil, err
+	}
+	var added, forgotten []kafka.TopicIDPartition
+	for _, t := range q.Topics {
+		for _, p := range t.Partitions {
+			key := kafka.TopicIDPartition{TopicID: t.TopicID, Partition: p.Partition}
+			added = append(added, key)
+			for _, b := range p.AcknowledgementBatches {
+				s.addBatch(s.ackOf(key), b.FirstOffset, b.LastOffset, b.AcknowledgeTypes)
+			}
+		}
+	}
+	for _, t := range q.ForgottenTopicsData {
+		for _, p := range t.Partitions {
+			forgotten = append(forgotten, kafka.TopicIDPartition{TopicID: t.TopicID, Partition: p})
+		}
+	}
+	switch {
+	case q.IsRenewAck && (q.MaxBytes != 0 || q.MinBytes != 0 || q.MaxRecords != 0 || q.MaxWaitMillis != 0):
+		return nil, errcode.InvalidRequest.Errorf("MaxBytes, MinBytes, MaxRecords and MaxWaitMs must be 0 if IsRenewAck is true.")
+	case q.ShareAcquireMode != batchOptimized && q.ShareAcquireMode != recordLimit:
+		return nil, errcode.InvalidRequest.Errorf("ShareAcquireMode is %d; want 0 or 1.", q.ShareAcquireMode)
+	case q.ShareSessionEpoch == sharesession.InitialEpoch && len(s.acks) > 0:
+		return nil, errcode.InvalidRequest.Errorf("The request that opens a share session cannot acknowledge records.")
+	}
+	f := &shareFetching{shareRequest: s, q: q}
+	maxSessions := h.config.MaxShareSessionsPerNode * max(1, len(s.image.Brokers()))
+	s.ref, f.partitions, err = h.shareSessions.Fetch(&s.session, added, forgotten, maxSessions)
+	return f, err
+}
+
+// fetch does all its throttling before it acquires: a record that is locked and then held back would lose a delivery.
+func (f *shareFetching) fetch(ctx context.Context, deadline time.Time) {
+	h := f.h
+	f.routePartitions()
+	f.maxBytes = int(h.fetched.room(max(1, min(f.q.MaxBytes, h.config.FetchMaxBytes))))
+	granted := 0
+	if f.ref.Cold {
+		granted = h.Pacer.Wait(ctx, f.maxBytes, max(0, deadline.Sub(h.Now())))
+		f.maxBytes = granted
+	}
+	if f.maxBytes > 0 {
+		f.acquire(ctx, deadline)
+		f.ref.Cold = f.coldBytes > 0
+	}
+	if granted > 0 || f.coldBytes > 0 {
+		h.Pacer.Settle(granted, f.coldBytes)
+	}
+	if f.records == 0 && !f.moved && (f.failed || len(f.nodes) == 0) {
+		h.awaitNewer(ctx, f.image.Offset(), min(shareErrorPause, deadline.Sub(h.Now())))
+	}
+	for i := range f.partitions {
+		f.partitions[i].Report = f.results[i].code != errcode.None
+	}
+	h.releaseShareSession(ctx, h.shareSessions.Fetched(f.ref, f.partitions, f.records))
+}
+
+// routePartitions reports each change of leader once, although any gateway could follow it silently. A client that learned of it
+// later would drop the acknowledgements of the records that it holds by then.
+func (f *shareFetching) routePartitions() {
+	f.image = f.h.Image()
+	f.results = make([]shareResult, len(f.partitions))
+	for i := range f.partitions {
+		p := &f.partitions[i]
+		leader, code := f.route(p.TopicIDPartition)
+		if code == errcode.None {
+			if p.Leader != sharesession.Unknown && p.Leader != leader {
+				code, f.moved = errcode.NotLeaderOrFollower, true
+			}
+			p.Leader = leader
+		}
+		if f.results[i] = (shareResult{key: p.TopicIDPartition, code: code, report: p.Report}); code != errcode.None {
+			continue
+		}
+		at := slices.IndexFunc(f.nodes, func(n shareNode) bool { return n.id == leader })
+		if at < 0 {
+			at = len(f.nodes)
+			f.nodes = append(f.nodes, shareNode{id: leader})
+		}
+		f.nodes[at].indexes = append(f.nodes[at].indexes, i)
+	}
+}
+
+// acquire asks several nodes one after the other, so that MaxRecords holds for all together.
+func (f *shareFetching) acquire(ctx context.Context, deadline time.Time) {
+	for len(f.nodes) > 0 && ctx.Err() == nil {
+		wait := deadline.Sub(f.h.Now())
+		if f.moved || wait < time.Millisecond {
+			wait = 0
+		}
+		if len(f.nodes) == 1 {
+			f.take(f.nodes[0], f.ask(ctx, f.nodes[0], f.q.MaxRecords, wait))
+			return
+		}
+		for _, n := range f.nodes {
+			if left := int64(f.q.MaxRecords) - f.records; left > 0 && f.bytes < f.maxBytes {
+				f.take(n, f.ask(ctx, n, int32(left), 0))
+			}
+		}
+		if f.records > 0 || f.failed || wait == 0 {
+			return
+		}
+		if f.awaitAny(ctx, wait); f.failed || f.q.MaxRecords <= 0 {
+			return
+		}
+	}
+}
+
+// awaitAny waits until one of the nodes has records or an error, and acquires nothing.
+func (f *shareFetching) awaitAny(ctx context.Context, wait time.Duration) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	results := make([]*storage.FetchResult, len(f.nodes))
+	var wg sync.WaitGroup
+	for i, n := range f.nodes {
+		wg.Go(func() {
+			results[i] = f.ask(ctx, n, 0, wait)
+			cancel()
+		})
+	}
+	wg.Wait()
+	for i, n := range f.nodes {
+		f.take(n, results[i])
+	}
+}
+
+// ask returns nil if the node did not respond.
+func (f *shareFetching) ask(ctx context.Context, n shareNode, maxRecords int32, wait time.Duration) *storage.FetchResult {
+	maxBytes := int32(f.maxBytes - f.bytes)
+	req := &storage.FetchRequest{
+		ReplicaID: storage.ConsumerReplicaID, ReplicaEpoch: -1, MetadataOffset: f.image.Offset(),
+		MaxWaitMs: int32(wait.Milliseconds()), MinBytes: min(f.q.MinBytes, maxBytes), MaxBytes: maxBytes,
+		Partitions: make([]storage.FetchPartition, len(n.indexes)),
+		Share: &storagev1.ShareFetch{
+			Session: f.h.lockOwner(f.ref), MaxRecords: maxRecords, BatchSize: f.q.BatchSize, RecordLimit: f.q.ShareAcquireMode == recordLimit,
+		},
+	}
+	for k, i := range n.indexes {
+		p := &f.partitions[i]
+		req.Partitions[k] = storage.FetchPartition{
+			TopicID: p.TopicID, Partition: p.Partition, FetchOffset: storage.ShareFetchOffset, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1,
+		}
+	}
+	var res *storage.FetchResult
+	node, err := f.h.Storage(n.id)
+	if err == nil {
+		res, err = node.Fetch(ctx, req)
+	}
+	if err != nil {
+		f.h.Logger.Debug("a share fetch from a storage node failed", "node", n.id, "error", err)
+	}
+	return res
+}
+
+func (f *shareFetching) take(n shareNode, res *storage.FetchResult) {
+	for k, i := range n.indexes {
+		got := &storage.FetchPartitionResult{Error: errcode.NotLeaderOrFollower}
+		if res != nil {
+			got = &res.Partitions[k]
+		}
+		out := &f.results[i]
+		out.code, out.records, out.acquired = survivable(got.Error), got.Records, got.Acquired
+		f.failed = f.failed || out.code != errcode.None
+		f.bytes += got.Records.Len()
+		if got.Tiered {
+			f.coldBytes += got.Records.Len()
+		}
+		for _, r := range got.Acquired {
+			f.records += r.LastOffset - r.FirstOffset + 1
+		}
+	}
+}
+
+// survivable maps a node's code to one that Java's share consumer retries; it throws any other out of poll.
+func survivable(code errcode.Code) errcode.Code {
+	switch code {
+	case errcode.None, errcode.NotLeaderOrFollower, errcode.KafkaStorageError, errcode.UnknownTopicOrPartition, errcode.UnknownTopicId:
+		return code
+	case errcode.OffsetOutOfRange: // see storage.ShareFetchOffset
+		return errcode.ReplicaNotAvailable
+	case errcode.CorruptMessage:
+		return errcode.KafkaStorageError
+	default:
+		return errcode.UnknownServerError
+	}
+}

@@ -1,0 +1,116 @@
+package handler
+
+import (
+	"slices"
+	"unicode/utf8"
+
+	"chancery.example/chancery.git/gateway/internal/routing"
+	"chancery.example/chancery.git/gateway/internal/sharesession"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/feature"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
+)
+
+const maxShareMemberIDLength = 36
+
+// shareRequest is what ShareFetch and ShareAcknowledge have in common.
+type shareRequest struct {
+	h       *Handlers
+	r       *Request
+	image   metadata.Reader
+	session sharesession.Request
+	ref     sharesession.Ref
+
+	renewing bool
+	acks     []shareAck
+	ackIndex map[kafka.TopicIDPartition]int
+
+	// view is computed when a client has to be told of a leader; endpoints are those leaders.
+	view      *routing.View
+	endpoints []routing.Node
+}
+
+func (h *Handlers) newShareRequest(r *Request, group, member *string, epoch int32, renewing bool) (*shareRequest, error) {
+	image := h.Image()
+	switch {
+	case image.FeatureLevel(feature.ShareVersion) < 1:
+		return nil, errcode.UnsupportedVersion.Errorf("Share groups are disabled: the feature share.version is 0.")
+	case group == nil:
+		return nil, errcode.InvalidRequest.Errorf("Invalid group id in the request.")
+	case member == nil || *member == "" || utf8.RuneCountInString(*member) > maxShareMemberIDLength:
+		return nil, errcode.InvalidRequest.Errorf("Invalid member id in the request.")
+	}
+	node := r.Conn.NodeID
+	if brokers := image.Brokers(); len(brokers) == 1 {
+		node = brokers[0].ID
+	}
+	return &shareRequest{h: h, r: r, image: image, renewing: renewing, session: sharesession.Request{
+		Member: sharesession.Member{Group: *group, ID: *member}, Conn: &r.Conn.shares, Node: node, Epoch: epoch, Now: r.Arrived,
+		OtherGateways: len(image.Services(metadata.Gateway)) > 1,
+	}}, nil
+}
+
+// route returns the leader of a partition that is fetched from or acknowledged, or noNode and the reason.
+func (s *shareRequest) route(key kafka.TopicIDPartition) (int32, errcode.Code) {
+	switch topic := s.image.Topic(key.TopicID); {
+	case topic == nil:
+		return noNode, errcode.UnknownTopicId
+	case key.Partition < 0 || int(key.Partition) >= len(topic.Partitions):
+		return noNode, errcode.UnknownTopicOrPartition
+	case topic.Partitions[key.Partition].Leader == metadata.NoLeader:
+		return noNode, errcode.NotLeaderOrFollower
+	default:
+		return topic.Partitions[key.Partition].Leader, errcode.None
+	}
+}
+
+func (s *shareRequest) lockTimeoutMs() int32 {
+	return int32(s.h.config.Node.ShareLockDuration(s.image.Config(metadata.ResourceGroup, s.session.Group)).Milliseconds())
+}
+
+// leaderHint returns a partition's CurrentLeader field. Kafka leaves it zero unless one of the codes sends the client elsewhere.
+func (s *shareRequest) leaderHint(key kafka.TopicIDPartition, codes ...errcode.Code) storage.CurrentLeader {
+	if !slices.Contains(codes, errcode.NotLeaderOrFollower) {
+		return storage.CurrentLeader{}
+	}
+	if s.view == nil {
+		s.image = s.h.Image()
+		s.view = new(s.h.view(s.image, s.r))
+	}
+	p := s.image.Partition(key.TopicID, key.Partition)
+	if p == nil || p.Leader == metadata.NoLeader {
+		return storage.NoLeader
+	}
+	id := s.view.Leader(p.Leader)
+	isLeader := func(n routing.Node) bool { return n.ID == id }
+	if i := slices.IndexFunc(s.view.Nodes, isLeader); i >= 0 && !slices.ContainsFunc(s.endpoints, isLeader) {
+		s.endpoints = append(s.endpoints, s.view.Nodes[i])
+	}
+	return storage.CurrentLeader{ID: id, Epoch: p.LeaderEpoch}
+}
+
+func (h *Handlers) lockOwner(ref sharesession.Ref) *storagev1.ShareSession {
+	return &storagev1.ShareSession{Group: []byte(ref.Group), Member: []byte(ref.Member.ID), Id: ref.ID, GatewayId: h.config.GatewayID}
+}
+
+// ShareSessions returns the gateway's share sessions.
+func (h *Handlers) ShareSessions() *sharesession.Cache { return &h.shareSessions }
+
+// byTopic groups items by topic id, in the order in which the topics first appear.
+func byTopic[T any](items []T, key func(*T) kafka.TopicIDPartition) [][]*T {
+	var topics [][]*T
+	index := map[[16]byte]int{}
+	for i := range items {
+		id := key(&items[i]).TopicID
+		at, ok := index[id]
+		if !ok {
+			at = len(topics)
+			index[id], topics = at, append(topics, nil)
+		}
+		topics[at] = append(topics[at], &items[i])
+	}
+	return topics
+}

@@ -1,0 +1,276 @@
+// Package sharesession keeps the share sessions of a gateway: which partitions a share consumer fetches, and its request epochs.
+//
+// It owns the rules by which a request finds its session. It must never know who holds a record: partition leaders do.
+//
+// A client has one session for each node that it sees, and one gateway stands for many nodes. So a session is identified by group,
+// member and node, or by the connection if the node is unknown. Some clients acknowledge on a second connection, which may reach
+// another gateway. Such a request is passed on without a session, and the epochs that it used may be skipped.
+package sharesession
+
+import (
+	"math"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/errcode"
+)
+
+// The epochs that open and close a session.
+const (
+	InitialEpoch int32 = 0
+	FinalEpoch   int32 = -1
+)
+
+// Unknown is a node that is not known.
+const Unknown int32 = -1
+
+// maxPartitions bounds the partitions of all sessions together.
+const maxPartitions = 1 << 20
+
+// Conn is a connection's part of the cache, guarded by the cache's mutex. The zero value is a new connection.
+type Conn struct {
+	sessions map[*session]bool
+	fetched  bool
+}
+
+// Member identifies a share consumer.
+type Member struct{ Group, ID string }
+
+// Request is what a ShareFetch or ShareAcknowledge says about its session.
+type Request struct {
+	Member
+	Conn  *Conn
+	Node  int32
+	Epoch int32
+	Now   time.Time
+	// Acknowledged is the number of offsets that the request acknowledges for good.
+	Acknowledged int64
+	// OtherGateways says that the client's other connections may end elsewhere.
+	OtherGateways bool
+}
+
+// Partition is a partition of a session.
+type Partition struct {
+	kafka.TopicIDPartition
+	// Leader is the leader as far as the client knows, or Unknown.
+	Leader int32
+	// Report puts the partition into the next response even without records: it is new, or had an error.
+	Report bool
+}
+
+// Ref is a request's hold on its session. The zero ID means that the session is not known here.
+type Ref struct {
+	Member
+	ID uint64
+	// Release lists the nodes at which the session, now closed, may hold locks.
+	Release []int32
+	// Cold says that the session's last records came from the remote tier.
+	Cold bool
+
+	session *session
+}
+
+type session struct {
+	member Member
+	id     uint64
+	node   int32
+	// conn is nil once the session is closed.
+	conn       *Conn
+	nextEpoch  int32
+	partitions []Partition
+	index      map[kafka.TopicIDPartition]int
+	// turn rotates the partitions, so that the first ones cannot starve the others.
+	turn    int
+	leaders []int32
+	cold    bool
+
+	// These bound the epochs that a second connection can have used.
+	unacknowledged   int64
+	lastFetch        time.Time
+	secondConnection bool
+}
+
+// Cache is safe for concurrent use. The zero value is empty.
+type Cache struct {
+	mu                   sync.Mutex
+	members              map[Member][]*session
+	sessions, partitions int
+}
+
+// Size returns the number of sessions and of their partitions.
+func (c *Cache) Size() (sessions, partitions int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.sessions, c.partitions
+}
+
+func (c *Cache) find(q *Request) *session {
+	for _, s := range c.members[q.Member] {
+		if s.conn == q.Conn || q.Node != Unknown && s.node == q.Node {
+			return s
+		}
+	}
+	return nil
+}
+
+// Fetch begins a ShareFetch and returns the partitions to fetch from, which are none for FinalEpoch.
+func (c *Cache) Fetch(q *Request, added, forgotten []kafka.TopicIDPartition, maxSessions int) (Ref, []Partition, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	q.Conn.fetched = true
+	s := c.find(q)
+	switch {
+	case q.Epoch == InitialEpoch && s == nil && c.sessions >= maxSessions:
+		return Ref{}, nil, errcode.ShareSessionLimitReached.Err()
+	case q.Epoch == InitialEpoch:
+		s = c.open(q, s)
+	case s == nil:
+		return Ref{}, nil, errcode.ShareSessionNotFound.Err()
+	case q.Epoch == FinalEpoch:
+		return c.close(s), nil, nil
+	case !s.advance(q):
+		return Ref{}, nil, errcode.InvalidShareSessionEpoch.Err()
+	}
+	if !c.update(s, added, forgotten) {
+		return Ref{}, nil, errcode.ShareSessionLimitReached.Errorf("A gateway's share sessions hold at most %d partitions.", maxPartitions)
+	}
+	s.lastFetch = q.Now
+	first := s.turn % max(1, len(s.partitions))
+	s.turn = first + 1
+	return s.ref(), slices.Concat(s.partitions[first:], s.partitions[:first]), nil
+}
+
+// Acknowledge begins a ShareAcknowledge.
+func (c *Cache) Acknowledge(q *Request) (Ref, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch s := c.find(q); {
+	case q.Epoch == InitialEpoch || q.Epoch < FinalEpoch:
+		return Ref{}, errcode.InvalidShareSessionEpoch.Err()
+	case s == nil && (q.Conn.fetched || !q.OtherGateways && len(c.members[q.Member]) == 0):
+		return Ref{}, errcode.ShareSessionNotFound.Err()
+	case s == nil:
+		for _, candidate := range c.members[q.Member] {
+			candidate.secondConnection = true
+		}
+		return Ref{Member: q.Member}, nil
+	case q.Epoch == FinalEpoch:
+		return c.close(s), nil
+	case s.advance(q):
+		return s.ref(), nil
+	}
+	return Ref{}, errcode.InvalidShareSessionEpoch.Err()
+}
+
+// Fetched ends a ShareFetch with the new state of its partitions and the number of records that it acquired. If the session was
+// closed meanwhile, the result asks for those records to be released too.
+func (c *Cache) Fetched(ref Ref, partitions []Partition, records int64) Ref {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := ref.session
+	s.unacknowledged, s.cold = s.unacknowledged+records, ref.Cold
+	for _, p := range partitions {
+		if i, ok := s.index[p.TopicIDPartition]; ok {
+			s.partitions[i] = p
+		}
+		if p.Leader != Unknown && !slices.Contains(s.leaders, p.Leader) {
+			s.leaders = append(s.leaders, p.Leader)
+		}
+	}
+	return s.ref()
+}
+
+// Disconnect closes the sessions that were opened on a connection.
+func (c *Cache) Disconnect(conn *Conn) []Ref {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var closed []Ref
+	for s := range conn.sessions {
+		closed = append(closed, c.close(s))
+	}
+	return closed
+}
+
+// open keeps the id, and with it the locks, of a session that is opened again.
+func (c *Cache) open(q *Request, s *session) *session {
+	if s == nil {
+		s = &session{member: q.Member, id: rand.Uint64() | 1}
+		if c.members == nil {
+			c.members = map[Member][]*session{}
+		}
+		c.members[q.Member] = append(c.members[q.Member], s)
+		c.sessions++
+	} else {
+		delete(s.conn.sessions, s)
+		c.partitions -= len(s.partitions)
+	}
+	if q.Conn.sessions == nil {
+		q.Conn.sessions = map[*session]bool{}
+	}
+	q.Conn.sessions[s] = true
+	s.conn, s.node, s.nextEpoch, s.partitions, s.index = q.Conn, q.Node, 1, nil, map[kafka.TopicIDPartition]int{}
+	return s
+}
+
+func (c *Cache) close(s *session) Ref {
+	c.members[s.member] = slices.DeleteFunc(c.members[s.member], func(other *session) bool { return other == s })
+	if len(c.members[s.member]) == 0 {
+		delete(c.members, s.member)
+	}
+	c.sessions--
+	c.partitions -= len(s.partitions)
+	delete(s.conn.sessions, s)
+	s.conn = nil
+	return s.ref()
+}
+
+// update adds before it forgets: a partition that is only acknowledged is in both lists. It returns false if the cache is full.
+func (c *Cache) update(s *session, added, forgotten []kafka.TopicIDPartition) bool {
+	for _, key := range added {
+		if _, ok := s.index[key]; ok {
+			continue
+		}
+		if c.partitions >= maxPartitions {
+			return false
+		}
+		s.index[key] = len(s.partitions)
+		s.partitions = append(s.partitions, Partition{TopicIDPartition: key, Leader: s.node, Report: true})
+		c.partitions++
+	}
+	for _, key := range forgotten {
+		if i, ok := s.index[key]; ok {
+			last := s.partitions[len(s.partitions)-1]
+			s.partitions[i], s.index[last.TopicIDPartition] = last, i
+			s.partitions = s.partitions[:len(s.partitions)-1]
+			delete(s.index, key)
+			c.partitions--
+		}
+	}
+	return true
+}
+
+// advance accepts the next epoch, or a later one that requests on a second connection explain: one for each record that was not
+// acknowledged here, and a renewal each second.
+func (s *session) advance(q *Request) bool {
+	explained := int64(0)
+	if s.unacknowledged > 0 && (q.OtherGateways || s.secondConnection) {
+		explained = s.unacknowledged + int64(q.Now.Sub(s.lastFetch)/time.Second)
+	}
+	if skipped := int64(q.Epoch) - int64(s.nextEpoch); skipped < 0 || skipped > explained {
+		return false
+	}
+	s.nextEpoch = q.Epoch%math.MaxInt32 + 1
+	s.unacknowledged -= min(s.unacknowledged, max(0, q.Acknowledged))
+	return true
+}
+
+func (s *session) ref() Ref {
+	ref := Ref{Member: s.member, ID: s.id, Cold: s.cold, session: s}
+	if s.conn == nil {
+		ref.Release = slices.Clone(s.leaders)
+	}
+	return ref
+}

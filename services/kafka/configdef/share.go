@@ -1,0 +1,85 @@
+package configdef
+
+import (
+	"strconv"
+	"strings"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/saturate"
+)
+
+// DeadLetterTopicConfig is the group config that names a share group's dead-letter topic.
+const DeadLetterTopicConfig = "errors.deadletterqueue.topic.name"
+
+// ShareGroup holds the effective configs that govern the delivery of a share group's records.
+type ShareGroup struct {
+	LockDuration       time.Duration
+	DeliveryCountLimit int16
+	MaxRecordLocks     int64
+	Renewable          bool
+	ReadCommitted      bool
+	// DeadLetterTopic is empty if the group has none.
+	DeadLetterTopic string
+	CopyDeadLetters bool
+
+	offsetReset string
+}
+
+// ShareGroup resolves a group's configs against the node's defaults and bounds.
+func (n *Node) ShareGroup(configs map[string]string) ShareGroup {
+	return ShareGroup{
+		LockDuration:       n.ShareLockDuration(configs),
+		DeliveryCountLimit: int16(n.GroupValue("share.delivery.count.limit", configs).Int),
+		MaxRecordLocks:     n.GroupValue("share.partition.max.record.locks", configs).Int,
+		Renewable:          n.GroupValue("share.renew.acknowledge.enable", configs).Bool,
+		ReadCommitted:      n.GroupValue("share.isolation.level", configs).Text == "read_committed",
+		DeadLetterTopic:    n.GroupValue(DeadLetterTopicConfig, configs).Text,
+		CopyDeadLetters:    n.GroupValue("errors.deadletterqueue.copy.record.enable", configs).Bool,
+		offsetReset:        n.GroupValue("share.auto.offset.reset", configs).Text,
+	}
+}
+
+// ShareLockDuration resolves ShareGroup.LockDuration alone.
+func (n *Node) ShareLockDuration(configs map[string]string) time.Duration {
+	return saturate.Millis(n.GroupValue("share.record.lock.duration.ms", configs).Int)
+}
+
+// StartTimestamp returns share.auto.offset.reset as a ListOffsets timestamp: -2 for earliest, -1 for latest, or Unix milliseconds.
+func (g *ShareGroup) StartTimestamp(now time.Time) int64 {
+	if g.offsetReset == "earliest" {
+		return -2
+	}
+	m := isoDuration.FindStringSubmatch(strings.TrimPrefix(g.offsetReset, "by_duration:"))
+	if m == nil {
+		return -1
+	}
+	number := func(text string) float64 {
+		f, _ := strconv.ParseFloat(text, 64) // an absent part is 0, an absurd one +Inf
+		return f
+	}
+	seconds := ((number(m[2])*24+number(m[4]))*60+number(m[5]))*60 + number(m[6]+"."+m[7])
+	return int64(max(0, float64(now.UnixMilli())-seconds*1000))
+}
+
+// CheckDeadLetterTopic reports why a group's dead letters could not be written to its dead-letter topic. The topic's configs are
+// checked only if it exists.
+func (n *Node) CheckDeadLetterTopic(name string, exists bool, topicConfigs map[string]string) error {
+	if prefix := n.String("errors.deadletterqueue.topic.name.prefix"); !strings.HasPrefix(name, prefix) {
+		return errcode.InvalidConfig.Errorf("%s: %q must start with %q (errors.deadletterqueue.topic.name.prefix).", DeadLetterTopicConfig, name, prefix)
+	}
+	if !exists {
+		return nil
+	}
+	topic, err := n.Topic(topicConfigs)
+	switch {
+	case err != nil:
+		return err
+	case !topic.DeadLetterQueueEnable:
+		return errcode.InvalidConfig.Errorf("%s: topic %q needs errors.deadletterqueue.group.enable=true.", DeadLetterTopicConfig, name)
+	case topic.CleanupCompact:
+		return errcode.InvalidConfig.Errorf("%s: topic %q needs cleanup.policy=delete; a compacted topic refuses dead letters without a key.",
+			DeadLetterTopicConfig, name)
+	}
+	return nil
+}

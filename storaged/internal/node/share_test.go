@@ -1,0 +1,271 @@
+package node_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/sharestate"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/storaged/internal/share"
+	"chancery.example/chancery.git/storaged/internal/sharewindow"
+)
+
+func TestShareLocksExpireUnlessRenewed(t *testing.T) {
+	onQueue(t, func(t *testing.T, q *queue) {
+		q.send("a")
+		q.send("b")
+		q.send("c")
+		q.receives("x", `[{0 2 1}] ["a" "b" "c"]`)
+		pass(20 * time.Second)
+		q.acks("x", 1, 1, sharewindow.Renew, errcode.None)
+		q.receives("y", "")
+		pass(7 * time.Second)
+		q.receives("y", `[{0 0 2} {2 2 2}] ["a" "c"]`)
+		q.acks("x", 0, 0, sharewindow.Accept, errcode.InvalidRecordState)
+		pass(19 * time.Second)
+		q.receives("y", `[{1 1 2}] ["b"]`)
+	})
+}
+
+func TestShareWaitersAreServedInOrder(t *testing.T) {
+	onQueue(t, func(t *testing.T, q *queue) {
+		one := func(member string) *storage.FetchRequest {
+			req := q.request(member, 1)
+			req.Share.RecordLimit = true
+			return req
+		}
+		greedy := one("greedy")
+		greedy.MinBytes = 1000
+		gone, disconnect := context.WithCancel(t.Context())
+		ctx := t.Context()
+		patient, dead, x, y := q.waiting(ctx, greedy), q.waiting(gone, one("dead")), q.waiting(ctx, one("x")), q.waiting(ctx, one("y"))
+		disconnect()
+		q.send("a", "b", "c")
+		synctest.Wait()
+		q.want("responses before the timeout", []int{len(patient), len(x), len(y)}, "[0 1 1]")
+		q.want("disconnected", <-dead, "")
+		q.want("first", <-x, `[{0 0 1}] ["a" "b" "c"]`)
+		q.want("second", <-y, `[{1 1 1}] ["a" "b" "c"]`)
+		q.want("below MinBytes, at its timeout", <-patient, `[{2 2 1}] ["a" "b" "c"]`)
+	})
+}
+
+func TestShareMaxBytesIsSplit(t *testing.T) {
+	onQueue(t, func(t *testing.T, q *queue) {
+		other, req := q.topic("b", 1, 1), q.request("x", 100)
+		req.Partitions = append(req.Partitions, storage.FetchPartition{TopicID: other})
+		q.want("empty", q.run(t.Context(), req), "")
+		for range 3 {
+			q.send("a")
+			q.append(appendRequest(other, storage.AcksAll, batch("b")))
+		}
+		req.MaxBytes = int32(2 * batch("a").Len())
+		q.want("room for two batches", q.run(t.Context(), req), `[{0 0 1}] ["a"][{0 0 1}] ["b"]`)
+		req.MaxBytes = 1
+		q.want("fewer bytes than partitions", q.run(t.Context(), req), `[{1 1 1}] ["a"]`)
+	})
+}
+
+func TestShareStartOffsetSurvivesTheLeader(t *testing.T) {
+	for reset, want := range map[string]string{
+		"latest": `[{2 2 1}] ["next"]`, "by_duration:PT1S": `[{2 2 1}] ["next"]`, "by_duration:PT90S": `[{1 2 1}] ["recent" "next"]`,
+	} {
+		onQueue(t, func(t *testing.T, q *queue) {
+			q.groupConfig("share.auto.offset.reset", reset)
+			for _, value := range []string{"old", "recent"} {
+				q.send(value)
+				pass(time.Minute)
+			}
+			q.want(reset, q.run(t.Context(), q.request("x", 0)), "")
+			q.send("next")
+			q.moveLeader()
+			q.receives("x", want)
+		})
+	}
+}
+
+func TestShareLeaderHandsOverCountsNotLocks(t *testing.T) {
+	onQueue(t, func(t *testing.T, q *queue) {
+		q.groupConfig("share.delivery.count.limit", "2")
+		q.send("a", "b", "c")
+		q.receives("x", `[{0 2 1}] ["a" "b" "c"]`)
+		q.elect(q.id, 1, 1, 2) // a new epoch of the same leader keeps the locks
+		synctest.Wait()
+		q.acks("x", 1, 1, sharewindow.Accept, errcode.None)
+		y, z := q.waiting(t.Context(), q.request("y", 1)), q.waiting(t.Context(), q.request("z", 1))
+		q.moveLeader()
+		q.want("waiting fetches", <-y+" "+<-z, "NOT_LEADER_OR_FOLLOWER NOT_LEADER_OR_FOLLOWER")
+		q.acks("x", 0, 0, sharewindow.Accept, errcode.InvalidRecordState)
+		q.receives("y", `[{0 0 2} {2 2 2}] ["a" "b" "c"]`)
+		q.moveLeader()
+		q.receives("y", `[{0 0 2} {2 2 2}] ["a" "b" "c"]`)
+	})
+}
+
+func TestShareCoordinatorOutage(t *testing.T) {
+	onQueue(t, func(t *testing.T, q *queue) {
+		fail := func(code errcode.Code) { q.locked(func() { q.stateErr = code.Err() }) }
+		q.send("a")
+		fail(errcode.InvalidRequest)
+		q.receives("x", "UNKNOWN_SERVER_ERROR")
+		fail(errcode.CoordinatorLoadInProgress)
+		q.receives("x", "")
+		fail(errcode.None)
+		q.receives("x", `[{0 0 1}] ["a"]`)
+		fail(errcode.CoordinatorNotAvailable)
+		q.acks("x", 0, 0, sharewindow.Release, errcode.RequestTimedOut)
+		q.send("b")
+		q.receives("x", `[{1 1 1}] ["b"]`)
+		fail(errcode.None)
+		q.receives("x", `[{0 0 2}] ["a"]`)
+		fail(errcode.FencedStateEpoch)
+		q.acks("x", 0, 1, sharewindow.Accept, errcode.NotLeaderOrFollower)
+		fail(errcode.None)
+		q.receives("x", `[{0 0 2} {1 1 1}] ["a" "b"]`)
+	})
+}
+
+func TestShareLocksEndWithSessionOrGateway(t *testing.T) {
+	onQueue(t, func(t *testing.T, q *queue) {
+		q.commit(&metarecord.RegisterServiceRecord{Kind: int8(metadata.Gateway), ID: 9, Epoch: 5})
+		q.send("a")
+		q.receives("x", `[{0 0 1}] ["a"]`)
+		for id, want := range []string{"", `[{0 0 2}] ["a"]`} {
+			session := shareSession("x")
+			session.Id = uint64(id)
+			q.leader().ShareAcknowledge(t.Context(), &storagev1.ShareAcknowledgeRequest{Session: session, CloseSession: true})
+			q.receives("y", want)
+		}
+		q.commit(&metarecord.ServiceChangeRecord{Kind: int8(metadata.Gateway), ID: 9, Epoch: 5, Fenced: true})
+		q.receives("z", `[{0 0 3}] ["a"]`)
+	})
+}
+
+func TestShareLogStartPassesTheWindow(t *testing.T) {
+	onQueue(t, func(t *testing.T, q *queue) {
+		q.send("a", "b")
+		q.receives("x", `[{0 1 1}] ["a" "b"]`)
+		q.acks("x", 1, 1, sharewindow.Release, errcode.None)
+		q.send("c", "d")
+		q.leader().DeleteRecords(t.Context(), &storagev1.DeleteRecordsRequest{Partitions: []*storagev1.DeleteRecordsPartition{{TopicId: q.id[:], Offset: 3}}})
+		q.receives("y", `[{3 3 1}] ["c" "d"]`)
+		q.acks("x", 0, 0, sharewindow.Release, errcode.None)
+		q.receives("y", "")
+	})
+}
+
+func TestShareStateBeyondTheLogIsReset(t *testing.T) {
+	onQueue(t, func(t *testing.T, q *queue) {
+		q.send("a")
+		q.moveLeader()
+		q.send("b")
+		q.state = sharestate.State{StartOffset: 50}
+		q.receives("x", `[{1 1 1}] ["b"]`)
+	})
+}
+
+func TestShareReadCommitted(t *testing.T) {
+	onQueue(t, func(t *testing.T, q *queue) {
+		const marker = `"\x00\x00\x00\x00\x00\x00"`
+		q.groupConfig("share.isolation.level", "read_committed")
+		q.append(txnAppend(q.id, 11, txnBatch(0, 0, "undone")))
+		q.send("plain")
+		q.receives("x", "")
+		endTxn(t, q.cluster, kmsg.WriteTxnMarkersRequestMarker{}, 0)
+		q.append(txnAppend(q.id, 11, txnBatch(0, 1, "done")))
+		endTxn(t, q.cluster, kmsg.WriteTxnMarkersRequestMarker{Committed: true}, 0)
+		q.append(txnAppend(q.id, 11, txnBatch(0, 2, "open")))
+		q.receives("x", `[{1 4 1}] ["plain" `+marker+` "v" `+marker+`]`)
+		q.groupConfig("share.isolation.level", "read_uncommitted")
+		q.receives("x", `[{5 5 1}] ["v"]`)
+	})
+}
+
+func TestShareDeadLettersWaitForTheirTopic(t *testing.T) {
+	onQueue(t, func(t *testing.T, q *queue) {
+		q.groupConfig("errors.deadletterqueue.topic.name", "dlq.a")
+		q.groupConfig("errors.deadletterqueue.copy.record.enable", "true")
+		q.groupConfig("share.delivery.count.limit", "2")
+		q.send("bad", strings.Repeat("huge", 200), "stuck")
+		q.receives("x", `[{0 2 1}] ["bad" "hugehu" "stuck"]`)
+		q.acks("x", 0, 1, sharewindow.Reject, errcode.None)
+		q.acks("x", 2, 2, sharewindow.Release, errcode.None)
+		q.receives("x", `[{2 2 2}] ["bad" "hugehu" "stuck"]`)
+		pass(time.Minute)
+		q.want("pending", q.metric("chancery_share_pending_dead_letters"), "3")
+		q.moveLeader()
+		q.receives("x", "")
+		for name, value := range map[string]string{"errors.deadletterqueue.group.enable": "true", "max.message.bytes": "600"} {
+			q.commit(&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceTopic), ResourceName: "dlq.a", Name: name, Value: &value})
+		}
+		dlq := q.topic("dlq.a", 1, 1)
+		pass(time.Minute)
+
+		read := fetch(t, q.node(1), fetchRequest(dlq, 0))
+		defer read.Records.Release()
+		data, _ := read.Records.ReadAll()
+		var got strings.Builder
+		for batches := recordbatch.Iterate(data); batches.Next(); {
+			for records := recordbatch.RecordsOf(batches.Bytes()); records.Next(); {
+				fmt.Fprintf(&got, "\n%s=%s", records.Record().Key, records.Record().Value)
+				for _, h := range records.Record().Headers() {
+					fmt.Fprintf(&got, " %s:%s", strings.TrimPrefix(h.Key, "__dlq.errors."), h.Value)
+				}
+			}
+		}
+		q.want("dead letters", got.String(), `
+k=bad topic:a partition:0 offset:0 group:g delivery.count:1 message:Offset rejected by client.
+= topic:a partition:0 offset:1 group:g delivery.count:1 message:Offset rejected by client. copy.error:The record exceeds max.message.bytes of the dead-letter topic.
+k=stuck topic:a partition:0 offset:2 group:g delivery.count:2 message:Offset delivery count exceeded the threshold.`)
+		q.want("in flight", q.metric("chancery_share_in_flight_records"), "0")
+	})
+}
+
+func (q *queue) metric(name string) float64 {
+	var scrape telemetry.Scrape
+	q.node(q.partition(q.id).Leader).Shares().Collect(&scrape)
+	sum, _ := scrape.Sum(name)
+	return sum
+}
+
+func TestShareRemoteFailuresCostNoDelivery(t *testing.T) {
+	onQueue(t, func(t *testing.T, q *queue) {
+		q.id = tieredTopic(q.cluster, 1)
+		q.send("a")
+		q.send("b")
+		updateTier(t, q.node(1), q.id, func(p *storagev1.UpdateTierPartition) { p.RemoteEndOffset = 1 })
+		eventually(t, "the first segment leaves the node", func() bool { return offsetOf(t, q.node(1), q.id, -4) == 1 })
+		q.locked(func() { q.remoteErr = errcode.RequestTimedOut.Err() })
+		q.receives("x", "")
+		q.locked(func() { q.remoteErr = errcode.CorruptMessage.Err() })
+		q.receives("x", "KAFKA_STORAGE_ERROR")
+		q.locked(func() { q.remoteErr = nil })
+		q.want("remote", q.run(t.Context(), q.request("x", 1)), `[{0 0 1}] ["remote"]`)
+		q.receives("x", `[{1 1 1}] ["b"]`)
+		pass(time.Minute)
+		q.want("memory of chunks", q.metric("chancery_share_chunk_bytes"), "0")
+	})
+}
+
+func TestShareIdlePartitionsAreUnloaded(t *testing.T) {
+	onQueue(t, func(t *testing.T, q *queue) {
+		q.send("a")
+		q.receives("x", `[{0 0 1}] ["a"]`)
+		q.want("loaded", q.metric("chancery_share_partitions"), "1")
+		pass(2*share.IdleInterval + time.Minute)
+		q.want("loaded", q.metric("chancery_share_partitions"), "0")
+		q.receives("x", `[{0 0 2}] ["a"]`)
+	})
+}

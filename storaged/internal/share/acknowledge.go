@@ -1,0 +1,87 @@
+package share
+
+import (
+	"context"
+	"time"
+
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/storaged/internal/sharewindow"
+)
+
+// acknowledgeTimeout covers the failover of a coordinator, and stays below the request timeouts of clients.
+const acknowledgeTimeout = 8 * time.Second
+
+var errNotDurable = errcode.RequestTimedOut.Errorf("The share coordinator has not stored the acknowledgements yet; they may still take effect.")
+
+// Acknowledge applies acknowledgements and waits until they are durable.
+func (m *Manager) Acknowledge(ctx context.Context, req *storagev1.ShareAcknowledgeRequest) *storagev1.ShareAcknowledgeResponse {
+	groupID, member := string(req.GetSession().GetGroup()), string(req.GetSession().GetMember())
+	outcomes := make([]chan error, len(req.GetPartitions()))
+	for i, q := range req.GetPartitions() {
+		outcomes[i] = make(chan error, 1)
+		if err := m.acknowledge(groupID, member, q, req.GetRenewing(), outcomes[i]); err != nil {
+			outcomes[i] <- err
+		}
+	}
+	if req.GetCloseSession() {
+		for _, p := range m.partitionsOf(groupID) {
+			p.release(func(o *sharewindow.Owner) bool { return o.Session == req.GetSession().GetId() && o.Member == member })
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, acknowledgeTimeout)
+	defer cancel()
+	resp := &storagev1.ShareAcknowledgeResponse{Partitions: make([]*storagev1.ShareAcknowledgeResult, len(outcomes))}
+	for i, outcome := range outcomes {
+		err := errNotDurable
+		select {
+		case err = <-outcome:
+		case <-ctx.Done():
+			if len(outcome) > 0 {
+				err = <-outcome
+			}
+		}
+		resp.Partitions[i] = &storagev1.ShareAcknowledgeResult{ErrorCode: int32(errcode.Of(err))}
+		if err != nil {
+			m.metrics.failedAcknowledgements.Add(1)
+			resp.Partitions[i].ErrorMessage = errcode.Text(err)
+		}
+	}
+	return resp
+}
+
+// acknowledge either returns an error or sends the outcome, now or later.
+func (m *Manager) acknowledge(groupID, member string, q *storagev1.ShareAcknowledgePartition, renewing bool, outcome chan error) error {
+	acks := make([]sharewindow.Ack, len(q.GetBatches()))
+	for i, b := range q.GetBatches() {
+		acks[i] = sharewindow.Ack{FirstOffset: b.GetFirstOffset(), LastOffset: b.GetLastOffset(), Types: b.GetTypes()}
+	}
+	if err := sharewindow.CheckAcks(acks, renewing); err != nil {
+		return err
+	}
+	key := keyOf(q.GetKey())
+	if _, err := m.leader(key); err != nil {
+		return err
+	}
+	p := m.lookup(groupID, key)
+	if p == nil {
+		return errNotLoaded
+	}
+	return p.change(func(w *sharewindow.Window) error {
+		counts, err := w.Acknowledge(m.now(), member, acks)
+		if err != nil {
+			return err
+		}
+		total := int64(0)
+		for t, n := range counts {
+			m.metrics.acknowledged[t].Add(n)
+			total += n
+		}
+		if total == counts[sharewindow.Renew] {
+			outcome <- nil // nothing to store
+		} else {
+			p.acknowledgers = append(p.acknowledgers, outcome)
+		}
+		return nil
+	})
+}

@@ -1,0 +1,144 @@
+package share
+
+import (
+	"strconv"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/storaged/internal/sharewindow"
+)
+
+const (
+	// copyErrorHeader says why a dead letter lacks the key and value that the group asked for. Kafka has no such header.
+	copyErrorHeader = "__dlq.errors.copy.error"
+	// Upper bounds of the lengths and deltas in an encoded record, and in each of its headers.
+	recordOverheadBytes = 24
+	headerOverheadBytes = 4
+	// maxDecompressedBytes bounds a source batch that is unpacked to copy records from it.
+	maxDecompressedBytes = 256 << 20
+)
+
+// letterBatch builds one record batch of dead letters.
+type letterBatch struct {
+	partition   *partition
+	sourceTopic string
+	maxBytes    int
+	copying     bool
+	timestampMs int64
+	builder     *recordbatch.Builder
+	uncopied    int64
+
+	// The position in the source: letters ascend, so each batch is decoded once. record is nil past the batch's last.
+	batches  recordbatch.Iterator
+	batchEnd int64
+	records  recordbatch.Records
+	record   *recordbatch.Record
+}
+
+func newLetterBatch(p *partition, sourceTopic string, maxBytes int, copying bool) *letterBatch {
+	return &letterBatch{
+		partition: p, sourceTopic: sourceTopic, maxBytes: maxBytes, copying: copying, timestampMs: time.Now().UnixMilli(),
+		builder: recordbatch.NewBuilder(nil, recordbatch.NewOptions()),
+	}
+}
+
+// fill adds letters until the batch is full, and returns the offset below which all are in it.
+func (b *letterBatch) fill(letters []sharewindow.DeadLetter) (offset int64, err error) {
+	for _, l := range letters {
+		for offset = l.FirstOffset; offset <= l.LastOffset; offset++ {
+			if added, err := b.add(offset, b.headers(offset, l)); err != nil || !added {
+				return offset, err
+			}
+		}
+	}
+	return offset, nil
+}
+
+func (b *letterBatch) headers(offset int64, l sharewindow.DeadLetter) []recordbatch.RecordHeader {
+	message := "Offset delivery count exceeded the threshold."
+	if l.Rejected {
+		message = "Offset rejected by client."
+	}
+	return []recordbatch.RecordHeader{
+		{Key: "__dlq.errors.topic", Value: []byte(b.sourceTopic)},
+		{Key: "__dlq.errors.partition", Value: strconv.AppendInt(nil, int64(b.partition.replica.Key().Partition), 10)},
+		{Key: "__dlq.errors.offset", Value: strconv.AppendInt(nil, offset, 10)},
+		{Key: "__dlq.errors.group", Value: []byte(b.partition.group.id)},
+		{Key: "__dlq.errors.delivery.count", Value: strconv.AppendInt(nil, int64(l.DeliveryCount), 10)},
+		{Key: "__dlq.errors.message", Value: []byte(message)},
+	}
+}
+
+// add returns false if the letter has to wait for the next batch.
+func (b *letterBatch) add(offset int64, headers []recordbatch.RecordHeader) (bool, error) {
+	var key, value []byte
+	var copyError string
+	if b.copying {
+		switch found, err := b.seek(offset); {
+		case err != nil:
+			return false, err
+		case !found:
+			copyError = "The record is no longer in the log, or cannot be decoded."
+		case b.batches.Header().IsControl():
+			return true, nil // a transaction marker, whose lock ran out along with those of its neighbours
+		case recordbatch.HeaderSize+encodedSize(b.record.Key, b.record.Value, headers) > b.maxBytes:
+			copyError = "The record exceeds max.message.bytes of the dead-letter topic."
+		default:
+			key, value = b.record.Key, b.record.Value
+		}
+	}
+	if copyError != "" {
+		headers = append(headers, recordbatch.RecordHeader{Key: copyErrorHeader, Value: []byte(copyError)})
+	}
+	if b.builder.Count() > 0 && b.builder.Size()+encodedSize(key, value, headers) > b.maxBytes {
+		return false, nil
+	}
+	if copyError != "" {
+		b.uncopied++
+	}
+	b.builder.Append(b.timestampMs, key, value, headers...)
+	return true, nil
+}
+
+func encodedSize(key, value []byte, headers []recordbatch.RecordHeader) int {
+	size := recordOverheadBytes + len(key) + len(value)
+	for _, h := range headers {
+		size += headerOverheadBytes + len(h.Key) + len(h.Value)
+	}
+	return size
+}
+
+// seek moves forward to the source record at an offset, and reports whether there is one.
+func (b *letterBatch) seek(offset int64) (bool, error) {
+	for reread := false; b.batchEnd <= offset; {
+		if b.batches.Next() {
+			if b.batchEnd = b.batches.Header().NextOffset(); b.batchEnd > offset {
+				b.records = b.partition.manager.config.Codecs.Records(b.batches.Bytes(), maxDecompressedBytes)
+				b.nextRecord()
+			}
+			continue
+		}
+		if reread || offset < b.partition.replica.View().LogStart {
+			return false, nil
+		}
+		c, err := b.partition.readChunk(offset)
+		if errcode.Of(err) == errcode.CorruptMessage {
+			return false, nil
+		} else if err != nil {
+			return false, err
+		}
+		b.batches, reread = recordbatch.Iterate(c.data), true
+	}
+	for b.record != nil && b.record.Offset < offset {
+		b.nextRecord()
+	}
+	return b.record != nil && b.record.Offset == offset, nil
+}
+
+func (b *letterBatch) nextRecord() {
+	b.record = nil
+	if b.records.Next() {
+		b.record = b.records.Record()
+	}
+}

@@ -1,0 +1,122 @@
+package share
+
+import (
+	"context"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/internal/replica"
+	"chancery.example/chancery.git/storaged/internal/sharewindow"
+)
+
+// fetch is a share fetch in progress. Partitions and results have the indexes of the request.
+type fetch struct {
+	req        *storage.FetchRequest
+	partitions []*partition
+	results    []storage.FetchPartitionResult
+	// demand.MaxRecords is what is left to acquire, bytes what has been.
+	demand sharewindow.Demand
+	bytes  int
+	failed bool
+}
+
+// Fetch acquires records from partitions in the order of the request, and waits for some if there are none.
+func (m *Manager) Fetch(ctx context.Context, req *storage.FetchRequest) *storage.FetchResult {
+	session := req.Share.GetSession()
+	f := &fetch{
+		req: req, partitions: make([]*partition, len(req.Partitions)), results: make([]storage.FetchPartitionResult, len(req.Partitions)),
+		demand: sharewindow.Demand{
+			Owner:      &sharewindow.Owner{Member: string(session.GetMember()), Session: session.GetId(), Gateway: session.GetGatewayId()},
+			MaxRecords: int64(req.Share.GetMaxRecords()), Exact: req.Share.GetRecordLimit(), BatchSize: int64(req.Share.GetBatchSize()),
+		},
+	}
+	groupID := string(session.GetGroup())
+	for i := range req.Partitions {
+		q := &req.Partitions[i]
+		p, err := m.open(groupID, kafka.TopicIDPartition{TopicID: q.TopicID, Partition: q.Partition}, req.MetadataOffset)
+		f.partitions[i], f.results[i] = p, replica.FailedFetch(q, errcode.Of(err), storage.NoLeader)
+		if err != nil {
+			f.failed = true
+		} else {
+			p.fetched.Store(true)
+		}
+	}
+	if ctx.Err() == nil && !m.attempt(f, f.failed || req.MaxWaitMs <= 0) {
+		m.wait(ctx, f)
+	}
+	return &storage.FetchResult{Partitions: f.results}
+}
+
+// wait acquires nothing once the context has ended: records that no consumer receives would use up a delivery.
+func (m *Manager) wait(ctx context.Context, f *fetch) {
+	m.metrics.waitingFetches.Add(1)
+	defer m.metrics.waitingFetches.Add(-1)
+	w := &waiter{wake: make(chan struct{}, 1), picky: f.req.MinBytes > 1}
+	for _, p := range f.partitions {
+		p.addWaiter(w)
+	}
+	timer := time.NewTimer(time.Duration(f.req.MaxWaitMs) * time.Millisecond)
+	defer timer.Stop()
+	for last := false; ctx.Err() == nil && !m.attempt(f, last); {
+		select {
+		case <-w.wake:
+		case <-timer.C:
+			last = true
+		case <-ctx.Done():
+		}
+	}
+	for _, p := range f.partitions {
+		p.removeWaiter(w)
+	}
+}
+
+// attempt acquires what there is and reports whether the fetch is complete, as it always is after the last attempt.
+func (m *Manager) attempt(f *fetch, last bool) bool {
+	ready := 0
+	for _, p := range f.partitions {
+		if p != nil && p.ready() {
+			ready++
+		}
+	}
+	if ready == 0 || !last && !f.hasMinBytes() {
+		return last
+	}
+	began := time.Now()
+	for i, p := range f.partitions {
+		if p == nil || !p.ready() || f.demand.MaxRecords <= 0 && p.next.Load() != failing {
+			continue
+		}
+		result := &f.results[i]
+		records, err := p.acquire(f.demand, (int(f.req.MaxBytes)-f.bytes)/max(ready, 1), f.bytes == 0, result)
+		ready--
+		f.demand.MaxRecords -= records
+		f.bytes += result.Records.Len()
+		if err != nil && records == 0 { // after some records, the next fetch meets the error again
+			result.Error, f.failed = errcode.Of(err), true
+		}
+	}
+	m.metrics.acquireTime.Observe(time.Since(began))
+	return last || f.failed || f.bytes > 0 || f.demand.MaxRecords <= 0
+}
+
+// hasMinBytes measures without acquiring, so that no lock runs down while a fetch waits for more.
+func (f *fetch) hasMinBytes() bool {
+	missing := int(f.req.MinBytes)
+	if missing <= 1 {
+		return true
+	}
+	for _, p := range f.partitions {
+		if !p.ready() {
+			continue
+		}
+		read := p.readLog(p.next.Load(), int(f.req.MaxBytes), true)
+		missing -= read.Records.Len()
+		read.Records.Release()
+		if missing <= 0 || read.Tiered || read.Error != errcode.None {
+			return true
+		}
+	}
+	return false
+}

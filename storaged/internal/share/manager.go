@@ -1,0 +1,270 @@
+// Package share serves share groups (KIP-932) on the partitions that a storage node leads.
+//
+// It owns one sharewindow.Window for each group and partition in use, and all I/O around it: loading and writing its state through
+// the share coordinator, reading the log and the remote tier, lock timers, waiting fetches and dead letters. It must never know who is
+// a member of a group, and keeps nothing on disk.
+package share
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/feature"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/sharestate"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/storagerpc"
+	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/storaged/internal/replica"
+	"chancery.example/chancery.git/storaged/internal/sharewindow"
+)
+
+const (
+	// IdleInterval is how often UnloadIdle should be called.
+	IdleInterval = 5 * time.Minute
+	// handOverTimeout bounds the last writes of a node that stops.
+	handOverTimeout = time.Second
+	// callTimeout bounds one call to another service.
+	callTimeout = 30 * time.Second
+)
+
+// States is the share coordinator; sharestateclient.Client implements it.
+type States interface {
+	Do(ctx context.Context, op kmsg.Key, group string, entries []sharestate.Entry) []sharestate.Entry
+}
+
+// Tiering reads the remote tier; *tieringclient.Client implements it.
+type Tiering interface {
+	Read(ctx context.Context, req *tieringv1.ReadRequest) (*storagerpc.TierRead, error)
+	FindOffset(ctx context.Context, req *tieringv1.FindOffsetRequest) (*tieringv1.FindOffsetResponse, error)
+}
+
+// Controller creates dead-letter topics; *controllerclient.Client implements it.
+type Controller interface {
+	Request(ctx context.Context, req kmsg.Request, from controllerclient.Sender) (kmsg.Response, error)
+}
+
+// Services are the other services that a Manager calls.
+type Services struct {
+	States     States
+	Tiering    Tiering
+	Controller Controller
+	Nodes      func(id int32) (storage.Node, error)
+}
+
+// Config configures a Manager.
+type Config struct {
+	Services
+	// Find returns the replica of a partition, or nil and the reason.
+	Find func(kafka.TopicIDPartition) (*replica.Replica, errcode.Code, storage.CurrentLeader)
+	// Image and Node return the metadata that the replicas have applied, and the node's configs as of then.
+	Image  func() *metadata.Image
+	Node   func() *configdef.Node
+	Codecs *recordbatch.Codecs
+	Logger *slog.Logger
+}
+
+// Manager holds the share-partitions of a node. It is safe for concurrent use.
+type Manager struct {
+	config Config
+	// origin is the zero of the windows' clock.
+	origin     time.Time
+	ctx        context.Context
+	cancel     context.CancelFunc
+	background sync.WaitGroup
+	metrics    metrics
+	// chunkBytes is the memory of all chunks from the remote tier, including those being read.
+	chunkBytes atomic.Int64
+
+	mu     sync.RWMutex
+	closed bool
+	groups map[string]*group
+	// gateways holds the epochs of the gateways that were live in the last image.
+	gateways map[int32]int64
+}
+
+type group struct {
+	id       string
+	settings atomic.Pointer[configdef.ShareGroup]
+	// partitions is guarded by the manager's mutex.
+	partitions map[kafka.TopicIDPartition]*partition
+}
+
+var errNotLeader = errcode.NotLeaderOrFollower.Err()
+
+// NewManager returns a manager without share-partitions. They are loaded when they are first fetched from.
+func NewManager(config Config) *Manager {
+	m := &Manager{config: config, origin: time.Now(), groups: map[string]*group{}}
+	m.ctx, m.cancel = context.WithCancel(context.Background())
+	m.metrics.writeTime, m.metrics.acquireTime = telemetry.NewHistogram(), telemetry.NewHistogram()
+	return m
+}
+
+// Close hands over all share-partitions and waits for the background work to end.
+func (m *Manager) Close() {
+	m.mu.Lock()
+	m.closed = true
+	m.mu.Unlock()
+	defer m.cancel()
+	defer time.AfterFunc(handOverTimeout, m.cancel).Stop()
+	for _, p := range m.all() {
+		p.handOver()
+	}
+	m.background.Wait()
+}
+
+func (m *Manager) now() time.Duration { return time.Since(m.origin) }
+
+func (m *Manager) settingsOf(groupID string) *configdef.ShareGroup {
+	image := m.config.Image()
+	s := m.config.Node().ShareGroup(image.Config(metadata.ResourceGroup, groupID))
+	if image.FeatureLevel(feature.ShareVersion) < sharestate.DeadLetterLevel {
+		s.DeadLetterTopic = ""
+	}
+	return &s
+}
+
+// ImageApplied follows changed group configs, and releases the locks of sessions whose gateway is gone.
+func (m *Manager) ImageApplied() {
+	live := map[int32]int64{}
+	for _, g := range m.config.Image().Services(metadata.Gateway) {
+		if !g.Fenced {
+			live[g.ID] = g.Epoch
+		}
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	gone := map[int32]bool{}
+	for id, epoch := range m.gateways {
+		if live[id] != epoch {
+			gone[id] = true
+		}
+	}
+	m.gateways = live
+	var affected []*partition
+	for _, g := range m.groups {
+		if s := m.settingsOf(g.id); *s != *g.settings.Swap(s) || len(gone) > 0 {
+			affected = slices.AppendSeq(affected, maps.Values(g.partitions))
+		}
+	}
+	if len(affected) == 0 || m.closed {
+		return
+	}
+	m.background.Go(func() { // a partition's mutex may be held across a disk read
+		for _, p := range affected {
+			p.release(func(o *sharewindow.Owner) bool { return gone[o.Gateway] })
+		}
+	})
+}
+
+// UnloadIdle drops the share-partitions that have nothing in flight and were not fetched from since the previous call.
+func (m *Manager) UnloadIdle() {
+	for _, p := range m.all() {
+		p.unloadIfIdle()
+	}
+}
+
+// Forget drops share-partitions without writing their state.
+func (m *Manager) Forget(req *storagev1.ShareForgetRequest) {
+	for _, key := range req.GetPartitions() {
+		if p := m.lookup(string(req.GetGroup()), keyOf(key)); p != nil {
+			p.discard(errNotLeader)
+		}
+	}
+}
+
+// keyOf turns a malformed topic id into the zero id, which no topic has.
+func keyOf(key *storagev1.PartitionKey) kafka.TopicIDPartition {
+	id, _ := uuid.FromBytes(key.GetTopicId())
+	return kafka.TopicIDPartition{TopicID: id, Partition: key.GetPartition()}
+}
+
+func (m *Manager) lookup(groupID string, key kafka.TopicIDPartition) *partition {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if g := m.groups[groupID]; g != nil {
+		return g.partitions[key]
+	}
+	return nil
+}
+
+func (m *Manager) leader(key kafka.TopicIDPartition) (*replica.Replica, error) {
+	r, code, _ := m.config.Find(key)
+	if r != nil {
+		code = r.View().Check(-1, true)
+	}
+	return r, code.Err()
+}
+
+// open returns a share-partition, which may still be loading. None is loaded by an image older than the sender's, because the start
+// offset would be chosen by stale group configs.
+func (m *Manager) open(groupID string, key kafka.TopicIDPartition, metadataOffset int64) (*partition, error) {
+	if p := m.lookup(groupID, key); p != nil {
+		return p, nil
+	}
+	if m.config.Image().Offset() < metadataOffset {
+		return nil, errNotLeader
+	}
+	r, err := m.leader(key)
+	if err != nil {
+		return nil, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.closed {
+		return nil, errNotLeader
+	}
+	g := m.groups[groupID]
+	if g == nil {
+		g = &group{id: groupID, partitions: map[kafka.TopicIDPartition]*partition{}}
+		g.settings.Store(m.settingsOf(groupID))
+		m.groups[groupID] = g
+	}
+	if g.partitions[key] == nil {
+		g.partitions[key] = startPartition(m, g, r)
+	}
+	return g.partitions[key], nil
+}
+
+func (m *Manager) remove(p *partition) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	delete(p.group.partitions, p.replica.Key())
+	if len(p.group.partitions) == 0 {
+		delete(m.groups, p.group.id)
+	}
+}
+
+func (m *Manager) all() []*partition {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	var all []*partition
+	for _, g := range m.groups {
+		all = slices.AppendSeq(all, maps.Values(g.partitions))
+	}
+	return all
+}
+
+func (m *Manager) partitionsOf(groupID string) []*partition {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	if g := m.groups[groupID]; g != nil {
+		return slices.Collect(maps.Values(g.partitions))
+	}
+	return nil
+}

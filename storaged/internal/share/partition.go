@@ -1,0 +1,239 @@
+package share
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/storaged/internal/replica"
+	"chancery.example/chancery.git/storaged/internal/sharewindow"
+)
+
+// partition is one share-partition during one term of leadership. It has goroutines only while it waits for I/O.
+type partition struct {
+	manager *Manager
+	group   *group
+	replica *replica.Replica
+	logger  *slog.Logger
+	// leaderEpoch is the epoch that the state is read and written with.
+	leaderEpoch int32
+	ctx         context.Context
+	cancel      context.CancelFunc
+
+	// These let a fetch pass over a partition without taking its mutex. next is the window's next offset, or failing.
+	next      atomic.Int64
+	seenEpoch atomic.Int32
+	fetched   atomic.Bool
+
+	mu sync.Mutex
+	// window is nil while the state is loading.
+	window     *sharewindow.Window
+	stateEpoch int32
+	// closed is why the partition no longer serves.
+	closed       error
+	registration *replica.Registration
+	expiry       *time.Timer
+	expiryAt     time.Duration
+	// acknowledgers wait for the next write that succeeds.
+	acknowledgers       []chan error
+	writing, forwarding bool
+	remote              remoteReader
+
+	// waitersMu is taken by the replica's loop, so nothing may block under it.
+	waitersMu sync.Mutex
+	waiters   []*waiter
+}
+
+// failing is the next offset of a partition that has an error to report. Being below any log's end, it draws every fetch.
+const failing = -2
+
+// waiter is a fetch that waits for records.
+type waiter struct {
+	wake chan struct{}
+	// picky is set if the fetch may keep waiting although there are records.
+	picky bool
+}
+
+func startPartition(m *Manager, g *group, r *replica.Replica) *partition {
+	p := &partition{
+		manager: m, group: g, replica: r, leaderEpoch: r.View().LeaderEpoch, expiryAt: sharewindow.Never,
+		logger: m.config.Logger.With("group", g.id, "partition", r.String()),
+	}
+	p.ctx, p.cancel = context.WithCancel(m.ctx)
+	p.next.Store(sharewindow.NoOffset)
+	p.seenEpoch.Store(p.leaderEpoch)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.expiry = time.AfterFunc(sharewindow.Never, p.expire)
+	p.registration = r.Listen(p, replica.ToHighWatermark, -1)
+	m.background.Go(p.load)
+	return p
+}
+
+func (p *partition) settings() *configdef.ShareGroup { return p.group.settings.Load() }
+
+func (p *partition) limits() sharewindow.Limits {
+	s := p.settings()
+	return sharewindow.Limits{
+		LockDuration: s.LockDuration, DeliveryCountLimit: s.DeliveryCountLimit, MaxLocks: s.MaxRecordLocks,
+		DeadLetters: s.DeadLetterTopic != "", Renewable: s.Renewable,
+	}
+}
+
+var errNotLoaded = errcode.InvalidRecordState.Errorf("The records are not acquired: the partition's leader has changed, or the group was reset.")
+
+// change runs f on the window and then starts whatever the window needs.
+func (p *partition) change(f func(w *sharewindow.Window) error) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case p.closed != nil:
+		return p.closed
+	case p.window == nil:
+		return errNotLoaded
+	}
+	p.window.Limits = p.limits()
+	err := f(p.window)
+	p.reconcileLocked()
+	return err
+}
+
+func (p *partition) reconcileLocked() {
+	s := p.window.Summary()
+	if s.Unsaved && !p.writing {
+		p.writing = true
+		p.manager.background.Go(p.writeState)
+	}
+	if p.closed != nil {
+		return
+	}
+	if s.DeadLetters > 0 && !p.forwarding {
+		p.forwarding = true
+		p.manager.background.Go(p.forwardDeadLetters)
+	}
+	if s.Deadline < p.expiryAt { // a timer that fires too early finds nothing and is set again
+		p.expiryAt = s.Deadline
+		p.expiry.Reset(s.Deadline - p.manager.now())
+	}
+	next := p.window.Next()
+	if p.remote.reading {
+		next = sharewindow.NoOffset
+	}
+	if p.next.Swap(next) != next {
+		p.wake()
+	}
+}
+
+func (p *partition) expire() {
+	_ = p.change(func(w *sharewindow.Window) error { // a closed partition has no locks
+		p.expiryAt = sharewindow.Never
+		p.manager.metrics.lockTimeouts.Add(w.Expire(p.manager.now()))
+		return nil
+	})
+}
+
+func (p *partition) release(match func(*sharewindow.Owner) bool) {
+	_ = p.change(func(w *sharewindow.Window) error { // a closed partition has no locks
+		p.manager.metrics.abandoned.Add(w.ReleaseOwners(match))
+		return nil
+	})
+}
+
+// endOffset is the offset that the group's consumers may not reach.
+func (p *partition) endOffset() int64 {
+	if p.settings().ReadCommitted {
+		return p.replica.View().LastStable
+	}
+	return p.replica.View().HighWatermark
+}
+
+// ready reports whether a fetch would get records or an error.
+func (p *partition) ready() bool { return p.next.Load() < p.endOffset() }
+
+// Woken implements replica.Listener. Locks survive a new leader epoch only if no other node can have led in between.
+func (p *partition) Woken(bool) {
+	v := p.replica.View()
+	if v.Check(-1, true) != errcode.None || v.LeaderEpoch > p.seenEpoch.Swap(v.LeaderEpoch)+1 {
+		go p.handOver()
+		return
+	}
+	p.wake()
+}
+
+// wake wakes the longest-waiting fetch instead of all: each fetch passes the turn on when it stops waiting.
+func (p *partition) wake() {
+	if !p.ready() {
+		return
+	}
+	p.waitersMu.Lock()
+	defer p.waitersMu.Unlock()
+	for _, w := range p.waiters {
+		select {
+		case w.wake <- struct{}{}:
+		default:
+		}
+		if !w.picky {
+			return
+		}
+	}
+}
+
+func (p *partition) addWaiter(w *waiter) {
+	p.waitersMu.Lock()
+	defer p.waitersMu.Unlock()
+	p.waiters = append(p.waiters, w)
+}
+
+func (p *partition) removeWaiter(w *waiter) {
+	p.waitersMu.Lock()
+	p.waiters = slices.DeleteFunc(p.waiters, func(other *waiter) bool { return other == w })
+	p.waitersMu.Unlock()
+	p.wake()
+}
+
+// handOver closes the partition and tries once to store its delivery counts. The write is fenced if the next leader has read first.
+func (p *partition) handOver() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed == nil && p.window != nil {
+		p.window.HandOver()
+		p.reconcileLocked()
+	}
+	p.closeLocked(errNotLeader)
+}
+
+// discard closes the partition and abandons what it has not written.
+func (p *partition) discard(reason error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.cancel()
+	p.closeLocked(reason)
+}
+
+func (p *partition) unloadIfIdle() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.fetched.Swap(false) && !p.writing && (p.window == nil || p.window.Summary().Locks == 0) {
+		p.closeLocked(errNotLeader)
+	}
+}
+
+func (p *partition) closeLocked(reason error) {
+	if p.closed != nil {
+		return
+	}
+	p.closed = reason
+	p.manager.remove(p)
+	p.registration.Close()
+	p.expiry.Stop()
+	if !p.writing {
+		p.cancel()
+	}
+	p.next.Store(failing)
+	p.wake()
+}

@@ -1,0 +1,179 @@
+package share
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/sharestate"
+	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/internal/replica"
+	"chancery.example/chancery.git/storaged/internal/sharewindow"
+)
+
+const (
+	minBackoff = 20 * time.Millisecond
+	maxBackoff = time.Second
+	// A lasting failure is logged at the attempt firstWarning, and then every warningPeriod attempts.
+	firstWarning  = 5
+	warningPeriod = 60
+
+	latestTimestamp = -1
+)
+
+// backOff waits before another attempt, and returns false if the partition ends meanwhile.
+func (p *partition) backOff(attempt int, message string, err error) bool {
+	if attempt%warningPeriod == firstWarning {
+		p.logger.Warn(message, "error", err)
+	}
+	return ratelimit.Sleep(p.ctx, min(minBackoff<<min(attempt, 10), maxBackoff)) == nil
+}
+
+func (p *partition) callCoordinator(op kmsg.Key, state sharestate.State) (sharestate.State, error) {
+	if err := p.ctx.Err(); err != nil {
+		return state, err
+	}
+	state.LeaderEpoch = p.leaderEpoch
+	result := p.manager.config.States.Do(p.ctx, op, p.group.id, []sharestate.Entry{{TopicIDPartition: p.replica.Key(), State: state}})[0]
+	return result.State, result.Err
+}
+
+// fatal returns what clients are told about an error that ends the partition, or nil if it is worth retrying. The codes are among
+// those that Java's share consumer survives.
+func fatal(err error) error {
+	switch errcode.Of(err) {
+	case errcode.FencedLeaderEpoch, errcode.FencedStateEpoch, errcode.NotLeaderOrFollower:
+		return errNotLeader
+	case errcode.UnknownTopicOrPartition:
+		return err
+	case errcode.InvalidRequest, errcode.InvalidGroupId: // the group has not initialized the partition, or has deleted it
+		return errcode.UnknownServerError.Errorf("%s", errcode.Text(err))
+	default:
+		return nil
+	}
+}
+
+// load reads the state. Fetches find no records meanwhile, and wait.
+func (p *partition) load() {
+	for attempt := 0; ; attempt++ {
+		state, err := p.readState()
+		if err == nil {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			p.window, p.stateEpoch = sharewindow.New(state, p.limits()), state.StateEpoch
+			p.reconcileLocked()
+			return
+		}
+		if reason := fatal(err); reason != nil {
+			p.discard(reason)
+			return
+		}
+		if !p.backOff(attempt, "cannot load a share-partition; retrying", err) {
+			return
+		}
+	}
+}
+
+func (p *partition) readState() (sharestate.State, error) {
+	if p.replica.View().Check(p.leaderEpoch, true) != errcode.None {
+		return sharestate.State{}, errNotLeader
+	}
+	state, err := p.callCoordinator(kmsg.ReadShareGroupState, sharestate.State{})
+	if err != nil {
+		return state, err
+	}
+	if state.StartOffset < 0 {
+		// The start is stored before anything is delivered. Another leader would resolve "latest" again, and skip records.
+		if state.StartOffset, err = p.findOffset(p.settings().StartTimestamp(time.Now())); err == nil {
+			_, err = p.callCoordinator(kmsg.WriteShareGroupState, state)
+		}
+		return state, err
+	}
+	stored, v := sharewindow.New(state, p.limits()).Summary(), p.replica.View()
+	if v.Check(p.leaderEpoch, true) != errcode.None {
+		return state, errNotLeader
+	}
+	if stored.EndOffset <= v.LogEnd {
+		return state, nil
+	}
+	// The log has lost its tail, and new records will reuse offsets that the state calls done. Only a reset takes state back.
+	state = sharestate.State{StateEpoch: state.StateEpoch + 1, StartOffset: min(stored.StartOffset, v.EpochStart)}
+	p.logger.Warn("share state reaches beyond the log's end; resetting it",
+		"state_end_offset", stored.EndOffset, "log_end_offset", v.LogEnd, "start_offset", state.StartOffset)
+	_, err = p.callCoordinator(kmsg.InitializeShareGroupState, state)
+	return state, err
+}
+
+// findOffset resolves a ListOffsets timestamp in both tiers. If no record is that new, the result is the end of the log.
+func (p *partition) findOffset(timestamp int64) (int64, error) {
+	find := func(timestamp int64) replica.Offset {
+		return p.replica.FindOffset(&storagev1.ListOffsetsRequest{ReplicaId: storage.ConsumerReplicaID},
+			&storagev1.ListOffsetsPartition{CurrentLeaderEpoch: p.leaderEpoch, Timestamp: timestamp})
+	}
+	end := find(latestTimestamp) // first, so that a record appended during the search is not skipped
+	found := find(timestamp)
+	if found.Code == errcode.None && found.SearchTier {
+		ctx, cancel := context.WithTimeout(p.ctx, callTimeout)
+		defer cancel()
+		key := p.replica.Key()
+		remote, err := p.manager.config.Tiering.FindOffset(ctx, &tieringv1.FindOffsetRequest{
+			TopicId: key.TopicID[:], Partition: key.Partition, TimestampMs: timestamp,
+			LogStartOffset: found.LogStart, LocalLogStartOffset: found.LocalStart, LeaderEpoch: found.CurrentLeaderEpoch,
+		})
+		if err != nil || remote.GetFound() {
+			return remote.GetOffset(), err
+		}
+	}
+	if found.Code == errcode.None && found.Offset < 0 {
+		found = end
+	}
+	return found.Offset, found.Code.Err()
+}
+
+// writeState writes until nothing is unsaved. Changes that arrive during one write share the next.
+func (p *partition) writeState() {
+	metrics := &p.manager.metrics
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for attempt := 0; p.window.Summary().Unsaved; {
+		change, covered := p.window.BeginWrite(), len(p.acknowledgers)
+		change.StateEpoch = p.stateEpoch
+		p.mu.Unlock()
+		began := time.Now()
+		_, err := p.callCoordinator(kmsg.WriteShareGroupState, change)
+		metrics.writeTime.Observe(time.Since(began))
+		retry := err != nil && fatal(err) == nil && p.backOff(attempt, "cannot write share state; retrying", err)
+		p.mu.Lock()
+		if err == nil {
+			attempt = 0
+			p.window.Written()
+			p.reconcileLocked()
+			p.answerLocked(covered, nil)
+			continue
+		}
+		metrics.failedWrites.Add(1)
+		if attempt++; !retry || p.closed != nil {
+			p.closeLocked(cmp.Or(fatal(err), errNotLeader))
+			break
+		}
+	}
+	p.writing = false
+	p.answerLocked(len(p.acknowledgers), p.closed)
+	if p.closed != nil {
+		p.cancel()
+	}
+}
+
+func (p *partition) answerLocked(n int, err error) {
+	for _, done := range p.acknowledgers[:n] {
+		done <- err
+	}
+	p.acknowledgers = slices.Delete(p.acknowledgers, 0, n)
+}
