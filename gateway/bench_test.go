@@ -20,7 +20,7 @@ import (
 	"chancery.example/chancery.git/services/lib/transport"
 )
 
-// discard is a storage node that takes every append at once and gives the same records to every fetch.
+// discard is a storage node that takes every append at once and returns the same records to every fetch.
 type discard struct {
 	storage.Node
 	records storage.FileRegion

@@ -186,7 +186,7 @@ func (h *hold) await(t *testing.T, n int) {
 		select {
 		case <-h.arrived:
 		case <-time.After(limit):
-			t.Fatal("an append has not come")
+			t.Fatal("timed out waiting for an append")
 		}
 	}
 }
@@ -198,7 +198,7 @@ func (h *hold) finish(i int) {
 	f()
 }
 
-func TestProducesRunBesideEachOther(t *testing.T) {
+func TestProducesRunConcurrently(t *testing.T) {
 	c := fake.NewCluster(1)
 	id := c.AddTopic("a", 1)
 	h := holdAppends(c.Node(1))

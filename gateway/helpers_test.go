@@ -26,7 +26,7 @@ const silence = 50 * time.Millisecond
 // limit bounds every wait for something that must come.
 const limit = 10 * time.Second
 
-// clock is a gateway's time, which stands still but for what a test lets pass.
+// clock is a gateway's time, which stands still except for what a test lets pass.
 type clock struct {
 	began  time.Time
 	passed atomic.Int64
@@ -127,7 +127,7 @@ func (c *client) send(reqs ...kmsg.Request) {
 	c.write(all)
 }
 
-// readFrame reads an answer; io.EOF when the connection is closed.
+// readFrame reads a response; io.EOF when the connection is closed.
 func (c *client) readFrame(wait time.Duration) ([]byte, error) {
 	_ = c.nc.SetReadDeadline(time.Now().Add(wait))
 	var size [4]byte
@@ -139,7 +139,7 @@ func (c *client) readFrame(wait time.Duration) ([]byte, error) {
 	return b, err
 }
 
-// recv reads the answer to the oldest request.
+// recv reads the response to the oldest request.
 func (c *client) recv() kmsg.Response {
 	c.t.Helper()
 	b, err := c.readFrame(limit)
@@ -166,7 +166,7 @@ func (c *client) recv() kmsg.Response {
 	return resp
 }
 
-// ask sends a request and reads its answer.
+// ask sends a request and reads its response.
 func ask[R kmsg.Response](c *client, req kmsg.Request) R {
 	c.t.Helper()
 	c.send(req)
@@ -202,7 +202,7 @@ func wantCode(t testing.TB, what string, got int16, want errcode.Code) {
 	}
 }
 
-// batchOf makes a batch of n records with values of some size; producer -1 is none.
+// batchOf builds a batch of n records with values of some size; producer -1 is none.
 func batchOf(t testing.TB, n, size int, producer int64) []byte {
 	t.Helper()
 	b := recordbatch.NewBuilder(nil, recordbatch.BatchOptions{

@@ -41,8 +41,8 @@ func (c *slowCoordinator) HandleAll(context.Context, metadata.ShardKind, *common
 	return nil, nil
 }
 
-// TestCommitsLapseWithTheirClient: a commit that was kept waiting until its client gave up is not carried out, since the
-// client has gone on elsewhere; one that was sent right before the client closed is.
+// TestCommitsLapseWithTheirClient: a commit that was kept waiting until its client gave up is not executed, since the client has
+// gone on elsewhere; one that was sent right before the client closed is.
 func TestCommitsLapseWithTheirClient(t *testing.T) {
 	for name, test := range map[string]struct {
 		held time.Duration
@@ -73,7 +73,7 @@ func TestCommitsLapseWithTheirClient(t *testing.T) {
 				req.Version, req.Group = version, "g"
 				return req
 			}
-			// Those of one version would be carried out together.
+			// Those of one version would be executed together.
 			k.send(commit(7), commit(6))
 			<-slow.began
 			hangUp(t, k.nc.(*net.TCPConn))

@@ -342,7 +342,7 @@ func TestAlterConfigs(t *testing.T) {
 		if err := q.ReadFrom(e.GetBody()); err != nil {
 			return nil, err
 		}
-		// The answers come in another order.
+		// The responses come in another order.
 		for i := len(q.Resources) - 1; i >= 0; i-- {
 			x := q.Resources[i]
 			seen = append(seen, x.ResourceName)

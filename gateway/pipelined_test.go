@@ -68,9 +68,9 @@ func numberedCommit(n int, version int16) *kmsg.OffsetCommitRequest {
 	return req
 }
 
-// TestPipelinedCommitsShareACall: what a client has sent while its first commit was being carried out goes to the coordinator
-// in one call, in its order, up to the next request of another kind; each is answered by itself, in order, and one that is
-// malformed closes the connection behind the answers of those before it.
+// TestPipelinedCommitsShareACall: what a client has sent while its first commit was being executed goes to the coordinator in
+// one call, in its order, up to the next request of another kind; each is answered by itself, in order, and one that is
+// malformed closes the connection behind the responses of those before it.
 func TestPipelinedCommitsShareACall(t *testing.T) {
 	c := fake.NewCluster(1)
 	c.AddTopic("__consumer_offsets", 1)

@@ -1,5 +1,5 @@
-// Package fake is a cluster in memory for the gateway's tests: an image that tests change record by record, storage nodes
-// that keep batches, and a controller that makes topics.
+// Package fake is a cluster in memory for the gateway's tests: an image that tests change record by record, storage nodes that
+// keep batches, and a controller that creates topics.
 //
 // It owns nothing real; only tests may use it.
 package fake
@@ -40,7 +40,7 @@ type Cluster struct {
 	Requests []int16
 }
 
-// NewCluster makes a cluster of storage nodes with these ids.
+// NewCluster creates a cluster of storage nodes with these ids.
 func NewCluster(nodes ...int32) *Cluster {
 	c := &Cluster{image: metadata.Empty(ClusterID), changed: make(chan struct{}), nodes: make(map[int32]*Node)}
 	for _, id := range nodes {
@@ -63,7 +63,7 @@ func (c *Cluster) Apply(records ...metarecord.Record) {
 	c.changed = make(chan struct{})
 }
 
-// AddTopic makes a topic with one partition for each leader; replicas are the leader alone.
+// AddTopic creates a topic with one partition for each leader; replicas are the leader alone.
 func (c *Cluster) AddTopic(name string, leaders ...int32) uuid.UUID {
 	id := uuid.Random()
 	records := []metarecord.Record{&metarecord.TopicRecord{Name: name, TopicID: id}}

@@ -14,11 +14,10 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// AlterConfigs (33), versions 0 to 2, replaces all configs of resources; IncrementalAlterConfigs (44), versions 0 to 1,
-// changes some (KIP-339).
+// AlterConfigs (33) replaces all configs of resources; IncrementalAlterConfigs (44) changes some (KIP-339).
 //
-// What is wrong with a resource by itself is answered here, the log levels of a node are changed by that node, and all
-// else goes to the controller. Kafka takes a node's configs only at that node; here any connection will do.
+// Invalid resources are rejected here, log levels go to their node, and everything else goes to the controller. Kafka accepts a
+// node's configs only at that node; here any connection will do.
 
 // outcome is what became of one resource.
 type outcome struct {
@@ -53,7 +52,7 @@ func (a *altered) set(key, value string) {
 	}
 }
 
-// checkAltered finds the resources that are wrong by themselves; those without an entry are fine.
+// checkAltered returns an error for each invalid resource, by index.
 func checkAltered(img metadata.Reader, resources []altered, loggers bool) map[int]outcome {
 	type key struct {
 		kind metadata.ResourceType
@@ -140,7 +139,7 @@ func (h *Handlers) alterConfigs(ctx context.Context, r *Request, q *kmsg.AlterCo
 			rest.Resources = append(rest.Resources, x)
 		}
 	}
-	answers := h.alterThere(ctx, r, rest, len(rest.Resources))
+	answers := h.alterAtController(ctx, r, rest, len(rest.Resources))
 	resp := kmsg.NewPtrAlterConfigsResponse()
 	for i, x := range q.Resources {
 		out := kmsg.NewAlterConfigsResponseResource()
@@ -186,7 +185,7 @@ func (h *Handlers) incrementalAlterConfigs(ctx context.Context, r *Request, q *k
 			rest.Resources = append(rest.Resources, x)
 		}
 	}
-	answers := h.alterThere(ctx, r, rest, len(rest.Resources))
+	answers := h.alterAtController(ctx, r, rest, len(rest.Resources))
 	resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
 	for i, x := range q.Resources {
 		out := kmsg.NewIncrementalAlterConfigsResponseResource()
@@ -248,8 +247,8 @@ func (a *alterAnswers) of(kind kmsg.ConfigResourceType, name string) outcome {
 	return a.failed
 }
 
-// alterThere has the controller change the resources of q, one of the two requests, and reads its answers.
-func (h *Handlers) alterThere(ctx context.Context, r *Request, q kmsg.Request, resources int) *alterAnswers {
+// alterAtController forwards either kind of request and reads the results.
+func (h *Handlers) alterAtController(ctx context.Context, r *Request, q kmsg.Request, resources int) *alterAnswers {
 	out := &alterAnswers{byResource: make(map[string]outcome, resources)}
 	out.failed = outcome{errcode.UnknownServerError, errcode.UnknownServerError.Message()}
 	if resources == 0 {
@@ -262,7 +261,7 @@ func (h *Handlers) alterThere(ctx context.Context, r *Request, q kmsg.Request, r
 	}
 	resp := q.ResponseKind()
 	if err := resp.ReadFrom(body); err != nil {
-		h.Logger.Error("the controller's answer is broken", "api", h.byKey[r.Key].Name, "error", err)
+		h.Logger.Error("cannot decode the controller's response", "api", h.byKey[r.Key].Name, "error", err)
 		return out
 	}
 	out.read(resp)

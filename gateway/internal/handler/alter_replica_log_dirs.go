@@ -9,22 +9,22 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// AlterReplicaLogDirs (34), versions 1 to 2: replicas move to other log directories of the node that the client means. Where it has
-// not said which, every live node is asked, and each replica in a directory of that path moves.
+// AlterReplicaLogDirs (34): replicas move to other log directories of the node that the client means. Where it has not said
+// which, every live node is asked, and each replica in a directory of that path moves.
 
 func (h *Handlers) alterReplicaLogDirs(ctx context.Context, r *Request, q *kmsg.AlterReplicaLogDirsRequest) (kmsg.Response, error) {
 	codes := map[kafka.TopicPartition]int16{}
 	for _, a := range h.askAddressed(ctx, r, q) {
 		own, _ := a.resp.(*kmsg.AlterReplicaLogDirsResponse)
 		if own == nil {
-			h.Logger.Warn("a storage node has not taken a change of log directories", "node", a.node, "error", a.err)
+			h.Logger.Warn("AlterReplicaLogDirs failed on a storage node", "node", a.node, "error", a.err)
 			continue
 		}
 		for _, t := range own.Topics {
 			for _, p := range t.Partitions {
 				at := kafka.TopicPartition{Topic: t.Topic, Partition: p.Partition}
 				// Nodes without the replica or the directory say so; what counts is what one that has them says.
-				if code, ok := codes[at]; !ok || moreTelling(p.ErrorCode, code) {
+				if code, ok := codes[at]; !ok || moreSpecific(p.ErrorCode, code) {
 					codes[at] = p.ErrorCode
 				}
 			}
@@ -60,9 +60,8 @@ func (h *Handlers) alterReplicaLogDirs(ctx context.Context, r *Request, q *kmsg.
 	return resp, nil
 }
 
-// moreTelling says whether a code says more about a replica than another: success most, that there is no such replica or
-// directory least.
-func moreTelling(code, than int16) bool {
+// moreSpecific ranks the nodes' codes for one replica: success first, a missing replica or directory last.
+func moreSpecific(code, than int16) bool {
 	rank := func(c int16) int {
 		switch errcode.Code(c) {
 		case errcode.None:

@@ -14,11 +14,11 @@ import (
 	"chancery.example/chancery.git/services/kafka/feature"
 )
 
-// ApiVersions (18), versions 0 to 5: which APIs, versions and features there are.
+// ApiVersions (18): which APIs, versions and features there are.
 //
-// Version 3 tells the client's software, 4 allows feature levels of zero in the answer, 5 says which cluster and node the client
-// believes to talk to (KIP-1242). A version that is not served is answered in version 0 with UNSUPPORTED_VERSION and the
-// versions of this API. Unlike a broker of Kafka, a gateway is any node of its cluster: each one that is live is right.
+// Version 3 tells the client's software, 4 allows feature levels of zero in the response, 5 says which cluster and node the
+// client expects (KIP-1242). A version that is not served is answered in version 0 with UNSUPPORTED_VERSION and the versions of
+// this API. Unlike a broker of Kafka, a gateway is any node of its cluster: each one that is live is right.
 
 // apiVersions is a Handle of its own, since it answers versions that cannot be decoded.
 func (h *Handlers) apiVersions(_ context.Context, r *Request) (*wire.Message, error) {
@@ -97,7 +97,7 @@ func validAPIVersions(req *kmsg.ApiVersionsRequest) bool {
 	return req.Version < 3 || validSoftware(req.ClientSoftwareName) && validSoftware(req.ClientSoftwareVersion)
 }
 
-// validSoftware says whether s is of ASCII letters, digits, dots and dashes, with a letter or digit at both ends.
+// validSoftware reports whether s is of ASCII letters, digits, dots and dashes, with a letter or digit at both ends.
 func validSoftware(s string) bool {
 	for i := range len(s) {
 		c := s[i]

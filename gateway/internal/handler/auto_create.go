@@ -48,8 +48,7 @@ func (c *topicCreation) end(names []string) {
 	}
 }
 
-// createUnknown has the topics made that a Metadata response says are unknown. As in Kafka the response does not wait for
-// them.
+// createUnknown auto-creates the unknown topics of a Metadata response. As in Kafka, the response does not wait.
 func (h *Handlers) createUnknown(ctx context.Context, r *Request, resp *kmsg.MetadataResponse) {
 	var names []string
 	for _, t := range resp.Topics {
@@ -60,8 +59,8 @@ func (h *Handlers) createUnknown(ctx context.Context, r *Request, resp *kmsg.Met
 	h.startCreation(ctx, r, names, autoCreateGather)
 }
 
-// createTopics has the controller make topics with the settings that auto-creation gives them, internal topics with their
-// own, and returns when this gateway knows them, they failed, or ctx ends; the controller goes on in the last case.
+// createTopics auto-creates topics and waits until they are in the image, creation fails, or ctx is done. Creation continues in
+// the last case.
 func (h *Handlers) createTopics(ctx context.Context, r *Request, names []string) {
 	for _, done := range h.startCreation(ctx, r, names, 0) {
 		select {
@@ -71,13 +70,13 @@ func (h *Handlers) createTopics(ctx context.Context, r *Request, names []string)
 	}
 }
 
-// startCreation makes the topics that nobody is making yet, after a pause, and gives what is closed when it is done.
+// startCreation creates, after a pause, the topics that nobody is creating yet. It returns a completion channel for each name.
 func (h *Handlers) startCreation(ctx context.Context, r *Request, names []string, pause time.Duration) []chan struct{} {
 	names, done := h.creating.begin(names)
 	if len(names) == 0 {
 		return done
 	}
-	// The request is over before the topics are made; they are wanted also when the client has gone meanwhile.
+	// Creation outlives the request and the connection.
 	r = &Request{ClientID: r.ClientID, Conn: r.Conn}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.config.RequestTimeout)
 	time.AfterFunc(pause, func() {
@@ -99,25 +98,25 @@ func (h *Handlers) createNow(ctx context.Context, r *Request, names []string) {
 	e := h.envelope(r, q.AppendTo(nil))
 	reply, err := h.Controller.Handle(ctx, e)
 	if err != nil {
-		h.Logger.Warn("topics that were asked for could not be made", "topics", names, "error", err)
+		h.Logger.Warn("cannot auto-create topics", "topics", names, "error", err)
 		return
 	}
 	resp := kmsg.NewPtrCreateTopicsResponse()
 	resp.SetVersion(q.Version)
 	if err := resp.ReadFrom(reply.GetBody()); err != nil {
-		h.Logger.Error("the controller's answer to CreateTopics is broken", "error", err)
+		h.Logger.Error("cannot decode the controller's CreateTopics response", "error", err)
 		return
 	}
 	for _, t := range resp.Topics {
 		if code := errcode.Code(t.ErrorCode); code != errcode.None && code != errcode.TopicAlreadyExists {
-			h.Logger.Warn("a topic that was asked for could not be made", "topic", t.Topic, "code", code.Name())
+			h.Logger.Warn("cannot auto-create a topic", "topic", t.Topic, "code", code.Name())
 		}
 	}
 	h.awaitReply(ctx, reply)
 }
 
-// autoTopic is how a topic is made that nobody has configured: an internal one has its own settings, others those that this
-// gateway's configuration gives, or else the controller's.
+// autoTopic describes an auto-created topic. Internal topics have their own settings; others use this gateway's defaults, or
+// else the controller's.
 func (h *Handlers) autoTopic(name string) kmsg.CreateTopicsRequestTopic {
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic, t.NumPartitions, t.ReplicationFactor = name, -1, -1

@@ -15,8 +15,8 @@ type request[Q any] interface {
 	kmsg.Request
 }
 
-// on makes a Handle of a method that takes a decoded request: it decodes, and encodes the response in the request's
-// version. A nil response means that there is no answer.
+// on builds a Handle of a method that takes a decoded request: it decodes, and encodes the response in the request's version. A
+// nil response means that there is no response.
 func on[Q any, PQ request[Q]](f func(*Handlers, context.Context, *Request, PQ) (kmsg.Response, error)) func(*Handlers, context.Context, *Request) (*wire.Message, error) {
 	return func(h *Handlers, ctx context.Context, r *Request) (*wire.Message, error) {
 		q := PQ(new(Q))
@@ -32,7 +32,7 @@ func on[Q any, PQ request[Q]](f func(*Handlers, context.Context, *Request, PQ) (
 	}
 }
 
-// encode makes the response frame.
+// encode builds the response frame.
 func (h *Handlers) encode(r *Request, resp kmsg.Response) *wire.Message {
 	resp.SetVersion(r.Version)
 	m := h.newMessage(r)

@@ -14,8 +14,7 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
-// DeleteRecords (21), versions 0 to 2: moves log start offsets up (KIP-107), at the leaders, which wait for their live
-// replicas.
+// DeleteRecords (21): moves log start offsets up (KIP-107), at the leaders, which wait for their live replicas.
 //
 // A partition that is named twice counts with its last offset, as in Kafka.
 
@@ -43,7 +42,7 @@ func (h *Handlers) deleteRecords(ctx context.Context, r *Request, req *kmsg.Dele
 	lows := make([]int64, len(calls))
 	deadline := r.Arrived.Add(time.Duration(max(0, req.TimeoutMillis)) * time.Millisecond)
 	h.callLeaders(ctx, r, calls, func(ctx context.Context, node storage.Node, offset int64, indexes []int) error {
-		// The leader waits as long as the client does, which may be longer than a look-up.
+		// The leader waits as long as the client does, which may be longer than a lookup.
 		ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline.Add(forwardSlack))
 		defer cancel()
 		q := &storagev1.DeleteRecordsRequest{MetadataOffset: offset, TimeoutMs: int32(max(0, deadline.Sub(h.Now()).Milliseconds()))}

@@ -13,7 +13,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// DescribeConfigs (32), versions 1 to 4: the configs of topics, groups, client metrics subscriptions and nodes.
+// DescribeConfigs (32): the configs of topics, groups, client metrics subscriptions and nodes.
 //
 // Version 1 has synonyms, 3 types and documentation, 4 is flexible. Topics, groups and subscriptions are described here, from the
 // image and this gateway's own settings, which are those of the cluster. A node describes itself and its loggers,

@@ -6,16 +6,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// DescribeLogDirs (35), versions 1 to 5: the log directories of a node, or of all of them where the client has not said
-// which node it means. Version 3 adds an error for the whole answer, 4 the sizes of the volumes, 5 whether a directory is
-// cordoned.
+// DescribeLogDirs (35): the log directories of a node, or of all of them where the client has not said which node it means.
+// Version 3 adds an error for the whole response, 4 the sizes of the volumes, 5 whether a directory is cordoned.
 
 func (h *Handlers) describeLogDirs(ctx context.Context, r *Request, q *kmsg.DescribeLogDirsRequest) (kmsg.Response, error) {
 	resp := kmsg.NewPtrDescribeLogDirsResponse()
 	for _, a := range h.askAddressed(ctx, r, q) {
 		own, _ := a.resp.(*kmsg.DescribeLogDirsResponse)
 		if own == nil {
-			h.Logger.Warn("a storage node has not described its log directories", "node", a.node, "error", a.err)
+			h.Logger.Warn("DescribeLogDirs failed on a storage node", "node", a.node, "error", a.err)
 			resp.ErrorCode = int16(forwardCode(a.err))
 			continue
 		}

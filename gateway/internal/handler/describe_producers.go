@@ -11,7 +11,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// DescribeProducers (61), version 0: the producers that write to partitions, as their leaders know them.
+// DescribeProducers (61): the producers that write to partitions, as their leaders know them.
 //
 // Kafka answers for the partitions that the asked node leads; here each leader is asked for its own.
 
@@ -40,7 +40,7 @@ func (h *Handlers) describeProducers(ctx context.Context, r *Request, q *kmsg.De
 			if asked[node] == nil {
 				asked[node] = kmsg.NewPtrDescribeProducersRequest()
 			}
-			// One entry for each partition keeps the answers in the order of the places.
+			// One entry for each partition keeps the responses in the order of the places.
 			asked[node].Topics = append(asked[node].Topics, kmsg.DescribeProducersRequestTopic{Topic: t.Topic, Partitions: []int32{p}})
 		}
 	}

@@ -1,11 +1,9 @@
 // Package handler answers the requests of Kafka clients: one row in table.go and one file for each API.
 //
-// It owns what an API means at the gateway: checks, routing by the metadata image to storage nodes, controllers and
-// coordinators, and putting the answers together. It must never read from or write to a client's connection, nor keep
-// state of the cluster beside the image; the state of fetch sessions is in package session.
+// It owns each API's checks, the routing to storage nodes, controllers and coordinators, and the merging of their results. It
+// must never read or write a client's connection, or keep cluster state other than the metadata image.
 //
-// To add an API: a file with a method on Handlers and a row in table.go. A handler gets the decoded request and returns
-// the response; an error means that nothing can be answered and closes the connection. Whatever a client should be told
-// is in the response. Handlers run on the goroutine of their connection and may block; they must obey ctx, which ends with
-// the connection. A request that cannot be served because the image is old waits with await, within its own time-out.
+// To add an API, write a method on Handlers and a row in table.go. A handler takes the decoded request and returns the response.
+// Errors for the client belong in the response; returning an error closes the connection. Handlers run on the connection's
+// goroutine and may block, but must honor ctx, which is canceled when the connection closes.
 package handler

@@ -2,20 +2,19 @@ package handler
 
 import "sync/atomic"
 
-// leastFetchBytes is what a fetch may always bring.
+// leastFetchBytes is the size that a fetch is always allowed.
 const leastFetchBytes = 64 << 10
 
 // fetchMemory bounds the records in memory that clients have not read yet. What is in files, because the storage node is on this
 // machine, is not in memory and does not count.
 //
-// Many clients that read slowly would hold an answer of fetch.max.bytes each. So the more there is already, the less a further
-// fetch brings; Kafka's clients take what comes and ask again.
+// Slow readers could each hold a response of fetch.max.bytes, so responses shrink as memory fills. Clients just fetch again.
 type fetchMemory struct {
 	limit int64
 	held  atomic.Int64
 }
 
-// room is how many bytes a fetch may bring that a client lets bring wanted ones. Without a limit that is all of them.
+// room returns how many of the wanted bytes a fetch may return.
 func (m *fetchMemory) room(wanted int32) int32 {
 	if m.limit <= 0 {
 		return wanted

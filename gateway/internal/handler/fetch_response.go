@@ -9,7 +9,7 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
-// fetchResponse makes the answer. It takes over the records of f, which is nil when the session failed.
+// fetchResponse builds the response. It takes ownership of the records of f, which is nil when the session failed.
 func (h *Handlers) fetchResponse(r *Request, f *fetching, answer session.Answer) *wire.Message {
 	v := r.Version
 	m := h.newMessage(r)
@@ -27,7 +27,7 @@ func (h *Handlers) fetchResponse(r *Request, f *fetching, answer session.Answer)
 		if bytes > 0 {
 			m.OnRelease(h.fetched.hold(bytes))
 		}
-		w.topics(answer.Tell)
+		w.topics(answer.Include)
 	} else {
 		m.B = wire.AppendCount(m.B, 0, v >= 12)
 	}
@@ -47,36 +47,36 @@ type fetchWriter struct {
 	leaders []int32
 }
 
-// run is the end of the run of partitions of one topic that begins at i, and how many of them are told.
-func (w *fetchWriter) run(i int, tell []bool) (end, told int) {
+// run returns where the consecutive partitions of the topic at i end, and how many of them are in the response.
+func (w *fetchWriter) run(i int, include []bool) (end, included int) {
 	first := w.f.reads[i].Key
 	for end = i; end < len(w.f.reads); end++ {
 		k := w.f.reads[end].Key
 		if k.TopicID != first.TopicID || k.Topic != first.Topic {
 			break
 		}
-		if tell == nil || tell[end] {
-			told++
+		if include == nil || include[end] {
+			included++
 		}
 	}
-	return end, told
+	return end, included
 }
 
-func (w *fetchWriter) topics(tell []bool) {
+func (w *fetchWriter) topics(include []bool) {
 	flexible := w.r.Version >= 12
 	topics := 0
 	for i := 0; i < len(w.f.reads); {
-		end, told := w.run(i, tell)
-		if told > 0 {
+		end, included := w.run(i, include)
+		if included > 0 {
 			topics++
 		}
 		i = end
 	}
 	w.m.B = wire.AppendCount(w.m.B, topics, flexible)
 	for i := 0; i < len(w.f.reads); {
-		end, told := w.run(i, tell)
-		if told > 0 {
-			w.topic(i, end, told, tell)
+		end, included := w.run(i, include)
+		if included > 0 {
+			w.topic(i, end, included, include)
 		} else {
 			w.drop(i, end)
 		}
@@ -84,14 +84,14 @@ func (w *fetchWriter) topics(tell []bool) {
 	}
 }
 
-// drop gives back what is not told.
+// drop releases the records of partitions that are left out of the response.
 func (w *fetchWriter) drop(i, end int) {
 	for ; i < end; i++ {
 		w.f.results[i].Records.Release()
 	}
 }
 
-func (w *fetchWriter) topic(i, end, told int, tell []bool) {
+func (w *fetchWriter) topic(i, end, included int, include []bool) {
 	flexible := w.r.Version >= 12
 	key := w.f.reads[i].Key
 	if w.r.Version >= 13 {
@@ -99,9 +99,9 @@ func (w *fetchWriter) topic(i, end, told int, tell []bool) {
 	} else {
 		w.m.B = wire.AppendString(w.m.B, key.Topic, flexible)
 	}
-	w.m.B = wire.AppendCount(w.m.B, told, flexible)
+	w.m.B = wire.AppendCount(w.m.B, included, flexible)
 	for ; i < end; i++ {
-		if tell == nil || tell[i] {
+		if include == nil || include[i] {
 			w.partition(i)
 		} else {
 			w.drop(i, i+1)

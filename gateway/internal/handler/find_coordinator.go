@@ -14,10 +14,10 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// FindCoordinator (10), versions 0 to 6: where to go with a group, a transactional id or a share partition.
+// FindCoordinator (10): where to go with a group, a transactional id or a share partition.
 //
-// The answer is the leader of the key's partition of the internal topic, with the address that Metadata gives that node;
-// any gateway serves it. A topic that is not there yet is made. Version 1 adds the key's type, 3 is flexible, 4 asks for
+// The response is the leader of the key's partition of the internal topic, with the address that Metadata gives that node; any
+// gateway serves it. A topic that does not exist yet is created. Version 1 adds the key's type, 3 is flexible, 4 asks for
 // several keys, 6 adds share partitions.
 
 // The types of keys.

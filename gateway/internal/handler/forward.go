@@ -14,11 +14,10 @@ import (
 
 // Requests that the active controller answers.
 //
-// They travel in an envelope, byte for byte. The answer waits until this gateway has seen what the controller did, so that the
-// client finds what it made. A controller that has lost its office is not the client's business: that is retried, and where it
-// cannot be, the client is told what Kafka tells of a controller that does not answer in time.
+// They are forwarded unchanged in an envelope. The response waits until this gateway's image has the change, so that the client
+// sees its own write. A controller failover is retried, or else reported as REQUEST_TIMED_OUT.
 
-// forwardSlack is how much longer than its own time-out a request may take on its way to the controller and back.
+// forwardSlack is how much longer than its own timeout a request may take on its way to the controller and back.
 const forwardSlack = 5 * time.Second
 
 // toController forwards a request to the active controller.
@@ -36,7 +35,7 @@ func (h *Handlers) toController(ctx context.Context, r *Request) (*wire.Message,
 	return m, nil
 }
 
-// forward sends a request to the active controller and waits until this gateway's image is where the answer says.
+// forward sends a request to the active controller and waits until this gateway's image is where the response says.
 func (h *Handlers) forward(ctx context.Context, r *Request, q kmsg.Request, body []byte) ([]byte, error) {
 	timeout := h.config.RequestTimeout
 	if t, ok := q.(kmsg.TimeoutRequest); ok && t.Timeout() > 0 {
@@ -48,26 +47,26 @@ func (h *Handlers) forward(ctx context.Context, r *Request, q kmsg.Request, body
 	reply, err := h.Controller.Handle(ctx, h.envelope(r, body))
 	r.Waited += h.Now().Sub(began)
 	if err != nil {
-		h.Logger.Warn("the controller has not answered", "api", h.byKey[r.Key].Name, "error", err)
+		h.Logger.Warn("request to the controller failed", "api", h.byKey[r.Key].Name, "error", err)
 		return nil, err
 	}
 	h.awaitReply(ctx, reply)
 	return reply.GetBody(), nil
 }
 
-// awaitReply waits until the image is where a reply says that it must be before the client may see the reply. When the time
-// runs out the reply goes to the client all the same: what it says has been done.
+// awaitReply waits until the image reaches a reply's metadata offset. On timeout the reply is sent anyway: the change is
+// durable.
 func (h *Handlers) awaitReply(ctx context.Context, reply *commonv1.EnvelopeReply) {
 	offset := reply.GetMetadataOffset()
 	if offset <= h.Image().Offset() {
 		return
 	}
 	if err := h.Await(ctx, offset); err != nil {
-		h.Logger.Warn("an answer leaves before this gateway has seen what it says", "metadata_offset", offset, "error", err)
+		h.Logger.Warn("responding before this gateway's metadata has caught up", "metadata_offset", offset, "error", err)
 	}
 }
 
-// forwardCode is what a client is told when the controller gave no answer. NOT_CONTROLLER would make it look for another
+// forwardCode is what a client is told when the controller gave no response. NOT_CONTROLLER would make it look for another
 // controller, which it cannot find.
 func forwardCode(err error) errcode.Code {
 	switch code := errcode.Of(err); code {

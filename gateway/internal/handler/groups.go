@@ -2,7 +2,7 @@ package handler
 
 import "github.com/twmb/franz-go/pkg/kmsg"
 
-// Requests about one group go to its coordinator byte for byte. These functions return the group id.
+// Requests about one group go to its coordinator unchanged. These functions return the group id.
 
 func offsetCommitGroup(q *kmsg.OffsetCommitRequest) string { return q.Group }
 

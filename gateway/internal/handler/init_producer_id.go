@@ -9,7 +9,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// InitProducerId (22), versions 0 to 5: gives a producer its id and epoch.
+// InitProducerId (22): gives a producer its id and epoch.
 //
 // A producer without a transactional id gets the next id of a block that this gateway has from the controller. One with a
 // transactional id is the business of its coordinator. Version 2 is flexible, 3 brings the id and epoch that a producer
@@ -27,7 +27,7 @@ func (h *Handlers) initProducerID(ctx context.Context, r *Request, req *kmsg.Ini
 	}
 	id, err := h.producerIDs.Next(ctx)
 	if err != nil {
-		h.Logger.Warn("no producer ids from the controller", "error", err)
+		h.Logger.Warn("cannot allocate producer ids", "error", err)
 		// The producer asks again, as it does of a Kafka broker that has run out of ids for the moment.
 		resp.ErrorCode = int16(errcode.CoordinatorLoadInProgress)
 		return resp, nil

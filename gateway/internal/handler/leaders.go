@@ -13,16 +13,15 @@ import (
 )
 
 const (
-	// leaderWait bounds how long a look-up waits for a partition's leader to be there and to answer as such. It is short:
-	// the client asks again, and meanwhile the connection can do something else.
+	// leaderWait bounds how long a lookup waits for a partition's leader to be there and to answer as such. It is short: the client
+	// asks again, and meanwhile the connection can do something else.
 	leaderWait = 5 * time.Second
 	// The pause between attempts, when the metadata does not change meanwhile.
 	minLeaderRetry = 20 * time.Millisecond
 	maxLeaderRetry = 500 * time.Millisecond
 )
 
-// leaderCall is what a request wants of the leader of one partition. It may be asked twice, since asking changes nothing
-// or does so only once.
+// leaderCall is an idempotent request to the leader of one partition.
 type leaderCall struct {
 	topic     string
 	partition int32
@@ -39,8 +38,7 @@ type leaderCall struct {
 // answer ends a call.
 func (c *leaderCall) answer(code errcode.Code) { c.code, c.pending = code, false }
 
-// askLeader asks a node for the calls at some indexes, which it leads, and ends each of them. An error ends none: nothing
-// was learned from the node.
+// askLeader sends the calls at some indexes to their leader and completes them. On error it completes none.
 type askLeader func(ctx context.Context, node storage.Node, metadataOffset int64, indexes []int) error
 
 // callLeaders sends pending calls to the leaders of their partitions, all that a node leads at once, and follows the
@@ -91,7 +89,7 @@ func routeCalls(img metadata.Reader, calls []leaderCall) map[int32][]int {
 	return routes
 }
 
-// askLeaders asks the nodes beside each other. Calls that a node did not answer get NotLeaderOrFollower.
+// askLeaders asks the nodes concurrently. Calls that a node did not answer get NotLeaderOrFollower.
 func (h *Handlers) askLeaders(ctx context.Context, calls []leaderCall, routes map[int32][]int, offset int64, ask askLeader) {
 	var wg sync.WaitGroup
 	for id, indexes := range routes {
@@ -103,7 +101,7 @@ func (h *Handlers) askLeaders(ctx context.Context, calls []leaderCall, routes ma
 			if err == nil {
 				return
 			}
-			h.Logger.Debug("a storage node has not answered a look-up", "node", id, "error", err)
+			h.Logger.Debug("request to a partition leader failed", "node", id, "error", err)
 			for _, i := range indexes {
 				calls[i].code = errcode.NotLeaderOrFollower
 			}
@@ -117,8 +115,8 @@ func (h *Handlers) askLeaders(ctx context.Context, calls []leaderCall, routes ma
 	wg.Wait()
 }
 
-// settleCalls makes those calls pending again whose error may go away by itself, and ends the others. A topic that is
-// unknown may have been made through another gateway just now, so that is believed only after a moment.
+// settleCalls keeps calls with a transient error pending. An unknown topic counts as transient at first, since it may just have
+// been created through another gateway.
 func settleCalls(calls []leaderCall, believeUnknown bool) {
 	for i := range calls {
 		c := &calls[i]
@@ -135,8 +133,7 @@ func settleCalls(calls []leaderCall, believeUnknown bool) {
 	}
 }
 
-// byName is a storage node's code for a client that has asked for a topic by its name, and so may not know UNKNOWN_TOPIC_ID: nodes
-// are always asked by id, and the topic may be gone, or another one by then.
+// byName translates UNKNOWN_TOPIC_ID for a client that asked by name. Nodes are always asked by id.
 func byName(code errcode.Code) errcode.Code {
 	if code == errcode.UnknownTopicId {
 		return errcode.UnknownTopicOrPartition

@@ -11,7 +11,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// ListConfigResources (74), versions 0 and 1: the names of what can be configured.
+// ListConfigResources (74): the names of what can be configured.
 //
 // Version 0 is about client metrics subscriptions only; version 1 says which types are wanted (KIP-1142), none means all.
 

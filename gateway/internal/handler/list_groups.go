@@ -11,8 +11,8 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// ListGroups (16), versions 0 to 5: the groups of a node, or of the cluster where the client has not said which node it
-// means. Version 4 filters by state, 5 by type; the coordinators do that.
+// ListGroups (16): the groups of a node, or of the cluster where the client has not said which node it means. Version 4 filters
+// by state, 5 by type; the coordinators do that.
 //
 // Kafka's brokers list the groups that they coordinate, so clients ask all of them and put the lists together. Here a
 // node's groups are those whose partition of the internal topic it leads, which is the node that FindCoordinator names.

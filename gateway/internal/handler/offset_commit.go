@@ -11,8 +11,8 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// offsetCommits answers OffsetCommits that a client has pipelined. Those of one shard go to its owner together, which carries
-// them out in their order: so they cost little more than one.
+// offsetCommits answers OffsetCommits that a client has pipelined. Those of one shard go to its owner together, which executes
+// them in their order: so they cost little more than one.
 func (h *Handlers) offsetCommits(ctx context.Context, rs []*Request) ([]*wire.Message, error) {
 	queries := make([]kmsg.OffsetCommitRequest, len(rs))
 	groups := make([]string, 0, len(rs))
@@ -51,7 +51,7 @@ func (h *Handlers) offsetCommits(ctx context.Context, rs []*Request) ([]*wire.Me
 	return answers, malformed
 }
 
-// commitPart has the owner of one shard carry out its part of the requests.
+// commitPart has the owner of one shard execute its part of the requests.
 func (h *Handlers) commitPart(ctx context.Context, rs []*Request, p *groupPart, answers []*wire.Message) {
 	first := rs[p.groups[0]]
 	e := h.envelope(first, first.Body)

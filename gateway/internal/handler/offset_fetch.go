@@ -9,11 +9,11 @@ import (
 	"chancery.example/chancery.git/gateway/internal/wire"
 )
 
-// OffsetFetch (9), versions 1 to 10: the committed offsets of groups.
+// OffsetFetch (9): the committed offsets of groups.
 //
-// Up to version 7 a request is about one group and travels byte for byte. From version 8 on it is about several, each of
-// which has its own coordinator: the request is taken apart and the answers are put together in its order. Version 10 names
-// topics by id.
+// Up to version 7 a request is about one group and travels unchanged. From version 8 on it is about several, each of which has
+// its own coordinator: the request is taken apart and the responses are put together in its order. Version 10 names topics by
+// id.
 
 func (h *Handlers) offsetFetch(ctx context.Context, r *Request) (*wire.Message, error) {
 	if r.Version < 8 {

@@ -10,8 +10,7 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
-// OffsetForLeaderEpoch (23), versions 2 to 4: where leader epochs end, from the leaders, by which a consumer sees that the
-// log was cut (KIP-320).
+// OffsetForLeaderEpoch (23): where leader epochs end, from the leaders, by which a consumer sees that the log was cut (KIP-320).
 //
 // Version 3 adds the replica id, 4 is flexible.
 

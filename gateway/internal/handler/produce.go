@@ -442,7 +442,7 @@ func (p *produce) landed() {
 }
 
 // again says whether parts are pending that may still be sent; those whose time has run out get their last error.
-func (p *produce) again(now time.Time) bool {
+func (p *produce) shouldRetry(now time.Time) bool {
 	again := false
 	for i := range p.parts {
 		part := &p.parts[i]

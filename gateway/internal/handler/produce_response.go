@@ -9,8 +9,8 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
-// response makes the answer, whose topics and partitions are in the order of the request. A topic without partitions is
-// left out, as by Kafka.
+// response builds the response, whose topics and partitions are in the order of the request. A topic without partitions is left
+// out, as by Kafka.
 func (p *produce) response() *wire.Message {
 	v := p.r.Version
 	flexible := v >= 9
@@ -56,8 +56,7 @@ func (p *produce) response() *wire.Message {
 	return m
 }
 
-// nameLeader completes what a producer is told of a leader that has changed, and turns errors of the way to a node into
-// the one that makes a producer look for the leader.
+// nameLeader adds the current leader to a leadership error, and maps transport errors to NOT_LEADER_OR_FOLLOWER.
 func (p *produce) nameLeader(part *producePart) {
 	res := &part.result
 	if !leadershipLost(res.Error) {
@@ -141,7 +140,7 @@ func (h *Handlers) appendNodeEndpoints(b []byte, r *Request, leaders []int32, ha
 	return append(b, body...)
 }
 
-// optional makes null of an empty text.
+// optional returns nil for an empty string.
 func optional(s string) *string {
 	if s == "" {
 		return nil

@@ -14,14 +14,13 @@ import (
 )
 
 // rebalanceWait bounds requests that wait for a group's other members. The coordinator ends the wait by the group's own
-// time-outs; this only keeps a lost request from living for ever.
+// timeouts; this only keeps a lost request from living forever.
 const rebalanceWait = time.Hour
 
 // shardTopicWait bounds how long a request waits for the internal topic that it needs.
 const shardTopicWait = time.Second
 
-// shardTopic is the internal topic of a kind of shards, which is made when it is not there. It is nil when that takes
-// longer than a client should wait; it asks again.
+// shardTopic returns the internal topic of a kind of shard, creating it if needed. It returns nil if that takes too long.
 func (h *Handlers) shardTopic(ctx context.Context, r *Request, kind metadata.ShardKind) *metadata.Topic {
 	name := kind.Topic()
 	if t := h.Image().TopicByName(name); t != nil && len(t.Partitions) > 0 {
@@ -36,7 +35,7 @@ func (h *Handlers) shardTopic(ctx context.Context, r *Request, kind metadata.Sha
 	return nil
 }
 
-// askShard sends a request, or the part of one, to the owner of a shard and gives the response body.
+// askShard sends a request, or the part of one, to the owner of a shard and returns the response body.
 func (h *Handlers) askShard(ctx context.Context, r *Request, kind metadata.ShardKind, place func(n int) int32, body []byte) ([]byte, error) {
 	topic := h.shardTopic(ctx, r, kind)
 	if topic == nil {
@@ -60,14 +59,14 @@ func (h *Handlers) askOwner(ctx context.Context, r *Request, kind metadata.Shard
 	defer cancel()
 	reply, err := h.Coordinator.Handle(ctx, kind, shard, e)
 	if err != nil {
-		h.Logger.Debug("a coordinator has refused or not answered", "api", r.Key, "shard", shard, "error", err)
+		h.Logger.Debug("request to a coordinator failed", "api", r.Key, "shard", shard, "error", err)
 		return nil, err
 	}
 	h.awaitReply(ctx, reply)
 	return reply, nil
 }
 
-// coordinatorCode is what a client is told when a coordinator gave no answer.
+// coordinatorCode is what a client is told when a coordinator gave no response.
 func coordinatorCode(err error) errcode.Code {
 	switch code := errcode.Of(err); code {
 	case errcode.NetworkException, errcode.RequestTimedOut, errcode.BrokerNotAvailable, errcode.None:
@@ -77,8 +76,8 @@ func coordinatorCode(err error) errcode.Code {
 	}
 }
 
-// toGroup makes a Handle for a request about one group: it goes to the group's coordinator, byte for byte, and so does
-// the answer back. The function group finds the group's name.
+// toGroup builds a Handle for a request about one group: it goes to the group's coordinator, unchanged, and so does the response
+// back. The function group finds the group's name.
 func toGroup[Q any, PQ request[Q]](group func(PQ) string) func(*Handlers, context.Context, *Request) (*wire.Message, error) {
 	return toShard(metadata.GroupShard, hash.GroupPartition, group)
 }
@@ -113,7 +112,7 @@ type groupPart struct {
 	shard int32
 	// groups are indexes into the request's list.
 	groups []int
-	// err is set when the shard gave no answer.
+	// err is set when the shard gave no response.
 	err error
 }
 
@@ -141,9 +140,9 @@ func (h *Handlers) splitGroups(ctx context.Context, r *Request, groups []string)
 	return parts
 }
 
-// askGroups sends each shard its part of a request about several groups, beside each other. The function body makes the
-// part of the request, take reads the response; take is called by one goroutine at a time. The groups of parts with an error
-// have no answer.
+// askGroups sends each shard its part of a request about several groups, concurrently. The function body makes the part of the
+// request, take reads the response; take is called by one goroutine at a time. The groups of parts with an error have no
+// response.
 func (h *Handlers) askGroups(ctx context.Context, r *Request, parts []groupPart, body func(groups []int) []byte, take func(p *groupPart, reply []byte) error) {
 	began := h.Now()
 	var wg sync.WaitGroup
@@ -165,7 +164,7 @@ func (h *Handlers) askGroups(ctx context.Context, r *Request, parts []groupPart,
 	r.Waited += h.Now().Sub(began)
 }
 
-// groupCodes gives each of n groups the error that it is answered with when nothing came for it.
+// groupCodes returns the error code for each of n groups, to be used if the group has no response.
 func groupCodes(n int, parts []groupPart) []errcode.Code {
 	codes := make([]errcode.Code, n)
 	for i := range codes {

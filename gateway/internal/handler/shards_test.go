@@ -74,7 +74,7 @@ func (i *lookUpImage) Brokers() []*metadata.Broker {
 
 func (i *lookUpImage) Services(metadata.ServiceKind) []*metadata.Service { return nil }
 
-// lookUpNode is a storage node that answers look-ups with its id, or an error.
+// lookUpNode is a storage node that answers lookups with its id, or an error.
 type lookUpNode struct {
 	storage.Node
 	id    int32
@@ -234,7 +234,7 @@ func newLookUpCluster(leaders map[string][]int32) *lookUpCluster {
 	return c
 }
 
-// ask sends a request and decodes the answer.
+// ask sends a request and decodes the response.
 func (c *lookUpCluster) ask(t *testing.T, req kmsg.Request, version int16) kmsg.Response {
 	t.Helper()
 	return c.askAs(t, req, version, UnknownNode)
@@ -377,7 +377,7 @@ func TestUnknownTopicsAreBelievedAfterAMoment(t *testing.T) {
 		time.AfterFunc(unknownTopicGrace/2, func() { c.move(func(i *lookUpImage) { i.leaders = map[string][]int32{"new": {1}} }) })
 		resp = c.ask(t, listOffsetsOf(-1, map[string][]int32{"new": {0}}), 11).(*kmsg.ListOffsetsResponse)
 		if p := resp.Topics[0].Partitions[0]; p.ErrorCode != 0 {
-			t.Errorf("a topic that this gateway hears of a little late: got %+v, want success", p)
+			t.Errorf("a topic that this gateway learns of late: got %+v, want success", p)
 		}
 	})
 }

@@ -33,7 +33,7 @@ func (noCoordinator) HandleAll(context.Context, metadata.ShardKind, *commonv1.En
 	return nil, errcode.CoordinatorNotAvailable.Err()
 }
 
-// handlersOf makes the handlers of a gateway in front of a cluster.
+// handlersOf builds the handlers of a gateway in front of a cluster.
 func handlersOf(c *fake.Cluster) *Handlers {
 	config := NewConfig(configdef.NewNode(map[string]string{"request.timeout.ms": "1000"}))
 	return New(config, Deps{

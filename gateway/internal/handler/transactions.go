@@ -14,9 +14,8 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// Requests of transactional producers that their coordinator answers: AddPartitionsToTxn (24), versions 0 to 5; AddOffsetsToTxn
-// (25), 0 to 4; EndTxn (26), 0 to 5; and TxnOffsetCommit (28), 0 to 6, which goes to the group's. Those about one transactional id
-// travel byte for byte.
+// Requests of transactional producers that their coordinator answers: AddPartitionsToTxn (24); AddOffsetsToTxn (25); EndTxn
+// (26); and TxnOffsetCommit (28), which goes to the group's. Those about one transactional id travel unchanged.
 
 // addPartitionsSeveral is the first version of AddPartitionsToTxn that is about several transactions.
 const addPartitionsSeveral = 4
@@ -88,7 +87,7 @@ func endTxnID(q *kmsg.EndTxnRequest) string { return q.TransactionalID }
 
 func txnOffsetCommitGroup(q *kmsg.TxnOffsetCommitRequest) string { return q.Group }
 
-// DescribeTransactions (65), version 0: each id is described by the coordinator that has it.
+// DescribeTransactions (65): each id is described by the coordinator that has it.
 func (h *Handlers) describeTransactions(ctx context.Context, r *Request, q *kmsg.DescribeTransactionsRequest) (kmsg.Response, error) {
 	resp := kmsg.NewPtrDescribeTransactionsResponse()
 	resp.TransactionStates = make([]kmsg.DescribeTransactionsResponseTransactionState, len(q.TransactionalIDs))
@@ -118,8 +117,8 @@ func (h *Handlers) describeTransaction(ctx context.Context, r *Request, id strin
 	return out
 }
 
-// ListTransactions (66), versions 0 to 2: the transactions of a node, or of the cluster where the client has not said which node
-// it means. Version 1 filters by duration, 2 by a pattern of the id; the coordinators do that.
+// ListTransactions (66): the transactions of a node, or of the cluster where the client has not said which node it means.
+// Version 1 filters by duration, 2 by a pattern of the id; the coordinators do that.
 //
 // As with ListGroups, a node's transactions are those whose partition of the internal topic it leads.
 func (h *Handlers) listTransactions(ctx context.Context, r *Request, q *kmsg.ListTransactionsRequest) (kmsg.Response, error) {

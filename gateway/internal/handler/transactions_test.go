@@ -33,7 +33,7 @@ func decoded[R kmsg.Request](t *testing.T, e *commonv1.Envelope, into R) R {
 	return into
 }
 
-// TestTransactionalRequestsGoToTheirShard, byte for byte, and what no coordinator answers has the code that clients repeat.
+// TestTransactionalRequestsGoToTheirShard, unchanged, and what no coordinator answers has the code that clients repeat.
 func TestTransactionalRequestsGoToTheirShard(t *testing.T) {
 	requests := []kmsg.Request{
 		&kmsg.AddPartitionsToTxnRequest{TransactionalID: "tx", Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "a", Partitions: []int32{0}}}},
@@ -86,7 +86,7 @@ func TestTxnOffsetCommitGoesToTheGroup(t *testing.T) {
 	}
 }
 
-// TestSeveralTransactionsAreTakenApart: each goes to its own coordinator, and the answers come in the order of the request.
+// TestSeveralTransactionsAreTakenApart: each goes to its own coordinator, and the responses come in the order of the request.
 func TestSeveralTransactionsAreTakenApart(t *testing.T) {
 	c := newTxnCluster()
 	c.coordinator = func(shard int32, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {

@@ -12,8 +12,8 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// WriteTxnMarkers (27), versions 1 and 2: ends transactions in partitions, whatever their coordinator says. Operators use it against
-// transactions that hang. Version 2 says by which transaction.version.
+// WriteTxnMarkers (27): ends transactions in partitions, whatever their coordinator says. Operators use it against transactions
+// that hang. Version 2 says by which transaction.version.
 //
 // Each marker goes to the leaders of its partitions, and for the offsets topic to the owners of the shards.
 
@@ -23,7 +23,7 @@ type markerTarget struct {
 	id    int32
 }
 
-// markerPart is what one of them writes, and where its answers belong.
+// markerPart is what one of them writes, and where its responses belong.
 type markerPart struct {
 	request kmsg.WriteTxnMarkersRequest
 	places  []*int16
@@ -87,7 +87,7 @@ func markerTargetOf(img metadata.Reader, topic string, partition int32) (markerT
 	return markerTarget{id: leader}, code
 }
 
-// add adds one partition; each has a marker of its own, which keeps the answers in the order of the places.
+// add adds one partition; each has a marker of its own, which keeps the responses in the order of the places.
 func (p *markerPart) add(m *kmsg.WriteTxnMarkersRequestMarker, topic string, partition int32, place *int16) {
 	one := *m
 	one.Topics = []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: topic, Partitions: []int32{partition}}}
@@ -110,7 +110,7 @@ func (h *Handlers) writeMarkersAt(ctx context.Context, r *Request, target marker
 		}
 	}
 	if err != nil {
-		h.Logger.Warn("markers cannot be written", "error", err)
+		h.Logger.Warn("cannot write transaction markers", "error", err)
 	}
 }
 

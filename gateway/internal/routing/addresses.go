@@ -1,7 +1,6 @@
-// Package routing finds the ways of the gateway: which gateway's address a client is given for a storage node, and which
-// topic and partition a request means.
+// Package routing decides which nodes a client is shown, and at which gateways' addresses.
 //
-// It owns no state but a reference to the metadata image; it must never call another service.
+// It works from the metadata image alone and must never call another service.
 package routing
 
 import (
@@ -10,7 +9,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// Client is who asks for addresses. The same client gets the same ones from every gateway.
+// Client identifies a client. The same client gets the same addresses from every gateway.
 type Client struct {
 	ID   string
 	Host string
@@ -35,17 +34,15 @@ type Address struct {
 	Port int32
 }
 
-// Addresses gives storage nodes the addresses of gateways.
+// Addresses assigns gateway addresses to storage nodes.
 //
-// Every live gateway serves every node, so any mapping is right; this one gives different nodes to different gateways
-// where there are enough, those of the node's rack first, changes little when a gateway comes or goes, and
-// spreads the clients. Where all gateways advertise the same address, that of a load balancer, every node has it.
+// Every gateway serves every node, so any mapping is correct. This one prefers the node's rack, spreads nodes and clients over
+// the gateways, and changes little when a gateway joins or leaves.
 type Addresses struct {
 	own map[string]Address
 }
 
-// NewAddresses takes this gateway's own advertised address by listener name: they are given out while no gateway is
-// registered, as in the first moments of a cluster.
+// NewAddresses takes this gateway's advertised addresses by listener name. They are used while no gateway is registered.
 func NewAddresses(own map[string]Address) *Addresses { return &Addresses{own: own} }
 
 // candidate is a live gateway.
@@ -61,14 +58,14 @@ func NodeEndpoint(listener string, node int32) string {
 	return listener + "/" + strconv.Itoa(int(node))
 }
 
-// Nodes gives all storage nodes that are not fenced in the order of their ids, or the fenced ones too.
-func (a *Addresses) Nodes(img metadata.Reader, listener string, client Client, fencedToo bool) []Node {
+// Nodes returns the storage nodes ordered by id, including fenced ones if asked.
+func (a *Addresses) Nodes(img metadata.Reader, listener string, client Client, includeFenced bool) []Node {
 	candidates := a.candidates(img, listener)
 	brokers := img.Brokers()
 	nodes := make([]Node, 0, len(brokers))
 	base := hashString(hashString(fnvOffset, client.ID), client.Host)
 	for _, b := range brokers {
-		if b.Fenced && !fencedToo {
+		if b.Fenced && !includeFenced {
 			continue
 		}
 		n := Node{ID: b.ID, Rack: b.Rack, Fenced: b.Fenced}
@@ -173,7 +170,7 @@ func Spread(client Client, n int) int {
 	return int(mix(hashString(hashString(fnvOffset, client.ID), client.Host)) % uint64(n))
 }
 
-// Brokers gives the ids of the storage nodes that are not fenced, in order.
+// Brokers returns the ids of the storage nodes that are not fenced, in order.
 func Brokers(img metadata.Reader) []int32 {
 	var ids []int32
 	for _, b := range img.Brokers() {

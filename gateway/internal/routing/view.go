@@ -19,7 +19,7 @@ type View struct {
 // View returns the real storage nodes, unless the client confuses nodes that share an address. Such a client gets a folded view:
 // one node for each address, which stands in for the others as leader and coordinator.
 //
-// The view is folded even while there are enough gateways for every node to have its own, since these clients also lose track
+// The view is folded even while there are enough gateways forevery node to have its own, since these clients also lose track
 // when an address passes from one node to another. Only node.ports rules that out.
 func (a *Addresses) View(img metadata.Reader, listener string, client Client) View {
 	nodes := a.Nodes(img, listener, client, false)

@@ -24,8 +24,8 @@ type Cache struct {
 	evictions  int64
 }
 
-// NewCache makes a cache for at most limit sessions; with none, every fetch is without a session. A session keeps its
-// place for evictAfter at least.
+// NewCache creates a cache for at most limit sessions; with none, every fetch is without a session. A session keeps its place
+// for evictAfter at least.
 func NewCache(limit int, evictAfter time.Duration) *Cache {
 	c := &Cache{limit: limit, evictAfter: evictAfter, sessions: make(map[int32]*session)}
 	c.order.older, c.order.newer = &c.order, &c.order
@@ -39,8 +39,8 @@ func (c *Cache) Stats() (sessions, partitions int, evictions int64) {
 	return len(c.sessions), c.partitions, c.evictions
 }
 
-// Begin says what a fetch with a session id and epoch is about. An error code is for the whole response, without a
-// session id. The Fetch keeps wanted.
+// Begin resolves a session id and epoch to the partitions to read. An error code applies to the whole response. The Fetch
+// retains wanted.
 func (c *Cache) Begin(now time.Time, id, epoch int32, usesIDs bool, wanted []Read, forgotten []Key) (*Fetch, errcode.Code) {
 	if epoch == InitialEpoch || epoch == FinalEpoch {
 		if id != NoSession {
@@ -68,8 +68,7 @@ func (c *Cache) Begin(now time.Time, id, epoch int32, usesIDs bool, wanted []Rea
 	return f, errcode.None
 }
 
-// begin takes over a request into the session. A session that has no partitions left is to be closed: then the fetch
-// has none.
+// begin applies a request to the session. If no partitions remain, the Fetch has no session and the caller closes it.
 func (s *session) begin(epoch int32, usesIDs bool, wanted []Read, forgotten []Key) (*Fetch, errcode.Code) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -92,7 +91,7 @@ func (s *session) begin(epoch int32, usesIDs bool, wanted []Read, forgotten []Ke
 	return f, errcode.None
 }
 
-// open makes a session, or gives NoSession when there is no room.
+// open creates a session, or returns NoSession when there is no room.
 func (c *Cache) open(now time.Time, usesIDs bool, reads []Read, outcomes []Outcome) int32 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -108,8 +107,8 @@ func (c *Cache) open(now time.Time, usesIDs bool, reads []Read, outcomes []Outco
 	return s.id
 }
 
-// evict makes room for a session of some size: in place of the one used longest ago when that was long enough, else of
-// the smallest one that is not larger and has had its time.
+// evict removes the least recently used session if it has been idle long enough, or else the smallest session that is old enough
+// and smaller than size.
 func (c *Cache) evict(now time.Time, size int) bool {
 	victim := c.order.newer
 	if victim == &c.order {
@@ -157,7 +156,7 @@ func (c *Cache) touch(s *session, now time.Time, size int) {
 	s.size = size
 }
 
-// newID gives a random id, so that a client that comes from another gateway does not meet a session by chance.
+// newID returns a random id, so that a client that comes from another gateway does not meet a session by chance.
 func (c *Cache) newID() int32 {
 	for {
 		if id := rand.Int32N(1<<31-2) + 1; c.sessions[id] == nil {

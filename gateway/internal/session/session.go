@@ -1,8 +1,8 @@
 // Package session keeps the fetch sessions of clients (KIP-227): a client names its partitions once and then only
 // what changes, and the gateway answers only with what changed.
 //
-// It owns which partitions a fetch is about and which of them must be in its answer; it must never read partitions nor
-// know where they are. Sessions belong to the gateway, not to a connection.
+// It decides which partitions a fetch reads and which of them the response includes. It must never read partitions or know where
+// they are. Sessions belong to the gateway, not to a connection.
 package session
 
 import (
@@ -14,11 +14,11 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// Epochs of a fetch that have a meaning of their own.
+// Session epochs with a special meaning.
 const (
 	// InitialEpoch opens a session.
 	InitialEpoch int32 = 0
-	// FinalEpoch asks for everything without opening a session, and closes the one that it names.
+	// FinalEpoch asks foreverything without opening a session, and closes the one that it names.
 	FinalEpoch int32 = -1
 )
 
@@ -32,7 +32,7 @@ type Key struct {
 	Partition int32
 }
 
-// Read is what a client wants of a partition.
+// Read is the request for one partition.
 type Read struct {
 	Key
 	FetchOffset      int64
@@ -44,20 +44,19 @@ type Read struct {
 	KnownAs string
 }
 
-// Outcome is what came of a Read, as far as it decides whether the client must be told.
+// Outcome is the part of a Read's result that decides whether the response includes the partition.
 type Outcome struct {
 	HighWatermark  int64
 	LogStartOffset int64
 	Bytes          int
-	// Failed, Preferred and Diverging are for answers with an error, with a preferred read replica, and with a diverging
-	// epoch; each is told again until it is gone.
+	// An error, a preferred read replica and a diverging epoch are repeated in every response while they last.
 	Failed    bool
 	Preferred bool
 	Diverging bool
 }
 
-// entry is a partition of a session. The entries of a session form a ring in the order in which they are read:
-// those that had data go last, so that each has its turn when the answer's size is limited.
+// entry is a partition of a session. The entries of a session form a ring in the order in which they are read: those that had
+// data go last, so that each has its turn when the response's size is limited.
 type entry struct {
 	read           Read
 	highWatermark  int64
@@ -122,19 +121,19 @@ func (s *session) update(wanted []Read, forgotten []Key) {
 	}
 }
 
-// mustTell decides whether a partition belongs into an answer, and remembers what the client knows then.
-func (e *entry) mustTell(o Outcome) bool {
-	tell := o.Bytes > 0 || o.Failed || o.Preferred || o.Diverging ||
+// mustInclude reports whether the response must include the partition, and records what the client then knows.
+func (e *entry) mustInclude(o Outcome) bool {
+	include := o.Bytes > 0 || o.Failed || o.Preferred || o.Diverging ||
 		e.highWatermark != o.HighWatermark || e.logStartOffset != o.LogStartOffset
 	e.highWatermark, e.logStartOffset = o.HighWatermark, o.LogStartOffset
 	if o.Failed {
-		// So the partition is told again when the error is gone.
+		// Forces the partition into the response once the error clears.
 		e.highWatermark = -1
 	}
-	return tell
+	return include
 }
 
-// Fetch is one fetch on its way: what to read, and then what to tell.
+// Fetch is a fetch in progress.
 type Fetch struct {
 	// Reads are the partitions to read, in order, each once.
 	Reads []Read
@@ -152,11 +151,11 @@ type Fetch struct {
 type Answer struct {
 	SessionID int32
 	Error     errcode.Code
-	// Tell says which partitions go into the response, by the index of Reads; nil means all.
-	Tell []bool
+	// Include says which partitions go into the response, by the index of Reads; nil means all.
+	Include []bool
 }
 
-// Finish decides what to tell; outcomes are in the order of Reads.
+// Finish decides which partitions the response includes; outcomes are in the order of Reads.
 func (f *Fetch) Finish(now time.Time, outcomes []Outcome) Answer {
 	switch {
 	case f.opens:
@@ -169,21 +168,21 @@ func (f *Fetch) Finish(now time.Time, outcomes []Outcome) Answer {
 	defer s.mu.Unlock()
 	if s.epoch != f.epoch {
 		// Another request of the session, a repeated one most likely, has overtaken this one.
-		return Answer{SessionID: s.id, Error: errcode.InvalidFetchSessionEpoch, Tell: make([]bool, len(f.Reads))}
+		return Answer{SessionID: s.id, Error: errcode.InvalidFetchSessionEpoch, Include: make([]bool, len(f.Reads))}
 	}
-	tell := make([]bool, len(f.Reads))
+	include := make([]bool, len(f.Reads))
 	for i, e := range f.entries {
 		e.read.KnownAs = f.Reads[i].KnownAs
-		tell[i] = e.mustTell(outcomes[i])
+		include[i] = e.mustInclude(outcomes[i])
 		if outcomes[i].Bytes > 0 && e.next != nil {
 			s.unlink(e)
 			s.pushBack(e)
 		}
 	}
-	return Answer{SessionID: s.id, Tell: tell}
+	return Answer{SessionID: s.id, Include: include}
 }
 
-// nextEpoch is the epoch that follows; it never becomes one that has a meaning of its own.
+// nextEpoch returns the next epoch, skipping the special ones.
 func nextEpoch(epoch int32) int32 {
 	if epoch == math.MaxInt32 {
 		return 1

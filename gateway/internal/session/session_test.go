@@ -17,7 +17,7 @@ func read(partition int32, offset int64) Read {
 
 func outcomes(n int) []Outcome { return make([]Outcome, n) }
 
-// open makes a session with partitions 0 to n-1.
+// open creates a session with partitions 0 to n-1.
 func open(t *testing.T, c *Cache, now time.Time, n int) int32 {
 	t.Helper()
 	var reads []Read
@@ -29,7 +29,7 @@ func open(t *testing.T, c *Cache, now time.Time, n int) int32 {
 		t.Fatal(code.Name())
 	}
 	a := f.Finish(now, outcomes(n))
-	if a.Tell != nil {
+	if a.Include != nil {
 		t.Error("the first answer leaves something out")
 	}
 	return a.SessionID
@@ -41,8 +41,8 @@ func TestPartitionsWithDataGoLast(t *testing.T) {
 	f, _ := c.Begin(start, id, 1, false, nil, nil)
 	o := outcomes(3)
 	o[0].Bytes = 5
-	if a := f.Finish(start, o); !a.Tell[0] || a.Tell[1] || a.Tell[2] {
-		t.Errorf("told %v", a.Tell)
+	if a := f.Finish(start, o); !a.Include[0] || a.Include[1] || a.Include[2] {
+		t.Errorf("included %v", a.Include)
 	}
 	f, _ = c.Begin(start, id, 2, false, nil, nil)
 	var order []int32
@@ -58,13 +58,13 @@ func TestErrorsAreToldAgain(t *testing.T) {
 	c := NewCache(10, time.Minute)
 	id := open(t, c, start, 1)
 	epoch := int32(0)
-	told := func(o Outcome) bool {
+	included := func(o Outcome) bool {
 		epoch++
 		f, code := c.Begin(start, id, epoch, false, nil, nil)
 		if code != errcode.None {
 			t.Fatal(code.Name())
 		}
-		return f.Finish(start, []Outcome{o}).Tell[0]
+		return f.Finish(start, []Outcome{o}).Include[0]
 	}
 	failed := Outcome{HighWatermark: -1, LogStartOffset: -1, Failed: true}
 	for i, x := range []struct {
@@ -75,8 +75,8 @@ func TestErrorsAreToldAgain(t *testing.T) {
 		{Outcome{HighWatermark: 1}, false}, {Outcome{HighWatermark: 1, LogStartOffset: 1}, true}, {Outcome{HighWatermark: 1, LogStartOffset: 1, Preferred: true}, true},
 		{Outcome{HighWatermark: 1, LogStartOffset: 1, Diverging: true}, true},
 	} {
-		if got := told(x.outcome); got != x.want {
-			t.Errorf("step %d: told %v", i, got)
+		if got := included(x.outcome); got != x.want {
+			t.Errorf("step %d: included %v", i, got)
 		}
 	}
 }
@@ -128,7 +128,7 @@ func TestAnOvertakenFetchIsRefused(t *testing.T) {
 	slow, _ := c.Begin(start, id, 1, false, nil, nil)
 	fast, _ := c.Begin(start, id, 2, false, nil, nil)
 	fast.Finish(start, outcomes(1))
-	if a := slow.Finish(start, outcomes(1)); a.Error != errcode.InvalidFetchSessionEpoch || a.Tell[0] {
+	if a := slow.Finish(start, outcomes(1)); a.Error != errcode.InvalidFetchSessionEpoch || a.Include[0] {
 		t.Errorf("got %+v, want INVALID_FETCH_SESSION_EPOCH and no partition", a)
 	}
 }
@@ -194,9 +194,9 @@ func TestSessionsAgainstAModel(t *testing.T) {
 				}
 				a := f.Finish(now, o)
 				for i, r := range f.Reads {
-					tell := a.Tell == nil || a.Tell[i]
-					if want := epoch == InitialEpoch || closed || known[r.Partition] != o[i].HighWatermark; tell != want {
-						t.Fatalf("partition %d told %v, want %v", r.Partition, tell, want)
+					include := a.Include == nil || a.Include[i]
+					if want := epoch == InitialEpoch || closed || known[r.Partition] != o[i].HighWatermark; include != want {
+						t.Fatalf("partition %d included %v, want %v", r.Partition, include, want)
 					}
 					known[r.Partition] = o[i].HighWatermark
 				}

@@ -48,7 +48,7 @@ func (p *Pool) New(correlationID int32, flexible bool) *Message {
 	return m
 }
 
-// AddRecords puts records at the present end of the message, which owns them from now on.
+// AddRecords puts records at the current end of the message, which owns them from now on.
 func (m *Message) AddRecords(r storage.Records) {
 	n := r.Len()
 	if n == 0 {
@@ -88,10 +88,10 @@ func (m *Message) Pieces(f func(b []byte, records *storage.Records) bool) {
 	}
 }
 
-// Plain says whether the frame is in B alone.
+// Plain reports whether the frame is in B alone.
 func (m *Message) Plain() bool { return len(m.cuts) == 0 }
 
-// Release gives everything back. The message must not be used afterwards.
+// Release frees the message and its records. It must not be used afterwards.
 func (m *Message) Release() {
 	for i := range m.cuts {
 		m.cuts[i].records.Release()

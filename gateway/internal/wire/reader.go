@@ -5,8 +5,8 @@ import (
 	"math"
 )
 
-// Reader reads the primitive fields of a message. After the first field that is cut short it only gives zeros, and
-// Failed is true; so a decoder need ask once, at the end, and before it allocates for a count.
+// Reader reads the primitive fields of a message. After a truncated field it returns zeros and Failed is true, so a decoder only
+// needs to check at the end and before allocating.
 type Reader struct {
 	b      []byte
 	at     int
@@ -16,7 +16,7 @@ type Reader struct {
 // NewReader reads from b, which it never changes.
 func NewReader(b []byte) Reader { return Reader{b: b} }
 
-// Failed says whether anything was missing or broken so far.
+// Failed reports whether anything was missing or broken so far.
 func (r *Reader) Failed() bool { return r.failed }
 
 // Fail marks the message as broken.
@@ -28,7 +28,7 @@ func (r *Reader) Offset() int { return r.at }
 // Left is the number of bytes not read yet.
 func (r *Reader) Left() int { return len(r.b) - r.at }
 
-// Bytes gives the next n bytes, which are part of the message.
+// Bytes returns the next n bytes, which are part of the message.
 func (r *Reader) Bytes(n int) []byte {
 	if r.failed || n < 0 || n > len(r.b)-r.at {
 		r.failed = true
@@ -109,7 +109,7 @@ func (r *Reader) length(flexible bool, wide bool) int {
 	}
 }
 
-// String gives a string that must not be null, as bytes of the message.
+// String returns a string that must not be null, as bytes of the message.
 func (r *Reader) String(flexible bool) []byte {
 	n := r.length(flexible, false)
 	if n < 0 {
@@ -118,7 +118,7 @@ func (r *Reader) String(flexible bool) []byte {
 	return r.Bytes(n)
 }
 
-// NullableString gives a string and whether it is there at all.
+// NullableString returns a string and whether it is there at all.
 func (r *Reader) NullableString(flexible bool) ([]byte, bool) {
 	n := r.length(flexible, false)
 	if n < 0 {
@@ -127,7 +127,7 @@ func (r *Reader) NullableString(flexible bool) ([]byte, bool) {
 	return r.Bytes(n), true
 }
 
-// Span gives position and size of a run of bytes that may be null, in which case the size is -1.
+// Span returns position and size of a run of bytes that may be null, in which case the size is -1.
 func (r *Reader) Span(flexible bool) (at, size int) {
 	n := r.length(flexible, true)
 	if n < 0 {
