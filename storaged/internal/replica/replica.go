@@ -337,7 +337,8 @@ func (r *Replica) Close(remove bool) error {
 			return
 		}
 		code := errcode.NotLeaderOrFollower
-		if remove {
+		// A replica is also removed when its partition is reassigned, and then the topic still exists.
+		if remove && r.env.Image().Topic(r.key.TopicID) == nil {
 			code = errcode.UnknownTopicOrPartition
 		}
 		r.apply(r.machine.GoOffline(code))
