@@ -58,6 +58,8 @@ func (s *shareRequest) route(key kafka.TopicIDPartition) (int32, errcode.Code) {
 	switch topic := s.image.Topic(key.TopicID); {
 	case topic == nil:
 		return noNode, errcode.UnknownTopicId
+	case s.r.Access.DeniesTopic(topic, ""):
+		return noNode, errcode.TopicAuthorizationFailed
 	case key.Partition < 0 || int(key.Partition) >= len(topic.Partitions):
 		return noNode, errcode.UnknownTopicOrPartition
 	case topic.Partitions[key.Partition].Leader == metadata.NoLeader:
