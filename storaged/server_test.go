@@ -197,7 +197,7 @@ func TestRecordsOutliveTheNode(t *testing.T) {
 	topic := w.topic("a")
 	for _, v := range []string{"0", "1"} {
 		if r := produce(t, s.Node(), topic, v); r.Error != errcode.None {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want no error", r)
 		}
 	}
 	epoch := s.BrokerEpoch()
@@ -212,20 +212,20 @@ func TestRecordsOutliveTheNode(t *testing.T) {
 		"a-0/partition.metadata":           topic.String(),
 	} {
 		if data, err := os.ReadFile(filepath.Join(dir, file)); err != nil || !strings.Contains(string(data), want) {
-			t.Errorf("%s: %s %v", file, data, err)
+			t.Errorf("%s: got %s %v, want it to contain %v and no error", file, data, err, want)
 		}
 	}
 
 	s = start(t, w, m, dir)
 	req, _ := w.last(func(r kmsg.Request) bool { _, ok := r.(*kmsg.BrokerRegistrationRequest); return ok }).(*kmsg.BrokerRegistrationRequest)
 	if req.PreviousBrokerEpoch != epoch || *req.Rack != "r1" || len(req.LogDirs) != 1 || len(req.Features) == 0 {
-		t.Errorf("%+v", req)
+		t.Errorf("got %+v; want PreviousBrokerEpoch %v, Rack r1, 1 log dir and some Features", req, epoch)
 	}
 	if got := read(t, s.Node(), topic); len(got) != 2 {
-		t.Fatal(got)
+		t.Fatalf("got %v, want 2 entries", got)
 	}
 	if r := produce(t, s.Node(), topic, "2"); r.Error != errcode.None || r.BaseOffset != 2 {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want BaseOffset 2 and no error", r)
 	}
 	if err := s.Stop(t.Context()); err != nil {
 		t.Fatal(err)
@@ -239,7 +239,7 @@ func TestSeveralLogDirectories(t *testing.T) {
 	s := start(t, w, m, a, b)
 	for _, name := range []string{"w", "x", "y", "z"} {
 		if r := produce(t, s.Node(), w.topic(name), "0"); r.Error != errcode.None {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want no error", r)
 		}
 	}
 	if err := s.Stop(t.Context()); err != nil {
@@ -247,7 +247,7 @@ func TestSeveralLogDirectories(t *testing.T) {
 	}
 	for _, dir := range []string{a, b} {
 		if found, _ := filepath.Glob(filepath.Join(dir, "?-0")); len(found) != 2 {
-			t.Errorf("%s has %v", dir, found)
+			t.Errorf("%s has %v, want 2 found", dir, found)
 		}
 	}
 }
@@ -279,11 +279,11 @@ func TestDescriptions(t *testing.T) {
 	dirs.Version = 5
 	d := handle(t, n, dirs, kmsg.NewPtrDescribeLogDirsResponse())
 	if len(d.Dirs) != 1 || len(d.Dirs[0].Topics) != 1 || d.Dirs[0].Topics[0].Partitions[0].Size == 0 || d.Dirs[0].TotalBytes <= 0 {
-		t.Errorf("%+v", d)
+		t.Errorf("got %+v; want 1 dir, 1 topic, Size other than 0 and TotalBytes above 0", d)
 	}
 	dirs.Topics = []kmsg.DescribeLogDirsRequestTopic{{Topic: "nope", Partitions: []int32{0}}}
 	if d := handle(t, n, dirs, kmsg.NewPtrDescribeLogDirsResponse()); len(d.Dirs) != 1 || len(d.Dirs[0].Topics) != 0 {
-		t.Errorf("%+v", d)
+		t.Errorf("got %+v, want 1 dir and 0 Topics", d)
 	}
 
 	configs := kmsg.NewPtrDescribeConfigsRequest()
@@ -296,15 +296,15 @@ func TestDescriptions(t *testing.T) {
 		switch {
 		case r.ResourceName == "2":
 			if r.ErrorCode != int16(errcode.InvalidRequest) {
-				t.Errorf("%+v", r)
+				t.Errorf("got %+v, want InvalidRequest", r)
 			}
 		case r.ResourceType == 8:
 			if len(r.Configs) != 1 || *r.Configs[0].Value != "INFO" {
-				t.Errorf("%+v", r)
+				t.Errorf("got %+v, want 1 config and Value INFO", r)
 			}
 		default:
 			if len(r.Configs) < 100 {
-				t.Errorf("only %d configs", len(r.Configs))
+				t.Errorf("only %d configs, want at least 100 Configs", len(r.Configs))
 			}
 		}
 	}
@@ -325,24 +325,24 @@ func TestDescriptions(t *testing.T) {
 			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: x.logger, Op: x.op, Value: x.value}}}}
 		r := handle(t, n, alter, kmsg.NewPtrIncrementalAlterConfigsResponse())
 		if errcode.Code(r.Resources[0].ErrorCode) != x.want {
-			t.Errorf("%+v: %+v", x, r.Resources[0])
+			t.Errorf("%+v: got %+v, want ErrorCode %v", x, r.Resources[0], x.want)
 		}
 	}
 	configs.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: 8, ResourceName: "1"}}
 	if r := handle(t, n, configs, kmsg.NewPtrDescribeConfigsResponse()).Resources[0]; *r.Configs[0].Value != "DEBUG" {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want Value DEBUG", r)
 	}
 
 	producers := kmsg.NewPtrDescribeProducersRequest()
 	producers.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: "a", Partitions: []int32{0, 7}}}
 	p := handle(t, n, producers, kmsg.NewPtrDescribeProducersResponse())
 	if p.Topics[0].Partitions[0].ErrorCode != 0 || p.Topics[0].Partitions[1].ErrorCode != int16(errcode.UnknownTopicOrPartition) {
-		t.Errorf("%+v", p)
+		t.Errorf("got %+v, want UnknownTopicOrPartition and no error", p)
 	}
 
 	for _, name := range []string{"chancery_storage_messages_in_total", "chancery_storage_log_end_offset", "chancery_storage_leaders", "chancery_storage_purgatory_size"} {
 		if _, ok := m.Scrape().Sum(name); !ok {
-			t.Errorf("no metric %s", name)
+			t.Errorf("no metric %s, want a match", name)
 		}
 	}
 	if err := s.Stop(t.Context()); err != nil {
@@ -359,7 +359,7 @@ func TestBadConfigs(t *testing.T) {
 		"bad property": {NodeID: 1, LogDirs: []string{"x"}, Endpoints: endpoints, Properties: map[string]string{"num.replica.fetchers": "0"}},
 	} {
 		if _, err := storaged.New(c, storaged.Deps{}); err == nil {
-			t.Errorf("%s: taken", name)
+			t.Errorf("%s: accepted, want an error", name)
 		}
 	}
 	s, err := storaged.New(storaged.Config{NodeID: 1, LogDirs: []string{"/dev/null/x"}, Endpoints: endpoints}, storaged.Deps{
@@ -372,7 +372,7 @@ func TestBadConfigs(t *testing.T) {
 		t.Error("started without a directory")
 	}
 	if r := produce(t, s.Node(), uuid.Random(), "x"); r.Error != errcode.NotLeaderOrFollower {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want NotLeaderOrFollower", r)
 	}
 }
 

@@ -88,7 +88,7 @@ func appendTo(t *testing.T, n *simulation.Node, records int) {
 	code := errcode.UnknownServerError
 	n.Append(key, storage.AcksLeader, batchOf(t, records), func(res storage.PartitionAppendResult) { code = res.Error })
 	if code != errcode.None {
-		t.Fatal(code.Name())
+		t.Fatalf("got %v, want no error", code.Name())
 	}
 }
 
@@ -125,22 +125,22 @@ func TestFollowerBeginsInsideABatch(t *testing.T) {
 		copyOnce(leader, follower, nil)
 	}
 	if code := leader.DeleteRecords(key, 3); code != errcode.None {
-		t.Fatal(code.Name())
+		t.Fatalf("got %v, want no error", code.Name())
 	}
 	appendTo(t, leader, 2)
 	// The follower has lost everything, as a new one has nothing.
 	follower.Rejoin(key, 0, 9, 9)
 	follower.Rejoin(key, 0, 3, 7)
 	if s := state(follower); s.LogStart != 3 || s.LogEnd != 3 {
-		t.Fatalf("%+v", s)
+		t.Fatalf("got %+v, want LogStart 3 and LogEnd 3", s)
 	}
 	copyOnce(leader, follower, nil)
 	if s := state(follower); s.Failed || s.LogStart != 3 || s.LogEnd != 7 {
-		t.Fatalf("%+v", s)
+		t.Fatalf("got %+v; want Failed false, LogStart 3 and LogEnd 7", s)
 	}
 	copyOnce(leader, follower, nil)
 	if l, f := state(leader), state(follower); l.HighWatermark != 7 || f.HighWatermark < 5 {
-		t.Fatalf("%+v %+v", l, f)
+		t.Fatalf("got %+v %+v, want HighWatermark 7 and HighWatermark at least 5", l, f)
 	}
 	got, err := follower.Records(key, 3)
 	want, wantErr := leader.Records(key, 3)
@@ -159,11 +159,11 @@ func TestFollowerEndsInsideABatch(t *testing.T) {
 	})
 	copyOnce(leader, follower, nil)
 	if code := leader.DeleteRecords(key, 3); code != errcode.None {
-		t.Fatal(code.Name())
+		t.Fatalf("got %v, want no error", code.Name())
 	}
 	copyOnce(leader, follower, nil)
 	if s := state(follower); s.Failed || s.LogStart != 3 || s.LogEnd != 5 {
-		t.Fatalf("%+v", s)
+		t.Fatalf("got %+v; want Failed false, LogStart 3 and LogEnd 5", s)
 	}
 	got, err := follower.Records(key, 3)
 	want, wantErr := leader.Records(key, 3)
@@ -184,20 +184,20 @@ func TestDeletedRecordsThatAreBack(t *testing.T) {
 	}
 	copyIn(epoch, leader, follower, nil)
 	if code := leader.DeleteRecords(key, 3); code != errcode.None {
-		t.Fatal(code.Name())
+		t.Fatalf("got %v, want no error", code.Name())
 	}
 	copyIn(epoch, leader, follower, nil)
 	if s := state(follower); s.LogStart != 3 || s.LogEnd != 5 {
-		t.Fatalf("%+v", s)
+		t.Fatalf("got %+v, want LogStart 3 and LogEnd 5", s)
 	}
 	follower.Kill()
 	follower = newNode(t, 2, disk, image)
 	if s := state(follower); s.LogStart != 0 || s.LogEnd != 5 {
-		t.Fatalf("%+v", s)
+		t.Fatalf("got %+v, want LogStart 0 and LogEnd 5", s)
 	}
 	follower.Take(key, epoch, 5, &storage.FetchPartitionResult{Diverging: storage.EpochEndOffset{Epoch: 1, EndOffset: 9}})
 	if s := state(follower); s.Failed || s.LogStart != 0 || s.LogEnd != 0 {
-		t.Fatalf("%+v", s)
+		t.Fatalf("got %+v; want Failed false, LogStart 0 and LogEnd 0", s)
 	}
 }
 
@@ -211,11 +211,11 @@ func TestSpoiledRecordsAreNotTaken(t *testing.T) {
 	} {
 		copyOnce(leader, follower, spoil)
 		if s := state(follower); s.Failed || s.LogEnd != 0 || len(follower.FailedDirectories()) > 0 {
-			t.Fatalf("%s: %+v", name, s)
+			t.Fatalf("%s: got %+v; want Failed false, LogEnd 0 and no FailedDirectories", name, s)
 		}
 	}
 	copyOnce(leader, follower, nil)
 	if s := state(follower); s.LogEnd != 3 {
-		t.Fatalf("%+v", s)
+		t.Fatalf("got %+v, want LogEnd 3", s)
 	}
 }

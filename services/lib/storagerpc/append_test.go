@@ -83,11 +83,11 @@ func TestAppendCarriesEverything(t *testing.T) {
 	got := <-node.taken
 	r := got.req
 	if r.Acks != storage.AcksNone || r.TimeoutMs != 1234 || r.MetadataOffset != 99 || r.WriterEpoch != 5 || r.APIVersion != 11 || r.TransactionalID != "txn" {
-		t.Errorf("got %+v", r)
+		t.Errorf("got %+v; want Acks AcksNone, TimeoutMs 1234, MetadataOffset 99, WriterEpoch 5, APIVersion 11 and TransactionalID txn", r)
 	}
 	p := r.Partitions
 	if len(p) != 4 || p[0].Records.Len() != 100_000 || p[1].Records != nil || p[2].Records == nil || string(p[3].Records.Materialize()) != "bbb" {
-		t.Fatalf("got %+v", p)
+		t.Fatalf("got %+v; want 4 entries, record bytes 100_000, Records nil, Records set and Materialize bbb", p)
 	}
 	for _, b := range p[0].Records.Materialize() {
 		if b != 'a' {
@@ -103,7 +103,7 @@ func TestAppendCarriesEverything(t *testing.T) {
 	got.done(&storage.AppendResult{Partitions: []storage.PartitionAppendResult{{TopicID: topic}, {}, {}, want}})
 	back := (<-answers).Partitions[3]
 	if len(back.RecordErrors) != 1 || back.RecordErrors[0] != want.RecordErrors[0] {
-		t.Errorf("got %+v", back)
+		t.Errorf("got %+v, want 1 record error and RecordErrors[0] %v", back, want.RecordErrors[0])
 	}
 	back.RecordErrors, want.RecordErrors = nil, nil
 	if back.ErrorMessage != want.ErrorMessage || back.Leader != want.Leader || back.Error != want.Error || !back.OutcomeUnknown ||
@@ -127,7 +127,7 @@ func TestOrderHoldsForEverySizeMix(t *testing.T) {
 			var number [4]byte
 			p.Records.CopyTo(number[:])
 			if n := binary.BigEndian.Uint32(number[:]); n != seen[p.Partition]+1 {
-				t.Errorf("partition %d: %d came after %d", p.Partition, n, seen[p.Partition])
+				t.Errorf("partition %d: got %d came after %d, want %v", p.Partition, n, seen[p.Partition], seen[p.Partition]+1)
 			} else {
 				seen[p.Partition] = n
 			}
@@ -166,7 +166,7 @@ func TestOrderHoldsForEverySizeMix(t *testing.T) {
 					answered.Add(1)
 					for i, p := range r.Partitions {
 						if p.Error != errcode.None || p.BaseOffset != 7 || p.Partition != req.Partitions[i].Partition {
-							t.Errorf("got %+v for partition %d", p, req.Partitions[i].Partition)
+							t.Errorf("got %+v for partition %d, want offset 7 and no error", p, req.Partitions[i].Partition)
 						}
 					}
 					<-slots
@@ -200,11 +200,11 @@ func TestBulkLeavesTheSmallLane(t *testing.T) {
 	answers = append(answers, f.appendTo(topic, 200_000, 0, 1), f.appendTo(topic, 20, 0), f.appendTo(topic, 30, 1))
 	free := <-node.taken // the part of partition 1 goes at once
 	if len(free.req.Partitions) != 1 || free.req.Partitions[0].Partition != 1 || free.req.Partitions[0].Records.Len() != 200_000 {
-		t.Fatalf("got %+v", free.req.Partitions)
+		t.Fatalf("got %+v; want 1 partition, Partition 1 and record bytes 200_000", free.req.Partitions)
 	}
 	behind := <-node.taken
 	if behind.req.Partitions[0].Partition != 1 || behind.req.Partitions[0].Records.Len() != 30 {
-		t.Fatalf("got %+v", behind.req.Partitions)
+		t.Fatalf("got %+v, want Partition 1 and record bytes 30", behind.req.Partitions)
 	}
 	if !isQuiet(node.taken) {
 		t.Fatal("the bulk append did not wait")
@@ -241,14 +241,14 @@ func TestLostConnectionLeavesTheOutcomeOpen(t *testing.T) {
 	for name, answers := range map[string]chan *storage.AppendResult{"small": small, "bulk": bulk} {
 		p := (<-answers).Partitions[0]
 		if p.Error != errcode.NotLeaderOrFollower || !p.OutcomeUnknown || p.BaseOffset != -1 || p.Leader != storage.NoLeader {
-			t.Errorf("%s: %+v", name, p)
+			t.Errorf("%s: got %+v; want NotLeaderOrFollower, OutcomeUnknown true, BaseOffset -1 and Leader NoLeader", name, p)
 		}
 	}
 	// What never left, and what comes while nobody listens, is known not to be there.
 	for name, answers := range map[string]chan *storage.AppendResult{"held": held, "later": f.appendTo(topic, 5_000, 2)} {
 		p := (<-answers).Partitions[0]
 		if p.Error != errcode.NotLeaderOrFollower || p.OutcomeUnknown {
-			t.Errorf("%s: %+v", name, p)
+			t.Errorf("%s: got %+v, want NotLeaderOrFollower and OutcomeUnknown false", name, p)
 		}
 	}
 	// The node's late answers go nowhere.
@@ -261,11 +261,11 @@ func TestReconnects(t *testing.T) {
 	f := serveTCP(t, &fakeNode{onAppend: accept})
 	topic := uuid.Random()
 	if p := (<-f.appendTo(topic, 100, 0)).Partitions[0]; p.Error != errcode.None {
-		t.Fatal(p.Error)
+		t.Fatalf("got %v, want no error", p.Error)
 	}
 	f.stopServer()
 	if p := (<-f.appendTo(topic, 100, 0)).Partitions[0]; p.Error != errcode.NotLeaderOrFollower {
-		t.Fatal(p.Error)
+		t.Fatalf("got %v, want NotLeaderOrFollower", p.Error)
 	}
 	again := serve(t, f.address, &fakeNode{onAppend: accept})
 	defer again.stopServer()
@@ -295,7 +295,7 @@ func TestCloseAnswersEverything(t *testing.T) {
 	for i, a := range answers {
 		for _, p := range (<-a).Partitions {
 			if p.Error != errcode.NotLeaderOrFollower {
-				t.Errorf("append %d, partition %d: %v", i, p.Partition, p.Error)
+				t.Errorf("append %d, partition %d: got %v; want NotLeaderOrFollower", i, p.Partition, p.Error)
 			}
 		}
 		if !isQuiet(a) {
@@ -327,7 +327,7 @@ func TestOverdueAnswersBreakTheStream(t *testing.T) {
 	}
 	f.client.appends.expire(time.Now().Add(41 * time.Second))
 	if p := (<-answers).Partitions[0]; !p.OutcomeUnknown {
-		t.Errorf("got %+v", p)
+		t.Errorf("got %+v, want OutcomeUnknown true", p)
 	}
 	late.accept()
 	next := f.appendTo(topic, 10, 0)
@@ -355,7 +355,7 @@ func TestStockClientsAreUnderstood(t *testing.T) {
 	}
 	result, err := stream.Recv()
 	if err != nil || result.GetResults()[0].GetPartitions()[0].GetBaseOffset() != 7 {
-		t.Fatalf("%v, %v", result, err)
+		t.Fatalf("got %v, %v; want BaseOffset 7 and no error", result, err)
 	}
 	if err := stream.CloseSend(); err != nil {
 		t.Fatal(err)

@@ -30,7 +30,7 @@ func benchmarkAppend(b *testing.B, address string, size, clients int) {
 					Partitions: []storage.PartitionAppend{{TopicID: topic, Partition: int32(c), Records: storage.Buffers{buffer}}}},
 					func(r *storage.AppendResult) { done <- r })
 				if r := <-done; r.Partitions[0].Error != 0 {
-					b.Error(r.Partitions[0].Error)
+					b.Errorf("got %v, want no error", r.Partitions[0].Error)
 					return
 				}
 			}
@@ -70,7 +70,7 @@ func benchmarkFetch(b *testing.B, address string, size, clients int) {
 					MaxWaitMs: 500, MinBytes: 1, MaxBytes: int32(size), Partitions: []storage.FetchPartition{{TopicID: topic, CurrentLeaderEpoch: -1,
 						LastFetchedEpoch: -1, LogStartOffset: -1, MaxBytes: int32(size)}}})
 				if err != nil || r.Partitions[0].Records.Len() != size {
-					b.Error("fetch failed", err)
+					b.Errorf("fetch failed: got %v, want record bytes %v and no error", err, size)
 					return
 				}
 				r.Release()

@@ -112,7 +112,7 @@ func TestCancelGetsWhatIsThere(t *testing.T) {
 	}()
 	got, err := f.client.Fetch(ctx, fetchOf(1, 1<<20))
 	if err != nil || len(got.Partitions) != 1 {
-		t.Errorf("got %v, %v", got, err)
+		t.Errorf("got %v, %v; want 1 partition and no error", got, err)
 	}
 	got.Release()
 }
@@ -131,7 +131,7 @@ func TestCancelDoesNotWaitForEver(t *testing.T) {
 		cancel()
 	}()
 	if _, err := f.client.Fetch(ctx, fetchOf(1, 1<<20)); !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want Canceled", err)
 	}
 }
 
@@ -167,14 +167,14 @@ func TestFetchOfALostNode(t *testing.T) {
 		_ = f.grpcServer.Stop(ctx)
 	}()
 	if _, err := f.client.Fetch(t.Context(), fetchOf(1, 1<<20)); errcode.Of(err) != errcode.NetworkException {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want NetworkException", err)
 	}
 	if _, err := f.client.Fetch(t.Context(), fetchOf(1, 1<<20)); errcode.Of(err) != errcode.NetworkException {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want NetworkException", err)
 	}
 	_ = f.client.Close()
 	if _, err := f.client.Fetch(t.Context(), fetchOf(1, 1<<20)); errcode.Of(err) != errcode.NetworkException {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want NetworkException", err)
 	}
 }
 
@@ -187,10 +187,10 @@ func TestLookUps(t *testing.T) {
 	}})
 	resp, err := f.client.ListOffsets(t.Context(), &storagev1.ListOffsetsRequest{TimeoutMs: 1})
 	if err != nil || resp.GetPartitions()[0].GetOffset() != 3 {
-		t.Errorf("got %v, %v", resp, err)
+		t.Errorf("got %v, %v; want Offset 3 and no error", resp, err)
 	}
 	if _, err := f.client.ListOffsets(t.Context(), &storagev1.ListOffsetsRequest{}); errcode.Of(err) != errcode.InvalidRequest || errcode.Text(err) != "no time" {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want InvalidRequest and Text(err) no time", err)
 	}
 	if _, err := f.client.OffsetForLeaderEpoch(t.Context(), &storagev1.OffsetForLeaderEpochRequest{}); err != nil {
 		t.Error(err)

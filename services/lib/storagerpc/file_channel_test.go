@@ -76,7 +76,7 @@ func TestRecordsComeAsFiles(t *testing.T) {
 			}
 		}
 		if n := f.client.files.Load().openFiles(); n != 3 {
-			t.Errorf("%d files are open", n)
+			t.Errorf("%d files are open, want 3", n)
 		}
 		res.Release()
 		res.Release()
@@ -147,14 +147,14 @@ func TestUnclaimedFilesAreClosed(t *testing.T) {
 	come(second)
 	files, err := c.claim(t.Context(), first)
 	if err != nil || len(files) != 1 {
-		t.Fatal(files, err)
+		t.Fatalf("got files %v, error %v; want 1 files and no error", files, err)
 	}
 	c.drop(files)
 	come(third)
 	close(p.in)
 	<-done
 	if n := c.openFiles(); n != 0 {
-		t.Errorf("%d files are open", n)
+		t.Errorf("%d files are open, want 0", n)
 	}
 	for i, f := range all {
 		if _, err := f.Stat(); err == nil {
@@ -191,11 +191,11 @@ func TestBadRegionsAreRefused(t *testing.T) {
 		p.ids <- id
 		res := &storage.FetchResult{Partitions: make([]storage.FetchPartitionResult, 1)}
 		if err := c.attach(t.Context(), id, res, map[int][]passedRegion{0: {region}}); err == nil {
-			t.Errorf("%s: accepted", name)
+			t.Errorf("%s: accepted, want an error", name)
 		}
 		res.Release()
 		if n := c.openFiles(); n != 0 {
-			t.Errorf("%s: %d files are open", name, n)
+			t.Errorf("%s: got %d files are open, want 0", name, n)
 		}
 		close(p.in)
 	}

@@ -60,7 +60,7 @@ func TestRecordsComeOverTheSocket(t *testing.T) {
 		defer got.Records.Release()
 		all, err := got.Records.ReadAll()
 		if err != nil || !bytes.Equal(all, pattern(n)) || got.EndOffset != 6 || len(got.AbortedTransactions) != 1 {
-			t.Errorf("%d bytes of %d, %+v, %v", len(all), n, got, err)
+			t.Errorf("%d bytes of %d, %+v, %v; want the original bytes, EndOffset 6, 1 aborted transaction and no error", len(all), n, got, err)
 		}
 	}
 	if beside.channel() == nil {
@@ -137,7 +137,7 @@ func TestRecordsThatDoNotCome(t *testing.T) {
 			<-done
 			got, err := c.claim(t.Context(), number, int64(len(data)))
 			if (err == nil) != tt.want || tt.want && !bytes.Equal(got.Materialize(), data) {
-				t.Errorf("%d bytes, %v", got.Len(), err)
+				t.Errorf("%d bytes, %v; want success %v with the sent bytes", got.Len(), err, tt.want)
 			}
 			got.Free()
 			if _, err := c.claim(t.Context(), number, int64(len(data))); err == nil {
@@ -176,7 +176,7 @@ func TestRecordsAreGivenUp(t *testing.T) {
 	_ = theirs.Close()
 	<-done
 	if n := pool.Outstanding(); n != 0 {
-		t.Errorf("%d buffers are lent", n)
+		t.Errorf("%d buffers are lent, want 0", n)
 	}
 }
 
@@ -195,6 +195,6 @@ func TestRecordsComeBesideTheEnd(t *testing.T) {
 		t.Error("records came after the end")
 	}
 	if n := pool.Outstanding(); n != 0 {
-		t.Errorf("%d buffers are lent", n)
+		t.Errorf("%d buffers are lent, want 0", n)
 	}
 }

@@ -431,11 +431,11 @@ func TestTierReadIsNotCopied(t *testing.T) {
 		t.Fatal(err)
 	}
 	if b := got.Records.Buffers; len(b) != 1 || &b[0].ReadOnlyData()[0] != &data[0] || b.Len() != 1<<20 || got.EndOffset != 6 || len(got.AbortedTransactions) != 1 {
-		t.Errorf("%d buffers of %d bytes, %+v", len(b), b.Len(), got)
+		t.Errorf("got %d buffers of %d bytes, %+v; want the sender's own 1 MiB buffer, end offset 6 and 1 aborted transaction", len(b), b.Len(), got)
 	}
 	found, err := tieringv1.NewTieringClient(channel).FindOffset(t.Context(), &tieringv1.FindOffsetRequest{TimestampMs: 9})
 	if err != nil || found.GetOffset() != 9 {
-		t.Errorf("%v %v", found, err)
+		t.Errorf("got %v %v, want Offset 9 and no error", found, err)
 	}
 	got.Records.Release()
 	buffer.Free()

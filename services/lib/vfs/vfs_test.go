@@ -28,11 +28,11 @@ func TestWriteBuffers(t *testing.T) {
 		defer f.Close()
 		n, err := f.WriteBuffers(buffers, 3)
 		if err != nil || n != int64(len(want)) {
-			t.Fatal(n, err)
+			t.Fatalf("got %v, error %v; want %v and no error", n, err, len(want))
 		}
 		got := make([]byte, len(want))
 		if _, err := f.ReadAt(got, 3); len(want) > 0 && (err != nil || !bytes.Equal(got, want)) {
-			t.Fatal("read back", err)
+			t.Fatalf("read back: got %v, want the written bytes", err)
 		}
 	})
 }
@@ -53,11 +53,11 @@ func TestWriteFileAtomically(t *testing.T) {
 			return nil
 		}}
 		if err := WriteFileAtomically(faulty, name, []byte("other"), true); !errors.Is(err, errDisk) {
-			t.Error(op, err)
+			t.Errorf("got op %v, error %v; want %v", op, err, errDisk)
 		}
 		// Only the sync of the directory comes after the rename.
 		if got, err := (OS{}).ReadFile(name); err != nil || string(got) != "new" {
-			t.Errorf("after a failed %s: %q %v", op, got, err)
+			t.Errorf("after a failed %s: got %q %v, want new and no error", op, got, err)
 		}
 	}
 }

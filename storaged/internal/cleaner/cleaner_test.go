@@ -46,10 +46,10 @@ func TestOffsetMap(t *testing.T) {
 
 func TestOffsetMapIsBounded(t *testing.T) {
 	if m := newOffsetMap(1<<20, 0.9, 1<<40); len(m.slots)*slotBytes > 1<<20 || m.most != int(0.9*float64(len(m.slots))) {
-		t.Fatalf("%d slots, %d keys", len(m.slots), m.most)
+		t.Fatalf("%d slots for %d keys, want at most 1 MiB of slots at a load factor of 0.9", len(m.slots), m.most)
 	}
 	if m := newOffsetMap(1<<30, 0.9, 100); len(m.slots) > 200 || m.most < 100 {
-		t.Fatalf("%d slots, %d keys for 100", len(m.slots), m.most)
+		t.Fatalf("%d slots, %d keys for 100; want at most 200 slots and most at least 100", len(m.slots), m.most)
 	}
 }
 
@@ -75,7 +75,7 @@ func TestChoose(t *testing.T) {
 		}
 		next, _ := choose(candidates)
 		if (next == nil) != (c.want < 0) || next != nil && next != &candidates[c.want] {
-			t.Errorf("%s: chose %+v", c.name, next)
+			t.Errorf("%s: chose %+v, want candidate %d", c.name, next, c.want)
 		}
 	}
 }
@@ -157,10 +157,10 @@ func TestCleanerCleans(t *testing.T) {
 		got[<-cleaned]++
 		synctest.Wait()
 		if got["a"] != 1 || got["b"] != 1 || a.log.CleanedTo() != 30 || plain.log.CleanedTo() != 0 {
-			t.Fatalf("cleaned %v, a up to %d", got, a.log.CleanedTo())
+			t.Fatalf("cleaned %v, a up to %d; want got[a] 1, got[b] 1, CleanedTo 30 and CleanedTo 0", got, a.log.CleanedTo())
 		}
 		if n := len(a.log.Segments()); n != 2 {
-			t.Errorf("a has %d segments", n)
+			t.Errorf("a has %d segments, want 2", n)
 		}
 		<-time.After(time.Minute)
 		if len(cleaned) > 0 {
@@ -168,7 +168,8 @@ func TestCleanerCleans(t *testing.T) {
 		}
 		m := c.Metrics()
 		if m.CleanerRecopyPercent <= 0 || m.CleanerRecopyPercent >= 60 || m.TimeSinceLastRun > testCleanerConfig.Backoff || m.MaxDirtyPercent != 0 {
-			t.Errorf("metrics %+v", m)
+			t.Errorf("metrics %+v; want CleanerRecopyPercent above 0, CleanerRecopyPercent below 60, TimeSinceLastRun at most %v and MaxDirtyPercent 0",
+				m, testCleanerConfig.Backoff)
 		}
 		next := testCleanerConfig
 		next.Threads = 1
@@ -184,7 +185,7 @@ func TestMinCompactionLag(t *testing.T) {
 		_, cleaned := start(t, testCleanerConfig, a)
 		<-cleaned
 		if d := time.Since(began); d < time.Minute || d > time.Minute+testCleanerConfig.Backoff {
-			t.Fatalf("cleaned after %s", d)
+			t.Fatalf("cleaned after %s, want at least %v and at most %v", d, time.Minute, time.Minute+testCleanerConfig.Backoff)
 		}
 	})
 }
@@ -196,10 +197,10 @@ func TestMaxCompactionLag(t *testing.T) {
 		c, cleaned := start(t, testCleanerConfig, a)
 		<-cleaned
 		if d := time.Since(began); d < time.Minute || d > time.Minute+testCleanerConfig.Backoff {
-			t.Fatalf("cleaned after %s", d)
+			t.Fatalf("cleaned after %s, want at least %v and at most %v", d, time.Minute, time.Minute+testCleanerConfig.Backoff)
 		}
 		if m := c.Metrics(); m.MaxCompactionDelay <= 0 || m.MaxCompactionDelay > testCleanerConfig.Backoff {
-			t.Errorf("delay %s", m.MaxCompactionDelay)
+			t.Errorf("delay %s, want MaxCompactionDelay above 0 and at most %v", m.MaxCompactionDelay, testCleanerConfig.Backoff)
 		}
 	})
 }
@@ -225,11 +226,11 @@ func TestUncleanable(t *testing.T) {
 		r.Release()
 		c, cleaned := start(t, testCleanerConfig, bad, good)
 		if name := <-cleaned; name != "good" {
-			t.Fatal(name)
+			t.Fatalf("got %v, want good", name)
 		}
 		<-time.After(time.Minute)
 		if m := c.Metrics(); m.UncleanablePartitions["/d"] != 1 || m.UncleanableBytes["/d"] == 0 {
-			t.Fatalf("%+v", m)
+			t.Fatalf("got %+v, want UncleanablePartitions[/d] 1 and UncleanableBytes[/d] other than 0", m)
 		}
 		if bad.log.CleanedTo() != 0 || len(bad.log.Segments()) != 4 {
 			t.Fatal("the broken log was changed")
@@ -281,7 +282,7 @@ func TestAborted(t *testing.T) {
 				c.SetCleanedTo(end)
 			}
 			if (err != nil) != (steps > at) {
-				t.Errorf("%s at %d: %v after %d steps", name, at, err, steps)
+				t.Errorf("%s at %d: %v after %d steps, want an error exactly if that step was reached", name, at, err, steps)
 			}
 			c.Close()
 			if cleaned := x.log.CleanedTo(); name == "cut" && err != nil && cleaned > 15 {

@@ -303,7 +303,7 @@ func (w *world) check() {
 			t.Fatalf("read %+v, written was %+v", r, original)
 		}
 		if r.offset <= last {
-			t.Fatalf("offset %d after %d", r.offset, last)
+			t.Fatalf("offset %d after %d, want offset above %v", r.offset, last, last)
 		}
 		if w.aborted[r.offset] {
 			t.Fatalf("aborted record at %d", r.offset)

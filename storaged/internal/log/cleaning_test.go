@@ -86,7 +86,7 @@ func TestGapsOfTheCleaner(t *testing.T) {
 		f := segmented(t, 4, func(o *Options) { o.Config.CleanupCompact, o.Config.CleanupDelete = true, false })
 		f.dropped(3, func(h recordbatch.Header) bool { return h.BaseOffset() == 0 })
 		if got := f.Segments(); len(got) != 3 || got[1].BaseOffset != 6 {
-			t.Fatalf("%s: segments %+v", c.name, got)
+			t.Fatalf("%s: segments %+v, want 3 entries and BaseOffset 6", c.name, got)
 		}
 		f.Abandon()
 		f.o.CleanShutdown, f.o.RecoveryPoint, f.o.CleanedTo = false, 0, c.cleaned
@@ -113,7 +113,7 @@ func TestCopyOfACompactedLog(t *testing.T) {
 	}
 	want := f.all(0)
 	if len(f.Segments()) < 3 {
-		t.Fatalf("%+v", f.Segments())
+		t.Fatalf("got %+v, want at least 3 Segments", f.Segments())
 	}
 	f.Abandon()
 	f.o.CleanShutdown, f.o.RecoveryPoint = false, 0
@@ -127,7 +127,7 @@ func TestCopyOfACompactedLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s := f.Segments(); s[len(s)-1].BaseOffset != 79+1<<31 {
-		t.Fatalf("%+v", s[len(s)-1])
+		t.Fatalf("got %+v, want BaseOffset %v", s[len(s)-1], 79+1<<31)
 	}
 }
 
@@ -148,11 +148,11 @@ func TestReadersOfReplacedSegments(t *testing.T) {
 			t.Fatal(err)
 		}
 		if h := recordbatch.Header(readBytes(t, r)); h.BaseOffset() != 4 {
-			t.Fatalf("at %d there is %s", offset, h)
+			t.Fatalf("at %d there is %s, want BaseOffset 4", offset, h)
 		}
 	}
 	if ts, ok, err := f.OffsetForTimestamp(0); err != nil || !ok || ts.Offset != 4 {
-		t.Fatal(ts, ok, err)
+		t.Fatalf("got ts %v, ok %v, error %v; want a match, Offset 4 and no error", ts, ok, err)
 	}
 	if len(f.removals) == 0 {
 		t.Fatal("the old files are not removed")
@@ -161,11 +161,11 @@ func TestReadersOfReplacedSegments(t *testing.T) {
 		remove()
 	}
 	if names := files(t, f.dir); len(names) != 3+3+1+2 {
-		t.Fatalf("files %q", names)
+		t.Fatalf("files %q, want %v names", names, 3+3+1+2)
 	}
 	f.reopen(false)
 	if f.LogEndOffset() != 6 {
-		t.Fatal(f.LogEndOffset())
+		t.Fatalf("got LogEndOffset %v, want 6", f.LogEndOffset())
 	}
 }
 
@@ -218,7 +218,7 @@ func TestCleanBounds(t *testing.T) {
 			one /= 2
 		}
 		if b.FirstDirty != c.dirty || b.FirstUncleanable != c.end || b.CleanableBytes != c.size*one || b.Overdue != c.overdue {
-			t.Errorf("%s: %+v, segments of %d bytes", c.name, b, one)
+			t.Errorf("%s: got %+v, want offsets %d to %d, %d bytes, overdue %v", c.name, b, c.dirty, c.end, c.size*one, c.overdue)
 		}
 		f.Abandon()
 	}
@@ -250,7 +250,7 @@ func TestReplaceAfterRetention(t *testing.T) {
 	}
 	c.Close()
 	if names := files(t, f.dir); slices.ContainsFunc(names, func(n string) bool { return len(n) > 8 && n[len(n)-8:] == cleanedSuffix }) {
-		t.Fatalf("files %q", names)
+		t.Fatalf("files %q, want no cleaned files", names)
 	}
 }
 

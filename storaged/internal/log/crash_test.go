@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"chancery.example/chancery.git/services/kafka/recordbatch"
-
 	"pgregory.net/rapid"
+
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
 // TestCrash damages a log as crashes and bad disks do, and checks that what comes back is a prefix that works.
@@ -49,7 +49,7 @@ func TestCrash(t *testing.T) {
 			f.append(9, spec{bytes: 300, records: 3, timestamp: 1000})
 		}
 		if ts, ok, err := f.OffsetForTimestamp(1000); err != nil || !ok || ts.Offset != f.LogEndOffset()-6 {
-			t.Fatal(ts, ok, err)
+			t.Fatalf("got ts %v, ok %v, error %v; want a match, Offset %v and no error", ts, ok, err, f.LogEndOffset()-6)
 		}
 		longer, producers := f.all(0), f.ActiveProducers()
 		f.reopen(rapid.Bool().Draw(t, "crash again"))
@@ -223,13 +223,13 @@ func TestCleanOpenOfOddFiles(t *testing.T) {
 			f.o.CleanShutdown = true
 			f.open()
 			if !bytes.Equal(f.all(0), want) || f.RecoveryPoint() != 21 {
-				t.Fatal("lost", f.RecoveryPoint())
+				t.Fatalf("lost: got RecoveryPoint %v, want the original bytes and RecoveryPoint 21", f.RecoveryPoint())
 			}
 			f.append(1, spec{})
 			f.marker(1, 3, 0, recordbatch.Abort)
 			f.reopen(false)
 			if f.LogEndOffset() != 23 {
-				t.Fatal(f.LogEndOffset())
+				t.Fatalf("got LogEndOffset %v, want 23", f.LogEndOffset())
 			}
 			for _, n := range files(t, f.dir) {
 				if strings.Contains(n, "999") {
@@ -288,7 +288,7 @@ func TestSwap(t *testing.T) {
 	f.o.CleanShutdown = true
 	f.open()
 	if s := f.Segments(); s[0].BaseOffset != 0 || s[1].BaseOffset != 2 || !bytes.Equal(f.all(0), run) {
-		t.Fatal(s)
+		t.Fatalf("got %v; want BaseOffset 0, BaseOffset 2 and the original bytes", s)
 	}
 }
 

@@ -19,7 +19,7 @@ func TestNamesOfCopies(t *testing.T) {
 			t.Fatalf("%s is too long", name)
 		}
 		if gotTopic, gotPartition, ok := log.ParseFutureDirName(name); !ok || gotTopic != topic || gotPartition != partition {
-			t.Fatalf("%s is read as %s, %d, %v", name, gotTopic, gotPartition, ok)
+			t.Fatalf("%s is read as %s, %d, %v; want a match, gotTopic %v and gotPartition %v", name, gotTopic, gotPartition, ok, topic, partition)
 		}
 		if _, _, ok := log.ParseDirName(name); ok || log.IsDeletedDir(name) {
 			t.Fatalf("%s is taken for another kind of directory", name)
@@ -30,7 +30,7 @@ func TestNamesOfCopies(t *testing.T) {
 	}
 	for _, name := range []string{"", "-future", ".-future", "a-0", "a-0-future", "a.x-future", "a-0.x", "a-01.x-future"} {
 		if topic, partition, ok := log.ParseFutureDirName(name); ok {
-			t.Errorf("%q is read as %s, %d", name, topic, partition)
+			t.Errorf("%q is read as %s, %d; want no match", name, topic, partition)
 		}
 	}
 }

@@ -69,7 +69,7 @@ func TestOpensWhatKafkaWrote(t *testing.T) {
 				t.Fatal("other bytes are served than Kafka has written")
 			}
 			if list, err := f.AbortedTransactions(0, k.end); err != nil || !slices.Equal(list, k.aborted) {
-				t.Fatalf("aborted %+v, %v", list, err)
+				t.Fatalf("aborted %+v, %v; want %v and no error", list, err, k.aborted)
 			}
 			checkTimes(t, f, want)
 			if err := f.Close(); err != nil {

@@ -22,19 +22,19 @@ func TestNewLogFiles(t *testing.T) {
 	f.append(3, spec{records: 2})
 	want := []string{"00000000000000000000.index", "00000000000000000000.log", "00000000000000000000.timeindex", "leader-epoch-checkpoint", "partition.metadata"}
 	if got := files(t, f.dir); !reflect.DeepEqual(got, want) {
-		t.Fatal(got)
+		t.Fatalf("got %v, want %v", got, want)
 	}
 	if got := string(readFile(t, f, "partition.metadata")); got != "version: 0\ntopic_id: "+f.o.TopicID.String() {
-		t.Fatal(got)
+		t.Fatalf("got %v, want %q", got, "version: 0\ntopic_id: "+f.o.TopicID.String())
 	}
 	if got := string(readFile(t, f, "leader-epoch-checkpoint")); got != "0\n1\n3 0\n" {
-		t.Fatal(got)
+		t.Fatalf("got %v, want %q", got, "0\n1\n3 0\n")
 	}
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
 	if !slices.Contains(files(t, f.dir), "00000000000000000002.snapshot") {
-		t.Fatal(files(t, f.dir))
+		t.Fatalf("got %v, want it to contain %q", files(t, f.dir), "00000000000000000002.snapshot")
 	}
 }
 
@@ -48,7 +48,7 @@ func TestTopicIDMismatch(t *testing.T) {
 	f.o.TopicID = uuid.Zero
 	f.open()
 	if f.TopicID() != (uuid.UUID{1, 2, 3}) {
-		t.Fatal(f.TopicID())
+		t.Fatalf("got TopicID %v; want {1, 2, 3}", f.TopicID())
 	}
 }
 
@@ -56,12 +56,12 @@ func TestDirNames(t *testing.T) {
 	for name, want := range map[string]bool{"a-0": true, "a-b-12": true, "a": false, "-1": false, "a-": false, "a-01": false, "a-x": false, "a-0.1f-delete": false} {
 		topic, p, ok := ParseDirName(name)
 		if ok != want || ok && DirName(topic, p) != name {
-			t.Error(name, topic, p, ok)
+			t.Errorf("got %v, topic %v, %v, ok %v; want a round trip and ok %v", name, topic, p, ok, want)
 		}
 	}
 	long := deletedDirName(string(bytes.Repeat([]byte("x"), 249)), 7, uuid.Random())
 	if len(long) > 255 || !IsDeletedDir(long) || IsDeletedDir("a-0") || IsDeletedDir("a-delete") {
-		t.Error(long)
+		t.Errorf("got %q, want at most 255 bytes and only that name recognized as deleted", long)
 	}
 }
 
@@ -89,7 +89,7 @@ func TestReadBounds(t *testing.T) {
 		batches = append(batches, b)
 	}
 	if len(batches) != 60 || len(segments) < 3 {
-		t.Fatal(len(batches), len(segments))
+		t.Fatalf("got len(batches) %v, len(segments) %v; want 60 batches and at least 3 segments", len(batches), len(segments))
 	}
 	check := func() {
 		for offset := int64(0); offset < f.LogEndOffset(); offset += 3 {
@@ -133,7 +133,7 @@ func TestReadBounds(t *testing.T) {
 		}
 	}
 	if r, err := f.Read(f.LogEndOffset(), 1, 1<<60, true); err != nil || r.Len() != 0 {
-		t.Fatal(r, err)
+		t.Fatalf("got %v, error %v; want Len 0 and no error", r, err)
 	}
 }
 
@@ -149,11 +149,11 @@ func TestRegionsOutliveTheLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(f.removals) != 1 || !IsDeletedDir(files(t, f.o.Dir)[0]) {
-		t.Fatal(files(t, f.o.Dir))
+		t.Fatalf("got %v, want one directory scheduled for deletion", files(t, f.o.Dir))
 	}
 	f.removals[0]()
 	if left := files(t, f.o.Dir); len(left) != 0 {
-		t.Fatal(left)
+		t.Fatalf("got %v, want 0 entries", left)
 	}
 	if !bytes.Equal(readBytes(t, r), want) {
 		t.Fatal("the region changed")
@@ -189,7 +189,8 @@ func TestFollowerCopies(t *testing.T) {
 			t.Fatal("copy differs", len(got), len(want))
 		}
 		if !reflect.DeepEqual(f.ActiveProducers(), leader.ActiveProducers()) || !reflect.DeepEqual(f.epochs, leader.epochs) {
-			t.Fatal(f.ActiveProducers(), leader.ActiveProducers(), f.epochs, leader.epochs)
+			t.Fatalf("got ActiveProducers %v, ActiveProducers %v, epochs %v, epochs %v; want %v and %v",
+				f.ActiveProducers(), leader.ActiveProducers(), f.epochs, leader.epochs, leader.ActiveProducers(), leader.epochs)
 		}
 		if err := f.AppendAsFollower(buffers(want[:1000], piece)); errcode.Of(err) != errcode.InvalidRecord {
 			t.Fatal("offsets that go back:", err)
@@ -197,13 +198,13 @@ func TestFollowerCopies(t *testing.T) {
 		bad := makeBatch(t, f.LogEndOffset(), 4, spec{bytes: 100})
 		bad[len(bad)-1] ^= 1
 		if err := f.AppendAsFollower(buffers(bad, piece)); errcode.Of(err) != errcode.CorruptMessage {
-			t.Fatal("bad checksum:", err)
+			t.Fatalf("bad checksum: got %v, want CorruptMessage", err)
 		}
 		// A gap, as the cleaner leaves it, is fine; an epoch above the follower's is not taken.
 		end := f.LogEndOffset()
 		gap := append(makeBatch(t, end+10, 5, spec{}), makeBatch(t, end+11, 6, spec{})...)
 		if err := f.AppendAsFollowerOf(buffers(gap, piece), 5); err != nil || f.LogEndOffset() != end+11 {
-			t.Fatal(err, f.LogEndOffset())
+			t.Fatalf("got error %v, LogEndOffset %v; want LogEndOffset %v and no error", err, f.LogEndOffset(), end+11)
 		}
 		r, err := f.Read(end, 1000, 1<<60, true)
 		if b := readBytes(t, r); err != nil || recordbatch.Header(b).BaseOffset() != end+10 {
@@ -249,12 +250,12 @@ func TestRollBySizeTimeAndIndex(t *testing.T) {
 			f := newFixture(t, t.TempDir(), func(o *Options) { tt.edit(o); o.Rolled = func() { rolled++ } })
 			tt.run(f)
 			if got := len(f.Segments()); got != tt.want || rolled != tt.want-1 {
-				t.Fatal(f.Segments())
+				t.Fatalf("got Segments %v, want %v and rolled %v", f.Segments(), tt.want, tt.want-1)
 			}
 			before := f.all(0)
 			f.reopen(false)
 			if len(f.Segments()) != tt.want || !bytes.Equal(f.all(0), before) {
-				t.Fatal("reopened", f.Segments())
+				t.Fatalf("reopened: got Segments %v, want %v Segments and the original bytes", f.Segments(), tt.want)
 			}
 		})
 	}
@@ -283,17 +284,19 @@ func TestRetention(t *testing.T) {
 			tt.edit(f)
 			moved, err := f.DeleteRetired(f.clock)
 			if err != nil || moved != (tt.start > 0) || f.LogStartOffset() != tt.start {
-				t.Fatal(moved, err, f.LogStartOffset())
+				t.Fatalf("got moved %v, error %v, LogStartOffset %v; want moved %v, LogStartOffset %v and no error",
+					moved, err, f.LogStartOffset(), (tt.start > 0), tt.start)
 			}
 			if f.Segments()[0].BaseOffset != tt.start {
-				t.Fatal(f.Segments())
+				t.Fatalf("got Segments %v, want BaseOffset %v", f.Segments(), tt.start)
 			}
 			for _, g := range f.removals {
 				g()
 			}
 			f.reopen(false)
 			if f.LogStartOffset() != tt.start || f.LogEndOffset() != 10 {
-				t.Fatal(f.LogStartOffset(), f.LogEndOffset())
+				t.Fatalf("got LogStartOffset %v, LogEndOffset %v; want LogStartOffset %v and LogEndOffset 10",
+					f.LogStartOffset(), f.LogEndOffset(), tt.start)
 			}
 			f.append(1, spec{})
 		})
@@ -310,7 +313,8 @@ func TestSetLogStartOffset(t *testing.T) {
 		t.Fatal(err)
 	}
 	if f.Segments()[0].BaseOffset != 5 || f.EndOffsetForEpoch(1) != (storage.EpochEndOffset{Epoch: 1, EndOffset: 5}) {
-		t.Fatal(f.Segments(), f.EndOffsetForEpoch(1))
+		t.Fatalf("got Segments %v, EndOffsetForEpoch(1) %v; want BaseOffset 5 and EndOffsetForEpoch(1) {Epoch: 1, EndOffset: 5}",
+			f.Segments(), f.EndOffsetForEpoch(1))
 	}
 	if _, err := f.Read(4, 100, 10, true); errcode.Of(err) != errcode.OffsetOutOfRange {
 		t.Fatal(err)
@@ -323,7 +327,7 @@ func TestSetLogStartOffset(t *testing.T) {
 	}
 	f.reopen(true)
 	if f.LogStartOffset() != 10 || f.LogEndOffset() != 10 {
-		t.Fatal(f.LogStartOffset(), f.LogEndOffset())
+		t.Fatalf("got LogStartOffset %v, LogEndOffset %v; want LogStartOffset 10 and LogEndOffset 10", f.LogStartOffset(), f.LogEndOffset())
 	}
 }
 
@@ -343,15 +347,16 @@ func TestEpochEnds(t *testing.T) {
 		}
 	}
 	if f.EpochForOffset(4) != 2 || f.EpochForOffset(5) != 5 || f.EpochForOffset(100) != 7 {
-		t.Error(f.EpochForOffset(4), f.EpochForOffset(5), f.EpochForOffset(100))
+		t.Errorf("got EpochForOffset(4) %v, EpochForOffset(5) %v, EpochForOffset(100) %v; want EpochForOffset(4) 2, EpochForOffset(5) 5 and EpochForOffset(100) 7",
+			f.EpochForOffset(4), f.EpochForOffset(5), f.EpochForOffset(100))
 	}
 	// An epoch that began at the end and wrote nothing goes when the log is cut there.
 	if err := f.TruncateTo(8); err != nil || f.LatestEpoch() != 5 {
-		t.Fatal(err, f.LatestEpoch())
+		t.Fatalf("got error %v, LatestEpoch %v; want LatestEpoch 5 and no error", err, f.LatestEpoch())
 	}
 	f.reopen(false)
 	if f.LatestEpoch() != 5 {
-		t.Fatal(f.LatestEpoch())
+		t.Fatalf("got LatestEpoch %v, want 5", f.LatestEpoch())
 	}
 	f.Abandon()
 	for _, broken := range []string{"", "x", "0\n2\n1 1\n", "1\n0\n"} {
@@ -360,7 +365,7 @@ func TestEpochEnds(t *testing.T) {
 		}
 		f.open()
 		if broken != "" && f.EndOffsetForEpoch(2).EndOffset != 5 {
-			t.Errorf("%q: %v", broken, f.epochs)
+			t.Errorf("%q: got %v, want epoch 2 to end at 5", broken, f.epochs)
 		}
 		f.Abandon()
 	}
@@ -390,7 +395,7 @@ func TestTimestampsBeforeTheStart(t *testing.T) {
 func TestTimestamps(t *testing.T) {
 	f := newFixture(t, t.TempDir(), func(o *Options) { o.Config.SegmentBytes, o.Config.IndexIntervalBytes = 3000, 200 })
 	if _, ok, err := f.OffsetOfMaxTimestamp(); ok || err != nil {
-		t.Fatal(ok, err)
+		t.Fatalf("got ok %v, error %v; want no match and no error", ok, err)
 	}
 	times := []int64{1000, 1005, 1003, 2000, 1500, 3000, 2500, 9000, 4000, 8000}
 	for round := range 5 {
@@ -411,13 +416,13 @@ func TestTimestamps(t *testing.T) {
 			i := slices.IndexFunc(flat, func(x TimestampOffset) bool { return x.Timestamp >= ts && x.Offset >= f.LogStartOffset() })
 			got, ok, err := f.OffsetForTimestamp(ts)
 			if err != nil || ok != (i >= 0) || ok && got != flat[i] {
-				t.Fatal(ts, got, ok, err, i)
+				t.Fatalf("got ts %v, %v, ok %v, error %v, i %v; want the record at index i, or none if i is negative", ts, got, ok, err, i)
 			}
 		}
 		best := slices.MaxFunc(flat, func(a, b TimestampOffset) int { return int(a.Timestamp - b.Timestamp) })
 		got, ok, err := f.OffsetOfMaxTimestamp()
 		if err != nil || !ok || got != best {
-			t.Fatal(got, best, ok, err)
+			t.Fatalf("got %v, best %v, ok %v, error %v; want a match, %v and no error", got, best, ok, err, best)
 		}
 	}
 	check()
@@ -455,7 +460,7 @@ func TestWriteErrorsStick(t *testing.T) {
 		failing = ""
 	}
 	if f.LogEndOffset() != 1 {
-		t.Fatal(f.LogEndOffset())
+		t.Fatalf("got LogEndOffset %v, want 1", f.LogEndOffset())
 	}
 	if err := f.Close(); errcode.Of(err) != errcode.KafkaStorageError {
 		t.Fatal(err)
@@ -475,14 +480,14 @@ func TestFlushMovesTheRecoveryPoint(t *testing.T) {
 	f := newFixture(t, t.TempDir(), func(o *Options) { o.Config.FlushMessages = 10 })
 	f.append(1, spec{records: 9})
 	if f.RecoveryPoint() != 0 {
-		t.Fatal(f.RecoveryPoint())
+		t.Fatalf("got RecoveryPoint %v, want 0", f.RecoveryPoint())
 	}
 	f.append(1, spec{records: 1})
 	if f.RecoveryPoint() != 10 {
-		t.Fatal(f.RecoveryPoint())
+		t.Fatalf("got RecoveryPoint %v, want 10", f.RecoveryPoint())
 	}
 	if err := f.TruncateTo(4); err != nil || f.RecoveryPoint() != 0 {
-		t.Fatal(err, f.RecoveryPoint())
+		t.Fatalf("got error %v, RecoveryPoint %v; want RecoveryPoint 0 and no error", err, f.RecoveryPoint())
 	}
 }
 
@@ -508,7 +513,7 @@ func TestOpenKafkas(t *testing.T) {
 			}
 		}
 		if end := f.LogEndOffset(); end == 0 || int64(records) != end || f.LatestEpoch() != 0 || f.TopicID().IsZero() {
-			t.Fatal(records, end, f.LatestEpoch(), f.TopicID())
+			t.Fatalf("got %d records, end %d, epoch %d, topic id %v; want a record per offset, epoch 0 and an id", records, end, f.LatestEpoch(), f.TopicID())
 		}
 	}
 }
@@ -526,9 +531,9 @@ func TestTimesWithoutATimeIndex(t *testing.T) {
 	f.o.CleanShutdown = true
 	f.open()
 	if got, ok, err := f.OffsetOfMaxTimestamp(); err != nil || !ok || got.Offset != 0 || got.Timestamp != 100 {
-		t.Fatal(got, ok, err)
+		t.Fatalf("got %v, ok %v, error %v; want a match, Offset 0, Timestamp 100 and no error", got, ok, err)
 	}
 	if got, ok, err := f.OffsetForTimestamp(100); err != nil || !ok || got.Offset != 0 {
-		t.Fatal(got, ok, err)
+		t.Fatalf("got %v, ok %v, error %v; want a match, Offset 0 and no error", got, ok, err)
 	}
 }

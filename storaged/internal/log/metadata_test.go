@@ -18,11 +18,11 @@ func TestTornTopicID(t *testing.T) {
 				want = id
 			}
 			if got, err := ReadTopicID(f.fs, f.dir); err != nil || got != want {
-				t.Fatalf("%q gives %s, %v", content, got, err)
+				t.Fatalf("%q gives %s, %v; want %v and no error", content, got, err, want)
 			}
 			f.reopen(true)
 			if got := readFile(t, f, partitionMetadataName); string(got) != string(whole) {
-				t.Fatalf("%q became %q", content, got)
+				t.Fatalf("%q became %q, want %v", content, got, string(whole))
 			}
 		}
 	}
@@ -63,16 +63,16 @@ func TestRecoveryPointFallsFirst(t *testing.T) {
 				f.append(1, spec{bytes: 50})
 			}
 			if err := f.Flush(); err != nil || f.RecoveryPoint() != 5 || calls > 0 {
-				t.Fatal(err, f.RecoveryPoint(), calls)
+				t.Fatalf("got error %v, RecoveryPoint %v, calls %v; want RecoveryPoint 5, calls at most 0 and no error", err, f.RecoveryPoint(), calls)
 			}
 			if err := c.cut(f); err != nil || calls != 1 {
-				t.Fatal(err, calls)
+				t.Fatalf("got error %v, calls %v; want calls 1 and no error", err, calls)
 			}
 			// What was never durable may go without that.
 			end := f.LogEndOffset()
 			f.append(1, spec{bytes: 50}, spec{bytes: 50})
 			if err := f.TruncateTo(end); err != nil || calls != 1 || f.LogEndOffset() != end {
-				t.Fatal(err, calls)
+				t.Fatalf("got error %v, calls %v; want calls 1, LogEndOffset %v and no error", err, calls, end)
 			}
 		})
 	}

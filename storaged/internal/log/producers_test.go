@@ -60,7 +60,7 @@ func TestSequences(t *testing.T) {
 	for _, step := range steps {
 		d, err := f.produce(step.s)
 		if errcode.Of(err) != step.want || d.Found != (step.dup >= 0) || d.Found && d.BaseOffset != step.dup {
-			t.Errorf("%s: %+v %v", step.name, d, err)
+			t.Errorf("%s: got %+v %v, want %v and duplicate offset %d", step.name, d, err, step.want, step.dup)
 		}
 	}
 	want := f.ActiveProducers()
@@ -84,11 +84,11 @@ func TestGapsInWhatALeaderHas(t *testing.T) {
 		t.Fatal(err)
 	}
 	if p := f.ActiveProducers(); p[0].LastSequence != 0 {
-		t.Fatal(p)
+		t.Fatalf("got %v, want LastSequence 0", p)
 	}
 	f.append(1, spec{pid: 1, sequence: 3})
 	if p := f.ActiveProducers(); p[0].LastSequence != 3 {
-		t.Fatal(p)
+		t.Fatalf("got %v, want LastSequence 3", p)
 	}
 }
 
@@ -111,11 +111,11 @@ func TestEmptyTransactions(t *testing.T) {
 	f.SetHighWatermark(15)
 	got, err := f.AbortedTransactions(0, 15)
 	if want := []storage.AbortedTransaction{{ProducerID: 1, FirstOffset: 8}}; err != nil || f.LastStableOffset() != 14 || !slices.Equal(got, want) {
-		t.Fatal(f.LastStableOffset(), got, err)
+		t.Fatalf("got LastStableOffset %v, %v, error %v; want LastStableOffset 14, %v and no error", f.LastStableOffset(), got, err, want)
 	}
 	f.marker(1, 1, 1, recordbatch.Abort) // 15
 	if p := f.ActiveProducers(); len(p) != 1 || p[0].Epoch != 1 || p[0].LastSequence != -1 || p[0].TxnStart != -1 {
-		t.Fatal(p)
+		t.Fatalf("got %v; want 1 entry, Epoch 1, LastSequence -1 and TxnStart -1", p)
 	}
 }
 
@@ -131,7 +131,7 @@ func TestChecksBeforeOneAppend(t *testing.T) {
 		b := recordbatch.BatchOf(makeBatch(t, int64(len(batches)), 1, spec{pid: 1, sequence: step.sequence}))
 		d, err := f.CheckProducer(b.Header(), recordbatch.FromClient)
 		if errcode.Of(err) != step.want || d.Found != step.dup {
-			t.Fatal(i, d, err)
+			t.Fatalf("got i %v, %v, error %v; want %v and Found %v", i, d, err, step.want, step.dup)
 		}
 		if err == nil && !d.Found {
 			batches = append(batches, b)
@@ -141,7 +141,7 @@ func TestChecksBeforeOneAppend(t *testing.T) {
 		t.Fatal(err)
 	}
 	if p := f.ActiveProducers(); len(p) != 1 || p[0].LastSequence != 2 {
-		t.Fatal(p)
+		t.Fatalf("got %v, want 1 entry and LastSequence 2", p)
 	}
 	// Batches that were checked and then did not come do not count.
 	for range 2 {
@@ -160,7 +160,7 @@ func TestTransactions(t *testing.T) {
 	f.append(1, spec{})                                          // 5
 	f.SetHighWatermark(6)
 	if f.LastStableOffset() != 2 || !f.InTransaction(1) || f.InTransaction(3) {
-		t.Fatal(f.LastStableOffset())
+		t.Fatalf("got LastStableOffset %v; want LastStableOffset 2, InTransaction(1) true and InTransaction(3) false", f.LastStableOffset())
 	}
 	if _, err := f.produce(spec{pid: 1, sequence: 1}); errcode.Of(err) != errcode.InvalidTxnState {
 		t.Fatal("a plain batch inside a transaction:", err)
@@ -171,7 +171,7 @@ func TestTransactions(t *testing.T) {
 	}
 	f.SetHighWatermark(7)
 	if f.LastStableOffset() != 3 {
-		t.Fatal(f.LastStableOffset())
+		t.Fatalf("got LastStableOffset %v, want 3", f.LastStableOffset())
 	}
 	f.append(1, spec{pid: 1, sequence: 1, txn: true, bytes: 400}) // 7
 	f.marker(1, 2, 0, recordbatch.Commit)                         // 8
@@ -179,7 +179,7 @@ func TestTransactions(t *testing.T) {
 	f.append(1, spec{records: 3})                                 // 10 to 12
 	f.SetHighWatermark(13)
 	if f.LastStableOffset() != 13 || len(f.Segments()) < 2 {
-		t.Fatal(f.LastStableOffset(), f.Segments())
+		t.Fatalf("got LastStableOffset %v, Segments %v; want LastStableOffset 13 and at least 2 Segments", f.LastStableOffset(), f.Segments())
 	}
 	aborted := func(from, to int64) []storage.AbortedTransaction {
 		t.Helper()
@@ -216,10 +216,11 @@ func TestTransactions(t *testing.T) {
 	}
 	f.SetHighWatermark(9)
 	if f.LastStableOffset() != 7 || !f.InTransaction(1) {
-		t.Fatal(f.LastStableOffset(), f.ActiveProducers())
+		t.Fatalf("got LastStableOffset %v, ActiveProducers %v; want LastStableOffset 7 and InTransaction(1) true",
+			f.LastStableOffset(), f.ActiveProducers())
 	}
 	if got := aborted(0, 9); len(got) != 1 {
-		t.Fatal(got)
+		t.Fatalf("got %v, want 1 entry", got)
 	}
 }
 
@@ -232,7 +233,7 @@ func TestCheckMarker(t *testing.T) {
 		want           errcode.Code
 	}{{4, 0, errcode.InvalidProducerEpoch}, {5, 0, errcode.None}, {5, 2, errcode.InvalidProducerEpoch}, {6, 2, errcode.None}} {
 		if err := f.CheckMarker(1, tt.epoch, m, tt.version); errcode.Of(err) != tt.want {
-			t.Error(tt, err)
+			t.Errorf("got tt %v, error %v; want %v", tt, err, tt.want)
 		}
 	}
 	f.marker(1, 1, 6, recordbatch.Commit)
@@ -250,7 +251,7 @@ func TestExpiry(t *testing.T) {
 	f.append(1, spec{pid: 1, timestamp: f.clock.UnixMilli()}, spec{pid: 2, timestamp: f.clock.UnixMilli(), txn: true})
 	f.ExpireProducers(f.clock.Add(59*time.Second), time.Minute)
 	if len(f.ActiveProducers()) != 2 {
-		t.Fatal(f.ActiveProducers())
+		t.Fatalf("got ActiveProducers %v, want 2 ActiveProducers", f.ActiveProducers())
 	}
 	f.ExpireProducers(f.clock.Add(time.Minute), time.Minute)
 	if p := f.ActiveProducers(); len(p) != 1 || p[0].ID != 2 {
@@ -265,13 +266,13 @@ func TestRetryAfterExpiry(t *testing.T) {
 	f.append(1, spec{pid: 1, sequence: 0, timestamp: f.clock.UnixMilli()}, spec{pid: 1, sequence: 1, timestamp: f.clock.UnixMilli()})
 	f.ExpireProducers(f.clock.Add(time.Hour), time.Minute)
 	if d, err := f.produce(spec{pid: 1, sequence: 1}); err != nil || d != (Duplicate{}) {
-		t.Fatal(d, err)
+		t.Fatalf("got %v, error %v; want {} and no error", d, err)
 	}
 	if _, err := f.produce(spec{pid: 1, sequence: 3}); errcode.Of(err) != errcode.OutOfOrderSequenceNumber {
 		t.Fatal(err)
 	}
 	if d, err := f.produce(spec{pid: 1, sequence: 1}); err != nil || d.LastOffset != 2 {
-		t.Fatal(d, err)
+		t.Fatalf("got %v, error %v; want LastOffset 2 and no error", d, err)
 	}
 	if _, err := f.produce(spec{pid: 1, sequence: 2}); err != nil {
 		t.Fatal(err)
@@ -301,7 +302,7 @@ func TestBrokenSnapshot(t *testing.T) {
 	f.o.CleanShutdown = false
 	f.open()
 	if got := f.ActiveProducers(); !reflect.DeepEqual(got, want) {
-		t.Fatal(got)
+		t.Fatalf("got %v, want %v", got, want)
 	}
 }
 
@@ -330,7 +331,7 @@ func FuzzParseEpochs(f *testing.F) {
 		}
 		again, err := parseEpochs(e.encode())
 		if err != nil || !reflect.DeepEqual(again, e) {
-			t.Fatal(e, again, err)
+			t.Fatalf("got %v, again %v, error %v; want %v and no error", e, again, err, e)
 		}
 	})
 }

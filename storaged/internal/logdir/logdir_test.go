@@ -50,11 +50,11 @@ func TestMetaOfKafka(t *testing.T) {
 	// As Apache Kafka's storage tool writes it.
 	m, err := parseMeta([]byte("#\n#Tue Sep 01 10:00:00 UTC 2026\ncluster.id=MkU3OEVBNTcwNTJENDM2Qk\ndirectory.id=L0FCr4Vv2ZJCBk4sjZ2N1w\nnode.id=3\nversion=1\n"))
 	if err != nil || m.nodeID != 3 || m.clusterID != "MkU3OEVBNTcwNTJENDM2Qk" || m.directory.String() != "L0FCr4Vv2ZJCBk4sjZ2N1w" {
-		t.Fatalf("%+v, %v", m, err)
+		t.Fatalf("got %+v, %v; want nodeID 3, clusterID MkU3OEVBNTcwNTJENDM2Qk, String L0FCr4Vv2ZJCBk4sjZ2N1w and no error", m, err)
 	}
 	for _, bad := range []string{"", "version=2\nnode.id=1", "version=1", "version=1\nnode.id=x", "version=1\nnode.id=1\ndirectory.id=?"} {
 		if _, err := parseMeta([]byte(bad)); err == nil {
-			t.Errorf("%q was taken", bad)
+			t.Errorf("%q was accepted, want an error", bad)
 		}
 	}
 }
@@ -71,11 +71,11 @@ func TestCleanStopIsSeenOnce(t *testing.T) {
 	_ = s.Close()
 	data, err := os.ReadFile(filepath.Join(dir, cleanShutdownFile))
 	if err != nil || string(data) != `{"version":0,"brokerEpoch":42}` {
-		t.Fatalf("%s, %v", data, err)
+		t.Fatalf("%s, %v; want data %q and no error", data, err, `{"version":0,"brokerEpoch":42}`)
 	}
 	s = open(t, []string{dir})
 	if !s.All()[0].Clean() || s.PreviousEpoch() != 42 {
-		t.Fatalf("clean %v, epoch %d", s.All()[0].Clean(), s.PreviousEpoch())
+		t.Fatalf("clean %v, epoch %d; want true, 42", s.All()[0].Clean(), s.PreviousEpoch())
 	}
 	// The stop of a run that opened nothing: one that was never registered, and one of epoch 43, which the controller will ask for.
 	for _, epoch := range []int64{-1, 43} {
@@ -108,16 +108,16 @@ func TestCheckpoints(t *testing.T) {
 	}
 	got, err := ReadOffsets(path)
 	if err != nil || len(got) != 2 || got[kafka.TopicPartition{Topic: "b.c-d", Partition: 12}] != 1<<40 {
-		t.Fatalf("%v, %v", got, err)
+		t.Fatalf("got %v, %v; want 2 entries, got[kafka.TopicPartition{Topic: b.c-d, Partition: 12}] %v and no error", got, err, 1<<40)
 	}
 	for _, empty := range []string{"", "0\n", "0", "0\n0\n"} {
 		if got, err := parseOffsets([]byte(empty)); err != nil || len(got) != 0 {
-			t.Errorf("%q: %v, %v", empty, got, err)
+			t.Errorf("%q: got %v, %v; want 0 entries and no error", empty, got, err)
 		}
 	}
 	for _, bad := range []string{"1\n0\n", "1\n", "0\n1\n", "0\n1\na 0\n", "0\n1\na x 0\n", "0\n1\na 0 x\n", "0\n0\na 0 0\n", "0\n-1\n"} {
 		if _, err := parseOffsets([]byte(bad)); err == nil {
-			t.Errorf("%q was taken", bad)
+			t.Errorf("%q was accepted, want an error", bad)
 		}
 	}
 }
@@ -129,12 +129,12 @@ func TestPlacement(t *testing.T) {
 	for i := range int32(6) {
 		p, err := s.Place(kafka.TopicPartition{Topic: "t", Partition: i}, uuid.Random(), uuid.UnassignedDir, nil)
 		if err != nil || !p.New {
-			t.Fatalf("%+v, %v", p, err)
+			t.Fatalf("got %+v, %v; want New true and no error", p, err)
 		}
 		count[p.Dir.Path()]++
 	}
 	if count[a] != 3 || count[b] != 3 {
-		t.Fatalf("not spread: %v", count)
+		t.Fatalf("not spread: got %v, want 3 in each directory", count)
 	}
 	if p, err := s.Place(kafka.TopicPartition{Topic: "t", Partition: 6}, uuid.Random(), s.All()[1].ID(), nil); err != nil || p.Dir.Path() != b {
 		t.Fatalf("the assignment was not followed: %v", err)
@@ -186,7 +186,7 @@ func TestReplicasOnDisk(t *testing.T) {
 	s.Strays()
 	for pattern, want := range map[string]int{"kept-0": 1, "again-1.*-stray": 1, "again-1": 0, "gone-3.*-stray": 1, "x-0*": 0, "lost+found": 1, "__cluster_metadata-0": 1, "no-partition-01": 1} {
 		if got, _ := filepath.Glob(filepath.Join(dir, pattern)); len(got) != want {
-			t.Errorf("%s: %v", pattern, got)
+			t.Errorf("%s: got %v, want %v entries", pattern, got, want)
 		}
 	}
 }

@@ -110,13 +110,13 @@ func TestUnfencedOnceItsRegistrationIsApplied(t *testing.T) {
 		f := start(t)
 		synctest.Wait()
 		if f.member.Epoch() != 10 || f.member.Ready() == nil {
-			t.Fatalf("epoch %d, ready %v", f.member.Epoch(), f.member.Ready())
+			t.Fatalf("epoch %d, ready %v; want Epoch 10 and Ready set", f.member.Epoch(), f.member.Ready())
 		}
 		begin := time.Now()
 		f.apply(10)
 		synctest.Wait()
 		if err := f.member.Ready(); err != nil || time.Since(begin) != 0 {
-			t.Fatalf("%v after %v", err, time.Since(begin))
+			t.Fatalf("got %v after %v, want duration 0 and no error", err, time.Since(begin))
 		}
 		if dirs := f.controller.registers[0].LogDirs; dirs[0][0] != 1 || dirs[1][0] != 2 {
 			t.Fatalf("directories are not sorted: %v", dirs)
@@ -133,7 +133,7 @@ func TestRegistersAnewWhenForgotten(t *testing.T) {
 		pass(2 * time.Second)
 		synctest.Wait()
 		if f.member.Epoch() != 20 || f.member.Ready() != nil {
-			t.Fatalf("epoch %d, %v", f.member.Epoch(), f.member.Ready())
+			t.Fatalf("epoch %d, %v; want Epoch 20 and ready", f.member.Epoch(), f.member.Ready())
 		}
 		if a, b := f.controller.registers[0], f.controller.registers[1]; a.IncarnationID != b.IncarnationID {
 			t.Fatal("the incarnation changed")
@@ -152,7 +152,7 @@ func TestControllerAwayForAWhile(t *testing.T) {
 		pass(2 * time.Second)
 		synctest.Wait()
 		if f.member.Epoch() != 10 || f.member.Ready() != nil {
-			t.Fatalf("epoch %d, %v", f.member.Epoch(), f.member.Ready())
+			t.Fatalf("epoch %d, %v; want Epoch 10 and ready", f.member.Epoch(), f.member.Ready())
 		}
 	})
 }
@@ -168,7 +168,7 @@ func TestLeavesWhenTheControllerLetsIt(t *testing.T) {
 			t.Fatal(err)
 		}
 		if took := time.Since(begin); took != 4*leavePause {
-			t.Fatalf("took %v", took)
+			t.Fatalf("took %v, want %v", took, 4*leavePause)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -190,7 +190,7 @@ func TestLeavesWithoutAControllerAfterAWhile(t *testing.T) {
 			t.Fatal(err)
 		}
 		if took := time.Since(begin); took < leavePatience || took > 2*leavePatience {
-			t.Fatalf("took %v", took)
+			t.Fatalf("took %v, want %v to %v", took, leavePatience, 2*leavePatience)
 		}
 	})
 }

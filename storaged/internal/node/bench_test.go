@@ -64,7 +64,7 @@ func run(b *testing.B, c *cluster, topic uuid.UUID, data []byte, acks int16, win
 		left.Add(1)
 		n.Append(appendRequest(topic, acks, mem.BufferSlice{mem.SliceBuffer(data)}), func(r *storage.AppendResult) {
 			if r.Partitions[0].Error != 0 {
-				b.Error(r.Partitions[0].Error)
+				b.Errorf("got %v, want no error", r.Partitions[0].Error)
 			}
 			<-slots
 			left.Done()

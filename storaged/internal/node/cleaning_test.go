@@ -28,7 +28,7 @@ func TestCompaction(t *testing.T) {
 		topic := c.topic("a", 1, 1, 2)
 		for i := range 5 {
 			if r := produce(c.node(1), appendRequest(topic, storage.AcksAll, batch(fmt.Sprint(i)))); r.Error != errcode.None {
-				t.Fatalf("%+v", r)
+				t.Fatalf("got %+v, want no error", r)
 			}
 			pass(2 * time.Second)
 		}
@@ -42,14 +42,14 @@ func TestCompaction(t *testing.T) {
 			synctest.Wait()
 			offsets, err := logdir.ReadOffsets(filepath.Join(c.dirs[id+1], logdir.CleanerFile))
 			if want := (logdir.Offsets{{Topic: "a"}: 4}); err != nil || !maps.Equal(offsets, want) {
-				t.Fatal(offsets, err)
+				t.Fatalf("got offsets %v, error %v; want %v and no error", offsets, err, want)
 			}
 		}
 		if got := remaining(); !slices.Equal(got, []string{"3"}) {
 			t.Fatalf("before the active segment there is %q", got)
 		}
 		if m := c.node(1).Replicas().CleanerMetrics(); m.UncleanablePartitions[c.dirs[1]] != 0 || m.CleanerRecopyPercent == 0 {
-			t.Fatalf("%+v", m)
+			t.Fatalf("got %+v, want UncleanablePartitions[c.dirs[1]] 0 and CleanerRecopyPercent other than 0", m)
 		}
 		c.stop(2)
 		n := c.start(2)

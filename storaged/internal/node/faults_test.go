@@ -44,7 +44,7 @@ func TestBrokenDirectoryLeavesTheOthersServing(t *testing.T) {
 		}
 		for p := range int32(4) {
 			if r := send(p); r.Error != errcode.None {
-				t.Fatalf("%+v", r)
+				t.Fatalf("got %+v, want no error", r)
 			}
 		}
 		broken.Store(true)
@@ -55,11 +55,11 @@ func TestBrokenDirectoryLeavesTheOthersServing(t *testing.T) {
 			}
 		}
 		if codes[errcode.None] != 4 || codes[errcode.KafkaStorageError] != 4 || c.failed != 1 {
-			t.Fatal(codes, c.failed)
+			t.Fatalf("got codes %v, failed %v; want codes[None] 4, codes[KafkaStorageError] 4 and failed 1", codes, c.failed)
 		}
 		// A new replica goes where it can be kept.
 		if r := produce(n, appendRequest(c.topic("b", 1, 1), storage.AcksAll, batch("0"))); r.Error != errcode.None {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want no error", r)
 		}
 		for p := range int32(4) {
 			req := fetchRequest(topic, 0)
@@ -67,7 +67,7 @@ func TestBrokenDirectoryLeavesTheOthersServing(t *testing.T) {
 			codes[fetch(t, n, req).Error]++
 		}
 		if codes[errcode.None] != 6 || codes[errcode.KafkaStorageError] != 6 {
-			t.Fatal(codes)
+			t.Fatalf("got %v, want codes[None] 6 and codes[KafkaStorageError] 6", codes)
 		}
 	})
 }
@@ -115,7 +115,7 @@ func TestEveryKindOfDiskErrorTakesTheDirectoryOffline(t *testing.T) {
 				}
 				here, other := where(t, n, "a", dirs)
 				if in := described(t, n, "b"); in[other] != "present" {
-					t.Fatal(in)
+					t.Fatalf("got %v, want in[other] present", in)
 				}
 				bad.Store(&here)
 				for range 12 {
@@ -123,10 +123,10 @@ func TestEveryKindOfDiskErrorTakesTheDirectoryOffline(t *testing.T) {
 				}
 				eventually(t, "the directory is offline", func() bool { return c.failures() == 1 })
 				if r := fetch(t, n, fetchRequest(a, 0)); r.Error != errcode.KafkaStorageError {
-					t.Fatalf("%+v", r)
+					t.Fatalf("got %+v, want KafkaStorageError", r)
 				}
 				if r := produce(n, appendRequest(b, storage.AcksAll, batch("1"))); r.Error != errcode.None {
-					t.Fatalf("%+v", r)
+					t.Fatalf("got %+v, want no error", r)
 				}
 			})
 		})
@@ -148,7 +148,7 @@ func TestRemovedDirectoryIsNoticed(t *testing.T) {
 		}
 		eventually(t, "the directory is offline", func() bool { return c.failures() == 1 })
 		if r := produce(n, appendRequest(b, storage.AcksAll, batch("1"))); r.Error != errcode.None {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want no error", r)
 		}
 	})
 }
@@ -169,7 +169,7 @@ func TestConsumersAreSentToTheirRack(t *testing.T) {
 			req.RackID = rack
 			r := fetch(t, c.node(1), req)
 			if r.PreferredReadReplica != want || r.Error != errcode.None || (r.Records.Len() == 0) != (want >= 0) {
-				t.Errorf("rack %q: %+v", rack, r)
+				t.Errorf("rack %q: got %+v; want preferred replica %d, and records only without one", rack, r, want)
 			}
 		}
 		// Replicas out of sync are not read from.
@@ -180,12 +180,12 @@ func TestConsumersAreSentToTheirRack(t *testing.T) {
 		req := fetchRequest(topic, 0)
 		req.RackID = "r2"
 		if r := fetch(t, c.node(1), req); r.PreferredReadReplica != -1 {
-			t.Errorf("%+v", r)
+			t.Errorf("got %+v, want PreferredReadReplica -1", r)
 		}
 		// A follower asked directly does as it is told.
 		req.RackID = "r3"
 		if r := fetch(t, c.node(3), req); r.PreferredReadReplica != -1 || r.Records.Len() == 0 {
-			t.Errorf("%+v", r)
+			t.Errorf("got %+v, want PreferredReadReplica -1 and record bytes other than 0", r)
 		}
 	})
 }
@@ -199,20 +199,20 @@ func TestQuietPartitionsHaveNewsAtOnce(t *testing.T) {
 			req.Partitions[0].Partition = partition
 			begin := time.Now()
 			if r := produce(c.node(1), req); r.Error != errcode.None {
-				t.Fatalf("%+v", r)
+				t.Fatalf("got %+v, want no error", r)
 			}
 			return time.Since(begin)
 		}
 		// Long after all but one have become quiet, and while they change lanes, no append has to wait for a fetch to end.
 		for i := range 200 {
 			if took := send(7); took > 50*time.Millisecond {
-				t.Fatalf("append %d took %v", i, took)
+				t.Fatalf("append %d took %v, want at most 50ms", i, took)
 			}
 			pass(100 * time.Millisecond)
 		}
 		for p := range int32(100) {
 			if took := send(p); took > 50*time.Millisecond {
-				t.Fatalf("partition %d took %v", p, took)
+				t.Fatalf("partition %d took %v, want at most 50ms", p, took)
 			}
 		}
 	})
@@ -227,18 +227,18 @@ func TestConfigsReachReplicas(t *testing.T) {
 		}
 		set("max.message.bytes", "100")
 		if r := produce(c.node(1), appendRequest(topic, storage.AcksAll, batch(strings.Repeat("x", 200)))); r.Error != errcode.MessageTooLarge {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want MessageTooLarge", r)
 		}
 		set("max.message.bytes", "1000")
 		set("message.timestamp.type", "LogAppendTime")
 		r := produce(c.node(1), appendRequest(topic, storage.AcksAll, batch(strings.Repeat("x", 200))))
 		if r.Error != errcode.None || r.LogAppendTimeMs != time.Now().UnixMilli() {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want LogAppendTimeMs %v and no error", r, time.Now().UnixMilli())
 		}
 		set("cleanup.policy", "compact")
 		keyless := appendRequest(topic, storage.AcksAll, keylessBatch())
 		if r := produce(c.node(1), keyless); r.Error != errcode.InvalidRecord || len(r.RecordErrors) != 1 || r.LogStartOffset != 0 {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v; want InvalidRecord, 1 record error and LogStartOffset 0", r)
 		}
 	})
 }
@@ -257,19 +257,19 @@ func TestReplicaThatIsMovedAway(t *testing.T) {
 		r.Leader, r.ISR, r.Replicas = 2, []int32{2}, []int32{2}
 		c.commit(r)
 		if got := <-waiting; got.Error != errcode.NotLeaderOrFollower {
-			t.Fatalf("%+v", got)
+			t.Fatalf("got %+v, want NotLeaderOrFollower", got)
 		}
 		if n := len(c.node(1).Replicas().All()); n != 0 {
-			t.Fatalf("%d replicas are left", n)
+			t.Fatalf("%d replicas are left, want 0", n)
 		}
 		if r := produce(c.node(1), appendRequest(topic, storage.AcksAll, batch("1"))); r.Error != errcode.NotLeaderOrFollower || r.Leader.ID != 2 {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want NotLeaderOrFollower and ID 2", r)
 		}
 		if r := produce(c.node(2), appendRequest(topic, storage.AcksAll, batch("1"))); r.Error != errcode.None || r.BaseOffset != 1 {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want BaseOffset 1 and no error", r)
 		}
 		if got := c.everything(2, topic); !slices.Equal(got, []string{"0", "1"}) {
-			t.Fatal(got)
+			t.Fatalf("got %v, want [0 1]", got)
 		}
 	})
 }

@@ -104,7 +104,7 @@ func TestReplicaMovesToAnotherDirectory(t *testing.T) {
 			t.Helper()
 			v := fmt.Sprint(len(want))
 			if r := produce(n, appendRequest(topic, storage.AcksAll, batch(v))); r.Error != errcode.None || r.BaseOffset != int64(len(want)) {
-				t.Fatalf("%+v", r)
+				t.Fatalf("got %+v, want BaseOffset %v and no error", r, len(want))
 			}
 			want = append(want, v)
 		}
@@ -113,7 +113,7 @@ func TestReplicaMovesToAnotherDirectory(t *testing.T) {
 		}
 		from, to := where(t, n, "a", dirs)
 		if code := move(t, n, "a", to); code != errcode.None {
-			t.Fatal(code)
+			t.Fatalf("got %v, want no error", code)
 		}
 		for range 20 {
 			send()
@@ -128,7 +128,7 @@ func TestReplicaMovesToAnotherDirectory(t *testing.T) {
 			t.Fatalf("%v\n%v", got, want)
 		}
 		if names, _ := filepath.Glob(filepath.Join(to, "*")); !slices.Contains(names, filepath.Join(to, "a-0")) {
-			t.Fatal(names)
+			t.Fatalf("got %v, want it to contain %v", names, filepath.Join(to, "a-0"))
 		}
 		if c.placed(topic) == uuid.Zero {
 			t.Fatal("the controller was not told")
@@ -143,7 +143,7 @@ func TestReplicaMovesToAnotherDirectory(t *testing.T) {
 		pass(2 * time.Minute)
 		for _, d := range dirs {
 			if names, _ := filepath.Glob(filepath.Join(d, "a-*")); len(names) > 0 {
-				t.Fatal(names)
+				t.Fatalf("got %v, want at most 0 names", names)
 			}
 		}
 	})
@@ -157,7 +157,7 @@ func TestTieredReplicaMovesToAnotherDirectory(t *testing.T) {
 		topic := tieredTopic(c, 1)
 		for i := range 8 {
 			if r := produce(n, appendRequest(topic, storage.AcksAll, batch(fmt.Sprint(i)))); r.Error != errcode.None {
-				t.Fatalf("%+v", r)
+				t.Fatalf("got %+v, want no error", r)
 			}
 		}
 		pass(5 * time.Second)
@@ -165,7 +165,7 @@ func TestTieredReplicaMovesToAnotherDirectory(t *testing.T) {
 			t.Helper()
 			r := updateTier(t, n, topic, func(q *storagev1.UpdateTierPartition) { q.RemoteEndOffset, q.LogStartOffset = remoteEnd, logStart })
 			if r.GetErrorCode() != 0 {
-				t.Fatalf("%+v", r)
+				t.Fatalf("got %+v, want no error", r)
 			}
 		}
 		tell(6, 2)
@@ -178,13 +178,13 @@ func TestTieredReplicaMovesToAnotherDirectory(t *testing.T) {
 		}
 		before := positions()
 		if !strings.HasPrefix(before, "[8 2 6 5 6]") {
-			t.Fatal(before)
+			t.Fatalf("got %v, want the prefix %q", before, "[8 2 6 5 6]")
 		}
 		moveTo := func() {
 			t.Helper()
 			from, to := where(t, n, "tiered", dirs)
 			if code := move(t, n, "tiered", to); code != errcode.None {
-				t.Fatal(code)
+				t.Fatalf("got %v, want no error", code)
 			}
 			eventually(t, "the replica has moved", func() bool {
 				in := described(t, n, "tiered")
@@ -196,18 +196,18 @@ func TestTieredReplicaMovesToAnotherDirectory(t *testing.T) {
 			t.Fatalf("%s, but before the move %s", got, before)
 		}
 		if r := fetch(t, n, fetchRequest(topic, 4)); r.Error != errcode.None || !r.Tiered || r.LocalLogStart != 6 {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v; want Tiered true, LocalLogStart 6 and no error", r)
 		}
 		for at := int64(6); at < 8; at++ { // each in a segment of its own
 			if got := values(t, fetch(t, n, fetchRequest(topic, at))); !slices.Equal(got, []string{fmt.Sprint(at)}) {
-				t.Fatal(got)
+				t.Fatalf("got %v, want %v", got, []string{fmt.Sprint(at)})
 			}
 		}
 		// It goes on being tiered there, and so after another move.
 		tell(7, 3)
 		moveTo()
 		if got := fmt.Sprint(offsetOf(t, n, topic, -2), offsetOf(t, n, topic, -4), offsetOf(t, n, topic, -5)); got != "3 7 6" {
-			t.Fatal(got)
+			t.Fatalf("got %v, want 3 7 6", got)
 		}
 	})
 }
@@ -221,21 +221,21 @@ func TestMoveEndsWhenTheReplicaIsSentBack(t *testing.T) {
 		produce(n, appendRequest(topic, storage.AcksAll, batch("0")))
 		from, to := where(t, n, "a", dirs)
 		if code := move(t, n, "a", to); code != errcode.None {
-			t.Fatal(code)
+			t.Fatalf("got %v, want no error", code)
 		}
 		pass(time.Second)
 		if in := described(t, n, "a"); in[from] != "present" || in[to] != "future" {
-			t.Fatal(in)
+			t.Fatalf("got %v, want in[from] present and in[to] future", in)
 		}
 		// Once more to the same directory changes nothing.
 		if code := move(t, n, "a", to); code != errcode.None {
-			t.Fatal(code)
+			t.Fatalf("got %v, want no error", code)
 		}
 		if code := move(t, n, "a", from); code != errcode.None {
-			t.Fatal(code)
+			t.Fatalf("got %v, want no error", code)
 		}
 		if in := described(t, n, "a"); in[from] != "present" || in[to] != "" {
-			t.Fatal(in)
+			t.Fatalf("got %v, want in[from] present and in[to] %q", in, "")
 		}
 		c.set(func() { c.refuseAssign = errcode.None })
 		pass(5 * time.Second)
@@ -263,7 +263,7 @@ func TestMoveGoesOnAfterARestart(t *testing.T) {
 			return in[to] == "present" && in[from] == ""
 		})
 		if got := values(t, fetch(t, n, fetchRequest(topic, 0))); !slices.Equal(got, []string{"0"}) {
-			t.Fatal(got)
+			t.Fatalf("got %v, want [0]", got)
 		}
 	})
 }
@@ -286,10 +286,10 @@ func TestCopyTakesTheReplicasPlace(t *testing.T) {
 		c.commit(place)
 		n = c.start(1)
 		if in := described(t, n, "a"); in[to] != "present" || in[from] != "" {
-			t.Fatal(in)
+			t.Fatalf("got %v, want in[to] present and in[from] %q", in, "")
 		}
 		if got := values(t, fetch(t, n, fetchRequest(topic, 0))); !slices.Equal(got, []string{"0"}) {
-			t.Fatal(got)
+			t.Fatalf("got %v, want [0]", got)
 		}
 	})
 }
@@ -319,7 +319,7 @@ func TestMoveIsRefused(t *testing.T) {
 		}
 		c.commit(&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceBroker), ResourceName: "1", Name: "cordoned.log.dirs", Value: &to})
 		if got := move(t, n, "a", to); got != errcode.InvalidReplicaAssignment {
-			t.Errorf("a cordoned directory: %v", got)
+			t.Errorf("a cordoned directory: got %v, want InvalidReplicaAssignment", got)
 		}
 	})
 }
@@ -365,13 +365,13 @@ func TestBrokenDiskEndsAMove(t *testing.T) {
 				_ = move(t, n, "a", to)
 				eventually(t, "the directory is given up", func() bool { return c.failures() == 1 })
 				if in := described(t, n, "a"); in[from] != "present" || len(in) != 1 {
-					t.Fatal(in)
+					t.Fatalf("got %v, want in[from] present and 1 entry", in)
 				}
 				if r := produce(n, appendRequest(topic, storage.AcksAll, batch("1"))); r.Error != errcode.None {
-					t.Fatalf("%+v", r)
+					t.Fatalf("got %+v, want no error", r)
 				}
 				if got := move(t, n, "a", to); got != errcode.KafkaStorageError {
-					t.Fatal(got)
+					t.Fatalf("got %v, want KafkaStorageError", got)
 				}
 			})
 		})
@@ -443,7 +443,7 @@ func TestReplicationIsThrottled(t *testing.T) {
 					t.Helper()
 					r := produce(c.node(1), appendRequest(topic, acks, batch(strings.Repeat("x", 50_000))))
 					if r.Error != errcode.None {
-						t.Fatalf("%+v", r)
+						t.Fatalf("got %+v, want no error", r)
 					}
 				}
 				begin := time.Now()
@@ -498,7 +498,7 @@ func moveAmongElections(t *testing.T, random *rand.Rand) {
 		case 1, 2:
 			id := int32(1 + random.IntN(3))
 			if code := move(t, c.node(id), "a", dirs[id][random.IntN(2)]); code != errcode.None {
-				t.Fatal(code)
+				t.Fatalf("got %v, want no error", code)
 			}
 		case 3:
 			pass(time.Duration(random.IntN(300)) * time.Millisecond)
@@ -532,7 +532,7 @@ func moveAmongElections(t *testing.T, random *rand.Rand) {
 		}
 		in := described(t, c.node(id), "a")
 		if len(in) != 1 {
-			t.Errorf("node %d: %v", id, in)
+			t.Errorf("node %d: got %v, want 1 entry", id, in)
 		}
 	}
 	at := 0
@@ -566,7 +566,7 @@ func TestMovedLeaderKnowsItsEpoch(t *testing.T) {
 		write := func(leader int32, acks int16, value string) {
 			t.Helper()
 			if r := produce(c.node(leader), appendRequest(topic, acks, batch(value))); r.Error != errcode.None {
-				t.Fatalf("%+v", r)
+				t.Fatalf("got %+v, want no error", r)
 			}
 		}
 		write(1, storage.AcksAll, "both")
@@ -578,7 +578,7 @@ func TestMovedLeaderKnowsItsEpoch(t *testing.T) {
 		c.elect(topic, 1, 1, 2)
 		_, to := where(t, n, "a", dirs)
 		if code := move(t, n, "a", to); code != errcode.None {
-			t.Fatal(code)
+			t.Fatalf("got %v, want no error", code)
 		}
 		eventually(t, "the replica has moved", func() bool {
 			in := described(t, n, "a")
@@ -605,12 +605,12 @@ func TestMoveOfALogThatBeginsInsideABatch(t *testing.T) {
 			{TopicId: topic[:], Offset: 2},
 		}})
 		if err != nil || resp.GetPartitions()[0].GetErrorCode() != 0 {
-			t.Fatal(resp, err)
+			t.Fatalf("got resp %v, error %v; want no error", resp, err)
 		}
 		from, to := where(t, n, "a", dirs)
 		for _, dir := range []string{to, from} {
 			if code := move(t, n, "a", dir); code != errcode.None {
-				t.Fatal(code)
+				t.Fatalf("got %v, want no error", code)
 			}
 			eventually(t, "the replica has moved", func() bool {
 				in := described(t, n, "a")
@@ -618,16 +618,16 @@ func TestMoveOfALogThatBeginsInsideABatch(t *testing.T) {
 			})
 			r := fetch(t, n, fetchRequest(topic, 2))
 			if got := values(t, r); !slices.Equal(got, []string{"0", "1", "2"}) || r.LogStartOffset != 2 {
-				t.Fatalf("%v, %+v", got, r)
+				t.Fatalf("got %v, %+v; want [0 1 2] and LogStartOffset 2", got, r)
 			}
 			if r := fetch(t, n, fetchRequest(topic, 1)); r.Error != errcode.OffsetOutOfRange {
-				t.Fatalf("%+v", r)
+				t.Fatalf("got %+v, want OffsetOutOfRange", r)
 			}
 		}
 		c.stop(1)
 		n = c.start(1)
 		if r := produce(n, appendRequest(topic, storage.AcksAll, batch("3"))); r.Error != errcode.None || r.BaseOffset != 3 || r.LogStartOffset != 2 {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v; want BaseOffset 3, LogStartOffset 2 and no error", r)
 		}
 	})
 }

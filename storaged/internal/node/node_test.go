@@ -30,10 +30,10 @@ func TestProduceAndFetch(t *testing.T) {
 						begin := time.Now()
 						r := produce(c.node(1), appendRequest(topic, acks, batch(fmt.Sprint(i), "x")))
 						if r.Error != errcode.None || r.BaseOffset != int64(2*i) || r.LogStartOffset != 0 {
-							t.Fatalf("%+v", r)
+							t.Fatalf("got %+v, want base offset %d, log start 0 and no error", r, 2*i)
 						}
 						if took := time.Since(begin); took > 10*time.Millisecond {
-							t.Fatalf("took %v", took)
+							t.Fatalf("took %v, want at most 10ms", took)
 						}
 					}
 					var r storage.FetchPartitionResult
@@ -42,7 +42,7 @@ func TestProduceAndFetch(t *testing.T) {
 						return r.HighWatermark == 10
 					})
 					if got := values(t, r); !slices.Equal(got, []string{"2", "x", "3", "x", "4", "x"}) || r.Error != errcode.None {
-						t.Fatalf("%v %+v", got, r)
+						t.Fatalf("got %v %+v, want [2 x 3 x 4 x] and no error", got, r)
 					}
 				})
 			})
@@ -55,34 +55,34 @@ func TestNothingIsReadBeforeItIsCommitted(t *testing.T) {
 		c := newCluster(t, 2, map[string]string{"replica.lag.time.max.ms": "30000"})
 		topic := c.topic("a", 1, 1, 2)
 		if r := produce(c.node(1), appendRequest(topic, storage.AcksAll, batch("0"))); r.Error != errcode.None {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want no error", r)
 		}
 		c.set(func() { c.cut[2] = true })
 		pass(time.Second)
 		if r := produce(c.node(1), appendRequest(topic, storage.AcksLeader, batch("1"))); r.Error != errcode.None {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want no error", r)
 		}
 		if r := fetch(t, c.node(1), fetchRequest(topic, 0)); !slices.Equal(values(t, r), []string{"0"}) || r.HighWatermark != 1 {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want [0] and HighWatermark 1", r)
 		}
 		begin := time.Now()
 		if r := produce(c.node(1), appendRequest(topic, storage.AcksAll, batch("2"))); r.Error != errcode.RequestTimedOut || !r.OutcomeUnknown {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want RequestTimedOut and OutcomeUnknown true", r)
 		} else if time.Since(begin) != 10*time.Second {
-			t.Fatalf("took %v", time.Since(begin))
+			t.Fatalf("took %v, want duration 10s", time.Since(begin))
 		}
 		// The follower that is away leaves the ISR, and comes back.
 		eventually(t, "the ISR shrinks", func() bool { return sameSet(c.partition(topic).ISR, 1) })
 		if r := fetch(t, c.node(1), fetchRequest(topic, 0)); r.HighWatermark != 3 {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want HighWatermark 3", r)
 		}
 		c.set(func() { c.cut[2] = false })
 		eventually(t, "the ISR grows", func() bool { return sameSet(c.partition(topic).ISR, 1, 2) })
 		if got := c.everything(2, topic); !slices.Equal(got, []string{"0", "1", "2"}) {
-			t.Fatal(got)
+			t.Fatalf("got %v, want [0 1 2]", got)
 		}
 		if m := c.node(1).Replicas().Env().Metrics; m.ISRShrinks.Load() != 1 || m.ISRExpands.Load() != 1 {
-			t.Errorf("%d shrinks, %d expands", m.ISRShrinks.Load(), m.ISRExpands.Load())
+			t.Errorf("%d shrinks, %d expands; want ISRShrinks 1 and ISRExpands 1", m.ISRShrinks.Load(), m.ISRExpands.Load())
 		}
 	})
 }
@@ -98,14 +98,14 @@ func TestMinInsyncReplicas(t *testing.T) {
 		c.set(func() { c.cut[2] = true })
 		pass(time.Second)
 		if r := produce(c.node(1), appendRequest(topic, storage.AcksLeader, batch("0"))); r.Error != errcode.None {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want no error", r)
 		}
 		eventually(t, "the ISR shrinks", func() bool { return sameSet(c.partition(topic).ISR, 1) })
 		if r := produce(c.node(1), appendRequest(topic, storage.AcksAll, batch("no"))); r.Error != errcode.NotEnoughReplicas || r.OutcomeUnknown {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want NotEnoughReplicas and OutcomeUnknown false", r)
 		}
 		if r := produce(c.node(1), appendRequest(topic, storage.AcksLeader, batch("1"))); r.Error != errcode.None {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want no error", r)
 		}
 		if r := fetch(t, c.node(1), fetchRequest(topic, 0)); r.HighWatermark != 0 {
 			t.Fatalf("the high watermark moved without enough replicas: %+v", r)
@@ -121,7 +121,7 @@ func TestFailoverCutsWhatWasNotCommitted(t *testing.T) {
 		topic := c.topic("a", 1, 1, 2, 3)
 		for i := range 3 {
 			if r := produce(c.node(1), appendRequest(topic, storage.AcksAll, batch(fmt.Sprint(i)))); r.Error != errcode.None {
-				t.Fatalf("%+v", r)
+				t.Fatalf("got %+v, want no error", r)
 			}
 		}
 		c.set(func() { c.cut[1] = true })
@@ -131,20 +131,20 @@ func TestFailoverCutsWhatWasNotCommitted(t *testing.T) {
 		pass(time.Second)
 		c.elect(topic, 2, 2, 3)
 		if r := <-waiting; r.Error != errcode.NotLeaderOrFollower || !r.OutcomeUnknown {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want NotLeaderOrFollower and OutcomeUnknown true", r)
 		}
 		if r := produce(c.node(1), appendRequest(topic, storage.AcksLeader, batch("no"))); r.Error != errcode.NotLeaderOrFollower ||
 			r.OutcomeUnknown || r.Leader != (storage.CurrentLeader{ID: 2, Epoch: 1}) {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want no error", r)
 		}
 		if r := produce(c.node(2), appendRequest(topic, storage.AcksAll, batch("3"))); r.Error != errcode.None || r.BaseOffset != 3 {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want BaseOffset 3 and no error", r)
 		}
 		c.set(func() { c.cut[1] = false })
 		eventually(t, "the old leader is back in the ISR", func() bool { return sameSet(c.partition(topic).ISR, 1, 2, 3) })
 		for id := range int32(3) {
 			if got := c.everything(id+1, topic); !slices.Equal(got, []string{"0", "1", "2", "3"}) {
-				t.Fatalf("node %d has %v", id+1, got)
+				t.Fatalf("node %d has %v, want [0 1 2 3]", id+1, got)
 			}
 		}
 	})
@@ -161,12 +161,12 @@ func TestRestartedNodeCatchesUp(t *testing.T) {
 		r.ISR = []int32{1}
 		c.commit(r)
 		if r := produce(c.node(1), appendRequest(topic, storage.AcksAll, batch("1"))); r.Error != errcode.None {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want no error", r)
 		}
 		c.start(2)
 		eventually(t, "the ISR grows", func() bool { return sameSet(c.partition(topic).ISR, 1, 2) })
 		if got := c.everything(2, topic); !slices.Equal(got, []string{"0", "1"}) {
-			t.Fatal(got)
+			t.Fatalf("got %v, want [0 1]", got)
 		}
 	})
 }
@@ -179,7 +179,7 @@ func TestLongPoll(t *testing.T) {
 		req.MaxWaitMs = 5000
 		begin := time.Now()
 		if r := fetch(t, c.node(1), req); r.Error != errcode.None || time.Since(begin) != 5*time.Second {
-			t.Fatalf("%+v after %v", r, time.Since(begin))
+			t.Fatalf("got %+v after %v, want duration 5s and no error", r, time.Since(begin))
 		}
 
 		var got storage.FetchPartitionResult
@@ -193,7 +193,7 @@ func TestLongPoll(t *testing.T) {
 		begin = time.Now()
 		<-done
 		if time.Since(begin) != 0 || !slices.Equal(values(t, got), []string{"0"}) {
-			t.Fatalf("%+v after %v", got, time.Since(begin))
+			t.Fatalf("got %+v after %v, want duration 0 and [0]", got, time.Since(begin))
 		}
 
 		// Several batches come together to the wanted size.
@@ -212,7 +212,7 @@ func TestLongPoll(t *testing.T) {
 		}
 		<-done
 		if n := got.Records.Len(); n < 200 || readAfter != 2*time.Second {
-			t.Fatalf("%d bytes after %v", n, readAfter)
+			t.Fatalf("%d bytes after %v, want at least 200 and readAfter 2s", n, readAfter)
 		}
 
 		// Who stops waiting gets what there is.
@@ -222,7 +222,7 @@ func TestLongPoll(t *testing.T) {
 		begin = time.Now()
 		res, err := c.node(1).Fetch(ctx, req)
 		if err != nil || time.Since(begin) != time.Second || len(values(t, res.Partitions[0])) != 5 {
-			t.Fatalf("%+v %v after %v", res, err, time.Since(begin))
+			t.Fatalf("got %+v %v after %v; want duration %v, 5 values and no error", res, err, time.Since(begin), time.Second)
 		}
 	})
 }
@@ -245,19 +245,19 @@ func TestErrorsEndTheWait(t *testing.T) {
 			return res.Partitions[1], time.Since(begin)
 		}
 		if r, took := ask(storage.FetchPartition{TopicID: uuid.Random()}); r.Error != errcode.UnknownTopicId || took != 5*time.Second {
-			t.Fatalf("%+v after %v", r, took)
+			t.Fatalf("got %+v after %v, want UnknownTopicId and 5s", r, took)
 		}
 		if r, took := ask(storage.FetchPartition{TopicID: other, Partition: 9}); r.Error != errcode.UnknownTopicOrPartition || took != 5*time.Second {
-			t.Fatalf("%+v after %v", r, took)
+			t.Fatalf("got %+v after %v, want UnknownTopicOrPartition and 5s", r, took)
 		}
 		if r, took := ask(storage.FetchPartition{TopicID: other, FetchOffset: 1}); r.Error != errcode.OffsetOutOfRange || took != 0 {
-			t.Fatalf("%+v after %v", r, took)
+			t.Fatalf("got %+v after %v, want OffsetOutOfRange and 0", r, took)
 		}
 		req.Partitions = req.Partitions[1:]
 		req.Partitions[0].TopicID = uuid.Random()
 		begin := time.Now()
 		if r := fetch(t, c.node(1), req); r.Error != errcode.UnknownTopicId || time.Since(begin) != 0 {
-			t.Fatalf("%+v after %v", r, time.Since(begin))
+			t.Fatalf("got %+v after %v, want UnknownTopicId and duration 0", r, time.Since(begin))
 		}
 	})
 }
@@ -272,15 +272,15 @@ func TestLeaderEpochs(t *testing.T) {
 			req := fetchRequest(topic, 0)
 			req.Partitions[0].CurrentLeaderEpoch = epoch
 			if r := fetch(t, c.node(1), req); r.Error != want {
-				t.Errorf("epoch %d: %+v", epoch, r)
+				t.Errorf("epoch %d: got %+v, want Error %v", epoch, r, want)
 			}
 			r := latest(t, c.node(1), topic, func(q *storagev1.ListOffsetsPartition) { q.CurrentLeaderEpoch = epoch })
 			if errcode.Code(r.GetErrorCode()) != want {
-				t.Errorf("epoch %d: %+v", epoch, r)
+				t.Errorf("epoch %d: got %+v, want ErrorCode %v", epoch, r, want)
 			}
 		}
 		if r := fetch(t, c.node(2), fetchRequest(topic, 0)); r.Error != errcode.NotLeaderOrFollower || r.Leader.ID != 1 {
-			t.Errorf("%+v", r)
+			t.Errorf("got %+v, want NotLeaderOrFollower and ID 1", r)
 		}
 		// A consumer that names its rack may read from a follower, and sees what is committed.
 		req := fetchRequest(topic, 0)
@@ -303,13 +303,13 @@ func TestDivergence(t *testing.T) {
 			return fetch(t, c.node(1), req)
 		}
 		if r := ask(2, 0); r.Error != errcode.None || r.Diverging != storage.NoDivergence || len(values(t, r)) != 1 {
-			t.Errorf("%+v", r)
+			t.Errorf("got %+v; want Diverging NoDivergence, 1 value and no error", r)
 		}
 		if r := ask(3, 0); r.Error != errcode.None || r.Diverging != (storage.EpochEndOffset{Epoch: 0, EndOffset: 2}) {
-			t.Errorf("%+v", r)
+			t.Errorf("got %+v; want Diverging {Epoch: 0, EndOffset: 2} and no error", r)
 		}
 		if r := ask(3, 5); r.Error != errcode.OffsetOutOfRange {
-			t.Errorf("%+v", r)
+			t.Errorf("got %+v, want OffsetOutOfRange", r)
 		}
 	})
 }
@@ -331,7 +331,7 @@ func TestAppendsKeepTheirOrder(t *testing.T) {
 		left.Wait()
 		for i, o := range offsets {
 			if o != int64(i) {
-				t.Fatalf("append %d is at %d", i, o)
+				t.Fatalf("append %d is at %d, want %v", i, o, i)
 			}
 		}
 	})
@@ -358,14 +358,14 @@ func TestProducersAreIdempotent(t *testing.T) {
 		left.Wait()
 		for i, r := range results {
 			if r.Error != errcode.None || r.BaseOffset != int64(i/2) {
-				t.Fatalf("%d: %+v", i, r)
+				t.Fatalf("%d: got %+v, want BaseOffset %v and no error", i, r, i/2)
 			}
 		}
 		if r := produce(c.node(1), appendRequest(topic, storage.AcksAll, producerBatch(7, 9, "x"))); r.Error != errcode.OutOfOrderSequenceNumber {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want OutOfOrderSequenceNumber", r)
 		}
 		if got := c.everything(1, topic); len(got) != 5 {
-			t.Fatal(got)
+			t.Fatalf("got %v, want 5 entries", got)
 		}
 	})
 }
@@ -376,13 +376,13 @@ func TestAcksNone(t *testing.T) {
 		topic := c.topic("a", 1, 1)
 		// Whoever has the answer to acks=0 sees what was appended.
 		if r := produce(c.node(1), appendRequest(topic, storage.AcksNone, batch("0"))); r.Error != errcode.None {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want no error", r)
 		}
 		if got := c.everything(1, topic); len(got) != 1 {
-			t.Fatal(got)
+			t.Fatalf("got %v, want 1 entry", got)
 		}
 		if r := produce(c.node(1), appendRequest(topic, 2, batch("0"))); r.Error != errcode.InvalidRequiredAcks {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want InvalidRequiredAcks", r)
 		}
 	})
 }
@@ -398,13 +398,13 @@ func TestConditionalAppend(t *testing.T) {
 			return produce(c.node(1), req)
 		}
 		if r := at(0); r.Error != errcode.None || r.BaseOffset != 0 {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want BaseOffset 0 and no error", r)
 		}
 		if r := at(0); r.Error != errcode.OffsetOutOfRange || r.OutcomeUnknown {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want OffsetOutOfRange and OutcomeUnknown false", r)
 		}
 		if got := c.everything(1, topic); len(got) != 1 {
-			t.Fatal(got)
+			t.Fatalf("got %v, want 1 entry", got)
 		}
 	})
 }
@@ -448,14 +448,14 @@ func TestSenderThatKnowsFirst(t *testing.T) {
 		synctest.Wait()
 		<-fetched
 		if len(values(t, got)) != 5 {
-			t.Fatalf("%+v", got)
+			t.Fatalf("got %+v, want 5 values", got)
 		}
 		if results["never"].Error != errcode.UnknownTopicId || results["never"].OutcomeUnknown {
-			t.Fatalf("%+v", results["never"])
+			t.Fatalf("got %+v, want UnknownTopicId with a known outcome", results["never"])
 		}
 		for i := range 5 {
 			if r := results[fmt.Sprint(i)]; r.Error != errcode.None || r.BaseOffset != int64(i) {
-				t.Fatalf("%d: %+v", i, r)
+				t.Fatalf("%d: got %+v, want BaseOffset %v and no error", i, r, i)
 			}
 		}
 		// The image never comes: the refusal does, in time.
@@ -464,7 +464,7 @@ func TestSenderThatKnowsFirst(t *testing.T) {
 		late := appendRequest(uuid.Random(), storage.AcksLeader, batch("late"))
 		late.MetadataOffset = next
 		if r := produce(c.node(1), late); r.Error != errcode.NotLeaderOrFollower || r.OutcomeUnknown || time.Since(begin) != 10*time.Second {
-			t.Fatalf("%+v after %v", r, time.Since(begin))
+			t.Fatalf("got %+v after %v; want NotLeaderOrFollower, OutcomeUnknown false and duration 10s", r, time.Since(begin))
 		}
 	})
 }
@@ -483,10 +483,10 @@ func TestCoordinatorsAreFenced(t *testing.T) {
 		}
 		c.commit(&metarecord.ShardRecord{Kind: 1, Shard: 0, Owner: 1, Epoch: 4})
 		if r := write(4); r.Error != errcode.None {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want no error", r)
 		}
 		if r := write(3); r.Error != errcode.NotCoordinator {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want NotCoordinator", r)
 		}
 		// The next owner's read comes with the offset of its assignment; when it is answered, the old owner is out.
 		next := c.image.Offset() + 1
@@ -503,17 +503,17 @@ func TestCoordinatorsAreFenced(t *testing.T) {
 		}()
 		pass(time.Second)
 		if r := write(4); r.Error != errcode.None {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want no error", r)
 		}
 		c.commit(&metarecord.ShardRecord{Kind: 1, Shard: 0, Owner: 2, Epoch: 5})
 		if r := <-end; r.GetErrorCode() != 0 || r.GetOffset() != 2 {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want Offset 2 and no error", r)
 		}
 		if r := write(4); r.Error != errcode.NotCoordinator {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want NotCoordinator", r)
 		}
 		if r := write(5); r.Error != errcode.None || r.BaseOffset != 2 {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want BaseOffset 2 and no error", r)
 		}
 	})
 }
@@ -529,13 +529,13 @@ func TestStaleFollowersAreRefused(t *testing.T) {
 			return fetch(t, c.node(1), req).Error
 		}
 		if got := ask(2, c.epoch(2)-1); got != errcode.NotLeaderOrFollower {
-			t.Error(got.Name())
+			t.Errorf("got %v, want NotLeaderOrFollower", got.Name())
 		}
 		if got := ask(9, -1); got != errcode.UnknownLeaderEpoch {
-			t.Error(got.Name())
+			t.Errorf("got %v, want UnknownLeaderEpoch", got.Name())
 		}
 		if got := ask(2, c.epoch(2)); got != errcode.None {
-			t.Error(got.Name())
+			t.Errorf("got %v, want no error", got.Name())
 		}
 	})
 }
@@ -559,27 +559,27 @@ func TestDeleteRecords(t *testing.T) {
 		}
 		begin := time.Now()
 		if code, low := remove(2); code != errcode.None || low != 2 || time.Since(begin) > 50*time.Millisecond {
-			t.Fatal(code.Name(), low, time.Since(begin))
+			t.Fatalf("got %v, low %v, duration %v; want low 2, duration at most 50ms and no error", code.Name(), low, time.Since(begin))
 		}
 		if code, low := remove(1); code != errcode.None || low != 2 {
-			t.Fatal(code.Name(), low)
+			t.Fatalf("got %v, low %v; want low 2 and no error", code.Name(), low)
 		}
 		if code, low := remove(9); code != errcode.OffsetOutOfRange || low != -1 {
-			t.Fatal(code.Name(), low)
+			t.Fatalf("got %v, low %v; want OffsetOutOfRange and low -1", code.Name(), low)
 		}
 		if r := fetch(t, c.node(1), fetchRequest(topic, 1)); r.Error != errcode.OffsetOutOfRange {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want OffsetOutOfRange", r)
 		}
 		c.set(func() { c.cut[2] = true })
 		pass(time.Second)
 		begin = time.Now()
 		if code, _ := remove(3); code != errcode.RequestTimedOut || time.Since(begin) != 3*time.Second {
-			t.Fatal(code.Name(), time.Since(begin))
+			t.Fatalf("got %v, duration %v; want RequestTimedOut and duration 3s", code.Name(), time.Since(begin))
 		}
 		// A fenced node is not waited for.
 		c.fence(2, true)
 		if code, low := remove(-1); code != errcode.None || low != 4 {
-			t.Fatal(code.Name(), low)
+			t.Fatalf("got %v, low %v; want low 4 and no error", code.Name(), low)
 		}
 	})
 }
@@ -605,7 +605,7 @@ func TestFollowerFarBehindStartsAnew(t *testing.T) {
 		c.start(2)
 		eventually(t, "the ISR grows", func() bool { return sameSet(c.partition(topic).ISR, 1, 2) })
 		if got := c.everything(2, topic); !slices.Equal(got, []string{"3"}) {
-			t.Fatal(got)
+			t.Fatalf("got %v, want [3]", got)
 		}
 	})
 }
@@ -626,7 +626,7 @@ func TestListOffsets(t *testing.T) {
 		} {
 			r := latest(t, c.node(1), topic, func(q *storagev1.ListOffsetsPartition) { q.Timestamp = x.at })
 			if r.GetErrorCode() != 0 || r.GetOffset() != x.offset || r.GetTimestamp() != x.timestamp {
-				t.Errorf("%d: %+v", x.at, r)
+				t.Errorf("%d: got %+v; want Offset %v, Timestamp %v and no error", x.at, r, x.offset, x.timestamp)
 			}
 		}
 		// A new leader that does not know yet what is committed says so.
@@ -637,7 +637,7 @@ func TestListOffsets(t *testing.T) {
 		c.elect(topic, 1, 1, 2)
 		r := latest(t, c.node(1), topic, nil)
 		if errcode.Code(r.GetErrorCode()) != errcode.OffsetNotAvailable {
-			t.Errorf("%+v", r)
+			t.Errorf("got %+v, want OffsetNotAvailable", r)
 		}
 	})
 }
@@ -662,13 +662,13 @@ func TestManyPartitions(t *testing.T) {
 		}
 		left.Wait()
 		if failed.Load() != 0 {
-			t.Fatal(failed.Load())
+			t.Fatalf("got failed %v, want 0", failed.Load())
 		}
 		c.mu.Lock()
 		assigned := c.assigned
 		c.mu.Unlock()
 		if assigned != 3*partitions {
-			t.Errorf("%d of %d places told", assigned, 3*partitions)
+			t.Errorf("%d directory assignments reported, want %d", assigned, 3*partitions)
 		}
 		c.commit(&metarecord.RemoveTopicRecord{TopicID: topic})
 		if n := len(c.node(1).Replicas().All()); n != 0 {
@@ -689,7 +689,7 @@ func TestNothingIsAppliedBeforeTheRegistration(t *testing.T) {
 		}
 		c.start(1)
 		if r := produce(c.node(1), appendRequest(topic, storage.AcksLeader, batch("0"))); r.Error != errcode.None {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want no error", r)
 		}
 	})
 }
@@ -706,7 +706,7 @@ func TestISRChangeIsRepeatedUntilTheControllerAnswers(t *testing.T) {
 		var tries int
 		c.set(func() { tries, c.refuse = c.alters, errcode.None })
 		if tries < 5 || tries > 40 {
-			t.Errorf("%d tries in 20 s", tries)
+			t.Errorf("%d tries in 20 s, want tries at least 5 and at most 40", tries)
 		}
 		eventually(t, "the ISR shrinks", func() bool { return sameSet(c.partition(topic).ISR, 1) })
 	})
@@ -744,7 +744,7 @@ func TestOffsetForLeaderEpoch(t *testing.T) {
 		} {
 			r := ask(x.node, x.current, x.epoch)
 			if errcode.Code(r.GetErrorCode()) != x.code || r.GetLeaderEpoch() != x.wantEpoch || r.GetEndOffset() != x.wantEnd {
-				t.Errorf("%+v: %+v", x, r)
+				t.Errorf("%+v: got %+v; want ErrorCode %v, LeaderEpoch %v and EndOffset %v", x, r, x.code, x.wantEpoch, x.wantEnd)
 			}
 		}
 	})
@@ -767,10 +767,10 @@ func TestRetention(t *testing.T) {
 		pass(time.Second)
 		v1, v2 := c.node(1).Replicas().All()[0].View(), c.node(2).Replicas().All()[0].View()
 		if v1.LogStart == 0 || v1.LogStart != v2.LogStart || v1.LogEnd != 5 {
-			t.Fatalf("%+v %+v", v1, v2)
+			t.Fatalf("got %+v %+v; want LogStart other than 0, LogStart %v and LogEnd 5", v1, v2, v2.LogStart)
 		}
 		if p := c.node(1).Replicas().All()[0].Log().RecoveryPoint(); p != 5 {
-			t.Fatalf("not flushed beyond %d", p)
+			t.Fatalf("not flushed beyond %d, want 5", p)
 		}
 	})
 }
@@ -819,7 +819,7 @@ func TestCompressionType(t *testing.T) {
 			}
 			it := recordbatch.Iterate(data)
 			if !it.Next() || it.Header().Compression() != want || !it.CheckCRC() {
-				t.Errorf("%s: %+v", name, r)
+				t.Errorf("%s: got %+v; want Next true, Compression %v and CheckCRC true", name, r, want)
 			}
 		}
 	})
@@ -833,7 +833,7 @@ func TestReadCommittedWithoutTransactions(t *testing.T) {
 		req := fetchRequest(topic, 0)
 		req.Isolation = storage.ReadCommitted
 		if r := fetch(t, c.node(1), req); r.LastStableOffset != 1 || len(values(t, r)) != 1 || len(r.AbortedTransactions) != 0 {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v; want LastStableOffset 1, 1 value and 0 AbortedTransactions", r)
 		}
 	})
 }

@@ -74,7 +74,7 @@ func TestIdlePartitionsCostNothing(t *testing.T) {
 		}
 		for i := range 10 {
 			if r := produce(c.node(1), appendRequest(topic, storage.AcksAll, batch("0"))); r.Error != errcode.None || r.BaseOffset != int64(i) {
-				t.Fatalf("%+v", r)
+				t.Fatalf("got %+v, want BaseOffset %v and no error", r, i)
 			}
 		}
 		if _, asked, answered := x.reset(); asked > 20 || answered > 20 {
@@ -92,7 +92,7 @@ func TestAnIdleFollowerStaysInSync(t *testing.T) {
 		for range 20 {
 			pass(10 * time.Minute)
 			if r := produce(c.node(1), appendRequest(topic, storage.AcksAll, batch("1"))); r.Error != errcode.None {
-				t.Fatalf("%+v", r)
+				t.Fatalf("got %+v, want no error", r)
 			}
 		}
 		pass(time.Minute)
@@ -123,33 +123,33 @@ func TestFollowerSessions(t *testing.T) {
 			return res, errcode.Of(err)
 		}
 		if _, code := ask(1, nil); code != errcode.FetchSessionIdNotFound {
-			t.Fatal(code)
+			t.Fatalf("got %v, want FetchSessionIdNotFound", code)
 		}
 		res, code := ask(0, nil, at(0, 0), at(1, 0))
 		if code != errcode.None || len(res.Partitions) != 2 || res.Partitions[0].Records.Len() == 0 || res.Partitions[1].Records.Len() != 0 {
-			t.Fatalf("%v %+v", code, res)
+			t.Fatalf("got %v %+v; want 2 Partitions, record bytes other than 0, record bytes 0 and no error", code, res)
 		}
 		// Nothing more comes of a partition until its next position is known.
 		if res, code = ask(1, nil); code != errcode.None || len(res.Partitions) != 0 {
-			t.Fatalf("%v %+v", code, res)
+			t.Fatalf("got %v %+v, want 0 Partitions and no error", code, res)
 		}
 		if res, code = ask(2, nil, at(0, 0)); code != errcode.None || len(res.Partitions) != 1 {
-			t.Fatalf("%v %+v", code, res)
+			t.Fatalf("got %v %+v, want 1 partition and no error", code, res)
 		}
 		if _, code = ask(2, nil); code != errcode.FetchSessionIdNotFound {
-			t.Fatal(code)
+			t.Fatalf("got %v, want FetchSessionIdNotFound", code)
 		}
 		if res, code = ask(3, []int32{0}); code != errcode.None || len(res.Partitions) != 0 {
-			t.Fatalf("%v %+v", code, res)
+			t.Fatalf("got %v %+v, want 0 Partitions and no error", code, res)
 		}
 		// Beginning anew replaces the session.
 		if res, code = ask(0, nil, at(0, 0)); code != errcode.None || len(res.Partitions) != 1 {
-			t.Fatalf("%v %+v", code, res)
+			t.Fatalf("got %v %+v, want 1 partition and no error", code, res)
 		}
 		// One that is not used is forgotten.
 		pass(3 * time.Minute)
 		if _, code = ask(1, nil); code != errcode.FetchSessionIdNotFound {
-			t.Fatal(code)
+			t.Fatalf("got %v, want FetchSessionIdNotFound", code)
 		}
 	})
 }
@@ -184,7 +184,7 @@ func TestFetchersAreReconfigured(t *testing.T) {
 				req := appendRequest(topic, storage.AcksAll, batch("0"))
 				req.Partitions[0].Partition = p
 				if r := produce(c.node(1), req); r.Error != errcode.None {
-					t.Fatalf("%+v", r)
+					t.Fatalf("got %+v, want no error", r)
 				}
 			}
 			pass(time.Second)
@@ -222,11 +222,11 @@ func TestRefusedOffsetsAreAskedForWithPauses(t *testing.T) {
 		}
 		topic := c.topic("a", 1, 1, 2)
 		if r := produce(c.node(1), appendRequest(topic, storage.AcksLeader, batch("what the leader has at once"))); r.Error != errcode.None {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want no error", r)
 		}
 		pass(20 * time.Second)
 		if n := refused.Load(); n < 5 || n > 200 {
-			t.Errorf("asked %d times in 20 s", n)
+			t.Errorf("asked %d times in 20 s, want at least 5 and at most 200", n)
 		}
 	})
 }

@@ -165,13 +165,13 @@ func TestVerificationAnswers(t *testing.T) {
 			c, topic, f := txnCluster(t, 1)
 			f.answer = func(q *kmsg.AddPartitionsToTxnRequestTransaction, _ string, _ int32) errcode.Code {
 				if q.VerifyOnly != (x.version < 12) {
-					t.Errorf("version %d: verify only %t", x.version, q.VerifyOnly)
+					t.Errorf("version %d: verify only %t, want VerifyOnly %v", x.version, q.VerifyOnly, x.version < 12)
 				}
 				return x.answer
 			}
 			r := produce(c.node(1), txnAppend(topic, x.version, txnBatch(0, 0, "0")))
 			if r.Error != x.want || r.OutcomeUnknown {
-				t.Errorf("version %d, %s: %+v", x.version, x.answer, r)
+				t.Errorf("version %d, %s: got %+v; want Error %v and OutcomeUnknown false", x.version, x.answer, r, x.want)
 			}
 			if got := c.everything(1, topic); len(got) != 0 == (x.want != errcode.None) {
 				t.Errorf("%v is in the log", got)
@@ -190,24 +190,24 @@ func TestVerificationOncePerTransaction(t *testing.T) {
 			req.Partitions = append(req.Partitions, storage.PartitionAppend{TopicID: topic, Partition: p + 1, Records: txnBatch(0, 0, "0")})
 		}
 		if r := produce(c.node(1), req); r.Error != errcode.None {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want no error", r)
 		}
 		if n := f.requests(); n != 1 || len(f.asked[0]) != 1 || len(f.asked[0][0].Topics[0].Partitions) != 3 {
-			t.Fatalf("%d requests: %+v", n, f.asked)
+			t.Fatalf("%d requests: got %+v; want 1 request for 1 transaction and 3 partitions", n, f.asked)
 		}
 		for sequence := range int32(3) {
 			if r := produce(c.node(1), txnAppend(topic, 12, txnBatch(0, sequence+1, "1"))); r.Error != errcode.None || f.requests() != 1 {
-				t.Fatalf("%+v", r)
+				t.Fatalf("got %+v, want 1 request and no error", r)
 			}
 		}
 		if codes := endTxn(t, c, kmsg.WriteTxnMarkersRequestMarker{ProducerEpoch: 1, Committed: true, TransactionVersion: 2}, 0, 1, 2); !none(codes) {
-			t.Fatal(codes)
+			t.Fatalf("got %v, want no errors", codes)
 		}
 		if r := produce(c.node(1), txnAppend(topic, 12, txnBatch(0, 4, "1"))); r.Error != errcode.InvalidProducerEpoch || f.requests() != 1 {
-			t.Fatalf("after the marker: %+v", r)
+			t.Fatalf("after the marker: got %+v, want InvalidProducerEpoch and 1 request", r)
 		}
 		if r := produce(c.node(1), txnAppend(topic, 12, txnBatch(1, 0, "1"))); r.Error != errcode.None || f.requests() != 2 {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want 2 requests and no error", r)
 		}
 	})
 }
@@ -228,16 +228,16 @@ func TestProducerOrderWhileVerifying(t *testing.T) {
 		}
 		synctest.Wait()
 		if r := produce(c.node(1), appendRequest(topic, storage.AcksAll, batch("other"))); r.Error != errcode.None || r.BaseOffset != 0 {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want BaseOffset 0 and no error", r)
 		}
 		close(gate)
 		for i := range int64(5) {
 			if r := <-done; r.Error != errcode.None || r.BaseOffset != i+1 {
-				t.Fatalf("%+v", r)
+				t.Fatalf("got %+v, want BaseOffset %v and no error", r, i+1)
 			}
 		}
 		if f.requests() != 1 {
-			t.Fatal(f.requests())
+			t.Fatalf("got requests %v, want 1", f.requests())
 		}
 	})
 }
@@ -258,11 +258,11 @@ func TestMarkerVoidsVerification(t *testing.T) {
 		c.node(1).Append(txnAppend(topic, 11, txnBatch(0, 0, "late")), func(r *storage.AppendResult) { done <- r.Partitions[0] })
 		synctest.Wait()
 		if codes := endTxn(t, c, kmsg.WriteTxnMarkersRequestMarker{}, 0); !none(codes) {
-			t.Fatal(codes)
+			t.Fatalf("got %v, want no errors", codes)
 		}
 		close(gate)
 		if r := <-done; r.Error != errcode.TransactionAbortable {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want TransactionAbortable", r)
 		}
 		if !slices.ContainsFunc(c.node(1).Replicas().All(), func(r *replica.Replica) bool { return r.View().LastStable == 1 }) {
 			t.Fatal("a transaction hangs")
@@ -282,7 +282,7 @@ func TestVerificationRetriesConcurrentTransactions(t *testing.T) {
 		}
 		began := time.Now()
 		if r := produce(c.node(1), txnAppend(topic, 12, txnBatch(0, 0, "0"))); r.Error != errcode.None || time.Since(began) != 60*time.Millisecond {
-			t.Fatalf("%+v after %s", r, time.Since(began))
+			t.Fatalf("got %+v after %s, want duration 60ms and no error", r, time.Since(began))
 		}
 	})
 }
@@ -297,12 +297,12 @@ func TestTimeOutWhileVerifying(t *testing.T) {
 			return errcode.None
 		}
 		if r := produce(c.node(1), txnAppend(topic, 12, txnBatch(0, 0, "0"))); r.Error != errcode.RequestTimedOut || r.OutcomeUnknown {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want RequestTimedOut and OutcomeUnknown false", r)
 		}
 		close(gate)
 		synctest.Wait()
 		if got := c.everything(1, topic); len(got) != 0 {
-			t.Fatal(got)
+			t.Fatalf("got %v, want 0 entries", got)
 		}
 	})
 }
@@ -314,15 +314,15 @@ func TestLowestSequenceFirst(t *testing.T) {
 			c, topic, f := txnCluster(t, 1)
 			f.err = errcode.CoordinatorNotAvailable.Err()
 			if r := produce(c.node(1), txnAppend(topic, version, txnBatch(0, 0, "0"))); r.Error != errcode.NotEnoughReplicas {
-				t.Fatalf("%+v", r)
+				t.Fatalf("got %+v, want NotEnoughReplicas", r)
 			}
 			f.err = nil
 			if r := produce(c.node(1), txnAppend(topic, version, txnBatch(0, 1, "1"))); r.Error != errcode.OutOfOrderSequenceNumber {
-				t.Fatalf("version %d: %+v", version, r)
+				t.Fatalf("version %d: got %+v, want OutOfOrderSequenceNumber", version, r)
 			}
 			for sequence := range int32(2) {
 				if r := produce(c.node(1), txnAppend(topic, version, txnBatch(0, sequence, "x"))); r.Error != errcode.None {
-					t.Fatalf("%+v", r)
+					t.Fatalf("got %+v, want no error", r)
 				}
 			}
 		})
@@ -336,7 +336,7 @@ func TestEmptyTransactionalID(t *testing.T) {
 		req := txnAppend(topic, 12, txnBatch(0, 0, "0"))
 		req.TransactionalID = ""
 		if r := produce(c.node(1), req); r.Error != errcode.InvalidRequest || f.requests() != 0 {
-			t.Errorf("%+v", r)
+			t.Errorf("got %+v, want InvalidRequest and 0 requests", r)
 		}
 	})
 }
@@ -381,16 +381,16 @@ func TestCoordinatorIsHeardBeforeTheLogRefuses(t *testing.T) {
 			return errcode.TransactionAbortable
 		}
 		if r := produce(c.node(1), txnAppend(topic, 11, txnBatch(0, -1, "x"))); r.Error != errcode.TransactionAbortable {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want TransactionAbortable", r)
 		}
 		f.answer = allInTransaction
 		if r := produce(c.node(1), txnAppend(topic, 12, txnBatch(0, -1, "x"))); r.Error != errcode.InvalidRecord || f.requests() != 2 {
-			t.Fatalf("%+v after %d requests", r, f.requests())
+			t.Fatalf("got %+v after %d requests, want InvalidRecord and 2 requests", r, f.requests())
 		}
 		bad := txnAppend(topic, 12, txnBatch(0, -1, "x"))
 		bad.TransactionalID = ""
 		if r := produce(c.node(1), bad); r.Error != errcode.InvalidRequest {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want InvalidRequest", r)
 		}
 	})
 }
@@ -406,7 +406,7 @@ func TestMarkers(t *testing.T) {
 		write := func(epoch int16, sequence int32) {
 			t.Helper()
 			if r := produce(c.node(1), txnAppend(topic, 12, txnBatch(epoch, sequence, "x"))); r.Error != errcode.None {
-				t.Fatalf("%+v", r)
+				t.Fatalf("got %+v, want no error", r)
 			}
 		}
 		stable := func(want int64) {
@@ -431,36 +431,36 @@ func TestMarkers(t *testing.T) {
 			{"the epoch of the data, with transaction version 2", 3, 5, 2, errcode.InvalidProducerEpoch},
 		} {
 			if code := marker(x.epoch, x.coordinator, x.version, false); code != x.want {
-				t.Fatalf("%s: %s", x.name, code)
+				t.Fatalf("%s: got %s, want %v", x.name, code, x.want)
 			}
 		}
 		stable(0)
 		if code := marker(4, 5, 2, false); code != errcode.None { // 2
-			t.Fatal(code)
+			t.Fatalf("got %v, want no error", code)
 		}
 		stable(3)
 		if code := marker(4, 5, 2, false); code != errcode.None { // 3: the answer was lost, and it comes again
-			t.Fatal(code)
+			t.Fatalf("got %v, want no error", code)
 		}
 		if code := marker(4, 4, 1, false); code != errcode.TransactionCoordinatorFenced {
-			t.Fatal(code)
+			t.Fatalf("got %v, want TransactionCoordinatorFenced", code)
 		}
 		write(4, 0) // 4
 		if code := marker(4, 5, 1, true); code != errcode.None {
-			t.Fatal(code)
+			t.Fatalf("got %v, want no error", code)
 		}
 		stable(6)
 		req := fetchRequest(topic, 0)
 		req.Isolation = storage.ReadCommitted
 		if r := fetch(t, c.node(1), req); !slices.Equal(r.AbortedTransactions, []storage.AbortedTransaction{{ProducerID: 7, FirstOffset: 0}}) {
-			t.Fatalf("%+v", r.AbortedTransactions)
+			t.Fatalf("got %+v, want %v", r.AbortedTransactions, []storage.AbortedTransaction{{ProducerID: 7, FirstOffset: 0}})
 		}
 		if codes := endTxn(t, c, kmsg.WriteTxnMarkersRequestMarker{}, 9); codes[0] != errcode.UnknownTopicOrPartition {
-			t.Fatal(codes)
+			t.Fatalf("got %v, want UnknownTopicOrPartition", codes)
 		}
 		for _, m := range []kmsg.WriteTxnMarkersRequestMarker{{ProducerID: -1, ProducerEpoch: 4}, {ProducerID: 99, ProducerEpoch: -1}, {ProducerID: -1, ProducerEpoch: -1}} {
 			if codes := endTxn(t, c, m, 0); codes[0] != errcode.UnknownServerError {
-				t.Fatalf("producer %d at epoch %d: %v", m.ProducerID, m.ProducerEpoch, codes)
+				t.Fatalf("producer %d at epoch %d: got %v, want UnknownServerError", m.ProducerID, m.ProducerEpoch, codes)
 			}
 		}
 		for _, id := range []int64{99, 12345} {
@@ -481,19 +481,19 @@ func TestAbortedTransactionsAreSorted(t *testing.T) {
 			req := txnAppend(topic, 12, txnBatchOf(p, 0, 0, "x"))
 			req.TransactionalID = fmt.Sprint(p)
 			if r := produce(c.node(1), req); r.Error != errcode.None {
-				t.Fatalf("%+v", r)
+				t.Fatalf("got %+v, want no error", r)
 			}
 		}
 		for _, p := range []int64{13, 11, 12} {
 			if codes := endTxn(t, c, kmsg.WriteTxnMarkersRequestMarker{ProducerID: p, ProducerEpoch: 1, TransactionVersion: 2}, 0); !none(codes) {
-				t.Fatal(codes)
+				t.Fatalf("got %v, want no errors", codes)
 			}
 		}
 		req := fetchRequest(topic, 0)
 		req.Isolation = storage.ReadCommitted
 		want := []storage.AbortedTransaction{{ProducerID: 11, FirstOffset: 0}, {ProducerID: 12, FirstOffset: 1}, {ProducerID: 13, FirstOffset: 2}}
 		if r := fetch(t, c.node(1), req); r.LastStableOffset != 6 || !slices.Equal(r.AbortedTransactions, want) {
-			t.Fatalf("%d %+v", r.LastStableOffset, r.AbortedTransactions)
+			t.Fatalf("%d %+v, want LastStableOffset 6 and %v", r.LastStableOffset, r.AbortedTransactions, want)
 		}
 	})
 }
@@ -510,7 +510,7 @@ func TestReadersWaitForTheMarker(t *testing.T) {
 		}
 		results := make(chan read, 2)
 		if r := produce(c.node(1), txnAppend(topic, 12, txnBatch(0, 0, "x"))); r.Error != errcode.None {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want no error", r)
 		}
 		for _, id := range []int32{1, 2} {
 			go func() {
@@ -525,7 +525,7 @@ func TestReadersWaitForTheMarker(t *testing.T) {
 			t.Fatal("what is open was read")
 		}
 		if codes := endTxn(t, c, kmsg.WriteTxnMarkersRequestMarker{ProducerEpoch: 1, TransactionVersion: 2}, 0); !none(codes) {
-			t.Fatal(codes)
+			t.Fatalf("got %v, want no errors", codes)
 		}
 		for range 2 {
 			r := <-results
@@ -543,17 +543,17 @@ func TestRetryAfterAnotherLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, topic, f := txnClusterOf(t, 1, 1, 2)
 		if r := produce(c.node(1), txnAppend(topic, 12, txnBatch(0, 0, "x"))); r.Error != errcode.None {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want no error", r)
 		}
 		c.elect(topic, 2, 2)
 		if r := produce(c.node(2), txnAppend(topic, 12, txnBatch(0, 0, "x"))); r.Error != errcode.None || r.BaseOffset != 0 {
-			t.Fatalf("the repeated batch: %+v", r)
+			t.Fatalf("the repeated batch: got %+v, want BaseOffset 0 and no error", r)
 		}
 		if r := produce(c.node(2), txnAppend(topic, 12, txnBatch(0, 1, "y"))); r.Error != errcode.None || r.BaseOffset != 1 || f.requests() != 1 {
-			t.Fatalf("%+v after %d questions", r, f.requests())
+			t.Fatalf("got %+v after %d questions; want BaseOffset 1, 1 request and no error", r, f.requests())
 		}
 		if r := produce(c.node(1), txnAppend(topic, 12, txnBatch(0, 2, "z"))); r.Error != errcode.NotLeaderOrFollower {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want NotLeaderOrFollower", r)
 		}
 	})
 }
@@ -575,13 +575,13 @@ func TestLosingTheLeadershipWhileVerifying(t *testing.T) {
 		c.elect(topic, 2, 2, 1)
 		for range 2 {
 			if r := <-done; r.Error != errcode.NotLeaderOrFollower || r.OutcomeUnknown {
-				t.Fatalf("%+v", r)
+				t.Fatalf("got %+v, want NotLeaderOrFollower and OutcomeUnknown false", r)
 			}
 		}
 		close(gate)
 		pass(time.Second)
 		if got := c.everything(1, topic); len(got) != 0 {
-			t.Fatal(got)
+			t.Fatalf("got %v, want 0 entries", got)
 		}
 	})
 }
@@ -601,7 +601,7 @@ func TestMarkersOfShards(t *testing.T) {
 		resp := kmsg.NewPtrWriteTxnMarkersResponse()
 		resp.Version = 1
 		if err := resp.ReadFrom(reply.GetReply().GetBody()); err != nil || errcode.Code(resp.Markers[0].Topics[0].Partitions[0].ErrorCode) != errcode.InvalidRequest {
-			t.Fatalf("%v %+v", err, resp)
+			t.Fatalf("got %v %+v, want InvalidRequest and no error", err, resp)
 		}
 	})
 }

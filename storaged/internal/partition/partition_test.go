@@ -44,19 +44,19 @@ func TestBecomingLeader(t *testing.T) {
 	b := newBench(5)
 	out := b.lead(1, 1, 2, 3)
 	if out.AssignEpoch == nil || *out.AssignEpoch != (kafka.EpochStart{Epoch: 4, StartOffset: 5}) || !out.LookAgain || out.HighWatermarkMoved {
-		t.Fatalf("%+v", out)
+		t.Fatalf("got %+v; want AssignEpoch set, AssignEpoch {Epoch: 4, StartOffset: 5}, LookAgain true and HighWatermarkMoved false", out)
 	}
 	// What the metadata log tells after the controller's own answer is old news.
 	if out := b.p.BecomeFollower(&metadata.Partition{Leader: 2, LeaderEpoch: 3, PartitionEpoch: 6}); out != (partition.Effects{}) || b.p.Role() != partition.Leading {
-		t.Fatalf("%+v", out)
+		t.Fatalf("got %+v, want no effects and Role Leading", out)
 	}
 	// The same registration again changes nothing.
 	if out := b.lead(1, 1, 2, 3); out.AssignEpoch != nil || out.LookAgain {
-		t.Fatalf("%+v", out)
+		t.Fatalf("got %+v, want AssignEpoch nil and LookAgain false", out)
 	}
 	alone := newBench(5)
 	if out := alone.lead(1, 1); !out.HighWatermarkMoved || alone.p.HighWatermark() != 5 {
-		t.Fatalf("%+v", out)
+		t.Fatalf("got %+v, want HighWatermarkMoved true and HighWatermark 5", out)
 	}
 }
 
@@ -125,7 +125,7 @@ func TestISRShrinksAndGrows(t *testing.T) {
 	}
 	done := b.p.AlterPartitionDone(b.now, out.AlterPartition, partition.Altered{LeaderEpoch: 4, PartitionEpoch: 8, ISR: []int32{1, 2}})
 	if done.ISRGrowth != -1 || !done.HighWatermarkMoved || b.p.HighWatermark() != 1 || b.p.PartitionEpoch() != 8 {
-		t.Fatalf("%+v", done)
+		t.Fatalf("got %+v; want ISRGrowth -1, HighWatermarkMoved true, HighWatermark 1 and PartitionEpoch 8", done)
 	}
 	// One that is behind the high watermark may not come back; one that has reached it may, and counts at once.
 	if b.fetched(3, 0).AlterPartition != nil {
@@ -133,7 +133,7 @@ func TestISRShrinksAndGrows(t *testing.T) {
 	}
 	grow := b.fetched(3, 1).AlterPartition
 	if grow == nil || grow.Added != 3 || grow.PartitionEpoch != 8 {
-		t.Fatalf("%+v", grow)
+		t.Fatalf("got %+v; want grow set, Added 3 and PartitionEpoch 8", grow)
 	}
 	b.p.Appended(b.now, 2)
 	b.fetched(2, 2)
@@ -148,11 +148,11 @@ func TestNodesThatStopDoNotJoin(t *testing.T) {
 	b.lead(1, 1, 2)
 	b.brokers[3] = partition.BrokerState{Epoch: 13, ShuttingDown: true}
 	if out := b.fetched(3, 0); out.AlterPartition != nil {
-		t.Fatalf("%+v", out.AlterPartition)
+		t.Fatalf("got %+v, want AlterPartition nil", out.AlterPartition)
 	}
 	b.brokers[3] = partition.BrokerState{Epoch: 13}
 	if out := b.fetched(3, 0); out.AlterPartition == nil || out.AlterPartition.Added != 3 {
-		t.Fatalf("%+v", out.AlterPartition)
+		t.Fatalf("got %+v, want AlterPartition set and Added 3", out.AlterPartition)
 	}
 }
 
@@ -171,7 +171,7 @@ func TestNewEpochGivesNoCreditOutOfTheISR(t *testing.T) {
 	}
 	// Nor does one that is in the ISR lose its place at once.
 	if out := b.p.Tick(b.now); out.AlterPartition != nil {
-		t.Fatalf("%+v", out.AlterPartition)
+		t.Fatalf("got %+v, want AlterPartition nil", out.AlterPartition)
 	}
 }
 
@@ -201,7 +201,7 @@ func TestProposalsThatFail(t *testing.T) {
 		}
 		// The outcome of a proposal that is not the present one says nothing.
 		if out := b.p.AlterPartitionFailed(b.now, &partition.AlterPartition{}, errcode.NetworkException); out != (partition.Effects{}) {
-			t.Errorf("%+v", out)
+			t.Errorf("got %+v, want no effects", out)
 		}
 	}
 }
@@ -215,11 +215,11 @@ func TestStaleFetchesDoNotCount(t *testing.T) {
 		"not a replica":      {Replica: 8, BrokerEpoch: -1, LeaderEpoch: 4, FetchOffset: 3, LeaderEnd: 3},
 	} {
 		if out := b.p.FollowerFetched(b.now, f); out != (partition.Effects{}) || b.p.HighWatermark() != 0 {
-			t.Errorf("%s: %+v", name, out)
+			t.Errorf("%s: got %+v, want no effects and HighWatermark 0", name, out)
 		}
 	}
 	if out := b.fetched(2, 3); !out.HighWatermarkMoved {
-		t.Errorf("%+v", out)
+		t.Errorf("got %+v, want HighWatermarkMoved true", out)
 	}
 }
 
@@ -230,20 +230,20 @@ func TestLowWatermark(t *testing.T) {
 	b.fetched(3, 10)
 	b.p.LogStartMoved(5)
 	if b.p.LowWatermark() != 0 {
-		t.Fatal(b.p.LowWatermark())
+		t.Fatalf("got LowWatermark %v, want 0", b.p.LowWatermark())
 	}
 	at := func(id int32, start int64) partition.Effects {
 		return b.p.FollowerFetched(b.now, partition.FollowerFetch{Replica: id, BrokerEpoch: -1, LeaderEpoch: 4, FetchOffset: 10, LogStart: start, LeaderEnd: 10, At: b.now})
 	}
 	if out := at(2, 5); out.LowWatermarkMoved {
-		t.Fatalf("%+v", out)
+		t.Fatalf("got %+v, want LowWatermarkMoved false", out)
 	}
 	if out := at(3, 4); !out.LowWatermarkMoved || b.p.LowWatermark() != 4 {
-		t.Fatalf("%+v %d", out, b.p.LowWatermark())
+		t.Fatalf("got %+v %d, want LowWatermarkMoved true and LowWatermark 4", out, b.p.LowWatermark())
 	}
 	b.brokers[3] = partition.BrokerState{Epoch: 13, Fenced: true}
 	if out := b.p.BrokersChanged(b.now); !out.LowWatermarkMoved || b.p.LowWatermark() != 5 {
-		t.Fatalf("%+v %d", out, b.p.LowWatermark())
+		t.Fatalf("got %+v %d, want LowWatermarkMoved true and LowWatermark 5", out, b.p.LowWatermark())
 	}
 }
 
@@ -251,34 +251,35 @@ func TestFollowing(t *testing.T) {
 	b := newBench(5)
 	out := b.p.BecomeFollower(&metadata.Partition{Replicas: []int32{1, 2}, Leader: 2, LeaderEpoch: 4, PartitionEpoch: 1})
 	if out.Fetch == nil || *out.Fetch != (partition.FetchFrom{Leader: 2, LeaderEpoch: 4}) || !b.p.FollowsIn(4) || b.p.FollowsIn(3) {
-		t.Fatalf("%+v", out)
+		t.Fatalf("got %+v; want Fetch set, Fetch {Leader: 2, LeaderEpoch: 4}, FollowsIn(4) true and FollowsIn(3) false", out)
 	}
 	if out := b.p.Followed(8, 20); !out.HighWatermarkMoved || b.p.HighWatermark() != 8 {
-		t.Fatalf("%+v %d", out, b.p.HighWatermark())
+		t.Fatalf("got %+v %d, want HighWatermarkMoved true and HighWatermark 8", out, b.p.HighWatermark())
 	}
 	if out := b.p.Followed(9, 3); out.HighWatermarkMoved || b.p.HighWatermark() != 8 {
-		t.Fatalf("%+v %d", out, b.p.HighWatermark())
+		t.Fatalf("got %+v %d, want HighWatermarkMoved false and HighWatermark 8", out, b.p.HighWatermark())
 	}
 	if b.p.Truncated(6); b.p.HighWatermark() != 6 || b.p.LogEnd() != 6 {
-		t.Fatal(b.p.HighWatermark(), b.p.LogEnd())
+		t.Fatalf("got HighWatermark %v, LogEnd %v; want HighWatermark 6 and LogEnd 6", b.p.HighWatermark(), b.p.LogEnd())
 	}
 	// A batch that has the log's start inside goes as a whole.
 	b.p.LogStartMoved(5)
 	if b.p.Truncated(4); b.p.LogStart() != 4 || b.p.HighWatermark() != 4 || b.p.LogEnd() != 4 {
-		t.Fatal(b.p.LogStart(), b.p.HighWatermark(), b.p.LogEnd())
+		t.Fatalf("got LogStart %v, HighWatermark %v, LogEnd %v; want LogStart 4, HighWatermark 4 and LogEnd 4",
+			b.p.LogStart(), b.p.HighWatermark(), b.p.LogEnd())
 	}
 	// The ISR of the same leader epoch changed: the copying goes on.
 	if out := b.p.BecomeFollower(&metadata.Partition{Replicas: []int32{1, 2}, Leader: 2, LeaderEpoch: 4, PartitionEpoch: 2}); out.Fetch != nil || out.StopFetching {
-		t.Fatalf("%+v", out)
+		t.Fatalf("got %+v, want Fetch nil and StopFetching false", out)
 	}
 	if out := b.p.BecomeFollower(&metadata.Partition{Replicas: []int32{1, 2}, Leader: metadata.NoLeader, LeaderEpoch: 5, PartitionEpoch: 3}); !out.StopFetching || b.p.Role() != partition.Idle {
-		t.Fatalf("%+v", out)
+		t.Fatalf("got %+v, want StopFetching true and Role Idle", out)
 	}
 	if out := b.p.BecomeFollower(&metadata.Partition{Replicas: []int32{1, 2}, Leader: 2, LeaderEpoch: 6, PartitionEpoch: 4}); out.Fetch == nil {
-		t.Fatalf("%+v", out)
+		t.Fatalf("got %+v, want Fetch set", out)
 	}
 	if out := b.lead(1, 1); out != (partition.Effects{}) && !out.StopFetching {
-		t.Fatalf("%+v", out)
+		t.Fatalf("got %+v, want no effect except StopFetching", out)
 	}
 }
 
@@ -300,7 +301,7 @@ func TestWhereToCut(t *testing.T) {
 		{at(-1, 6), at(2, 4), true, 6},
 	} {
 		if got := b.p.TruncateTo(x.leader, x.local, x.known); got != x.want {
-			t.Errorf("%+v: %d", x, got)
+			t.Errorf("%+v: got %d, want %v", x, got, x.want)
 		}
 	}
 }
@@ -321,7 +322,7 @@ func TestRefusedMemberHoldsNothingBack(t *testing.T) {
 		t.Fatalf("the high watermark is %d while a replica without these records may be joining", hw)
 	}
 	if failed := b.p.AlterPartitionFailed(b.now, out.AlterPartition, errcode.IneligibleReplica); !failed.HighWatermarkMoved || b.p.HighWatermark() != 5 {
-		t.Fatalf("%+v, high watermark %d", failed, b.p.HighWatermark())
+		t.Fatalf("got %+v, high watermark %d; want HighWatermarkMoved true and HighWatermark 5", failed, b.p.HighWatermark())
 	}
 }
 
@@ -334,7 +335,7 @@ func TestKnownRegistrationKeepsTheProposal(t *testing.T) {
 	b.fetched(2, 5)
 	out := b.fetched(3, 5)
 	if out.AlterPartition == nil || out.AlterPartition.Added != 3 || b.p.HighWatermark() != 5 {
-		t.Fatalf("%+v, high watermark %d", out, b.p.HighWatermark())
+		t.Fatalf("got %+v, high watermark %d; want AlterPartition set, Added 3 and HighWatermark 5", out, b.p.HighWatermark())
 	}
 	proposal := out.AlterPartition
 	b.lead(2, 1, 2)

@@ -103,7 +103,7 @@ func TestNodesAreReplacedWithTheirIncarnations(t *testing.T) {
 		}
 		f.image = &fakeImage{offset: 30, brokers: map[int32]*metadata.Broker{1: broker(25, 7)}}
 		if _, err := f.pool.Node(1); errcode.Of(err) != errcode.BrokerNotAvailable {
-			t.Errorf("after the close: %v", err)
+			t.Errorf("after the close: got %v, want BrokerNotAvailable", err)
 		}
 	})
 }
@@ -159,7 +159,7 @@ func TestNodesThatCannotBeReached(t *testing.T) {
 	for id, want := range map[int32]errcode.Code{1: errcode.BrokerNotAvailable, 2: errcode.BrokerNotAvailable, 3: errcode.UnknownServerError} {
 		t.Run(fmt.Sprint(id), func(t *testing.T) {
 			if _, err := f.pool.Node(id); errcode.Of(err) != want {
-				t.Errorf("got %v", err)
+				t.Errorf("got %v, want %v", err, want)
 			}
 		})
 	}

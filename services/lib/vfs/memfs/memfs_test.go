@@ -118,10 +118,10 @@ func TestPowerLoss(t *testing.T) {
 	create(t, d, "/d/lost", "x")
 	d.LosePower(nothing)
 	if got := read(d, "/d/kept"); got != "durable" {
-		t.Errorf("kept: %q", got)
+		t.Errorf("kept: got %q, want durable", got)
 	}
 	if _, err := d.Stat("/d/lost"); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("lost: %v", err)
+		t.Errorf("lost: got %v, want ErrNotExist", err)
 	}
 	// The file of before goes on by itself.
 	if _, err := f.WriteAt([]byte("!"), 0); err != nil || read(d, "/d/kept") != "durable" {
