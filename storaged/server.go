@@ -179,5 +179,12 @@ func (s *Server) Ready() error {
 	if !s.replicas.Running() {
 		return errors.New("the storage node is not running")
 	}
-	return errors.Join(s.replicas.Ready(), s.member.Ready())
+	if err := errors.Join(s.replicas.Ready(), s.member.Ready()); err != nil {
+		return err
+	}
+	// The heartbeat response arrives before the image that unfences the node and returns its partitions to it.
+	if b := s.replicas.Applied().Broker(s.config.NodeID); b == nil || b.Fenced {
+		return errors.New("the node has not applied the metadata that unfences it yet")
+	}
+	return nil
 }

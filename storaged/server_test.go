@@ -90,6 +90,9 @@ func (w *world) Request(_ context.Context, req kmsg.Request, _ controllerclient.
 		w.commit(&metarecord.RegisterBrokerRecord{BrokerID: r.BrokerID, IncarnationID: r.IncarnationID, BrokerEpoch: epoch, Fenced: true})
 		return &kmsg.BrokerRegistrationResponse{BrokerEpoch: epoch}, nil
 	case *kmsg.BrokerHeartbeatRequest:
+		if !r.WantFence && w.Image().Broker(r.BrokerID).Fenced {
+			w.commit(&metarecord.BrokerRegistrationChangeRecord{BrokerID: r.BrokerID, BrokerEpoch: r.BrokerEpoch, Fenced: -1})
+		}
 		return &kmsg.BrokerHeartbeatResponse{IsFenced: r.WantFence, ShouldShutdown: r.WantShutdown && !w.neverReleases}, nil
 	case *kmsg.AssignReplicasToDirsRequest:
 		return kmsg.NewPtrAssignReplicasToDirsResponse(), nil
@@ -389,6 +392,23 @@ func TestStopClosesLogsBeforeItsDeadline(t *testing.T) {
 		defer cancel()
 		if err := errors.Join(s.Stop(ctx), ctx.Err()); err != nil {
 			t.Errorf("Stop: %v, want a clean stop before the deadline", err)
+		}
+	})
+}
+
+func TestNotReadyWhileFencedInItsImage(t *testing.T) {
+	metrics, err := telemetry.NewMetrics()
+	if err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		s := start(t, w, metrics, t.TempDir())
+		defer s.Stop(t.Context())
+		synctest.Wait()
+		w.commit(&metarecord.BrokerRegistrationChangeRecord{BrokerID: 1, BrokerEpoch: s.BrokerEpoch(), Fenced: 1})
+		if s.Ready() == nil {
+			t.Error("Ready() = nil, want an error while the applied image has the node fenced")
 		}
 	})
 }
