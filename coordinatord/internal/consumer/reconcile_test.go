@@ -8,6 +8,7 @@ import (
 
 	"chancery.example/chancery.git/coordinatord/internal/assignor"
 	"chancery.example/chancery.git/coordinatord/internal/membership"
+	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
 	"chancery.example/chancery.git/services/kafka/metarecord"
@@ -166,7 +167,7 @@ func image(t *testing.T, racks bool) *metadata.Image {
 }
 
 func TestResolve(t *testing.T) {
-	got := Resolve(image(t, false), []string{"orders", "orders.*", "ORDERS", "(?i)ORDERS", "a|orders-.*", "("}, 5)
+	got := Resolve(image(t, false), map[string][]acl.Subject{"orders": nil, "orders.*": nil, "ORDERS": nil, "(?i)ORDERS": nil, "a|orders-.*": nil, "(": nil}, 5)
 	for expression, want := range map[string][]string{
 		"orders": {"orders"}, "orders.*": {"orders", "orders-dead"}, "ORDERS": nil, "(?i)ORDERS": {"orders"}, "a|orders-.*": {"orders-dead"}, "(": nil,
 	} {

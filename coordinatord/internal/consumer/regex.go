@@ -6,6 +6,7 @@ import (
 	"regexp/syntax"
 	"slices"
 
+	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -24,19 +25,23 @@ func CheckRegex(expression string) error {
 	return errcode.InvalidRegularExpression.Errorf("SubscribedTopicRegex `%s` is not a valid regular expression: %s.", expression, reason)
 }
 
-// Resolve finds the topics whose whole names match regular expressions. One that is not valid matches nothing.
-func Resolve(image metadata.Reader, expressions []string, nowMs int64) map[string]*Regex {
+// Resolve finds for each expression the topics whose whole name matches and that all of its subjects may describe. An invalid
+// expression matches nothing.
+func Resolve(image metadata.Reader, expressions map[string][]acl.Subject, nowMs int64) map[string]*Regex {
 	resolved := make(map[string]*Regex, len(expressions))
 	compiled := make(map[string]*regexp.Regexp, len(expressions))
-	for _, e := range expressions {
+	for e := range expressions {
 		resolved[e] = &Regex{Version: image.Offset(), TimestampMs: nowMs}
 		if re, err := regexp.Compile(`\A(?:` + e + `)\z`); err == nil {
 			compiled[e] = re
 		}
 	}
 	for t := range image.Topics() {
+		denied := func(s acl.Subject) bool {
+			return !image.ACLIndex().Authorize(&s, acl.Describe, acl.Topic, t.Name).Allowed
+		}
 		for e, re := range compiled {
-			if re.MatchString(t.Name) {
+			if re.MatchString(t.Name) && !slices.ContainsFunc(expressions[e], denied) {
 				resolved[e].Topics = append(resolved[e].Topics, t.Name)
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -30,6 +31,8 @@ type ConsumerHeartbeat struct {
 	Request              *kmsg.ConsumerGroupHeartbeatRequest
 	ClientID, ClientHost string
 	Image                metadata.Reader
+	// Subject is nil for a client that ACLs do not apply to.
+	Subject *acl.Subject
 }
 
 // DescribeConsumerGroups asks for consumer groups, answered with []kmsg.ConsumerGroupDescribeResponseGroup in the order

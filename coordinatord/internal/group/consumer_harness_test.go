@@ -8,6 +8,7 @@ import (
 
 	"chancery.example/chancery.git/coordinatord/internal/assignor"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -83,6 +84,7 @@ type modern struct {
 	instance *string
 	topics   []string
 	regex    *string
+	subject  *acl.Subject
 	assignor *string
 	epoch    int32
 	// owned is what it has, by topic; a client gives up at once what it is not to have.
@@ -112,7 +114,7 @@ func (c *modern) request() *kmsg.ConsumerGroupHeartbeatRequest {
 }
 
 func (c *modern) send(req *kmsg.ConsumerGroupHeartbeatRequest) Ticket {
-	c.ticket = c.w.Do(&ConsumerHeartbeat{Request: req, ClientID: "client", ClientHost: "/127.0.0.1"})
+	c.ticket = c.w.Do(&ConsumerHeartbeat{Request: req, ClientID: "client", ClientHost: "/127.0.0.1", Subject: c.subject})
 	return c.ticket
 }
 

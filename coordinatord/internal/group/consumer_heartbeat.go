@@ -20,6 +20,7 @@ type consumerGroup struct {
 	softState
 	// resolving is set while regular expressions are being matched in the background.
 	resolving bool
+	rights    regexRights
 }
 
 // consumerHeartbeat answers a ConsumerGroupHeartbeat.
@@ -53,6 +54,9 @@ func (m *Machine) consumerHeartbeat(now time.Time, hb *ConsumerHeartbeat, out *E
 
 	// 3. Store its subscription, and bump the group epoch if the target assignment is affected.
 	mem := updatedConsumer(before, hb)
+	if mem.Regex != "" {
+		c.then = append(c.then, func(*Effects) { g.rights.note(mem.ID, hb.Subject, mem.Regex != before.Regex) })
+	}
 	resubscribed, assignorName, err := g.subscribe(c, before, mem)
 	if err != nil {
 		return nil, err

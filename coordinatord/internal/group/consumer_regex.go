@@ -9,8 +9,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/grouprecord"
 )
 
-// regexRefreshMinInterval is the shortest time between two look-ups of a group's regular expressions, however many of them
-// come and however many topics are made.
+// regexRefreshMinInterval is the shortest time between two matches of a group's regular expressions.
 const regexRefreshMinInterval = 10 * time.Second
 
 // regexChange is what a heartbeat means for the member's regular expression.
@@ -18,7 +17,7 @@ type regexChange int8
 
 const (
 	regexSame regexChange = iota
-	// regexChanged: what it stands for has to be looked up first.
+	// regexChanged means that the expression has to be matched first.
 	regexChanged
 	// regexResolvedAlready: what the member subscribes to is known.
 	regexResolvedAlready
@@ -45,7 +44,7 @@ func (g *consumerGroup) updateRegex(c *change, before, after string) (regexChang
 		result = regexResolvedAlready
 	}
 	if len(g.Counts.Regexes) > 0 && !g.resolving && g.regexDue(c, refresh) {
-		c.then = append(c.then, func(*Effects) { c.m.resolve(c.now, g, slices.Sorted(maps.Keys(g.Counts.Regexes))) })
+		c.then = append(c.then, func(*Effects) { c.m.resolve(c.now, g) })
 	}
 	if before != "" && g.Counts.Regexes[before] == 0 {
 		c.write(g.Record(grouprecord.TypeConsumerRegex, before, nil))
@@ -53,8 +52,8 @@ func (g *consumerGroup) updateRegex(c *change, before, after string) (regexChang
 	return result, nil
 }
 
-// regexDue says whether the group's expressions are to be looked up: because some never were, because there are new topics, or
-// because the last time is long ago; but not more often than every few seconds.
+// regexDue reports whether the group's expressions should be matched: some never were, topics or rights have changed, or the
+// refresh interval has passed.
 func (g *consumerGroup) regexDue(c *change, force bool) bool {
 	for _, known := range g.Resolved {
 		last := time.UnixMilli(known.TimestampMs)
@@ -62,21 +61,22 @@ func (g *consumerGroup) regexDue(c *change, force bool) bool {
 			return false
 		}
 		return force || len(g.Counts.Regexes) != len(g.Resolved) || known.Version < c.m.topicsSince ||
-			c.now.After(last.Add(c.m.config.Consumer.RegexRefreshInterval))
+			g.rightsChanged(c.m.image.ACLIndex()) || c.now.After(last.Add(c.m.config.Consumer.RegexRefreshInterval))
 	}
 	return true
 }
 
-// resolve looks up a group's expressions beside the machine.
-func (m *Machine) resolve(now time.Time, g *consumerGroup, expressions []string) {
+// resolve matches a group's expressions in the background.
+func (m *Machine) resolve(now time.Time, g *consumerGroup) {
 	g.resolving = true
 	image := m.image
+	expressions := g.subscribers(image.ACLIndex())
 	m.config.Background(func() Command {
 		return &regexResolved{group: g, resolved: consumer.Resolve(image, expressions, now.UnixMilli())}
 	})
 }
 
-// takeResolved takes over what the expressions of a group stand for.
+// takeResolved stores the topics that a group's expressions match.
 func (m *Machine) takeResolved(now time.Time, result *regexResolved, out *Effects) {
 	g := result.group
 	g.resolving = false

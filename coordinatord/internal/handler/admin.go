@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/coordinatord/internal/group"
+	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
@@ -16,9 +17,6 @@ const (
 	describeNotFound = 6
 	// describeOperations is the first one that can tell what the client may do.
 	describeOperations = 3
-	// allGroupOperations is what everyone may do with a group where there are no access rules: READ, DELETE, DESCRIBE,
-	// DESCRIBE_CONFIGS and ALTER_CONFIGS.
-	allGroupOperations = 1<<3 | 1<<6 | 1<<8 | 1<<10 | 1<<11
 	// notFoundState is the state of a group that does not exist.
 	notFoundState = "Dead"
 )
@@ -49,7 +47,7 @@ func (h *Handler) describeGroups(ctx context.Context, c call, req *kmsg.Describe
 			}
 		}
 		if req.Version >= describeOperations && req.IncludeAuthorizedOperations && g.ErrorCode == 0 {
-			g.AuthorizedOperations = allGroupOperations
+			g.AuthorizedOperations = acl.GroupOperations
 		}
 		r.Groups = append(r.Groups, g)
 	}

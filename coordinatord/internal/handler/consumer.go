@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/coordinatord/internal/group"
 	"chancery.example/chancery.git/coordinatord/internal/membership"
+	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -21,8 +22,12 @@ func (h *Handler) consumerGroupHeartbeat(ctx context.Context, c call, image meta
 	if err := h.checkConsumerHeartbeat(req); err != nil {
 		return nil, err
 	}
+	var subject *acl.Subject
+	if e := c.envelope; e.AllowIfNoAcl != nil {
+		subject = new(acl.NewSubject(e.GetPrincipal(), e.GetClientHost(), e.GetAllowIfNoAcl()))
+	}
 	return decide[kmsg.Response](ctx, h, c, &group.ConsumerHeartbeat{
-		Request: req, ClientID: c.envelope.GetClientId(), ClientHost: c.envelope.GetClientHost(), Image: image,
+		Subject: subject, Request: req, ClientID: c.envelope.GetClientId(), ClientHost: c.envelope.GetClientHost(), Image: image,
 	})
 }
 

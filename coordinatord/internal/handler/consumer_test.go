@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/metarecord"
@@ -95,7 +96,7 @@ func TestConsumerGroupDescribeVersions(t *testing.T) {
 		codes := map[string]errcode.Code{}
 		for _, g := range r.Groups {
 			codes[g.Group] = errcode.Code(g.ErrorCode)
-			if g.Group == "g" && (len(g.Members) != 1 || g.State != "Stable" || g.AssignorName != "uniform" || g.AuthorizedOperations != allGroupOperations ||
+			if g.Group == "g" && (len(g.Members) != 1 || g.State != "Stable" || g.AssignorName != "uniform" || g.AuthorizedOperations != acl.GroupOperations ||
 				g.Members[0].ClientID != "kdiff" || g.Members[0].ClientHost != "/1.2.3.4" || (v >= 1) != (g.Members[0].MemberType == 1) ||
 				g.Members[0].Assignment.TopicPartitions[0].Topic != "a") {
 				t.Fatalf("v%d: %+v", v, g)

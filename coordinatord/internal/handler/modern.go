@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/coordinatord/internal/group"
 	"chancery.example/chancery.git/coordinatord/internal/membership"
+	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
@@ -91,7 +92,7 @@ func checkMember(groupID string, instanceID, rackID *string, epoch, rebalanceTim
 // groupOperations is a described group's AuthorizedOperations before access rules narrow it.
 func groupOperations(requested bool, errorCode int16) int32 {
 	if requested && errorCode == 0 {
-		return allGroupOperations
+		return acl.GroupOperations
 	}
 	return api.OperationsOmitted
 }

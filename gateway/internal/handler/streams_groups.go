@@ -51,8 +51,8 @@ func (h *Handlers) streamsGroupHeartbeat(ctx context.Context, r *Request, req *k
 	return resp, nil
 }
 
-// createStreamsTopics runs CreateTopics as if the client had sent it, so its ACLs apply. It returns the failures as an
-// addition to the status detail.
+// createStreamsTopics creates the topics if the client may create all of them. It returns the failures as an addition to the
+// status detail.
 func (h *Handlers) createStreamsTopics(ctx context.Context, r *Request, create *commonv1.Envelope) string {
 	ctx, cancel := context.WithTimeout(ctx, streamsTopicsWait)
 	defer cancel()
@@ -60,23 +60,30 @@ func (h *Handlers) createStreamsTopics(ctx context.Context, r *Request, create *
 	if err := q.ReadFrom(create.GetBody()); err != nil {
 		return fmt.Sprintf("; Creation failed: %v.", err)
 	}
+	var denied []string
+	for _, t := range q.Topics {
+		if r.Access.DeniesCreation(t.Topic) {
+			denied = append(denied, t.Topic)
+		}
+	}
+	if denied != nil {
+		return listFailures("Unauthorized to CREATE on topics", denied)
+	}
 	q.TimeoutMillis = int32(h.config.RequestTimeout.Milliseconds())
 	body, err := h.forward(ctx, &Request{Key: q.Key(), Version: q.Version, ClientID: r.ClientID, Conn: r.Conn}, q, q.AppendTo(nil))
 	resp := kmsg.CreateTopicsResponse{Version: q.Version}
 	if err != nil || resp.ReadFrom(body) != nil {
 		return "; The controller has not confirmed their creation yet."
 	}
-	var denied, failed []string
+	var failed []string
 	for _, t := range resp.Topics {
 		switch code := errcode.Code(t.ErrorCode); code {
 		case errcode.None, errcode.TopicAlreadyExists:
-		case errcode.TopicAuthorizationFailed:
-			denied = append(denied, t.Topic)
 		default:
-			failed = append(failed, fmt.Sprintf("%s (%s)", t.Topic, *cmp.Or(t.ErrorMessage, new(code.Message()))))
+			failed = append(failed, fmt.Sprintf("%s (%s)", t.Topic, r.Access.Redact(*cmp.Or(t.ErrorMessage, new(code.Message())))))
 		}
 	}
-	return listFailures("Unauthorized to CREATE on topics", denied) + listFailures("Creation failed:", failed)
+	return listFailures("Creation failed:", failed)
 }
 
 func listFailures(heading string, list []string) string {

@@ -1,6 +1,8 @@
 package authorizer
 
 import (
+	"strings"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/acl"
@@ -43,6 +45,14 @@ func (a *Access) DeniesCreation(topic string) bool {
 
 // Hides reports whether the client must not learn of a topic.
 func (a *Access) Hides(topic string) bool { return a != nil && !a.may(acl.Describe, acl.Topic, topic) }
+
+// Redact removes the name of a hidden topic from the error message of a failed topic creation.
+func (a *Access) Redact(message string) string {
+	if start, other, ok := strings.Cut(message, "collides with existing topic: "); ok && a.Hides(other) {
+		return start + "collides with an existing topic."
+	}
+	return message
+}
 
 // ActsAsCluster reports whether the client may do what the cluster's own services do.
 func (a *Access) ActsAsCluster() bool {

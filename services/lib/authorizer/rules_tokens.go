@@ -2,12 +2,10 @@ package authorizer
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/acl"
-	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/delegation"
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
@@ -18,9 +16,8 @@ func (a *Access) createDelegationToken(q *kmsg.CreateDelegationTokenRequest) Ver
 	if owner == a.client.Principal || a.demand(acl.CreateTokens, acl.User, owner) {
 		return Verdict{}
 	}
-	resp := api.ErrorResponse(q, errcode.DelegationTokenAuthorizationFailed.Err()).(*kmsg.CreateDelegationTokenResponse)
-	resp.PrincipalType, resp.PrincipalName, _ = strings.Cut(owner, ":")
-	resp.TokenRequesterPrincipalType, resp.TokenRequesterPrincipalName, _ = strings.Cut(a.client.Principal, ":")
+	resp := delegation.NewCreateResponse(q, a.client.Principal)
+	resp.ErrorCode = int16(errcode.DelegationTokenAuthorizationFailed)
 	return Verdict{Response: resp}
 }
 

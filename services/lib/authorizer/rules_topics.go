@@ -2,7 +2,6 @@ package authorizer
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -126,10 +125,8 @@ func (a *Access) createTopics(q *kmsg.CreateTopicsRequest) Verdict {
 				t.ConfigErrorCode, t.NumPartitions, t.ReplicationFactor = int16(errcode.TopicAuthorizationFailed), -1, -1
 				t.Configs = []kmsg.CreateTopicsResponseTopicConfig{}
 			}
-			if t.ErrorCode == int16(errcode.InvalidTopicException) && t.ErrorMessage != nil {
-				if start, other, ok := strings.Cut(*t.ErrorMessage, "collides with existing topic: "); ok && a.Hides(other) {
-					t.ErrorMessage = new(start + "collides with an existing topic.")
-				}
+			if t.ErrorMessage != nil {
+				t.ErrorMessage = new(a.Redact(*t.ErrorMessage))
 			}
 		}
 	})
