@@ -62,7 +62,7 @@ func (s *Server) newShareStateShard(spec shards.Spec) *statemachine.Shard[shares
 }
 
 // handleShareState serves the five share state APIs for the partitions of one shard.
-func (s *Server) handleShareState(ctx context.Context, shard int32, e *commonv1.Envelope) ([]byte, error) {
+func (s *Server) handleShareState(ctx context.Context, shard int32, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
 	req, err := api.Decode(e.GetApiKey(), e.GetApiVersion(), e.GetBody())
 	if err != nil {
 		return nil, err
@@ -93,7 +93,7 @@ func (s *Server) handleShareState(ctx context.Context, shard int32, e *commonv1.
 	s.forgetAtLeaders(ctx, group, superseded)
 	resp := sharestate.NewResponse(op, entries)
 	resp.SetVersion(req.GetVersion())
-	return resp.AppendTo(nil), nil
+	return &commonv1.EnvelopeReply{Body: resp.AppendTo(nil)}, nil
 }
 
 // forgetAtLeaders makes a reset or deletion take effect before it is answered. Entries whose leader cannot be reached fail with a
