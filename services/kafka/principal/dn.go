@@ -31,6 +31,7 @@ type attribute struct {
 type attributeSET []attribute
 
 // DistinguishedName formats a DER subject. pkix.Name.String is no substitute: it reorders attributes and re-encodes values.
+// It differs from Java only for the obsolete BMPString and TeletexString, which Java misreads as UTF-8, merging distinct names.
 func DistinguishedName(rawSubject []byte) (string, error) {
 	var rdns []attributeSET
 	if _, err := asn1.Unmarshal(rawSubject, &rdns); err != nil {

@@ -1,0 +1,43 @@
+package config
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+)
+
+func TestProviders(t *testing.T) {
+	t.Chdir(t.TempDir())
+	t.Setenv("RACK", "from-env")
+	if err := os.WriteFile("secrets", []byte("a=from-file"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct{ value, setting, want, wantErr string }{
+		{value: "${env:RACK}/${file:secrets:a}", want: "from-env/from-file"},
+		{value: "${dir:.:secrets}", want: "a=from-file"},
+		{value: "${own:RACK}", setting: "config.providers.own.class=" + envProvider, want: "from-env"},
+		{value: "${other:x} ${x}", want: "${other:x} ${x}"},
+		{value: "${own:x}", wantErr: "config.providers.own.class must be"},
+		{value: "${env:RACK}", setting: "config.providers=file", wantErr: "add env to config.providers"},
+		{value: "${env:NO_SUCH_VARIABLE}", wantErr: "not set"},
+		{value: "${file:secrets:b}", wantErr: "no such key"},
+		{value: "${dir:sub:../secrets}", wantErr: "want the form"},
+		{value: "${env:RACK}", setting: "config.providers.env.param.allowlist.pattern=R", wantErr: "allowlist.pattern"},
+		{value: "${file:sub/../secrets:a}", setting: "config.providers.file.param.allowed.paths=sub", wantErr: "outside allowed.paths"},
+	} {
+		s, err := Load("", append([]string{"config.providers=file,env,dir,own", "broker.rack=" + c.value}, strings.Fields(c.setting)...))
+		if err != nil {
+			if c.wantErr == "" || !strings.Contains(err.Error(), c.wantErr) {
+				t.Errorf("%s: got error %q, want %q", c.value, err, c.want+c.wantErr)
+			}
+			continue
+		}
+		if got, _ := s.Get("broker.rack"); got != c.want || c.wantErr != "" {
+			t.Errorf("%s: got %q, want %q", c.value, got, c.want+c.wantErr)
+		}
+		if logged := fmt.Sprint(s.Changed()); strings.Contains(logged, "from-") {
+			t.Errorf("%s: got %s for the log, want no resolved value", c.value, logged)
+		}
+	}
+}

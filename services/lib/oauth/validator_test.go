@@ -1,0 +1,128 @@
+package oauth
+
+import (
+	"crypto/tls"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/lib/tlsconfig"
+	"chancery.example/chancery.git/services/testkit/pki"
+)
+
+func start(t testing.TB, url string, settings tlsconfig.Settings) *Validator {
+	v, err := New(configdef.NewNode(map[string]string{
+		"sasl.oauthbearer.jwks.endpoint.url": url, "sasl.oauthbearer.expected.audience": "other," + pki.Audience, "sasl.oauthbearer.expected.issuer": pki.Issuer,
+	}), settings)
+	if err != nil {
+		t.Fatal(err)
+	}
+	go v.Run(t.Context(), slog.New(slog.DiscardHandler))
+	return v
+}
+
+func fromFile(t testing.TB, provider *pki.Authority) (*Validator, string) {
+	path := filepath.Join(t.TempDir(), "jwks.json")
+	pki.Write(t, path, provider.JWKS())
+	return start(t, "file://"+path, tlsconfig.Settings{}), path
+}
+
+func TestValidate(t *testing.T) {
+	provider, now := pki.New(t), time.Now()
+	v, _ := fromFile(t, provider)
+	with := func(claim string, value any) string { return provider.Token("alice", map[string]any{claim: value}) }
+	alice, admin := strings.Split(with("x", 1), "."), strings.Split(with("sub", "admin"), ".")
+	for i, c := range [][2]string{
+		{with("scope", "a b"), "alice"},
+		{with("aud", []string{"x", pki.Audience}), "alice"},
+		{with("nbf", now.Unix()+20), "alice"},
+		{with("nbf", now.Unix()+40), "not valid before"},
+		{with("exp", now.Unix()-1), "expired"},
+		{with("exp", nil), "lacks"},
+		{with("iat", nil), "lacks"},
+		{with("aud", nil), "audience"},
+		{with("iss", "x"), "issuer"},
+		{with("sub", " "), "sub claim"},
+		{with("scope", []string{"a", "a"}), "scope claim"},
+		{pki.New(t).Token("alice", nil), "no such key"},
+		{alice[0] + "." + admin[1] + "." + alice[2], "cannot verify"},
+		{"eyJhbGciOiJub25lIn0." + admin[1] + ".", `algorithm "none"`},
+		{"eyJhbGciOiJIUzI1NiJ9." + admin[1] + "." + admin[2], `algorithm "HS256"`},
+	} {
+		got, _, err := v.Validate(c[0], now)
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, c[1]) {
+			t.Errorf("case %d: got %q, want %q", i, got, c[1])
+		}
+	}
+}
+
+func TestKeyFileIsReloaded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		provider := pki.New(t)
+		v, path := fromFile(t, provider)
+		for _, step := range []struct {
+			file  string
+			valid bool
+		}{{"broken", true}, {`{"keys":[]}`, false}, {strings.Replace(string(provider.JWKS()), "[", `[{"kty":"new"},`, 1), true}} {
+			pki.Write(t, path, []byte(step.file))
+			<-time.After(time.Minute)
+			if _, _, err := v.Validate(provider.Token("alice", nil), time.Now()); (err == nil) != step.valid {
+				t.Errorf("after %s: got %v, want valid=%v", step.file, err, step.valid)
+			}
+		}
+	})
+}
+
+func TestProviderThatStartsLateAndRotatesKeys(t *testing.T) {
+	ca := pki.New(t)
+	var current atomic.Pointer[pki.Authority]
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if provider := current.Load(); provider != nil {
+			w.Write(provider.JWKS())
+		} else {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	}))
+	server.TLS = &tls.Config{Certificates: []tls.Certificate{ca.Issue("provider").TLS}}
+	server.StartTLS()
+	defer server.Close()
+	v := start(t, server.URL, tlsconfig.Settings{TruststoreLocation: ca.File})
+	if keys := v.keys.current(); keys != nil {
+		t.Fatalf("got keys %v from a provider that is down, want none", keys)
+	}
+	await := func(what string, met func() bool) {
+		for deadline := time.Now().Add(time.Minute); !met(); <-time.After(5 * time.Millisecond) {
+			if time.Now().After(deadline) {
+				t.Fatalf("timed out waiting for %s", what)
+			}
+		}
+	}
+	current.Store(ca)
+	await("the retry", func() bool { return v.keys.current() != nil })
+	current.Store(pki.New(t))
+	await("the refresh for an unknown key", func() bool {
+		_, _, err := v.Validate(current.Load().Token("alice", nil), time.Now())
+		return err == nil
+	})
+}
+
+func FuzzValidate(f *testing.F) {
+	provider := pki.New(f)
+	v, _ := fromFile(f, provider)
+	f.Add(provider.Token("alice", nil))
+	f.Fuzz(func(t *testing.T, token string) {
+		if subject, _, err := v.Validate(token, time.Now()); err == nil && subject != "alice" {
+			t.Errorf("got subject %q, want alice, the only one signed", subject)
+		}
+	})
+}
