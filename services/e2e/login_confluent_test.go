@@ -1,0 +1,38 @@
+//go:build cgo
+
+package e2e_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/confluentinc/confluent-kafka-go/v2/kafka"
+
+	"chancery.example/chancery.git/services/testkit"
+)
+
+func confluentLogin(t *testing.T, c credentials) func([]byte) error {
+	config := kafka.ConfigMap{
+		"bootstrap.servers": c.address, "retries": 0, "message.timeout.ms": 60_000, "log_level": 3, "security.protocol": "SSL",
+		"ssl.ca.location": c.CA.File, "ssl.key.location": c.Client.File, "ssl.certificate.location": c.Client.File,
+	}
+	if c.mechanism != "" {
+		config["security.protocol"], config["sasl.mechanism"] = "SASL_SSL", c.mechanism
+		config["sasl.username"], config["sasl.password"] = testkit.User, testkit.Password
+	}
+	p, err := kafka.NewProducer(&config)
+	if err == nil && c.mechanism == "OAUTHBEARER" {
+		err = p.SetOAuthBearerToken(kafka.OAuthBearerToken{TokenValue: c.bearerToken, Expiration: time.Now().Add(time.Hour), Principal: testkit.User})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(p.Close)
+	reports := make(chan kafka.Event, 1)
+	return func(value []byte) error {
+		if err := p.Produce(&kafka.Message{TopicPartition: kafka.TopicPartition{Topic: new(loginTopic)}, Value: value}, reports); err != nil {
+			return err
+		}
+		return (<-reports).(*kafka.Message).TopicPartition.Error
+	}
+}
