@@ -83,7 +83,7 @@ func TestMetricsExist(t *testing.T) {
 }
 
 // foreignKeys are settings of clients and other programs.
-var foreignKeys = []string{}
+var foreignKeys = []string{"security.protocol", "sasl.mechanism"}
 
 func TestConfigKeysExist(t *testing.T) {
 	known := slices.Clone(foreignKeys)
