@@ -24,9 +24,6 @@ import (
 	"chancery.example/chancery.git/services/lib/storagerpc"
 )
 
-// Anonymous is the principal of a connection without authentication.
-const Anonymous = "User:ANONYMOUS"
-
 // UnknownNode is the node of a connection whose client has not said which node it means.
 const UnknownNode int32 = -1
 

@@ -26,6 +26,7 @@ func table() map[kmsg.Key]API {
 		kmsg.RenewDelegationToken:         {Handle: (*Handlers).toController},
 		kmsg.ExpireDelegationToken:        {Handle: (*Handlers).toController},
 		kmsg.DescribeDelegationToken:      {Handle: on((*Handlers).describeTokens)},
+		kmsg.DescribeClientQuotas:         {Handle: on((*Handlers).describeClientQuotas)},
 		kmsg.ApiVersions:                  {Handle: (*Handlers).apiVersions},
 		kmsg.CreateTopics:                 {Handle: (*Handlers).toController},
 		kmsg.DeleteTopics:                 {Handle: (*Handlers).toController},

@@ -216,6 +216,7 @@ type Reader interface {
 
 	ScramCredential(user string, mechanism int8) *metarecord.UserScramCredentialRecord
 	ScramCredentials() iter.Seq2[ScramID, *metarecord.UserScramCredentialRecord]
+	ClientQuotas() iter.Seq2[QuotaEntity, map[string]float64]
 	DelegationToken(id string) *metarecord.DelegationTokenRecord
 	DelegationTokens() iter.Seq2[string, *metarecord.DelegationTokenRecord]
 }
