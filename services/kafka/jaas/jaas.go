@@ -43,8 +43,8 @@ func ParseFile(text string) (map[string][]Entry, error) {
 }
 
 var (
-	// A single slash starts a comment too.
-	space  = regexp.MustCompile(`^(?:[\x00- ]+|/\*(?s:.*?)\*/|/[^\r\n]*)*`)
+	// A single slash starts a comment too. U+FEFF is the byte order mark of Windows editors.
+	space  = regexp.MustCompile(`^(?:[\x00- \x{feff}]+|/\*(?s:.*?)\*/|/[^\r\n]*)*`)
 	word   = regexp.MustCompile(`^[A-Za-z_$\-\x{a0}-\x{10ffff}][\w.$\-\x{a0}-\x{10ffff}]*`)
 	quoted = regexp.MustCompile(`^(?:"(?:\\.|[^"\\\r\n])*"|'(?:\\.|[^'\\\r\n])*')`)
 	escape = regexp.MustCompile(`\\(?:[0-3][0-7]{2}|[0-7]{1,2}|.)`)

@@ -8,7 +8,7 @@ import (
 
 func TestParse(t *testing.T) {
 	for text, want := range map[string]map[string]string{
-		`a.B required;`:                              {},
+		"\ufeffa.B\r\nrequired;\r\n":                 {},
 		`a.B OPTIONAL x="1" y='it"s' z=w.1-_$ ;`:     {"x": "1", "y": `it"s`, "z": "w.1-_$"},
 		`a.B required "user_a@b"="/*;" user_ü=ö;`:    {"user_a@b": "/*;", "user_ü": "ö"},
 		`a.B required x="\n\101\"\\\u0041" y="";`:    {"x": "\nA\"\\u0041", "y": ""},

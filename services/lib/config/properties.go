@@ -1,6 +1,7 @@
 package config
 
 import (
+	"bytes"
 	"fmt"
 	"strconv"
 	"strings"
@@ -18,6 +19,7 @@ type property struct {
 // the end of a line goes on with the next one, and \t, \n, \r, \f and \uXXXX are what they are in Java. Text that is not
 // UTF-8 is taken for Latin-1, as Java reads all of it.
 func parse(data []byte) ([]property, error) {
+	data = bytes.TrimPrefix(data, []byte("\ufeff")) // the byte order mark of Windows editors
 	text := string(data)
 	if !utf8.ValidString(text) {
 		runes := make([]rune, len(data))

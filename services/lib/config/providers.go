@@ -63,7 +63,8 @@ func (s *Settings) provide(provider, path, key string) (string, error) {
 		return fromProperties(path, key, setting("param.allowed.paths"))
 	case class == dirProvider && path != "" && key == filepath.Base(key):
 		data, err := readAllowed(filepath.Join(path, key), setting("param.allowed.paths"))
-		return string(data), err
+		// The line end that editors add is not part of the secret.
+		return strings.TrimRight(strings.TrimPrefix(string(data), "\ufeff"), "\r\n"), err
 	case class == envProvider, class == fileProvider, class == dirProvider:
 		return "", errors.New("want the form ${env:NAME}, ${file:PATH:KEY} or ${dir:PATH:FILE}")
 	}

@@ -10,7 +10,7 @@ import (
 func TestProviders(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("RACK", "from-env")
-	if err := os.WriteFile("secrets", []byte("a=from-file"), 0o600); err != nil {
+	if err := os.WriteFile("secrets", []byte("\ufeffa=from-file\r\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct{ value, setting, want, wantErr string }{
