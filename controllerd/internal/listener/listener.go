@@ -136,12 +136,9 @@ func (c conn) serveRequest(r io.Reader) error {
 	if err := c.Socket.SetDeadline(idleDeadline); err != nil {
 		return err
 	}
-	frame, err := listener.ReadFrame(r, c.l.maxRequestBytes)
+	frame, err := listener.ReadFrame(r, minHeaderBytes, c.l.maxRequestBytes)
 	if err != nil {
 		return err
-	}
-	if len(frame) < minHeaderBytes {
-		return errMalformed
 	}
 	switch reauthenticate, err := c.Admit(int16(binary.BigEndian.Uint16(frame))); {
 	case err != nil:

@@ -79,14 +79,14 @@ func (c *Conn) WriteFrame(frame []byte) error {
 }
 
 // ReadFrame reads one frame and nothing beyond it. Memory grows with the bytes that arrive, not with the announced length.
-func ReadFrame(r io.Reader, maxBytes int) ([]byte, error) {
+func ReadFrame(r io.Reader, minBytes, maxBytes int) ([]byte, error) {
 	var prefix [4]byte
 	if _, err := io.ReadFull(r, prefix[:]); err != nil {
 		return nil, err
 	}
 	size := int64(binary.BigEndian.Uint32(prefix[:]))
-	if size > int64(maxBytes) {
-		return nil, fmt.Errorf("a frame of %d bytes exceeds the limit of %d; check the client's security.protocol", size, maxBytes)
+	if size < int64(minBytes) || size > int64(maxBytes) {
+		return nil, fmt.Errorf("a frame of %d bytes, want %d to %d; check the client's security.protocol", size, minBytes, maxBytes)
 	}
 	frame, err := io.ReadAll(io.LimitReader(r, size))
 	if err == nil && int64(len(frame)) < size {

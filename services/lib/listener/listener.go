@@ -23,8 +23,9 @@ type Stats struct {
 
 // listener is the checked settings of one listener name.
 type listener struct {
-	name  string
-	stats Stats
+	name     string
+	stats    Stats
+	refusals *refusalLog
 
 	maxConnections                      int
 	sendBufferBytes, receiveBufferBytes int
@@ -42,6 +43,7 @@ func newListener(node *configdef.Node, e Endpoint, accounts *accounts) (l *liste
 	own := node.ForListener(e.Name, "")
 	l = &listener{
 		name:               e.Name,
+		refusals:           newRefusalLog(),
 		maxConnections:     own.Int("max.connections"),
 		sendBufferBytes:    socketBufferBytes(own, "socket.send.buffer.bytes"),
 		receiveBufferBytes: socketBufferBytes(own, "socket.receive.buffer.bytes"),

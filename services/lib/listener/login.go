@@ -77,7 +77,7 @@ func (c *Conn) runLogin(from io.Reader, failures *atomic.Int64, steps func(*logi
 		return err
 	}
 	failures.Add(1)
-	c.log(slog.LevelInfo, "authentication failed", "reason", err)
+	c.logRefusal("authentication failed", err)
 	if ratelimit.Sleep(ctx, c.listener.failureDelay) == nil && (l.lastFrame == nil || c.WriteFrame(l.lastFrame) == nil) {
 		c.Linger()
 	}
@@ -136,7 +136,7 @@ func (l *login) handshake() (err error) {
 // exchange feeds frames to the SASL session until the client is authenticated.
 func (l *login) exchange(frames io.Reader) error {
 	for {
-		frame, err := ReadFrame(frames, l.listener.maxLoginFrameBytes)
+		frame, err := ReadFrame(frames, 0, l.listener.maxLoginFrameBytes)
 		if err != nil {
 			return cmp.Or(l.session.Failure(), err)
 		}
@@ -170,7 +170,7 @@ func (c *Conn) Admit(key int16) (reauthenticate bool, err error) {
 	}
 	if reauthenticate, err = c.session.Admit(key, c.server.deps.Now()); err != nil {
 		c.listener.stats.ExpiredSessions.Add(1)
-		c.log(slog.LevelInfo, "closing a connection with an expired session", "reason", err)
+		c.logRefusal("closing a connection with an expired session", err)
 	}
 	return reauthenticate, err
 }

@@ -221,7 +221,7 @@ func (s *Server) admit(c *Conn) bool {
 		return true
 	}
 	c.listener.stats.Refused.Add(1)
-	c.log(slog.LevelInfo, "connection refused: the address has reached max.connections.per.ip")
+	c.logRefusal("connection refused", "the address has reached max.connections.per.ip")
 	return false
 }
 

@@ -96,7 +96,7 @@ func plainLogin(password string) []byte {
 func verdict(c net.Conn, send []byte) string {
 	go c.Write(send)
 	for {
-		if frame, err := ReadFrame(c, 1<<10); err != nil {
+		if frame, err := ReadFrame(c, 0, 1<<10); err != nil {
 			return "closed"
 		} else if bytes.HasPrefix(frame, []byte("User:")) {
 			return string(frame)
@@ -228,6 +228,16 @@ func TestLargeLoginsAreLimitedAndDoNotBlockOthers(t *testing.T) {
 			t.Errorf("after the timeout: got %d connections and %d large logins, want 1 and 0", open, len(s.largeLogins))
 		}
 	})
+}
+
+func TestRefusalLogIsRateLimited(t *testing.T) {
+	r, now := newRefusalLog(), time.Now()
+	for range 1001 {
+		r.take(now)
+	}
+	if suppressed, ok := r.take(now.Add(time.Second)); !ok || suppressed != 900 {
+		t.Errorf("a second after a flood: got logged=%v with %d suppressed, want true with 900", ok, suppressed)
+	}
 }
 
 // fragments delivers bytes in pieces of any size.
