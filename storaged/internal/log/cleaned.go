@@ -42,13 +42,15 @@ type CleanedSegment struct {
 func (c *Cleaning) NewSegment(base int64, bufferBytes int) (*CleanedSegment, error) {
 	s := &CleanedSegment{cleaning: c, base: base, end: base, maxTime: -1, maxOffset: base, buf: make([]byte, 0, bufferBytes)}
 	if err := s.remove(); err != nil {
-		return nil, s.wrap("begin", err)
+		return nil, err
 	}
-	f, err := c.log.fs.OpenFile(s.path(logSuffix), os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o644)
+	err := s.modify("create", func() (err error) {
+		s.file, err = c.log.fs.OpenFile(s.path(logSuffix), os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o644)
+		return err
+	})
 	if err != nil {
-		return nil, s.wrap("begin", err)
+		return nil, err
 	}
-	s.file = f
 	c.written = append(c.written, s)
 	return s, nil
 }
@@ -57,11 +59,19 @@ func (s *CleanedSegment) path(suffix string) string {
 	return segmentPath(s.cleaning.log.dir, s.base, suffix) + cleanedSuffix
 }
 
-func (s *CleanedSegment) wrap(doing string, err error) error {
-	if err == nil {
-		return nil
+// modify runs an operation on the segment's files unless the log is closed. The cleaner is the only one besides the
+// writer that changes files, and once the log is deleted their names may belong to a recreated topic.
+func (s *CleanedSegment) modify(doing string, op func() error) error {
+	l := s.cleaning.log
+	l.dirMu.Lock()
+	defer l.dirMu.Unlock()
+	if l.closed.Load() {
+		return ErrCleaningAborted
 	}
-	return errcode.KafkaStorageError.Wrap(fmt.Errorf("%s cleaned segment %d of %s: %w", doing, s.base, s.cleaning.log.dir, err))
+	if err := op(); err != nil {
+		return errcode.KafkaStorageError.Wrap(fmt.Errorf("%s cleaned segment %d of %s: %w", doing, s.base, l.dir, err))
+	}
+	return nil
 }
 
 // SizeBytes is how large the segment is so far.
@@ -95,10 +105,9 @@ func (s *CleanedSegment) Append(batch []byte) error {
 		}
 	}
 	if len(batch) > cap(s.buf) {
-		if _, err := s.file.WriteAt(batch, s.written); err != nil {
-			return s.wrap("write", err)
+		if err := s.write(batch); err != nil {
+			return err
 		}
-		s.written += int64(len(batch))
 	} else {
 		s.buf = append(s.buf, batch...)
 	}
@@ -111,10 +120,17 @@ func (s *CleanedSegment) flush() error {
 	if len(s.buf) == 0 {
 		return nil
 	}
-	_, err := s.file.WriteAt(s.buf, s.written)
-	s.written += int64(len(s.buf))
+	err := s.write(s.buf)
 	s.buf = s.buf[:0]
-	return s.wrap("write", err)
+	return err
+}
+
+func (s *CleanedSegment) write(p []byte) error {
+	return s.modify("write", func() error {
+		_, err := s.file.WriteAt(p, s.written)
+		s.written += int64(len(p))
+		return err
+	})
 }
 
 func (s *CleanedSegment) addTime() {
@@ -135,6 +151,10 @@ func (s *CleanedSegment) Finish(modified time.Time) error {
 	}
 	s.addTime()
 	s.buf = nil
+	return s.modify("finish", func() error { return s.persist(modified) })
+}
+
+func (s *CleanedSegment) persist(modified time.Time) error {
 	fsys := s.cleaning.log.fs
 	err := errors.Join(s.file.Sync(), s.file.Close())
 	s.file = nil
@@ -149,7 +169,7 @@ func (s *CleanedSegment) Finish(modified time.Time) error {
 			err = writeSynced(fsys, s.path(x.suffix), x.data)
 		}
 	}
-	return s.wrap("finish", err)
+	return err
 }
 
 func encodeAborted(list []abortedTxn) []byte {
@@ -174,17 +194,18 @@ func writeSynced(fsys vfs.FS, path string, data []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// remove removes the files.
+// remove deletes the files. Those of a closed log go with its directory, or when it is next opened.
 func (s *CleanedSegment) remove() error {
-	var errs []error
 	if s.file != nil {
-		errs = append(errs, s.file.Close())
+		_ = s.file.Close() // Its contents are being discarded.
 		s.file = nil
 	}
-	for _, suffix := range segmentSuffixes {
-		errs = append(errs, removeIfThere(s.cleaning.log.fs, s.path(suffix)))
-	}
-	return errors.Join(errs...)
+	return s.modify("remove", func() (err error) {
+		for _, suffix := range segmentSuffixes {
+			err = errors.Join(err, removeIfThere(s.cleaning.log.fs, s.path(suffix)))
+		}
+		return err
+	})
 }
 
 // segmentSuffixes are those of a segment's files.

@@ -250,7 +250,7 @@ func (c *Cleaning) Close() {
 // Discard removes the segments that have been made since the last Replace.
 func (c *Cleaning) Discard() {
 	for _, s := range c.written {
-		if err := s.remove(); err != nil {
+		if err := s.remove(); err != nil && !errors.Is(err, ErrCleaningAborted) {
 			c.log.logger.Warn("files of an aborted cleaning could not be removed", "error", err)
 		}
 	}

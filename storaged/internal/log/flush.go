@@ -159,6 +159,8 @@ func (l *Log) Delete() error {
 	l.ioMu.Lock()
 	defer l.ioMu.Unlock()
 	l.shut()
+	l.dirMu.Lock()
+	defer l.dirMu.Unlock()
 	to := filepath.Join(filepath.Dir(l.dir), deletedDirName(l.topic, l.partition, newDirID()))
 	if err := l.fs.Rename(l.dir, to); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return errcode.KafkaStorageError.Wrap(fmt.Errorf("delete log: %w", err))

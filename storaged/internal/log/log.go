@@ -134,6 +134,8 @@ type Log struct {
 
 	// ioMu lets only one of the writer's truncation and a flush work on the files.
 	ioMu sync.Mutex
+	// dirMu keeps Delete from renaming the directory while the cleaner changes a file in it.
+	dirMu sync.Mutex
 
 	// mu guards what readers see. The writer takes it to change things; readers take it to copy them.
 	mu sync.RWMutex

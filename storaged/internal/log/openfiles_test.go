@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"errors"
 	"log/slog"
+	"os"
 	"syscall"
 	"testing"
 
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/fdbudget"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/vfs"
@@ -66,21 +68,111 @@ func TestCopiedReadsAreBounded(t *testing.T) {
 	}
 }
 
-func TestReadDuringDeleteIsNotADiskFailure(t *testing.T) {
-	var f *fixture
-	armed := false
-	f = newFixture(t, t.TempDir(), func(o *Options) {
-		o.FS = vfs.Faulty{FS: o.FS, Inject: func(op vfs.Op, _ string) error {
-			if armed && op == vfs.OpOpen {
-				return f.Delete()
+// evictAll pushes every idle file of a small budget out of the cache.
+func evictAll(t *testing.T, fsys vfs.FS) {
+	t.Helper()
+	for range 30 {
+		f, err := fsys.OpenFile(os.DevNull, os.O_RDONLY, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer f.Close()
+	}
+}
+
+// beginCompaction starts replacing the first segment, which holds offset 0.
+func (f *fixture) beginCompaction() (*Cleaning, *CleanedSegment) {
+	f.t.Helper()
+	c, err := f.BeginCleaning(CleanBounds{FirstUncleanable: 1, Config: f.o.Config})
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	s, err := c.NewSegment(0, 0)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	return c, s
+}
+
+// A segment's name changes hands just as a reader reopens its evicted file.
+func TestReopenedFileIsNeverMistaken(t *testing.T) {
+	other := spec{bytes: 300}
+	replacement := makeBatch(t, 0, 1, other)
+	for name, tt := range map[string]struct {
+		change func(f *fixture) error
+		want   []byte
+		code   errcode.Code
+	}{
+		"deleted or moved": {change: (*fixture).Delete},
+		"topic recreated": {change: func(f *fixture) error {
+			err := f.Delete()
+			newFixture(f.t, f.o.Dir, nil).append(1, spec{bytes: 100, timestamp: 5})
+			return err
+		}},
+		"retention": {code: errcode.OffsetOutOfRange, change: func(f *fixture) error { return f.SetLogStartOffset(1) }},
+		"restarted": {want: replacement, change: func(f *fixture) error {
+			err := f.TruncateFullyAndStartAt(0)
+			f.append(1, other)
+			return err
+		}},
+		"compacted": {want: replacement, change: func(f *fixture) error {
+			c, s := f.beginCompaction()
+			defer c.Close()
+			return errors.Join(s.Append(replacement), s.Finish(f.clock), c.Replace(0, 1))
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var f *fixture
+			armed := false
+			f = newFixture(t, t.TempDir(), func(o *Options) {
+				o.FS = budgetOf(10).FS(vfs.Faulty{FS: o.FS, Inject: func(op vfs.Op, _ string) error {
+					if armed && op == vfs.OpOpen {
+						armed = false
+						if err := tt.change(f); err != nil {
+							t.Error(err)
+						}
+					}
+					return nil
+				}})
+			})
+			f.append(1, spec{bytes: 100})
+			if err := errors.Join(f.Roll(), f.Flush()); err != nil {
+				t.Fatal(err)
 			}
-			return nil
-		}}
-	})
-	f.append(1, spec{bytes: 10})
-	f.reopen(false)
-	armed = true
-	if r, err := f.Read(0, 1<<20, 1, true); err != nil || r.Len() != 0 {
-		t.Errorf("Read = %d bytes, %v; want nothing and no error", r.Len(), err)
+			f.SetHighWatermark(1)
+			f.all(0)
+			evictAll(t, f.fs)
+			armed = true
+			r, err := f.Read(0, 1<<20, 1, true)
+			if got := readBytes(t, r); errcode.Of(err) != tt.code || !bytes.Equal(got, tt.want) {
+				t.Errorf("Read = %d bytes, %v; want %d bytes, %v", len(got), err, len(tt.want), tt.code)
+			}
+		})
+	}
+}
+
+func TestCleanerLeavesARecreatedTopicAlone(t *testing.T) {
+	dir := t.TempDir()
+	begin := func() (*fixture, *Cleaning, *CleanedSegment) {
+		f := newFixture(t, dir, func(o *Options) { o.FS = budgetOf(10).FS(o.FS) })
+		f.append(1, spec{})
+		if err := f.Roll(); err != nil {
+			t.Fatal(err)
+		}
+		c, s := f.beginCompaction()
+		return f, c, s
+	}
+	old, cleaning, stale := begin()
+	evictAll(t, old.fs)
+	if err := old.Delete(); err != nil {
+		t.Fatal(err)
+	}
+	_, _, current := begin()
+	if err := stale.Append(makeBatch(t, 0, 1, spec{})); !errors.Is(err, ErrCleaningAborted) {
+		t.Errorf("Append after the deletion: %v, want ErrCleaningAborted", err)
+	}
+	cleaning.Close()
+	if data, err := os.ReadFile(current.path(logSuffix)); err != nil || len(data) != 0 {
+		t.Errorf("the new topic's file has %d bytes (%v), want it untouched", len(data), err)
 	}
 }

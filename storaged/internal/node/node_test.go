@@ -135,7 +135,7 @@ func TestFailoverCutsWhatWasNotCommitted(t *testing.T) {
 		}
 		if r := produce(c.node(1), appendRequest(topic, storage.AcksLeader, batch("no"))); r.Error != errcode.NotLeaderOrFollower ||
 			r.OutcomeUnknown || r.Leader != (storage.CurrentLeader{ID: 2, Epoch: 1}) {
-			t.Fatalf("got %+v, want no error", r)
+			t.Fatalf("got %+v, want NotLeaderOrFollower with a known outcome and leader 2 in epoch 1", r)
 		}
 		if r := produce(c.node(2), appendRequest(topic, storage.AcksAll, batch("3"))); r.Error != errcode.None || r.BaseOffset != 3 {
 			t.Fatalf("got %+v, want BaseOffset 3 and no error", r)
