@@ -9,7 +9,9 @@ import (
 
 	"google.golang.org/grpc"
 
+	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/lib/tlsconfig"
 	"chancery.example/chancery.git/services/lib/transport"
 )
 
@@ -44,6 +46,9 @@ type Config struct {
 	EtcdPrefix string
 	// EtcdCompactionInterval is how often an external etcd is compacted; 0 leaves that to its operator.
 	EtcdCompactionInterval time.Duration
+	// EtcdUsername, EtcdPassword and EtcdTLS are the credentials for an external etcd.
+	EtcdUsername, EtcdPassword string
+	EtcdTLS                    tlsconfig.Settings
 	// SingleProcess is set when all services of the cluster run in this process.
 	SingleProcess bool
 
@@ -120,6 +125,8 @@ func (c *Config) Validate() error {
 		return errors.New("metadata.log.dir is empty")
 	case c.SessionTimeout <= 0:
 		return fmt.Errorf("broker.session.timeout.ms is %s, want more than 0", c.SessionTimeout)
+	case (c.EtcdUsername == "") != (c.EtcdPassword == ""):
+		return errors.New("controller.etcd.username and controller.etcd.password must be set together")
 	case c.NumPartitions < 1:
 		return fmt.Errorf("num.partitions is %d, want 1 or more", c.NumPartitions)
 	case c.DefaultReplicationFactor < 1:
@@ -162,9 +169,11 @@ type Deps struct {
 	// Registrar is where the controller registers its gRPC service: a server, a local channel, or both.
 	Registrar grpc.ServiceRegistrar
 	// Dialer reaches the other controllers.
-	Dialer  Dialer
-	Metrics *telemetry.Metrics
-	Logger  *slog.Logger
+	Dialer Dialer
+	// Identity secures the quorum's port; nil means plaintext.
+	Identity *mtls.Identity
+	Metrics  *telemetry.Metrics
+	Logger   *slog.Logger
 	// Listen opens the sockets of the Kafka listeners; nil means plain TCP sockets.
 	Listen func(address string) (net.Listener, error)
 }

@@ -83,7 +83,9 @@ func New(c Config, d Deps) (*Server, error) {
 	acks := feed.NewAcks()
 	s.service = &server.Server{
 		Feed: s.feed, Acks: acks,
-		Follow: &feed.Server{Feed: s.feed, Acks: acks, InContact: s.inContact, EndOffset: s.endOffset, Stopping: s.stopping},
+		Follow: &feed.Server{
+			Feed: s.feed, Acks: acks, InContact: s.inContact, EndOffset: s.endOffset, Stopping: s.stopping, SingleProcess: c.SingleProcess,
+		},
 	}
 	settings := s.settings()
 	var err error
@@ -244,7 +246,8 @@ func (s *Server) askToJoin(ctx context.Context, meta metaProperties) ([]metalog.
 	for {
 		attempt, cancel := context.WithTimeout(ctx, settleTimeout)
 		resp, err := client.JoinQuorum(attempt, &controllerv1.JoinQuorumRequest{
-			ClusterId: meta.clusterID, ControllerId: s.config.NodeID, DirectoryId: meta.directoryID[:], QuorumAddress: s.config.QuorumAddress,
+			ClusterId: meta.clusterID, ControllerId: s.config.NodeID, DirectoryId: meta.directoryID[:],
+			QuorumAddress: etcdlog.PeerAddress(s.config.QuorumAddress, s.deps.Identity),
 		})
 		cancel()
 		switch {
@@ -294,7 +297,7 @@ func (s *Server) openLog(meta metaProperties, join []metalog.Member) (metalog.Lo
 	if len(c.EtcdEndpoints) > 0 {
 		return etcdlog.Connect(etcdlog.ExternalConfig{
 			ID: c.NodeID, Endpoints: c.EtcdEndpoints, Prefix: c.EtcdPrefix, CompactionInterval: c.EtcdCompactionInterval,
-			Logger: s.deps.Logger,
+			Username: c.EtcdUsername, Password: c.EtcdPassword, TLS: c.EtcdTLS, Logger: s.deps.Logger,
 		})
 	}
 	token := meta.clusterID
@@ -320,7 +323,7 @@ func (s *Server) openLog(meta metaProperties, join []metalog.Member) (metalog.Lo
 	}
 	return etcdlog.Start(etcdlog.Config{
 		ID: c.NodeID, Dir: filepath.Join(c.Dir, quorumDir), Token: token, Address: c.Address, DirectoryID: meta.directoryID,
-		Voters: voters, Join: join, JoinAddress: joinAddress, ListenAddress: c.QuorumAddress, ReserveBytes: c.ReserveBytes,
+		Voters: voters, Join: join, JoinAddress: joinAddress, ListenAddress: c.QuorumAddress, Identity: s.deps.Identity, ReserveBytes: c.ReserveBytes,
 		Election: c.ElectionTimeout, UnsafeNoFsync: c.UnsafeNoFsync, WALSegmentBytes: c.WALSegmentBytes, Logger: s.deps.Logger,
 	})
 }

@@ -6,22 +6,16 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
-// Admin is where an instance offers its status and checks; *telemetry.Admin is one. What changes something is only offered to
-// the same host.
-type Admin interface {
-	Handle(pattern string, handler http.HandlerFunc)
-	HandleLocal(pattern string, handler http.HandlerFunc)
-}
-
 // Offer answers the command line on an admin port.
-func (s *Server) Offer(a Admin) {
-	a.Handle("GET "+tieringclient.StatusPath, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, s.Status()) })
-	a.Handle("GET "+tieringclient.CheckPath, func(w http.ResponseWriter, r *http.Request) {
+func (s *Server) Offer(a *telemetry.Admin) {
+	a.Handle("GET "+tieringclient.StatusPath, telemetry.Observe, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, s.Status()) })
+	a.Handle("GET "+tieringclient.CheckPath, telemetry.Inspect, func(w http.ResponseWriter, r *http.Request) {
 		s.check(w, r, CheckOptions{Verify: r.URL.Query().Get("verify") == "true", Former: r.URL.Query()["former-prefix"]})
 	})
-	a.HandleLocal("POST "+tieringclient.CheckPath, func(w http.ResponseWriter, r *http.Request) {
+	a.Handle("POST "+tieringclient.CheckPath, telemetry.Operate, func(w http.ResponseWriter, r *http.Request) {
 		q := r.URL.Query()
 		s.check(w, r, CheckOptions{
 			Repair: q.Get("repair") == "true", ForgetMissing: q.Get("forget-missing") == "true", Verify: q.Get("verify") == "true", Former: q["former-prefix"],

@@ -29,6 +29,7 @@ import (
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/objectstore"
 	"chancery.example/chancery.git/services/lib/objectstore/coldread"
 	"chancery.example/chancery.git/services/lib/statemachine/shards"
@@ -128,8 +129,8 @@ func endpoints(list []metadata.Endpoint) []*controllerv1.Endpoint {
 
 // Register makes the instance answer on a gRPC server or a local channel. The address is the one by which other processes reach
 // it; empty when there are none.
-func (s *Server) Register(r grpc.ServiceRegistrar, address string) {
-	s.served = storagerpc.RegisterTiering(r, service{s: s}, address, s.deps.Logger)
+func (s *Server) Register(r grpc.ServiceRegistrar, address string, identity *mtls.Identity) {
+	s.served = storagerpc.RegisterTiering(r, service{s: s}, address, identity, s.deps.Logger)
 }
 
 // Start begins to register, and to look after the shards that the controller gives to this instance.

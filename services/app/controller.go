@@ -9,6 +9,7 @@ import (
 
 	"chancery.example/chancery.git/controllerd"
 	"chancery.example/chancery.git/services/kafka/saturate"
+	"chancery.example/chancery.git/services/lib/tlsconfig"
 	"chancery.example/chancery.git/services/lib/transport"
 )
 
@@ -23,6 +24,10 @@ func controllerConfig(p *parts) (controllerd.Config, error) {
 	c.EtcdEndpoints = n.List("controller.etcd.endpoints")
 	c.EtcdPrefix = n.String("controller.etcd.prefix")
 	c.EtcdCompactionInterval = n.Duration("controller.etcd.compaction.interval.ms")
+	c.EtcdUsername, c.EtcdPassword = n.String("controller.etcd.username"), n.String("controller.etcd.password")
+	c.EtcdTLS = tlsconfig.Settings{
+		KeystoreLocation: n.String("controller.etcd.ssl.keystore.location"), TruststoreLocation: n.String("controller.etcd.ssl.truststore.location"),
+	}
 	c.SingleProcess = p.inOneProcess()
 	c.SessionTimeout = n.Duration("broker.session.timeout.ms")
 	c.SnapshotBytes = n.Long("metadata.log.max.record.bytes.between.snapshots")

@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/lib/fdbudget"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/services/lib/transport"
 	"chancery.example/chancery.git/storaged"
@@ -47,6 +48,7 @@ type parts struct {
 	local    *transport.Local
 	dialer   *transport.Dialer
 	options  transport.Options
+	identity *mtls.Identity
 
 	admin *telemetry.Admin
 	// grpcAddress is where other services reach this process; registrars are the servers behind it.
@@ -66,6 +68,10 @@ func newParts(o Options, ready func() error) (*parts, error) {
 	if err != nil {
 		return nil, err
 	}
+	identity, err := loadIdentity(o)
+	if err != nil {
+		return nil, err
+	}
 	node := o.Settings.Node()
 	buffers := transport.NewPool()
 	p := &parts{
@@ -77,10 +83,11 @@ func newParts(o Options, ready func() error) (*parts, error) {
 		logger:   o.Logger,
 		logLevel: o.LogLevel,
 		ready:    ready,
+		identity: identity,
 		metrics:  metrics,
 		buffers:  buffers,
 		local:    transport.NewLocal(buffers),
-		options:  transport.Options{Pool: buffers, MaxRequestBytes: node.Int("socket.request.max.bytes")},
+		options:  transport.Options{Pool: buffers, Identity: identity, Authorize: authorize, MaxRequestBytes: node.Int("socket.request.max.bytes")},
 	}
 	p.fds = fdbudget.New(fdbudget.ProcessLimit(), o.Logger)
 	p.options.Descriptors = p.fds

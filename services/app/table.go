@@ -45,7 +45,8 @@ type component struct {
 // it serves, and it leaves first.
 func components() []component {
 	return []component{
-		{name: "admin", build: buildAdmin},
+		{name: "certificates", build: buildCertificates},
+		{name: "admin", needs: []string{"certificates"}, build: buildAdmin},
 		{name: "grpc", build: buildServers},
 		{name: "controllerd", needs: []string{"admin", "grpc"}, build: buildController},
 		{name: "metadata", needs: []string{"admin"}, build: buildMetadata},

@@ -19,6 +19,7 @@ import (
 	"chancery.example/chancery.git/services/lib/fdbudget"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/storagerpc"
 	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/services/lib/transport"
@@ -33,7 +34,7 @@ func buildAdmin(p *parts) (lifecycle.Service, error) {
 		return nil, nil
 	}
 	p.admin = telemetry.NewAdmin(telemetry.AdminConfig{
-		Address: addresses[0], Ready: p.ready, Metrics: p.metrics, Logger: p.logger,
+		Address: addresses[0], Ready: p.ready, Metrics: p.metrics, Identity: p.identity, HideNames: p.hasACLs(), Logger: p.logger,
 		Limit: func(l net.Listener) net.Listener { return p.fds.Listener(l, fdbudget.Admin) },
 	})
 	return p.admin, nil
@@ -70,7 +71,7 @@ func buildMetadata(p *parts) (lifecycle.Service, error) {
 		}
 	}
 	var err error
-	p.controllers, err = controllerclient.New(controllerclient.Config{Targets: targets, Dialer: p.dialer, Logger: p.logger})
+	p.controllers, err = controllerclient.New(controllerclient.Config{Targets: targets, Dialer: p.dialer.To(mtls.Controller), Logger: p.logger})
 	if err != nil {
 		return nil, err
 	}
@@ -91,22 +92,13 @@ func buildMetadata(p *parts) (lifecycle.Service, error) {
 	return group, nil
 }
 
-// memberKind is as what a process follows the metadata. In a process that runs everything it is the storage node, since
-// controllers wait for acknowledgements of storage nodes.
+// memberKind is what a process follows the metadata as. A process that runs everything counts as its storage node, since
+// controllers wait for the acknowledgements of storage nodes.
 func (p *parts) memberKind() controllerv1.ServiceKind {
-	switch p.target {
-	case Gateway:
-		return controllerv1.ServiceKind_SERVICE_KIND_GATEWAY
-	case Coordinatord:
-		return controllerv1.ServiceKind_SERVICE_KIND_COORDINATOR
-	case Tiering:
-		return controllerv1.ServiceKind_SERVICE_KIND_TIERING
-	case Controllerd:
-		return controllerv1.ServiceKind_SERVICE_KIND_CONTROLLER
-	case All, Storaged:
-		return controllerv1.ServiceKind_SERVICE_KIND_STORAGE
+	if p.inOneProcess() {
+		return memberKinds[mtls.Storage]
 	}
-	return controllerv1.ServiceKind_SERVICE_KIND_UNSPECIFIED
+	return memberKinds[mtls.Role(p.target)]
 }
 
 // memberEpoch is the broker epoch of this process's storage node; -1 without one, or while it is not registered.
@@ -123,11 +115,14 @@ func buildClients(p *parts) (lifecycle.Service, error) {
 	p.nodes = storageclient.New(storageclient.Config{
 		Image: images.Image,
 		Connect: func(address string) (storageclient.RemoteNode, error) {
-			return storagerpc.NewClient(address, storagerpc.ClientConfig{Dialer: p.dialer, Descriptors: p.fds, Logger: p.logger})
+			return storagerpc.NewClient(address, storagerpc.ClientConfig{
+				Dialer: p.dialer.To(mtls.Storage), Identity: p.identity, Descriptors: p.fds, Logger: p.logger,
+			})
 		},
 	})
-	p.coordinators = coordinatorclient.New(instances.Config{Image: images.Image, Await: images.Await, Dialer: p.dialer})
-	p.tiers = tieringclient.New(instances.Config{Image: images.Image, Await: images.Await, Dialer: storagerpc.TierDialer{Dialer: p.dialer}})
+	p.coordinators = coordinatorclient.New(instances.Config{Image: images.Image, Await: images.Await, Dialer: p.dialer.To(mtls.Coordinator)})
+	tierDialer := storagerpc.TierDialer{Dialer: p.dialer.To(mtls.Tiering), Identity: p.identity}
+	p.tiers = tieringclient.New(instances.Config{Image: images.Image, Await: images.Await, Dialer: tierDialer})
 	p.follower.Subscribe(metadata.PublisherFunc(func(_ context.Context, _ *metadata.Delta, image *metadata.Image) {
 		p.nodes.Update(image)
 		p.coordinators.Update(image)
@@ -152,8 +147,8 @@ func buildController(p *parts) (lifecycle.Service, error) {
 		return nil, err
 	}
 	return controllerd.New(c, controllerd.Deps{
-		Registrar: p.registrar(localController), Dialer: p.dialer, Listen: p.fds.ListenFunc(fdbudget.Client),
-		Metrics: p.metrics, Logger: p.logger,
+		Registrar: p.registrar(localController), Dialer: p.dialer.To(mtls.Controller), Identity: p.identity,
+		Listen: p.fds.ListenFunc(fdbudget.Client), Metrics: p.metrics, Logger: p.logger,
 	})
 }
 
@@ -211,7 +206,7 @@ func buildStorage(p *parts) (lifecycle.Service, error) {
 		return p.storage, nil
 	}
 	streams := storagerpc.Register(p.registrar(localStorage), p.storage.Node(), storagerpc.ServerConfig{
-		Pool: p.buffers, Address: transport.JoinAddress(endpoint.Host, endpoint.Port), Logger: p.logger,
+		Pool: p.buffers, Address: transport.JoinAddress(endpoint.Host, endpoint.Port), Identity: p.identity, Logger: p.logger,
 	})
 	return servedStorage{p.storage, streams}, nil
 }
@@ -281,7 +276,7 @@ func buildTiering(p *parts) (lifecycle.Service, error) {
 	if p.inOneProcess() {
 		address = ""
 	}
-	t.Register(p.registrar(localTiering), address)
+	t.Register(p.registrar(localTiering), address, p.identity)
 	if p.admin != nil && p.node.Bool("remote.log.storage.system.enable") {
 		t.Offer(p.admin)
 	}

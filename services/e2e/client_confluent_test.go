@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/confluentinc/confluent-kafka-go/v2/kafka"
+
+	"chancery.example/chancery.git/services/testkit"
 )
 
 // newConfluent makes the client of confluent-kafka-go.
@@ -20,10 +22,10 @@ type confluent struct{}
 func (confluent) name() string { return "confluent-kafka-go" }
 
 func (confluent) produce(ctx context.Context, j produceJob) error {
-	p, err := kafka.NewProducer(&kafka.ConfigMap{
-		"bootstrap.servers": strings.Join(j.bootstrap, ","), "compression.codec": j.codec, "acks": j.acks, "enable.idempotence": j.acks == -1,
+	p, err := kafka.NewProducer(confluentConfig(j.bootstrap, kafka.ConfigMap{
+		"compression.codec": j.codec, "acks": j.acks, "enable.idempotence": j.acks == -1,
 		"linger.ms": 5, "queue.buffering.max.messages": 1_000_000,
-	})
+	}))
 	if err != nil {
 		return err
 	}
@@ -68,8 +70,8 @@ func (j produceJob) collect(ctx context.Context, events <-chan kafka.Event) erro
 }
 
 func (confluent) consumer(bootstrap []string, group string) (*kafka.Consumer, error) {
-	return kafka.NewConsumer(&kafka.ConfigMap{"bootstrap.servers": strings.Join(bootstrap, ","), "group.id": group, "auto.offset.reset": "earliest",
-		"heartbeat.interval.ms": 500, "fetch.wait.max.ms": 200})
+	return kafka.NewConsumer(confluentConfig(bootstrap, kafka.ConfigMap{"group.id": group, "auto.offset.reset": "earliest",
+		"heartbeat.interval.ms": 500, "fetch.wait.max.ms": 200}))
 }
 
 func (c confluent) readAll(ctx context.Context, bootstrap, topics []string, partitions int32, each func(consumed) bool) error {
@@ -133,9 +135,9 @@ func poll(ctx context.Context, consumer *kafka.Consumer, each func(consumed) boo
 // joinWithConfluent adds a member of the consumer protocol to the group of a topic, which bears the topic's name. It tells what the
 // member gets and gives up; the function that it returns lets the member leave.
 func joinWithConfluent(ctx context.Context, bootstrap []string, topic string, owned func(partitions map[string][]int32, gets bool)) (leave func() error, err error) {
-	consumer, err := kafka.NewConsumer(&kafka.ConfigMap{
-		"bootstrap.servers": strings.Join(bootstrap, ","), "group.id": topic, "group.protocol": "consumer", "fetch.wait.max.ms": 200,
-	})
+	consumer, err := kafka.NewConsumer(confluentConfig(bootstrap, kafka.ConfigMap{
+		"group.id": topic, "group.protocol": "consumer", "fetch.wait.max.ms": 200,
+	}))
 	if err != nil {
 		return nil, err
 	}
@@ -174,4 +176,14 @@ func byTopic(list []kafka.TopicPartition) map[string][]int32 {
 		partitions[*p.Topic] = append(partitions[*p.Topic], p.Partition)
 	}
 	return partitions
+}
+
+// confluentConfig adds the cluster's addresses and login to c.
+func confluentConfig(bootstrap []string, c kafka.ConfigMap) *kafka.ConfigMap {
+	c["bootstrap.servers"] = strings.Join(bootstrap, ",")
+	if l := testkit.LoginFor(bootstrap); l != nil {
+		c["security.protocol"], c["ssl.ca.location"] = "SASL_SSL", l.CAFile
+		c["sasl.mechanism"], c["sasl.username"], c["sasl.password"] = "SCRAM-SHA-512", l.User, l.Password
+	}
+	return &c
 }

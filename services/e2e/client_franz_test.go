@@ -7,6 +7,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"chancery.example/chancery.git/services/testkit"
 )
 
 // franz is github.com/twmb/franz-go.
@@ -18,7 +21,7 @@ func (franz) producerOptions(j produceJob) []kgo.Opt {
 	codec := map[string]kgo.CompressionCodec{
 		"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
 	}[j.codec]
-	opts := []kgo.Opt{kgo.SeedBrokers(j.bootstrap...), kgo.ProducerBatchCompression(codec), kgo.ProducerLinger(5 * time.Millisecond)}
+	opts := []kgo.Opt{kgo.ProducerBatchCompression(codec), kgo.ProducerLinger(5 * time.Millisecond)}
 	switch j.acks {
 	case 0:
 		opts = append(opts, kgo.RequiredAcks(kgo.NoAck()), kgo.DisableIdempotentWrite())
@@ -29,7 +32,7 @@ func (franz) producerOptions(j produceJob) []kgo.Opt {
 }
 
 func (f franz) produce(ctx context.Context, j produceJob) error {
-	cl, err := kgo.NewClient(f.producerOptions(j)...)
+	cl, err := dialFranz(j.bootstrap, f.producerOptions(j)...)
 	if err != nil {
 		return err
 	}
@@ -74,7 +77,7 @@ func (franz) readAll(ctx context.Context, bootstrap, topics []string, partitions
 			assignment[topic][p] = kgo.NewOffset().AtStart()
 		}
 	}
-	cl, err := kgo.NewClient(kgo.SeedBrokers(bootstrap...), kgo.ConsumePartitions(assignment))
+	cl, err := dialFranz(bootstrap, kgo.ConsumePartitions(assignment))
 	if err != nil {
 		return err
 	}
@@ -95,7 +98,7 @@ func (franz) readAll(ctx context.Context, bootstrap, topics []string, partitions
 }
 
 func (franz) join(ctx context.Context, bootstrap []string, group string, topics []string, each func(consumed)) error {
-	cl, err := kgo.NewClient(kgo.SeedBrokers(bootstrap...), kgo.ConsumerGroup(group), kgo.ConsumeTopics(topics...), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
+	cl, err := dialFranz(bootstrap, kgo.ConsumerGroup(group), kgo.ConsumeTopics(topics...), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
 		kgo.HeartbeatInterval(500*time.Millisecond))
 	if err != nil {
 		return err
@@ -118,3 +121,16 @@ func (franz) join(ctx context.Context, bootstrap []string, group string, topics 
 
 // endTime is how long a member may take to commit and leave.
 const endTime = 20 * time.Second
+
+// dialFranz creates a client that logs in if the cluster is a secure playground.
+func dialFranz(bootstrap []string, opts ...kgo.Opt) (*kgo.Client, error) {
+	return kgo.NewClient(franzOptions(bootstrap, opts...)...)
+}
+
+func franzOptions(bootstrap []string, opts ...kgo.Opt) []kgo.Opt {
+	base := []kgo.Opt{kgo.SeedBrokers(bootstrap...)}
+	if l := testkit.LoginFor(bootstrap); l != nil {
+		base = append(base, kgo.DialTLSConfig(l.TLS), kgo.SASL(scram.Auth{User: l.User, Pass: l.Password}.AsSha256Mechanism()))
+	}
+	return append(base, opts...)
+}

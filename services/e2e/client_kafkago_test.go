@@ -7,7 +7,10 @@ import (
 
 	"github.com/segmentio/kafka-go"
 	"github.com/segmentio/kafka-go/compress"
+	"github.com/segmentio/kafka-go/sasl/plain"
 	"golang.org/x/sync/errgroup"
+
+	"chancery.example/chancery.git/services/testkit"
 )
 
 // kafkaGo is github.com/segmentio/kafka-go.
@@ -17,7 +20,8 @@ func (kafkaGo) name() string { return "kafka-go" }
 
 func (kafkaGo) produce(ctx context.Context, j produceJob) error {
 	// The library's default transport is one for the whole process, and would not know of the new topic for seconds.
-	transport := &kafka.Transport{}
+	dialer := kafkaGoDialer(j.bootstrap)
+	transport := &kafka.Transport{TLS: dialer.TLS, SASL: dialer.SASLMechanism}
 	defer transport.CloseIdleConnections()
 	w := &kafka.Writer{
 		Addr: kafka.TCP(j.bootstrap...), Transport: transport, Topic: j.source.topic, Balancer: &kafka.Hash{},
@@ -50,7 +54,8 @@ func (kafkaGo) readAll(ctx context.Context, bootstrap, topics []string, partitio
 	g, groupCtx := errgroup.WithContext(ctx)
 	for _, topic := range topics {
 		for p := range partitions {
-			r := kafka.NewReader(kafka.ReaderConfig{Brokers: bootstrap, Topic: topic, Partition: int(p), MinBytes: 1, MaxBytes: 1 << 20, MaxWait: 200 * time.Millisecond})
+			r := kafka.NewReader(kafka.ReaderConfig{Brokers: bootstrap, Dialer: kafkaGoDialer(bootstrap),
+				Topic: topic, Partition: int(p), MinBytes: 1, MaxBytes: 1 << 20, MaxWait: 200 * time.Millisecond})
 			g.Go(func() error {
 				defer r.Close()
 				return pass(groupCtx, r, messages)
@@ -94,7 +99,8 @@ func pass(ctx context.Context, r *kafka.Reader, messages chan<- kafka.Message) e
 const commitEvery = 1000
 
 func (kafkaGo) join(ctx context.Context, bootstrap []string, group string, topics []string, each func(consumed)) error {
-	r := kafka.NewReader(kafka.ReaderConfig{Brokers: bootstrap, GroupID: group, GroupTopics: topics, MinBytes: 1, MaxBytes: 1 << 20, MaxWait: 200 * time.Millisecond,
+	r := kafka.NewReader(kafka.ReaderConfig{Brokers: bootstrap, Dialer: kafkaGoDialer(bootstrap),
+		GroupID: group, GroupTopics: topics, MinBytes: 1, MaxBytes: 1 << 20, MaxWait: 200 * time.Millisecond,
 		StartOffset: kafka.FirstOffset, HeartbeatInterval: 500 * time.Millisecond})
 	var pending []kafka.Message
 	commit := func() error {
@@ -120,4 +126,12 @@ func (kafkaGo) join(ctx context.Context, bootstrap []string, group string, topic
 			}
 		}
 	}
+}
+
+func kafkaGoDialer(bootstrap []string) *kafka.Dialer {
+	d := *kafka.DefaultDialer
+	if l := testkit.LoginFor(bootstrap); l != nil {
+		d.TLS, d.SASLMechanism = l.TLS, plain.Mechanism{Username: l.User, Password: l.Password}
+	}
+	return &d
 }

@@ -7,6 +7,8 @@ import (
 
 	"github.com/IBM/sarama"
 	"golang.org/x/sync/errgroup"
+
+	"chancery.example/chancery.git/services/testkit"
 )
 
 // saramaClient is github.com/IBM/sarama.
@@ -14,8 +16,12 @@ type saramaClient struct{}
 
 func (saramaClient) name() string { return "sarama" }
 
-func (saramaClient) config() *sarama.Config {
+func (saramaClient) config(bootstrap []string) *sarama.Config {
 	c := sarama.NewConfig()
+	if l := testkit.LoginFor(bootstrap); l != nil {
+		c.Net.TLS.Enable, c.Net.TLS.Config = true, l.TLS
+		c.Net.SASL.Enable, c.Net.SASL.User, c.Net.SASL.Password = true, l.User, l.Password
+	}
 	c.Version = sarama.MaxVersion
 	c.ClientID = "e2e-sarama"
 	c.Consumer.Offsets.Initial = sarama.OffsetOldest
@@ -26,7 +32,7 @@ func (saramaClient) config() *sarama.Config {
 }
 
 func (s saramaClient) produce(ctx context.Context, j produceJob) error {
-	c := s.config()
+	c := s.config(j.bootstrap)
 	c.Producer.Compression = map[string]sarama.CompressionCodec{
 		"none": sarama.CompressionNone, "gzip": sarama.CompressionGZIP, "snappy": sarama.CompressionSnappy, "lz4": sarama.CompressionLZ4, "zstd": sarama.CompressionZSTD,
 	}[j.codec]
@@ -82,7 +88,7 @@ func (s saramaClient) produce(ctx context.Context, j produceJob) error {
 }
 
 func (s saramaClient) readAll(ctx context.Context, bootstrap, topics []string, partitions int32, each func(consumed) bool) error {
-	consumer, err := sarama.NewConsumer(bootstrap, s.config())
+	consumer, err := sarama.NewConsumer(bootstrap, s.config(bootstrap))
 	if err != nil {
 		return err
 	}
@@ -132,7 +138,7 @@ func forward(ctx context.Context, pc sarama.PartitionConsumer, messages chan<- *
 }
 
 func (s saramaClient) join(ctx context.Context, bootstrap []string, group string, topics []string, each func(consumed)) error {
-	g, err := sarama.NewConsumerGroup(bootstrap, group, s.config())
+	g, err := sarama.NewConsumerGroup(bootstrap, group, s.config(bootstrap))
 	if err != nil {
 		return err
 	}

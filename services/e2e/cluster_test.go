@@ -62,7 +62,7 @@ func admin(t *testing.T, bootstrap []string) *kadm.Client {
 // newClient makes a client that lives as long as the test.
 func newClient(t *testing.T, bootstrap []string, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
-	cl, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(bootstrap...)}, opts...)...)
+	cl, err := dialFranz(bootstrap, opts...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -85,7 +85,7 @@ func (r *rebalancing) join(classic bool) {
 	r.next++
 	name := fmt.Sprintf("member-%d", r.next)
 	opts := []kgo.Opt{
-		kgo.SeedBrokers(r.bootstrap...), kgo.ConsumerGroup(r.topic), kgo.ConsumeTopics(r.topic), kgo.ClientID(name),
+		kgo.ConsumerGroup(r.topic), kgo.ConsumeTopics(r.topic), kgo.ClientID(name),
 		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, got map[string][]int32) { r.owned.change(name, got, true) }),
 		kgo.OnPartitionsRevoked(func(_ context.Context, _ *kgo.Client, lost map[string][]int32) { r.owned.change(name, lost, false) }),
 		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, lost map[string][]int32) { r.owned.change(name, lost, false) }),
@@ -96,7 +96,7 @@ func (r *rebalancing) join(classic bool) {
 	} else {
 		opts = append(opts, kgo.Balancers(kgo.StickyBalancer()), kgo.ServerSideBalancer())
 	}
-	cl, err := kgo.NewClient(opts...)
+	cl, err := dialFranz(r.bootstrap, opts...)
 	if err != nil {
 		r.t.Fatal(err)
 	}

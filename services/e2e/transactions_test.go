@@ -304,12 +304,12 @@ func (w *transactions) again(ctx context.Context, work func() error) error {
 }
 
 func (w *transactions) client(opts ...kgo.Opt) (*kgo.Client, error) {
-	return kgo.NewClient(append(append([]kgo.Opt{kgo.SeedBrokers(w.p.Bootstrap...), kgo.MetadataMinAge(quickMetadata)}, w.opts...), opts...)...)
+	return dialFranz(w.p.Bootstrap, append(append([]kgo.Opt{kgo.MetadataMinAge(quickMetadata)}, w.opts...), opts...)...)
 }
 
 // feed writes the input, each record once.
 func (w *transactions) feed(ctx context.Context) error {
-	cl, err := kgo.NewClient(kgo.SeedBrokers(w.p.Bootstrap...), kgo.MetadataMinAge(quickMetadata), kgo.DefaultProduceTopic("input"))
+	cl, err := dialFranz(w.p.Bootstrap, kgo.MetadataMinAge(quickMetadata), kgo.DefaultProduceTopic("input"))
 	if err != nil {
 		return err
 	}
@@ -329,11 +329,11 @@ func (w *transactions) feed(ctx context.Context) error {
 
 // session reads the input and writes it to the output, in transactions with its offsets. Every fifth one is aborted.
 func (w *transactions) session(ctx context.Context, n int) error {
-	opts := append([]kgo.Opt{
-		kgo.SeedBrokers(w.p.Bootstrap...), kgo.MetadataMinAge(quickMetadata), kgo.TransactionalID(fmt.Sprintf("session-%d", n)), kgo.ConsumerGroup("processors"),
+	opts := append(franzOptions(w.p.Bootstrap,
+		kgo.MetadataMinAge(quickMetadata), kgo.TransactionalID(fmt.Sprintf("session-%d", n)), kgo.ConsumerGroup("processors"),
 		kgo.ConsumeTopics("input"), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.DefaultProduceTopic("output"),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.TransactionTimeout(5 * time.Second), kgo.SessionTimeout(6 * time.Second),
-	}, w.opts...)
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.TransactionTimeout(5*time.Second), kgo.SessionTimeout(6*time.Second),
+	), w.opts...)
 	s, err := kgo.NewGroupTransactSession(opts...)
 	if err != nil {
 		return err

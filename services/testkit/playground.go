@@ -39,6 +39,8 @@ type PlaygroundOptions struct {
 	LogDirs int
 	// Properties are given to every process.
 	Properties map[string]string
+	// Secure starts it with --secure, as SecureEnv does for all playgrounds. Clients then need LoginFor.
+	Secure bool
 }
 
 // Playground is a cluster of real processes.
@@ -55,13 +57,16 @@ func StartPlayground(t testing.TB, o PlaygroundOptions) *Playground {
 	t.Helper()
 	shape := playground.Config{
 		Storage: orDefault(o.Storage, 3), Gateways: orDefault(o.Gateways, 2), Controllers: orDefault(o.Controllers, 3),
-		Coordinators: orDefault(o.Coordinators, 2), Tiering: o.Tiering,
+		Coordinators: orDefault(o.Coordinators, 2), Tiering: o.Tiering, Secure: o.Secure || os.Getenv(SecureEnv) != "",
 	}
 	p := &Playground{t: t, dir: t.TempDir()}
 	args := []string{"playground",
 		"--storage", strconv.Itoa(shape.Storage), "--gateways", strconv.Itoa(shape.Gateways), "--controllers", strconv.Itoa(shape.Controllers),
 		"--coordinators", strconv.Itoa(shape.Coordinators), "--tiering", strconv.Itoa(shape.Tiering),
 		"--log-dirs", strconv.Itoa(orDefault(o.LogDirs, 1)), "--data", p.dir, "--base-port", strconv.Itoa(FreePorts(t, shape.Ports()))}
+	if shape.Secure {
+		args = append(args, "--secure")
+	}
 	args = append(args, setFlags(quickGroups, o.Properties)...)
 	p.cmd = exec.Command(Binary(t), args...)
 	var stderr bytes.Buffer
@@ -79,6 +84,9 @@ func StartPlayground(t testing.TB, o PlaygroundOptions) *Playground {
 		_ = p.cmd.Wait() // It fills stderr.
 		p.cmd = nil
 		t.Fatalf("playground: %v\n%s", err, stderr.String())
+	}
+	if shape.Secure {
+		p.publishLogin()
 	}
 	return p
 }

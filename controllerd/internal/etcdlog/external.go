@@ -1,11 +1,14 @@
 package etcdlog
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +20,7 @@ import (
 
 	"chancery.example/chancery.git/controllerd/internal/metalog"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/tlsconfig"
 )
 
 const (
@@ -37,6 +41,8 @@ type ExternalConfig struct {
 	Prefix string
 	// CompactionInterval is how often etcd's history is compacted; 0 leaves that, and a full etcd, to its operator.
 	CompactionInterval time.Duration
+	Username, Password string
+	TLS                tlsconfig.Settings
 	Logger             *slog.Logger
 }
 
@@ -69,9 +75,39 @@ type External struct {
 
 var _ metalog.Log = (*External)(nil)
 
-// Connect reaches an etcd that runs elsewhere. It does not wait for it.
+// tlsConfig returns nil if no store is configured.
+func (c ExternalConfig) tlsConfig() (*tls.Config, error) {
+	if c.TLS == (tlsconfig.Settings{}) {
+		return nil, nil
+	}
+	for _, endpoint := range c.Endpoints {
+		if strings.HasPrefix(endpoint, "http://") {
+			return nil, fmt.Errorf("controller.etcd.endpoints: %s would ignore the TLS settings; want https://", endpoint)
+		}
+	}
+	store, err := tlsconfig.Open(c.TLS)
+	if err != nil {
+		return nil, fmt.Errorf("controller.etcd.%w", err) // The error starts with the rest of the key.
+	}
+	return &tls.Config{
+		RootCAs: store.Roots(),
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			store.Reload(c.Logger)
+			return cmp.Or(store.Certificate(), &tls.Certificate{}), nil
+		},
+	}, nil
+}
+
+// Connect connects to an external etcd. It waits only for a login, at most dialTimeout.
 func Connect(c ExternalConfig) (*External, error) {
+	tlsConfig, err := c.tlsConfig()
+	if err != nil {
+		return nil, err
+	}
 	client, err := clientv3.New(clientv3.Config{
+		TLS:                  tlsConfig,
+		Username:             c.Username,
+		Password:             c.Password,
 		Endpoints:            c.Endpoints,
 		DialOptions:          []grpc.DialOption{grpc.WithNoProxy(), grpc.WithChainUnaryInterceptor(skipLeaderless)},
 		DialTimeout:          dialTimeout,
@@ -80,7 +116,7 @@ func Connect(c ExternalConfig) (*External, error) {
 		Logger:               newZapLogger(c.Logger, new(atomic.Bool), func(error) {}).WithOptions(zap.IncreaseLevel(zap.ErrorLevel)),
 	})
 	if err != nil {
-		return nil, fmt.Errorf("connect to etcd: %w", err)
+		return nil, fmt.Errorf("connect to etcd at %s: %w", strings.Join(c.Endpoints, ","), err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	e := &External{

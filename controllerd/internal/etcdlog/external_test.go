@@ -16,7 +16,7 @@ import (
 )
 
 // startEtcd starts an etcd as others run it, and gives its client address.
-func startEtcd(t *testing.T) string {
+func startEtcd(t *testing.T, options ...func(*embed.Config)) string {
 	t.Helper()
 	address := freeAddresses(t, 1)[0]
 	c := Config{ID: 1, Dir: filepath.Join(t.TempDir(), "etcd"), Token: "elsewhere", Logger: testLogger(t), UnsafeNoFsync: true}
@@ -26,6 +26,9 @@ func startEtcd(t *testing.T) string {
 	}
 	config.ListenClientUrls = []url.URL{{Scheme: "http", Host: address}}
 	config.AdvertiseClientUrls = config.ListenClientUrls
+	for _, o := range options {
+		o(config)
+	}
 	e, err := embed.StartEtcd(config)
 	if err != nil {
 		t.Fatal(err)

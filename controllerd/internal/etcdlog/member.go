@@ -22,6 +22,7 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/metalog"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/mtls"
 )
 
 const (
@@ -77,6 +78,8 @@ type Config struct {
 	JoinAddress string
 	// ListenAddress is the "host:port" to bind; empty means the address that the others dial.
 	ListenAddress string
+	// Identity secures the traffic between members; nil means plaintext.
+	Identity *mtls.Identity
 	// Election is how long voters wait for a silent leader; 0 means the default.
 	Election time.Duration
 	// UnsafeNoFsync and WALSegmentBytes are for tests.

@@ -35,12 +35,12 @@ func (s *store) identityKey(member uint64) string {
 }
 
 // announce writes down who this member is and where the others reach it, once it can.
-func (m *Member) announce(self identity, peerURL string) {
+func (m *Member) announce(self identity, ownURL string) {
 	for {
 		ctx, cancel := context.WithTimeout(context.Background(), withdrawTimeout)
 		err := m.putIdentity(ctx, uint64(m.etcd.Server.MemberID()), self)
 		if err == nil {
-			err = m.updateAddress(ctx, peerURL)
+			err = m.updateAddress(ctx, ownURL)
 		}
 		cancel()
 		if err == nil {
@@ -57,12 +57,12 @@ func (m *Member) announce(self identity, peerURL string) {
 }
 
 // updateAddress tells the quorum a new address of this member: its files keep the one that it had before.
-func (m *Member) updateAddress(ctx context.Context, peerURL string) error {
+func (m *Member) updateAddress(ctx context.Context, ownURL string) error {
 	own := m.etcd.Server.Cluster().Member(m.etcd.Server.MemberID())
-	if m.portless || own == nil || len(own.PeerURLs) == 1 && own.PeerURLs[0] == peerURL {
+	if m.portless || own == nil || len(own.PeerURLs) == 1 && own.PeerURLs[0] == ownURL {
 		return nil
 	}
-	_, err := m.client.MemberUpdate(ctx, uint64(own.ID), []string{peerURL})
+	_, err := m.client.MemberUpdate(ctx, uint64(own.ID), []string{ownURL})
 	return err
 }
 
@@ -161,7 +161,7 @@ func (m *Member) AddVoter(ctx context.Context, v metalog.NewVoter) error {
 	var added *clientv3.MemberAddResponse
 	err := m.persist(ctx, func() (err error) {
 		// A change soon after another is refused until all members have been seen for a while.
-		added, err = m.client.MemberAddAsLearner(ctx, []string{"http://" + v.Address})
+		added, err = m.client.MemberAddAsLearner(ctx, []string{peerURL(v.Address)})
 		return err
 	})
 	if err != nil {

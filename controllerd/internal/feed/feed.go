@@ -7,6 +7,7 @@ package feed
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sort"
 	"sync"
 
@@ -28,7 +29,7 @@ type frame struct {
 	base, end   int64
 	epoch       int32
 	timestampMs int64
-	encoded     transport.Encoded
+	message
 }
 
 // Feed is fed by one goroutine that follows the log and, in the active controller, by the one that appends; whichever
@@ -90,9 +91,10 @@ func (f *Feed) Offer(b *metalog.Batch, records []metarecord.Record) error {
 			return fmt.Errorf("batch at offset %d: %w", b.BaseOffset, err)
 		}
 	}
-	encoded, err := encode(&controllerv1.FollowMetadataResponse{Event: &controllerv1.FollowMetadataResponse_Batch{Batch: &controllerv1.Batch{
-		BaseOffset: b.BaseOffset, Epoch: b.Epoch, TimestampMs: b.TimestampMs, Records: b.Records,
-	}}})
+	frames := slices.Clone(b.Records)
+	encoded, err := newMessage(&controllerv1.FollowMetadataResponse{Event: &controllerv1.FollowMetadataResponse_Batch{Batch: &controllerv1.Batch{
+		BaseOffset: b.BaseOffset, Epoch: b.Epoch, TimestampMs: b.TimestampMs, Records: frames,
+	}}}, frames, records)
 	if err != nil {
 		return err
 	}
@@ -111,8 +113,8 @@ func (f *Feed) Offer(b *metalog.Batch, records []metarecord.Record) error {
 	}
 	f.timestampMs = b.TimestampMs
 	f.ring = append(f.ring, frame{b.BaseOffset, b.EndOffset(), b.Epoch, b.TimestampMs, encoded})
-	f.ringSize += len(encoded)
-	f.grown += int64(len(encoded))
+	f.ringSize += len(encoded.full)
+	f.grown += int64(len(encoded.full))
 	f.trimLocked()
 	f.signalLocked()
 	return nil
@@ -122,7 +124,7 @@ func (f *Feed) Offer(b *metalog.Batch, records []metarecord.Record) error {
 func (f *Feed) trimLocked() {
 	n := 0
 	for ; f.ringSize > f.limit && n < len(f.ring)-1; n++ {
-		f.ringSize -= len(f.ring[n].encoded)
+		f.ringSize -= len(f.ring[n].full)
 		f.start, f.startEpoch = f.ring[n].end, f.ring[n].epoch
 	}
 	if n == 0 {
@@ -254,7 +256,7 @@ func encode(m *controllerv1.FollowMetadataResponse) (transport.Encoded, error) {
 type encodedSnapshot struct {
 	// end is the offset after the snapshot, which is where the log goes on.
 	end    int64
-	frames []transport.Encoded
+	frames []message
 }
 
 // snapshotChunkBytes is how large a chunk of a snapshot becomes.
@@ -262,9 +264,10 @@ const snapshotChunkBytes = 512 << 10
 
 func encodeSnapshot(image *metadata.Image) (*encodedSnapshot, error) {
 	s := &encodedSnapshot{end: image.Offset() + 1}
+	var records []metarecord.Record
 	add := func(m *controllerv1.FollowMetadataResponse) error {
-		b, err := encode(m)
-		s.frames = append(s.frames, b)
+		b, err := newMessage(m, m.GetSnapshotChunk().GetRecords(), records)
+		s.frames, records = append(s.frames, b), nil
 		return err
 	}
 	err := add(&controllerv1.FollowMetadataResponse{Event: &controllerv1.FollowMetadataResponse_SnapshotBegin{
@@ -281,6 +284,7 @@ func encodeSnapshot(image *metadata.Image) (*encodedSnapshot, error) {
 	}
 	for r := range image.Records() {
 		b := metarecord.Encode(r)
+		records = append(records, r)
 		chunk.Records, size = append(chunk.Records, b), size+len(b)
 		if size >= snapshotChunkBytes {
 			if err := flush(); err != nil {

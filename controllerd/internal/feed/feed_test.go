@@ -1,6 +1,7 @@
 package feed
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -439,5 +440,24 @@ func TestFollowerStopsAfterRestore(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestSecretsAreRedacted(t *testing.T) {
+	secret := "hunter2"
+	f := newFeed(t)
+	offer(t, f, &metalog.Batch{Epoch: 1, Records: metarecord.EncodeAll([]metarecord.Record{
+		&metarecord.UserScramCredentialRecord{Name: "alice", Mechanism: 1, StoredKey: []byte(secret)},
+		&metarecord.DelegationTokenRecord{TokenID: secret},
+		&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceBroker), Name: "listener.name.x.plain.sasl.jaas.config", Value: &secret},
+	})})
+	snapshot, err := f.snapshotFor()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, m := range map[string]message{"batch": f.ring[0].message, "snapshot": snapshot.frames[1]} {
+		if full, redacted := bytes.Count(m.full, []byte(secret)), bytes.Count(m.redacted, []byte(secret)); full != 3 || redacted != 0 {
+			t.Errorf("%s: got %d secrets, %d after redaction; want 3 and 0", name, full, redacted)
+		}
 	}
 }

@@ -21,7 +21,7 @@ func (f *Feed) Read(from int64, lastEpoch int32) ([]metalog.Batch, State, bool, 
 	batches := make([]metalog.Batch, 0, len(frames))
 	for _, frame := range frames {
 		var m controllerv1.FollowMetadataResponse
-		if err := proto.Unmarshal(frame.encoded, &m); err != nil {
+		if err := proto.Unmarshal(frame.full, &m); err != nil {
 			return nil, state, false, fmt.Errorf("batch at offset %d: %w", frame.base, err)
 		}
 		b := m.GetBatch()

@@ -37,6 +37,8 @@ type Server struct {
 	EndOffset func(context.Context) (int64, error)
 	// Stopping is closed when the controller stops.
 	Stopping <-chan struct{}
+	// SingleProcess is set when one follower serves all services, the gateway included.
+	SingleProcess bool
 }
 
 // Serve follows one stream to its end.
@@ -60,6 +62,7 @@ func (s *Server) Serve(stream Stream) error {
 	received := make(chan error, 1)
 	go func() { received <- s.receive(stream, Follower{first.GetKind(), first.GetId()}) }()
 	f := &follower{server: s, stream: stream, next: first.GetFromOffset(), acksOnly: first.GetAcksOnly()}
+	f.secrets = s.SingleProcess || needsSecrets(first.GetKind())
 	sent := make(chan error, 1)
 	go func() { sent <- f.send(ctx, first.GetLastEpoch()) }()
 	select {
@@ -125,6 +128,7 @@ type follower struct {
 	stream   Stream
 	next     int64
 	acksOnly bool
+	secrets  bool
 }
 
 func (f *follower) send(ctx context.Context, lastEpoch int32) error {
@@ -146,7 +150,7 @@ func (f *follower) send(ctx context.Context, lastEpoch int32) error {
 			return errcode.OffsetOutOfRange.Wrap(fmt.Errorf("the follower at offset %d is too far behind", f.next))
 		}
 		for _, frame := range frames {
-			if err := f.stream.SendMsg(frame.encoded); err != nil {
+			if err := f.stream.SendMsg(frame.encoded(f.secrets)); err != nil {
 				return err
 			}
 			f.next = frame.end
@@ -182,7 +186,7 @@ func (f *follower) sendSnapshot() error {
 		return err
 	}
 	for _, b := range snapshot.frames {
-		if err := f.stream.SendMsg(b); err != nil {
+		if err := f.stream.SendMsg(b.encoded(f.secrets)); err != nil {
 			return err
 		}
 	}

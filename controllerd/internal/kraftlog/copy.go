@@ -162,7 +162,7 @@ func (c *Copy) lastEpoch() int32 {
 
 // open takes over what an earlier run has left.
 func (c *Copy) open(now time.Time) error {
-	if err := os.MkdirAll(c.Dir, 0o755); err != nil {
+	if err := privateDir(c.Dir); err != nil {
 		return err
 	}
 	l, err := list(c.Dir)
@@ -229,7 +229,7 @@ func (c *Copy) openSegments() error {
 }
 
 func (c *Copy) openActive() error {
-	f, err := os.OpenFile(filepath.Join(c.Dir, segmentName(c.segments[len(c.segments)-1].base)), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
+	f, err := os.OpenFile(filepath.Join(c.Dir, segmentName(c.segments[len(c.segments)-1].base)), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	c.active = f
 	return err
 }

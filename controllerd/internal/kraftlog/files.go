@@ -160,8 +160,22 @@ func tornOr(err error) error {
 // replaceFile writes a small file in one step.
 func replaceFile(path, text string) error {
 	temporary := path + partialSuffix
-	if err := os.WriteFile(temporary, []byte(text), 0o644); err != nil {
+	if err := os.WriteFile(temporary, []byte(text), 0o600); err != nil {
 		return err
 	}
 	return os.Rename(temporary, path)
+}
+
+// privateDir creates dir, and closes it and the files already in it to other users: the log holds SCRAM credentials.
+func privateDir(dir string) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		if e.Type().IsRegular() {
+			err = errors.Join(err, os.Chmod(filepath.Join(dir, e.Name()), 0o600))
+		}
+	}
+	return errors.Join(err, os.Chmod(dir, 0o700))
 }

@@ -61,7 +61,7 @@ func (c *Copy) snapshot(image *metadata.Image, now time.Time) error {
 
 // writeSnapshot writes the file of a snapshot and gives its size.
 func (c *Copy) writeSnapshot(path string, image *metadata.Image, lastTimestampMs int64, now time.Time) (int64, error) {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return 0, err
 	}

@@ -1038,7 +1038,7 @@ type JoinQuorumRequest struct {
 	ClusterId    string `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	ControllerId int32  `protobuf:"varint,2,opt,name=controller_id,json=controllerId,proto3" json:"controller_id,omitempty"`
 	DirectoryId  []byte `protobuf:"bytes,3,opt,name=directory_id,json=directoryId,proto3" json:"directory_id,omitempty"`
-	// Where the other voters will reach this controller's half of the quorum: "host:port".
+	// Where the other voters will reach this controller: "host:port", or "https://host:port" for TLS.
 	QuorumAddress string `protobuf:"bytes,4,opt,name=quorum_address,json=quorumAddress,proto3" json:"quorum_address,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

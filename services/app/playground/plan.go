@@ -26,6 +26,10 @@ type Config struct {
 	Properties map[string]string
 	// Overrides are given to every process and win over everything else.
 	Overrides map[string]string
+	// Secure turns on TLS, SASL and ACLs for clients, and mutual TLS between the processes.
+	Secure bool
+
+	secrets Secrets
 }
 
 // Validate says what is wrong with the shape.
@@ -57,7 +61,11 @@ func (c Config) Validate() error {
 func (c Config) Ports() int {
 	// Each process has an address for other services and one for administrators; gateways have a Kafka listener instead
 	// of the former and a listener for each storage node, and controllers two more: for their quorum and for clients.
-	return 2*(c.Storage+c.Gateways+c.Coordinators+c.Tiering) + 4*c.Controllers + c.Storage*c.Gateways
+	ports := 2*(c.Storage+c.Gateways+c.Coordinators+c.Tiering) + 4*c.Controllers + c.Storage*c.Gateways
+	if c.Secure {
+		ports += c.Gateways
+	}
+	return ports
 }
 
 // The services, by the subcommands that run them.
@@ -77,6 +85,8 @@ const (
 	addressQuorum = "quorum"
 	// addressController is that of a controller's listener for clients.
 	addressController = "controller"
+	// addressKafkaMTLS is a secure gateway's listener for clients with certificates.
+	addressKafkaMTLS = "kafka-mtls"
 )
 
 // controllerIDBase keeps the ids of controllers apart from those of storage nodes, which are the brokers that clients see.
@@ -153,6 +163,9 @@ func plan(c Config) []processPlan {
 			ports = append(ports, node.properties["node.id"]+":"+port)
 		}
 		p.properties["node.ports"] = strings.Join(ports, ",")
+		if c.Secure {
+			p.addresses[addressKafkaMTLS] = next()
+		}
 	}
 	common := sharedProperties(c, controllers)
 	for i := range all {
@@ -161,7 +174,7 @@ func plan(c Config) []processPlan {
 		if merged == nil {
 			merged = map[string]string{}
 		}
-		for _, layer := range []map[string]string{common, p.properties, c.Overrides} {
+		for _, layer := range []map[string]string{common, p.properties, secureProperties(c, p), c.Overrides} {
 			maps.Copy(merged, layer)
 		}
 		p.properties = merged

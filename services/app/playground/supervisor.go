@@ -67,6 +67,9 @@ func Run(ctx context.Context, c Config, out io.Writer, logger *slog.Logger) erro
 	}
 	defer unlock()
 
+	if c.secrets, err = prepareSecrets(c); err != nil {
+		return err
+	}
 	s, err := newSupervisor(c, logger)
 	if err != nil {
 		return err
@@ -132,6 +135,9 @@ func (s *supervisor) run(ctx context.Context, out io.Writer) error {
 	}
 	fmt.Fprintf(out, "chancery playground is ready: Kafka on %s (%d processes, data in %s)\n",
 		strings.Join(s.state.Bootstrap, ","), len(s.children), s.config.Dir)
+	if s.config.Secure {
+		fmt.Fprintf(out, "Kafka's tools log in with --command-config %s\n", filepath.Join(s.config.Dir, clientsDir, SuperUser+".properties"))
+	}
 	s.logger.Info("playground is ready", "took", time.Since(begin).Round(time.Millisecond))
 	select {
 	case <-ctx.Done():

@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/url"
 	"slices"
@@ -20,12 +21,25 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/lib/mtls"
 )
 
 // Instances are the admin ports of tiering instances, as host:port, and whether their answers are printed as JSON.
 type Instances struct {
 	Addresses []string
 	JSON      bool
+	// Keystore and Truststore are PEM files, for admin ports that want a client certificate.
+	Keystore, Truststore string
+}
+
+func (i Instances) ask(ctx context.Context, method, address, path string, q url.Values, into any) (err error) {
+	var id *mtls.Identity
+	if i.Keystore != "" {
+		if id, err = mtls.Load(mtls.Config{Keystore: i.Keystore, Truststore: i.Truststore, Logger: slog.New(slog.DiscardHandler)}); err != nil {
+			return err
+		}
+	}
+	return tieringclient.AskAdmin(ctx, id, method, address, path, q, into)
 }
 
 // Status prints how the remote tier of each partition is.
@@ -34,7 +48,7 @@ func Status(ctx context.Context, out io.Writer, of Instances) error {
 	var errs []error
 	for _, address := range of.Addresses {
 		var some []tieringclient.PartitionStatus
-		errs = append(errs, tieringclient.AskAdmin(ctx, http.MethodGet, address, tieringclient.StatusPath, nil, &some))
+		errs = append(errs, of.ask(ctx, http.MethodGet, address, tieringclient.StatusPath, nil, &some))
 		all = append(all, some...)
 	}
 	slices.SortStableFunc(all, func(a, b tieringclient.PartitionStatus) int {
@@ -100,7 +114,7 @@ func Check(ctx context.Context, out io.Writer, of Instances, o CheckOptions) err
 	var errs []error
 	for _, address := range of.Addresses {
 		var report tieringclient.CheckReport
-		if err := tieringclient.AskAdmin(ctx, method, address, tieringclient.CheckPath, q, &report); err != nil {
+		if err := of.ask(ctx, method, address, tieringclient.CheckPath, q, &report); err != nil {
 			errs = append(errs, err)
 			continue
 		}

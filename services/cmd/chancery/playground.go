@@ -23,7 +23,7 @@ func playgroundCommand() *cobra.Command {
 	var flags settingFlags
 	var shape playground.Config
 	c := &cobra.Command{
-		Use:   "playground [--storage N] [--gateways N] [--controllers N] [--coordinators N] [--tiering N] [--log-dirs N] --data DIR --base-port N [--config FILE] [--set key=value ...]",
+		Use:   "playground [--storage N] [--gateways N] [--controllers N] [--coordinators N] [--tiering N] [--log-dirs N] [--secure] --data DIR --base-port N [--config FILE] [--set key=value ...]",
 		Short: "Run a cluster of real processes on this machine",
 		Long: "Run a cluster of real processes on this machine, in the foreground. The processes are called controller-1, storage-1, gateway-1,\n" +
 			"coordinator-1, tiering-1 and so on, and can be killed, stopped, paused and started again by name.",
@@ -51,6 +51,7 @@ func playgroundCommand() *cobra.Command {
 	f.IntVar(&shape.LogDirs, "log-dirs", 1, "number of log directories of each storage node")
 	f.StringVar(&shape.Dir, "data", "playground", "`DIR` for everything that the processes write")
 	f.IntVar(&shape.BasePort, "base-port", 9092, "first of a row of ports; the gateways' Kafka listeners have the first ones")
+	f.BoolVar(&shape.Secure, "secure", false, "turn on TLS, SASL, ACLs and mutual TLS between the processes; client settings go to DIR/clients")
 	flags.add(c)
 	c.AddCommand(statusCommand(), downCommand())
 	for _, command := range []struct{ name, short string }{

@@ -5,17 +5,16 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-
-	"golang.org/x/net/http/httpproxy"
 )
 
 // bypassProxyForQuorum keeps HTTP_PROXY away from the traffic between controllers. The embedded etcd hard-codes
-// http.ProxyFromEnvironment, so the only way is to change the environment before its first use. Clients based on
-// http.DefaultTransport keep the operator's proxy.
+// http.ProxyFromEnvironment, which reads the environment once, so this makes that one reading see no proxy. Code in a controller
+// that wants the operator's proxy uses package httpproxy.
 func bypassProxyForQuorum() error {
-	proxy := httpproxy.FromEnvironment().ProxyFunc()
-	if t, ok := http.DefaultTransport.(*http.Transport); ok {
-		t.Proxy = func(r *http.Request) (*url.URL, error) { return proxy(r.URL) }
+	before := os.Getenv("NO_PROXY")
+	if err := os.Setenv("NO_PROXY", "*"); err != nil {
+		return err
 	}
-	return errors.Join(os.Setenv("NO_PROXY", "*"), os.Setenv("no_proxy", "*"))
+	_, err := http.ProxyFromEnvironment(&http.Request{URL: &url.URL{}})
+	return errors.Join(err, os.Setenv("NO_PROXY", before))
 }

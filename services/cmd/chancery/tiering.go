@@ -11,6 +11,9 @@ import (
 // instanceFlags name the admin ports of tiering instances.
 func instanceFlags(c *cobra.Command, i *tieringadmin.Instances) {
 	c.Flags().StringSliceVar(&i.Addresses, "admin", []string{"127.0.0.1:9644"}, "admin `HOST:PORT` of each tiering instance (admin.listeners)")
+	c.Flags().StringVar(&i.Keystore, "keystore", "", "PEM `FILE` with a client key and certificate for the admin port")
+	c.Flags().StringVar(&i.Truststore, "truststore", "", "PEM `FILE` with the cluster's CA")
+	c.MarkFlagsRequiredTogether("keystore", "truststore")
 	c.Flags().BoolVar(&i.JSON, "json", false, "print JSON")
 }
 
@@ -35,7 +38,8 @@ func tieringCheckCommand() *cobra.Command {
 		Use:   "fsck [--admin HOST:PORT,...] [--repair] [--forget-missing] [--older-than 24h] [--verify] [--former-prefix PREFIX ...] [--json]",
 		Short: "Compare the object store with the metadata, and repair differences",
 		Long: "Compare the object store with the metadata. Each tiering instance answers for the partitions that it looks after, so name all of them.\n" +
-			"Without --repair and --forget-missing nothing is changed; with them it has to run on the instances' own machines.\n\n" +
+			"Without --repair and --forget-missing nothing is changed; with them it has to run on the instances' own machines,\n" +
+			"or with an admin certificate (--keystore).\n\n" +
 			"What it finds:\n" +
 			"  orphan      an object that the metadata does not know; --repair deletes it\n" +
 			"  missing     a segment without its object; --forget-missing takes it out of the metadata\n" +

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
+	"golang.org/x/net/http/httpproxy"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/lib/tlsconfig"
@@ -155,7 +156,7 @@ func (s *keySet) open(ctx context.Context) (io.ReadCloser, error) {
 	}
 	client := http.Client{
 		Timeout:   fetchTimeout,
-		Transport: &http.Transport{TLSClientConfig: config, Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true},
+		Transport: &http.Transport{TLSClientConfig: config, Proxy: proxyFor, DisableKeepAlives: true},
 		CheckRedirect: func(next *http.Request, via []*http.Request) error {
 			if len(via) > maxRedirects || s.url.Scheme == "https" && next.URL.Scheme != "https" {
 				return errors.New("too many redirects, or a redirect from https to http")
@@ -175,4 +176,9 @@ func (s *keySet) open(ctx context.Context) (io.ReadCloser, error) {
 		return nil, errors.Join(fmt.Errorf("the provider responded %s", resp.Status), resp.Body.Close())
 	}
 	return resp.Body, nil
+}
+
+// proxyFor stands in for http.ProxyFromEnvironment, which controllers disable for the sake of their quorum.
+func proxyFor(r *http.Request) (*url.URL, error) {
+	return httpproxy.FromEnvironment().ProxyFunc()(r.URL)
 }

@@ -13,6 +13,7 @@ import (
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/fdbudget"
+	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/transport"
 )
@@ -37,6 +38,8 @@ type Dialer interface {
 // ClientConfig is how a client reaches a node.
 type ClientConfig struct {
 	Dialer Dialer
+	// Identity authenticates the channel to a peer on this machine; nil without mutual TLS.
+	Identity *mtls.Identity
 	// BulkConnections is how many connections carry requests above BulkBytes; 0 means 2.
 	BulkConnections int
 	// BulkBytes is the size up to which a request counts as small; 0 means 64 KiB.
@@ -124,7 +127,7 @@ func (c *Client) channel(renew bool) *fileChannel {
 	if !renew || present.alive() {
 		return present
 	}
-	opened, err := dialFiles(c.address, c.config.Descriptors)
+	opened, err := dialFiles(c.address, c.config.Identity, c.config.Descriptors)
 	if err != nil {
 		return nil // the usual case: the node is elsewhere
 	}

@@ -22,7 +22,7 @@ func serveFiles(t *testing.T, node storage.Node) *fixture {
 	f := serveTCP(t, node)
 	ctx, cancel := context.WithCancel(t.Context())
 	t.Cleanup(cancel)
-	if err := f.rpcServer.files.listenFiles(ctx, f.address); err != nil {
+	if err := f.rpcServer.files.listenFiles(ctx, f.address, nil); err != nil {
 		t.Skip("this system passes no files between processes:", err)
 	}
 	return f

@@ -2,10 +2,8 @@ package storagerpc
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"net"
 	"os"
 	"time"
@@ -13,10 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"chancery.example/chancery.git/services/lib/fdbudget"
+	"chancery.example/chancery.git/services/lib/mtls"
 )
-
-// acceptBackoff is the pause after a failed accept, most likely for lack of file descriptors.
-const acceptBackoff = 100 * time.Millisecond
 
 // channelName is the name of the socket, in the machine's (the network namespace's) list of abstract ones, that the node at an
 // address listens on.
@@ -69,96 +65,9 @@ func (u unixPass) receive() (id uint64, files []passedFile, err error) {
 	return binary.BigEndian.Uint64(message[:]), files, nil
 }
 
-// samePeer makes sure that the process at the other end belongs to the same user.
-func samePeer(conn *net.UnixConn) error {
-	raw, err := conn.SyscallConn()
-	if err != nil {
-		return err
-	}
-	var peer *unix.Ucred
-	var peerErr error
-	if err := raw.Control(func(fd uintptr) { peer, peerErr = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) }); err != nil {
-		return err
-	}
-	if peerErr != nil {
-		return peerErr
-	}
-	if int(peer.Uid) != os.Geteuid() {
-		return fmt.Errorf("the process at the other end belongs to user %d", peer.Uid)
-	}
-	return nil
-}
-
-// dialSamePeer connects to a socket of a process of the same user, and sends a new channel's name.
-func dialSamePeer(address *net.UnixAddr) (*net.UnixConn, [channelTokenBytes]byte, error) {
-	var token [channelTokenBytes]byte
-	conn, err := net.DialUnix(address.Net, nil, address)
-	if err != nil {
-		return nil, token, err
-	}
-	_, _ = rand.Read(token[:]) // never fails
-	if err := samePeer(conn); err != nil {
-		return nil, token, errors.Join(err, conn.Close())
-	}
-	if _, err := conn.Write(token[:]); err != nil {
-		return nil, token, errors.Join(err, conn.Close())
-	}
-	return conn, token, nil
-}
-
-// listenSamePeer serves channels of processes of the same user until the context ends, each on a goroutine of its own with
-// the name that the client has sent.
-func listenSamePeer(ctx context.Context, address *net.UnixAddr, serve func(conn *net.UnixConn, token [channelTokenBytes]byte)) error {
-	l, err := net.ListenUnix(address.Net, address)
-	if err != nil {
-		return err
-	}
-	context.AfterFunc(ctx, func() { _ = l.Close() }) // the listener has nothing to lose
-	go func() {
-		for {
-			conn, err := l.AcceptUnix()
-			if errors.Is(err, net.ErrClosed) {
-				return
-			}
-			if err != nil {
-				<-time.After(acceptBackoff)
-				continue
-			}
-			go func() {
-				token, err := tokenOf(conn)
-				if err != nil {
-					_ = conn.Close() // nothing was said on it
-					return
-				}
-				serve(conn, token)
-			}()
-		}
-	}()
-	return nil
-}
-
-// tokenOf reads the name of a channel that a client has opened.
-func tokenOf(conn *net.UnixConn) (token [channelTokenBytes]byte, err error) {
-	if err := samePeer(conn); err != nil {
-		return token, err
-	}
-	if err := conn.SetReadDeadline(time.Now().Add(passTimeout)); err != nil {
-		return token, err
-	}
-	// The client sends it with one write, so it comes with one read.
-	n, err := conn.Read(token[:])
-	if err != nil {
-		return token, err
-	}
-	if n != len(token) {
-		return token, errors.New("no token")
-	}
-	return token, conn.SetReadDeadline(time.Time{})
-}
-
 // dialFiles opens a channel to the node at an address, if it is on this machine.
-func dialFiles(address string, budget *fdbudget.Budget) (*fileChannel, error) {
-	conn, token, err := dialSamePeer(channelName(address))
+func dialFiles(address string, id *mtls.Identity, budget *fdbudget.Budget) (*fileChannel, error) {
+	conn, token, err := dialSamePeer(channelName(address), id, mtls.Storage)
 	if err != nil {
 		return nil, err
 	}
@@ -166,8 +75,8 @@ func dialFiles(address string, budget *fdbudget.Budget) (*fileChannel, error) {
 }
 
 // listenFiles takes clients' channels until the context ends.
-func (c *fileChannels) listenFiles(ctx context.Context, address string) error {
-	return listenSamePeer(ctx, channelName(address), func(conn *net.UnixConn, token [channelTokenBytes]byte) {
+func (c *fileChannels) listenFiles(ctx context.Context, address string, id *mtls.Identity) error {
+	return listenSamePeer(ctx, channelName(address), id, func(conn *net.UnixConn, token [channelTokenBytes]byte) {
 		if !c.add(token, unixPass{conn}) {
 			_ = conn.Close() // nothing was said on it
 			return

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 
+	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/transport"
 )
 
@@ -17,8 +18,8 @@ func recordChannelName(address string) *net.UnixAddr {
 }
 
 // dialRecords opens a channel to the instance at an address, if it is on this machine.
-func dialRecords(address string, pool *transport.Pool) (*recordChannel, error) {
-	conn, token, err := dialSamePeer(recordChannelName(address))
+func dialRecords(address string, pool *transport.Pool, id *mtls.Identity) (*recordChannel, error) {
+	conn, token, err := dialSamePeer(recordChannelName(address), id, mtls.Tiering)
 	if err != nil {
 		return nil, err
 	}
@@ -26,8 +27,8 @@ func dialRecords(address string, pool *transport.Pool) (*recordChannel, error) {
 }
 
 // listen takes clients' channels until the context ends.
-func (c *recordChannels) listen(ctx context.Context, address string) error {
-	return listenSamePeer(ctx, recordChannelName(address), func(conn *net.UnixConn, token [channelTokenBytes]byte) {
+func (c *recordChannels) listen(ctx context.Context, address string, id *mtls.Identity) error {
+	return listenSamePeer(ctx, recordChannelName(address), id, func(conn *net.UnixConn, token [channelTokenBytes]byte) {
 		// A smaller buffer than asked for is good, too.
 		if conn.SetWriteBuffer(recordSocketBytes) != nil || !c.add(token, conn) {
 			_ = conn.Close() // nothing was said on it

@@ -5,9 +5,14 @@ package storagerpc
 import (
 	"context"
 
+	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/transport"
 )
 
-func dialRecords(string, *transport.Pool) (*recordChannel, error) { return nil, errNoFilePassing }
+func dialRecords(string, *transport.Pool, *mtls.Identity) (*recordChannel, error) {
+	return nil, errNoFilePassing
+}
 
-func (c *recordChannels) listen(context.Context, string) error { return errNoFilePassing }
+func (c *recordChannels) listen(context.Context, string, *mtls.Identity) error {
+	return errNoFilePassing
+}

@@ -47,7 +47,7 @@ func TestRecordsComeOverTheSocket(t *testing.T) {
 	pool := transport.NewDebugPool()
 	var served *TierServer
 	conn, stop := dialTier(t, pool, func(r grpc.ServiceRegistrar) func() {
-		served = RegisterTiering(r, patternInstance{pool: pool}, t.Name(), discard())
+		served = RegisterTiering(r, patternInstance{pool: pool}, t.Name(), nil, discard())
 		return served.Close
 	})
 	beside := &tierConn{Conn: conn, address: t.Name(), pool: pool}

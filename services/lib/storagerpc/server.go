@@ -10,6 +10,7 @@ import (
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/transport"
 )
@@ -27,7 +28,9 @@ type ServerConfig struct {
 	// Address is the one under which clients reach the node. Those on the same machine then get records as open files; empty
 	// for none of that.
 	Address string
-	Logger  *slog.Logger
+	// Identity authenticates the channel to a peer on this machine; nil without mutual TLS.
+	Identity *mtls.Identity
+	Logger   *slog.Logger
 }
 
 // Server offers a node to other processes.
@@ -63,7 +66,7 @@ func Register(r grpc.ServiceRegistrar, node storage.Node, config ServerConfig) *
 	if config.Address != "" {
 		ctx, stop := context.WithCancel(context.Background())
 		s.stopFiles = stop
-		if err := s.files.listenFiles(ctx, config.Address); err != nil {
+		if err := s.files.listenFiles(ctx, config.Address, config.Identity); err != nil {
 			s.logger.Info("records go to clients on this machine over the network", "error", err)
 		}
 	}

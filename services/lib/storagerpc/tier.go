@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/transport"
 )
@@ -123,6 +124,8 @@ type TierDialer struct {
 		Dial(address string) (transport.Conn, error)
 		Pool() *transport.Pool
 	}
+	// Identity authenticates the channel to a peer on this machine; nil without mutual TLS.
+	Identity *mtls.Identity
 }
 
 // Dial makes a channel to an address.
@@ -134,14 +137,15 @@ func (d TierDialer) Dial(address string) (transport.Conn, error) {
 	if _, ok := conn.(*transport.Channel); ok {
 		return conn, nil
 	}
-	return &tierConn{Conn: conn, address: address, pool: d.Dialer.Pool()}, nil
+	return &tierConn{Conn: conn, address: address, pool: d.Dialer.Pool(), identity: d.Identity}, nil
 }
 
 // tierConn is a connection to a tiering instance.
 type tierConn struct {
 	transport.Conn
-	address string
-	pool    *transport.Pool
+	address  string
+	identity *mtls.Identity
+	pool     *transport.Pool
 
 	mu      sync.Mutex
 	closed  bool
@@ -164,7 +168,7 @@ func (c *tierConn) channel() *recordChannel {
 		return nil
 	}
 	c.dialled = time.Now()
-	opened, err := dialRecords(c.address, c.pool)
+	opened, err := dialRecords(c.address, c.pool, c.identity)
 	if err != nil {
 		return nil // the usual case: the instance is elsewhere
 	}
@@ -200,7 +204,7 @@ type TierServer struct {
 
 // RegisterTiering offers a tiering instance. Clients on this machine that know it by the address get records over a unix socket;
 // an empty one is for none of that.
-func RegisterTiering(r grpc.ServiceRegistrar, t Tiering, address string, logger *slog.Logger) *TierServer {
+func RegisterTiering(r grpc.ServiceRegistrar, t Tiering, address string, id *mtls.Identity, logger *slog.Logger) *TierServer {
 	s := &TierServer{tiering: t}
 	desc := grpc.ServiceDesc{
 		ServiceName: tieringv1.Tiering_ServiceDesc.ServiceName, HandlerType: (*Tiering)(nil), Metadata: tieringv1.Tiering_ServiceDesc.Metadata,
@@ -213,7 +217,7 @@ func RegisterTiering(r grpc.ServiceRegistrar, t Tiering, address string, logger 
 	var ctx context.Context
 	ctx, s.stop = context.WithCancel(context.Background())
 	if address != "" {
-		if err := s.records.listen(ctx, address); err != nil {
+		if err := s.records.listen(ctx, address, id); err != nil {
 			logger.Info("records go to clients on this machine over the network", "error", err)
 		}
 	}

@@ -29,7 +29,7 @@ func BenchmarkTierRead(b *testing.B) {
 	pool := transport.NewPool()
 	buffer, _ := pool.Buffer(size)
 	byReference := func(r grpc.ServiceRegistrar) func() {
-		return RegisterTiering(r, tieringInstance{buffer}, "", discard()).Close
+		return RegisterTiering(r, tieringInstance{buffer}, "", nil, discard()).Close
 	}
 	byCopy := func(r grpc.ServiceRegistrar) func() {
 		tieringv1.RegisterTieringServer(r, copyingInstance{records: buffer})
@@ -75,7 +75,7 @@ func BenchmarkTierRead(b *testing.B) {
 		stop()
 	}
 	served := func(r grpc.ServiceRegistrar) func() {
-		return RegisterTiering(r, tieringInstance{buffer}, "benchmark", discard()).Close
+		return RegisterTiering(r, tieringInstance{buffer}, "benchmark", nil, discard()).Close
 	}
 	conn, stop := dialTier(b, pool, served)
 	defer stop()

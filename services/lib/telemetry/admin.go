@@ -10,10 +10,16 @@ import (
 	"net/http/pprof"
 	"sync/atomic"
 	"time"
+
+	"chancery.example/chancery.git/services/lib/mtls"
 )
 
-// headerTimeout is how long a client of the admin port may take to send its request's headers.
-const headerTimeout = 10 * time.Second
+// Limits on what a caller can tie up.
+const (
+	readTimeout    = 10 * time.Second
+	idleTimeout    = 2 * time.Minute
+	maxHeaderBytes = 16 << 10
+)
 
 // AdminConfig is what an admin server shows.
 type AdminConfig struct {
@@ -24,11 +30,15 @@ type AdminConfig struct {
 	// Ready says whether the process can take work, and otherwise what is missing.
 	Ready   func() error
 	Metrics *Metrics
-	Logger  *slog.Logger
+	// Identity lets callers prove a role with TLS, on the same port; nil means plain HTTP only.
+	Identity *mtls.Identity
+	// HideNames keeps the names of topics and groups from anonymous callers on other hosts.
+	HideNames bool
+	Logger    *slog.Logger
 }
 
-// Admin is the HTTP server for operators: /livez, /readyz, /metrics, and Go's profiles under /debug/pprof/ for clients on
-// the same host. It is a lifecycle.Service.
+// Admin is the HTTP server for operators: /livez, /readyz, /metrics, and Go's profiles under /debug/pprof/ for callers
+// with the right to Operate. It is a lifecycle.Service.
 type Admin struct {
 	config  AdminConfig
 	server  *http.Server
@@ -45,7 +55,14 @@ func NewAdmin(config AdminConfig) *Admin {
 	a.mux = mux
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { writeText(w, http.StatusOK, "ok") })
 	mux.HandleFunc("GET /readyz", a.readyz)
-	mux.Handle("GET /metrics", config.Metrics.Handler())
+	full, anonymous := config.Metrics.Handler(), config.Metrics.anonymousHandler()
+	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
+		if a.rightOf(r) < Observe {
+			anonymous.ServeHTTP(w, r)
+			return
+		}
+		full.ServeHTTP(w, r)
+	})
 	for path, handler := range map[string]http.HandlerFunc{
 		"/debug/pprof/":        pprof.Index,
 		"/debug/pprof/cmdline": pprof.Cmdline,
@@ -53,18 +70,24 @@ func NewAdmin(config AdminConfig) *Admin {
 		"/debug/pprof/symbol":  pprof.Symbol,
 		"/debug/pprof/trace":   pprof.Trace,
 	} {
-		mux.HandleFunc(path, loopbackOnly(handler))
+		a.Handle(path, Operate, handler)
 	}
-	a.server = &http.Server{Handler: mux, ReadHeaderTimeout: headerTimeout, ErrorLog: slog.NewLogLogger(config.Logger.Handler(), slog.LevelDebug)}
+	a.server = &http.Server{
+		Handler: mux, ReadTimeout: readTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes, ConnContext: withConn,
+		ErrorLog: slog.NewLogLogger(config.Logger.Handler(), slog.LevelDebug),
+	}
 	return a
 }
 
-// Handle offers what a service of the process has for operators; before Start.
-func (a *Admin) Handle(pattern string, handler http.HandlerFunc) { a.mux.HandleFunc(pattern, handler) }
-
-// HandleLocal is Handle for clients on the same host only.
-func (a *Admin) HandleLocal(pattern string, handler http.HandlerFunc) {
-	a.mux.HandleFunc(pattern, loopbackOnly(handler))
+// Handle adds a route, before Start, for callers that have a right.
+func (a *Admin) Handle(pattern string, need Right, handler http.HandlerFunc) {
+	a.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+		if a.rightOf(r) < need {
+			writeText(w, http.StatusForbidden, a.refusal(need))
+			return
+		}
+		handler(w, r)
+	})
 }
 
 // Start listens and serves.
@@ -76,6 +99,7 @@ func (a *Admin) Start(ctx context.Context) error {
 	if a.config.Limit != nil {
 		l = a.config.Limit(l)
 	}
+	l = a.config.Identity.Listener(l, mtls.Port{Clients: []mtls.Role{mtls.Admin, mtls.Monitor}, Anonymous: true})
 	bound := l.Addr().String()
 	a.bound.Store(&bound)
 	a.serving.Store(true)
@@ -128,16 +152,4 @@ func writeText(w http.ResponseWriter, status int, text string) {
 	w.WriteHeader(status)
 	// A client that has gone away is no concern of ours.
 	_, _ = fmt.Fprintln(w, text)
-}
-
-// loopbackOnly hides what could be used against the process from other hosts.
-func loopbackOnly(handler http.HandlerFunc) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		host, _, err := net.SplitHostPort(r.RemoteAddr)
-		if ip := net.ParseIP(host); err != nil || ip == nil || !ip.IsLoopback() {
-			http.NotFound(w, r)
-			return
-		}
-		handler(w, r)
-	}
 }

@@ -6,7 +6,6 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
@@ -91,21 +90,6 @@ func TestAdmin(t *testing.T) {
 	}
 	if err := metrics.Shutdown(t.Context()); err != nil {
 		t.Error(err)
-	}
-}
-
-func TestProfilesAreForTheSameHost(t *testing.T) {
-	handler := loopbackOnly(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) })
-	for remote, want := range map[string]int{
-		"127.0.0.1:1": http.StatusTeapot, "[::1]:1": http.StatusTeapot, "10.0.0.1:1": http.StatusNotFound, "nonsense": http.StatusNotFound,
-	} {
-		r := httptest.NewRequest(http.MethodGet, "/debug/pprof/", nil)
-		r.RemoteAddr = remote
-		w := httptest.NewRecorder()
-		handler(w, r)
-		if w.Code != want {
-			t.Errorf("from %s: %d, want %d", remote, w.Code, want)
-		}
 	}
 }
 

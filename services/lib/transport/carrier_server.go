@@ -24,6 +24,7 @@ type carriedServices struct {
 	transportv1.UnimplementedCallsServer
 	// methods are those of all services by their full names. Services are registered before the server starts.
 	methods map[string]carriedMethod
+	options Options
 	// leaving is closed when the server is about to stop.
 	leaving chan struct{}
 	once    sync.Once
@@ -34,8 +35,8 @@ type carriedMethod struct {
 	handler grpc.MethodHandler
 }
 
-func newCarriedServices() *carriedServices {
-	return &carriedServices{methods: map[string]carriedMethod{}, leaving: make(chan struct{})}
+func newCarriedServices(o Options) *carriedServices {
+	return &carriedServices{options: o, methods: map[string]carriedMethod{}, leaving: make(chan struct{})}
 }
 
 func (c *carriedServices) add(desc *grpc.ServiceDesc, impl any) {
@@ -147,7 +148,10 @@ func (c *carriedServices) call(ctx context.Context, name string, request []byte)
 		return nil, errcode.UnsupportedVersion.Wrap(fmt.Errorf("no method %s", strings.TrimPrefix(name, "/")))
 	}
 	response, err := m.handler(m.impl, ctx, func(in any) error {
-		return proto.Unmarshal(request, in.(proto.Message))
+		if err := proto.Unmarshal(request, in.(proto.Message)); err != nil {
+			return err
+		}
+		return c.options.authorize(ctx, name, in)
 	}, nil)
 	if err != nil {
 		return nil, err

@@ -10,12 +10,11 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
-	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/experimental"
 	"google.golang.org/grpc/keepalive"
 
 	"chancery.example/chancery.git/services/lib/fdbudget"
+	"chancery.example/chancery.git/services/lib/mtls"
 )
 
 const (
@@ -59,9 +58,11 @@ type Options struct {
 	MaxRequestBytes int
 	// Descriptors limits the connections that servers accept; nil means no limit.
 	Descriptors *fdbudget.Budget
-	// ClientCredentials and ServerCredentials secure the connections; nil means plaintext.
-	ClientCredentials credentials.TransportCredentials
-	ServerCredentials credentials.TransportCredentials
+	// Identity secures the connections; nil means plaintext.
+	Identity *mtls.Identity
+	// Authorize decides about each call of a peer with a certificate; a server with an Identity needs it. It sees every request
+	// message, and nil when a stream opens.
+	Authorize func(caller mtls.Role, method string, request any) error
 }
 
 func (o Options) withDefaults() Options {
@@ -70,12 +71,6 @@ func (o Options) withDefaults() Options {
 	}
 	if o.MaxRequestBytes == 0 {
 		o.MaxRequestBytes = defaultMaxRequestBytes
-	}
-	if o.ClientCredentials == nil {
-		o.ClientCredentials = insecure.NewCredentials()
-	}
-	if o.ServerCredentials == nil {
-		o.ServerCredentials = insecure.NewCredentials()
 	}
 	return o
 }
@@ -90,6 +85,8 @@ type Conn interface {
 type Dialer struct {
 	options Options
 	local   *Local
+	// server is the role that a dialed peer must prove.
+	server mtls.Role
 }
 
 // NewDialer makes a dialer; local may be nil where no service is in the same process.
@@ -130,7 +127,7 @@ func (d *Dialer) dialOptions(address string, marks callMarks) []grpc.DialOption 
 	maxBytes := o.MaxRequestBytes + messageSlack
 	streamWindow, connWindow, buffer := windows(address)
 	return []grpc.DialOption{
-		grpc.WithTransportCredentials(o.ClientCredentials),
+		grpc.WithTransportCredentials(d.credentials()),
 		grpc.WithContextDialer(dialNet),
 		grpc.WithInitialWindowSize(streamWindow),
 		grpc.WithInitialConnWindowSize(connWindow),
@@ -158,7 +155,7 @@ func (o Options) serverOptions(address string) []grpc.ServerOption {
 	maxBytes := o.MaxRequestBytes + messageSlack
 	streamWindow, connWindow, buffer := windows(address)
 	return []grpc.ServerOption{
-		grpc.Creds(o.ServerCredentials),
+		grpc.Creds(o.serverCredentials()),
 		grpc.InitialWindowSize(streamWindow),
 		grpc.InitialConnWindowSize(connWindow),
 		grpc.ReadBufferSize(buffer),
@@ -168,8 +165,8 @@ func (o Options) serverOptions(address string) []grpc.ServerOption {
 		grpc.ForceServerCodecV2(NewCodec(o.Pool)),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPingInterval, PermitWithoutStream: true}),
-		grpc.UnaryInterceptor(unaryServer),
-		grpc.StreamInterceptor(streamServer),
+		grpc.UnaryInterceptor(o.unaryServer),
+		grpc.StreamInterceptor(o.streamServer),
 		experimental.BufferPool(o.Pool),
 	}
 }

@@ -103,6 +103,8 @@ func grpcCode(c errcode.Code) codes.Code {
 		return codes.DeadlineExceeded
 	case errcode.UnknownTopicOrPartition, errcode.UnknownTopicId:
 		return codes.NotFound
+	case errcode.ClusterAuthorizationFailed:
+		return codes.PermissionDenied
 	case errcode.InvalidRequest:
 		return codes.InvalidArgument
 	case errcode.UnsupportedVersion:

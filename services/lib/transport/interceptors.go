@@ -64,12 +64,21 @@ func (s mappedClientStream) mapped(err error) error {
 	return FromStatus(s.Context(), err)
 }
 
-func unaryServer(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+func (o Options) unaryServer(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+	if err := o.authorize(ctx, info.FullMethod, req); err != nil {
+		return nil, ToStatus(err)
+	}
 	resp, err := handle(ctx, req)
 	return resp, ToStatus(err)
 }
 
-func streamServer(srv any, ss grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+func (o Options) streamServer(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+	if err := o.authorize(ss.Context(), info.FullMethod, nil); err != nil {
+		return ToStatus(err)
+	}
+	if o.Identity != nil {
+		ss = &authorizedStream{ss, o, info.FullMethod}
+	}
 	return ToStatus(handle(srv, ss))
 }
 

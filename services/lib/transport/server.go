@@ -42,7 +42,7 @@ func NewServer(address string, o Options, logger *slog.Logger) (*Server, error) 
 		grpc:    grpc.NewServer(o.withDefaults().serverOptions(address)...),
 		fds:     o.Descriptors,
 		health:  health.NewServer(),
-		carried: newCarriedServices(),
+		carried: newCarriedServices(o),
 		failed:  make(chan error, 1),
 	}
 	healthv1.RegisterHealthServer(s.grpc, s.health)

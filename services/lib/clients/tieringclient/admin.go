@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+
+	"chancery.example/chancery.git/services/lib/mtls"
 )
 
 // The paths of the admin port that the command line asks.
@@ -63,13 +65,19 @@ type PartitionStatus struct {
 	Failures          int
 }
 
-// AskAdmin asks the admin port of a tiering instance and decodes its answer.
-func AskAdmin(ctx context.Context, method, address, path string, q url.Values, into any) error {
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+address+path+"?"+q.Encode(), nil)
+// AskAdmin asks the admin port of a tiering instance and decodes its answer. With an identity it uses TLS.
+func AskAdmin(ctx context.Context, id *mtls.Identity, method, address, path string, q url.Values, into any) error {
+	scheme, client := "http://", http.DefaultClient
+	if id != nil {
+		// A process that runs everything may hold any service's certificate.
+		scheme, client = "https://", &http.Client{Transport: &http.Transport{TLSClientConfig: id.ClientConfig(mtls.Services()...)}}
+		defer client.CloseIdleConnections()
+	}
+	req, err := http.NewRequestWithContext(ctx, method, scheme+address+path+"?"+q.Encode(), nil)
 	if err != nil {
 		return err
 	}
-	resp, err := http.DefaultClient.Do(req)
+	resp, err := client.Do(req)
 	if err != nil {
 		return fmt.Errorf("%w: is this the admin port (admin.listeners) of a tiering instance?", err)
 	}

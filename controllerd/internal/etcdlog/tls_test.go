@@ -1,0 +1,90 @@
+package etcdlog
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	etcdtransport "go.etcd.io/etcd/client/pkg/v3/transport"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/server/v3/embed"
+
+	"chancery.example/chancery.git/controllerd/internal/metalog/metalogtest"
+	"chancery.example/chancery.git/services/lib/mtls"
+	"chancery.example/chancery.git/services/lib/mtls/mtlstest"
+	"chancery.example/chancery.git/services/lib/tlsconfig"
+)
+
+func TestQuorumSwitchesToTLS(t *testing.T) {
+	t.Parallel()
+	pki := mtlstest.Issue(t)
+	members, configs := startThree(t)
+	_, _, end := appendAsLeader(t, members, 0, 1)
+
+	closeMember(t, members[0])
+	hasty := configs[0]
+	hasty.Identity, hasty.Logger = mtlstest.Identity(t, pki, mtls.Controller, mtls.Require), testLogger(t)
+	if _, err := Start(hasty); !strings.Contains(fmt.Sprint(err), "cluster.ssl.mode=prefer") {
+		t.Fatalf("straight to require: got %v, want advice to use prefer first", err)
+	}
+
+	for _, mode := range []mtls.Mode{mtls.Allow, mtls.Prefer, mtls.Require} {
+		for i, c := range configs {
+			closeMember(t, members[i])
+			c.Identity = mtlstest.Identity(t, pki, mtls.Controller, mode)
+			m := startMember(t, c)
+			members[i] = m
+			eventually(t, fmt.Sprintf("member %d to rejoin in mode %s", c.ID, mode), func() bool {
+				url := m.etcd.Server.Cluster().Member(m.etcd.Server.MemberID()).PeerURLs[0]
+				return m.InContact() && strings.HasPrefix(url, tlsScheme) == c.Identity.Dials()
+			})
+			_, _, end = appendAsLeader(t, members, end, 1)
+		}
+	}
+}
+
+func TestExternalWithTLSAndPassword(t *testing.T) {
+	t.Parallel()
+	pki := mtlstest.Issue(t)
+	address := startEtcd(t, func(c *embed.Config) {
+		c.ListenClientUrls[0].Scheme, c.BcryptCost = "https", 4
+		c.ClientTLSInfo = etcdtransport.TLSInfo{CertFile: pki.Listener(), KeyFile: pki.Listener(), TrustedCAFile: pki.CA()}
+	})
+	config := ExternalConfig{
+		ID: 1, Endpoints: []string{"https://" + address}, Prefix: "/x", Logger: testLogger(t),
+		TLS: tlsconfig.Settings{KeystoreLocation: pki.Role(mtls.Controller), TruststoreLocation: pki.CA()},
+	}
+	must := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	setup, err := Connect(config)
+	must(setup, err)
+	leads(t, setup)
+	for _, name := range []string{"root", "chancery"} {
+		must(setup.client.RoleAdd(t.Context(), name))
+		must(setup.client.UserAdd(t.Context(), name, "right"))
+		must(setup.client.UserGrantRole(t.Context(), name, name))
+	}
+	must(setup.client.RoleGrantPermission(t.Context(), "chancery", "/x/", "/x0", clientv3.PermissionType(clientv3.PermReadWrite)))
+	must(setup.client.AuthEnable(t.Context()))
+	closeExternal(t, setup)
+
+	config.Username, config.Password = "chancery", "wrong"
+	if _, err := Connect(config); !strings.Contains(fmt.Sprint(err), "authentication failed") {
+		t.Errorf("wrong password: got %v, want a failed authentication", err)
+	}
+	config.Password = "right"
+	e, err := Connect(config)
+	must(e, err)
+	defer closeExternal(t, e)
+	term := claim(t, e)
+	for event, err := range e.Follow(t.Context(), 0) {
+		if must(event, err); event.Batch != nil {
+			break
+		}
+		must(nil, term.Append(t.Context(), metalogtest.Batch(term, 0, 1)))
+	}
+}

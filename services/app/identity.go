@@ -1,0 +1,58 @@
+package app
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/mtls"
+	"chancery.example/chancery.git/services/lib/telemetry"
+)
+
+// loadIdentity loads the process's certificate; nil if none is configured.
+func loadIdentity(o Options) (*mtls.Identity, error) {
+	n := o.Settings.Node()
+	c := mtls.Config{
+		Keystore: n.String("cluster.ssl.keystore.location"), Truststore: n.String("cluster.ssl.truststore.location"),
+		Mode: mtls.Mode(n.String("cluster.ssl.mode")), Logger: o.Logger,
+	}
+	if c.Keystore == "" && c.Truststore == "" && !n.IsSet("cluster.ssl.mode") {
+		return nil, nil
+	}
+	if c.Keystore == "" || c.Truststore == "" {
+		return nil, errors.New("TLS between services needs both cluster.ssl.keystore.location and cluster.ssl.truststore.location; " +
+			"'chancery certs' creates such files")
+	}
+	id, err := mtls.Load(c)
+	if err != nil {
+		return nil, fmt.Errorf("TLS between services: %w", err)
+	}
+	want := []mtls.Role{mtls.Role(o.Target)}
+	if o.Target == All {
+		want = mtls.Services() // Only the admin port uses it.
+	}
+	if !slices.Contains(want, id.Role()) {
+		return nil, fmt.Errorf("cluster.ssl.keystore.location: %s has the role %s; want one of %v", c.Keystore, id.Role(), want)
+	}
+	return id, nil
+}
+
+// hasACLs reports whether clients are subject to access control.
+func (p *parts) hasACLs() bool { return p.node.String("authorizer.class.name") != "" }
+
+// buildCertificates keeps the process's certificate up to date.
+func buildCertificates(p *parts) (lifecycle.Service, error) {
+	if p.hasACLs() && !p.inOneProcess() && !p.identity.Required() {
+		p.logger.Warn("services accept plaintext from each other, so anyone who can reach their ports bypasses the ACLs; " +
+			"set cluster.ssl.keystore.location, cluster.ssl.truststore.location and cluster.ssl.mode=require")
+	}
+	if p.identity == nil {
+		return nil, nil
+	}
+	p.metrics.Register(func(to *telemetry.Scrape) {
+		to.Gauge("chancery_cluster_certificate_expiry_timestamp_seconds", "Unix time at which the certificate for other services expires.",
+			p.identity.Expiry().Unix())
+	})
+	return p.identity, nil
+}

@@ -1,0 +1,142 @@
+package e2e_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/testkit"
+)
+
+func TestFrozenController(t *testing.T) {
+	t.Parallel()
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Coordinators: 1})
+	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
+	defer cancel()
+	name := fmt.Sprintf("controller-%d", activeController(ctx, t, p.Bootstrap)-controllerIDs)
+	p.Pause(name)
+	defer p.Resume(name)
+	begin := time.Now()
+	createTopics(ctx, t, admin(t, p.Bootstrap), 1, 1, nil, "at-the-first-attempt")
+	t.Logf("CreateTopics took %s with %s frozen", time.Since(begin).Round(time.Millisecond), name)
+}
+
+func TestRestoredMetadata(t *testing.T) {
+	t.Parallel()
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1, Properties: quickFencing})
+	ctx, cancel := context.WithTimeout(t.Context(), 2*recoveryTime)
+	defer cancel()
+	write := func(topic string, want int64) {
+		t.Helper()
+		if r, err := newClient(t, p.Bootstrap).ProduceSync(ctx, &kgo.Record{Topic: topic}).First(); err != nil || r.Offset != want {
+			t.Fatalf("produce to %s: got offset %d, error %v; want offset %d", topic, r.Offset, err, want)
+		}
+	}
+	createTopics(ctx, t, admin(t, p.Bootstrap), 1, 1, nil, "before")
+	write("before", 0)
+	data, backup := filepath.Join(p.Dir(), "controller-1", "data"), filepath.Join(p.Dir(), "backup")
+	p.Stop("controller-1")
+	if err := errors.Join(os.RemoveAll(filepath.Join(data, "quorum", "ballast")), os.CopyFS(backup, os.DirFS(data))); err != nil {
+		t.Fatal(err)
+	}
+	p.Restart("controller-1")
+	createTopics(ctx, t, admin(t, p.Bootstrap), 1, 1, nil, "after")
+	write("after", 0)
+	p.Stop("controller-1")
+	if err := errors.Join(os.RemoveAll(data), os.Rename(backup, data)); err != nil {
+		t.Fatal(err)
+	}
+	p.Restart("controller-1")
+
+	for _, name := range []string{"storage-1", "coordinator-1", "gateway-1"} {
+		await(ctx, t, name+" to exit", func() (bool, error) { return p.HasFailed(name), nil })
+		log, _ := os.ReadFile(filepath.Join(p.Dir(), name, p.Process(name).Service+".log"))
+		if want := "restored from a backup"; !strings.Contains(string(log), want) {
+			t.Errorf("the log of %s lacks %q", name, want)
+		}
+		p.Restart(name)
+	}
+	if strays, _ := filepath.Glob(filepath.Join(p.Dir(), "storage-1", "data", "after-0.*-stray")); len(strays) != 1 {
+		t.Errorf("got stray directories %v, want the partition that the backup lacks", strays)
+	}
+	createTopics(ctx, t, admin(t, p.Bootstrap), 1, 1, nil, "new")
+	write("new", 0)
+	write("before", 1)
+}
+
+// startProcess runs the binary until the test ends.
+func startProcess(t *testing.T, env []string, args ...string) *exec.Cmd {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), testkit.Binary(t), append(args, "--set", "log.level=warn")...)
+	cmd.Env, cmd.Stderr = append(os.Environ(), env...), t.Output()
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { cmd.Wait() })
+	return cmd
+}
+
+func awaitReadyz(t *testing.T, address string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
+	defer cancel()
+	await(ctx, t, address+" to be ready", func() (bool, error) {
+		resp, err := http.Get("http://" + address + "/readyz")
+		if err != nil {
+			return false, err
+		}
+		return resp.StatusCode == http.StatusOK, resp.Body.Close()
+	})
+}
+
+// With sessions of an hour, a process that waited for its old registration would never get ready.
+func TestAllAfterKill(t *testing.T) {
+	t.Parallel()
+	dir, kafka, adminPort := t.TempDir(), testkit.FreeAddress(t), testkit.FreeAddress(t)
+	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
+	defer cancel()
+	for round := range int64(3) {
+		cmd := startProcess(t, nil, "all", "--data", dir, "--kafka-listen", kafka,
+			"--set", "admin.listeners="+adminPort, "--set", "broker.session.timeout.ms=3600000")
+		begin := time.Now()
+		awaitReadyz(t, adminPort)
+		t.Logf("start %d: ready after %s", round, time.Since(begin).Round(time.Millisecond))
+		adm := admin(t, []string{kafka})
+		if round == 0 {
+			createTopics(ctx, t, adm, 1, 1, nil, "kept")
+		}
+		if r, err := newClient(t, []string{kafka}).ProduceSync(ctx, &kgo.Record{Topic: "kept"}).First(); err != nil || r.Offset != round {
+			t.Fatalf("got offset %d, error %v; want offset %d", r.Offset, err, round)
+		}
+		if _, err := adm.FetchOffsets(ctx, "group"); err != nil {
+			t.Fatalf("start %d: the coordinator answers %v, want no error", round, err)
+		}
+		cmd.Process.Kill()
+		cmd.Wait()
+	}
+}
+
+func TestQuorumIgnoresHTTPProxy(t *testing.T) {
+	t.Parallel()
+	proxy := httptest.NewServer(http.NotFoundHandler())
+	defer proxy.Close()
+	quorum, adminPorts := []string{testkit.FreeAddress(t), testkit.FreeAddress(t)}, []string{testkit.FreeAddress(t), testkit.FreeAddress(t)}
+	// Go never proxies "localhost", but does not recognize it in upper case.
+	voters := strings.ReplaceAll("0@"+quorum[0]+",1@"+quorum[1], "127.0.0.1", "LOCALHOST")
+	for id := range 2 {
+		startProcess(t, []string{"HTTP_PROXY=" + proxy.URL, "NO_PROXY=", "no_proxy="}, "controllerd", "--set", fmt.Sprint("node.id=", id),
+			"--set", "controller.quorum.voters="+voters, "--set", "controller.quorum.listener="+quorum[id], "--set", "metadata.log.dir="+t.TempDir(),
+			"--set", "grpc.listeners="+testkit.FreeAddress(t), "--set", "admin.listeners="+adminPorts[id])
+	}
+	awaitReadyz(t, adminPorts[0])
+}

@@ -1,0 +1,48 @@
+package e2e_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"chancery.example/chancery.git/services/testkit"
+)
+
+func TestClientsOnSecurePlayground(t *testing.T) {
+	t.Parallel()
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1, Secure: true})
+	clients := []client{franz{}, saramaClient{}, kafkaGo{}}
+	if cl, err := newConfluent(); err == nil {
+		clients = append(clients, cl)
+	}
+	for _, cl := range clients {
+		t.Run(cl.name(), func(t *testing.T) { testClientWithCodec(t, cluster{bootstrap: p.Bootstrap, replicas: 2}, cl, "none") })
+	}
+}
+
+// TestMutualTLSRollout follows docs/security.md under load: three rolling restarts, and no record fails or is lost.
+func TestMutualTLSRollout(t *testing.T) {
+	t.Parallel()
+	if os.Getenv("CHANCERY_E2E_ROUNDS") == "" || os.Getenv(testkit.SecureEnv) != "" {
+		t.Skip("restarts an open playground three times; set CHANCERY_E2E_ROUNDS to run it")
+	}
+	pki := t.TempDir()
+	if out, err := exec.Command(testkit.Binary(t), "certs", "--dir", pki).CombinedOutput(); err != nil {
+		t.Fatalf("chancery certs: %v\n%s", err, out)
+	}
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Gateways: 3})
+	l := startLoad(t, p, "rollout")
+	for _, mode := range []string{"allow", "prefer", "require"} {
+		for _, process := range p.Processes() {
+			p.SetProperty(process, "cluster.ssl.keystore.location", filepath.Join(pki, process.Service+".pem"))
+			p.SetProperty(process, "cluster.ssl.truststore.location", filepath.Join(pki, "ca.pem"))
+			p.SetProperty(process, "cluster.ssl.mode", mode)
+			p.Stop(process.Name)
+			p.Restart(process.Name)
+			awaitInSync(t, l.adm, l.topic)
+			l.awaitProgress(process.Name + " in mode " + mode)
+		}
+	}
+	l.finish(p.Bootstrap)
+}

@@ -1,0 +1,47 @@
+package telemetry
+
+import (
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"chancery.example/chancery.git/services/lib/mtls"
+	"chancery.example/chancery.git/services/lib/mtls/mtlstest"
+)
+
+func TestRightsWithoutCertificate(t *testing.T) {
+	required := mtlstest.Identity(t, mtlstest.Issue(t), mtls.Storage, mtls.Require)
+	for _, c := range []struct {
+		name         string
+		config       AdminConfig
+		peer, header string
+		names        bool
+		profiles     int
+	}{
+		{"local", AdminConfig{HideNames: true}, "[::1]:1", "", true, http.StatusOK},
+		{"remote", AdminConfig{}, "192.0.2.1:1", "", true, http.StatusForbidden},
+		{"remote, with ACLs", AdminConfig{HideNames: true}, "192.0.2.1:1", "", false, http.StatusForbidden},
+		{"through a local proxy", AdminConfig{}, "127.0.0.1:1", "X-Forwarded-For", true, http.StatusForbidden},
+		{"local, TLS required", AdminConfig{Identity: required}, "127.0.0.1:1", "", false, http.StatusForbidden},
+	} {
+		c.config.Logger = slog.New(slog.DiscardHandler)
+		c.config.Metrics, _ = NewMetrics()
+		c.config.Metrics.Register(func(to *Scrape) { to.Gauge("chancery_size", "Size.", 1, "topic", "payroll") })
+		a := NewAdmin(c.config)
+		serve := func(path string) *httptest.ResponseRecorder {
+			w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, path, nil)
+			r.RemoteAddr = c.peer
+			r.Header.Set(c.header, "x")
+			a.mux.ServeHTTP(w, r)
+			return w
+		}
+		if got := serve("/debug/pprof/cmdline").Code; got != c.profiles {
+			t.Errorf("%s: profiles answer %d, want %d", c.name, got, c.profiles)
+		}
+		if got := serve("/metrics").Body.String(); strings.Contains(got, "payroll") != c.names || !strings.Contains(got, "go_goroutines") {
+			t.Errorf("%s: want runtime metrics, and topic names: %t; got\n%s", c.name, c.names, got)
+		}
+	}
+}
