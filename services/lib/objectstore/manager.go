@@ -47,6 +47,14 @@ type Inventory interface {
 	ObjectKey(segment *SegmentMetadata) (string, error)
 }
 
+// Monitor is a manager that can tell an unusable store from single objects that fail.
+type Monitor interface {
+	// Watch checks the store now and after requests fail, and logs changes, until the context is done.
+	Watch(ctx context.Context)
+	// Unavailable returns why the store cannot be used, or nil.
+	Unavailable() error
+}
+
 // InventoryManager is a manager that can be compared with the metadata, which all of Chancery's own are.
 type InventoryManager interface {
 	RemoteStorageManager

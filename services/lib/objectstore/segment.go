@@ -44,14 +44,14 @@ func (m *SegmentMetadata) LastLeaderEpoch() int32 {
 
 // SegmentData is a closed segment with its indexes, to be copied.
 type SegmentData struct {
-	// Log is the log file. A manager reads exactly SizeBytes of it, more than once, from several goroutines; so it is a
-	// file, or something that can be read again.
+	// Log is the log file, of SizeBytes. A manager may read it from several goroutines, and again when it retries.
 	Log io.ReaderAt
 	// CRC32C is the checksum of the log file that was computed where the segment was closed. The copy fails with ErrCorrupt
 	// when what Log gives is something else, so that a disk's bit rot is not copied. HasCRC says that it is known.
 	CRC32C uint32
 	HasCRC bool
-	// Indexes are the files beside the log. BlockCRCs and SegmentCRC are ignored: the manager computes them.
+	// Indexes are the files beside the log. SegmentCRC is ignored. With BlockCRCs the manager reads the log only once, to
+	// upload it, and Log must fail rather than return a block that does not match.
 	Indexes Indexes
 }
 

@@ -240,11 +240,12 @@ func pause(ctx context.Context, d time.Duration) error {
 
 // paced copies at a rate.
 func paced(ctx context.Context, w io.Writer, r io.Reader, bytesPerSecond int) error {
-	const piece = 128 << 10
+	const maxPiece = 128 << 10
+	piece := int64(min(maxPiece, bytesPerSecond))
 	begun, sent := time.Now(), int64(0)
 	for {
 		n, err := io.CopyN(w, r, piece)
-		if f, ok := w.(http.ResponseWriter); ok && bytesPerSecond < piece {
+		if f, ok := w.(http.ResponseWriter); ok && bytesPerSecond < maxPiece {
 			http.NewResponseController(f).Flush()
 		}
 		sent += n

@@ -48,6 +48,28 @@ type PutObject struct {
 	Metadata map[string]string
 	// IfAbsent makes the store refuse to replace an object. A store that cannot do so ignores it.
 	IfAbsent bool
+	// Checksums are those to send to the store.
+	Checksums Checksums
+}
+
+// Checksums says how much of an upload the store is asked to verify.
+type Checksums int
+
+// The levels, from most to least.
+const (
+	// ObjectChecksums cover each request's body, and the whole object of a multipart upload.
+	ObjectChecksums Checksums = iota
+	// RequestChecksums cover each request's body.
+	RequestChecksums
+	NoChecksums
+)
+
+func (c Checksums) String() string { return [...]string{"full object", "per request", "none"}[c] }
+
+// SingleDeleter is a store with a separate request to delete one object.
+type SingleDeleter interface {
+	// DeleteOne deletes an object, or one version of it if versionID is not empty.
+	DeleteOne(ctx context.Context, key, versionID string) error
 }
 
 // Info describes an object.
@@ -55,6 +77,8 @@ type Info struct {
 	Key          string
 	Bytes        int64
 	LastModified time.Time
+	// VersionID is set by Head in a versioned bucket.
+	VersionID string
 	// Metadata is only in the answer of Head, with names in lower case.
 	Metadata map[string]string
 }

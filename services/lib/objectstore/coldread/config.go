@@ -24,7 +24,7 @@ type Config struct {
 	ReadAheadMaxBytes int64
 	// Concurrency is how many ranges are read at the same time.
 	Concurrency int
-	// FillTimeout ends the read of a range, whoever waits for it.
+	// FillTimeout fails the read of a range that receives no byte for this long, over all attempts.
 	FillTimeout time.Duration
 }
 

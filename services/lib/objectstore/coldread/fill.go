@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
+	"time"
 
 	"google.golang.org/grpc/mem"
 
@@ -14,8 +16,9 @@ import (
 
 // flight is a block that is being read.
 type flight struct {
-	key   blockKey
-	bytes int
+	segment *objectstore.SegmentMetadata
+	key     blockKey
+	bytes   int
 	// waiting is how many wait for it, each of whom gets a reference; wanted says that there was one. The reader's lock
 	// guards these.
 	waiting int
@@ -102,7 +105,11 @@ func (r *Reader) demand(ctx context.Context, s *objectstore.SegmentMetadata, key
 			r.mu.Unlock()
 			return nil, false, errClosed
 		}
-		if flights := r.takeOff(s, key.index, count, true); flights != nil {
+		if err := r.failures.check(s.ID, key.index); err != nil {
+			r.mu.Unlock()
+			return nil, false, err
+		}
+		if flights := r.startFlights(s, key.index, count, true); flights != nil {
 			flights[0].wait()
 			r.running.Go(func() { r.fill(s, flights, nil) })
 			r.mu.Unlock()
@@ -118,14 +125,14 @@ func (r *Reader) demand(ctx context.Context, s *objectstore.SegmentMetadata, key
 	}
 }
 
-// takeOff makes flights for missing blocks one behind the other; nil when there is no memory. A demand makes do with what
+// startFlights makes flights for missing blocks one behind the other; nil when there is no memory. A demand makes do with what
 // memory there is. The caller holds the lock.
-func (r *Reader) takeOff(s *objectstore.SegmentMetadata, first, count int32, demand bool) []*flight {
+func (r *Reader) startFlights(s *objectstore.SegmentMetadata, first, count int32, demand bool) []*flight {
 	var flights []*flight
 	last := min(int64(first)+int64(count), segmentobject.Blocks(s.SizeBytes))
 	for i := first; int64(i) < last; i++ {
 		key := blockKey{s.ID, i}
-		if r.memory.has(key) || r.flights[key] != nil {
+		if r.memory.has(key) || r.flights[key] != nil || r.failures.check(s.ID, i) != nil {
 			break
 		}
 		n := blockBytes(s, i)
@@ -133,7 +140,7 @@ func (r *Reader) takeOff(s *objectstore.SegmentMetadata, first, count int32, dem
 		if !demand && r.memory.inFlight+n > r.memory.capacity/2 || !r.memory.reserve(n) {
 			break
 		}
-		f := &flight{key: key, bytes: int(n), done: make(chan struct{})}
+		f := &flight{segment: s, key: key, bytes: int(n), done: make(chan struct{})}
 		r.flights[key] = f
 		flights = append(flights, f)
 	}
@@ -160,7 +167,7 @@ func (r *Reader) prefetch(s *objectstore.SegmentMetadata, first, count int32) bo
 			r.mu.Unlock()
 			return false
 		}
-		flights := r.takeOff(s, first, end-first, false)
+		flights := r.startFlights(s, first, end-first, false)
 		if flights == nil {
 			<-r.ahead
 			r.mu.Unlock()
@@ -176,8 +183,7 @@ func (r *Reader) prefetch(s *objectstore.SegmentMetadata, first, count int32) bo
 // fill reads blocks, from disk where they are and from the store where not. It goes on when nobody waits any more. The place
 // in release is given back at the end.
 func (r *Reader) fill(s *objectstore.SegmentMetadata, flights []*flight, release chan struct{}) {
-	ctx, cancel := context.WithTimeout(r.ctx, r.config.FillTimeout)
-	defer cancel()
+	ctx := r.ctx
 	if release != nil {
 		defer func() { <-release }()
 	}
@@ -203,7 +209,7 @@ func (r *Reader) fill(s *objectstore.SegmentMetadata, flights []*flight, release
 		}
 	}
 	for _, f := range left {
-		r.land(f, nil, 0, err)
+		r.finishFlight(f, nil, 0, err)
 	}
 }
 
@@ -217,13 +223,16 @@ func (r *Reader) slot(ctx context.Context) error {
 	}
 }
 
-// land ends a flight: the memory keeps the block, and each of those who wait gets a reference. An error gives the bytes
+// finishFlight ends a flight: the memory keeps the block, and each of those who wait gets a reference. An error gives the bytes
 // back, if there are any.
-func (r *Reader) land(f *flight, data *[]byte, crc uint32, err error) {
+func (r *Reader) finishFlight(f *flight, data *[]byte, crc uint32, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	f.err = err
 	delete(r.flights, f.key)
+	if !f.forgotten {
+		r.recordResult(f.segment, f.key.index, err)
+	}
 	if err == nil {
 		f.data = mem.NewBuffer(data, &r.pool)
 		for range f.waiting {
@@ -258,13 +267,16 @@ func (r *Reader) fromDisk(ctx context.Context, s *objectstore.SegmentMetadata, f
 		return false
 	}
 	r.metrics.diskBytes.Add(int64(len(*data)))
-	r.land(f, data, crc, nil)
+	r.finishFlight(f, data, crc, nil)
 	return true
 }
 
-// fromStore reads blocks with one request, and says how many it has landed. The indexes, which have the checksums, come at
+// maxIndexWait is how long a range stays open while its checksums have not arrived.
+const maxIndexWait = time.Second
+
+// fromStore reads blocks with one request, and says how many it has finished. The indexes, which have the checksums, come at
 // the same time.
-func (r *Reader) fromStore(ctx context.Context, s *objectstore.SegmentMetadata, flights []*flight) (landed int, err error) {
+func (r *Reader) fromStore(ctx context.Context, s *objectstore.SegmentMetadata, flights []*flight) (finished int, err error) {
 	start := int64(flights[0].key.index) * objectstore.BlockBytes
 	end := start
 	for _, f := range flights {
@@ -275,27 +287,37 @@ func (r *Reader) fromStore(ctx context.Context, s *objectstore.SegmentMetadata, 
 			return 0, err
 		}
 	}
-	checksums := make(chan error, 1)
 	var x *objectstore.Indexes
+	var indexErr error
+	indexed := make(chan struct{})
 	r.running.Go(func() {
-		var err error
-		x, err = r.Indexes(ctx, s)
-		checksums <- err
+		defer close(indexed)
+		x, indexErr = r.Indexes(ctx, s)
 	})
-	body, err := r.manager.FetchLogSegment(ctx, s, start, end)
+	body, err := r.openRange(ctx, s, start, end)
 	if err != nil {
 		return 0, err
 	}
-	defer body.Close()
+	// An open body holds one of the manager's request slots, so it is closed before a long wait for another request.
+	open := true
+	closeBody := sync.OnceFunc(func() { open = false; body.Close() })
+	defer closeBody()
 	for i, f := range flights {
+		if !open {
+			return i, nil
+		}
 		data := r.pool.Get(f.bytes)
 		_, err := io.ReadFull(body, *data)
-		if i == 0 {
-			if indexErr := <-checksums; err == nil {
-				err = indexErr
+		if err == nil {
+			select {
+			case <-indexed:
+			case <-time.After(maxIndexWait):
+				closeBody()
+				<-indexed
 			}
+			err = indexErr
 		}
-		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		if !objectstore.MayRetry(err) && (errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)) {
 			err = fmt.Errorf("%w: block %d of segment %s is cut short", objectstore.ErrCorrupt, f.key.index, s.ID)
 		}
 		if err != nil {
@@ -305,18 +327,19 @@ func (r *Reader) fromStore(ctx context.Context, s *objectstore.SegmentMetadata, 
 		r.metrics.storeBytes.Add(int64(len(*data)))
 		crc := x.BlockCRCs[f.key.index]
 		if segmentobject.Checksum(*data) != crc {
-			err = r.again(ctx, s, f, *data, crc)
+			closeBody()
+			err = r.reread(ctx, s, f, *data, crc)
 		}
-		r.land(f, data, crc, err)
+		r.finishFlight(f, data, crc, err)
 	}
 	return len(flights), nil
 }
 
-// again reads a block whose checksum was wrong once more: it may have been damaged on its way.
-func (r *Reader) again(ctx context.Context, s *objectstore.SegmentMetadata, f *flight, data []byte, crc uint32) error {
+// reread reads a block whose checksum was wrong once more: it may have been damaged on its way.
+func (r *Reader) reread(ctx context.Context, s *objectstore.SegmentMetadata, f *flight, data []byte, crc uint32) error {
 	r.metrics.crcFailures.Add(1)
 	start := int64(f.key.index) * objectstore.BlockBytes
-	body, err := r.manager.FetchLogSegment(ctx, s, start, start+int64(len(data)))
+	body, err := r.openRange(ctx, s, start, start+int64(len(data)))
 	if err != nil {
 		return err
 	}
@@ -326,7 +349,6 @@ func (r *Reader) again(ctx context.Context, s *objectstore.SegmentMetadata, f *f
 	}
 	if got := segmentobject.Checksum(data); got != crc {
 		r.metrics.crcFailures.Add(1)
-		r.deps.Logger.Error("a block of a remote segment is damaged", "topic", s.Topic, "partition", s.Partition, "segment", s.ID.String(), "block", f.key.index)
 		return fmt.Errorf("%w: the checksum of block %d of segment %s of %s-%d is %08x, want %08x", objectstore.ErrCorrupt, f.key.index, s.ID, s.Topic, s.Partition, got, crc)
 	}
 	return nil

@@ -149,6 +149,10 @@ func (r *Reader) Indexes(ctx context.Context, s *objectstore.SegmentMetadata) (*
 			r.mu.Unlock()
 			return nil, errClosed
 		}
+		if err := r.failures.check(s.ID, indexesPart); err != nil {
+			r.mu.Unlock()
+			return nil, err
+		}
 		f = &indexFlight{done: make(chan struct{})}
 		r.indexes.flights[s.ID] = f
 		r.running.Go(func() { r.fillIndexes(s, f) })
@@ -164,10 +168,10 @@ func (r *Reader) Indexes(ctx context.Context, s *objectstore.SegmentMetadata) (*
 }
 
 func (r *Reader) fillIndexes(s *objectstore.SegmentMetadata, f *indexFlight) {
-	ctx, cancel := context.WithTimeout(r.ctx, r.config.FillTimeout)
-	defer cancel()
-	f.indexes, f.err = r.manager.FetchIndexes(ctx, s)
+	// The manager gives up on a read that stalls; one that is only slow has to finish.
+	f.indexes, f.err = r.manager.FetchIndexes(r.ctx, s)
 	r.mu.Lock()
+	r.recordResult(s, indexesPart, f.err)
 	delete(r.indexes.flights, s.ID)
 	if f.err == nil {
 		r.indexes.keep(s.ID, f.indexes)

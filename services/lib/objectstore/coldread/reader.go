@@ -50,9 +50,10 @@ type Reader struct {
 	memory  *memory
 	flights map[blockKey]*flight
 	// freed is closed, and made anew, whenever a flight has ended.
-	freed   chan struct{}
-	indexes *indexCache
-	streams *streams
+	freed    chan struct{}
+	indexes  *indexCache
+	streams  *streams
+	failures failures
 }
 
 // New makes a reader. It does not close the manager.
@@ -64,7 +65,7 @@ func New(manager objectstore.RemoteStorageManager, config Config, deps Deps) (*R
 		manager: manager, config: config, deps: deps, codecs: recordbatch.NewCodecs(),
 		slots: make(chan struct{}, config.Concurrency), ahead: make(chan struct{}, max(1, config.Concurrency*3/4)),
 		flights: make(map[blockKey]*flight), freed: make(chan struct{}), indexes: newIndexCache(config.IndexBytes),
-		streams: newStreams(config.ReadAheadMaxBytes),
+		streams: newStreams(config.ReadAheadMaxBytes), failures: failures{},
 	}
 	capacity := config.MemoryBytes
 	if r.disk = diskOf(config, deps.Logger); r.disk != nil {
@@ -118,6 +119,7 @@ func (r *Reader) Forget(segments ...*objectstore.SegmentMetadata) {
 			}
 		}
 		r.indexes.forget(s.ID)
+		delete(r.failures, s.ID)
 		r.mu.Unlock()
 		if r.disk != nil {
 			r.disk.forget(s.ID)
@@ -136,7 +138,7 @@ func segmentAt(segments []Segment, offset int64) int {
 }
 
 // Read reads whole batches. When nothing of the segments holds the offset, the error is errcode.OffsetOutOfRange; damaged
-// data and a store that fails give an error of objectstore's kinds, and the next read tries again. It returns what it has
+// data and a store that fails give an error of objectstore's kinds, which is remembered for a while. It returns what it has
 // when the context ends and there is at least one batch.
 func (r *Reader) Read(ctx context.Context, req ReadRequest) (*ReadResult, error) {
 	i := segmentAt(req.Segments, req.Offset)
@@ -270,6 +272,9 @@ func (w *walk) segment() *Segment { return &w.req.Segments[w.i] }
 // run takes batches until there are enough, or an error.
 func (w *walk) run(ctx context.Context) error {
 	for {
+		if w.req.LimitOffset > 0 && w.next >= w.req.LimitOffset {
+			return nil
+		}
 		s := w.segment()
 		if w.position >= s.SizeBytes || w.next > s.LastOffset {
 			if w.i+1 == len(w.req.Segments) {
@@ -293,6 +298,9 @@ func (w *walk) run(ctx context.Context) error {
 			// The index is wrong; the log need not be.
 			w.position, w.guessed = 0, false
 			continue
+		}
+		if errors.Is(err, errNoBatch) {
+			return w.r.malformed(s, err)
 		}
 		if err != nil || h == nil {
 			return err

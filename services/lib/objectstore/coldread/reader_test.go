@@ -202,7 +202,8 @@ func TestDamage(t *testing.T) {
 			}
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			t.Log(name)
 			f := newFake()
 			h := made(t, f)
 			var mu sync.Mutex
@@ -221,6 +222,7 @@ func TestDamage(t *testing.T) {
 						t.Fatal(err)
 					}
 					failures++
+					<-time.After(time.Minute) // failures are remembered
 					continue
 				}
 				if !bytes.HasPrefix(want, data) {
@@ -710,7 +712,6 @@ func TestFetchLimit(t *testing.T) {
 			h.write(t, f, random, segmentShape{batches: 80, batchBytes: sized(100_000)})
 		}
 		r := newReader(t, f, func(c *coldread.Config, d *coldread.Deps) {
-			c.FillTimeout = time.Hour
 			d.FetchLimiter = ratelimit.NewLimiter(1<<20, 10*time.Second)
 		})
 		begun := time.Now()

@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -74,6 +75,7 @@ func Run(t *testing.T, open func(t *testing.T) objectstore.RemoteStorageManager)
 		run  func(*testing.T, objectstore.RemoteStorageManager)
 	}{
 		{"reads what was copied", readsWhatWasCopied},
+		{"reads the log once", readsLogOnce},
 		{"reads ranges", readsRanges},
 		{"many at once", manyAtOnce},
 		{"refuses a log that has changed", refusesChangedLog},
@@ -135,6 +137,37 @@ func readsWhatWasCopied(t *testing.T, m objectstore.RemoteStorageManager) {
 				t.Errorf("indexes: got %+v, want %+v", *x, want)
 			}
 		})
+	}
+}
+
+type countingReader struct {
+	io.ReaderAt
+	bytes atomic.Int64
+}
+
+func (r *countingReader) ReadAt(p []byte, at int64) (int, error) {
+	n, err := r.ReaderAt.ReadAt(p, at)
+	r.bytes.Add(int64(n))
+	return n, err
+}
+
+func readsLogOnce(t *testing.T, m objectstore.RemoteStorageManager) {
+	for _, size := range []int{1000, 6<<20 + 1} {
+		var counted *countingReader
+		for range 2 { // the first copy may have to find out what the store lacks
+			s, d, log := Segment(uuid.Random(), 0, size)
+			for block := range slices.Chunk(log, objectstore.BlockBytes) {
+				d.Indexes.BlockCRCs = append(d.Indexes.BlockCRCs, segmentobject.Checksum(block))
+			}
+			counted = &countingReader{ReaderAt: d.Log}
+			d.Log = counted
+			if Copy(t, m, s, d); counted.bytes.Load() == int64(size) {
+				break
+			}
+		}
+		if got := counted.bytes.Load(); got != int64(size) {
+			t.Errorf("read %d bytes of the log, want %d", got, size)
+		}
 	}
 }
 

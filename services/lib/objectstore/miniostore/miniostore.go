@@ -138,7 +138,7 @@ func (s *Store) Put(ctx context.Context, o blob.PutObject) error {
 	if err != nil {
 		return err
 	}
-	if s.settings.SendChecksums {
+	if o.Checksums != blob.NoChecksums {
 		options.UserMetadata[checksumHeader] = s3wire.Checksum(o.CRC32C)
 	}
 	if o.IfAbsent {
@@ -154,8 +154,10 @@ func (s *Store) CreateUpload(ctx context.Context, o blob.PutObject) (string, err
 	if err != nil {
 		return "", err
 	}
-	if s.settings.SendChecksums {
+	if o.Checksums != blob.NoChecksums {
 		options.UserMetadata[checksumAlgorithmHeader] = "CRC32C"
+	}
+	if o.Checksums == blob.ObjectChecksums {
 		options.UserMetadata[checksumTypeHeader] = "FULL_OBJECT"
 	}
 	id, err := s.core.NewMultipartUpload(ctx, s.settings.Bucket, o.Key, options)
@@ -165,7 +167,7 @@ func (s *Store) CreateUpload(ctx context.Context, o blob.PutObject) (string, err
 // UploadPart uploads a part.
 func (s *Store) UploadPart(ctx context.Context, uploadID string, number int32, p blob.PutObject) (blob.Part, error) {
 	options := minio.PutObjectPartOptions{DisableContentSha256: true, CustomHeader: make(http.Header)}
-	if s.settings.SendChecksums {
+	if p.Checksums != blob.NoChecksums {
 		options.CustomHeader.Set(checksumHeader, s3wire.Checksum(p.CRC32C))
 	}
 	out, err := s.core.PutObjectPart(ctx, s.settings.Bucket, p.Key, uploadID, int(number), io.NewSectionReader(p.Body, 0, p.Bytes), p.Bytes, options)
@@ -180,12 +182,12 @@ func (s *Store) CompleteUpload(ctx context.Context, uploadID string, parts []blo
 	list := make([]minio.CompletePart, len(parts))
 	for i, p := range parts {
 		list[i] = minio.CompletePart{PartNumber: int(p.Number), ETag: p.ETag}
-		if s.settings.SendChecksums {
+		if o.Checksums != blob.NoChecksums {
 			list[i].ChecksumCRC32C = s3wire.Checksum(p.CRC32C)
 		}
 	}
 	options := minio.PutObjectOptions{}
-	if s.settings.SendChecksums {
+	if o.Checksums == blob.ObjectChecksums {
 		options.UserMetadata = map[string]string{checksumHeader: s3wire.Checksum(o.CRC32C), checksumTypeHeader: "FULL_OBJECT"}
 	}
 	if o.IfAbsent {
@@ -219,13 +221,18 @@ func (s *Store) Head(ctx context.Context, key string) (blob.Info, error) {
 	if err != nil {
 		return blob.Info{}, s.failed("head", key, err)
 	}
-	info := blob.Info{Key: key, Bytes: out.Size, LastModified: out.LastModified, Metadata: make(map[string]string)}
+	info := blob.Info{Key: key, Bytes: out.Size, LastModified: out.LastModified, VersionID: out.VersionID, Metadata: make(map[string]string)}
 	for name, values := range out.Metadata {
 		if name, ok := strings.CutPrefix(name, metadataPrefix); ok && len(values) > 0 {
 			info.Metadata[strings.ToLower(name)] = values[0]
 		}
 	}
 	return info, nil
+}
+
+// DeleteOne implements blob.SingleDeleter.
+func (s *Store) DeleteOne(ctx context.Context, key, versionID string) error {
+	return s.failed("delete", key, s.core.RemoveObject(ctx, s.settings.Bucket, key, minio.RemoveObjectOptions{VersionID: versionID}))
 }
 
 // Delete deletes objects.
@@ -257,9 +264,11 @@ func (s *Store) Delete(ctx context.Context, keys []string) []error {
 		case errors.Is(err, objectstore.ErrNotFound) && known:
 		case known:
 			fail(i, err)
-		default: // The whole request failed.
+		default: // The whole request failed. The client may report further errors that only follow from the first.
 			for i := range keys {
-				fail(i, err)
+				if !answered[i] {
+					fail(i, err)
+				}
 				answered[i] = true
 			}
 		}

@@ -3,12 +3,15 @@ package registry
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
+	"chancery.example/chancery.git/services/lib/objectstore/blob"
 	"chancery.example/chancery.git/services/lib/objectstore/coldread"
 	"chancery.example/chancery.git/services/lib/objectstore/s3wire"
 	"chancery.example/chancery.git/services/lib/objectstore/segmentobject"
@@ -30,9 +33,18 @@ type Config struct {
 }
 
 // s3Settings are the settings of a bucket, with as many connections as there are requests.
-func (c *Config) s3Settings() s3wire.Settings {
+func (c *Config) s3Settings(logger *slog.Logger) s3wire.Settings {
 	s := c.S3
 	s.MaxConnections = c.Store.RequestConcurrency
+	if err := s.CheckStorageClass(); err != nil {
+		logger.Warn("copies will fail if the store archives this storage class as Amazon S3 does", "error", err)
+	}
+	if !c.Store.DeleteVersions {
+		s.OnVersioned = sync.OnceFunc(func() {
+			logger.Warn("the bucket is versioned, so deleted segments still take space: expire noncurrent versions with a lifecycle rule, or set "+
+				c.settingPrefix+"delete.versions=true", "bucket", s.Bucket)
+		})
+	}
 	return s
 }
 
@@ -197,6 +209,8 @@ var settings = []setting{
 		"How long a read may wait for its next byte before the request is made again."},
 	{"if.none.match", "true", flag(func(c *Config) *bool { return &c.Store.IfAbsent }),
 		"Ask the store to refuse to replace an object. Switch it off for stores that do not know If-None-Match."},
+	{"delete.versions", "false", flag(func(c *Config) *bool { return &c.Store.DeleteVersions }),
+		"Delete objects by version id, so that a versioned bucket frees their space."},
 	{"price.put.dollars", "0.000005", price(func(c *Config) *float64 { return &c.Store.PutDollars }),
 		"Price of a PUT, for the metric of what topics cost; Amazon's list price by default."},
 	{"price.get.dollars", "0.0000004", price(func(c *Config) *float64 { return &c.Store.GetDollars }),
@@ -246,8 +260,11 @@ func pathStyle(c *Config, value string) error {
 
 func checksum(c *Config, value string) error {
 	switch value {
-	case "when_supported", "when_required":
-		c.S3.SendChecksums = value == "when_supported"
+	case "when_supported":
+		c.Store.Checksums = blob.ObjectChecksums
+		return nil
+	case "when_required":
+		c.Store.Checksums = blob.NoChecksums
 		return nil
 	}
 	return errors.New("want when_supported or when_required")

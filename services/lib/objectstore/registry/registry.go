@@ -46,14 +46,14 @@ func Stores() Table {
 			return managed(store, &named, deps)
 		},
 		"s3": func(ctx context.Context, config *Config, deps segmentstore.Deps) (objectstore.RemoteStorageManager, error) {
-			store, err := s3store.Open(ctx, config.s3Settings())
+			store, err := s3store.Open(ctx, config.s3Settings(deps.Logger))
 			if err != nil {
 				return nil, err
 			}
 			return managed(store, config, deps)
 		},
 		"minio": func(_ context.Context, config *Config, deps segmentstore.Deps) (objectstore.RemoteStorageManager, error) {
-			store, err := miniostore.Open(config.s3Settings())
+			store, err := miniostore.Open(config.s3Settings(deps.Logger))
 			if err != nil {
 				return nil, err
 			}

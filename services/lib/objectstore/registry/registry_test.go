@@ -2,6 +2,7 @@ package registry_test
 
 import (
 	"bytes"
+	"io"
 	"log/slog"
 	"os"
 	"strings"
@@ -24,6 +25,11 @@ func deps() segmentstore.Deps {
 // open makes a manager of settings.
 func open(t *testing.T, name string, settings map[string]string) objectstore.RemoteStorageManager {
 	t.Helper()
+	return openLogging(t, name, settings, io.Discard)
+}
+
+func openLogging(t *testing.T, name string, settings map[string]string, log io.Writer) objectstore.RemoteStorageManager {
+	t.Helper()
 	values := make(map[string]string)
 	for key, value := range settings {
 		values[prefix+key] = value
@@ -32,7 +38,7 @@ func open(t *testing.T, name string, settings map[string]string) objectstore.Rem
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, err := registry.Stores().Open(t.Context(), name, config, deps())
+	m, err := registry.Stores().Open(t.Context(), name, config, segmentstore.Deps{Logger: slog.New(slog.NewTextHandler(log, nil))})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go"
+	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"chancery.example/chancery.git/services/lib/objectstore"
 	"chancery.example/chancery.git/services/lib/objectstore/blob"
@@ -165,7 +166,7 @@ func (s *Store) Put(ctx context.Context, o blob.PutObject) error {
 		Metadata: o.Metadata, StorageClass: types.StorageClass(s.settings.StorageClass),
 		ServerSideEncryption: types.ServerSideEncryption(s.settings.SSE), SSEKMSKeyId: optional(s.settings.SSEKeyID),
 	}
-	if s.settings.SendChecksums {
+	if o.Checksums != blob.NoChecksums {
 		in.ChecksumCRC32C = aws.String(s3wire.Checksum(o.CRC32C))
 	}
 	if o.IfAbsent {
@@ -188,8 +189,11 @@ func (s *Store) CreateUpload(ctx context.Context, o blob.PutObject) (string, err
 		Bucket: &s.settings.Bucket, Key: &o.Key, Metadata: o.Metadata, StorageClass: types.StorageClass(s.settings.StorageClass),
 		ServerSideEncryption: types.ServerSideEncryption(s.settings.SSE), SSEKMSKeyId: optional(s.settings.SSEKeyID),
 	}
-	if s.settings.SendChecksums {
-		in.ChecksumAlgorithm, in.ChecksumType = types.ChecksumAlgorithmCrc32c, types.ChecksumTypeFullObject
+	if o.Checksums != blob.NoChecksums {
+		in.ChecksumAlgorithm = types.ChecksumAlgorithmCrc32c
+	}
+	if o.Checksums == blob.ObjectChecksums {
+		in.ChecksumType = types.ChecksumTypeFullObject
 	}
 	out, err := s.client.CreateMultipartUpload(ctx, in)
 	if err != nil {
@@ -204,7 +208,7 @@ func (s *Store) UploadPart(ctx context.Context, uploadID string, number int32, p
 		Bucket: &s.settings.Bucket, Key: &p.Key, UploadId: &uploadID, PartNumber: &number,
 		Body: io.NewSectionReader(p.Body, 0, p.Bytes), ContentLength: &p.Bytes,
 	}
-	if s.settings.SendChecksums {
+	if p.Checksums != blob.NoChecksums {
 		in.ChecksumCRC32C = aws.String(s3wire.Checksum(p.CRC32C))
 	}
 	out, err := s.client.UploadPart(ctx, in, unsigned)
@@ -219,14 +223,14 @@ func (s *Store) CompleteUpload(ctx context.Context, uploadID string, parts []blo
 	list := make([]types.CompletedPart, len(parts))
 	for i := range parts {
 		list[i] = types.CompletedPart{PartNumber: &parts[i].Number, ETag: &parts[i].ETag}
-		if s.settings.SendChecksums {
+		if o.Checksums != blob.NoChecksums {
 			list[i].ChecksumCRC32C = aws.String(s3wire.Checksum(parts[i].CRC32C))
 		}
 	}
 	in := &s3.CompleteMultipartUploadInput{
 		Bucket: &s.settings.Bucket, Key: &o.Key, UploadId: &uploadID, MultipartUpload: &types.CompletedMultipartUpload{Parts: list},
 	}
-	if s.settings.SendChecksums {
+	if o.Checksums == blob.ObjectChecksums {
 		in.ChecksumCRC32C, in.ChecksumType = aws.String(s3wire.Checksum(o.CRC32C)), types.ChecksumTypeFullObject
 		in.MpuObjectSize = &o.Bytes
 	}
@@ -258,10 +262,22 @@ func (s *Store) Head(ctx context.Context, key string) (blob.Info, error) {
 		return blob.Info{}, s.failed("head", key, err)
 	}
 	info := blob.Info{Key: key, Bytes: aws.ToInt64(out.ContentLength), LastModified: aws.ToTime(out.LastModified), Metadata: make(map[string]string)}
+	info.VersionID = aws.ToString(out.VersionId)
 	for name, value := range out.Metadata {
 		info.Metadata[strings.ToLower(name)] = value
 	}
 	return info, nil
+}
+
+// contentMD5 adds the checksum that older stores require of a batch deletion; the SDK sends only CRC-32.
+func contentMD5(o *s3.Options) {
+	o.APIOptions = append(o.APIOptions, smithyhttp.AddContentChecksumMiddleware)
+}
+
+// DeleteOne implements blob.SingleDeleter.
+func (s *Store) DeleteOne(ctx context.Context, key, versionID string) error {
+	_, err := s.client.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &s.settings.Bucket, Key: &key, VersionId: optional(versionID)})
+	return s.failed("delete", key, err)
 }
 
 // Delete deletes objects.
@@ -272,7 +288,7 @@ func (s *Store) Delete(ctx context.Context, keys []string) []error {
 	}
 	out, err := s.client.DeleteObjects(ctx, &s3.DeleteObjectsInput{
 		Bucket: &s.settings.Bucket, Delete: &types.Delete{Objects: ids},
-	})
+	}, contentMD5)
 	var errs []error
 	fail := func(i int, err error) {
 		if errs == nil {

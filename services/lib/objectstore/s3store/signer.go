@@ -30,5 +30,14 @@ func (s *signer) renew() {
 
 // SignHTTP is part of s3.HTTPSignerV4.
 func (s *signer) SignHTTP(ctx context.Context, c aws.Credentials, r *http.Request, payloadHash, service, region string, at time.Time, options ...func(*v4.SignerOptions)) error {
+	// Google's endpoint and some proxies rewrite Accept-Encoding, so it stays out of the signature.
+	if encoding := r.Header.Get("Accept-Encoding"); encoding != "" {
+		r.Header.Del("Accept-Encoding")
+		defer r.Header.Set("Accept-Encoding", encoding)
+	}
+	// The SDK's x-id parameter is no part of the S3 API, and strict stores refuse it. Signing encodes the query again.
+	query := r.URL.Query()
+	query.Del("x-id")
+	r.URL.RawQuery = query.Encode()
 	return s.current.Load().SignHTTP(ctx, c, r, payloadHash, service, region, at, options...)
 }

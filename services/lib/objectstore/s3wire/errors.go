@@ -72,6 +72,8 @@ func Kind(status int, code string) error {
 		return kind
 	}
 	switch {
+	case status == http.StatusNotImplemented:
+		return objectstore.ErrRejected
 	case status == http.StatusTooManyRequests:
 		return objectstore.ErrThrottled
 	case status == http.StatusNotFound && (code == "" || code == noCode):
@@ -92,14 +94,21 @@ func (s *Settings) Failed(op, key string, status int, code, message string, err 
 	if errors.Is(err, objectstore.ErrCredentials) {
 		kind = objectstore.ErrCredentials // there were none to ask with
 	}
-	cause := error(&cause{text: s.explain(code, message, err), err: err})
+	var meaning error
 	switch {
+	case errors.Is(err, errRedirect):
+		kind = objectstore.ErrRejected
 	case status == http.StatusPreconditionFailed:
-		kind, cause = objectstore.ErrRejected, errors.Join(blob.ErrExists, cause)
+		kind, meaning = objectstore.ErrRejected, blob.ErrExists
 	case code == "ConditionalRequestConflict":
-		cause = errors.Join(blob.ErrConflict, cause)
+		meaning = blob.ErrConflict
+	case status == http.StatusNotImplemented, status == http.StatusMethodNotAllowed,
+		status == http.StatusBadRequest && errors.Is(kind, objectstore.ErrRejected),
+		// Each part has been verified, so the store computes the object's checksum in another way.
+		op == "complete_upload" && (code == "BadDigest" || code == "XAmzContentChecksumMismatch"):
+		kind, meaning = objectstore.ErrRejected, blob.ErrUnsupported
 	}
-	return &objectstore.Error{Kind: kind, Op: op, Key: key, Code: code, Err: cause}
+	return &objectstore.Error{Kind: kind, Op: op, Key: key, Code: code, Err: &cause{s.explain(code, message, err), errors.Join(meaning, err)}}
 }
 
 // cause is what an S3 client has got, in fewer words.
@@ -153,8 +162,9 @@ var hints = map[string]string{
 	"ExpiredTokenException":        "renew the credentials",
 	"RequestTimeTooSkewed":         "set the clock of this machine",
 	"AuthorizationHeaderMalformed": "check rsm.config.region",
-	"PermanentRedirect":            "check rsm.config.region and rsm.config.endpoint",
-	"NotImplemented":               "the store may know neither If-None-Match (rsm.config.if.none.match=false) nor checksums (rsm.config.checksum=when_required)",
+	"InvalidStorageClass":          "check rsm.config.storage.class",
+	"InvalidObjectState":           "the object is archived: restore it, and check rsm.config.storage.class and the bucket's lifecycle rules",
+	"NotImplemented":               "if uploads keep failing, check rsm.config.sse and rsm.config.storage.class",
 }
 
 // hintFor says what to do about an error; empty when nobody knows.
@@ -168,6 +178,8 @@ func hintFor(code, message string, err error) string {
 		name      *net.DNSError
 	)
 	switch {
+	case errors.Is(err, errRedirect):
+		return "set rsm.config.endpoint and rsm.config.region to where the bucket is"
 	case errors.As(err, &authority):
 		return "set rsm.config.tls.ca.file to the certificate of the authority that signed the store's"
 	case errors.As(err, &host):

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"strings"
 	"time"
 )
 
@@ -34,8 +35,8 @@ type Settings struct {
 
 	// CAFile has the certificates that the store's is checked with, instead of the system's.
 	CAFile string
-	// SendChecksums sends CRC-32C with every upload, for the store to check. Some older stores refuse it.
-	SendChecksums bool
+	// OnVersioned, unless nil, is called for each response that shows the bucket to be versioned.
+	OnVersioned func()
 
 	StorageClass string
 	// SSE is the server-side encryption: empty, AES256 or aws:kms; SSEKeyID the key for the latter, empty for the default.
@@ -69,7 +70,18 @@ func (s *Settings) Check() error {
 	if s.SSEKeyID != "" && s.SSE != "aws:kms" {
 		errs = append(errs, fmt.Errorf("%[1]ssse.kms.key.id: it needs %[1]ssse=aws:kms", s.KeyPrefix))
 	}
+	if s.Endpoint == "" { // other stores may use these names for classes that can be read
+		errs = append(errs, s.CheckStorageClass())
+	}
 	return errors.Join(errs...)
+}
+
+// CheckStorageClass refuses Amazon's archive classes.
+func (s *Settings) CheckStorageClass() error {
+	if class := strings.ToUpper(s.StorageClass); class == "GLACIER" || class == "DEEP_ARCHIVE" {
+		return fmt.Errorf("%sstorage.class is %s, whose objects cannot be read without a restore: use STANDARD_IA or GLACIER_IR", s.KeyPrefix, class)
+	}
+	return nil
 }
 
 // CheckEndpoint wants an endpoint, for stores that have no default one.
@@ -83,7 +95,7 @@ func (s *Settings) CheckEndpoint() error {
 // Client makes the HTTP client. It follows no redirects of its own, and has no time-outs: those belong to each request.
 func (s *Settings) Client() (*http.Client, error) {
 	const dialTimeout = 5 * time.Second
-	transport := &http.Transport{
+	base := &http.Transport{
 		Proxy:               http.ProxyFromEnvironment,
 		DialContext:         (&net.Dialer{Timeout: dialTimeout, KeepAlive: 30 * time.Second}).DialContext,
 		TLSHandshakeTimeout: dialTimeout,
@@ -104,7 +116,7 @@ func (s *Settings) Client() (*http.Client, error) {
 		if !pool.AppendCertsFromPEM(pem) {
 			return nil, fmt.Errorf("%stls.ca.file: %s has no certificate in PEM", s.KeyPrefix, s.CAFile)
 		}
-		transport.TLSClientConfig.RootCAs = pool
+		base.TLSClientConfig.RootCAs = pool
 	}
-	return &http.Client{Transport: transport}, nil
+	return &http.Client{Transport: transport{base, s.OnVersioned}}, nil
 }

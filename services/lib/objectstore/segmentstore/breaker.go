@@ -13,23 +13,28 @@ const breakerFailures = 8
 // breakerBackoff is how long nobody asks a store that is away, before one request tries.
 var breakerBackoff = objectstore.Backoff{Base: 500 * time.Millisecond, Max: 15 * time.Second, Jitter: 0.5}
 
-// breaker keeps requests from a store that is away: they fail at once, and one at a time tries whether it is back. Any
-// answer of the store, also a refusal, says that it is there.
+// maxFailedKeys bounds the keys that a breaker remembers.
+const maxFailedKeys = 4096
+
+// breaker stops retries against a store that keeps failing. While it is open, requests for keys that have failed are refused,
+// except for one probe at a time. Any other key gets an attempt, so that bad objects cannot block good ones. Any response from the
+// store, even a refusal, closes it.
 type breaker struct {
 	mu       sync.Mutex
 	failures int
 	rounds   int
 	until    time.Time
 	probing  bool
+	failed   map[string]bool
 	// last is why the store was last taken to be away.
 	last error
 }
 
 // allow says whether a request may go out, and otherwise when to ask again.
-func (b *breaker) allow(now time.Time) (wait time.Duration, ok bool) {
+func (b *breaker) allow(now time.Time, key string) (wait time.Duration, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.failures < breakerFailures {
+	if b.failures < breakerFailures || !b.failed[key] {
 		return 0, true
 	}
 	if now.Before(b.until) {
@@ -52,15 +57,19 @@ const (
 	unknown
 )
 
-func (b *breaker) done(now time.Time, o outcome, err error, random float64) {
+func (b *breaker) done(now time.Time, key string, o outcome, err error, random float64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	wasProbe := b.probing
-	b.probing = false
+	wasProbe := b.probing && b.failed[key]
+	b.probing = b.probing && !wasProbe
 	switch o {
 	case answered:
-		b.failures, b.rounds, b.last = 0, 0, nil
+		b.failures, b.rounds, b.last, b.failed, b.probing = 0, 0, nil, nil, false
 	case unreachable:
+		if b.failed == nil || len(b.failed) >= maxFailedKeys {
+			b.failed, b.probing = map[string]bool{}, false
+		}
+		b.failed[key] = true
 		b.failures++
 		b.last = err
 		if b.failures == breakerFailures || b.failures > breakerFailures && wasProbe {
@@ -75,11 +84,4 @@ func (b *breaker) reason() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.last
-}
-
-// isOpen says whether requests are kept back.
-func (b *breaker) isOpen() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.failures >= breakerFailures
 }

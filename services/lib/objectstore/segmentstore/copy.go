@@ -31,9 +31,6 @@ var Steps = []string{
 	StepCopyBegun, StepUploadCreated, StepPartUploaded, StepPartsUploaded, StepCopyDone, StepDeleteBegun, StepObjectsDeleted,
 }
 
-// copyDeadlineFactor is how much longer than one request a whole copy may take.
-const copyDeadlineFactor = 4
-
 // The names of an object's metadata.
 const (
 	metaCRC       = "crc32c"
@@ -44,8 +41,6 @@ const (
 
 // CopyLogSegmentData checks a segment and puts it into the store as one object.
 func (m *Manager) CopyLogSegmentData(ctx context.Context, s *objectstore.SegmentMetadata, d *objectstore.SegmentData) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, copyDeadlineFactor*m.timeout(s.SizeBytes))
-	defer cancel()
 	if err := m.step(StepCopyBegun); err != nil {
 		return nil, err
 	}
@@ -54,15 +49,8 @@ func (m *Manager) CopyLogSegmentData(ctx context.Context, s *objectstore.Segment
 	if err != nil {
 		return nil, fmt.Errorf("copy segment %s: %w", s.ID, err)
 	}
-	requests := int64(1)
-	if multipart, ok := m.store.(blob.Multipart); ok && s.SizeBytes > m.config.PutMaxBytes {
-		requests = 2 + (o.Bytes-1)/m.partBytes(o.Bytes) + 1
-		err = m.putParts(ctx, multipart, o, blocks)
-	} else {
-		err = m.put(ctx, o)
-	}
+	err = m.upload(ctx, s, o, blocks)
 	if err == nil {
-		m.metrics.chargeTopic(s.Topic, "put", o.Bytes, requests)
 		err = m.verify(ctx, s, o)
 	}
 	if err == nil {
@@ -106,15 +94,17 @@ func (m *Manager) verifyOnce(ctx context.Context, s *objectstore.SegmentMetadata
 	return nil
 }
 
-// object reads the segment's log once, to compute its checksums and to compare them with what they should be, and puts log
-// and indexes together. Nothing of the log stays in memory. blocks are the checksums of the log's blocks.
+// object joins log and indexes. It reads the log only if the caller has no block checksums, which it returns as blocks.
 func (m *Manager) object(ctx context.Context, key string, s *objectstore.SegmentMetadata, d *objectstore.SegmentData) (o blob.PutObject, custom []byte, blocks []uint32, err error) {
 	x := d.Indexes
-	var sums segmentobject.Summer
-	if err := readLog(ctx, d.Log, s.SizeBytes, &sums); err != nil {
-		return o, nil, nil, err
+	if len(x.BlockCRCs) == 0 {
+		var sums segmentobject.Summer
+		if err := readLog(ctx, d.Log, s.SizeBytes, &sums); err != nil {
+			return o, nil, nil, err
+		}
+		x.BlockCRCs, _ = sums.Sums()
 	}
-	x.BlockCRCs, x.SegmentCRC = sums.Sums()
+	x.SegmentCRC = combineBlocks(x.BlockCRCs, s.SizeBytes)
 	if d.HasCRC && x.SegmentCRC != d.CRC32C {
 		m.metrics.crcFailures.Of("local").Add(1)
 		return o, nil, nil, fmt.Errorf("%w: the log's checksum is %08x, want %08x", objectstore.ErrCorrupt, x.SegmentCRC, d.CRC32C)
@@ -129,7 +119,6 @@ func (m *Manager) object(ctx context.Context, key string, s *objectstore.Segment
 		Bytes:    s.SizeBytes + int64(len(tail)),
 		LogBytes: s.SizeBytes,
 		CRC32C:   segmentobject.CombineChecksums(x.SegmentCRC, segmentobject.Checksum(tail), int64(len(tail))),
-		IfAbsent: m.config.IfAbsent,
 	}
 	o.Metadata = map[string]string{
 		metaCRC:       checksumText(o.CRC32C),
@@ -171,10 +160,7 @@ func readLog(ctx context.Context, log io.ReaderAt, size int64, w io.Writer) erro
 
 // put makes an object in one request.
 func (m *Manager) put(ctx context.Context, o blob.PutObject) error {
-	err := m.do(ctx, "put", o.Key, o.Bytes, func(ctx context.Context) error {
-		m.metrics.ops.Of("put").bytes.Add(o.Bytes)
-		return m.store.Put(ctx, o)
-	})
+	err := m.send(ctx, "put", o, m.store.Put)
 	if errors.Is(err, blob.ErrExists) {
 		return m.confirm(ctx, o)
 	}
@@ -305,8 +291,7 @@ func (m *Manager) uploadParts(ctx context.Context, store blob.Multipart, uploadI
 }
 
 func (m *Manager) uploadPart(ctx context.Context, store blob.Multipart, uploadID string, number int32, o blob.PutObject) (part blob.Part, err error) {
-	err = m.do(ctx, "upload_part", o.Key, o.Bytes, func(ctx context.Context) error {
-		m.metrics.ops.Of("put").bytes.Add(o.Bytes)
+	err = m.send(ctx, "upload_part", o, func(ctx context.Context, o blob.PutObject) error {
 		part, err = store.UploadPart(ctx, uploadID, number, o)
 		return err
 	})
@@ -316,24 +301,25 @@ func (m *Manager) uploadPart(ctx context.Context, store blob.Multipart, uploadID
 	return part, err
 }
 
-// part is a part of an object. Its checksum is put together from those of its blocks, so that the log is not read once
-// more; only the last part, with the indexes, is read.
+// part returns a part of an object. Parts begin at block boundaries, so the checksum needs no byte of the log.
 func (m *Manager) part(o blob.PutObject, blocks []uint32, start, size int64) (blob.PutObject, error) {
-	p := blob.PutObject{Key: o.Key, Bytes: min(size, o.Bytes-start)}
+	p := blob.PutObject{Key: o.Key, Bytes: min(size, o.Bytes-start), Checksums: o.Checksums}
 	p.Body = io.NewSectionReader(o.Body, start, p.Bytes)
-	first := start / objectstore.BlockBytes
-	if last := (start + p.Bytes) / objectstore.BlockBytes; start+p.Bytes < o.Bytes && last < int64(len(blocks)) {
-		for _, crc := range blocks[first:last] {
-			p.CRC32C = segmentobject.CombineChecksums(p.CRC32C, crc, objectstore.BlockBytes)
-		}
-		return p, nil
+	logBytes := max(0, min(p.Bytes, o.LogBytes-start))
+	if logBytes > 0 {
+		p.CRC32C = combineBlocks(blocks[start/objectstore.BlockBytes:], logBytes)
 	}
-	var sums segmentobject.Summer
-	if _, err := io.Copy(&sums, io.NewSectionReader(o.Body, start, p.Bytes)); err != nil {
-		return p, fmt.Errorf("%w: read the log: %w", objectstore.ErrTransient, err)
+	tail, err := io.ReadAll(io.NewSectionReader(p.Body, logBytes, p.Bytes-logBytes))
+	p.CRC32C = segmentobject.CombineChecksums(p.CRC32C, segmentobject.Checksum(tail), int64(len(tail)))
+	return p, err
+}
+
+// combineBlocks returns the checksum of the first bytes of consecutive blocks, which end where a block ends.
+func combineBlocks(blocks []uint32, length int64) (crc uint32) {
+	for i := 0; i < len(blocks) && length > 0; i, length = i+1, length-objectstore.BlockBytes {
+		crc = segmentobject.CombineChecksums(crc, blocks[i], min(length, objectstore.BlockBytes))
 	}
-	_, p.CRC32C = sums.Sums()
-	return p, nil
+	return crc
 }
 
 // complete makes the object of its parts.

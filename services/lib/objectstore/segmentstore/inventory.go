@@ -30,14 +30,55 @@ func (m *Manager) DeleteObjects(ctx context.Context, keys []string) []error {
 	failed := false
 	for begin := 0; begin < len(keys); begin += blob.MaxDelete {
 		end := min(begin+blob.MaxDelete, len(keys))
-		if m.deleteSome(ctx, keys[begin:end], errs[begin:end]) {
-			failed = true
-		}
+		failed = m.deleteBatch(ctx, keys[begin:end], errs[begin:end]) || failed
 	}
 	if !failed {
 		return nil
 	}
 	return errs
+}
+
+// deleteBatch deletes keys with one request if it can, and otherwise one by one.
+func (m *Manager) deleteBatch(ctx context.Context, keys []string, errs []error) (failed bool) {
+	store, ok := m.store.(blob.SingleDeleter)
+	var refusal error
+	if !ok || !m.config.DeleteVersions && !m.noBatchDelete.Load() {
+		failed = m.deleteSome(ctx, keys, errs)
+		if refusal = allOf(errs); !ok || !errors.Is(refusal, blob.ErrUnsupported) {
+			return failed
+		}
+	}
+	for i, key := range keys {
+		if i > 0 && errs[i-1] != nil && m.Unavailable() != nil {
+			errs[i] = errs[i-1]
+			continue
+		}
+		errs[i] = m.deleteOne(ctx, store, key)
+	}
+	if refusal != nil && allOf(errs) == nil && !m.noBatchDelete.Swap(true) {
+		m.deps.Logger.Warn("the object store lacks batch deletion; objects are deleted one by one", "error", refusal)
+	}
+	return errors.Join(errs...) != nil
+}
+
+// deleteOne deletes an object until the store says that it is gone: each attempt to upload it may have left a version.
+func (m *Manager) deleteOne(ctx context.Context, store blob.SingleDeleter, key string) error {
+	for range m.config.Attempts + 1 {
+		info, err := m.head(ctx, key)
+		if !m.config.DeleteVersions {
+			info.VersionID = ""
+		}
+		if err == nil {
+			err = m.do(ctx, "delete", key, 0, func(ctx context.Context) error { return store.DeleteOne(ctx, key, info.VersionID) })
+		}
+		if errors.Is(err, objectstore.ErrNotFound) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return &objectstore.Error{Kind: objectstore.ErrTransient, Op: "delete", Key: key, Err: errors.New("the object still exists")}
 }
 
 // deleteSome deletes what one request takes; those keys that failed alone are asked for again alone.
@@ -201,6 +242,10 @@ func (m *Manager) AbortStaleUploads(ctx context.Context, begunBefore time.Time, 
 			return nil
 		})
 	})
+	if errors.Is(err, blob.ErrUnsupported) {
+		m.deps.Logger.Warn("the object store cannot list unfinished uploads; let a lifecycle rule abort them", "error", err)
+		return 0, nil
+	}
 	if err != nil || dryRun {
 		return len(stale), err
 	}

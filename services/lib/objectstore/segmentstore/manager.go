@@ -11,11 +11,13 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"sync/atomic"
 	"time"
 
 	"chancery.example/chancery.git/services/lib/objectstore"
 	"chancery.example/chancery.git/services/lib/objectstore/blob"
 	"chancery.example/chancery.git/services/lib/objectstore/segmentobject"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
@@ -34,6 +36,10 @@ type Config struct {
 	RequestConcurrency int
 	// IfAbsent asks the store to refuse to replace an object.
 	IfAbsent bool
+	// Checksums are those sent with uploads, if the store takes them.
+	Checksums blob.Checksums
+	// DeleteVersions deletes objects by version id, so that a versioned bucket keeps nothing of them.
+	DeleteVersions bool
 	// Attempts is how often a request is made at most.
 	Attempts int
 	// RequestTimeout is what a request may take, besides a second for each MinBytesPerSecond of its body.
@@ -92,6 +98,15 @@ type Manager struct {
 	breaker           breaker
 	metrics           *metrics
 	unregisterMetrics func()
+
+	// requestFailed wakes Watch; unavailable is its verdict.
+	requestFailed chan struct{}
+	unavailable   atomic.Pointer[error]
+
+	// What was learned about the store: how it takes segments up to and above PutMaxBytes, how slow it is, and what it lacks.
+	smallUploads, largeUploads atomic.Pointer[uploadMode]
+	slowness                   atomic.Int32
+	noBatchDelete              atomic.Bool
 }
 
 var _ objectstore.InventoryManager = (*Manager)(nil)
@@ -101,7 +116,10 @@ func New(store blob.Store, config Config, deps Deps) (*Manager, error) {
 	if err := config.Check(); err != nil {
 		return nil, err
 	}
-	m := &Manager{store: store, config: config, deps: deps, gate: newGate(config.RequestConcurrency)}
+	m := &Manager{store: store, config: config, deps: deps, gate: newGate(config.RequestConcurrency), requestFailed: make(chan struct{}, 1)}
+	_, multipart := store.(blob.Multipart)
+	m.smallUploads.Store(&uploadMode{checksums: config.Checksums, ifAbsent: config.IfAbsent})
+	m.largeUploads.Store(&uploadMode{checksums: config.Checksums, ifAbsent: config.IfAbsent, multipart: multipart})
 	m.metrics = newMetrics()
 	m.unregisterMetrics = deps.Metrics.Register(m.collect)
 	return m, nil
@@ -139,11 +157,19 @@ const opComplete = "complete_upload"
 // credentialAttempts is how often a request is made with credentials that are refused: they may just have been renewed.
 const credentialAttempts = 2
 
-// do makes a request until it succeeds, is refused for good, or has been made often enough. bytes is the length of its
-// body.
+// do is retry with a deadline for each attempt. bytes is how much data the store has to process.
 func (m *Manager) do(ctx context.Context, op, key string, bytes int64, request func(context.Context) error) error {
+	return m.retry(ctx, op, key, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, m.timeout(bytes))
+		defer cancel()
+		return request(ctx)
+	})
+}
+
+// retry sends a request until it succeeds, fails permanently, or runs out of attempts.
+func (m *Manager) retry(ctx context.Context, op, key string, request func(context.Context) error) error {
 	for attempt := 1; ; attempt++ {
-		err := m.once(ctx, op, key, bytes, request)
+		err := m.once(ctx, op, key, request)
 		if err == nil || !m.again(ctx, attempt, err) || op == opComplete && errors.Is(err, blob.ErrConflict) {
 			return err
 		}
@@ -170,14 +196,7 @@ func wait(ctx context.Context, failures int, err error) error {
 	if errors.Is(err, objectstore.ErrThrottled) {
 		backoff = throttleBackoff
 	}
-	timer := time.NewTimer(backoff.Delay(failures, rand.Float64()))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return ratelimit.Sleep(ctx, backoff.Delay(failures, rand.Float64()))
 }
 
 // errAway is the cause when a request was not made because the store is away.
@@ -197,7 +216,7 @@ func (m *Manager) enter(ctx context.Context, op, key string) error {
 	if err := m.gate.enter(ctx); err != nil {
 		return &objectstore.Error{Kind: objectstore.ErrTransient, Op: op, Key: key, Err: err}
 	}
-	if d, ok := m.breaker.allow(time.Now()); !ok {
+	if d, ok := m.breaker.allow(time.Now(), key); !ok {
 		m.gate.leave(time.Now(), false, false)
 		return &objectstore.Error{Kind: objectstore.ErrTransient, Op: op, Key: key, Err: m.away(d)}
 	}
@@ -205,7 +224,7 @@ func (m *Manager) enter(ctx context.Context, op, key string) error {
 }
 
 // leave gives the place of a request back.
-func (m *Manager) leave(ctx context.Context, err error) {
+func (m *Manager) leave(ctx context.Context, key string, err error) {
 	o := answered
 	switch {
 	case err != nil && ctx.Err() != nil:
@@ -213,20 +232,21 @@ func (m *Manager) leave(ctx context.Context, err error) {
 	case errors.Is(err, objectstore.ErrTransient):
 		o = unreachable
 	}
-	m.breaker.done(time.Now(), o, err, rand.Float64())
+	if o != unknown {
+		m.observe(err)
+	}
+	m.breaker.done(time.Now(), key, o, err, rand.Float64())
 	m.gate.leave(time.Now(), errors.Is(err, objectstore.ErrThrottled), err == nil)
 }
 
-func (m *Manager) once(ctx context.Context, op, key string, bytes int64, request func(context.Context) error) error {
+func (m *Manager) once(ctx context.Context, op, key string, request func(context.Context) error) error {
 	if err := m.enter(ctx, op, key); err != nil {
 		return err
 	}
-	attempt, cancel := context.WithTimeout(ctx, m.timeout(bytes))
-	defer cancel()
 	begun := time.Now()
-	err := kinded(op, key, request(attempt))
+	err := kinded(op, key, request(ctx))
 	m.metrics.requested(op, err, time.Since(begun))
-	m.leave(ctx, err)
+	m.leave(ctx, key, err)
 	return err
 }
 

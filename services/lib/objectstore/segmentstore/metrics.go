@@ -65,7 +65,7 @@ func (m *Manager) KeepTopics(wanted func(topic string) bool) {
 
 func (m *Manager) collect(to *telemetry.Scrape) {
 	to.Gauge("chancery_objectstore_request_limit", "Requests that may be in flight.", m.gate.bound())
-	to.Gauge("chancery_objectstore_unavailable", "1 while the object store is considered unavailable.", telemetry.OneIf(m.breaker.isOpen()))
+	to.Gauge("chancery_objectstore_unavailable", "1 while the object store is unreachable, refuses the credentials or lacks the bucket.", telemetry.OneIf(m.Unavailable() != nil))
 	for op, o := range m.metrics.ops.All() {
 		for result, n := range o.results.All() {
 			to.Counter("chancery_objectstore_requests_total", "Requests to the object store.", n.Load(), "op", op, "result", result)

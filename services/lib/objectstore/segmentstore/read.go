@@ -147,7 +147,7 @@ func (r *rangeReader) finish(err error) error {
 	r.m.metrics.requested("get", err, time.Since(r.begun))
 	r.m.metrics.ops.Of("get").bytes.Add(r.got)
 	r.m.metrics.chargeTopic(r.topic, "get", r.got, 1)
-	r.m.leave(r.ctx, err)
+	r.m.leave(r.ctx, r.key, err)
 	r.cancel(nil)
 	return err
 }

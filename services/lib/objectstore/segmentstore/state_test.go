@@ -14,7 +14,7 @@ func TestBreaker(t *testing.T) {
 	now := time.Unix(1000, 0)
 	allowed := func(want bool) (wait time.Duration) {
 		t.Helper()
-		wait, ok := b.allow(now)
+		wait, ok := b.allow(now, "key")
 		if ok != want || (wait > 0) == ok {
 			t.Fatalf("a request may go out: %v, wait %s", ok, wait)
 		}
@@ -22,19 +22,19 @@ func TestBreaker(t *testing.T) {
 	}
 	fail := func(n int) {
 		for range n {
-			b.done(now, unreachable, errStalled, 0.5)
+			b.done(now, "key", unreachable, errStalled, 0.5)
 		}
 	}
 	fail(breakerFailures - 1)
-	b.done(now, unknown, nil, 0.5) // says nothing
+	b.done(now, "key", unknown, nil, 0.5) // says nothing
 	allowed(true)
-	b.done(now, answered, nil, 0.5)
+	b.done(now, "key", answered, nil, 0.5)
 	fail(breakerFailures - 1)
-	if allowed(true); b.isOpen() {
+	if allowed(true); b.failures >= breakerFailures {
 		t.Fatal("an answer did not count")
 	}
 	fail(1)
-	if !b.isOpen() {
+	if b.failures < breakerFailures {
 		t.Fatal("it is not open")
 	}
 	last := time.Duration(0)
@@ -56,10 +56,10 @@ func TestBreaker(t *testing.T) {
 	}
 	now = now.Add(time.Hour)
 	allowed(true)
-	b.done(now, unknown, nil, 0.5) // the one that tried was given up: another one tries
+	b.done(now, "key", unknown, nil, 0.5) // the one that tried was given up: another one tries
 	allowed(true)
-	b.done(now, answered, nil, 0.5)
-	if b.isOpen() {
+	b.done(now, "key", answered, nil, 0.5)
+	if b.failures >= breakerFailures {
 		t.Fatal("it is open after an answer")
 	}
 	allowed(true)
