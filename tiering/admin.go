@@ -18,7 +18,8 @@ func (s *Server) Offer(a *telemetry.Admin) {
 	a.Handle("POST "+tieringclient.CheckPath, telemetry.Operate, func(w http.ResponseWriter, r *http.Request) {
 		q := r.URL.Query()
 		s.check(w, r, CheckOptions{
-			Repair: q.Get("repair") == "true", ForgetMissing: q.Get("forget-missing") == "true", Verify: q.Get("verify") == "true", Former: q["former-prefix"],
+			Repair: q.Get("repair") == "true", ForgetMissing: q.Get("forget-missing") == "true", ForgetDamaged: q.Get("forget-damaged") == "true",
+			Verify: q.Get("verify") == "true", Former: q["former-prefix"],
 		})
 	})
 }

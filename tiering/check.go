@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 	"chancery.example/chancery.git/services/lib/objectstore"
@@ -22,15 +24,14 @@ import (
 // CheckOptions say what Check does beside comparing.
 type CheckOptions struct {
 	// Repair deletes objects that the metadata does not know, and ends uploads that were never finished, both only when they
-	// are older than OlderThan.
+	// are older than OlderThan. It also restores missing and damaged segments from replicas.
 	Repair    bool
 	OlderThan time.Duration
-	// ForgetMissing takes segments out of the metadata whose object is not there. Their offsets then answer that they are out of
-	// range, where they would fail with an error for ever otherwise.
-	ForgetMissing bool
+	// ForgetMissing and ForgetDamaged give up such segments if no replica has their records.
+	ForgetMissing, ForgetDamaged bool
 	// Former are prefixes of keys that were rsm.config.prefix once. Objects below them are compared, too.
 	Former []string
-	// Verify reads every segment and compares it with its checksums.
+	// Verify reads every segment and compares it with its checksums. Those that a consumer found corrupt are always read.
 	Verify bool
 }
 
@@ -43,6 +44,10 @@ func (s *Server) Check(ctx context.Context, o CheckOptions) (*tieringclient.Chec
 	}
 	began := time.Now()
 	c := &check{server: s, inventory: inventory, options: o, began: began, shards: s.serving(), found: map[string]found{}}
+	c.suspect = map[uuid.UUID]bool{}
+	for _, f := range s.reader.Failures() {
+		c.suspect[f.Segment.ID] = errors.Is(f.Err, objectstore.ErrCorrupt)
+	}
 	c.report.Shards = len(c.shards)
 	if topic := s.image.Load().TopicByName(internaltopic.RemoteLogMetadata); topic != nil {
 		c.report.ShardsInAll = len(topic.Partitions)
@@ -70,6 +75,8 @@ type check struct {
 	// found are the objects of segments of these shards, by key.
 	found  map[string]found
 	report tieringclient.CheckReport
+	// suspect are the segments that a read has found corrupt.
+	suspect map[uuid.UUID]bool
 }
 
 // found is an object of a listing.
@@ -151,42 +158,75 @@ func (c *check) segment(ctx context.Context, owned ownedShard, e *remotestate.En
 	case e.State == remotelog.CopyStarted && !c.server.passRuns(e.Partition):
 		// The next pass over the partition begins to delete it; as long as there is none, it stays.
 		d.Kind, d.Bytes = "unfinished", object.SizeBytes
-	case e.State == remotelog.DeleteStarted && c.began.Sub(time.UnixMilli(e.EventTimestampMs)) >= c.options.OlderThan+deleteAge:
+	case e.State == remotelog.DeleteStarted && c.began.Sub(time.UnixMilli(e.EventTimestampMs)) >= saturate.Add(c.options.OlderThan, deleteAge):
 		// Passes go on trying. That it has taken so long means that the store refuses.
 		d.Kind = "undeleted"
-	case e.State != remotelog.CopyFinished || time.UnixMilli(e.EventTimestampMs).After(c.began.Add(-finishedAge)):
-		return // it is on its way, one way or the other
-	case there && object.SizeBytes > int64(e.SizeBytes): // indexes follow the log
-		if !c.options.Verify {
-			return
-		}
-		damage, err := c.damage(ctx, m)
-		if err != nil {
-			c.failed(fmt.Errorf("verify segment %s of %s: %w", e.ID, e.Topic, err))
-		}
-		if damage == "" {
-			return
-		}
-		d.Kind, d.Detail = "damaged", damage
-	case there:
+	case e.State != remotelog.CopyFinished:
+		return // being copied or deleted
+	case there && object.SizeBytes <= int64(e.SizeBytes): // indexes follow the log
 		d.Kind, d.Bytes = "short", object.SizeBytes
 	default:
-		// The listing is of the present prefix alone. Segments that were copied under another one are where their metadata says.
-		gone, err := c.isGone(ctx, m)
-		if err != nil {
-			c.failed(fmt.Errorf("look for segment %s of %s: %w", e.ID, e.Topic, err))
-		}
-		if !gone {
-			return
-		}
-		d.Kind = "missing"
-		if c.options.ForgetMissing {
-			err := c.forget(ctx, owned, e)
-			c.failed(err)
-			d.Repaired = err == nil
+		if d.Kind, d.Detail, err = c.inspect(ctx, m, there); err != nil {
+			c.failed(fmt.Errorf("check segment %s of %s: %w", e.ID, e.Topic, err))
 		}
 	}
+	if d.Kind == "" || !c.unchanged(ctx, owned, e) {
+		return
+	}
+	if e.State == remotelog.CopyFinished {
+		c.repair(ctx, owned, e, &d)
+	}
 	c.report.Differences = append(c.report.Differences, d)
+}
+
+// inspect returns what is wrong with the object of a finished copy; kind is empty if nothing is, or if there is an error.
+func (c *check) inspect(ctx context.Context, m *objectstore.SegmentMetadata, listed bool) (kind, detail string, err error) {
+	if !listed { // it may be under a former prefix, or newer than the listing
+		switch gone, err := c.isGone(ctx, m); {
+		case gone:
+			return "missing", "", nil
+		case errors.Is(err, objectstore.ErrCorrupt):
+			return "damaged", err.Error(), nil
+		case err != nil:
+			return "", "", err
+		}
+	}
+	if !c.options.Verify && !c.suspect[m.ID] {
+		return "", "", nil
+	}
+	for range 2 { // damage in transit must not condemn an object
+		if detail, err = c.damage(ctx, m); detail == "" {
+			return "", "", err
+		}
+	}
+	return "damaged", detail, nil
+}
+
+// unchanged reports whether a segment is still in the state in which it was listed; passes continue during a check.
+func (c *check) unchanged(ctx context.Context, owned ownedShard, e *remotestate.Entry) bool {
+	view, err := owned.View(ctx, e.Partition)
+	c.failed(err)
+	return view != nil && slices.ContainsFunc(view.Segments, func(now remotestate.Entry) bool { return now.ID == e.ID && now.State == e.State })
+}
+
+// repair restores or gives up a missing or damaged segment, as far as the options allow.
+func (c *check) repair(ctx context.Context, owned ownedShard, e *remotestate.Entry, d *tieringclient.Difference) {
+	mayForget, flag := c.options.ForgetDamaged, "--forget-damaged"
+	if d.Kind == "missing" {
+		mayForget, flag = c.options.ForgetMissing, "--forget-missing"
+	}
+	if !mayForget && !c.options.Repair {
+		return
+	}
+	outcome, err := c.server.repair(ctx, owned, *e, mayForget)
+	switch {
+	case errors.Is(err, keeper.ErrNoReplica):
+		outcome = fmt.Sprintf("%s; %s gives them up", err, flag)
+	case err != nil:
+		c.failed(fmt.Errorf("repair segment %s of %s: %w", e.ID, e.Topic, err))
+		return
+	}
+	d.Repaired, d.Detail = err == nil, strings.TrimPrefix(d.Detail+"; "+outcome, "; ")
 }
 
 // isGone asks the store itself whether a segment's log is not there; an error means that nobody knows.
@@ -200,19 +240,6 @@ func (c *check) isGone(ctx context.Context, m *objectstore.SegmentMetadata) (boo
 		return true, nil
 	}
 	return false, err
-}
-
-// forget ends the life of a segment whose object is not there.
-func (c *check) forget(ctx context.Context, owned ownedShard, e *remotestate.Entry) error {
-	for _, state := range []remotelog.SegmentState{remotelog.DeleteStarted, remotelog.DeleteFinished} {
-		err := owned.Write(ctx, &remotelog.SegmentUpdate{
-			Topic: e.Topic, Partition: e.Partition, ID: e.ID, BrokerID: c.server.config.NodeID, EventTimestampMs: time.Now().UnixMilli(), State: state,
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // isListed asks the store again for an object: one that was listed may have been deleted since, and with it what was known of it.
@@ -255,8 +282,6 @@ func (c *check) orphan(ctx context.Context, key string, o found) {
 }
 
 const (
-	// finishedAge is how long after its copy a segment is not compared yet: the store was listed before.
-	finishedAge = time.Minute
 	// deleteAge is how long deletions may take, besides CheckOptions.OlderThan, until that is remarkable.
 	deleteAge = 10 * time.Minute
 
@@ -286,21 +311,4 @@ func (s *Server) sweep(ctx context.Context) {
 		}
 		timer.Reset(sweepInterval)
 	}
-}
-
-// Status is what this instance knows of the partitions that it looks after, by name.
-func (s *Server) Status() []tieringclient.PartitionStatus {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	out := make([]tieringclient.PartitionStatus, 0, len(s.tasks))
-	for p, t := range s.tasks {
-		out = append(out, tieringclient.PartitionStatus{
-			Topic: t.topic, Partition: p.Partition, RemoteSegments: t.lag.RemoteSegments, RemoteBytes: t.lag.RemoteBytes, CopyLagSegments: t.lag.CopySegments,
-			CopyLagBytes: t.lag.CopyBytes, Reason: t.lag.Reason, Failure: t.lag.Failure, DeleteLagSegments: t.lag.DeleteSegments, Failures: t.failures,
-		})
-	}
-	slices.SortFunc(out, func(a, b tieringclient.PartitionStatus) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-	})
-	return out
 }

@@ -8,10 +8,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/remotelog"
-	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/objectstore"
-	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
 // oneSegment is a store that lists nothing and answers reads of any segment alike.
@@ -30,20 +27,19 @@ func (s oneSegment) FetchLogSegment(context.Context, *objectstore.SegmentMetadat
 // under another prefix, and be read every day.
 func TestMissingSegments(t *testing.T) {
 	for name, x := range map[string]struct {
-		answer               error
-		differences, unknown int
+		answer error
+		kind   string
+		fails  bool
 	}{
-		"under another prefix": {nil, 0, 0},
-		"gone":                 {objectstore.ErrNotFound, 1, 0},
-		"store away":           {objectstore.ErrTransient, 0, 1},
+		"under another prefix": {nil, "", false},
+		"gone":                 {objectstore.ErrNotFound, "missing", false},
+		"store away":           {objectstore.ErrTransient, "", true},
 	} {
 		store := oneSegment{err: x.answer}
 		c := &check{server: &Server{store: store}, inventory: store, began: time.Now(), found: map[string]found{}}
-		c.segment(t.Context(), ownedShard{}, &remotestate.Entry{
-			Segment: &remotelog.Segment{Topic: "t", ID: uuid.Random(), SizeBytes: 10}, State: remotelog.CopyFinished,
-		})
-		if got := c.report; len(got.Differences) != x.differences || len(got.Errors) != x.unknown {
-			t.Errorf("%s: %+v", name, got)
+		kind, _, err := c.inspect(t.Context(), &objectstore.SegmentMetadata{SizeBytes: 10}, false)
+		if kind != x.kind || (err != nil) != x.fails {
+			t.Errorf("%s: got %q, error %v; want %q, error %v", name, kind, err, x.kind, x.fails)
 		}
 	}
 }

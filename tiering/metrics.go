@@ -36,11 +36,24 @@ func (s *Server) collect(to *telemetry.Scrape) {
 	passes := s.settings.limits.passes.Load()
 	to.Gauge("remote_log_manager_tasks_avg_idle_percent", "Share of the copier pool that is idle.",
 		max(0, 100*(passes-int64(s.running))/passes))
+	unreadable := s.unreadable()
 	for p, t := range s.tasks {
 		if t.running && t.lag == (keeper.Lag{}) {
 			continue // the first pass has not reported yet
 		}
 		partition := strconv.Itoa(int(p.Partition))
+		reasons := map[string]int64{}
+		for _, u := range unreadable[p] {
+			reasons[u.Reason]++
+		}
+		for reason, n := range reasons {
+			to.Gauge("chancery_tiering_unreadable_segments", "Remote segments whose last read, within ten minutes, failed.",
+				n, "topic", t.topic, "partition", partition, "reason", reason)
+		}
+		if t.lag.LostOffsets > 0 {
+			to.Gauge("chancery_tiering_lost_offsets", "Offsets that consumers skip because their remote segments were given up.",
+				t.lag.LostOffsets, "topic", t.topic, "partition", partition)
+		}
 		to.Gauge("remote_copy_lag_bytes", "Bytes of closed segments that are not remote yet.",
 			t.lag.CopyBytes, "topic", t.topic, "partition", partition, "reason", t.lag.Reason)
 		to.Gauge("remote_copy_lag_segments", "Closed segments that are not remote yet.",

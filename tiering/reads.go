@@ -1,18 +1,24 @@
 package tiering
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
+
+	"google.golang.org/grpc/mem"
 
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/objectstore"
 	"chancery.example/chancery.git/services/lib/objectstore/coldread"
+	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/storagerpc"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
@@ -105,6 +111,12 @@ func (h *history) holds(offset int64, epoch int32) bool {
 	return false
 }
 
+// reaches reports whether the history is recent enough to have every remote segment below an offset.
+func (h *history) reaches(offset int64) bool {
+	n := len(h.segments)
+	return h.log.LocalStart >= offset || n > 0 && h.segments[n-1].LastOffset+1 >= offset
+}
+
 func epochAt(epochs []kafka.EpochStart, offset int64) int32 {
 	epoch := int32(-1)
 	for _, e := range epochs {
@@ -181,7 +193,7 @@ func (g service) Read(ctx context.Context, req *tieringv1.ReadRequest) (*storage
 	switch {
 	case err == nil:
 		counters.FetchBytes.Add(int64(resp.Records.Len()))
-	case ctx.Err() == nil && errcode.Of(err) != errcode.OffsetOutOfRange:
+	case ctx.Err() == nil && errcode.Of(err) != errcode.OffsetOutOfRange && errcode.Of(err) != errcode.CoordinatorLoadInProgress:
 		counters.FetchErrors.Add(1)
 	}
 	return resp, err
@@ -197,35 +209,68 @@ func (s *Server) countersOf(p kafka.TopicIDPartition) *keeper.Counters {
 
 func (s *Server) read(ctx context.Context, o ownedShard, p kafka.TopicIDPartition, req *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
 	// Beyond an offset that two leaders have alike, their histories may differ: only that of the leader that was asked counts.
-	h, err := s.history(ctx, o, p, req.GetLeaderEpoch(), func(h *history) bool { return h.holds(req.GetFetchOffset(), req.GetEpoch()) })
+	// It also has to reach the local log, or the markers of aborted transactions in between would be missed.
+	offset := req.GetFetchOffset()
+	h, err := s.history(ctx, o, p, req.GetLeaderEpoch(), func(h *history) bool {
+		return h.holds(offset, req.GetEpoch()) && h.reaches(req.GetLimitOffset())
+	})
 	if err != nil {
 		return nil, err
 	}
-	if !h.holds(req.GetFetchOffset(), req.GetEpoch()) {
-		return nil, errcode.OffsetOutOfRange.Errorf("The remote tier has no record at offset %d of epoch %d.", req.GetFetchOffset(), req.GetEpoch())
+	if !h.holds(offset, req.GetEpoch()) {
+		if offset, err = s.gapEnd(p, h, req); err != nil {
+			return nil, err
+		}
+		if !h.holds(offset, -1) || offset == req.GetLimitOffset() {
+			// The next record is local. An empty batch takes the consumer there.
+			batch := recordbatch.EmptyBatch(req.GetFetchOffset(), offset-1, epochAt(h.log.Epochs, offset-1))
+			return &storagerpc.TierRead{Records: storage.Records{Buffers: mem.BufferSlice{mem.SliceBuffer(batch)}}, EndOffset: recordbatch.Header(batch).NextOffset()}, nil
+		}
 	}
 	got, err := s.reader.Read(ctx, coldread.ReadRequest{
-		Segments: h.segments, Offset: req.GetFetchOffset(), MaxBytes: int(req.GetMaxBytes()), MinOneBatch: req.GetMinOne(), ReadCommitted: req.GetReadCommitted(),
+		Segments: h.segments, Offset: offset, LimitOffset: req.GetLimitOffset(),
+		MaxBytes: int(req.GetMaxBytes()), MinOneBatch: req.GetMinOne(), ReadCommitted: req.GetReadCommitted(),
 	})
 	if err != nil {
-		return nil, s.readFailed(ctx, o, p, req.GetFetchOffset(), err)
+		return nil, s.readFailed(ctx, o, p, offset, err)
 	}
 	return &storagerpc.TierRead{Records: got.Records, AbortedTransactions: got.AbortedTransactions, EndOffset: got.NextOffset}, nil
 }
 
-// readFailed tells a segment that has expired meanwhile from one that should be there.
-func (s *Server) readFailed(ctx context.Context, o ownedShard, p kafka.TopicIDPartition, offset int64, err error) error {
-	if ctx.Err() != nil {
-		return err
+// gapEnd returns where a reader continues whose offset is in no remote segment. Only gaps that a pass has confirmed are skipped.
+func (s *Server) gapEnd(p kafka.TopicIDPartition, h *history, req *tieringv1.ReadRequest) (int64, error) {
+	offset, end := req.GetFetchOffset(), cmp.Or(req.GetLimitOffset(), h.log.LocalStart)
+	if i := slices.IndexFunc(h.segments, func(s coldread.Segment) bool { return s.FirstOffset > offset }); i >= 0 {
+		end = min(end, h.segments[i].FirstOffset)
 	}
-	if errors.Is(err, objectstore.ErrNotFound) {
-		h, again := s.history(ctx, o, p, -1, func(*history) bool { return false })
-		if again == nil && !h.holds(offset, -1) {
+	if offset < h.log.Start || offset >= end || h.view.Overlaps(offset, end) {
+		return 0, errcode.OffsetOutOfRange.Errorf("The remote tier has no record at offset %d of epoch %d.", offset, req.GetEpoch())
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t := s.tasks[p]
+	if t == nil || offset >= t.lag.LostBelow {
+		return 0, errcode.CoordinatorLoadInProgress.Errorf("offset %d is in no remote segment; the next pass decides whether it is lost", offset)
+	}
+	return min(end, t.lag.LostBelow), nil
+}
+
+// readFailed chooses the error code of a failed read, which the reader has logged. An unreadable object is UNKNOWN_SERVER_ERROR,
+// as in Kafka; an outage gets a code that every client retries.
+func (s *Server) readFailed(ctx context.Context, o ownedShard, p kafka.TopicIDPartition, offset int64, err error) error {
+	switch {
+	case ctx.Err() != nil:
+		return err
+	case errors.Is(err, objectstore.ErrTransient), errors.Is(err, objectstore.ErrThrottled):
+		return errcode.KafkaStorageError.Wrap(err)
+	case errors.Is(err, objectstore.ErrNotFound):
+		// The segment may have expired during the read.
+		h, again := s.history(ctx, o, p, -1, func(h *history) bool { return h.holds(offset, -1) })
+		if again == nil && offset < h.log.Start {
 			return errcode.OffsetOutOfRange.Wrap(err)
 		}
 	}
-	s.deps.Logger.Warn("cannot read from the remote tier", "topic_id", p.TopicID, "partition", p.Partition, "offset", offset, "error", err)
-	return errcode.KafkaStorageError.Wrap(err)
+	return errcode.UnknownServerError.Wrap(err)
 }
 
 // FindOffset is part of the Tiering service.
@@ -236,10 +281,7 @@ func (g service) FindOffset(ctx context.Context, req *tieringv1.FindOffsetReques
 		return nil, err
 	}
 	defer s.settings.limits.readers.Release()
-	h, err := s.history(ctx, o, p, req.GetLeaderEpoch(), func(h *history) bool {
-		n := len(h.segments)
-		return n > 0 && h.segments[n-1].LastOffset+1 >= req.GetLocalLogStartOffset()
-	})
+	h, err := s.history(ctx, o, p, req.GetLeaderEpoch(), func(h *history) bool { return h.reaches(req.GetLocalLogStartOffset()) })
 	if err != nil {
 		return nil, err
 	}
@@ -247,7 +289,11 @@ func (g service) FindOffset(ctx context.Context, req *tieringv1.FindOffsetReques
 	for len(segments) > 0 && segments[len(segments)-1].FirstOffset >= req.GetLocalLogStartOffset() {
 		segments = segments[:len(segments)-1]
 	}
-	found, ok, err := s.reader.OffsetForTimestamp(ctx, segments, req.GetTimestampMs(), req.GetLogStartOffset())
+	search, timestampMs := s.reader.OffsetForTimestamp, req.GetTimestampMs()
+	if req.MaxTimestampAtLeastMs != nil {
+		search, timestampMs = s.reader.OffsetOfMaxTimestamp, req.GetMaxTimestampAtLeastMs()
+	}
+	found, ok, err := search(ctx, segments, timestampMs, req.GetLogStartOffset())
 	if err != nil {
 		return nil, s.readFailed(ctx, o, p, req.GetLogStartOffset(), err)
 	}

@@ -122,13 +122,14 @@ func TestReads(t *testing.T) {
 func TestReadsOfWhatIsGone(t *testing.T) {
 	copied(t, func(w *world) {
 		w.deleteObject(0)
-		w.expectRead("lost", -1, errcode.KafkaStorageError, at(3))
+		w.expectRead("lost", -1, errcode.UnknownServerError, at(3))
 		w.expectRead("another segment", 13, errcode.None, at(13))
 		if n := w.s.countersOf(tiered).FetchErrors.Load(); n != 1 {
 			t.Errorf("%d reads count as failed, want 1", n)
 		}
 		// What this read had found has expired before it came to the store.
 		h := w.s.reads.known(tiered)
+		w.node.set(func() { w.node.start = 10 })
 		w.write(&remotelog.SegmentUpdate{Topic: "tiered", Partition: tiered, ID: h.segments[0].ID, State: remotelog.DeleteStarted})
 		o, err := w.s.find(tiered)
 		if err != nil {
@@ -137,7 +138,7 @@ func TestReadsOfWhatIsGone(t *testing.T) {
 		if err := w.s.readFailed(w.t.Context(), o, tiered, 3, objectstore.ErrNotFound); errcode.Of(err) != errcode.OffsetOutOfRange {
 			t.Errorf("expired meanwhile: %v", err)
 		}
-		if err := w.s.readFailed(w.t.Context(), o, tiered, 13, objectstore.ErrNotFound); errcode.Of(err) != errcode.KafkaStorageError {
+		if err := w.s.readFailed(w.t.Context(), o, tiered, 13, objectstore.ErrNotFound); errcode.Of(err) != errcode.UnknownServerError {
 			t.Errorf("lost meanwhile: %v", err)
 		}
 		if err := w.s.readFailed(w.t.Context(), o, tiered, 3, objectstore.ErrTransient); errcode.Of(err) != errcode.KafkaStorageError {
@@ -219,7 +220,7 @@ func TestOffsetsByTime(t *testing.T) {
 		}
 		w.node.set(func() { w.node.err = nil })
 		w.deleteObject(0)
-		if _, err := (service{w.s}).FindOffset(w.t.Context(), &tieringv1.FindOffsetRequest{TopicId: tieredID[:], LocalLogStartOffset: 20}); errcode.Of(err) != errcode.KafkaStorageError {
+		if _, err := (service{w.s}).FindOffset(w.t.Context(), &tieringv1.FindOffsetRequest{TopicId: tieredID[:], LocalLogStartOffset: 20}); errcode.Of(err) != errcode.UnknownServerError {
 			t.Errorf("a segment is lost: %v", err)
 		}
 		if _, err := (service{w.s}).FindOffset(w.t.Context(), &tieringv1.FindOffsetRequest{}); errcode.Of(err) != errcode.InvalidRequest {

@@ -22,6 +22,9 @@ type task struct {
 	topic   string
 	due     time.Time
 	running bool
+	// done is closed when the running pass or repair ends. repairs counts those that wait for it; they go before the next pass.
+	done    chan struct{}
+	repairs int
 	// changed says that the topic, its configs or the leader have changed since the pass under way began.
 	changed  bool
 	failures int
@@ -127,10 +130,10 @@ func (s *Server) startDue(ctx context.Context, passes *sync.WaitGroup) {
 	now, passesAtOnce := time.Now(), int(s.settings.limits.passes.Load())
 	for _, j := range jobs {
 		t := j.task
-		if t.running || t.due.After(now) || s.running >= passesAtOnce || s.shards.Find(j.shard.Number) != j.shard.Owned {
+		if t.running || t.repairs > 0 || t.due.After(now) || s.running >= passesAtOnce || s.shards.Find(j.shard.Number) != j.shard.Owned {
 			continue
 		}
-		t.running, t.changed = true, false
+		t.running, t.changed, t.done = true, false, make(chan struct{})
 		s.running++
 		// Whatever has been noted as a change is in the image of now.
 		image := s.image.Load()
@@ -193,7 +196,7 @@ func (s *Server) forgetTasks(jobs []job) {
 	}
 	forgotten := false
 	for p, t := range s.tasks {
-		if !ours[p] && !t.running {
+		if !ours[p] && !t.running && t.repairs == 0 {
 			delete(s.tasks, p)
 			forgotten = true
 		}
@@ -220,6 +223,7 @@ func (s *Server) runPass(j job, image *metadata.Image) {
 	s.running--
 	t := j.task
 	t.running, t.lag = false, lag
+	close(t.done)
 	switch {
 	case t.changed:
 		t.due = time.Time{}
@@ -246,12 +250,9 @@ func (s *Server) runPass(j job, image *metadata.Image) {
 	}
 }
 
-// pass looks after one partition once.
-func (s *Server) pass(ctx context.Context, j job, image *metadata.Image, lag *keeper.Lag) error {
-	topic := image.Topic(j.partition.TopicID)
-	config := s.topicConfig(image, j.topic)
-	p := &keeper.Pass{
-		Env: s.env, Metadata: j.shard, Partition: j.partition, Topic: j.topic, Config: config,
+func (s *Server) newPass(j job, image *metadata.Image) *keeper.Pass {
+	return &keeper.Pass{
+		Env: s.env, Metadata: j.shard, Partition: j.partition, Topic: j.topic, Config: s.topicConfig(image, j.topic),
 		Shard: j.shard.Number, ShardEpoch: j.shard.Epoch, MetadataOffset: image.Offset(),
 		Outdated: func() bool { return s.outdated(j.task) },
 		Report: func(lag keeper.Lag) {
@@ -260,6 +261,12 @@ func (s *Server) pass(ctx context.Context, j job, image *metadata.Image, lag *ke
 			j.task.lag = lag
 		},
 	}
+}
+
+// pass makes one pass over a partition.
+func (s *Server) pass(ctx context.Context, j job, image *metadata.Image, lag *keeper.Lag) error {
+	p := s.newPass(j, image)
+	topic, config := image.Topic(j.partition.TopicID), p.Config
 	view, err := j.shard.View(ctx, j.partition)
 	if err != nil {
 		return err

@@ -150,7 +150,9 @@ func (s *Server) Start(ctx context.Context) error {
 		s.loops.Go(func() { s.makeTopic(loopCtx) })
 		s.loops.Go(func() { s.schedule(loopCtx) })
 		s.loops.Go(func() { s.sweep(loopCtx) })
-		s.loops.Go(func() { s.probe(loopCtx) })
+		if monitor, ok := s.store.(objectstore.Monitor); ok {
+			s.loops.Go(func() { monitor.Watch(loopCtx) })
+		}
 	} else {
 		s.deps.Metadata.Subscribe(metadata.PublisherFunc(s.missStore))
 	}

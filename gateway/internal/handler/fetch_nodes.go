@@ -28,6 +28,7 @@ func (f *fetching) ask(ctx context.Context, wait time.Duration) {
 		}
 	}
 	f.readTier(ctx, maxBytes)
+	f.holdFailedColdReads(ctx, began.Add(wait))
 }
 
 // askNodes fetches from all nodes; from a single one without starting a goroutine.

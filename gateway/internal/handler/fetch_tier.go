@@ -6,8 +6,12 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc/mem"
+
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/storagerpc"
 )
@@ -83,7 +87,7 @@ func (f *fetching) readCold(ctx context.Context, i int, maxBytes int32, minOne b
 	less := granted < int(maxBytes)
 	got, err := f.h.Tiering.Read(ctx, &tieringv1.ReadRequest{
 		TopicId: id[:], Partition: read.Partition, FetchOffset: read.FetchOffset, Epoch: res.TieredEpoch, LeaderEpoch: res.TieredLeaderEpoch,
-		MaxBytes: int32(granted),
+		MaxBytes: int32(granted), LimitOffset: res.LocalLogStart,
 		// What is larger than a turn, but not than what was asked for, comes all the same.
 		MinOne: minOne || less, ReadCommitted: f.q.isolation == storage.ReadCommitted,
 	})
@@ -97,10 +101,26 @@ func (f *fetching) readCold(ctx context.Context, i int, maxBytes int32, minOne b
 		got.Records.Release()
 		return
 	}
-	res.Records = got.Records
 	if f.q.isolation == storage.ReadCommitted {
+		// The replica has named the aborted transactions only up to here. A lagging follower may not have a marker yet, and an
+		// older tiering instance ignores LimitOffset.
+		truncateRead(got, min(res.LocalLogStart, res.LastStableOffset))
 		res.AbortedTransactions = mergeAborted(got, local)
 	}
+	res.Records = got.Records
+}
+
+// truncateRead drops the batches from an offset on.
+func truncateRead(got *storagerpc.TierRead, end int64) {
+	if got.EndOffset <= end {
+		return
+	}
+	data, keep := got.Records.Buffers.Materialize(), 0
+	for it := recordbatch.Iterate(data); it.Next() && it.Header().BaseOffset() < end; {
+		keep += it.Header().Size()
+	}
+	got.Records.Release()
+	got.Records, got.EndOffset = storage.Records{Buffers: mem.BufferSlice{mem.SliceBuffer(data[:keep])}}, end
 }
 
 // mergeAborted puts the transactions that ended in the remote part, and those that ended in the local one, together, as far as
@@ -124,8 +144,33 @@ func (f *fetching) coldFailed(ctx context.Context, i int, err error) {
 	case ctx.Err() != nil, code == errcode.RequestTimedOut:
 		f.h.Logger.Debug("a read from the remote tier takes longer", "partition", f.reads[i].Partition, "error", err)
 	default:
-		f.h.Logger.Warn("cannot read from the remote tier", "topic_id", f.places[i].topicID, "partition", f.reads[i].Partition,
-			"offset", f.reads[i].FetchOffset, "error", err)
-		*res = failedResult(errcode.KafkaStorageError)
+		// The tiering instance logs the cause, once for each segment.
+		if code != errcode.UnknownServerError {
+			code = errcode.KafkaStorageError
+		}
+		*res = failedResult(code)
+		res.Tiered = true
 	}
+}
+
+// holdFailedColdReads delays a response that has nothing but failed remote reads until the fetch's deadline, because clients
+// retry at once. Healthy partitions in the same fetch wait for remote.fetch.max.wait.ms at most.
+func (f *fetching) holdFailedColdReads(ctx context.Context, deadline time.Time) {
+	failed := 0
+	for i := range f.results {
+		switch res := &f.results[i]; {
+		case res.Tiered && res.Error != errcode.None:
+			failed++
+		case res.Error != errcode.None, res.Records.Len() > 0:
+			return
+		}
+	}
+	if failed == 0 {
+		return
+	}
+	delay := deadline.Sub(f.h.Now())
+	if failed < len(f.results) {
+		delay = min(delay, f.h.remoteFetchMaxWait(f.r))
+	}
+	_ = ratelimit.Sleep(ctx, delay) // the response is the same if the wait is cut short
 }

@@ -2,7 +2,6 @@ package handler
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"slices"
 	"sync"
@@ -17,6 +16,7 @@ import (
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -64,7 +64,7 @@ func tierFetch(tier *fakeTier, isolation int8, partitionBytes int32, local ...in
 	for i, n := range local {
 		read := session.Read{FetchOffset: int64(100 + i), MaxBytes: partitionBytes}
 		read.Partition = int32(i)
-		res := storage.FetchPartitionResult{HighWatermark: 1000}
+		res := storage.FetchPartitionResult{HighWatermark: 1000, LastStableOffset: 1000, LocalLogStart: 500}
 		if n < 0 {
 			res.Tiered, res.TieredEpoch, res.TieredLeaderEpoch = true, 3, 5
 			res.AbortedTransactions = []storage.AbortedTransaction{{ProducerID: 1, FirstOffset: 5}, {ProducerID: 2, FirstOffset: 150}}
@@ -141,7 +141,12 @@ func TestColdAnswers(t *testing.T) {
 		"late there": {func(context.Context, mem.BufferPool) (*storagerpc.TierRead, error) {
 			return nil, errcode.RequestTimedOut.Err()
 		}, errcode.None, 0, 0, 0},
-		"the store fails": {func(context.Context, mem.BufferPool) (*storagerpc.TierRead, error) { return nil, errors.New("?") }, errcode.KafkaStorageError, 0, 0, 0},
+		"the store fails": {func(context.Context, mem.BufferPool) (*storagerpc.TierRead, error) {
+			return nil, errcode.KafkaStorageError.Err()
+		}, errcode.KafkaStorageError, 0, 0, 0},
+		"the object is lost": {func(context.Context, mem.BufferPool) (*storagerpc.TierRead, error) {
+			return nil, errcode.UnknownServerError.Err()
+		}, errcode.UnknownServerError, 0, 0, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -216,5 +221,40 @@ func TestAbortedTransactionsOfBothTiers(t *testing.T) {
 		if got := f.results[0].AbortedTransactions; !slices.Equal(got, tt.want) {
 			t.Errorf("%s: %v, want %v", name, got, tt.want)
 		}
+	}
+}
+
+func TestCommittedColdReadStopsAtTheLocalLog(t *testing.T) {
+	tier := &fakeTier{answer: func(context.Context, *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
+		data := slices.Concat(recordbatch.EmptyBatch(100, 499, 0), recordbatch.EmptyBatch(500, 599, 0))
+		return &storagerpc.TierRead{Records: storage.Records{Buffers: mem.BufferSlice{mem.SliceBuffer(data)}}, EndOffset: 600}, nil
+	}}
+	f := tierFetch(tier, storage.ReadCommitted, 5000, -1)
+	f.readTier(t.Context(), 1000)
+	if got, limit := f.results[0].Records.Len(), tier.asked[0].GetLimitOffset(); got != recordbatch.HeaderSize || limit != 500 {
+		t.Errorf("got %d bytes with limit %d, want the first batch only and limit 500", got, limit)
+	}
+}
+
+func TestFailedColdReadsAreHeld(t *testing.T) {
+	for name, tt := range map[string]struct {
+		code  errcode.Code
+		local []int
+		want  time.Duration
+	}{
+		"alone":                  {errcode.UnknownServerError, []int{-1}, 5 * time.Second},
+		"with an idle partition": {errcode.KafkaStorageError, []int{-1, 0}, 500 * time.Millisecond},
+		"with records":           {errcode.KafkaStorageError, []int{-1, 10}, 0},
+		"out of range":           {errcode.OffsetOutOfRange, []int{-1}, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			tier := &fakeTier{answer: func(context.Context, *tieringv1.ReadRequest) (*storagerpc.TierRead, error) { return nil, tt.code.Err() }}
+			f, began := tierFetch(tier, storage.ReadUncommitted, 5000, tt.local...), time.Now()
+			f.readTier(t.Context(), 1000)
+			f.holdFailedColdReads(t.Context(), began.Add(5*time.Second))
+			if got := time.Since(began); got != tt.want {
+				t.Errorf("%s: answered after %s, want %s", name, got, tt.want)
+			}
+		})
 	}
 }

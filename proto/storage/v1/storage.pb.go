@@ -1474,7 +1474,7 @@ type ListOffsetsPartitionResult struct {
 	Offset      int64                  `protobuf:"varint,5,opt,name=offset,proto3" json:"offset,omitempty"`
 	LeaderEpoch int32                  `protobuf:"varint,6,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
 	// Set for a look-up by time in a log whose older part is in the remote tier only: what is found there, in offsets from
-	// log_start_offset up to local_log_start_offset, comes first.
+	// log_start_offset up to local_log_start_offset, comes first. For the largest timestamp only the three fields below are set.
 	SearchTier          bool  `protobuf:"varint,7,opt,name=search_tier,json=searchTier,proto3" json:"search_tier,omitempty"`
 	LogStartOffset      int64 `protobuf:"varint,8,opt,name=log_start_offset,json=logStartOffset,proto3" json:"log_start_offset,omitempty"`
 	LocalLogStartOffset int64 `protobuf:"varint,9,opt,name=local_log_start_offset,json=localLogStartOffset,proto3" json:"local_log_start_offset,omitempty"`
@@ -2271,7 +2271,9 @@ type DescribeTierPartition struct {
 	// Asks for the producers at the begin of the local log as well.
 	WithProducers bool `protobuf:"varint,5,opt,name=with_producers,json=withProducers,proto3" json:"with_producers,omitempty"`
 	// Asks for the last segment that the remote tier does not have as a whole as the begin of the local log (KIP-1023).
-	BehindRemote  bool `protobuf:"varint,6,opt,name=behind_remote,json=behindRemote,proto3" json:"behind_remote,omitempty"`
+	BehindRemote bool `protobuf:"varint,6,opt,name=behind_remote,json=behindRemote,proto3" json:"behind_remote,omitempty"`
+	// Lets a follower answer too, to restore a remote segment from its log.
+	AnyReplica    bool `protobuf:"varint,7,opt,name=any_replica,json=anyReplica,proto3" json:"any_replica,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2344,6 +2346,13 @@ func (x *DescribeTierPartition) GetWithProducers() bool {
 func (x *DescribeTierPartition) GetBehindRemote() bool {
 	if x != nil {
 		return x.BehindRemote
+	}
+	return false
+}
+
+func (x *DescribeTierPartition) GetAnyReplica() bool {
+	if x != nil {
+		return x.AnyReplica
 	}
 	return false
 }
@@ -2875,8 +2884,10 @@ type DescribeSegmentRequest struct {
 	Partition      int32                  `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
 	LeaderEpoch    int32                  `protobuf:"varint,4,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
 	BaseOffset     int64                  `protobuf:"varint,5,opt,name=base_offset,json=baseOffset,proto3" json:"base_offset,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Lets a follower answer too, to restore a remote segment from its log.
+	AnyReplica    bool `protobuf:"varint,6,opt,name=any_replica,json=anyReplica,proto3" json:"any_replica,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DescribeSegmentRequest) Reset() {
@@ -2944,6 +2955,13 @@ func (x *DescribeSegmentRequest) GetBaseOffset() int64 {
 	return 0
 }
 
+func (x *DescribeSegmentRequest) GetAnyReplica() bool {
+	if x != nil {
+		return x.AnyReplica
+	}
+	return false
+}
+
 type DescribeSegmentResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Where the next segment begins.
@@ -2958,7 +2976,9 @@ type DescribeSegmentResponse struct {
 	TransactionIndex []byte `protobuf:"bytes,7,opt,name=transaction_index,json=transactionIndex,proto3" json:"transaction_index,omitempty"`
 	ProducerSnapshot []byte `protobuf:"bytes,8,opt,name=producer_snapshot,json=producerSnapshot,proto3" json:"producer_snapshot,omitempty"`
 	// The leader epochs of the segment's records.
-	Epochs        []*EpochStart `protobuf:"bytes,9,rep,name=epochs,proto3" json:"epochs,omitempty"`
+	Epochs []*EpochStart `protobuf:"bytes,9,rep,name=epochs,proto3" json:"epochs,omitempty"`
+	// The CRC-32C of each MiB of the records, so that the caller has to read them only once.
+	BlockCrc32C   []uint32 `protobuf:"fixed32,10,rep,packed,name=block_crc32c,json=blockCrc32c,proto3" json:"block_crc32c,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3056,14 +3076,23 @@ func (x *DescribeSegmentResponse) GetEpochs() []*EpochStart {
 	return nil
 }
 
+func (x *DescribeSegmentResponse) GetBlockCrc32C() []uint32 {
+	if x != nil {
+		return x.BlockCrc32C
+	}
+	return nil
+}
+
 type ReadSegmentRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	TopicId       []byte                 `protobuf:"bytes,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
-	Partition     int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
-	LeaderEpoch   int32                  `protobuf:"varint,3,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
-	BaseOffset    int64                  `protobuf:"varint,4,opt,name=base_offset,json=baseOffset,proto3" json:"base_offset,omitempty"`
-	Position      int64                  `protobuf:"varint,5,opt,name=position,proto3" json:"position,omitempty"`
-	Length        int32                  `protobuf:"varint,6,opt,name=length,proto3" json:"length,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	TopicId     []byte                 `protobuf:"bytes,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	Partition   int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	LeaderEpoch int32                  `protobuf:"varint,3,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
+	BaseOffset  int64                  `protobuf:"varint,4,opt,name=base_offset,json=baseOffset,proto3" json:"base_offset,omitempty"`
+	Position    int64                  `protobuf:"varint,5,opt,name=position,proto3" json:"position,omitempty"`
+	Length      int32                  `protobuf:"varint,6,opt,name=length,proto3" json:"length,omitempty"`
+	// Lets a follower answer too, to restore a remote segment from its log.
+	AnyReplica    bool `protobuf:"varint,7,opt,name=any_replica,json=anyReplica,proto3" json:"any_replica,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3138,6 +3167,13 @@ func (x *ReadSegmentRequest) GetLength() int32 {
 		return x.Length
 	}
 	return 0
+}
+
+func (x *ReadSegmentRequest) GetAnyReplica() bool {
+	if x != nil {
+		return x.AnyReplica
+	}
+	return false
 }
 
 type ReadSegmentResponse struct {
@@ -4002,7 +4038,7 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\x0fmetadata_offset\x18\x01 \x01(\x03R\x0emetadataOffset\x12J\n" +
 	"\n" +
 	"partitions\x18\x02 \x03(\v2*.chancery.storage.v1.DescribeTierPartitionR\n" +
-	"partitions\"\xef\x01\n" +
+	"partitions\"\x90\x02\n" +
 	"\x15DescribeTierPartition\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x120\n" +
@@ -4010,7 +4046,9 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\vfrom_offset\x18\x04 \x01(\x03R\n" +
 	"fromOffset\x12%\n" +
 	"\x0ewith_producers\x18\x05 \x01(\bR\rwithProducers\x12#\n" +
-	"\rbehind_remote\x18\x06 \x01(\bR\fbehindRemote\"\\\n" +
+	"\rbehind_remote\x18\x06 \x01(\bR\fbehindRemote\x12\x1f\n" +
+	"\vany_replica\x18\a \x01(\bR\n" +
+	"anyReplica\"\\\n" +
 	"\x14DescribeTierResponse\x12D\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2$.chancery.storage.v1.TierDescriptionR\n" +
@@ -4062,14 +4100,16 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x1d\n" +
 	"\n" +
 	"error_code\x18\x03 \x01(\x05R\terrorCode\x12(\n" +
-	"\x10log_start_offset\x18\x04 \x01(\x03R\x0elogStartOffset\"\xbe\x01\n" +
+	"\x10log_start_offset\x18\x04 \x01(\x03R\x0elogStartOffset\"\xdf\x01\n" +
 	"\x16DescribeSegmentRequest\x12'\n" +
 	"\x0fmetadata_offset\x18\x01 \x01(\x03R\x0emetadataOffset\x12\x19\n" +
 	"\btopic_id\x18\x02 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x03 \x01(\x05R\tpartition\x12!\n" +
 	"\fleader_epoch\x18\x04 \x01(\x05R\vleaderEpoch\x12\x1f\n" +
 	"\vbase_offset\x18\x05 \x01(\x03R\n" +
-	"baseOffset\"\xee\x02\n" +
+	"baseOffset\x12\x1f\n" +
+	"\vany_replica\x18\x06 \x01(\bR\n" +
+	"anyReplica\"\x91\x03\n" +
 	"\x17DescribeSegmentResponse\x12\x1d\n" +
 	"\n" +
 	"end_offset\x18\x01 \x01(\x03R\tendOffset\x12\x1d\n" +
@@ -4082,7 +4122,9 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"time_index\x18\x06 \x01(\fR\ttimeIndex\x12+\n" +
 	"\x11transaction_index\x18\a \x01(\fR\x10transactionIndex\x12+\n" +
 	"\x11producer_snapshot\x18\b \x01(\fR\x10producerSnapshot\x127\n" +
-	"\x06epochs\x18\t \x03(\v2\x1f.chancery.storage.v1.EpochStartR\x06epochs\"\xc5\x01\n" +
+	"\x06epochs\x18\t \x03(\v2\x1f.chancery.storage.v1.EpochStartR\x06epochs\x12!\n" +
+	"\fblock_crc32c\x18\n" +
+	" \x03(\aR\vblockCrc32c\"\xe6\x01\n" +
 	"\x12ReadSegmentRequest\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12!\n" +
@@ -4090,7 +4132,9 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\vbase_offset\x18\x04 \x01(\x03R\n" +
 	"baseOffset\x12\x1a\n" +
 	"\bposition\x18\x05 \x01(\x03R\bposition\x12\x16\n" +
-	"\x06length\x18\x06 \x01(\x05R\x06length\"q\n" +
+	"\x06length\x18\x06 \x01(\x05R\x06length\x12\x1f\n" +
+	"\vany_replica\x18\a \x01(\bR\n" +
+	"anyReplica\"q\n" +
 	"\x13ReadSegmentResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x16\n" +
 	"\x06crc32c\x18\x02 \x01(\aR\x06crc32c\x12.\n" +

@@ -42,7 +42,10 @@ type ReadRequest struct {
 	RecordChannel []byte `protobuf:"bytes,9,opt,name=record_channel,json=recordChannel,proto3" json:"record_channel,omitempty"`
 	RecordNumber  uint64 `protobuf:"varint,10,opt,name=record_number,json=recordNumber,proto3" json:"record_number,omitempty"`
 	// The leader epoch by whose history the remote segments are to be read.
-	LeaderEpoch   int32 `protobuf:"varint,11,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
+	LeaderEpoch int32 `protobuf:"varint,11,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
+	// Where the local log of the replica that was asked begins; 0 if unknown. The read stops there, because the sender knows the
+	// aborted transactions of the local log only for records before it.
+	LimitOffset   int64 `protobuf:"varint,12,opt,name=limit_offset,json=limitOffset,proto3" json:"limit_offset,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -150,6 +153,13 @@ func (x *ReadRequest) GetRecordNumber() uint64 {
 func (x *ReadRequest) GetLeaderEpoch() int32 {
 	if x != nil {
 		return x.LeaderEpoch
+	}
+	return 0
+}
+
+func (x *ReadRequest) GetLimitOffset() int64 {
+	if x != nil {
+		return x.LimitOffset
 	}
 	return 0
 }
@@ -286,9 +296,12 @@ type FindOffsetRequest struct {
 	LogStartOffset      int64 `protobuf:"varint,5,opt,name=log_start_offset,json=logStartOffset,proto3" json:"log_start_offset,omitempty"`
 	LocalLogStartOffset int64 `protobuf:"varint,6,opt,name=local_log_start_offset,json=localLogStartOffset,proto3" json:"local_log_start_offset,omitempty"`
 	// The leader epoch by whose history the remote segments are to be read.
-	LeaderEpoch   int32 `protobuf:"varint,7,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LeaderEpoch int32 `protobuf:"varint,7,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
+	// If set, finds the first record with the largest timestamp, provided that it is at least this one. Senders then set timestamp_ms
+	// to the largest value, so that an instance without this field finds nothing.
+	MaxTimestampAtLeastMs *int64 `protobuf:"varint,8,opt,name=max_timestamp_at_least_ms,json=maxTimestampAtLeastMs,proto3,oneof" json:"max_timestamp_at_least_ms,omitempty"`
+	unknownFields         protoimpl.UnknownFields
+	sizeCache             protoimpl.SizeCache
 }
 
 func (x *FindOffsetRequest) Reset() {
@@ -370,6 +383,13 @@ func (x *FindOffsetRequest) GetLeaderEpoch() int32 {
 	return 0
 }
 
+func (x *FindOffsetRequest) GetMaxTimestampAtLeastMs() int64 {
+	if x != nil && x.MaxTimestampAtLeastMs != nil {
+		return *x.MaxTimestampAtLeastMs
+	}
+	return 0
+}
+
 type FindOffsetResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Found         bool                   `protobuf:"varint,1,opt,name=found,proto3" json:"found,omitempty"`
@@ -442,7 +462,7 @@ var File_tiering_v1_tiering_proto protoreflect.FileDescriptor
 
 const file_tiering_v1_tiering_proto_rawDesc = "" +
 	"\n" +
-	"\x18tiering/v1/tiering.proto\x12\x13chancery.tiering.v1\"\xf4\x02\n" +
+	"\x18tiering/v1/tiering.proto\x12\x13chancery.tiering.v1\"\x97\x03\n" +
 	"\vReadRequest\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12'\n" +
@@ -455,7 +475,8 @@ const file_tiering_v1_tiering_proto_rawDesc = "" +
 	"\x0erecord_channel\x18\t \x01(\fR\rrecordChannel\x12#\n" +
 	"\rrecord_number\x18\n" +
 	" \x01(\x04R\frecordNumber\x12!\n" +
-	"\fleader_epoch\x18\v \x01(\x05R\vleaderEpoch\"\xc6\x01\n" +
+	"\fleader_epoch\x18\v \x01(\x05R\vleaderEpoch\x12!\n" +
+	"\flimit_offset\x18\f \x01(\x03R\vlimitOffset\"\xc6\x01\n" +
 	"\fReadResponse\x12\x18\n" +
 	"\arecords\x18\x01 \x01(\fR\arecords\x12Z\n" +
 	"\x14aborted_transactions\x18\x02 \x03(\v2'.chancery.tiering.v1.AbortedTransactionR\x13abortedTransactions\x12\x1d\n" +
@@ -465,7 +486,7 @@ const file_tiering_v1_tiering_proto_rawDesc = "" +
 	"\x12AbortedTransaction\x12\x1f\n" +
 	"\vproducer_id\x18\x01 \x01(\x03R\n" +
 	"producerId\x12!\n" +
-	"\ffirst_offset\x18\x02 \x01(\x03R\vfirstOffset\"\x9a\x02\n" +
+	"\ffirst_offset\x18\x02 \x01(\x03R\vfirstOffset\"\xf7\x02\n" +
 	"\x11FindOffsetRequest\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12'\n" +
@@ -473,7 +494,9 @@ const file_tiering_v1_tiering_proto_rawDesc = "" +
 	"\ftimestamp_ms\x18\x04 \x01(\x03R\vtimestampMs\x12(\n" +
 	"\x10log_start_offset\x18\x05 \x01(\x03R\x0elogStartOffset\x123\n" +
 	"\x16local_log_start_offset\x18\x06 \x01(\x03R\x13localLogStartOffset\x12!\n" +
-	"\fleader_epoch\x18\a \x01(\x05R\vleaderEpoch\"\x88\x01\n" +
+	"\fleader_epoch\x18\a \x01(\x05R\vleaderEpoch\x12=\n" +
+	"\x19max_timestamp_at_least_ms\x18\b \x01(\x03H\x00R\x15maxTimestampAtLeastMs\x88\x01\x01B\x1c\n" +
+	"\x1a_max_timestamp_at_least_ms\"\x88\x01\n" +
 	"\x12FindOffsetResponse\x12\x14\n" +
 	"\x05found\x18\x01 \x01(\bR\x05found\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12!\n" +
@@ -522,6 +545,7 @@ func file_tiering_v1_tiering_proto_init() {
 	if File_tiering_v1_tiering_proto != nil {
 		return
 	}
+	file_tiering_v1_tiering_proto_msgTypes[3].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

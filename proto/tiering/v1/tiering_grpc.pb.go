@@ -32,7 +32,7 @@ const (
 // Each tiering instance owns some shards of __remote_log_metadata, and with them the remote segments of the partitions
 // that hash to them. What it does not own it refuses with NOT_COORDINATOR.
 type TieringClient interface {
-	// Read gives whole record batches from an offset on, of one remote segment.
+	// Read gives whole record batches from an offset on.
 	Read(ctx context.Context, in *ReadRequest, opts ...grpc.CallOption) (*ReadResponse, error)
 	// FindOffset finds the first remote record that is not older than a time.
 	FindOffset(ctx context.Context, in *FindOffsetRequest, opts ...grpc.CallOption) (*FindOffsetResponse, error)
@@ -73,7 +73,7 @@ func (c *tieringClient) FindOffset(ctx context.Context, in *FindOffsetRequest, o
 // Each tiering instance owns some shards of __remote_log_metadata, and with them the remote segments of the partitions
 // that hash to them. What it does not own it refuses with NOT_COORDINATOR.
 type TieringServer interface {
-	// Read gives whole record batches from an offset on, of one remote segment.
+	// Read gives whole record batches from an offset on.
 	Read(context.Context, *ReadRequest) (*ReadResponse, error)
 	// FindOffset finds the first remote record that is not older than a time.
 	FindOffset(context.Context, *FindOffsetRequest) (*FindOffsetResponse, error)

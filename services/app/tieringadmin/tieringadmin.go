@@ -72,7 +72,18 @@ func printStatus(out io.Writer, all []tieringclient.PartitionStatus) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
+	printed := map[string]bool{"": true}
 	for _, p := range all {
+		if !printed[p.StoreFailure] {
+			printed[p.StoreFailure] = true
+			fmt.Fprintf(out, "the object store is unavailable: %s\n", p.StoreFailure)
+		}
+		for _, u := range p.Unreadable {
+			fmt.Fprintf(out, "%s-%d offsets %d-%d cannot be read (%s): %s\n", p.Topic, p.Partition, u.StartOffset, u.EndOffset, u.Reason, u.Failure)
+		}
+		if p.LostOffsets > 0 {
+			fmt.Fprintf(out, "%s-%d has lost %d offsets, which consumers skip\n", p.Topic, p.Partition, p.LostOffsets)
+		}
 		if p.Failure != "" {
 			fmt.Fprintf(out, "%s-%d failed %d times in a row, at last: %s\n", p.Topic, p.Partition, p.Failures, p.Failure)
 		}
@@ -84,10 +95,10 @@ func table(out io.Writer) *tabwriter.Writer { return tabwriter.NewWriter(out, 0,
 
 // CheckOptions say what Check looks at and changes.
 type CheckOptions struct {
-	// Repair deletes what the metadata does not know when it is older than OlderThan, ForgetMissing takes segments without an
-	// object out of the metadata.
-	Repair, ForgetMissing bool
-	OlderThan             time.Duration
+	// Repair deletes what the metadata does not know when it is older than OlderThan, and restores segments from replicas.
+	// ForgetMissing and ForgetDamaged give up segments that cannot be restored.
+	Repair, ForgetMissing, ForgetDamaged bool
+	OlderThan                            time.Duration
 	// Verify reads every segment, FormerPrefixes are those that rsm.config.prefix had once.
 	Verify         bool
 	FormerPrefixes []string
@@ -98,11 +109,12 @@ var ErrDifferences = errors.New("differences are left")
 
 func (o *CheckOptions) query() (method string, q url.Values) {
 	q = url.Values{"older-than": {o.OlderThan.String()}, "former-prefix": o.FormerPrefixes, "verify": {strconv.FormatBool(o.Verify)}}
-	if !o.Repair && !o.ForgetMissing {
+	if !o.Repair && !o.ForgetMissing && !o.ForgetDamaged {
 		return http.MethodGet, q
 	}
 	q.Set("repair", strconv.FormatBool(o.Repair))
 	q.Set("forget-missing", strconv.FormatBool(o.ForgetMissing))
+	q.Set("forget-damaged", strconv.FormatBool(o.ForgetDamaged))
 	return http.MethodPost, q
 }
 

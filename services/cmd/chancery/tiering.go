@@ -35,16 +35,16 @@ func tieringCheckCommand() *cobra.Command {
 	var instances tieringadmin.Instances
 	var o tieringadmin.CheckOptions
 	c := &cobra.Command{
-		Use:   "fsck [--admin HOST:PORT,...] [--repair] [--forget-missing] [--older-than 24h] [--verify] [--former-prefix PREFIX ...] [--json]",
+		Use:   "fsck [--admin HOST:PORT,...] [--repair] [--forget-missing] [--forget-damaged] [--older-than 24h] [--verify] [--former-prefix PREFIX ...] [--json]",
 		Short: "Compare the object store with the metadata, and repair differences",
 		Long: "Compare the object store with the metadata. Each tiering instance answers for the partitions that it looks after, so name all of them.\n" +
-			"Without --repair and --forget-missing nothing is changed; with them it has to run on the instances' own machines,\n" +
+			"Without --repair or --forget-* nothing is changed; with them it has to run on the instances' own machines,\n" +
 			"or with an admin certificate (--keystore).\n\n" +
 			"What it finds:\n" +
 			"  orphan      an object that the metadata does not know; --repair deletes it\n" +
-			"  missing     a segment without its object; --forget-missing takes it out of the metadata\n" +
-			"  short       an object smaller than its segment\n" +
-			"  damaged     an object whose bytes are not those that were copied (--verify)\n" +
+			"  missing     a segment without its object; --repair restores it from a replica, --forget-missing gives it up\n" +
+			"  short       an object smaller than its segment; treated as damaged\n" +
+			"  damaged     an object with wrong checksums (--verify); --repair restores it from a replica, --forget-damaged gives it up\n" +
 			"  unfinished  a copy that nobody finishes; the next pass over the partition deletes it\n" +
 			"  undeleted   a segment that the store goes on refusing to delete; see 'chancery tiering status'\n" +
 			"  foreign     an object that is no segment; it is left alone, and does not count\n\n" +
@@ -56,10 +56,11 @@ func tieringCheckCommand() *cobra.Command {
 		},
 	}
 	instanceFlags(c, &instances)
-	c.Flags().BoolVar(&o.Repair, "repair", false, "delete objects that the metadata does not know, and end uploads that were never finished")
-	c.Flags().BoolVar(&o.ForgetMissing, "forget-missing", false, "forget segments whose object is not there: their offsets are out of range then")
+	c.Flags().BoolVar(&o.Repair, "repair", false, "delete orphans, abort unfinished uploads, and restore missing and damaged segments from replicas")
+	c.Flags().BoolVar(&o.ForgetMissing, "forget-missing", false, "give up missing segments that no replica has: consumers skip their offsets")
+	c.Flags().BoolVar(&o.ForgetDamaged, "forget-damaged", false, "give up and delete damaged segments that no replica has: consumers skip their offsets")
 	c.Flags().DurationVar(&o.OlderThan, "older-than", 24*time.Hour, "only delete what is older")
 	c.Flags().BoolVar(&o.Verify, "verify", false, "read every segment and compare it with its checksums (within remote.log.manager.fetch.max.bytes.per.second)")
-	c.Flags().StringArrayVar(&o.FormerPrefixes, "former-prefix", nil, "also compare objects below a `PREFIX` that rsm.config.prefix was once (\"\" for none); may be given again and again")
+	c.Flags().StringArrayVar(&o.FormerPrefixes, "former-prefix", nil, "also compare objects below a `PREFIX` that rsm.config.prefix was once (\"\" for none); repeatable")
 	return c
 }

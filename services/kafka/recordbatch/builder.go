@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"math"
 )
 
 // BatchOptions is what a Builder puts into the header. The zero value is a plain uncompressed batch only with the
@@ -175,4 +176,14 @@ func (b *Builder) writeHeader(out []byte) {
 	h.setProducer(o.ProducerID, o.ProducerEpoch, o.BaseSequence)
 	h.setCount(b.count)
 	h.setCRC(crc32.Checksum(out[offsetAttributes:], castagnoli))
+}
+
+// EmptyBatch returns a batch without records that moves a consumer past the offsets from first to last, or as many of them as a
+// batch can span. Compaction leaves such batches too.
+func EmptyBatch(first, last int64, leaderEpoch int32) []byte {
+	b := Builder{opts: NewOptions(), baseTimestamp: NoTimestamp, maxTimestamp: NoTimestamp, lastDelta: int32(min(last-first, math.MaxInt32-1))}
+	b.opts.BaseOffset, b.opts.LeaderEpoch = first, leaderEpoch
+	out := make([]byte, HeaderSize)
+	b.writeHeader(out)
+	return out
 }

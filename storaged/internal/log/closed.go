@@ -3,13 +3,13 @@ package log
 import (
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"os"
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/objectstore/segmentobject"
 )
 
 // TierSegment is a segment as tiering sees it.
@@ -56,7 +56,9 @@ func (l *Log) TierSegments(from int64) ([]TierSegment, error) {
 type ClosedSegment struct {
 	TierSegment
 	// CRC32C is the checksum of the records' bytes, all of which were found to be good.
-	CRC32C                                                     uint32
+	CRC32C uint32
+	// BlockCRCs are the checksums of the same bytes in blocks, as a remote segment stores them.
+	BlockCRCs                                                  []uint32
 	OffsetIndex, TimeIndex, TransactionIndex, ProducerSnapshot []byte
 	// Epochs are those of the segment's records.
 	Epochs []kafka.EpochStart
@@ -129,6 +131,7 @@ func (v *segmentView) describe() (*ClosedSegment, error) {
 	check := indexCheck{base: s.base, offsets: out.OffsetIndex, times: out.TimeIndex}
 	read := batchReader{file: file, end: v.size}
 	position := int64(0)
+	var sums segmentobject.Summer
 	out.MaxTimestampMs = -1
 	for {
 		batch, err := read.next()
@@ -142,7 +145,7 @@ func (v *segmentView) describe() (*ClosedSegment, error) {
 			return nil, errcode.CorruptMessage.Wrap(fmt.Errorf("segment %d of %s: %w", s.base, l.dir, err))
 		}
 		h := header(batch)
-		out.CRC32C = crc32.Update(out.CRC32C, castagnoli, batch)
+		_, _ = sums.Write(batch) // never fails
 		out.MaxTimestampMs = max(out.MaxTimestampMs, h.MaxTimestamp())
 		check.batch(h, position)
 		if n := len(out.Epochs); n == 0 || h.LeaderEpoch() > out.Epochs[n-1].Epoch {
@@ -153,6 +156,7 @@ func (v *segmentView) describe() (*ClosedSegment, error) {
 	if err := check.done(v.end); err != nil {
 		return nil, fmt.Errorf("segment %d of %s: %w", s.base, l.dir, err)
 	}
+	out.BlockCRCs, out.CRC32C = sums.Sums()
 	if len(out.Epochs) > 0 {
 		out.Epochs[0].StartOffset = s.base
 	}

@@ -79,6 +79,20 @@ func (l *Log) localRetention() (maxMs, maxBytes int64) {
 	return l.config.LocalRetention()
 }
 
+// retentionTime returns the time from which a segment's age is counted. Where local retention only drops a copy, a timestamp in
+// the future counts as the time of the last write: one such record would keep its segment, and all later ones, on the disk.
+func (l *Log) retentionTime(s *segment, now time.Time) (int64, error) {
+	t, err := l.largestTime(s)
+	if err != nil || !l.copied() || t <= now.UnixMilli() {
+		return t, err
+	}
+	info, err := l.fs.Stat(s.path(logSuffix))
+	if err != nil {
+		return 0, err
+	}
+	return info.ModTime().UnixMilli(), nil
+}
+
 // deletable says whether retention may delete a segment that ends at an offset: one that is to be copied waits for that,
 // unless the log begins behind it.
 func (l *Log) deletable(end int64) bool {
@@ -95,7 +109,7 @@ func (l *Log) rollExpired(now time.Time) error {
 	}
 	due := maxBytes == 0
 	if !due && maxMs >= 0 {
-		t, err := l.largestTime(active)
+		t, err := l.retentionTime(active, now)
 		if err != nil {
 			return err
 		}

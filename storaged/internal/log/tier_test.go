@@ -253,3 +253,16 @@ func TestDescribeClosed(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func TestFutureTimestampDoesNotPinTheLocalLog(t *testing.T) {
+	for copyDisabled, want := range map[bool]int64{false: 11, true: 10} {
+		f := tieredLog(t)
+		f.config.RemoteLogCopyDisable, f.config.RetentionMs = copyDisabled, 10_000
+		f.append(4, spec{bytes: 100, timestamp: time.Now().AddDate(50, 0, 0).UnixMilli()})
+		f.SetHighWatermark(11)
+		f.SetRemoteEndOffset(11)
+		if _, err := f.DeleteRetired(time.Now().Add(time.Hour)); err != nil || f.LocalLogStartOffset() != want {
+			t.Errorf("copy disabled %v: local start %d, error %v; want %d", copyDisabled, f.LocalLogStartOffset(), err, want)
+		}
+	}
+}

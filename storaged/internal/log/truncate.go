@@ -380,12 +380,12 @@ func (l *Log) deleteByTime(now time.Time, maxMs int64) error {
 		return nil
 	}
 	_, err := l.deleteWhile(func(i int) (bool, error) {
-		t, err := l.largestTime(l.segments[i])
+		t, err := l.retentionTime(l.segments[i], now)
 		if errors.Is(err, errIndex) {
 			if err := l.rebuildIndexes(l.segments[i]); err != nil {
 				return false, err
 			}
-			t, err = l.largestTime(l.segments[i])
+			t, err = l.retentionTime(l.segments[i], now)
 		}
 		return err == nil && now.UnixMilli()-t > maxMs, err
 	})

@@ -25,7 +25,7 @@ func (n *Node) DescribeTier(ctx context.Context, req *storagev1.DescribeTierRequ
 		var out *storagev1.TierDescription
 		n.ask(ctx, req.GetMetadataOffset(), time.Until(until), func() errcode.Code {
 			out = &storagev1.TierDescription{TopicId: q.GetTopicId(), Partition: q.GetPartition()}
-			r, code := n.leader(q.GetTopicId(), q.GetPartition())
+			r, code := n.tierReplica(q.GetTopicId(), q.GetPartition())
 			if code == errcode.None {
 				code = r.DescribeTier(q, out)
 			}
@@ -44,7 +44,7 @@ func (n *Node) UpdateTier(ctx context.Context, req *storagev1.UpdateTierRequest)
 	for _, q := range req.GetPartitions() {
 		out := &storagev1.UpdateTierPartitionResult{TopicId: q.GetTopicId(), Partition: q.GetPartition(), LogStartOffset: -1}
 		n.ask(ctx, req.GetMetadataOffset(), time.Until(until), func() errcode.Code {
-			r, code := n.leader(q.GetTopicId(), q.GetPartition())
+			r, code := n.tierReplica(q.GetTopicId(), q.GetPartition())
 			if code == errcode.None {
 				out.LogStartOffset, code = r.UpdateTier(q)
 			}
@@ -70,7 +70,7 @@ func (n *Node) DescribeSegment(ctx context.Context, req *storagev1.DescribeSegme
 	var failed errcode.Code
 	n.ask(ctx, req.GetMetadataOffset(), defaultTimeout, func() errcode.Code {
 		var r *replica.Replica
-		if r, failed = n.leader(req.GetTopicId(), req.GetPartition()); failed == errcode.None {
+		if r, failed = n.tierReplica(req.GetTopicId(), req.GetPartition()); failed == errcode.None {
 			resp, failed = r.DescribeSegment(req)
 		}
 		return failed
@@ -86,7 +86,7 @@ func (n *Node) ReadSegment(_ context.Context, req *storagev1.ReadSegmentRequest)
 	if req.GetLength() <= 0 || req.GetLength() > maxSegmentRead {
 		return nil, errcode.InvalidRequest.Errorf("%d bytes of a segment: want 1 to %d", req.GetLength(), maxSegmentRead)
 	}
-	r, code := n.leader(req.GetTopicId(), req.GetPartition())
+	r, code := n.tierReplica(req.GetTopicId(), req.GetPartition())
 	if code != errcode.None {
 		return nil, code.Err()
 	}
@@ -98,3 +98,12 @@ func (n *Node) ReadSegment(_ context.Context, req *storagev1.ReadSegmentRequest)
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// tierReplica finds a replica in any role; the replica checks whether the request needs the leader.
+func (n *Node) tierReplica(topicID []byte, partition int32) (*replica.Replica, errcode.Code) {
+	r, code := n.leader(topicID, partition)
+	if r != nil {
+		code = r.View().Check(-1, false)
+	}
+	return r, code
+}

@@ -75,17 +75,29 @@ func (r *Replica) FindOffset(req *storagev1.ListOffsetsRequest, q *storagev1.Lis
 		return r.tierPosition(v, t, end, lagging)
 	case maxTimestamp:
 		found, ok, err := r.Log().OffsetOfMaxTimestamp()
-		return r.searched(found, ok, err, end, lagging)
+		out := r.searched(found, ok, err, end, lagging)
+		if replica == clientReplicaID && (!ok || found.Offset < end) {
+			r.addRemoteRange(&out, v)
+		}
+		return out
 	default:
 		if t < 0 {
 			return noOffset(errcode.UnsupportedVersion)
 		}
 		found, ok, err := r.Log().OffsetForTimestamp(t)
 		out := r.searched(found, ok, err, end, lagging)
-		out.SearchTier = v.LocalStart > v.LogStart && replica == clientReplicaID
-		out.LogStart, out.LocalStart, out.CurrentLeaderEpoch = v.LogStart, v.LocalStart, v.LeaderEpoch
+		r.addRemoteRange(&out, v)
+		out.SearchTier = out.LocalStart > out.LogStart && replica == clientReplicaID
 		return out
 	}
+}
+
+// addRemoteRange adds the offsets that a finished search of the local log may not have seen. They come from the log, not from the
+// view: segments may have left the disk during the search.
+func (r *Replica) addRemoteRange(out *Offset, v *View) {
+	// In this order, so that retention in a log that is not tiered leaves an empty range.
+	out.LocalStart = r.Log().LocalLogStartOffset()
+	out.LogStart, out.CurrentLeaderEpoch = r.Log().LogStartOffset(), v.LeaderEpoch
 }
 
 // positionAt is the answer that names an offset of the log, with its epoch; of an empty log it is the one that begins there.

@@ -23,12 +23,17 @@ func (r *Replica) movedToTier(req *storage.FetchRequest, p *storage.FetchPartiti
 	}
 	res.Tiered, res.TieredEpoch, res.LocalLogStart = true, r.Log().EpochForOffset(p.FetchOffset), r.Log().LocalLogStartOffset()
 	res.TieredLeaderEpoch = v.LeaderEpoch
-	if req.Isolation == storage.ReadCommitted {
+	for req.Isolation == storage.ReadCommitted {
 		list, err := r.Log().AbortedTransactions(res.LocalLogStart, res.LocalLogStart)
+		if start := r.Log().LocalLogStartOffset(); start != res.LocalLogStart {
+			res.LocalLogStart = start // segments were deleted meanwhile, with their markers
+			continue
+		}
 		if err != nil {
 			return r.readFailed(p, v, err)
 		}
 		res.AbortedTransactions = list
+		break
 	}
 	return *res
 }
@@ -45,7 +50,7 @@ func (r *Replica) forgetTier() {
 // DescribeTier answers one partition of DescribeTier.
 func (r *Replica) DescribeTier(q *storagev1.DescribeTierPartition, out *storagev1.TierDescription) errcode.Code {
 	v := r.View()
-	if code := v.Check(q.GetCurrentLeaderEpoch(), true); code != errcode.None {
+	if code := v.Check(q.GetCurrentLeaderEpoch(), !q.GetAnyReplica()); code != errcode.None {
 		return code
 	}
 	segments, err := r.Log().TierSegments(q.GetFromOffset())
@@ -149,7 +154,7 @@ func (r *Replica) admitTier(q *storagev1.UpdateTierPartition) errcode.Code {
 
 // DescribeSegment checks a closed segment and gives what lies beside its records. Broken indexes are made anew first.
 func (r *Replica) DescribeSegment(q *storagev1.DescribeSegmentRequest) (*storagev1.DescribeSegmentResponse, errcode.Code) {
-	if code := r.View().Check(q.GetLeaderEpoch(), true); code != errcode.None {
+	if code := r.View().Check(q.GetLeaderEpoch(), !q.GetAnyReplica()); code != errcode.None {
 		return nil, code
 	}
 	s, err := r.Log().DescribeClosed(q.GetBaseOffset())
@@ -167,7 +172,7 @@ func (r *Replica) DescribeSegment(q *storagev1.DescribeSegmentRequest) (*storage
 		return nil, r.tierFailed(err)
 	}
 	return &storagev1.DescribeSegmentResponse{
-		EndOffset: s.EndOffset, SizeBytes: s.SizeBytes, MaxTimestampMs: s.MaxTimestampMs, Crc32C: s.CRC32C,
+		EndOffset: s.EndOffset, SizeBytes: s.SizeBytes, MaxTimestampMs: s.MaxTimestampMs, Crc32C: s.CRC32C, BlockCrc32C: s.BlockCRCs,
 		OffsetIndex: s.OffsetIndex, TimeIndex: s.TimeIndex, TransactionIndex: s.TransactionIndex, ProducerSnapshot: s.ProducerSnapshot,
 		Epochs: protoEpochs(s.Epochs),
 	}, errcode.None
@@ -175,7 +180,7 @@ func (r *Replica) DescribeSegment(q *storagev1.DescribeSegmentRequest) (*storage
 
 // ReadSegment fills p with bytes of a closed segment's records.
 func (r *Replica) ReadSegment(q *storagev1.ReadSegmentRequest, p []byte) errcode.Code {
-	if code := r.View().Check(q.GetLeaderEpoch(), true); code != errcode.None {
+	if code := r.View().Check(q.GetLeaderEpoch(), !q.GetAnyReplica()); code != errcode.None {
 		return code
 	}
 	if err := r.Log().ReadClosed(q.GetBaseOffset(), q.GetPosition(), p); err != nil {

@@ -60,7 +60,7 @@ func (p *Pass) copyAll(ctx context.Context, lag *Lag) error {
 		if p.Outdated != nil && p.Outdated() {
 			return errOutdated
 		}
-		if err := p.settle(ctx, s, lag); err != nil {
+		if err := p.limitFailedCopies(ctx, s, lag); err != nil {
 			p.noteFailure(lag, err)
 			return fmt.Errorf("copy segment %d of %s: %w", s.BaseOffset, p.name(), err)
 		}
@@ -71,7 +71,7 @@ func (p *Pass) copyAll(ctx context.Context, lag *Lag) error {
 			return err
 		}
 		p.note(lag, p.waitReason(due))
-		if err := p.copySegment(ctx, s); err != nil {
+		if err := p.copySegment(ctx, &p.leader, s); err != nil {
 			p.noteFailure(lag, err)
 			p.Env.Metrics.Of(p.Topic).CopyErrors.Add(1)
 			return fmt.Errorf("copy segment %d of %s: %w", s.BaseOffset, p.name(), err)
@@ -83,7 +83,7 @@ func (p *Pass) copyAll(ctx context.Context, lag *Lag) error {
 		if p.line.End == before {
 			return fmt.Errorf("segment %d of %s was copied, but is not in the history of its leader", s.BaseOffset, p.name())
 		}
-		if err := p.tell(ctx, -1); err != nil {
+		if err := p.updateLeader(ctx, -1); err != nil {
 			return err
 		}
 		p.note(lag, p.waitReason(due))
@@ -95,9 +95,9 @@ func (p *Pass) copyAll(ctx context.Context, lag *Lag) error {
 // are fewer before file.delete.delay.ms, as Kafka has it by default, has passed for the first.
 const maxFailedCopies = 10
 
-// settle lets no more copies of a segment begin while the store takes none and deletes none: each one leaves a record that has to be
+// limitFailedCopies lets no more copies of a segment begin while the store takes none and deletes none: each one leaves a record that has to be
 // kept, and an object that may have to be deleted.
-func (p *Pass) settle(ctx context.Context, s Local, lag *Lag) error {
+func (p *Pass) limitFailedCopies(ctx context.Context, s Local, lag *Lag) error {
 	if p.failedCopies(s) < maxFailedCopies {
 		return nil
 	}
@@ -135,10 +135,11 @@ func (p *Pass) waitReason(due []Local) string {
 }
 
 // copySegment announces a segment, copies it and says that it is there.
-func (p *Pass) copySegment(ctx context.Context, s Local) error {
+func (p *Pass) copySegment(ctx context.Context, from *replica, s Local) error {
 	id := p.Partition.TopicID
-	d, err := p.Node.DescribeSegment(ctx, &storagev1.DescribeSegmentRequest{
+	d, err := from.node.DescribeSegment(ctx, &storagev1.DescribeSegmentRequest{
 		MetadataOffset: p.MetadataOffset, TopicId: id[:], Partition: p.Partition.Partition, LeaderEpoch: p.leader.epoch, BaseOffset: s.BaseOffset,
+		AnyReplica: from.anyRole,
 	})
 	if err != nil {
 		return asLeaders(err)
@@ -157,12 +158,12 @@ func (p *Pass) copySegment(ctx context.Context, s Local) error {
 	if err := p.Metadata.Write(ctx, segment); err != nil {
 		return err
 	}
-	custom, err := p.store(ctx, segment, d)
+	custom, err := p.store(ctx, from, segment, d)
 	if err == nil && len(custom) > p.Env.MaxCustom {
 		err = fmt.Errorf("the store wants %d bytes of custom metadata kept, remote.log.metadata.custom.metadata.max.bytes allows %d", len(custom), p.Env.MaxCustom)
 	}
 	if err != nil {
-		return givenUp(err, p.giveUp(ctx, segment))
+		return givenUp(err, p.discard(ctx, remotestate.Entry{Segment: segment}))
 	}
 	if err := p.update(ctx, segment.ID, remotelog.CopyFinished, custom); err != nil {
 		return err
@@ -191,18 +192,19 @@ func (p *Pass) segmentEpochs(d *storagev1.DescribeSegmentResponse) []kafka.Epoch
 }
 
 // store copies a segment's bytes from the leader into the store.
-func (p *Pass) store(ctx context.Context, s *remotelog.Segment, d *storagev1.DescribeSegmentResponse) ([]byte, error) {
+func (p *Pass) store(ctx context.Context, from *replica, s *remotelog.Segment, d *storagev1.DescribeSegmentResponse) ([]byte, error) {
 	entry := remotestate.Entry{Segment: s}
-	source := newSource(ctx, p, s.StartOffset, d.GetSizeBytes())
+	source := newSource(ctx, from, s.StartOffset, d)
 	data := &objectstore.SegmentData{
 		Log: source, CRC32C: d.GetCrc32C(), HasCRC: true,
 		Indexes: objectstore.Indexes{
 			Offset: d.GetOffsetIndex(), Time: d.GetTimeIndex(), ProducerSnapshot: d.GetProducerSnapshot(), Transaction: d.GetTransactionIndex(),
+			BlockCRCs: d.GetBlockCrc32C(),
 		},
 	}
 	for _, e := range p.leader.log.Epochs {
 		if e.StartOffset <= s.EndOffset {
-			data.Indexes.LeaderEpochs = append(data.Indexes.LeaderEpochs, kafka.EpochStart{Epoch: e.Epoch, StartOffset: e.StartOffset})
+			data.Indexes.LeaderEpochs = append(data.Indexes.LeaderEpochs, e)
 		}
 	}
 	custom, err := p.Env.Store.CopyLogSegmentData(ctx, SegmentMetadata(&entry), data)
@@ -220,15 +222,15 @@ func givenUp(failed, left error) error {
 	return errors.Join(failed, left)
 }
 
-// giveUp takes an announcement back, and what may be in the store.
-func (p *Pass) giveUp(ctx context.Context, s *remotelog.Segment) error {
+// discard removes a segment from the metadata and the store, without a grace period.
+func (p *Pass) discard(ctx context.Context, e remotestate.Entry) error {
 	if err := ctx.Err(); err != nil {
-		return err // the next owner finds what is left
+		return err // the next pass finds what is left
 	}
-	if err := p.update(ctx, s.ID, remotelog.DeleteStarted, nil); err != nil {
+	if err := p.update(ctx, e.ID, remotelog.DeleteStarted, nil); err != nil {
 		return err
 	}
-	return p.deleteNow(ctx, []remotestate.Entry{{Segment: s}})
+	return p.deleteNow(ctx, []remotestate.Entry{e})
 }
 
 // asLeaders marks refusals that mean that the leader, or its log, is another one now.

@@ -7,12 +7,16 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/services/lib/objectstore"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
 // maxDelete is how many segments are deleted at a time: as many as S3 takes with one request.
 const maxDelete = 1000
+
+// maxUnfinishedGrace bounds file.delete.delay.ms for copies that were never finished: too many of them stop further copies.
+const maxUnfinishedGrace = 10 * time.Minute
 
 // abandon begins the deletion of what copies have left that were never finished. Passes over a partition come one after the
 // other, and an earlier owner of the shard can finish nothing any more: whatever is only announced is nobody's copy now. An
@@ -41,11 +45,14 @@ func (p *Pass) abandon(ctx context.Context) error {
 func (p *Pass) deleteStarted(ctx context.Context, lag *Lag) error {
 	lag.NoteRemote(p.view)
 	now := p.Env.Now()
-	grace := time.Duration(p.Config.FileDeleteDelayMs) * time.Millisecond
 	var due []remotestate.Entry
 	for _, e := range p.view.Segments {
 		if e.State != remotelog.DeleteStarted {
 			continue
+		}
+		grace := saturate.Millis(p.Config.FileDeleteDelayMs)
+		if e.CustomMetadata == nil {
+			grace = min(grace, maxUnfinishedGrace)
 		}
 		if now.Sub(time.UnixMilli(e.EventTimestampMs)) >= grace {
 			due = append(due, e)

@@ -69,7 +69,7 @@ type Pass struct {
 	// nil for never.
 	Outdated func() bool
 
-	leader leader
+	leader replica
 	view   *remotestate.View
 	line   remotestate.Lineage
 }
@@ -80,15 +80,21 @@ var ErrLeader = errors.New("the partition's leader")
 // errOutdated ends a pass that another one has to follow at once.
 var errOutdated = errors.New("the topic, its configs or its leader have changed")
 
-// Run looks after the partition: it copies what is due, tells the leader, and deletes what has expired. What it learns goes
-// into lag, also when it fails.
+// Run makes the pass. It updates lag even if it fails.
 func (p *Pass) Run(ctx context.Context, lag *Lag) error {
-	if err := p.look(ctx); err != nil {
+	// 1. Load the remote segments and the leader's log.
+	if err := p.load(ctx); err != nil {
 		return err
 	}
+	// 2. Mark copies that were never finished for deletion.
 	if err := p.abandon(ctx); err != nil {
 		return err
 	}
+	// 3. Account for segments that are lost.
+	if err := p.reconcileGaps(ctx, lag); err != nil {
+		return err
+	}
+	// 4. Copy the segments that are due. A failing store does not hold up retention.
 	copyErr := p.copyAll(ctx, lag)
 	if errors.Is(copyErr, errOutdated) {
 		return nil
@@ -96,10 +102,13 @@ func (p *Pass) Run(ctx context.Context, lag *Lag) error {
 	if ctx.Err() != nil || errors.Is(copyErr, ErrLeader) {
 		return copyErr
 	}
-	err := p.tell(ctx, -1)
+	// 5. Tell the leader what is remote, which lets local retention delete it.
+	err := p.updateLeader(ctx, -1)
+	// 6. Apply retention: advance the log start offset, then mark segments for deletion.
 	if err == nil {
 		err = p.expire(ctx, lag)
 	}
+	// 7. Delete the objects of marked segments.
 	err = errors.Join(copyErr, err, p.deleteStarted(ctx, lag))
 	if p.reload(ctx) == nil {
 		lag.NoteRemote(p.view)
@@ -107,8 +116,8 @@ func (p *Pass) Run(ctx context.Context, lag *Lag) error {
 	return err
 }
 
-// look asks the leader and the shard what there is.
-func (p *Pass) look(ctx context.Context) error {
+// load asks the leader and the shard what there is.
+func (p *Pass) load(ctx context.Context) error {
 	var err error
 	if p.view, err = p.Metadata.View(ctx, p.Partition); err != nil {
 		return err
@@ -116,13 +125,15 @@ func (p *Pass) look(ctx context.Context) error {
 	if p.view == nil {
 		p.view = &remotestate.View{Topic: p.Topic, Partition: p.Partition}
 	}
-	p.leader = leader{pass: p}
+	p.leader = replica{pass: p, node: p.Node}
 	// The first question is for the leader's history, which says from where on its segments are wanted.
 	if err := p.leader.describe(ctx, beyondAll); err != nil {
 		return err
 	}
 	p.line = remotestate.LineageOf(p.view.Segments, &p.leader.log)
-	return p.leader.describe(ctx, p.line.End)
+	err = p.leader.describe(ctx, p.line.End)
+	p.line = remotestate.LineageOf(p.view.Segments, &p.leader.log) // the log may have changed in between
+	return err
 }
 
 // reload takes in what the shard has made of this pass's records.
@@ -139,15 +150,24 @@ func (p *Pass) reload(ctx context.Context) error {
 	return nil
 }
 
-// tell tells the leader what is remote, and where the log is to begin; -1 leaves that as it is.
+// updateLeader tells the leader what is remote, and where the log is to begin; -1 leaves that as it is.
 //
 // The end of what is remote stays when all of that has expired: it is the last offset that was tiered, which ListOffsets
 // names as long as this leader leads.
-func (p *Pass) tell(ctx context.Context, logStart int64) error {
-	remoteEnd := max(p.line.RemoteEnd(), min(p.leader.remoteEnd, p.leader.log.Start))
-	if logStart <= p.leader.log.Start && remoteEnd == p.leader.remoteEnd {
+func (p *Pass) updateLeader(ctx context.Context, logStart int64) error {
+	if logStart <= p.leader.log.Start && p.remoteEnd() == p.leader.remoteEnd {
 		return nil
 	}
+	return p.sendUpdate(ctx, logStart)
+}
+
+func (p *Pass) remoteEnd() int64 {
+	return max(p.line.RemoteEnd(), min(p.leader.remoteEnd, p.leader.log.Start))
+}
+
+// sendUpdate is updateLeader even if nothing has changed.
+func (p *Pass) sendUpdate(ctx context.Context, logStart int64) error {
+	remoteEnd := p.remoteEnd()
 	start, err := p.leader.update(ctx, remoteEnd, logStart)
 	if err != nil {
 		return err
@@ -168,7 +188,7 @@ func (p *Pass) expire(ctx context.Context, lag *Lag) error {
 	gone := remotestate.Expire(p.view.Segments, &p.line, &p.leader.log, limits, localBytes, p.Env.Now().UnixMilli())
 	lag.NoteRemote(p.view)
 	if gone.LogStart > p.leader.log.Start {
-		if err := p.tell(ctx, gone.LogStart); err != nil {
+		if err := p.updateLeader(ctx, gone.LogStart); err != nil {
 			return err
 		}
 		if p.leader.log.Start < gone.LogStart {
@@ -201,14 +221,11 @@ func (p *Pass) update(ctx context.Context, id uuid.UUID, state remotelog.Segment
 
 // SegmentMetadata is an entry in the words of stores.
 func SegmentMetadata(e *remotestate.Entry) *objectstore.SegmentMetadata {
-	m := &objectstore.SegmentMetadata{
+	return &objectstore.SegmentMetadata{
 		TopicID: e.Partition.TopicID, Topic: e.Topic, Partition: e.Partition.Partition, ID: e.ID, BaseOffset: e.StartOffset, EndOffset: e.EndOffset,
 		MaxTimestampMs: e.MaxTimestampMs, SizeBytes: int64(e.SizeBytes), TxnIndexEmpty: e.TxnIndexEmpty, Custom: e.CustomMetadata,
+		LeaderEpochs: e.LeaderEpochs,
 	}
-	for _, s := range e.LeaderEpochs {
-		m.LeaderEpochs = append(m.LeaderEpochs, kafka.EpochStart{Epoch: s.Epoch, StartOffset: s.StartOffset})
-	}
-	return m
 }
 
 // leaderCode turns a leader's refusal into an error.

@@ -25,6 +25,8 @@ type Lag struct {
 	RemoteSegments, RemoteBytes int64
 	// KnownSegments are all that the metadata knows. SizeBytes is what the remote tier has and is about to delete, as Kafka counts it.
 	KnownSegments, SizeBytes int64
+	// LostOffsets counts the offsets in the log that neither tier has; the last such gap ends at LostBelow.
+	LostOffsets, LostBelow int64
 }
 
 func (l *Lag) note(segments []Local, remoteEnd int64, reason string) {

@@ -11,9 +11,12 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
-// leader is what a pass knows of the partition's leader.
-type leader struct {
+// replica is what a pass knows of one replica's log: the leader's, except in a repair.
+type replica struct {
 	pass *Pass
+	node storage.Tier
+	// anyRole lets the node answer as a follower.
+	anyRole bool
 	// epoch is the leader's; what is asked later is refused by another one.
 	epoch     int32
 	log       remotestate.Log
@@ -32,13 +35,13 @@ type Local struct {
 }
 
 // describe asks for the log and its segments that end behind an offset.
-func (l *leader) describe(ctx context.Context, from int64) error {
+func (l *replica) describe(ctx context.Context, from int64) error {
 	p := l.pass
 	id := p.Partition.TopicID
-	resp, err := p.Node.DescribeTier(ctx, &storagev1.DescribeTierRequest{
+	resp, err := l.node.DescribeTier(ctx, &storagev1.DescribeTierRequest{
 		MetadataOffset: p.MetadataOffset,
 		Partitions: []*storagev1.DescribeTierPartition{{
-			TopicId: id[:], Partition: p.Partition.Partition, CurrentLeaderEpoch: -1, FromOffset: from,
+			TopicId: id[:], Partition: p.Partition.Partition, CurrentLeaderEpoch: -1, FromOffset: from, AnyReplica: l.anyRole,
 		}},
 	})
 	if err != nil {
@@ -75,8 +78,8 @@ func (p *Pass) Leader() (remotestate.Log, int32, bool) {
 
 // Describe asks a partition's leader for its log alone.
 func Describe(ctx context.Context, node storage.Tier, metadataOffset int64, of kafka.TopicIDPartition) (remotestate.Log, int32, error) {
-	p := &Pass{Partition: of, Topic: of.TopicID.String(), Node: node, MetadataOffset: metadataOffset}
-	l := leader{pass: p}
+	p := &Pass{Partition: of, Topic: of.TopicID.String(), MetadataOffset: metadataOffset}
+	l := replica{pass: p, node: node}
 	err := l.describe(ctx, beyondAll)
 	return l.log, l.epoch, err
 }
@@ -85,10 +88,10 @@ func Describe(ctx context.Context, node storage.Tier, metadataOffset int64, of k
 const beyondAll = int64(1) << 62
 
 // update tells the leader what is remote and where its log is to begin, and gives where it does.
-func (l *leader) update(ctx context.Context, remoteEnd, logStart int64) (int64, error) {
+func (l *replica) update(ctx context.Context, remoteEnd, logStart int64) (int64, error) {
 	p := l.pass
 	id := p.Partition.TopicID
-	resp, err := p.Node.UpdateTier(ctx, &storagev1.UpdateTierRequest{
+	resp, err := l.node.UpdateTier(ctx, &storagev1.UpdateTierRequest{
 		MetadataOffset: p.MetadataOffset,
 		Partitions: []*storagev1.UpdateTierPartition{{
 			TopicId: id[:], Partition: p.Partition.Partition, LeaderEpoch: l.epoch, Shard: p.Shard, ShardEpoch: p.ShardEpoch,

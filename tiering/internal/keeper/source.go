@@ -5,27 +5,32 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/lib/objectstore"
 )
 
 const (
-	// sourceChunk is how much is asked for at once.
-	sourceChunk = 1 << 20
-	// sourceChunks is how many chunks a copy keeps: one for each part that a store uploads at the same time, and some to read
-	// again.
-	sourceChunks = 8
+	// sourceChunk is how much is requested at once: one block, so that it can be checked against the block's checksum.
+	sourceChunk = objectstore.BlockBytes
+	// sourceChunks bounds the chunks that were begun and not read to their end: one for each part in flight, and those of failed attempts.
+	sourceChunks = 64
+	// chunkTimeout bounds the read of one chunk.
+	chunkTimeout = time.Minute
 )
 
 // source is the records of a leader's segment as an io.ReaderAt, read in chunks whose checksums the leader gives. A store reads
 // it in pieces of any size, also more than once.
 type source struct {
 	ctx  context.Context // of the one copy that the source is made for
-	pass *Pass
+	from *replica
 	base int64
 	size int64
+	// blockCRCs were computed while the node validated the batches. An older node sends none.
+	blockCRCs []uint32
 
 	mu     sync.Mutex
 	chunks map[int64]*chunk
@@ -40,8 +45,8 @@ type chunk struct {
 	err  error
 }
 
-func newSource(ctx context.Context, p *Pass, base, size int64) *source {
-	return &source{ctx: ctx, pass: p, base: base, size: size, chunks: map[int64]*chunk{}}
+func newSource(ctx context.Context, from *replica, base int64, d *storagev1.DescribeSegmentResponse) *source {
+	return &source{ctx: ctx, from: from, base: base, size: d.GetSizeBytes(), blockCRCs: d.GetBlockCrc32C(), chunks: map[int64]*chunk{}}
 }
 
 // ReadAt is part of io.ReaderAt.
@@ -56,6 +61,9 @@ func (s *source) ReadAt(b []byte, at int64) (int, error) {
 			return n, err
 		}
 		k := copy(b[n:], data[at%sourceChunk:])
+		if int(at%sourceChunk)+k == len(data) {
+			s.drop(at - at%sourceChunk)
+		}
 		n, at = n+k, at+int64(k)
 	}
 	return n, nil
@@ -78,23 +86,31 @@ func (s *source) chunk(at int64) ([]byte, error) {
 	if c.err != nil {
 		s.mu.Lock()
 		s.err = c.err
-		if s.chunks[at] == c {
-			delete(s.chunks, at)
-		}
 		s.mu.Unlock()
+		s.drop(at)
 	}
 	return c.data, c.err
 }
 
+func (s *source) drop(at int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.chunks, at)
+	s.order = slices.DeleteFunc(s.order, func(other int64) bool { return other == at })
+}
+
 func (s *source) fetch(at int64) ([]byte, error) {
-	p := s.pass
+	p := s.from.pass
 	id := p.Partition.TopicID
 	length := min(sourceChunk, s.size-at)
 	if err := p.Env.Pace.wait(s.ctx, length); err != nil {
 		return nil, err
 	}
-	resp, err := p.Node.ReadSegment(s.ctx, &storagev1.ReadSegmentRequest{
+	ctx, cancel := context.WithTimeout(s.ctx, chunkTimeout)
+	defer cancel()
+	resp, err := s.from.node.ReadSegment(ctx, &storagev1.ReadSegmentRequest{
 		TopicId: id[:], Partition: p.Partition.Partition, LeaderEpoch: p.leader.epoch, BaseOffset: s.base, Position: at, Length: int32(length),
+		AnyReplica: s.from.anyRole,
 	})
 	if err != nil {
 		return nil, err
@@ -102,6 +118,9 @@ func (s *source) fetch(at int64) ([]byte, error) {
 	p.Env.Pace.observe(time.Now(), resp.GetProducedPerSecond())
 	if int64(len(resp.GetData())) != length || crc32.Checksum(resp.GetData(), castagnoli) != resp.GetCrc32C() {
 		return nil, fmt.Errorf("%d bytes at %d of segment %d were damaged on the way", length, at, s.base)
+	}
+	if i := int(at / sourceChunk); i < len(s.blockCRCs) && s.blockCRCs[i] != resp.GetCrc32C() {
+		return nil, fmt.Errorf("%w: %d bytes at %d of segment %d changed on the node after validation", objectstore.ErrCorrupt, length, at, s.base)
 	}
 	return resp.GetData(), nil
 }

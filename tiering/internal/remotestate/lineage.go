@@ -2,6 +2,7 @@ package remotestate
 
 import (
 	"math"
+	"slices"
 	"sort"
 
 	"chancery.example/chancery.git/services/kafka"
@@ -36,6 +37,33 @@ func (l *Lineage) RemoteEnd() int64 {
 		return 0
 	}
 	return l.End
+}
+
+// Gap is a range of offsets, from Start up to but excluding End, that neither tier has.
+type Gap struct{ Start, End int64 }
+
+// Gaps returns the ranges before the local log that no remote segment covers, in order. A range with a segment outside the
+// leader's history is no gap: the leader may have lost its epochs, and another replica may still be able to serve it.
+func (l *Lineage) Gaps(v *View, log *Log) []Gap {
+	var gaps []Gap
+	next := log.Start
+	for _, s := range l.Spans {
+		if s.First > next {
+			gaps = append(gaps, Gap{next, s.First})
+		}
+		next = s.Last + 1
+	}
+	if log.LocalStart > next {
+		gaps = append(gaps, Gap{next, log.LocalStart})
+	}
+	return slices.DeleteFunc(gaps, func(g Gap) bool { return v.Overlaps(g.Start, g.End) })
+}
+
+// Overlaps reports whether a finished copy, of any history, has an offset in [start, end).
+func (v *View) Overlaps(start, end int64) bool {
+	return slices.ContainsFunc(v.Segments, func(e Entry) bool {
+		return e.State == remotelog.CopyFinished && e.StartOffset < end && e.EndOffset >= start
+	})
 }
 
 // LineageOf finds the remote part of a log among all segments of its partition, which are in the order of their start

@@ -63,6 +63,20 @@ type PartitionStatus struct {
 	Reason, Failure   string
 	DeleteLagSegments int64
 	Failures          int
+	// Unreadable are the segments whose last read failed.
+	Unreadable []UnreadableSegment `json:",omitempty"`
+	// LostOffsets counts the offsets that consumers skip because their segments were given up.
+	LostOffsets int64 `json:",omitempty"`
+	// StoreFailure is why the partition's tiering instance cannot use the object store at all.
+	StoreFailure string `json:",omitempty"`
+}
+
+// UnreadableSegment is a remote segment that could not be read.
+type UnreadableSegment struct {
+	Segment                string
+	StartOffset, EndOffset int64
+	// Reason is the kind of the error, as in the metrics; Failure is its text.
+	Reason, Failure string
 }
 
 // AskAdmin asks the admin port of a tiering instance and decodes its answer. With an identity it uses TLS.

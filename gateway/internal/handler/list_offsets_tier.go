@@ -1,0 +1,84 @@
+package handler
+
+import (
+	"context"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+)
+
+// maxTimestamp asks ListOffsets for the record with the largest timestamp.
+const maxTimestamp = -3
+
+// searchTier looks for records by time in the remote part of logs: what is found there comes before what the leader has found
+// in its local part.
+func (h *Handlers) searchTier(ctx context.Context, r *Request, req *kmsg.ListOffsetsRequest, asked *listOffsetsCalls) {
+	var cold []int
+	for i, res := range asked.results {
+		code := asked.calls[i].code
+		byTime := res.GetSearchTier() && (code == errcode.None || code == errcode.OffsetNotAvailable)
+		largest := asked.requests[i].Timestamp == maxTimestamp && code == errcode.None && res.GetLocalLogStartOffset() > res.GetLogStartOffset()
+		if byTime || largest {
+			cold = append(cold, i)
+		}
+	}
+	if len(cold) == 0 {
+		return
+	}
+	timeout := h.nodeConfig(h.Image(), r).Duration("remote.list.offsets.request.timeout.ms")
+	if req.Version >= 10 && req.TimeoutMillis > 0 {
+		timeout = time.Duration(req.TimeoutMillis) * time.Millisecond
+	}
+	turn, began := h.remoteFetchMaxWait(r)/2, h.Now()
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	for _, i := range cold {
+		res := asked.results[i]
+		wg.Go(func() {
+			q := &tieringv1.FindOffsetRequest{
+				TopicId: res.GetTopicId(), Partition: res.GetPartition(), TimestampMs: asked.requests[i].Timestamp, LeaderEpoch: res.GetCurrentLeaderEpoch(),
+				LogStartOffset: res.GetLogStartOffset(), LocalLogStartOffset: res.GetLocalLogStartOffset(),
+			}
+			if q.TimestampMs == maxTimestamp {
+				// Not paced: the segments' metadata answers it, unless the newest record is remote.
+				q.TimestampMs, q.MaxTimestampAtLeastMs = math.MaxInt64, new(res.GetTimestamp())
+			} else {
+				h.awaitTurn(ctx, turn)
+			}
+			found, err := h.Tiering.FindOffset(ctx, q)
+			switch {
+			case err != nil:
+				h.Logger.Debug("cannot search the remote tier", "topic", asked.calls[i].topic, "partition", asked.calls[i].partition, "error", err)
+				code := errcode.Of(err)
+				if ctx.Err() != nil {
+					code = errcode.RequestTimedOut
+				}
+				asked.calls[i].answer(code)
+			case found.GetFound():
+				res.Offset, res.Timestamp, res.LeaderEpoch = found.GetOffset(), found.GetTimestampMs(), found.GetLeaderEpoch()
+				asked.calls[i].answer(errcode.None)
+			}
+		})
+	}
+	wg.Wait()
+	r.Waited += h.Now().Sub(began)
+}
+
+// lookUpBytes is what a look-up by time counts for among cold reads: a block of its segment, as a rule.
+const lookUpBytes = 1 << 20
+
+// awaitTurn waits until a look-up in the remote tier may begin beside producers, or the context ends.
+func (h *Handlers) awaitTurn(ctx context.Context, turn time.Duration) {
+	for ctx.Err() == nil {
+		if granted := h.Pacer.Wait(ctx, lookUpBytes, turn); granted > 0 {
+			h.Pacer.Settle(granted, granted)
+			return
+		}
+	}
+}

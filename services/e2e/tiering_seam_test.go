@@ -1,0 +1,86 @@
+package e2e_test
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/testkit"
+)
+
+// Lookups give the same answers while segments leave the disk, also with a record from the future in the first one.
+func TestLookupsWhileSegmentsMove(t *testing.T) {
+	t.Parallel()
+	a := testkit.StartAll(t, testkit.AllOptions{Properties: tieringOn})
+	b := []string{a.Bootstrap}
+	const topic, maxTimestamp = "moving", -3
+	tieredTopic(t, b, topic, 1, 1, nil)
+	cl := newClient(t, b)
+	fill(t, b, topic, 0, 0, 7)
+	if err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Timestamp: time.Now().Add(50 * time.Minute)}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	fill(t, b, topic, 0, 8, 3200)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for local := int64(0); local < 2900; {
+		var err error
+		if local, err = tryOffsetAt(ctx, cl, topic, 0, earliestLocal); err != nil {
+			t.Fatalf("waiting for the segments to leave the disk: %v", err)
+		}
+		for at, want := range map[int64]int64{1: 0, maxTimestamp: 7} {
+			if got, err := tryOffsetAt(ctx, cl, topic, 0, at); got != want || err != nil {
+				t.Fatalf("offset at %d with local start %d: got %d, %v; want %d", at, local, got, err, want)
+			}
+		}
+	}
+}
+
+// After the first, a middle and the last remote segment are given up, a consumer reads exactly the rest.
+func TestConsumerSkipsForgottenSegments(t *testing.T) {
+	t.Parallel()
+	a := testkit.StartAll(t, testkit.AllOptions{Properties: tieringOn})
+	b := []string{a.Bootstrap}
+	const topic, end = "gaps", 5500
+	tieredTopic(t, b, topic, 1, 1, map[string]*string{"local.retention.ms": set("-2"), "local.retention.bytes": set("1")})
+	fill(t, b, topic, 0, 0, end)
+	awaitOffset(t, b, topic, 0, earliestLocal, 4500)
+	var bases []int64
+	for i, object := range remoteObjects(t, remoteDir(a)) {
+		base, err := strconv.ParseInt(filepath.Base(object)[:20], 10, 64)
+		if bases = append(bases, base); err == nil && i%2 == 0 {
+			err = os.Remove(object)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if out, err := exec.CommandContext(t.Context(), testkit.Binary(t), "tiering", "fsck", "--admin", a.Admin, "--forget-missing").CombinedOutput(); err != nil {
+		t.Fatalf("fsck: %v\n%s", err, out)
+	}
+	if start := offsetAt(t, b, topic, 0, earliest); len(bases) != 5 || start != bases[1] {
+		t.Fatalf("log start %d, want the second of five segments %v", start, bases)
+	}
+	skips := map[int64]int64{bases[2]: bases[3], bases[4]: offsetAt(t, b, topic, 0, earliestLocal)}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	cl := newClient(t, b, kgo.ConsumeTopics(topic))
+	for want := bases[1]; want < end; {
+		fetches := cl.PollFetches(ctx)
+		if err := fetches.Err(); err != nil {
+			t.Fatalf("at offset %d: %v", want, err)
+		}
+		fetches.EachRecord(func(r *kgo.Record) {
+			if want = max(want, skips[want]); r.Offset != want {
+				t.Fatalf("got offset %d, want %d", r.Offset, want)
+			}
+			want++
+		})
+	}
+}

@@ -1,0 +1,144 @@
+package tiering
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/objectstore"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/tiering/internal/keeper"
+)
+
+// threeRemote runs a test with offsets 0 to 29 in the remote tier only.
+func threeRemote(t *testing.T, play func(w *world)) {
+	run(t, func(w *world) {
+		w.node.end = 35
+		w.round()
+		w.node.local = 30
+		play(w)
+	})
+}
+
+func (w *world) expectCheck(o CheckOptions, want string) {
+	w.t.Helper()
+	if got := w.differences(o); !strings.HasSuffix(got, want) {
+		w.t.Fatalf("check with %+v: got %q, want %q", o, got, want)
+	}
+}
+
+func TestReadersGetPastAForgottenSegment(t *testing.T) {
+	for name, tt := range map[string]struct{ base, logStart, lost, next int64 }{
+		"first":  {0, 10, 0, -1},
+		"middle": {10, 0, 10, 21},
+		"last":   {20, 0, 10, 30},
+	} {
+		t.Run(name, func(t *testing.T) {
+			threeRemote(t, func(w *world) {
+				w.deleteObject(tt.base)
+				w.expectRead("missing", -1, errcode.UnknownServerError, at(tt.base+3))
+				if got := w.s.Status()[0].Unreadable; len(got) != 1 || got[0].Reason != "not_found" {
+					t.Errorf("unreadable segments %+v, want one that is not found", got)
+				}
+				w.expectCheck(CheckOptions{ForgetMissing: true}, "map[missing:1], 1 repaired")
+				if got := w.s.Status()[0]; w.node.start != tt.logStart || got.LostOffsets != tt.lost || got.Unreadable != nil {
+					t.Errorf("log start %d, status %+v; want %+v", w.node.start, got, tt)
+				}
+				if tt.next < 0 {
+					w.expectRead("before the log start", -1, errcode.OffsetOutOfRange, at(3))
+					return
+				}
+				got, err := service{w.s}.Read(w.t.Context(), &tieringv1.ReadRequest{TopicId: tieredID[:], FetchOffset: tt.base + 3, MinOne: true})
+				if err != nil || got.EndOffset != tt.next || !recordbatch.CheckCRC(got.Records.Buffers.Materialize()) {
+					t.Errorf("got %+v, %v; want one valid batch up to %d", got, err, tt.next)
+				}
+			})
+		})
+	}
+}
+
+// A former owner of the shard does not know its successor's copies, and must not skip them.
+func TestUnconfirmedGapIsNotSkipped(t *testing.T) {
+	threeRemote(t, func(w *world) {
+		w.node.local, w.node.end = 40, 45
+		w.expectRead("copied by another instance", -1, errcode.CoordinatorLoadInProgress, at(33))
+	})
+}
+
+func TestLeaderWithoutItsEpochsKeepsTheRemoteLog(t *testing.T) {
+	threeRemote(t, func(w *world) {
+		w.node.epochs = []*storagev1.EpochStart{{StartOffset: 30}}
+		if w.round(); w.node.start != 0 || w.objects() != 9 {
+			t.Errorf("log start %d and %d objects, want 0 and 9", w.node.start, w.objects())
+		}
+	})
+}
+
+func TestDamagedSegment(t *testing.T) {
+	for name, tt := range map[string]struct {
+		followerStart int64
+		options       CheckOptions
+		repaired      int
+		first         int64
+		code          errcode.Code
+	}{
+		"restored from a follower":      {0, CheckOptions{Repair: true}, 1, 13, errcode.None},
+		"restored rather than given up": {0, CheckOptions{ForgetDamaged: true}, 1, 13, errcode.None},
+		"kept without --forget-damaged": {30, CheckOptions{Repair: true, ForgetMissing: true}, 0, -1, errcode.UnknownServerError},
+		"given up":                      {30, CheckOptions{ForgetDamaged: true}, 1, 20, errcode.None},
+	} {
+		t.Run(name, func(t *testing.T) {
+			threeRemote(t, func(w *world) {
+				nodes := map[int32]*fakeNode{9: w.node, 8: {epochs: w.node.epochs, local: tt.followerStart, end: 35}}
+				w.s.deps.Nodes = func(id int32) (storage.Node, error) { return nodes[id], nil }
+				w.push(&metarecord.PartitionRecord{TopicID: tieredID, Replicas: []int32{9, 8}, ISR: []int32{9, 8}, Leader: 9})
+				m := keeper.SegmentMetadata(&w.view(tiered).Segments[1])
+				key, _ := w.s.store.(objectstore.Inventory).ObjectKey(m)
+				if err := os.WriteFile(filepath.Join(w.s.config.Properties["rsm.config.dir.path"], key), make([]byte, m.SizeBytes), 0o644); err != nil {
+					w.t.Fatal(err)
+				}
+				w.expectRead("damaged", -1, errcode.UnknownServerError, at(13))
+				w.expectCheck(tt.options, fmt.Sprintf("map[damaged:1], %d repaired", tt.repaired))
+				w.expectRead("after the check", tt.first, tt.code, at(13))
+			})
+		})
+	}
+}
+
+func TestRepairWaitsForTheRunningPass(t *testing.T) {
+	threeRemote(t, func(w *world) {
+		w.node.held = make(chan struct{})
+		w.round()
+		claimed, e := make(chan *task, 1), w.view(tiered).Segments[0]
+		go func() {
+			task, _ := w.s.claimTask(w.t.Context(), e)
+			claimed <- task
+		}()
+		if synctest.Wait(); len(claimed) > 0 {
+			t.Error("a repair began during a pass, want it to wait")
+		}
+		close(w.node.held)
+		w.s.releaseTask(<-claimed, keeper.Lag{})
+	})
+}
+
+func TestLargestDeleteDelayKeepsObjects(t *testing.T) {
+	threeRemote(t, func(w *world) {
+		w.configure("file.delete.delay.ms", "9223372036854775807")
+		w.node.start = 30
+		w.round()
+		<-time.After(24 * time.Hour)
+		if w.round(); w.objects() != 9 {
+			t.Errorf("%d objects, want all 9", w.objects())
+		}
+	})
+}

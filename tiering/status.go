@@ -1,0 +1,58 @@
+package tiering
+
+import (
+	"cmp"
+	"slices"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/lib/objectstore"
+)
+
+// Status is what this instance knows of the partitions that it looks after, by name.
+func (s *Server) Status() []tieringclient.PartitionStatus {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	out := make([]tieringclient.PartitionStatus, 0, len(s.tasks))
+	if len(s.tasks) == 0 {
+		return out // the store may not be open yet
+	}
+	unreadable, storeFailure := s.unreadable(), s.storeFailure()
+	for p, t := range s.tasks {
+		out = append(out, tieringclient.PartitionStatus{
+			Topic: t.topic, Partition: p.Partition, RemoteSegments: t.lag.RemoteSegments, RemoteBytes: t.lag.RemoteBytes, CopyLagSegments: t.lag.CopySegments,
+			CopyLagBytes: t.lag.CopyBytes, Reason: t.lag.Reason, Failure: t.lag.Failure, DeleteLagSegments: t.lag.DeleteSegments, Failures: t.failures,
+			Unreadable: unreadable[p], LostOffsets: t.lag.LostOffsets, StoreFailure: storeFailure,
+		})
+	}
+	slices.SortFunc(out, func(a, b tieringclient.PartitionStatus) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	return out
+}
+
+// unreadable returns the segments whose last read failed, by partition.
+func (s *Server) unreadable() map[kafka.TopicIDPartition][]tieringclient.UnreadableSegment {
+	if s.reader == nil {
+		return nil
+	}
+	out := map[kafka.TopicIDPartition][]tieringclient.UnreadableSegment{}
+	for _, f := range s.reader.Failures() {
+		p := kafka.TopicIDPartition{TopicID: f.Segment.TopicID, Partition: f.Segment.Partition}
+		out[p] = append(out[p], tieringclient.UnreadableSegment{
+			Segment: f.Segment.ID.String(), StartOffset: f.Segment.BaseOffset, EndOffset: f.Segment.EndOffset,
+			Reason: objectstore.KindName(f.Err), Failure: f.Err.Error(),
+		})
+	}
+	return out
+}
+
+// storeFailure returns why the object store cannot be used, or "".
+func (s *Server) storeFailure() string {
+	if monitor, ok := s.store.(objectstore.Monitor); ok {
+		if err := monitor.Unavailable(); err != nil {
+			return err.Error()
+		}
+	}
+	return ""
+}
