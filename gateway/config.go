@@ -29,11 +29,11 @@ const (
 	// defaultQueuedBytes bounds the requests in memory where queued.max.request.bytes does not; what clients have not read of
 	// fetched records has the same bound.
 	defaultQueuedBytes = 512 << 20
-	// maxInFlight bounds the requests of one connection that run beside each other.
+	// maxInFlight bounds the requests of one connection that run concurrently.
 	maxInFlight = 256
 )
 
-// settings are what a Config says, checked.
+// settings is a validated Config.
 type settings struct {
 	node            *configdef.Node
 	rack            string

@@ -1,10 +1,10 @@
 // Package gateway is the service that speaks Kafka's protocol with clients.
 //
 // It owns the connections of clients and the state of their fetch sessions, and nothing that outlives the process. It
-// must never keep a copy of what storage nodes, controllers or coordinators own, but for the metadata image that it follows.
+// must never keep a copy of what storage nodes, controllers or coordinators own, except for the metadata image that it follows.
 //
-// A gateway accepts connections before it registers, so that nobody is sent to a port that is not open yet, and takes its
-// registration back before it stops, so that clients are sent elsewhere while what is in flight ends.
+// A gateway accepts connections before it registers, so that no client is sent to a closed port. It unregisters before it stops,
+// so that clients go elsewhere while requests in flight finish.
 package gateway
 
 import (
@@ -34,7 +34,7 @@ import (
 	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
-// The services behind the gateway, as its handlers ask them.
+// The services that the gateway's handlers call.
 type (
 	// Controller takes requests to the active controller; *controllerclient.Client is one.
 	Controller = handler.Controller
@@ -44,7 +44,7 @@ type (
 	Tiering = handler.Tiering
 )
 
-// Deps are what a gateway works with.
+// Deps are the dependencies of a gateway.
 type Deps struct {
 	// Image is the newest metadata image that is known here, and Await waits until it is at least at an offset: those of a
 	// *metadata.Follower.
@@ -55,12 +55,11 @@ type Deps struct {
 	Controller  Controller
 	Coordinator Coordinator
 	Tiering     Tiering
-	// NewMember makes the gateway's membership; controllerclient.NewMember with a client is it. Nil leaves the gateway
-	// unregistered.
+	// NewMember creates the gateway's registration, normally with controllerclient.NewMember. Nil leaves it unregistered.
 	NewMember func(controllerclient.MemberConfig) lifecycle.Service
 	// Buffers lends the buffers of produce requests; a *transport.Pool is one.
 	Buffers mem.BufferPool
-	// Metrics takes the gateway's metrics; nil leaves them unseen.
+	// Metrics registers the gateway's metrics; it may be nil.
 	Metrics *telemetry.Metrics
 	Logger  *slog.Logger
 	// Listen opens sockets; nil means TCP.
@@ -87,7 +86,7 @@ type Gateway struct {
 
 var _ lifecycle.Service = (*Gateway)(nil)
 
-// New checks the settings and makes a gateway.
+// New checks the settings and creates a gateway.
 func New(config Config, deps Deps) (*Gateway, error) {
 	s, err := newSettings(config)
 	if err != nil {
@@ -116,8 +115,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	return g, nil
 }
 
-// Start opens the listeners and then registers the gateway. It does not wait until the registration is accepted: Ready
-// tells.
+// Start opens the listeners and then registers the gateway. Ready reports when the registration has been accepted.
 func (g *Gateway) Start(ctx context.Context) error {
 	bound, err := g.listeners.Listen()
 	if err != nil {
@@ -165,7 +163,7 @@ func (g *Gateway) Addresses() map[string]string {
 	return out
 }
 
-// Stop takes the registration back, lets what is in flight end, and closes all connections.
+// Stop unregisters, finishes the requests in flight, and closes all connections.
 func (g *Gateway) Stop(ctx context.Context) error {
 	var left error
 	if g.member != nil {
@@ -174,10 +172,10 @@ func (g *Gateway) Stop(ctx context.Context) error {
 	return errors.Join(left, g.server.Stop(ctx))
 }
 
-// Failed tells when a listener broke.
+// Failed reports a broken listener.
 func (g *Gateway) Failed() <-chan error { return g.listeners.Failed() }
 
-// Ready is nil while the gateway is registered and has an image to work with.
+// Ready is nil while the gateway is registered, has metadata, and can load its certificates.
 func (g *Gateway) Ready() error {
 	if g.deps.Image().Offset() < 0 {
 		return errors.New("no metadata yet")

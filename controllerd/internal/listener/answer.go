@@ -21,20 +21,19 @@ import (
 )
 
 const (
-	// patience is how long the active controller may take for what has no time-out of its own, and how much longer for the
-	// rest.
-	patience = 30 * time.Second
+	// forwardTimeout limits a request to the active controller, in addition to the request's own timeout.
+	forwardTimeout = 30 * time.Second
 )
 
-// client is who asks.
+// client is the sender of a request.
 type client struct {
 	host, listener, principal string
 	// tokenRequests means that the client may manage delegation tokens.
 	tokenRequests bool
 }
 
-// answerPart gives the answer to a request with its header, without the length in front.
-func (l *Listener) answerPart(ctx context.Context, c client, frame []byte) ([]byte, error) {
+// respond returns the response to a request frame, without the length prefix. An error closes the connection.
+func (l *Listener) respond(ctx context.Context, c client, frame []byte) ([]byte, error) {
 	h, req, body, err := l.parse(frame)
 	if err != nil {
 		return nil, err
@@ -70,15 +69,15 @@ func (l *Listener) execute(ctx context.Context, c client, h header, req kmsg.Req
 	}
 	reply, err := l.forward(ctx, c, h, req, body)
 	if err != nil {
-		// No answer is a reason for the client to look for another controller; it would take a made-up one for the truth.
-		return nil, fmt.Errorf("no answer to %s from the active controller: %w", kmsg.NameForKey(h.key), err)
+		// A disconnect makes the client try another controller; it would take a made-up error as final.
+		return nil, fmt.Errorf("no response to %s from the active controller: %w", kmsg.NameForKey(h.key), err)
 	}
 	return reply, nil
 }
 
-// forward has the active controller answer.
+// forward sends a request to the active controller.
 func (l *Listener) forward(ctx context.Context, c client, h header, req kmsg.Request, body []byte) ([]byte, error) {
-	limit := patience
+	limit := forwardTimeout
 	if t, ok := req.(kmsg.TimeoutRequest); ok && t.Timeout() > 0 {
 		limit += time.Duration(t.Timeout()) * time.Millisecond
 	}
@@ -145,7 +144,7 @@ func (l *Listener) describeCluster(c client, req kmsg.Request) (kmsg.Response, e
 	return resp, nil
 }
 
-// describeConfigs tells of this controller's configs, and of the dynamic ones of everything else.
+// describeConfigs describes this controller's configs, and the dynamic configs of other resources.
 func (l *Listener) describeConfigs(req *kmsg.DescribeConfigsRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeConfigsResponse()
 	image := l.State().Image

@@ -8,7 +8,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// envelope answers a request that somebody passes on for a client, with the client's name (KIP-590).
+// envelope handles a request forwarded on behalf of a client (KIP-590).
 func (l *Listener) envelope(ctx context.Context, c client, req *kmsg.EnvelopeRequest) *kmsg.EnvelopeResponse {
 	resp := kmsg.NewPtrEnvelopeResponse()
 	refuse := func(code errcode.Code) *kmsg.EnvelopeResponse {
@@ -30,7 +30,7 @@ func (l *Listener) envelope(ctx context.Context, c client, req *kmsg.EnvelopeReq
 	}
 	// A sender that may not manage tokens itself cannot do so in another's name either.
 	c.host, c.principal, c.tokenRequests = "/"+host, principal.Type+":"+principal.Name, c.tokenRequests && !principal.TokenAuthenticated
-	answer, err := l.answerPart(ctx, c, req.RequestData)
+	answer, err := l.respond(ctx, c, req.RequestData)
 	if err != nil {
 		return refuse(errcode.NotController)
 	}

@@ -24,7 +24,7 @@ type header struct {
 	clientID      *string
 }
 
-// parse reads a request. A version that is not served is an error, but for ApiVersions, which then gives no request.
+// parse reads a request. A version that is not served is an error, except for ApiVersions, which then gives no request.
 func (l *Listener) parse(frame []byte) (header, kmsg.Request, []byte, error) {
 	b := kbin.Reader{Src: frame}
 	h := header{key: b.Int16(), version: b.Int16(), correlationID: b.Int32()}

@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// writeTimeout is how long a client may take to read an answer.
+	// writeTimeout is how long a client may take to read a response.
 	writeTimeout = 30 * time.Second
 	// bufferBytes is how much is read from a connection at once; larger frames are read into memory of their own.
 	bufferBytes = 16 << 10
@@ -31,9 +31,9 @@ type Config struct {
 	// NodeID is the controller's id.
 	NodeID    int32
 	Endpoints []listener.Endpoint
-	// Properties are this controller's static configs, which DescribeConfigs tells.
+	// Properties are this controller's static configs, which DescribeConfigs returns.
 	Properties map[string]string
-	// SnapshotDir has the copy of the metadata log, whose snapshots FetchSnapshot gives.
+	// SnapshotDir has the copy of the metadata log, whose snapshots FetchSnapshot returns.
 	SnapshotDir string
 
 	// Handle takes a request to the active controller.
@@ -41,14 +41,14 @@ type Config struct {
 	// Authorizer is nil if authorization is off. CaughtUp reports whether State has the ACLs from before this start.
 	Authorizer *authorizer.Authorizer
 	CaughtUp   func() bool
-	// State is what is durable, as this controller knows it.
+	// State returns the committed state, as this controller knows it.
 	State  func() feed.State
 	Logger *slog.Logger
 	// Listen opens the sockets; nil means plain TCP sockets.
 	Listen func(address string) (net.Listener, error)
 }
 
-// Listener serves clients; it is made by New and works from Start to Stop.
+// Listener serves clients between Start and Stop.
 type Listener struct {
 	Config
 	apis   map[int16]*route
@@ -114,7 +114,7 @@ func (c conn) client() client {
 }
 
 func (c conn) APIVersions(frame []byte) ([]byte, error) {
-	return c.l.answerPart(c.ctx, c.client(), frame)
+	return c.l.respond(c.ctx, c.client(), frame)
 }
 
 func (c conn) Serve() {
@@ -146,7 +146,7 @@ func (c conn) serveRequest(r io.Reader) error {
 	case reauthenticate:
 		return c.Reauthenticate(frame, r)
 	}
-	response, err := c.l.answerPart(c.ctx, c.client(), frame)
+	response, err := c.l.respond(c.ctx, c.client(), frame)
 	if err != nil {
 		return err
 	}

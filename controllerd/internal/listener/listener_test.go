@@ -25,7 +25,7 @@ import (
 
 const clusterID = "the-cluster"
 
-// start gives the address of a listener whose active controller answers as handle does.
+// start returns the address of a listener whose active controller answers as handle does.
 func start(t testing.TB, handle func(context.Context, *commonv1.Envelope) (*commonv1.EnvelopeReply, error)) *Listener {
 	f := feed.New()
 	f.Reset(metadata.Empty(clusterID), -1)
@@ -68,7 +68,7 @@ func frameOf(key, version int16, body []byte, flexible bool) []byte {
 	return append(b, body...)
 }
 
-// ask sends a request and gives the answer behind its header; io.EOF when the connection was closed instead.
+// ask sends a request and gives the response behind its header; io.EOF when the connection was closed instead.
 func ask(t testing.TB, c net.Conn, req kmsg.Request) (kmsg.Response, error) {
 	t.Helper()
 	raw, err := exchange(c, frameOf(req.Key(), req.GetVersion(), req.AppendTo(nil), req.IsFlexible()))
@@ -76,7 +76,7 @@ func ask(t testing.TB, c net.Conn, req kmsg.Request) (kmsg.Response, error) {
 		return nil, err
 	}
 	if id := binary.BigEndian.Uint32(raw); id != 42 {
-		t.Fatalf("correlation id %d", id)
+		t.Fatalf("got correlation id %d, want 42", id)
 	}
 	resp, skip := req.ResponseKind(), 4
 	if resp.IsFlexible() && kmsg.Key(req.Key()) != kmsg.ApiVersions {
@@ -116,12 +116,12 @@ func TestAnswersHere(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := resp.(*kmsg.ApiVersionsResponse); got.ErrorCode != 0 || len(got.ApiKeys) != len(table()) {
-			t.Errorf("v%d: %+v", version, got)
+			t.Errorf("v%d: got %+v, want every API of the table", version, got)
 		}
 	}
 	raw, err := exchange(c, frameOf(18, 99, nil, true))
 	if err != nil || int16(binary.BigEndian.Uint16(raw[4:])) != int16(errcode.UnsupportedVersion) {
-		t.Errorf("ApiVersions v99: %x, %v", raw, err)
+		t.Errorf("ApiVersions v99: got %x, %v; want UNSUPPORTED_VERSION", raw, err)
 	}
 
 	configs := kmsg.NewPtrDescribeConfigsRequest()
@@ -137,14 +137,14 @@ func TestAnswersHere(t *testing.T) {
 	}
 	own, other := resp.(*kmsg.DescribeConfigsResponse).Resources[0], resp.(*kmsg.DescribeConfigsResponse).Resources[1]
 	if len(own.Configs) != 1 || *own.Configs[0].Value != "5" || other.ErrorCode != int16(errcode.InvalidRequest) {
-		t.Errorf("%+v, %+v", own, other)
+		t.Errorf("got %+v and %+v, want the value 5 and INVALID_REQUEST", own, other)
 	}
 
 	wrong := "wrong"
 	vote := kmsg.NewPtrVoteRequest()
 	vote.ClusterID = &wrong
 	if resp, err := ask(t, c, vote); err != nil || resp.(*kmsg.VoteResponse).ErrorCode != int16(errcode.InconsistentClusterId) {
-		t.Errorf("%+v, %v", resp, err)
+		t.Errorf("got %+v, %v; want INCONSISTENT_CLUSTER_ID", resp, err)
 	}
 	vote.ClusterID = nil
 	vote.Topics = []kmsg.VoteRequestTopic{{Topic: clusterMetadata, Partitions: []kmsg.VoteRequestTopicPartition{{}}}}
@@ -153,7 +153,7 @@ func TestAnswersHere(t *testing.T) {
 		t.Fatal(err)
 	}
 	if p := resp.(*kmsg.VoteResponse).Topics[0].Partitions[0]; p.LeaderID != 7 || p.LeaderEpoch != 4 || p.VoteGranted {
-		t.Errorf("%+v", p)
+		t.Errorf("got %+v, want leader 7 in epoch 4 and no vote", p)
 	}
 }
 
@@ -183,10 +183,10 @@ func TestFetchSnapshot(t *testing.T) {
 		return ofTopic(clusterMetadata, epoch, end, position).Topics[0].Partitions[0]
 	}
 	if resp := ofTopic("other", 4, 10, 0); resp.ErrorCode != int16(errcode.UnknownServerError) || len(resp.Topics) != 0 {
-		t.Errorf("of another topic: %+v", resp)
+		t.Errorf("another topic: got %+v, want UNKNOWN_SERVER_ERROR", resp)
 	}
 	if p := fetch(4, 10, 7); p.ErrorCode != 0 || p.Size != 10 || string(p.Bytes) != "789" || p.CurrentLeader.LeaderID != 7 {
-		t.Errorf("%+v", p)
+		t.Errorf("got %+v, want the last 3 of 10 bytes and leader 7", p)
 	}
 	for _, refused := range []struct {
 		epoch         int32
@@ -224,35 +224,35 @@ func TestForwards(t *testing.T) {
 		req.Version = version
 		resp, err := ask(t, c, req)
 		if err != nil || resp.(*kmsg.DeleteTopicsResponse).ThrottleMillis != 5 {
-			t.Fatalf("v%d: %+v, %v", version, resp, err)
+			t.Fatalf("v%d: got %+v, %v; want the active controller's response", version, resp, err)
 		}
 		if got.GetListener() != "CONTROLLER" || got.GetPrincipal() != "User:ANONYMOUS" || got.GetClientHost() != "/127.0.0.1" || got.GetClientId() != "test" {
-			t.Errorf("%+v", got)
+			t.Errorf("forwarded %+v, want the anonymous client test from /127.0.0.1 on CONTROLLER", got)
 		}
 	}
 
 	envelope := kmsg.NewPtrEnvelopeRequest()
 	envelope.RequestData, envelope.ClientHostAddress = []byte("garbage"), []byte{10, 0, 0, 1}
 	if resp, err := ask(t, c, envelope); err != nil || resp.(*kmsg.EnvelopeResponse).ErrorCode != int16(errcode.PrincipalDeserializationFailure) {
-		t.Errorf("%+v, %v", resp, err)
+		t.Errorf("got %+v, %v; want PRINCIPAL_DESERIALIZATION_FAILURE", resp, err)
 	}
 	principal := kmsg.DefaultPrincipalData{Type: "User", Name: "alice"}
 	envelope.RequestPrincipal = principal.AppendTo(nil)
 	if resp, err := ask(t, c, envelope); err != nil || resp.(*kmsg.EnvelopeResponse).ErrorCode != int16(errcode.InvalidRequest) {
-		t.Errorf("%+v, %v", resp, err)
+		t.Errorf("got %+v, %v; want INVALID_REQUEST", resp, err)
 	}
 	envelope.RequestData = frameOf(req.Key(), req.Version, req.AppendTo(nil), true)
 	resp, err := ask(t, c, envelope)
 	if err != nil || resp.(*kmsg.EnvelopeResponse).ErrorCode != 0 || len(resp.(*kmsg.EnvelopeResponse).ResponseData) < 5 {
-		t.Fatalf("%+v, %v", resp, err)
+		t.Fatalf("got %+v, %v; want an embedded response", resp, err)
 	}
 	if got.GetPrincipal() != "User:alice" || got.GetClientHost() != "/10.0.0.1" {
-		t.Errorf("%+v", got)
+		t.Errorf("forwarded %+v, want User:alice from /10.0.0.1", got)
 	}
 
 	fails = true
 	if _, err := ask(t, c, req); !errors.Is(err, io.EOF) {
-		t.Errorf("%v", err)
+		t.Errorf("got %v, want a closed connection", err)
 	}
 }
 
@@ -265,7 +265,7 @@ func TestClosesOnWhatIsNotServed(t *testing.T) {
 		"broken client id": {0, 18, 0, 3, 0, 0, 0, 1, 9, 9},
 	} {
 		if _, err := exchange(dial(t, l), frame); !errors.Is(err, io.EOF) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want a closed connection", name, err)
 		}
 	}
 	for _, size := range []uint32{0, 9, 1<<20 + 1, 1 << 31} {
@@ -274,7 +274,7 @@ func TestClosesOnWhatIsNotServed(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-			t.Errorf("a frame of %d bytes: %v", size, err)
+			t.Errorf("a frame of %d bytes: got %v, want a closed connection", size, err)
 		}
 	}
 }
@@ -291,6 +291,6 @@ func FuzzAnswer(f *testing.F) {
 		f.Add(frameOf(a.Key, a.Max, req.AppendTo(nil), req.IsFlexible()))
 	}
 	f.Fuzz(func(_ *testing.T, frame []byte) {
-		_, _ = l.answerPart(context.Background(), client{}, frame)
+		_, _ = l.respond(context.Background(), client{}, frame)
 	})
 }

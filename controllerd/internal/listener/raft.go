@@ -8,12 +8,12 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/kraftlog"
 )
 
-// Kafka's controllers vote with these requests; here the quorum does so by itself. Whoever sends one learns what it could
-// have known: whether it is of this cluster, and who leads.
+// Kafka's controllers elect a leader with these requests; here etcd does. The responses only confirm the cluster id and name the
+// leader.
 
 const clusterMetadata = "__cluster_metadata"
 
-// checkQuorumRequest says what is wrong with a request about the quorum, which must name the partition of the metadata log and
+// checkQuorumRequest validates a request about the quorum, which must name the partition of the metadata log and
 // nothing else.
 func (l *Listener) checkQuorumRequest(clusterID *string, topics []string, partitions []int32) errcode.Code {
 	switch {
@@ -94,10 +94,10 @@ func (l *Listener) endQuorumEpoch(req *kmsg.EndQuorumEpochRequest) kmsg.Response
 	return resp
 }
 
-// maxSnapshotPart is the most of a snapshot that one answer has.
+// maxSnapshotPart limits the snapshot bytes in one response.
 const maxSnapshotPart = 1 << 20
 
-// fetchSnapshot gives a part of a snapshot of this controller's copy of the metadata log.
+// fetchSnapshot returns a part of a snapshot of this controller's copy of the metadata log.
 func (l *Listener) fetchSnapshot(req *kmsg.FetchSnapshotRequest) kmsg.Response {
 	resp := kmsg.NewPtrFetchSnapshotResponse()
 	if req.ClusterID != nil && *req.ClusterID != l.State().Image.ClusterID() {

@@ -9,13 +9,13 @@ import (
 // route is an API with its handler.
 type route struct {
 	*api.Spec
-	// answer gives the answer of this very controller; nil for what the active one answers.
+	// answer returns the response of this controller; nil for what the active one answers.
 	answer func(l *Listener, c client, req kmsg.Request) (kmsg.Response, error)
 	// forwards means that answer only screens requests, and returns nil for those that go on to the active controller.
 	forwards bool
 }
 
-// here makes an answer function of one for a request's type.
+// here adapts a handler of one request type.
 func here[Q kmsg.Request](answer func(l *Listener, req Q) kmsg.Response) func(*Listener, client, kmsg.Request) (kmsg.Response, error) {
 	return func(l *Listener, _ client, req kmsg.Request) (kmsg.Response, error) {
 		q, ok := req.(Q)

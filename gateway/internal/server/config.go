@@ -18,15 +18,15 @@ type Config struct {
 	MaxRequestBytes int32
 	// MaxQueuedBytes bounds the bytes of all requests that have been read and not answered (queued.max.request.bytes).
 	MaxQueuedBytes int64
-	// MaxInFlight bounds the requests of one connection that run beside each other.
+	// MaxInFlight bounds the requests of one connection that run concurrently.
 	MaxInFlight int
 	// IdleTimeout closes connections without traffic (connections.max.idle.ms); 0 or less means never.
 	IdleTimeout time.Duration
-	// MaxAge closes connections that are so old, between two requests (connection.max.age.ms); 0 or less means never.
+	// MaxAge closes connections of this age, between two requests (connection.max.age.ms); 0 or less means never.
 	MaxAge time.Duration
 }
 
-// Deps are what a server works with.
+// Deps are the dependencies of a server.
 type Deps struct {
 	Listeners *listener.Server
 	Handlers  *handler.Handlers

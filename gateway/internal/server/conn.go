@@ -18,32 +18,32 @@ import (
 )
 
 const (
-	// maxBatch is how many answers are written together at most.
+	// maxBatch limits the responses that are written together.
 	maxBatch = 128
 	// decodedShare is the part of the budget that one decoded request takes at most.
 	decodedShare = 8
-	// lapseAfter is how long a request must have been kept waiting before it is asked whether its client is still there. What
-	// was sent right before an orderly close is carried out.
+	// lapseAfter is how long a request must have been blocked before we check that its client is still connected. Requests sent just
+	// before an orderly close are still executed.
 	lapseAfter = time.Second
 	// apiVersionsKey is the API that is answered in any version.
 	apiVersionsKey int16 = 18
 )
 
-// errClientGone ends a connection whose client has closed it and does not mean any more what it had sent.
+// errClientGone closes a connection whose client disconnected while its requests were blocked.
 var errClientGone = errors.New("the client gave up waiting")
 
-// exchange is one request and its answer.
+// exchange is one request and its response.
 type exchange struct {
 	req     handler.Request
 	api     *handler.API
 	metrics *apiMetrics
 	taken   int64
-	// begun is when the work began, ended when the answer was there.
+	// begun is when handling started, ended when the response was ready.
 	begun, ended time.Time
-	// answered says that a started request has its answer, of which there is one.
+	// answered ensures that an asynchronous request completes only once.
 	answered atomic.Bool
-	// done belongs to the connection's mutex; message and err are its own once it is done. A nil message without an error
-	// means that there is no answer; an error closes the connection when the answers before it have been sent.
+	// done is guarded by the connection's mutex, and so are message and err once it is set. A nil message without an error means no
+	// response; an error closes the connection after the earlier responses are sent.
 	done    bool
 	message *wire.Message
 	err     error
@@ -56,7 +56,7 @@ type conn struct {
 	info   handler.Conn
 	reader *frameReader
 	out    responseWriter
-	// ctx ends with the connection; waits ends, besides, when the gateway is about to leave.
+	// ctx is cancelled when the connection closes; waits also when it starts draining.
 	ctx       context.Context
 	cancel    context.CancelFunc
 	waits     context.Context
@@ -65,20 +65,20 @@ type conn struct {
 	active atomic.Int64
 	// expires is when the connection is too old, 0 for never; the server's mutex guards it.
 	expires time.Duration
-	// clientID is that of the last request, heldUp how long it kept those behind it waiting; the reading goroutine owns both.
-	clientID *string
-	heldUp   time.Duration
+	// clientID is that of the last request, blockedFor how long it kept those behind it waiting; the reading goroutine owns both.
+	clientID   *string
+	blockedFor time.Duration
 
 	mu sync.Mutex
 	// changed is signalled when a request has ended or the connection was closed.
 	changed sync.Cond
-	// queue are the requests whose answers have not been sent, in order; head is the index of the first.
+	// queue are the requests whose responses have not been sent, in order; head is the index of the first.
 	queue []*exchange
 	head  int
 	// running counts the requests that have begun and not ended; order is what they have in common.
 	running int
 	order   handler.Order
-	// writing says that somebody sends answers, or is about to.
+	// writing means that a goroutine is sending responses, or about to.
 	writing  bool
 	draining bool
 	closed   bool
@@ -97,7 +97,7 @@ func (c *conn) open() {
 	c.identify()
 	c.reader = newFrameReader(c.client.Stream)
 	c.reader.chunks, c.reader.buffers = &s.chunks, s.deps.Buffers
-	c.reader.max, c.reader.budget, c.reader.mostDecoded = s.config.MaxRequestBytes, s.budget, s.config.MaxQueuedBytes/decodedShare
+	c.reader.max, c.reader.budget, c.reader.maxDecodedBytes = s.config.MaxRequestBytes, s.budget, s.config.MaxQueuedBytes/decodedShare
 	c.reader.received = func(n int) {
 		s.metrics.received.Add(int64(n))
 		c.touch()
@@ -121,13 +121,13 @@ func (c *conn) Serve() {
 	defer c.s.serving.Done()
 	err := c.readRequests()
 	c.stopWaits()
-	polite := c.settle()
+	graceful := c.settle()
 	c.reader.close()
 	level := slog.LevelDebug
 	if errors.Is(err, wire.ErrMalformed) || errors.Is(err, errFrameSize) {
-		level, polite = slog.LevelInfo, true
+		level, graceful = slog.LevelInfo, true
 	}
-	if polite {
+	if graceful {
 		c.client.Linger()
 	}
 	c.s.deps.Logger.Log(c.ctx, level, "connection closed", "client", c.client.Address, "listener", c.info.Listener, "reason", err)
@@ -135,7 +135,7 @@ func (c *conn) Serve() {
 	c.s.deps.Handlers.Disconnected(c.ctx, &c.info)
 }
 
-// readRequests ends with the reason why there are no more requests.
+// readRequests returns the reason why there are no more requests.
 func (c *conn) readRequests() error {
 	for {
 		f, err := c.reader.next(c.ctx)
@@ -169,7 +169,7 @@ func (c *conn) readRequests() error {
 	}
 }
 
-// runSeveral runs a request together with those like it that the client has sent behind it.
+// runSeveral handles a request in one batch with the pipelined requests of the same API and version.
 func (c *conn) runSeveral(first *exchange) error {
 	xs := []*exchange{first}
 	var broken error
@@ -189,7 +189,7 @@ func (c *conn) runSeveral(first *exchange) error {
 	if len(xs) == 1 {
 		return errors.Join(c.run(first), broken)
 	}
-	if first.api.LapsesWithClient && c.heldUp > lapseAfter && peerHasClosed(c.client.Socket) {
+	if first.api.LapsesWithClient && c.blockedFor > lapseAfter && peerHasClosed(c.client.Socket) {
 		c.drop(xs...)
 		return errClientGone
 	}
@@ -204,7 +204,7 @@ func (c *conn) runSeveral(first *exchange) error {
 	}
 	c.s.metrics.inFlight.Add(int64(len(xs)))
 	messages, err := c.handleSeveral(first, requests)
-	c.heldUp = c.s.deps.Now().Sub(now)
+	c.blockedFor = c.s.deps.Now().Sub(now)
 	for i, x := range xs {
 		if i < len(messages) {
 			x.message = messages[i]
@@ -226,7 +226,7 @@ func (c *conn) handleSeveral(first *exchange, requests []*handler.Request) (mess
 	return first.api.Several(c.s.deps.Handlers, c.ctx, requests)
 }
 
-// parse finds out what a frame asks for.
+// parse reads the header of a frame.
 func (c *conn) parse(f *frame) (*exchange, error) {
 	b := f.bytes()
 	key, version, _ := wire.PeekKey(b)
@@ -250,13 +250,13 @@ func (c *conn) parse(f *frame) (*exchange, error) {
 	return x, x.req.Upgrade()
 }
 
-// run begins a request when those before it allow, and ends it too if it is alone.
+// run starts a request once the earlier ones allow it, and waits for it if it must run alone.
 func (c *conn) run(x *exchange) error {
 	order := handler.Alone
 	if x.api.Order != nil {
 		order = x.api.Order(&x.req)
 	}
-	if x.api.LapsesWithClient && c.heldUp > lapseAfter && peerHasClosed(c.client.Socket) {
+	if x.api.LapsesWithClient && c.blockedFor > lapseAfter && peerHasClosed(c.client.Socket) {
 		c.drop(x)
 		return errClientGone
 	}
@@ -265,15 +265,15 @@ func (c *conn) run(x *exchange) error {
 		return net.ErrClosed
 	}
 	x.begun = c.s.deps.Now()
-	c.heldUp = 0
+	c.blockedFor = 0
 	c.s.metrics.inFlight.Add(1)
 	switch {
 	case x.api.Start != nil:
-		// What has been started is carried out also when the client goes away.
+		// A started request completes even if the client disconnects.
 		c.start(x)
 	case order == handler.Alone:
 		m, err := c.handle(x)
-		c.heldUp = c.s.deps.Now().Sub(x.begun)
+		c.blockedFor = c.s.deps.Now().Sub(x.begun)
 		c.end(x, m, err, true)
 		if err != nil {
 			return err
@@ -287,8 +287,7 @@ func (c *conn) run(x *exchange) error {
 	return nil
 }
 
-// start starts a request whose answer comes by itself. A panic meanwhile costs the connection; an answer that comes all the same
-// is then too late.
+// start runs an asynchronous handler. A panic closes the connection, and a later response is dropped.
 func (c *conn) start(x *exchange) {
 	defer func() {
 		if p := recover(); p != nil && x.answered.CompareAndSwap(false, true) {
@@ -345,8 +344,8 @@ func (c *conn) begin(order handler.Order, xs ...*exchange) bool {
 	return true
 }
 
-// mayBegin says whether those that run allow another one of an order. Answers that wait to be sent count too: a client that
-// does not read gets no more work done.
+// mayBegin reports whether a request may start alongside the running ones. Unsent responses count too: a client that does not
+// read gets no more work done.
 func (c *conn) mayBegin(order handler.Order) bool {
 	if len(c.queue)-c.head >= c.s.config.MaxInFlight {
 		return false
@@ -354,13 +353,13 @@ func (c *conn) mayBegin(order handler.Order) bool {
 	return c.running == 0 || order != handler.Alone && order != handler.Watched && order == c.order
 }
 
-// end takes the answer to a request; here says that this goroutine may write it.
+// end records a request's response; here means that this goroutine may write it.
 func (c *conn) end(x *exchange, m *wire.Message, err error, here bool) {
 	x.message, x.err = m, err
 	c.endAll(here, x)
 }
 
-// endAll takes the answers that requests have in them. Nobody else looks at those until they are done.
+// endAll marks requests as done, which publishes the responses stored in them.
 func (c *conn) endAll(here bool, xs ...*exchange) {
 	now := c.s.deps.Now()
 	for _, x := range xs {
@@ -390,7 +389,7 @@ func (c *conn) endAll(here bool, xs ...*exchange) {
 	}
 }
 
-// drop forgets requests that never began.
+// drop releases requests that never started.
 func (c *conn) drop(xs ...*exchange) {
 	for _, x := range xs {
 		c.s.budget.Release(x.taken)
@@ -400,9 +399,8 @@ func (c *conn) drop(xs ...*exchange) {
 	}
 }
 
-// settle waits until all that has begun has ended and been sent, and says whether the connection is still open because the
-// gateway, not the client, wants to end it.
-func (c *conn) settle() (leaving bool) {
+// settle waits until all started requests are answered, and reports whether the connection is open and draining.
+func (c *conn) settle() (draining bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for c.running > 0 || c.writing {
@@ -411,7 +409,7 @@ func (c *conn) settle() (leaving bool) {
 	return c.draining && !c.closed
 }
 
-// flush sends all answers that are due, until there are none. One goroutine at a time does this.
+// flush sends all responses that are due, until there are none. One goroutine at a time does this.
 func (c *conn) flush() {
 	var batch []*exchange
 	for {
@@ -423,7 +421,7 @@ func (c *conn) flush() {
 	}
 }
 
-// takeDone takes the answers that are due; when there are none, nobody writes any more.
+// takeDone dequeues the responses that are next in order; if there are none, the caller stops being the writer.
 func (c *conn) takeDone(batch []*exchange) []*exchange {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -442,7 +440,7 @@ func (c *conn) takeDone(batch []*exchange) []*exchange {
 	return batch
 }
 
-// send writes a batch of answers, the last of which may be an error that closes the connection.
+// send writes a batch of responses, the last of which may be an error that closes the connection.
 func (c *conn) send(batch []*exchange) {
 	var failed error
 	for _, x := range batch {
@@ -471,9 +469,9 @@ func (c *conn) send(batch []*exchange) {
 func (c *conn) logFailure(failed, write error) {
 	switch {
 	case failed != nil && !errors.Is(failed, wire.ErrMalformed):
-		c.s.deps.Logger.Info("a request closes its connection", "client", c.client.Address, "reason", failed)
+		c.s.deps.Logger.Info("closing a connection after a failed request", "client", c.client.Address, "reason", failed)
 	case write != nil && !errors.Is(write, net.ErrClosed) && !errors.Is(write, os.ErrDeadlineExceeded):
-		c.s.deps.Logger.Debug("an answer could not be sent", "client", c.client.Address, "error", write)
+		c.s.deps.Logger.Debug("cannot send a response", "client", c.client.Address, "error", write)
 	}
 }
 
@@ -483,12 +481,12 @@ func (c *conn) drain() {
 	c.draining = true
 	c.mu.Unlock()
 	c.stopWaits()
-	// The reader is woken from its wait for the next request. Requests that it has read are carried out first; a part of
-	// one is let go. An error means that the connection is closed already.
+	// Wake the reader. Complete requests that it has read are executed first; a partial one is dropped. An error means that the
+	// connection is already closed.
 	_ = c.client.Socket.SetReadDeadline(time.Unix(1, 0))
 }
 
-// close breaks the connection. Everything that runs is told by its context.
+// close aborts the connection and cancels its running requests.
 func (c *conn) close() {
 	c.mu.Lock()
 	if c.closed {
@@ -498,8 +496,7 @@ func (c *conn) close() {
 	c.closed = true
 	c.changed.Broadcast()
 	c.mu.Unlock()
-	// The socket first, so that nothing that the end of the context brings about is still sent. Whatever could fail here
-	// has no one to be told.
+	// Close the socket first, so that no response caused by the cancellation is sent.
 	c.client.Close()
 	c.cancel()
 	c.s.forget(c)

@@ -1,15 +1,13 @@
-// Package server is the Kafka side of the gateway's sockets: listeners, connections, the order of requests, and the way of
-// bytes in and out.
+// Package server handles the gateway's authenticated connections: framing, the order of requests, and writing responses.
 //
-// It owns connections and their limits. It must never know what a request means: it asks the handlers which requests may run
-// beside each other, and writes what they return.
+// Package listener accepts and authenticates the connections. This package must never know what a request means: it asks the
+// handlers which requests may run concurrently, and writes what they return.
 //
 // # A connection
 //
-// One goroutine reads and runs the requests that are alone on the connection; those that may run beside each other are started
-// by it and end on other goroutines. Answers leave in the order of the requests. Whoever completes the answer that is due writes
-// it, with all that are ready behind it, or has a short-lived goroutine do so; there is no writer that waits. So an
-// idle connection costs one goroutine that waits for its socket, and no buffer.
+// One goroutine reads requests and handles those that must run alone; concurrent ones start there and finish on other
+// goroutines. Responses are sent in request order. The goroutine that completes the next response writes it and all that are
+// ready after it, or starts a short-lived goroutine to do so. An idle connection therefore costs one goroutine and no buffer.
 //
 // Small requests are read many at a time into a buffer that is shared by all connections that have something to read. A Produce
 // request gets a pooled buffer of its own from the start, of which the handlers slice the record batches. Records that come as
@@ -17,8 +15,7 @@
 //
 // # Limits
 //
-// A frame that is larger than socket.request.max.bytes, smaller than a header, of an unknown API or version closes the
-// connection, after the answers that are due before it. Bytes of requests are taken from a budget of the process before
-// they are read. connections.max.idle.ms closes a connection on which nothing was read or written for so long, also when it waits
-// for an answer. max.connections and max.connections.per.ip bound their number.
+// A frame that is larger than socket.request.max.bytes, smaller than a header, or of an unknown API or version closes the
+// connection, after the earlier responses. Request bytes are charged to a process-wide budget before they are read.
+// connections.max.idle.ms closes a connection without traffic, even one that is waiting for a response.
 package server

@@ -20,7 +20,7 @@ type apiMetrics struct {
 	total    *telemetry.Histogram
 }
 
-// observe counts a request whose answer has been written.
+// observe counts a request whose response has been written.
 func (m *apiMetrics) observe(x *exchange, now time.Time) {
 	m.requests.Add(1)
 	if x.err != nil {

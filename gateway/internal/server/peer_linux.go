@@ -13,7 +13,7 @@ const (
 	tcpSynReceived = 3
 )
 
-// peerHasClosed says whether the client has closed its end, also when bytes that it sent before are still to be read.
+// peerHasClosed reports whether the client has closed its end, also when bytes that it sent before are still to be read.
 func peerHasClosed(nc net.Conn) bool {
 	sc, ok := nc.(syscall.Conn)
 	if !ok {

@@ -21,7 +21,7 @@ const (
 	// peekSize is how much is read first where the last request was large: enough for the header, so that little of a
 	// large body has to be copied.
 	peekSize = 512
-	// largeFrame is from which size on a request is large.
+	// largeFrame is the size from which a request counts as large.
 	largeFrame = chunkSize / 2
 	// growStep is how far a body's buffer grows at a time, so that a claimed size alone costs no memory.
 	growStep = 1 << 20
@@ -67,7 +67,7 @@ func (f *frame) bytes() []byte {
 	return f.body
 }
 
-// frameReader cuts frames out of what comes on a connection.
+// frameReader splits a connection's input into frames.
 type frameReader struct {
 	nc  net.Conn
 	raw syscall.RawConn // nil when the connection is no socket
@@ -87,10 +87,9 @@ type frameReader struct {
 	buffers mem.BufferPool
 	max     int32
 	budget  *transport.Budget
-	// mostDecoded is how much of the budget a request takes at most for being larger when it is decoded: one that needed all
-	// of it would have to wait until nobody waits for anything.
-	mostDecoded int64
-	// received is told how many bytes came, after each read.
+	// maxDecodedBytes caps what a request is charged for its decoded size: one that needed the whole budget would starve.
+	maxDecodedBytes int64
+	// received is called with the size of each read.
 	received func(n int)
 }
 
@@ -106,7 +105,7 @@ func newFrameReader(nc net.Conn) *frameReader {
 
 // next reads a frame. io.EOF means that the client has closed between two frames.
 func (r *frameReader) next(ctx context.Context) (frame, error) {
-	// The size is judged as soon as it is there: who sends nonsense may never send more.
+	// Check the size immediately: a client that sends garbage may never send more.
 	if err := r.fill(sizeLength); err != nil {
 		return frame{}, err
 	}
@@ -150,10 +149,10 @@ func (r *frameReader) cost(key int16, size int32) int64 {
 	if key == produceKey {
 		return int64(size)
 	}
-	return min(int64(size)*decodedFactor, max(int64(size), r.mostDecoded))
+	return min(int64(size)*decodedFactor, max(int64(size), r.maxDecodedBytes))
 }
 
-// following gives the next frame if it has been read already, is of an API and a version, and need not wait for the budget.
+// following returns the next frame if it has been read already, is of an API and a version, and need not wait for the budget.
 func (r *frameReader) following(api, version int16) (frame, bool) {
 	if r.chunk == nil || r.to-r.from < sizeLength+wire.MinHeaderSize {
 		return frame{}, false
@@ -209,7 +208,7 @@ func (r *frameReader) body(size int) ([]byte, error) {
 	}
 }
 
-// drain moves what is there of a body into it.
+// drain copies buffered bytes into b.
 func (r *frameReader) drain(b []byte) int {
 	n := copy(b, (*r.chunk)[r.from:r.to])
 	r.from += n
@@ -217,7 +216,7 @@ func (r *frameReader) drain(b []byte) int {
 	return n
 }
 
-// release gives the chunk back when nothing is in it.
+// release returns an empty chunk to the pool.
 func (r *frameReader) release() {
 	if r.chunk != nil && r.from == r.to {
 		r.chunks.put(r.chunk)
@@ -225,13 +224,13 @@ func (r *frameReader) release() {
 	}
 }
 
-// close gives the chunk back whatever is in it.
+// close returns the chunk to the pool, empty or not.
 func (r *frameReader) close() {
 	r.from = r.to
 	r.release()
 }
 
-// fill makes sure that at least n bytes are in the chunk.
+// fill ensures that at least n bytes are in the chunk.
 func (r *frameReader) fill(n int) error {
 	for r.to-r.from < n {
 		if r.from > 0 && r.chunk != nil {
@@ -251,8 +250,7 @@ func (r *frameReader) fill(n int) error {
 	return nil
 }
 
-// readChunk reads what there is, up to a chunk, behind what is in the chunk. While it waits there is no chunk unless
-// something is in it.
+// readChunk appends available input to the chunk. While it waits, it holds a chunk only if that has data.
 func (r *frameReader) readChunk() (int, error) {
 	limit := chunkSize
 	if r.large {

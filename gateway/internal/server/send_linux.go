@@ -9,7 +9,7 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
-// canSendfile says that this system sends regions of files without copying them.
+// canSendfile means that this system sends regions of files without copying them.
 const canSendfile = true
 
 // maxSendfile is how much the kernel is asked to send at once.

@@ -4,7 +4,7 @@ package server
 
 import "chancery.example/chancery.git/services/lib/storage"
 
-// canSendfile says that this system does not send regions of files by itself here: they are copied.
+// canSendfile means that this system does not send regions of files by itself here: they are copied.
 const canSendfile = false
 
 func (w *responseWriter) writeMore() error { return w.write(false) }

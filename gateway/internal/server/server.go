@@ -24,7 +24,7 @@ type Server struct {
 	chunks  chunkPool
 	began   time.Time
 
-	// ctx ends when the server has to give everything up.
+	// ctx is cancelled when the server has stopped.
 	ctx      context.Context
 	cancel   context.CancelFunc
 	sweeping sync.WaitGroup
@@ -56,8 +56,8 @@ func (s *Server) Serve() {
 	s.sweeping.Go(s.sweep)
 }
 
-// Stop accepts no more connections, lets the requests that have come be answered, and closes each connection after that.
-// When ctx ends first, what is left is broken off.
+// Stop stops accepting, answers the requests already received, and closes each connection. If ctx is done first, the rest is
+// aborted.
 func (s *Server) Stop(ctx context.Context) error {
 	s.mu.Lock()
 	s.draining = true
@@ -79,7 +79,7 @@ func (s *Server) Stop(ctx context.Context) error {
 	select {
 	case <-done:
 	case <-ctx.Done():
-		err = fmt.Errorf("connections were broken off: %w", ctx.Err())
+		err = fmt.Errorf("aborted the remaining connections: %w", ctx.Err())
 		for _, c := range conns {
 			c.close()
 		}
@@ -97,7 +97,7 @@ func (s *Server) remember(c *conn) bool {
 		return false
 	}
 	if s.config.MaxAge > 0 {
-		// A tenth more or less, so that connections that came together do not go together.
+		// Jitter, so that connections opened together do not close together.
 		c.expires = s.since() + s.config.MaxAge/100*time.Duration(90+rand.IntN(20))
 	}
 	s.conns[c] = struct{}{}
@@ -112,7 +112,7 @@ func (s *Server) forget(c *conn) {
 	delete(s.conns, c)
 }
 
-// sweep closes connections on which nothing happens, and ends those that are old.
+// sweep closes idle connections and drains those that are too old.
 func (s *Server) sweep() {
 	interval := sweepInterval
 	for _, d := range []time.Duration{s.config.IdleTimeout, s.config.MaxAge} {
@@ -123,7 +123,7 @@ func (s *Server) sweep() {
 	for ratelimit.Sleep(s.ctx, interval) == nil {
 		idle, old := s.overdue(s.since())
 		for _, c := range idle {
-			s.deps.Logger.Debug("an idle connection is closed", "client", c.client.Address, "listener", c.client.Listener)
+			s.deps.Logger.Debug("closing an idle connection", "client", c.client.Address, "listener", c.client.Listener)
 			c.close()
 		}
 		for _, c := range old {
@@ -132,7 +132,7 @@ func (s *Server) sweep() {
 	}
 }
 
-// overdue finds the connections whose time is over.
+// overdue returns the connections that are idle or too old.
 func (s *Server) overdue(now time.Duration) (idle, old []*conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -10,8 +10,7 @@ import (
 )
 
 const (
-	// smallRegion is up to which size a region of a file is read and written with what is around it: a call less, and for
-	// so little no dearer than sendfile.
+	// smallRegion is the largest file region that is copied instead of sent by sendfile, which saves a system call.
 	smallRegion = 16 << 10
 	// maxVector is how many pieces the system takes at once.
 	maxVector = 1024
@@ -25,7 +24,7 @@ type responseWriter struct {
 	// raw is nil when the connection is no socket; then regions of files are copied.
 	raw    syscall.RawConn
 	chunks *chunkPool
-	// sent is told how many bytes went out.
+	// sent is called with the size of each write.
 	sent func(n int)
 
 	messages []*wire.Message
@@ -46,7 +45,7 @@ func newResponseWriter(client *listener.Conn, chunks *chunkPool, sent func(int))
 	return w
 }
 
-// add puts a message behind those that are to be written. It stays the caller's.
+// add queues a message for flush. The caller keeps ownership.
 func (w *responseWriter) add(m *wire.Message) { w.messages = append(w.messages, m) }
 
 // flush writes all messages.
@@ -127,7 +126,7 @@ func (w *responseWriter) copyRegion(f *storage.FileRegion) error {
 	return nil
 }
 
-// room gives up to n bytes of scratch memory.
+// room returns up to n bytes of scratch memory.
 func (w *responseWriter) room(n int) []byte {
 	if len(w.scratch) == 0 || w.used == chunkSize {
 		w.scratch = append(w.scratch, w.chunks.get())

@@ -20,7 +20,7 @@ const (
 	OpSubtract Op = 3
 )
 
-// Alteration is a wish to change one config.
+// Alteration is a requested change to one config.
 type Alteration struct {
 	Name string
 	Op   Op
@@ -28,7 +28,7 @@ type Alteration struct {
 	Value *string
 }
 
-// Change is what an alteration comes to: a config's new value, nil when it is removed.
+// Change is the result of an alteration: a config's new value, nil if it is removed.
 type Change struct {
 	Name  string
 	Value *string
@@ -61,9 +61,8 @@ func CheckAlterations(alterations []Alteration) error {
 	return nil
 }
 
-// Alter applies alterations to the configs that are set on a resource now. It gives the configs afterwards, which the
-// caller has yet to validate, and the changes that make them so. Changes that change nothing are left out, but for
-// brokers, for which setting a value again makes them load it again.
+// Alter applies alterations to a resource's current configs. It returns the resulting configs, which the caller must validate,
+// and the changes. No-op changes are omitted, except for brokers, where setting a value again triggers a reload.
 func Alter(r Resource, current map[string]string, alterations []Alteration) (map[string]string, []Change, error) {
 	if err := CheckAlterations(alterations); err != nil {
 		return nil, nil, err
@@ -96,7 +95,7 @@ func Alter(r Resource, current map[string]string, alterations []Alteration) (map
 	return after, changes, nil
 }
 
-// apply gives the value of the config after the operation.
+// apply returns the value of the config after the operation.
 func (a Alteration) apply(r Resource, current map[string]string) (*string, error) {
 	switch a.Op {
 	case OpSet:
@@ -131,8 +130,8 @@ func (a Alteration) apply(r Resource, current map[string]string) (*string, error
 	return &value, nil
 }
 
-// Replace gives the changes by which AlterConfigs makes the configs of a resource exactly those given: what is set and not
-// given is removed. Given values must not be null and no name may come twice; CheckAlterations with OpSet sees to that.
+// Replace returns the changes with which AlterConfigs replaces all configs of a resource. Values must not be null and names must
+// be unique, which CheckAlterations with OpSet ensures.
 func Replace(r Resource, current, given map[string]string) ([]Change, error) {
 	var changes []Change
 	for _, name := range slices.Sorted(maps.Keys(given)) {

@@ -73,10 +73,10 @@ func TestReplace(t *testing.T) {
 		got = append(got, c.Name+"="+text(c.Value))
 	}
 	if s := strings.Join(got, " "); s != "c=4 d=5 a=null" {
-		t.Errorf("got %s", s)
+		t.Errorf("got %s, want c=4 d=5 a=null", s)
 	}
 	if _, err := Replace(TopicResource, nil, map[string]string{"a": strings.Repeat("x", 40000)}); errcode.Of(err) != errcode.InvalidConfig {
-		t.Errorf("long value: %v", err)
+		t.Errorf("long value: got %v, want INVALID_CONFIG", err)
 	}
 }
 

@@ -39,7 +39,7 @@ var brokerConfigsAToK = table{
 	{Name: "client.quota.callback.class", Type: Class, DefaultKind: NoDefault, Importance: Low, Mode: ReadOnly,
 		Doc: "Plugin that decides client quotas."},
 	{Name: "cluster.id", Type: String, DefaultKind: NoDefault, Valid: nonEmpty, Importance: Medium, Mode: ReadOnly, Own: true,
-		Doc: "Id of the cluster; null = the one found in the data directory or told by the controllers."},
+		Doc: "Id of the cluster; null = the one found in the data directory or reported by the controllers."},
 	{Name: "cluster.ssl.keystore.location", Type: String, DefaultKind: NoDefault, Importance: Medium, Mode: ReadOnly, Own: true,
 		Doc: "PEM file with this service's key and certificate; turns on mutual TLS between services."},
 	{Name: "cluster.ssl.mode", Type: String, Default: "require", Valid: oneOf("allow", "prefer", "require"), Importance: Medium, Mode: ReadOnly, Own: true,

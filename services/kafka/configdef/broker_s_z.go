@@ -143,7 +143,7 @@ var brokerConfigsSToZ = table{
 	{Name: "share.fetch.purgatory.purge.interval.requests", Type: Int, Default: "1000", Importance: Medium, Mode: ReadOnly,
 		Doc: "Purge step of waiting share fetches."},
 	{Name: "shutdown.timeout.ms", Type: Long, Default: "30000", Valid: atLeast(0), Importance: Low, Mode: ReadOnly, Own: true,
-		Doc: "How long an orderly stop may take."},
+		Doc: "How long a graceful shutdown may take."},
 	{Name: "socket.connection.setup.timeout.max.ms", Type: Long, Default: "30000", Importance: Medium, Mode: ReadOnly,
 		Doc: "Longest connect timeout of connections the broker opens."},
 	{Name: "socket.connection.setup.timeout.ms", Type: Long, Default: "10000", Importance: Medium, Mode: ReadOnly,

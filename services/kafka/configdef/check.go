@@ -11,7 +11,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// CheckTopic says what is wrong with the configs of a topic on this node. Existing are those that it had before, nil for
+// CheckTopic validates the configs of a topic on this node. Existing are those that it had before, nil for
 // a new one.
 func (n *Node) CheckTopic(configs, existing map[string]string) error {
 	if err := checkNames(TopicResource, configs, "Unknown topic config name: "); err != nil {
@@ -50,7 +50,7 @@ func checkNames(r Resource, configs map[string]string, text string) error {
 	return nil
 }
 
-// firstBad gives the error of the first config, by name, whose value is refused.
+// firstBad returns the error of the first config, by name, whose value is refused.
 func firstBad(r Resource, configs map[string]string) error {
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
 		d := Lookup(r, name)
@@ -93,7 +93,7 @@ type remoteLimits struct {
 	whole, local, copyWait             int64
 }
 
-// checkLimits says which limits of tiered logs do not fit together: first those of retention, then those of what waits.
+// checkLimits checks the limits of tiered logs for consistency: retention first, then copy lag.
 func checkLimits(limits []remoteLimits) error {
 	for _, check := range []func(remoteLimits) error{remoteLimits.checkRetention, remoteLimits.checkCopyLag} {
 		for _, l := range limits {
@@ -128,7 +128,7 @@ func (l remoteLimits) checkCopyLag() error {
 	return nil
 }
 
-// CheckGroup says what is wrong with the configs of a group on this node.
+// CheckGroup validates the configs of a group on this node.
 func (n *Node) CheckGroup(configs map[string]string) error {
 	if err := checkNames(GroupResource, configs, "Unknown group config name: "); err != nil {
 		return err
@@ -204,7 +204,7 @@ var matchParameters = []string{
 	"client_source_port",
 }
 
-// CheckClientMetrics says what is wrong with the configs of a client metrics subscription.
+// CheckClientMetrics validates the configs of a client metrics subscription.
 func CheckClientMetrics(subscription string, configs map[string]string) error {
 	if subscription == "" {
 		return errcode.InvalidRequest.Errorf("Subscription name can't be empty")
@@ -262,7 +262,7 @@ var threadPools = []string{
 	"remote.log.manager.follower.thread.pool.size", "remote.log.reader.threads",
 }
 
-// CheckBroker says what is wrong with dynamic broker configs on this node: all that are set after an alteration, for
+// CheckBroker validates dynamic broker configs on this node: all that are set after an alteration, for
 // one broker or for all. Kafka accepts unknown names, and so do we.
 func (n *Node) CheckBroker(configs map[string]string, perBroker bool) error {
 	var fixed, unprefixed, oneBroker []string
@@ -336,7 +336,7 @@ func (n *Node) remoteDefaults() []remoteLimits {
 	}
 }
 
-// checkRemoteDefaults refuses defaults of tiered topics that do not fit together, unless they are what they were before.
+// checkRemoteDefaults refuses defaults of tiered topics that are inconsistent, unless they are what they were before.
 func (n *Node) checkRemoteDefaults(before *Node) error {
 	limits := n.remoteDefaults()
 	if slices.Equal(limits, before.remoteDefaults()) {
@@ -348,7 +348,7 @@ func (n *Node) checkRemoteDefaults(before *Node) error {
 	return nil
 }
 
-// checkCleanerStep says whether the cleaner may go on with another number of threads.
+// checkCleanerStep reports whether the cleaner may go on with another number of threads.
 func checkCleanerStep(was, is int) error {
 	switch {
 	case is == was:

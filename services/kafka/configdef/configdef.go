@@ -82,11 +82,11 @@ type Def struct {
 	Type Type
 	// Default is what applies when nothing is set. It is empty for NoDefault and Required.
 	Default string
-	// DefaultKind says whether there is a default at all.
+	// DefaultKind reports whether there is a default at all.
 	DefaultKind DefaultKind
 	// Valid checks a value beyond its type; nil for anything.
 	Valid Validator
-	// Importance and Mode are for people and for altering; Mode matters for broker configs only.
+	// Importance is for documentation; Mode applies to broker configs only.
 	Importance Importance
 	Mode       UpdateMode
 	// Internal configs are described only when they are set.
@@ -100,7 +100,7 @@ type Def struct {
 	Doc                    string
 }
 
-// DefaultKind says what a config is when nothing is set.
+// DefaultKind classifies the value of a config that is not set.
 type DefaultKind int8
 
 // The kinds of defaults.
@@ -132,7 +132,7 @@ type Value struct {
 	List   []string
 }
 
-// Sensitive says whether values must never be shown.
+// Sensitive reports whether values must never be shown.
 func (d *Def) Sensitive() bool { return d.Type == Password }
 
 // DefaultValue is the parsed default.
@@ -187,17 +187,17 @@ func Lookup(r Resource, name string) *Def {
 	return nil
 }
 
-// All gives the definitions of a resource in the order of their names. They must not be changed.
+// All returns the definitions of a resource in the order of their names. They must not be changed.
 func All(r Resource) []Def { return r.defs() }
 
-// pluginPrefixes begin the names of configs that are handed on to plug-ins as they are.
+// pluginPrefixes begin the names of configs that are handed on to plugins as they are.
 var pluginPrefixes = []string{"rlmm.config.", "rsm.config.", "remote.log.metadata.", "config.providers."}
 
 // pluginNames are the configs of Kafka's own authorizer, which are no broker configs.
 var pluginNames = []string{"super.users", "allow.everyone.if.no.acl.found"}
 
-// KnownBrokerName says whether a key may stand in a properties file: a broker config, one with a listener's prefix, or one
-// for a plug-in.
+// KnownBrokerName reports whether a key may appear in a properties file: a broker config, one with a listener's prefix, or one
+// for a plugin.
 func KnownBrokerName(name string) bool {
 	if Lookup(BrokerResource, name) != nil || slices.Contains(pluginNames, name) {
 		return true

@@ -28,7 +28,7 @@ func TestTables(t *testing.T) {
 				t.Errorf("%s comes twice", d.Name)
 			}
 			if d.Doc == "" || d.Type == Unknown || d.Importance == 0 || (r == BrokerResource) != (d.Mode != 0) {
-				t.Errorf("%s lacks something: %+v", d.Name, d)
+				t.Errorf("%s is %+v, want Doc, Type, Importance, and Mode for broker configs only", d.Name, d)
 			}
 			if d.DefaultKind == HasDefault {
 				if _, err := d.Parse(d.Default); err != nil {
@@ -166,7 +166,7 @@ func TestDescribe(t *testing.T) {
 	} {
 		entries := layers.Describe(BrokerResource, []string{c.name})
 		if len(entries) != 1 {
-			t.Errorf("%s: %d entries", c.name, len(entries))
+			t.Errorf("%s: got %d entries, want 1", c.name, len(entries))
 			continue
 		}
 		e := entries[0]
@@ -179,7 +179,7 @@ func TestDescribe(t *testing.T) {
 		}
 	}
 	if all := layers.DescribeClusterDefault(nil); len(all) != 1 || text(all[0].Value) != "5" || synonyms(all[0]) != "log.retention.bytes=5/3" {
-		t.Errorf("cluster default: %+v", all)
+		t.Errorf("cluster default: got %+v, want only log.retention.bytes=5", all)
 	}
 	for _, e := range layers.Describe(BrokerResource, nil) {
 		if e.Name == "grpc.listeners" || e.Name == "server.max.startup.time.ms" {
@@ -188,10 +188,10 @@ func TestDescribe(t *testing.T) {
 	}
 	topic := layers.Describe(TopicResource, []string{"retention.ms", "retention.bytes"})
 	if text(topic[0].Value) != "5" || synonyms(topic[0]) != "log.retention.bytes=5/3 log.retention.bytes=-1/5" {
-		t.Errorf("topic: %+v", topic[0])
+		t.Errorf("topic: got %+v, want 5 from the cluster default", topic[0])
 	}
 	if text(topic[1].Value) != "7200000" || topic[1].Source != Default {
-		t.Errorf("a coarser unit alone has no source of its own: %+v", topic[1])
+		t.Errorf("only a coarser unit is set: got %+v, want 7200000 with the default as source", topic[1])
 	}
 }
 
@@ -266,7 +266,7 @@ func TestParse(t *testing.T) {
 			t.Errorf("%s=%s: got %s, want %s", c.name, c.text, got, c.want)
 		}
 		if err != nil && errcode.Of(err) != errcode.InvalidConfig {
-			t.Errorf("%s=%s: %v", c.name, c.text, errcode.Of(err))
+			t.Errorf("%s=%s: got %v, want INVALID_CONFIG", c.name, c.text, errcode.Of(err))
 		}
 	}
 }
@@ -312,7 +312,7 @@ func TestNode(t *testing.T) {
 		t.Error("wrong values")
 	}
 	if got := n.List("log.dirs"); !slices.Equal(got, []string{"/a", "/b"}) {
-		t.Errorf("log.dirs: %q", got)
+		t.Errorf("log.dirs: got %q, want /a and /b", got)
 	}
 	if n.Duration("connections.max.idle.ms") != saturate.Forever || n.Duration("broker.session.timeout.ms") != 9*time.Second {
 		t.Error("wrong durations")
@@ -323,21 +323,21 @@ func TestNode(t *testing.T) {
 	dynamic := n.WithDynamic(map[string]string{"log.retention.ms": "7", "min.insync.replicas": "2"}, map[string]string{"log.retention.ms": "8"})
 	topic, err := dynamic.Topic(map[string]string{"cleanup.policy": "compact,delete", "max.message.bytes": "77"})
 	if err != nil || topic.RetentionMs != 8 || topic.MinInsyncReplicas != 2 || !topic.CleanupCompact || !topic.CleanupDelete || topic.MaxMessageBytes != 77 {
-		t.Errorf("topic: %+v, %v", topic, err)
+		t.Errorf("got %+v, %v; want retention 8, min ISR 2, both cleanup policies and 77 message bytes", topic, err)
 	}
 	topic, err = n.Topic(map[string]string{"max.message.bytes": "x", "internal.segment.bytes": "1000"})
 	if errcode.Of(err) == errcode.None || topic.MaxMessageBytes != 1048588 || topic.SegmentBytes != 1000 || topic.RetentionMs != 120000 {
-		t.Errorf("topic with a bad value: %+v, %v", topic, err)
+		t.Errorf("got %+v, %v; want an error, the default for the bad value, and the other values kept", topic, err)
 	}
 	if topic, _ := NewNode(map[string]string{"log.retention.hours": "-1"}).Topic(nil); topic.RetentionMs != -1 {
-		t.Errorf("retention of -1 hours is %d ms", topic.RetentionMs)
+		t.Errorf("retention of -1 hours: got %d ms, want -1", topic.RetentionMs)
 	}
 	g := NewNode(map[string]string{"group.consumer.max.session.timeout.ms": "50000"})
 	if got := g.GroupValue("consumer.session.timeout.ms", map[string]string{"consumer.session.timeout.ms": "60000"}).Int; got != 50000 {
-		t.Errorf("a group's time-out beyond the bound is %d", got)
+		t.Errorf("timeout beyond the bound: got %d, want 50000", got)
 	}
 	if got := g.GroupValue("streams.assignor.name", nil).Text; got != "sticky" {
-		t.Errorf("assignor %q", got)
+		t.Errorf("got assignor %q, want sticky", got)
 	}
 	for static, want := range map[string]string{
 		"replica.fetch.wait.max.ms=40000": "replica.socket.timeout.ms should always be at least replica.fetch.wait.max.ms",

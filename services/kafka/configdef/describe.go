@@ -81,7 +81,7 @@ var synonymGroups = [][]string{
 	{"log.retention.ms", "log.retention.minutes", "log.retention.hours"},
 }
 
-// synonymNames gives the names that a broker config may also have, in order of precedence.
+// synonymNames returns the names that a broker config may also have, in order of precedence.
 func synonymNames(name string) []string {
 	if name == "log.flush.interval.ms" {
 		return []string{name, "log.flush.scheduler.interval.ms"}
@@ -197,8 +197,8 @@ func (l Layers) DescribeClusterDefault(names []string) []Entry {
 	return entries
 }
 
-// Effective gives the values in force of a topic's configs as CreateTopics answers them: unlike Describe it says
-// that a value comes from the static file when only a coarser unit is set there. There are no synonyms and no texts.
+// Effective returns a topic's effective configs for a CreateTopics response, without synonyms or documentation. Unlike Describe,
+// it names the static file as the source even if only a coarser unit is set there.
 func (l Layers) Effective() []Entry {
 	var entries []Entry
 	for i := range topicTable {

@@ -22,7 +22,7 @@ type Layers struct {
 	Resource map[string]string
 }
 
-// find gives the value of a broker config from the first layer that has it.
+// find returns the value of a broker config from the first layer that has it.
 func (l Layers) find(name string) (string, bool) {
 	for _, layer := range []map[string]string{l.Broker, l.ClusterDefault, l.Static} {
 		if v, ok := layer[name]; ok {
@@ -38,8 +38,7 @@ type Node struct {
 	layers Layers
 }
 
-// NewNode makes the configuration of a process from its properties. They are taken as they are; Check says what is wrong
-// with them.
+// NewNode creates the configuration of a process from its properties. It does not validate them; Check does.
 func NewNode(static map[string]string) *Node {
 	static = maps.Clone(static)
 	if static == nil {
@@ -56,26 +55,26 @@ func NewNode(static map[string]string) *Node {
 	return &Node{Layers{Static: static}}
 }
 
-// WithDynamic gives the configuration with other dynamic broker configs: those of all brokers and those of this one. The
+// WithDynamic returns the configuration with other dynamic broker configs: those of all brokers and those of this one. The
 // maps must not change afterwards.
 func (n *Node) WithDynamic(clusterDefault, broker map[string]string) *Node {
 	return &Node{Layers{Static: n.layers.Static, ClusterDefault: clusterDefault, Broker: broker}}
 }
 
-// Layers gives the layers under a topic, a group or a client metrics subscription with these configs.
+// Layers returns the layers under a topic, a group or a client metrics subscription with these configs.
 func (n *Node) Layers(resource map[string]string) Layers {
 	l := n.layers
 	l.Resource = resource
 	return l
 }
 
-// IsSet says whether a config has a value other than its default.
+// IsSet reports whether a config has a value other than its default.
 func (n *Node) IsSet(name string) bool {
 	_, ok := n.layers.find(name)
 	return ok
 }
 
-// value gives a config's value. A value that cannot be parsed counts as not set: it was refused when it was given.
+// value returns a config's value. A value that cannot be parsed counts as not set: it was refused when it was given.
 // A name that is not in the table, or another type, is a mistake in the calling code.
 func (n *Node) value(name string, types ...Type) Value {
 	d := Lookup(BrokerResource, name)
@@ -90,27 +89,27 @@ func (n *Node) value(name string, types ...Type) Value {
 	return d.DefaultValue()
 }
 
-// IsNull says whether a config has neither a value nor a default.
+// IsNull reports whether a config has neither a value nor a default.
 func (n *Node) IsNull(name string) bool {
 	return n.value(name, Boolean, String, Int, Short, Long, Double, List, Class, Password).Null
 }
 
-// Int gives an int or short config, 0 for null.
+// Int returns an int or short config, 0 for null.
 func (n *Node) Int(name string) int { return int(n.value(name, Int, Short).Int) }
 
-// Long gives a config of any whole number type, 0 for null.
+// Long returns a config of any whole number type, 0 for null.
 func (n *Node) Long(name string) int64 { return n.value(name, Int, Short, Long).Int }
 
-// Bool gives a boolean config.
+// Bool returns a boolean config.
 func (n *Node) Bool(name string) bool { return n.value(name, Boolean).Bool }
 
-// Double gives a double config.
+// Double returns a double config.
 func (n *Node) Double(name string) float64 { return n.value(name, Double).Double }
 
-// String gives a string, class or password config, empty for null.
+// String returns a string, class or password config, empty for null.
 func (n *Node) String(name string) string { return n.value(name, String, Class, Password).Text }
 
-// List gives a list config, nil for null.
+// List returns a list config, nil for null.
 func (n *Node) List(name string) []string { return n.value(name, List).List }
 
 // Duration returns a config in milliseconds as a duration of at most saturate.Forever.
@@ -119,7 +118,7 @@ func (n *Node) Duration(name string) time.Duration { return saturate.Millis(n.Lo
 // LogRetentionMs, LogRollMs, LogRollJitterMs and LogFlushMs are broker configs that have several names for several
 // units, the finest of which wins.
 
-// LogRetentionMs is how long records are kept by default; -1 for ever.
+// LogRetentionMs is how long records are kept by default; -1 forever.
 func (n *Node) LogRetentionMs() int64 { return n.fromSynonyms("retention.ms") }
 
 // LogRollMs is the default age at which a segment rolls.
@@ -135,8 +134,8 @@ func (n *Node) fromSynonyms(topicConfig string) int64 {
 	return n.layers.effective(topicTable.get(topicConfig)).Int
 }
 
-// Check says what is wrong with the static properties: values that cannot be parsed or are out of bounds, and values that
-// do not fit together.
+// Check validates the static properties: values that cannot be parsed or are out of bounds, and values that
+// are inconsistent.
 func (n *Node) Check() error {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(n.layers.Static)) {
@@ -163,7 +162,7 @@ func (n *Node) Check() error {
 	return nil
 }
 
-// CheckTogether says which values do not fit together.
+// CheckTogether checks that the values are consistent with each other.
 func (n *Node) CheckTogether() error {
 	retention := n.LogRetentionMs()
 	maxIdle := n.Long("connections.max.idle.ms")
@@ -199,7 +198,7 @@ func (n *Node) CheckTogether() error {
 	return n.checkGroupBounds()
 }
 
-// checkGroupBounds makes sure that the defaults of groups lie within the bounds for groups.
+// checkGroupBounds ensures that the defaults of groups lie within the bounds for groups.
 func (n *Node) checkGroupBounds() error {
 	for i := range groupTable {
 		d := &groupTable[i]

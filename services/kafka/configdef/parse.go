@@ -9,7 +9,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// invalid makes the error of a value that a config refuses.
+// invalid creates the error of a value that a config refuses.
 func invalid(name, value, why string) error {
 	return errcode.InvalidConfig.Errorf("Invalid value %s for configuration %s: %s", value, name, why)
 }
@@ -75,7 +75,7 @@ func (d *Def) parseType(text string) (Value, error) {
 // trim cuts what Java's String.trim cuts: everything up to and including the space, at both ends.
 func trim(s string) string { return strings.TrimFunc(s, func(r rune) bool { return r <= ' ' }) }
 
-// SplitList gives the entries of a list, which is written with commas.
+// SplitList returns the entries of a list, which is written with commas.
 func SplitList(text string) []string { return splitList(trim(text)) }
 
 func splitList(trimmed string) []string {

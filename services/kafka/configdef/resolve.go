@@ -44,7 +44,7 @@ func (l Layers) brokerLayers() []struct {
 	}{{l.Broker, DynamicBroker}, {l.ClusterDefault, DynamicDefaultBroker}, {l.Static, StaticBroker}}
 }
 
-// lookUp gives the value of a topic's or a group's config from a layer above the default, converted to its unit, and as
+// lookUp returns the value of a topic's or a group's config from a layer above the default, converted to its unit, and as
 // text. The source of a value that is set on the resource itself is DynamicTopic. It skips values that cannot be parsed.
 func (l Layers) lookUp(d *Def) (v Value, text string, source Source, ok bool) {
 	if text, ok := l.Resource[d.Name]; ok {
@@ -84,7 +84,7 @@ func (s Synonym) convert(d *Def, text string) (Value, error) {
 	return v, nil
 }
 
-// effective gives the value in force of a topic's or a group's config.
+// effective returns the effective value of a topic's or a group's config.
 func (l Layers) effective(d *Def) Value {
 	if v, _, _, ok := l.lookUp(d); ok {
 		return v
@@ -151,7 +151,7 @@ type Topic struct {
 	RemoteCopyLagMs    int64
 	RemoteCopyLagBytes int64
 
-	// DeadLetterQueueEnable says that share groups may use the topic as their dead-letter queue.
+	// DeadLetterQueueEnable means that share groups may use the topic as their dead-letter queue.
 	DeadLetterQueueEnable bool
 }
 
@@ -237,7 +237,7 @@ func (n *Node) Topic(configs map[string]string) (Topic, error) {
 	return t, checkValues(TopicResource, configs)
 }
 
-// GroupValue gives the value in force of a group's config.
+// GroupValue returns the effective value of a group's config.
 func (n *Node) GroupValue(name string, configs map[string]string) Value {
 	d := groupTable.get(name)
 	if d == nil {
@@ -246,7 +246,7 @@ func (n *Node) GroupValue(name string, configs map[string]string) Value {
 	return n.withinBounds(d, n.Layers(configs).effective(d))
 }
 
-// withinBounds brings a group's value back into the bounds of the node, which may have changed since it was set.
+// withinBounds clamps a group's value to the node's bounds, which may have changed since it was set.
 func (n *Node) withinBounds(d *Def, v Value) Value {
 	if d.Type != Int {
 		return v

@@ -2,7 +2,7 @@ package configdef
 
 import "github.com/twmb/franz-go/pkg/kmsg"
 
-// Response gives entries as DescribeConfigs tells them: synonyms and documentation only where they are asked for.
+// Response converts entries for DescribeConfigs, with synonyms and documentation only if requested.
 func Response(req *kmsg.DescribeConfigsRequest, entries []Entry) []kmsg.DescribeConfigsResponseResourceConfig {
 	out := make([]kmsg.DescribeConfigsResponseResourceConfig, 0, len(entries))
 	for i := range entries {

@@ -1,7 +1,7 @@
 // Package config reads the settings of a process: a .properties file and --set key=value on the command line.
 //
-// It owns the syntax of the file and what is said about keys and values that are wrong. What keys there are is in
-// services/kafka/configdef; this package must never know what a key is for, nor take a wrong setting for its default.
+// It owns the file's syntax, config providers, and the messages for invalid keys and values. The keys are defined in
+// services/kafka/configdef; this package must never know what a key is for, nor replace an invalid value with its default.
 package config
 
 import (
@@ -30,9 +30,9 @@ type Settings struct {
 	unresolved map[string]string
 }
 
-// Load reads a properties file, unless path is empty, and lays the key=value pairs of the command line over it. When a
-// key comes twice, the last one counts, as in Java. The error names each unknown key and each bad value, with where
-// it stands and what would be right.
+// Load reads a properties file, unless path is empty, applies the key=value pairs of the command line, and resolves the
+// variables of config providers. As in Java, the last value of a key wins. The error names each unknown key and invalid value,
+// with its location and what would be valid.
 func Load(path string, sets []string) (*Settings, error) {
 	s := &Settings{values: make(map[string]string), where: make(map[string]string), unresolved: make(map[string]string)}
 	if path != "" {
@@ -75,7 +75,7 @@ func (s *Settings) addFile(name string, data []byte) error {
 	return nil
 }
 
-// Set sets a key, in place of what it was. Where is shown when the value turns out to be wrong.
+// Set sets or replaces a key. Where is shown if the value turns out to be invalid.
 func (s *Settings) Set(key, value, where string) {
 	s.values[key] = value
 	s.where[key] = where
@@ -89,7 +89,7 @@ func (s *Settings) SetDefault(key, value, where string) {
 	}
 }
 
-// Get gives the text of a key; false when it is not set.
+// Get returns the text of a key; false when it is not set.
 func (s *Settings) Get(key string) (string, bool) {
 	v, ok := s.values[key]
 	return v, ok
@@ -98,13 +98,13 @@ func (s *Settings) Get(key string) (string, bool) {
 // Where says where a key was set, as "file:line" or "--set"; empty when it was not.
 func (s *Settings) Where(key string) string { return s.where[key] }
 
-// Map gives a copy of all settings.
+// Map returns a copy of all settings.
 func (s *Settings) Map() map[string]string { return maps.Clone(s.values) }
 
-// Node gives the settings as the configuration of a process.
+// Node returns the settings as the configuration of a process.
 func (s *Settings) Node() *configdef.Node { return configdef.NewNode(s.values) }
 
-// Check says what is wrong with the settings: unknown keys, bad values, and values that do not fit together. Load has
+// Check validates the settings: unknown keys, bad values, and values that are inconsistent. Load has
 // called it; it is for settings that were changed afterwards.
 func (s *Settings) Check() error {
 	var errs []error
@@ -139,7 +139,7 @@ func (s *Settings) checkKey(key, value string) error {
 	return nil
 }
 
-// hint says what a right value looks like.
+// hint describes a valid value.
 func hint(d *configdef.Def) string {
 	var kind string
 	switch d.Type {
@@ -150,9 +150,9 @@ func hint(d *configdef.Def) string {
 	case configdef.Double:
 		kind = "a number"
 	case configdef.List:
-		kind = "a list with commas between its entries"
+		kind = "a comma-separated list"
 	case configdef.String, configdef.Class, configdef.Password, configdef.Unknown:
-		kind = "a text"
+		kind = "a string"
 	}
 	text := "want " + kind
 	if d.DefaultKind == configdef.HasDefault && d.Default != "" && !d.Sensitive() {
@@ -171,7 +171,7 @@ func nearest(key string) string {
 	return Nearest(key, names)
 }
 
-// Nearest is the one of some names that a key was most likely meant to be; empty when none is near.
+// Nearest returns the name that a mistyped key most likely means; empty if none is close.
 func Nearest(key string, names []string) string {
 	best, bestDistance := "", max(2, len(key)/4)+1
 	for _, name := range names {

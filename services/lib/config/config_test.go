@@ -33,7 +33,7 @@ func TestParseProperties(t *testing.T) {
 		{"u", "\u00e9\U0001F600\t|", 11}, {"empty", "", 12}, {"alone", "", 13}, {"a", "2", 14}, {"last", "", 15},
 	}
 	if len(got) != len(want) {
-		t.Fatalf("got %+v", got)
+		t.Fatalf("got %+v, want %+v", got, want)
 	}
 	for i := range want {
 		if got[i] != want[i] {
@@ -41,10 +41,10 @@ func TestParseProperties(t *testing.T) {
 		}
 	}
 	if p, err := parse([]byte("a=\xe9")); err != nil || p[0].value != "\u00e9" {
-		t.Errorf("Latin-1: %+v, %v", p, err)
+		t.Errorf("Latin-1: got %+v, %v; want é", p, err)
 	}
 	if _, err := parse([]byte("\nx=\\u12")); err == nil || !strings.Contains(err.Error(), "line 2: x:") {
-		t.Errorf("bad escape: %v", err)
+		t.Errorf("bad escape: got %v, want an error for x on line 2", err)
 	}
 }
 
@@ -59,7 +59,7 @@ func FuzzParseProperties(f *testing.F) {
 		}
 		for _, p := range properties {
 			if p.line < 1 || p.line > len(data)+1 {
-				t.Errorf("%q is on line %d", p.key, p.line)
+				t.Errorf("%q is on line %d, want a line of the input", p.key, p.line)
 			}
 		}
 	})
@@ -87,14 +87,14 @@ func TestLoad(t *testing.T) {
 		"broker.rack": "r=1", "ssl.key.password": "p", "num.io.threads": "8", "num.partitions": "3",
 	}
 	if !maps.Equal(s.Map(), want) {
-		t.Errorf("got %v", s.Map())
+		t.Errorf("got %v, want %v", s.Map(), want)
 	}
 	if s.Where("node.id") != "--set" || s.Where("log.dirs") != path+":2" || s.Node().Int("node.id") != 2 {
-		t.Errorf("node.id from %s, log.dirs from %s", s.Where("node.id"), s.Where("log.dirs"))
+		t.Errorf("got node.id from %s and log.dirs from %s, want --set and line 2", s.Where("node.id"), s.Where("log.dirs"))
 	}
 	for _, c := range s.Changed() {
 		if c.Key == "num.io.threads" || c.Key == "ssl.key.password" && c.Value != "[hidden]" {
-			t.Errorf("shown as changed: %+v", c)
+			t.Errorf("got %+v as changed, want no defaults and no secrets", c)
 		}
 	}
 }
@@ -116,7 +116,7 @@ func TestLoadRefuses(t *testing.T) {
 	} {
 		_, err := Load(write(t, c.file), c.sets)
 		if err == nil {
-			t.Errorf("%q %q: accepted", c.file, c.sets)
+			t.Errorf("%q %q: accepted, want an error", c.file, c.sets)
 			continue
 		}
 		for _, want := range c.want {
@@ -126,6 +126,6 @@ func TestLoadRefuses(t *testing.T) {
 		}
 	}
 	if _, err := Load("/no/such/file", nil); err == nil || !strings.Contains(err.Error(), "there is no properties file /no/such/file") {
-		t.Errorf("no file: %v", err)
+		t.Errorf("got %v, want an error that names the missing file", err)
 	}
 }

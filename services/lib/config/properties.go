@@ -16,7 +16,7 @@ type property struct {
 }
 
 // parse reads Java's properties syntax: comments begin with # or !, a key ends at the first =, : or blank, a backslash at
-// the end of a line goes on with the next one, and \t, \n, \r, \f and \uXXXX are what they are in Java. Text that is not
+// the end of a line continues on the next one, and \t, \n, \r, \f and \uXXXX are what they are in Java. Text that is not
 // UTF-8 is taken for Latin-1, as Java reads all of it.
 func parse(data []byte) ([]property, error) {
 	data = bytes.TrimPrefix(data, []byte("\ufeff")) // the byte order mark of Windows editors
@@ -44,7 +44,7 @@ func parse(data []byte) ([]property, error) {
 	return properties, nil
 }
 
-// logicalLine is what stands between two line ends that count, without blanks at its beginning.
+// logicalLine is a line with its continuations, without leading whitespace.
 type logicalLine struct {
 	text   string
 	number int
