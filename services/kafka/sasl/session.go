@@ -153,7 +153,7 @@ func (s *Session) handshake(q *kmsg.SASLHandshakeRequest) (kmsg.Response, error)
 }
 
 func (s *Session) authenticate(q *kmsg.SASLAuthenticateRequest, now time.Time) (kmsg.Response, error) {
-	resp := kmsg.NewPtrSASLAuthenticateResponse()
+	resp := &kmsg.SASLAuthenticateResponse{ErrorMessage: new("")}
 	var err error
 	resp.SASLAuthBytes, err = s.step(q.SASLAuthBytes, now)
 	if err != nil {
