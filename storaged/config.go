@@ -17,7 +17,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/share"
 )
 
-// Config says who this node is. What Kafka calls broker configs comes as Properties.
+// Config identifies the node. Kafka's broker configs are in Properties.
 type Config struct {
 	NodeID int32
 	// ClusterID is the cluster that the node belongs to; empty takes the one in meta.properties, or else that of the
@@ -41,7 +41,7 @@ func (c *Config) check() error {
 		return fmt.Errorf("node.id is %d: want 0 or more", c.NodeID)
 	}
 	if len(c.LogDirs) == 0 {
-		return errors.New("log.dirs names no directory")
+		return errors.New("log.dirs is empty")
 	}
 	for _, e := range c.Endpoints {
 		if e.Name == metadata.GRPCEndpoint {
@@ -69,12 +69,12 @@ type Coordinators interface {
 	Handle(ctx context.Context, kind metadata.ShardKind, shard int32, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error)
 }
 
-// Deps is what the node works with.
+// Deps are the node's dependencies.
 type Deps struct {
 	// Metadata is the node's follower of the metadata log. It acknowledges with the epoch that Server.BrokerEpoch gives.
 	Metadata   Metadata
 	Controller Controller
-	// Nodes gives other storage nodes by id.
+	// Nodes returns other storage nodes by id.
 	Nodes func(id int32) (storage.Node, error)
 	// Coordinators are where transactions are verified; nil where nobody writes any.
 	Coordinators Coordinators

@@ -40,7 +40,7 @@ type Server struct {
 
 var _ lifecycle.Service = (*Server)(nil)
 
-// New makes a storage node that does nothing until it is started. An error says what is wrong with the config.
+// New validates the config and returns a storage node that is not started yet.
 func New(c Config, d Deps) (*Server, error) {
 	if err := c.check(); err != nil {
 		return nil, fmt.Errorf("storage node: %w", err)
@@ -75,8 +75,8 @@ func (s *Server) Node() storage.Node { return s.node }
 // BrokerEpoch is the node's epoch; -1 while it is not registered.
 func (s *Server) BrokerEpoch() int64 { return s.epoch.Load() }
 
-// Start opens the log directories and begins to register and to follow the metadata. The replicas are opened as soon as the
-// metadata says which ones there are; Ready tells when the node serves.
+// Start opens the log directories and starts registering and following the metadata. Replicas open once the metadata lists
+// them; Ready reports when the node serves.
 func (s *Server) Start(ctx context.Context) error {
 	dirs, err := logdir.Open(s.config.LogDirs, s.config.NodeID, s.config.ClusterID, s.deps.Logger)
 	if err != nil {
@@ -112,7 +112,7 @@ func (s *Server) membership() membership.Config {
 		Applied:       s.node.AppliedOffset,
 		Registered: func(epoch int64) {
 			s.epoch.Store(epoch)
-			// Opening the logs may take long, and heartbeats must go on meanwhile.
+			// Opening the logs may take long, and heartbeats must continue meanwhile.
 			go func() {
 				s.replicas.Registered()
 				s.deps.Metadata.Acknowledge()
@@ -132,7 +132,7 @@ func (s *Server) clusterID() string {
 	return s.deps.Metadata.Image().ClusterID()
 }
 
-// fail tells the process that the node cannot go on.
+// fail tells the process that the node cannot continue.
 func (s *Server) fail(err error) {
 	select {
 	case s.failed <- err:
@@ -140,8 +140,7 @@ func (s *Server) fail(err error) {
 	}
 }
 
-// Stop lets the controller move what this node leads elsewhere, within the context's time, then closes the logs and marks
-// the stop as clean.
+// Stop performs a controlled shutdown, closes the logs and writes the clean shutdown marker.
 func (s *Server) Stop(ctx context.Context) error {
 	if s.static.Bool("controlled.shutdown.enable") {
 		s.handOver(ctx)
@@ -171,7 +170,7 @@ func (s *Server) handOver(ctx context.Context) {
 	}
 }
 
-// Failed tells that the node cannot go on: no log directory works any more, or the controller is another cluster's.
+// Failed delivers a fatal error: all log directories are offline, or the controller belongs to another cluster.
 func (s *Server) Failed() <-chan error { return s.failed }
 
 // Ready is nil while the node is registered, unfenced, and its replicas have their roles.

@@ -1,10 +1,9 @@
-// Package simulation lets a simulator play a storage node step by step: real replicas with real logs, without the goroutines,
-// clocks and connections around them.
+// Package simulation lets the simulator drive a storage node step by step: the real planner, replicas and logs, without their
+// goroutines, clocks and connections.
 //
-// It owns what stands between the replicas and a simulated world: which replicas there are, what they ask of the controller
-// and of their leaders, and which log directories have failed. It must never decide about replication, and nothing but a
-// simulation may use it.
+// It owns the glue between those and the simulated world. It must never make replication decisions, and only the simulator may
+// use it.
 //
-// A Node belongs to one goroutine. Each of its methods returns when the replicas have nothing left to do, so that the same calls
-// always lead to the same state.
+// A Node belongs to one goroutine. Each method returns once the replicas are idle, so the same calls always produce the same
+// state.
 package simulation

@@ -77,7 +77,7 @@ type Node struct {
 type hosted struct {
 	*replica.Replica
 	key kafka.TopicIDPartition
-	// dir is the index of its log directory; -1 when it is out of reach.
+	// dir is the index of its log directory; -1 when it is offline.
 	dir int
 	// from is whom it copies from; nil when it copies from nobody.
 	from *partition.FetchFrom
@@ -122,19 +122,19 @@ func New(o Options) *Node {
 	return n
 }
 
-// Registered says that the node has a broker epoch, or none any more.
+// Registered sets the node's broker epoch; -1 means unregistered.
 func (n *Node) Registered(epoch int64) {
 	n.epoch = epoch
 	n.applyNewest()
 }
 
-// AppliedOffset is the metadata offset that the replicas have taken in.
+// AppliedOffset is the metadata offset that the replicas have applied.
 func (n *Node) AppliedOffset() int64 { return n.base.Offset() }
 
 // NewestOffset is the metadata offset that the node knows.
 func (n *Node) NewestOffset() int64 { return n.newest.Offset() }
 
-// Publish gives the node an image of the metadata.
+// Publish delivers a metadata image.
 func (n *Node) Publish(image *metadata.Image) {
 	n.newest = image
 	n.applyNewest()
@@ -220,7 +220,7 @@ func (n *Node) open(r reconcile.NewReplica) *hosted {
 	return &hosted{Replica: replica.New(n.env, options), key: k, dir: dir}
 }
 
-// place finds the directory of a replica as a storage node does; -1 when it must not be made anew.
+// place finds the directory of a replica as a storage node does; -1 when it must not be recreated.
 func (n *Node) place(name kafka.TopicPartition, assigned uuid.UUID) (dir int, isNew bool) {
 	path := log.DirName(name.Topic, name.Partition)
 	fewest, online := -1, 0
@@ -322,7 +322,7 @@ type host Node
 
 var _ replica.Host = (*host)(nil)
 
-// AlterPartition is part of replica.Host.
+// AlterPartition implements replica.Host.
 func (h *host) AlterPartition(r *replica.Replica, p *partition.AlterPartition) {
 	out := Proposal{Key: r.Key(), LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, asked: p}
 	for _, m := range p.ISR {
@@ -331,13 +331,13 @@ func (h *host) AlterPartition(r *replica.Replica, p *partition.AlterPartition) {
 	h.proposals = append(h.proposals, out)
 }
 
-// StartFetching is part of replica.Host.
+// StartFetching implements replica.Host.
 func (h *host) StartFetching(r *replica.Replica, from partition.FetchFrom) {
 	h.replicas[r.Key()].from = &from
 	h.moved = append(h.moved, r.Key())
 }
 
-// StopFetching is part of replica.Host.
+// StopFetching implements replica.Host.
 func (h *host) StopFetching(r *replica.Replica) {
 	if hosted := h.replicas[r.Key()]; hosted != nil {
 		hosted.from = nil
@@ -345,10 +345,10 @@ func (h *host) StopFetching(r *replica.Replica) {
 	h.moved = append(h.moved, r.Key())
 }
 
-// PositionMoved is part of replica.Host. Each fetch of the simulation tells the follower's position, so there is nothing to do.
+// PositionMoved implements replica.Host. Each fetch of the simulation tells the follower's position, so there is nothing to do.
 func (h *host) PositionMoved(*replica.Replica) {}
 
-// LogFailed is part of replica.Host.
+// LogFailed implements replica.Host.
 func (h *host) LogFailed(_ *logdir.Dir, err error) {
 	h.o.Logger.Error("a log has failed", "error", err)
 	h.broken = true

@@ -149,7 +149,7 @@ func TestFollowerBeginsInsideABatch(t *testing.T) {
 	}
 }
 
-// TestFollowerEndsInsideABatch: a follower that was cut to where the leader's log begins, inside a batch, has only records that the leader
+// TestFollowerEndsInsideABatch: a follower that was truncated to where the leader's log begins, inside a batch, has only records that the leader
 // has deleted. It takes the whole batch all the same.
 func TestFollowerEndsInsideABatch(t *testing.T) {
 	leader, follower := twoNodes(t)

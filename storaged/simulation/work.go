@@ -87,7 +87,7 @@ func (n *Node) Fetch(req *storage.FetchRequest) storage.FetchPartitionResult {
 	return res
 }
 
-// Copies says whom a follower copies from.
+// Copies returns the leader that a follower fetches from.
 func (n *Node) Copies(k kafka.TopicIDPartition) (leader, leaderEpoch int32, ok bool) {
 	r := n.replicas[k]
 	if r == nil || r.from == nil {
@@ -104,10 +104,10 @@ func (n *Node) Position(k kafka.TopicIDPartition, leaderEpoch, maxBytes int32) *
 	}
 }
 
-// Take gives a follower what a fetch in a leader epoch brought.
+// Take delivers a fetch response to a follower.
 func (n *Node) Take(k kafka.TopicIDPartition, leaderEpoch int32, fetchOffset int64, res *storage.FetchPartitionResult) {
 	r := n.replicas[k]
-	if r == nil || !r.News(res) {
+	if r == nil || !r.HasUpdates(res) {
 		return
 	}
 	r.TakeCopied(&replica.Copied{LeaderEpoch: leaderEpoch, FetchOffset: fetchOffset, Result: res, Done: func(errcode.Code) {}})
@@ -181,7 +181,7 @@ func (n *Node) TakeRolled() []kafka.TopicIDPartition {
 	return out
 }
 
-// Altered gives a leader the controller's agreement.
+// Altered delivers an accepted ISR proposal.
 func (n *Node) Altered(p Proposal, leaderEpoch, partitionEpoch int32, isr []int32) {
 	if r := n.replicas[p.Key]; r != nil {
 		r.Altered(p.asked, partition.Altered{LeaderEpoch: leaderEpoch, PartitionEpoch: partitionEpoch, ISR: isr})
@@ -189,7 +189,7 @@ func (n *Node) Altered(p Proposal, leaderEpoch, partitionEpoch int32, isr []int3
 	}
 }
 
-// AlterFailed gives a leader the controller's refusal.
+// AlterFailed delivers a rejected ISR proposal.
 func (n *Node) AlterFailed(p Proposal, code errcode.Code) {
 	if r := n.replicas[p.Key]; r != nil {
 		r.AlterFailed(p.asked, code)
@@ -215,7 +215,7 @@ func (n *Node) Flush(k kafka.TopicIDPartition) {
 	}
 }
 
-// Checkpoints are what a node writes down of its replicas from time to time. It also removes files that were to be removed.
+// Checkpoints returns the periodic checkpoints, and runs pending file deletions.
 func (n *Node) Checkpoints() map[kafka.TopicIDPartition]Checkpoint {
 	for _, f := range n.removals {
 		f()
@@ -225,7 +225,7 @@ func (n *Node) Checkpoints() map[kafka.TopicIDPartition]Checkpoint {
 	return n.o.Checkpoints
 }
 
-// look gives the checkpoints as they would be now.
+// look returns the checkpoints as they would be now.
 func (n *Node) look() map[kafka.TopicIDPartition]Checkpoint {
 	out := map[kafka.TopicIDPartition]Checkpoint{}
 	for k, r := range n.replicas {
@@ -248,7 +248,7 @@ func (n *Node) FailedDirectories() []uuid.UUID {
 	return out
 }
 
-// OnlineDirectories are the others.
+// OnlineDirectories returns the directories that have not failed.
 func (n *Node) OnlineDirectories() []uuid.UUID {
 	var out []uuid.UUID
 	for i, failed := range n.failed {
@@ -259,7 +259,7 @@ func (n *Node) OnlineDirectories() []uuid.UUID {
 	return out
 }
 
-// Misplaced are the replicas that are in another directory than the controller has them.
+// Misplaced returns the replicas whose directory differs from the controller's record.
 func (n *Node) Misplaced() map[kafka.TopicIDPartition]uuid.UUID {
 	out := map[kafka.TopicIDPartition]uuid.UUID{}
 	for k, r := range n.replicas {
@@ -297,7 +297,7 @@ func (n *Node) Records(k kafka.TopicIDPartition, from int64) ([]byte, error) {
 	return out, nil
 }
 
-// Stop closes all logs in order and gives the last checkpoints.
+// Stop closes all logs in order and returns the last checkpoints.
 func (n *Node) Stop() map[kafka.TopicIDPartition]Checkpoint {
 	before := n.Checkpoints()
 	for _, r := range n.sorted() {
@@ -314,7 +314,7 @@ func (n *Node) Stop() map[kafka.TopicIDPartition]Checkpoint {
 	return before
 }
 
-// Kill ends the node as a crash does: nothing more is written.
+// Kill crashes the node: nothing more is written.
 func (n *Node) Kill() {
 	for _, r := range n.sorted() {
 		r.GoOffline(nil)

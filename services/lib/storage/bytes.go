@@ -7,26 +7,26 @@ import (
 	"google.golang.org/grpc/mem"
 )
 
-// Buffers is a run of bytes in one or more reference-counted buffers. Rules of ownership:
+// Buffers is a byte sequence in one or more reference-counted buffers. Ownership rules:
 //
-//   - One owner. Whoever holds a Buffers frees it once, with Free, or hands it on.
-//   - The bytes are immutable from the moment they are shared: offsets and epochs go into a copy of the batch header.
-//   - Whoever keeps bytes past a call takes a reference (Ref on each buffer, or Slice) and frees it.
-//   - Never assume one contiguous slice, unless the code materialises it below 16 KiB.
+//   - There is one owner, who calls Free once or passes ownership on.
+//   - Shared bytes are immutable: offsets and epochs go into a copy of the batch header.
+//   - To keep bytes beyond a call, take a reference (Ref on each buffer, or Slice) and free it later.
+//   - Never assume one contiguous slice, and materialize one only below 16 KiB.
 type Buffers = mem.BufferSlice
 
-// FileRegion is a part of an open segment file. The file stays open, also when the segment is deleted meanwhile, until
-// Release is called.
+// FileRegion is a range of a segment file, opened read-only. The file stays open until Release, even if the segment is
+// deleted.
 type FileRegion struct {
 	File   *os.File
 	Offset int64
 	Length int
-	// Done gives back the hold on the file; nil when there is none.
+	// Done releases the hold on the file; nil when there is none.
 	Done func()
 }
 
-// Records is a run of whole record batches on its way out: file regions, which the kernel can send by itself, or
-// buffers. At most one of the two is set. The zero value is "no records".
+// Records is a sequence of whole record batches to send: either file regions, for sendfile, or buffers. The zero value is
+// empty.
 type Records struct {
 	Files   []FileRegion
 	Buffers Buffers
@@ -41,7 +41,7 @@ func (r *Records) Len() int {
 	return n
 }
 
-// Release frees the buffers and gives back the files. It may be called twice.
+// Release frees the buffers and unpins the files. It is idempotent.
 func (r *Records) Release() {
 	for i := range r.Files {
 		if d := r.Files[i].Done; d != nil {
@@ -53,7 +53,7 @@ func (r *Records) Release() {
 	r.Buffers = nil
 }
 
-// ReadAll copies the bytes out. It is for readers that look inside (followers, coordinators), not for the way to a client.
+// ReadAll copies the bytes. It is for readers that parse them (followers, coordinators), not for sending to a client.
 func (r *Records) ReadAll() ([]byte, error) {
 	if len(r.Files) == 0 {
 		return r.Buffers.Materialize(), nil
@@ -65,7 +65,7 @@ func (r *Records) ReadAll() ([]byte, error) {
 	return out, nil
 }
 
-// ReadInto copies the bytes, which are as many as Len says, to a slice of that length.
+// ReadInto copies the bytes into a slice of length Len.
 func (r *Records) ReadInto(to []byte) error {
 	if len(r.Files) == 0 {
 		r.Buffers.CopyTo(to)

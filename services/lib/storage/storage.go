@@ -1,9 +1,8 @@
-// Package storage is the contract of the data path: what a storage node offers to gateways, coordinators, tiering and
-// its own peers, in the form that crosses no codec when both ends are in one process.
+// Package storage is the data path's contract: what a storage node offers to gateways, coordinators, tiering and its peers.
+// storaged/internal/node implements it, and services/lib/storagerpc carries it between processes.
 //
-// It owns the messages of Append and Fetch and the rules of who owns their bytes; it must never know how a node keeps
-// its logs, nor how the messages travel (services/lib/clients/storageclient and storaged's gRPC server do that, with the wire
-// form of proto/storage/v1).
+// It owns the Append and Fetch messages and the ownership rules for their bytes. It must never know how a node stores its logs
+// or how messages are transported.
 package storage
 
 import (
@@ -15,7 +14,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// Node is one storage node. All methods may be called from any goroutine.
+// Node is one storage node. It is safe for concurrent use.
 type Node interface {
 	Partitions
 	Tier
@@ -26,7 +25,7 @@ type Node interface {
 	Handle(ctx context.Context, req *storagev1.HandleRequest) (*storagev1.HandleResponse, error)
 }
 
-// Partitions is the part of a node that clients' requests about partitions work with.
+// Partitions is the part of a node that serves client requests.
 type Partitions interface {
 	// Append writes record batches to partitions that the node leads. It returns at once; done is called exactly once,
 	// from any goroutine, and must not block. Requests that name the same partition are appended in the order of the
@@ -49,14 +48,14 @@ type Partitions interface {
 	DeleteRecords(ctx context.Context, req *storagev1.DeleteRecordsRequest) (*storagev1.DeleteRecordsResponse, error)
 }
 
-// Tier is the part of a node that tiering works with.
+// Tier is the part of a node that the tiering service uses.
 type Tier interface {
 	// DescribeTier tells which segments the leader has and what it knows of the remote tier.
 	DescribeTier(ctx context.Context, req *storagev1.DescribeTierRequest) (*storagev1.DescribeTierResponse, error)
 	// UpdateTier tells leaders what the remote tier has.
 	UpdateTier(ctx context.Context, req *storagev1.UpdateTierRequest) (*storagev1.UpdateTierResponse, error)
 	// DescribeSegment checks a closed segment and gives what lies beside its records. NotLeaderOrFollower,
-	// FencedLeaderEpoch and OffsetOutOfRange (no such segment any more) mean that the caller has to look anew.
+	// FencedLeaderEpoch and OffsetOutOfRange (no such segment any more) mean that the caller has to look again.
 	DescribeSegment(ctx context.Context, req *storagev1.DescribeSegmentRequest) (*storagev1.DescribeSegmentResponse, error)
 	// ReadSegment reads a part of the records of a closed segment, all that was asked for.
 	ReadSegment(ctx context.Context, req *storagev1.ReadSegmentRequest) (*storagev1.ReadSegmentResponse, error)
@@ -146,7 +145,7 @@ type CurrentLeader struct {
 	Epoch int32
 }
 
-// NoLeader is the CurrentLeader that says nothing.
+// NoLeader means that the leader is unknown.
 var NoLeader = CurrentLeader{ID: -1, Epoch: -1}
 
 // ConsumerReplicaID is the replica id of a fetch by a client.
@@ -177,17 +176,16 @@ type FetchRequest struct {
 	Share *storagev1.ShareFetch
 }
 
-// FetchSession lets a follower say only what has changed. The node remembers which partitions the session has, and where the
-// follower is in each. The request names those with a new position; the result has those with news, in any order, which may be none
-// at all. A session that the node does not know fails the whole fetch with FetchSessionIdNotFound.
+// FetchSession makes a follower's fetches incremental. The node remembers the session's partitions and the follower's position
+// in each. A request lists only changed positions; a result lists only partitions with updates, in any order. An unknown
+// session fails the whole fetch with FetchSessionIdNotFound.
 //
-// When a result expects it (FetchPartitionResult.ExpectsPosition), the node says nothing more about that partition until the follower has
-// told its position again.
+// After a result for which ExpectsPosition is true, the node omits that partition until the follower sends a new position.
 type FetchSession struct {
 	// ID is the follower's name for the session, unique among its sessions with one node; never 0.
 	ID uint64
 	// Epoch is 0 in the request that begins the session, which names all partitions, and one more in each that follows. One
-	// request is under way at a time.
+	// request is in progress at a time.
 	Epoch int32
 	// Forgotten are partitions that leave the session.
 	Forgotten []kafka.TopicIDPartition
@@ -249,8 +247,8 @@ type FetchPartitionResult struct {
 	Acquired []AcquiredRange
 }
 
-// ExpectsPosition says whether a follower, which fetched from a position, has to tell where it is after it has taken this in: there
-// is more than a new high watermark.
+// ExpectsPosition reports whether the follower must send a new position after applying this result, which is the case for
+// anything more than a new high watermark.
 func (r *FetchPartitionResult) ExpectsPosition(asked *FetchPartition) bool {
 	return r.Error != errcode.None || r.Diverging != NoDivergence || r.Tiered || r.Records.Len() > 0 || r.LogStartOffset > asked.LogStartOffset
 }
@@ -267,5 +265,5 @@ type EpochEndOffset struct {
 	EndOffset int64
 }
 
-// NoDivergence is the EpochEndOffset that says nothing.
+// NoDivergence means that the logs agree, or that the epoch is unknown.
 var NoDivergence = EpochEndOffset{Epoch: -1, EndOffset: -1}

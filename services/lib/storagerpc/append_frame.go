@@ -46,7 +46,7 @@ func recordBytes(req *storage.AppendRequest) int {
 	return n
 }
 
-// MarshalBuffers gives the buffers of the requests away with the frame.
+// MarshalBuffers returns the buffers of the requests away with the frame.
 func (f *appendFrame) MarshalBuffers() (mem.BufferSlice, error) {
 	payload, header, buffers := f.payloadBytes(), 16, 1
 	for _, a := range f.appends {

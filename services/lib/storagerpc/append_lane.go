@@ -88,7 +88,7 @@ func (l *appendLane) run() {
 	}
 }
 
-// sendNext sends one frame of what is queued, and says whether there was anything.
+// sendNext sends one frame of what is queued, and reports whether there was anything.
 func (l *appendLane) sendNext(frame *appendFrame) bool {
 	// What other goroutines are about to put here goes out in the same frame. An idle process comes back at once.
 	runtime.Gosched()
@@ -121,7 +121,7 @@ func (s *appendStream) send(frame *appendFrame) {
 	}
 }
 
-// open gives the stream in use, or a new one if there is something to send. It is nil when there is nothing.
+// open returns the stream in use, or a new one if there is something to send. It is nil when there is nothing.
 func (l *appendLane) open() (*appendStream, error) {
 	l.appender.mu.Lock()
 	stream, idle := l.stream, len(l.queue) == 0

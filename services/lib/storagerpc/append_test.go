@@ -113,7 +113,7 @@ func TestAppendCarriesEverything(t *testing.T) {
 	f.expectNoLeaks(t)
 }
 
-// TestOrderHoldsForEverySizeMix has producers that keep several appends of random sizes and partitions under way, while
+// TestOrderHoldsForEverySizeMix has producers that keep several appends of random sizes and partitions in progress, while
 // the node answers in random order; what the node takes for a partition must be in the order it was sent.
 func TestOrderHoldsForEverySizeMix(t *testing.T) {
 	const producers, rounds, partitions, inFlight = 4, 400, 3, 6

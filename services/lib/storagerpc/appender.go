@@ -106,7 +106,7 @@ func (a *appender) commonLane(req *storage.AppendRequest, bytes int) (lane *appe
 	return lane, true
 }
 
-// mustHold says whether an append for a pinned partition has to wait for the partition to move: it is bulk and the
+// mustHold reports whether an append for a pinned partition has to wait for the partition to move: it is bulk and the
 // partition is on the small lane, or others wait already.
 func (a *appender) mustHold(p *pin, bytes int) bool {
 	return len(p.held) > 0 || bytes > a.bulkBytes && p.lane == a.lanes[0] && len(a.lanes) > 1
@@ -193,7 +193,7 @@ func (s *splitAppend) part(whole *part, indexes []int) *part {
 	return &part{req: &req, bytes: recordBytes(&req), deadline: whole.deadline, split: s, indexes: indexes}
 }
 
-// finish notes that a part is answered, lets its partitions go, and gives what its sender is owed, if anything yet.
+// finish records that a part is answered, lets its partitions go, and gives what its sender is owed, if anything yet.
 func (a *appender) finish(lane *appendLane, p *part, result *storage.AppendResult) (answer, bool) {
 	lane.bytes -= p.bytes
 	for i := range p.req.Partitions {
@@ -209,7 +209,7 @@ func (a *appender) finish(lane *appendLane, p *part, result *storage.AppendResul
 	return answer{done: p.split.done, result: p.split.result}, p.split.waiting == 0
 }
 
-// unpin notes an answer for a partition. With the last one the appends that were held move to a bulk lane.
+// unpin records an answer for a partition. With the last one the appends that were held move to a bulk lane.
 func (a *appender) unpin(key kafka.TopicIDPartition) {
 	p := a.pins[key]
 	if p.unanswered--; p.unanswered > 0 {
@@ -283,7 +283,7 @@ func (a *appender) expire(now time.Time) {
 		stale := lane.takeStale(now)
 		a.mu.Unlock()
 		if overdue {
-			a.logger.Warn("storage node does not answer in time, giving the connection's stream up")
+			a.logger.Warn("storage node timed out; resetting the stream")
 			stream.cancel()
 		}
 		a.fail(lane, stale, errcode.RequestTimedOut, false)

@@ -11,7 +11,7 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
-// benchmarkAppend keeps a number of appends under way, each for a partition of its own.
+// benchmarkAppend keeps a number of appends in progress, each for a partition of its own.
 func benchmarkAppend(b *testing.B, address string, size, clients int) {
 	f := serve(b, address, &fakeNode{onAppend: accept})
 	topic := uuid.Random()

@@ -47,7 +47,7 @@ func samePeer(conn *net.UnixConn) (pid int32, err error) {
 		return 0, err
 	}
 	if int(peer.Uid) != os.Geteuid() {
-		return 0, fmt.Errorf("the process at the other end belongs to user %d", peer.Uid)
+		return 0, fmt.Errorf("the peer process belongs to user %d", peer.Uid)
 	}
 	return peer.Pid, nil
 }

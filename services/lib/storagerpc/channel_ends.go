@@ -33,7 +33,7 @@ func (c *channelEnds[C]) add(token [channelTokenBytes]byte, conn C) bool {
 	return true
 }
 
-// get gives a channel; nil when there is none of the name.
+// get returns a channel; nil when there is none of the name.
 func (c *channelEnds[C]) get(token [channelTokenBytes]byte) *channelEnd[C] {
 	c.mu.Lock()
 	defer c.mu.Unlock()

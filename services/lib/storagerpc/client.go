@@ -35,7 +35,7 @@ type Dialer interface {
 	DialData(address string) (*grpc.ClientConn, error)
 }
 
-// ClientConfig is how a client reaches a node.
+// ClientConfig configures a Client.
 type ClientConfig struct {
 	Dialer Dialer
 	// Identity authenticates the channel to a peer on this machine; nil without mutual TLS.
@@ -70,7 +70,7 @@ type Client struct {
 
 var _ storage.Node = (*Client)(nil)
 
-// NewClient makes a client of the node at an address; it connects when it is first needed.
+// NewClient creates a client of the node at an address; it connects when it is first needed.
 func NewClient(address string, config ClientConfig) (*Client, error) {
 	if config.BulkConnections == 0 {
 		config.BulkConnections = defaultBulkConnections
@@ -121,7 +121,7 @@ func (c *Client) Close() error {
 	return err
 }
 
-// channel gives the channel for files, which is opened with a stream when the node is on this machine; renew is set then.
+// channel returns the channel for files, which is opened with a stream when the node is on this machine; renew is set then.
 func (c *Client) channel(renew bool) *fileChannel {
 	present := c.files.Load()
 	if !renew || present.alive() {
@@ -177,42 +177,42 @@ func (c *Client) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage
 	return lane.fetch(ctx, req)
 }
 
-// ListOffsets asks the node.
+// ListOffsets implements storage.Node.
 func (c *Client) ListOffsets(ctx context.Context, req *storagev1.ListOffsetsRequest) (*storagev1.ListOffsetsResponse, error) {
 	return c.control.ListOffsets(ctx, req)
 }
 
-// OffsetForLeaderEpoch asks the node.
+// OffsetForLeaderEpoch implements storage.Node.
 func (c *Client) OffsetForLeaderEpoch(ctx context.Context, req *storagev1.OffsetForLeaderEpochRequest) (*storagev1.OffsetForLeaderEpochResponse, error) {
 	return c.control.OffsetForLeaderEpoch(ctx, req)
 }
 
-// DeleteRecords asks the node.
+// DeleteRecords implements storage.Node.
 func (c *Client) DeleteRecords(ctx context.Context, req *storagev1.DeleteRecordsRequest) (*storagev1.DeleteRecordsResponse, error) {
 	return c.control.DeleteRecords(ctx, req)
 }
 
-// Handle asks the node.
+// Handle implements storage.Node.
 func (c *Client) Handle(ctx context.Context, req *storagev1.HandleRequest) (*storagev1.HandleResponse, error) {
 	return c.small.Handle(ctx, req)
 }
 
-// DescribeTier asks the node.
+// DescribeTier implements storage.Node.
 func (c *Client) DescribeTier(ctx context.Context, req *storagev1.DescribeTierRequest) (*storagev1.DescribeTierResponse, error) {
 	return c.control.DescribeTier(ctx, req)
 }
 
-// UpdateTier asks the node.
+// UpdateTier implements storage.Node.
 func (c *Client) UpdateTier(ctx context.Context, req *storagev1.UpdateTierRequest) (*storagev1.UpdateTierResponse, error) {
 	return c.control.UpdateTier(ctx, req)
 }
 
-// DescribeSegment asks the node.
+// DescribeSegment implements storage.Node.
 func (c *Client) DescribeSegment(ctx context.Context, req *storagev1.DescribeSegmentRequest) (*storagev1.DescribeSegmentResponse, error) {
 	return c.control.DescribeSegment(ctx, req)
 }
 
-// ReadSegment asks the node.
+// ReadSegment implements storage.Node.
 func (c *Client) ReadSegment(ctx context.Context, req *storagev1.ReadSegmentRequest) (*storagev1.ReadSegmentResponse, error) {
 	return c.control.ReadSegment(ctx, req)
 }

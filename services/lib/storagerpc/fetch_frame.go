@@ -205,7 +205,7 @@ type partitionPart struct {
 
 var _ transport.Message = (*fetchResultFrame)(nil)
 
-// MarshalBuffers gives the payload away with the frame.
+// MarshalBuffers returns the payload away with the frame.
 func (f *fetchResultFrame) MarshalBuffers() (mem.BufferSlice, error) {
 	header := 40
 	for i := range f.partitions {

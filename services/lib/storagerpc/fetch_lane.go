@@ -22,7 +22,7 @@ const (
 type fetchLane struct {
 	ctx context.Context
 	rpc storagev1.StorageClient
-	// channel gives the channel for files, if there is one; with a new stream it is looked for anew.
+	// channel returns the channel for files, if there is one; with a new stream it is looked for again.
 	channel func(renew bool) *fileChannel
 	// cancelGrace is how long a cancelled fetch waits for what the node has by then.
 	cancelGrace time.Duration
@@ -57,7 +57,7 @@ type fetchCall struct {
 	result *storage.FetchResult
 	// regions are where records are in passed files, by the partition's place in the result.
 	regions map[int][]passedRegion
-	// open says that the records of the last partition go on in the next frame.
+	// open says that the records of the last partition continue in the next frame.
 	open bool
 	err  error
 	done chan struct{}
@@ -105,7 +105,7 @@ func (l *fetchLane) fetch(ctx context.Context, req *storage.FetchRequest) (*stor
 		files.forget(number)
 	}
 	if call.err == nil && req.Session == nil && len(call.result.Partitions) != len(req.Partitions) {
-		call.err = fmt.Errorf("answer to a fetch has %d partitions, not %d", len(call.result.Partitions), len(req.Partitions))
+		call.err = fmt.Errorf("fetch response has %d partitions, want %d", len(call.result.Partitions), len(req.Partitions))
 	}
 	if call.err != nil {
 		call.result.Release()
@@ -122,7 +122,7 @@ func (s *fetchStream) wait(ctx context.Context, id uint64, call *fetchCall, req 
 	case <-call.done:
 		return nil
 	case <-overdue.C:
-		return errcode.RequestTimedOut.Wrap(errors.New("storage node does not answer a fetch"))
+		return errcode.RequestTimedOut.Wrap(errors.New("fetch from the storage node timed out"))
 	case <-ctx.Done():
 	}
 	if err := s.send(&fetchFrame{id: id, cancel: true}); err != nil {
@@ -138,7 +138,7 @@ func (s *fetchStream) wait(ctx context.Context, id uint64, call *fetchCall, req 
 	}
 }
 
-// open gives the stream in use, or a new one.
+// open returns the stream in use, or a new one.
 func (l *fetchLane) open() (*fetchStream, error) {
 	if s := l.current(); s != nil {
 		return s, nil

@@ -119,7 +119,7 @@ func (f *fetchServer) serve(ctx context.Context, id uint64, req *storage.FetchRe
 		return
 	}
 	if err := f.sendFrame(&fetchResultFrame{id: id, last: true, err: errcode.Of(err)}); err != nil && f.ctx.Err() == nil {
-		f.server.logger.Warn("cannot send the answer to a fetch", "error", err)
+		f.server.logger.Warn("cannot send a fetch response", "error", err)
 	}
 }
 
@@ -129,7 +129,7 @@ func (f *fetchServer) sendFrame(frame *fetchResultFrame) error {
 	return f.stream.SendMsg(frame)
 }
 
-// sendResult sends a result in chunks, but for what it passes as files.
+// sendResult sends a result in chunks, except for what it passes as files.
 func (f *fetchServer) sendResult(id uint64, result *storage.FetchResult, files fileTarget) error {
 	c := chunker{partitions: result.Partitions, passed: f.server.files.pass(files, result.Partitions)}
 	for {
@@ -154,7 +154,7 @@ func (f *fetchServer) sendResult(id uint64, result *storage.FetchResult, files f
 // chunker cuts a result into frames. It reads the records of files as it goes.
 type chunker struct {
 	partitions []storage.FetchPartitionResult
-	// partition is the one under way, offset how many bytes of its records have been cut off already.
+	// partition is the one in progress, offset how many bytes of its records have been cut off already.
 	partition int
 	offset    int
 	// passed is where the records of partitions are that were passed in files; nil when none were.

@@ -37,8 +37,8 @@ type passedRegion struct {
 	offset, length int64
 }
 
-// errNoFiles says that the files of a fetch did not come.
-var errNoFiles = errcode.NetworkException.Wrap(errors.New("files that the storage node has passed did not come"))
+// errNoFiles means that the files of a fetch did not come.
+var errNoFiles = errcode.NetworkException.Wrap(errors.New("the files passed by the storage node did not arrive"))
 
 // fileChannel is a client's end: it takes files and keeps them for the fetches that expect them.
 type fileChannel struct {
@@ -63,7 +63,7 @@ func newFileChannel(token [channelTokenBytes]byte, conn passConn, budget *fdbudg
 	return &fileChannel{token: token, conn: conn, budget: budget, expected: map[uint64]*expectedFiles{}}
 }
 
-// alive says whether there is a channel that works.
+// alive reports whether there is a channel that works.
 func (c *fileChannel) alive() bool {
 	if c == nil {
 		return false
@@ -73,7 +73,7 @@ func (c *fileChannel) alive() bool {
 	return !c.closed
 }
 
-// expect gives a number for a fetch; 0 when no files are wanted at present.
+// expect returns a number for a fetch; 0 when no files are wanted now.
 func (c *fileChannel) expect() uint64 {
 	if c == nil || c.budget.Available(fdbudget.Pinned) < maxPassedFiles {
 		return 0
@@ -168,7 +168,7 @@ func (c *fileChannel) drop(files []passedFile) {
 	}
 }
 
-// close ends the channel. Fetches that wait for files go on waiting until their time is over, and are then asked again.
+// close ends the channel. Fetches that wait for files continue waiting until their timeout has expired, and are then asked again.
 func (c *fileChannel) close() {
 	c.mu.Lock()
 	c.closed = true

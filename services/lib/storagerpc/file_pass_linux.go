@@ -60,7 +60,7 @@ func (u unixPass) receive() (id uint64, files []passedFile, err error) {
 		for _, f := range files {
 			_ = f.Close() // only read from
 		}
-		return 0, nil, errors.New("a message with files was cut off")
+		return 0, nil, errors.New("truncated file descriptor message")
 	}
 	return binary.BigEndian.Uint64(message[:]), files, nil
 }

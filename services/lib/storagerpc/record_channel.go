@@ -32,8 +32,8 @@ const (
 	maxPassedRecords = 1 << 30
 )
 
-// errNoRecords says that passed records did not come.
-var errNoRecords = errcode.NetworkException.Wrap(errors.New("records that the tiering instance has passed did not come"))
+// errNoRecords means that passed records did not come.
+var errNoRecords = errcode.NetworkException.Wrap(errors.New("the records sent by the tiering instance did not arrive"))
 
 // recordChannel is a client's end: it takes records and keeps them for the reads that expect them.
 type recordChannel struct {
@@ -68,7 +68,7 @@ func (c *recordChannel) alive() bool {
 	return !c.closed
 }
 
-// expect gives a number for a read; 0 when nothing can come.
+// expect returns a number for a read; 0 when nothing can come.
 func (c *recordChannel) expect() uint64 {
 	if c == nil {
 		return 0
@@ -99,7 +99,7 @@ func (c *recordChannel) forget(number uint64) {
 	records.Free()
 }
 
-// claim gives the records of a read, for which it waits a moment: they may end after the answer that announces them.
+// claim returns the records of a read, for which it waits a moment: they may end after the answer that announces them.
 func (c *recordChannel) claim(ctx context.Context, number uint64, bytes int64) (storage.Buffers, error) {
 	c.mu.Lock()
 	e := c.expected[number]
@@ -208,7 +208,7 @@ func (c *recordChannel) close() {
 // recordChannels are the instance's ends of the channels of its clients.
 type recordChannels struct{ channelEnds[net.Conn] }
 
-// pass writes records to the client that expects them, and says whether it has. The records stay the caller's.
+// pass writes records to the client that expects them, and reports whether it has. The records stay the caller's.
 func (c *recordChannels) pass(name []byte, number uint64, records storage.Buffers) bool {
 	bytes := records.Len()
 	if number == 0 || len(name) != channelTokenBytes || bytes < minPassedRecords || bytes > maxPassedRecords {

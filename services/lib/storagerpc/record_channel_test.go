@@ -150,7 +150,7 @@ func TestRecordsThatDoNotCome(t *testing.T) {
 	}
 }
 
-// A read whose time is over does not wait for its records, which are then nobody's.
+// A read whose timeout has expired does not wait for its records, which are then nobody's.
 func TestRecordsAreGivenUp(t *testing.T) {
 	pool := transport.NewDebugPool()
 	ours, theirs := net.Pipe()

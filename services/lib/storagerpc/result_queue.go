@@ -24,7 +24,7 @@ type resultQueue struct {
 
 func newResultQueue() *resultQueue { return &resultQueue{wake: make(chan struct{}, 1)} }
 
-// expect notes that an append goes to the node; false means that the stream takes none any more.
+// expect records that an append goes to the node; false means that the stream takes none any more.
 func (q *resultQueue) expect() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -18,7 +18,7 @@ import (
 // defaultAppendBudget bounds the record batches that wait in a node to be written or acknowledged.
 const defaultAppendBudget = 256 << 20
 
-// ServerConfig is how a node is served.
+// ServerConfig configures a Server.
 type ServerConfig struct {
 	// Pool is where the buffers that files are read into come from.
 	Pool *transport.Pool
@@ -33,7 +33,7 @@ type ServerConfig struct {
 	Logger   *slog.Logger
 }
 
-// Server offers a node to other processes.
+// Server serves a node to other processes.
 type Server struct {
 	// Every call of the contract must be implemented: a missing one is a compile error.
 	storagev1.UnsafeStorageServer
@@ -50,7 +50,7 @@ type Server struct {
 	stopFiles context.CancelFunc
 }
 
-// Register offers a node on a gRPC server.
+// Register serves a node on a gRPC server.
 func Register(r grpc.ServiceRegistrar, node storage.Node, config ServerConfig) *Server {
 	if config.AppendBudget == nil {
 		config.AppendBudget = transport.NewBudget(defaultAppendBudget)
@@ -67,14 +67,13 @@ func Register(r grpc.ServiceRegistrar, node storage.Node, config ServerConfig) *
 		ctx, stop := context.WithCancel(context.Background())
 		s.stopFiles = stop
 		if err := s.files.listenFiles(ctx, config.Address, config.Identity); err != nil {
-			s.logger.Info("records go to clients on this machine over the network", "error", err)
+			s.logger.Info("file passing is unavailable; local clients receive records over gRPC", "error", err)
 		}
 	}
 	return s
 }
 
-// Close ends the streams once what they have taken is answered, so that the gRPC server can stop. The node goes on
-// answering until then.
+// Close closes the streams once their accepted requests are answered, so that the gRPC server can stop.
 func (s *Server) Close() {
 	s.once.Do(func() {
 		close(s.closing)

@@ -17,7 +17,7 @@ const payloadField = 15
 var (
 	errTruncated = errors.New("message ends inside a field")
 	errUTF8      = errors.New("string is not valid UTF-8")
-	errToken     = errors.New("name of a channel for files is not 16 bytes")
+	errToken     = errors.New("file channel token is not 16 bytes")
 	errTopicID   = errors.New("topic id is not 16 bytes")
 	errSizes     = errors.New("sizes of the partitions do not add up to the payload")
 )
@@ -31,7 +31,7 @@ type fields interface {
 	bytes(field protowire.Number, b []byte) error
 }
 
-// decodeFrame reads a message that lies in several buffers. It gives the field with the number of the payload, if that is not
+// decodeFrame reads a message that lies in several buffers. It returns the field with the number of the payload, if that is not
 // 0, as references to them; the caller frees it, also after an error. The fields may come in any order.
 func decodeFrame(data mem.BufferSlice, payloadField protowire.Number, f fields) (payload mem.BufferSlice, err error) {
 	c := cursor{buffers: data, left: data.Len()}
@@ -184,7 +184,7 @@ func (c *cursor) copyTo(dst []byte) int {
 	return done
 }
 
-// contiguous gives the next n bytes in one piece, copied only when they lie in several buffers.
+// contiguous returns the next n bytes in one piece, copied only when they lie in several buffers.
 func (c *cursor) contiguous(n int) []byte {
 	if b := c.current(); n <= len(b) {
 		c.offset += n
@@ -196,7 +196,7 @@ func (c *cursor) contiguous(n int) []byte {
 	return out
 }
 
-// references gives the next n bytes as references to the buffers they lie in; never nil, so that "no bytes" and "nothing"
+// references returns the next n bytes as references to the buffers they lie in; never nil, so that "no bytes" and "nothing"
 // differ.
 func (c *cursor) references(n int) mem.BufferSlice {
 	out := make(mem.BufferSlice, 0, c.span(n))

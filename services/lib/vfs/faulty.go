@@ -20,8 +20,8 @@ const (
 	OpMkdir    Op = "mkdir"
 )
 
-// Faulty is another file system whose operations can fail. Before each one Inject is asked with the file's name; a
-// non-nil error is returned in place of the operation. A failed write has first written half of its bytes.
+// Faulty wraps a file system with fault injection. Inject is called before each operation, and a non-nil error replaces it. A
+// failed write first writes half of its bytes.
 type Faulty struct {
 	FS
 	Inject func(op Op, name string) error
@@ -55,7 +55,7 @@ func (f Faulty) ReadDir(name string) ([]fs.DirEntry, error) {
 	return f.FS.ReadDir(name)
 }
 
-// MkdirAll makes a directory and its parents.
+// MkdirAll creates a directory and its parents.
 func (f Faulty) MkdirAll(name string, perm os.FileMode) error {
 	if err := f.Inject(OpMkdir, name); err != nil {
 		return err

@@ -8,9 +8,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Lock keeps other processes out of the directory that a file stands for, for as long as the file that it gives is open. Apache
-// Kafka is kept out, too, and keeps out: both use POSIX record locks, which do not hold between the parts of one process. The
-// error of a directory that is in use is a *LockedError.
+// Lock takes an exclusive lock on a file until the returned file is closed. It is a POSIX record lock, like Kafka's, so the
+// two exclude each other, but it does not exclude other parts of the same process. If the lock is held, the error is a
+// *LockedError.
 func Lock(name string) (*os.File, error) {
 	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o644)
 	if err != nil {

@@ -9,9 +9,8 @@ import (
 	"sync"
 )
 
-// PowerLoss is a file system that forgets what was not synced, for tests. It works on real files, and knows of each what is
-// durable: the bytes by Sync, the names in a directory by SyncDir. As on file systems with a journal, changes of names that
-// have not been synced survive in their order: some of the first, none of the later ones.
+// PowerLoss is a file system for tests that can drop unsynced data. It uses real files and tracks what is durable: contents
+// after Sync, directory entries after SyncDir. As with a journal, a prefix of the unsynced directory changes survives.
 type PowerLoss struct {
 	FS
 
@@ -23,7 +22,7 @@ type PowerLoss struct {
 // inode is a file, whatever its name.
 type inode struct{ synced []byte }
 
-// NewPowerLoss makes one on top of a file system, of files that are made from now on.
+// NewPowerLoss wraps a file system and tracks the files created from now on.
 func NewPowerLoss(fs FS) *PowerLoss { return &PowerLoss{FS: fs, names: []map[string]*inode{{}}} }
 
 // change adds a state of the names. The lock is held.
@@ -94,8 +93,8 @@ func (p *PowerLoss) SyncDir(name string) error {
 	return nil
 }
 
-// Lose cuts the power: of the changes of names only some survive, and of each file's bytes those that were synced and some of
-// the rest. choose gives a number from 0 to n for what survives. The files must not be in use any more.
+// Lose simulates a power loss: synced data survives, and part of the rest. choose returns how much, from 0 to n. No file may
+// be in use.
 func (p *PowerLoss) Lose(choose func(what string, n int) int) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -76,7 +76,7 @@ func (OS) ReadDir(name string) ([]fs.DirEntry, error) { return os.ReadDir(name) 
 // Stat describes a file.
 func (OS) Stat(name string) (fs.FileInfo, error) { return os.Stat(name) }
 
-// MkdirAll makes a directory and its parents.
+// MkdirAll creates a directory and its parents.
 func (OS) MkdirAll(name string, perm os.FileMode) error { return os.MkdirAll(name, perm) }
 
 // Rename moves a file or directory; it replaces a file.
@@ -116,8 +116,8 @@ func (f osFile) Size() (int64, error) {
 	return st.Size(), nil
 }
 
-// WriteFileAtomically writes a small file so that a reader, also after a crash of the process, finds either the old
-// contents or the new. With sync the new contents outlive a crash of the machine, too.
+// WriteFileAtomically replaces a small file so that readers see the old or the new contents, even after a process crash. With
+// sync, the new contents also survive a power loss.
 func WriteFileAtomically(fsys FS, name string, data []byte, sync bool) error {
 	tmp := name + ".tmp"
 	f, err := fsys.OpenFile(tmp, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644)

@@ -33,7 +33,7 @@ func (f osFile) WriteBuffers(buffers [][]byte, offset int64) (int64, error) {
 			buffers = buffers[1:]
 		}
 		if n > 0 {
-			// The rest of a buffer that was cut goes alone, so that the caller's slice need not be changed.
+			// The rest of a buffer that was truncated goes alone, so that the caller's slice need not be changed.
 			m, err := f.WriteAt(buffers[0][n:], offset)
 			written += int64(m)
 			if err != nil {

@@ -25,7 +25,7 @@ type copied struct {
 	start   int64
 	// agrees is how many of the committed records are the same here.
 	agrees int64
-	// stale says that the log must be read anew.
+	// stale says that the log must be read again.
 	stale bool
 	// doubtful says that the disk has lost something since the replica was last in the ISR: what was cut off may be back, even
 	// below the high watermark that was checkpointed, until it is cut off again.
@@ -43,7 +43,7 @@ type truth struct {
 	// seen are the offsets of the batches in committed, and sequences the next sequence number of each producer.
 	seen      map[int64]int64
 	sequences map[int64]int32
-	// anew are the producers that a leader has taken a deleted batch of for a new one: what they sent after it does not fit then.
+	// again are the producers that a leader has taken a deleted batch of for a new one: what they sent after it does not fit then.
 	anew map[int64]bool
 	// elr are the eligible leader replicas as KIP-966 has them: who left an ISR that then was smaller than the minimum, and has
 	// not come back from an unclean shutdown since.
@@ -88,7 +88,7 @@ func (c *checker) truth(k kafka.TopicIDPartition) *truth {
 	return t
 }
 
-// recount looks at the committed records anew.
+// recount looks at the committed records again.
 func (t *truth) recount() {
 	t.seen, t.sequences, t.anew = map[int64]int64{}, map[int64]int32{}, map[int64]bool{}
 }
@@ -365,7 +365,7 @@ func (t *truth) forgotten(b *batch) bool {
 	return seen && offset+int64(b.count) <= t.deleted
 }
 
-// holds says whether a batch is in a node's log, or has been deleted from it.
+// holds reports whether a batch is in a node's log, or has been deleted from it.
 func (c *checker) holds(n *node, b *batch) bool {
 	return c.truth(b.key).forgotten(b) || slices.ContainsFunc(c.copyOf(n.id, b.key).records, func(r record) bool { return r.batch == b.id })
 }
@@ -479,7 +479,7 @@ func (c *checker) electedOutOfSync(w *World, k kafka.TopicIDPartition, t *truth,
 	t.elr, t.unclean, t.cut = nil, p.LeaderEpoch, true
 }
 
-// isAble says whether a replica's node is in service, and its log directory as well.
+// isAble reports whether a replica's node is in service, and its log directory as well.
 func isAble(image *metadata.Image, p *metadata.Partition, id int32) bool {
 	b, i := image.Broker(id), slices.Index(p.Replicas, id)
 	if b == nil || b.Fenced || b.InControlledShutdown || i < 0 {
@@ -488,7 +488,7 @@ func isAble(image *metadata.Image, p *metadata.Partition, id int32) bool {
 	return i >= len(p.Directories) || p.Directories[i] == uuid.UnassignedDir || slices.Contains(b.Directories, p.Directories[i])
 }
 
-// maySafelyLose says whether what a node's disks hold is elsewhere, too, so that the cluster must bear its loss.
+// maySafelyLose reports whether what a node's disks hold is elsewhere, too, so that the cluster must bear its loss.
 func (c *checker) maySafelyLose(w *World, n *node) bool {
 	for k, t := range c.truths {
 		p := w.quorum.image.Partition(k.TopicID, k.Partition)

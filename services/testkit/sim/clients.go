@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// inFlight is how many batches of a producer are under way at once, as many as a leader remembers. It counts from the first one
+	// inFlight is how many batches of a producer are in progress at once, as many as a leader remembers. It counts from the first one
 	// that has not been acknowledged, since answers come in order where no connection breaks.
 	inFlight = 5
 	// queued is how many batches a producer keeps.
@@ -62,7 +62,7 @@ type producer struct {
 	flying   int
 	// established says that a leader knows the producer: before that, a second batch could overtake the first one.
 	established bool
-	// waiting says that nothing is sent until all that is under way has come back.
+	// waiting says that nothing is sent until all that is in progress has come back.
 	waiting bool
 }
 
@@ -74,7 +74,7 @@ type batch struct {
 	count    int32
 	acks     int16
 	key      kafka.TopicIDPartition
-	// sent says that it is under way, done that it need not be sent any more.
+	// sent says that it is in progress, done that it need not be sent any more.
 	sent, done bool
 	// acknowledged is the offset at which it was acknowledged; -1 before that.
 	acknowledged int64
@@ -126,7 +126,7 @@ func (w *World) flush(p *producer) {
 	}
 }
 
-// hold lets a producer wait until what is under way has come back, and then send again from the first on.
+// hold lets a producer wait until what is in progress has come back, and then send again from the first on.
 func (w *World) hold(p *producer) {
 	p.waiting = true
 	if p.flying > 0 {
@@ -213,7 +213,7 @@ func (w *World) repeated(p *producer, b *batch) {
 	w.flush(p)
 }
 
-// isOld says whether a leader epoch has been followed by another one.
+// isOld reports whether a leader epoch has been followed by another one.
 func (w *World) isOld(k kafka.TopicIDPartition, epoch int32) bool {
 	p := w.quorum.image.Partition(k.TopicID, k.Partition)
 	return p == nil || p.LeaderEpoch > epoch

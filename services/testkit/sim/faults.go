@@ -16,7 +16,7 @@ type fault struct {
 	name string
 	// weight is how often it happens beside the others.
 	weight int
-	// strike does it, and says whether it could.
+	// strike does it, and reports whether it could.
 	strike func(w *World) bool
 }
 
@@ -347,7 +347,7 @@ func (w *World) deleteRecords() bool {
 	return true
 }
 
-// heal ends all faults for good.
+// heal ends all faults permanently.
 func (w *World) heal() {
 	w.note("everything is healed")
 	w.healed = true
@@ -375,7 +375,7 @@ func (w *World) heal() {
 	}
 }
 
-// isStopping says whether a node has begun to stop in the eyes of the controller, which only a new start takes back.
+// isStopping reports whether a node has begun to stop in the eyes of the controller, which only a new start takes back.
 func (w *World) isStopping(n *node) bool {
 	b := w.quorum.image.Broker(n.id)
 	return b != nil && b.InControlledShutdown

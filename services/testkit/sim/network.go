@@ -95,7 +95,7 @@ func (w *World) send(from, to *process, do, lost func()) {
 	})
 }
 
-// call asks another process something. serve runs there, and gives its answer, if any, as a function that runs here; failed
+// call asks another process something. serve runs there, and returns its answer, if any, as a function that runs here; failed
 // runs when no answer came in time.
 func (w *World) call(from, to *process, timeout time.Duration, serve func(answer func(done func())), failed func()) {
 	incarnation, settled := from.incarnation, false

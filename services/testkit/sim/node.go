@@ -53,7 +53,7 @@ type node struct {
 	leaving     bool
 	// cleanEpoch is the epoch of the last run when it ended in order; -1 otherwise.
 	cleanEpoch int64
-	// foundEpoch is the one that the present run has found, bootedClean says that there was one.
+	// foundEpoch is the one that the current run has found, bootedClean says that there was one.
 	foundEpoch  int64
 	bootedClean bool
 	checkpoints map[kafka.TopicIDPartition]simulation.Checkpoint
@@ -198,7 +198,7 @@ func (w *World) register(n *node, previous int64) {
 	})
 }
 
-// beat sends heartbeats until the registration is not known any more.
+// beat sends heartbeats until the registration is no longer known.
 func (w *World) beat(n *node, epoch, previous int64) {
 	if n.epoch != epoch || !n.up {
 		return
@@ -278,7 +278,7 @@ func (w *World) publish(n *node) {
 	w.use(n, func() { n.core.Publish(n.image) })
 }
 
-// maintain does what a node does from time to time.
+// maintain does what a node does periodically.
 func (w *World) maintain(n *node) {
 	w.later(&n.process, w.between(100*time.Millisecond, 900*time.Millisecond), func() {
 		w.use(n, func() {

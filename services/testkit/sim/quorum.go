@@ -37,7 +37,7 @@ type controller struct {
 	core   *simulation.Controller
 	active bool
 	epoch  int32
-	// pending has been decided and is to be appended, in order; appending says that the first of it is under way.
+	// pending has been decided and is to be appended, in order; appending says that the first of it is in progress.
 	pending   []pendingAppend
 	appending bool
 }
@@ -82,7 +82,7 @@ func (w *World) claim(c *controller) {
 	}
 	for _, other := range w.controllers {
 		if other != c && other.active {
-			// It goes on as if nothing had happened until it notices.
+			// It continues as if nothing had happened until it notices.
 			epoch := other.epoch
 			w.later(&other.process, w.between(0, 2*time.Second), func() {
 				if other.epoch == epoch {

@@ -21,7 +21,7 @@ const (
 	startTime = time.Minute
 )
 
-// Run plays a seed and says what happened, and what was wrong.
+// Run simulates one seed and returns a report and any invariant violation.
 func Run(o Options) (Report, error) {
 	w := &World{
 		o: o, random: rand.New(rand.NewPCG(o.Seed, 0x5eed)), cut: map[[2]int]bool{}, lastArrival: map[[2]int]time.Duration{},

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// Options say what is played.
+// Options configures a run.
 type Options struct {
 	Seed uint64
 	// Events is how many events happen before the faults end.
@@ -21,7 +21,7 @@ type Options struct {
 	Trace io.Writer
 }
 
-// Wrong are rules that can be broken, to see that the checks notice.
+// Wrong lists bugs to inject, to prove that the checks catch them.
 type Wrong struct {
 	// TruncateToHighWatermark has followers cut their logs to the high watermark when they begin to follow.
 	TruncateToHighWatermark bool
@@ -51,7 +51,7 @@ type Report struct {
 // epochStart is when every simulated clock begins.
 var epochStart = time.UnixMilli(1_700_000_000_000)
 
-// World is everything.
+// World is the whole simulated cluster.
 type World struct {
 	o      Options
 	random *rand.Rand
@@ -101,10 +101,10 @@ func (e events) Less(i, j int) bool {
 }
 func (e events) Swap(i, j int) { e[i], e[j] = e[j], e[i] }
 
-// Push is part of heap.Interface.
+// Push implements heap.Interface.
 func (e *events) Push(x any) { *e = append(*e, x.(event)) }
 
-// Pop is part of heap.Interface.
+// Pop implements heap.Interface.
 func (e *events) Pop() any {
 	last := len(*e) - 1
 	x := (*e)[last]
@@ -127,20 +127,20 @@ func (w *World) step() {
 	e.do()
 }
 
-// draw gives a number from 0 to n-1.
+// draw returns a number from 0 to n-1.
 func (w *World) draw(n int) int { return w.random.IntN(n) }
 
-// chance is true in so many of a hundred cases.
+// chance is true in this many of a hundred cases.
 func (w *World) chance(percent int) bool { return w.random.IntN(100) < percent }
 
-// between gives a time from least to most.
+// between returns a time from least to most.
 func (w *World) between(least, most time.Duration) time.Duration {
 	return least + time.Duration(w.random.Int64N(int64(most-least)+1))
 }
 
 func pick[T any](w *World, list []T) T { return list[w.draw(len(list))] }
 
-// fail notes that something is not as it must be. The first time counts.
+// fail records that something is not as it must be. The first time counts.
 func (w *World) fail(format string, args ...any) {
 	if w.failure == nil {
 		w.failure = fmt.Errorf("after %d events, at %s: "+format, append([]any{w.report.Events, w.now}, args...)...)

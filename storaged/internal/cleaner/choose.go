@@ -13,7 +13,7 @@ type candidate struct {
 	bounds log.CleanBounds
 }
 
-// due says whether a log must be cleaned: enough of it is dirty, or a record of it has waited for max.compaction.lag.ms.
+// due reports whether a log must be cleaned: enough of it is dirty, or a record of it has waited for max.compaction.lag.ms.
 func (c *candidate) due() bool {
 	return c.overdue() || c.bounds.DirtyRatio() > c.bounds.Config.MinCleanableDirtyRatio
 }

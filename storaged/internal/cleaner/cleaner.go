@@ -17,11 +17,11 @@ import (
 // Target is a replica whose log may be cleaned. It must be comparable, and the same for the same replica.
 type Target interface {
 	fmt.Stringer
-	// Log is the log; nil when it is out of reach.
+	// Log is the log; nil when it is offline.
 	Log() *log.Log
 	// LogDir is the log directory that the log is in.
 	LogDir() string
-	// Write runs a function in the log's writer, and gives its error. An error that has the code KafkaStorageError takes
+	// Write runs a function in the log's writer, and returns its error. An error that has the code KafkaStorageError takes
 	// the replica offline.
 	Write(f func() error) error
 }
@@ -54,7 +54,7 @@ func (c *Config) limits() Limits {
 // minIOBufferBytes keeps a tiny log.cleaner.io.buffer.size from making a system call of each record.
 const minIOBufferBytes = 4 << 10
 
-// Options is what a cleaner works with.
+// Options are the cleaner's dependencies.
 type Options struct {
 	// Targets are all replicas of the node.
 	Targets func() []Target
@@ -71,7 +71,7 @@ type Cleaner struct {
 	o        Options
 	throttle *ratelimit.Limiter
 
-	// running ends the threads of the present settings.
+	// running ends the threads of the current settings.
 	stopMu  sync.Mutex
 	cancel  context.CancelFunc
 	threads sync.WaitGroup
@@ -88,7 +88,7 @@ type Cleaner struct {
 	last []Stats
 }
 
-// New makes a cleaner that does nothing until it is started.
+// New creates a cleaner that does nothing until it is started.
 func New(o Options) *Cleaner {
 	const burst = 300 * time.Millisecond
 	return &Cleaner{
@@ -97,7 +97,7 @@ func New(o Options) *Cleaner {
 	}
 }
 
-// Start begins to clean.
+// Start starts the cleaner threads.
 func (c *Cleaner) Start(config Config) {
 	c.stopMu.Lock()
 	defer c.stopMu.Unlock()
@@ -112,7 +112,7 @@ func (c *Cleaner) Start(config Config) {
 	}
 }
 
-// Stop ends the passes that are under way, without their results, and waits until no log is used any more.
+// Stop aborts the running passes and waits until no log is in use.
 func (c *Cleaner) Stop() {
 	c.stopMu.Lock()
 	defer c.stopMu.Unlock()
@@ -123,7 +123,7 @@ func (c *Cleaner) Stop() {
 	}
 }
 
-// Reconfigure goes on with other settings.
+// Reconfigure restarts the threads with new settings.
 func (c *Cleaner) Reconfigure(config Config) {
 	c.Stop()
 	c.Start(config)
@@ -146,7 +146,7 @@ func (c *Cleaner) run(ctx context.Context, thread int, config Config) {
 	}
 }
 
-// cleanNext cleans the log that needs it most, and says whether there was one.
+// cleanNext cleans the log that needs it most, and reports whether there was one.
 func (c *Cleaner) cleanNext(ctx context.Context, thread int, limits Limits, filter *recordbatch.Filter) bool {
 	next := c.grab(time.Now())
 	if next == nil {
@@ -164,13 +164,13 @@ func (c *Cleaner) cleanNext(ctx context.Context, thread int, limits Limits, filt
 		c.cleaned(thread, next, end, stats)
 	case ctx.Err() != nil:
 	case errors.Is(err, log.ErrCleaningAborted), errors.Is(err, log.ErrClosed):
-		c.o.Logger.Info("cleaning is aborted", "partition", next.target, "reason", err)
+		c.o.Logger.Info("compaction aborted", "partition", next.target, "reason", err)
 		return false
 	case errcode.Of(err) == errcode.KafkaStorageError:
 		c.o.Failed(next.target, fmt.Errorf("clean %s: %w", next.target, err))
 		return false
 	default:
-		c.o.Logger.Error("a log cannot be cleaned, and is left alone from now on", "partition", next.target, "error", err)
+		c.o.Logger.Error("compaction failed; marking the log uncleanable", "partition", next.target, "error", err)
 		c.mu.Lock()
 		c.uncleanable[next.target] = err
 		c.mu.Unlock()
@@ -196,7 +196,7 @@ func (c *Cleaner) grab(now time.Time) *candidate {
 		if err != nil {
 			// A log whose directory has failed is somebody else's to tell; it is not asked again.
 			c.uncleanable[t] = err
-			c.o.Logger.Error("it is not known what of a log can be cleaned: it is left alone", "partition", t, "error", err)
+			c.o.Logger.Error("cannot determine the cleanable range; marking the log uncleanable", "partition", t, "error", err)
 			continue
 		}
 		candidates = append(candidates, candidate{t, l, bounds})
@@ -252,7 +252,7 @@ func (c *Cleaner) clean(ctx context.Context, next *candidate, limits Limits, fil
 	return p.stats, end, err
 }
 
-// cleaned notes and tells what a pass has done.
+// cleaned records and logs what a pass has done.
 func (c *Cleaner) cleaned(thread int, done *candidate, end int64, stats Stats) {
 	c.mu.Lock()
 	c.last[thread] = stats
@@ -266,7 +266,7 @@ func (c *Cleaner) cleaned(thread int, done *candidate, end int64, stats Stats) {
 	}
 }
 
-// Metrics is what the cleaner measures, with the meaning that Kafka gives to the names.
+// Metrics are the cleaner's metrics, defined as in Kafka.
 type Metrics struct {
 	// MaxBufferUtilizationPercent, CleanerRecopyPercent and MaxCleanTime are about the last pass of each thread.
 	MaxBufferUtilizationPercent int64
@@ -282,7 +282,7 @@ type Metrics struct {
 	UncleanableBytes      map[string]int64
 }
 
-// Metrics measures now.
+// Metrics returns the current values.
 func (c *Cleaner) Metrics() Metrics {
 	c.mu.Lock()
 	defer c.mu.Unlock()

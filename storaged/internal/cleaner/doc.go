@@ -1,14 +1,13 @@
-// Package cleaner compacts logs: of the records with one key it keeps the newest, in the background, without changing an
-// offset. It is Apache Kafka's log cleaner, down to the files that a crash leaves.
+// Package cleaner compacts logs in the background, keeping the latest record of each key at its original offset. It behaves
+// like Apache Kafka's log cleaner, including the files that a crash leaves.
 //
-// It owns the choice of what to clean next, the map from keys to offsets, the rules of what stays, and the threads and their
-// limits. It must never touch a log's files itself: package log reads them, makes the new ones, and puts them in place.
+// It owns the choice of log, the offset map, the retention rules, and the threads and their limits. It must never touch files:
+// package log reads, writes and swaps them.
 //
 // # A pass
 //
-// A pass has two parts. The dirty part of the log is read, and the last offset of each key noted (offsetMap). Then all
-// segments up to there, clean ones too, are read and written anew without the records that a later one of the same key makes
-// superfluous; small ones become one. Readers and appends go on; the log's writer only puts finished segments in place.
+// A pass first reads the dirty range and maps each key to its last offset. It then rewrites all segments up to that point
+// without superseded records, merging small ones. Reads and appends continue; only the swap runs in the log's writer.
 //
 // What stays besides the newest record of each key:
 //

@@ -189,7 +189,7 @@ func (w *world) clean() error {
 	return nil
 }
 
-// noteTombstones notes which tombstones a pass has seen for the first time.
+// noteTombstones records which tombstones a pass has seen for the first time.
 func (w *world) noteTombstones() {
 	left := map[int64]bool{}
 	for _, b := range w.batches() {
@@ -338,7 +338,7 @@ func withoutPid(r written) written {
 	return r
 }
 
-// producers are those that the log knows, but for what the cleaner may change: a batch's largest timestamp goes with its
+// producers are those that the log knows, except for what the cleaner may change: a batch's largest timestamp goes with its
 // record, and a marker's epoch of the coordinator with the marker.
 func (w *world) producers() []log.Producer {
 	list := w.log.ActiveProducers()
@@ -348,7 +348,7 @@ func (w *world) producers() []log.Producer {
 	return list
 }
 
-// checkProducers opens the log anew and compares what it knows of producers.
+// checkProducers opens the log again and compares what it knows of producers.
 func (w *world) checkProducers() {
 	before, end, stable := w.producers(), w.log.LogEndOffset(), w.log.LastStableOffset()
 	w.crash()

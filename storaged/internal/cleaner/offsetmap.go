@@ -27,7 +27,7 @@ type slot struct {
 	next int64
 }
 
-// newOffsetMap makes a map within a bound of memory; where fewer keys can come it is smaller.
+// newOffsetMap creates a map within a bound of memory; where fewer keys can come it is smaller.
 func newOffsetMap(memoryBytes int64, loadFactor float64, keys int64) *offsetMap {
 	slots := max(2, min(memoryBytes, math.MaxInt32)/slotBytes) // As in Kafka, a thread uses at most 2 GiB.
 	if loadFactor > 0 && float64(keys+1)/loadFactor < float64(slots) {
@@ -38,7 +38,7 @@ func newOffsetMap(memoryBytes int64, loadFactor float64, keys int64) *offsetMap 
 	return m
 }
 
-// find gives the slot of a key: its own, or the empty one where it belongs.
+// find returns the slot of a key: its own, or the empty one where it belongs.
 func (m *offsetMap) find(key []byte) *slot {
 	sum := sha256.Sum256(key)
 	high, low := binary.LittleEndian.Uint64(sum[:8]), binary.LittleEndian.Uint64(sum[8:16])
@@ -58,7 +58,7 @@ func (m *offsetMap) find(key []byte) *slot {
 	}
 }
 
-// put notes a key's offset. It is false, and nothing is noted, when the key is new and the map full.
+// put records a key's offset. It is false, and nothing is noted, when the key is new and the map full.
 func (m *offsetMap) put(key []byte, offset int64) bool {
 	s := m.find(key)
 	if s.next == 0 {
@@ -72,7 +72,7 @@ func (m *offsetMap) put(key []byte, offset int64) bool {
 	return true
 }
 
-// get gives a key's newest offset; -1 when there is none.
+// get returns a key's newest offset; -1 when there is none.
 func (m *offsetMap) get(key []byte) int64 { return m.find(key).next - 1 }
 
 // utilization is how much of the map is in use.

@@ -18,7 +18,7 @@ type Limits struct {
 	IOBufferBytes int
 }
 
-// Stats tells what a pass has done.
+// Stats describes a finished pass.
 type Stats struct {
 	BytesRead, BytesWritten       int64
 	MessagesRead, MessagesWritten int64
@@ -32,7 +32,7 @@ type Stats struct {
 	MapTime, Time time.Duration
 }
 
-// checkEvery is how many bytes go by between two looks at whether to go on.
+// checkEvery is how many bytes go by between two looks at whether to continue.
 const checkEvery = 64 << 10
 
 // pass is one cleaning of one log.
@@ -225,7 +225,7 @@ func (p *pass) rewriteSource(source int, last map[int64]log.LastRecord) error {
 			continue
 		}
 		h := recordbatch.Header(kept.Batch)
-		if !p.out.Takes(len(kept.Batch), h.LastOffset()) {
+		if !p.out.Fits(len(kept.Batch), h.LastOffset()) {
 			if err := p.out.Finish(modified); err != nil {
 				return err
 			}
@@ -277,7 +277,7 @@ func (p *pass) deleteHorizonMs() int64 {
 	return p.nowMs + retentionMs
 }
 
-// keepsHeader says whether a batch's header must stay: it is the last of its producer, or at the high watermark, which a
+// keepsHeader reports whether a batch's header must stay: it is the last of its producer, or at the high watermark, which a
 // follower or a reader may be about to look up.
 func (p *pass) keepsHeader(h recordbatch.Header, last map[int64]log.LastRecord) bool {
 	if h.HasProducerID() {
@@ -293,7 +293,7 @@ func (p *pass) keepsHeader(h recordbatch.Header, last map[int64]log.LastRecord) 
 	return h.NextOffset() == p.cleaning.HighWatermark()
 }
 
-// keepsRecord says whether a record of data stays. horizonOver says that the delete horizon of its batch has passed.
+// keepsRecord reports whether a record of data stays. horizonOver says that the delete horizon of its batch has passed.
 func (p *pass) keepsRecord(r *recordbatch.Record, horizonOver bool) bool {
 	if r.Offset > p.keys.latest {
 		return true
@@ -305,7 +305,7 @@ func (p *pass) keepsRecord(r *recordbatch.Record, horizonOver bool) bool {
 	return r.Offset >= p.keys.get(r.Key) && (r.Value != nil || !horizonOver)
 }
 
-// spent counts bytes, and from time to time looks whether the pass may go on, and waits as the rate limit asks.
+// spent counts bytes, and periodically looks whether the pass may continue, and waits as the rate limit asks.
 func (p *pass) spent(bytes int64) error {
 	p.unchecked += bytes
 	if p.unchecked < checkEvery {

@@ -12,7 +12,7 @@ import (
 type transactions struct {
 	// coming are aborted transactions whose first record has not been reached, sorted by it.
 	coming []log.AbortedTxn
-	// aborted are those that are under way, committed the producers whose transaction under way was not aborted.
+	// aborted are those that are in progress, committed the producers whose transaction in progress was not aborted.
 	aborted   map[int64]*abortedTxn
 	committed map[int64]bool
 }
@@ -45,7 +45,7 @@ func (t *transactions) reach(offset int64) {
 	t.coming = t.coming[n:]
 }
 
-// data takes in a batch of data and says whether it has been aborted.
+// data records a batch of data and reports whether it has been aborted.
 func (t *transactions) data(h recordbatch.Header) bool {
 	t.reach(h.LastOffset())
 	if !h.IsTransactional() {
@@ -59,7 +59,7 @@ func (t *transactions) data(h recordbatch.Header) bool {
 	return false
 }
 
-// marker takes in a control batch and says whether nothing is left of its transaction, so that it may go in time. When a
+// marker records a control batch and reports whether nothing is left of its transaction, so that it may go in time. When a
 // record of an aborted transaction is left the transaction is given, since the index must keep it.
 func (t *transactions) marker(batch []byte) (superfluous bool, kept *log.AbortedTxn, err error) {
 	h := recordbatch.Header(batch)

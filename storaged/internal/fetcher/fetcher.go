@@ -1,12 +1,12 @@
-// Package fetcher copies from leaders to the followers on this node.
+// Package fetcher replicates from leaders to the followers on this node.
 //
-// It owns who copies what from where, and when to try again after a failure. It must never change a log: what a fetch brings
-// goes to the replica, which knows whether it still wants it.
+// It owns the assignment of replicas to fetchers, and their back-off. It must never change a log: responses go to the replica,
+// which decides whether they are still current.
 //
 // # Sessions
 //
-// A worker tells the leader of a partition's position once, and again when it has changed; the leader remembers the rest. So a
-// fetch, which waits at the leader until there is news, costs what has changed, however many partitions are quiet.
+// A worker sends a partition's position only when it changes, and the leader remembers it. The cost of a fetch therefore does
+// not depend on the number of idle partitions.
 package fetcher
 
 import (
@@ -22,12 +22,12 @@ import (
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
-// Config is how a node copies.
+// Config configures replication.
 type Config struct {
 	Self int32
 	// Epoch is the node's broker epoch, which leaders check; -1 while it has none.
 	Epoch func() int64
-	// Nodes gives the leaders.
+	// Nodes returns the leaders.
 	Nodes func(id int32) (storage.Node, error)
 	// BehindRemote is follower.fetch.last.tiered.offset.enable: new replicas of tiered partitions begin behind what is remote.
 	BehindRemote func() bool
@@ -50,7 +50,7 @@ type Config struct {
 	Logger  *slog.Logger
 }
 
-// Set is all the fetchers of a node. Its methods may be called from any goroutine and do not wait.
+// Set is all the fetchers of a node. It is safe for concurrent use and do not wait.
 type Set struct {
 	config Config
 	ctx    context.Context
@@ -59,7 +59,7 @@ type Set struct {
 
 	mu      sync.Mutex
 	stopped bool
-	// fetchers is the present number of workers for each leader.
+	// fetchers is the current number of workers for each leader.
 	fetchers int
 	workers  map[workerID]*worker
 	// placed says where a replica's copying is done.
@@ -71,13 +71,13 @@ type workerID struct {
 	index  int
 }
 
-// New makes a set without work.
+// New creates a set without work.
 func New(c Config) *Set {
 	ctx, cancel := context.WithCancel(context.Background())
 	return &Set{config: c, ctx: ctx, cancel: cancel, fetchers: c.Fetchers, workers: map[workerID]*worker{}, placed: map[kafka.TopicIDPartition]*worker{}}
 }
 
-// Start begins to copy a replica from a leader, in place of what it copied from before.
+// Start starts replicating from a leader, replacing the replica's previous one.
 func (s *Set) Start(r *replica.Replica, from partition.FetchFrom) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -125,7 +125,7 @@ func (s *Set) Reconfigure(fetchers int) {
 	}
 }
 
-// Touch says that a replica has another position than its leader was told, though nothing was copied: its log begins later.
+// Touch resends a replica's position after its log start offset has advanced.
 func (s *Set) Touch(k kafka.TopicIDPartition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -134,7 +134,7 @@ func (s *Set) Touch(k kafka.TopicIDPartition) {
 	}
 }
 
-// Stop ends the copying of a replica. What is on its way is still offered to it.
+// Stop stops replicating. A response in flight is still offered to the replica.
 func (s *Set) Stop(k kafka.TopicIDPartition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -148,7 +148,7 @@ func (s *Set) removeLocked(k kafka.TopicIDPartition) {
 	}
 }
 
-// Close ends all copying and waits for it.
+// Close stops all fetchers and waits for them.
 func (s *Set) Close() {
 	s.mu.Lock()
 	s.stopped = true

@@ -53,7 +53,7 @@ func (w *worker) rejoin(ctx context.Context, lost []*part) {
 	}
 }
 
-// startLocally lets replicas go on where the leader's local log begins. The leader has all that they need to know of what is
+// startLocally lets replicas continue where the leader's local log begins. The leader has all that they need to know of what is
 // before that, in the remote tier.
 func (w *worker) startLocally(ctx context.Context, tiered []*part) {
 	c := w.config

@@ -58,7 +58,7 @@ func (w *worker) fetch(ctx context.Context, req *storage.FetchRequest) {
 	}
 }
 
-// match finds the partitions that an answer is about; nil where it is about one that the leader does not know the present
+// match finds the partitions that an answer is about; nil where it is about one that the leader does not know the current
 // position of.
 func (w *worker) match(res *storage.FetchResult) []*part {
 	w.mu.Lock()
@@ -84,7 +84,7 @@ func (r *round) hand(p *part, res *storage.FetchPartitionResult) {
 			r.worker.config.Quota.Record(time.Now(), res.Records.Len())
 		}
 		p.leaderHigh.Store(res.HighWatermark)
-		if !p.replica.News(res) {
+		if !p.replica.HasUpdates(res) {
 			r.worker.settled(p, errcode.None)
 			return
 		}
@@ -105,7 +105,7 @@ func (r *round) hand(p *part, res *storage.FetchPartitionResult) {
 	}
 }
 
-// failed waits before the next try when a fetch as a whole came to nothing.
+// failed waits before the next try when a fetch as a whole failed.
 func (w *worker) failed(ctx context.Context, err error) {
 	if ctx.Err() != nil || errcode.Of(err) == errcode.FetchSessionIdNotFound {
 		return
@@ -116,7 +116,7 @@ func (w *worker) failed(ctx context.Context, err error) {
 		w.mu.Lock()
 		n := len(w.parts)
 		w.mu.Unlock()
-		w.config.Logger.Warn("cannot copy from the leader", "leader", w.leader, "partitions", n, "error", err)
+		w.config.Logger.Warn("cannot fetch from the leader", "leader", w.leader, "partitions", n, "error", err)
 	}
 	pause(ctx, backoff(w.failures, w.config.Backoff))
 }
@@ -140,15 +140,15 @@ func (w *worker) delay(p *part, code errcode.Code) {
 	failures := p.failures
 	w.mu.Unlock()
 	w.config.Metrics.ReplicaFetchErrors.Add(1)
-	// The usual reason is that one of the two nodes has heard of a new leader first, which ends by itself.
+	// The usual reason is that one of the two nodes has learned of a new leader first, which ends by itself.
 	log := w.config.Logger.Debug
 	if failures > 5 {
 		log = w.config.Logger.Warn
 	}
-	log("cannot copy a partition", "partition", p.replica.String(), "leader", w.leader, "epoch", p.leaderEpoch, "error", code.Name())
+	log("cannot replicate a partition", "partition", p.replica.String(), "leader", w.leader, "epoch", p.leaderEpoch, "error", code.Name())
 }
 
-// settled takes in what the replica made of the leader's answer.
+// settled records what the replica made of the leader's answer.
 func (w *worker) settled(p *part, code errcode.Code) {
 	if code != errcode.None {
 		w.delay(p, code)

@@ -22,18 +22,18 @@ type worker struct {
 	config *Config
 	leader int32
 
-	// mu guards the partitions. Replicas are never called while it is held, but for what does not wait.
+	// mu guards the partitions. Replicas are never called while it is held, except for what does not wait.
 	mu    sync.Mutex
 	parts map[kafka.TopicIDPartition]*part
-	// due are the partitions that the leader is to be told of with the next fetch, or when their pause is over; forgotten
+	// due are the partitions that the leader is to be notified of with the next fetch, or when their pause is over; forgotten
 	// those that it is to forget.
 	due       []*part
 	forgotten []kafka.TopicIDPartition
 	running   bool
-	// interrupt ends the wait of the fetch under way, or the pause; nil when there is neither.
+	// interrupt ends the wait of the fetch in progress, or the pause; nil when there is neither.
 	interrupt context.CancelFunc
 
-	// session is the one with the leader; an epoch of 0 begins it anew. failures counts fetches in a row that brought nothing at
+	// session is the one with the leader; an epoch of 0 begins it again. failures counts fetches in a row that brought nothing at
 	// all. Both are run's.
 	session  storage.FetchSession
 	failures int
@@ -43,7 +43,7 @@ type worker struct {
 type part struct {
 	replica     *replica.Replica
 	leaderEpoch int32
-	// position is what the leader was told last, in the present session if sent is set. It is run's.
+	// position is what the leader was told last, in the current session if sent is set. It is run's.
 	position storage.FetchPartition
 	// leaderHigh is the leader's high watermark as of the last answer about this partition.
 	leaderHigh atomic.Int64
@@ -62,8 +62,8 @@ func newWorker(s *Set, leader int32) *worker {
 	}
 }
 
-// add begins to copy a replica. The fetch under way is cut short: without that the newcomer would have to wait until the others
-// have news.
+// add begins to copy a replica. The fetch in progress is cut short: without that the newcomer would have to wait until the others
+// have updates.
 func (w *worker) add(r *replica.Replica, epoch int32) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -105,7 +105,7 @@ func (w *worker) touch(k kafka.TopicIDPartition) {
 	}
 }
 
-// all gives the replicas that are being copied.
+// all returns the replicas that are being copied.
 func (w *worker) all() []*part {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -148,7 +148,7 @@ func (w *worker) run() {
 	}
 }
 
-// pause waits until the time is over or the context ends.
+// pause waits until the timeout has expired or the context ends.
 func pause(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -218,7 +218,7 @@ func (w *worker) take(interrupt context.CancelFunc) (told []*part, forgotten []k
 	clear(w.due[len(kept):])
 	w.due = kept
 	for _, k := range w.forgotten {
-		// One that has come back since is told anew instead.
+		// One that has come back since is told again instead.
 		if w.parts[k] == nil {
 			forgotten = append(forgotten, k)
 		}

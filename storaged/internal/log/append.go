@@ -13,11 +13,11 @@ import (
 	"chancery.example/chancery.git/services/kafka/saturate"
 )
 
-// Append writes batches whose headers have been stamped with consecutive offsets, from the log's end on, and the leader's
-// epoch. As many as fit into the active segment go out in one write. Writer only; the batches' bytes are not kept.
+// Append writes batches that are stamped with the leader epoch and consecutive offsets from the log end, in as few writes as
+// segments allow. Writer only; the bytes are not retained.
 //
-// When it returns nil all batches are in the log and readers can see them. After KafkaStorageError none of the log's writes
-// will succeed any more, and it is not known what is on disk: the log must be opened anew.
+// On success, readers see all batches. After KafkaStorageError the state on disk is unknown and every write fails until the
+// log is reopened.
 func (l *Log) Append(batches []recordbatch.Batch) error {
 	if err := l.writable(); err != nil {
 		return err
@@ -32,15 +32,14 @@ func (l *Log) Append(batches []recordbatch.Batch) error {
 	return a.flush()
 }
 
-// AppendAsFollower writes what was copied from a leader, with the offsets and epochs that are in it. Each batch's checksum
-// is verified, and offsets may not go back; if anything is wrong nothing is written. A batch that is cut off at the end is
-// left out. Writer only; the bytes are not kept.
+// AppendAsFollower writes batches fetched from a leader, keeping their offsets and epochs. Nothing is written unless all
+// checksums are valid and offsets increase. A partial trailing batch is ignored. Writer only; the bytes are not retained.
 func (l *Log) AppendAsFollower(records mem.BufferSlice) error {
 	return l.AppendAsFollowerOf(records, math.MaxInt32)
 }
 
-// AppendAsFollowerOf is AppendAsFollower up to the first batch of an epoch above the given one: a leader that has lost
-// its office while it answered may send what its successor wrote, which the follower must not take from it.
+// AppendAsFollowerOf is AppendAsFollower up to the first batch of a later epoch. A node that lost leadership while responding
+// may send its successor's records, which the follower must not accept from it.
 func (l *Log) AppendAsFollowerOf(records mem.BufferSlice, leaderEpoch int32) error {
 	if err := l.writable(); err != nil {
 		return err
@@ -77,7 +76,7 @@ func (l *Log) checkCopied(records mem.BufferSlice, leaderEpoch int32) (int, erro
 			return 0, errcode.CorruptMessage.Errorf("batch of format %d from the leader of %s-%d", h.Magic(), l.topic, l.partition)
 		}
 		if h.LeaderEpoch() > leaderEpoch {
-			l.logger.Info("batch of a newer leader epoch is left out", "batch", h.String(), "epoch", leaderEpoch)
+			l.logger.Info("skipping a batch from a newer leader epoch", "batch", h.String(), "epoch", leaderEpoch)
 			return it.Position(), nil
 		}
 		if !it.CheckCRC() {
@@ -91,13 +90,13 @@ func (l *Log) checkCopied(records mem.BufferSlice, leaderEpoch int32) (int, erro
 	return it.Position(), it.Err()
 }
 
-// bufferRange gives out pieces of buffers, going forward only.
+// bufferRange yields pieces of buffers, going forward only.
 type bufferRange struct {
 	buffers mem.BufferSlice
 	start   int // where the first of buffers begins
 }
 
-// take gives the pieces of n bytes from a position on.
+// take returns the pieces of n bytes from a position on.
 func (r *bufferRange) take(position, n int) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for n > 0 {
@@ -170,7 +169,7 @@ func (a *appender) take(s *segment) {
 	}
 }
 
-// done gives the appender back.
+// done releases the appender.
 func (a *appender) done() {
 	l := a.log
 	a.clear()
@@ -251,7 +250,7 @@ func (a *appender) prepare(h recordbatch.Header) error {
 	return nil
 }
 
-// mustRoll says whether a batch has to begin a new segment.
+// mustRoll reports whether a batch has to begin a new segment.
 func (a *appender) mustRoll(h recordbatch.Header) (bool, error) {
 	s, c := a.segment, a.log.config
 	if h.LastOffset()-s.base > math.MaxInt32 {
@@ -416,7 +415,7 @@ func (a *appender) flush() error {
 	return nil
 }
 
-// applyProducers takes the written batches into the producers' state. It gives the transactions that were aborted, and
+// applyProducers takes the written batches into the producers' state. It returns the transactions that were aborted, and
 // the first offset that is not stable.
 func (a *appender) applyProducers() (aborted []abortedTxn, unstable int64) {
 	s := &a.log.producers
@@ -435,7 +434,7 @@ func (a *appender) applyProducers() (aborted []abortedTxn, unstable int64) {
 	return aborted, s.firstUnstable()
 }
 
-// Roll begins a new segment at the log's end, if the active one is not empty. Writer only.
+// Roll starts a new segment unless the active one is empty. Writer only.
 func (l *Log) Roll() error {
 	if err := l.writable(); err != nil {
 		return err
@@ -453,7 +452,7 @@ func (l *Log) rollAt(base int64) error {
 	}
 	s, err := l.createSegment(base)
 	if err != nil {
-		return l.fail("begin a segment", err)
+		return l.fail("create a segment", err)
 	}
 	l.producers.mu.Lock()
 	l.producers.end = base

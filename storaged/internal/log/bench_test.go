@@ -22,7 +22,7 @@ func benchmarkBatches(b *testing.B, n, bytes int) []recordbatch.Batch {
 	return out
 }
 
-// restamp gives batches the next offsets, as the leader does.
+// restamp assigns batches the next offsets, as the leader does.
 func restamp(batches []recordbatch.Batch, offset int64) {
 	for i := range batches {
 		batches[i].Header().SetBaseOffset(offset + int64(i))
@@ -117,7 +117,7 @@ func BenchmarkOpen(b *testing.B) {
 }
 
 // BenchmarkRecover opens a log after a crash, of which nothing is known to be durable: each batch is read and checked, and the
-// indexes are made anew.
+// indexes are recreated.
 func BenchmarkRecover(b *testing.B) {
 	for _, bytes := range []int{1 << 10, 16 << 10} {
 		b.Run(fmt.Sprintf("batches of %dB", bytes), func(b *testing.B) {

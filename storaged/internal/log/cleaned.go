@@ -80,8 +80,8 @@ func (s *CleanedSegment) SizeBytes() int64 { return s.size }
 // BaseOffset is the offset that the segment is named by.
 func (s *CleanedSegment) BaseOffset() int64 { return s.base }
 
-// Takes says whether a batch of so many bytes that ends at an offset fits: positions and offsets have 31 bits in the indexes.
-func (s *CleanedSegment) Takes(size int, lastOffset int64) bool {
+// Fits reports whether a batch can be added: indexes store positions and relative offsets in 31 bits.
+func (s *CleanedSegment) Fits(size int, lastOffset int64) bool {
 	return s.size == 0 || s.size+int64(size) <= maxSegmentBytes && lastOffset-s.base <= maxSegmentBytes
 }
 
@@ -139,12 +139,12 @@ func (s *CleanedSegment) addTime() {
 	}
 }
 
-// AppendAborted notes a transaction whose marker has been appended, and of which records remain.
+// AppendAborted records a transaction whose marker has been appended, and of which records remain.
 func (s *CleanedSegment) AppendAborted(t AbortedTxn) {
 	s.aborted = append(s.aborted, abortedTxn{producerID: t.ProducerID, first: t.FirstOffset, last: t.LastOffset, lastStable: t.LastStableOffset})
 }
 
-// Finish makes the segment durable. The log's file gets the given time of modification: that of the youngest source.
+// Finish syncs the segment and sets its modification time, which should be that of the newest source.
 func (s *CleanedSegment) Finish(modified time.Time) error {
 	if err := s.flush(); err != nil {
 		return err
@@ -202,7 +202,7 @@ func (s *CleanedSegment) remove() error {
 	}
 	return s.modify("remove", func() (err error) {
 		for _, suffix := range segmentSuffixes {
-			err = errors.Join(err, removeIfThere(s.cleaning.log.fs, s.path(suffix)))
+			err = errors.Join(err, removeIfExists(s.cleaning.log.fs, s.path(suffix)))
 		}
 		return err
 	})
@@ -211,9 +211,9 @@ func (s *CleanedSegment) remove() error {
 // segmentSuffixes are those of a segment's files.
 var segmentSuffixes = []string{logSuffix, indexSuffix, timeIndexSuffix, txnIndexSuffix}
 
-// Replace puts the finished segments into the place of a run of sources, which lose their names at once and their space after
-// file.delete.delay.ms. When the log does not have those sources any more it is ErrCleaningAborted, and nothing has changed.
-// Writer only.
+// Replace swaps the finished segments in for a run of sources, whose files are renamed now and removed after
+// file.delete.delay.ms. If the log no longer has those sources, it changes nothing and returns ErrCleaningAborted. Writer
+// only.
 func (c *Cleaning) Replace(first, count int) error {
 	l := c.log
 	if err := c.Alive(); err != nil {
@@ -257,7 +257,7 @@ func (c *Cleaning) swap(old []*segment) error {
 	for _, w := range slices.Backward(c.written) {
 		for _, suffix := range segmentSuffixes {
 			from := w.path(suffix)
-			if err := renameIfThere(l.fs, from, strings.TrimSuffix(from, cleanedSuffix)+swapSuffix); err != nil {
+			if err := renameIfExists(l.fs, from, strings.TrimSuffix(from, cleanedSuffix)+swapSuffix); err != nil {
 				return err
 			}
 		}
@@ -272,7 +272,7 @@ func (c *Cleaning) swap(old []*segment) error {
 	for _, w := range c.written {
 		for _, suffix := range segmentSuffixes {
 			to := segmentPath(l.dir, w.base, suffix)
-			if err := renameIfThere(l.fs, to+swapSuffix, to); err != nil {
+			if err := renameIfExists(l.fs, to+swapSuffix, to); err != nil {
 				return err
 			}
 		}
@@ -280,7 +280,7 @@ func (c *Cleaning) swap(old []*segment) error {
 	return nil
 }
 
-func renameIfThere(fsys vfs.FS, from, to string) error {
+func renameIfExists(fsys vfs.FS, from, to string) error {
 	if err := fsys.Rename(from, to); err != nil && !isNotExist(err) {
 		return fmt.Errorf("rename %s: %w", filepath.Base(from), err)
 	}

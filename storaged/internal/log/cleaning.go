@@ -12,11 +12,11 @@ import (
 	"chancery.example/chancery.git/services/kafka/saturate"
 )
 
-// ErrCleaningAborted says that the log has changed in a way that makes a cleaning that is under way worthless: it was cut,
-// deleted or closed, or retention took the segments.
-var ErrCleaningAborted = errors.New("the cleaning is aborted: the log has changed meanwhile")
+// ErrCleaningAborted means that the log was truncated, deleted or closed during a cleaning, or that retention removed its
+// segments.
+var ErrCleaningAborted = errors.New("the log changed during compaction")
 
-// CleanBounds is what of a log the cleaner may work on.
+// CleanBounds is the range of a log that the cleaner may compact.
 type CleanBounds struct {
 	// FirstDirty is where the part begins whose keys have not been compared with those before.
 	FirstDirty int64
@@ -48,8 +48,7 @@ func (l *Log) CleanedTo() int64 {
 	return l.cleanedTo
 }
 
-// SetCleanedTo notes that the log is clean below an offset. Any goroutine may call it; a log that has been cut below since
-// the cleaning began keeps what is true of it.
+// SetCleanedTo records that the log is clean below an offset, unless it was truncated during the cleaning.
 func (c *Cleaning) SetCleanedTo(offset int64) {
 	c.log.mu.Lock()
 	defer c.log.mu.Unlock()
@@ -59,7 +58,7 @@ func (c *Cleaning) SetCleanedTo(offset int64) {
 }
 
 // CleanBounds says what may be cleaned at a time. The end is the last stable offset, the active segment, or the first segment
-// with a record younger than min.compaction.lag.ms, whichever comes first. Any goroutine may call it.
+// with a record younger than min.compaction.lag.ms, whichever comes first. It is safe for concurrent use.
 func (l *Log) CleanBounds(now time.Time) (CleanBounds, error) {
 	l.mu.RLock()
 	segments, config := l.segments, l.config
@@ -137,8 +136,8 @@ func (l *Log) firstTimeOf(s *segment) (int64, error) {
 	return h.MaxTimestamp(), nil
 }
 
-// Cleaning is one cleaning of a log: a hold on its closed segments, from which new ones are made that take their place. It is
-// for one goroutine, but for Replace, which the log's writer calls while that goroutine waits.
+// Cleaning is one compaction pass over a log's closed segments. It belongs to one goroutine, except that the log's writer
+// calls Replace while that goroutine waits.
 type Cleaning struct {
 	log     *Log
 	sources []CleanSource
@@ -162,8 +161,8 @@ type CleanSource struct {
 	segment *segment
 }
 
-// BeginCleaning takes a hold on all segments below an offset, which is CleanBounds.FirstUncleanable. The caller must Close the
-// Cleaning. Any goroutine may call it.
+// BeginCleaning retains the segments below b.FirstUncleanable. The caller must Close the result. It is safe for concurrent
+// use.
 func (l *Log) BeginCleaning(b CleanBounds) (*Cleaning, error) {
 	if err := l.writable(); err != nil {
 		return nil, err
@@ -225,7 +224,7 @@ func (c *Cleaning) HighWatermark() int64 {
 	return c.log.highWatermark
 }
 
-// Alive is ErrCleaningAborted when what is being made cannot take the place of anything any more.
+// Alive returns an error once the cleaning's output can no longer be used.
 func (c *Cleaning) Alive() error {
 	if err := c.log.writable(); err != nil {
 		return err
@@ -238,7 +237,7 @@ func (c *Cleaning) Alive() error {
 	return nil
 }
 
-// Close gives the segments back and removes what has been made but not used.
+// Close releases the source segments and removes unused output.
 func (c *Cleaning) Close() {
 	for i := range c.sources {
 		c.sources[i].segment.release()
@@ -275,7 +274,7 @@ type CleanReader struct {
 	batches  batchReader
 }
 
-// Read begins at the batch that holds an offset, or at the begin of the segment. bufferBytes is how much is read at once.
+// Read begins at the batch that holds an offset, or at the start of the segment. bufferBytes is how much is read at once.
 func (c *Cleaning) Read(source int, from int64, bufferBytes int) (*CleanReader, error) {
 	s := &c.sources[source]
 	f, err := c.log.open(s.segment)
@@ -291,7 +290,7 @@ func (c *Cleaning) Read(source int, from int64, bufferBytes int) (*CleanReader, 
 	return &CleanReader{cleaning: c, source: s, batches: batchReader{file: f, at: position, end: s.SizeBytes, bufferBytes: bufferBytes}}, nil
 }
 
-// positionOf gives the position of an index entry before an offset.
+// positionOf returns the position of an index entry before an offset.
 func (c *Cleaning) positionOf(s *CleanSource, offset int64) (int64, error) {
 	v, ok := c.log.viewOfSegment(s.segment)
 	if !ok {
@@ -310,7 +309,7 @@ func (c *Cleaning) positionOf(s *CleanSource, offset int64) (int64, error) {
 	return position, nil
 }
 
-// Next gives the next batch, valid until the next call; nil at the end.
+// Next returns the next batch, valid until the next call; nil at the end.
 func (r *CleanReader) Next() ([]byte, error) {
 	b, err := r.batches.next()
 	if err != nil {
@@ -355,7 +354,7 @@ type LastRecord struct {
 	Epoch      int16
 }
 
-// LastRecords gives the last record of every producer that the log knows.
+// LastRecords returns the last record of every producer that the log knows.
 func (c *Cleaning) LastRecords() map[int64]LastRecord {
 	p := &c.log.producers
 	p.mu.Lock()
@@ -384,7 +383,7 @@ func indexOfSegment(segments []*segment, offset int64) int {
 	return lo - 1
 }
 
-// Compacted says whether the topic's cleanup.policy has compact. Any goroutine may ask.
+// Compacted reports whether the topic's cleanup.policy has compact. It is safe for concurrent use.
 func (l *Log) Compacted() bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

@@ -99,7 +99,7 @@ func TestGapsOfTheCleaner(t *testing.T) {
 	}
 }
 
-// TestCopyOfACompactedLog copies a log that was compacted, as followers and moves between disks do. The topic is not compacted any more, and
+// TestCopyOfACompactedLog copies a log that was compacted, as followers and moves between disks do. The topic is no longer compacted, and
 // no cleaner has been at the copy: a crash before its first checkpoint must not cut it where records are missing.
 func TestCopyOfACompactedLog(t *testing.T) {
 	f := newFixture(t, t.TempDir(), func(o *Options) { o.Config.SegmentBytes = 200 })

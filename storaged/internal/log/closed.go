@@ -45,14 +45,14 @@ func (l *Log) TierSegments(from int64) ([]TierSegment, error) {
 			return nil, err
 		}
 		if t == 1<<63-1 {
-			t = -1 // its index has to be made anew, which describing it does
+			t = -1 // its index has to be recreated, which describing it does
 		}
 		out = append(out, TierSegment{BaseOffset: s.base, EndOffset: next, SizeBytes: sizes[i], MaxTimestampMs: t})
 	}
 	return out, nil
 }
 
-// ClosedSegment is what lies beside the records of a closed segment, each as in Kafka's file of that name.
+// ClosedSegment holds the indexes and producer snapshot of a closed segment, in Kafka's file formats.
 type ClosedSegment struct {
 	TierSegment
 	// CRC32C is the checksum of the records' bytes, all of which were found to be good.
@@ -65,13 +65,13 @@ type ClosedSegment struct {
 }
 
 var (
-	// ErrNoSegment says that there is no closed segment with that base offset.
+	// ErrNoSegment means that there is no closed segment with that base offset.
 	ErrNoSegment = errors.New("no such closed segment")
-	// ErrIndex says that a segment's indexes do not fit its records: RepairIndexes makes them anew.
+	// ErrIndex means that a segment's indexes do not fit its records: RepairIndexes makes them again.
 	ErrIndex = errIndex
 )
 
-// closedAt gives a hold on a closed segment.
+// closedAt returns a reference to a closed segment.
 func (l *Log) closedAt(base int64) (segmentView, error) {
 	l.mu.RLock()
 	i := l.segmentAt(base)
@@ -89,7 +89,7 @@ func (l *Log) closedAt(base int64) (segmentView, error) {
 	return segmentView{}, fmt.Errorf("%w: %d in %s", ErrNoSegment, base, l.dir)
 }
 
-// DescribeClosed checks every batch of a closed segment and that its indexes point at them. Any goroutine may call it.
+// DescribeClosed checks every batch of a closed segment and that its indexes point at them. It is safe for concurrent use.
 func (l *Log) DescribeClosed(base int64) (*ClosedSegment, error) {
 	v, err := l.closedAt(base)
 	if err != nil {
@@ -98,7 +98,7 @@ func (l *Log) DescribeClosed(base int64) (*ClosedSegment, error) {
 	defer v.close()
 	out, err := v.describe()
 	if v.moved() {
-		err = fmt.Errorf("%w: %s was cut", ErrNoSegment, l.dir)
+		err = fmt.Errorf("%w: %s was truncated or deleted", ErrNoSegment, l.dir)
 	}
 	return out, err
 }
@@ -199,7 +199,7 @@ func (c *indexCheck) done(end int64) error {
 	return nil
 }
 
-// ReadClosed reads bytes of a closed segment's records. Any goroutine may call it.
+// ReadClosed reads bytes of a closed segment's records. It is safe for concurrent use.
 func (l *Log) ReadClosed(base, position int64, p []byte) error {
 	v, err := l.closedAt(base)
 	if err != nil {
@@ -217,12 +217,12 @@ func (l *Log) ReadClosed(base, position int64, p []byte) error {
 		return v.readError(err)
 	}
 	if v.moved() {
-		return fmt.Errorf("%w: %s was cut", ErrNoSegment, l.dir)
+		return fmt.Errorf("%w: %s was truncated or deleted", ErrNoSegment, l.dir)
 	}
 	return nil
 }
 
-// RepairIndexes makes the indexes of a segment anew from its records. Writer only.
+// RepairIndexes rebuilds a segment's indexes from its records. Writer only.
 func (l *Log) RepairIndexes(base int64) error {
 	if err := l.writable(); err != nil {
 		return err
@@ -231,11 +231,11 @@ func (l *Log) RepairIndexes(base int64) error {
 	if i < 0 || l.segments[i].base != base {
 		return nil
 	}
-	l.logger.Warn("the indexes of a segment are made anew", "segment", base)
+	l.logger.Warn("rebuilding the indexes of a segment", "segment", base)
 	return l.rebuildIndexes(l.segments[i])
 }
 
-// ProducersAt is the producer snapshot of an offset; empty when there is none. Any goroutine may call it.
+// ProducersAt is the producer snapshot of an offset; empty when there is none. It is safe for concurrent use.
 func (l *Log) ProducersAt(offset int64) ([]byte, error) {
 	data, err := l.fs.ReadFile(segmentPath(l.dir, offset, snapshotSuffix))
 	if errors.Is(err, os.ErrNotExist) {

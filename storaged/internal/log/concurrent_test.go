@@ -111,7 +111,7 @@ func readBesideTheWriter(t *testing.T, files *fdbudget.Budget) {
 			}
 		case 1:
 			f.SetHighWatermark(f.LogEndOffset())
-			if _, err := f.DeleteRetired(f.clock); err != nil {
+			if _, err := f.ApplyRetention(f.clock); err != nil {
 				t.Fatal(err)
 			}
 		case 2:
@@ -129,7 +129,7 @@ func readBesideTheWriter(t *testing.T, files *fdbudget.Budget) {
 	}
 }
 
-// TestReadersAreToldBeforeNamesGo: whoever has just found a segment must know that it goes before its files lose their names.
+// TestReadersAreToldBeforeNamesGo: whoever has just found a segment must know that it goes before its files are renamed.
 func TestReadersAreToldBeforeNamesGo(t *testing.T) {
 	for name, change := range map[string]func(f *fixture) error{
 		"start anew": func(f *fixture) error { return f.TruncateFullyAndStartAt(8) },

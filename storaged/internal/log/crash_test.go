@@ -240,7 +240,7 @@ func TestCleanOpenOfOddFiles(t *testing.T) {
 	}
 }
 
-// TestTransactionIndexOfAnOldSegment breaks the index of aborted transactions of a closed segment: it is made anew at the next start, or
+// TestTransactionIndexOfAnOldSegment breaks the index of aborted transactions of a closed segment: it is recreated at the next start, or
 // nobody could read committed records there any more.
 func TestTransactionIndexOfAnOldSegment(t *testing.T) {
 	for _, clean := range []bool{true, false} {

@@ -1,16 +1,14 @@
-// Package log keeps one partition's records on disk, in exactly the files that Apache Kafka keeps them in: segments with
-// their indexes, producer snapshots, the leader epoch checkpoint and partition.metadata. Either program opens what the
-// other has written.
+// Package log stores one partition's records in Apache Kafka's file formats: segments and their indexes, producer snapshots,
+// the leader epoch checkpoint and partition.metadata. Either program can open the other's files.
 //
-// It owns those files, the recovery after a crash, and what is derived from the records: leader epochs, producers,
-// transactions. It must never decide what is committed (the high watermark is told to it), who leads, or what a client may
-// write: batches come checked and stamped.
+// It owns those files, crash recovery, and the state derived from the records: leader epochs, producers and transactions. It
+// must never decide what is committed, who leads, or what a client may write: batches arrive validated and stamped.
 //
-// # Who may call what
+// # Concurrency
 //
-// A Log has one writer, the owner's loop, which calls everything that changes the log. Readers (LogReader's methods, and
-// Flush) may run in any goroutine at any time. The lock inside guards only what both see, and no file is touched
-// while it is held for reading; so a reader never waits for a disk that the writer waits for.
+// A Log has one writer, its replica's loop. Reads and Flush may run on any goroutine. The lock guards only shared state, and
+// readers do no I/O while holding it. A file may be reopened by name at any time, so a reader checks afterwards that its
+// segment is still current.
 //
 // # Files
 //
@@ -25,5 +23,5 @@
 //	leader-epoch-checkpoint, partition.metadata   text
 //
 // Indexes are written as the records are, not preallocated. They are never mapped into memory: every 512th entry
-// and the last page are kept, and a look-up reads at most one page.
+// and the last page are kept, and a lookup reads at most one page.
 package log

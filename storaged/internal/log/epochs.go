@@ -15,7 +15,7 @@ import (
 // epochs is the history of leader epochs: where each one begins. It grows in both fields.
 type epochs []kafka.EpochStart
 
-// assign notes that an epoch begins at an offset, and says whether that was news. Entries that contradict it go: the
+// assign records that an epoch begins at an offset, and reports whether that was news. Entries that contradict it go: the
 // leader's word is newer.
 func (e *epochs) assign(epoch int32, start int64) bool {
 	if epoch < 0 || start < 0 {
@@ -34,7 +34,7 @@ func (e *epochs) assign(epoch int32, start int64) bool {
 	return true
 }
 
-// truncateFromEnd forgets epochs that begin at an offset or after it, and says whether there were any.
+// truncateFromEnd forgets epochs that begin at an offset or after it, and reports whether there were any.
 func (e *epochs) truncateFromEnd(end int64) bool {
 	s := *e
 	n := len(s)

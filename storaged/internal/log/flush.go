@@ -11,8 +11,8 @@ import (
 	"chancery.example/chancery.git/services/lib/vfs"
 )
 
-// Flush makes everything that is in the log durable and moves the recovery point to the log's end. Any goroutine may call
-// it: appends go on meanwhile, and are not part of it.
+// Flush syncs the log and advances the recovery point to its end. It is safe for concurrent use; concurrent appends are not
+// covered.
 func (l *Log) Flush() error {
 	l.ioMu.Lock()
 	defer l.ioMu.Unlock()
@@ -111,8 +111,7 @@ func syncFile(fsys vfs.FS, path string) error {
 	return errors.Join(f.Sync(), f.Close())
 }
 
-// Close makes everything durable and ends the use of the log. Reads that are under way, and regions that were given out,
-// stay good. Writer only.
+// Close flushes and closes the log. File regions already returned stay valid. Writer only.
 func (l *Log) Close() error {
 	if l.closed.Load() {
 		return nil
@@ -137,10 +136,10 @@ func (l *Log) closeCleanly() error {
 	return l.flushLocked()
 }
 
-// Abandon ends the use of the log without writing anything, as a crash would: for a log whose disk has failed.
+// Abandon closes the log without writing, as a crash would. It is for a log whose disk has failed.
 func (l *Log) Abandon() { l.shut() }
 
-// shut gives back the files, and lets reads find nothing.
+// shut releases the files, and lets reads find nothing.
 func (l *Log) shut() {
 	if l.closed.Swap(true) {
 		return
@@ -153,8 +152,8 @@ func (l *Log) shut() {
 	}
 }
 
-// Delete ends the use of the log and removes it: its directory is renamed at once, as Kafka does it, and goes away after
-// file.delete.delay.ms. Writer only.
+// Delete closes the log and renames its directory, as Kafka does. The files are removed after file.delete.delay.ms. Writer
+// only.
 func (l *Log) Delete() error {
 	l.ioMu.Lock()
 	defer l.ioMu.Unlock()

@@ -15,7 +15,7 @@ type beforeOpen struct {
 	do func(path string)
 }
 
-// OpenFile is part of vfs.FS.
+// OpenFile implements vfs.FS.
 func (b *beforeOpen) OpenFile(path string, flag int, mode os.FileMode) (vfs.File, error) {
 	if b.do != nil {
 		b.do(path)
@@ -39,7 +39,7 @@ func TestFlushOfDeletedSegments(t *testing.T) {
 	f.SetHighWatermark(8)
 	f.reopen(true) // what a crash has left has to be flushed
 	f.SetHighWatermark(8)
-	if _, err := f.DeleteRetired(f.clock); err != nil { // files are closed that nobody reads
+	if _, err := f.ApplyRetention(f.clock); err != nil { // files are closed that nobody reads
 		t.Fatal(err)
 	}
 	deleted := 0

@@ -61,7 +61,7 @@ func (x *index) open(fsys vfs.FS) error {
 	return nil
 }
 
-// add notes entries in memory. The caller holds the log's lock.
+// add records entries in memory. The caller holds the log's lock.
 func (x *index) add(entries []byte) {
 	for len(entries) > 0 {
 		x.tail = append(x.tail, entries[:x.entry]...)
@@ -92,7 +92,7 @@ func (l *Log) writeEntries(x *index, entries []byte) error {
 }
 
 // load reads the file. What is in it is believed if it can be true: whole entries that grow and lie within the segment.
-// errIndex says that it cannot, and the segment must be recovered.
+// errIndex means that it cannot, and the segment must be recovered.
 func (x *index) load(fsys vfs.FS, check func(entry []byte) bool) (index, error) {
 	out := index{path: x.path, entry: x.entry}
 	f, err := fsys.OpenFile(x.path, os.O_RDWR, 0)
@@ -124,7 +124,7 @@ func (x *index) load(fsys vfs.FS, check func(entry []byte) bool) (index, error) 
 	}
 	for i := x.entry; i < len(data); i += x.entry {
 		if !grows(data[i-x.entry:i], data[i:i+x.entry]) {
-			return out, fmt.Errorf("%w: %s has entries that do not grow at %d", errIndex, x.path, i)
+			return out, fmt.Errorf("%w: %s has entries out of order at byte %d", errIndex, x.path, i)
 		}
 	}
 	out.setAll(data)
@@ -132,7 +132,7 @@ func (x *index) load(fsys vfs.FS, check func(entry []byte) bool) (index, error) 
 	return out, nil
 }
 
-// grows says whether one entry may follow another.
+// grows reports whether one entry may follow another.
 func grows(a, b []byte) bool {
 	if len(a) == offsetEntryBytes {
 		return entryOffset(b) > entryOffset(a) && entryPosition(b) > entryPosition(a)
@@ -208,7 +208,7 @@ func (x *index) search(target int64, field func([]byte) int64, buf []byte) (slot
 	}
 	i := find(buf)
 	if i < 0 {
-		return 0, entry, fmt.Errorf("%w: %s does not hold what it did", errIndex, x.path)
+		return 0, entry, fmt.Errorf("%w: %s has changed since it was loaded", errIndex, x.path)
 	}
 	copy(entry[:], buf[i*x.entry:(i+1)*x.entry])
 	return page*pageEntries + i, entry, nil

@@ -45,7 +45,7 @@ func (l *Log) load(clean bool) error {
 		// What a process that crashed has written may not be durable yet, the names of its files among it.
 		l.dirDirty, l.epochsDirty, l.metadataDirty = true, true, true
 	}
-	from, err := l.soundUpTo(upTo)
+	from, err := l.recoveryStart(upTo)
 	if err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func (l *Log) load(clean bool) error {
 		return err
 	}
 	if l.logEnd < l.logStart {
-		l.logger.Warn("the log ends before its start, which was checkpointed: it begins anew there", "end", l.logEnd, "start", l.logStart)
+		l.logger.Warn("the log ends before its checkpointed start offset; restarting it there", "end", l.logEnd, "start", l.logStart)
 		if err := l.startAt(l.logStart, nil); err != nil {
 			return err
 		}
@@ -66,7 +66,7 @@ func (l *Log) load(clean bool) error {
 	l.logStart = l.loadedStart(epochsKnown)
 	l.recoveryPoint = min(l.recoveryPoint, l.logEnd)
 	if l.cleanedTo > l.logEnd {
-		l.logger.Warn("the log was cleaned further than it goes: it counts as not cleaned", "cleaned", l.cleanedTo, "end", l.logEnd)
+		l.logger.Warn("the cleaner checkpoint is past the log end; resetting it", "cleaned", l.cleanedTo, "end", l.logEnd)
 		l.cleanedTo = 0
 	}
 	if clean {
@@ -85,7 +85,7 @@ func (l *Log) load(clean bool) error {
 	return l.loadProducers(clean)
 }
 
-// firstSegment makes the segment of an empty log.
+// firstSegment creates the segment of an empty log.
 func (l *Log) firstSegment() error {
 	s, err := l.createSegment(l.logStart)
 	if err != nil {
@@ -113,9 +113,9 @@ func (l *Log) cleanUp() error {
 			swaps = append(swaps, name)
 		case strings.HasSuffix(name, cleanedSuffix):
 			leastCleaned = min(leastCleaned, base)
-			err = errors.Join(err, removeIfThere(l.fs, filepath.Join(l.dir, name)))
+			err = errors.Join(err, removeIfExists(l.fs, filepath.Join(l.dir, name)))
 		case strings.HasSuffix(name, deletedSuffix), strings.HasSuffix(name, ".tmp"):
-			err = errors.Join(err, removeIfThere(l.fs, filepath.Join(l.dir, name)))
+			err = errors.Join(err, removeIfExists(l.fs, filepath.Join(l.dir, name)))
 		}
 	}
 	if err != nil || len(swaps) == 0 {
@@ -132,7 +132,7 @@ func (l *Log) finishSwap(swaps []string, leastCleaned int64, entries []os.DirEnt
 	for _, name := range swaps {
 		base, _, ok := parseSegmentName(name)
 		if !ok || base >= leastCleaned {
-			if err := removeIfThere(l.fs, filepath.Join(l.dir, name)); err != nil {
+			if err := removeIfExists(l.fs, filepath.Join(l.dir, name)); err != nil {
 				return err
 			}
 			continue
@@ -149,7 +149,7 @@ func (l *Log) finishSwap(swaps []string, leastCleaned int64, entries []os.DirEnt
 	for _, e := range entries {
 		base, suffix, ok := parseSegmentName(e.Name())
 		if ok && !strings.HasSuffix(suffix, swapSuffix) && base >= first && base < end {
-			if err := removeIfThere(l.fs, filepath.Join(l.dir, e.Name())); err != nil {
+			if err := removeIfExists(l.fs, filepath.Join(l.dir, e.Name())); err != nil {
 				return err
 			}
 		}
@@ -163,7 +163,7 @@ func (l *Log) finishSwap(swaps []string, leastCleaned int64, entries []os.DirEnt
 	return nil
 }
 
-// endOfFile gives the offset after the last batch of a file.
+// endOfFile returns the offset after the last batch of a file.
 func endOfFile(fsys vfs.FS, path string, base int64) (int64, error) {
 	f, err := fsys.OpenFile(path, os.O_RDONLY, 0)
 	if err != nil {
@@ -202,7 +202,7 @@ func (l *Log) findSegments() error {
 			return err
 		}
 		if st.Size() > maxSegmentBytes {
-			return fmt.Errorf("segment %s has %d bytes, which no index can point into", e.Name(), st.Size())
+			return fmt.Errorf("segment %s has %d bytes, more than the 2 GiB that an index can address", e.Name(), st.Size())
 		}
 		bases[base] = true
 		s := newSegment(l.fs, l.dir, base, st.ModTime())
@@ -217,8 +217,8 @@ func (l *Log) findSegments() error {
 		case ok && suffix == snapshotSuffix:
 			l.snapshots = append(l.snapshots, base)
 		case ok && !bases[base] && (suffix == indexSuffix || suffix == timeIndexSuffix || suffix == txnIndexSuffix):
-			l.logger.Warn("index without its segment is removed", "file", e.Name())
-			if err := removeIfThere(l.fs, filepath.Join(l.dir, e.Name())); err != nil {
+			l.logger.Warn("removing an orphaned index", "file", e.Name())
+			if err := removeIfExists(l.fs, filepath.Join(l.dir, e.Name())); err != nil {
 				return err
 			}
 		}
@@ -243,7 +243,7 @@ func (l *Log) loadEpochs() (bool, error) {
 	}
 	l.epochs, err = parseEpochs(data)
 	if err != nil {
-		l.logger.Warn("the leader epochs are broken, they are read from the records", "error", err)
+		l.logger.Warn("corrupt leader epoch checkpoint; rebuilding it from the records", "error", err)
 		l.epochs = nil
 		return false, nil
 	}
@@ -271,13 +271,13 @@ func (l *Log) rebuildEpochs() error {
 	return nil
 }
 
-// soundUpTo is where recovery has to begin: at the recovery point, or at the first segment before it whose transaction index is broken,
+// recoveryStart is where recovery has to begin: at the recovery point, or at the first segment before it whose transaction index is broken,
 // since it can be built only from the records. Kafka checks it at each start, too.
-func (l *Log) soundUpTo(recoveryPoint int64) (int64, error) {
+func (l *Log) recoveryStart(recoveryPoint int64) (int64, error) {
 	for _, s := range l.segments[:max(0, l.segmentAt(recoveryPoint))] {
 		_, err := loadAbortedTxns(l.fs, s.path(txnIndexSuffix), s.base)
 		if errors.Is(err, errIndex) {
-			l.logger.Warn("the log is recovered from a broken transaction index on", "segment", s.base, "error", err)
+			l.logger.Warn("corrupt transaction index; recovering the log from that segment", "segment", s.base, "error", err)
 			return s.base, nil
 		}
 		if err != nil {
@@ -293,7 +293,7 @@ func (l *Log) openActive() error {
 	if !s.loaded {
 		err := l.loadIndexes(s)
 		if errors.Is(err, errIndex) {
-			l.logger.Warn("the indexes of the active segment are rebuilt", "error", err)
+			l.logger.Warn("rebuilding the indexes of the active segment", "error", err)
 			err = l.recoverFrom(s.base)
 			s = l.active()
 		}
@@ -303,7 +303,7 @@ func (l *Log) openActive() error {
 	}
 	aborted, err := loadAbortedTxns(l.fs, s.path(txnIndexSuffix), s.base)
 	if errors.Is(err, errIndex) {
-		l.logger.Warn("the transaction index of the active segment is rebuilt", "error", err)
+		l.logger.Warn("rebuilding the transaction index of the active segment", "error", err)
 		if err := l.recoverFrom(s.base); err != nil {
 			return err
 		}
@@ -316,7 +316,7 @@ func (l *Log) openActive() error {
 	s.aborted, s.abortedLoaded = aborted, true
 	err = l.findEnd(s)
 	if errcode.Of(err) == errcode.CorruptMessage || errors.Is(err, io.ErrUnexpectedEOF) {
-		l.logger.Warn("the log was closed but does not end with a whole batch", "error", err)
+		l.logger.Warn("partial batch after a clean shutdown; recovering the log", "error", err)
 		if err := l.recoverFrom(s.base); err != nil {
 			return err
 		}
@@ -389,7 +389,7 @@ func (l *Log) rebuildProducers() error {
 	return nil
 }
 
-// replayProducers goes on from where the state is to an offset.
+// replayProducers continues from where the state is to an offset.
 func (l *Log) replayProducers(to int64) error {
 	from := l.producers.end
 	if from >= to {

@@ -24,17 +24,17 @@ import (
 
 // Errors that callers may want to tell apart.
 var (
-	// ErrTopicID says that the directory belongs to another topic of the same name.
+	// ErrTopicID means that the directory belongs to another topic of the same name.
 	ErrTopicID = errors.New("the directory belongs to another topic id")
-	// ErrClosed says that the log has been closed or deleted.
+	// ErrClosed means that the log has been closed or deleted.
 	ErrClosed = errors.New("the log is closed")
 
-	errIndex = errors.New("index is broken")
+	errIndex = errors.New("corrupt index")
 	// errMoved tells a reader that the writer cut the log while it read.
-	errMoved = errors.New("the log was cut during the read")
+	errMoved = errors.New("the log changed during the read")
 )
 
-// Options is what a log is opened with.
+// Options configures a Log.
 type Options struct {
 	// Dir is the log directory (an entry of log.dirs); the partition's own directory is in it.
 	Dir       string
@@ -157,7 +157,7 @@ type Log struct {
 	// cleanedTo is the offset below which the cleaner has compared all keys; 0 before it has come.
 	cleanedTo int64
 	// cuts counts truncations, and changes those and the segments that the cleaner has put into others' places: so readers
-	// can tell a file that was changed under them from a broken one.
+	// can tell a file that was changed under them from a corrupt one.
 	cuts    uint64
 	changes uint64
 	// names is held while files lose or change their names and the list of segments does not say so yet. Readers who meet a segment
@@ -167,8 +167,8 @@ type Log struct {
 	recent recentBatches
 }
 
-// Open opens a log, or makes one where there is none. After an unclean shutdown it first recovers what the crash has
-// left: everything from the recovery point on is checked, a torn tail is cut off, indexes and producers are rebuilt.
+// Open opens or creates a log. After an unclean shutdown it validates everything from the recovery point on, truncates a torn
+// tail, and rebuilds indexes and producer state.
 func Open(o Options) (*Log, error) {
 	o.fill()
 	l := &Log{
@@ -203,7 +203,7 @@ func (l *Log) loadMetadata() error {
 	id, err := ReadTopicID(l.fs, l.dir)
 	if err == nil && !id.IsZero() {
 		if !l.topicID.IsZero() && id != l.topicID {
-			return fmt.Errorf("%w: %s is of %s, not %s", ErrTopicID, l.dir, id, l.topicID)
+			return fmt.Errorf("%w: %s has topic id %s, want %s", ErrTopicID, l.dir, id, l.topicID)
 		}
 		l.topicID = id
 		return nil
@@ -220,7 +220,7 @@ func (l *Log) loadMetadata() error {
 
 func encodeTopicID(id uuid.UUID) []byte { return []byte("version: 0\ntopic_id: " + id.String()) }
 
-// isTorn says whether a partition.metadata is what a power loss leaves of a file that was never made durable: only its
+// isTorn reports whether a partition.metadata is what a power loss leaves of a file that was never made durable: only its
 // beginning, or zeros in place of the bytes.
 func isTorn(data []byte) bool {
 	whole := encodeTopicID(uuid.Zero)
@@ -228,8 +228,7 @@ func isTorn(data []byte) bool {
 	return bytes.IndexByte(data, 0) >= 0 || len(data) < len(whole) && bytes.HasPrefix(whole[:id], data[:min(id, len(data))])
 }
 
-// ReadTopicID reads the topic id in the partition.metadata of a partition's directory. A file of which a crash has not left
-// everything gives the zero id.
+// ReadTopicID reads a partition directory's partition.metadata. A torn file yields the zero id.
 func ReadTopicID(fsys vfs.FS, partitionDir string) (uuid.UUID, error) {
 	path := filepath.Join(partitionDir, partitionMetadataName)
 	data, err := fsys.ReadFile(path)
@@ -251,14 +250,14 @@ func ReadTopicID(fsys vfs.FS, partitionDir string) (uuid.UUID, error) {
 	return uuid.Zero, fmt.Errorf("%s has no topic_id", path)
 }
 
-// fail notes a failed write and makes it the error of everything after it.
+// fail records a failed write and makes it the error of everything after it.
 func (l *Log) fail(doing string, err error) error {
 	if err == nil {
 		return nil
 	}
 	wrapped := errcode.KafkaStorageError.Wrap(fmt.Errorf("%s in %s: %w", doing, l.dir, err))
 	if l.failed.CompareAndSwap(nil, &wrapped) {
-		l.logger.Error("the log cannot be written any more", "error", wrapped)
+		l.logger.Error("write failed; the log rejects further writes", "error", wrapped)
 	}
 	return wrapped
 }
@@ -332,14 +331,14 @@ func (l *Log) LatestEpoch() int32 {
 	return l.epochs.latest()
 }
 
-// EndOffsetForEpoch gives the largest epoch that is not above the given one, and its end; NoDivergence when unknown.
+// EndOffsetForEpoch returns the largest epoch that is not above the given one, and its end; NoDivergence when unknown.
 func (l *Log) EndOffsetForEpoch(epoch int32) storage.EpochEndOffset {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.epochs.endOffsetFor(epoch, l.logEnd)
 }
 
-// EpochForOffset gives the epoch of the record at an offset; -1 when unknown.
+// EpochForOffset returns the epoch of the record at an offset; -1 when unknown.
 func (l *Log) EpochForOffset(offset int64) int32 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -388,8 +387,7 @@ func (l *Log) SetConfig(c *configdef.Topic) {
 	l.mu.Unlock()
 }
 
-// SetHighWatermark tells how far records are committed: transactions whose markers lie below are done, and retention
-// deletes nothing above. Writer only.
+// SetHighWatermark sets the high watermark, which completes the transactions below it and bounds retention. Writer only.
 func (l *Log) SetHighWatermark(offset int64) {
 	l.producers.mu.Lock()
 	l.producers.committed(offset)
@@ -400,7 +398,7 @@ func (l *Log) SetHighWatermark(offset int64) {
 	l.mu.Unlock()
 }
 
-// AssignEpochStart notes where a leader epoch begins. Writer only.
+// AssignEpochStart records where a leader epoch begins. Writer only.
 func (l *Log) AssignEpochStart(epoch int32, offset int64) error {
 	if err := l.writable(); err != nil {
 		return err
@@ -414,8 +412,7 @@ func (l *Log) AssignEpochStart(epoch int32, offset int64) error {
 	return l.fail("write leader epochs", l.writeEpochs())
 }
 
-// CopyEpochs takes over the leader epochs of another log with the same records, also those that have no records yet. Writer
-// only.
+// CopyEpochs copies the leader epochs of a log with the same records, including epochs without records. Writer only.
 func (l *Log) CopyEpochs(from *Log) error {
 	if err := l.writable(); err != nil {
 		return err

@@ -282,7 +282,7 @@ func TestRetention(t *testing.T) {
 			}
 			f.SetHighWatermark(f.LogEndOffset())
 			tt.edit(f)
-			moved, err := f.DeleteRetired(f.clock)
+			moved, err := f.ApplyRetention(f.clock)
 			if err != nil || moved != (tt.start > 0) || f.LogStartOffset() != tt.start {
 				t.Fatalf("got moved %v, error %v, LogStartOffset %v; want moved %v, LogStartOffset %v and no error",
 					moved, err, f.LogStartOffset(), (tt.start > 0), tt.start)
@@ -350,7 +350,7 @@ func TestEpochEnds(t *testing.T) {
 		t.Errorf("got EpochForOffset(4) %v, EpochForOffset(5) %v, EpochForOffset(100) %v; want EpochForOffset(4) 2, EpochForOffset(5) 5 and EpochForOffset(100) 7",
 			f.EpochForOffset(4), f.EpochForOffset(5), f.EpochForOffset(100))
 	}
-	// An epoch that began at the end and wrote nothing goes when the log is cut there.
+	// An epoch that began at the end and wrote nothing goes when the log is truncated there.
 	if err := f.TruncateTo(8); err != nil || f.LatestEpoch() != 5 {
 		t.Fatalf("got error %v, LatestEpoch %v; want LatestEpoch 5 and no error", err, f.LatestEpoch())
 	}

@@ -195,7 +195,7 @@ func (x *machine) step(t *rapid.T) {
 	case 13:
 		x.SetHighWatermark(x.m.end)
 		x.config.RetentionBytes = rapid.Int64Range(-1, 5000).Draw(t, "retention")
-		_, err = x.DeleteRetired(x.clock)
+		_, err = x.ApplyRetention(x.clock)
 		x.m.start = x.LogStartOffset()
 		x.config.RetentionBytes = -1
 	}

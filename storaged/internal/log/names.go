@@ -36,8 +36,7 @@ func DirName(topic string, partition int32) string {
 	return topic + "-" + strconv.Itoa(int(partition))
 }
 
-// ParseDirName takes a directory's name apart; false for names that are no partition's, also for directories that are
-// being deleted.
+// ParseDirName parses a partition directory's name. It returns false for other names, including deleted directories.
 func ParseDirName(name string) (topic string, partition int32, ok bool) {
 	i := strings.LastIndexByte(name, '-')
 	if i <= 0 {
@@ -50,7 +49,7 @@ func ParseDirName(name string) (topic string, partition int32, ok bool) {
 	return name[:i], int32(n), true
 }
 
-// IsDeletedDir says whether a directory's name is that of a partition that has been deleted, and is left over.
+// IsDeletedDir reports whether a directory is the remains of a deleted partition.
 func IsDeletedDir(name string) bool {
 	i := strings.LastIndexByte(name, '.')
 	if i < 0 || !strings.HasSuffix(name, deleteDirSuffix) {
@@ -60,14 +59,14 @@ func IsDeletedDir(name string) bool {
 	return ok
 }
 
-// FutureDirName is a new name for the directory that a replica is copied to; false when it would be longer than a name may be.
+// FutureDirName returns a unique directory name for a future replica, or false if it would be too long.
 func FutureDirName(topic string, partition int32) (string, bool) {
 	id := newDirID()
 	name := fmt.Sprintf("%s.%x%s", DirName(topic, partition), id[:], futureDirSuffix)
 	return name, len(name) <= maxNameBytes
 }
 
-// ParseFutureDirName takes the name of a directory that a replica is being copied to apart.
+// ParseFutureDirName parses the directory name of a future replica.
 func ParseFutureDirName(name string) (topic string, partition int32, ok bool) {
 	rest, ok := strings.CutSuffix(name, futureDirSuffix)
 	i := strings.LastIndexByte(rest, '.')
@@ -87,10 +86,10 @@ func segmentPath(dir string, base int64, suffix string) string {
 	return filepath.Join(dir, fmt.Sprintf("%020d%s", base, suffix))
 }
 
-// SnapshotPath is where the producers at an offset are kept, in a partition's directory.
+// SnapshotPath returns the path of the producer snapshot at an offset.
 func SnapshotPath(dir string, offset int64) string { return segmentPath(dir, offset, snapshotSuffix) }
 
-// parseSegmentName gives the offset and the suffix of a file named by an offset.
+// parseSegmentName returns the offset and the suffix of a file named by an offset.
 func parseSegmentName(name string) (base int64, suffix string, ok bool) {
 	i := strings.IndexByte(name, '.')
 	if i != 20 {

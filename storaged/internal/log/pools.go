@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// pageEntries is how many index entries make a page, the unit that a look-up reads.
+	// pageEntries is how many index entries make a page, the unit that a lookup reads.
 	pageEntries = 512
 	// scanBytes is how much is read at once to find a batch from an index entry on.
 	scanBytes = 4 << 10

@@ -13,7 +13,7 @@ import (
 // rememberedBatches is how many batches of a producer can be told from new ones when they come again.
 const rememberedBatches = 5
 
-// Duplicate is the batch that a producer sends again.
+// Duplicate locates the original of a retried batch.
 type Duplicate struct {
 	Found       bool
 	BaseOffset  int64
@@ -186,7 +186,7 @@ func (s *producers) check(h recordbatch.Header, origin recordbatch.Origin) (Dupl
 	return Duplicate{}, nil
 }
 
-// admit says whether a batch of data may follow what the producer has written.
+// admit reports whether a batch of data may follow what the producer has written.
 func (p *producer) admit(h recordbatch.Header, origin recordbatch.Origin) error {
 	if h.ProducerEpoch() < p.epoch {
 		return errcode.InvalidProducerEpoch.Errorf("Epoch of producer %d is %d, which is smaller than the last seen epoch %d",
@@ -245,7 +245,7 @@ func (s *producers) checkMarker(id int64, epoch int16, m recordbatch.EndTxnMarke
 	return nil
 }
 
-// appended takes in a batch of data that is in the log.
+// appended records a batch of data that is in the log.
 func (s *producers) appended(h recordbatch.Header) {
 	p := s.get(h.ProducerID())
 	before := p.txnStart
@@ -256,7 +256,7 @@ func (s *producers) appended(h recordbatch.Header) {
 	s.end = h.NextOffset()
 }
 
-// ended takes in a transaction marker that is in the log at an offset. It gives the transaction that it aborts, for the
+// ended records a transaction marker that is in the log at an offset. It returns the transaction that it aborts, for the
 // transaction index; false when it commits one, or ends none.
 func (s *producers) ended(h recordbatch.Header, m recordbatch.EndTxnMarker) (abortedTxn, bool) {
 	p := s.get(h.ProducerID())
@@ -360,20 +360,19 @@ func (s *producers) list() []producer {
 	return out
 }
 
-// CheckProducer judges a batch with a producer id, whose header has been stamped with the offset that it will have. It
-// gives the batch that it repeats, or an error with the code for the producer. A batch that passes counts as written for
-// the checks of those behind it, so several can be checked before they go to one Append; a batch at the log's end
-// begins anew.
+// CheckProducer validates a batch with a producer id, already stamped with its offset. It returns the original if the batch is
+// a duplicate, or the error for the producer. A batch that passes counts as written for later checks, so that several can
+// share one Append; checking a batch at the log end resets that state.
 func (l *Log) CheckProducer(h recordbatch.Header, origin recordbatch.Origin) (Duplicate, error) {
 	return l.producers.check(h, origin)
 }
 
-// CheckMarker judges the marker that is to end a transaction of a producer, for the given transaction.version.
+// CheckMarker validates a transaction marker under the given transaction.version.
 func (l *Log) CheckMarker(producerID int64, producerEpoch int16, m recordbatch.EndTxnMarker, transactionVersion int16) error {
 	return l.producers.checkMarker(producerID, producerEpoch, m, transactionVersion)
 }
 
-// InTransaction says whether the producer has a transaction open in the partition.
+// InTransaction reports whether the producer has a transaction open in the partition.
 func (l *Log) InTransaction(producerID int64) bool {
 	l.producers.mu.Lock()
 	defer l.producers.mu.Unlock()
@@ -381,8 +380,8 @@ func (l *Log) InTransaction(producerID int64) bool {
 	return p != nil && p.txnStart >= 0
 }
 
-// Standing is what the log knows of a batch's producer before the batch.
-type Standing struct {
+// ProducerStatus is a producer's state just before a batch.
+type ProducerStatus struct {
 	// Duplicate is the batch that this one repeats.
 	Duplicate Duplicate
 	// Epoch is the producer's newest epoch, NoProducerEpoch for one that is not known.
@@ -393,23 +392,22 @@ type Standing struct {
 	InTransaction bool
 }
 
-// Standing gives what is known of the producer of a batch, whose header has been stamped with the offset that it would
-// have. Batches that have been checked and are about to be appended count.
-func (l *Log) Standing(h recordbatch.Header) Standing {
+// ProducerStatus returns the state of a stamped batch's producer, including batches that are checked but not yet appended.
+func (l *Log) ProducerStatus(h recordbatch.Header) ProducerStatus {
 	s := &l.producers
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := s.newest(h)
 	if p == nil {
-		return Standing{Epoch: recordbatch.NoProducerEpoch, Fresh: true}
+		return ProducerStatus{Epoch: recordbatch.NoProducerEpoch, Fresh: true}
 	}
-	return Standing{
+	return ProducerStatus{
 		Duplicate: p.duplicate(h), Epoch: p.epoch, Fresh: p.n == 0,
 		InTransaction: p.txnStart >= 0 && p.epoch == h.ProducerEpoch(),
 	}
 }
 
-// ActiveProducers are the producers that the log knows, by id. Any goroutine may ask.
+// ActiveProducers are the producers that the log knows, by id. It is safe for concurrent use.
 func (l *Log) ActiveProducers() []Producer {
 	l.producers.mu.Lock()
 	defer l.producers.mu.Unlock()

@@ -259,7 +259,7 @@ func TestExpiry(t *testing.T) {
 	}
 }
 
-// TestRetryAfterExpiry: who comes back after its id was forgotten goes on at any sequence, and what it repeats from before is not
+// TestRetryAfterExpiry: who comes back after its id was forgotten continues at any sequence, and what it repeats from before is not
 // known as a repetition any more; from then on its sequences are checked again.
 func TestRetryAfterExpiry(t *testing.T) {
 	f := newFixture(t, t.TempDir(), func(o *Options) { o.ProducerIDExpiration = time.Minute })
@@ -379,7 +379,7 @@ func TestTruncationTakesSnapshots(t *testing.T) {
 	}
 }
 
-// TestSnapshotsDoNotComeBack: what is behind a cut is gone for good, whenever the power fails after it.
+// TestSnapshotsDoNotComeBack: what is behind a cut is gone permanently, whenever the power fails after it.
 func TestSnapshotsDoNotComeBack(t *testing.T) {
 	for name, cut := range map[string]func(f *fixture) error{
 		"cut":        func(f *fixture) error { return f.TruncateTo(1) },

@@ -13,14 +13,13 @@ import (
 	"chancery.example/chancery.git/services/lib/vfs"
 )
 
-// readRetries is how often a read begins anew when the log is cut under it.
+// readRetries is how often a read restarts when the log is truncated under it.
 const readRetries = 10
 
-// Read gives whole batches from the one that holds offset on, or the next one if none does. Only batches that lie before
-// limit as a whole are given, and at most maxBytes, except that with minOne the first one is given whatever its size.
-// All come from one segment. OffsetOutOfRange is the error for an offset before the log's start or after its end.
+// Read returns whole batches from one segment, starting with the batch that contains or follows offset. They end before limit
+// and within maxBytes, except that minOne always allows the first batch. An offset outside the log is OffsetOutOfRange.
 //
-// Any goroutine may call it. The caller must release the records.
+// It is safe for concurrent use. The caller must release the records.
 func (l *Log) Read(offset int64, maxBytes int, limit int64, minOne bool) (storage.Records, error) {
 	for range readRetries {
 		r, err := l.read(offset, maxBytes, limit, minOne)
@@ -62,7 +61,7 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (storag
 		if found {
 			return r, nil
 		}
-		// Nothing at or after the offset is left in the segment: the cleaner took it. It goes on in the next.
+		// Nothing at or after the offset is left in the segment: the cleaner took it. It continues in the next.
 		offset = v.end
 		l.mu.RLock()
 		v, ok = l.viewOf(offset)
@@ -74,7 +73,7 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (storag
 	return storage.Records{}, nil
 }
 
-// segmentView is a reader's copy of a segment's state, with a hold on its files.
+// segmentView is a reader's copy of a segment's state, with a reference to its files.
 type segmentView struct {
 	log     *Log
 	segment *segment
@@ -89,7 +88,7 @@ type segmentView struct {
 	changes uint64
 }
 
-// segmentAt gives the place of the segment that an offset belongs to; -1 when it lies before all. The lock is held.
+// segmentAt returns the place of the segment that an offset belongs to; -1 when it lies before all. The lock is held.
 func (l *Log) segmentAt(offset int64) int {
 	lo, hi := 0, len(l.segments)
 	for lo < hi {
@@ -136,8 +135,8 @@ func (v *segmentView) prepare() error {
 	}
 	err := v.log.loadIndexes(v.segment)
 	if errors.Is(err, errIndex) {
-		// A broken index of an old segment costs the time to read the segment from its begin, nothing else.
-		v.log.logger.Warn("index is not used", "segment", v.segment.base, "error", err)
+		// A corrupt index of an old segment costs the time to read the segment from its start, nothing else.
+		v.log.logger.Warn("ignoring a corrupt index", "segment", v.segment.base, "error", err)
 		v.offsets = index{entry: offsetEntryBytes}
 		v.loaded = true
 		return nil
@@ -157,7 +156,7 @@ func (l *Log) awaitNames() {
 	defer l.names.RUnlock()
 }
 
-// moved says whether the log was cut, the segment deleted, or the cleaner has replaced segments, since the view was made, so that
+// moved reports whether the log was truncated, the segment deleted, or the cleaner has replaced segments, since the view was made, so that
 // what was found may be wrong.
 func (v *segmentView) moved() bool {
 	v.log.mu.RLock()
@@ -165,7 +164,7 @@ func (v *segmentView) moved() bool {
 	return v.log.changes != v.changes || v.segment.leaving.Load() || v.log.closed.Load()
 }
 
-// readError tells a file that was cut during the read from a broken one.
+// readError tells a file that was truncated during the read from a corrupt one.
 func (v *segmentView) readError(err error) error {
 	if v.moved() {
 		return errMoved
@@ -176,7 +175,7 @@ func (v *segmentView) readError(err error) error {
 	return errcode.KafkaStorageError.Wrap(fmt.Errorf("read segment %d of %s: %w", v.segment.base, v.log.dir, err))
 }
 
-// read gives the batches of this segment; false when there is none at or after the offset.
+// read returns the batches of this segment; false when there is none at or after the offset.
 func (v *segmentView) read(offset int64, maxBytes int, limit int64, minOne bool) (storage.Records, bool, error) {
 	first, err := v.find(offset)
 	if err != nil || first.size == 0 {
@@ -235,7 +234,7 @@ func (v *segmentView) copyOut(first recentBatch, size int, minOne bool) (storage
 	return storage.Records{Buffers: storage.Buffers{mem.NewBuffer(data, pool)}}, nil
 }
 
-// find gives the batch that holds an offset, or the next one; a batch of size 0 when there is none in the segment.
+// find returns the batch that holds an offset, or the next one; a batch of size 0 when there is none in the segment.
 func (v *segmentView) find(offset int64) (recentBatch, error) {
 	if v.active {
 		v.log.mu.RLock()
@@ -268,7 +267,7 @@ func (v *segmentView) find(offset int64) (recentBatch, error) {
 	}
 }
 
-// seek gives the position of the last index entry whose field is not above target; the begin of the segment when there is
+// seek returns the position of the last index entry whose field is not above target; the start of the segment when there is
 // none. An entry beyond the view's end has been written since, and is not used.
 func (v *segmentView) seek(target int64, field func([]byte) int64, page []byte) (int64, error) {
 	slot, entry, err := v.offsets.search(target, field, page)
@@ -281,7 +280,7 @@ func (v *segmentView) seek(target int64, field func([]byte) int64, page []byte) 
 	return 0, nil
 }
 
-// cut gives the end of the last whole batch within maxBytes of the first one's begin.
+// cut returns the end of the last whole batch within maxBytes of the first one's start.
 func (v *segmentView) cut(first recentBatch, maxBytes int, minOne bool) (int64, error) {
 	if int(first.size) >= maxBytes {
 		if minOne || int(first.size) == maxBytes {
@@ -343,7 +342,7 @@ type scanner struct {
 	start, n int64 // what buf holds
 }
 
-// next gives the next header, valid until the next call; nil at the end.
+// next returns the next header, valid until the next call; nil at the end.
 func (s *scanner) next() (recordbatch.Header, error) {
 	s.position = s.at
 	if s.at >= s.end {
@@ -358,7 +357,7 @@ func (s *scanner) next() (recordbatch.Header, error) {
 	}
 	rest := s.buf[s.at-s.start : s.n]
 	if len(rest) < recordbatch.HeaderSize {
-		return nil, errcode.CorruptMessage.Errorf("%d bytes at %d are no batch", len(rest), s.at)
+		return nil, errcode.CorruptMessage.Errorf("%d bytes at %d are too short for a batch", len(rest), s.at)
 	}
 	h := recordbatch.Header(rest[:recordbatch.HeaderSize])
 	if h.Magic() != recordbatch.Magic || h.Size() < recordbatch.HeaderSize || s.at+int64(h.Size()) > s.end || h.LastOffsetDelta() < 0 {
@@ -382,8 +381,7 @@ func (l *Log) headerAt(s *segment, position int64) (recordbatch.Header, error) {
 	return h, err
 }
 
-// AbortedTransactions are those that a reader of the offsets from one up to, and without, another has to skip. Any
-// goroutine may call it.
+// AbortedTransactions returns the aborted transactions that overlap the offsets [from, to). It is safe for concurrent use.
 func (l *Log) AbortedTransactions(from, to int64) ([]storage.AbortedTransaction, error) {
 	l.mu.RLock()
 	i := max(0, l.segmentAt(from))
@@ -407,7 +405,7 @@ func (l *Log) AbortedTransactions(from, to int64) ([]storage.AbortedTransaction,
 	return out, nil
 }
 
-// abortedOf gives a segment's aborted transactions, from its file at first. A file that is gone is that of a segment that
+// abortedOf returns a segment's aborted transactions, from its file at first. A file that is gone is that of a segment that
 // has been deleted since, whose records the reader cannot get either.
 func (l *Log) abortedOf(s *segment) ([]abortedTxn, error) {
 	l.mu.RLock()

@@ -18,9 +18,9 @@ type header = recordbatch.Header
 // recoverBuffer is how much of a segment is read at once during recovery.
 const recoverBuffer = 1 << 20
 
-// recoverFrom checks every batch from the segment of an offset on. The first broken one ends the log: it and everything
+// recoverFrom checks every batch from the segment of an offset on. The first corrupt one ends the log: it and everything
 // after it goes. Indexes are rebuilt on the way, and so are transaction indexes, for which the producers are brought to
-// each segment's begin.
+// each segment's start.
 func (l *Log) recoverFrom(offset int64) error {
 	first := max(0, l.segmentAt(offset))
 	if err := l.restoreProducers(l.segments[first].base); err != nil {
@@ -37,7 +37,7 @@ func (l *Log) recoverFrom(offset int64) error {
 			return fmt.Errorf("recover segment %d: %w", s.base, err)
 		}
 		if !cut && i+1 < len(l.segments) && r.end < l.segments[i+1].base && !l.config.CleanupCompact && r.end >= l.cleanedTo {
-			// Only the cleaner leaves gaps between segments, also in a topic that is not compacted any more. Where it has not
+			// Only the cleaner leaves gaps between segments, also in a topic that is no longer compacted. Where it has not
 			// been, the end of this one never reached the disk, and what is behind must not be read as if nothing were missing.
 			cut, r.reason = true, fmt.Errorf("%w: offsets %d to %d are missing", errBatch, r.end, l.segments[i+1].base)
 		}
@@ -47,7 +47,7 @@ func (l *Log) recoverFrom(offset int64) error {
 			}
 			continue
 		}
-		l.logger.Warn("the log is cut where it is broken", "segment", s.base, "bytes", r.size-s.size, "end", r.end, "why", r.reason)
+		l.logger.Warn("truncating the log at a corrupt batch", "segment", s.base, "bytes", r.size-s.size, "end", r.end, "why", r.reason)
 		gone := l.segments[i+1:]
 		l.segments = l.segments[: i+1 : i+1]
 		if err := l.removeFiles(gone, false); err != nil {
@@ -71,22 +71,22 @@ func (l *Log) snapshotBetween(i int) error {
 	return l.takeSnapshot()
 }
 
-// rebuildIndexes makes a segment's offset and time index anew. A broken batch in the middle of the log, which nothing can
+// rebuildIndexes makes a segment's offset and time index again. A corrupt batch in the middle of the log, which nothing can
 // be done about here, is an error.
 func (l *Log) rebuildIndexes(s *segment) error {
 	r := recovery{log: l, segment: s}
 	cut, err := r.run()
 	if err == nil && cut {
-		err = errcode.CorruptMessage.Wrap(fmt.Errorf("segment %d of %s is broken at %d: %w", s.base, l.dir, s.size, r.reason))
+		err = errcode.CorruptMessage.Wrap(fmt.Errorf("segment %d of %s is corrupt at %d: %w", s.base, l.dir, s.size, r.reason))
 	}
 	return err
 }
 
-// recovery reads one segment from its begin.
+// recovery reads one segment from its start.
 type recovery struct {
 	log     *Log
 	segment *segment
-	// producers, if set, are brought along, and the transaction index is rebuilt; broken batches are cut off only then.
+	// producers, if set, are brought along, and the transaction index is rebuilt; corrupt batches are cut off only then.
 	producers *producers
 
 	// size is the file's size before, end the offset after the last good batch, reason what was wrong with the next.
@@ -136,8 +136,8 @@ func (r *recovery) run() (cut bool, err error) {
 	return r.position < r.size, r.finish(f)
 }
 
-// errBatch says that what is on disk is no good batch.
-var errBatch = errors.New("broken batch")
+// errBatch means that what is on disk is no good batch.
+var errBatch = errors.New("corrupt batch")
 
 // take checks one batch and notes what it says.
 func (r *recovery) take(batch []byte) error {
@@ -222,7 +222,7 @@ func (r *recovery) finish(f vfs.File) error {
 func (r *recovery) writeAborted() error {
 	path := r.segment.path(txnIndexSuffix)
 	if len(r.aborted) == 0 {
-		return removeIfThere(r.log.fs, path)
+		return removeIfExists(r.log.fs, path)
 	}
 	var data []byte
 	for _, t := range r.aborted {
@@ -231,7 +231,7 @@ func (r *recovery) writeAborted() error {
 	return vfs.WriteFileAtomically(r.log.fs, path, data, false)
 }
 
-// replace writes the whole index anew. The log's lock is held.
+// replace writes the whole index again. The log's lock is held.
 func (x *index) replace(fsys vfs.FS, data []byte) error {
 	if err := x.open(fsys); err != nil {
 		return err
@@ -248,7 +248,7 @@ func (x *index) replace(fsys vfs.FS, data []byte) error {
 	return nil
 }
 
-// applyBatch takes a batch that is in the log into the producers' state, and gives the transaction that it aborts.
+// applyBatch takes a batch that is in the log into the producers' state, and returns the transaction that it aborts.
 func (l *Log) applyBatch(h header, batch mem.BufferSlice) (t abortedTxn, aborted bool, err error) {
 	l.producers.mu.Lock()
 	defer l.producers.mu.Unlock()
@@ -318,7 +318,7 @@ type batchReader struct {
 	rest []byte // what of buf has not been given out
 }
 
-// next gives the next batch, valid until the next call; nil at the end of the file. errBatch says that there is something
+// next returns the next batch, valid until the next call; nil at the end of the file. errBatch says that there is something
 // else.
 func (b *batchReader) next() ([]byte, error) {
 	if err := b.want(recordbatch.HeaderSize); err != nil {

@@ -17,7 +17,7 @@ const maxSegmentBytes = 1<<31 - 1
 // segment is a part of the log: a file of batches and its indexes. Files are opened when they are needed; what is not
 // active and not read costs no open file and little memory.
 //
-// The fields below mu's comment in Log are guarded by the log's mu, but for those that never change.
+// The fields below mu's comment in Log are guarded by the log's mu, except for those that never change.
 type segment struct {
 	base int64
 	dir  string
@@ -78,12 +78,12 @@ func newSegment(fsys vfs.FS, dir string, base int64, created time.Time) *segment
 	return s
 }
 
-// createSegment makes a new, empty segment with its files. Files that are in the way are left overs and go.
+// createSegment creates a new, empty segment with its files. Files that are in the way are leftovers and go.
 func (l *Log) createSegment(base int64) (*segment, error) {
 	s := newSegment(l.fs, l.dir, base, l.now())
 	s.loaded, s.abortedLoaded = true, true
 	s.jitterMs = segmentJitterMs(l.config, l.jitter)
-	if err := removeIfThere(l.fs, s.path(txnIndexSuffix)); err != nil {
+	if err := removeIfExists(l.fs, s.path(txnIndexSuffix)); err != nil {
 		return nil, err
 	}
 	for _, path := range []string{s.path(logSuffix), s.offsets.path, s.times.path} {
@@ -111,17 +111,17 @@ func segmentJitterMs(c *configdef.Topic, random func(int64) int64) int64 {
 
 func (s *segment) path(suffix string) string { return segmentPath(s.dir, s.base, suffix) }
 
-// leave is called before the files of segments lose their names.
+// leave is called before the files of segments are renamed.
 func leave(segments []*segment) {
 	for _, s := range segments {
 		s.leaving.Store(true)
 	}
 }
 
-// retain takes a hold on the files. The caller holds one already, or the lock under which the log's own is safe.
+// retain takes a reference to the files. The caller holds one already, or the lock under which the log's own is safe.
 func (s *segment) retain() { s.refs.Add(1) }
 
-// release gives a hold back. The last one closes the files, whatever has become of their names.
+// release drops a reference. The last one closes the files, whatever has become of their names.
 func (s *segment) release() {
 	if s.refs.Add(-1) > 0 {
 		return
@@ -136,7 +136,7 @@ func (s *segment) release() {
 }
 
 // closeFiles lets go of files that will be opened again when they are needed. An index of which memory has only a part stays
-// open. The log's lock is held, and nobody else has a hold on the segment.
+// open. The log's lock is held, and nobody else has a reference to the segment.
 func (s *segment) closeFiles() {
 	for _, f := range []vfs.File{s.file, s.writer} {
 		if f != nil {

@@ -80,7 +80,7 @@ func parseSnapshot(b []byte) ([]producer, error) {
 }
 
 // takeSnapshot writes the producers as they are before the offset that the state reflects, unless there is such a
-// snapshot. It is not synced: a crash costs only the time to build the state anew.
+// snapshot. It is not synced: a crash costs only the time to build the state again.
 func (l *Log) takeSnapshot() error {
 	s := &l.producers
 	s.mu.Lock()
@@ -114,7 +114,7 @@ func (l *Log) removeSnapshots(match func(offset int64) bool) error {
 			keep = append(keep, offset)
 			continue
 		}
-		errs = append(errs, removeIfThere(l.fs, segmentPath(l.dir, offset, snapshotSuffix)))
+		errs = append(errs, removeIfExists(l.fs, segmentPath(l.dir, offset, snapshotSuffix)))
 	}
 	l.snapshots = keep
 	l.producers.snapshotEnd = 0
@@ -124,7 +124,7 @@ func (l *Log) removeSnapshots(match func(offset int64) bool) error {
 	return errors.Join(errs...)
 }
 
-// cutSnapshots removes the snapshots behind an offset for good: one that came back with a power loss, when the log has gone on past
+// cutSnapshots removes the snapshots behind an offset permanently: one that came back with a power loss, when the log has gone on past
 // it, would tell of records that are not in the log any more.
 func (l *Log) cutSnapshots(end int64) error {
 	if n := len(l.snapshots); n == 0 || l.snapshots[n-1] <= end {
@@ -156,7 +156,7 @@ func (l *Log) restoreProducers(upTo int64) error {
 			s.restore(list, offset, l.now())
 			return nil
 		}
-		l.logger.Warn("producer snapshot is broken, it is removed", "offset", offset, "error", err)
+		l.logger.Warn("removing a corrupt producer snapshot", "offset", offset, "error", err)
 		if err := l.removeSnapshots(func(o int64) bool { return o == offset }); err != nil {
 			return err
 		}
@@ -165,7 +165,7 @@ func (l *Log) restoreProducers(upTo int64) error {
 	return nil
 }
 
-func removeIfThere(fsys vfs.FS, path string) error {
+func removeIfExists(fsys vfs.FS, path string) error {
 	if err := fsys.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}

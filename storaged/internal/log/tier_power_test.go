@@ -95,7 +95,7 @@ func TestPowerLossKeepsTheHistoryOfTheRemoteTier(t *testing.T) {
 			case 2:
 				f.SetHighWatermark(f.LogEndOffset())
 				f.SetRemoteEndOffset(f.LogEndOffset())
-				if _, err := f.DeleteRetired(f.clock); err != nil {
+				if _, err := f.ApplyRetention(f.clock); err != nil {
 					t.Fatal(err)
 				}
 				f.removals = nil

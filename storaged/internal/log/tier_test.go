@@ -60,7 +60,7 @@ func TestLocalRetention(t *testing.T) {
 		}, 3, 3},
 		{"the log begins in the remote tier", func(f *fixture) {
 			f.SetRemoteEndOffset(9)
-			if _, err := f.DeleteRetired(f.clock); err != nil {
+			if _, err := f.ApplyRetention(f.clock); err != nil {
 				t.Fatal(err)
 			}
 			if err := f.SetLogStartOffset(5); err != nil {
@@ -71,7 +71,7 @@ func TestLocalRetention(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			f := tieredLog(t)
 			tt.edit(f)
-			if _, err := f.DeleteRetired(f.clock); err != nil {
+			if _, err := f.ApplyRetention(f.clock); err != nil {
 				t.Fatal(err)
 			}
 			check := func() {
@@ -103,12 +103,12 @@ func TestLocalRetention(t *testing.T) {
 func TestActiveSegmentRollsForTheTier(t *testing.T) {
 	f := tieredLog(t)
 	for range 3 { // while segments before it wait to be copied, it grows
-		if _, err := f.DeleteRetired(f.clock); err != nil || len(f.Segments()) != 10 {
+		if _, err := f.ApplyRetention(f.clock); err != nil || len(f.Segments()) != 10 {
 			t.Fatal(err, f.Segments())
 		}
 	}
 	f.SetRemoteEndOffset(9)
-	if _, err := f.DeleteRetired(f.clock); err != nil {
+	if _, err := f.ApplyRetention(f.clock); err != nil {
 		t.Fatal(err)
 	}
 	if s := f.Segments(); len(s) != 2 || s[0].BaseOffset != 9 || s[1].BaseOffset != 10 {
@@ -126,7 +126,7 @@ func TestActiveSegmentRollsWhereNothingIsToStay(t *testing.T) {
 		segments int
 	}{{1, 1}, {0, 2}} {
 		f.config.LocalRetentionBytes = tt.bytes
-		if _, err := f.DeleteRetired(f.clock); err != nil || len(f.Segments()) != tt.segments {
+		if _, err := f.ApplyRetention(f.clock); err != nil || len(f.Segments()) != tt.segments {
 			t.Fatal(tt, err, f.Segments())
 		}
 	}
@@ -135,7 +135,7 @@ func TestActiveSegmentRollsWhereNothingIsToStay(t *testing.T) {
 func TestLeaveTheTier(t *testing.T) {
 	f := tieredLog(t)
 	f.SetRemoteEndOffset(5)
-	if _, err := f.DeleteRetired(f.clock); err != nil {
+	if _, err := f.ApplyRetention(f.clock); err != nil {
 		t.Fatal(err)
 	}
 	f.config.RemoteStorageEnable = false
@@ -261,7 +261,7 @@ func TestFutureTimestampDoesNotPinTheLocalLog(t *testing.T) {
 		f.append(4, spec{bytes: 100, timestamp: time.Now().AddDate(50, 0, 0).UnixMilli()})
 		f.SetHighWatermark(11)
 		f.SetRemoteEndOffset(11)
-		if _, err := f.DeleteRetired(time.Now().Add(time.Hour)); err != nil || f.LocalLogStartOffset() != want {
+		if _, err := f.ApplyRetention(time.Now().Add(time.Hour)); err != nil || f.LocalLogStartOffset() != want {
 			t.Errorf("copy disabled %v: local start %d, error %v; want %d", copyDisabled, f.LocalLogStartOffset(), err, want)
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
-// TimestampOffset is a record's place and time.
+// TimestampOffset is a record's offset and timestamp.
 type TimestampOffset struct {
 	Timestamp   int64
 	Offset      int64
@@ -16,7 +16,7 @@ type TimestampOffset struct {
 }
 
 // OffsetForTimestamp finds the first record, not before the log's start, whose timestamp is not smaller; false when there
-// is none. Any goroutine may call it.
+// is none. It is safe for concurrent use.
 func (l *Log) OffsetForTimestamp(timestamp int64) (TimestampOffset, bool, error) {
 	return l.retryTimes(func() (TimestampOffset, bool, error) {
 		l.mu.RLock()
@@ -90,7 +90,7 @@ func (l *Log) OffsetOfMaxTimestamp() (TimestampOffset, bool, error) {
 
 func (l *Log) retryTimes(f func() (TimestampOffset, bool, error)) (TimestampOffset, bool, error) {
 	for range readRetries {
-		// A segment that is not there any more has been deleted, or others have taken its place. Only then it must be looked
+		// A segment that is no longer there has been deleted, or others have taken its place. Only then it must be looked
 		// for again.
 		before := l.changesNow()
 		t, found, err := f()
@@ -119,7 +119,7 @@ func (l *Log) largestOf(s *segment) (int64, error) {
 	return t, nil
 }
 
-// maxTimeOf gives a segment's largest timestamp, -1 for none, and where it is.
+// maxTimeOf returns a segment's largest timestamp, -1 for none, and where it is.
 func (l *Log) maxTimeOf(s *segment) (timestamp, offset int64, err error) {
 	v, ok := l.viewOfSegment(s)
 	if !ok {

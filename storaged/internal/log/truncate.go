@@ -14,7 +14,7 @@ import (
 
 func newDirID() uuid.UUID { return uuid.Random() }
 
-// TruncateTo removes everything from an offset on; a batch that has the offset inside goes as a whole. Writer only.
+// TruncateTo removes everything from an offset on, including the whole batch that contains it. Writer only.
 func (l *Log) TruncateTo(offset int64) error {
 	if err := l.writable(); err != nil {
 		return err
@@ -83,7 +83,7 @@ func (l *Log) truncate(offset int64) error {
 	if err := l.removeSnapshots(func(o int64) bool { return o > end }); err != nil {
 		return err
 	}
-	// Neither segments nor snapshots may come back behind a power loss.
+	// Neither segments nor snapshots may come back after a power loss.
 	if err := l.fs.SyncDir(l.dir); err != nil {
 		return err
 	}
@@ -132,7 +132,7 @@ func (l *Log) cutSegment(s *segment, position, end int64, removed []*segment) er
 	if err != nil {
 		return err
 	}
-	// What was cut off must not come back behind a power loss, between what stays and what is appended from now on: no check
+	// What was cut off must not come back after a power loss, between what stays and what is appended from now on: no check
 	// could tell it from the rest of the log.
 	if err := errors.Join(f.Truncate(position), f.Sync()); err != nil {
 		return err
@@ -160,7 +160,7 @@ func (l *Log) entriesBefore(s *segment, position, end int64) (offsets, times int
 	return offsets, slot + 1, err
 }
 
-// resetMaxTime finds the largest timestamp of a segment that was cut: the last entry's, or that of a batch after it.
+// resetMaxTime finds the largest timestamp of a segment that was truncated: the last entry's, or that of a batch after it.
 func (l *Log) resetMaxTime(s *segment) error {
 	last, err := s.times.last()
 	if err != nil {
@@ -203,7 +203,7 @@ func (l *Log) resetMaxTime(s *segment) error {
 	return nil
 }
 
-// TruncateFullyAndStartAt empties the log and lets it begin at an offset. Writer only.
+// TruncateFullyAndStartAt empties the log and restarts it at an offset. Writer only.
 func (l *Log) TruncateFullyAndStartAt(offset int64) error {
 	if err := l.writable(); err != nil {
 		return err
@@ -213,7 +213,7 @@ func (l *Log) TruncateFullyAndStartAt(offset int64) error {
 	return l.fail("truncate", l.startAt(offset, nil))
 }
 
-// startAt lets the log begin anew at an offset. history are the leader epochs before it, of what is in the remote tier.
+// startAt lets the log restart at an offset. history are the leader epochs before it, of what is in the remote tier.
 func (l *Log) startAt(offset int64, history epochs) error {
 	old := l.segments
 	l.lowerRecoveryPoint(min(offset, old[0].base))
@@ -286,15 +286,14 @@ func (l *Log) removeFiles(segments []*segment, keepHold bool) error {
 	l.later(func() error {
 		var errs []error
 		for _, p := range paths {
-			errs = append(errs, removeIfThere(l.fs, p))
+			errs = append(errs, removeIfExists(l.fs, p))
 		}
 		return errors.Join(errs...)
 	})
 	return nil
 }
 
-// SetLogStartOffset hides everything before an offset and deletes segments that are hidden as a whole. An offset that is
-// not above the present one changes nothing. Writer only.
+// SetLogStartOffset advances the log start offset and deletes the segments entirely below it. Writer only.
 func (l *Log) SetLogStartOffset(offset int64) error {
 	if err := l.writable(); err != nil {
 		return err
@@ -328,10 +327,9 @@ func (l *Log) moveStart(offset int64) error {
 	return nil
 }
 
-// DeleteRetired deletes segments that are too old, too much, or before the log's start, none of them above the high
-// watermark, and says whether the log's start moved. It is also the time to let go of files that nobody has read for
-// a while. Writer only.
-func (l *Log) DeleteRetired(now time.Time) (bool, error) {
+// ApplyRetention deletes segments below the high watermark that breach the time or size limit or precede the log start, and
+// reports whether the start moved. It also unloads idle segments. Writer only.
+func (l *Log) ApplyRetention(now time.Time) (bool, error) {
 	if err := l.writable(); err != nil {
 		return false, err
 	}
@@ -444,7 +442,7 @@ func (l *Log) deleteWhile(condition func(i int) (bool, error)) (int, error) {
 	return n, l.removeSnapshots(func(o int64) bool { return o < next })
 }
 
-// unloadIdle closes the files of inactive segments and forgets their indexes, unless somebody has a hold on them. The files of
+// unloadIdle closes the files of inactive segments and forgets their indexes, unless somebody has a reference to them. The files of
 // the active segment are closed when nothing was written since the last time: a node may have more partitions than files.
 func (l *Log) unloadIdle() {
 	l.mu.Lock()

@@ -32,7 +32,7 @@ func appendAbortedTxn(b []byte, t abortedTxn) []byte {
 
 func parseAbortedTxns(data []byte, base int64) ([]abortedTxn, error) {
 	if len(data)%abortedTxnBytes != 0 {
-		return nil, fmt.Errorf("%w: a transaction index of %d bytes has no whole entries", errIndex, len(data))
+		return nil, fmt.Errorf("%w: a transaction index of %d bytes ends in a partial entry", errIndex, len(data))
 	}
 	out := make([]abortedTxn, 0, len(data)/abortedTxnBytes)
 	for ; len(data) > 0; data = data[abortedTxnBytes:] {

@@ -17,7 +17,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/log"
 )
 
-// Dir is one log directory. Its methods may be called from any goroutine.
+// Dir is one log directory. It is safe for concurrent use.
 type Dir struct {
 	path  string
 	id    uuid.UUID
@@ -96,7 +96,7 @@ func (d *Dir) takeLock() error {
 
 func (d *Dir) unlock() {
 	if d.lock != nil {
-		_ = d.lock.Close() // closing gives the lock back; there is nothing to lose
+		_ = d.lock.Close() // closing releases the lock; there is nothing to lose
 		d.lock = nil
 	}
 }
@@ -109,7 +109,7 @@ func (d *Dir) Path() string { return d.path }
 // ID is the directory's id (KIP-858).
 func (d *Dir) ID() uuid.UUID { return d.id }
 
-// Clean says whether the last stop was a clean one, so that logs need no recovery.
+// Clean reports whether the last stop was a clean one, so that logs need no recovery.
 func (d *Dir) Clean() bool { return d.clean }
 
 // Err is nil while the directory works.
@@ -122,10 +122,10 @@ func (d *Dir) Err() error {
 
 func (d *Dir) works() bool { return d.failure.Load() == nil }
 
-// Fail takes the directory offline and says whether this was the first failure.
+// Fail takes the directory offline and reports whether this was the first failure.
 func (d *Dir) Fail(err error) bool { return d.failure.CompareAndSwap(nil, &err) }
 
-// Checkpointed gives what was checkpointed for a replica when the directory was opened; 0 where nothing was.
+// Checkpointed returns what was checkpointed for a replica when the directory was opened; 0 where nothing was.
 func (d *Dir) Checkpointed(r kafka.TopicPartition) (highWatermark, recoveryPoint, logStart int64) {
 	return d.highWatermarks[r], d.recoveryPoints[r], d.logStarts[r]
 }
@@ -141,7 +141,7 @@ func (d *Dir) Write(fsys vfs.FS, name string, offsets Offsets) error {
 	return WriteOffsets(fsys, d.file(name), offsets)
 }
 
-// Check says whether the directory is still there.
+// Check returns an error if the directory has disappeared.
 func (d *Dir) Check() error {
 	_, err := os.Stat(d.file(metaFile))
 	return err
@@ -165,7 +165,7 @@ type Found struct {
 	Path    string
 }
 
-// straySuffix ends the names of directories that were set aside.
+// straySuffix ends the names of directories that hold stray replicas.
 const straySuffix = "-stray"
 
 // metadataDir is the metadata log's directory, which a controller may keep beside the partitions.

@@ -96,7 +96,7 @@ type cleanShutdown struct {
 	BrokerEpoch int64 `json:"brokerEpoch"`
 }
 
-// takeCleanShutdown says whether the last stop was clean, and of which broker epoch. The file is removed: a crash while
+// takeCleanShutdown reports whether the last stop was clean, and of which broker epoch. The file is removed: a crash while
 // the logs are being opened is not a clean stop.
 func takeCleanShutdown(dir string) (epoch int64, clean bool, err error) {
 	path := filepath.Join(dir, cleanShutdownFile)

@@ -36,8 +36,8 @@ type foundIn struct {
 	dir *Dir
 }
 
-// Open makes the directories ours. A directory that cannot be used is offline; it is an error when none is left, or when
-// one belongs to another node, cluster or process.
+// Open locks and reads the directories. An unusable one is marked offline. It fails if none is left, or if one belongs to
+// another node, cluster or process.
 func Open(paths []string, nodeID int32, clusterID string, logger *slog.Logger) (*Set, error) {
 	s := &Set{nodeID: nodeID, clusterID: clusterID, logger: logger,
 		found: map[kafka.TopicPartition]foundIn{}, futures: map[kafka.TopicPartition]foundIn{}, preferred: map[kafka.TopicPartition]*Dir{}}
@@ -83,7 +83,7 @@ func (s *Set) agree(path string, m meta) error {
 	return nil
 }
 
-// find notes the replicas of a directory, and removes what a deletion left half done.
+// find records the replicas of a directory, and removes what a deletion left half done.
 func (s *Set) find(d *Dir) error {
 	list, err := d.list()
 	if err != nil {
@@ -167,7 +167,7 @@ func (s *Set) PreviousEpoch() int64 {
 // All are the directories in the order in which they were configured, the failed ones too.
 func (s *Set) All() []*Dir { return s.dirs }
 
-// Online are the directories that work.
+// Online returns the directories that have not failed.
 func (s *Set) Online() []*Dir {
 	var out []*Dir
 	for _, d := range s.dirs {
@@ -178,7 +178,7 @@ func (s *Set) Online() []*Dir {
 	return out
 }
 
-// Offline are the ids of the directories that have failed, as far as they were ever known.
+// Offline returns the ids of the failed directories, where known.
 func (s *Set) Offline() []uuid.UUID {
 	var out []uuid.UUID
 	for _, d := range s.dirs {
@@ -196,14 +196,14 @@ type Placement struct {
 	New bool
 }
 
-// ErrOffline says that a replica may be in a directory that does not work.
+// ErrOffline means that a replica may be in a failed directory.
 var ErrOffline = errors.New("the replica's log directory is offline")
 
-// Place finds the directory of a replica: where it is on disk, else the one it is assigned to, else the one with the
-// fewest replicas that is not cordoned. When all that work are cordoned it is the first of them: the controller placed the replica
-// here before it had heard of that, and a replica out of reach would be worse.
+// Place returns a replica's directory: where it is on disk, else where it is assigned, else the uncordoned one with the fewest
+// replicas. If all are cordoned it picks the first, since the controller placed the replica before it knew and an offline
+// replica would be worse.
 //
-// A replica that is assigned to a directory which does not work is not made again elsewhere: it would come back empty.
+// A replica assigned to an offline directory is not recreated elsewhere, because it would come back empty.
 func (s *Set) Place(r kafka.TopicPartition, topic, assigned uuid.UUID, cordoned []uuid.UUID) (Placement, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -218,8 +218,8 @@ func (s *Set) Place(r kafka.TopicPartition, topic, assigned uuid.UUID, cordoned 
 		if f.TopicID.IsZero() || f.TopicID == topic {
 			return Placement{Dir: f.dir}, nil
 		}
-		// A topic of this name was deleted and made anew while this node was away.
-		if err := s.setAside(f); err != nil {
+		// A topic of this name was deleted and recreated while this node was away.
+		if err := s.markStray(f); err != nil {
 			return Placement{}, err
 		}
 	}
@@ -256,7 +256,7 @@ func (s *Set) Place(r kafka.TopicPartition, topic, assigned uuid.UUID, cordoned 
 	case len(online) > 0:
 		best = online[0]
 	default:
-		return Placement{}, fmt.Errorf("%w: no directory works", ErrOffline)
+		return Placement{}, fmt.Errorf("%w: all log directories have failed", ErrOffline)
 	}
 	best.replicas.Add(1)
 	return Placement{Dir: best, New: true}, nil
@@ -270,7 +270,7 @@ func (s *Set) promote(r kafka.TopicPartition, topic, assigned uuid.UUID) (Placem
 		return Placement{}, false, nil
 	}
 	delete(s.futures, r)
-	s.logger.Info("a copied replica takes its place", "topic", r.Topic, "partition", r.Partition, "dir", f.dir.path)
+	s.logger.Info("promoting a future replica", "topic", r.Topic, "partition", r.Partition, "dir", f.dir.path)
 	if err := os.Rename(f.Path, filepath.Join(f.dir.path, log.DirName(r.Topic, r.Partition))); err != nil {
 		s.fail(f.dir, err)
 		return Placement{}, true, fmt.Errorf("%w: %w", ErrOffline, err)
@@ -279,8 +279,7 @@ func (s *Set) promote(r kafka.TopicPartition, topic, assigned uuid.UUID) (Placem
 	return Placement{Dir: f.dir}, true, nil
 }
 
-// Future gives the copy of a replica that was found in another directory, once, with the name of its directory. One of another
-// topic of that name, or in a directory that does not work, is not given.
+// Future claims the future replica found on disk for a partition, unless it has another topic id or its directory is offline.
 func (s *Set) Future(r kafka.TopicPartition, topic uuid.UUID) (dir *Dir, name string, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -304,7 +303,7 @@ func (s *Set) ByPath(path string) (*Dir, bool) {
 // maxPreferred bounds what is remembered about replicas that may never come.
 const maxPreferred = 10_000
 
-// Prefer says where a replica that does not exist yet is to be made, if the controller does not say otherwise.
+// Prefer sets the directory for a replica that does not exist yet, unless the controller assigns one.
 func (s *Set) Prefer(r kafka.TopicPartition, d *Dir) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -313,17 +312,17 @@ func (s *Set) Prefer(r kafka.TopicPartition, d *Dir) {
 	}
 }
 
-// Moved says that a replica has gone from one directory to another.
+// Moved records a replica's move between directories.
 func (s *Set) Moved(from, to *Dir) {
 	from.replicas.Add(-1)
 	to.replicas.Add(1)
 }
 
-// Removed says that a replica was deleted from a directory.
+// Removed records a replica's deletion.
 func (s *Set) Removed(d *Dir) { d.replicas.Add(-1) }
 
-// Strays sets aside the replicas on disk that no one has claimed: the cluster does not know them here. They are renamed,
-// not deleted, so that an operator can look. Copies that no replica has claimed are only that, and go.
+// Strays renames the replicas on disk that the metadata does not assign to this node, so that an operator can inspect them.
+// Unclaimed future replicas are deleted.
 func (s *Set) Strays() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -332,7 +331,7 @@ func (s *Set) Strays() {
 		if f.dir.Err() != nil {
 			continue
 		}
-		if err := s.setAside(f); err != nil {
+		if err := s.markStray(f); err != nil {
 			s.fail(f.dir, err)
 		}
 	}
@@ -347,14 +346,14 @@ func (s *Set) Strays() {
 	}
 }
 
-func (s *Set) setAside(f foundIn) error {
+func (s *Set) markStray(f foundIn) error {
 	name := fmt.Sprintf("%s-%d.%s%s", f.Replica.Topic, f.Replica.Partition, strings.ReplaceAll(uuid.Random().String(), "-", "_"), straySuffix)
-	s.logger.Warn("set aside a replica that the cluster does not have here", "from", f.Path, "to", name, "topic_id", f.TopicID)
+	s.logger.Warn("renaming a stray replica that is not assigned to this node", "from", f.Path, "to", name, "topic_id", f.TopicID)
 	f.dir.replicas.Add(-1)
 	return os.Rename(f.Path, filepath.Join(f.dir.path, name))
 }
 
-// MarkClean leaves the mark of a clean stop in the directories that work. The logs must have been flushed and closed.
+// MarkClean writes the clean shutdown marker in every online directory. The logs must be flushed and closed.
 func (s *Set) MarkClean(brokerEpoch int64) error {
 	var errs []error
 	for _, d := range s.Online() {
@@ -363,9 +362,8 @@ func (s *Set) MarkClean(brokerEpoch int64) error {
 	return errors.Join(errs...)
 }
 
-// MarkAsFound leaves the marks as they were found, for a stop before any log was opened: what a crash has left is still to be
-// recovered. What was clean is so after this run as well, whose epoch is the one that the controller will compare; it is below 0 for
-// a run that was never registered.
+// MarkAsFound restores the clean shutdown markers found at startup, for a shutdown before the logs were all opened: a pending
+// recovery stays pending. The markers get this run's broker epoch, if it has one, because the controller compares against it.
 func (s *Set) MarkAsFound(brokerEpoch int64) error {
 	var errs []error
 	for _, d := range s.Online() {
@@ -376,7 +374,7 @@ func (s *Set) MarkAsFound(brokerEpoch int64) error {
 	return errors.Join(errs...)
 }
 
-// Close gives the directories back.
+// Close unlocks the directories.
 func (s *Set) Close() error {
 	for _, d := range s.dirs {
 		d.unlock()

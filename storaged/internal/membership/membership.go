@@ -1,7 +1,6 @@
-// Package membership keeps a storage node registered with the controller: it registers the node's incarnation, sends
-// heartbeats, and takes leave in an orderly way.
+// Package membership keeps a storage node registered with the controller: registration, heartbeats and controlled shutdown.
 //
-// It owns the node's epoch. It must never decide when the node is fit to serve: the node says so, and the controller
+// It owns the broker epoch. It must never decide when the node can serve: the node reports its progress, and the controller
 // unfences it.
 package membership
 
@@ -29,10 +28,10 @@ const (
 	// retryBase and retryMax are the pauses after failures.
 	retryBase = 50 * time.Millisecond
 	retryMax  = 2 * time.Second
-	// leavePause is the pause between heartbeats while the controller moves leaders away. A controller that has not answered
-	// for leavePatience is not waited for: the whole cluster may be stopping.
-	leavePause    = 100 * time.Millisecond
-	leavePatience = 5 * time.Second
+	// shutdownInterval is the pause between heartbeats while the controller moves leaders away. A controller that has not answered
+	// for shutdownTimeout is not waited for: the whole cluster may be stopping.
+	shutdownInterval = 100 * time.Millisecond
+	shutdownTimeout  = 5 * time.Second
 )
 
 // Controller sends requests to the active controller.
@@ -43,7 +42,7 @@ type Controller interface {
 // Config describes the node.
 type Config struct {
 	NodeID int32
-	// ClusterID gives the cluster's id; empty while it is not known, which a new node learns from the metadata log.
+	// ClusterID returns the cluster's id; empty while it is not known, which a new node learns from the metadata log.
 	ClusterID   func() string
 	Incarnation uuid.UUID
 	Endpoints   []metadata.Endpoint
@@ -67,7 +66,7 @@ type Config struct {
 	Logger   *slog.Logger
 }
 
-// Member keeps the node registered. Its methods may be called from any goroutine.
+// Member keeps the node registered. It is safe for concurrent use.
 type Member struct {
 	config     Config
 	controller Controller
@@ -83,11 +82,11 @@ type Member struct {
 	fenced   bool
 	leaving  bool
 	released bool
-	// changed is closed and made anew when any of the above changes.
+	// changed is closed and recreated when any of the above changes.
 	changed chan struct{}
 }
 
-// New makes a member that does nothing until it is started.
+// New creates a member that does nothing until it is started.
 func New(c Config, controller Controller) *Member {
 	return &Member{
 		config: c, controller: controller, nudge: make(chan struct{}, 1), done: make(chan struct{}),
@@ -103,7 +102,7 @@ func (m *Member) Start(ctx context.Context) {
 	go m.run(ctx)
 }
 
-// Stop ends the heartbeats.
+// Stop stops the heartbeats.
 func (m *Member) Stop() {
 	m.stop()
 	<-m.done
@@ -126,12 +125,12 @@ func (m *Member) Ready() error {
 	case m.fenced:
 		return errors.New("the controller has fenced the node")
 	case m.leaving:
-		return errors.New("the node is about to stop")
+		return errors.New("the node is shutting down")
 	}
 	return nil
 }
 
-// Nudge asks for a heartbeat at once when there is something to gain: the node is fenced, or wants to leave.
+// Nudge triggers an immediate heartbeat if the node is fenced or shutting down.
 func (m *Member) Nudge() {
 	m.mu.Lock()
 	worth := m.fenced || m.leaving
@@ -151,8 +150,7 @@ func (m *Member) poke() {
 	}
 }
 
-// Leave asks the controller to move what this node leads elsewhere, and waits until it lets the node go or the context
-// ends.
+// Leave requests a controlled shutdown and waits until the controller allows it or the context is done.
 func (m *Member) Leave(ctx context.Context) error {
 	m.update(func() { m.leaving = true })
 	m.poke()
@@ -189,7 +187,7 @@ func (m *Member) run(ctx context.Context) {
 	}
 }
 
-// register goes on until the controller has given an epoch; false when there is no point any more.
+// register continues until the controller has given an epoch; false when there is no point any more.
 func (m *Member) register(ctx context.Context) bool {
 	for delay := retryBase; ctx.Err() == nil; delay = min(2*delay, retryMax) {
 		epoch, err := m.tryRegister(ctx)
@@ -245,7 +243,7 @@ func (m *Member) tryRegister(ctx context.Context) (int64, error) {
 	}
 	r, ok := resp.(*kmsg.BrokerRegistrationResponse)
 	if !ok {
-		return -1, fmt.Errorf("answer of type %T", resp)
+		return -1, fmt.Errorf("unexpected response type %T", resp)
 	}
 	return r.BrokerEpoch, errcode.Code(r.ErrorCode).Err()
 }
@@ -266,7 +264,7 @@ func (m *Member) request(ctx context.Context, req kmsg.Request) (kmsg.Response, 
 	return m.controller.Request(ctx, req, controllerclient.Sender{Principal: "User:ANONYMOUS", Trusted: true})
 }
 
-// beat sends a heartbeat and waits for the next; false when the node must register anew or the end has come.
+// beat sends a heartbeat and waits for the next; false when the node must register again or the end has come.
 func (m *Member) beat(ctx context.Context) bool {
 	m.mu.Lock()
 	epoch, leaving := m.epoch, m.leaving
@@ -287,16 +285,16 @@ func (m *Member) beat(ctx context.Context) bool {
 	}
 	r, ok := resp.(*kmsg.BrokerHeartbeatResponse)
 	if err == nil && !ok {
-		err = fmt.Errorf("answer of type %T", resp)
+		err = fmt.Errorf("unexpected response type %T", resp)
 	}
 	if err == nil {
 		err = errcode.Code(r.ErrorCode).Err()
 	}
 	switch code := errcode.Of(err); {
 	case err == nil:
-		m.heard(r)
+		m.applyHeartbeat(r)
 	case code == errcode.StaleBrokerEpoch || code == errcode.BrokerIdNotRegistered:
-		m.config.Logger.Warn("the controller does not know this registration any more", "error", err)
+		m.config.Logger.Warn("the registration is stale; registering again", "error", err)
 		m.update(func() { m.epoch, m.fenced = -1, true })
 		return false
 	default:
@@ -304,7 +302,7 @@ func (m *Member) beat(ctx context.Context) bool {
 	}
 	wait := m.config.Interval
 	if leaving {
-		wait = leavePause
+		wait = shutdownInterval
 		m.giveUp(err)
 	} else if err != nil {
 		wait = min(retryMax, m.config.Interval)
@@ -320,23 +318,23 @@ func (m *Member) giveUp(err error) {
 		m.silentSince = time.Time{}
 	case m.silentSince.IsZero():
 		m.silentSince = time.Now()
-	case time.Since(m.silentSince) >= leavePatience:
-		m.config.Logger.Warn("leaving without the controller, which does not answer", "error", err)
+	case time.Since(m.silentSince) >= shutdownTimeout:
+		m.config.Logger.Warn("the controller does not respond; skipping controlled shutdown", "error", err)
 		m.update(func() { m.released = true })
 	}
 }
 
-func (m *Member) heard(r *kmsg.BrokerHeartbeatResponse) {
+func (m *Member) applyHeartbeat(r *kmsg.BrokerHeartbeatResponse) {
 	m.update(func() {
 		if m.fenced != r.IsFenced {
-			m.config.Logger.Info("fenced by the controller", "fenced", r.IsFenced)
+			m.config.Logger.Info("fencing state changed", "fenced", r.IsFenced)
 		}
 		m.fenced = r.IsFenced
 		m.released = m.released || m.leaving && r.ShouldShutdown
 	})
 }
 
-// pause waits until the time is over, someone has something to say, or the end.
+// pause waits until the timeout has expired, someone has something to say, or the end.
 func (m *Member) pause(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()

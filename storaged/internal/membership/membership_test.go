@@ -167,8 +167,8 @@ func TestLeavesWhenTheControllerLetsIt(t *testing.T) {
 		if err := f.member.Leave(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if took := time.Since(begin); took != 4*leavePause {
-			t.Fatalf("took %v, want %v", took, 4*leavePause)
+		if took := time.Since(begin); took != 4*shutdownInterval {
+			t.Fatalf("took %v, want %v", took, 4*shutdownInterval)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -189,8 +189,8 @@ func TestLeavesWithoutAControllerAfterAWhile(t *testing.T) {
 		if err := f.member.Leave(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if took := time.Since(begin); took < leavePatience || took > 2*leavePatience {
-			t.Fatalf("took %v, want %v to %v", took, leavePatience, 2*leavePatience)
+		if took := time.Since(begin); took < shutdownTimeout || took > 2*shutdownTimeout {
+			t.Fatalf("took %v, want %v to %v", took, shutdownTimeout, 2*shutdownTimeout)
 		}
 	})
 }

@@ -22,8 +22,8 @@ const (
 	flushBytes = 64 << 20
 	// finishReads bounds how many chunks are copied while the replica waits.
 	finishReads = 4
-	// lookAgain is how soon a copy that the controller has not agreed to yet looks for more to copy.
-	lookAgain = 100 * time.Millisecond
+	// pollInterval is how soon a copy that the controller has not agreed to yet looks for more to copy.
+	pollInterval = 100 * time.Millisecond
 )
 
 // stage says how far a move is with the controller.
@@ -50,8 +50,8 @@ type move struct {
 
 	// The set's mutex guards what follows.
 	stage stage
-	// woken says that something happened during the turn that is under way.
-	queued, atWork, woken, cancelled, finished bool
+	// woken says that something happened during the turn that is in progress.
+	queued, running, woken, cancelled, finished bool
 	// gone, if set, is closed when the move is over.
 	gone chan struct{}
 }
@@ -62,51 +62,51 @@ type next struct {
 	pause       time.Duration
 }
 
-// errPresent says that the present log could not be read: the trouble of its directory, not of the copy's.
-var errPresent = errors.New("the present log cannot be read")
+// errSource means that the source log could not be read: the trouble of its directory, not of the copy's.
+var errSource = errors.New("the source log cannot be read")
 
 // turn does one step of a move.
 func (m *move) turn(cancelled bool) next {
 	if cancelled {
-		m.giveUp()
+		m.abort()
 		return next{over: true}
 	}
-	present := m.replica.Log()
-	if present == nil || m.replica.View().Failed {
-		m.giveUp()
+	source := m.replica.Log()
+	if source == nil || m.replica.View().Failed {
+		m.abort()
 		return next{over: true}
 	}
-	if wait := m.set.config.Quota.Wait(time.Now()); wait > 0 && m.future.LogEndOffset() < present.LogEndOffset() {
+	if wait := m.set.config.Quota.Wait(time.Now()); wait > 0 && m.future.LogEndOffset() < source.LogEndOffset() {
 		return next{pause: wait}
 	}
-	n, err := m.copy(present)
+	n, err := m.copy(source)
 	if err == nil && m.unflushed >= flushBytes {
 		m.unflushed, err = 0, m.future.Flush()
 	}
 	if err != nil {
 		return m.failed(err)
 	}
-	if n >= chunkBytes/2 && m.future.LogEndOffset() < present.LogEndOffset() {
+	if n >= chunkBytes/2 && m.future.LogEndOffset() < source.LogEndOffset() {
 		return next{again: true}
 	}
-	switch m.present() {
+	switch m.currentStage() {
 	case stageCopying:
 		m.ask()
-		return next{pause: lookAgain}
+		return next{pause: pollInterval}
 	case stageAsking:
-		return next{pause: lookAgain}
+		return next{pause: pollInterval}
 	case stageAgreed:
 	}
 	return m.finish()
 }
 
-func (m *move) present() stage {
+func (m *move) currentStage() stage {
 	m.set.mu.Lock()
 	defer m.set.mu.Unlock()
 	return m.stage
 }
 
-// ask has the controller agree that the replica is in the new directory. The present one goes on serving until then.
+// ask has the controller agree that the replica is in the new directory. The source one continues serving until then.
 func (m *move) ask() {
 	m.set.mu.Lock()
 	m.stage = stageAsking
@@ -119,42 +119,42 @@ func (m *move) ask() {
 	})
 }
 
-// failed ends a move whose directory does not work any more.
+// failed ends a move whose directory has failed.
 func (m *move) failed(err error) next {
 	d := m.to
-	if errors.Is(err, errPresent) {
+	if errors.Is(err, errSource) {
 		d = m.from
 	}
-	m.set.config.Logger.Error("replica cannot move", "partition", m.replica.String(), "to", m.to.Path(), "error", err)
+	m.set.config.Logger.Error("replica move failed", "partition", m.replica.String(), "to", m.to.Path(), "error", err)
 	m.set.config.DirFailed(d, err)
-	m.giveUp()
+	m.abort()
 	return next{over: true}
 }
 
-// giveUp removes the copy, and takes back what the controller was told, be it by this move or by one before a restart.
-func (m *move) giveUp() {
+// abort removes the copy, and takes back what the controller was told, be it by this move or by one before a restart.
+func (m *move) abort() {
 	if err := m.future.Delete(); err != nil && m.to.Err() == nil {
 		m.set.config.DirFailed(m.to, err)
 	}
 	m.set.config.Assign(m.replica.Key(), m.from.ID(), func() {})
-	m.set.config.Logger.Info("replica does not move", "partition", m.replica.String(), "to", m.to.Path())
+	m.set.config.Logger.Info("replica move aborted", "partition", m.replica.String(), "to", m.to.Path())
 }
 
-// copy brings the copy nearer to the present log by one read, and says how many bytes that were.
+// copy brings the copy nearer to the source log by one read, and says how many bytes that were.
 //
-// Like a follower's, the copy is first cut to what the present log has: that may have been cut itself, and written to
+// Like a follower's, the copy is first cut to what the source log has: that may have been cut itself, and written to
 // again, since the last turn.
-func (m *move) copy(present *log.Log) (int, error) {
-	if err := m.align(present); err != nil {
+func (m *move) copy(source *log.Log) (int, error) {
+	if err := m.align(source); err != nil {
 		return 0, err
 	}
-	from, end := m.future.LogEndOffset(), present.LogEndOffset()
+	from, end := m.future.LogEndOffset(), source.LogEndOffset()
 	if from >= end {
 		return 0, nil
 	}
-	records, err := present.Read(from, chunkBytes, end, true)
+	records, err := source.Read(from, chunkBytes, end, true)
 	if err != nil {
-		return 0, fmt.Errorf("%w: %w", errPresent, err)
+		return 0, fmt.Errorf("%w: %w", errSource, err)
 	}
 	defer records.Release()
 	n := records.Len()
@@ -165,7 +165,7 @@ func (m *move) copy(present *log.Log) (int, error) {
 	data := pool.Get(n)
 	defer pool.Put(data)
 	if err := records.ReadInto((*data)[:n]); err != nil {
-		return 0, fmt.Errorf("%w: %w", errPresent, err)
+		return 0, fmt.Errorf("%w: %w", errSource, err)
 	}
 	if err := m.append(mem.BufferSlice{mem.SliceBuffer((*data)[:n])}, from); err != nil {
 		return 0, err
@@ -191,17 +191,17 @@ func (m *move) append(records mem.BufferSlice, from int64) error {
 	return m.future.SetLogStartOffset(from)
 }
 
-// align cuts the copy where it differs from the present log, and lets it begin where that begins.
-func (m *move) align(present *log.Log) error {
-	start := present.LocalLogStartOffset()
+// align cuts the copy where it differs from the source log, and lets it begin where that begins.
+func (m *move) align(source *log.Log) error {
+	start := source.LocalLogStartOffset()
 	if m.future.LogEndOffset() < start {
-		return m.restart(present, start)
+		return m.restart(source, start)
 	}
 	if epoch := m.future.LatestEpoch(); epoch >= 0 {
-		theirs := present.EndOffsetForEpoch(epoch)
+		theirs := source.EndOffsetForEpoch(epoch)
 		switch {
 		case theirs.Epoch < 0:
-			return m.restart(present, start)
+			return m.restart(source, start)
 		case theirs.Epoch < epoch || theirs.EndOffset < m.future.LogEndOffset():
 			own := m.future.EndOffsetForEpoch(theirs.Epoch)
 			to := min(theirs.EndOffset, own.EndOffset)
@@ -209,30 +209,30 @@ func (m *move) align(present *log.Log) error {
 				to = own.EndOffset
 			}
 			if own.Epoch < 0 || to < max(start, m.future.LocalLogStartOffset()) {
-				return m.restart(present, start)
+				return m.restart(source, start)
 			}
 			if err := m.future.TruncateTo(to); err != nil {
 				return err
 			}
 		}
 	}
-	if start := present.LogStartOffset(); start > m.future.LogStartOffset() && start <= m.future.LogEndOffset() {
+	if start := source.LogStartOffset(); start > m.future.LogStartOffset() && start <= m.future.LogEndOffset() {
 		return m.future.SetLogStartOffset(start)
 	}
 	return nil
 }
 
-// restart empties the copy and lets it begin where the present log does. What of a tiered log is only in the remote tier is
+// restart empties the copy and lets it begin where the source log does. What of a tiered log is only in the remote tier is
 // not copied; who had written then is in the snapshot that was taken when the first local segment began.
-func (m *move) restart(present *log.Log, start int64) error {
-	logStart := present.LogStartOffset()
+func (m *move) restart(source *log.Log, start int64) error {
+	logStart := source.LogStartOffset()
 	if logStart == start {
 		return m.future.TruncateFullyAndStartAt(start)
 	}
-	at := log.LocalStart{LogStart: logStart, LocalStart: start, Epochs: present.Epochs()}
-	snapshot, err := m.set.config.FS.ReadFile(log.SnapshotPath(present.Dir(), start))
+	at := log.LocalStart{LogStart: logStart, LocalStart: start, Epochs: source.Epochs()}
+	snapshot, err := m.set.config.FS.ReadFile(log.SnapshotPath(source.Dir(), start))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w: %w", errPresent, err)
+		return fmt.Errorf("%w: %w", errSource, err)
 	}
 	at.Producers = snapshot
 	return m.future.StartLocallyAt(at)
@@ -244,24 +244,24 @@ func (m *move) finish() next {
 		return m.failed(err)
 	}
 	var err error
-	swapped := m.replica.Move(func(present *log.Log) (replica.Home, bool) {
+	swapped := m.replica.Move(func(source *log.Log) (replica.Home, bool) {
 		for range finishReads {
-			if _, err = m.copy(present); err != nil {
+			if _, err = m.copy(source); err != nil {
 				return replica.Home{}, false
 			}
 		}
-		if m.future.LogEndOffset() != present.LogEndOffset() {
+		if m.future.LogEndOffset() != source.LogEndOffset() {
 			return replica.Home{}, false
 		}
 		var to replica.Home
-		to, err = m.swap(present)
+		to, err = m.swap(source)
 		return to, to.Dir != nil
 	})
 	switch {
 	case !swapped && err != nil:
 		return m.failed(err)
 	case !swapped && m.replica.View().Failed:
-		m.giveUp()
+		m.abort()
 		return next{over: true}
 	case !swapped:
 		return next{again: true}
@@ -270,21 +270,21 @@ func (m *move) finish() next {
 		m.set.config.DirFailed(m.to, err)
 	}
 	m.set.config.Moved(m.replica, m.from, m.to)
-	m.set.config.Logger.Info("replica has moved", "partition", m.replica.String(), "from", m.from.Path(), "to", m.to.Path())
+	m.set.config.Logger.Info("replica move completed", "partition", m.replica.String(), "from", m.from.Path(), "to", m.to.Path())
 	return next{over: true}
 }
 
-// swap gives the copy the name of the present log, which goes. The home is empty when everything is as it was; with an error
+// swap gives the copy the name of the source log, which goes. The home is empty when everything is as it was; with an error
 // otherwise the replica has lost its log.
-func (m *move) swap(present *log.Log) (replica.Home, error) {
+func (m *move) swap(source *log.Log) (replica.Home, error) {
 	c := &m.set.config
-	if err := m.future.CopyEpochs(present); err != nil {
+	if err := m.future.CopyEpochs(source); err != nil {
 		return replica.Home{}, err
 	}
 	if err := m.future.Close(); err != nil {
 		return replica.Home{}, err
 	}
-	err := present.Delete()
+	err := source.Delete()
 	if err == nil {
 		// After a power loss the replica must not be in both directories, which nobody could choose from.
 		err = c.FS.SyncDir(m.from.Path())
@@ -306,9 +306,9 @@ func (m *move) swap(present *log.Log) (replica.Home, error) {
 	if err != nil {
 		return replica.Home{Dir: m.to}, err
 	}
-	// A log that is opened forgets epochs without records, of which the present one of a leader can be one: followers that were
-	// cut off in an older epoch would find none here that tells them where to go on.
-	if err := opened.CopyEpochs(present); err != nil {
+	// A log that is opened forgets epochs without records, of which the source one of a leader can be one: followers that were
+	// cut off in an older epoch would find none here that tells them where to continue.
+	if err := opened.CopyEpochs(source); err != nil {
 		return replica.Home{Dir: m.to}, err
 	}
 	return replica.Home{Dir: m.to, Log: opened}, nil

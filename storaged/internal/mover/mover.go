@@ -15,17 +15,17 @@ import (
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
-// Config is how a node moves replicas.
+// Config configures a Set.
 type Config struct {
-	// Open opens the log of a replica in a directory under a name; after is the present log of a new copy, where it begins.
+	// Open opens the log of a replica in a directory under a name; after is the source log of a new copy, where it begins.
 	Open func(r *replica.Replica, dir *logdir.Dir, name string, as OpenAs) (*log.Log, error)
-	// Assign has the controller agree to a replica's directory, and then calls done; it goes on trying until then.
+	// Assign has the controller agree to a replica's directory, and then calls done; it continues trying until then.
 	Assign func(k kafka.TopicIDPartition, dir uuid.UUID, done func())
 	// Quota is that of replica.alter.log.dirs.io.max.bytes.per.second.
 	Quota *ratelimit.Quota
 	// Threads is how many replicas are copied at a time (num.replica.alter.log.dirs.threads).
 	Threads int
-	// DirFailed says that a log directory does not work.
+	// DirFailed says that a log directory has failed.
 	DirFailed func(d *logdir.Dir, err error)
 	// Moved says that a replica has moved.
 	Moved  func(r *replica.Replica, from, to *logdir.Dir)
@@ -43,7 +43,7 @@ type OpenAs struct {
 	InService bool
 }
 
-// Set is the moves of a node. Its methods may be called from any goroutine.
+// Set is the moves of a node. It is safe for concurrent use.
 type Set struct {
 	config Config
 	done   sync.WaitGroup
@@ -56,13 +56,13 @@ type Set struct {
 	stopped bool
 }
 
-// New makes a set without moves.
+// New creates a set without moves.
 func New(c Config) *Set {
 	return &Set{config: c, moves: map[kafka.TopicIDPartition]*move{}}
 }
 
-// Begin starts the move of a replica to a directory, or goes on with one whose copy has a name already. It does nothing when
-// the replica is on its way there.
+// Begin starts moving a replica to a directory, or resumes the future replica with the given name. It does nothing if that
+// move is already running.
 func (s *Set) Begin(r *replica.Replica, to *logdir.Dir, name string) error {
 	s.mu.Lock()
 	old := s.moves[r.Key()]
@@ -74,11 +74,11 @@ func (s *Set) Begin(r *replica.Replica, to *logdir.Dir, name string) error {
 	if old != nil {
 		s.Cancel(r.Key())
 	}
-	present := r.Log()
+	source := r.Log()
 	if name == "" {
 		name, _ = log.FutureDirName(r.Topic(), r.Key().Partition)
 	}
-	future, err := s.config.Open(r, to, name, OpenAs{LogStart: present.LogStartOffset()})
+	future, err := s.config.Open(r, to, name, OpenAs{LogStart: source.LogStartOffset()})
 	if err != nil {
 		s.config.DirFailed(to, err)
 		return fmt.Errorf("open the copy of %s in %s: %w", r, to.Path(), err)
@@ -91,7 +91,7 @@ func (s *Set) Begin(r *replica.Replica, to *logdir.Dir, name string) error {
 		return nil
 	}
 	s.moves[r.Key()] = m
-	s.config.Logger.Info("replica begins to move", "partition", r.String(), "from", m.from.Path(), "to", to.Path())
+	s.config.Logger.Info("replica move started", "partition", r.String(), "from", m.from.Path(), "to", to.Path())
 	s.enqueueLocked(m)
 	return nil
 }
@@ -101,7 +101,7 @@ func (s *Set) enqueueLocked(m *move) {
 	if s.stopped || m.queued || m.finished {
 		return
 	}
-	if m.atWork {
+	if m.running {
 		m.woken = true
 		return
 	}
@@ -130,12 +130,12 @@ func (s *Set) work() {
 		}
 		m := s.queue[0]
 		s.queue = s.queue[1:]
-		m.queued, m.woken, m.atWork = false, false, true
+		m.queued, m.woken, m.running = false, false, true
 		cancelled := m.cancelled
 		s.mu.Unlock()
 		next := m.turn(cancelled)
 		s.mu.Lock()
-		m.atWork = false
+		m.running = false
 		switch {
 		case next.over:
 			m.finished = true
@@ -154,7 +154,7 @@ func (s *Set) work() {
 	}
 }
 
-// Cancel ends a replica's move and waits until its copy is gone. It says whether there was one.
+// Cancel aborts a replica's move, waits until its copy is deleted, and reports whether there was one.
 func (s *Set) Cancel(k kafka.TopicIDPartition) bool {
 	s.mu.Lock()
 	m := s.moves[k]
@@ -173,7 +173,7 @@ func (s *Set) Cancel(k kafka.TopicIDPartition) bool {
 	return true
 }
 
-// DirFailed ends the moves from and to a directory that does not work any more. It does not wait.
+// DirFailed aborts the moves from and to a failed directory, without waiting.
 func (s *Set) DirFailed(d *logdir.Dir) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -185,7 +185,7 @@ func (s *Set) DirFailed(d *logdir.Dir) {
 	}
 }
 
-// Copy describes a copy under way.
+// Copy describes a copy in progress.
 type Copy struct {
 	Replica *replica.Replica
 	Dir     *logdir.Dir
@@ -193,7 +193,7 @@ type Copy struct {
 	LogEnd  int64
 }
 
-// Copies are the copies under way.
+// Copies are the copies in progress.
 func (s *Set) Copies() []Copy {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -204,7 +204,7 @@ func (s *Set) Copies() []Copy {
 	return out
 }
 
-// To is where a replica is on its way to; nil when it is not.
+// To returns a replica's destination, or nil if it is not moving.
 func (s *Set) To(k kafka.TopicIDPartition) *logdir.Dir {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -214,7 +214,7 @@ func (s *Set) To(k kafka.TopicIDPartition) *logdir.Dir {
 	return nil
 }
 
-// Close ends all work and closes the copies, with which the next start goes on.
+// Close stops all moves and closes their copies; the next start resumes them.
 func (s *Set) Close() {
 	s.mu.Lock()
 	s.stopped = true

@@ -11,7 +11,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
-// Append is part of storage.Node.
+// Append implements storage.Node.
 func (n *Node) Append(req *storage.AppendRequest, done func(*storage.AppendResult)) {
 	if req.Acks < storage.AcksAll || req.Acks > storage.AcksLeader {
 		op := replica.NewAppendOp(req, done)
@@ -43,7 +43,7 @@ func (n *Node) Append(req *storage.AppendRequest, done func(*storage.AppendResul
 	}
 }
 
-// place gives one partition of an append to its replica, or holds it until the image says whether there is one.
+// place gives one partition of an append to its replica, or holds it until the image reports whether there is one.
 func (n *Node) place(op *replica.AppendOp, i int) (held bool) {
 	k := appendKey(op, i)
 	if n.held.count.Load() == 0 {
@@ -101,7 +101,7 @@ func (n *Node) routeAppend(req *storage.AppendRequest, k kafka.TopicIDPartition)
 	return r, toReplica
 }
 
-// writerAhead says whether a coordinator writes with a shard epoch that this node does not know yet.
+// writerAhead reports whether a coordinator writes with a shard epoch that this node does not know yet.
 func (n *Node) writerAhead(req *storage.AppendRequest, r *replica.Replica) bool {
 	return req.WriterEpoch > n.replicas.Newest().Shard(r.Shards(), r.Key().Partition).Epoch
 }
@@ -126,7 +126,7 @@ func (h *heldAppends) add(k kafka.TopicIDPartition, op *replica.AppendOp, i int)
 	h.count.Add(1)
 }
 
-// releaseHeld lets go of the appends that the applied image decides about, and of those whose time is over.
+// releaseHeld lets go of the appends that the applied image decides about, and of those whose timeout has expired.
 func (n *Node) releaseHeld() {
 	if n.held.count.Load() == 0 {
 		return

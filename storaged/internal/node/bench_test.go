@@ -24,7 +24,7 @@ func payload(b *testing.B, size int) []byte {
 	return data
 }
 
-// BenchmarkAppend measures appends with as many under way as a few producers have.
+// BenchmarkAppend measures appends with as many in progress as a few producers have.
 func BenchmarkAppend(b *testing.B) {
 	for _, bench := range []struct {
 		replicas, idle, size, window int

@@ -54,7 +54,7 @@ type held struct {
 	future    bool
 }
 
-// named says whether a request asks for a replica; null topics ask for all.
+// named reports whether a request asks for a replica; null topics ask for all.
 func named(req *kmsg.DescribeLogDirsRequest, r *replica.Replica) bool {
 	if req.Topics == nil {
 		return true

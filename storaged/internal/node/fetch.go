@@ -11,7 +11,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
-// fetch is a fetch under way.
+// fetch is a fetch in progress.
 type fetch struct {
 	node     *Node
 	req      *storage.FetchRequest
@@ -30,7 +30,7 @@ type fetchTarget struct {
 	view *replica.View
 }
 
-// Fetch is part of storage.Node.
+// Fetch implements storage.Node.
 func (n *Node) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.FetchResult, error) {
 	if !n.replicas.Running() {
 		return nil, errNotRunning
@@ -60,7 +60,7 @@ func (n *Node) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.F
 	return res, nil
 }
 
-// resolve finds the replicas and says whether a newer image might find more.
+// resolve finds the replicas and reports whether a newer image might find more.
 func (f *fetch) resolve() (refused bool) {
 	leaderOnly := f.follower || f.req.RackID == ""
 	for i := range f.targets {
@@ -79,7 +79,7 @@ func (f *fetch) resolve() (refused bool) {
 	return refused
 }
 
-// read reads all partitions in the order of the request and says whether the answer can go out. The first read of a
+// read reads all partitions in the order of the request and reports whether the answer can go out. The first read of a
 // follower's fetch tells the replicas how far it is.
 func (f *fetch) read(first bool) (res *storage.FetchResult, enough bool) {
 	res = &storage.FetchResult{Partitions: make([]storage.FetchPartitionResult, len(f.targets))}
@@ -153,7 +153,7 @@ func (n *Node) closest(r *replica.Replica, offset int64, rack string) int32 {
 	return best
 }
 
-// throttled says whether a follower gets no records now: the quota of leaders is used up, the partition is one of those that
+// throttled reports whether a follower gets no records now: the quota of leaders is used up, the partition is one of those that
 // it is for, and the follower is not in sync, so that no producer waits for it.
 func (n *Node) throttled(req *storage.FetchRequest, r *replica.Replica) bool {
 	asLeader, _ := r.Throttled()
@@ -172,7 +172,7 @@ func (f *fetch) redirect(t *fetchTarget, p *storage.FetchPartition, id int32) st
 	return out
 }
 
-// wait reads again whenever there is news, until the answer can go out or the time is over.
+// wait reads again whenever there are updates, until the answer can go out or the timeout has expired.
 func (f *fetch) wait(ctx context.Context, res *storage.FetchResult, left time.Duration) *storage.FetchResult {
 	bound := replica.BoundOf(f.req)
 	w := replica.NewWaiter(len(f.targets))
@@ -207,7 +207,7 @@ func (f *fetch) wait(ctx context.Context, res *storage.FetchResult, left time.Du
 	}
 }
 
-// missed says whether a replica has changed between the read and the registration of the waiter.
+// missed reports whether a replica has changed between the read and the registration of the waiter.
 func (f *fetch) missed() bool {
 	for i := range f.targets {
 		if t := &f.targets[i]; t.replica != nil && t.replica.View() != t.view {

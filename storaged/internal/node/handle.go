@@ -11,7 +11,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// Handle is part of storage.Node.
+// Handle implements storage.Node.
 func (n *Node) Handle(ctx context.Context, req *storagev1.HandleRequest) (*storagev1.HandleResponse, error) {
 	if !n.replicas.Running() {
 		return nil, errNotRunning

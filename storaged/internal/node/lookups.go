@@ -19,7 +19,7 @@ func timeoutOf(ms int32) time.Duration {
 	return time.Duration(ms) * time.Millisecond
 }
 
-// stale says whether a refusal may come from knowing less than the sender.
+// stale reports whether a refusal may come from knowing less than the sender.
 func stale(code errcode.Code) bool {
 	switch code {
 	case errcode.UnknownTopicId, errcode.UnknownTopicOrPartition, errcode.NotLeaderOrFollower, errcode.UnknownLeaderEpoch:
@@ -38,7 +38,7 @@ func (n *Node) ask(ctx context.Context, metadataOffset int64, timeout time.Durat
 	}
 }
 
-// ListOffsets is part of storage.Node.
+// ListOffsets implements storage.Node.
 func (n *Node) ListOffsets(ctx context.Context, req *storagev1.ListOffsetsRequest) (*storagev1.ListOffsetsResponse, error) {
 	resp := &storagev1.ListOffsetsResponse{}
 	until := time.Now().Add(timeoutOf(req.GetTimeoutMs()))
@@ -77,7 +77,7 @@ func (n *Node) findOffset(req *storagev1.ListOffsetsRequest, q *storagev1.ListOf
 	return r.FindOffset(req, q)
 }
 
-// OffsetForLeaderEpoch is part of storage.Node.
+// OffsetForLeaderEpoch implements storage.Node.
 func (n *Node) OffsetForLeaderEpoch(ctx context.Context, req *storagev1.OffsetForLeaderEpochRequest) (*storagev1.OffsetForLeaderEpochResponse, error) {
 	resp := &storagev1.OffsetForLeaderEpochResponse{}
 	until := time.Now().Add(defaultTimeout)
@@ -108,14 +108,14 @@ func (n *Node) epochEnd(q *storagev1.OffsetForLeaderEpochPartition, out *storage
 	return code
 }
 
-// deletion is a partition of DeleteRecords under way.
+// deletion is a partition of DeleteRecords in progress.
 type deletion struct {
 	replica *replica.Replica
 	result  chan replica.Deleted
 	out     *storagev1.DeleteRecordsPartitionResult
 }
 
-// DeleteRecords is part of storage.Node.
+// DeleteRecords implements storage.Node.
 func (n *Node) DeleteRecords(ctx context.Context, req *storagev1.DeleteRecordsRequest) (*storagev1.DeleteRecordsResponse, error) {
 	resp := &storagev1.DeleteRecordsResponse{}
 	timeout := timeoutOf(req.GetTimeoutMs())

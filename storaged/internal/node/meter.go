@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// meterWindow is over how long a meter counts: the present window and the one before.
+// meterWindow is over how long a meter counts: the current window and the one before.
 const meterWindow = time.Second
 
 // meter measures what clients produce. It may be used from any goroutine.
 type meter struct {
 	mu sync.Mutex
-	// began is when the present window did, bytes what it has, before what the one before it had.
+	// began is when the current window did, bytes what it has, before what the one before it had.
 	began         time.Time
 	bytes, before int64
 }

@@ -84,7 +84,7 @@ func twoDirs(t *testing.T, c *cluster, disk vfs.FS) (n *node.Node, dirs []string
 	return n, dirs
 }
 
-// where gives the directory of a replica, and the other one.
+// where returns the directory of a replica, and the other one.
 func where(t *testing.T, n *node.Node, topic string, dirs []string) (here, there string) {
 	t.Helper()
 	in := described(t, n, topic)
@@ -203,7 +203,7 @@ func TestTieredReplicaMovesToAnotherDirectory(t *testing.T) {
 				t.Fatalf("got %v, want %v", got, []string{fmt.Sprint(at)})
 			}
 		}
-		// It goes on being tiered there, and so after another move.
+		// It continues being tiered there, and so after another move.
 		tell(7, 3)
 		moveTo()
 		if got := fmt.Sprint(offsetOf(t, n, topic, -2), offsetOf(t, n, topic, -4), offsetOf(t, n, topic, -5)); got != "3 7 6" {
@@ -345,7 +345,7 @@ func TestMovesAreThrottled(t *testing.T) {
 	})
 }
 
-// A disk that breaks under the copy ends the move; the replica goes on where it is.
+// A disk that breaks under the copy ends the move; the replica continues where it is.
 func TestBrokenDiskEndsAMove(t *testing.T) {
 	for _, op := range []vfs.Op{vfs.OpWrite, vfs.OpSync, vfs.OpRename, vfs.OpOpen} {
 		t.Run(string(op), func(t *testing.T) {
@@ -378,7 +378,7 @@ func TestBrokenDiskEndsAMove(t *testing.T) {
 	}
 }
 
-// TestMoveIsNeverInBothDirectories: two disks have no common order of what survives a power loss, so the present log's new name must be
+// TestMoveIsNeverInBothDirectories: two disks have no common order of what survives a power loss, so the current log's new name must be
 // durable before the copy gets its own.
 func TestMoveIsNeverInBothDirectories(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

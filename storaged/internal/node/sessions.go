@@ -12,7 +12,7 @@ import (
 )
 
 // Followers fetch in sessions (storage.FetchSession): the leader's node remembers where each follower is, and looks only at the
-// partitions that have news, so that the others cost nothing.
+// partitions that have updates, so that the others cost nothing.
 
 // sessionIdle is after how long without a fetch a session is forgotten.
 const sessionIdle = time.Minute
@@ -37,13 +37,13 @@ type session struct {
 	epoch int32
 	used  time.Time
 
-	// turn has a token for the one fetch that may be under way; it owns entries. over is closed when the session is not wanted
+	// turn has a token for the one fetch that may be in progress; it owns entries. over is closed when the session is not wanted
 	// any more.
 	turn    chan struct{}
 	over    chan struct{}
 	entries map[kafka.TopicIDPartition]*sessionEntry
 
-	// ready are the partitions that may have news, in the order in which they had it first; wake has room for one signal that
+	// ready are the partitions that may have updates, in the order in which they had it first; wake has room for one signal that
 	// there is more than a new high watermark.
 	mu    sync.Mutex
 	ready []*sessionEntry
@@ -53,7 +53,7 @@ type session struct {
 // sessionEntry is one partition of a session.
 type sessionEntry struct {
 	session *session
-	// position is where the follower is; fresh says that the replica has not been told of it yet, waiting that the follower has
+	// position is where the follower is; fresh says that the replica has not been notified of it yet, waiting that the follower has
 	// to tell a new one before anything more is read.
 	position       storage.FetchPartition
 	fresh, waiting bool
@@ -61,8 +61,8 @@ type sessionEntry struct {
 	registration *replica.Registration
 	code         errcode.Code
 	leader       storage.CurrentLeader
-	// toldHigh and toldRemote are the high watermark and the end of the remote tier that the follower knows of.
-	toldHigh, toldRemote int64
+	// sentHighWatermark and sentRemoteEnd are the high watermark and the end of the remote tier that the follower knows of.
+	sentHighWatermark, sentRemoteEnd int64
 	// queued says that the entry is among those that are ready; the session's mu guards it.
 	queued bool
 }
@@ -110,7 +110,7 @@ func (s *sessions) expire() {
 	}
 }
 
-// drop ends the session's registrations, after the fetch that may be under way.
+// drop ends the session's registrations, after the fetch that may be in progress.
 func (x *session) drop() {
 	<-x.turn
 	for _, e := range x.entries {
@@ -127,7 +127,7 @@ func (e *sessionEntry) forget() {
 	e.waiting = true // what is still queued is passed over
 }
 
-// Woken is part of replica.Listener.
+// Woken implements replica.Listener.
 func (e *sessionEntry) Woken(soft bool) {
 	x := e.session
 	x.mu.Lock()
@@ -163,7 +163,7 @@ func (n *Node) fetchInSession(ctx context.Context, req *storage.FetchRequest, at
 	return x.collect(ctx, req, at, maxWait), nil
 }
 
-// update takes in what the follower says.
+// update records what the follower says.
 func (x *session) update(ctx context.Context, req *storage.FetchRequest, maxWait time.Duration) {
 	for _, k := range req.Session.Forgotten {
 		key := k
@@ -178,11 +178,11 @@ func (x *session) update(ctx context.Context, req *storage.FetchRequest, maxWait
 		key := kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition}
 		e := x.entries[key]
 		if e == nil {
-			e = &sessionEntry{session: x, toldHigh: -1, toldRemote: -1}
+			e = &sessionEntry{session: x, sentHighWatermark: -1, sentRemoteEnd: -1}
 			x.entries[key] = e
 		}
 		if e.position.CurrentLeaderEpoch != p.CurrentLeaderEpoch {
-			e.toldHigh, e.toldRemote = -1, -1 // what was told in another epoch may not have been taken
+			e.sentHighWatermark, e.sentRemoteEnd = -1, -1 // what was told in another epoch may not have been taken
 		}
 		e.position, e.fresh, e.waiting = *p, true, false
 		refused = e.place() || refused
@@ -199,7 +199,7 @@ func (x *session) update(ctx context.Context, req *storage.FetchRequest, maxWait
 	}
 }
 
-// place finds the entry's replica and says whether a newer image might find another answer.
+// place finds the entry's replica and reports whether a newer image might find another answer.
 func (e *sessionEntry) place() (refused bool) {
 	r, code, leader := e.session.node.find(kafka.TopicIDPartition{TopicID: e.position.TopicID, Partition: e.position.Partition})
 	if e.registration != nil && e.registration.Replica() != r {
@@ -219,7 +219,7 @@ func (e *sessionEntry) place() (refused bool) {
 	return code == errcode.UnknownLeaderEpoch || code == errcode.NotLeaderOrFollower
 }
 
-// collect reads what has news until the answer can go out or the time is over.
+// collect reads what has updates until the answer can go out or the timeout has expired.
 func (x *session) collect(ctx context.Context, req *storage.FetchRequest, at time.Time, maxWait time.Duration) *storage.FetchResult {
 	c := &collection{session: x, req: req, at: at, left: int(req.MaxBytes), result: &storage.FetchResult{}}
 	over := maxWait <= 0
@@ -286,7 +286,7 @@ func (c *collection) round() {
 	x.mu.Unlock()
 }
 
-// read adds what a partition has to the answer, and says whether there is more.
+// read adds what a partition has to the answer, and reports whether there is more.
 func (c *collection) read(e *sessionEntry) (more bool) {
 	p := &e.position
 	var out storage.FetchPartitionResult
@@ -313,11 +313,11 @@ func (c *collection) read(e *sessionEntry) (more bool) {
 		c.enough = c.enough || size == 0
 	} else {
 		more = view.LogEnd > p.FetchOffset
-		if out.HighWatermark == e.toldHigh && out.RemoteEndOffset == e.toldRemote {
+		if out.HighWatermark == e.sentHighWatermark && out.RemoteEndOffset == e.sentRemoteEnd {
 			return more
 		}
 	}
-	e.toldHigh, e.toldRemote = out.HighWatermark, out.RemoteEndOffset
+	e.sentHighWatermark, e.sentRemoteEnd = out.HighWatermark, out.RemoteEndOffset
 	c.result.Partitions = append(c.result.Partitions, out)
 	return more
 }

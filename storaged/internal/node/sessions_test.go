@@ -102,7 +102,7 @@ func TestAnIdleFollowerStaysInSync(t *testing.T) {
 	})
 }
 
-// A follower's session that the leader does not know begins anew.
+// A follower's session that the leader does not know restarts.
 func TestFollowerSessions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2, nil)
@@ -142,7 +142,7 @@ func TestFollowerSessions(t *testing.T) {
 		if res, code = ask(3, []int32{0}); code != errcode.None || len(res.Partitions) != 0 {
 			t.Fatalf("got %v %+v, want 0 Partitions and no error", code, res)
 		}
-		// Beginning anew replaces the session.
+		// Beginning again replaces the session.
 		if res, code = ask(0, nil, at(0, 0)); code != errcode.None || len(res.Partitions) != 1 {
 			t.Fatalf("got %v %+v, want 1 partition and no error", code, res)
 		}

@@ -142,7 +142,7 @@ func none(codes []errcode.Code) bool {
 	return len(codes) > 0 && !slices.ContainsFunc(codes, func(c errcode.Code) bool { return c != errcode.None })
 }
 
-// TestVerificationAnswers: what a producer is told when the coordinator does not vouch for its transaction.
+// TestVerificationAnswers: what a producer is told when the coordinator does not confirm its transaction.
 func TestVerificationAnswers(t *testing.T) {
 	for _, x := range []struct {
 		version int16
@@ -213,7 +213,7 @@ func TestVerificationOncePerTransaction(t *testing.T) {
 }
 
 // TestProducerOrderWhileVerifying: batches that come while the coordinator is asked are written in their order, other producers'
-// go on meanwhile.
+// continue meanwhile.
 func TestProducerOrderWhileVerifying(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, topic, f := txnCluster(t, 1)
@@ -287,7 +287,7 @@ func TestVerificationRetriesConcurrentTransactions(t *testing.T) {
 	})
 }
 
-// TestTimeOutWhileVerifying: an append whose time is over before the coordinator has answered is not written afterwards.
+// TestTimeOutWhileVerifying: an append whose timeout has expired before the coordinator has answered is not written afterwards.
 func TestTimeOutWhileVerifying(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, topic, f := txnCluster(t, 1)
@@ -329,7 +329,7 @@ func TestLowestSequenceFirst(t *testing.T) {
 	}
 }
 
-// TestEmptyTransactionalID: there is no transaction that the coordinator could vouch for.
+// TestEmptyTransactionalID: there is no transaction that the coordinator could confirm.
 func TestEmptyTransactionalID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, topic, f := txnCluster(t, 1)

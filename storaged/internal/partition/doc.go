@@ -11,7 +11,7 @@
 //   - While a replica leads, its high watermark only grows; on a follower it falls only by truncation.
 //   - Every record below the high watermark of a leader is in the log of every member of the maximal ISR, which is
 //     the committed ISR together with members that are being added. So whoever of them is elected has it.
-//   - At most one AlterPartition is under way. A member that is being added counts at once, a member that is being
+//   - At most one AlterPartition is in progress. A member that is being added counts at once, a member that is being
 //     removed counts until the controller has agreed: in doubt, more replicas must have a record, never fewer.
 //   - The high watermark stands still while the ISR is smaller than min.insync.replicas (KIP-966), where a minimum above
 //     the replication factor means the replication factor.

@@ -9,7 +9,7 @@ import (
 type Effects struct {
 	// AssignEpoch is to be written to the log's leader epochs before anything else.
 	AssignEpoch *kafka.EpochStart
-	// StopFetching ends copying from the leader; Fetch starts it anew, from the log's end.
+	// StopFetching ends copying from the leader; Fetch starts it again, from the log's end.
 	StopFetching bool
 	Fetch        *FetchFrom
 	// HighWatermarkMoved says that readers may see more, and that appends with acks=all that end at or below the high
@@ -28,13 +28,13 @@ type Effects struct {
 	LookAgain bool
 }
 
-// FetchFrom says whom to copy from.
+// FetchFrom identifies the leader to fetch from.
 type FetchFrom struct {
 	Leader      int32
 	LeaderEpoch int32
 }
 
-// AlterPartition is a change of the ISR that the controller is asked for. It is immutable.
+// AlterPartition is an immutable ISR change proposed to the controller.
 type AlterPartition struct {
 	LeaderEpoch    int32
 	PartitionEpoch int32
@@ -44,9 +44,9 @@ type AlterPartition struct {
 	Added int32
 }
 
-// Member is a replica in a wanted ISR.
+// Member is a replica in a proposed ISR.
 type Member struct {
 	ID int32
-	// BrokerEpoch is -1 where it is not known, which the controller takes for the present one.
+	// BrokerEpoch is -1 where it is not known, which the controller takes for the current one.
 	BrokerEpoch int64
 }

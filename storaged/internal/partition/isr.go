@@ -7,19 +7,19 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// inMaximalISR says whether a replica is in the ISR or on its way into it.
+// inMaximalISR reports whether a replica is in the ISR or on its way into it.
 func (p *Partition) inMaximalISR(id int32) bool {
 	return slices.Contains(p.isr, id) || p.pending != nil && p.pending.Added == id
 }
 
-// mayJoin says whether the controller would take a follower into the ISR: its node is registered, unfenced, not about to
+// mayJoin reports whether the controller would take a follower into the ISR: its node is registered, unfenced, not about to
 // stop, and the same incarnation as the one that fetched.
 func (p *Partition) mayJoin(f *follower) bool {
 	b, ok := p.config.Broker(f.id)
 	return ok && !b.Fenced && !b.ShuttingDown && f.known && (f.epoch == -1 || f.epoch == b.Epoch)
 }
 
-// maybeExpandISR asks for a follower to be taken in once it has every record that may be committed: those below the
+// maybeExpandISR asks for a follower to be applied once it has every record that may be committed: those below the
 // high watermark and those from before this leader's epoch, which earlier leaders may have committed.
 func (p *Partition) maybeExpandISR(f *follower, out *Effects) {
 	if p.pending != nil || slices.Contains(p.isr, f.id) {
@@ -41,12 +41,12 @@ func (p *Partition) expandISR(out *Effects) {
 	}
 }
 
-// Tick looks for followers that have lagged for too long and asks for their removal from the ISR. If there are none, it looks for
-// one that may join: an earlier proposal may have come to nothing, and a follower that has everything does not fetch anew.
+// Tick proposes removing lagging followers from the ISR. If there are none, it looks for one to add: an earlier proposal may
+// have failed, and a caught-up follower sends no new position.
 func (p *Partition) Tick(now time.Time) Effects {
 	var out Effects
 	// A follower that is not in the ISR holds the high watermark back only until it lags; followers that have everything
-	// already do not fetch anew to make that seen.
+	// already do not fetch again to make that seen.
 	p.advance(now, &out)
 	if p.role != Leading || p.pending != nil {
 		return out
@@ -83,15 +83,14 @@ func (p *Partition) propose(isr []int32, added int32, out *Effects) {
 	out.AlterPartition = p.pending
 }
 
-// Altered is the controller's answer to an AlterPartition that it has carried out.
+// Altered is the controller's response to a successful AlterPartition.
 type Altered struct {
 	LeaderEpoch    int32
 	PartitionEpoch int32
 	ISR            []int32
 }
 
-// AlterPartitionDone takes the controller's agreement in. The answer to a proposal that is not the present one says
-// nothing: a newer registration has come meanwhile.
+// AlterPartitionDone applies an accepted proposal. It is ignored if a newer registration has superseded the proposal.
 func (p *Partition) AlterPartitionDone(now time.Time, proposal *AlterPartition, answer Altered) Effects {
 	var out Effects
 	if p.role != Leading || p.pending != proposal {
@@ -108,7 +107,7 @@ func (p *Partition) AlterPartitionDone(now time.Time, proposal *AlterPartition, 
 	return out
 }
 
-// AlterPartitionFailed takes the controller's refusal, or the failure to reach it, in.
+// AlterPartitionFailed handles a proposal that was rejected or could not be delivered.
 func (p *Partition) AlterPartitionFailed(now time.Time, proposal *AlterPartition, code errcode.Code) Effects {
 	var out Effects
 	if p.role != Leading || p.pending != proposal {
@@ -118,7 +117,7 @@ func (p *Partition) AlterPartitionFailed(now time.Time, proposal *AlterPartition
 	case errcode.OperationNotAttempted, errcode.IneligibleReplica:
 		// The controller says that the partition epoch is right and nothing was changed, so nobody else can have changed
 		// it on behalf of this proposal either: the committed state stands. The high watermark may have waited for the replica
-		// that would have joined, which may be gone for good, while the others have nothing new to fetch.
+		// that would have joined, which may be gone permanently, while the others have nothing new to fetch.
 		p.pending = nil
 		p.advance(now, &out)
 	case errcode.UnknownTopicOrPartition, errcode.UnknownTopicId, errcode.FencedLeaderEpoch,

@@ -10,7 +10,7 @@ import (
 // follower is what a leader knows of another replica.
 type follower struct {
 	id int32
-	// epoch is the broker epoch that its fetches carry; known says whether it has fetched in this leader's time.
+	// epoch is the broker epoch that its fetches carry; known reports whether it has fetched in this leader's time.
 	epoch    int64
 	known    bool
 	logStart int64
@@ -67,7 +67,7 @@ func (p *Partition) follower(id int32) *follower {
 	return nil
 }
 
-// CheckAppend says whether an append with these acks may be written; None means that it may.
+// CheckAppend returns None if an append with these acks may be written.
 func (p *Partition) CheckAppend(acksAll bool) errcode.Code {
 	switch {
 	case p.role != Leading:
@@ -78,7 +78,7 @@ func (p *Partition) CheckAppend(acksAll bool) errcode.Code {
 	return errcode.None
 }
 
-// Appended says that the leader's log now ends at logEnd.
+// Appended records the leader's new log end.
 func (p *Partition) Appended(now time.Time, logEnd int64) Effects {
 	if p.config.LastContact != nil {
 		for i := range p.followers {
@@ -93,7 +93,7 @@ func (p *Partition) Appended(now time.Time, logEnd int64) Effects {
 	return out
 }
 
-// SetMinISR says that min.insync.replicas has changed.
+// SetMinISR applies a new min.insync.replicas.
 func (p *Partition) SetMinISR(now time.Time, minISR int) Effects {
 	p.minISR = minISR
 	var out Effects
@@ -101,8 +101,8 @@ func (p *Partition) SetMinISR(now time.Time, minISR int) Effects {
 	return out
 }
 
-// BrokersChanged says that the metadata image has news about storage nodes: a follower that was fenced no longer holds the
-// high watermark or the low watermark back, and one that was unfenced may join the ISR.
+// BrokersChanged re-evaluates the followers: a fenced one no longer holds back the watermarks, and an unfenced one may join
+// the ISR.
 func (p *Partition) BrokersChanged(now time.Time) Effects {
 	var out Effects
 	if p.role == Leading {
@@ -128,7 +128,7 @@ type FollowerFetch struct {
 	At time.Time
 }
 
-// FollowerFetched takes in how far a follower is: a fetch of an offset acknowledges everything before.
+// FollowerFetched records a follower's progress: fetching an offset acknowledges everything before it.
 func (p *Partition) FollowerFetched(now time.Time, fetch FollowerFetch) Effects {
 	var out Effects
 	f := p.follower(fetch.Replica)
@@ -155,7 +155,7 @@ func (p *Partition) FollowerFetched(now time.Time, fetch FollowerFetch) Effects 
 	return out
 }
 
-// staleEpoch says whether a follower's fetch comes from an earlier incarnation of its node.
+// staleEpoch reports whether a follower's fetch comes from an earlier incarnation of its node.
 func (p *Partition) staleEpoch(id int32, epoch int64) bool {
 	if epoch < 0 {
 		return false
@@ -211,7 +211,7 @@ func (p *Partition) LowWatermark() int64 {
 	return low
 }
 
-// Follower tells what the leader knows of a replica's log; false when it is not a follower of this leader.
+// Follower returns the leader's view of a follower's log, or false if the replica is not a follower.
 func (p *Partition) Follower(id int32) (logStart, logEnd int64, ok bool) {
 	f := p.follower(id)
 	if f == nil {
@@ -220,7 +220,7 @@ func (p *Partition) Follower(id int32) (logStart, logEnd int64, ok bool) {
 	return f.logStart, f.logEnd, true
 }
 
-// Readable are the in-sync followers whose logs hold an offset, with how far they are: those that a consumer may be sent to.
+// Readable visits the in-sync followers that have an offset; consumers may be redirected to them.
 func (p *Partition) Readable(offset int64, visit func(id int32, logEnd int64, caughtUp time.Time)) {
 	if p.role != Leading {
 		return

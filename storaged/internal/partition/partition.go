@@ -32,7 +32,7 @@ type BrokerState struct {
 	ShuttingDown bool
 }
 
-// Config is what a replica's machine is made with.
+// Config is shared by the state machines of a node.
 type Config struct {
 	// Self is the id of the node that holds the replica.
 	Self int32
@@ -47,7 +47,7 @@ type Config struct {
 	SelfEpoch func() int64
 }
 
-// Partition is the machine. It belongs to one caller at a time.
+// Partition is the state machine. It is not safe for concurrent use.
 type Partition struct {
 	config *Config
 
@@ -71,8 +71,8 @@ type Partition struct {
 	logEnd        int64
 }
 
-// New makes the machine of a replica whose log has been opened. The high watermark is the checkpointed one, which is
-// brought into the bounds of the log. The config is shared and must not change.
+// New returns the state machine of a replica whose log is open. The checkpointed high watermark is clamped to the log's
+// bounds. The config must not change.
 func New(config *Config, logStart, highWatermark, logEnd int64) *Partition {
 	return &Partition{
 		config:         config,
@@ -86,7 +86,7 @@ func New(config *Config, logStart, highWatermark, logEnd int64) *Partition {
 	}
 }
 
-// Role is what the replica does at present.
+// Role returns the replica's current role.
 func (p *Partition) Role() Role { return p.role }
 
 // Leader is the id of the leader, or metadata.NoLeader.
@@ -116,29 +116,29 @@ func (p *Partition) ISR() []int32 { return p.isr }
 // Replicas are the assigned replicas. The slice is never changed in place.
 func (p *Partition) Replicas() []int32 { return p.replicas }
 
-// IsAdding says whether a replica is being added by a reassignment.
+// IsAdding reports whether a replica is being added by a reassignment.
 func (p *Partition) IsAdding(replica int32) bool { return slices.Contains(p.adding, replica) }
 
-// UnderReplicated says whether a leader has replicas outside its ISR.
+// UnderReplicated reports whether a leader has replicas outside its ISR.
 func (p *Partition) UnderReplicated() bool {
 	return p.role == Leading && len(p.isr) < len(p.replicas)
 }
 
-// UnderMinISR says whether a leader has fewer replicas in sync than acks=all asks for.
+// UnderMinISR reports whether a leader has fewer replicas in sync than acks=all asks for.
 func (p *Partition) UnderMinISR() bool {
 	return p.role == Leading && len(p.isr) < p.effectiveMinISR()
 }
 
-// AtMinISR says whether losing one more in-sync replica would stop writes with acks=all.
+// AtMinISR reports whether losing one more in-sync replica would stop writes with acks=all.
 func (p *Partition) AtMinISR() bool {
 	return p.role == Leading && len(p.isr) == p.effectiveMinISR()
 }
 
 // effectiveMinISR does not ask for more replicas than there are: min.insync.replicas above the replication factor would
-// otherwise block a topic for ever.
+// otherwise block a topic forever.
 func (p *Partition) effectiveMinISR() int { return min(p.minISR, len(p.followers)+1) }
 
-// BecomeLeader makes the replica the leader, or tells a leader of a newer registration of its partition.
+// BecomeLeader makes the replica the leader, or applies a newer registration to a leader.
 func (p *Partition) BecomeLeader(now time.Time, reg *metadata.Partition, minISR int) Effects {
 	if reg.PartitionEpoch < p.partitionEpoch {
 		// The answer to an AlterPartition overtook the metadata log.
@@ -172,15 +172,15 @@ func (p *Partition) BecomeLeader(now time.Time, reg *metadata.Partition, minISR 
 		for i := range p.followers {
 			p.followers[i].reset(now, p.logEnd, !wasLeading, slices.Contains(p.isr, p.followers[i].id))
 		}
-		// Appends of an earlier epoch of this same leader go on waiting: the log was not cut.
+		// Appends of an earlier epoch of this same leader continue waiting: the log was not cut.
 		out.LookAgain = true
 	}
 	p.advance(now, &out)
 	return out
 }
 
-// BecomeFollower makes the replica follow the registration's leader; without a leader, or with this node named as one
-// that is not to lead, it stands idle.
+// BecomeFollower makes the replica follow the registration's leader. It becomes idle if there is no leader other than this
+// node.
 func (p *Partition) BecomeFollower(reg *metadata.Partition) Effects {
 	if reg.PartitionEpoch < p.partitionEpoch {
 		return Effects{}
@@ -201,7 +201,7 @@ func (p *Partition) BecomeFollower(reg *metadata.Partition) Effects {
 	out.LookAgain = newEpoch || before != p.role || leaderBefore != p.leader
 	switch {
 	case p.role == Following && out.LookAgain:
-		// The fetcher starts anew with each epoch, so that no answer from an earlier one is appended.
+		// The fetcher starts again with each epoch, so that no answer from an earlier one is appended.
 		out.Fetch = &FetchFrom{Leader: p.leader, LeaderEpoch: p.leaderEpoch}
 	case p.role == Idle && before == Following:
 		out.StopFetching = true
@@ -209,8 +209,7 @@ func (p *Partition) BecomeFollower(reg *metadata.Partition) Effects {
 	return out
 }
 
-// GoOffline ends the replica's role, because its log can no longer be used or is going to be deleted. Waiting
-// acknowledgements fail with why.
+// GoOffline drops the replica's role, because its log has failed or is being deleted. Pending acks fail with why.
 func (p *Partition) GoOffline(why errcode.Code) Effects {
 	var out Effects
 	if p.role == Leading {
@@ -225,7 +224,7 @@ func (p *Partition) GoOffline(why errcode.Code) Effects {
 	return out
 }
 
-// LogStartMoved says that the log now begins at an offset: records were deleted.
+// LogStartMoved records a new log start offset.
 func (p *Partition) LogStartMoved(logStart int64) {
 	p.logStart = min(max(p.logStart, logStart), p.logEnd)
 	p.highWatermark = max(p.highWatermark, p.logStart)

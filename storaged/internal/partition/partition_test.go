@@ -142,7 +142,7 @@ func TestISRShrinksAndGrows(t *testing.T) {
 	}
 }
 
-// TestNodesThatStopDoNotJoin: a node that is about to stop has everything, and is not taken in.
+// TestNodesThatStopDoNotJoin: a node that is about to stop has everything, and is not applied.
 func TestNodesThatStopDoNotJoin(t *testing.T) {
 	b := newBench(0)
 	b.lead(1, 1, 2)
@@ -199,7 +199,7 @@ func TestProposalsThatFail(t *testing.T) {
 		if got != want {
 			t.Errorf("%s: %s, want %s", code.Name(), got, want)
 		}
-		// The outcome of a proposal that is not the present one says nothing.
+		// The outcome of a proposal that is not the current one says nothing.
 		if out := b.p.AlterPartitionFailed(b.now, &partition.AlterPartition{}, errcode.NetworkException); out != (partition.Effects{}) {
 			t.Errorf("got %+v, want no effects", out)
 		}
@@ -268,7 +268,7 @@ func TestFollowing(t *testing.T) {
 		t.Fatalf("got LogStart %v, HighWatermark %v, LogEnd %v; want LogStart 4, HighWatermark 4 and LogEnd 4",
 			b.p.LogStart(), b.p.HighWatermark(), b.p.LogEnd())
 	}
-	// The ISR of the same leader epoch changed: the copying goes on.
+	// The ISR of the same leader epoch changed: the copying continues.
 	if out := b.p.BecomeFollower(&metadata.Partition{Replicas: []int32{1, 2}, Leader: 2, LeaderEpoch: 4, PartitionEpoch: 2}); out.Fetch != nil || out.StopFetching {
 		t.Fatalf("got %+v, want Fetch nil and StopFetching false", out)
 	}
@@ -306,7 +306,7 @@ func TestWhereToCut(t *testing.T) {
 	}
 }
 
-// TestRefusedMemberHoldsNothingBack: a replica that was about to join, and is gone for good, does not stop acknowledgements when
+// TestRefusedMemberHoldsNothingBack: a replica that was about to join, and is gone permanently, does not stop acknowledgements when
 // the controller refuses it, although the members of the ISR have nothing new to fetch.
 func TestRefusedMemberHoldsNothingBack(t *testing.T) {
 	b := newBench(0)
@@ -327,7 +327,7 @@ func TestRefusedMemberHoldsNothingBack(t *testing.T) {
 }
 
 // TestKnownRegistrationKeepsTheProposal: the controller's answer may overtake the metadata log, which then tells a leader what it
-// knows already. What the leader has proposed since may have been agreed to, so the new member goes on counting.
+// knows already. What the leader has proposed since may have been agreed to, so the new member continues counting.
 func TestKnownRegistrationKeepsTheProposal(t *testing.T) {
 	b := newBench(0)
 	b.lead(2, 1, 2)

@@ -175,7 +175,7 @@ func epochEnd(n *simNode, epoch int32) (storage.EpochEndOffset, bool) {
 	return storage.NoDivergence, false
 }
 
-// assign notes the start of an epoch; entries that it contradicts go.
+// assign records the start of an epoch; entries that it contradicts go.
 func (n *simNode) assign(e kafka.EpochStart) {
 	if k := len(n.epochs); k > 0 && n.epochs[k-1].Epoch == e.Epoch {
 		return
@@ -261,7 +261,7 @@ func (s *sim) agreed(n *simNode) int64 {
 
 func (s *sim) inISR(id int32) bool { return slices.Contains(s.current().ISR, id) }
 
-// alter lets the controller carry out one of the proposals under way, in any order, and answer or not.
+// alter lets the controller carry out one of the proposals in progress, in any order, and answer or not.
 func (s *sim) alter(at int, lose bool) {
 	r := s.requests[at]
 	s.requests = slices.Delete(s.requests, at, at+1)

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// A write takes at most so many batches and bytes, so that those behind it need not wait for all of them.
+	// A write takes at most this many batches and bytes, so that those behind it need not wait for all of them.
 	maxWriteBatches = 512
 	maxWriteBytes   = 8 << 20
 	// Clients that know TRANSACTION_ABORTABLE speak this version of Produce.
@@ -266,7 +266,7 @@ func (r *Replica) refuse(a appendEvent, err error) {
 	})
 }
 
-// refusedByLog says whether a code without a fault in the batch itself means that the log looked at the batch: its
+// refusedByLog reports whether a code without a fault in the batch itself means that the log looked at the batch: its
 // producer's state does not allow it.
 func refusedByLog(code errcode.Code) bool {
 	switch code {

@@ -10,8 +10,8 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
-// AppendOp is an append request under way: it collects the outcomes of its partitions, in whatever order they come, and
-// answers once all are there or the time is over.
+// AppendOp is an append request in progress: it collects the outcomes of its partitions, in whatever order they come, and
+// answers once all are there or the timeout has expired.
 //
 // Each partition settles once. Until the batch is being written the time-out may settle it as never written; afterwards only
 // as of unknown outcome.
@@ -38,7 +38,7 @@ type stage int8
 const (
 	// stageHeld waits for metadata: nothing has been decided.
 	stageHeld stage = iota
-	// stageVerifying waits for a transaction's coordinator: nothing has been written, and nothing will if the time is over.
+	// stageVerifying waits for a transaction's coordinator: nothing has been written, and nothing will if the timeout has expired.
 	stageVerifying
 	// stageQueued is in a replica's mailbox.
 	stageQueued
@@ -49,7 +49,7 @@ const (
 	stageSettled
 )
 
-// NewAppendOp begins a request, which it takes over with its buffers.
+// NewAppendOp takes ownership of a request and its buffers.
 func NewAppendOp(req *storage.AppendRequest, done func(*storage.AppendResult)) *AppendOp {
 	n := len(req.Partitions)
 	op := &AppendOp{req: req, done: done, pending: n, stages: make([]stage, n)}
@@ -67,14 +67,14 @@ func NewAppendOp(req *storage.AppendRequest, done func(*storage.AppendResult)) *
 	return op
 }
 
-// Marker is what is to be known of transaction markers beside their batches.
+// Marker describes the transaction markers of a request.
 type Marker struct {
 	recordbatch.EndTxnMarker
 	// TransactionVersion is the transaction.version by which the coordinator ends the transaction.
 	TransactionVersion int16
 }
 
-// NewMarkerOp begins a request whose batches are transaction markers, one for each partition.
+// NewMarkerOp is NewAppendOp for transaction markers, one per partition.
 func NewMarkerOp(req *storage.AppendRequest, m Marker, done func(*storage.AppendResult)) *AppendOp {
 	op := NewAppendOp(req, done)
 	op.marker = &m
@@ -124,7 +124,7 @@ func (op *AppendOp) timeOut(i int) {
 	})
 }
 
-// replicating notes that a partition is written and, unless it is acknowledged already, waits for the followers.
+// replicating records that a partition is written and, unless it is acknowledged already, waits for the followers.
 func (op *AppendOp) replicating(i int) {
 	op.mu.Lock()
 	op.stages[i] = max(op.stages[i], stageReplicating)
@@ -175,7 +175,7 @@ func (op *AppendOp) Refuse(i int, code errcode.Code, leader storage.CurrentLeade
 	op.settle(i, func(r *storage.PartitionAppendResult) { r.Error, r.Leader = code, leader })
 }
 
-// Settled says whether a partition has its outcome.
+// Settled reports whether a partition has its outcome.
 func (op *AppendOp) Settled(i int) bool {
 	op.mu.Lock()
 	defer op.mu.Unlock()
@@ -185,7 +185,7 @@ func (op *AppendOp) Settled(i int) bool {
 // Discard frees the records of a partition that has its outcome and that no replica has taken.
 func (op *AppendOp) Discard(i int) { op.free(i) }
 
-// free gives a partition's records back. Whoever holds the partition's turn calls it, once.
+// free releases a partition's records. Whoever holds the partition's turn calls it, once.
 func (op *AppendOp) free(i int) {
 	op.req.Partitions[i].Records.Free()
 	op.req.Partitions[i].Records = nil

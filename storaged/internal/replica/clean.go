@@ -16,7 +16,7 @@ func (r *Replica) LogDir() string {
 	return ""
 }
 
-// Write runs a function in the loop, as the log's writer, and gives its error. It is log.ErrClosed when the log is not in use
+// Write runs a function in the loop, as the log's writer, and returns its error. It is log.ErrClosed when the log is not in use
 // any more.
 func (r *Replica) Write(f func() error) error {
 	err := log.ErrClosed

@@ -68,7 +68,7 @@ func (r *Replica) deleteBelow(offset int64) (int64, error) {
 	return offset, nil
 }
 
-// ForgetDelete ends a wait whose time is over.
+// ForgetDelete cancels the wait of a deletion that timed out.
 func (r *Replica) ForgetDelete(result chan<- Deleted) {
 	r.post(event{do: func() {
 		for i := range r.deletes {

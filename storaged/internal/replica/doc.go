@@ -1,15 +1,13 @@
-// Package replica is one partition replica at work: the state machine of package partition, its log on disk, and those
-// who wait for it.
+// Package replica runs one partition replica: its state machine (package partition), its log, and the requests waiting on it.
 //
-// It owns the order of everything that changes a replica. It must never decide about replication, which package partition
-// does, nor know how other nodes and the controller are reached, which the Host does.
+// It owns the order of all changes to a replica. It must never make replication decisions (package partition) or know how to
+// reach other nodes and the controller (the Host).
 //
 // # One owner
 //
-// Everything that changes a replica is an event in its mailbox, and one goroutine at a time works the mailbox off; it exists
-// only while there is something to do. Appends that queue up while a write is under way leave together with the next
-// write. Reads take no part in that: the loop publishes what readers may see as one immutable View, and the log can be
-// read from any goroutine.
+// Every change is an event in the replica's mailbox, drained by one goroutine that exists only while there is work. Appends
+// that queue up during a write share the next one. Reads bypass the mailbox: the loop publishes an immutable View, and the log
+// can be read from any goroutine.
 //
-// A reader that wants to wait registers a Waiter on its replicas; each new View wakes those whose end has moved.
+// A long poll registers a Waiter on its replicas; each new View wakes the waiters that it affects.
 package replica

@@ -11,7 +11,7 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
-// Copied is what a follower's fetch brought.
+// Copied is a follower's fetch response for one partition.
 type Copied struct {
 	// LeaderEpoch and FetchOffset are those of the fetch: what was asked in another epoch, or from elsewhere than the log's
 	// end, is out of date.
@@ -23,18 +23,18 @@ type Copied struct {
 	Done func(errcode.Code)
 }
 
-// News says whether a fetch brought anything that the replica does not have: most partitions of most fetches have not.
-func (r *Replica) News(res *storage.FetchPartitionResult) bool {
+// HasUpdates reports whether a fetch response changes anything for the replica. Most do not.
+func (r *Replica) HasUpdates(res *storage.FetchPartitionResult) bool {
 	v := r.View()
 	return res.Records.Len() > 0 || res.Diverging != storage.NoDivergence ||
 		min(res.HighWatermark, v.LogEnd) > v.HighWatermark || res.LogStartOffset > v.LogStart ||
 		res.RemoteEndOffset != v.RemoteEnd
 }
 
-// errLeaderFile says that a leader on this machine could not be read from: its trouble, not the follower's.
+// errLeaderFile means that a leader on this machine could not be read from: its trouble, not the follower's.
 var errLeaderFile = errors.New("the leader's file cannot be read")
 
-// TakeCopied gives a follower what its fetch brought.
+// TakeCopied queues a fetch response for a follower.
 func (r *Replica) TakeCopied(c *Copied) { r.post(event{copied: c}) }
 
 func (r *Replica) takeCopied(c *Copied) {
@@ -48,8 +48,8 @@ func (r *Replica) takeCopied(c *Copied) {
 	switch code = errcode.Of(err); {
 	case err == nil:
 	case errors.Is(err, errLeaderFile), code == errcode.CorruptMessage, code == errcode.InvalidRecord:
-		// The own disk is as good as before.
-		r.env.Logger.Warn("cannot take what the leader gave", "partition", r.String(), "error", err)
+		// The local disk is as good as before.
+		r.env.Logger.Warn("cannot append the records fetched from the leader", "partition", r.String(), "error", err)
 	default:
 		r.fail(err)
 	}
@@ -143,7 +143,7 @@ func (r *Replica) appendFrom(records mem.BufferSlice, leaderEpoch int32) error {
 func (r *Replica) cut(leader storage.EpochEndOffset) error {
 	local := r.Log().EndOffsetForEpoch(leader.Epoch)
 	to := r.machine.TruncateTo(leader, local, local.Epoch >= 0)
-	r.env.Logger.Info("cut the log to what the leader has", "partition", r.String(), "from", r.machine.LogEnd(), "to", to,
+	r.env.Logger.Info("truncating the log to match the leader", "partition", r.String(), "from", r.machine.LogEnd(), "to", to,
 		"leader_epoch", leader.Epoch, "leader_end", leader.EndOffset)
 	r.env.Metrics.Truncations.Add(1)
 	if to < r.Log().LogStartOffset() {
@@ -167,7 +167,7 @@ func (r *Replica) cut(leader storage.EpochEndOffset) error {
 // restartAt empties the log: it has nothing in common with the leader's.
 func (r *Replica) restartAt(offset int64) error {
 	if err := r.Log().TruncateFullyAndStartAt(offset); err != nil {
-		return fmt.Errorf("start anew at %d: %w", offset, err)
+		return fmt.Errorf("restart the log at %d: %w", offset, err)
 	}
 	r.Log().SetRemoteEndOffset(0)
 	out := r.machine.Restarted(offset, offset)
@@ -176,11 +176,10 @@ func (r *Replica) restartAt(offset int64) error {
 	return nil
 }
 
-// Rejoin brings a follower whose offset the leader does not have back to the leader's log, of which start and end are
-// given. It returns when that is done, and says whether the follower asks for something else now.
+// Rejoin realigns a follower whose offset is outside the leader's log [start, end], and reports whether its position changed.
 //
-// A leader that ends earlier was elected out of the ISR: what is beyond goes. A leader that begins later has deleted what
-// this follower would need next, so there is nothing to keep.
+// A leader that ends earlier was elected uncleanly, so the excess is truncated. A leader that starts later has deleted what
+// the follower needs next, so the log restarts there.
 func (r *Replica) Rejoin(leaderEpoch int32, start, end int64) (moved bool) {
 	r.Do(func() {
 		if !r.usable() || !r.machine.FollowsIn(leaderEpoch) {
@@ -192,7 +191,7 @@ func (r *Replica) Rejoin(leaderEpoch int32, start, end int64) (moved bool) {
 		case end < own && end >= r.machine.LogStart():
 			err = r.cut(storage.EpochEndOffset{Epoch: -1, EndOffset: end})
 		case start > own || end < own:
-			r.env.Logger.Info("log starts anew where the leader's begins", "partition", r.String(), "own_end", own, "start", start)
+			r.env.Logger.Info("restarting the log at the leader's log start offset", "partition", r.String(), "own_end", own, "start", start)
 			err = r.restartAt(start)
 		}
 		if err != nil {

@@ -16,7 +16,7 @@ type questions struct {
 	to   func(*transactionclient.Question)
 }
 
-// said notes that a partition has said whether it asks. When it was the last one it gives all questions.
+// said records that a partition has said whether it asks. When it was the last one it returns all questions.
 func (g *gather) said(i int) questions {
 	if g == nil || g.has[i] {
 		return questions{}
@@ -73,5 +73,5 @@ func (op *AppendOp) decided(i int) {
 	all.send()
 }
 
-// Held says that a partition waits for metadata, for which the others must not.
+// Held marks a partition as waiting for metadata, so that the others verify their transaction without it.
 func (op *AppendOp) Held(i int) { op.decided(i) }

@@ -99,7 +99,7 @@ func (r *Replica) judgeTransaction(req *storage.AppendRequest, h recordbatch.Hea
 	if h.ProducerID() == r.verified.producerID && h.ProducerEpoch() == r.verified.epoch {
 		return writeUnless(r.checkVerified(h))
 	}
-	s, pending := r.Log().Standing(h), r.verifications[h.ProducerID()]
+	s, pending := r.Log().ProducerStatus(h), r.verifications[h.ProducerID()]
 	switch {
 	case s.Duplicate.Found:
 		return verdict{action: actionWrite} // Step 4 answers it.

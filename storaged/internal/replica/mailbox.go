@@ -40,7 +40,7 @@ func (r *Replica) post(e event) {
 	}
 }
 
-// loop works the mailbox off and ends when it is empty.
+// loop drains the mailbox and exits when it is empty.
 func (r *Replica) loop() {
 	b := &r.box
 	for {

@@ -10,13 +10,12 @@ import (
 // Home is where a replica lives after a move.
 type Home struct {
 	Dir *logdir.Dir
-	// Log is nil when the replica has lost its log on the way. It is out of reach then.
+	// Log is nil when the replica has lost its log on the way. It is offline then.
 	Log *log.Log
 }
 
-// Move lets a replica move to another log directory. change runs between all other events, so that nothing is written
-// meanwhile; it gets the present log and gives the new home, or false when the replica stays. The result is that of change; it
-// is false as well for a replica that is out of reach.
+// Move switches the replica to another log directory. change runs in the loop, so nothing is written meanwhile; it receives
+// the current log and returns the new location, or false to stay. Move returns that result, or false for an offline replica.
 func (r *Replica) Move(change func(present *log.Log) (Home, bool)) bool {
 	moved := false
 	r.Do(func() {
@@ -41,13 +40,12 @@ func (r *Replica) Move(change func(present *log.Log) (Home, bool)) bool {
 	return moved
 }
 
-// Throttled says whether the topic's configs put the copying of this partition under the quotas of leaders or followers, for
-// this node.
+// Throttled reports whether the topic's configs subject this replica to the leader and follower replication quotas.
 func (r *Replica) Throttled() (asLeader, asFollower bool) {
 	return r.leaderThrottled.Load(), r.followerThrottled.Load()
 }
 
-// CountReplicated counts what a follower's fetch took from here against the quota of leaders.
+// CountReplicated charges bytes sent to a follower to the leader quota.
 func (r *Replica) CountReplicated(now time.Time, bytes int) {
 	if bytes > 0 && r.leaderThrottled.Load() {
 		r.env.LeaderQuota.Record(now, bytes)

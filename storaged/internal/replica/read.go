@@ -17,7 +17,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/partition"
 )
 
-// Check says whether a reader that knows an epoch (-1 for none) may be served by this replica.
+// Check returns None if this replica may serve a reader with the given leader epoch (-1 for any).
 func (v *View) Check(epoch int32, leaderOnly bool) errcode.Code {
 	switch {
 	case v.Failed:
@@ -41,10 +41,9 @@ func FailedFetch(p *storage.FetchPartition, code errcode.Code, leader storage.Cu
 	}
 }
 
-// Read reads from the replica for a fetch, at most maxBytes, but a whole batch at least when minOne is set.
+// Read reads up to maxBytes for a fetch, but at least one batch if minOne is set.
 //
-// A follower's fetch must be told to the replica with Fetched when the result has neither an error nor divergence; view is
-// what that goes by.
+// If a follower's read has neither an error nor a divergence, the caller must Report it with the returned view.
 func (r *Replica) Read(req *storage.FetchRequest, p *storage.FetchPartition, maxBytes int, minOne bool) (res storage.FetchPartitionResult, view *View) {
 	v := r.View()
 	follower := req.ReplicaID >= 0
@@ -147,7 +146,7 @@ func (r *Replica) readError(err error) errcode.Code {
 	return code
 }
 
-// isDiskError says whether an error is the file system's. A file that
+// isDiskError reports whether an error is the file system's. A file that
 // is not there may just have been deleted by retention; it is the disk's fault when its directory is gone as well.
 func isDiskError(err error, dir string) bool {
 	var path *fs.PathError
@@ -162,7 +161,7 @@ func isDiskError(err error, dir string) bool {
 	return !errors.Is(err, fs.ErrClosed)
 }
 
-// checkFollower makes sure that a follower is one, and of the present incarnation.
+// checkFollower makes sure that a follower is one, and of the current incarnation.
 func (r *Replica) checkFollower(req *storage.FetchRequest, p *storage.FetchPartition, v *View) errcode.Code {
 	if req.ReplicaID == r.env.Machine.Self || !slices.Contains(v.Replicas, req.ReplicaID) {
 		if p.CurrentLeaderEpoch >= 0 {
@@ -196,7 +195,7 @@ func (r *Replica) checkDivergence(p *storage.FetchPartition, v *View, res *stora
 	return errcode.None
 }
 
-// Position is where a follower goes on copying.
+// Position returns a follower's next fetch position.
 func (r *Replica) Position(leaderEpoch int32, maxBytes int32) storage.FetchPartition {
 	v := r.View()
 	return storage.FetchPartition{
@@ -206,7 +205,7 @@ func (r *Replica) Position(leaderEpoch int32, maxBytes int32) storage.FetchParti
 	}
 }
 
-// Report tells the replica of a follower's fetch.
+// Report records a follower's fetch against the view that served it.
 func (r *Replica) Report(req *storage.FetchRequest, p *storage.FetchPartition, v *View, at time.Time) {
 	r.Fetched(partition.FollowerFetch{
 		Replica: req.ReplicaID, BrokerEpoch: req.ReplicaEpoch, LeaderEpoch: v.LeaderEpoch,

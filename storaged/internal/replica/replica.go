@@ -21,7 +21,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/partition"
 )
 
-// Host is the node around the replicas. Its methods are called from the loops of replicas and must not wait for one.
+// Host is the node that runs the replicas. Its methods are called from replica loops and must not wait for one.
 type Host interface {
 	// AlterPartition sends a proposal to the controller; the outcome goes to Altered or AlterFailed.
 	AlterPartition(r *Replica, p *partition.AlterPartition)
@@ -30,7 +30,7 @@ type Host interface {
 	StopFetching(r *Replica)
 	// PositionMoved says that a replica's log begins elsewhere, which its leader is to know if it follows.
 	PositionMoved(r *Replica)
-	// LogFailed says that a replica's log directory does not work.
+	// LogFailed says that a replica's log directory has failed.
 	LogFailed(d *logdir.Dir, err error)
 }
 
@@ -100,25 +100,25 @@ type Replica struct {
 
 // home is where a replica lives. It changes when the replica moves to another log directory of the node.
 type home struct {
-	// dir is nil when it is not known, log when the replica is out of reach, because its directory does not work.
+	// dir is nil when it is not known, log when the replica is offline, because its directory has failed.
 	dir *logdir.Dir
 	log *log.Log
 }
 
-// Options is what a replica is made of.
+// Options configures a Replica.
 type Options struct {
 	Key    kafka.TopicIDPartition
 	Topic  string
 	Dir    *logdir.Dir
 	Config *configdef.Topic
-	// Log is open; nil for a replica that is out of reach, because its directory does not work.
+	// Log is open; nil for a replica that is offline, because its directory has failed.
 	Log           *log.Log
 	HighWatermark int64
 	// Shards is the kind of coordinator shards that the topic holds; 0 for ordinary topics.
 	Shards metadata.ShardKind
 }
 
-// New makes a replica without a role.
+// New creates a replica without a role.
 func New(env *Env, o Options) *Replica {
 	r := &Replica{key: o.Key, topic: o.Topic, env: env, shards: o.Shards, failed: o.Log == nil, verified: noneVerified}
 	r.home.Store(&home{o.Dir, o.Log})
@@ -147,11 +147,10 @@ func (r *Replica) Shards() metadata.ShardKind { return r.shards }
 // Dir is the replica's log directory; nil when it is not known.
 func (r *Replica) Dir() *logdir.Dir { return r.home.Load().dir }
 
-// View is the present state.
+// View is the current state.
 func (r *Replica) View() *View { return r.view.Load() }
 
-// Log is for readers, who must not change it; nil when the replica is out of reach. A replica that moves to another log
-// directory has another log from then on, and the former one is closed.
+// Log returns the log for reading, or nil if the replica is offline. A move between directories closes and replaces it.
 func (r *Replica) Log() *log.Log { return r.home.Load().log }
 
 // Producers are the producers that the log knows.
@@ -159,7 +158,7 @@ func (r *Replica) Producers() []log.Producer { return r.Log().ActiveProducers() 
 
 func (r *Replica) String() string { return fmt.Sprintf("%s-%d", r.topic, r.key.Partition) }
 
-// Apply takes a registration of the partition in. done is called when the replica has its role.
+// Apply applies a partition registration, and calls done once the replica has its role.
 func (r *Replica) Apply(self int32, reg *metadata.Partition, done func()) {
 	r.post(event{do: func() {
 		defer done()
@@ -192,7 +191,7 @@ func (r *Replica) configure(c *configdef.Topic) {
 	r.makeRules()
 }
 
-// throttledBy says whether a list of throttled replicas, which are partition:broker or * for all, has this one.
+// throttledBy reports whether a list of throttled replicas, which are partition:broker or * for all, has this one.
 func (r *Replica) throttledBy(list []string) bool {
 	if len(list) == 0 {
 		return false
@@ -207,7 +206,7 @@ func (r *Replica) Configure(c *configdef.Topic) {
 		if r.usable() {
 			r.Log().SetConfig(c)
 			if !c.RemoteStorageEnable {
-				// What is remote may be deleted now. Should the topic be tiered again, what is there then has to be told anew.
+				// What is remote may be deleted now. Should the topic be tiered again, what is there then has to be told again.
 				r.forgetTier()
 			}
 			if moved, err := r.Log().DropRemote(); err != nil {
@@ -222,7 +221,7 @@ func (r *Replica) Configure(c *configdef.Topic) {
 	}})
 }
 
-// BrokersChanged says that the image has news about storage nodes.
+// BrokersChanged re-evaluates the ISR after nodes were fenced, unfenced or restarted.
 func (r *Replica) BrokersChanged() {
 	r.post(event{do: func() {
 		now := r.env.now()
@@ -238,7 +237,7 @@ func (r *Replica) Tick() {
 	}})
 }
 
-// Altered brings the controller's agreement.
+// Altered delivers an accepted ISR proposal.
 func (r *Replica) Altered(p *partition.AlterPartition, a partition.Altered) {
 	r.post(event{do: func() {
 		now := r.env.now()
@@ -246,7 +245,7 @@ func (r *Replica) Altered(p *partition.AlterPartition, a partition.Altered) {
 	}})
 }
 
-// AlterFailed brings the controller's refusal, or the failure to reach it.
+// AlterFailed delivers a rejected or undelivered ISR proposal.
 func (r *Replica) AlterFailed(p *partition.AlterPartition, code errcode.Code) {
 	r.env.Metrics.FailedISRUpdates.Add(1)
 	r.post(event{do: func() {
@@ -255,14 +254,14 @@ func (r *Replica) AlterFailed(p *partition.AlterPartition, code errcode.Code) {
 	}})
 }
 
-// usable says whether the log may be written to.
+// usable reports whether the log may be written to.
 func (r *Replica) usable() bool { return r.Log() != nil && !r.failed && !r.closed }
 
 // apply carries out what the machine asks for, in the order that partition.Effects gives.
 func (r *Replica) apply(out partition.Effects) {
 	if out.AssignEpoch != nil {
 		if err := r.Log().AssignEpochStart(out.AssignEpoch.Epoch, out.AssignEpoch.StartOffset); err != nil {
-			r.fail(fmt.Errorf("note leader epoch: %w", err))
+			r.fail(fmt.Errorf("record leader epoch: %w", err))
 			return
 		}
 	}
@@ -310,7 +309,7 @@ func (r *Replica) fail(err error) {
 	r.goOffline()
 }
 
-// GoOffline says that a log directory has failed, which is the replica's unless it has moved meanwhile.
+// GoOffline takes the replica offline if it is still in the failed directory.
 func (r *Replica) GoOffline(d *logdir.Dir) {
 	r.post(event{do: func() {
 		if r.Dir() == d {
@@ -329,7 +328,7 @@ func (r *Replica) goOffline() {
 	r.failWaiting(errcode.KafkaStorageError)
 }
 
-// Close ends the replica's work: waiting requests are answered, and the log is flushed and closed, or deleted.
+// Close fails waiting requests, then flushes and closes the log, or deletes it.
 func (r *Replica) Close(remove bool) error {
 	var err error
 	r.Do(func() {
@@ -358,19 +357,19 @@ func (r *Replica) Close(remove bool) error {
 	return err
 }
 
-// Retain deletes what the topic's retention allows, and forgets verifications that are over.
+// Retain applies the topic's retention and expires old verifications.
 func (r *Replica) Retain(now time.Time) {
 	r.Do(func() {
 		if !r.usable() {
 			return
 		}
 		r.expireVerifications(now)
-		r.deleteRetired(now)
+		r.applyRetention(now)
 	})
 }
 
-func (r *Replica) deleteRetired(now time.Time) {
-	moved, err := r.Log().DeleteRetired(now)
+func (r *Replica) applyRetention(now time.Time) {
+	moved, err := r.Log().ApplyRetention(now)
 	switch {
 	case err != nil:
 		r.fail(fmt.Errorf("retention: %w", err))
@@ -381,21 +380,21 @@ func (r *Replica) deleteRetired(now time.Time) {
 	}
 }
 
-// startMoved takes in that the log begins at a later offset.
+// startMoved records that the log begins at a later offset.
 func (r *Replica) startMoved() {
 	r.machine.LogStartMoved(r.Log().LogStartOffset())
 	r.apply(partition.Effects{LowWatermarkMoved: true})
 	r.env.Host.PositionMoved(r)
 }
 
-// FlushDue makes the log durable when flush.ms have passed since the last time. Appends go on meanwhile.
+// FlushDue makes the log durable when flush.ms have passed since the last time. Appends continue meanwhile.
 func (r *Replica) FlushDue(now time.Time) {
 	if r.Log() != nil && now.Sub(r.Log().LastFlush()) >= saturate.Millis(r.flushMs.Load()) {
 		r.Flush()
 	}
 }
 
-// Flush makes the log durable. Appends go on meanwhile.
+// Flush makes the log durable. Appends continue meanwhile.
 func (r *Replica) Flush() {
 	if r.Log() == nil || r.View().Failed {
 		return
@@ -426,7 +425,7 @@ func (r *Replica) forget() {
 	}
 }
 
-// fetchReports are the newest fetches of followers that the loop has been told of, so that fetches that say nothing new
+// fetchReports are the newest fetches of followers that the loop has been notified of, so that fetches that say nothing new
 // need no event.
 type fetchReports struct {
 	mu      sync.Mutex
@@ -446,7 +445,7 @@ type fetchReport struct {
 // reportEvery bounds how old the time of a follower's last fetch may be, which its lag is measured from.
 const reportEvery = time.Second
 
-// Fetched says that a follower has fetched.
+// Fetched records a follower's progress.
 func (r *Replica) Fetched(f partition.FollowerFetch) {
 	n := fetchReport{f.Replica, f.BrokerEpoch, f.LeaderEpoch, f.FetchOffset, f.LogStart, f.FetchOffset >= f.LeaderEnd, f.At}
 	l := &r.reports

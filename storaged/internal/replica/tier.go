@@ -128,7 +128,7 @@ func (r *Replica) UpdateTier(q *storagev1.UpdateTierPartition) (logStart int64, 
 			}
 			r.startMoved()
 		}
-		r.deleteRetired(r.env.now())
+		r.applyRetention(r.env.now())
 		logStart = r.machine.LogStart()
 	})
 	return logStart, code

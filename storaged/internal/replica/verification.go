@@ -15,7 +15,7 @@ const addingVersion = 12
 // verificationKept is how long a verification that has failed is remembered for the producer to come back.
 const verificationKept = time.Hour
 
-// Transactions is how a node's replicas learn what the coordinator knows of a transaction.
+// Transactions connects replicas to the transaction coordinators.
 type Transactions struct {
 	// Ask asks the transaction's coordinator.
 	Ask func(q *transactionclient.Question)
@@ -23,14 +23,14 @@ type Transactions struct {
 	Verify func() bool
 }
 
-// verification is what stands between a producer and its first batch of a transaction: the coordinator's word that the
-// partition is in the transaction. It is a guard as well: a marker that is written while the question is on its way makes the
-// answer void, since it may be about the transaction that the marker has ended.
+// verification gates a producer's first batch of a transaction until the coordinator confirms that the partition belongs to
+// it. A marker written while the request is in flight invalidates the response, which may describe the transaction that just
+// ended.
 type verification struct {
 	epoch int16
 	// adds says that the producer's requests add the partition.
 	adds bool
-	// lowest is the lowest sequence that has asked. A higher one must not be written before it, also when the lowest was
+	// lowest is the lowest sequence that has asked. A higher one must not be written before it, even when the lowest was
 	// refused for the moment and comes again.
 	lowest int32
 	// asked says that an answer is awaited; waiting are the producer's appends that wait for it, in their order.
@@ -40,7 +40,7 @@ type verification struct {
 	void bool
 	at   time.Time
 	// higher is what is remembered of a higher epoch, for which nobody has vouched either. It is back in this one's place when
-	// the coordinator does not vouch for this one.
+	// the coordinator does not confirm this one.
 	higher *verification
 }
 
@@ -56,7 +56,7 @@ func (r *Replica) awaitVerification(now time.Time, a appendEvent, h recordbatch.
 		}
 		r.verifications[id] = v
 	case h.ProducerEpoch() < v.epoch:
-		// Anybody can name a higher epoch: as long as the coordinator has not vouched for it, it fences nobody.
+		// Anybody can name a higher epoch: as long as the coordinator has not confirmed it, it fences nobody.
 		v = &verification{epoch: h.ProducerEpoch(), lowest: h.BaseSequence(), higher: v}
 		r.verifications[id] = v
 	case h.ProducerEpoch() > v.epoch:
@@ -90,10 +90,10 @@ func (r *Replica) ask(id int64, v *verification, a appendEvent) {
 	})
 }
 
-// answered takes in the coordinator's answer.
+// answered records the coordinator's answer.
 func (r *Replica) answered(id int64, v *verification, code errcode.Code) {
 	if r.verifications[id] != v || !v.asked {
-		return // this is not the leader any more, or another epoch has come
+		return // this is no longer the leader, or another epoch has come
 	}
 	v.asked = false
 	switch {
@@ -140,7 +140,7 @@ func (r *Replica) endVerified(id int64, v *verification) {
 	}
 }
 
-// verified is the producer whose appends are written because the coordinator has just vouched for them.
+// verified is the producer whose appends are written because the coordinator has just confirmed them.
 type verified struct {
 	producerID   int64
 	epoch        int16
@@ -151,7 +151,7 @@ var noneVerified = verified{producerID: recordbatch.NoProducerID}
 
 // checkVerified refuses a batch that must not begin the transaction in this partition, since one before it has not come.
 func (r *Replica) checkVerified(h recordbatch.Header) error {
-	s, v, first := r.Log().Standing(h), r.verified.verification, h.BaseSequence()
+	s, v, first := r.Log().ProducerStatus(h), r.verified.verification, h.BaseSequence()
 	switch {
 	case s.Duplicate.Found, s.InTransaction:
 		return nil
@@ -195,7 +195,7 @@ func (r *Replica) refuseUnverified(a appendEvent, code errcode.Code, text string
 	a.op.settle(a.index, func(p *storage.PartitionAppendResult) { p.Error, p.ErrorMessage = code, text })
 }
 
-// failVerifications refuses everything that waits, because this is not the leader any more.
+// failVerifications refuses everything that waits, because this is no longer the leader.
 func (r *Replica) failVerifications(code errcode.Code) {
 	leader := r.View().CurrentLeader()
 	for _, v := range r.verifications {
@@ -216,7 +216,7 @@ func (r *Replica) expireVerifications(now time.Time) {
 	}
 }
 
-// unverified is what a producer is told when the coordinator does not vouch for its transaction, as Kafka translates it.
+// unverified is what a producer is told when the coordinator does not confirm its transaction, as Kafka translates it.
 func unverified(code errcode.Code, apiVersion int16) (errcode.Code, string) {
 	switch code {
 	case errcode.ProducerFenced:

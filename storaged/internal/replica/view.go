@@ -5,7 +5,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/partition"
 )
 
-// View is what readers may know of a replica, all of one moment. It is immutable.
+// View is an immutable snapshot of a replica for readers.
 type View struct {
 	Role           partition.Role
 	Leader         int32
@@ -32,15 +32,15 @@ type View struct {
 	UnderReplicated, UnderMinISR, AtMinISR bool
 }
 
-// Leads says whether the replica leads.
+// Leads reports whether the replica leads.
 func (v *View) Leads() bool { return v.Role == partition.Leading }
 
-// CurrentLeader is the view in the form that clients are told.
+// CurrentLeader returns the leader hint for clients.
 func (v *View) CurrentLeader() storage.CurrentLeader {
 	return storage.CurrentLeader{ID: v.Leader, Epoch: v.LeaderEpoch}
 }
 
-// Bound says up to where a reader may read.
+// Bound is the limit up to which a reader may read.
 type Bound int8
 
 // The bounds: consumers see committed records, read_committed ones only those of transactions that have ended, followers
@@ -62,7 +62,7 @@ func BoundOf(req *storage.FetchRequest) Bound {
 	return ToHighWatermark
 }
 
-// End is the offset that a reader may not reach.
+// End returns the exclusive upper bound for a reader.
 func (v *View) End(b Bound) int64 {
 	switch b {
 	case ToLogEnd:
@@ -74,7 +74,7 @@ func (v *View) End(b Bound) int64 {
 	return v.HighWatermark
 }
 
-// publish shows readers the present state and wakes those who wait for it.
+// publish shows readers the current state and wakes those who wait for it.
 func (r *Replica) publish() {
 	m := r.machine
 	v := &View{

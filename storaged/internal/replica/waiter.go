@@ -2,14 +2,14 @@ package replica
 
 import "sync"
 
-// Listener is told when a replica has news for a reader. It must not wait, nor call the replica.
+// Listener is notified when a replica changes. It must not block or call the replica.
 type Listener interface {
 	// Woken says that there is something to read, or an error to be told; or, when soft is set, only that the high watermark or
 	// the end of the remote tier is another one.
 	Woken(soft bool)
 }
 
-// Registration is a listener's place at one replica.
+// Registration is a listener's subscription to one replica.
 type Registration struct {
 	listener Listener
 	replica  *Replica
@@ -19,8 +19,7 @@ type Registration struct {
 	index int
 }
 
-// Listen registers a listener for records at an offset. The caller looks at the replica's View once more afterwards, since what
-// came before is not told.
+// Listen registers a listener for records at an offset. The caller must check View again afterwards, to catch earlier changes.
 func (r *Replica) Listen(l Listener, b Bound, at int64) *Registration {
 	e := &Registration{listener: l, replica: r, bound: b, at: at}
 	r.waiters.add(e)
@@ -30,7 +29,7 @@ func (r *Replica) Listen(l Listener, b Bound, at int64) *Registration {
 // Replica is where the listener is registered.
 func (e *Registration) Replica() *Replica { return e.replica }
 
-// Move says that the reader goes on at another offset. The caller looks at the replica's View once more afterwards.
+// Move changes the awaited offset. The caller must check View again afterwards.
 func (e *Registration) Move(at int64) {
 	e.replica.waiters.mu.Lock()
 	defer e.replica.waiters.mu.Unlock()
@@ -40,7 +39,7 @@ func (e *Registration) Move(at int64) {
 // Close ends the registration.
 func (e *Registration) Close() { e.replica.waiters.remove(e) }
 
-// Waiter is woken when one of the replicas that it is registered on has news for it. It belongs to one goroutine.
+// Waiter is woken when one of the replicas that it is registered on has updates for it. It belongs to one goroutine.
 type Waiter struct {
 	// C gets a value, at most one at a time, when there may be something new.
 	C chan struct{}
@@ -49,12 +48,12 @@ type Waiter struct {
 	entries []*Registration
 }
 
-// NewWaiter makes a waiter for up to n replicas.
+// NewWaiter creates a waiter for up to n replicas.
 func NewWaiter(n int) *Waiter {
 	return &Waiter{C: make(chan struct{}, 1), slab: make([]Registration, n), entries: make([]*Registration, 0, n)}
 }
 
-// Woken is part of Listener.
+// Woken implements Listener.
 func (w *Waiter) Woken(soft bool) {
 	if soft {
 		return
@@ -65,8 +64,7 @@ func (w *Waiter) Woken(soft bool) {
 	}
 }
 
-// Watch registers the waiter for records at an offset. The caller looks at the replica's View once more afterwards, since
-// what came before is not told.
+// Watch registers the waiter for records at an offset. The caller must check View again afterwards, to catch earlier changes.
 func (w *Waiter) Watch(r *Replica, b Bound, at int64) {
 	if len(w.slab) == 0 {
 		w.slab = make([]Registration, 1)

@@ -2,8 +2,8 @@ package replica
 
 import "sync/atomic"
 
-// Workers does small pieces of work, each on a goroutine by itself, and keeps some goroutines for the next pieces: a new one has to
-// grow its stack, by copying it several times, before it gets to what a small piece is about. A nil *Workers keeps none.
+// Workers runs each function on its own goroutine and reuses idle goroutines, because growing a new stack costs more than a
+// small task. A nil *Workers reuses none.
 type Workers struct {
 	keep   int32
 	idle   atomic.Int32
@@ -11,12 +11,12 @@ type Workers struct {
 	closed chan struct{}
 }
 
-// NewWorkers makes one that keeps up to so many idle goroutines until Close.
+// NewWorkers returns a pool that keeps up to keep idle goroutines until Close.
 func NewWorkers(keep int) *Workers {
 	return &Workers{keep: int32(keep), next: make(chan func()), closed: make(chan struct{})}
 }
 
-// Go does f on another goroutine. It never waits.
+// Go runs f on another goroutine without blocking.
 func (w *Workers) Go(f func()) {
 	if w == nil {
 		go f()
@@ -45,5 +45,5 @@ func (w *Workers) work(f func()) {
 	}
 }
 
-// Close ends the idle goroutines; those at work end after it. Go may still be called.
+// Close stops the idle goroutines; busy ones exit when done. Go may still be called.
 func (w *Workers) Close() { close(w.closed) }

@@ -6,7 +6,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
-// newCleaner makes the cleaner of the node's logs. It is started with the other tasks.
+// newCleaner creates the cleaner of the node's logs. It is started with the other tasks.
 func newCleaner(s *Set) *cleaner.Cleaner {
 	return cleaner.New(cleaner.Options{
 		Targets: func() []cleaner.Target {
@@ -37,18 +37,18 @@ func cleanerConfig(c *configdef.Node) cleaner.Config {
 	}
 }
 
-// reconfigureCleaner lets the cleaner go on with new settings, if they are different.
+// reconfigureCleaner lets the cleaner continue with new settings, if they are different.
 func (s *Set) reconfigureCleaner(before, now *configdef.Node) {
 	if next := cleanerConfig(now); s.o.Static.Bool("log.cleaner.enable") && next != cleanerConfig(before) {
 		s.cleaner.Reconfigure(next)
 	}
 }
 
-// CleanerMetrics is what the cleaner of compacted logs measures.
+// CleanerMetrics returns the log cleaner's metrics.
 func (s *Set) CleanerMetrics() cleaner.Metrics {
 	m := s.cleaner.Metrics()
 	for _, d := range s.dirs.All() {
-		m.UncleanablePartitions[d.Path()] += 0 // each directory has its count, also when it is 0
+		m.UncleanablePartitions[d.Path()] += 0 // each directory has its count, even when it is 0
 	}
 	return m
 }

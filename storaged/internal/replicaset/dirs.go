@@ -63,7 +63,7 @@ func (s *Set) openMoved(r *replica.Replica, dir *logdir.Dir, name string, as mov
 	return s.o.OpenLog(o)
 }
 
-// resumeMove goes on with a move that a stop has interrupted.
+// resumeMove continues with a move that a stop has interrupted.
 func (s *Set) resumeMove(r *replica.Replica, topicID uuid.UUID) {
 	dir, name, ok := s.dirs.Future(kafka.TopicPartition{Topic: r.Topic(), Partition: r.Key().Partition}, topicID)
 	if !ok {
@@ -76,11 +76,11 @@ func (s *Set) resumeMove(r *replica.Replica, topicID uuid.UUID) {
 		return
 	}
 	if err := s.moves.Begin(r, dir, name); err != nil {
-		s.o.Logger.Error("cannot go on with the move of a replica", "partition", r.String(), "error", err)
+		s.o.Logger.Error("cannot resume a replica move", "partition", r.String(), "error", err)
 	}
 }
 
-// MoveReplica begins a replica's move to a directory; to the one that it is in, it ends a move elsewhere.
+// MoveReplica starts moving a replica to a directory. Naming its current directory cancels a running move.
 func (s *Set) MoveReplica(topic string, partition int32, path string) error {
 	if _, ok := log.FutureDirName(topic, partition); !ok {
 		return errcode.InvalidTopicException.Errorf("The topic name is too long.")
@@ -116,7 +116,7 @@ func (s *Set) MoveReplica(topic string, partition int32, path string) error {
 		return nil
 	}
 	if len(s.dirs.Online()) < len(s.dirs.All()) {
-		// The directory that does not work may hold a copy of the same replica.
+		// The directory that has failed may hold a copy of the same replica.
 		return errcode.KafkaStorageError.Errorf("a log directory is offline: replicas do not move until it is back")
 	}
 	return s.moves.Begin(r, dir, "")

@@ -58,7 +58,7 @@ func (s *Set) reconfigure(config *configdef.Node) {
 	for _, path := range config.List("cordoned.log.dirs") {
 		known := func(d *logdir.Dir) bool { return sameDir(path, d.Path()) }
 		if path != "*" && !slices.ContainsFunc(s.dirs.All(), known) {
-			s.o.Logger.Warn("cordoned.log.dirs names what is not among log.dirs", "dir", path)
+			s.o.Logger.Warn("cordoned.log.dirs lists a directory that is not in log.dirs", "dir", path)
 		}
 	}
 }
@@ -74,7 +74,7 @@ func (s *Set) remove(keys []kafka.TopicIDPartition) {
 		delete(s.replicas, k)
 	}
 	s.mu.Unlock()
-	inParallel(waitingForDisks(), gone, func(r *replica.Replica) {
+	inParallel(ioParallelism(), gone, func(r *replica.Replica) {
 		s.fetchers.Stop(r.Key())
 		s.moves.Cancel(r.Key())
 		if err := r.Close(true); err != nil {
@@ -123,7 +123,7 @@ func (s *Set) open(replicas []reconcile.NewReplica) {
 			s.resumeMove(r, p.Key.TopicID)
 		}
 	}
-	inParallel(waitingForDisks(), fresh, open)
+	inParallel(ioParallelism(), fresh, open)
 	perDir(s, onDisk, open)
 	if s.Running() {
 		s.o.Logger.Info("replicas opened", "count", len(replicas))

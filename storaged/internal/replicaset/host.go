@@ -1,7 +1,7 @@
 package replicaset
 
 import (
-	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -12,21 +12,21 @@ import (
 
 var _ replica.Host = (*Set)(nil)
 
-// AlterPartition is part of replica.Host.
+// AlterPartition implements replica.Host.
 func (s *Set) AlterPartition(r *replica.Replica, p *partition.AlterPartition) {
 	s.link.ProposeISR(r, p)
 }
 
-// StartFetching is part of replica.Host.
+// StartFetching implements replica.Host.
 func (s *Set) StartFetching(r *replica.Replica, from partition.FetchFrom) { s.fetchers.Start(r, from) }
 
-// StopFetching is part of replica.Host.
+// StopFetching implements replica.Host.
 func (s *Set) StopFetching(r *replica.Replica) { s.fetchers.Stop(r.Key()) }
 
-// PositionMoved is part of replica.Host.
+// PositionMoved implements replica.Host.
 func (s *Set) PositionMoved(r *replica.Replica) { s.fetchers.Touch(r.Key()) }
 
-// LogFailed is part of replica.Host: a log directory that has failed once is not used again.
+// LogFailed implements replica.Host: a log directory that has failed once is not used again.
 func (s *Set) LogFailed(d *logdir.Dir, err error) {
 	if !d.Fail(err) {
 		return
@@ -40,7 +40,7 @@ func (s *Set) LogFailed(d *logdir.Dir, err error) {
 	s.moves.DirFailed(d)
 	s.o.DirectoryFailed()
 	if len(s.dirs.Online()) == 0 {
-		s.o.Fatal(errors.New("no log directory can be used any more"))
+		s.o.Fatal(fmt.Errorf("all log directories are offline; the last one failed with: %w", err))
 	}
 }
 

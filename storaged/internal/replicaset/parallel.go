@@ -7,7 +7,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/logdir"
 )
 
-// perDir works lists off, a list for each log directory, with num.recovery.threads.per.data.dir goroutines for each.
+// perDir processes one list per log directory, each with num.recovery.threads.per.data.dir goroutines.
 func perDir[T any](s *Set, lists map[*logdir.Dir][]T, do func(T)) {
 	threads := s.config.Load().Int("num.recovery.threads.per.data.dir")
 	var done sync.WaitGroup
@@ -17,10 +17,10 @@ func perDir[T any](s *Set, lists map[*logdir.Dir][]T, do func(T)) {
 	done.Wait()
 }
 
-// waitingForDisks is how many goroutines may wait for disks at a time.
-func waitingForDisks() int { return 4 * runtime.GOMAXPROCS(0) }
+// ioParallelism is how many goroutines may wait for disks at a time.
+func ioParallelism() int { return 4 * runtime.GOMAXPROCS(0) }
 
-// inParallel works a list off with some goroutines.
+// inParallel processes a list with up to workers goroutines.
 func inParallel[T any](workers int, list []T, do func(T)) {
 	workers = min(len(list), workers)
 	if workers <= 1 {

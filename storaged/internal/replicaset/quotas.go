@@ -31,14 +31,14 @@ func (q *quotas) configure(c *configdef.Node) {
 	q.moves.SetBound(c.Long("replica.alter.log.dirs.io.max.bytes.per.second"))
 }
 
-// Throttle is how much a kind of copying did and may do.
+// Throttle describes a replication quota.
 type Throttle struct {
 	Name string
 	// Bytes were counted since the start; Rate and Bound are in bytes per second.
 	Bytes, Rate, Bound int64
 }
 
-// Throttles describes the quotas of copying.
+// Throttles returns the replication quotas.
 func (s *Set) Throttles() []Throttle {
 	now := time.Now()
 	describe := func(name string, q *ratelimit.Quota) Throttle {

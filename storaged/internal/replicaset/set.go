@@ -168,7 +168,7 @@ func New(o Options) *Set {
 // noCoordinators cannot be asked.
 type noCoordinators struct{}
 
-// Handle is part of transactionclient.Coordinators.
+// Handle implements transactionclient.Coordinators.
 func (noCoordinators) Handle(context.Context, metadata.ShardKind, int32, *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
 	return nil, errcode.CoordinatorNotAvailable.Errorf("this node knows no coordinators")
 }

@@ -72,7 +72,7 @@ func (s *Set) checkISR() {
 	}
 }
 
-// checkWaiting looks at what waits for followers: with time alone, one of them may have stopped to count.
+// checkWaiting ticks leaders with uncommitted records: a lagging follower stops holding back the high watermark by time alone.
 func (s *Set) checkWaiting() {
 	for _, r := range s.All() {
 		if v := r.View(); v.Leads() && v.HighWatermark < v.LogEnd {
@@ -81,7 +81,7 @@ func (s *Set) checkWaiting() {
 	}
 }
 
-// retain deletes what has been kept long enough.
+// retain applies retention to every log.
 func (s *Set) retain() {
 	now := time.Now()
 	for _, r := range s.All() {

@@ -1,10 +1,9 @@
-// Package storageclient gives everyone the storage nodes by id: the node itself where it is in the same process,
-// otherwise a client over the network.
+// Package storageclient resolves a node id to a storage node: the node itself if it is in this process, otherwise an RPC
+// client.
 //
-// It owns those clients: one for each registered node, replaced when the node comes back as another incarnation or
-// elsewhere, closed when it is gone. When the controller fences a node, what is under way there is given up: a node that is
-// paused, or cut off, answers nothing, and whatever it led has another leader now. The package must never choose a node: the
-// metadata image says who leads what.
+// It owns those clients, and replaces or closes one when its node restarts, moves or is unregistered. Requests to a node are
+// aborted when it is fenced, since it may never respond and its partitions have new leaders. It must never choose a node: the
+// metadata image names the leaders.
 package storageclient
 
 import (
@@ -21,19 +20,19 @@ import (
 // RemoteNode is a node that is reached over the network.
 type RemoteNode interface {
 	storage.Node
-	// Close breaks the connections; what is under way fails.
+	// Close breaks the connections; what is in progress fails.
 	Close() error
 }
 
-// Config is what a pool needs.
+// Config configures a Pool.
 type Config struct {
-	// Image gives the newest metadata image.
+	// Image returns the newest metadata image.
 	Image func() metadata.Reader
 	// Connect makes a client for a node's address; it does not wait for a connection.
 	Connect func(address string) (RemoteNode, error)
 }
 
-// Pool is the storage nodes of the cluster. All methods may be called from any goroutine.
+// Pool is the storage nodes of the cluster. It is safe for concurrent use.
 type Pool struct {
 	config Config
 
@@ -52,20 +51,19 @@ type remote struct {
 	fenced bool
 }
 
-// New makes an empty pool.
+// New creates an empty pool.
 func New(c Config) *Pool {
 	return &Pool{config: c, local: map[int32]storage.Node{}, remote: map[int32]remote{}}
 }
 
-// AddLocal makes the node with this id the given one of this process.
+// AddLocal registers a node that runs in this process.
 func (p *Pool) AddLocal(id int32, node storage.Node) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.local[id] = node
 }
 
-// Node is the node with an id. The caller does not keep it: the next call may give another one for the same id. It
-// fails with BrokerNotAvailable when the node is not registered.
+// Node returns the node with an id, or BrokerNotAvailable if it is not registered. Callers must not cache the result.
 func (p *Pool) Node(id int32) (storage.Node, error) {
 	p.mu.RLock()
 	local, known := p.local[id], p.remote[id]
@@ -119,7 +117,7 @@ func (p *Pool) replace(id int32, at remote) (storage.Node, error) {
 	return node, nil
 }
 
-// Update closes the clients of nodes that the image does not have any more, has elsewhere, or has just fenced.
+// Update closes the clients of nodes that were unregistered, have moved or restarted, or were just fenced.
 func (p *Pool) Update(image metadata.Reader) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -151,7 +149,7 @@ func (p *Pool) Close() error {
 	return errors.Join(errs...)
 }
 
-// closeLater closes a client without making the caller wait: it fails what is under way, whose callbacks may ask the pool
+// closeLater closes a client without making the caller wait: it fails what is in progress, whose callbacks may ask the pool
 // for a node again.
 func closeLater(node RemoteNode) {
 	go func() { _ = node.Close() }()

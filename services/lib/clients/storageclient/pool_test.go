@@ -25,7 +25,7 @@ func broker(epoch int64, port uint16) *metadata.Broker {
 	return &metadata.Broker{Epoch: epoch, Endpoints: []metadata.Endpoint{{Name: metadata.GRPCEndpoint, Host: "h", Port: port}}}
 }
 
-// fakeRemote notes that it was closed.
+// fakeRemote records that it was closed.
 type fakeRemote struct {
 	storage.Node
 	address string

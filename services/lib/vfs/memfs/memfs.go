@@ -1,11 +1,9 @@
-// Package memfs is a disk in memory that forgets what was not made durable: for tests and simulations of crashes.
+// Package memfs is an in-memory disk that can lose unsynced data, for crash tests and simulations.
 //
-// It owns what a power loss leaves of files and of directories. It must never be used for a cluster's data.
+// It owns the model of a power loss. It must never hold a cluster's data.
 //
-// A file's bytes are durable after Sync. Changes of names (files made, renamed, removed) are durable after SyncDir, in their
-// order, as journaling file systems keep them: a power loss keeps some first part of those since the last SyncDir, whichever
-// directory it named. What a file holds beyond its last Sync may survive, may be gone, be cut anywhere, or read as zeros or as what was
-// there before.
+// File contents are durable after Sync; later writes may survive, vanish, be torn, or read as zeros or old data. Directory
+// changes are durable after SyncDir of any directory; as with a journal, a prefix of the later ones survives.
 package memfs
 
 import (
@@ -23,7 +21,7 @@ import (
 	"chancery.example/chancery.git/services/lib/vfs"
 )
 
-// Disk is a file system. Its methods may be called from any goroutine.
+// Disk is a file system. It is safe for concurrent use.
 type Disk struct {
 	now func() time.Time
 
@@ -40,7 +38,7 @@ type change map[string]*inode
 
 var _ vfs.FS = (*Disk)(nil)
 
-// New makes an empty disk, whose files are dated by a clock.
+// New creates an empty disk, whose files are dated by a clock.
 func New(now func() time.Time) *Disk {
 	return &Disk{now: now, names: map[string]*inode{}, durable: map[string]*inode{}}
 }
@@ -150,7 +148,7 @@ func (d *Disk) Stat(name string) (fs.FileInfo, error) {
 	return n.info(name), nil
 }
 
-// MkdirAll makes a directory and its parents.
+// MkdirAll creates a directory and its parents.
 func (d *Disk) MkdirAll(name string, _ os.FileMode) error {
 	name = filepath.Clean(name)
 	d.mu.Lock()
@@ -191,7 +189,7 @@ func (d *Disk) Rename(from, to string) error {
 	return nil
 }
 
-// below gives the part of a path after one of its parents, or after itself.
+// below returns the part of a path after one of its parents, or after itself.
 func below(name, parent string) (rest string, ok bool) {
 	rest, ok = strings.CutPrefix(name, parent)
 	return rest, ok && (rest == "" || rest[0] == filepath.Separator)
@@ -265,7 +263,7 @@ func (d *Disk) commit(changes int) {
 }
 
 // LosePower brings the disk to what a power loss leaves; draw gives a number from 0 to n-1, by which it is chosen. Files that
-// are open go on with their own bytes, which nobody else sees any more.
+// are open continue with their own bytes, which nobody else sees any more.
 func (d *Disk) LosePower(draw func(n int) int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

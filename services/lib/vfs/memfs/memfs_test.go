@@ -123,7 +123,7 @@ func TestPowerLoss(t *testing.T) {
 	if _, err := d.Stat("/d/lost"); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("lost: got %v, want ErrNotExist", err)
 	}
-	// The file of before goes on by itself.
+	// The file of before continues by itself.
 	if _, err := f.WriteAt([]byte("!"), 0); err != nil || read(d, "/d/kept") != "durable" {
 		t.Error("a file of before the power loss writes to the disk of after it")
 	}
