@@ -69,7 +69,7 @@ func newNode(c *Cluster, id int32) *Node {
 	return &Node{cluster: c, id: id, logs: make(map[key]*partitionLog), changed: make(chan struct{})}
 }
 
-// KeepInFile makes the node answer fetches with regions of this file, to which batches are appended.
+// KeepInFile builds the node answer fetches with regions of this file, to which batches are appended.
 func (n *Node) KeepInFile(f *os.File) { n.file = f }
 
 func (n *Node) log(id uuid.UUID, partition int32) *partitionLog {
@@ -80,7 +80,7 @@ func (n *Node) log(id uuid.UUID, partition int32) *partitionLog {
 	return n.logs[k]
 }
 
-// leads says whether the node leads a partition by the newest image.
+// leads reports whether the node leads a partition by the newest image.
 func (n *Node) leads(id uuid.UUID, partition int32) bool {
 	p := n.cluster.Image().Partition(id, partition)
 	return p != nil && p.Leader == n.id

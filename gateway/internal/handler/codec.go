@@ -16,7 +16,7 @@ type request[Q any] interface {
 }
 
 // on builds a Handle of a method that takes a decoded request: it decodes, and encodes the response in the request's version. A
-// nil response means that there is no response.
+// nil response sends nothing.
 func on[Q any, PQ request[Q]](f func(*Handlers, context.Context, *Request, PQ) (kmsg.Response, error)) func(*Handlers, context.Context, *Request) (*wire.Message, error) {
 	return func(h *Handlers, ctx context.Context, r *Request) (*wire.Message, error) {
 		q := PQ(new(Q))

@@ -10,7 +10,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// DescribeCluster (60), versions 0 to 2: the cluster's id and nodes.
+// DescribeCluster (60): the cluster's id and nodes.
 //
 // Version 1 asks for a type of endpoints, 2 for fenced nodes too. A gateway knows the storage nodes only: controllers
 // are asked at a controller.

@@ -14,7 +14,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// DescribeTopicPartitions (75), version 0: partitions page by page, with eligible leader replicas (KIP-966).
+// DescribeTopicPartitions (75): partitions page by page, with eligible leader replicas (KIP-966).
 //
 // Topics come in the order of their names; no topics means all. The cursor is where the next page begins.
 
@@ -56,7 +56,7 @@ func (h *Handlers) describeTopicPartitions(_ context.Context, r *Request, req *k
 	return page.resp, nil
 }
 
-// partitionsPage is one page in the making.
+// partitionsPage builds one page.
 type partitionsPage struct {
 	img  metadata.Reader
 	left int

@@ -12,18 +12,17 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
-// Fetch (1), versions 4 to 18: read record batches.
+// Fetch (1): read record batches.
 //
 // Version 5 has log start offsets, 7 sessions (KIP-227), 9 leader epochs, 11 racks and preferred read replicas, 12 is
 // flexible and finds divergence, 13 has topic ids, 16 gives the address of a new leader.
 //
-// A session names the partitions; the image says where they are. One node is asked once, with the client's own wait. With several
-// nodes, all are asked first without waiting; if that is too little they are asked again, all with the client's wait, and
-// the first to answer ends the wait of the others. Records are never read here: they go from the node's result into the message.
-// Replicas of partitions do not fetch through gateways: whatever the replica id, the reader is taken for a consumer.
+// The session supplies the partitions and the image their nodes; fetch_nodes.go does the fan-out. Records pass from the nodes'
+// results to the response without being read. Followers do not replicate through gateways, so every reader is served as a
+// consumer.
 //
-// A client that has told its rack, and the node that it talks to, reads from that node when it is a follower. One that has
-// not told the node cannot follow a preferred read replica, so the gateway does it for it.
+// A client with a rack may read from the follower that it is connected to. If the connection's node is unknown, the gateway
+// follows preferred read replicas on the client's behalf.
 
 // fetchRetryWait bounds how long a fetch waits for the new leader of a partition before the client is told to look itself.
 const fetchRetryWait = 500 * time.Millisecond
@@ -45,7 +44,7 @@ type fetchRequest struct {
 	rack         string
 }
 
-// fetchesOrder is the Order of Fetch: without a session, fetches have nothing to do with each other.
+// fetchesOrder is the Order of Fetch: fetches without a session are independent.
 func fetchesOrder(r *Request) Order {
 	if r.Version < 7 {
 		return Fetches
@@ -181,13 +180,13 @@ type place struct {
 	topicID uuid.UUID
 	// node is noNode for a partition that cannot be read, whose result is set already.
 	node int32
-	// unknown says that the topic or partition does not exist for this client, which does not end the wait for others.
+	// unknown means that the topic or partition does not exist for this client, which does not end the wait for others.
 	unknown bool
 }
 
 const noNode int32 = -1
 
-// fetching is a fetch on its way; reads, places, results and outcomes have the same index.
+// fetching is a fetch in flight; reads, places, results and outcomes have the same index.
 type fetching struct {
 	h        *Handlers
 	r        *Request
@@ -199,7 +198,7 @@ type fetching struct {
 
 	nodes       []int32
 	imageOffset int64
-	// failed says that a partition has an error that ends the wait.
+	// failed means that a partition has an error that ends the wait.
 	failed bool
 }
 
@@ -211,7 +210,7 @@ func failedResult(code errcode.Code) storage.FetchPartitionResult {
 	}
 }
 
-// run reads all partitions. A partition whose leader is changing is looked for again for a moment.
+// run reads all partitions, retrying briefly during a leader change.
 func (f *fetching) run(ctx context.Context) {
 	began := f.h.Now()
 	defer func() { f.r.Waited += f.h.Now().Sub(began) }()
@@ -317,7 +316,7 @@ func (f *fetching) worthRetrying() bool {
 	return lost && f.q.replicaID < 0
 }
 
-// release gives back all records.
+// release releases all records.
 func (f *fetching) release() {
 	for i := range f.results {
 		f.results[i].Records.Release()

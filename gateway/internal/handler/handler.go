@@ -27,7 +27,7 @@ import (
 // UnknownNode is the node of a connection whose client has not said which node it means.
 const UnknownNode int32 = -1
 
-// Conn is what is known of a client's connection. Only requests that run alone on their connection change it.
+// Conn is the state of a client connection. Only requests that run alone on the connection may change it.
 type Conn struct {
 	// Listener is the name of the listener that the client came in on.
 	Listener string
@@ -37,12 +37,11 @@ type Conn struct {
 	Principal string
 	// TokenRequests means that the client may manage delegation tokens: it has authenticated, and not with a token.
 	TokenRequests bool
-	// NodeID is the node that the client believes to talk to: from its ApiVersions request (KIP-1242) or the port that it
-	// dialled; UnknownNode when neither tells.
+	// NodeID is the node that the client thinks it is connected to, from ApiVersions (KIP-1242) or the port; otherwise UnknownNode.
 	NodeID          int32
 	SoftwareName    string
 	SoftwareVersion string
-	// Rotation is updated for every request, so only those that run alone may read it.
+	// Rotation is updated forevery request, so only those that run alone may read it.
 	Rotation routing.Rotation
 
 	keysByAddress bool
@@ -58,12 +57,11 @@ type Request struct {
 	// ClientID is nil when the header had null.
 	ClientID *string
 	Conn     *Conn
-	// Access makes the ACL checks that only a handler can make; it is nil without an authorizer.
+	// Access builds the ACL checks that only a handler can make; it is nil without an authorizer.
 	Access *authorizer.Access
 	// Arrived is when the frame was complete.
 	Arrived time.Time
-	// Body is the request without its header. It stays valid as long as anybody holds it, but for Produce: there it is a
-	// part of Frame, which the request owns.
+	// Body is the request without its header. It may be retained, except for Produce, where it is a slice of Frame.
 	Body []byte
 	// Frame and BodyAt are set for Produce: the buffer that holds the frame, and where the body begins in it.
 	Frame  mem.Buffer
@@ -85,12 +83,12 @@ func (r *Request) clientID() string {
 type Order int8
 
 const (
-	// Alone is for a request that begins when all before it on the connection have ended, and ends before the next begins.
-	// So a connection looks as if it did one thing after the other, which clients count on.
+	// Alone requests start after all earlier ones on the connection have finished, and finish before the next starts. Clients rely
+	// on a connection appearing sequential.
 	Alone Order = iota
-	// Produces run beside each other; their appends begin in the order of the requests.
+	// Produces run concurrently; their appends begin in the order of the requests.
 	Produces
-	// Fetches without a session run beside each other.
+	// Fetches without a session run concurrently.
 	Fetches
 	// Watched is like Alone, but the connection is read meanwhile, so that the request stops waiting when its client disconnects.
 	Watched
@@ -101,21 +99,19 @@ func watchedOrder(*Request) Order { return Watched }
 // API is an API with its handler.
 type API struct {
 	*api.Spec
-	// LapsesWithClient is for an API whose late effect harms: when it was kept waiting behind another request until its client
-	// gave up and closed the connection, it is not carried out. A group's offset could go back otherwise, since the client has
-	// committed elsewhere by then.
+	// LapsesWithClient marks an API that is harmful when executed late. A request that was queued until its client disconnected is
+	// dropped; otherwise a stale commit could move a group's offset back.
 	LapsesWithClient bool
 	// Order is nil for an API that runs alone.
 	Order func(r *Request) Order
-	// EndsOnDrain says that the requests wait for something that need not come: they end, with what is there, when the
-	// gateway is about to leave.
+	// EndsOnDrain marks long polls, which return early when the gateway shuts down.
 	EndsOnDrain bool
-	// Handle answers a request. A nil message without an error means that there is no answer.
+	// Handle answers a request. A nil message without an error means that there is no response.
 	Handle func(h *Handlers, ctx context.Context, r *Request) (*wire.Message, error)
-	// Several answers requests that a client has pipelined, of one version, carried out in their order. It may be nil. With an error
-	// the messages are those of the requests before the one that it is about.
+	// Several, if set, handles pipelined requests of one version in order. On error it returns the responses to the requests before
+	// the failed one.
 	Several func(h *Handlers, ctx context.Context, rs []*Request) ([]*wire.Message, error)
-	// Start is instead of Handle for an API that does not block: done is called exactly once, from any goroutine.
+	// Start replaces Handle for a non-blocking API. It calls done exactly once, from any goroutine.
 	Start func(h *Handlers, ctx context.Context, r *Request, done func(*wire.Message, error))
 }
 
@@ -138,21 +134,21 @@ type Tiering interface {
 	FindOffset(ctx context.Context, req *tieringv1.FindOffsetRequest) (*tieringv1.FindOffsetResponse, error)
 }
 
-// Config is what handlers need to know of the gateway's settings.
+// Config holds the settings that handlers use.
 type Config struct {
-	// Node is the gateway's configuration by Kafka's names; what topics and groups have by default comes from it too.
+	// Node is the gateway's configuration, which also supplies the defaults for topics and groups.
 	Node *configdef.Node
-	// AutoCreateTopics lets Metadata make topics that are asked for (auto.create.topics.enable).
+	// AutoCreateTopics lets Metadata create topics that are asked for (auto.create.topics.enable).
 	AutoCreateTopics bool
 	// FetchMaxBytes bounds one fetch response (fetch.max.bytes).
 	FetchMaxBytes int32
-	// AnswerBytes bounds, softly, the fetched records in memory that clients have not read yet.
+	// AnswerBytes is a soft limit on fetched records in memory that clients have not read yet.
 	AnswerBytes int64
-	// MaxRequestPartitionSizeLimit bounds the partitions in one answer to DescribeTopicPartitions.
+	// MaxRequestPartitionSizeLimit bounds the partitions in one response to DescribeTopicPartitions.
 	MaxRequestPartitionSizeLimit int32
-	// RequestTimeout bounds requests to other services that carry no time-out of their own (request.timeout.ms).
+	// RequestTimeout bounds requests to other services that carry no timeout of their own (request.timeout.ms).
 	RequestTimeout time.Duration
-	// MaxShareSessionsPerNode is group.share.max.share.sessions; a gateway stands for every node.
+	// MaxShareSessionsPerNode is group.share.max.share.sessions; a gateway stands forevery node.
 	MaxShareSessionsPerNode int
 	// GatewayID is the id under which this gateway registers.
 	GatewayID int32
@@ -170,7 +166,7 @@ func NewConfig(node *configdef.Node) Config {
 	}
 }
 
-// Deps are what handlers work with.
+// Deps are the handlers' dependencies.
 type Deps struct {
 	// Image is the newest metadata image that is known here.
 	Image func() metadata.Reader
@@ -210,7 +206,7 @@ type Handlers struct {
 	shareSessions sharesession.Cache
 }
 
-// New makes the handlers of a gateway.
+// New creates the handlers of a gateway.
 func New(config Config, deps Deps) *Handlers {
 	h := &Handlers{config: config, Deps: deps}
 	handlers := table()

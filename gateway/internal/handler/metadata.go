@@ -15,12 +15,12 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// Metadata (3), versions 0 to 13: nodes, topics, partitions and their leaders.
+// Metadata (3): nodes, topics, partitions and their leaders.
 //
-// Version 1 tells null (all topics) from empty (none), 4 lets a client forbid auto-creation, 5 has offline replicas, 7
-// leader epochs, 8 to 10 authorized operations of the cluster, 10 topic ids, 12 asks by id, 13 has a top-level error.
-// The nodes are the storage nodes that are not fenced, with addresses of gateways. A topic that is made because it
-// was asked for is unknown in the first answer, as with Kafka, and there for the next request.
+// Version 1 tells null (all topics) from empty (none), 4 lets a client forbid auto-creation, 5 has offline replicas, 7 leader
+// epochs, 8 to 10 authorized operations of the cluster, 10 topic ids, 12 asks by id, 13 has a top-level error. The nodes are the
+// storage nodes that are not fenced, with addresses of gateways. A topic that is created because it was asked for is unknown in
+// the first response, as with Kafka, and there for the next request.
 
 // wantedTopics is what a Metadata request asks for.
 type wantedTopics struct {
@@ -130,7 +130,7 @@ func describeTopic(img metadata.Reader, t *metadata.Topic, version int16) kmsg.M
 		d.Partition, d.Leader, d.LeaderEpoch = int32(i), p.Leader, p.LeaderEpoch
 		d.Replicas, d.ISR = p.Replicas, p.ISR
 		if version == 0 {
-			// Version 0 has no other way to say which replicas are away.
+			// Version 0 has no other way to say which replicas are offline.
 			d.Replicas, d.ISR = liveOf(img, p.Replicas), liveOf(img, p.ISR)
 		}
 		if version >= 5 {

@@ -19,17 +19,16 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
-// Produce (0), versions 3 to 13: append record batches.
+// Produce (0): append record batches.
 //
-// Version 5 answers the log start offset, 8 errors of single records, 9 is flexible, 10 names the new leader and its
-// address, 13 has topic ids instead of names. acks=0 has no answer; an error closes the connection instead.
+// Version 5 answers the log start offset, 8 errors of single records, 9 is flexible, 10 names the new leader and its address, 13
+// has topic ids instead of names. acks=0 has no response; an error closes the connection instead.
 //
-// The batches are slices of the frame as it came from the socket, and go to the leaders of their partitions in one append for each
-// node. A leadership error is not the client's business as long as the request's time-out lasts and nothing can have been
-// written, or the producer is idempotent so that writing again does no harm (produce_order.go).
-// Differences to Kafka: null records are answered with INVALID_REQUEST, where Kafka never answers.
+// Batches stay slices of the frame and go out in one append per leader. Leadership errors are retried within the request's
+// timeout if nothing can have been written or the producer is idempotent (produce_order.go). Null records get INVALID_REQUEST,
+// where Kafka never responds.
 
-// errAcksZero closes the connection of a producer that wants no answer, which is how it learns of an error.
+// errAcksZero closes the connection of a producer that wants no response, which is how it learns of an error.
 var errAcksZero = errors.New("a produce request with acks=0 failed")
 
 // unknownTopicGrace is how long a produce request waits for a topic that this gateway does not know: another one may have
@@ -81,15 +80,15 @@ type produceTopic struct {
 	parts int
 }
 
-// produce is a produce request on its way. It is owned by whoever sends it; while appends are out, each of their callbacks owns
-// the parts of its node, and the last of them owns the whole.
+// produce is a request in flight. While appends are outstanding, each callback owns the parts of its node, and the last one to
+// finish owns the request.
 type produce struct {
 	h    *Handlers
 	r    *Request
 	ctx  context.Context
 	done func(*wire.Message, error)
 
-	// transactionalID is empty without one, and identified says that the request has one, which may be empty, too.
+	// identified distinguishes an empty transactionalID from null.
 	transactionalID string
 	identified      bool
 	transactional   bool
@@ -100,18 +99,18 @@ type produce struct {
 	topics          []produceTopic
 	parts           []producePart
 
-	// attempts counts the times that pending parts were sent; nodes are those of the present attempt.
+	// attempts counts the times that pending parts were sent; nodes are those of the current attempt.
 	attempts int32
 	nodes    []int32
 	// sentAt is when the first append went out, imageOffset the metadata offset of the last attempt.
 	sentAt      time.Time
 	imageOffset int64
-	// out is the number of appends whose result is still to come, and one more while others may be sent.
+	// out counts outstanding appends, plus one while more may be sent.
 	out     atomic.Int32
 	settled func(*produce)
 }
 
-// producePool keeps requests that are done.
+// producePool recycles finished requests.
 type producePool struct{ requests sync.Pool }
 
 func (p *producePool) get() *produce {
@@ -255,12 +254,12 @@ func (p *produce) dropRepeated() {
 	p.parts = kept
 }
 
-// batchFlag says whether the first batch of some records is of the present format and has an attribute.
+// batchFlag reports whether the first batch of some records is of the current format and has an attribute.
 func batchFlag(records []byte, bit uint16) bool {
 	return records[batchMagicAt] == 2 && binary.BigEndian.Uint16(records[batchAttributesAt:])&bit != 0
 }
 
-// idempotent says whether the part's batch has a producer id, so that the leader knows it when it comes again.
+// idempotent reports whether the part's batch has a producer id, so that the leader knows it when it comes again.
 func (p *produce) idempotent(part *producePart) bool {
 	if part.size < batchHeaderSize {
 		return false
@@ -304,7 +303,7 @@ func (p *produce) attempt(img metadata.Reader) {
 	for _, node := range p.nodes {
 		p.send(node)
 	}
-	p.landed()
+	p.appendDone()
 }
 
 // route finds the node of a pending part, or why there is none.
@@ -334,10 +333,10 @@ func (p *produce) route(img metadata.Reader, part *producePart) {
 	}
 }
 
-// admin says whether the client is one of Kafka's administrative tools.
+// admin reports whether the client is one of Kafka's administrative tools.
 func (p *produce) admin() bool { return p.r.clientID() == adminClientID }
 
-// refuse gives a part an error that may go away by itself.
+// refuse marks a part for retry, with the error to report if time runs out.
 func (p *produce) refuse(part *producePart, code errcode.Code) {
 	p.fail(part, code)
 	part.state = partPending
@@ -381,16 +380,16 @@ func (p *produce) send(node int32) {
 	if err != nil {
 		buffers.Free()
 		p.notSent(node)
-		p.landed()
+		p.appendDone()
 		return
 	}
 	to.Append(req, func(res *storage.AppendResult) {
 		p.take(node, res)
-		p.landed()
+		p.appendDone()
 	})
 }
 
-// notSent gives the parts of a node that cannot be reached back.
+// notSent marks the parts of an unreachable node for retry.
 func (p *produce) notSent(node int32) {
 	for i := range p.parts {
 		if part := &p.parts[i]; part.attempt == p.attempts && part.node == node {
@@ -419,7 +418,7 @@ func (p *produce) take(node int32, res *storage.AppendResult) {
 	}
 }
 
-// leadershipLost says whether an error means that somebody else leads the partition now, or soon.
+// leadershipLost reports whether an error means that somebody else leads the partition now, or soon.
 func leadershipLost(code errcode.Code) bool {
 	switch code {
 	case errcode.NotLeaderOrFollower, errcode.FencedLeaderEpoch, errcode.NetworkException, errcode.BrokerNotAvailable,
@@ -434,14 +433,14 @@ func (p *produce) timeLeftMs() int32 {
 	return int32(max(0, min(left, int64(max(p.timeoutMs, 0)))))
 }
 
-// landed ends one append, or the sending of them; the last one settles the attempt.
-func (p *produce) landed() {
+// appendDone counts down out; the last call settles the attempt.
+func (p *produce) appendDone() {
 	if p.out.Add(-1) == 0 {
 		p.settled(p)
 	}
 }
 
-// again says whether parts are pending that may still be sent; those whose time has run out get their last error.
+// shouldRetry reports whether any pending part has time left. The others keep their last error.
 func (p *produce) shouldRetry(now time.Time) bool {
 	again := false
 	for i := range p.parts {
@@ -462,7 +461,7 @@ func (p *produce) shouldRetry(now time.Time) bool {
 	return again
 }
 
-// finish answers the request and gives everything back.
+// finish sends the response and releases the request.
 func (p *produce) finish() {
 	h, r, done := p.h, p.r, p.done
 	if !p.sentAt.IsZero() {

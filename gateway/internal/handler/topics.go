@@ -5,7 +5,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// replicaOnline says whether a replica of a partition can serve: its node is there and its log directory too.
+// replicaOnline reports whether a replica of a partition can serve: its node is there and its log directory too.
 func replicaOnline(img metadata.Reader, p *metadata.Partition, i int) bool {
 	b := img.Broker(p.Replicas[i])
 	if b == nil || b.Fenced {
@@ -46,7 +46,7 @@ func offlineReplicas(img metadata.Reader, p *metadata.Partition) []int32 {
 	return out
 }
 
-// liveOf drops the nodes that are away.
+// liveOf drops fenced and unknown nodes.
 func liveOf(img metadata.Reader, nodes []int32) []int32 {
 	out := make([]int32, 0, len(nodes))
 	for _, id := range nodes {
