@@ -99,12 +99,12 @@ func (f *fetching) take(node int32, res *storage.FetchResult, err error) {
 		k++
 	}
 	if err != nil {
-		f.h.Logger.Debug("a storage node has not answered a fetch", "node", node, "error", err)
+		f.h.Logger.Debug("fetch from a storage node failed", "node", node, "error", err)
 	}
 	res.Release()
 }
 
-// enough says whether what is there ends the wait.
+// enough reports whether the results so far end the wait.
 func (f *fetching) enough(minBytes int32) bool {
 	bytes := 0
 	for i := range f.results {
@@ -127,8 +127,8 @@ type nodeAnswer struct {
 	err  error
 }
 
-// askSeveral asks all nodes without waiting, and then, if that is too little, with the client's wait: the first answer
-// ends the wait of the others, which then give what they have.
+// askSeveral asks all nodes without waiting, and then, if that is too little, with the client's wait: the first response ends
+// the wait of the others, which then give what they have.
 func (f *fetching) askSeveral(ctx context.Context, wait time.Duration, minBytes, maxBytes int32) {
 	// The limit is shared out, so that the whole stays within it.
 	share := max(maxBytes/int32(len(f.nodes)), 1)
@@ -152,7 +152,7 @@ func (f *fetching) askSeveral(ctx context.Context, wait time.Duration, minBytes,
 	}, true)
 }
 
-// askAll asks every node on a goroutine of its own and takes the answers here.
+// askAll asks every node on a goroutine of its own and takes the responses here.
 func (f *fetching) askAll(ctx context.Context, ask func(context.Context, int32) (*storage.FetchResult, error), firstEnds bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -163,7 +163,7 @@ func (f *fetching) askAll(ctx context.Context, ask func(context.Context, int32) 
 			answers <- nodeAnswer{node, res, err}
 		}()
 	}
-	// The answers are taken when all are there: until then the goroutines read what take changes.
+	// Collect all results first: the goroutines read what take writes.
 	got := make([]nodeAnswer, 0, len(f.nodes))
 	for range f.nodes {
 		got = append(got, <-answers)

@@ -12,11 +12,11 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
-// ListOffsets (2), versions 1 to 11: offsets by timestamp or special position, from the leaders.
+// ListOffsets (2): offsets by timestamp or special position, from the leaders.
 //
-// Version 2 adds the isolation level, 4 leader epochs, 7 to 9 and 11 more special positions, 10 a time-out for look-ups
-// in tiered storage. As in Kafka a partition that is named twice is an invalid request, for that partition, and topics
-// without partitions are left out of the answer.
+// Version 2 adds the isolation level, 4 leader epochs, 7 to 9 and 11 more special positions, 10 a timeout for lookups in tiered
+// storage. As in Kafka a partition that is named twice is an invalid request, for that partition, and topics without partitions
+// are left out of the response.
 
 func (h *Handlers) listOffsets(ctx context.Context, r *Request, req *kmsg.ListOffsetsRequest) (kmsg.Response, error) {
 	if !validIsolation(req.IsolationLevel) {
@@ -82,7 +82,7 @@ func collectListOffsets(req *kmsg.ListOffsetsRequest) *listOffsetsCalls {
 	return asked
 }
 
-// timestampUnsupported says whether a special position is unknown to a version.
+// timestampUnsupported reports whether a special position is unknown to a version.
 func timestampUnsupported(timestamp int64, version int16) bool {
 	switch timestamp {
 	case -1, -2: // latest and earliest
