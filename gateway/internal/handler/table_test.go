@@ -89,6 +89,9 @@ func TestEveryVersionIsAnsweredInThatVersion(t *testing.T) {
 		for v := a.Min; v <= a.Max; v++ {
 			req := kmsg.RequestForKey(a.Key)
 			req.SetVersion(v)
+			if q, ok := req.(*kmsg.DescribeACLsRequest); ok {
+				q.ResourceType, q.Operation, q.PermissionType = kmsg.ACLResourceTypeAny, kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
+			}
 			if p, ok := req.(*kmsg.ProduceRequest); ok {
 				p.Acks = -1
 			}
