@@ -41,7 +41,7 @@ func TestFetchFromTheTier(t *testing.T) {
 	var together atomic.Int32
 	both := make(chan struct{})
 	c.ReadTier = func(ctx context.Context, req *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
-		// Cold partitions are read beside each other: each waits for the other.
+		// Cold partitions are read in parallel: each waits for the other.
 		if together.Add(1) == 2 {
 			close(both)
 		}
@@ -129,7 +129,7 @@ func TestFetchFromATierThatIsAway(t *testing.T) {
 			req.MaxWaitMillis, req.MinBytes = 60_000, 1
 			got := ask[*kmsg.FetchResponse](k, req).Topics[0].Partitions
 			if got[0].ErrorCode != int16(tt.code) || len(got[0].RecordBatches) != 0 {
-				t.Errorf("%+v", got[0])
+				t.Errorf("got %+v, want no records and %v", got[0], tt.code)
 			}
 			if got[1].ErrorCode != 0 || len(got[1].RecordBatches) == 0 {
 				t.Errorf("the local partition: %+v", got[1])
@@ -138,7 +138,7 @@ func TestFetchFromATierThatIsAway(t *testing.T) {
 	}
 }
 
-// Beside producers cold reads bring little at a time, and what they must wait too long for is an empty answer; without them they
+// While clients produce cold reads bring little at a time, and what they must wait too long for is an empty answer; without them they
 // bring what was asked for.
 func TestColdReadsYieldToProducers(t *testing.T) {
 	c := coldCluster(t)
@@ -153,7 +153,7 @@ func TestColdReadsYieldToProducers(t *testing.T) {
 	}
 	clock := newClock()
 	k := dial(t, serveAt(t, clock.now, c, map[string]string{"remote.fetch.max.wait.ms": "200"}))
-	// cold fetches, and gives how many bytes came and what the tier was asked for; nil for nothing.
+	// cold fetches, and returns how many bytes came and what the tier was asked for; nil for nothing.
 	cold := func() (got int, asked *tieringv1.ReadRequest) {
 		t.Helper()
 		const bytes = 16 << 20
@@ -245,9 +245,9 @@ func TestTierTimeoutsFollowTheCluster(t *testing.T) {
 	req := fetch(12, "a", from(0, 2))
 	req.MaxWaitMillis, req.MinBytes = 20, 1
 	if got := ask[*kmsg.FetchResponse](k, req).Topics[0].Partitions[0]; got.ErrorCode != 0 || len(got.RecordBatches) != 0 {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want no records and no error", got)
 	}
 	if got := ask[*kmsg.ListOffsetsResponse](k, offsetsAt(9, 1)).Topics[0].Partitions[0]; got.ErrorCode != int16(errcode.RequestTimedOut) {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want REQUEST_TIMED_OUT", got)
 	}
 }

@@ -65,7 +65,7 @@ func (s *Server) Check(ctx context.Context, o CheckOptions) (*tieringclient.Chec
 	return &c.report, nil
 }
 
-// check is a Check under way.
+// check is a Check in progress.
 type check struct {
 	server    *Server
 	inventory objectstore.Inventory
@@ -82,7 +82,7 @@ type check struct {
 // found is an object of a listing.
 type found struct {
 	objectstore.Object
-	// former is the prefix that the listing was of; nil for the present one.
+	// former is the prefix that the listing was of; nil for the current one.
 	former *string
 }
 
@@ -159,7 +159,7 @@ func (c *check) segment(ctx context.Context, owned ownedShard, e *remotestate.En
 		// The next pass over the partition begins to delete it; as long as there is none, it stays.
 		d.Kind, d.Bytes = "unfinished", object.SizeBytes
 	case e.State == remotelog.DeleteStarted && c.began.Sub(time.UnixMilli(e.EventTimestampMs)) >= saturate.Add(c.options.OlderThan, deleteAge):
-		// Passes go on trying. That it has taken so long means that the store refuses.
+		// Passes keep trying. That it has taken so long means that the store refuses.
 		d.Kind = "undeleted"
 	case e.State != remotelog.CopyFinished:
 		return // being copied or deleted

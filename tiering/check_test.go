@@ -65,7 +65,7 @@ func TestDeletedObjectsAreNoOrphans(t *testing.T) {
 	c := &check{inventory: store}
 	for key, want := range map[string]bool{"left": true, "gone": false} {
 		if there, err := c.isListed(t.Context(), key, kafka.TopicIDPartition{Partition: 1}, nil); there != want || err != nil {
-			t.Errorf("%s: %t, %v", key, there, err)
+			t.Errorf("%s: got %t, %v, want %v", key, there, err, want)
 		}
 	}
 }

@@ -47,11 +47,11 @@ type Metadata interface {
 	Ready() error
 }
 
-// Deps are what the instance works with.
+// Deps are the dependencies of the instance.
 type Deps struct {
 	Metadata   Metadata
 	Controller *controllerclient.Client
-	// Nodes gives the storage nodes by id.
+	// Nodes returns the storage nodes by id.
 	Nodes   func(id int32) (storage.Node, error)
 	Metrics *telemetry.Metrics
 	Logger  *slog.Logger
@@ -91,7 +91,7 @@ func (s *settings) store(c Config, clusterID string) (*registry.Config, error) {
 	return registry.Parse(c.Properties, s.node.String("remote.log.storage.manager.impl.prefix"), clusterID)
 }
 
-// open makes the store and its reader that the settings name. The cluster's id, which is a part of keys, may be known only
+// open creates the store and its reader that the settings name. The cluster's id, which is a part of keys, may be known only
 // when the metadata is.
 func open(ctx context.Context, c Config, s settings, deps Deps) (objectstore.RemoteStorageManager, *coldread.Reader, error) {
 	store, err := s.store(c, deps.Metadata.Image().ClusterID())

@@ -14,7 +14,7 @@ import (
 type limits struct {
 	// copying and fetching bound the bytes that are copied and read in a second.
 	copying, fetching *ratelimit.Limiter
-	// passes is how many partitions are looked after at the same time, readers has a place for each read.
+	// passes is how many partitions are processed at the same time, readers has a slot for each read.
 	passes  atomic.Int64
 	readers *ratelimit.Semaphore
 	// indexBytes bounds the indexes that are kept in memory.
@@ -27,7 +27,7 @@ func newLimits(node *configdef.Node) *limits {
 	return l
 }
 
-// newLimiter makes the limiter of one of Kafka's two quotas of the remote tier.
+// newLimiter creates the limiter of one of Kafka's two quotas of the remote tier.
 func newLimiter(node *configdef.Node, of string) *ratelimit.Limiter {
 	prefix := "remote.log.manager." + of
 	return ratelimit.NewLimiter(ratelimit.Unlimited, ratelimit.BurstOf(node.Int(prefix+".quota.window.num"),
@@ -50,5 +50,5 @@ func (s *Server) followLimits(image *metadata.Image) {
 	if s.reader != nil {
 		s.reader.SetIndexBytes(s.settings.limits.indexBytes.Load())
 	}
-	s.wake() // there may be more places now
+	s.wake() // there may be more slots now
 }

@@ -92,12 +92,12 @@ func TestTieredTopicWithoutAStore(t *testing.T) {
 			}
 		}
 		image = delta.Image()
-		s.missStore(t.Context(), delta, image)
+		s.reportMissingStore(t.Context(), delta, image)
 		if got, want := strings.Count(log.String(), "level=ERROR"), min(i, 1); got != want {
 			t.Fatalf("after %d topics %d complaints, want %d: %s", i+1, got, want, log.String())
 		}
 	}
 	if !strings.Contains(log.String(), "topic=topic-1") {
-		t.Error(log.String())
+		t.Errorf("got %v, want a line about topic-1", log.String())
 	}
 }

@@ -37,11 +37,11 @@ func TestSeriesEndWithTheirTopic(t *testing.T) {
 	m := &keeper.Metrics{}
 	m.Of("deleted").CopyBytes.Add(5)
 	if got := m.Keep(s.wantedTopics()); len(got) != 1 || got["deleted"].CopyBytes.Load() != 5 || len(store.topics) != 1 {
-		t.Fatal(got, store.topics)
+		t.Fatalf("got %v, %v, want only the counters of the deleted topic", got, store.topics)
 	}
 	delete(s.tasks, p)
 	if got := m.Keep(s.wantedTopics()); len(got) != 0 || len(store.topics) != 0 {
-		t.Fatal(got, store.topics)
+		t.Fatalf("got %v, %v, want no counters", got, store.topics)
 	}
 }
 

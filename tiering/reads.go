@@ -26,7 +26,7 @@ import (
 
 // reads is what cold reads need.
 type reads struct {
-	// waiting counts reads that want a place (remote.log.reader.threads).
+	// waiting counts reads that want a slot (remote.log.reader.threads).
 	waiting atomic.Int64
 
 	mu sync.Mutex
@@ -70,7 +70,7 @@ func (r *reads) known(p kafka.TopicIDPartition) *history {
 	return r.logs[p]
 }
 
-// of gives the history with the segments of a view.
+// of returns the history with the segments of a view.
 func (r *reads) of(p kafka.TopicIDPartition, h *history, view *remotestate.View) *history {
 	if h.view == view {
 		return h
@@ -89,7 +89,7 @@ func (r *reads) of(p kafka.TopicIDPartition, h *history, view *remotestate.View)
 	return next
 }
 
-// usable gives what is known of a partition, if it is of a leader not before the one of an epoch and fits; otherwise nil.
+// usable returns what is known of a partition, if it is of a leader not before the one of an epoch and fits; otherwise nil.
 func (r *reads) usable(p kafka.TopicIDPartition, view *remotestate.View, leaderEpoch int32, fits func(*history) bool) *history {
 	h := r.known(p)
 	if h == nil || h.epoch < leaderEpoch {
@@ -101,7 +101,7 @@ func (r *reads) usable(p kafka.TopicIDPartition, view *remotestate.View, leaderE
 	return h
 }
 
-// holds says whether an offset is in the history's segments, in the epoch that the reader's leader has there.
+// holds reports whether an offset is in the history's segments, in the epoch that the reader's leader has there.
 func (h *history) holds(offset int64, epoch int32) bool {
 	for _, s := range h.segments {
 		if offset >= s.FirstOffset && offset <= s.LastOffset {
@@ -130,7 +130,7 @@ func epochAt(epochs []kafka.EpochStart, offset int64) int32 {
 // service is the gRPC side of a Server.
 type service struct{ s *Server }
 
-// history finds the remote part of a partition, and asks the leader anew where what is known does not fit.
+// history finds the remote part of a partition, and asks the leader again where what is known does not fit.
 func (s *Server) history(ctx context.Context, o ownedShard, p kafka.TopicIDPartition, leaderEpoch int32, fits func(*history) bool) (*history, error) {
 	view, err := o.View(ctx, p)
 	if err != nil {
@@ -149,7 +149,7 @@ func (s *Server) history(ctx context.Context, o ownedShard, p kafka.TopicIDParti
 	return s.reads.of(p, s.reads.learn(p, log, epoch), view), nil
 }
 
-// begin finds the shard of a request and takes a place for it.
+// begin finds the shard of a request and takes a slot for it.
 func (s *Server) begin(ctx context.Context, topicID []byte, partition int32, metadataOffset int64) (ownedShard, kafka.TopicIDPartition, error) {
 	id, ok := uuid.FromBytes(topicID)
 	if !ok {
@@ -170,7 +170,7 @@ func (s *Server) begin(ctx context.Context, topicID []byte, partition int32, met
 	}
 	if s.reads.waiting.Add(1) > int64(s.settings.pending) {
 		s.reads.waiting.Add(-1)
-		return ownedShard{}, p, errcode.ThrottlingQuotaExceeded.Errorf("remote.log.reader.max.pending.tasks reads wait already")
+		return ownedShard{}, p, errcode.ThrottlingQuotaExceeded.Errorf("remote.log.reader.max.pending.tasks reads are already waiting")
 	}
 	defer s.reads.waiting.Add(-1)
 	if err := s.settings.limits.readers.Acquire(ctx); err != nil {

@@ -22,7 +22,7 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
-// read reads from the remote tier of the first partition, and gives the offset of the first batch.
+// read reads from the remote tier of the first partition, and returns the offset of the first batch.
 func (w *world) read(ctx context.Context, edit func(*tieringv1.ReadRequest)) (int64, errcode.Code) {
 	q := &tieringv1.ReadRequest{TopicId: tieredID[:], Epoch: -1, MaxBytes: 1 << 20, MinOne: true}
 	edit(q)
@@ -174,7 +174,7 @@ func TestReadsWait(t *testing.T) {
 		}
 		w.s.settings.limits.readers.Release()
 		if code := <-codes; code != errcode.None {
-			t.Error(code.Name())
+			t.Errorf("got %v, want no error", code.Name())
 		}
 		for range 5 {
 			w.expectRead("afterwards", 0, errcode.None, at(0))
@@ -248,7 +248,7 @@ func (w *world) differences(o CheckOptions) string {
 	w.t.Helper()
 	report, err := w.s.Check(w.t.Context(), o)
 	if err != nil || len(report.Errors) > 0 || report.Shards != 2 {
-		w.t.Fatal(report, err)
+		w.t.Fatalf("got %v, %v, want a report on 2 shards without errors", report, err)
 	}
 	kinds, repaired := map[string]int{}, 0
 	for _, d := range report.Differences {
@@ -298,7 +298,7 @@ func TestCheck(t *testing.T) {
 		expect("a lost object", "5 objects, 6 segments, map[missing:1], 0 repaired", CheckOptions{Repair: true, OlderThan: ever})
 		expect("it is to be forgotten", "5 objects, 6 segments, map[missing:1], 1 repaired", CheckOptions{ForgetMissing: true})
 		if got := w.remote(tiered); got != "[0 COPY_SEGMENT_FINISHED]" {
-			t.Error(got)
+			t.Errorf("got %v, want [0 COPY_SEGMENT_FINISHED]", got)
 		}
 		expect("all is well again", "5 objects, 5 segments, map[], 0 repaired", CheckOptions{Repair: true, OlderThan: ever})
 	})
@@ -350,7 +350,7 @@ func TestCheckOfOddObjects(t *testing.T) {
 		w.s.store = store
 		report, err := w.s.Check(w.t.Context(), CheckOptions{})
 		if err != nil || report.StaleUploads != 3 {
-			t.Errorf("%+v, %v", report, err)
+			t.Errorf("got %+v, %v, want 3 stale uploads", report, err)
 		}
 		store.extra = []objectstore.Object{{Key: "readme", SizeBytes: 5}}
 		if got, want := w.differences(CheckOptions{Repair: true, OlderThan: ever}), "6 objects, 6 segments, map[foreign:1], 0 repaired"; got != want {
@@ -394,7 +394,7 @@ func TestOrphansAreLookedAtTwice(t *testing.T) {
 			c := &check{server: w.s, inventory: inventory, options: CheckOptions{Repair: true, OlderThan: ever}, began: time.Now(), shards: w.s.serving()}
 			c.orphan(w.t.Context(), o.Key, found{Object: o})
 			if len(c.report.Differences) != 0 || len(c.report.Errors) != 0 || w.objects() != 6 {
-				t.Errorf("%s: %+v", name, c.report)
+				t.Errorf("%s: got %+v, want no differences, and all 6 objects kept", name, c.report)
 			}
 		}
 	})

@@ -49,7 +49,7 @@ type fakeNode struct {
 	remoteEnd         int64
 	err               error
 	describes         int
-	// held, unless it is nil, is what descriptions wait for; entered is told of each.
+	// held, if set, is what descriptions wait for; entered is notified of each.
 	held, entered chan struct{}
 }
 
@@ -225,7 +225,7 @@ func (w *world) look() {
 	synctest.Wait()
 }
 
-// round lets all passes become due, and looks after each once.
+// round lets all passes become due, and manages each once.
 func (w *world) round() {
 	<-time.After(w.s.settings.interval)
 	for range 3 {
@@ -320,7 +320,7 @@ func TestWhatAPassDoes(t *testing.T) {
 				w.node.end = 25
 				w.round()
 				if got := w.remote(tiered); got != twoSegments {
-					t.Fatal(got)
+					t.Fatalf("got %v, want %v", got, twoSegments)
 				}
 				tt.do(w)
 				w.round()
@@ -332,7 +332,7 @@ func TestWhatAPassDoes(t *testing.T) {
 	}
 }
 
-// TestPartitionsOfOthers are not looked after, and what was known of them is forgotten.
+// TestPartitionsOfOthers are not processed, and what was known of them is forgotten.
 func TestPartitionsOfOthers(t *testing.T) {
 	run(t, func(w *world) {
 		w.node.end = 25
@@ -356,7 +356,7 @@ func TestPartitionsOfOthers(t *testing.T) {
 	})
 }
 
-// TestPlacesOfPasses lets no more passes run than there are places, and gives a free one to who has waited longest.
+// TestPlacesOfPasses lets no more passes run than there are slots, and gives a free one to who has waited longest.
 func TestPlacesOfPasses(t *testing.T) {
 	run(t, func(w *world) {
 		w.node.held, w.node.entered = make(chan struct{}), make(chan struct{}, 100)

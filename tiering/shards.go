@@ -69,9 +69,9 @@ func (s *Server) publish(ctx context.Context, delta *metadata.Delta, image *meta
 	s.noteChanges(delta)
 }
 
-// missStore complains, once, where tiered storage is off although topics are tiered: an operator has to know why what is remote
+// reportMissingStore complains, once, where tiered storage is off although topics are tiered: an operator has to know why what is remote
 // cannot be read.
-func (s *Server) missStore(_ context.Context, delta *metadata.Delta, image *metadata.Image) {
+func (s *Server) reportMissingStore(_ context.Context, delta *metadata.Delta, image *metadata.Image) {
 	if s.missed.Load() {
 		return
 	}
@@ -86,7 +86,7 @@ func (s *Server) missStore(_ context.Context, delta *metadata.Delta, image *meta
 	}
 }
 
-// newShard makes a shard with its log.
+// newShard creates a shard with its log.
 func (s *Server) newShard(spec shards.Spec) *shard {
 	name := fmt.Sprintf("%s-%d", internaltopic.RemoteLogMetadata, spec.Number)
 	return statemachine.NewShard(statemachine.Config[remotestate.Command, remotelog.Record, remotestate.Reply]{
@@ -126,7 +126,7 @@ func shardOf(image *metadata.Image, p kafka.TopicIDPartition) (int32, bool) {
 	return hash.RemoteLogMetadataPartition(p.TopicID, p.Partition, len(topic.Partitions)), true
 }
 
-// find gives the owned shard of a partition.
+// find returns the owned shard of a partition.
 func (s *Server) find(p kafka.TopicIDPartition) (ownedShard, error) {
 	number, ok := shardOf(s.image.Load(), p)
 	if o := s.shards.Find(number); ok && o != nil {
@@ -135,7 +135,7 @@ func (s *Server) find(p kafka.TopicIDPartition) (ownedShard, error) {
 	return ownedShard{}, errcode.NotCoordinator.Wrap(fmt.Errorf("shard %d of remote log metadata is not here", number))
 }
 
-// View is part of keeper.Metadata.
+// View implements keeper.Metadata.
 func (o ownedShard) View(ctx context.Context, p kafka.TopicIDPartition) (*remotestate.View, error) {
 	reply, err := o.Shard.Do(ctx, remotestate.Get{Partition: p})
 	if err != nil {
@@ -145,13 +145,13 @@ func (o ownedShard) View(ctx context.Context, p kafka.TopicIDPartition) (*remote
 	return view, nil
 }
 
-// Write is part of keeper.Metadata.
+// Write implements keeper.Metadata.
 func (o ownedShard) Write(ctx context.Context, r remotelog.Record) error {
 	_, err := o.Shard.Do(ctx, remotestate.Write{Record: r})
 	return err
 }
 
-// list gives all partitions of the shard.
+// list returns all partitions of the shard.
 func (o ownedShard) list(ctx context.Context) ([]*remotestate.View, error) {
 	reply, err := o.Shard.Do(ctx, remotestate.List{})
 	if err != nil {

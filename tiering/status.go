@@ -9,7 +9,7 @@ import (
 	"chancery.example/chancery.git/services/lib/objectstore"
 )
 
-// Status is what this instance knows of the partitions that it looks after, by name.
+// Status is what this instance knows of the partitions that it manages, by name.
 func (s *Server) Status() []tieringclient.PartitionStatus {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -25,7 +25,7 @@ type task struct {
 	// done is closed when the running pass or repair ends. repairs counts those that wait for it; they go before the next pass.
 	done    chan struct{}
 	repairs int
-	// changed says that the topic, its configs or the leader have changed since the pass under way began.
+	// changed says that the topic, its configs or the leader have changed since the pass in progress began.
 	changed  bool
 	failures int
 	// lag is what the last pass found.
@@ -108,7 +108,7 @@ type job struct {
 	task      *task
 }
 
-// startDue finds the partitions of the owned shards and starts as many passes as there are places.
+// startDue finds the partitions of the owned shards and starts as many passes as there are slots.
 func (s *Server) startDue(ctx context.Context, passes *sync.WaitGroup) {
 	// The image comes second: one from before a shard was ours might not have the shard's topics yet, which would count as deleted.
 	owned := s.serving()
@@ -125,7 +125,7 @@ func (s *Server) startDue(ctx context.Context, passes *sync.WaitGroup) {
 		}
 		j.task.topic = j.topic
 	}
-	// Who has waited longest comes first: with more partitions than the places can serve in time, each still has its turn.
+	// The longest waiting goes first: with more partitions than the slots can serve in time, each still has its turn.
 	slices.SortFunc(jobs, func(a, b job) int { return a.task.due.Compare(b.task.due) })
 	now, passesAtOnce := time.Now(), int(s.settings.limits.passes.Load())
 	for _, j := range jobs {
@@ -135,13 +135,13 @@ func (s *Server) startDue(ctx context.Context, passes *sync.WaitGroup) {
 		}
 		t.running, t.changed, t.done = true, false, make(chan struct{})
 		s.running++
-		// Whatever has been noted as a change is in the image of now.
+		// Whatever has been noted as a change is in the current image.
 		image := s.image.Load()
 		passes.Go(func() { s.runPass(j, image) })
 	}
 }
 
-// jobs are all partitions that the owned shards look after: those of tiered topics, and those that have something remote.
+// jobs are all partitions that the owned shards manage: those of tiered topics, and those that have something remote.
 func (s *Server) jobs(ctx context.Context, image *metadata.Image, owned map[int32]ownedShard) []job {
 	var jobs []job
 	seen := map[kafka.TopicIDPartition]bool{}
@@ -164,7 +164,7 @@ func (s *Server) jobs(ctx context.Context, image *metadata.Image, owned map[int3
 	for _, o := range owned {
 		views, err := o.list(ctx)
 		if err != nil {
-			continue // it is ending, or loads anew
+			continue // it is ending, or loads again
 		}
 		for _, v := range views {
 			add(v.Partition, v.Topic)
@@ -173,14 +173,14 @@ func (s *Server) jobs(ctx context.Context, image *metadata.Image, owned map[int3
 	return jobs
 }
 
-// outdated says whether something has changed since a pass began.
+// outdated reports whether something has changed since a pass began.
 func (s *Server) outdated(t *task) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return t.changed
 }
 
-// passRuns says whether a pass over a partition is under way.
+// passRuns reports whether a pass over a partition is in progress.
 func (s *Server) passRuns(p kafka.TopicIDPartition) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -230,7 +230,7 @@ func (s *Server) runPass(j job, image *metadata.Image) {
 		s.wake()
 	case err == nil:
 		if t.failures >= warnEvery {
-			s.deps.Logger.Warn("a partition's remote segments are looked after again", "topic", j.topic, "partition", j.partition.Partition, "failures", t.failures)
+			s.deps.Logger.Warn("tiering of a partition has recovered", "topic", j.topic, "partition", j.partition.Partition, "failures", t.failures)
 		}
 		t.failures = 0
 		t.due = time.Now().Add(s.settings.interval - time.Duration(rand.Int64N(int64(s.settings.interval/10)+1)))
@@ -243,7 +243,7 @@ func (s *Server) runPass(j job, image *metadata.Image) {
 		if !errors.Is(err, keeper.ErrLeader) && t.failures == 1 || t.failures%warnEvery == 0 {
 			log = s.deps.Logger.Warn
 		}
-		log("a partition's remote segments could not be looked after", "topic", j.topic, "partition", j.partition.Partition, "failures", t.failures, "error", err)
+		log("tiering of a partition failed", "topic", j.topic, "partition", j.partition.Partition, "failures", t.failures, "error", err)
 	}
 	if s.running+1 >= int(s.settings.limits.passes.Load()) {
 		s.wake() // another may have waited for the place
@@ -277,7 +277,7 @@ func (s *Server) pass(ctx context.Context, j job, image *metadata.Image, lag *ke
 	case !config.RemoteStorageEnable:
 		*lag = keeper.Lag{}
 		if view != nil {
-			lag.NoteRemote(view)
+			lag.CountRemote(view)
 		}
 		return nil
 	}

@@ -1,14 +1,11 @@
-// Package tiering is the service that looks after closed segments in the object store.
+// Package tiering is the service that manages closed segments in the object store.
 //
-// It owns the shards of __remote_log_metadata that the controller gives to this instance, and with them the remote segments
-// of the partitions that hash to them: it copies, expires, deletes and reads them. It must never be on the way of a produce
-// request, nor act on a partition whose shard is another instance's.
+// It owns the shards of __remote_log_metadata that the controller assigns to this instance, and copies, expires, deletes and reads
+// the remote segments of the partitions that hash to them. It must never be on the produce path, nor act on a partition of another
+// instance's shard.
 //
-// # One owner
-//
-// Whoever owns the shard is the only one to copy and delete. Each step is a record in the shard's log first, which storage
-// nodes refuse from an owner of the past; so two instances can never both believe that a segment is theirs to delete. What an
-// owner of the past still does in the store is found by the next one, as a copy that was never finished, or by fsck.
+// Each step is first written to the shard's log, where storage nodes fence a former owner. Whatever a former owner still does in
+// the store is found by its successor as an unfinished copy, or by fsck.
 package tiering
 
 import (
@@ -62,7 +59,7 @@ type Server struct {
 
 	mu    sync.Mutex
 	tasks map[kafka.TopicIDPartition]*task
-	// running counts the passes under way.
+	// running counts the passes in progress.
 	running int
 
 	// missed says that somebody was told about tiered topics without a store.
@@ -83,7 +80,7 @@ const (
 	loadSlots = 8
 )
 
-// New makes an instance; Register makes it reachable, Start makes it a member.
+// New creates an instance; Register makes it reachable, Start makes it a member.
 func New(config Config, deps Deps) (*Server, error) {
 	if config.NodeID < 0 {
 		return nil, fmt.Errorf("node.id is %d, want 0 or more", config.NodeID)
@@ -133,7 +130,7 @@ func (s *Server) Register(r grpc.ServiceRegistrar, address string, identity *mtl
 	s.served = storagerpc.RegisterTiering(r, service{s: s}, address, identity, s.deps.Logger)
 }
 
-// Start begins to register, and to look after the shards that the controller gives to this instance.
+// Start begins to register, and to manage the shards that the controller gives to this instance.
 func (s *Server) Start(ctx context.Context) error {
 	var err error
 	if s.settings.enabled {
@@ -147,14 +144,14 @@ func (s *Server) Start(ctx context.Context) error {
 	s.cancel = cancel
 	if s.settings.enabled {
 		s.deps.Metadata.Subscribe(metadata.PublisherFunc(s.publish))
-		s.loops.Go(func() { s.makeTopic(loopCtx) })
+		s.loops.Go(func() { s.ensureTopic(loopCtx) })
 		s.loops.Go(func() { s.schedule(loopCtx) })
 		s.loops.Go(func() { s.sweep(loopCtx) })
 		if monitor, ok := s.store.(objectstore.Monitor); ok {
 			s.loops.Go(func() { monitor.Watch(loopCtx) })
 		}
 	} else {
-		s.deps.Metadata.Subscribe(metadata.PublisherFunc(s.missStore))
+		s.deps.Metadata.Subscribe(metadata.PublisherFunc(s.reportMissingStore))
 	}
 	if err := s.member.Start(ctx); err != nil {
 		cancel()
@@ -172,7 +169,7 @@ func (s *Server) closeStore() error {
 	return closeBoth(s.store, s.reader.Close())
 }
 
-// Stop lets the controller give the shards to other instances, breaks off what is under way, and takes leave of the cluster.
+// Stop lets the controller give the shards to other instances, cancels running work, and deregisters.
 func (s *Server) Stop(ctx context.Context) error {
 	leaveCtx, cancel := context.WithTimeout(ctx, handOverTimeout)
 	if s.member.Leave(leaveCtx) == nil {
@@ -188,7 +185,7 @@ func (s *Server) Stop(ctx context.Context) error {
 	err := s.member.Stop(ctx)
 	if errors.Is(err, context.DeadlineExceeded) {
 		// The controllers cannot be reached: they will see that the heartbeats have ended.
-		s.deps.Logger.Warn("left without the controller's word", "error", err)
+		s.deps.Logger.Warn("stopped without the controller's confirmation", "error", err)
 		err = nil
 	}
 	s.unregisterMetrics()
@@ -200,7 +197,7 @@ func closeBoth(store objectstore.RemoteStorageManager, err error) error {
 	return errors.Join(err, store.Close())
 }
 
-// Failed is nil: an instance goes on trying to be a member.
+// Failed is nil: an instance continues trying to be a member.
 func (s *Server) Failed() <-chan error { return nil }
 
 // Ready is nil while the instance is a member and knows the metadata.

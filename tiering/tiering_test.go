@@ -117,7 +117,7 @@ func TestSettings(t *testing.T) {
 			err = s.Start(t.Context())
 		}
 		if tt.complaint == "" && err != nil || tt.complaint != "" && (err == nil || !strings.Contains(err.Error(), tt.complaint)) {
-			t.Errorf("%v: %v", tt.properties, err)
+			t.Errorf("%v: got %v, want complaint %v", tt.properties, err, tt.complaint)
 		}
 	}
 }

@@ -22,8 +22,8 @@ const (
 	topicTimeout = 30 * time.Second
 )
 
-// makeTopic makes __remote_log_metadata where it is not there, also when somebody deletes it.
-func (s *Server) makeTopic(ctx context.Context) {
+// ensureTopic creates __remote_log_metadata where it is not there, also when somebody deletes it.
+func (s *Server) ensureTopic(ctx context.Context) {
 	told := false
 	for ctx.Err() == nil {
 		image := s.image.Load()
@@ -33,7 +33,7 @@ func (s *Server) makeTopic(ctx context.Context) {
 		}
 		if err := s.createTopic(ctx); err != nil && ctx.Err() == nil {
 			if !told {
-				s.deps.Logger.Warn("__remote_log_metadata cannot be made yet", "error", err)
+				s.deps.Logger.Warn("cannot create __remote_log_metadata yet", "error", err)
 			}
 			told = true
 			s.pause(ctx, image)

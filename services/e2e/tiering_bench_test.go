@@ -358,7 +358,7 @@ func BenchmarkTierProduce(b *testing.B) {
 	}
 }
 
-// readOn reads a topic up to an offset again and again, until the context ends; it returns the bytes.
+// readOn reads a topic up to an offset repeatedly, until the context ends; it returns the bytes.
 func readOn(ctx context.Context, b *testing.B, cl *kgo.Client, topic kadm.TopicID, end int64) (total int64) {
 	for {
 		read, _, err := readCold(ctx, cl, topic, end)

@@ -117,8 +117,8 @@ func (w *tieredWriter) read(bootstrap []string, partition int32, to int64) {
 }
 
 // TestTieringFaults kills process after process of a cluster that copies to S3 and is read from there. Nothing that was
-// acknowledged is lost or wrong in either tier, copying goes on, and in the end the store has what the metadata says, and nothing
-// of a topic that is gone. With CHANCERY_E2E_ROUNDS it goes on for longer, and shows each round in a table with -v.
+// acknowledged is lost or wrong in either tier, copying continues, and in the end the store has what the metadata says, and nothing
+// of a topic that is gone. With CHANCERY_E2E_ROUNDS it continues for longer, and shows each round in a table with -v.
 func TestTieringFaults(t *testing.T) {
 	t.Parallel()
 	server := s3.Start(t, false)

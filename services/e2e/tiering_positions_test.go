@@ -78,7 +78,7 @@ func TestTieredPositions(t *testing.T) {
 			configs = append(configs, kadm.AlterConfig{Name: pairs[i], Value: &pairs[i+1]})
 		}
 		if r, err := adm.AlterTopicConfigs(t.Context(), configs, topic); err != nil || r[0].Err != nil {
-			t.Fatal(err, r)
+			t.Fatalf("got %v, %v, want the configs altered", err, r)
 		}
 	}
 	deleteUpTo := func(offset int64) {
@@ -86,7 +86,7 @@ func TestTieredPositions(t *testing.T) {
 		var to kadm.Offsets
 		to.AddOffset(topic, 0, offset, -1)
 		if r, err := adm.DeleteRecords(t.Context(), to); err != nil || r.Error() != nil {
-			t.Fatal(err, r.Error())
+			t.Fatalf("got %v, %v, want the records deleted", err, r.Error())
 		}
 	}
 	const none = "[-1 -1 -1 -1 -1 -1 -1 -1]"

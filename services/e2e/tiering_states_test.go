@@ -126,7 +126,7 @@ func transactionsOverTheBorder(t *testing.T, b []string) {
 }
 
 // damagedObject spoils a segment in the store, and puts it right again. What is wrong is never given, other partitions go on, and
-// reading goes on where it was.
+// reading continues where it was.
 func damagedObject(t *testing.T, a *testkit.All) {
 	b := []string{a.Bootstrap}
 	const topic = "damaged"
@@ -137,7 +137,7 @@ func damagedObject(t *testing.T, a *testkit.All) {
 	objects := slices.DeleteFunc(remoteObjects(t, remoteDir(a)), func(o string) bool { return slices.Contains(before, o) })
 	slices.Sort(objects)
 	if len(objects) < 4 {
-		t.Fatal(objects)
+		t.Fatalf("got %v, want at least 4 objects", objects)
 	}
 	good := map[string][]byte{}
 	for _, o := range objects {
@@ -203,7 +203,7 @@ func tieredAnew(t *testing.T, a *testkit.All) {
 	alter := func(configs ...kadm.AlterConfig) {
 		t.Helper()
 		if got, err := adm.AlterTopicConfigs(t.Context(), configs, topic); err != nil || got[0].Err != nil {
-			t.Fatal(err, got)
+			t.Fatalf("got %v, %v, want the configs altered", err, got)
 		}
 	}
 	for range 3 {
@@ -298,7 +298,7 @@ func leaderOf(t *testing.T, adm *kadm.Client, topic string) (leader int32, repli
 	t.Helper()
 	topics, err := adm.ListTopics(t.Context(), topic)
 	if err != nil || len(topics[topic].Partitions) != 1 {
-		t.Fatal(err, topics)
+		t.Fatalf("got %v, %v, want one partition", err, topics)
 	}
 	one := topics[topic].Partitions[0]
 	return one.Leader, one.Replicas

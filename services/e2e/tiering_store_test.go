@@ -18,7 +18,7 @@ var storeFaults = []s3.Fault{
 	{ResetAfter: true}, {CutAfter: 200_000}, {FlipAt: 100_000}, {ShortBy: 1000}, {FirstByteDelay: 100 * time.Millisecond},
 }
 
-// TestTieringStoreFails copies to a store, and reads from it, that fails in every way, is away for a while, and comes back. Whoever
+// TestTieringStoreFails copies to a store, and reads from it, that fails in every way, is unavailable for a while, and comes back. Whoever
 // produces notices nothing; what was acknowledged is read back byte for byte; in the end the store has what the metadata says.
 func TestTieringStoreFails(t *testing.T) {
 	t.Parallel()

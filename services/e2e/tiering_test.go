@@ -258,7 +258,7 @@ func TestTieringCheck(t *testing.T) {
 		return string(out)
 	}
 	if out := fsck(false); !strings.Contains(out, "8 shards, 3 segments, 3 objects, 0 differences") {
-		t.Fatal(out)
+		t.Fatalf("got %v, want 3 segments without differences", out)
 	}
 	objects := remoteObjects(t, remoteDir(a))
 	slices.Sort(objects)
@@ -276,24 +276,24 @@ func TestTieringCheck(t *testing.T) {
 		}
 	}
 	if out := fsck(true); !strings.Contains(out, "orphan  left") {
-		t.Fatal(out)
+		t.Fatalf("got %v, want an orphan left", out)
 	}
 	if out := fsck(true, "--repair"); !strings.Contains(out, "orphan  left") { // it is too young
-		t.Fatal(out)
+		t.Fatalf("got %v, want the young orphan left", out)
 	}
 	if out := fsck(false, "--repair", "--older-than", "0s"); !strings.Contains(out, "orphan  repaired") {
-		t.Fatal(out)
+		t.Fatalf("got %v, want the orphan repaired", out)
 	}
 	if got := remoteObjects(t, remoteDir(a)); len(got) != 3 {
-		t.Fatal(got)
+		t.Fatalf("got %v, want 3 objects", got)
 	}
 	out, err := exec.CommandContext(t.Context(), testkit.Binary(t), "tiering", "status", "--admin", a.Admin).CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "checked  0          3") {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("got %v\n%s, want 3 remote segments", err, out)
 	}
 }
 
-// TestManyColdPartitions has many more partitions than there are places for passes: each becomes remote, and one consumer reads all of
+// TestManyColdPartitions has many more partitions than there are slots for passes: each becomes remote, and one consumer reads all of
 // them, several with one fetch.
 func TestManyColdPartitions(t *testing.T) {
 	t.Parallel()

@@ -16,14 +16,14 @@ import (
 	"chancery.example/chancery.git/services/lib/storagerpc"
 )
 
-// Partitions whose offset is below the local log are read from the remote tier, all beside each other, for at most
+// Partitions whose offset is below the local log are read from the remote tier, all in parallel, for at most
 // remote.fetch.max.wait.ms. What has not come by then is answered as empty, without an error: what was asked for is still
 // being read into the cache, where the client's next fetch finds it.
 //
-// Beside producers these reads wait for their turn first (package pacer), for up to half of that time, and bring less.
+// While clients produce these reads wait for their turn first (package pacer), for up to half of that time, and bring less.
 
-// besideRecords bounds the wait for a turn of a fetch that has records of other partitions already.
-const besideRecords = 50 * time.Millisecond
+// maxWaitWithRecords bounds the wait for a turn of a fetch that has records of other partitions already.
+const maxWaitWithRecords = 50 * time.Millisecond
 
 // readTier reads the partitions that the nodes have marked.
 func (f *fetching) readTier(ctx context.Context, maxBytes int32) {
@@ -48,7 +48,7 @@ func (f *fetching) readTier(ctx context.Context, maxBytes int32) {
 	longest := f.h.remoteFetchMaxWait(f.r)
 	turn := longest / 2
 	if left < int(maxBytes) {
-		turn = min(turn, besideRecords)
+		turn = min(turn, maxWaitWithRecords)
 	}
 	ctx, cancel := context.WithTimeout(ctx, longest)
 	defer cancel()
@@ -135,7 +135,7 @@ func mergeAborted(got *storagerpc.TierRead, local []storage.AbortedTransaction) 
 	return out
 }
 
-// coldFailed answers a partition that could not be read. Time that is over, and an owner that is not there, are no errors.
+// coldFailed answers a partition that could not be read. A timeout or a missing owner is not an error.
 func (f *fetching) coldFailed(ctx context.Context, i int, err error) {
 	res := &f.results[i]
 	switch code := errcode.Of(err); {

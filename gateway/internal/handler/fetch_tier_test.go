@@ -109,7 +109,7 @@ func TestShareOfColdPartitions(t *testing.T) {
 				t.Errorf("%s: %d bytes of partition %d, at least one batch %v, want %d", name, q.GetMaxBytes(), p, q.GetMinOne(), tt.want[p])
 			}
 			if q.GetFetchOffset() != int64(100+p) || q.GetEpoch() != 3 || q.GetLeaderEpoch() != 5 || q.GetReadCommitted() || q.GetTopicId()[0] != 7 {
-				t.Errorf("%s: %+v", name, q)
+				t.Errorf("%s: got %+v, want an uncommitted read at the fetch offset in epochs 3 and 5", name, q)
 			}
 		}
 	}
@@ -162,7 +162,7 @@ func TestColdAnswers(t *testing.T) {
 					t.Errorf("%s, %d bytes, %d buffers freed, after %s", res.Error.Name(), res.Records.Len(), pool.n, time.Since(began))
 				}
 				if (res.HighWatermark == 1000) != (tt.code == errcode.None) || len(res.AbortedTransactions) != 0 {
-					t.Errorf("%+v", res)
+					t.Errorf("got %+v, want a high watermark only without an error, and no aborted transactions", res)
 				}
 				if f.results[0].Records.Len() != 100 || f.results[0].Error != errcode.None {
 					t.Errorf("the local partition: %+v", f.results[0])

@@ -70,10 +70,10 @@ func (h *Handlers) searchTier(ctx context.Context, r *Request, req *kmsg.ListOff
 	r.Waited += h.Now().Sub(began)
 }
 
-// lookUpBytes is what a look-up by time counts for among cold reads: a block of its segment, as a rule.
+// lookUpBytes is what a lookup by time counts for among cold reads: a block of its segment, as a rule.
 const lookUpBytes = 1 << 20
 
-// awaitTurn waits until a look-up in the remote tier may begin beside producers, or the context ends.
+// awaitTurn waits until a lookup in the remote tier may begin while clients produce, or the context ends.
 func (h *Handlers) awaitTurn(ctx context.Context, turn time.Duration) {
 	for ctx.Err() == nil {
 		if granted := h.Pacer.Wait(ctx, lookUpBytes, turn); granted > 0 {

@@ -1,21 +1,14 @@
-// Package pacer lets reads from the remote tier yield to producers.
+// Package pacer makes reads from the remote tier (cold reads) yield to producers.
 //
-// It owns the rate at which cold bytes pass through a gateway. It must never hold up a produce request, nor keep a cold reader from
-// coming on at all.
+// It owns the rate of cold reads through a gateway. It must never delay a produce request, nor starve a cold reader.
 //
-// # How it decides
+// Without producers there is no limit. With them the rate starts at Floor. The gateway counts the produce requests that, during
+// cold reads, exceed the 95th and 99th percentile latency measured without cold reads. The rate grows, faster and faster, while
+// those stay within 5 % and 1 %, and is cut when the excess is significant. Cold reads pause now and then to refresh the baseline.
+// Grants are few and large, because each delays a request or two whatever its size.
 //
-// While nobody produces, cold reads pass as they come. Beside producers they pass at a rate that begins with Floor and is judged
-// by what producers notice: the gateway counts how many produce requests take longer, while cold bytes pass, than the 95th and the
-// 99th percentile of those while none do. As long as there are no more of them than the 5 and the 1 in a hundred that this
-// means the rate grows, faster the longer that lasts; when there are more than chance explains it is cut, down to Floor. From
-// time to time cold reads pause for a moment, since what is usual without them changes, and only the last requests without them count.
+// Produce latency reflects every CPU, network and disk that both kinds of traffic share. Local CPU pressure would miss other
+// machines, and include unrelated work.
 //
-// Bytes pass in few large grants rather than in many small ones: each holds up a request or two, hardly longer when it is large.
-//
-// The time of produce requests tells of whatever cold reads and producers share: processors, networks and disks, of this
-// process and of others. Pressure of the processor alone would tell nothing of a storage node on another machine, and something of
-// work that is no cold read.
-//
-// Governor decides, without a clock or a lock; Pacer has both and waits.
+// Governor decides, without a clock or a lock; Pacer adds both, and waits.
 package pacer

@@ -8,44 +8,44 @@ import (
 )
 
 const (
-	// Floor is the least rate, in bytes per second for all cold readers of a gateway together.
+	// Floor is the minimum rate, in bytes per second for all cold readers of a gateway together.
 	Floor = 4 << 20
 	// ceiling is a rate that bounds nothing any more.
 	ceiling = 8 << 30
 	// producing is for how long after a produce request there may be another one.
 	producing = 2 * time.Second
-	// forgotten is after how long without cold reads the rate begins anew.
+	// forgotten is after how long without cold reads the rate begins again.
 	forgotten = 10 * time.Second
 	// aftermath is for how long after cold bytes have passed producers may notice them: what was read ahead behind them.
 	aftermath = 150 * time.Millisecond
 
 	// A round is how long requests are watched before the rate changes: until there are roundRequests of them, but not longer than
-	// roundMost.
+	// maxRound.
 	round         = 500 * time.Millisecond
-	roundMost     = 5 * time.Second
+	maxRound      = 5 * time.Second
 	roundRequests = 200
 	// Without cold reads the share usual of the requests is not slow, and mostUsual not very slow. Of the former a round has enough
 	// to tell a little harm to many requests, and the latter tell rare harm that is large.
 	usual     = 0.95
 	mostUsual = 0.99
-	// The rate grows by a growthStep part for each of the last rounds that it has grown in, up to growthMost of them; before the
+	// The rate grows by a growthStep part for each of the last rounds that it has grown in, up to maxGrowth of them; before the
 	// first round as if there had been growthFirst. Of the rate at least cut is left after a round.
 	growthStep  = 16
 	growthFirst = 4
-	growthMost  = 8
+	maxGrowth   = 8
 	cut         = 0.5
 
 	// Cold reads pause for pause, each pauseEvery, or pauseFirst while it is not known what is usual without them.
 	pause      = time.Second
 	pauseEvery = 10 * time.Second
 	pauseFirst = time.Second
-	// leastKnown is how many requests it takes to know what is usual.
-	leastKnown = 20
+	// minBaseline is how many requests it takes to know what is usual.
+	minBaseline = 20
 
-	// A grant is as many bytes as pass in grantTime, and no fewer than leastGrant, what a consumer asks for by default: at a low
+	// A grant is as many bytes as pass in grantTime, and no fewer than minGrant, what a consumer asks for by default: at a low
 	// rate few large pieces hold up fewer produce requests than many small ones.
-	grantTime  = 30 * time.Millisecond
-	leastGrant = 1 << 20
+	grantTime = 30 * time.Millisecond
+	minGrant  = 1 << 20
 )
 
 // Governor decides when cold bytes pass. It is a pure state machine: time comes in, and it is not safe for use by several
@@ -62,7 +62,7 @@ type Governor struct {
 
 	// quiet are the times of requests while no cold bytes passed.
 	quiet baseline
-	// What follows is of the present round: requests beside cold bytes, those of them that are slow and very slow, from what times
+	// What follows is of the current round: requests beside cold bytes, those of them that are slow and very slow, from what times
 	// on they are, and whether a read had to wait.
 	began                    time.Time
 	requests, slow, verySlow int
@@ -75,7 +75,7 @@ type Governor struct {
 	paused, pauseAt time.Time
 }
 
-// limited says whether there are producers to yield to.
+// limited reports whether there are producers to yield to.
 func (g *Governor) limited(now time.Time) bool {
 	return !g.produced.IsZero() && now.Sub(g.produced) < producing
 }
@@ -105,16 +105,16 @@ func (g *Governor) Produced(now time.Time, took time.Duration) {
 	if took > g.verySlowFrom {
 		g.verySlow++
 	}
-	if watched := now.Sub(g.began); watched >= roundMost || watched >= round && g.requests >= roundRequests {
+	if watched := now.Sub(g.began); watched >= maxRound || watched >= round && g.requests >= roundRequests {
 		g.judge(now)
 	}
 }
 
-// begin starts with the least rate.
+// begin starts with the minimum rate.
 func (g *Governor) begin(now time.Time) {
 	g.rate, g.grown = Floor, growthFirst
 	g.pauseAt = now.Add(pauseEvery)
-	if g.quiet.count() < leastKnown {
+	if g.quiet.count() < minBaseline {
 		g.pauseAt = now.Add(pauseFirst)
 	}
 	g.newRound(now)
@@ -123,7 +123,7 @@ func (g *Governor) begin(now time.Time) {
 func (g *Governor) newRound(now time.Time) {
 	g.began, g.requests, g.slow, g.verySlow, g.waited = now, 0, 0, 0, false
 	g.slowFrom, g.verySlowFrom = math.MaxInt64, math.MaxInt64
-	if g.quiet.count() >= leastKnown {
+	if g.quiet.count() >= minBaseline {
 		g.slowFrom, g.verySlowFrom = g.quiet.quantile(usual), g.quiet.quantile(mostUsual)
 		g.known = g.quiet.count()
 	}
@@ -137,7 +137,7 @@ func (g *Governor) judge(now time.Time) {
 	case worst > 1:
 		g.rate, g.grown = max(Floor, g.rate*max(cut, 1/worst)), 0
 	case worst == 0 && g.waited:
-		g.grown = min(growthMost, g.grown+1)
+		g.grown = min(maxGrowth, g.grown+1)
 		g.rate = min(ceiling, g.rate*(1+float64(g.grown)/growthStep))
 	}
 	g.newRound(now)
@@ -157,7 +157,7 @@ func (g *Governor) excess(slow int, usual float64) float64 {
 	return float64(slow) / expected
 }
 
-// Reserve asks for cold bytes to pass. It gives how many may, and after what time; none may when that would be more than
+// Reserve asks for cold bytes to pass. It returns how many may, and after what time; none may when that would be more than
 // most.
 func (g *Governor) Reserve(now time.Time, bytes int, most time.Duration) (granted int, wait time.Duration) {
 	if !g.limited(now) {
@@ -177,7 +177,7 @@ func (g *Governor) Reserve(now time.Time, bytes int, most time.Duration) (grante
 	if wait > most {
 		return 0, most
 	}
-	granted = min(bytes, max(leastGrant, int(g.rate*grantTime.Seconds())))
+	granted = min(bytes, max(minGrant, int(g.rate*grantTime.Seconds())))
 	g.bucket.Take(at, int64(granted))
 	if at.After(g.cold) {
 		g.cold = at
@@ -200,11 +200,11 @@ const (
 	timesPerDouble = 32
 	// timesClasses reach from a microsecond to over a minute.
 	timesClasses = 26*timesPerDouble + 1
-	// generation is how many requests a baseline counts before it begins anew.
+	// generation is how many requests a baseline counts before it begins again.
 	generation = 1000
 )
 
-// baseline is how long requests took of late, in two generations of times: what is older than both is forgotten, since other
+// baseline is how long requests took recently, in two generations of times: what is older than both is forgotten, since other
 // requests may come now.
 type baseline struct{ present, past times }
 

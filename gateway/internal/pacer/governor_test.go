@@ -13,7 +13,7 @@ import (
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// Without producers nothing waits; beside them bytes pass at the least rate, in small pieces, and no longer once they have ended.
+// Without producers nothing waits; beside them bytes pass at the minimum rate, in small pieces, and no longer once they have ended.
 func TestReserve(t *testing.T) {
 	const mib = 1 << 20
 	var g Governor

@@ -8,7 +8,7 @@ import (
 	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
-// Pacer makes cold reads wait. Its methods may be called from any goroutine.
+// Pacer makes cold reads wait. It is safe for concurrent use.
 type Pacer struct {
 	now func() time.Time
 
@@ -19,7 +19,7 @@ type Pacer struct {
 
 // Stats are what a pacer has done.
 type Stats struct {
-	// Limit is the present rate in bytes per second; 0 while there is none.
+	// Limit is the current rate in bytes per second; 0 while there is none.
 	Limit float64
 	// Passed counts bytes, Waited the time of reads, Refused the reads whose time was over before their turn.
 	Passed  int64
@@ -27,7 +27,7 @@ type Stats struct {
 	Refused int64
 }
 
-// New makes a pacer.
+// New creates a pacer.
 func New(now func() time.Time) *Pacer { return &Pacer{now: now} }
 
 // Produced notes a produce request that arrived at a time and ends now.
@@ -38,7 +38,7 @@ func (p *Pacer) Produced(arrived time.Time) {
 	p.governor.Produced(now, now.Sub(arrived))
 }
 
-// Wait waits until cold bytes may pass, and says how many, up to those asked for. It gives 0 after the longest wait, and when
+// Wait waits until cold bytes may pass, and says how many, up to those asked for. It returns 0 after the longest wait, and when
 // the context ends. What has passed then is told with Settle.
 func (p *Pacer) Wait(ctx context.Context, bytes int, most time.Duration) (granted int) {
 	p.mu.Lock()
@@ -63,7 +63,7 @@ func (p *Pacer) Settle(granted, passed int) {
 	p.stats.Passed += int64(passed)
 }
 
-// Stats are the numbers of now.
+// Stats returns the current counters.
 func (p *Pacer) Stats() Stats {
 	p.mu.Lock()
 	defer p.mu.Unlock()

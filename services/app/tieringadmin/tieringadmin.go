@@ -85,7 +85,7 @@ func printStatus(out io.Writer, all []tieringclient.PartitionStatus) error {
 			fmt.Fprintf(out, "%s-%d has lost %d offsets, which consumers skip\n", p.Topic, p.Partition, p.LostOffsets)
 		}
 		if p.Failure != "" {
-			fmt.Fprintf(out, "%s-%d failed %d times in a row, at last: %s\n", p.Topic, p.Partition, p.Failures, p.Failure)
+			fmt.Fprintf(out, "%s-%d failed %d times in a row, last with: %s\n", p.Topic, p.Partition, p.Failures, p.Failure)
 		}
 	}
 	return nil
@@ -104,7 +104,7 @@ type CheckOptions struct {
 	FormerPrefixes []string
 }
 
-// ErrDifferences says that store and metadata were compared, and that differences are left.
+// ErrDifferences means that store and metadata were compared, and that differences are left.
 var ErrDifferences = errors.New("differences are left")
 
 func (o *CheckOptions) query() (method string, q url.Values) {
@@ -163,7 +163,7 @@ func summary(reports []tieringclient.CheckReport) (left int, err error) {
 	}
 	switch {
 	case failures > 0:
-		return left, fmt.Errorf("%d things could not be done", failures)
+		return left, fmt.Errorf("%d checks or repairs failed", failures)
 	case len(reports) > 0 && shards < all:
 		return left, fmt.Errorf("%d of %d shards of the metadata were compared: name the admin ports of all tiering instances with --admin, and try again when none is starting", shards, all)
 	}

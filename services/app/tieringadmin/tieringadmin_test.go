@@ -48,18 +48,18 @@ func TestCheck(t *testing.T) {
 			var out bytes.Buffer
 			err := Check(t.Context(), &out, Instances{Addresses: []string{address}, JSON: asJSON}, CheckOptions{FormerPrefixes: []string{"old"}, Verify: true})
 			if errors.Is(err, ErrDifferences) != c.differences || (err != nil && !c.differences) != (c.problem != "") || err != nil && !strings.Contains(err.Error(), c.problem) {
-				t.Errorf("%s: %v", name, err)
+				t.Errorf("%s: got %v, want differences %v and problem %v", name, err, c.differences, c.problem)
 			}
 			var reports []tieringclient.CheckReport
 			if asJSON && (json.Unmarshal(out.Bytes(), &reports) != nil || len(reports) != 1 || reports[0].Instance != address) {
-				t.Errorf("%s: %s", name, out.String())
+				t.Errorf("%s: got %s, want one report from %v", name, out.String(), address)
 			}
 			if len(c.report.Differences) > 0 && !strings.Contains(out.String(), "the/key") {
-				t.Errorf("%s: %s", name, out.String())
+				t.Errorf("%s: got %s, want the object's key", name, out.String())
 			}
 		}
 		if q := asked.URL.Query(); asked.Method != http.MethodGet || q.Get("former-prefix") != "old" || q.Get("verify") != "true" {
-			t.Errorf("%s: %s %s", name, asked.Method, asked.URL)
+			t.Errorf("%s: got %s %s, want a GET with former-prefix and verify", name, asked.Method, asked.URL)
 		}
 	}
 }
@@ -71,6 +71,6 @@ func TestOneInstanceAway(t *testing.T) {
 	var out bytes.Buffer
 	err := Check(t.Context(), &out, Instances{Addresses: []string{"127.0.0.1:1", address}}, CheckOptions{Repair: true})
 	if err == nil || errors.Is(err, ErrDifferences) || !strings.Contains(out.String(), address+": 2 of 2 shards") || asked.Method != http.MethodPost {
-		t.Errorf("%v: %s", err, out.String())
+		t.Errorf("got %v: %s, want an error, and the reachable instance's report after a POST", err, out.String())
 	}
 }

@@ -21,7 +21,7 @@ func tieringStatusCommand() *cobra.Command {
 	var instances tieringadmin.Instances
 	c := &cobra.Command{
 		Use:   "status [--admin HOST:PORT,...] [--json]",
-		Short: "Show what is remote, and what waits and why, of each tiered partition",
+		Short: "Show each tiered partition's remote segments, backlog and failures",
 		Args:  noArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return orFailure(tieringadmin.Status(c.Context(), c.OutOrStdout(), instances))
@@ -37,7 +37,7 @@ func tieringCheckCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "fsck [--admin HOST:PORT,...] [--repair] [--forget-missing] [--forget-damaged] [--older-than 24h] [--verify] [--former-prefix PREFIX ...] [--json]",
 		Short: "Compare the object store with the metadata, and repair differences",
-		Long: "Compare the object store with the metadata. Each tiering instance answers for the partitions that it looks after, so name all of them.\n" +
+		Long: "Compare the object store with the metadata. Each tiering instance answers for the partitions that it manages, so name all of them.\n" +
 			"Without --repair or --forget-* nothing is changed; with them it has to run on the instances' own machines,\n" +
 			"or with an admin certificate (--keystore).\n\n" +
 			"What it finds:\n" +
@@ -46,8 +46,8 @@ func tieringCheckCommand() *cobra.Command {
 			"  short       an object smaller than its segment; treated as damaged\n" +
 			"  damaged     an object with wrong checksums (--verify); --repair restores it from a replica, --forget-damaged gives it up\n" +
 			"  unfinished  a copy that nobody finishes; the next pass over the partition deletes it\n" +
-			"  undeleted   a segment that the store goes on refusing to delete; see 'chancery tiering status'\n" +
-			"  foreign     an object that is no segment; it is left alone, and does not count\n\n" +
+			"  undeleted   a segment that the store keeps refusing to delete; see 'chancery tiering status'\n" +
+			"  foreign     an object that is not a segment; it is left alone, and does not count\n\n" +
 			"Objects below an earlier rsm.config.prefix are only looked at with --former-prefix.\n\n" +
 			"Exit code: 0 when nothing is left to be repaired, 3 when there are differences, 1 when not everything could be compared or done, 2 for a wrong command line.",
 		Args: noArgs,

@@ -9,7 +9,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// ErrCorrupt says that bytes are no record of the topic.
+// ErrCorrupt means that bytes are no record of the topic.
 var ErrCorrupt = errors.New("corrupt record of remote log metadata")
 
 // frameVersion is the version of what stands before each record.

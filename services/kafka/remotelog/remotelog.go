@@ -1,6 +1,6 @@
 // Package remotelog is the records of __remote_log_metadata: what is known of the segments in the remote tier.
 //
-// It owns their format, which is Kafka's, and the words for their states. It must never know what follows from a record:
+// It owns their format, which is Kafka's, and the names of their states. It must never know what follows from a record:
 // package tiering/internal/remotestate does.
 package remotelog
 
@@ -12,7 +12,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// SegmentState is how far a remote segment is in its life.
+// SegmentState is the lifecycle state of a remote segment.
 type SegmentState int8
 
 // The states of a segment, in the order of its life.
@@ -32,7 +32,7 @@ func (s SegmentState) String() string {
 	return names[s]
 }
 
-// MayFollow says whether a segment may go from a state to this one. The same state again is a repetition, which may be.
+// MayFollow reports whether a segment may go from a state to this one. The same state again is a repetition, which may be.
 func (s SegmentState) MayFollow(from SegmentState) bool {
 	switch s {
 	case CopyStarted:
@@ -74,7 +74,7 @@ type Record interface {
 	recordType() uint32
 }
 
-// Segment begins the life of a remote segment.
+// Segment is the first record about a remote segment.
 type Segment struct {
 	Topic     string
 	Partition kafka.TopicIDPartition
@@ -96,7 +96,7 @@ type Segment struct {
 // Of is the segment's partition.
 func (s *Segment) Of() kafka.TopicIDPartition { return s.Partition }
 
-// SegmentUpdate moves a segment on in its life.
+// SegmentUpdate changes the state of a segment.
 type SegmentUpdate struct {
 	Topic            string
 	Partition        kafka.TopicIDPartition

@@ -10,7 +10,7 @@ type Backoff struct {
 	Jitter float64
 }
 
-// JobBackoff is for jobs that go on for ever, such as copying: 1 s to 60 s.
+// JobBackoff is for jobs that go on forever, such as copying: 1 s to 60 s.
 var JobBackoff = Backoff{Base: time.Second, Max: time.Minute, Jitter: 0.5}
 
 // Delay is the wait after a number of failures in a row, the first of which is 1. random is a number in [0, 1).

@@ -8,18 +8,18 @@ import (
 
 // The kinds of errors; errors.Is tells them apart.
 var (
-	// ErrNotFound says that the object is not there.
+	// ErrNotFound means that the object is not there.
 	ErrNotFound = errors.New("not found")
-	// ErrThrottled says that the store wants fewer requests.
+	// ErrThrottled means that the store wants fewer requests.
 	ErrThrottled = errors.New("throttled")
-	// ErrTransient says that the request may work later: a time-out, a broken connection, a store that is away.
+	// ErrTransient means that the request may work later: a timeout, a broken connection, a store that is unavailable.
 	ErrTransient = errors.New("store is not available")
-	// ErrCredentials says that the store does not let us do it with the credentials there are. They may be renewed, so it
+	// ErrCredentials means that the store does not let us do it with the credentials there are. They may be renewed, so it
 	// is worth a later attempt, and a person's attention.
 	ErrCredentials = errors.New("credentials refused")
-	// ErrCorrupt says that what is stored, or was to be stored, is not what it should be.
+	// ErrCorrupt means that what is stored, or was to be stored, is not what it should be.
 	ErrCorrupt = errors.New("corrupt")
-	// ErrRejected says that the store understood the request and will never do it: no such bucket, a bad setting.
+	// ErrRejected means that the store understood the request and will never do it: no such bucket, a bad setting.
 	ErrRejected = errors.New("rejected")
 )
 
@@ -50,7 +50,7 @@ func (e *Error) Error() string {
 	return b.String()
 }
 
-// Unwrap gives the kind and the cause.
+// Unwrap returns the kind and the cause.
 func (e *Error) Unwrap() []error {
 	if e.Err == nil {
 		return []error{e.Kind}
@@ -82,7 +82,7 @@ func KindName(err error) string {
 	return "other"
 }
 
-// MayRetry says whether the same request may work later without anybody changing the data.
+// MayRetry reports whether the same request may work later without anybody changing the data.
 func MayRetry(err error) bool {
 	return errors.Is(err, ErrThrottled) || errors.Is(err, ErrTransient) || errors.Is(err, ErrCredentials)
 }

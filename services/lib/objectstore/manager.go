@@ -28,7 +28,7 @@ type RemoteStorageManager interface {
 	// as deleted. errs is nil when all are deleted; otherwise it has an error, or nil, for each segment.
 	DeleteLogSegmentData(ctx context.Context, segments []*SegmentMetadata) (errs []error)
 
-	// Close ends what the manager runs; requests in flight fail.
+	// Close stops what the manager runs; requests in flight fail.
 	Close() error
 }
 
@@ -40,7 +40,7 @@ type Inventory interface {
 	// DeleteObjects deletes objects by their keys; not being there counts as deleted. errs is as with
 	// DeleteLogSegmentData.
 	DeleteObjects(ctx context.Context, keys []string) (errs []error)
-	// AbortStaleUploads ends uploads below the present prefix that were begun before a time and never finished, which cost money
+	// AbortStaleUploads aborts uploads below the current prefix that were begun before a time and never finished, which cost money
 	// and are in no listing. It returns how many there were; with dryRun it only counts.
 	AbortStaleUploads(ctx context.Context, begunBefore time.Time, dryRun bool) (int, error)
 	// ObjectKey is the key of a segment's object.
@@ -68,7 +68,7 @@ const AllPartitions int32 = -1
 type Scope struct {
 	TopicID   uuid.UUID
 	Partition int32
-	// Former, unless it is nil, is a prefix of keys that was the store's once: the listing is of that one, not of the present one.
+	// Former, if set, is a prefix of keys that was the store's once: the listing is of that one, not of the current one.
 	Former *string
 }
 

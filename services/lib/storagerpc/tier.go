@@ -117,7 +117,7 @@ func ReadTier(ctx context.Context, conn transport.Conn, req *tieringv1.ReadReque
 	return out, nil
 }
 
-// TierDialer makes the channels to tiering instances: connections with a channel for records beside them, where the instance
+// TierDialer creates the channels to tiering instances: connections with a channel for records beside them, where the instance
 // is on this machine.
 type TierDialer struct {
 	Dialer interface {
@@ -128,7 +128,7 @@ type TierDialer struct {
 	Identity *mtls.Identity
 }
 
-// Dial makes a channel to an address.
+// Dial creates a channel to an address.
 func (d TierDialer) Dial(address string) (transport.Conn, error) {
 	conn, err := d.Dialer.Dial(address)
 	if err != nil {
@@ -157,7 +157,7 @@ type tierConn struct {
 // channelPause is how often a channel for records is looked for, which there is not when the instance is on another machine.
 const channelPause = time.Second
 
-// channel gives the channel for records; nil when there is none.
+// channel returns the channel for records; nil when there is none.
 func (c *tierConn) channel() *recordChannel {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -177,7 +177,7 @@ func (c *tierConn) channel() *recordChannel {
 	return opened
 }
 
-// Close ends the connection and the channel.
+// Close stops the connection and the channel.
 func (c *tierConn) Close() error {
 	c.mu.Lock()
 	c.closed = true
@@ -224,7 +224,7 @@ func RegisterTiering(r grpc.ServiceRegistrar, t Tiering, address string, id *mtl
 	return s
 }
 
-// Close ends the channels for records.
+// Close stops the channels for records.
 func (s *TierServer) Close() {
 	s.stop()
 	s.records.close()

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// Fault is what happens to a request on its way. The zero Fault is none.
+// Fault is what happens to a request in transit. The zero Fault is none.
 type Fault struct {
 	// Name is for messages of tests.
 	Name string
@@ -62,7 +62,7 @@ func Operation(r *http.Request) string {
 	return strings.ToLower(r.Method)
 }
 
-// Proxy stands before a store and makes faults.
+// Proxy sits in front of a store and injects faults.
 type Proxy struct {
 	// Endpoint is the proxy's URL.
 	Endpoint string
@@ -124,7 +124,7 @@ func (p *Proxy) Requests(op string) int {
 	return n
 }
 
-// ServeHTTP is part of http.Handler.
+// ServeHTTP implements http.Handler.
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	op := Operation(r)
 	p.mu.Lock()

@@ -138,7 +138,7 @@ func (s *Server) run(t testing.TB, binary string, args []string, address string)
 	}
 }
 
-// answers says whether somebody listens.
+// answers reports whether somebody listens.
 func answers(ctx context.Context, address string) bool {
 	c, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "tcp", address)
 	if err != nil {
@@ -148,7 +148,7 @@ func answers(ctx context.Context, address string) bool {
 	return true
 }
 
-// certificate makes a certificate for localhost that signs itself, and its key.
+// certificate creates a certificate for localhost that signs itself, and its key.
 func certificate(t testing.TB, dir string) (certFile, keyFile string) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -179,7 +179,7 @@ func certificate(t testing.TB, dir string) (certFile, keyFile string) {
 	return certFile, keyFile
 }
 
-// CreateBucket makes a bucket, as an administrator would with a directory.
+// CreateBucket creates a bucket, as an administrator would with a directory.
 func (s *Server) CreateBucket(t testing.TB, bucket string) {
 	t.Helper()
 	if err := os.Mkdir(filepath.Join(s.Root, bucket), 0o755); err != nil {

@@ -109,7 +109,7 @@ func (s *Simulated) Stats() Stats {
 	return Stats{maps.Clone(s.counts), s.BytesIn.Load(), s.BytesOut.Load()}
 }
 
-// ServeHTTP is part of http.Handler.
+// ServeHTTP implements http.Handler.
 func (s *Simulated) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path == statsPath {
 		if json.NewEncoder(w).Encode(s.Stats()) != nil {

@@ -13,10 +13,10 @@ import (
 // The leader epochs reach back to the log's start all the same, so that every offset's epoch is known here. Which
 // segments are remote is told to the log; only those may be deleted by local retention.
 
-// tiered says whether the log's older part may be in the remote tier only. Writer only.
+// tiered reports whether the log's older part may be in the remote tier only. Writer only.
 func (l *Log) tiered() bool { return l.config.RemoteStorageEnable }
 
-// copied says whether segments come to the remote tier, so that local retention waits for that. Writer only.
+// copied reports whether segments come to the remote tier, so that local retention waits for that. Writer only.
 func (l *Log) copied() bool { return l.tiered() && !l.config.RemoteLogCopyDisable }
 
 // loadedStart is where a log begins that was found on disk. The first leader epoch of a tiered log begins there and is
@@ -93,14 +93,14 @@ func (l *Log) retentionTime(s *segment, now time.Time) (int64, error) {
 	return info.ModTime().UnixMilli(), nil
 }
 
-// deletable says whether retention may delete a segment that ends at an offset: one that is to be copied waits for that,
+// deletable reports whether retention may delete a segment that ends at an offset: one that is to be copied waits for that,
 // unless the log begins behind it.
 func (l *Log) deletable(end int64) bool {
 	return !l.copied() || end <= l.remoteEnd || end <= l.logStart
 }
 
 // rollExpired begins a new segment when the active one of a tiered log is due to go, by its age or because nothing at all is to
-// stay here, since only closed segments are copied. It waits until all before it have been, so that a store that is away does not leave many small segments.
+// stay here, since only closed segments are copied. It waits until all before it have been, so that a store that is unavailable does not leave many small segments.
 func (l *Log) rollExpired(now time.Time) error {
 	active := l.active()
 	maxMs, maxBytes := l.localRetention()

@@ -86,7 +86,7 @@ func TestLocalRetention(t *testing.T) {
 			check()
 			if tt.localStart > tt.start {
 				if _, err := f.Read(tt.start, 100, 10, true); errcode.Of(err) != errcode.OffsetMovedToTieredStorage {
-					t.Fatal(err)
+					t.Fatalf("got %v, want %v", err, errcode.OffsetMovedToTieredStorage.Name())
 				}
 			}
 			f.reopen(false)
@@ -112,7 +112,7 @@ func TestActiveSegmentRollsForTheTier(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s := f.Segments(); len(s) != 2 || s[0].BaseOffset != 9 || s[1].BaseOffset != 10 {
-		t.Fatal(s)
+		t.Fatalf("got %v, want segments at 9 and 10", s)
 	}
 }
 
@@ -140,10 +140,10 @@ func TestLeaveTheTier(t *testing.T) {
 	}
 	f.config.RemoteStorageEnable = false
 	if moved, err := f.DropRemote(); !moved || err != nil || f.LogStartOffset() != 5 {
-		t.Fatal(moved, err, f.LogStartOffset())
+		t.Fatalf("got %v, %v, %v, want the log start moved to 5", moved, err, f.LogStartOffset())
 	}
 	if moved, err := f.DropRemote(); moved || err != nil {
-		t.Fatal(moved, err)
+		t.Fatalf("got %v, %v, want no further move", moved, err)
 	}
 }
 
@@ -154,7 +154,7 @@ func TestStartLocallyAt(t *testing.T) {
 	}
 	producers, err := leader.ProducersAt(4)
 	if err != nil || len(producers) == 0 {
-		t.Fatal(err)
+		t.Fatalf("got %v, want a producer snapshot", err)
 	}
 	f := newFixture(t, t.TempDir(), func(o *Options) { o.Config.RemoteStorageEnable = true })
 	f.append(9, spec{})
@@ -164,13 +164,13 @@ func TestStartLocallyAt(t *testing.T) {
 	check := func() {
 		t.Helper()
 		if f.LogStartOffset() != 1 || f.LocalLogStartOffset() != 4 || f.LogEndOffset() != 4 || f.LatestEpoch() != 2 {
-			t.Fatal(f.LogStartOffset(), f.LocalLogStartOffset(), f.LogEndOffset(), f.LatestEpoch())
+			t.Fatalf("got %v, %v, %v, %v, want start 1, local start 4, end 4, epoch 2", f.LogStartOffset(), f.LocalLogStartOffset(), f.LogEndOffset(), f.LatestEpoch())
 		}
 		if got := f.Epochs(); !slices.Equal(got, []kafka.EpochStart{{Epoch: 1, StartOffset: 1}, {Epoch: 2, StartOffset: 2}}) {
-			t.Fatal(got)
+			t.Fatalf("got %v, want epoch 1 at 1 and epoch 2 at 2", got)
 		}
 		if p := f.ActiveProducers(); len(p) != 1 || p[0].LastSequence != 3 {
-			t.Fatal(p)
+			t.Fatalf("got %v, want one producer at sequence 3", p)
 		}
 	}
 	check()
@@ -179,14 +179,14 @@ func TestStartLocallyAt(t *testing.T) {
 	f.reopen(true)
 	check()
 	if err := f.StartLocallyAt(LocalStart{LogStart: 1, LocalStart: 4, Producers: []byte("no snapshot")}); errcode.Of(err) != errcode.CorruptMessage {
-		t.Fatal(err)
+		t.Fatalf("got %v, want %v", err, errcode.CorruptMessage.Name())
 	}
 	// Cut below what is here, the log still begins in the remote tier.
 	if err := f.TruncateTo(2); err != nil {
 		t.Fatal(err)
 	}
 	if f.LogStartOffset() != 1 || f.LogEndOffset() != 2 || f.LatestEpoch() != 1 {
-		t.Fatal(f.LogStartOffset(), f.LogEndOffset(), f.LatestEpoch())
+		t.Fatalf("got %v, %v, %v, want start 1, end 2, epoch 1", f.LogStartOffset(), f.LogEndOffset(), f.LatestEpoch())
 	}
 }
 
@@ -198,15 +198,15 @@ func TestDescribeClosed(t *testing.T) {
 	f.marker(3, 5, 0, recordbatch.Abort)
 	segments, err := f.TierSegments(0)
 	if err != nil || len(segments) < 3 {
-		t.Fatal(segments, err)
+		t.Fatalf("got %v, %v, want at least 3 segments", segments, err)
 	}
 	if later, err := f.TierSegments(segments[1].BaseOffset); err != nil || len(later) != len(segments)-1 {
-		t.Fatal(later, err)
+		t.Fatalf("got %v, %v, want all segments but the first", later, err)
 	}
 	first := segments[0]
 	got, err := f.DescribeClosed(first.BaseOffset)
 	if err != nil || got.TierSegment != first || len(got.OffsetIndex) == 0 || len(got.TimeIndex) == 0 || len(got.ProducerSnapshot) == 0 {
-		t.Fatal(got, err)
+		t.Fatalf("got %v, %v, want %v with its indexes and snapshot", got, err, first)
 	}
 	log := readFile(t, f, "00000000000000000000.log")
 	if got.CRC32C != crc32.Checksum(log, castagnoli) {
@@ -214,18 +214,18 @@ func TestDescribeClosed(t *testing.T) {
 	}
 	part := make([]byte, 50)
 	if err := f.ReadClosed(first.BaseOffset, 30, part); err != nil || !bytes.Equal(part, log[30:80]) {
-		t.Fatal(err)
+		t.Fatalf("got %v, want bytes 30 to 80 of the log", err)
 	}
 	for _, base := range []int64{1, segments[len(segments)-1].BaseOffset, 99} {
 		if _, err := f.DescribeClosed(base); !errors.Is(err, ErrNoSegment) {
-			t.Fatal(base, err)
+			t.Fatalf("got %v, %v, want %v", base, err, ErrNoSegment)
 		}
 	}
 	if err := f.ReadClosed(first.BaseOffset, first.SizeBytes-10, part); !errors.Is(err, ErrNoSegment) {
-		t.Fatal(err)
+		t.Fatalf("got %v, want %v", err, ErrNoSegment)
 	}
 
-	// Indexes that do not fit are found, and made anew.
+	// Indexes that do not fit are found, and rebuilt.
 	want := got.OffsetIndex
 	f.unloadIdle()
 	index := filepath.Join(f.dir, "00000000000000000000.index")
@@ -235,13 +235,13 @@ func TestDescribeClosed(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := f.DescribeClosed(first.BaseOffset); !errors.Is(err, ErrIndex) {
-		t.Fatal(err)
+		t.Fatalf("got %v, want %v", err, ErrIndex)
 	}
 	if err := f.RepairIndexes(first.BaseOffset); err != nil {
 		t.Fatal(err)
 	}
 	if got, err = f.DescribeClosed(first.BaseOffset); err != nil || !bytes.Equal(got.OffsetIndex, want) {
-		t.Fatal(err, got.OffsetIndex, want)
+		t.Fatalf("got %v, %v, %v, want both indexes equal", err, got.OffsetIndex, want)
 	}
 
 	// A flipped bit in a record is not handed out as good.
@@ -250,7 +250,7 @@ func TestDescribeClosed(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := f.DescribeClosed(first.BaseOffset); errcode.Of(err) != errcode.CorruptMessage {
-		t.Fatal(err)
+		t.Fatalf("got %v, want %v", err, errcode.CorruptMessage.Name())
 	}
 }
 

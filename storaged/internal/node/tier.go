@@ -17,7 +17,7 @@ const (
 	maxDescribing = 2
 )
 
-// DescribeTier is part of storage.Node.
+// DescribeTier implements storage.Node.
 func (n *Node) DescribeTier(ctx context.Context, req *storagev1.DescribeTierRequest) (*storagev1.DescribeTierResponse, error) {
 	resp := &storagev1.DescribeTierResponse{}
 	until := time.Now().Add(defaultTimeout)
@@ -37,7 +37,7 @@ func (n *Node) DescribeTier(ctx context.Context, req *storagev1.DescribeTierRequ
 	return resp, nil
 }
 
-// UpdateTier is part of storage.Node.
+// UpdateTier implements storage.Node.
 func (n *Node) UpdateTier(ctx context.Context, req *storagev1.UpdateTierRequest) (*storagev1.UpdateTierResponse, error) {
 	resp := &storagev1.UpdateTierResponse{}
 	until := time.Now().Add(defaultTimeout)
@@ -56,7 +56,7 @@ func (n *Node) UpdateTier(ctx context.Context, req *storagev1.UpdateTierRequest)
 	return resp, nil
 }
 
-// DescribeSegment is part of storage.Node.
+// DescribeSegment implements storage.Node.
 func (n *Node) DescribeSegment(ctx context.Context, req *storagev1.DescribeSegmentRequest) (*storagev1.DescribeSegmentResponse, error) {
 	select {
 	case n.describing <- struct{}{}:
@@ -81,7 +81,7 @@ func (n *Node) DescribeSegment(ctx context.Context, req *storagev1.DescribeSegme
 	return resp, nil
 }
 
-// ReadSegment is part of storage.Node.
+// ReadSegment implements storage.Node.
 func (n *Node) ReadSegment(_ context.Context, req *storagev1.ReadSegmentRequest) (*storagev1.ReadSegmentResponse, error) {
 	if req.GetLength() <= 0 || req.GetLength() > maxSegmentRead {
 		return nil, errcode.InvalidRequest.Errorf("%d bytes of a segment: want 1 to %d", req.GetLength(), maxSegmentRead)

@@ -64,19 +64,19 @@ func TestTieredPartition(t *testing.T) {
 		leader := c.node(1)
 		for i := range 8 {
 			if r := produce(leader, appendRequest(topic, storage.AcksAll, batch(fmt.Sprint(i)))); r.Error != errcode.None {
-				t.Fatalf("%+v", r)
+				t.Fatalf("got %+v, want no error", r)
 			}
 		}
 		pass(5 * time.Second)
 		d := describeTier(t, leader, topic)
 		if len(d.GetSegments()) != 8 || d.GetLastStableOffset() != 8 || len(d.GetEpochs()) != 1 {
-			t.Fatalf("%+v", d)
+			t.Fatalf("got %+v, want 8 segments, last stable offset 8, one epoch", d)
 		}
 		positions := func(n *node.Node) string {
 			return fmt.Sprint(offsetOf(t, n, topic, -2), offsetOf(t, n, topic, -4), offsetOf(t, n, topic, -5), offsetOf(t, n, topic, -6))
 		}
 		if got := positions(leader); got != "0 0 -1 0" {
-			t.Fatal(got)
+			t.Fatalf("got %v, want 0 0 -1 0", got)
 		}
 		checkSegment(t, leader, topic, d.GetSegments()[2])
 
@@ -87,21 +87,21 @@ func TestTieredPartition(t *testing.T) {
 			errcode.UnknownLeaderEpoch:  func(q *storagev1.UpdateTierPartition) { q.LeaderEpoch = 1 },
 		} {
 			if r := updateTier(t, leader, topic, edit); errcode.Code(r.GetErrorCode()) != code {
-				t.Fatalf("%s: %+v", code.Name(), r)
+				t.Fatalf("%s: got %+v, want that error code", code.Name(), r)
 			}
 		}
 		if r := updateTier(t, leader, topic, func(q *storagev1.UpdateTierPartition) { q.RemoteEndOffset = 6 }); r.GetErrorCode() != 0 {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want no error", r)
 		}
 		if got := positions(leader); got != "0 6 5 6" {
-			t.Fatal(got)
+			t.Fatalf("got %v, want 0 6 5 6", got)
 		}
 		r := fetch(t, leader, fetchRequest(topic, 2))
 		if r.Error != errcode.None || !r.Tiered || r.TieredEpoch != 0 || r.LocalLogStart != 6 || r.Records.Len() != 0 {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want a tiered mark in epoch 0 with local start 6", r)
 		}
 		if r := latest(t, leader, topic, func(q *storagev1.ListOffsetsPartition) { q.Timestamp = 5 }); !r.GetSearchTier() || r.GetLocalLogStartOffset() != 6 {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want a remote search below 6", r)
 		}
 		// The follower deletes by what the leader tells it.
 		eventually(t, "the follower's local log begins later", func() bool {
@@ -119,16 +119,16 @@ func TestTieredPartition(t *testing.T) {
 			t.Fatal(got) // it has not been told yet what is remote
 		}
 		if r := updateTier(t, c.node(3), topic, func(q *storagev1.UpdateTierPartition) { q.LeaderEpoch, q.RemoteEndOffset = 1, 6 }); r.GetErrorCode() != 0 {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want no error", r)
 		}
 		if got := positions(c.node(3)); got != "0 6 5 6" {
-			t.Fatal(got)
+			t.Fatalf("got %v, want 0 6 5 6", got)
 		}
 		ends, err := c.node(3).OffsetForLeaderEpoch(t.Context(), &storagev1.OffsetForLeaderEpochRequest{Partitions: []*storagev1.OffsetForLeaderEpochPartition{
 			{TopicId: topic[:], CurrentLeaderEpoch: -1, LeaderEpoch: 0},
 		}})
 		if err != nil || ends.GetPartitions()[0].GetEndOffset() != 8 {
-			t.Fatal(ends, err)
+			t.Fatalf("got %v, %v, want end offset 8", ends, err)
 		}
 
 		// The owner moves the log's start, in the remote part and beyond it.
@@ -137,12 +137,12 @@ func TestTieredPartition(t *testing.T) {
 				q.LeaderEpoch, q.RemoteEndOffset, q.LogStartOffset = 1, 6, start
 			})
 			if r.GetErrorCode() != 0 || r.GetLogStartOffset() != start {
-				t.Fatalf("%+v", r)
+				t.Fatalf("got %+v, want log start %v", r, start)
 			}
 		}
 		eventually(t, "followers begin there too", func() bool { return fetchFollower(t, c.node(1), topic, 7).LogStartOffset == 7 })
 		if r := fetch(t, c.node(3), fetchRequest(topic, 5)); r.Error != errcode.OffsetOutOfRange {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want OFFSET_OUT_OF_RANGE", r)
 		}
 	})
 }
@@ -163,12 +163,12 @@ func TestTieredAnew(t *testing.T) {
 		remote := func() {
 			t.Helper()
 			if r := updateTier(t, c.node(1), topic, func(q *storagev1.UpdateTierPartition) { q.RemoteEndOffset = 6 }); r.GetErrorCode() != 0 {
-				t.Fatalf("%+v", r)
+				t.Fatalf("got %+v, want no error", r)
 			}
 		}
 		remote()
 		if got := offsetOf(t, c.node(1), topic, -5); got != 5 {
-			t.Fatal(got)
+			t.Fatalf("got %v, want 5", got)
 		}
 		pass(5 * time.Second)
 		set("remote.storage.enable", "false")
@@ -202,7 +202,7 @@ func TestTierPositionsAtTheEnd(t *testing.T) {
 				q := &storagev1.ListOffsetsPartition{TopicId: topic[:], CurrentLeaderEpoch: -1, Timestamp: at}
 				resp, err := leader.ListOffsets(t.Context(), &storagev1.ListOffsetsRequest{ReplicaId: replica, Partitions: []*storagev1.ListOffsetsPartition{q}})
 				if err != nil || resp.GetPartitions()[0].GetErrorCode() != 0 {
-					t.Fatal(resp, err)
+					t.Fatalf("got %v, %v, want no error", resp, err)
 				}
 				out = append(out, resp.GetPartitions()[0].GetOffset(), int64(resp.GetPartitions()[0].GetLeaderEpoch()))
 			}
@@ -214,7 +214,7 @@ func TestTierPositionsAtTheEnd(t *testing.T) {
 				q.RemoteEndOffset, q.LogStartOffset = remoteEnd, logStart
 			})
 			if r.GetErrorCode() != 0 {
-				t.Fatalf("%+v", r)
+				t.Fatalf("got %+v, want no error", r)
 			}
 		}
 		want := func(what, want string) {
@@ -278,24 +278,24 @@ func checkSegment(t *testing.T, n *node.Node, topic uuid.UUID, s *storagev1.Loca
 	t.Helper()
 	d, err := n.DescribeSegment(t.Context(), &storagev1.DescribeSegmentRequest{TopicId: topic[:], BaseOffset: s.GetBaseOffset()})
 	if err != nil || d.GetEndOffset() != s.GetEndOffset() || d.GetSizeBytes() != s.GetSizeBytes() || len(d.GetEpochs()) != 1 {
-		t.Fatal(d, err)
+		t.Fatalf("got %v, %v, want one epoch and the size and end of %v", d, err, s)
 	}
 	data, err := n.ReadSegment(t.Context(), &storagev1.ReadSegmentRequest{TopicId: topic[:], BaseOffset: s.GetBaseOffset(), Length: int32(s.GetSizeBytes())})
 	if err != nil || data.GetCrc32C() != d.GetCrc32C() {
-		t.Fatal(err)
+		t.Fatalf("got %v, want the described checksum", err)
 	}
 	if got := values(t, storage.FetchPartitionResult{Records: storage.Records{Buffers: buffersOf(data.GetData())}}); !slices.Equal(got, []string{fmt.Sprint(s.GetBaseOffset())}) {
-		t.Fatal(got)
+		t.Fatalf("got %v, want the record %v", got, s.GetBaseOffset())
 	}
 	for _, base := range []int64{1 << 40, 7} { // none, and the active one
 		_, err := n.DescribeSegment(t.Context(), &storagev1.DescribeSegmentRequest{TopicId: topic[:], BaseOffset: base})
 		if errcode.Of(err) != errcode.OffsetOutOfRange {
-			t.Fatal(base, err)
+			t.Fatalf("got %v, %v, want %v", base, err, errcode.OffsetOutOfRange.Name())
 		}
 	}
 	_, err = n.ReadSegment(t.Context(), &storagev1.ReadSegmentRequest{TopicId: topic[:], BaseOffset: s.GetBaseOffset(), Length: 1 << 30})
 	if err == nil || !strings.Contains(err.Error(), "want 1 to") {
-		t.Fatal(err)
+		t.Fatalf("got %v, want an error that names the valid lengths", err)
 	}
 }
 
@@ -365,7 +365,7 @@ func TestTierRefusals(t *testing.T) {
 			}
 		}
 		if d := describeTier(t, c.node(1), topic); d.GetRemoteEndOffset() != 3 || d.GetLogStartOffset() != 1 {
-			t.Errorf("%+v", d)
+			t.Errorf("got %+v, want remote end 3 and log start 1", d)
 		}
 	})
 }
@@ -379,7 +379,7 @@ func TestHistoryOfANewReplica(t *testing.T) {
 		write := func(n int32, records storage.Buffers) {
 			t.Helper()
 			if r := produce(c.node(n), appendRequest(topic, storage.AcksAll, records)); r.Error != errcode.None || r.BaseOffset != at {
-				t.Fatalf("%+v", r)
+				t.Fatalf("got %+v, want base offset %v", r, at)
 			}
 			at++
 		}
@@ -394,10 +394,10 @@ func TestHistoryOfANewReplica(t *testing.T) {
 		}
 		pass(5 * time.Second)
 		if r := updateTier(t, c.node(1), topic, func(q *storagev1.UpdateTierPartition) { q.LeaderEpoch, q.RemoteEndOffset = 2, 6 }); r.GetErrorCode() != 0 {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want no error", r)
 		}
 		if r := fetch(t, c.node(1), fetchRequest(topic, 3)); !r.Tiered || r.TieredEpoch != 1 || r.TieredLeaderEpoch != 2 || r.LocalLogStart != 6 {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want a tiered mark in epochs 1 and 2 with local start 6", r)
 		}
 		change := metarecord.NewPartitionChange(topic, 0)
 		change.Replicas = []int32{1, 2, 3}

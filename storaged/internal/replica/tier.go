@@ -12,7 +12,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/log"
 )
 
-// Tiered says whether the topic has remote.storage.enable.
+// Tiered reports whether the topic has remote.storage.enable.
 func (r *Replica) Tiered() bool { return r.tiered.Load() }
 
 // movedToTier answers a fetch of an offset that is not here any more: a consumer reads it from the remote tier, a follower
@@ -108,14 +108,14 @@ func (r *Replica) tierFailed(err error) errcode.Code {
 	return code
 }
 
-// UpdateTier takes in what the owner of the partition's remote segments says.
+// UpdateTier applies an update from the partition's tiering instance.
 func (r *Replica) UpdateTier(q *storagev1.UpdateTierPartition) (logStart int64, code errcode.Code) {
 	logStart = -1
 	r.Do(func() {
 		if code = r.admitTier(q); code != errcode.None {
 			return
 		}
-		// A pass that began before the topic ceased to be tiered may still be under way.
+		// A pass that began before the topic ceased to be tiered may still be in progress.
 		if end := min(q.GetRemoteEndOffset(), r.machine.LogEnd()); r.tiered.Load() && end != r.Log().RemoteEndOffset() {
 			r.Log().SetRemoteEndOffset(end)
 			r.publish()
@@ -134,7 +134,7 @@ func (r *Replica) UpdateTier(q *storagev1.UpdateTierPartition) (logStart int64, 
 	return logStart, code
 }
 
-// admitTier fences owners that have lost their shard, and words that are about another leader's log.
+// admitTier fences owners that have lost their shard, and updates that are about another leader's log.
 func (r *Replica) admitTier(q *storagev1.UpdateTierPartition) errcode.Code {
 	v := r.View()
 	if !r.usable() {
@@ -152,7 +152,7 @@ func (r *Replica) admitTier(q *storagev1.UpdateTierPartition) errcode.Code {
 	return errcode.None
 }
 
-// DescribeSegment checks a closed segment and gives what lies beside its records. Broken indexes are made anew first.
+// DescribeSegment checks a closed segment and gives its indexes and checksums. Broken indexes are rebuilt first.
 func (r *Replica) DescribeSegment(q *storagev1.DescribeSegmentRequest) (*storagev1.DescribeSegmentResponse, errcode.Code) {
 	if code := r.View().Check(q.GetLeaderEpoch(), !q.GetAnyReplica()); code != errcode.None {
 		return nil, code
@@ -189,7 +189,7 @@ func (r *Replica) ReadSegment(q *storagev1.ReadSegmentRequest, p []byte) errcode
 	return errcode.None
 }
 
-// Empty says whether there is no record here.
+// Empty reports whether there is no record here.
 func (r *Replica) Empty() bool {
 	v := r.View()
 	return v.LogEnd == v.LocalStart
@@ -206,7 +206,7 @@ func (r *Replica) StartLocally(leaderEpoch int32, d *storagev1.TierDescription) 
 		for _, e := range d.GetEpochs() {
 			at.Epochs = append(at.Epochs, kafka.EpochStart{Epoch: e.GetEpoch(), StartOffset: e.GetStartOffset()})
 		}
-		r.env.Logger.Info("log goes on where the leader's local log begins", "partition", r.String(), "own_end", r.machine.LogEnd(),
+		r.env.Logger.Info("restarting the log at the leader's local log start offset", "partition", r.String(), "own_end", r.machine.LogEnd(),
 			"start", at.LogStart, "local_start", at.LocalStart)
 		if err := r.Log().StartLocallyAt(at); err != nil {
 			r.fail(fmt.Errorf("start at %d, behind the remote tier: %w", at.LocalStart, err))

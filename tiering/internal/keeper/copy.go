@@ -106,7 +106,7 @@ func (p *Pass) limitFailedCopies(ctx context.Context, s Local, lag *Lag) error {
 		return errors.Join(err, again)
 	}
 	if n := p.failedCopies(s); n >= maxFailedCopies {
-		return errors.Join(fmt.Errorf("what %d failed copies may have left is to be deleted first", n), err)
+		return errors.Join(fmt.Errorf("the leftovers of %d failed copies must be deleted first", n), err)
 	}
 	return nil
 }
@@ -142,7 +142,7 @@ func (p *Pass) copySegment(ctx context.Context, from *replica, s Local) error {
 		AnyReplica: from.anyRole,
 	})
 	if err != nil {
-		return asLeaders(err)
+		return markLeaderError(err)
 	}
 	if d.GetSizeBytes() > math.MaxInt32 || d.GetEndOffset() != s.EndOffset || d.GetEndOffset() <= s.BaseOffset {
 		return fmt.Errorf("%w has another segment at %d now: up to %d, %d bytes", ErrLeader, s.BaseOffset, d.GetEndOffset(), d.GetSizeBytes())
@@ -160,17 +160,17 @@ func (p *Pass) copySegment(ctx context.Context, from *replica, s Local) error {
 	}
 	custom, err := p.store(ctx, from, segment, d)
 	if err == nil && len(custom) > p.Env.MaxCustom {
-		err = fmt.Errorf("the store wants %d bytes of custom metadata kept, remote.log.metadata.custom.metadata.max.bytes allows %d", len(custom), p.Env.MaxCustom)
+		err = fmt.Errorf("the store returned %d bytes of custom metadata, remote.log.metadata.custom.metadata.max.bytes allows %d", len(custom), p.Env.MaxCustom)
 	}
 	if err != nil {
-		return givenUp(err, p.discard(ctx, remotestate.Entry{Segment: segment}))
+		return copyError(err, p.discard(ctx, remotestate.Entry{Segment: segment}))
 	}
 	if err := p.update(ctx, segment.ID, remotelog.CopyFinished, custom); err != nil {
 		return err
 	}
 	p.Env.Metrics.Of(p.Topic).CopyBytes.Add(d.GetSizeBytes())
 	p.Env.Metrics.Of(p.Topic).Copies.Add(1)
-	p.Env.Logger.Info("segment is remote", "partition", p.name(), "segment", segment.ID, "offsets", fmt.Sprintf("%d-%d", segment.StartOffset, segment.EndOffset),
+	p.Env.Logger.Info("copied a segment to the remote tier", "partition", p.name(), "segment", segment.ID, "offsets", fmt.Sprintf("%d-%d", segment.StartOffset, segment.EndOffset),
 		"bytes", d.GetSizeBytes())
 	return nil
 }
@@ -209,13 +209,13 @@ func (p *Pass) store(ctx context.Context, from *replica, s *remotelog.Segment, d
 	}
 	custom, err := p.Env.Store.CopyLogSegmentData(ctx, SegmentMetadata(&entry), data)
 	if refused := source.refused(); refused != nil {
-		return nil, asLeaders(refused)
+		return nil, markLeaderError(refused)
 	}
 	return custom, err
 }
 
-// givenUp is the error of a failed copy. That what it may have left could not be deleted, for the same reason, is no news.
-func givenUp(failed, left error) error {
+// copyError is the error of a failed copy. That what it may have left could not be deleted, for the same reason, is no news.
+func copyError(failed, left error) error {
 	if kind := objectstore.KindName(left); kind != "none" && kind != "other" && kind == objectstore.KindName(failed) {
 		return failed
 	}
@@ -233,8 +233,8 @@ func (p *Pass) discard(ctx context.Context, e remotestate.Entry) error {
 	return p.deleteNow(ctx, []remotestate.Entry{e})
 }
 
-// asLeaders marks refusals that mean that the leader, or its log, is another one now.
-func asLeaders(err error) error {
+// markLeaderError marks refusals that mean that the leader, or its log, is another one now.
+func markLeaderError(err error) error {
 	switch errcode.Of(err) {
 	case errcode.NotLeaderOrFollower, errcode.FencedLeaderEpoch, errcode.UnknownLeaderEpoch, errcode.OffsetOutOfRange, errcode.UnknownTopicId,
 		errcode.UnknownTopicOrPartition, errcode.NetworkException, errcode.BrokerNotAvailable:

@@ -32,7 +32,7 @@ func (p *Pass) abandon(ctx context.Context) error {
 			return err
 		}
 		found = true
-		p.Env.Logger.Info("a copy that was never finished is to be deleted", "partition", p.name(), "segment", e.ID)
+		p.Env.Logger.Info("marked an unfinished copy for deletion", "partition", p.name(), "segment", e.ID)
 	}
 	if !found {
 		return nil
@@ -43,7 +43,7 @@ func (p *Pass) abandon(ctx context.Context) error {
 // deleteStarted deletes the segments whose deletion has begun, when those who may still be reading them have had
 // file.delete.delay.ms.
 func (p *Pass) deleteStarted(ctx context.Context, lag *Lag) error {
-	lag.NoteRemote(p.view)
+	lag.CountRemote(p.view)
 	now := p.Env.Now()
 	var due []remotestate.Entry
 	for _, e := range p.view.Segments {
@@ -88,13 +88,13 @@ func (p *Pass) deleteNow(ctx context.Context, due []remotestate.Entry) error {
 	return errors.Join(failed...)
 }
 
-// Remove deletes everything remote of a partition that is gone, or not tiered any more. Broken off, it goes on where it was. What it
+// Remove deletes everything remote of a partition that is gone, or not tiered any more. If interrupted, it continues where it was. What it
 // could not delete is in lag.
 func (p *Pass) Remove(ctx context.Context, lag *Lag) error {
 	*lag = Lag{}
 	err := p.remove(ctx)
 	if err != nil && p.reload(ctx) == nil {
-		lag.NoteRemote(p.view)
+		lag.CountRemote(p.view)
 		lag.Failure = oneLine(err)
 	}
 	return err
@@ -124,7 +124,7 @@ func (p *Pass) remove(ctx context.Context) error {
 	if err := p.deleteNow(ctx, p.view.Segments); err != nil {
 		return err
 	}
-	p.Env.Logger.Info("everything remote of a partition is deleted", "partition", p.name(), "topic_id", p.Partition.TopicID, "segments", len(p.view.Segments))
+	p.Env.Logger.Info("deleted all remote segments of a partition", "partition", p.name(), "topic_id", p.Partition.TopicID, "segments", len(p.view.Segments))
 	return p.mark(ctx, remotelog.PartitionFinished)
 }
 

@@ -1,9 +1,9 @@
-// Package keeper keeps the remote part of a partition in order: it copies closed segments, tells the leader what is remote,
-// and deletes what has expired.
+// Package keeper maintains the remote part of a partition: it copies closed segments, tells the leader what is remote, and
+// deletes what has expired.
 //
-// It owns the order of these steps, which makes each of them safe to be broken off: a segment is announced before it is
-// copied, and counts when its copy is finished; the log's start moves before segments go; a segment is no reader's any more
-// before its object is deleted. It must never hold state that is not in the shard's log: every pass begins from what is there.
+// It owns the order of these steps, which makes each safe to interrupt: a copy is recorded before it starts and counts once it is
+// finished, the log start offset moves before segments expire, and readers lose sight of a segment before its object is deleted.
+// It must never keep state outside the shard's log.
 package keeper
 
 import (
@@ -43,7 +43,7 @@ type Env struct {
 	Pace Pace
 	// MaxCustom is the largest custom metadata of a segment, remote.log.metadata.custom.metadata.max.bytes.
 	MaxCustom int
-	// Forget is told of segments that nobody reads any more.
+	// Forget is notified of segments that nobody reads any more.
 	Forget  func(segments ...*objectstore.SegmentMetadata)
 	Metrics *Metrics
 	Now     func() time.Time
@@ -51,7 +51,7 @@ type Env struct {
 	Logger  *slog.Logger
 }
 
-// Pass is one look after one partition.
+// Pass is one round of maintenance on one partition.
 type Pass struct {
 	Env       *Env
 	Metadata  Metadata
@@ -63,7 +63,7 @@ type Pass struct {
 	// Node is the node of the leader, and MetadataOffset what it has to know before it refuses.
 	Node           storage.Tier
 	MetadataOffset int64
-	// Report, unless it is nil, is told of the lag while the pass copies.
+	// Report, if set, is notified of the lag while the pass copies.
 	Report func(Lag)
 	// Outdated says that the topic, its configs or the leader have changed since the pass began, which ends it before the next copy;
 	// nil for never.
@@ -111,7 +111,7 @@ func (p *Pass) Run(ctx context.Context, lag *Lag) error {
 	// 7. Delete the objects of marked segments.
 	err = errors.Join(copyErr, err, p.deleteStarted(ctx, lag))
 	if p.reload(ctx) == nil {
-		lag.NoteRemote(p.view)
+		lag.CountRemote(p.view)
 	}
 	return err
 }
@@ -186,7 +186,7 @@ func (p *Pass) expire(ctx context.Context, lag *Lag) error {
 	}
 	limits := remotestate.Limits{Ms: p.Config.RetentionMs, Bytes: p.Config.RetentionBytes}
 	gone := remotestate.Expire(p.view.Segments, &p.line, &p.leader.log, limits, localBytes, p.Env.Now().UnixMilli())
-	lag.NoteRemote(p.view)
+	lag.CountRemote(p.view)
 	if gone.LogStart > p.leader.log.Start {
 		if err := p.updateLeader(ctx, gone.LogStart); err != nil {
 			return err
@@ -219,7 +219,7 @@ func (p *Pass) update(ctx context.Context, id uuid.UUID, state remotelog.Segment
 	})
 }
 
-// SegmentMetadata is an entry in the words of stores.
+// SegmentMetadata converts an entry to the form that stores take.
 func SegmentMetadata(e *remotestate.Entry) *objectstore.SegmentMetadata {
 	return &objectstore.SegmentMetadata{
 		TopicID: e.Partition.TopicID, Topic: e.Topic, Partition: e.Partition.Partition, ID: e.ID, BaseOffset: e.StartOffset, EndOffset: e.EndOffset,

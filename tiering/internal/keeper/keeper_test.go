@@ -80,7 +80,7 @@ func newWorld(t *testing.T) *world {
 	return w
 }
 
-// View is part of Metadata.
+// View implements Metadata.
 func (w *world) View(_ context.Context, p kafka.TopicIDPartition) (*remotestate.View, error) {
 	var view *remotestate.View
 	var e statemachine.Effects[remotelog.Record, remotestate.Reply]
@@ -91,7 +91,7 @@ func (w *world) View(_ context.Context, p kafka.TopicIDPartition) (*remotestate.
 	return view, nil
 }
 
-// Write is part of Metadata. A crash comes before the record is written, or after, when nobody hears of it any more.
+// Write implements Metadata. A crash comes before the record is written, or after, when nobody hears of it any more.
 func (w *world) Write(_ context.Context, r remotelog.Record) error {
 	if err := w.fuse.step("before a record"); err != nil {
 		return err
@@ -274,29 +274,29 @@ func TestPass(t *testing.T) {
 	w.leader.stable = 38
 	w.mustRun()
 	if got := fmt.Sprint(w.checkBucket()); got != "[0-9 10-19 20-29]" || w.leader.remoteEnd != 30 {
-		t.Fatal(got, w.leader.remoteEnd)
+		t.Fatalf("got %v, %v, want [0-9 10-19 20-29] and remote end 30", got, w.leader.remoteEnd)
 	}
 	want := []string{
 		"COPY_SEGMENT_STARTED 0-9", "COPY_SEGMENT_FINISHED", "COPY_SEGMENT_STARTED 10-19", "COPY_SEGMENT_FINISHED", "COPY_SEGMENT_STARTED 20-29",
 		"COPY_SEGMENT_FINISHED",
 	}
 	if !slices.Equal(w.written, want) {
-		t.Fatal(w.written)
+		t.Fatalf("got %v, want %v", w.written, want)
 	}
 	// Time has run out for the first two, which another 60 s of reading are granted.
 	w.config.RetentionMs, w.config.FileDeleteDelayMs = w.now.UnixMilli()-1000-20, 60_000
 	w.written = nil
 	w.mustRun()
 	if w.leader.start != 20 || len(w.written) != 2 {
-		t.Fatal(w.leader.start, w.written)
+		t.Fatalf("got %v, %v, want log start 20 and 2 records", w.leader.start, w.written)
 	}
 	w.now = w.now.Add(time.Minute)
 	w.config.RetentionMs = -1
 	w.mustRun()
 	if got := fmt.Sprint(w.checkBucket()); got != "[20-29]" {
-		t.Fatal(got)
+		t.Fatalf("got %v, want [20-29]", got)
 	}
-	// After everything remote has expired, copying goes on.
+	// After everything remote has expired, copying continues.
 	w.leader.grow(70)
 	w.config.FileDeleteDelayMs, w.config.RetentionMs = 0, w.now.UnixMilli()-1000-60
 	w.mustRun()
@@ -306,7 +306,7 @@ func TestPass(t *testing.T) {
 	w.leader.grow(100)
 	w.mustRun()
 	if got := fmt.Sprint(w.checkBucket()); got != "[60-69 70-79 80-89]" || w.leader.remoteEnd != 90 {
-		t.Fatal(got, w.leader.remoteEnd)
+		t.Fatalf("got %v, %v, want [60-69 70-79 80-89] and remote end 90", got, w.leader.remoteEnd)
 	}
 }
 
@@ -355,8 +355,8 @@ func TestCrashes(t *testing.T) {
 	}
 }
 
-// TestCopyOfADeadOwner takes over a partition whose owner died while it copied: the segment is copied anew at once, and what the
-// dead one has left goes after file.delete.delay.ms, since it may still have been on its way.
+// TestCopyOfADeadOwner takes over a partition whose owner died while it copied: the segment is copied again at once, and what the
+// dead one has left goes after file.delete.delay.ms, since it may still have been in transit.
 func TestCopyOfADeadOwner(t *testing.T) {
 	w := newWorld(t)
 	w.leader.grow(15)
@@ -379,20 +379,20 @@ func TestCopyOfADeadOwner(t *testing.T) {
 		return strings.Join(out, ", ")
 	}
 	if got := state(); got != "0-9 COPY_SEGMENT_STARTED true" {
-		t.Fatal(got)
+		t.Fatalf("got %v, want 0-9 COPY_SEGMENT_STARTED true", got)
 	}
 	w.mustRun()
 	if got := state(); got != "0-9 COPY_SEGMENT_FINISHED false, 0-9 DELETE_SEGMENT_STARTED true" || w.leader.remoteEnd != 10 {
-		t.Fatal(got, w.leader.remoteEnd)
+		t.Fatalf("got %v, %v, want one finished copy, one being deleted, and remote end 10", got, w.leader.remoteEnd)
 	}
 	w.now = w.now.Add(time.Minute)
 	w.mustRun()
 	if got := fmt.Sprint(w.checkBucket()); got != "[0-9]" {
-		t.Fatal(got)
+		t.Fatalf("got %v, want [0-9]", got)
 	}
 }
 
-// TestRemoval deletes a partition, broken off at every step.
+// TestRemoval deletes a partition, interrupted at every step.
 func TestRemoval(t *testing.T) {
 	steps := int64(1)
 	for at := int64(0); at <= steps; at++ {
@@ -428,7 +428,7 @@ func TestRefusals(t *testing.T) {
 	w.leader.grow(47)
 	w.leader.refuse = true
 	if err := w.run(); !errors.Is(err, ErrLeader) {
-		t.Fatal(err)
+		t.Fatalf("got %v, want %v", err, ErrLeader)
 	}
 	// What is damaged on the way is not kept.
 	w.leader.refuse, w.leader.damage = false, true
@@ -438,7 +438,7 @@ func TestRefusals(t *testing.T) {
 	w.leader.damage = false
 	w.mustRun()
 	if got := w.checkBucket(); len(got) != 4 {
-		t.Fatal(got)
+		t.Fatalf("got %v, want 4 segments", got)
 	}
 	// A new leader counts from the next pass on.
 	w.leader.epoch = 5
@@ -450,7 +450,7 @@ func TestRefusals(t *testing.T) {
 	view, _ := w.View(t.Context(), partition)
 	line := remotestate.LineageOf(view.Segments, &remotestate.Log{Epochs: epochs(w.leader.epochs), End: 47})
 	if line.End != 25 {
-		t.Fatal(line.End)
+		t.Fatalf("got %v, want 25", line.End)
 	}
 	// Custom metadata that is too large is refused, and nothing stays behind.
 	w = newWorld(t)
@@ -460,19 +460,19 @@ func TestRefusals(t *testing.T) {
 		t.Fatal("too large metadata was taken")
 	}
 	if got := w.checkBucket(); len(got) != 0 {
-		t.Fatal(got)
+		t.Fatalf("got %v, want no segments", got)
 	}
-	// Copying may be switched off, while retention goes on.
+	// Copying may be switched off, while retention continues.
 	w = newWorld(t)
 	w.leader.grow(47)
 	w.config.RemoteLogCopyDisable = true
 	w.mustRun()
 	if len(w.written) > 0 {
-		t.Fatal(w.written)
+		t.Fatalf("got %v, want no records", w.written)
 	}
 }
 
-// TestPassEndsWhenItIsOutdated: however many segments wait, copying ends with the one under way when it is switched off.
+// TestPassEndsWhenItIsOutdated: however many segments wait, copying ends with the one in progress when it is switched off.
 func TestPassEndsWhenItIsOutdated(t *testing.T) {
 	w := newWorld(t)
 	w.leader.grow(100)
@@ -483,7 +483,7 @@ func TestPassEndsWhenItIsOutdated(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := fmt.Sprint(w.checkBucket()); got != "[0-9 10-19]" || w.leader.remoteEnd != 20 {
-		t.Fatal(got, w.leader.remoteEnd)
+		t.Fatalf("got %v, %v, want [0-9 10-19] and remote end 20", got, w.leader.remoteEnd)
 	}
 }
 
@@ -514,7 +514,7 @@ func TestCandidates(t *testing.T) {
 		config := &configdef.Topic{RetentionMs: -1, RetentionBytes: -1, LocalRetentionMs: -2, LocalRetentionBytes: -2, RemoteCopyLagMs: tt.lagMs, RemoteCopyLagBytes: tt.lagBytes}
 		got := Candidates(segments, tt.from, tt.stable, config, 4000)
 		if len(got) != tt.n || tt.n > 0 && got[0] != segments[tt.first] {
-			t.Errorf("%s: %v", name, got)
+			t.Errorf("%s: got %v, want %v segments from index %v", name, got, tt.n, tt.first)
 		}
 	}
 }
@@ -549,7 +549,7 @@ func TestCopyLagOfTheLocalRetention(t *testing.T) {
 	} {
 		tt.config.RemoteCopyLagMs, tt.config.RemoteCopyLagBytes = -1, -1
 		if got := Candidates(segments, 0, 100, &tt.config, 4000); len(got) != tt.n {
-			t.Errorf("%s: %v", name, got)
+			t.Errorf("%s: got %v, want %v segments", name, got, tt.n)
 		}
 	}
 }

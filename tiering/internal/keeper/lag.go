@@ -42,8 +42,8 @@ func (l *Lag) note(segments []Local, remoteEnd int64, reason string) {
 	}
 }
 
-// NoteRemote counts what the metadata knows.
-func (l *Lag) NoteRemote(v *remotestate.View) {
+// CountRemote counts what the metadata knows.
+func (l *Lag) CountRemote(v *remotestate.View) {
 	l.RemoteSegments, l.RemoteBytes, l.DeleteSegments, l.DeleteBytes = 0, 0, 0, 0
 	for i := range v.Segments {
 		switch e := &v.Segments[i]; e.State {
@@ -59,10 +59,10 @@ func (l *Lag) NoteRemote(v *remotestate.View) {
 	l.KnownSegments, l.SizeBytes = int64(len(v.Segments)), l.RemoteBytes+l.DeleteBytes
 }
 
-// note brings the lag up to date, and shows it while the pass goes on: to catch up may take hours.
+// note brings the lag up to date, and shows it while the pass continues: to catch up may take hours.
 func (p *Pass) note(lag *Lag, reason string) {
 	lag.note(p.leader.segments, p.line.End, reason)
-	lag.NoteRemote(p.view)
+	lag.CountRemote(p.view)
 	if p.Report != nil {
 		p.Report(*lag)
 	}
@@ -111,7 +111,7 @@ func (m *Metrics) Of(topic string) *Counters {
 	return c
 }
 
-// Keep drops the counters of topics that are not wanted any more, and gives the others.
+// Keep drops the counters of topics that are not wanted any more, and returns the others.
 func (m *Metrics) Keep(wanted func(topic string) bool) map[string]*Counters {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -55,7 +55,7 @@ func TestStoreAwayForAnHour(t *testing.T) {
 		}
 		reasons[lag.Reason] = true
 		if lag.KnownSegments > maxFailedCopies || lag.RemoteSegments != 0 || lag.CopySegments != 2 || lag.DeleteSegments != lag.KnownSegments {
-			t.Fatalf("%+v", lag)
+			t.Fatalf("got %+v, want 2 segments waiting and a bounded number of failed copies", lag)
 		}
 		if lag.Failure == "" || strings.Contains(lag.Failure, "\n") {
 			t.Fatalf("%q is not a line that says what failed", lag.Failure)
@@ -63,14 +63,14 @@ func TestStoreAwayForAnHour(t *testing.T) {
 		w.now = w.now.Add(30 * time.Second)
 	}
 	if len(reasons) > 2 || !reasons["the copy failed: transient"] {
-		t.Fatal(reasons)
+		t.Fatalf("got %v, want at most 2 reasons, one of them transient", reasons)
 	}
 	store.away = false
 	if err := w.pass().Run(t.Context(), &lag); err != nil {
 		t.Fatal(err)
 	}
 	if lag.RemoteSegments != 2 || lag.CopySegments != 0 || lag.Reason != "" || lag.Failure != "" || lag.KnownSegments != 2 {
-		t.Fatalf("%+v", lag)
+		t.Fatalf("got %+v, want 2 remote segments and no lag", lag)
 	}
 	w.checkBucket()
 }
@@ -92,7 +92,7 @@ func TestLagWhileCopying(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := strings.Join(seen, ", "); got != "4 0, 3 1, 2 2, 1 3, 0 4" {
-		t.Fatal(got)
+		t.Fatalf("got %v, want 4 0, 3 1, 2 2, 1 3, 0 4", got)
 	}
 }
 
@@ -106,10 +106,10 @@ func TestRemovalThatFails(t *testing.T) {
 	store.away = true
 	var lag Lag
 	if err := w.pass().Remove(t.Context(), &lag); err == nil || lag.DeleteSegments != 2 || lag.RemoteSegments != 0 || lag.Failure == "" {
-		t.Fatalf("%v: %+v", err, lag)
+		t.Fatalf("got %v: %+v, want a failure with 2 segments being deleted", err, lag)
 	}
 	store.away = false
 	if err := w.pass().Remove(t.Context(), &lag); err != nil || lag != (Lag{}) {
-		t.Fatalf("%v: %+v", err, lag)
+		t.Fatalf("got %v: %+v, want no error and no lag", err, lag)
 	}
 }

@@ -54,7 +54,7 @@ func (w *world) runWith(ctx context.Context, node storage.Tier) error {
 	return p.Run(ctx, new(Lag))
 }
 
-// TestOddLeaders: a segment that is not what the leader's log says is not even announced, and the pass looks for the leader anew.
+// TestOddLeaders: a segment that is not what the leader's log says is not even announced, and the pass looks for the leader again.
 func TestOddLeaders(t *testing.T) {
 	for name, segment := range map[string]func(*storagev1.DescribeSegmentResponse) error{
 		"another end":     func(d *storagev1.DescribeSegmentResponse) error { d.EndOffset--; return nil },
@@ -201,16 +201,16 @@ func TestSomeDeletionsFail(t *testing.T) {
 	}}
 	w.env.Store, w.config.RetentionMs, w.written = store, 0, nil
 	if err := w.run(); !errors.Is(err, broken) {
-		t.Fatal(err)
+		t.Fatalf("got %v, want %v", err, broken)
 	}
 	view, _ := w.View(t.Context(), partition)
 	if len(view.Segments) != 1 || view.Segments[0].StartOffset != 10 || view.Segments[0].State != remotelog.DeleteStarted {
-		t.Fatalf("%+v", view)
+		t.Fatalf("got %+v, want only segment 10, being deleted", view)
 	}
 	store.deleted = func(int) error { return nil }
 	w.mustRun()
 	if got := w.checkBucket(); len(got) != 0 {
-		t.Fatal(got)
+		t.Fatalf("got %v, want no segments", got)
 	}
 }
 
@@ -221,7 +221,7 @@ func TestFailedCopies(t *testing.T) {
 	broken := errors.New("broken")
 	w.env.Store = &oddStore{RemoteStorageManager: w.env.Store, copied: func() error { return broken }, deleted: func(int) error { return nil }}
 	if err := w.run(); !errors.Is(err, broken) || errors.Is(err, ErrLeader) {
-		t.Error(err)
+		t.Errorf("got %v, want the store's error, not the leader's", err)
 	}
 	if want := []string{"COPY_SEGMENT_STARTED 0-9", "DELETE_SEGMENT_STARTED", "DELETE_SEGMENT_FINISHED"}; !slices.Equal(w.written, want) {
 		t.Errorf("written was %v, want %v", w.written, want)
@@ -255,7 +255,7 @@ func TestLeaderChangesWhileItIsCopied(t *testing.T) {
 	}
 	w.mustRun()
 	if got := fmt.Sprint(w.checkBucket()); got != "[0-9 10-19]" {
-		t.Error(got)
+		t.Errorf("got %v, want [0-9 10-19]", got)
 	}
 }
 
@@ -331,7 +331,7 @@ func TestSource(t *testing.T) {
 		if s.refused() != nil {
 			t.Error("the leader is said to have refused")
 		}
-		// A chunk that was damaged on its way, or refused, is asked for anew, and the copy knows of it.
+		// A chunk that was damaged on its way, or refused, is asked for again, and the copy knows of it.
 		for range 3 {
 			s = newSource(t.Context(), &replica{pass: &Pass{Env: &Env{}}, node: l}, 0, &storagev1.DescribeSegmentResponse{SizeBytes: int64(len(l.data))})
 			l.damage = 1
@@ -342,8 +342,8 @@ func TestSource(t *testing.T) {
 				t.Error(err)
 			}
 			l.err = errcode.FencedLeaderEpoch.Err()
-			if _, err := s.ReadAt(make([]byte, 1), 5*sourceChunk); errcode.Of(err) != errcode.FencedLeaderEpoch || !errors.Is(asLeaders(s.refused()), ErrLeader) {
-				t.Error(err)
+			if _, err := s.ReadAt(make([]byte, 1), 5*sourceChunk); errcode.Of(err) != errcode.FencedLeaderEpoch || !errors.Is(markLeaderError(s.refused()), ErrLeader) {
+				t.Errorf("got %v, want FENCED_LEADER_EPOCH as the leader's error", err)
 			}
 			l.err = nil
 		}

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Copies are as fast as they can without producers, keep to the least rate beside few, and keep up with many.
+// Copies are as fast as they can without producers, keep to the minimum rate beside few, and keep up with many.
 func TestPace(t *testing.T) {
 	for name, tt := range map[string]struct {
 		produced int64

@@ -87,7 +87,7 @@ func Describe(ctx context.Context, node storage.Tier, metadataOffset int64, of k
 // beyondAll is an offset behind every log: asked from there on, a leader names its active segment only.
 const beyondAll = int64(1) << 62
 
-// update tells the leader what is remote and where its log is to begin, and gives where it does.
+// update tells the leader what is remote and where its log is to begin, and returns where it does.
 func (l *replica) update(ctx context.Context, remoteEnd, logStart int64) (int64, error) {
 	p := l.pass
 	id := p.Partition.TopicID

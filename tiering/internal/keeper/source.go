@@ -49,7 +49,7 @@ func newSource(ctx context.Context, from *replica, base int64, d *storagev1.Desc
 	return &source{ctx: ctx, from: from, base: base, size: d.GetSizeBytes(), blockCRCs: d.GetBlockCrc32C(), chunks: map[int64]*chunk{}}
 }
 
-// ReadAt is part of io.ReaderAt.
+// ReadAt implements io.ReaderAt.
 func (s *source) ReadAt(b []byte, at int64) (int, error) {
 	n := 0
 	for n < len(b) {
@@ -69,7 +69,7 @@ func (s *source) ReadAt(b []byte, at int64) (int, error) {
 	return n, nil
 }
 
-// chunk gives the chunk at a position.
+// chunk returns the chunk at a position.
 func (s *source) chunk(at int64) ([]byte, error) {
 	s.mu.Lock()
 	c := s.chunks[at]
@@ -117,7 +117,7 @@ func (s *source) fetch(at int64) ([]byte, error) {
 	}
 	p.Env.Pace.observe(time.Now(), resp.GetProducedPerSecond())
 	if int64(len(resp.GetData())) != length || crc32.Checksum(resp.GetData(), castagnoli) != resp.GetCrc32C() {
-		return nil, fmt.Errorf("%d bytes at %d of segment %d were damaged on the way", length, at, s.base)
+		return nil, fmt.Errorf("%d bytes at %d of segment %d were damaged in transit", length, at, s.base)
 	}
 	if i := int(at / sourceChunk); i < len(s.blockCRCs) && s.blockCRCs[i] != resp.GetCrc32C() {
 		return nil, fmt.Errorf("%w: %d bytes at %d of segment %d changed on the node after validation", objectstore.ErrCorrupt, length, at, s.base)

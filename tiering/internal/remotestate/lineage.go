@@ -90,7 +90,7 @@ func LineageOf(segments []Entry, log *Log) Lineage {
 	return l
 }
 
-// Holds says whether every record of a segment, from the log's start on, is in the log's history: it was written in an epoch
+// Holds reports whether every record of a segment, from the log's start on, is in the log's history: it was written in an epoch
 // that the log has, at an offset that belongs to that epoch there.
 func (log *Log) Holds(s *remotelog.Segment) bool {
 	return s.EndOffset >= log.Start && log.holdsUntil(s) == s.EndOffset

@@ -127,11 +127,11 @@ func TestYoungBeforeOld(t *testing.T) {
 	log := Log{Epochs: []kafka.EpochStart{ep(1, 0)}, LocalStart: 20, End: 100}
 	young := segment(1, 0, 9, ep(1, 0))
 	young.MaxTimestampMs = 990
-	// The last one goes on in another history.
+	// The last one continues in another history.
 	segments := []Entry{finished(young), finished(segment(2, 10, 19, ep(1, 10))), finished(segment(3, 20, 39, ep(1, 20), ep(4, 30)))}
 	line := LineageOf(segments, &log)
 	if got := spans(line); got != "1:0-9 2:10-19 3:20-29 end 30" {
-		t.Fatal(got)
+		t.Fatalf("got %v, want 1:0-9 2:10-19 3:20-29 end 30", got)
 	}
 	if out := Expire(segments, &line, &log, Limits{100, -1}, 0, 1000); out.LogStart != 0 || len(out.Segments) != 0 {
 		t.Fatalf("the log begins at %d, and %d segments go", out.LogStart, len(out.Segments))
@@ -151,7 +151,7 @@ func TestHolds(t *testing.T) {
 		"one more than all": {20, 30, false},
 	} {
 		if got := log.Holds(segment(1, tt.start, tt.end, ep(1, 0))); got != tt.want {
-			t.Errorf("%s: %v", name, got)
+			t.Errorf("%s: got %v, want %v", name, got, tt.want)
 		}
 	}
 }
@@ -162,7 +162,7 @@ func TestRemoteEnd(t *testing.T) {
 	none := LineageOf(nil, &log)
 	one := LineageOf([]Entry{finished(segment(1, 0, 9, ep(1, 0)))}, &log)
 	if none.RemoteEnd() != 0 || one.RemoteEnd() != 10 {
-		t.Fatal(none.RemoteEnd(), one.RemoteEnd())
+		t.Fatalf("got %v, %v, want remote ends 0 and 10", none.RemoteEnd(), one.RemoteEnd())
 	}
 }
 

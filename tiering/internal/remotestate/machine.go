@@ -38,7 +38,7 @@ func (List) command()  {}
 // Reply is an answer: a *View, []*View or nil.
 type Reply any
 
-// Entry is a segment as far as its life has come. It is immutable.
+// Entry is a segment in its latest state. It is immutable.
 type Entry struct {
 	*remotelog.Segment
 	// State, EventTimestampMs and CustomMetadata are those of the newest record about the segment.
@@ -74,12 +74,12 @@ type partition struct {
 	view *View
 }
 
-// New makes an empty machine.
+// New creates an empty machine.
 func New() *Machine { return &Machine{partitions: map[kafka.TopicIDPartition]*partition{}} }
 
 var _ statemachine.Machine[Command, remotelog.Record, Reply] = (*Machine)(nil)
 
-// Decide is part of statemachine.Machine.
+// Decide implements statemachine.Machine.
 func (m *Machine) Decide(_ time.Time, t statemachine.Ticket, command Command, out *statemachine.Effects[remotelog.Record, Reply]) {
 	switch c := command.(type) {
 	case Write:
@@ -106,7 +106,7 @@ func (m *Machine) Decide(_ time.Time, t statemachine.Ticket, command Command, ou
 	}
 }
 
-// mayFollow says whether a record may be written after all that are there and on their way.
+// mayFollow reports whether a record may be written after all that are there and on their way.
 func (m *Machine) mayFollow(r remotelog.Record) bool {
 	p := m.partitions[r.Of()]
 	if p == nil {
@@ -115,7 +115,7 @@ func (m *Machine) mayFollow(r remotelog.Record) bool {
 	switch r := r.(type) {
 	case *remotelog.Segment:
 		_, known := p.stateOf(r.ID)
-		return !known && !p.goes() && r.State == remotelog.CopyStarted
+		return !known && !p.isDeleting() && r.State == remotelog.CopyStarted
 	case *remotelog.SegmentUpdate:
 		state, known := p.stateOf(r.ID)
 		return known && r.State.MayFollow(state)
@@ -125,8 +125,8 @@ func (m *Machine) mayFollow(r remotelog.Record) bool {
 	return false
 }
 
-// goes says whether the partition's deletion has begun.
-func (p *partition) goes() bool {
+// isDeleting reports whether the partition's deletion has begun.
+func (p *partition) isDeleting() bool {
 	goes := p.deleting
 	for _, r := range p.pending {
 		if d, ok := r.(*remotelog.PartitionDelete); ok {
@@ -156,7 +156,7 @@ func (p *partition) stateOf(id uuid.UUID) (state remotelog.SegmentState, known b
 	return state, known
 }
 
-// Apply is part of statemachine.Machine.
+// Apply implements statemachine.Machine.
 func (m *Machine) Apply(r remotelog.Record) {
 	p := m.partitions[r.Of()]
 	if p == nil {
@@ -166,7 +166,7 @@ func (m *Machine) Apply(r remotelog.Record) {
 	p.pending = append(p.pending, r)
 }
 
-// Commit is part of statemachine.Machine.
+// Commit implements statemachine.Machine.
 func (m *Machine) Commit(_ time.Time, _ int64, r remotelog.Record, _ *statemachine.Effects[remotelog.Record, Reply]) {
 	p := m.partitions[r.Of()]
 	p.pending[0] = nil
@@ -210,7 +210,7 @@ func (p *partition) update(r *remotelog.SegmentUpdate) {
 	p.segments[r.ID] = e
 }
 
-// Rollback is part of statemachine.Machine.
+// Rollback implements statemachine.Machine.
 func (m *Machine) Rollback(_ time.Time, records []remotelog.Record, _ []errcode.Code, _ *statemachine.Effects[remotelog.Record, Reply]) {
 	for _, r := range records {
 		if p := m.partitions[r.Of()]; p != nil {
@@ -222,16 +222,16 @@ func (m *Machine) Rollback(_ time.Time, records []remotelog.Record, _ []errcode.
 	}
 }
 
-// Loaded is part of statemachine.Machine.
+// Loaded implements statemachine.Machine.
 func (m *Machine) Loaded(time.Time, *statemachine.Effects[remotelog.Record, Reply]) {}
 
-// Due is part of statemachine.Machine: nothing is done by time.
+// Due implements statemachine.Machine: nothing is done by time.
 func (m *Machine) Due() time.Time { return time.Time{} }
 
-// Tick is part of statemachine.Machine.
+// Tick implements statemachine.Machine.
 func (m *Machine) Tick(time.Time, *statemachine.Effects[remotelog.Record, Reply]) {}
 
-// look gives the view of what is durable.
+// look returns the view of what is durable.
 func (p *partition) look(k kafka.TopicIDPartition) *View {
 	if p.view != nil {
 		return p.view
@@ -250,13 +250,13 @@ func (p *partition) look(k kafka.TopicIDPartition) *View {
 // Codec is the statemachine.Codec of the records.
 type Codec struct{}
 
-// Encode is part of statemachine.Codec; the records have no keys.
+// Encode implements statemachine.Codec; the records have no keys.
 func (Codec) Encode(dst []byte, r remotelog.Record) ([]byte, int, bool) {
 	at := len(dst)
 	return remotelog.Append(dst, r), at, true
 }
 
-// Decode is part of statemachine.Codec.
+// Decode implements statemachine.Codec.
 func (Codec) Decode(batch recordbatch.Header, record *recordbatch.Record) (remotelog.Record, bool, error) {
 	if batch.IsControl() || record.Value == nil {
 		return nil, false, nil

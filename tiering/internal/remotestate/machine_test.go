@@ -77,7 +77,7 @@ func TestLife(t *testing.T) {
 	refused := func(r remotelog.Record) {
 		t.Helper()
 		if _, _, code := decide(m, Write{r}); code != errcode.InvalidRequest {
-			t.Fatalf("%+v: %s", r, code.Name())
+			t.Fatalf("%+v: got %s, want INVALID_REQUEST", r, code.Name())
 		}
 	}
 	if view(m) != nil {
@@ -93,7 +93,7 @@ func TestLife(t *testing.T) {
 	write(t, m, segment(2, 10, 19))
 	v := view(m)
 	if len(v.Segments) != 2 || v.Segments[0].State != remotelog.CopyFinished || string(v.Segments[0].CustomMetadata) != "key" || v.Segments[0].EventTimestampMs != 5 {
-		t.Fatalf("%+v", v)
+		t.Fatalf("got %+v, want 2 segments, the first finished at 5 with its key", v)
 	}
 	if view(m) != v {
 		t.Fatal("the view was made again without need")
@@ -102,12 +102,12 @@ func TestLife(t *testing.T) {
 	refused(update(1, remotelog.CopyFinished))
 	write(t, m, update(1, remotelog.DeleteFinished))
 	if v := view(m); v.Topic != "t" || len(v.Segments) != 1 || v.Segments[0].ID != (uuid.UUID{2}) {
-		t.Fatalf("%+v", v)
+		t.Fatalf("got %+v, want only segment 2 of topic t", v)
 	}
 	write(t, m, &remotelog.PartitionDelete{Topic: "t", Partition: here, State: remotelog.PartitionMarked})
 	refused(segment(3, 20, 29))
 	if v := view(m); !v.Deleting || v.Delete != remotelog.PartitionMarked {
-		t.Fatalf("%+v", v)
+		t.Fatalf("got %+v, want a partition marked for deletion", v)
 	}
 	write(t, m, &remotelog.PartitionDelete{Topic: "t", Partition: here, State: remotelog.PartitionFinished})
 	if view(m) != nil || len(m.partitions) != 0 {
@@ -149,14 +149,14 @@ func TestRecordsOnTheirWay(t *testing.T) {
 	commit(m, pending...)
 	pending = nil
 	if v := view(m); v.Topic != "t" || len(v.Segments) != 2 || v.Segments[0].State != remotelog.DeleteStarted || v.Segments[1].State != remotelog.CopyFinished {
-		t.Fatalf("%+v", v)
+		t.Fatalf("got %+v, want one segment being deleted and one finished", v)
 	}
 	try(segment(3, 20, 29), errcode.InvalidRequest)
 	try(mark(remotelog.PartitionFinished), errcode.None)
 	try(segment(3, 20, 29), errcode.None)
 	commit(m, pending...)
 	if v := view(m); v.Deleting || len(v.Segments) != 1 || v.Segments[0].ID != (uuid.UUID{3}) {
-		t.Fatalf("%+v", v)
+		t.Fatalf("got %+v, want only segment 3, and no deletion", v)
 	}
 }
 
@@ -173,7 +173,7 @@ func TestUnfencedRecords(t *testing.T) {
 	}
 	v := view(m)
 	if len(v.Segments) != 1 || v.Segments[0].State != remotelog.DeleteStarted || string(v.Segments[0].CustomMetadata) != "key" {
-		t.Fatalf("%+v", v)
+		t.Fatalf("got %+v, want one segment being deleted, with its key", v)
 	}
 }
 
@@ -185,7 +185,7 @@ func TestList(t *testing.T) {
 		return len(reply.([]*View))
 	}
 	if n := list(); n != 0 {
-		t.Fatal(n)
+		t.Fatalf("got %v, want 0", n)
 	}
 	records, _, _ := decide(m, Write{segment(1, 0, 9)})
 	if n := list(); n != 0 {
@@ -193,7 +193,7 @@ func TestList(t *testing.T) {
 	}
 	commit(m, records...)
 	if n := list(); n != 1 {
-		t.Fatal(n)
+		t.Fatalf("got %v, want 1", n)
 	}
 	write(t, m, update(1, remotelog.DeleteStarted))
 	write(t, m, &remotelog.PartitionDelete{Topic: "t", Partition: here, State: remotelog.PartitionMarked})
@@ -211,7 +211,7 @@ func TestDeletionLeavesNothing(t *testing.T) {
 	next, _, _ := decide(m, Write{segment(1, 0, 9)})
 	commit(m, append(end, next...)...)
 	if v := view(m); v.Deleting || v.Delete != 0 || len(v.Segments) != 1 {
-		t.Fatalf("%+v", v)
+		t.Fatalf("got %+v, want one segment and no deletion", v)
 	}
 }
 
@@ -290,7 +290,7 @@ func TestCodecReadsWhatItWrites(t *testing.T) {
 		options.Control = tt.control
 		r, known, err := Codec{}.Decode(header(), &recordbatch.Record{Value: tt.value})
 		if known != tt.known || (err != nil) != tt.err || known && r.Of() != here {
-			t.Errorf("%s: %+v, %v, %v", name, r, known, err)
+			t.Errorf("%s: got %+v, %v, %v, want known %v and error %v", name, r, known, err, tt.known, tt.err)
 		}
 	}
 }
@@ -298,6 +298,6 @@ func TestCodecReadsWhatItWrites(t *testing.T) {
 func TestCodecGivesNoKeys(t *testing.T) {
 	b, at, ok := Codec{}.Encode([]byte("before"), update(1, remotelog.CopyFinished))
 	if at != len("before") || !ok || len(b) <= at {
-		t.Fatal(at, ok, len(b))
+		t.Fatalf("got %v, %v, %v, want a value appended after the prefix", at, ok, len(b))
 	}
 }

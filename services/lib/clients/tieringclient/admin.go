@@ -23,7 +23,7 @@ type Difference struct {
 	// Kind is orphan (an object that the metadata does not know), missing (a segment without its object), short (an object
 	// smaller than its segment), damaged (one whose bytes are not those that were copied), unfinished (a copy that was announced
 	// and that nobody makes any more; the next pass over the partition deletes it), undeleted (a segment whose deletion has begun
-	// and goes on failing) or foreign (an object that is no segment).
+	// and continues failing) or foreign (an object that is not a segment).
 	Kind      string
 	Topic     string
 	TopicID   string

@@ -27,13 +27,13 @@ const (
 	retryPauseMax = 200 * time.Millisecond
 )
 
-// Client asks the owners of remote segments. All methods may be called from any goroutine.
+// Client asks the owners of remote segments. It is safe for concurrent use.
 type Client struct {
 	config    instances.Config
 	instances *instances.Set
 }
 
-// New makes a client; it connects when it is first needed.
+// New creates a client; it connects when it is first needed.
 func New(c instances.Config) *Client {
 	return &Client{config: c, instances: instances.New(metadata.Tiering, c.Dialer)}
 }
@@ -92,7 +92,7 @@ func (c *Client) ask(ctx context.Context, topicID []byte, partition int32, quest
 	}
 }
 
-// again says whether an answer comes from an instance that does not own the shard, or not yet.
+// again reports whether an answer comes from an instance that does not own the shard, or not yet.
 func again(err error) bool {
 	if errors.Is(err, instances.ErrClosed) {
 		return false

@@ -87,7 +87,7 @@ func TestRead(t *testing.T) {
 	}
 	c := newTestClient(owned(t), &instance{})
 	if _, err := c.Read(t.Context(), &tieringv1.ReadRequest{TopicId: []byte("short")}); errcode.Of(err) != errcode.InvalidRequest {
-		t.Fatal(err)
+		t.Fatalf("got %v, want %v", err, errcode.InvalidRequest.Name())
 	}
 	if err := c.Close(); err != nil {
 		t.Fatal(err)

@@ -1,7 +1,7 @@
 // Package blob is what segmentstore needs of an object store: named objects that are put whole and read by ranges.
 //
 // It owns the interface and its rules; it must never know what is in an object. An implementation makes each request once:
-// attempts, deadlines, back-off and concurrency belong to segmentstore, which is why every error must be one of the kinds of
+// attempts, deadlines, backoff and concurrency belong to segmentstore, which is why every error must be one of the kinds of
 // objectstore.
 package blob
 
@@ -14,7 +14,7 @@ import (
 // Store is an object store. All methods may be called from any goroutine, return errors of objectstore's kinds, and end
 // when the context does.
 type Store interface {
-	// Put makes an object durable. When it was to be made only if absent and there is one, the error is ErrExists.
+	// Put creates an object durable. When it was to be made only if absent and there is one, the error is ErrExists.
 	Put(ctx context.Context, object PutObject) error
 	// Get reads the bytes [start, end) of an object. objectBytes is the size of the whole object, or -1 when the store does
 	// not say. A start beyond the object's end is objectstore.ErrCorrupt: the caller knew the size. Errors of the stream
@@ -25,10 +25,10 @@ type Store interface {
 	// Delete deletes up to MaxDelete objects; errs is nil or has an error for each that could not be deleted. An object that
 	// is not there is deleted.
 	Delete(ctx context.Context, keys []string) (errs []error)
-	// List gives a page of the objects whose keys begin with a prefix: the first one for an empty token, the next for what
+	// List returns a page of the objects whose keys begin with a prefix: the first one for an empty token, the next for what
 	// the page before had as Next. The order is the store's own.
 	List(ctx context.Context, prefix, token string) (Page, error)
-	// Close gives back connections.
+	// Close releases connections.
 	Close() error
 }
 
@@ -95,7 +95,7 @@ type Multipart interface {
 	CreateUpload(ctx context.Context, object PutObject) (uploadID string, err error)
 	// UploadPart uploads a part; parts are numbered from 1. Body, Bytes and CRC32C are those of the part.
 	UploadPart(ctx context.Context, uploadID string, number int32, part PutObject) (Part, error)
-	// CompleteUpload makes the object of its parts. objectstore.ErrNotFound says that there is no such upload, or no
+	// CompleteUpload assembles the object from its parts. objectstore.ErrNotFound says that there is no such upload, or no
 	// longer; ErrExists as with Put; ErrConflict that the upload has to be begun again.
 	CompleteUpload(ctx context.Context, uploadID string, parts []Part, object PutObject) error
 }
@@ -111,7 +111,7 @@ type Part struct {
 type Unfinished interface {
 	// ListUploads calls visit for each unfinished upload of a key with a prefix.
 	ListUploads(ctx context.Context, prefix string, visit func(Upload) error) error
-	// AbortUpload ends an upload; not being there counts as ended.
+	// AbortUpload aborts an upload; not being there counts as ended.
 	AbortUpload(ctx context.Context, key, uploadID string) error
 }
 

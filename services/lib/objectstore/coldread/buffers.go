@@ -20,7 +20,7 @@ type blockPool struct {
 
 var _ mem.BufferPool = (*blockPool)(nil)
 
-// Get gives memory that holds whatever was in it before.
+// Get returns memory that holds whatever was in it before.
 func (p *blockPool) Get(n int) *[]byte {
 	b, ok := p.free.Get().(*[]byte)
 	if !ok {

@@ -36,7 +36,7 @@ func DefaultConfig() Config {
 	}
 }
 
-// Check says what is wrong with a configuration.
+// Check validates a configuration.
 func (c *Config) Check() error {
 	if c.MemoryBytes < 8<<20 || c.IndexBytes <= 0 || c.Concurrency <= 0 || c.FillTimeout <= 0 || c.ReadAheadMaxBytes < 0 ||
 		c.DiskPath != "" && c.DiskBytes <= 0 {
@@ -45,10 +45,10 @@ func (c *Config) Check() error {
 	return nil
 }
 
-// Deps are what a reader works with.
+// Deps are the dependencies of a reader.
 type Deps struct {
 	Metrics *telemetry.Metrics
 	Logger  *slog.Logger
-	// FetchLimiter, unless it is nil, bounds the bytes that are read from the store.
+	// FetchLimiter, if set, bounds the bytes that are read from the store.
 	FetchLimiter *ratelimit.Limiter
 }

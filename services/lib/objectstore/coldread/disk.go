@@ -78,14 +78,14 @@ func parseName(name string) (*diskBlock, bool) {
 	return b, err1 == nil && err2 == nil && err3 == nil && index >= 0 && b.name() == name
 }
 
-// diskOf gives the cache on disk, or nil where there is none. A cache that cannot be used is no reason to copy and read nothing.
+// diskOf returns the cache on disk, or nil where there is none. A cache that cannot be used is no reason to copy and read nothing.
 func diskOf(config Config, logger *slog.Logger) *disk {
 	if config.DiskPath == "" {
 		return nil
 	}
 	d, err := openDisk(config.DiskPath, config.DiskBytes, logger)
 	if err != nil {
-		logger.Warn("there is no cache on disk until the next start: its directory cannot be used", "dir", config.DiskPath, "error", err)
+		logger.Warn("the disk cache is disabled until the next start: its directory cannot be used", "dir", config.DiskPath, "error", err)
 		return nil
 	}
 	return d
@@ -185,7 +185,7 @@ func (d *disk) store(b *block) {
 			// Others need the space more than a cache does.
 			d.trimTo(d.used / 2)
 		}
-		d.logger.Warn("a block could not be written to the cache on disk, which takes none for a while", "file", name, "pause", diskPause, "error", err)
+		d.logger.Warn("cannot write to the disk cache; pausing writes", "file", name, "pause", diskPause, "error", err)
 		return
 	}
 	d.blocks[b.key] = d.recent.PushFront(entry)
@@ -212,11 +212,11 @@ func (d *disk) drop(e *list.Element) {
 	delete(d.blocks, b.key)
 	d.used -= b.bytes
 	if err := os.Remove(filepath.Join(d.dir, b.name())); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		d.logger.Warn("a block stays in the cache on disk", "file", b.name(), "error", err)
+		d.logger.Warn("cannot remove a block from the disk cache", "file", b.name(), "error", err)
 	}
 }
 
-// has says whether a block is there.
+// has reports whether a block is there.
 func (d *disk) has(key blockKey) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -239,7 +239,7 @@ func (d *disk) get(key blockKey, want []byte, crc uint32) bool {
 	if b.crc == crc && b.bytes == int64(len(want)) && readInto(name, want) == nil && segmentobject.Checksum(want) == crc {
 		now := time.Now()
 		if err := os.Chtimes(name, now, now); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			d.logger.Debug("when a block was used is not noted", "file", name, "error", err)
+			d.logger.Debug("cannot update the access time of a cached block", "file", name, "error", err)
 		}
 		return true
 	}

@@ -42,7 +42,7 @@ func blockBytes(s *objectstore.SegmentMetadata, index int32) int64 {
 	return min(objectstore.BlockBytes, s.SizeBytes-int64(index)*objectstore.BlockBytes)
 }
 
-// block gives a block of a segment, with a reference that the caller frees. When it has to be read, the missing blocks behind
+// block returns a block of a segment, with a reference that the caller frees. When it has to be read, the missing blocks behind
 // it, count in all, are asked for with it.
 func (r *Reader) block(ctx context.Context, s *objectstore.SegmentMetadata, index int32, count int32) (mem.Buffer, error) {
 	key := blockKey{s.ID, index}
@@ -125,7 +125,7 @@ func (r *Reader) demand(ctx context.Context, s *objectstore.SegmentMetadata, key
 	}
 }
 
-// startFlights makes flights for missing blocks one behind the other; nil when there is no memory. A demand makes do with what
+// startFlights makes flights for missing blocks in sequence; nil when there is no memory. A demand makes do with what
 // memory there is. The caller holds the lock.
 func (r *Reader) startFlights(s *objectstore.SegmentMetadata, first, count int32, demand bool) []*flight {
 	var flights []*flight
@@ -180,7 +180,7 @@ func (r *Reader) prefetch(s *objectstore.SegmentMetadata, first, count int32) bo
 	return true
 }
 
-// fill reads blocks, from disk where they are and from the store where not. It goes on when nobody waits any more. The place
+// fill reads blocks, from disk where they are and from the store where not. It continues when nobody waits any more. The place
 // in release is given back at the end.
 func (r *Reader) fill(s *objectstore.SegmentMetadata, flights []*flight, release chan struct{}) {
 	ctx := r.ctx
@@ -213,7 +213,7 @@ func (r *Reader) fill(s *objectstore.SegmentMetadata, flights []*flight, release
 	}
 }
 
-// slot waits for one of the places for reads at the same time.
+// slot waits for one of the slots for reads at the same time.
 func (r *Reader) slot(ctx context.Context) error {
 	select {
 	case r.slots <- struct{}{}:
@@ -335,7 +335,7 @@ func (r *Reader) fromStore(ctx context.Context, s *objectstore.SegmentMetadata, 
 	return len(flights), nil
 }
 
-// reread reads a block whose checksum was wrong once more: it may have been damaged on its way.
+// reread reads a block whose checksum was wrong once more: it may have been damaged in transit.
 func (r *Reader) reread(ctx context.Context, s *objectstore.SegmentMetadata, f *flight, data []byte, crc uint32) error {
 	r.metrics.crcFailures.Add(1)
 	start := int64(f.key.index) * objectstore.BlockBytes

@@ -135,7 +135,7 @@ func (r *Reader) SetIndexBytes(most int64) {
 	r.indexes.resize(min(most, r.config.IndexBytes))
 }
 
-// Indexes gives the indexes of a segment: those for reading it, its producer snapshot and its leader epochs.
+// Indexes returns the indexes of a segment: those for reading it, its producer snapshot and its leader epochs.
 func (r *Reader) Indexes(ctx context.Context, s *objectstore.SegmentMetadata) (*objectstore.Indexes, error) {
 	r.mu.Lock()
 	if x, ok := r.indexes.get(s.ID); ok {

@@ -15,7 +15,7 @@ import (
 )
 
 // TestNoReferenceIsLost reads in every way, and wants each block's memory back when all results have been released and the segments
-// forgotten. A reference too many keeps a megabyte for ever; one too few gives memory to the next block that somebody still reads.
+// forgotten. A reference too many keeps a megabyte forever; one too few gives memory to the next block that somebody still reads.
 func TestNoReferenceIsLost(t *testing.T) {
 	failing := errors.New("it fails")
 	for name, play := range map[string]func(t *testing.T, f *fakeManager, r *coldread.Reader, h *history){

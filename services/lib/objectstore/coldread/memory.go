@@ -22,9 +22,9 @@ type memory struct {
 	inFlight int64
 	blocks   map[blockKey]*list.Element
 	// read are the blocks that somebody has read, unread those that were only read ahead; most recent first. What was read
-	// goes first: a reader that goes on has no more use for it.
+	// goes first: a reader that continues has no more use for it.
 	read, unread *list.List
-	// evicted is told about each block that goes, while its bytes are still there.
+	// evicted is notified of each block that goes, while its bytes are still there.
 	evicted func(b *block, unread bool)
 }
 
@@ -40,7 +40,7 @@ func newMemory(capacity int64, evicted func(*block, bool)) *memory {
 	return &memory{capacity: capacity, blocks: make(map[blockKey]*list.Element), read: list.New(), unread: list.New(), evicted: evicted}
 }
 
-// get finds a block that somebody wants to read, and gives a reference to it.
+// get finds a block that somebody wants to read, and returns a reference to it.
 func (m *memory) get(key blockKey) (mem.Buffer, bool) {
 	e, ok := m.blocks[key]
 	if !ok {
@@ -58,7 +58,7 @@ func (m *memory) get(key blockKey) (mem.Buffer, bool) {
 	return b.data, true
 }
 
-// has says whether a block is there, without being an interest in it.
+// has reports whether a block is there, without being an interest in it.
 func (m *memory) has(key blockKey) bool {
 	_, ok := m.blocks[key]
 	return ok
@@ -91,7 +91,7 @@ func (m *memory) keep(b *block) {
 	}
 }
 
-// cancel gives back what was reserved.
+// cancel releases what was reserved.
 func (m *memory) cancel(bytes int64) { m.inFlight -= bytes }
 
 func (m *memory) remove(e *list.Element, tell bool) {

@@ -25,7 +25,7 @@ var closedChannel = func() chan struct{} {
 	return c
 }()
 
-// Reader reads remote segments. Its methods may be called from any goroutine.
+// Reader reads remote segments. It is safe for concurrent use.
 type Reader struct {
 	manager           objectstore.RemoteStorageManager
 	config            Config
@@ -38,7 +38,7 @@ type Reader struct {
 	cancel context.CancelFunc
 	// running is every goroutine of the reader. Nothing is added once closed is set.
 	running sync.WaitGroup
-	// slots are the places for reads at the same time; ahead are those of them that reading ahead may take.
+	// slots bound the concurrent reads; ahead are those of them that reading ahead may take.
 	slots, ahead chan struct{}
 	pool         blockPool
 	// disk is nil without a disk tier.
@@ -49,14 +49,14 @@ type Reader struct {
 	closed  bool
 	memory  *memory
 	flights map[blockKey]*flight
-	// freed is closed, and made anew, whenever a flight has ended.
+	// freed is closed, and replaced, whenever a flight has ended.
 	freed    chan struct{}
 	indexes  *indexCache
 	streams  *streams
 	failures failures
 }
 
-// New makes a reader. It does not close the manager.
+// New creates a reader. It does not close the manager.
 func New(manager objectstore.RemoteStorageManager, config Config, deps Deps) (*Reader, error) {
 	if err := config.Check(); err != nil {
 		return nil, err
@@ -79,7 +79,7 @@ func New(manager objectstore.RemoteStorageManager, config Config, deps Deps) (*R
 	return r, nil
 }
 
-// Close ends the reads in flight.
+// Close stops the reads in flight.
 func (r *Reader) Close() error {
 	r.mu.Lock()
 	wasClosed := r.closed
@@ -97,7 +97,7 @@ func (r *Reader) Close() error {
 	return nil
 }
 
-// evicted is told about blocks that leave the memory; the caller holds the lock.
+// evicted is notified of blocks that leave the memory; the caller holds the lock.
 func (r *Reader) evicted(b *block, unread bool) {
 	r.metrics.evicted(unread)
 	if unread {
@@ -210,7 +210,7 @@ type walk struct {
 	next             int64
 }
 
-// release gives back what the walk holds, other than the result.
+// release releases what the walk holds, other than the result.
 func (w *walk) release() {
 	if w.held != nil {
 		w.held.Free()
@@ -232,7 +232,7 @@ func (w *walk) shrink() {
 	w.out = mem.BufferSlice{mem.SliceBuffer(data)}
 }
 
-// hold gives a block; it stays until the next one is asked for.
+// hold returns a block; it stays until the next one is asked for.
 func (w *walk) hold(ctx context.Context, s *objectstore.SegmentMetadata, index, count int32) (mem.Buffer, error) {
 	key := blockKey{s.ID, index}
 	if w.held != nil && w.heldKey == key {
@@ -384,7 +384,7 @@ func (w *walk) header(ctx context.Context) (recordbatch.Header, error) {
 	return h, nil
 }
 
-// at gives bytes of the segment, in one part for each block, which the caller frees. A walk that is not patient gets nil for
+// at returns bytes of the segment, in one part for each block, which the caller frees. A walk that is not patient gets nil for
 // what is not there once it has a batch.
 func (w *walk) at(ctx context.Context, position int64, n int) (mem.BufferSlice, error) {
 	s := w.segment()
@@ -410,7 +410,7 @@ func (w *walk) at(ctx context.Context, position int64, n int) (mem.BufferSlice, 
 	return parts, nil
 }
 
-// present says whether a block is in memory.
+// present reports whether a block is in memory.
 func (r *Reader) present(key blockKey) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -137,7 +137,7 @@ func TestBoundsWithinSegments(t *testing.T) {
 	for len(got) < len(want) {
 		data, result, err = read(t.Context(), r, coldread.ReadRequest{Segments: h.segments, Offset: result.NextOffset, MaxBytes: 1 << 20, MinOneBatch: true})
 		if err != nil || len(data) == 0 {
-			t.Fatal(len(data), err)
+			t.Fatalf("got %v, %v, want records", len(data), err)
 		}
 		for it := recordbatch.Iterate(data); it.Next(); {
 			got = append(got, it.Header().BaseOffset())
@@ -162,7 +162,7 @@ func TestGaps(t *testing.T) {
 	for _, c := range []struct{ offset, first, next int64 }{{6, 10, 15}, {9, 10, 15}, {15, -1, 21}, {20, -1, 21}} {
 		data, result, err := read(t.Context(), r, coldread.ReadRequest{Segments: h.segments, Offset: c.offset, MaxBytes: 1000, MinOneBatch: true})
 		if err != nil {
-			t.Fatal(c.offset, err)
+			t.Fatalf("got %v, %v, want no error at this offset", c.offset, err)
 		}
 		first := int64(-1)
 		if len(data) > 0 {
@@ -219,7 +219,7 @@ func TestDamage(t *testing.T) {
 				data, result, err := read(t.Context(), r, coldread.ReadRequest{Segments: h.segments, Offset: offset, MaxBytes: 1 << 20, MinOneBatch: true})
 				if err != nil {
 					if !errors.Is(err, objectstore.ErrCorrupt) && !errors.Is(err, objectstore.ErrTransient) {
-						t.Fatal(err)
+						t.Fatalf("got %v, want corrupt or transient", err)
 					}
 					failures++
 					<-time.After(time.Minute) // failures are remembered
@@ -263,7 +263,7 @@ func TestDamagedObject(t *testing.T) {
 	if good == 0 || bad == 0 || bad > 15 {
 		t.Errorf("%d batches read, %d refused", good, bad)
 	}
-	// Cut for good, as by an operator's hand.
+	// Cut permanently, as by an operator's hand.
 	f.logs[h.segments[0].ID] = f.logs[h.segments[0].ID][:objectstore.BlockBytes+10]
 	r = newReader(t, f, nil)
 	_, err := r.Read(t.Context(), coldread.ReadRequest{Segments: h.segments, Offset: h.starts[30], MaxBytes: 1, MinOneBatch: true})
@@ -308,7 +308,7 @@ func TestSingleFlight(t *testing.T) {
 		wg.Go(func() {
 			data, _, err := read(t.Context(), r, coldread.ReadRequest{Segments: h.segments, Offset: 0, MaxBytes: 1000, MinOneBatch: true})
 			if err != nil || !bytes.HasPrefix(h.from(0), data) {
-				t.Error(len(data), err)
+				t.Errorf("got %v, %v, want the start of the log", len(data), err)
 			}
 		})
 	}
@@ -337,7 +337,7 @@ func TestGivingUp(t *testing.T) {
 		}
 		begun := time.Now()
 		if data, _, err := read(t.Context(), r, req); err != nil || len(data) == 0 {
-			t.Error(err)
+			t.Errorf("got %v, want records", err)
 		}
 		if d := time.Since(begun); d != 500*time.Millisecond {
 			t.Errorf("the second read took %s", d)
@@ -349,7 +349,7 @@ func TestGivingUp(t *testing.T) {
 	})
 }
 
-// A first read asks for one block; a reader that goes on has ever more read ahead, across segments; a jump begins anew.
+// A first read asks for one block; a reader that continues has ever more read ahead, across segments; a jump begins again.
 func TestReadAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake()
@@ -610,7 +610,7 @@ func TestDiskFull(t *testing.T) {
 	}
 }
 
-// TestIndexBytes bounds the indexes that are kept: with room for one only, two segments in turn are read anew each time.
+// TestIndexBytes bounds the indexes that are kept: with room for one only, two segments in turn are read again each time.
 func TestIndexBytes(t *testing.T) {
 	f := newFake()
 	random := rand.New(rand.NewPCG(1, 1))

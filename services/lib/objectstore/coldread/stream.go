@@ -43,10 +43,10 @@ type stream struct {
 	// window is how many bytes are read ahead of it.
 	window   int64
 	consumed int64
-	// read is when its last read began, perSecond how fast it has been of late, in bytes; 0 while it is not known.
+	// read is when its last read began, perSecond how fast it has been recently, in bytes; 0 while it is not known.
 	read      time.Time
 	perSecond float64
-	// aheadSegment and aheadBlock are where reading ahead goes on.
+	// aheadSegment and aheadBlock are where reading ahead continues.
 	aheadSegment uuid.UUID
 	aheadBlock   int32
 }

@@ -30,7 +30,7 @@ import (
 // maxCustomBytes is remote.log.metadata.custom.metadata.max.bytes.
 const maxCustomBytes = 128
 
-// Segment makes a segment of a topic's partition 0 with random bytes for a log.
+// Segment creates a segment of a topic's partition 0 with random bytes for a log.
 func Segment(topic uuid.UUID, base int64, logBytes int) (*objectstore.SegmentMetadata, *objectstore.SegmentData, []byte) {
 	random := rand.New(rand.NewPCG(uint64(base), uint64(logBytes)))
 	log := make([]byte, logBytes)

@@ -55,7 +55,7 @@ var (
 	_ blob.Unfinished = (*Store)(nil)
 )
 
-// Open makes the directory if it is missing.
+// Open creates the directory if it is missing.
 func Open(root string) (*Store, error) {
 	if err := os.MkdirAll(filepath.Join(root, unfinished), 0o755); err != nil {
 		return nil, fmt.Errorf("directory of the object store: %w", err)
@@ -66,7 +66,7 @@ func Open(root string) (*Store, error) {
 // Close does nothing: no file is open between two requests.
 func (s *Store) Close() error { return nil }
 
-// failed makes an error of one of objectstore's kinds.
+// failed builds an error of one of objectstore's kinds.
 func failed(op, key string, err error) error {
 	kind := objectstore.ErrTransient
 	switch {
@@ -159,7 +159,7 @@ func writePiece(ctx context.Context, p piece, from io.ReaderAt, sum io.Writer) e
 	return errors.Join(err, f.Close())
 }
 
-// place renames a file to its place. The folders are made again when a deletion has just removed them as empty.
+// place renames a file to its place. The folders are recreated when a deletion has just removed them as empty.
 func (s *Store) place(temporary, name string) error {
 	dir := filepath.Dir(name)
 	for attempt := 0; ; attempt++ {

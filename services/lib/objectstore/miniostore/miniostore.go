@@ -43,7 +43,7 @@ var (
 	_ blob.Unfinished = (*Store)(nil)
 )
 
-// Open makes a client. It asks the store nothing yet.
+// Open creates a client. It asks the store nothing yet.
 func Open(settings s3wire.Settings) (*Store, error) {
 	if err := settings.Check(); err != nil {
 		return nil, err
@@ -89,13 +89,13 @@ func credentialsOf(s *s3wire.Settings) *credentials.Credentials {
 	return credentials.NewChainCredentials([]credentials.Provider{&credentials.EnvAWS{}, &credentials.EnvMinio{}, file, &credentials.IAM{}})
 }
 
-// Close gives back the connections.
+// Close releases the connections.
 func (s *Store) Close() error {
 	s.http.CloseIdleConnections()
 	return nil
 }
 
-// failed makes an error of objectstore's kinds. Credentials that were refused are fetched anew for the next request.
+// failed builds an error of objectstore's kinds. Credentials that were refused are fetched again for the next request.
 func (s *Store) failed(op, key string, err error) error {
 	if err == nil {
 		return nil
@@ -132,7 +132,7 @@ func (s *Store) options(o *blob.PutObject) (minio.PutObjectOptions, error) {
 	return options, nil
 }
 
-// Put makes an object in one request.
+// Put creates an object in one request.
 func (s *Store) Put(ctx context.Context, o blob.PutObject) error {
 	options, err := s.options(&o)
 	if err != nil {
@@ -148,7 +148,7 @@ func (s *Store) Put(ctx context.Context, o blob.PutObject) error {
 	return s.failed("put", o.Key, err)
 }
 
-// CreateUpload begins an upload in parts.
+// CreateUpload begins a multipart upload.
 func (s *Store) CreateUpload(ctx context.Context, o blob.PutObject) (string, error) {
 	options, err := s.options(&o)
 	if err != nil {
@@ -177,7 +177,7 @@ func (s *Store) UploadPart(ctx context.Context, uploadID string, number int32, p
 	return blob.Part{Number: number, ETag: out.ETag, CRC32C: p.CRC32C}, nil
 }
 
-// CompleteUpload makes the object of its parts; the store checks it against the checksum of the whole.
+// CompleteUpload assembles the object from its parts; the store checks it against the checksum of the whole.
 func (s *Store) CompleteUpload(ctx context.Context, uploadID string, parts []blob.Part, o blob.PutObject) error {
 	list := make([]minio.CompletePart, len(parts))
 	for i, p := range parts {
@@ -284,7 +284,7 @@ func (s *Store) Delete(ctx context.Context, keys []string) []error {
 // listPage is how many objects a page has.
 const listPage = 1000
 
-// List gives a page; its token is the last key of the page before.
+// List returns a page; its token is the last key of the page before.
 func (s *Store) List(ctx context.Context, prefix, token string) (blob.Page, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -303,7 +303,7 @@ func (s *Store) List(ctx context.Context, prefix, token string) (blob.Page, erro
 	return page, nil
 }
 
-// ListUploads lists uploads in parts that were not finished.
+// ListUploads lists multipart uploads that were not finished.
 func (s *Store) ListUploads(ctx context.Context, prefix string, visit func(blob.Upload) error) error {
 	for keyMarker, idMarker := "", ""; ; {
 		out, err := s.core.ListMultipartUploads(ctx, s.settings.Bucket, prefix, keyMarker, idMarker, "", listPage)
@@ -322,7 +322,7 @@ func (s *Store) ListUploads(ctx context.Context, prefix string, visit func(blob.
 	}
 }
 
-// AbortUpload ends an upload in parts.
+// AbortUpload aborts a multipart upload.
 func (s *Store) AbortUpload(ctx context.Context, key, uploadID string) error {
 	err := s.failed("abort_upload", key, s.core.AbortMultipartUpload(ctx, s.settings.Bucket, key, uploadID))
 	if errors.Is(err, objectstore.ErrNotFound) {

@@ -101,7 +101,7 @@ func answered(t *testing.T, name, endpoint string, body []byte) {
 	pages := 0
 	kind("list", m.ListObjects(ctx, objectstore.Scope{}, func(objectstore.Object) error {
 		if pages++; pages > 100 {
-			return objectstore.ErrTransient // a store that says for ever that there is more
+			return objectstore.ErrTransient // a store that says forever that there is more
 		}
 		return nil
 	}))

@@ -231,7 +231,7 @@ var settings = []setting{
 		"How long a read may go without a byte, over all its attempts."},
 }
 
-// text is a setting of any text that check, unless it is nil, lets pass.
+// text is a setting of any text that check, if set, lets pass.
 func text(field func(*Config) *string, check func(string) error) func(*Config, string) error {
 	return func(c *Config, value string) error {
 		if check != nil {

@@ -172,7 +172,7 @@ func persist(t *testing.T, do func() error) {
 	}
 }
 
-// While a store is away, requests fail at once; when it is back, they work again.
+// While a store is unavailable, requests fail at once; when it is back, they work again.
 func TestOutage(t *testing.T) {
 	server := s3.Start(t, false)
 	server.CreateBucket(t, "outage")
@@ -252,7 +252,7 @@ func TestDamageOnDisk(t *testing.T) {
 					continue
 				}
 				if err != nil {
-					t.Fatal(offset, err)
+					t.Fatalf("got %v, %v, want no error at this offset", offset, err)
 				}
 				data, err := result.Records.ReadAll()
 				size := len(log) / 30
@@ -375,7 +375,7 @@ func TestBucketAway(t *testing.T) {
 	}
 }
 
-// Credentials that have expired are read anew from their file, without a restart.
+// Credentials that have expired are read again from their file, without a restart.
 func TestRenewedCredentials(t *testing.T) {
 	server := s3.Start(t, false)
 	server.CreateBucket(t, "renewed")

@@ -23,7 +23,7 @@ import (
 // ClassNameConfig is the setting that names the store.
 const ClassNameConfig = "remote.log.storage.manager.class.name"
 
-// Factory makes a manager of a store.
+// Factory creates a manager of a store.
 type Factory func(ctx context.Context, config *Config, deps segmentstore.Deps) (objectstore.RemoteStorageManager, error)
 
 // Table is the stores by name.
@@ -62,7 +62,7 @@ func Stores() Table {
 	}
 }
 
-// managed makes a manager of a store, and closes the store when that fails.
+// managed builds a manager of a store, and closes the store when that fails.
 func managed(store blob.Store, config *Config, deps segmentstore.Deps) (objectstore.RemoteStorageManager, error) {
 	m, err := segmentstore.New(store, config.Store, deps)
 	if err != nil {
@@ -72,7 +72,7 @@ func managed(store blob.Store, config *Config, deps segmentstore.Deps) (objectst
 	return m, nil
 }
 
-// Open makes the manager of a name.
+// Open creates the manager of a name.
 func (t Table) Open(ctx context.Context, name string, config *Config, deps segmentstore.Deps) (objectstore.RemoteStorageManager, error) {
 	factory, ok := t[name]
 	if !ok {

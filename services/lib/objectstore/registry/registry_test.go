@@ -22,7 +22,7 @@ func deps() segmentstore.Deps {
 	return segmentstore.Deps{Logger: slog.New(slog.DiscardHandler)}
 }
 
-// open makes a manager of settings.
+// open creates a manager of settings.
 func open(t *testing.T, name string, settings map[string]string) objectstore.RemoteStorageManager {
 	t.Helper()
 	return openLogging(t, name, settings, io.Discard)

@@ -42,7 +42,7 @@ var (
 	_ blob.Unfinished = (*Store)(nil)
 )
 
-// Open makes a client. It asks the store nothing yet.
+// Open creates a client. It asks the store nothing yet.
 func Open(ctx context.Context, settings s3wire.Settings) (*Store, error) {
 	if err := settings.Check(); err != nil {
 		return nil, err
@@ -101,7 +101,7 @@ func Open(ctx context.Context, settings s3wire.Settings) (*Store, error) {
 // fileCredentialsLife is how long credentials of a file are believed before it is read again.
 const fileCredentialsLife = time.Minute
 
-// fileCredentials reads a file again and again, so that whoever renews it needs no restart.
+// fileCredentials reads a file repeatedly, so that whoever renews it needs no restart.
 func fileCredentials(file, profile string) aws.CredentialsProvider {
 	if profile == "" {
 		profile = "default"
@@ -122,13 +122,13 @@ func fileCredentials(file, profile string) aws.CredentialsProvider {
 	})
 }
 
-// Close gives back the connections.
+// Close releases the connections.
 func (s *Store) Close() error {
 	s.http.CloseIdleConnections()
 	return nil
 }
 
-// failed makes an error of objectstore's kinds. Credentials that were refused are fetched anew for the next request.
+// failed builds an error of objectstore's kinds. Credentials that were refused are fetched again for the next request.
 func (s *Store) failed(op, key string, err error) error {
 	if err == nil {
 		return nil
@@ -159,7 +159,7 @@ func unsigned(o *s3.Options) {
 	o.APIOptions = append(o.APIOptions, v4.SwapComputePayloadSHA256ForUnsignedPayloadMiddleware)
 }
 
-// Put makes an object in one request.
+// Put creates an object in one request.
 func (s *Store) Put(ctx context.Context, o blob.PutObject) error {
 	in := &s3.PutObjectInput{
 		Bucket: &s.settings.Bucket, Key: &o.Key, Body: io.NewSectionReader(o.Body, 0, o.Bytes), ContentLength: &o.Bytes,
@@ -183,7 +183,7 @@ func optional(value string) *string {
 	return &value
 }
 
-// CreateUpload begins an upload in parts.
+// CreateUpload begins a multipart upload.
 func (s *Store) CreateUpload(ctx context.Context, o blob.PutObject) (string, error) {
 	in := &s3.CreateMultipartUploadInput{
 		Bucket: &s.settings.Bucket, Key: &o.Key, Metadata: o.Metadata, StorageClass: types.StorageClass(s.settings.StorageClass),
@@ -218,7 +218,7 @@ func (s *Store) UploadPart(ctx context.Context, uploadID string, number int32, p
 	return blob.Part{Number: number, ETag: aws.ToString(out.ETag), CRC32C: p.CRC32C}, nil
 }
 
-// CompleteUpload makes the object of its parts; the store checks it against the checksum of the whole.
+// CompleteUpload assembles the object from its parts; the store checks it against the checksum of the whole.
 func (s *Store) CompleteUpload(ctx context.Context, uploadID string, parts []blob.Part, o blob.PutObject) error {
 	list := make([]types.CompletedPart, len(parts))
 	for i := range parts {
@@ -322,7 +322,7 @@ func (s *Store) Delete(ctx context.Context, keys []string) []error {
 	return errs
 }
 
-// List gives a page.
+// List returns a page.
 func (s *Store) List(ctx context.Context, prefix, token string) (blob.Page, error) {
 	out, err := s.client.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: &s.settings.Bucket, Prefix: &prefix, ContinuationToken: optional(token)})
 	if err != nil {
@@ -338,7 +338,7 @@ func (s *Store) List(ctx context.Context, prefix, token string) (blob.Page, erro
 	return page, nil
 }
 
-// ListUploads lists uploads in parts that were not finished.
+// ListUploads lists multipart uploads that were not finished.
 func (s *Store) ListUploads(ctx context.Context, prefix string, visit func(blob.Upload) error) error {
 	in := &s3.ListMultipartUploadsInput{Bucket: &s.settings.Bucket, Prefix: &prefix}
 	for {
@@ -358,7 +358,7 @@ func (s *Store) ListUploads(ctx context.Context, prefix string, visit func(blob.
 	}
 }
 
-// AbortUpload ends an upload in parts.
+// AbortUpload aborts a multipart upload.
 func (s *Store) AbortUpload(ctx context.Context, key, uploadID string) error {
 	_, err := s.client.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: &s.settings.Bucket, Key: &key, UploadId: &uploadID})
 	if err = s.failed("abort_upload", key, err); errors.Is(err, objectstore.ErrNotFound) {
@@ -367,7 +367,7 @@ func (s *Store) AbortUpload(ctx context.Context, key, uploadID string) error {
 	return err
 }
 
-// CreateBucket makes the bucket, for tests and first steps; it may be there already.
+// CreateBucket creates the bucket, for tests and first steps; it may be there already.
 func (s *Store) CreateBucket(ctx context.Context) error {
 	_, err := s.client.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &s.settings.Bucket})
 	var owned *types.BucketAlreadyOwnedByYou

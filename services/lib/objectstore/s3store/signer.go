@@ -11,7 +11,7 @@ import (
 )
 
 // signer signs requests with Amazon's signer, which keeps the key that it derives from a secret, by the id of the access key
-// alone: a secret that was wrong and is corrected would not count before the next day. So it begins anew when credentials are refused.
+// alone: a secret that was wrong and is corrected would not count before the next day. So it begins again when credentials are refused.
 type signer struct {
 	current atomic.Pointer[v4.Signer]
 }
@@ -28,7 +28,7 @@ func (s *signer) renew() {
 	s.current.Store(v4.NewSigner(func(o *v4.SignerOptions) { o.DisableURIPathEscaping = true }))
 }
 
-// SignHTTP is part of s3.HTTPSignerV4.
+// SignHTTP implements s3.HTTPSignerV4.
 func (s *signer) SignHTTP(ctx context.Context, c aws.Credentials, r *http.Request, payloadHash, service, region string, at time.Time, options ...func(*v4.SignerOptions)) error {
 	// Google's endpoint and some proxies rewrite Accept-Encoding, so it stays out of the signature.
 	if encoding := r.Header.Get("Accept-Encoding"); encoding != "" {

@@ -59,10 +59,10 @@ func TestCorrectedSecret(t *testing.T) {
 	}
 	defer s.Close()
 	if _, err := s.Head(t.Context(), "key"); !errors.Is(err, objectstore.ErrCredentials) {
-		t.Fatal(err)
+		t.Fatalf("got %v, want %v", err, objectstore.ErrCredentials)
 	}
 	write("right")
 	if _, err := s.Head(t.Context(), "key"); err != nil || refused {
-		t.Fatal(err)
+		t.Fatalf("got %v, want the corrected secret accepted", err)
 	}
 }

@@ -65,7 +65,7 @@ var codes = map[string]error{
 const noCode = "UnknownError"
 
 // Kind is what a failed request means, from S3's error code and the HTTP status; 0 when there was no answer. Checksums
-// that the store found to be wrong are transient: the body was checked when it was read, so it was damaged on its way. Something else
+// that the store found to be wrong are transient: the body was checked when it was read, so it was damaged in transit. Something else
 // than the object that is not there, whatever it is, is not taken for the object: it would count as expired, or as deleted.
 func Kind(status int, code string) error {
 	if kind, ok := codes[code]; ok {
@@ -88,7 +88,7 @@ func Kind(status int, code string) error {
 	return objectstore.ErrRejected
 }
 
-// Failed makes an error of a kind from what an S3 client has got. message is the store's own; empty when it gave none.
+// Failed builds an error of a kind from what an S3 client has got. message is the store's own; empty when it gave none.
 func (s *Settings) Failed(op, key string, status int, code, message string, err error) *objectstore.Error {
 	kind := Kind(status, code)
 	if errors.Is(err, objectstore.ErrCredentials) {
@@ -117,10 +117,10 @@ type cause struct {
 	err  error
 }
 
-// Error gives the words.
+// Error returns the short text.
 func (c *cause) Error() string { return c.text }
 
-// Unwrap gives what the client has got.
+// Unwrap returns the client's error.
 func (c *cause) Unwrap() error { return c.err }
 
 // explain says what happened, where, and what would be right.
@@ -155,8 +155,8 @@ func (s *Settings) where() string {
 var hints = map[string]string{
 	"NoSuchBucket":                 "create the bucket, or name another one with rsm.config.bucket",
 	"InvalidBucketName":            "name another bucket with rsm.config.bucket",
-	"InvalidAccessKeyId":           "check rsm.config.access.key, or whatever the credentials come from",
-	"SignatureDoesNotMatch":        "check rsm.config.secret.key, or whatever the credentials come from",
+	"InvalidAccessKeyId":           "check rsm.config.access.key, or the source of the credentials",
+	"SignatureDoesNotMatch":        "check rsm.config.secret.key, or the source of the credentials",
 	"AccessDenied":                 "let the credentials read, write, delete and list in the bucket",
 	"ExpiredToken":                 "renew the credentials",
 	"ExpiredTokenException":        "renew the credentials",
@@ -220,13 +220,13 @@ func CheckRange(header string, start int64) (objectBytes int64, err error) {
 	first, _, ok3 := strings.Cut(place, "-")
 	begin, err := strconv.ParseInt(first, 10, 64)
 	if !ok || !ok2 || !ok3 || err != nil || begin != start {
-		return 0, fmt.Errorf("%w: the answer's range is %q, want one that begins at %d", objectstore.ErrTransient, header, start)
+		return 0, fmt.Errorf("%w: the response's range is %q, want one that begins at %d", objectstore.ErrTransient, header, start)
 	}
 	if total == "*" {
 		return -1, nil
 	}
 	if objectBytes, err = strconv.ParseInt(total, 10, 64); err != nil {
-		return 0, fmt.Errorf("%w: the answer's range is %q", objectstore.ErrTransient, header)
+		return 0, fmt.Errorf("%w: the response's range is %q", objectstore.ErrTransient, header)
 	}
 	return objectBytes, nil
 }

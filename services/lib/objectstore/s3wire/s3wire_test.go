@@ -44,10 +44,10 @@ func TestKinds(t *testing.T) {
 		}
 	}
 	if err := settings.Failed("put", "k", 412, "", "", nil); !errors.Is(err, blob.ErrExists) {
-		t.Errorf("412: %v", err)
+		t.Errorf("412: got %v, want %v", err, blob.ErrExists)
 	}
 	if err := settings.Failed("put", "k", 409, "ConditionalRequestConflict", "", nil); !errors.Is(err, blob.ErrConflict) {
-		t.Errorf("409: %v", err)
+		t.Errorf("409: got %v, want %v", err, blob.ErrConflict)
 	}
 }
 
@@ -121,7 +121,7 @@ func FuzzCheckRange(f *testing.F) {
 	f.Add("bytes 5-9/100", int64(5))
 	f.Fuzz(func(t *testing.T, header string, start int64) {
 		if _, err := s3wire.CheckRange(header, start); err != nil && !errors.Is(err, objectstore.ErrTransient) {
-			t.Fatal(err)
+			t.Fatalf("got %v, want %v", err, objectstore.ErrTransient)
 		}
 	})
 }

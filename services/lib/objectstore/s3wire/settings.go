@@ -50,7 +50,7 @@ type Settings struct {
 	MaxConnections int
 }
 
-// Check says what is wrong with settings; each problem names its setting.
+// Check validates settings; each problem names its setting.
 func (s *Settings) Check() error {
 	var errs []error
 	if s.Bucket == "" {
@@ -92,7 +92,7 @@ func (s *Settings) CheckEndpoint() error {
 	return nil
 }
 
-// Client makes the HTTP client. It follows no redirects of its own, and has no time-outs: those belong to each request.
+// Client creates the HTTP client. It follows no redirects of its own, and has no timeouts: those belong to each request.
 func (s *Settings) Client() (*http.Client, error) {
 	const dialTimeout = 5 * time.Second
 	base := &http.Transport{

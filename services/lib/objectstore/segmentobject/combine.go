@@ -3,7 +3,7 @@ package segmentobject
 // castagnoliReversed is the polynomial of CRC-32C with its bits reversed, as the checksums have them.
 const castagnoliReversed = 0x82f63b78
 
-// CombineChecksums is the CRC-32C of two runs of bytes one behind the other, from that of each and the length of the second.
+// CombineChecksums is the CRC-32C of two runs of bytes in sequence, from that of each and the length of the second.
 //
 // Appending n zero bytes to a run multiplies its checksum, as a polynomial, by x^(8n); the multiplication is a 32x32 matrix
 // over one bit, and squaring the matrix doubles n.

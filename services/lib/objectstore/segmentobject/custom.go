@@ -27,7 +27,7 @@ const customFixedBytes = 13
 // customVersion is that of a key ByTopicID; the other layouts have the versions after it.
 const customVersion = 1
 
-// Encode makes the bytes for the metadata record.
+// Encode builds the bytes for the metadata record.
 func (c *Custom) Encode() []byte {
 	out := make([]byte, 0, customFixedBytes+len(c.Prefix))
 	out = append(out, customVersion+byte(c.Layout))
@@ -53,7 +53,7 @@ func DecodeCustom(b []byte) (Custom, error) {
 		return Custom{}, corrupt("custom metadata says that %d bytes follow the log", c.TailBytes)
 	}
 	if err := CheckPrefix(c.Prefix); err != nil {
-		return Custom{}, corrupt("custom metadata has a prefix that is none: %s", err)
+		return Custom{}, corrupt("custom metadata has an invalid prefix: %s", err)
 	}
 	return c, nil
 }

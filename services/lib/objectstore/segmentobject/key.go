@@ -48,7 +48,7 @@ func CheckPrefix(prefix string) error {
 	}
 	for part := range strings.SplitSeq(prefix, "/") {
 		if prefix != "" && (part == "" || part == "." || part == "..") {
-			return fmt.Errorf("%q is no path: want names with one / between them, and none at the ends", prefix)
+			return fmt.Errorf("%q is not a valid path: want names with one / between them, and none at the ends", prefix)
 		}
 	}
 	for _, c := range prefix {

@@ -105,7 +105,7 @@ func Blocks(logBytes int64) int64 {
 	return (logBytes + objectstore.BlockBytes - 1) / objectstore.BlockBytes
 }
 
-// EncodeTail makes what follows the log in an object.
+// EncodeTail builds what follows the log in an object.
 func EncodeTail(id uuid.UUID, logBytes int64, x *objectstore.Indexes) ([]byte, error) {
 	if logBytes < 0 || Blocks(logBytes) != int64(len(x.BlockCRCs)) {
 		return nil, fmt.Errorf("%d block checksums for a log of %d bytes, want %d", len(x.BlockCRCs), logBytes, Blocks(logBytes))
@@ -171,7 +171,7 @@ func corrupt(format string, args ...any) error {
 func decodeFooter(b []byte) (footer, error) {
 	var f footer
 	if string(b[:8]) != magic {
-		return f, corrupt("the object does not end as a segment")
+		return f, corrupt("the object has no segment footer")
 	}
 	if got, want := Checksum(b[:60]), binary.BigEndian.Uint32(b[60:]); got != want {
 		return f, corrupt("the footer's checksum is %08x, want %08x", got, want)
@@ -195,7 +195,7 @@ func decodeFooter(b []byte) (footer, error) {
 // of tail. Errors are objectstore.ErrCorrupt.
 func DecodeTail(id uuid.UUID, logBytes int64, tail []byte) (*objectstore.Indexes, error) {
 	if len(tail) < FooterBytes {
-		return nil, corrupt("%d bytes behind the log are no footer", len(tail))
+		return nil, corrupt("%d bytes after the log are too few for a footer", len(tail))
 	}
 	at := len(tail) - FooterBytes
 	f, err := decodeFooter(tail[at:])
@@ -231,7 +231,7 @@ func DecodeTail(id uuid.UUID, logBytes int64, tail []byte) (*objectstore.Indexes
 		}
 	}
 	if len(rest) > 0 {
-		return nil, corrupt("%d bytes of no section", len(rest))
+		return nil, corrupt("%d bytes belong to no section", len(rest))
 	}
 	if int64(len(x.BlockCRCs)) != Blocks(logBytes) {
 		return nil, corrupt("%d block checksums for a log of %d bytes", len(x.BlockCRCs), logBytes)

@@ -49,7 +49,7 @@ func TestTailRoundTrip(t *testing.T) {
 		id, x, tail := example(t, n)
 		got, err := segmentobject.DecodeTail(id, int64(n), tail)
 		if err != nil {
-			t.Fatal(n, err)
+			t.Fatalf("got %v, %v, want no error for this size", n, err)
 		}
 		if len(got.BlockCRCs) == 0 && len(x.BlockCRCs) == 0 {
 			got.BlockCRCs = x.BlockCRCs
@@ -117,7 +117,7 @@ func TestTailsOfOthers(t *testing.T) {
 		"other blocks":                 func(b []byte) []byte { b[footer+13]++; return b },
 		"a table that does not fit":    func(b []byte) []byte { b[footer+10] = 0xff; return b },
 		"a section that does not fit":  func(b []byte) []byte { b[table+4] = 0xff; return b },
-		"bytes of no section":          func(b []byte) []byte { return append(b[:table:table], append([]byte{0}, b[table:]...)...) },
+		"bytes belong to no section":   func(b []byte) []byte { return append(b[:table:table], append([]byte{0}, b[table:]...)...) },
 		"one checksum for two blocks":  func(b []byte) []byte { return section(b, 6, 4) },
 		"half a checksum":              func(b []byte) []byte { return section(b, 6, 6) },
 		"checksums as something else":  func(b []byte) []byte { return section(b, 77, 8) },
@@ -126,7 +126,7 @@ func TestTailsOfOthers(t *testing.T) {
 		"epochs that are none":         func(b []byte) []byte { b[table+2*entry+1] = 5; return b },
 	} {
 		if x, err := segmentobject.DecodeTail(id, logBytes, patched(patch)); !errors.Is(err, objectstore.ErrCorrupt) {
-			t.Errorf("%s: %+v, %v", name, x, err)
+			t.Errorf("%s: got %+v, %v, want %v", name, x, err, objectstore.ErrCorrupt)
 		}
 	}
 	if _, err := segmentobject.DecodeTail(id, logBytes, patched(func(b []byte) []byte { return b })); err != nil {
@@ -176,7 +176,7 @@ func TestCustomOfOthers(t *testing.T) {
 		"no prefix":     edit(func(b []byte) []byte { return append(b, "/../b"...) }),
 	} {
 		if c, err := segmentobject.DecodeCustom(b); !errors.Is(err, objectstore.ErrCorrupt) {
-			t.Errorf("%s: %+v, %v", name, c, err)
+			t.Errorf("%s: got %+v, %v, want %v", name, c, err, objectstore.ErrCorrupt)
 		}
 		if key, err := segmentobject.ByTopicID.KeyOf("p", "c", &objectstore.SegmentMetadata{Custom: b}); err == nil {
 			t.Errorf("%s: the key is %s", name, key)

@@ -7,10 +7,10 @@ import (
 	"chancery.example/chancery.git/services/lib/objectstore"
 )
 
-// breakerFailures in a row say that the store is away.
+// breakerFailures in a row say that the store is unavailable.
 const breakerFailures = 8
 
-// breakerBackoff is how long nobody asks a store that is away, before one request tries.
+// breakerBackoff is how long nobody asks a store that is unavailable, before one request tries.
 var breakerBackoff = objectstore.Backoff{Base: 500 * time.Millisecond, Max: 15 * time.Second, Jitter: 0.5}
 
 // maxFailedKeys bounds the keys that a breaker remembers.
@@ -26,11 +26,11 @@ type breaker struct {
 	until    time.Time
 	probing  bool
 	failed   map[string]bool
-	// last is why the store was last taken to be away.
+	// last is why the store was last considered unavailable.
 	last error
 }
 
-// allow says whether a request may go out, and otherwise when to ask again.
+// allow reports whether a request may go out, and otherwise when to ask again.
 func (b *breaker) allow(now time.Time, key string) (wait time.Duration, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -79,7 +79,7 @@ func (b *breaker) done(now time.Time, key string, o outcome, err error, random f
 	}
 }
 
-// reason is why the store was last taken to be away; nil for no reason.
+// reason is why the store was last considered unavailable; nil for no reason.
 func (b *breaker) reason() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -72,7 +72,7 @@ func (m *Manager) verify(ctx context.Context, s *objectstore.SegmentMetadata, o 
 		}
 		// Some stores show new objects a little late.
 		if attempt >= m.config.Attempts || wait(ctx, attempt, err) != nil {
-			return &objectstore.Error{Kind: objectstore.ErrTransient, Op: "put", Key: o.Key, Err: errors.New("the store has taken the object, and does not have it")}
+			return &objectstore.Error{Kind: objectstore.ErrTransient, Op: "put", Key: o.Key, Err: errors.New("the store accepted the object but cannot find it")}
 		}
 	}
 }
@@ -89,7 +89,7 @@ func (m *Manager) verifyOnce(ctx context.Context, s *objectstore.SegmentMetadata
 		return err
 	}
 	if !bytes.Equal(footer, want) {
-		return &objectstore.Error{Kind: objectstore.ErrCorrupt, Op: "put", Key: o.Key, Err: errors.New("the store has taken the object, and has another one")}
+		return &objectstore.Error{Kind: objectstore.ErrCorrupt, Op: "put", Key: o.Key, Err: errors.New("the store accepted the object but returns different bytes")}
 	}
 	return nil
 }
@@ -158,7 +158,7 @@ func readLog(ctx context.Context, log io.ReaderAt, size int64, w io.Writer) erro
 	return nil
 }
 
-// put makes an object in one request.
+// put creates an object in one request.
 func (m *Manager) put(ctx context.Context, o blob.PutObject) error {
 	err := m.send(ctx, "put", o, m.store.Put)
 	if errors.Is(err, blob.ErrExists) {
@@ -191,10 +191,10 @@ func (m *Manager) head(ctx context.Context, key string) (info blob.Info, err err
 	return info, err
 }
 
-// uploadRounds is how often an upload in parts is begun.
+// uploadRounds is how often a multipart upload is begun.
 const uploadRounds = 3
 
-// putParts makes an object in parts.
+// putParts creates an object in parts.
 func (m *Manager) putParts(ctx context.Context, store blob.Multipart, o blob.PutObject, blocks []uint32) error {
 	for round := 1; ; round++ {
 		err := m.putPartsOnce(ctx, store, o, blocks)
@@ -231,7 +231,7 @@ func (m *Manager) putPartsOnce(ctx context.Context, store blob.Multipart, o blob
 	return err
 }
 
-// abort ends an upload that has failed. What it cannot end, AbortStaleUploads finds later.
+// abort aborts an upload that has failed. What it cannot end, AbortStaleUploads finds later.
 func (m *Manager) abort(ctx context.Context, key, uploadID string) {
 	store, ok := m.store.(blob.Unfinished)
 	if !ok {
@@ -285,7 +285,7 @@ func (m *Manager) uploadParts(ctx context.Context, store blob.Multipart, uploadI
 	}
 	running.Wait()
 	if ctx.Err() != nil {
-		return nil, kinded("upload_part", o.Key, context.Cause(ctx))
+		return nil, withKind("upload_part", o.Key, context.Cause(ctx))
 	}
 	return parts, m.step(StepPartsUploaded)
 }
@@ -322,7 +322,7 @@ func combineBlocks(blocks []uint32, length int64) (crc uint32) {
 	return crc
 }
 
-// complete makes the object of its parts.
+// complete assembles the object from its parts.
 func (m *Manager) complete(ctx context.Context, store blob.Multipart, uploadID string, parts []blob.Part, o blob.PutObject) error {
 	err := m.do(ctx, opComplete, o.Key, o.Bytes, func(ctx context.Context) error {
 		return store.CompleteUpload(ctx, uploadID, parts, o)
@@ -339,14 +339,14 @@ func (m *Manager) complete(ctx context.Context, store blob.Multipart, uploadID s
 	return err
 }
 
-// joined is two runs of bytes one behind the other.
+// joined is two runs of bytes in sequence.
 type joined struct {
 	first      io.ReaderAt
 	firstBytes int64
 	second     []byte
 }
 
-// ReadAt is part of io.ReaderAt.
+// ReadAt implements io.ReaderAt.
 func (j *joined) ReadAt(p []byte, at int64) (n int, err error) {
 	if at < j.firstBytes {
 		n, err = j.first.ReadAt(p[:min(int64(len(p)), j.firstBytes-at)], at)

@@ -74,7 +74,7 @@ func TestReadsEnd(t *testing.T) {
 					open.Add(1)
 					return &countedBody{r, &open, tt.left, tt.err}
 				}
-				// More often than there are places, and less often than it takes to believe that the store is away.
+				// More often than there are slots, and less often than it takes to believe that the store is unavailable.
 				for range 3 {
 					if tt.before != nil || tt.kind != nil {
 						store.before, store.body = nil, nil
@@ -142,7 +142,7 @@ func TestReadsOfAGivenUpCaller(t *testing.T) {
 	})
 }
 
-// TestDamagedIndexes are read once more: what was damaged on its way is not damaged again. An object that is another one than the
+// TestDamagedIndexes are read once more: what was damaged in transit is not damaged again. An object that is another one than the
 // metadata's is refused.
 func TestDamagedIndexes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -255,7 +255,7 @@ func (s *someFail) Delete(_ context.Context, keys []string) []error {
 	return errs
 }
 
-// TestScopes: an object is listed for its own partition and topic, and one that is no segment for the whole store alone.
+// TestScopes: an object is listed for its own partition and topic, and one that is not a segment for the whole store alone.
 func TestScopes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := newFakeStore()

@@ -142,7 +142,7 @@ func (f *fakeStore) Delete(ctx context.Context, keys []string) []error {
 	return errs
 }
 
-// List gives pages of three.
+// List returns pages of three.
 func (f *fakeStore) List(ctx context.Context, prefix, token string) (page blob.Page, err error) {
 	err = f.request(ctx, "list", func() error {
 		page = blob.Page{}

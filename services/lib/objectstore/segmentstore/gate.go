@@ -34,10 +34,10 @@ func newGate(limit int) *gate {
 	return &gate{max: float64(limit), limit: float64(limit), slots: ratelimit.NewSemaphore(limit)}
 }
 
-// enter waits for a place, in the order of the calls.
+// enter waits for a slot, in the order of the calls.
 func (g *gate) enter(ctx context.Context) error { return g.slots.Acquire(ctx) }
 
-// leave gives the place back, and says how the request ended.
+// leave releases a request's slot, and says how the request ended.
 func (g *gate) leave(now time.Time, throttled, succeeded bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

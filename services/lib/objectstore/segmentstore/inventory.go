@@ -133,7 +133,7 @@ func (m *Manager) deleteSome(ctx context.Context, keys []string, errs []error) (
 			}
 		}
 		left = again
-		if cause == nil || !m.again(ctx, attempt, cause) || wait(ctx, attempt, cause) != nil {
+		if cause == nil || !m.shouldRetry(ctx, attempt, cause) || wait(ctx, attempt, cause) != nil {
 			break
 		}
 	}
@@ -212,7 +212,7 @@ func (m *Manager) ListObjects(ctx context.Context, scope objectstore.Scope, visi
 			}
 		}
 		if page.Next != "" && page.Next == token {
-			return &objectstore.Error{Kind: objectstore.ErrTransient, Op: "list", Key: prefix, Err: errors.New("the store gives the same page again and again")}
+			return &objectstore.Error{Kind: objectstore.ErrTransient, Op: "list", Key: prefix, Err: errors.New("the store repeats a page of the listing")}
 		}
 		if token = page.Next; token == "" {
 			return nil
@@ -225,7 +225,7 @@ func inScope(scope objectstore.Scope, s *objectstore.SegmentMetadata) bool {
 		s != nil && s.TopicID == scope.TopicID && (scope.Partition == objectstore.AllPartitions || s.Partition == scope.Partition)
 }
 
-// AbortStaleUploads ends uploads that were begun before a time.
+// AbortStaleUploads aborts uploads that were begun before a time.
 func (m *Manager) AbortStaleUploads(ctx context.Context, begunBefore time.Time, dryRun bool) (int, error) {
 	store, ok := m.store.(blob.Unfinished)
 	if !ok {

@@ -1,8 +1,8 @@
-// Package segmentstore makes a RemoteStorageManager of anything that keeps named objects (blob.Store).
+// Package segmentstore builds a RemoteStorageManager on any blob.Store.
 //
-// It owns what all stores have in common: the objects' format and keys, uploads in one piece or in parts, attempts,
-// deadlines, back-off, how many requests are in flight, the breaker for a store that is away, and the metrics. It must never
-// know which store there is, nor remember a segment between two calls.
+// It owns what all stores share: single and multipart uploads, fallbacks for missing features, retries, timeouts, the concurrency
+// limit, the circuit breaker, the health check and the metrics. It must never know which store is used, nor keep a segment's
+// state between calls.
 package segmentstore
 
 import (
@@ -62,7 +62,7 @@ func DefaultConfig() Config {
 // maxParts is how many parts S3 lets an object have.
 const maxParts = 10000
 
-// Check says what is wrong with a configuration.
+// Check validates a configuration.
 func (c *Config) Check() error {
 	switch {
 	case c.ClusterID == "" || c.ClusterID == "." || c.ClusterID == ".." || segmentobject.CheckPrefix(c.ClusterID) != nil:
@@ -80,7 +80,7 @@ func (c *Config) Check() error {
 	return nil
 }
 
-// Deps are what a manager works with.
+// Deps are the dependencies of a manager.
 type Deps struct {
 	Metrics *telemetry.Metrics
 	Logger  *slog.Logger
@@ -111,7 +111,7 @@ type Manager struct {
 
 var _ objectstore.InventoryManager = (*Manager)(nil)
 
-// New makes a manager. It closes the store when it is closed.
+// New creates a manager. It closes the store when it is closed.
 func New(store blob.Store, config Config, deps Deps) (*Manager, error) {
 	if err := config.Check(); err != nil {
 		return nil, err
@@ -125,7 +125,7 @@ func New(store blob.Store, config Config, deps Deps) (*Manager, error) {
 	return m, nil
 }
 
-// Close ends the manager and its store.
+// Close stops the manager and its store.
 func (m *Manager) Close() error {
 	m.unregisterMetrics()
 	return m.store.Close()
@@ -144,14 +144,14 @@ func (m *Manager) step(name string) error {
 	return nil
 }
 
-// The waits before a request is made again. They are short, since somebody waits for the answer; jobs that can wait have
+// The waits before a request is retried. They are short, since somebody waits for the answer; jobs that can wait have
 // objectstore.JobBackoff.
 var (
 	retryBackoff    = objectstore.Backoff{Base: 50 * time.Millisecond, Max: 2 * time.Second, Jitter: 0.5}
 	throttleBackoff = objectstore.Backoff{Base: 300 * time.Millisecond, Max: 5 * time.Second, Jitter: 0.5}
 )
 
-// opComplete ends an upload in parts; after a conflict it cannot be made again, only the whole upload can.
+// opComplete ends a multipart upload; after a conflict it cannot be made again, only the whole upload can.
 const opComplete = "complete_upload"
 
 // credentialAttempts is how often a request is made with credentials that are refused: they may just have been renewed.
@@ -170,24 +170,24 @@ func (m *Manager) do(ctx context.Context, op, key string, bytes int64, request f
 func (m *Manager) retry(ctx context.Context, op, key string, request func(context.Context) error) error {
 	for attempt := 1; ; attempt++ {
 		err := m.once(ctx, op, key, request)
-		if err == nil || !m.again(ctx, attempt, err) || op == opComplete && errors.Is(err, blob.ErrConflict) {
+		if err == nil || !m.shouldRetry(ctx, attempt, err) || op == opComplete && errors.Is(err, blob.ErrConflict) {
 			return err
 		}
 		m.metrics.ops.Of(op).retries.Add(1)
-		m.deps.Logger.Debug("request to the object store is made again", "op", op, "key", key, "attempt", attempt, "error", err)
+		m.deps.Logger.Debug("retrying a request to the object store", "op", op, "key", key, "attempt", attempt, "error", err)
 		if wait(ctx, attempt, err) != nil {
 			return err
 		}
 	}
 }
 
-// again says whether a request is worth another attempt.
-func (m *Manager) again(ctx context.Context, attempt int, err error) bool {
+// shouldRetry reports whether a request is worth another attempt.
+func (m *Manager) shouldRetry(ctx context.Context, attempt int, err error) bool {
 	limit := m.config.Attempts
 	if errors.Is(err, objectstore.ErrCredentials) {
 		limit = min(limit, credentialAttempts)
 	}
-	return objectstore.MayRetry(err) && !errors.Is(err, errAway) && attempt < limit && ctx.Err() == nil
+	return objectstore.MayRetry(err) && !errors.Is(err, errCircuitOpen) && attempt < limit && ctx.Err() == nil
 }
 
 // wait waits before the next attempt.
@@ -199,31 +199,31 @@ func wait(ctx context.Context, failures int, err error) error {
 	return ratelimit.Sleep(ctx, backoff.Delay(failures, rand.Float64()))
 }
 
-// errAway is the cause when a request was not made because the store is away.
-var errAway = errors.New("it failed again and again")
+// errCircuitOpen is the cause when a request was not made because the store is unavailable.
+var errCircuitOpen = errors.New("too many consecutive failures")
 
-// away says why no request is made, and for how long.
-func (m *Manager) away(wait time.Duration) error {
+// circuitOpen says why no request is made, and for how long.
+func (m *Manager) circuitOpen(wait time.Duration) error {
 	var last *objectstore.Error
 	if errors.As(m.breaker.reason(), &last) && last.Err != nil {
-		return fmt.Errorf("%w: %w; the next attempt is made in %s", errAway, last.Err, wait.Round(time.Millisecond))
+		return fmt.Errorf("%w: %w; next attempt in %s", errCircuitOpen, last.Err, wait.Round(time.Millisecond))
 	}
-	return fmt.Errorf("%w; the next attempt is made in %s", errAway, wait.Round(time.Millisecond))
+	return fmt.Errorf("%w; next attempt in %s", errCircuitOpen, wait.Round(time.Millisecond))
 }
 
-// enter takes a place for a request, unless the store is away.
+// enter takes a slot for a request, unless the store is unavailable.
 func (m *Manager) enter(ctx context.Context, op, key string) error {
 	if err := m.gate.enter(ctx); err != nil {
 		return &objectstore.Error{Kind: objectstore.ErrTransient, Op: op, Key: key, Err: err}
 	}
 	if d, ok := m.breaker.allow(time.Now(), key); !ok {
 		m.gate.leave(time.Now(), false, false)
-		return &objectstore.Error{Kind: objectstore.ErrTransient, Op: op, Key: key, Err: m.away(d)}
+		return &objectstore.Error{Kind: objectstore.ErrTransient, Op: op, Key: key, Err: m.circuitOpen(d)}
 	}
 	return nil
 }
 
-// leave gives the place of a request back.
+// leave releases a request's slot and records its outcome.
 func (m *Manager) leave(ctx context.Context, key string, err error) {
 	o := answered
 	switch {
@@ -244,7 +244,7 @@ func (m *Manager) once(ctx context.Context, op, key string, request func(context
 		return err
 	}
 	begun := time.Now()
-	err := kinded(op, key, request(ctx))
+	err := withKind(op, key, request(ctx))
 	m.metrics.requested(op, err, time.Since(begun))
 	m.leave(ctx, key, err)
 	return err
@@ -255,8 +255,8 @@ func (m *Manager) timeout(bytes int64) time.Duration {
 	return m.config.RequestTimeout + time.Duration(bytes/m.config.MinBytesPerSecond)*time.Second
 }
 
-// kinded makes sure that an error is of a kind.
-func kinded(op, key string, err error) error {
+// withKind makes sure that an error is of a kind.
+func withKind(op, key string, err error) error {
 	if err == nil || objectstore.KindName(err) != "other" {
 		return err
 	}

@@ -197,7 +197,7 @@ func TestUnfinishedUploads(t *testing.T) {
 		m := manager(t, store, nil)
 		s, d, _ := contract.Segment(uuid.Random(), 0, 12<<20)
 		if _, err := m.CopyLogSegmentData(t.Context(), s, d); !errors.Is(err, objectstore.ErrTransient) {
-			t.Fatal(err)
+			t.Fatalf("got %v, want %v", err, objectstore.ErrTransient)
 		}
 		if len(store.uploads) != 0 {
 			t.Error("the failed upload is left")
@@ -230,7 +230,7 @@ func TestUnfinishedUploads(t *testing.T) {
 	})
 }
 
-// stuckBody gives some bytes and then none until it is closed or its request ends.
+// stuckBody returns some bytes and then none until it is closed or its request ends.
 type stuckBody struct {
 	io.ReadCloser
 	left int
@@ -373,7 +373,7 @@ func TestListOfOnePage(t *testing.T) {
 	m := manager(t, samePage{newFakeStore()}, nil)
 	err := m.ListObjects(t.Context(), objectstore.Scope{}, func(objectstore.Object) error { return nil })
 	if !errors.Is(err, objectstore.ErrTransient) {
-		t.Fatal(err)
+		t.Fatalf("got %v, want %v", err, objectstore.ErrTransient)
 	}
 }
 

@@ -95,9 +95,9 @@ type rangeReader struct {
 	closed   bool
 }
 
-var errStalled = errors.New("no byte came for too long")
+var errStalled = errors.New("the transfer stalled")
 
-// open makes a request for what is left of the range.
+// open creates a request for what is left of the range.
 func (r *rangeReader) open() error {
 	for {
 		err := r.openOnce()
@@ -105,7 +105,7 @@ func (r *rangeReader) open() error {
 			return nil
 		}
 		r.failures++
-		if !r.m.again(r.ctx, r.failures, err) {
+		if !r.m.shouldRetry(r.ctx, r.failures, err) {
 			return err
 		}
 		r.m.metrics.ops.Of("get").retries.Add(1)
@@ -143,7 +143,7 @@ func (r *rangeReader) finish(err error) error {
 	if err != nil && errors.Is(context.Cause(r.request), errStalled) {
 		err = &objectstore.Error{Kind: objectstore.ErrTransient, Op: "get", Key: r.key, Err: errStalled}
 	}
-	err = kinded("get", r.key, err)
+	err = withKind("get", r.key, err)
 	r.m.metrics.requested("get", err, time.Since(r.begun))
 	r.m.metrics.ops.Of("get").bytes.Add(r.got)
 	r.m.metrics.chargeTopic(r.topic, "get", r.got, 1)
@@ -152,7 +152,7 @@ func (r *rangeReader) finish(err error) error {
 	return err
 }
 
-// Read is part of io.Reader.
+// Read implements io.Reader.
 func (r *rangeReader) Read(p []byte) (int, error) {
 	if len(p) == 0 {
 		return 0, nil
@@ -189,7 +189,7 @@ func (r *rangeReader) Read(p []byte) (int, error) {
 		}
 		err = r.fail(err)
 		r.failures++
-		if !r.m.again(r.ctx, r.failures, err) {
+		if !r.m.shouldRetry(r.ctx, r.failures, err) {
 			return 0, err
 		}
 		r.m.metrics.ops.Of("get").retries.Add(1)
@@ -218,7 +218,7 @@ func (r *rangeReader) closeBody() {
 	r.body = nil
 }
 
-// Close ends the request in flight.
+// Close stops the request in flight.
 func (r *rangeReader) Close() error {
 	r.closed = true
 	if r.body != nil {

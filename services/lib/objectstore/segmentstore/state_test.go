@@ -39,7 +39,7 @@ func TestBreaker(t *testing.T) {
 	}
 	last := time.Duration(0)
 	for range 4 {
-		fail(3) // what was still under way does not put the next attempt off
+		fail(3) // what was still in progress does not put the next attempt off
 		wait := allowed(false)
 		if wait <= last {
 			t.Fatalf("the next attempt is in %s, the one before was in %s", wait, last)
@@ -204,7 +204,7 @@ func TestJoined(t *testing.T) {
 	}
 }
 
-// readerAt gives what there is, and no error at the end, which an io.ReaderAt may.
+// readerAt returns what there is, and no error at the end, which an io.ReaderAt may.
 type readerAt []byte
 
 func (r readerAt) ReadAt(p []byte, at int64) (int, error) {
