@@ -1,12 +1,21 @@
 package e2e_test
 
 import (
+	"context"
+	"fmt"
 	"maps"
 	"math/rand/v2"
 	"net/http"
 	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/s3"
@@ -67,4 +76,85 @@ func TestTieringStoreFails(t *testing.T) {
 		}
 	}
 	t.Logf("%d records, %d requests to the store", w.count(), proxy.Requests(""))
+}
+
+// TestBadObjects has a consumer without backoff on each kind of bad object. Another topic is copied and read meanwhile, and the
+// store sees only a few requests for the bad objects.
+func TestBadObjects(t *testing.T) {
+	t.Parallel()
+	server := s3.Start(t, false)
+	server.CreateBucket(t, "segments")
+	proxy := s3.NewProxy(t, server.Endpoint)
+	properties := map[string]string{
+		"remote.log.storage.manager.class.name": "s3", "rsm.config.bucket": "segments", "rsm.config.endpoint": proxy.Endpoint,
+		"rsm.config.region": s3.Region, "rsm.config.access.key": s3.AccessKey, "rsm.config.secret.key": s3.SecretKey,
+	}
+	maps.Copy(properties, tieringOn)
+	a := testkit.StartAll(t, testkit.AllOptions{Properties: properties})
+	b := []string{a.Bootstrap}
+	faults := []s3.Fault{ // by partition; the name is the reason in the status
+		{Name: "not_found", Status: 404, Code: "NoSuchKey"}, {Name: "credentials", Status: 403, Code: "AccessDenied"},
+		{Name: "rejected", Status: 403, Code: "InvalidObjectState"}, {Name: "corrupt", FlipAt: 20_000},
+		{Name: "transient", Status: 500, Code: "InternalError"}, {Name: "transient", ResetBefore: true},
+	}
+	tieredTopic(t, b, "bad", int32(len(faults)), 1, nil)
+	for p := range int32(len(faults)) {
+		fill(t, b, "bad", p, 0, 200)
+	}
+	for p := range int32(len(faults)) {
+		awaitOffset(t, b, "bad", p, earliestLocal, 200)
+	}
+	byName := map[string]s3.Fault{}
+	for _, object := range remoteObjects(t, server.Root) {
+		p, _ := strconv.Atoi(filepath.Base(filepath.Dir(object)))
+		byName[filepath.Base(object)] = faults[p]
+	}
+	var requests, fetches atomic.Int64
+	proxy.Script(func(_ string, r *http.Request) s3.Fault {
+		fault, bad := byName[filepath.Base(r.URL.Path)]
+		if bad {
+			requests.Add(1)
+		}
+		return fault
+	})
+	topics, err := admin(t, b).ListTopics(t.Context(), "bad")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var consumers sync.WaitGroup
+	defer consumers.Wait()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	began := time.Now()
+	for p := range int32(len(faults)) {
+		cl, req, from := newClient(t, b), kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
+		from.Partition, from.PartitionMaxBytes = p, 1<<20
+		req.MaxWaitMillis, req.MinBytes = 10, 1
+		req.Topics = []kmsg.FetchRequestTopic{{Topic: "bad", TopicID: topics["bad"].ID, Partitions: []kmsg.FetchRequestTopicPartition{from}}}
+		consumers.Go(func() {
+			for ctx.Err() == nil {
+				if _, err := req.RequestWith(ctx, cl); err == nil {
+					fetches.Add(1)
+				}
+			}
+		})
+	}
+	await(ctx, t, "the status to name each bad segment", func() (bool, error) {
+		out, err := exec.CommandContext(ctx, testkit.Binary(t), "tiering", "status", "--admin", a.Admin).CombinedOutput()
+		for p, f := range faults {
+			if line := regexp.MustCompile(fmt.Sprintf(`bad-%d offsets 0-\d+ cannot be read \(%s\)`, p, f.Name)); !line.Match(out) {
+				return false, fmt.Errorf("got %q, want a line %s", out, line)
+			}
+		}
+		return true, err
+	})
+	tieredTopic(t, b, "good", 1, 1, nil)
+	fill(t, b, "good", 0, 0, 2200)
+	awaitOffset(t, b, "good", 0, earliestLocal, 2200)
+	readFrom(t, b, "good", 0, 0, 2200)
+	// The bound grows with the time taken, so a slow machine cannot exceed it.
+	if limit := int64(len(faults)) * (60 + 2*int64(time.Since(began).Seconds())); requests.Load() > limit {
+		t.Errorf("%d requests for bad objects, want at most %d", requests.Load(), limit)
+	}
+	t.Logf("%d fetches caused %d requests in %s", fetches.Load(), requests.Load(), time.Since(began))
 }

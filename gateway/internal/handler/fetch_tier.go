@@ -6,11 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/mem"
-
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/storagerpc"
@@ -104,23 +101,10 @@ func (f *fetching) readCold(ctx context.Context, i int, maxBytes int32, minOne b
 	if f.q.isolation == storage.ReadCommitted {
 		// The replica has named the aborted transactions only up to here. A lagging follower may not have a marker yet, and an
 		// older tiering instance ignores LimitOffset.
-		truncateRead(got, min(res.LocalLogStart, res.LastStableOffset))
+		got.Truncate(min(res.LocalLogStart, res.LastStableOffset))
 		res.AbortedTransactions = mergeAborted(got, local)
 	}
 	res.Records = got.Records
-}
-
-// truncateRead drops the batches from an offset on.
-func truncateRead(got *storagerpc.TierRead, end int64) {
-	if got.EndOffset <= end {
-		return
-	}
-	data, keep := got.Records.Buffers.Materialize(), 0
-	for it := recordbatch.Iterate(data); it.Next() && it.Header().BaseOffset() < end; {
-		keep += it.Header().Size()
-	}
-	got.Records.Release()
-	got.Records, got.EndOffset = storage.Records{Buffers: mem.BufferSlice{mem.SliceBuffer(data[:keep])}}, end
 }
 
 // mergeAborted puts the transactions that ended in the remote part, and those that ended in the local one, together, as far as

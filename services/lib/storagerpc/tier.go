@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/transport"
@@ -29,6 +30,19 @@ type TierRead struct {
 }
 
 var _ transport.Message = (*TierRead)(nil)
+
+// Truncate drops the batches from an offset on.
+func (r *TierRead) Truncate(end int64) {
+	if r.EndOffset <= end {
+		return
+	}
+	data, keep := r.Records.Buffers.Materialize(), 0
+	for it := recordbatch.Iterate(data); it.Next() && it.Header().BaseOffset() < end; {
+		keep += it.Header().Size()
+	}
+	r.Records.Release()
+	r.Records, r.EndOffset = storage.Records{Buffers: mem.BufferSlice{mem.SliceBuffer(data[:keep])}}, end
+}
 
 // recordsField is the number of the records in a ReadResponse.
 const recordsField = 1

@@ -75,6 +75,12 @@ func TestTieredPartition(t *testing.T) {
 		positions := func(n *node.Node) string {
 			return fmt.Sprint(offsetOf(t, n, topic, -2), offsetOf(t, n, topic, -4), offsetOf(t, n, topic, -5), offsetOf(t, n, topic, -6))
 		}
+		for anyReplica, want := range map[bool]errcode.Code{false: errcode.NotLeaderOrFollower, true: errcode.None} {
+			_, err := c.node(2).DescribeSegment(t.Context(), &storagev1.DescribeSegmentRequest{TopicId: topic[:], AnyReplica: anyReplica})
+			if errcode.Of(err) != want {
+				t.Fatalf("a follower's segment with any_replica=%v: got %v, want %s", anyReplica, err, want.Name())
+			}
+		}
 		if got := positions(leader); got != "0 0 -1 0" {
 			t.Fatalf("got %v, want 0 0 -1 0", got)
 		}
@@ -281,7 +287,7 @@ func checkSegment(t *testing.T, n *node.Node, topic uuid.UUID, s *storagev1.Loca
 		t.Fatalf("got %v, %v, want one epoch and the size and end of %v", d, err, s)
 	}
 	data, err := n.ReadSegment(t.Context(), &storagev1.ReadSegmentRequest{TopicId: topic[:], BaseOffset: s.GetBaseOffset(), Length: int32(s.GetSizeBytes())})
-	if err != nil || data.GetCrc32C() != d.GetCrc32C() {
+	if err != nil || data.GetCrc32C() != d.GetCrc32C() || !slices.Equal(d.GetBlockCrc32C(), []uint32{d.GetCrc32C()}) {
 		t.Fatalf("got %v, want the described checksum", err)
 	}
 	if got := values(t, storage.FetchPartitionResult{Records: storage.Records{Buffers: buffersOf(data.GetData())}}); !slices.Equal(got, []string{fmt.Sprint(s.GetBaseOffset())}) {

@@ -122,11 +122,12 @@ func (p *partition) readChunk(offset int64) (chunk, error) {
 		key := p.replica.Key()
 		remote, err := p.manager.config.Tiering.Read(ctx, &tieringv1.ReadRequest{
 			TopicId: key.TopicID[:], Partition: key.Partition, FetchOffset: offset, Epoch: read.TieredEpoch, LeaderEpoch: read.TieredLeaderEpoch,
-			MaxBytes: int32(size), MinOne: true, ReadCommitted: c.readCommitted,
+			MaxBytes: int32(size), MinOne: true, ReadCommitted: c.readCommitted, LimitOffset: read.LocalLogStart,
 		})
 		if err != nil {
 			return chunk{}, err
 		}
+		remote.Truncate(read.LocalLogStart) // an older tiering instance ignores LimitOffset
 		read.Records, c.endOffset = remote.Records, remote.EndOffset
 		c.aborted = slices.Concat(remote.AbortedTransactions, read.AbortedTransactions)
 		slices.SortFunc(c.aborted, func(a, b storage.AbortedTransaction) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
