@@ -17,7 +17,7 @@ func (a *Access) createDelegationToken(q *kmsg.CreateDelegationTokenRequest) Ver
 		return Verdict{}
 	}
 	resp := delegation.NewCreateResponse(q, a.client.Principal)
-	resp.ErrorCode = int16(errcode.DelegationTokenAuthorizationFailed)
+	resp.Version, resp.ErrorCode = q.Version, int16(errcode.DelegationTokenAuthorizationFailed)
 	return Verdict{Response: resp}
 }
 
