@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc/mem"
 
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/storaged/internal/log"
 	"chancery.example/chancery.git/storaged/internal/logdir"
@@ -153,6 +154,9 @@ func (m *move) copy(source *log.Log) (int, error) {
 		return 0, nil
 	}
 	records, err := source.Read(from, chunkBytes, end, true)
+	if code := errcode.Of(err); code == errcode.OffsetOutOfRange || code == errcode.OffsetMovedToTieredStorage {
+		return 0, nil // Retention or a truncation got there first; the next turn aligns the copy again.
+	}
 	if err != nil {
 		return 0, fmt.Errorf("%w: %w", errSource, err)
 	}
