@@ -43,8 +43,8 @@ type truth struct {
 	// seen are the offsets of the batches in committed, and sequences the next sequence number of each producer.
 	seen      map[int64]int64
 	sequences map[int64]int32
-	// again are the producers that a leader has taken a deleted batch of for a new one: what they sent after it does not fit then.
-	anew map[int64]bool
+	// rewritten are the producers that a leader has taken a deleted batch of for a new one: what they sent after it does not fit then.
+	rewritten map[int64]bool
 	// elr are the eligible leader replicas as KIP-966 has them: who left an ISR that then was smaller than the minimum, and has
 	// not come back from an unclean shutdown since.
 	elr []int32
@@ -90,7 +90,7 @@ func (c *checker) truth(k kafka.TopicIDPartition) *truth {
 
 // recount looks at the committed records again.
 func (t *truth) recount() {
-	t.seen, t.sequences, t.anew = map[int64]int64{}, map[int64]int32{}, map[int64]bool{}
+	t.seen, t.sequences, t.rewritten = map[int64]int64{}, map[int64]int32{}, map[int64]bool{}
 }
 
 func (c *checker) copyOf(node int32, k kafka.TopicIDPartition) *copied {
@@ -289,7 +289,7 @@ func (c *checker) commitBatch(w *World, k kafka.TopicIDPartition, t *truth, id, 
 		return
 	}
 	if t.forgotten(b) {
-		t.seen[id], t.anew[b.pid] = offset, true
+		t.seen[id], t.rewritten[b.pid] = offset, true
 		return
 	}
 	if _, seen := t.seen[id]; seen {

@@ -222,12 +222,12 @@ func (w *World) isOld(k kafka.TopicIDPartition, epoch int32) bool {
 // outOfOrder is what a leader says to the first batch of an idempotent producer when it does not know all those before, which
 // were acknowledged: records are lost, or were deleted and one of them came again.
 func (w *World) outOfOrder(p *producer, b *batch, epoch int32) {
-	if p.acks == storage.AcksAll && !w.checker.mayHaveLost(p.key) && !w.checker.truth(p.key).anew[p.pid] {
+	if p.acks == storage.AcksAll && !w.checker.mayHaveLost(p.key) && !w.checker.truth(p.key).rewritten[p.pid] {
 		w.fail("%s: the leader of epoch %d takes batch %d, sequence %d, for out of order, though all before it were acknowledged",
 			p.name, epoch, b.id, b.sequence)
 		return
 	}
-	w.note("%s begins anew: batch %d is out of order", p.name, b.id)
+	w.note("%s begins again: batch %d is out of order", p.name, b.id)
 	p.pid, p.sequence, p.queue, p.waiting, p.established = w.checker.newProducerID(), 0, nil, false, false
 }
 

@@ -241,11 +241,11 @@ func TestUncleanable(t *testing.T) {
 // TestAborted lets a log change at every point of a pass at which somebody else may run.
 func TestAborted(t *testing.T) {
 	for name, change := range map[string]func(*log.Log) error{
-		"cut":        func(l *log.Log) error { return l.TruncateTo(15) },
-		"begun anew": func(l *log.Log) error { return l.TruncateFullyAndStartAt(1000) },
-		"retention":  func(l *log.Log) error { return l.SetLogStartOffset(20) },
-		"closed":     func(l *log.Log) error { return l.Close() },
-		"deleted":    func(l *log.Log) error { return l.Delete() },
+		"cut":         func(l *log.Log) error { return l.TruncateTo(15) },
+		"begun again": func(l *log.Log) error { return l.TruncateFullyAndStartAt(1000) },
+		"retention":   func(l *log.Log) error { return l.SetLogStartOffset(20) },
+		"closed":      func(l *log.Log) error { return l.Close() },
+		"deleted":     func(l *log.Log) error { return l.Delete() },
 	} {
 		for at := range 6 {
 			x := fill(t, "t", 3, nil)

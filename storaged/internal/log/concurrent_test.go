@@ -132,9 +132,9 @@ func readBesideTheWriter(t *testing.T, files *fdbudget.Budget) {
 // TestReadersAreToldBeforeNamesGo: whoever has just found a segment must know that it goes before its files are renamed.
 func TestReadersAreToldBeforeNamesGo(t *testing.T) {
 	for name, change := range map[string]func(f *fixture) error{
-		"start anew": func(f *fixture) error { return f.TruncateFullyAndStartAt(8) },
-		"truncate":   func(f *fixture) error { return f.TruncateTo(1) },
-		"delete":     func(f *fixture) error { return f.SetLogStartOffset(6) },
+		"start again": func(f *fixture) error { return f.TruncateFullyAndStartAt(8) },
+		"truncate":    func(f *fixture) error { return f.TruncateTo(1) },
+		"delete":      func(f *fixture) error { return f.SetLogStartOffset(6) },
 		"clean": func(f *fixture) error {
 			f.dropped(3, func(h recordbatch.Header) bool { return h.BaseOffset() == 0 })
 			return nil

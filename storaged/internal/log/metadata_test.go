@@ -42,7 +42,7 @@ func TestRecoveryPointFallsFirst(t *testing.T) {
 	}{
 		"truncate":                 {func(f *fixture) error { return f.TruncateTo(2) }, 2},
 		"truncate to what is left": {func(f *fixture) error { return f.TruncateTo(0) }, 0},
-		"start anew":               {func(f *fixture) error { return f.TruncateFullyAndStartAt(7) }, 0},
+		"start again":              {func(f *fixture) error { return f.TruncateFullyAndStartAt(7) }, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var f *fixture

@@ -382,8 +382,8 @@ func TestTruncationTakesSnapshots(t *testing.T) {
 // TestSnapshotsDoNotComeBack: what is behind a cut is gone permanently, whenever the power fails after it.
 func TestSnapshotsDoNotComeBack(t *testing.T) {
 	for name, cut := range map[string]func(f *fixture) error{
-		"cut":        func(f *fixture) error { return f.TruncateTo(1) },
-		"begun anew": func(f *fixture) error { return f.TruncateFullyAndStartAt(0) },
+		"cut":         func(f *fixture) error { return f.TruncateTo(1) },
+		"begun again": func(f *fixture) error { return f.TruncateFullyAndStartAt(0) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			disk := memfs.New(func() time.Time { return time.UnixMilli(1) })

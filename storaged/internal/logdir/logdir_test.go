@@ -148,7 +148,7 @@ func TestPlacement(t *testing.T) {
 	}
 	s.All()[0].Fail(errors.New("broken"))
 	if _, err := s.Place(kafka.TopicPartition{Topic: "t", Partition: 8}, uuid.Random(), s.All()[0].ID(), nil); !errors.Is(err, ErrOffline) {
-		t.Fatalf("a replica of a broken directory was made anew: %v", err)
+		t.Fatalf("a replica of a broken directory was recreated: %v", err)
 	}
 	if p, err := s.Place(kafka.TopicPartition{Topic: "t", Partition: 9}, uuid.Random(), uuid.UnassignedDir, nil); err != nil || p.Dir.Path() != b {
 		t.Fatalf("the working directory was not used: %v", err)
