@@ -1,6 +1,7 @@
 package acl
 
 import (
+	"math/bits"
 	"slices"
 	"strings"
 )
@@ -10,15 +11,29 @@ import (
 type tree[V comparable] struct {
 	label string
 	value V
-	// initials holds the first byte of each child's label, in ascending order.
-	initials string
-	children []*tree[V]
+	// initials is the set of the first bytes of the children's labels. Children are in that order, and stored by value: a lookup
+	// is bound by cache misses, and this makes it one for each level.
+	initials byteSet
+	children []tree[V]
+}
+
+type byteSet [4]uint64
+
+func (s *byteSet) toggle(b byte) { s[b/64] ^= 1 << (b % 64) }
+
+// rank returns the number of smaller members, and whether b is one itself.
+func (s *byteSet) rank(b byte) (n int, member bool) {
+	for _, word := range s[:b/64] {
+		n += bits.OnesCount64(word)
+	}
+	word, bit := s[b/64], uint64(1)<<(b%64)
+	return n + bits.OnesCount64(word&(bit-1)), word&bit != 0
 }
 
 // path calls visit with the value of each key that is a prefix of the given key; exact marks the key itself.
 func (t *tree[V]) path(key string, visit func(value V, exact bool)) {
 	var none V
-	for t != nil && strings.HasPrefix(key, t.label) {
+	for matches := t != nil && strings.HasPrefix(key, t.label); matches; {
 		key = key[len(t.label):]
 		if t.value != none {
 			visit(t.value, key == "")
@@ -26,11 +41,12 @@ func (t *tree[V]) path(key string, visit func(value V, exact bool)) {
 		if key == "" {
 			return
 		}
-		i := strings.IndexByte(t.initials, key[0])
-		if i < 0 {
+		i, found := t.initials.rank(key[0])
+		if !found {
 			return
 		}
-		t = t.children[i]
+		t = &t.children[i]
+		matches = len(t.label) == 1 || strings.HasPrefix(key, t.label)
 	}
 }
 
@@ -56,7 +72,8 @@ func (t *tree[V]) with(key string, value V) *tree[V] {
 	if shared < len(n.label) {
 		rest := n
 		rest.label = n.label[shared:]
-		n = tree[V]{label: n.label[:shared], initials: rest.label[:1], children: []*tree[V]{&rest}}
+		n = tree[V]{label: n.label[:shared], children: []tree[V]{rest}}
+		n.initials.toggle(rest.label[0])
 	}
 	if shared == len(key) {
 		n.value = value
@@ -70,29 +87,31 @@ func (t *tree[V]) with(key string, value V) *tree[V] {
 	case len(n.children) == 0:
 		return nil
 	}
-	merged := *n.children[0]
+	merged := n.children[0]
 	merged.label = n.label + merged.label
 	return &merged
 }
 
 // setBelow updates the child that a key leads to, in a node that is not shared yet.
 func (t *tree[V]) setBelow(key string, value V) {
-	from, found := slices.BinarySearch([]byte(t.initials), key[0])
+	from, found := t.initials.rank(key[0])
 	var child *tree[V]
 	to := from
 	if found {
-		child, to = t.children[from], from+1
+		child, to = &t.children[from], from+1
 	}
-	if child = child.with(key, value); child == nil {
-		t.initials, t.children = t.initials[:from]+t.initials[to:], slices.Concat(t.children[:from], t.children[to:])
-		return
+	var replacement []tree[V]
+	if child = child.with(key, value); child != nil {
+		replacement = []tree[V]{*child}
 	}
-	t.initials = t.initials[:from] + key[:1] + t.initials[to:]
-	t.children = slices.Concat(t.children[:from], []*tree[V]{child}, t.children[to:])
+	if found != (child != nil) {
+		t.initials.toggle(key[0])
+	}
+	t.children = slices.Concat(t.children[:from], replacement, t.children[to:])
 }
 
 // any reports whether any value satisfies a predicate.
 func (t *tree[V]) any(matches func(V) bool) bool {
 	var none V
-	return t != nil && (t.value != none && matches(t.value) || slices.ContainsFunc(t.children, func(c *tree[V]) bool { return c.any(matches) }))
+	return t != nil && (t.value != none && matches(t.value) || slices.ContainsFunc(t.children, func(c tree[V]) bool { return c.any(matches) }))
 }
