@@ -2,7 +2,7 @@
 // gRPC statuses.
 //
 // It owns the numbers and names of the protocol; it must never decide which code fits a situation: that is the
-// business of the package that meets it.
+// job of the package that detects it.
 package errcode
 
 import "strconv"
@@ -72,11 +72,11 @@ const (
 	RebalanceInProgress Code = 27
 	// InvalidCommitOffsetSize: offset commit record too large.
 	InvalidCommitOffsetSize Code = 28
-	// TopicAuthorizationFailed: topic ACL refused.
+	// TopicAuthorizationFailed: topic authorization failed.
 	TopicAuthorizationFailed Code = 29
-	// GroupAuthorizationFailed: group ACL refused.
+	// GroupAuthorizationFailed: group authorization failed.
 	GroupAuthorizationFailed Code = 30
-	// ClusterAuthorizationFailed: cluster ACL refused.
+	// ClusterAuthorizationFailed: cluster authorization failed.
 	ClusterAuthorizationFailed Code = 31
 	// InvalidTimestamp: record timestamp outside the allowed window, or set with LogAppendTime.
 	InvalidTimestamp Code = 32
@@ -120,7 +120,7 @@ const (
 	ConcurrentTransactions Code = 51
 	// TransactionCoordinatorFenced: marker from an outdated transaction coordinator.
 	TransactionCoordinatorFenced Code = 52
-	// TransactionalIdAuthorizationFailed: transactional id ACL refused.
+	// TransactionalIdAuthorizationFailed: transactional id authorization failed.
 	TransactionalIdAuthorizationFailed Code = 53
 	// SecurityDisabled: authorizer not configured.
 	SecurityDisabled Code = 54
@@ -144,7 +144,7 @@ const (
 	DelegationTokenOwnerMismatch Code = 63
 	// DelegationTokenRequestNotAllowed: token requests not allowed over this channel.
 	DelegationTokenRequestNotAllowed Code = 64
-	// DelegationTokenAuthorizationFailed: token ACL refused.
+	// DelegationTokenAuthorizationFailed: token authorization failed.
 	DelegationTokenAuthorizationFailed Code = 65
 	// DelegationTokenExpired: token expired.
 	DelegationTokenExpired Code = 66
@@ -328,9 +328,9 @@ var table = map[Code]entry{
 	InvalidSessionTimeout:                  {"INVALID_SESSION_TIMEOUT", false, false, "Session timeout outside group.min/max.session.timeout.ms."},
 	RebalanceInProgress:                    {"REBALANCE_IN_PROGRESS", false, false, "Rebalance under way, member must rejoin."},
 	InvalidCommitOffsetSize:                {"INVALID_COMMIT_OFFSET_SIZE", false, false, "Offset commit record too large."},
-	TopicAuthorizationFailed:               {"TOPIC_AUTHORIZATION_FAILED", false, false, "Topic ACL refused."},
-	GroupAuthorizationFailed:               {"GROUP_AUTHORIZATION_FAILED", false, false, "Group ACL refused."},
-	ClusterAuthorizationFailed:             {"CLUSTER_AUTHORIZATION_FAILED", false, false, "Cluster ACL refused."},
+	TopicAuthorizationFailed:               {"TOPIC_AUTHORIZATION_FAILED", false, false, "Topic authorization failed."},
+	GroupAuthorizationFailed:               {"GROUP_AUTHORIZATION_FAILED", false, false, "Group authorization failed."},
+	ClusterAuthorizationFailed:             {"CLUSTER_AUTHORIZATION_FAILED", false, false, "Cluster authorization failed."},
 	InvalidTimestamp:                       {"INVALID_TIMESTAMP", false, false, "Record timestamp outside the allowed window, or set with LogAppendTime."},
 	UnsupportedSaslMechanism:               {"UNSUPPORTED_SASL_MECHANISM", false, false, "SASL mechanism not enabled."},
 	IllegalSaslState:                       {"ILLEGAL_SASL_STATE", false, false, "Request not allowed in this SASL step."},
@@ -352,7 +352,7 @@ var table = map[Code]entry{
 	InvalidTransactionTimeout:              {"INVALID_TRANSACTION_TIMEOUT", false, false, "Transaction timeout above transaction.max.timeout.ms."},
 	ConcurrentTransactions:                 {"CONCURRENT_TRANSACTIONS", true, false, "Previous transaction of the id not finished yet."},
 	TransactionCoordinatorFenced:           {"TRANSACTION_COORDINATOR_FENCED", false, false, "Marker from an outdated transaction coordinator."},
-	TransactionalIdAuthorizationFailed:     {"TRANSACTIONAL_ID_AUTHORIZATION_FAILED", false, false, "Transactional id ACL refused."},
+	TransactionalIdAuthorizationFailed:     {"TRANSACTIONAL_ID_AUTHORIZATION_FAILED", false, false, "Transactional Id authorization failed."},
 	SecurityDisabled:                       {"SECURITY_DISABLED", false, false, "Authorizer not configured."},
 	OperationNotAttempted:                  {"OPERATION_NOT_ATTEMPTED", false, false, "Skipped because another part of the batch failed."},
 	KafkaStorageError:                      {"KAFKA_STORAGE_ERROR", true, true, "Disk or log directory failure on the leader."},
@@ -364,7 +364,7 @@ var table = map[Code]entry{
 	DelegationTokenNotFound:                {"DELEGATION_TOKEN_NOT_FOUND", false, false, "Token unknown."},
 	DelegationTokenOwnerMismatch:           {"DELEGATION_TOKEN_OWNER_MISMATCH", false, false, "Principal neither owns nor may renew the token."},
 	DelegationTokenRequestNotAllowed:       {"DELEGATION_TOKEN_REQUEST_NOT_ALLOWED", false, false, "Token requests not allowed over this channel."},
-	DelegationTokenAuthorizationFailed:     {"DELEGATION_TOKEN_AUTHORIZATION_FAILED", false, false, "Token ACL refused."},
+	DelegationTokenAuthorizationFailed:     {"DELEGATION_TOKEN_AUTHORIZATION_FAILED", false, false, "Delegation Token authorization failed."},
 	DelegationTokenExpired:                 {"DELEGATION_TOKEN_EXPIRED", false, false, "Token expired."},
 	InvalidPrincipalType:                   {"INVALID_PRINCIPAL_TYPE", false, false, "Principal type other than User."},
 	NonEmptyGroup:                          {"NON_EMPTY_GROUP", false, false, "Group still has members."},
@@ -446,13 +446,13 @@ func (c Code) Name() string {
 	return "UNKNOWN_ERROR_CODE_" + strconv.Itoa(int(c))
 }
 
-// Retriable says whether Kafka's clients send the request again after this code.
+// Retriable reports whether Kafka's clients retry after this code.
 func (c Code) Retriable() bool { return table[c].retriable }
 
-// RefreshesMetadata says whether Kafka's clients ask for new metadata after this code.
+// RefreshesMetadata reports whether Kafka's clients refresh their metadata after this code.
 func (c Code) RefreshesMetadata() bool { return table[c].refresh }
 
-// Message is the text for people that goes with this code where there is nothing more specific to say.
+// Message is the code's default message.
 func (c Code) Message() string { return table[c].message }
 
 // String is the code's name.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// Error is an expected failure that a client is told about: a Kafka error code and the text beside it.
+// Error is an expected failure that is reported to a client: a Kafka error code and a message.
 type Error struct {
 	Code Code
 	// Text goes to the client where the response has room for it; empty means Code.Message().
@@ -14,7 +14,7 @@ type Error struct {
 	Cause error
 }
 
-// Error gives the code's name and the text.
+// Error returns the code's name and the text.
 func (e *Error) Error() string {
 	s := e.Code.Name()
 	if e.Text != "" {
@@ -26,7 +26,7 @@ func (e *Error) Error() string {
 	return s
 }
 
-// Unwrap gives the cause, which may be nil.
+// Unwrap returns the cause, which may be nil.
 func (e *Error) Unwrap() error { return e.Cause }
 
 // Is makes errors.Is match any Error of the same code.
@@ -35,7 +35,7 @@ func (e *Error) Is(target error) bool {
 	return errors.As(target, &t) && t.Code == e.Code
 }
 
-// Err makes an error of a code with its default text.
+// Err returns an error with the code's default message, or nil for None.
 func (c Code) Err() error {
 	if c == None {
 		return nil
@@ -51,12 +51,12 @@ func (c Code) WithMessage() error {
 	return &Error{Code: c, Text: c.Message()}
 }
 
-// Errorf makes an error of a code with a text for the client.
+// Errorf returns an error with the code and a message for the client.
 func (c Code) Errorf(format string, args ...any) error {
 	return &Error{Code: c, Text: fmt.Sprintf(format, args...)}
 }
 
-// Wrap makes an error of a code around a cause that only logs will show.
+// Wrap returns an error with the code and a cause that only logs will show.
 func (c Code) Wrap(cause error) error { return &Error{Code: c, Cause: cause} }
 
 // Of finds the code of an error: None for nil, UnknownServerError for an error that carries none.
@@ -71,8 +71,8 @@ func Of(err error) Code {
 	return UnknownServerError
 }
 
-// Text is what a client is told about err beside its code: the error's own text, or the code's default message.
-// An error without a code gives UnknownServerError's message, so that internals stay inside.
+// Text returns the message that a client gets with err's code: the error's own text, or the code's default message.
+// An error without a code has UnknownServerError's message, so that internals do not leak.
 func Text(err error) string {
 	var e *Error
 	if errors.As(err, &e) && e.Text != "" {

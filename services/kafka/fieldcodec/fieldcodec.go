@@ -26,36 +26,36 @@ type Codec struct {
 	err     error
 }
 
-// Read walks the fields that b has. What is wrong with them is an error that wraps corrupt.
+// Read returns a codec that decodes b. Its errors wrap corrupt.
 func Read(b []byte, corrupt error) Codec { return Codec{buf: b, reading: true, corrupt: corrupt} }
 
-// Write walks fields that are appended to dst.
+// Write returns a codec that appends to dst.
 func Write(dst []byte) Codec { return Codec{buf: dst} }
 
-// Reading says in which direction the fields are walked.
+// Reading reports whether the codec decodes.
 func (c *Codec) Reading() bool { return c.reading }
 
 // Version is the version of the record.
 func (c *Codec) Version() int16 { return c.version }
 
-// SetVersion says in which version the record's fields are.
+// SetVersion sets the version of the record.
 func (c *Codec) SetVersion(version int16) { c.version = version }
 
-// Written is all that has been written, behind what Write was given.
+// Written returns the buffer passed to Write, with the encoded fields appended.
 func (c *Codec) Written() []byte { return c.buf }
 
-// Err is what was wrong first.
+// Err returns the first error.
 func (c *Codec) Err() error { return c.err }
 
 // End is Err after the last field: there must be no more bytes.
 func (c *Codec) End() error {
 	if c.err == nil && len(c.buf) > 0 {
-		c.fail("bytes left over")
+		c.fail("trailing bytes")
 	}
 	return c.err
 }
 
-// fail says what is wrong with the bytes that are read.
+// fail records a decoding error.
 func (c *Codec) fail(what string) {
 	if c.err == nil {
 		c.err = fmt.Errorf("%w: %s", c.corrupt, what)
@@ -63,10 +63,10 @@ func (c *Codec) fail(what string) {
 	}
 }
 
-// take cuts n bytes off what is to be read; nil when there are not that many.
+// take consumes n bytes, or returns nil if fewer are left.
 func (c *Codec) take(n int) []byte {
 	if n > len(c.buf) {
-		c.fail("cut short")
+		c.fail("truncated")
 		return nil
 	}
 	b := c.buf[:n]
@@ -74,7 +74,7 @@ func (c *Codec) take(n int) []byte {
 	return b
 }
 
-// Uvarint walks an unsigned varint of at most 32 bits.
+// Uvarint reads or writes an unsigned varint of at most 32 bits.
 func (c *Codec) Uvarint(v *uint32) {
 	if !c.reading {
 		c.buf = binary.AppendUvarint(c.buf, uint64(*v))
@@ -89,7 +89,7 @@ func (c *Codec) Uvarint(v *uint32) {
 	c.buf = c.buf[n:]
 }
 
-// Bool walks a byte that is not 0 for true.
+// Bool reads or writes a boolean; any non-zero byte is true.
 func (c *Codec) Bool(v *bool) {
 	if !c.reading {
 		var b byte
@@ -104,7 +104,7 @@ func (c *Codec) Bool(v *bool) {
 	}
 }
 
-// Int8 walks an int8.
+// Int8 reads or writes an int8.
 func (c *Codec) Int8(v *int8) {
 	if !c.reading {
 		c.buf = append(c.buf, byte(*v))
@@ -115,14 +115,14 @@ func (c *Codec) Int8(v *int8) {
 	}
 }
 
-// Int16 walks an int16.
+// Int16 reads or writes an int16.
 func (c *Codec) Int16(v *int16) {
 	u := uint16(*v)
 	c.Uint16(&u)
 	*v = int16(u)
 }
 
-// Uint16 walks a uint16.
+// Uint16 reads or writes a uint16.
 func (c *Codec) Uint16(v *uint16) {
 	if !c.reading {
 		c.buf = binary.BigEndian.AppendUint16(c.buf, *v)
@@ -133,7 +133,7 @@ func (c *Codec) Uint16(v *uint16) {
 	}
 }
 
-// Int32 walks an int32.
+// Int32 reads or writes an int32.
 func (c *Codec) Int32(v *int32) {
 	if !c.reading {
 		c.buf = binary.BigEndian.AppendUint32(c.buf, uint32(*v))
@@ -144,7 +144,7 @@ func (c *Codec) Int32(v *int32) {
 	}
 }
 
-// Int64 walks an int64.
+// Int64 reads or writes an int64.
 func (c *Codec) Int64(v *int64) {
 	if !c.reading {
 		c.buf = binary.BigEndian.AppendUint64(c.buf, uint64(*v))
@@ -155,14 +155,14 @@ func (c *Codec) Int64(v *int64) {
 	}
 }
 
-// Float64 walks a float64.
+// Float64 reads or writes a float64.
 func (c *Codec) Float64(v *float64) {
 	bits := int64(math.Float64bits(*v))
 	c.Int64(&bits)
 	*v = math.Float64frombits(uint64(bits))
 }
 
-// UUID walks the 16 bytes of an id.
+// UUID reads or writes the 16 bytes of an id.
 func (c *Codec) UUID(v *uuid.UUID) {
 	if !c.reading {
 		c.buf = append(c.buf, v[:]...)
@@ -171,7 +171,7 @@ func (c *Codec) UUID(v *uuid.UUID) {
 	copy(v[:], c.take(len(v)))
 }
 
-// length walks the compact length of something whose elements take at least elementBytes each: an unsigned varint of
+// length reads or writes the compact length of something whose elements take at least elementBytes each: an unsigned varint of
 // length + 1, where 0 is null. It returns the length, -1 for null. A claimed length that the bytes left cannot hold is
 // refused, so that nothing is allocated for it.
 func (c *Codec) length(n, elementBytes int) int {
@@ -189,7 +189,7 @@ func (c *Codec) length(n, elementBytes int) int {
 	return n
 }
 
-// String walks a string that is never null.
+// String reads or writes a string that is never null.
 func (c *Codec) String(v *string) {
 	n := c.length(len(*v), 1)
 	if !c.reading {
@@ -203,7 +203,7 @@ func (c *Codec) String(v *string) {
 	*v = string(c.take(n))
 }
 
-// NullableString walks a string that may be null.
+// NullableString reads or writes a string that may be null.
 func (c *Codec) NullableString(v **string) {
 	if !c.reading && *v == nil {
 		c.length(-1, 1)
@@ -222,7 +222,7 @@ func (c *Codec) NullableString(v **string) {
 	*v = &s
 }
 
-// Bytes walks bytes that are never null; they are copied.
+// Bytes reads or writes bytes that are never null; they are copied.
 func (c *Codec) Bytes(v *[]byte) {
 	n := c.length(len(*v), 1)
 	if !c.reading {
@@ -236,7 +236,7 @@ func (c *Codec) Bytes(v *[]byte) {
 	*v = append([]byte(nil), c.take(n)...)
 }
 
-// NullableBytes walks bytes that may be null; they are copied.
+// NullableBytes reads or writes bytes that may be null; they are copied.
 func (c *Codec) NullableBytes(v *[]byte) {
 	n := len(*v)
 	if *v == nil {
@@ -253,32 +253,32 @@ func (c *Codec) NullableBytes(v *[]byte) {
 	}
 }
 
-// Int32s walks an array that is never null; an empty one is read as nil.
+// Int32s reads or writes an array that is never null; an empty one is read as nil.
 func (c *Codec) Int32s(v *[]int32) {
 	Array(c, v, 4, (*Codec).Int32)
 }
 
-// NullableInt32s walks an array that may be null.
+// NullableInt32s reads or writes an array that may be null.
 func (c *Codec) NullableInt32s(v *[]int32) {
 	NullableArray(c, v, 4, (*Codec).Int32)
 }
 
-// UUIDs walks an array that is never null.
+// UUIDs reads or writes an array that is never null.
 func (c *Codec) UUIDs(v *[]uuid.UUID) {
 	Array(c, v, 16, (*Codec).UUID)
 }
 
-// NullableUUIDs walks an array that may be null.
+// NullableUUIDs reads or writes an array that may be null.
 func (c *Codec) NullableUUIDs(v *[]uuid.UUID) {
 	NullableArray(c, v, 16, (*Codec).UUID)
 }
 
-// Strings walks an array that is never null.
+// Strings reads or writes an array that is never null.
 func (c *Codec) Strings(v *[]string) {
 	Array(c, v, 1, (*Codec).String)
 }
 
-// Array walks an array that is never null. Its elements take at least elementBytes each. An empty one is read as nil.
+// Array reads or writes an array that is never null. Its elements take at least elementBytes each. An empty one is read as nil.
 func Array[T any](c *Codec, v *[]T, elementBytes int, element func(*Codec, *T)) {
 	n := c.length(len(*v), elementBytes)
 	if c.reading {
@@ -297,7 +297,7 @@ func Array[T any](c *Codec, v *[]T, elementBytes int, element func(*Codec, *T)) 
 	}
 }
 
-// NullableArray walks an array that may be null; nil is null, and an empty one is read as not nil.
+// NullableArray reads or writes an array that may be null; nil is null, and an empty one is read as not nil.
 func NullableArray[T any](c *Codec, v *[]T, elementBytes int, element func(*Codec, *T)) {
 	n := len(*v)
 	if *v == nil {
@@ -325,8 +325,8 @@ type Tagged struct {
 	Walk    func(*Codec)
 }
 
-// Tags walks the tag buffer at the end of a struct. The fields are in the order of their tags. Unknown tags are
-// skipped: whoever passes records on passes the bytes on, never a record that was read and written again.
+// Tags reads or writes the tag buffer at the end of a struct. The fields are in the order of their tags. Unknown tags are
+// skipped: records are always forwarded as bytes, never decoded and re-encoded.
 func (c *Codec) Tags(fields ...Tagged) {
 	if c.reading {
 		c.readTags(fields)
@@ -376,7 +376,7 @@ func (c *Codec) readTags(fields []Tagged) {
 				c.buf = c.buf[:size]
 				fields[j].Walk(c)
 				if len(c.buf) > 0 {
-					c.fail("bytes left over in a tagged field")
+					c.fail("trailing bytes in a tagged field")
 				}
 			}
 		}

@@ -32,7 +32,7 @@ func String(s string) int32 {
 	return h
 }
 
-// TableSlot is where a key stands in a Java HashMap with so many keys, which is gone through in the order of the slots.
+// TableSlot is a key's bucket in a Java HashMap of the given size, which determines the map's iteration order.
 func TableSlot(key string, keys int) int32 {
 	size := int32(16)
 	for int(size)*3/4 < keys {

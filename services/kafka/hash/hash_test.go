@@ -34,7 +34,7 @@ func TestString(t *testing.T) {
 func TestTableSlot(t *testing.T) {
 	for key, slots := range map[string][2]int32{"range": {9, 9}, "roundrobin": {10, 10}, "sticky": {8, 24}, "cooperative-sticky": {15, 15}, "é𝄞x": {5, 21}} {
 		if a, b := TableSlot(key, 12), TableSlot(key, 13); a != slots[0] || b != slots[1] {
-			t.Errorf("%s: %d, %d", key, a, b)
+			t.Errorf("%s: got slots %d and %d, want %v", key, a, b, slots)
 		}
 	}
 }
@@ -50,13 +50,13 @@ func TestPartition(t *testing.T) {
 		}
 	}
 	if got := GroupPartition("console-consumer-1", 50); got != TransactionPartition("console-consumer-1", 50) {
-		t.Errorf("groups and transactions differ: %d", got)
+		t.Errorf("got group partition %d, want that of the same transactional id", got)
 	}
 	if got := ShareKey("g", uuid.UUID{15: 1}, 3); got != "g:AAAAAAAAAAAAAAAAAAAAAQ:3" {
-		t.Errorf("share key %s", got)
+		t.Errorf("got share key %s, want g:AAAAAAAAAAAAAAAAAAAAAQ:3", got)
 	}
 	if got := SharePartition("g", uuid.UUID{}, 0, 50); got < 0 || got >= 50 {
-		t.Errorf("share partition %d", got)
+		t.Errorf("got share partition %d, want 0 to 49", got)
 	}
 }
 
@@ -71,9 +71,9 @@ func TestMurmur2(t *testing.T) {
 		}
 	}
 	if KeyPartition([]byte("abc"), 10) != 479470107%10 || KeyPartition(nil, 0) != 0 {
-		t.Error("wrong partition of a key")
+		t.Errorf("got key partitions %d and %d, want 7 and 0", KeyPartition([]byte("abc"), 10), KeyPartition(nil, 0))
 	}
 	if p := RemoteLogMetadataPartition(uuid.UUID{1, 2, 3}, 7, 50); p < 0 || p >= 50 {
-		t.Errorf("partition %d", p)
+		t.Errorf("got partition %d, want 0 to 49", p)
 	}
 }

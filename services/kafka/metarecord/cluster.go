@@ -32,7 +32,7 @@ type RegisterBrokerRecord struct {
 	Fenced               bool
 	InControlledShutdown bool
 	LogDirs              []uuid.UUID
-	// CordonedLogDirs is nil until the broker has told.
+	// CordonedLogDirs is nil until the broker has reported them.
 	CordonedLogDirs []uuid.UUID
 }
 
@@ -112,7 +112,7 @@ const (
 	// FencedFence takes the broker out of service, FencedUnfence puts it into service.
 	FencedFence   int8 = 1
 	FencedUnfence int8 = -1
-	// ControlledShutdownNoChange leaves the broker as it is, ControlledShutdownEnter says that it is about to stop.
+	// ControlledShutdownNoChange leaves the broker as it is, ControlledShutdownEnter means that it is about to stop.
 	ControlledShutdownNoChange int8 = 0
 	ControlledShutdownEnter    int8 = 1
 )
@@ -157,7 +157,7 @@ func (r *BrokerRegistrationChangeRecord) lowestVersion() int16 {
 	return 0
 }
 
-// RegisterControllerRecord makes a controller known.
+// RegisterControllerRecord registers a controller.
 type RegisterControllerRecord struct {
 	ControllerID     int32
 	IncarnationID    uuid.UUID
@@ -178,7 +178,7 @@ func (r *RegisterControllerRecord) fields(c *fieldcodec.Codec) {
 	c.Tags()
 }
 
-// UnregisterControllerRecord forgets a controller.
+// UnregisterControllerRecord removes a controller's registration.
 type UnregisterControllerRecord struct {
 	ControllerID int32
 }
@@ -206,7 +206,7 @@ func (r *FeatureLevelRecord) fields(c *fieldcodec.Codec) {
 	c.Tags()
 }
 
-// ProducerIDsRecord gives a block of producer ids to a broker.
+// ProducerIDsRecord allocates a block of producer ids to a broker.
 type ProducerIDsRecord struct {
 	BrokerID    int32
 	BrokerEpoch int64
@@ -265,7 +265,7 @@ func (*EndTransactionRecord) RecordType() Type { return EndTransaction }
 
 func (*EndTransactionRecord) fields(c *fieldcodec.Codec) { c.Tags() }
 
-// AbortTransactionRecord takes the open transaction back.
+// AbortTransactionRecord rolls the open transaction back.
 type AbortTransactionRecord struct {
 	Reason *string
 }

@@ -6,9 +6,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/fieldcodec"
 )
 
-// The ways in which a record cannot be read.
+// Decoding errors.
 var (
-	// ErrCorrupt: the bytes are no record: cut short, a length beyond the end, bytes left over.
+	// ErrCorrupt: the bytes are truncated, have a length beyond their end, or have trailing data.
 	ErrCorrupt = errors.New("corrupt metadata record")
 	// ErrUnknownType: a record type that this package does not know.
 	ErrUnknownType = errors.New("unknown metadata record type")

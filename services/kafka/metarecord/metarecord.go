@@ -1,7 +1,7 @@
 // Package metarecord is the codec of the records in the metadata log.
 //
 // It owns KRaft's record schemas, so that Kafka's tools read the log, and our own records for the members that
-// Kafka does not know. It must never give a record a meaning: what it does to the cluster's state is the business of
+// Kafka does not know. It must never give a record a meaning: what it does to the cluster's state is decided by
 // services/lib/metadata.
 //
 // A record is framed as Kafka frames it:
@@ -64,10 +64,10 @@ func AppendVersion(dst []byte, r Record, version int16) []byte {
 	return c.Written()
 }
 
-// Encode gives a record's frame in the version that a cluster at the metadata.version of Kafka 4.4 writes.
+// Encode returns a record's frame in the version that a cluster at the metadata.version of Kafka 4.4 writes.
 func Encode(r Record) []byte { return Append(nil, r) }
 
-// Decode reads a record from its frame. It keeps nothing of b.
+// Decode reads a record from its frame. The record does not alias b.
 func Decode(b []byte) (Record, error) {
 	c := fieldcodec.Read(b, ErrCorrupt)
 	var frame, number, version uint32
@@ -128,7 +128,7 @@ func DecodeAll(frames [][]byte) ([]Record, error) {
 	return records, nil
 }
 
-// EncodeAll gives the frames of a batch. They share one allocation.
+// EncodeAll returns the frames of a batch. They share one allocation.
 func EncodeAll(records []Record) [][]byte {
 	ends := make([]int, len(records))
 	var buf []byte
@@ -153,10 +153,10 @@ func (t Type) String() string {
 	return fmt.Sprintf("UNKNOWN_RECORD_%d", int16(t))
 }
 
-// Own says whether the record type is one of ours, which Kafka's tools cannot read.
+// Own reports whether the record type is one of ours, which Kafka's tools cannot read.
 func (t Type) Own() bool { return t >= firstOwnType }
 
-// Known says whether this package knows the record type.
+// Known reports whether this package knows the record type.
 func (t Type) Known() bool {
 	_, ok := specs[t]
 	return ok

@@ -53,7 +53,7 @@ func TestKafkaLog(t *testing.T) {
 		}
 	}
 	if seen[Partition] == 0 || seen[RegisterBroker] == 0 || seen[NoOp] == 0 || seen[BeginTransaction] == 0 {
-		t.Errorf("the file lacks records: %v", seen)
+		t.Errorf("got record types %v, want partition, broker, no-op and transaction records", seen)
 	}
 }
 
@@ -152,7 +152,7 @@ func drawRecord(t *rapid.T) Record {
 	return r
 }
 
-// nullable says whether a list may be null on the wire, so that nil and empty differ.
+// nullable reports whether a list may be null on the wire, so that nil and empty differ.
 func nullable(kind Type, field string) bool {
 	switch kind {
 	case PartitionChange:
@@ -206,7 +206,7 @@ func TestRoundTrip(t *testing.T) {
 		frame := Encode(r)
 		decoded, err := Decode(frame)
 		if err != nil {
-			t.Fatalf("%+v: %v", r, err)
+			t.Fatalf("decoding %+v: %v", r, err)
 		}
 		if !reflect.DeepEqual(r, decoded) {
 			t.Fatalf("wrote %+v, read %+v", r, decoded)
@@ -244,7 +244,7 @@ func TestDecodeRefuses(t *testing.T) {
 func TestUnknownTagsAreSkipped(t *testing.T) {
 	r, err := Decode([]byte{1, 23, 0, 2, 0, 2, 2, 'x', 7, 3, 1, 2, 3})
 	if err != nil || *r.(*BeginTransactionRecord).Name != "x" {
-		t.Errorf("got %+v, %v", r, err)
+		t.Errorf("got %+v, %v, want the name x", r, err)
 	}
 	// A tag that came in a later version is unknown to an earlier one.
 	change := NewPartitionChange(uuid.UUID{}, 0)
@@ -253,7 +253,7 @@ func TestUnknownTagsAreSkipped(t *testing.T) {
 	frame[2] = 1
 	r, err = Decode(frame)
 	if err != nil || r.(*PartitionChangeRecord).LastKnownELR != nil {
-		t.Errorf("got %+v, %v", r, err)
+		t.Errorf("got %+v, %v, want a nil LastKnownELR", r, err)
 	}
 }
 
@@ -261,14 +261,14 @@ func TestBatches(t *testing.T) {
 	frames := EncodeAll(samples())
 	records, err := DecodeAll(frames)
 	if err != nil || !reflect.DeepEqual(records, samples()) {
-		t.Errorf("got %v, %v", records, err)
+		t.Errorf("got %v, %v, want %v", records, err, samples())
 	}
 	frames[3] = frames[3][:5]
 	if _, err := DecodeAll(frames); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), "record 3 of") {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want ErrCorrupt for record 3", err)
 	}
 	if Type(6).Known() || Type(6).String() != "UNKNOWN_RECORD_6" || !Shard.Known() {
-		t.Error("wrong about which types are known")
+		t.Errorf("%s known: %v, %s known: %v; want UNKNOWN_RECORD_6, false and true", Type(6), Type(6).Known(), Shard, Shard.Known())
 	}
 }
 

@@ -5,7 +5,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// AccessControlEntryRecord adds an access rule.
+// AccessControlEntryRecord adds an ACL.
 type AccessControlEntryRecord struct {
 	ID             uuid.UUID
 	ResourceType   int8
@@ -32,7 +32,7 @@ func (r *AccessControlEntryRecord) fields(c *fieldcodec.Codec) {
 	c.Tags()
 }
 
-// RemoveAccessControlEntryRecord removes an access rule.
+// RemoveAccessControlEntryRecord removes an ACL.
 type RemoveAccessControlEntryRecord struct {
 	ID uuid.UUID
 }
@@ -121,11 +121,11 @@ func (r *RemoveDelegationTokenRecord) fields(c *fieldcodec.Codec) {
 	c.Tags()
 }
 
-// QuotaEntity is one part of whom a quota is for.
+// QuotaEntity is one component of the entity that a quota applies to.
 type QuotaEntity struct {
 	// Type is user, client-id or ip.
 	Type string
-	// Name is nil for the default of all.
+	// Name is nil for the default entity.
 	Name *string
 }
 

@@ -70,7 +70,7 @@ func (r *UnregisterServiceRecord) fields(c *fieldcodec.Codec) {
 	c.Tags()
 }
 
-// ShardRecord gives a coordinator shard to an instance, or to nobody when Owner is -1. Each one has a higher epoch than
+// ShardRecord assigns a coordinator shard to an instance, or to nobody when Owner is -1. Each one has a higher epoch than
 // the one before it for the same shard.
 type ShardRecord struct {
 	// Kind is that of proto/coordinator/v1.

@@ -7,7 +7,7 @@ import (
 
 // The special leaders of partition records.
 const (
-	// NoLeader says that a partition has no leader.
+	// NoLeader means that a partition has no leader.
 	NoLeader int32 = -1
 	// NoLeaderChange, in a PartitionChangeRecord, leaves the leader and its epoch as they are.
 	NoLeaderChange int32 = -2
@@ -17,12 +17,12 @@ const (
 const (
 	// RecoveryNoChange, in a PartitionChangeRecord, leaves the state as it is.
 	RecoveryNoChange int8 = -1
-	// Recovered is the normal state; Recovering is that of a leader that was elected out of the ISR.
+	// Recovered is the normal state; Recovering is that of a leader that was elected from outside the ISR.
 	Recovered  int8 = 0
 	Recovering int8 = 1
 )
 
-// TopicRecord makes a topic; its partitions follow in records of their own.
+// TopicRecord creates a topic; its partitions follow in records of their own.
 type TopicRecord struct {
 	Name    string
 	TopicID uuid.UUID
@@ -50,7 +50,7 @@ func (r *RemoveTopicRecord) fields(c *fieldcodec.Codec) {
 	c.Tags()
 }
 
-// PartitionRecord makes a partition, or replaces everything that is known of it.
+// PartitionRecord creates a partition, or replaces its whole state.
 type PartitionRecord struct {
 	PartitionID         int32
 	TopicID             uuid.UUID
@@ -94,9 +94,9 @@ func (r *PartitionRecord) fields(c *fieldcodec.Codec) {
 	)
 }
 
-// PartitionChangeRecord changes parts of a partition. Nil lists leave what they name as it is.
+// PartitionChangeRecord changes parts of a partition. A nil list means no change.
 //
-// Make one with NewPartitionChange: the zero value would elect node 0.
+// Create one with NewPartitionChange: the zero value would elect node 0.
 type PartitionChangeRecord struct {
 	PartitionID            int32
 	TopicID                uuid.UUID
@@ -111,7 +111,7 @@ type PartitionChangeRecord struct {
 	Directories            []uuid.UUID
 }
 
-// NewPartitionChange makes a record that changes nothing yet.
+// NewPartitionChange returns a record that changes nothing yet.
 func NewPartitionChange(topicID uuid.UUID, partition int32) *PartitionChangeRecord {
 	return &PartitionChangeRecord{
 		PartitionID:         partition,

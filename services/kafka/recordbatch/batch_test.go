@@ -33,13 +33,13 @@ func TestBuildAndRead(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !CheckCRC(raw) {
-			t.Fatal("CRC")
+			t.Fatalf("got CRC %x, want %x", Header(raw).CRC(), ComputeCRC(raw))
 		}
 		checkWithKmsg(t, raw, o, len(records))
 		rs := c.Records(raw, 1<<20)
 		for i, want := range records {
 			if !rs.Next() {
-				t.Fatal(i, rs.Err())
+				t.Fatalf("got the end of the batch (%v), want record %d", rs.Err(), i)
 			}
 			got := rs.Record()
 			if got.Offset != o.BaseOffset+int64(i) || got.Timestamp != want.timestamp || !same(got.Key, want.key) || !same(got.Value, want.value) {
@@ -50,7 +50,7 @@ func TestBuildAndRead(t *testing.T) {
 			}
 		}
 		if rs.Next() || rs.Err() != nil {
-			t.Fatal("after the last record:", rs.Err())
+			t.Fatalf("got another record or an error (%v), want the end of the batch", rs.Err())
 		}
 	})
 }
@@ -67,10 +67,10 @@ func checkWithKmsg(t *rapid.T, raw []byte, o BatchOptions, n int) {
 	if k.FirstOffset != o.BaseOffset || k.PartitionLeaderEpoch != o.LeaderEpoch || k.Magic != 2 || uint32(k.CRC) != h.CRC() ||
 		k.LastOffsetDelta != int32(n-1) || k.NumRecords != int32(n) || k.ProducerID != 7 || k.ProducerEpoch != 2 ||
 		k.FirstSequence != o.BaseSequence || k.FirstTimestamp != h.BaseTimestamp() || k.MaxTimestamp != h.MaxTimestamp() {
-		t.Fatalf("%+v", k)
+		t.Fatalf("the client decodes %+v, want %s", k, h)
 	}
 	if h.LastSequence() < 0 || DecrementSequence(h.LastSequence(), int32(n-1)) != o.BaseSequence {
-		t.Fatal("sequence")
+		t.Fatalf("got last sequence %d, want %d after %d", h.LastSequence(), n-1, o.BaseSequence)
 	}
 }
 
@@ -104,7 +104,7 @@ func TestIterateBuffersAsBytes(t *testing.T) {
 			i := 0
 			for it.Next() {
 				if it.Position() != starts[i] || !it.CheckCRC() || !bytes.Equal(it.Header()[:HeaderSize], run[starts[i]:starts[i]+HeaderSize]) {
-					t.Fatalf("%s: batch %d at %d", name, i, it.Position())
+					t.Fatalf("%s: got batch %d at %d, want it intact at %d", name, i, it.Position(), starts[i])
 				}
 				i++
 			}
@@ -148,19 +148,19 @@ func TestMarkerBatch(t *testing.T) {
 	raw := MarkerBatch(5, 1, m, 77)
 	h := Header(raw)
 	if !CheckCRC(raw) || !h.IsControl() || !h.IsTransactional() || h.ProducerID() != 5 || h.MaxTimestamp() != 77 {
-		t.Fatal(h)
+		t.Fatalf("got %s, want a valid transactional control batch of producer 5 at time 77", h)
 	}
 	rs := RecordsOf(raw)
 	if !rs.Next() {
-		t.Fatal(rs.Err())
+		t.Fatalf("got the end of the batch (%v), want a record", rs.Err())
 	}
 	got, err := ParseEndTxnMarker(rs.Record())
 	if err != nil || got != m {
-		t.Fatal(got, err)
+		t.Fatalf("got %+v, %v, want %+v", got, err, m)
 	}
 	var k kmsg.EndTxnMarker
 	if err := k.ReadFrom(rs.Record().Value); err != nil || k.CoordinatorEpoch != 9 {
-		t.Fatal(k, err)
+		t.Fatalf("the client decodes %+v, %v, want coordinator epoch 9", k, err)
 	}
 }
 
@@ -177,7 +177,7 @@ func TestNoAllocationPerRecord(t *testing.T) {
 		}
 	})
 	if allocations > 0 {
-		t.Fatal(allocations)
+		t.Fatalf("got %v allocations, want 0", allocations)
 	}
 }
 
@@ -190,13 +190,13 @@ func FuzzIterate(f *testing.F) {
 		flat := Iterate(b)
 		for it.Next() {
 			if !flat.Next() || flat.Position() != it.Position() || flat.Header().Magic() != it.Header().Magic() {
-				t.Fatal("buffers and bytes differ")
+				t.Fatalf("got a batch at %d in buffers, want the same as at %d in contiguous bytes", it.Position(), flat.Position())
 			}
 			if it.Header().Magic() != Magic {
 				continue
 			}
 			if flat.CheckCRC() != it.CheckCRC() {
-				t.Fatal("checksums differ")
+				t.Fatalf("got checksum validity %v in buffers, want %v", it.CheckCRC(), flat.CheckCRC())
 			}
 			rs := c.Records(flat.Bytes(), 1<<16)
 			for rs.Next() {

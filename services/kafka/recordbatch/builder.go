@@ -33,7 +33,7 @@ func NewOptions() BatchOptions {
 	}
 }
 
-// Builder makes one batch at a time out of records. It may be used again after Reset. Not for concurrent use.
+// Builder builds one batch at a time. It may be reused after Reset. Not for concurrent use.
 type Builder struct {
 	codecs *Codecs
 	opts   BatchOptions
@@ -130,7 +130,7 @@ func varintSize(v int64) int {
 	return n
 }
 
-// Build ends the batch and returns it in bytes of its own. An error comes only from a codec.
+// Build finishes the batch and returns it in a new buffer. An error comes only from a codec.
 func (b *Builder) Build() ([]byte, error) {
 	var out []byte
 	if b.opts.Codec == None {

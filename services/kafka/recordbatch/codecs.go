@@ -22,7 +22,7 @@ const (
 )
 
 const (
-	// chunkSize is how much a streaming decoder gives at once.
+	// chunkSize is how much a streaming decoder returns at once.
 	chunkSize = 32 << 10
 	// maxPooledWindow is the largest zstd window whose decoder is kept: a decoder holds on to its window, and only the
 	// highest levels go above 8 MiB.
@@ -36,13 +36,13 @@ const (
 	maxPooledBuffer = 4 << 20
 )
 
-// What can be wrong with compressed bytes.
+// Size limit errors.
 var (
 	errDecompressed = errors.New("decompressed records exceed the limit")
 	errCompressed   = errors.New("compressed records exceed the limit")
 )
 
-// Codecs keeps decoders and encoders for use again. One per process or service is enough; all methods may be called
+// Codecs pools decoders and encoders. One per process or service is enough; all methods may be called
 // from any goroutine. The zero value is not ready: use NewCodecs.
 type Codecs struct {
 	gzipReaders sync.Pool // *gzip.Reader
@@ -58,11 +58,11 @@ type Codecs struct {
 	large chan struct{}
 }
 
-// NewCodecs makes an empty set.
+// NewCodecs returns empty pools.
 func NewCodecs() *Codecs { return &Codecs{large: make(chan struct{}, largeWindows)} }
 
-// Decompress appends the decompressed form of src to dst. More than limit bytes give InvalidRecord, and are not
-// allocated; bytes that are no valid stream of the codec give UnknownServerError, which is what Kafka answers.
+// Decompress appends the decompressed form of src to dst. More than limit bytes fail with InvalidRecord, and are not
+// allocated; an invalid stream fails with UnknownServerError, as in Kafka.
 func (c *Codecs) Decompress(dst []byte, codec Compression, src []byte, limit int) ([]byte, error) {
 	if codec == None {
 		if len(src) > limit {
@@ -87,7 +87,7 @@ func (c *Codecs) Decompress(dst []byte, codec Compression, src []byte, limit int
 	}
 }
 
-// Compress appends the compressed form of src to dst. A level outside the codec's range is taken as the nearest.
+// Compress appends the compressed form of src to dst. A level outside the codec's range is clamped.
 func (c *Codecs) Compress(dst []byte, codec Compression, level int, src []byte) ([]byte, error) {
 	out := &bounded{buf: dst, limit: int(^uint(0) >> 1)}
 	e, err := c.encoder(codec, level, out)
@@ -104,7 +104,7 @@ func (c *Codecs) Compress(dst []byte, codec Compression, level int, src []byte) 
 	return out.buf, nil
 }
 
-// Records begins at the first record of a batch in one piece, compressed or not. Compressed records are decompressed
+// Records iterates over the records of a contiguous batch, compressed or not. Compressed records are decompressed
 // into a buffer of their own, of at most limit bytes.
 func (c *Codecs) Records(batch []byte, limit int) Records {
 	if len(batch) < HeaderSize || Header(batch).Size() != len(batch) {
@@ -133,7 +133,7 @@ func broken(codec Compression, err error) error {
 	}
 }
 
-// stream is a decompressor as a source, with a bound on what it gives.
+// stream is a decompressor as a source, with a bound on what it returns.
 type stream struct {
 	codecs *Codecs
 	codec  Compression
@@ -145,7 +145,7 @@ type stream struct {
 
 	gzip *gzip.Reader
 	zstd *zstd.Decoder
-	// keep says that zstd may go back to the pool.
+	// keep means that zstd may go back to the pool.
 	keep   bool
 	snappy snappyReader
 	lz4    lz4Reader
@@ -194,7 +194,7 @@ func (s *stream) openZstd(src []byte) error {
 	if err := head.Decode(src); err == nil && !head.Skippable {
 		window = head.WindowSize
 	}
-	// What the first frame asks for goes for those behind it.
+	// The first frame's window size also limits the frames after it.
 	most := uint64(maxPooledWindow)
 	s.keep = window <= most
 	if s.keep {
@@ -216,7 +216,7 @@ func (s *stream) openZstd(src []byte) error {
 	return s.zstd.Reset(&s.in)
 }
 
-// next gives the next decompressed piece, or nil at the end.
+// next returns the next decompressed piece, or nil at the end.
 func (s *stream) next() ([]byte, error) {
 	p, err := s.piece()
 	if errors.Is(err, errDecompressed) {
@@ -263,7 +263,7 @@ func (s *stream) piece() ([]byte, error) {
 	return s.chunk[:n], nil
 }
 
-// close gives everything back.
+// close returns the decoder and its buffers to their pools.
 func (s *stream) close() {
 	c := s.codecs
 	s.in.Reset(nil)
@@ -287,7 +287,7 @@ func (s *stream) close() {
 	c.streams.Put(s)
 }
 
-// scratch gives an empty buffer with room for n bytes.
+// scratch returns an empty buffer with room for n bytes.
 func (c *Codecs) scratch(n int) *[]byte {
 	b, _ := c.buffers.Get().(*[]byte)
 	if b == nil {

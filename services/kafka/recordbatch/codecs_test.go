@@ -35,15 +35,15 @@ func TestCodecsRoundTrip(t *testing.T) {
 				}
 				z, err := c.Compress([]byte("x"), codec, level, in)
 				if err != nil {
-					t.Fatal(codec, level, name, err)
+					t.Fatalf("%s level %d, compressing %s: %v", codec, level, name, err)
 				}
 				got, err := c.Decompress([]byte("y"), codec, z[1:], len(in))
 				if err != nil || !bytes.Equal(got[1:], in) {
-					t.Fatal(codec, level, name, len(got), err)
+					t.Fatalf("%s level %d, %s: got %d bytes, %v, want the original %d", codec, level, name, len(got)-1, err, len(in))
 				}
 				if len(in) > 0 {
 					if _, err := c.Decompress(nil, codec, z[1:], len(in)-1); errcode.Of(err) != errcode.InvalidRecord {
-						t.Fatal(codec, level, name, err)
+						t.Fatalf("%s level %d, %s over the limit: got %v, want INVALID_RECORD", codec, level, name, err)
 					}
 				}
 			}
@@ -69,7 +69,7 @@ func TestDecompressGolden(t *testing.T) {
 		}
 		got, err := c.Decompress(nil, tt.codec, in, 100)
 		if err != nil || string(got) != want {
-			t.Errorf("%s: %q %v", tt.name, got, err)
+			t.Errorf("%s: got %q, %v, want %q", tt.name, got, err, want)
 		}
 	}
 }
@@ -87,17 +87,17 @@ func TestDecompressClient(t *testing.T) {
 		}
 		z, used := compressor.Compress(new(bytes.Buffer), in)
 		if Compression(used) != codec {
-			t.Fatal(used)
+			t.Fatalf("the client used codec %v, want %s", used, codec)
 		}
 		if got, err := c.Decompress(nil, codec, z, len(in)); err != nil || !bytes.Equal(got, in) {
-			t.Errorf("%s: %v", codec, err)
+			t.Errorf("%s: got %d bytes, %v, want the original %d", codec, len(got), err, len(in))
 		}
 		ours, err := c.Compress(nil, codec, 5, in)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if got, err := kgo.DefaultDecompressor().Decompress(ours, used); err != nil || !bytes.Equal(got, in) {
-			t.Errorf("%s read by the client: %v", codec, err)
+			t.Errorf("%s read by the client: got %d bytes, %v, want the original %d", codec, len(got), err, len(in))
 		}
 	}
 }
@@ -117,7 +117,7 @@ func TestDecompressOthers(t *testing.T) {
 		z, _ := c.Compress(nil, LZ4, DefaultLZ4Level, in)
 		var out bytes.Buffer
 		if _, err := out.ReadFrom(lz4.NewReader(bytes.NewReader(z))); err != nil || !bytes.Equal(out.Bytes(), in) {
-			t.Fatal("lz4 reader:", err)
+			t.Fatalf("the lz4 library read %d bytes, %v, want the original %d", out.Len(), err, len(in))
 		}
 	})
 }
@@ -192,7 +192,7 @@ func TestDecompressRefuses(t *testing.T) {
 	}
 	for _, tt := range tests {
 		if _, err := c.Decompress(nil, tt.codec, tt.in, 1<<40); errcode.Of(err) != errcode.UnknownServerError {
-			t.Errorf("%s: %v", tt.name, err)
+			t.Errorf("%s: got %v, want UNKNOWN_SERVER_ERROR", tt.name, err)
 		}
 	}
 }
@@ -222,10 +222,10 @@ func TestBombsAllocateLittle(t *testing.T) {
 		_, err = c.Decompress(nil, codec, z, 1<<20)
 		runtime.ReadMemStats(&after)
 		if errcode.Of(err) != errcode.InvalidRecord {
-			t.Errorf("%s: %v", codec, err)
+			t.Errorf("%s: got %v, want INVALID_RECORD", codec, err)
 		}
 		if used := after.TotalAlloc - before.TotalAlloc; used > 24<<20 {
-			t.Errorf("%s: %d bytes allocated for a bomb of %d", codec, used, len(z))
+			t.Errorf("%s: %d bytes allocated for a bomb of %d, want at most 24 MiB", codec, used, len(z))
 		}
 	}
 }
@@ -240,7 +240,7 @@ func FuzzDecompress(f *testing.F) {
 		const limit = 1 << 20
 		out, err := c.Decompress(nil, Compression(codec), in, limit)
 		if err == nil && len(out) > limit {
-			t.Fatal("more than the limit")
+			t.Fatalf("got %d bytes, want at most %d", len(out), limit)
 		}
 	})
 }

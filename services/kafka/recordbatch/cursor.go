@@ -4,7 +4,7 @@ import (
 	"google.golang.org/grpc/mem"
 )
 
-// source gives a stream's bytes piece by piece. A piece is valid until the next call. It returns nil, nil at the end.
+// source returns a stream's bytes piece by piece. A piece is valid until the next call. It returns nil, nil at the end.
 type source interface {
 	next() ([]byte, error)
 }
@@ -40,7 +40,7 @@ type sink interface {
 	write(p []byte) error
 }
 
-// cursor reads varints and skips over a source. Errors stick; after one every read gives zero. The reads are plain
+// cursor reads varints and skips over a source. Errors stick; after one every read returns zero. The reads are plain
 // methods on one struct, since they run once or more for every field of every record.
 type cursor struct {
 	buf  []byte
@@ -81,7 +81,7 @@ func (c *cursor) fail(err error) {
 	}
 }
 
-// atEnd says whether everything has been consumed; an error of the source is not an end.
+// atEnd reports whether everything has been consumed; an error of the source is not an end.
 func (c *cursor) atEnd() bool { return !c.fill() && c.err == nil }
 
 func (c *cursor) byte() byte {

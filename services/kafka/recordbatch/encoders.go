@@ -16,7 +16,7 @@ type encoder interface {
 	abandon()
 }
 
-// encoder makes a compressor that writes to out.
+// encoder returns a compressor that writes to out.
 func (c *Codecs) encoder(codec Compression, level int, out *bounded) (encoder, error) {
 	switch codec {
 	case None:

@@ -7,12 +7,12 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// maxFilteredBytes bounds what a batch may become when the cleaner decompresses it. The leader that took it in has checked it
-// against the topic's config of its time, so the bound here is that of the format.
+// maxFilteredBytes bounds what a batch may become when the cleaner decompresses it. The leader that accepted it checked it
+// against the topic's config at the time, so the bound here is that of the format.
 const maxFilteredBytes = 1<<31 - 9
 
-// Filter makes batches anew with only some of their records, as the cleaner does. Offsets, sequence numbers and the last
-// offset stay what they were, so that neither readers nor the producer's state see a difference. Its buffers are used again
+// Filter rebuilds batches with only some of their records, as the cleaner does. Offsets, sequence numbers and the last
+// offset stay what they were, so that neither readers nor the producer's state see a difference. Its buffers are reused
 // for each batch. Not for concurrent use; the zero value with Codecs is ready.
 type Filter struct {
 	// Codecs are for compressed batches.
@@ -23,28 +23,28 @@ type Filter struct {
 
 // Filtering is what a filter does to a batch.
 type Filtering struct {
-	// Keep says whether a record stays.
+	// Keep reports whether a record stays.
 	Keep func(r *Record) bool
 	// DeleteHorizonMs is the delete horizon that a batch without one gets when tombstones stay in it, or when Marker is set: the
 	// batch is a marker whose transaction has no records any more. A negative horizon, here or in the batch, counts as none.
 	DeleteHorizonMs int64
 	Marker          bool
-	// KeepEmpty says that the batch's header stays even if no record does.
+	// KeepEmpty means that the batch's header stays even if no record does.
 	KeepEmpty bool
 }
 
-// Filtered is what has become of a batch.
+// Filtered is the result of filtering a batch.
 type Filtered struct {
 	// Batch is what remains: the same bytes if nothing had to change, else bytes that are valid until the next call. It is nil
 	// if nothing remains.
 	Batch []byte
-	// Changed says that Batch is not what it was.
+	// Changed means that Batch differs from the input.
 	Changed bool
 	// Read and Kept are numbers of records.
 	Read, Kept int
 }
 
-// Apply filters a batch in one piece. Records that cannot be read are an error with code InvalidRecord, and a checksum that
+// Apply filters a contiguous batch. Records that cannot be read are an error with code InvalidRecord, and a checksum that
 // does not match one with CorruptMessage: a damaged batch must not be given a new checksum.
 func (f *Filter) Apply(batch []byte, how *Filtering) (Filtered, error) {
 	if !CheckCRC(batch) {
@@ -78,7 +78,7 @@ func (f *Filter) Apply(batch []byte, how *Filtering) (Filtered, error) {
 	return out, err
 }
 
-// Records begins at the first record of a batch in one piece, compressed or not; they are valid until the next call.
+// Records iterates over the records of a contiguous batch, compressed or not; they are valid until the next call.
 func (f *Filter) Records(batch []byte) (Records, error) {
 	if len(batch) < HeaderSize || Header(batch).Size() != len(batch) {
 		return Records{}, invalid(errTruncated)
@@ -93,12 +93,12 @@ func (f *Filter) Records(batch []byte) (Records, error) {
 // headerOf is a header for messages, of bytes that may be too short to be one.
 func headerOf(batch []byte) string {
 	if len(batch) < HeaderSize {
-		return "a batch that is cut short"
+		return "a batch that is truncated"
 	}
 	return Header(batch).String()
 }
 
-// records gives the records without compression.
+// records returns the records without compression.
 func (f *Filter) records(h Header, batch []byte) ([]byte, error) {
 	if h.Compression() == None || h.Count() == 0 {
 		return batch[HeaderSize:], nil
@@ -115,7 +115,7 @@ type chosen struct {
 	maxTime    int64
 }
 
-// choose asks about each record and gives those that stay. As long as all do, nothing is copied.
+// choose asks about each record and returns those that stay. As long as all do, nothing is copied.
 func (f *Filter) choose(h Header, body []byte, how *Filtering) (n chosen, kept []byte, err error) {
 	n.maxTime = NoTimestamp
 	records := recordsIn(h, body)
@@ -162,7 +162,7 @@ func (f *Filter) rebase(h Header, records []byte, horizonMs int64) []byte {
 	return f.timed
 }
 
-// build puts records behind a copy of their batch's header.
+// build appends records to a copy of their batch's header.
 func (f *Filter) build(old Header, records []byte, n chosen, setHorizon bool, horizonMs int64) ([]byte, error) {
 	f.out = append(f.out[:0], old[:HeaderSize]...)
 	if codec := old.Compression(); codec == None {
@@ -200,7 +200,7 @@ func defaultLevel(codec Compression) int {
 	}
 }
 
-// empty is a batch without records, for what its header tells of the producer.
+// empty is a batch without records, kept for the producer state in its header.
 func (f *Filter) empty(old Header) []byte {
 	f.out = append(f.out[:0], old[:HeaderSize]...)
 	h := Header(f.out)

@@ -85,7 +85,7 @@ func compareFiltered(t *rapid.T, codecs *Codecs, batch []byte, got Filtered, kee
 	}
 	if len(want) == 0 && !how.KeepEmpty {
 		if got.Batch != nil {
-			t.Fatal("something remains of nothing")
+			t.Fatalf("got a batch of %d bytes, want none", len(got.Batch))
 		}
 		return
 	}
@@ -96,20 +96,20 @@ func compareFiltered(t *rapid.T, codecs *Codecs, batch []byte, got Filtered, kee
 	if h.BaseOffset() != old.BaseOffset() || h.LastOffset() != old.LastOffset() || h.LastSequence() != old.LastSequence() ||
 		h.LeaderEpoch() != old.LeaderEpoch() || h.ProducerEpoch() != old.ProducerEpoch() || h.IsTransactional() != old.IsTransactional() ||
 		h.TimestampType() != old.TimestampType() {
-		t.Fatalf("%s, before it was %s", h, old)
+		t.Fatalf("got header %s, want the fields of %s", h, old)
 	}
 	horizon, has := h.DeleteHorizon()
 	oldHorizon, had := old.DeleteHorizon()
 	switch {
 	case len(want) == 0:
 		if has || h.MaxTimestamp() != old.MaxTimestamp() {
-			t.Fatalf("an empty batch with a horizon, or another time: %s", h)
+			t.Fatalf("got the empty batch %s, want no delete horizon and time %d", h, old.MaxTimestamp())
 		}
 		return
 	case had && horizon != oldHorizon:
-		t.Fatalf("horizon %d, it was %d", horizon, oldHorizon)
+		t.Fatalf("got delete horizon %d, want %d as before", horizon, oldHorizon)
 	case !had && has != (tombstones || how.Marker) || !had && has && horizon != how.DeleteHorizonMs:
-		t.Fatalf("horizon %d %v", horizon, has)
+		t.Fatalf("got delete horizon %d (set: %v), want %d only with tombstones or a marker", horizon, has, how.DeleteHorizonMs)
 	}
 	if h.Compression() != old.Compression() || h.MaxTimestamp() != newest {
 		t.Fatalf("%s with largest time %d, want %d", h, h.MaxTimestamp(), newest)
@@ -152,7 +152,7 @@ func FuzzFilter(f *testing.F) {
 			Keep: func(r *Record) bool { return mask&(1<<(r.Offset&7)) != 0 }, DeleteHorizonMs: 5, KeepEmpty: true,
 		})
 		if err == nil && !CheckCRC(out.Batch) {
-			t.Fatal("a bad batch came out")
+			t.Fatal("the filtered batch has a wrong checksum")
 		}
 	})
 }

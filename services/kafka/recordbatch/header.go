@@ -28,7 +28,7 @@ import (
 //	43 producer id            int64   -1 without idempotence
 //	51 producer epoch         int16
 //	53 base sequence          int32
-//	57 records                int32   how many follow; fewer than the offsets tell after compaction
+//	57 records                int32   how many follow; fewer than the offsets suggest after compaction
 //	61 the records, compressed as a whole
 const (
 	offsetLength          = 8
@@ -75,7 +75,7 @@ const (
 	attributeDeleteHorizon = 0x40
 )
 
-// castagnoli is the table of CRC-32C; the standard library keeps one and gives it out.
+// castagnoli is the table of CRC-32C; the standard library shares a single instance.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // TimestampType says whose clock a batch's timestamps come from, with Kafka's numbers.
@@ -130,7 +130,7 @@ func (h Header) Compression() Compression {
 	return Compression(h.Attributes() & attributeCompression)
 }
 
-// TimestampType says whether the timestamps are the producer's or the broker's.
+// TimestampType reports whether the timestamps are the producer's or the broker's.
 func (h Header) TimestampType() TimestampType {
 	if h.Attributes()&attributeLogAppendTime != 0 {
 		return LogAppendTime
@@ -138,10 +138,10 @@ func (h Header) TimestampType() TimestampType {
 	return CreateTime
 }
 
-// IsTransactional says that the batch belongs to a transaction.
+// IsTransactional reports whether the batch belongs to a transaction.
 func (h Header) IsTransactional() bool { return h.Attributes()&attributeTransactional != 0 }
 
-// IsControl says that the records are control records, which no application sees.
+// IsControl reports whether the records are control records, which no application sees.
 func (h Header) IsControl() bool { return h.Attributes()&attributeControl != 0 }
 
 // DeleteHorizon is the time in ms after which the cleaner may drop the batch's tombstones; false when none is set.
@@ -166,7 +166,7 @@ func (h Header) MaxTimestamp() int64 { return int64(binary.BigEndian.Uint64(h[of
 // ProducerID is the idempotent producer's id.
 func (h Header) ProducerID() int64 { return int64(binary.BigEndian.Uint64(h[offsetProducerID:])) }
 
-// HasProducerID says that an idempotent or transactional producer made the batch.
+// HasProducerID reports whether an idempotent or transactional producer made the batch.
 func (h Header) HasProducerID() bool { return h.ProducerID() > NoProducerID }
 
 // ProducerEpoch is the epoch of the producer id.
@@ -232,16 +232,16 @@ func (h Header) String() string {
 // checksum is the CRC of the header's own part; the records continue it.
 func (h Header) checksum() uint32 { return crc32.Update(0, castagnoli, h[offsetAttributes:HeaderSize]) }
 
-// ComputeCRC computes the checksum of a whole batch in one piece, which must be exactly as long as its header says.
+// ComputeCRC computes the checksum of a contiguous batch, which must be exactly as long as its header says.
 func ComputeCRC(batch []byte) uint32 { return crc32.Update(0, castagnoli, batch[offsetAttributes:]) }
 
-// CheckCRC says whether a whole batch in one piece is as its producer made it. It is false for a batch that is too
+// CheckCRC reports whether a contiguous batch matches its checksum. It is false for a batch that is too
 // short to be one, or not exactly as long as its header says.
 func CheckCRC(batch []byte) bool {
 	return len(batch) >= HeaderSize && Header(batch).Size() == len(batch) && Header(batch).CRC() == ComputeCRC(batch)
 }
 
-// continueCRC goes on with a checksum over n bytes of the buffers from offset at on.
+// continueCRC continues a checksum over n bytes of the buffers from offset at on.
 func continueCRC(crc uint32, b mem.BufferSlice, at, n int) uint32 {
 	for _, buf := range b {
 		if n == 0 {
@@ -263,12 +263,12 @@ func continueCRC(crc uint32, b mem.BufferSlice, at, n int) uint32 {
 	return crc
 }
 
-// IncrementSequence adds to a sequence number, which goes on with 0 after the largest int32.
+// IncrementSequence adds to a sequence number, which wraps to 0 after the largest int32.
 func IncrementSequence(sequence, n int32) int32 {
 	return int32((int64(sequence) + int64(n)) & 0x7fffffff)
 }
 
-// DecrementSequence takes n from a sequence number, with the same wrap.
+// DecrementSequence subtracts n from a sequence number, with the same wrap.
 func DecrementSequence(sequence, n int32) int32 {
 	return int32((int64(sequence) - int64(n)) & 0x7fffffff)
 }
@@ -294,5 +294,5 @@ func (c Compression) String() string {
 	return names[c]
 }
 
-// Known says whether there is such a codec.
+// Known reports whether there is such a codec.
 func (c Compression) Known() bool { return c >= None && c <= Zstd }

@@ -8,17 +8,17 @@ import (
 	"google.golang.org/grpc/mem"
 )
 
-// Iterator goes through a run of batches, contiguous or in buffers, without copying or allocating. What it yields is
+// Iterator iterates over a run of batches, contiguous or in buffers, without copying or allocating. What it yields is
 // only bounds-checked: the batch lies within the run and is long enough to have a header. Checksums are the caller's.
 //
-// A run may end in the middle of a batch, as a fetch's answer does; the rest is not an error, Position tells where it
+// A run may end in the middle of a batch, as a fetch response does; the rest is not an error, Position tells where it
 // begins.
 type Iterator struct {
 	bytes   []byte
 	buffers mem.BufferSlice
 	length  int
 
-	// piece is the buffer that holds the current batch's begin, and pieceStart where that buffer begins in the run.
+	// piece is the buffer that holds the current batch's start, and pieceStart where that buffer begins in the run.
 	piece, pieceStart int
 
 	position int    // of the current batch
@@ -28,10 +28,10 @@ type Iterator struct {
 	err      error
 }
 
-// Iterate begins at the first batch of a contiguous run.
+// Iterate iterates over the batches of a contiguous run.
 func Iterate(run []byte) Iterator { return Iterator{bytes: run, length: len(run)} }
 
-// IterateBuffers begins at the first batch of a run in buffers.
+// IterateBuffers iterates over the batches of a run in buffers.
 func IterateBuffers(run mem.BufferSlice) Iterator {
 	if len(run) == 1 {
 		b := run[0].ReadOnlyData()
@@ -40,7 +40,7 @@ func IterateBuffers(run mem.BufferSlice) Iterator {
 	return Iterator{buffers: run, length: run.Len()}
 }
 
-// Next goes to the next batch and says whether there is a whole one.
+// Next advances to the next batch and reports whether there is a whole one.
 func (it *Iterator) Next() bool {
 	it.position = it.next
 	rest := it.length - it.position
@@ -108,7 +108,7 @@ func (it *Iterator) Position() int { return it.position }
 // Bytes is the current batch, only for iterators over contiguous bytes.
 func (it *Iterator) Bytes() []byte { return it.bytes[it.position:it.next] }
 
-// CheckCRC says whether the current batch of format 2 is as its producer made it.
+// CheckCRC reports whether the current batch of format 2 matches its checksum.
 func (it *Iterator) CheckCRC() bool {
 	if it.bytes != nil {
 		return it.Header().CRC() == ComputeCRC(it.Bytes())
@@ -118,6 +118,6 @@ func (it *Iterator) CheckCRC() bool {
 	return it.Header().CRC() == continueCRC(crc, it.buffers[it.piece:], it.position-it.pieceStart+HeaderSize, n)
 }
 
-// Err is what ended the iteration before the end of the run, with code CorruptMessage; nil for a clean end and for a
-// batch that is cut short.
+// Err returns the error that stopped the iteration before the end of the run, with code CorruptMessage; nil for a clean end and for a
+// batch that is truncated.
 func (it *Iterator) Err() error { return it.err }

@@ -8,7 +8,7 @@ import (
 	"github.com/pierrec/lz4/v4"
 )
 
-// The LZ4 frame format, as far as Kafka's own codec speaks it: independent blocks, optional checksum per block, no
+// The LZ4 frame format, as far as Kafka's own codec supports it: independent blocks, optional checksum per block, no
 // dictionary. Numbers are little-endian.
 const (
 	lz4Magic        = 0x184D2204
@@ -26,9 +26,9 @@ const (
 	lz4BlockSize = 64 << 10
 )
 
-// What can be wrong with an LZ4 frame.
+// Errors in an LZ4 frame.
 var (
-	errLZ4Short     = errors.New("the lz4 frame ends too early")
+	errLZ4Short     = errors.New("the lz4 frame is truncated")
 	errLZ4Header    = errors.New("not an lz4 frame that Kafka's clients read")
 	errLZ4Dependent = errors.New("lz4 frames with dependent blocks are not supported")
 	errLZ4Checksum  = errors.New("lz4 checksum does not match")
@@ -75,7 +75,7 @@ func (r *lz4Reader) reset(src []byte) error {
 	return nil
 }
 
-// next gives the next decompressed block, nil at the end mark.
+// next returns the next decompressed block, nil at the end mark.
 func (r *lz4Reader) next() ([]byte, error) {
 	for r.rest != nil {
 		if len(r.rest) < 4 {

@@ -2,5 +2,5 @@
 
 package recordbatch
 
-// raceEnabled says that sync.Pool drops things at random, so that allocations cannot be counted.
+// raceEnabled means that sync.Pool drops things at random, so that allocations cannot be counted.
 const raceEnabled = true

@@ -7,10 +7,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// What can be wrong with the structure of records. They become InvalidRecord where they meet a client.
+// Errors in the structure of records. Clients see them as InvalidRecord.
 var (
-	errTruncated = errors.New("the records end in the middle of one")
-	errVarint    = errors.New("a number in a record is longer than its type")
+	errTruncated = errors.New("a record is truncated")
+	errVarint    = errors.New("a varint in a record overflows its type")
 	errStructure = errors.New("a record's fields do not fill its length")
 	errRemaining = errors.New("bytes remain after the last record")
 	errCount     = errors.New("the record count is negative")
@@ -54,7 +54,7 @@ func (r *Record) Headers() []RecordHeader {
 	return out
 }
 
-// Records goes through the records of one batch. The records alias the bytes it was made from.
+// Records iterates over the records of one batch. The records alias the bytes it was made from.
 type Records struct {
 	header  Header
 	rest    []byte
@@ -64,7 +64,7 @@ type Records struct {
 	err     error
 }
 
-// RecordsOf begins at the first record of an uncompressed batch in one piece.
+// RecordsOf iterates over the records of a contiguous, uncompressed batch.
 func RecordsOf(batch []byte) Records {
 	if len(batch) < HeaderSize || Header(batch).Size() != len(batch) {
 		return Records{err: invalid(errTruncated)}
@@ -84,7 +84,7 @@ func recordsIn(h Header, body []byte) Records {
 
 func invalid(err error) error { return &errcode.Error{Code: errcode.InvalidRecord, Text: err.Error()} }
 
-// Next goes to the next record and says whether there is one. After the last it checks that nothing is left over.
+// Next advances to the next record and reports whether there is one. After the last it checks that nothing is left over.
 func (r *Records) Next() bool {
 	if r.err != nil || r.left == 0 {
 		return false
@@ -116,7 +116,7 @@ func (r *Records) Record() *Record { return &r.current }
 // Raw is the current record as it is in the batch, with its length.
 func (r *Records) Raw() []byte { return r.raw }
 
-// Err is what was wrong, with code InvalidRecord, or nil.
+// Err returns the decoding error, with code InvalidRecord, or nil.
 func (r *Records) Err() error { return r.err }
 
 // parse reads a record from its body.
@@ -182,8 +182,8 @@ func takeVarint(b []byte) (int32, []byte, error) {
 	return int32(v), b[n:], nil
 }
 
-// takeBytes reads a length and as many bytes. A negative length is null, as Kafka reads it, and gives nil; an empty field
-// gives an empty slice that is not nil.
+// takeBytes reads a length and as many bytes. A negative length is null, as Kafka reads it, and returns nil; an empty field
+// returns an empty slice that is not nil.
 func takeBytes(b []byte) (field, rest []byte, err error) {
 	n, b, err := takeVarint(b)
 	if err != nil {

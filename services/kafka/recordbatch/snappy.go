@@ -10,7 +10,7 @@ import (
 )
 
 // Kafka's Java clients wrap snappy blocks in the framing of xerial's library: a header of magic, version and least
-// compatible version, then each block behind its length in four big-endian bytes. Other clients send one bare block.
+// compatible version, then each block prefixed with its length in four big-endian bytes. Other clients send one bare block.
 // Both are accepted; what this package writes has the framing.
 const (
 	xerialMagic      = "\x82SNAPPY\x00"
@@ -19,7 +19,7 @@ const (
 	xerialVersion    = 1
 )
 
-// snappyExpansion is more than a snappy block can grow: a copy of three bytes gives at most 64. A block that claims more
+// snappyExpansion is more than a snappy block can grow: a copy of three bytes yields at most 64. A block that claims more
 // is broken, whatever follows, and nothing is allocated for it.
 const snappyExpansion = 22
 
@@ -85,13 +85,13 @@ func (s *snappyReader) next(room int64) ([]byte, error) {
 	return nil, nil
 }
 
-// takeBlock gives the next compressed block, nil at the end.
+// takeBlock returns the next compressed block, nil at the end.
 func (s *snappyReader) takeBlock() ([]byte, error) {
 	if !s.framed {
 		s.done = true
 		return s.rest, nil
 	}
-	// Streams may be put one after the other: then a header stands where a block's length would.
+	// Streams may be concatenated: then a header appears in place of a block length.
 	for bytes.HasPrefix(s.rest, []byte(xerialMagic)) {
 		if err := s.takeHeader(); err != nil {
 			return nil, err

@@ -39,13 +39,13 @@ type Rules struct {
 	MaxDecompressedBytes int
 	// SegmentBytes is segment.bytes: no batch may be larger than a segment.
 	SegmentBytes int
-	// Compacted says that cleanup.policy has compact, so that every record needs a key.
+	// Compacted means that cleanup.policy has compact, so that every record needs a key.
 	Compacted bool
 	// TimestampType, TimestampBeforeMaxMs and TimestampAfterMaxMs are the message.timestamp.* configs.
 	TimestampType        TimestampType
 	TimestampBeforeMaxMs int64
 	TimestampAfterMaxMs  int64
-	// Recompress says that compression.type is not "producer" but Codec, at Level.
+	// Recompress means that compression.type is not "producer" but Codec, at Level.
 	Recompress bool
 	Codec      Compression
 	Level      int
@@ -53,13 +53,13 @@ type Rules struct {
 	HeaderOnly bool
 }
 
-// Batch is a batch that passed: a copy of its header, ready to be stamped with offset and epoch, and its records.
+// Batch is a validated batch: a copy of its header, ready to be stamped with offset and epoch, and its records.
 type Batch struct {
 	header [HeaderSize]byte
 	// Body holds the records from Skip on: the caller's own buffers, of which no reference was taken, or new bytes.
 	Body mem.BufferSlice
 	Skip int
-	// Rebuilt says that Body is new bytes and not the caller's buffers.
+	// Rebuilt means that Body is new bytes and not the caller's buffers.
 	Rebuilt bool
 	// LogAppendTimeMs is the time of the append if the topic has LogAppendTime, else NoTimestamp.
 	LogAppendTimeMs int64
@@ -85,7 +85,7 @@ func (b *Batch) Bytes() []byte {
 	}
 }
 
-// BatchOf takes a whole batch in one piece as one that passed, without checking anything: for batches that were just
+// BatchOf takes a contiguous batch as validated, without checking anything: for batches that were just
 // built. The bytes belong to the Batch from then on.
 func BatchOf(batch []byte) Batch {
 	b := Batch{Body: mem.BufferSlice{mem.SliceBuffer(batch)}, Skip: HeaderSize, Rebuilt: true, LogAppendTimeMs: NoTimestamp}
@@ -95,19 +95,19 @@ func BatchOf(batch []byte) Batch {
 
 // RecordError names a record that made its batch fail.
 type RecordError struct {
-	// Index is the record's place in the batch.
+	// Index is the record's index in the batch.
 	Index   int32
 	Message string
 }
 
-// maxRecordErrors bounds how many bad records an answer lists; the text has the full count.
+// maxRecordErrors bounds how many bad records a response lists; the text has the full count.
 const maxRecordErrors = 1000
 
-// ValidationError is why a leader refuses a batch. errcode.Of finds its code.
+// ValidationError is why a leader rejects a batch. errcode.Of finds its code.
 type ValidationError struct {
 	Err     *errcode.Error
 	Records []RecordError
-	// AtLog says that the batch got as far as the log, so that the answer carries the partition's log start offset, as
+	// AtLog means that the batch got as far as the log, so that the response carries the partition's log start offset, as
 	// Kafka's does.
 	AtLog bool
 }
@@ -115,7 +115,7 @@ type ValidationError struct {
 // Error is the code and the text.
 func (e *ValidationError) Error() string { return e.Err.Error() }
 
-// Unwrap gives the errcode.Error.
+// Unwrap returns the errcode.Error.
 func (e *ValidationError) Unwrap() error { return e.Err }
 
 func refuse(atLog bool, code errcode.Code, format string, args ...any) error {
@@ -200,7 +200,7 @@ func (b *Batch) take(records mem.BufferSlice, r *Rules) error {
 	return nil
 }
 
-// checkHeader checks what the header alone tells.
+// checkHeader checks what needs only the header.
 func checkHeader(h Header, r *Rules) error {
 	if !h.Compression().Known() {
 		return &ValidationError{AtLog: true, Err: &errcode.Error{
@@ -246,7 +246,7 @@ type validation struct {
 	source, target Compression
 
 	maxTimestamp int64
-	// shifted says that a record's offset was not its place in the batch.
+	// shifted means that a record's offset was not its index in the batch.
 	shifted    bool
 	errors     []RecordError
 	errorCount int
@@ -276,7 +276,7 @@ func (v *validation) run() error {
 	return nil
 }
 
-// headerSuffices says whether the rules let the records go unseen. Timestamps are judged by the header's; when those are
+// headerSuffices reports whether the rules allow skipping the records. Timestamps are judged by the header's; when those are
 // out of bounds the records must be seen so that the bad ones can be named.
 func (v *validation) headerSuffices() bool {
 	h, r := v.batch.Header(), v.rules
@@ -297,8 +297,8 @@ func outOfBounds(timestamp int64, r *Rules) bool {
 	return age > r.TimestampBeforeMaxMs || -age > r.TimestampAfterMaxMs
 }
 
-// walk goes through all records and collects what is wrong with them. With out set it also writes them there, with
-// their offsets put right.
+// walk iterates over all records and collects what is wrong with them. With out set it also writes them there, with
+// their offsets corrected.
 func (v *validation) walk(out sink) error {
 	h := v.batch.Header()
 	state, _ := v.codecs.walks.Get().(*walkState)
@@ -306,7 +306,7 @@ func (v *validation) walk(out sink) error {
 		state = &walkState{}
 	}
 	defer func() {
-		*state = walkState{} // holds nobody's bytes while it waits
+		*state = walkState{} // do not retain buffers in the pool
 		v.codecs.walks.Put(state)
 	}()
 	src, done, err := v.open(state)
@@ -340,7 +340,7 @@ func (v *validation) walk(out sink) error {
 	return v.recordErrors()
 }
 
-// open gives the decompressed records as a source, and what must be called after use.
+// open returns the decompressed records as a source, and what must be called after use.
 func (v *validation) open(state *walkState) (source, func(), error) {
 	b := v.batch
 	n := b.Size() - HeaderSize
@@ -357,8 +357,8 @@ func (v *validation) open(state *walkState) (source, func(), error) {
 	return s, func() { s.close(); free() }, nil
 }
 
-// contiguous gives n bytes of the buffers from at on in one piece: as they are when one buffer holds them, else copied to
-// a scratch buffer, which free gives back.
+// contiguous returns n bytes of the buffers from at on in one piece: as they are when one buffer holds them, else copied to
+// a scratch buffer, which free releases.
 func (c *Codecs) contiguous(b mem.BufferSlice, at, n int) (p []byte, free func()) {
 	for len(b) > 0 && at >= b[0].Len() {
 		at -= b[0].Len()
@@ -378,7 +378,7 @@ func (c *Codecs) contiguous(b mem.BufferSlice, at, n int) (p []byte, free func()
 	}
 }
 
-// checkRecord judges one record and says whether it is good.
+// checkRecord reports whether a record is valid.
 func (v *validation) checkRecord(index int32, w *walker) bool {
 	r := v.rules
 	if r.Compacted && !w.hasKey {
@@ -433,7 +433,7 @@ func (v *validation) recordErrors() error {
 	return e
 }
 
-// structureError is the answer to records that cannot be read.
+// structureError is the error for records that cannot be read.
 func (v *validation) structureError(err error) error {
 	if errors.Is(err, errCompressed) {
 		return v.tooLarge(v.rules.MaxMessageBytes + 1)
@@ -452,7 +452,7 @@ func (v *validation) tooLarge(size int) error {
 		"which exceeds the maximum configured size of %d.", size, v.rules.Topic, v.rules.Partition, v.rules.MaxMessageBytes)
 }
 
-// stampTimestamps puts the header's timestamp type and maximum right, and its checksum where that changes anything.
+// stampTimestamps corrects the header's timestamp type and maximum, and its checksum if they changed.
 func (v *validation) stampTimestamps() {
 	b := v.batch
 	if !v.setTimestamps() {
@@ -462,7 +462,7 @@ func (v *validation) stampTimestamps() {
 	h.setCRC(continueCRC(h.checksum(), b.Body, b.Skip, b.Size()-HeaderSize))
 }
 
-// setTimestamps sets type and maximum and says whether they were different.
+// setTimestamps sets type and maximum and reports whether they were different.
 func (v *validation) setTimestamps() bool {
 	h, r := v.batch.Header(), v.rules
 	maximum := v.maxTimestamp
@@ -482,7 +482,7 @@ func (v *validation) setTimestamps() bool {
 	return true
 }
 
-// rebuild compresses the records anew, with the topic's codec and right offsets. Nothing larger than max.message.bytes
+// rebuild recompresses the records with the topic's codec and corrected offsets. Nothing larger than max.message.bytes
 // and a chunk of records is held in memory on the way, however much the records grow in between.
 func (v *validation) rebuild() error {
 	b := v.batch

@@ -94,12 +94,12 @@ func TestValidateNamesRecords(t *testing.T) {
 	var v *ValidationError
 	if !errors.As(err, &v) || len(v.Records) != 2 || v.Records[0].Index != 1 ||
 		v.Records[0].Message != "Compacted topic cannot accept message without key in topic partition t-3" {
-		t.Fatalf("%+v", v)
+		t.Fatalf("got %+v, want record errors for the missing keys", v)
 	}
 	const text = "One or more records have been rejected due to 2 record errors in total, and only showing the first three errors at " +
 		"most: [RecordError(batchIndex=1, message='Compacted topic cannot accept message without key in topic partition t-3'), "
 	if !strings.HasPrefix(v.Err.Text, text) {
-		t.Fatal(v.Err.Text)
+		t.Fatalf("got %q, want the prefix %q", v.Err.Text, text)
 	}
 }
 
@@ -151,12 +151,12 @@ func TestValidateStamps(t *testing.T) {
 		}
 		if !CheckCRC(out) || h.Compression() != codec || h.TimestampType() != r.TimestampType || h.MaxTimestamp() != maximum ||
 			h.Count() != int32(len(records)) || h.LastOffset() != 99+int64(len(records)) || got.Rebuilt != (codec != o.Codec) {
-			t.Fatal(h, h.TimestampType(), h.MaxTimestamp(), maximum, CheckCRC(out))
+			t.Fatalf("got %s with %s %d, valid: %v; want a valid %s batch of %d records with time %d", h, h.TimestampType(), h.MaxTimestamp(), CheckCRC(out), codec, len(records), maximum)
 		}
 		rs := c.Records(out, 1<<20)
 		for i, want := range records {
 			if !rs.Next() {
-				t.Fatal(rs.Err())
+				t.Fatalf("got the end of the batch (%v), want a record", rs.Err())
 			}
 			x := rs.Record()
 			if r.TimestampType == LogAppendTime {
@@ -189,12 +189,12 @@ func TestValidateRecompressesAnySize(t *testing.T) {
 			r.Codec, r.Level = to, 1
 			var got Batch
 			if err := c.Validate(one(in), r, &got); err != nil {
-				t.Fatal(from, to, err)
+				t.Fatalf("recompressing %s to %s: %v", from, to, err)
 			}
 			rs := c.Records(got.Bytes(), 1<<20)
 			for i, want := range records {
 				if !rs.Next() {
-					t.Fatal(from, to, i, rs.Err())
+					t.Fatalf("%s to %s: got the end of the batch (%v), want record %d", from, to, rs.Err(), i)
 				}
 				if x := rs.Record(); !same(x.Key, want.key) || !same(x.Value, want.value) || len(x.Headers()) != len(want.headers) ||
 					len(want.headers) > 0 && !same(x.Headers()[0].Value, want.headers[0].Value) {
@@ -218,7 +218,7 @@ func TestValidateWrongDeltas(t *testing.T) {
 		in, _ := b.Build()
 		var got Batch
 		if err := c.Validate(one(in), rules(), &got); err != nil {
-			t.Fatal(codec, err)
+			t.Fatalf("validating a %s batch: %v", codec, err)
 		}
 		rs := c.Records(got.Bytes(), 1<<20)
 		var offsets []int64
@@ -230,7 +230,7 @@ func TestValidateWrongDeltas(t *testing.T) {
 			want = []int64{5, 300}
 		}
 		if rs.Err() != nil || len(offsets) != 2 || offsets[0] != want[0] || offsets[1] != want[1] || got.Rebuilt != (codec != None) {
-			t.Errorf("%s: %v %v", codec, offsets, rs.Err())
+			t.Errorf("%s: got offsets %v, %v, rebuilt: %v; want %v, rebuilt only if compressed", codec, offsets, rs.Err(), got.Rebuilt, want)
 		}
 	}
 }
@@ -244,7 +244,7 @@ func TestValidateHeaderOnlySkipsRecords(t *testing.T) {
 	reseal(broken)
 	r := rules()
 	if err := c.Validate(one(broken), r, new(Batch)); err == nil {
-		t.Fatal("broken records passed")
+		t.Fatal("corrupt records were accepted, want an error")
 	}
 	r.HeaderOnly = true
 	if err := c.Validate(one(broken), r, new(Batch)); err != nil {
@@ -258,7 +258,7 @@ func TestValidateControlFromCoordinator(t *testing.T) {
 	var got Batch
 	err := NewCodecs().Validate(one(MarkerBatch(1, 0, EndTxnMarker{Type: Commit}, 5)), r, &got)
 	if err != nil || got.Rebuilt {
-		t.Fatal(err, "a control batch must not be compressed")
+		t.Fatalf("got %v, rebuilt: %v; want a control batch to stay uncompressed", err, got.Rebuilt)
 	}
 }
 
@@ -283,7 +283,7 @@ func TestValidateAllocations(t *testing.T) {
 		})
 		t.Logf("%s: %v", tt.codec, allocations)
 		if allocations > tt.most {
-			t.Errorf("%s: %v allocations", tt.codec, allocations)
+			t.Errorf("%s: got %v allocations, want at most %v", tt.codec, allocations, tt.most)
 		}
 	}
 }

@@ -14,7 +14,7 @@ type walker struct {
 	hasKey      bool
 }
 
-// next reads the record whose place in the batch is index.
+// next reads the record at an index of the batch.
 func (w *walker) next(index int32) {
 	c := w.cursor
 	length := c.varint()
@@ -116,7 +116,7 @@ func (w *walker) begin(attributes byte, timestampDelta int64, index int32, rest 
 	}
 }
 
-// gather puts small writes together before an encoder sees them.
+// gather coalesces small writes before an encoder sees them.
 type gather struct {
 	out sink
 	n   int

@@ -30,7 +30,7 @@ func frame(t *testing.T, window int, data []byte) []byte {
 	}
 	var head zstd.Header
 	if err := head.Decode(out.Bytes()); err != nil || head.WindowSize != uint64(window) {
-		t.Fatalf("the frame asks for %d bytes, %v", head.WindowSize, err)
+		t.Fatalf("got a window of %d bytes, %v, want %d", head.WindowSize, err, window)
 	}
 	return out.Bytes()
 }
@@ -45,22 +45,22 @@ func TestLargeWindowsTakeTurns(t *testing.T) {
 		all.Go(func() {
 			for range 3 {
 				if got, err := c.Decompress(nil, Zstd, large, 1<<20); err != nil || !bytes.Equal(got, data) {
-					t.Errorf("%d bytes, %v", len(got), err)
+					t.Errorf("got %d bytes, %v, want the original %d", len(got), err, len(data))
 				}
 				if got, err := c.Decompress(nil, Zstd, small, 1<<20); err != nil || !bytes.Equal(got, data) {
-					t.Errorf("%d bytes, %v", len(got), err)
+					t.Errorf("got %d bytes, %v, want the original %d", len(got), err, len(data))
 				}
 			}
 		})
 	}
 	all.Wait()
 	if len(c.large) != 0 {
-		t.Errorf("%d large windows are still taken", len(c.large))
+		t.Errorf("%d large windows are still in use, want 0", len(c.large))
 	}
 	if _, err := c.Decompress(nil, Zstd, append(bytes.Clone(small), large...), 1<<20); err == nil {
-		t.Error("a large window came behind a small one")
+		t.Error("a large window after a small one was accepted, want an error")
 	}
 	if len(c.large) != 0 {
-		t.Errorf("%d large windows are still taken", len(c.large))
+		t.Errorf("%d large windows are still in use, want 0", len(c.large))
 	}
 }

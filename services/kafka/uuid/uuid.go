@@ -25,12 +25,12 @@ var (
 	LostDir = UUID{15: 2}
 )
 
-// Random makes a new version 4 id. As Kafka does, it never gives one whose text starts with a dash, which command
+// Random generates a version 4 id. As Kafka does, it never returns one whose text starts with a dash, which command
 // lines would take for an option, nor a reserved one.
 func Random() UUID {
 	for {
 		var u UUID
-		// crypto/rand.Read never fails: it ends the process when the kernel has no randomness.
+		// crypto/rand.Read never fails: it crashes the process when the kernel has no randomness.
 		_, _ = rand.Read(u[:])
 		u[6] = u[6]&0x0f | 0x40
 		u[8] = u[8]&0x3f | 0x80
@@ -45,13 +45,13 @@ func Parse(s string) (UUID, error) {
 	var u UUID
 	b, err := base64.RawURLEncoding.DecodeString(s)
 	if err != nil || len(b) != len(u) {
-		return Zero, fmt.Errorf("%q is no id: want 22 characters of URL-safe base64", s)
+		return Zero, fmt.Errorf("%q is not a valid id: want 22 characters of URL-safe base64", s)
 	}
 	copy(u[:], b)
 	return u, nil
 }
 
-// FromBytes takes the 16 bytes of an id from a message. Another length gives false.
+// FromBytes converts 16 bytes to an id. It returns false for any other length.
 func FromBytes(b []byte) (UUID, bool) {
 	var u UUID
 	if len(b) != len(u) {
@@ -64,5 +64,5 @@ func FromBytes(b []byte) (UUID, bool) {
 // String is the id in URL-safe base64 without padding, as Kafka's tools print it.
 func (u UUID) String() string { return base64.RawURLEncoding.EncodeToString(u[:]) }
 
-// IsZero says whether this is "no id".
+// IsZero reports whether this is "no id".
 func (u UUID) IsZero() bool { return u == Zero }
