@@ -52,6 +52,7 @@ type Decision struct {
 // Beside the image it knows what is not in the log: the sessions of the members.
 type Manager struct {
 	settings Settings
+	takeover map[string]configdef.TakeoverTopic
 	random   Random
 	newID    func() uuid.UUID
 	logger   Logger
@@ -88,7 +89,7 @@ type Logger interface {
 
 // New makes a manager without a state; Reset gives it one.
 func New(s Settings, random Random, newID func() uuid.UUID, logger Logger) *Manager {
-	return &Manager{settings: s, random: random, newID: newID, logger: logger}
+	return &Manager{settings: s, random: random, newID: newID, logger: logger, takeover: s.Node.TakeoverTopics()}
 }
 
 // Reset begins from an image, at whose offset the log ends. The sessions begin anew: every unfenced member has its whole

@@ -47,7 +47,10 @@ func (m *Manager) DeleteTopics(req *kmsg.DeleteTopicsRequest) Decision {
 	d := Decision{Reply: resp, Atomic: true}
 	for _, t := range m.resolveDoomed(wanted, add) {
 		name := t.Name
-		add(&name, t.ID, nil)
+		err := m.checkDeletable(t)
+		if add(&name, t.ID, err); err != nil {
+			continue
+		}
 		d.Records = append(d.Records, &metarecord.RemoveTopicRecord{TopicID: t.ID})
 		m.logger.Info("deleting a topic", "topic", t.Name, "id", t.ID.String(), "partitions", len(t.Partitions))
 	}

@@ -138,7 +138,10 @@ func (m *Manager) createTopic(t *kmsg.CreateTopicsRequestTopic, planned map[stri
 	if err != nil {
 		return result, nil, err
 	}
-	id := m.newID()
+	id, err := m.identify(t.Topic, partitions)
+	if err != nil {
+		return result, nil, err
+	}
 	records := make([]metarecord.Record, 0, 1+len(configs)+len(partitions))
 	records = append(records, &metarecord.TopicRecord{Name: t.Topic, TopicID: id})
 	for _, name := range slices.Sorted(maps.Keys(configs)) {

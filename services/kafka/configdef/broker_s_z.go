@@ -202,6 +202,8 @@ var brokerConfigsSToZ = table{
 		Doc: "Trust store password."},
 	{Name: "ssl.truststore.type", Type: String, Default: "JKS", Importance: Medium, Mode: PerBroker,
 		Doc: "Trust store type."},
+	{Name: "takeover.topics", Type: List, Default: "", Valid: validTakeoverTopics, Importance: Low, Mode: ReadOnly, Own: true,
+		Doc: "Topics that controllers create with the identity they had in another cluster, each as NAME:TOPIC_ID:LEADER_EPOCH."},
 	{Name: "telemetry.max.bytes", Type: Int, Default: "1048576", Valid: atLeast(1), Importance: Low, Mode: ReadOnly,
 		Doc: "Largest client metrics payload."},
 	{Name: "transaction.abort.timed.out.transaction.cleanup.interval.ms", Type: Int, Default: "10000", Valid: atLeast(1), Importance: Low, Mode: ReadOnly,
