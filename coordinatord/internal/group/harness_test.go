@@ -24,6 +24,7 @@ type world struct {
 	// background is work that the machine has given away.
 	background         []func() Command
 	assignmentInterval time.Duration
+	settings           Settings
 	image              *metadata.Image
 }
 
@@ -59,7 +60,9 @@ func newWorld(t *testing.T) *world {
 		},
 		ShareMaxSize: 200, StreamsMaxSize: 200, ShareOperationTimeout: 30 * time.Second,
 		Settings: func(metadata.Reader, string, string) Settings {
-			return Settings{SessionTimeout: 45 * time.Second, HeartbeatInterval: 5 * time.Second, AssignmentInterval: w.assignmentInterval}
+			s := w.settings
+			s.SessionTimeout, s.HeartbeatInterval, s.AssignmentInterval = 45*time.Second, 5*time.Second, w.assignmentInterval
+			return s
 		},
 		Logger: slog.New(slog.DiscardHandler),
 	}

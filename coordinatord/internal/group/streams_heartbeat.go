@@ -90,7 +90,7 @@ func (m *Machine) streamsHeartbeat(now time.Time, hb *StreamsHeartbeat, out *Eff
 		return nil, err
 	}
 	c.write(replacement...)
-	reported := streams.Reported{req.ActiveTasks, req.StandbyTasks, req.WarmupTasks}
+	reported := reportedTasks(req)
 	if err := g.CheckEpoch(&before.Base, req.MemberEpoch, reported.Within(before.Assigned)); err != nil {
 		return nil, err
 	}
@@ -130,6 +130,10 @@ func (m *Machine) streamsHeartbeat(now time.Time, hb *StreamsHeartbeat, out *Eff
 	reply := &StreamsHeartbeatReply{Response: g.respond(c, req, before, mem), MissingTopics: g.configured.Missing}
 	c.finishHeartbeat(&mem.Base, claim.Joining, out)
 	return reply, nil
+}
+
+func reportedTasks(req *kmsg.StreamsGroupHeartbeatRequest) streams.Reported {
+	return streams.Reported{req.ActiveTasks, req.StandbyTasks, req.WarmupTasks}
 }
 
 // configure checks or stores a joining member's topology, and brings g.configured up to date.

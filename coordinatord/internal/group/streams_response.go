@@ -24,9 +24,9 @@ func (g *streamsGroup) respond(c *change, req *kmsg.StreamsGroupHeartbeatRequest
 	resp.AcceptableRecoveryLag = c.settings.AcceptableRecoveryLag
 	resp.TopologyDescriptionRequired = req.Version >= streamsHeartbeatV1 && mem.TopologyEpoch == g.Topology.Epoch && g.askForDescription(c.now)
 
-	// A member that sends its previous epoch has missed a response, which may have carried its tasks.
+	// A member that sends its previous epoch, or reports other tasks, may have missed the response that carried them.
 	reassigned := !before.Assigned.Equal(mem.Assigned)
-	if reassigned || req.MemberEpoch == membership.JoinEpoch || req.MemberEpoch != before.Epoch {
+	if reassigned || req.MemberEpoch == membership.JoinEpoch || req.MemberEpoch != before.Epoch || reportedTasks(req).Differs(mem.Assigned) {
 		tasks := mem.Assigned.Lists()
 		resp.ActiveTasks, resp.StandbyTasks, resp.WarmupTasks = tasks.ActiveTasks, tasks.StandbyTasks, tasks.WarmupTasks
 	}

@@ -58,6 +58,9 @@ func (t *Topology) Configure(image metadata.Reader) (*Configured, error) {
 		if err := checkSubtopology(s); err != nil {
 			return nil, err // Kafka stores a topology unchecked while its sources are missing
 		}
+		if len(t.sources[s.SubtopologyID]) == 0 {
+			return nil, errcode.StreamsInvalidTopology.Errorf("No source topics found for subtopology %s", s.SubtopologyID)
+		}
 		missing = append(missing, slices.DeleteFunc(slices.Clone(s.SourceTopics), func(name string) bool { return partitionCount(image, name) > 0 })...)
 	}
 	if len(missing) > 0 {

@@ -2,6 +2,7 @@ package streams
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -48,7 +49,6 @@ func (g *Group) Assign(c *Configured, options AssignOptions) map[string]Tasks {
 type placement struct {
 	threads   []*thread
 	processes map[string]*process
-	tags      []string
 	// warm lists the members that have a task's state, best first; copies those that it has been placed on.
 	warm   map[Task][]warmCopy
 	copies map[Task][]*thread
@@ -60,6 +60,8 @@ type thread struct {
 	*Member
 	process *process
 	tasks   Tasks
+	// tags are the values of the rack-aware tags.
+	tags []string
 }
 
 type process struct{ threads, tasks int }
@@ -72,12 +74,16 @@ type warmCopy struct {
 }
 
 func newPlacement(g *Group, options AssignOptions) *placement {
-	p := &placement{processes: map[string]*process{}, tags: options.RackAwareTags, warm: map[Task][]warmCopy{}, copies: map[Task][]*thread{}}
+	p := &placement{processes: map[string]*process{}, warm: map[Task][]warmCopy{}, copies: map[Task][]*thread{}}
 	for _, m := range g.AssignmentOrder() {
 		if p.processes[m.ProcessID] == nil {
 			p.processes[m.ProcessID] = &process{}
 		}
 		t := &thread{Member: m, process: p.processes[m.ProcessID], tasks: Tasks{}}
+		for _, key := range options.RackAwareTags {
+			value, _ := m.Tag(key)
+			t.tags = append(t.tags, value)
+		}
 		t.process.threads++
 		p.threads = append(p.threads, t)
 		local := map[Task]warmCopy{}
@@ -129,10 +135,10 @@ func (p *placement) placeStandbys(tasks []Task, active, replicas int) {
 	anyone := func(*thread) bool { return true }
 	for _, task := range tasks {
 		for _, w := range p.warm[task] {
-			if len(p.copies[task]) > replicas || !p.hasRoom(w.thread) || p.inProcess(w.thread, task) {
+			if len(p.copies[task]) > replicas || !p.hasRoom(w.thread) || w.sharesProcess(p.copies[task]) {
 				continue
 			}
-			if shared := p.sharedTags(w.thread, task); shared == 0 || shared == p.sharedTags(p.best(task, anyone), task) {
+			if shared := w.sharedTags(p.copies[task]); shared == 0 || shared == p.best(task, anyone).sharedTags(p.copies[task]) {
 				p.place(w.thread, task, Standby)
 			}
 		}
@@ -157,17 +163,16 @@ func (p *placement) place(t *thread, task Task, role Role) {
 	p.copies[task] = append(p.copies[task], t)
 }
 
-func (p *placement) inProcess(t *thread, task Task) bool {
-	return slices.ContainsFunc(p.copies[task], func(other *thread) bool { return other.process == t.process })
+func (t *thread) sharesProcess(others []*thread) bool {
+	return slices.ContainsFunc(others, func(other *thread) bool { return other.process == t.process })
 }
 
-// sharedTags counts the rack-aware tags in which a member equals those that already have a task.
-func (p *placement) sharedTags(t *thread, task Task) int {
+// sharedTags counts the rack-aware tags in which a member equals others.
+func (t *thread) sharedTags(others []*thread) int {
 	n := 0
-	for _, key := range p.tags {
-		own, _ := t.Tag(key)
-		for _, other := range p.copies[task] {
-			if value, _ := other.Tag(key); value == own {
+	for _, other := range others {
+		for i, value := range t.tags {
+			if other.tags[i] == value {
 				n++
 			}
 		}
@@ -175,16 +180,20 @@ func (p *placement) sharedTags(t *thread, task Task) int {
 	return n
 }
 
-// best returns the eligible member with the fewest shared tags, then the least loaded process, then the fewest tasks.
+// lessLoaded compares the tasks per thread of two members' processes, and then their own tasks.
+func (t *thread) lessLoaded(other *thread) bool {
+	a, b := t.process.tasks*other.process.threads, other.process.tasks*t.process.threads
+	return a < b || a == b && len(t.tasks) < len(other.tasks)
+}
+
+// best returns the least loaded among the eligible members that share the fewest tags with a task's other copies.
 func (p *placement) best(task Task, eligible func(*thread) bool) *thread {
 	var best *thread
+	copies, fewest := p.copies[task], math.MaxInt
 	for _, t := range p.threads {
-		better := best == nil || cmp.Or(
-			cmp.Compare(p.sharedTags(t, task), p.sharedTags(best, task)),
-			cmp.Compare(t.process.tasks*best.process.threads, best.process.tasks*t.process.threads),
-			cmp.Compare(len(t.tasks), len(best.tasks))) < 0
-		if better && eligible(t) && !p.inProcess(t, task) {
-			best = t
+		shared := t.sharedTags(copies)
+		if (shared < fewest || shared == fewest && t.lessLoaded(best)) && eligible(t) && !t.sharesProcess(copies) {
+			best, fewest = t, shared
 		}
 	}
 	return best

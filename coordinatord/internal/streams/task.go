@@ -141,3 +141,12 @@ func (r Reported) released(t Tasks) bool {
 	}
 	return r[Active] != nil
 }
+
+// Differs reports whether the member is known to run something other than an assignment.
+func (r Reported) Differs(t Tasks) bool {
+	n := 0
+	for range r.all {
+		n++
+	}
+	return r[Active] != nil && (n != len(t) || !r.Within(t))
+}

@@ -90,9 +90,6 @@ func checkSubtopology(s *grouprecord.Subtopology) error {
 	if len(s.SourceTopicRegex) > 0 {
 		return errcode.InvalidRequest.Errorf("Regular expressions for source topics are not supported yet.")
 	}
-	if len(s.SourceTopics)+len(s.RepartitionSourceTopics) == 0 {
-		return invalid("No source topics found for subtopology %s", s.SubtopologyID)
-	}
 	for _, t := range s.StateChangelogTopics {
 		if t.NumPartitions != 0 {
 			return invalid("Changelog topic %s must have an undefined partition count, but it is set to %d.", t.Topic, t.NumPartitions)

@@ -103,6 +103,10 @@ func (f failure) items(req kmsg.Request) kmsg.Response {
 		return f.describeGroups(q)
 	case *kmsg.ConsumerGroupDescribeRequest:
 		return f.consumerGroupDescribe(q)
+	case *kmsg.StreamsGroupHeartbeatRequest:
+		resp := kmsg.NewPtrStreamsGroupHeartbeatResponse()
+		resp.Status = []kmsg.StreamsGroupHeartbeatResponseStatus{}
+		return resp
 	case *kmsg.StreamsGroupDescribeRequest:
 		return f.streamsGroupDescribe(q)
 	case *kmsg.DeleteGroupsRequest:

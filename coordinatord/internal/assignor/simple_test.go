@@ -1,0 +1,61 @@
+package assignor
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+	"strconv"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/uuid"
+)
+
+func TestSharedAssignment(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		var previous map[string]Partitions
+		for range 3 {
+			assignable, topics, total := Partitions{}, map[uuid.UUID]struct{}{}, 0
+			for i, n := range rapid.SliceOfN(rapid.IntRange(1, 7), 1, 3).Draw(t, "partitions") {
+				id := uuid.UUID{byte(i)}
+				assignable[id], topics[id], total = []int32{0, 2, 3, 4, 5, 6, 9}[:n], struct{}{}, total+n
+			}
+			var members []Member
+			for _, n := range rapid.SliceOfNDistinct(rapid.IntRange(0, 30), 1, 20, rapid.ID).Draw(t, "members") {
+				members = append(members, Member{ID: strconv.Itoa(n), Topics: topics, Target: previous[strconv.Itoa(n)]})
+			}
+			previous = AssignShared(members, assignable)
+			sharers, loads := map[kafka.TopicIDPartition]int{}, make([]int, len(members))
+			for i, m := range members {
+				members[i].Target = previous[m.ID]
+				for topic, partitions := range previous[m.ID] {
+					for _, p := range partitions {
+						sharers[kafka.TopicIDPartition{TopicID: topic, Partition: p}]++
+						loads[i]++
+					}
+				}
+			}
+			if limit := (len(members) + total - 1) / total; len(sharers) != total || slices.Max(slices.Collect(maps.Values(sharers))) > limit {
+				t.Fatalf("members by partition = %v, want %d partitions with at most %d each", sharers, total, limit)
+			}
+			if least := slices.Min(loads); least == 0 || slices.Max(loads) > least+1 {
+				t.Fatalf("loads = %v, want all positive and at most 1 apart", loads)
+			}
+			if again := AssignShared(members, assignable); !reflect.DeepEqual(again, previous) {
+				t.Fatalf("assignment of an unchanged group = %v, want it to stay %v", again, previous)
+			}
+		}
+	})
+}
+
+func TestSharedAssignmentFollowsSubscriptions(t *testing.T) {
+	a, b, unread := uuid.UUID{1}, uuid.UUID{2}, uuid.UUID{3}
+	got := AssignShared([]Member{
+		{ID: "both", Topics: map[uuid.UUID]struct{}{a: {}, b: {}}}, {ID: "one", Topics: map[uuid.UUID]struct{}{b: {}}}, {ID: "none"},
+	}, Partitions{a: {0, 1}, b: {0}, unread: {0}})
+	if want := (map[string]Partitions{"both": {a: {0, 1}, b: {0}}, "one": {b: {0}}, "none": {}}); !reflect.DeepEqual(got, want) {
+		t.Errorf("assignment = %v, want %v", got, want)
+	}
+}
