@@ -25,7 +25,7 @@ import (
 	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
-// Config says who this instance is. Kafka's settings of groups come as Properties.
+// Config identifies this instance and holds its settings.
 type Config struct {
 	// NodeID is the instance's id, unlike that of any other coordinator.
 	NodeID int32
@@ -56,7 +56,7 @@ type Coordinators interface {
 // Deps is what the instance works with.
 type Deps struct {
 	Metadata Metadata
-	// Nodes gives the storage nodes by id.
+	// Nodes returns the storage nodes by id.
 	Nodes func(id int32) (storage.Node, error)
 	// Coordinators are the owners of all shards, this instance among them.
 	Coordinators Coordinators
@@ -192,7 +192,7 @@ func groupSettings(node *configdef.Node, groupType string, configs map[string]st
 // newUUID is a random UUID in its usual text form, as it stands in the ids of members.
 func newUUID() string {
 	var u [16]byte
-	// crypto/rand.Read never fails: it ends the process when the kernel has no randomness.
+	// crypto/rand.Read never returns an error.
 	_, _ = rand.Read(u[:])
 	u[6] = u[6]&0x0f | 0x40
 	u[8] = u[8]&0x3f | 0x80

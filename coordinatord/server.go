@@ -1,5 +1,5 @@
-// Package coordinatord is the coordinator service: it owns some shards of the internal topics, keeps their state machines
-// and answers the requests about groups and transactions that belong to them.
+// Package coordinatord is the coordinator service: it runs the state machines of its shards of the internal topics, and answers
+// requests about their groups, transactions and share state.
 //
 // It owns which shards run here, and their loops. It must never serve a shard that the metadata gives to another
 // instance, nor keep anything that is not in a shard's log.
@@ -49,7 +49,7 @@ const (
 // shard is a shard of groups.
 type shard = statemachine.Shard[group.Command, *group.Record, group.Reply]
 
-// Server is one instance of the coordinator. Its methods may be called from any goroutine.
+// Server is one instance of the coordinator. It is safe for concurrent use.
 type Server struct {
 	config            Config
 	settings          settings
@@ -62,18 +62,18 @@ type Server struct {
 
 	// image is the newest image that has been published here; it may be ahead of Deps.Metadata.Image.
 	image atomic.Pointer[metadata.Image]
-	// gone are the topics that this instance has seen go, the last maxGone of them.
+	// gone holds the last maxGone topics whose deletion this instance has seen.
 	gone goneTopics
 
 	groups      *groupShards
 	shareStates *shareStateShards
-	// background waits for what shards have done beside them.
+	// background tracks the shards' background work.
 	background         sync.WaitGroup
 	transactions       *transactionShards
 	transactionHandler *handler.Transactions
 	markers            *marker.Sender
 	producerIDs        *controllerclient.ProducerIDs
-	// life ends with Stop; it is what work that belongs to no request goes by.
+	// life is the context of work that belongs to no request; Stop cancels it.
 	life context.Context
 	end  context.CancelFunc
 	// questions are those about transactions in which offsets are committed.
@@ -82,7 +82,7 @@ type Server struct {
 
 type groupShards = shards.Set[group.Command, *group.Record, group.Reply]
 
-// New makes an instance. Register makes it reachable, Start makes it a member.
+// New creates an instance. Register makes it reachable, Start makes it a member.
 func New(config Config, deps Deps) (*Server, error) {
 	logger := deps.Logger
 	set, err := parseSettings(config, logger)
@@ -154,8 +154,8 @@ type images struct{ Metadata }
 
 func (i images) Image() metadata.Reader { return i.Metadata.Image() }
 
-// Register makes the instance answer on a gRPC server or a local channel. It may be called before Start: until then no
-// shard is here.
+// Register adds the service to a gRPC server or a local channel. It may be called before Start, until which there are no
+// shards.
 func (s *Server) Register(r grpc.ServiceRegistrar) {
 	coordinatorv1.RegisterCoordinatorServer(r, service{s: s})
 }
@@ -169,7 +169,7 @@ type service struct {
 // Handle answers a request that names one shard, or all of the instance.
 func (g service) Handle(ctx context.Context, req *coordinatorv1.HandleRequest) (*coordinatorv1.HandleResponse, error) {
 	if req.GetEnvelope() == nil {
-		return nil, errcode.InvalidRequest.Wrap(errors.New("there is no envelope"))
+		return nil, errcode.InvalidRequest.Wrap(errors.New("the request has no envelope"))
 	}
 	if len(req.GetEnvelope().GetMore()) > 0 && req.GetKind() == coordinatorv1.ShardKind_SHARD_KIND_GROUP {
 		bodies, err := g.s.handler.HandleSeveral(ctx, req.GetShard(), req.GetEnvelope())
@@ -195,13 +195,13 @@ func (g service) Handle(ctx context.Context, req *coordinatorv1.HandleRequest) (
 	return &coordinatorv1.HandleResponse{Reply: reply}, nil
 }
 
-// Start makes the instance a member and begins to follow which shards are its own.
+// Start registers the instance with the controller and begins to follow shard assignments.
 func (s *Server) Start(ctx context.Context) error {
 	s.deps.Metadata.Subscribe(metadata.PublisherFunc(s.publish))
 	return s.member.Start(ctx)
 }
 
-// Stop lets the controller give the shards to other instances, brings what was decided to its end and ends the shards.
+// Stop hands the shards over to other instances, finishes pending appends and stops the shards.
 func (s *Server) Stop(ctx context.Context) error {
 	leaveCtx, cancel := context.WithTimeout(ctx, handOverTimeout)
 	err := s.member.Leave(leaveCtx)
@@ -221,20 +221,20 @@ func (s *Server) Stop(ctx context.Context) error {
 	s.unregisterMetrics()
 	stopErr := s.member.Stop(ctx)
 	if errors.Is(stopErr, context.DeadlineExceeded) {
-		// The controllers cannot be reached: they will see that the heartbeats have ended.
-		s.deps.Logger.Warn("left without the controller's word", slog.Any("error", stopErr))
+		// The controllers are unreachable; they will notice the missing heartbeats.
+		s.deps.Logger.Warn("shut down without confirmation from the controller", slog.Any("error", stopErr))
 		return nil
 	}
 	return stopErr
 }
 
-// Failed is nil: the instance goes on trying.
+// Failed returns nil: the instance retries indefinitely.
 func (s *Server) Failed() <-chan error { return nil }
 
 // Ready is nil while the instance is a member. Its shards may still be loading.
 func (s *Server) Ready() error { return s.member.Ready() }
 
-// publish follows which shards are ours, and which topics are gone.
+// publish reacts to shard assignments and topic deletions.
 func (s *Server) publish(ctx context.Context, delta *metadata.Delta, image *metadata.Image) {
 	s.image.Store(image)
 	s.groups.Follow(ctx, delta, image)
@@ -244,8 +244,7 @@ func (s *Server) publish(ctx context.Context, delta *metadata.Delta, image *meta
 	s.tellImage(delta, image)
 }
 
-// tellImage tells the shards of newer metadata where it can matter to consumer groups: because topics, nodes or configs have
-// changed. Shards that load begin with the newest.
+// tellImage sends the group shards a new image if topics or configs changed. A loading shard starts with the newest.
 func (s *Server) tellImage(delta *metadata.Delta, image *metadata.Image) {
 	changed, created := false, false
 	for c := range delta.Topics() {
@@ -260,7 +259,7 @@ func (s *Server) tellImage(delta *metadata.Delta, image *metadata.Image) {
 	s.groups.Tell(&group.NewImage{Image: image, NewTopics: created})
 }
 
-// forgetTopics makes the shards delete the offsets of topics that are gone. Shards that load look for themselves.
+// forgetTopics has the shards delete the offsets of deleted topics. A loading shard checks in pruneTopics.
 func (s *Server) forgetTopics(delta *metadata.Delta) {
 	type topic struct {
 		name string
@@ -281,7 +280,7 @@ func (s *Server) forgetTopics(delta *metadata.Delta) {
 	s.groups.Tell(&group.TopicsGone{Gone: func(name string, id uuid.UUID) bool { return gone[topic{name, id}] }})
 }
 
-// newGroupShard makes a shard of groups with its log.
+// newGroupShard creates a shard of groups with its log.
 func (s *Server) newGroupShard(spec shards.Spec) *shard {
 	name := fmt.Sprintf("%s-%d", internaltopic.ConsumerOffsets, spec.Number)
 	config := s.settings.groups
@@ -332,10 +331,10 @@ func (s *Server) logOf(topic string, spec shards.Spec, fetchBytes int32) *statem
 	})
 }
 
-// pruneTopics makes a shard that has loaded delete the offsets of topics that went while nobody looked.
+// pruneTopics has a freshly loaded shard delete the offsets of topics that were deleted while it had no owner.
 //
-// Another id alone does not say that a topic was deleted and made anew: logs that were taken over from another cluster have its
-// ids, and groups must go on there where they were.
+// A different id alone does not prove that a topic was recreated: logs taken over from another cluster carry that cluster's
+// ids, and their groups must keep their offsets.
 func (s *Server) pruneTopics(sh *shard) {
 	image, gone := s.image.Load(), s.gone.all()
 	sh.Tell(&group.TopicsGone{Gone: func(name string, id uuid.UUID) bool {
@@ -346,7 +345,7 @@ func (s *Server) pruneTopics(sh *shard) {
 	}})
 }
 
-// maxGone bounds what is remembered of topics that are gone.
+// maxGone limits how many deleted topics are remembered.
 const maxGone = 10_000
 
 // goneTopics remembers the topics that were deleted last.

@@ -32,8 +32,8 @@ func maxBatchBytes(image *metadata.Image, topic string) int {
 	return defaultMaxBatchBytes
 }
 
-// Do carries out a command on a shard. It first catches up with the sender's metadata: the sender may know before us that the
-// shard is ours, and also that it was another's meanwhile, whose commits an answer from what we have would miss.
+// Do executes a command on a shard. It first catches up with the sender's metadata: the shard may have just become ours, or
+// have moved away and back, in which case our state would miss commits.
 func (s *Server) Do(ctx context.Context, number int32, metadataOffset int64, command group.Command) (group.Reply, error) {
 	if err := s.catchUp(ctx, metadataOffset); err != nil {
 		return nil, err
@@ -60,7 +60,7 @@ func (s *Server) catchUp(ctx context.Context, metadataOffset int64) error {
 	return s.deps.Metadata.Await(ctx, metadataOffset)
 }
 
-// DoAll carries out a command on all shards that are ours.
+// DoAll executes a command on all shards that are ours.
 func (s *Server) DoAll(ctx context.Context, metadataOffset int64, command group.Command) ([]group.Reply, error) {
 	if err := s.catchUp(ctx, metadataOffset); err != nil {
 		return nil, err

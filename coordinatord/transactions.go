@@ -17,7 +17,7 @@ import (
 	"chancery.example/chancery.git/services/lib/statemachine/shards"
 )
 
-// tellPause is the time between attempts to tell a shard something.
+// tellPause is the backoff between attempts to submit a command.
 const tellPause = 20 * time.Millisecond
 
 type (
@@ -25,7 +25,7 @@ type (
 	transactionShards = shards.Set[txn.Command, *txn.Record, txn.Reply]
 )
 
-// newTransactionShard makes a shard of transactions with its log.
+// newTransactionShard creates a shard of transactions with its log.
 func (s *Server) newTransactionShard(spec shards.Spec) *transactionShard {
 	name := fmt.Sprintf("%s-%d", internaltopic.TransactionState, spec.Number)
 	logger := s.deps.Logger.With(slog.String("shard", name))
@@ -42,7 +42,7 @@ func (s *Server) newTransactionShard(spec shards.Spec) *transactionShard {
 			return txn.New(config)
 		},
 		Codec: txn.Codec{Skipped: func(reason string) {
-			logger.Warn("a record is left out; it may be left over from a newer version", slog.String("reason", reason))
+			logger.Warn("skipping an unknown record, possibly written by a newer version", slog.String("reason", reason))
 		}},
 		Log:            s.logOf(internaltopic.TransactionState, spec, s.settings.transactionLoadBytes),
 		Codecs:         s.codecs,
@@ -82,7 +82,7 @@ func (h *transactionHost) WriteMarkers(t *txn.Transaction, resumed bool) {
 	h.server.markers.Send(m)
 }
 
-// tell carries out a command, as soon as the shard serves: it may be about to.
+// tell submits a command, waiting for the shard to finish loading if necessary.
 func (h *transactionHost) tell(wanted func() bool, c txn.Command) {
 	if h.shard.Tell(c) || !wanted() {
 		return
@@ -134,17 +134,17 @@ func (h *transactionHost) abandon(c *txn.Abandon) {
 			break
 		}
 		if c.NewProducerID, err = h.server.producerIDs.Next(ctx); err != nil {
-			h.server.deps.Logger.Warn("no producer ids from the controller", slog.Any("error", err))
+			h.server.deps.Logger.Warn("cannot allocate producer ids from the controller", slog.Any("error", err))
 			return
 		}
 	}
 	if reply.Code == 0 {
-		h.server.deps.Logger.Info("a transaction has taken too long and is aborted", slog.String("transactional_id", c.ID),
+		h.server.deps.Logger.Info("aborting a transaction that timed out", slog.String("transactional_id", c.ID),
 			slog.Int64("producer_id", c.Producer.ID))
 	}
 }
 
-// newMarkerSender makes what has markers written.
+// newMarkerSender creates the sender of transaction markers.
 func (s *Server) newMarkerSender() *marker.Sender {
 	images := images{s.deps.Metadata}
 	return marker.New(marker.Config{

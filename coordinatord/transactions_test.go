@@ -22,7 +22,7 @@ import (
 // nextBlock is where the controllers' next block of producer ids begins.
 var nextBlock atomic.Int64
 
-// Handle gives blocks of producer ids.
+// Handle returns blocks of producer ids.
 func (c *fakeController) Handle(_ context.Context, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
 	if kmsg.Key(e.GetApiKey()) != kmsg.AllocateProducerIDs {
 		return nil, errcode.UnsupportedVersion.Err()

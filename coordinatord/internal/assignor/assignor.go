@@ -1,8 +1,7 @@
-// Package assignor computes which member of a consumer group is to have which partitions: Kafka's server-side assignors
-// uniform and range.
+// Package assignor computes target assignments of partitions: uniform and range for consumer groups, simple for share groups.
 //
 // It owns the two algorithms. It must never know what members have at the moment, look anything up, or keep state: the same
-// group gives the same assignment.
+// group returns the same assignment.
 package assignor
 
 import (
@@ -16,13 +15,13 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// ErrUnknownTopic says that a member is subscribed to a topic whose partitions are not known.
+// ErrUnknownTopic means that a member is subscribed to a topic whose partitions are not known.
 var ErrUnknownTopic = errors.New("members are subscribed to a topic that does not exist")
 
-// Partitions are partitions by topic, each list in order and without doubles. No list is empty.
+// Partitions maps topics to sorted, non-empty sets of partitions.
 type Partitions map[uuid.UUID][]int32
 
-// Equal says whether two assignments are the same.
+// Equal reports whether two assignments are the same.
 func (p Partitions) Equal(other Partitions) bool {
 	return maps.EqualFunc(p, other, func(a, b []int32) bool { return slices.Equal(a, b) })
 }
@@ -75,17 +74,17 @@ type Member struct {
 	Target Partitions
 }
 
-// Group is what an assignment is made for.
+// Group is the input of an assignor.
 type Group struct {
 	// Members are in the order in which, of those with equal rights, they are served.
 	Members []Member
-	// Homogeneous says that all members subscribe to the same topics.
+	// Homogeneous means that all members subscribe to the same topics.
 	Homogeneous bool
-	// PartitionCount gives the number of partitions of each subscribed topic.
+	// PartitionCount returns the number of partitions of each subscribed topic.
 	PartitionCount map[uuid.UUID]int
 }
 
-// Assignor makes an assignment: what each member is to have, by member id. Members that get nothing may be missing.
+// Assignor computes a target assignment by member id. Members that get nothing may be omitted.
 type Assignor func(g Group) (map[string]Partitions, error)
 
 // The names of the assignors.
@@ -94,7 +93,7 @@ const (
 	Range   = "range"
 )
 
-// ByName gives an assignor, nil when there is none of that name.
+// ByName returns an assignor, nil when there is none of that name.
 func ByName(name string) Assignor {
 	switch name {
 	case Uniform:

@@ -13,7 +13,7 @@ import (
 
 func topic(n int) uuid.UUID { return uuid.UUID{15: byte(n)} }
 
-// group makes a group of members that subscribe to topics 1, 2, ... as listed.
+// group creates a group of members that subscribe to topics 1, 2, ... as listed.
 func group(partitions []int, subscriptions ...[]int) Group {
 	g := Group{PartitionCount: map[uuid.UUID]int{}, Homogeneous: true}
 	for i, n := range partitions {

@@ -7,12 +7,11 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// maxBalanceRounds bounds how often the topics of a group with different subscriptions are gone through. Groups in which all
-// subscribers of a topic subscribe to the same topics are balanced after one round; for others each round about halves what
-// is out of balance.
+// maxBalanceRounds limits the passes over a heterogeneous group's topics. One pass is enough if all subscribers of a topic have
+// the same subscription; otherwise each pass roughly halves the imbalance.
 const maxBalanceRounds = 16
 
-// assignUniform gives all members equally many partitions, as far as their subscriptions allow, and moves as few as possible.
+// assignUniform returns all members equally many partitions, as far as their subscriptions allow, and moves as few as possible.
 func assignUniform(g Group) (map[string]Partitions, error) {
 	topics, subscribers, err := g.subscribers()
 	if err != nil || len(topics) == 0 {
@@ -27,7 +26,7 @@ func assignUniform(g Group) (map[string]Partitions, error) {
 	return u.result(), nil
 }
 
-// nobody owns a partition.
+// nobody is the owner of an unassigned partition.
 const nobody = -1
 
 // uniform is an assignment in the making. Members are their indexes in the group.
@@ -35,9 +34,9 @@ type uniform struct {
 	group       *Group
 	topics      []uuid.UUID
 	subscribers map[uuid.UUID][]int
-	// owners gives for each partition of a topic who is to have it.
+	// owners holds the target owner of each partition of a topic.
 	owners map[uuid.UUID][]int
-	// sizes counts what each member is to have.
+	// sizes counts each member's partitions.
 	sizes []int
 }
 
@@ -96,8 +95,8 @@ func (u *uniform) result() map[string]Partitions {
 	return out
 }
 
-// fillHomogeneous takes from members what is above their quota and gives what nobody has to those below it. Of members with
-// equal rights, those that already have one more partition than the others keep it.
+// fillHomogeneous revokes partitions above each member's quota and hands unassigned ones to members below it. Members that
+// already have an extra partition keep it.
 func (u *uniform) fillHomogeneous() {
 	total := 0
 	for _, id := range u.topics {
@@ -145,8 +144,8 @@ func (u *uniform) fillHomogeneous() {
 	}
 }
 
-// fillHeterogeneous gives what nobody has to the least loaded subscriber of each topic, and then moves partitions from the
-// most to the least loaded subscribers until that does not make the assignment more even.
+// fillHeterogeneous hands unassigned partitions to each topic's least loaded subscriber, then moves partitions from the most to
+// the least loaded subscribers while that improves the balance.
 func (u *uniform) fillHeterogeneous() {
 	topics := slices.Clone(u.topics)
 	slices.SortStableFunc(topics, u.compareTopics)
@@ -178,7 +177,7 @@ func (u *uniform) compareTopics(a, b uuid.UUID) int {
 	return cmp.Or(cmp.Compare(load(b), load(a)), cmp.Compare(len(u.subscribers[a]), len(u.subscribers[b])))
 }
 
-// balance moves partitions of one topic, and says whether it has moved any.
+// balance moves partitions of one topic, and reports whether it has moved any.
 func (u *uniform) balance(topic uuid.UUID) bool {
 	b := u.balancer(topic)
 	if u.sizes[b.order[len(b.order)-1]]-u.sizes[b.order[0]] <= 1 {
@@ -215,7 +214,7 @@ func (u *uniform) balance(topic uuid.UUID) bool {
 //	    members
 type balancer struct {
 	u *uniform
-	// order is the subscribers by what they are to have, fewest first.
+	// order holds the subscribers by load, lowest first.
 	order []int
 	// low is the level of order[:lowEnd] before nextLow was reached, high that of order[highStart:highEnd].
 	low, lowEnd, nextLow               int
@@ -246,7 +245,7 @@ func (b *balancer) least() int {
 	return i
 }
 
-// most is the member that gives the next partition, among those that have one to give; nobody when none has.
+// most returns the most loaded member that has a partition to give up, or nobody.
 func (b *balancer) most(hasOne func(i int) bool) int {
 	for {
 		if b.nextHigh < b.highStart {

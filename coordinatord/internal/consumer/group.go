@@ -15,23 +15,23 @@ import (
 // Regex holds the sorted topics that match a regular expression.
 type Regex = grouprecord.ConsumerRegex
 
-// Group is the state of a consumer group: what its records say. Only Apply changes it. It belongs to one goroutine.
+// Group is the state that a consumer group's records describe. Only Apply changes it.
 type Group struct {
 	membership.Group[Member, *Member, assignor.Partitions]
-	// OutdatedPartitions says that the log has a record of the group that brokers before 4.1 have written.
+	// OutdatedPartitions means that the log has a record of the group that brokers before 4.1 have written.
 	OutdatedPartitions bool
 	// Resolved are the regular expressions whose topics are known.
 	Resolved map[string]*Regex
 	// Counts summarizes the members.
 	Counts Counts
-	// owners says which member has a partition, or must give it up.
+	// owners maps assigned partitions, and those pending revocation, to member ids.
 	owners map[uuid.UUID]map[int32]string
 }
 
-// Counts are numbers of members by what they say.
+// Counts aggregates the members' metadata.
 type Counts struct {
 	Members int
-	// Classic are those that speak the classic protocol, Protocols the assignors that these know.
+	// Classic are those that use the classic protocol, Protocols the assignors that these know.
 	Classic   int
 	Protocols map[string]int
 	// Topics, Regexes and Assignors are those that members name.
@@ -67,8 +67,8 @@ func (c *Counts) add(m *Member, by int) {
 	}
 }
 
-// PreferredAssignor is the one that most members name, fallback when none does. Of equally liked ones the last by name wins,
-// which is uniform; but one that nobody had named before wins against those that members had named already, as in Apache Kafka.
+// PreferredAssignor returns the assignor that most members ask for, or fallback. As in Kafka, a tie goes to one that was not
+// named before, and otherwise to the last by name (uniform).
 func (c Counts) PreferredAssignor(before Counts, fallback string) string {
 	best := fallback
 	most := 0
@@ -81,7 +81,7 @@ func (c Counts) PreferredAssignor(before Counts, fallback string) string {
 	return best
 }
 
-// Homogeneous says whether all members subscribe to the same topics.
+// Homogeneous reports whether all members subscribe to the same topics.
 func (c Counts) Homogeneous() bool {
 	if len(c.Regexes) > 0 {
 		for _, n := range c.Regexes {
@@ -133,7 +133,7 @@ func (g *Group) Assign(image metadata.Reader, assign assignor.Assignor) (map[str
 	return assign(spec)
 }
 
-// SubscribedTo says whether any member subscribes to a topic.
+// SubscribedTo reports whether any member subscribes to a topic.
 func (g *Group) SubscribedTo(topic string) bool {
 	if g.Counts.Topics[topic] > 0 {
 		return true
@@ -160,13 +160,13 @@ func (g *Group) TopicsOf(m *Member) []string {
 	return membership.SortedSet(slices.Concat(m.Topics, r.Topics))
 }
 
-// Owned says whether any member has a partition, or has still to give it up.
+// Owned reports whether a partition is assigned to a member or pending revocation.
 func (g *Group) Owned(topic uuid.UUID, partition int32) bool {
 	_, ok := g.owners[topic][partition]
 	return ok
 }
 
-// WaitsForOthers says whether something that a member is to get is still another's.
+// WaitsForOthers reports whether another member still owns part of a member's target assignment.
 func (g *Group) WaitsForOthers(m *Member) bool {
 	for topic, partitions := range g.Target[m.ID] {
 		for _, p := range partitions {

@@ -14,16 +14,16 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// Owned are partitions by topic, with the epoch at which the member was given each. It is immutable; no inner map is empty.
+// Owned maps topics to partitions, and those to their assignment epochs. It is immutable; no inner map is empty.
 type Owned map[uuid.UUID]map[int32]int32
 
-// Has says whether a partition is among them.
+// Has reports whether a partition is among them.
 func (o Owned) Has(topic uuid.UUID, partition int32) bool {
 	_, ok := o[topic][partition]
 	return ok
 }
 
-// SamePartitions says whether the partitions are the same, at whatever epochs.
+// SamePartitions reports whether the partitions are the same, at whatever epochs.
 func (o Owned) SamePartitions(other Owned) bool {
 	return maps.EqualFunc(o, other, func(a, b map[int32]int32) bool {
 		if len(a) != len(b) {
@@ -38,12 +38,12 @@ func (o Owned) SamePartitions(other Owned) bool {
 	})
 }
 
-// Equal says whether partitions and epochs are the same.
+// Equal reports whether partitions and epochs are the same.
 func (o Owned) Equal(other Owned) bool {
 	return maps.EqualFunc(o, other, func(a, b map[int32]int32) bool { return maps.Equal(a, b) })
 }
 
-// AtEpoch are the partitions of an assignment, given at an epoch.
+// AtEpoch returns partitions with one assignment epoch.
 func AtEpoch(p assignor.Partitions, epoch int32) Owned {
 	o := make(Owned, len(p))
 	for topic, list := range p {

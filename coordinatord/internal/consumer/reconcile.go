@@ -15,24 +15,24 @@ import (
 //	       ──► Stable: has everything
 type Reconciliation struct {
 	Member *Member
-	// TargetEpoch and Target are what the member is to reach.
+	// TargetEpoch and Target are the member's target assignment.
 	TargetEpoch int32
 	Target      assignor.Partitions
-	// Subscribed are the topics that the member subscribes to: what it has of others is taken away at once, even
-	// before a target assignment without them is made.
+	// Subscribed are the member's topics. Partitions of other topics are revoked at once, without waiting for a new target
+	// assignment.
 	Subscribed map[uuid.UUID]struct{}
-	// SubscriptionChanged says that they are not those of the last step.
+	// SubscriptionChanged means that they are not those of the last step.
 	SubscriptionChanged bool
-	// Owned says whether a partition is anyone's at the moment.
+	// Owned reports whether a partition is anyone's at the moment.
 	Owned func(topic uuid.UUID, partition int32) bool
-	// Reported is what the member says it has; nil when it does not say.
+	// Reported is nil if the heartbeat omits the owned partitions.
 	Reported Reported
 }
 
-// Reported is what a member says it has.
+// Reported holds the partitions that a member says it owns.
 type Reported map[uuid.UUID][]int32
 
-// Within says whether all of it is part of what the member has by the books.
+// Within reports whether all reported partitions are in o.
 func (r Reported) Within(o Owned) bool {
 	for topic, partitions := range r {
 		for _, p := range partitions {
@@ -47,7 +47,7 @@ func (r Reported) Within(o Owned) bool {
 	return true
 }
 
-// Step gives the member after the step; the same pointer when nothing is to be done.
+// Step returns the member after the step, or the same pointer if nothing changes.
 func (r *Reconciliation) Step() *Member {
 	m := r.Member
 	switch m.State {
@@ -62,8 +62,8 @@ func (r *Reconciliation) Step() *Member {
 	case membership.Unreleased:
 		return r.advance()
 	default:
-		// Unrevoked, or a state that is not known, of which the safe side is taken: the member has given partitions up when it
-		// does not report them any more.
+		// Unrevoked, or an unknown state, which is safest treated the same: revocation is complete once the member stops reporting the
+		// partitions.
 		if !r.stillHas(m.PendingRevocation) {
 			return r.advance()
 		}
@@ -74,7 +74,7 @@ func (r *Reconciliation) Step() *Member {
 	}
 }
 
-// stillHas says whether the member reports, or may have, any of the partitions.
+// stillHas reports whether the member reports, or may have, any of the partitions.
 func (r *Reconciliation) stillHas(o Owned) bool {
 	if r.Reported == nil {
 		return true
@@ -118,7 +118,7 @@ func (r *Reconciliation) dropUnsubscribed() *Member {
 	case r.stillHas(pending):
 		return r.at(m.Epoch, membership.Unrevoked, assigned, pending)
 	}
-	// It has given them up already.
+	// The member has already revoked them.
 	return r.at(m.Epoch, m.State, assigned, m.PendingRevocation)
 }
 
@@ -128,7 +128,7 @@ func union(a, b map[int32]int32) map[int32]int32 {
 	return u
 }
 
-// advance brings the member as far towards the target as it can go: first it gives up, then it takes.
+// advance moves the member as far towards its target as possible: revocations first, then additions.
 func (r *Reconciliation) advance() *Member {
 	m := r.Member
 	kept, pending := r.divide()
@@ -142,7 +142,7 @@ func (r *Reconciliation) advance() *Member {
 	return r.at(r.TargetEpoch, membership.Stable, added, nil)
 }
 
-// divide parts what the member has into what it keeps and what it must give up.
+// divide splits the current assignment into partitions to keep and to revoke.
 func (r *Reconciliation) divide() (kept, pending Owned) {
 	kept, pending = Owned{}, Owned{}
 	for topic, partitions := range r.Member.Assigned {
@@ -158,7 +158,7 @@ func (r *Reconciliation) divide() (kept, pending Owned) {
 	return kept, pending
 }
 
-// wanted are the partitions of a topic that the member is to have.
+// wanted returns the member's target partitions of a topic.
 func (r *Reconciliation) wanted(topic uuid.UUID) map[int32]bool {
 	if _, ok := r.Subscribed[topic]; !ok {
 		return nil
@@ -170,8 +170,8 @@ func (r *Reconciliation) wanted(topic uuid.UUID) map[int32]bool {
 	return set
 }
 
-// additions adds what is free to what the member keeps, and says whether something is not free yet. What the member itself
-// was about to give up counts as free.
+// additions adds free target partitions to the kept ones, and reports whether some are still owned by others. Partitions that
+// the member itself was revoking count as free.
 func (r *Reconciliation) additions(kept Owned) (all Owned, waits bool) {
 	all = make(Owned, len(kept))
 	for topic, partitions := range kept {

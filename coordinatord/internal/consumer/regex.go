@@ -11,7 +11,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// CheckRegex says what is wrong with a regular expression.
+// CheckRegex validates a subscription's regular expression.
 func CheckRegex(expression string) error {
 	_, err := regexp.Compile(expression)
 	if err == nil {

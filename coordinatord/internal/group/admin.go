@@ -47,7 +47,7 @@ func (m *Machine) describeGroups(c *DescribeGroups) []DescribedGroup {
 	return list
 }
 
-// describe shows a group. What the members say for the chosen protocol is shown only while the group is stable.
+// describe describes a classic group. Protocol metadata is only included while the group is stable.
 func describe(g *Group) DescribedGroup {
 	d := DescribedGroup{ID: g.id, Exists: true, State: g.state.String(), ProtocolType: g.protocolType}
 	if g.state == stable {
@@ -67,7 +67,7 @@ func describe(g *Group) DescribedGroup {
 
 func (m *Machine) deleteGroups(now time.Time, c *DeleteGroups, out *Effects) []errcode.Code {
 	codes := make([]errcode.Code, len(c.IDs))
-	// The group's own tombstone comes last, so that a group of which a part is left can still be deleted.
+	// The group's own tombstone comes last, so that a partly deleted group can be deleted again.
 	out.Split()
 	for i, id := range c.IDs {
 		g := m.find(id)
@@ -103,7 +103,7 @@ func (m *Machine) deleteGroup(now time.Time, g anyGroup, out *Effects) {
 	}
 }
 
-// topicsGone deletes the offsets of topics that are gone, also those of open transactions: else their end would bring them back.
+// topicsGone deletes the offsets of deleted topics, including those in open transactions, whose commit would restore them.
 func (m *Machine) topicsGone(now time.Time, c *TopicsGone, out *Effects) {
 	out.Split()
 	m.dropShareTopics(now, c, out)

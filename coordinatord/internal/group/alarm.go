@@ -8,8 +8,8 @@ import (
 // alarm is something that is due at a time. It belongs to one queue.
 type alarm struct {
 	fire func(now time.Time, out *Effects)
-	// due is when it is due, zero when it is not set. queued is its key in the heap, which may be earlier: putting a
-	// deadline off, which every heartbeat does, then costs nothing until the old time has come.
+	// due is zero while the alarm is not set. queued is its heap key and may be earlier, so that extending a deadline, as every
+	// heartbeat does, needs no heap operation.
 	due    time.Time
 	queued time.Time
 	// turn orders alarms that are due at the same time: whichever was set first. queuedTurn belongs to queued.
@@ -24,7 +24,7 @@ type alarms struct {
 	turns uint64
 }
 
-// set makes an alarm due at a time, whatever it was before.
+// set schedules or reschedules an alarm.
 func (q *alarms) set(a *alarm, due time.Time) {
 	q.turns++
 	a.due, a.turn = due, q.turns
@@ -54,7 +54,7 @@ func (q *alarms) next() time.Time {
 	return q.heap[0].queued
 }
 
-// pop takes out an alarm that is due, and gives nil when none is.
+// pop takes out an alarm that is due, and returns nil when none is.
 func (q *alarms) pop(now time.Time) *alarm {
 	for len(q.heap) > 0 && !q.heap[0].queued.After(now) {
 		a := q.heap[0]

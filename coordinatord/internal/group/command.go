@@ -10,7 +10,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// Command is what the machine can be asked: one of the types below. What a command is answered with stands beside it.
+// Command is an input of the machine. Each type documents its reply.
 type Command interface{ command() }
 
 // Reply is the answer to a command. Commands for modern groups are refused with a Reply that is an error.
@@ -22,7 +22,7 @@ type Join struct {
 	// ClientID and ClientHost are shown to users; the client id also begins a dynamic member's id.
 	ClientID   string
 	ClientHost string
-	// Image is the metadata by which the request is carried out; nil for what is known already.
+	// Image is the metadata by which the request is executed; nil for what is known already.
 	Image metadata.Reader
 }
 
@@ -42,8 +42,7 @@ type DescribeConsumerGroups struct {
 	Image metadata.Reader
 }
 
-// NewImage tells of newer metadata; NewTopics says that there are topics in it that were not there before. It is answered
-// with nil.
+// NewImage delivers newer metadata; NewTopics is set if topics were created. It is answered with nil.
 type NewImage struct {
 	Image     metadata.Reader
 	NewTopics bool
@@ -87,7 +86,7 @@ type CommitOffsets struct {
 	Generation int32
 	// APIVersion is that of OffsetCommit, which decides between two codes for a group that does not exist.
 	APIVersion int16
-	// RetentionMs is how long to keep these offsets; -1 for as long as the cluster's setting says.
+	// RetentionMs is how long to keep these offsets; -1 uses offsets.retention.minutes.
 	RetentionMs int64
 	Offsets     []OffsetToCommit
 }
@@ -107,23 +106,22 @@ type CommitReply struct {
 	Codes []errcode.Code
 }
 
-// CommitInTransaction commits offsets in a transaction: they are to be seen when it is committed. It is answered with
-// TxnCommitReply.
+// CommitInTransaction writes offsets that become visible when their transaction commits. It is answered with TxnCommitReply.
 type CommitInTransaction struct {
 	CommitOffsets
 	ProducerID    int64
 	ProducerEpoch int16
-	// Verified is the guard of an earlier answer, when the transaction's coordinator has vouched for the group's being in
-	// the transaction since; 0 without.
+	// Verified is the guard of an earlier reply, once the transaction coordinator has confirmed that the group is in the
+	// transaction; otherwise 0.
 	Verified Guard
-	// Trusted says that no coordinator needs to vouch.
+	// Trusted skips the verification.
 	Trusted bool
 }
 
 // TxnCommitReply is the answer to CommitInTransaction.
 type TxnCommitReply struct {
 	CommitReply
-	// Guard is not 0 when nothing was done, since the coordinator has to vouch first: the command is to be sent again with it.
+	// A nonzero Guard means that nothing was done: verify the transaction, then repeat the command with this guard.
 	Guard Guard
 }
 
@@ -133,7 +131,7 @@ type EndTransaction struct {
 	ProducerEpoch    int16
 	CoordinatorEpoch int32
 	Commit           bool
-	// Version is the transaction.version by which the coordinator ends it.
+	// Version is the transaction.version that the coordinator used.
 	Version int16
 }
 
@@ -146,7 +144,7 @@ type FetchOffsets struct {
 	// MemberID and MemberEpoch are those of a member that asks; nil and -1 for anyone else.
 	MemberID    *string
 	MemberEpoch int32
-	// Partitions says which; nil means all that there are.
+	// Partitions is ignored if All is set.
 	Partitions []PartitionToFetch
 	All        bool
 }
@@ -216,7 +214,7 @@ type DeleteOffsets struct {
 
 // TopicsGone deletes the offsets of topics that do not exist any more. It is answered with nil.
 type TopicsGone struct {
-	// Gone tells by name and id; the id is zero for offsets that older brokers have written.
+	// Gone reports whether a topic was deleted. The id is zero for offsets written by older brokers.
 	Gone func(topic string, id uuid.UUID) bool
 }
 

@@ -10,14 +10,13 @@ import (
 	"chancery.example/chancery.git/services/kafka/saturate"
 )
 
-// The sizes that bound what a record takes in a batch beside its strings: lengths, times, ids and varints.
+// Upper bounds of the bytes that a record and a batch need apart from strings.
 const (
 	recordOverhead = 96
 	batchOverhead  = 61
 )
 
-// commitGroupNotFound is the first version of OffsetCommit whose clients are told that a group does not exist; older
-// ones take their generation for outdated.
+// commitGroupNotFound is the first version of OffsetCommit that returns GROUP_ID_NOT_FOUND instead of ILLEGAL_GENERATION.
 const commitGroupNotFound = 9
 
 func (m *Machine) commitOffsets(now time.Time, c *CommitOffsets, out *Effects) CommitReply {
@@ -29,7 +28,7 @@ func (m *Machine) commitOffsets(now time.Time, c *CommitOffsets, out *Effects) C
 			}
 			return CommitReply{Code: errcode.IllegalGeneration}
 		}
-		// A commit from outside any group makes a group that is only a name.
+		// A commit from a non-member creates a simple group, which only holds offsets.
 		g = m.create(now, c.Group)
 	}
 	if code := m.validateCommitTo(now, g, c); code != errcode.None {
@@ -45,7 +44,7 @@ func (m *Machine) commitOffsets(now time.Time, c *CommitOffsets, out *Effects) C
 	return CommitReply{Codes: m.appendOffsets(now, c, Record{kind: offsetRecord, groupID: c.Group, producerID: noProducer, group: g}, expireMs, out)}
 }
 
-// appendOffsets has offsets written, each by a copy of a record, and gives a code for each.
+// appendOffsets has offsets written, each by a copy of a record, and returns a code for each.
 func (m *Machine) appendOffsets(now time.Time, c *CommitOffsets, like Record, expireMs int64, out *Effects) []errcode.Code {
 	codes := make([]errcode.Code, len(c.Offsets))
 	records := make([]Record, len(c.Offsets))

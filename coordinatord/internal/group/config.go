@@ -8,16 +8,16 @@ import (
 )
 
 // newMemberJoinTimeout bounds how long a member that has no heartbeat yet may wait in its first JoinGroup: if its client is
-// gone, it would otherwise stay for ever.
+// gone, it would otherwise stay forever.
 const newMemberJoinTimeout = 5 * time.Minute
 
-// Config is the settings of groups, and what the machine cannot make by itself.
+// Config holds the settings of groups and the machine's sources of ids and metadata.
 type Config struct {
 	// InitialRebalanceDelay is how long the first rebalance of an empty group waits for more members.
 	InitialRebalanceDelay time.Duration
 	// MaxSize is the most members of a group.
 	MaxSize int
-	// OffsetMetadataMaxBytes bounds the note beside an offset, in UTF-16 units as in Kafka.
+	// OffsetMetadataMaxBytes limits an offset's metadata, counted in UTF-16 units as in Kafka.
 	OffsetMetadataMaxBytes int
 	// OffsetsRetention is how long offsets are kept when the group has no members.
 	OffsetsRetention time.Duration
@@ -27,12 +27,12 @@ type Config struct {
 	ProducerIDExpiration time.Duration
 	// MaxBatchBytes is the largest record batch that the log takes; what has to be written at once must fit in.
 	MaxBatchBytes int
-	// NewUUID makes the random part of a member id, NewID a whole one in Kafka's text form of ids.
+	// NewUUID generates the random suffix of a classic member id, NewID a whole id in Kafka's base64 form.
 	NewUUID func() string
 	NewID   func() string
 	// Image is the metadata that the machine begins with.
 	Image metadata.Reader
-	// Background does work that takes long beside the machine, and brings it the command that comes of it.
+	// Background runs slow work on another goroutine and submits the resulting command to the machine.
 	Background func(work func() Command)
 	// Consumer is the settings of consumer groups.
 	Consumer ConsumerConfig
@@ -49,7 +49,7 @@ type Config struct {
 type ConsumerConfig struct {
 	// MaxSize is the most members of a group.
 	MaxSize int
-	// Assignors are the names of the assignors that members may prefer. The first one is used when nobody prefers one.
+	// Assignors are the assignors that members may ask for. The first is the default.
 	Assignors []string
 	// Upgrade and Downgrade allow that a group changes its type while members are in it.
 	Upgrade, Downgrade bool

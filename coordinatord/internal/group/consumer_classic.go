@@ -17,7 +17,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// Members of a consumer group that speak the classic protocol: JoinGroup is a heartbeat that takes a step towards the target,
+// Members of a consumer group that use the classic protocol: JoinGroup is a heartbeat that takes a step towards the target,
 // the generation is the member's epoch, SyncGroup gives the assignment, and Heartbeat tells when the next step is due.
 
 // joinConsumer is the JoinGroup of a member of a consumer group.
@@ -32,7 +32,7 @@ func (m *Machine) joinConsumer(now time.Time, t Ticket, g *consumerGroup, c *Joi
 func (m *Machine) classicStep(now time.Time, g *consumerGroup, join *Join, out *Effects) (*kmsg.JoinGroupResponse, error) {
 	req := join.Request
 	if policy := m.config.Consumer; !policy.Upgrade && !policy.Downgrade {
-		return nil, errcode.InconsistentGroupProtocol.Errorf("group %s takes no members of the classic protocol", g.ID)
+		return nil, errcode.InconsistentGroupProtocol.Errorf("group %s does not accept classic members: group.consumer.migration.policy is disabled", g.ID)
 	}
 	id, isNew := req.MemberID, req.MemberID == ""
 	if isNew {
@@ -43,8 +43,8 @@ func (m *Machine) classicStep(now time.Time, g *consumerGroup, join *Join, out *
 		return nil, err
 	}
 	protocols := protocolsOf(req)
-	if !g.takesProtocols(req.ProtocolType, protocols) {
-		return nil, errcode.InconsistentGroupProtocol.Errorf("member %s knows no assignor that the others know", id)
+	if !g.supportsProtocols(req.ProtocolType, protocols) {
+		return nil, errcode.InconsistentGroupProtocol.Errorf("member %s supports no assignor that all other members support", id)
 	}
 	if isNew && req.InstanceID == nil && req.Version >= joinMemberIDRequired {
 		return joinError(id, errcode.MemberIdRequired), nil
@@ -99,14 +99,14 @@ func (g *consumerGroup) rejoin(c *change, before, mem *consumer.Member, reported
 	return mem, nil
 }
 
-// takesProtocols says whether a member with these assignors can take part together with the others of the classic protocol.
-func (g *consumerGroup) takesProtocols(protocolType string, protocols []protocol) bool {
+// supportsProtocols reports whether a member with these assignors can take part together with the others of the classic protocol.
+func (g *consumerGroup) supportsProtocols(protocolType string, protocols []protocol) bool {
 	return protocolType == consumerProtocolType && slices.ContainsFunc(protocols, func(p protocol) bool {
 		return len(g.Members) == 0 || g.Counts.Protocols[p.name] == g.Counts.Classic
 	})
 }
 
-// classicMember is a member with what its JoinGroup says.
+// classicMember applies a JoinGroup request to a member.
 func classicMember(before *consumer.Member, c *Join, sub *kmsg.ConsumerMemberMetadata, protocols []protocol) *consumer.Member {
 	req := c.Request
 	mem := *before
@@ -127,7 +127,7 @@ func classicMember(before *consumer.Member, c *Join, sub *kmsg.ConsumerMemberMet
 	return &mem
 }
 
-// reportedByName is what a member says it has, by ids; topics that do not exist are left out.
+// reportedByName converts a classic member's owned partitions to topic ids, dropping unknown topics.
 func (m *Machine) reportedByName(owned []kmsg.ConsumerMemberMetadataOwnedPartition) consumer.Reported {
 	reported := consumer.Reported{}
 	for _, o := range owned {
@@ -152,7 +152,7 @@ func (g *consumerGroup) classicMemberOf(id string, instance *string, generation 
 	return mem, errcode.None
 }
 
-// syncConsumer gives a member that speaks the classic protocol what it has.
+// syncConsumer returns a classic member's current assignment.
 func (m *Machine) syncConsumer(now time.Time, g *consumerGroup, req *kmsg.SyncGroupRequest) *kmsg.SyncGroupResponse {
 	mem, code := g.classicMemberOf(req.MemberID, req.InstanceID, req.Generation)
 	if code != errcode.None {
@@ -182,8 +182,8 @@ func (m *Machine) awaitJoin(now time.Time, g *consumerGroup, mem *consumer.Membe
 	}
 }
 
-// heartbeatConsumer keeps a member that speaks the classic protocol alive, and tells it to join again when there is a step to
-// take: a new target, partitions to give up, or others that have become free.
+// heartbeatConsumer renews a classic member's session. It asks the member to rejoin if there is a new target, a pending
+// revocation, or newly released partitions.
 func (m *Machine) heartbeatConsumer(now time.Time, g *consumerGroup, c *Heartbeat) errcode.Code {
 	mem, code := g.classicMemberOf(c.MemberID, c.InstanceID, c.Generation)
 	if code != errcode.None {

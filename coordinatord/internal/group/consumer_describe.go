@@ -52,7 +52,7 @@ func (m *Machine) describeConsumerGroup(g *consumerGroup) kmsg.ConsumerGroupDesc
 	return d
 }
 
-// heldBy is what a member has, including what it must still give up.
+// heldBy returns a member's assigned partitions and those pending revocation.
 func heldBy(mem *consumer.Member) assignor.Partitions {
 	held := mem.Assigned.Partitions()
 	for topic, partitions := range mem.PendingRevocation {

@@ -22,7 +22,7 @@ func topicOf(name string) uuid.UUID {
 	return id
 }
 
-// topics makes an image with more partitions of some topics.
+// topics creates an image with more partitions of some topics.
 func (w *world) topics(partitions map[string]int) {
 	w.T.Helper()
 	var image *metadata.Image
@@ -55,7 +55,7 @@ func (w *world) topics(partitions map[string]int) {
 	w.Do(&NewImage{Image: image, NewTopics: created})
 }
 
-// dropTopic makes an image without a topic.
+// dropTopic creates an image without a topic.
 func (w *world) dropTopic(name string) {
 	w.T.Helper()
 	d := metadata.NewDelta(w.image)
@@ -153,7 +153,7 @@ func (c *modern) beat() *modern {
 	return c
 }
 
-// try sends a heartbeat and gives the error of the answer.
+// try sends a heartbeat and returns the error of the answer.
 func (c *modern) try() errcode.Code {
 	c.w.T.Helper()
 	c.send(c.request())

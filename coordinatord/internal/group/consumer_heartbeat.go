@@ -149,7 +149,7 @@ func updatedConsumer(before *consumer.Member, c *ConsumerHeartbeat) *consumer.Me
 	return &mem
 }
 
-// reportedBy is what a member says it has; nil when it does not say.
+// reportedBy returns the partitions that a member says it owns, or nil if the heartbeat omits them.
 func reportedBy(req *kmsg.ConsumerGroupHeartbeatRequest) consumer.Reported {
 	if req.Topics == nil {
 		return nil

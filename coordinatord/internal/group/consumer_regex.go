@@ -23,7 +23,7 @@ const (
 	regexResolvedAlready
 )
 
-// regexResolved is the command that brings the topics of a group's regular expressions.
+// regexResolved delivers the topics that match a group's regular expressions.
 type regexResolved struct {
 	group    *consumerGroup
 	resolved map[string]*consumer.Regex
@@ -76,8 +76,8 @@ func (m *Machine) resolve(now time.Time, g *consumerGroup) {
 	})
 }
 
-// takeResolved stores the topics that a group's expressions match.
-func (m *Machine) takeResolved(now time.Time, result *regexResolved, out *Effects) {
+// storeResolved stores the topics that a group's expressions match.
+func (m *Machine) storeResolved(now time.Time, result *regexResolved, out *Effects) {
 	g := result.group
 	g.resolving = false
 	if m.find(g.ID) != anyGroup(g) {

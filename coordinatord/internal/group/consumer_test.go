@@ -173,7 +173,7 @@ func TestRegularExpressions(t *testing.T) {
 	a.beat()
 	w.work()
 	a.beat().has(3, "ta[0]tb[0]")
-	// Another member with the same expression needs no look-up.
+	// Another member with the same expression needs no lookup.
 	b := w.modern("g", "b")
 	b.regex = &expression
 	b.beat()

@@ -53,7 +53,7 @@ func (g *consumerGroup) upgrade(c *change, old *Group, out *Effects) error {
 				m.answerJoin(old, mem, joinError(mem.id, errcode.RebalanceInProgress), out)
 				m.answerSync(mem, syncError(errcode.RebalanceInProgress), out)
 			}
-			return errcode.GroupIdNotFound.Errorf("Cannot upgrade classic group %s to consumer group because %s.", old.id, whyNot(err))
+			return errcode.GroupIdNotFound.Errorf("Cannot upgrade classic group %s to consumer group because %s.", old.id, conversionFailure(err))
 		}
 		members, target[mem.id] = append(members, converted), converted.Assigned.Partitions()
 		c.write(g.MetadataRecord(converted))
@@ -66,15 +66,15 @@ func (g *consumerGroup) upgrade(c *change, old *Group, out *Effects) error {
 	return nil
 }
 
-// whyNot is what clients are told about a member that cannot be taken over.
-func whyNot(err error) string {
+// conversionFailure is the reason that clients get for a failed conversion.
+func conversionFailure(err error) string {
 	if errors.Is(err, errCustomAssignor) {
 		return errCustomAssignor.Error()
 	}
 	return errProtocol.Error()
 }
 
-// canUpgrade says why a classic group with members may not become a consumer group.
+// canUpgrade returns the reason why a non-empty classic group cannot be converted, if any.
 func (m *Machine) canUpgrade(g *Group) error {
 	var reason string
 	switch {
@@ -143,8 +143,8 @@ func (m *Machine) readAssignment(b []byte) (assignor.Partitions, error) {
 	return p, nil
 }
 
-// canDowngrade says whether a consumer group becomes a classic one when some members leave: when all others speak the
-// classic protocol, of which there must be one.
+// canDowngrade reports whether the group becomes a classic group once some members have left: at least one member must remain,
+// and all that remain must use the classic protocol.
 func (m *Machine) canDowngrade(g *consumerGroup, leaving []string) bool {
 	classic := g.Counts.Classic
 	for _, id := range leaving {
@@ -169,8 +169,8 @@ func (m *Machine) canDowngrade(g *consumerGroup, leaving []string) bool {
 	return false
 }
 
-// canReplaceLast says whether the group becomes a classic one when a member of the classic protocol takes the place of a static
-// member: when that is the only one that does not speak it.
+// canReplaceLast reports whether a classic member that replaces a static member turns the group into a classic group, because
+// it replaces the last member that uses the consumer protocol.
 func (m *Machine) canReplaceLast(g *consumerGroup, owner *consumer.Member) bool {
 	return owner != nil && owner.Classic == nil && g.Counts.Classic == len(g.Members)-1 &&
 		m.config.Consumer.Downgrade && len(g.Members) <= m.config.MaxSize
@@ -210,7 +210,7 @@ func (g *consumerGroup) downgrade(c *change, leaving []string, joining, reason s
 	}
 }
 
-// downgradeMember is a member of a consumer group that speaks the classic protocol as one of a classic group.
+// downgradeMember is a member of a consumer group that uses the classic protocol as one of a classic group.
 func downgradeMember(mem *consumer.Member) *member {
 	n := &member{
 		id: mem.ID, instanceID: mem.InstanceID, clientID: mem.ClientID, clientHost: mem.ClientHost,

@@ -20,7 +20,7 @@ func (w *world) assigned(partitions ...int32) string {
 	return string(writeAssignment(w.image, p, subscription("t")))
 }
 
-// reads gives the partitions of topic t in an assignment.
+// reads returns the partitions of topic t in an assignment.
 func reads(t *testing.T, assignment []byte) []int32 {
 	t.Helper()
 	a := kmsg.NewConsumerMemberAssignment()
@@ -35,7 +35,7 @@ func reads(t *testing.T, assignment []byte) []int32 {
 	return partitions
 }
 
-// step joins and syncs as a member of the classic protocol does in a consumer group, and gives what it gets.
+// step joins and syncs as a member of the classic protocol does in a consumer group, and returns what it gets.
 func (c *client) step(t *testing.T) []int32 {
 	t.Helper()
 	c.sendJoin()

@@ -1,11 +1,9 @@
-// Package group is the state machine of a shard of __consumer_offsets: classic consumer groups and committed offsets, by
-// the rules of Apache Kafka 4.4.
+// Package group is the state machine of a shard of __consumer_offsets: committed offsets, classic groups, and the "modern"
+// consumer, share and streams groups, by the rules of Apache Kafka 4.4.
 //
-// It owns who is a member, who waits for what, generations and assignments, and which records say so. It must never do
-// IO, look at a clock or make up randomness: time, commands and ids come in, records and answers go out
-// (services/lib/statemachine).
+// It owns membership, timeouts, pending requests and the decision which records to write. It must never do IO, read a clock or
+// generate randomness: time, commands and ids come in, records and replies go out (services/lib/statemachine).
 //
-// The durable part is offsets and, for each group, what its last metadata record says. Joins and syncs under way, session
-// deadlines and the states between two generations are soft: they are lost with the shard, and members come back to
-// what the log says. That is what a group's clients see of Kafka, too.
+// Offsets and group records are durable. Pending joins and syncs, session deadlines and the states between two generations are
+// soft state: as in Kafka, they are lost when the shard moves, and members resume from what the log holds.
 package group

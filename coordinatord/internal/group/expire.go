@@ -7,7 +7,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/grouprecord"
 )
 
-// expire deletes the offsets that nobody has needed for long, and the groups of which nothing is left.
+// expire deletes expired offsets, and empty groups that have none left.
 func (m *Machine) expire(now time.Time, out *Effects) {
 	m.alarms.set(&m.expiry, now.Add(m.config.OffsetsRetentionCheckInterval))
 	out.Split()
@@ -18,7 +18,7 @@ func (m *Machine) expire(now time.Time, out *Effects) {
 		if g == nil || isShareGroup(g) || !m.expireOffsets(now, g, out) {
 			continue
 		}
-		// An id that was given out is about to be joined with.
+		// A pending member is about to join.
 		classic, _ := g.(*Group)
 		awaited := classic != nil && len(classic.pendingJoin) > 0
 		if g.isEmpty() && !awaited && !m.offsets.HasOpen(id) {
@@ -30,7 +30,7 @@ func (m *Machine) expire(now time.Time, out *Effects) {
 	}
 }
 
-// expireOffsets deletes a group's expired offsets, and says whether no others are left.
+// expireOffsets deletes a group's expired offsets, and reports whether no others are left.
 func (m *Machine) expireOffsets(now time.Time, g anyGroup, out *Effects) bool {
 	base, may := expiryBase(g)
 	none := true
@@ -44,7 +44,7 @@ func (m *Machine) expireOffsets(now time.Time, g anyGroup, out *Effects) bool {
 	return none
 }
 
-// expiryBase gives the time from which the retention of an offset counts, and whether the group's offsets may expire at all:
+// expiryBase returns the time from which the retention of an offset counts, and whether the group's offsets may expire at all:
 // not while it has members, but for a consumer group's offsets of topics that it does not subscribe to any more.
 func expiryBase(group anyGroup) (base func(*offsets.Value) int64, may bool) {
 	committed := func(v *offsets.Value) int64 { return v.CommitTimestampMs }
@@ -65,7 +65,7 @@ func expiryBase(group anyGroup) (base func(*offsets.Value) int64, may bool) {
 	return committed, false
 }
 
-// expired goes by the offset's own expiry where its client gave one.
+// expired uses the offset's own expiry time if the client set one.
 func (m *Machine) expired(now time.Time, v *offsets.Value, baseMs int64) bool {
 	if v.ExpireTimestampMs != grouprecord.NoTimestamp {
 		return now.UnixMilli() >= v.ExpireTimestampMs

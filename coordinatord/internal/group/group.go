@@ -35,7 +35,7 @@ const (
 	stable
 )
 
-// stateDead is what is told about a group that does not exist.
+// stateDead is the state reported for a group that does not exist.
 const stateDead = "Dead"
 
 func (s state) String() string {
@@ -52,7 +52,7 @@ func (s state) String() string {
 	return stateDead
 }
 
-// protocol is a way to assign partitions that a member can take part in, with what its client says about it.
+// protocol is an assignment strategy that a member supports, with its metadata.
 type protocol struct {
 	name     string
 	metadata []byte
@@ -64,7 +64,7 @@ type member struct {
 	instanceID *string
 	clientID   string
 	clientHost string
-	// The time-outs are in milliseconds, as the client gave them and as they are stored.
+	// The timeouts are in milliseconds, as the client gave them and as they are stored.
 	rebalanceTimeoutMs int32
 	sessionTimeoutMs   int32
 	protocols          []protocol
@@ -72,7 +72,7 @@ type member struct {
 
 	// join and sync are the requests that wait; zero when there is none.
 	join, sync Ticket
-	// isNew says that the member waits in its first JoinGroup, so that waiting does not keep it alive for ever.
+	// isNew means that the member waits in its first JoinGroup, so that waiting does not keep it alive forever.
 	isNew bool
 	// session is when the member is taken for dead.
 	session alarm
@@ -80,7 +80,7 @@ type member struct {
 
 func (m *member) isStatic() bool { return m.instanceID != nil }
 
-// metadata is what the member's client says for a protocol; nil when it does not support it.
+// metadata returns the member's metadata for a protocol, or nil if it does not support it.
 func (m *member) metadata(protocol string) []byte {
 	for _, p := range m.protocols {
 		if p.name == protocol {
@@ -90,7 +90,7 @@ func (m *member) metadata(protocol string) []byte {
 	return nil
 }
 
-// matches says whether the client still says the same.
+// matches reports whether the member's protocols and their metadata are unchanged.
 func (m *member) matches(protocols []protocol) bool {
 	return slices.EqualFunc(m.protocols, protocols, func(a, b protocol) bool {
 		return a.name == b.name && string(a.metadata) == string(b.metadata)
@@ -120,7 +120,7 @@ type Group struct {
 	// protocol is the one that was chosen for the generation; nil when there is none.
 	protocol   *string
 	generation int32
-	// assigning is the generation whose assignment the leader has given; it is given once.
+	// assigning is the generation for which the leader has sent its assignment, which is accepted only once.
 	assigning int32
 	// leader is a member's id; empty when there are no members.
 	leader string
@@ -128,9 +128,9 @@ type Group struct {
 	members map[string]*member
 	// order is the members in the order in which they came.
 	order []*member
-	// static gives the member of an instance id.
+	// static returns the member of an instance id.
 	static map[string]*member
-	// pendingJoin are the ids that were given out and not yet joined with, and when they lapse.
+	// pendingJoin holds the member ids that were handed out but not used yet, with their expiry.
 	pendingJoin map[string]*alarm
 	// pendingSync are the members that have not asked for their assignment in this generation.
 	pendingSync map[string]struct{}
@@ -140,7 +140,7 @@ type Group struct {
 	supported map[string]int
 	// subscribed are the topics of a consumer group's members; nil when it is not known.
 	subscribed map[string]struct{}
-	// newMemberAdded says that the initial rebalance may wait longer for more members.
+	// newMemberAdded means that the initial rebalance may wait longer for more members.
 	newMemberAdded bool
 
 	joinAlarm alarm
@@ -212,7 +212,7 @@ func (g *Group) record(assignments map[string][]byte) *Record {
 	return &Record{kind: groupRecord, groupID: g.id, producerID: noProducer, metadata: &v, group: g}
 }
 
-// creationRecord says that the group exists and has no members yet, whatever has been going on since.
+// creationRecord means that the group exists and has no members yet, whatever has been going on since.
 func (g *Group) creationRecord() *Record {
 	v := kmsg.NewGroupMetadataValue()
 	v.CurrentStateTimestamp = g.sinceMs
@@ -254,7 +254,7 @@ func (g *Group) countProtocols(m *member, by int) {
 	}
 }
 
-// drop takes a member out of the lists and gives the lead to the one that has been there longest.
+// drop takes a member out of the lists and returns the lead to the one that has been there longest.
 func (g *Group) drop(m *member) {
 	delete(g.members, m.id)
 	g.order = slices.DeleteFunc(g.order, func(o *member) bool { return o == m })
@@ -274,12 +274,12 @@ func (g *Group) drop(m *member) {
 	}
 }
 
-// allJoined says whether nobody is missing in the join phase.
+// allJoined reports whether every member has rejoined.
 func (g *Group) allJoined() bool {
 	return len(g.members) == g.awaitingJoin && len(g.pendingJoin) == 0
 }
 
-// supports says whether a member with these protocols can take part together with the others.
+// supports reports whether a member with these protocols can take part together with the others.
 func (g *Group) supports(protocolType string, protocols []protocol) bool {
 	if g.state == empty {
 		return protocolType != "" && len(protocols) > 0

@@ -71,7 +71,7 @@ func newWorld(t *testing.T) *world {
 	return w
 }
 
-// replay gives a machine that has been loaded from the log.
+// replay returns a machine that has been loaded from the log.
 func (w *world) replay() *Machine {
 	w.T.Helper()
 	m := New(w.config)
@@ -230,7 +230,7 @@ func (w *world) state(id, want string) {
 	}
 }
 
-// alone makes a stable group of one member.
+// alone creates a stable group of one member.
 func (c *client) alone(assignment string) *client {
 	c.w.T.Helper()
 	c.sendJoin()

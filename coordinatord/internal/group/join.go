@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// joinMemberIDRequired is the first version of JoinGroup whose clients are told to join again with the id they get
-	// (KIP-394), so that a client that hangs up does not leave a member behind.
+	// joinMemberIDRequired is the first version of JoinGroup that returns MEMBER_ID_REQUIRED (KIP-394), so that a client that
+	// disconnects leaves no member behind.
 	joinMemberIDRequired = 4
 	// joinSkipAssignment is the first version that can tell a returning static leader not to assign (KIP-814).
 	joinSkipAssignment = 9
@@ -25,7 +25,7 @@ func joinError(memberID string, code errcode.Code) *kmsg.JoinGroupResponse {
 	return r
 }
 
-// joined is the answer to a member of the present generation. The leader is given all members, unless it is not to assign.
+// joined builds the JoinGroup response for the current generation. The leader gets the member list unless it must not assign.
 func joined(g *Group, m *member) *kmsg.JoinGroupResponse {
 	r := kmsg.NewPtrJoinGroupResponse()
 	protocolType := g.protocolType
@@ -51,8 +51,8 @@ func (m *Machine) answerJoin(g *Group, mem *member, r *kmsg.JoinGroupResponse, o
 	g.awaitingJoin--
 }
 
-// await makes a member wait in JoinGroup. An earlier request of the same member that still waits is overtaken: it
-// is told to join again, which is what it would do if anyone still listened.
+// await parks a member's JoinGroup. If an earlier one of the same member is still parked, it is answered with a request to
+// rejoin.
 func (m *Machine) await(g *Group, mem *member, t Ticket, out *Effects) {
 	m.answerJoin(g, mem, joinError(mem.id, errcode.RebalanceInProgress), out)
 	mem.join = t
@@ -98,12 +98,12 @@ func (m *Machine) join(now time.Time, t Ticket, c *Join, out *Effects) {
 		m.joinAgain(now, t, g, c, protocols, out)
 	}
 	if isNew {
-		// Every group is written when it comes to be, so that it can be found, and rolled back.
+		// A group is written when it is created, so that it can be listed and rolled back.
 		out.Append(g.creationRecord())
 	}
 }
 
-// protocolsOf are the protocols of a request; a name that comes twice counts once.
+// protocolsOf returns a request's protocols without duplicates.
 func protocolsOf(req *kmsg.JoinGroupRequest) []protocol {
 	protocols := make([]protocol, 0, len(req.Protocols))
 	named := make(map[string]bool, len(req.Protocols))
@@ -116,7 +116,7 @@ func protocolsOf(req *kmsg.JoinGroupRequest) []protocol {
 	return protocols
 }
 
-// rebalanceTimeoutMs is the member's; version 0 has none and means its session time-out.
+// rebalanceTimeoutMs is the member's; version 0 has none and means its session timeout.
 func rebalanceTimeoutMs(req *kmsg.JoinGroupRequest) int32 {
 	if req.Version == 0 {
 		return req.SessionTimeoutMillis
@@ -124,8 +124,8 @@ func rebalanceTimeoutMs(req *kmsg.JoinGroupRequest) int32 {
 	return req.RebalanceTimeoutMillis
 }
 
-// accepts says whether there is room. While a group gathers, those who have come count, so that the last ones
-// to come back to a group that has become too large are left out; afterwards the members count.
+// accepts reports whether the group has room. During the join phase only members that have rejoined count, so an oversized
+// group sheds those that rejoin last.
 func (m *Machine) accepts(g *Group, memberID string) bool {
 	mem := g.members[memberID]
 	switch g.state {
@@ -162,7 +162,7 @@ func (m *Machine) joinNew(now time.Time, t Ticket, g *Group, c *Join, protocols 
 	out.Answer(t, joinError(id, errcode.MemberIdRequired))
 }
 
-// forgetPending takes back an id that was given out, and says whether it had been.
+// forgetPending drops a pending member id and reports whether it existed.
 func (m *Machine) forgetPending(g *Group, id string) bool {
 	a := g.pendingJoin[id]
 	if a == nil {
@@ -199,7 +199,7 @@ func (m *Machine) joinAgain(now time.Time, t Ticket, g *Group, c *Join, protocol
 	var unchanged bool
 	switch g.state {
 	case completingRebalance:
-		// With the same metadata it has probably not heard the first answer.
+		// Unchanged metadata suggests that the first response was lost.
 		unchanged = mem.matches(protocols)
 	case stable:
 		// A leader that joins wants a rebalance, for reasons that its metadata need not show.
@@ -217,7 +217,7 @@ func (m *Machine) joinAgain(now time.Time, t Ticket, g *Group, c *Join, protocol
 	m.rebalance(now, g, "member "+mem.id+" joins again", out)
 }
 
-// updateMember takes over what a member says about itself.
+// updateMember applies a JoinGroup request to a member.
 func (m *Machine) updateMember(g *Group, mem *member, req *kmsg.JoinGroupRequest, protocols []protocol) {
 	g.countProtocols(mem, -1)
 	mem.protocols = protocols
@@ -250,7 +250,7 @@ func (m *Machine) addMember(now time.Time, t Ticket, g *Group, id string, c *Joi
 	m.rebalance(now, g, "member "+id+" joins", out)
 }
 
-// rebalance begins a rebalance where the group's state allows one, or goes on with the one that is under way.
+// rebalance starts a rebalance if the group's state allows it, or advances the current one.
 func (m *Machine) rebalance(now time.Time, g *Group, reason string, out *Effects) {
 	if g.state != preparingRebalance {
 		m.prepareRebalance(now, g, reason, out)
@@ -259,7 +259,7 @@ func (m *Machine) rebalance(now time.Time, g *Group, reason string, out *Effects
 	m.completeIfJoined(now, g, out)
 }
 
-// completeIfJoined ends the join phase when nobody is missing any more. The initial rebalance ends by its delay alone.
+// completeIfJoined ends the join phase once every member has rejoined. The initial rebalance always waits for its delay.
 func (m *Machine) completeIfJoined(now time.Time, g *Group, out *Effects) {
 	if g.state == preparingRebalance && g.previous != empty && g.allJoined() {
 		m.completeJoin(now, g, out)
@@ -285,7 +285,7 @@ func (m *Machine) prepareRebalance(now time.Time, g *Group, reason string, out *
 	m.awaitMembers(now, g, out)
 }
 
-// awaitMembers ends the join phase if everyone is there, and else at the rebalance time-out.
+// awaitMembers ends the join phase if everyone is there, and else at the rebalance timeout.
 func (m *Machine) awaitMembers(now time.Time, g *Group, out *Effects) {
 	if g.allJoined() {
 		m.completeJoin(now, g, out)
@@ -295,7 +295,7 @@ func (m *Machine) awaitMembers(now time.Time, g *Group, out *Effects) {
 	m.alarms.set(&g.joinAlarm, now.Add(g.rebalanceTimeout()))
 }
 
-// delayInitial waits for more members of a group that had none, as long as new ones keep coming and the rebalance time-out
+// delayInitial waits for more members of a group that had none, as long as new ones keep coming and the rebalance timeout
 // is not used up.
 func (m *Machine) delayInitial(now time.Time, g *Group, delay, remaining time.Duration) {
 	g.joinAlarm.fire = func(now time.Time, out *Effects) {
@@ -309,12 +309,12 @@ func (m *Machine) delayInitial(now time.Time, g *Group, delay, remaining time.Du
 	m.alarms.set(&g.joinAlarm, now.Add(delay))
 }
 
-// completeJoin ends the join phase with those who have come.
+// completeJoin ends the join phase with the members that have rejoined.
 func (m *Machine) completeJoin(now time.Time, g *Group, out *Effects) {
 	m.alarms.cancel(&g.joinAlarm)
 	m.dropAbsent(g, out)
 	if len(g.members) > 0 && !g.electJoined() {
-		// Only static members are left, and none has come: their sessions decide. They may have given no time at all for a rebalance.
+		// Only static members remain and none has rejoined, so wait for their sessions to expire. Their rebalance timeout may be zero.
 		g.joinAlarm.fire = func(now time.Time, out *Effects) { m.completeJoin(now, g, out) }
 		m.alarms.set(&g.joinAlarm, now.Add(max(g.rebalanceTimeout(), absentPause)))
 		return
@@ -336,7 +336,7 @@ func (m *Machine) completeJoin(now time.Time, g *Group, out *Effects) {
 	m.alarms.set(&g.syncAlarm, now.Add(g.rebalanceTimeout()))
 }
 
-// dropAbsent removes the dynamic members that have not come. Static ones stay until their session ends.
+// dropAbsent removes dynamic members that have not rejoined. Static members stay until their session expires.
 func (m *Machine) dropAbsent(g *Group, out *Effects) {
 	var absent []*member
 	for _, mem := range g.order {
@@ -352,7 +352,7 @@ func (m *Machine) dropAbsent(g *Group, out *Effects) {
 	}
 }
 
-// electJoined makes sure that the leader is one of those who have come, and says whether anyone has.
+// electJoined ensures that the leader has rejoined, and reports whether any member has.
 func (g *Group) electJoined() bool {
 	if leader := g.members[g.leader]; leader != nil && leader.join != 0 {
 		return true
@@ -366,7 +366,7 @@ func (g *Group) electJoined() bool {
 	return false
 }
 
-// remove takes a member out. Its requests that wait are answered: if its client is still there, it may join anew.
+// remove removes a member and fails its parked requests, so that its client can rejoin.
 func (m *Machine) remove(g *Group, mem *member, out *Effects) {
 	m.answerJoin(g, mem, joinError("", errcode.UnknownMemberId), out)
 	m.answerSync(mem, syncError(errcode.UnknownMemberId), out)
@@ -374,18 +374,17 @@ func (m *Machine) remove(g *Group, mem *member, out *Effects) {
 	g.drop(mem)
 }
 
-// expireSession is called when a member's session ends. A member that waits for an answer is alive, but for its first
-// join, which is bounded in time.
+// expireSession handles a session timeout. A member with a parked request counts as alive, except during its first join.
 func (m *Machine) expireSession(now time.Time, g *Group, mem *member, out *Effects) {
 	if g.members[mem.id] != mem || !mem.isNew && (mem.join != 0 || mem.sync != 0) {
 		return
 	}
-	m.config.Logger.Info("member's session has ended", "group", g.id, "member", mem.id)
+	m.config.Logger.Info("member session expired", "group", g.id, "member", mem.id)
 	m.remove(g, mem, out)
-	m.afterRemoval(now, g, "the session of member "+mem.id+" has ended", out)
+	m.afterRemoval(now, g, "the session of member "+mem.id+" expired", out)
 }
 
-// afterRemoval goes on after members have left.
+// afterRemoval advances the group after members have left.
 func (m *Machine) afterRemoval(now time.Time, g *Group, reason string, out *Effects) {
 	switch g.state {
 	case stable, completingRebalance:

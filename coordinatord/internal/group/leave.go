@@ -67,7 +67,7 @@ func (m *Machine) leaveOne(g *Group, who LeavingMember, out *Effects) errcode.Co
 			return code
 		}
 	}
-	m.config.Logger.Info("member leaves", "group", g.id, "member", mem.id, "reason", who.Reason)
+	m.config.Logger.Info("member left", "group", g.id, "member", mem.id, "reason", who.Reason)
 	m.remove(g, mem, out)
 	return errcode.None
 }

@@ -33,10 +33,10 @@ type Machine struct {
 }
 
 // slot is a group by both views: the newest one, by which commands are decided, and the durable one, which clients
-// read. They differ while the group's creation, conversion or deletion is under way. Only the newest one has alarms.
+// read. They differ while the group's creation, conversion or deletion is in progress. Only the newest one has alarms.
 type slot struct{ newest, durable anyGroup }
 
-// New makes an empty machine.
+// New creates an empty machine.
 func New(c Config) *Machine {
 	m := &Machine{
 		config: c, groups: map[string]*slot{}, offsets: offsets.NewTable(), image: c.Image, topicsSince: c.Image.Offset(), hashes: membership.NewHashes(),
@@ -46,7 +46,7 @@ func New(c Config) *Machine {
 	return m
 }
 
-// Decide carries out a command.
+// Decide executes a command.
 func (m *Machine) Decide(now time.Time, t Ticket, c Command, out *Effects) {
 	switch c := c.(type) {
 	case *CommitOffsets:
@@ -113,7 +113,7 @@ func (m *Machine) Decide(now time.Time, t Ticket, c Command, out *Effects) {
 		}
 		out.Answer(t, nil)
 	case *regexResolved:
-		m.takeResolved(now, c, out)
+		m.storeResolved(now, c, out)
 		out.Answer(t, nil)
 	}
 }
@@ -171,7 +171,7 @@ func (m *Machine) applyOffset(r *Record) {
 	}
 }
 
-// ensureGroup makes the group of an offset that is committed without one: a group that is only a name.
+// ensureGroup creates a simple group for an offset whose group does not exist.
 func (m *Machine) ensureGroup(r *Record) {
 	s := m.slotOf(r.groupID)
 	if s.newest != nil {
@@ -231,7 +231,7 @@ func (m *Machine) groupOf(r *Record, s *slot) anyGroup {
 	return s.newest
 }
 
-// Rollback takes back what was applied and not committed.
+// Rollback reverts the records that were applied but not committed.
 func (m *Machine) Rollback(now time.Time, records []*Record, reasons []errcode.Code, out *Effects) {
 	// Newest first, so that one change after the other is undone.
 	for _, r := range slices.Backward(records) {
@@ -254,7 +254,7 @@ func (m *Machine) Rollback(now time.Time, records []*Record, reasons []errcode.C
 		m.tidy(r.groupID)
 	}
 	for i, r := range slices.Backward(records) {
-		m.takeBack(r)
+		m.revertTransactional(r)
 		if g, ok := r.group.(*shareGroup); ok {
 			g.rolledBack(r)
 		}
@@ -264,7 +264,7 @@ func (m *Machine) Rollback(now time.Time, records []*Record, reasons []errcode.C
 	}
 }
 
-// abandon tells everyone who waits for a group that is not there any more, and stops its alarms.
+// abandon fails the parked requests of a group that no longer exists, and cancels its alarms.
 func (m *Machine) abandon(group anyGroup, reason errcode.Code, out *Effects) {
 	if c, ok := group.(modernGroup); ok {
 		for id := range c.soft().alarms {
@@ -303,7 +303,7 @@ func (m *Machine) revive(now time.Time, group anyGroup, out *Effects) {
 	}
 }
 
-// Loaded gives the members of the groups in the log the time of their sessions to come back.
+// Loaded starts the session timeouts of all members.
 func (m *Machine) Loaded(now time.Time, out *Effects) {
 	m.alarms.set(&m.expiry, now.Add(m.config.OffsetsRetentionCheckInterval))
 	for _, s := range m.groups {
@@ -360,14 +360,14 @@ func (m *Machine) tidy(id string) {
 	}
 }
 
-// create makes a group that the caller then has written.
+// create creates a group that the caller then has written.
 func (m *Machine) create(now time.Time, id string) *Group {
 	g := newGroup(id, now.UnixMilli())
 	m.prepareAlarms(g)
 	return g
 }
 
-// prepareAlarms says what a group's alarms do.
+// prepareAlarms sets the callbacks of a group's alarms.
 func (m *Machine) prepareAlarms(g *Group) {
 	g.joinAlarm.fire = func(now time.Time, out *Effects) { m.completeJoin(now, g, out) }
 	g.syncAlarm.fire = func(now time.Time, out *Effects) { m.expireSync(now, g, out) }
@@ -380,7 +380,7 @@ func (m *Machine) prepareSession(g *Group, mem *member) {
 	mem.session.fire = func(now time.Time, out *Effects) { m.expireSession(now, g, mem, out) }
 }
 
-// keepAlive begins a member's session anew.
+// keepAlive restarts a member's session timeout.
 func (m *Machine) keepAlive(now time.Time, mem *member) {
 	m.alarms.set(&mem.session, now.Add(time.Duration(mem.sessionTimeoutMs)*time.Millisecond))
 }

@@ -6,7 +6,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// settlement is what follows when a group record is durable, or was taken back. Exactly one of assigned and replaced is set.
+// settlement is the follow-up to a group record's commit or rollback. Exactly one of assigned and replaced is set.
 type settlement struct {
 	assigned *assigned
 	replaced *replaced
@@ -23,11 +23,11 @@ type replaced struct {
 	old, new *member
 	// leader is who led before, in whose place an older client must not see itself.
 	leader string
-	// skipAssignment says that the client knows the field that keeps a returning leader from assigning.
+	// skipAssignment means that the client knows the field that keeps a returning leader from assigning.
 	skipAssignment bool
 }
 
-// isFor says whether the group still waits for this assignment. It may have begun a rebalance meanwhile.
+// isFor reports whether the group still waits for this assignment. It may have begun a rebalance meanwhile.
 func (a *assigned) isFor(g *Group) bool {
 	return g.state == completingRebalance && g.generation == a.generation
 }
@@ -43,7 +43,7 @@ func (s *settlement) committed(m *Machine, now time.Time, g *Group, out *Effects
 			g.transition(stable, now.UnixMilli())
 		}
 	case s.replaced != nil:
-		m.welcomeBack(now, g, s.replaced, out)
+		m.answerReplacement(now, g, s.replaced, out)
 	}
 }
 

@@ -6,16 +6,15 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// replaceStatic is the return of a static member without its member id, after a restart of its client: it gets a new id,
-// and whoever still uses the old one is fenced. While the group is stable and would choose the same protocol again, nothing
-// else changes: no rebalance.
+// replaceStatic handles a restarted static member: it gets a new member id, and the old one is fenced. There is no rebalance if
+// the group is stable and would select the same protocol.
 func (m *Machine) replaceStatic(now time.Time, t Ticket, g *Group, old *member, id string, c *Join, protocols []protocol, out *Effects) {
 	leader := g.leader
 	mem := m.substitute(g, old, id, out)
 	m.keepAlive(now, mem)
 	m.updateMember(g, mem, c.Request, protocols)
 	m.await(g, mem, t, out)
-	m.config.Logger.Info("static member is back", "group", g.id, "instance", *mem.instanceID,
+	m.config.Logger.Info("static member rejoined", "group", g.id, "instance", *mem.instanceID,
 		"old", old.id, "new", id)
 	switch g.state {
 	case stable:
@@ -76,9 +75,8 @@ func (g *Group) assignments() map[string][]byte {
 	return out
 }
 
-// welcomeBack answers a static member whose return is durable. If the group has begun a rebalance meanwhile, that
-// will answer it.
-func (m *Machine) welcomeBack(now time.Time, g *Group, r *replaced, out *Effects) {
+// answerReplacement answers a static member once its new id is durable, unless a rebalance has started, which will answer it.
+func (m *Machine) answerReplacement(now time.Time, g *Group, r *replaced, out *Effects) {
 	if g.members[r.new.id] != r.new || g.state != stable {
 		return
 	}
@@ -93,8 +91,8 @@ func (m *Machine) welcomeBack(now time.Time, g *Group, r *replaced, out *Effects
 	m.keepAlive(now, r.new)
 }
 
-// undoReplacement gives a static member its old id back, because the new one could not be stored. If a rebalance has told
-// the new id to the client meanwhile, it stays.
+// undoReplacement restores a static member's old id after a failed append, unless a rebalance has already sent the new id to
+// the client.
 func (m *Machine) undoReplacement(now time.Time, g *Group, r *replaced, reason errcode.Code, out *Effects) {
 	mem := g.members[r.new.id]
 	if mem == nil || mem.join == 0 && mem == r.new {

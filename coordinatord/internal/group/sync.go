@@ -26,7 +26,7 @@ func synced(g *Group, mem *member) *kmsg.SyncGroupResponse {
 	return r
 }
 
-// answerSync answers a member's waiting SyncGroup, and says whether there was one.
+// answerSync answers a member's waiting SyncGroup, and reports whether there was one.
 func (m *Machine) answerSync(mem *member, r *kmsg.SyncGroupResponse, out *Effects) bool {
 	if mem.sync == 0 {
 		return false
@@ -74,7 +74,7 @@ func (m *Machine) sync(now time.Time, t Ticket, c *Sync, out *Effects) {
 	}
 }
 
-// differs says whether two values are both known and not the same.
+// differs reports whether two values are both known and not the same.
 func differs(a, b *string) bool { return a != nil && b != nil && *a != *b }
 
 func (m *Machine) forgetPendingSync(g *Group, mem *member) {
@@ -84,7 +84,7 @@ func (m *Machine) forgetPendingSync(g *Group, mem *member) {
 	}
 }
 
-// storeAssignment writes what the leader has assigned. Nobody hears of it before it is durable.
+// storeAssignment writes the leader's assignment. Members get it only once it is durable.
 func (m *Machine) storeAssignment(g *Group, req *kmsg.SyncGroupRequest, out *Effects) {
 	assignments := make(map[string][]byte, len(req.GroupAssignment))
 	for _, a := range req.GroupAssignment {
@@ -105,7 +105,7 @@ func (m *Machine) storeAssignment(g *Group, req *kmsg.SyncGroupRequest, out *Eff
 	out.Append(r)
 }
 
-// propagate gives the members their assignments, or with a code tells them that there are none, and answers those who wait.
+// propagate stores the members' assignments, or an error, and answers their parked SyncGroup requests.
 func (m *Machine) propagate(now time.Time, g *Group, assignments map[string][]byte, code errcode.Code, out *Effects) {
 	for _, mem := range g.order {
 		mem.assignment = assignments[mem.id]
@@ -114,7 +114,7 @@ func (m *Machine) propagate(now time.Time, g *Group, assignments map[string][]by
 			resp = synced(g, mem)
 		}
 		if m.answerSync(mem, resp, out) {
-			// Its session may have ended while it waited.
+			// Its session may have expired while it waited.
 			m.keepAlive(now, mem)
 		}
 	}
@@ -131,5 +131,5 @@ func (m *Machine) expireSync(now time.Time, g *Group, out *Effects) {
 		}
 	}
 	clear(g.pendingSync)
-	m.prepareRebalance(now, g, "members did not ask for their assignment", out)
+	m.prepareRebalance(now, g, "members did not send SyncGroup in time", out)
 }

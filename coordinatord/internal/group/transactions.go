@@ -9,24 +9,23 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
-// The first versions of TxnOffsetCommit whose clients are told that a group does not exist, and that a member's epoch is not
-// the present one.
+// The first versions of TxnOffsetCommit that return GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH.
 const (
 	txnGroupNotFound    = 6
 	txnStaleMemberEpoch = 6
 )
 
-// Guard names a question to a transaction's coordinator. It ends with the transaction: an answer that was given before a
-// marker came says nothing of what comes after the marker.
+// Guard identifies a verification request to a transaction coordinator. A marker invalidates it, because the result says
+// nothing about the next transaction.
 type Guard uint64
 
 // producer is a producer that commits offsets in transactions.
 type producer struct {
 	epoch            int16
 	coordinatorEpoch int32
-	// open says that a transaction with offsets has not ended, by the newest view.
+	// open is set while the producer has offsets in an open transaction, in the newest view.
 	open bool
-	// guard is that of the question which is under way; 0 for none.
+	// guard is that of the question which is in progress; 0 for none.
 	guard Guard
 	// seen is when it last wrote something.
 	seen time.Time
@@ -119,9 +118,9 @@ func (g *Group) validateTransactional(c *CommitOffsets) errcode.Code {
 	return errcode.None
 }
 
-// endTransaction writes a marker by the rules that hold for any partition: none from before what the producer has written, and
-// none of a coordinator that has been replaced. From transaction version 2 on each transaction has an epoch of its own, so that
-// a marker with the epoch of the data is late, but for one that comes again after it was written.
+// endTransaction writes a marker by the rules of any partition: stale producer and coordinator epochs are refused. From
+// transaction version 2 on, each transaction has its own epoch, so a marker with the data's epoch is stale unless it is a
+// retry.
 func (m *Machine) endTransaction(c *EndTransaction, out *Effects) errcode.Code {
 	p := m.producerOf(c.ProducerID)
 	late := c.ProducerEpoch < p.epoch
@@ -150,7 +149,7 @@ func (m *Machine) applyPending(r *Record) {
 	p.epoch, p.open, p.guard = r.producerEpoch, true, 0
 }
 
-// applyMarker takes in the end of a transaction. What its offsets become is decided when the marker is durable.
+// applyMarker begins to end a transaction. Its offsets are settled once the marker is durable.
 func (m *Machine) applyMarker(r *Record) {
 	r.ending = m.offsets.BeginEnd(r.producerID)
 	p := m.producerOf(r.producerID)
@@ -158,8 +157,9 @@ func (m *Machine) applyMarker(r *Record) {
 	p.epoch, p.coordinatorEpoch, p.open, p.guard = r.producerEpoch, r.marker.CoordinatorEpoch, false, 0
 }
 
-// takeBack takes back what a record has done to a transaction. A producer's newest epoch stays: its coordinator has given it.
-func (m *Machine) takeBack(r *Record) {
+// revertTransactional reverts a record's effect on a transaction. The producer's newest epoch stays, since its coordinator has assigned
+// it.
+func (m *Machine) revertTransactional(r *Record) {
 	if r.producerID == noProducer {
 		return
 	}

@@ -183,7 +183,7 @@ func TestStagedOffsetsDoNotExpire(t *testing.T) {
 }
 
 // TestTopicsGoneWithOpenTransactions: what a transaction has for a topic that is deleted does not come back with the transaction's end,
-// neither beside a committed offset nor alone, nor when its marker is under way.
+// neither beside a committed offset nor alone, nor when its marker is in progress.
 func TestTopicsGoneWithOpenTransactions(t *testing.T) {
 	for _, ending := range []bool{false, true} {
 		w := newWorld(t)

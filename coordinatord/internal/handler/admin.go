@@ -15,7 +15,7 @@ import (
 const (
 	// describeNotFound is the first version of DescribeGroups that tells an unknown group from a dead one.
 	describeNotFound = 6
-	// describeOperations is the first one that can tell what the client may do.
+	// describeOperations is the first version with authorized operations.
 	describeOperations = 3
 	// notFoundState is the state of a group that does not exist.
 	notFoundState = "Dead"

@@ -8,9 +8,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// answers collects the codes of a request's partitions. Those that are refused without asking the shard come first in the
-// response, and then every topic is there once; when nothing was refused the topics are as they were asked for. A topic with
-// nothing to ask and nothing to refuse is left out.
+// answers collects the error codes of a request's partitions in Kafka's order. If some are refused before the shard is asked,
+// they come first and each topic appears once; otherwise topics appear as requested. Topics without partitions are omitted.
 type answers struct{ refused, asked []topicCodes }
 
 type topicCodes struct {
@@ -24,7 +23,7 @@ type partitionCode struct {
 	code      errcode.Code
 }
 
-// of gives the place of a topic among the refused ones.
+// of returns the place of a topic among the refused ones.
 func (a *answers) of(topic string, id uuid.UUID) *topicCodes {
 	i := slices.IndexFunc(a.refused, func(t topicCodes) bool { return t.topic == topic && t.id == id })
 	if i < 0 {
@@ -40,17 +39,17 @@ func (a *answers) refuse(topic string, id uuid.UUID, partition int32, code errco
 	t.partitions = append(t.partitions, partitionCode{partition, code})
 }
 
-// ask makes room for the shard's answers about a topic.
+// ask reserves space for the shard's results for a topic.
 func (a *answers) ask(topic string, id uuid.UUID, partitions []partitionCode) {
 	if len(partitions) > 0 {
 		a.asked = append(a.asked, topicCodes{topic, id, partitions})
 	}
 }
 
-// none says that the shard need not be asked.
+// none means that the shard need not be asked.
 func (a *answers) none() bool { return len(a.asked) == 0 }
 
-// finish takes over the shard's answers, which are in the order of asking, and gives what is to be in the response.
+// finish merges in the shard's results, which are in request order, and returns the response's topics.
 func (a *answers) finish(reply group.CommitReply, code errcode.Code) []topicCodes {
 	if code == errcode.None {
 		code = reply.Code

@@ -42,8 +42,8 @@ func (h *Handler) offsetCommit(ctx context.Context, c call, req *kmsg.OffsetComm
 	return p.response(reply, code), nil
 }
 
-// HandleSeveral answers an envelope with several OffsetCommits, which are carried out in their order, with the bodies of the
-// responses. An error says that there is no response to any of them, as with Handle; some may have been carried out, which
+// HandleSeveral answers an envelope with several OffsetCommits, which are executed in their order, with the bodies of the
+// responses. An error means that there is no response to any of them, as with Handle; some may have been executed, which
 // does not matter to who sends all of them again.
 func (h *Handler) HandleSeveral(ctx context.Context, shard int32, e *commonv1.Envelope) ([][]byte, error) {
 	key, version := kmsg.Key(e.GetApiKey()), int16(e.GetApiVersion())
@@ -99,7 +99,7 @@ func codeOf(err error) errcode.Code {
 	return errcode.Of(err)
 }
 
-// preparedCommit is an OffsetCommit about to be carried out.
+// preparedCommit is an OffsetCommit about to be executed.
 type preparedCommit struct {
 	command *group.CommitOffsets
 	answers
@@ -176,8 +176,8 @@ func (p *preparedCommit) addTopic(image metadata.Reader, version int16, t *kmsg.
 	p.ask(t.Topic, t.TopicID, asked)
 }
 
-// offsetToCommit begins an offset of a partition; the code tells that there is no such partition. Topic is nil when there is
-// none of the name or, if byID, of the id that was given.
+// offsetToCommit resolves a partition, or returns the code for an unknown one. Topic is nil if its name or, with byID, its id
+// is unknown.
 func offsetToCommit(topic *metadata.Topic, byID bool, partition int32) (group.OffsetToCommit, errcode.Code) {
 	switch {
 	case topic == nil && byID:

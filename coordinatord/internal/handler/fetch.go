@@ -149,7 +149,7 @@ func askedTopics(version int16, topics []kmsg.OffsetFetchRequestGroupTopic, fetc
 	return out
 }
 
-// allTopics puts all offsets of a group in order. Topics that have no id any more cannot be told by id.
+// allTopics sorts all offsets of a group. Deleted topics cannot be reported by id.
 func allTopics(image metadata.Reader, version int16, fetched []group.FetchedOffset) []kmsg.OffsetFetchResponseGroupTopic {
 	slices.SortFunc(fetched, func(a, b group.FetchedOffset) int {
 		return cmp.Or(cmp.Compare(a.Key.Topic, b.Key.Topic), cmp.Compare(a.Key.Partition, b.Key.Partition))

@@ -28,15 +28,14 @@ import (
 // AllShards is the shard of a request that is for every shard of the instance.
 const AllShards int32 = -1
 
-// Shards carries out commands on the group shards of this instance.
+// Shards executes commands on the group shards of this instance.
 type Shards interface {
-	// Do carries out a command on a shard, once the instance's metadata is at the offset. It fails as statemachine.Shard.Do
+	// Do executes a command on a shard, once the instance's metadata is at the offset. It fails as statemachine.Shard.Do
 	// does.
 	Do(ctx context.Context, shard int32, metadataOffset int64, command group.Command) (group.Reply, error)
 	// DoEach is Do for commands that follow one another, with an answer or an error for each.
 	DoEach(ctx context.Context, shard int32, metadataOffset int64, commands []group.Command) ([]group.Reply, []error)
-	// DoAll carries out a command on all shards of the instance and gives their replies. Shards that end meanwhile are
-	// left out.
+	// DoAll executes a command on all local shards and returns their replies. Shards that stop in between are omitted.
 	DoAll(ctx context.Context, metadataOffset int64, command group.Command) ([]group.Reply, error)
 }
 
@@ -64,7 +63,7 @@ type Config struct {
 	VerifyTransactions func(image metadata.Reader) bool
 }
 
-// Handler answers requests. Its methods may be called from any goroutine.
+// Handler answers requests. It is safe for concurrent use.
 type Handler struct {
 	config Config
 	shards Shards
@@ -83,7 +82,7 @@ type call struct {
 	reply *commonv1.EnvelopeReply
 }
 
-// New makes a handler.
+// New creates a handler.
 func New(config Config, shards Shards, images Images) *Handler {
 	h := &Handler{config: config, shards: shards, images: images}
 	h.apis = map[kmsg.Key]handleFunc{
@@ -117,20 +116,19 @@ func New(config Config, shards Shards, images Images) *Handler {
 	return h
 }
 
-// typed makes a row's function of one that takes its own type of request.
+// typed adapts a function for one request type to a table row.
 func typed[R kmsg.Request](f func(ctx context.Context, c call, req R) (kmsg.Response, error)) handleFunc {
 	return func(ctx context.Context, c call, req kmsg.Request) (kmsg.Response, error) {
 		own, ok := req.(R)
 		if !ok {
-			return nil, errcode.InvalidRequest.Wrap(fmt.Errorf("a %T where another request was expected", req))
+			return nil, errcode.InvalidRequest.Wrap(fmt.Errorf("unexpected request type %T", req))
 		}
 		return f(ctx, c, own)
 	}
 }
 
-// Handle answers a request. An error says that there is no response: the shard is not ours,
-// nothing was carried out, and another instance may be asked; or the context has ended; or the request is none that is
-// served here.
+// Handle answers a request. An error means that there is no response: the shard is not ours and nothing was executed, the
+// context is done, or the API is not served here.
 func (h *Handler) Handle(ctx context.Context, shard int32, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
 	key, version := kmsg.Key(e.GetApiKey()), int16(e.GetApiVersion())
 	handle, ok := h.apis[key]
@@ -160,7 +158,7 @@ func read(req kmsg.Request, version int16, body []byte) error {
 	return nil
 }
 
-// do carries out a command on the call's shard. The error is one to return to the caller without a response; the code is one
+// do executes a command on the call's shard. The error is one to return to the caller without a response; the code is one
 // for the response.
 func do[A any](ctx context.Context, h *Handler, c call, command group.Command) (A, errcode.Code, error) {
 	reply, err := decide[A](ctx, h, c, command)
@@ -170,13 +168,13 @@ func do[A any](ctx context.Context, h *Handler, c call, command group.Command) (
 	return reply, errcode.Of(err), nil
 }
 
-// elsewhere says whether an error means that the caller has gone, or should ask the instance that has the shard now.
+// elsewhere reports whether an error means that the caller has gone, or should ask the instance that has the shard now.
 func elsewhere(ctx context.Context, err error) bool {
 	return ctx.Err() != nil || errors.Is(err, statemachine.ErrNotDecided) && errcode.Of(err) == errcode.NotCoordinator
 }
 
-// imageKnowing gives an image that is not behind the sender's if the present one does not satisfy: what is unknown only
-// because this instance is behind must not be called unknown.
+// imageKnowing returns the current image if that is satisfactory, and otherwise waits for the sender's. Nothing may be reported
+// as unknown just because this instance lags.
 func (h *Handler) imageKnowing(ctx context.Context, c call, satisfied func(metadata.Reader) bool) (metadata.Reader, error) {
 	image := h.images.Image()
 	if satisfied(image) || image.Offset() >= c.envelope.GetMetadataOffset() {

@@ -363,7 +363,7 @@ func TestShardsOfOthers(t *testing.T) {
 	if _, err := c.h.Handle(t.Context(), 0, e); errcode.Of(err) != errcode.NotCoordinator {
 		t.Fatal(err)
 	}
-	// What was carried out in part must not be sent again without the client's will.
+	// What was executed in part must not be sent again without the client's will.
 	c.failure = errcode.NotCoordinator.Err()
 	c.code("heartbeat", send[*kmsg.HeartbeatResponse](c, 4, req).ErrorCode, errcode.NotCoordinator)
 	ctx, cancel := context.WithCancel(t.Context())

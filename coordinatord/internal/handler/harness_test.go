@@ -131,7 +131,7 @@ func (c *cluster) carryOut(out *group.Effects) {
 	})
 }
 
-// send sends a request in a version through bytes and gives the response.
+// send sends a request in a version through bytes and returns the response.
 func send[R kmsg.Response](c *cluster, version int16, req kmsg.Request) R {
 	c.t.Helper()
 	req.SetVersion(version)
@@ -172,7 +172,7 @@ func syncRequest(groupID, member string, generation int32, assignment string) *k
 	return req
 }
 
-// member makes a stable group of one member.
+// member creates a stable group of one member.
 func (c *cluster) member(groupID string) (id string, generation int32) {
 	c.t.Helper()
 	r := send[*kmsg.JoinGroupResponse](c, 3, joinRequest(groupID, ""))

@@ -76,7 +76,7 @@ func syncError(code errcode.Code) kmsg.Response {
 //
 //	v3 static members   v4 flexible
 //
-// While the shard loads, a member is told that all is well: its session has not begun to run again.
+// While the shard loads, heartbeats succeed: session timeouts have not started yet.
 func (h *Handler) heartbeat(ctx context.Context, c call, req *kmsg.HeartbeatRequest) (kmsg.Response, error) {
 	r := kmsg.NewPtrHeartbeatResponse()
 	if req.Group == "" {

@@ -13,7 +13,7 @@ import (
 	"chancery.example/chancery.git/services/lib/statemachine"
 )
 
-// several makes an envelope of requests of one version.
+// several creates an envelope of requests of one version.
 func several(version int16, reqs ...kmsg.Request) *commonv1.Envelope {
 	e := &commonv1.Envelope{ApiKey: int32(reqs[0].Key()), ApiVersion: int32(version), MetadataOffset: 10}
 	for i, req := range reqs {

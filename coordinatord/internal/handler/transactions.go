@@ -18,21 +18,21 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// TransactionShards carries out commands on the transaction shards of this instance, as Shards does on those of groups.
+// TransactionShards executes commands on the transaction shards of this instance, as Shards does on those of groups.
 type TransactionShards interface {
 	DoTransaction(ctx context.Context, shard int32, metadataOffset int64, command txn.Command) (txn.Reply, error)
 	DoAllTransactions(ctx context.Context, metadataOffset int64, command txn.Command) ([]txn.Reply, error)
 }
 
-// TransactionConfig is what is checked before a shard is asked, and what a shard cannot make.
+// TransactionConfig holds the limits checked before a shard is asked, and the source of producer ids.
 type TransactionConfig struct {
 	// MaxTimeout is transaction.max.timeout.ms.
 	MaxTimeout time.Duration
-	// ProducerID gives a producer id that nobody has.
+	// ProducerID allocates an unused producer id.
 	ProducerID func(ctx context.Context) (int64, error)
 }
 
-// Transactions answers the requests about transactional ids. Its methods may be called from any goroutine.
+// Transactions answers the requests about transactional ids. It is safe for concurrent use.
 type Transactions struct {
 	config TransactionConfig
 	shards TransactionShards
@@ -47,13 +47,13 @@ const (
 	fencedEnd  = 2
 	// addSeveral is the first version of AddPartitionsToTxn with several transactions, which storage nodes send.
 	addSeveral = 4
-	// endBumps is the first version of EndTxn that gives the producer another epoch.
+	// endBumps is the first version of EndTxn that bumps the producer epoch.
 	endBumps = 5
 	// bumping is the transaction.version of clients whose transactions have an epoch each.
 	bumping int16 = 2
 )
 
-// NewTransactions makes a handler.
+// NewTransactions creates a handler.
 func NewTransactions(config TransactionConfig, shards TransactionShards, images Images) *Transactions {
 	h := &Transactions{config: config, shards: shards, Handler: Handler{images: images}}
 	h.apis = map[kmsg.Key]handleFunc{
@@ -67,7 +67,7 @@ func NewTransactions(config TransactionConfig, shards TransactionShards, images 
 	return h
 }
 
-// doTxn carries out a command on the call's shard, as do does on that of a group.
+// doTxn executes a command on the call's shard, as do does on that of a group.
 func doTxn[A any](ctx context.Context, h *Transactions, c call, command txn.Command) (A, errcode.Code, error) {
 	var none A
 	reply, err := h.shards.DoTransaction(ctx, c.shard, c.envelope.GetMetadataOffset(), command)
@@ -79,7 +79,7 @@ func doTxn[A any](ctx context.Context, h *Transactions, c call, command txn.Comm
 	}
 	own, ok := reply.(A)
 	if !ok {
-		return none, errcode.None, fmt.Errorf("a %T where another reply was expected", reply)
+		return none, errcode.None, fmt.Errorf("unexpected reply type %T", reply)
 	}
 	return own, errcode.None, nil
 }
@@ -324,7 +324,7 @@ func (h *Transactions) addOffsets(ctx context.Context, c call, req *kmsg.AddOffs
 	return r, nil
 }
 
-// EndTxn 0-5. Version 5 gives the producer what it goes on with.
+// From version 5 on, EndTxn returns the producer's next id and epoch.
 func (h *Transactions) endTxn(ctx context.Context, c call, req *kmsg.EndTxnRequest) (kmsg.Response, error) {
 	r := kmsg.NewPtrEndTxnResponse()
 	r.ProducerID, r.ProducerEpoch = recordbatch.NoProducerID, recordbatch.NoProducerEpoch

@@ -109,7 +109,7 @@ func (l *ledger) carryOut(out *txn.Effects) {
 	}
 }
 
-// ask sends a request in a version through bytes and gives the response.
+// ask sends a request in a version through bytes and returns the response.
 func ask[R kmsg.Response](l *ledger, version int16, req kmsg.Request) R {
 	l.t.Helper()
 	req.SetVersion(version)

@@ -26,7 +26,7 @@ const (
 	txnCommitTopicIDs = 6
 )
 
-// verifyAttempts bounds how often a transaction is asked about again, because a marker came meanwhile.
+// verifyAttempts limits how often a verification is repeated after a marker invalidated it.
 const verifyAttempts = 3
 
 // TxnOffsetCommit 0-6.
@@ -81,7 +81,7 @@ func txnCommitResponse(topics []topicCodes) *kmsg.TxnOffsetCommitResponse {
 	return r
 }
 
-// commitInTransaction has the shard commit, once the transaction's coordinator has vouched where that is needed.
+// commitInTransaction commits offsets, after verification by the transaction coordinator where needed.
 func (h *Handler) commitInTransaction(ctx context.Context, c call, req *kmsg.TxnOffsetCommitRequest, image metadata.Reader, command *group.CommitInTransaction) (group.TxnCommitReply, errcode.Code, error) {
 	var none group.TxnCommitReply
 	if req.Group == "" {
@@ -94,8 +94,8 @@ func (h *Handler) commitInTransaction(ctx context.Context, c call, req *kmsg.Txn
 		return none, errcode.InvalidProducerIdMapping, nil
 	}
 	if req.ProducerEpoch < 0 {
-		// Nobody has such an epoch. The transaction's coordinator says whether it is the producer's id that is wrong.
-		code, err := h.vouchedFor(ctx, c, req)
+		// The epoch is invalid. The transaction coordinator decides whether the producer id is wrong too.
+		code, err := h.verifyTransaction(ctx, c, req)
 		if code == errcode.None {
 			code = errcode.InvalidProducerEpoch
 		}
@@ -107,7 +107,7 @@ func (h *Handler) commitInTransaction(ctx context.Context, c call, req *kmsg.Txn
 		if err != nil || code != errcode.None || reply.Guard == 0 {
 			return reply, code, err
 		}
-		code, err = h.vouchedFor(ctx, c, req)
+		code, err = h.verifyTransaction(ctx, c, req)
 		if err != nil || code != errcode.None {
 			return none, code, err
 		}
@@ -116,8 +116,8 @@ func (h *Handler) commitInTransaction(ctx context.Context, c call, req *kmsg.Txn
 	return none, errcode.InvalidTxnState, nil
 }
 
-// vouchedFor asks the transaction's coordinator about the shard's partition.
-func (h *Handler) vouchedFor(ctx context.Context, c call, req *kmsg.TxnOffsetCommitRequest) (errcode.Code, error) {
+// verifyTransaction asks the transaction coordinator whether the shard's partition is in the transaction.
+func (h *Handler) verifyTransaction(ctx context.Context, c call, req *kmsg.TxnOffsetCommitRequest) (errcode.Code, error) {
 	answer := make(chan errcode.Code, 1)
 	h.config.AskTransaction(&transactionclient.Question{
 		TransactionalID: req.TransactionalID, ProducerID: req.ProducerID, ProducerEpoch: req.ProducerEpoch, Add: req.Version >= txnCommitAdds,
@@ -131,7 +131,7 @@ func (h *Handler) vouchedFor(ctx context.Context, c call, req *kmsg.TxnOffsetCom
 	}
 }
 
-// unverified is what a client is told when the coordinator does not vouch for its transaction, as Kafka translates it.
+// unverified maps a failed verification to the error that Kafka returns to the client.
 func unverified(code errcode.Code, version int16) errcode.Code {
 	switch code {
 	case errcode.ProducerFenced:

@@ -1,7 +1,7 @@
-// Package marker has the markers written that end transactions in partitions.
+// Package marker sends transaction markers to partitions.
 //
-// It owns the requests to the leaders of partitions and to the owners of group shards: which markers go together, and that each
-// comes again until it is written. It must never decide that a transaction ends, nor how.
+// It owns the requests to partition leaders and group shards: batching, and retries until each marker is written. It must never
+// decide whether or how a transaction ends.
 package marker
 
 import (
@@ -26,18 +26,18 @@ import (
 const (
 	// requestVersion is the version of WriteTxnMarkers that names the transaction version.
 	requestVersion = 2
-	// maxInFlight bounds the requests to one destination. What comes meanwhile goes out together. It is not small, since a
-	// request ends with its slowest partition.
+	// maxInFlight limits the requests to one destination; markers that arrive at the limit are batched. It is generous because a
+	// request takes as long as its slowest partition.
 	maxInFlight = 16
 	// maxMarkers bounds one request.
 	maxMarkers = 1000
-	// The pause before a marker that was not written is sent again grows between these, and ends when the metadata changes.
+	// The bounds of the retry backoff. A metadata change ends the backoff early.
 	retryPause    = 20 * time.Millisecond
 	retryPauseMax = time.Second
-	// watchAfter is how long a request is under way before anybody looks whether its node still leads.
+	// watchAfter is how long a request is in progress before anybody looks whether its node still leads.
 	watchAfter = time.Second
-	// unknownGrace is how long a partition that is in no metadata is looked for, when another instance has begun to end the
-	// transaction: it may have known newer metadata.
+	// unknownGrace is how long to wait for an unknown partition of a transaction that another instance, possibly with newer
+	// metadata, began to end.
 	unknownGrace = 3 * time.Second
 )
 
@@ -48,12 +48,12 @@ type Marker struct {
 	ProducerEpoch    int16
 	CoordinatorEpoch int32
 	Commit           bool
-	// Version is the transaction.version by which the transaction ends.
+	// Version is the transaction.version in effect for the transaction.
 	Version    int16
 	Partitions []kafka.TopicPartition
-	// Resumed says that another instance may have begun with it.
+	// Resumed means that another instance may have begun with it.
 	Resumed bool
-	// Wanted says whether the marker is still this instance's business.
+	// Wanted reports whether the marker is still this instance's business.
 	Wanted func() bool
 	// Done is called once, when every partition has its marker.
 	Done func()
@@ -78,14 +78,14 @@ type destination struct {
 	id    int32
 }
 
-// part is one partition of a marker on its way.
+// part is one partition of a pending marker.
 type part struct {
 	*pending
 	partition kafka.TopicPartition
 	attempts  int
 }
 
-// pending is a marker on its way.
+// pending is a marker that is not yet written everywhere.
 type pending struct {
 	Marker
 	began time.Time
@@ -93,7 +93,7 @@ type pending struct {
 	left  int
 }
 
-// Sender sends markers. Its methods may be called from any goroutine.
+// Sender sends markers. It is safe for concurrent use.
 type Sender struct {
 	config Config
 	ctx    context.Context // ends all requests; it is not a request's
@@ -110,14 +110,14 @@ type queue struct {
 	inFlight int
 }
 
-// New makes a sender.
+// New creates a sender.
 func New(c Config) *Sender {
 	s := &Sender{config: c, queues: map[destination]*queue{}}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }
 
-// Close ends all requests. Markers that are not written are dropped: the transactions' next owner writes them.
+// Close cancels all requests. Unwritten markers are dropped; the shard's next owner sends them.
 func (s *Sender) Close() {
 	s.mu.Lock()
 	s.closed = true
@@ -150,7 +150,7 @@ func (s *Sender) route(parts []part) {
 		case there:
 			byDestination[d] = append(byDestination[d], p)
 		case gone:
-			s.config.Logger.Info("a partition with a marker to come is gone", slog.String("topic", p.partition.Topic),
+			s.config.Logger.Info("skipping the transaction marker of a deleted partition", slog.String("topic", p.partition.Topic),
 				slog.Int("partition", int(p.partition.Partition)), slog.String("transactional_id", p.TransactionalID))
 			p.done()
 		case unclear:
@@ -240,12 +240,12 @@ func (s *Sender) send(d destination, batch []part) {
 			p.done()
 			continue
 		case code == errcode.InvalidProducerEpoch:
-			// The producer has gone on in this partition: nothing of the transaction can be open there.
-			s.config.Logger.Warn("a marker is too late", s.about(p, code)...)
+			// The producer has a newer epoch in this partition, so the transaction cannot be open there.
+			s.config.Logger.Warn("transaction marker is stale: the producer has a newer epoch", s.about(p, code)...)
 			p.done()
 			continue
 		case code == errcode.TransactionCoordinatorFenced, !retriable(code):
-			s.config.Logger.Warn("a marker is refused", s.about(p, code)...)
+			s.config.Logger.Warn("transaction marker was refused", s.about(p, code)...)
 			p.attempts += 10 // there is no hurry
 		}
 		p.attempts++
@@ -264,7 +264,7 @@ func (s *Sender) about(p part, code errcode.Code) []any {
 	}
 }
 
-// retriable says whether a code tells that the marker may be written in a moment.
+// retriable reports whether a retry may succeed.
 func retriable(code errcode.Code) bool {
 	switch code {
 	case errcode.UnknownTopicOrPartition, errcode.NotLeaderOrFollower, errcode.NotEnoughReplicas, errcode.NotEnoughReplicasAfterAppend,
@@ -313,7 +313,7 @@ func (s *Sender) retry(parts []part) {
 	})
 }
 
-// request sends parts in one request and gives a code for each.
+// request sends parts in one request and returns a code for each.
 func (s *Sender) request(d destination, batch []part) ([]errcode.Code, error) {
 	req, places := assemble(batch)
 	ctx, cancel := context.WithTimeout(s.ctx, s.config.Timeout)
@@ -332,7 +332,7 @@ func (s *Sender) request(d destination, batch []part) ([]errcode.Code, error) {
 	resp := kmsg.NewPtrWriteTxnMarkersResponse()
 	resp.Version = requestVersion
 	if err := resp.ReadFrom(reply.GetBody()); err != nil {
-		return nil, fmt.Errorf("answer to WriteTxnMarkers: %w", err)
+		return nil, fmt.Errorf("decode the WriteTxnMarkers response: %w", err)
 	}
 	codes := make([]errcode.Code, len(batch))
 	for i, at := range places {
@@ -346,7 +346,7 @@ func (s *Sender) request(d destination, batch []part) ([]errcode.Code, error) {
 	return codes, nil
 }
 
-// watch ends a request to a node that leads none of its partitions any more: it may be paused, and never answer.
+// watch cancels a request to a node that no longer leads any of its partitions: it may be paused and never answer.
 func (s *Sender) watch(ctx context.Context, cancel context.CancelFunc, d destination, batch []part) {
 	for {
 		image := s.config.Image()
@@ -379,7 +379,7 @@ func (s *Sender) ask(ctx context.Context, d destination, e *commonv1.Envelope) (
 // place is where a part stands in a request, and its answer in the response.
 type place struct{ marker, topic, partition int }
 
-// assemble makes one request of parts: a marker for each transaction, with its topics.
+// assemble builds one request from parts, with one marker for each transaction.
 func assemble(batch []part) (*kmsg.WriteTxnMarkersRequest, []place) {
 	req := kmsg.NewPtrWriteTxnMarkersRequest()
 	req.Version = requestVersion

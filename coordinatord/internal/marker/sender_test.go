@@ -53,7 +53,7 @@ func newWorld(t *testing.T) *world {
 	return w
 }
 
-// topic makes a topic whose partitions are led by these nodes.
+// topic creates a topic whose partitions are led by these nodes.
 func (w *world) topic(name string, leaders ...int32) uuid.UUID {
 	id := uuid.Random()
 	records := []metarecord.Record{&metarecord.TopicRecord{Name: name, TopicID: id}}
@@ -315,7 +315,7 @@ func TestRefusedMarkers(t *testing.T) {
 	})
 }
 
-// TestManyMarkersShareRequests: what comes while requests are under way goes out together.
+// TestManyMarkersShareRequests: what comes while requests are in progress goes out together.
 func TestManyMarkersShareRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)

@@ -11,10 +11,10 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// topicHashVersion is the first byte of what a topic's hash is made of.
+// topicHashVersion is the first byte of the input of a topic's hash.
 const topicHashVersion byte = 0
 
-// Hashes gives what topics look like to groups as numbers, as Kafka computes them, and remembers them. It belongs to one
+// Hashes returns what topics look like to groups as numbers, as Kafka computes them, and remembers them. It belongs to one
 // goroutine.
 type Hashes struct{ known map[string]knownHash }
 

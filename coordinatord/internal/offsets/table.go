@@ -18,7 +18,7 @@ type Value struct {
 	RecordOffset int64
 }
 
-// entry is one partition of a group. The two values differ only while a record that changes it is under way.
+// entry is one partition of a group. The two values differ only while a record that changes it is in progress.
 type entry struct {
 	newest, durable *Value
 	// underWay counts those records, also one that deletes what is not there yet.
@@ -38,7 +38,7 @@ type Table struct {
 	// pending are the offsets of transactions that have not ended, by producer id: they become visible with the
 	// transaction's commit marker.
 	pending map[int64]map[pendingKey]*Value
-	// endings are the transactions whose marker is on its way.
+	// endings are the transactions whose marker is being appended.
 	endings map[*Ending]bool
 	// open counts for each partition of a group the transactions that have an offset for it.
 	open map[pendingKey]int
@@ -49,7 +49,7 @@ type pendingKey struct {
 	key   kafka.TopicPartition
 }
 
-// NewTable makes an empty table.
+// NewTable creates an empty table.
 func NewTable() *Table {
 	return &Table{
 		groups:  map[string]groupOffsets{},
@@ -85,7 +85,7 @@ func (t *Table) findOrMake(group string, k kafka.TopicPartition) *entry {
 	return e
 }
 
-// tidy drops an entry that says nothing any more.
+// tidy drops an empty entry.
 func (t *Table) tidy(group string, k kafka.TopicPartition, e *entry) {
 	if e.newest != nil || e.durable != nil || e.underWay > 0 {
 		return
@@ -107,7 +107,7 @@ func (t *Table) Set(group string, k kafka.TopicPartition, v *Value) {
 	e.underWay++
 }
 
-// Commit makes a value, which Set has set before, the durable one; nil deletes it.
+// Commit creates a value, which Set has set before, the durable one; nil deletes it.
 func (t *Table) Commit(group string, k kafka.TopicPartition, v *Value) {
 	e := t.findOrMake(group, k)
 	e.underWay = max(e.underWay-1, 0)
@@ -125,7 +125,7 @@ func (t *Table) makeDurable(e *entry, v *Value) {
 	e.durable = v
 }
 
-// Revert takes a Set back and makes the durable value the newest again.
+// Revert undoes Set: the durable value becomes the newest again.
 func (t *Table) Revert(group string, k kafka.TopicPartition) {
 	if e := t.find(group, k); e != nil {
 		e.newest = e.durable
@@ -150,7 +150,7 @@ func (t *Table) Durable(group string, k kafka.TopicPartition) *Value {
 	return nil
 }
 
-// Has says whether a group has offsets by the newest view, or in transactions that have not ended.
+// Has reports whether a group has offsets in the newest view or in open transactions.
 func (t *Table) Has(group string) bool {
 	for range t.AllNewest(group) {
 		return true
@@ -158,12 +158,12 @@ func (t *Table) Has(group string) bool {
 	return t.HasOpen(group)
 }
 
-// AllNewest are a group's offsets by the newest view, in no order. The table must not change meanwhile.
+// AllNewest iterates over a group's offsets in the newest view. The table must not change during the iteration.
 func (t *Table) AllNewest(group string) iter.Seq2[kafka.TopicPartition, *Value] {
 	return t.all(group, func(e *entry) *Value { return e.newest })
 }
 
-// AllDurable are a group's offsets by the durable view, in no order. The table must not change meanwhile.
+// AllDurable iterates over a group's offsets in the durable view. The table must not change during the iteration.
 func (t *Table) AllDurable(group string) iter.Seq2[kafka.TopicPartition, *Value] {
 	return t.all(group, func(e *entry) *Value { return e.durable })
 }

@@ -6,7 +6,7 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 )
 
-// AddPending adds the offset that a transaction of a producer will commit, and gives the one that it replaces; nil for none.
+// AddPending adds the offset that a transaction of a producer will commit, and returns the one that it replaces; nil for none.
 func (t *Table) AddPending(producerID int64, group string, k kafka.TopicPartition, v *Value) *Value {
 	key := pendingKey{group, k}
 	offsets := t.pending[producerID]
@@ -22,7 +22,7 @@ func (t *Table) AddPending(producerID int64, group string, k kafka.TopicPartitio
 	return before
 }
 
-// RestorePending takes back an AddPending that gave before. What was added later must have been taken back.
+// RestorePending undoes an AddPending that returned before. Later additions must have been undone first.
 func (t *Table) RestorePending(producerID int64, group string, k kafka.TopicPartition, before *Value) {
 	key := pendingKey{group, k}
 	offsets := t.pending[producerID]
@@ -63,7 +63,7 @@ func (t *Table) DropPending(group string, k kafka.TopicPartition) {
 	}
 }
 
-// Ending is a transaction whose marker is on its way. Its partitions stay open until that is settled.
+// Ending is a transaction whose marker is being appended. Its partitions stay open until Settle.
 type Ending struct {
 	producerID int64
 	offsets    map[pendingKey]*Value
@@ -77,7 +77,7 @@ func (t *Table) BeginEnd(producerID int64) *Ending {
 	return e
 }
 
-// CancelEnd takes BeginEnd back. What was begun later must have been taken back.
+// CancelEnd undoes BeginEnd. Later calls must have been undone first.
 func (t *Table) CancelEnd(e *Ending) {
 	delete(t.endings, e)
 	if len(e.offsets) > 0 {
@@ -98,7 +98,7 @@ func (t *Table) Settle(e *Ending, commit bool) {
 		if e.durable != nil && e.durable.RecordOffset > v.RecordOffset {
 			continue
 		}
-		// A commit or a deletion that is under way comes after the marker in the log.
+		// A commit or a deletion that is in progress comes after the marker in the log.
 		if e.underWay == 0 {
 			e.newest = v
 		}
@@ -112,12 +112,12 @@ func (t *Table) close(key pendingKey) {
 	}
 }
 
-// IsOpen says whether a transaction that has not ended has an offset for a partition.
+// IsOpen reports whether an open transaction has an offset for a partition.
 func (t *Table) IsOpen(group string, k kafka.TopicPartition) bool {
 	return len(t.open) > 0 && t.open[pendingKey{group, k}] > 0
 }
 
-// HasOpen says whether a transaction that has not ended has offsets of a group.
+// HasOpen reports whether an open transaction has offsets of a group.
 func (t *Table) HasOpen(group string) bool {
 	for range t.AllOpen(group) {
 		return true
@@ -136,8 +136,7 @@ func (t *Table) AllOpen(group string) iter.Seq[kafka.TopicPartition] {
 	}
 }
 
-// Having are the partitions of groups with an offset of which something holds, be it the newest or that of a transaction that has
-// not ended. Each comes once, in no order.
+// Having iterates over the groups and partitions whose newest or pending offset satisfies a predicate, each once.
 func (t *Table) Having(holds func(topic string, v *Value) bool) iter.Seq2[string, kafka.TopicPartition] {
 	found := map[pendingKey]struct{}{}
 	look := func(offsets map[pendingKey]*Value) {

@@ -7,7 +7,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// Command is what the machine can be asked: one of the types below. What a command is answered with stands beside it.
+// Command is an input of the machine. Each type documents its reply.
 type Command interface{ command() }
 
 // Reply is the answer to a command.
@@ -19,13 +19,13 @@ type Producer struct {
 	Epoch int16
 }
 
-// Init gives a producer its id and epoch, and fences the one before. It is answered with InitReply.
+// Init returns a producer its id and epoch, and fences the one before. It is answered with InitReply.
 type Init struct {
 	ID        string
 	TimeoutMs int32
 	// Expected is what the producer has already; nil for a new one.
 	Expected *Producer
-	// NewProducerID is a producer id that nobody has, or NoProducerID.
+	// NewProducerID is an unused producer id, or NoProducerID.
 	NewProducerID int64
 }
 
@@ -33,7 +33,7 @@ type Init struct {
 type InitReply struct {
 	Code     errcode.Code
 	Producer Producer
-	// NeedsID says that nothing was done: the command is to be sent again with a NewProducerID.
+	// NeedsID means that nothing was done: repeat the command with a NewProducerID.
 	NeedsID bool
 }
 
@@ -42,7 +42,7 @@ type Add struct {
 	ID         string
 	Producer   Producer
 	Partitions []kafka.TopicPartition
-	// Version is the transaction.version by which the client speaks.
+	// Version is the transaction.version that the client uses.
 	Version int16
 }
 
@@ -59,22 +59,22 @@ type VerifyReply struct {
 	Codes []errcode.Code
 }
 
-// End commits or aborts a transaction, answered with EndReply when it can not be undone any more; the markers follow.
+// End commits or aborts a transaction. It is answered with EndReply once the decision is durable; the markers follow.
 type End struct {
 	ID       string
 	Producer Producer
 	Commit   bool
-	// Version is the transaction.version by which the client speaks.
+	// Version is the transaction.version that the client uses.
 	Version int16
-	// NewProducerID is a producer id that nobody has, or NoProducerID.
+	// NewProducerID is an unused producer id, or NoProducerID.
 	NewProducerID int64
 }
 
-// EndReply is the answer to End and Abandon. Producer is what the producer goes on with.
+// EndReply answers End and Abandon. Producer is the id and epoch to continue with.
 type EndReply struct {
 	Code     errcode.Code
 	Producer Producer
-	// NeedsID says that nothing was done: the command is to be sent again with a NewProducerID.
+	// NeedsID means that nothing was done: repeat the command with a NewProducerID.
 	NeedsID bool
 }
 
@@ -85,7 +85,7 @@ type Abandon struct {
 	NewProducerID int64
 }
 
-// MarkersWritten says that all markers of a transaction are where they belong. It is answered with nil.
+// MarkersWritten means that all markers of a transaction are where they belong. It is answered with nil.
 type MarkersWritten struct {
 	ID       string
 	Producer Producer
@@ -93,7 +93,7 @@ type MarkersWritten struct {
 
 // List asks for transactions, answered with []Listed. Empty filters let everything pass.
 type List struct {
-	// ByState says that States filters, even if none of them is known.
+	// ByState means that States filters, even if none of them is known.
 	ByState     bool
 	States      []string
 	ProducerIDs []int64

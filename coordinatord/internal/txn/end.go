@@ -22,8 +22,8 @@ func (m *Machine) end(now time.Time, c *End, out *Effects) EndReply {
 	return m.endWithBump(now, t, c, out)
 }
 
-// endByEpoch ends a transaction of a producer that keeps its epoch. A repeated request gets the same answer, for the other outcome
-// it is an error.
+// endByEpoch ends a transaction without an epoch bump. A retry gets the same reply; asking for the opposite outcome is an
+// error.
 func (m *Machine) endByEpoch(now time.Time, t *Transaction, c *End, out *Effects) EndReply {
 	switch {
 	case t.ProducerID != c.Producer.ID:
@@ -41,9 +41,8 @@ func (m *Machine) endByEpoch(now time.Time, t *Transaction, c *End, out *Effects
 	return failedEnd(errcode.InvalidTxnState)
 }
 
-// endWithBump ends a transaction of a producer that gets another epoch with each. A request with the epoch before the present one
-// repeats one whose answer was lost. One with the present epoch is about the transaction that begins: since its producer cannot
-// know whether anything was added to it, an abort is always right.
+// endWithBump ends a transaction and bumps the epoch. A request with the previous epoch is a retry. One with the current epoch
+// refers to the new transaction, which may always be aborted because the producer cannot know whether anything was added to it.
 //
 //	                 abort           commit
 //	                 repeated  now   repeated  now

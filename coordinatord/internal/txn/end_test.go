@@ -250,7 +250,7 @@ func TestNextTransactionSharesTheAppend(t *testing.T) {
 	}
 }
 
-// TestTransactionsEndTogether: those whose ends become durable with one append have each its waiting command carried out.
+// TestTransactionsEndTogether: those whose ends become durable with one append have each its waiting command executed.
 func TestTransactionsEndTogether(t *testing.T) {
 	w := newWorld(t)
 	ids := []string{"a", "b", "c"}

@@ -84,7 +84,7 @@ func (w *world) init(c Init) InitReply {
 	return r
 }
 
-// begin gives "tx" a producer.
+// begin returns "tx" a producer.
 func (w *world) begin() Producer {
 	w.T.Helper()
 	r := w.init(Init{ID: "tx"})
@@ -123,7 +123,7 @@ func (w *world) end(p Producer, version int16, commit bool) EndReply {
 	return r
 }
 
-// written says that the markers of the last transaction are written.
+// written means that the markers of the last transaction are written.
 func (w *world) written() {
 	w.T.Helper()
 	last := w.markers[len(w.markers)-1]

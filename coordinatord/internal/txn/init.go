@@ -10,7 +10,7 @@ import (
 // noProducer is the producer in answers that have none.
 var noProducer = Producer{ID: recordbatch.NoProducerID, Epoch: recordbatch.NoProducerEpoch}
 
-// init gives a producer its id and epoch. An ongoing transaction of the one before is aborted first; the producer comes again.
+// init assigns a producer its id and epoch. Its predecessor's open transaction is aborted first, and the producer retries.
 func (m *Machine) init(now time.Time, c *Init, out *Effects) InitReply {
 	t := m.newest(c.ID)
 	if t == nil {
@@ -42,14 +42,14 @@ func (m *Machine) init(now time.Time, c *Init, out *Effects) InitReply {
 
 func failedInit(code errcode.Code) InitReply { return InitReply{Code: code, Producer: noProducer} }
 
-// mayBe says whether a producer that names its id can be the one that has the transactional id: it names the present id, or the one
-// before when its epochs are used up, so that this may be the repetition of a request whose answer was lost.
+// mayBe reports whether a producer can own the transactional id: it names the current producer id, or the previous one with
+// exhausted epochs, which may be a retry.
 func (t *Transaction) mayBe(p Producer) bool {
 	return t.Epoch == recordbatch.NoProducerEpoch || p.ID == t.ProducerID || p.ID == t.PrevProducerID && exhausted(p.Epoch)
 }
 
-// initialize is the next state of an id without an open transaction: the next epoch, the next producer id where there is no
-// epoch left, or the present one for a producer that repeats its request.
+// initialize returns the next state of an id without an open transaction: a bumped epoch, a new producer id if epochs are
+// exhausted, or the current state for a retry.
 func (m *Machine) initialize(now time.Time, t *Transaction, c *Init) (*Transaction, InitReply) {
 	nowMs := now.UnixMilli()
 	if exhausted(t.Epoch) && (c.Expected == nil || c.Expected.Epoch == t.Epoch) {

@@ -19,14 +19,14 @@ type Ticket = statemachine.Ticket
 const (
 	// parkTime is how long a command waits for the end of the transaction before it is answered with CONCURRENT_TRANSACTIONS.
 	parkTime = 100 * time.Millisecond
-	// completionPause is the time between attempts to note that a transaction has ended.
+	// completionPause is the backoff between attempts to write a transaction's completion.
 	completionPause = time.Second
 )
 
-// Host does what the machine wants done beside its log. Its methods must not block.
+// Host does the machine's IO other than its log. Its methods must not block.
 type Host interface {
-	// WriteMarkers has the markers of a transaction that is being ended written, however long it takes; MarkersWritten follows. What is
-	// on its way for the same transaction already goes on.
+	// WriteMarkers writes a transaction's markers, retrying indefinitely, and then submits MarkersWritten. A write in progress for
+	// the same transaction continues.
 	WriteMarkers(t *Transaction, resumed bool)
 	// Abandon has transactions aborted whose time is over, with an Abandon for each.
 	Abandon(list []Abandon)
@@ -54,7 +54,7 @@ type Machine struct {
 
 	// parked are the commands that wait for the end of a transaction, by its id.
 	parked map[string][]parked
-	// written are the transactions whose markers are written, and of which the log does not yet say so.
+	// written are the transactions whose markers are written but whose completion is not in the log yet.
 	written map[string]bool
 	// ended are the ids with parked commands whose transaction's end has just been decided.
 	ended []string
@@ -73,12 +73,12 @@ type parked struct {
 	until   time.Time
 }
 
-// New makes an empty machine.
+// New creates an empty machine.
 func New(c Config) *Machine {
 	return &Machine{config: c, ids: map[string]*slot{}, parked: map[string][]parked{}, written: map[string]bool{}}
 }
 
-// Decide carries out a command.
+// Decide executes a command.
 func (m *Machine) Decide(now time.Time, t Ticket, c Command, out *Effects) {
 	switch c := c.(type) {
 	case *Init:
@@ -107,7 +107,7 @@ func (m *Machine) Decide(now time.Time, t Ticket, c Command, out *Effects) {
 	}
 }
 
-// decideOrPark carries out a command of a producer, or lets it wait while its transaction is being ended.
+// decideOrPark executes a command of a producer, or lets it wait while its transaction is being ended.
 func (m *Machine) decideOrPark(now time.Time, t Ticket, id string, c Command, out *Effects) {
 	reply := m.decide(now, c, out)
 	s := m.newest(id)
@@ -122,7 +122,7 @@ func (m *Machine) decideOrPark(now time.Time, t Ticket, id string, c Command, ou
 	}
 }
 
-// isConcurrent says whether a reply tells the producer to come again when its transaction has ended.
+// isConcurrent reports whether a reply is CONCURRENT_TRANSACTIONS.
 func isConcurrent(reply Reply) bool {
 	switch r := reply.(type) {
 	case InitReply:
@@ -135,7 +135,7 @@ func isConcurrent(reply Reply) bool {
 	return false
 }
 
-// decide carries out a command of a producer.
+// decide executes a command of a producer.
 func (m *Machine) decide(now time.Time, c Command, out *Effects) Reply {
 	switch c := c.(type) {
 	case *Init:
@@ -148,7 +148,7 @@ func (m *Machine) decide(now time.Time, c Command, out *Effects) Reply {
 	return nil
 }
 
-// resume carries out the commands that have waited for a transaction's end, one at a time: each must see what the one before
+// resume executes the commands that have waited for a transaction's end, one at a time: each must see what the one before
 // has written.
 func (m *Machine) resume(now time.Time, id string, out *Effects) {
 	waiting := m.parked[id]
@@ -167,7 +167,7 @@ func (m *Machine) resume(now time.Time, id string, out *Effects) {
 	m.parked[id] = waiting
 }
 
-// writes says whether the effects have a record of an id, which is not applied yet.
+// writes reports whether the effects have a record of an id, which is not applied yet.
 func writes(out *Effects, id string) bool {
 	return slices.ContainsFunc(out.Records(), func(r *Record) bool { return r.id == id })
 }
@@ -200,7 +200,7 @@ func (m *Machine) Commit(now time.Time, _ int64, r *Record, out *Effects) {
 	m.resume(now, r.id, out)
 }
 
-// finish has the markers of a transaction written, or notes its end where there are none to write.
+// finish requests a transaction's markers, or completes it if it has no partitions.
 func (m *Machine) finish(now time.Time, t *Transaction, resumed bool, out *Effects) {
 	if len(t.Partitions) > 0 {
 		m.config.Host.WriteMarkers(t, resumed)
@@ -209,8 +209,8 @@ func (m *Machine) finish(now time.Time, t *Transaction, resumed bool, out *Effec
 	m.complete(now, t, out)
 }
 
-// complete notes the end of a transaction whose markers are written. What has waited for it goes on as soon as that is applied: it need
-// not be durable, since the answers wait for the log.
+// complete records that a transaction's markers are written. Parked commands resume as soon as that is applied; their replies
+// wait for the log anyway.
 func (m *Machine) complete(now time.Time, t *Transaction, out *Effects) {
 	m.written[t.ID] = true
 	m.write(t.completed(now.UnixMilli()), out)
@@ -219,7 +219,7 @@ func (m *Machine) complete(now time.Time, t *Transaction, out *Effects) {
 	}
 }
 
-// Rollback takes back what was applied and not committed.
+// Rollback reverts the records that were applied but not committed.
 func (m *Machine) Rollback(now time.Time, records []*Record, _ []errcode.Code, _ *Effects) {
 	for _, r := range records {
 		s := m.ids[r.id]
@@ -236,7 +236,7 @@ func (m *Machine) Rollback(now time.Time, records []*Record, _ []errcode.Code, _
 	}
 }
 
-// Loaded goes on with the transactions that were being ended.
+// Loaded resumes the transactions that were being ended.
 func (m *Machine) Loaded(now time.Time, out *Effects) {
 	m.serving = true
 	m.abortDue, m.expireDue = now.Add(m.config.AbortInterval), now.Add(m.config.ExpireInterval)
@@ -265,7 +265,7 @@ func (m *Machine) write(t *Transaction, out *Effects) {
 	out.Append(r)
 }
 
-// markersWritten notes the end of a transaction.
+// markersWritten completes a transaction.
 func (m *Machine) markersWritten(now time.Time, c *MarkersWritten, out *Effects) {
 	t := m.newest(c.ID)
 	if t == nil || !t.State.ending() || t.ProducerID != c.Producer.ID || t.Epoch != c.Producer.Epoch {

@@ -6,7 +6,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// The sizes that bound what a record takes in a batch beside its strings.
+// Upper bounds of the bytes that a record and a batch need apart from strings.
 const (
 	recordOverhead    = 160
 	partitionOverhead = 12
@@ -45,7 +45,7 @@ func (t *Transaction) bytes() int {
 	return n
 }
 
-// verify says which partitions are in a transaction.
+// verify reports which partitions are in a transaction.
 func (m *Machine) verify(c *Verify) VerifyReply {
 	t := m.newest(c.ID)
 	switch {

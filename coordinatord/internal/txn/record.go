@@ -27,7 +27,7 @@ type Record struct {
 
 // Codec is the codec of a shard's records: those of Kafka's transaction log.
 type Codec struct {
-	// Skipped is told of records that are left out because nobody here knows what they mean; nil tells nobody.
+	// Skipped, if set, is called for each record that is skipped because its version is unknown.
 	Skipped func(reason string)
 }
 

@@ -41,7 +41,7 @@ func (m *Machine) Tick(now time.Time, out *Effects) {
 
 func isDue(at, now time.Time) bool { return !at.IsZero() && !at.After(now) }
 
-// resumeEnded carries out the commands whose transactions have ended.
+// resumeEnded executes the commands whose transactions have ended.
 func (m *Machine) resumeEnded(now time.Time, out *Effects) {
 	ended := m.ended
 	m.ended, m.resumeDue = nil, time.Time{}
@@ -80,7 +80,7 @@ func concurrent(c Command) Reply {
 	return errcode.ConcurrentTransactions
 }
 
-// completeAgain notes the end of transactions that could not be noted when their markers had been written.
+// completeAgain retries completions whose append failed.
 func (m *Machine) completeAgain(now time.Time, out *Effects) {
 	m.completionDue = time.Time{}
 	out.Split()
@@ -106,7 +106,7 @@ func (m *Machine) abortTimedOut(now time.Time) {
 	}
 }
 
-// expire forgets the transactional ids that nobody has used for long.
+// expire deletes transactional ids that have been idle for too long.
 func (m *Machine) expire(now time.Time, out *Effects) {
 	out.Split()
 	oldest := now.Add(-m.config.Expiration).UnixMilli()
@@ -117,6 +117,6 @@ func (m *Machine) expire(now time.Time, out *Effects) {
 		}
 	}
 	if n := len(out.Records()) - before; n > 0 {
-		m.config.Logger.Info("forgetting transactional ids that nobody uses", "ids", n)
+		m.config.Logger.Info("deleting expired transactional ids", "ids", n)
 	}
 }

@@ -11,7 +11,7 @@ import (
 // State is how far a transaction is, with Kafka's numbers.
 type State int8
 
-// The states. Kafka has two more, which never come into the log: Dead and PrepareEpochFence.
+// The states. Kafka has two more that are never written: Dead and PrepareEpochFence.
 const (
 	Empty State = iota
 	Ongoing
@@ -32,7 +32,7 @@ func (s State) String() string {
 	return names[s]
 }
 
-// KnownState says whether a name in a filter is that of a state.
+// KnownState reports whether a name in a filter is that of a state.
 func KnownState(name string) bool {
 	for s := Empty; s <= prepareEpochFence; s++ {
 		if s.String() == name {
@@ -42,13 +42,13 @@ func KnownState(name string) bool {
 	return false
 }
 
-// ending says that markers are being written.
+// ending means that markers are being written.
 func (s State) ending() bool { return s == PrepareCommit || s == PrepareAbort }
 
-// expires says that the transactional id may be forgotten in this state.
+// expires means that the transactional id may be forgotten in this state.
 func (s State) expires() bool { return s == Empty || s == CompleteCommit || s == CompleteAbort }
 
-// Transaction is what is known of a transactional id. It is immutable: each transition makes another one.
+// Transaction is the immutable state of a transactional id.
 type Transaction struct {
 	ID         string
 	ProducerID int64
@@ -56,14 +56,14 @@ type Transaction struct {
 	// transaction has ended, because its epochs are used up.
 	PrevProducerID, NextProducerID int64
 	Epoch                          int16
-	// LastEpoch is the epoch that the producer had before the present one. It is not in the log.
+	// LastEpoch is the producer's previous epoch. It is not in the log.
 	LastEpoch  int16
 	TimeoutMs  int32
 	State      State
 	Partitions map[kafka.TopicPartition]struct{}
 	// StartMs is when the transaction began, -1 for none; UpdatedMs is when anything changed.
 	StartMs, UpdatedMs int64
-	// ClientVersion is the transaction.version by which the client speaks.
+	// ClientVersion is the transaction.version that the client uses.
 	ClientVersion int16
 }
 
@@ -71,14 +71,14 @@ const (
 	noTime int64 = -1
 	// epochBumps is the transaction.version from which on each transaction has an epoch of its own.
 	epochBumps int16 = 2
-	// noTimeout is the time-out of transactions that nobody ends for their producer.
+	// noTimeout marks transactions that are never aborted by a timeout.
 	noTimeout int32 = math.MaxInt32
 )
 
-// exhausted says that a producer can get no further epoch: the largest is for fencing only.
+// exhausted means that a producer can get no further epoch: the largest is for fencing only.
 func exhausted(epoch int16) bool { return epoch >= math.MaxInt16-1 }
 
-// created is a transactional id that nobody has used.
+// created returns the state of a new transactional id.
 func created(id string, producerID int64, timeoutMs int32, nowMs int64) *Transaction {
 	return &Transaction{
 		ID: id, ProducerID: producerID, PrevProducerID: recordbatch.NoProducerID, NextProducerID: recordbatch.NoProducerID,
@@ -119,7 +119,7 @@ func (t *Transaction) added(partitions []kafka.TopicPartition, clientVersion int
 	return n
 }
 
-// has says whether all these partitions are in the transaction.
+// has reports whether all these partitions are in the transaction.
 func (t *Transaction) has(partitions []kafka.TopicPartition) bool {
 	for _, p := range partitions {
 		if _, ok := t.Partitions[p]; !ok {

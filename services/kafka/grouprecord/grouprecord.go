@@ -37,7 +37,7 @@ const (
 // NoTimestamp is a time that is not known.
 const NoTimestamp int64 = -1
 
-// ErrUnknownType says that the record belongs to something that this package does not know; such records are skipped.
+// ErrUnknownType marks a record of an unknown type; callers skip it.
 var ErrUnknownType = errors.New("unknown record type")
 
 // Offset is a committed offset.

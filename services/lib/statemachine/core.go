@@ -7,8 +7,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
-// maxRecordOverhead is the most that a record takes beside its key and value: its length, attributes, two deltas, two
-// lengths and the number of headers.
+// maxRecordOverhead is the most that a record needs apart from key and value: its length, attributes, two deltas, two lengths
+// and the header count.
 const maxRecordOverhead = 32
 
 // The bounds of the batches that are appended together.
@@ -17,13 +17,13 @@ const (
 	maxRunBytes   = 4 << 20
 )
 
-// outcome is what a caller is told.
+// outcome is a command's result.
 type outcome[A any] struct {
 	reply A
 	err   error
 }
 
-// batch is records on their way into the log, and the answers that wait for them.
+// batch holds records that are not yet durable, and the replies that wait for them.
 type batch[R, A any] struct {
 	builder *recordbatch.Builder
 	frame   Frame
@@ -33,7 +33,7 @@ type batch[R, A any] struct {
 	answerBy time.Time
 }
 
-// core carries out commands on a machine: it is what the loop of a shard does between two waits. It has no goroutine and
+// core executes commands on a machine: it is what the loop of a shard does between two waits. It has no goroutine and
 // does no IO.
 type core[C, R, A any] struct {
 	machine       Machine[C, R, A]
@@ -49,7 +49,7 @@ type core[C, R, A any] struct {
 	batches     []*batch[R, A]
 	inFlight    int
 	queuedBytes int
-	// end is where the log ends.
+	// end is the log end offset.
 	end int64
 
 	effects Effects[R, A]
@@ -67,7 +67,7 @@ type span struct {
 	hasValue        bool
 }
 
-// decide carries out a command for a caller, who may be nobody.
+// decide executes a command, whose caller is optional.
 func (c *core[C, R, A]) decide(now time.Time, command C, caller chan outcome[A]) {
 	var t Ticket
 	if caller != nil {
@@ -197,14 +197,14 @@ func (c *core[C, R, A]) takeBuilder(frame Frame) *recordbatch.Builder {
 	return b
 }
 
-// flush gives the run of batches that is to be appended now, if there is one, and where the log has to end for it.
+// flush returns the batches to append now, if any, and the log end offset that they expect.
 func (c *core[C, R, A]) flush(now time.Time) (run [][]byte, end int64, ok bool) {
 	if c.inFlight > 0 || len(c.batches) == 0 {
 		return nil, 0, false
 	}
 	size := 0
 	for _, b := range c.batches {
-		// One that may be too large for the log goes alone, so that the others are not refused with it.
+		// A batch that may be too large is appended alone, so that the others are not refused with it.
 		if len(run) == maxRunBatches || len(run) > 0 && (size+b.builder.Size() > maxRunBytes || c.tooLarge(b) || c.tooLarge(c.batches[0])) {
 			break
 		}
@@ -240,11 +240,11 @@ func (c *core[C, R, A]) appended(now time.Time, base int64) {
 	c.carryOut(now)
 }
 
-// tooLarge says whether a batch is larger than the log is known to take: the batch of one command that has written so much.
+// tooLarge reports whether a batch is larger than the log is known to take: the batch of one command that has written so much.
 func (c *core[C, R, A]) tooLarge(b *batch[R, A]) bool { return b.builder.Size() > c.maxBatchBytes }
 
-// refused takes back everything that was decided and is not durable: the batch in flight is not in the log, and what came
-// after it was decided in the belief that it would be. When one command has written too much, the others may come again.
+// refused rolls back everything that is not durable, since later decisions depended on the refused batch. If one command wrote
+// too much, the others get a retriable error.
 func (c *core[C, R, A]) refused(now time.Time, reason errcode.Code) {
 	code := clientCode(reason)
 	others := code
@@ -271,7 +271,7 @@ func (c *core[C, R, A]) refused(now time.Time, reason errcode.Code) {
 	c.carryOut(now)
 }
 
-// failAnswers tells those who have written into a batch one code, and those who only waited for it another.
+// failAnswers fails the commands that wrote to a batch with one code, and those that only waited for it with another.
 func (c *core[C, R, A]) failAnswers(b *batch[R, A], wrote, waited errcode.Code) {
 	for i := range b.answers {
 		code := waited
@@ -308,7 +308,7 @@ func (c *core[C, R, A]) due() time.Time {
 	return due
 }
 
-// abandon tells everyone who still waits that this is the end of the machine.
+// abandon fails all callers that are still waiting.
 func (c *core[C, R, A]) abandon(code errcode.Code) {
 	for t, caller := range c.waiters {
 		delete(c.waiters, t)
@@ -330,7 +330,7 @@ func clientCode(reason errcode.Code) errcode.Code {
 	return reason
 }
 
-// isTooLarge says that an append was refused for its size.
+// isTooLarge means that an append was refused for its size.
 func isTooLarge(reason errcode.Code) bool {
 	return reason == errcode.MessageTooLarge || reason == errcode.RecordListTooLarge || reason == errcode.InvalidFetchSize
 }

@@ -5,17 +5,16 @@
 // durable, rolling back what was not written, and giving up when another instance owns the shard. It must never know
 // what the commands mean; groups, transactions and share state are machines on it.
 //
-// # How a command is carried out
+// # How a command is executed
 //
 //	command -> Decide -> records -> Apply at once, in memory only
 //	                             -> encoded into the open batch
 //	one run of batches at a time -> append with acks=all -> Commit each record -> answers
 //
-// Records of transactions, and the markers that end them, have batches of their own; all others share one. Everything that
-// is decided while an append is under way goes out together with the next one, so the size of batches follows the load by
-// itself. A command sees the records of all commands before it, also of those whose append is still
-// under way; its own answer waits for all of them. So a failed append takes back everything that was decided since, and
-// nobody has seen any of it.
+// Transactional records and markers get their own batches; all others share one. Everything decided during an append goes into
+// the next one, so batch size adapts to the load. A command sees the records of all earlier commands, including those still
+// being appended, and its reply waits for them. A failed append therefore rolls back everything decided since, and no caller
+// has seen any of it.
 package statemachine
 
 import (
@@ -25,7 +24,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
-// Ticket names a caller that waits for an answer. The zero Ticket is nobody.
+// Ticket identifies a caller that waits for a reply. Zero means that there is none.
 type Ticket uint64
 
 // Machine is the state of one shard and the rules by which it changes. It is pure: no clock, file, network, goroutine or
@@ -35,7 +34,7 @@ type Ticket uint64
 // Decide, Tick, Commit and Rollback change at once and that is lost with the shard. Every record that is applied is
 // settled exactly once, by Commit or by Rollback.
 type Machine[C, R, A any] interface {
-	// Decide carries out a command: it puts the records that it wants written into out, and the answer for the ticket.
+	// Decide executes a command: it puts the records that it wants written into out, and the answer for the ticket.
 	// It may keep the ticket and answer later. It must not change the durable part.
 	Decide(now time.Time, t Ticket, command C, out *Effects[R, A])
 	// Apply changes the newest, not yet durable, state by a record: by one that Decide, Tick or Commit has just put into
@@ -43,10 +42,10 @@ type Machine[C, R, A any] interface {
 	Apply(r R)
 	// Commit makes a record durable: reads of committed state see it from now on. It follows Apply, in the order of the log.
 	Commit(now time.Time, offset int64, r R, out *Effects[R, A])
-	// Rollback takes back the records that were applied and not committed: all of them, oldest first. None of them is in
-	// the log. The callers whose answers waited for them have been told. Reasons has for each record what is to be told.
+	// Rollback reverts all records that were applied but not committed, given oldest first. None of them is in the log, and replies
+	// that waited for them have failed. Reasons holds the error code for each record.
 	Rollback(now time.Time, records []R, reasons []errcode.Code, out *Effects[R, A])
-	// Loaded is called once, when the machine has been brought to the end of the log and is about to serve.
+	// Loaded is called once, after the log has been replayed and before the first command.
 	Loaded(now time.Time, out *Effects[R, A])
 	Timers[R, A]
 }
@@ -72,17 +71,16 @@ type Codec[R any] interface {
 	// Encode appends the record's key and then its value to dst. valueAt is where the value begins; hasValue is false for
 	// a tombstone.
 	Encode(dst []byte, r R) (out []byte, valueAt int, hasValue bool)
-	// Decode reads a record of a batch. It gives false for a record that is to be skipped. Control records come too.
-	// The bytes belong to the caller.
+	// Decode reads a record, which may be a control record. It returns false to skip it, and must not retain the bytes.
 	Decode(batch recordbatch.Header, record *recordbatch.Record) (R, bool, error)
 }
 
-// Frame is what the header of a batch says beside its records. Records of one frame share a batch.
+// Frame holds the producer fields of a batch header. Records with the same frame share a batch.
 type Frame struct {
 	// ProducerID and ProducerEpoch are those of the transaction that the records belong to.
 	ProducerID    int64
 	ProducerEpoch int16
-	// Control marks a record that ends the transaction; it has a batch for itself.
+	// Control marks a transaction marker, which gets its own batch.
 	Control bool
 }
 
@@ -106,12 +104,12 @@ type Effects[R, A any] struct {
 	now     []answer[A]
 }
 
-// answer is what a caller is told: a reply, or an error code when code is not None.
+// answer is a reply, or an error if code is not None.
 type answer[A any] struct {
 	ticket Ticket
 	reply  A
 	code   errcode.Code
-	// wrote says that it is the answer to a command that has written records.
+	// wrote means that it is the answer to a command that has written records.
 	wrote bool
 }
 
@@ -136,7 +134,7 @@ func (e *Effects[R, A]) AnswerNow(t Ticket, reply A) {
 	}
 }
 
-// Fail tells a caller at once that its command failed.
+// Fail fails a command at once.
 func (e *Effects[R, A]) Fail(t Ticket, code errcode.Code) {
 	if t != 0 {
 		e.now = append(e.now, answer[A]{ticket: t, code: code})

@@ -18,12 +18,12 @@ import (
 )
 
 const (
-	// appendTimeout is how long the leader may wait for its followers. It is long, since a shard whose append has an unknown
-	// outcome must be loaded anew; callers are told much earlier that it takes too long.
+	// appendTimeout is how long the leader may wait for its followers. It is long because an append with an unknown outcome forces
+	// a reload; callers time out much earlier.
 	appendTimeout = 2 * time.Minute
 	// leaderTimeout bounds the search for a leader that takes an append.
 	leaderTimeout = 5 * time.Second
-	// askTimeout bounds one question to a node while loading, beside the wait for records.
+	// askTimeout limits one request to a node during loading, on top of the wait for records.
 	askTimeout = 10 * time.Second
 	// maxDecompressed bounds a batch that is compressed in the log.
 	maxDecompressed = 256 << 20
@@ -75,7 +75,7 @@ type PartitionConfig struct {
 // Partition is the log of a shard on storage nodes. It follows the partition's leader.
 type Partition struct{ config PartitionConfig }
 
-// NewPartition makes a partition.
+// NewPartition creates a partition.
 func NewPartition(c PartitionConfig) *Partition { return &Partition{config: c} }
 
 func (p *Partition) String() string { return fmt.Sprintf("%s-%d", p.config.Topic, p.config.Partition) }
@@ -169,7 +169,7 @@ func (p *Partition) appendOnce(_ context.Context, batches [][]byte, end int64, d
 	})
 }
 
-// judge says what became of an append. Of several batches all are in the log, or none; anything else is not known.
+// judge classifies an append's result. The outcome is unknown unless all batches or none were written.
 func (p *Partition) judge(result *storage.AppendResult, batches int, end int64) (int64, error) {
 	if len(result.Partitions) != batches {
 		return 0, fmt.Errorf("%w: a result for %d batches instead of %d", ErrOutcomeUnknown, len(result.Partitions), batches)
@@ -197,7 +197,7 @@ func (p *Partition) judge(result *storage.AppendResult, batches int, end int64) 
 	return end, nil
 }
 
-// judgeBatch says what became of one batch.
+// judgeBatch classifies the result of one batch.
 func (p *Partition) judgeBatch(r *storage.PartitionAppendResult) error {
 	switch {
 	case r.Error == errcode.None:
@@ -210,7 +210,7 @@ func (p *Partition) judgeBatch(r *storage.PartitionAppendResult) error {
 	return &errcode.Error{Code: r.Error, Text: r.ErrorMessage}
 }
 
-// retriable says whether another attempt may find the right leader.
+// retriable reports whether another attempt may find the right leader.
 func retriable(err error) bool {
 	if err == nil || errors.Is(err, ErrFenced) || errors.Is(err, ErrOutcomeUnknown) {
 		return false
@@ -229,7 +229,7 @@ type load struct {
 	each func(recordbatch.Header, *recordbatch.Record) error
 	// next is the next offset to read. It holds across leaders: what was read was below the high watermark.
 	next int64
-	// end is where the log ended at the leader that is read from, and bytes what was read.
+	// end is the current leader's log end offset; bytes counts what was read.
 	end     int64
 	bytes   int64
 	logged  time.Time
@@ -239,9 +239,9 @@ type load struct {
 
 // Load reads the partition.
 //
-// It first asks the leader where its log ends. The leader answers when it knows the shard's epoch, so that nothing of an
-// earlier owner comes after. Then it reads up to there; since only what is below the high watermark is given to readers, all
-// of it is durable then. When the leader changes, the new one's end counts.
+// It first asks the leader for its log end offset. The leader answers only once it knows the shard epoch, so no earlier owner
+// can append after that. Reads stop at the high watermark, so everything loaded is durable. After a leader change the new
+// leader's end offset applies.
 func (p *Partition) Load(ctx context.Context, each func(recordbatch.Header, *recordbatch.Record) error) (int64, error) {
 	l := &load{each: each, logged: time.Now(), codecs: p.config.Codecs}
 	for attempt := 0; ; attempt++ {
@@ -267,10 +267,10 @@ func (p *Partition) Load(ctx context.Context, each func(recordbatch.Header, *rec
 	}
 }
 
-// brokenError is a failure that another attempt does not cure: the bytes in the log make no sense.
+// brokenError reports a corrupt log, which retries cannot fix.
 type brokenError struct{ error }
 
-// loadFromLeader reads on, from the leader of the moment, to the end of its log.
+// loadFromLeader continues reading from the current leader up to its log end.
 func (p *Partition) loadFromLeader(ctx context.Context, l *load) error {
 	if p.config.LoadSlots != nil {
 		select {
@@ -300,7 +300,7 @@ func (p *Partition) loadFromLeader(ctx context.Context, l *load) error {
 		}
 		if now := time.Now(); now.Sub(l.logged) >= progressInterval {
 			l.logged = now
-			p.config.Logger.Info("shard is loading", slog.String("shard", p.String()), slog.Int64("offset", l.next),
+			p.config.Logger.Info("loading the shard", slog.String("shard", p.String()), slog.Int64("offset", l.next),
 				slog.Int64("end", l.end), slog.Int64("bytes", l.bytes))
 		}
 	}
@@ -378,9 +378,9 @@ func (p *Partition) fetch(ctx context.Context, l *load, node storage.Node, epoch
 	}
 	if r.Records.Len() == 0 {
 		if r.HighWatermark < l.end {
-			return fmt.Errorf("the high watermark is %d, the log's end %d", r.HighWatermark, l.end)
+			return fmt.Errorf("the high watermark is %d, below the log end offset %d", r.HighWatermark, l.end)
 		}
-		// Nothing is left up to the end: compaction has taken the last records.
+		// Compaction has removed the last records.
 		l.next = l.end
 		return nil
 	}
@@ -392,7 +392,7 @@ func (p *Partition) fetch(ctx context.Context, l *load, node storage.Node, epoch
 	return l.replay(run)
 }
 
-// replay gives the records of a run of batches, those before next left out.
+// replay returns the records of a run of batches, those before next left out.
 func (l *load) replay(run []byte) error {
 	batches := recordbatch.Iterate(run)
 	progress := false
@@ -414,7 +414,7 @@ func (l *load) replay(run []byte) error {
 		return err
 	}
 	if !progress {
-		return errors.New("the node has sent a part of a batch only")
+		return errors.New("the node sent a truncated batch")
 	}
 	return nil
 }

@@ -191,7 +191,7 @@ func (f *fakeImages) Await(ctx context.Context, offset int64) error {
 	}
 }
 
-// lead gives the partition another leader.
+// lead returns the partition another leader.
 func (f *fakeImages) lead(t *testing.T, leader int32) {
 	t.Helper()
 	f.mu.Lock()
@@ -222,7 +222,7 @@ func newTestPartition(t *testing.T, nodes ...*fakeNode) (*Partition, *fakeImages
 	}), images
 }
 
-// loadAll loads a partition and gives the values of its records with their offsets.
+// loadAll loads a partition and returns the values of its records with their offsets.
 func loadAll(ctx context.Context, p *Partition) (values []string, offsets []int64, end int64, err error) {
 	end, err = p.Load(ctx, func(_ recordbatch.Header, r *recordbatch.Record) error {
 		values, offsets = append(values, string(r.Value)), append(offsets, r.Offset)

@@ -12,22 +12,22 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
-// How a Log's operations end when not with success or a code.
+// The errors of a Log that have no Kafka error code.
 var (
-	// ErrFenced says that another instance owns the shard.
+	// ErrFenced means that another instance owns the shard.
 	ErrFenced = errors.New("another instance owns the shard")
-	// ErrOutcomeUnknown says that an append may or may not be in the log, or that the log is not where the shard thinks.
-	ErrOutcomeUnknown = errors.New("the log is not known any more")
-	// ErrNotDecided marks failures of commands that were not carried out at all, and may be sent again.
-	ErrNotDecided = errors.New("the command was not carried out")
+	// ErrOutcomeUnknown means that an append may or may not be in the log, or that the log is not where the shard thinks.
+	ErrOutcomeUnknown = errors.New("the outcome of an append is unknown")
+	// ErrNotDecided marks failures of commands that were not executed at all, and may be sent again.
+	ErrNotDecided = errors.New("the command was not executed")
 
 	errStopped = errors.New("stopped")
 )
 
 // Log is the log of one shard. *Partition is the one on storage nodes.
 type Log interface {
-	// Load gives every record up to the present end of the log, all of which are durable, and that end. It makes sure that
-	// nothing of an earlier owner can follow. It tries again by itself until ctx ends, each doesn't agree, or ErrFenced.
+	// Load replays all records, which are durable, and returns the log end offset. It ensures that no earlier owner can append
+	// afterwards. It retries until ctx is done, each fails, or the shard is fenced.
 	Load(ctx context.Context, each func(recordbatch.Header, *recordbatch.Record) error) (end int64, err error)
 	// Append writes batches, one after the other, if the log ends at end, and calls done once all are durable, or with an
 	// *errcode.Error if none is in the log nor will be, or with ErrFenced or ErrOutcomeUnknown. Done may be called from any
@@ -39,14 +39,14 @@ type Log interface {
 type Config[C, R, A any] struct {
 	// Name is for logs.
 	Name string
-	// New makes an empty machine.
+	// New creates an empty machine.
 	New   func() Machine[C, R, A]
 	Codec Codec[R]
 	Log   Log
 	// Compression is that of the batches; Codecs is needed with one.
 	Compression recordbatch.Compression
 	Codecs      *recordbatch.Codecs
-	// MaxBatchBytes bounds a batch. What one command writes goes into one batch all the same, unless it may be split.
+	// MaxBatchBytes limits a batch. One command's records still share a batch, unless it allows a split.
 	MaxBatchBytes int
 	// MaxQueuedBytes bounds what waits for the log; beyond it commands are refused.
 	MaxQueuedBytes int
@@ -70,12 +70,12 @@ type state int8
 const (
 	loading state = iota
 	serving
-	// stopping: what was decided is brought to its end, nothing new is taken.
+	// stopping: pending appends are finished, new commands refused.
 	stopping
 	stopped
 )
 
-// Shard runs one machine. All methods may be called from any goroutine.
+// Shard runs one machine. It is safe for concurrent use.
 type Shard[C, R, A any] struct {
 	config Config[C, R, A]
 	stats  Stats
@@ -106,7 +106,7 @@ type settled struct {
 // maxInbox bounds the commands that wait for the loop.
 const maxInbox = 1 << 16
 
-// NewShard makes a shard. It answers that it loads until Start lets it.
+// NewShard creates a shard. It answers that it loads until Start lets it.
 func NewShard[C, R, A any](c Config[C, R, A]) *Shard[C, R, A] {
 	s := &Shard[C, R, A]{config: c, done: make(chan struct{}), wake: make(chan struct{}, 1)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -124,8 +124,7 @@ func (s *Shard[C, R, A]) Start() {
 	go s.run(s.ctx)
 }
 
-// Stop brings what was decided to its end, within the context's time, and ends the shard. Callers that still wait then are
-// told NotCoordinator.
+// Stop finishes pending appends until ctx is done, and stops the shard. Callers that are still waiting get NotCoordinator.
 func (s *Shard[C, R, A]) Stop(ctx context.Context) {
 	s.mu.Lock()
 	switch {
@@ -148,21 +147,21 @@ func (s *Shard[C, R, A]) Stop(ctx context.Context) {
 	s.cancel()
 }
 
-// Done is closed when the shard has ended, be it because it was stopped or because another instance owns it.
+// Done is closed when the shard has been stopped or fenced.
 func (s *Shard[C, R, A]) Done() <-chan struct{} { return s.done }
 
 // Stats are the shard's counters.
 func (s *Shard[C, R, A]) Stats() *Stats { return &s.stats }
 
-// Serving says whether the shard carries out commands.
+// Serving reports whether the shard executes commands.
 func (s *Shard[C, R, A]) Serving() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.state == serving
 }
 
-// Do carries out a command and waits for its answer. It fails with CoordinatorLoadInProgress while the shard loads, and
-// with NotCoordinator when it ends; errors.Is(err, ErrNotDecided) then tells whether the command was not carried out.
+// Do executes a command and waits for its reply. It fails with CoordinatorLoadInProgress while the shard loads, and with
+// NotCoordinator when it stops; the error wraps ErrNotDecided if the command was not executed.
 func (s *Shard[C, R, A]) Do(ctx context.Context, command C) (A, error) {
 	var none A
 	caller := make(chan outcome[A], 1)
@@ -177,8 +176,7 @@ func (s *Shard[C, R, A]) Do(ctx context.Context, command C) (A, error) {
 	}
 }
 
-// DoEach carries out commands one after the other, with no other between them, and waits for all their answers. Each has an
-// answer or an error, as Do gives it.
+// DoEach executes commands in order, with no others in between, and returns a reply or an error for each, as Do does.
 func (s *Shard[C, R, A]) DoEach(ctx context.Context, commands []C) (replies []A, errs []error) {
 	replies, errs = make([]A, len(commands)), make([]error, len(commands))
 	requests := make([]request[C, A], len(commands))
@@ -202,7 +200,7 @@ func (s *Shard[C, R, A]) DoEach(ctx context.Context, commands []C) (replies []A,
 	return replies, errs
 }
 
-// Tell carries out a command for whose answer nobody waits. It says whether the shard serves.
+// Tell submits a command without waiting for its reply. It reports whether the shard is serving.
 func (s *Shard[C, R, A]) Tell(command C) bool {
 	return s.submit(request[C, A]{command: command}) == nil
 }
@@ -240,8 +238,8 @@ func (s *Shard[C, R, A]) wakeUp() {
 	}
 }
 
-// enter changes the state, and refuses what waits in the inbox where the new state does not serve. It says false when the
-// shard is being stopped instead.
+// enter changes the state, and refuses queued commands unless the new state is serving. It returns false if the shard is being
+// stopped.
 func (s *Shard[C, R, A]) enter(st state) bool {
 	s.mu.Lock()
 	if s.state == stopping && st != stopped {
@@ -267,7 +265,7 @@ func (s *Shard[C, R, A]) refuse(requests []request[C, A], err error) {
 	}
 }
 
-// run loads and serves, again and again, until the shard ends.
+// run alternates between loading and serving until the shard stops.
 func (s *Shard[C, R, A]) run(ctx context.Context) {
 	defer close(s.done)
 	defer s.enter(stopped)
@@ -288,20 +286,20 @@ func (s *Shard[C, R, A]) run(ctx context.Context) {
 			return
 		}
 		c.abandon(errcode.CoordinatorNotAvailable)
-		s.config.Logger.Warn("shard is loaded anew", slog.String("shard", s.config.Name), slog.Any("error", err))
+		s.config.Logger.Warn("reloading the shard", slog.String("shard", s.config.Name), slog.Any("error", err))
 	}
 }
 
-// end logs why the shard ends.
+// end logs why the shard stops.
 func (s *Shard[C, R, A]) end(err error) {
 	if errors.Is(err, context.Canceled) || errors.Is(err, errStopped) {
-		s.config.Logger.Info("shard has stopped", slog.String("shard", s.config.Name))
+		s.config.Logger.Info("shard stopped", slog.String("shard", s.config.Name))
 		return
 	}
-	s.config.Logger.Warn("shard is given up", slog.String("shard", s.config.Name), slog.Any("error", err))
+	s.config.Logger.Warn("giving up the shard", slog.String("shard", s.config.Name), slog.Any("error", err))
 }
 
-// load brings a new machine to the end of the log.
+// load replays the log into a new machine.
 func (s *Shard[C, R, A]) load(ctx context.Context) (*core[C, R, A], error) {
 	began := time.Now()
 	c := &core[C, R, A]{
@@ -338,12 +336,12 @@ func (s *Shard[C, R, A]) load(ctx context.Context) (*core[C, R, A], error) {
 	s.stats.Loads.Add(1)
 	s.stats.LoadedRecords.Store(records)
 	s.stats.LoadMs.Store(now.Sub(began).Milliseconds())
-	s.config.Logger.Info("shard is loaded", slog.String("shard", s.config.Name), slog.Int64("records", records),
+	s.config.Logger.Info("shard loaded", slog.String("shard", s.config.Name), slog.Int64("records", records),
 		slog.Int64("end", end), slog.Duration("took", now.Sub(began)))
 	return c, nil
 }
 
-// serve carries out commands until the shard ends.
+// serve executes commands until the shard stops.
 func (s *Shard[C, R, A]) serve(ctx context.Context, c *core[C, R, A]) error {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
@@ -389,7 +387,7 @@ func (s *Shard[C, R, A]) settle(now time.Time, c *core[C, R, A], result *settled
 	case errors.Is(result.err, ErrFenced), errors.Is(result.err, ErrOutcomeUnknown):
 		return result.err
 	default:
-		s.config.Logger.Warn("append has failed", slog.String("shard", s.config.Name), slog.Any("error", result.err))
+		s.config.Logger.Warn("append failed", slog.String("shard", s.config.Name), slog.Any("error", result.err))
 		c.refused(now, errcode.Of(result.err))
 	}
 	return nil
@@ -424,7 +422,7 @@ func (s *Shard[C, R, A]) take() (requests []request[C, A], result *settled, leav
 	return requests, result, s.state != serving
 }
 
-// recycle gives the memory of an inbox back.
+// recycle returns the memory of an inbox back.
 func (s *Shard[C, R, A]) recycle(requests []request[C, A]) {
 	clear(requests)
 	s.mu.Lock()

@@ -26,29 +26,29 @@ const (
 	// ownerWait is the longest that a request waits for its shard to have an owner that can be reached. Then it is
 	// answered with COORDINATOR_NOT_AVAILABLE, which clients repeat at their own pace.
 	ownerWait = 5 * time.Second
-	// movedGrace is how long an owner that has lost the shard may take to answer: a request that it has taken may just be
-	// coming to its end. One that is paused never answers. It is not waited for long where the new owner can be asked the same.
+	// movedGrace is how long to wait for an owner that has lost the shard: it may be about to answer, or be paused. The wait is
+	// shorter for requests that can be repeated at the new owner.
 	movedGrace           = 3 * time.Second
 	movedGraceRepeatable = 250 * time.Millisecond
-	// moveLook is how long a request takes before anybody looks whether its shard moves. Hardly one takes so long.
-	moveLook = 500 * time.Millisecond
+	// moveWatchDelay is how long a request runs before the client starts watching for its shard to move.
+	moveWatchDelay = 500 * time.Millisecond
 	// retryPause is the shortest time between attempts when nothing new is known.
 	retryPause    = 20 * time.Millisecond
 	retryPauseMax = 200 * time.Millisecond
 )
 
-// Client sends requests to the owners of shards. All methods may be called from any goroutine.
+// Client sends requests to the owners of shards. It is safe for concurrent use.
 type Client struct {
 	config    instances.Config
 	instances *instances.Set
 }
 
-// New makes a client; it connects when it is first needed.
+// New creates a client; it connects when it is first needed.
 func New(c instances.Config) *Client {
 	return &Client{config: c, instances: instances.New(metadata.Coordinator, carrying{c.Dialer})}
 }
 
-// carrying dials connections whose calls share a stream: most requests to coordinators are small, and come in crowds.
+// carrying dials connections that multiplex calls over one stream, since coordinator requests are small and frequent.
 type carrying struct{ instances.Dialer }
 
 func (d carrying) Dial(address string) (transport.Conn, error) {
@@ -59,7 +59,7 @@ func (d carrying) Dial(address string) (transport.Conn, error) {
 	return transport.Carried(conn), nil
 }
 
-// AddLocal makes calls to the instance with this id go over a channel of this process.
+// AddLocal routes calls to an instance over an in-process channel.
 func (c *Client) AddLocal(id int32, conn transport.Conn) { c.instances.AddLocal(id, conn) }
 
 // Update closes the connections to instances that the image does not have any more.
@@ -72,8 +72,8 @@ func (c *Client) Close() error { return c.instances.Close() }
 //
 // The client sets the envelope's metadata offset to that of the image it routes by. While the shard has no owner, or moves,
 // the client waits for the metadata to say who has it now. What the owner itself answers is returned as it is.
-// CoordinatorNotAvailable says that no owner could be reached, or that it was lost and the request is not one that may be
-// carried out twice.
+// CoordinatorNotAvailable means that no owner could be reached, or that it was lost and the request is not one that may be
+// executed twice.
 func (c *Client) Handle(ctx context.Context, kind metadata.ShardKind, shard int32, envelope *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
 	ctx, cancel := withDeadline(ctx)
 	defer cancel()
@@ -108,8 +108,8 @@ func (c *Client) Handle(ctx context.Context, kind metadata.ShardKind, shard int3
 	}
 }
 
-// HandleAll sends a request that is for every shard of a kind, such as ListGroups, to each instance that owns one. It
-// gives the replies of all of them, or the first error.
+// HandleAll sends a request for all shards of a kind, such as ListGroups, to every instance that owns one. It returns all
+// replies, or the first error.
 func (c *Client) HandleAll(ctx context.Context, kind metadata.ShardKind, envelope *commonv1.Envelope) ([]*commonv1.EnvelopeReply, error) {
 	ctx, cancel := withDeadline(ctx)
 	defer cancel()
@@ -154,10 +154,10 @@ func Owners(image metadata.Reader, kind metadata.ShardKind) []int32 {
 	return owners
 }
 
-// whileOwned gives a context that ends some time after another instance owns the shard.
+// whileOwned returns a context that is canceled a grace period after the shard has moved.
 func (c *Client) whileOwned(ctx context.Context, kind metadata.ShardKind, shard, owner int32, grace time.Duration) (context.Context, func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	timer := time.AfterFunc(moveLook, func() {
+	timer := time.AfterFunc(moveWatchDelay, func() {
 		for {
 			image := c.config.Image()
 			if image.Shard(kind, shard).Owner != owner {

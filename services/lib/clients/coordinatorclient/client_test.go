@@ -281,9 +281,9 @@ func TestPausedOwner(t *testing.T) {
 			limit time.Duration
 		}{
 			{kmsg.OffsetCommit, time.Hour, 5 * time.Second, 2, errcode.None, 5*time.Second + movedGraceRepeatable},
-			{kmsg.OffsetCommit, time.Hour, 100 * time.Millisecond, 2, errcode.None, moveLook + movedGraceRepeatable},
+			{kmsg.OffsetCommit, time.Hour, 100 * time.Millisecond, 2, errcode.None, moveWatchDelay + movedGraceRepeatable},
 			{kmsg.JoinGroup, time.Hour, 5 * time.Second, 1, errcode.CoordinatorNotAvailable, 5*time.Second + movedGrace},
-			{kmsg.JoinGroup, time.Hour, 100 * time.Millisecond, 1, errcode.CoordinatorNotAvailable, moveLook + movedGrace},
+			{kmsg.JoinGroup, time.Hour, 100 * time.Millisecond, 1, errcode.CoordinatorNotAvailable, moveWatchDelay + movedGrace},
 			{kmsg.JoinGroup, 5*time.Second + movedGrace - time.Second, 5 * time.Second, 1, errcode.None, 5*time.Second + movedGrace},
 		} {
 			f := newFixture(&fakeImage{offset: 33, owners: []int32{1}, members: []int32{1, 2}})

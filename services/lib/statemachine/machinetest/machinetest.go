@@ -1,5 +1,4 @@
-// Package machinetest plays the runtime of a shard for a machine in a test: one batch at a time, a log in memory, and a clock that the
-// test moves.
+// Package machinetest is a shard runtime for tests of machines: one batch at a time, an in-memory log, and a manual clock.
 //
 // It owns what statemachine.Machine promises a machine about the order of calls. It must never know what the commands mean.
 package machinetest
@@ -16,7 +15,7 @@ import (
 // Ticket is a caller that waits for an answer.
 type Ticket = statemachine.Ticket
 
-// Answer is what a caller was told: a reply, or a code that is not None.
+// Answer is a reply, or an error if Code is not None.
 type Answer[A any] struct {
 	Reply A
 	Code  errcode.Code
@@ -28,17 +27,17 @@ type Player[C, R, A any] struct {
 	Machine statemachine.Machine[C, R, A]
 	// Now is the time of the next call.
 	Now time.Time
-	// Manual leaves records on their way until Commit or Fail, instead of making them durable at once.
+	// Manual keeps records pending until Commit or Fail.
 	Manual bool
-	// Once makes a second answer to a caller a failure of the test; the runtime drops it.
+	// Once creates a second answer to a caller a failure of the test; the runtime drops it.
 	Once bool
 
 	Effects statemachine.Effects[R, A]
-	// Log is what is durable, Pending what is on its way.
+	// Log holds the durable records, Pending those being appended.
 	Log, Pending []R
 	Answers      map[Ticket]Answer[A]
 
-	// waiting are the answers that wait for what is on its way, in their order.
+	// waiting are the replies that wait for Pending, in order.
 	waiting []waiting[A]
 	last    Ticket
 }
@@ -55,8 +54,7 @@ func Start[C, R, A any](t testing.TB, m statemachine.Machine[C, R, A], now time.
 	return p
 }
 
-// Restart goes on with a machine that has been brought to the end of the log. What was on its way is forgotten, with those who wait
-// for it.
+// Restart continues with a machine that has replayed the log. Pending records and their replies are dropped.
 func (p *Player[C, R, A]) Restart(m statemachine.Machine[C, R, A]) {
 	p.Machine, p.Pending, p.waiting = m, nil, nil
 	m.Loaded(p.Now, &p.Effects)
@@ -100,14 +98,14 @@ func (p *Player[C, R, A]) tell(w waiting[A]) {
 	}
 }
 
-// settle gives what was on its way.
+// settle removes and returns the pending records and replies.
 func (p *Player[C, R, A]) settle() (records []R, callers []waiting[A]) {
 	records, callers = p.Pending, p.waiting
 	p.Pending, p.waiting = nil, nil
 	return records, callers
 }
 
-// Commit makes everything durable that is on its way. The answers of what that brings about wait for its records.
+// Commit makes the pending records durable. Replies to follow-up records wait for those.
 func (p *Player[C, R, A]) Commit() {
 	records, callers := p.settle()
 	for _, r := range records {
@@ -120,7 +118,7 @@ func (p *Player[C, R, A]) Commit() {
 	p.CarryOut()
 }
 
-// Fail takes everything back that is on its way.
+// Fail rolls back the pending records.
 func (p *Player[C, R, A]) Fail(code errcode.Code) {
 	records, callers := p.settle()
 	for _, w := range callers {
@@ -135,7 +133,7 @@ func (p *Player[C, R, A]) Fail(code errcode.Code) {
 	p.CarryOut()
 }
 
-// Do has a command carried out, and what is due then.
+// Do has a command executed, and what is due then.
 func (p *Player[C, R, A]) Do(command C) Ticket {
 	p.last++
 	t := p.last
@@ -183,7 +181,7 @@ func (p *Player[C, R, A]) Unanswered() (Ticket, bool) {
 	return 0, false
 }
 
-// Replay brings an empty machine to the end of the log, through bytes.
+// Replay loads the log into an empty machine, encoding and decoding each record.
 func (p *Player[C, R, A]) Replay(codec statemachine.Codec[R], m statemachine.Machine[C, R, A]) {
 	p.T.Helper()
 	for i, r := range p.Log {

@@ -1,9 +1,7 @@
-// Package shards keeps the shards of one kind that the metadata gives to an instance: coordinators and tiering instances are
-// built on it.
+// Package shards runs the shards of one kind that are assigned to a coordinator or tiering instance.
 //
-// It owns which shards run here: it starts those that the instance is given, ends those that it loses, hands the new epoch
-// to a new shard, and starts one again that has ended by itself. It must never run a shard that the metadata gives to another
-// instance, nor know what its commands mean.
+// It owns their lifecycle: it starts and stops them as assignments and epochs change, and restarts one that has failed. It must
+// never run a shard that is assigned to another instance, or know what commands mean.
 package shards
 
 import (
@@ -21,10 +19,9 @@ import (
 )
 
 const (
-	// stopTimeout bounds how long a shard that another instance owns may take to bring appends to their end: they are about to be
-	// refused.
+	// stopTimeout limits how long a reassigned shard waits for its pending appends, which are about to be fenced.
 	stopTimeout = 2 * time.Second
-	// restartDelay is how long a shard that has ended by itself, though it is ours, stays away.
+	// restartDelay is the backoff before a failed shard is restarted.
 	restartDelay = time.Second
 )
 
@@ -32,13 +29,13 @@ const (
 type Config[C, R, A any] struct {
 	NodeID int32
 	Kind   metadata.ShardKind
-	// Build makes a shard that does not run yet. It is called with the set's mutex held.
+	// Build creates a shard that does not run yet. It is called with the set's mutex held.
 	Build func(s Spec) *statemachine.Shard[C, R, A]
 	// Image is the newest image that has been published here.
 	Image func() *metadata.Image
 }
 
-// Set is the shards of one kind that the metadata gives to this instance. Its methods may be called from any goroutine.
+// Set holds the shards of one kind that are assigned to this instance. It is safe for concurrent use.
 type Set[C, R, A any] struct {
 	config Config[C, R, A]
 
@@ -49,11 +46,11 @@ type Set[C, R, A any] struct {
 	// changed is closed and replaced when owned changes.
 	changed  chan struct{}
 	draining bool
-	// ending waits for the goroutines that end shards or start them again.
+	// ending tracks the goroutines that stop or restart shards.
 	ending sync.WaitGroup
 }
 
-// Spec is what a shard is made of.
+// Spec identifies a shard to build.
 type Spec struct {
 	Number, Epoch int32
 	TopicID       uuid.UUID
@@ -61,7 +58,7 @@ type Spec struct {
 	Image *metadata.Image
 }
 
-// Owned is a shard that the metadata gives to this instance.
+// Owned is a shard that is assigned to this instance.
 type Owned[C, R, A any] struct {
 	Number, Epoch int32
 	Shard         *statemachine.Shard[C, R, A]
@@ -69,15 +66,15 @@ type Owned[C, R, A any] struct {
 	cancel        context.CancelFunc
 }
 
-// Context ends when the shard is not wanted any more, or another one has taken its place.
+// Context is canceled when the shard is unassigned or replaced.
 func (o *Owned[C, R, A]) Context() context.Context { return o.ctx }
 
-// New makes a set without shards.
+// New creates a set without shards.
 func New[C, R, A any](c Config[C, R, A]) *Set[C, R, A] {
 	return &Set[C, R, A]{config: c, owned: map[int32]*Owned[C, R, A]{}, changed: make(chan struct{})}
 }
 
-// Follow looks which shards are ours where the image says something new about that.
+// Follow starts and stops shards if the delta changes their assignment.
 func (s *Set[C, R, A]) Follow(ctx context.Context, delta *metadata.Delta, image *metadata.Image) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -86,7 +83,7 @@ func (s *Set[C, R, A]) Follow(ctx context.Context, delta *metadata.Delta, image 
 	}
 }
 
-// assignmentChanged says whether the shards have to be looked at.
+// assignmentChanged reports whether the shards have to be looked at.
 func (s *Set[C, R, A]) assignmentChanged(delta *metadata.Delta, image *metadata.Image) bool {
 	if topic := image.TopicByName(s.config.Kind.Topic()); topic == nil && !s.topicID.IsZero() || topic != nil && topic.ID != s.topicID {
 		return true
@@ -99,7 +96,7 @@ func (s *Set[C, R, A]) assignmentChanged(delta *metadata.Delta, image *metadata.
 	return false
 }
 
-// assign starts the shards that are ours and ends the others. The topic itself may have been made anew.
+// assign starts the shards that are ours and stops the others. The topic may have been recreated.
 func (s *Set[C, R, A]) assign(ctx context.Context, image *metadata.Image) {
 	wanted := map[int32]int32{} // epoch by shard
 	topic := image.TopicByName(s.config.Kind.Topic())
@@ -139,7 +136,7 @@ func (s *Set[C, R, A]) assign(ctx context.Context, image *metadata.Image) {
 	s.changed = make(chan struct{})
 }
 
-// own makes a shard that is ours. It answers that it loads until it is run.
+// own creates a shard that is ours. It answers that it loads until it is run.
 func (s *Set[C, R, A]) own(number, epoch int32, image *metadata.Image) *Owned[C, R, A] {
 	o := &Owned[C, R, A]{
 		Number: number, Epoch: epoch,
@@ -156,8 +153,8 @@ func (s *Set[C, R, A]) run(o *Owned[C, R, A]) {
 	s.ending.Go(func() { s.watch(o) })
 }
 
-// watch starts a shard again that has ended though it is ours: it was refused because another instance owns it, which
-// this instance is about to learn, or its log could not be read.
+// watch restarts a shard that stopped while still assigned here: it was fenced before this instance saw the reassignment, or
+// its log could not be read.
 func (s *Set[C, R, A]) watch(o *Owned[C, R, A]) {
 	select {
 	case <-o.ctx.Done():
@@ -177,7 +174,7 @@ func (s *Set[C, R, A]) watch(o *Owned[C, R, A]) {
 	}
 }
 
-// releaseLocked ends a shard without making the caller wait, and then goes on with after.
+// releaseLocked stops a shard in the background, then calls after.
 func (s *Set[C, R, A]) releaseLocked(ctx context.Context, o *Owned[C, R, A], after func()) {
 	o.cancel()
 	s.ending.Go(func() {
@@ -188,7 +185,7 @@ func (s *Set[C, R, A]) releaseLocked(ctx context.Context, o *Owned[C, R, A], aft
 	})
 }
 
-// AwaitEmpty waits until the metadata gives this instance no shard any more.
+// AwaitEmpty waits until no shard is assigned to this instance.
 func (s *Set[C, R, A]) AwaitEmpty(ctx context.Context) {
 	for {
 		s.mu.Lock()
@@ -205,7 +202,7 @@ func (s *Set[C, R, A]) AwaitEmpty(ctx context.Context) {
 	}
 }
 
-// Drain ends the shards that are still here.
+// Drain stops the remaining shards.
 func (s *Set[C, R, A]) Drain(ctx context.Context) {
 	s.mu.Lock()
 	s.draining = true
@@ -217,14 +214,14 @@ func (s *Set[C, R, A]) Drain(ctx context.Context) {
 	s.ending.Wait()
 }
 
-// Find gives the shard of a number, nil when it is not ours.
+// Find returns the shard of a number, nil when it is not ours.
 func (s *Set[C, R, A]) Find(number int32) *Owned[C, R, A] {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.owned[number]
 }
 
-// Do carries out a command on a shard.
+// Do executes a command on a shard.
 func (s *Set[C, R, A]) Do(ctx context.Context, number int32, command C) (A, error) {
 	o := s.Find(number)
 	if o == nil {
@@ -234,7 +231,7 @@ func (s *Set[C, R, A]) Do(ctx context.Context, number int32, command C) (A, erro
 	return o.Shard.Do(ctx, command)
 }
 
-// DoEach carries out commands that follow one another on a shard.
+// DoEach executes commands that follow one another on a shard.
 func (s *Set[C, R, A]) DoEach(ctx context.Context, number int32, commands []C) ([]A, []error) {
 	if o := s.Find(number); o != nil {
 		return o.Shard.DoEach(ctx, commands)
@@ -248,10 +245,10 @@ func (s *Set[C, R, A]) DoEach(ctx context.Context, number int32, commands []C) (
 
 // notHere is the answer to a command for a shard that is not ours.
 func notHere(number int32) error {
-	return errcode.NotCoordinator.Wrap(fmt.Errorf("shard %d is not here: %w", number, statemachine.ErrNotDecided))
+	return errcode.NotCoordinator.Wrap(fmt.Errorf("shard %d is not assigned to this instance: %w", number, statemachine.ErrNotDecided))
 }
 
-// DoAll carries out a command on all shards that are ours.
+// DoAll executes a command on all shards that are ours.
 func (s *Set[C, R, A]) DoAll(ctx context.Context, command C) ([]A, error) {
 	all := s.All()
 	replies := make([]A, 0, len(all))
@@ -286,7 +283,7 @@ func (s *Set[C, R, A]) All() map[int32]*Owned[C, R, A] {
 	return maps.Clone(s.owned)
 }
 
-// Tell carries out a command on all shards, for whose answer nobody waits.
+// Tell submits a command to all shards without waiting for replies.
 func (s *Set[C, R, A]) Tell(command C) {
 	for _, o := range s.All() {
 		o.Shard.Tell(command)
