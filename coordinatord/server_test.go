@@ -335,35 +335,35 @@ func TestShardsComeAndGo(t *testing.T) {
 		c := newCluster(t, 4)
 		one, two := c.start(1), c.start(2)
 		if code := one.commit(0, "g", 1); code != errcode.NotCoordinator {
-			t.Fatal(code.Name())
+			t.Fatalf("commit: got %v, want NotCoordinator", code.Name())
 		}
 		c.metadata.push(t, own(0, 1, 1), own(1, 1, 1), own(2, 2, 1))
 		synctest.Wait()
 		for shard, i := range map[int32]*instance{0: one, 1: one, 2: two} {
 			if code := i.commit(shard, fmt.Sprint("g", shard), int64(shard)+10); code != errcode.None {
-				t.Fatal(code.Name())
+				t.Fatalf("commit: got %v, want None", code.Name())
 			}
 		}
 		if ids := one.list(); len(ids) != 2 || ids[0] != "g0" || ids[1] != "g1" {
-			t.Fatal(ids)
+			t.Fatalf("list: got %v, want len(ids) 2, ids[0] 'g0', ids[1] 'g1'", ids)
 		}
 		// A shard moves with everything in it.
 		c.metadata.push(t, own(0, 2, 2))
 		synctest.Wait()
 		if code := one.commit(0, "g0", 1); code != errcode.NotCoordinator {
-			t.Fatal(code.Name())
+			t.Fatalf("commit: got %v, want NotCoordinator", code.Name())
 		}
 		if n := two.fetch(0, "g0"); n != 10 {
-			t.Fatal(n)
+			t.Fatalf("fetch: got %v, want 10", n)
 		}
 		if code := two.commit(0, "g0", 20); code != errcode.None {
-			t.Fatal(code.Name())
+			t.Fatalf("commit: got %v, want None", code.Name())
 		}
 		// And back.
 		c.metadata.push(t, own(0, 1, 3))
 		synctest.Wait()
 		if n := one.fetch(0, "g0"); n != 20 {
-			t.Fatal(n)
+			t.Fatalf("fetch: got %v, want 20", n)
 		}
 	})
 }
@@ -403,14 +403,14 @@ func TestMembersAreKeptOverAMove(t *testing.T) {
 		synctest.Wait()
 		c.metadata.push(t, own(0, 2, 2))
 		if code := errcode.Code(<-other); code != errcode.NotCoordinator {
-			t.Fatal(code.Name())
+			t.Fatalf("got %v, want NotCoordinator", code.Name())
 		}
 		synctest.Wait()
 		beat := kmsg.NewPtrHeartbeatRequest()
 		beat.Version, beat.Group, beat.MemberID, beat.Generation = 3, "g", j.MemberID, j.Generation
 		r, err = two.handle(0, beat, 0)
 		if err != nil || r.(*kmsg.HeartbeatResponse).ErrorCode != 0 {
-			t.Fatal(r, err)
+			t.Fatalf("got %v, %v, want no error, r.(*kmsg.HeartbeatResponse).ErrorCode 0", r, err)
 		}
 	})
 }
@@ -478,7 +478,7 @@ func TestInstanceThatWasAwayCatchesUpBeforeItAnswers(t *testing.T) {
 		away.push(t, own(0, 2, 2))
 		away.push(t, own(0, 1, 3))
 		if n := <-found; n != 2 {
-			t.Fatal(n)
+			t.Fatalf("got %v, want 2", n)
 		}
 	})
 }
@@ -499,7 +499,7 @@ func TestFencedShardComesBackWhenItIsOursAgain(t *testing.T) {
 		c.node.image = func() *metadata.Image { return ahead.Image() }
 		c.node.mu.Unlock()
 		if code := one.commit(0, "g", 1); code != errcode.NotCoordinator {
-			t.Fatal(code.Name())
+			t.Fatalf("commit: got %v, want NotCoordinator", code.Name())
 		}
 		c.metadata.push(t, own(0, 2, 2))
 		c.metadata.push(t, own(0, 1, 3))
@@ -508,7 +508,7 @@ func TestFencedShardComesBackWhenItIsOursAgain(t *testing.T) {
 		c.node.mu.Unlock()
 		synctest.Wait()
 		if code := one.commit(0, "g", 1); code != errcode.None {
-			t.Fatal(code.Name())
+			t.Fatalf("commit: got %v, want None", code.Name())
 		}
 	})
 }
@@ -527,10 +527,10 @@ func TestDeletedTopicsLoseTheirOffsets(t *testing.T) {
 		c.metadata.push(t, own(1, 1, 3))
 		synctest.Wait()
 		if n := one.fetch(0, "g"); n != -1 {
-			t.Fatal(n)
+			t.Fatalf("fetch: got %v, want -1", n)
 		}
 		if n := one.fetch(1, "h"); n != -1 {
-			t.Fatal(n)
+			t.Fatalf("fetch: got %v, want -1", n)
 		}
 	})
 }
@@ -578,7 +578,7 @@ func TestOffsetsTopicMadeAnew(t *testing.T) {
 		c.metadata.push(t, &metarecord.RemoveTopicRecord{TopicID: offsetsID})
 		synctest.Wait()
 		if code := one.commit(0, "g", 1); code != errcode.NotCoordinator {
-			t.Fatal(code.Name())
+			t.Fatalf("commit: got %v, want NotCoordinator", code.Name())
 		}
 		c.node.mu.Lock()
 		clear(c.node.logs)
@@ -588,7 +588,7 @@ func TestOffsetsTopicMadeAnew(t *testing.T) {
 			&metarecord.PartitionRecord{TopicID: again, Replicas: []int32{1}, ISR: []int32{1}, Leader: 1})
 		synctest.Wait()
 		if n := one.fetch(0, "g"); n != -1 {
-			t.Fatal(n)
+			t.Fatalf("fetch: got %v, want -1", n)
 		}
 	})
 }
@@ -613,7 +613,7 @@ func TestStopHandsShardsOver(t *testing.T) {
 		}
 		synctest.Wait()
 		if n := two.fetch(0, "g"); n != 7 {
-			t.Fatal(n)
+			t.Fatalf("fetch: got %v, want 7", n)
 		}
 		if one.server.Ready() == nil {
 			t.Fatal("ready after Stop")
@@ -646,7 +646,7 @@ func TestManyShardsLoadFewAtATime(t *testing.T) {
 		synctest.Wait()
 		for p := range int32(50) {
 			if code := one.commit(p, "g", 1); code != errcode.None {
-				t.Fatal(p, code.Name())
+				t.Fatalf("commit: got %v, %v, want code None", p, code.Name())
 			}
 		}
 		scrape := one.metrics.Scrape()
@@ -666,11 +666,11 @@ func TestOtherKindsOfShardsAreRefused(t *testing.T) {
 		defer cancel()
 		_, err := one.client.Handle(ctx, &coordinatorv1.HandleRequest{Kind: coordinatorv1.ShardKind_SHARD_KIND_TRANSACTION, Envelope: &commonv1.Envelope{}})
 		if errcode.Of(err) != errcode.UnsupportedVersion {
-			t.Fatal(err)
+			t.Fatalf("got %v, want error UnsupportedVersion", err)
 		}
 		_, err = one.client.Handle(ctx, &coordinatorv1.HandleRequest{Kind: coordinatorv1.ShardKind_SHARD_KIND_GROUP})
 		if errcode.Of(err) != errcode.InvalidRequest {
-			t.Fatal(err)
+			t.Fatalf("got %v, want error InvalidRequest", err)
 		}
 	})
 }

@@ -100,7 +100,7 @@ func (i *instance) initProducer(timeoutMs int32) *kmsg.InitProducerIDResponse {
 	req.TransactionalID = &id
 	r, err := askTransactions[*kmsg.InitProducerIDResponse](i, req)
 	if err != nil || r.ErrorCode != 0 {
-		i.c.t.Fatal(err, r)
+		i.c.t.Fatalf("got %v, %v, want no error, r.ErrorCode 0", err, r)
 	}
 	return r
 }
@@ -112,7 +112,7 @@ func (i *instance) addPartition(p *kmsg.InitProducerIDResponse) {
 	req.Topics = []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "a", Partitions: []int32{0}}}
 	r, err := askTransactions[*kmsg.AddPartitionsToTxnResponse](i, req)
 	if err != nil || r.Topics[0].Partitions[0].ErrorCode != 0 {
-		i.c.t.Fatal(err, r)
+		i.c.t.Fatalf("got %v, %v, want no error, r.Topics[0].Partitions[0].ErrorCode 0", err, r)
 	}
 }
 
@@ -122,7 +122,7 @@ func (i *instance) endTransaction(p *kmsg.InitProducerIDResponse) {
 	req.Version, req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Commit = 3, "tx", p.ProducerID, p.ProducerEpoch, true
 	r, err := askTransactions[*kmsg.EndTxnResponse](i, req)
 	if err != nil || r.ErrorCode != 0 {
-		i.c.t.Fatal(err, r)
+		i.c.t.Fatalf("got %v, %v, want no error, r.ErrorCode 0", err, r)
 	}
 }
 
@@ -147,13 +147,14 @@ func TestTransactionFromBeginToEnd(t *testing.T) {
 		one.endTransaction(p)
 		synctest.Wait()
 		if s := one.transactionState(); s != "CompleteCommit" {
-			t.Fatal(s)
+			t.Fatalf("transactionState: got %v, want 'CompleteCommit'", s)
 		}
 		if m := c.node.markers; len(m) != 1 || m[0].ProducerID != p.ProducerID || !m[0].Committed || m[0].CoordinatorEpoch != 0 || m[0].Topics[0].Topic != "a" {
-			t.Fatalf("%+v", m)
+			t.Fatalf("got %+v, want len(m) 1, m[0].ProducerID p.ProducerID, m[0].Committed true, m[0].CoordinatorEpoch 0, m[0].Topics[0].Topic 'a'",
+				m)
 		}
 		if again := one.initProducer(60_000); again.ProducerID != p.ProducerID || again.ProducerEpoch != p.ProducerEpoch+1 {
-			t.Fatalf("%+v", again)
+			t.Fatalf("initProducer: got %+v, want ProducerID p.ProducerID, ProducerEpoch p.ProducerEpoch+1", again)
 		}
 	})
 }
@@ -171,7 +172,7 @@ func TestTransactionMovesWhileItEnds(t *testing.T) {
 		c.node.refuseMarkers = true
 		one.endTransaction(p)
 		if s := one.transactionState(); s != "PrepareCommit" {
-			t.Fatal(s)
+			t.Fatalf("transactionState: got %v, want 'PrepareCommit'", s)
 		}
 		c.metadata.push(t, ownTransactions(0, 2, 2))
 		synctest.Wait()
@@ -185,10 +186,10 @@ func TestTransactionMovesWhileItEnds(t *testing.T) {
 		c.node.mu.Unlock()
 		<-time.After(2 * time.Second)
 		if s := two.transactionState(); s != "CompleteCommit" {
-			t.Fatal(s)
+			t.Fatalf("transactionState: got %v, want 'CompleteCommit'", s)
 		}
 		if m := c.node.markers; len(m) != 1 || m[0].CoordinatorEpoch != 1 {
-			t.Fatalf("%+v", m)
+			t.Fatalf("got %+v, want len(m) 1, m[0].CoordinatorEpoch 1", m)
 		}
 	})
 }
@@ -206,10 +207,10 @@ func TestTransactionThatTakesTooLong(t *testing.T) {
 		<-time.After(21 * time.Second)
 		synctest.Wait()
 		if s := one.transactionState(); s != "CompleteAbort" {
-			t.Fatal(s)
+			t.Fatalf("transactionState: got %v, want 'CompleteAbort'", s)
 		}
 		if m := c.node.markers; len(m) != 1 || m[0].Committed || m[0].ProducerEpoch != p.ProducerEpoch+1 {
-			t.Fatalf("%+v", m)
+			t.Fatalf("got %+v, want len(m) 1, m[0].Committed false, m[0].ProducerEpoch p.ProducerEpoch+1", m)
 		}
 	})
 }

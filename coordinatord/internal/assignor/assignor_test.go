@@ -87,7 +87,7 @@ func show(g Group, out map[string]Partitions) string {
 func TestUnknownTopicIsRefused(t *testing.T) {
 	for _, name := range []string{Uniform, Range} {
 		if _, err := ByName(name)(group([]int{1}, []int{2})); !errors.Is(err, ErrUnknownTopic) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want ErrUnknownTopic", name, err)
 		}
 	}
 	if ByName("other") != nil {

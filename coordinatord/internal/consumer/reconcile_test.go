@@ -96,7 +96,7 @@ func TestOlderRecordsHaveNoEpochs(t *testing.T) {
 		Epoch: membership.StaticLeaveEpoch, Assigned: []grouprecord.TopicPartitions{{TopicID: topicT, Partitions: []int32{1}}},
 	}})
 	if got := show(g.Members["a"]); got != "-2<0 0 has 1-1@0 gives" {
-		t.Fatal(got)
+		t.Fatalf("got %v, want '-2<0 0 has 1-1@0 gives'", got)
 	}
 }
 
@@ -122,7 +122,7 @@ func TestCounts(t *testing.T) {
 			c.add(m, 1)
 		}
 		if c.Homogeneous() != tt.homogeneous || c.PreferredAssignor(c, "uniform") != tt.assignor {
-			t.Errorf("%s: %+v", tt.name, c)
+			t.Errorf("%s: got %+v, want Homogeneous() %v, PreferredAssignor(c, 'uniform') %v", tt.name, c, tt.homogeneous, tt.assignor)
 		}
 		for _, m := range tt.members {
 			c.add(m, -1)
@@ -172,11 +172,11 @@ func TestResolve(t *testing.T) {
 		"orders": {"orders"}, "orders.*": {"orders", "orders-dead"}, "ORDERS": nil, "(?i)ORDERS": {"orders"}, "a|orders-.*": {"orders-dead"}, "(": nil,
 	} {
 		if r := got[expression]; !slices.Equal(r.Topics, want) || r.Version != 9 || r.TimestampMs != 5 {
-			t.Errorf("%s: %+v", expression, r)
+			t.Errorf("%s: got %+v, want Topics %v, Version 9, TimestampMs 5", expression, r, want)
 		}
 	}
 	if err := CheckRegex("a("); errcode.Of(err) != errcode.InvalidRegularExpression {
-		t.Errorf("%v", err)
+		t.Errorf("got %v, want error InvalidRegularExpression", err)
 	}
 	if err := CheckRegex(`\p{L}+`); err != nil {
 		t.Errorf("%v", err)

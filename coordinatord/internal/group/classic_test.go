@@ -19,25 +19,26 @@ func TestLifeOfAMember(t *testing.T) {
 		w.After(3 * time.Second)
 		r := a.joined()
 		if !a.leader || a.generation != 1 || a.members != 1 || *r.Protocol != "range" || *r.ProtocolType != "consumer" {
-			t.Fatalf("v%d: %+v", version, r)
+			t.Fatalf("v%d: got %+v, want a.leader true, a.generation 1, a.members 1, *Protocol 'range', *ProtocolType 'consumer'", version, r)
 		}
 		w.state("g", "CompletingRebalance")
 		a.sendSync(map[string]string{a.id: "all"})
 		a.synced("all")
 		if c := a.heartbeat(); c != errcode.None {
-			t.Fatal(c.Name())
+			t.Fatalf("heartbeat: got %v, want None", c.Name())
 		}
 		d := w.describe("g")
 		if d.State != "Stable" || d.Protocol != "range" || d.ProtocolType != "consumer" || len(d.Members) != 1 ||
 			string(d.Members[0].MemberAssignment) != "all" || d.Members[0].ClientHost != "/127.0.0.1" {
-			t.Fatalf("%+v", d)
+			t.Fatalf("got %+v, want a stable range group with the member's client, subscription and assignment",
+				d)
 		}
 		if c := a.leave(); c != errcode.None {
-			t.Fatal(c.Name())
+			t.Fatalf("leave: got %v, want None", c.Name())
 		}
 		w.state("g", "Empty")
 		if c := a.heartbeat(); c != errcode.UnknownMemberId {
-			t.Fatal(c.Name())
+			t.Fatalf("heartbeat: got %v, want UnknownMemberId", c.Name())
 		}
 	}
 }
@@ -71,7 +72,7 @@ func TestJoinRefusals(t *testing.T) {
 		r := reply[*kmsg.JoinGroupResponse](w, c.sendJoin())
 		w.code(tt.name, r.ErrorCode, tt.want)
 		if r.MemberID != c.id || r.Generation != -1 {
-			t.Fatalf("%s: %+v", tt.name, r)
+			t.Fatalf("%s: got %+v, want MemberID c.id, Generation -1", tt.name, r)
 		}
 	}
 	for name, c := range map[string]*client{"no protocols": {kind: "consumer"}, "no protocol type": {protocols: []string{"x"}}} {
@@ -88,7 +89,7 @@ func TestTwoMembers(t *testing.T) {
 	b.sendJoin()
 	w.Silent(b.ticket)
 	if c := a.heartbeat(); c != errcode.RebalanceInProgress {
-		t.Fatal(c.Name())
+		t.Fatalf("heartbeat: got %v, want RebalanceInProgress", c.Name())
 	}
 	if c := a.commit("t", 0, 1); c != errcode.None {
 		t.Fatal("commit while the group gathers:", c.Name())
@@ -97,7 +98,7 @@ func TestTwoMembers(t *testing.T) {
 	a.joined()
 	b.joined()
 	if a.generation != 2 || b.generation != 2 || !a.leader || b.leader || a.members != 2 || b.members != 0 {
-		t.Fatalf("%+v %+v", a, b)
+		t.Fatalf("got %+v %+v, want a.generation 2, b.generation 2, a.leader true, b.leader false, a.members 2, b.members 0", a, b)
 	}
 	if c := b.commit("t", 0, 2); c != errcode.RebalanceInProgress {
 		t.Fatal("commit before the assignment:", c.Name())
@@ -110,15 +111,15 @@ func TestTwoMembers(t *testing.T) {
 	b.sendSync(nil)
 	b.synced("other half")
 	if c := b.leave(); c != errcode.None {
-		t.Fatal(c.Name())
+		t.Fatalf("leave: got %v, want None", c.Name())
 	}
 	if c := a.heartbeat(); c != errcode.RebalanceInProgress {
-		t.Fatal(c.Name())
+		t.Fatalf("heartbeat: got %v, want RebalanceInProgress", c.Name())
 	}
 	a.sendJoin()
 	a.joined()
 	if a.generation != 3 || a.members != 1 {
-		t.Fatalf("%+v", a)
+		t.Fatalf("got %+v, want generation 3, members 1", a)
 	}
 }
 
@@ -134,7 +135,7 @@ func TestInitialDelayGrowsWithMembers(t *testing.T) {
 	a.joined()
 	b.joined()
 	if a.generation != 1 || a.members != 2 {
-		t.Fatalf("%+v", a)
+		t.Fatalf("got %+v, want generation 1, members 2", a)
 	}
 }
 
@@ -153,7 +154,7 @@ func TestInitialDelayEndsAtTheRebalanceTimeout(t *testing.T) {
 	w.After(time.Second)
 	first.joined()
 	if first.members != 5 {
-		t.Fatalf("%+v", first)
+		t.Fatalf("got %+v, want members 5", first)
 	}
 }
 
@@ -177,7 +178,7 @@ func TestInitialDelayIsNotCutShort(t *testing.T) {
 	w.After(time.Second)
 	a.joined()
 	if a.members != 3 {
-		t.Fatalf("%+v", a)
+		t.Fatalf("got %+v, want members 3", a)
 	}
 }
 
@@ -190,7 +191,7 @@ func TestWaitingInJoinKeepsAlive(t *testing.T) {
 	for range 9 {
 		w.After(time.Second)
 		if c := a.heartbeat(); c != errcode.RebalanceInProgress {
-			t.Fatal(c.Name())
+			t.Fatalf("heartbeat: got %v, want RebalanceInProgress", c.Name())
 		}
 	}
 	w.Silent(b.ticket)
@@ -198,7 +199,7 @@ func TestWaitingInJoinKeepsAlive(t *testing.T) {
 	a.joined()
 	b.joined()
 	if a.members != 2 {
-		t.Fatalf("%+v", a)
+		t.Fatalf("got %+v, want members 2", a)
 	}
 }
 
@@ -221,7 +222,7 @@ func TestRebalanceTimeoutDropsTheAbsent(t *testing.T) {
 	}
 	a.id = old
 	if c := a.heartbeat(); c != errcode.UnknownMemberId {
-		t.Fatal(c.Name())
+		t.Fatalf("heartbeat: got %v, want UnknownMemberId", c.Name())
 	}
 }
 
@@ -238,7 +239,7 @@ func TestVersion0UsesTheSessionForTheRebalance(t *testing.T) {
 	w.After(time.Second)
 	b.joined()
 	if !b.leader {
-		t.Fatalf("%+v", b)
+		t.Fatalf("got %+v, want leader true", b)
 	}
 }
 
@@ -252,7 +253,7 @@ func TestSessionTimeout(t *testing.T) {
 	w.After(time.Second)
 	w.state("g", "Empty")
 	if c := a.heartbeat(); c != errcode.UnknownMemberId {
-		t.Fatal(c.Name())
+		t.Fatalf("heartbeat: got %v, want UnknownMemberId", c.Name())
 	}
 }
 
@@ -262,7 +263,7 @@ func TestCommitKeepsAlive(t *testing.T) {
 	for range 4 {
 		w.After(8 * time.Second)
 		if c := a.commit("t", 0, 1); c != errcode.None {
-			t.Fatal(c.Name())
+			t.Fatalf("commit: got %v, want None", c.Name())
 		}
 	}
 }
@@ -276,7 +277,7 @@ func TestPendingMemberHoldsTheRebalanceUntilItLapses(t *testing.T) {
 	r := reply[*kmsg.JoinGroupResponse](w, w.Do(&Join{Request: req, ClientID: "c"}))
 	w.code("first join", r.ErrorCode, errcode.MemberIdRequired)
 	if r.MemberID != "c-uuid2" {
-		t.Fatal(r.MemberID)
+		t.Fatalf("got %v, want 'c-uuid2'", r.MemberID)
 	}
 	a.sendJoin()
 	w.Silent(a.ticket)
@@ -313,7 +314,7 @@ func TestFirstOfTwoEqualJoinsIsAnswered(t *testing.T) {
 	a.joined()
 	b.joined()
 	if a.members != 2 {
-		t.Fatalf("%+v", a)
+		t.Fatalf("got %+v, want members 2", a)
 	}
 }
 
@@ -383,10 +384,10 @@ func TestMembersThatDoNotSyncAreDropped(t *testing.T) {
 	a.synced("x")
 	w.After(60 * time.Second)
 	if c := b.heartbeat(); c != errcode.UnknownMemberId {
-		t.Fatal(c.Name())
+		t.Fatalf("heartbeat: got %v, want UnknownMemberId", c.Name())
 	}
 	if c := a.heartbeat(); c != errcode.RebalanceInProgress {
-		t.Fatal(c.Name())
+		t.Fatalf("heartbeat: got %v, want RebalanceInProgress", c.Name())
 	}
 }
 
@@ -424,7 +425,7 @@ func TestProtocolChoice(t *testing.T) {
 		if i == 2 {
 			w.After(10 * time.Second)
 			if r := c.joined(); *r.Protocol != "sticky" {
-				t.Fatal(*r.Protocol)
+				t.Fatalf("joined: got %v, want 'sticky'", *r.Protocol)
 			}
 		}
 	}
@@ -471,7 +472,7 @@ func TestMaxSize(t *testing.T) {
 	r := reply[*kmsg.JoinGroupResponse](w, c.sendJoin())
 	w.code("third", r.ErrorCode, errcode.GroupMaxSizeReached)
 	if r.MemberID != "" {
-		t.Fatal(r.MemberID)
+		t.Fatalf("got %v, want ''", r.MemberID)
 	}
 	// After a load with a lower limit the last to come back is left out.
 	w.m = w.replay()
@@ -484,7 +485,7 @@ func TestMaxSize(t *testing.T) {
 	w.After(time.Minute)
 	a.joined()
 	if a.members != 1 {
-		t.Fatalf("%+v", a)
+		t.Fatalf("got %+v, want members 1", a)
 	}
 }
 
@@ -500,7 +501,7 @@ func TestStaticMember(t *testing.T) {
 		w.After(3 * time.Second)
 		a.joined()
 		if a.id != "one-uuid1" {
-			t.Fatal(a.id)
+			t.Fatalf("got %v, want 'one-uuid1'", a.id)
 		}
 		a.sendSync(map[string]string{a.id: "x"})
 		a.synced("x")
@@ -509,37 +510,37 @@ func TestStaticMember(t *testing.T) {
 		b.sendJoin()
 		r := b.joined()
 		if b.id == a.id || b.generation != 1 {
-			t.Fatalf("%+v", b)
+			t.Fatalf("got %+v, want id not a.id, generation 1", b)
 		}
 		if version >= 9 {
 			if !b.leader || !r.SkipAssignment || len(r.Members) != 1 {
-				t.Fatalf("%+v", r)
+				t.Fatalf("got %+v, want b.leader true, SkipAssignment true, len(Members) 1", r)
 			}
 		} else if r.LeaderID != a.id || len(r.Members) != 0 {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want LeaderID a.id, len(Members) 0", r)
 		}
 		b.sendSync(nil)
 		b.synced("x")
 		if c := a.heartbeat(); c != errcode.FencedInstanceId {
-			t.Fatal(c.Name())
+			t.Fatalf("heartbeat: got %v, want FencedInstanceId", c.Name())
 		}
 		if c := a.commit("t", 0, 1); c != errcode.FencedInstanceId {
-			t.Fatal(c.Name())
+			t.Fatalf("commit: got %v, want FencedInstanceId", c.Name())
 		}
 		w.code("sync", reply[*kmsg.SyncGroupResponse](w, a.sendSync(nil)).ErrorCode, errcode.FencedInstanceId)
 		w.code("join", reply[*kmsg.JoinGroupResponse](w, a.sendJoin()).ErrorCode, errcode.FencedInstanceId)
 		if c := b.heartbeat(); c != errcode.None {
-			t.Fatal(c.Name())
+			t.Fatalf("heartbeat: got %v, want None", c.Name())
 		}
 		// A loaded shard knows the new id.
 		w.reload()
 		if c := b.heartbeat(); c != errcode.None {
-			t.Fatal(c.Name())
+			t.Fatalf("heartbeat: got %v, want None", c.Name())
 		}
 		inst := "one"
 		lr := reply[LeaveReply](w, w.Do(&Leave{Group: "g", Members: []LeavingMember{{InstanceID: &inst}, {InstanceID: &inst}}}))
 		if lr.Codes[0] != errcode.None || lr.Codes[1] != errcode.UnknownMemberId {
-			t.Fatalf("%+v", lr)
+			t.Fatalf("got %+v, want Codes[0] None, Codes[1] UnknownMemberId", lr)
 		}
 		w.state("g", "Empty")
 	}
@@ -578,7 +579,7 @@ func TestStaticMemberReturnsDuringRebalances(t *testing.T) {
 	a.joined()
 	third.joined()
 	if a.members != 2 {
-		t.Fatalf("%+v", a)
+		t.Fatalf("got %+v, want members 2", a)
 	}
 }
 
@@ -592,7 +593,7 @@ func TestAbsentStaticMembersStayUntilTheirSessionEnds(t *testing.T) {
 	w.After(5 * time.Second)
 	a.joined()
 	if a.members != 2 {
-		t.Fatalf("%+v", a)
+		t.Fatalf("got %+v, want members 2", a)
 	}
 }
 
@@ -615,7 +616,7 @@ func TestRebalanceOfAbsentStaticMembersGoesOn(t *testing.T) {
 	w.After(time.Second)
 	b.joined()
 	if !b.leader || b.members != 2 || b.generation != 2 {
-		t.Fatalf("%+v", b)
+		t.Fatalf("got %+v, want leader true, members 2, generation 2", b)
 	}
 }
 
@@ -643,7 +644,7 @@ func TestAbsentStaticMembersWithoutTimeToRebalance(t *testing.T) {
 		w.After(absentPause)
 		b.joined()
 		if b.members != 1 {
-			t.Fatalf("%d: %+v", timeout, b)
+			t.Fatalf("%d: got %+v, want members 1", timeout, b)
 		}
 	}
 }

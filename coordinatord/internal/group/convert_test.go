@@ -53,14 +53,14 @@ func TestUpgradeAndDowngradeWithMembers(t *testing.T) {
 	a := w.modern("g", "a", "t").beat().has(2, "")
 	g := w.consumers("g")
 	if g.Counts.Classic != 1 || len(g.Members) != 2 {
-		t.Fatalf("%+v", g.Counts)
+		t.Fatalf("got %+v, want Classic 1, len(g.Members) 2", g.Counts)
 	}
 	w.consumersAre("g", "Reconciling", 2, 2)
 	// The classic member hears of it, gives up half, and keeps the rest.
 	w.code("heartbeat", int16(old.heartbeat()), errcode.RebalanceInProgress)
 	owned := [][]byte{ownedSubscription(0, 1, 2, 3), ownedSubscription(0, 1)}
 	if got := old.stepWith(t, owned[0]); !slices.Equal(got, []int32{0, 1}) {
-		t.Fatalf("%v", got)
+		t.Fatalf("stepWith: got %v, want []int32{0, 1}", got)
 	}
 	w.code("heartbeat while it must give up", int16(old.heartbeat()), errcode.RebalanceInProgress)
 	if got := old.stepWith(t, owned[1]); !slices.Equal(got, []int32{0, 1}) || old.generation != 2 {
@@ -70,7 +70,8 @@ func TestUpgradeAndDowngradeWithMembers(t *testing.T) {
 	a.beat().has(2, "t[2 3]")
 	w.consumersAre("g", "Stable", 2, 2)
 	if d := w.describeConsumers("g"); !slices.ContainsFunc(d.Members, func(m kmsg.ConsumerGroupDescribeResponseGroupMember) bool { return m.MemberType == 0 }) {
-		t.Fatalf("%+v", d.Members)
+		t.Fatalf("describeConsumers: got %+v, want slices.ContainsFunc(d.Members, func(m kmsg.ConsumerGroupDescribeResponseGroupMember) bool { return m.MemberType == 0 }) true",
+			d.Members)
 	}
 	// The last member of the consumer protocol leaves: the group is classic again, and rebalances.
 	w.code("leave", int16(a.leave(-1)), errcode.None)
@@ -78,7 +79,7 @@ func TestUpgradeAndDowngradeWithMembers(t *testing.T) {
 	w.code("heartbeat", int16(old.heartbeat()), errcode.RebalanceInProgress)
 	old.sendJoin()
 	if r := old.joined(); r.Generation != 3 || r.LeaderID != old.id {
-		t.Fatalf("%+v", r)
+		t.Fatalf("joined: got %+v, want Generation 3, LeaderID old.id", r)
 	}
 	old.sendSync(map[string]string{old.id: w.assigned(0, 1, 2, 3)})
 	old.synced(w.assigned(0, 1, 2, 3))
@@ -117,7 +118,7 @@ func TestUpgradeInTheMiddleOfARebalance(t *testing.T) {
 	a := w.modern("g", "a", "t").beat()
 	w.code("the one that waited", reply[*kmsg.JoinGroupResponse](w, waiting).ErrorCode, errcode.RebalanceInProgress)
 	if g := w.consumers("g"); len(g.Members) != 3 || g.Counts.Classic != 2 {
-		t.Fatalf("%+v", g.Counts)
+		t.Fatalf("consumers: got %+v, want len(g.Members) 3, Classic 2", g.Counts)
 	}
 	w.code("heartbeat", int16(old.heartbeat()), errcode.RebalanceInProgress)
 	// Whoever does not join again in time is out; then nobody of the classic protocol is left.
@@ -232,7 +233,7 @@ func TestSessionsThatEndTogether(t *testing.T) {
 	w.modern("g", "a", "t").beat()
 	w.After(45 * time.Second)
 	if d := w.describeConsumers("g"); d.State != "Empty" || len(d.Members) != 0 {
-		t.Fatalf("%+v", d)
+		t.Fatalf("describeConsumers: got %+v, want State 'Empty', len(Members) 0", d)
 	}
 }
 
@@ -276,7 +277,7 @@ func TestStaticMemberChangesItsProtocol(t *testing.T) {
 	old := w.client("g").static(instance)
 	old.sendJoin()
 	if r := old.joined(); r.Generation != 2 {
-		t.Fatalf("%+v", r)
+		t.Fatalf("joined: got %+v, want Generation 2", r)
 	}
 	w.state("g", "Stable")
 	old.sendSync(nil)
@@ -378,7 +379,7 @@ func TestClassicMembersOfConsumerGroups(t *testing.T) {
 	w.code("migration is off", int16(join(func(*kmsg.JoinGroupRequest) {})), errcode.InconsistentGroupProtocol)
 	left := reply[LeaveReply](w, w.Do(&Leave{Group: "g", Members: []LeavingMember{{ID: first.id}, {ID: "nobody"}, {ID: first.id}, {InstanceID: &other}}}))
 	if !slices.Equal(left.Codes, []errcode.Code{errcode.None, errcode.UnknownMemberId, errcode.None, errcode.UnknownMemberId}) {
-		t.Fatalf("%v", left.Codes)
+		t.Fatalf("got %v, want []Code{None, UnknownMemberId, None, UnknownMemberId}", left.Codes)
 	}
 }
 
@@ -404,14 +405,14 @@ func TestClassicMemberIsToldWhatHasBecomeFree(t *testing.T) {
 	w.code("heartbeat when a part is free", int16(old.heartbeat()), errcode.None)
 	got := old.stepWith(t, ownedSubscription())
 	if len(got) != 1 {
-		t.Fatalf("%v", got)
+		t.Fatalf("got %v, want len(got) 1", got)
 	}
 	w.code("heartbeat with a part", int16(old.heartbeat()), errcode.None)
 	b.beat()
 	b.beat()
 	w.code("heartbeat when all is free", int16(old.heartbeat()), errcode.RebalanceInProgress)
 	if got := old.stepWith(t, ownedSubscription(got...)); len(got) != 2 {
-		t.Fatalf("%v", got)
+		t.Fatalf("stepWith: got %v, want len(got) 2", got)
 	}
 	w.code("heartbeat when it has everything", int16(old.heartbeat()), errcode.None)
 }

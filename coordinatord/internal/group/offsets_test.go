@@ -16,39 +16,39 @@ import (
 func TestCommitFromOutside(t *testing.T) {
 	w := newWorld(t)
 	if c := w.commitOutside("g", "t", 0, 3); c != errcode.None {
-		t.Fatal(c.Name())
+		t.Fatalf("commitOutside: got %v, want None", c.Name())
 	}
 	w.state("g", "Empty")
 	if f := w.fetch("g", "t", 0, false); f.Offset != 3 || f.LeaderEpoch != -1 || f.Code != errcode.None {
-		t.Fatalf("%+v", f)
+		t.Fatalf("fetch: got %+v, want Offset 3, LeaderEpoch -1, Code None", f)
 	}
 	if f := w.fetch("g", "t", 1, false); f.Offset != -1 || f.Code != errcode.None || f.Metadata != "" {
-		t.Fatalf("%+v", f)
+		t.Fatalf("fetch: got %+v, want Offset -1, Code None, Metadata ''", f)
 	}
 	if f := w.fetch("other", "t", 0, true); f.Offset != -1 || f.Code != errcode.None {
-		t.Fatalf("%+v", f)
+		t.Fatalf("fetch: got %+v, want Offset -1, Code None", f)
 	}
 	// The name alone is no protection against members: a member id is not looked at in an empty group.
 	named := &client{w: w, group: "g", id: "m", generation: -1}
 	if c := named.commit("t", 0, 4); c != errcode.None {
-		t.Fatal(c.Name())
+		t.Fatalf("commit: got %v, want None", c.Name())
 	}
 	instance := (&client{w: w, group: "g", generation: -1}).static("i")
 	if c := instance.commit("t", 0, 4); c != errcode.None {
-		t.Fatal(c.Name())
+		t.Fatalf("commit: got %v, want None", c.Name())
 	}
 	with := &client{w: w, group: "g", id: "m", generation: 5}
 	if c := with.commit("t", 0, 4); c != errcode.UnknownMemberId {
-		t.Fatal(c.Name())
+		t.Fatalf("commit: got %v, want UnknownMemberId", c.Name())
 	}
 	unknown := &client{w: w, group: "unknown", generation: 5}
 	if c := unknown.commit("t", 0, 4); c != errcode.GroupIdNotFound {
-		t.Fatal(c.Name())
+		t.Fatalf("commit: got %v, want GroupIdNotFound", c.Name())
 	}
 	old := unknown.commitCommand("t", 0, 4)
 	old.APIVersion = 8
 	if r := reply[CommitReply](w, w.Do(old)); r.Code != errcode.IllegalGeneration {
-		t.Fatal(r.Code.Name())
+		t.Fatalf("got %v, want IllegalGeneration", r.Code.Name())
 	}
 }
 
@@ -56,27 +56,27 @@ func TestCommitOfMembers(t *testing.T) {
 	w := newWorld(t)
 	a := w.client("g").alone("x")
 	if c := a.commit("t", 0, 5); c != errcode.None {
-		t.Fatal(c.Name())
+		t.Fatalf("commit: got %v, want None", c.Name())
 	}
 	if c := w.commitOutside("g", "t", 0, 6); c != errcode.UnknownMemberId {
-		t.Fatal(c.Name())
+		t.Fatalf("commitOutside: got %v, want UnknownMemberId", c.Name())
 	}
 	other := *a
 	other.generation++
 	if c := other.commit("t", 0, 6); c != errcode.IllegalGeneration {
-		t.Fatal(c.Name())
+		t.Fatalf("commit: got %v, want IllegalGeneration", c.Name())
 	}
 	other = *a
 	other.id = "nobody"
 	if c := other.commit("t", 0, 6); c != errcode.UnknownMemberId {
-		t.Fatal(c.Name())
+		t.Fatalf("commit: got %v, want UnknownMemberId", c.Name())
 	}
 	long := a.commitCommand("t", 0, 7)
 	long.Offsets[0].Metadata = strings.Repeat("x", 4097)
 	long.Offsets = append(long.Offsets, OffsetToCommit{Key: kafka.TopicPartition{Topic: "t", Partition: 1}, Metadata: strings.Repeat("é", 4096)})
 	r := reply[CommitReply](w, w.Do(long))
 	if r.Code != errcode.None || r.Codes[0] != errcode.OffsetMetadataTooLarge || r.Codes[1] != errcode.None {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want Code None, Codes[0] OffsetMetadataTooLarge, Codes[1] None", r)
 	}
 	huge := a.commitCommand("t", 0, 7)
 	for i := range int32(20000) {
@@ -86,7 +86,7 @@ func TestCommitOfMembers(t *testing.T) {
 		t.Fatalf("a commit that does not fit into a batch: %+v", r.Code.Name())
 	}
 	if f := w.fetch("g", "t", 0, true); f.Offset != 5 {
-		t.Fatalf("%+v", f)
+		t.Fatalf("fetch: got %+v, want Offset 5", f)
 	}
 }
 
@@ -98,7 +98,7 @@ func TestReadsSeeOnlyWhatIsDurable(t *testing.T) {
 	commit := w.Do(c.commitCommand("t", 0, 2))
 	w.Silent(commit)
 	if f := w.fetch("g", "t", 0, false); f.Offset != 1 {
-		t.Fatalf("%+v", f)
+		t.Fatalf("fetch: got %+v, want Offset 1", f)
 	}
 	stable := w.Do(&FetchOffsets{Group: "g", RequireStable: true, Partitions: []PartitionToFetch{{Key: kafka.TopicPartition{Topic: "t"}}}})
 	w.Silent(stable)
@@ -107,11 +107,11 @@ func TestReadsSeeOnlyWhatIsDurable(t *testing.T) {
 	w.state("new", "Dead")
 	w.Commit()
 	if f := reply[FetchReply](w, stable).Offsets[0]; f.Offset != 2 {
-		t.Fatalf("%+v", f)
+		t.Fatalf("got %+v, want Offset 2", f)
 	}
 	reply[CommitReply](w, commit)
 	if f := w.fetch("g", "t", 0, false); f.Offset != 2 {
-		t.Fatalf("%+v", f)
+		t.Fatalf("fetch: got %+v, want Offset 2", f)
 	}
 	w.state("new", "Empty")
 }
@@ -122,11 +122,11 @@ func TestFetchAll(t *testing.T) {
 	w.commitOutside("g", "u", 1, 2)
 	r := reply[FetchReply](w, w.Do(&FetchOffsets{Group: "g", All: true}))
 	if len(r.Offsets) != 2 {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want len(Offsets) 2", r)
 	}
 	r = reply[FetchReply](w, w.Do(&FetchOffsets{Group: "other", All: true}))
 	if len(r.Offsets) != 0 {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want len(Offsets) 0", r)
 	}
 }
 
@@ -136,7 +136,7 @@ func TestFetchOfARemadeTopic(t *testing.T) {
 	for id, want := range map[uuid.UUID]int64{{1}: 1, {2}: -1, {}: 1} {
 		r := reply[FetchReply](w, w.Do(&FetchOffsets{Group: "g", Partitions: []PartitionToFetch{{Key: kafka.TopicPartition{Topic: "t"}, TopicID: id}}}))
 		if r.Offsets[0].Offset != want {
-			t.Fatalf("%v: %+v", id, r)
+			t.Fatalf("%v: got %+v, want Offsets[0].Offset %v", id, r, want)
 		}
 	}
 }
@@ -151,32 +151,32 @@ func TestDeleteOffsets(t *testing.T) {
 		return r.Codes[0]
 	}
 	if c := del("g", "t", 0); c != errcode.GroupIdNotFound {
-		t.Fatal(c.Name())
+		t.Fatalf("got %v, want GroupIdNotFound", c.Name())
 	}
 	w.commitOutside("g", "t", 0, 1)
 	if c := del("g", "t", 0); c != errcode.None {
-		t.Fatal(c.Name())
+		t.Fatalf("got %v, want None", c.Name())
 	}
 	if c := del("g", "t", 0); c != errcode.None {
 		t.Fatal("what is not there:", c.Name())
 	}
 	if f := w.fetch("g", "t", 0, true); f.Offset != -1 {
-		t.Fatalf("%+v", f)
+		t.Fatalf("fetch: got %+v, want Offset -1", f)
 	}
 	a := w.client("members").alone("x")
 	a.commit("t", 0, 1)
 	a.commit("u", 0, 1)
 	if c := del("members", "t", 0); c != errcode.GroupSubscribedToTopic {
-		t.Fatal(c.Name())
+		t.Fatalf("got %v, want GroupSubscribedToTopic", c.Name())
 	}
 	if c := del("members", "u", 0); c != errcode.None {
-		t.Fatal(c.Name())
+		t.Fatalf("got %v, want None", c.Name())
 	}
 	b := w.client("connect")
 	b.kind = "connect"
 	b.alone("x")
 	if c := del("connect", "t", 0); c != errcode.NonEmptyGroup {
-		t.Fatal(c.Name())
+		t.Fatalf("got %v, want NonEmptyGroup", c.Name())
 	}
 }
 
@@ -186,18 +186,18 @@ func TestDeleteGroups(t *testing.T) {
 	a.commit("t", 0, 1)
 	del := func(ids ...string) []errcode.Code { return reply[[]errcode.Code](w, w.Do(&DeleteGroups{IDs: ids})) }
 	if c := del("g", "other"); c[0] != errcode.NonEmptyGroup || c[1] != errcode.GroupIdNotFound {
-		t.Fatal(c)
+		t.Fatalf("got %v, want c[0] NonEmptyGroup, c[1] GroupIdNotFound", c)
 	}
 	a.leave()
 	if c := del("g"); c[0] != errcode.None {
-		t.Fatal(c)
+		t.Fatalf("got %v, want c[0] None", c)
 	}
 	if c := del("g"); c[0] != errcode.GroupIdNotFound {
-		t.Fatal(c)
+		t.Fatalf("got %v, want c[0] GroupIdNotFound", c)
 	}
 	w.state("g", "Dead")
 	if f := w.fetch("g", "t", 0, false); f.Offset != -1 {
-		t.Fatalf("%+v", f)
+		t.Fatalf("fetch: got %+v, want Offset -1", f)
 	}
 	if n := len(w.m.groups); n != 0 {
 		t.Fatalf("%d groups left", n)
@@ -229,7 +229,7 @@ func TestListGroups(t *testing.T) {
 		for _, g := range reply[[]ListedGroup](w, w.Do(&tt.c)) {
 			ids = append(ids, g.ID)
 			if g.Type != "classic" || g.ID == "g" && g.ProtocolType != "consumer" || g.ID == "simple" && g.ProtocolType != "" {
-				t.Fatalf("%+v", g)
+				t.Fatalf("got %+v, want Type 'classic', ID not 'g' or ProtocolType 'consumer', ID not 'simple' or ProtocolType ''", g)
 			}
 		}
 		slices.Sort(ids)
@@ -254,7 +254,7 @@ func TestOffsetsExpire(t *testing.T) {
 		for ; d > 0; d -= 5 * time.Second {
 			w.After(5 * time.Second)
 			if c := a.heartbeat(); c != errcode.None {
-				t.Fatal(c.Name())
+				t.Fatalf("heartbeat: got %v, want None", c.Name())
 			}
 		}
 	}
@@ -280,7 +280,7 @@ func TestOffsetsExpire(t *testing.T) {
 	w.state("members", "Dead")
 	w.state("kept", "Dead")
 	if len(w.m.groups) != 0 {
-		t.Fatalf("%v", w.m.groups)
+		t.Fatalf("got %v, want len(w.m.groups) 0", w.m.groups)
 	}
 }
 
@@ -298,10 +298,10 @@ func TestTopicsGone(t *testing.T) {
 	w.commitOutside("g", "u", 0, 1)
 	w.Do(&TopicsGone{Gone: func(name string, id uuid.UUID) bool { return name == "t" && id == uuid.UUID{1} }})
 	if f := w.fetch("g", "t", 0, true); f.Offset != -1 {
-		t.Fatalf("%+v", f)
+		t.Fatalf("fetch: got %+v, want Offset -1", f)
 	}
 	if f := w.fetch("g", "u", 0, true); f.Offset != 1 {
-		t.Fatalf("%+v", f)
+		t.Fatalf("fetch: got %+v, want Offset 1", f)
 	}
 }
 
@@ -331,36 +331,36 @@ func TestTransactionsInTheLog(t *testing.T) {
 	w.commitOutside("g", "t", 0, 1)
 	load(pending(7, 5))
 	if f := w.fetch("g", "t", 0, false); f.Offset != 1 || f.Code != errcode.None {
-		t.Fatalf("%+v", f)
+		t.Fatalf("fetch: got %+v, want Offset 1, Code None", f)
 	}
 	if f := w.fetch("g", "t", 0, true); f.Offset != -1 || f.Code != errcode.UnstableOffsetCommit {
-		t.Fatalf("%+v", f)
+		t.Fatalf("fetch: got %+v, want Offset -1, Code UnstableOffsetCommit", f)
 	}
 	load(end(7, false))
 	if f := w.fetch("g", "t", 0, true); f.Offset != 1 {
-		t.Fatalf("%+v", f)
+		t.Fatalf("fetch: got %+v, want Offset 1", f)
 	}
 	load(pending(7, 6))
 	load(pending(8, 9))
 	load(end(7, true))
 	if f := w.fetch("g", "t", 0, false); f.Offset != 6 {
-		t.Fatalf("%+v", f)
+		t.Fatalf("fetch: got %+v, want Offset 6", f)
 	}
 	if f := w.fetch("g", "t", 0, true); f.Code != errcode.UnstableOffsetCommit {
-		t.Fatalf("%+v", f)
+		t.Fatalf("fetch: got %+v, want Code UnstableOffsetCommit", f)
 	}
 	// A later commit outside the transaction wins over the transaction's.
 	plain := pending(noProducer, 20)
 	load(plain)
 	load(end(8, true))
 	if f := w.fetch("g", "t", 0, true); f.Offset != 20 {
-		t.Fatalf("%+v", f)
+		t.Fatalf("fetch: got %+v, want Offset 20", f)
 	}
 	// A deletion takes what is pending with it.
 	load(pending(9, 30))
 	load(&Record{kind: offsetRecord, groupID: "g", key: kafka.TopicPartition{Topic: "t"}, producerID: noProducer})
 	load(end(9, true))
 	if f := w.fetch("g", "t", 0, true); f.Offset != -1 || f.Code != errcode.None {
-		t.Fatalf("%+v", f)
+		t.Fatalf("fetch: got %+v, want Offset -1, Code None", f)
 	}
 }

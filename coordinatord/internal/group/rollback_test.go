@@ -21,12 +21,12 @@ func TestFailedCommitIsTakenBack(t *testing.T) {
 	w.Fail(errcode.CoordinatorNotAvailable)
 	for _, tk := range []Ticket{first, second} {
 		if w.Answers[tk].Code != errcode.CoordinatorNotAvailable {
-			t.Fatalf("%+v", w.Answers[tk])
+			t.Fatalf("got %+v, want Code CoordinatorNotAvailable", w.Answers[tk])
 		}
 	}
 	w.Manual = false
 	if f := w.fetch("g", "t", 0, true); f.Offset != 1 {
-		t.Fatalf("%+v", f)
+		t.Fatalf("fetch: got %+v, want Offset 1", f)
 	}
 	if w.m.find("new") != nil {
 		t.Fatal("a group that was not written exists")
@@ -51,7 +51,7 @@ func TestFailedAssignmentMakesARebalance(t *testing.T) {
 		r := reply[*kmsg.SyncGroupResponse](w, tk)
 		w.code("sync", r.ErrorCode, errcode.CoordinatorNotAvailable)
 		if len(r.MemberAssignment) != 0 {
-			t.Fatalf("%q", r.MemberAssignment)
+			t.Fatalf("got %q, want len(r.MemberAssignment) 0", r.MemberAssignment)
 		}
 	}
 	w.state("g", "PreparingRebalance")
@@ -76,7 +76,7 @@ func TestAssignmentThatCameTooLateIsForgotten(t *testing.T) {
 	a.joined()
 	b.joined()
 	if a.generation != 2 {
-		t.Fatalf("%+v", a)
+		t.Fatalf("got %+v, want generation 2", a)
 	}
 }
 
@@ -109,13 +109,13 @@ func TestFailedDeletion(t *testing.T) {
 	waiting := a.sendJoin()
 	w.Fail(errcode.UnknownServerError)
 	if w.Answers[again].Code != errcode.UnknownServerError {
-		t.Fatalf("%+v", w.Answers[again])
+		t.Fatalf("got %+v, want Code UnknownServerError", w.Answers[again])
 	}
 	w.code("join", reply[*kmsg.JoinGroupResponse](w, waiting).ErrorCode, errcode.UnknownServerError)
 	w.Manual = false
 	w.state("g", "Empty")
 	if f := w.fetch("g", "t", 0, true); f.Offset != 1 {
-		t.Fatalf("%+v", f)
+		t.Fatalf("fetch: got %+v, want Offset 1", f)
 	}
 }
 
@@ -130,10 +130,10 @@ func TestDeletedAndMadeAgainInOneBatch(t *testing.T) {
 	w.Manual = false
 	w.state("g", "Empty")
 	if f := w.fetch("g", "t", 0, false); f.Offset != -1 {
-		t.Fatalf("%+v", f)
+		t.Fatalf("fetch: got %+v, want Offset -1", f)
 	}
 	if f := w.fetch("g", "u", 0, false); f.Offset != 2 {
-		t.Fatalf("%+v", f)
+		t.Fatalf("fetch: got %+v, want Offset 2", f)
 	}
 }
 

@@ -46,12 +46,12 @@ func TestTransactionalCommitIsSeenWithItsMarker(t *testing.T) {
 		w := newWorld(t)
 		w.commitOutside("g", "t", 0, 1)
 		if r := w.verified(txnCommit(7, 0, "g", 0, 5)); r.Code != errcode.None || r.Codes[0] != errcode.None {
-			t.Fatalf("%+v", r)
+			t.Fatalf("verified: got %+v, want Code None, Codes[0] None", r)
 		}
 		w.seesOffset("g", false, 1, errcode.None)
 		w.seesOffset("g", true, -1, errcode.UnstableOffsetCommit)
 		if code := w.end(&EndTransaction{ProducerID: 7, Commit: commit}); code != errcode.None {
-			t.Fatal(code)
+			t.Fatalf("end: got %v, want None", code)
 		}
 		want := int64(1)
 		if commit {
@@ -70,18 +70,18 @@ func TestVerificationOfTransactions(t *testing.T) {
 	first := reply[TxnCommitReply](w, w.Do(txnCommit(7, 0, "g", 0, 5)))
 	again := reply[TxnCommitReply](w, w.Do(txnCommit(7, 0, "g", 0, 5)))
 	if first.Guard == 0 || again.Guard != first.Guard || w.m.producerOf(7).open {
-		t.Fatalf("%+v %+v", first, again)
+		t.Fatalf("got %+v %+v, want first.Guard not 0, again.Guard first.Guard, w.m.producerOf(7).open false", first, again)
 	}
 	if code := w.end(&EndTransaction{ProducerID: 7}); code != errcode.None {
-		t.Fatal(code)
+		t.Fatalf("end: got %v, want None", code)
 	}
 	late := txnCommit(7, 0, "g", 0, 5)
 	late.Verified = first.Guard
 	if r := reply[TxnCommitReply](w, w.Do(late)); r.Guard == 0 || r.Guard == first.Guard {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want Guard not 0, Guard not first.Guard", r)
 	}
 	if r := w.verified(late); r.Code != errcode.None {
-		t.Fatalf("%+v", r)
+		t.Fatalf("verified: got %+v, want Code None", r)
 	}
 	if r := reply[TxnCommitReply](w, w.Do(txnCommit(7, 0, "h", 0, 5))); r.Guard != 0 || r.Code != errcode.None {
 		t.Fatalf("the transaction is open: %+v", r)
@@ -92,7 +92,7 @@ func TestVerificationOfTransactions(t *testing.T) {
 	trusted := txnCommit(9, 0, "g", 0, 5)
 	trusted.Trusted = true
 	if r := reply[TxnCommitReply](w, w.Do(trusted)); r.Guard != 0 || r.Code != errcode.None {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want Guard 0, Code None", r)
 	}
 }
 
@@ -118,7 +118,7 @@ func TestWhoMayCommitInTransactions(t *testing.T) {
 		c := txnCommit(7, 0, x.group, 0, 5)
 		c.MemberID, c.Generation, c.APIVersion = x.member, x.generation, x.version
 		if r := w.verified(c); r.Code != x.want {
-			t.Errorf("%s: %+v", x.name, r)
+			t.Errorf("%s: got %+v, want Code x.want", x.name, r)
 		}
 	}
 }
@@ -141,7 +141,7 @@ func TestMarkersOfGroups(t *testing.T) {
 		for range 2 {
 			x.end.ProducerID = 7
 			if code := w.end(&x.end); code != x.want {
-				t.Errorf("%s: %s", x.name, code)
+				t.Errorf("%s: got %s, want %v", x.name, code, x.want)
 			}
 			w.reload()
 			if x.want != errcode.None {
@@ -160,7 +160,7 @@ func TestLateCommitOfAnOlderEpoch(t *testing.T) {
 	w := newWorld(t)
 	w.end(&EndTransaction{ProducerID: 7, ProducerEpoch: 4, Version: 2})
 	if r := reply[TxnCommitReply](w, w.Do(txnCommit(7, 3, "g", 0, 5))); r.Code != errcode.InvalidProducerEpoch {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want Code InvalidProducerEpoch", r)
 	}
 }
 

@@ -35,7 +35,7 @@ func TestConsumerGroupHeartbeatVersions(t *testing.T) {
 	r := send[*kmsg.ConsumerGroupHeartbeatResponse](c, 0, joinConsumers(""))
 	c.code("v0 without an id", r.ErrorCode, errcode.None)
 	if r.MemberID == nil || *r.MemberID != "id1" || r.MemberEpoch != 2 || r.HeartbeatIntervalMillis != 5000 || len(r.Assignment.Topics) != 1 {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want MemberID not nil, *MemberID 'id1', MemberEpoch 2, HeartbeatIntervalMillis 5000, len(Assignment.Topics) 1", r)
 	}
 	c.code("v1 without an id", send[*kmsg.ConsumerGroupHeartbeatResponse](c, 1, joinConsumers("")).ErrorCode, errcode.InvalidRequest)
 	c.code("v1", send[*kmsg.ConsumerGroupHeartbeatResponse](c, 1, joinConsumers("m")).ErrorCode, errcode.None)
@@ -97,13 +97,14 @@ func TestConsumerGroupDescribeVersions(t *testing.T) {
 		for _, g := range r.Groups {
 			codes[g.Group] = errcode.Code(g.ErrorCode)
 			if g.Group == "g" && (len(g.Members) != 1 || g.State != "Stable" || g.AssignorName != "uniform" || g.AuthorizedOperations != acl.GroupOperations ||
-				g.Members[0].ClientID != "kdiff" || g.Members[0].ClientHost != "/1.2.3.4" || (v >= 1) != (g.Members[0].MemberType == 1) ||
+				g.Members[0].ClientID != "test-client" || g.Members[0].ClientHost != "/1.2.3.4" || (v >= 1) != (g.Members[0].MemberType == 1) ||
 				g.Members[0].Assignment.TopicPartitions[0].Topic != "a") {
-				t.Fatalf("v%d: %+v", v, g)
+				t.Fatalf("v%d: got %+v, want a stable uniform group with all operations, whose one member consumes topic a",
+					v, g)
 			}
 		}
 		if codes["g"] != errcode.None || codes[""] != errcode.InvalidGroupId || codes["none"] != errcode.GroupIdNotFound {
-			t.Fatalf("v%d: %v", v, codes)
+			t.Fatalf("v%d: got %v, want codes['g'] None, codes[''] InvalidGroupId, codes['none'] GroupIdNotFound", v, codes)
 		}
 	}
 }

@@ -24,9 +24,10 @@ func TestJoinGroupVersions(t *testing.T) {
 			r = send[*kmsg.JoinGroupResponse](c, v, joinRequest("g", r.MemberID))
 		}
 		c.code("join", r.ErrorCode, errcode.None)
-		if r.Generation != 1 || r.LeaderID != r.MemberID || r.MemberID != "kdiff-uuid1" || len(r.Members) != 1 || *r.Protocol != "range" ||
+		if r.Generation != 1 || r.LeaderID != r.MemberID || r.MemberID != "test-client-uuid1" || len(r.Members) != 1 || *r.Protocol != "range" ||
 			(v >= 7) != (r.ProtocolType != nil) {
-			t.Fatalf("v%d: %+v", v, r)
+			t.Fatalf("v%d: got %+v, want Generation 1, LeaderID r.MemberID, MemberID 'test-client-uuid1', len(Members) 1, *Protocol 'range', (v >= 7) (r.ProtocolType != nil)",
+				v, r)
 		}
 		for name, tt := range map[string]struct {
 			change func(r *kmsg.JoinGroupRequest)
@@ -45,7 +46,7 @@ func TestJoinGroupVersions(t *testing.T) {
 			r := send[*kmsg.JoinGroupResponse](c, v, req)
 			c.code(name, r.ErrorCode, tt.want)
 			if r.Generation != -1 || r.MemberID != req.MemberID || v >= 7 && r.Protocol != nil || v < 7 && *r.Protocol != "" {
-				t.Fatalf("v%d %s: %+v", v, name, r)
+				t.Fatalf("v%d %s: got %+v, want Generation -1, MemberID req.MemberID, v below 7 or Protocol nil, v at least 7 or *Protocol ''", v, name, r)
 			}
 		}
 	}
@@ -58,7 +59,7 @@ func TestSyncGroupVersions(t *testing.T) {
 		r := send[*kmsg.SyncGroupResponse](c, v, syncRequest("g", id, generation, ""))
 		c.code("again", r.ErrorCode, errcode.None)
 		if string(r.MemberAssignment) != "assigned" || v >= 5 && (*r.Protocol != "range" || *r.ProtocolType != "consumer") {
-			t.Fatalf("v%d: %+v", v, r)
+			t.Fatalf("v%d: got %+v, want MemberAssignment 'assigned', v below 5 or *Protocol 'range', *ProtocolType 'consumer'", v, r)
 		}
 		c.code("generation", send[*kmsg.SyncGroupResponse](c, v, syncRequest("g", id, generation+1, "")).ErrorCode, errcode.IllegalGeneration)
 		c.code("member", send[*kmsg.SyncGroupResponse](c, v, syncRequest("g", "nobody", generation, "")).ErrorCode, errcode.UnknownMemberId)
@@ -110,14 +111,15 @@ func TestLeaveGroupVersions(t *testing.T) {
 		r = send[*kmsg.LeaveGroupResponse](c, v, leaveRequest("g", "nobody", id))
 		c.code("two", r.ErrorCode, errcode.None)
 		if len(r.Members) != 2 || errcode.Code(r.Members[0].ErrorCode) != errcode.UnknownMemberId || r.Members[1].ErrorCode != 0 || r.Members[1].MemberID != id {
-			t.Fatalf("v%d: %+v", v, r)
+			t.Fatalf("v%d: got %+v, want len(Members) 2, Members[0].ErrorCode UnknownMemberId, Members[1].ErrorCode 0, Members[1].MemberID id",
+				v, r)
 		}
 		if r = send[*kmsg.LeaveGroupResponse](c, v, leaveRequest("g")); r.ErrorCode != 0 || len(r.Members) != 0 {
-			t.Fatalf("v%d: %+v", v, r)
+			t.Fatalf("v%d: got %+v, want ErrorCode 0, len(Members) 0", v, r)
 		}
 		d := send[*kmsg.DescribeGroupsResponse](c, 5, describeRequest("g"))
 		if d.Groups[0].State != "Empty" || d.Groups[0].ProtocolType != "consumer" {
-			t.Fatalf("%+v", d)
+			t.Fatalf("got %+v, want Groups[0].State 'Empty', Groups[0].ProtocolType 'consumer'", d)
 		}
 	}
 }
@@ -161,7 +163,7 @@ func TestOffsetCommitVersions(t *testing.T) {
 		} {
 			got := codes(tt.req)
 			if len(got) != len(tt.want) {
-				t.Fatalf("v%d %s: %v", v, tt.name, got)
+				t.Fatalf("v%d %s: got %v, want len(got) len(tt.want)", v, tt.name, got)
 			}
 			for i := range got {
 				if got[i] != tt.want[i] {
@@ -175,7 +177,7 @@ func TestOffsetCommitVersions(t *testing.T) {
 			epoch = 0
 		}
 		if p.Offset != 5 || *p.Metadata != "note" || p.LeaderEpoch != epoch {
-			t.Fatalf("v%d: %+v", v, p)
+			t.Fatalf("v%d: got %+v, want Offset 5, *Metadata 'note', LeaderEpoch epoch", v, p)
 		}
 	}
 }
@@ -191,7 +193,7 @@ func TestOffsetFetchVersions(t *testing.T) {
 		check := func(name string, p kmsg.OffsetFetchResponseGroupTopicPartition, offset int64, metadata string, code errcode.Code) {
 			t.Helper()
 			if p.Offset != offset || *p.Metadata != metadata || errcode.Code(p.ErrorCode) != code {
-				t.Fatalf("v%d %s: %+v", v, name, p)
+				t.Fatalf("v%d %s: got %+v, want Offset offset, *Metadata metadata, ErrorCode code", v, name, p)
 			}
 		}
 		check("one", fetched(c, v, fetch("g", a0)), 5, "note", 0)
@@ -210,11 +212,11 @@ func TestOffsetFetchVersions(t *testing.T) {
 			req := fetchRequest("g", a0)
 			req.Groups = append(req.Groups, fetchRequest("other", a0).Groups...)
 			if r := send[*kmsg.OffsetFetchResponse](c, v, req); len(r.Groups) != 2 || r.Groups[1].Group != "other" {
-				t.Fatalf("v%d: %+v", v, r)
+				t.Fatalf("v%d: got %+v, want len(Groups) 2, Groups[1].Group 'other'", v, r)
 			}
 			req.Groups = nil
 			if r := send[*kmsg.OffsetFetchResponse](c, v, req); len(r.Groups) != 0 || r.ErrorCode != 0 {
-				t.Fatalf("v%d: %+v", v, r)
+				t.Fatalf("v%d: got %+v, want len(Groups) 0, ErrorCode 0", v, r)
 			}
 			req = fetchRequest("g")
 			req.Groups[0].Topics = []kmsg.OffsetFetchRequestGroupTopic{}
@@ -244,24 +246,25 @@ func TestDescribeGroupsVersions(t *testing.T) {
 		r := send[*kmsg.DescribeGroupsResponse](c, v, req)
 		g, other := r.Groups[0], r.Groups[1]
 		m := g.Members[0]
-		if g.State != "Stable" || g.Protocol != "range" || g.ProtocolType != "consumer" || m.MemberID != id || m.ClientID != "kdiff" ||
+		if g.State != "Stable" || g.Protocol != "range" || g.ProtocolType != "consumer" || m.MemberID != id || m.ClientID != "test-client" ||
 			m.ClientHost != "/1.2.3.4" || string(m.ProtocolMetadata) != "subscription" || string(m.MemberAssignment) != "assigned" ||
 			v >= 3 && g.AuthorizedOperations != 3400 {
-			t.Fatalf("v%d: %+v", v, g)
+			t.Fatalf("v%d: got %+v, want a stable range group with the member's client, subscription and assignment",
+				v, g)
 		}
 		want := errcode.None
 		if v >= 6 {
 			want = errcode.GroupIdNotFound
 			if *other.ErrorMessage != "Group other not found." || other.AuthorizedOperations != -2147483648 {
-				t.Fatalf("%+v", other)
+				t.Fatalf("got %+v, want *ErrorMessage 'Group other not found.', AuthorizedOperations -2147483648", other)
 			}
 		}
 		c.code("unknown group", other.ErrorCode, want)
 		if other.State != "Dead" {
-			t.Fatalf("v%d: %+v", v, other)
+			t.Fatalf("v%d: got %+v, want State 'Dead'", v, other)
 		}
 		if r := send[*kmsg.DescribeGroupsResponse](c, v, describeRequest()); len(r.Groups) != 0 {
-			t.Fatalf("v%d: %+v", v, r)
+			t.Fatalf("v%d: got %+v, want len(Groups) 0", v, r)
 		}
 		c.failure = errcode.CoordinatorLoadInProgress.Err()
 		c.code("loading", send[*kmsg.DescribeGroupsResponse](c, v, describeRequest("g")).Groups[0].ErrorCode, errcode.CoordinatorLoadInProgress)
@@ -276,7 +279,8 @@ func TestListGroupsVersions(t *testing.T) {
 		r := send[*kmsg.ListGroupsResponse](c, v, kmsg.NewPtrListGroupsRequest())
 		if r.ErrorCode != 0 || len(r.Groups) != 2 || r.Groups[0].Group != "f" || r.Groups[0].ProtocolType != "consumer" ||
 			v >= 4 && r.Groups[0].GroupState != "Stable" || v >= 5 && r.Groups[0].GroupType != "classic" {
-			t.Fatalf("v%d: %+v", v, r)
+			t.Fatalf("v%d: got %+v, want two groups, first the stable classic group f",
+				v, r)
 		}
 		c.failure = errcode.CoordinatorLoadInProgress.Err()
 		c.code("loading", send[*kmsg.ListGroupsResponse](c, v, kmsg.NewPtrListGroupsRequest()).ErrorCode, errcode.CoordinatorLoadInProgress)
@@ -296,17 +300,17 @@ func TestDeleteGroupsVersions(t *testing.T) {
 			return codes
 		}
 		if got := del("g", "other", "g"); len(got) != 2 || got[0] != errcode.NonEmptyGroup || got[1] != errcode.GroupIdNotFound {
-			t.Fatal(got)
+			t.Fatalf("got %v, want len(got) 2, got[0] NonEmptyGroup, got[1] GroupIdNotFound", got)
 		}
 		send[*kmsg.LeaveGroupResponse](c, 3, leaveRequest("g", id))
 		if got := del("g"); got[0] != errcode.None {
-			t.Fatal(got)
+			t.Fatalf("got %v, want got[0] None", got)
 		}
 		if got := del("g"); got[0] != errcode.GroupIdNotFound {
-			t.Fatal(got)
+			t.Fatalf("got %v, want got[0] GroupIdNotFound", got)
 		}
 		if got := del(); len(got) != 0 {
-			t.Fatal(got)
+			t.Fatalf("got %v, want len(got) 0", got)
 		}
 	}
 }
@@ -328,14 +332,14 @@ func TestOffsetDelete(t *testing.T) {
 	send[*kmsg.OffsetCommitResponse](c, 9, commitRequest("g", "", -1, place{"a", topicID, 0, 5, ""}, place{"a", topicID, 1, 6, ""}))
 	r := del("g", "a", 0, 9)
 	if p := r.Topics[0].Partitions; r.ErrorCode != 0 || p[1].ErrorCode != 0 || errcode.Code(p[0].ErrorCode) != errcode.UnknownTopicOrPartition {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want ErrorCode 0, p[1].ErrorCode 0, p[0].ErrorCode UnknownTopicOrPartition", r)
 	}
 	c.code("unknown topic", del("g", "nope", 0).Topics[0].Partitions[0].ErrorCode, errcode.UnknownTopicOrPartition)
 	if p := fetched(c, 8, send[*kmsg.OffsetFetchResponse](c, 8, fetchRequest("g", place{"a", topicID, 0, 0, ""}))); p.Offset != -1 {
-		t.Fatalf("%+v", p)
+		t.Fatalf("got %+v, want Offset -1", p)
 	}
 	if p := fetched(c, 8, send[*kmsg.OffsetFetchResponse](c, 8, fetchRequest("g", place{"a", topicID, 1, 0, ""}))); p.Offset != 6 {
-		t.Fatalf("%+v", p)
+		t.Fatalf("got %+v, want Offset 6", p)
 	}
 }
 
@@ -361,7 +365,7 @@ func TestShardsOfOthers(t *testing.T) {
 	e := &commonv1.Envelope{ApiKey: int32(req.Key()), ApiVersion: 4, Body: req.AppendTo(nil)}
 	c.failure = errcode.NotCoordinator.Wrap(statemachine.ErrNotDecided)
 	if _, err := c.h.Handle(t.Context(), 0, e); errcode.Of(err) != errcode.NotCoordinator {
-		t.Fatal(err)
+		t.Fatalf("Handle: got %v, want error NotCoordinator", err)
 	}
 	// What was executed in part must not be sent again without the client's will.
 	c.failure = errcode.NotCoordinator.Err()
@@ -370,7 +374,7 @@ func TestShardsOfOthers(t *testing.T) {
 	cancel()
 	c.failure = context.Canceled
 	if _, err := c.h.Handle(ctx, 0, e); !errors.Is(err, context.Canceled) {
-		t.Fatal(err)
+		t.Fatalf("Handle: got %v, want context.Canceled", err)
 	}
 }
 
@@ -416,7 +420,7 @@ func TestBadRequests(t *testing.T) {
 		{&commonv1.Envelope{ApiKey: 11, ApiVersion: 9, Body: []byte{1}}, errcode.InvalidRequest},
 	} {
 		if _, err := c.h.Handle(t.Context(), 0, tt.e); errcode.Of(err) != tt.want {
-			t.Errorf("%d v%d: %v", tt.e.GetApiKey(), tt.e.GetApiVersion(), err)
+			t.Errorf("%d v%d: got %v, want error %v", tt.e.GetApiKey(), tt.e.GetApiVersion(), err, tt.want)
 		}
 	}
 }

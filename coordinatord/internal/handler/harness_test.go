@@ -135,7 +135,7 @@ func (c *cluster) carryOut(out *group.Effects) {
 func send[R kmsg.Response](c *cluster, version int16, req kmsg.Request) R {
 	c.t.Helper()
 	req.SetVersion(version)
-	client := "kdiff"
+	client := "test-client"
 	reply, err := c.h.Handle(c.t.Context(), 0, &commonv1.Envelope{
 		ApiKey: int32(req.Key()), ApiVersion: int32(version), ClientId: &client, ClientHost: "/1.2.3.4", Body: req.AppendTo(nil), MetadataOffset: 10,
 	})
@@ -246,14 +246,14 @@ func fetched(c *cluster, version int16, r *kmsg.OffsetFetchResponse) kmsg.Offset
 	c.t.Helper()
 	if version >= fetchSeveralGroups {
 		if len(r.Groups) != 1 || len(r.Groups[0].Topics) != 1 || len(r.Groups[0].Topics[0].Partitions) != 1 {
-			c.t.Fatalf("v%d: %+v", version, r)
+			c.t.Fatalf("v%d: got %+v, want len(Groups) 1, len(Groups[0].Topics) 1, len(Groups[0].Topics[0].Partitions) 1", version, r)
 		}
 		c.code("group", r.Groups[0].ErrorCode, errcode.None)
 		return r.Groups[0].Topics[0].Partitions[0]
 	}
 	c.code("group", r.ErrorCode, errcode.None)
 	if len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
-		c.t.Fatalf("v%d: %+v", version, r)
+		c.t.Fatalf("v%d: got %+v, want len(Topics) 1, len(Topics[0].Partitions) 1", version, r)
 	}
 	p := r.Topics[0].Partitions[0]
 	return kmsg.OffsetFetchResponseGroupTopicPartition{Partition: p.Partition, Offset: p.Offset, LeaderEpoch: p.LeaderEpoch, Metadata: p.Metadata, ErrorCode: p.ErrorCode}

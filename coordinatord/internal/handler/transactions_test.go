@@ -136,7 +136,7 @@ func TestInitProducerIDVersions(t *testing.T) {
 		l := newLedger(t)
 		for epoch := range int16(2) {
 			if r := ask[*kmsg.InitProducerIDResponse](l, version, initRequest("tx")); r.ErrorCode != 0 || r.ProducerID != 1001 || r.ProducerEpoch != epoch {
-				t.Fatalf("v%d: %+v", version, r)
+				t.Fatalf("v%d: got %+v, want ErrorCode 0, ProducerID 1001, ProducerEpoch epoch", version, r)
 			}
 		}
 		if version < 3 {
@@ -149,7 +149,7 @@ func TestInitProducerIDVersions(t *testing.T) {
 			want = errcode.InvalidProducerEpoch
 		}
 		if r := ask[*kmsg.InitProducerIDResponse](l, version, zombie); errcode.Code(r.ErrorCode) != want || r.ProducerID != -1 {
-			t.Fatalf("v%d: %+v", version, r)
+			t.Fatalf("v%d: got %+v, want ErrorCode %v, ProducerID -1", version, r, want)
 		}
 	}
 }
@@ -171,12 +171,12 @@ func TestInitProducerIDRefusals(t *testing.T) {
 		req := initRequest("tx")
 		x.change(req)
 		if r := ask[*kmsg.InitProducerIDResponse](l, 4, req); errcode.Code(r.ErrorCode) != x.want {
-			t.Errorf("%s: %+v", x.name, r)
+			t.Errorf("%s: got %+v, want ErrorCode x.want", x.name, r)
 		}
 	}
 	l.noIDs = true
 	if r := ask[*kmsg.InitProducerIDResponse](l, 4, initRequest("new")); errcode.Code(r.ErrorCode) != errcode.CoordinatorLoadInProgress {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want ErrorCode CoordinatorLoadInProgress", r)
 	}
 }
 
@@ -220,10 +220,10 @@ func TestAddPartitionsToTxnVersions(t *testing.T) {
 			return addCodes(ask[*kmsg.AddPartitionsToTxnResponse](l, version, addRequest(version, p, topics...)))
 		}
 		if c := add("a", "none"); len(c) != 2 || c[0] != errcode.OperationNotAttempted || c[1] != errcode.UnknownTopicOrPartition {
-			t.Fatalf("v%d: %v", version, c)
+			t.Fatalf("v%d: got %v, want len(c) 2, c[0] OperationNotAttempted, c[1] UnknownTopicOrPartition", version, c)
 		}
 		if c := add("a"); len(c) != 1 || c[0] != errcode.None {
-			t.Fatalf("v%d: %v", version, c)
+			t.Fatalf("v%d: got %v, want len(c) 1, c[0] None", version, c)
 		}
 		if c := add("a", "a"); len(c) != 2 || c[0] != errcode.None || c[1] != errcode.None {
 			t.Fatalf("v%d: named twice: %v", version, c)
@@ -234,7 +234,7 @@ func TestAddPartitionsToTxnVersions(t *testing.T) {
 			want = errcode.InvalidProducerEpoch
 		}
 		if c := add("a"); c[0] != want {
-			t.Fatalf("v%d: %v", version, c)
+			t.Fatalf("v%d: got %v, want c[0] %v", version, c, want)
 		}
 		p.ProducerEpoch--
 		if version < 4 {
@@ -244,11 +244,11 @@ func TestAddPartitionsToTxnVersions(t *testing.T) {
 		verify.Transactions[0].Topics = append(verify.Transactions[0].Topics, kmsg.AddPartitionsToTxnRequestTransactionTopic{Topic: "b"})
 		verify.Transactions[0].VerifyOnly = true
 		if c := addCodes(ask[*kmsg.AddPartitionsToTxnResponse](l, version, verify)); len(c) != 2 || c[0] != errcode.None || c[1] != errcode.TransactionAbortable {
-			t.Fatalf("v%d: %v", version, c)
+			t.Fatalf("v%d: got %v, want len(c) 2, c[0] None, c[1] TransactionAbortable", version, c)
 		}
 		verify.Transactions[0].TransactionalID = ""
 		if c := addCodes(ask[*kmsg.AddPartitionsToTxnResponse](l, version, verify)); c[0] != errcode.InvalidRequest {
-			t.Fatalf("v%d: %v", version, c)
+			t.Fatalf("v%d: got %v, want c[0] InvalidRequest", version, c)
 		}
 	}
 }
@@ -260,14 +260,14 @@ func TestAddOffsetsToTxnVersions(t *testing.T) {
 		req := kmsg.NewPtrAddOffsetsToTxnRequest()
 		req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Group = "tx", p.ProducerID, p.ProducerEpoch, "g"
 		if r := ask[*kmsg.AddOffsetsToTxnResponse](l, version, req); r.ErrorCode != 0 {
-			t.Fatalf("v%d: %+v", version, r)
+			t.Fatalf("v%d: got %+v, want ErrorCode 0", version, r)
 		}
 		d := ask[*kmsg.DescribeTransactionsResponse](l, 0, &kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{"tx", "", "none"}})
 		if x := d.TransactionStates[0]; x.State != "Ongoing" || len(x.Topics) != 1 || x.Topics[0].Topic != "__consumer_offsets" || x.TimeoutMillis != 60_000 {
-			t.Fatalf("%+v", x)
+			t.Fatalf("got %+v, want State 'Ongoing', len(Topics) 1, Topics[0].Topic '__consumer_offsets', TimeoutMillis 60_000", x)
 		}
 		if errcode.Code(d.TransactionStates[1].ErrorCode) != errcode.InvalidRequest || errcode.Code(d.TransactionStates[2].ErrorCode) != errcode.TransactionalIdNotFound {
-			t.Fatalf("%+v", d)
+			t.Fatalf("got %+v, want TransactionStates[1].ErrorCode InvalidRequest, TransactionStates[2].ErrorCode TransactionalIdNotFound", d)
 		}
 		req.ProducerEpoch = 9
 		want := errcode.ProducerFenced
@@ -275,11 +275,11 @@ func TestAddOffsetsToTxnVersions(t *testing.T) {
 			want = errcode.InvalidProducerEpoch
 		}
 		if r := ask[*kmsg.AddOffsetsToTxnResponse](l, version, req); errcode.Code(r.ErrorCode) != want {
-			t.Fatalf("v%d: %+v", version, r)
+			t.Fatalf("v%d: got %+v, want ErrorCode %v", version, r, want)
 		}
 		req.TransactionalID = ""
 		if r := ask[*kmsg.AddOffsetsToTxnResponse](l, version, req); errcode.Code(r.ErrorCode) != errcode.InvalidRequest {
-			t.Fatalf("v%d: %+v", version, r)
+			t.Fatalf("v%d: got %+v, want ErrorCode InvalidRequest", version, r)
 		}
 	}
 }
@@ -294,7 +294,8 @@ func TestEndTxnVersions(t *testing.T) {
 		for range 2 {
 			r := ask[*kmsg.EndTxnResponse](l, version, req)
 			if r.ErrorCode != 0 || version >= 5 && (r.ProducerID != p.ProducerID || r.ProducerEpoch != p.ProducerEpoch+1) || version < 5 && r.ProducerID != -1 {
-				t.Fatalf("v%d: %+v", version, r)
+				t.Fatalf("v%d: got %+v, want ErrorCode 0, version below 5 or ProducerID p.ProducerID, ProducerEpoch p.ProducerEpoch+1, version at least 5 or ProducerID -1",
+					version, r)
 			}
 		}
 		req.ProducerEpoch = 9
@@ -303,11 +304,11 @@ func TestEndTxnVersions(t *testing.T) {
 			want = errcode.InvalidProducerEpoch
 		}
 		if r := ask[*kmsg.EndTxnResponse](l, version, req); errcode.Code(r.ErrorCode) != want || r.ProducerID != -1 {
-			t.Fatalf("v%d: %+v", version, r)
+			t.Fatalf("v%d: got %+v, want ErrorCode %v, ProducerID -1", version, r, want)
 		}
 		req.TransactionalID = ""
 		if r := ask[*kmsg.EndTxnResponse](l, version, req); errcode.Code(r.ErrorCode) != errcode.InvalidRequest {
-			t.Fatalf("v%d: %+v", version, r)
+			t.Fatalf("v%d: got %+v, want ErrorCode InvalidRequest", version, r)
 		}
 	}
 }
@@ -326,7 +327,7 @@ func TestEndTxnGetsAProducerID(t *testing.T) {
 	}
 	req.ProducerEpoch = 32766
 	if r := ask[*kmsg.EndTxnResponse](l, 5, req); r.ErrorCode != 0 || r.ProducerID != 1002 || r.ProducerEpoch != 0 {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want ErrorCode 0, ProducerID 1002, ProducerEpoch 0", r)
 	}
 }
 
@@ -336,11 +337,11 @@ func TestListTransactionsVersions(t *testing.T) {
 		ask[*kmsg.InitProducerIDResponse](l, 4, initRequest("tx"))
 		req := kmsg.NewPtrListTransactionsRequest()
 		if r := ask[*kmsg.ListTransactionsResponse](l, version, req); len(r.TransactionStates) != 1 || r.TransactionStates[0].TransactionState != "Empty" {
-			t.Fatalf("v%d: %+v", version, r)
+			t.Fatalf("v%d: got %+v, want len(TransactionStates) 1, TransactionStates[0].TransactionState 'Empty'", version, r)
 		}
 		req.StateFilters = []string{"Ongoing", "Nonsense"}
 		if r := ask[*kmsg.ListTransactionsResponse](l, version, req); len(r.TransactionStates) != 0 || len(r.UnknownStateFilters) != 1 {
-			t.Fatalf("v%d: %+v", version, r)
+			t.Fatalf("v%d: got %+v, want len(TransactionStates) 0, len(UnknownStateFilters) 1", version, r)
 		}
 		if version < 2 {
 			continue
@@ -349,13 +350,13 @@ func TestListTransactionsVersions(t *testing.T) {
 		for pattern, want := range map[string]int{"t.*": 1, "x": 0, "t": 0} {
 			req.TransactionalIDPattern = &pattern
 			if r := ask[*kmsg.ListTransactionsResponse](l, version, req); len(r.TransactionStates) != want {
-				t.Fatalf("%q: %+v", pattern, r)
+				t.Fatalf("%q: got %+v, want len(TransactionStates) %v", pattern, r, want)
 			}
 		}
 		pattern := "("
 		req.TransactionalIDPattern = &pattern
 		if r := ask[*kmsg.ListTransactionsResponse](l, version, req); errcode.Code(r.ErrorCode) != errcode.InvalidRegularExpression {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want ErrorCode InvalidRegularExpression", r)
 		}
 	}
 }
@@ -385,6 +386,6 @@ func TestTransactionShardsThatLoad(t *testing.T) {
 	l.failure = errcode.NotCoordinator.Wrap(statemachine.ErrNotDecided)
 	end.Version = 3
 	if _, err := l.h.Handle(t.Context(), 0, &commonv1.Envelope{ApiKey: 26, ApiVersion: 3, Body: end.AppendTo(nil)}); errcode.Of(err) != errcode.NotCoordinator {
-		t.Fatal(err)
+		t.Fatalf("Handle: got %v, want error NotCoordinator", err)
 	}
 }

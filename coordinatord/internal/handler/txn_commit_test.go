@@ -46,7 +46,7 @@ func TestTxnOffsetCommitVersions(t *testing.T) {
 		c := newCluster(t)
 		asked := c.vouching(func(q *transactionclient.Question) errcode.Code {
 			if q.Add != (version >= 5) || q.TransactionalID != "tx" || q.ProducerID != 7 || q.Partitions[0].Topic != "__consumer_offsets" {
-				t.Errorf("v%d: %+v", version, q)
+				t.Errorf("v%d: got %+v, want Add (version >= 5), TransactionalID 'tx', ProducerID 7, Partitions[0].Topic '__consumer_offsets'", version, q)
 			}
 			return errcode.None
 		})
@@ -57,10 +57,10 @@ func TestTxnOffsetCommitVersions(t *testing.T) {
 				unknown = errcode.UnknownTopicId
 			}
 			if p := r.Topics[0].Partitions; committed(r) != errcode.None || p[0].Partition != 9 || errcode.Code(p[0].ErrorCode) != errcode.UnknownTopicOrPartition {
-				t.Fatalf("v%d: %+v", version, r)
+				t.Fatalf("v%d: got %+v, want committed(r) None, p[0].Partition 9, p[0].ErrorCode UnknownTopicOrPartition", version, r)
 			}
 			if errcode.Code(r.Topics[1].Partitions[0].ErrorCode) != unknown {
-				t.Fatalf("v%d: %+v", version, r)
+				t.Fatalf("v%d: got %+v, want Topics[1].Partitions[0].ErrorCode unknown", version, r)
 			}
 		}
 		if *asked != 1 {
@@ -87,26 +87,26 @@ func TestTxnOffsetCommitFailures(t *testing.T) {
 		c.vouching(func(*transactionclient.Question) errcode.Code { return x.answer })
 		r := send[*kmsg.TxnOffsetCommitResponse](c, x.version, txnCommitRequest(x.version, "g"))
 		if got := committed(r); got != x.want {
-			t.Errorf("v%d %s: %s", x.version, x.answer, got)
+			t.Errorf("v%d %s: got %s, want %v", x.version, x.answer, got, x.want)
 		}
 	}
 	c := newCluster(t)
 	c.vouching(func(*transactionclient.Question) errcode.Code { return errcode.None })
 	if r := send[*kmsg.TxnOffsetCommitResponse](c, 4, txnCommitRequest(4, "")); committed(r) != errcode.InvalidGroupId {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want committed(r) InvalidGroupId", r)
 	}
 	bad := txnCommitRequest(4, "g")
 	bad.ProducerEpoch = -1
 	if r := send[*kmsg.TxnOffsetCommitResponse](c, 4, bad); committed(r) != errcode.InvalidProducerEpoch {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want committed(r) InvalidProducerEpoch", r)
 	}
 	bad.ProducerID = -1
 	if r := send[*kmsg.TxnOffsetCommitResponse](c, 4, bad); committed(r) != errcode.InvalidProducerIdMapping {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want committed(r) InvalidProducerIdMapping", r)
 	}
 	bad.TransactionalID = ""
 	if r := send[*kmsg.TxnOffsetCommitResponse](c, 4, bad); committed(r) != errcode.InvalidRequest {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want committed(r) InvalidRequest", r)
 	}
 }
 
@@ -123,7 +123,7 @@ func TestMarkerBetweenQuestionAndCommit(t *testing.T) {
 	})
 	r := send[*kmsg.TxnOffsetCommitResponse](c, 4, txnCommitRequest(4, "g"))
 	if got := committed(r); got != errcode.TransactionAbortable || times != 2 {
-		t.Fatal(got, times)
+		t.Fatalf("got %v, %v, want TransactionAbortable, times 2", got, times)
 	}
 }
 
@@ -132,7 +132,7 @@ func TestVerificationMayBeOff(t *testing.T) {
 	asked := c.vouching(func(*transactionclient.Question) errcode.Code { return errcode.TransactionAbortable })
 	c.h.config.VerifyTransactions = func(metadata.Reader) bool { return false }
 	if r := send[*kmsg.TxnOffsetCommitResponse](c, 4, txnCommitRequest(4, "g")); committed(r) != errcode.None || *asked != 0 {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want committed(r) None, *asked 0", r)
 	}
 	// What is added has to be added all the same.
 	if r := send[*kmsg.TxnOffsetCommitResponse](c, 5, txnCommitRequest(5, "h")); committed(r) != errcode.None || *asked != 0 {
@@ -157,13 +157,13 @@ func TestWriteTxnMarkersVersions(t *testing.T) {
 		r := send[*kmsg.WriteTxnMarkersResponse](c, version, markersOf(0, 0, 3))
 		p := r.Markers[0].Topics[0].Partitions
 		if r.Markers[0].ProducerID != 7 || p[0].ErrorCode != 0 || errcode.Code(p[1].ErrorCode) != errcode.UnknownTopicOrPartition {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want Markers[0].ProducerID 7, p[0].ErrorCode 0, p[1].ErrorCode UnknownTopicOrPartition", r)
 		}
 		fetch := kmsg.NewPtrOffsetFetchRequest()
 		fetch.Groups = []kmsg.OffsetFetchRequestGroup{{Group: "g", MemberEpoch: -1, Topics: []kmsg.OffsetFetchRequestGroupTopic{{Topic: "a", Partitions: []int32{0}}}}}
 		fetch.RequireStable = true
 		if f := send[*kmsg.OffsetFetchResponse](c, 8, fetch); f.Groups[0].Topics[0].Partitions[0].Offset != 5 {
-			t.Fatalf("%+v", f)
+			t.Fatalf("got %+v, want Groups[0].Topics[0].Partitions[0].Offset 5", f)
 		}
 		for _, x := range []struct {
 			id    int64
@@ -180,6 +180,6 @@ func TestWriteTxnMarkersVersions(t *testing.T) {
 	c := newCluster(t)
 	c.failure = errcode.CoordinatorLoadInProgress.Err()
 	if r := send[*kmsg.WriteTxnMarkersResponse](c, 2, markersOf(0, 0)); errcode.Code(r.Markers[0].Topics[0].Partitions[0].ErrorCode) != errcode.NotLeaderOrFollower {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want Markers[0].Topics[0].Partitions[0].ErrorCode NotLeaderOrFollower", r)
 	}
 }

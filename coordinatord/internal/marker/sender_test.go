@@ -188,7 +188,7 @@ func TestMarkersGoToLeadersAndShards(t *testing.T) {
 		}
 		for _, x := range w.written {
 			if !want[x] {
-				t.Errorf("%+v", x)
+				t.Errorf("got %+v, want want[x] true", x)
 			}
 			delete(want, x)
 		}
@@ -218,7 +218,7 @@ func TestMarkersComeAgainUntilTheyAreWritten(t *testing.T) {
 			w.sender().Send(m)
 			<-done
 			if w.count() != 2 || failures != 0 {
-				t.Fatalf("%s: %+v", code, w.written)
+				t.Fatalf("%s: got %+v, want w.count() 2, failures 0", code, w.written)
 			}
 		})
 	}
@@ -273,14 +273,14 @@ func TestMarkersOfDeletedTopics(t *testing.T) {
 		w.topic("new", 1)
 		<-done
 		if !slices.Contains(w.written, written{destination{id: 1}, 7, true, "new", 0}) {
-			t.Fatalf("%+v", w.written)
+			t.Fatalf("got %+v, want slices.Contains(w.written, written{destination{id: 1}, 7, true, 'new', 0}) true", w.written)
 		}
 		m, done = marker(kafka.TopicPartition{Topic: "never", Partition: 0})
 		m.Resumed = true
 		began = time.Now()
 		s.Send(m)
 		if at := <-done; at.Sub(began) < unknownGrace || at.Sub(began) > 2*unknownGrace {
-			t.Fatal(at.Sub(began))
+			t.Fatalf("got %v, want at least unknownGrace, at most 2*unknownGrace", at.Sub(began))
 		}
 	})
 }

@@ -14,19 +14,19 @@ func TestCommitOfVersion1(t *testing.T) {
 	p := w.begin()
 	w.mustAdd(p, 0, 1, 0)
 	if s := w.state(Ongoing); s.StartMs != w.Now.UnixMilli() || len(s.Partitions) != 2 {
-		t.Fatalf("%+v", s)
+		t.Fatalf("state: got %+v, want StartMs w.Now.UnixMilli(), len(Partitions) 2", s)
 	}
 	if r := w.end(p, 0, true); r.Code != errcode.None || r.Producer != noProducer {
-		t.Fatalf("%+v", r)
+		t.Fatalf("end: got %+v, want Code None, Producer noProducer", r)
 	}
 	w.state(PrepareCommit)
 	w.written()
 	if s := w.state(CompleteCommit); s.Epoch != p.Epoch || s.Partitions != nil {
-		t.Fatalf("%+v", s)
+		t.Fatalf("state: got %+v, want Epoch p.Epoch, Partitions nil", s)
 	}
 	w.mustAdd(p, 0, 3)
 	if s := w.state(Ongoing); len(s.Partitions) != 1 {
-		t.Fatalf("%+v", s)
+		t.Fatalf("state: got %+v, want len(Partitions) 1", s)
 	}
 }
 
@@ -59,7 +59,7 @@ func TestEndOfVersion1(t *testing.T) {
 		}
 	}
 	if r := newWorld(t).end(Producer{5, 3}, 0, true); r.Code != errcode.InvalidProducerIdMapping {
-		t.Error(r.Code)
+		t.Errorf("end: got %v, want InvalidProducerIdMapping", r.Code)
 	}
 }
 
@@ -92,19 +92,19 @@ func TestEndOfVersion2(t *testing.T) {
 			switch y.want {
 			case fenced:
 				if r.Code != errcode.ProducerFenced {
-					t.Errorf("%s: %+v", what, r)
+					t.Errorf("%s: got %+v, want Code ProducerFenced", what, r)
 				}
 			case invalid:
 				if r.Code != errcode.InvalidTxnState {
-					t.Errorf("%s: %+v", what, r)
+					t.Errorf("%s: got %+v, want Code InvalidTxnState", what, r)
 				}
 			case same:
 				if r.Code != errcode.None || r.Producer != (Producer{5, 3}) {
-					t.Errorf("%s: %+v", what, r)
+					t.Errorf("%s: got %+v, want Code None, Producer (Producer{5, 3})", what, r)
 				}
 			case bump:
 				if r.Code != errcode.None || r.Producer != (Producer{5, 4}) {
-					t.Errorf("%s: %+v", what, r)
+					t.Errorf("%s: got %+v, want Code None, Producer (Producer{5, 4})", what, r)
 				}
 				// Without partitions there is no marker to wait for.
 				want := CompleteAbort
@@ -112,7 +112,7 @@ func TestEndOfVersion2(t *testing.T) {
 					want = CompleteCommit
 				}
 				if s := w.state(want); s.Epoch != 4 || len(w.markers) != 0 {
-					t.Errorf("%s: %+v", what, s)
+					t.Errorf("%s: got %+v, want Epoch 4, len(w.markers) 0", what, s)
 				}
 			}
 		}
@@ -127,10 +127,10 @@ func TestCommitOfVersion2(t *testing.T) {
 		w.mustAdd(p, 2, 0)
 		r := w.end(p, 2, round%2 == 0)
 		if r.Code != errcode.None || r.Producer != (Producer{p.ID, p.Epoch + 1}) {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want Code None, Producer (Producer{p.ID, p.Epoch + 1})", r)
 		}
 		if m := w.markers[round]; m.Epoch != p.Epoch+1 || m.ClientVersion != 2 {
-			t.Fatalf("%+v", m)
+			t.Fatalf("got %+v, want Epoch p.Epoch+1, ClientVersion 2", m)
 		}
 		w.written()
 		if again := w.end(p, 2, round%2 == 0); again != r {
@@ -150,10 +150,10 @@ func TestEpochsUsedUp(t *testing.T) {
 		w.mustAdd(p, 2, 0)
 		r := w.end(p, 2, true)
 		if r.Code != errcode.None || r.Producer != (Producer{1001, 0}) {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want Code None, Producer (Producer{1001, 0})", r)
 		}
 		if m := w.markers[0]; m.ProducerID != 5 || m.Epoch != math.MaxInt16 {
-			t.Fatalf("%+v", m)
+			t.Fatalf("got %+v, want ProducerID 5, Epoch math.MaxInt16", m)
 		}
 		// While the markers are being written the new id waits, though it is not the transaction's yet.
 		early := w.Do(&Add{ID: "tx", Producer: r.Producer, Version: 2, Partitions: []kafka.TopicPartition{{"t", 1}}})
@@ -170,12 +170,12 @@ func TestEpochsUsedUp(t *testing.T) {
 				t.Fatalf("again: %+v", again)
 			}
 			if wrong := w.end(p, 2, false); wrong.Code != errcode.InvalidTxnState {
-				t.Fatalf("%+v", wrong)
+				t.Fatalf("end: got %+v, want Code InvalidTxnState", wrong)
 			}
 			w.mustAdd(r.Producer, 2, 1)
 		}
 		if s := w.state(Ongoing); s.ProducerID != 1001 || s.Epoch != 0 {
-			t.Fatalf("%+v", s)
+			t.Fatalf("state: got %+v, want ProducerID 1001, Epoch 0", s)
 		}
 	}
 }
@@ -194,17 +194,17 @@ func TestCommandsWaitForTheEnd(t *testing.T) {
 		w.Silent(ticket)
 	}
 	if r := reply[EndReply](w, fenced); r.Code != errcode.ProducerFenced {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want Code ProducerFenced", r)
 	}
 	w.written()
 	if r := reply[EndReply](w, repeated); r.Code != errcode.None {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want Code None", r)
 	}
 	if a, b := reply[errcode.Code](w, first), reply[errcode.Code](w, second); a != errcode.None || b != errcode.None {
-		t.Fatal(a, b)
+		t.Fatalf("got %v, %v, want a None, b None", a, b)
 	}
 	if s := w.state(Ongoing); len(s.Partitions) != 2 {
-		t.Fatalf("%+v", s)
+		t.Fatalf("state: got %+v, want len(Partitions) 2", s)
 	}
 	w.After(parkTime)
 }
@@ -230,21 +230,21 @@ func TestNextTransactionSharesTheAppend(t *testing.T) {
 		if refused {
 			w.Fail(errcode.CoordinatorNotAvailable)
 			if a := w.Answers[first]; a.Code != errcode.CoordinatorNotAvailable {
-				t.Fatalf("%+v", a)
+				t.Fatalf("got %+v, want Code CoordinatorNotAvailable", a)
 			}
 			first = add()
 			w.Silent(first)
 			w.After(completionPause)
 			w.Tick()
 			if a, ok := w.Answers[first]; !ok || a.Reply != errcode.ConcurrentTransactions {
-				t.Fatalf("%+v", a)
+				t.Fatalf("got %+v, want ok true, Reply ConcurrentTransactions", a)
 			}
 			w.Commit()
 			first = add()
 		}
 		w.Commit()
 		if code := reply[errcode.Code](w, first); code != errcode.None {
-			t.Fatal(code)
+			t.Fatalf("got %v, want None", code)
 		}
 		w.state(Ongoing)
 	}
@@ -274,7 +274,7 @@ func TestTransactionsEndTogether(t *testing.T) {
 	}
 	for _, ticket := range waiting {
 		if code := reply[errcode.Code](w, ticket); code != errcode.None {
-			t.Fatal(code)
+			t.Fatalf("got %v, want None", code)
 		}
 	}
 }
@@ -289,9 +289,9 @@ func TestCommandsDoNotWaitForEver(t *testing.T) {
 	end := w.Do(&End{ID: "tx", Producer: r.Producer, Version: 2, NewProducerID: none})
 	w.After(parkTime)
 	if code := reply[errcode.Code](w, add); code != errcode.ConcurrentTransactions {
-		t.Fatal(code)
+		t.Fatalf("got %v, want ConcurrentTransactions", code)
 	}
 	if r := reply[EndReply](w, end); r.Code != errcode.ConcurrentTransactions {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want Code ConcurrentTransactions", r)
 	}
 }

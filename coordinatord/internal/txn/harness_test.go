@@ -89,7 +89,7 @@ func (w *world) begin() Producer {
 	w.T.Helper()
 	r := w.init(Init{ID: "tx"})
 	if r.Code != errcode.None {
-		w.T.Fatal(r.Code)
+		w.T.Fatalf("got %v, want None", r.Code)
 	}
 	return r.Producer
 }
@@ -106,7 +106,7 @@ func (w *world) addTo(p Producer, version int16, partitions ...int32) errcode.Co
 func (w *world) mustAdd(p Producer, version int16, partitions ...int32) {
 	w.T.Helper()
 	if code := w.addTo(p, version, partitions...); code != errcode.None {
-		w.T.Fatal(code)
+		w.T.Fatalf("addTo: got %v, want None", code)
 	}
 }
 

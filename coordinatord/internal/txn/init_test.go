@@ -11,11 +11,11 @@ import (
 func TestFirstInitGivesANewProducer(t *testing.T) {
 	w := newWorld(t)
 	if p := w.begin(); p != (Producer{1001, 0}) {
-		t.Fatalf("%+v", p)
+		t.Fatalf("begin: got %+v, want (Producer{1001, 0})", p)
 	}
 	x := w.state(Empty)
 	if x.StartMs != -1 || x.TimeoutMs != 60_000 || x.UpdatedMs != w.Now.UnixMilli() {
-		t.Fatalf("%+v", x)
+		t.Fatalf("got %+v, want StartMs -1, TimeoutMs 60_000, UpdatedMs w.Now.UnixMilli()", x)
 	}
 	if p := w.begin(); p != (Producer{1001, 1}) {
 		t.Fatalf("again: %+v", p)
@@ -53,14 +53,14 @@ func TestInitByState(t *testing.T) {
 		w.put(x.is)
 		r := w.init(Init{ID: "tx", TimeoutMs: 7, Expected: x.expected})
 		if r.Code != x.code || r.Producer != x.want {
-			t.Errorf("%s: %+v", x.name, r)
+			t.Errorf("%s: got %+v, want Code x.code, Producer x.want", x.name, r)
 			continue
 		}
 		if x.code != errcode.None {
 			continue
 		}
 		if s := w.state(Empty); s.LastEpoch != x.lastWant || s.TimeoutMs != 7 || s.StartMs != -1 || s.Partitions != nil {
-			t.Errorf("%s: %+v", x.name, s)
+			t.Errorf("%s: got %+v, want LastEpoch x.lastWant, TimeoutMs 7, StartMs -1, Partitions nil", x.name, s)
 		}
 	}
 	for _, s := range []State{PrepareCommit, PrepareAbort} {
@@ -70,7 +70,7 @@ func TestInitByState(t *testing.T) {
 		w.Silent(ticket)
 		w.After(parkTime)
 		if r := reply[InitReply](w, ticket); r.Code != errcode.ConcurrentTransactions {
-			t.Errorf("%s: %+v", s, r)
+			t.Errorf("%s: got %+v, want Code ConcurrentTransactions", s, r)
 		}
 	}
 }
@@ -83,7 +83,7 @@ func TestInitAbortsAnOngoingTransaction(t *testing.T) {
 		p := w.begin()
 		w.mustAdd(p, 0, 0, 1)
 		if r := w.init(Init{ID: "tx"}); r.Code != errcode.ConcurrentTransactions {
-			t.Fatalf("%+v", r)
+			t.Fatalf("init: got %+v, want Code ConcurrentTransactions", r)
 		}
 		if s := w.state(PrepareAbort); s.Epoch != 1 || len(w.markers) != 1 || len(w.markers[0].Partitions) != 2 {
 			t.Fatalf("version %d: %+v, markers %+v", version, s, w.markers)
@@ -94,10 +94,10 @@ func TestInitAbortsAnOngoingTransaction(t *testing.T) {
 		w.written()
 		w.state(CompleteAbort)
 		if next := w.begin(); next != (Producer{p.ID, 2}) {
-			t.Fatalf("%+v", next)
+			t.Fatalf("begin: got %+v, want (Producer{p.ID, 2})", next)
 		}
 		if code := w.addTo(p, 0, 0); code != errcode.ProducerFenced {
-			t.Fatal(code)
+			t.Fatalf("addTo: got %v, want ProducerFenced", code)
 		}
 	}
 }
@@ -110,10 +110,10 @@ func TestFencingWithTheLastEpoch(t *testing.T) {
 		w.version = version
 		w.put(Transaction{ProducerID: 5, Epoch: math.MaxInt16 - 1, State: Ongoing, Partitions: map[kafka.TopicPartition]struct{}{{"t", 0}: {}}, StartMs: w.Now.UnixMilli()})
 		if r := w.init(Init{ID: "tx"}); r.Code != errcode.ConcurrentTransactions {
-			t.Fatalf("%+v", r)
+			t.Fatalf("init: got %+v, want Code ConcurrentTransactions", r)
 		}
 		if m := w.markers[0]; m.ProducerID != 5 || m.Epoch != math.MaxInt16 {
-			t.Fatalf("%+v", m)
+			t.Fatalf("got %+v, want ProducerID 5, Epoch math.MaxInt16", m)
 		}
 		w.written()
 		w.state(CompleteAbort)
@@ -129,10 +129,10 @@ func TestAbortAtTheLargestEpoch(t *testing.T) {
 	w := newWorld(t)
 	w.put(Transaction{ProducerID: 5, Epoch: math.MaxInt16, State: Ongoing, Partitions: map[kafka.TopicPartition]struct{}{{"t", 0}: {}}, StartMs: w.Now.UnixMilli()})
 	if r := w.init(Init{ID: "tx"}); r.Code != errcode.ConcurrentTransactions || w.markers[0].Epoch != math.MaxInt16 {
-		t.Fatalf("%+v", r)
+		t.Fatalf("init: got %+v, want Code ConcurrentTransactions, w.markers[0].Epoch math.MaxInt16", r)
 	}
 	w.written()
 	if r := w.init(Init{ID: "tx"}); r.Code != errcode.None || r.Producer.ID == 5 {
-		t.Fatalf("%+v", r)
+		t.Fatalf("init: got %+v, want Code None, Producer.ID not 5", r)
 	}
 }

@@ -27,7 +27,7 @@ func TestAddPartitions(t *testing.T) {
 			want errcode.Code
 		}{{Producer{p.ID + 1, 0}, errcode.InvalidProducerIdMapping}, {Producer{p.ID, 1}, errcode.ProducerFenced}, {Producer{p.ID, -1}, errcode.ProducerFenced}} {
 			if code := w.addTo(x.p, version, 0); code != x.want {
-				t.Fatalf("%+v: %s", x.p, code)
+				t.Fatalf("%+v: got %s, want %v", x.p, code, x.want)
 			}
 		}
 		w.mustAdd(p, version, 0, 1)
@@ -40,7 +40,7 @@ func TestAddPartitions(t *testing.T) {
 		}
 		w.mustAdd(p, version, 2)
 		if s := w.state(Ongoing); s.StartMs != began || s.UpdatedMs != began+1000 || len(s.Partitions) != 3 || s.ClientVersion != version {
-			t.Fatalf("%+v", s)
+			t.Fatalf("state: got %+v, want StartMs began, UpdatedMs began+1000, len(Partitions) 3, ClientVersion version", s)
 		}
 	}
 }
@@ -55,26 +55,26 @@ func TestVerify(t *testing.T) {
 		return reply[VerifyReply](w, w.Do(c))
 	}
 	if r := ask(Producer{5, 0}, 0); r.Code != errcode.InvalidProducerIdMapping {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want Code InvalidProducerIdMapping", r)
 	}
 	p := w.begin()
 	if r := ask(p, 0); r.Code != errcode.None || r.Codes[0] != errcode.TransactionAbortable {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want Code None, Codes[0] TransactionAbortable", r)
 	}
 	w.mustAdd(p, 0, 0)
 	if r := ask(p, 0, 1); r.Codes[0] != errcode.None || r.Codes[1] != errcode.TransactionAbortable {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want Codes[0] None, Codes[1] TransactionAbortable", r)
 	}
 	if r := ask(Producer{p.ID, 1}, 0); r.Code != errcode.ProducerFenced {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want Code ProducerFenced", r)
 	}
 	w.end(p, 0, true)
 	if r := ask(p, 0); r.Code != errcode.ConcurrentTransactions {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want Code ConcurrentTransactions", r)
 	}
 	w.written()
 	if r := ask(p, 0); r.Codes[0] != errcode.TransactionAbortable {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want Codes[0] TransactionAbortable", r)
 	}
 }
 
@@ -95,12 +95,12 @@ func TestAnswersWaitForTheLog(t *testing.T) {
 	w.state(Empty)
 	w.Fail(errcode.CoordinatorNotAvailable)
 	if w.Answers[end].Code != errcode.CoordinatorNotAvailable || len(w.markers) != 0 {
-		t.Fatalf("%+v", w.Answers[end])
+		t.Fatalf("got %+v, want Code CoordinatorNotAvailable, len(w.markers) 0", w.Answers[end])
 	}
 	w.Manual = false
 	w.mustAdd(p, 0, 1)
 	if s := w.state(Ongoing); !maps.Equal(s.Partitions, map[kafka.TopicPartition]struct{}{{"t", 1}: {}}) {
-		t.Fatalf("%+v", s)
+		t.Fatalf("state: got %+v, want Partitions map[kafka.TopicPartition]struct{}{{'t', 1}: {}}", s)
 	}
 }
 
@@ -132,7 +132,7 @@ func TestNewOwnerGoesOn(t *testing.T) {
 	w.end(p, 2, true)
 	w.reload()
 	if len(w.markers) != 1 || w.resumed != 1 || len(w.markers[0].Partitions) != 2 || w.markers[0].State != PrepareCommit {
-		t.Fatalf("%+v", w.markers)
+		t.Fatalf("got %+v, want len(w.markers) 1, w.resumed 1, len(w.markers[0].Partitions) 2, w.markers[0].State PrepareCommit", w.markers)
 	}
 	w.written()
 	w.state(CompleteCommit)
@@ -142,7 +142,7 @@ func TestNewOwnerGoesOn(t *testing.T) {
 	w.state(CompleteCommit)
 	w.reload()
 	if len(w.markers) != 0 {
-		t.Fatalf("%+v", w.markers)
+		t.Fatalf("got %+v, want len(w.markers) 0", w.markers)
 	}
 }
 
@@ -155,21 +155,21 @@ func TestTimeOut(t *testing.T) {
 		w.mustAdd(p, version, 0)
 		w.After(60 * time.Second)
 		if len(w.abandoned) != 0 {
-			t.Fatalf("%+v", w.abandoned)
+			t.Fatalf("got %+v, want len(w.abandoned) 0", w.abandoned)
 		}
 		w.After(10 * time.Second)
 		if len(w.abandoned) != 1 || w.abandoned[0].Producer != p {
-			t.Fatalf("%+v", w.abandoned)
+			t.Fatalf("got %+v, want len(w.abandoned) 1, w.abandoned[0].Producer p", w.abandoned)
 		}
 		if r := reply[EndReply](w, w.Do(&w.abandoned[0])); r.Code != errcode.None {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want Code None", r)
 		}
 		if s := w.state(PrepareAbort); s.Epoch != p.Epoch+1 || w.markers[0].Epoch != p.Epoch+1 {
-			t.Fatalf("%+v", s)
+			t.Fatalf("state: got %+v, want Epoch p.Epoch+1, w.markers[0].Epoch p.Epoch+1", s)
 		}
 		w.written()
 		if code := w.addTo(p, version, 0); code != errcode.ProducerFenced {
-			t.Fatal(code)
+			t.Fatalf("addTo: got %v, want ProducerFenced", code)
 		}
 		// It is late: the transaction has ended, and another one has begun.
 		late := w.abandoned[0]
@@ -177,7 +177,7 @@ func TestTimeOut(t *testing.T) {
 		w.mustAdd(next, version, 0)
 		late.Producer = next
 		if r := reply[EndReply](w, w.Do(&late)); r.Code != errcode.ConcurrentTransactions {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want Code ConcurrentTransactions", r)
 		}
 		w.state(Ongoing)
 	}
@@ -189,16 +189,16 @@ func TestTimeOutWithTheLastEpochNeedsAProducerID(t *testing.T) {
 	w.After(71 * time.Second)
 	c := w.abandoned[0]
 	if r := reply[EndReply](w, w.Do(&c)); !r.NeedsID {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want NeedsID true", r)
 	}
 	again := c
 	again.NewProducerID = 77
 	if r := reply[EndReply](w, w.Do(&again)); r.Code != errcode.None || r.NeedsID {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want Code None, NeedsID false", r)
 	}
 	w.written()
 	if s := w.state(CompleteAbort); s.ProducerID != 77 || s.Epoch != 0 {
-		t.Fatalf("%+v", s)
+		t.Fatalf("state: got %+v, want ProducerID 77, Epoch 0", s)
 	}
 }
 
@@ -226,7 +226,7 @@ func TestLateAbortAfterATimeOut(t *testing.T) {
 			t.Fatalf("a commit of what was aborted: %+v", r)
 		}
 		if r := w.end(Producer{5, epoch}, 0, false); epoch == 3 && r.Code != errcode.ProducerFenced {
-			t.Fatalf("%+v", r)
+			t.Fatalf("end: got %+v, want epoch not 3 or Code ProducerFenced", r)
 		}
 	}
 }
@@ -248,17 +248,17 @@ func TestIDsExpire(t *testing.T) {
 	w.state(CompleteCommit)
 	w.After(2 * time.Hour)
 	if s := w.tx(); s != nil {
-		t.Fatalf("%+v", s)
+		t.Fatalf("tx: got %+v, want nil", s)
 	}
 	w.reload()
 	if w.m.count().IDs != 0 {
-		t.Fatalf("%+v", w.m.count())
+		t.Fatalf("got %+v, want IDs 0", w.m.count())
 	}
 	if code := w.addTo(p, 0, 0); code != errcode.InvalidProducerIdMapping {
-		t.Fatal(code)
+		t.Fatalf("addTo: got %v, want InvalidProducerIdMapping", code)
 	}
 	if r := w.init(Init{ID: "tx", Expected: &p}); r.Code != errcode.None || r.Producer.ID == p.ID {
-		t.Fatalf("%+v", r)
+		t.Fatalf("init: got %+v, want Code None, Producer.ID not p.ID", r)
 	}
 }
 
@@ -324,7 +324,7 @@ func TestList(t *testing.T) {
 		}
 	}
 	if c := reply[Counts](w, w.Do(&Count{})); c != (Counts{IDs: 3, Ongoing: 2}) {
-		t.Fatalf("%+v", c)
+		t.Fatalf("got %+v, want (Counts{IDs: 3, Ongoing: 2})", c)
 	}
 }
 
@@ -337,7 +337,7 @@ func TestTooManyPartitions(t *testing.T) {
 		many[i] = int32(i)
 	}
 	if code := w.addTo(p, 0, many...); code != errcode.UnknownServerError {
-		t.Fatal(code)
+		t.Fatalf("addTo: got %v, want UnknownServerError", code)
 	}
 	w.mustAdd(p, 0, 0)
 }
@@ -394,11 +394,11 @@ func TestRecordsOfNewerVersions(t *testing.T) {
 		{Key: []byte{0, 9, 1}}, {Key: []byte{0, 0, 0, 1, 'x'}, Value: []byte{0, 7, 1}},
 	} {
 		if _, ok, err := c.Decode(plainHeader(t), &r); ok || err != nil {
-			t.Fatal(ok, err)
+			t.Fatalf("Decode: got %v, %v, want ok false, no error", ok, err)
 		}
 	}
 	if skipped != 2 {
-		t.Fatal(skipped)
+		t.Fatalf("got %v, want 2", skipped)
 	}
 }
 

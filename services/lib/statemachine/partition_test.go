@@ -240,7 +240,7 @@ func TestLoad(t *testing.T) {
 		p, _ := newTestPartition(t, n)
 		values, offsets, end, err := loadAll(t.Context(), p)
 		if err != nil || end != 10 || len(values) != 10 || offsets[9] != 9 || values[3] != "bb" {
-			t.Fatal(values, offsets, end, err)
+			t.Fatalf("got %v, %v, %v, %v, want no error, end 10, len(values) 10, offsets[9] 9, values[3] 'bb'", values, offsets, end, err)
 		}
 		if n.asked[0] != 40 {
 			t.Fatalf("the question for the end must carry the offset of the assignment: %v", n.asked)
@@ -262,7 +262,7 @@ func TestLoadWaitsForTheHighWatermark(t *testing.T) {
 		p, _ := newTestPartition(t, n)
 		values, _, end, err := loadAll(t.Context(), p)
 		if err != nil || end != 2 || !slices.Equal(values, []string{"a", "b"}) {
-			t.Fatal(values, end, err)
+			t.Fatalf("got %v, %v, %v, want no error, end 2, values []string{'a', 'b'}", values, end, err)
 		}
 	})
 }
@@ -284,7 +284,7 @@ func TestLoadFollowsTheLeader(t *testing.T) {
 		}
 		values, offsets, end, err := loadAll(t.Context(), p)
 		if err != nil || end != 3 || !slices.Equal(values, []string{"a", "b", "c"}) || !slices.Equal(offsets, []int64{0, 1, 2}) {
-			t.Fatal(values, offsets, end, err)
+			t.Fatalf("got %v, %v, %v, %v, want no error, end 3, values []string{'a', 'b', 'c'}, offsets []int64{0, 1, 2}", values, offsets, end, err)
 		}
 	})
 }
@@ -296,12 +296,12 @@ func TestLoadOfALogThatBeginsLater(t *testing.T) {
 		p, _ := newTestPartition(t, n)
 		values, offsets, end, err := loadAll(t.Context(), p)
 		if err != nil || end != 3 || !slices.Equal(values, []string{"b", "c"}) || offsets[0] != 1 {
-			t.Fatal(values, offsets, end, err)
+			t.Fatalf("got %v, %v, %v, %v, want no error, end 3, values []string{'b', 'c'}, offsets[0] 1", values, offsets, end, err)
 		}
 		// A batch that compaction has taken from the end.
 		n.end, n.highWatermark = 5, 5
 		if _, _, end, err = loadAll(t.Context(), p); err != nil || end != 5 {
-			t.Fatal(end, err)
+			t.Fatalf("got %v, %v, want no error, end 5", end, err)
 		}
 	})
 }
@@ -314,7 +314,7 @@ func TestLoadRefusesWhatTheMachineRefuses(t *testing.T) {
 		broken := errors.New("broken")
 		_, err := p.Load(t.Context(), func(recordbatch.Header, *recordbatch.Record) error { return broken })
 		if !errors.Is(err, broken) {
-			t.Fatal(err)
+			t.Fatalf("got %v, want broken", err)
 		}
 	})
 }
@@ -325,7 +325,7 @@ func TestLoadEndsWithItsContext(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		if _, _, _, err := loadAll(ctx, p); !errors.Is(err, context.DeadlineExceeded) {
-			t.Fatal(err)
+			t.Fatalf("got %v, want context.DeadlineExceeded", err)
 		}
 	})
 }
@@ -424,7 +424,7 @@ func TestAppendOutcomes(t *testing.T) {
 				p, _ := newTestPartition(t, tt.node)
 				base, err := appendTo(t, p, tt.end)
 				if !errors.Is(err, tt.want) || err == nil && base != tt.end {
-					t.Fatal(base, err)
+					t.Fatalf("got %v, %v, want err %v, an error or base %v", base, err, tt.want, tt.end)
 				}
 			})
 		})
@@ -437,7 +437,7 @@ func TestAppendFollowsTheLeader(t *testing.T) {
 		p, images := newTestPartition(t, first, second)
 		time.AfterFunc(time.Second, func() { images.lead(t, 2) })
 		if _, err := appendTo(t, p, 0); err != nil || len(second.batches) != 1 {
-			t.Fatal(err)
+			t.Fatalf("got %v, want no error, len(second.batches) 1", err)
 		}
 	})
 }
@@ -452,7 +452,7 @@ func TestShardOnAPartition(t *testing.T) {
 		synctest.Wait()
 		for want := 1; want <= 3; want++ {
 			if got, err := s.Do(t.Context(), add{by: 1}); got != want || err != nil {
-				t.Fatal(got, err)
+				t.Fatalf("Do: got %v, %v, want %v, no error", got, err, want)
 			}
 		}
 		// An append whose outcome is not known, and that is in the log.
@@ -460,16 +460,16 @@ func TestShardOnAPartition(t *testing.T) {
 		n.write(batchOf(t, "10"))
 		n.mu.Unlock()
 		if _, err := s.Do(t.Context(), add{by: 1}); errcode.Of(err) != errcode.CoordinatorNotAvailable {
-			t.Fatal(err)
+			t.Fatalf("Do: got %v, want error CoordinatorNotAvailable", err)
 		}
 		synctest.Wait()
 		if got, err := s.Do(t.Context(), add{by: 1}); got != 14 || err != nil {
-			t.Fatal(got, err)
+			t.Fatalf("Do: got %v, %v, want 14, no error", got, err)
 		}
 		// Another owner.
 		n.writer = 8
 		if _, err := s.Do(t.Context(), add{by: 1}); errcode.Of(err) != errcode.NotCoordinator {
-			t.Fatal(err)
+			t.Fatalf("Do: got %v, want error NotCoordinator", err)
 		}
 		<-s.Done()
 		if len(n.batches) != 5 {

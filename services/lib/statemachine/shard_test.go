@@ -240,12 +240,12 @@ func TestFailedAppendTakesEverythingBack(t *testing.T) {
 		synctest.Wait()
 		for range 2 {
 			if err := <-errs; errcode.Of(err) != errcode.CoordinatorNotAvailable || errors.Is(err, ErrNotDecided) {
-				t.Fatal(err)
+				t.Fatalf("got %v, want error CoordinatorNotAvailable, errors.Is(err, ErrNotDecided) false", err)
 			}
 		}
 		go func() { failures <- nil }()
 		if n, err := s.Do(t.Context(), add{by: 1}); n != 1 || err != nil {
-			t.Fatal(n, err)
+			t.Fatalf("Do: got %v, %v, want n 1, no error", n, err)
 		}
 		if l.loads != 1 {
 			t.Fatalf("%d loads", l.loads)
@@ -281,7 +281,7 @@ func TestWhoWritesTooMuchFailsAlone(t *testing.T) {
 		}
 		go func() { gate <- struct{}{} }()
 		if n, err := s.Do(t.Context(), add{by: 1}); n != 3 || err != nil {
-			t.Fatal(n, err)
+			t.Fatalf("Do: got %v, %v, want n 3, no error", n, err)
 		}
 	})
 }
@@ -293,7 +293,7 @@ func TestUnknownOutcomeLoadsAnew(t *testing.T) {
 			s := start(l)
 			defer s.Stop(t.Context())
 			if n, err := s.Do(t.Context(), add{by: 1}); n != 1 || err != nil {
-				t.Fatal(n, err)
+				t.Fatalf("Do: got %v, %v, want n 1, no error", n, err)
 			}
 			l.outcome = func() error {
 				if written {
@@ -311,11 +311,11 @@ func TestUnknownOutcomeLoadsAnew(t *testing.T) {
 			}
 			l.gate = make(chan struct{})
 			if _, err := s.Do(t.Context(), add{by: 10}); errcode.Of(err) != errcode.CoordinatorNotAvailable {
-				t.Fatal(err)
+				t.Fatalf("Do: got %v, want error CoordinatorNotAvailable", err)
 			}
 			synctest.Wait()
 			if _, err := s.Do(t.Context(), add{by: 1}); errcode.Of(err) != errcode.CoordinatorLoadInProgress || !errors.Is(err, ErrNotDecided) {
-				t.Fatal(err)
+				t.Fatalf("Do: got %v, want error CoordinatorLoadInProgress, ErrNotDecided", err)
 			}
 			l.outcome = nil
 			close(l.gate)
@@ -325,7 +325,7 @@ func TestUnknownOutcomeLoadsAnew(t *testing.T) {
 				want = 12
 			}
 			if n, err := s.Do(t.Context(), add{by: 1}); n != want || err != nil {
-				t.Fatal(n, err)
+				t.Fatalf("Do: got %v, %v, want n %v, no error", n, err, want)
 			}
 		})
 	}
@@ -343,14 +343,14 @@ func TestFencedShardEnds(t *testing.T) {
 		synctest.Wait()
 		_, err := s.Do(t.Context(), add{by: 1})
 		if errcode.Of(err) != errcode.NotCoordinator || errors.Is(err, ErrNotDecided) {
-			t.Fatal(err)
+			t.Fatalf("got %v, want error NotCoordinator, errors.Is(err, ErrNotDecided) false", err)
 		}
 		if err := <-parked; errcode.Of(err) != errcode.NotCoordinator {
-			t.Fatal(err)
+			t.Fatalf("got %v, want error NotCoordinator", err)
 		}
 		<-s.Done()
 		if _, err := s.Do(t.Context(), add{by: 1}); errcode.Of(err) != errcode.NotCoordinator || !errors.Is(err, ErrNotDecided) {
-			t.Fatal(err)
+			t.Fatalf("Do: got %v, want error NotCoordinator, ErrNotDecided", err)
 		}
 		s.Stop(t.Context())
 	})
@@ -372,7 +372,7 @@ func TestStopBringsAppendsToTheirEnd(t *testing.T) {
 		go func() { s.Stop(t.Context()); close(stopped) }()
 		synctest.Wait()
 		if _, err := s.Do(t.Context(), add{by: 1}); errcode.Of(err) != errcode.NotCoordinator || !errors.Is(err, ErrNotDecided) {
-			t.Fatal(err)
+			t.Fatalf("Do: got %v, want error NotCoordinator, ErrNotDecided", err)
 		}
 		gate <- struct{}{}
 		gate <- struct{}{}
@@ -382,7 +382,7 @@ func TestStopBringsAppendsToTheirEnd(t *testing.T) {
 			if err := <-errs; err != nil {
 				failed++
 				if errcode.Of(err) != errcode.NotCoordinator || errors.Is(err, ErrNotDecided) {
-					t.Fatal(err)
+					t.Fatalf("got %v, want error NotCoordinator, errors.Is(err, ErrNotDecided) false", err)
 				}
 			}
 		}
@@ -398,7 +398,7 @@ func TestStopDoesNotWaitForEver(t *testing.T) {
 		s := start(&fakeLog{outcome: func() error { <-gate; return nil }})
 		go func() {
 			if _, err := s.Do(t.Context(), add{by: 1}); errcode.Of(err) != errcode.NotCoordinator {
-				t.Error(err)
+				t.Errorf("Do: got %v, want error NotCoordinator", err)
 			}
 		}()
 		synctest.Wait()
@@ -421,7 +421,7 @@ func TestStopAtAnyTime(t *testing.T) {
 		}
 		loading.Stop(t.Context())
 		if _, err := loading.Do(t.Context(), add{}); errcode.Of(err) != errcode.NotCoordinator {
-			t.Fatal(err)
+			t.Fatalf("Do: got %v, want error NotCoordinator", err)
 		}
 		broken := start(&fakeLog{loadErr: errors.New("broken")})
 		<-broken.Done()
@@ -437,10 +437,10 @@ func TestAnswersDoNotWaitForASilentLog(t *testing.T) {
 		defer s.Stop(t.Context())
 		began := time.Now()
 		if _, err := s.Do(t.Context(), add{by: 1}); errcode.Of(err) != errcode.CoordinatorNotAvailable {
-			t.Fatal(err)
+			t.Fatalf("Do: got %v, want error CoordinatorNotAvailable", err)
 		}
 		if d := time.Since(began); d != 5*time.Second {
-			t.Fatal(d)
+			t.Fatalf("Since: got %v, want 5*time.Second", d)
 		}
 		close(gate)
 		synctest.Wait()
@@ -469,12 +469,12 @@ func TestQueueIsBounded(t *testing.T) {
 			if err := <-errs; err != nil {
 				refused++
 				if errcode.Of(err) != errcode.CoordinatorNotAvailable || !errors.Is(err, ErrNotDecided) {
-					t.Fatal(err)
+					t.Fatalf("got %v, want error CoordinatorNotAvailable, ErrNotDecided", err)
 				}
 			}
 		}
 		if refused == 0 || refused == 100 {
-			t.Fatal(refused)
+			t.Fatalf("got %v, want not 0, not 100", refused)
 		}
 		if n, _ := s.Do(t.Context(), add{read: true}); n != 100-refused {
 			t.Fatalf("%d of %d", n, 100-refused)
@@ -488,7 +488,7 @@ func TestBatchesAreSplitWhereTheyMay(t *testing.T) {
 		s := start(l)
 		defer s.Stop(t.Context())
 		if n, err := s.Do(t.Context(), add{by: 1, many: 100}); n != 100 || err != nil {
-			t.Fatal(n, err)
+			t.Fatalf("Do: got %v, %v, want n 100, no error", n, err)
 		}
 		if len(l.batches) < 3 {
 			t.Fatalf("%d batches", len(l.batches))
@@ -507,7 +507,7 @@ func TestTimersFire(t *testing.T) {
 		defer s.Stop(t.Context())
 		began := time.Now()
 		if n, err := s.Do(t.Context(), add{park: true}); n != -1 || err != nil || time.Since(began) != time.Minute {
-			t.Fatal(n, err, time.Since(began))
+			t.Fatalf("Do: got %v, %v, %v, want n -1, no error, time.Since(began) time.Minute", n, err, time.Since(began))
 		}
 	})
 }
@@ -519,14 +519,14 @@ func TestCallerMayLeave(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := s.Do(ctx, add{park: true}); !errors.Is(err, context.DeadlineExceeded) {
-			t.Fatal(err)
+			t.Fatalf("Do: got %v, want context.DeadlineExceeded", err)
 		}
 		if !s.Tell(add{by: 3}) {
 			t.Fatal("not told")
 		}
 		synctest.Wait()
 		if n, _ := s.Do(t.Context(), add{read: true}); n != 3 {
-			t.Fatal(n)
+			t.Fatalf("Do: got %v, want 3", n)
 		}
 	})
 }
@@ -579,10 +579,10 @@ func TestTransactionsHaveTheirOwnBatches(t *testing.T) {
 		want := []batch{{-1, false, false, 1, -1}, {-1, false, false, 2, -1}, {7, true, false, 2, 0}, {8, true, false, 1, 0},
 			{7, true, true, 1, -1}, {-1, false, false, 1, -1}}
 		if !slices.Equal(got, want) {
-			t.Fatalf("%+v", got)
+			t.Fatalf("got %+v, want %v", got, want)
 		}
 		if n, _ := s.Do(t.Context(), add{read: true}); n != 1+2+3+7001+7002+8001-7+5 {
-			t.Fatal(n)
+			t.Fatalf("Do: got %v, want 1+2+3+7001+7002+8001-7+5", n)
 		}
 	})
 }
@@ -600,7 +600,7 @@ func TestCommandsTogether(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, cancel)
 		if replies, errs = s.DoEach(ctx, []add{{by: 4}, {park: true}}); replies[0] != 10 || errs[0] != nil || !errors.Is(errs[1], context.Canceled) {
-			t.Fatalf("%v, %v", replies, errs)
+			t.Fatalf("DoEach: got %v, %v, want replies[0] 10, errs[0] nil, errs[1] context.Canceled", replies, errs)
 		}
 		s.Stop(t.Context())
 		_, errs = s.DoEach(t.Context(), []add{{by: 1}, {by: 2}})
