@@ -68,11 +68,14 @@ func (h *Handler) describeShareGroupOffsets(ctx context.Context, c call, image m
 }
 
 func (h *Handler) shareOffsetsOf(ctx context.Context, image metadata.Reader, g kmsg.DescribeShareGroupOffsetsRequestGroup) kmsg.DescribeShareGroupOffsetsResponseGroup {
+	if g.GroupID == "" {
+		return kmsg.DescribeShareGroupOffsetsResponseGroup{ErrorCode: int16(errcode.InvalidGroupId)}
+	}
 	states := map[kafka.TopicIDPartition]sharestate.Entry{}
 	for _, t := range g.Topics {
 		for _, n := range t.Partitions {
 			p := kafka.TopicIDPartition{TopicID: topicIDOf(image, t.Topic), Partition: n}
-			if g.GroupID != "" && partitionExists(image, p) && image.TopicByName(internaltopic.ShareGroupState) != nil {
+			if partitionExists(image, p) && image.TopicByName(internaltopic.ShareGroupState) != nil {
 				states[p] = sharestate.Entry{TopicIDPartition: p}
 			}
 		}
@@ -137,7 +140,7 @@ func (h *Handler) checkStartOffsets(ctx context.Context, image metadata.Reader, 
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			if key := (kafka.TopicIDPartition{TopicID: topicIDOf(image, t.Topic), Partition: p.Partition}); partitionExists(image, key) {
-				wanted[key] = p.StartOffset
+				wanted[key] = max(p.StartOffset, noOffset) // a negative offset defers to share.auto.offset.reset
 			} else {
 				failures[key] = errcode.UnknownTopicOrPartition.Err()
 			}
@@ -148,8 +151,8 @@ func (h *Handler) checkStartOffsets(ctx context.Context, image metadata.Reader, 
 		switch offset := wanted[key]; {
 		case end.Err != nil:
 			failures[key] = end.Err
-		case offset < noOffset || offset > end.Offset:
-			failures[key] = errcode.OffsetOutOfRange.Errorf("The start offset of %s-%d must be between 0 and the log end offset %d, but is %d.",
+		case offset > end.Offset:
+			failures[key] = errcode.OffsetOutOfRange.Errorf("The start offset of %s-%d must not exceed the log end offset %d, but is %d.",
 				image.Topic(key.TopicID).Name, key.Partition, end.Offset, offset)
 		default:
 			entries = append(entries, sharestate.Entry{TopicIDPartition: key, State: sharestate.State{StartOffset: offset}})

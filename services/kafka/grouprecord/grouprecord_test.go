@@ -137,6 +137,10 @@ func FuzzDecode(f *testing.F) {
 	f.Add([]byte{0, 2, 0, 1, 'g'}, []byte{0, 3, 0, 0, 0, 0, 0, 0, 255, 255, 255, 255, 0, 0, 0, 0, 0, 0, 0, 0, 127, 255, 255, 255})
 	f.Add(AppendEntryKey(nil, &Entry{Type: TypeConsumerMember, Group: "g", Name: "m"}), []byte{0, 0, 0, 0, 2, 'c', 1, 1, 1, 0, 0, 0, 0, 0, 1, 0, 3, 1, 0, 0})
 	f.Add([]byte{0, 8, 0, 1, 'g', 0, 1, 'm'}, []byte{0, 0, 0, 0, 0, 4, 0, 0, 0, 3, 1, 1, 1, 0})
+	for _, tt := range goldenEntries() {
+		value, _ := AppendValue(nil, tt.value)
+		f.Add(AppendEntryKey(nil, &Entry{Type: tt.recordType}), value)
+	}
 	f.Fuzz(func(t *testing.T, key, value []byte) {
 		r, err := Decode(key, value)
 		if err == nil && r.Entry != nil {
