@@ -66,14 +66,14 @@ func TestInterchange(t *testing.T) {
 			there.stop(t)
 		}},
 		{"opened by Kafka", func(t *testing.T) {
-			in.move(t, ours, there.logDir, written(here))
+			movePartitions(t, ours, there.logDir, written(here))
 			there.start(t)
 			in.compare(t, there.bootstrap, there.logDir)
 			in.more(t, there.bootstrap)
 			there.stop(t)
 		}},
 		{"opened here", func(t *testing.T) {
-			in.move(t, there.logDir, ours, slices.Concat(written(here), written(nil)))
+			movePartitions(t, there.logDir, ours, slices.Concat(written(here), written(nil)))
 			here.Start()
 			awaitLeaders(t, here.Bootstrap)
 			in.compare(t, here.Bootstrap, ours)
@@ -206,8 +206,8 @@ func (in *interchange) compare(t *testing.T, bootstrap, logDir string) {
 	}
 }
 
-// move puts partitions' directories into others' places, which keep their topic ids.
-func (in *interchange) move(t *testing.T, fromDir, toDir string, topics []string) {
+// movePartitions puts partitions' directories into others' places, which keep their topic ids.
+func movePartitions(t *testing.T, fromDir, toDir string, topics []string) {
 	t.Helper()
 	for _, topic := range topics {
 		from, to := filepath.Join(fromDir, topic+"-0"), filepath.Join(toDir, topic+"-0")

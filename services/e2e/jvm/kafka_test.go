@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -27,7 +28,7 @@ type kafka struct {
 	process   *exec.Cmd
 }
 
-func newKafka(t *testing.T, k *tools) *kafka {
+func newKafka(t *testing.T, k *tools, properties ...string) *kafka {
 	t.Helper()
 	dir := t.TempDir()
 	clients, controllers := testkit.FreeAddress(t), testkit.FreeAddress(t)
@@ -36,7 +37,7 @@ func newKafka(t *testing.T, k *tools) *kafka {
 		"controller.listener.names=CONTROLLER\nlog.dirs=%s\nlog.cleaner.backoff.ms=100\n"+
 		"offsets.topic.replication.factor=1\ntransaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\n",
 		controllers, clients, controllers, s.logDir)
-	if err := os.WriteFile(s.config, []byte(text), 0o644); err != nil {
+	if err := os.WriteFile(s.config, []byte(text+strings.Join(properties, "\n")), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	k.run(t, "", storageTool, "format", "-t", "MkU3OEVBNTcwNTJENDM2Qg", "-c", s.config).ok()

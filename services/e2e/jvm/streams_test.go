@@ -18,6 +18,8 @@ import (
 )
 
 const (
+	streamsGroupsTool = "org.apache.kafka.tools.streams.StreamsGroupCommand"
+
 	linesTopic  = "lines"
 	countsTopic = "counts"
 	// linesPerTick lines of wordsPerLine words are written each lineInterval.
@@ -30,17 +32,28 @@ const (
 // TestStreamsWordCount counts words with Kafka Streams, exactly once, while instances of the application and processes of the
 // cluster are killed. Each word's counts must come out one by one, without a gap or a repetition, up to the right one.
 func TestStreamsWordCount(t *testing.T) {
+	for _, protocol := range []string{"classic", "streams"} {
+		t.Run(protocol, func(t *testing.T) { testWordCount(t, protocol) })
+	}
+}
+
+func testWordCount(t *testing.T, protocol string) {
 	k := installTools(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Controllers: 1, Properties: map[string]string{
 		// The transactions of an instance that has lost its state are nobody's, and only their time-out ends them.
 		"transaction.abort.timed.out.transaction.cleanup.interval.ms": "1000",
+
+		"group.streams.min.session.timeout.ms": "10000", "group.streams.session.timeout.ms": "10000",
+		"group.streams.min.heartbeat.interval.ms": "1000", "group.streams.heartbeat.interval.ms": "1000",
 	}})
 	for _, topic := range []string{linesTopic, countsTopic} {
 		makeTopic(t, p.Bootstrap[0], topic, 4, 3, map[string]string{"min.insync.replicas": "2"})
 	}
 	bootstrap := strings.Join(p.Bootstrap, ",")
 	dirs := []string{filepath.Join(t.TempDir(), "first"), filepath.Join(t.TempDir(), "second")}
-	run := func(instance int) *program { return k.start(t, "WordCount", bootstrap, "word-count", dirs[instance]) }
+	run := func(instance int) *program {
+		return k.start(t, "WordCount", bootstrap, "word-count", dirs[instance], protocol)
+	}
 
 	writer := writeLines(t, p.Bootstrap)
 	counts := newCounts(t, p.Bootstrap)
@@ -70,6 +83,16 @@ func TestStreamsWordCount(t *testing.T) {
 	p.Kill("gateway-1")
 	for _, name := range []string{"coordinator-2", "storage-2", "gateway-1"} {
 		p.Restart(name)
+	}
+	if protocol == "streams" {
+		k.run(t, "", configsTool, "--bootstrap-server", bootstrap, "--alter", "--group", "word-count", "--add-config", "streams.num.standby.replicas=1").ok()
+		second.awaitLine(t, `^standby STARTED`)
+		k.run(t, "", streamsGroupsTool, "--bootstrap-server", bootstrap, "--describe", "--group", "word-count", "--members").ok().says(`STANDBY`)
+		k.run(t, "", streamsGroupsTool, "--bootstrap-server", bootstrap, "--describe", "--group", "word-count", "--topology").ok().says(`words-seen`)
+		first.kill(t)
+		second.awaitLine(t, `^standby PROMOTED`)
+		counts.awaitMore(t, 500)
+		first = run(0)
 	}
 	written := writer.stop(t)
 	total := 0

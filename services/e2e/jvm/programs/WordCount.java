@@ -3,6 +3,7 @@ import java.util.Arrays;
 import java.util.Properties;
 import java.util.concurrent.CountDownLatch;
 import org.apache.kafka.clients.consumer.ConsumerConfig;
+import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.Serdes;
 import org.apache.kafka.common.utils.Bytes;
 import org.apache.kafka.streams.KafkaStreams;
@@ -11,12 +12,14 @@ import org.apache.kafka.streams.StreamsConfig;
 import org.apache.kafka.streams.kstream.Grouped;
 import org.apache.kafka.streams.kstream.Materialized;
 import org.apache.kafka.streams.kstream.Produced;
+import org.apache.kafka.streams.processor.StandbyUpdateListener;
+import org.apache.kafka.streams.processor.TaskId;
 import org.apache.kafka.streams.state.KeyValueStore;
 
 /**
  * Counts the words of the topic "lines" exactly once, and writes each new count to the topic "counts".
  *
- * Arguments: bootstrap servers, application id, state directory. It ends when its standard input does.
+ * Arguments: bootstrap servers, application id, state directory, group protocol. It exits at the end of its standard input.
  */
 public final class WordCount {
     public static void main(String[] args) throws Exception {
@@ -25,7 +28,7 @@ public final class WordCount {
         config.put(StreamsConfig.APPLICATION_ID_CONFIG, args[1]);
         config.put(StreamsConfig.STATE_DIR_CONFIG, args[2]);
         config.put(StreamsConfig.PROCESSING_GUARANTEE_CONFIG, StreamsConfig.EXACTLY_ONCE_V2);
-        config.put(StreamsConfig.GROUP_PROTOCOL_CONFIG, "classic");
+        config.put(StreamsConfig.GROUP_PROTOCOL_CONFIG, args[3]);
         config.put(StreamsConfig.REPLICATION_FACTOR_CONFIG, 3);
         config.put(StreamsConfig.COMMIT_INTERVAL_MS_CONFIG, 200);
         // Without a cache each word gives a count of its own, so that a gap or a repetition can be seen.
@@ -33,8 +36,10 @@ public final class WordCount {
         config.put(StreamsConfig.DEFAULT_KEY_SERDE_CLASS_CONFIG, Serdes.StringSerde.class);
         config.put(StreamsConfig.DEFAULT_VALUE_SERDE_CLASS_CONFIG, Serdes.StringSerde.class);
         config.put(StreamsConfig.consumerPrefix(ConsumerConfig.AUTO_OFFSET_RESET_CONFIG), "earliest");
-        config.put(StreamsConfig.consumerPrefix(ConsumerConfig.SESSION_TIMEOUT_MS_CONFIG), 6000);
-        config.put(StreamsConfig.consumerPrefix(ConsumerConfig.HEARTBEAT_INTERVAL_MS_CONFIG), 1000);
+        if (args[3].equals("classic")) {
+            config.put(StreamsConfig.consumerPrefix(ConsumerConfig.SESSION_TIMEOUT_MS_CONFIG), 6000);
+            config.put(StreamsConfig.consumerPrefix(ConsumerConfig.HEARTBEAT_INTERVAL_MS_CONFIG), 1000);
+        }
 
         StreamsBuilder builder = new StreamsBuilder();
         builder.<String, String>stream("lines")
@@ -54,6 +59,7 @@ public final class WordCount {
         });
         streams.setStateListener((now, before) -> System.out.println("state " + now));
         streams.setGlobalStateRestoreListener(new Restored());
+        streams.setStandbyUpdateListener(new Standbys());
         streams.start();
         while (System.in.read() >= 0) { // Until the end of the input.
         }
@@ -61,18 +67,35 @@ public final class WordCount {
         System.out.println("closed");
     }
 
+    /** Prints when a standby task starts, and why it stops. */
+    private static final class Standbys implements StandbyUpdateListener {
+        @Override
+        public void onUpdateStart(TopicPartition partition, String store, long start) {
+            System.out.println("standby STARTED " + partition);
+        }
+
+        @Override
+        public void onBatchLoaded(TopicPartition partition, String store, TaskId task, long batchEnd, long records, long end) {
+        }
+
+        @Override
+        public void onUpdateSuspended(TopicPartition partition, String store, long offset, long end, SuspendReason reason) {
+            System.out.println("standby " + reason + " " + partition);
+        }
+    }
+
     /** Tells how many records a store has got from its changelog. */
     private static final class Restored implements org.apache.kafka.streams.processor.StateRestoreListener {
         @Override
-        public void onRestoreStart(org.apache.kafka.common.TopicPartition partition, String store, long start, long end) {
+        public void onRestoreStart(TopicPartition partition, String store, long start, long end) {
         }
 
         @Override
-        public void onBatchRestored(org.apache.kafka.common.TopicPartition partition, String store, long end, long records) {
+        public void onBatchRestored(TopicPartition partition, String store, long end, long records) {
         }
 
         @Override
-        public void onRestoreEnd(org.apache.kafka.common.TopicPartition partition, String store, long records) {
+        public void onRestoreEnd(TopicPartition partition, String store, long records) {
             System.out.println("restored " + partition + " " + records);
         }
     }
