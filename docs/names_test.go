@@ -83,7 +83,8 @@ func TestMetricsExist(t *testing.T) {
 }
 
 // foreignKeys are settings of clients and other programs.
-var foreignKeys = []string{"security.protocol", "sasl.mechanism"}
+var foreignKeys = []string{"application.id", "group.protocol", "processing.guarantee", "group.instance.id", "partition.metadata",
+	"security.protocol", "sasl.mechanism"}
 
 func TestConfigKeysExist(t *testing.T) {
 	known := slices.Clone(foreignKeys)
