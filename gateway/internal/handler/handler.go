@@ -17,6 +17,7 @@ import (
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/authorizer"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -35,6 +36,8 @@ type Conn struct {
 	Host string
 	// Principal is who the client is: "User:alice".
 	Principal string
+	// Tenant is the prefix of the client's tenant, empty for none. The name in Principal begins with it.
+	Tenant tenant.Prefix
 	// TokenRequests means that the client may manage delegation tokens: it has authenticated, and not with a token.
 	TokenRequests bool
 	// NodeID is the node that the client thinks it is connected to, from ApiVersions (KIP-1242) or the port; otherwise UnknownNode.

@@ -37,6 +37,7 @@ type Delta struct {
 	touchedScram   map[ScramID]struct{}
 	touchedTokens  map[string]struct{}
 	touchedQuotas  map[QuotaEntity]struct{}
+	touchedTenants map[string]struct{}
 
 	// ownedTopics are the topics whose structs this delta made and may change in place; likewise for the maps of configs
 	// and quotas. An entry goes when the thing is deleted.
@@ -124,6 +125,13 @@ func (d *Delta) Image() *Image {
 		n := d.next
 		n.topics, n.names, n.configs = d.topics.shardMap, d.names.shardMap, d.configs.shardMap
 		n.acls, n.scram, n.tokens, n.quotas = d.acls.shardMap, d.scram.shardMap, d.tokens.shardMap, d.quotas.shardMap
+		if d.touchedTenants != nil {
+			changed := make(map[string]map[string]string, len(d.touchedTenants))
+			for name := range d.touchedTenants {
+				changed[name] = n.Config(ResourceTenant, name)
+			}
+			n.tenants = n.tenants.With(changed)
+		}
 	}
 	return d.next
 }

@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -25,6 +26,8 @@ const (
 	ResourceBrokerLogger  ResourceType = 8
 	ResourceClientMetrics ResourceType = 16
 	ResourceGroup         ResourceType = 32
+	// ResourceTenant is our own: its configs define a tenant.
+	ResourceTenant ResourceType = 127
 )
 
 // ServiceKind is the kind of a member that Kafka does not know; the numbers are those of proto/controller/v1.
@@ -203,6 +206,8 @@ type Reader interface {
 	// ACLs are in no order; ACLIndex has them indexed for authorization.
 	ACLs() iter.Seq[*metarecord.AccessControlEntryRecord]
 	ACLIndex() *acl.Index
+	// Tenants is nil in a cluster without tenants.
+	Tenants() *tenant.Set
 
 	// Config gives the dynamic configs of a resource; broker "" is the default of all brokers. Nil when there are none.
 	Config(t ResourceType, name string) map[string]string

@@ -183,6 +183,9 @@ func (d *Delta) replayServiceChange(r *metarecord.ServiceChangeRecord) error {
 
 func (d *Delta) replayConfig(r *metarecord.ConfigRecord) {
 	resource := ConfigResource{ResourceType(r.ResourceType), r.ResourceName}
+	if resource.Type == ResourceTenant {
+		mark(&d.touchedTenants, resource.Name)
+	}
 	config := d.ownConfig(resource)
 	if r.Value == nil {
 		delete(config, r.Name)

@@ -9,6 +9,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -68,6 +69,8 @@ type Image struct {
 	quotas  shardMap[QuotaEntity, map[string]float64]
 	// aclIndex has the same ACLs as acls.
 	aclIndex *acl.Index
+	// tenants are parsed from the configs of ResourceTenant.
+	tenants *tenant.Set
 
 	// The lists are in the order of their ids.
 	brokers        []*Broker
@@ -231,6 +234,9 @@ func (i *Image) ACLs() iter.Seq[*metarecord.AccessControlEntryRecord] {
 
 // ACLIndex returns the ACLs, indexed for authorization. The pointer stays the same until they change.
 func (i *Image) ACLIndex() *acl.Index { return i.aclIndex }
+
+// Tenants returns the tenants, nil if there are none. The pointer stays the same until one of them changes.
+func (i *Image) Tenants() *tenant.Set { return i.tenants }
 
 // ACL finds an access rule; nil when there is none.
 func (i *Image) ACL(id uuid.UUID) *metarecord.AccessControlEntryRecord {

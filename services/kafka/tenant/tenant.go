@@ -1,0 +1,122 @@
+// Package tenant defines tenants: their settings and limits, the prefix of their names, and which connections are theirs.
+//
+// A tenant is stored as the configs of a resource type of its own, which services of every release replay and keep in their
+// snapshots. The package must never enforce a limit or read a request.
+package tenant
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Tenant is one tenant; immutable.
+type Tenant struct {
+	Name      string
+	Prefix    Prefix
+	ClusterID string
+	// Listeners, ServerNames and Principals select the tenant's connections.
+	Listeners, ServerNames, Principals []string
+	// SuperUsers are exempt from the tenant's ACLs. They are named as the tenant names them.
+	SuperUsers []string
+	Limits     Limits
+}
+
+// Limits hold for a tenant over the whole cluster. Zero means no limit; rates are per second.
+type Limits struct {
+	ProduceByteRate, FetchByteRate, ColdReadByteRate, RequestRate int64
+	Connections, Topics, Partitions, Groups                       int64
+	LocalBytes, RemoteBytes                                       int64
+}
+
+// The keys that the controller sets when it creates a tenant. They never change.
+const (
+	PrefixKey    = "prefix"
+	ClusterIDKey = "cluster.id"
+)
+
+// byKey returns the limits by their config keys.
+func (l *Limits) byKey() map[string]*int64 {
+	return map[string]*int64{
+		"produce.byte.rate": &l.ProduceByteRate, "fetch.byte.rate": &l.FetchByteRate, "cold.read.byte.rate": &l.ColdReadByteRate,
+		"request.rate": &l.RequestRate, "max.connections": &l.Connections,
+		"max.topics": &l.Topics, "max.partitions": &l.Partitions, "max.groups": &l.Groups,
+		"max.local.bytes": &l.LocalBytes, "max.remote.bytes": &l.RemoteBytes,
+	}
+}
+
+// Keys returns the keys that an operator may set.
+func Keys() []string {
+	return append([]string{"listeners", "server.names", "principals", "super.users"}, slices.Sorted(maps.Keys(new(Limits).byKey()))...)
+}
+
+const maxNameLength = 63
+
+// CheckName reports whether a tenant can have a name.
+func CheckName(name string) error {
+	if name == "" || len(name) > maxNameLength || strings.Trim(name, alphabet+"-") != "" || name[0] == '-' {
+		return fmt.Errorf("invalid tenant name %.100q: want 1 to %d of a-z, 0-9 and '-', not starting with '-'", name, maxNameLength)
+	}
+	return nil
+}
+
+// Parse builds a tenant from its configs. With an error it still returns what it understood, since a later release may have
+// written more keys.
+func Parse(name string, configs map[string]string) (*Tenant, error) {
+	t := &Tenant{Name: name}
+	var errs []error
+	for _, key := range slices.Sorted(maps.Keys(configs)) {
+		if err := t.set(key, configs[key]); err != nil {
+			errs = append(errs, fmt.Errorf("%.100q: %w", key+"="+configs[key], err))
+		}
+	}
+	return t, errors.Join(errs...)
+}
+
+func (t *Tenant) set(key, value string) (err error) {
+	switch key {
+	case PrefixKey:
+		t.Prefix = PrefixOf(value)
+	case ClusterIDKey:
+		t.ClusterID = value
+	case "listeners":
+		t.Listeners, err = list(strings.ToUpper(value), ",", isLabel, "listener names, such as ACME,ACME_TLS")
+	case "server.names":
+		t.ServerNames, err = list(strings.ToLower(value), ",", isLabel, "host names without port or wildcard, such as acme.example.com")
+	case "principals":
+		t.Principals, err = list(value, ";", isPrincipal, "principals without a tenant's prefix, such as User:alice;User:bob")
+	case "super.users":
+		t.SuperUsers, err = list(value, ";", isPrincipal, "principals without a tenant's prefix, such as User:admin;User:ops")
+	default:
+		limit, ok := t.Limits.byKey()[key]
+		if !ok {
+			return fmt.Errorf("unknown key; want one of %s", strings.Join(Keys(), ", "))
+		}
+		n, err := strconv.ParseInt(value, 10, 64)
+		if err != nil || n <= 0 {
+			return errors.New("want a whole number above 0, or no value for no limit")
+		}
+		*limit = n
+	}
+	return err
+}
+
+func list(value, separator string, valid func(string) bool, want string) (items []string, err error) {
+	for item := range strings.SplitSeq(value, separator) {
+		if item = strings.TrimSpace(item); !valid(item) {
+			return nil, errors.New("want " + want)
+		}
+		items = append(items, item)
+	}
+	return items, nil
+}
+
+func isLabel(s string) bool { return s != "" && strings.Trim(strings.ToLower(s), alphabet+"._-") == "" }
+
+func isPrincipal(s string) bool {
+	name, ok := strings.CutPrefix(s, "User:")
+	return ok && name != "" && name != "*" && PrefixOf(name) == "" && !strings.Contains(name, ",User:")
+}
