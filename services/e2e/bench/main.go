@@ -156,6 +156,11 @@ func measureCluster(ctx context.Context, o options, c *cluster) ([]row, error) {
 func measure(ctx context.Context, o options, c *cluster, w work) ([]row, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	if w.prepare != nil {
+		if err := w.prepare(ctx, c.bootstrap); err != nil {
+			return nil, fmt.Errorf("prepare: %w", err)
+		}
+	}
 	var t tally
 	done := make(chan error, 1)
 	go func() { done <- w.run(ctx, c.bootstrap, &t) }()

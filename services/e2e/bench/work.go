@@ -14,6 +14,8 @@ import (
 // work is one kind of load.
 type work struct {
 	name string
+	// prepare, if set, runs before the warm-up.
+	prepare func(ctx context.Context, bootstrap []string) error
 	// run loads the cluster until ctx ends.
 	run func(ctx context.Context, bootstrap []string, t *tally) error
 }
@@ -26,18 +28,18 @@ func works() []work {
 	bulk := produceLoad{topic: "bench-bulk", connections: 2, inFlight: 8, batchBytes: 64 << 10, recordBytes: 1 << 10, partitionsPerRequest: 4}
 	small := produceLoad{topic: "bench-small", connections: 2, inFlight: 32, batchBytes: 100, recordBytes: 100, partitionsPerRequest: 1}
 	ten := transactionLoad{topic: "bench-transactions", partitions: 10}
-	return []work{
-		{"produce acks=all, 64 KiB batches", bulk.run},
-		{"produce acks=all, one 100 B record a request", small.run},
-		{"fetch from the page cache", fetchLoad{topic: bulk.topic, connections: 2, partitionsPerRequest: 4}.run},
-		{"commit of one offset, one shard", commitLoad{topic: "bench-bulk", connections: 32, inFlight: 16, shards: 1}.run},
-		{"commit of one offset, all shards", commitLoad{topic: "bench-bulk", connections: 64, inFlight: 16, shards: offsetsPartitions}.run},
-		{"transactions over 10 partitions", ten.run},
-		{"20 transactions a second over 10 partitions", ten.at(20, 1, false)},
-		{"40 transactions a second over 10 partitions", ten.at(40, 2, false)},
-		{"40 transactions a second over 10 partitions, version 1", ten.at(40, 2, true)},
-		{"end to end at 10 MB/s, 1 KiB records", endToEndLoad{topic: "bench-latency", bytesPerSecond: 10 << 20, recordBytes: 1 << 10}.run},
-	}
+	return append([]work{
+		{name: "produce acks=all, 64 KiB batches", run: bulk.run},
+		{name: "produce acks=all, one 100 B record a request", run: small.run},
+		{name: "fetch from the page cache", run: fetchLoad{topic: bulk.topic, connections: 2, partitionsPerRequest: 4}.run},
+		{name: "commit of one offset, one shard", run: commitLoad{topic: "bench-bulk", connections: 32, inFlight: 16, shards: 1}.run},
+		{name: "commit of one offset, all shards", run: commitLoad{topic: "bench-bulk", connections: 64, inFlight: 16, shards: offsetsPartitions}.run},
+		{name: "transactions over 10 partitions", run: ten.run},
+		{name: "20 transactions a second over 10 partitions", run: ten.at(20, 1, false)},
+		{name: "40 transactions a second over 10 partitions", run: ten.at(40, 2, false)},
+		{name: "40 transactions a second over 10 partitions, version 1", run: ten.at(40, 2, true)},
+		{name: "end to end at 10 MB/s, 1 KiB records", run: endToEndLoad{topic: "bench-latency", bytesPerSecond: 10 << 20, recordBytes: 1 << 10}.run},
+	}, queueWorks()...)
 }
 
 // castagnoli is the polynomial of a record batch's checksum.
@@ -64,9 +66,8 @@ func buildBatch(batchBytes, recordBytes int) []byte {
 		records = append(records, record...)
 		count++
 	}
-	const headerBytes = 61
 	now := uint64(time.Now().UnixMilli())
-	b := make([]byte, headerBytes, headerBytes+len(records))
+	b := make([]byte, batchHeaderBytes, batchHeaderBytes+len(records))
 	b = append(b, records...)
 	binary.BigEndian.PutUint32(b[8:], uint32(len(b)-12))
 	binary.BigEndian.PutUint32(b[12:], ^uint32(0)) // partition leader epoch: the broker's to set

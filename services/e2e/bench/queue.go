@@ -1,0 +1,316 @@
+package main
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
+)
+
+const (
+	queueRecordBytes = 1 << 10
+	acceptType       = 1
+	batchHeaderBytes = 61
+)
+
+// ackMode is how a queueLoad acknowledges.
+type ackMode int
+
+const (
+	// ackEach sends a ShareAcknowledge for each record and waits for it.
+	ackEach ackMode = iota
+	// ackWithFetch sends an acknowledge type for each record with the next ShareFetch.
+	ackWithFetch
+	ackNever
+	// plainFetch reads the same records with Fetch, for comparison.
+	plainFetch
+)
+
+// queueLoad consumes a topic of one broker through share groups. Consumers do not join a group: each takes a fixed part of the
+// partitions, and starts over under a new group when it has drained them.
+type queueLoad struct {
+	topic                 string
+	partitions, consumers int
+	// Each partition is filled with this many batches beforehand, and a fetch takes batchesPerFetch from each.
+	batches, batchRecords, batchesPerFetch int
+	// bytesPerSecond instead produces during the run. Latency is then from when a record was due until its delivery.
+	bytesPerSecond int
+	mode           ackMode
+
+	topicID [16]byte
+}
+
+func queueWorks() []work {
+	ten := queueLoad{topic: "bench-queue", partitions: 10, consumers: 10, batches: 2000, batchRecords: 20, batchesPerFetch: 25}
+	live := queueLoad{topic: "bench-queue-live", partitions: 10, consumers: 10, batchRecords: 500, batchesPerFetch: 1, bytesPerSecond: 2 << 20}
+	wide := queueLoad{topic: "bench-queue-wide", partitions: 100, consumers: 1, batches: 1000, batchRecords: 2, batchesPerFetch: 1}
+	return []work{
+		ten.work("queue of 10 consumers, a request to acknowledge each record", ackEach),
+		ten.work("queue of 10 consumers, each record acknowledged with the next fetch", ackWithFetch),
+		live.work("queue of 10 consumers, produce to delivery at 2 MB/s", ackWithFetch),
+		wide.work("queue of 100 partitions, Fetch", plainFetch),
+		wide.work("queue of 100 partitions, ShareFetch", ackNever),
+		wide.work("queue of 100 partitions, ShareFetch with acknowledgements", ackWithFetch),
+	}
+}
+
+func (l queueLoad) work(name string, mode ackMode) work {
+	l.mode = mode
+	return work{name: name, prepare: l.prepare, run: l.run}
+}
+
+func (l *queueLoad) batch() []byte {
+	return buildBatch(l.batchRecords*(queueRecordBytes+16), queueRecordBytes)
+}
+
+// prepare creates and fills the topic, and has the coordinators' topics created.
+func (l *queueLoad) prepare(ctx context.Context, bootstrap []string) error {
+	cl, err := kgo.NewClient(kgo.SeedBrokers(bootstrap...))
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	adm := kadm.NewClient(cl)
+	if _, err := adm.CreateTopic(ctx, int32(l.partitions), 1, nil, l.topic); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
+		return err
+	}
+	var ends kadm.ListedOffsets
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Millisecond) {
+		_, groupErr := l.newGroup(ctx, adm, []int32{0})
+		ends, err = adm.ListEndOffsets(ctx, l.topic)
+		if err = errors.Join(groupErr, err, ends.Error()); err == nil {
+			break
+		} else if ctx.Err() != nil || time.Now().After(deadline) {
+			return err
+		}
+	}
+	topics, err := adm.ListTopics(ctx, l.topic)
+	if err != nil {
+		return err
+	}
+	l.topicID = topics[l.topic].ID
+	req := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 30_000, Topics: []kmsg.ProduceRequestTopic{{Topic: l.topic, TopicID: l.topicID}}}
+	for p := range int32(l.partitions) {
+		req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ProduceRequestTopicPartition{Partition: p, Records: l.batch()})
+	}
+	for range l.batches - int(ends[l.topic][0].Offset)/l.batchRecords {
+		resp, err := req.RequestWith(ctx, cl)
+		if err != nil {
+			return err
+		}
+		for _, p := range resp.Topics[0].Partitions {
+			if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
+				return fmt.Errorf("fill partition %d: %w", p.Partition, err)
+			}
+		}
+	}
+	return nil
+}
+
+// newGroup creates a share group that starts at offset 0 of some partitions.
+func (l *queueLoad) newGroup(ctx context.Context, adm *kadm.Client, partitions []int32) (string, error) {
+	group, offsets := fmt.Sprint("bench-", rand.Uint64()), kadm.Offsets{}
+	for _, p := range partitions {
+		offsets.AddOffset(l.topic, p, 0, -1)
+	}
+	results, err := adm.AlterShareGroupOffsets(ctx, group, offsets)
+	return group, errors.Join(err, results.Error())
+}
+
+func (l *queueLoad) run(ctx context.Context, bootstrap []string, t *tally) error {
+	cl, err := kgo.NewClient(kgo.SeedBrokers(bootstrap...), kgo.DefaultProduceTopic(l.topic), kgo.ProducerLinger(0),
+		kgo.RecordPartitioner(kgo.RoundRobinPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	g, ctx := errgroup.WithContext(ctx)
+	if l.bytesPerSecond > 0 {
+		g.Go(func() error {
+			return endToEndLoad{bytesPerSecond: l.bytesPerSecond, recordBytes: queueRecordBytes}.produce(ctx, cl)
+		})
+	}
+	for i := range l.consumers {
+		c := &queueConsumer{queueLoad: l, tally: t, bytesPerPartition: l.batchesPerFetch * len(l.batch())}
+		for p := i; p < l.partitions; p += l.consumers {
+			c.own = append(c.own, int32(p))
+		}
+		g.Go(func() error {
+			for {
+				if err := c.drain(ctx, kadm.NewClient(cl), bootstrap[i%len(bootstrap)]); err != nil {
+					return ended(ctx, err)
+				}
+			}
+		})
+	}
+	return g.Wait()
+}
+
+type queueConsumer struct {
+	*queueLoad
+	tally             *tally
+	own               []int32
+	bytesPerPartition int
+
+	conn  *conn
+	fetch *kmsg.ShareFetchRequest
+}
+
+// drain reads the consumer's partitions once.
+func (c *queueConsumer) drain(ctx context.Context, adm *kadm.Client, address string) (err error) {
+	if c.conn, err = dial(ctx, address); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	closeConn := c.conn.Close
+	context.AfterFunc(ctx, func() { _ = closeConn() })
+	if c.mode == plainFetch {
+		return c.drainWithFetch()
+	}
+	group, err := c.newGroup(ctx, adm, c.own)
+	if err != nil {
+		return err
+	}
+	maxRecords := int32(len(c.own) * c.batchesPerFetch * c.batchRecords)
+	c.fetch = &kmsg.ShareFetchRequest{
+		Version: 2, GroupID: &group, MemberID: new("bench"), MaxWaitMillis: 500, MinBytes: 1, MaxBytes: int32(len(c.own) * c.bytesPerPartition),
+		MaxRecords: maxRecords, BatchSize: maxRecords, Topics: []kmsg.ShareFetchRequestTopic{{TopicID: c.topicID}},
+	}
+	for _, p := range c.own {
+		c.fetch.Topics[0].Partitions = append(c.fetch.Topics[0].Partitions, kmsg.ShareFetchRequestTopicPartition{Partition: p})
+	}
+	left := int64(len(c.own) * c.batches * c.batchRecords)
+	if c.bytesPerSecond > 0 {
+		left = math.MaxInt64
+	}
+	for n := int64(0); left > 0 && err == nil; left -= n {
+		n, err = c.shareFetch()
+	}
+	return err
+}
+
+// call sends a request and decodes its response, whose bytes are valid until the next call.
+func (c *queueConsumer) call(req kmsg.Request, resp kmsg.Response) error {
+	request, began := frame(req, 0), time.Now()
+	if _, err := c.conn.Write(request); err != nil {
+		return err
+	}
+	f, err := c.conn.readFrame()
+	if err != nil {
+		return err
+	}
+	if c.tally.requests.Add(1); c.bytesPerSecond == 0 {
+		c.tally.latency(time.Since(began))
+	}
+	resp.SetVersion(req.GetVersion())
+	return resp.ReadFrom(f[flexibleResponseHeader:])
+}
+
+func (c *queueConsumer) check(codes ...int16) {
+	for _, code := range codes {
+		if code != 0 {
+			c.tally.failed(code)
+		}
+	}
+}
+
+func (c *queueConsumer) shareFetch() (records int64, err error) {
+	var resp kmsg.ShareFetchResponse
+	if err := c.call(c.fetch, &resp); err != nil {
+		return 0, err
+	}
+	c.fetch.ShareSessionEpoch++
+	next := &c.fetch.Topics[0]
+	if next.Partitions = next.Partitions[:0]; len(resp.Topics) == 0 {
+		return 0, kerr.ErrorForCode(resp.ErrorCode)
+	}
+	for _, p := range resp.Topics[0].Partitions {
+		if c.check(p.ErrorCode, p.AcknowledgeErrorCode); c.bytesPerSecond > 0 {
+			c.noteDelays(p.Records)
+		}
+		acks := kmsg.ShareFetchRequestTopicPartition{Partition: p.Partition}
+		for _, a := range p.AcquiredRecords {
+			n := a.LastOffset - a.FirstOffset + 1
+			if records += n; c.mode == ackEach {
+				err = errors.Join(err, c.acknowledgeEach(p.Partition, a.FirstOffset, a.LastOffset))
+				continue
+			}
+			c.tally.bytes.Add(n * queueRecordBytes)
+			acks.AcknowledgementBatches = append(acks.AcknowledgementBatches, kmsg.ShareFetchRequestTopicPartitionAcknowledgementBatch{
+				FirstOffset: a.FirstOffset, LastOffset: a.LastOffset, AcknowledgeTypes: slices.Repeat([]int8{acceptType}, int(n)),
+			})
+		}
+		if c.mode == ackWithFetch {
+			next.Partitions = append(next.Partitions, acks)
+		}
+	}
+	return records, err
+}
+
+func (c *queueConsumer) acknowledgeEach(partition int32, first, last int64) error {
+	batch := []kmsg.ShareAcknowledgeRequestTopicPartitionAcknowledgementBatch{{AcknowledgeTypes: []int8{acceptType}}}
+	req := &kmsg.ShareAcknowledgeRequest{Version: 2, GroupID: c.fetch.GroupID, MemberID: c.fetch.MemberID, Topics: []kmsg.ShareAcknowledgeRequestTopic{{
+		TopicID: c.topicID, Partitions: []kmsg.ShareAcknowledgeRequestTopicPartition{{Partition: partition, AcknowledgementBatches: batch}},
+	}}}
+	for offset := first; offset <= last; offset++ {
+		batch[0].FirstOffset, batch[0].LastOffset, req.ShareSessionEpoch = offset, offset, c.fetch.ShareSessionEpoch
+		c.fetch.ShareSessionEpoch++
+		var resp kmsg.ShareAcknowledgeResponse
+		if err := c.call(req, &resp); err != nil || resp.ErrorCode != 0 {
+			return errors.Join(err, kerr.ErrorForCode(resp.ErrorCode))
+		}
+		c.check(resp.Topics[0].Partitions[0].ErrorCode)
+		c.tally.bytes.Add(queueRecordBytes)
+	}
+	return nil
+}
+
+// noteDelays reads the due time at the start of each value. A record ends with its value and one byte for no headers.
+func (c *queueConsumer) noteDelays(batches []byte) {
+	for now := time.Now().UnixNano(); len(batches) >= batchHeaderBytes; {
+		size := int(binary.BigEndian.Uint32(batches[8:])) + 12
+		if size > len(batches) {
+			return
+		}
+		for at := batchHeaderBytes; at < size; {
+			length, n := binary.Varint(batches[at:])
+			at += n + int(length)
+			c.tally.latency(time.Duration(now - int64(binary.BigEndian.Uint64(batches[at-1-queueRecordBytes:]))))
+		}
+		batches = batches[size:]
+	}
+}
+
+func (c *queueConsumer) drainWithFetch() error {
+	req := kmsg.NewPtrFetchRequest()
+	req.Version, req.MaxWaitMillis, req.MinBytes, req.Topics = 12, 500, 1, []kmsg.FetchRequestTopic{{Topic: c.topic}}
+	step := int64(c.batchesPerFetch * c.batchRecords)
+	for offset := int64(0); offset < int64(c.batches*c.batchRecords); offset += step {
+		req.Topics[0].Partitions = req.Topics[0].Partitions[:0]
+		for _, partition := range c.own {
+			p := kmsg.NewFetchRequestTopicPartition()
+			p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, offset, int32(c.bytesPerPartition)
+			req.Topics[0].Partitions = append(req.Topics[0].Partitions, p)
+		}
+		var resp kmsg.FetchResponse
+		if err := c.call(req, &resp); err != nil || resp.ErrorCode != 0 {
+			return errors.Join(err, kerr.ErrorForCode(resp.ErrorCode))
+		}
+		for _, p := range resp.Topics[0].Partitions {
+			c.check(p.ErrorCode)
+			c.tally.bytes.Add(max(0, nextOffset(p.RecordBatches)-offset) * queueRecordBytes)
+		}
+	}
+	return nil
+}
