@@ -54,15 +54,17 @@ func (m *Machine) Decide(now time.Time, t statemachine.Ticket, command Command, 
 
 func (m *Machine) decide(now time.Time, q *Request, out *effects) Reply {
 	p := m.latest[q.Key]
-	if err := q.check(p); err != nil {
-		return Reply{Err: err}
+	registration := m.config.Image().Partition(q.TopicID, q.Partition)
+	err := q.check(p)
+	if err == nil && registration == nil {
+		err = errcode.UnknownTopicOrPartition.Err()
 	}
-	if m.config.Image().Partition(q.TopicID, q.Partition) == nil {
-		return Reply{Err: errcode.UnknownTopicOrPartition.Err()}
+	if err != nil {
+		return Reply{State: sharestate.State{DeliveryCompleteCount: sharestate.Unset}, Err: err}
 	}
 	switch q.Op {
 	case kmsg.InitializeShareGroupState:
-		initialize(now, q, p, out)
+		initialize(now, q, p, registration.LeaderEpoch, out)
 		return Reply{Superseded: p != nil}
 	case kmsg.DeleteShareGroupState:
 		if p != nil {
@@ -115,7 +117,7 @@ func (q *Request) check(p *partition) error {
 	return nil
 }
 
-func initialize(now time.Time, q *Request, p *partition, out *effects) {
+func initialize(now time.Time, q *Request, p *partition, leaderEpoch int32, out *effects) {
 	r := sharestate.Record{Key: q.Key, CreateTimestampMs: now.UnixMilli(), WriteTimestampMs: now.UnixMilli()}
 	r.StateEpoch, r.StartOffset = q.StateEpoch, q.StartOffset
 	if q.StartOffset == sharestate.Unset {
@@ -127,6 +129,10 @@ func initialize(now time.Time, q *Request, p *partition, out *effects) {
 			return // a retry must not undo the progress made since
 		}
 		r.SnapshotEpoch, r.LeaderEpoch = old.SnapshotEpoch+1, old.LeaderEpoch
+	}
+	if q.StartOffset > 0 {
+		// Leaders take offsets beyond the end of the stored epoch for a sign of truncation, so say which epoch this one is from.
+		r.LeaderEpoch = max(r.LeaderEpoch, leaderEpoch)
 	}
 	out.Append(&Record{Record: r})
 }

@@ -1,6 +1,7 @@
 package handler
 
 import (
+	"math"
 	"slices"
 	"unicode/utf8"
 
@@ -38,7 +39,7 @@ func (h *Handlers) newShareRequest(r *Request, group, member *string, epoch int3
 	switch {
 	case image.FeatureLevel(feature.ShareVersion) < 1:
 		return nil, errcode.UnsupportedVersion.Errorf("Share groups are disabled: the feature share.version is 0.")
-	case group == nil:
+	case group == nil || len(*group) > math.MaxInt16:
 		return nil, errcode.InvalidRequest.Errorf("Invalid group id in the request.")
 	case member == nil || *member == "" || utf8.RuneCountInString(*member) > maxShareMemberIDLength:
 		return nil, errcode.InvalidRequest.Errorf("Invalid member id in the request.")

@@ -60,6 +60,8 @@ func (q *queue) Do(_ context.Context, op kmsg.Key, _ string, entries []sharestat
 	defer q.stateMu.Unlock()
 	switch change := entries[0].State; {
 	case q.stateErr != nil:
+	case op == kmsg.ReadShareGroupState:
+		q.state.LeaderEpoch = change.LeaderEpoch
 	case op == kmsg.InitializeShareGroupState:
 		q.state = change
 	case op == kmsg.WriteShareGroupState:

@@ -166,13 +166,41 @@ func TestShareLogStartPassesTheWindow(t *testing.T) {
 	})
 }
 
-func TestShareStateBeyondTheLogIsReset(t *testing.T) {
+func TestShareStateOfLostRecordsIsReset(t *testing.T) {
+	for _, c := range []struct {
+		state sharestate.State
+		want  string
+	}{
+		{sharestate.State{StartOffset: 50}, `[{1 2 1}] ["b" "c"]`},
+		{sharestate.State{StartOffset: 2}, `[{1 2 1}] ["b" "c"]`}, // the log has grown past the lost records again
+		{sharestate.State{StartOffset: 2, LeaderEpoch: 1}, `[{2 2 1}] ["b" "c"]`},
+	} {
+		onQueue(t, func(t *testing.T, q *queue) {
+			q.send("a")
+			q.moveLeader()
+			q.send("b", "c")
+			q.state = c.state
+			q.receives("x", c.want)
+		})
+	}
+}
+
+func TestShareConfigsApplyAtOnce(t *testing.T) {
 	onQueue(t, func(t *testing.T, q *queue) {
+		q.groupConfig("share.partition.max.record.locks", "100")
+		q.send(make([]string, 100)...)
 		q.send("a")
-		q.moveLeader()
-		q.send("b")
-		q.state = sharestate.State{StartOffset: 50}
-		q.receives("x", `[{1 1 1}] ["b"]`)
+		q.run(t.Context(), q.request("x", 100))
+		q.receives("y", "")
+		waiting := q.waiting(t.Context(), q.request("y", 1))
+		q.groupConfig("share.partition.max.record.locks", "101")
+		q.want("after the limit was raised", <-waiting, `[{100 100 1}] ["a"]`)
+		q.groupConfig("errors.deadletterqueue.topic.name", "dlq.missing")
+		q.acks("x", 0, 99, sharewindow.Reject, errcode.None)
+		q.want("pending", q.metric("chancery_share_pending_dead_letters"), "100")
+		q.groupConfig("errors.deadletterqueue.topic.name", "")
+		pass(5 * time.Second)
+		q.want("in flight without a dead-letter topic", q.metric("chancery_share_in_flight_records"), "1")
 	})
 }
 
@@ -261,6 +289,8 @@ func TestShareRemoteFailuresCostNoDelivery(t *testing.T) {
 
 func TestShareIdlePartitionsAreUnloaded(t *testing.T) {
 	onQueue(t, func(t *testing.T, q *queue) {
+		q.receives("x", "")
+		q.elect(q.id, 1, 1, 2) // records of a later epoch of the same leader must not look truncated
 		q.send("a")
 		q.receives("x", `[{0 0 1}] ["a"]`)
 		q.want("loaded", q.metric("chancery_share_partitions"), "1")

@@ -20,7 +20,7 @@ type partition struct {
 	group   *group
 	replica *replica.Replica
 	logger  *slog.Logger
-	// leaderEpoch is the epoch that the state is read and written with.
+	// leaderEpoch is the epoch that the state is read and written with. It belongs to load, and then to writeState.
 	leaderEpoch int32
 	ctx         context.Context
 	cancel      context.CancelFunc
@@ -158,10 +158,11 @@ func (p *partition) ready() bool { return p.next.Load() < p.endOffset() }
 // Woken implements replica.Listener. Locks survive a new leader epoch only if no other node can have led in between.
 func (p *partition) Woken(bool) {
 	v := p.replica.View()
-	if v.Check(-1, true) != errcode.None || v.LeaderEpoch > p.seenEpoch.Swap(v.LeaderEpoch)+1 {
+	if v.Check(-1, true) != errcode.None || v.LeaderEpoch > p.seenEpoch.Load()+1 {
 		go p.handOver()
 		return
 	}
+	p.seenEpoch.Store(v.LeaderEpoch)
 	p.wake()
 }
 

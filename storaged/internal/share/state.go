@@ -85,6 +85,11 @@ func (p *partition) readState() (sharestate.State, error) {
 	if p.replica.View().Check(p.leaderEpoch, true) != errcode.None {
 		return sharestate.State{}, errNotLeader
 	}
+	// Only the summary tells which leader wrote the state, and only until this leader has read it.
+	summary, err := p.callCoordinator(kmsg.ReadShareGroupStateSummary, sharestate.State{})
+	if err != nil {
+		return summary, err
+	}
 	state, err := p.callCoordinator(kmsg.ReadShareGroupState, sharestate.State{})
 	if err != nil {
 		return state, err
@@ -100,13 +105,17 @@ func (p *partition) readState() (sharestate.State, error) {
 	if v.Check(p.leaderEpoch, true) != errcode.None {
 		return state, errNotLeader
 	}
-	if stored.EndOffset <= v.LogEnd {
+	validEnd := v.LogEnd
+	if summary.LeaderEpoch < p.leaderEpoch && summary.StateEpoch == state.StateEpoch {
+		validEnd = v.EpochStart
+	}
+	if stored.EndOffset <= validEnd {
 		return state, nil
 	}
-	// The log has lost its tail, and new records will reuse offsets that the state calls done. Only a reset takes state back.
+	// An unclean election has cut the log, and new records reuse offsets that the state calls done. Only a reset takes state back.
 	state = sharestate.State{StateEpoch: state.StateEpoch + 1, StartOffset: min(stored.StartOffset, v.EpochStart)}
-	p.logger.Warn("share state reaches beyond the log's end; resetting it",
-		"state_end_offset", stored.EndOffset, "log_end_offset", v.LogEnd, "start_offset", state.StartOffset)
+	p.logger.Warn("share state covers records that the log has lost; resetting it",
+		"state_end_offset", stored.EndOffset, "truncated_at", validEnd, "start_offset", state.StartOffset)
 	_, err = p.callCoordinator(kmsg.InitializeShareGroupState, state)
 	return state, err
 }
@@ -147,7 +156,7 @@ func (p *partition) writeState() {
 		change.StateEpoch = p.stateEpoch
 		p.mu.Unlock()
 		began := time.Now()
-		_, err := p.callCoordinator(kmsg.WriteShareGroupState, change)
+		err := p.write(change)
 		metrics.writeTime.Observe(time.Since(began))
 		retry := err != nil && fatal(err) == nil && p.backOff(attempt, "cannot write share state; retrying", err)
 		p.mu.Lock()
@@ -169,6 +178,19 @@ func (p *partition) writeState() {
 	if p.closed != nil {
 		p.cancel()
 	}
+}
+
+// write first has a new epoch of this same leader stored, so that the state never covers offsets beyond the end of its epoch.
+func (p *partition) write(change sharestate.State) error {
+	if stored, current := p.leaderEpoch, p.seenEpoch.Load(); current != stored {
+		p.leaderEpoch = current
+		if _, err := p.callCoordinator(kmsg.ReadShareGroupState, sharestate.State{}); err != nil {
+			p.leaderEpoch = stored
+			return err
+		}
+	}
+	_, err := p.callCoordinator(kmsg.WriteShareGroupState, change)
+	return err
 }
 
 func (p *partition) answerLocked(n int, err error) {

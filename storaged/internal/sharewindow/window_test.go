@@ -65,6 +65,17 @@ func TestAcquireModes(t *testing.T) {
 	}
 }
 
+func TestCompactedOffsetsAreArchived(t *testing.T) {
+	w := New(sharestate.State{Batches: []sharestate.Batch{{FirstOffset: 2, LastOffset: 5, DeliveryCount: 1}}}, defaults)
+	a := w.Acquire(0, Demand{Owner: alice, MaxRecords: 100})
+	a.Offer(4, 5)
+	a.Offer(1e12, 1e12)
+	ranges, _ := a.Finish()
+	want(t, "acquired", ranges, "[{4 5 2} {1000000000000 1000000000000 1}]")
+	want(t, "write", w.BeginWrite(), "{0 0 0 2147483647 [{0 1 4 0} {2 3 4 1} {6 999999999999 4 0}]}")
+	want(t, "locks", w.Summary().Locks, "5")
+}
+
 func TestReleasedRecordsPassTheLockLimit(t *testing.T) {
 	w := New(sharestate.State{}, defaults)
 	acquire(w, 3000, Demand{Owner: alice, MaxRecords: 1})

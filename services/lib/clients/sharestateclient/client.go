@@ -33,6 +33,9 @@ type Client struct {
 // Do runs one of the five share state APIs on partitions of a group and returns one result for each entry, in the same order.
 // Entries whose shard cannot be reached, or does not exist yet, fail with CoordinatorNotAvailable.
 func (c Client) Do(ctx context.Context, op kmsg.Key, group string, entries []sharestate.Entry) []sharestate.Entry {
+	if group == "" {
+		return sharestate.Failed(entries, errcode.InvalidGroupId.Errorf("The group id must not be empty."))
+	}
 	topic := c.Image().TopicByName(internaltopic.ShareGroupState)
 	if topic == nil || len(topic.Partitions) == 0 {
 		return sharestate.Failed(entries, errcode.CoordinatorNotAvailable.Errorf("%s does not exist yet.", internaltopic.ShareGroupState))
