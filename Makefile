@@ -67,7 +67,7 @@ sim: ## simulated clusters with faults, from many seeds
 
 ROUNDS ?= 100
 faults: ## rounds of faults on real processes under load; the table is in services/e2e/FAULTS.md
-	CHANCERY_E2E_ROUNDS=$(ROUNDS) go test -count=1 -v -timeout 180m -run '^TestFaults$$' ./services/e2e
+	CHANCERY_E2E_ROUNDS=$(ROUNDS) go test -count=1 -v -timeout 180m -run '^Test(Share)?Faults$$' ./services/e2e
 
 bench: build ## throughput, latency, CPU and memory, in one process and split
 	go run ./services/e2e/bench --binary $(BINARY)

@@ -83,7 +83,7 @@ func TestMetricsExist(t *testing.T) {
 }
 
 // foreignKeys are settings of clients and other programs.
-var foreignKeys = []string{"application.id", "group.protocol", "processing.guarantee", "group.instance.id", "partition.metadata",
+var foreignKeys = []string{"max.poll.records", "share.acquire.mode", "application.id", "group.protocol", "processing.guarantee", "group.instance.id", "partition.metadata",
 	"security.protocol", "sasl.mechanism"}
 
 func TestConfigKeysExist(t *testing.T) {

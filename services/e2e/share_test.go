@@ -183,7 +183,7 @@ func (s *rawShareSession) acquires(maxRecords int32, want string) {
 func TestShareGroups(t *testing.T) {
 	t.Parallel()
 	properties := quickShares(tieringOn, map[string]string{
-		"remote.log.storage.manager.class.name": "dir", "rsm.config.dir": t.TempDir(),
+		"remote.log.storage.manager.class.name": "dir", "rsm.config.dir.path": t.TempDir(),
 		"errors.deadletterqueue.auto.create.topics.enable": "true",
 		"group.share.record.lock.duration.ms":              "3600000", "group.share.max.record.lock.duration.ms": "3600000",
 	})

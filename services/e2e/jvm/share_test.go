@@ -1,0 +1,82 @@
+//go:build jvm
+
+package jvm
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/testkit"
+)
+
+// TestQueuesManual runs the example of docs/queues.md as written.
+func TestQueuesManual(t *testing.T) {
+	k, s := installTools(t), startAll(t)
+	classes := map[string]string{
+		"kafka-topics.sh": topicsTool, "kafka-configs.sh": configsTool,
+		"kafka-console-producer.sh": consoleProducerTool, "kafka-console-consumer.sh": consoleConsumerTool,
+		"kafka-console-share-consumer.sh": "org.apache.kafka.tools.consumer.ConsoleShareConsumer",
+		"kafka-share-groups.sh":           "org.apache.kafka.tools.consumer.group.ShareGroupCommand",
+	}
+	var last result
+	for _, command := range testkit.ManualCommands(t, "docs/queues.md", "A queue with a dead-letter topic") {
+		args, stdin := strings.Fields(strings.ReplaceAll(command, "localhost:9092", s.bootstrap)), ""
+		if args[0] == "echo" {
+			stdin, args = args[1]+"\n", args[3:]
+		}
+		last = k.run(t, stdin, classes[args[0]], args[1:]...).ok()
+	}
+	last.says(`^hello$`)
+}
+
+// TestShareConsumers runs Java's share consumer in both acknowledgement modes, and then kills a process of each service under it.
+func TestShareConsumers(t *testing.T) {
+	k := installTools(t)
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Controllers: 1, Properties: map[string]string{
+		"share.coordinator.state.topic.num.partitions": "4", "offsets.topic.num.partitions": "4",
+	}})
+	makeTopic(t, p.Bootstrap[0], "jobs", 3, 3, nil)
+	send := func(values ...string) {
+		var records []*kgo.Record
+		for i := range 30 * len(values) {
+			records = append(records, &kgo.Record{Topic: "jobs", Value: []byte(values[i%len(values)])})
+		}
+		produceAll(t, p.Bootstrap[0], records, kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
+	}
+	adm, workers := admin(t, p.Bootstrap[0]), map[string]*program{}
+	for _, mode := range []string{"implicit", "explicit"} {
+		workers[mode] = k.start(t, "Worker", strings.Join(p.Bootstrap, ","), "jobs", mode, mode)
+	}
+	drained := func(when string) {
+		await(t, "both groups to have no lag "+when, func() bool {
+			groups, _ := adm.DescribeShareGroupOffsets(t.Context(), "implicit", "explicit")
+			partitions := 0
+			for _, g := range groups {
+				for _, o := range g.Offsets["jobs"] {
+					if o.Err == nil && o.Lag == 0 {
+						partitions++
+					}
+				}
+			}
+			return partitions == 6
+		})
+	}
+	drained("at the start")
+	send("ACCEPT", "RELEASE", "REJECT", "RENEW")
+	drained("without faults")
+	for mode, want := range map[string]string{"implicit": "[120 0 30]", "explicit": "[180 30 60]"} {
+		w := workers[mode]
+		if got := fmt.Sprint([]int{w.count(`^record `), w.count(`RELEASE 2$`), w.count(`RENEW 1$`)}); got != want {
+			t.Errorf("%s: all records, redelivered ones, and ones to renew: %s, want %s", mode, got, want)
+		}
+	}
+	for _, name := range []string{"gateway-2", "coordinator-1", "storage-2"} {
+		send("ACCEPT", "RELEASE")
+		p.Kill(name)
+		send("ACCEPT")
+		drained("after the kill of " + name)
+	}
+}
