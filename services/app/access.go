@@ -53,6 +53,7 @@ var ownRequests = map[mtls.Role][]kmsg.Key{
 	mtls.Storage: {
 		kmsg.DescribeQuorum, kmsg.BrokerRegistration, kmsg.BrokerHeartbeat, kmsg.AlterPartition, kmsg.AssignReplicasToDirs,
 		kmsg.CreateTopics, kmsg.AddPartitionsToTxn, kmsg.InitializeShareGroupState, kmsg.ReadShareGroupState, kmsg.WriteShareGroupState,
+		kmsg.ReadShareGroupStateSummary,
 	},
 	mtls.Coordinator: {
 		kmsg.DescribeQuorum, kmsg.AllocateProducerIDs, kmsg.AddPartitionsToTxn, kmsg.WriteTxnMarkers,

@@ -148,7 +148,7 @@ func (n *Node) DeleteRecords(k kafka.TopicIDPartition, offset int64) errcode.Cod
 		return errcode.NotLeaderOrFollower
 	}
 	result := make(chan replica.Deleted, 1)
-	r.DeleteRecords(offset, result)
+	r.DeleteRecords(offset, false, result)
 	n.settle(r)
 	r.ForgetDelete(result)
 	n.settle(r)

@@ -1837,8 +1837,10 @@ type DeleteRecordsRequest struct {
 	TimeoutMs      int32                     `protobuf:"varint,1,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
 	MetadataOffset int64                     `protobuf:"varint,2,opt,name=metadata_offset,json=metadataOffset,proto3" json:"metadata_offset,omitempty"`
 	Partitions     []*DeleteRecordsPartition `protobuf:"bytes,3,rep,name=partitions,proto3" json:"partitions,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Set by a coordinator that prunes the log of its shard. Clients may not delete records there.
+	PruneShard    bool `protobuf:"varint,4,opt,name=prune_shard,json=pruneShard,proto3" json:"prune_shard,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DeleteRecordsRequest) Reset() {
@@ -1890,6 +1892,13 @@ func (x *DeleteRecordsRequest) GetPartitions() []*DeleteRecordsPartition {
 		return x.Partitions
 	}
 	return nil
+}
+
+func (x *DeleteRecordsRequest) GetPruneShard() bool {
+	if x != nil {
+		return x.PruneShard
+	}
+	return false
 }
 
 type DeleteRecordsPartition struct {
@@ -4004,14 +4013,16 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"error_code\x18\x03 \x01(\x05R\terrorCode\x12!\n" +
 	"\fleader_epoch\x18\x04 \x01(\x05R\vleaderEpoch\x12\x1d\n" +
 	"\n" +
-	"end_offset\x18\x05 \x01(\x03R\tendOffset\"\xab\x01\n" +
+	"end_offset\x18\x05 \x01(\x03R\tendOffset\"\xcc\x01\n" +
 	"\x14DeleteRecordsRequest\x12\x1d\n" +
 	"\n" +
 	"timeout_ms\x18\x01 \x01(\x05R\ttimeoutMs\x12'\n" +
 	"\x0fmetadata_offset\x18\x02 \x01(\x03R\x0emetadataOffset\x12K\n" +
 	"\n" +
 	"partitions\x18\x03 \x03(\v2+.chancery.storage.v1.DeleteRecordsPartitionR\n" +
-	"partitions\"i\n" +
+	"partitions\x12\x1f\n" +
+	"\vprune_shard\x18\x04 \x01(\bR\n" +
+	"pruneShard\"i\n" +
 	"\x16DeleteRecordsPartition\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x16\n" +

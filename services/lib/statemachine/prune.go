@@ -17,7 +17,7 @@ func (p *Partition) Prune(ctx context.Context, offset int64) error {
 		return err
 	}
 	resp, err := node.DeleteRecords(ctx, &storagev1.DeleteRecordsRequest{
-		TimeoutMs: int32(askTimeout.Milliseconds()), MetadataOffset: image.Offset(),
+		TimeoutMs: int32(askTimeout.Milliseconds()), MetadataOffset: image.Offset(), PruneShard: true,
 		Partitions: []*storagev1.DeleteRecordsPartition{{TopicId: p.config.TopicID[:], Partition: p.config.Partition, Offset: offset}},
 	})
 	if err != nil || len(resp.GetPartitions()) == 0 {

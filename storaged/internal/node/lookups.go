@@ -136,7 +136,7 @@ func (n *Node) DeleteRecords(ctx context.Context, req *storagev1.DeleteRecordsRe
 			continue
 		}
 		d := deletion{replica: r, result: make(chan replica.Deleted, 1), out: out}
-		r.DeleteRecords(q.GetOffset(), d.result)
+		r.DeleteRecords(q.GetOffset(), req.GetPruneShard(), d.result)
 		under = append(under, d)
 	}
 	for _, d := range under {

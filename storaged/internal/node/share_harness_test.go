@@ -71,13 +71,15 @@ func (q *queue) Do(_ context.Context, op kmsg.Key, _ string, entries []sharestat
 	return []sharestate.Entry{{State: q.state, Err: q.stateErr}}
 }
 
-// Read serves one record whose value is "remote".
+// Read serves one record and, like an older tiering instance, another beyond the limit offset.
 func (q *queue) Read(_ context.Context, req *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
 	q.stateMu.Lock()
 	defer q.stateMu.Unlock()
-	data := batch("remote").Materialize()
+	data, beyond := batch("remote").Materialize(), batch("stale").Materialize()
 	recordbatch.Header(data).SetBaseOffset(req.GetFetchOffset())
-	return &storagerpc.TierRead{Records: storage.Records{Buffers: buffersOf(data)}, EndOffset: req.GetFetchOffset() + 1}, q.remoteErr
+	recordbatch.Header(beyond).SetBaseOffset(req.GetFetchOffset() + 1)
+	data = append(data, beyond...)
+	return &storagerpc.TierRead{Records: storage.Records{Buffers: buffersOf(data)}, EndOffset: req.GetFetchOffset() + 2}, q.remoteErr
 }
 
 func (q *queue) locked(f func()) {

@@ -280,7 +280,7 @@ func TestShareRemoteFailuresCostNoDelivery(t *testing.T) {
 		q.locked(func() { q.remoteErr = errcode.CorruptMessage.Err() })
 		q.receives("x", "KAFKA_STORAGE_ERROR")
 		q.locked(func() { q.remoteErr = nil })
-		q.want("remote", q.run(t.Context(), q.request("x", 1)), `[{0 0 1}] ["remote"]`)
+		q.receives("x", `[{0 0 1}] ["remote"]`)
 		q.receives("x", `[{1 1 1}] ["b"]`)
 		pass(time.Minute)
 		q.want("memory of chunks", q.metric("chancery_share_chunk_bytes"), "0")

@@ -22,10 +22,10 @@ type waitingDelete struct {
 }
 
 // DeleteRecords moves the log start up. The outcome comes on the channel, which must have room for it, once every live
-// replica has followed.
-func (r *Replica) DeleteRecords(offset int64, result chan<- Deleted) {
+// replica has followed. A shard's log is refused without pruneShard.
+func (r *Replica) DeleteRecords(offset int64, pruneShard bool, result chan<- Deleted) {
 	r.post(event{do: func() {
-		offset, err := r.deleteBelow(offset)
+		offset, err := r.deleteBelow(offset, pruneShard)
 		if err != nil {
 			result <- Deleted{Code: errcode.Of(err), LowWatermark: -1}
 			return
@@ -39,14 +39,14 @@ func (r *Replica) DeleteRecords(offset int64, result chan<- Deleted) {
 	}})
 }
 
-func (r *Replica) deleteBelow(offset int64) (int64, error) {
+func (r *Replica) deleteBelow(offset int64, pruneShard bool) (int64, error) {
 	if r.failed {
 		return 0, errcode.KafkaStorageError.Err()
 	}
 	if !r.View().Leads() {
 		return 0, errcode.NotLeaderOrFollower.Err()
 	}
-	if r.shards != 0 {
+	if r.shards != 0 && !pruneShard {
 		return 0, errcode.InvalidTopicException.Err()
 	}
 	if r.config.CleanupCompact && !r.config.CleanupDelete {
