@@ -29,7 +29,7 @@ func BenchmarkCreateTopics(b *testing.B) {
 			req.Topics = append(req.Topics, topic)
 			resp, err := c.client.Request(b.Context(), req, controllerclient.Sender{})
 			if err != nil || resp.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode != 0 {
-				b.Errorf("%+v, %v", resp, err)
+				b.Errorf("got %+v, %v; want a created topic", resp, err)
 				return
 			}
 		}

@@ -18,7 +18,7 @@ func TestMetrics(t *testing.T) {
 	c.startAll()
 	c.startNode(1)
 	if topic := createTopic(c, "a", 3, 1); topic.ErrorCode != 0 {
-		t.Fatalf("%+v", topic)
+		t.Fatalf("got %+v, want a created topic", topic)
 	}
 	recorder := httptest.NewRecorder()
 	metrics.Handler().ServeHTTP(recorder, httptest.NewRequest("GET", "/metrics", nil))

@@ -68,7 +68,7 @@ func (c *cluster) upgradeQuorum() {
 	req.Version = 2
 	req.FeatureUpdates = []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: "kraft.version", MaxVersionLevel: 1, UpgradeType: 1}}
 	if resp := request[*kmsg.UpdateFeaturesResponse](c, req); resp.ErrorCode != 0 {
-		c.t.Fatalf("%+v", resp)
+		c.t.Fatalf("got %+v, want no error", resp)
 	}
 }
 
@@ -91,25 +91,25 @@ func TestVotersComeAndGo(t *testing.T) {
 	c.startAll()
 	c.active()
 	if code := c.addVoter(4, uuid.Random()); code != errcode.UnsupportedVersion {
-		t.Fatalf("with static voters: %s", code.Name())
+		t.Fatalf("with static voters: %s, want UNSUPPORTED_VERSION", code.Name())
 	}
 	c.upgradeQuorum()
 	id := c.join()
 	voters, observers := c.awaitVoters("controller that would join", func(_, observers map[int32]uuid.UUID) bool { return len(observers) == 1 })
 	directoryID := observers[id]
 	if len(voters) != 3 || voters[1].IsZero() || directoryID.IsZero() {
-		t.Fatalf("voters %v, observers %v", voters, observers)
+		t.Fatalf("voters %v, observers %v; want 3 voters and an observer, with directory ids", voters, observers)
 	}
 	if code := c.removeVoter(id, directoryID); code != errcode.VoterNotFound {
-		t.Fatalf("remove an observer: %s", code.Name())
+		t.Fatalf("remove an observer: %s, want VOTER_NOT_FOUND", code.Name())
 	}
 	begin := time.Now()
 	if code := c.addVoter(id, directoryID); code != 0 {
-		t.Fatalf("add: %s", code.Name())
+		t.Fatalf("add: %s, want NONE", code.Name())
 	}
 	t.Logf("added in %s", time.Since(begin))
 	if code := c.addVoter(id, directoryID); code != errcode.DuplicateVoter {
-		t.Fatalf("add again: %s", code.Name())
+		t.Fatalf("add again: %s, want DUPLICATE_VOTER", code.Name())
 	}
 	voters, _ = c.awaitVoters("four voters", func(voters, observers map[int32]uuid.UUID) bool {
 		return len(voters) == 4 && voters[id] == directoryID && len(observers) == 0
@@ -136,7 +136,7 @@ func TestVotersComeAndGo(t *testing.T) {
 	c.stop(active)
 	n := c.startNode(7)
 	if topic := createTopic(c, "after", 1, 1); topic.ErrorCode != 0 {
-		t.Fatalf("%+v", topic)
+		t.Fatalf("got %+v, want a created topic", topic)
 	}
 	n.beat(false)
 }

@@ -275,7 +275,7 @@ func TestOneController(t *testing.T) {
 	n := c.startNode(7)
 	begin = time.Now()
 	if topic := createTopic(c, "a", 3, 1); topic.ErrorCode != 0 || topic.NumPartitions != 3 {
-		t.Fatalf("%+v", topic)
+		t.Fatalf("got %+v, want a topic with 3 partitions", topic)
 	}
 	t.Logf("topic made in %s", time.Since(begin))
 	if topic := n.follower.Image().TopicByName("a"); topic == nil || len(topic.Partitions) != 3 || topic.Partitions[2].Leader != 7 {
@@ -284,7 +284,7 @@ func TestOneController(t *testing.T) {
 	image := n.follower.Image()
 	features := image.Features()
 	if features["metadata.version"] != 33 || image.Config(metadata.ResourceBroker, "")["min.insync.replicas"] != "1" {
-		t.Fatalf("features %v", features)
+		t.Fatalf("features %v; want metadata.version 33, and min.insync.replicas=1", features)
 	}
 
 	id := c.controllers[0].ClusterID()
@@ -296,7 +296,7 @@ func TestOneController(t *testing.T) {
 		t.Fatalf("cluster id %s, want %s", got, id)
 	}
 	if topic := createTopic(c, "a", 3, 1); topic.ErrorCode != int16(errcode.TopicAlreadyExists) {
-		t.Fatalf("%+v", topic)
+		t.Fatalf("got %+v, want TOPIC_ALREADY_EXISTS", topic)
 	}
 	n.beat(false)
 	// The claim is read from the log soon after the controller decides by it.
@@ -332,7 +332,7 @@ func TestSilentNodeIsFenced(t *testing.T) {
 	c.startAll()
 	n1, n2 := c.startNode(1), c.startNode(2)
 	if topic := createTopic(c, "a", 4, 2); topic.ErrorCode != 0 {
-		t.Fatalf("%+v", topic)
+		t.Fatalf("got %+v, want a created topic", topic)
 	}
 	id := n1.follower.Image().TopicByName("a").ID
 	c.stop(0)
@@ -350,7 +350,7 @@ func TestControlledShutdown(t *testing.T) {
 	c.startAll()
 	n1, n2 := c.startNode(1), c.startNode(2)
 	if topic := createTopic(c, "a", 4, 2); topic.ErrorCode != 0 {
-		t.Fatalf("%+v", topic)
+		t.Fatalf("got %+v, want a created topic", topic)
 	}
 	id := n1.follower.Image().TopicByName("a").ID
 	stops := false
@@ -370,7 +370,7 @@ func TestThreeControllers(t *testing.T) {
 	for i := range 5 {
 		begin := time.Now()
 		if topic := createTopic(c, fmt.Sprintf("before-%d", i), 1, 1); topic.ErrorCode != 0 {
-			t.Fatalf("%+v", topic)
+			t.Fatalf("got %+v, want a created topic", topic)
 		}
 		t.Logf("topic made in %s", time.Since(begin))
 	}
@@ -383,7 +383,7 @@ func TestThreeControllers(t *testing.T) {
 	}
 	begin = time.Now()
 	if topic := createTopic(c, "after", 1, 1); topic.ErrorCode != 0 {
-		t.Fatalf("%+v", topic)
+		t.Fatalf("got %+v, want a created topic", topic)
 	}
 	t.Logf("topic made in %s", time.Since(begin))
 	n.await("topics", func(i *metadata.Image) bool { return i.TopicCount() == 6 })

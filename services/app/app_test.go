@@ -39,7 +39,7 @@ func TestRunUntilTheContextEnds(t *testing.T) {
 				t.Errorf("told to be ready, but: %v", err)
 			}
 			if kafka := p.KafkaAddresses(); len(kafka) != 1 || strings.HasSuffix(kafka[0], ":0") {
-				t.Errorf("Kafka on %v", kafka)
+				t.Errorf("Kafka on %v, want one address with a real port", kafka)
 			}
 			if p.AdminAddress() == "" || p.GRPCAddress() != "" {
 				t.Errorf("admin on %q, other services on %q", p.AdminAddress(), p.GRPCAddress())
@@ -47,7 +47,7 @@ func TestRunUntilTheContextEnds(t *testing.T) {
 			cancel()
 		})
 		if err != nil || !ready {
-			t.Fatalf("ready %v, ended with %v", ready, err)
+			t.Fatalf("ready %v, ended with %v; want ready and no error", ready, err)
 		}
 		cancel()
 	}
@@ -77,7 +77,7 @@ func TestUnknownTarget(t *testing.T) {
 	}
 	_, err = app.New(options("broker", settings))
 	if err == nil || err.Error() != `no target "broker"; there are all, controllerd, coordinatord, gateway, storaged, tiering` {
-		t.Fatalf("got %v", err)
+		t.Fatalf("got %v, want an error that lists the targets", err)
 	}
 }
 
@@ -89,7 +89,7 @@ func TestExamples(t *testing.T) {
 	}
 	targets := []app.Target{app.Gateway, app.Storaged, app.Controllerd, app.Coordinatord, app.Tiering}
 	if len(examples) != len(targets) {
-		t.Errorf("%d examples for %d services", len(examples), len(targets))
+		t.Errorf("got %d examples for %d services, want one each", len(examples), len(targets))
 	}
 	for _, target := range targets {
 		t.Run(string(target), func(t *testing.T) {
@@ -147,9 +147,9 @@ func TestGivenFlagWinsOverTheFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, _ := settings.Get("log.dirs"); got != "d/data" {
-		t.Errorf("log.dirs=%s", got)
+		t.Errorf("log.dirs=%s, want d/data", got)
 	}
 	if got, _ := settings.Get("listeners"); got != "PLAINTEXT://file:1" {
-		t.Errorf("listeners=%s", got)
+		t.Errorf("listeners=%s, want PLAINTEXT://file:1", got)
 	}
 }

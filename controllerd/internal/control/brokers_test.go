@@ -57,7 +57,7 @@ func TestRegistrationIsAmendedByTheSameIncarnation(t *testing.T) {
 	second := w.apply(w.m.RegisterBroker(req)).(*kmsg.BrokerRegistrationResponse)
 	b := w.m.Image().Broker(1)
 	if second.ErrorCode != 0 || second.BrokerEpoch != first.BrokerEpoch || b.Fenced || *b.Rack != "r" {
-		t.Fatalf("%+v, %+v", second, b)
+		t.Fatalf("got %+v, %+v; want the same epoch, unfenced, in rack r", second, b)
 	}
 	if r := w.beat(1, func(r *kmsg.BrokerHeartbeatRequest) { r.CurrentMetadataOffset = first.BrokerEpoch }); r.IsCaughtUp {
 		t.Fatal("it has not seen its own registration and counts as caught up")
@@ -69,11 +69,11 @@ func TestNewIncarnationAfterTheSession(t *testing.T) {
 	w.up(1)
 	epoch := w.epochs[1]
 	if r := w.register(1, ""); errcode.Code(r.ErrorCode) != errcode.DuplicateBrokerRegistration {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want DUPLICATE_BROKER_REGISTRATION", r)
 	}
 	w.advance(10 * time.Second)
 	if r := w.register(1, ""); r.ErrorCode != 0 || r.BrokerEpoch <= epoch {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want a registration with a higher epoch", r)
 	}
 	if b := w.m.Image().Broker(1); !b.Fenced {
 		t.Fatal("a new incarnation is in service at once")
@@ -81,7 +81,7 @@ func TestNewIncarnationAfterTheSession(t *testing.T) {
 	req := kmsg.NewPtrBrokerHeartbeatRequest()
 	req.BrokerID, req.BrokerEpoch = 1, epoch
 	if r := w.apply(w.m.BrokerHeartbeat(req)).(*kmsg.BrokerHeartbeatResponse); errcode.Code(r.ErrorCode) != errcode.StaleBrokerEpoch {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want STALE_BROKER_EPOCH", r)
 	}
 }
 
@@ -89,16 +89,16 @@ func TestNodeIsFencedUntilCaughtUp(t *testing.T) {
 	w := newWorld(t, nil)
 	w.register(1, "")
 	if r := w.beat(1, func(r *kmsg.BrokerHeartbeatRequest) { r.CurrentMetadataOffset = w.epochs[1] - 1 }); !r.IsFenced || r.IsCaughtUp {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want fenced and behind", r)
 	}
 	if r := w.beat(1, func(r *kmsg.BrokerHeartbeatRequest) { r.WantFence = true }); !r.IsFenced || !r.IsCaughtUp {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want fenced and caught up", r)
 	}
 	if r := w.beat(1, nil); r.IsFenced || !r.IsCaughtUp || w.m.Image().Broker(1).Fenced {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want unfenced and caught up", r)
 	}
 	if r := w.beat(1, func(r *kmsg.BrokerHeartbeatRequest) { r.WantFence = true }); !r.IsFenced || r.ShouldShutdown {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want fenced without shutdown", r)
 	}
 }
 
@@ -117,7 +117,7 @@ func TestFencingMovesLeaders(t *testing.T) {
 	w.wantPartition("alone", 0, metadata.NoLeader, nil, []int32{1})
 	after := w.partition("a", 0)
 	if after.LeaderEpoch != before.LeaderEpoch+1 || after.PartitionEpoch != before.PartitionEpoch+1 {
-		t.Fatalf("epochs %d and %d", after.LeaderEpoch, after.PartitionEpoch)
+		t.Fatalf("epochs %d and %d, want each one higher than before", after.LeaderEpoch, after.PartitionEpoch)
 	}
 	if p := w.partition("a", 1); p.LeaderEpoch != 0 || p.PartitionEpoch != 1 {
 		t.Fatalf("a follower's end changed the leader's epoch: %+v", p)
@@ -168,19 +168,19 @@ func TestLastKnownLeader(t *testing.T) {
 	w.register(1, "")
 	p := w.partition("a", 0)
 	if p.Leader != metadata.NoLeader || !slices.Equal(p.LastKnownELR, []int32{1}) || len(p.ISR)+len(p.ELR) != 0 {
-		t.Fatalf("%+v", p)
+		t.Fatalf("got %+v; want no leader, empty ISR and ELR, last known ELR [1]", p)
 	}
 	// Nobody else can have more, so the last leader leads again, and says that it recovers.
 	w.beat(1, nil)
 	p = w.partition("a", 0)
 	if p.Leader != 1 || !p.RecoveringUnclean || p.LastKnownELR != nil {
-		t.Fatalf("%+v", p)
+		t.Fatalf("got %+v; want leader 1, recovering, no last known ELR", p)
 	}
 	if code := w.alterISR("a", 0, nil, 1); code != 0 {
 		t.Fatal(code.Name())
 	}
 	if p = w.partition("a", 0); p.RecoveringUnclean {
-		t.Fatalf("%+v", p)
+		t.Fatalf("got %+v, want a recovered leader", p)
 	}
 }
 
@@ -203,7 +203,7 @@ func TestUncleanElection(t *testing.T) {
 	w.wantPartition("b", 0, metadata.NoLeader, nil, []int32{1})
 	w.wantPartition("a", 0, 2, []int32{2}, nil)
 	if p := w.partition("a", 0); !p.RecoveringUnclean {
-		t.Fatalf("%+v", p)
+		t.Fatalf("got %+v, want a recovering leader", p)
 	}
 	elect := func(kind int8) errcode.Code {
 		req := kmsg.NewPtrElectLeadersRequest()
@@ -230,7 +230,7 @@ func TestUncleanElectionLater(t *testing.T) {
 	w.alterISR("a", 0, nil, 1)
 	w.silence(1)
 	if d, more := w.m.ElectUncleanLeaders(); len(d.Records) != 0 || more {
-		t.Fatalf("%d records", len(d.Records))
+		t.Fatalf("got %d records, want none", len(d.Records))
 	}
 	w.alter(incremental(topicResource, "a", alteration("unclean.leader.election.enable", opSet, "true")))
 	d, _ := w.m.ElectUncleanLeaders()
@@ -254,15 +254,15 @@ func TestElectLeadersErrors(t *testing.T) {
 	}
 	want := []errcode.Code{errcode.ElectionNotNeeded, errcode.UnknownTopicOrPartition, errcode.UnknownTopicOrPartition, errcode.UnknownTopicOrPartition}
 	if !slices.Equal(codes, want) {
-		t.Fatalf("got %v", codes)
+		t.Fatalf("got %v, want %v", codes, want)
 	}
 	req.ElectionType = 7
 	if resp := w.apply(w.m.ElectLeaders(req)).(*kmsg.ElectLeadersResponse); errcode.Code(resp.ErrorCode) != errcode.InvalidRequest {
-		t.Fatalf("%+v", resp)
+		t.Fatalf("got %+v, want INVALID_REQUEST", resp)
 	}
 	req.ElectionType, req.Topics = 0, nil
 	if resp := w.apply(w.m.ElectLeaders(req)).(*kmsg.ElectLeadersResponse); resp.ErrorCode != 0 || len(resp.Topics) != 0 {
-		t.Fatalf("%+v", resp)
+		t.Fatalf("got %+v, want no error and no topics", resp)
 	}
 }
 
@@ -279,7 +279,7 @@ func TestBalanceLeaders(t *testing.T) {
 	w.alterISR("a", 0, nil, 2, 1)
 	d, more := w.m.BalanceLeaders()
 	if more || len(d.Records) != 1 {
-		t.Fatalf("%d records", len(d.Records))
+		t.Fatalf("got %d records, want 1 and no more work", len(d.Records))
 	}
 	w.apply(d)
 	w.wantPartition("a", 0, 1, []int32{2, 1}, nil)
@@ -291,7 +291,7 @@ func TestControlledShutdown(t *testing.T) {
 	w.mustCreate(assigned("a", []int32{1, 2}, []int32{2, 1}))
 	want := func(r *kmsg.BrokerHeartbeatRequest) { r.WantShutdown = true }
 	if r := w.beat(1, want); r.ShouldShutdown || r.IsFenced {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v; want unfenced, no shutdown yet", r)
 	}
 	w.wantPartition("a", 0, 2, []int32{2}, nil)
 	w.wantPartition("a", 1, 2, []int32{2}, nil)
@@ -306,11 +306,11 @@ func TestControlledShutdown(t *testing.T) {
 		t.Fatal(code.Name())
 	}
 	if r := w.create(assigned("b", []int32{1})); errcode.Code(r[0].ErrorCode) != errcode.InvalidReplicaAssignment {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want INVALID_REPLICA_ASSIGNMENT", r)
 	}
 	w.m.Applied(storageKind, 2, w.epochs[2], w.m.Image().Offset())
 	if r := w.beat(1, want); !r.ShouldShutdown || !w.m.Image().Broker(1).Fenced {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want shutdown and a fenced node", r)
 	}
 	w.register(1, "")
 	if r := w.beat(1, nil); r.IsFenced || w.m.Image().Broker(1).InControlledShutdown {
@@ -327,10 +327,10 @@ func TestSilenceDuringShutdown(t *testing.T) {
 	w.beat(1, func(r *kmsg.BrokerHeartbeatRequest) { r.WantShutdown = true })
 	w.silence(1)
 	if r := w.beat(1, nil); !r.IsFenced || !w.m.Image().Broker(1).Fenced {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want fenced", r)
 	}
 	if p := w.partition("a", 0); p.Leader != metadata.NoLeader {
-		t.Fatalf("%+v", p)
+		t.Fatalf("got %+v, want no leader", p)
 	}
 	w.advance(10 * time.Second)
 	w.register(1, "")
@@ -357,7 +357,7 @@ func TestShutdownOfTheLastNode(t *testing.T) {
 	w.beat(1, nil)
 	p := w.partition("a", 0)
 	if p.Leader != 1 || p.RecoveringUnclean {
-		t.Fatalf("%+v", p)
+		t.Fatalf("got %+v; want leader 1, cleanly elected", p)
 	}
 }
 
@@ -381,14 +381,14 @@ func TestFailedDirectory(t *testing.T) {
 	for i, d := range resp.Directories {
 		codes := d.Topics[0].Partitions
 		if codes[0].ErrorCode != 0 || errcode.Code(codes[1].ErrorCode) != errcode.UnknownTopicOrPartition {
-			t.Fatalf("directory %d: %+v", i, codes)
+			t.Fatalf("directory %d: %+v; want NONE, then UNKNOWN_TOPIC_OR_PARTITION", i, codes)
 		}
 	}
 	w.beat(1, func(r *kmsg.BrokerHeartbeatRequest) { r.OfflineLogDirs = [][16]byte{bad} })
 	w.wantPartition("a", 0, 1, []int32{1, 2}, nil)
 	w.wantPartition("a", 1, 2, []int32{2}, nil)
 	if b := w.m.Image().Broker(1); b.Fenced || !slices.Equal(b.Directories, []uuid.UUID{good}) {
-		t.Fatalf("%+v", b)
+		t.Fatalf("got %+v, want unfenced with only the good directory", b)
 	}
 	// A replica that turns out to be in a failed directory cannot stay in sync either.
 	assign.Directories = assign.Directories[1:]
@@ -502,14 +502,14 @@ func TestProducerIDs(t *testing.T) {
 		return w.apply(w.m.AllocateProducerIDs(req, trusted)).(*kmsg.AllocateProducerIDsResponse)
 	}
 	if r := allocate(1, w.epochs[1], true); r.ErrorCode != 0 || r.ProducerIDStart != 0 || r.ProducerIDLen != 1000 {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want 1000 ids from 0", r)
 	}
 	if r := allocate(-1, -1, true); r.ErrorCode != 0 || r.ProducerIDStart != 1000 {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want ids from 1000", r)
 	}
 	for _, r := range []*kmsg.AllocateProducerIDsResponse{allocate(1, 0, true), allocate(-1, -1, false)} {
 		if errcode.Code(r.ErrorCode) != errcode.StaleBrokerEpoch {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want STALE_BROKER_EPOCH", r)
 		}
 	}
 }
@@ -549,13 +549,13 @@ func TestReassignmentReplaced(t *testing.T) {
 			}
 			p := w.partition("a", 0)
 			if !slices.Equal(p.Replicas, c.replicas) || !slices.Equal(p.AddingReplicas, c.adding) || !slices.Equal(p.RemovingReplicas, c.removing) {
-				t.Fatalf("%+v", p)
+				t.Fatalf("got %+v; want replicas %v, adding %v, removing %v", p, c.replicas, c.adding, c.removing)
 			}
 			if isReassigning(p) {
 				w.alterISR("a", 0, nil, p.Replicas...)
 			}
 			if p = w.partition("a", 0); !slices.Equal(p.Replicas, c.second) || isReassigning(p) {
-				t.Fatalf("%+v", p)
+				t.Fatalf("got %+v, want replicas %v and no reassignment", p, c.second)
 			}
 		})
 	}
@@ -589,17 +589,17 @@ func TestReassignment(t *testing.T) {
 		}
 	}
 	if len(list()) != 0 {
-		t.Fatalf("%+v", list())
+		t.Fatalf("got %+v, want no reassignments", list())
 	}
 	if code := reassign(0, []int32{3, 4}); code != 0 {
 		t.Fatal(code.Name())
 	}
 	p := w.partition("a", 0)
 	if !slices.Equal(p.Replicas, []int32{3, 4, 1, 2}) || !slices.Equal(p.AddingReplicas, []int32{3, 4}) || !slices.Equal(p.RemovingReplicas, []int32{1, 2}) || p.Leader != 1 {
-		t.Fatalf("%+v", p)
+		t.Fatalf("got %+v; want replicas [3 4 1 2], adding [3 4], removing [1 2], leader 1", p)
 	}
 	if got := list(); len(got) != 1 || len(got[0].Partitions) != 1 {
-		t.Fatalf("%+v", got)
+		t.Fatalf("got %+v, want one reassignment", got)
 	}
 	if code := w.alterISR("a", 0, nil, 1, 2, 3); code != 0 {
 		t.Fatal(code.Name())
@@ -609,14 +609,14 @@ func TestReassignment(t *testing.T) {
 	}
 	p = w.partition("a", 0)
 	if !slices.Equal(p.Replicas, []int32{3, 4}) || p.AddingReplicas != nil || p.RemovingReplicas != nil || p.Leader != 3 || len(list()) != 0 {
-		t.Fatalf("%+v", p)
+		t.Fatalf("got %+v; want replicas [3 4], leader 3, no reassignment", p)
 	}
 	reassign(0, []int32{4, 1})
 	if code := reassign(0, nil); code != 0 {
 		t.Fatal(code.Name())
 	}
 	if p = w.partition("a", 0); !slices.Equal(p.Replicas, []int32{4, 3}) && !slices.Equal(p.Replicas, []int32{3, 4}) || isReassigning(p) {
-		t.Fatalf("%+v", p)
+		t.Fatalf("got %+v; want replicas 3 and 4, no reassignment", p)
 	}
 	if err := w.check(); err != nil {
 		t.Fatal(err)

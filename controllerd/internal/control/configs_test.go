@@ -44,7 +44,7 @@ func (w *world) alter(req *kmsg.IncrementalAlterConfigsRequest) errcode.Code {
 	w.t.Helper()
 	resp := w.apply(w.m.IncrementalAlterConfigs(req)).(*kmsg.IncrementalAlterConfigsResponse)
 	if len(resp.Resources) != len(req.Resources) {
-		w.t.Fatalf("%d results for %d resources", len(resp.Resources), len(req.Resources))
+		w.t.Fatalf("got %d results for %d resources, want one each", len(resp.Resources), len(req.Resources))
 	}
 	return errcode.Code(resp.Resources[0].ErrorCode)
 }
@@ -129,7 +129,7 @@ func TestResourceTwice(t *testing.T) {
 	resp := w.apply(w.m.IncrementalAlterConfigs(req)).(*kmsg.IncrementalAlterConfigsResponse)
 	for _, r := range resp.Resources {
 		if errcode.Code(r.ErrorCode) != errcode.InvalidRequest {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want INVALID_REQUEST", r)
 		}
 	}
 	if len(resp.Resources) != 2 || w.m.Image().Config(metadata.ResourceTopic, "a") != nil {
@@ -139,7 +139,7 @@ func TestResourceTwice(t *testing.T) {
 	legacy.Resources = []kmsg.AlterConfigsRequestResource{{ResourceType: topicResource, ResourceName: "a"}, {ResourceType: topicResource, ResourceName: "a"}}
 	for _, r := range w.apply(w.m.AlterConfigs(legacy)).(*kmsg.AlterConfigsResponse).Resources {
 		if errcode.Code(r.ErrorCode) != errcode.InvalidRequest {
-			t.Fatalf("%+v", r)
+			t.Fatalf("got %+v, want INVALID_REQUEST", r)
 		}
 	}
 }
@@ -162,7 +162,7 @@ func TestAlterConfigsReplaces(t *testing.T) {
 	}
 	configs := w.m.Image().Config(metadata.ResourceTopic, "a")
 	if len(configs) != 2 || configs["retention.ms"] != "1000" || configs["retention.bytes"] != "7" {
-		t.Fatalf("configs %v", configs)
+		t.Fatalf("configs %v, want only retention.ms=1000 and retention.bytes=7", configs)
 	}
 	for name, c := range map[string]struct {
 		got, want errcode.Code
@@ -178,7 +178,7 @@ func TestAlterConfigsReplaces(t *testing.T) {
 		}
 	}
 	if code := alter(topicResource, "a"); code != 0 || w.m.Image().Config(metadata.ResourceTopic, "a") != nil {
-		t.Fatalf("%s, configs %v", code.Name(), w.m.Image().Config(metadata.ResourceTopic, "a"))
+		t.Fatalf("%s, configs %v; want no error and no configs", code.Name(), w.m.Image().Config(metadata.ResourceTopic, "a"))
 	}
 }
 
@@ -239,7 +239,7 @@ func TestUpdateFeatures(t *testing.T) {
 				t.Fatalf("got %s, want %s", errcode.Code(resp.ErrorCode).Name(), c.want.Name())
 			}
 			if c.want == 0 && w.m.Image().FeatureLevel(c.feature) != c.level {
-				t.Fatalf("level %d", w.m.Image().FeatureLevel(c.feature))
+				t.Fatalf("level %d, want %d", w.m.Image().FeatureLevel(c.feature), c.level)
 			}
 		})
 	}
@@ -257,6 +257,6 @@ func TestOperationsOrderOfResources(t *testing.T) {
 		names = append(names, r.ResourceName)
 	}
 	if !slices.Equal(names, []string{"nope", "b"}) || resp.Resources[0].ErrorCode == 0 || resp.Resources[1].ErrorCode != 0 {
-		t.Fatalf("%+v", resp.Resources)
+		t.Fatalf("got %+v; want an error for nope, then success for b", resp.Resources)
 	}
 }

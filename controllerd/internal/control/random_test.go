@@ -192,7 +192,7 @@ func checkEpochs(t *rapid.T, before, after *metadata.Image) {
 				continue
 			}
 			if q.PartitionEpoch < p.PartitionEpoch || q.LeaderEpoch < p.LeaderEpoch || q.Leader != p.Leader && q.LeaderEpoch == p.LeaderEpoch {
-				t.Fatalf("%s-%d went from %+v to %+v", topic.Name, i, *p, *q)
+				t.Fatalf("%s-%d went from %+v to %+v; want no epoch to fall, and a new leader epoch for a new leader", topic.Name, i, *p, *q)
 			}
 		}
 	}

@@ -44,7 +44,7 @@ func TestServiceLife(t *testing.T) {
 	w := newWorld(t, nil)
 	epoch := w.registerService(gatewayKind, 1)
 	if s := w.m.Image().Service(metadata.Gateway, 1); s == nil || !s.Fenced || s.Epoch != epoch {
-		t.Fatalf("%+v", s)
+		t.Fatalf("got %+v, want a fenced gateway at epoch %d", s, epoch)
 	}
 	if r := w.beatService(gatewayKind, 1, epoch, false); r.GetFenced() || w.m.Image().Service(metadata.Gateway, 1).Fenced {
 		t.Fatal("it is fenced though it has caught up")
@@ -77,7 +77,7 @@ func TestServiceLife(t *testing.T) {
 	}
 	w.beatService(gatewayKind, 1, epoch, false)
 	if r := w.beatService(gatewayKind, 1, epoch, true); !r.GetShouldShutdown() || w.m.Image().Service(metadata.Gateway, 1) != nil {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want shutdown and no registration", r)
 	}
 }
 
@@ -164,7 +164,7 @@ func testShards(t *testing.T, members controllerv1.ServiceKind, shards metadata.
 		}
 	}
 	if moved != 16 {
-		t.Fatalf("%d shards moved", moved)
+		t.Fatalf("%d shards moved, want 16", moved)
 	}
 
 	// One that leaves gives its shards away first, and goes then.
@@ -232,7 +232,7 @@ func TestRegisterControllerNeedsTrust(t *testing.T) {
 	unregister := kmsg.NewPtrUnregisterControllerRequest()
 	unregister.ControllerID = 998
 	if r := w.apply(w.m.UnregisterController(unregister)).(*kmsg.UnregisterControllerResponse); errcode.Code(r.ErrorCode) != errcode.ControllerIdNotRegistered {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want CONTROLLER_ID_NOT_REGISTERED", r)
 	}
 }
 

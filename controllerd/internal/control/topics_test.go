@@ -69,7 +69,7 @@ func TestCreateTopicsRefused(t *testing.T) {
 				t.Fatalf("got %+v, want %s", r, c.want.Name())
 			}
 			if r[0].ErrorMessage == nil || *r[0].ErrorMessage == "" || r[0].Configs == nil || r[0].NumPartitions != -1 {
-				t.Fatalf("got %+v", r[0])
+				t.Fatalf("got %+v; want a message, non-null configs and -1 partitions", r[0])
 			}
 			if w.m.Image() != before {
 				t.Fatal("a refused topic changed something")
@@ -93,7 +93,7 @@ func TestCreateTopics(t *testing.T) {
 	}
 	a := got[0]
 	if a.NumPartitions != 3 || a.ReplicationFactor != 2 {
-		t.Fatalf("%+v", a)
+		t.Fatalf("got %+v, want 3 partitions of 2 replicas", a)
 	}
 	sources := map[string]string{}
 	for _, c := range a.Configs {
@@ -109,7 +109,7 @@ func TestCreateTopics(t *testing.T) {
 	}
 	topic := w.m.Image().TopicByName("a")
 	if topic.ID != uuid.UUID(a.TopicID) || len(topic.Partitions) != 3 {
-		t.Fatalf("%+v", topic)
+		t.Fatalf("got %+v, want the response's id and 3 partitions", topic)
 	}
 	if w.m.Image().Config(metadata.ResourceTopic, "a")["retention.ms"] != "1000" {
 		t.Fatal("the config is lost")
@@ -136,7 +136,7 @@ func TestValidateOnlyChangesNothing(t *testing.T) {
 	alter.ValidateOnly = true
 	for _, d := range []Decision{w.m.CreateTopics(create), w.m.CreatePartitions(grow), w.m.IncrementalAlterConfigs(alter)} {
 		if len(d.Records) != 0 || len(d.Leaders) != 0 {
-			t.Fatalf("%T has records", d.Reply)
+			t.Fatalf("%T has records, want none", d.Reply)
 		}
 	}
 }
@@ -148,7 +148,7 @@ func TestCreationNamesTheLeaders(t *testing.T) {
 	req.Version = 7
 	req.Topics = append(req.Topics, assigned("a", []int32{2, 1}, []int32{3, 1}, []int32{2, 3}))
 	if d := w.m.CreateTopics(req); !slices.Equal(d.Leaders, []int32{2, 3}) {
-		t.Fatalf("leaders %v", d.Leaders)
+		t.Fatalf("leaders %v, want [2 3]", d.Leaders)
 	}
 }
 
@@ -309,7 +309,7 @@ func TestPlacementSpreads(t *testing.T) {
 	}
 	for id := range int32(6) {
 		if leaders[id+1] != 10 || replicas[id+1] != 30 {
-			t.Fatalf("leaders %v, replicas %v", leaders, replicas)
+			t.Fatalf("leaders %v, replicas %v; want 10 and 30 per node", leaders, replicas)
 		}
 	}
 }
@@ -321,7 +321,7 @@ func TestPlacementAvoidsFencedLeaders(t *testing.T) {
 	topic := w.mustCreate(newTopic("a", 30, 3))
 	for i, p := range topic.Partitions {
 		if p.Replicas[0] == 3 || p.Leader == 3 || slices.Contains(p.ISR, 3) || !slices.Contains(p.Replicas, 3) {
-			t.Fatalf("partition %d: %+v", i, p)
+			t.Fatalf("partition %d: %+v; want node 3 as a replica that is neither preferred, leader nor in sync", i, p)
 		}
 	}
 	one := w.mustCreate(newTopic("b", 10, 2))
@@ -336,7 +336,7 @@ func TestAllFenced(t *testing.T) {
 	w := newWorld(t, nil)
 	w.register(1, "")
 	if r := w.create(newTopic("a", 1, 1)); errcode.Code(r[0].ErrorCode) != errcode.InvalidReplicationFactor {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want INVALID_REPLICATION_FACTOR", r)
 	}
 }
 
@@ -350,7 +350,7 @@ func TestCordonedNodeGetsNoReplicas(t *testing.T) {
 		}
 	}
 	if r := w.create(assigned("b", []int32{2})); errcode.Code(r[0].ErrorCode) != errcode.InvalidReplicaAssignment {
-		t.Fatalf("%+v", r)
+		t.Fatalf("got %+v, want INVALID_REPLICA_ASSIGNMENT", r)
 	}
 	w.beat(2, func(r *kmsg.BrokerHeartbeatRequest) { r.CordonedLogDirs = [][16]byte{} })
 	w.mustCreate(assigned("b", []int32{2}))
@@ -360,7 +360,7 @@ func TestDirectoriesOfNewPartitions(t *testing.T) {
 	w := newWorld(t, nil)
 	w.up(1)
 	if got := w.mustCreate(newTopic("a", 1, 1)).Partitions[0].Directories; !slices.Equal(got, []uuid.UUID{w.dirs[1]}) {
-		t.Fatalf("directories %v", got)
+		t.Fatalf("directories %v, want the node's only one", got)
 	}
 	two := w.registration(2, "")
 	two.LogDirs = append(two.LogDirs, uuid.Random())
@@ -368,6 +368,6 @@ func TestDirectoriesOfNewPartitions(t *testing.T) {
 	w.beat(2, nil)
 	p := w.mustCreate(assigned("b", []int32{2})).Partitions[0]
 	if !slices.Equal(p.Directories, []uuid.UUID{uuid.UnassignedDir}) {
-		t.Fatalf("directories %v", p.Directories)
+		t.Fatalf("directories %v, want unassigned", p.Directories)
 	}
 }

@@ -201,7 +201,7 @@ func TestLeaderClaimsAgainAfterAFailedAppend(t *testing.T) {
 			})
 			_, err := c.Do(t.Context(), 0, registration(int32(i)))
 			if lost := fault == memlog.LostRequest; lost != (errcode.Of(err) == errcode.NotController) || !lost && err != nil {
-				t.Fatalf("fault %d: got %v", fault, err)
+				t.Fatalf("fault %d: got %v; want NOT_CONTROLLER for a lost request, otherwise success", fault, err)
 			}
 			begin := time.Now()
 			eventually(t, "active again", func() bool {
@@ -230,14 +230,14 @@ func TestNothingUnseatsTheController(t *testing.T) {
 		"an error": func(*control.Manager) (control.Decision, error) { return control.Decision{}, errors.New("no") },
 	} {
 		if _, err := c.Do(t.Context(), 0, decide); errcode.Of(err) != errcode.UnknownServerError {
-			t.Fatalf("%s: got %v", name, err)
+			t.Fatalf("%s: got %v, want UNKNOWN_SERVER_ERROR", name, err)
 		}
 	}
 	if _, err := c.Do(t.Context(), 0, registration(1)); err != nil {
 		t.Fatal(err)
 	}
 	if holder := c.Feed.State().Holder; holder.Epoch != 1 {
-		t.Fatalf("epoch %d", holder.Epoch)
+		t.Fatalf("epoch %d, want 1", holder.Epoch)
 	}
 }
 
@@ -269,11 +269,11 @@ func TestLargeDecisionIsATransaction(t *testing.T) {
 	}
 	for _, b := range store.Batches() {
 		if size := sizeOf(b.Records); size > 1<<20 {
-			t.Fatalf("a batch of %d bytes", size)
+			t.Fatalf("a batch of %d bytes, want at most 1 MiB", size)
 		}
 	}
 	if n := len(c.Feed.Image().ConfigResources(metadata.ResourceGroup)); n != 6000 {
-		t.Fatalf("%d resources", n)
+		t.Fatalf("got %d resources, want 6000", n)
 	}
 	checkLog(t, store)
 }

@@ -105,7 +105,7 @@ func TestRestartKeepsEverything(t *testing.T) {
 	}
 	t.Logf("restarted and claimed in %s", time.Since(begin))
 	if term.Epoch() != 2 || term.EndOffset() != 5 {
-		t.Fatalf("epoch %d, end %d", term.Epoch(), term.EndOffset())
+		t.Fatalf("epoch %d, end %d; want 2 and 5", term.Epoch(), term.EndOffset())
 	}
 }
 
@@ -223,11 +223,11 @@ func TestFailoverOfThree(t *testing.T) {
 	rest[first] = nil
 	second, next, _ := appendAsLeader(t, rest, end, 1)
 	if next.Epoch() <= term.Epoch() {
-		t.Fatalf("epoch %d after %d", next.Epoch(), term.Epoch())
+		t.Fatalf("epoch %d after %d, want a higher one", next.Epoch(), term.Epoch())
 	}
 	t.Logf("another member appended after %s", time.Since(begin))
 	if voters, err := members[second].Voters(t.Context()); err != nil || len(voters) != 3 {
-		t.Fatalf("voters %v, %v", voters, err)
+		t.Fatalf("voters %v, %v; want 3", voters, err)
 	}
 
 	// The member comes back with its disk, and would be refused without it.
@@ -350,7 +350,7 @@ func TestBrokenFilesAreReported(t *testing.T) {
 	closeMember(t, m)
 	files, err := filepath.Glob(filepath.Join(dir, "member", "wal", "*.wal"))
 	if err != nil || len(files) != 1 {
-		t.Fatalf("files %v, %v", files, err)
+		t.Fatalf("files %v, %v; want one WAL file", files, err)
 	}
 	data, err := os.ReadFile(files[0])
 	if err != nil {

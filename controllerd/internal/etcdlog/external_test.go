@@ -101,7 +101,7 @@ func TestExternalTakeover(t *testing.T) {
 	}
 	t.Logf("took over after %s", time.Since(begin))
 	if next.EndOffset() != 3 || next.Epoch() != term.Epoch()+1 {
-		t.Fatalf("end %d of epoch %d", next.EndOffset(), next.Epoch())
+		t.Fatalf("end %d of epoch %d, want 3 and the next epoch", next.EndOffset(), next.Epoch())
 	}
 	if err := term.Append(t.Context(), metalogtest.Batch(term, 3, 1)); !errors.Is(err, metalog.ErrFenced) {
 		t.Fatalf("got %v, want fenced", err)
@@ -147,7 +147,7 @@ func TestExternalLeadership(t *testing.T) {
 			}
 			e.settle(began.Add(x.at))
 			if e.leads != x.leads {
-				t.Errorf("leads: %t", e.leads)
+				t.Errorf("leads: %t, want %t", e.leads, x.leads)
 			}
 		})
 	}

@@ -58,16 +58,16 @@ func TestOffer(t *testing.T) {
 	offer(t, f, configBatch(3, 1, 1))
 	s := f.State()
 	if s.Next != 4 || s.Epoch != 1 || s.Image.Offset() != 3 || len(s.Image.ConfigResources(metadata.ResourceGroup)) != 4 {
-		t.Fatalf("%+v", s)
+		t.Fatalf("got %+v, want 4 records applied in epoch 1", s)
 	}
 	if epoch, ok := f.EpochAt(3); !ok || epoch != 1 {
-		t.Fatalf("epoch %d, %t", epoch, ok)
+		t.Fatalf("epoch %d, %t; want 1, true", epoch, ok)
 	}
 	if _, ok := f.EpochAt(1); ok {
 		t.Fatal("a batch begins at offset 1")
 	}
 	if err := f.Offer(configBatch(9, 1, 1), nil); !errors.Is(err, metadata.ErrReplay) {
-		t.Fatalf("got %v", err)
+		t.Fatalf("got %v, want ErrReplay", err)
 	}
 	if f.State().Loaded {
 		t.Fatal("a feed with a gap counts as loaded")
@@ -80,16 +80,16 @@ func TestTransactionsStayHidden(t *testing.T) {
 	offer(t, f, &metalog.Batch{BaseOffset: 1, Epoch: 1, Records: append(metarecord.EncodeAll([]metarecord.Record{&metarecord.BeginTransactionRecord{}}), configBatch(2, 1, 1).Records...)})
 	s := f.State()
 	if !s.InTransaction || s.Next != 3 || s.Image.Offset() != 0 {
-		t.Fatalf("%+v", s)
+		t.Fatalf("got %+v; want an open transaction, next offset 3, image at 0", s)
 	}
 	// A follower that comes now gets a snapshot of what is visible, and the transaction's part so far.
 	snapshot, err := f.snapshotFor()
 	if err != nil || snapshot.end != 1 {
-		t.Fatalf("snapshot to offset %d, %v", snapshot.end, err)
+		t.Fatalf("snapshot to offset %d, %v; want 1", snapshot.end, err)
 	}
 	offer(t, f, &metalog.Batch{BaseOffset: 3, Epoch: 1, Records: metarecord.EncodeAll([]metarecord.Record{&metarecord.EndTransactionRecord{}})})
 	if s := f.State(); s.InTransaction || s.Image.Offset() != 3 || len(s.Image.ConfigResources(metadata.ResourceGroup)) != 2 {
-		t.Fatalf("%+v", s)
+		t.Fatalf("got %+v; want no transaction, image at 3 with 2 resources", s)
 	}
 }
 
@@ -197,10 +197,10 @@ func TestFollowersSeeEverything(t *testing.T) {
 			}
 			synctest.Wait() // Who is active is told beside the log.
 			if got := f.Image(); got.Offset() != 10 || len(got.ConfigResources(metadata.ResourceGroup)) != 11 || got.ClusterID() != clusterID {
-				t.Fatalf("offset %d", got.Offset())
+				t.Fatalf("offset %d; want 10, with 11 resources and the cluster id", got.Offset())
 			}
 			if a := f.ActiveController(); a.ID != 1 || a.Address != "controller-1:1" {
-				t.Fatalf("%+v", a)
+				t.Fatalf("got %+v, want controller 1 with its address", a)
 			}
 		}
 		synctest.Wait()
@@ -217,7 +217,7 @@ func TestFollowersSeeEverything(t *testing.T) {
 		s.feed.SetHolder(metalog.Holder{Epoch: 2, ID: 2, Address: "controller-2:1"})
 		synctest.Wait()
 		if a := early.ActiveController(); a.ID != 2 {
-			t.Fatalf("%+v", a)
+			t.Fatalf("got %+v, want controller 2", a)
 		}
 		for _, f := range []*metadata.Follower{early, late} {
 			if err := f.Stop(context.WithoutCancel(t.Context())); err != nil {
@@ -308,15 +308,15 @@ func TestReportersGetNoLog(t *testing.T) {
 		offer(t, s.feed, configBatch(1, 1, 1))
 		<-time.After(time.Second)
 		if ack, _ := s.acks.Get(Follower{Kind: controllerv1.ServiceKind_SERVICE_KIND_STORAGE, ID: 7}); ack.Offset != 9 || ack.Epoch != 3 {
-			t.Fatalf("%+v", ack)
+			t.Fatalf("got %+v, want offset 9 of epoch 3", ack)
 		}
 		if ack, _ := s.acks.Get(Follower{Kind: controllerv1.ServiceKind_SERVICE_KIND_CONTROLLER, ID: 2}); ack.CaughtUp.IsZero() {
-			t.Fatalf("%+v", ack)
+			t.Fatalf("got %+v, want caught up", ack)
 		}
 		stream.mu.Lock()
 		for _, m := range stream.sent {
 			if m.GetHeartbeat() == nil {
-				t.Errorf("sent %v", m)
+				t.Errorf("sent %v, want only heartbeats", m)
 			}
 		}
 		stream.mu.Unlock()
@@ -375,7 +375,7 @@ func TestStandbyDoesNotTakeFollowersBack(t *testing.T) {
 		stream.mu.Lock()
 		batches := slices.DeleteFunc(slices.Clone(stream.sent), func(m *controllerv1.FollowMetadataResponse) bool { return m.GetHeartbeat() != nil })
 		if len(batches) != 1 || batches[0].GetBatch().GetBaseOffset() != 2 {
-			t.Errorf("sent %v", stream.sent)
+			t.Errorf("sent %v, want only the batch at offset 2", stream.sent)
 		}
 		stream.mu.Unlock()
 		close(stream.requests)

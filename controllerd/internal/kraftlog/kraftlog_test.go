@@ -129,7 +129,7 @@ func TestCopyFollowsAndRestarts(t *testing.T) {
 		first, next, types := readLog(t, dir)
 		want := []metarecord.Type{metarecord.Config, metarecord.Config, metarecord.NoOp, metarecord.Config, metarecord.Config}
 		if first != 0 || next != 5 || fmt.Sprint(types) != fmt.Sprint(want) {
-			t.Fatalf("%d to %d: %v", first, next, types)
+			t.Fatalf("got %d to %d: %v, want 0 to 5: %v", first, next, types, want)
 		}
 		w.add(t, 2, 1)
 		w.run(t, nil)
@@ -142,7 +142,7 @@ func TestCopyFollowsAndRestarts(t *testing.T) {
 			"quorum-state":            `{"leaderId":3,"leaderEpoch":1,"votedId":-1,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAAAA","data_version":1}`,
 		} {
 			if got, err := os.ReadFile(filepath.Join(dir, name)); err != nil || string(got) != want {
-				t.Errorf("%s: %q, %v", name, got, err)
+				t.Errorf("%s: %q, %v; want %q", name, got, err, want)
 			}
 		}
 	})
@@ -220,7 +220,7 @@ func TestCopyBeginsAnew(t *testing.T) {
 		behind.add(t, 9, 2)
 		behind.run(t, nil)
 		if first, next, _ := readLog(t, dir); first != 102 || next != 104 {
-			t.Fatalf("%d to %d", first, next)
+			t.Fatalf("got %d to %d, want 102 to 104", first, next)
 		}
 	})
 }
@@ -243,7 +243,7 @@ func checkSnapshot(t testing.TB, path string, atLeast int) {
 		if !h.IsControl() {
 			for _, kind := range typesOf(t, it.Bytes()) {
 				if kind.Own() {
-					t.Errorf("a %s in %s", kind, path)
+					t.Errorf("a %s in %s, want only Kafka's record types", kind, path)
 				}
 				records++
 			}
@@ -361,7 +361,7 @@ func FuzzScan(f *testing.F) {
 		}
 		found, err := scan(path, 0)
 		if err != nil || found.bytes > int64(len(raw)) || found.next < 0 {
-			t.Fatalf("%+v, %v", found, err)
+			t.Fatalf("got %+v, %v; want a position within the input", found, err)
 		}
 	})
 }

@@ -26,7 +26,7 @@ func TestBatchRoundTrip(t *testing.T) {
 			t.Fatalf("got %+v, want %+v", got, b)
 		}
 		if got.EndOffset() != b.BaseOffset+int64(len(b.Records)) {
-			t.Fatalf("end offset %d", got.EndOffset())
+			t.Fatalf("end offset %d, want %d", got.EndOffset(), b.BaseOffset+int64(len(b.Records)))
 		}
 		at := rapid.IntRange(0, len(data)-1).Draw(t, "flip")
 		data[at] ^= 1 << rapid.IntRange(0, 7).Draw(t, "bit")

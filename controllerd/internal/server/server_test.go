@@ -34,12 +34,12 @@ func TestDescribeCluster(t *testing.T) {
 		want    errcode.Code
 	}{{0, 1, errcode.InvalidRequest}, {1, 1, errcode.MismatchedEndpointType}, {1, 2, errcode.None}, {1, 3, errcode.UnsupportedEndpointType}} {
 		if resp := describe(c.version, c.kind); errcode.Code(resp.ErrorCode) != c.want {
-			t.Errorf("version %d, type %d: got %s", c.version, c.kind, errcode.Code(resp.ErrorCode).Name())
+			t.Errorf("version %d, type %d: got %s; want %s", c.version, c.kind, errcode.Code(resp.ErrorCode).Name(), c.want.Name())
 		}
 	}
 	resp := describe(2, 2)
 	if resp.ClusterID != "the-cluster" || resp.ControllerID != 1 || len(resp.Brokers) != 2 || resp.Brokers[0].Host != "a" ||
 		resp.Brokers[0].Port != 5 || resp.Brokers[1].Host != "d" || resp.Brokers[1].Port != 6 {
-		t.Fatalf("%+v", resp)
+		t.Fatalf("got %+v, want both controllers with their endpoints", resp)
 	}
 }

@@ -283,7 +283,7 @@ func TestPlan(t *testing.T) {
 			for i, text := range strings.Split(list, ",") {
 				id, port, _ := strings.Cut(text, ":")
 				if id != strconv.Itoa(i+1) {
-					t.Errorf("%s: node.ports=%s", p.name, list)
+					t.Errorf("%s: node.ports=%s, want the nodes in order", p.name, list)
 				}
 				addresses = append(addresses, net.JoinHostPort("127.0.0.1", port))
 			}
@@ -308,7 +308,7 @@ func TestPlan(t *testing.T) {
 	c.LogDirs = 2
 	for _, p := range plan(c) {
 		if got := p.properties["log.dirs"]; p.name == "storage-2" && got != "/data/storage-2/data,/data/storage-2/data-2" {
-			t.Errorf("log.dirs=%s", got)
+			t.Errorf("log.dirs=%s, want data and data-2", got)
 		}
 	}
 	if len(used) != c.Ports() {
@@ -330,7 +330,7 @@ func TestValidate(t *testing.T) {
 		c := good
 		change(&c)
 		if err := c.Validate(); err == nil || !strings.Contains(err.Error(), name) {
-			t.Errorf("%s: got %v", name, err)
+			t.Errorf("%s: got %v, want an error that names the flag", name, err)
 		}
 	}
 	if err := good.Validate(); err != nil {
@@ -345,11 +345,11 @@ func TestStateFileIsPrivate(t *testing.T) {
 	}
 	info, err := os.Stat(filepath.Join(dir, stateFile))
 	if err != nil || info.Mode().Perm() != 0o600 {
-		t.Fatalf("mode %v, %v", info.Mode(), err)
+		t.Fatalf("mode %v, %v; want 0600", info.Mode(), err)
 	}
 	data, _ := json.Marshal(Process{Name: "n", State: Killed})
 	if string(data) != `{"name":"n","service":"","pid":0,"addresses":null,"state":"killed"}` {
-		t.Errorf("got %s", data)
+		t.Errorf("got %s, want the lower-case field names", data)
 	}
 	if _, err := readState(t.TempDir()); err == nil || errors.Is(err, os.ErrNotExist) {
 		t.Errorf("got %v, want an error that says what is missing", err)

@@ -84,7 +84,7 @@ func TestFirstFailureIsTheGroups(t *testing.T) {
 	}
 	a.failed <- errors.New("disk gone")
 	if err := <-g.Failed(); err.Error() != "a failed: disk gone" {
-		t.Fatalf("got %v", err)
+		t.Fatalf("got %v, want the failure of a", err)
 	}
 	if err := g.Stop(t.Context()); err != nil {
 		t.Fatal(err)
@@ -95,7 +95,7 @@ func TestReadyNamesWhoIsNot(t *testing.T) {
 	a, b, c := &fake{name: "a"}, &fake{name: "b", readyErr: errors.New("fenced")}, &fake{name: "c", readyErr: errors.New("loading")}
 	g, _ := group(a, b, c)
 	if got := strings.Split(g.Ready().Error(), "\n"); !slices.Equal(got, []string{"b: fenced", "c: loading"}) {
-		t.Fatalf("got %q", got)
+		t.Fatalf("got %q, want the reasons of b and c", got)
 	}
 	b.readyErr, c.readyErr = nil, nil
 	if err := g.Ready(); err != nil {

@@ -156,7 +156,7 @@ func TestFollow(t *testing.T) {
 		s := <-source.opened
 		synctest.Wait()
 		if m := s.first(); m.GetFromOffset() != 0 || m.GetLastEpoch() != -1 || m.GetId() != 4 || m.GetMemberEpoch() != 11 {
-			t.Errorf("first message %v", m)
+			t.Errorf("first message %v; want offset 0, epoch -1, id 4, member epoch 11", m)
 		}
 		s.snapshot("c", 9, 2, featureLevel("a", 1), featureLevel("b", 1))
 		synctest.Wait()
@@ -174,7 +174,7 @@ func TestFollow(t *testing.T) {
 			t.Errorf("not ready: %v", err)
 		}
 		if a := f.ActiveController(); a != (ActiveController{7, "h:1", 3}) {
-			t.Errorf("active controller %+v", a)
+			t.Errorf("active controller %+v, want 7 at h:1 in epoch 3", a)
 		}
 		done := make(chan error)
 		go func() { done <- f.Await(t.Context(), 12) }()
@@ -185,18 +185,18 @@ func TestFollow(t *testing.T) {
 		}
 		synctest.Wait()
 		if f.Image().FeatureLevel("a") != 3 || f.Image().ClusterID() != "c" || f.Image().Epoch() != 3 {
-			t.Errorf("features %v", f.Image().Features())
+			t.Errorf("features %v; want a=3, in cluster c at epoch 3", f.Image().Features())
 		}
 		if got := p.String(); got != "-1>9 9>10 10>12" {
-			t.Errorf("published %s", got)
+			t.Errorf("published %s, want -1>9 9>10 10>12", got)
 		}
 		if got := s.acks(); !slices.Equal(got, []int64{9, 10, 12}) {
-			t.Errorf("acknowledged %v", got)
+			t.Errorf("acknowledged %v, want [9 10 12]", got)
 		}
 		f.Acknowledge()
 		synctest.Wait()
 		if got := s.acks(); !slices.Equal(got, []int64{9, 10, 12, 12}) {
-			t.Errorf("acknowledged %v", got)
+			t.Errorf("acknowledged %v, want [9 10 12 12]", got)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -218,7 +218,7 @@ func TestFollowLateSubscriber(t *testing.T) {
 		s.batch(11, 2, featureLevel("c", 1))
 		synctest.Wait()
 		if got := p.String(); got != "-1>10 10>11" {
-			t.Errorf("published %s", got)
+			t.Errorf("published %s, want -1>10 10>11", got)
 		}
 	})
 }
@@ -237,32 +237,32 @@ func TestFollowGoesToAnotherController(t *testing.T) {
 		// Heartbeats keep the stream; after the last one it is given up.
 		s = <-source.opened
 		if waited := time.Since(began); waited < 7*time.Second || waited > 8*time.Second {
-			t.Errorf("another controller after %s", waited)
+			t.Errorf("another controller after %s, want 7 to 8s", waited)
 		}
 		synctest.Wait()
 		if m := s.first(); m.GetFromOffset() != 11 || m.GetLastEpoch() != 5 {
-			t.Errorf("first message %v", m)
+			t.Errorf("first message %v, want offset 11 after epoch 5", m)
 		}
 		s.batch(11, 5, featureLevel("c", 1))
 		synctest.Wait()
 		if got := s.acks(); !slices.Equal(got, []int64{11}) {
-			t.Errorf("acknowledged %v", got)
+			t.Errorf("acknowledged %v, want [11]", got)
 		}
 		// A stream that ends is replaced soon.
 		close(s.out)
 		began = time.Now()
 		s = <-source.opened
 		if waited := time.Since(began); waited > time.Second {
-			t.Errorf("another stream after %s", waited)
+			t.Errorf("another stream after %s, want at most 1s", waited)
 		}
 		synctest.Wait()
 		if m := s.first(); m.GetFromOffset() != 12 {
-			t.Errorf("first message %v", m)
+			t.Errorf("first message %v, want offset 12", m)
 		}
 		s.heartbeat(11)
 		synctest.Wait()
 		if got := s.acks(); !slices.Equal(got, []int64{11}) {
-			t.Errorf("acknowledged %v", got)
+			t.Errorf("acknowledged %v, want [11]", got)
 		}
 	})
 }
@@ -287,7 +287,7 @@ func TestFollowBadBatches(t *testing.T) {
 				s = <-source.opened
 				synctest.Wait()
 				if m := s.first(); m.GetFromOffset() != 0 {
-					t.Errorf("first message %v", m)
+					t.Errorf("first message %v, want offset 0", m)
 				}
 				if f.Image().FeatureLevel("x") != 0 {
 					t.Error("part of a bad batch is to be seen")
@@ -300,10 +300,10 @@ func TestFollowBadBatches(t *testing.T) {
 				synctest.Wait()
 				features := f.Image().Features()
 				if len(features) != 3 || features["y"] != 1 || f.Image().Offset() != 21 {
-					t.Errorf("features %v at %d", features, f.Image().Offset())
+					t.Errorf("features %v at %d; want a, y and z at 21", features, f.Image().Offset())
 				}
 				if got := p.String(); got != "-1>9 9>10 10>20 20>21" {
-					t.Errorf("published %s", got)
+					t.Errorf("published %s, want -1>9 9>10 10>20 20>21", got)
 				}
 			})
 		})
@@ -315,7 +315,7 @@ func TestFollowAnotherCluster(t *testing.T) {
 		s := <-source.opened
 		s.snapshot("theirs", 9, 2, featureLevel("a", 1))
 		if err := <-f.Failed(); err == nil || !strings.Contains(err.Error(), "cluster theirs") {
-			t.Errorf("failed with %v", err)
+			t.Errorf("failed with %v, want the other cluster named", err)
 		}
 		if f.Image().Offset() != -1 {
 			t.Error("the image of another cluster was taken")
@@ -341,14 +341,14 @@ func TestFollowSlowPublisher(t *testing.T) {
 		close(p.block)
 		synctest.Wait()
 		if f.Image().Offset() != 209 {
-			t.Errorf("image at %d", f.Image().Offset())
+			t.Errorf("image at %d, want 209", f.Image().Offset())
 		}
 		// What waited was published in few steps, and the last of it acknowledged.
 		if got := p.String(); strings.Count(got, ">") > 20 || !strings.HasSuffix(got, ">209") {
-			t.Errorf("published %s", got)
+			t.Errorf("published %s, want at most 20 steps up to 209", got)
 		}
 		if acks := s.acks(); len(acks) == 0 || acks[len(acks)-1] != 209 || len(acks) > 20 {
-			t.Errorf("acknowledged %v", acks)
+			t.Errorf("acknowledged %v, want at most 20 steps up to 209", acks)
 		}
 	})
 }
@@ -367,12 +367,12 @@ func TestFollowTransaction(t *testing.T) {
 		s = <-source.opened
 		synctest.Wait()
 		if m := s.first(); m.GetFromOffset() != 2 {
-			t.Errorf("first message %v", m)
+			t.Errorf("first message %v, want offset 2", m)
 		}
 		s.batch(2, 1, featureLevel("b", 1), &metarecord.EndTransactionRecord{})
 		synctest.Wait()
 		if f.Image().Offset() != 3 || len(f.Image().Features()) != 2 {
-			t.Errorf("features %v at %d", f.Image().Features(), f.Image().Offset())
+			t.Errorf("features %v at %d, want a and b at 3", f.Image().Features(), f.Image().Offset())
 		}
 	})
 }

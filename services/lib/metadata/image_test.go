@@ -70,7 +70,7 @@ func TestPartitionChange(t *testing.T) {
 		}
 		changes := slices.Collect(d.Topics())
 		if len(changes) != 1 || len(slices.Collect(changes[0].Partitions())) != 1 {
-			t.Errorf("%s: changes %+v", c.what, changes)
+			t.Errorf("%s: changes %+v, want one partition", c.what, changes)
 		}
 	}
 	// The recovery state and the ELR end when a record says so, and only then.
@@ -82,7 +82,7 @@ func TestPartitionChange(t *testing.T) {
 	r.LeaderRecoveryState = metarecord.Recovered
 	done := apply(t, recovering, r, &metarecord.ClearElrRecord{}).Image().Partition(id(1), 0)
 	if !still.RecoveringUnclean || len(still.ELR) != 1 || done.RecoveringUnclean || done.ELR != nil || done.PartitionEpoch != 3 {
-		t.Errorf("still %+v, done %+v", still, done)
+		t.Errorf("still %+v, done %+v; want recovering with an ELR, then recovered without one at partition epoch 3", still, done)
 	}
 }
 
@@ -91,25 +91,25 @@ func TestTopics(t *testing.T) {
 		&metarecord.TopicRecord{Name: "a", TopicID: id(1)}, partitionRecord(id(1), 1, 1), partitionRecord(id(1), 0, 1),
 		&metarecord.ConfigRecord{ResourceType: 2, ResourceName: "a", Name: "retention.ms", Value: text("1")}).Image()
 	if a := one.TopicByName("a"); a == nil || len(a.Partitions) != 2 || one.TopicCount() != 1 {
-		t.Fatalf("topic %+v", a)
+		t.Fatalf("topic %+v; want the only topic, with 2 partitions", a)
 	}
 	// Deleted and made again under the same name in one batch.
 	d := apply(t, one, &metarecord.RemoveTopicRecord{TopicID: id(1)}, &metarecord.TopicRecord{Name: "a", TopicID: id(2)}, partitionRecord(id(2), 0, 1))
 	two := d.Image()
 	if two.Topic(id(1)) != nil || two.TopicByName("a").ID != id(2) || two.Config(ResourceTopic, "a") != nil || two.ConfigResources(ResourceTopic) != nil {
-		t.Errorf("after the replacement: %v", contents(two))
+		t.Errorf("after the replacement: %v; want only the new id, without configs", contents(two))
 	}
 	changes := slices.Collect(d.Topics())
 	if len(changes) != 2 || changes[0].New != nil || changes[0].ID() != id(1) || changes[1].Old != nil || changes[1].Name() != "a" {
-		t.Errorf("changes %+v", changes)
+		t.Errorf("changes %+v; want a deletion, then a creation", changes)
 	}
 	if got := slices.Collect(d.Configs()); len(got) != 1 || got[0] != (ConfigResource{ResourceTopic, "a"}) {
-		t.Errorf("configs %v", got)
+		t.Errorf("configs %v, want those of topic a", got)
 	}
 	// Made and deleted in one batch leaves no trace.
 	d = apply(t, two, &metarecord.TopicRecord{Name: "b", TopicID: id(3)}, partitionRecord(id(3), 0, 1), &metarecord.RemoveTopicRecord{TopicID: id(3)})
 	if got := slices.Collect(d.Topics()); len(got) != 0 || d.Image().TopicByName("b") != nil {
-		t.Errorf("changes %+v", got)
+		t.Errorf("changes %+v, want none", got)
 	}
 	if one.TopicByName("a").ID != id(1) || one.Config(ResourceTopic, "a")["retention.ms"] != "1" {
 		t.Error("an earlier image changed")
@@ -144,7 +144,7 @@ func TestReplayRefuses(t *testing.T) {
 		"quota of an unknown element": {&metarecord.ClientQuotaRecord{Entity: []metarecord.QuotaEntity{{Type: "planet"}}}},
 	} {
 		if _, err := base.Apply(9, 1, records...); err == nil || !strings.Contains(err.Error(), ErrReplay.Error()) {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: %v, want ErrReplay", what, err)
 		}
 	}
 	d := NewDelta(base)
@@ -166,13 +166,13 @@ func TestMembers(t *testing.T) {
 		&metarecord.RegisterControllerRecord{ControllerID: 3, EndPoints: endpoint},
 		&metarecord.ShardRecord{Kind: 1, Shard: 7, Owner: 1, Epoch: 1}).Image()
 	if got := one.Brokers(); len(got) != 2 || got[0].ID != 1 || got[1].Directories[0] != id(1) || got[1].SupportedFeatures["metadata.version"].Max != 33 {
-		t.Errorf("brokers %+v", got)
+		t.Errorf("brokers %+v; want two, sorted, with directories and features", got)
 	}
 	if got := one.Services(Gateway); len(got) != 2 || got[0].ID != 2 || len(one.Services(Tiering)) != 0 || one.Services(Coordinator)[0].Version != "v" {
-		t.Errorf("gateways %+v", got)
+		t.Errorf("gateways %+v; want two, sorted by id", got)
 	}
 	if e, ok := one.Service(Coordinator, 1).Endpoint(GRPCEndpoint); !ok || e.Port != 1 || one.Service(Coordinator, 2) != nil {
-		t.Errorf("endpoint %+v", e)
+		t.Errorf("endpoint %+v, want port 1", e)
 	}
 	if one.Shard(GroupShard, 7) != (Shard{1, 1}) || one.Shard(GroupShard, 8) != (Shard{Owner: -1}) || one.Shard(ShareShard, 7) != (Shard{Owner: -1}) {
 		t.Error("wrong shards")
@@ -188,7 +188,7 @@ func TestMembers(t *testing.T) {
 	two := d.Image()
 	b := two.Broker(3)
 	if b.Fenced || !b.InControlledShutdown || len(b.CordonedDirectories) != 1 || two.Broker(1) != nil || *b.Rack != "r" || len(b.Directories) != 2 {
-		t.Errorf("broker %+v", b)
+		t.Errorf("broker %+v; want unfenced, in controlled shutdown, with one of two directories cordoned", b)
 	}
 	if !one.Broker(3).Fenced || one.Broker(1) == nil {
 		t.Error("an earlier image changed")
@@ -250,16 +250,16 @@ func TestKafkaLog(t *testing.T) {
 	i := l.Take().Image()
 	a := i.TopicByName("a")
 	if a == nil || len(a.Partitions) != 3 || a.Partitions[0].Replicas[0] != 1 || i.TopicCount() != 1 {
-		t.Errorf("topic a is %+v", a)
+		t.Errorf("topic a is %+v; want 3 partitions, the first on node 1", a)
 	}
 	if got := i.Config(ResourceTopic, "a"); !maps.Equal(got, map[string]string{"cleanup.policy": "compact"}) {
-		t.Errorf("configs of a: %v", got)
+		t.Errorf("configs of a: %v, want only cleanup.policy=compact", got)
 	}
 	if i.FeatureLevel("metadata.version") != 33 || i.Config(ResourceBroker, "")["min.insync.replicas"] != "1" || i.NextProducerID() != 1000 {
-		t.Errorf("features %v, producer id %d", i.Features(), i.NextProducerID())
+		t.Errorf("features %v, producer id %d; want metadata.version 33 and 1000", i.Features(), i.NextProducerID())
 	}
 	if b := i.Broker(1); b == nil || len(b.Directories) != 1 || len(i.Controllers()) != 1 {
-		t.Errorf("broker %+v", b)
+		t.Errorf("broker %+v; want one directory, and one controller", b)
 	}
 	if len(slices.Collect(i.ACLs())) != 0 || len(maps.Collect(i.ClientQuotas())) != 1 {
 		t.Errorf("access rules or quotas: %v", contents(i))

@@ -46,7 +46,7 @@ func TestCarriedCallsAreMatched(t *testing.T) {
 			reply, err := c.Handle(t.Context(), &commonv1.Envelope{ApiKey: i, Body: body})
 			if i%7 == 3 {
 				if errcode.Of(err) != errcode.InvalidRequest || errcode.Text(err) != "number "+strconv.Itoa(int(i)) {
-					t.Errorf("call %d: %v", i, err)
+					t.Errorf("call %d: %v, want INVALID_REQUEST with its own number", i, err)
 				}
 				return
 			}
@@ -77,7 +77,7 @@ func TestCarriedCallIsCancelled(t *testing.T) {
 		cancel()
 	}()
 	if _, err := c.Handle(ctx, &commonv1.Envelope{}); Answered(err) || Unsent(err) {
-		t.Errorf("the cancelled call: %v", err)
+		t.Errorf("the cancelled call: %v, want an unknown outcome", err)
 	}
 	<-ended
 	before := conn.(*carrier).stream
@@ -140,7 +140,7 @@ func TestCarriedCallsOfAServerThatStops(t *testing.T) {
 			break
 		}
 		if !Unsent(err) || time.Since(begin) > 10*time.Second {
-			t.Fatalf("after the restart: %v", err)
+			t.Fatalf("after the restart: %v, want success within 10s and only unsent calls before", err)
 		}
 	}
 }
@@ -159,7 +159,7 @@ func TestCarriedCallsAreLostWithTheirServer(t *testing.T) {
 	for range 3 {
 		wg.Go(func() {
 			if _, err := c.Handle(t.Context(), &commonv1.Envelope{}); Unsent(err) || Answered(err) || errcode.Of(err) != errcode.NetworkException {
-				t.Errorf("got %v: unsent %v, answered %v", err, Unsent(err), Answered(err))
+				t.Errorf("got %v: unsent %v, answered %v; want NETWORK_EXCEPTION with an unknown outcome", err, Unsent(err), Answered(err))
 			}
 		})
 	}
@@ -179,11 +179,11 @@ func TestCarriedCallsToNobody(t *testing.T) {
 	for range 2 {
 		c, conn := carriedClient(t, gone)
 		if _, err := c.Handle(t.Context(), &commonv1.Envelope{}); !Unsent(err) || Answered(err) {
-			t.Errorf("got %v", err)
+			t.Errorf("got %v, want an unsent call", err)
 		}
 		_ = conn.Close()
 		if _, err := c.Handle(t.Context(), &commonv1.Envelope{}); !Unsent(err) || Answered(err) {
-			t.Errorf("after the close: %v", err)
+			t.Errorf("after the close: %v, want an unsent call", err)
 		}
 	}
 }
@@ -210,14 +210,14 @@ func TestServerThatCarriesNoCalls(t *testing.T) {
 			for range 8 {
 				reply, err := c.Handle(t.Context(), &commonv1.Envelope{Body: []byte("body")})
 				if err != nil || string(reply.GetBody()) != "body" {
-					t.Errorf("got %v, %v", reply, err)
+					t.Errorf("got %v, %v; want the body echoed", reply, err)
 				}
 			}
 		})
 	}
 	wg.Wait()
 	if _, err := c.Handle(t.Context(), &commonv1.Envelope{ApiKey: 1}); errcode.Of(err) != errcode.NotController {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want NOT_CONTROLLER", err)
 	}
 }
 

@@ -62,6 +62,6 @@ func TestDisconnect(t *testing.T) {
 
 func TestCallsWithinTheProcessHaveNoConnection(t *testing.T) {
 	if c := OnDisconnect(t.Context(), "member", func(any) {}); c != nil {
-		t.Fatalf("%v", c)
+		t.Fatalf("got %v, want no connection for a local call", c)
 	}
 }

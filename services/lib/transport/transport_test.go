@@ -102,7 +102,7 @@ func TestCall(t *testing.T) {
 	overEachTransport(t, impl, func(t *testing.T, c controllerv1.ControllerClient) {
 		reply, err := c.Handle(t.Context(), sent)
 		if err != nil || len(reply.GetBody()) != 50_000 || reply.GetMetadataOffset() != 5 {
-			t.Errorf("got %d bytes, offset %d, %v", len(reply.GetBody()), reply.GetMetadataOffset(), err)
+			t.Errorf("got %d bytes, offset %d, %v; want 50000 bytes at offset 5", len(reply.GetBody()), reply.GetMetadataOffset(), err)
 		}
 	})
 }
@@ -130,10 +130,10 @@ func TestErrorsCrossAsTheyAre(t *testing.T) {
 				_, err := cc.Handle(t.Context(), &commonv1.Envelope{})
 				var e *errcode.Error
 				if !errors.As(err, &e) || e.Code != c.code || e.Text != c.text || Hint(err) != c.hint {
-					t.Errorf("got %v with hint %q", err, Hint(err))
+					t.Errorf("got %v with hint %q, want %s %q with hint %q", err, Hint(err), c.code.Name(), c.text, c.hint)
 				}
 				if Answered(err) != c.answered || Unsent(err) {
-					t.Errorf("answered %v, unsent %v", Answered(err), Unsent(err))
+					t.Errorf("answered %v, unsent %v; want %v, false", Answered(err), Unsent(err), c.answered)
 				}
 				if errors.Is(err, secret) {
 					t.Error("the cause travelled")
@@ -160,12 +160,12 @@ func TestDeadlinesEndCalls(t *testing.T) {
 			cancel()
 		}
 		if errcode.Of(err) != errcode.RequestTimedOut || !errors.Is(err, context.DeadlineExceeded) || Answered(err) || Unsent(err) {
-			t.Errorf("got %v", err)
+			t.Errorf("got %v, want REQUEST_TIMED_OUT with an unknown outcome", err)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(20*time.Millisecond, cancel)
 		if _, err = c.Handle(ctx, &commonv1.Envelope{}); !errors.Is(err, context.Canceled) || Answered(err) {
-			t.Errorf("got %v", err)
+			t.Errorf("got %v, want context.Canceled", err)
 		}
 	})
 }
@@ -185,14 +185,14 @@ func TestUnsent(t *testing.T) {
 		c := controllerv1.NewControllerClient(conn)
 		_, err = c.Handle(t.Context(), &commonv1.Envelope{})
 		if !Unsent(err) || Answered(err) || errcode.Of(err) != errcode.NetworkException {
-			t.Errorf("%s: %v: unsent %v, answered %v", address, err, Unsent(err), Answered(err))
+			t.Errorf("%s: %v: unsent %v, answered %v; want an unsent NETWORK_EXCEPTION", address, err, Unsent(err), Answered(err))
 		}
 		stream, err := c.FollowMetadata(t.Context())
 		if err == nil {
 			_, err = stream.Recv()
 		}
 		if errcode.Of(err) != errcode.NetworkException {
-			t.Errorf("%s: stream: %v", address, err)
+			t.Errorf("%s: stream: %v, want NETWORK_EXCEPTION", address, err)
 		}
 		_ = conn.Close()
 	}
@@ -218,7 +218,7 @@ func TestLostInTheMiddleIsNotUnsent(t *testing.T) {
 	}()
 	_, err = controllerv1.NewControllerClient(conn).Handle(t.Context(), &commonv1.Envelope{})
 	if Unsent(err) || Answered(err) || errcode.Of(err) != errcode.NetworkException {
-		t.Errorf("got %v: unsent %v, answered %v", err, Unsent(err), Answered(err))
+		t.Errorf("got %v: unsent %v, answered %v; want NETWORK_EXCEPTION with an unknown outcome", err, Unsent(err), Answered(err))
 	}
 }
 
@@ -256,7 +256,7 @@ func TestStream(t *testing.T) {
 		for i := range int64(100) {
 			resp, err := s.Recv()
 			if err != nil || resp.GetBatch().GetBaseOffset() != i || len(resp.GetBatch().GetRecords()[0]) != 5000 {
-				t.Fatalf("batch %d: %v, %v", i, resp.GetBatch().GetBaseOffset(), err)
+				t.Fatalf("batch %d: %v, %v; want that offset and 5000 bytes", i, resp.GetBatch().GetBaseOffset(), err)
 			}
 		}
 		if err := s.CloseSend(); err != nil {
@@ -285,10 +285,10 @@ func TestLocalStreamEndsWithItsContext(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := s.Recv(); errcode.Of(err) != errcode.RequestTimedOut {
-			t.Errorf("got %v", err)
+			t.Errorf("got %v, want REQUEST_TIMED_OUT", err)
 		}
 		if err := <-ended; !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("the handler got %v", err)
+			t.Errorf("the handler got %v, want context.DeadlineExceeded", err)
 		}
 	})
 }
@@ -306,7 +306,7 @@ func TestPool(t *testing.T) {
 		}
 		p.Put(b)
 		if p.Outstanding() != 0 {
-			t.Fatalf("%d outstanding", p.Outstanding())
+			t.Fatalf("got %d outstanding, want 0", p.Outstanding())
 		}
 	})
 }
@@ -317,7 +317,7 @@ func TestDebugPoolPoisons(t *testing.T) {
 	copy(b, "secret")
 	shared := mem.BufferSlice{buffer, buffer.Slice(0, 10)}
 	if p.Outstanding() != 1 {
-		t.Errorf("%d outstanding", p.Outstanding())
+		t.Errorf("got %d outstanding, want 1", p.Outstanding())
 	}
 	shared[0].Free()
 	if b[0] != 's' {
@@ -334,7 +334,7 @@ func TestBudget(t *testing.T) {
 		b := NewBudget(100)
 		all, err := b.Acquire(t.Context(), 1000)
 		if err != nil || all != 100 {
-			t.Fatalf("took %d, %v", all, err)
+			t.Fatalf("took %d, %v; want 100", all, err)
 		}
 		got := make(chan int64)
 		go func() {
@@ -349,12 +349,12 @@ func TestBudget(t *testing.T) {
 		}
 		b.Release(all)
 		if n := <-got; n != 10 {
-			t.Errorf("took %d", n)
+			t.Errorf("took %d, want 10", n)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := b.Acquire(ctx, 91); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("got %v", err)
+			t.Errorf("got %v, want context.DeadlineExceeded", err)
 		}
 	})
 }
@@ -363,18 +363,18 @@ func TestAddresses(t *testing.T) {
 	for _, address := range []string{"host:1", "[::1]:65535", "unix:///a/b", "local:x"} {
 		host, port, err := SplitAddress(address)
 		if err != nil || JoinAddress(host, port) != address {
-			t.Errorf("%s became %s, %v", address, JoinAddress(host, port), err)
+			t.Errorf("%s became %s, %v; want it unchanged", address, JoinAddress(host, port), err)
 		}
 	}
 	for _, bad := range []string{"", "host", "host:", "host:70000", "unix://relative", "::1:90"} {
 		if _, _, err := SplitAddress(bad); err == nil {
-			t.Errorf("%q was taken", bad)
+			t.Errorf("%q was taken, want an error", bad)
 		}
 		if _, err := NewDialer(Options{}, nil).Dial(bad); err == nil {
-			t.Errorf("%q was dialled", bad)
+			t.Errorf("%q was dialled, want an error", bad)
 		}
 		if _, err := NewServer(bad, Options{}, slog.New(slog.DiscardHandler)); err == nil {
-			t.Errorf("%q was listened on", bad)
+			t.Errorf("%q was listened on, want an error", bad)
 		}
 	}
 }

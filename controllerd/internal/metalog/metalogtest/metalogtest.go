@@ -93,7 +93,7 @@ func testEmptyClaim(t *testing.T, one, two metalog.Log) {
 	first := claim(t, one)
 	second := claim(t, two)
 	if second.Epoch() != first.Epoch()+1 || second.EndOffset() != 0 {
-		t.Fatalf("epoch %d, end %d", second.Epoch(), second.EndOffset())
+		t.Fatalf("epoch %d, end %d; want the next epoch and 0", second.Epoch(), second.EndOffset())
 	}
 	if err := first.Append(t.Context(), Batch(first, 0, 1)); !errors.Is(err, metalog.ErrFenced) {
 		t.Fatalf("got %v, want fenced", err)

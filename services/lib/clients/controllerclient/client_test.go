@@ -129,7 +129,7 @@ func TestFindsTheActiveController(t *testing.T) {
 		for range 3 {
 			reply, err := client.Handle(t.Context(), createTopics())
 			if err != nil || string(reply.GetBody()) != "body" || reply.GetMetadataOffset() != 12 {
-				t.Fatalf("got %v, %v", reply, err)
+				t.Fatalf("got %v, %v; want the body echoed at offset 12", reply, err)
 			}
 		}
 		if c2.count() != 1 || c3.count() != 3 {
@@ -160,7 +160,7 @@ func TestAnswersAreFinal(t *testing.T) {
 		c1 := &fakeController{answer: func(context.Context) error { return errcode.TopicAlreadyExists.Err() }}
 		client := quorum(t, map[string]*fakeController{"c1": c1})
 		if _, err := client.Handle(t.Context(), createTopics()); errcode.Of(err) != errcode.TopicAlreadyExists || c1.count() != 1 {
-			t.Errorf("got %v after %d calls", err, c1.count())
+			t.Errorf("got %v after %d calls, want TOPIC_ALREADY_EXISTS after 1", err, c1.count())
 		}
 	})
 }
@@ -171,7 +171,7 @@ func TestNothingIsRepeatedBlindly(t *testing.T) {
 		c1, c2 := &fakeController{answer: lost}, &fakeController{}
 		client := quorum(t, map[string]*fakeController{"c1": c1, "c2": c2})
 		if _, err := client.Handle(t.Context(), createTopics()); errcode.Of(err) != errcode.NetworkException {
-			t.Errorf("got %v", err)
+			t.Errorf("got %v, want NETWORK_EXCEPTION", err)
 		}
 		if c1.count() != 1 || c2.count() != 0 {
 			t.Error("a request that may have been carried out was repeated")
@@ -193,7 +193,7 @@ func TestAControllerThatHangs(t *testing.T) {
 		client := quorum(t, map[string]*fakeController{"c1": c1, "c2": c2})
 		start := time.Now()
 		if _, err := client.Handle(t.Context(), heartbeat()); err != nil || time.Since(start) != attemptTimeout {
-			t.Errorf("got %v after %v", err, time.Since(start))
+			t.Errorf("got %v after %v, want success after %v", err, time.Since(start), attemptTimeout)
 		}
 	})
 }
@@ -206,10 +206,10 @@ func TestTheDeadlineHolds(t *testing.T) {
 		start := time.Now()
 		_, err := client.Handle(ctx, createTopics())
 		if errcode.Of(err) != errcode.RequestTimedOut || time.Since(start) != 5*time.Second {
-			t.Errorf("got %v after %v", err, time.Since(start))
+			t.Errorf("got %v after %v, want REQUEST_TIMED_OUT after 5s", err, time.Since(start))
 		}
 		if _, err = client.Handle(t.Context(), createTopics()); errcode.Of(err) != errcode.RequestTimedOut {
-			t.Errorf("got %v", err)
+			t.Errorf("got %v, want REQUEST_TIMED_OUT", err)
 		}
 	})
 }
@@ -221,13 +221,13 @@ func TestTypedRequest(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := resp.(*kmsg.AllocateProducerIDsResponse).ProducerIDStart; got != 5000 {
-		t.Errorf("got %d", got)
+		t.Errorf("got %d, want 5000", got)
 	}
 	if err := client.Close(); err != nil {
 		t.Error(err)
 	}
 	if _, err := client.Handle(t.Context(), createTopics()); errcode.Of(err) != errcode.NetworkException {
-		t.Errorf("after the close: %v", err)
+		t.Errorf("after the close: %v, want NETWORK_EXCEPTION", err)
 	}
 }
 
@@ -243,7 +243,7 @@ func TestOpenGoesRound(t *testing.T) {
 		synctest.Wait()
 		for name, c := range controllers {
 			if c.count() != 2 {
-				t.Errorf("%s was followed %d times", name, c.count())
+				t.Errorf("%s was followed %d times, want 2", name, c.count())
 			}
 		}
 	})
@@ -285,18 +285,18 @@ func TestMember(t *testing.T) {
 		fenced, beats = false, nil
 		mu.Unlock()
 		if err := m.Await(t.Context()); err != nil || m.Ready() != nil {
-			t.Errorf("%v, %v", err, m.Ready())
+			t.Errorf("got %v, %v; want a ready member", err, m.Ready())
 		}
 		<-time.After(20 * time.Second)
 		mu.Lock()
 		if n := len(beats); n < 10 || n > 12 {
-			t.Errorf("%d heartbeats in 20 s", n)
+			t.Errorf("got %d heartbeats in 20 s, want 10 to 12", n)
 		}
 		forgotten = true
 		mu.Unlock()
 		<-time.After(3 * time.Second)
 		if m.Ready() != nil || m.Epoch() != 2 {
-			t.Errorf("not back: %v, epoch %d", m.Ready(), m.Epoch())
+			t.Errorf("not back: %v, epoch %d; want ready at epoch 2", m.Ready(), m.Epoch())
 		}
 		time.AfterFunc(time.Second, func() { mu.Lock(); hold = false; mu.Unlock() })
 		start := time.Now()
@@ -304,7 +304,7 @@ func TestMember(t *testing.T) {
 			t.Error(err)
 		}
 		if d := time.Since(start); d < time.Second || d > 1100*time.Millisecond {
-			t.Errorf("left after %v", d)
+			t.Errorf("left after %v, want about 1s", d)
 		}
 		if m.Ready() == nil {
 			t.Error("ready although it leaves")
@@ -353,7 +353,7 @@ func TestMemberStopsWithoutControllers(t *testing.T) {
 		c.set(hang)
 		start := time.Now()
 		if err := m.Stop(t.Context()); !errors.Is(err, context.DeadlineExceeded) || time.Since(start) > leaveTimeout {
-			t.Errorf("got %v after %v", err, time.Since(start))
+			t.Errorf("got %v after %v, want a timeout within %v", err, time.Since(start), leaveTimeout)
 		}
 		never := member(t, &fakeController{answer: hang})
 		if err := never.Start(t.Context()); err != nil {
