@@ -18,7 +18,7 @@ import (
 // Voter is a controller that takes part in the quorum.
 type Voter struct {
 	ID int32
-	// Address is "host:port", where the other voters reach its half of the quorum.
+	// Address is the "host:port" that the other voters dial.
 	Address string
 }
 
@@ -26,7 +26,7 @@ type Voter struct {
 type Config struct {
 	// NodeID is the controller's id, unlike that of any other controller.
 	NodeID int32
-	// ClusterID is the id of the cluster; empty means the one that is there already, or a new one on the first start.
+	// ClusterID is the id of the cluster; empty means the one that already exists, or a new one on the first start.
 	ClusterID string
 	// Dir is where the metadata log is kept (metadata.log.dir).
 	Dir string
@@ -40,9 +40,9 @@ type Config struct {
 	// will reach it then (controller.quorum.listener); with Voters it is the address to bind instead of its own entry.
 	JoinTargets   []string
 	QuorumAddress string
-	// EtcdEndpoints are those of an etcd that runs elsewhere; empty means that the controllers are the quorum themselves.
+	// EtcdEndpoints point to an external etcd; empty means that the controllers form the quorum themselves.
 	EtcdEndpoints []string
-	// EtcdPrefix is before all keys in an etcd that runs elsewhere, so that it can be shared.
+	// EtcdPrefix is prepended to all keys in an external etcd, so that it can be shared.
 	EtcdPrefix string
 	// EtcdCompactionInterval is how often an external etcd is compacted; 0 leaves that to its operator.
 	EtcdCompactionInterval time.Duration
@@ -55,7 +55,7 @@ type Config struct {
 	// ElectionTimeout is how long a voter waits for a silent leader before it stands for election; 0 means 500 ms, and 50 ms
 	// for a quorum of one. HeartbeatInterval is a tenth of it.
 	ElectionTimeout time.Duration
-	// ReserveBytes is the size of a file beside the quorum's own that is given up when the disk is full, so that it can go on;
+	// ReserveBytes is the size of a file beside the quorum's own that is deleted when the disk is full, so that it can continue;
 	// 0 means none.
 	ReserveBytes int64
 	// UnsafeNoFsync leaves the quorum's files to the kernel. For tests: a crash of the machine then loses what was
@@ -84,8 +84,7 @@ type Config struct {
 	// (unclean.leader.election.interval.ms).
 	UncleanElectionCheckInterval time.Duration
 
-	// NumPartitions and DefaultReplicationFactor are those of topics made without (num.partitions,
-	// default.replication.factor).
+	// NumPartitions and DefaultReplicationFactor are the defaults for new topics (num.partitions, default.replication.factor).
 	NumPartitions            int32
 	DefaultReplicationFactor int16
 	// DeleteTopicEnable allows DeleteTopics (delete.topic.enable).
@@ -94,7 +93,7 @@ type Config struct {
 	Properties map[string]string
 }
 
-// DefaultConfig gives Kafka's defaults.
+// DefaultConfig returns Kafka's defaults.
 func DefaultConfig() Config {
 	return Config{
 		EtcdPrefix:                   "/chancery",
@@ -159,7 +158,7 @@ func (c *Config) validateVoters() error {
 	return nil
 }
 
-// Dialer makes channels to other controllers; *transport.Dialer is one.
+// Dialer opens channels to other controllers; *transport.Dialer implements it.
 type Dialer interface {
 	Dial(address string) (transport.Conn, error)
 }

@@ -72,7 +72,7 @@ func (m metaProperties) store(dir string) error {
 	temporary := path + ".tmp"
 	f, err := os.OpenFile(temporary, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o644)
 	if err != nil {
-		return fmt.Errorf("write down the cluster id: %w", err)
+		return fmt.Errorf("write meta.properties: %w", err)
 	}
 	_, err = f.WriteString(text)
 	err = errors.Join(err, f.Sync(), f.Close())
@@ -80,7 +80,7 @@ func (m metaProperties) store(dir string) error {
 		err = os.Rename(temporary, path)
 	}
 	if err != nil {
-		return fmt.Errorf("write down the cluster id: %w", err)
+		return fmt.Errorf("write meta.properties: %w", err)
 	}
 	return nil
 }

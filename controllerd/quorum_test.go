@@ -31,7 +31,7 @@ func (c *cluster) voters() (voters, observers map[int32]uuid.UUID) {
 // awaitVoters waits for a state of the quorum.
 func (c *cluster) awaitVoters(what string, condition func(voters, observers map[int32]uuid.UUID) bool) (voters, observers map[int32]uuid.UUID) {
 	c.t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(maxWait)
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for {
@@ -50,7 +50,7 @@ func (c *cluster) awaitVoters(what string, condition func(voters, observers map[
 func (c *cluster) addVoter(id int32, directoryID uuid.UUID) errcode.Code {
 	c.t.Helper()
 	req := kmsg.NewPtrAddRaftVoterRequest()
-	req.Version, req.VoterID, req.VoterDirectoryID, req.TimeoutMillis = 1, id, directoryID, int32(patience.Milliseconds())
+	req.Version, req.VoterID, req.VoterDirectoryID, req.TimeoutMillis = 1, id, directoryID, int32(maxWait.Milliseconds())
 	req.Listeners = []kmsg.AddRaftVoterRequestListener{{Name: "CONTROLLER", Host: "localhost", Port: 1}}
 	return errcode.Code(request[*kmsg.AddRaftVoterResponse](c, req).ErrorCode)
 }
@@ -130,7 +130,7 @@ func TestVotersComeAndGo(t *testing.T) {
 	select {
 	case err := <-c.controllers[active].Failed():
 		t.Logf("the removed controller ends: %v", err)
-	case <-time.After(patience):
+	case <-time.After(maxWait):
 		t.Fatal("the removed controller goes on")
 	}
 	c.stop(active)

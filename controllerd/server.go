@@ -36,15 +36,15 @@ import (
 const (
 	// quorumDir is where the quorum's files are below the metadata log's directory.
 	quorumDir = "quorum"
-	// quorumPatience is how long a start waits for the others. A controller that starts alone is no failure: it serves as
+	// quorumTimeout is how long a start waits for the others. A controller that starts alone is no failure: it serves as
 	// soon as enough of them are there.
-	quorumPatience = 3 * time.Second
-	// alonePatience is how long a start waits where nobody else is needed. Only broken files take longer.
-	alonePatience = time.Minute
-	settlePause   = 50 * time.Millisecond
-	settleTimeout = 2 * time.Second
-	joinPause     = 200 * time.Millisecond
-	readyPoll     = 2 * time.Millisecond
+	quorumTimeout = 3 * time.Second
+	// aloneTimeout bounds the start of a single voter. Only damaged files take longer.
+	aloneTimeout   = time.Minute
+	retryPause     = 50 * time.Millisecond
+	attemptTimeout = 2 * time.Second
+	joinPause      = 200 * time.Millisecond
+	readyPoll      = 2 * time.Millisecond
 )
 
 // Server is a controller; it is a lifecycle.Service.
@@ -74,7 +74,7 @@ type Server struct {
 
 var _ lifecycle.Service = (*Server)(nil)
 
-// New makes a controller and registers its gRPC service. Start makes it work.
+// New creates a controller and registers its gRPC service. Start makes it work.
 func New(c Config, d Deps) (*Server, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
@@ -112,7 +112,7 @@ func New(c Config, d Deps) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	// This controller's own word about who is active leads to the others.
+	// This controller redirects the client to the active one.
 	s.client, err = controllerclient.New(controllerclient.Config{Targets: []string{c.Address}, Dialer: d.Dialer, Logger: d.Logger})
 	if err != nil {
 		return nil, err
@@ -147,7 +147,7 @@ func (s *Server) caughtUp() bool {
 	return slices.ContainsFunc(s.feed.Image().Controllers(), func(c *metadata.Controller) bool { return c.IncarnationID == s.incarnation })
 }
 
-// inContact says whether this controller's view of the log is live.
+// inContact reports whether this controller's view of the log is live.
 func (s *Server) inContact() bool { return s.started.Load() && s.log.InContact() }
 
 // endOffset is only called once the feed is loaded, so the log is open.
@@ -197,7 +197,7 @@ func (s *Server) serve(ctx context.Context, meta metaProperties, endpoints []met
 	s.running.Go(func() { s.watch(ctx) })
 }
 
-// closeLog closes the log, if there is one by now, and lets others have its directory.
+// closeLog closes the log, if it is open, and unlocks the directory.
 func (s *Server) closeLog(ctx context.Context) error {
 	var err error
 	if s.log != nil {
@@ -206,7 +206,7 @@ func (s *Server) closeLog(ctx context.Context) error {
 	return errors.Join(err, s.lock.Close())
 }
 
-// mustJoin says whether this controller is to join a quorum and has never done so.
+// mustJoin reports whether this controller is to join a quorum and has never done so.
 func (s *Server) mustJoin() bool {
 	if len(s.config.JoinTargets) == 0 {
 		return false
@@ -235,16 +235,16 @@ func (s *Server) join(ctx context.Context, meta metaProperties, endpoints []meta
 	s.serve(ctx, meta, endpoints)
 }
 
-// askToJoin tells the active controller of this one until it is admitted, and writes down meanwhile which cluster it is.
+// askToJoin polls the active controller until this one is admitted, and stores the cluster id meanwhile.
 func (s *Server) askToJoin(ctx context.Context, meta metaProperties) ([]metalog.Member, string, error) {
 	client, err := controllerclient.New(controllerclient.Config{Targets: s.config.JoinTargets, Dialer: s.deps.Dialer, Logger: s.deps.Logger})
 	if err != nil {
 		return nil, "", err
 	}
 	defer func() { _ = client.Close() }()
-	s.deps.Logger.Info("this controller is no voter yet; it waits to be added", "id", s.config.NodeID, "directory", meta.directoryID.String())
+	s.deps.Logger.Info("this controller is not a voter yet; waiting for add-controller", "id", s.config.NodeID, "directory", meta.directoryID.String())
 	for {
-		attempt, cancel := context.WithTimeout(ctx, settleTimeout)
+		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
 		resp, err := client.JoinQuorum(attempt, &controllerv1.JoinQuorumRequest{
 			ClusterId: meta.clusterID, ControllerId: s.config.NodeID, DirectoryId: meta.directoryID[:],
 			QuorumAddress: etcdlog.PeerAddress(s.config.QuorumAddress, s.deps.Identity),
@@ -252,7 +252,7 @@ func (s *Server) askToJoin(ctx context.Context, meta metaProperties) ([]metalog.
 		cancel()
 		switch {
 		case err != nil:
-			s.deps.Logger.Info("asking to join the quorum", "error", err)
+			s.deps.Logger.Info("cannot reach the quorum to join it", "error", err)
 		case len(resp.GetMembers()) > 0:
 			var members []metalog.Member
 			for _, m := range resp.GetMembers() {
@@ -328,9 +328,9 @@ func (s *Server) openLog(meta metaProperties, join []metalog.Member) (metalog.Lo
 	})
 }
 
-// run settles which cluster this is, then works until the context ends.
+// run determines the cluster id, then serves until ctx is done.
 func (s *Server) run(ctx context.Context, meta metaProperties, endpoints []metadata.Endpoint) {
-	id, err := s.settleClusterID(ctx, meta)
+	id, err := s.resolveClusterID(ctx, meta)
 	if err != nil {
 		if ctx.Err() == nil {
 			s.fail(err)
@@ -362,9 +362,9 @@ func (s *Server) kafkaLog() *kraftlog.Copy {
 	}, s.feed)
 }
 
-// settleClusterID finds out the cluster's id, which on the very first start is the configured one or a new one, and writes
+// resolveClusterID finds out the cluster's id, which on the very first start is the configured one or a new one, and writes
 // it down.
-func (s *Server) settleClusterID(ctx context.Context, meta metaProperties) (string, error) {
+func (s *Server) resolveClusterID(ctx context.Context, meta metaProperties) (string, error) {
 	if meta.clusterID != "" {
 		return meta.clusterID, nil
 	}
@@ -373,7 +373,7 @@ func (s *Server) settleClusterID(ctx context.Context, meta metaProperties) (stri
 		proposed = uuid.Random().String()
 	}
 	for {
-		attempt, cancel := context.WithTimeout(ctx, settleTimeout)
+		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
 		id, err := s.log.ClusterID(attempt, proposed)
 		cancel()
 		if err == nil {
@@ -383,7 +383,7 @@ func (s *Server) settleClusterID(ctx context.Context, meta metaProperties) (stri
 			meta.clusterID = id
 			return id, meta.store(s.config.Dir)
 		}
-		t := time.NewTimer(settlePause)
+		t := time.NewTimer(retryPause)
 		select {
 		case <-t.C:
 		case <-ctx.Done():
@@ -393,7 +393,7 @@ func (s *Server) settleClusterID(ctx context.Context, meta metaProperties) (stri
 	}
 }
 
-// watch passes on what the log cannot heal.
+// watch passes on what the log cannot recover from.
 func (s *Server) watch(ctx context.Context) {
 	select {
 	case err := <-s.log.Failed():
@@ -411,22 +411,22 @@ func (s *Server) fail(err error) {
 
 func (s *Server) awaitReady(ctx context.Context) error {
 	needsOthers := len(s.config.Voters) > 1 || len(s.config.EtcdEndpoints) > 0 || len(s.config.JoinTargets) > 0
-	limit := alonePatience
+	limit := aloneTimeout
 	if needsOthers {
-		limit = quorumPatience
+		limit = quorumTimeout
 	}
-	patience := time.NewTimer(limit)
-	defer patience.Stop()
+	maxWait := time.NewTimer(limit)
+	defer maxWait.Stop()
 	poll := time.NewTicker(readyPoll)
 	defer poll.Stop()
 	for s.Ready() != nil {
 		select {
 		case <-poll.C:
-		case <-patience.C:
+		case <-maxWait.C:
 			if needsOthers {
 				return nil
 			}
-			return fmt.Errorf("the metadata quorum in %s does not come up; are its files complete? %w", s.config.Dir, s.Ready())
+			return fmt.Errorf("the metadata quorum in %s did not start; are its files complete? %w", s.config.Dir, s.Ready())
 		case err := <-s.failed:
 			return err
 		case <-ctx.Done():
@@ -436,7 +436,7 @@ func (s *Server) awaitReady(ctx context.Context) error {
 	return nil
 }
 
-// Stop hands leadership over and ends the controller.
+// Stop transfers leadership and stops the controller.
 func (s *Server) Stop(ctx context.Context) error {
 	s.unregisterMetrics()
 	close(s.stopping)
@@ -450,7 +450,7 @@ func (s *Server) Stop(ctx context.Context) error {
 	return errors.Join(err, s.closeLog(ctx))
 }
 
-// Failed tells of a failure of the metadata log that the controller cannot heal.
+// Failed reports a failure of the metadata log that the controller cannot recover from.
 func (s *Server) Failed() <-chan error { return s.failed }
 
 // Ready is nil while the controller serves the metadata log and knows the active controller.
@@ -470,7 +470,7 @@ func (s *Server) Ready() error {
 	return nil
 }
 
-// Active says whether this controller is the one that decides.
+// Active reports whether this controller is the one that decides.
 func (s *Server) Active() bool { return s.service.Controller.IsActive() }
 
 // ClusterID is the id of the cluster, empty until it is known.

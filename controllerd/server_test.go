@@ -22,7 +22,7 @@ import (
 	"chancery.example/chancery.git/services/testkit/ports"
 )
 
-const patience = 30 * time.Second
+const maxWait = 30 * time.Second
 
 func testLogger(t testing.TB) *slog.Logger {
 	return slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
@@ -94,7 +94,7 @@ func freeAddresses(t testing.TB, n int) []string {
 
 func (c *cluster) start(i int) {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.t.Context()), patience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.t.Context()), maxWait)
 	defer cancel()
 	deps := controllerd.Deps{Registrar: c.local.Channel(fmt.Sprintf("controller-%d", i+1)), Dialer: c.dialer, Logger: testLogger(c.t)}
 	if c.metrics != nil {
@@ -129,7 +129,7 @@ func (c *cluster) stop(i int) {
 		return
 	}
 	c.controllers[i] = nil
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.t.Context()), patience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.t.Context()), maxWait)
 	defer cancel()
 	begin := time.Now()
 	defer func() { c.t.Logf("stopped controller %d in %s", i+1, time.Since(begin)) }()
@@ -149,7 +149,7 @@ func (c *cluster) stopAll() {
 // active waits until one of the controllers is active.
 func (c *cluster) active() int {
 	c.t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(maxWait)
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
 	for {
@@ -168,7 +168,7 @@ func (c *cluster) active() int {
 
 func request[R kmsg.Response](c *cluster, req kmsg.Request) R {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(c.t.Context(), maxWait)
 	defer cancel()
 	resp, err := c.client.Request(ctx, req, controllerclient.Sender{Trusted: true})
 	if err != nil {
@@ -212,7 +212,7 @@ func (c *cluster) startNode(id int32) *node {
 		Kind: controllerv1.ServiceKind_SERVICE_KIND_STORAGE, ID: id, Source: c.client, Logger: testLogger(c.t),
 		MemberEpoch: func() int64 { return n.epoch },
 	})
-	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(c.t.Context(), maxWait)
 	defer cancel()
 	if err := n.follower.Start(ctx); err != nil {
 		c.t.Fatal(err)
@@ -241,10 +241,10 @@ func (n *node) await(what string, condition func(*metadata.Image) bool) {
 	n.awaitWith(what, func() {}, condition)
 }
 
-// awaitWith waits until the node's image is as it should be, and does something again and again meanwhile.
+// awaitWith waits until the node's image is as it should be, and does something repeatedly meanwhile.
 func (n *node) awaitWith(what string, meanwhile func(), condition func(*metadata.Image) bool) {
 	n.c.t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(maxWait)
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
 	for !condition(n.follower.Image()) {
@@ -311,7 +311,7 @@ func (c *cluster) awaitQuorum(what string, condition func(kmsg.DescribeQuorumRes
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	req.Version = 2
 	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
-	deadline := time.After(patience)
+	deadline := time.After(maxWait)
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
 	for {

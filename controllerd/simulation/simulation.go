@@ -20,7 +20,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// Options is what a controller is made of.
+// Options configure a controller.
 type Options struct {
 	ID             int32
 	Static         *configdef.Node
@@ -40,7 +40,7 @@ type Controller struct {
 	epoch   int32
 }
 
-// New makes a controller, which begins to decide with Activate.
+// New creates a controller, which begins to decide with Activate.
 func New(o Options) *Controller {
 	newID := func() uuid.UUID {
 		var id uuid.UUID
@@ -53,7 +53,7 @@ func New(o Options) *Controller {
 	return &Controller{o: o, manager: control.New(settings, o.Random, newID, o.Logger)}
 }
 
-// Activate begins a time as the active controller, from an image at whose offset the log ends.
+// Activate starts a term from the image at the end of the log.
 func (c *Controller) Activate(now time.Time, image *metadata.Image, epoch int32) {
 	c.working, c.epoch = metadata.NewLoader(image), epoch
 	c.manager.Reset(image, c.working.NextOffset(), now)
@@ -66,7 +66,7 @@ type Decided struct {
 	Reply      kmsg.Response
 }
 
-// Handle decides about a request.
+// Handle decides on a request.
 func (c *Controller) Handle(now time.Time, req kmsg.Request) (Decided, error) {
 	c.manager.At(now)
 	d, ok := c.manager.Handle(req, "", true)
@@ -76,7 +76,7 @@ func (c *Controller) Handle(now time.Time, req kmsg.Request) (Decided, error) {
 	return c.accept(d)
 }
 
-// Bootstrap gives the first records of a new cluster.
+// Bootstrap returns the first records of a new cluster.
 func (c *Controller) Bootstrap(now time.Time) (Decided, error) {
 	c.manager.At(now)
 	return c.accept(c.manager.Bootstrap())

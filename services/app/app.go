@@ -20,7 +20,7 @@ type Options struct {
 	Settings *config.Settings
 	// Version is the product's.
 	Version string
-	// Logger is the process's. LogLevel is the level that it heeds, for operators who change it; nil when it is fixed.
+	// Logger is the process's logger. LogLevel lets operators change its level; nil if that is fixed.
 	Logger   *slog.Logger
 	LogLevel *slog.LevelVar
 }
@@ -65,7 +65,7 @@ func (p *Process) Start(ctx context.Context) error { return p.group.Start(ctx) }
 // Stop stops the services in reverse order.
 func (p *Process) Stop(ctx context.Context) error { return p.group.Stop(ctx) }
 
-// Failed gives the first failure of a service.
+// Failed returns the first failure of a service.
 func (p *Process) Failed() <-chan error { return p.group.Failed() }
 
 // Ready is nil while every service can take work.
@@ -122,7 +122,7 @@ func Run(ctx context.Context, o Options, ready func(*Process)) error {
 	begin := time.Now()
 	if err := p.Start(ctx); err != nil {
 		if ctx.Err() != nil {
-			o.Logger.Info("asked to end before the start was complete", "reason", err)
+			o.Logger.Info("interrupted during startup", "reason", err)
 			return nil
 		}
 		return err
@@ -145,7 +145,7 @@ func Run(ctx context.Context, o Options, ready func(*Process)) error {
 	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), o.Settings.Node().Duration("shutdown.timeout.ms"))
 	defer cancel()
 	stopErr := p.Stop(stopCtx)
-	o.Logger.Info("ended", "target", string(o.Target))
+	o.Logger.Info("stopped", "target", string(o.Target))
 	return errors.Join(failure, stopErr)
 }
 

@@ -11,7 +11,7 @@ import (
 	"chancery.example/chancery.git/services/lib/config"
 )
 
-// allSettings are those of a process that runs everything in a folder, on free ports.
+// allSettings are those of a process that runs everything in a directory, on free ports.
 func allSettings(t *testing.T, dir string) *config.Settings {
 	t.Helper()
 	settings, err := config.Load("", []string{"admin.listeners=127.0.0.1:0"})
@@ -99,7 +99,7 @@ func TestExamples(t *testing.T) {
 			}
 			for _, key := range []string{"log.dirs", "metadata.log.dir"} {
 				if _, ok := settings.Get(key); ok {
-					settings.Set(key, t.TempDir(), "the test's own folder")
+					settings.Set(key, t.TempDir(), "the test's own directory")
 				}
 			}
 			if _, err := app.New(options(target, settings)); err != nil {

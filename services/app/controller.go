@@ -46,7 +46,7 @@ func controllerConfig(p *parts) (controllerd.Config, error) {
 	c.DeleteTopicEnable = n.Bool("delete.topic.enable")
 	c.Properties = p.settings.Map()
 	if n.IsSet("controller.quorum.election.timeout.ms") {
-		// Kafka's default is made for its own quorum; this one's finds out by itself what suits it.
+		// Kafka's default is tuned for KRaft, so only an explicit value applies.
 		c.ElectionTimeout = n.Duration("controller.quorum.election.timeout.ms")
 	}
 	// A process that runs everything is a quorum of one, which needs no port, whatever a shared file says of others.

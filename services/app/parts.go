@@ -96,7 +96,7 @@ func newParts(o Options, ready func() error) (*parts, error) {
 	return p, nil
 }
 
-// inOneProcess says whether the services of this process are the whole cluster, and so reach each other without a network.
+// inOneProcess reports whether the services of this process are the whole cluster, and so reach each other without a network.
 func (p *parts) inOneProcess() bool { return p.target == All }
 
 // address is where others reach a service of this process.
@@ -125,7 +125,7 @@ func (rs registrars) RegisterService(desc *grpc.ServiceDesc, impl any) {
 	}
 }
 
-// closer is a part that works from its making on and only has to be closed.
+// closer is a part that works as soon as it is created and only has to be closed.
 type closer func() error
 
 var _ lifecycle.Service = closer(nil)

@@ -16,10 +16,10 @@ import (
 
 // needed are the keys that a target cannot do without, and what to set where one is missing.
 var needed = map[Target]map[string]string{
-	All:          {"log.dirs": "a folder, as with --data", "metadata.log.dir": "a folder, as with --data"},
+	All:          {"log.dirs": "a directory, as with --data", "metadata.log.dir": "a directory, as with --data"},
 	Gateway:      {"controller.quorum.bootstrap.servers": bootstrapHint},
-	Storaged:     {"controller.quorum.bootstrap.servers": bootstrapHint, "grpc.listeners": grpcHint, "log.dirs": "one or more folders"},
-	Controllerd:  {"grpc.listeners": grpcHint, "metadata.log.dir": "a folder"},
+	Storaged:     {"controller.quorum.bootstrap.servers": bootstrapHint, "grpc.listeners": grpcHint, "log.dirs": "one or more directories"},
+	Controllerd:  {"grpc.listeners": grpcHint, "metadata.log.dir": "a directory"},
 	Coordinatord: {"controller.quorum.bootstrap.servers": bootstrapHint, "grpc.listeners": grpcHint},
 	Tiering:      {"controller.quorum.bootstrap.servers": bootstrapHint, "grpc.listeners": grpcHint},
 }
@@ -37,7 +37,7 @@ type AllFlags struct {
 	KafkaListenGiven bool
 }
 
-// Where settings of a process that runs everything come from when nobody has set them one by one.
+// The origins of the settings that `chancery all` fills in.
 const (
 	dataFlag   = "--data"
 	allDefault = "default of chancery all"
@@ -50,7 +50,7 @@ func CompleteAll(s *config.Settings, f AllFlags) error {
 		return fmt.Errorf("--kafka-listen %s: want host:port, such as 127.0.0.1:9092", f.KafkaListen)
 	}
 	if f.Dir == "" {
-		return errors.New("--data is empty: want a folder for everything that is kept")
+		return errors.New("--data is empty: want a directory for all data")
 	}
 	flag := func(key, value, name string, given bool) {
 		if given && s.Where(key) != "--set" {
@@ -78,7 +78,7 @@ func CompleteAll(s *config.Settings, f AllFlags) error {
 	return s.Check()
 }
 
-// completeStore lets closed segments go into a folder of their own, where tiered storage is on and no store is named.
+// completeStore defaults to a local directory if tiered storage is on and no store is configured.
 func completeStore(s *config.Settings, dir string) {
 	if !s.Node().Bool("remote.log.storage.system.enable") {
 		return
@@ -102,7 +102,7 @@ func freeAdminAddress() string {
 	return adminAddress
 }
 
-// checkSettings says what a target misses, and which folders cannot be used.
+// checkSettings says what a target misses, and which directories cannot be used.
 func checkSettings(t Target, s *config.Settings) error {
 	node := s.Node()
 	var errs []error
@@ -129,13 +129,13 @@ func checkSettings(t Target, s *config.Settings) error {
 	}
 	if t == All || t == Controllerd {
 		if err := checkDir(node.String("metadata.log.dir")); err != nil {
-			return fmt.Errorf("metadata.log.dir (%s): %w; want a folder that this user can write to", s.Where("metadata.log.dir"), err)
+			return fmt.Errorf("metadata.log.dir (%s): %w; want a directory that this user can write to", s.Where("metadata.log.dir"), err)
 		}
 	}
 	return nil
 }
 
-// checkStore says what is wrong with the settings of the object store, and where they stand.
+// checkStore reports invalid object store settings with their locations.
 func checkStore(s *config.Settings) error {
 	node := s.Node()
 	if !node.Bool("remote.log.storage.system.enable") {
@@ -178,10 +178,10 @@ func checkLogDirs(dirs []string, where string) error {
 		}
 		errs = append(errs, err)
 	}
-	return fmt.Errorf("log.dirs (%s): %w; want a folder that this user can write to", where, errors.Join(errs...))
+	return fmt.Errorf("log.dirs (%s): %w; want a directory that this user can write to", where, errors.Join(errs...))
 }
 
-// checkDir makes a folder where there is none, and tries whether it takes files.
+// checkDir creates a directory if needed, and checks that it is writable.
 func checkDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err

@@ -34,15 +34,14 @@ var targets = map[Target][]string{
 // component is a part of a process.
 type component struct {
 	name string
-	// needs are the components that must be in the process too. They stand above it in the table.
+	// needs lists the component's dependencies, which precede it in the table.
 	needs []string
-	// build makes the part, with what the parts above it have put into p. A nil service has nothing to start.
+	// build creates the part, with what the parts above it have put into p. A nil service has nothing to start.
 	build func(p *parts) (lifecycle.Service, error)
 }
 
-// components is every part in the order of the start; the end goes backwards. Servers come before the services that
-// register on them, and end after them. The gateway comes last, so that clients are let in when everything behind
-// it serves, and it leaves first.
+// components lists every part in start order; they stop in reverse. Servers precede the services that register on them. The
+// gateway is last, so that clients connect only when everything behind it serves.
 func components() []component {
 	return []component{
 		{name: "certificates", build: buildCertificates},
@@ -58,7 +57,7 @@ func components() []component {
 	}
 }
 
-// componentsOf gives the parts of a target in the order of the start.
+// componentsOf returns the parts of a target in the order of the start.
 func componentsOf(t Target) ([]component, error) {
 	roots, ok := targets[t]
 	if !ok {
@@ -69,7 +68,7 @@ func componentsOf(t Target) ([]component, error) {
 	for _, r := range roots {
 		wanted[r] = true
 	}
-	// What a component needs stands above it, so one pass from the end finds all.
+	// Dependencies come earlier in the table, so one backward pass finds all.
 	for _, c := range slices.Backward(all) {
 		for _, n := range c.needs {
 			wanted[n] = wanted[n] || wanted[c.name]

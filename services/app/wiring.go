@@ -27,7 +27,7 @@ import (
 	"chancery.example/chancery.git/tiering"
 )
 
-// buildAdmin makes the HTTP port for operators, where one is wanted.
+// buildAdmin creates the HTTP port for operators, where one is wanted.
 func buildAdmin(p *parts) (lifecycle.Service, error) {
 	addresses := p.node.List("admin.listeners")
 	if len(addresses) == 0 {
@@ -40,7 +40,7 @@ func buildAdmin(p *parts) (lifecycle.Service, error) {
 	return p.admin, nil
 }
 
-// buildServers makes the gRPC servers of a process whose services others dial. Services of one process need none.
+// buildServers creates the gRPC servers of a process whose services others dial. Services of one process need none.
 func buildServers(p *parts) (lifecycle.Service, error) {
 	if p.inOneProcess() {
 		return nil, nil
@@ -61,7 +61,7 @@ func buildServers(p *parts) (lifecycle.Service, error) {
 	return servers, nil
 }
 
-// buildMetadata makes the client of the controllers and the follower of their metadata log.
+// buildMetadata creates the client of the controllers and the follower of their metadata log.
 func buildMetadata(p *parts) (lifecycle.Service, error) {
 	targets := []string{transport.LocalAddress(localController)}
 	if !p.inOneProcess() {
@@ -109,7 +109,7 @@ func (p *parts) memberEpoch() int64 {
 	return p.storage.BrokerEpoch()
 }
 
-// buildClients makes the ways to storage nodes, coordinators and tiering instances.
+// buildClients creates the ways to storage nodes, coordinators and tiering instances.
 func buildClients(p *parts) (lifecycle.Service, error) {
 	images := images{p.follower}
 	p.nodes = storageclient.New(storageclient.Config{
@@ -131,7 +131,7 @@ func buildClients(p *parts) (lifecycle.Service, error) {
 	return closer(func() error { return errors.Join(p.tiers.Close(), p.coordinators.Close(), p.nodes.Close()) }), nil
 }
 
-// images is the follower as those see it who only read images.
+// images is a read-only view of the follower.
 type images struct{ follower *metadata.Follower }
 
 // Image is the newest image.
@@ -140,7 +140,7 @@ func (i images) Image() metadata.Reader { return i.follower.Image() }
 // Await waits until the image has reached an offset.
 func (i images) Await(ctx context.Context, offset int64) error { return i.follower.Await(ctx, offset) }
 
-// buildController makes a controller.
+// buildController creates a controller.
 func buildController(p *parts) (lifecycle.Service, error) {
 	c, err := controllerConfig(p)
 	if err != nil {
@@ -174,7 +174,7 @@ func storageSettings(p *parts) map[string]string {
 	return out
 }
 
-// buildStorage makes a storage node. Others in this process call it directly.
+// buildStorage creates a storage node. Others in this process call it directly.
 func buildStorage(p *parts) (lifecycle.Service, error) {
 	endpoint, err := grpcEndpoint(p.address(localStorage))
 	if err != nil {
@@ -223,7 +223,7 @@ func (s servedStorage) Stop(ctx context.Context) error {
 	return s.Server.Stop(ctx)
 }
 
-// buildCoordinator makes a coordinator.
+// buildCoordinator creates a coordinator.
 func buildCoordinator(p *parts) (lifecycle.Service, error) {
 	endpoint, err := grpcEndpoint(p.address(localCoordinator))
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// checkBrokerEpoch refuses a storage node whose registration is not the present one.
+// checkBrokerEpoch refuses a storage node whose registration is not the current one.
 func (m *Manager) checkBrokerEpoch(id int32, epoch int64) (*metadata.Broker, error) {
 	b := m.image.Broker(id)
 	if b == nil {
@@ -72,7 +72,7 @@ func (m *Manager) registerBroker(req *kmsg.BrokerRegistrationRequest) ([]metarec
 		return []metarecord.Record{record}, old.Epoch, nil
 	}
 	record.BrokerEpoch = m.next
-	// What an earlier incarnation left behind goes first: this one leads nothing, and may have lost records.
+	// Remove the previous incarnation from its partitions first: the new one leads nothing, and may have lost records.
 	clean := old != nil && req.Version >= 3 && req.PreviousBrokerEpoch == old.Epoch
 	var records []metarecord.Record
 	if m.elrEnabled() && !clean {
@@ -143,7 +143,7 @@ func (m *Manager) checkRegistrationFeatures(req *kmsg.BrokerRegistrationRequest)
 	return nil
 }
 
-// fenceBroker gives the records by which a storage node goes out of service.
+// fenceBroker returns the records that take a storage node out of service.
 func (m *Manager) fenceBroker(b *metadata.Broker) []metarecord.Record {
 	return append(m.withoutNode(b.ID), &metarecord.BrokerRegistrationChangeRecord{
 		BrokerID: b.ID, BrokerEpoch: b.Epoch, Fenced: metarecord.FencedFence,
@@ -170,7 +170,7 @@ func (m *Manager) BrokerHeartbeat(req *kmsg.BrokerHeartbeatRequest) Decision {
 		return Decision{Reply: resp}
 	}
 	s := m.sessions[storageNode(b.ID)]
-	s.heard = m.now
+	s.lastContact = m.now
 	s.applied = max(s.applied, req.CurrentMetadataOffset)
 	d := Decision{Reply: resp}
 	now, next := m.stateOf(b, s), m.nextState(req, b, s)
@@ -180,7 +180,7 @@ func (m *Manager) BrokerHeartbeat(req *kmsg.BrokerHeartbeatRequest) Decision {
 	switch {
 	case next == stateStop:
 		// Its session ends here, so that it can start again at once.
-		s.shutdown, s.heard = -1, time.Time{}
+		s.shutdown, s.lastContact = -1, time.Time{}
 	case next == stateFenced:
 		s.shutdown = -1
 	case next == stateLeaving && s.shutdown < 0:
@@ -239,7 +239,7 @@ func (m *Manager) nextState(req *kmsg.BrokerHeartbeatRequest, b *metadata.Broker
 	return stateStop
 }
 
-// enter gives the records by which a storage node gets into a state.
+// enter returns the records by which a storage node gets into a state.
 func (m *Manager) enter(state brokerState, b *metadata.Broker) []metarecord.Record {
 	switch state {
 	case stateFenced, stateStop:
@@ -253,7 +253,7 @@ func (m *Manager) enter(state brokerState, b *metadata.Broker) []metarecord.Reco
 		unfence := &metarecord.BrokerRegistrationChangeRecord{BrokerID: b.ID, BrokerEpoch: b.Epoch, Fenced: metarecord.FencedUnfence}
 		return append([]metarecord.Record{unfence}, m.withNode(b.ID)...)
 	case stateLeaving:
-		m.logger.Info("a storage node is leaving", "node", b.ID, "epoch", b.Epoch)
+		m.logger.Info("a storage node is shutting down", "node", b.ID, "epoch", b.Epoch)
 		var records []metarecord.Record
 		if !b.InControlledShutdown {
 			records = append(records, &metarecord.BrokerRegistrationChangeRecord{
@@ -265,7 +265,7 @@ func (m *Manager) enter(state brokerState, b *metadata.Broker) []metarecord.Reco
 	return nil
 }
 
-// directoriesOffline gives the records for log directories that have failed.
+// directoriesOffline returns the records for log directories that have failed.
 func (m *Manager) directoriesOffline(b *metadata.Broker, offline [][16]byte) []metarecord.Record {
 	lost := func(d uuid.UUID) bool { return slices.Contains(offline, [16]byte(d)) }
 	if !slices.ContainsFunc(b.Directories, lost) {
@@ -281,7 +281,7 @@ func (m *Manager) directoriesOffline(b *metadata.Broker, offline [][16]byte) []m
 	return append(c.records, &metarecord.BrokerRegistrationChangeRecord{BrokerID: b.ID, BrokerEpoch: b.Epoch, LogDirs: online})
 }
 
-// directoriesCordoned gives the record for log directories that take no more replicas, if they have changed.
+// directoriesCordoned returns the record for log directories that take no more replicas, if they have changed.
 func (m *Manager) directoriesCordoned(b *metadata.Broker, req *kmsg.BrokerHeartbeatRequest) []metarecord.Record {
 	if req.CordonedLogDirs == nil || req.Version < 2 {
 		return nil

@@ -528,7 +528,7 @@ func TestReassignmentDropsELR(t *testing.T) {
 	w.wantPartition("a", 0, 2, []int32{2}, nil)
 }
 
-// TestReassignmentReplaced: a reassignment takes the place of one under way, and can be completed.
+// TestReassignmentReplaced: a reassignment takes the place of one in flight, and can be completed.
 func TestReassignmentReplaced(t *testing.T) {
 	for name, c := range map[string]struct{ second, replicas, adding, removing []int32 }{
 		"back to where it was":            {[]int32{1, 2}, []int32{1, 2}, nil, nil},

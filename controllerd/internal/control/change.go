@@ -25,7 +25,7 @@ type change struct {
 	topicID   uuid.UUID
 	partition int32
 	was       *metadata.Partition
-	// canLead says whether a node is up and has the replica's directory.
+	// canLead reports whether a node is up and has the replica's directory.
 	canLead    func(node int32) bool
 	minISR     int
 	elrEnabled bool
@@ -72,14 +72,14 @@ func (c *change) setDirectory(node int32, dir uuid.UUID) {
 	c.directories[node] = dir
 }
 
-// record gives the record of the change, nil when nothing changes.
+// record returns the record of the change, nil when nothing changes.
 func (c *change) record() *metarecord.PartitionChangeRecord {
 	r := metarecord.NewPartitionChange(c.topicID, c.partition)
 	c.completeReassignment()
 	c.fillELR()
 	c.elect(r)
 	if r.Leader == metarecord.NoLeaderChange && !containsAll(c.replicas, c.was.Replicas) {
-		// A replica that is taken away must not go on as a follower of this epoch.
+		// A replica that is taken away must not continue as a follower of this epoch.
 		r.Leader = c.was.Leader
 	}
 	c.setELR(r)
@@ -202,12 +202,12 @@ func (c *change) electAny() (leader int32, unclean bool) {
 	return metadata.NoLeader, false
 }
 
-// isValidLeader says whether a node can lead without losing acknowledged records.
+// isValidLeader reports whether a node can lead without losing acknowledged records.
 func (c *change) isValidLeader(node int32) bool {
 	return (slices.Contains(c.isr, node) || len(c.isr) == 0 && slices.Contains(c.elr, node)) && c.canLead(node)
 }
 
-// canElectLastKnown says whether the last leader, though it may have lost records, is the best there is.
+// canElectLastKnown reports whether the last leader, though it may have lost records, is the best there is.
 func (c *change) canElectLastKnown() bool {
 	return c.elrEnabled && len(c.elr) == 0 && len(c.isr) == 0 && len(c.was.LastKnownELR) == 1 && c.canLead(c.was.LastKnownELR[0])
 }
@@ -275,7 +275,7 @@ func directoriesOf(p *metadata.Partition) []uuid.UUID {
 	return make([]uuid.UUID, len(p.Replicas))
 }
 
-// listed gives a list that is not nil, since nil means no change in a record.
+// listed returns a list that is not nil, since nil means no change in a record.
 func listed(list []int32) []int32 {
 	if list == nil {
 		return []int32{}
@@ -283,7 +283,7 @@ func listed(list []int32) []int32 {
 	return list
 }
 
-// without gives the list without some nodes.
+// without returns the list without some nodes.
 func without(list, out []int32) []int32 {
 	kept := make([]int32, 0, len(list))
 	for _, n := range list {

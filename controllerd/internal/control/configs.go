@@ -110,7 +110,7 @@ func (d *Decision) finishConfigs(m *Manager, validateOnly bool) {
 	d.Records = append(d.Records, m.clearELR(d.Records)...)
 }
 
-// alterConfigs gives the records for one resource; named is how often the request names it.
+// alterConfigs returns the records for one resource; named is how often the request names it.
 func (m *Manager) alterConfigs(r resourceName, named int, alterations []configdef.Alteration,
 	alter func(configdef.Resource, map[string]string) ([]configdef.Change, error)) ([]metarecord.Record, error) {
 	if named > 1 {
@@ -150,7 +150,7 @@ func (m *Manager) alterConfigs(r resourceName, named int, alterations []configde
 	return records, nil
 }
 
-// checkResource says whether there is such a resource, as far as a config of it must wait for that.
+// checkResource reports whether there is such a resource, as far as a config of it must wait for that.
 func (m *Manager) checkResource(r resourceName) (configdef.Resource, error) {
 	switch metadata.ResourceType(r.kind) {
 	case metadata.ResourceTopic:
@@ -182,7 +182,7 @@ func (m *Manager) checkResource(r resourceName) (configdef.Resource, error) {
 	return 0, errcode.InvalidRequest.Errorf("Unknown resource type %d", r.kind)
 }
 
-// checkConfigs says whether the configs of a resource fit together, and whether the resource exists.
+// checkConfigs reports whether the configs of a resource fit together, and whether the resource exists.
 func (m *Manager) checkConfigs(r resourceName, kind configdef.Resource, after, before map[string]string) error {
 	node := m.node()
 	switch kind {
@@ -223,7 +223,7 @@ func (m *Manager) checkMinISRChange(r resourceName, c configdef.Change) error {
 	return nil
 }
 
-// clearELR gives the records that forget eligible leaders where records change how many replicas must be in sync: those were
+// clearELR returns the records that forget eligible leaders where records change how many replicas must be in sync: those were
 // chosen for the number before.
 func (m *Manager) clearELR(records []metarecord.Record) []metarecord.Record {
 	if !m.elrEnabled() {

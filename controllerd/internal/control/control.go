@@ -36,11 +36,11 @@ type Settings struct {
 	SingleProcess bool
 }
 
-// Decision is what a request leads to. The records are to be appended to the log and applied; the reply goes out when they
-// are durable, together with all that was decided before.
+// Decision is the outcome of a request. Its records are appended to the log and applied; the reply is sent once they and all
+// earlier records are durable.
 type Decision struct {
 	Records []metarecord.Record
-	// Atomic says that the records must take effect together.
+	// Atomic means that the records must take effect together.
 	Atomic bool
 	Reply  any
 	// Leaders are the nodes that lead new partitions: the reply waits until each of them has taken its role.
@@ -49,7 +49,7 @@ type Decision struct {
 
 // Manager decides. It belongs to one goroutine.
 //
-// Beside the image it knows what is not in the log: the sessions of the members.
+// In addition to the image it holds the members' sessions, which are not in the log.
 type Manager struct {
 	settings Settings
 	takeover map[string]configdef.TakeoverTopic
@@ -71,7 +71,7 @@ type Manager struct {
 	topicDefaults configdef.Topic
 	defaultsOf    map[string]string
 	haveDefaults  bool
-	// shardsChanged says that shards may have to change owners.
+	// shardsChanged means that shards may have to change owners.
 	shardsChanged bool
 }
 
@@ -81,19 +81,18 @@ type Random interface {
 	Shuffle(n int, swap func(i, j int))
 }
 
-// Logger takes the news that an operator wants to read; *slog.Logger is one.
+// Logger receives events for operators; *slog.Logger implements it.
 type Logger interface {
 	Info(msg string, args ...any)
 	Warn(msg string, args ...any)
 }
 
-// New makes a manager without a state; Reset gives it one.
+// New creates a manager without a state; Reset gives it one.
 func New(s Settings, random Random, newID func() uuid.UUID, logger Logger) *Manager {
 	return &Manager{settings: s, random: random, newID: newID, logger: logger, takeover: s.Node.TakeoverTopics()}
 }
 
-// Reset begins from an image, at whose offset the log ends. The sessions begin anew: every unfenced member has its whole
-// session time-out to be heard.
+// Reset starts from the image at the end of the log. Every unfenced member gets a full session timeout to send its next heartbeat.
 func (m *Manager) Reset(image *metadata.Image, next int64, now time.Time) {
 	m.image, m.next, m.now = image, next, now
 	m.similar = map[string][]string{}
@@ -112,8 +111,7 @@ func (m *Manager) At(now time.Time) { m.now = now }
 // Image is the state after all decisions so far.
 func (m *Manager) Image() *metadata.Image { return m.image }
 
-// Apply takes note that records were applied: the delta between the image before and the one after, and the offset of the
-// next record.
+// Apply advances the manager by a delta; next is the offset of the next record.
 func (m *Manager) Apply(delta *metadata.Delta, next int64) {
 	m.next = next
 	if delta == nil {
@@ -156,7 +154,7 @@ func tooMany(records []metarecord.Record) error {
 	return nil
 }
 
-// elrEnabled says whether eligible leader replicas are kept (KIP-966).
+// elrEnabled reports whether eligible leader replicas are kept (KIP-966).
 func (m *Manager) elrEnabled() bool {
 	return m.image.FeatureLevel(feature.EligibleLeaderReplicasVersion) >= 1
 }

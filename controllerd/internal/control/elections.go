@@ -19,15 +19,14 @@ const (
 	electionTypeUnclean   = 1
 )
 
-// removal is why partitions change together: a node goes, comes, or has lost what the page cache held.
+// removal is why several partitions change together: a node leaves, returns, or has lost its unflushed data.
 type removal struct {
 	// gone leaves all ISRs, back may lead again although the image does not say so yet, unclean leaves ISRs and ELRs.
 	// Each is a node or NoLeader.
 	gone, back, unclean int32
 }
 
-// changes makes the changes of partitions that a removal calls for. Partitions are judged with the image as it is: the
-// record that fences or unfences the node comes beside these.
+// changes builds the partition changes for a removal. It uses the image from before the record that fences or unfences the node.
 type changes struct {
 	m       *Manager
 	removal removal
@@ -72,21 +71,21 @@ func inISROrELR(node int32) func(*metadata.Partition) bool {
 
 func leaderless(p *metadata.Partition) bool { return p.Leader == metadata.NoLeader }
 
-// withoutNode gives the records by which a node leaves the ISRs it is in.
+// withoutNode returns the records by which a node leaves the ISRs it is in.
 func (m *Manager) withoutNode(node int32) []metarecord.Record {
 	c := m.newChanges(removal{gone: node, back: metadata.NoLeader, unclean: metadata.NoLeader})
 	m.partitionsWhere(inISR(node), c.visit)
 	return c.records
 }
 
-// withNode gives the records by which a node that is back leads partitions that have no leader.
+// withNode returns the records by which a node that is back leads partitions that have no leader.
 func (m *Manager) withNode(node int32) []metarecord.Record {
 	c := m.newChanges(removal{gone: metadata.NoLeader, back: node, unclean: metadata.NoLeader})
 	m.partitionsWhere(leaderless, c.visit)
 	return c.records
 }
 
-// afterUncleanShutdown gives the records by which a node that may have lost records leaves ISRs and ELRs.
+// afterUncleanShutdown returns the records by which a node that may have lost records leaves ISRs and ELRs.
 func (m *Manager) afterUncleanShutdown(node int32) []metarecord.Record {
 	c := m.newChanges(removal{gone: metadata.NoLeader, back: metadata.NoLeader, unclean: node})
 	m.partitionsWhere(inISROrELR(node), c.visit)

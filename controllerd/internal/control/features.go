@@ -15,7 +15,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// Bootstrap gives the first records of a new cluster, as one that is formatted with Kafka 4.4 has them.
+// Bootstrap returns the first records of a new cluster, as one that is formatted with Kafka 4.4 has them.
 func (m *Manager) Bootstrap() Decision {
 	name := "Bootstrap records"
 	records := []metarecord.Record{&metarecord.BeginTransactionRecord{Name: &name}}
@@ -125,7 +125,7 @@ func (m *Manager) updateFeature(name string, level int16, kind int8, proposed ma
 	return append(records, &metarecord.FeatureLevelRecord{Name: name, FeatureLevel: level}), nil
 }
 
-// reasonNotSupported says who of the cluster does not support a level of a feature, empty for nobody.
+// reasonNotSupported names a node that does not support a feature level; empty if all do.
 func (m *Manager) reasonNotSupported(name string, level int16) string {
 	check := func(who string, r metadata.VersionRange) string {
 		switch {
@@ -159,7 +159,7 @@ func (m *Manager) reasonNotSupported(name string, level int16) string {
 	return ""
 }
 
-// updateMetadataVersion goes to a newer version, or to an older one that knows all that the present one knows.
+// updateMetadataVersion upgrades, or downgrades if that loses no metadata.
 func (m *Manager) updateMetadataVersion(now, level int16, kind int8) ([]metarecord.Record, error) {
 	changed := feature.LossyDowngrade(now, level)
 	switch {
@@ -173,7 +173,7 @@ func (m *Manager) updateMetadataVersion(now, level int16, kind int8) ([]metareco
 	return []metarecord.Record{&metarecord.FeatureLevelRecord{Name: feature.MetadataVersion, FeatureLevel: level}}, nil
 }
 
-// elrSafety gives the records that make min.insync.replicas the same on all brokers, which eligible leaders rely on.
+// elrSafety returns the records that make min.insync.replicas the same on all brokers, which eligible leaders rely on.
 func (m *Manager) elrSafety() []metarecord.Record {
 	var records []metarecord.Record
 	if _, ok := m.image.Config(metadata.ResourceBroker, "")[minInsyncReplicas]; !ok {
@@ -210,7 +210,7 @@ func (m *Manager) RegisterController(req *kmsg.ControllerRegistrationRequest, tr
 	return Decision{Records: []metarecord.Record{record}, Reply: resp}
 }
 
-// UpdateControllerListeners takes note of where clients find a controller now. What services dial stays.
+// UpdateControllerListeners replaces a controller's client endpoints and keeps its gRPC endpoint.
 func (m *Manager) UpdateControllerListeners(id int32, listeners []metarecord.Endpoint) Decision {
 	controllers := m.image.Controllers()
 	i := slices.IndexFunc(controllers, func(c *metadata.Controller) bool { return c.ID == id })

@@ -2,7 +2,7 @@ package control
 
 import "github.com/twmb/franz-go/pkg/kmsg"
 
-// Handle decides about a request in Kafka's format. Trusted says that a service of the cluster asks. False says that
+// Handle decides on a request in Kafka's format. Trusted says that a service of the cluster asks. False means that
 // controllers do not answer such requests.
 func (m *Manager) Handle(req kmsg.Request, principal string, trusted bool) (Decision, bool) {
 	switch r := req.(type) {

@@ -10,7 +10,7 @@ import (
 
 const clusterMetadata = "__cluster_metadata"
 
-// unified gives what names have in common that collide in metrics, and whether a name can collide at all.
+// unified returns what names have in common that collide in metrics, and whether a name can collide at all.
 func unified(name string) (string, bool) {
 	return strings.ReplaceAll(name, ".", "_"), strings.ContainsAny(name, "._")
 }
@@ -35,7 +35,7 @@ func (m *Manager) forgetName(name string) {
 	}
 }
 
-// checkNewTopicName says whether a topic can be made with a name.
+// checkNewTopicName validates the name of a new topic.
 func (m *Manager) checkNewTopicName(name string) error {
 	if err := kafka.CheckTopicName(name); err != nil {
 		return err

@@ -46,7 +46,7 @@ func (m *Manager) AlterPartition(req *kmsg.AlterPartitionRequest) Decision {
 	return d
 }
 
-// alterPartition gives the record of one partition's change, if any, and fills in its part of the answer.
+// alterPartition returns the record of one partition's change, if any, and fills in its part of the answer.
 func (m *Manager) alterPartition(req *kmsg.AlterPartitionRequest, t *metadata.Topic, in *kmsg.AlterPartitionRequestTopicPartition,
 	out *kmsg.AlterPartitionResponseTopicPartition) metarecord.Record {
 	isr, epochs := proposedISR(req.Version, in)
@@ -98,7 +98,7 @@ func altered(p *metadata.Partition, r *metarecord.PartitionChangeRecord) *metada
 	return &q
 }
 
-// proposedISR gives the ISR that a leader asks for, and the epoch of each node in it as the leader knows it.
+// proposedISR returns the ISR that a leader asks for, and the epoch of each node in it as the leader knows it.
 func proposedISR(version int16, in *kmsg.AlterPartitionRequestTopicPartition) (isr []int32, epochs []int64) {
 	if version < 3 {
 		for _, n := range in.NewISR {
@@ -144,7 +144,7 @@ func (m *Manager) checkAlterPartition(leader int32, t *metadata.Topic, in *kmsg.
 	return errcode.None
 }
 
-// isISROf says whether nodes are replicas of a partition, each named once.
+// isISROf reports whether nodes are replicas of a partition, each named once.
 func isISROf(p *metadata.Partition, isr []int32) bool {
 	for i, n := range isr {
 		if !slices.Contains(p.Replicas, n) || slices.Contains(isr[:i], n) {
@@ -154,7 +154,7 @@ func isISROf(p *metadata.Partition, isr []int32) bool {
 	return true
 }
 
-// AssignReplicasToDirs takes note of the log directories in which a node keeps its replicas.
+// AssignReplicasToDirs records the log directories in which a node keeps its replicas.
 func (m *Manager) AssignReplicasToDirs(req *kmsg.AssignReplicasToDirsRequest) Decision {
 	resp := kmsg.NewPtrAssignReplicasToDirsResponse()
 	resp.Version = req.Version
@@ -219,7 +219,7 @@ func (m *Manager) assignDirectory(b *metadata.Broker, topic uuid.UUID, partition
 // producerIDBlock is how many producer ids are given out at once.
 const producerIDBlock = 1000
 
-// AllocateProducerIDs gives a block of producer ids to a node.
+// AllocateProducerIDs returns a block of producer ids to a node.
 func (m *Manager) AllocateProducerIDs(req *kmsg.AllocateProducerIDsRequest, trusted bool) Decision {
 	resp := kmsg.NewPtrAllocateProducerIDsResponse()
 	resp.Version = req.Version

@@ -12,7 +12,7 @@ import (
 // placer spreads the replicas of new partitions over racks and nodes, as Kafka does: replicas go round the racks and, within
 // a rack, round its nodes, each from a random start that moves on by one with every partition. A leader is always an
 // unfenced node; a fenced one is taken only when its rack has no other left. After as many partitions as there are nodes
-// everything is shuffled, so that the same pairs do not come again and again.
+// everything is shuffled, so that the same pairs do not come repeatedly.
 type placer struct {
 	random   Random
 	racks    []*rack
@@ -28,7 +28,7 @@ type rack struct {
 	unfenced, fenced ring
 }
 
-// next gives a node that was not given in this round yet, an unfenced one first; -1 when there is none.
+// next returns a node that was not given in this round yet, an unfenced one first; -1 when there is none.
 func (r *rack) next(round int) int32 {
 	if n := r.unfenced.next(round); n >= 0 {
 		return n
@@ -36,7 +36,7 @@ func (r *rack) next(round int) int32 {
 	return r.fenced.next(round)
 }
 
-// ring gives its nodes one after the other, each once in a round, and starts each round one further.
+// ring returns its nodes one after the other, each once in a round, and starts each round one further.
 type ring struct {
 	nodes        []int32
 	round        int
@@ -70,7 +70,7 @@ func (r *ring) shuffle(random Random) {
 	random.Shuffle(len(r.nodes), func(i, j int) { r.nodes[i], r.nodes[j] = r.nodes[j], r.nodes[i] })
 }
 
-// newPlacer makes a placer over the nodes that can take replicas.
+// newPlacer creates a placer over the nodes that can take replicas.
 func (m *Manager) newPlacer() *placer {
 	p := &placer{random: m.random}
 	for _, b := range m.image.Brokers() {
@@ -121,7 +121,7 @@ func (p *placer) rackOf(name *string) *rack {
 	return r
 }
 
-// check says whether partitions with so many replicas can be placed at all.
+// check reports whether partitions with so many replicas can be placed at all.
 func (p *placer) check(replicationFactor int16) error {
 	switch {
 	case replicationFactor <= 0:
@@ -136,7 +136,7 @@ func (p *placer) check(replicationFactor int16) error {
 	return nil
 }
 
-// place gives the replicas of one more partition, its preferred leader first. check must have allowed it.
+// place returns the replicas of one more partition, its preferred leader first. check must have allowed it.
 func (p *placer) place(replicationFactor int16) []int32 {
 	if p.round == p.unfenced && p.unfenced > 1 {
 		p.shuffle()
@@ -176,7 +176,7 @@ func (p *placer) shuffle() {
 	p.round = 0
 }
 
-// hasUncordonedDirectory says whether a node takes new replicas.
+// hasUncordonedDirectory reports whether a node takes new replicas.
 func hasUncordonedDirectory(b *metadata.Broker) bool {
 	if len(b.Directories) == 0 {
 		return true
@@ -198,7 +198,7 @@ func (m *Manager) defaultDirectory(node int32) uuid.UUID {
 	return uuid.UnassignedDir
 }
 
-// hasOnlineDirectory says whether a node has a directory; one that is not known is taken to be there.
+// hasOnlineDirectory reports whether a node has a directory; one that is not known is taken to be there.
 func (m *Manager) hasOnlineDirectory(node int32, dir uuid.UUID) bool {
 	b := m.image.Broker(node)
 	switch {
@@ -212,7 +212,7 @@ func (m *Manager) hasOnlineDirectory(node int32, dir uuid.UUID) bool {
 	return len(b.Directories) == 0 || slices.Contains(b.Directories, dir)
 }
 
-// isActive says whether a node can take part in an ISR.
+// isActive reports whether a node can take part in an ISR.
 func (m *Manager) isActive(node int32) bool {
 	b := m.image.Broker(node)
 	return b != nil && !b.Fenced && !b.InControlledShutdown

@@ -93,8 +93,8 @@ func cancelReassignment(c *change, topic string, unclean bool) error {
 	return nil
 }
 
-// beginReassignment adds the new replicas to a partition; those that go stay until the new ones are in sync. It takes the place
-// of a reassignment under way: who was being added by that one and is wanted still has to come, and who was to go may stay.
+// beginReassignment adds the new replicas to a partition; the old ones stay until the new ones are in sync. It replaces a running
+// reassignment: replicas that were being added and are still wanted must still catch up, and those being removed may stay.
 func (m *Manager) beginReassignment(c *change, target []int32, allowFactor bool) error {
 	if err := m.checkAssignment(target, -1); err != nil {
 		return err
@@ -115,7 +115,7 @@ func settledReplicas(p *metadata.Partition) []int32 {
 	return without(slices.Compact(all), p.RemovingReplicas)
 }
 
-// ListPartitionReassignments tells which partitions move.
+// ListPartitionReassignments lists the running reassignments.
 func (m *Manager) ListPartitionReassignments(req *kmsg.ListPartitionReassignmentsRequest) Decision {
 	resp := kmsg.NewPtrListPartitionReassignmentsResponse()
 	resp.Version = req.Version

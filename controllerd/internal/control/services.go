@@ -12,8 +12,8 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// forgottenAfter is how many session time-outs a fenced service may be silent before its registration goes: instances come
-// and go, and most never return under the same id.
+// forgottenAfter is the number of session timeouts after which a fenced service is unregistered: most never return under the same
+// id.
 const forgottenAfter = 10
 
 // RegisterService makes a gateway, coordinator or tiering instance a member.
@@ -24,7 +24,7 @@ func (m *Manager) RegisterService(req *controllerv1.RegisterServiceRequest) (Dec
 	}
 	incarnation, ok := uuid.FromBytes(req.GetIncarnationId())
 	if !ok || incarnation.IsZero() {
-		return Decision{}, errcode.InvalidRequest.Errorf("an incarnation id has 16 bytes")
+		return Decision{}, errcode.InvalidRequest.Errorf("the incarnation id must be 16 bytes and not zero")
 	}
 	if req.GetClusterId() != "" && req.GetClusterId() != m.image.ClusterID() {
 		return Decision{}, errcode.InconsistentClusterId.Errorf("Expected cluster ID %s, but got cluster ID %s",
@@ -43,7 +43,7 @@ func (m *Manager) RegisterService(req *controllerv1.RegisterServiceRequest) (Dec
 	}
 	for _, e := range req.GetEndpoints() {
 		if e.GetPort() > 65535 {
-			return Decision{}, errcode.InvalidRequest.Errorf("%d is no port", e.GetPort())
+			return Decision{}, errcode.InvalidRequest.Errorf("%d is not a valid port", e.GetPort())
 		}
 		record.EndPoints = append(record.EndPoints, metarecord.Endpoint{
 			Name: e.GetName(), Host: e.GetHost(), Port: uint16(e.GetPort()), SecurityProtocol: securityProtocol(e.GetSecurityProtocol()),
@@ -53,7 +53,7 @@ func (m *Manager) RegisterService(req *controllerv1.RegisterServiceRequest) (Dec
 		// The answer to an earlier attempt was lost, or its endpoints have changed: it stays the same member.
 		record.Epoch, record.Fenced = old.Epoch, old.Fenced
 		if s := m.sessions[memberKey{kind, old.ID}]; s != nil {
-			s.heard, s.registered = m.now, m.next
+			s.lastContact, s.registered = m.now, m.next
 		}
 	}
 	m.logger.Info("registering a service", "kind", req.GetKind().String(), "id", req.GetId(), "epoch", record.Epoch)
@@ -80,7 +80,7 @@ func (m *Manager) ServiceHeartbeat(req *controllerv1.ServiceHeartbeatRequest) (D
 		return Decision{}, errcode.StaleBrokerEpoch.Errorf("Expected epoch %d, but got epoch %d", service.Epoch, req.GetEpoch())
 	}
 	s := m.sessions[memberKey{kind, service.ID}]
-	s.heard = m.now
+	s.lastContact = m.now
 	s.applied = max(s.applied, req.GetAppliedOffset())
 	if req.GetWantShutdown() {
 		return m.releaseService(service, s), nil
@@ -94,11 +94,11 @@ func (m *Manager) ServiceHeartbeat(req *controllerv1.ServiceHeartbeatRequest) (D
 	return d, nil
 }
 
-// releaseService lets a service go: first its shards move to others, then its registration ends.
+// releaseService handles a shutdown: it first moves the service's shards, then unregisters it.
 func (m *Manager) releaseService(service *metadata.Service, s *session) Decision {
 	if !s.draining {
 		s.draining = true
-		m.logger.Info("a service is leaving", "kind", service.Kind, "id", service.ID)
+		m.logger.Info("a service is shutting down", "kind", service.Kind, "id", service.ID)
 		if records := m.moveShards(service.Kind, service.ID); len(records) > 0 {
 			return Decision{Records: records, Reply: &controllerv1.ServiceHeartbeatResponse{Fenced: service.Fenced}}
 		}
@@ -109,14 +109,14 @@ func (m *Manager) releaseService(service *metadata.Service, s *session) Decision
 	}
 }
 
-// fenceService gives the records for a service that is silent: it is fenced first, and forgotten much later.
+// fenceService returns the records for a service that missed its heartbeats: it is fenced first, and forgotten much later.
 func (m *Manager) fenceService(key memberKey, s *session, silent time.Duration) []metarecord.Record {
 	service := m.image.Service(key.kind, key.id)
 	switch {
 	case service == nil || service.Epoch != s.epoch:
 		return nil
 	case !service.Fenced:
-		m.logger.Warn("fencing a service that is silent", "kind", key.kind, "id", key.id, "silent", silent)
+		m.logger.Warn("fencing a service that missed its heartbeats", "kind", key.kind, "id", key.id, "silent", silent)
 		fence := &metarecord.ServiceChangeRecord{Kind: int8(key.kind), ID: key.id, Epoch: service.Epoch, Fenced: true}
 		return append([]metarecord.Record{fence}, m.moveShards(key.kind, key.id)...)
 	case silent > forgottenAfter*m.settings.SessionTimeout:
@@ -136,13 +136,13 @@ func (m *Manager) liveOwners(kind metadata.ServiceKind) []int32 {
 	return live
 }
 
-// moveShards gives the records by which the shards of an instance that goes find other owners.
+// moveShards returns the records that reassign the shards of a departing instance.
 func (m *Manager) moveShards(kind metadata.ServiceKind, id int32) []metarecord.Record {
 	live := slices.DeleteFunc(m.liveOwners(kind), func(c int32) bool { return c == id })
 	return m.assignShards(kind, live)
 }
 
-// ShardsChanged says whether members or topics have changed since AssignShards, so that it has work.
+// ShardsChanged reports whether members or topics have changed since AssignShards, so that it has work.
 func (m *Manager) ShardsChanged() bool { return m.shardsChanged }
 
 // AssignShards gives every shard an owner that is alive, and every owner its share.
@@ -168,8 +168,8 @@ func (m *Manager) assignShards(owners metadata.ServiceKind, live []int32) []meta
 	return records
 }
 
-// assignKind shares out the shards of one kind: those without a live owner go to who has the fewest, then as few as possible
-// move until nobody has two more than another. The shards of a topic that is gone lose their owners.
+// assignKind balances the shards of one kind. Orphans go to the least loaded owner; then as few as possible move until the counts
+// differ by at most one. The shards of a deleted topic lose their owners.
 func (m *Manager) assignKind(kind metadata.ShardKind, topic *metadata.Topic, live []int32) []metarecord.Record {
 	owners := map[int32]int32{}
 	held := map[int32][]int32{}
@@ -221,7 +221,7 @@ func most(live []int32, held map[int32][]int32) int32 {
 	return slices.MaxFunc(live, func(a, b int32) int { return len(held[a]) - len(held[b]) })
 }
 
-// shardRecords gives the records for new owners. Each change of the owner raises the epoch, by which storage nodes know the
+// shardRecords returns the records for new owners. Each change of the owner raises the epoch, by which storage nodes know the
 // old owner's writes.
 func (m *Manager) shardRecords(kind metadata.ShardKind, count int32, owners map[int32]int32) []metarecord.Record {
 	var records []metarecord.Record
@@ -233,7 +233,7 @@ func (m *Manager) shardRecords(kind metadata.ShardKind, count int32, owners map[
 		}
 		records = append(records, &metarecord.ShardRecord{Kind: int8(kind), Shard: shard, Owner: owner, Epoch: now.Epoch + 1})
 	}
-	// A topic that was deleted, or made again with fewer partitions, leaves shards behind.
+	// A topic that was deleted, or recreated with fewer partitions, leaves shards behind.
 	for id, s := range m.image.Shards() {
 		if id.Kind == kind && id.Shard >= count && s.Owner >= 0 {
 			records = append(records, &metarecord.ShardRecord{Kind: int8(kind), Shard: id.Shard, Owner: -1, Epoch: s.Epoch + 1})

@@ -200,7 +200,7 @@ func testShards(t *testing.T, members controllerv1.ServiceKind, shards metadata.
 	join(4)
 	want(before, map[int32]int{4: 50})
 
-	// So does the end of the topic; epochs go on when it is made again.
+	// So does the end of the topic; epochs continue when it is made again.
 	req := kmsg.NewPtrDeleteTopicsRequest()
 	req.TopicNames = []string{topic}
 	before = w.shards(shards)

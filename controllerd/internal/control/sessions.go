@@ -20,33 +20,31 @@ type memberKey struct {
 
 func storageNode(id int32) memberKey { return memberKey{storageKind, id} }
 
-// session is what is known of a member beside the log.
+// session is a member's in-memory state.
 type session struct {
 	// epoch is that of the registration which the session belongs to.
 	epoch int64
-	// heard is when the member was heard last, zero for never.
-	heard time.Time
+	// lastContact is the time of the last heartbeat; zero if there was none.
+	lastContact time.Time
 	// applied is the offset up to which it has applied the log, -1 while unknown.
 	applied int64
 	// registered is the offset of its registration.
 	registered int64
 	// shutdown is the offset of the records that moved its leaderships away, -1 while it is not leaving.
 	shutdown int64
-	// draining says that a service is about to leave.
+	// draining means that a service is about to leave.
 	draining bool
-	// connection is the one on which the member was heard last, nil when that is not known; disconnected is when it ended,
-	// zero while it has not.
+	// connection carried the last heartbeat; nil if unknown. disconnected is when it closed; zero while it is open.
 	connection   any
 	disconnected time.Time
 }
 
-// reconnectTime is how long a service may be silent after its connection has ended. That of a process that was killed ends at
-// once, long before its session would.
+// reconnectTime is how long a service has to reconnect. A killed process's connection closes long before its session expires.
 const reconnectTime = time.Second
 
 // end is when a session ends if the member stays silent.
 func (m *Manager) end(s *session) time.Time {
-	end := s.heard.Add(m.settings.SessionTimeout)
+	end := s.lastContact.Add(m.settings.SessionTimeout)
 	if !s.disconnected.IsZero() {
 		if early := s.disconnected.Add(reconnectTime); early.Before(end) {
 			return early
@@ -55,14 +53,14 @@ func (m *Manager) end(s *session) time.Time {
 	return end
 }
 
-// Connected takes note of the connection on which a service has just been heard.
+// Connected records the connection that carried a service's heartbeat.
 func (m *Manager) Connected(kind metadata.ServiceKind, id int32, connection any) {
 	if s := m.sessions[memberKey{kind, id}]; s != nil {
 		s.connection, s.disconnected = connection, time.Time{}
 	}
 }
 
-// Disconnected takes note that a connection has ended on which a service was heard.
+// Disconnected records that a service's connection has closed.
 func (m *Manager) Disconnected(kind metadata.ServiceKind, id int32, connection any) {
 	if s := m.sessions[memberKey{kind, id}]; s != nil && s.connection == connection {
 		s.disconnected = m.now
@@ -76,16 +74,16 @@ func (m *Manager) holdsID(key memberKey, epoch int64) bool {
 		return false
 	}
 	s := m.sessions[key]
-	return s != nil && s.epoch == epoch && !s.heard.IsZero() && !m.now.After(m.end(s))
+	return s != nil && s.epoch == epoch && !s.lastContact.IsZero() && !m.now.After(m.end(s))
 }
 
-// resetSessions makes a session for each registration; the unfenced ones count as heard now.
+// resetSessions creates a session for each registration, as if every unfenced member had just sent a heartbeat.
 func (m *Manager) resetSessions() {
 	m.sessions = map[memberKey]*session{}
 	add := func(key memberKey, epoch int64, fenced bool) {
 		s := newSession(epoch)
 		if !fenced {
-			s.heard = m.now
+			s.lastContact = m.now
 		}
 		m.sessions[key] = s
 	}
@@ -107,7 +105,7 @@ func serviceKinds() []metadata.ServiceKind {
 	return []metadata.ServiceKind{metadata.Gateway, metadata.Coordinator, metadata.Tiering}
 }
 
-// applySessions follows registrations that come and go, and ends what fencing ends.
+// applySessions keeps the sessions in step with registrations and fencing.
 func (m *Manager) applySessions(delta *metadata.Delta) {
 	follow := func(key memberKey, epoch int64, fenced bool) {
 		s := m.sessions[key]
@@ -135,14 +133,13 @@ func (m *Manager) applySessions(delta *metadata.Delta) {
 	}
 }
 
-// isLeaving says whether a storage node gives its leaderships away.
+// isLeaving reports whether a storage node gives its leaderships away.
 func (m *Manager) isLeaving(b *metadata.Broker) bool {
 	s := m.sessions[storageNode(b.ID)]
 	return b.InControlledShutdown && !b.Fenced || s != nil && s.epoch == b.Epoch && s.shutdown >= 0
 }
 
-// Applied takes note that a member has applied the log up to an offset, as its stream of the log tells sooner than its
-// heartbeats do.
+// Applied records a member's metadata offset from its stream, which reports it sooner than heartbeats do.
 func (m *Manager) Applied(kind metadata.ServiceKind, id int32, epoch, offset int64) {
 	if s := m.sessions[memberKey{kind, id}]; s != nil && s.epoch == epoch && offset > s.applied {
 		s.applied = offset
@@ -167,7 +164,7 @@ func (m *Manager) lowestActiveOffset() int64 {
 func (m *Manager) NextExpiry() time.Time {
 	var next time.Time
 	for key, s := range m.sessions {
-		if s.heard.IsZero() || m.isFenced(key) {
+		if s.lastContact.IsZero() || m.isFenced(key) {
 			continue
 		}
 		if end := m.end(s); next.IsZero() || end.Before(next) {
@@ -191,8 +188,8 @@ func (m *Manager) isFenced(key memberKey) bool {
 func (m *Manager) FenceSilent() (Decision, bool) {
 	for _, key := range slices.SortedFunc(maps.Keys(m.sessions), compareMembers) {
 		s := m.sessions[key]
-		silent := m.now.Sub(s.heard)
-		if s.heard.IsZero() || !m.now.After(m.end(s)) {
+		silent := m.now.Sub(s.lastContact)
+		if s.lastContact.IsZero() || !m.now.After(m.end(s)) {
 			continue
 		}
 		if key.kind == storageKind {
@@ -200,7 +197,7 @@ func (m *Manager) FenceSilent() (Decision, bool) {
 			if b == nil || b.Epoch != s.epoch || b.Fenced {
 				continue
 			}
-			m.logger.Warn("fencing a storage node that is silent", "node", key.id, "epoch", s.epoch, "silent", silent)
+			m.logger.Warn("fencing a storage node that missed its heartbeats", "node", key.id, "epoch", s.epoch, "silent", silent)
 			return Decision{Records: m.fenceBroker(b)}, true
 		}
 		if records := m.fenceService(key, s, silent); len(records) > 0 {

@@ -45,7 +45,7 @@ func (m *Manager) DeleteTopics(req *kmsg.DeleteTopicsRequest) Decision {
 		return Decision{Reply: resp}
 	}
 	d := Decision{Reply: resp, Atomic: true}
-	for _, t := range m.resolveDoomed(wanted, add) {
+	for _, t := range m.resolveDeletions(wanted, add) {
 		name := t.Name
 		err := m.checkDeletable(t)
 		if add(&name, t.ID, err); err != nil {
@@ -64,8 +64,8 @@ func (m *Manager) DeleteTopics(req *kmsg.DeleteTopicsRequest) Decision {
 	return d
 }
 
-// resolveDoomed gives the topics to delete, and tells of those that cannot be.
-func (m *Manager) resolveDoomed(wanted []doomed, refuse func(*string, uuid.UUID, error)) []*metadata.Topic {
+// resolveDeletions returns the topics to delete, and adds errors for the others.
+func (m *Manager) resolveDeletions(wanted []doomed, refuse func(*string, uuid.UUID, error)) []*metadata.Topic {
 	byName, byID := map[string]int{}, map[uuid.UUID]int{}
 	for _, w := range wanted {
 		switch {
@@ -89,7 +89,7 @@ func (m *Manager) resolveDoomed(wanted []doomed, refuse func(*string, uuid.UUID,
 			refuse(nil, w.id, errcode.InvalidRequest.Errorf("Duplicate topic id."))
 			byID[w.id] = -1
 		case w.name != nil && byName[*w.name] < 0 || w.name == nil && byID[w.id] < 0:
-			// It was told of once, which is enough.
+			// One error per topic is enough.
 		case w.name != nil:
 			t := m.image.TopicByName(*w.name)
 			if t == nil {
@@ -149,7 +149,7 @@ func (m *Manager) CreatePartitions(req *kmsg.CreatePartitionsRequest) Decision {
 	return d
 }
 
-// createPartitions gives the records of a topic's new partitions, at most limit of them.
+// createPartitions returns the records of a topic's new partitions, at most limit of them.
 func (m *Manager) createPartitions(req *kmsg.CreatePartitionsRequestTopic, limit int) ([]metarecord.Record, error) {
 	t := m.image.TopicByName(req.Topic)
 	if t == nil {
@@ -212,7 +212,7 @@ func (m *Manager) partitionsWhere(condition func(*metadata.Partition) bool, visi
 	}
 }
 
-// hasLeaderships says whether a node leads any partition.
+// hasLeaderships reports whether a node leads any partition.
 func (m *Manager) hasLeaderships(node int32) bool {
 	for t := range m.image.Topics() {
 		if slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return p.Leader == node }) {

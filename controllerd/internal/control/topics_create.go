@@ -13,10 +13,10 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// maxPartitionsPerRequest is how many partitions one request may make.
+// maxPartitionsPerRequest is how many partitions one request may create.
 const maxPartitionsPerRequest = 10_000
 
-// CreateTopics makes topics. Each topic has its own result; those that can be made are made together.
+// CreateTopics creates the valid topics of a request together. Each topic has its own result.
 func (m *Manager) CreateTopics(req *kmsg.CreateTopicsRequest) Decision {
 	resp := kmsg.NewPtrCreateTopicsResponse()
 	resp.Version = req.Version
@@ -54,7 +54,7 @@ func (m *Manager) CreateTopics(req *kmsg.CreateTopicsRequest) Decision {
 	return d
 }
 
-// refusedNames are the results of topics that are named twice or that nobody can make.
+// refusedNames returns the results for duplicate and reserved names.
 func refusedNames(req *kmsg.CreateTopicsRequest, counts map[string]int) []kmsg.CreateTopicsResponseTopic {
 	var results []kmsg.CreateTopicsResponseTopic
 	told := map[string]bool{}
@@ -93,7 +93,7 @@ func failedTopic(name string, err error) kmsg.CreateTopicsResponseTopic {
 	return t
 }
 
-// checkPartitionCount refuses a request that would make too many partitions.
+// checkPartitionCount refuses a request that would create too many partitions.
 func (m *Manager) checkPartitionCount(req *kmsg.CreateTopicsRequest) error {
 	var total int64
 	for i := range req.Topics {
@@ -119,8 +119,8 @@ func (m *Manager) defaultReplicationFactor() int16 {
 	return int16(m.settings.Node.Int("default.replication.factor"))
 }
 
-// createTopic gives the result and the records of one new topic. Planned are the names that this request has made so far,
-// by what they have in common with names that collide.
+// createTopic returns the result and the records of one new topic. planned holds the names created earlier in this request, by
+// collision key.
 func (m *Manager) createTopic(t *kmsg.CreateTopicsRequestTopic, planned map[string]string) (kmsg.CreateTopicsResponseTopic, []metarecord.Record, error) {
 	result := kmsg.NewCreateTopicsResponseTopic()
 	if err := m.checkNewTopicName(t.Topic); err != nil {
@@ -164,7 +164,7 @@ func (m *Manager) createTopic(t *kmsg.CreateTopicsRequestTopic, planned map[stri
 	return result, records, nil
 }
 
-// creationConfigs gives the configs of a new topic, which are all valid.
+// creationConfigs returns the configs of a new topic, which are all valid.
 func (m *Manager) creationConfigs(t *kmsg.CreateTopicsRequestTopic) (map[string]string, error) {
 	configs := make(map[string]string, len(t.Configs))
 	var nulls []string
@@ -202,7 +202,7 @@ func (m *Manager) effectiveConfigs(configs map[string]string) []kmsg.CreateTopic
 	return described
 }
 
-// newPartitions gives the partitions of a new topic: as assigned by the request, or placed.
+// newPartitions returns the partitions of a new topic: as assigned by the request, or placed.
 func (m *Manager) newPartitions(t *kmsg.CreateTopicsRequestTopic) ([]*metadata.Partition, error) {
 	switch {
 	case len(t.ReplicaAssignment) > 0:
@@ -274,7 +274,7 @@ func assignedFenced(partition int32) error {
 		"are fenced or in controlled shutdown.", partition)
 }
 
-// newPartition gives a partition on some replicas, led by the first of them that is up; nil when none is.
+// newPartition returns a partition on some replicas, led by the first of them that is up; nil when none is.
 func (m *Manager) newPartition(replicas []int32) *metadata.Partition {
 	isr := slices.DeleteFunc(slices.Clone(replicas), func(n int32) bool { return !m.isActive(n) })
 	if len(isr) == 0 {
@@ -287,7 +287,7 @@ func (m *Manager) newPartition(replicas []int32) *metadata.Partition {
 	return &metadata.Partition{Replicas: slices.Clone(replicas), ISR: isr, Directories: directories, Leader: isr[0]}
 }
 
-// checkAssignment says whether a partition can have the replicas that a client chose; factor is how many it must be, or -1.
+// checkAssignment reports whether a partition can have the replicas that a client chose; factor is how many it must be, or -1.
 func (m *Manager) checkAssignment(replicas []int32, factor int) error {
 	if len(replicas) == 0 {
 		return errcode.InvalidReplicaAssignment.Errorf("The manual partition assignment includes an empty replica list.")
@@ -313,7 +313,7 @@ func (m *Manager) checkAssignment(replicas []int32, factor int) error {
 	return nil
 }
 
-// leadersOf are the nodes that lead the partitions which records make.
+// leadersOf returns the leaders of the partitions that the records create.
 func leadersOf(records []metarecord.Record) []int32 {
 	var leaders []int32
 	for _, r := range records {

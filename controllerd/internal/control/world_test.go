@@ -56,7 +56,7 @@ func newWorld(t tester, properties map[string]string) *world {
 	return w
 }
 
-// apply appends the records of a decision and gives its reply.
+// apply appends the records of a decision and returns its reply.
 func (w *world) apply(d Decision) any {
 	w.t.Helper()
 	if len(d.Records) == 0 {
@@ -131,7 +131,7 @@ func (w *world) up(ids ...int32) {
 	}
 }
 
-// silence lets time pass until nodes are fenced, while the others go on.
+// silence lets time pass until nodes are fenced, while the others continue.
 func (w *world) silence(ids ...int32) {
 	w.t.Helper()
 	for range 5 {

@@ -1,4 +1,4 @@
-// Package controller runs a controller: it keeps up with the metadata log and, while it leads, decides about requests one at a
+// Package controller runs a controller: it keeps up with the metadata log and, while it leads, decides on requests one at a
 // time, appends what follows from them and answers when that is durable.
 //
 // It owns the order of things: decide, apply to the working image, append, answer. It must never answer before the records
@@ -30,7 +30,7 @@ const (
 	retryPause = 50 * time.Millisecond
 	// claimTimeout bounds one attempt to claim the log and to catch up with it.
 	claimTimeout = 5 * time.Second
-	// grace is how long what is under way may go on when the controller stops.
+	// grace is how long in-flight work may continue when the controller stops.
 	grace = time.Second
 	// queueDepth is how many requests may wait for the loop.
 	queueDepth = 1024
@@ -57,21 +57,20 @@ type Options struct {
 	Logger             *slog.Logger
 }
 
-// Controller is one controller; Run makes it work.
+// Controller follows the metadata log and, while active, appends to it.
 type Controller struct {
 	Options
 	Metrics  *Metrics
 	manager  *control.Manager
 	requests chan *operation
-	// term is the present term while this controller is the active one and ready, else nil.
+	// term is the current term while this controller is the active one and ready, else nil.
 	term atomic.Pointer[activeTerm]
-	// wait is for the goroutines of appends, answers and snapshots. Their context, work, outlives that of Run a little: what
-	// is under way at the end may still come to its end.
+	// wait tracks the goroutines of appends, replies and snapshots. Their context, work, outlives that of Run by grace.
 	wait sync.WaitGroup
 	work context.Context
 }
 
-// New makes a controller.
+// New creates a controller.
 func New(o Options) *Controller {
 	random := rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))
 	return &Controller{
@@ -82,7 +81,7 @@ func New(o Options) *Controller {
 	}
 }
 
-// Run works until the context ends.
+// Run works until the context is done.
 func (c *Controller) Run(ctx context.Context) {
 	work, stopWork := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopWork()
@@ -100,7 +99,7 @@ func (c *Controller) spawn(do func(ctx context.Context)) {
 	c.wait.Go(func() { do(c.work) })
 }
 
-// IsActive says whether this controller decides.
+// IsActive reports whether this controller decides.
 func (c *Controller) IsActive() bool { return c.term.Load() != nil }
 
 // Answer is what a request comes to.
@@ -132,13 +131,13 @@ func (o *operation) finish(a Answer, err error) {
 	}
 }
 
-// Do has the loop decide about something, and gives the answer when it is durable. The decision must not wait, and must
-// change nothing but what it returns. An answer about new partitions waits for their leaders, but not beyond patience.
-func (c *Controller) Do(ctx context.Context, patience time.Duration, decide func(*control.Manager) (control.Decision, error)) (Answer, error) {
+// Do runs a decision on the event loop and returns the answer once it is durable. The decision must not block or have side
+// effects. An answer about new partitions waits for their leaders, at most maxWait.
+func (c *Controller) Do(ctx context.Context, maxWait time.Duration, decide func(*control.Manager) (control.Decision, error)) (Answer, error) {
 	if !c.IsActive() {
 		return Answer{}, c.notActive()
 	}
-	op := &operation{decide: decide, asked: time.Now(), deadline: time.Now().Add(min(patience, leaderWait)), done: make(chan outcome, 1)}
+	op := &operation{decide: decide, asked: time.Now(), deadline: time.Now().Add(min(maxWait, leaderWait)), done: make(chan outcome, 1)}
 	if end, ok := ctx.Deadline(); ok && end.Before(op.deadline) {
 		op.deadline = end
 	}
@@ -155,7 +154,7 @@ func (c *Controller) Do(ctx context.Context, patience time.Duration, decide func
 	}
 }
 
-// notActive tells whom to ask instead.
+// notActive returns NOT_CONTROLLER with the active controller's address.
 func (c *Controller) notActive() error {
 	holder := c.Feed.State().Holder
 	if holder.ID == c.ID {
@@ -164,7 +163,7 @@ func (c *Controller) notActive() error {
 	return transport.WithHint(errcode.NotController.Err(), holder.Address)
 }
 
-// pause waits a little, unless the context ends.
+// pause waits a little, unless the context is done.
 func pause(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -181,7 +180,7 @@ func (c *Controller) follow(ctx context.Context) {
 		if ctx.Err() != nil || errors.Is(err, metalog.ErrClosed) {
 			return
 		}
-		c.Logger.Warn("following the metadata log", "error", err)
+		c.Logger.Warn("cannot follow the metadata log; retrying", "error", err)
 		pause(ctx, retryPause)
 	}
 }
@@ -259,7 +258,7 @@ func (c *Controller) lead(ctx context.Context) {
 		go func() {
 			defer close(ended)
 			if err := c.runTerm(termCtx); err != nil && termCtx.Err() == nil {
-				c.Logger.Warn("the active controller stands down", "error", err)
+				c.Logger.Warn("resigning as the active controller", "error", err)
 			}
 		}()
 		leads = c.watchTerm(ctx, ended)
@@ -268,7 +267,7 @@ func (c *Controller) lead(ctx context.Context) {
 	}
 }
 
-// watchTerm waits until a term must end or has ended, and says whether this controller should claim the log again.
+// watchTerm waits until a term must end or has ended, and reports whether this controller should claim the log again.
 func (c *Controller) watchTerm(ctx context.Context, ended <-chan struct{}) bool {
 	for {
 		select {
@@ -285,7 +284,7 @@ func (c *Controller) watchTerm(ctx context.Context, ended <-chan struct{}) bool 
 	}
 }
 
-// stillLeads waits a moment after a failed term, and says whether to try again.
+// stillLeads waits a moment after a failed term, and reports whether to try again.
 func (c *Controller) stillLeads(ctx context.Context) bool {
 	t := time.NewTimer(retryPause)
 	defer t.Stop()

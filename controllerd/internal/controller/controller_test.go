@@ -28,7 +28,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-const patience = 20 * time.Second
+const maxWait = 20 * time.Second
 
 // running is a controller at work.
 type running struct {
@@ -72,7 +72,7 @@ func registration(n int32) func(*control.Manager) (control.Decision, error) {
 
 func eventually(t *testing.T, what string, condition func() bool) {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(maxWait)
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
 	for !condition() {
@@ -119,7 +119,7 @@ func TestEveryAnswerIsTrue(t *testing.T) {
 		var callers sync.WaitGroup
 		for n := range int32(200) {
 			callers.Go(func() {
-				ctx, cancel := context.WithTimeout(t.Context(), patience)
+				ctx, cancel := context.WithTimeout(t.Context(), maxWait)
 				defer cancel()
 				_, err := controllers[n%2].Do(ctx, 0, registration(n))
 				for range 100 {

@@ -94,13 +94,13 @@ func (c *Controller) deliver(a parkedAnswer) {
 			return c.leadersServe(a.leaders, a.answer.Offset)
 		})
 		if err != nil {
-			c.Logger.Warn("leaders of new partitions do not serve yet", "nodes", a.leaders, "offset", a.answer.Offset)
+			c.Logger.Warn("leaders of new partitions are not serving yet", "nodes", a.leaders, "offset", a.answer.Offset)
 		}
 		a.op.finish(a.answer, nil)
 	})
 }
 
-// leadersServe says whether nodes have applied the log up to an offset. Those that are fenced lead nothing any more.
+// leadersServe reports whether nodes have applied the log up to an offset. Those that are fenced lead nothing any more.
 func (c *Controller) leadersServe(nodes []int32, offset int64) bool {
 	image := c.Feed.Image()
 	for _, n := range nodes {
@@ -149,6 +149,6 @@ func (t *activeTerm) maybeSnapshot() {
 func (t *activeTerm) snapshotted(err error) {
 	t.snapshotting = false
 	if err != nil {
-		t.c.Logger.Warn("storing a snapshot of the metadata", "error", err)
+		t.c.Logger.Warn("cannot store a metadata snapshot", "error", err)
 	}
 }

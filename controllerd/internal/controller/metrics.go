@@ -26,7 +26,7 @@ type Metrics struct {
 	ProcessingTime *telemetry.Histogram
 }
 
-// NewMetrics makes metrics that start at zero.
+// NewMetrics creates metrics that start at zero.
 func NewMetrics() *Metrics {
 	return &Metrics{
 		QueueTime:      telemetry.NewHistogram(),

@@ -35,7 +35,7 @@ type piece struct {
 	frames  [][]byte
 	records []metarecord.Record
 	bytes   int
-	// alone says that the piece must begin a batch, closed that it must end one.
+	// alone means that the piece must begin a batch, closed that it must end one.
 	alone, closed bool
 	// parked are the answers that wait for this piece and for all before it.
 	parked []parkedAnswer
@@ -57,10 +57,10 @@ type activeTerm struct {
 	working *metadata.Loader
 	queue   []*piece
 	queued  int
-	// flying are the pieces of the append under way, batch what it appends.
-	flying  []*piece
-	batch   metalog.Batch
-	results chan error
+	// inFlight holds the pieces of the running append; batch is what it writes.
+	inFlight []*piece
+	batch    metalog.Batch
+	results  chan error
 	// next is the base offset of the next append. failure is how the last one failed.
 	next    int64
 	failure error
@@ -74,7 +74,7 @@ type activeTerm struct {
 	nextSweep      time.Time
 }
 
-// runTerm claims the log and is the active controller until that fails or the context ends.
+// runTerm claims the log and is the active controller until that fails or the context is done.
 func (c *Controller) runTerm(ctx context.Context) error {
 	t, err := c.claim(ctx)
 	if err != nil {
@@ -89,7 +89,7 @@ func (c *Controller) runTerm(ctx context.Context) error {
 	c.term.Store(t)
 	err = t.loop(ctx)
 	c.term.Store(nil)
-	t.standDown()
+	t.resign()
 	return err
 }
 
@@ -106,7 +106,7 @@ func (c *Controller) claim(ctx context.Context) (*activeTerm, error) {
 		return nil, fmt.Errorf("catch up with the metadata log: %w", err)
 	}
 	if state.InTransaction {
-		// Whoever began it cannot end it any more.
+		// The controller that began the transaction can no longer finish it.
 		reason := "Controller failover"
 		b := metalog.Batch{BaseOffset: state.Next, Epoch: term.Epoch(), TimestampMs: time.Now().UnixMilli(),
 			Records: metarecord.EncodeAll([]metarecord.Record{&metarecord.AbortTransactionRecord{Reason: &reason}})}
@@ -127,7 +127,7 @@ func (c *Controller) claim(ctx context.Context) (*activeTerm, error) {
 	return t, nil
 }
 
-// loop decides about requests and about what time brings.
+// loop decides on requests and about what time brings.
 func (t *activeTerm) loop(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -155,7 +155,7 @@ func (t *activeTerm) loop(ctx context.Context) error {
 	}
 }
 
-// drain decides about what has queued meanwhile, so that it goes out in one append.
+// drain processes the queued requests, so that they share one append.
 func (t *activeTerm) drain() {
 	for range queueDepth {
 		select {
@@ -170,7 +170,7 @@ func (t *activeTerm) drain() {
 	}
 }
 
-// run decides about one thing. A nil operation is one of our own, which nobody waits for.
+// run executes one decision. op is nil for internal work.
 func (t *activeTerm) run(op *operation, decide func(*control.Manager) (control.Decision, error)) {
 	begin := time.Now()
 	if op != nil {
@@ -200,8 +200,8 @@ func (t *activeTerm) decide(decide func(*control.Manager) (control.Decision, err
 	defer func() {
 		if fault := recover(); fault != nil {
 			t.c.Metrics.FailedOperations.Add(1)
-			t.c.Logger.Error("a decision broke off", "fault", fault)
-			err = errcode.UnknownServerError.Wrap(fmt.Errorf("decision broke off: %v", fault))
+			t.c.Logger.Error("a decision panicked", "fault", fault)
+			err = errcode.UnknownServerError.Wrap(fmt.Errorf("decision panicked: %v", fault))
 		}
 	}()
 	t.c.manager.At(time.Now())
@@ -223,7 +223,7 @@ func (t *activeTerm) accept(d *control.Decision) error {
 	}
 	base := t.working.NextOffset()
 	if err := t.working.Add(base, t.term.Epoch(), d.Records); err != nil {
-		// The image is as it was; only the loader has to begin anew.
+		// The image is unchanged; only the loader must be replaced.
 		t.working = metadata.NewLoader(t.c.manager.Image())
 		return errcode.UnknownServerError.Wrap(err)
 	}
@@ -252,23 +252,23 @@ func sizeOf(frames [][]byte) int {
 	return size
 }
 
-// park keeps an answer until all that it rests on is durable; it goes out at once when everything is.
+// park holds an answer until all earlier records are durable.
 func (t *activeTerm) park(a parkedAnswer) {
 	switch {
 	case len(t.queue) > 0:
 		last := t.queue[len(t.queue)-1]
 		last.parked = append(last.parked, a)
-	case len(t.flying) > 0:
-		last := t.flying[len(t.flying)-1]
+	case len(t.inFlight) > 0:
+		last := t.inFlight[len(t.inFlight)-1]
 		last.parked = append(last.parked, a)
 	default:
 		t.c.deliver(a)
 	}
 }
 
-// startAppend appends what has queued, if nothing is under way.
+// startAppend appends what has queued, if nothing is in flight.
 func (t *activeTerm) startAppend() {
-	if len(t.flying) > 0 || len(t.queue) == 0 {
+	if len(t.inFlight) > 0 || len(t.queue) == 0 {
 		return
 	}
 	n, bytes, frames := 0, 0, 0
@@ -281,12 +281,12 @@ func (t *activeTerm) startAppend() {
 		frames += len(p.frames)
 		n++
 	}
-	t.flying = t.queue[:n:n]
+	t.inFlight = t.queue[:n:n]
 	t.queue = t.queue[n:]
 	t.queued -= bytes
 	b := metalog.Batch{BaseOffset: t.next, Epoch: t.term.Epoch(), TimestampMs: time.Now().UnixMilli(), Records: make([][]byte, 0, frames)}
 	records := make([]metarecord.Record, 0, frames)
-	for _, p := range t.flying {
+	for _, p := range t.inFlight {
 		b.Records = append(b.Records, p.frames...)
 		records = append(records, p.records...)
 	}
@@ -302,45 +302,45 @@ func (t *activeTerm) startAppend() {
 	})
 }
 
-// appended takes the result of the append under way: on success the answers go out.
+// appended takes the result of the append in flight: on success the answers go out.
 func (t *activeTerm) appended(err error) error {
 	if err != nil {
 		t.failure = err
 		return err
 	}
 	t.next = t.batch.EndOffset()
-	for _, p := range t.flying {
+	for _, p := range t.inFlight {
 		for _, a := range p.parked {
 			t.c.deliver(a)
 		}
 	}
-	t.flying, t.batch = nil, metalog.Batch{}
+	t.inFlight, t.batch = nil, metalog.Batch{}
 	t.maybeSnapshot()
 	return nil
 }
 
-// standDown ends a term: what was not appended is refused, and what may have been appended is told when the truth is known.
-func (t *activeTerm) standDown() {
+// resign finishes a term. Queued requests are refused; those in flight are answered once the outcome of their append is known.
+func (t *activeTerm) resign() {
 	for _, p := range t.queue {
 		t.c.refuse(p.parked)
 	}
-	if len(t.flying) == 0 {
+	if len(t.inFlight) == 0 {
 		return
 	}
 	t.c.spawn(func(ctx context.Context) {
 		cause := t.failure
 		if cause == nil {
-			cause = <-t.results // The append is still under way.
+			cause = <-t.results // The append is still in flight.
 		}
-		t.c.resolve(ctx, t.term.Epoch(), t.batch.BaseOffset, t.flying, cause)
+		t.c.resolve(ctx, t.term.Epoch(), t.batch.BaseOffset, t.inFlight, cause)
 	})
 }
 
 // resolve answers for an append whose outcome the loop did not learn. A batch that is in the log before the next claim is
 // durable; one that is not by then never will be.
-func (c *Controller) resolve(ctx context.Context, epoch int32, base int64, flying []*piece, cause error) {
+func (c *Controller) resolve(ctx context.Context, epoch int32, base int64, inFlight []*piece, cause error) {
 	var parked []parkedAnswer
-	for _, p := range flying {
+	for _, p := range inFlight {
 		parked = append(parked, p.parked...)
 	}
 	if cause == nil {

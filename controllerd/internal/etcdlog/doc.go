@@ -1,5 +1,4 @@
-// Package etcdlog keeps the metadata log in etcd: in a member that is part of this process, or in a cluster that runs
-// elsewhere.
+// Package etcdlog stores the metadata log in an embedded or an external etcd.
 //
 // It owns the keys and the transactions on them, the member, and the decision which controller should claim the log. It is
 // the only package that knows etcd; it must never look into a record.

@@ -19,7 +19,7 @@ import (
 	"chancery.example/chancery.git/services/testkit/ports"
 )
 
-const patience = 30 * time.Second
+const maxWait = 30 * time.Second
 
 func testLogger(t *testing.T) *slog.Logger {
 	return slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
@@ -41,7 +41,7 @@ func startMember(t *testing.T, c Config) *Member {
 
 func closeMember(t *testing.T, m *Member) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), patience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), maxWait)
 	defer cancel()
 	if err := m.Close(ctx); err != nil {
 		t.Error(err)
@@ -51,7 +51,7 @@ func closeMember(t *testing.T, m *Member) {
 // awaitLeader waits until a member leads or does not.
 func awaitLeader(t *testing.T, m *Member, want bool) {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(maxWait)
 	for {
 		select {
 		case leads := <-m.Leadership():
@@ -152,7 +152,7 @@ func TestAddressOfAVoterChanges(t *testing.T) {
 		config.Voters = []Voter{{ID: 1, Address: address}}
 		m := startMember(t, config)
 		awaitLeader(t, m, true)
-		deadline := time.After(patience)
+		deadline := time.After(maxWait)
 		for {
 			members, err := m.Members(t.Context(), 1, uuid.UUID{1})
 			if err == nil && len(members) == 1 && members[0].Address == address {
@@ -171,7 +171,7 @@ func TestAddressOfAVoterChanges(t *testing.T) {
 // leaderOf waits until one of the members leads.
 func leaderOf(t *testing.T, members []*Member) int {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(maxWait)
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
 	for {
@@ -192,7 +192,7 @@ func leaderOf(t *testing.T, members []*Member) int {
 // claims again when nobody knows the outcome, which an election leaves on a busy machine.
 func appendAsLeader(t *testing.T, members []*Member, confirmed int64, n int) (leader int, term metalog.Term, end int64) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); ; {
+	for deadline := time.Now().Add(maxWait); ; {
 		leader = leaderOf(t, members)
 		term, err := members[leader].Claim(t.Context(), "a:1")
 		if err == nil {
@@ -216,7 +216,7 @@ func TestFailoverOfThree(t *testing.T) {
 	for range 9 {
 		first, term, end = appendAsLeader(t, members, end, 3)
 	}
-	// The end of a process without farewell.
+	// The end of a process without resignation.
 	members[first].etcd.Server.HardStop()
 	begin := time.Now()
 	rest := slices.Clone(members)
@@ -382,7 +382,7 @@ func TestBrokenFilesAreReported(t *testing.T) {
 			t.Fatal("a flipped byte in the log went unnoticed")
 		}
 		t.Log(err)
-	case <-time.After(patience):
+	case <-time.After(maxWait):
 		t.Fatal("the start hangs")
 	}
 }

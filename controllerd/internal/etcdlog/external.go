@@ -24,16 +24,15 @@ import (
 )
 
 const (
-	// beatInterval is how often the active controller gives a sign of life, silence how long the others miss it before one
-	// of them claims the log.
+	// beatInterval is the active controller's heartbeat period. After silence without a heartbeat, a standby claims the log.
 	beatInterval = 400 * time.Millisecond
 	silence      = 2 * time.Second
 	dialTimeout  = 5 * time.Second
 	rewatchPause = 200 * time.Millisecond
-	farewell     = "bye"
+	resignation  = "bye"
 )
 
-// ExternalConfig describes an etcd that runs elsewhere.
+// ExternalConfig describes an external etcd.
 type ExternalConfig struct {
 	ID        int32
 	Endpoints []string
@@ -46,10 +45,10 @@ type ExternalConfig struct {
 	Logger             *slog.Logger
 }
 
-// External is the metadata log in an etcd that runs elsewhere; it is a metalog.Log.
+// External is the metadata log in an external etcd; it is a metalog.Log.
 //
-// That etcd elects nobody for us. The active controller writes signs of life beside its claim, and whoever misses them
-// claims the log. Two that do so at once are told apart by the claim; so signs of life decide only when, never who.
+// That etcd elects no controller. The active one writes heartbeats, and a standby that misses them claims the log. The claim
+// arbitrates between rivals, so heartbeats affect only timing, never safety.
 type External struct {
 	store
 	logger     *slog.Logger
@@ -59,13 +58,13 @@ type External struct {
 	loops      sync.WaitGroup
 
 	mu sync.Mutex
-	// seen is when the active controller was last heard, or when we began to listen.
+	// seen is the time of the active controller's last heartbeat, or of our start.
 	seen time.Time
-	// contact is when etcd was last heard.
+	// contact is the time of etcd's last response.
 	contact time.Time
 	// own is our claim while we hold it.
 	own *term
-	// claimed is the epoch of the last claim heard of; released says that its holder has said farewell.
+	// claimed is the epoch of the last known claim; released means that its holder has resigned.
 	claimed  int32
 	released bool
 	leads    bool
@@ -155,7 +154,7 @@ func skipLeaderless(ctx context.Context, method string, req, reply any, cc *grpc
 	return err
 }
 
-// Claim makes this controller the active one, and begins its signs of life.
+// Claim makes this controller the active one, and begins its heartbeats.
 func (e *External) Claim(ctx context.Context, address string) (metalog.Term, error) {
 	claimed, err := e.store.Claim(ctx, address)
 	if err != nil {
@@ -167,12 +166,12 @@ func (e *External) Claim(ctx context.Context, address string) (metalog.Term, err
 	e.seen, e.contact = time.Now(), time.Now()
 	e.mu.Unlock()
 	if err := e.beat(ctx, ""); err != nil {
-		return nil, fmt.Errorf("sign of life: %w", err)
+		return nil, fmt.Errorf("write the first heartbeat: %w", err)
 	}
 	return t, nil
 }
 
-// beat writes a sign of life, unless the claim is not ours any more.
+// beat writes a heartbeat, unless the claim is not ours any more.
 func (e *External) beat(ctx context.Context, value string) error {
 	e.mu.Lock()
 	t := e.own
@@ -195,7 +194,7 @@ func (e *External) beat(ctx context.Context, value string) error {
 	return nil
 }
 
-// decide says who should claim, and keeps our own signs of life going.
+// decide polls etcd, sends heartbeats and updates the leadership.
 func (e *External) decide(ctx context.Context) {
 	ticker := time.NewTicker(beatInterval)
 	defer ticker.Stop()
@@ -208,7 +207,7 @@ func (e *External) decide(ctx context.Context) {
 		if err != nil && ctx.Err() == nil {
 			e.logger.Warn("cannot write the active controller's heartbeat to etcd", "error", err)
 		}
-		e.settle(time.Now())
+		e.updateLeadership(time.Now())
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
@@ -227,13 +226,13 @@ func (e *External) poll(ctx context.Context) {
 	}
 	for _, kv := range resp.Kvs {
 		if string(kv.Key) == e.activeKey() {
-			e.hear(kv.Value)
+			e.onClaim(kv.Value)
 		} else if kv.ModRevision > max(e.beatRevision, resp.Kvs[0].ModRevision) {
 			e.beatRevision = kv.ModRevision
-			e.heard(func() { e.seen = time.Now() })
+			e.onContact(func() { e.seen = time.Now() })
 		}
 	}
-	e.heard(func() {
+	e.onContact(func() {
 		// A member's header may be ahead of what another has applied, but every later linearizable read waits for it.
 		if resp.Header.Revision < e.revision {
 			e.fail(fmt.Errorf("%w: its revision fell from %d to %d", errRestored, e.revision, resp.Header.Revision))
@@ -242,13 +241,13 @@ func (e *External) poll(ctx context.Context) {
 	})
 }
 
-// sign takes note of a sign of life, or of a farewell.
-func (e *External) sign(value []byte) {
-	e.heard(func() { e.seen, e.released = time.Now(), string(value) == farewell })
+// onHeartbeat records a heartbeat or a resignation.
+func (e *External) onHeartbeat(value []byte) {
+	e.onContact(func() { e.seen, e.released = time.Now(), string(value) == resignation })
 }
 
-// settle tells of a change of who should lead.
-func (e *External) settle(now time.Time) {
+// updateLeadership publishes a change in whether this controller should lead.
+func (e *External) updateLeadership(now time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	silent := e.claimed == 0 || e.released || now.Sub(e.seen) > silence
@@ -265,11 +264,11 @@ func (e *External) settle(now time.Time) {
 	e.leadership <- leads
 }
 
-// listen hears claims and signs of life.
+// listen watches claims and heartbeats.
 func (e *External) listen(ctx context.Context) {
 	for ctx.Err() == nil {
 		if err := e.listenOnce(ctx); err != nil && ctx.Err() == nil {
-			e.logger.Warn("listen for the active controller", "error", err)
+			e.logger.Warn("the watch on etcd failed; retrying", "error", err)
 			select {
 			case <-time.After(rewatchPause):
 			case <-ctx.Done():
@@ -286,13 +285,13 @@ func (e *External) listenOnce(ctx context.Context) error {
 	}
 	for _, kv := range resp.Kvs {
 		if string(kv.Key) == e.activeKey() {
-			e.hear(kv.Value)
+			e.onClaim(kv.Value)
 		} else {
-			e.sign(kv.Value)
+			e.onHeartbeat(kv.Value)
 		}
 	}
 	// Contact without a claim known means that there is none, so the claim comes first.
-	e.heard(func() {})
+	e.onContact(func() {})
 	ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(ctx))
 	defer cancel()
 	watch := e.client.Watch(ctx, e.activeKey(), both, clientv3.WithRev(resp.Header.Revision+1))
@@ -302,23 +301,23 @@ func (e *External) listenOnce(ctx context.Context) error {
 		}
 		for _, event := range resp.Events {
 			if string(event.Kv.Key) == e.activeKey() {
-				e.hear(event.Kv.Value)
+				e.onClaim(event.Kv.Value)
 				continue
 			}
-			e.sign(event.Kv.Value)
+			e.onHeartbeat(event.Kv.Value)
 		}
 	}
 	return ctx.Err()
 }
 
-// hear takes note of a claim.
-func (e *External) hear(value []byte) {
+// onClaim records a claim.
+func (e *External) onClaim(value []byte) {
 	var h metalog.Holder
 	if err := json.Unmarshal(value, &h); err != nil {
-		e.logger.Error("claim of the metadata log", "error", err)
+		e.logger.Error("cannot decode the active controller's claim", "error", err)
 		return
 	}
-	e.heard(func() {
+	e.onContact(func() {
 		if h.Epoch > e.claimed {
 			e.claimed, e.released, e.seen = h.Epoch, false, time.Now()
 		}
@@ -328,28 +327,28 @@ func (e *External) hear(value []byte) {
 	})
 }
 
-func (e *External) heard(note func()) {
+func (e *External) onContact(note func()) {
 	e.mu.Lock()
 	e.contact = time.Now()
 	note()
 	e.mu.Unlock()
-	e.settle(time.Now())
+	e.updateLeadership(time.Now())
 }
 
-// Leadership tells whether this controller should claim the log.
+// Leadership reports whether this controller should claim the log.
 func (e *External) Leadership() <-chan bool { return e.leadership }
 
-// InContact says whether etcd was heard lately.
+// InContact reports whether etcd responded recently.
 func (e *External) InContact() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return time.Since(e.contact) < silence
 }
 
-// Failed never tells anything: the connection is made again and again.
+// Failed reports an etcd that was restored from a backup. Lost connections are retried.
 func (e *External) Failed() <-chan error { return e.failed }
 
-// Voters are unknown: the quorum is not ours. The holder of the claim stands for it.
+// Voters returns only the active controller: etcd's members are not controllers.
 func (e *External) Voters(ctx context.Context) ([]metalog.Voter, error) {
 	resp, err := e.client.Get(ctx, e.activeKey())
 	if err != nil || len(resp.Kvs) == 0 {
@@ -375,12 +374,12 @@ func (e *External) RemoveVoter(context.Context, int32, uuid.UUID) error {
 	return metalog.ErrStaticVoters
 }
 
-// Close says farewell, so that another controller takes over at once.
+// Close resigns, so that another controller takes over immediately.
 func (e *External) Close(ctx context.Context) error {
 	e.cancel()
 	e.loops.Wait()
-	if err := e.beat(ctx, farewell); err != nil {
-		e.logger.Warn("farewell to etcd", "error", err)
+	if err := e.beat(ctx, resignation); err != nil {
+		e.logger.Warn("cannot resign in etcd; a standby takes over after its timeout", "error", err)
 	}
 	return e.client.Close()
 }

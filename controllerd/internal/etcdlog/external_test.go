@@ -15,7 +15,7 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/metalog/metalogtest"
 )
 
-// startEtcd starts an etcd as others run it, and gives its client address.
+// startEtcd starts an etcd as others run it, and returns its client address.
 func startEtcd(t *testing.T, options ...func(*embed.Config)) string {
 	t.Helper()
 	address := freeAddresses(t, 1)[0]
@@ -48,7 +48,7 @@ func connect(t *testing.T, address, prefix string, id int32) *External {
 }
 
 func closeExternal(t *testing.T, e *External) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), patience)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), maxWait)
 	defer cancel()
 	_ = e.Close(ctx)
 }
@@ -64,7 +64,7 @@ func TestExternalConformance(t *testing.T) {
 // leads waits until a controller should claim the log.
 func leads(t *testing.T, e *External) {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(maxWait)
 	for {
 		select {
 		case l := <-e.Leadership():
@@ -90,7 +90,7 @@ func TestExternalTakeover(t *testing.T) {
 	}
 	two := connect(t, address, "/x", 2)
 
-	// Silence without a farewell.
+	// Silence without a resignation.
 	one.cancel()
 	one.loops.Wait()
 	begin := time.Now()
@@ -107,45 +107,45 @@ func TestExternalTakeover(t *testing.T) {
 		t.Fatalf("got %v, want fenced", err)
 	}
 
-	// A farewell.
+	// A resignation.
 	three := connect(t, address, "/x", 3)
 	closeExternal(t, two)
 	leads(t, three)
 }
 
-// TestExternalLeadership goes through what a controller hears of the active one, and when it leads by that.
+// TestExternalLeadership goes through what a controller observes of the active one, and when it leads by that.
 func TestExternalLeadership(t *testing.T) {
 	began := time.Now()
 	claim := []byte(`{"id":1,"epoch":5}`)
 	for _, x := range []struct {
-		name  string
-		hears func(*External)
-		at    time.Duration
-		leads bool
+		name     string
+		observes func(*External)
+		at       time.Duration
+		leads    bool
 	}{
 		{"nothing, without contact", func(e *External) { e.contact = began.Add(-2 * silence) }, 0, false},
-		{"that there is no claim", func(e *External) { e.heard(func() {}) }, 0, true},
-		{"a claim", func(e *External) { e.hear(claim) }, 0, false},
-		{"signs of life", func(e *External) { e.hear(claim); e.sign(nil) }, silence, false},
-		{"silence", func(e *External) { e.hear(claim); e.sign(nil) }, silence + 1, true},
-		{"a farewell", func(e *External) { e.hear(claim); e.sign([]byte(farewell)) }, 0, true},
-		{"a claim after a farewell", func(e *External) {
-			e.hear(claim)
-			e.sign([]byte(farewell))
-			e.hear([]byte(`{"id":3,"epoch":6}`))
+		{"that there is no claim", func(e *External) { e.onContact(func() {}) }, 0, true},
+		{"a claim", func(e *External) { e.onClaim(claim) }, 0, false},
+		{"heartbeats", func(e *External) { e.onClaim(claim); e.onHeartbeat(nil) }, silence, false},
+		{"silence", func(e *External) { e.onClaim(claim); e.onHeartbeat(nil) }, silence + 1, true},
+		{"a resignation", func(e *External) { e.onClaim(claim); e.onHeartbeat([]byte(resignation)) }, 0, true},
+		{"a claim after a resignation", func(e *External) {
+			e.onClaim(claim)
+			e.onHeartbeat([]byte(resignation))
+			e.onClaim([]byte(`{"id":3,"epoch":6}`))
 		}, 0, false},
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			e := &External{logger: testLogger(t), leadership: make(chan bool, 1)}
-			x.hears(e)
-			// The clock of what was heard, and of the contact with etcd, which goes on.
+			x.observes(e)
+			// The clock of what was heard, and of the contact with etcd, which continues.
 			if !e.seen.IsZero() {
 				e.seen = began
 			}
 			if e.contact.After(began) {
 				e.contact = began.Add(x.at)
 			}
-			e.settle(began.Add(x.at))
+			e.updateLeadership(began.Add(x.at))
 			if e.leads != x.leads {
 				t.Errorf("leads: %t, want %t", e.leads, x.leads)
 			}

@@ -20,7 +20,7 @@ import (
 
 func eventually(t *testing.T, what string, met func() bool) {
 	t.Helper()
-	for deadline := time.After(patience); !met(); {
+	for deadline := time.After(maxWait); !met(); {
 		select {
 		case <-time.After(10 * time.Millisecond):
 		case <-deadline:
@@ -120,13 +120,13 @@ func TestExternalIsCompactedAndCured(t *testing.T) {
 func TestExternalRestoreIsFatal(t *testing.T) {
 	t.Parallel()
 	e := connect(t, startEtcd(t), "/x", 1)
-	e.heard(func() { e.revision = 1000 })
+	e.onContact(func() { e.revision = 1000 })
 	select {
 	case err := <-e.Failed():
 		if !errors.Is(err, errRestored) {
 			t.Errorf("got %v, want %v", err, errRestored)
 		}
-	case <-time.After(patience):
+	case <-time.After(maxWait):
 		t.Error("etcd's revision fell unnoticed, want a failure")
 	}
 }
@@ -136,7 +136,7 @@ func TestExternalMemberWithoutLeader(t *testing.T) {
 	address := startEtcd(t)
 	e := connect(t, address, "/x", 1)
 	leads(t, e)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), maxWait)
 	defer cancel()
 	term := claim(t, e)
 	if err := term.Append(ctx, metalogtest.Batch(term, 0, 1)); err != nil {

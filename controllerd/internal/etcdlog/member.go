@@ -45,7 +45,7 @@ const (
 
 	// handOver bounds how long a leader that closes tries to hand over to another voter.
 	handOver = 500 * time.Millisecond
-	// noAddress stands for the addresses of a voter that is alone and that nobody dials.
+	// noAddress is the placeholder address of a single voter without a port.
 	noAddress = "127.0.0.1:1"
 	// defragCheck is how often a member looks whether its store's file is nearly at the quota.
 	defragCheck = 5 * time.Second
@@ -54,7 +54,7 @@ const (
 // Voter is a member of the quorum.
 type Voter struct {
 	ID int32
-	// Address is "host:port" of its half of the quorum.
+	// Address is the "host:port" that the other voters dial.
 	Address string
 }
 
@@ -85,7 +85,7 @@ type Config struct {
 	// UnsafeNoFsync and WALSegmentBytes are for tests.
 	UnsafeNoFsync   bool
 	WALSegmentBytes int64
-	// ReserveBytes is the size of a file that is given up when the disk is full; 0 means none.
+	// ReserveBytes is the size of a file that is deleted when the disk is full; 0 means none.
 	ReserveBytes int64
 	// QuotaBytes is where the store is full; 0 means 8 GiB.
 	QuotaBytes int64
@@ -102,7 +102,7 @@ type Member struct {
 	crashed   chan struct{}
 	crashOnce sync.Once
 	logger    *slog.Logger
-	// portless says that nobody else can reach this member.
+	// portless means that nobody else can reach this member.
 	portless   bool
 	quota      int64
 	leadership chan bool
@@ -251,7 +251,7 @@ func embedConfig(c Config, logger *zap.Logger) (*embed.Config, error) {
 
 func memberName(id int32) string { return fmt.Sprintf("controller-%d", id) }
 
-// fail tells of the first failure.
+// fail reports the first failure.
 func (m *Member) fail(err error) {
 	select {
 	case m.failed <- err:
@@ -259,7 +259,7 @@ func (m *Member) fail(err error) {
 	}
 }
 
-// watchLeader tells whether this member leads.
+// watchLeader reports whether this member leads.
 func (m *Member) watchLeader() {
 	server := m.etcd.Server
 	for {
@@ -278,17 +278,16 @@ func (m *Member) watchLeader() {
 	}
 }
 
-// watchEnd notices when the member ends by itself.
+// watchEnd reports an unexpected exit of the member.
 func (m *Member) watchEnd() {
 	select {
 	case <-m.stop:
 	case <-m.etcd.Server.StopNotify():
-		m.fail(errors.New("the member of the metadata quorum ended: it was removed, or its files failed"))
+		m.fail(errors.New("the metadata quorum member stopped: it was removed, or its storage failed"))
 	}
 }
 
-// watchSize gives back what is free in the store's file before the file reaches the quota: the space that truncation
-// frees stays in the file, and counts.
+// watchSize defragments the database before it reaches the quota, which counts free pages too.
 func (m *Member) watchSize() {
 	ticker := time.NewTicker(defragCheck)
 	defer ticker.Stop()
@@ -310,7 +309,7 @@ func (m *Member) defragment() {
 	backend := m.etcd.Server.Backend()
 	before := backend.Size()
 	if err := backend.Defrag(); err != nil {
-		m.logger.Warn("defragment the metadata quorum's store", "error", err)
+		m.logger.Warn("cannot defragment the metadata quorum's store", "error", err)
 		return
 	}
 	m.logger.Info("defragmented the metadata quorum's store", "bytes_before", before, "bytes_after", backend.Size())
@@ -326,16 +325,16 @@ func (m *Member) makeRoom(ctx context.Context) error {
 	return m.disarmNoSpace(ctx)
 }
 
-// Leadership tells whether this member leads the quorum: then its controller should be the active one.
+// Leadership reports whether this member leads the quorum: then its controller should be the active one.
 func (m *Member) Leadership() <-chan bool { return m.leadership }
 
-// InContact says whether this member knows a leader.
+// InContact reports whether this member knows a leader.
 func (m *Member) InContact() bool { return m.etcd.Server.Leader() != 0 }
 
-// Failed tells of a failure that the member cannot heal.
+// Failed reports a failure that the member cannot recover from.
 func (m *Member) Failed() <-chan error { return m.failed }
 
-// Close hands leadership over and ends the member. Only the first call does anything.
+// Close transfers leadership and stops the member. It is idempotent.
 func (m *Member) Close(ctx context.Context) (err error) {
 	m.closeOnce.Do(func() { err = m.close(ctx) })
 	return err

@@ -23,8 +23,7 @@ const (
 	withdrawTimeout = 5 * time.Second
 )
 
-// identity is who a member of etcd is. etcd's own id of a member says nothing of the controller, and a member that has not
-// started yet has no name there.
+// identity maps an etcd member to a controller. etcd's member id is a hash, and a member has no name before its first start.
 type identity struct {
 	ID          int32     `json:"id"`
 	DirectoryID uuid.UUID `json:"directory_id"`
@@ -34,7 +33,7 @@ func (s *store) identityKey(member uint64) string {
 	return fmt.Sprintf("%svoters/%016x", s.prefix, member)
 }
 
-// announce writes down who this member is and where the others reach it, once it can.
+// announce stores this member's identity and address as soon as there is a quorum.
 func (m *Member) announce(self identity, ownURL string) {
 	for {
 		ctx, cancel := context.WithTimeout(context.Background(), withdrawTimeout)
@@ -56,7 +55,7 @@ func (m *Member) announce(self identity, ownURL string) {
 	}
 }
 
-// updateAddress tells the quorum a new address of this member: its files keep the one that it had before.
+// updateAddress replaces the peer URL that the quorum has on record for this member.
 func (m *Member) updateAddress(ctx context.Context, ownURL string) error {
 	own := m.etcd.Server.Cluster().Member(m.etcd.Server.MemberID())
 	if m.portless || own == nil || len(own.PeerURLs) == 1 && own.PeerURLs[0] == ownURL {
@@ -76,7 +75,7 @@ func (s *store) putIdentity(ctx context.Context, member uint64, who identity) er
 	return err
 }
 
-// member is a member of etcd, and who it is as far as is known.
+// member is an etcd member with its identity, if known.
 type member struct {
 	*etcdserverpb.Member
 	who   identity
@@ -87,7 +86,7 @@ type member struct {
 func (m *Member) members(ctx context.Context) ([]member, error) {
 	resp, err := m.client.Get(ctx, m.key("voters/"), append([]clientv3.OpOption{clientv3.WithPrefix()}, m.read...)...)
 	if err != nil {
-		return nil, fmt.Errorf("who the voters are: %w", err)
+		return nil, fmt.Errorf("list the voters: %w", err)
 	}
 	identities := map[string]identity{}
 	for _, kv := range resp.Kvs {
@@ -181,10 +180,10 @@ func (m *Member) AddVoter(ctx context.Context, v metalog.NewVoter) error {
 	}
 	withdraw, cancel := context.WithTimeout(context.WithoutCancel(ctx), withdrawTimeout)
 	defer cancel()
-	return errors.Join(fmt.Errorf("controller %d does not become a voter: %w", v.ID, err), m.removeMember(withdraw, id))
+	return errors.Join(fmt.Errorf("controller %d did not become a voter: %w", v.ID, err), m.removeMember(withdraw, id))
 }
 
-// persist tries a change of the members again while what stands in its way goes by itself.
+// persist retries a membership change after transient errors.
 func (m *Member) persist(ctx context.Context, change func() error) error {
 	for {
 		err := change()
@@ -210,13 +209,13 @@ func (m *Member) removeMember(ctx context.Context, id uint64) error {
 		return err
 	}
 	if _, err := m.client.Delete(ctx, m.identityKey(id)); err != nil {
-		m.logger.Info("forget who a removed voter was", "error", err) // No later member has its id.
+		m.logger.Info("cannot delete the identity of a removed voter", "error", err) // No later member has its id.
 	}
 	return nil
 }
 
-// isGone says whether this member is no part of the quorum any more. Often it does not see the change itself, since nobody sends
-// it anything from then on: its first message to another is refused, and its server ends by itself.
+// isGone reports whether this member was removed. Often it never receives the change: its next message is rejected, and its server
+// stops.
 func (m *Member) isGone() bool {
 	select {
 	case <-m.etcd.Server.StopNotify():
@@ -250,13 +249,13 @@ func (m *Member) RemoveVoter(ctx context.Context, id int32, directoryID uuid.UUI
 	}
 	if gone := all[at].ID; gone == uint64(m.etcd.Server.Leader()) && gone == uint64(m.etcd.Server.MemberID()) {
 		if err := m.etcd.Server.MoveLeader(ctx, gone, successor); err != nil {
-			m.logger.Warn("hand over the quorum before leaving it", "error", err)
+			m.logger.Warn("cannot transfer leadership before leaving the quorum", "error", err)
 		}
 	}
 	return m.persist(ctx, func() error { return m.removeMember(ctx, all[at].ID) })
 }
 
-// isOnlyVoter says whether there is nobody to hand over to.
+// isOnlyVoter reports whether there is nobody to hand over to.
 func (m *Member) isOnlyVoter() bool {
 	voters := 0
 	for _, e := range m.etcd.Server.Cluster().Members() {

@@ -15,12 +15,12 @@ import (
 
 const (
 	reserveFile = "ballast"
-	// roomForReserve is how many times its own size must be free before a reserve is made.
+	// roomForReserve is the multiple of its own size that must be free before the reserve is created.
 	roomForReserve = 8
 )
 
-// keepReserve keeps a file that takes room and has no other use: when the disk is full, which ends a member, the next start
-// gives it up, and the quorum has room to go on and to become smaller. It comes back when there is plenty of room again.
+// keepReserve maintains a file that reserves disk space. A full disk stops the member; the next start deletes the file, so that
+// the quorum can run and truncate its log. The file is recreated when there is plenty of space.
 func keepReserve(dir string, bytes int64, logger *slog.Logger) error {
 	if bytes <= 0 {
 		return nil
@@ -32,7 +32,7 @@ func keepReserve(dir string, bytes int64, logger *slog.Logger) error {
 	path := filepath.Join(dir, reserveFile)
 	switch _, err := os.Stat(path); {
 	case err == nil && free < bytes/2:
-		logger.Warn("the disk of the metadata quorum is full; giving up the reserve, so that it can go on: make room", "dir", dir, "free_bytes", free)
+		logger.Warn("the disk of the metadata quorum is full; deleting the reserve file to keep running; free disk space soon", "dir", dir, "free_bytes", free)
 		return os.Remove(path)
 	case errors.Is(err, fs.ErrNotExist) && free > roomForReserve*bytes:
 		return makeReserve(path, bytes)
@@ -46,7 +46,7 @@ func keepReserve(dir string, bytes int64, logger *slog.Logger) error {
 func freeBytes(dir string) (int64, error) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(dir, &st); err != nil {
-		return 0, fmt.Errorf("how much room %s has: %w", dir, err)
+		return 0, fmt.Errorf("free space of %s: %w", dir, err)
 	}
 	return int64(st.Bavail) * int64(st.Bsize), nil //nolint:unconvert // Its type differs between systems.
 }

@@ -32,10 +32,9 @@ type store struct {
 	client *clientv3.Client
 	prefix string
 	id     int32
-	// read are the options of reads that may be a little old. A member in this process gives them without asking the
-	// others, and never goes back in time.
+	// read holds the options for reads that may be stale. An embedded member serves them locally, and never goes back in time.
 	read []clientv3.OpOption
-	// compact says whether the history of etcd is ours to compact.
+	// compact reports whether the history of etcd is ours to compact.
 	compact bool
 	// reclaim makes room when etcd is full; nil when that is not ours to do.
 	reclaim func(ctx context.Context) error
@@ -51,7 +50,7 @@ func (s *store) logKey(base int64) string      { return fmt.Sprintf("%slog/%020d
 func (s *store) logEnd() string                { return s.key("log0") }
 func (s *store) snapshotPrefix(e int64) string { return fmt.Sprintf("%ssnap/%020d/", s.prefix, e) }
 
-// ClusterID gives the id that was settled first.
+// ClusterID returns the id that was proposed first.
 func (s *store) ClusterID(ctx context.Context, proposed string) (string, error) {
 	key := s.key("ctl/cluster")
 	resp, err := s.client.Txn(ctx).
@@ -60,7 +59,7 @@ func (s *store) ClusterID(ctx context.Context, proposed string) (string, error) 
 		Else(clientv3.OpGet(key)).
 		Commit()
 	if err != nil {
-		return "", fmt.Errorf("settle the cluster id: %w", err)
+		return "", fmt.Errorf("store the cluster id: %w", err)
 	}
 	if resp.Succeeded {
 		return proposed, nil
@@ -68,7 +67,7 @@ func (s *store) ClusterID(ctx context.Context, proposed string) (string, error) 
 	if kvs := resp.Responses[0].GetResponseRange().GetKvs(); len(kvs) == 1 {
 		return string(kvs[0].Value), nil
 	}
-	return "", errors.New("settle the cluster id: it vanished")
+	return "", errors.New("store the cluster id: it vanished")
 }
 
 // Claim makes this controller the only one that can append.
@@ -78,7 +77,7 @@ func (s *store) Claim(ctx context.Context, address string) (metalog.Term, error)
 	// that finds itself full while it applies a change raises the alarm on its own, and that can land after it was taken back.
 	for attempt := 0; attempt < reclaimAttempts && errors.Is(err, metalog.ErrNoSpace) && s.reclaim != nil; attempt++ {
 		if err := s.reclaimSpace(ctx); err != nil {
-			return nil, fmt.Errorf("make room in the store of the metadata log: %w", err)
+			return nil, fmt.Errorf("free space in the store of the metadata log: %w", err)
 		}
 		t, err = s.tryClaims(ctx, address)
 	}
@@ -143,7 +142,7 @@ func (s *store) tryClaims(ctx context.Context, address string) (*term, error) {
 	return nil, metalog.ErrFenced
 }
 
-// tryClaim gives no term and no error when another claim came between.
+// tryClaim returns no term and no error when another claim came between.
 func (s *store) tryClaim(ctx context.Context, address string) (*term, error) {
 	current, err := s.client.Get(ctx, s.activeKey())
 	if err != nil {
@@ -180,7 +179,7 @@ func (s *store) tryClaim(ctx context.Context, address string) (*term, error) {
 	return t, nil
 }
 
-// outcome says what an error of etcd means for a change: all but two leave it open whether it was made.
+// outcome classifies an etcd error. All but two leave it unknown whether the write happened.
 func outcome(err error) error {
 	switch {
 	case errors.Is(err, rpctypes.ErrNoSpace) || errors.Is(err, rpctypes.ErrGRPCNoSpace):
@@ -250,7 +249,7 @@ func (t *term) begin() (next, last int64) {
 	return next, last
 }
 
-// Follow gives the holder, the batches from an offset on, and what comes.
+// Follow returns the holder, the batches from an offset on, and what comes.
 func (s *store) Follow(ctx context.Context, from int64) iter.Seq2[metalog.Event, error] {
 	return func(yield func(metalog.Event, error) bool) {
 		f := follower{store: s, next: from, yield: yield}
@@ -279,18 +278,18 @@ func (s *store) Follow(ctx context.Context, from int64) iter.Seq2[metalog.Event,
 // errStopped ends a Follow whose reader wants no more.
 var errStopped = errors.New("stopped")
 
-// compactedError says that a watch began before the history that etcd still has.
+// compactedError means that a watch began before the history that etcd still has.
 type compactedError struct{ error }
 
 type follower struct {
 	store *store
-	// next is the base of the next batch, epoch that of the last claim told.
+	// next is the base of the next batch, epoch that of the last claim yielded.
 	next  int64
 	epoch int32
 	yield func(metalog.Event, error) bool
 }
 
-// catchUp gives what is in the log, and the revision up to which it has looked.
+// catchUp returns what is in the log, and the revision up to which it has looked.
 func (f *follower) catchUp(ctx context.Context) (int64, error) {
 	s := f.store
 	resp, err := s.client.Txn(ctx).Then(
@@ -374,7 +373,7 @@ func (f *follower) batch(value []byte) error {
 	return nil
 }
 
-// watch gives what comes from a revision on.
+// watch returns what comes from a revision on.
 func (f *follower) watch(ctx context.Context, revision int64) error {
 	s := f.store
 	// Without this, a watch on a member that is cut off from its cluster stays open and silent.
@@ -383,7 +382,7 @@ func (f *follower) watch(ctx context.Context, revision int64) error {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	// Truncation deletes keys; that is no news to a follower.
+	// Followers ignore the deletes of truncation.
 	watch := s.client.Watch(ctx, s.key("ctl/"), clientv3.WithRange(s.logEnd()), clientv3.WithRev(revision),
 		clientv3.WithFilterDelete(), clientv3.WithFragment())
 	active, logPrefix := s.activeKey(), s.key("log/")

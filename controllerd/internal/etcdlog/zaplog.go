@@ -11,8 +11,7 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// harmless are messages of etcd that are part of every start, or that repeat what another one says once: a peer that goes is
-// told of by "peer became inactive".
+// harmless lists etcd messages that occur at every start, or that duplicate "peer became inactive".
 var harmless = map[string]bool{
 	"Running http and grpc server on single port. This is not recommended for production.": true,
 	"simple token is not cryptographically signed":                                         true,
@@ -25,8 +24,8 @@ var harmless = map[string]bool{
 	"failed to get version":                                                                true,
 }
 
-// newZapLogger gives etcd a logger that writes to ours. Instead of ending the process, a fatal message reports to fail and
-// ends the goroutine that logged it: what that goroutine was about to acknowledge never is.
+// newZapLogger adapts our logger for etcd. A fatal or panic entry calls fail and exits only the goroutine that logged it, so that
+// goroutine acknowledges nothing more.
 //
 // While quiet is set, the end is near and its noise expected.
 func newZapLogger(logger *slog.Logger, quiet *atomic.Bool, fail func(error)) *zap.Logger {

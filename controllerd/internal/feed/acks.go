@@ -10,30 +10,30 @@ import (
 )
 
 const (
-	// Beyond manyFollowers, those that were last heard forgottenAfter ago are dropped.
+	// Beyond manyFollowers, those that were silent for forgottenAfter are dropped.
 	manyFollowers  = 1000
 	forgottenAfter = 10 * time.Minute
 )
 
-// Follower names who follows the log.
+// Follower identifies a reader of the log.
 type Follower struct {
 	Kind controllerv1.ServiceKind
 	ID   int32
 }
 
-// Ack is what a follower has told last.
+// Ack is a follower's last acknowledgement.
 type Ack struct {
-	// Epoch is that of the member's registration when it told.
+	// Epoch is the member's registration epoch.
 	Epoch int64
 	// Offset is the last one applied.
 	Offset int64
-	// At is when it was heard last, CaughtUp when it last had everything.
+	// At is when it arrived, CaughtUp when the follower was last at the end of the log.
 	At, CaughtUp time.Time
 	// version grows with each ack of anybody.
 	version uint64
 }
 
-// Acks is what all followers have applied, whether they follow this controller or told through another.
+// Acks tracks the applied offsets of all followers, including those relayed by other controllers.
 type Acks struct {
 	mu      sync.Mutex
 	acks    map[Follower]Ack
@@ -41,12 +41,12 @@ type Acks struct {
 	changed chan struct{}
 }
 
-// NewAcks makes an empty one.
+// NewAcks creates an empty one.
 func NewAcks() *Acks {
 	return &Acks{acks: map[Follower]Ack{}, changed: make(chan struct{})}
 }
 
-// Note takes note of an acknowledgement; end is the last durable offset of the moment.
+// Note records an acknowledgement; end is the last durable offset.
 func (a *Acks) Note(who Follower, epoch, offset, end int64, now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -54,7 +54,7 @@ func (a *Acks) Note(who Follower, epoch, offset, end int64, now time.Time) {
 	if epoch < before.Epoch {
 		return
 	}
-	// A follower that has lost its state begins anew, with a lower offset.
+	// A follower that lost its state restarts at a lower offset.
 	next := Ack{Epoch: epoch, Offset: offset, At: now, CaughtUp: before.CaughtUp}
 	if offset >= end {
 		next.CaughtUp = now
@@ -69,31 +69,31 @@ func (a *Acks) Note(who Follower, epoch, offset, end int64, now time.Time) {
 	a.changed = make(chan struct{})
 }
 
-// Get gives what a follower has told last, and what is closed when anybody tells more.
+// Get returns a follower's last acknowledgement, and a channel that the next one of any follower closes.
 func (a *Acks) Get(who Follower) (Ack, <-chan struct{}) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.acks[who], a.changed
 }
 
-// All gives what everybody has told last.
+// All returns every follower's last acknowledgement.
 func (a *Acks) All() map[Follower]Ack {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return maps.Clone(a.acks)
 }
 
-// Since gives the acknowledgements after a version, the version that includes them, and what is closed when there are more.
+// Since returns the acknowledgements after a version, the version that includes them, and what is closed when there are more.
 func (a *Acks) Since(version uint64) ([]*controllerv1.FollowerAck, uint64, <-chan struct{}) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	var news []*controllerv1.FollowerAck
+	var updates []*controllerv1.FollowerAck
 	for who, ack := range a.acks {
 		if ack.version > version {
-			news = append(news, &controllerv1.FollowerAck{Kind: who.Kind, Id: who.ID, MemberEpoch: ack.Epoch, AppliedOffset: ack.Offset})
+			updates = append(updates, &controllerv1.FollowerAck{Kind: who.Kind, Id: who.ID, MemberEpoch: ack.Epoch, AppliedOffset: ack.Offset})
 		}
 	}
-	return news, a.version, a.changed
+	return updates, a.version, a.changed
 }
 
 // Await waits until a condition holds that depends on acknowledgements and on what is closed by more.

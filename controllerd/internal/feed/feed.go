@@ -21,7 +21,7 @@ import (
 	"chancery.example/chancery.git/services/lib/transport"
 )
 
-// ringBytes is how much of the log is kept for followers; who is further behind gets a snapshot.
+// ringBytes is how much of the log is kept in memory; a follower that is further behind gets a snapshot.
 const ringBytes = 64 << 20
 
 // frame is a batch as followers get it, encoded once for all of them.
@@ -37,10 +37,10 @@ type frame struct {
 type Feed struct {
 	mu     sync.Mutex
 	loader *metadata.Loader
-	// loaded says that there is a state at all: an empty log's, a snapshot's, or a later one.
+	// loaded means that there is a state at all: an empty log's, a snapshot's, or a later one.
 	loaded bool
 	image  *metadata.Image
-	// inTransaction says that the log ends within a transaction.
+	// inTransaction means that the log ends within a transaction.
 	inTransaction bool
 	// ring are the last batches, without gaps; startEpoch is the epoch of the batch before the first.
 	ring       []frame
@@ -59,13 +59,13 @@ type Feed struct {
 	limit    int
 }
 
-// New makes a feed without a state.
+// New creates a feed without a state.
 func New() *Feed {
 	return &Feed{changed: make(chan struct{}), image: metadata.Empty(""), limit: ringBytes}
 }
 
-// Reset gives the feed a state: the image of a snapshot, or of an empty log. The log goes on at the offset after it, after a
-// batch of the given epoch. Followers that have not come this far begin anew.
+// Reset starts the feed from the image of a snapshot or of an empty log; epoch is that of the last batch in it. Followers that are
+// behind it need a snapshot.
 func (f *Feed) Reset(image *metadata.Image, epoch int32) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -82,8 +82,8 @@ func (f *Feed) signalLocked() {
 	f.changed = make(chan struct{})
 }
 
-// Offer adds a durable batch. One that is there already is ignored; a gap is an error, after which the feed needs a Reset.
-// The records may be given by who has decoded them already.
+// Offer adds a durable batch. Duplicates are ignored; a gap is an error, after which the feed needs a Reset. records may be nil,
+// or the batch already decoded.
 func (f *Feed) Offer(b *metalog.Batch, records []metarecord.Record) error {
 	if records == nil {
 		var err error
@@ -164,7 +164,7 @@ func (f *Feed) epochLocked() int32 {
 	return f.ring[len(f.ring)-1].epoch
 }
 
-// SetHolder takes note of a claim.
+// SetHolder records a claim.
 func (f *Feed) SetHolder(h metalog.Holder) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -181,9 +181,9 @@ type State struct {
 	// Next is the offset of the next batch; Epoch is that of the last one.
 	Next  int64
 	Epoch int32
-	// InTransaction says that the log ends within a transaction.
+	// InTransaction means that the log ends within a transaction.
 	InTransaction bool
-	// Loaded says that there is a state at all.
+	// Loaded means that there is a state at all.
 	Loaded bool
 	Holder metalog.Holder
 	// TimestampMs is the time of the last batch, 0 while unknown.
@@ -192,7 +192,7 @@ type State struct {
 	Changed <-chan struct{}
 }
 
-// State gives the present state.
+// State returns the current state.
 func (f *Feed) State() State {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -217,7 +217,7 @@ func (f *Feed) Await(ctx context.Context, wanted func(State) bool) (State, error
 	}
 }
 
-// EpochAt is the epoch of the batch at a base offset. False says that no such batch is known.
+// EpochAt is the epoch of the batch at a base offset. False means that no such batch is known.
 func (f *Feed) EpochAt(base int64) (int32, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -240,7 +240,7 @@ func (f *Feed) GrownBytes() int64 {
 	return f.grown
 }
 
-// Snapshotted takes note that a snapshot was stored when the log had grown by some bytes.
+// Snapshotted records that a snapshot was stored when the log had grown by some bytes.
 func (f *Feed) Snapshotted(grown int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -254,7 +254,7 @@ func encode(m *controllerv1.FollowMetadataResponse) (transport.Encoded, error) {
 
 // encodedSnapshot is a snapshot as followers get it.
 type encodedSnapshot struct {
-	// end is the offset after the snapshot, which is where the log goes on.
+	// end is the offset after the snapshot, which is where the log continues.
 	end    int64
 	frames []message
 }
@@ -300,7 +300,7 @@ func encodeSnapshot(image *metadata.Image) (*encodedSnapshot, error) {
 	return s, add(&controllerv1.FollowMetadataResponse{Event: &controllerv1.FollowMetadataResponse_SnapshotEnd{SnapshotEnd: &controllerv1.SnapshotEnd{}}})
 }
 
-// snapshotFor gives an encoded snapshot from which a follower can go on with the ring.
+// snapshotFor returns an encoded snapshot from which a follower can continue with the ring.
 func (f *Feed) snapshotFor() (*encodedSnapshot, error) {
 	f.mu.Lock()
 	cached, image, loaded := f.snapshot, f.image, f.loaded
@@ -340,7 +340,7 @@ func (f *Feed) diverges(end int64, epoch int32, timestampMs int64) bool {
 func (f *Feed) begin(from int64, lastEpoch int32) (needSnapshot bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	// Only a snapshot names the cluster, so who starts from nothing gets one, be it empty.
+	// Only a snapshot names the cluster, so a new follower always gets one, even if it is empty.
 	if from <= 0 || from < f.start || from > f.nextLocked() {
 		return true
 	}
@@ -355,7 +355,7 @@ func (f *Feed) begin(from int64, lastEpoch int32) (needSnapshot bool) {
 	return lastEpoch != before
 }
 
-// after gives the batches from an offset on, at most a few at a time. False says that the ring no longer has the offset.
+// after returns the batches from an offset on, at most a few at a time. False means that the ring no longer has the offset.
 func (f *Feed) after(from int64) ([]frame, State, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

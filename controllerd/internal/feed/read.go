@@ -10,9 +10,8 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/metalog"
 )
 
-// Read gives batches from an offset on, a few at a time, and the state that goes with them. False says that a reader who has
-// the log up to there, with lastEpoch the epoch of the batch before, cannot go on: the batches are gone, or others than its own
-// came before.
+// Read returns a few batches from an offset, and the matching state. It returns false if the batches are gone, or the one before
+// them is not of lastEpoch.
 func (f *Feed) Read(from int64, lastEpoch int32) ([]metalog.Batch, State, bool, error) {
 	frames, state, ok := f.after(from)
 	if !ok || f.epochBefore(from) != lastEpoch {

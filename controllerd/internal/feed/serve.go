@@ -13,11 +13,11 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// heartbeatInterval is how often followers hear that the controller lives.
+// heartbeatInterval is how often followers get a heartbeat.
 const heartbeatInterval = 500 * time.Millisecond
 
-// catchUpPatience is how long a follower waits for a standby that is behind it.
-const catchUpPatience = time.Second
+// catchUpTimeout is how long a follower waits for a standby that is behind it.
+const catchUpTimeout = time.Second
 
 var errNotLoaded = errcode.NotController.Wrap(errors.New("this controller has no metadata yet"))
 
@@ -31,7 +31,7 @@ type Stream interface {
 type Server struct {
 	Feed *Feed
 	Acks *Acks
-	// InContact says whether the feed is live; while it is not, followers get no heartbeats and go elsewhere.
+	// InContact reports whether the feed is live; while it is not, followers get no heartbeats and go elsewhere.
 	InContact func() bool
 	// EndOffset asks the quorum where the log ends.
 	EndOffset func(context.Context) (int64, error)
@@ -80,7 +80,7 @@ func (s *Server) Serve(stream Stream) error {
 // delete every topic that the backup does not know.
 func (s *Server) catchUp(ctx context.Context, first *controllerv1.FollowMetadataRequest) error {
 	from := first.GetFromOffset()
-	ctx, cancel := context.WithTimeout(ctx, catchUpPatience)
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	if from > s.Feed.State().Next {
 		if end, err := s.EndOffset(ctx); err == nil && from > end {
@@ -96,7 +96,7 @@ func (s *Server) catchUp(ctx context.Context, first *controllerv1.FollowMetadata
 	return nil
 }
 
-// ended is what the end of the sending half has to tell beside that of the receiving half, which caused it.
+// ended drops the cancellation that the receiver caused in the sender.
 func ended(err error) error {
 	if errors.Is(err, context.Canceled) {
 		return nil
@@ -140,7 +140,7 @@ func (f *follower) send(ctx context.Context, lastEpoch int32) error {
 	}
 	ticker := time.NewTicker(heartbeatInterval)
 	defer ticker.Stop()
-	var told int32 = -1
+	var announced int32 = -1
 	for {
 		if f.acksOnly {
 			f.next = feed.State().Next
@@ -155,8 +155,8 @@ func (f *follower) send(ctx context.Context, lastEpoch int32) error {
 			}
 			f.next = frame.end
 		}
-		if state.Holder.Epoch != told && f.server.InContact() {
-			told = state.Holder.Epoch
+		if state.Holder.Epoch != announced && f.server.InContact() {
+			announced = state.Holder.Epoch
 			if err := f.heartbeat(state); err != nil {
 				return err
 			}
@@ -173,7 +173,7 @@ func (f *follower) send(ctx context.Context, lastEpoch int32) error {
 				}
 			}
 		case <-f.server.Stopping:
-			return errcode.NotController.Wrap(errors.New("the controller stops"))
+			return errcode.NotController.Wrap(errors.New("the controller is stopping"))
 		case <-ctx.Done():
 			return ctx.Err()
 		}

@@ -10,10 +10,10 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/metalog"
 )
 
-// noOp stands for a record that Kafka does not know: the offsets must stay.
+// noOp replaces a record that Kafka does not know, to preserve offsets.
 var noOp = metarecord.Encode(&metarecord.NoOpRecord{})
 
-// readable gives a record's frame as Kafka's tools can read it.
+// readable returns a record's frame as Kafka's tools can read it.
 func readable(frame []byte) []byte {
 	t, err := metarecord.FrameType(frame)
 	if err != nil || t.Own() {
@@ -27,7 +27,7 @@ func readable(frame []byte) []byte {
 	return frame
 }
 
-// hasPlace says whether Kafka's own log has a record like this one: not one of a type of ours, and not the level of
+// hasPlace reports whether Kafka's own log has a record like this one: not one of a type of ours, and not the level of
 // kraft.version, which Kafka keeps in control records.
 func hasPlace(r metarecord.Record) bool {
 	f, ok := r.(*metarecord.FeatureLevelRecord)

@@ -20,7 +20,7 @@ import (
 const (
 	// DirName is the directory of the metadata log below metadata.log.dir.
 	DirName = "__cluster_metadata-0"
-	// pause is how long a copy that has failed, for want of space or so, waits before it begins anew.
+	// pause is the delay before a failed copy is retried.
 	pause = 10 * time.Second
 	// upkeep is how often time alone is looked at.
 	upkeep = time.Minute
@@ -67,10 +67,10 @@ type Copy struct {
 	holder      metalog.Holder
 }
 
-// New makes a copy of what a feed has.
+// New creates a copy of what a feed has.
 func New(c Config, f *feed.Feed) *Copy { return &Copy{Config: c, feed: f} }
 
-// Run keeps the copy up until the context ends.
+// Run keeps the copy up to date until ctx is done.
 func (c *Copy) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		err := c.run(ctx)
@@ -80,7 +80,7 @@ func (c *Copy) Run(ctx context.Context) {
 		if err == nil {
 			continue
 		}
-		c.Logger.Warn("the copy of the metadata log in Kafka's format", "dir", c.Dir, "error", err)
+		c.Logger.Warn("cannot write the Kafka-format copy of the metadata log", "dir", c.Dir, "error", err)
 		t := time.NewTimer(pause)
 		select {
 		case <-t.C:
@@ -116,8 +116,8 @@ func (c *Copy) run(ctx context.Context) error {
 			continue
 		case !ok:
 			begun = state.Image.Offset()
-			if err := c.beginAnew(state.Image); err != nil {
-				return fmt.Errorf("begin anew: %w", err)
+			if err := c.rebuild(state.Image); err != nil {
+				return fmt.Errorf("rebuild: %w", err)
 			}
 			continue
 		}
@@ -141,7 +141,7 @@ func (c *Copy) run(ctx context.Context) error {
 	}
 }
 
-// wait waits for news, or for the time to look around.
+// wait blocks until the feed changes or periodic work is due.
 func wait(ctx context.Context, news <-chan struct{}, tick <-chan time.Time) error {
 	select {
 	case <-news:
@@ -182,7 +182,7 @@ func (c *Copy) open(now time.Time) error {
 	return replaceFile(filepath.Join(c.Dir, "partition.metadata"), "version: 0\ntopic_id: "+uuid.Metadata.String()+"\n")
 }
 
-// openSegments checks the segments, and gives up all of them if they do not follow each other: a new copy costs little.
+// openSegments checks the segments, and discards all of them if they are not contiguous: a new copy is cheap.
 func (c *Copy) openSegments() error {
 	if len(c.segments) == 0 {
 		return nil
@@ -234,9 +234,9 @@ func (c *Copy) openActive() error {
 	return err
 }
 
-// giveUp removes everything, so that the copy begins anew.
+// giveUp deletes the copy, so that it is rebuilt.
 func (c *Copy) giveUp(why string) error {
-	c.Logger.Info("the copy of the metadata log begins anew", "dir", c.Dir, "reason", why)
+	c.Logger.Info("rebuilding the Kafka-format copy of the metadata log", "dir", c.Dir, "reason", why)
 	if err := c.closeActive(); err != nil {
 		return err
 	}
@@ -244,8 +244,8 @@ func (c *Copy) giveUp(why string) error {
 	return clearAll(c.Dir)
 }
 
-// beginAnew starts with a snapshot, from which the feed goes on.
-func (c *Copy) beginAnew(image *metadata.Image) error {
+// rebuild starts the copy from a snapshot.
+func (c *Copy) rebuild(image *metadata.Image) error {
 	if len(c.segments) > 0 || len(c.snapshots) > 0 {
 		if err := c.giveUp("this controller's log does not go on from it"); err != nil {
 			return err
@@ -254,7 +254,7 @@ func (c *Copy) beginAnew(image *metadata.Image) error {
 	return c.snapshot(image, time.Now())
 }
 
-// append writes a batch, in a new segment if the present one is full or old.
+// append writes a batch, in a new segment if the current one is full or old.
 func (c *Copy) append(b *metalog.Batch) error {
 	raw, err := kafkaBatch(b)
 	if err != nil {
@@ -318,7 +318,7 @@ func (c *Copy) sync(f *os.File) error {
 	return f.Sync()
 }
 
-// storeEpochs writes down where the epochs began.
+// storeEpochs stores where the epochs began.
 func (c *Copy) storeEpochs() error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "0\n%d\n", len(c.epochs))
@@ -328,7 +328,7 @@ func (c *Copy) storeEpochs() error {
 	return replaceFile(filepath.Join(c.Dir, "leader-epoch-checkpoint"), b.String())
 }
 
-// noteHolder writes down who leads the quorum, as Kafka's voters do.
+// noteHolder records the quorum's leader, as Kafka's voters do.
 func (c *Copy) noteHolder(h metalog.Holder) error {
 	if h.Epoch == c.holder.Epoch {
 		return nil

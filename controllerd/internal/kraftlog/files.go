@@ -52,7 +52,7 @@ type listing struct {
 	snapshots []snapshot
 }
 
-// list reads a directory, and removes what a crash has left half made.
+// list reads a directory, and removes partial files left by a crash.
 func list(dir string) (listing, error) {
 	var l listing
 	entries, err := os.ReadDir(dir)

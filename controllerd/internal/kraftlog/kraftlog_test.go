@@ -75,7 +75,7 @@ func (w *world) run(t testing.TB, during func()) {
 	<-done
 }
 
-// readLog gives the types of the records in all segments, after checks that offsets follow each other from first on.
+// readLog returns the types of the records in all segments, after checks that offsets follow each other from first on.
 func readLog(t testing.TB, dir string) (first, next int64, types []metarecord.Type) {
 	t.Helper()
 	l, err := list(dir)
@@ -172,7 +172,7 @@ func TestCopyCutsTornEnd(t *testing.T) {
 	})
 }
 
-// TestCopyBeginsAnew has copies that the controller's log does not go on from: of a longer log, of another one, and one
+// TestCopyBeginsAnew has copies that the controller's log does not continue from: of a longer log, of another one, and one
 // that is far behind.
 func TestCopyBeginsAnew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

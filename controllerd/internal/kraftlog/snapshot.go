@@ -33,7 +33,7 @@ func (c *Copy) upkeep(image *metadata.Image, now time.Time) error {
 func (c *Copy) snapshot(image *metadata.Image, now time.Time) error {
 	s := snapshot{end: image.Offset() + 1, epoch: image.Epoch(), made: now}
 	if s.end == 0 {
-		// An empty log has nothing to tell, and its first batch begins a segment.
+		// An empty log needs no snapshot; its first batch starts a segment.
 		c.next, c.epochs, c.grown, c.snapshotted = 0, nil, 0, now
 		return nil
 	}
@@ -59,7 +59,7 @@ func (c *Copy) snapshot(image *metadata.Image, now time.Time) error {
 	return nil
 }
 
-// writeSnapshot writes the file of a snapshot and gives its size.
+// writeSnapshot writes the file of a snapshot and returns its size.
 func (c *Copy) writeSnapshot(path string, image *metadata.Image, lastTimestampMs int64, now time.Time) (int64, error) {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
@@ -173,7 +173,7 @@ func (c *Copy) dropSegments(below int64) (freed int64, err error) {
 	return freed, c.storeEpochs()
 }
 
-// ReadSnapshot gives a part of a snapshot's file and the size of the whole; ok says that there is such a snapshot. A position
+// ReadSnapshot returns a part of a snapshot's file and the size of the whole; ok says that there is such a snapshot. A position
 // outside the file gives no bytes.
 func ReadSnapshot(dir string, end int64, epoch int32, position int64, maxBytes int) (part []byte, size int64, ok bool, err error) {
 	f, err := os.Open(filepath.Join(dir, snapshotName(end, epoch)))

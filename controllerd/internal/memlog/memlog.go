@@ -46,12 +46,12 @@ type snapshot struct {
 	records [][]byte
 }
 
-// NewStore makes an empty one.
+// NewStore creates an empty one.
 func NewStore() *Store {
 	return &Store{nodes: map[int32]*Node{}, changed: make(chan struct{})}
 }
 
-// SetFault sets what decides about the fate of each change; nil means that all succeed.
+// SetFault sets what decides on the fate of each change; nil means that all succeed.
 func (s *Store) SetFault(fault func() Fault) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -65,7 +65,7 @@ func (s *Store) nextFaultLocked() Fault {
 	return s.fault()
 }
 
-// Node is the log as controller id sees it; the same one for the same id. A closed node starts anew.
+// Node is the log as controller id sees it; the same one for the same id. A closed node starts over.
 func (s *Store) Node(id int32) *Node {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -136,7 +136,7 @@ func (n *Node) SetContact(contact bool) {
 	n.contact = contact
 }
 
-// ClusterID gives the id, which the first proposal settles.
+// ClusterID returns the id that was proposed first.
 func (n *Node) ClusterID(_ context.Context, proposed string) (string, error) {
 	n.store.mu.Lock()
 	defer n.store.mu.Unlock()
@@ -146,7 +146,7 @@ func (n *Node) ClusterID(_ context.Context, proposed string) (string, error) {
 	return n.store.clusterID, nil
 }
 
-// Leadership tells who was elected.
+// Leadership reports the results of Elect.
 func (n *Node) Leadership() <-chan bool { return n.leadership }
 
 // InContact is what SetContact said.
@@ -156,7 +156,7 @@ func (n *Node) InContact() bool {
 	return n.contact
 }
 
-// Failed never tells anything.
+// Failed never reports anything.
 func (n *Node) Failed() <-chan error { return n.failed }
 
 // Close ends all Follows and forgets the node.
@@ -289,7 +289,7 @@ func (n *Node) Snapshot(context.Context) (metalog.Snapshot, error) {
 	}}, nil
 }
 
-// Follow gives the holder, the batches and what comes.
+// Follow returns the holder, the batches and what comes.
 func (n *Node) Follow(ctx context.Context, from int64) iter.Seq2[metalog.Event, error] {
 	return func(yield func(metalog.Event, error) bool) {
 		var epoch int32
@@ -325,7 +325,7 @@ func (n *Node) Follow(ctx context.Context, from int64) iter.Seq2[metalog.Event, 
 	}
 }
 
-// after gives the events since an offset and a claim, and what is closed when there are more.
+// after returns the events since an offset and a claim, and what is closed when there are more.
 func (n *Node) after(from int64, epoch int32) ([]metalog.Event, <-chan struct{}, error) {
 	s := n.store
 	s.mu.Lock()

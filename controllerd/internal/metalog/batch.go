@@ -7,7 +7,7 @@ import (
 	"hash/crc32"
 )
 
-// ErrCorrupt says that bytes are no batch, or no chunk of a snapshot.
+// ErrCorrupt means that bytes are no batch, or no chunk of a snapshot.
 var ErrCorrupt = errors.New("corrupt batch of the metadata log")
 
 // Batch is records that were appended together.
@@ -40,7 +40,7 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Encode gives the stored form.
+// Encode returns the stored form.
 func (b *Batch) Encode() []byte {
 	size := batchHeaderBytes
 	for _, r := range b.Records {

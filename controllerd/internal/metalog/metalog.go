@@ -16,31 +16,31 @@ import (
 
 // The errors of a log.
 var (
-	// ErrFenced says that another controller has claimed the log since; nothing was done.
+	// ErrFenced means that another controller has claimed the log since; nothing was done.
 	ErrFenced = errors.New("another controller has claimed the metadata log")
-	// ErrUnknown says that it is unknown whether the change was made. Only a new claim can tell.
+	// ErrUnknown means that a write may or may not have happened. Only a new claim finds out.
 	ErrUnknown = errors.New("the outcome of a change of the metadata log is unknown")
-	// ErrNoSnapshot says that there is no snapshot yet; the log then reaches back to offset 0.
+	// ErrNoSnapshot means that there is no snapshot yet; the log then reaches back to offset 0.
 	ErrNoSnapshot = errors.New("no snapshot of the metadata log")
-	// ErrClosed says that the log was closed.
+	// ErrClosed means that the log was closed.
 	ErrClosed = errors.New("the metadata log is closed")
-	// ErrStaticVoters says that the voters cannot be changed through this log.
+	// ErrStaticVoters means that the voters cannot be changed through this log.
 	ErrStaticVoters = errors.New("the voters of this metadata log cannot be changed here")
-	// ErrNoVoter says that the quorum has no such voter.
+	// ErrNoVoter means that the quorum has no such voter.
 	ErrNoVoter = errors.New("the quorum has no such voter")
-	// ErrNoSpace says that the store is full; nothing was done.
+	// ErrNoSpace means that the store is full; nothing was done.
 	ErrNoSpace = errors.New("the store of the metadata log is full")
 )
 
-// TruncatedError says that the log no longer has an offset, only those from Start on; what was before is in the snapshot.
+// TruncatedError means that the log no longer has an offset, only those from Start on; what was before is in the snapshot.
 type TruncatedError struct{ Start int64 }
 
-// Error tells where the log starts.
+// Error reports where the log starts.
 func (e *TruncatedError) Error() string {
 	return fmt.Sprintf("the metadata log starts at offset %d", e.Start)
 }
 
-// Holder is who has claimed the log.
+// Holder is the controller that claimed the log.
 type Holder struct {
 	// Epoch counts claims; the first is 1. It is what Kafka calls the controller epoch.
 	Epoch int32 `json:"epoch"`
@@ -62,9 +62,9 @@ type Log interface {
 	Reader
 	Leader
 	Quorum
-	// ClusterID gives the id of the cluster. The first caller ever settles it, by what it proposes.
+	// ClusterID returns the cluster's id. The first proposal ever wins.
 	ClusterID(ctx context.Context, proposed string) (string, error)
-	// Failed tells, once, of a failure that the log cannot heal; the process should then stop.
+	// Failed reports, once, an unrecoverable failure; the process should then stop.
 	Failed() <-chan error
 	// Close leaves the quorum, within the context's time.
 	Close(ctx context.Context) error
@@ -74,7 +74,7 @@ type Log interface {
 type Quorum interface {
 	// Voters are the members of the quorum.
 	Voters(ctx context.Context) ([]Voter, error)
-	// Members are all members as a new one must know them. Nil says that the given controller is not admitted.
+	// Members are all members as a new one must know them. Nil means that the given controller is not admitted.
 	Members(ctx context.Context, id int32, directoryID uuid.UUID) ([]Member, error)
 	// AddVoter admits a controller and returns when it is a voter. When that does not come about within the context's time,
 	// it is not admitted after all.
@@ -85,11 +85,10 @@ type Quorum interface {
 
 // Reader is the part of a log that every controller uses.
 type Reader interface {
-	// InContact says whether this controller's view of the log is live, so that others may rely on it.
+	// InContact reports whether this controller's view of the log is live, so that others may rely on it.
 	InContact() bool
-	// Follow gives what happens to the log: first the present holder, if there is one, and the batches from an offset on,
-	// which must be the base of a batch or the end of the log, then what comes. It ends with an error: a *TruncatedError when
-	// the offset is gone, the context's error, or another.
+	// Follow yields the current holder, if any, then the batches from an offset, then new events. from must be the base of a batch or
+	// the end of the log. The sequence always ends with an error: a *TruncatedError if the offset is gone.
 	Follow(ctx context.Context, from int64) iter.Seq2[Event, error]
 	// EndOffset returns the offset after the last batch, confirmed by the quorum: nobody has read beyond it before the call.
 	EndOffset(ctx context.Context) (int64, error)
@@ -99,8 +98,8 @@ type Reader interface {
 
 // Leader is the part of a log that says who should append to it.
 type Leader interface {
-	// Leadership gives true when this controller should claim the log, and false when it should stand down. It tells of the
-	// present state first, and only of the last state to a slow reader. There is one reader.
+	// Leadership delivers true when this controller should claim the log and false when it should resign, starting with the current
+	// state. It has one reader; a slow one sees only the latest state.
 	Leadership() <-chan bool
 	// Claim makes this controller the only one that can append, and fences all earlier claims.
 	Claim(ctx context.Context, address string) (Term, error)
@@ -121,7 +120,7 @@ type Term interface {
 	PutSnapshot(ctx context.Context, s SnapshotInfo, records iter.Seq[[]byte]) error
 }
 
-// SnapshotInfo says which part of the log a snapshot stands for.
+// SnapshotInfo describes the part of the log that a snapshot covers.
 type SnapshotInfo struct {
 	// EndOffset is the offset after the last record in it.
 	EndOffset int64
@@ -141,7 +140,7 @@ type Voter struct {
 	ID int32
 	// DirectoryID is that of the directory in which it keeps the log; zero while unknown.
 	DirectoryID uuid.UUID
-	// Leader says whether the quorum's own leader is this member.
+	// Leader reports whether the quorum's own leader is this member.
 	Leader bool
 }
 

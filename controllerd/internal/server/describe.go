@@ -21,14 +21,14 @@ const (
 	clusterMetadata = "__cluster_metadata"
 	// controllerListener is the name under which clients see the endpoints of controllers.
 	controllerListener = "CONTROLLER"
-	// observerAge is how long an observer that went silent is still told of.
+	// observerAge is how long a silent observer stays listed.
 	observerAge = 5 * time.Minute
 
 	endpointBrokers     = 1
 	endpointControllers = 2
 )
 
-// describeQuorum tells of the voters and of who follows, with the offsets of the metadata log.
+// describeQuorum lists voters and observers with their metadata offsets.
 func (s *Server) describeQuorum(ctx context.Context, req *kmsg.DescribeQuorumRequest, state feed.State) *kmsg.DescribeQuorumResponse {
 	resp := kmsg.NewPtrDescribeQuorumResponse()
 	resp.Version = req.Version
@@ -62,7 +62,7 @@ func (s *Server) describeLog(ctx context.Context, p *kmsg.DescribeQuorumResponse
 	}
 	p.LeaderID, p.LeaderEpoch, p.HighWatermark = state.Holder.ID, state.Holder.Epoch, state.Next
 	acks, now := s.Acks.All(), time.Now()
-	// Without kraft.version the voters are those of the configuration, and nobody's directory is told.
+	// At kraft.version 0 the voters are static, and directory ids are omitted.
 	dynamic := state.Image.FeatureLevel(feature.KRaftVersion) >= 1
 	isVoter := map[int32]bool{}
 	for _, v := range voters {
@@ -87,7 +87,7 @@ func (s *Server) describeLog(ctx context.Context, p *kmsg.DescribeQuorumResponse
 	}
 	for id, who := range s.joiners.all(now) {
 		if !isVoter[id] {
-			r := replicaState(id, feed.Ack{At: who.heard, Offset: -1})
+			r := replicaState(id, feed.Ack{At: who.lastContact, Offset: -1})
 			r.ReplicaDirectoryID = who.directoryID
 			p.Observers = append(p.Observers, r)
 		}
@@ -147,7 +147,7 @@ func controllerEndpoint(image *metadata.Image, id int32) (found metadata.Endpoin
 	return found, ok
 }
 
-// DescribeCluster tells of the controllers. Whoever asks for storage nodes has come to the wrong door.
+// DescribeCluster lists the controllers. A request for broker endpoints is an error.
 func DescribeCluster(req *kmsg.DescribeClusterRequest, state feed.State) *kmsg.DescribeClusterResponse {
 	resp := kmsg.NewPtrDescribeClusterResponse()
 	resp.Version = req.Version

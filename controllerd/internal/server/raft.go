@@ -24,9 +24,9 @@ import (
 )
 
 const (
-	// joinerAge is how long a controller that wants to join counts after it was last heard.
+	// joinerAge is how long a request to join stays valid.
 	joinerAge = 10 * time.Second
-	// voterTimeout bounds a change of the voters whose sender gives no time-out, and every removal.
+	// voterTimeout bounds a change of the voters whose sender gives no timeout, and every removal.
 	voterTimeout = 30 * time.Second
 	joinerPoll   = 50 * time.Millisecond
 )
@@ -35,10 +35,10 @@ const (
 type joiner struct {
 	directoryID uuid.UUID
 	address     string
-	heard       time.Time
+	lastContact time.Time
 }
 
-// joiners are the controllers that have asked lately to join the quorum, by id.
+// joiners are the controllers that have asked recently to join the quorum, by id.
 type joiners struct {
 	mu   sync.Mutex
 	list map[int32]joiner
@@ -53,13 +53,13 @@ func (j *joiners) note(id int32, who joiner) {
 	j.list[id] = who
 }
 
-// all are those that were heard lately.
+// all returns the controllers that asked recently.
 func (j *joiners) all(now time.Time) map[int32]joiner {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	out := map[int32]joiner{}
 	for id, who := range j.list {
-		if now.Sub(who.heard) < joinerAge {
+		if now.Sub(who.lastContact) < joinerAge {
 			out[id] = who
 		}
 	}
@@ -82,7 +82,7 @@ func (j *joiners) await(ctx context.Context, id int32, directoryID uuid.UUID) (j
 	}
 }
 
-// JoinQuorum takes note of a controller that would be a voter, and tells it when it may be one.
+// JoinQuorum records a candidate voter, and returns the members once it is admitted.
 func (s *Server) JoinQuorum(ctx context.Context, req *controllerv1.JoinQuorumRequest) (*controllerv1.JoinQuorumResponse, error) {
 	if err := s.mustBeActive(ctx); err != nil {
 		return nil, err
@@ -93,9 +93,9 @@ func (s *Server) JoinQuorum(ctx context.Context, req *controllerv1.JoinQuorumReq
 	}
 	directoryID, ok := uuid.FromBytes(req.GetDirectoryId())
 	if !ok || directoryID.IsZero() || req.GetQuorumAddress() == "" {
-		return nil, errcode.InvalidRequest.Errorf("a controller that wants to join has a directory id and an address for the others")
+		return nil, errcode.InvalidRequest.Errorf("a request to join needs a directory id and a quorum address")
 	}
-	s.joiners.note(req.GetControllerId(), joiner{directoryID: directoryID, address: req.GetQuorumAddress(), heard: time.Now()})
+	s.joiners.note(req.GetControllerId(), joiner{directoryID: directoryID, address: req.GetQuorumAddress(), lastContact: time.Now()})
 	members, err := s.Log.Members(ctx, req.GetControllerId(), directoryID)
 	if err != nil {
 		return nil, errcode.UnknownServerError.Wrap(err)
@@ -114,7 +114,7 @@ func (s *Server) mustBeActive(ctx context.Context) error {
 	return err
 }
 
-// changeVoters answers the three requests that change the quorum. One is carried out at a time.
+// changeVoters answers the three requests that change the quorum. One is executed at a time.
 func (s *Server) changeVoters(ctx context.Context, req kmsg.Request) (*commonv1.EnvelopeReply, error) {
 	if err := s.mustBeActive(ctx); err != nil {
 		return nil, err
@@ -257,7 +257,7 @@ func (s *Server) removeVoter(ctx context.Context, req *kmsg.RemoveRaftVoterReque
 	return voterError(err)
 }
 
-// updateVoter takes note of new listeners of a voter.
+// updateVoter records new listeners of a voter.
 func (s *Server) updateVoter(ctx context.Context, req *kmsg.UpdateRaftVoterRequest) error {
 	if id := s.Feed.State().Image.ClusterID(); req.ClusterID != nil && *req.ClusterID != id {
 		return errcode.InconsistentClusterId.Errorf("The given id %q doesn't match the cluster id %q", *req.ClusterID, id)

@@ -26,13 +26,12 @@ const (
 	callTimeout  = 3 * time.Second
 )
 
-// Dialer makes channels to other controllers.
+// Dialer opens channels to other controllers.
 type Dialer interface {
 	Dial(address string) (transport.Conn, error)
 }
 
-// Reporter is a controller's dealings with the active one: it registers there, and as a standby it tells what it and its
-// followers have applied.
+// Reporter registers a controller with the active one. On a standby it also relays its own and its followers' applied offsets.
 type Reporter struct {
 	ID          int32
 	Address     string
@@ -44,7 +43,7 @@ type Reporter struct {
 	Logger    *slog.Logger
 }
 
-// Run reports until the context ends.
+// Run reports until the context is done.
 func (r *Reporter) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		state, err := r.Server.Feed.Await(ctx, func(s feed.State) bool { return s.Loaded && s.Holder.Epoch > 0 })
@@ -117,7 +116,7 @@ type ackSender interface {
 	Send(*controllerv1.FollowMetadataRequest) error
 }
 
-// report sends what is news, at least once in a period, until the stream ends or another controller is active.
+// report sends new acknowledgements, at least once per period, until the stream closes or the active controller changes.
 func (r *Reporter) report(stream ackSender, epoch int32, ended <-chan error) error {
 	kind := controllerv1.ServiceKind_SERVICE_KIND_CONTROLLER
 	err := stream.Send(&controllerv1.FollowMetadataRequest{
@@ -134,9 +133,9 @@ func (r *Reporter) report(stream ackSender, epoch int32, ended <-chan error) err
 		if state.Holder.Epoch != epoch {
 			return nil
 		}
-		news, next, more := r.Server.Acks.Since(version)
+		updates, next, more := r.Server.Acks.Since(version)
 		version = next
-		err := stream.Send(&controllerv1.FollowMetadataRequest{Kind: kind, Id: r.ID, AppliedOffset: state.Next - 1, Relayed: news})
+		err := stream.Send(&controllerv1.FollowMetadataRequest{Kind: kind, Id: r.ID, AppliedOffset: state.Next - 1, Relayed: updates})
 		if err != nil {
 			return err
 		}

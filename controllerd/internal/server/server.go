@@ -1,4 +1,4 @@
-// Package server is the gRPC face of a controller.
+// Package server implements a controller's gRPC service.
 //
 // It owns the way from a request's bytes to a decision and back to bytes, and the descriptions that rest on more than the
 // image. It must never decide anything about the cluster.
@@ -54,7 +54,7 @@ func (s *Server) Handle(ctx context.Context, envelope *commonv1.Envelope) (*comm
 	case *kmsg.AddRaftVoterRequest, *kmsg.RemoveRaftVoterRequest, *kmsg.UpdateRaftVoterRequest:
 		return s.changeVoters(ctx, r)
 	}
-	answer, err := s.Controller.Do(ctx, patience(req), func(m *control.Manager) (control.Decision, error) {
+	answer, err := s.Controller.Do(ctx, maxWait(req), func(m *control.Manager) (control.Decision, error) {
 		if h, ok := req.(*kmsg.BrokerHeartbeatRequest); ok && h.WantShutdown {
 			s.noteApplied(m)
 		}
@@ -70,7 +70,7 @@ func (s *Server) Handle(ctx context.Context, envelope *commonv1.Envelope) (*comm
 	return reply(answer.Reply, answer.Offset)
 }
 
-// noteApplied tells the manager how far storage nodes have come: their streams tell it sooner than their heartbeats.
+// noteApplied passes the storage nodes' offsets to the manager: their streams report them sooner than their heartbeats.
 func (s *Server) noteApplied(m *control.Manager) {
 	for who, ack := range s.Acks.All() {
 		if who.Kind == controllerv1.ServiceKind_SERVICE_KIND_STORAGE {
@@ -87,8 +87,8 @@ func reply(response any, offset int64) (*commonv1.EnvelopeReply, error) {
 	return &commonv1.EnvelopeReply{Body: r.AppendTo(nil), MetadataOffset: max(offset, 0)}, nil
 }
 
-// patience is how long the sender of a request wants to wait for new partitions.
-func patience(req kmsg.Request) time.Duration {
+// maxWait is how long the sender of a request wants to wait for new partitions.
+func maxWait(req kmsg.Request) time.Duration {
 	var ms int32
 	switch r := req.(type) {
 	case *kmsg.CreateTopicsRequest:
@@ -127,11 +127,10 @@ func (s *Server) ServiceHeartbeat(ctx context.Context, req *controllerv1.Service
 	})
 }
 
-// disconnectedTimeout bounds how long the news of an ended connection waits to be heard.
+// disconnectedTimeout bounds the wait for the event loop after a disconnect.
 const disconnectedTimeout = time.Second
 
-// disconnected tells the manager that the connection of a member has ended. Where this controller does not decide any more,
-// nobody needs to know.
+// disconnected reports a member's closed connection to the manager. A standby ignores it.
 func (s *Server) disconnected(ctx context.Context, kind metadata.ServiceKind, id int32, connection any) {
 	ctx, cancel := context.WithTimeout(ctx, disconnectedTimeout)
 	defer cancel()

@@ -23,7 +23,7 @@ const (
 	Resume = "resume"
 )
 
-// commandDown ends the whole playground.
+// commandDown stops the whole playground.
 const commandDown = "down"
 
 // controlHandler serves the commands of other processes.
@@ -72,7 +72,7 @@ func (s *supervisor) command(ctx context.Context, command, name string) error {
 	return fmt.Errorf("unknown command %q", command)
 }
 
-// Status asks the supervisor of a folder for its processes.
+// Status asks the supervisor of a directory for its processes.
 func Status(ctx context.Context, dir string) ([]Process, error) {
 	state, err := readState(dir)
 	if err != nil {
@@ -86,7 +86,7 @@ func Status(ctx context.Context, dir string) ([]Process, error) {
 	return processes, json.Unmarshal(body, &processes)
 }
 
-// Command has the supervisor of a folder kill, stop, start, pause or resume a process, and waits until that is done.
+// Command has the supervisor of a directory kill, stop, start, pause or resume a process, and waits until that is done.
 func Command(ctx context.Context, dir, command, name string) error {
 	state, err := readState(dir)
 	if err != nil {
@@ -96,7 +96,7 @@ func Command(ctx context.Context, dir, command, name string) error {
 	return err
 }
 
-// Down ends the playground of a folder, and waits until all its processes have ended.
+// Down stops the playground in a directory, and waits until all its processes have exited.
 func Down(ctx context.Context, dir string) error {
 	state, err := readState(dir)
 	if err != nil {

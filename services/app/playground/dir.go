@@ -11,7 +11,7 @@ import (
 	"syscall"
 )
 
-// lockDir makes the folder and keeps other playgrounds out of it for as long as this process lives.
+// lockDir creates the directory and keeps other playgrounds out of it for as long as this process lives.
 func lockDir(dir string) (unlock func(), err error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
@@ -23,7 +23,7 @@ func lockDir(dir string) (unlock func(), err error) {
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		_ = f.Close()
 		if errors.Is(err, syscall.EWOULDBLOCK) {
-			return nil, fmt.Errorf("a playground runs in %s already: give another folder, or end it with: chancery playground down --data %s", dir, dir)
+			return nil, fmt.Errorf("a playground runs in %s already: use another directory, or stop it with: chancery playground down --data %s", dir, dir)
 		}
 		return nil, fmt.Errorf("lock %s: %w", dir, err)
 	}

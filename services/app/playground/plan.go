@@ -16,7 +16,7 @@ type Config struct {
 	Storage, Gateways, Controllers, Coordinators, Tiering int
 	// LogDirs is how many log directories each storage node has; 0 means one.
 	LogDirs int
-	// Dir holds everything that the cluster writes: a folder for each process, and the state file.
+	// Dir holds everything that the cluster writes: a directory for each process, and the state file.
 	Dir string
 	// BasePort is the first of a run of ports: those of the Kafka listeners come first, in the order of the gateways.
 	BasePort int
@@ -46,13 +46,13 @@ func (c Config) Validate() error {
 		}
 	}
 	if c.Controllers%2 == 0 {
-		return fmt.Errorf("--controllers %d: must be odd, since an even one more survives no more failures", c.Controllers)
+		return fmt.Errorf("--controllers %d: must be odd, since an even number tolerates no more failures than the odd one below it", c.Controllers)
 	}
 	if c.Dir == "" {
-		return errors.New("--data: must name a folder")
+		return errors.New("--data: must name a directory")
 	}
 	if last := c.BasePort + c.Ports() - 1; c.BasePort < 1 || last > 65535 {
-		return fmt.Errorf("--base-port %d: the cluster needs %d ports in a row between 1 and 65535", c.BasePort, c.Ports())
+		return fmt.Errorf("--base-port %d: the cluster needs %d consecutive ports between 1 and 65535", c.BasePort, c.Ports())
 	}
 	return nil
 }
@@ -182,8 +182,7 @@ func plan(c Config) []processPlan {
 	return all
 }
 
-// sharedProperties are those that every process of the cluster must have alike. What the user's own file says about the
-// replication of internal topics stands.
+// sharedProperties are the same for every process. The user's replication settings for internal topics take precedence.
 func sharedProperties(c Config, controllers []processPlan) map[string]string {
 	var voters, bootstrap []string
 	for _, p := range controllers {

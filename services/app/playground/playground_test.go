@@ -181,7 +181,7 @@ func TestCommandsThatCannotBe(t *testing.T) {
 		}
 	}
 	if err := Run(t.Context(), c, io.Discard, slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), "already") {
-		t.Errorf("a second playground in the same folder: %v", err)
+		t.Errorf("a second playground in the same directory: %v", err)
 	}
 	state, err := readState(r.dir)
 	if err != nil {
@@ -208,7 +208,7 @@ func TestProcessThatEndsAtStart(t *testing.T) {
 	defer taken.Close()
 	t.Setenv(envRole, "service")
 	err = Run(t.Context(), c, io.Discard, slog.New(slog.DiscardHandler))
-	if err == nil || !strings.Contains(err.Error(), "gateway-1 has ended instead of getting ready") || !strings.Contains(err.Error(), "cannot serve") {
+	if err == nil || !strings.Contains(err.Error(), "gateway-1 exited during startup") || !strings.Contains(err.Error(), "cannot serve") {
 		t.Fatalf("got %v, want the name and the log of the process", err)
 	}
 }
@@ -259,7 +259,7 @@ func TestKilledSupervisor(t *testing.T) {
 	}
 }
 
-// alive says whether a process runs; one that has ended and waits for its parent does not.
+// alive reports whether a process runs; one that has ended and waits for its parent does not.
 func alive(pid int) bool {
 	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 // State is what a process of the playground does.
 type State string
 
-// The states. A process is stopped or killed when it was asked to end, and failed when it ended by itself.
+// The states. A process is stopped or killed on request, and failed if it exited by itself.
 const (
 	Running State = "running"
 	Stopped State = "stopped"
@@ -22,7 +22,7 @@ const (
 	Failed  State = "failed"
 )
 
-// Process is what is told of a process.
+// Process is the status of a process.
 type Process struct {
 	Name    string `json:"name"`
 	Service string `json:"service"`
@@ -46,7 +46,7 @@ type child struct {
 	mu    sync.Mutex
 	state State
 	cmd   *exec.Cmd
-	// exited is closed when the present run has ended; nil before the first.
+	// exited is closed when the current run has exited; nil before the first.
 	exited chan struct{}
 }
 
@@ -74,7 +74,7 @@ func (c *child) info() Process {
 
 func (c *child) runsLocked() bool { return c.state == Running || c.state == Paused }
 
-// start runs the process anew, with the data that it left behind.
+// start runs the process with its existing data.
 func (c *child) start() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -82,7 +82,7 @@ func (c *child) start() error {
 		return fmt.Errorf("%s is %s already", c.plan.name, c.state)
 	}
 	if c.exited != nil && !isClosed(c.exited) {
-		return fmt.Errorf("%s is still ending", c.plan.name)
+		return fmt.Errorf("%s is still stopping", c.plan.name)
 	}
 	log, err := os.OpenFile(c.logPath, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -103,7 +103,7 @@ func (c *child) start() error {
 
 // wait notes the end of a run. A process that was asked to end has its state already.
 func (c *child) wait(cmd *exec.Cmd, exited chan struct{}) {
-	// How it ended is told by who asked it to; an end that nobody asked for is a failure whatever the exit code.
+	// An exit that nobody requested is a failure, whatever the exit code.
 	_ = cmd.Wait()
 	c.mu.Lock()
 	if c.runsLocked() {
@@ -114,7 +114,7 @@ func (c *child) wait(cmd *exec.Cmd, exited chan struct{}) {
 	c.changed()
 }
 
-// end sends a signal that ends the process, and waits until it is gone.
+// end sends a terminating signal and waits for the exit.
 func (c *child) end(ctx context.Context, signal syscall.Signal, state State) error {
 	c.mu.Lock()
 	if c.exited == nil || !c.runsLocked() && isClosed(c.exited) {
@@ -133,7 +133,7 @@ func (c *child) end(ctx context.Context, signal syscall.Signal, state State) err
 	case <-exited:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("%s (process %d) has not ended yet: %w", c.plan.name, process.Pid, ctx.Err())
+		return fmt.Errorf("%s (process %d) has not exited yet: %w", c.plan.name, process.Pid, ctx.Err())
 	}
 }
 

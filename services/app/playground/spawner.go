@@ -26,7 +26,7 @@ func newSpawner() *spawner {
 }
 
 func (s *spawner) start(cmd *exec.Cmd) error {
-	bindLife(cmd)
+	tieToParent(cmd)
 	r := spawnRequest{cmd: cmd, done: make(chan error)}
 	s.requests <- r
 	return <-r.done

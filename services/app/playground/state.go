@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 )
 
-// stateFile is where commands find the supervisor of a folder.
+// stateFile is where commands find the supervisor of a directory.
 const stateFile = "playground.json"
 
 // stateOnDisk is the content of the state file: who supervises, how to reach it, and what ran when it was written.

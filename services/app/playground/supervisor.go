@@ -39,7 +39,7 @@ type supervisor struct {
 	logger   *slog.Logger
 	children []*child
 
-	// downAsked is closed by the first command to end, downDone when every process has ended.
+	// downAsked is closed by the first down command, downDone when every process has exited.
 	askOnce   sync.Once
 	downAsked chan struct{}
 	downDone  chan struct{}
@@ -50,8 +50,8 @@ type supervisor struct {
 	closed  bool
 }
 
-// Run starts a cluster, prints where clients go once it is ready, and keeps it until ctx ends or a command asks for the
-// end. Everything that it started has ended when it returns.
+// Run starts a cluster, prints its addresses once it is ready, and runs until ctx is done or a down command arrives. All children
+// have exited when it returns.
 func Run(ctx context.Context, c Config, out io.Writer, logger *slog.Logger) error {
 	if err := c.Validate(); err != nil {
 		return err
@@ -82,7 +82,7 @@ func Run(ctx context.Context, c Config, out io.Writer, logger *slog.Logger) erro
 	runErr := s.run(ctx, out)
 	endErr := errors.Join(s.endAll(), s.forget())
 	close(s.downDone)
-	// Whoever asked for the end is told before the process is gone.
+	// Answer the down command before exiting.
 	shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
 	return errors.Join(runErr, endErr, server.Shutdown(shutdownCtx))
@@ -115,13 +115,13 @@ func (s *supervisor) listen() (*http.Server, error) {
 	server := &http.Server{Handler: s.controlHandler(s.state.Secret), ReadHeaderTimeout: time.Second}
 	go func() {
 		if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-			s.logger.Error("commands are not served any more", "error", err)
+			s.logger.Error("the command port failed", "error", err)
 		}
 	}()
 	return server, nil
 }
 
-// run is from the start of the processes to the wish to end them.
+// run starts the processes and waits for a request to stop.
 func (s *supervisor) run(ctx context.Context, out io.Writer) error {
 	begin := time.Now()
 	for _, c := range s.children {
@@ -146,7 +146,7 @@ func (s *supervisor) run(ctx context.Context, out io.Writer) error {
 	return nil
 }
 
-// prepare makes a process's folder and writes its properties.
+// prepare creates a process's directory and writes its properties.
 func prepare(c *child) error {
 	if err := os.MkdirAll(c.plan.dir, 0o755); err != nil {
 		return err
@@ -154,7 +154,7 @@ func prepare(c *child) error {
 	return os.WriteFile(c.configPath, encodeProperties(c.plan.properties), 0o600)
 }
 
-// awaitReady waits until every process says that it is ready. One that ends meanwhile is the end of the start.
+// awaitReady waits until every process is ready, and fails if one exits first.
 func (s *supervisor) awaitReady(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -185,7 +185,7 @@ func (c *child) awaitReady(ctx context.Context) error {
 		select {
 		case <-tick.C:
 		case <-exited:
-			return fmt.Errorf("%s has ended instead of getting ready; its log %s ends with:\n%s", c.plan.name, c.logPath, tail(c.logPath))
+			return fmt.Errorf("%s exited during startup; its log %s ends with:\n%s", c.plan.name, c.logPath, tail(c.logPath))
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -194,7 +194,7 @@ func (c *child) awaitReady(ctx context.Context) error {
 }
 
 func isReady(ctx context.Context, admin string) bool {
-	// Whoever has the address instead of the process may take the connection and say nothing.
+	// Another program on that port may accept the connection and never answer.
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+admin+"/readyz", http.NoBody)
@@ -254,7 +254,7 @@ func (s *supervisor) down(ctx context.Context) error {
 	}
 }
 
-// save writes the state file anew. A state that cannot be written is told in the log: the processes go on.
+// save rewrites the state file. A failure is only logged.
 func (s *supervisor) save() {
 	s.stateMu.Lock()
 	defer s.stateMu.Unlock()
@@ -279,8 +279,7 @@ func (s *supervisor) forget() error {
 	return err
 }
 
-// endAll ends the processes, one kind of service after the other: who depends on others goes first. What has not ended in
-// time is killed.
+// endAll stops the processes service by service, dependents first, and kills those that take too long.
 func (s *supervisor) endAll() error {
 	var errs []error
 	for i := len(s.children); i > 0; {

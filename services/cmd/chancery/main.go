@@ -35,7 +35,7 @@ const (
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	// After the first signal the orderly end is under way; a second one ends the process at once.
+	// The first signal starts a graceful shutdown; a second one kills the process.
 	context.AfterFunc(ctx, stop)
 	os.Exit(execute(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
@@ -43,7 +43,7 @@ func main() {
 // failure is an error of a command that was understood; any other error is one of its usage.
 type failure struct{ error }
 
-// Unwrap gives the error itself.
+// Unwrap returns the error itself.
 func (f failure) Unwrap() error { return f.error }
 
 func execute(ctx context.Context, args []string, out, errOut io.Writer) int {

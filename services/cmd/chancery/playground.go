@@ -35,7 +35,7 @@ func playgroundCommand() *cobra.Command {
 			if err := shape.Validate(); err != nil {
 				return err
 			}
-			// What is wrong is told here once, and not by each process.
+			// Report bad settings once here, instead of from every process.
 			if _, err := config.Load(flags.file, flags.sets); err != nil {
 				return failure{err}
 			}
@@ -45,21 +45,21 @@ func playgroundCommand() *cobra.Command {
 	f := c.Flags()
 	f.IntVar(&shape.Storage, "storage", 3, "number of storage nodes")
 	f.IntVar(&shape.Gateways, "gateways", 2, "number of gateways")
-	f.IntVar(&shape.Controllers, "controllers", 3, "number of controllers: an odd one")
+	f.IntVar(&shape.Controllers, "controllers", 3, "number of controllers; must be odd")
 	f.IntVar(&shape.Coordinators, "coordinators", 2, "number of coordinators")
 	f.IntVar(&shape.Tiering, "tiering", 1, "number of tiering instances")
 	f.IntVar(&shape.LogDirs, "log-dirs", 1, "number of log directories of each storage node")
 	f.StringVar(&shape.Dir, "data", "playground", "`DIR` for everything that the processes write")
-	f.IntVar(&shape.BasePort, "base-port", 9092, "first of a row of ports; the gateways' Kafka listeners have the first ones")
+	f.IntVar(&shape.BasePort, "base-port", 9092, "first of a range of ports; the gateways' Kafka listeners have the first ones")
 	f.BoolVar(&shape.Secure, "secure", false, "turn on TLS, SASL, ACLs and mutual TLS between the processes; client settings go to DIR/clients")
 	flags.add(c)
 	c.AddCommand(statusCommand(), downCommand())
 	for _, command := range []struct{ name, short string }{
-		{playground.Kill, "End a process at once (SIGKILL)"},
-		{playground.Stop, "End a process in order (SIGTERM), and wait until it has ended"},
-		{playground.Start, "Start a process that has ended"},
-		{playground.Pause, "Halt a process (SIGSTOP)"},
-		{playground.Resume, "Let a paused process go on (SIGCONT)"},
+		{playground.Kill, "Kill a process (SIGKILL)"},
+		{playground.Stop, "Stop a process gracefully (SIGTERM) and wait for it to exit"},
+		{playground.Start, "Start a stopped process"},
+		{playground.Pause, "Pause a process (SIGSTOP)"},
+		{playground.Resume, "Resume a paused process (SIGCONT)"},
 	} {
 		c.AddCommand(processCommand(command.name, command.short))
 	}
@@ -83,7 +83,7 @@ func runPlayground(c *cobra.Command, shape playground.Config, flags settingFlags
 	return playground.Run(c.Context(), shape, c.OutOrStdout(), logger)
 }
 
-// dataFlag names the folder of a playground that runs.
+// dataFlag names the directory of a playground that runs.
 func dataFlag(c *cobra.Command) *string {
 	return c.Flags().String("data", "playground", "`DIR` of the playground")
 }
@@ -107,7 +107,7 @@ func processCommand(name, short string) *cobra.Command {
 }
 
 func downCommand() *cobra.Command {
-	c := &cobra.Command{Use: "down --data DIR", Short: "End the playground", Args: noArgs}
+	c := &cobra.Command{Use: "down --data DIR", Short: "Stop the playground", Args: noArgs}
 	dir := dataFlag(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		return orFailure(playground.Down(c.Context(), *dir))

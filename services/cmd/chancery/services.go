@@ -22,8 +22,8 @@ var services = []service{
 	{app.Gateway, "Run a gateway, which speaks Kafka's protocol with clients"},
 	{app.Storaged, "Run a storage node, which keeps replicas of partitions"},
 	{app.Controllerd, "Run a controller, which keeps the cluster's metadata"},
-	{app.Coordinatord, "Run a coordinator, which looks after groups"},
-	{app.Tiering, "Run a tiering instance, which looks after the object store"},
+	{app.Coordinatord, "Run a coordinator, which manages groups and transactions"},
+	{app.Tiering, "Run a tiering instance, which copies segments to the object store and reads them back"},
 }
 
 // settingFlags are the flags that every service takes.
@@ -34,7 +34,7 @@ type settingFlags struct {
 
 func (f *settingFlags) add(c *cobra.Command) {
 	c.Flags().StringVar(&f.file, "config", "", "properties `FILE` with Kafka's names of settings")
-	c.Flags().StringArrayVar(&f.sets, "set", nil, "a setting as `key=value`, over the file; may be given again and again")
+	c.Flags().StringArrayVar(&f.sets, "set", nil, "a setting as `key=value`, over the file; repeatable")
 }
 
 func serviceCommand(s service) *cobra.Command {
@@ -83,7 +83,7 @@ func allCommand() *cobra.Command {
 			return orFailure(run(c, app.All, settings, dir))
 		},
 	}
-	c.Flags().StringVar(&dir, "data", "data", "`DIR` for everything that is kept")
+	c.Flags().StringVar(&dir, "data", "data", "`DIR` for all data")
 	c.Flags().StringVar(&listen, "kafka-listen", "127.0.0.1:9092", "`HOST:PORT` for Kafka clients")
 	flags.add(c)
 	return c

@@ -25,7 +25,7 @@ type member struct {
 	service Service
 }
 
-// NewGroup makes an empty group.
+// NewGroup creates an empty group.
 func NewGroup(logger *slog.Logger) *Group {
 	return &Group{logger: logger, failed: make(chan error, 1), stopping: make(chan struct{})}
 }
@@ -72,7 +72,7 @@ func (g *Group) watch(name string, failed <-chan error, abortStart func()) {
 	}
 }
 
-// Stop stops the members that run, the last first. It goes on after an error, so that each has its chance to end in order.
+// Stop stops the running members in reverse order, and continues after errors.
 func (g *Group) Stop(ctx context.Context) error {
 	close(g.stopping)
 	var errs []error
@@ -87,7 +87,7 @@ func (g *Group) Stop(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// Failed gives the first failure of a member.
+// Failed returns the first failure of a member.
 func (g *Group) Failed() <-chan error { return g.failed }
 
 // Ready is nil while every member is ready; otherwise it says which ones are not, and why.

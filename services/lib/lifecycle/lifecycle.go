@@ -10,11 +10,10 @@ type Service interface {
 	// Start returns once the service does its work, or with the reason why it cannot. The context bounds the start
 	// only. After an error nothing is left running.
 	Start(ctx context.Context) error
-	// Stop ends the service in an orderly way within the context's time and gives everything back. It is called once,
-	// after Start has returned nil.
+	// Stop shuts the service down within the context's deadline and releases its resources. It is called once, after a successful
+	// Start.
 	Stop(ctx context.Context) error
-	// Failed tells of a failure after the start that the service cannot heal: at most one error is ever
-	// sent, and the process should then stop. A nil channel means that the service has no such failures.
+	// Failed delivers at most one unrecoverable failure after the start; the process should then stop. It may return nil.
 	Failed() <-chan error
 	// Ready is nil while the service can take work; otherwise it says what is missing. It is cheap.
 	Ready() error

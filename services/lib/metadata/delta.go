@@ -11,7 +11,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// ErrReplay says that a record does not fit the image: the log and the image have parted, which only a new snapshot
+// ErrReplay means that a record does not fit the image: the log and the image have parted, which only a new snapshot
 // cures.
 var ErrReplay = errors.New("metadata record does not fit the image")
 
@@ -70,7 +70,7 @@ func NewDelta(base *Image) *Delta {
 	return d
 }
 
-// Apply gives the delta from this image to the one after some records, the last of which is at offset.
+// Apply returns the delta from this image to the one after some records, the last of which is at offset.
 func (i *Image) Apply(offset int64, epoch int32, records ...metarecord.Record) (*Delta, error) {
 	d := NewDelta(i)
 	if err := d.Apply(offset, epoch, records...); err != nil {
@@ -274,7 +274,7 @@ func (d *Delta) Configs() iter.Seq[ConfigResource] {
 	}
 }
 
-// FeaturesChanged says whether the level of a feature changed.
+// FeaturesChanged reports whether the level of a feature changed.
 func (d *Delta) FeaturesChanged() bool { return !maps.Equal(d.base.features, d.Image().features) }
 
 // ACLs are the access rules that were added, removed or changed, in no order.

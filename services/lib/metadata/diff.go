@@ -7,7 +7,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// Diff gives the delta between two images that need not have grown out of each other: an image and a snapshot, or
+// Diff returns the delta between two images that need not have grown out of each other: an image and a snapshot, or
 // the empty image and the current one for a subscriber that comes late. The delta's image equals after, and shares with
 // before what is the same in both.
 func Diff(before, after *Image) *Delta {
@@ -43,7 +43,7 @@ func (d *Delta) diffTopics() {
 	}
 }
 
-// shareTopic gives a topic equal to after with as many parts of before as possible.
+// shareTopic returns a topic equal to after with as many parts of before as possible.
 func shareTopic(before, after *Topic) *Topic {
 	if before == after {
 		return before
@@ -96,7 +96,7 @@ func keys[K comparable, V any](before, after shardMap[K, V]) map[K]struct{} {
 	return set
 }
 
-// shareValues replaces each value that has an equal one in before by that one, and gives the keys of both maps.
+// shareValues replaces each value that has an equal one in before by that one, and returns the keys of both maps.
 func shareValues[K comparable, T any](before shardMap[K, *T], after *shardMapEditor[K, *T]) map[K]struct{} {
 	set := keys(before, after.shardMap)
 	for k := range set {

@@ -20,7 +20,7 @@ const (
 	silenceLimit = 2 * time.Second
 	// ackInterval bounds how often a busy follower acknowledges. An idle one does so at once.
 	ackInterval = 20 * time.Millisecond
-	// idleAckInterval is how often a follower without news shows that it follows: operators see who does.
+	// idleAckInterval is how often an idle follower acknowledges, so that DescribeQuorum shows it as live.
 	idleAckInterval = time.Second
 	// The wait between attempts to reach a controller grows from retryBase to retryMax.
 	retryBase = 20 * time.Millisecond
@@ -31,7 +31,7 @@ const (
 
 // Source opens streams of the metadata log.
 type Source interface {
-	// Open gives a stream to a live controller, preferably another one than the last time. It lives until the context
+	// Open returns a stream to a live controller, preferably another one than the last time. It lives until the context
 	// ends.
 	Open(ctx context.Context) (Stream, error)
 }
@@ -42,7 +42,7 @@ type Stream interface {
 	Recv() (*controllerv1.FollowMetadataResponse, error)
 }
 
-// Publisher is told of each new image.
+// Publisher receives each new image.
 type Publisher interface {
 	// Publish is called for one image after the other, in order, always from the same goroutine. Follower.Image shows the
 	// image, and the controller learns that this member has it, only after all publishers have returned. The first call
@@ -56,7 +56,7 @@ type PublisherFunc func(ctx context.Context, delta *Delta, image *Image)
 // Publish calls the function.
 func (f PublisherFunc) Publish(ctx context.Context, delta *Delta, image *Image) { f(ctx, delta, image) }
 
-// Config says who follows.
+// Config describes a follower.
 type Config struct {
 	Kind controllerv1.ServiceKind
 	ID   int32
@@ -65,11 +65,11 @@ type Config struct {
 	ClusterID string
 	Source    Source
 	Logger    *slog.Logger
-	// MemberEpoch gives the member's epoch of the moment for acknowledgements; nil for members without one.
+	// MemberEpoch returns the member's current epoch for acknowledgements; nil for members without one.
 	MemberEpoch func() int64
 }
 
-// ActiveController is the controller that decides, as far as the follower has heard.
+// ActiveController is the active controller according to the last heartbeat.
 type ActiveController struct {
 	// ID is -1 while none is known.
 	ID int32
@@ -92,9 +92,9 @@ type Follower struct {
 	failure atomic.Pointer[error]
 
 	events chan event
-	// wake tells the applying goroutine of new subscribers or of a wish to acknowledge.
-	wake    chan struct{}
-	ackWish atomic.Bool
+	// wake signals new subscribers or a requested acknowledgement to the applying goroutine.
+	wake         chan struct{}
+	ackRequested atomic.Bool
 
 	mu sync.Mutex
 	// moved is closed and replaced when the image moves or the follower becomes ready.
@@ -106,7 +106,7 @@ type Follower struct {
 	done   sync.WaitGroup
 }
 
-// NewFollower makes a follower that does nothing until it is started.
+// NewFollower creates a follower that does nothing until it is started.
 func NewFollower(c Config) *Follower {
 	f := &Follower{
 		config: c,
@@ -129,10 +129,9 @@ func (f *Follower) Subscribe(p Publisher) {
 	f.poke()
 }
 
-// Acknowledge tells the controller once more what this member has applied. A storage node wants it when its epoch has
-// changed.
+// Acknowledge resends the applied offset. A storage node calls it when its epoch changes.
 func (f *Follower) Acknowledge() {
-	f.ackWish.Store(true)
+	f.ackRequested.Store(true)
 	f.poke()
 }
 
@@ -190,7 +189,7 @@ func (f *Follower) Start(context.Context) error {
 	return nil
 }
 
-// Stop ends following. Image keeps the last image.
+// Stop stops following. Image keeps the last image.
 func (f *Follower) Stop(ctx context.Context) error {
 	f.stop()
 	stopped := make(chan struct{})
@@ -252,7 +251,7 @@ func (s *session) acknowledge(offset int64) {
 	s.acks <- offset
 }
 
-// pull keeps a stream open until the context ends.
+// pull keeps a stream open until the context is done.
 func (f *Follower) pull(ctx context.Context) {
 	wait := retryBase
 	for ctx.Err() == nil {
@@ -317,7 +316,7 @@ func (f *Follower) followOnce(ctx context.Context, from position) error {
 		e, err := decode(s, message)
 		if err != nil {
 			// Most likely the controllers are newer than this process.
-			f.logger.Error("metadata cannot be read", "error", err)
+			f.logger.Error("cannot decode metadata; the controllers may be newer than this process", "error", err)
 			return err
 		}
 		// The controller is not silent while this side is the slow one.
@@ -331,7 +330,7 @@ func (f *Follower) followOnce(ctx context.Context, from position) error {
 	}
 }
 
-var errSilent = errors.New("the controller is silent")
+var errSilent = errors.New("no heartbeat from the controller")
 
 func (f *Follower) sendAcks(ctx context.Context, stream Stream, s *session) {
 	for {

@@ -9,7 +9,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/metarecord"
 )
 
-// position is from where a stream must go on.
+// position is where a stream resumes.
 type position struct {
 	offset      int64
 	epoch       int32
@@ -22,12 +22,12 @@ type event struct {
 	message *controllerv1.FollowMetadataResponse
 	// records are those of a batch or of a part of a snapshot.
 	records []metarecord.Record
-	// position, when it is not nil, is answered with where to go on. The question stands behind all events of the stream
-	// before, so the answer counts them in.
+	// position, if not nil, receives the resume position. The query is queued behind the previous stream's events, so it accounts for
+	// them.
 	position chan<- position
 }
 
-// decode does the work that needs no state, beside the goroutine that applies.
+// decode does the stateless work, off the applying goroutine.
 func decode(s *session, m *controllerv1.FollowMetadataResponse) (event, error) {
 	e := event{session: s, message: m}
 	var err error
@@ -43,7 +43,7 @@ func decode(s *session, m *controllerv1.FollowMetadataResponse) (event, error) {
 	return e, nil
 }
 
-// position asks the applying goroutine where the next stream must go on.
+// position asks the applying goroutine where the next stream must continue.
 func (f *Follower) position(ctx context.Context) (position, bool) {
 	answer := make(chan position, 1)
 	select {
@@ -65,7 +65,7 @@ type applier struct {
 	loader *Loader
 	// timestampMs is that of the last batch; 0 after a snapshot.
 	timestampMs int64
-	// loaded says that there was a first image. unusable says that the image does not fit the log, so that only a
+	// loaded means that there was a first image. unusable says that the image does not fit the log, so that only a
 	// snapshot can help.
 	loaded, unusable bool
 	publishers       []Publisher
@@ -75,7 +75,7 @@ type applier struct {
 	lastAck time.Time
 }
 
-// apply turns events into images and publishes them until the context ends.
+// apply turns events into images and publishes them until the context is done.
 func (f *Follower) apply(ctx context.Context) {
 	a := &applier{Follower: f, loader: NewLoader(f.Image())}
 	a.addSubscribers(ctx)
@@ -126,7 +126,7 @@ func (a *applier) handle(ctx context.Context, e event) {
 		a.heartbeat(ctx, m.Heartbeat)
 	}
 	if err != nil {
-		a.logger.Error("metadata of the controller cannot be used", "error", err)
+		a.logger.Error("cannot apply the controller's metadata", "error", err)
 		a.session.fail(err)
 	}
 }
@@ -160,7 +160,7 @@ func (b *snapshotBuilder) add(records []metarecord.Record) error {
 
 func (a *applier) beginSnapshot(m *controllerv1.SnapshotBegin) error {
 	if want := a.loader.Image().ClusterID(); want != "" && want != m.GetClusterId() {
-		err := fmt.Errorf("the controllers are those of cluster %s, this member belongs to cluster %s", m.GetClusterId(), want)
+		err := fmt.Errorf("the controllers belong to cluster %s, this member belongs to cluster %s", m.GetClusterId(), want)
 		a.fail(err)
 		return err
 	}
@@ -195,7 +195,7 @@ func (a *applier) publishSnapshot(ctx context.Context, snapshot *Image) {
 	a.publish(ctx, a.loader.Reset(snapshot))
 }
 
-// publish tells all publishers of a new image, then everybody else.
+// publish passes a new image to the publishers, then makes it visible.
 func (a *applier) publish(ctx context.Context, delta *Delta) {
 	if delta == nil {
 		return
@@ -212,7 +212,7 @@ func (a *applier) publish(ctx context.Context, delta *Delta) {
 	a.broadcast()
 }
 
-// addSubscribers takes in publishers that are new, and tells them of everything that there is.
+// addSubscribers adopts new publishers and sends them the whole image.
 func (a *applier) addSubscribers(ctx context.Context) {
 	a.mu.Lock()
 	added := a.subscribers
@@ -243,18 +243,18 @@ func (a *applier) heartbeat(ctx context.Context, h *controllerv1.Heartbeat) {
 	}
 }
 
-// acknowledge tells the controller what has been applied: at once when nothing else waits, else now and then.
+// acknowledge reports the applied offset: immediately when idle, otherwise at most every ackInterval.
 func (a *applier) acknowledge() {
 	s := a.session
 	if s == nil || s.over || !a.loaded {
 		return
 	}
 	applied := a.Image().Offset()
-	wish := a.ackWish.Swap(false)
+	requested := a.ackRequested.Swap(false)
 	busy := len(a.events) > 0 && time.Since(a.lastAck) < ackInterval
-	// A follower that has nothing new to tell still shows now and then that it follows.
+	// An idle follower still acknowledges periodically.
 	silent := time.Since(a.lastAck) >= idleAckInterval
-	if !wish && (applied == a.acked && !silent || busy) {
+	if !requested && (applied == a.acked && !silent || busy) {
 		return
 	}
 	s.acknowledge(applied)

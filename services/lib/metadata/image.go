@@ -100,7 +100,7 @@ type Partition struct {
 	Leader         int32
 	LeaderEpoch    int32
 	PartitionEpoch int32
-	// RecoveringUnclean says that the leader was elected out of the ISR and must say when it has recovered.
+	// RecoveringUnclean means that the leader was elected out of the ISR and must say when it has recovered.
 	RecoveringUnclean bool
 }
 
@@ -209,7 +209,7 @@ type Reader interface {
 	// Tenants is nil in a cluster without tenants.
 	Tenants() *tenant.Set
 
-	// Config gives the dynamic configs of a resource; broker "" is the default of all brokers. Nil when there are none.
+	// Config returns the dynamic configs of a resource; broker "" is the default of all brokers. Nil when there are none.
 	Config(t ResourceType, name string) map[string]string
 	// ConfigResources are the names of the resources of a type that have dynamic configs, sorted.
 	ConfigResources(t ResourceType) []string

@@ -17,7 +17,7 @@ type Loader struct {
 	// next and epoch are those that the next batch must have, at least.
 	next  int64
 	epoch int32
-	// inTransaction says that a transaction is open; held are its records so far.
+	// inTransaction means that a transaction is open; held are its records so far.
 	inTransaction bool
 	held          []metarecord.Record
 }
@@ -58,7 +58,7 @@ func (l *Loader) Add(baseOffset int64, epoch int32, records []metarecord.Record)
 	return l.delta.Apply(end, epoch, visible...)
 }
 
-// split gives the records that take effect now, and the offset up to which they bring the image: that before an open
+// split returns the records that take effect now, and the offset up to which they bring the image: that before an open
 // transaction, or -1 when the image stays where it is.
 func (l *Loader) split(baseOffset int64, records []metarecord.Record) (visible []metarecord.Record, end int64, err error) {
 	if !l.inTransaction && !hasTransaction(records) {
@@ -104,7 +104,7 @@ func hasTransaction(records []metarecord.Record) bool {
 	return false
 }
 
-// Take gives the delta of everything that was added since the last Take, and makes its image the current one. It is nil
+// Take returns the delta of everything that was added since the last Take, and makes its image the current one. It is nil
 // when nothing was.
 func (l *Loader) Take() *Delta {
 	d := l.delta
@@ -116,7 +116,7 @@ func (l *Loader) Take() *Delta {
 	return d
 }
 
-// Reset replaces the image by that of a snapshot and gives the delta between the two.
+// Reset replaces the image by that of a snapshot and returns the delta between the two.
 func (l *Loader) Reset(snapshot *Image) *Delta {
 	d := Diff(l.image, snapshot)
 	*l = *NewLoader(d.Image())

@@ -122,7 +122,7 @@ func (d *Delta) replayRegisterBroker(r *metarecord.RegisterBrokerRecord) {
 	d.next.brokers = withElement(d.next.brokers, at, found, b)
 }
 
-// sortedIDs gives a sorted copy, so that registrations with the same directories are equal.
+// sortedIDs returns a sorted copy, so that registrations with the same directories are equal.
 func sortedIDs(ids []uuid.UUID) []uuid.UUID {
 	ids = slices.Clone(ids)
 	slices.SortFunc(ids, func(a, b uuid.UUID) int { return slices.Compare(a[:], b[:]) })
@@ -197,7 +197,7 @@ func (d *Delta) replayConfig(r *metarecord.ConfigRecord) {
 	}
 }
 
-// ownConfig gives the configs of a resource, which this delta may change.
+// ownConfig returns the configs of a resource, which this delta may change.
 func (d *Delta) ownConfig(r ConfigResource) map[string]string {
 	config, _ := d.configs.get(r)
 	if _, owned := d.ownedConfigs[r]; owned {

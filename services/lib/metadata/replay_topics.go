@@ -34,7 +34,7 @@ func (d *Delta) replayRemoveTopic(r *metarecord.RemoveTopicRecord) error {
 	return nil
 }
 
-// ownTopic gives a topic that this delta may change; nil when there is none.
+// ownTopic returns a topic that this delta may change; nil when there is none.
 func (d *Delta) ownTopic(id uuid.UUID) *Topic {
 	t, ok := d.topics.get(id)
 	if !ok {
@@ -96,7 +96,7 @@ func (d *Delta) replayPartitionChange(r *metarecord.PartitionChangeRecord) error
 	return nil
 }
 
-// changed gives the partition after a change. The partition epoch always grows; the leader epoch grows exactly when
+// changed returns the partition after a change. The partition epoch always grows; the leader epoch grows exactly when
 // the record names a leader, even the same one.
 func (p *Partition) changed(r *metarecord.PartitionChangeRecord) (*Partition, error) {
 	n := *p

@@ -27,7 +27,7 @@ func (m shardMap[K, V]) get(k K) (V, bool) {
 	return v, ok
 }
 
-// all gives the entries in no order.
+// all returns the entries in no order.
 func (m shardMap[K, V]) all() iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
 		for _, shard := range m.shards {

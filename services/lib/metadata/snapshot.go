@@ -195,7 +195,7 @@ func compareEntities(a, b QuotaEntity) int {
 	return cmp.Or(name(a.User, b.User), name(a.ClientID, b.ClientID), name(a.IP, b.IP))
 }
 
-// parts gives the entity as records and requests have it.
+// parts returns the entity as records and requests have it.
 func (e QuotaEntity) parts() []metarecord.QuotaEntity {
 	var parts []metarecord.QuotaEntity
 	add := func(kind string, n QuotaName) {

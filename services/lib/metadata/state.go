@@ -38,9 +38,9 @@ type ScramID struct {
 	Mechanism int8
 }
 
-// QuotaName is one part of whom a quota is for. The zero value says that the part does not matter.
+// QuotaName is one component of a quota entity. The zero value means that the component is absent.
 type QuotaName struct {
-	// Set says that the quota is for this part; Default that it is the default of all names, and Name is empty then.
+	// Set means that the quota is for this part; Default that it is the default of all names, and Name is empty then.
 	Set     bool
 	Default bool
 	Name    string
@@ -194,7 +194,7 @@ func (i *Image) Shard(kind ShardKind, shard int32) Shard {
 // Shards are the shards that have or had an owner, in no order.
 func (i *Image) Shards() iter.Seq2[ShardID, Shard] { return maps.All(i.shards) }
 
-// Config gives the dynamic configs of a resource; broker "" is the default of all brokers. Nil when there are none.
+// Config returns the dynamic configs of a resource; broker "" is the default of all brokers. Nil when there are none.
 func (i *Image) Config(t ResourceType, name string) map[string]string {
 	c, _ := i.configs.get(ConfigResource{t, name})
 	return c
@@ -266,7 +266,7 @@ func (i *Image) DelegationTokens() iter.Seq2[string, *metarecord.DelegationToken
 	return i.tokens.all()
 }
 
-// ClientQuota gives the quotas of an entity by their keys; nil when there are none.
+// ClientQuota returns the quotas of an entity by their keys; nil when there are none.
 func (i *Image) ClientQuota(e QuotaEntity) map[string]float64 {
 	q, _ := i.quotas.get(e)
 	return q
@@ -289,7 +289,7 @@ func searchController(controllers []*Controller, id int32) (int, bool) {
 	return slices.BinarySearchFunc(controllers, id, func(c *Controller, id int32) int { return cmp.Compare(c.ID, id) })
 }
 
-// withElement gives a new sorted list in which e stands at the place that a search found, replacing what was there.
+// withElement returns a copy of a sorted list with e inserted or replaced at the position that a search found.
 func withElement[E any](list []E, at int, found bool, e E) []E {
 	if found {
 		list = slices.Clone(list)
@@ -299,7 +299,7 @@ func withElement[E any](list []E, at int, found bool, e E) []E {
 	return slices.Insert(slices.Clip(list), at, e)
 }
 
-// withoutElement gives a new list without the element at a place that a search found.
+// withoutElement returns a new list without the element at a place that a search found.
 func withoutElement[E any](list []E, at int) []E {
 	return slices.Concat(list[:at], list[at+1:])
 }

@@ -27,7 +27,7 @@ type AdminConfig struct {
 	Address string
 	// Limit, if set, wraps the listener to bound its connections.
 	Limit func(net.Listener) net.Listener
-	// Ready says whether the process can take work, and otherwise what is missing.
+	// Ready reports whether the process can take work, and otherwise what is missing.
 	Ready   func() error
 	Metrics *Metrics
 	// Identity lets callers prove a role with TLS, on the same port; nil means plain HTTP only.
@@ -48,7 +48,7 @@ type Admin struct {
 	failed  chan error
 }
 
-// NewAdmin makes an admin server.
+// NewAdmin creates an admin server.
 func NewAdmin(config AdminConfig) *Admin {
 	a := &Admin{config: config, failed: make(chan error, 1)}
 	mux := http.NewServeMux()
@@ -119,7 +119,7 @@ func (a *Admin) Address() string {
 	return ""
 }
 
-// Stop ends the server.
+// Stop shuts the server down.
 func (a *Admin) Stop(ctx context.Context) error {
 	a.serving.Store(false)
 	if err := a.server.Shutdown(ctx); err != nil {
@@ -128,7 +128,7 @@ func (a *Admin) Stop(ctx context.Context) error {
 	return nil
 }
 
-// Failed tells when serving ended by itself.
+// Failed reports an unexpected end of serving.
 func (a *Admin) Failed() <-chan error { return a.failed }
 
 // Ready is nil while the server serves.

@@ -6,15 +6,14 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// Budget bounds the bytes that a process holds in memory for one purpose. It is taken before the bytes are read or right
-// after, and given back when they are gone; who cannot have it waits, in order, and so do the senders behind it, down to
-// the client, through the windows of the connections.
+// Budget bounds the bytes that a process holds in memory for one purpose. Waiters are served in order, and flow control passes the
+// backpressure on to the client.
 type Budget struct {
 	total int64
 	sem   *semaphore.Weighted
 }
 
-// NewBudget makes a budget of a number of bytes.
+// NewBudget creates a budget of a number of bytes.
 func NewBudget(bytes int64) *Budget {
 	return &Budget{total: bytes, sem: semaphore.NewWeighted(bytes)}
 }

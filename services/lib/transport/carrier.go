@@ -44,7 +44,7 @@ type carrier struct {
 	ctx    context.Context // ends with Close; it is not a call's
 	cancel context.CancelFunc
 
-	// plain says that the server does not carry calls.
+	// plain means that the server does not carry calls.
 	plain atomic.Bool
 
 	mu     sync.Mutex
@@ -65,7 +65,7 @@ type carriedCall struct {
 type carriedAnswer struct {
 	reply *transportv1.Reply
 	err   error
-	// plain asks for a plain call instead: this one was not carried out.
+	// plain asks for a plain call instead: this one was not executed.
 	plain bool
 }
 
@@ -125,7 +125,7 @@ func protoMessages(args, reply any) (in, out proto.Message, err error) {
 	return in, out, nil
 }
 
-// read gives what was answered.
+// read returns what was answered.
 func (a carriedAnswer) read(ctx context.Context, out proto.Message) error {
 	if a.err != nil {
 		return a.err
@@ -188,7 +188,7 @@ func (s *carrierStream) signal() {
 	}
 }
 
-// giveUp forgets a call, and says whether it may have been sent. The server is told that nobody waits for it.
+// giveUp cancels a call, on the server too, and reports whether it may have been sent.
 func (s *carrierStream) giveUp(call *carriedCall) (sent bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -231,7 +231,7 @@ func (s *carrierStream) run(ctx context.Context, calls transportv1.CallsClient) 
 			return
 		}
 		for {
-			// What other goroutines are about to put here goes out in the same frame. An idle process comes back at once.
+			// Yield, so that concurrent calls share the frame. In an idle process this returns immediately.
 			runtime.Gosched()
 			frame := s.next()
 			if frame == nil {
@@ -296,7 +296,7 @@ func (s *carrierStream) receive(stream transportv1.Calls_CarryClient) {
 	}
 }
 
-// end fails what is unanswered. After an orderly end, or when the stream was never there, none of it was carried out.
+// end fails what is unanswered. After an orderly end, or when the stream was never there, none of it was executed.
 func (s *carrierStream) end(err error, untouched bool) {
 	if errors.Is(err, io.EOF) {
 		err = errStopping()

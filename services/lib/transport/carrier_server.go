@@ -19,7 +19,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/saturate"
 )
 
-// carriedServices carries out calls that share streams, on the services of a server.
+// carriedServices executes calls that share streams, on the services of a server.
 type carriedServices struct {
 	transportv1.UnimplementedCallsServer
 	// methods are those of all services by their full names. Services are registered before the server starts.
@@ -83,9 +83,9 @@ type carriedCalls struct {
 
 	mu      sync.Mutex
 	replies []*transportv1.Reply
-	// running are the calls that are being carried out, with what ends each.
+	// running holds the cancel functions of the calls in progress.
 	running map[uint64]context.CancelFunc
-	// finishing says that no more calls are taken.
+	// finishing means that no more calls are taken.
 	finishing bool
 }
 

@@ -145,7 +145,7 @@ func TestCarriedCallsOfAServerThatStops(t *testing.T) {
 	}
 }
 
-// TestCarriedCallsAreLostWithTheirServer: what had been sent may have been carried out.
+// TestCarriedCallsAreLostWithTheirServer: what had been sent may have been executed.
 func TestCarriedCallsAreLostWithTheirServer(t *testing.T) {
 	var begun sync.WaitGroup
 	begun.Add(3)

@@ -11,7 +11,7 @@ import (
 // Message is a message that writes and reads its own wire form in buffers, without copying what it carries. The wire form
 // is that of the protobuf message it stands for, so either side may use the generated type instead.
 type Message interface {
-	// MarshalBuffers gives the wire form and with it the ownership of the buffers: the message must drop its own
+	// MarshalBuffers returns the wire form and with it the ownership of the buffers: the message must drop its own
 	// references, so that releasing it afterwards is harmless. On an error it still owns them.
 	MarshalBuffers() (mem.BufferSlice, error)
 	// UnmarshalBuffers reads the wire form. The buffers are freed when it returns; it takes references to what it keeps.
@@ -21,7 +21,7 @@ type Message interface {
 // Encoded is a message in its wire form, for sending the same one to many receivers. It cannot be received into.
 type Encoded []byte
 
-// MarshalBuffers gives the bytes themselves, which must not change any more.
+// MarshalBuffers returns the bytes themselves, which must not change any more.
 func (e Encoded) MarshalBuffers() (mem.BufferSlice, error) {
 	return mem.BufferSlice{mem.SliceBuffer(e)}, nil
 }
@@ -31,7 +31,7 @@ func (e Encoded) UnmarshalBuffers(mem.BufferSlice) error {
 	return fmt.Errorf("cannot receive into %T", e)
 }
 
-// NewCodec makes the codec "proto" that knows Message, and treats every other message as the stock codec does, with
+// NewCodec creates the codec "proto" that knows Message, and treats every other message as the stock codec does, with
 // temporary buffers from pool.
 func NewCodec(pool *Pool) encoding.CodecV2 { return codec{pool: pool} }
 

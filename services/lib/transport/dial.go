@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// The windows bound what one stream and one connection have under way; they are static, because gRPC's own estimate
+	// The windows bound what one stream and one connection have in flight; they are static, because gRPC's own estimate
 	// starts too small for record batches. 1 MiB for a connection is 1 GB/s at 1 ms.
 	tcpStreamWindow  = 512 << 10
 	tcpConnWindow    = 1 << 20
@@ -60,7 +60,7 @@ type Options struct {
 	Descriptors *fdbudget.Budget
 	// Identity secures the connections; nil means plaintext.
 	Identity *mtls.Identity
-	// Authorize decides about each call of a peer with a certificate; a server with an Identity needs it. It sees every request
+	// Authorize decides on each call of a peer with a certificate; a server with an Identity needs it. It sees every request
 	// message, and nil when a stream opens.
 	Authorize func(caller mtls.Role, method string, request any) error
 }
@@ -81,7 +81,7 @@ type Conn interface {
 	Close() error
 }
 
-// Dialer makes channels.
+// Dialer opens channels.
 type Dialer struct {
 	options Options
 	local   *Local
@@ -89,7 +89,7 @@ type Dialer struct {
 	server mtls.Role
 }
 
-// NewDialer makes a dialer; local may be nil where no service is in the same process.
+// NewDialer creates a dialer; local may be nil where no service is in the same process.
 func NewDialer(o Options, local *Local) *Dialer {
 	return &Dialer{options: o.withDefaults(), local: local}
 }
@@ -178,7 +178,7 @@ func windows(address string) (stream, conn int32, buffer int) {
 	return tcpStreamWindow, tcpConnWindow, tcpBuffer
 }
 
-// splitAddress gives the network and the address that package net wants.
+// splitAddress returns the network and the address that package net wants.
 func splitAddress(address string) (network, addr string, err error) {
 	if path, ok := strings.CutPrefix(address, unixScheme); ok {
 		if !strings.HasPrefix(path, "/") {
@@ -191,7 +191,7 @@ func splitAddress(address string) (network, addr string, err error) {
 		return "", "", fmt.Errorf("address %q: want host:port or unix:///path: %w", address, err)
 	}
 	if _, err := strconv.ParseUint(port, 10, 16); err != nil {
-		return "", "", fmt.Errorf("address %q: %q is no port", address, port)
+		return "", "", fmt.Errorf("address %q: %q is not a valid port", address, port)
 	}
 	return "tcp", address, nil
 }

@@ -8,9 +8,8 @@ import (
 	"google.golang.org/grpc/peer"
 )
 
-// OnDisconnect has f called once the connection that a call came on has ended: because its other end closed it, or because the
-// process there has died. There is one f for each name on a connection, the last one. The connection that is given stands for
-// the connection itself; it is nil for calls within the process, for which f is never called.
+// OnDisconnect calls f when the connection of a call closes. A later f with the same name replaces it. The result identifies the
+// connection; it is nil for in-process calls, for which f is never called.
 func OnDisconnect(ctx context.Context, name string, f func(connection any)) (connection any) {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
@@ -37,14 +36,14 @@ func watched(c net.Conn) net.Conn {
 // RemoteAddr is the address by which gRPC lets handlers know the connection.
 func (c *watchedConn) RemoteAddr() net.Addr { return c.addr }
 
-// Close ends the connection and tells those who watch it.
+// Close closes the connection and notifies its watchers.
 func (c *watchedConn) Close() error {
 	err := c.Conn.Close()
 	c.addr.end()
 	return err
 }
 
-// watchedAddr is the address of a connection, and who wants to know of its end.
+// watchedAddr is a connection's address, with the callbacks for its closing.
 type watchedAddr struct {
 	net.Addr
 	mu       sync.Mutex

@@ -2,7 +2,7 @@
 // copying them, the pool their buffers come from, dialling and serving, and channels that stay inside the process.
 //
 // It owns every use of gRPC's unstable interfaces and the mapping between Kafka errors and gRPC statuses. It must never
-// know a service's messages, nor decide whether a failed call may be repeated: it only says whether the other side may
+// know a service's messages, nor decide whether a failed call may be repeated: it only reports whether the other side may
 // have seen it (Unsent).
 //
 // # Addresses

@@ -19,8 +19,7 @@ type hintedError struct {
 
 func (e *hintedError) Unwrap() error { return e.error }
 
-// WithHint adds to an error the address of who can answer: the active controller, or the owner of a shard. An empty
-// address adds nothing.
+// WithHint attaches the address of the active controller or shard owner to an error. An empty address adds nothing.
 func WithHint(err error, address string) error {
 	if err == nil || address == "" {
 		return err
@@ -42,7 +41,7 @@ type unsentError struct{ error }
 
 func (e *unsentError) Unwrap() error { return e.error }
 
-// Unsent says whether a call failed before any of it was written to a connection: then it may be repeated, whatever it
+// Unsent reports whether a call failed before any of it was written to a connection: then it may be repeated, whatever it
 // would have done. For all other failures of the transport the other side may have carried it out.
 func Unsent(err error) bool {
 	var u *unsentError
@@ -54,7 +53,7 @@ type lostError struct{ error }
 
 func (e *lostError) Unwrap() error { return e.error }
 
-// Answered says whether err is the other side's own answer: it has decided, and nothing is left open.
+// Answered reports whether err is the other side's own answer: it has decided, and nothing is left open.
 func Answered(err error) bool {
 	var l *lostError
 	return err != nil && !errors.As(err, &l)
@@ -130,7 +129,7 @@ func FromStatus(ctx context.Context, err error) error {
 			return WithHint(&errcode.Error{Code: errcode.Code(k.GetCode()), Text: k.GetMessage()}, k.GetHintAddress())
 		}
 	}
-	// The caller's own end of the call must be told from the other side's, which shows in the same status codes.
+	// Local and remote cancellation have the same status codes; the context distinguishes them.
 	if cause := ctx.Err(); cause != nil {
 		err = errors.Join(cause, err)
 	}

@@ -24,7 +24,7 @@ type Local struct {
 	channels map[string]*Channel
 }
 
-// NewLocal makes an empty registry whose messages use buffers of pool.
+// NewLocal creates an empty registry whose messages use buffers of pool.
 func NewLocal(pool *Pool) *Local {
 	return &Local{codec: NewCodec(pool), channels: map[string]*Channel{}}
 }
@@ -48,7 +48,7 @@ func LocalAddress(name string) string { return localScheme + name }
 // Channel carries calls between services of one process without HTTP/2. Messages are copied, so that the ends share
 // nothing; errors are those that a network would show.
 //
-// A unary call runs on the caller's goroutine and returns when the handler does: handlers must heed their context.
+// A unary call runs on the caller's goroutine and returns when the handler does: handlers must honor their context.
 type Channel struct {
 	name     string
 	codec    encoding.CodecV2
@@ -194,7 +194,7 @@ func (s localClientStream) CloseSend() error {
 	return nil
 }
 
-// SendMsg gives io.EOF when the handler has ended, as gRPC does; RecvMsg then tells why.
+// SendMsg returns io.EOF when the handler has ended, as gRPC does; RecvMsg then tells why.
 func (s localClientStream) SendMsg(m any) error {
 	select {
 	case <-s.ended:

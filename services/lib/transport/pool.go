@@ -27,10 +27,10 @@ type Pool struct {
 
 var _ mem.BufferPool = (*Pool)(nil)
 
-// NewPool makes a pool.
+// NewPool creates a pool.
 func NewPool() *Pool { return &Pool{} }
 
-// NewDebugPool makes a pool that overwrites what is put back, so that a use after the last Free shows, and counts what
+// NewDebugPool creates a pool that overwrites what is put back, so that a use after the last Free shows, and counts what
 // is lent. It is for tests.
 func NewDebugPool() *Pool { return &Pool{debug: true} }
 

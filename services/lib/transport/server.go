@@ -31,7 +31,7 @@ type Server struct {
 	failed  chan error
 }
 
-// NewServer makes a server for "host:port" or "unix:///path"; port 0 means any free one.
+// NewServer creates a server for "host:port" or "unix:///path"; port 0 means any free one.
 func NewServer(address string, o Options, logger *slog.Logger) (*Server, error) {
 	if _, _, err := splitAddress(address); err != nil {
 		return nil, err
@@ -95,7 +95,7 @@ func (s *Server) Address() string {
 	return ""
 }
 
-// Stop takes no more calls, waits for those under way within the context's time, then breaks the rest. Long streams
+// Stop takes no more calls, waits for those in flight within the context's time, then breaks the rest. Long streams
 // last until their handlers end them, so services stop before their server.
 func (s *Server) Stop(ctx context.Context) error {
 	s.serving.Store(false)
@@ -116,7 +116,7 @@ func (s *Server) Stop(ctx context.Context) error {
 	}
 }
 
-// Failed tells when serving ended by itself.
+// Failed reports an unexpected end of serving.
 func (s *Server) Failed() <-chan error { return s.failed }
 
 // Ready is nil while the server accepts connections.

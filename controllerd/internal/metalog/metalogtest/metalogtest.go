@@ -12,8 +12,8 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/metalog"
 )
 
-// patience bounds each wait.
-const patience = 20 * time.Second
+// maxWait bounds each wait.
+const maxWait = 20 * time.Second
 
 // Run tests a log. Each call of open makes two views of a new and empty log, of controllers 1 and 2.
 func Run(t *testing.T, open func(t *testing.T) (one, two metalog.Log)) {
@@ -35,7 +35,7 @@ func Run(t *testing.T, open func(t *testing.T) (one, two metalog.Log)) {
 
 func claim(t *testing.T, l metalog.Log) metalog.Term {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), maxWait)
 	defer cancel()
 	term, err := l.Claim(ctx, "controller:1")
 	if err != nil {
@@ -44,7 +44,7 @@ func claim(t *testing.T, l metalog.Log) metalog.Term {
 	return term
 }
 
-// Batch makes a batch whose records tell their offsets.
+// Batch creates a batch whose records contain their offsets.
 func Batch(term metalog.Term, base int64, n int) metalog.Batch {
 	b := metalog.Batch{BaseOffset: base, Epoch: term.Epoch(), TimestampMs: 1}
 	for i := range n {
@@ -152,7 +152,7 @@ func (c *collector) next(t *testing.T) metalog.Event {
 		return e
 	case err := <-c.err:
 		t.Fatalf("follow ended: %v", err)
-	case <-time.After(patience):
+	case <-time.After(maxWait):
 		t.Fatal("no event")
 	}
 	return metalog.Event{}
@@ -198,7 +198,7 @@ func testFollow(t *testing.T, one, two metalog.Log) {
 	select {
 	case err := <-beyond.err:
 		t.Log(err)
-	case <-time.After(patience):
+	case <-time.After(maxWait):
 		t.Fatal("followed from beyond the end")
 	}
 }
@@ -239,7 +239,7 @@ func testSnapshots(t *testing.T, one, two metalog.Log) {
 		if !errors.As(err, &truncated) {
 			t.Fatalf("got %v, want truncated", err)
 		}
-	case <-time.After(patience):
+	case <-time.After(maxWait):
 		t.Fatal("no error")
 	}
 	// The end is known even when snapshots cover everything.
@@ -252,7 +252,7 @@ func testSnapshots(t *testing.T, one, two metalog.Log) {
 // wantSnapshot waits until a view has a snapshot, since a standby's may be a little old.
 func wantSnapshot(t *testing.T, l metalog.Log, info metalog.SnapshotInfo, want ...string) {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(maxWait)
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	for {

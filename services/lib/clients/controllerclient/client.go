@@ -33,7 +33,7 @@ const (
 	retryMax  = 500 * time.Millisecond
 )
 
-// Dialer makes channels; *transport.Dialer is one.
+// Dialer opens channels; *transport.Dialer implements it.
 type Dialer interface {
 	Dial(address string) (transport.Conn, error)
 }
@@ -64,7 +64,7 @@ type Client struct {
 
 var _ metadata.Source = (*Client)(nil)
 
-// New makes a client; it connects when it is first needed.
+// New creates a client; it connects when it is first needed.
 func New(c Config) (*Client, error) {
 	if len(c.Targets) == 0 {
 		return nil, errors.New("no addresses of controllers")
@@ -85,7 +85,7 @@ func (c *Client) Close() error {
 	return errors.Join(errs...)
 }
 
-// Sender is who asks, for requests that a service makes itself or passes on.
+// Sender identifies the origin of a request.
 type Sender struct {
 	ClientID   *string
 	Principal  string
@@ -101,7 +101,7 @@ type Sender struct {
 //
 // A controller that is not the active one, or that cannot be reached, is not an answer: the client goes on to another.
 // An error is either the controller's own, or RequestTimedOut, or NetworkException for a request that may or may not have
-// been carried out.
+// been executed.
 func (c *Client) Handle(ctx context.Context, envelope *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
 	var reply *commonv1.EnvelopeReply
 	err := c.call(ctx, api.Repeatable(envelope.GetApiKey()), func(ctx context.Context, cc controllerv1.ControllerClient) (err error) {
@@ -145,7 +145,7 @@ func (c *Client) Request(ctx context.Context, req kmsg.Request, from Sender) (km
 	return resp, nil
 }
 
-// SetActive tells where the active controller is, as heard from the metadata log's heartbeats.
+// SetActive sets the address of the active controller.
 func (c *Client) SetActive(address string) {
 	if address == "" {
 		return
@@ -184,7 +184,7 @@ func (c *Client) call(ctx context.Context, repeatable bool, do func(context.Cont
 	}
 }
 
-// tryElsewhere says whether the outcome of an attempt calls for another, and notes what it says about the address.
+// tryElsewhere reports whether the outcome of an attempt calls for another, and notes what it says about the address.
 func (c *Client) tryElsewhere(address string, err error, repeatable bool) bool {
 	switch {
 	case err == nil:
@@ -200,7 +200,7 @@ func (c *Client) tryElsewhere(address string, err error, repeatable bool) bool {
 		c.forget(address, "")
 		return true
 	}
-	// The request may have been carried out; the next one should still not go to where this one was lost.
+	// The request may have been executed; the next one should still not go to where this one was lost.
 	c.forget(address, "")
 	return false
 }
@@ -248,8 +248,7 @@ func (c *Client) connLocked(address string) (transport.Conn, error) {
 	return conn, nil
 }
 
-// Open opens a stream of the metadata log to one of the controllers, each time to another than before: a Client is a
-// metadata.Source. Whether that controller serves shows only in what is received. The stream ends with the context.
+// Open implements metadata.Source. Each call picks the next controller; whether it serves shows at the first Recv.
 func (c *Client) Open(ctx context.Context) (metadata.Stream, error) {
 	c.mu.Lock()
 	address := c.targets[c.nextFollow%len(c.targets)]
@@ -266,7 +265,7 @@ func (c *Client) Open(ctx context.Context) (metadata.Stream, error) {
 	return stream, nil
 }
 
-// sleep waits and says whether the context still lives.
+// sleep waits and reports whether the context still lives.
 func sleep(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

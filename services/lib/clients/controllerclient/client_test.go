@@ -176,7 +176,7 @@ func TestNothingIsRepeatedBlindly(t *testing.T) {
 		if c1.count() != 1 || c2.count() != 0 {
 			t.Error("a request that may have been carried out was repeated")
 		}
-		// The next one goes to another controller, and one that may be repeated goes on until it is answered.
+		// The next one goes to another controller, and one that may be repeated continues until it is answered.
 		if _, err := client.Handle(t.Context(), createTopics()); err != nil {
 			t.Error(err)
 		}

@@ -15,11 +15,11 @@ import (
 const (
 	// defaultHeartbeatInterval is Kafka's broker.heartbeat.interval.ms.
 	defaultHeartbeatInterval = 2 * time.Second
-	// eagerInterval is how often a member asks while it waits for something: to be let in, or to be let go.
+	// eagerInterval is the heartbeat interval while a member waits to be unfenced or to shut down.
 	eagerInterval = 50 * time.Millisecond
 	// registerRetry is the longest pause between attempts to register.
 	registerRetry = time.Second
-	// leaveTimeout bounds how long Stop waits to be let go when the controllers cannot be reached.
+	// leaveTimeout bounds Stop when the controllers are unreachable.
 	leaveTimeout = 5 * time.Second
 )
 
@@ -31,7 +31,7 @@ type MemberConfig struct {
 	Rack      string
 	Endpoints []*controllerv1.Endpoint
 	Version   string
-	// AppliedOffset is the metadata offset that the instance has applied; it is let in once it is close to the log's end.
+	// AppliedOffset returns the instance's metadata offset; it is unfenced once it has caught up.
 	AppliedOffset func() int64
 	// HeartbeatInterval is 2 s when it is 0.
 	HeartbeatInterval time.Duration
@@ -62,8 +62,8 @@ func (c *Client) heartbeat(ctx context.Context, req *controllerv1.ServiceHeartbe
 	return resp, err
 }
 
-// Member keeps an instance registered: it registers, sends heartbeats, registers anew when the controller does not know
-// it any more, and takes leave at the end. It is a lifecycle.Service, ready while the instance is registered and unfenced.
+// Member keeps an instance registered: it sends heartbeats, registers again if the controller forgot it, and unregisters at Stop.
+// It is a lifecycle.Service, ready while the instance is registered and unfenced.
 type Member struct {
 	controller  controller
 	config      MemberConfig
@@ -78,13 +78,13 @@ type Member struct {
 	epoch        int64
 	fenced       bool
 	wantShutdown bool
-	// released says that the controller has let the member go.
+	// released means that the controller has let the member go.
 	released bool
 	// changed is closed and replaced whenever one of the fields above changes.
 	changed chan struct{}
 }
 
-// NewMember makes a member; Start registers it.
+// NewMember creates a member; Start registers it.
 func NewMember(c *Client, config MemberConfig) *Member { return newMember(c, config) }
 
 func newMember(c controller, config MemberConfig) *Member {
@@ -103,7 +103,7 @@ func newMember(c controller, config MemberConfig) *Member {
 	}
 }
 
-// Start begins to register and returns at once; Await and Ready tell how far it is.
+// Start registers in the background; Await and Ready report the result.
 func (m *Member) Start(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	m.cancel = cancel
@@ -111,7 +111,7 @@ func (m *Member) Start(ctx context.Context) error {
 	return nil
 }
 
-// Stop takes leave, unless Leave has done so, and ends the heartbeats.
+// Stop calls Leave and stops the heartbeats.
 func (m *Member) Stop(ctx context.Context) error {
 	leaveCtx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
@@ -121,7 +121,7 @@ func (m *Member) Stop(ctx context.Context) error {
 	return err
 }
 
-// Failed is nil: a member goes on trying.
+// Failed returns nil: a member retries indefinitely.
 func (m *Member) Failed() <-chan error { return nil }
 
 // Ready is nil while the instance is registered and unfenced.
@@ -151,8 +151,7 @@ func (m *Member) Await(ctx context.Context) error {
 	return m.await(ctx, func() bool { return m.epoch >= 0 && !m.fenced })
 }
 
-// Leave tells the controller that the instance is about to go, so that it gets no more work and what it owns moves on,
-// and waits until the controller lets it go. Heartbeats go on until Stop.
+// Leave asks the controller to move the instance's work to others, and waits for its approval. Heartbeats continue until Stop.
 func (m *Member) Leave(ctx context.Context) error {
 	m.update(func() { m.wantShutdown = true })
 	select {
@@ -196,7 +195,7 @@ func (m *Member) run(ctx context.Context) {
 	}
 }
 
-// join registers, and says whether it did before the end or the wish to leave.
+// join registers. It returns false if the member is stopped first.
 func (m *Member) join(ctx context.Context) bool {
 	req := &controllerv1.RegisterServiceRequest{
 		Kind:          m.config.Kind,
@@ -257,7 +256,7 @@ func (m *Member) beat(ctx context.Context) time.Duration {
 			return eagerInterval
 		}
 	case code == errcode.StaleBrokerEpoch || code == errcode.BrokerIdNotRegistered:
-		m.config.Logger.Warn("the controller does not know this instance any more", "kind", m.config.Kind.String(), "id", m.config.ID, "error", err)
+		m.config.Logger.Warn("this instance is no longer registered; registering again", "kind", m.config.Kind.String(), "id", m.config.ID, "error", err)
 		m.update(func() { m.epoch, m.fenced = -1, true })
 		return 0
 	default:

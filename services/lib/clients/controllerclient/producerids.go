@@ -25,7 +25,7 @@ type ProducerIDs struct {
 	err      error
 }
 
-// NewProducerIDs makes a source of ids that asks the controller by handle, as a service that is no storage node. A request for a
+// NewProducerIDs creates a source of ids that asks the controller by handle, as a service that is no storage node. A request for a
 // block takes at most the given time.
 func NewProducerIDs(handle func(ctx context.Context, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error), timeout time.Duration) *ProducerIDs {
 	return &ProducerIDs{allocate: func(ctx context.Context) (start, end int64, err error) {
@@ -35,7 +35,7 @@ func NewProducerIDs(handle func(ctx context.Context, e *commonv1.Envelope) (*com
 	}}
 }
 
-// Next gives one id. When none is left, one caller gets a new block, and the others wait for it.
+// Next returns one id. When none is left, one caller gets a new block, and the others wait for it.
 func (b *ProducerIDs) Next(ctx context.Context) (int64, error) {
 	for {
 		b.mu.Lock()
@@ -49,7 +49,7 @@ func (b *ProducerIDs) Next(ctx context.Context) (int64, error) {
 		if fetching == nil {
 			fetching = make(chan struct{})
 			b.fetching = fetching
-			// The block is good for others also when this caller goes away.
+			// Other callers need the block even if this one cancels.
 			go b.fetch(context.WithoutCancel(ctx))
 		}
 		b.mu.Unlock()
@@ -95,7 +95,7 @@ func allocateProducerIDs(ctx context.Context, handle func(context.Context, *comm
 		return 0, 0, errcode.Code(resp.ErrorCode).Err()
 	}
 	if resp.ProducerIDLen <= 0 {
-		return 0, 0, errcode.UnknownServerError.Errorf("the controller gave an empty block of producer ids")
+		return 0, 0, errcode.UnknownServerError.Errorf("the controller returned an empty block of producer ids")
 	}
 	return resp.ProducerIDStart, resp.ProducerIDStart + int64(resp.ProducerIDLen), nil
 }
