@@ -64,6 +64,7 @@ type Server struct {
 	listener *listener.Listener
 	client   *controllerclient.Client
 
+	restore           restore
 	unregisterMetrics func()
 	stopping          chan struct{}
 	cancel            context.CancelFunc
@@ -80,11 +81,13 @@ func New(c Config, d Deps) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{incarnation: uuid.Random(), config: c, deps: d, feed: feed.New(), stopping: make(chan struct{}), failed: make(chan error, 1)}
+	s.restore.noticed = make(chan struct{})
 	acks := feed.NewAcks()
 	s.service = &server.Server{
 		Feed: s.feed, Acks: acks,
 		Follow: &feed.Server{
 			Feed: s.feed, Acks: acks, InContact: s.inContact, EndOffset: s.endOffset, Stopping: s.stopping, SingleProcess: c.SingleProcess,
+			OnRestore: s.noticeRestore,
 		},
 	}
 	settings := s.settings()
@@ -165,6 +168,9 @@ func (s *Server) Start(ctx context.Context) error {
 	}
 	if s.lock, err = vfs.Lock(filepath.Join(s.config.Dir, lockFile)); err != nil {
 		return fmt.Errorf("metadata.log.dir: %w", err)
+	}
+	if _, err := os.Stat(s.restoredPath()); err == nil {
+		s.noticeRestore()
 	}
 	joins := s.mustJoin()
 	if !joins {
@@ -347,6 +353,7 @@ func (s *Server) run(ctx context.Context, meta metaProperties, endpoints []metad
 	parts.Go(func() { c.Run(ctx) })
 	parts.Go(func() { reporter.Run(ctx) })
 	parts.Go(func() { s.kafkaLog().Run(ctx) })
+	parts.Go(func() { s.completeRestore(ctx) })
 	parts.Wait()
 }
 
@@ -464,6 +471,8 @@ func (s *Server) Ready() error {
 		return errors.New("there is no active controller yet")
 	case state.Holder.ID == s.config.NodeID && !s.service.Controller.IsActive():
 		return errors.New("this controller is about to become active")
+	case s.restore.pending.Load():
+		return errors.New("completing a restore of the metadata")
 	case s.listener != nil:
 		return s.listener.Ready()
 	}

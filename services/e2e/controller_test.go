@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
@@ -33,16 +34,19 @@ func TestFrozenController(t *testing.T) {
 
 func TestRestoredMetadata(t *testing.T) {
 	t.Parallel()
-	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1, Properties: quickFencing})
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1, Properties: quickFencing})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*recoveryTime)
 	defer cancel()
+	awaitBothInSync := func() {
+		awaitPartitions(t, admin(t, p.Bootstrap), "before", "two replicas in sync", func(d kadm.PartitionDetail) bool { return len(d.ISR) == 2 })
+	}
 	write := func(topic string, want int64) {
 		t.Helper()
 		if r, err := newClient(t, p.Bootstrap).ProduceSync(ctx, &kgo.Record{Topic: topic}).First(); err != nil || r.Offset != want {
 			t.Fatalf("produce to %s: got offset %d, error %v; want offset %d", topic, r.Offset, err, want)
 		}
 	}
-	createTopics(ctx, t, admin(t, p.Bootstrap), 1, 1, nil, "before")
+	createTopics(ctx, t, admin(t, p.Bootstrap), 1, 2, nil, "before")
 	write("before", 0)
 	data, backup := filepath.Join(p.Dir(), "controller-1", "data"), filepath.Join(p.Dir(), "backup")
 	p.Stop("controller-1")
@@ -50,15 +54,23 @@ func TestRestoredMetadata(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.Restart("controller-1")
-	createTopics(ctx, t, admin(t, p.Bootstrap), 1, 1, nil, "after")
+	createTopics(ctx, t, admin(t, p.Bootstrap), 1, 2, nil, "after")
 	write("after", 0)
+	// Leader changes take the logs' epochs well past those of the backup.
+	for round := range 6 {
+		name := fmt.Sprint("storage-", 1+round%2)
+		p.Stop(name)
+		p.Restart(name)
+		awaitBothInSync()
+	}
+	write("before", 1)
 	p.Stop("controller-1")
 	if err := errors.Join(os.RemoveAll(data), os.Rename(backup, data)); err != nil {
 		t.Fatal(err)
 	}
 	p.Restart("controller-1")
 
-	for _, name := range []string{"storage-1", "coordinator-1", "gateway-1"} {
+	for _, name := range []string{"storage-1", "storage-2", "coordinator-1", "gateway-1"} {
 		await(ctx, t, name+" to exit", func() (bool, error) { return p.HasFailed(name), nil })
 		log, _ := os.ReadFile(filepath.Join(p.Dir(), name, p.Process(name).Service+".log"))
 		if want := "restored from a backup"; !strings.Contains(string(log), want) {
@@ -71,7 +83,34 @@ func TestRestoredMetadata(t *testing.T) {
 	}
 	createTopics(ctx, t, admin(t, p.Bootstrap), 1, 1, nil, "new")
 	write("new", 0)
-	write("before", 1)
+	write("before", 2)
+	awaitBothInSync()
+}
+
+// Nothing that saw the newer metadata is running here. A reused producer id would have its first record dropped as a duplicate.
+func TestRestoreMarker(t *testing.T) {
+	t.Parallel()
+	a := testkit.StartAll(t, testkit.AllOptions{})
+	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
+	defer cancel()
+	createTopics(ctx, t, admin(t, []string{a.Bootstrap}), 1, 1, nil, "kept")
+	a.Stop()
+	data, backup := filepath.Join(a.Dir(), "metadata"), filepath.Join(a.Dir(), "backup")
+	if err := errors.Join(os.RemoveAll(filepath.Join(data, "quorum", "ballast")), os.CopyFS(backup, os.DirFS(data))); err != nil {
+		t.Fatal(err)
+	}
+	write := func(want int64) {
+		a.Start()
+		defer a.Stop()
+		if r, err := newClient(t, []string{a.Bootstrap}).ProduceSync(ctx, &kgo.Record{Topic: "kept"}).First(); err != nil || r.Offset != want {
+			t.Fatalf("got offset %d, error %v; want offset %d", r.Offset, err, want)
+		}
+	}
+	write(0)
+	if err := errors.Join(os.RemoveAll(data), os.Rename(backup, data), os.WriteFile(filepath.Join(data, "restored"), nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	write(1)
 }
 
 // startProcess runs the binary until the test ends.

@@ -39,6 +39,8 @@ type Server struct {
 	Stopping <-chan struct{}
 	// SingleProcess is set when one follower serves all services, the gateway included.
 	SingleProcess bool
+	// OnRestore, if set, is called when a follower shows that the log was restored from a backup.
+	OnRestore func()
 }
 
 // Serve follows one stream to its end.
@@ -57,6 +59,9 @@ func (s *Server) Serve(stream Stream) error {
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
 	if err := s.catchUp(ctx, first); err != nil {
+		if errcode.Of(err) == errcode.PositionOutOfRange && s.OnRestore != nil {
+			s.OnRestore()
+		}
 		return err
 	}
 	received := make(chan error, 1)

@@ -156,3 +156,8 @@ func call[R any](ctx context.Context, s *Server, decide func(*control.Manager) (
 func (s *Server) FollowMetadata(stream grpc.BidiStreamingServer[controllerv1.FollowMetadataRequest, controllerv1.FollowMetadataResponse]) error {
 	return s.Follow.Serve(stream)
 }
+
+// RaiseEpochs completes a restore from a backup.
+func (s *Server) RaiseEpochs(ctx context.Context, _ *controllerv1.RaiseEpochsRequest) (*controllerv1.RaiseEpochsResponse, error) {
+	return call[controllerv1.RaiseEpochsResponse](ctx, s, func(m *control.Manager) (control.Decision, error) { return m.RaiseEpochs(), nil })
+}

@@ -439,7 +439,7 @@ type FollowMetadataRequest struct {
 	AppliedOffset int64 `protobuf:"varint,6,opt,name=applied_offset,json=appliedOffset,proto3" json:"applied_offset,omitempty"`
 	// The broker epoch of a storage node, so that its acknowledgement is not taken for that of an earlier incarnation.
 	MemberEpoch int64 `protobuf:"varint,7,opt,name=member_epoch,json=memberEpoch,proto3" json:"member_epoch,omitempty"`
-	// What others have applied, as far as it is news: sent by a controller that is not the active one, on behalf of those
+	// What others have applied since the last message: sent by a controller that is not the active one, on behalf of those
 	// that follow it, to the active one.
 	Relayed []*FollowerAck `protobuf:"bytes,8,rep,name=relayed,proto3" json:"relayed,omitempty"`
 	// Whether the caller only reports: it gets heartbeats, and nothing of the log. In the first message only.
@@ -1207,6 +1207,78 @@ func (x *QuorumMember) GetQuorumAddress() string {
 	return ""
 }
 
+type RaiseEpochsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RaiseEpochsRequest) Reset() {
+	*x = RaiseEpochsRequest{}
+	mi := &file_controller_v1_controller_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RaiseEpochsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RaiseEpochsRequest) ProtoMessage() {}
+
+func (x *RaiseEpochsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_v1_controller_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RaiseEpochsRequest.ProtoReflect.Descriptor instead.
+func (*RaiseEpochsRequest) Descriptor() ([]byte, []int) {
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{16}
+}
+
+type RaiseEpochsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RaiseEpochsResponse) Reset() {
+	*x = RaiseEpochsResponse{}
+	mi := &file_controller_v1_controller_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RaiseEpochsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RaiseEpochsResponse) ProtoMessage() {}
+
+func (x *RaiseEpochsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_v1_controller_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RaiseEpochsResponse.ProtoReflect.Descriptor instead.
+func (*RaiseEpochsResponse) Descriptor() ([]byte, []int) {
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{17}
+}
+
 var File_controller_v1_controller_proto protoreflect.FileDescriptor
 
 const file_controller_v1_controller_proto_rawDesc = "" +
@@ -1295,14 +1367,16 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\amembers\x18\x02 \x03(\v2$.chancery.controller.v1.QuorumMemberR\amembers\"I\n" +
 	"\fQuorumMember\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
-	"\x0equorum_address\x18\x02 \x01(\tR\rquorumAddress*\xb4\x01\n" +
+	"\x0equorum_address\x18\x02 \x01(\tR\rquorumAddress\"\x14\n" +
+	"\x12RaiseEpochsRequest\"\x15\n" +
+	"\x13RaiseEpochsResponse*\xb4\x01\n" +
 	"\vServiceKind\x12\x1c\n" +
 	"\x18SERVICE_KIND_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14SERVICE_KIND_GATEWAY\x10\x01\x12\x1c\n" +
 	"\x18SERVICE_KIND_COORDINATOR\x10\x02\x12\x18\n" +
 	"\x14SERVICE_KIND_TIERING\x10\x03\x12\x18\n" +
 	"\x14SERVICE_KIND_STORAGE\x10\x04\x12\x1b\n" +
-	"\x17SERVICE_KIND_CONTROLLER\x10\x052\x9c\x04\n" +
+	"\x17SERVICE_KIND_CONTROLLER\x10\x052\x84\x05\n" +
 	"\n" +
 	"Controller\x12I\n" +
 	"\x06Handle\x12\x1c.chancery.common.v1.Envelope\x1a!.chancery.common.v1.EnvelopeReply\x12r\n" +
@@ -1310,7 +1384,8 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\x10ServiceHeartbeat\x12/.chancery.controller.v1.ServiceHeartbeatRequest\x1a0.chancery.controller.v1.ServiceHeartbeatResponse\x12s\n" +
 	"\x0eFollowMetadata\x12-.chancery.controller.v1.FollowMetadataRequest\x1a..chancery.controller.v1.FollowMetadataResponse(\x010\x01\x12c\n" +
 	"\n" +
-	"JoinQuorum\x12).chancery.controller.v1.JoinQuorumRequest\x1a*.chancery.controller.v1.JoinQuorumResponseB@Z>chancery.example/chancery.git/proto/controller/v1;controllerv1b\x06proto3"
+	"JoinQuorum\x12).chancery.controller.v1.JoinQuorumRequest\x1a*.chancery.controller.v1.JoinQuorumResponse\x12f\n" +
+	"\vRaiseEpochs\x12*.chancery.controller.v1.RaiseEpochsRequest\x1a+.chancery.controller.v1.RaiseEpochsResponseB@Z>chancery.example/chancery.git/proto/controller/v1;controllerv1b\x06proto3"
 
 var (
 	file_controller_v1_controller_proto_rawDescOnce sync.Once
@@ -1325,7 +1400,7 @@ func file_controller_v1_controller_proto_rawDescGZIP() []byte {
 }
 
 var file_controller_v1_controller_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_controller_v1_controller_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_controller_v1_controller_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_controller_v1_controller_proto_goTypes = []any{
 	(ServiceKind)(0),                 // 0: chancery.controller.v1.ServiceKind
 	(*Endpoint)(nil),                 // 1: chancery.controller.v1.Endpoint
@@ -1344,8 +1419,10 @@ var file_controller_v1_controller_proto_goTypes = []any{
 	(*JoinQuorumRequest)(nil),        // 14: chancery.controller.v1.JoinQuorumRequest
 	(*JoinQuorumResponse)(nil),       // 15: chancery.controller.v1.JoinQuorumResponse
 	(*QuorumMember)(nil),             // 16: chancery.controller.v1.QuorumMember
-	(*v1.Envelope)(nil),              // 17: chancery.common.v1.Envelope
-	(*v1.EnvelopeReply)(nil),         // 18: chancery.common.v1.EnvelopeReply
+	(*RaiseEpochsRequest)(nil),       // 17: chancery.controller.v1.RaiseEpochsRequest
+	(*RaiseEpochsResponse)(nil),      // 18: chancery.controller.v1.RaiseEpochsResponse
+	(*v1.Envelope)(nil),              // 19: chancery.common.v1.Envelope
+	(*v1.EnvelopeReply)(nil),         // 20: chancery.common.v1.EnvelopeReply
 }
 var file_controller_v1_controller_proto_depIdxs = []int32{
 	0,  // 0: chancery.controller.v1.RegisterServiceRequest.kind:type_name -> chancery.controller.v1.ServiceKind
@@ -1360,18 +1437,20 @@ var file_controller_v1_controller_proto_depIdxs = []int32{
 	12, // 9: chancery.controller.v1.FollowMetadataResponse.batch:type_name -> chancery.controller.v1.Batch
 	13, // 10: chancery.controller.v1.FollowMetadataResponse.heartbeat:type_name -> chancery.controller.v1.Heartbeat
 	16, // 11: chancery.controller.v1.JoinQuorumResponse.members:type_name -> chancery.controller.v1.QuorumMember
-	17, // 12: chancery.controller.v1.Controller.Handle:input_type -> chancery.common.v1.Envelope
+	19, // 12: chancery.controller.v1.Controller.Handle:input_type -> chancery.common.v1.Envelope
 	2,  // 13: chancery.controller.v1.Controller.RegisterService:input_type -> chancery.controller.v1.RegisterServiceRequest
 	4,  // 14: chancery.controller.v1.Controller.ServiceHeartbeat:input_type -> chancery.controller.v1.ServiceHeartbeatRequest
 	6,  // 15: chancery.controller.v1.Controller.FollowMetadata:input_type -> chancery.controller.v1.FollowMetadataRequest
 	14, // 16: chancery.controller.v1.Controller.JoinQuorum:input_type -> chancery.controller.v1.JoinQuorumRequest
-	18, // 17: chancery.controller.v1.Controller.Handle:output_type -> chancery.common.v1.EnvelopeReply
-	3,  // 18: chancery.controller.v1.Controller.RegisterService:output_type -> chancery.controller.v1.RegisterServiceResponse
-	5,  // 19: chancery.controller.v1.Controller.ServiceHeartbeat:output_type -> chancery.controller.v1.ServiceHeartbeatResponse
-	8,  // 20: chancery.controller.v1.Controller.FollowMetadata:output_type -> chancery.controller.v1.FollowMetadataResponse
-	15, // 21: chancery.controller.v1.Controller.JoinQuorum:output_type -> chancery.controller.v1.JoinQuorumResponse
-	17, // [17:22] is the sub-list for method output_type
-	12, // [12:17] is the sub-list for method input_type
+	17, // 17: chancery.controller.v1.Controller.RaiseEpochs:input_type -> chancery.controller.v1.RaiseEpochsRequest
+	20, // 18: chancery.controller.v1.Controller.Handle:output_type -> chancery.common.v1.EnvelopeReply
+	3,  // 19: chancery.controller.v1.Controller.RegisterService:output_type -> chancery.controller.v1.RegisterServiceResponse
+	5,  // 20: chancery.controller.v1.Controller.ServiceHeartbeat:output_type -> chancery.controller.v1.ServiceHeartbeatResponse
+	8,  // 21: chancery.controller.v1.Controller.FollowMetadata:output_type -> chancery.controller.v1.FollowMetadataResponse
+	15, // 22: chancery.controller.v1.Controller.JoinQuorum:output_type -> chancery.controller.v1.JoinQuorumResponse
+	18, // 23: chancery.controller.v1.Controller.RaiseEpochs:output_type -> chancery.controller.v1.RaiseEpochsResponse
+	18, // [18:24] is the sub-list for method output_type
+	12, // [12:18] is the sub-list for method input_type
 	12, // [12:12] is the sub-list for extension type_name
 	12, // [12:12] is the sub-list for extension extendee
 	0,  // [0:12] is the sub-list for field type_name
@@ -1395,7 +1474,7 @@ func file_controller_v1_controller_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_controller_v1_controller_proto_rawDesc), len(file_controller_v1_controller_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   16,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -27,6 +27,7 @@ const (
 	Controller_ServiceHeartbeat_FullMethodName = "/chancery.controller.v1.Controller/ServiceHeartbeat"
 	Controller_FollowMetadata_FullMethodName   = "/chancery.controller.v1.Controller/FollowMetadata"
 	Controller_JoinQuorum_FullMethodName       = "/chancery.controller.v1.Controller/JoinQuorum"
+	Controller_RaiseEpochs_FullMethodName      = "/chancery.controller.v1.Controller/RaiseEpochs"
 )
 
 // ControllerClient is the client API for Controller service.
@@ -47,9 +48,11 @@ type ControllerClient interface {
 	// FollowMetadata streams the metadata log from an offset: a snapshot first where that offset is no longer in the log,
 	// then batches and heartbeats. The caller's first message says where to start, later ones what it has applied.
 	FollowMetadata(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[FollowMetadataRequest, FollowMetadataResponse], error)
-	// JoinQuorum tells of a controller that is no voter, so that it can be made one. It asks again and again; once it is
-	// admitted, the answer names the quorum's members, with whom it then starts.
+	// JoinQuorum announces a candidate voter. The candidate polls; once it is admitted, the response lists the members.
 	JoinQuorum(ctx context.Context, in *JoinQuorumRequest, opts ...grpc.CallOption) (*JoinQuorumResponse, error)
+	// RaiseEpochs moves leader epochs, shard epochs and producer ids past any that were issued before the metadata was restored
+	// from a backup. Repeating it is harmless.
+	RaiseEpochs(ctx context.Context, in *RaiseEpochsRequest, opts ...grpc.CallOption) (*RaiseEpochsResponse, error)
 }
 
 type controllerClient struct {
@@ -113,6 +116,16 @@ func (c *controllerClient) JoinQuorum(ctx context.Context, in *JoinQuorumRequest
 	return out, nil
 }
 
+func (c *controllerClient) RaiseEpochs(ctx context.Context, in *RaiseEpochsRequest, opts ...grpc.CallOption) (*RaiseEpochsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RaiseEpochsResponse)
+	err := c.cc.Invoke(ctx, Controller_RaiseEpochs_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ControllerServer is the server API for Controller service.
 // All implementations must embed UnimplementedControllerServer
 // for forward compatibility.
@@ -131,9 +144,11 @@ type ControllerServer interface {
 	// FollowMetadata streams the metadata log from an offset: a snapshot first where that offset is no longer in the log,
 	// then batches and heartbeats. The caller's first message says where to start, later ones what it has applied.
 	FollowMetadata(grpc.BidiStreamingServer[FollowMetadataRequest, FollowMetadataResponse]) error
-	// JoinQuorum tells of a controller that is no voter, so that it can be made one. It asks again and again; once it is
-	// admitted, the answer names the quorum's members, with whom it then starts.
+	// JoinQuorum announces a candidate voter. The candidate polls; once it is admitted, the response lists the members.
 	JoinQuorum(context.Context, *JoinQuorumRequest) (*JoinQuorumResponse, error)
+	// RaiseEpochs moves leader epochs, shard epochs and producer ids past any that were issued before the metadata was restored
+	// from a backup. Repeating it is harmless.
+	RaiseEpochs(context.Context, *RaiseEpochsRequest) (*RaiseEpochsResponse, error)
 	mustEmbedUnimplementedControllerServer()
 }
 
@@ -158,6 +173,9 @@ func (UnimplementedControllerServer) FollowMetadata(grpc.BidiStreamingServer[Fol
 }
 func (UnimplementedControllerServer) JoinQuorum(context.Context, *JoinQuorumRequest) (*JoinQuorumResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method JoinQuorum not implemented")
+}
+func (UnimplementedControllerServer) RaiseEpochs(context.Context, *RaiseEpochsRequest) (*RaiseEpochsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RaiseEpochs not implemented")
 }
 func (UnimplementedControllerServer) mustEmbedUnimplementedControllerServer() {}
 func (UnimplementedControllerServer) testEmbeddedByValue()                    {}
@@ -259,6 +277,24 @@ func _Controller_JoinQuorum_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Controller_RaiseEpochs_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RaiseEpochsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ControllerServer).RaiseEpochs(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Controller_RaiseEpochs_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ControllerServer).RaiseEpochs(ctx, req.(*RaiseEpochsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Controller_ServiceDesc is the grpc.ServiceDesc for Controller service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -281,6 +317,10 @@ var Controller_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "JoinQuorum",
 			Handler:    _Controller_JoinQuorum_Handler,
+		},
+		{
+			MethodName: "RaiseEpochs",
+			Handler:    _Controller_RaiseEpochs_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

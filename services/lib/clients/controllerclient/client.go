@@ -121,6 +121,15 @@ func (c *Client) JoinQuorum(ctx context.Context, req *controllerv1.JoinQuorumReq
 	return resp, err
 }
 
+// RaiseEpochs asks the active controller to complete a restore from a backup.
+func (c *Client) RaiseEpochs(ctx context.Context) error {
+	// It is sent as not repeatable, because in a large cluster it takes longer than attemptTimeout.
+	return c.call(ctx, false, func(ctx context.Context, cc controllerv1.ControllerClient) error {
+		_, err := cc.RaiseEpochs(ctx, &controllerv1.RaiseEpochsRequest{})
+		return err
+	})
+}
+
 // Request is Handle for a typed request in the version that is set in it.
 func (c *Client) Request(ctx context.Context, req kmsg.Request, from Sender) (kmsg.Response, error) {
 	reply, err := c.Handle(ctx, &commonv1.Envelope{

@@ -1,0 +1,62 @@
+package controllerd
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+)
+
+// restoredFile in metadata.log.dir marks a restore from a backup that is not completed yet. An operator creates it, or the
+// controller does when a follower is ahead of the log.
+const restoredFile = "restored"
+
+// restore tracks the completion of a restore. There is at most one per run, since restoring takes a restart.
+type restore struct {
+	once    sync.Once
+	noticed chan struct{}
+	pending atomic.Bool
+}
+
+func (s *Server) restoredPath() string { return filepath.Join(s.config.Dir, restoredFile) }
+
+func (s *Server) noticeRestore() {
+	s.restore.once.Do(func() {
+		if err := os.WriteFile(s.restoredPath(), nil, 0o600); err != nil {
+			s.deps.Logger.Warn("cannot mark the metadata as restored", "error", err)
+		}
+		s.restore.pending.Store(true)
+		close(s.restore.noticed)
+	})
+}
+
+// completeRestore has the active controller raise the epochs once a restore is noticed.
+func (s *Server) completeRestore(ctx context.Context) {
+	select {
+	case <-s.restore.noticed:
+	case <-ctx.Done():
+		return
+	}
+	client, err := controllerclient.New(controllerclient.Config{Targets: []string{s.config.Address}, Dialer: s.deps.Dialer, Logger: s.deps.Logger})
+	if err != nil {
+		s.fail(err)
+		return
+	}
+	defer client.Close()
+	for err := client.RaiseEpochs(ctx); err != nil; err = client.RaiseEpochs(ctx) {
+		s.deps.Logger.Warn("cannot complete the restore of the metadata yet", "error", err)
+		select {
+		case <-time.After(time.Second):
+		case <-ctx.Done():
+			return
+		}
+	}
+	if err := os.Remove(s.restoredPath()); err != nil {
+		s.deps.Logger.Warn("cannot remove the restore marker", "error", err)
+	}
+	s.restore.pending.Store(false)
+}
