@@ -46,7 +46,9 @@ func (x *Index) of(t ResourceType) typeIndex {
 }
 
 // With returns the index with one more ACL.
-func (x *Index) With(b Binding) *Index { return x.replace(b, append(slices.Clone(x.siblings(b)), b), 1) }
+func (x *Index) With(b Binding) *Index {
+	return x.replace(b, append(slices.Clone(x.siblings(b)), b), 1)
+}
 
 // Without returns the index with one occurrence of an ACL removed.
 func (x *Index) Without(b Binding) *Index {
