@@ -21,7 +21,7 @@ const (
 	notFoundState = "Dead"
 )
 
-// DescribeGroups 0-6. The groups of one request are all of this shard.
+// DescribeGroups. The groups of one request are all of this shard.
 //
 //	v3 authorized operations   v4 static members   v5 flexible   v6 error message, GROUP_ID_NOT_FOUND
 func (h *Handler) describeGroups(ctx context.Context, c call, req *kmsg.DescribeGroupsRequest) (kmsg.Response, error) {
@@ -54,7 +54,7 @@ func (h *Handler) describeGroups(ctx context.Context, c call, req *kmsg.Describe
 	return r, nil
 }
 
-// ListGroups 0-5, for all shards of this instance.
+// ListGroups, for all shards of this instance.
 //
 //	v3 flexible   v4 states   v5 types
 func (h *Handler) listGroups(ctx context.Context, c call, req *kmsg.ListGroupsRequest) (kmsg.Response, error) {
@@ -87,7 +87,7 @@ func (h *Handler) listGroups(ctx context.Context, c call, req *kmsg.ListGroupsRe
 	return r, nil
 }
 
-// DeleteGroups 0-3. The groups of one request are all of this shard.
+// DeleteGroups. The groups of one request are all of this shard.
 //
 //	v2 flexible   v3 error message
 func (h *Handler) deleteGroups(ctx context.Context, c call, req *kmsg.DeleteGroupsRequest) (kmsg.Response, error) {

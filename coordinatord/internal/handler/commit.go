@@ -21,7 +21,7 @@ const (
 	fetchTopicIDs  = 10
 )
 
-// OffsetCommit 2-10.
+// OffsetCommit.
 //
 //	v2-v4 retention   v6 leader epoch   v7 static members   v8 flexible   v9 GROUP_ID_NOT_FOUND, members of newer groups
 //	v10 topic ids

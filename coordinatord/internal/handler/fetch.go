@@ -20,7 +20,7 @@ const (
 	fetchSeveralGroups = 8
 )
 
-// OffsetFetch 1-10.
+// OffsetFetch.
 //
 //	v2 all topics, error of the group   v5 leader epoch   v6 flexible   v7 requireStable   v8 several groups
 //	v9 member id and epoch, for members of newer groups          v10 topic ids

@@ -9,7 +9,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// JoinGroup 0-9.
+// JoinGroup.
 //
 //	v1 rebalance time-out (before: the session's)   v4 MEMBER_ID_REQUIRED   v5 static members   v6 flexible
 //	v7 protocol type, null protocol                  v8 reason               v9 skipAssignment
@@ -46,7 +46,7 @@ func joinError(memberID string, code errcode.Code) kmsg.Response {
 // syncMandatoryProtocol is the first version of SyncGroup that must name the protocol.
 const syncMandatoryProtocol = 5
 
-// SyncGroup 0-5.
+// SyncGroup.
 //
 //	v3 static members   v4 flexible   v5 protocol type and protocol
 func (h *Handler) syncGroup(ctx context.Context, c call, req *kmsg.SyncGroupRequest) (kmsg.Response, error) {
@@ -72,7 +72,7 @@ func syncError(code errcode.Code) kmsg.Response {
 	return r
 }
 
-// Heartbeat 0-4.
+// Heartbeat.
 //
 //	v3 static members   v4 flexible
 //
@@ -101,7 +101,7 @@ func (h *Handler) heartbeat(ctx context.Context, c call, req *kmsg.HeartbeatRequ
 // leaveSeveral is the first version of LeaveGroup that names several members.
 const leaveSeveral = 3
 
-// LeaveGroup 0-5.
+// LeaveGroup.
 //
 //	v3 several members, also by instance   v4 flexible   v5 reason
 func (h *Handler) leaveGroup(ctx context.Context, c call, req *kmsg.LeaveGroupRequest) (kmsg.Response, error) {

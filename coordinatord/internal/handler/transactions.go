@@ -105,7 +105,7 @@ func olderFenced(code errcode.Code, version, since int16) errcode.Code {
 	return code
 }
 
-// InitProducerId 0-5, for a transactional id.
+// InitProducerId, for a transactional id.
 func (h *Transactions) initProducerID(ctx context.Context, c call, req *kmsg.InitProducerIDRequest) (kmsg.Response, error) {
 	r := kmsg.NewPtrInitProducerIDResponse()
 	r.ProducerID, r.ProducerEpoch = recordbatch.NoProducerID, recordbatch.NoProducerEpoch
@@ -140,7 +140,7 @@ func (h *Transactions) initProducerID(ctx context.Context, c call, req *kmsg.Ini
 	return r, nil
 }
 
-// AddPartitionsToTxn 0-5.
+// AddPartitionsToTxn.
 //
 //	v3 flexible   v4 several transactions, some of which are only verified: storage nodes send it   v5 TRANSACTION_ABORTABLE
 func (h *Transactions) addPartitions(ctx context.Context, c call, req *kmsg.AddPartitionsToTxnRequest) (kmsg.Response, error) {
@@ -297,7 +297,7 @@ func missing(image metadata.Reader, partitions []kafka.TopicPartition) int {
 	return n
 }
 
-// AddOffsetsToTxn 0-4: adds the partition of the offsets topic that a group's offsets are in.
+// AddOffsetsToTxn: adds the partition of the offsets topic that a group's offsets are in.
 func (h *Transactions) addOffsets(ctx context.Context, c call, req *kmsg.AddOffsetsToTxnRequest) (kmsg.Response, error) {
 	r := kmsg.NewPtrAddOffsetsToTxnResponse()
 	if req.TransactionalID == "" {
@@ -396,7 +396,7 @@ func describeTransaction(t *txn.Transaction, out *kmsg.DescribeTransactionsRespo
 	}
 }
 
-// ListTransactions 0-2. Version 1 filters by duration, 2 by a pattern of the id.
+// ListTransactions. Version 1 filters by duration, 2 by a pattern of the id.
 func (h *Transactions) listTransactions(ctx context.Context, c call, req *kmsg.ListTransactionsRequest) (kmsg.Response, error) {
 	r := kmsg.NewPtrListTransactionsResponse()
 	command := &txn.List{ProducerIDs: req.ProducerIDFilters, LongerThanMs: -1, ByState: len(req.StateFilters) > 0}

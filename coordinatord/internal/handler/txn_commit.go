@@ -29,7 +29,7 @@ const (
 // verifyAttempts limits how often a verification is repeated after a marker invalidated it.
 const verifyAttempts = 3
 
-// TxnOffsetCommit 0-6.
+// TxnOffsetCommit.
 //
 //	v2 leader epoch   v3 flexible, members   v4 TRANSACTION_ABORTABLE   v5 adds the group to the transaction   v6 topic ids
 //
@@ -180,7 +180,7 @@ func addTxnCommits(image metadata.Reader, version int16, t *kmsg.TxnOffsetCommit
 	all.ask(t.Topic, t.TopicID, asked)
 }
 
-// WriteTxnMarkers 1-2, for the partition of the offsets topic that is this shard.
+// WriteTxnMarkers, for the partition of the offsets topic that is this shard.
 func (h *Handler) writeTxnMarkers(ctx context.Context, c call, req *kmsg.WriteTxnMarkersRequest) (kmsg.Response, error) {
 	r := kmsg.NewPtrWriteTxnMarkersResponse()
 	r.Markers = make([]kmsg.WriteTxnMarkersResponseMarker, len(req.Markers))
