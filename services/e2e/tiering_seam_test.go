@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	kafkago "github.com/segmentio/kafka-go"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
@@ -70,17 +71,13 @@ func TestConsumerSkipsForgottenSegments(t *testing.T) {
 	skips := map[int64]int64{bases[2]: bases[3], bases[4]: offsetAt(t, b, topic, 0, earliestLocal)}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	cl := newClient(t, b, kgo.ConsumeTopics(topic))
-	for want := bases[1]; want < end; {
-		fetches := cl.PollFetches(ctx)
-		if err := fetches.Err(); err != nil {
-			t.Fatalf("at offset %d: %v", want, err)
+	// Of all clients, kafka-go is the one that an empty batch does not take past a gap.
+	reader := kafkago.NewReader(kafkago.ReaderConfig{Brokers: b, Topic: topic, MaxWait: time.Second})
+	defer reader.Close()
+	for want := bases[1]; want < end; want++ {
+		want = max(want, skips[want])
+		if got, err := reader.ReadMessage(ctx); err != nil || got.Offset != want {
+			t.Fatalf("got offset %d, %v; want %d", got.Offset, err, want)
 		}
-		fetches.EachRecord(func(r *kgo.Record) {
-			if want = max(want, skips[want]); r.Offset != want {
-				t.Fatalf("got offset %d, want %d", r.Offset, want)
-			}
-			want++
-		})
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/storagerpc"
@@ -94,6 +95,10 @@ func (f *fetching) readCold(ctx context.Context, i int, maxBytes int32, minOne b
 		return
 	}
 	f.h.Pacer.Settle(granted, got.Records.Len())
+	if got.Records.Len() == recordbatch.HeaderSize && got.EndOffset == res.LocalLogStart && f.readAfterGap(ctx, i, maxBytes, minOne) {
+		got.Records.Release()
+		return
+	}
 	if got.Records.Len() > int(maxBytes) && !minOne {
 		got.Records.Release()
 		return
@@ -105,6 +110,25 @@ func (f *fetching) readCold(ctx context.Context, i int, maxBytes int32, minOne b
 		res.AbortedTransactions = mergeAborted(got, local)
 	}
 	res.Records = got.Records
+}
+
+// readAfterGap answers a partition with the first local records, if there are any, when the remote tier has only an empty batch up
+// to the local log. kafka-go does not advance past a response without a record.
+func (f *fetching) readAfterGap(ctx context.Context, i int, maxBytes int32, minOne bool) bool {
+	q := *f.q
+	q.rack = "" // the replica has been chosen
+	one := fetching{h: f.h, r: f.r, q: &q, imageOffset: f.imageOffset, reads: slices.Clone(f.reads[i : i+1]), places: f.places[i : i+1]}
+	one.reads[0].FetchOffset, one.reads[0].LastFetchedEpoch = f.results[i].LocalLogStart, -1
+	got, err := one.fetchFrom(ctx, f.places[i].node, 0, 0, maxBytes)
+	defer got.Release()
+	if err != nil || len(got.Partitions) != 1 || got.Partitions[0].Records.Len() == 0 {
+		return false
+	}
+	if local := &got.Partitions[0]; minOne || local.Records.Len() <= int(maxBytes) {
+		f.results[i] = *local
+		local.Records = storage.Records{}
+	}
+	return true
 }
 
 // mergeAborted puts the transactions that ended in the remote part, and those that ended in the local one, together, as far as
