@@ -29,7 +29,7 @@ func oneEach(t *testing.T, bootstrap []string, topic string, base time.Time, sec
 }
 
 // TestTieredPositions goes through the life of a tiered topic and compares each answer of ListOffsets with what Apache Kafka 4.4
-// gave for the same steps.
+// gave for the same steps, except that the largest timestamp also covers the remote tier.
 func TestTieredPositions(t *testing.T) {
 	t.Parallel()
 	properties := map[string]string{"log.retention.check.interval.ms": "200"}
@@ -95,12 +95,12 @@ func TestTieredPositions(t *testing.T) {
 	oneEach(t, b, topic, base, 0, 1, 2, 3, 50, 5, 6, 7, 8, 9)
 	expect("all is local", "[10 0 4 0 8 9]", "[0 0 1 3 4 4 4 -1]")
 	alter("local.retention.ms", "1000")
-	expect("all is remote", "[10 0 -1 10 9 -1]", "[0 0 1 3 4 4 4 -1]")
+	expect("all is remote", "[10 0 4 10 9 -1]", "[0 0 1 3 4 4 4 -1]")
 	deleteUpTo(3)
-	expect("deleted in the remote part", "[10 3 -1 10 9 -1]", "[3 3 3 3 4 4 4 -1]")
+	expect("deleted in the remote part", "[10 3 4 10 9 -1]", "[3 3 3 3 4 4 4 -1]")
 	alter("local.retention.ms", "-2", "remote.log.copy.disable", "true")
 	oneEach(t, b, topic, base, 10, 11)
-	expect("copying is off", "[12 3 11 10 9 10]", "[3 3 3 3 4 4 4 -1]")
+	expect("copying is off", "[12 3 4 10 9 10]", "[3 3 3 3 4 4 4 -1]")
 	deleteUpTo(9)
 	expect("deleted behind the largest time", "[12 9 11 10 9 10]", "[9 9 9 9 9 9 -1 -1]")
 	alter("remote.log.copy.disable", "false")
@@ -110,12 +110,12 @@ func TestTieredPositions(t *testing.T) {
 	oneEach(t, b, topic, base, 12, 13, 14)
 	expect("and it goes on", "[15 12 14 12 13 14]", "[12 12 12 12 12 12 -1 -1]")
 	alter("local.retention.ms", "1000")
-	expect("all is remote again", "[15 12 -1 15 14 -1]", "[12 12 12 12 12 12 -1 -1]")
+	expect("all is remote again", "[15 12 14 15 14 -1]", "[12 12 12 12 12 12 -1 -1]")
 	alter("remote.storage.enable", "false", "remote.log.delete.on.disable", "true")
 	expect("the tier is off", "[15 15 -1 15 -1 -1]", none)
 	alter("remote.storage.enable", "true")
 	oneEach(t, b, topic, base, 15, 16)
-	expect("the tier is on again", "[17 15 -1 17 16 -1]", "[15 15 15 15 15 15 -1 -1]")
+	expect("the tier is on again", "[17 15 16 17 16 -1]", "[15 15 15 15 15 15 -1 -1]")
 }
 
 // TestTieredTransactions reads committed records over both tiers: from transactions that are remote as a whole, whose marker is
