@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -190,6 +191,9 @@ func checkStore(t *testing.T, p *testkit.Playground) {
 	defer cancel()
 	fsck := func(args ...string) error {
 		args = append([]string{"tiering", "fsck", "--admin", strings.Join(admins, ",")}, args...)
+		if l := testkit.LoginFor(p.Bootstrap); l != nil {
+			args = append(args, "--keystore", filepath.Join(p.Dir(), "certs", "admin.pem"), "--truststore", l.CAFile)
+		}
 		if out, err := exec.CommandContext(ctx, testkit.Binary(t), args...).CombinedOutput(); err != nil {
 			return fmt.Errorf("%s: %w\n%s", strings.Join(args, " "), err, out)
 		}
