@@ -3,6 +3,7 @@ package testkit
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -41,6 +42,8 @@ type PlaygroundOptions struct {
 	Properties map[string]string
 	// Secure starts it with --secure, as SecureEnv does for all playgrounds. Clients then need LoginFor.
 	Secure bool
+	// Binary is the program to run; empty means the one under test.
+	Binary string
 }
 
 // Playground is a cluster of real processes.
@@ -56,19 +59,19 @@ type Playground struct {
 func StartPlayground(t testing.TB, o PlaygroundOptions) *Playground {
 	t.Helper()
 	shape := playground.Config{
-		Storage: orDefault(o.Storage, 3), Gateways: orDefault(o.Gateways, 2), Controllers: orDefault(o.Controllers, 3),
-		Coordinators: orDefault(o.Coordinators, 2), Tiering: o.Tiering, Secure: o.Secure || os.Getenv(SecureEnv) != "",
+		Storage: cmp.Or(o.Storage, 3), Gateways: cmp.Or(o.Gateways, 2), Controllers: cmp.Or(o.Controllers, 3),
+		Coordinators: cmp.Or(o.Coordinators, 2), Tiering: o.Tiering, Secure: o.Secure || os.Getenv(SecureEnv) != "",
 	}
 	p := &Playground{t: t, dir: t.TempDir()}
 	args := []string{"playground",
 		"--storage", strconv.Itoa(shape.Storage), "--gateways", strconv.Itoa(shape.Gateways), "--controllers", strconv.Itoa(shape.Controllers),
 		"--coordinators", strconv.Itoa(shape.Coordinators), "--tiering", strconv.Itoa(shape.Tiering),
-		"--log-dirs", strconv.Itoa(orDefault(o.LogDirs, 1)), "--data", p.dir, "--base-port", strconv.Itoa(FreePorts(t, shape.Ports()))}
+		"--log-dirs", strconv.Itoa(cmp.Or(o.LogDirs, 1)), "--data", p.dir, "--base-port", strconv.Itoa(FreePorts(t, shape.Ports()))}
 	if shape.Secure {
 		args = append(args, "--secure")
 	}
 	args = append(args, setFlags(quickGroups, o.Properties)...)
-	p.cmd = exec.Command(Binary(t), args...)
+	p.cmd = exec.Command(cmp.Or(o.Binary, Binary(t)), args...)
 	var stderr bytes.Buffer
 	p.cmd.Stderr = &stderr
 	out, err := p.cmd.StdoutPipe()
@@ -89,13 +92,6 @@ func StartPlayground(t testing.TB, o PlaygroundOptions) *Playground {
 		p.publishLogin()
 	}
 	return p
-}
-
-func orDefault(n, otherwise int) int {
-	if n == 0 {
-		return otherwise
-	}
-	return n
 }
 
 // quickGroups makes a group of one member ready at once instead of after three seconds.

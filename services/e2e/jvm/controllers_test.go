@@ -43,10 +43,9 @@ func TestManualAddsAController(t *testing.T) {
 		directoryID = regexp.MustCompile(`directory.id=(.*)`).FindStringSubmatch(string(meta))
 		return directoryID != nil
 	})
-	classes := map[string]string{"kafka-features.sh": featureTool, "kafka-metadata-quorum.sh": metadataQuorumTool}
 	for _, command := range testkit.ManualCommands(t, "docs/operations.md", "Adding and removing controllers") {
-		words := strings.Fields(local.Replace(strings.Replace(command, " ID", " "+directoryID[1], 1)))
-		if out := k.run(t, "", classes[words[0]], words[1:]...).ok(); strings.Contains(command, "describe") {
+		line := local.Replace(strings.Replace(command, " ID", " "+directoryID[1], 1))
+		if out := k.runLine(t, line); strings.Contains(command, "describe") {
 			out.counts(1, `Follower`)
 		}
 	}

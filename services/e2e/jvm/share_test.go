@@ -3,7 +3,7 @@
 package jvm
 
 import (
-	"fmt"
+"fmt"
 	"strings"
 	"testing"
 
@@ -11,26 +11,6 @@ import (
 
 	"chancery.example/chancery.git/services/testkit"
 )
-
-// TestQueuesManual runs the example of docs/queues.md as written.
-func TestQueuesManual(t *testing.T) {
-	k, s := installTools(t), startAll(t)
-	classes := map[string]string{
-		"kafka-topics.sh": topicsTool, "kafka-configs.sh": configsTool,
-		"kafka-console-producer.sh": consoleProducerTool, "kafka-console-consumer.sh": consoleConsumerTool,
-		"kafka-console-share-consumer.sh": "org.apache.kafka.tools.consumer.ConsoleShareConsumer",
-		"kafka-share-groups.sh":           "org.apache.kafka.tools.consumer.group.ShareGroupCommand",
-	}
-	var last result
-	for _, command := range testkit.ManualCommands(t, "docs/queues.md", "A queue with a dead-letter topic") {
-		args, stdin := strings.Fields(strings.ReplaceAll(command, "localhost:9092", s.bootstrap)), ""
-		if args[0] == "echo" {
-			stdin, args = args[1]+"\n", args[3:]
-		}
-		last = k.run(t, stdin, classes[args[0]], args[1:]...).ok()
-	}
-	last.says(`^hello$`)
-}
 
 // TestShareConsumers runs Java's share consumer in both acknowledgement modes, and then kills a process of each service under it.
 func TestShareConsumers(t *testing.T) {

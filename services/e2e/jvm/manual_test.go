@@ -1,0 +1,75 @@
+//go:build jvm
+
+package jvm
+
+import (
+	"os/exec"
+	"strings"
+	"testing"
+
+	"chancery.example/chancery.git/services/testkit"
+)
+
+// scripts are the main classes behind the scripts that the manual uses.
+var scripts = map[string]string{
+	"kafka-topics.sh":                 topicsTool,
+	"kafka-configs.sh":                configsTool,
+	"kafka-console-producer.sh":       consoleProducerTool,
+	"kafka-console-consumer.sh":       consoleConsumerTool,
+	"kafka-console-share-consumer.sh": "org.apache.kafka.tools.consumer.ConsoleShareConsumer",
+	"kafka-share-groups.sh":           "org.apache.kafka.tools.consumer.group.ShareGroupCommand",
+	"kafka-producer-perf-test.sh":     producerPerfTool,
+	"kafka-get-offsets.sh":            getOffsetsTool,
+	"kafka-features.sh":               featureTool,
+	"kafka-metadata-quorum.sh":        metadataQuorumTool,
+}
+
+// runLine runs a command line of the manual, which must succeed: one of Kafka's scripts, optionally behind "echo WORD |",
+// chancery, or another program.
+func (k *tools) runLine(t *testing.T, line string) result {
+	t.Helper()
+	args, stdin := strings.Fields(strings.ReplaceAll(line, "'", "")), ""
+	if args[0] == "echo" {
+		stdin, args = args[1]+"\n", args[3:]
+	}
+	if class, ok := scripts[args[0]]; ok {
+		return k.run(t, stdin, class, args[1:]...).ok()
+	}
+	if strings.HasSuffix(args[0], "chancery") {
+		args[0] = testkit.Binary(t)
+	}
+	out, err := exec.CommandContext(t.Context(), args[0], args[1:]...).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", line, err, out)
+	}
+	return result{t: t, call: line, output: string(out)}
+}
+
+func TestManualDeliversARecord(t *testing.T) {
+	k, s := installTools(t), startAll(t)
+	for _, lines := range [][]string{
+		testkit.ManualCommands(t, "README.md", "Run it")[1:], // the first starts the server
+		testkit.ManualCommands(t, "docs/queues.md", "A queue with a dead-letter topic"),
+	} {
+		var last result
+		for _, line := range lines {
+			last = k.runLine(t, strings.ReplaceAll(line, "localhost:9092", s.bootstrap))
+		}
+		last.says(`^hello$`)
+	}
+}
+
+func TestManualTiersASegment(t *testing.T) {
+	lines := testkit.ManualCommands(t, "docs/tiered-storage.md", "Try it")
+	_, setting, _ := strings.Cut(lines[0], "--set ")
+	key, value, _ := strings.Cut(setting, "=")
+	k := installTools(t)
+	a := testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{key: value, "remote.log.manager.task.interval.ms": "200"}})
+	local := strings.NewReplacer("localhost:9092", a.Bootstrap, "/tmp/data", a.Dir(), "tiering status", "tiering status --admin "+a.Admin)
+	run := func(i int) result { return k.runLine(t, local.Replace(lines[i])) }
+	run(1)
+	run(2)
+	await(t, "a tiered offset", func() bool { return strings.Contains(run(5).output, "archive:0:9") })
+	run(3).says(`archive`)
+	run(4).says(`\.log$`)
+}
