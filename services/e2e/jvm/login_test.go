@@ -51,7 +51,7 @@ func TestToolsLogIn(t *testing.T) {
 	token := regexp.MustCompile(tokenRow).FindStringSubmatch(
 		run("mutual-tls", tokensTool, "--create --max-life-time-period -1 --renewer-principal User:bob").ok().says(tokenRow).output)
 	logins["token"] = sasl("SCRAM-SHA-256", "scram.Scram", token[1], token[2], true)
-	run("oauth", tokensTool, "--describe").ok().says(tokenRow)
+	run("oauth", tokensTool, "--describe --owner-principal User:alice").ok().says(tokenRow)
 	run("scram-256", tokensTool, "--renew --renew-time-period -1 --hmac "+token[2]).ok()
 
 	for login := range logins {
