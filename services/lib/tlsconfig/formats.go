@@ -14,7 +14,6 @@ import (
 	"strings"
 
 	"github.com/pavlo-v-chernykh/keystore-go/v4"
-	"github.com/youmark/pkcs8"
 	"software.sslmate.com/src/go-pkcs12"
 )
 
@@ -126,17 +125,6 @@ func decodePEM(data []byte, keyPassword *string) (e entries, err error) {
 		}
 	}
 	return e, nil
-}
-
-func decryptPKCS8(der []byte, password string) (crypto.PrivateKey, error) {
-	if password == "" {
-		return nil, errors.New("the key is encrypted; set ssl.key.password")
-	}
-	key, err := pkcs8.ParsePKCS8PrivateKey(der, []byte(password))
-	if err != nil {
-		return nil, fmt.Errorf("%w; check ssl.key.password, or convert the key with `openssl pkcs8 -topk8 -v2 aes256`", err)
-	}
-	return key, nil
 }
 
 func decodePKCS12(data []byte, password string) (entries, error) {

@@ -8,6 +8,7 @@ openssl req -x509 -newkey rsa:2048 -nodes -keyout leaf.key -out leaf.crt -subj /
 cat ca.pem leaf.crt leaf.key > pkcs8.pem
 openssl rsa -in leaf.key -traditional | cat - leaf.crt ca.pem > pkcs1.pem
 openssl pkcs8 -topk8 -in leaf.key -passout pass:key-secret | cat - leaf.crt ca.pem > encrypted.pem
+openssl pkcs8 -topk8 -v1 PBE-SHA1-3DES -in leaf.key -passout pass:key-secret | cat - leaf.crt ca.pem > 3des.pem
 openssl pkcs12 -export -inkey leaf.key -in leaf.crt -certfile ca.pem -name leaf -passout pass:secret -out openssl.p12
 import='keytool -importkeystore -srckeystore openssl.p12 -srcstorepass secret -deststorepass secret -srcalias leaf'
 $import -destkeystore key.jks -deststoretype JKS -destkeypass key-secret
