@@ -99,7 +99,8 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	if g.acls, err = authorizer.New(config.Properties, deps.Logger); err != nil {
 		return nil, err
 	}
-	g.listeners, err = listener.New(listener.Config{Node: s.node, NodeID: config.NodeID, Endpoints: s.endpoints},
+	g.listeners, err = listener.New(
+		listener.Config{Node: s.node, NodeID: config.NodeID, Endpoints: s.endpoints, TenantListeners: s.node.List("tenant.listener.names")},
 		listener.Deps{Image: deps.Image, Logger: deps.Logger, Now: deps.Now, Listen: deps.Listen})
 	if err != nil {
 		return nil, err

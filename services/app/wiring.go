@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/coordinatord"
 	"chancery.example/chancery.git/gateway"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/app/tenantadmin"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/clients/coordinatorclient"
 	"chancery.example/chancery.git/services/lib/clients/instances"
@@ -313,5 +314,8 @@ func buildGateway(p *parts) (lifecycle.Service, error) {
 		return nil, err
 	}
 	p.gateway = g
+	if p.admin != nil {
+		tenantadmin.Offer(p.admin, p.follower, p.controllers)
+	}
 	return g, nil
 }

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 const maxTopicNameBytes = 249
@@ -11,14 +12,16 @@ const maxTopicNameBytes = 249
 // CheckTopicName returns INVALID_TOPIC_EXCEPTION, with the reason, if no topic may have this name.
 func CheckTopicName(name string) error {
 	var reason string
+	prefix := tenant.PrefixOf(name)
+	own := prefix.Cut(name)
 	switch {
-	case name == "":
+	case own == "":
 		reason = "the empty string is not allowed"
-	case name == "." || name == "..":
+	case own == "." || own == "..":
 		reason = "'" + name + "' is not allowed"
 	case len(name) > maxTopicNameBytes:
 		return errcode.InvalidTopicException.Errorf("Topic name is invalid: the length of '%s' is longer than the max allowed length %d",
-			name, maxTopicNameBytes)
+			own, maxTopicNameBytes-len(prefix))
 	case strings.ContainsFunc(name, func(r rune) bool { return !isTopicNameRune(r) }):
 		reason = "'" + name + "' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"
 	default:

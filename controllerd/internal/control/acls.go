@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // maxACLMatches bounds a DeleteAcls response, which lists an ACL once for every filter that matches it.
@@ -44,7 +45,7 @@ func (m *Manager) CreateACLs(req *kmsg.CreateACLsRequest) Decision {
 }
 
 // DeleteACLs removes the ACLs that match any filter of a request, together.
-func (m *Manager) DeleteACLs(req *kmsg.DeleteACLsRequest) Decision {
+func (m *Manager) DeleteACLs(req *kmsg.DeleteACLsRequest, client tenant.Prefix) Decision {
 	reject := func(format string, limit int) Decision {
 		return Decision{Reply: api.ErrorResponse(req, errcode.InvalidRequest.Errorf(format, limit))}
 	}
@@ -66,7 +67,7 @@ func (m *Manager) DeleteACLs(req *kmsg.DeleteACLsRequest) Decision {
 		}
 		for i := range bindings {
 			b := &bindings[i]
-			if !filter.Matches(b) {
+			if !filter.Matches(b) || !filter.Reaches(client, b) {
 				continue
 			}
 			result.MatchingACLs = append(result.MatchingACLs, kmsg.DeleteACLsResponseResultMatchingACL{

@@ -57,7 +57,7 @@ func TestCreateAndDeleteACLs(t *testing.T) {
 			d = w.m.CreateACLs(req)
 			code = w.apply(d).(*kmsg.CreateACLsResponse).Results[0].ErrorCode
 		case *kmsg.DeleteACLsRequest:
-			d = w.m.DeleteACLs(req)
+			d = w.m.DeleteACLs(req, "")
 			code = w.apply(d).(*kmsg.DeleteACLsResponse).Results[0].ErrorCode
 		}
 		if errcode.Code(code) != step.code || len(d.Records) != step.records {

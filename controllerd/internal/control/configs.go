@@ -203,7 +203,7 @@ func (m *Manager) checkConfigs(r resourceName, kind configdef.Resource, after, b
 		if err := node.CheckGroup(after); err != nil {
 			return err
 		}
-		return m.checkDeadLetterTopic(after, before)
+		return m.checkDeadLetterTopic(r.name, after, before)
 	case configdef.ClientMetricsResource:
 		return configdef.CheckClientMetrics(r.name, after)
 	}

@@ -66,7 +66,8 @@ type Manager struct {
 	tokens   tokenIndex
 	// similar are the topics by their names with dots as underscores: those two collide in metric names. Only names with
 	// either are in it.
-	similar map[string][]string
+	similar     map[string][]string
+	tenantSizes tenantSizes
 	// topicDefaults are the resolved configs of a topic that sets none, under defaultsOf, the cluster's dynamic configs.
 	topicDefaults configdef.Topic
 	defaultsOf    map[string]string
@@ -95,9 +96,10 @@ func New(s Settings, random Random, newID func() uuid.UUID, logger Logger) *Mana
 // Reset starts from the image at the end of the log. Every unfenced member gets a full session timeout to send its next heartbeat.
 func (m *Manager) Reset(image *metadata.Image, next int64, now time.Time) {
 	m.image, m.next, m.now = image, next, now
-	m.similar = map[string][]string{}
+	m.similar, m.tenantSizes = map[string][]string{}, tenantSizes{}
 	for t := range image.Topics() {
 		m.noteName(t.Name)
+		m.tenantSizes.count(t, 1)
 	}
 	m.haveDefaults = false
 	m.shardsChanged = true
@@ -119,6 +121,8 @@ func (m *Manager) Apply(delta *metadata.Delta, next int64) {
 	}
 	m.image = delta.Image()
 	for change := range delta.Topics() {
+		m.tenantSizes.count(change.Old, -1)
+		m.tenantSizes.count(change.New, 1)
 		switch {
 		case change.Old == nil:
 			m.noteName(change.New.Name)

@@ -1,6 +1,10 @@
 package control
 
-import "github.com/twmb/franz-go/pkg/kmsg"
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/tenant"
+)
 
 // Handle decides on a request in Kafka's format. Trusted says that a service of the cluster asks. False means that
 // controllers do not answer such requests.
@@ -13,13 +17,16 @@ func (m *Manager) Handle(req kmsg.Request, principal string, trusted bool) (Deci
 	case *kmsg.CreatePartitionsRequest:
 		return m.CreatePartitions(r), true
 	case *kmsg.IncrementalAlterConfigsRequest:
+		if trusted && principal == "" && isTenantChange(r) { // A client always has a principal.
+			return m.changeTenant(r), true
+		}
 		return m.IncrementalAlterConfigs(r), true
 	case *kmsg.AlterConfigsRequest:
 		return m.AlterConfigs(r), true
 	case *kmsg.CreateACLsRequest:
 		return m.CreateACLs(r), true
 	case *kmsg.DeleteACLsRequest:
-		return m.DeleteACLs(r), true
+		return m.DeleteACLs(r, tenant.PrefixOfPrincipal(principal)), true
 	case *kmsg.ElectLeadersRequest:
 		return m.ElectLeaders(r), true
 	case *kmsg.AlterPartitionAssignmentsRequest:

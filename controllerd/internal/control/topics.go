@@ -124,7 +124,7 @@ func (m *Manager) CreatePartitions(req *kmsg.CreatePartitionsRequest) Decision {
 		t.ErrorCode, t.ErrorMessage = fail(err)
 		resp.Topics = append(resp.Topics, t)
 	}
-	counts := map[string]int{}
+	counts, granted := map[string]int{}, tenantSizes{}
 	for i := range req.Topics {
 		counts[req.Topics[i].Topic]++
 	}
@@ -138,7 +138,7 @@ func (m *Manager) CreatePartitions(req *kmsg.CreatePartitionsRequest) Decision {
 		if counts[t.Topic] < 0 {
 			continue
 		}
-		records, err := m.createPartitions(t, maxRecordsPerOperation-len(d.Records))
+		records, err := m.createPartitions(t, granted, maxRecordsPerOperation-len(d.Records))
 		add(t.Topic, err)
 		d.Records = append(d.Records, records...)
 	}
@@ -150,7 +150,7 @@ func (m *Manager) CreatePartitions(req *kmsg.CreatePartitionsRequest) Decision {
 }
 
 // createPartitions returns the records of a topic's new partitions, at most limit of them.
-func (m *Manager) createPartitions(req *kmsg.CreatePartitionsRequestTopic, limit int) ([]metarecord.Record, error) {
+func (m *Manager) createPartitions(req *kmsg.CreatePartitionsRequestTopic, granted tenantSizes, limit int) ([]metarecord.Record, error) {
 	t := m.image.TopicByName(req.Topic)
 	if t == nil {
 		return nil, errcode.UnknownTopicOrPartition.Err()
@@ -197,6 +197,9 @@ func (m *Manager) createPartitions(req *kmsg.CreatePartitionsRequestTopic, limit
 			}
 		}
 		records = append(records, p.Record(t.ID, index))
+	}
+	if err := m.growTenant(granted, t.Name, tenantSize{partitions: int64(additional)}); err != nil {
+		return nil, err
 	}
 	return records, nil
 }

@@ -28,13 +28,13 @@ func (m *Manager) CreateTopics(req *kmsg.CreateTopicsRequest) Decision {
 	for i := range req.Topics {
 		counts[req.Topics[i].Topic]++
 	}
-	planned := map[string]string{}
+	planned, granted := map[string]string{}, tenantSizes{}
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		if counts[t.Topic] > 1 || t.Topic == clusterMetadata {
 			continue
 		}
-		result, records, err := m.createTopic(t, planned)
+		result, records, err := m.createTopic(t, granted, planned)
 		if err != nil {
 			resp.Topics = append(resp.Topics, failedTopic(t.Topic, err))
 			continue
@@ -121,7 +121,7 @@ func (m *Manager) defaultReplicationFactor() int16 {
 
 // createTopic returns the result and the records of one new topic. planned holds the names created earlier in this request, by
 // collision key.
-func (m *Manager) createTopic(t *kmsg.CreateTopicsRequestTopic, planned map[string]string) (kmsg.CreateTopicsResponseTopic, []metarecord.Record, error) {
+func (m *Manager) createTopic(t *kmsg.CreateTopicsRequestTopic, granted tenantSizes, planned map[string]string) (kmsg.CreateTopicsResponseTopic, []metarecord.Record, error) {
 	result := kmsg.NewCreateTopicsResponseTopic()
 	if err := m.checkNewTopicName(t.Topic); err != nil {
 		return result, nil, err
@@ -140,6 +140,9 @@ func (m *Manager) createTopic(t *kmsg.CreateTopicsRequestTopic, planned map[stri
 	}
 	id, err := m.identify(t.Topic, partitions)
 	if err != nil {
+		return result, nil, err
+	}
+	if err := m.growTenant(granted, t.Topic, tenantSize{1, int64(len(partitions))}); err != nil {
 		return result, nil, err
 	}
 	records := make([]metarecord.Record, 0, 1+len(configs)+len(partitions))

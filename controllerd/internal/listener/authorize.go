@@ -40,5 +40,5 @@ func (l *Listener) access(c client, h header) *authorizer.Access {
 }
 
 func (l *Listener) acls(_ client, req kmsg.Request) (kmsg.Response, error) {
-	return l.Authorizer.Answer(l.State().Image, req)
+	return l.Authorizer.Answer(l.State().Image, "", req)
 }

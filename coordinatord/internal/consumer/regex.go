@@ -8,6 +8,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -26,8 +27,8 @@ func CheckRegex(expression string) error {
 }
 
 // Resolve finds for each expression the topics whose whole name matches and that all of its subjects may describe. An invalid
-// expression matches nothing.
-func Resolve(image metadata.Reader, expressions map[string][]acl.Subject, nowMs int64) map[string]*Regex {
+// expression matches nothing. The group of a tenant matches only that tenant's topics, by the names that it knows.
+func Resolve(image metadata.Reader, owner tenant.Prefix, expressions map[string][]acl.Subject, nowMs int64) map[string]*Regex {
 	resolved := make(map[string]*Regex, len(expressions))
 	compiled := make(map[string]*regexp.Regexp, len(expressions))
 	for e := range expressions {
@@ -37,11 +38,14 @@ func Resolve(image metadata.Reader, expressions map[string][]acl.Subject, nowMs 
 		}
 	}
 	for t := range image.Topics() {
+		if !owner.Owns(t.Name) {
+			continue
+		}
 		denied := func(s acl.Subject) bool {
 			return !image.ACLIndex().Authorize(&s, acl.Describe, acl.Topic, t.Name).Allowed
 		}
 		for e, re := range compiled {
-			if re.MatchString(t.Name) && !slices.ContainsFunc(expressions[e], denied) {
+			if re.MatchString(owner.Cut(t.Name)) && !slices.ContainsFunc(expressions[e], denied) {
 				resolved[e].Topics = append(resolved[e].Topics, t.Name)
 			}
 		}

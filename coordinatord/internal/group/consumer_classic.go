@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/coordinatord/internal/membership"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -53,7 +54,7 @@ func (m *Machine) classicStep(now time.Time, g *consumerGroup, join *Join, out *
 	if err != nil {
 		return nil, err
 	}
-	sub, err := readSubscription(protocols[0].metadata)
+	sub, err := readSubscription(g.ID, protocols[0].metadata)
 	if err != nil {
 		return nil, errcode.InconsistentGroupProtocol.Wrap(err)
 	}
@@ -171,7 +172,7 @@ func (m *Machine) syncConsumer(now time.Time, g *consumerGroup, req *kmsg.SyncGr
 	m.alarms.set(&a.session, now.Add(millis(mem.Classic.SessionTimeoutMs)))
 	resp := kmsg.NewPtrSyncGroupResponse()
 	resp.ProtocolType, resp.Protocol = req.ProtocolType, req.Protocol
-	resp.MemberAssignment = writeAssignment(m.image, mem.Assigned.Partitions(), mem.Classic.Protocols[0].Metadata)
+	resp.MemberAssignment = writeAssignment(m.image, g.ID, mem.Assigned.Partitions(), mem.Classic.Protocols[0].Metadata)
 	return resp
 }
 
@@ -218,8 +219,9 @@ func (m *Machine) leaveConsumer(now time.Time, g *consumerGroup, c *Leave, out *
 
 var errProtocol = errors.New("the embedded consumer protocol is malformed")
 
-// readSubscription reads what a member of the classic protocol subscribes to.
-func readSubscription(b []byte) (*kmsg.ConsumerMemberMetadata, error) {
+// readSubscription reads what a member of the classic protocol subscribes to. Gateways do not translate these bytes, so the
+// prefix of the group's tenant is added here.
+func readSubscription(group string, b []byte) (*kmsg.ConsumerMemberMetadata, error) {
 	sub := kmsg.NewConsumerMemberMetadata()
 	if len(b) < 2 {
 		return nil, errProtocol
@@ -227,18 +229,25 @@ func readSubscription(b []byte) (*kmsg.ConsumerMemberMetadata, error) {
 	if err := sub.ReadFrom(b); err != nil {
 		return nil, fmt.Errorf("%w: %w", errProtocol, err)
 	}
+	prefix := tenant.PrefixOf(group)
+	for i, name := range sub.Topics {
+		sub.Topics[i] = prefix.Add(name)
+	}
+	for i, owned := range sub.OwnedPartitions {
+		sub.OwnedPartitions[i].Topic = prefix.Add(owned.Topic)
+	}
 	return &sub, nil
 }
 
 // writeAssignment writes what a member gets, in the version in which it subscribes.
-func writeAssignment(image metadata.Reader, p assignor.Partitions, subscription []byte) []byte {
+func writeAssignment(image metadata.Reader, group string, p assignor.Partitions, subscription []byte) []byte {
 	a := kmsg.NewConsumerMemberAssignment()
-	if sub, err := readSubscription(subscription); err == nil {
+	if sub, err := readSubscription(group, subscription); err == nil {
 		a.Version = sub.Version
 	}
 	for topic, partitions := range p {
 		if t := image.Topic(topic); t != nil {
-			a.Topics = append(a.Topics, kmsg.ConsumerMemberAssignmentTopic{Topic: t.Name, Partitions: partitions})
+			a.Topics = append(a.Topics, kmsg.ConsumerMemberAssignmentTopic{Topic: tenant.PrefixOf(group).Cut(t.Name), Partitions: partitions})
 		}
 	}
 	slices.SortFunc(a.Topics, func(x, y kmsg.ConsumerMemberAssignmentTopic) int { return cmp.Compare(x.Topic, y.Topic) })

@@ -181,7 +181,7 @@ func (p *consumerPlay) stepOld() {
 		assignments := map[string]string{}
 		if g := p.w.classic(c.group); g != nil && c.leader {
 			for i, m := range g.order {
-				assignments[m.id] = string(writeAssignment(p.w.image, assignor.Partitions{topicOf("t"): {int32(i)}}, subscription("t")))
+				assignments[m.id] = string(writeAssignment(p.w.image, "g", assignor.Partitions{topicOf("t"): {int32(i)}}, subscription("t")))
 			}
 		}
 		c.sendSync(assignments)

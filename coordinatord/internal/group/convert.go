@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/coordinatord/internal/membership"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 var errCustomAssignor = errors.New("an unsupported custom assignor is in use. Please refer to the documentation or switch to a default " +
@@ -97,11 +98,11 @@ func (m *Machine) upgradeMember(g *Group, mem *member) (*consumer.Member, error)
 	if g.protocol == nil {
 		chosen = g.selectProtocol()
 	}
-	sub, err := readSubscription(mem.metadata(chosen))
+	sub, err := readSubscription(g.id, mem.metadata(chosen))
 	if err != nil {
 		return nil, err
 	}
-	assigned, err := m.readAssignment(mem.assignment)
+	assigned, err := m.readAssignment(g.id, mem.assignment)
 	if err != nil {
 		return nil, err
 	}
@@ -123,7 +124,7 @@ func (m *Machine) upgradeMember(g *Group, mem *member) (*consumer.Member, error)
 }
 
 // readAssignment reads what a member of a classic group has. Topics that do not exist any more are left out.
-func (m *Machine) readAssignment(b []byte) (assignor.Partitions, error) {
+func (m *Machine) readAssignment(group string, b []byte) (assignor.Partitions, error) {
 	p := assignor.Partitions{}
 	if len(b) == 0 {
 		return p, nil // it has joined and not yet heard what it gets
@@ -136,7 +137,7 @@ func (m *Machine) readAssignment(b []byte) (assignor.Partitions, error) {
 		return nil, errCustomAssignor
 	}
 	for _, t := range a.Topics {
-		if topic := m.image.TopicByName(t.Topic); topic != nil && len(t.Partitions) > 0 {
+		if topic := m.image.TopicByName(tenant.PrefixOf(group).Add(t.Topic)); topic != nil && len(t.Partitions) > 0 {
 			p[topic.ID] = slices.Sorted(slices.Values(slices.Concat(p[topic.ID], t.Partitions)))
 		}
 	}
@@ -193,7 +194,7 @@ func (g *consumerGroup) downgrade(c *change, leaving []string, joining, reason s
 	classic.state, classic.protocolType, classic.protocol = stable, consumerProtocolType, &chosen
 	classic.subscribed = classic.subscriptions()
 	for _, mem := range classic.order {
-		mem.assignment = writeAssignment(m.image, g.Target[mem.id], mem.metadata(chosen))
+		mem.assignment = writeAssignment(m.image, g.ID, g.Target[mem.id], mem.metadata(chosen))
 	}
 	c.write(g.Tombstones()...)
 	c.finish(out)

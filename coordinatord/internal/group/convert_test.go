@@ -17,7 +17,7 @@ func (w *world) assigned(partitions ...int32) string {
 	if len(partitions) > 0 {
 		p[topicOf("t")] = partitions
 	}
-	return string(writeAssignment(w.image, p, subscription("t")))
+	return string(writeAssignment(w.image, "g", p, subscription("t")))
 }
 
 // reads returns the partitions of topic t in an assignment.

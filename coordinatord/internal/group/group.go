@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
 	"chancery.example/chancery.git/services/kafka/hash"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // consumerProtocolType is the protocol type of consumers, whose subscriptions the coordinator can read.
@@ -381,7 +382,7 @@ func (g *Group) subscriptions() map[string]struct{} {
 			return nil
 		}
 		for _, name := range names {
-			topics[name] = struct{}{}
+			topics[tenant.PrefixOf(g.id).Add(name)] = struct{}{}
 		}
 	}
 	return topics

@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -400,6 +401,7 @@ func describeTransaction(t *txn.Transaction, out *kmsg.DescribeTransactionsRespo
 func (h *Transactions) listTransactions(ctx context.Context, c call, req *kmsg.ListTransactionsRequest) (kmsg.Response, error) {
 	r := kmsg.NewPtrListTransactionsResponse()
 	command := &txn.List{ProducerIDs: req.ProducerIDFilters, LongerThanMs: -1, ByState: len(req.StateFilters) > 0}
+	command.Tenant = tenant.PrefixOfPrincipal(c.envelope.GetPrincipal())
 	for _, s := range req.StateFilters {
 		if txn.KnownState(s) {
 			command.States = append(command.States, s)

@@ -5,6 +5,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // Command is an input of the machine. Each type documents its reply.
@@ -101,6 +102,8 @@ type List struct {
 	LongerThanMs int64
 	// Pattern must match the whole id; nil for none.
 	Pattern *regexp.Regexp
+	// Tenant limits the list to the ids of one tenant, and Pattern to their part after the prefix.
+	Tenant tenant.Prefix
 }
 
 // Listed is a transaction in a list.

@@ -13,7 +13,7 @@ func (h *Handlers) acls(ctx context.Context, r *Request) (*wire.Message, error) 
 	if err != nil {
 		return nil, wire.ErrMalformed
 	}
-	switch resp, err := h.Authorizer.Answer(h.Image(), q); {
+	switch resp, err := h.Authorizer.Answer(h.Image(), r.Conn.Tenant, q); {
 	case err != nil:
 		return nil, err
 	case resp != nil:

@@ -53,7 +53,7 @@ func (h *Handlers) apiVersionsFor(r *Request, req *kmsg.ApiVersionsRequest) kmsg
 	img := h.Image()
 	if req.Version >= 5 && req.ClusterID != nil {
 		node := img.Broker(req.NodeID)
-		if *req.ClusterID != img.ClusterID() || node == nil || node.Fenced {
+		if !r.Conn.inCluster(img, *req.ClusterID) || node == nil || node.Fenced {
 			resp.ErrorCode = int16(errcode.RebootstrapRequired)
 			return resp
 		}

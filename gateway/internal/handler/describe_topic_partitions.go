@@ -33,7 +33,7 @@ func (h *Handlers) describeTopicPartitions(_ context.Context, r *Request, req *k
 	for _, t := range req.Topics {
 		names = append(names, t.Topic)
 	}
-	names = slices.DeleteFunc(names, func(n string) bool { return n < from })
+	names = slices.DeleteFunc(names, func(n string) bool { return n < from || n != "" && !r.Conn.Tenant.Owns(n) })
 	slices.Sort(names)
 	names = slices.Compact(names)
 	if req.Cursor != nil && (req.Cursor.Partition < 0 || !all && !slices.Contains(names, from)) {

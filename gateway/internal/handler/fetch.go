@@ -7,6 +7,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/session"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -75,7 +76,7 @@ func decodeFetch(r *Request) (*fetchRequest, bool) {
 		q.sessionID, q.sessionEpoch = in.Int32(), in.Int32()
 	}
 	for range in.Count(flexible, 2) {
-		key := decodeTopic(&in, flexible, ids)
+		key := decodeTopic(&in, r.Conn.Tenant, flexible, ids)
 		n := in.Count(flexible, 16)
 		if q.wanted == nil && n > 0 {
 			q.wanted = make([]session.Read, 0, n)
@@ -91,7 +92,7 @@ func decodeFetch(r *Request) (*fetchRequest, bool) {
 		}
 	}
 	if v >= 7 {
-		decodeForgotten(&in, q, flexible, ids)
+		decodeForgotten(&in, r.Conn.Tenant, q, flexible, ids)
 	}
 	if v >= 11 {
 		q.rack = string(in.String(flexible))
@@ -111,11 +112,11 @@ func decodeFetch(r *Request) (*fetchRequest, bool) {
 }
 
 // decodeTopic reads the name or id of a topic.
-func decodeTopic(in *wire.Reader, flexible, ids bool) session.Key {
+func decodeTopic(in *wire.Reader, prefix tenant.Prefix, flexible, ids bool) session.Key {
 	if ids {
 		return session.Key{TopicID: in.UUID()}
 	}
-	return session.Key{Topic: string(in.String(flexible))}
+	return session.Key{Topic: prefix.Add(string(in.String(flexible)))}
 }
 
 func decodeFetchPartition(in *wire.Reader, v int16, key session.Key) session.Read {
@@ -138,9 +139,9 @@ func decodeFetchPartition(in *wire.Reader, v int16, key session.Key) session.Rea
 	return p
 }
 
-func decodeForgotten(in *wire.Reader, q *fetchRequest, flexible, ids bool) {
+func decodeForgotten(in *wire.Reader, prefix tenant.Prefix, q *fetchRequest, flexible, ids bool) {
 	for range in.Count(flexible, 2) {
-		key := decodeTopic(in, flexible, ids)
+		key := decodeTopic(in, prefix, flexible, ids)
 		for range in.Count(flexible, 4) {
 			key.Partition = in.Int32()
 			q.forgotten = append(q.forgotten, key)
@@ -160,7 +161,7 @@ func (h *Handlers) fetch(ctx context.Context, r *Request) (*wire.Message, error)
 	if !ok {
 		return nil, wire.ErrMalformed
 	}
-	about, code := h.Sessions.Begin(h.Now(), q.sessionID, q.sessionEpoch, r.Version >= 13, q.wanted, q.forgotten)
+	about, code := h.Sessions.Begin(h.Now(), r.Conn.Tenant, q.sessionID, q.sessionEpoch, r.Version >= 13, q.wanted, q.forgotten)
 	if code != errcode.None {
 		return h.fetchResponse(r, nil, session.Answer{Error: code}), nil
 	}
@@ -246,7 +247,7 @@ func (f *fetching) route() {
 		case f.q.replicaID >= 0 && f.r.Access.DeniesReplication():
 			at.unknown = true
 			f.results[i] = failedResult(errcode.TopicAuthorizationFailed)
-		case ids && (topic == nil || read.TopicID.IsZero()):
+		case ids && (!f.r.Conn.sees(topic) || read.TopicID.IsZero()):
 			code := unknownIDCode(img, read)
 			at.unknown = code != errcode.InconsistentTopicId
 			f.failed = f.failed || !at.unknown

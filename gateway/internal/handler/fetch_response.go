@@ -97,7 +97,7 @@ func (w *fetchWriter) topic(i, end, included int, include []bool) {
 	if w.r.Version >= 13 {
 		w.m.B = append(w.m.B, key.TopicID[:]...)
 	} else {
-		w.m.B = wire.AppendString(w.m.B, key.Topic, flexible)
+		w.m.B = wire.AppendString(w.m.B, w.r.Conn.Tenant.Cut(key.Topic), flexible)
 	}
 	w.m.B = wire.AppendCount(w.m.B, included, flexible)
 	for ; i < end; i++ {

@@ -72,7 +72,7 @@ func FuzzDecodeFetch(f *testing.F) {
 		if v < 4 || v > 18 {
 			t.Skip()
 		}
-		r := &Request{Version: v, Body: body}
+		r := &Request{Version: v, Body: body, Conn: &Conn{}}
 		order := fetchesOrder(r)
 		got, ok := decodeFetch(r)
 		if !ok {

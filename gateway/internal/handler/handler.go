@@ -3,6 +3,7 @@ package handler
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -38,6 +39,8 @@ type Conn struct {
 	Principal string
 	// Tenant is the prefix of the client's tenant, empty for none. The name in Principal begins with it.
 	Tenant tenant.Prefix
+	// TenantHost, if set, is advertised for every node, so that the client's next connection selects the same tenant.
+	TenantHost string
 	// TokenRequests means that the client may manage delegation tokens: it has authenticated, and not with a token.
 	TokenRequests bool
 	// NodeID is the node that the client thinks it is connected to, from ApiVersions (KIP-1242) or the port; otherwise UnknownNode.
@@ -201,6 +204,7 @@ type Handlers struct {
 	Deps
 	apis        []API
 	byKey       map[int16]*API
+	tenantAPIs  func() map[int16]*API
 	creating    topicCreation
 	producerIDs *controllerclient.ProducerIDs
 	produces    producePool
@@ -229,11 +233,9 @@ func New(config Config, deps Deps) *Handlers {
 	for i := range h.apis {
 		h.byKey[h.apis[i].Key] = &h.apis[i]
 	}
+	h.tenantAPIs = sync.OnceValue(h.newTenantAPIs)
 	return h
 }
-
-// API finds the row of an API key; nil when it is not served.
-func (h *Handlers) API(key int16) *API { return h.byKey[key] }
 
 // APIs are all rows, in the order of their keys.
 func (h *Handlers) APIs() []API { return h.apis }
@@ -249,7 +251,7 @@ func (h *Handlers) envelope(r *Request, body []byte) *commonv1.Envelope {
 		Listener:       r.Conn.Listener,
 		Body:           body,
 		MetadataOffset: h.Image().Offset(),
-		Trusted:        h.Authorizer.Trusts(r.Conn.Principal),
-		AllowIfNoAcl:   h.Authorizer.DefaultFor(r.Conn.Principal),
+		Trusted:        r.Conn.Tenant == "" && h.Authorizer.Trusts(r.Conn.Principal),
+		AllowIfNoAcl:   h.Authorizer.DefaultFor(h.Image().Tenants(), r.Conn.Principal),
 	}
 }

@@ -101,7 +101,9 @@ func (h *Handlers) addTopics(img metadata.Reader, r *Request, resp *kmsg.Metadat
 	}
 	if wanted.all {
 		for t := range img.Topics() {
-			add(describeTopic(img, t, r.Version))
+			if r.Conn.sees(t) {
+				add(describeTopic(img, t, r.Version))
+			}
 		}
 		return
 	}

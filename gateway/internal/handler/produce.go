@@ -156,7 +156,9 @@ func (p *produce) decode(r *Request) bool {
 	in := wire.NewReader(r.Body)
 	var id []byte
 	id, p.identified = in.NullableString(flexible)
-	p.transactionalID = string(id)
+	if len(id) > 0 {
+		p.transactionalID = r.Conn.Tenant.Add(string(id))
+	}
 	p.acks, p.timeoutMs = in.Int16(), in.Int32()
 	p.transactional = false
 	for range in.Count(flexible, 2) {
@@ -164,7 +166,7 @@ func (p *produce) decode(r *Request) bool {
 		if ids {
 			t.id = in.UUID()
 		} else {
-			t.name = string(in.String(flexible))
+			t.name = r.Conn.Tenant.Add(string(in.String(flexible)))
 		}
 		t.parts = in.Count(flexible, 5)
 		p.topics = append(p.topics, t)
@@ -312,7 +314,7 @@ func (p *produce) route(img metadata.Reader, part *producePart) {
 	topic, partition := partitionOf(img, t.id, t.name, part.partition)
 	ids := p.r.Version >= 13
 	switch {
-	case ids && (topic == nil || t.id.IsZero()):
+	case ids && (!p.r.Conn.sees(topic) || t.id.IsZero()):
 		p.refuse(part, errcode.UnknownTopicId)
 	case p.r.Access.DeniesTopic(topic, t.name):
 		p.fail(part, errcode.TopicAuthorizationFailed)

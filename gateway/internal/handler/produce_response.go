@@ -6,6 +6,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
@@ -32,7 +33,7 @@ func (p *produce) response() *wire.Message {
 		if v >= 13 {
 			b = append(b, t.id[:]...)
 		} else {
-			b = wire.AppendString(b, t.name, flexible)
+			b = wire.AppendString(b, p.r.Conn.Tenant.Cut(t.name), flexible)
 		}
 		b = wire.AppendCount(b, t.parts, flexible)
 		for j := next; j < next+t.parts; j++ {
@@ -41,7 +42,7 @@ func (p *produce) response() *wire.Message {
 			if part.result.Leader.ID >= 0 {
 				leaders = append(leaders, part.result.Leader.ID)
 			}
-			b = appendProducePart(b, v, part)
+			b = appendProducePart(b, v, p.r.Conn.Tenant, part)
 		}
 		next += t.parts
 		if flexible {
@@ -71,7 +72,7 @@ func (p *produce) nameLeader(part *producePart) {
 	res.Leader.ID = p.h.view(p.h.Image(), p.r).Leader(res.Leader.ID)
 }
 
-func appendProducePart(b []byte, v int16, part *producePart) []byte {
+func appendProducePart(b []byte, v int16, prefix tenant.Prefix, part *producePart) []byte {
 	flexible := v >= 9
 	res := &part.result
 	b = wire.AppendInt32(b, part.partition)
@@ -85,12 +86,12 @@ func appendProducePart(b []byte, v int16, part *producePart) []byte {
 		b = wire.AppendCount(b, len(res.RecordErrors), flexible)
 		for _, e := range res.RecordErrors {
 			b = wire.AppendInt32(b, e.BatchIndex)
-			b = wire.AppendNullableString(b, optional(e.Message), flexible)
+			b = wire.AppendNullableString(b, optional(prefix.CutFromText(e.Message)), flexible)
 			if flexible {
 				b = append(b, 0)
 			}
 		}
-		b = wire.AppendNullableString(b, optional(res.ErrorMessage), flexible)
+		b = wire.AppendNullableString(b, optional(prefix.CutFromText(res.ErrorMessage)), flexible)
 	}
 	if !flexible {
 		return b

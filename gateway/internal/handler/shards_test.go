@@ -243,7 +243,7 @@ func (c *lookUpCluster) ask(t *testing.T, req kmsg.Request, version int16) kmsg.
 func (c *lookUpCluster) askAs(t *testing.T, req kmsg.Request, version int16, node int32) kmsg.Response {
 	t.Helper()
 	req.SetVersion(version)
-	api := c.handlers.API(req.Key())
+	api := c.handlers.APIFor(new(Conn), req.Key())
 	if api == nil || !api.Serves(version) {
 		t.Fatalf("API %d v%d is not served", req.Key(), version)
 	}
@@ -573,7 +573,7 @@ func TestUnreachableCoordinators(t *testing.T) {
 	}
 	for _, key := range []kmsg.Key{kmsg.OffsetCommit, kmsg.OffsetFetch, kmsg.JoinGroup, kmsg.Heartbeat, kmsg.LeaveGroup, kmsg.SyncGroup,
 		kmsg.DescribeGroups, kmsg.ListGroups, kmsg.DeleteGroups, kmsg.OffsetDelete} {
-		api := c.handlers.API(int16(key))
+		api := c.handlers.APIFor(new(Conn), int16(key))
 		for version := api.Min; version <= api.Max; version++ {
 			resp := c.ask(t, filled(kmsg.RequestForKey(int16(key))), version)
 			if got := firstCode(resp); got != errcode.CoordinatorNotAvailable {
@@ -707,7 +707,7 @@ func TestSeveralGroupsAreTakenApart(t *testing.T) {
 
 	for _, empty := range []kmsg.Request{kmsg.NewPtrOffsetFetchRequest(), kmsg.NewPtrDescribeGroupsRequest(), kmsg.NewPtrDeleteGroupsRequest()} {
 		c.asked = nil
-		c.ask(t, empty, min(9, c.handlers.API(empty.Key()).Max))
+		c.ask(t, empty, min(9, c.handlers.APIFor(new(Conn), empty.Key()).Max))
 		if len(c.asked) != 0 {
 			t.Errorf("%T without groups asked %v", empty, c.asked)
 		}
@@ -794,7 +794,7 @@ func TestSeveralCommitsAreTakenApart(t *testing.T) {
 		rs = append(rs, &Request{Key: req.Key(), Version: 7, Body: req.AppendTo(nil), Conn: &Conn{}})
 		want[hash.GroupPartition(name, shards)] = 1
 	}
-	messages, err := c.handlers.API(8).Several(c.handlers, t.Context(), rs)
+	messages, err := c.handlers.APIFor(new(Conn), 8).Several(c.handlers, t.Context(), rs)
 	if err != nil || len(messages) != len(names) || len(c.asked) != len(want) {
 		t.Fatalf("%d answers by %d calls, want %d: %v", len(messages), len(c.asked), len(want), err)
 	}
@@ -821,7 +821,7 @@ func TestSeveralCommitsAreTakenApart(t *testing.T) {
 		}
 		return reply, err
 	}
-	again, err := c.handlers.API(8).Several(c.handlers, t.Context(), rs)
+	again, err := c.handlers.APIFor(new(Conn), 8).Several(c.handlers, t.Context(), rs)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -831,10 +831,10 @@ func TestSeveralCommitsAreTakenApart(t *testing.T) {
 		}
 	}
 	rs[2].Body = rs[2].Body[:1]
-	if messages, err := c.handlers.API(8).Several(c.handlers, t.Context(), rs); err == nil || len(messages) != 2 {
+	if messages, err := c.handlers.APIFor(new(Conn), 8).Several(c.handlers, t.Context(), rs); err == nil || len(messages) != 2 {
 		t.Errorf("with a malformed third one: %d answers, %v", len(messages), err)
 	}
-	if messages, err := c.handlers.API(8).Several(c.handlers, t.Context(), rs[2:]); err == nil || len(messages) != 0 {
+	if messages, err := c.handlers.APIFor(new(Conn), 8).Several(c.handlers, t.Context(), rs[2:]); err == nil || len(messages) != 0 {
 		t.Errorf("with a malformed first one: %d answers, %v", len(messages), err)
 	}
 }

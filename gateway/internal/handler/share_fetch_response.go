@@ -63,7 +63,7 @@ func (f *shareFetching) appendPartition(m *wire.Message, r *shareResult) {
 	leader := f.leaderHint(r.key, r.code, ack.code)
 	b := wire.AppendInt32(m.B, r.key.Partition)
 	b = wire.AppendNullableString(wire.AppendInt16(b, int16(r.code)), nil, true)
-	b = wire.AppendNullableString(wire.AppendInt16(b, int16(ack.code)), optional(ack.message), true)
+	b = wire.AppendNullableString(wire.AppendInt16(b, int16(ack.code)), optional(f.r.Conn.Tenant.CutFromText(ack.message)), true)
 	b = append(wire.AppendInt32(wire.AppendInt32(b, leader.ID), leader.Epoch), 0)
 	m.B = wire.AppendCount(b, r.records.Len(), true)
 	m.AddRecords(r.records)

@@ -57,7 +57,7 @@ func (h *Handlers) newShareRequest(r *Request, group, member *string, epoch int3
 // route returns the leader of a partition that is fetched from or acknowledged, or noNode and the reason.
 func (s *shareRequest) route(key kafka.TopicIDPartition) (int32, errcode.Code) {
 	switch topic := s.image.Topic(key.TopicID); {
-	case topic == nil:
+	case !s.r.Conn.sees(topic):
 		return noNode, errcode.UnknownTopicId
 	case s.r.Access.DeniesTopic(topic, ""):
 		return noNode, errcode.TopicAuthorizationFailed

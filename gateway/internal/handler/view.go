@@ -9,7 +9,7 @@ import (
 
 // client identifies the sender of a request for routing.
 func (h *Handlers) client(r *Request) routing.Client {
-	c := routing.Client{ID: r.clientID(), Host: r.Conn.Host, KeysByAddress: r.Conn.keysByAddress}
+	c := routing.Client{ID: r.clientID(), Host: r.Conn.Host, KeysByAddress: r.Conn.keysByAddress, ServerName: r.Conn.TenantHost}
 	if r.Conn.SoftwareName == "" {
 		// Software names and flexible versions both date from Kafka 2.4; the nameless clients at risk are older.
 		c.KeysByAddress = !h.byKey[r.Key].Flexible(r.Version)

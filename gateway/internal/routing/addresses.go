@@ -4,6 +4,7 @@
 package routing
 
 import (
+	"cmp"
 	"strconv"
 
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -15,6 +16,8 @@ type Client struct {
 	Host string
 	// KeysByAddress is set for a client that takes two nodes with one address for the same node.
 	KeysByAddress bool
+	// ServerName, if set, replaces the host of every gateway.
+	ServerName string
 }
 
 // Node is a storage node with the address at which the client reaches it.
@@ -60,7 +63,7 @@ func NodeEndpoint(listener string, node int32) string {
 
 // Nodes returns the storage nodes ordered by id, including fenced ones if asked.
 func (a *Addresses) Nodes(img metadata.Reader, listener string, client Client, includeFenced bool) []Node {
-	candidates := a.candidates(img, listener)
+	candidates := a.candidates(img, listener, client)
 	brokers := img.Brokers()
 	nodes := make([]Node, 0, len(brokers))
 	base := hashString(hashString(fnvOffset, client.ID), client.Host)
@@ -71,7 +74,7 @@ func (a *Addresses) Nodes(img metadata.Reader, listener string, client Client, i
 		n := Node{ID: b.ID, Rack: b.Rack, Fenced: b.Fenced}
 		if c := choose(candidates, b, base); c != nil {
 			address := c.addressFor(listener, b.ID)
-			n.Host, n.Port, n.ownPort = address.Host, address.Port, address != c.address
+			n.Host, n.Port, n.ownPort = cmp.Or(client.ServerName, address.Host), address.Port, address != c.address
 			if !b.Fenced {
 				c.taken++
 			}
@@ -81,16 +84,17 @@ func (a *Addresses) Nodes(img metadata.Reader, listener string, client Client, i
 	return nodes
 }
 
-func (a *Addresses) candidates(img metadata.Reader, listener string) []candidate {
+func (a *Addresses) candidates(img metadata.Reader, listener string, client Client) []candidate {
 	services := img.Services(metadata.Gateway)
 	out := make([]candidate, 0, len(services)+1)
 	for _, s := range services {
 		if e, ok := s.Endpoint(listener); ok && !s.Fenced {
-			out = append(out, candidate{service: s, address: Address{Host: e.Host, Port: int32(e.Port)}})
+			out = append(out, candidate{service: s, address: Address{Host: cmp.Or(client.ServerName, e.Host), Port: int32(e.Port)}})
 		}
 	}
 	if len(out) == 0 {
 		if own, ok := a.own[listener]; ok {
+			own.Host = cmp.Or(client.ServerName, own.Host)
 			out = append(out, candidate{address: own})
 		}
 	}

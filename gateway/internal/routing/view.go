@@ -26,7 +26,7 @@ func (a *Addresses) View(img metadata.Reader, listener string, client Client) Vi
 	if !client.KeysByAddress || OwnPorts(nodes) {
 		return View{Nodes: nodes, img: img}
 	}
-	return View{Nodes: fold(img.Brokers(), a.candidates(img, listener), client), img: img, folded: true}
+	return View{Nodes: fold(img.Brokers(), a.candidates(img, listener, client), client), img: img, folded: true}
 }
 
 // OwnPorts reports whether every node has a port of its own (node.ports).

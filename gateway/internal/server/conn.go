@@ -230,7 +230,7 @@ func (c *conn) handleSeveral(first *exchange, requests []*handler.Request) (mess
 func (c *conn) parse(f *frame) (*exchange, error) {
 	b := f.bytes()
 	key, version, _ := wire.PeekKey(b)
-	api := c.s.deps.Handlers.API(key)
+	api := c.s.deps.Handlers.APIFor(&c.info, key)
 	if api == nil || !api.Serves(version) && key != apiVersionsKey && !handler.Legacy(key, version) {
 		return nil, fmt.Errorf("%w: API %d version %d", wire.ErrMalformed, key, version)
 	}

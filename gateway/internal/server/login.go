@@ -5,6 +5,7 @@ import "slices"
 // identify passes on to the handlers who the client is. No request may be running.
 func (c *conn) identify() {
 	c.info.Host, c.info.Principal, c.info.TokenRequests = "/"+c.client.Address.String(), c.client.Principal, c.client.TokenRequests
+	c.info.Tenant, c.info.TenantHost = c.client.Tenant, c.client.TenantHost
 }
 
 // APIVersions answers an ApiVersions request before the SASL login.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // Cache holds the sessions of a gateway, up to a limit. Its mutex guards the map, the order of use and the fields of
@@ -40,18 +41,18 @@ func (c *Cache) Stats() (sessions, partitions int, evictions int64) {
 }
 
 // Begin resolves a session id and epoch to the partitions to read. An error code applies to the whole response. The Fetch
-// retains wanted.
-func (c *Cache) Begin(now time.Time, id, epoch int32, usesIDs bool, wanted []Read, forgotten []Key) (*Fetch, errcode.Code) {
+// retains wanted. The sessions of other tenants do not exist for the owner.
+func (c *Cache) Begin(now time.Time, owner tenant.Prefix, id, epoch int32, usesIDs bool, wanted []Read, forgotten []Key) (*Fetch, errcode.Code) {
 	if epoch == InitialEpoch || epoch == FinalEpoch {
 		if id != NoSession {
-			c.remove(id)
+			c.remove(owner, id)
 		}
-		return &Fetch{Reads: unique(wanted), cache: c, opens: epoch == InitialEpoch, usesIDs: usesIDs}, errcode.None
+		return &Fetch{Reads: unique(wanted), cache: c, owner: owner, opens: epoch == InitialEpoch, usesIDs: usesIDs}, errcode.None
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.sessions[id]
-	if s == nil {
+	if s == nil || s.owner != owner {
 		return nil, errcode.FetchSessionIdNotFound
 	}
 	f, code := s.begin(epoch, usesIDs, wanted, forgotten)
@@ -92,13 +93,14 @@ func (s *session) begin(epoch int32, usesIDs bool, wanted []Read, forgotten []Ke
 }
 
 // open creates a session, or returns NoSession when there is no room.
-func (c *Cache) open(now time.Time, usesIDs bool, reads []Read, outcomes []Outcome) int32 {
+func (c *Cache) open(now time.Time, owner tenant.Prefix, usesIDs bool, reads []Read, outcomes []Outcome) int32 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.sessions) >= c.limit && !c.evict(now, len(reads)) {
 		return NoSession
 	}
 	s := newSession(c.newID(), usesIDs, now, len(reads))
+	s.owner = owner
 	for i, r := range reads {
 		s.add(&entry{read: r, highWatermark: outcomes[i].HighWatermark, logStartOffset: outcomes[i].LogStartOffset})
 	}
@@ -130,10 +132,10 @@ func (c *Cache) evict(now time.Time, size int) bool {
 	return true
 }
 
-func (c *Cache) remove(id int32) {
+func (c *Cache) remove(owner tenant.Prefix, id int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if s := c.sessions[id]; s != nil {
+	if s := c.sessions[id]; s != nil && s.owner == owner {
 		c.unlink(s)
 	}
 }

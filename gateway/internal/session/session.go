@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -67,6 +68,7 @@ type entry struct {
 // Session is the state of one session. The mutex guards everything below it.
 type session struct {
 	id       int32
+	owner    tenant.Prefix
 	usesIDs  bool
 	created  time.Time
 	lastUsed time.Time
@@ -139,6 +141,7 @@ type Fetch struct {
 	Reads []Read
 
 	cache   *Cache
+	owner   tenant.Prefix
 	opens   bool
 	usesIDs bool
 	// session and entries are set for an incremental fetch; entries are those of Reads.
@@ -159,7 +162,7 @@ type Answer struct {
 func (f *Fetch) Finish(now time.Time, outcomes []Outcome) Answer {
 	switch {
 	case f.opens:
-		return Answer{SessionID: f.cache.open(now, f.usesIDs, f.Reads, outcomes)}
+		return Answer{SessionID: f.cache.open(now, f.owner, f.usesIDs, f.Reads, outcomes)}
 	case f.session == nil:
 		return Answer{SessionID: NoSession}
 	}

@@ -24,7 +24,7 @@ func open(t *testing.T, c *Cache, now time.Time, n int) int32 {
 	for i := range n {
 		reads = append(reads, read(int32(i), 0))
 	}
-	f, code := c.Begin(now, NoSession, InitialEpoch, false, reads, nil)
+	f, code := c.Begin(now, "", NoSession, InitialEpoch, false, reads, nil)
 	if code != errcode.None {
 		t.Fatal(code.Name())
 	}
@@ -38,13 +38,13 @@ func open(t *testing.T, c *Cache, now time.Time, n int) int32 {
 func TestPartitionsWithDataGoLast(t *testing.T) {
 	c := NewCache(10, time.Minute)
 	id := open(t, c, start, 3)
-	f, _ := c.Begin(start, id, 1, false, nil, nil)
+	f, _ := c.Begin(start, "", id, 1, false, nil, nil)
 	o := outcomes(3)
 	o[0].Bytes = 5
 	if a := f.Finish(start, o); !a.Include[0] || a.Include[1] || a.Include[2] {
 		t.Errorf("included %v", a.Include)
 	}
-	f, _ = c.Begin(start, id, 2, false, nil, nil)
+	f, _ = c.Begin(start, "", id, 2, false, nil, nil)
 	var order []int32
 	for _, r := range f.Reads {
 		order = append(order, r.Partition)
@@ -60,7 +60,7 @@ func TestErrorsAreToldAgain(t *testing.T) {
 	epoch := int32(0)
 	included := func(o Outcome) bool {
 		epoch++
-		f, code := c.Begin(start, id, epoch, false, nil, nil)
+		f, code := c.Begin(start, "", id, epoch, false, nil, nil)
 		if code != errcode.None {
 			t.Fatal(code.Name())
 		}
@@ -89,7 +89,7 @@ func TestEviction(t *testing.T) {
 	}
 	late := start.Add(50 * time.Second)
 	for id, epoch := range map[int32]int32{a: 1, b: 1} {
-		if f, code := c.Begin(late, id, epoch, false, nil, nil); code != errcode.None {
+		if f, code := c.Begin(late, "", id, epoch, false, nil, nil); code != errcode.None {
 			t.Error(code.Name())
 		} else {
 			f.Finish(late, outcomes(len(f.Reads)))
@@ -102,13 +102,13 @@ func TestEviction(t *testing.T) {
 	if id := open(t, c, late, 3); id == NoSession {
 		t.Error("a larger session found no room beside an old small one")
 	}
-	if _, code := c.Begin(late, b, 2, false, nil, nil); code != errcode.FetchSessionIdNotFound {
+	if _, code := c.Begin(late, "", b, 2, false, nil, nil); code != errcode.FetchSessionIdNotFound {
 		t.Errorf("the smaller session is still there: %s", code.Name())
 	}
 	if id := open(t, c, late.Add(2*time.Minute), 1); id == NoSession {
 		t.Error("unused sessions keep their place")
 	}
-	if _, code := c.Begin(late.Add(2*time.Minute), a, 2, false, nil, nil); code != errcode.FetchSessionIdNotFound {
+	if _, code := c.Begin(late.Add(2*time.Minute), "", a, 2, false, nil, nil); code != errcode.FetchSessionIdNotFound {
 		t.Error("the session that was used longest ago is still there")
 	}
 	if n, partitions, evictions := c.Stats(); n != 2 || partitions != 4 || evictions != 2 {
@@ -125,8 +125,8 @@ func TestNoSlots(t *testing.T) {
 func TestAnOvertakenFetchIsRefused(t *testing.T) {
 	c := NewCache(10, time.Minute)
 	id := open(t, c, start, 1)
-	slow, _ := c.Begin(start, id, 1, false, nil, nil)
-	fast, _ := c.Begin(start, id, 2, false, nil, nil)
+	slow, _ := c.Begin(start, "", id, 1, false, nil, nil)
+	fast, _ := c.Begin(start, "", id, 2, false, nil, nil)
 	fast.Finish(start, outcomes(1))
 	if a := slow.Finish(start, outcomes(1)); a.Error != errcode.InvalidFetchSessionEpoch || a.Include[0] {
 		t.Errorf("got %+v, want INVALID_FETCH_SESSION_EPOCH and no partition", a)
@@ -162,7 +162,7 @@ func TestSessionsAgainstAModel(t *testing.T) {
 				if id == NoSession || rapid.IntRange(0, 9).Draw(t, "full") == 0 {
 					epoch, wants, known, forget = InitialEpoch, map[int32]int64{}, map[int32]int64{}, nil
 				}
-				f, code := c.Begin(now, id, epoch, false, append([]Read{}, reads...), forget)
+				f, code := c.Begin(now, "", id, epoch, false, append([]Read{}, reads...), forget)
 				if code != errcode.None {
 					t.Fatal(code.Name())
 				}
@@ -210,7 +210,7 @@ func TestSessionsAgainstAModel(t *testing.T) {
 				if id == NoSession {
 					t.Skip()
 				}
-				if _, code := c.Begin(now, id, epoch+1, false, nil, nil); code != errcode.InvalidFetchSessionEpoch {
+				if _, code := c.Begin(now, "", id, epoch+1, false, nil, nil); code != errcode.InvalidFetchSessionEpoch {
 					t.Fatal(code.Name())
 				}
 			},
@@ -218,7 +218,7 @@ func TestSessionsAgainstAModel(t *testing.T) {
 				if id == NoSession {
 					t.Skip()
 				}
-				if _, code := c.Begin(now, id, epoch, true, nil, nil); code != errcode.FetchSessionTopicIdError {
+				if _, code := c.Begin(now, "", id, epoch, true, nil, nil); code != errcode.FetchSessionTopicIdError {
 					t.Fatal(code.Name())
 				}
 			},

@@ -86,7 +86,7 @@ func rootCommand() *cobra.Command {
 	root.SetVersionTemplate("{{.Name}} {{.Version}}\n")
 	root.SuggestionsMinimumDistance = 2
 	root.CompletionOptions.DisableDefaultCmd = true
-	root.AddCommand(allCommand())
+	root.AddCommand(allCommand(), tenantsCommand())
 	for _, s := range services {
 		root.AddCommand(serviceCommand(s))
 	}

@@ -11,10 +11,14 @@ import (
 // instanceFlags name the admin ports of tiering instances.
 func instanceFlags(c *cobra.Command, i *tieringadmin.Instances) {
 	c.Flags().StringSliceVar(&i.Addresses, "admin", []string{"127.0.0.1:9644"}, "admin `HOST:PORT` of each tiering instance (admin.listeners)")
-	c.Flags().StringVar(&i.Keystore, "keystore", "", "PEM `FILE` with a client key and certificate for the admin port")
-	c.Flags().StringVar(&i.Truststore, "truststore", "", "PEM `FILE` with the cluster's CA")
-	c.MarkFlagsRequiredTogether("keystore", "truststore")
+	adminTLSFlags(c, &i.Keystore, &i.Truststore)
 	c.Flags().BoolVar(&i.JSON, "json", false, "print JSON")
+}
+
+func adminTLSFlags(c *cobra.Command, keystore, truststore *string) {
+	c.Flags().StringVar(keystore, "keystore", "", "PEM `FILE` with a client key and certificate for the admin port")
+	c.Flags().StringVar(truststore, "truststore", "", "PEM `FILE` with the cluster's CA")
+	c.MarkFlagsRequiredTogether("keystore", "truststore")
 }
 
 func tieringStatusCommand() *cobra.Command {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -55,6 +56,8 @@ type cluster struct {
 	addresses map[api.Listeners]string
 	conns     map[string]net.Conn
 	admin     *kadm.Client
+
+	tenantAddresses map[string]string
 }
 
 // start runs a cluster whose users have the given ACLs.
@@ -80,6 +83,13 @@ func start(t *testing.T, users map[string][]entry) *cluster {
 		"transaction.state.log.num.partitions":            "2",
 		"share.coordinator.state.topic.num.partitions":    "2",
 		"group.streams.initial.rebalance.delay.ms":        "0",
+	}
+	c.tenantAddresses, properties["tenant.listener.names"] = map[string]string{}, strings.Join(tenantNames, ",")
+	for _, name := range tenantNames {
+		c.tenantAddresses[name] = testkit.FreeAddress(t)
+		properties["listeners"] += "," + strings.ToUpper(name) + "://" + c.tenantAddresses[name]
+		properties["listener.security.protocol.map"] += "," + strings.ToUpper(name) + ":SASL_PLAINTEXT"
+		properties["listener.name."+name+".plain.sasl.jaas.config"] = jaas + ";"
 	}
 	// No timer may write to the logs, in which the tests look for the effects of denied requests.
 	for _, group := range []string{"group.consumer.", "group.share.", "group.streams."} {

@@ -95,7 +95,9 @@ func (x call) variants() []call {
 }
 
 // latest is the plain call of an API's highest version.
-func latest(key kmsg.Key) call { return call{Spec: api.Lookup(key), version: api.Lookup(key).Max} }
+func latest(key kmsg.Key) call {
+	return call{Spec: api.Lookup(key), version: api.Lookup(key).Max, on: api.Broker}
+}
 
 // request builds a request with one element in each list.
 func (x call) request(n names) kmsg.Request {

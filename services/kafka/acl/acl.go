@@ -12,6 +12,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -97,6 +98,8 @@ type Binding struct {
 	Operation  Operation
 	Permission kmsg.ACLPermissionType
 }
+
+func (b *Binding) tenant() tenant.Prefix { return tenant.PrefixOfPrincipal(b.Principal) }
 
 // FromRecord returns the ACL in a metadata record.
 func FromRecord(r *metarecord.AccessControlEntryRecord) Binding {

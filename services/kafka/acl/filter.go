@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // Filter selects ACLs to describe or delete. A nil string and the value ANY match everything.
@@ -20,6 +21,12 @@ func (f *Filter) Validate() error {
 		return errcode.InvalidRequest.Errorf("Unknown entryFilter.")
 	}
 	return nil
+}
+
+// Reaches reports whether an ACL is within reach of a client's filter. The operator reaches a tenant's ACLs only by naming their
+// principal, since their resource names look like the operator's own.
+func (f *Filter) Reaches(client tenant.Prefix, b *Binding) bool {
+	return b.tenant() == client || client == "" && f.Principal != nil
 }
 
 // Matches reports whether the filter selects an ACL.

@@ -1,12 +1,19 @@
 package acl
 
-import "slices"
+import (
+	"slices"
+
+	"chancery.example/chancery.git/services/kafka/tenant"
+)
 
 // Index is an immutable set of ACLs; nil is the empty one. It nests radix trees by principal, resource name and host, so the
 // cost of a check or a change depends on the length of those three, not on the number of ACLs.
 type Index struct {
-	types [User + 1]typeIndex
+	// tenants has the ACLs by the prefix of their principal. Those of a tenant name resources as the tenant does.
+	tenants *tree[typeIndexes]
 }
+
+type typeIndexes [User + 1]typeIndex
 
 // typeIndex has the ACLs of one resource type.
 type typeIndex struct {
@@ -38,11 +45,11 @@ func (s *slots[V]) of(p Pattern) *V {
 	return &s.literal
 }
 
-func (x *Index) of(t ResourceType) typeIndex {
+func (x *Index) of(p tenant.Prefix, t ResourceType) typeIndex {
 	if x == nil || t < 0 || t > User {
 		return typeIndex{}
 	}
-	return x.types[t]
+	return x.tenants.get(string(p))[t]
 }
 
 // With returns the index with one more ACL.
@@ -65,7 +72,7 @@ func (x *Index) Contains(b Binding) bool { return slices.Contains(x.siblings(b),
 
 // siblings returns the ACLs with the same principal, pattern and host as b.
 func (x *Index) siblings(b Binding) []Binding {
-	patterns := x.of(b.Type).byPrincipal.get(b.Principal).get(b.key())
+	patterns := x.of(b.tenant(), b.Type).byPrincipal.get(b.Principal).get(b.key())
 	if list := (*patterns.of(b.Pattern)).get(hostKey(b.Host)); list != nil {
 		return *list
 	}
@@ -85,7 +92,8 @@ func (x *Index) replace(b Binding, siblings []Binding, delta int) *Index {
 	if len(siblings) > 0 {
 		list = &siblings
 	}
-	t := &next.types[b.Type]
+	types := next.tenants.get(string(b.tenant()))
+	t := &types[b.Type]
 	names := t.byPrincipal.get(b.Principal)
 	patterns := names.get(b.key())
 	hosts := patterns.of(b.Pattern)
@@ -95,6 +103,7 @@ func (x *Index) replace(b Binding, siblings []Binding, delta int) *Index {
 	counts := t.counts.get(b.key())
 	*counts.of(b.Pattern) += delta
 	t.counts = t.counts.with(b.key(), counts)
+	next.tenants = next.tenants.with(string(b.tenant()), types)
 	return &next
 }
 
@@ -118,7 +127,7 @@ func (d *Decision) consider(hosts *hostTree, s *Subject, op Operation) {
 
 // match applies the subject's ACLs on the prefixes of a name and, if literal is set, on the name itself.
 func (t typeIndex) match(s *Subject, op Operation, name string, literal bool) (d Decision) {
-	for _, principal := range [...]string{s.principal, Everyone} {
+	for _, principal := range [...]string{s.principal, s.everyone} {
 		t.byPrincipal.get(principal).path(name, func(patterns slots[*hostTree], exact bool) {
 			d.consider(patterns.prefixed, s, op)
 			if exact && literal {
@@ -132,7 +141,12 @@ func (t typeIndex) match(s *Subject, op Operation, name string, literal bool) (d
 // Authorize decides whether a subject may perform an operation on a resource. Without a matching ACL the subject's default
 // applies, but only to a resource that has no ACLs for anybody.
 func (x *Index) Authorize(s *Subject, op Operation, resource ResourceType, name string) Decision {
-	t := x.of(resource)
+	t := x.of(s.tenant, resource)
+	if resource == User {
+		name = s.tenant.CutFromPrincipal(name)
+	} else {
+		name = s.tenant.Cut(name)
+	}
 	d := t.match(s, op, name, true)
 	if d.By == nil && s.allowIfNoACL {
 		d.Allowed = true
@@ -150,7 +164,7 @@ const probeName = "hardcode"
 // whose pattern no DENY covers entirely.
 func (x *Index) AuthorizeAny(s *Subject, op Operation, resource ResourceType) Decision {
 	d := x.Authorize(s, op, resource, probeName)
-	t := x.of(resource)
+	t := x.of(s.tenant, resource)
 	grants := func(hosts *hostTree, literal bool) bool {
 		var own Decision
 		if own.consider(hosts, s, op); own.Allowed {
@@ -158,7 +172,7 @@ func (x *Index) AuthorizeAny(s *Subject, op Operation, resource ResourceType) De
 		}
 		return d.Allowed
 	}
-	for _, principal := range [...]string{s.principal, Everyone} {
+	for _, principal := range [...]string{s.principal, s.everyone} {
 		if d.Allowed || t.byPrincipal.get(principal).any(func(p slots[*hostTree]) bool { return grants(p.prefixed, false) || grants(p.literal, true) }) {
 			return d
 		}

@@ -3,11 +3,16 @@ package acl
 import (
 	"net/netip"
 	"strings"
+
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // Subject is a client that ACLs apply to. Subjects are comparable.
 type Subject struct {
 	principal string
+	tenant    tenant.Prefix
+	// everyone is the wildcard principal of the tenant.
+	everyone string
 	// address is the client's address as a key of a host tree.
 	address      string
 	allowIfNoACL bool
@@ -16,7 +21,8 @@ type Subject struct {
 // NewSubject describes a client. The host is its IP address, with or without the slash that Kafka puts in front;
 // allowIfNoACL is allow.everyone.if.no.acl.found.
 func NewSubject(principal, host string, allowIfNoACL bool) Subject {
-	s := Subject{principal: principal, allowIfNoACL: allowIfNoACL}
+	s := Subject{principal: principal, tenant: tenant.PrefixOfPrincipal(principal), allowIfNoACL: allowIfNoACL}
+	s.everyone = s.tenant.AddToPrincipal(Everyone)
 	if addr, err := netip.ParseAddr(strings.TrimPrefix(host, "/")); err == nil {
 		s.address = addressKey(addr, addr.BitLen())
 	}

@@ -206,6 +206,8 @@ var brokerConfigsSToZ = table{
 		Doc: "Topics that controllers create with the identity they had in another cluster, each as NAME:TOPIC_ID:LEADER_EPOCH."},
 	{Name: "telemetry.max.bytes", Type: Int, Default: "1048576", Valid: atLeast(1), Importance: Low, Mode: ReadOnly,
 		Doc: "Largest client metrics payload."},
+	{Name: "tenant.listener.names", Type: List, Default: "", Valid: anyList, Importance: Low, Mode: ReadOnly, Own: true,
+		Doc: "The listeners of a gateway that serve tenants, and nobody else."},
 	{Name: "transaction.abort.timed.out.transaction.cleanup.interval.ms", Type: Int, Default: "10000", Valid: atLeast(1), Importance: Low, Mode: ReadOnly,
 		Doc: "Period of aborting timed-out transactions."},
 	{Name: "transaction.max.timeout.ms", Type: Int, Default: "900000", Valid: atLeast(1), Importance: High, Mode: ReadOnly,

@@ -7,6 +7,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/saturate"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // DeadLetterTopicConfig is the group config that names a share group's dead-letter topic.
@@ -65,7 +66,7 @@ func (g *ShareGroup) StartTimestamp(now time.Time) int64 {
 // CheckDeadLetterTopic reports why a group's dead letters could not be written to its dead-letter topic. The topic's configs are
 // checked only if it exists.
 func (n *Node) CheckDeadLetterTopic(name string, exists bool, topicConfigs map[string]string) error {
-	if prefix := n.String("errors.deadletterqueue.topic.name.prefix"); !strings.HasPrefix(name, prefix) {
+	if prefix := n.String("errors.deadletterqueue.topic.name.prefix"); !strings.HasPrefix(tenant.PrefixOf(name).Cut(name), prefix) {
 		return errcode.InvalidConfig.Errorf("%s: %q must start with %q (errors.deadletterqueue.topic.name.prefix).", DeadLetterTopicConfig, name, prefix)
 	}
 	if !exists {

@@ -53,6 +53,9 @@ func (p Prefix) Owns(name string) bool { return strings.HasPrefix(name, string(p
 
 // AddToPrincipal is Add for the name in a principal. Text that is no principal stays as it is.
 func (p Prefix) AddToPrincipal(principal string) string {
+	if p == "" {
+		return principal
+	}
 	return strings.Replace(principal, ":", ":"+string(p), 1)
 }
 

@@ -18,13 +18,14 @@ type claim struct{ kind, value string }
 const (
 	byName       = "name"
 	byPrefix     = "prefix"
+	byClusterID  = "cluster id"
 	byListener   = "listener"
 	byServerName = "server name"
 	byPrincipal  = "principal"
 )
 
 func (t *Tenant) claims() []claim {
-	claims := []claim{{byName, t.Name}, {byPrefix, string(t.Prefix)}}
+	claims := []claim{{byName, t.Name}, {byPrefix, string(t.Prefix)}, {byClusterID, t.ClusterID}}
 	add := func(kind string, values []string) {
 		for _, v := range values {
 			claims = append(claims, claim{kind, v})
@@ -77,6 +78,9 @@ func (s *Set) Named(name string) *Tenant { return s.find(byName, name) }
 
 // Get returns the tenant of a prefix, or nil.
 func (s *Set) Get(p Prefix) *Tenant { return s.find(byPrefix, string(p)) }
+
+// WithClusterID returns the tenant of a cluster id, or nil.
+func (s *Set) WithClusterID(id string) *Tenant { return s.find(byClusterID, id) }
 
 // CheckClaims reports what a new or changed tenant would take from another one.
 func (s *Set) CheckClaims(t *Tenant) error {

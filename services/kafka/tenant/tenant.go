@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"chancery.example/chancery.git/services/kafka/principal"
 )
 
 // Tenant is one tenant; immutable.
@@ -38,6 +40,21 @@ const (
 	ClusterIDKey = "cluster.id"
 )
 
+// ActionKey holds the Action in the IncrementalAlterConfigs request by which an admin port changes a tenant. The request's other
+// configs are set, or removed if their value is empty.
+const ActionKey = "action"
+
+// Action is a change to a tenant.
+type Action string
+
+// The actions. Delete fails while the tenant has topics.
+const (
+	Create           Action = "create"
+	Alter            Action = "alter"
+	Delete           Action = "delete"
+	DeleteWithTopics Action = "delete-with-topics"
+)
+
 // byKey returns the limits by their config keys.
 func (l *Limits) byKey() map[string]*int64 {
 	return map[string]*int64{
@@ -51,6 +68,16 @@ func (l *Limits) byKey() map[string]*int64 {
 // Keys returns the keys that an operator may set.
 func Keys() []string {
 	return append([]string{"listeners", "server.names", "principals", "super.users"}, slices.Sorted(maps.Keys(new(Limits).byKey()))...)
+}
+
+// CheckKeys rejects changes to keys that an operator may not set.
+func CheckKeys(changes map[string]string) error {
+	for key := range changes {
+		if !slices.Contains(Keys(), key) {
+			return fmt.Errorf("cannot set %.100q: want one of %s", key, strings.Join(Keys(), ", "))
+		}
+	}
+	return nil
 }
 
 const maxNameLength = 63
@@ -88,12 +115,15 @@ func (t *Tenant) set(key, value string) (err error) {
 		t.ServerNames, err = list(strings.ToLower(value), ",", isLabel, "host names without port or wildcard, such as acme.example.com")
 	case "principals":
 		t.Principals, err = list(value, ";", isPrincipal, "principals without a tenant's prefix, such as User:alice;User:bob")
+		if slices.Contains(t.Principals, principal.Anonymous) {
+			return errors.New("want authenticated principals; select anonymous clients by listener or server name")
+		}
 	case "super.users":
 		t.SuperUsers, err = list(value, ";", isPrincipal, "principals without a tenant's prefix, such as User:admin;User:ops")
 	default:
 		limit, ok := t.Limits.byKey()[key]
 		if !ok {
-			return fmt.Errorf("unknown key; want one of %s", strings.Join(Keys(), ", "))
+			return errors.New("unknown key")
 		}
 		n, err := strconv.ParseInt(value, 10, 64)
 		if err != nil || n <= 0 {

@@ -48,7 +48,8 @@ func (z *Authorizer) Begin(image metadata.Reader, spec *api.Spec, c Client) *Acc
 		return nil
 	}
 	subject := acl.NewSubject(c.Principal, c.Host, z.allowIfNoACL)
-	return &Access{z: z, client: c, subject: subject, super: z.superUsers[c.Principal], spec: spec, image: image}
+	super := z.superUsers[c.Principal] || image.Tenants().IsSuperUser(c.Principal)
+	return &Access{z: z, client: c, subject: subject, super: super, spec: spec, image: image}
 }
 
 func (a *Access) decide(x action) acl.Decision {

@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -18,11 +19,11 @@ var errUnknownElement = errors.New("an ACL or a filter has the resource type, pa
 
 // Answer handles an authorized DescribeAcls, CreateAcls or DeleteAcls as far as a listener can. It returns nil for a request
 // that goes on to the active controller, and an error for a malformed one.
-func (z *Authorizer) Answer(image metadata.Reader, req kmsg.Request) (kmsg.Response, error) {
+func (z *Authorizer) Answer(image metadata.Reader, client tenant.Prefix, req kmsg.Request) (kmsg.Response, error) {
 	unknown := false
 	switch q := req.(type) {
 	case *kmsg.DescribeACLsRequest:
-		return z.describeACLs(image, q)
+		return z.describeACLs(image, client, q)
 	case *kmsg.CreateACLsRequest:
 		unknown = slices.ContainsFunc(q.Creations, func(c kmsg.CreateACLsRequestCreation) bool {
 			return c.ResourceType == 0 || c.ResourcePatternType == 0 || c.Operation == 0 || c.PermissionType == 0
@@ -43,7 +44,7 @@ func hasUnknown(f kmsg.DeleteACLsRequestFilter) bool {
 	return f.ResourceType == 0 || f.ResourcePatternType == 0 || f.Operation == 0 || f.PermissionType == 0
 }
 
-func (z *Authorizer) describeACLs(image metadata.Reader, q *kmsg.DescribeACLsRequest) (kmsg.Response, error) {
+func (z *Authorizer) describeACLs(image metadata.Reader, client tenant.Prefix, q *kmsg.DescribeACLsRequest) (kmsg.Response, error) {
 	filter := acl.Filter{
 		ResourceType: q.ResourceType, ResourceName: q.ResourceName, ResourcePatternType: q.ResourcePatternType,
 		Principal: q.Principal, Host: q.Host, Operation: q.Operation, PermissionType: q.PermissionType,
@@ -56,7 +57,7 @@ func (z *Authorizer) describeACLs(image metadata.Reader, q *kmsg.DescribeACLsReq
 	}
 	var found []acl.Binding
 	for r := range image.ACLs() {
-		if b := acl.FromRecord(r); filter.Matches(&b) {
+		if b := acl.FromRecord(r); filter.Matches(&b) && filter.Reaches(client, &b) {
 			found = append(found, b)
 		}
 	}

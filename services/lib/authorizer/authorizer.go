@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // StandardAuthorizer is the value of authorizer.class.name that turns authorization on.
@@ -69,8 +70,8 @@ func (z *Authorizer) Trusts(principal string) bool { return z == nil || z.superU
 
 // DefaultFor returns allow.everyone.if.no.acl.found for a principal that ACLs apply to, and nil for a trusted one. Envelopes
 // carry it, so that coordinators need no authorization settings.
-func (z *Authorizer) DefaultFor(principal string) *bool {
-	if z.Trusts(principal) {
+func (z *Authorizer) DefaultFor(tenants *tenant.Set, principal string) *bool {
+	if z.Trusts(principal) || tenants.IsSuperUser(principal) {
 		return nil
 	}
 	return new(z.allowIfNoACL)

@@ -72,7 +72,7 @@ func TestInvalidSettingsAreRejected(t *testing.T) {
 func TestOnlySuperUsersAreTrusted(t *testing.T) {
 	f := newFixture(t, map[string]string{"allow.everyone.if.no.acl.found": "TRUE"})
 	for principal, want := range map[string]bool{"User:admin": true, "User:CN=ops,O=x": true, "User:Admin": false, "User:ANONYMOUS": false, "": false} {
-		if got, fallback := f.Trusts(principal), f.DefaultFor(principal); got != want || (fallback == nil) != want || fallback != nil && !*fallback {
+		if got, fallback := f.Trusts(principal), f.DefaultFor(nil, principal); got != want || (fallback == nil) != want || fallback != nil && !*fallback {
 			t.Errorf("%q: trusted is %v with default %v, want %v, and a default of true only if untrusted", principal, got, fallback, want)
 		}
 	}
@@ -144,7 +144,7 @@ func TestWhoSeesAToken(t *testing.T) {
 
 func TestACLsCannotBeManagedWithoutAnAuthorizer(t *testing.T) {
 	var off *Authorizer
-	resp, err := off.Answer(metadata.Empty("c"), &kmsg.DeleteACLsRequest{Filters: []kmsg.DeleteACLsRequestFilter{
+	resp, err := off.Answer(metadata.Empty("c"), "", &kmsg.DeleteACLsRequest{Filters: []kmsg.DeleteACLsRequestFilter{
 		{ResourceType: acl.Topic, ResourcePatternType: acl.Literal, Operation: acl.Read, PermissionType: acl.Allow},
 	}})
 	if got, _ := resp.(*kmsg.DeleteACLsResponse); got == nil || got.Results[0].ErrorCode != int16(errcode.SecurityDisabled) {

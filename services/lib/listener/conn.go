@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/sasl"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // lingerTime is how long a client has to read the last responses.
@@ -26,6 +27,9 @@ type Conn struct {
 	Principal string
 	// TokenRequests means that the client may manage delegation tokens: it has authenticated, and not with a token.
 	TokenRequests bool
+	// Tenant is the prefix of the client's tenant, if it has one. TenantHost is the server name of that tenant that it connected to.
+	Tenant     tenant.Prefix
+	TenantHost string
 
 	// Stream carries the requests and responses. Without TLS it is Socket itself.
 	Stream net.Conn

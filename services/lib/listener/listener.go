@@ -37,6 +37,9 @@ type listener struct {
 	tls        *tlsServer
 	mechanisms []sasl.Mechanism
 	oauth      *oauth.Validator
+	// scramAccounts has the user lookup of each SCRAM mechanism.
+	scramAccounts map[string]sasl.Accounts
+	forTenants    bool
 }
 
 func newListener(node *configdef.Node, e Endpoint, accounts *accounts) (l *listener, err error) {
@@ -44,6 +47,7 @@ func newListener(node *configdef.Node, e Endpoint, accounts *accounts) (l *liste
 	l = &listener{
 		name:               e.Name,
 		refusals:           newRefusalLog(),
+		scramAccounts:      map[string]sasl.Accounts{},
 		maxConnections:     own.Int("max.connections"),
 		sendBufferBytes:    socketBufferBytes(own, "socket.send.buffer.bytes"),
 		receiveBufferBytes: socketBufferBytes(own, "socket.receive.buffer.bytes"),

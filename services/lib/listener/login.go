@@ -109,7 +109,7 @@ func (l *login) establish(proxied bool, h Handler) error {
 		frames = l.tls
 	}
 	if l.listener.mechanisms != nil {
-		l.session = sasl.NewSession(l.listener.mechanisms, h.APIVersions)
+		l.session = sasl.NewSession(l.mechanisms(), h.APIVersions)
 		if err := l.exchange(frames); err != nil {
 			return err
 		}
@@ -183,6 +183,9 @@ func (c *Conn) Reauthenticate(handshake []byte, rest io.Reader) error {
 			return err
 		}
 		if err := l.exchange(l); err != nil {
+			return err
+		}
+		if err := c.chooseTenant(); err != nil {
 			return err
 		}
 		c.listener.stats.Reauthentications.Add(1)

@@ -44,8 +44,8 @@ func (l *listener) newMechanism(node *configdef.Node, name string, accounts *acc
 		return nil, err
 	}
 	if m, ok := scram.Named(name); ok {
-		find := accounts.finder(m, node.String("sasl.scram.decoy.secret"))
-		return func() sasl.Exchange { return sasl.Scram(find, rand.Text()) }, nil
+		l.scramAccounts[name] = accounts.finder(m, node.String("sasl.scram.decoy.secret"))
+		return beginScram(l.scramAccounts[name]), nil
 	}
 	options, err := l.jaasOptions(node, name)
 	if err != nil {
@@ -66,6 +66,10 @@ func (l *listener) newMechanism(node *configdef.Node, name string, accounts *acc
 			` or java.security.auth.login.config`, configdef.ListenerKey(l.name, name, "sasl.jaas.config"))
 	}
 	return func() sasl.Exchange { return sasl.Plain(passwords) }, nil
+}
+
+func beginScram(find sasl.Accounts) func() sasl.Exchange {
+	return func() sasl.Exchange { return sasl.Scram(find, rand.Text()) }
 }
 
 // jaasOptions returns the options of a mechanism's login module. As in Kafka, sasl.jaas.config counts only with the prefix of both

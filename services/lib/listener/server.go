@@ -27,6 +27,8 @@ type Config struct {
 	Node      *configdef.Node
 	NodeID    int32
 	Endpoints []Endpoint
+	// TenantListeners serve tenants only; the other listeners refuse them.
+	TenantListeners []string
 }
 
 // Deps are the dependencies of a Server.
@@ -87,6 +89,9 @@ func New(config Config, deps Deps) (s *Server, err error) {
 		if s.listeners[e.Name], err = newListener(config.Node, e, s.accounts); err != nil {
 			return nil, fmt.Errorf("listeners: listener %s: %w", e.Name, err)
 		}
+	}
+	if err := s.reserveForTenants(config.TenantListeners); err != nil {
+		return nil, err
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s, nil
@@ -199,6 +204,11 @@ func (s *Server) start(c *Conn, newHandler func(*Conn) Handler) {
 	h := newHandler(c)
 	serve := func() {
 		defer c.Close()
+		if err := c.chooseTenant(); err != nil {
+			l.stats.Refused.Add(1)
+			c.logRefusal("connection refused", err)
+			return
+		}
 		h.Serve()
 	}
 	if !proxied && l.tls == nil && l.mechanisms == nil {

@@ -9,6 +9,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -56,6 +57,8 @@ func (p *partition) forward(letters []sharewindow.DeadLetter) (endOffset int64, 
 			"first_offset", letters[0].FirstOffset, "last_offset", last)
 		return last + 1, nil
 	}
+	prefix := tenant.PrefixOf(p.group.id)
+	name = prefix.Add(name)
 	ctx, cancel := context.WithTimeout(p.ctx, callTimeout)
 	defer cancel()
 	source, topic, configs := image.Topic(p.replica.Key().TopicID), image.TopicByName(name), image.Config(metadata.ResourceTopic, name)
@@ -72,7 +75,7 @@ func (p *partition) forward(letters []sharewindow.DeadLetter) (endOffset int64, 
 	if err != nil {
 		return 0, err
 	}
-	b := newLetterBatch(p, source.Name, min(limits.MaxMessageBytes, limits.SegmentBytes), settings.CopyDeadLetters)
+	b := newLetterBatch(p, prefix.Cut(source.Name), min(limits.MaxMessageBytes, limits.SegmentBytes), settings.CopyDeadLetters)
 	if endOffset, err = b.fill(letters); err != nil || b.builder.Count() == 0 {
 		return endOffset, err
 	}

@@ -6,6 +6,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/storaged/internal/sharewindow"
 )
 
@@ -64,7 +65,7 @@ func (b *letterBatch) headers(offset int64, l sharewindow.DeadLetter) []recordba
 		{Key: "__dlq.errors.topic", Value: []byte(b.sourceTopic)},
 		{Key: "__dlq.errors.partition", Value: strconv.AppendInt(nil, int64(b.partition.replica.Key().Partition), 10)},
 		{Key: "__dlq.errors.offset", Value: strconv.AppendInt(nil, offset, 10)},
-		{Key: "__dlq.errors.group", Value: []byte(b.partition.group.id)},
+		{Key: "__dlq.errors.group", Value: []byte(tenant.PrefixOf(b.partition.group.id).Cut(b.partition.group.id))},
 		{Key: "__dlq.errors.delivery.count", Value: strconv.AppendInt(nil, int64(l.DeliveryCount), 10)},
 		{Key: "__dlq.errors.message", Value: []byte(message)},
 	}

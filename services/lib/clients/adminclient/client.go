@@ -1,0 +1,54 @@
+// Package adminclient calls the JSON routes of admin ports for the command line. It must never interpret a response.
+package adminclient
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"chancery.example/chancery.git/services/lib/mtls"
+)
+
+// Client calls the admin ports of one kind of process.
+type Client struct {
+	// Of describes that kind in errors, as in "a gateway".
+	Of string
+	// Keystore and Truststore are PEM files. With them the client uses TLS.
+	Keystore, Truststore string
+}
+
+// Ask calls a route and decodes its response.
+func (c Client) Ask(ctx context.Context, method, address, path string, q url.Values, into any) error {
+	scheme, client := "http://", http.DefaultClient
+	if c.Keystore != "" {
+		id, err := mtls.Load(mtls.Config{Keystore: c.Keystore, Truststore: c.Truststore, Logger: slog.New(slog.DiscardHandler)})
+		if err != nil {
+			return err
+		}
+		// A process that runs everything may hold any service's certificate.
+		scheme, client = "https://", &http.Client{Transport: &http.Transport{TLSClientConfig: id.ClientConfig(mtls.Services()...)}}
+		defer client.CloseIdleConnections()
+	}
+	req, err := http.NewRequestWithContext(ctx, method, scheme+address+path+"?"+q.Encode(), nil)
+	if err != nil {
+		return err
+	}
+	resp, err := client.Do(req)
+	if err != nil {
+		return fmt.Errorf("%w: is this the admin port (admin.listeners) of %s?", err, c.Of)
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusNotFound {
+		return fmt.Errorf("%s is not the admin port of %s", address, c.Of)
+	}
+	if resp.StatusCode != http.StatusOK {
+		text, _ := io.ReadAll(io.LimitReader(resp.Body, 4096)) // A partial reason is still worth showing.
+		return fmt.Errorf("%s: %s: %s", address, resp.Status, strings.TrimSpace(string(text)))
+	}
+	return json.NewDecoder(resp.Body).Decode(into)
+}
