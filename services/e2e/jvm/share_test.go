@@ -3,7 +3,7 @@
 package jvm
 
 import (
-"fmt"
+	"fmt"
 	"strings"
 	"testing"
 
