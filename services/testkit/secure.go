@@ -9,7 +9,7 @@ import (
 	"chancery.example/chancery.git/services/app/playground"
 )
 
-// SecureEnv, when set, makes every playground of a test run secure.
+// SecureEnv names the variable that makes every playground of a test run secure.
 const SecureEnv = "CHANCERY_E2E_SECURE"
 
 // Login is how the super user connects to a secure playground: SASL PLAIN or SCRAM over TLS.

@@ -34,7 +34,7 @@ func TestTable(t *testing.T) {
 			case 0, 1:
 				c := change{key: key{
 					rapid.SampledFrom([]string{"g", "h"}).Draw(t, "group"),
-					kafka.TopicPartition{rapid.SampledFrom([]string{"t", "u"}).Draw(t, "topic"), rapid.Int32Range(0, 2).Draw(t, "partition")},
+					kafka.TopicPartition{Topic: rapid.SampledFrom([]string{"t", "u"}).Draw(t, "topic"), Partition: rapid.Int32Range(0, 2).Draw(t, "partition")},
 				}}
 				if rapid.Bool().Draw(t, "value") {
 					c.v = &Value{}

@@ -156,7 +156,7 @@ func TestEpochsUsedUp(t *testing.T) {
 			t.Fatalf("got %+v, want ProducerID 5, Epoch math.MaxInt16", m)
 		}
 		// While the markers are being written the new id waits, though it is not the transaction's yet.
-		early := w.Do(&Add{ID: "tx", Producer: r.Producer, Version: 2, Partitions: []kafka.TopicPartition{{"t", 1}}})
+		early := w.Do(&Add{ID: "tx", Producer: r.Producer, Version: 2, Partitions: []kafka.TopicPartition{{Topic: "t", Partition: 1}}})
 		w.Silent(early)
 		if reload {
 			w.reload()
@@ -187,8 +187,8 @@ func TestCommandsWaitForTheEnd(t *testing.T) {
 	w.mustAdd(p, 0, 0)
 	w.end(p, 0, true)
 	repeated := w.Do(&End{ID: "tx", Producer: p, Commit: true, NewProducerID: none})
-	first := w.Do(&Add{ID: "tx", Producer: p, Partitions: []kafka.TopicPartition{{"t", 1}}})
-	second := w.Do(&Add{ID: "tx", Producer: p, Partitions: []kafka.TopicPartition{{"t", 2}}})
+	first := w.Do(&Add{ID: "tx", Producer: p, Partitions: []kafka.TopicPartition{{Topic: "t", Partition: 1}}})
+	second := w.Do(&Add{ID: "tx", Producer: p, Partitions: []kafka.TopicPartition{{Topic: "t", Partition: 2}}})
 	fenced := w.Do(&End{ID: "tx", Producer: Producer{p.ID, p.Epoch + 1}, Commit: true, NewProducerID: none})
 	for _, ticket := range []Ticket{repeated, first, second} {
 		w.Silent(ticket)
@@ -219,7 +219,7 @@ func TestNextTransactionSharesTheAppend(t *testing.T) {
 		next := w.end(p, 2, true).Producer
 		w.Manual = true
 		add := func() Ticket {
-			return w.Do(&Add{ID: "tx", Producer: next, Version: 2, Partitions: []kafka.TopicPartition{{"t", 1}}})
+			return w.Do(&Add{ID: "tx", Producer: next, Version: 2, Partitions: []kafka.TopicPartition{{Topic: "t", Partition: 1}}})
 		}
 		first := add()
 		w.written()
@@ -266,7 +266,7 @@ func TestTransactionsEndTogether(t *testing.T) {
 	var waiting []Ticket
 	for _, id := range ids {
 		p := producers[id]
-		waiting = append(waiting, w.Do(&Add{ID: id, Producer: Producer{p.ID, p.Epoch + 1}, Version: 2, Partitions: []kafka.TopicPartition{{"t", 0}}}))
+		waiting = append(waiting, w.Do(&Add{ID: id, Producer: Producer{p.ID, p.Epoch + 1}, Version: 2, Partitions: []kafka.TopicPartition{{Topic: "t", Partition: 0}}}))
 	}
 	for range 4 {
 		w.Commit()
@@ -285,7 +285,7 @@ func TestCommandsDoNotWaitForEver(t *testing.T) {
 	p := w.begin()
 	w.mustAdd(p, 2, 0)
 	r := w.end(p, 2, true)
-	add := w.Do(&Add{ID: "tx", Producer: r.Producer, Version: 2, Partitions: []kafka.TopicPartition{{"t", 1}}})
+	add := w.Do(&Add{ID: "tx", Producer: r.Producer, Version: 2, Partitions: []kafka.TopicPartition{{Topic: "t", Partition: 1}}})
 	end := w.Do(&End{ID: "tx", Producer: r.Producer, Version: 2, NewProducerID: none})
 	w.After(parkTime)
 	if code := reply[errcode.Code](w, add); code != errcode.ConcurrentTransactions {

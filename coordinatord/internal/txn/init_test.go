@@ -26,7 +26,7 @@ func TestFirstInitGivesANewProducer(t *testing.T) {
 func TestInitByState(t *testing.T) {
 	const last = math.MaxInt16 - 1
 	expect := func(id int64, epoch int16) *Producer { return &Producer{id, epoch} }
-	parts := map[kafka.TopicPartition]struct{}{{"t", 0}: {}}
+	parts := map[kafka.TopicPartition]struct{}{{Topic: "t", Partition: 0}: {}}
 	for _, x := range []struct {
 		name     string
 		is       Transaction
@@ -108,7 +108,7 @@ func TestFencingWithTheLastEpoch(t *testing.T) {
 	for _, version := range []int16{1, 2} {
 		w := newWorld(t)
 		w.version = version
-		w.put(Transaction{ProducerID: 5, Epoch: math.MaxInt16 - 1, State: Ongoing, Partitions: map[kafka.TopicPartition]struct{}{{"t", 0}: {}}, StartMs: w.Now.UnixMilli()})
+		w.put(Transaction{ProducerID: 5, Epoch: math.MaxInt16 - 1, State: Ongoing, Partitions: map[kafka.TopicPartition]struct{}{{Topic: "t", Partition: 0}: {}}, StartMs: w.Now.UnixMilli()})
 		if r := w.init(Init{ID: "tx"}); r.Code != errcode.ConcurrentTransactions {
 			t.Fatalf("init: got %+v, want Code ConcurrentTransactions", r)
 		}
@@ -127,7 +127,7 @@ func TestFencingWithTheLastEpoch(t *testing.T) {
 // TestAbortAtTheLargestEpoch: an id whose epoch is already the largest can be aborted, and goes on.
 func TestAbortAtTheLargestEpoch(t *testing.T) {
 	w := newWorld(t)
-	w.put(Transaction{ProducerID: 5, Epoch: math.MaxInt16, State: Ongoing, Partitions: map[kafka.TopicPartition]struct{}{{"t", 0}: {}}, StartMs: w.Now.UnixMilli()})
+	w.put(Transaction{ProducerID: 5, Epoch: math.MaxInt16, State: Ongoing, Partitions: map[kafka.TopicPartition]struct{}{{Topic: "t", Partition: 0}: {}}, StartMs: w.Now.UnixMilli()})
 	if r := w.init(Init{ID: "tx"}); r.Code != errcode.ConcurrentTransactions || w.markers[0].Epoch != math.MaxInt16 {
 		t.Fatalf("init: got %+v, want Code ConcurrentTransactions, w.markers[0].Epoch math.MaxInt16", r)
 	}

@@ -83,8 +83,8 @@ func TestAnswersWaitForTheLog(t *testing.T) {
 	w := newWorld(t)
 	p := w.begin()
 	w.Manual = true
-	add := w.Do(&Add{ID: "tx", Producer: p, Partitions: []kafka.TopicPartition{{"t", 0}}})
-	verify := w.Do(&Verify{ID: "tx", Producer: p, Partitions: []kafka.TopicPartition{{"t", 0}}})
+	add := w.Do(&Add{ID: "tx", Producer: p, Partitions: []kafka.TopicPartition{{Topic: "t", Partition: 0}}})
+	verify := w.Do(&Verify{ID: "tx", Producer: p, Partitions: []kafka.TopicPartition{{Topic: "t", Partition: 0}}})
 	end := w.Do(&End{ID: "tx", Producer: p, Commit: true, NewProducerID: none})
 	for _, ticket := range []Ticket{add, verify, end} {
 		w.Silent(ticket)
@@ -99,7 +99,7 @@ func TestAnswersWaitForTheLog(t *testing.T) {
 	}
 	w.Manual = false
 	w.mustAdd(p, 0, 1)
-	if s := w.state(Ongoing); !maps.Equal(s.Partitions, map[kafka.TopicPartition]struct{}{{"t", 1}: {}}) {
+	if s := w.state(Ongoing); !maps.Equal(s.Partitions, map[kafka.TopicPartition]struct{}{{Topic: "t", Partition: 1}: {}}) {
 		t.Fatalf("state: got %+v, want Partitions map[kafka.TopicPartition]struct{}{{'t', 1}: {}}", s)
 	}
 }
@@ -185,7 +185,7 @@ func TestTimeOut(t *testing.T) {
 
 func TestTimeOutWithTheLastEpochNeedsAProducerID(t *testing.T) {
 	w := newWorld(t)
-	w.put(Transaction{ProducerID: 5, Epoch: 32766, State: Ongoing, StartMs: w.Now.UnixMilli(), Partitions: map[kafka.TopicPartition]struct{}{{"t", 0}: {}}})
+	w.put(Transaction{ProducerID: 5, Epoch: 32766, State: Ongoing, StartMs: w.Now.UnixMilli(), Partitions: map[kafka.TopicPartition]struct{}{{Topic: "t", Partition: 0}: {}}})
 	w.After(71 * time.Second)
 	c := w.abandoned[0]
 	if r := reply[EndReply](w, w.Do(&c)); !r.NeedsID {
@@ -207,7 +207,7 @@ func TestTimeOutWithTheLastEpochNeedsAProducerID(t *testing.T) {
 func TestLateAbortAfterATimeOut(t *testing.T) {
 	for _, epoch := range []int16{3, 32766} {
 		w := newWorld(t)
-		w.put(Transaction{ProducerID: 5, Epoch: epoch, State: Ongoing, ClientVersion: 2, StartMs: w.Now.UnixMilli(), Partitions: map[kafka.TopicPartition]struct{}{{"t", 0}: {}}})
+		w.put(Transaction{ProducerID: 5, Epoch: epoch, State: Ongoing, ClientVersion: 2, StartMs: w.Now.UnixMilli(), Partitions: map[kafka.TopicPartition]struct{}{{Topic: "t", Partition: 0}: {}}})
 		w.After(71 * time.Second)
 		c := w.abandoned[0]
 		c.NewProducerID = 77
@@ -236,7 +236,7 @@ func TestIDsExpire(t *testing.T) {
 	w := newWorld(t)
 	p := w.begin()
 	w.mustAdd(p, 0, 0)
-	w.put(Transaction{ProducerID: p.ID, Epoch: p.Epoch, State: Ongoing, TimeoutMs: noTimeout, StartMs: w.Now.UnixMilli(), UpdatedMs: w.Now.UnixMilli(), Partitions: map[kafka.TopicPartition]struct{}{{"t", 0}: {}}})
+	w.put(Transaction{ProducerID: p.ID, Epoch: p.Epoch, State: Ongoing, TimeoutMs: noTimeout, StartMs: w.Now.UnixMilli(), UpdatedMs: w.Now.UnixMilli(), Partitions: map[kafka.TopicPartition]struct{}{{Topic: "t", Partition: 0}: {}}})
 	w.After(48 * time.Hour)
 	w.state(Ongoing)
 	if len(w.abandoned) != 0 {
@@ -274,7 +274,7 @@ func TestStatesThatExpire(t *testing.T) {
 			began := w.Now
 			tx := Transaction{ProducerID: p.ID, Epoch: p.Epoch, State: state, TimeoutMs: noTimeout, StartMs: began.UnixMilli(), UpdatedMs: began.UnixMilli()}
 			if !expires {
-				tx.Partitions = map[kafka.TopicPartition]struct{}{{"t", 0}: {}}
+				tx.Partitions = map[kafka.TopicPartition]struct{}{{Topic: "t", Partition: 0}: {}}
 			}
 			w.put(tx)
 			if waits {
@@ -298,7 +298,7 @@ func TestList(t *testing.T) {
 	for i, id := range []string{"a", "ab", "b"} {
 		w.init(Init{ID: id})
 		if i > 0 {
-			w.Do(&Add{ID: id, Producer: Producer{1001 + int64(i), 0}, Partitions: []kafka.TopicPartition{{"t", 0}}})
+			w.Do(&Add{ID: id, Producer: Producer{1001 + int64(i), 0}, Partitions: []kafka.TopicPartition{{Topic: "t", Partition: 0}}})
 		}
 	}
 	w.Now = w.Now.Add(5 * time.Second)

@@ -15,8 +15,12 @@ import (
 )
 
 // outsideLogin answers SaslHandshake and SaslAuthenticate. Those of a login never get here: the listener handles them.
-func outsideLogin[Q kmsg.Request](_ *Handlers, _ context.Context, _ *Request, q Q) (kmsg.Response, error) {
-	return sasl.IllegalState(q), nil
+func (h *Handlers) outsideLogin(_ context.Context, r *Request) (*wire.Message, error) {
+	q, err := api.Decode(r.Key, r.Version, r.Body)
+	if err != nil {
+		return nil, wire.ErrMalformed
+	}
+	return h.encode(r, sasl.IllegalState(q)), nil
 }
 
 // guardTokenAPI makes a delegation token API reject connections that may not use it, which Kafka does before it checks ACLs.

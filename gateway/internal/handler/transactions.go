@@ -125,8 +125,7 @@ func (h *Handlers) listTransactions(ctx context.Context, r *Request, q *kmsg.Lis
 	resp := kmsg.NewPtrListTransactionsResponse()
 	if p := q.TransactionalIDPattern; p != nil && *p != "" {
 		if _, err := regexp.Compile(*p); err != nil {
-			resp.ErrorCode = int16(errcode.InvalidRegularExpression)
-			return resp, nil
+			return api.ErrorResponse(q, errcode.InvalidRegularExpression.Wrap(err)), nil
 		}
 	}
 	topic := h.Image().TopicByName(metadata.TransactionShard.Topic())

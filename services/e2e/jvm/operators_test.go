@@ -219,7 +219,7 @@ func (o *operator) testDisks(t *testing.T) {
 	o.fill(t, "disks", 2000)
 	from, to := o.dirs(1)[0], o.dirs(1)[1]
 	if _, err := os.Stat(filepath.Join(from, "disks-0")); err != nil {
-		from, to = to, from
+		to = from
 	}
 	path := plan(t, "disks", [][]int32{{1}}, [][]string{{to}})
 	o.run(t, reassignTool, "--execute", "--reassignment-json-file", path, "--replica-alter-log-dirs-throttle", slowly).ok().

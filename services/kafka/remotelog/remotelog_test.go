@@ -68,7 +68,7 @@ func TestBytes(t *testing.T) {
 			"0000000000000005" + "0000000000000009" + "00000001" + "0000000000000007" + "0000000000000008" +
 			"02" + "00000002" + "0000000000000005" + "00" + "00000064" + "00" + "00" + "01000101": &Segment{
 			Topic: "t", Partition: kafka.TopicIDPartition{TopicID: id, Partition: 3}, ID: id, StartOffset: 5, EndOffset: 9, BrokerID: 1, MaxTimestampMs: 7, EventTimestampMs: 8,
-			LeaderEpochs: []kafka.EpochStart{{2, 5}}, SizeBytes: 100, TxnIndexEmpty: true,
+			LeaderEpochs: []kafka.EpochStart{{Epoch: 2, StartOffset: 5}}, SizeBytes: 100, TxnIndexEmpty: true,
 		},
 		"010100" + "0274" + hex.EncodeToString(id[:]) + "00000003" + "00" + hex.EncodeToString(id[:]) + "00" +
 			"00000001" + "0000000000000008" + "03abcd" + "01" + "00": &SegmentUpdate{
@@ -101,7 +101,7 @@ func TestMayFollow(t *testing.T) {
 
 func FuzzDecode(f *testing.F) {
 	id := uuid.Random()
-	f.Add(Append(nil, &Segment{Topic: "t", ID: id, LeaderEpochs: []kafka.EpochStart{{1, 2}}, TxnIndexEmpty: true, CustomMetadata: []byte("x")}))
+	f.Add(Append(nil, &Segment{Topic: "t", ID: id, LeaderEpochs: []kafka.EpochStart{{Epoch: 1, StartOffset: 2}}, TxnIndexEmpty: true, CustomMetadata: []byte("x")}))
 	f.Add(Append(nil, &SegmentUpdate{Topic: "t", ID: id}))
 	f.Add(Append(nil, &PartitionDelete{Topic: "t"}))
 	f.Fuzz(func(t *testing.T, b []byte) {
