@@ -9,7 +9,7 @@ import (
 	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
-// Offer answers the command line on an admin port.
+// Offer registers the routes that the command line uses on an admin port.
 func (s *Server) Offer(a *telemetry.Admin) {
 	a.Handle("GET "+tieringclient.StatusPath, telemetry.Observe, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, s.Status()) })
 	a.Handle("GET "+tieringclient.CheckPath, telemetry.Inspect, func(w http.ResponseWriter, r *http.Request) {
@@ -44,6 +44,6 @@ func (s *Server) check(w http.ResponseWriter, r *http.Request, o CheckOptions) {
 
 func writeJSON(w http.ResponseWriter, v any) {
 	w.Header().Set("Content-Type", "application/json")
-	// A client that has gone away is no concern of ours.
+	// Ignore write errors: the client has disconnected.
 	_ = json.NewEncoder(w).Encode(v)
 }

@@ -21,22 +21,22 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
-// CheckOptions say what Check does beside comparing.
+// CheckOptions control what Check does in addition to comparing.
 type CheckOptions struct {
-	// Repair deletes objects that the metadata does not know, and ends uploads that were never finished, both only when they
-	// are older than OlderThan. It also restores missing and damaged segments from replicas.
+	// Repair deletes objects unknown to the metadata and aborts incomplete uploads, in both cases only if they are older than
+	// OlderThan. It also restores missing and damaged segments from replicas.
 	Repair    bool
 	OlderThan time.Duration
 	// ForgetMissing and ForgetDamaged give up such segments if no replica has their records.
 	ForgetMissing, ForgetDamaged bool
-	// Former are prefixes of keys that were rsm.config.prefix once. Objects below them are compared, too.
+	// Former lists previous values of rsm.config.prefix. Objects under them are compared too.
 	Former []string
 	// Verify reads every segment and compares it with its checksums. Those that a consumer found corrupt are always read.
 	Verify bool
 }
 
-// Check compares the store with the metadata of the shards that this instance owns. Only their owner may tell an orphan: it
-// knows of every copy before its object is there.
+// Check compares the store with the metadata of the shards that this instance owns. Only their owner can identify an
+// orphan: it knows of every copy before its object exists.
 func (s *Server) Check(ctx context.Context, o CheckOptions) (*tieringclient.CheckReport, error) {
 	inventory, ok := s.store.(objectstore.Inventory)
 	if !s.settings.enabled || !ok {
@@ -72,21 +72,21 @@ type check struct {
 	options   CheckOptions
 	began     time.Time
 	shards    map[int32]ownedShard
-	// found are the objects of segments of these shards, by key.
+	// found holds the segment objects of these shards, by key.
 	found  map[string]found
 	report tieringclient.CheckReport
 	// suspect are the segments that a read has found corrupt.
 	suspect map[uuid.UUID]bool
 }
 
-// found is an object of a listing.
+// found is a listed object.
 type found struct {
 	objectstore.Object
 	// former is the prefix that the listing was of; nil for the current one.
 	former *string
 }
 
-// list takes in what is in the store.
+// list collects the objects in the store.
 func (c *check) list(ctx context.Context) error {
 	prefixes := []*string{nil}
 	for i := range c.options.Former {
@@ -107,7 +107,7 @@ func (c *check) failed(err error) {
 	}
 }
 
-// visit takes an object of the store in.
+// visit records one listed object.
 func (c *check) visit(o found) error {
 	if o.Segment == nil {
 		c.report.Differences = append(c.report.Differences, tieringclient.Difference{Kind: "foreign", Key: o.Key, Bytes: o.SizeBytes})
@@ -156,7 +156,7 @@ func (c *check) segment(ctx context.Context, owned ownedShard, e *remotestate.En
 	}
 	switch {
 	case e.State == remotelog.CopyStarted && !c.server.passRuns(e.Partition):
-		// The next pass over the partition begins to delete it; as long as there is none, it stays.
+		// The next pass over the partition starts deleting it; until then it stays.
 		d.Kind, d.Bytes = "unfinished", object.SizeBytes
 	case e.State == remotelog.DeleteStarted && c.began.Sub(time.UnixMilli(e.EventTimestampMs)) >= saturate.Add(c.options.OlderThan, deleteAge):
 		// Passes keep trying. That it has taken so long means that the store refuses.
@@ -229,7 +229,7 @@ func (c *check) repair(ctx context.Context, owned ownedShard, e *remotestate.Ent
 	d.Repaired, d.Detail = err == nil, strings.TrimPrefix(d.Detail+"; "+outcome, "; ")
 }
 
-// isGone asks the store itself whether a segment's log is not there; an error means that nobody knows.
+// isGone asks the store directly whether a segment's log is missing; an error means the result is unknown.
 func (c *check) isGone(ctx context.Context, m *objectstore.SegmentMetadata) (bool, error) {
 	body, err := c.server.store.FetchLogSegment(ctx, m, 0, 1)
 	if err == nil {
@@ -242,7 +242,7 @@ func (c *check) isGone(ctx context.Context, m *objectstore.SegmentMetadata) (boo
 	return false, err
 }
 
-// isListed asks the store again for an object: one that was listed may have been deleted since, and with it what was known of it.
+// isListed rechecks that an object exists: it may have been deleted since the listing, along with its metadata.
 func (c *check) isListed(ctx context.Context, key string, p kafka.TopicIDPartition, former *string) (there bool, err error) {
 	err = c.inventory.ListObjects(ctx, objectstore.Scope{TopicID: p.TopicID, Partition: p.Partition, Former: former}, func(o objectstore.Object) error {
 		there = there || o.Key == key
@@ -251,7 +251,7 @@ func (c *check) isListed(ctx context.Context, key string, p kafka.TopicIDPartiti
 	return there, err
 }
 
-// orphan deals with an object that no segment has. A copy may have begun since the metadata was looked at.
+// orphan handles an object that belongs to no segment. A copy may have started since the metadata was read.
 func (c *check) orphan(ctx context.Context, key string, o found) {
 	p := kafka.TopicIDPartition{TopicID: o.Segment.TopicID, Partition: o.Segment.Partition}
 	number, _ := shardOf(c.server.image.Load(), p)
@@ -282,18 +282,17 @@ func (c *check) orphan(ctx context.Context, key string, o found) {
 }
 
 const (
-	// deleteAge is how long deletions may take, besides CheckOptions.OlderThan, until that is remarkable.
+	// deleteAge is how long a deletion may take, on top of CheckOptions.OlderThan, before it is reported.
 	deleteAge = 10 * time.Minute
 
-	// sweepInterval is how often an instance looks for what nobody knows of any more, and sweepAge how old that has to be.
+	// sweepInterval is how often an instance looks for orphans, and sweepAge is their minimum age.
 	sweepInterval = 24 * time.Hour
 	sweepAge      = 24 * time.Hour
-	// firstSweep is how long after its start an instance sweeps first.
+	// firstSweep is the delay between startup and the first sweep.
 	firstSweep = time.Hour
 )
 
-// sweep deletes, from time to time, objects and uploads that were left behind: by an instance that was cut off while it copied,
-// most of all.
+// sweep periodically deletes leftover objects and uploads, mostly those of an instance that was cut off during a copy.
 func (s *Server) sweep(ctx context.Context) {
 	timer := time.NewTimer(firstSweep)
 	defer timer.Stop()

@@ -17,7 +17,7 @@ import (
 	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
-// Config says who this instance is. What Kafka calls broker configs comes as Properties.
+// Config identifies this instance. Kafka's broker configs are passed in Properties.
 type Config struct {
 	NodeID    int32
 	ClusterID string
@@ -26,20 +26,19 @@ type Config struct {
 	// Endpoints are the addresses that the instance is registered with.
 	Endpoints []metadata.Endpoint
 	Version   string
-	// Properties are the settings as given at start, by Kafka's names; what is missing has its default. These are read:
+	// Properties are the startup settings, by Kafka's names; missing ones take their defaults. These are read:
 	// remote.log.storage.system.enable, without which the instance does nothing, remote.log.storage.manager.class.name and
 	// .impl.prefix with the store's own settings, remote.log.manager.task.interval.ms, .task.retry.backoff.ms,
-	// .task.retry.backoff.max.ms, .task.retry.jitter, .copier.thread.pool.size, .copy and .fetch.max.bytes.per.second with
-	// their windows, remote.log.reader.threads, remote.log.reader.max.pending.tasks,
-	// remote.log.index.file.cache.total.size.bytes, remote.log.metadata.custom.metadata.max.bytes, the settings of
-	// __remote_log_metadata (rlmm.config.), and what topics have by default. The sizes of pools and of the cache, and the quotas,
-	// follow what is altered in the cluster.
+	// .task.retry.backoff.max.ms, .task.retry.jitter, .copier.thread.pool.size, .copy and .fetch.max.bytes.per.second with their
+	// windows, remote.log.reader.threads, remote.log.reader.max.pending.tasks, remote.log.index.file.cache.total.size.bytes,
+	// remote.log.metadata.custom.metadata.max.bytes, the settings of __remote_log_metadata (rlmm.config.), and the topic
+	// defaults. Pool sizes, the cache size and the quotas follow dynamic config changes.
 	Properties map[string]string
 	// Step is called at each named step of a copy or a deletion, for tests that stop there; nil outside tests.
 	Step func(name string) error
 }
 
-// Metadata is the instance's view of the metadata log; *metadata.Follower is one.
+// Metadata is the instance's view of the metadata log; *metadata.Follower implements it.
 type Metadata interface {
 	Image() *metadata.Image
 	Await(ctx context.Context, offset int64) error
@@ -86,13 +85,13 @@ func newSettings(c Config) settings {
 	return s
 }
 
-// store are the settings of the store and of its reader.
+// store holds the settings of the store and of its reader.
 func (s *settings) store(c Config, clusterID string) (*registry.Config, error) {
 	return registry.Parse(c.Properties, s.node.String("remote.log.storage.manager.impl.prefix"), clusterID)
 }
 
-// open creates the store and its reader that the settings name. The cluster's id, which is a part of keys, may be known only
-// when the metadata is.
+// open creates the configured store and its reader. The cluster id, which is part of the keys, may be unknown until the
+// metadata has loaded.
 func open(ctx context.Context, c Config, s settings, deps Deps) (objectstore.RemoteStorageManager, *coldread.Reader, error) {
 	store, err := s.store(c, deps.Metadata.Image().ClusterID())
 	if err != nil {

@@ -10,9 +10,9 @@ import (
 	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
-// limits are the bounds of an instance that broker configs set, and that follow what is altered in the cluster while it runs.
+// limits are the instance's limits from broker configs. They follow dynamic config changes.
 type limits struct {
-	// copying and fetching bound the bytes that are copied and read in a second.
+	// copying and fetching bound the bytes that are copied and read per second.
 	copying, fetching *ratelimit.Limiter
 	// passes is how many partitions are processed at the same time, readers has a slot for each read.
 	passes  atomic.Int64
@@ -34,7 +34,7 @@ func newLimiter(node *configdef.Node, of string) *ratelimit.Limiter {
 		time.Duration(node.Int(prefix+".quota.window.size.seconds"))*time.Second))
 }
 
-// set takes limits over, also for copies and reads that wait.
+// set applies new limits, including to copies and reads that are already waiting.
 func (l *limits) set(node *configdef.Node) {
 	l.copying.SetRate(float64(node.Long("remote.log.manager.copy.max.bytes.per.second")))
 	l.fetching.SetRate(float64(node.Long("remote.log.manager.fetch.max.bytes.per.second")))
@@ -43,7 +43,7 @@ func (l *limits) set(node *configdef.Node) {
 	l.indexBytes.Store(node.Long("remote.log.index.file.cache.total.size.bytes"))
 }
 
-// followLimits takes over the limits that hold in the cluster now: those of all nodes, and of the node with this instance's id.
+// followLimits applies the current dynamic limits: the cluster-wide ones and those of the node with this instance's id.
 func (s *Server) followLimits(image *metadata.Image) {
 	own := image.Config(metadata.ResourceBroker, strconv.Itoa(int(s.config.NodeID)))
 	s.settings.limits.set(s.settings.node.WithDynamic(image.Config(metadata.ResourceBroker, ""), own))

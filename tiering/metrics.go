@@ -68,13 +68,13 @@ func (s *Server) collect(to *telemetry.Scrape) {
 	}
 }
 
-// topicKeeper is a store that counts by topic, and has to be told which topics there are no more.
+// topicKeeper is a store that keeps per-topic metrics and must be notified of deleted topics.
 type topicKeeper interface {
 	KeepTopics(wanted func(topic string) bool)
 }
 
-// wantedTopics tells topics that exist, or that something remote is left of, from those whose metrics are worth nothing any more. The
-// mutex is held.
+// wantedTopics selects the topics whose metrics are still needed: those that exist or still have remote data. The caller holds the
+// mutex.
 func (s *Server) wantedTopics() func(topic string) bool {
 	left := map[string]bool{}
 	for _, t := range s.tasks {

@@ -24,13 +24,13 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
-// reads is what cold reads need.
+// reads holds the state for cold reads.
 type reads struct {
 	// waiting counts reads that want a slot (remote.log.reader.threads).
 	waiting atomic.Int64
 
 	mu sync.Mutex
-	// logs are the leaders' logs as the last passes or reads have learned them.
+	// logs caches the leaders' logs as last seen by a pass or read.
 	logs map[kafka.TopicIDPartition]*history
 }
 
@@ -38,12 +38,12 @@ type reads struct {
 type history struct {
 	log   remotestate.Log
 	epoch int32
-	// view is what segments was made of.
+	// view is the view that segments was built from.
 	view     *remotestate.View
 	segments []coldread.Segment
 }
 
-// learn keeps what a leader has said of its log, unless a later one has spoken already.
+// learn caches a leader's description of its log, unless a newer leader's is already cached.
 func (r *reads) learn(p kafka.TopicIDPartition, log remotestate.Log, epoch int32) *history {
 	h := &history{log: log, epoch: epoch}
 	r.mu.Lock()
@@ -57,7 +57,7 @@ func (r *reads) learn(p kafka.TopicIDPartition, log remotestate.Log, epoch int32
 	return h
 }
 
-// keep drops what is known of all partitions but some. A read may have learned of one that was not ours any more by then.
+// keep evicts all partitions except the given ones. A read may have cached one that this instance no longer owned.
 func (r *reads) keep(ours map[kafka.TopicIDPartition]bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -199,7 +199,7 @@ func (g service) Read(ctx context.Context, req *tieringv1.ReadRequest) (*storage
 	return resp, err
 }
 
-// countersOf are the counters of a partition's topic.
+// countersOf returns the counters of a partition's topic.
 func (s *Server) countersOf(p kafka.TopicIDPartition) *keeper.Counters {
 	if topic := s.image.Load().Topic(p.TopicID); topic != nil {
 		return s.env.Metrics.Of(topic.Name)
@@ -208,8 +208,8 @@ func (s *Server) countersOf(p kafka.TopicIDPartition) *keeper.Counters {
 }
 
 func (s *Server) read(ctx context.Context, o ownedShard, p kafka.TopicIDPartition, req *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
-	// Beyond an offset that two leaders have alike, their histories may differ: only that of the leader that was asked counts.
-	// It also has to reach the local log, or the markers of aborted transactions in between would be missed.
+	// Two leaders' histories may diverge after a common offset, so only the history of the leader that was asked is valid. It
+	// must also reach the local log, or abort markers in between would be missed.
 	offset := req.GetFetchOffset()
 	h, err := s.history(ctx, o, p, req.GetLeaderEpoch(), func(h *history) bool {
 		return h.holds(offset, req.GetEpoch()) && h.reaches(req.GetLimitOffset())

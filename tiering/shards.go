@@ -20,7 +20,7 @@ import (
 type shard = statemachine.Shard[remotestate.Command, remotelog.Record, remotestate.Reply]
 
 const (
-	// maxBatchBytes bounds a batch of records, each of which takes some hundred bytes.
+	// maxBatchBytes bounds a batch of records, each of which takes a few hundred bytes.
 	maxBatchBytes = 256 << 10
 	// maxQueuedBytes bounds the records of one shard that wait for its log.
 	maxQueuedBytes = 4 << 20
@@ -30,7 +30,7 @@ const (
 	answerTimeout = 30 * time.Second
 )
 
-// shardSet is the shards that the metadata gives to this instance.
+// shardSet holds the shards that the metadata assigns to this instance.
 type shardSet = shards.Set[remotestate.Command, remotelog.Record, remotestate.Reply]
 
 // ownedShard is one of them; passes over its partitions run in its context.
@@ -38,7 +38,7 @@ type ownedShard struct {
 	*shards.Owned[remotestate.Command, remotelog.Record, remotestate.Reply]
 }
 
-// serving are the shards that have been loaded, by number.
+// serving returns the loaded shards, by number.
 func (s *Server) serving() map[int32]ownedShard {
 	serving := map[int32]ownedShard{}
 	for number, o := range s.shards.All() {
@@ -54,7 +54,7 @@ type images struct{ Metadata }
 
 func (i images) Image() metadata.Reader { return i.Metadata.Image() }
 
-// publish follows which shards are ours, and wakes the loop for partitions whose leader or configs have changed.
+// publish tracks shard ownership, and wakes the loop for partitions whose leader or configs have changed.
 func (s *Server) publish(ctx context.Context, delta *metadata.Delta, image *metadata.Image) {
 	s.image.Store(image)
 	for resource := range delta.Configs() {
@@ -69,8 +69,8 @@ func (s *Server) publish(ctx context.Context, delta *metadata.Delta, image *meta
 	s.noteChanges(delta)
 }
 
-// reportMissingStore complains, once, where tiered storage is off although topics are tiered: an operator has to know why what is remote
-// cannot be read.
+// reportMissingStore logs once if tiered storage is disabled although some topics are tiered, so that the operator knows why remote
+// data cannot be read.
 func (s *Server) reportMissingStore(_ context.Context, delta *metadata.Delta, image *metadata.Image) {
 	if s.missed.Load() {
 		return
@@ -117,7 +117,7 @@ func (s *Server) newShard(spec shards.Spec) *shard {
 	})
 }
 
-// shardOf is the number of the shard that keeps a partition's records; false while the topic does not exist.
+// shardOf returns the number of the shard that keeps a partition's records; false while the topic does not exist.
 func shardOf(image *metadata.Image, p kafka.TopicIDPartition) (int32, bool) {
 	topic := image.TopicByName(internaltopic.RemoteLogMetadata)
 	if topic == nil || len(topic.Partitions) == 0 {

@@ -17,7 +17,7 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
-// task is the passes over one partition, one after the other. The server's mutex guards it, but for lag while a pass runs.
+// task tracks the sequential passes over one partition. The server's mutex guards it, except for lag while a pass runs.
 type task struct {
 	topic   string
 	due     time.Time
@@ -33,10 +33,10 @@ type task struct {
 }
 
 const (
-	// The loop looks for passes that are due at least this often, and no more often than that.
+	// Bounds on how often the loop looks for passes that are due.
 	minTick = 5 * time.Millisecond
 	maxTick = time.Second
-	// warnEvery is every how many failures in a row of a partition's passes one is a warning.
+	// warnEvery is the number of consecutive failed passes over a partition per logged warning.
 	warnEvery = 10
 )
 
@@ -48,7 +48,7 @@ func (s *Server) wake() {
 	}
 }
 
-// noteChanges makes passes due for partitions whose leader, or whose topic's configs, have changed. The mutex is held.
+// noteChanges schedules passes for partitions whose leader, or whose topic's configs, have changed. The mutex is held.
 func (s *Server) noteChanges(delta *metadata.Delta) {
 	woken := false
 	soon := func(p kafka.TopicIDPartition) {
@@ -110,7 +110,8 @@ type job struct {
 
 // startDue finds the partitions of the owned shards and starts as many passes as there are slots.
 func (s *Server) startDue(ctx context.Context, passes *sync.WaitGroup) {
-	// The image comes second: one from before a shard was ours might not have the shard's topics yet, which would count as deleted.
+	// Read the image second: one that predates our ownership of a shard might lack the shard's topics, which would then look
+	// deleted.
 	owned := s.serving()
 	image := s.image.Load()
 	jobs := s.jobs(ctx, image, owned)
@@ -188,7 +189,7 @@ func (s *Server) passRuns(p kafka.TopicIDPartition) bool {
 	return t != nil && t.running
 }
 
-// forgetTasks drops the tasks of partitions that are not ours any more.
+// forgetTasks drops the tasks of partitions that this instance no longer owns.
 func (s *Server) forgetTasks(jobs []job) {
 	ours := make(map[kafka.TopicIDPartition]bool, len(jobs))
 	for _, j := range jobs {
@@ -207,14 +208,14 @@ func (s *Server) forgetTasks(jobs []job) {
 	}
 }
 
-// topicConfig is what is in force for a topic.
+// topicConfig returns a topic's effective config.
 func (s *Server) topicConfig(image *metadata.Image, name string) *configdef.Topic {
-	// A value that cannot be parsed counts as not set; the controller does not let one in.
+	// An unparsable value is treated as unset; the controller rejects such values.
 	c, _ := s.settings.node.WithDynamic(image.Config(metadata.ResourceBroker, ""), nil).Topic(image.Config(metadata.ResourceTopic, name))
 	return &c
 }
 
-// runPass makes one pass and says when the next is due.
+// runPass runs one pass and schedules the next.
 func (s *Server) runPass(j job, image *metadata.Image) {
 	lag := j.task.lag
 	err := s.pass(j.shard.Context(), j, image, &lag)
@@ -246,7 +247,7 @@ func (s *Server) runPass(j job, image *metadata.Image) {
 		log("tiering of a partition failed", "topic", j.topic, "partition", j.partition.Partition, "failures", t.failures, "error", err)
 	}
 	if s.running+1 >= int(s.settings.limits.passes.Load()) {
-		s.wake() // another may have waited for the place
+		s.wake() // another pass may be waiting for the slot
 	}
 }
 
@@ -291,7 +292,7 @@ func (s *Server) pass(ctx context.Context, j job, image *metadata.Image, lag *ke
 	return err
 }
 
-// leaderOf is the node that leads a partition.
+// leaderOf returns the node that leads a partition.
 func (s *Server) leaderOf(image *metadata.Image, p kafka.TopicIDPartition) (storage.Node, error) {
 	at := image.Partition(p.TopicID, p.Partition)
 	if at == nil || at.Leader == metadata.NoLeader {

@@ -43,7 +43,7 @@ type Server struct {
 	member   *controllerclient.Member
 	codecs   *recordbatch.Codecs
 	slots    chan struct{}
-	// store and reader are made by Start where remote.log.storage.system.enable is set.
+	// store and reader are created by Start if remote.log.storage.system.enable is set.
 	store             objectstore.RemoteStorageManager
 	reader            *coldread.Reader
 	env               *keeper.Env
@@ -62,7 +62,7 @@ type Server struct {
 	// running counts the passes in progress.
 	running int
 
-	// missed says that somebody was told about tiered topics without a store.
+	// missed is set once tiered topics without a store have been reported.
 	missed atomic.Bool
 
 	// kick wakes the loop that starts passes.
@@ -74,7 +74,7 @@ type Server struct {
 var _ lifecycle.Service = (*Server)(nil)
 
 const (
-	// handOverTimeout bounds how long Stop waits for the controller to give the shards to others.
+	// handOverTimeout bounds how long Stop waits for the controller to reassign the shards.
 	handOverTimeout = 5 * time.Second
 	// loadSlots is how many shards load at a time.
 	loadSlots = 8
@@ -124,8 +124,8 @@ func endpoints(list []metadata.Endpoint) []*controllerv1.Endpoint {
 	return out
 }
 
-// Register makes the instance answer on a gRPC server or a local channel. The address is the one by which other processes reach
-// it; empty when there are none.
+// Register registers the service on a gRPC server or a local channel. The address is the one by which other processes reach it;
+// empty when there are none.
 func (s *Server) Register(r grpc.ServiceRegistrar, address string, identity *mtls.Identity) {
 	s.served = storagerpc.RegisterTiering(r, service{s: s}, address, identity, s.deps.Logger)
 }
@@ -184,7 +184,7 @@ func (s *Server) Stop(ctx context.Context) error {
 	s.loops.Wait()
 	err := s.member.Stop(ctx)
 	if errors.Is(err, context.DeadlineExceeded) {
-		// The controllers cannot be reached: they will see that the heartbeats have ended.
+		// The controllers cannot be reached: they will see that the heartbeats have stopped.
 		s.deps.Logger.Warn("stopped without the controller's confirmation", "error", err)
 		err = nil
 	}
@@ -200,5 +200,5 @@ func closeBoth(store objectstore.RemoteStorageManager, err error) error {
 // Failed is nil: an instance continues trying to be a member.
 func (s *Server) Failed() <-chan error { return nil }
 
-// Ready is nil while the instance is a member and knows the metadata.
+// Ready returns nil while the instance is a member and has loaded the metadata.
 func (s *Server) Ready() error { return errors.Join(s.deps.Metadata.Ready(), s.member.Ready()) }

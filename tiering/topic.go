@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// topicRetry is the pause between attempts to make the topic: usually there are too few storage nodes yet.
+	// topicRetry is the pause between attempts to create the topic: usually there are too few storage nodes yet.
 	topicRetry = time.Second
 	// topicTimeout bounds one attempt.
 	topicTimeout = 30 * time.Second
@@ -41,7 +41,7 @@ func (s *Server) ensureTopic(ctx context.Context) {
 	}
 }
 
-// pause waits for newer metadata, but at least a moment.
+// pause waits for newer metadata, with a short minimum delay.
 func (s *Server) pause(ctx context.Context, image *metadata.Image) {
 	wait, cancel := context.WithTimeout(ctx, topicRetry)
 	defer cancel()

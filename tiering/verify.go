@@ -10,8 +10,8 @@ import (
 	"chancery.example/chancery.git/services/lib/objectstore/segmentobject"
 )
 
-// damage reads a segment whole and says what is wrong with it; empty for nothing. An error means that nobody knows. It keeps to
-// the quota of reads (remote.log.manager.fetch.max.bytes.per.second).
+// damage reads a whole segment and describes any corruption; empty if it is intact. An error means the result is unknown. It
+// respects the read quota (remote.log.manager.fetch.max.bytes.per.second).
 func (c *check) damage(ctx context.Context, m *objectstore.SegmentMetadata) (string, error) {
 	store := c.server.store
 	x, err := store.FetchIndexes(ctx, m)
@@ -42,7 +42,7 @@ func (c *check) damage(ctx context.Context, m *objectstore.SegmentMetadata) (str
 	return "", nil
 }
 
-// corruption tells an error that says what is wrong with an object from one that says nothing of it.
+// corruption separates errors that show an object is damaged from inconclusive ones.
 func corruption(err error) (string, error) {
 	if errors.Is(err, objectstore.ErrCorrupt) || errors.Is(err, objectstore.ErrNotFound) {
 		return err.Error(), nil

@@ -15,10 +15,10 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
-// Candidates are the segments that are to be copied now, the oldest first: closed ones that end at or below the last stable
-// offset, from the one that holds an offset on. remote.copy.lag.ms and remote.copy.lag.bytes (KIP-1241) hold segments
-// back that are young, and those that so much has not yet been written behind; none of the two holds back alone when
-// the other one is reached. Zero for either means that nothing waits.
+// Candidates returns the segments to copy now, oldest first: closed segments that end at or below the last stable offset,
+// starting with the one that contains the given offset. remote.copy.lag.ms and remote.copy.lag.bytes (KIP-1241) hold a
+// segment back until it is old enough or enough bytes have been written after it; reaching either threshold releases it.
+// Zero for either disables the delay.
 func Candidates(segments []Local, from, lastStable int64, config *configdef.Topic, nowMs int64) []Local {
 	total := int64(0)
 	for _, s := range segments {
@@ -48,7 +48,7 @@ func Candidates(segments []Local, from, lastStable int64, config *configdef.Topi
 	return out
 }
 
-// copyAll copies what is due, one segment after the other.
+// copyAll copies the eligible segments, one at a time.
 func (p *Pass) copyAll(ctx context.Context, lag *Lag) error {
 	if !p.Config.RemoteStorageEnable || p.Config.RemoteLogCopyDisable || p.view.Deleting {
 		p.note(lag, "copying is switched off")
@@ -91,12 +91,12 @@ func (p *Pass) copyAll(ctx context.Context, lag *Lag) error {
 	return nil
 }
 
-// maxFailedCopies is how many failed copies of a segment may have left something in the store before another one begins. There
-// are fewer before file.delete.delay.ms, as Kafka has it by default, has passed for the first.
+// maxFailedCopies is how many failed copies of a segment may have leftovers in the store before further attempts are blocked.
+// With Kafka's default file.delete.delay.ms, the first one's delay expires before the limit is reached.
 const maxFailedCopies = 10
 
-// limitFailedCopies lets no more copies of a segment begin while the store takes none and deletes none: each one leaves a record that has to be
-// kept, and an object that may have to be deleted.
+// limitFailedCopies blocks new copies of a segment while the store fails both uploads and deletions: each attempt leaves a record that
+// must be kept, and possibly an object to delete.
 func (p *Pass) limitFailedCopies(ctx context.Context, s Local, lag *Lag) error {
 	if p.failedCopies(s) < maxFailedCopies {
 		return nil
@@ -134,7 +134,7 @@ func (p *Pass) waitReason(due []Local) string {
 	return ""
 }
 
-// copySegment announces a segment, copies it and says that it is there.
+// copySegment records the start of a copy, uploads the segment and records its completion.
 func (p *Pass) copySegment(ctx context.Context, from *replica, s Local) error {
 	id := p.Partition.TopicID
 	d, err := from.node.DescribeSegment(ctx, &storagev1.DescribeSegmentRequest{
@@ -175,8 +175,8 @@ func (p *Pass) copySegment(ctx context.Context, from *replica, s Local) error {
 	return nil
 }
 
-// segmentEpochs are the epochs of the segment's records. A segment without any, which transactions and retention can leave, has
-// that of its offset.
+// segmentEpochs returns the epochs of the segment's records. An empty segment, which transactions and retention can leave
+// behind, gets the epoch of its offset.
 func (p *Pass) segmentEpochs(d *storagev1.DescribeSegmentResponse) []kafka.EpochStart {
 	list := epochs(d.GetEpochs())
 	if len(list) > 0 {

@@ -12,16 +12,15 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
-// maxDelete is how many segments are deleted at a time: as many as S3 takes with one request.
+// maxDelete is how many segments are deleted at a time: S3's limit for one request.
 const maxDelete = 1000
 
 // maxUnfinishedGrace bounds file.delete.delay.ms for copies that were never finished: too many of them stop further copies.
 const maxUnfinishedGrace = 10 * time.Minute
 
-// abandon begins the deletion of what copies have left that were never finished. Passes over a partition come one after the
-// other, and an earlier owner of the shard can finish nothing any more: whatever is only announced is nobody's copy now. An
-// earlier owner that was paused may still be sending, so the object goes with those of expired segments, after
-// file.delete.delay.ms.
+// abandon starts deleting the leftovers of unfinished copies. Passes over a partition run sequentially, and a previous
+// owner of the shard can no longer finish a copy, so any copy that is merely started is abandoned. A previous owner that
+// was paused may still be uploading, so the object is deleted with those of expired segments, after file.delete.delay.ms.
 func (p *Pass) abandon(ctx context.Context) error {
 	found := false
 	for _, e := range p.view.Segments {
@@ -40,8 +39,7 @@ func (p *Pass) abandon(ctx context.Context) error {
 	return p.reload(ctx)
 }
 
-// deleteStarted deletes the segments whose deletion has begun, when those who may still be reading them have had
-// file.delete.delay.ms.
+// deleteStarted deletes the segments marked for deletion, once readers have had file.delete.delay.ms to finish.
 func (p *Pass) deleteStarted(ctx context.Context, lag *Lag) error {
 	lag.CountRemote(p.view)
 	now := p.Env.Now()
@@ -61,7 +59,8 @@ func (p *Pass) deleteStarted(ctx context.Context, lag *Lag) error {
 	return p.deleteNow(ctx, due)
 }
 
-// deleteNow deletes segments in the store and then says so. Those that cannot be deleted are left for the next pass.
+// deleteNow deletes segments from the store and then records the deletion. Those that cannot be deleted are left for the
+// next pass.
 func (p *Pass) deleteNow(ctx context.Context, due []remotestate.Entry) error {
 	var failed []error
 	for len(due) > 0 {
@@ -88,8 +87,8 @@ func (p *Pass) deleteNow(ctx context.Context, due []remotestate.Entry) error {
 	return errors.Join(failed...)
 }
 
-// Remove deletes everything remote of a partition that is gone, or not tiered any more. If interrupted, it continues where it was. What it
-// could not delete is in lag.
+// Remove deletes all remote data of a partition that was deleted or is no longer tiered. If interrupted, it resumes where it left off.
+// Whatever it could not delete is reported in lag.
 func (p *Pass) Remove(ctx context.Context, lag *Lag) error {
 	*lag = Lag{}
 	err := p.remove(ctx)

@@ -26,7 +26,7 @@ import (
 
 // Metadata is the shard that keeps a partition's records.
 type Metadata interface {
-	// View is what is known of a partition; nil for nothing.
+	// View returns the state of a partition, or nil if it has none.
 	View(ctx context.Context, p kafka.TopicIDPartition) (*remotestate.View, error)
 	// Write returns when the record is durable.
 	Write(ctx context.Context, r remotelog.Record) error
@@ -37,7 +37,7 @@ type Env struct {
 	Store objectstore.RemoteStorageManager
 	// BrokerID is written into records.
 	BrokerID int32
-	// Copying bounds the bytes copied in a second.
+	// Copying bounds the bytes copied per second.
 	Copying *ratelimit.Limiter
 	// Pace lets copies yield to producers.
 	Pace Pace
@@ -58,15 +58,15 @@ type Pass struct {
 	Partition kafka.TopicIDPartition
 	Topic     string
 	Config    *configdef.Topic
-	// Shard and ShardEpoch are what the leader knows the owner by.
+	// Shard and ShardEpoch identify the owner to the leader.
 	Shard, ShardEpoch int32
-	// Node is the node of the leader, and MetadataOffset what it has to know before it refuses.
+	// Node is the leader's node, and MetadataOffset the offset it must catch up to before rejecting a request.
 	Node           storage.Tier
 	MetadataOffset int64
 	// Report, if set, is notified of the lag while the pass copies.
 	Report func(Lag)
-	// Outdated says that the topic, its configs or the leader have changed since the pass began, which ends it before the next copy;
-	// nil for never.
+	// Outdated reports whether the topic, its configs or the leader have changed since the pass began, which stops the pass before
+	// the next copy; nil for never.
 	Outdated func() bool
 
 	leader replica
@@ -74,10 +74,10 @@ type Pass struct {
 	line   remotestate.Lineage
 }
 
-// ErrLeader marks failures that come from another leader, or none: the next pass will find the right one.
+// ErrLeader marks failures caused by a changed or missing leader: the next pass will find the right one.
 var ErrLeader = errors.New("the partition's leader")
 
-// errOutdated ends a pass that another one has to follow at once.
+// errOutdated aborts a pass that must be rerun immediately.
 var errOutdated = errors.New("the topic, its configs or its leader have changed")
 
 // Run makes the pass. It updates lag even if it fails.
@@ -126,7 +126,7 @@ func (p *Pass) load(ctx context.Context) error {
 		p.view = &remotestate.View{Topic: p.Topic, Partition: p.Partition}
 	}
 	p.leader = replica{pass: p, node: p.Node}
-	// The first question is for the leader's history, which says from where on its segments are wanted.
+	// Fetch the leader's history first: it determines the offset from which to list segments.
 	if err := p.leader.describe(ctx, beyondAll); err != nil {
 		return err
 	}
@@ -136,7 +136,7 @@ func (p *Pass) load(ctx context.Context) error {
 	return err
 }
 
-// reload takes in what the shard has made of this pass's records.
+// reload refreshes the view after the shard has applied this pass's records.
 func (p *Pass) reload(ctx context.Context) error {
 	view, err := p.Metadata.View(ctx, p.Partition)
 	if err != nil {
@@ -152,8 +152,8 @@ func (p *Pass) reload(ctx context.Context) error {
 
 // updateLeader tells the leader what is remote, and where the log is to begin; -1 leaves that as it is.
 //
-// The end of what is remote stays when all of that has expired: it is the last offset that was tiered, which ListOffsets
-// names as long as this leader leads.
+// The remote end offset is kept even when all remote segments have expired: ListOffsets returns it as the last tiered
+// offset until the leader changes.
 func (p *Pass) updateLeader(ctx context.Context, logStart int64) error {
 	if logStart <= p.leader.log.Start && p.remoteEnd() == p.leader.remoteEnd {
 		return nil
@@ -176,7 +176,7 @@ func (p *Pass) sendUpdate(ctx context.Context, logStart int64) error {
 	return nil
 }
 
-// expire moves the log's start and begins the deletion of what has expired.
+// expire advances the log start offset and starts deleting expired segments.
 func (p *Pass) expire(ctx context.Context, lag *Lag) error {
 	localBytes := int64(0)
 	for _, s := range p.leader.segments {
@@ -208,7 +208,7 @@ func (p *Pass) expire(ctx context.Context, lag *Lag) error {
 	return p.reload(ctx)
 }
 
-// name is the partition in logs and errors.
+// name identifies the partition in logs and errors.
 func (p *Pass) name() string { return fmt.Sprintf("%s-%d", p.Topic, p.Partition.Partition) }
 
 // update writes the next state of a segment.

@@ -12,18 +12,19 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
-// Lag is how far the remote tier is behind a partition. It belongs to the partition's passes, which come one after the other.
+// Lag is how far the remote tier is behind a partition. It belongs to the partition's passes, which run sequentially.
 type Lag struct {
-	// CopySegments and CopyBytes are closed segments that are not remote yet; Reason is why, in one of a few words.
+	// CopySegments and CopyBytes count closed segments that are not remote yet; Reason is why, from a small fixed set.
 	CopySegments, CopyBytes int64
 	Reason                  string
-	// Failure is what the last copy failed with, in full; empty when it did not fail.
+	// Failure is the full error of the last copy; empty if it did not fail.
 	Failure string
-	// DeleteSegments and DeleteBytes are segments whose deletion has begun.
+	// DeleteSegments and DeleteBytes count segments whose deletion has begun.
 	DeleteSegments, DeleteBytes int64
-	// RemoteSegments and RemoteBytes are the segments whose copy is finished.
+	// RemoteSegments and RemoteBytes count the segments whose copy is finished.
 	RemoteSegments, RemoteBytes int64
-	// KnownSegments are all that the metadata knows. SizeBytes is what the remote tier has and is about to delete, as Kafka counts it.
+	// KnownSegments counts all segments in the metadata. SizeBytes is the size of the remote data, including pending deletions, as
+	// Kafka counts it.
 	KnownSegments, SizeBytes int64
 	// LostOffsets counts the offsets in the log that neither tier has; the last such gap ends at LostBelow.
 	LostOffsets, LostBelow int64
@@ -68,7 +69,7 @@ func (p *Pass) note(lag *Lag, reason string) {
 	}
 }
 
-// noteFailure says why a copy failed. The reason is one of a few: it is an attribute of metrics.
+// noteFailure records why a copy failed. The reason comes from a small fixed set because it is a metric attribute.
 func (p *Pass) noteFailure(lag *Lag, err error) {
 	reason := "the copy failed: " + objectstore.KindName(err)
 	if errors.Is(err, ErrLeader) {
@@ -89,14 +90,14 @@ type Metrics struct {
 	topics map[string]*Counters
 }
 
-// Counters are those of a topic.
+// Counters holds one topic's counters.
 type Counters struct {
 	Copies, CopyBytes, CopyErrors    atomic.Int64
 	Deletes, DeleteErrors, Expired   atomic.Int64
 	Fetches, FetchBytes, FetchErrors atomic.Int64
 }
 
-// Of are the counters of a topic.
+// Of returns a topic's counters.
 func (m *Metrics) Of(topic string) *Counters {
 	m.mu.Lock()
 	defer m.mu.Unlock()

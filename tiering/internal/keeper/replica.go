@@ -17,7 +17,7 @@ type replica struct {
 	node storage.Tier
 	// anyRole lets the node answer as a follower.
 	anyRole bool
-	// epoch is the leader's; what is asked later is refused by another one.
+	// epoch is the leader's epoch; a different leader rejects the subsequent requests.
 	epoch     int32
 	log       remotestate.Log
 	remoteEnd int64
@@ -34,7 +34,7 @@ type Local struct {
 	MaxTimestampMs int64
 }
 
-// describe asks for the log and its segments that end behind an offset.
+// describe asks for the log and its segments that end after an offset.
 func (l *replica) describe(ctx context.Context, from int64) error {
 	p := l.pass
 	id := p.Partition.TopicID
@@ -71,12 +71,12 @@ func epochs(list []*storagev1.EpochStart) []kafka.EpochStart {
 	return out
 }
 
-// Leader is what the pass has learned of the leader's log, and its epoch; false when it has learned nothing.
+// Leader returns the leader's log and epoch as the pass saw them; false if it has not fetched them.
 func (p *Pass) Leader() (remotestate.Log, int32, bool) {
 	return p.leader.log, p.leader.epoch, p.leader.pass != nil && len(p.leader.log.Epochs) > 0
 }
 
-// Describe asks a partition's leader for its log alone.
+// Describe asks a partition's leader to describe only its log.
 func Describe(ctx context.Context, node storage.Tier, metadataOffset int64, of kafka.TopicIDPartition) (remotestate.Log, int32, error) {
 	p := &Pass{Partition: of, Topic: of.TopicID.String(), MetadataOffset: metadataOffset}
 	l := replica{pass: p, node: node}
@@ -84,7 +84,7 @@ func Describe(ctx context.Context, node storage.Tier, metadataOffset int64, of k
 	return l.log, l.epoch, err
 }
 
-// beyondAll is an offset behind every log: asked from there on, a leader names its active segment only.
+// beyondAll is an offset past the end of any log; given it, a leader lists only its active segment.
 const beyondAll = int64(1) << 62
 
 // update tells the leader what is remote and where its log is to begin, and returns where it does.

@@ -22,10 +22,10 @@ const (
 	chunkTimeout = time.Minute
 )
 
-// source is the records of a leader's segment as an io.ReaderAt, read in chunks whose checksums the leader gives. A store reads
-// it in pieces of any size, also more than once.
+// source exposes the records of a leader's segment as an io.ReaderAt, fetched in chunks that the leader checksums. A store may
+// read it in pieces of any size, and more than once.
 type source struct {
-	ctx  context.Context // of the one copy that the source is made for
+	ctx  context.Context // scoped to the one copy that the source serves
 	from *replica
 	base int64
 	size int64
@@ -125,7 +125,7 @@ func (s *source) fetch(at int64) ([]byte, error) {
 	return resp.GetData(), nil
 }
 
-// refused is why the leader did not give the records; nil when it did.
+// refused returns the error with which the leader rejected a read, if any.
 func (s *source) refused() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -9,7 +9,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/remotelog"
 )
 
-// Log is what a leader says about its log.
+// Log is a leader's description of its log.
 type Log struct {
 	// Epochs are the leader epochs from the log's start on.
 	Epochs []kafka.EpochStart
@@ -24,14 +24,14 @@ type Span struct {
 	First, Last int64
 }
 
-// Lineage is the remote part of a log: spans that follow each other from the log's start on.
+// Lineage is the remote part of a log: consecutive spans from the log start offset.
 type Lineage struct {
 	Spans []Span
 	// End is the offset after the last record of the remote part; the log's start when there is none.
 	End int64
 }
 
-// RemoteEnd is End as storage nodes are told it: 0 for none.
+// RemoteEnd returns End as it is sent to storage nodes: 0 for none.
 func (l *Lineage) RemoteEnd() int64 {
 	if len(l.Spans) == 0 {
 		return 0
@@ -66,11 +66,10 @@ func (v *View) Overlaps(start, end int64) bool {
 	})
 }
 
-// LineageOf finds the remote part of a log among all segments of its partition, which are in the order of their start
-// offsets.
+// LineageOf finds the remote part of a log among all segments of its partition, which are sorted by start offset.
 //
-// The spans have no gap that the local log could fill: what is behind one has still to be copied once more. A gap before the
-// local log cannot be filled any more, and is passed over.
+// The spans stop at any gap that the local log could fill: everything after it must be copied again. A gap below the local
+// log can no longer be filled and is skipped.
 func LineageOf(segments []Entry, log *Log) Lineage {
 	l := Lineage{End: log.Start}
 	for _, e := range segments {
@@ -96,9 +95,9 @@ func (log *Log) Holds(s *remotelog.Segment) bool {
 	return s.EndOffset >= log.Start && log.holdsUntil(s) == s.EndOffset
 }
 
-// holdsUntil is the last offset up to which the records of a segment, from the log's start on, are in the log's history; an offset
-// before both when none is. After an unclean election a segment may begin in the leader's history and end in another one: what the
-// two have in common may be nowhere else any more.
+// holdsUntil returns the last offset up to which a segment's records, from the log start offset on, are in the log's history; if
+// none are, an offset below the start of both. After an unclean election a segment may begin in the leader's history and end in
+// another, and may hold the only remaining copy of their common prefix.
 func (log *Log) holdsUntil(s *remotelog.Segment) int64 {
 	end := min(s.EndOffset, log.End-1)
 	until := max(s.StartOffset, log.Start) - 1
@@ -121,7 +120,8 @@ func (log *Log) holdsUntil(s *remotelog.Segment) int64 {
 	return until
 }
 
-// lastOf is the last offset of an epoch in the log's history; -1 when the epoch is not there, or begins behind an offset.
+// lastOf returns the last offset of an epoch in the log's history; -1 when the epoch is missing or starts after the given
+// offset.
 func (log *Log) lastOf(epoch int32, from int64) int64 {
 	i := sort.Search(len(log.Epochs), func(i int) bool { return log.Epochs[i].Epoch >= epoch })
 	if i == len(log.Epochs) || log.Epochs[i].Epoch != epoch || log.Epochs[i].StartOffset > from {
@@ -133,20 +133,20 @@ func (log *Log) lastOf(epoch int32, from int64) int64 {
 	return log.Epochs[i+1].StartOffset - 1
 }
 
-// Limits are how long and how much of a log is kept over both tiers; -1 for no limit.
+// Limits are a log's retention time and size across both tiers; -1 for no limit.
 type Limits struct{ Ms, Bytes int64 }
 
-// Expired is what retention takes away.
+// Expired is what retention removes.
 type Expired struct {
-	// LogStart is where the log begins then; the leader is to be told before anything is deleted.
+	// LogStart is the new log start offset; it must reach the leader before anything is deleted.
 	LogStart int64
-	// Segments are those that go.
+	// Segments are the segments to delete.
 	Segments []Entry
 }
 
-// Expire finds the segments that no reader needs any more: those that are too old or too much, of the log's history from its
-// start on, and those of any history that lie before the log's start or have grown too old. localBytes is the size of what
-// is in the local log only.
+// Expire finds the segments that readers no longer need: those at the start of the log's history that exceed the retention
+// time or size, and those of any history that are below the log start offset or too old. localBytes is the size of the data
+// held only in the local log.
 func Expire(segments []Entry, lineage *Lineage, log *Log, limits Limits, localBytes, nowMs int64) Expired {
 	out := Expired{LogStart: log.Start}
 	excess := int64(-1)
@@ -181,7 +181,7 @@ func Expire(segments []Entry, lineage *Lineage, log *Log, limits Limits, localBy
 	return out
 }
 
-// time is the age that counts: of the newest record, or of the copy where no record has a timestamp.
+// time returns the timestamp used for retention: the newest record's, or the copy's if no record has one.
 func (e *Entry) time() int64 {
 	if e.MaxTimestampMs >= 0 {
 		return e.MaxTimestampMs

@@ -1,8 +1,7 @@
-// Package remotestate is what a tiering instance knows of remote segments: the state machine of a shard of
-// __remote_log_metadata, and what follows from it for a partition: which segments count in a leader's history, what has
-// expired.
+// Package remotestate tracks a tiering instance's remote segments: the state machine of a __remote_log_metadata shard, and
+// what is derived from it for a partition: which segments belong to a leader's history and which have expired.
 //
-// It owns these rules, all of them pure. It must never move a byte: package keeper does what follows.
+// It owns these rules, all of them pure. It must never move data: package keeper acts on the results.
 package remotestate
 
 import (
@@ -19,13 +18,13 @@ import (
 	"chancery.example/chancery.git/services/lib/statemachine"
 )
 
-// Command is something that a shard is asked: Write, Get or List.
+// Command is a request to a shard: Write, Get or List.
 type Command interface{ command() }
 
-// Write writes a record, if it may follow what is known. The answer is nil once it is durable.
+// Write writes a record if it is a valid state transition. The reply is nil once it is durable.
 type Write struct{ Record remotelog.Record }
 
-// Get asks for what is known of a partition: the answer is a *View, nil for nothing.
+// Get requests a partition's state. The reply is a *View, nil if there is none.
 type Get struct{ Partition kafka.TopicIDPartition }
 
 // List asks for all partitions: the answer is a []*View.
@@ -41,19 +40,19 @@ type Reply any
 // Entry is a segment in its latest state. It is immutable.
 type Entry struct {
 	*remotelog.Segment
-	// State, EventTimestampMs and CustomMetadata are those of the newest record about the segment.
+	// State, EventTimestampMs and CustomMetadata come from the newest record about the segment.
 	State            remotelog.SegmentState
 	EventTimestampMs int64
 	CustomMetadata   []byte
 }
 
-// View is what is known of a partition, all of one moment. It is immutable.
+// View is an immutable, consistent snapshot of a partition's state.
 type View struct {
 	Topic     string
 	Partition kafka.TopicIDPartition
-	// Segments are in the order of their start offsets.
+	// Segments are sorted by start offset.
 	Segments []Entry
-	// Deleting says that the partition's deletion has begun, and how far it is.
+	// Deleting records whether the partition's deletion has started, and its progress.
 	Deleting bool
 	Delete   remotelog.DeleteState
 }
@@ -70,7 +69,7 @@ type partition struct {
 	deleted  remotelog.DeleteState
 	// pending are the records that are not durable yet, the oldest first.
 	pending []remotelog.Record
-	// view is made when it is asked for.
+	// view is built on demand.
 	view *View
 }
 
@@ -136,7 +135,7 @@ func (p *partition) isDeleting() bool {
 	return goes
 }
 
-// stateOf is the newest state of a segment, durable or not.
+// stateOf returns the newest state of a segment, durable or not.
 func (p *partition) stateOf(id uuid.UUID) (state remotelog.SegmentState, known bool) {
 	if e, ok := p.segments[id]; ok {
 		state, known = e.State, true
@@ -183,7 +182,7 @@ func (m *Machine) Commit(_ time.Time, _ int64, r remotelog.Record, _ *statemachi
 	case *remotelog.PartitionDelete:
 		p.topic, p.deleting, p.deleted = r.Topic, r.State != remotelog.PartitionFinished, r.State
 		if r.State == remotelog.PartitionFinished {
-			p.deleted = 0 // as if it had never been
+			p.deleted = 0 // as if it had never existed
 			clear(p.segments)
 		}
 	}
@@ -192,8 +191,8 @@ func (m *Machine) Commit(_ time.Time, _ int64, r remotelog.Record, _ *statemachi
 	}
 }
 
-// update takes the next state of a segment in. An update that cannot be, as an instance may write that has lost its shard
-// without knowing, is left out.
+// update applies a segment's next state. It ignores invalid transitions, which an instance may write before noticing that
+// it has lost its shard.
 func (p *partition) update(r *remotelog.SegmentUpdate) {
 	e, ok := p.segments[r.ID]
 	if !ok || !r.State.MayFollow(e.State) {
