@@ -2,8 +2,8 @@ package objectstore
 
 import "time"
 
-// Backoff is how long a job waits before it tries again: Base doubles with each failure in a row up to Max, and a share of
-// Jitter of it is left to chance so that jobs that failed together do not come back together. It is a value without a clock.
+// Backoff is a job's retry delay: Base doubles with each consecutive failure up to Max, and a fraction Jitter of it is
+// randomized so that jobs that failed together do not retry together. It is a plain value with no clock.
 type Backoff struct {
 	Base   time.Duration
 	Max    time.Duration
@@ -13,7 +13,7 @@ type Backoff struct {
 // JobBackoff is for jobs that go on forever, such as copying: 1 s to 60 s.
 var JobBackoff = Backoff{Base: time.Second, Max: time.Minute, Jitter: 0.5}
 
-// Delay is the wait after a number of failures in a row, the first of which is 1. random is a number in [0, 1).
+// Delay returns the wait after the given number of consecutive failures, counted from 1. random is in [0, 1).
 func (b Backoff) Delay(failures int, random float64) time.Duration {
 	if failures <= 0 {
 		return 0

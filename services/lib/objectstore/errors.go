@@ -14,8 +14,8 @@ var (
 	ErrThrottled = errors.New("throttled")
 	// ErrTransient means that the request may work later: a timeout, a broken connection, a store that is unavailable.
 	ErrTransient = errors.New("store is not available")
-	// ErrCredentials means that the store does not let us do it with the credentials there are. They may be renewed, so it
-	// is worth a later attempt, and a person's attention.
+	// ErrCredentials means that the store denies access with the current credentials. They may be renewed, so it warrants a
+	// later retry and an operator's attention.
 	ErrCredentials = errors.New("credentials refused")
 	// ErrCorrupt means that what is stored, or was to be stored, is not what it should be.
 	ErrCorrupt = errors.New("corrupt")
@@ -31,13 +31,13 @@ type Error struct {
 	Op string
 	// Key is the object.
 	Key string
-	// Code is the store's own code for what happened, such as SlowDown; empty when it gave none.
+	// Code is the store's own error code, such as SlowDown; empty if it returned none.
 	Code string
 	// Err is the cause; it may be nil.
 	Err error
 }
 
-// Error says what was done, to what, and what happened.
+// Error describes the operation, the object and the failure.
 func (e *Error) Error() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s %s: %s", e.Op, e.Key, e.Kind)
@@ -58,7 +58,7 @@ func (e *Error) Unwrap() []error {
 	return []error{e.Kind, e.Err}
 }
 
-// KindName is the kind of an error as a metric's label: not_found, throttled, transient, credentials, corrupt, rejected;
+// KindName returns an error's kind as a metric label: not_found, throttled, transient, credentials, corrupt, rejected;
 // "other" for an error of no kind and "none" for nil.
 func KindName(err error) string {
 	if err == nil {

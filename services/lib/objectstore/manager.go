@@ -15,33 +15,30 @@ type RemoteStorageManager interface {
 	// remote.log.metadata.custom.metadata.max.bytes (128) bytes. The caller records it as SegmentMetadata.Custom.
 	CopyLogSegmentData(ctx context.Context, segment *SegmentMetadata, data *SegmentData) (custom []byte, err error)
 
-	// FetchLogSegment reads the bytes [start, end) of the log of a segment; an end beyond the log's means its end. Reads
-	// of the stream fail with one of this package's errors; the stream ends with io.EOF only behind the last byte that was
-	// asked for.
+	// FetchLogSegment reads the bytes [start, end) of the log of a segment; end is clamped to the log's size. Reads of the
+	// stream fail with one of this package's errors; the stream ends with io.EOF only after the last requested byte.
 	FetchLogSegment(ctx context.Context, segment *SegmentMetadata, start, end int64) (io.ReadCloser, error)
 
-	// FetchIndexes reads all indexes of a segment: they are together in the store, so that one request is enough, where
-	// Kafka's fetchIndex reads each by itself. The result has been checked.
+	// FetchIndexes reads all of a segment's indexes. They are stored together, so one request is enough, whereas Kafka's
+	// fetchIndex reads each separately. The result has been verified.
 	FetchIndexes(ctx context.Context, segment *SegmentMetadata) (*Indexes, error)
 
-	// DeleteLogSegmentData deletes segments, also such whose copy was never finished. A segment that is not there counts
-	// as deleted. errs is nil when all are deleted; otherwise it has an error, or nil, for each segment.
+	// DeleteLogSegmentData deletes segments, including those whose copy was never finished. A missing segment counts as
+	// deleted. errs is nil when all are deleted; otherwise it has an error, or nil, for each segment.
 	DeleteLogSegmentData(ctx context.Context, segments []*SegmentMetadata) (errs []error)
 
 	// Close stops what the manager runs; requests in flight fail.
 	Close() error
 }
 
-// Inventory is what a manager offers to those who compare the store with the metadata: sweeper and fsck. A manager whose
-// store cannot list does without it.
+// Inventory lets the sweeper and fsck compare the store with the metadata. A manager whose store cannot list omits it.
 type Inventory interface {
 	// ListObjects calls visit for the objects in a scope, in no particular order, until it returns an error.
 	ListObjects(ctx context.Context, scope Scope, visit func(Object) error) error
-	// DeleteObjects deletes objects by their keys; not being there counts as deleted. errs is as with
-	// DeleteLogSegmentData.
+	// DeleteObjects deletes objects by their keys; a missing object counts as deleted. errs is as with DeleteLogSegmentData.
 	DeleteObjects(ctx context.Context, keys []string) (errs []error)
-	// AbortStaleUploads aborts uploads below the current prefix that were begun before a time and never finished, which cost money
-	// and are in no listing. It returns how many there were; with dryRun it only counts.
+	// AbortStaleUploads aborts incomplete uploads under the current prefix that started before the given time; they cost money and
+	// appear in no object listing. It returns how many there were; with dryRun it only counts.
 	AbortStaleUploads(ctx context.Context, begunBefore time.Time, dryRun bool) (int, error)
 	// ObjectKey is the key of a segment's object.
 	ObjectKey(segment *SegmentMetadata) (string, error)
@@ -55,16 +52,16 @@ type Monitor interface {
 	Unavailable() error
 }
 
-// InventoryManager is a manager that can be compared with the metadata, which all of Chancery's own are.
+// InventoryManager is a manager that can be compared with the metadata, as all built-in managers can.
 type InventoryManager interface {
 	RemoteStorageManager
 	Inventory
 }
 
-// AllPartitions is the partition of a Scope of a whole topic.
+// AllPartitions is the partition number of a Scope that covers a whole topic.
 const AllPartitions int32 = -1
 
-// Scope says which objects a listing is about: all of the cluster's (the zero topic id), a topic's, or a partition's.
+// Scope selects the objects to list: all of the cluster's (the zero topic id), a topic's, or a partition's.
 type Scope struct {
 	TopicID   uuid.UUID
 	Partition int32
@@ -77,7 +74,7 @@ type Object struct {
 	Key          string
 	SizeBytes    int64
 	LastModified time.Time
-	// Segment is what the key says: topic id, partition, base offset, the last leader epoch and the segment's id. It is nil
-	// when the key is not one of a segment.
+	// Segment is parsed from the key: topic id, partition, base offset, the last leader epoch and the segment's id. It is nil
+	// when the key is not a segment key.
 	Segment *SegmentMetadata
 }

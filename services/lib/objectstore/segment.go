@@ -7,14 +7,14 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// BlockBytes is the size of the blocks of a segment that have a checksum each. The last block of a segment may be shorter.
+// BlockBytes is the size of a segment's individually checksummed blocks. The last block of a segment may be shorter.
 const BlockBytes = 1 << 20
 
 // SegmentMetadata describes a remote segment, as the records of __remote_log_metadata do. A manager takes all it needs
 // from here, so that a read needs no other request.
 type SegmentMetadata struct {
 	TopicID uuid.UUID
-	// Topic is the topic's name when the segment was copied. It is for people: keys are made of the topic id.
+	// Topic is the topic's name when the segment was copied. It is informational: keys are built from the topic id.
 	Topic     string
 	Partition int32
 	// ID is the segment's own id. Each attempt to copy a segment gets a new one.
@@ -28,13 +28,13 @@ type SegmentMetadata struct {
 	SizeBytes int64
 	// LeaderEpochs are the epochs of the segment, each with where it begins; the first begins at or before BaseOffset.
 	LeaderEpochs []kafka.EpochStart
-	// TxnIndexEmpty says that no aborted transaction ends in the segment, which saves reading its index.
+	// TxnIndexEmpty means that no aborted transaction ends in the segment, which saves reading its index.
 	TxnIndexEmpty bool
 	// Custom is what CopyLogSegmentData returned; nil while the copy is not finished.
 	Custom []byte
 }
 
-// LastLeaderEpoch is the epoch of the segment's last record, or -1 when none is known.
+// LastLeaderEpoch returns the epoch of the segment's last record, or -1 when none is known.
 func (m *SegmentMetadata) LastLeaderEpoch() int32 {
 	if len(m.LeaderEpochs) == 0 {
 		return -1
@@ -47,7 +47,7 @@ type SegmentData struct {
 	// Log is the log file, of SizeBytes. A manager may read it from several goroutines, and again when it retries.
 	Log io.ReaderAt
 	// CRC32C is the checksum of the log file that was computed where the segment was closed. The copy fails with ErrCorrupt
-	// when what Log gives is something else, so that a disk's bit rot is not copied. HasCRC says that it is known.
+	// when the data from Log does not match, so that a disk's bit rot is not copied. HasCRC is set if it is known.
 	CRC32C uint32
 	HasCRC bool
 	// Indexes are the files beside the log. SegmentCRC is ignored. With BlockCRCs the manager reads the log only once, to
@@ -55,7 +55,7 @@ type SegmentData struct {
 	Indexes Indexes
 }
 
-// Indexes are what is kept beside the log of a segment, each as in Kafka's file of that name.
+// Indexes are a segment's auxiliary files, each in the format of the Kafka file of that name.
 type Indexes struct {
 	// Offset is the .index file: 8 bytes per entry, the offset relative to the base offset and the position.
 	Offset []byte

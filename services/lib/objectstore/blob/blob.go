@@ -1,4 +1,4 @@
-// Package blob is what segmentstore needs of an object store: named objects that are put whole and read by ranges.
+// Package blob defines what segmentstore needs from an object store: named objects that are put whole and read by ranges.
 //
 // It owns the interface and its rules; it must never know what is in an object. An implementation makes each request once:
 // attempts, deadlines, backoff and concurrency belong to segmentstore, which is why every error must be one of the kinds of
@@ -11,36 +11,36 @@ import (
 	"time"
 )
 
-// Store is an object store. All methods may be called from any goroutine, return errors of objectstore's kinds, and end
-// when the context does.
+// Store is an object store. All methods may be called from any goroutine, return errors of objectstore's kinds, and return
+// when the context is done.
 type Store interface {
 	// Put creates an object durable. When it was to be made only if absent and there is one, the error is ErrExists.
 	Put(ctx context.Context, object PutObject) error
 	// Get reads the bytes [start, end) of an object. objectBytes is the size of the whole object, or -1 when the store does
-	// not say. A start beyond the object's end is objectstore.ErrCorrupt: the caller knew the size. Errors of the stream
-	// are of objectstore's kinds; it may end early without one, which the caller has to notice.
+	// not say. A start beyond the object's end is objectstore.ErrCorrupt: the caller knew the size. Stream errors are of
+	// objectstore's kinds; it may end early without one, which the caller must detect.
 	Get(ctx context.Context, key string, start, end int64) (body io.ReadCloser, objectBytes int64, err error)
 	// Head describes an object.
 	Head(ctx context.Context, key string) (Info, error)
-	// Delete deletes up to MaxDelete objects; errs is nil or has an error for each that could not be deleted. An object that
-	// is not there is deleted.
+	// Delete deletes up to MaxDelete objects; errs is nil or has an error for each that could not be deleted. A missing object
+	// counts as deleted.
 	Delete(ctx context.Context, keys []string) (errs []error)
-	// List returns a page of the objects whose keys begin with a prefix: the first one for an empty token, the next for what
-	// the page before had as Next. The order is the store's own.
+	// List returns a page of the objects whose keys begin with a prefix: the first one for an empty token, the next one for
+	// the previous page's Next. The order depends on the store.
 	List(ctx context.Context, prefix, token string) (Page, error)
 	// Close releases connections.
 	Close() error
 }
 
-// MaxDelete is how many objects one Delete takes.
+// MaxDelete is how many objects one Delete accepts.
 const MaxDelete = 1000
 
-// PutObject is an object to be made.
+// PutObject is an object to create.
 type PutObject struct {
 	Key   string
 	Body  io.ReaderAt
 	Bytes int64
-	// LogBytes is how many of the bytes, from the first on, are the log; a store that people look at may keep them apart.
+	// LogBytes is the number of leading bytes that form the log; a store meant for browsing may keep them separately.
 	LogBytes int64
 	// CRC32C is the checksum of the body; the store refuses a body that differs.
 	CRC32C uint32
@@ -79,7 +79,7 @@ type Info struct {
 	LastModified time.Time
 	// VersionID is set by Head in a versioned bucket.
 	VersionID string
-	// Metadata is only in the answer of Head, with names in lower case.
+	// Metadata is set only by Head, with lowercase names.
 	Metadata map[string]string
 }
 
@@ -89,14 +89,14 @@ type Page struct {
 	Next    string
 }
 
-// Multipart is a store that takes large objects in parts.
+// Multipart is a store that accepts large objects in parts.
 type Multipart interface {
 	// CreateUpload begins an upload.
 	CreateUpload(ctx context.Context, object PutObject) (uploadID string, err error)
 	// UploadPart uploads a part; parts are numbered from 1. Body, Bytes and CRC32C are those of the part.
 	UploadPart(ctx context.Context, uploadID string, number int32, part PutObject) (Part, error)
-	// CompleteUpload assembles the object from its parts. objectstore.ErrNotFound says that there is no such upload, or no
-	// longer; ErrExists as with Put; ErrConflict that the upload has to be begun again.
+	// CompleteUpload assembles the object from its parts. objectstore.ErrNotFound means that the upload does not exist or no
+	// longer exists; ErrExists as with Put; ErrConflict that the upload must be restarted.
 	CompleteUpload(ctx context.Context, uploadID string, parts []Part, object PutObject) error
 }
 
@@ -107,9 +107,9 @@ type Part struct {
 	CRC32C uint32
 }
 
-// Unfinished is a store that can list uploads that were begun and not finished.
+// Unfinished is a store that can list incomplete uploads.
 type Unfinished interface {
-	// ListUploads calls visit for each unfinished upload of a key with a prefix.
+	// ListUploads calls visit for each unfinished upload whose key has the prefix.
 	ListUploads(ctx context.Context, prefix string, visit func(Upload) error) error
 	// AbortUpload aborts an upload; not being there counts as ended.
 	AbortUpload(ctx context.Context, key, uploadID string) error

@@ -5,9 +5,9 @@ import "errors"
 var (
 	// ErrUnsupported is the cause when a refusal may mean that the store lacks a feature that the request uses.
 	ErrUnsupported = errors.New("not supported by the store")
-	// ErrExists is the cause when an object was to be made only if there is none, and there is one.
+	// ErrExists is the cause when a conditional put finds that the object already exists.
 	ErrExists = errors.New("the object exists")
-	// ErrConflict is the cause when another request on the same object came between.
+	// ErrConflict is the cause when a concurrent request for the same object interfered.
 	ErrConflict = errors.New("conflict with a concurrent request")
 )
 

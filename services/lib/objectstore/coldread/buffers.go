@@ -9,12 +9,12 @@ import (
 	"chancery.example/chancery.git/services/lib/objectstore"
 )
 
-// blockPool keeps the memory of blocks for the next ones, so that a fast reader makes no garbage. A block's memory comes back
-// when its last reference is freed: those of the cache, of each reader that waited for it, and of each result that has a
-// part of it.
+// blockPool recycles block buffers, so that a fast reader creates no garbage. A buffer returns to the pool when its last
+// reference is freed. References are held by the cache, by each reader that waited for the block, and by each result that
+// includes part of it.
 type blockPool struct {
 	free sync.Pool // *[]byte of objectstore.BlockBytes
-	// out counts the blocks whose memory has not come back.
+	// out counts the buffers not yet returned.
 	out atomic.Int64
 }
 
@@ -32,7 +32,7 @@ func (p *blockPool) Get(n int) *[]byte {
 	return b
 }
 
-// Put takes memory back.
+// Put returns a buffer to the pool.
 func (p *blockPool) Put(b *[]byte) {
 	*b = (*b)[:cap(*b)]
 	p.out.Add(-1)

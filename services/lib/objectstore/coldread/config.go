@@ -9,15 +9,13 @@ import (
 	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
-// Config bounds what a reader uses. DefaultConfig has what suits most.
+// Config limits a reader's resources. DefaultConfig suits most uses.
 type Config struct {
-	// MemoryBytes is the most that blocks take in memory: those that are kept, and those that are being read. What Read has
-	// returned is the caller's.
+	// MemoryBytes limits the memory of cached and in-flight blocks. Data that Read has returned belongs to the caller.
 	MemoryBytes int64
-	// IndexBytes is the most that indexes take in memory.
+	// IndexBytes limits the memory of cached indexes.
 	IndexBytes int64
-	// DiskPath is the directory for blocks that leave the memory, which is nobody else's; empty means none. DiskBytes is how
-	// much of it is used.
+	// DiskPath is a dedicated directory for blocks evicted from memory; empty means none. DiskBytes limits its size.
 	DiskPath  string
 	DiskBytes int64
 	// ReadAheadMaxBytes is how far ahead of a sequential reader segments are read.
@@ -28,7 +26,7 @@ type Config struct {
 	FillTimeout time.Duration
 }
 
-// DefaultConfig is what Config should be where nothing says otherwise.
+// DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{
 		MemoryBytes: 256 << 20, IndexBytes: 64 << 20, DiskBytes: 10 << 30, ReadAheadMaxBytes: 64 << 20, Concurrency: 32,

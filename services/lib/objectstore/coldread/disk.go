@@ -25,13 +25,12 @@ const (
 	temporarySuffix = ".tmp"
 	// diskQueue is how many blocks wait to be written; more are dropped.
 	diskQueue = 8
-	// diskPause is how long nothing is written after the disk was full.
+	// diskPause is how long writes are suspended after the disk fills up.
 	diskPause = 30 * time.Second
 )
 
-// disk keeps the blocks that leave the memory as files: <segment id>-<index>-<CRC>.block. The files of an earlier process
-// are found again by their names; a file whose bytes are not what its name says is dropped when it is read, so nothing has to
-// be synced.
+// disk stores blocks evicted from memory as files: <segment id>-<index>-<CRC>.block. The files of an earlier process are
+// recovered by name; a file whose contents do not match its name is dropped when it is read, so nothing has to be synced.
 type disk struct {
 	dir      string
 	capacity int64
@@ -43,7 +42,7 @@ type disk struct {
 
 	mu     sync.Mutex
 	blocks map[blockKey]*list.Element
-	// recent is the files, the most recently used first.
+	// recent lists the files, most recently used first.
 	recent *list.List
 	used   int64
 	// pausedUntil is set when the disk was full.
@@ -60,7 +59,7 @@ func (b *diskBlock) name() string {
 	return fmt.Sprintf("%s-%d-%08x%s", b.key.segment, b.key.index, b.crc, blockSuffix)
 }
 
-// parseName reads a file's name; an id may have minus signs in it, so it is read from the end.
+// parseName parses a file name from the end, because an id may contain hyphens.
 func parseName(name string) (*diskBlock, bool) {
 	rest, ok := strings.CutSuffix(name, blockSuffix)
 	i := strings.LastIndexByte(rest, '-')
@@ -91,7 +90,7 @@ func diskOf(config Config, logger *slog.Logger) *disk {
 	return d
 }
 
-// openDisk finds what an earlier process has left.
+// openDisk recovers the files left by a previous process.
 func openDisk(dir string, capacity int64, logger *slog.Logger) (*disk, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, fmt.Errorf("directory of the block cache: %w", err)
@@ -139,7 +138,7 @@ func (d *disk) close() {
 	<-d.stopped
 }
 
-// offer hands a block over to be written, unless there is no time for it.
+// offer queues a block for writing, or drops it if the writer is behind.
 func (d *disk) offer(b *block) {
 	b.data.Ref()
 	select {
@@ -193,7 +192,7 @@ func (d *disk) store(b *block) {
 	d.trim()
 }
 
-// trim lets the oldest blocks go when 90 % of the space is used, until it is 80 %. The caller holds the lock.
+// trim evicts the oldest blocks once usage reaches 90%, down to 80%. The caller holds the lock.
 func (d *disk) trim() {
 	if d.used > d.capacity/10*9 {
 		d.trimTo(d.capacity / 10 * 8)
@@ -274,7 +273,7 @@ func (d *disk) forget(segment uuid.UUID) {
 	}
 }
 
-// bytes is how much space is used.
+// bytes returns how much space is used.
 func (d *disk) bytes() int64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()

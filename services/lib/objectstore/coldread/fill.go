@@ -19,11 +19,11 @@ type flight struct {
 	segment *objectstore.SegmentMetadata
 	key     blockKey
 	bytes   int
-	// waiting is how many wait for it, each of whom gets a reference; wanted says that there was one. The reader's lock
-	// guards these.
+	// waiting counts the waiters, each of which gets a reference; wanted is set if there ever was one. The reader's lock
+	// guards both.
 	waiting int
 	wanted  bool
-	// forgotten says that the segment has been deleted meanwhile: those who wait get the block, and nothing keeps it.
+	// forgotten is set if the segment was deleted during the read: waiters get the block, but it is not cached.
 	forgotten bool
 	done      chan struct{}
 	// data and err are set before done is closed.
@@ -31,19 +31,19 @@ type flight struct {
 	err  error
 }
 
-// wait notes that somebody waits. The caller holds the lock.
+// wait registers a waiter. The caller holds the lock.
 func (f *flight) wait() {
 	f.waiting++
 	f.wanted = true
 }
 
-// blockBytes is the length of a block of a segment.
+// blockBytes returns the length of a block of a segment.
 func blockBytes(s *objectstore.SegmentMetadata, index int32) int64 {
 	return min(objectstore.BlockBytes, s.SizeBytes-int64(index)*objectstore.BlockBytes)
 }
 
-// block returns a block of a segment, with a reference that the caller frees. When it has to be read, the missing blocks behind
-// it, count in all, are asked for with it.
+// block returns a block of a segment, with a reference that the caller frees. On a cache miss, the same request fetches the
+// missing blocks after it, up to count in total.
 func (r *Reader) block(ctx context.Context, s *objectstore.SegmentMetadata, index int32, count int32) (mem.Buffer, error) {
 	key := blockKey{s.ID, index}
 	hit := true
@@ -67,14 +67,14 @@ func (r *Reader) block(ctx context.Context, s *objectstore.SegmentMetadata, inde
 			r.metrics.blocks.count(hit)
 			return f.data, nil
 		}
-		// What failed for another reader, or ahead of all, gets an attempt of its own.
+		// If the failed fetch was another reader's or a prefetch, try again ourselves.
 		if own || attempt > 0 {
 			return nil, f.err
 		}
 	}
 }
 
-// giveUp ends a wait, and frees the reference that came in the same moment.
+// giveUp cancels a wait and frees any reference delivered concurrently.
 func (r *Reader) giveUp(f *flight) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -88,7 +88,7 @@ func (r *Reader) giveUp(f *flight) {
 	}
 }
 
-// demand finds a block, or the flight that brings it, or starts one. It waits while there is no memory for it.
+// demand finds a block, or the flight that is fetching it, or starts one. It waits while there is no memory for it.
 func (r *Reader) demand(ctx context.Context, s *objectstore.SegmentMetadata, key blockKey, count int32) (f *flight, own bool, err error) {
 	for {
 		r.mu.Lock()
@@ -125,8 +125,8 @@ func (r *Reader) demand(ctx context.Context, s *objectstore.SegmentMetadata, key
 	}
 }
 
-// startFlights makes flights for missing blocks in sequence; nil when there is no memory. A demand makes do with what
-// memory there is. The caller holds the lock.
+// startFlights creates flights for consecutive missing blocks; nil when there is no memory. A demand read uses whatever
+// memory is available. The caller holds the lock.
 func (r *Reader) startFlights(s *objectstore.SegmentMetadata, first, count int32, demand bool) []*flight {
 	var flights []*flight
 	last := min(int64(first)+int64(count), segmentobject.Blocks(s.SizeBytes))
@@ -136,7 +136,7 @@ func (r *Reader) startFlights(s *objectstore.SegmentMetadata, first, count int32
 			break
 		}
 		n := blockBytes(s, i)
-		// Reading ahead leaves half of the memory to those who wait, and to what was read ahead before.
+		// Read-ahead leaves half of the memory for demand reads and blocks already prefetched.
 		if !demand && r.memory.inFlight+n > r.memory.capacity/2 || !r.memory.reserve(n) {
 			break
 		}
@@ -147,7 +147,7 @@ func (r *Reader) startFlights(s *objectstore.SegmentMetadata, first, count int32
 	return flights
 }
 
-// prefetch begins to read missing blocks of a range that nobody waits for; false when there is no room for it now.
+// prefetch starts reading a range's missing blocks in the background; false if there is currently no room.
 func (r *Reader) prefetch(s *objectstore.SegmentMetadata, first, count int32) bool {
 	for end := first + count; first < end; {
 		r.mu.Lock()
@@ -180,8 +180,8 @@ func (r *Reader) prefetch(s *objectstore.SegmentMetadata, first, count int32) bo
 	return true
 }
 
-// fill reads blocks, from disk where they are and from the store where not. It continues when nobody waits any more. The place
-// in release is given back at the end.
+// fill reads blocks from disk if they are cached there, and otherwise from the store. It continues even if no waiters remain.
+// It frees the slot in release when done.
 func (r *Reader) fill(s *objectstore.SegmentMetadata, flights []*flight, release chan struct{}) {
 	ctx := r.ctx
 	if release != nil {
@@ -223,8 +223,8 @@ func (r *Reader) slot(ctx context.Context) error {
 	}
 }
 
-// finishFlight ends a flight: the memory keeps the block, and each of those who wait gets a reference. An error gives the bytes
-// back, if there are any.
+// finishFlight completes a flight: the block is cached and each waiter gets a reference. On error it releases the bytes, if
+// any.
 func (r *Reader) finishFlight(f *flight, data *[]byte, crc uint32, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -274,8 +274,8 @@ func (r *Reader) fromDisk(ctx context.Context, s *objectstore.SegmentMetadata, f
 // maxIndexWait is how long a range stays open while its checksums have not arrived.
 const maxIndexWait = time.Second
 
-// fromStore reads blocks with one request, and says how many it has finished. The indexes, which have the checksums, come at
-// the same time.
+// fromStore reads blocks with one request and returns how many it completed. The indexes, which hold the checksums, are
+// fetched concurrently.
 func (r *Reader) fromStore(ctx context.Context, s *objectstore.SegmentMetadata, flights []*flight) (finished int, err error) {
 	start := int64(flights[0].key.index) * objectstore.BlockBytes
 	end := start

@@ -17,7 +17,7 @@ const (
 	txnEntryBytes    = 34
 )
 
-// positionOf finds where to begin to look for an offset: the position of the last entry that is not behind it.
+// positionOf returns where to start scanning for an offset: the position of the last entry at or before it.
 func positionOf(x *objectstore.Indexes, base, offset int64) int64 {
 	n := len(x.Offset) / offsetEntryBytes
 	i := sort.Search(n, func(i int) bool {
@@ -58,7 +58,7 @@ func abortedTxns(x *objectstore.Indexes) ([]abortedTxn, error) {
 	return out, nil
 }
 
-// indexCache keeps the indexes of segments within a bound. The reader's lock guards it.
+// indexCache is a size-bounded cache of segment indexes. The reader's lock guards it.
 type indexCache struct {
 	capacity int64
 	kept     int64
@@ -73,7 +73,7 @@ type indexEntry struct {
 	bytes   int64
 }
 
-// indexFlight is indexes that are being read.
+// indexFlight is an in-flight read of a segment's indexes.
 type indexFlight struct {
 	done    chan struct{}
 	indexes *objectstore.Indexes
@@ -99,7 +99,7 @@ func (c *indexCache) resize(capacity int64) {
 	c.shrink()
 }
 
-// shrink drops what was not wanted for longest, down to the bound; the newest stays.
+// shrink evicts the least recently used entries down to the limit; the newest always stays.
 func (c *indexCache) shrink() {
 	for c.kept > c.capacity && c.recent.Len() > 1 {
 		c.remove(c.recent.Back())
@@ -128,7 +128,7 @@ func (c *indexCache) forget(segment uuid.UUID) {
 	}
 }
 
-// SetIndexBytes changes the most that indexes take in memory, which stays within what the reader was made with.
+// SetIndexBytes changes the memory limit for indexes, capped at the value the reader was created with.
 func (r *Reader) SetIndexBytes(most int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -13,9 +13,9 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
-// AbortedTransactions are those that a reader of the offsets from one up to, and without, another has to skip, as far as the
-// indexes of the segments say. complete is false when later segments, the local ones, may know of more: a transaction is in
-// the index of the segment with its marker.
+// AbortedTransactions returns the transactions that a reader of a half-open offset range must skip, according to the
+// segments' indexes. complete is false if later, local segments may list more: a transaction is indexed in the segment that
+// holds its marker.
 func (r *Reader) AbortedTransactions(ctx context.Context, segments []Segment, from, to int64) (list []storage.AbortedTransaction, complete bool, err error) {
 	for i := max(0, segmentAt(segments, from)); i < len(segments); i++ {
 		s := &segments[i]
@@ -32,7 +32,7 @@ func (r *Reader) AbortedTransactions(ctx context.Context, segments []Segment, fr
 		}
 		for _, t := range entries {
 			if t.last > s.LastOffset {
-				break // it ended in another history than the reader's, where it may have been committed
+				break // it ended in a divergent history; in the reader's it may have been committed
 			}
 			// Segments of different replicas overlap; a transaction listed twice would make clients skip the next one too.
 			if t.last >= max(from, s.FirstOffset) && t.first < to {
@@ -46,8 +46,7 @@ func (r *Reader) AbortedTransactions(ctx context.Context, segments []Segment, fr
 	return list, false, nil
 }
 
-// maxBatchBytes bounds what a batch may become when it is looked into: the leader has checked it, so the bound is that of
-// the format.
+// maxBatchBytes limits the decompressed size of a batch. The leader has validated it, so this is the format's own limit.
 const maxBatchBytes = math.MaxInt32 - 8
 
 // OffsetForTimestamp finds the first record, from minOffset on, whose timestamp is at least timestampMs.

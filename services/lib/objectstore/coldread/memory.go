@@ -14,15 +14,15 @@ type blockKey struct {
 	index   int32
 }
 
-// memory keeps blocks within a bound, which those that are being read count towards. It is not safe for use by several
-// goroutines: the reader's lock guards it.
+// memory is a size-bounded block cache; in-flight blocks count towards the limit. It is not safe for concurrent use: the
+// reader's lock guards it.
 type memory struct {
 	capacity int64
 	kept     int64
 	inFlight int64
 	blocks   map[blockKey]*list.Element
-	// read are the blocks that somebody has read, unread those that were only read ahead; most recent first. What was read
-	// goes first: a reader that continues has no more use for it.
+	// read holds the blocks that were consumed, unread those only prefetched; most recent first. Consumed blocks are evicted
+	// first: a sequential reader no longer needs them.
 	read, unread *list.List
 	// evicted is notified of each block that goes, while its bytes are still there.
 	evicted func(b *block, unread bool)
@@ -30,7 +30,7 @@ type memory struct {
 
 type block struct {
 	key blockKey
-	// data has the reference of whoever holds the block.
+	// data carries the reference owned by the block's holder.
 	data   mem.Buffer
 	crc    uint32
 	unread bool
@@ -64,7 +64,7 @@ func (m *memory) has(key blockKey) bool {
 	return ok
 }
 
-// reserve makes room for bytes that are about to be read; false when what is being read already takes too much.
+// reserve makes room for bytes that are about to be read; false if in-flight reads already use too much.
 func (m *memory) reserve(bytes int64) bool {
 	if m.inFlight+bytes > m.capacity {
 		return false
@@ -80,7 +80,7 @@ func (m *memory) reserve(bytes int64) bool {
 	return true
 }
 
-// keep turns what was reserved into a block, and takes its reference over.
+// keep turns a reservation into a cached block and takes ownership of its reference.
 func (m *memory) keep(b *block) {
 	m.inFlight -= int64(b.data.Len())
 	m.kept += int64(b.data.Len())

@@ -16,7 +16,7 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
-// errClosed is the answer of a reader that has been closed.
+// errClosed is returned by a closed reader.
 var errClosed = fmt.Errorf("%w: the reader is closed", objectstore.ErrTransient)
 
 var closedChannel = func() chan struct{} {
@@ -33,10 +33,10 @@ type Reader struct {
 	metrics           *metrics
 	unregisterMetrics func()
 	codecs            *recordbatch.Codecs
-	// ctx is that of all reads from the store; it ends with Close.
+	// ctx is the context of all reads from the store; Close cancels it.
 	ctx    context.Context
 	cancel context.CancelFunc
-	// running is every goroutine of the reader. Nothing is added once closed is set.
+	// running tracks every goroutine of the reader. Nothing is added once closed is set.
 	running sync.WaitGroup
 	// slots bound the concurrent reads; ahead are those of them that reading ahead may take.
 	slots, ahead chan struct{}
@@ -44,7 +44,7 @@ type Reader struct {
 	// disk is nil without a disk tier.
 	disk *disk
 
-	// mu guards what follows. It is never held while anything is waited for.
+	// mu guards the fields below. It is never held while blocking.
 	mu      sync.Mutex
 	closed  bool
 	memory  *memory
@@ -69,7 +69,7 @@ func New(manager objectstore.RemoteStorageManager, config Config, deps Deps) (*R
 	}
 	capacity := config.MemoryBytes
 	if r.disk = diskOf(config, deps.Logger); r.disk != nil {
-		// What waits to be written to disk is memory, too.
+		// Blocks queued for the disk use memory too.
 		capacity = max(capacity/2, capacity-diskQueue*objectstore.BlockBytes)
 	}
 	r.memory = newMemory(capacity, r.evicted)
@@ -108,7 +108,7 @@ func (r *Reader) evicted(b *block, unread bool) {
 	}
 }
 
-// Forget drops what is kept of segments that have been deleted.
+// Forget evicts the cached data of deleted segments.
 func (r *Reader) Forget(segments ...*objectstore.SegmentMetadata) {
 	for _, s := range segments {
 		r.mu.Lock()
@@ -127,8 +127,8 @@ func (r *Reader) Forget(segments ...*objectstore.SegmentMetadata) {
 	}
 }
 
-// segmentAt finds the segment that has an offset, or the first behind it when the offset is in a gap that compaction left;
-// -1 when there is none.
+// segmentAt finds the segment that contains an offset, or the next one when the offset is in a gap that compaction left; -1
+// when there is none.
 func segmentAt(segments []Segment, offset int64) int {
 	i := sort.Search(len(segments), func(i int) bool { return segments[i].LastOffset >= offset })
 	if i == len(segments) || i == 0 && segments[0].FirstOffset > offset {
@@ -137,9 +137,9 @@ func segmentAt(segments []Segment, offset int64) int {
 	return i
 }
 
-// Read reads whole batches. When nothing of the segments holds the offset, the error is errcode.OffsetOutOfRange; damaged
-// data and a store that fails give an error of objectstore's kinds, which is remembered for a while. It returns what it has
-// when the context ends and there is at least one batch.
+// Read reads whole batches. If no segment holds the offset, the error is errcode.OffsetOutOfRange; corrupt data and store
+// failures return one of objectstore's error kinds, which is cached for a while. If the context is done and at least one
+// batch was read, it returns the partial result.
 func (r *Reader) Read(ctx context.Context, req ReadRequest) (*ReadResult, error) {
 	i := segmentAt(req.Segments, req.Offset)
 	if i < 0 {
@@ -159,12 +159,12 @@ func (r *Reader) Read(ctx context.Context, req ReadRequest) (*ReadResult, error)
 	if err := w.begin(ctx, sequential); err != nil {
 		return nil, err
 	}
-	// What came before the error is good; the error comes again with the next read.
+	// The data before the error is valid; the next read hits the error again.
 	if err := w.run(ctx); err != nil && w.bytes == 0 {
 		return nil, err
 	}
 	w.shrink()
-	// From here on the result has the references.
+	// From here on the result owns the references.
 	result := &ReadResult{Records: storage.Records{Buffers: w.out}, NextOffset: w.next, AbortedComplete: true}
 	if req.ReadCommitted && w.bytes > 0 {
 		var err error
@@ -184,7 +184,7 @@ func (r *Reader) Read(ctx context.Context, req ReadRequest) (*ReadResult, error)
 	return result, nil
 }
 
-// walk is one Read on its way through the segments.
+// walk tracks one Read's progress through the segments.
 type walk struct {
 	r      *Reader
 	req    *ReadRequest
@@ -192,13 +192,13 @@ type walk struct {
 	stream stream
 	// position is where the next batch begins in segment i.
 	position int64
-	// patient walks wait for more than the first batch; others take what comes with it.
+	// patient walks wait for more than the first batch; others add only what is already available.
 	patient bool
-	// guessed says that the position comes from an index and no batch has confirmed it yet.
+	// guessed is set when the position comes from an index and no batch has confirmed it yet.
 	guessed bool
 
 	head [recordbatch.HeaderSize]byte
-	// held is the block that was looked into last.
+	// held is the most recently accessed block.
 	held    mem.Buffer
 	heldKey blockKey
 
@@ -221,8 +221,7 @@ func (w *walk) release() {
 // holdShare is how much more memory than its bytes a result may hold.
 const holdShare = 4
 
-// shrink copies a result that is small beside the blocks it is in, which it would keep from their next use for as long as the
-// client takes to read it.
+// shrink copies a result that is small relative to its blocks, which it would otherwise pin until the client has read it.
 func (w *walk) shrink() {
 	if holdShare*w.bytes >= len(w.out)*objectstore.BlockBytes {
 		return
@@ -269,7 +268,7 @@ func (w *walk) begin(ctx context.Context, sequential bool) error {
 
 func (w *walk) segment() *Segment { return &w.req.Segments[w.i] }
 
-// run takes batches until there are enough, or an error.
+// run collects batches until it has enough or an error occurs.
 func (w *walk) run(ctx context.Context) error {
 	for {
 		if w.req.LimitOffset > 0 && w.next >= w.req.LimitOffset {
@@ -285,7 +284,7 @@ func (w *walk) run(ctx context.Context) error {
 			w.i++
 			w.position = 0
 			if next := w.segment(); max(w.next, next.FirstOffset) > next.BaseOffset {
-				// Where the next segment counts only from its middle on, the position is looked up.
+				// If the next segment's valid range starts partway through it, look up the position.
 				w.next = max(w.next, next.FirstOffset)
 				if err := w.begin(ctx, false); err != nil {
 					return err
@@ -295,7 +294,7 @@ func (w *walk) run(ctx context.Context) error {
 		}
 		h, err := w.header(ctx)
 		if w.guessed && w.position > 0 && (errors.Is(err, errNoBatch) || h != nil && h.BaseOffset() > w.next) {
-			// The index is wrong; the log need not be.
+			// The index is wrong, but the log may be intact.
 			w.position, w.guessed = 0, false
 			continue
 		}
@@ -313,10 +312,10 @@ func (w *walk) run(ctx context.Context) error {
 	}
 }
 
-// errNoBatch says that there is no batch at a position.
+// errNoBatch means that there is no batch at a position.
 var errNoBatch = fmt.Errorf("%w: no batch", objectstore.ErrCorrupt)
 
-// batch takes the batch at the position, or leaves it out; done says that there is no more to be taken.
+// batch collects or skips the batch at the position; done means the walk is finished.
 func (w *walk) batch(ctx context.Context, s *Segment, h recordbatch.Header) (done bool, err error) {
 	size := h.Size()
 	switch {
@@ -345,7 +344,7 @@ func (w *walk) batch(ctx context.Context, s *Segment, h recordbatch.Header) (don
 	return false, nil
 }
 
-// add puts a batch behind those before. Batches of one block become one part.
+// add appends a batch. Batches from the same block are merged into one part.
 func (w *walk) add(parts mem.BufferSlice, position int64) {
 	for _, part := range parts {
 		key, from := blockKey{w.segment().ID, int32(position / objectstore.BlockBytes)}, int(position%objectstore.BlockBytes)
@@ -363,7 +362,7 @@ func (w *walk) add(parts mem.BufferSlice, position int64) {
 	}
 }
 
-// header reads the header of the batch at the position; nil when it would have to be waited for and need not be.
+// header reads the header of the batch at the position; nil if that would block and the walk need not wait.
 func (w *walk) header(ctx context.Context) (recordbatch.Header, error) {
 	s := w.segment()
 	if s.SizeBytes-w.position < recordbatch.HeaderSize {
@@ -373,7 +372,7 @@ func (w *walk) header(ctx context.Context) (recordbatch.Header, error) {
 	if err != nil || parts == nil {
 		return nil, err
 	}
-	// A copy, since the block may go while the header is still looked at.
+	// Copy it, since the block may be freed while the header is still in use.
 	parts.CopyTo(w.head[:])
 	parts.Free()
 	h := recordbatch.Header(w.head[:])
@@ -385,7 +384,7 @@ func (w *walk) header(ctx context.Context) (recordbatch.Header, error) {
 }
 
 // at returns bytes of the segment, in one part for each block, which the caller frees. A walk that is not patient gets nil for
-// what is not there once it has a batch.
+// uncached data once it has a batch.
 func (w *walk) at(ctx context.Context, position int64, n int) (mem.BufferSlice, error) {
 	s := w.segment()
 	var parts mem.BufferSlice
@@ -417,7 +416,7 @@ func (r *Reader) present(key blockKey) bool {
 	return r.memory.has(key)
 }
 
-// MemoryBytes is what blocks take in memory now, those that are being read among them.
+// MemoryBytes returns the memory currently used by blocks, including those in flight.
 func (r *Reader) MemoryBytes() int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -12,30 +12,30 @@ import (
 const (
 	// maxStreams is how many readers are remembered between two reads.
 	maxStreams = 4096
-	// firstWindow is what is read ahead when a reader comes back for the first time.
+	// firstWindow is the read-ahead window on a reader's second read.
 	firstWindow = 2 * objectstore.BlockBytes
-	// windowShare is how many requests the window of a reader is read with: enough to be served at several times the speed
-	// of one connection.
+	// windowShare is how many requests a reader's window is split into: enough for several times the throughput of one
+	// connection.
 	windowShare = 16
 	// maxRequestBlocks is the largest request, in blocks.
 	maxRequestBlocks = 8
 	// consumedShare bounds the window by what the reader has consumed: one that reads little gets little read ahead.
 	consumedShare = 8
 	// aheadTime bounds the window by how fast the reader has been: what it will not read within that time can wait. So a reader
-	// that is slow, or is kept slow for the sake of others, causes no burst of requests.
+	// that is slow, or is throttled, causes no burst of requests.
 	aheadTime = time.Second
-	// pressurePause is how often the largest window is halved at most.
+	// pressurePause is the minimum interval between halvings of the largest window.
 	pressurePause = time.Second
 )
 
-// streamKey is where a sequential reader comes next.
+// streamKey is where a sequential reader is expected to read next.
 type streamKey struct {
 	topic     uuid.UUID
 	partition int32
 	offset    int64
 }
 
-// stream is what is remembered of a sequential reader.
+// stream is the state of a sequential reader.
 type stream struct {
 	// segment and position are where its next batch begins.
 	segment  uuid.UUID
@@ -51,11 +51,11 @@ type stream struct {
 	aheadBlock   int32
 }
 
-// streams remembers readers, the most recent ones. The reader's lock guards it.
+// streams tracks the most recent readers. The reader's lock guards it.
 type streams struct {
 	byKey  map[streamKey]*list.Element
 	recent *list.List
-	// largest is the largest window of all, which shrinks when blocks go before anybody has read them.
+	// largest caps all windows. It shrinks when blocks are evicted unread.
 	largest int64
 	shrunk  time.Time
 }
@@ -69,7 +69,7 @@ func newStreams(largest int64) *streams {
 	return &streams{byKey: make(map[streamKey]*list.Element), recent: list.New(), largest: largest}
 }
 
-// get finds the reader that comes at an offset. It stays known, as others may read at the same pace.
+// get finds the reader expected at an offset. The entry is kept, since others may read at the same pace.
 func (s *streams) get(key streamKey) (stream, bool) {
 	e, ok := s.byKey[key]
 	if !ok {
@@ -92,7 +92,7 @@ func (s *streams) put(key streamKey, value stream) {
 	}
 }
 
-// pressure halves the largest window: what is read ahead does not stay until it is read.
+// pressure halves the largest window, because prefetched blocks are being evicted unread.
 func (s *streams) pressure(now time.Time) {
 	if now.Sub(s.shrunk) >= pressurePause {
 		s.shrunk = now
@@ -100,7 +100,7 @@ func (s *streams) pressure(now time.Time) {
 	}
 }
 
-// grow is the next window of a reader that has come back, and lets the largest window recover.
+// grow returns the next window for a returning reader, and lets the largest window recover.
 func (s *streams) grow(now time.Time, st *stream, limit int64) {
 	if now.Sub(s.shrunk) >= pressurePause {
 		s.largest = min(limit, s.largest+objectstore.BlockBytes)
@@ -112,10 +112,10 @@ func (s *streams) grow(now time.Time, st *stream, limit int64) {
 	st.window = min(s.largest, max(firstWindow, 2*st.window), most)
 }
 
-// speedWeight is how much the last read counts in a reader's speed.
+// speedWeight is the weight of the latest read in a reader's average speed.
 const speedWeight = 0.25
 
-// took notes a read of some bytes that began at a time: the time since the last one began is what the bytes of that took.
+// took records a read's size and start time. The time since the previous read started is attributed to that read's bytes.
 func (st *stream) took(began time.Time, bytes int64) {
 	if d := began.Sub(st.read); !st.read.IsZero() && d > 0 {
 		speed := float64(bytes) / d.Seconds()
@@ -127,12 +127,12 @@ func (st *stream) took(began time.Time, bytes int64) {
 	st.read = began
 }
 
-// requestBlocks is how many blocks one request asks for with a window.
+// requestBlocks returns the number of blocks per request for a window.
 func requestBlocks(window int64) int32 {
 	return int32(max(1, min(maxRequestBlocks, window/windowShare/objectstore.BlockBytes)))
 }
 
-// readAhead begins to read what is in the window of a reader at a position of segment i and was not asked for yet.
+// readAhead prefetches the unrequested part of the window of a reader at a position in segment i.
 func (r *Reader) readAhead(segments []Segment, i int, position int64, st *stream) {
 	if st.window == 0 {
 		return
@@ -140,7 +140,7 @@ func (r *Reader) readAhead(segments []Segment, i int, position int64, st *stream
 	count := requestBlocks(st.window)
 	at, ai := int32(position/objectstore.BlockBytes), i
 	ahead := int64(at)*objectstore.BlockBytes - position
-	// Where reading ahead stands, if that is not behind the reader by now.
+	// Resume from the read-ahead position, unless the reader has passed it.
 	skipped := ahead
 	for j := i; j < len(segments) && skipped <= st.window; j++ {
 		if segments[j].ID == st.aheadSegment && (j > i || st.aheadBlock >= at) {

@@ -17,10 +17,10 @@ type Segment struct {
 
 // ReadRequest asks for whole batches of one partition.
 type ReadRequest struct {
-	// Segments are the partition's remote segments in the order of their offsets; they do not overlap. The reader reads
-	// ahead into them. They must not be changed afterwards.
+	// Segments are the partition's remote segments in offset order; they do not overlap. The reader reads ahead into them.
+	// They must not be changed afterwards.
 	Segments []Segment
-	// Offset is where to begin. The first batch is the one that holds it, so it may begin before.
+	// Offset is where to begin. The first batch is the one that holds it, so it may start earlier.
 	Offset int64
 	// LimitOffset, when it is not 0, ends the read: no batch that begins at or after it is returned.
 	LimitOffset int64

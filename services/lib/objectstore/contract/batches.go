@@ -13,7 +13,7 @@ import (
 	"chancery.example/chancery.git/services/lib/objectstore/segmentobject"
 )
 
-// Batches makes a segment of real record batches, one record each, so that it can be read with coldread as well.
+// Batches builds a segment of real record batches, one record each, so that it can be read with coldread as well.
 func Batches(t testing.TB, topic uuid.UUID, base int64, batches, recordBytes int) (*objectstore.SegmentMetadata, *objectstore.SegmentData, []byte) {
 	t.Helper()
 	random := rand.New(rand.NewPCG(uint64(base), uint64(batches)))

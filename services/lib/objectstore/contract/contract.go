@@ -1,8 +1,8 @@
-// Package contract is what every RemoteStorageManager must do, as tests. Whoever adds a store runs it:
+// Package contract is the conformance test suite for every RemoteStorageManager. Run it when adding a store:
 //
 //	contract.Run(t, func(t *testing.T) objectstore.RemoteStorageManager { ... })
 //
-// It owns made-up segments and the tests; it must never know which store it tests.
+// It owns synthetic segments and the tests; it must never know which store it tests.
 package contract
 
 import (
@@ -55,7 +55,7 @@ func Segment(topic uuid.UUID, base int64, logBytes int) (*objectstore.SegmentMet
 	return m, d, log
 }
 
-// Copy copies a segment and notes what the manager wants to know of it later.
+// Copy copies a segment and records the custom metadata that the manager returns.
 func Copy(t testing.TB, m objectstore.RemoteStorageManager, s *objectstore.SegmentMetadata, d *objectstore.SegmentData) {
 	t.Helper()
 	custom, err := m.CopyLogSegmentData(t.Context(), s, d)
@@ -68,7 +68,7 @@ func Copy(t testing.TB, m objectstore.RemoteStorageManager, s *objectstore.Segme
 	s.Custom = custom
 }
 
-// Run runs the tests. open makes a manager; all that it makes see the same store.
+// Run runs the tests. open creates a manager; all managers it creates share one store.
 func Run(t *testing.T, open func(t *testing.T) objectstore.RemoteStorageManager) {
 	for _, c := range []struct {
 		name string
@@ -264,7 +264,7 @@ func deletes(t *testing.T, m objectstore.RemoteStorageManager) {
 		Copy(t, m, s, d)
 		all = append(all, s)
 	}
-	// A copy whose end is not known has no custom metadata.
+	// A copy whose outcome is unknown has no custom metadata.
 	all[0].Custom = nil
 	if errs := m.DeleteLogSegmentData(t.Context(), all[:4]); errs != nil {
 		t.Fatal(errs)
@@ -282,7 +282,7 @@ func deletes(t *testing.T, m objectstore.RemoteStorageManager) {
 	}
 }
 
-// objects are the keys in a scope; none for a manager that cannot list.
+// objects returns the keys in a scope; none for a manager that cannot list.
 func objects(t *testing.T, m objectstore.RemoteStorageManager, scope objectstore.Scope) []string {
 	t.Helper()
 	inventory, ok := m.(objectstore.Inventory)

@@ -1,11 +1,10 @@
-// Package dirstore keeps objects as files of a directory: the store of a single machine and of tests, or of a file system
-// that several machines share.
+// Package dirstore stores objects as files in a directory, for a single machine, tests or a shared file system.
 //
 // It owns the files below its root: each object at its key, and those that are being written in .unfinished. An object whose
-// key ends in .log is two files: the log alone, which Kafka's tools read, and beside it, with .indexes for .log, all that
-// follows the log in the object. Files are written and synced in .unfinished, then renamed, the log last: with it the object
-// is there. Deleted it goes first. So a crash leaves all of an object, or none, or indexes without a log, which count as an
-// unfinished upload. It must never follow a key out of the root.
+// key ends in .log is two files: the log alone, which Kafka's tools read, and a sibling .indexes file with the rest of the
+// object. Files are written and synced in .unfinished, then renamed, the log last, which makes the object visible. Deletion
+// removes the log first. So a crash leaves all of an object, or none, or indexes without a log, which count as an unfinished
+// upload. It must never follow a key out of the root.
 package dirstore
 
 import (
@@ -26,16 +25,16 @@ import (
 	"chancery.example/chancery.git/services/lib/objectstore/blob"
 )
 
-// unfinished is the folder of objects that are being written. No key begins with a dot.
+// unfinished is the directory for objects that are being written. No key begins with a dot.
 const unfinished = ".unfinished"
 
-// The two files of an object whose log is kept by itself.
+// The two files of an object whose log is stored separately.
 const (
 	logSuffix     = ".log"
 	indexesSuffix = ".indexes"
 )
 
-// indexesOf is the file, or the key, beside a log; empty for an object that is one file.
+// indexesOf returns the path or key of a log's indexes file; empty for a single-file object.
 func indexesOf(name string) string {
 	if rest, ok := strings.CutSuffix(name, logSuffix); ok {
 		return rest + indexesSuffix
@@ -82,7 +81,7 @@ func failed(op, key string, err error) error {
 	return &objectstore.Error{Kind: kind, Op: op, Key: key, Err: err}
 }
 
-// file is the path of an object.
+// file returns the path of an object.
 func (s *Store) file(key string) (string, error) {
 	if !filepath.IsLocal(key) || path.Clean(key) != key || strings.HasPrefix(key, ".") || strings.HasSuffix(key, indexesSuffix) {
 		return "", fmt.Errorf("%q is not a path below the store: %w", key, syscall.EINVAL)
@@ -90,14 +89,14 @@ func (s *Store) file(key string) (string, error) {
 	return filepath.Join(s.root, filepath.FromSlash(key)), nil
 }
 
-// piece is a part of an object that is a file.
+// piece is the part of an object stored in one file.
 type piece struct {
 	name       string
 	temporary  string
 	start, end int64
 }
 
-// Put writes the files of an object beside their places and renames them.
+// Put writes an object to temporary files and renames them into place.
 func (s *Store) Put(ctx context.Context, o blob.PutObject) error {
 	name, err := s.file(o.Key)
 	if err != nil {
@@ -128,7 +127,7 @@ func (s *Store) Put(ctx context.Context, o blob.PutObject) error {
 	return nil
 }
 
-// write makes durable files of an object, and checks what it was given.
+// write writes and syncs an object's files, and verifies the input.
 func write(ctx context.Context, pieces []piece, o blob.PutObject) error {
 	sum := crc32.New(castagnoli)
 	for _, p := range pieces {
@@ -197,7 +196,7 @@ func remove(name string) error {
 	return nil
 }
 
-// contextReader ends a copy when its context does.
+// contextReader aborts a copy when its context is done.
 type contextReader struct {
 	ctx context.Context
 	r   io.Reader
@@ -234,7 +233,7 @@ type body struct {
 	key   string
 }
 
-// open opens what files a range of an object is in, and says how long the whole object is.
+// open opens the files that cover a range of an object, and returns the object's total size.
 func (b *body) open(name string, start, end int64) (size int64, err error) {
 	var readers []io.Reader
 	for _, name := range []string{name, indexesOf(name)} {
@@ -289,7 +288,7 @@ func (s *Store) Head(_ context.Context, key string) (blob.Info, error) {
 	return describe(key, name, info), nil
 }
 
-// describe is an object whose file, or whose log, is there. Indexes that are missing make it as short as it is.
+// describe describes an object whose file or log exists. Missing indexes add nothing to its size.
 func describe(key, name string, info fs.FileInfo) blob.Info {
 	out := blob.Info{Key: key, Bytes: info.Size(), LastModified: info.ModTime()}
 	if indexes := indexesOf(name); indexes != "" {
@@ -300,7 +299,7 @@ func describe(key, name string, info fs.FileInfo) blob.Info {
 	return out
 }
 
-// Delete removes objects, and the folders that are empty after it.
+// Delete removes objects and any directories left empty.
 func (s *Store) Delete(ctx context.Context, keys []string) []error {
 	var errs []error
 	for i, key := range keys {
@@ -325,7 +324,7 @@ func (s *Store) deleteOne(ctx context.Context, key string) error {
 	return s.removeFiles(name, indexesOf(name))
 }
 
-// removeFiles removes the files of one folder one after the other, and the folders that are empty after it.
+// removeFiles sequentially removes files from one directory, then any directories left empty.
 func (s *Store) removeFiles(names ...string) error {
 	for _, name := range names {
 		if name == "" {
@@ -336,13 +335,13 @@ func (s *Store) removeFiles(names ...string) error {
 		}
 	}
 	dir := filepath.Dir(names[0])
-	for len(dir) > len(s.root) && os.Remove(dir) == nil { // until one has other objects in it
+	for len(dir) > len(s.root) && os.Remove(dir) == nil { // stop at the first non-empty directory
 		dir = filepath.Dir(dir)
 	}
 	return nil
 }
 
-// List walks the folders that can hold keys of the prefix; there is only one page.
+// List walks the directories that can hold keys with the prefix; there is only one page.
 func (s *Store) List(ctx context.Context, prefix, _ string) (blob.Page, error) {
 	var page blob.Page
 	begin := s.root
@@ -373,12 +372,12 @@ func (s *Store) List(ctx context.Context, prefix, _ string) (blob.Page, error) {
 	return page, nil
 }
 
-// walk calls visit for the files in a folder, other than those that are being written.
+// walk calls visit for the files in a directory, other than those that are being written.
 func (s *Store) walk(ctx context.Context, begin string, visit func(name, key string, e fs.DirEntry) error) error {
 	writing := filepath.Join(s.root, unfinished)
 	return filepath.WalkDir(begin, func(name string, e fs.DirEntry, err error) error {
 		switch {
-		case errors.Is(err, fs.ErrNotExist): // It was deleted meanwhile.
+		case errors.Is(err, fs.ErrNotExist): // Deleted concurrently.
 			return nil
 		case err != nil:
 			return err
@@ -397,8 +396,8 @@ func (s *Store) walk(ctx context.Context, begin string, visit func(name, key str
 	})
 }
 
-// ListUploads lists the files that are being written, or that a crash has left. Whose they are is not known, so they are
-// listed for every prefix. Indexes without a log have the key of their object.
+// ListUploads lists the files that are being written, or that a crash has left. Their keys are unknown, so they are listed
+// for every prefix. Indexes without a log have the key of their object.
 func (s *Store) ListUploads(ctx context.Context, _ string, visit func(blob.Upload) error) error {
 	entries, err := os.ReadDir(filepath.Join(s.root, unfinished))
 	if err != nil {
@@ -457,7 +456,7 @@ func (s *Store) abortIndexes(key string) error {
 		return failed("abort_upload", key, err)
 	}
 	if _, err := os.Stat(name); !errors.Is(err, fs.ErrNotExist) {
-		return err // the object has been put meanwhile
+		return err // the object has since been written
 	}
 	if err := s.removeFiles(indexesOf(name)); err != nil {
 		return failed("abort_upload", key, err)

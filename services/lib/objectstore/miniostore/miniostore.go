@@ -61,7 +61,7 @@ func Open(settings s3wire.Settings) (*Store, error) {
 	}
 	region := settings.Region
 	if region == "" {
-		region = "us-east-1" // MinIO's own; asking for it would cost a request.
+		region = "us-east-1" // MinIO's default; looking it up would cost a request.
 	}
 	s := &Store{http: client, settings: settings, credentials: credentialsOf(&settings)}
 	lookup := minio.BucketLookupDNS
@@ -111,7 +111,7 @@ func (s *Store) failed(op, key string, err error) error {
 	return e
 }
 
-// options are the headers of an object. Those that begin with x-amz-checksum- pass through the metadata unchanged.
+// options returns the headers of an object. Those that begin with x-amz-checksum- pass through the metadata unchanged.
 func (s *Store) options(o *blob.PutObject) (minio.PutObjectOptions, error) {
 	options := minio.PutObjectOptions{
 		UserMetadata: make(map[string]string), StorageClass: s.settings.StorageClass, DisableContentSha256: true, DisableMultipart: true,
@@ -251,7 +251,7 @@ func (s *Store) Delete(ctx context.Context, keys []string) []error {
 		}
 		errs[i] = err
 	}
-	// A key that the answer does not name may be there still, as when something between answers in the store's place.
+	// A key missing from the response may still exist, for example if a proxy responded instead of the store.
 	answered := make([]bool, len(keys))
 	for result := range s.core.RemoveObjectsWithResult(ctx, s.settings.Bucket, objects, minio.RemoveObjectsOptions{}) {
 		i, known := place[result.ObjectName]

@@ -20,19 +20,19 @@ import (
 
 // Config is the settings of stores and of the cold reader.
 type Config struct {
-	// Store is how any store is used.
+	// Store holds the settings common to all stores.
 	Store segmentstore.Config
 	// DirPath is where the store "dir" keeps its files.
 	DirPath string
-	// S3 is where the bucket of the stores "s3" and "minio" is.
+	// S3 locates the bucket for the "s3" and "minio" stores.
 	S3 s3wire.Settings
-	// ColdRead is how segments are read.
+	// ColdRead configures segment reads.
 	ColdRead coldread.Config
-	// settingPrefix is what the settings began with, for messages.
+	// settingPrefix is the prefix of the setting names, for messages.
 	settingPrefix string
 }
 
-// s3Settings are the settings of a bucket, with as many connections as there are requests.
+// s3Settings returns the bucket's settings, with one connection per concurrent request.
 func (c *Config) s3Settings(logger *slog.Logger) s3wire.Settings {
 	s := c.S3
 	s.MaxConnections = c.Store.RequestConcurrency
@@ -55,12 +55,12 @@ type setting struct {
 	doc           string
 }
 
-// Setting describes a setting for people.
+// Setting documents a setting.
 type Setting struct {
 	Name, Default, Doc string
 }
 
-// Settings are all settings, without the prefix.
+// Settings returns all settings, without the prefix.
 func Settings() []Setting {
 	out := make([]Setting, len(settings))
 	for i, s := range settings {
@@ -69,17 +69,17 @@ func Settings() []Setting {
 	return out
 }
 
-// Problem is a setting that is wrong.
+// Problem is an invalid setting.
 type Problem struct {
 	Key string
-	// Unknown says that there is no such setting.
+	// Unknown is set if there is no such setting.
 	Unknown bool
 	// Err says what is wrong, and names the setting.
 	Err error
 }
 
-// Parse reads the settings of a process that begin with a prefix, which remote.log.storage.manager.impl.prefix gives. The
-// error names every unknown one and every bad value.
+// Parse reads the settings of a process that begin with the prefix set by remote.log.storage.manager.impl.prefix. The error
+// names every unknown one and every bad value.
 func Parse(values map[string]string, prefix, clusterID string) (*Config, error) {
 	c, problems := parse(values, prefix, clusterID)
 	errs := make([]error, len(problems))
@@ -92,7 +92,7 @@ func Parse(values map[string]string, prefix, clusterID string) (*Config, error) 
 	return c, nil
 }
 
-// Problems are what is wrong with the settings of the store of a name, as far as can be told without the store.
+// Problems validates the named store's settings, as far as possible without contacting it.
 func Problems(values map[string]string, name, prefix string) []Problem {
 	c, problems := parse(values, prefix, "")
 	if len(problems) > 0 {
@@ -115,7 +115,7 @@ func Problems(values map[string]string, name, prefix string) []Problem {
 	return nil
 }
 
-// checkDir says what is wrong with the settings of a directory.
+// checkDir validates the settings of a directory store.
 func (c *Config) checkDir() error {
 	if c.DirPath == "" {
 		return fmt.Errorf("%sdir.path is not set: it names the directory of the object store", c.settingPrefix)
@@ -244,7 +244,7 @@ func text(field func(*Config) *string, check func(string) error) func(*Config, s
 	}
 }
 
-// oneOf is a setting of a few values.
+// oneOf is a setting with a fixed set of values.
 func oneOf(field func(*Config) *string, values ...string) func(*Config, string) error {
 	return text(field, func(value string) error {
 		if !slices.Contains(values, value) {
@@ -270,7 +270,7 @@ func checksum(c *Config, value string) error {
 	return errors.New("want when_supported or when_required")
 }
 
-// between reads a whole number.
+// between parses an integer within a range.
 func between(value string, least, most int64) (int64, error) {
 	n, err := strconv.ParseInt(value, 10, 64)
 	if err != nil || n < least || n > most {

@@ -1,7 +1,7 @@
-// Package registry makes the RemoteStorageManager that a process's settings name.
+// Package registry creates the RemoteStorageManager selected by a process's settings.
 //
-// It owns the names of stores and the settings behind rsm.config., with their defaults and what is said about wrong ones. It
-// must never talk to a store.
+// It owns the names of stores and the settings under rsm.config., with their defaults and validation messages. It must never
+// talk to a store.
 package registry
 
 import (
@@ -26,10 +26,10 @@ const ClassNameConfig = "remote.log.storage.manager.class.name"
 // Factory creates a manager of a store.
 type Factory func(ctx context.Context, config *Config, deps segmentstore.Deps) (objectstore.RemoteStorageManager, error)
 
-// Table is the stores by name.
+// Table maps names to stores.
 type Table map[string]Factory
 
-// Stores are the stores that Chancery has.
+// Stores returns the built-in stores.
 func Stores() Table {
 	return Table{
 		"dir": func(_ context.Context, config *Config, deps segmentstore.Deps) (objectstore.RemoteStorageManager, error) {

@@ -48,7 +48,7 @@ func Open(ctx context.Context, settings s3wire.Settings) (*Store, error) {
 		return nil, err
 	}
 	if settings.CAFile == "" {
-		settings.CAFile = os.Getenv("AWS_CA_BUNDLE") // as Amazon's own client would have it
+		settings.CAFile = os.Getenv("AWS_CA_BUNDLE") // matches Amazon's own client
 	}
 	client, err := settings.Client()
 	if err != nil {
@@ -81,7 +81,7 @@ func Open(ctx context.Context, settings s3wire.Settings) (*Store, error) {
 		return nil, errors.New(settings.KeyPrefix + "region is not set, and neither is AWS_REGION: it names the region of the bucket; stores that are not Amazon's take us-east-1")
 	}
 	s := &Store{http: client, settings: settings, signer: newSigner()}
-	// The configuration has a cache of its own already; one before it would hide from it what is invalidated.
+	// The configuration already has a cache; wrapping it in another would keep invalidations from reaching it.
 	cache, ok := loaded.Credentials.(*aws.CredentialsCache)
 	if !ok {
 		cache = aws.NewCredentialsCache(loaded.Credentials)
@@ -98,7 +98,7 @@ func Open(ctx context.Context, settings s3wire.Settings) (*Store, error) {
 	return s, nil
 }
 
-// fileCredentialsLife is how long credentials of a file are believed before it is read again.
+// fileCredentialsLife is how long credentials from a file are cached before it is reread.
 const fileCredentialsLife = time.Minute
 
 // fileCredentials reads a file repeatedly, so that whoever renews it needs no restart.
@@ -303,7 +303,7 @@ func (s *Store) Delete(ctx context.Context, keys []string) []error {
 		}
 		return errs
 	}
-	// A key that the answer does not name may be there still, as when something between answers in the store's place.
+	// A key missing from the response may still exist, for example if a proxy responded instead of the store.
 	answers := make(map[string]*types.Error, len(keys))
 	for i := range out.Deleted {
 		answers[aws.ToString(out.Deleted[i].Key)] = nil

@@ -10,8 +10,8 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 )
 
-// signer signs requests with Amazon's signer, which keeps the key that it derives from a secret, by the id of the access key
-// alone: a secret that was wrong and is corrected would not count before the next day. So it begins again when credentials are refused.
+// signer wraps Amazon's signer, which caches the key derived from a secret by access key id alone, so a corrected secret would not
+// take effect until the next day. It is therefore reset when credentials are rejected.
 type signer struct {
 	current atomic.Pointer[v4.Signer]
 }

@@ -17,7 +17,7 @@ import (
 	"chancery.example/chancery.git/services/lib/objectstore/blob"
 )
 
-// codes is what S3's error codes mean, where the HTTP status alone does not say it.
+// codes classifies the S3 error codes for which the HTTP status is not enough.
 var codes = map[string]error{
 	"SlowDown":                               objectstore.ErrThrottled,
 	"SlowDownRead":                           objectstore.ErrThrottled,
@@ -61,12 +61,12 @@ var codes = map[string]error{
 	"AccessDeniedByDefaultEncryptionContext": objectstore.ErrCredentials,
 }
 
-// noCode is what Amazon's client has as the code of an answer without one.
+// noCode is the code that Amazon's client reports for a response without one.
 const noCode = "UnknownError"
 
-// Kind is what a failed request means, from S3's error code and the HTTP status; 0 when there was no answer. Checksums
-// that the store found to be wrong are transient: the body was checked when it was read, so it was damaged in transit. Something else
-// than the object that is not there, whatever it is, is not taken for the object: it would count as expired, or as deleted.
+// Kind classifies a failed request by S3's error code and the HTTP status, which is 0 if there was no response. Checksum mismatches
+// reported by the store are transient: the body was verified when it was read, so it was damaged in transit. A "not found" for
+// anything other than the object is not treated as a missing object, which would count as expired or deleted.
 func Kind(status int, code string) error {
 	if kind, ok := codes[code]; ok {
 		return kind
@@ -92,7 +92,7 @@ func Kind(status int, code string) error {
 func (s *Settings) Failed(op, key string, status int, code, message string, err error) *objectstore.Error {
 	kind := Kind(status, code)
 	if errors.Is(err, objectstore.ErrCredentials) {
-		kind = objectstore.ErrCredentials // there were none to ask with
+		kind = objectstore.ErrCredentials // no credentials were available
 	}
 	var meaning error
 	switch {
@@ -111,7 +111,7 @@ func (s *Settings) Failed(op, key string, status int, code, message string, err 
 	return &objectstore.Error{Kind: kind, Op: op, Key: key, Code: code, Err: &cause{s.explain(code, message, err), errors.Join(meaning, err)}}
 }
 
-// cause is what an S3 client has got, in fewer words.
+// cause is a condensed S3 client error.
 type cause struct {
 	text string
 	err  error
@@ -123,13 +123,13 @@ func (c *cause) Error() string { return c.text }
 // Unwrap returns the client's error.
 func (c *cause) Unwrap() error { return c.err }
 
-// explain says what happened, where, and what would be right.
+// explain describes what happened, where, and how to fix it.
 func (s *Settings) explain(code, message string, err error) string {
 	var request *url.Error
 	switch {
 	case message != "":
 	case errors.As(err, &request):
-		message = request.Err.Error() // the key is known, and the client's own words are of no use to anybody
+		message = request.Err.Error() // the key is known, and the client's own message adds nothing
 	case err != nil:
 		message = err.Error()
 	}
@@ -151,7 +151,7 @@ func (s *Settings) where() string {
 	return "bucket " + s.Bucket
 }
 
-// hints are what to do about S3's error codes.
+// hints maps S3 error codes to remedies.
 var hints = map[string]string{
 	"NoSuchBucket":                 "create the bucket, or name another one with rsm.config.bucket",
 	"InvalidBucketName":            "name another bucket with rsm.config.bucket",
@@ -167,7 +167,7 @@ var hints = map[string]string{
 	"NotImplemented":               "if uploads keep failing, check rsm.config.sse and rsm.config.storage.class",
 }
 
-// hintFor says what to do about an error; empty when nobody knows.
+// hintFor returns the remedy for an error; empty if none is known.
 func hintFor(code, message string, err error) string {
 	if hint, ok := hints[code]; ok {
 		return hint
@@ -196,7 +196,7 @@ func hintFor(code, message string, err error) string {
 	return ""
 }
 
-// Unanswered is the error of a key that an answer about several keys does not name; cause may be nil.
+// Unanswered returns the error for a key missing from a multi-key response; cause may be nil.
 func Unanswered(key string, cause error) error {
 	if cause == nil {
 		cause = blob.ErrUnanswered
@@ -204,16 +204,16 @@ func Unanswered(key string, cause error) error {
 	return &objectstore.Error{Kind: objectstore.ErrTransient, Op: "delete", Key: key, Err: cause}
 }
 
-// Checksum is a CRC-32C as S3 writes it.
+// Checksum formats a CRC-32C for S3.
 func Checksum(crc uint32) string {
 	return base64.StdEncoding.EncodeToString(binary.BigEndian.AppendUint32(nil, crc))
 }
 
-// Range is the header for the bytes [start, end).
+// Range returns the header for the bytes [start, end).
 func Range(start, end int64) string { return fmt.Sprintf("bytes=%d-%d", start, end-1) }
 
-// CheckRange reads the header of an answer to such a request: it must begin where it was asked to. It returns the size of
-// the whole object, -1 when the store does not know it.
+// CheckRange parses the header of a range response, which must start at the requested position. It returns the size of the
+// whole object, -1 when the store does not know it.
 func CheckRange(header string, start int64) (objectBytes int64, err error) {
 	rest, ok := strings.CutPrefix(header, "bytes ")
 	place, total, ok2 := strings.Cut(rest, "/")

@@ -1,5 +1,4 @@
-// Package s3wire is what the clients of S3 have in common: their settings, the connections they use, and what S3's errors
-// mean.
+// Package s3wire holds what the S3 clients share: their settings, the connections they use, and what S3's errors mean.
 //
 // It owns those; it must never make a request itself.
 package s3wire
@@ -20,12 +19,12 @@ import (
 // Settings say where the bucket is and how it is used.
 type Settings struct {
 	Bucket string
-	// Endpoint is the URL of a store that is not Amazon's; empty means Amazon's of the region.
+	// Endpoint is the URL of a non-Amazon store; empty means Amazon's regional endpoint.
 	Endpoint  string
 	Region    string
 	PathStyle bool
 
-	// AccessKey, SecretKey and SessionToken are the credentials. Without them, CredentialsFile with Profile has them, or else
+	// AccessKey, SecretKey and SessionToken are the credentials. If unset, they come from CredentialsFile and Profile, or else
 	// the environment, the default files, a web identity token, or the machine's role.
 	AccessKey       string
 	SecretKey       string
@@ -33,7 +32,7 @@ type Settings struct {
 	CredentialsFile string
 	Profile         string
 
-	// CAFile has the certificates that the store's is checked with, instead of the system's.
+	// CAFile holds the CA certificates used to verify the store, replacing the system roots.
 	CAFile string
 	// OnVersioned, unless nil, is called for each response that shows the bucket to be versioned.
 	OnVersioned func()
@@ -43,7 +42,7 @@ type Settings struct {
 	SSE      string
 	SSEKeyID string
 
-	// KeyPrefix is what the settings' names begin with, for messages.
+	// KeyPrefix is the prefix of the setting names, for messages.
 	KeyPrefix string
 
 	// MaxConnections is how many connections stay open between requests.
@@ -84,7 +83,7 @@ func (s *Settings) CheckStorageClass() error {
 	return nil
 }
 
-// CheckEndpoint wants an endpoint, for stores that have no default one.
+// CheckEndpoint requires an endpoint, for stores that have no default.
 func (s *Settings) CheckEndpoint() error {
 	if s.Endpoint == "" {
 		return errors.New(s.KeyPrefix + "endpoint is not set: it is the URL of the store, such as https://minio.example.com:9000")

@@ -1,12 +1,12 @@
 package segmentobject
 
-// castagnoliReversed is the polynomial of CRC-32C with its bits reversed, as the checksums have them.
+// castagnoliReversed is the CRC-32C polynomial in the reversed bit order that the checksums use.
 const castagnoliReversed = 0x82f63b78
 
 // CombineChecksums is the CRC-32C of two runs of bytes in sequence, from that of each and the length of the second.
 //
 // Appending n zero bytes to a run multiplies its checksum, as a polynomial, by x^(8n); the multiplication is a 32x32 matrix
-// over one bit, and squaring the matrix doubles n.
+// over GF(2), and squaring the matrix doubles n.
 func CombineChecksums(first, second uint32, secondBytes int64) uint32 {
 	if secondBytes <= 0 {
 		return first
@@ -17,7 +17,7 @@ func CombineChecksums(first, second uint32, secondBytes int64) uint32 {
 	for i := 1; i < 32; i++ {
 		power[i] = 1 << (i - 1)
 	}
-	// Three squares make it one zero byte.
+	// Squaring three times yields one zero byte.
 	for range 3 {
 		power = power.squared()
 	}
@@ -30,7 +30,7 @@ func CombineChecksums(first, second uint32, secondBytes int64) uint32 {
 	return first ^ second
 }
 
-// matrix is one of bits; element i is what bit i of a vector becomes.
+// matrix is a bit matrix; element i is the image of bit i of a vector.
 type matrix [32]uint32
 
 func (m *matrix) times(vector uint32) uint32 {

@@ -7,8 +7,8 @@ import (
 	"chancery.example/chancery.git/services/lib/objectstore"
 )
 
-// Custom is the custom metadata of a copied segment. With the rest of the metadata it says all that a read needs, and it
-// keeps what the key was made of, so that a new prefix does not hide what was copied before.
+// Custom is the custom metadata of a copied segment. With the rest of the metadata it holds everything a read needs, and it
+// records the key's components, so that a new prefix does not hide what was copied before.
 type Custom struct {
 	// TailBytes is the length of what follows the log.
 	TailBytes uint32
@@ -16,7 +16,7 @@ type Custom struct {
 	SegmentCRC uint32
 	// LastLeaderEpoch is the epoch in the key.
 	LastLeaderEpoch int32
-	// Layout is how the key was made, and Prefix its prefix.
+	// Layout and Prefix are the key's layout and prefix.
 	Layout Layout
 	Prefix string
 }
@@ -24,7 +24,7 @@ type Custom struct {
 // customFixedBytes is the length of custom metadata without the prefix: version byte, then the numbers.
 const customFixedBytes = 13
 
-// customVersion is that of a key ByTopicID; the other layouts have the versions after it.
+// customVersion is the version for ByTopicID keys; the other layouts use the versions that follow.
 const customVersion = 1
 
 // Encode builds the bytes for the metadata record.
@@ -58,8 +58,8 @@ func DecodeCustom(b []byte) (Custom, error) {
 	return c, nil
 }
 
-// KeyOf is the key of a segment's object: with its own layout and prefix when its copy was finished, and otherwise with the
-// given ones.
+// KeyOf returns the key of a segment's object: with its own layout and prefix when its copy was finished, and otherwise
+// with the given ones.
 func (l Layout) KeyOf(prefix, clusterID string, s *objectstore.SegmentMetadata) (string, error) {
 	if len(s.Custom) == 0 {
 		return l.Key(prefix, clusterID, s), nil

@@ -11,37 +11,37 @@ import (
 	"chancery.example/chancery.git/services/lib/objectstore"
 )
 
-// Layout is one of the ways to make keys. The custom metadata of a segment says which one its key has, so that a store may get
-// another one without losing what it holds.
+// Layout is a key naming scheme. A segment's custom metadata records the layout of its key, so that a store can switch layouts
+// without losing existing objects.
 type Layout byte
 
 const (
-	// ByTopicID is for stores that machines alone look at:
+	// ByTopicID is for stores accessed only by software:
 	//
 	//	{prefix}/v1/{cluster}/{two digits}/{topic id}/{partition}/{base offset}-{epoch}-{segment id}.seg
 	//
-	// Two hexadecimal digits of a checksum stand before the topic, so that a store that splits its load by key has 256 places
-	// to do so, and a partition is still listed by one prefix.
+	// Two hexadecimal digits of a checksum precede the topic, so that a store that shards by key can spread its load over 256
+	// prefixes, and a partition is still listed by one prefix.
 	ByTopicID Layout = iota
-	// ByTopicName is for stores whose objects people look at. The name ends as that of a log does in Kafka, and what stands
-	// before its first dot is the offset, which kafka-dump-log.sh wants:
+	// ByTopicName is for stores that people browse. The name has the extension of a Kafka log file, and the offset comes
+	// before its first dot, as kafka-dump-log.sh requires:
 	//
 	//	{prefix}/v1/{cluster}/{topic}/{topic id}/{partition}/{base offset}.{epoch}-{segment id}.log
 	ByTopicName
 )
 
 const (
-	// keyVersion is the part of a key that says how the rest is made.
+	// keyVersion is the key component that identifies the format of the rest.
 	keyVersion    = "v1"
 	byIDSuffix    = ".seg"
 	byNameSuffix  = ".log"
 	byIDDivider   = "-"
 	byNameDivider = "."
-	// MaxPrefixBytes keeps the custom metadata, which has the prefix in it, within what Kafka allows it by default.
+	// MaxPrefixBytes keeps the custom metadata, which includes the prefix, within Kafka's default limit.
 	MaxPrefixBytes = 96
 )
 
-// CheckPrefix says what is wrong with a prefix of keys.
+// CheckPrefix validates a key prefix.
 func CheckPrefix(prefix string) error {
 	if len(prefix) > MaxPrefixBytes {
 		return fmt.Errorf("%d bytes, want %d at most", len(prefix), MaxPrefixBytes)
@@ -59,7 +59,7 @@ func CheckPrefix(prefix string) error {
 	return nil
 }
 
-// Root is what the keys of all objects of a cluster begin with, a slash at the end.
+// Root returns the key prefix of all of a cluster's objects, with a trailing slash.
 func Root(prefix, clusterID string) string {
 	if prefix != "" {
 		prefix += "/"
@@ -67,8 +67,8 @@ func Root(prefix, clusterID string) string {
 	return prefix + keyVersion + "/" + clusterID + "/"
 }
 
-// ListPrefix is what the keys of a partition's objects begin with, a slash at the end. Where that takes the topic's name, which
-// is not known, it is what the keys of all objects begin with.
+// ListPrefix returns the key prefix of a partition's objects, with a trailing slash. If that would require the topic's name,
+// which is unknown, it returns the prefix of all objects.
 func (l Layout) ListPrefix(prefix, clusterID string, topic uuid.UUID, partition int32) string {
 	if l == ByTopicName {
 		return Root(prefix, clusterID)
@@ -81,7 +81,7 @@ func partitionRoot(prefix, clusterID string, topic uuid.UUID, partition int32) s
 	return fmt.Sprintf("%s%02x/%s/%d/", Root(prefix, clusterID), byte(spread), topic, partition)
 }
 
-// Key is the key of a segment's object. No key begins with another key and a slash, which some stores would not allow.
+// Key returns the key of a segment's object. No key begins with another key and a slash, which some stores would not allow.
 func (l Layout) Key(prefix, clusterID string, s *objectstore.SegmentMetadata) string {
 	if l == ByTopicName {
 		return fmt.Sprintf("%s%s/%s/%d/%020d%s%d-%s%s", Root(prefix, clusterID), s.Topic, s.TopicID, s.Partition,
@@ -91,7 +91,8 @@ func (l Layout) Key(prefix, clusterID string, s *objectstore.SegmentMetadata) st
 		s.BaseOffset, byIDDivider, s.LastLeaderEpoch(), s.ID, byIDSuffix)
 }
 
-// ParseKey finds the segment that a key of any layout is about; false when the key is not one of this prefix and cluster.
+// ParseKey returns the segment identified by a key of any layout; false if the key does not belong to this prefix and
+// cluster.
 func ParseKey(prefix, clusterID, key string) (*objectstore.SegmentMetadata, bool) {
 	rest, ok := strings.CutPrefix(key, Root(prefix, clusterID))
 	if !ok {
@@ -113,7 +114,7 @@ func ParseKey(prefix, clusterID, key string) (*objectstore.SegmentMetadata, bool
 	if !ok {
 		return nil, false
 	}
-	// An epoch that is not known is -1, and an id may have a minus sign in it.
+	// An unknown epoch is -1, and an id may contain a hyphen.
 	sign := ""
 	if strings.HasPrefix(name, "-") {
 		sign, name = "-", name[1:]
@@ -137,6 +138,6 @@ func ParseKey(prefix, clusterID, key string) (*objectstore.SegmentMetadata, bool
 	if epoch >= 0 {
 		s.LeaderEpochs = []kafka.EpochStart{{Epoch: int32(epoch), StartOffset: base}}
 	}
-	// A key that is written otherwise than Key does, such as with a plus sign, is somebody else's.
+	// A key that Key would format differently, such as one with a plus sign, is not ours.
 	return s, layout.Key(prefix, clusterID, s) == key
 }

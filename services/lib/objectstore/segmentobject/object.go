@@ -1,19 +1,19 @@
 // Package segmentobject is the format of a segment in an object store, version 1, with the keys of the objects and the
-// custom metadata that finds them again.
+// custom metadata that locates them.
 //
-// It owns those bytes: what an object is made of, every checksum in it, what a key says. It is pure, and must never know a
-// store, a file or a clock.
+// It owns those bytes: an object's layout, its checksums and the key format. It is pure, and must never know a store, a
+// file or a clock.
 //
 // # An object
 //
 //	log       the bytes of the .log file as they are, so that a range of the object is a range of the log
-//	sections  the indexes, one behind the other
+//	sections  the indexes, concatenated
 //	table     16-byte entries: kind uint16, zero uint16, length uint32, CRC-32C uint32, zero uint32. Sections come in the
 //	          order of the table, without gaps, from the end of the log to the table
 //	footer    64 bytes, see below
 //
-// All numbers are big-endian. Log and sections without the log are called the tail; a reader gets it with one request, since
-// the metadata of the segment says how long it is. The footer:
+// All numbers are big-endian. Everything after the log is called the tail; a reader gets it with one request, since the
+// segment's metadata records its length. The footer:
 //
 //	 0  magic            8 bytes   "CHSEGMNT"
 //	 8  version          uint16    1
@@ -63,7 +63,7 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Checksum is the CRC-32C of bytes.
+// Checksum returns the CRC-32C of bytes.
 func Checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
 // Summer computes the checksums of a log from its bytes in order: of each block and of the whole.
@@ -74,7 +74,7 @@ type Summer struct {
 	whole   uint32
 }
 
-// Write takes the next bytes of the log; it never fails.
+// Write consumes the next bytes of the log; it never fails.
 func (s *Summer) Write(p []byte) (int, error) {
 	n := len(p)
 	s.whole = crc32.Update(s.whole, castagnoli, p)
@@ -91,7 +91,7 @@ func (s *Summer) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// Sums are the checksums of each block, and of all that was written.
+// Sums returns the checksums of each block, and of all that was written.
 func (s *Summer) Sums() (blocks []uint32, whole uint32) {
 	blocks = s.blocks[:len(s.blocks):len(s.blocks)]
 	if s.inBlock > 0 {
@@ -100,7 +100,7 @@ func (s *Summer) Sums() (blocks []uint32, whole uint32) {
 	return blocks, s.whole
 }
 
-// Blocks is how many blocks a log of a length has.
+// Blocks returns the number of blocks in a log of the given length.
 func Blocks(logBytes int64) int64 {
 	return (logBytes + objectstore.BlockBytes - 1) / objectstore.BlockBytes
 }

@@ -62,15 +62,15 @@ func (m *Manager) CopyLogSegmentData(ctx context.Context, s *objectstore.Segment
 	return custom, nil
 }
 
-// verify reads the end of an object that was put, which says what the whole should be: the local copy is deleted for it, so the
-// store's word is not enough.
+// verify reads back the end of an uploaded object, which describes the whole object. The local copy will be deleted, so the
+// store's acknowledgement is not enough.
 func (m *Manager) verify(ctx context.Context, s *objectstore.SegmentMetadata, o blob.PutObject) error {
 	for attempt := 1; ; attempt++ {
 		err := m.verifyOnce(ctx, s, o)
 		if !errors.Is(err, objectstore.ErrNotFound) {
 			return err
 		}
-		// Some stores show new objects a little late.
+		// In some stores, new objects take a moment to become visible.
 		if attempt >= m.config.Attempts || wait(ctx, attempt, err) != nil {
 			return &objectstore.Error{Kind: objectstore.ErrTransient, Op: "put", Key: o.Key, Err: errors.New("the store accepted the object but cannot find it")}
 		}
@@ -130,10 +130,10 @@ func (m *Manager) object(ctx context.Context, key string, s *objectstore.Segment
 	return o, c.Encode(), x.BlockCRCs, nil
 }
 
-// checksumText is a checksum for people, and for confirm.
+// checksumText formats a checksum for display and for confirm.
 func checksumText(crc uint32) string { return fmt.Sprintf("%08x", crc) }
 
-// readLog gives all of a log to w.
+// readLog writes a whole log to w.
 func readLog(ctx context.Context, log io.ReaderAt, size int64, w io.Writer) error {
 	buf := make([]byte, min(size, 256<<10))
 	for at := int64(0); at < size; {
@@ -167,8 +167,8 @@ func (m *Manager) put(ctx context.Context, o blob.PutObject) error {
 	return err
 }
 
-// confirm looks whether the object in the store is the one that was to be put: then an earlier attempt has succeeded and only
-// its answer was lost.
+// confirm checks whether the stored object is the one being uploaded, in which case an earlier attempt succeeded and only its
+// response was lost.
 func (m *Manager) confirm(ctx context.Context, o blob.PutObject) error {
 	info, err := m.head(ctx, o.Key)
 	if err != nil {
@@ -239,7 +239,7 @@ func (m *Manager) abort(ctx context.Context, key, uploadID string) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), m.config.RequestTimeout)
 	defer cancel()
-	// It is tried also when the breaker lets nothing through: it was the failures of this very upload that opened it.
+	// Try even if the breaker is open: this upload's own failures opened it.
 	begun := time.Now()
 	err := store.AbortUpload(ctx, key, uploadID)
 	m.metrics.requested("abort_upload", err, time.Since(begun))
@@ -248,7 +248,7 @@ func (m *Manager) abort(ctx context.Context, key, uploadID string) {
 	}
 }
 
-// partBytes is the size of the parts of an object: as configured, or as large as it has to be.
+// partBytes returns an object's part size: as configured, or larger if necessary.
 func (m *Manager) partBytes(objectBytes int64) int64 {
 	least := (objectBytes + maxParts - 1) / maxParts
 	least = (least + objectstore.BlockBytes - 1) / objectstore.BlockBytes * objectstore.BlockBytes
@@ -327,8 +327,8 @@ func (m *Manager) complete(ctx context.Context, store blob.Multipart, uploadID s
 	err := m.do(ctx, opComplete, o.Key, o.Bytes, func(ctx context.Context) error {
 		return store.CompleteUpload(ctx, uploadID, parts, o)
 	})
-	// The answer of an attempt that succeeded may have been lost. Stores answer the next in different ways, so the object
-	// itself is asked.
+	// The response to a successful attempt may have been lost. Stores respond to a retry in different ways, so check the
+	// object itself.
 	if errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, blob.ErrExists) {
 		err = m.confirm(ctx, o)
 		if errors.Is(err, objectstore.ErrNotFound) {

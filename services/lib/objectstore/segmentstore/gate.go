@@ -9,7 +9,7 @@ import (
 )
 
 // gate bounds how many requests are in flight. A store that throttles halves the bound, and each success raises it a
-// little, so that the rate settles at what the store takes.
+// little, so that the rate settles at what the store can sustain.
 type gate struct {
 	mu    sync.Mutex
 	max   float64
@@ -22,10 +22,10 @@ type gate struct {
 
 const (
 	gateMin = 2
-	// gateSettle is how long after a halving further refusals say nothing new.
+	// gateSettle is how long further throttling is ignored after a halving.
 	gateSettle = 200 * time.Millisecond
-	// gateGrowth is how many rounds of good requests it takes to raise the bound by one. A store needs seconds to minutes to
-	// take more than before.
+	// gateGrowth is how many rounds of successful requests it takes to raise the bound by one. A store needs seconds to
+	// minutes to scale up.
 	gateGrowth = 8
 )
 
@@ -52,5 +52,5 @@ func (g *gate) leave(now time.Time, throttled, succeeded bool) {
 	g.slots.Release()
 }
 
-// bound is how many requests may be in flight now.
+// bound returns how many requests may be in flight now.
 func (g *gate) bound() int64 { return int64(g.slots.Size()) }

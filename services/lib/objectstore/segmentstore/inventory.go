@@ -10,13 +10,13 @@ import (
 	"chancery.example/chancery.git/services/lib/objectstore/segmentobject"
 )
 
-// DeleteLogSegmentData deletes the objects of segments, many with one request.
+// DeleteLogSegmentData deletes the objects of segments, in batches.
 func (m *Manager) DeleteLogSegmentData(ctx context.Context, segments []*objectstore.SegmentMetadata) []error {
 	keys := make([]string, len(segments))
 	for i, s := range segments {
 		key, err := m.ObjectKey(s)
 		if err != nil {
-			// Without its own metadata, the object is where a copy would put it now.
+			// Without custom metadata, use the key that a copy would get now.
 			key = m.config.Layout.Key(m.config.Prefix, m.config.ClusterID, s)
 		}
 		keys[i] = key
@@ -81,7 +81,7 @@ func (m *Manager) deleteOne(ctx context.Context, store blob.SingleDeleter, key s
 	return &objectstore.Error{Kind: objectstore.ErrTransient, Op: "delete", Key: key, Err: errors.New("the object still exists")}
 }
 
-// deleteSome deletes what one request takes; those keys that failed alone are asked for again alone.
+// deleteSome deletes one request's worth of keys, retrying only those that failed.
 func (m *Manager) deleteSome(ctx context.Context, keys []string, errs []error) (failed bool) {
 	fail := func(err error) bool {
 		for i := range errs {
@@ -146,8 +146,8 @@ func (m *Manager) deleteSome(ctx context.Context, keys []string, errs []error) (
 	return failed
 }
 
-// isDeleted asks for an object that the answer to its deletion has not named: something between may have answered in the store's
-// place. It returns nil when it is gone.
+// isDeleted checks an object that the delete response omitted: a proxy may have responded instead of the store. It returns nil
+// if the object is gone.
 func (m *Manager) isDeleted(ctx context.Context, key string) error {
 	switch _, err := m.head(ctx, key); {
 	case errors.Is(err, objectstore.ErrNotFound):
@@ -158,7 +158,7 @@ func (m *Manager) isDeleted(ctx context.Context, key string) error {
 	return &objectstore.Error{Kind: objectstore.ErrTransient, Op: "delete", Key: key, Err: blob.ErrUnanswered}
 }
 
-// allOf is the error of a request for many keys: the error that all of them have, or nil when some were deleted.
+// allOf returns the overall error of a multi-key request: the error shared by all keys, or nil if some were deleted.
 func allOf(each []error) error {
 	if len(each) == 0 {
 		return nil
@@ -171,7 +171,7 @@ func allOf(each []error) error {
 	return each[0]
 }
 
-// ObjectKey is the key of a segment's object.
+// ObjectKey returns the key of a segment's object.
 func (m *Manager) ObjectKey(s *objectstore.SegmentMetadata) (string, error) {
 	return m.config.Layout.KeyOf(m.config.Prefix, m.config.ClusterID, s)
 }

@@ -21,9 +21,9 @@ import (
 	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
-// Config says how a store is used. DefaultConfig has what suits S3.
+// Config controls how a store is used. DefaultConfig suits S3.
 type Config struct {
-	// ClusterID and Prefix begin all keys, and Layout makes the rest.
+	// ClusterID and Prefix begin all keys, and Layout determines the rest.
 	ClusterID string
 	Prefix    string
 	Layout    segmentobject.Layout
@@ -40,18 +40,18 @@ type Config struct {
 	Checksums blob.Checksums
 	// DeleteVersions deletes objects by version id, so that a versioned bucket keeps nothing of them.
 	DeleteVersions bool
-	// Attempts is how often a request is made at most.
+	// Attempts is the maximum number of attempts per request.
 	Attempts int
-	// RequestTimeout is what a request may take, besides a second for each MinBytesPerSecond of its body.
+	// RequestTimeout is a request's base timeout; each MinBytesPerSecond of body adds a second.
 	RequestTimeout    time.Duration
 	MinBytesPerSecond int64
-	// StallTimeout ends a read that gives no byte for so long.
+	// StallTimeout aborts a read that receives no data for this long.
 	StallTimeout time.Duration
 	// PutDollars and GetDollars are the prices of a request.
 	PutDollars, GetDollars float64
 }
 
-// DefaultConfig is what Config should be where nothing says otherwise.
+// DefaultConfig returns the default settings.
 func DefaultConfig() Config {
 	return Config{
 		PutMaxBytes: 64 << 20, PartBytes: 16 << 20, PartConcurrency: 4, RequestConcurrency: 64, IfAbsent: true,
@@ -144,7 +144,7 @@ func (m *Manager) step(name string) error {
 	return nil
 }
 
-// The waits before a request is retried. They are short, since somebody waits for the answer; jobs that can wait have
+// The waits before a request is retried. They are short, since a caller is waiting; jobs that can wait use
 // objectstore.JobBackoff.
 var (
 	retryBackoff    = objectstore.Backoff{Base: 50 * time.Millisecond, Max: 2 * time.Second, Jitter: 0.5}
@@ -154,7 +154,7 @@ var (
 // opComplete ends a multipart upload; after a conflict it cannot be made again, only the whole upload can.
 const opComplete = "complete_upload"
 
-// credentialAttempts is how often a request is made with credentials that are refused: they may just have been renewed.
+// credentialAttempts is the number of attempts when credentials are rejected: they may just have been renewed.
 const credentialAttempts = 2
 
 // do is retry with a deadline for each attempt. bytes is how much data the store has to process.
@@ -250,7 +250,7 @@ func (m *Manager) once(ctx context.Context, op, key string, request func(context
 	return err
 }
 
-// timeout is what a request with a body may take.
+// timeout returns the timeout for a request with a body.
 func (m *Manager) timeout(bytes int64) time.Duration {
 	return m.config.RequestTimeout + time.Duration(bytes/m.config.MinBytesPerSecond)*time.Second
 }

@@ -11,8 +11,8 @@ import (
 	"chancery.example/chancery.git/services/lib/objectstore/segmentobject"
 )
 
-// FetchLogSegment reads a range of a segment's log. A connection that breaks or stalls is replaced from the last good byte
-// on; the reader sees nothing of it.
+// FetchLogSegment reads a range of a segment's log. A connection that breaks or stalls is transparently resumed from the
+// last good byte.
 func (m *Manager) FetchLogSegment(ctx context.Context, s *objectstore.SegmentMetadata, start, end int64) (io.ReadCloser, error) {
 	end = min(end, s.SizeBytes)
 	if start < 0 || start > end {
@@ -32,7 +32,7 @@ func (m *Manager) FetchLogSegment(ctx context.Context, s *objectstore.SegmentMet
 	return r, nil
 }
 
-// copied is where the object of a finished copy is.
+// copied locates the object of a finished copy.
 func (m *Manager) copied(s *objectstore.SegmentMetadata) (string, segmentobject.Custom, error) {
 	c, err := segmentobject.DecodeCustom(s.Custom)
 	if err != nil {
@@ -50,7 +50,7 @@ func (m *Manager) FetchIndexes(ctx context.Context, s *objectstore.SegmentMetada
 	}
 	for attempt := 1; ; attempt++ {
 		x, err := m.fetchTail(ctx, key, s, c)
-		// A damage on the way is gone when the bytes come once more.
+		// Refetching fixes corruption that happened in transit.
 		if !errors.Is(err, objectstore.ErrCorrupt) || attempt == 2 {
 			return x, err
 		}
@@ -84,7 +84,7 @@ type rangeReader struct {
 	topic       string
 	at, end     int64
 	objectBytes int64
-	// failures counts attempts in a row that gave not a byte.
+	// failures counts consecutive attempts that returned no data.
 	failures int
 	body     io.ReadCloser
 	request  context.Context
@@ -138,7 +138,7 @@ func (r *rangeReader) openOnce() error {
 	return nil
 }
 
-// finish ends a request, and gives the error a kind.
+// finish ends a request and classifies its error.
 func (r *rangeReader) finish(err error) error {
 	if err != nil && errors.Is(context.Cause(r.request), errStalled) {
 		err = &objectstore.Error{Kind: objectstore.ErrTransient, Op: "get", Key: r.key, Err: errStalled}
@@ -199,14 +199,14 @@ func (r *rangeReader) Read(p []byte) (int, error) {
 	}
 }
 
-// fail ends the current request with an error, which gets a kind.
+// fail ends the current request with an error and classifies it.
 func (r *rangeReader) fail(err error) error {
 	err = r.finish(err)
 	r.closeBody()
 	return err
 }
 
-// succeed ends the current request, of which enough was read.
+// succeed ends the current request once enough has been read.
 func (r *rangeReader) succeed() {
 	if r.finish(nil) == nil {
 		r.closeBody()
