@@ -11,8 +11,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// ErrReplay means that a record does not fit the image: the log and the image have parted, which only a new snapshot
-// cures.
+// ErrReplay means that a record does not fit the image: the log and the image have diverged, which only a new snapshot
+// fixes.
 var ErrReplay = errors.New("metadata record does not fit the image")
 
 // Delta is what some records changed: the image before, the image after, and the differences.
@@ -39,20 +39,20 @@ type Delta struct {
 	touchedQuotas  map[QuotaEntity]struct{}
 	touchedTenants map[string]struct{}
 
-	// ownedTopics are the topics whose structs this delta made and may change in place; likewise for the maps of configs
-	// and quotas. An entry goes when the thing is deleted.
+	// ownedTopics are the topics whose structs this delta allocated and may change in place; likewise for the maps of configs
+	// and quotas. An entry is removed when its entity is deleted.
 	ownedTopics  map[uuid.UUID]struct{}
 	ownedConfigs map[ConfigResource]struct{}
 	ownedQuotas  map[QuotaEntity]struct{}
-	// The small maps of next are copied at their first change.
+	// The small maps of next are copied on first write.
 	ownsShards, ownsFeatures bool
 	sealed                   bool
-	// growth bounds how far beyond its end a topic's list of partitions may grow in one Apply, by the number of its
-	// records, so that a broken partition number cannot claim memory.
+	// growth bounds how far beyond its end a topic's list of partitions may grow in one Apply, by the number of its records,
+	// so that a corrupt partition number cannot force a large allocation.
 	growth int
 }
 
-// NewDelta begins a delta that has changed nothing.
+// NewDelta returns an empty delta.
 func NewDelta(base *Image) *Delta {
 	next := *base
 	d := &Delta{
@@ -80,8 +80,7 @@ func (i *Image) Apply(offset int64, epoch int32, records ...metarecord.Record) (
 	return d, nil
 }
 
-// Apply changes the image by the records of a batch, the last of which is at offset. After an error the delta is of no
-// more use.
+// Apply applies the records of a batch, the last of which is at offset. After an error the delta is unusable.
 func (d *Delta) Apply(offset int64, epoch int32, records ...metarecord.Record) error {
 	if d.sealed {
 		return errors.New("metadata: a delta cannot change after its image was taken")
@@ -118,7 +117,7 @@ func (d *Delta) checkPartitions(records []metarecord.Record) error {
 	return nil
 }
 
-// Image is the image after the changes. The delta cannot change any more after this call.
+// Image returns the image after the changes. The delta is immutable after this call.
 func (d *Delta) Image() *Image {
 	if !d.sealed {
 		d.sealed = true
@@ -136,7 +135,7 @@ func (d *Delta) Image() *Image {
 	return d.next
 }
 
-// Base is the image before the changes.
+// Base returns the image before the changes.
 func (d *Delta) Base() *Image { return d.base }
 
 // TopicChange is a topic that was created (Old is nil), deleted (New is nil) or changed.
@@ -150,7 +149,7 @@ type PartitionChange struct {
 	Old, New  *Partition
 }
 
-// ID is the topic's id.
+// ID returns the topic's id.
 func (c TopicChange) ID() uuid.UUID {
 	if c.New != nil {
 		return c.New.ID
@@ -158,7 +157,7 @@ func (c TopicChange) ID() uuid.UUID {
 	return c.Old.ID
 }
 
-// Name is the topic's name.
+// Name returns the topic's name.
 func (c TopicChange) Name() string {
 	if c.New != nil {
 		return c.New.Name
@@ -166,7 +165,7 @@ func (c TopicChange) Name() string {
 	return c.Old.Name
 }
 
-// Partitions are the partitions that differ, in their order.
+// Partitions returns the partitions that differ, in order.
 func (c TopicChange) Partitions() iter.Seq[PartitionChange] {
 	return func(yield func(PartitionChange) bool) {
 		n := 0
@@ -185,7 +184,7 @@ func (c TopicChange) Partitions() iter.Seq[PartitionChange] {
 	}
 }
 
-// Topics are the topics that were created, deleted or changed; the deleted ones come first, since a new topic may have
+// Topics returns the topics that were created, deleted or changed; the deleted ones come first, since a new topic may have
 // the name of a deleted one.
 func (d *Delta) Topics() iter.Seq[TopicChange] {
 	return func(yield func(TopicChange) bool) {
@@ -203,31 +202,31 @@ func (d *Delta) Topics() iter.Seq[TopicChange] {
 	}
 }
 
-// Change is a thing that was created (Old is nil), deleted (New is nil) or changed.
+// Change is an entity that was created (Old is nil), deleted (New is nil) or changed.
 type Change[T any] struct {
 	Old, New *T
 }
 
-// Brokers are the storage nodes that were registered, unregistered or changed, in the order of their ids.
+// Brokers returns the storage nodes that were registered, unregistered or changed, sorted by id.
 func (d *Delta) Brokers() iter.Seq[Change[Broker]] {
 	return changes(d.base.brokers, d.Image().brokers, func(list []*Broker, b *Broker) (int, bool) { return searchBroker(list, b.ID) })
 }
 
-// Services are the members that Kafka does not know and that were registered, unregistered or changed.
+// Services returns the non-Kafka members that were registered, unregistered or changed.
 func (d *Delta) Services() iter.Seq[Change[Service]] {
 	return changes(d.base.services, d.Image().services, func(list []*Service, s *Service) (int, bool) {
 		return searchService(list, ServiceID{s.Kind, s.ID})
 	})
 }
 
-// Controllers are the controllers that were registered, unregistered or changed.
+// Controllers returns the controllers that were registered, unregistered or changed.
 func (d *Delta) Controllers() iter.Seq[Change[Controller]] {
 	return changes(d.base.controllers, d.Image().controllers, func(list []*Controller, c *Controller) (int, bool) {
 		return searchController(list, c.ID)
 	})
 }
 
-// changes compares two sorted lists by their pointers: first what is new or changed, then what is gone.
+// changes compares two sorted lists by pointer, listing new and changed elements first, then removed ones.
 func changes[T any](before, after []*T, search func([]*T, *T) (int, bool)) iter.Seq[Change[T]] {
 	return func(yield func(Change[T]) bool) {
 		for _, n := range after {
@@ -247,7 +246,7 @@ func changes[T any](before, after []*T, search func([]*T, *T) (int, bool)) iter.
 	}
 }
 
-// Shards are the coordinator shards whose owner or epoch changed, with what they are now, in no order.
+// Shards returns the coordinator shards whose owner or epoch changed, with their new values, in no particular order.
 func (d *Delta) Shards() iter.Seq2[ShardID, Shard] {
 	return func(yield func(ShardID, Shard) bool) {
 		for id, s := range d.Image().shards {
@@ -263,7 +262,7 @@ func (d *Delta) Shards() iter.Seq2[ShardID, Shard] {
 	}
 }
 
-// Configs are the resources whose dynamic configs changed, in no order. Those of a deleted topic are among them.
+// Configs returns the resources whose dynamic configs changed, in no particular order, including deleted topics.
 func (d *Delta) Configs() iter.Seq[ConfigResource] {
 	return func(yield func(ConfigResource) bool) {
 		for r := range d.touchedConfigs {
@@ -277,12 +276,12 @@ func (d *Delta) Configs() iter.Seq[ConfigResource] {
 // FeaturesChanged reports whether the level of a feature changed.
 func (d *Delta) FeaturesChanged() bool { return !maps.Equal(d.base.features, d.Image().features) }
 
-// ACLs are the access rules that were added, removed or changed, in no order.
+// ACLs returns the access rules that were added, removed or changed, in no particular order.
 func (d *Delta) ACLs() iter.Seq[Change[metarecord.AccessControlEntryRecord]] {
 	return touchedChanges(d.touchedACLs, d.base.ACL, d.Image().ACL)
 }
 
-// ScramCredentials are the credentials that were added, removed or changed, in no order.
+// ScramCredentials returns the credentials that were added, removed or changed, in no particular order.
 func (d *Delta) ScramCredentials() iter.Seq[Change[metarecord.UserScramCredentialRecord]] {
 	in := func(i *Image) func(ScramID) *metarecord.UserScramCredentialRecord {
 		return func(id ScramID) *metarecord.UserScramCredentialRecord {
@@ -292,7 +291,7 @@ func (d *Delta) ScramCredentials() iter.Seq[Change[metarecord.UserScramCredentia
 	return touchedChanges(d.touchedScram, in(d.base), in(d.Image()))
 }
 
-// DelegationTokens are the tokens that were added, removed or changed, in no order.
+// DelegationTokens returns the tokens that were added, removed or changed, in no particular order.
 func (d *Delta) DelegationTokens() iter.Seq[Change[metarecord.DelegationTokenRecord]] {
 	return touchedChanges(d.touchedTokens, d.base.DelegationToken, d.Image().DelegationToken)
 }
@@ -307,7 +306,7 @@ func touchedChanges[K comparable, T any](touched map[K]struct{}, before, after f
 	}
 }
 
-// ClientQuotas are the entities whose quotas changed, in no order.
+// ClientQuotas returns the entities whose quotas changed, in no particular order.
 func (d *Delta) ClientQuotas() iter.Seq[QuotaEntity] {
 	return func(yield func(QuotaEntity) bool) {
 		for e := range d.touchedQuotas {

@@ -7,9 +7,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// Diff returns the delta between two images that need not have grown out of each other: an image and a snapshot, or
-// the empty image and the current one for a subscriber that comes late. The delta's image equals after, and shares with
-// before what is the same in both.
+// Diff returns the delta between two images that need not be derived from one another: an image and a snapshot, or the
+// empty image and the current one for a late subscriber. The delta's image equals after, and shares unchanged parts with
+// before.
 func Diff(before, after *Image) *Delta {
 	d := NewDelta(after)
 	d.base = before
@@ -73,7 +73,7 @@ func (p *Partition) equal(q *Partition) bool {
 		slices.EqualFunc(p.Directories, q.Directories, func(a, b uuid.UUID) bool { return a == b })
 }
 
-// share replaces each element of after that has an equal one in before by that one.
+// share replaces each element of after with its equal from before, if there is one.
 func share[T any](before, after []*T, search func([]*T, *T) (int, bool)) []*T {
 	after = slices.Clone(after)
 	for i, e := range after {
@@ -84,7 +84,7 @@ func share[T any](before, after []*T, search func([]*T, *T) (int, bool)) []*T {
 	return after
 }
 
-// keys are the keys of both maps.
+// keys returns the keys of both maps.
 func keys[K comparable, V any](before, after shardMap[K, V]) map[K]struct{} {
 	set := make(map[K]struct{}, after.size)
 	for k := range before.all() {

@@ -15,8 +15,8 @@ import (
 
 // How a follower deals with controllers.
 const (
-	// silenceLimit is how long a controller may be silent before the follower goes to another; a live one sends a heartbeat
-	// every 500 ms.
+	// silenceLimit is how long a controller may be silent before the follower switches to another; a live one sends a
+	// heartbeat every 500 ms.
 	silenceLimit = 2 * time.Second
 	// ackInterval bounds how often a busy follower acknowledges. An idle one does so at once.
 	ackInterval = 20 * time.Millisecond
@@ -25,14 +25,14 @@ const (
 	// The wait between attempts to reach a controller grows from retryBase to retryMax.
 	retryBase = 20 * time.Millisecond
 	retryMax  = time.Second
-	// eventQueue is how many decoded messages may wait for the applying goroutine. Those that wait become one delta.
+	// eventQueue is how many decoded messages may wait for the applying goroutine. Queued messages are merged into one delta.
 	eventQueue = 64
 )
 
 // Source opens streams of the metadata log.
 type Source interface {
-	// Open returns a stream to a live controller, preferably another one than the last time. It lives until the context
-	// ends.
+	// Open returns a stream to a live controller, preferably a different one from last time. It lives until the context is
+	// done.
 	Open(ctx context.Context) (Stream, error)
 }
 
@@ -44,13 +44,13 @@ type Stream interface {
 
 // Publisher receives each new image.
 type Publisher interface {
-	// Publish is called for one image after the other, in order, always from the same goroutine. Follower.Image shows the
-	// image, and the controller learns that this member has it, only after all publishers have returned. The first call
-	// brings a delta from an empty image. The context ends when the follower stops.
+	// Publish is called for each image, in order, always from the same goroutine. Follower.Image shows the image, and the
+	// controller learns that this member has it, only after all publishers have returned. The first call carries a delta from
+	// an empty image. The context is cancelled when the follower stops.
 	Publish(ctx context.Context, delta *Delta, image *Image)
 }
 
-// PublisherFunc is a function as a Publisher.
+// PublisherFunc adapts a function to a Publisher.
 type PublisherFunc func(ctx context.Context, delta *Delta, image *Image)
 
 // Publish calls the function.
@@ -60,8 +60,8 @@ func (f PublisherFunc) Publish(ctx context.Context, delta *Delta, image *Image) 
 type Config struct {
 	Kind controllerv1.ServiceKind
 	ID   int32
-	// ClusterID is the cluster that this member belongs to. Empty takes that of the first controller; then, and always
-	// afterwards, another cluster's metadata is a failure.
+	// ClusterID is the cluster that this member belongs to. If empty, the first controller's id is adopted. Once it is set,
+	// metadata from another cluster is a failure.
 	ClusterID string
 	Source    Source
 	Logger    *slog.Logger
@@ -78,10 +78,10 @@ type ActiveController struct {
 	Epoch   int32
 }
 
-// Follower keeps an image up with the metadata log of the controllers. It is a lifecycle.Service.
+// Follower keeps an image in sync with the controllers' metadata log. It is a lifecycle.Service.
 //
-// Two goroutines do the work. One keeps a stream to some controller and decodes what comes. The other owns the loader
-// and the publishers; what it has finished with is acknowledged to the controller.
+// Two goroutines do the work. One keeps a stream to some controller and decodes incoming messages. The other owns the
+// loader and the publishers; what it has applied is acknowledged to the controller.
 type Follower struct {
 	config Config
 	logger *slog.Logger
@@ -97,7 +97,7 @@ type Follower struct {
 	ackRequested atomic.Bool
 
 	mu sync.Mutex
-	// moved is closed and replaced when the image moves or the follower becomes ready.
+	// moved is closed and replaced when the image advances or the follower becomes ready.
 	moved       chan struct{}
 	subscribers []Publisher
 
@@ -121,7 +121,7 @@ func NewFollower(c Config) *Follower {
 	return f
 }
 
-// Subscribe adds a publisher. It is called for all later images, and first with everything that there is already.
+// Subscribe adds a publisher. It is called first with the current state, then for every later image.
 func (f *Follower) Subscribe(p Publisher) {
 	f.mu.Lock()
 	f.subscribers = append(f.subscribers, p)
@@ -142,10 +142,10 @@ func (f *Follower) poke() {
 	}
 }
 
-// Image is the last image that all publishers have seen; an empty one before the first.
+// Image returns the last image that all publishers have seen; an empty one before the first.
 func (f *Follower) Image() *Image { return f.image.Load() }
 
-// ActiveController is the controller that decides, as far as is known here.
+// ActiveController returns the last known active controller.
 func (f *Follower) ActiveController() ActiveController { return *f.active.Load() }
 
 // Await returns when Image is at the offset or beyond, or with the context's error.
@@ -180,7 +180,7 @@ func (f *Follower) broadcast() {
 	f.mu.Unlock()
 }
 
-// Start begins to follow. It does not wait for a controller; AwaitReady does.
+// Start starts following the log. It does not wait for a controller; AwaitReady does.
 func (f *Follower) Start(context.Context) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	f.stop = cancel
@@ -214,7 +214,7 @@ func (f *Follower) fail(err error) {
 // Failed reports controllers of another cluster, or metadata that was restored from a backup.
 func (f *Follower) Failed() <-chan error { return f.failed }
 
-// Ready is nil once the follower has caught up with the log for the first time.
+// Ready returns nil once the follower has caught up with the log for the first time.
 func (f *Follower) Ready() error {
 	if err := f.failure.Load(); err != nil {
 		return *err
@@ -230,9 +230,9 @@ type session struct {
 	cancel context.CancelCauseFunc
 	// acks holds the latest offset to acknowledge.
 	acks chan int64
-	// over is set by the applying goroutine: what else came on this stream is of no use.
+	// over is set by the applying goroutine: the stream's remaining messages are discarded.
 	over bool
-	// snapshot is the image that a running snapshot makes; owned by the applying goroutine.
+	// snapshot is the image being built from an incoming snapshot; owned by the applying goroutine.
 	snapshot *snapshotBuilder
 }
 
@@ -285,7 +285,7 @@ func (f *Follower) pull(ctx context.Context) {
 	}
 }
 
-// followOnce follows one controller until its stream ends, and says why it did.
+// followOnce follows one controller until its stream ends, and returns the reason.
 func (f *Follower) followOnce(ctx context.Context, from position) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -319,7 +319,7 @@ func (f *Follower) followOnce(ctx context.Context, from position) error {
 			f.logger.Error("cannot decode metadata; the controllers may be newer than this process", "error", err)
 			return err
 		}
-		// The controller is not silent while this side is the slow one.
+		// Do not count time spent blocked on our side as controller silence.
 		silence.Stop()
 		select {
 		case f.events <- e:

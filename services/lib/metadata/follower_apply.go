@@ -16,11 +16,11 @@ type position struct {
 	timestampMs int64
 }
 
-// event is a decoded message of a stream, or a question of the pulling goroutine.
+// event is a decoded message of a stream, or a query from the pulling goroutine.
 type event struct {
 	session *session
 	message *controllerv1.FollowMetadataResponse
-	// records are those of a batch or of a part of a snapshot.
+	// records holds a batch or a snapshot chunk.
 	records []metarecord.Record
 	// position, if not nil, receives the resume position. The query is queued behind the previous stream's events, so it accounts for
 	// them.
@@ -65,8 +65,7 @@ type applier struct {
 	loader *Loader
 	// timestampMs is that of the last batch; 0 after a snapshot.
 	timestampMs int64
-	// loaded means that there was a first image. unusable says that the image does not fit the log, so that only a
-	// snapshot can help.
+	// loaded is set after the first image. unusable means that the image has diverged from the log and needs a snapshot.
 	loaded, unusable bool
 	publishers       []Publisher
 	session          *session
@@ -100,7 +99,7 @@ func (a *applier) handle(ctx context.Context, e event) {
 	if e.position != nil {
 		p := position{a.loader.NextOffset(), a.loader.Epoch(), a.timestampMs}
 		if a.unusable || !a.loaded {
-			// From the beginning always means with a snapshot.
+			// Starting from scratch always requires a snapshot.
 			p = position{epoch: -1}
 		}
 		e.position <- p
@@ -136,7 +135,7 @@ func (a *applier) addBatch(b *controllerv1.Batch, records []metarecord.Record) e
 		return fmt.Errorf("batch at offset %d within a snapshot", b.GetBaseOffset())
 	}
 	if err := a.loader.Add(b.GetBaseOffset(), b.GetEpoch(), records); err != nil {
-		// What the batch changed before the error must not be seen, so the loader starts again.
+		// A partially applied batch must not become visible, so reset the loader.
 		a.loader, a.unusable = NewLoader(a.loader.Image()), true
 		return err
 	}
@@ -144,7 +143,7 @@ func (a *applier) addBatch(b *controllerv1.Batch, records []metarecord.Record) e
 	return nil
 }
 
-// snapshotBuilder makes an image out of the parts of a snapshot.
+// snapshotBuilder builds an image from snapshot chunks.
 type snapshotBuilder struct {
 	offset int64
 	epoch  int32
@@ -176,20 +175,20 @@ func (a *applier) beginSnapshot(m *controllerv1.SnapshotBegin) error {
 
 func (a *applier) endSnapshot(ctx context.Context) error {
 	b := a.session.snapshot
-	// A snapshot without records has an offset all the same.
+	// An empty snapshot still has an offset.
 	if err := b.add(nil); err != nil {
 		return err
 	}
 	a.session.snapshot = nil
 	a.logger.Info("metadata snapshot loaded", "offset", b.offset, "controller_epoch", b.epoch)
 	a.unusable, a.timestampMs = false, 0
-	// What was added before the snapshot is in it.
+	// The snapshot includes everything added before it.
 	a.loader.Take()
 	a.publishSnapshot(ctx, b.delta.Image())
 	return nil
 }
 
-// publishSnapshot replaces the image by a snapshot's. The difference is to the image that publishers know.
+// publishSnapshot replaces the image with a snapshot's. The delta is relative to the last published image.
 func (a *applier) publishSnapshot(ctx context.Context, snapshot *Image) {
 	a.loader = NewLoader(a.Image())
 	a.publish(ctx, a.loader.Reset(snapshot))
@@ -235,7 +234,7 @@ func (a *applier) heartbeat(ctx context.Context, h *controllerv1.Heartbeat) {
 	if a.ready.Load() {
 		return
 	}
-	// Ready means that publishers have it all, so what waits is published first.
+	// Ready means that publishers are up to date, so publish pending changes first.
 	a.publish(ctx, a.loader.Take())
 	if a.loaded && a.loader.NextOffset() > h.GetHighWatermark() {
 		a.ready.Store(true)

@@ -6,15 +6,15 @@ import (
 	"chancery.example/chancery.git/services/kafka/metarecord"
 )
 
-// Loader turns the batches of the log into images. It keeps a transaction's records back until the transaction ends,
-// so that an image never shows half of one.
+// Loader turns the batches of the log into images. It buffers a transaction's records until the transaction ends, so that
+// an image never shows half of one.
 //
 // It belongs to one goroutine.
 type Loader struct {
 	image *Image
 	// delta is what was added since the image was taken; nil for nothing.
 	delta *Delta
-	// next and epoch are those that the next batch must have, at least.
+	// next and epoch are the minimum offset and epoch of the next batch.
 	next  int64
 	epoch int32
 	// inTransaction means that a transaction is open; held are its records so far.
@@ -27,16 +27,16 @@ func NewLoader(image *Image) *Loader {
 	return &Loader{image: image, next: image.offset + 1, epoch: image.epoch}
 }
 
-// Image is the last image taken.
+// Image returns the last image taken.
 func (l *Loader) Image() *Image { return l.image }
 
-// NextOffset is the offset of the record that is wanted next.
+// NextOffset returns the offset of the next expected record.
 func (l *Loader) NextOffset() int64 { return l.next }
 
-// Epoch is the controller epoch of the last batch, -1 for none.
+// Epoch returns the controller epoch of the last batch, -1 for none.
 func (l *Loader) Epoch() int32 { return l.epoch }
 
-// Add takes the next batch of the log. After an error the loader must start again from a snapshot.
+// Add applies the next batch of the log. After an error the loader must start again from a snapshot.
 func (l *Loader) Add(baseOffset int64, epoch int32, records []metarecord.Record) error {
 	if baseOffset != l.next {
 		return fmt.Errorf("%w: batch at offset %d, want offset %d", ErrReplay, baseOffset, l.next)
@@ -58,8 +58,8 @@ func (l *Loader) Add(baseOffset int64, epoch int32, records []metarecord.Record)
 	return l.delta.Apply(end, epoch, visible...)
 }
 
-// split returns the records that take effect now, and the offset up to which they bring the image: that before an open
-// transaction, or -1 when the image stays where it is.
+// split returns the records that take effect now, and the offset up to which they bring the image: the offset before an
+// open transaction, or -1 when the image does not advance.
 func (l *Loader) split(baseOffset int64, records []metarecord.Record) (visible []metarecord.Record, end int64, err error) {
 	if !l.inTransaction && !hasTransaction(records) {
 		return records, baseOffset + int64(len(records)) - 1, nil
@@ -104,8 +104,8 @@ func hasTransaction(records []metarecord.Record) bool {
 	return false
 }
 
-// Take returns the delta of everything that was added since the last Take, and makes its image the current one. It is nil
-// when nothing was.
+// Take returns the delta of everything that was added since the last Take, and makes its image the current one. It returns
+// nil if nothing was added.
 func (l *Loader) Take() *Delta {
 	d := l.delta
 	if d == nil {

@@ -124,8 +124,8 @@ func replace[T any](list *[]T, with []T) {
 	}
 }
 
-// normalize brings a partition into its one form: empty lists are nil, equal lists are shared, and there is a directory
-// for each replica, MigratingDir where none is known.
+// normalize puts a partition in canonical form: empty lists are nil, equal lists are shared, and there is a directory for
+// each replica, MigratingDir where none is known.
 func (p *Partition) normalize() error {
 	for _, list := range []*[]int32{&p.Replicas, &p.ISR, &p.AddingReplicas, &p.RemovingReplicas, &p.ELR, &p.LastKnownELR} {
 		if len(*list) == 0 {

@@ -40,7 +40,7 @@ func (m shardMap[K, V]) all() iter.Seq2[K, V] {
 	}
 }
 
-// shardMapEditor makes the next version of a shardMap. It copies a part at its first change and owns it from then on.
+// shardMapEditor builds the next version of a shardMap. It copies a part on first write and owns it from then on.
 type shardMapEditor[K comparable, V any] struct {
 	shardMap[K, V]
 	changed bool
