@@ -74,7 +74,7 @@ type Member struct {
 	wake   chan struct{}
 
 	mu sync.Mutex
-	// epoch is that of the registration; -1 while there is none.
+	// epoch is the registration epoch; -1 while there is none.
 	epoch        int64
 	fenced       bool
 	wantShutdown bool
@@ -124,7 +124,7 @@ func (m *Member) Stop(ctx context.Context) error {
 // Failed returns nil: a member retries indefinitely.
 func (m *Member) Failed() <-chan error { return nil }
 
-// Ready is nil while the instance is registered and unfenced.
+// Ready returns nil while the instance is registered and unfenced.
 func (m *Member) Ready() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -139,7 +139,7 @@ func (m *Member) Ready() error {
 	return nil
 }
 
-// Epoch is the epoch of the registration, -1 while there is none.
+// Epoch returns the epoch of the registration, -1 while there is none.
 func (m *Member) Epoch() int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -218,7 +218,7 @@ func (m *Member) join(ctx context.Context) bool {
 			return false
 		}
 		if code := errcode.Of(err); code != lastCode {
-			// Once for each kind of failure: an earlier incarnation's session, for one, lasts for seconds.
+			// Log each kind of failure once: a previous incarnation's session, for example, takes seconds to expire.
 			m.config.Logger.Warn("cannot register with the controller yet", "kind", m.config.Kind.String(), "id", m.config.ID, "error", err)
 			lastCode = code
 		}
@@ -235,7 +235,7 @@ func (m *Member) leaving() bool {
 	return m.wantShutdown
 }
 
-// beat sends one heartbeat and says when the next is due.
+// beat sends one heartbeat and returns when the next is due.
 func (m *Member) beat(ctx context.Context) time.Duration {
 	m.mu.Lock()
 	req := &controllerv1.ServiceHeartbeatRequest{
@@ -265,7 +265,7 @@ func (m *Member) beat(ctx context.Context) time.Duration {
 	return m.config.HeartbeatInterval
 }
 
-// pause waits until the next heartbeat is due or the member has something to say.
+// pause waits until the next heartbeat is due or the member has something to report.
 func (m *Member) pause(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()

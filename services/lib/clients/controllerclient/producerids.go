@@ -12,21 +12,21 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// ProducerIDs hands out producer ids, each once in the life of the cluster. They come in blocks from the controller, which gives
-// each block away once.
+// ProducerIDs hands out producer ids, each once in the life of the cluster. They come in blocks from the controller, which
+// allocates each block only once.
 type ProducerIDs struct {
 	allocate func(ctx context.Context) (start, end int64, err error)
 
 	mu sync.Mutex
 	// nextID to end are the ids left.
 	nextID, end int64
-	// fetching is closed when the block that is on its way has come, or failed with err.
+	// fetching is closed when the in-flight block request completes, or fails with err.
 	fetching chan struct{}
 	err      error
 }
 
-// NewProducerIDs creates a source of ids that asks the controller by handle, as a service that is no storage node. A request for a
-// block takes at most the given time.
+// NewProducerIDs creates a source of ids that calls the controller through handle, on behalf of a service that is not a storage
+// node. A request for a block takes at most the given time.
 func NewProducerIDs(handle func(ctx context.Context, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error), timeout time.Duration) *ProducerIDs {
 	return &ProducerIDs{allocate: func(ctx context.Context) (start, end int64, err error) {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -79,7 +79,8 @@ func (b *ProducerIDs) fetch(ctx context.Context) {
 	b.fetching = nil
 }
 
-// allocateProducerIDs gets a block. The request names no storage node; the controller knows the sender by the envelope.
+// allocateProducerIDs gets a block. The request names no storage node; the controller identifies the sender from the
+// envelope.
 func allocateProducerIDs(ctx context.Context, handle func(context.Context, *commonv1.Envelope) (*commonv1.EnvelopeReply, error)) (start, end int64, err error) {
 	q := kmsg.NewPtrAllocateProducerIDsRequest()
 	q.BrokerID, q.BrokerEpoch = -1, -1

@@ -1,8 +1,8 @@
 // Package coordinatorclient sends requests about groups, transactions and share state to the instance that owns their
 // shard.
 //
-// It owns the connections to coordinators and the rules of when a request is sent again. It must never look inside the
-// requests, nor decide who owns a shard: the metadata image says that.
+// It owns the connections to coordinators and the retry policy. It must never look inside the requests, nor decide who owns
+// a shard: the metadata image determines that.
 package coordinatorclient
 
 import (
@@ -23,8 +23,8 @@ import (
 const (
 	// defaultTimeout bounds a request whose context has no deadline.
 	defaultTimeout = 30 * time.Second
-	// ownerWait is the longest that a request waits for its shard to have an owner that can be reached. Then it is
-	// answered with COORDINATOR_NOT_AVAILABLE, which clients repeat at their own pace.
+	// ownerWait is the longest that a request waits for its shard to have a reachable owner. Then it is answered with
+	// COORDINATOR_NOT_AVAILABLE, which clients retry at their own pace.
 	ownerWait = 5 * time.Second
 	// movedGrace is how long to wait for an owner that has lost the shard: it may be about to answer, or be paused. The wait is
 	// shorter for requests that can be repeated at the new owner.
@@ -32,7 +32,7 @@ const (
 	movedGraceRepeatable = 250 * time.Millisecond
 	// moveWatchDelay is how long a request runs before the client starts watching for its shard to move.
 	moveWatchDelay = 500 * time.Millisecond
-	// retryPause is the shortest time between attempts when nothing new is known.
+	// retryPause is the shortest time between attempts when the metadata has not changed.
 	retryPause    = 20 * time.Millisecond
 	retryPauseMax = 200 * time.Millisecond
 )
@@ -62,18 +62,17 @@ func (d carrying) Dial(address string) (transport.Conn, error) {
 // AddLocal routes calls to an instance over an in-process channel.
 func (c *Client) AddLocal(id int32, conn transport.Conn) { c.instances.AddLocal(id, conn) }
 
-// Update closes the connections to instances that the image does not have any more.
+// Update closes the connections to instances that are no longer in the image.
 func (c *Client) Update(image metadata.Reader) { c.instances.Update(image) }
 
-// Close breaks all connections.
+// Close closes all connections.
 func (c *Client) Close() error { return c.instances.Close() }
 
-// Handle sends a request, or the part of one, to the owner of one shard, within the context's time.
+// Handle sends a request, or part of one, to the owner of one shard, within the context's deadline.
 //
-// The client sets the envelope's metadata offset to that of the image it routes by. While the shard has no owner, or moves,
-// the client waits for the metadata to say who has it now. What the owner itself answers is returned as it is.
-// CoordinatorNotAvailable means that no owner could be reached, or that it was lost and the request is not one that may be
-// executed twice.
+// The client sets the envelope's metadata offset to that of the image it routes by. While the shard has no owner, or is
+// moving, the client waits for the metadata to name the new one. The owner's response is returned unchanged.
+// CoordinatorNotAvailable means that no owner could be reached, or that it was lost and the request is not idempotent.
 func (c *Client) Handle(ctx context.Context, kind metadata.ShardKind, shard int32, envelope *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
 	ctx, cancel := withDeadline(ctx)
 	defer cancel()
@@ -90,7 +89,7 @@ func (c *Client) Handle(ctx context.Context, kind metadata.ShardKind, shard int3
 		attemptCtx, done := c.whileOwned(ctx, kind, shard, owner, grace)
 		reply, err := c.attempt(attemptCtx, image, owner, req)
 		if attemptCtx.Err() != nil {
-			giveUp = time.Now().Add(ownerWait) // the shard has another owner, which is asked for the first time
+			giveUp = time.Now().Add(ownerWait) // the shard has a new owner that has not been tried yet
 		}
 		done()
 		switch {
@@ -138,7 +137,7 @@ func (c *Client) HandleAll(ctx context.Context, kind metadata.ShardKind, envelop
 	return replies, nil
 }
 
-// Owners are the instances that own shards of a kind, by id.
+// Owners returns the instances that own shards of a kind, by id.
 func Owners(image metadata.Reader, kind metadata.ShardKind) []int32 {
 	topic := image.TopicByName(kind.Topic())
 	if topic == nil {
@@ -176,7 +175,7 @@ func (c *Client) whileOwned(ctx context.Context, kind metadata.ShardKind, shard,
 	return ctx, func() { timer.Stop(); cancel() }
 }
 
-// attempt asks one instance once.
+// attempt sends the request to one instance, without retrying.
 func (c *Client) attempt(ctx context.Context, image metadata.Reader, owner int32, req *coordinatorv1.HandleRequest) (*coordinatorv1.HandleResponse, error) {
 	conn, err := c.instances.Channel(image, owner)
 	if err != nil {

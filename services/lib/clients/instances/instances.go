@@ -1,7 +1,6 @@
-// Package instances knows the way to each instance of a service: the channels to coordinators, or to tiering instances.
+// Package instances holds the channels to each instance of a service: coordinators or tiering instances.
 //
-// It owns the connections. It must never decide which instance is to be asked, nor ask it: that is the business of the
-// clients that are built on it.
+// It owns the connections. It must never choose an instance or call it: the clients built on it do that.
 package instances
 
 import (
@@ -16,15 +15,15 @@ import (
 	"chancery.example/chancery.git/services/lib/transport"
 )
 
-// ErrClosed says that the set was closed. Asking again does not help.
+// ErrClosed means that the set was closed. It is not retriable.
 var ErrClosed = errors.New("the client is closed")
 
-// Dialer makes channels; *transport.Dialer is one.
+// Dialer creates channels; *transport.Dialer implements it.
 type Dialer interface {
 	Dial(address string) (transport.Conn, error)
 }
 
-// Config is what a client needs that asks the instances of a service.
+// Config holds what a client needs to call the instances of a service.
 type Config struct {
 	// Image is the newest metadata image, by which the client routes.
 	Image func() metadata.Reader
@@ -33,8 +32,8 @@ type Config struct {
 	Dialer Dialer
 }
 
-// AwaitNewer waits for newer metadata than that of an offset, but not longer than the pause: an owner may also have been
-// refusing only because it was behind. It says whether the context still lives.
+// AwaitNewer waits for metadata newer than the offset, but no longer than the pause: the owner may have refused only
+// because it was behind. It reports whether the context is still live.
 func (c *Config) AwaitNewer(ctx context.Context, offset int64, pause time.Duration) bool {
 	pauseCtx, cancel := context.WithTimeout(ctx, pause)
 	defer cancel()
@@ -44,7 +43,7 @@ func (c *Config) AwaitNewer(ctx context.Context, offset int64, pause time.Durati
 	return ctx.Err() == nil
 }
 
-// Set is the channels to the instances of one service. All methods may be called from any goroutine.
+// Set holds the channels to the instances of one service. All methods may be called from any goroutine.
 type Set struct {
 	kind   metadata.ServiceKind
 	dialer Dialer
@@ -52,24 +51,24 @@ type Set struct {
 	mu     sync.Mutex
 	closed bool
 	local  map[int32]transport.Conn
-	// conns are by address, so that an instance that comes back elsewhere is found there.
+	// conns is keyed by address, so that an instance that restarts at a new address is dialed there.
 	conns map[string]transport.Conn
 }
 
-// New makes the set of a kind of service; it connects to an instance when that is first asked for.
+// New creates the set for a kind of service. It connects to each instance on first use.
 func New(kind metadata.ServiceKind, dialer Dialer) *Set {
 	return &Set{kind: kind, dialer: dialer, local: map[int32]transport.Conn{}, conns: map[string]transport.Conn{}}
 }
 
-// AddLocal makes the channel to the instance with this id one of this process.
+// AddLocal registers an in-process channel for the instance with this id.
 func (s *Set) AddLocal(id int32, conn transport.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.local[id] = conn
 }
 
-// Channel finds the way to an instance. It fails with NotCoordinator when there is none, so that the caller waits for newer
-// metadata, and with ErrClosed, as CoordinatorNotAvailable, after Close.
+// Channel returns the channel to an instance. It fails with NotCoordinator when there is none, so that the caller waits for
+// newer metadata, and with ErrClosed, as CoordinatorNotAvailable, after Close.
 func (s *Set) Channel(image metadata.Reader, id int32) (transport.Conn, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -99,7 +98,7 @@ func (s *Set) Channel(image metadata.Reader, id int32) (transport.Conn, error) {
 	return conn, nil
 }
 
-// Update closes the connections to instances that the image does not have any more.
+// Update closes the connections to instances that are no longer in the image.
 func (s *Set) Update(image metadata.Reader) {
 	live := map[string]bool{}
 	for _, member := range image.Services(s.kind) {
@@ -117,14 +116,14 @@ func (s *Set) Update(image metadata.Reader) {
 	}
 }
 
-// Connections is how many connections are open.
+// Connections returns how many connections are open.
 func (s *Set) Connections() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.conns)
 }
 
-// Close breaks all connections.
+// Close closes all connections.
 func (s *Set) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -28,7 +28,7 @@ type RemoteNode interface {
 type Config struct {
 	// Image returns the newest metadata image.
 	Image func() metadata.Reader
-	// Connect makes a client for a node's address; it does not wait for a connection.
+	// Connect creates a client for a node's address; it does not wait for a connection.
 	Connect func(address string) (RemoteNode, error)
 }
 
@@ -47,7 +47,7 @@ type remote struct {
 	node    RemoteNode
 	address string
 	epoch   int64
-	// fenced says that the node was fenced when it was looked at last.
+	// fenced records whether the node was fenced when last checked.
 	fenced bool
 }
 
@@ -81,7 +81,7 @@ func (p *Pool) Node(id int32) (storage.Node, error) {
 	return p.replace(id, at)
 }
 
-// locate says where a node is and in which state, without a client for it.
+// locate returns a node's address and state without creating a client.
 func locate(image metadata.Reader, id int32) (remote, error) {
 	broker := image.Broker(id)
 	if broker == nil {
@@ -94,7 +94,7 @@ func locate(image metadata.Reader, id int32) (remote, error) {
 	return remote{address: transport.JoinAddress(endpoint.Host, endpoint.Port), epoch: broker.Epoch, fenced: broker.Fenced}, nil
 }
 
-// replace connects to an incarnation of a node, unless someone did so meanwhile.
+// replace connects to an incarnation of a node, unless another caller already has.
 func (p *Pool) replace(id int32, at remote) (storage.Node, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -123,7 +123,7 @@ func (p *Pool) Update(image metadata.Reader) {
 	defer p.mu.Unlock()
 	for id, r := range p.remote {
 		if r.epoch > image.Offset() {
-			continue // this client was made from a newer image: an epoch is the offset of its registration
+			continue // this client was created from a newer image: an epoch is the offset of its registration
 		}
 		at, err := locate(image, id)
 		if err != nil || at.address != r.address || at.epoch != r.epoch || at.fenced && !r.fenced {
@@ -149,8 +149,7 @@ func (p *Pool) Close() error {
 	return errors.Join(errs...)
 }
 
-// closeLater closes a client without making the caller wait: it fails what is in progress, whose callbacks may ask the pool
-// for a node again.
+// closeLater closes a client asynchronously: closing fails its in-flight requests, whose callbacks may re-enter the pool.
 func closeLater(node RemoteNode) {
 	go func() { _ = node.Close() }()
 }

@@ -1,8 +1,8 @@
-// Package tieringclient reads what is in the remote tier only, from the tiering instance that owns the partition's shard of
-// remote log metadata.
+// Package tieringclient reads data held only in the remote tier from the tiering instance that owns the partition's shard
+// of remote log metadata.
 //
-// It owns the connections to tiering instances and the rules of when a question is asked again. It must never decide who owns
-// a shard: the metadata image says that.
+// It owns the connections to tiering instances and the retry policy. It must never decide who owns a shard: the metadata
+// image determines that.
 package tieringclient
 
 import (
@@ -21,7 +21,7 @@ import (
 	"chancery.example/chancery.git/services/lib/transport"
 )
 
-// retryPause is the time between attempts when nothing new is known; it doubles up to retryPauseMax.
+// retryPause is the time between attempts when the metadata has not changed; it doubles up to retryPauseMax.
 const (
 	retryPause    = 20 * time.Millisecond
 	retryPauseMax = 200 * time.Millisecond
@@ -38,18 +38,17 @@ func New(c instances.Config) *Client {
 	return &Client{config: c, instances: instances.New(metadata.Tiering, c.Dialer)}
 }
 
-// AddLocal makes calls to the instance with this id go over a channel of this process.
+// AddLocal routes calls to the instance with this id over an in-process channel.
 func (c *Client) AddLocal(id int32, conn transport.Conn) { c.instances.AddLocal(id, conn) }
 
-// Update closes the connections to instances that the image does not have any more.
+// Update closes the connections to instances that are no longer in the image.
 func (c *Client) Update(image metadata.Reader) { c.instances.Update(image) }
 
-// Close breaks all connections.
+// Close closes all connections.
 func (c *Client) Close() error { return c.instances.Close() }
 
-// Read reads batches, within the context's time. It sets the request's metadata offset. While the shard has no owner that
-// serves, it waits; the error is then the context's.
-// The caller releases the records.
+// Read reads batches, within the context's deadline. It sets the request's metadata offset. It waits while no owner is
+// serving the shard, and returns the context's error if none appears. The caller releases the records.
 func (c *Client) Read(ctx context.Context, req *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
 	var resp *storagerpc.TierRead
 	err := c.ask(ctx, req.GetTopicId(), req.GetPartition(), func(conn transport.Conn, offset int64) (err error) {
@@ -60,7 +59,7 @@ func (c *Client) Read(ctx context.Context, req *tieringv1.ReadRequest) (*storage
 	return resp, err
 }
 
-// FindOffset finds a record by its time, in the same way.
+// FindOffset looks up a record by timestamp, waiting as Read does.
 func (c *Client) FindOffset(ctx context.Context, req *tieringv1.FindOffsetRequest) (*tieringv1.FindOffsetResponse, error) {
 	var resp *tieringv1.FindOffsetResponse
 	err := c.ask(ctx, req.GetTopicId(), req.GetPartition(), func(conn transport.Conn, offset int64) (err error) {
@@ -71,7 +70,7 @@ func (c *Client) FindOffset(ctx context.Context, req *tieringv1.FindOffsetReques
 	return resp, err
 }
 
-// ask asks the owner of a partition's shard, and again while there is none or it does not serve yet.
+// ask calls the owner of a partition's shard, retrying while there is none or it is not serving yet.
 func (c *Client) ask(ctx context.Context, topicID []byte, partition int32, question func(conn transport.Conn, metadataOffset int64) error) error {
 	id, ok := uuid.FromBytes(topicID)
 	if !ok {
@@ -105,7 +104,7 @@ func again(err error) bool {
 	return !transport.Answered(err)
 }
 
-// owner finds the way to the instance that owns a partition's shard.
+// owner returns the channel to the instance that owns a partition's shard.
 func (c *Client) owner(image metadata.Reader, topicID uuid.UUID, partition int32) (transport.Conn, error) {
 	topic := image.TopicByName(internaltopic.RemoteLogMetadata)
 	if topic == nil || len(topic.Partitions) == 0 {

@@ -1,8 +1,7 @@
-// Package transactionclient asks transaction coordinators whether partitions are in the transactions that are written to them, or has
-// them added (KIP-890).
+// Package transactionclient asks transaction coordinators to verify that partitions belong to the transactions writing to them, or to
+// add them (KIP-890).
 //
-// It owns the questions on their way: which go together in one request, and when one is put again. It must never decide what
-// an answer means for a batch.
+// It owns the batching and retrying of pending questions. It must never decide what an answer means for a batch.
 package transactionclient
 
 import (
@@ -23,10 +22,10 @@ import (
 )
 
 const (
-	// requestVersion is the version of AddPartitionsToTxn that takes several transactions and says which are only verified.
+	// requestVersion is the AddPartitionsToTxn version that supports batched transactions and verify-only mode.
 	requestVersion = 5
-	// maxInFlight bounds the requests to one shard. What comes meanwhile goes out together. It is not small, since a request
-	// ends with its slowest transaction, which may have to wait for the end of the one before.
+	// maxInFlight limits concurrent requests to one shard; further questions queue up and are batched. It is generous because
+	// a request takes as long as its slowest transaction, which may have to wait for its predecessor to complete.
 	maxInFlight = 16
 	// maxTransactions bounds one request.
 	maxTransactions = 500
@@ -37,11 +36,11 @@ type Question struct {
 	TransactionalID string
 	ProducerID      int64
 	ProducerEpoch   int16
-	// Add has the partitions added to the transaction, instead of asking whether they are in it.
+	// Add adds the partitions to the transaction instead of only verifying them.
 	Add        bool
 	Partitions []Partition
 
-	// giveUp is until when a transaction that is still being ended is asked about again.
+	// giveUp is the deadline for retries while a transaction is still completing.
 	giveUp time.Time
 }
 
@@ -53,7 +52,7 @@ type Partition struct {
 	Done func(code errcode.Code)
 }
 
-// Coordinators takes requests to the owners of shards; *coordinatorclient.Client is one.
+// Coordinators routes requests to shard owners; *coordinatorclient.Client implements it.
 type Coordinators interface {
 	Handle(ctx context.Context, kind metadata.ShardKind, shard int32, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error)
 }
@@ -64,8 +63,8 @@ type Config struct {
 	Coordinators Coordinators
 	// Timeout bounds one request.
 	Timeout time.Duration
-	// RetryBackoff is the pause before a partition is added again to a transaction whose predecessor is still being ended,
-	// and RetryBackoffMax how long that goes on.
+	// RetryBackoff is the delay between attempts to add a partition while the previous transaction is still completing;
+	// RetryBackoffMax limits the total time spent retrying.
 	RetryBackoff, RetryBackoffMax time.Duration
 	Logger                        *slog.Logger
 }
@@ -73,30 +72,30 @@ type Config struct {
 // Client asks questions. Its methods may be called from any goroutine.
 type Client struct {
 	config Config
-	ctx    context.Context // ends all requests; it is not a request's
+	ctx    context.Context // cancels all requests; not scoped to any one of them
 	cancel context.CancelFunc
 
 	mu     sync.Mutex
 	closed bool
 	shards map[int32]*queue
-	// running are the requests on their way, and waiting the questions that are put again later.
+	// running tracks in-flight requests, and waiting the questions awaiting a retry.
 	running sync.WaitGroup
 }
 
-// queue is the questions of one shard that wait.
+// queue holds one shard's pending questions.
 type queue struct {
 	waiting  []*Question
 	inFlight int
 }
 
-// New makes a client.
+// New creates a client.
 func New(config Config) *Client {
 	c := &Client{config: config, shards: map[int32]*queue{}}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
 }
 
-// Close ends all requests; their questions are answered.
+// Close cancels all requests; their questions are answered.
 func (c *Client) Close() {
 	c.mu.Lock()
 	c.closed = true
@@ -105,7 +104,7 @@ func (c *Client) Close() {
 	c.running.Wait()
 }
 
-// Ask puts a question. It returns at once.
+// Ask submits a question without blocking.
 func (c *Client) Ask(q *Question) {
 	q.giveUp = time.Now().Add(c.config.RetryBackoffMax)
 	c.put(q)
@@ -137,7 +136,7 @@ func (c *Client) put(q *Question) {
 	c.mu.Unlock()
 }
 
-// work sends what waits for a shard until nothing does.
+// work drains a shard's queue.
 func (c *Client) work(shard int32, s *queue) {
 	for {
 		c.mu.Lock()
@@ -154,7 +153,7 @@ func (c *Client) work(shard int32, s *queue) {
 	}
 }
 
-// take takes what may go into one request: answers name transactions by their ids, so each id can be there once.
+// take dequeues the questions for one request. Responses are keyed by transactional id, so each id may appear only once.
 func (s *queue) take() []*Question {
 	byID := map[string]*Question{}
 	var batch, rest []*Question
@@ -174,12 +173,12 @@ func (s *queue) take() []*Question {
 	return batch
 }
 
-// Same says whether two questions are about the same transaction in the same way.
+// Same reports whether two questions are about the same transaction in the same way.
 func (q *Question) Same(o *Question) bool {
 	return q.TransactionalID == o.TransactionalID && q.ProducerID == o.ProducerID && q.ProducerEpoch == o.ProducerEpoch && q.Add == o.Add
 }
 
-// send asks the coordinator and gives out its answers.
+// send asks the coordinator and delivers its answers.
 func (c *Client) send(shard int32, batch []*Question) {
 	answers, err := c.request(shard, batch)
 	if err != nil {
@@ -198,7 +197,7 @@ func (c *Client) send(shard int32, batch []*Question) {
 	}
 }
 
-// settle gives out the answers to one question, but puts it again where the transaction before is still being ended.
+// settle delivers the answers to one question, or retries it if the previous transaction is still completing.
 func (c *Client) settle(q *Question, answers map[kafka.TopicPartition]errcode.Code) {
 	var again []Partition
 	retry := q.Add && time.Now().Before(q.giveUp)
@@ -226,14 +225,14 @@ func (c *Client) settle(q *Question, answers map[kafka.TopicPartition]errcode.Co
 	})
 }
 
-// answerAll answers all partitions alike.
+// answerAll delivers the same answer for every partition.
 func (q *Question) answerAll(code errcode.Code) {
 	for _, p := range q.Partitions {
 		p.Done(code)
 	}
 }
 
-// request asks the owner of a shard, and gives the answers by transactional id.
+// request asks the owner of a shard, and returns the answers by transactional id.
 func (c *Client) request(shard int32, batch []*Question) (map[string]map[kafka.TopicPartition]errcode.Code, error) {
 	req := kmsg.NewPtrAddPartitionsToTxnRequest()
 	req.Version = requestVersion
@@ -269,7 +268,7 @@ func (c *Client) request(shard int32, batch []*Question) (map[string]map[kafka.T
 	return answers, nil
 }
 
-// transaction is a question as it stands in a request.
+// transaction converts a question to its form in a request.
 func (q *Question) transaction() kmsg.AddPartitionsToTxnRequestTransaction {
 	t := kmsg.NewAddPartitionsToTxnRequestTransaction()
 	t.TransactionalID, t.ProducerID, t.ProducerEpoch, t.VerifyOnly = q.TransactionalID, q.ProducerID, q.ProducerEpoch, !q.Add
