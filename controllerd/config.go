@@ -22,9 +22,9 @@ type Voter struct {
 	Address string
 }
 
-// Config is what a controller needs to know. DefaultConfig gives the defaults.
+// Config configures a controller. DefaultConfig returns the defaults.
 type Config struct {
-	// NodeID is the controller's id, unlike that of any other controller.
+	// NodeID is the controller's id, unique among controllers.
 	NodeID int32
 	// ClusterID is the id of the cluster; empty means the one that already exists, or a new one on the first start.
 	ClusterID string
@@ -32,12 +32,12 @@ type Config struct {
 	Dir string
 	// Address is where other services reach this controller: "host:port", or the address of a local channel.
 	Address string
-	// Voters are all controllers of the quorum (controller.quorum.voters), this one among them. Empty means a quorum of this
-	// one alone, which then opens no port for it.
+	// Voters are all controllers of the quorum (controller.quorum.voters), including this one. Empty means a single-voter
+	// quorum, which opens no quorum port.
 	Voters []Voter
-	// JoinTargets are the addresses for services of other controllers, whose quorum this one wants to join: it is no voter until
-	// it is added (controller.quorum.bootstrap.servers, without controller.quorum.voters). QuorumAddress is where the voters
-	// will reach it then (controller.quorum.listener); with Voters it is the address to bind instead of its own entry.
+	// JoinTargets are the gRPC addresses of the controllers whose quorum this one wants to join: it is not a voter until it is
+	// added (controller.quorum.bootstrap.servers, without controller.quorum.voters). QuorumAddress is where the voters will
+	// reach it then (controller.quorum.listener); with Voters it is the address to bind instead of its own entry.
 	JoinTargets   []string
 	QuorumAddress string
 	// EtcdEndpoints point to an external etcd; empty means that the controllers form the quorum themselves.
@@ -55,33 +55,31 @@ type Config struct {
 	// ElectionTimeout is how long a voter waits for a silent leader before it stands for election; 0 means 500 ms, and 50 ms
 	// for a quorum of one. HeartbeatInterval is a tenth of it.
 	ElectionTimeout time.Duration
-	// ReserveBytes is the size of a file beside the quorum's own that is deleted when the disk is full, so that it can continue;
-	// 0 means none.
+	// ReserveBytes is the size of a reserve file next to the quorum's files. It is deleted when the disk fills up, so that the
+	// quorum can continue; 0 means none.
 	ReserveBytes int64
-	// UnsafeNoFsync leaves the quorum's files to the kernel. For tests: a crash of the machine then loses what was
-	// acknowledged.
+	// UnsafeNoFsync skips fsync on the quorum's files. For tests only: a machine crash then loses acknowledged writes.
 	UnsafeNoFsync bool
 	// WALSegmentBytes is the size of the quorum's log files, which are allocated in advance; 0 means etcd's 64 MB.
 	WALSegmentBytes int64
 
 	// SessionTimeout is how long a storage node or another member may be silent (broker.session.timeout.ms).
 	SessionTimeout time.Duration
-	// SnapshotBytes and SnapshotInterval are how much log, or how much time with changes, leads to a snapshot
+	// SnapshotBytes and SnapshotInterval are how much log, or how much time with changes, triggers a snapshot
 	// (metadata.log.max.record.bytes.between.snapshots, metadata.log.max.snapshot.interval.ms).
 	SnapshotBytes    int64
 	SnapshotInterval time.Duration
-	// LogSegmentBytes and LogSegmentAge are when a file of the metadata log's copy in Kafka's format is closed
+	// LogSegmentBytes and LogSegmentAge control when a file of the metadata log's copy in Kafka's format is rolled
 	// (metadata.log.segment.bytes, metadata.log.segment.ms); RetentionBytes and Retention are how much of it is kept
 	// (metadata.max.retention.bytes, metadata.max.retention.ms).
 	LogSegmentBytes int64
 	LogSegmentAge   time.Duration
 	RetentionBytes  int64
 	Retention       time.Duration
-	// LeaderImbalanceCheckInterval is how often leaders go back to the preferred replicas; 0 means never
+	// LeaderImbalanceCheckInterval is how often leadership moves back to the preferred replicas; 0 means never
 	// (leader.imbalance.check.interval.seconds, auto.leader.rebalance.enable).
 	LeaderImbalanceCheckInterval time.Duration
-	// UncleanElectionCheckInterval is how often partitions without a leader are looked at
-	// (unclean.leader.election.interval.ms).
+	// UncleanElectionCheckInterval is how often partitions without a leader are checked (unclean.leader.election.interval.ms).
 	UncleanElectionCheckInterval time.Duration
 
 	// NumPartitions and DefaultReplicationFactor are the defaults for new topics (num.partitions, default.replication.factor).
@@ -113,7 +111,7 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate says what is wrong with a configuration.
+// Validate checks the configuration.
 func (c *Config) Validate() error {
 	switch {
 	case c.NodeID < 0:
@@ -163,7 +161,7 @@ type Dialer interface {
 	Dial(address string) (transport.Conn, error)
 }
 
-// Deps is what a controller is given.
+// Deps holds a controller's dependencies.
 type Deps struct {
 	// Registrar is where the controller registers its gRPC service: a server, a local channel, or both.
 	Registrar grpc.ServiceRegistrar

@@ -12,20 +12,20 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// lockFile is what keeps other processes out of a directory, Apache Kafka's too.
+// lockFile locks other processes, including Apache Kafka, out of a directory.
 const lockFile = ".lock"
 
-// metaFile is the file that says whom a directory belongs to, as Kafka writes it.
+// metaFile identifies a directory's owner, in Kafka's format.
 const metaFile = "meta.properties"
 
-// metaProperties says whom a directory of the metadata log belongs to.
+// metaProperties identifies the owner of a metadata log directory.
 type metaProperties struct {
 	clusterID   string
 	nodeID      int32
 	directoryID uuid.UUID
 }
 
-// loadMetaProperties reads what a directory says, or makes up what it will say after the first start.
+// loadMetaProperties reads a directory's properties, or generates them on first start.
 func loadMetaProperties(dir string, nodeID int32) (metaProperties, error) {
 	m := metaProperties{nodeID: nodeID, directoryID: uuid.Random()}
 	path := filepath.Join(dir, metaFile)
@@ -65,7 +65,7 @@ func loadMetaProperties(dir string, nodeID int32) (metaProperties, error) {
 	return m, nil
 }
 
-// store writes the file in one step.
+// store writes the file atomically.
 func (m metaProperties) store(dir string) error {
 	text := fmt.Sprintf("#\ncluster.id=%s\ndirectory.id=%s\nnode.id=%d\nversion=1\n", m.clusterID, m.directoryID, m.nodeID)
 	path := filepath.Join(dir, metaFile)

@@ -34,10 +34,10 @@ import (
 )
 
 const (
-	// quorumDir is where the quorum's files are below the metadata log's directory.
+	// quorumDir is the subdirectory of the metadata log directory that holds the quorum's files.
 	quorumDir = "quorum"
-	// quorumTimeout is how long a start waits for the others. A controller that starts alone is no failure: it serves as
-	// soon as enough of them are there.
+	// quorumTimeout is how long startup waits for the other voters. Starting alone is not a failure: the controller serves as
+	// soon as enough of them are up.
 	quorumTimeout = 3 * time.Second
 	// aloneTimeout bounds the start of a single voter. Only damaged files take longer.
 	aloneTimeout   = time.Minute
@@ -54,13 +54,13 @@ type Server struct {
 
 	config Config
 	deps   Deps
-	// service is what gRPC calls; it refuses while the controller is not there yet.
+	// service handles gRPC calls; it rejects them until the controller has started.
 	service *server.Server
 	log     metalog.Log
 	feed    *feed.Feed
 	// lock keeps other processes out of the directory of the metadata log while this one runs.
 	lock *os.File
-	// listener is for clients of Kafka's protocol, and client what it asks the active controller with; nil without one.
+	// listener serves Kafka clients, and uses client to reach the active controller; nil if there is no listener.
 	listener *listener.Listener
 	client   *controllerclient.Client
 
@@ -156,8 +156,8 @@ func (s *Server) inContact() bool { return s.started.Load() && s.log.InContact()
 // endOffset is only called once the feed is loaded, so the log is open.
 func (s *Server) endOffset(ctx context.Context) (int64, error) { return s.log.EndOffset(ctx) }
 
-// Start opens the metadata log and takes part in the quorum. It returns when the controller serves; where that takes other
-// controllers, it does not wait for them for long.
+// Start opens the metadata log and takes part in the quorum. It returns once the controller is serving; if that requires
+// other controllers, it waits for them only briefly.
 func (s *Server) Start(ctx context.Context) error {
 	meta, err := loadMetaProperties(s.config.Dir, s.config.NodeID)
 	if err != nil {
@@ -174,7 +174,7 @@ func (s *Server) Start(ctx context.Context) error {
 	}
 	joins := s.mustJoin()
 	if !joins {
-		if s.log, err = s.openLog(meta, nil); err != nil { //nolint:contextcheck // The log outlives the start.
+		if s.log, err = s.openLog(meta, nil); err != nil { //nolint:contextcheck // The log outlives Start.
 			return errors.Join(err, s.lock.Close())
 		}
 	}
@@ -195,7 +195,7 @@ func (s *Server) Start(ctx context.Context) error {
 	return nil
 }
 
-// serve works with the log, which is open now.
+// serve runs the controller on the open log.
 func (s *Server) serve(ctx context.Context, meta metaProperties, endpoints []metadata.Endpoint) {
 	s.service.Log = s.log
 	s.started.Store(true)
@@ -225,14 +225,14 @@ func (s *Server) mustJoin() bool {
 func (s *Server) join(ctx context.Context, meta metaProperties, endpoints []metadata.Endpoint) {
 	members, clusterID, err := s.askToJoin(ctx, meta)
 	if err != nil {
-		return // The context has ended.
+		return // The context is done.
 	}
 	meta.clusterID = clusterID
 	if err := meta.store(s.config.Dir); err != nil {
 		s.fail(err)
 		return
 	}
-	log, err := s.openLog(meta, members) //nolint:contextcheck // The log outlives this.
+	log, err := s.openLog(meta, members) //nolint:contextcheck // The log outlives this call.
 	if err != nil {
 		s.fail(err)
 		return
@@ -266,7 +266,7 @@ func (s *Server) askToJoin(ctx context.Context, meta metaProperties) ([]metalog.
 			}
 			return members, resp.GetClusterId(), nil
 		case meta.clusterID == "":
-			// What adds a controller reads its directory's id from there.
+			// The tool that adds a controller reads the directory id from this file.
 			meta.clusterID = resp.GetClusterId()
 			if err := meta.store(s.config.Dir); err != nil {
 				s.fail(err)
@@ -282,7 +282,7 @@ func (s *Server) askToJoin(ctx context.Context, meta metaProperties) ([]metalog.
 	}
 }
 
-// listen opens the listener for clients, if there is to be one, and says where they reach it.
+// listen opens the client listener, if one is configured, and returns where clients reach it.
 func (s *Server) listen(ctx context.Context) ([]metadata.Endpoint, error) {
 	if s.listener == nil {
 		return nil, nil
@@ -297,7 +297,7 @@ func (s *Server) listen(ctx context.Context) ([]metadata.Endpoint, error) {
 	return endpoints, nil
 }
 
-// openLog opens the metadata log; join are the members of the quorum if this controller joins it now.
+// openLog opens the metadata log; join lists the quorum's members if this controller is joining it.
 func (s *Server) openLog(meta metaProperties, join []metalog.Member) (metalog.Log, error) {
 	c := s.config
 	if len(c.EtcdEndpoints) > 0 {
@@ -357,7 +357,7 @@ func (s *Server) run(ctx context.Context, meta metaProperties, endpoints []metad
 	parts.Wait()
 }
 
-// kafkaLog is the copy of the metadata log that Kafka's tools read.
+// kafkaLog returns the copy of the metadata log that Kafka's tools read.
 func (s *Server) kafkaLog() *kraftlog.Copy {
 	c := s.config
 	return kraftlog.New(kraftlog.Config{
@@ -369,8 +369,8 @@ func (s *Server) kafkaLog() *kraftlog.Copy {
 	}, s.feed)
 }
 
-// resolveClusterID finds out the cluster's id, which on the very first start is the configured one or a new one, and writes
-// it down.
+// resolveClusterID determines the cluster's id, which on the very first start is the configured one or a new one, and
+// persists it.
 func (s *Server) resolveClusterID(ctx context.Context, meta metaProperties) (string, error) {
 	if meta.clusterID != "" {
 		return meta.clusterID, nil
@@ -460,7 +460,7 @@ func (s *Server) Stop(ctx context.Context) error {
 // Failed reports a failure of the metadata log that the controller cannot recover from.
 func (s *Server) Failed() <-chan error { return s.failed }
 
-// Ready is nil while the controller serves the metadata log and knows the active controller.
+// Ready returns nil while the controller serves the metadata log and knows the active controller.
 func (s *Server) Ready() error {
 	if !s.inContact() {
 		return errors.New("no contact with a majority of the controllers")
@@ -482,5 +482,5 @@ func (s *Server) Ready() error {
 // Active reports whether this controller is the one that decides.
 func (s *Server) Active() bool { return s.service.Controller.IsActive() }
 
-// ClusterID is the id of the cluster, empty until it is known.
+// ClusterID returns the id of the cluster, empty until it is known.
 func (s *Server) ClusterID() string { return s.feed.Image().ClusterID() }

@@ -1,8 +1,8 @@
-// Package simulation lets a simulator play a controller step by step: the rules of the active controller and the image that
-// they work on, without the loop, the clock and the quorum around them.
+// Package simulation lets a simulator drive a controller step by step: the rules of the active controller and the image
+// that they work on, without the loop, the clock and the quorum around them.
 //
 // It owns the image of what has been decided and may not be durable yet. It must never append anything: the simulated quorum
-// does, and a controller that was too late starts from it again. Nothing but a simulation may use it.
+// does, and a controller whose append came too late reloads from it. Nothing but a simulation may use it.
 package simulation
 
 import (
@@ -27,8 +27,8 @@ type Options struct {
 	SessionTimeout time.Duration
 	Random         *rand.Rand
 	Logger         *slog.Logger
-	// Edit, if set, sees the records of each decision before they take effect: a simulation breaks rules with it, to see
-	// that this is noticed.
+	// Edit, if set, sees the records of each decision before they take effect: a simulation breaks rules with it, to check
+	// that violations are detected.
 	Edit func([]metarecord.Record)
 }
 
@@ -59,7 +59,7 @@ func (c *Controller) Activate(now time.Time, image *metadata.Image, epoch int32)
 	c.manager.Reset(image, c.working.NextOffset(), now)
 }
 
-// Decided are records that are to be appended at an offset, and the answer that may go out after that.
+// Decided holds the records to append at an offset, and the answer to send afterwards.
 type Decided struct {
 	BaseOffset int64
 	Records    []metarecord.Record
@@ -96,14 +96,15 @@ func (c *Controller) Balance(now time.Time) (Decided, error) {
 	return c.accept(d)
 }
 
-// ElectUnclean gives leaders to partitions whose topics prefer lost records to none.
+// ElectUnclean elects leaders for partitions whose topics allow unclean election.
 func (c *Controller) ElectUnclean(now time.Time) (Decided, error) {
 	c.manager.At(now)
 	d, _ := c.manager.ElectUncleanLeaders()
 	return c.accept(d)
 }
 
-// accept lets records take effect on what is decided next. They go through their encoded form, as they do in the log.
+// accept applies records so that later decisions see them. They round-trip through their encoded form, as they do in the
+// log.
 func (c *Controller) accept(d control.Decision) (Decided, error) {
 	reply, _ := d.Reply.(kmsg.Response)
 	out := Decided{BaseOffset: c.working.NextOffset(), Reply: reply}
@@ -125,5 +126,5 @@ func (c *Controller) accept(d control.Decision) (Decided, error) {
 	return out, nil
 }
 
-// Image is the image of all that has been decided.
+// Image returns the image of all that has been decided.
 func (c *Controller) Image() *metadata.Image { return c.manager.Image() }

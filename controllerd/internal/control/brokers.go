@@ -25,7 +25,7 @@ func (m *Manager) checkBrokerEpoch(id int32, epoch int64) (*metadata.Broker, err
 	return b, nil
 }
 
-// RegisterBroker makes a storage node a member.
+// RegisterBroker registers a storage node.
 func (m *Manager) RegisterBroker(req *kmsg.BrokerRegistrationRequest) Decision {
 	resp := kmsg.NewPtrBrokerRegistrationResponse()
 	resp.Version = req.Version
@@ -122,7 +122,7 @@ func (m *Manager) checkLogDirs(req *kmsg.BrokerRegistrationRequest) error {
 	return nil
 }
 
-// checkRegistrationFeatures makes sure that a node supports the level of each feature that is on.
+// checkRegistrationFeatures makes sure that a node supports the level of each enabled feature.
 func (m *Manager) checkRegistrationFeatures(req *kmsg.BrokerRegistrationRequest) error {
 	ranges := map[string]metadata.VersionRange{}
 	for _, f := range req.Features {
@@ -150,7 +150,7 @@ func (m *Manager) fenceBroker(b *metadata.Broker) []metarecord.Record {
 	})
 }
 
-// brokerState is where a storage node is between starting and stopping.
+// brokerState is a storage node's lifecycle state.
 type brokerState int
 
 const (
@@ -160,7 +160,7 @@ const (
 	stateStop
 )
 
-// BrokerHeartbeat keeps a storage node alive and moves it between the states of its life.
+// BrokerHeartbeat renews a storage node's session and advances its lifecycle state.
 func (m *Manager) BrokerHeartbeat(req *kmsg.BrokerHeartbeatRequest) Decision {
 	resp := kmsg.NewPtrBrokerHeartbeatResponse()
 	resp.Version = req.Version
@@ -179,7 +179,7 @@ func (m *Manager) BrokerHeartbeat(req *kmsg.BrokerHeartbeatRequest) Decision {
 	}
 	switch {
 	case next == stateStop:
-		// Its session ends here, so that it can start again at once.
+		// End its session now, so that it can restart immediately.
 		s.shutdown, s.lastContact = -1, time.Time{}
 	case next == stateFenced:
 		s.shutdown = -1
@@ -211,8 +211,7 @@ func (m *Manager) nextState(req *kmsg.BrokerHeartbeatRequest, b *metadata.Broker
 		case req.WantShutdown:
 			return stateStop
 		case b.InControlledShutdown:
-			// No record takes this back: a node that was about to stop, and was silent for too long on the way, must register
-			// again before it may lead.
+			// No record undoes this: a node whose session expired during controlled shutdown must register again before it may lead.
 			return stateFenced
 		case !req.WantFence && req.CurrentMetadataOffset >= s.registered:
 			return stateUnfenced

@@ -8,7 +8,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// election says how far an election may go.
+// election selects which replicas an election may choose.
 type election int
 
 const (
@@ -16,11 +16,11 @@ const (
 	_ election = iota
 	// electPreferred takes the first replica if it can lead.
 	electPreferred
-	// electUnclean does the same as the zero value, but takes a replica out of the ISR when there is no other; records may be lost.
+	// electUnclean does the same as the zero value, but falls back to a replica outside the ISR; records may be lost.
 	electUnclean
 )
 
-// change works out how a partition changes: from the wishes set on it to a record that holds together, with a leader elected.
+// change turns the target state set on it into a consistent partition change record, electing a leader as needed.
 type change struct {
 	topicID   uuid.UUID
 	partition int32
@@ -43,7 +43,7 @@ type change struct {
 	directories map[int32]uuid.UUID
 }
 
-// newChange begins a change of a partition that wishes nothing yet.
+// newChange starts an empty change for a partition.
 func (m *Manager) newChange(t *metadata.Topic, partition int32, canLead func(int32) bool, minISR int) *change {
 	p := t.Partitions[partition]
 	return &change{
@@ -64,7 +64,7 @@ func (m *Manager) newChange(t *metadata.Topic, partition int32, canLead func(int
 	}
 }
 
-// setDirectory says in which directory a node keeps its replica.
+// setDirectory sets the directory of a node's replica.
 func (c *change) setDirectory(node int32, dir uuid.UUID) {
 	if c.directories == nil {
 		c.directories = map[int32]uuid.UUID{}
@@ -136,7 +136,7 @@ func (c *change) fillELR() {
 	slices.Sort(candidates)
 	candidates = slices.Compact(candidates)
 	c.elr = slices.DeleteFunc(candidates, func(n int32) bool {
-		// A replica that a reassignment has taken away is none any more, whatever it still has.
+		// A node removed by a reassignment is no longer a replica, whatever data it still holds.
 		return n == c.unclean || slices.Contains(c.isr, n) || !slices.Contains(c.replicas, n)
 	})
 }
@@ -222,7 +222,7 @@ func (c *change) setELR(r *metarecord.PartitionChangeRecord) {
 	}
 }
 
-// setLastKnownELR remembers the leader when there is none any more, and forgets it when there is one.
+// setLastKnownELR records the last leader when the partition becomes leaderless, and clears it once there is a leader.
 func (c *change) setLastKnownELR(r *metarecord.PartitionChangeRecord) {
 	switch {
 	case !c.elrEnabled:
@@ -259,7 +259,7 @@ func (c *change) setAssignment(r *metarecord.PartitionChangeRecord) {
 	}
 }
 
-// directoryOf is the directory in which a node keeps its replica of a partition.
+// directoryOf returns the directory in which a node keeps its replica of a partition.
 func directoryOf(p *metadata.Partition, node int32) uuid.UUID {
 	if i := slices.Index(p.Replicas, node); i >= 0 && i < len(p.Directories) {
 		return p.Directories[i]
@@ -267,7 +267,7 @@ func directoryOf(p *metadata.Partition, node int32) uuid.UUID {
 	return uuid.MigratingDir
 }
 
-// directoriesOf are the directories of all replicas.
+// directoriesOf returns the directories of all replicas.
 func directoriesOf(p *metadata.Partition) []uuid.UUID {
 	if len(p.Directories) == len(p.Replicas) {
 		return p.Directories

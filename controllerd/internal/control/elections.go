@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// maxElections is how many elections a periodic look at the partitions leads to; the rest has its turn right after.
+	// maxElections limits the elections in one periodic check; the rest follow immediately afterwards.
 	maxElections = 1000
 
 	electionTypePreferred = 0
@@ -31,7 +31,7 @@ type changes struct {
 	m       *Manager
 	removal removal
 	records []metarecord.Record
-	// seen are the configs of the topic visited last.
+	// seen caches the configs of the last topic visited.
 	topic  *metadata.Topic
 	config configdef.Topic
 }
@@ -92,7 +92,7 @@ func (m *Manager) afterUncleanShutdown(node int32) []metarecord.Record {
 	return c.records
 }
 
-// ElectLeaders elects leaders as a client asks.
+// ElectLeaders elects leaders at a client's request.
 func (m *Manager) ElectLeaders(req *kmsg.ElectLeadersRequest) Decision {
 	resp := kmsg.NewPtrElectLeadersResponse()
 	resp.Version = req.Version
@@ -185,7 +185,7 @@ func (m *Manager) electLeader(topic string, partition int32, unclean bool) (meta
 	return nil, errcode.PreferredLeaderNotAvailable.Err()
 }
 
-// BalanceLeaders moves leaders back to the preferred replicas; more says that there are more to move.
+// BalanceLeaders moves leaders back to the preferred replicas; more reports whether there are more to move.
 func (m *Manager) BalanceLeaders() (d Decision, more bool) {
 	c := m.newChanges(removal{metadata.NoLeader, metadata.NoLeader, metadata.NoLeader})
 	m.partitionsWhere(func(p *metadata.Partition) bool { return p.Leader != p.Replicas[0] }, func(t *metadata.Topic, partition int32) {
@@ -205,8 +205,8 @@ func (m *Manager) BalanceLeaders() (d Decision, more bool) {
 	return Decision{Records: c.records}, more
 }
 
-// ElectUncleanLeaders gives leaders to partitions without one whose topics prefer lost records to none; more says that
-// there are more of them.
+// ElectUncleanLeaders elects leaders for leaderless partitions whose topics allow unclean election; more reports whether
+// any remain.
 func (m *Manager) ElectUncleanLeaders() (d Decision, more bool) {
 	m.partitionsWhere(leaderless, func(t *metadata.Topic, partition int32) {
 		if len(d.Records) >= maxElections {

@@ -32,14 +32,14 @@ func (m *Manager) Bootstrap() Decision {
 	return Decision{Records: records}
 }
 
-// The kinds of changes of UpdateFeatures.
+// The upgrade types of UpdateFeatures.
 const (
 	upgradeOnly     = 1
 	safeDowngrade   = 2
 	unsafeDowngrade = 3
 )
 
-// UpdateFeatures sets the levels of features: of all that are named, or of none.
+// UpdateFeatures sets the levels of the named features, all or nothing.
 func (m *Manager) UpdateFeatures(req *kmsg.UpdateFeaturesRequest) Decision {
 	resp := kmsg.NewPtrUpdateFeaturesResponse()
 	resp.Version = req.Version
@@ -188,7 +188,7 @@ func (m *Manager) elrSafety() []metarecord.Record {
 	return records
 }
 
-// RegisterController makes a controller known with its endpoints. Only controllers may ask.
+// RegisterController registers a controller and its endpoints. Only controllers may call it.
 func (m *Manager) RegisterController(req *kmsg.ControllerRegistrationRequest, trusted bool) Decision {
 	resp := kmsg.NewPtrControllerRegistrationResponse()
 	resp.Version = req.Version
@@ -230,7 +230,7 @@ func (m *Manager) UpdateControllerListeners(id int32, listeners []metarecord.End
 	return Decision{Records: []metarecord.Record{record}}
 }
 
-// UnregisterController forgets a controller.
+// UnregisterController removes a controller's registration.
 func (m *Manager) UnregisterController(req *kmsg.UnregisterControllerRequest) Decision {
 	resp := kmsg.NewPtrUnregisterControllerResponse()
 	resp.Version = req.Version
@@ -241,7 +241,7 @@ func (m *Manager) UnregisterController(req *kmsg.UnregisterControllerRequest) De
 	return Decision{Records: []metarecord.Record{&metarecord.UnregisterControllerRecord{ControllerID: req.ControllerID}}, Reply: resp}
 }
 
-// ControllerFeatures are the features that this controller supports, for its registration.
+// ControllerFeatures returns the features that this controller supports, for its registration.
 func ControllerFeatures() []kmsg.ControllerRegistrationRequestFeature {
 	var list []kmsg.ControllerRegistrationRequestFeature
 	for _, f := range feature.All() {

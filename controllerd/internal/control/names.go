@@ -15,7 +15,7 @@ func unified(name string) (string, bool) {
 	return strings.ReplaceAll(name, ".", "_"), strings.ContainsAny(name, "._")
 }
 
-// noteName remembers a topic's name for collisions.
+// noteName records a topic's name for collision checks.
 func (m *Manager) noteName(name string) {
 	if key, collides := unified(name); collides {
 		m.similar[key] = append(m.similar[key], name)

@@ -14,12 +14,12 @@ import (
 // noBrokerEpoch stands for an epoch that the sender does not know.
 const noBrokerEpoch = -1
 
-// AlterPartition changes the ISRs of partitions as their leader asks.
+// AlterPartition changes the ISRs of partitions at their leader's request.
 func (m *Manager) AlterPartition(req *kmsg.AlterPartitionRequest) Decision {
 	resp := kmsg.NewPtrAlterPartitionResponse()
 	resp.Version = req.Version
 	if len(req.Topics) == 0 {
-		return Decision{Reply: resp} // Whoever asks for nothing gets it.
+		return Decision{Reply: resp} // A no-op request succeeds.
 	}
 	if _, err := m.checkBrokerEpoch(req.BrokerID, req.BrokerEpoch); err != nil {
 		resp.ErrorCode, _ = fail(err)
@@ -82,7 +82,7 @@ func (m *Manager) alterPartition(req *kmsg.AlterPartitionRequest, t *metadata.To
 	return r
 }
 
-// altered is how a partition's leader sees it after a change that keeps it the leader.
+// altered returns the partition state reported to a leader that keeps its leadership after a change.
 func altered(p *metadata.Partition, r *metarecord.PartitionChangeRecord) *metadata.Partition {
 	q := *p
 	q.PartitionEpoch++
@@ -119,7 +119,7 @@ func (m *Manager) checkAlterPartition(leader int32, t *metadata.Topic, in *kmsg.
 	p := t.Partitions[in.Partition]
 	switch {
 	case in.LeaderEpoch > p.LeaderEpoch || in.PartitionEpoch > p.PartitionEpoch:
-		// The sender knows more than this controller, which then cannot be the active one.
+		// The sender has newer state, so this controller cannot be the active one.
 		return errcode.NotController
 	case in.LeaderEpoch < p.LeaderEpoch:
 		return errcode.FencedLeaderEpoch
@@ -164,7 +164,7 @@ func (m *Manager) AssignReplicasToDirs(req *kmsg.AssignReplicasToDirsRequest) De
 		return Decision{Reply: resp}
 	}
 	d := Decision{Reply: resp}
-	// Replicas in a directory that is not online any more cannot stay in sync.
+	// Replicas in a directory that is no longer online cannot stay in sync.
 	offline := m.newChanges(removal{gone: b.ID, back: metadata.NoLeader, unclean: metadata.NoLeader})
 	for i := range req.Directories {
 		dir := &req.Directories[i]
@@ -191,7 +191,7 @@ func (m *Manager) AssignReplicasToDirs(req *kmsg.AssignReplicasToDirsRequest) De
 		resp.Directories = append(resp.Directories, out)
 	}
 	for _, r := range offline.records {
-		// The directory is in a record of its own already, which this one must not take back.
+		// A separate record has already set the directory; this one must not revert it.
 		r.(*metarecord.PartitionChangeRecord).Directories = nil
 		d.Records = append(d.Records, r)
 	}
@@ -216,14 +216,14 @@ func (m *Manager) assignDirectory(b *metadata.Broker, topic uuid.UUID, partition
 	return nil, errcode.None
 }
 
-// producerIDBlock is how many producer ids are given out at once.
+// producerIDBlock is how many producer ids are allocated at a time.
 const producerIDBlock = 1000
 
 // AllocateProducerIDs returns a block of producer ids to a node.
 func (m *Manager) AllocateProducerIDs(req *kmsg.AllocateProducerIDsRequest, trusted bool) Decision {
 	resp := kmsg.NewPtrAllocateProducerIDsResponse()
 	resp.Version = req.Version
-	// A gateway is no node and has no epoch; a block that it lost is lost, and no harm done.
+	// A gateway is not a storage node and has no broker epoch; losing a block is harmless.
 	if _, err := m.checkBrokerEpoch(req.BrokerID, req.BrokerEpoch); err != nil && (!trusted || req.BrokerEpoch != noBrokerEpoch) {
 		resp.ErrorCode, _ = fail(err)
 		return Decision{Reply: resp}

@@ -9,10 +9,10 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// placer spreads the replicas of new partitions over racks and nodes, as Kafka does: replicas go round the racks and, within
-// a rack, round its nodes, each from a random start that moves on by one with every partition. A leader is always an
-// unfenced node; a fenced one is taken only when its rack has no other left. After as many partitions as there are nodes
-// everything is shuffled, so that the same pairs do not come repeatedly.
+// placer spreads the replicas of new partitions over racks and nodes, as Kafka does: replicas are assigned round-robin
+// across racks and across each rack's nodes, each from a random start that advances by one with every partition. A leader is
+// always an unfenced node; a fenced one is taken only when its rack has no other left. After as many partitions as there are
+// nodes everything is shuffled, so that the same pairs do not keep recurring.
 type placer struct {
 	random   Random
 	racks    []*rack
@@ -155,7 +155,7 @@ func (p *placer) place(replicationFactor int16) []int32 {
 	}
 	for at := p.first; len(replicas) < int(replicationFactor); at = (at + 1) % len(p.racks) {
 		if at == leaderRack {
-			leaderRack = -1 // Once round, the leader's rack has its turn, but not before.
+			leaderRack = -1 // Reuse the leader's rack only after all other racks.
 			continue
 		}
 		if n := p.racks[at].next(p.round); n >= 0 {

@@ -10,7 +10,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// AlterPartitionReassignments begins or cancels the moves of partitions to other nodes.
+// AlterPartitionReassignments starts or cancels partition reassignments.
 func (m *Manager) AlterPartitionReassignments(req *kmsg.AlterPartitionAssignmentsRequest) Decision {
 	resp := kmsg.NewPtrAlterPartitionAssignmentsResponse()
 	resp.Version = req.Version
@@ -69,7 +69,7 @@ func isReassigning(p *metadata.Partition) bool {
 	return len(p.AddingReplicas) > 0 || len(p.RemovingReplicas) > 0
 }
 
-// cancelReassignment brings a partition back to the replicas it had.
+// cancelReassignment restores a partition's original replicas.
 func cancelReassignment(c *change, topic string, unclean bool) error {
 	if !isReassigning(c.was) {
 		return errcode.NoReassignmentInProgress.Err()
@@ -108,7 +108,7 @@ func (m *Manager) beginReassignment(c *change, target []int32, allowFactor bool)
 	return nil
 }
 
-// settledReplicas are the replicas that a partition will have when its present reassignment is complete.
+// settledReplicas returns the replicas that a partition will have when its current reassignment is complete.
 func settledReplicas(p *metadata.Partition) []int32 {
 	all := slices.Concat(p.Replicas, p.AddingReplicas)
 	slices.Sort(all)

@@ -16,7 +16,7 @@ import (
 // id.
 const forgottenAfter = 10
 
-// RegisterService makes a gateway, coordinator or tiering instance a member.
+// RegisterService registers a gateway, coordinator or tiering instance.
 func (m *Manager) RegisterService(req *controllerv1.RegisterServiceRequest) (Decision, error) {
 	kind := metadata.ServiceKind(req.GetKind())
 	if !slices.Contains(serviceKinds(), kind) {
@@ -64,12 +64,12 @@ func (m *Manager) RegisterService(req *controllerv1.RegisterServiceRequest) (Dec
 	return Decision{Records: records, Reply: &controllerv1.RegisterServiceResponse{Epoch: record.Epoch}}, nil
 }
 
-// securityProtocol is Kafka's number of a security protocol.
+// securityProtocol is Kafka's id for a security protocol.
 func securityProtocol(name string) int16 {
 	return max(int16(slices.Index([]string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, name)), 0)
 }
 
-// ServiceHeartbeat keeps a service alive, lets it in when it has caught up, and lets it go when it wants to.
+// ServiceHeartbeat renews a service's session, unfences it once it has caught up, and lets it leave on request.
 func (m *Manager) ServiceHeartbeat(req *controllerv1.ServiceHeartbeatRequest) (Decision, error) {
 	kind := metadata.ServiceKind(req.GetKind())
 	service := m.image.Service(kind, req.GetId())
@@ -125,7 +125,7 @@ func (m *Manager) fenceService(key memberKey, s *session, silent time.Duration) 
 	return nil
 }
 
-// liveOwners are the instances of a kind that can own shards.
+// liveOwners returns the instances of a kind that can own shards.
 func (m *Manager) liveOwners(kind metadata.ServiceKind) []int32 {
 	var live []int32
 	for _, c := range m.image.Services(kind) {
@@ -145,7 +145,7 @@ func (m *Manager) moveShards(kind metadata.ServiceKind, id int32) []metarecord.R
 // ShardsChanged reports whether members or topics have changed since AssignShards, so that it has work.
 func (m *Manager) ShardsChanged() bool { return m.shardsChanged }
 
-// AssignShards gives every shard an owner that is alive, and every owner its share.
+// AssignShards assigns every shard to a live owner and balances shards across owners.
 func (m *Manager) AssignShards() Decision {
 	m.shardsChanged = false
 	var records []metarecord.Record
@@ -157,7 +157,7 @@ func (m *Manager) AssignShards() Decision {
 
 func isShardTopic(name string) bool { return internaltopic.ShardKindOf(name) != internaltopic.NoShard }
 
-// assignShards shares out the shards that services of a kind own.
+// assignShards distributes the shards that services of a kind own.
 func (m *Manager) assignShards(owners metadata.ServiceKind, live []int32) []metarecord.Record {
 	var records []metarecord.Record
 	for kind := range internaltopic.ShardKinds {
@@ -221,8 +221,8 @@ func most(live []int32, held map[int32][]int32) int32 {
 	return slices.MaxFunc(live, func(a, b int32) int { return len(held[a]) - len(held[b]) })
 }
 
-// shardRecords returns the records for new owners. Each change of the owner raises the epoch, by which storage nodes know the
-// old owner's writes.
+// shardRecords returns the records for new owners. Each ownership change bumps the epoch, which lets storage nodes recognize
+// the old owner's writes.
 func (m *Manager) shardRecords(kind metadata.ShardKind, count int32, owners map[int32]int32) []metarecord.Record {
 	var records []metarecord.Record
 	for shard := range count {

@@ -22,7 +22,7 @@ func storageNode(id int32) memberKey { return memberKey{storageKind, id} }
 
 // session is a member's in-memory state.
 type session struct {
-	// epoch is that of the registration which the session belongs to.
+	// epoch is the session's registration epoch.
 	epoch int64
 	// lastContact is the time of the last heartbeat; zero if there was none.
 	lastContact time.Time
@@ -42,7 +42,7 @@ type session struct {
 // reconnectTime is how long a service has to reconnect. A killed process's connection closes long before its session expires.
 const reconnectTime = time.Second
 
-// end is when a session ends if the member stays silent.
+// end is when a session expires if the member stays silent.
 func (m *Manager) end(s *session) time.Time {
 	end := s.lastContact.Add(m.settings.SessionTimeout)
 	if !s.disconnected.IsZero() {
@@ -146,7 +146,7 @@ func (m *Manager) Applied(kind metadata.ServiceKind, id int32, epoch, offset int
 	}
 }
 
-// lowestActiveOffset is the lowest offset that the storage nodes in service have applied.
+// lowestActiveOffset returns the lowest offset that the storage nodes in service have applied.
 func (m *Manager) lowestActiveOffset() int64 {
 	lowest := int64(1<<63 - 1)
 	for _, b := range m.image.Brokers() {
@@ -160,7 +160,7 @@ func (m *Manager) lowestActiveOffset() int64 {
 	return lowest
 }
 
-// NextExpiry is when the next session ends if its member stays silent; zero when there is none.
+// NextExpiry is when the next session expires if its member stays silent; zero when there is none.
 func (m *Manager) NextExpiry() time.Time {
 	var next time.Time
 	for key, s := range m.sessions {
@@ -183,8 +183,8 @@ func (m *Manager) isFenced(key memberKey) bool {
 	return s == nil || s.Fenced
 }
 
-// FenceSilent fences one member whose session has ended, or removes a service that has been silent for long. False says
-// that there is none.
+// FenceSilent fences one member whose session has expired, or removes a service that has been silent for a long time. It
+// returns false if there is none.
 func (m *Manager) FenceSilent() (Decision, bool) {
 	for _, key := range slices.SortedFunc(maps.Keys(m.sessions), compareMembers) {
 		s := m.sessions[key]

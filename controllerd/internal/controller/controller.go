@@ -1,8 +1,8 @@
-// Package controller runs a controller: it keeps up with the metadata log and, while it leads, decides on requests one at a
-// time, appends what follows from them and answers when that is durable.
+// Package controller runs a controller: it follows the metadata log and, while active, processes requests one at a time,
+// appends the resulting records and responds once they are durable.
 //
-// It owns the order of things: decide, apply to the working image, append, answer. It must never answer before the records
-// behind the answer are durable, never append the same thing twice, and never let a request end its leadership.
+// It owns the order of operations: decide, apply to the working image, append, answer. It must never answer before the
+// records behind the answer are durable, never append the same thing twice, and never let a request end its leadership.
 package controller
 
 import (
@@ -26,7 +26,7 @@ import (
 )
 
 const (
-	// retryPause is how long a failed step of following or claiming waits before the next attempt.
+	// retryPause is the delay before retrying a failed follow or claim.
 	retryPause = 50 * time.Millisecond
 	// claimTimeout bounds one attempt to claim the log and to catch up with it.
 	claimTimeout = 5 * time.Second
@@ -94,7 +94,7 @@ func (c *Controller) Run(ctx context.Context) {
 	c.wait.Wait()
 }
 
-// spawn runs something whose end the controller waits for when it stops.
+// spawn starts a goroutine that the controller waits for on shutdown.
 func (c *Controller) spawn(do func(ctx context.Context)) {
 	c.wait.Go(func() { do(c.work) })
 }
@@ -102,19 +102,19 @@ func (c *Controller) spawn(do func(ctx context.Context)) {
 // IsActive reports whether this controller decides.
 func (c *Controller) IsActive() bool { return c.term.Load() != nil }
 
-// Answer is what a request comes to.
+// Answer is the result of a request.
 type Answer struct {
 	Reply any
-	// Offset is that of the last record that the answer rests on.
+	// Offset is the offset of the last record that the answer depends on.
 	Offset int64
 }
 
-// operation is a request on its way.
+// operation is an in-flight request.
 type operation struct {
 	decide func(*control.Manager) (control.Decision, error)
 	// deadline bounds the wait for leaders of new partitions.
 	deadline time.Time
-	// asked is when it began to wait for its turn.
+	// asked is when it was enqueued.
 	asked time.Time
 	done  chan outcome
 }
@@ -127,7 +127,7 @@ type outcome struct {
 func (o *operation) finish(a Answer, err error) {
 	select {
 	case o.done <- outcome{a, err}:
-	default: // It was answered before.
+	default: // Already answered.
 	}
 }
 
@@ -173,7 +173,7 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// follow keeps the feed up with the log.
+// follow keeps the feed in sync with the log.
 func (c *Controller) follow(ctx context.Context) {
 	for ctx.Err() == nil {
 		err := c.followOnce(ctx)
@@ -209,7 +209,7 @@ func (c *Controller) followOnce(ctx context.Context) error {
 	return nil
 }
 
-// load brings the feed to the last snapshot, or to the empty log.
+// load resets the feed to the last snapshot, or to the empty log.
 func (c *Controller) load(ctx context.Context) error {
 	s, err := c.Log.Snapshot(ctx)
 	if errors.Is(err, metalog.ErrNoSnapshot) {
@@ -239,7 +239,7 @@ func (c *Controller) load(ctx context.Context) error {
 	return nil
 }
 
-// lead is the active controller whenever the log says that this one should be. In between it refuses what waits.
+// lead acts as the active controller whenever the log elects this one. In between it rejects queued requests.
 func (c *Controller) lead(ctx context.Context) {
 	leads := false
 	for ctx.Err() == nil {
@@ -276,7 +276,7 @@ func (c *Controller) watchTerm(ctx context.Context, ended <-chan struct{}) bool 
 				return false
 			}
 		case <-ended:
-			// Still the leader: it claims again at once, since nobody else will.
+			// If still the leader, claim again immediately, since no other controller will.
 			return c.stillLeads(ctx)
 		case <-ctx.Done():
 			return false

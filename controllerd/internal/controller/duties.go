@@ -13,16 +13,16 @@ import (
 )
 
 const (
-	// leaderWait bounds how long an answer waits for the leaders of new partitions: longer than a live node needs, and
-	// not so long that one that hangs holds everybody up.
+	// leaderWait bounds how long an answer waits for the leaders of new partitions: longer than a live node needs, but short
+	// enough that a hung node does not stall everyone.
 	leaderWait = 5 * time.Second
 	// snapshotTimeout bounds one attempt to store a snapshot.
 	snapshotTimeout = time.Minute
-	// maxFencesAtOnce is how many members are fenced before other work has its turn.
+	// maxFencesAtOnce is how many members are fenced before yielding to other work.
 	maxFencesAtOnce = 100
 )
 
-// periodic does what time brings, and says when to look again.
+// periodic runs the timed work that is due and returns when to run next.
 func (t *activeTerm) periodic(now time.Time) time.Duration {
 	c := t.c
 	if c.manager.ShardsChanged() {
@@ -42,7 +42,7 @@ func (t *activeTerm) periodic(now time.Time) time.Duration {
 	return max(next.Sub(now), 0) + time.Millisecond
 }
 
-// sweep fences members that are silent, one after the other.
+// sweep fences silent members one at a time.
 func (t *activeTerm) sweep() {
 	for range maxFencesAtOnce {
 		found := false
@@ -77,7 +77,7 @@ func (t *activeTerm) scheduled(now time.Time) {
 	due(&t.nextTokenSweep, t.c.TokenSweepInterval, (*control.Manager).RemoveExpiredTokens)
 }
 
-// deliver gives an answer out; one about new partitions first waits until their leaders serve.
+// deliver sends an answer. If it concerns new partitions, it first waits until their leaders are serving.
 func (c *Controller) deliver(a parkedAnswer) {
 	if len(a.leaders) == 0 || a.err != nil {
 		a.op.finish(a.answer, a.err)

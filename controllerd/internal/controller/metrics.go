@@ -9,19 +9,19 @@ import (
 	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
-// Metrics is what a controller counts.
+// Metrics holds a controller's metrics.
 type Metrics struct {
-	// UncleanElections are leaders that were elected out of the ISR, ELRElections those that were eligible though not in it.
+	// UncleanElections counts leaders elected from outside the ISR; ELRElections counts those elected from the ELR.
 	UncleanElections atomic.Int64
 	ELRElections     atomic.Int64
-	// TimedOutMembers are members that were fenced, or forgotten, since they were silent.
+	// TimedOutMembers counts members fenced or removed for missing heartbeats.
 	TimedOutMembers atomic.Int64
-	// Terms are the times that this controller became the active one.
+	// Terms counts the times that this controller became the active one.
 	Terms atomic.Int64
-	// Operations are the requests that were decided, FailedOperations those of them that broke off.
+	// Operations counts processed requests, and FailedOperations those that aborted.
 	Operations       atomic.Int64
 	FailedOperations atomic.Int64
-	// QueueTime is how long requests waited for their turn, ProcessingTime how long deciding took.
+	// QueueTime is how long requests waited in the queue, ProcessingTime how long deciding took.
 	QueueTime      *telemetry.Histogram
 	ProcessingTime *telemetry.Histogram
 }

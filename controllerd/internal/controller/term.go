@@ -18,19 +18,19 @@ import (
 const (
 	// appendTimeout bounds one append; after it the outcome is unknown and the log is claimed again.
 	appendTimeout = 5 * time.Second
-	// batchBytes is how much of what waits one append takes; a single request may bring more.
+	// batchBytes limits the queued bytes taken by one append; a single request may exceed it.
 	batchBytes = 128 << 10
-	// maxBatchBytes is where a request is split into several batches.
+	// maxBatchBytes is the size at which a request is split into several batches.
 	maxBatchBytes = 512 << 10
-	// maxQueuedBytes is where the loop takes no more requests until an append is done.
+	// maxQueuedBytes is the backlog at which the loop stops accepting requests until an append completes.
 	maxQueuedBytes = 16 << 20
 	// tick is the longest the loop sleeps.
 	tick = time.Second
-	// resolveTimeout bounds the wait for the truth about an append whose outcome is unknown.
+	// resolveTimeout bounds the wait to resolve an append whose outcome is unknown.
 	resolveTimeout = 10 * time.Second
 )
 
-// piece is a part of the log to come: the records of a request, or a part of them.
+// piece is a pending part of the log: all or some of a request's records.
 type piece struct {
 	frames  [][]byte
 	records []metarecord.Record
@@ -49,11 +49,11 @@ type parkedAnswer struct {
 	leaders []int32
 }
 
-// activeTerm is the time of one claim. It belongs to the loop.
+// activeTerm is the state held for the duration of one claim. It belongs to the loop.
 type activeTerm struct {
 	c    *Controller
 	term metalog.Term
-	// working is the loader behind the manager's image: what is durable and what waits to be.
+	// working is the loader behind the manager's image: both durable and pending records.
 	working *metadata.Loader
 	queue   []*piece
 	queued  int
@@ -93,7 +93,7 @@ func (c *Controller) runTerm(ctx context.Context) error {
 	return err
 }
 
-// claim makes this controller the only one that appends, and brings the manager to the end of the log.
+// claim makes this controller the only writer, and brings the manager to the end of the log.
 func (c *Controller) claim(ctx context.Context) (*activeTerm, error) {
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
@@ -195,7 +195,7 @@ func (t *activeTerm) run(op *operation, decide func(*control.Manager) (control.D
 	t.park(answer)
 }
 
-// decide calls a decision and survives its faults: no request may end the leadership.
+// decide runs a decision and recovers from its panics: no request may end the leadership.
 func (t *activeTerm) decide(decide func(*control.Manager) (control.Decision, error)) (d control.Decision, err error) {
 	defer func() {
 		if fault := recover(); fault != nil {
@@ -336,8 +336,8 @@ func (t *activeTerm) resign() {
 	})
 }
 
-// resolve answers for an append whose outcome the loop did not learn. A batch that is in the log before the next claim is
-// durable; one that is not by then never will be.
+// resolve answers the requests of an append whose outcome the loop did not learn. A batch that is in the log before the
+// next claim is durable; one that is not by then never will be.
 func (c *Controller) resolve(ctx context.Context, epoch int32, base int64, inFlight []*piece, cause error) {
 	var parked []parkedAnswer
 	for _, p := range inFlight {
@@ -371,7 +371,7 @@ func (c *Controller) resolve(ctx context.Context, epoch int32, base int64, inFli
 	}
 }
 
-// refuse answers what was certainly not done: another controller may do it.
+// refuse rejects requests that definitely did not take effect, so they can be retried on another controller.
 func (c *Controller) refuse(parked []parkedAnswer) {
 	for _, a := range parked {
 		a.op.finish(Answer{}, c.notActive())

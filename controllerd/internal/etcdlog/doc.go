@@ -1,6 +1,6 @@
 // Package etcdlog stores the metadata log in an embedded or an external etcd.
 //
-// It owns the keys and the transactions on them, the member, and the decision which controller should claim the log. It is
+// It owns the keys and the transactions on them, the member, and the choice of which controller should claim the log. It is
 // the only package that knows etcd; it must never look into a record.
 //
 // The keys, all under one prefix:

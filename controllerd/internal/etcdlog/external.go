@@ -36,7 +36,7 @@ const (
 type ExternalConfig struct {
 	ID        int32
 	Endpoints []string
-	// Prefix is before all keys.
+	// Prefix is prepended to all keys.
 	Prefix string
 	// CompactionInterval is how often etcd's history is compacted; 0 leaves that, and a full etcd, to its operator.
 	CompactionInterval time.Duration
@@ -290,7 +290,7 @@ func (e *External) listenOnce(ctx context.Context) error {
 			e.onHeartbeat(kv.Value)
 		}
 	}
-	// Contact without a claim known means that there is none, so the claim comes first.
+	// Being in contact with no known claim implies that there is none, so record the claim first.
 	e.onContact(func() {})
 	ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(ctx))
 	defer cancel()

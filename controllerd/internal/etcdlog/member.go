@@ -29,25 +29,25 @@ const (
 	// defaultElection is how long voters wait for a silent leader. It is far above the pauses that a slow disk or a
 	// neighbour's garbage collection cause, and lets another controller answer within a second.
 	defaultElection = 500 * time.Millisecond
-	// aloneElection is the same for one voter, which waits for nobody: only the start takes this long.
+	// aloneElection is the same for one voter, which waits for nobody: it only delays startup.
 	aloneElection    = 50 * time.Millisecond
 	ticksPerElection = 10
 
-	// quotaBytes is where etcd refuses changes. Snapshots keep the log hundreds of times smaller.
+	// quotaBytes is the size at which etcd rejects writes. Snapshots keep the log hundreds of times smaller.
 	quotaBytes = 8 << 30
 	// catchUpEntries is how many requests a member keeps in memory for slow members; those further behind get the whole
 	// store, which is small.
 	catchUpEntries = 500
 	snapshotCount  = 5000
 	maxWALFiles    = 5
-	// bootstrapDefragMegabytes is how much must be free in the store's file before a start gives it back.
+	// bootstrapDefragMegabytes is how much free space in the store's file triggers defragmentation at startup.
 	bootstrapDefragMegabytes = 256
 
-	// handOver bounds how long a leader that closes tries to hand over to another voter.
+	// handOver bounds how long a closing leader tries to transfer leadership to another voter.
 	handOver = 500 * time.Millisecond
 	// noAddress is the placeholder address of a single voter without a port.
 	noAddress = "127.0.0.1:1"
-	// defragCheck is how often a member looks whether its store's file is nearly at the quota.
+	// defragCheck is how often a member checks whether its store's file is nearly at the quota.
 	defragCheck = 5 * time.Second
 )
 
@@ -63,16 +63,16 @@ type Config struct {
 	ID int32
 	// Dir is where the member keeps its files.
 	Dir string
-	// Token is the same for all members, and for no member of another cluster.
+	// Token is shared by all members and unique to the cluster.
 	Token string
 	// Address is where other services reach this controller. etcd gets it as its client address: it serves no clients
 	// there, but a member with one notices when it has lost its disk, and stays out instead of voting twice.
 	Address string
-	// DirectoryID is that of the directory of the metadata log; with the id it names the voter.
+	// DirectoryID is the metadata log directory's id; with the node id it identifies the voter.
 	DirectoryID uuid.UUID
 	// Voters are all members; empty means this one alone, which then opens no port.
 	Voters []Voter
-	// Join are all members of a quorum that this one has been admitted to, itself among them. Only the first start needs it.
+	// Join lists all members of a quorum that this one has been admitted to, including itself. Only the first start needs it.
 	Join []metalog.Member
 	// JoinAddress is this member's "host:port" if it is not among the voters.
 	JoinAddress string
@@ -87,12 +87,12 @@ type Config struct {
 	WALSegmentBytes int64
 	// ReserveBytes is the size of a file that is deleted when the disk is full; 0 means none.
 	ReserveBytes int64
-	// QuotaBytes is where the store is full; 0 means 8 GiB.
+	// QuotaBytes is the store's size limit; 0 means 8 GiB.
 	QuotaBytes int64
 	Logger     *slog.Logger
 }
 
-// Member is the metadata log in a member of etcd in this process; it is a metalog.Log.
+// Member is the metadata log backed by an embedded etcd member; it is a metalog.Log.
 type Member struct {
 	store
 	etcd *embed.Etcd
@@ -118,8 +118,8 @@ var _ metalog.Log = (*Member)(nil)
 // walSegmentBytes guards etcd's variable of that name, which all members of a process share.
 var walSegmentBytes sync.Mutex
 
-// setWALSegmentBytes sets the size of the log's files; 0 leaves it. A member that is started reads it, so nothing is written when
-// it has the size already.
+// setWALSegmentBytes sets the WAL file size; 0 leaves it unchanged. Started members read the variable, so it is written only if
+// the value differs.
 func setWALSegmentBytes(n int64) {
 	if n <= 0 {
 		return
@@ -315,7 +315,7 @@ func (m *Member) defragment() {
 	m.logger.Info("defragmented the metadata quorum's store", "bytes_before", before, "bytes_after", backend.Size())
 }
 
-// makeRoom cures a full store: it drops what the last snapshot covers, shrinks the file and takes back the alarm.
+// makeRoom recovers a full store: it drops what the last snapshot covers, shrinks the file and disarms the alarm.
 func (m *Member) makeRoom(ctx context.Context) error {
 	m.logger.Warn("the metadata quorum's store is full; dropping the log that the last snapshot covers")
 	if err := m.store.makeRoom(ctx); err != nil {
@@ -365,8 +365,8 @@ func (m *Member) close(ctx context.Context) error {
 	}
 }
 
-// handOver gives leadership to another voter, if this member has it and there is one that takes it in time: when all members
-// close together there is not.
+// handOver transfers leadership if this member leads and another voter accepts in time. None will when all members close
+// together.
 func (m *Member) handOver() {
 	if m.isOnlyVoter() {
 		return
@@ -374,7 +374,7 @@ func (m *Member) handOver() {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_ = m.etcd.Server.TryTransferLeadershipOnShutdown() // Without it the others elect one of them a little later.
+		_ = m.etcd.Server.TryTransferLeadershipOnShutdown() // On failure, the others elect a leader shortly afterwards.
 	}()
 	t := time.NewTimer(handOver)
 	defer t.Stop()

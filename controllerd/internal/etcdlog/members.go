@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// membershipPause is how long a step of a change of members waits before it is tried again.
+	// membershipPause is the delay before retrying a step of a membership change.
 	membershipPause = 200 * time.Millisecond
-	// withdrawTimeout bounds taking back a member that did not become a voter.
+	// withdrawTimeout bounds the removal of a member that did not become a voter.
 	withdrawTimeout = 5 * time.Second
 )
 
@@ -82,7 +82,7 @@ type member struct {
 	known bool
 }
 
-// members are all members, learners too.
+// members returns all members, including learners.
 func (m *Member) members(ctx context.Context) ([]member, error) {
 	resp, err := m.client.Get(ctx, m.key("voters/"), append([]clientv3.OpOption{clientv3.WithPrefix()}, m.read...)...)
 	if err != nil {
@@ -110,7 +110,7 @@ func (m *Member) members(ctx context.Context) ([]member, error) {
 	return list, nil
 }
 
-// Voters are the members of the quorum.
+// Voters returns the members of the quorum.
 func (m *Member) Voters(ctx context.Context) ([]metalog.Voter, error) {
 	all, err := m.members(ctx)
 	if err != nil {
@@ -126,7 +126,7 @@ func (m *Member) Voters(ctx context.Context) ([]metalog.Voter, error) {
 	return sortVoters(voters), nil
 }
 
-// Members are all members as a new one must know them.
+// Members returns the member list that a joining member needs.
 func (m *Member) Members(ctx context.Context, id int32, directoryID uuid.UUID) ([]metalog.Member, error) {
 	all, err := m.members(ctx)
 	if err != nil {
@@ -152,7 +152,7 @@ func (m *Member) Members(ctx context.Context, id int32, directoryID uuid.UUID) (
 	return list, nil
 }
 
-// AddVoter makes a controller a learner, which catches up, and then a voter.
+// AddVoter adds a controller as a learner and promotes it to voter once it has caught up.
 func (m *Member) AddVoter(ctx context.Context, v metalog.NewVoter) error {
 	if m.portless {
 		return fmt.Errorf("%w: this controller has no address for other voters; set controller.quorum.voters", metalog.ErrStaticVoters)
@@ -203,7 +203,7 @@ func (m *Member) persist(ctx context.Context, change func() error) error {
 func (m *Member) removeMember(ctx context.Context, id uint64) error {
 	_, err := m.client.MemberRemove(ctx, id)
 	if id == uint64(m.etcd.Server.MemberID()) && m.isGone() {
-		return nil // It was this member, which ends with it.
+		return nil // This member was the one removed, which stops it.
 	}
 	if err != nil && !errors.Is(err, rpctypes.ErrMemberNotFound) {
 		return err
@@ -225,7 +225,8 @@ func (m *Member) isGone() bool {
 	}
 }
 
-// RemoveVoter takes a voter out of the quorum. A leader first hands over, so that nobody has to notice its absence.
+// RemoveVoter removes a voter from the quorum. A leader transfers leadership first, so that the others need not detect its
+// absence.
 func (m *Member) RemoveVoter(ctx context.Context, id int32, directoryID uuid.UUID) error {
 	all, err := m.members(ctx)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// chunkBytes is how large a chunk of a snapshot becomes, well below what etcd takes in one request.
+	// chunkBytes is the snapshot chunk size, well below etcd's request limit.
 	chunkBytes = 512 << 10
 	// deleteSlice is how many batches one transaction deletes.
 	deleteSlice = 1000
@@ -54,7 +54,7 @@ func (s *store) chunkKey(end int64, chunk int) string {
 	return fmt.Sprintf("%s%05d", s.snapshotPrefix(end), chunk)
 }
 
-// Snapshot opens the last snapshot. Reading it fails when it is replaced twice meanwhile; then it is opened again.
+// Snapshot opens the latest snapshot. Reading fails if it is replaced twice during the read; it must then be reopened.
 func (s *store) Snapshot(ctx context.Context) (metalog.Snapshot, error) {
 	m, err := s.readManifest(ctx)
 	if err != nil {
@@ -101,7 +101,7 @@ func (s *store) readChunk(ctx context.Context, end int64, chunk int, crc uint32)
 	return records, crc32.Update(crc, castagnoli, resp.Kvs[0].Value), err
 }
 
-// PutSnapshot writes the chunks, then the manifest, then drops what is not needed any more. Each step is fenced.
+// PutSnapshot writes the chunks, then the manifest, then drops what is no longer needed. Each step is fenced.
 func (t *term) PutSnapshot(ctx context.Context, info metalog.SnapshotInfo, records iter.Seq[[]byte]) error {
 	before, err := t.store.readManifest(ctx)
 	if err != nil {
@@ -110,7 +110,7 @@ func (t *term) PutSnapshot(ctx context.Context, info metalog.SnapshotInfo, recor
 	if before != nil && before.End >= info.EndOffset {
 		return nil
 	}
-	// An attempt that was cut off may have left chunks of this very snapshot, even more than there will be now.
+	// An interrupted attempt may have left chunks of this same snapshot, possibly more than this attempt writes.
 	if err := t.commit(ctx, clientv3.OpDelete(t.store.snapshotPrefix(info.EndOffset), clientv3.WithPrefix())); err != nil {
 		return err
 	}

@@ -19,7 +19,7 @@ import (
 const (
 	// followPage is how many batches one read of the log takes.
 	followPage = 64
-	// claimAttempts bounds how often a claim starts again since another one came between.
+	// claimAttempts limits the retries of a claim that races with another.
 	claimAttempts = 10
 	// reclaimAttempts bounds how often a claim makes room: each late alarm costs one, and each member raises at most one.
 	reclaimAttempts = 8
@@ -36,7 +36,7 @@ type store struct {
 	read []clientv3.OpOption
 	// compact reports whether the history of etcd is ours to compact.
 	compact bool
-	// reclaim makes room when etcd is full; nil when that is not ours to do.
+	// reclaim makes room when etcd is full; nil when we do not manage etcd.
 	reclaim func(ctx context.Context) error
 	// fail reports a failure that only a restart can resolve.
 	fail func(error)
@@ -74,7 +74,7 @@ func (s *store) ClusterID(ctx context.Context, proposed string) (string, error) 
 func (s *store) Claim(ctx context.Context, address string) (metalog.Term, error) {
 	t, err := s.tryClaims(ctx, address)
 	// Without a claim nobody could ever make room again, so this must not wait for an operator. Once is not enough: a member
-	// that finds itself full while it applies a change raises the alarm on its own, and that can land after it was taken back.
+	// that finds itself full while it applies a change raises the alarm on its own, and that can land after it was disarmed.
 	for attempt := 0; attempt < reclaimAttempts && errors.Is(err, metalog.ErrNoSpace) && s.reclaim != nil; attempt++ {
 		if err := s.reclaimSpace(ctx); err != nil {
 			return nil, fmt.Errorf("free space in the store of the metadata log: %w", err)
@@ -207,7 +207,7 @@ type term struct {
 func (t *term) Epoch() int32     { return t.epoch }
 func (t *term) EndOffset() int64 { return t.start }
 
-// claimed is the comparison that fences.
+// claimed returns the comparison that fences.
 func (t *term) claimed() clientv3.Cmp {
 	return clientv3.Compare(clientv3.ModRevision(t.store.activeKey()), "=", t.revision)
 }
@@ -240,7 +240,7 @@ func (t *term) Append(ctx context.Context, b metalog.Batch) error {
 	return nil
 }
 
-// begin takes the place of the next append; until it is given back, the term counts as failed.
+// begin reserves the next append position; until it is released, the term counts as failed.
 func (t *term) begin() (next, last int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -263,7 +263,7 @@ func (s *store) Follow(ctx context.Context, from int64) iter.Seq2[metalog.Event,
 			case errors.Is(err, errStopped):
 				return
 			case errors.As(err, &compacted):
-				// The history up to where we are is gone, the batches are still there.
+				// The history up to our position was compacted, but the batches still exist.
 			default:
 				if ctx.Err() != nil {
 					err = ctx.Err()
@@ -275,7 +275,7 @@ func (s *store) Follow(ctx context.Context, from int64) iter.Seq2[metalog.Event,
 	}
 }
 
-// errStopped ends a Follow whose reader wants no more.
+// errStopped ends a Follow whose reader has stopped.
 var errStopped = errors.New("stopped")
 
 // compactedError means that a watch began before the history that etcd still has.

@@ -27,7 +27,7 @@ var harmless = map[string]bool{
 // newZapLogger adapts our logger for etcd. A fatal or panic entry calls fail and exits only the goroutine that logged it, so that
 // goroutine acknowledges nothing more.
 //
-// While quiet is set, the end is near and its noise expected.
+// quiet is set during shutdown, when noisy logs are expected.
 func newZapLogger(logger *slog.Logger, quiet *atomic.Bool, fail func(error)) *zap.Logger {
 	return zap.New(slogCore{logger: logger, quiet: quiet}, zap.WithFatalHook(fatalHook{fail}), zap.WithPanicHook(fatalHook{fail}))
 }

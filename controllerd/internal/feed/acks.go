@@ -29,7 +29,7 @@ type Ack struct {
 	Offset int64
 	// At is when it arrived, CaughtUp when the follower was last at the end of the log.
 	At, CaughtUp time.Time
-	// version grows with each ack of anybody.
+	// version is incremented by every ack.
 	version uint64
 }
 
@@ -96,7 +96,7 @@ func (a *Acks) Since(version uint64) ([]*controllerv1.FollowerAck, uint64, <-cha
 	return updates, a.version, a.changed
 }
 
-// Await waits until a condition holds that depends on acknowledgements and on what is closed by more.
+// Await waits for a condition, rechecking it on each acknowledgement and when the channel from more is closed.
 func (a *Acks) Await(ctx context.Context, more func() <-chan struct{}, holds func() bool) error {
 	for {
 		a.mu.Lock()

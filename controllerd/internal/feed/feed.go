@@ -1,5 +1,5 @@
-// Package feed is the committed end of the metadata log in one controller: the image after the last durable batch, the last
-// batches for those who follow, and what followers have applied.
+// Package feed is the committed end of the metadata log in one controller: the image after the last durable batch, recent
+// batches for followers, and what followers have applied.
 //
 // It owns what other services see. It must never hold anything that is not durable on a quorum.
 package feed
@@ -42,7 +42,7 @@ type Feed struct {
 	image  *metadata.Image
 	// inTransaction means that the log ends within a transaction.
 	inTransaction bool
-	// ring are the last batches, without gaps; startEpoch is the epoch of the batch before the first.
+	// ring holds the most recent batches, without gaps; startEpoch is the epoch of the batch before the first.
 	ring       []frame
 	ringSize   int
 	start      int64
@@ -52,7 +52,7 @@ type Feed struct {
 	timestampMs int64
 	// changed is closed and replaced whenever something above changes.
 	changed chan struct{}
-	// grown is how many bytes of log have come since the last snapshot.
+	// grown is how many bytes of log were appended since the last snapshot.
 	grown int64
 	// snapshot is the last one that was encoded for followers.
 	snapshot *encodedSnapshot
@@ -120,7 +120,7 @@ func (f *Feed) Offer(b *metalog.Batch, records []metarecord.Record) error {
 	return nil
 }
 
-// trimLocked drops what is too much, but never the newest batch.
+// trimLocked evicts batches over the limit, but never the newest.
 func (f *Feed) trimLocked() {
 	n := 0
 	for ; f.ringSize > f.limit && n < len(f.ring)-1; n++ {
@@ -130,7 +130,7 @@ func (f *Feed) trimLocked() {
 	if n == 0 {
 		return
 	}
-	// The slice moves in one array until that is used up; clearing gives the batches themselves back at once.
+	// The slice keeps its backing array until it outgrows it; clearing frees the batches immediately.
 	clear(f.ring[:n])
 	f.ring = f.ring[n:]
 	if f.snapshot != nil && f.snapshot.end < f.start {
@@ -199,10 +199,10 @@ func (f *Feed) State() State {
 	return State{f.image, f.nextLocked(), f.epochLocked(), f.inTransaction, f.loaded, f.holder, f.timestampMs, f.changed}
 }
 
-// Image is the image after the last durable batch.
+// Image returns the image after the last durable batch.
 func (f *Feed) Image() *metadata.Image { return f.State().Image }
 
-// Await waits until the state is as wanted.
+// Await waits until the state satisfies the condition.
 func (f *Feed) Await(ctx context.Context, wanted func(State) bool) (State, error) {
 	for {
 		s := f.State()
@@ -228,12 +228,12 @@ func (f *Feed) EpochAt(base int64) (int32, bool) {
 	return f.ring[i].epoch, true
 }
 
-// findLocked is the index of the first batch at or after an offset.
+// findLocked returns the index of the first batch at or after an offset.
 func (f *Feed) findLocked(base int64) int {
 	return sort.Search(len(f.ring), func(i int) bool { return f.ring[i].base >= base })
 }
 
-// GrownBytes is how much log has come since the last snapshot.
+// GrownBytes returns how much log was appended since the last snapshot.
 func (f *Feed) GrownBytes() int64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -259,7 +259,7 @@ type encodedSnapshot struct {
 	frames []message
 }
 
-// snapshotChunkBytes is how large a chunk of a snapshot becomes.
+// snapshotChunkBytes is the target size of a snapshot chunk.
 const snapshotChunkBytes = 512 << 10
 
 func encodeSnapshot(image *metadata.Image) (*encodedSnapshot, error) {
@@ -311,7 +311,7 @@ func (f *Feed) snapshotFor() (*encodedSnapshot, error) {
 	if cached != nil {
 		return cached, nil
 	}
-	// Two followers may both encode at once; that costs time and nothing else.
+	// Two followers may encode concurrently, which only wastes time.
 	s, err := encodeSnapshot(image)
 	if err != nil {
 		return nil, err
@@ -336,7 +336,7 @@ func (f *Feed) diverges(end int64, epoch int32, timestampMs int64) bool {
 	return last.end != end || last.epoch != epoch || timestampMs != 0 && timestampMs != last.timestampMs
 }
 
-// begin says where a follower begins: at its offset in the ring, or with a snapshot.
+// begin determines where a follower begins: at its offset in the ring, or with a snapshot.
 func (f *Feed) begin(from int64, lastEpoch int32) (needSnapshot bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

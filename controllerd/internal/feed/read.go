@@ -31,7 +31,7 @@ func (f *Feed) Read(from int64, lastEpoch int32) ([]metalog.Batch, State, bool, 
 	return batches, state, true, nil
 }
 
-// epochBefore is the epoch of the batch before an offset.
+// epochBefore returns the epoch of the batch before an offset.
 func (f *Feed) epochBefore(offset int64) int32 {
 	f.mu.Lock()
 	defer f.mu.Unlock()

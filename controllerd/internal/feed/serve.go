@@ -43,7 +43,7 @@ type Server struct {
 	OnRestore func()
 }
 
-// Serve follows one stream to its end.
+// Serve serves one stream until it ends.
 func (s *Server) Serve(stream Stream) error {
 	first, err := stream.Recv()
 	if err != nil {
@@ -75,7 +75,7 @@ func (s *Server) Serve(stream Stream) error {
 		cancel()
 		err = errors.Join(err, ended(<-sent))
 	case err = <-sent:
-		// The receiver ends with the stream, when this handler has returned.
+		// The receiver exits when the stream closes, after this handler returns.
 	}
 	return err
 }
@@ -109,7 +109,7 @@ func ended(err error) error {
 	return err
 }
 
-// receive takes acknowledgements until the stream ends.
+// receive reads acknowledgements until the stream ends.
 func (s *Server) receive(stream Stream, who Follower) error {
 	for {
 		req, err := stream.Recv()

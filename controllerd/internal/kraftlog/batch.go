@@ -27,8 +27,8 @@ func readable(frame []byte) []byte {
 	return frame
 }
 
-// hasPlace reports whether Kafka's own log has a record like this one: not one of a type of ours, and not the level of
-// kraft.version, which Kafka keeps in control records.
+// hasPlace reports whether a record belongs in Kafka's own log. Our own record types do not, nor does the kraft.version
+// level, which Kafka keeps in control records.
 func hasPlace(r metarecord.Record) bool {
 	f, ok := r.(*metarecord.FeatureLevelRecord)
 	return !r.RecordType().Own() && (!ok || f.Name != feature.KRaftVersion)

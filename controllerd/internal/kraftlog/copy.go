@@ -22,7 +22,7 @@ const (
 	DirName = "__cluster_metadata-0"
 	// pause is the delay before a failed copy is retried.
 	pause = 10 * time.Second
-	// upkeep is how often time alone is looked at.
+	// upkeep is the interval between time-based checks.
 	upkeep = time.Minute
 	// noEpoch is the epoch before the first batch.
 	noEpoch = -1
@@ -32,18 +32,18 @@ const (
 type Config struct {
 	// Dir is the copy's own directory.
 	Dir string
-	// SegmentBytes and SegmentAge are when a segment is closed (metadata.log.segment.bytes, metadata.log.segment.ms).
+	// SegmentBytes and SegmentAge control when a segment is rolled (metadata.log.segment.bytes, metadata.log.segment.ms).
 	SegmentBytes int64
 	SegmentAge   time.Duration
-	// SnapshotBytes and SnapshotInterval are when a snapshot is made
-	// (metadata.log.max.record.bytes.between.snapshots, metadata.log.max.snapshot.interval.ms).
+	// SnapshotBytes and SnapshotInterval control when a snapshot is taken (metadata.log.max.record.bytes.between.snapshots,
+	// metadata.log.max.snapshot.interval.ms).
 	SnapshotBytes    int64
 	SnapshotInterval time.Duration
 	// RetentionBytes and Retention are how much is kept (metadata.max.retention.bytes, metadata.max.retention.ms); a negative
 	// one has no effect.
 	RetentionBytes int64
 	Retention      time.Duration
-	// UnsafeNoFsync leaves the files to the kernel; for tests.
+	// UnsafeNoFsync skips fsync; for tests.
 	UnsafeNoFsync bool
 	Logger        *slog.Logger
 }
@@ -90,7 +90,7 @@ func (c *Copy) Run(ctx context.Context) {
 	}
 }
 
-// run opens what there is and follows the feed.
+// run opens the existing files and follows the feed.
 func (c *Copy) run(ctx context.Context) error {
 	if _, err := c.feed.Await(ctx, func(s feed.State) bool { return s.Loaded }); err != nil {
 		return err
@@ -160,7 +160,7 @@ func (c *Copy) lastEpoch() int32 {
 	return noEpoch
 }
 
-// open takes over what an earlier run has left.
+// open recovers the files of a previous run.
 func (c *Copy) open(now time.Time) error {
 	if err := privateDir(c.Dir); err != nil {
 		return err
@@ -266,7 +266,7 @@ func (c *Copy) append(b *metalog.Batch) error {
 	}
 	s := &c.segments[len(c.segments)-1]
 	if n, err := c.active.Write(raw); err != nil {
-		// What is half written would be taken for a torn end at the next start; now it must not come before other batches.
+		// A partial write would be treated as a torn tail on restart; truncate it now so that no batches follow it.
 		return errors.Join(err, c.active.Truncate(s.bytes), notWhole(n, len(raw)))
 	}
 	if s.bytes == 0 {

@@ -20,7 +20,7 @@ const (
 	segmentSuffix  = ".log"
 	snapshotSuffix = ".checkpoint"
 	partialSuffix  = ".part"
-	// maxBatchBytes is more than any batch of the log has; a longer one is no batch.
+	// maxBatchBytes exceeds any valid batch; a larger length means corruption.
 	maxBatchBytes = 64 << 20
 )
 
@@ -28,7 +28,7 @@ const (
 type segment struct {
 	base  int64
 	bytes int64
-	// began is when the segment's first batch was made.
+	// began is when the segment's first batch was created.
 	began time.Time
 }
 
@@ -46,7 +46,7 @@ func snapshotName(end int64, epoch int32) string {
 	return fmt.Sprintf("%020d-%010d%s", end, epoch, snapshotSuffix)
 }
 
-// listing is what a directory has, in the order of the offsets.
+// listing is a directory's contents in offset order.
 type listing struct {
 	segments  []segment
 	snapshots []snapshot
@@ -103,7 +103,7 @@ func clearAll(dir string) error {
 	return err
 }
 
-// scanned is what a segment's file has up to the first byte that is no whole batch.
+// scanned describes a segment file up to the end of its last complete batch.
 type scanned struct {
 	next   int64
 	bytes  int64
@@ -149,7 +149,7 @@ func scan(path string, base int64) (scanned, error) {
 	}
 }
 
-// tornOr takes the end of a file, be it in the middle of a batch, for no error.
+// tornOr ignores end-of-file errors, even in the middle of a batch.
 func tornOr(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return nil
@@ -157,7 +157,7 @@ func tornOr(err error) error {
 	return err
 }
 
-// replaceFile writes a small file in one step.
+// replaceFile writes a small file atomically.
 func replaceFile(path, text string) error {
 	temporary := path + partialSuffix
 	if err := os.WriteFile(temporary, []byte(text), 0o600); err != nil {

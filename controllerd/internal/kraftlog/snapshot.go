@@ -14,13 +14,13 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// snapshotBatchBytes is how large the batches of a snapshot become.
+// snapshotBatchBytes is the target size of a snapshot's batches.
 const snapshotBatchBytes = 64 << 10
 
-// upkeep makes a snapshot when one is due, and drops what is too much.
+// upkeep takes a snapshot when one is due and applies retention.
 func (c *Copy) upkeep(image *metadata.Image, now time.Time) error {
 	due := c.grown >= c.SnapshotBytes || c.grown > 0 && c.SnapshotInterval > 0 && now.Sub(c.snapshotted) >= c.SnapshotInterval
-	// The image may be ahead of the copy, which has its turn again when it is there, or behind it within a transaction.
+	// The image may be ahead of the copy, in which case we retry once the copy catches up, or behind it during a transaction.
 	if due && image.Offset()+1 <= c.next && image.Offset() >= 0 {
 		if err := c.snapshot(image, now); err != nil {
 			return err
@@ -77,7 +77,7 @@ func (c *Copy) writeSnapshot(path string, image *metadata.Image, lastTimestampMs
 	return w.bytes, errors.Join(w.err, w.w.Flush(), c.sync(f), f.Close())
 }
 
-// snapshotWriter makes batches of records; after the first error it does nothing.
+// snapshotWriter groups records into batches; after the first error it does nothing.
 type snapshotWriter struct {
 	w       *bufio.Writer
 	builder *recordbatch.Builder
@@ -123,8 +123,8 @@ func (w *snapshotWriter) write(raw []byte, err error, records int) {
 	w.bytes += int64(len(raw))
 }
 
-// clean drops the oldest snapshots while there is too much or they are too old, and then the segments that the oldest
-// snapshot left covers. One snapshot always stays.
+// clean deletes the oldest snapshots while the retention size or time is exceeded, then the segments covered by the oldest
+// remaining snapshot. It always keeps one snapshot.
 func (c *Copy) clean(now time.Time) error {
 	total := int64(0)
 	for _, s := range c.segments {
@@ -173,8 +173,8 @@ func (c *Copy) dropSegments(below int64) (freed int64, err error) {
 	return freed, c.storeEpochs()
 }
 
-// ReadSnapshot returns a part of a snapshot's file and the size of the whole; ok says that there is such a snapshot. A position
-// outside the file gives no bytes.
+// ReadSnapshot returns a part of a snapshot's file and its total size; ok reports whether the snapshot exists. A position
+// outside the file returns no bytes.
 func ReadSnapshot(dir string, end int64, epoch int32, position int64, maxBytes int) (part []byte, size int64, ok bool, err error) {
 	f, err := os.Open(filepath.Join(dir, snapshotName(end, epoch)))
 	if errors.Is(err, fs.ErrNotExist) || end < 0 || epoch < 0 {

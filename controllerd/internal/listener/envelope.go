@@ -25,7 +25,7 @@ func (l *Listener) envelope(ctx context.Context, c client, req *kmsg.EnvelopeReq
 	}
 	_, inner, _, err := l.parse(req.RequestData)
 	if err != nil || inner == nil || l.apis[inner.Key()].answer != nil && !l.apis[inner.Key()].forwards || kmsg.Key(inner.Key()) == kmsg.Envelope {
-		// Only what the active controller answers is worth passing on.
+		// Only requests served by the active controller may be forwarded.
 		return refuse(errcode.InvalidRequest)
 	}
 	// A sender that may not manage tokens itself cannot do so in another's name either.

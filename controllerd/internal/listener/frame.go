@@ -65,7 +65,7 @@ func response(h header) []byte {
 	return b
 }
 
-// hostOf is the text of an address of 4 or 16 bytes.
+// hostOf formats an address of 4 or 16 bytes.
 func hostOf(address []byte) (string, bool) {
 	a, ok := netip.AddrFromSlice(address)
 	return a.Unmap().String(), ok

@@ -22,7 +22,7 @@ import (
 const (
 	// writeTimeout is how long a client may take to read a response.
 	writeTimeout = 30 * time.Second
-	// bufferBytes is how much is read from a connection at once; larger frames are read into memory of their own.
+	// bufferBytes is how much is read from a connection at once; larger frames are read into a separate buffer.
 	bufferBytes = 16 << 10
 )
 
@@ -36,7 +36,7 @@ type Config struct {
 	// SnapshotDir has the copy of the metadata log, whose snapshots FetchSnapshot returns.
 	SnapshotDir string
 
-	// Handle takes a request to the active controller.
+	// Handle forwards a request to the active controller.
 	Handle func(ctx context.Context, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error)
 	// Authorizer is nil if authorization is off. CaughtUp reports whether State has the ACLs from before this start.
 	Authorizer *authorizer.Authorizer

@@ -110,7 +110,7 @@ func (l *Listener) fetchSnapshot(req *kmsg.FetchSnapshotRequest) kmsg.Response {
 	}
 	in := &req.Topics[0].Partitions[0]
 	if req.Topics[0].Topic != clusterMetadata || in.Partition != 0 {
-		resp.ErrorCode = int16(errcode.UnknownServerError) // Kafka has an error for it, which it fails to answer
+		resp.ErrorCode = int16(errcode.UnknownServerError) // Kafka defines an error for this but fails to return it
 		return resp
 	}
 	out := kmsg.NewFetchSnapshotResponseTopicPartition()

@@ -1,6 +1,7 @@
 // Package memlog is a metadata log in memory, for tests: several controllers share one Store.
 //
-// It owns the same promises as the real log, and faults on demand. It must never be used for a cluster's data: it forgets.
+// It owns the same guarantees as the real log, plus fault injection. It must never be used for a cluster's data: nothing is
+// persisted.
 package memlog
 
 import (
@@ -18,7 +19,8 @@ import (
 // Fault is what happens to one append or claim.
 type Fault int
 
-// The faults. LostAnswer makes the change and says that its outcome is unknown, LostRequest only says so.
+// The faults. LostAnswer applies the change and reports an unknown outcome; LostRequest reports the same without applying
+// it.
 const (
 	NoFault Fault = iota
 	LostAnswer
@@ -30,7 +32,7 @@ type Store struct {
 	mu        sync.Mutex
 	clusterID string
 	holder    *metalog.Holder
-	// batches are the log from start on, in the order of their offsets.
+	// batches holds the log from start on, in offset order.
 	batches []*metalog.Batch
 	// snapshots are the last two, the newer one last.
 	snapshots []snapshot
@@ -78,7 +80,7 @@ func (s *Store) Node(id int32) *Node {
 	return n
 }
 
-// Elect makes one controller the leader, and no other one; -1 for nobody.
+// Elect makes one controller the sole leader; -1 for none.
 func (s *Store) Elect(id int32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -87,7 +89,7 @@ func (s *Store) Elect(id int32) {
 	}
 }
 
-// Batches are the batches in the log.
+// Batches returns the batches in the log.
 func (s *Store) Batches() []*metalog.Batch {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -129,7 +131,7 @@ func (n *Node) setLeaderLocked(leader bool) {
 	n.leadership <- leader
 }
 
-// SetContact plays a loss of contact with the quorum, or its end.
+// SetContact simulates losing or regaining contact with the quorum.
 func (n *Node) SetContact(contact bool) {
 	n.store.mu.Lock()
 	defer n.store.mu.Unlock()
@@ -149,7 +151,7 @@ func (n *Node) ClusterID(_ context.Context, proposed string) (string, error) {
 // Leadership reports the results of Elect.
 func (n *Node) Leadership() <-chan bool { return n.leadership }
 
-// InContact is what SetContact said.
+// InContact returns the value set by SetContact.
 func (n *Node) InContact() bool {
 	n.store.mu.Lock()
 	defer n.store.mu.Unlock()
@@ -170,7 +172,7 @@ func (n *Node) Close(context.Context) error {
 	return nil
 }
 
-// Voters are the nodes.
+// Voters returns the nodes.
 func (n *Node) Voters(context.Context) ([]metalog.Voter, error) {
 	n.store.mu.Lock()
 	defer n.store.mu.Unlock()
@@ -182,7 +184,7 @@ func (n *Node) Voters(context.Context) ([]metalog.Voter, error) {
 	return voters, nil
 }
 
-// Members are none: the nodes of a store are fixed.
+// Members returns nothing: a store's nodes are fixed.
 func (n *Node) Members(context.Context, int32, uuid.UUID) ([]metalog.Member, error) { return nil, nil }
 
 // AddVoter refuses.
@@ -271,7 +273,7 @@ func (t *term) PutSnapshot(_ context.Context, info metalog.SnapshotInfo, records
 	return nil
 }
 
-// Snapshot opens the last one.
+// Snapshot opens the latest snapshot.
 func (n *Node) Snapshot(context.Context) (metalog.Snapshot, error) {
 	s := n.store
 	s.mu.Lock()

@@ -10,7 +10,7 @@ import (
 // ErrCorrupt means that bytes are no batch, or no chunk of a snapshot.
 var ErrCorrupt = errors.New("corrupt batch of the metadata log")
 
-// Batch is records that were appended together.
+// Batch is a group of records that were appended together.
 type Batch struct {
 	BaseOffset int64
 	// Epoch is that of the claim under which it was appended.
@@ -20,7 +20,7 @@ type Batch struct {
 	Records [][]byte
 }
 
-// EndOffset is the offset after the last record.
+// EndOffset returns the offset after the last record.
 func (b *Batch) EndOffset() int64 { return b.BaseOffset + int64(len(b.Records)) }
 
 // The stored form of a batch:
@@ -59,7 +59,7 @@ func (b *Batch) Encode() []byte {
 	return out
 }
 
-// DecodeBatch reads the stored form. The records share the bytes' memory.
+// DecodeBatch reads the stored form. The records alias the input.
 func DecodeBatch(data []byte) (*Batch, error) {
 	if len(data) < batchHeaderBytes || data[0] != batchMagic {
 		return nil, fmt.Errorf("%w: no header", ErrCorrupt)
@@ -84,13 +84,13 @@ func DecodeBatch(data []byte) (*Batch, error) {
 	return b, nil
 }
 
-// AppendRecord adds a record with its length before it.
+// AppendRecord appends a length-prefixed record.
 func AppendRecord(dst, record []byte) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(record)))
 	return append(dst, record...)
 }
 
-// SplitRecords reads records that AppendRecord wrote. They share the bytes' memory.
+// SplitRecords reads records that AppendRecord wrote. They alias the input.
 func SplitRecords(data []byte) ([][]byte, error) {
 	var records [][]byte
 	for len(data) > 0 {

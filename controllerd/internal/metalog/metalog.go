@@ -1,8 +1,8 @@
 // Package metalog is the contract of the metadata log: an ordered sequence of batches of records that survives the loss
 // of a minority of controllers, and that only one controller at a time can append to.
 //
-// It owns the interface, the form of a batch and the errors. It must never know what the records mean, nor what keeps
-// them.
+// It owns the interface, the batch format and the errors. It must never know what the records mean, nor how they are
+// stored.
 package metalog
 
 import (
@@ -66,7 +66,7 @@ type Log interface {
 	ClusterID(ctx context.Context, proposed string) (string, error)
 	// Failed reports, once, an unrecoverable failure; the process should then stop.
 	Failed() <-chan error
-	// Close leaves the quorum, within the context's time.
+	// Close leaves the quorum, within the context's deadline.
 	Close(ctx context.Context) error
 }
 
@@ -76,10 +76,9 @@ type Quorum interface {
 	Voters(ctx context.Context) ([]Voter, error)
 	// Members are all members as a new one must know them. Nil means that the given controller is not admitted.
 	Members(ctx context.Context, id int32, directoryID uuid.UUID) ([]Member, error)
-	// AddVoter admits a controller and returns when it is a voter. When that does not come about within the context's time,
-	// it is not admitted after all.
+	// AddVoter admits a controller and returns when it is a voter. If the context expires first, the admission is rolled back.
 	AddVoter(ctx context.Context, v NewVoter) error
-	// RemoveVoter takes a voter out of the quorum, be it the leader.
+	// RemoveVoter removes a voter from the quorum, even the leader.
 	RemoveVoter(ctx context.Context, id int32, directoryID uuid.UUID) error
 }
 
@@ -96,7 +95,7 @@ type Reader interface {
 	Snapshot(ctx context.Context) (Snapshot, error)
 }
 
-// Leader is the part of a log that says who should append to it.
+// Leader is the part of a log that decides who should append to it.
 type Leader interface {
 	// Leadership delivers true when this controller should claim the log and false when it should resign, starting with the current
 	// state. It has one reader; a slow one sees only the latest state.
@@ -105,18 +104,18 @@ type Leader interface {
 	Claim(ctx context.Context, address string) (Term, error)
 }
 
-// Term is the time of one claim. Append is called by one goroutine at a time, PutSnapshot by one, too; the two may run at
-// once.
+// Term lasts for one claim. Append and PutSnapshot are each called by one goroutine at a time, but may run concurrently
+// with each other.
 type Term interface {
 	// Epoch is that of the claim.
 	Epoch() int32
 	// EndOffset is the offset after the last batch that the log had when it was claimed.
 	EndOffset() int64
 	// Append puts a batch at the end of the log and returns when it is durable. After an error the term is over: the batch
-	// must not be tried again in it. A fenced or refused batch is not in the log, after ErrUnknown it may be.
+	// must not be retried in it. A fenced or refused batch is not in the log; after ErrUnknown it may be.
 	Append(ctx context.Context, b Batch) error
-	// PutSnapshot stores a snapshot, in place of the one before the last, and drops the part of the log that is older than the
-	// last two.
+	// PutSnapshot stores a snapshot, replacing the older of the two retained, and drops the part of the log that is older than
+	// the last two.
 	PutSnapshot(ctx context.Context, s SnapshotInfo, records iter.Seq[[]byte]) error
 }
 
@@ -131,7 +130,7 @@ type SnapshotInfo struct {
 // Snapshot is a stored snapshot.
 type Snapshot struct {
 	SnapshotInfo
-	// Records are the records that make the state, in order; it is read once.
+	// Records yields the records that make up the state, in order; it can be read only once.
 	Records iter.Seq2[[]byte, error]
 }
 
@@ -144,7 +143,7 @@ type Voter struct {
 	Leader bool
 }
 
-// NewVoter is a controller that shall be a voter.
+// NewVoter is a controller to be added as a voter.
 type NewVoter struct {
 	ID          int32
 	DirectoryID uuid.UUID
@@ -152,5 +151,5 @@ type NewVoter struct {
 	Address string
 }
 
-// Member is a member of the quorum by its name there and its address.
+// Member is a quorum member's name and address.
 type Member struct{ Name, Address string }

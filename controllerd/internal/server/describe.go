@@ -110,7 +110,7 @@ func replicaState(id int32, ack feed.Ack) kmsg.DescribeQuorumResponseTopicPartit
 	return r
 }
 
-// controllerNodes are the endpoints of the voters that have registered.
+// controllerNodes returns the endpoints of the voters that have registered.
 func controllerNodes(image *metadata.Image, voters []kmsg.DescribeQuorumResponseTopicPartitionReplicaState) []kmsg.DescribeQuorumResponseNode {
 	var nodes []kmsg.DescribeQuorumResponseNode
 	for _, v := range voters {
@@ -128,7 +128,7 @@ func controllerNodes(image *metadata.Image, voters []kmsg.DescribeQuorumResponse
 	return nodes
 }
 
-// controllerEndpoint is where clients find a controller: its listener for them, or, if it has none, where services find it.
+// controllerEndpoint returns a controller's client listener, or its gRPC address if it has none.
 func controllerEndpoint(image *metadata.Image, id int32) (found metadata.Endpoint, ok bool) {
 	for _, c := range image.Controllers() {
 		if c.ID != id {
@@ -156,7 +156,7 @@ func DescribeCluster(req *kmsg.DescribeClusterRequest, state feed.State) *kmsg.D
 		err := errcode.MismatchedEndpointType.Errorf(text)
 		switch {
 		case req.Version < 1:
-			err = errcode.InvalidRequest.Errorf(text) // The version knows no types of endpoints.
+			err = errcode.InvalidRequest.Errorf(text) // This version has no endpoint types.
 		case req.EndpointType != endpointBrokers:
 			err = errcode.UnsupportedEndpointType.Errorf("Unsupported endpoint type %d", req.EndpointType)
 		}
@@ -179,7 +179,7 @@ func DescribeCluster(req *kmsg.DescribeClusterRequest, state feed.State) *kmsg.D
 	return resp
 }
 
-// Endpoint is the address of a controller in Kafka's form.
+// Endpoint returns the address of a controller in Kafka's form.
 func Endpoint(address string) (kmsg.ControllerRegistrationRequestListener, error) {
 	l := kmsg.NewControllerRegistrationRequestListener()
 	host, port, err := transport.SplitAddress(address)

@@ -31,7 +31,7 @@ const (
 	joinerPoll   = 50 * time.Millisecond
 )
 
-// joiner is a controller that is no voter but would be one.
+// joiner is a controller that has asked to become a voter.
 type joiner struct {
 	directoryID uuid.UUID
 	address     string
@@ -107,8 +107,8 @@ func (s *Server) JoinQuorum(ctx context.Context, req *controllerv1.JoinQuorumReq
 	return resp, nil
 }
 
-// mustBeActive fails unless this controller is the active one: an empty decision comes back once everything before it is
-// durable, which shows that.
+// mustBeActive fails unless this controller is active. It proves that with an empty decision, which completes once
+// everything before it is durable.
 func (s *Server) mustBeActive(ctx context.Context) error {
 	_, err := s.Controller.Do(ctx, 0, func(*control.Manager) (control.Decision, error) { return control.Decision{}, nil })
 	return err
@@ -151,7 +151,7 @@ func codeOf(err error) (int16, *string) {
 	return int16(errcode.Of(err)), kmsg.StringPtr(errcode.Text(err))
 }
 
-// checkVoterChange says why the voters cannot be changed at all; doing is "adding" or so.
+// checkVoterChange reports why the voter set cannot be changed at all; doing is a verb such as "adding".
 func checkVoterChange(state feed.State, clusterID *string, doing string) error {
 	if id := state.Image.ClusterID(); clusterID != nil && *clusterID != id {
 		return errcode.InconsistentClusterId.Errorf("The given id %q doesn't match the cluster id %q", *clusterID, id)
@@ -162,7 +162,7 @@ func checkVoterChange(state feed.State, clusterID *string, doing string) error {
 	return nil
 }
 
-// beginVoterChange keeps others from changing the voters meanwhile.
+// beginVoterChange excludes concurrent voter changes.
 func (s *Server) beginVoterChange() (end func(), err error) {
 	if !s.changing.TryLock() {
 		return nil, errcode.RequestTimedOut.Errorf("Request timed out waiting for leader to handle previous voter change request")
@@ -221,7 +221,7 @@ func (s *Server) addVoter(ctx context.Context, req *kmsg.AddRaftVoterRequest) er
 	return voterError(s.Log.AddVoter(ctx, metalog.NewVoter{ID: req.VoterID, DirectoryID: directoryID, Address: who.address}))
 }
 
-// voterError gives what went wrong with a change of the voters its code.
+// voterError assigns an error code to a failed voter change.
 func voterError(err error) error {
 	switch {
 	case err == nil:

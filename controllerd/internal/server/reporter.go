@@ -65,7 +65,7 @@ func (r *Reporter) Run(ctx context.Context) {
 	}
 }
 
-// asActive registers with this very controller and waits for another to become active.
+// asActive registers with the local controller and waits for another to become active.
 func (r *Reporter) asActive(ctx context.Context, state feed.State) error {
 	if !r.registered(state.Image) {
 		if err := r.register(ctx, r.Server.Handle); err != nil {
@@ -76,7 +76,7 @@ func (r *Reporter) asActive(ctx context.Context, state feed.State) error {
 	return err
 }
 
-// asStandby registers with the active controller and tells it what is applied here, until there is another one.
+// asStandby registers with the active controller and reports the applied offset to it, until the active controller changes.
 func (r *Reporter) asStandby(ctx context.Context, holder metalog.Holder) error {
 	conn, err := r.Dialer.Dial(holder.Address)
 	if err != nil {
@@ -155,7 +155,7 @@ func (r *Reporter) registered(image *metadata.Image) bool {
 	})
 }
 
-// register makes this controller known with its endpoint.
+// register registers this controller and its endpoint.
 func (r *Reporter) register(ctx context.Context, handle func(context.Context, *commonv1.Envelope) (*commonv1.EnvelopeReply, error)) error {
 	req := kmsg.NewPtrControllerRegistrationRequest()
 	req.ControllerID, req.IncarnationID = r.ID, r.Incarnation

@@ -1,4 +1,4 @@
-// Package metalogtest is what every metadata log must do, as tests that run against each of them.
+// Package metalogtest is the conformance test suite for metadata log implementations.
 package metalogtest
 
 import (
@@ -15,7 +15,7 @@ import (
 // maxWait bounds each wait.
 const maxWait = 20 * time.Second
 
-// Run tests a log. Each call of open makes two views of a new and empty log, of controllers 1 and 2.
+// Run tests a log. Each call to open creates two views of a new, empty log, for controllers 1 and 2.
 func Run(t *testing.T, open func(t *testing.T) (one, two metalog.Log)) {
 	for name, test := range map[string]func(*testing.T, metalog.Log, metalog.Log){
 		"cluster id":  testClusterID,
@@ -249,7 +249,7 @@ func testSnapshots(t *testing.T, one, two metalog.Log) {
 	}
 }
 
-// wantSnapshot waits until a view has a snapshot, since a standby's may be a little old.
+// wantSnapshot waits until a view has a snapshot, since a standby's may be slightly stale.
 func wantSnapshot(t *testing.T, l metalog.Log, info metalog.SnapshotInfo, want ...string) {
 	t.Helper()
 	deadline := time.After(maxWait)
