@@ -13,7 +13,7 @@ import (
 	"chancery.example/chancery.git/services/lib/transport"
 )
 
-// controllerConfig is what the settings say about a controller.
+// controllerConfig builds a controller's config from the settings.
 func controllerConfig(p *parts) (controllerd.Config, error) {
 	n := p.node
 	c := controllerd.DefaultConfig()
@@ -49,7 +49,7 @@ func controllerConfig(p *parts) (controllerd.Config, error) {
 		// Kafka's default is tuned for KRaft, so only an explicit value applies.
 		c.ElectionTimeout = n.Duration("controller.quorum.election.timeout.ms")
 	}
-	// A process that runs everything is a quorum of one, which needs no port, whatever a shared file says of others.
+	// A process that runs everything is a quorum of one, which needs no port, even if a shared file lists other voters.
 	if p.inOneProcess() {
 		return c, nil
 	}

@@ -31,7 +31,7 @@ func (s *supervisor) controlHandler(secret string) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(s.processes()) // An error means that the asker has gone.
+		_ = json.NewEncoder(w).Encode(s.processes()) // An error means that the client has disconnected.
 	})
 	mux.HandleFunc("POST /{command}", func(w http.ResponseWriter, r *http.Request) {
 		err := s.command(r.Context(), r.PathValue("command"), r.URL.Query().Get("name"))

@@ -12,19 +12,19 @@ import (
 
 // Config is the shape of a cluster.
 type Config struct {
-	// How many processes of each service there are.
+	// The number of processes of each service.
 	Storage, Gateways, Controllers, Coordinators, Tiering int
 	// LogDirs is how many log directories each storage node has; 0 means one.
 	LogDirs int
 	// Dir holds everything that the cluster writes: a directory for each process, and the state file.
 	Dir string
-	// BasePort is the first of a run of ports: those of the Kafka listeners come first, in the order of the gateways.
+	// BasePort is the first of a range of ports: those of the Kafka listeners come first, in the order of the gateways.
 	BasePort int
 	// Binary is the program whose subcommands are the services.
 	Binary string
-	// Properties are given to every process, under what the shape itself asks for.
+	// Properties are passed to every process; settings derived from the cluster's shape take precedence.
 	Properties map[string]string
-	// Overrides are given to every process and win over everything else.
+	// Overrides are passed to every process and take precedence over everything else.
 	Overrides map[string]string
 	// Secure turns on TLS, SASL and ACLs for clients, and mutual TLS between the processes.
 	Secure bool
@@ -32,7 +32,7 @@ type Config struct {
 	secrets Secrets
 }
 
-// Validate says what is wrong with the shape.
+// Validate checks the cluster's shape.
 func (c Config) Validate() error {
 	for _, n := range []struct {
 		flag       string
@@ -57,7 +57,7 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// Ports is how many ports in a row the cluster uses.
+// Ports returns how many consecutive ports the cluster uses.
 func (c Config) Ports() int {
 	// Each process has an address for other services and one for administrators; gateways have a Kafka listener instead
 	// of the former and a listener for each storage node, and controllers two more: for their quorum and for clients.
@@ -83,7 +83,7 @@ const (
 	addressGRPC   = "grpc"
 	addressAdmin  = "admin"
 	addressQuorum = "quorum"
-	// addressController is that of a controller's listener for clients.
+	// addressController is the key of a controller's client listener.
 	addressController = "controller"
 	// addressKafkaMTLS is a secure gateway's listener for clients with certificates.
 	addressKafkaMTLS = "kafka-mtls"
@@ -101,7 +101,7 @@ type processPlan struct {
 	properties map[string]string
 }
 
-// plan lays the cluster out. Processes are in the order in which an orderly end stops them, the last first.
+// plan lays out the cluster. A graceful shutdown stops the processes in reverse order.
 func plan(c Config) []processPlan {
 	port := c.BasePort
 	next := func() string {
@@ -155,7 +155,7 @@ func plan(c Config) []processPlan {
 		p.addresses[addressAdmin] = next()
 		p.properties["admin.listeners"] = p.addresses[addressAdmin]
 	}
-	// Most clients do not say which node they mean when they ask one about itself, so the port says it.
+	// Most clients do not name the target node in node-specific requests, so the port identifies it.
 	for _, p := range gateways {
 		var ports []string
 		for _, node := range storage {

@@ -10,7 +10,7 @@ import (
 	"syscall"
 )
 
-// State is what a process of the playground does.
+// State is the state of a playground process.
 type State string
 
 // The states. A process is stopped or killed on request, and failed if it exited by itself.
@@ -26,14 +26,14 @@ const (
 type Process struct {
 	Name    string `json:"name"`
 	Service string `json:"service"`
-	// PID is 0 while the process does not run.
+	// PID is 0 while the process is not running.
 	PID int `json:"pid"`
-	// Addresses are where the process listens, by what for: kafka, grpc, quorum, admin.
+	// Addresses are where the process listens, by purpose: kafka, grpc, quorum, admin.
 	Addresses map[string]string `json:"addresses"`
 	State     State             `json:"state"`
 }
 
-// child is one process over all its runs.
+// child is one process across restarts.
 type child struct {
 	plan       processPlan
 	binary     string
@@ -101,7 +101,7 @@ func (c *child) start() error {
 	return nil
 }
 
-// wait notes the end of a run. A process that was asked to end has its state already.
+// wait records the process's exit. If it was asked to stop, its state is already set.
 func (c *child) wait(cmd *exec.Cmd, exited chan struct{}) {
 	// An exit that nobody requested is a failure, whatever the exit code.
 	_ = cmd.Wait()
@@ -128,7 +128,7 @@ func (c *child) end(ctx context.Context, signal syscall.Signal, state State) err
 		// A paused process sees no signal before it is resumed.
 		_ = process.Signal(syscall.SIGCONT)
 	}
-	_ = process.Signal(signal) // An error means that it has ended just now, which is what is wanted.
+	_ = process.Signal(signal) // An error means that it has just exited, which is the goal.
 	select {
 	case <-exited:
 		return nil

@@ -8,7 +8,7 @@ import (
 )
 
 // tieToParent keeps the terminal's signals away from a child, since the supervisor stops its children in order. Only Linux can
-// also end a child when its parent is killed.
+// also terminate a child when its parent is killed.
 func tieToParent(cmd *exec.Cmd) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 }

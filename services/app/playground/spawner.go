@@ -5,8 +5,8 @@ import (
 	"runtime"
 )
 
-// spawner starts children on one thread that lives as long as the process. The kernel ends a child with the thread that
-// started it, not with the process, so that thread must never end before the supervisor does.
+// spawner starts children on one thread that lives as long as the process. The kernel ties a child's lifetime to the thread
+// that started it, not to the process, so that thread must never exit before the supervisor does.
 type spawner struct{ requests chan spawnRequest }
 
 type spawnRequest struct {

@@ -22,7 +22,7 @@ type stateOnDisk struct {
 	Processes []Process `json:"processes"`
 }
 
-// write replaces the file as a whole, so that a reader never sees a half.
+// write replaces the file atomically, so that a reader never sees a partial file.
 func (s stateOnDisk) write(dir string) error {
 	data, err := json.MarshalIndent(s, "", "  ")
 	if err != nil {

@@ -21,13 +21,13 @@ import (
 )
 
 const (
-	// stopTimeout is how long processes have for an orderly end before they are killed, for each kind of service.
+	// stopTimeout is how long processes have to shut down gracefully before they are killed, for each kind of service.
 	stopTimeout = 30 * time.Second
-	// killTimeout is how long a killed process may take to be gone.
+	// killTimeout is how long a killed process may take to exit.
 	killTimeout = 10 * time.Second
-	// readyInterval is how often a starting process is asked whether it is ready.
+	// readyInterval is how often a starting process is polled for readiness.
 	readyInterval = 25 * time.Millisecond
-	// readyTimeout bounds one such question.
+	// readyTimeout bounds one readiness probe.
 	readyTimeout = time.Second
 	// logTailBytes is how much of a failed process's log is shown.
 	logTailBytes = 2048
@@ -44,7 +44,7 @@ type supervisor struct {
 	downAsked chan struct{}
 	downDone  chan struct{}
 
-	// stateMu keeps writers of the state file apart; closed says that the file is gone for good.
+	// stateMu serializes writes to the state file; closed means that the file has been removed for good.
 	stateMu sync.Mutex
 	state   stateOnDisk
 	closed  bool
@@ -209,7 +209,7 @@ func isReady(ctx context.Context, admin string) bool {
 	return resp.StatusCode == http.StatusOK
 }
 
-// tail is the end of a log, in whole lines where it is longer.
+// tail returns the end of a log, cut at a line boundary if truncated.
 func tail(path string) string {
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -243,7 +243,7 @@ func (s *supervisor) processes() []Process {
 	return all
 }
 
-// down asks for the end and waits for it.
+// down requests shutdown and waits for it.
 func (s *supervisor) down(ctx context.Context) error {
 	s.askOnce.Do(func() { close(s.downAsked) })
 	select {
@@ -267,7 +267,7 @@ func (s *supervisor) save() {
 	}
 }
 
-// forget removes the state file: nothing runs any more.
+// forget removes the state file once nothing is running.
 func (s *supervisor) forget() error {
 	s.stateMu.Lock()
 	defer s.stateMu.Unlock()
@@ -308,7 +308,7 @@ func (c *child) endSoon() error {
 	defer cancel()
 	err := c.end(ctx, syscall.SIGTERM, Stopped)
 	if err == nil || ctx.Err() == nil {
-		return nil // It ended, or had ended by itself just before.
+		return nil // It stopped, or had just exited on its own.
 	}
 	killCtx, cancelKill := context.WithTimeout(context.Background(), killTimeout)
 	defer cancelKill()
