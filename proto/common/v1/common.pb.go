@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: common/v1/common.proto
 
-// What the contracts of several services share.
+// Types shared by the contracts of several services.
 
 package commonv1
 
@@ -39,16 +39,16 @@ type Envelope struct {
 	Listener string `protobuf:"bytes,6,opt,name=listener,proto3" json:"listener,omitempty"`
 	// The request body, without the header.
 	Body []byte `protobuf:"bytes,7,opt,name=body,proto3" json:"body,omitempty"`
-	// The offset of the sender's metadata image: who answers waits until its own image is at least there, so that a
-	// client that saw a topic made is never told that it is unknown.
+	// The offset of the sender's metadata image. The receiver waits until its own image reaches it, so that a topic
+	// that a client saw created is never reported as unknown.
 	MetadataOffset int64 `protobuf:"varint,8,opt,name=metadata_offset,json=metadataOffset,proto3" json:"metadata_offset,omitempty"`
-	// Whether a super user or a service of the cluster itself asks; then access rules do not apply.
+	// Whether the caller is a super user or one of the cluster's own services, to which ACLs do not apply.
 	Trusted bool `protobuf:"varint,9,opt,name=trusted,proto3" json:"trusted,omitempty"`
 	// The sender's allow.everyone.if.no.acl.found. Present only if ACLs apply to the principal; coordinators then resolve regular
 	// expressions with its rights.
 	AllowIfNoAcl *bool `protobuf:"varint,15,opt,name=allow_if_no_acl,json=allowIfNoAcl,proto3,oneof" json:"allow_if_no_acl,omitempty"`
-	// The bodies of further requests of the same kind and client, to be carried out after the first one in this order: commits of
-	// offsets that a client has pipelined. They are answered together, and all of them fail with an error of the call.
+	// The bodies of further requests of the same kind from the same client (pipelined offset commits), to be executed in order
+	// after the first. They are answered together, and all fail if the call fails.
 	More          [][]byte `protobuf:"bytes,10,rep,name=more,proto3" json:"more,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -167,7 +167,7 @@ type EnvelopeReply struct {
 	// The response body in the request's version, without the header.
 	Body []byte `protobuf:"bytes,1,opt,name=body,proto3" json:"body,omitempty"`
 	// The offset up to which the sender of the envelope must have applied the metadata log before the client may see the
-	// answer; 0 when it does not matter. With it a client that made a topic finds it at once.
+	// answer; 0 when it does not matter. This lets a client see a topic immediately after creating it.
 	MetadataOffset int64 `protobuf:"varint,2,opt,name=metadata_offset,json=metadataOffset,proto3" json:"metadata_offset,omitempty"`
 	// The responses to the further requests.
 	More [][]byte `protobuf:"bytes,3,rep,name=more,proto3" json:"more,omitempty"`

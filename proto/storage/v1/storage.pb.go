@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: storage/v1/storage.proto
 
-// The contract of storage nodes: the data path and the look-ups beside it.
+// The contract of storage nodes: the data path and related lookups.
 
 package storagev1
 
@@ -24,12 +24,12 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Several appends in one frame: what queued up while the frame before was being sent.
+// Several appends in one frame: what queued up while the previous frame was being sent.
 type AppendFrame struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Appends []*Append              `protobuf:"bytes,1,rep,name=appends,proto3" json:"appends,omitempty"`
-	// The record batches of all partitions of all appends, one after the other, in their order. Always the last field on
-	// the wire when sent by us, so that the bytes need not be copied.
+	// The record batches of all partitions of all appends, concatenated in order. Always the last field on the wire when
+	// sent by us, so that the bytes need not be copied.
 	Payload       []byte `protobuf:"bytes,15,opt,name=payload,proto3" json:"payload,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -531,12 +531,12 @@ func (x *RecordError) GetMessage() string {
 	return ""
 }
 
-// A fetch, or the wish to have the answer to an earlier one at once.
+// A fetch, or a request to complete an earlier fetch immediately.
 type FetchFrame struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Chosen by the sender, unique on the stream.
 	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	// Cancel ends the wait of the fetch with this id: it is answered at once with what is there.
+	// Cancel ends the wait of the fetch with this id: it is answered immediately with the data available.
 	Cancel         bool              `protobuf:"varint,2,opt,name=cancel,proto3" json:"cancel,omitempty"`
 	ReplicaId      int32             `protobuf:"zigzag32,3,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
 	ReplicaEpoch   int64             `protobuf:"zigzag64,4,opt,name=replica_epoch,json=replicaEpoch,proto3" json:"replica_epoch,omitempty"`
@@ -547,15 +547,15 @@ type FetchFrame struct {
 	RackId         string            `protobuf:"bytes,9,opt,name=rack_id,json=rackId,proto3" json:"rack_id,omitempty"`
 	MetadataOffset int64             `protobuf:"varint,10,opt,name=metadata_offset,json=metadataOffset,proto3" json:"metadata_offset,omitempty"`
 	Partitions     []*FetchPartition `protobuf:"bytes,11,rep,name=partitions,proto3" json:"partitions,omitempty"`
-	// A follower's session: the node remembers the partitions and positions of earlier fetches, and answers only about those
-	// with news. 0 for a fetch that stands for itself.
+	// A follower's session: the node remembers the partitions and positions of earlier fetches, and returns only those that
+	// changed. 0 for a sessionless fetch.
 	SessionId uint64 `protobuf:"varint,12,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
-	// 0 begins the session; each fetch has the next one.
+	// 0 opens the session; incremented with each fetch.
 	SessionEpoch int32 `protobuf:"varint,13,opt,name=session_epoch,json=sessionEpoch,proto3" json:"session_epoch,omitempty"`
 	// Partitions that leave the session.
 	Forgotten []*PartitionKey `protobuf:"bytes,14,rep,name=forgotten,proto3" json:"forgotten,omitempty"`
-	// The channel on which the sender, on the same machine, takes open files, and the number under which it expects those of this
-	// fetch; 0 for none.
+	// The channel on which a sender on the same machine receives open files, and the number that identifies this fetch's files; 0
+	// for none.
 	FileChannel   []byte      `protobuf:"bytes,16,opt,name=file_channel,json=fileChannel,proto3" json:"file_channel,omitempty"`
 	FileNumber    uint64      `protobuf:"varint,17,opt,name=file_number,json=fileNumber,proto3" json:"file_number,omitempty"`
 	Share         *ShareFetch `protobuf:"bytes,30,opt,name=share,proto3" json:"share,omitempty"`
@@ -865,7 +865,7 @@ type FetchResultFrame struct {
 	// Set when the whole fetch failed.
 	ErrorCode  int32                   `protobuf:"varint,3,opt,name=error_code,json=errorCode,proto3" json:"error_code,omitempty"`
 	Partitions []*FetchPartitionResult `protobuf:"bytes,4,rep,name=partitions,proto3" json:"partitions,omitempty"`
-	// The records of the partitions, one after the other. The last field on the wire when sent by us.
+	// The records of the partitions, concatenated. The last field on the wire when sent by us.
 	Payload       []byte `protobuf:"bytes,15,opt,name=payload,proto3" json:"payload,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -953,8 +953,8 @@ type FetchPartitionResult struct {
 	LeaderEpoch        int32 `protobuf:"zigzag32,12,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
 	// How many bytes of the payload are this partition's.
 	Size int32 `protobuf:"varint,13,opt,name=size,proto3" json:"size,omitempty"`
-	// Whether the partition's records go on in the next frame of this fetch. Its first entry is then the same partition
-	// again, of which only the size matters.
+	// Whether the partition's records continue in the next frame of this fetch. Its first entry is then the same
+	// partition again, of which only the size matters.
 	More bool `protobuf:"varint,14,opt,name=more,proto3" json:"more,omitempty"`
 	// Whether the offset is below the local log, so that its records are in the remote tier only.
 	Tiered bool `protobuf:"varint,15,opt,name=tiered,proto3" json:"tiered,omitempty"`
@@ -965,7 +965,7 @@ type FetchPartitionResult struct {
 	RemoteEndOffset int64 `protobuf:"varint,18,opt,name=remote_end_offset,json=remoteEndOffset,proto3" json:"remote_end_offset,omitempty"`
 	// Where the partition's records are in the files that were passed for this fetch. Its size is then 0.
 	Regions []*PassedRegion `protobuf:"bytes,19,rep,name=regions,proto3" json:"regions,omitempty"`
-	// For a tiered offset, the leader epoch in whose history it is to be read.
+	// For a tiered offset, the leader epoch whose history the read must follow.
 	TieredLeaderEpoch int32 `protobuf:"zigzag32,20,opt,name=tiered_leader_epoch,json=tieredLeaderEpoch,proto3" json:"tiered_leader_epoch,omitempty"`
 	// The records that a share fetch has locked. For such a fetch, tiered says that the records came from the remote tier.
 	Acquired      []*AcquiredRange `protobuf:"bytes,30,rep,name=acquired,proto3" json:"acquired,omitempty"`
@@ -1347,9 +1347,9 @@ type ListOffsetsPartition struct {
 	// A time in milliseconds, or -1 latest, -2 earliest, -3 of the maximum timestamp, -4 earliest local, -5 last tiered,
 	// -6 earliest not yet uploaded.
 	Timestamp int64 `protobuf:"varint,4,opt,name=timestamp,proto3" json:"timestamp,omitempty"`
-	// Asks for the log end offset whatever the high watermark is: coordinators use it to find how far they must read. The
-	// node always waits first until its own image has reached metadata_offset, and answers after the appends that it took
-	// before: so nothing that an earlier owner of the shard sent can follow the offset that it answers.
+	// Requests the log end offset regardless of the high watermark; coordinators use it to find how far they must read.
+	// The node always waits for its image to reach metadata_offset, and responds only after the appends it accepted
+	// earlier, so nothing sent by a previous owner of the shard can follow the returned offset.
 	LogEnd        bool `protobuf:"varint,5,opt,name=log_end,json=logEnd,proto3" json:"log_end,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1473,8 +1473,9 @@ type ListOffsetsPartitionResult struct {
 	Timestamp   int64                  `protobuf:"varint,4,opt,name=timestamp,proto3" json:"timestamp,omitempty"`
 	Offset      int64                  `protobuf:"varint,5,opt,name=offset,proto3" json:"offset,omitempty"`
 	LeaderEpoch int32                  `protobuf:"varint,6,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
-	// Set for a look-up by time in a log whose older part is in the remote tier only: what is found there, in offsets from
-	// log_start_offset up to local_log_start_offset, comes first. For the largest timestamp only the three fields below are set.
+	// Set for a timestamp lookup in a log whose older part is in the remote tier only: a match there, in offsets from
+	// log_start_offset up to local_log_start_offset, takes precedence. For the largest timestamp only the three fields below are
+	// set.
 	SearchTier          bool  `protobuf:"varint,7,opt,name=search_tier,json=searchTier,proto3" json:"search_tier,omitempty"`
 	LogStartOffset      int64 `protobuf:"varint,8,opt,name=log_start_offset,json=logStartOffset,proto3" json:"log_start_offset,omitempty"`
 	LocalLogStartOffset int64 `protobuf:"varint,9,opt,name=local_log_start_offset,json=localLogStartOffset,proto3" json:"local_log_start_offset,omitempty"`
@@ -2273,13 +2274,13 @@ type DescribeTierPartition struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	TopicId   []byte                 `protobuf:"bytes,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
 	Partition int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
-	// -1 for whatever the leader has.
+	// -1 accepts any leader epoch.
 	CurrentLeaderEpoch int32 `protobuf:"zigzag32,3,opt,name=current_leader_epoch,json=currentLeaderEpoch,proto3" json:"current_leader_epoch,omitempty"`
 	// Segments that end at or before this offset are left out.
 	FromOffset int64 `protobuf:"varint,4,opt,name=from_offset,json=fromOffset,proto3" json:"from_offset,omitempty"`
-	// Asks for the producers at the begin of the local log as well.
+	// Also requests the producer state at the start of the local log.
 	WithProducers bool `protobuf:"varint,5,opt,name=with_producers,json=withProducers,proto3" json:"with_producers,omitempty"`
-	// Asks for the last segment that the remote tier does not have as a whole as the begin of the local log (KIP-1023).
+	// Treats the last segment that is not fully in the remote tier as the start of the local log (KIP-1023).
 	BehindRemote bool `protobuf:"varint,6,opt,name=behind_remote,json=behindRemote,proto3" json:"behind_remote,omitempty"`
 	// Lets a follower answer too, to restore a remote segment from its log.
 	AnyReplica    bool `protobuf:"varint,7,opt,name=any_replica,json=anyReplica,proto3" json:"any_replica,omitempty"`
@@ -2428,7 +2429,7 @@ type TierDescription struct {
 	Epochs []*EpochStart `protobuf:"bytes,11,rep,name=epochs,proto3" json:"epochs,omitempty"`
 	// The oldest first; the last one is the active segment.
 	Segments []*LocalSegment `protobuf:"bytes,12,rep,name=segments,proto3" json:"segments,omitempty"`
-	// The producers at local_log_start_offset as in a snapshot file; empty for none.
+	// The producer state at local_log_start_offset, in snapshot file format; empty for none.
 	ProducerSnapshot []byte `protobuf:"bytes,13,opt,name=producer_snapshot,json=producerSnapshot,proto3" json:"producer_snapshot,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -2682,12 +2683,12 @@ type UpdateTierPartition struct {
 	Partition int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
 	// The epoch of the leader whose history the offsets were computed from.
 	LeaderEpoch int32 `protobuf:"varint,3,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
-	// The partition's shard of remote log metadata and the sender's epoch of it.
+	// The partition's remote log metadata shard and the sender's shard epoch.
 	Shard      int32 `protobuf:"varint,4,opt,name=shard,proto3" json:"shard,omitempty"`
 	ShardEpoch int32 `protobuf:"varint,5,opt,name=shard_epoch,json=shardEpoch,proto3" json:"shard_epoch,omitempty"`
 	// The offset after the last record that is in the remote tier without a gap; 0 for none.
 	RemoteEndOffset int64 `protobuf:"varint,6,opt,name=remote_end_offset,json=remoteEndOffset,proto3" json:"remote_end_offset,omitempty"`
-	// Where the log is to begin, when that is later than it does; -1 for no change.
+	// The new log start offset, applied only if it is higher than the current one; -1 for no change.
 	LogStartOffset int64 `protobuf:"zigzag64,7,opt,name=log_start_offset,json=logStartOffset,proto3" json:"log_start_offset,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -2822,7 +2823,7 @@ type UpdateTierPartitionResult struct {
 	TopicId   []byte                 `protobuf:"bytes,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
 	Partition int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
 	ErrorCode int32                  `protobuf:"varint,3,opt,name=error_code,json=errorCode,proto3" json:"error_code,omitempty"`
-	// Where the log begins now.
+	// The current log start offset.
 	LogStartOffset int64 `protobuf:"varint,4,opt,name=log_start_offset,json=logStartOffset,proto3" json:"log_start_offset,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -2977,9 +2978,9 @@ type DescribeSegmentResponse struct {
 	EndOffset      int64 `protobuf:"varint,1,opt,name=end_offset,json=endOffset,proto3" json:"end_offset,omitempty"`
 	SizeBytes      int64 `protobuf:"varint,2,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	MaxTimestampMs int64 `protobuf:"zigzag64,3,opt,name=max_timestamp_ms,json=maxTimestampMs,proto3" json:"max_timestamp_ms,omitempty"`
-	// Of all records' bytes.
+	// Covers the bytes of all records.
 	Crc32C uint32 `protobuf:"fixed32,4,opt,name=crc32c,proto3" json:"crc32c,omitempty"`
-	// The contents of the files beside the records, as Kafka keeps them.
+	// The contents of the segment's auxiliary files, in Kafka's formats.
 	OffsetIndex      []byte `protobuf:"bytes,5,opt,name=offset_index,json=offsetIndex,proto3" json:"offset_index,omitempty"`
 	TimeIndex        []byte `protobuf:"bytes,6,opt,name=time_index,json=timeIndex,proto3" json:"time_index,omitempty"`
 	TransactionIndex []byte `protobuf:"bytes,7,opt,name=transaction_index,json=transactionIndex,proto3" json:"transaction_index,omitempty"`
@@ -3189,7 +3190,7 @@ type ReadSegmentResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Data   []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
 	Crc32C uint32                 `protobuf:"fixed32,2,opt,name=crc32c,proto3" json:"crc32c,omitempty"`
-	// How much clients have produced to the node of late, in bytes per second; 0 while nobody does.
+	// The recent rate of client produce traffic to the node, in bytes per second; 0 when idle.
 	ProducedPerSecond int64 `protobuf:"varint,3,opt,name=produced_per_second,json=producedPerSecond,proto3" json:"produced_per_second,omitempty"`
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache

@@ -4,7 +4,7 @@
 // - protoc             (unknown)
 // source: storage/v1/storage.proto
 
-// The contract of storage nodes: the data path and the look-ups beside it.
+// The contract of storage nodes: the data path and related lookups.
 
 package storagev1
 
@@ -50,16 +50,16 @@ type StorageClient interface {
 	ListOffsets(ctx context.Context, in *ListOffsetsRequest, opts ...grpc.CallOption) (*ListOffsetsResponse, error)
 	// OffsetForLeaderEpoch finds the end offsets of leader epochs.
 	OffsetForLeaderEpoch(ctx context.Context, in *OffsetForLeaderEpochRequest, opts ...grpc.CallOption) (*OffsetForLeaderEpochResponse, error)
-	// DeleteRecords moves log start offsets up.
+	// DeleteRecords advances log start offsets.
 	DeleteRecords(ctx context.Context, in *DeleteRecordsRequest, opts ...grpc.CallOption) (*DeleteRecordsResponse, error)
-	// Handle answers client requests that address this very node.
+	// Handle answers client requests addressed to this specific node.
 	Handle(ctx context.Context, in *HandleRequest, opts ...grpc.CallOption) (*HandleResponse, error)
-	// DescribeTier tells which segments the leader has and what it knows of the remote tier: for tiering, and for followers that
-	// begin where the leader's local log does.
+	// DescribeTier returns the leader's segments and its view of the remote tier. It is used by tiering, and by followers that
+	// start at the leader's local log start offset.
 	DescribeTier(ctx context.Context, in *DescribeTierRequest, opts ...grpc.CallOption) (*DescribeTierResponse, error)
-	// UpdateTier tells leaders what the remote tier has.
+	// UpdateTier notifies leaders of what the remote tier holds.
 	UpdateTier(ctx context.Context, in *UpdateTierRequest, opts ...grpc.CallOption) (*UpdateTierResponse, error)
-	// DescribeSegment checks a closed segment and gives what lies beside its records.
+	// DescribeSegment verifies a closed segment and returns its indexes and other auxiliary data.
 	DescribeSegment(ctx context.Context, in *DescribeSegmentRequest, opts ...grpc.CallOption) (*DescribeSegmentResponse, error)
 	// ReadSegment reads a part of the records of a closed segment.
 	ReadSegment(ctx context.Context, in *ReadSegmentRequest, opts ...grpc.CallOption) (*ReadSegmentResponse, error)
@@ -218,16 +218,16 @@ type StorageServer interface {
 	ListOffsets(context.Context, *ListOffsetsRequest) (*ListOffsetsResponse, error)
 	// OffsetForLeaderEpoch finds the end offsets of leader epochs.
 	OffsetForLeaderEpoch(context.Context, *OffsetForLeaderEpochRequest) (*OffsetForLeaderEpochResponse, error)
-	// DeleteRecords moves log start offsets up.
+	// DeleteRecords advances log start offsets.
 	DeleteRecords(context.Context, *DeleteRecordsRequest) (*DeleteRecordsResponse, error)
-	// Handle answers client requests that address this very node.
+	// Handle answers client requests addressed to this specific node.
 	Handle(context.Context, *HandleRequest) (*HandleResponse, error)
-	// DescribeTier tells which segments the leader has and what it knows of the remote tier: for tiering, and for followers that
-	// begin where the leader's local log does.
+	// DescribeTier returns the leader's segments and its view of the remote tier. It is used by tiering, and by followers that
+	// start at the leader's local log start offset.
 	DescribeTier(context.Context, *DescribeTierRequest) (*DescribeTierResponse, error)
-	// UpdateTier tells leaders what the remote tier has.
+	// UpdateTier notifies leaders of what the remote tier holds.
 	UpdateTier(context.Context, *UpdateTierRequest) (*UpdateTierResponse, error)
-	// DescribeSegment checks a closed segment and gives what lies beside its records.
+	// DescribeSegment verifies a closed segment and returns its indexes and other auxiliary data.
 	DescribeSegment(context.Context, *DescribeSegmentRequest) (*DescribeSegmentResponse, error)
 	// ReadSegment reads a part of the records of a closed segment.
 	ReadSegment(context.Context, *ReadSegmentRequest) (*ReadSegmentResponse, error)

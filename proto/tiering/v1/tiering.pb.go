@@ -27,21 +27,21 @@ type ReadRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	TopicId   []byte                 `protobuf:"bytes,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
 	Partition int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
-	// The sender's metadata offset: the instance is at least there before it refuses.
+	// The sender's metadata offset: the instance catches up to it before rejecting the request.
 	MetadataOffset int64 `protobuf:"varint,3,opt,name=metadata_offset,json=metadataOffset,proto3" json:"metadata_offset,omitempty"`
 	FetchOffset    int64 `protobuf:"varint,4,opt,name=fetch_offset,json=fetchOffset,proto3" json:"fetch_offset,omitempty"`
-	// The leader epoch of the record at the offset, as the leader has it; -1 when it does not know.
+	// The leader epoch of the record at the offset, according to the leader; -1 when it does not know.
 	Epoch    int32 `protobuf:"zigzag32,5,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	MaxBytes int32 `protobuf:"varint,6,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
-	// Whether a whole batch is to be given whatever its size.
+	// Whether to return at least one whole batch regardless of its size.
 	MinOne bool `protobuf:"varint,7,opt,name=min_one,json=minOne,proto3" json:"min_one,omitempty"`
-	// Whether aborted transactions are wanted.
+	// Whether to return aborted transactions.
 	ReadCommitted bool `protobuf:"varint,8,opt,name=read_committed,json=readCommitted,proto3" json:"read_committed,omitempty"`
-	// The channel on which the sender, on the same machine, takes records, and the number under which it expects those of this
-	// read; 0 for none.
+	// The channel on which a sender on the same machine receives records, and the number that identifies this read's records;
+	// 0 for none.
 	RecordChannel []byte `protobuf:"bytes,9,opt,name=record_channel,json=recordChannel,proto3" json:"record_channel,omitempty"`
 	RecordNumber  uint64 `protobuf:"varint,10,opt,name=record_number,json=recordNumber,proto3" json:"record_number,omitempty"`
-	// The leader epoch by whose history the remote segments are to be read.
+	// The leader epoch whose history selects the remote segments.
 	LeaderEpoch int32 `protobuf:"varint,11,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
 	// Where the local log of the replica that was asked begins; 0 if unknown. The read stops there, because the sender knows the
 	// aborted transactions of the local log only for records before it.
@@ -168,9 +168,9 @@ type ReadResponse struct {
 	state               protoimpl.MessageState `protogen:"open.v1"`
 	Records             []byte                 `protobuf:"bytes,1,opt,name=records,proto3" json:"records,omitempty"`
 	AbortedTransactions []*AbortedTransaction  `protobuf:"bytes,2,rep,name=aborted_transactions,json=abortedTransactions,proto3" json:"aborted_transactions,omitempty"`
-	// The offset after the last record given.
+	// The offset after the last record returned.
 	EndOffset int64 `protobuf:"varint,3,opt,name=end_offset,json=endOffset,proto3" json:"end_offset,omitempty"`
-	// How many bytes of records were passed on the sender's channel; there are none here then.
+	// How many bytes of records were passed on the sender's channel; if any were, this message carries none.
 	PassedBytes   int64 `protobuf:"varint,4,opt,name=passed_bytes,json=passedBytes,proto3" json:"passed_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -292,10 +292,10 @@ type FindOffsetRequest struct {
 	Partition      int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
 	MetadataOffset int64                  `protobuf:"varint,3,opt,name=metadata_offset,json=metadataOffset,proto3" json:"metadata_offset,omitempty"`
 	TimestampMs    int64                  `protobuf:"varint,4,opt,name=timestamp_ms,json=timestampMs,proto3" json:"timestamp_ms,omitempty"`
-	// Only records from log_start_offset up to local_log_start_offset are looked at.
+	// Only records from log_start_offset up to local_log_start_offset are searched.
 	LogStartOffset      int64 `protobuf:"varint,5,opt,name=log_start_offset,json=logStartOffset,proto3" json:"log_start_offset,omitempty"`
 	LocalLogStartOffset int64 `protobuf:"varint,6,opt,name=local_log_start_offset,json=localLogStartOffset,proto3" json:"local_log_start_offset,omitempty"`
-	// The leader epoch by whose history the remote segments are to be read.
+	// The leader epoch whose history selects the remote segments.
 	LeaderEpoch int32 `protobuf:"varint,7,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
 	// If set, finds the first record with the largest timestamp, provided that it is at least this one. Senders then set timestamp_ms
 	// to the largest value, so that an instance without this field finds nothing.

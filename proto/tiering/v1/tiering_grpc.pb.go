@@ -30,11 +30,11 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Each tiering instance owns some shards of __remote_log_metadata, and with them the remote segments of the partitions
-// that hash to them. What it does not own it refuses with NOT_COORDINATOR.
+// that hash to them. It rejects requests for other shards with NOT_COORDINATOR.
 type TieringClient interface {
 	// Read gives whole record batches from an offset on.
 	Read(ctx context.Context, in *ReadRequest, opts ...grpc.CallOption) (*ReadResponse, error)
-	// FindOffset finds the first remote record that is not older than a time.
+	// FindOffset finds the first remote record at or after a timestamp.
 	FindOffset(ctx context.Context, in *FindOffsetRequest, opts ...grpc.CallOption) (*FindOffsetResponse, error)
 }
 
@@ -71,11 +71,11 @@ func (c *tieringClient) FindOffset(ctx context.Context, in *FindOffsetRequest, o
 // for forward compatibility.
 //
 // Each tiering instance owns some shards of __remote_log_metadata, and with them the remote segments of the partitions
-// that hash to them. What it does not own it refuses with NOT_COORDINATOR.
+// that hash to them. It rejects requests for other shards with NOT_COORDINATOR.
 type TieringServer interface {
 	// Read gives whole record batches from an offset on.
 	Read(context.Context, *ReadRequest) (*ReadResponse, error)
-	// FindOffset finds the first remote record that is not older than a time.
+	// FindOffset finds the first remote record at or after a timestamp.
 	FindOffset(context.Context, *FindOffsetRequest) (*FindOffsetResponse, error)
 	mustEmbedUnimplementedTieringServer()
 }

@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: transport/v1/transport.proto
 
-// How many small unary calls share a stream.
+// Multiplexing of many small unary calls over one stream.
 
 package transportv1
 
@@ -23,11 +23,11 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// What queued up while the frame before was being sent.
+// The calls that queued up while the previous frame was being sent.
 type CallFrame struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Calls []*Call                `protobuf:"bytes,1,rep,name=calls,proto3" json:"calls,omitempty"`
-	// Calls of earlier frames whose answer nobody waits for any more.
+	// Calls from earlier frames that their callers have cancelled.
 	Cancelled     []uint64 `protobuf:"varint,2,rep,packed,name=cancelled,proto3" json:"cancelled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -85,7 +85,7 @@ type Call struct {
 	Method string `protobuf:"bytes,2,opt,name=method,proto3" json:"method,omitempty"`
 	// The request message in its wire form.
 	Request []byte `protobuf:"bytes,3,opt,name=request,proto3" json:"request,omitempty"`
-	// How long the caller still waits.
+	// The time remaining until the caller's deadline.
 	TimeoutUs     int64 `protobuf:"varint,4,opt,name=timeout_us,json=timeoutUs,proto3" json:"timeout_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -149,7 +149,7 @@ func (x *Call) GetTimeoutUs() int64 {
 	return 0
 }
 
-// The answers that queued up while the frame before was being sent.
+// The answers that queued up while the previous frame was being sent.
 type ReplyFrame struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Replies       []*Reply               `protobuf:"bytes,1,rep,name=replies,proto3" json:"replies,omitempty"`

@@ -4,7 +4,7 @@
 // - protoc             (unknown)
 // source: transport/v1/transport.proto
 
-// How many small unary calls share a stream.
+// Multiplexing of many small unary calls over one stream.
 
 package transportv1
 
@@ -28,11 +28,11 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Every server offers Calls beside its services.
+// Every server serves Calls in addition to its own services.
 type CallsClient interface {
-	// Carry takes unary calls to the other services of the server. They are carried out beside each other and answered in any
-	// order, matched by id. A stream that the server ends without an error has answered all that it has taken; what the client
-	// had sent beyond that was not carried out.
+	// Carry dispatches unary calls to the server's other services. They run concurrently and are answered in any order,
+	// matched by id. If the server closes a stream without an error, it has answered every call it accepted; any others that
+	// the client sent were not executed.
 	Carry(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[CallFrame, ReplyFrame], error)
 }
 
@@ -61,11 +61,11 @@ type Calls_CarryClient = grpc.BidiStreamingClient[CallFrame, ReplyFrame]
 // All implementations must embed UnimplementedCallsServer
 // for forward compatibility.
 //
-// Every server offers Calls beside its services.
+// Every server serves Calls in addition to its own services.
 type CallsServer interface {
-	// Carry takes unary calls to the other services of the server. They are carried out beside each other and answered in any
-	// order, matched by id. A stream that the server ends without an error has answered all that it has taken; what the client
-	// had sent beyond that was not carried out.
+	// Carry dispatches unary calls to the server's other services. They run concurrently and are answered in any order,
+	// matched by id. If the server closes a stream without an error, it has answered every call it accepted; any others that
+	// the client sent were not executed.
 	Carry(grpc.BidiStreamingServer[CallFrame, ReplyFrame]) error
 	mustEmbedUnimplementedCallsServer()
 }
