@@ -20,44 +20,44 @@ type Node interface {
 	Tier
 	Shares
 
-	// Handle answers client requests that address this very node: DescribeLogDirs, AlterReplicaLogDirs,
-	// DescribeConfigs of its broker resource, DescribeProducers.
+	// Handle answers client requests addressed to this specific node: DescribeLogDirs, AlterReplicaLogDirs, DescribeConfigs of
+	// its broker resource, DescribeProducers.
 	Handle(ctx context.Context, req *storagev1.HandleRequest) (*storagev1.HandleResponse, error)
 }
 
 // Partitions is the part of a node that serves client requests.
 type Partitions interface {
-	// Append writes record batches to partitions that the node leads. It returns at once; done is called exactly once,
-	// from any goroutine, and must not block. Requests that name the same partition are appended in the order of the
-	// calls. The node takes over req and the buffers of its records, and releases them when it needs them no more.
+	// Append writes record batches to partitions that the node leads. It returns at once; done is called exactly once, from any
+	// goroutine, and must not block. Requests that name the same partition are appended in the order of the calls. The node
+	// takes ownership of req and the buffers of its records, and releases them when done.
 	//
-	// The result comes when each partition has failed or reached what req.Acks asks for. With acks=0 that is the local
-	// append, as with acks=1: nobody waits for the answer, but what the client asks next on its connection must see it.
+	// The result is delivered once each partition has failed or satisfied req.Acks. With acks=0 that is the local append, as
+	// with acks=1: nobody waits for the answer, but the client's next request on its connection must see it.
 	Append(req *AppendRequest, done func(*AppendResult))
 
-	// Fetch reads from partitions that the node holds. It waits up to req.MaxWaitMs for req.MinBytes; a partition error
-	// or a cancelled ctx ends the wait at once with what is there. The caller must Release the result.
-	// An error means that nothing was learned from the node: it could not be reached, or it is stopping.
+	// Fetch reads from partitions that the node holds. It waits up to req.MaxWaitMs for req.MinBytes; a partition error or a
+	// cancelled ctx ends the wait immediately with whatever is available. The caller must Release the result. An error means
+	// that the node returned no result: it could not be reached, or it is stopping.
 	Fetch(ctx context.Context, req *FetchRequest) (*FetchResult, error)
 
 	// ListOffsets finds offsets by timestamp or special position.
 	ListOffsets(ctx context.Context, req *storagev1.ListOffsetsRequest) (*storagev1.ListOffsetsResponse, error)
 	// OffsetForLeaderEpoch finds the end offsets of leader epochs (KIP-101, KIP-279).
 	OffsetForLeaderEpoch(ctx context.Context, req *storagev1.OffsetForLeaderEpochRequest) (*storagev1.OffsetForLeaderEpochResponse, error)
-	// DeleteRecords moves log start offsets up (KIP-107) and waits until every live replica has done so.
+	// DeleteRecords advances log start offsets (KIP-107) and waits until every live replica has done so.
 	DeleteRecords(ctx context.Context, req *storagev1.DeleteRecordsRequest) (*storagev1.DeleteRecordsResponse, error)
 }
 
 // Tier is the part of a node that the tiering service uses.
 type Tier interface {
-	// DescribeTier tells which segments the leader has and what it knows of the remote tier.
+	// DescribeTier returns the leader's segments and its view of the remote tier.
 	DescribeTier(ctx context.Context, req *storagev1.DescribeTierRequest) (*storagev1.DescribeTierResponse, error)
 	// UpdateTier tells leaders what the remote tier has.
 	UpdateTier(ctx context.Context, req *storagev1.UpdateTierRequest) (*storagev1.UpdateTierResponse, error)
-	// DescribeSegment checks a closed segment and gives what lies beside its records. NotLeaderOrFollower,
-	// FencedLeaderEpoch and OffsetOutOfRange (no such segment any more) mean that the caller has to look again.
+	// DescribeSegment validates a closed segment and returns the metadata that accompanies its records. NotLeaderOrFollower,
+	// FencedLeaderEpoch and OffsetOutOfRange (the segment no longer exists) mean that the caller must refresh its view.
 	DescribeSegment(ctx context.Context, req *storagev1.DescribeSegmentRequest) (*storagev1.DescribeSegmentResponse, error)
-	// ReadSegment reads a part of the records of a closed segment, all that was asked for.
+	// ReadSegment reads a byte range of a closed segment's records. It never returns a short read.
 	ReadSegment(ctx context.Context, req *storagev1.ReadSegmentRequest) (*storagev1.ReadSegmentResponse, error)
 }
 
@@ -87,13 +87,13 @@ type AppendRequest struct {
 	// than the one in its image with NotCoordinator. NoWriterEpoch for clients, who may not write to internal topics
 	// where Kafka does not let them.
 	WriterEpoch int32
-	// CheckEndOffset makes the append conditional: the leader appends to a partition only while its log ends at the
-	// EndOffset given there, and otherwise refuses with OffsetOutOfRange and OutcomeUnknown false. It is for the only writer
-	// of a partition, a coordinator: an append of which it has lost sight can then never land behind its back, after what
-	// it wrote later. A partition may be named several times, with one batch after the other.
+	// CheckEndOffset makes the append conditional: the leader appends to a partition only while its log ends at the EndOffset
+	// given there, and otherwise refuses with OffsetOutOfRange and OutcomeUnknown false. It is for a partition's sole writer, a
+	// coordinator: an append with an unknown outcome can then never land after a later one. A partition may be named several
+	// times, with consecutive batches.
 	CheckEndOffset bool
-	// APIVersion is the version of the Produce request, which decides some answers (zstd before 7, transactions from 11).
-	// Coordinators give the newest.
+	// APIVersion is the version of the Produce request, which affects some responses (zstd before 7, transactions from 11).
+	// Coordinators pass the latest.
 	APIVersion      int16
 	TransactionalID string
 	Partitions      []PartitionAppend
@@ -105,7 +105,7 @@ type PartitionAppend struct {
 	Partition int32
 	// Records is what the client sent for the partition, not yet checked: the node checks everything.
 	Records Buffers
-	// EndOffset is where the log has to end for this append, with CheckEndOffset.
+	// EndOffset is the log end offset that this append requires, with CheckEndOffset.
 	EndOffset int64
 }
 
@@ -122,18 +122,18 @@ type PartitionAppendResult struct {
 	// ErrorMessage is for the client; empty means none.
 	ErrorMessage string
 	RecordErrors []RecordError
-	// BaseOffset is the offset of the first record, also for a duplicate of a batch that is already there; -1 on errors.
+	// BaseOffset is the offset of the first record, even for a duplicate of a batch already in the log; -1 on errors.
 	BaseOffset      int64
 	LogAppendTimeMs int64
 	LogStartOffset  int64
-	// Leader is the node's own view of who leads, given with NotLeaderOrFollower and FencedLeaderEpoch.
+	// Leader is the node's own view of the leader, set with NotLeaderOrFollower and FencedLeaderEpoch.
 	Leader CurrentLeader
-	// OutcomeUnknown says that the batch may be in the log although Error is set: leadership or the connection was lost
-	// after the append began, or the time ran out. Such an append may be sent again only for an idempotent producer.
+	// OutcomeUnknown means that the batch may be in the log although Error is set: leadership or the connection was lost after
+	// the append began, or it timed out. Such an append may be retried only for an idempotent producer.
 	OutcomeUnknown bool
 }
 
-// RecordError names a record that made its batch fail (KIP-467).
+// RecordError identifies a record that made its batch fail (KIP-467).
 type RecordError struct {
 	BatchIndex int32
 	Message    string
@@ -182,12 +182,12 @@ type FetchRequest struct {
 //
 // After a result for which ExpectsPosition is true, the node omits that partition until the follower sends a new position.
 type FetchSession struct {
-	// ID is the follower's name for the session, unique among its sessions with one node; never 0.
+	// ID is the follower's identifier for the session, unique among its sessions with one node; never 0.
 	ID uint64
-	// Epoch is 0 in the request that begins the session, which names all partitions, and one more in each that follows. One
-	// request is in progress at a time.
+	// Epoch is 0 in the request that opens the session, which lists all partitions, and increments with each later request. One
+	// request is in flight at a time.
 	Epoch int32
-	// Forgotten are partitions that leave the session.
+	// Forgotten are partitions to remove from the session.
 	Forgotten []kafka.TopicIDPartition
 }
 
@@ -209,7 +209,7 @@ type FetchResult struct {
 	Partitions []FetchPartitionResult
 }
 
-// Release frees what the records hold. The result must not be used afterwards. It may be called twice.
+// Release frees the records' resources. The result must not be used afterwards. It may be called twice.
 func (r *FetchResult) Release() {
 	if r == nil {
 		return
@@ -234,10 +234,10 @@ type FetchPartitionResult struct {
 	Diverging EpochEndOffset
 	Leader    CurrentLeader
 	Records   Records
-	// Tiered says that the offset is below the local log: its records, of which there are none here, are in the remote tier.
-	// TieredEpoch is the leader epoch of the offset, TieredLeaderEpoch that of the leader in whose history it is to be read, and
-	// LocalLogStart where the local log begins. AbortedTransactions are then those that began in the remote part and ended in the
-	// local one.
+	// Tiered means that the offset is below the local log: the result has no records, and they must be read from the remote
+	// tier. TieredEpoch is the leader epoch of the offset, TieredLeaderEpoch that of the leader in whose history it must be
+	// read, and LocalLogStart where the local log begins. AbortedTransactions are then those that began in the remote part and
+	// ended in the local one.
 	Tiered                         bool
 	TieredEpoch, TieredLeaderEpoch int32
 	LocalLogStart                  int64
