@@ -9,14 +9,14 @@ import (
 	"chancery.example/chancery.git/services/lib/transport"
 )
 
-// coalesceBytes is the payload up to which a frame is copied into one buffer: for small batches that is cheaper than
-// the handling of one buffer for each.
+// coalesceBytes is the payload size up to which a frame is copied into one buffer: for small batches that is cheaper than
+// handling a buffer per batch.
 const coalesceBytes = 4 << 10
 
 // appendFrame is an AppendFrame: several appends and their record batches.
 type appendFrame struct {
 	appends []numberedAppend
-	// sizes are those of the partitions of all appends, and decoder is where each is put together, while a frame is read.
+	// Scratch state for decoding a frame: sizes holds the partition sizes of all appends, and decoder assembles each append.
 	sizes   []int32
 	decoder appendDecoder
 }
@@ -46,7 +46,7 @@ func recordBytes(req *storage.AppendRequest) int {
 	return n
 }
 
-// MarshalBuffers returns the buffers of the requests away with the frame.
+// MarshalBuffers encodes the frame and transfers ownership of the requests' buffers.
 func (f *appendFrame) MarshalBuffers() (mem.BufferSlice, error) {
 	payload, header, buffers := f.payloadBytes(), 16, 1
 	for _, a := range f.appends {
@@ -139,14 +139,14 @@ func (f *appendFrame) UnmarshalBuffers(data mem.BufferSlice) error {
 	return f.share(payload)
 }
 
-// drop lets go of the requests, so that a frame that is used again does not keep them alive.
+// drop clears the requests, so that a reused frame does not keep them alive.
 func (f *appendFrame) drop() {
 	clear(f.appends)
 	f.appends = f.appends[:0]
 	f.decoder = appendDecoder{}
 }
 
-// share gives each partition its part of the payload.
+// share splits the payload among the partitions.
 func (f *appendFrame) share(payload mem.BufferSlice) error {
 	c := cursor{buffers: payload, left: payload.Len()}
 	total := 0

@@ -15,31 +15,31 @@ import (
 )
 
 const (
-	// A frame takes what has queued up, to these limits; there is no timer.
+	// A frame carries whatever is queued, up to these limits; there is no linger timer.
 	maxFrameAppends = 256
 	maxFrameBytes   = 512 << 10
 	// maxWholeBytes is what every node accepts, whatever its socket.request.max.bytes. A larger append is split by partition.
 	maxWholeBytes = 1 << 20
 )
 
-// appendLane sends appends over one connection in the order they were put there. Its fields are guarded by its appender's
-// mutex. One goroutine sends, one for each stream receives.
+// appendLane sends appends over one connection in the order they were queued. Its fields are guarded by its appender's mutex.
+// One goroutine sends, and one per stream receives.
 type appendLane struct {
 	ctx      context.Context
 	rpc      storagev1.StorageClient
 	appender *appender
-	// wake has room for one signal that the queue is not empty.
+	// wake buffers one signal that the queue is not empty.
 	wake  chan struct{}
 	ended chan struct{}
 
 	queue []*part
-	// bytes are those of the parts that are queued or unanswered.
+	// bytes is the total size of the parts that are queued or unanswered.
 	bytes int
 	// stream is the one in use, nil when there is none.
 	stream *appendStream
 }
 
-// appendStream is one Append stream and what is unanswered on it.
+// appendStream is one Append stream and its in-flight appends.
 type appendStream struct {
 	lane   *appendLane
 	grpc   storagev1.Storage_AppendClient
@@ -47,7 +47,7 @@ type appendStream struct {
 	// sending is held while a frame is filled and sent, so that records are not freed while they are being sent. It is
 	// taken before the appender's mutex.
 	sending sync.Mutex
-	// unanswered is nil once the stream is broken: nothing may be put on it any more.
+	// unanswered is nil once the stream is broken: it accepts no more appends.
 	unanswered map[uint64]*part
 	nextID     uint64
 }
@@ -90,7 +90,7 @@ func (l *appendLane) run() {
 
 // sendNext sends one frame of what is queued, and reports whether there was anything.
 func (l *appendLane) sendNext(frame *appendFrame) bool {
-	// What other goroutines are about to put here goes out in the same frame. An idle process comes back at once.
+	// Yield so that appends from other goroutines can join this frame. In an idle process this returns immediately.
 	runtime.Gosched()
 	stream, err := l.open()
 	if err != nil {
@@ -108,7 +108,7 @@ func (l *appendLane) sendNext(frame *appendFrame) bool {
 	return true
 }
 
-// send sends one frame of what is queued.
+// send sends one frame of queued appends.
 func (s *appendStream) send(frame *appendFrame) {
 	s.sending.Lock()
 	defer s.sending.Unlock()
@@ -116,12 +116,12 @@ func (s *appendStream) send(frame *appendFrame) {
 	s.lane.fill(frame, s)
 	s.lane.appender.mu.Unlock()
 	if len(frame.appends) > 0 && s.grpc.SendMsg(frame) != nil {
-		// The receiving side sees the same end of the stream, and fails what is unanswered on it.
+		// The receiver also sees the stream end, and fails its in-flight appends.
 		s.cancel()
 	}
 }
 
-// open returns the stream in use, or a new one if there is something to send. It is nil when there is nothing.
+// open returns the stream in use, or a new one if there is something to send. It returns nil if there is nothing to send.
 func (l *appendLane) open() (*appendStream, error) {
 	l.appender.mu.Lock()
 	stream, idle := l.stream, len(l.queue) == 0
@@ -146,7 +146,7 @@ func (l *appendLane) open() (*appendStream, error) {
 	return stream, nil
 }
 
-// fill moves what is queued to a frame, and notes it as unanswered. On a broken stream it moves nothing.
+// fill moves queued appends to a frame and marks them unanswered. On a broken stream it moves nothing.
 func (l *appendLane) fill(frame *appendFrame, s *appendStream) {
 	if s.unanswered == nil {
 		return
@@ -167,14 +167,14 @@ func (l *appendLane) fill(frame *appendFrame, s *appendStream) {
 	l.queue = l.queue[:rest]
 }
 
-// takeQueue takes everything that has not been sent.
+// takeQueue removes and returns everything that has not been sent.
 func (l *appendLane) takeQueue() []*part {
 	queued := l.queue
 	l.queue = nil
 	return queued
 }
 
-// takeStale takes what should have been answered by now but has not even been sent.
+// takeStale removes and returns the parts that expired before they were sent.
 func (l *appendLane) takeStale(now time.Time) []*part {
 	var stale []*part
 	kept := l.queue[:0]
@@ -190,7 +190,7 @@ func (l *appendLane) takeStale(now time.Time) []*part {
 	return stale
 }
 
-// receive takes results until the stream ends, and then fails what is unanswered on it.
+// receive reads results until the stream ends, then fails its in-flight appends.
 func (s *appendStream) receive() {
 	var frame appendResultFrame
 	var err error

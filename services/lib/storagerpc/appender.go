@@ -10,8 +10,8 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
-// appender spreads appends over lanes so that the order of each partition holds; the package comment says how. Its mutex
-// guards all its state and that of the lanes; nothing waits while holding it, and callbacks run outside of it.
+// appender spreads appends over lanes while preserving per-partition order; the package comment says how. Its mutex guards all
+// its state and that of the lanes; nothing blocks while holding it, and callbacks run outside of it.
 type appender struct {
 	logger    *slog.Logger
 	bulkBytes int
@@ -26,21 +26,21 @@ type appender struct {
 	pins map[kafka.TopicIDPartition]*pin
 }
 
-// pin ties a partition to a lane while it has unanswered appends there. Invariant: every unanswered append of the
-// partition that a lane has is on this lane; those in held are on none.
+// pin ties a partition to a lane while it has unanswered appends there. Invariant: all of the partition's queued and in-flight
+// appends are on this lane; those in held are on none.
 type pin struct {
 	lane       *appendLane
 	unanswered int
-	// held are later appends, in order, that wait until none is unanswered to move to a bulk lane.
+	// held lists later appends, in order, that move to a bulk lane once the earlier ones are answered.
 	held []*part
 }
 
-// part is what of an append goes to one lane: all of it, as a rule.
+// part is the portion of an append that goes to one lane, usually all of it.
 type part struct {
 	req      *storage.AppendRequest
 	bytes    int
 	deadline time.Time
-	// done takes the answer to a whole append; split is set instead when this is only a part of one.
+	// done receives the result of a whole append; split is set instead when this is only a part of one.
 	done  func(*storage.AppendResult)
 	split *splitAppend
 	// indexes are where the part's partitions are in the whole append.
@@ -54,7 +54,7 @@ type splitAppend struct {
 	done    func(*storage.AppendResult)
 }
 
-// answer is a result for a part, to be given to its sender outside of the lock.
+// answer is a result for a part, to be delivered to its sender outside of the lock.
 type answer struct {
 	done   func(*storage.AppendResult)
 	result *storage.AppendResult
@@ -68,7 +68,7 @@ func newAppender(lanes []*appendLane, bulkBytes int, logger *slog.Logger) *appen
 	return a
 }
 
-// submit takes over an append.
+// submit takes ownership of an append.
 func (a *appender) submit(req *storage.AppendRequest, done func(*storage.AppendResult)) {
 	bytes := recordBytes(req)
 	deadline := time.Now().Add(time.Duration(max(0, req.TimeoutMs))*time.Millisecond + answerGrace)
@@ -106,13 +106,13 @@ func (a *appender) commonLane(req *storage.AppendRequest, bytes int) (lane *appe
 	return lane, true
 }
 
-// mustHold reports whether an append for a pinned partition has to wait for the partition to move: it is bulk and the
-// partition is on the small lane, or others wait already.
+// mustHold reports whether an append for a pinned partition has to wait for the partition to move: it is bulk and the partition
+// is on the small lane, or others are already waiting.
 func (a *appender) mustHold(p *pin, bytes int) bool {
 	return len(p.held) > 0 || bytes > a.bulkBytes && p.lane == a.lanes[0] && len(a.lanes) > 1
 }
 
-// freeLane chooses a lane for partitions that are pinned to none: for bulk the one with the fewest bytes on it.
+// freeLane chooses a lane for unpinned partitions: for bulk, the one with the fewest bytes on it.
 func (a *appender) freeLane(bytes int) *appendLane {
 	if bytes <= a.bulkBytes || len(a.lanes) == 1 {
 		return a.lanes[0]
@@ -126,7 +126,7 @@ func (a *appender) freeLane(bytes int) *appendLane {
 	return best
 }
 
-// send pins the partitions of a part to a lane and puts it there.
+// send pins the partitions of a part to a lane and queues it there.
 func (a *appender) send(lane *appendLane, p *part) {
 	for i := range p.req.Partitions {
 		key := keyOf(&p.req.Partitions[i])
@@ -139,7 +139,7 @@ func (a *appender) send(lane *appendLane, p *part) {
 	lane.enqueue(p)
 }
 
-// sendSplit sends the partitions of an append to where each of them has to go.
+// sendSplit splits an append and sends each partition on its lane.
 func (a *appender) sendSplit(whole *part) {
 	req := whole.req
 	split := &splitAppend{
@@ -182,7 +182,7 @@ func fitting(req *storage.AppendRequest, indexes []int) int {
 	return len(indexes)
 }
 
-// part makes a part of an append out of some of its partitions.
+// part builds a part of an append from some of its partitions.
 func (s *splitAppend) part(whole *part, indexes []int) *part {
 	req := *whole.req
 	req.Partitions = make([]storage.PartitionAppend, len(indexes))
@@ -193,7 +193,7 @@ func (s *splitAppend) part(whole *part, indexes []int) *part {
 	return &part{req: &req, bytes: recordBytes(&req), deadline: whole.deadline, split: s, indexes: indexes}
 }
 
-// finish records that a part is answered, lets its partitions go, and gives what its sender is owed, if anything yet.
+// finish marks a part as answered, unpins its partitions, and returns the result for its sender, if it is complete.
 func (a *appender) finish(lane *appendLane, p *part, result *storage.AppendResult) (answer, bool) {
 	lane.bytes -= p.bytes
 	for i := range p.req.Partitions {
@@ -228,7 +228,7 @@ func (a *appender) unpin(key kafka.TopicIDPartition) {
 	}
 }
 
-// answered takes the node's results from a lane.
+// answered handles the node's results from a lane.
 func (a *appender) answered(s *appendStream, results []numberedResult) {
 	answers := make([]answer, 0, len(results))
 	a.mu.Lock()
@@ -249,7 +249,7 @@ func (a *appender) answered(s *appendStream, results []numberedResult) {
 	deliver(answers)
 }
 
-// fail answers parts that the node will not.
+// fail fails parts that the node will never answer.
 func (a *appender) fail(lane *appendLane, parts []*part, code errcode.Code, outcomeUnknown bool) {
 	answers := make([]answer, 0, len(parts))
 	a.mu.Lock()
@@ -269,8 +269,8 @@ func deliver(answers []answer) {
 	}
 }
 
-// expire breaks the streams on which an answer is overdue, since a node that does not keep the time it was given is as good
-// as lost, and fails what has waited too long to be sent.
+// expire aborts streams with an overdue response, since a node that misses its timeout is presumed lost, and fails appends that
+// have been queued for too long.
 func (a *appender) expire(now time.Time) {
 	for _, lane := range a.lanes {
 		a.mu.Lock()
@@ -290,7 +290,7 @@ func (a *appender) expire(now time.Time) {
 	}
 }
 
-// close fails everything and refuses what comes later.
+// close fails all pending appends and rejects new ones.
 func (a *appender) close() {
 	a.mu.Lock()
 	a.closed = true
@@ -300,7 +300,7 @@ func (a *appender) close() {
 	}
 	a.receivers.Wait()
 	for {
-		// Answers move held appends to other lanes, so the queues are emptied until nothing comes any more.
+		// Answers move held appends to other lanes, so drain the queues until they stay empty.
 		idle := true
 		for _, lane := range a.lanes {
 			a.mu.Lock()

@@ -5,21 +5,20 @@ import (
 	"sync"
 )
 
-// channelEnds are a server's ends of the channels that clients on the same machine have opened beside their connections, by
-// the names that the clients gave them.
+// channelEnds holds the server ends of the side channels opened by clients on the same machine, keyed by client-chosen token.
 type channelEnds[C io.Closer] struct {
 	mu      sync.Mutex
 	byToken map[[channelTokenBytes]byte]*channelEnd[C]
 	closed  bool
 }
 
-// channelEnd is the server's end of one channel. Sends are one after the other, under mu.
+// channelEnd is the server's end of one channel. Sends are serialized by mu.
 type channelEnd[C io.Closer] struct {
 	conn C
 	mu   sync.Mutex
 }
 
-// add takes a new channel in; false when no more are wanted.
+// add registers a new channel. It returns false if the channel is rejected.
 func (c *channelEnds[C]) add(token [channelTokenBytes]byte, conn C) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -33,14 +32,14 @@ func (c *channelEnds[C]) add(token [channelTokenBytes]byte, conn C) bool {
 	return true
 }
 
-// get returns a channel; nil when there is none of the name.
+// get returns the channel with a token, or nil.
 func (c *channelEnds[C]) get(token [channelTokenBytes]byte) *channelEnd[C] {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.byToken[token]
 }
 
-// remove ends a channel.
+// remove closes a channel.
 func (c *channelEnds[C]) remove(token [channelTokenBytes]byte) {
 	c.mu.Lock()
 	e := c.byToken[token]
@@ -51,7 +50,7 @@ func (c *channelEnds[C]) remove(token [channelTokenBytes]byte) {
 	}
 }
 
-// close ends all channels, and takes no more.
+// close closes all channels and rejects new ones.
 func (c *channelEnds[C]) close() {
 	c.mu.Lock()
 	all := c.byToken

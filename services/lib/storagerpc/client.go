@@ -19,18 +19,18 @@ import (
 )
 
 const (
-	// defaultBulkConnections and defaultBulkBytes were measured: bulk on the connection of small requests makes those many
-	// times slower, and a third bulk connection gains nothing.
+	// defaultBulkConnections and defaultBulkBytes were measured: sharing a connection with bulk traffic makes small requests
+	// many times slower, and a third bulk connection gains nothing.
 	defaultBulkConnections = 2
 	defaultBulkBytes       = 64 << 10
 
-	// answerGrace is what a node may take longer than the time it was given before it counts as lost.
+	// answerGrace is how far a node may overrun a request's timeout before it is presumed lost.
 	answerGrace = 10 * time.Second
 	// watchInterval is how often a client looks for answers that are overdue.
 	watchInterval = time.Second
 )
 
-// Dialer makes connections for record batches; *transport.Dialer is one.
+// Dialer creates connections for record batches; *transport.Dialer is one.
 type Dialer interface {
 	DialData(address string) (*grpc.ClientConn, error)
 }
@@ -54,7 +54,7 @@ type Client struct {
 	config  ClientConfig
 	conns   []transport.Conn
 	control storagev1.StorageClient
-	// small is for calls that are small and come often: they share a stream.
+	// small is for small, frequent calls, which share a stream.
 	small    storagev1.StorageClient
 	appends  *appender
 	fetches  []*fetchLane
@@ -103,7 +103,7 @@ func NewClient(address string, config ClientConfig) (*Client, error) {
 	return c, nil
 }
 
-// Close breaks the connections. Appends that may have reached the node fail with OutcomeUnknown.
+// Close closes the connections. Appends that may have reached the node fail with OutcomeUnknown.
 func (c *Client) Close() error {
 	var err error
 	c.closing.Do(func() {
@@ -121,7 +121,8 @@ func (c *Client) Close() error {
 	return err
 }
 
-// channel returns the channel for files, which is opened with a stream when the node is on this machine; renew is set then.
+// channel returns the file channel. If the node is on this machine, the channel is opened along with a stream, which sets
+// renew.
 func (c *Client) channel(renew bool) *fileChannel {
 	present := c.files.Load()
 	if !renew || present.alive() {
@@ -129,7 +130,7 @@ func (c *Client) channel(renew bool) *fileChannel {
 	}
 	opened, err := dialFiles(c.address, c.config.Identity, c.config.Descriptors)
 	if err != nil {
-		return nil // the usual case: the node is elsewhere
+		return nil // the usual case: the node is on another machine
 	}
 	if !c.files.CompareAndSwap(present, opened) {
 		opened.close()
@@ -147,7 +148,7 @@ func (c *Client) closeConns() error {
 	return errors.Join(errs...)
 }
 
-// watch ends what the node has left unanswered for too long.
+// watch expires requests that the node has left unanswered for too long.
 func (c *Client) watch(ctx context.Context) {
 	defer close(c.stopped)
 	ticks := time.NewTicker(watchInterval)
@@ -162,8 +163,8 @@ func (c *Client) watch(ctx context.Context) {
 	}
 }
 
-// Append sends record batches to the node. A partition whose batches never left this process fails with
-// NotLeaderOrFollower; one whose connection was lost meanwhile fails so too, with OutcomeUnknown.
+// Append sends record batches to the node. A partition whose batches never left this process fails with NotLeaderOrFollower;
+// one whose connection was lost in flight gets the same error, with OutcomeUnknown.
 func (c *Client) Append(req *storage.AppendRequest, done func(*storage.AppendResult)) {
 	c.appends.submit(req, done)
 }

@@ -10,7 +10,7 @@ import (
 	"chancery.example/chancery.git/services/lib/transport"
 )
 
-// fetchFrame is a FetchFrame: a fetch, or the wish to have the answer to an earlier one at once.
+// fetchFrame is a FetchFrame: a fetch, or a request to complete an earlier one immediately.
 type fetchFrame struct {
 	id     uint64
 	cancel bool
@@ -108,7 +108,7 @@ func (f *fetchFrame) number(field protowire.Number, v uint64) error {
 	return nil
 }
 
-// session is the session of the fetch, which one of its fields has shown to have one.
+// session returns the fetch's session, creating it when the first session field is decoded.
 func (f *fetchFrame) session() *storage.FetchSession {
 	if f.req.Session == nil {
 		f.req.Session = &storage.FetchSession{}
@@ -190,22 +190,22 @@ type fetchResultFrame struct {
 	last       bool
 	err        errcode.Code
 	partitions []partitionPart
-	// payload is the records of the partitions of a frame on its way out; in one that came in, each part has its own.
+	// payload holds the records of all partitions in an outgoing frame; in an incoming frame, each part holds its own.
 	payload mem.BufferSlice
 }
 
-// partitionPart is what a frame has of a partition.
+// partitionPart is the portion of a partition's result in one frame.
 type partitionPart struct {
 	storage.FetchPartitionResult
 	size int32
 	more bool
-	// regions are where the records are in files that were passed.
+	// regions locate the records in passed files.
 	regions []passedRegion
 }
 
 var _ transport.Message = (*fetchResultFrame)(nil)
 
-// MarshalBuffers returns the payload away with the frame.
+// MarshalBuffers encodes the frame and transfers ownership of the payload.
 func (f *fetchResultFrame) MarshalBuffers() (mem.BufferSlice, error) {
 	header := 40
 	for i := range f.partitions {
@@ -281,7 +281,7 @@ func (f *fetchResultFrame) UnmarshalBuffers(data mem.BufferSlice) error {
 	return f.share(payload)
 }
 
-// share gives each part its records.
+// share splits the payload among the parts.
 func (f *fetchResultFrame) share(payload mem.BufferSlice) error {
 	c := cursor{buffers: payload, left: payload.Len()}
 	total := 0

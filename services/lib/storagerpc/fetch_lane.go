@@ -14,7 +14,7 @@ import (
 
 const (
 	cancelGrace = 500 * time.Millisecond
-	// fetchGrace is what a node may take longer than a fetch's own wait; Kafka's replica.socket.timeout.ms.
+	// fetchGrace is how far a node may overrun a fetch's maximum wait; Kafka's replica.socket.timeout.ms.
 	fetchGrace = 30 * time.Second
 )
 
@@ -22,9 +22,9 @@ const (
 type fetchLane struct {
 	ctx context.Context
 	rpc storagev1.StorageClient
-	// channel returns the channel for files, if there is one; with a new stream it is looked for again.
+	// channel returns the channel for files, if there is one; each new stream tries to open it again.
 	channel func(renew bool) *fileChannel
-	// cancelGrace is how long a cancelled fetch waits for what the node has by then.
+	// cancelGrace is how long a cancelled fetch waits for the node's partial result.
 	cancelGrace time.Duration
 	// receivers are the receiving goroutines of all streams.
 	receivers sync.WaitGroup
@@ -36,7 +36,7 @@ type fetchLane struct {
 	stream *fetchStream
 }
 
-// fetchStream is one Fetch stream and what is unanswered on it.
+// fetchStream is one Fetch stream and its in-flight fetches.
 type fetchStream struct {
 	lane *fetchLane
 	grpc storagev1.Storage_FetchClient
@@ -44,20 +44,20 @@ type fetchStream struct {
 	sending sync.Mutex
 	cancel  context.CancelFunc
 
-	// mu guards what follows.
+	// mu guards the fields below.
 	mu sync.Mutex
 	// unanswered is nil once the stream is broken.
 	unanswered map[uint64]*fetchCall
 	nextID     uint64
 }
 
-// fetchCall is a fetch that waits for its answer. Its result belongs to the stream until done is closed, or until
-// the fetch has taken itself off the stream.
+// fetchCall is a fetch that waits for its answer. Its result belongs to the stream until done is closed, or until the fetch has
+// removed itself from the stream.
 type fetchCall struct {
 	result *storage.FetchResult
-	// regions are where records are in passed files, by the partition's place in the result.
+	// regions locate records in passed files, keyed by the partition's index in the result.
 	regions map[int][]passedRegion
-	// open says that the records of the last partition continue in the next frame.
+	// open means that the records of the last partition continue in the next frame.
 	open bool
 	err  error
 	done chan struct{}
@@ -67,7 +67,7 @@ func newFetchLane(ctx context.Context, rpc storagev1.StorageClient, channel func
 	return &fetchLane{ctx: ctx, rpc: rpc, channel: channel, cancelGrace: cancelGrace}
 }
 
-// close waits for the streams to end, which they do with the lane's context.
+// close waits for the streams to end, which happens when the lane's context is cancelled.
 func (l *fetchLane) close() {
 	l.opening.Lock()
 	defer l.opening.Unlock()
@@ -114,7 +114,7 @@ func (l *fetchLane) fetch(ctx context.Context, req *storage.FetchRequest) (*stor
 	return call.result, nil
 }
 
-// wait waits for the answer. When the context ends it asks the node for what is there.
+// wait waits for the response. If the context is cancelled, it asks the node to return what it has.
 func (s *fetchStream) wait(ctx context.Context, id uint64, call *fetchCall, req *storage.FetchRequest) error {
 	overdue := time.NewTimer(time.Duration(max(0, req.MaxWaitMs))*time.Millisecond + fetchGrace)
 	defer overdue.Stop()
@@ -172,7 +172,7 @@ func (l *fetchLane) current() *fetchStream {
 	return l.stream
 }
 
-// register makes a call known before it is sent; the call is nil when the stream has broken.
+// register records a call before it is sent; the call is nil when the stream has broken.
 func (s *fetchStream) register(partitions int) (uint64, *fetchCall) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -188,7 +188,7 @@ func (s *fetchStream) register(partitions int) (uint64, *fetchCall) {
 	return s.nextID, call
 }
 
-// abandon takes a call off the stream and frees what has come for it.
+// abandon removes a call from the stream and frees anything received for it.
 func (s *fetchStream) abandon(id uint64, call *fetchCall) {
 	s.mu.Lock()
 	delete(s.unanswered, id)
@@ -202,7 +202,7 @@ func (s *fetchStream) send(frame *fetchFrame) error {
 	return s.grpc.SendMsg(frame)
 }
 
-// receive takes results until the stream ends, and then fails what is unanswered on it.
+// receive reads results until the stream ends, then fails its in-flight fetches.
 func (s *fetchStream) receive() {
 	var frame fetchResultFrame
 	var err error

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// chunkBytes is how many bytes of records one frame of an answer has at most. Larger frames would only take more
-	// memory and hold others up; splitting further costs.
+	// chunkBytes is the maximum number of record bytes in one response frame. Larger frames would only use more memory and
+	// delay others; smaller ones add overhead.
 	chunkBytes = 1 << 20
 	// chunkSlots is how many chunks of one stream may be in memory: one is read while another is sent. It bounds what a
 	// reader that has stopped reading can hold.
@@ -40,7 +40,7 @@ func (s *Server) Fetch(stream grpc.BidiStreamingServer[storagev1.FetchFrame, sto
 	select {
 	case err = <-received:
 	case <-s.closing:
-		// The answers to what waits would be empty; readers ask again elsewhere.
+		// Pending fetches would return nothing; readers retry elsewhere.
 		err = errClosing
 	}
 	cancel()
@@ -60,11 +60,11 @@ type fetchServer struct {
 	mu       sync.Mutex
 	finished bool
 	running  sync.WaitGroup
-	// cancels are of the fetches that the node has not answered.
+	// cancels holds the cancel functions of the fetches that the node has not answered.
 	cancels map[uint64]context.CancelFunc
 }
 
-// finish waits for the fetches to end, and lets none begin.
+// finish rejects new fetches and waits for running ones.
 func (f *fetchServer) finish() {
 	f.mu.Lock()
 	f.finished = true
@@ -151,13 +151,13 @@ func (f *fetchServer) sendResult(id uint64, result *storage.FetchResult, files f
 	}
 }
 
-// chunker cuts a result into frames. It reads the records of files as it goes.
+// chunker splits a result into frames. It reads file-backed records as it goes.
 type chunker struct {
 	partitions []storage.FetchPartitionResult
-	// partition is the one in progress, offset how many bytes of its records have been cut off already.
+	// partition is the one in progress, offset how many bytes of its records are in earlier chunks.
 	partition int
 	offset    int
-	// passed is where the records of partitions are that were passed in files; nil when none were.
+	// passed locates each partition's records in passed files; nil if no files were passed.
 	passed [][]passedRegion
 }
 
@@ -199,7 +199,7 @@ func (c *chunker) next(frame *fetchResultFrame, pool *transport.Pool) error {
 	return from.read(frame, pool, chunkBytes-room)
 }
 
-// read fills the payload of a frame that begins where the chunker stands: references to buffers, and one new buffer for
+// read fills the payload of a frame that begins at the chunker's position: references to buffers, and one new buffer for
 // everything that comes from files.
 func (c *chunker) read(frame *fetchResultFrame, pool *transport.Pool, total int) error {
 	if total == 0 {
@@ -248,7 +248,7 @@ func (c *chunker) read(frame *fetchResultFrame, pool *transport.Pool, total int)
 	return nil
 }
 
-// skip is how many bytes of a frame's partition have been sent before: only the first can have been begun.
+// skip is how many bytes of a frame's partition were already sent: only the first can be partly sent.
 func (c *chunker) skip(i int) int {
 	if i == 0 {
 		return c.offset

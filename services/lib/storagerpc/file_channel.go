@@ -12,22 +12,22 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
-// A node and its client on one machine share the machine's page cache. The client then gets the records of a fetch as open files
-// (storage.FileRegion), which it sends on as a node in its own process would; they do not pass through the streams at all. The
-// files travel over a unix socket beside the streams, from one process of a user to another of the same user.
+// A node and its client on one machine share the machine's page cache. The client then gets the records of a fetch as open
+// files (storage.FileRegion), which it forwards as it would for an in-process node; they do not pass through the streams at
+// all. The files travel over a unix socket alongside the streams, between processes of the same user.
 //
-// A client that has such a channel says so in each fetch, with a number for what it expects there. The node passes the files
-// first and then answers on the stream, saying which part of which file each partition's records are. Whenever anything is in
-// the way the records go over the stream instead.
+// A client that has such a channel says so in each fetch, with a number that identifies the expected files. The node passes the
+// files first and then answers on the stream, with the file regions of each partition's records. If anything goes wrong, the
+// records go over the stream instead.
 
 const (
-	// channelTokenBytes is the length of a channel's name, which is random.
+	// channelTokenBytes is the length of a channel's random token.
 	channelTokenBytes = 16
-	// minPassedBytes is below how many bytes of a partition's records the handling of a file costs more than it saves.
+	// minPassedBytes is the size of a partition's records below which passing a file costs more than it saves.
 	minPassedBytes = 64 << 10
 	// maxPassedFiles is how many files are passed for one fetch; the system's limit for one message is 253.
 	maxPassedFiles = 64
-	// passTimeout bounds the passing, and the wait for files that were announced.
+	// passTimeout bounds both sending files and waiting for announced ones.
 	passTimeout = 5 * time.Second
 )
 
@@ -37,10 +37,10 @@ type passedRegion struct {
 	offset, length int64
 }
 
-// errNoFiles means that the files of a fetch did not come.
+// errNoFiles means that the files of a fetch did not arrive.
 var errNoFiles = errcode.NetworkException.Wrap(errors.New("the files passed by the storage node did not arrive"))
 
-// fileChannel is a client's end: it takes files and keeps them for the fetches that expect them.
+// fileChannel is a client's end: it receives files and keeps them for the fetches that expect them.
 type fileChannel struct {
 	token [channelTokenBytes]byte
 	conn  passConn
@@ -63,7 +63,7 @@ func newFileChannel(token [channelTokenBytes]byte, conn passConn, budget *fdbudg
 	return &fileChannel{token: token, conn: conn, budget: budget, expected: map[uint64]*expectedFiles{}}
 }
 
-// alive reports whether there is a channel that works.
+// alive reports whether there is a working channel.
 func (c *fileChannel) alive() bool {
 	if c == nil {
 		return false
@@ -88,7 +88,7 @@ func (c *fileChannel) expect() uint64 {
 	return c.next
 }
 
-// forget closes what has come, or will come, for a fetch that has not claimed it.
+// forget closes a fetch's unclaimed files, including any that arrive later.
 func (c *fileChannel) forget(id uint64) {
 	if c == nil || id == 0 {
 		return
@@ -102,7 +102,7 @@ func (c *fileChannel) forget(id uint64) {
 	}
 }
 
-// claim gives the files of a fetch, for which it waits a moment: they come on another socket than their announcement.
+// claim returns a fetch's files, waiting briefly because they and their announcement arrive on different sockets.
 func (c *fileChannel) claim(ctx context.Context, id uint64) ([]passedFile, error) {
 	c.mu.Lock()
 	e := c.expected[id]
@@ -125,7 +125,7 @@ func (c *fileChannel) claim(ctx context.Context, id uint64) ([]passedFile, error
 	return e.files, nil
 }
 
-// receive takes files until the channel ends.
+// receive receives files until the channel closes.
 func (c *fileChannel) receive() {
 	for {
 		id, files, err := c.conn.receive()
@@ -156,7 +156,7 @@ func (c *fileChannel) admit(files []passedFile) []passedFile {
 		n++
 	}
 	for _, f := range files[n:] {
-		_ = f.Close() // only read from
+		_ = f.Close() // read-only
 	}
 	return files[:n]
 }
@@ -164,11 +164,11 @@ func (c *fileChannel) admit(files []passedFile) []passedFile {
 func (c *fileChannel) drop(files []passedFile) {
 	for _, f := range files {
 		c.budget.Release(fdbudget.Pinned)
-		_ = f.Close() // only read from
+		_ = f.Close() // read-only
 	}
 }
 
-// close ends the channel. Fetches that wait for files continue waiting until their timeout has expired, and are then asked again.
+// close closes the channel. Fetches waiting for files keep waiting until they time out, and are then retried.
 func (c *fileChannel) close() {
 	c.mu.Lock()
 	c.closed = true
@@ -181,7 +181,7 @@ func (c *fileChannel) close() {
 	}
 }
 
-// attach gives the partitions of a result their records, which are in passed files.
+// attach attaches the records in passed files to a result's partitions.
 func (c *fileChannel) attach(ctx context.Context, id uint64, res *storage.FetchResult, regions map[int][]passedRegion) error {
 	if len(regions) == 0 {
 		c.forget(id)
@@ -219,7 +219,7 @@ func (c *fileChannel) attach(ctx context.Context, id uint64, res *storage.FetchR
 	return nil
 }
 
-// sharedFile is a passed file that several regions of a result are in.
+// sharedFile is a passed file shared by several regions of a result.
 type sharedFile struct {
 	file    passedFile
 	channel *fileChannel

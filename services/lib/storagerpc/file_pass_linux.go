@@ -14,13 +14,13 @@ import (
 	"chancery.example/chancery.git/services/lib/mtls"
 )
 
-// channelName is the name of the socket, in the machine's (the network namespace's) list of abstract ones, that the node at an
-// address listens on.
+// channelName returns the abstract unix socket that the node at an address listens on. Such names are scoped to the network
+// namespace.
 func channelName(address string) *net.UnixAddr {
 	return &net.UnixAddr{Name: "@chancery/" + address, Net: "unixpacket"}
 }
 
-// unixPass is a passConn on a unix socket, which keeps messages apart.
+// unixPass is a passConn on a unix socket, which preserves message boundaries.
 type unixPass struct{ *net.UnixConn }
 
 func (u unixPass) send(id uint64, files []passedFile) error {
@@ -58,7 +58,7 @@ func (u unixPass) receive() (id uint64, files []passedFile, err error) {
 	}
 	if n != len(message) || flags&unix.MSG_CTRUNC != 0 {
 		for _, f := range files {
-			_ = f.Close() // only read from
+			_ = f.Close() // read-only
 		}
 		return 0, nil, errors.New("truncated file descriptor message")
 	}
@@ -74,14 +74,14 @@ func dialFiles(address string, id *mtls.Identity, budget *fdbudget.Budget) (*fil
 	return newFileChannel(token, unixPass{conn}, budget), nil
 }
 
-// listenFiles takes clients' channels until the context ends.
+// listenFiles accepts clients' channels until the context is cancelled.
 func (c *fileChannels) listenFiles(ctx context.Context, address string, id *mtls.Identity) error {
 	return listenSamePeer(ctx, channelName(address), id, func(conn *net.UnixConn, token [channelTokenBytes]byte) {
 		if !c.add(token, unixPass{conn}) {
-			_ = conn.Close() // nothing was said on it
+			_ = conn.Close() // nothing was sent on it
 			return
 		}
-		_, _ = conn.Read(token[:1]) // a client sends nothing more, so this ends with the channel
+		_, _ = conn.Read(token[:1]) // a client sends nothing more, so this blocks until the channel closes
 		c.remove(token)
 	})
 }

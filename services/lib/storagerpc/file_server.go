@@ -11,18 +11,18 @@ type passedFile = *os.File
 
 // passConn passes open files between two processes of one machine.
 type passConn interface {
-	// send passes files under a number. It does not wait for long.
+	// send passes files, tagged with an id. It blocks only briefly.
 	send(id uint64, files []passedFile) error
 	// receive waits for the next files. They belong to the caller.
 	receive() (id uint64, files []passedFile, err error)
 	Close() error
 }
 
-// fileChannels are the node's ends of the channels of its clients.
+// fileChannels are the node's ends of its clients' channels.
 type fileChannels struct{ channelEnds[passConn] }
 
-// pass passes the files of a result to the client that expects them, and gives for each partition where its records are; nil for those
-// whose records go over the stream.
+// pass passes the files of a result to the client that expects them, and returns each partition's regions; nil for those whose
+// records go over the stream.
 func (c *fileChannels) pass(to fileTarget, partitions []storage.FetchPartitionResult) [][]passedRegion {
 	if to.number == 0 {
 		return nil
@@ -56,7 +56,7 @@ func (c *fileChannels) pass(to fileTarget, partitions []storage.FetchPartitionRe
 	return regions
 }
 
-// fileTarget says where a client expects the files of a fetch; number 0 for nowhere.
+// fileTarget says where a client expects the files of a fetch; number 0 means that it expects none.
 type fileTarget struct {
 	token  [channelTokenBytes]byte
 	number uint64

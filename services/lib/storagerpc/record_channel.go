@@ -16,26 +16,26 @@ import (
 	"chancery.example/chancery.git/services/lib/transport"
 )
 
-// A tiering instance and its client on one machine pass the records of large reads over a unix socket beside their gRPC
-// connection: a fifth of what the bytes cost in frames of 16 KiB with windows. The client opens the socket and names it; in each
-// read it says the name, and a number for what it expects there. The instance writes number, length and records, and
-// answers the call with how many bytes it has passed. Whenever anything is in the way the records are in the answer instead.
+// A tiering instance and its client on one machine pass the records of large reads over a unix socket alongside their gRPC
+// connection, at a fifth of the cost of flow-controlled 16 KiB frames. The client opens the socket and names it; each read
+// carries that name and a number that identifies the expected records. The instance writes number, length and records, and
+// answers the call with how many bytes it has passed. If anything goes wrong, the records go in the response instead.
 
 const (
-	// minPassedRecords is below how many bytes a second socket costs more than it saves.
+	// minPassedRecords is the size below which a second socket costs more than it saves.
 	minPassedRecords = 64 << 10
-	// recordPiece is the largest buffer that passed records come in.
+	// recordPiece is the largest buffer used to receive passed records.
 	recordPiece = 1 << 20
 	// recordHeader is the number and the length, big endian.
 	recordHeader = 16
-	// maxPassedRecords is above every read: a larger number is no length.
+	// maxPassedRecords exceeds the size of any read: a larger length is invalid.
 	maxPassedRecords = 1 << 30
 )
 
-// errNoRecords means that passed records did not come.
+// errNoRecords means that passed records did not arrive.
 var errNoRecords = errcode.NetworkException.Wrap(errors.New("the records sent by the tiering instance did not arrive"))
 
-// recordChannel is a client's end: it takes records and keeps them for the reads that expect them.
+// recordChannel is a client's end: it receives records and keeps them for the reads that expect them.
 type recordChannel struct {
 	token [channelTokenBytes]byte
 	conn  net.Conn
@@ -49,7 +49,7 @@ type recordChannel struct {
 
 // expectedRecords are the records of one read.
 type expectedRecords struct {
-	// taken says that they have begun to come.
+	// taken is set once they start arriving.
 	taken   bool
 	records storage.Buffers
 	came    chan struct{}
@@ -68,7 +68,7 @@ func (c *recordChannel) alive() bool {
 	return !c.closed
 }
 
-// expect returns a number for a read; 0 when nothing can come.
+// expect returns a number for a read; 0 when no records can arrive.
 func (c *recordChannel) expect() uint64 {
 	if c == nil {
 		return 0
@@ -83,7 +83,7 @@ func (c *recordChannel) expect() uint64 {
 	return c.next
 }
 
-// forget frees what has come, or will come, for a read that has not claimed it.
+// forget frees a read's unclaimed records, including any that arrive later.
 func (c *recordChannel) forget(number uint64) {
 	if number == 0 {
 		return
@@ -99,7 +99,7 @@ func (c *recordChannel) forget(number uint64) {
 	records.Free()
 }
 
-// claim returns the records of a read, for which it waits a moment: they may end after the answer that announces them.
+// claim returns a read's records, waiting briefly because they may finish arriving after the response that announces them.
 func (c *recordChannel) claim(ctx context.Context, number uint64, bytes int64) (storage.Buffers, error) {
 	c.mu.Lock()
 	e := c.expected[number]
@@ -126,7 +126,7 @@ func (c *recordChannel) claim(ctx context.Context, number uint64, bytes int64) (
 	return records, nil
 }
 
-// receive takes records until the channel ends.
+// receive reads records until the channel closes.
 func (c *recordChannel) receive() {
 	defer c.close()
 	var header [recordHeader]byte
@@ -146,7 +146,7 @@ func (c *recordChannel) receive() {
 		}
 		c.mu.Unlock()
 		if !wanted {
-			// Nobody waits any more, or never did.
+			// No read is waiting for these records.
 			if _, err := io.CopyN(io.Discard, c.conn, int64(bytes)); err != nil {
 				return
 			}
@@ -160,7 +160,7 @@ func (c *recordChannel) receive() {
 	}
 }
 
-// deliver hands records to the read that expects them, unless it has been given up meanwhile, or told by close that nothing comes.
+// deliver hands records to the read that expects them, unless it was abandoned or close has already failed it.
 func (c *recordChannel) deliver(number uint64, e *expectedRecords, records storage.Buffers) {
 	c.mu.Lock()
 	known := !c.closed && c.expected[number] == e
@@ -189,7 +189,7 @@ func (c *recordChannel) take(bytes int) (storage.Buffers, error) {
 	return records, nil
 }
 
-// close ends the channel, and the wait of those who expect records.
+// close closes the channel and wakes the reads waiting for records.
 func (c *recordChannel) close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -205,10 +205,10 @@ func (c *recordChannel) close() {
 	}
 }
 
-// recordChannels are the instance's ends of the channels of its clients.
+// recordChannels are the instance's ends of its clients' channels.
 type recordChannels struct{ channelEnds[net.Conn] }
 
-// pass writes records to the client that expects them, and reports whether it has. The records stay the caller's.
+// pass writes records to the client that expects them, and reports whether it did. The caller keeps ownership of the records.
 func (c *recordChannels) pass(name []byte, number uint64, records storage.Buffers) bool {
 	bytes := records.Len()
 	if number == 0 || len(name) != channelTokenBytes || bytes < minPassedRecords || bytes > maxPassedRecords {

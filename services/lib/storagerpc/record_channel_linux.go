@@ -26,15 +26,15 @@ func dialRecords(address string, pool *transport.Pool, id *mtls.Identity) (*reco
 	return newRecordChannel(token, conn, pool), nil
 }
 
-// listen takes clients' channels until the context ends.
+// listen accepts clients' channels until the context is cancelled.
 func (c *recordChannels) listen(ctx context.Context, address string, id *mtls.Identity) error {
 	return listenSamePeer(ctx, recordChannelName(address), id, func(conn *net.UnixConn, token [channelTokenBytes]byte) {
-		// A smaller buffer than asked for is good, too.
+		// A smaller buffer than requested is fine.
 		if conn.SetWriteBuffer(recordSocketBytes) != nil || !c.add(token, conn) {
-			_ = conn.Close() // nothing was said on it
+			_ = conn.Close() // nothing was sent on it
 			return
 		}
-		_, _ = conn.Read(make([]byte, 1)) // a client sends nothing more, so this ends with the channel
+		_, _ = conn.Read(make([]byte, 1)) // a client sends nothing more, so this blocks until the channel closes
 		c.remove(token)
 	})
 }

@@ -9,22 +9,22 @@ import (
 	"google.golang.org/grpc"
 )
 
-// resultQueue takes the results of one stream's appends from whoever has them, and sends what has queued up together.
+// resultQueue collects one stream's append results from any goroutine and sends them in batches.
 type resultQueue struct {
-	// wake has room for one signal that there is something to do.
+	// wake buffers one signal that there is something to do.
 	wake chan struct{}
 
 	mu    sync.Mutex
 	queue []numberedResult
-	// expected counts the appends that are with the node.
+	// expected counts the appends that the node is still processing.
 	expected int
-	// finishing says that no more appends come; the sender ends when none is expected.
+	// finishing is set when no more appends will arrive; the sender exits once expected reaches zero.
 	finishing bool
 }
 
 func newResultQueue() *resultQueue { return &resultQueue{wake: make(chan struct{}, 1)} }
 
-// expect records that an append goes to the node; false means that the stream takes none any more.
+// expect records that an append goes to the node; false means that the stream no longer accepts appends.
 func (q *resultQueue) expect() bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -35,7 +35,7 @@ func (q *resultQueue) expect() bool {
 	return true
 }
 
-// put takes a result. It never blocks.
+// put queues a result. It never blocks.
 func (q *resultQueue) put(r numberedResult) {
 	q.mu.Lock()
 	q.queue = append(q.queue, r)
@@ -46,7 +46,7 @@ func (q *resultQueue) put(r numberedResult) {
 	}
 }
 
-// finish lets the sender end when everything is answered.
+// finish tells the sender to exit once every append is answered.
 func (q *resultQueue) finish() {
 	q.mu.Lock()
 	q.finishing = true
@@ -61,7 +61,7 @@ func (q *resultQueue) signal() {
 	}
 }
 
-// take gives up to a frame of results and whether the sender may end. The slice is lent until the next call.
+// take returns up to a frame of results and whether the sender may exit. The slice is valid until the next call.
 func (q *resultQueue) take(into []numberedResult) (results []numberedResult, over bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -74,11 +74,11 @@ func (q *resultQueue) take(into []numberedResult) (results []numberedResult, ove
 	return results, q.finishing && q.expected == 0
 }
 
-// send sends results until the stream is over or lost. The results of a lost stream are dropped by their next put.
+// send sends results until the stream ends or is lost. The results of a lost stream are dropped by the next put.
 func (q *resultQueue) send(stream grpc.ServerStream) error {
 	var frame appendResultFrame
 	for {
-		// The results that other goroutines are about to put here go out in the same frame.
+		// Yield so that results from other goroutines can join this frame.
 		runtime.Gosched()
 		var over bool
 		frame.results, over = q.take(frame.results)
@@ -100,7 +100,7 @@ func (q *resultQueue) send(stream grpc.ServerStream) error {
 	}
 }
 
-// endOfStream turns the regular end of a stream into no error.
+// endOfStream maps the normal end of a stream to nil.
 func endOfStream(err error) error {
 	if errors.Is(err, io.EOF) {
 		return nil

@@ -20,13 +20,12 @@ const defaultAppendBudget = 256 << 20
 
 // ServerConfig configures a Server.
 type ServerConfig struct {
-	// Pool is where the buffers that files are read into come from.
+	// Pool supplies the buffers for file reads.
 	Pool *transport.Pool
-	// AppendBudget bounds the bytes of unanswered appends of all clients; nil means one of 256 MiB. Followers' fetches, on
-	// which appends wait, take nothing from it.
+	// AppendBudget bounds the bytes of unanswered appends of all clients; nil means 256 MiB. Followers' fetches, on which
+	// appends wait, do not count against it.
 	AppendBudget *transport.Budget
-	// Address is the one under which clients reach the node. Those on the same machine then get records as open files; empty
-	// for none of that.
+	// Address is where clients reach the node. Those on the same machine then get records as open files; empty disables this.
 	Address string
 	// Identity authenticates the channel to a peer on this machine; nil without mutual TLS.
 	Identity *mtls.Identity
@@ -106,7 +105,7 @@ func (s *Server) Append(stream grpc.BidiStreamingServer[storagev1.AppendFrame, s
 	return errors.Join(err, <-sent)
 }
 
-// receiveAppends gives the node the appends of a stream, in order, until the client closes it.
+// receiveAppends passes a stream's appends to the node, in order, until the client closes it.
 func (s *Server) receiveAppends(stream grpc.ServerStream, results *resultQueue) error {
 	var frame appendFrame
 	for {

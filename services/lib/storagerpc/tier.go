@@ -17,15 +17,15 @@ import (
 	"chancery.example/chancery.git/services/lib/transport"
 )
 
-// TierRead is the answer to a read from the remote tier: the ReadResponse of proto/tiering/v1, with records that are not copied.
-// Whoever has received one releases its records.
+// TierRead is the answer to a read from the remote tier: the ReadResponse of proto/tiering/v1, with records that are not
+// copied. The receiver must release its records.
 type TierRead struct {
 	// Records are in buffers only.
 	Records             storage.Records
 	AbortedTransactions []storage.AbortedTransaction
 	// EndOffset is the offset after the last record.
 	EndOffset int64
-	// passed is how many bytes of records were passed beside the answer.
+	// passed is how many bytes of records were sent over the side channel.
 	passed int64
 }
 
@@ -44,10 +44,10 @@ func (r *TierRead) Truncate(end int64) {
 	r.Records, r.EndOffset = storage.Records{Buffers: mem.BufferSlice{mem.SliceBuffer(data[:keep])}}, end
 }
 
-// recordsField is the number of the records in a ReadResponse.
+// recordsField is the field number of the records in a ReadResponse.
 const recordsField = 1
 
-// MarshalBuffers gives the records away, behind the other fields.
+// MarshalBuffers encodes the records after the other fields and transfers ownership of them.
 func (r *TierRead) MarshalBuffers() (mem.BufferSlice, error) {
 	b := appendNumber(make([]byte, 0, 48+24*len(r.AbortedTransactions)), 3, uint64(r.EndOffset))
 	b = appendNumber(b, 4, uint64(r.passed))
@@ -66,7 +66,7 @@ func (r *TierRead) MarshalBuffers() (mem.BufferSlice, error) {
 	return append(mem.BufferSlice{mem.SliceBuffer(b)}, records...), nil
 }
 
-// UnmarshalBuffers reads an answer, whose records are then parts of the buffers.
+// UnmarshalBuffers decodes a response, whose records then reference the buffers.
 func (r *TierRead) UnmarshalBuffers(data mem.BufferSlice) error {
 	r.Records.Release()
 	*r = TierRead{}
@@ -101,7 +101,7 @@ func (r *TierRead) bytes(field protowire.Number, b []byte) error {
 	return nil
 }
 
-// ReadTier asks the tiering instance at the other end of a connection.
+// ReadTier reads from the tiering instance at the other end of a connection.
 func ReadTier(ctx context.Context, conn transport.Conn, req *tieringv1.ReadRequest) (*TierRead, error) {
 	var channel *recordChannel
 	if t, ok := conn.(*tierConn); ok && req.GetMaxBytes() >= minPassedRecords {
@@ -125,14 +125,14 @@ func ReadTier(ctx context.Context, conn transport.Conn, req *tieringv1.ReadReque
 		channel.forget(number)
 	}
 	if err != nil {
-		out.Records.Release() // they may have come before the error
+		out.Records.Release() // they may have arrived before the error
 		return nil, err
 	}
 	return out, nil
 }
 
-// TierDialer creates the channels to tiering instances: connections with a channel for records beside them, where the instance
-// is on this machine.
+// TierDialer creates the channels to tiering instances: connections with a side channel for records, if the instance is on this
+// machine.
 type TierDialer struct {
 	Dialer interface {
 		Dial(address string) (transport.Conn, error)
@@ -164,11 +164,11 @@ type tierConn struct {
 	mu      sync.Mutex
 	closed  bool
 	records *recordChannel
-	// dialled is when a channel was last looked for.
+	// dialled is the time of the last attempt to open a record channel.
 	dialled time.Time
 }
 
-// channelPause is how often a channel for records is looked for, which there is not when the instance is on another machine.
+// channelPause is the interval between attempts to open a record channel, which fail if the instance is on another machine.
 const channelPause = time.Second
 
 // channel returns the channel for records; nil when there is none.
@@ -184,14 +184,14 @@ func (c *tierConn) channel() *recordChannel {
 	c.dialled = time.Now()
 	opened, err := dialRecords(c.address, c.pool, c.identity)
 	if err != nil {
-		return nil // the usual case: the instance is elsewhere
+		return nil // the usual case: the instance is on another machine
 	}
 	c.records = opened
 	go opened.receive()
 	return opened
 }
 
-// Close stops the connection and the channel.
+// Close closes the connection and the channel.
 func (c *tierConn) Close() error {
 	c.mu.Lock()
 	c.closed = true
@@ -204,20 +204,20 @@ func (c *tierConn) Close() error {
 
 // Tiering is the service of a tiering instance.
 type Tiering interface {
-	// Read gives the records away.
+	// Read transfers ownership of the records to the caller.
 	Read(ctx context.Context, req *tieringv1.ReadRequest) (*TierRead, error)
 	FindOffset(ctx context.Context, req *tieringv1.FindOffsetRequest) (*tieringv1.FindOffsetResponse, error)
 }
 
-// TierServer offers a tiering instance to other processes.
+// TierServer exposes a tiering instance to other processes.
 type TierServer struct {
 	tiering Tiering
 	records recordChannels
 	stop    context.CancelFunc
 }
 
-// RegisterTiering offers a tiering instance. Clients on this machine that know it by the address get records over a unix socket;
-// an empty one is for none of that.
+// RegisterTiering registers a tiering instance. Clients on this machine that reach it at the given address get records over a
+// unix socket; an empty address disables this.
 func RegisterTiering(r grpc.ServiceRegistrar, t Tiering, address string, id *mtls.Identity, logger *slog.Logger) *TierServer {
 	s := &TierServer{tiering: t}
 	desc := grpc.ServiceDesc{
@@ -238,13 +238,13 @@ func RegisterTiering(r grpc.ServiceRegistrar, t Tiering, address string, id *mtl
 	return s
 }
 
-// Close stops the channels for records.
+// Close closes the record channels.
 func (s *TierServer) Close() {
 	s.stop()
 	s.records.close()
 }
 
-// Read asks the instance, and passes the records beside the answer where the client takes them there.
+// Read calls the instance and sends the records over the side channel if the client has one.
 func (s *TierServer) Read(ctx context.Context, req *tieringv1.ReadRequest) (*TierRead, error) {
 	out, err := s.tiering.Read(ctx, req)
 	if err != nil || !s.records.pass(req.GetRecordChannel(), req.GetRecordNumber(), out.Records.Buffers) {
@@ -255,7 +255,7 @@ func (s *TierServer) Read(ctx context.Context, req *tieringv1.ReadRequest) (*Tie
 	return out, nil
 }
 
-// FindOffset asks the instance.
+// FindOffset delegates to the instance.
 func (s *TierServer) FindOffset(ctx context.Context, req *tieringv1.FindOffsetRequest) (*tieringv1.FindOffsetResponse, error) {
 	return s.tiering.FindOffset(ctx, req)
 }

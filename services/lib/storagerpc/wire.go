@@ -11,7 +11,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// payloadField is the number of the payload in AppendFrame and FetchResultFrame.
+// payloadField is the field number of the payload in AppendFrame and FetchResultFrame.
 const payloadField = 15
 
 var (
@@ -22,17 +22,17 @@ var (
 	errSizes     = errors.New("sizes of the partitions do not add up to the payload")
 )
 
-// fields is what a frame does with the fields of its message. Fields whose wire type does not fit are unknown ones, as
-// protobuf has it, and are skipped before they come here.
+// fields receives the decoded fields of a message. As in protobuf, fields with an unexpected wire type count as unknown and are
+// skipped before they get here.
 type fields interface {
 	// number is called for a field that is a varint on the wire.
 	number(field protowire.Number, v uint64) error
-	// bytes is called for one with a length. b is only valid during the call.
+	// bytes is called for a length-delimited field. b is only valid during the call.
 	bytes(field protowire.Number, b []byte) error
 }
 
-// decodeFrame reads a message that lies in several buffers. It returns the field with the number of the payload, if that is not
-// 0, as references to them; the caller frees it, also after an error. The fields may come in any order.
+// decodeFrame decodes a message that spans several buffers. Unless payloadField is 0, it returns that field as references to
+// the buffers; the caller must free it, even on error. Fields may appear in any order.
 func decodeFrame(data mem.BufferSlice, payloadField protowire.Number, f fields) (payload mem.BufferSlice, err error) {
 	c := cursor{buffers: data, left: data.Len()}
 	for c.left > 0 {
@@ -62,7 +62,7 @@ func decodeFrame(data mem.BufferSlice, payloadField protowire.Number, f fields) 
 				return payload, errTruncated
 			}
 			if num == payloadField {
-				payload.Free() // the last one counts
+				payload.Free() // the last one wins
 				payload = c.references(int(n))
 				continue
 			}
@@ -70,7 +70,7 @@ func decodeFrame(data mem.BufferSlice, payloadField protowire.Number, f fields) 
 				return payload, err
 			}
 		default:
-			// No field of ours has another type; what is left is few bytes.
+			// None of our fields has any other wire type, and only a few bytes remain.
 			rest := cursor{buffers: c.buffers, index: c.index, offset: c.offset, left: c.left}
 			n := protowire.ConsumeFieldValue(num, kind, rest.contiguous(rest.left))
 			if n < 0 {
@@ -82,7 +82,7 @@ func decodeFrame(data mem.BufferSlice, payloadField protowire.Number, f fields) 
 	return payload, nil
 }
 
-// decodeNested reads a message that lies in one piece.
+// decodeNested decodes a contiguous message.
 func decodeNested(b []byte, f fields) error {
 	for len(b) > 0 {
 		num, kind, n := protowire.ConsumeTag(b)
@@ -126,7 +126,7 @@ func decodeNested(b []byte, f fields) error {
 // cursor walks over the bytes of several buffers.
 type cursor struct {
 	buffers mem.BufferSlice
-	// index and offset are where it stands, left is how many bytes are left in all.
+	// index and offset are the current position; left is the total number of bytes remaining.
 	index  int
 	offset int
 	left   int
@@ -145,7 +145,7 @@ func (c *cursor) current() []byte {
 	return nil
 }
 
-// advance moves over n bytes, of which there are enough.
+// advance skips n bytes, which must be available.
 func (c *cursor) advance(n int) {
 	c.left -= n
 	for n > 0 {
@@ -172,7 +172,7 @@ func (c *cursor) varint() (uint64, error) {
 	return v, nil
 }
 
-// copyTo fills dst, for which there are enough bytes.
+// copyTo fills dst. Enough bytes must be available.
 func (c *cursor) copyTo(dst []byte) int {
 	done := 0
 	for done < len(dst) {
@@ -184,7 +184,7 @@ func (c *cursor) copyTo(dst []byte) int {
 	return done
 }
 
-// contiguous returns the next n bytes in one piece, copied only when they lie in several buffers.
+// contiguous returns the next n bytes in one piece, copied only when they span several buffers.
 func (c *cursor) contiguous(n int) []byte {
 	if b := c.current(); n <= len(b) {
 		c.offset += n
@@ -196,8 +196,7 @@ func (c *cursor) contiguous(n int) []byte {
 	return out
 }
 
-// references returns the next n bytes as references to the buffers they lie in; never nil, so that "no bytes" and "nothing"
-// differ.
+// references returns the next n bytes as references to the underlying buffers; never nil, so that empty and absent differ.
 func (c *cursor) references(n int) mem.BufferSlice {
 	out := make(mem.BufferSlice, 0, c.span(n))
 	c.left -= n
@@ -210,7 +209,7 @@ func (c *cursor) references(n int) mem.BufferSlice {
 	return out
 }
 
-// span is how many buffers the next n bytes lie in.
+// span is how many buffers the next n bytes span.
 func (c *cursor) span(n int) int {
 	n -= len(c.current())
 	count := 1
@@ -221,8 +220,8 @@ func (c *cursor) span(n int) int {
 	return count
 }
 
-// appendNumber writes a varint field; zero is not written, as proto3 has it. Signed numbers that are not zigzag are
-// sign-extended to 64 bits by the conversion.
+// appendNumber writes a varint field; zero is omitted, as in proto3. Signed numbers that are not zigzag are sign-extended to 64
+// bits by the conversion.
 func appendNumber(b []byte, field protowire.Number, v uint64) []byte {
 	if v == 0 {
 		return b
@@ -254,8 +253,8 @@ func appendTopicID(b []byte, field protowire.Number, id uuid.UUID) []byte {
 	return append(append(b, byte(len(id))), id[:]...)
 }
 
-// openNested begins a message field; closeNested, given the returned mark, puts its length in place. Most are below 128
-// bytes, so one byte is kept free and the content moved when it takes more.
+// openNested begins a message field; closeNested, given the returned mark, fills in its length. Most are below 128 bytes, so
+// one byte is reserved, and the content is shifted if the length needs more.
 func openNested(b []byte, field protowire.Number) (_ []byte, mark int) {
 	b = append(protowire.AppendTag(b, field, protowire.BytesType), 0)
 	return b, len(b)
