@@ -18,18 +18,18 @@ func NewBudget(bytes int64) *Budget {
 	return &Budget{total: bytes, sem: semaphore.NewWeighted(bytes)}
 }
 
-// Acquire waits for n bytes and returns how many were taken, which is what must be given back: a request for more than
-// there is at all takes everything, so that it runs alone instead of never.
+// Acquire waits for n bytes and returns the number acquired, which the caller must release. A request larger than the whole
+// budget acquires all of it, so that it runs alone instead of blocking forever.
 func (b *Budget) Acquire(ctx context.Context, n int64) (int64, error) {
 	n = min(n, b.total)
 	return n, b.sem.Acquire(ctx, n)
 }
 
-// TryAcquire takes n bytes, or what there is at all if that is less, and says false when it would have to wait.
+// TryAcquire acquires n bytes, capped at the whole budget. It returns false if it would have to wait.
 func (b *Budget) TryAcquire(n int64) (taken int64, ok bool) {
 	n = min(n, b.total)
 	return n, b.sem.TryAcquire(n)
 }
 
-// Release gives n bytes back.
+// Release returns n bytes to the budget.
 func (b *Budget) Release(n int64) { b.sem.Release(n) }

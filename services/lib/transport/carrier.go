@@ -18,16 +18,15 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// A frame takes what has queued up, to these limits; there is no timer.
+// A frame carries whatever is queued, up to these limits; there is no linger timer.
 const (
 	maxFrameCalls = 256
 	maxFrameBytes = 512 << 10
 )
 
-// Carried makes the unary calls of a connection share one stream, in which calls that come at the same time share a frame: a
-// call by itself costs ten times more. Errors are those of a plain call, Unsent and Answered among them. Streams stay plain. A
-// channel within the process is given back as it is, and a server of an older release, which does not know the stream, gets plain
-// calls.
+// Carried multiplexes a connection's unary calls over one stream, where concurrent calls share a frame: a standalone call costs
+// ten times more. Errors behave as for a plain call, including Unsent and Answered. Streaming calls are unaffected. An
+// in-process channel is returned unchanged, and a server from an older release that lacks the stream gets plain calls.
 func Carried(conn Conn) Conn {
 	if _, ok := conn.(*Channel); ok {
 		return conn
@@ -37,11 +36,11 @@ func Carried(conn Conn) Conn {
 	return c
 }
 
-// carrier is a connection with the stream that is in use.
+// carrier is a connection and its current stream.
 type carrier struct {
 	Conn
 	calls  transportv1.CallsClient
-	ctx    context.Context // ends with Close; it is not a call's
+	ctx    context.Context // cancelled by Close; not tied to any call
 	cancel context.CancelFunc
 
 	// plain means that the server does not carry calls.
@@ -71,7 +70,7 @@ type carriedAnswer struct {
 
 // carrierStream is one Carry stream. One goroutine opens it and sends, one receives.
 type carrierStream struct {
-	// wake has room for one signal that there is something to send.
+	// wake buffers one signal that there is something to send.
 	wake chan struct{}
 
 	mu        sync.Mutex
@@ -79,7 +78,7 @@ type carrierStream struct {
 	cancelled []uint64
 	pending   map[uint64]*carriedCall
 	lastID    uint64
-	// broken is set once the stream has ended: nothing may be put on it any more.
+	// broken is set once the stream has ended: it accepts no more calls.
 	broken bool
 }
 
@@ -125,7 +124,7 @@ func protoMessages(args, reply any) (in, out proto.Message, err error) {
 	return in, out, nil
 }
 
-// read returns what was answered.
+// read decodes the reply.
 func (a carriedAnswer) read(ctx context.Context, out proto.Message) error {
 	if a.err != nil {
 		return a.err
@@ -143,12 +142,12 @@ func (a carriedAnswer) read(ctx context.Context, out proto.Message) error {
 	return FromStatus(ctx, status.ErrorProto(&st))
 }
 
-// errStopping is the failure of calls that a server has not taken any more.
+// errStopping is the error for calls that a stopping server did not accept.
 func errStopping() error {
 	return &lostError{errcode.NetworkException.Wrap(errors.New("the server is about to stop"))}
 }
 
-// Close breaks the connection.
+// Close closes the connection.
 func (c *carrier) Close() error {
 	c.cancel()
 	return c.Conn.Close()
@@ -167,7 +166,7 @@ func (c *carrier) enqueue(call *carriedCall) *carrierStream {
 	return c.stream
 }
 
-// put queues a call; false means that the stream takes none any more.
+// put queues a call; false means that the stream no longer accepts calls.
 func (s *carrierStream) put(call *carriedCall) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -238,7 +237,7 @@ func (s *carrierStream) run(ctx context.Context, calls transportv1.CallsClient) 
 				break
 			}
 			if stream.Send(frame) != nil {
-				// The receiving side sees the same end of the stream, and fails what is unanswered on it.
+				// The receiver also sees the stream end, and fails its in-flight calls.
 				cancel()
 				<-received
 				return
@@ -247,7 +246,7 @@ func (s *carrierStream) run(ctx context.Context, calls transportv1.CallsClient) 
 	}
 }
 
-// next makes a frame of what is queued; nil when nothing is.
+// next builds a frame from the queue; nil if the queue is empty.
 func (s *carrierStream) next() *transportv1.CallFrame {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -277,7 +276,7 @@ func (s *carrierStream) next() *transportv1.CallFrame {
 	return frame
 }
 
-// receive takes answers until the stream ends.
+// receive reads replies until the stream ends.
 func (s *carrierStream) receive(stream transportv1.Calls_CarryClient) {
 	for {
 		frame, err := stream.Recv()
@@ -296,7 +295,7 @@ func (s *carrierStream) receive(stream transportv1.Calls_CarryClient) {
 	}
 }
 
-// end fails what is unanswered. After an orderly end, or when the stream was never there, none of it was executed.
+// end fails the unanswered calls. After a graceful close, or if the stream never opened, none of them was executed.
 func (s *carrierStream) end(err error, untouched bool) {
 	if errors.Is(err, io.EOF) {
 		err = errStopping()

@@ -22,7 +22,7 @@ import (
 // carriedServices executes calls that share streams, on the services of a server.
 type carriedServices struct {
 	transportv1.UnimplementedCallsServer
-	// methods are those of all services by their full names. Services are registered before the server starts.
+	// methods holds the methods of all services, by full name. Services are registered before the server starts.
 	methods map[string]carriedMethod
 	options Options
 	// leaving is closed when the server is about to stop.
@@ -45,7 +45,7 @@ func (c *carriedServices) add(desc *grpc.ServiceDesc, impl any) {
 	}
 }
 
-// leave lets the streams end when everything that they have taken is answered.
+// leave tells the streams to end once all accepted calls are answered.
 func (c *carriedServices) leave() { c.once.Do(func() { close(c.leaving) }) }
 
 // Carry serves one stream.
@@ -85,11 +85,11 @@ type carriedCalls struct {
 	replies []*transportv1.Reply
 	// running holds the cancel functions of the calls in progress.
 	running map[uint64]context.CancelFunc
-	// finishing means that no more calls are taken.
+	// finishing means that no more calls are accepted.
 	finishing bool
 }
 
-// receive begins calls until the client sends no more.
+// receive starts calls until the client stops sending.
 func (s *carriedCalls) receive(stream transportv1.Calls_CarryServer) error {
 	for {
 		frame, err := stream.Recv()
@@ -100,7 +100,7 @@ func (s *carriedCalls) receive(stream transportv1.Calls_CarryServer) error {
 	}
 }
 
-// begin begins the calls of a frame, or refuses them when no more are taken.
+// begin starts a frame's calls, or rejects them if the stream no longer accepts any.
 func (s *carriedCalls) begin(frame *transportv1.CallFrame) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -141,7 +141,7 @@ func (s *carriedCalls) carryOut(ctx context.Context, call *transportv1.Call) {
 	s.mu.Unlock()
 }
 
-// call calls one method with a request in its wire form.
+// call invokes one method with an encoded request.
 func (c *carriedServices) call(ctx context.Context, name string, request []byte) ([]byte, error) {
 	m, ok := c.methods[name]
 	if !ok {
@@ -166,7 +166,7 @@ func (s *carriedCalls) signal() {
 	}
 }
 
-// finish lets the sender end when everything is answered.
+// finish tells the sender to exit once every call is answered.
 func (s *carriedCalls) finish() {
 	s.mu.Lock()
 	s.finishing = true
@@ -174,7 +174,7 @@ func (s *carriedCalls) finish() {
 	s.signal()
 }
 
-// next makes a frame of the replies that there are; over says that there will be no more.
+// next builds a frame from the queued replies; over means that no more will follow.
 func (s *carriedCalls) next() (frame *transportv1.ReplyFrame, over bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -193,10 +193,10 @@ func (s *carriedCalls) next() (frame *transportv1.ReplyFrame, over bool) {
 	return frame, false
 }
 
-// send sends replies until there will be no more, or the stream is lost.
+// send sends replies until the last one is sent or the stream is lost.
 func (s *carriedCalls) send(stream transportv1.Calls_CarryServer) error {
 	for {
-		// The replies that other goroutines are about to put here go out in the same frame.
+		// Yield so that replies from other goroutines can join this frame.
 		runtime.Gosched()
 		frame, over := s.next()
 		switch {

@@ -8,20 +8,20 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Message is a message that writes and reads its own wire form in buffers, without copying what it carries. The wire form
-// is that of the protobuf message it stands for, so either side may use the generated type instead.
+// Message is a message that encodes and decodes itself using buffers, without copying its payload. The wire format is that of
+// the protobuf message it stands for, so either side may use the generated type instead.
 type Message interface {
-	// MarshalBuffers returns the wire form and with it the ownership of the buffers: the message must drop its own
+	// MarshalBuffers returns the encoded message and transfers ownership of the buffers: the message must drop its own
 	// references, so that releasing it afterwards is harmless. On an error it still owns them.
 	MarshalBuffers() (mem.BufferSlice, error)
-	// UnmarshalBuffers reads the wire form. The buffers are freed when it returns; it takes references to what it keeps.
+	// UnmarshalBuffers decodes the message. The buffers are freed when it returns; it takes references to what it keeps.
 	UnmarshalBuffers(data mem.BufferSlice) error
 }
 
-// Encoded is a message in its wire form, for sending the same one to many receivers. It cannot be received into.
+// Encoded is a pre-encoded message, for sending the same one to many receivers. It cannot be received into.
 type Encoded []byte
 
-// MarshalBuffers returns the bytes themselves, which must not change any more.
+// MarshalBuffers returns the bytes themselves, which must not be modified afterwards.
 func (e Encoded) MarshalBuffers() (mem.BufferSlice, error) {
 	return mem.BufferSlice{mem.SliceBuffer(e)}, nil
 }
@@ -31,7 +31,7 @@ func (e Encoded) UnmarshalBuffers(mem.BufferSlice) error {
 	return fmt.Errorf("cannot receive into %T", e)
 }
 
-// NewCodec creates the codec "proto" that knows Message, and treats every other message as the stock codec does, with
+// NewCodec creates the "proto" codec, which supports Message, and treats every other message as the stock codec does, with
 // temporary buffers from pool.
 func NewCodec(pool *Pool) encoding.CodecV2 { return codec{pool: pool} }
 

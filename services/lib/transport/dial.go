@@ -28,18 +28,18 @@ const (
 	unixBuffer       = 128 << 10
 	unixSocketBuffer = 2 << 20
 
-	// messageSlack is what a message may be larger than the largest client request that it carries.
+	// messageSlack is how far a message may exceed the largest client request that it carries.
 	messageSlack = 1 << 20
 	// defaultMaxRequestBytes is Kafka's default of socket.request.max.bytes.
 	defaultMaxRequestBytes = 100 << 20
 
 	keepaliveTime    = 10 * time.Second
 	keepaliveTimeout = 5 * time.Second
-	// minPingInterval is how often a client may ping before a server takes it for an attack.
+	// minPingInterval is how often a client may ping before a server treats it as an attack.
 	minPingInterval = 5 * time.Second
 
-	// A lost connection is tried again soon: processes come back within a second or two, and nothing else works
-	// meanwhile. Each attempt is bounded, so that a host that swallows packets does not hold requests for long.
+	// Reconnect quickly: processes come back within a second or two, and nothing else works meanwhile. Each attempt is bounded,
+	// so that a host that drops packets does not stall requests for long.
 	redialBase    = 50 * time.Millisecond
 	redialMax     = time.Second
 	dialTimeout   = 3 * time.Second
@@ -49,9 +49,9 @@ const (
 	passthroughTo = "passthrough:///"
 )
 
-// Options are what both ends of a connection agree on. The zero value is good for plain connections.
+// Options are what both ends of a connection agree on. The zero value works for plain connections.
 type Options struct {
-	// Pool is where buffers of messages come from; nil makes a new one.
+	// Pool supplies message buffers; nil creates a new pool.
 	Pool *Pool
 	// MaxRequestBytes is the largest client request, which a message must be able to carry; 0 means Kafka's default of
 	// socket.request.max.bytes.
@@ -94,11 +94,11 @@ func NewDialer(o Options, local *Local) *Dialer {
 	return &Dialer{options: o.withDefaults(), local: local}
 }
 
-// Pool is where the buffers of the dialer's connections come from.
+// Pool returns the buffer pool of the dialer's connections.
 func (d *Dialer) Pool() *Pool { return d.options.Pool }
 
-// Dial makes a channel to an address. It does not wait for a connection: that is made when it is first needed, and again
-// when it is lost. A call made while there is none fails at once after a failed attempt, and Unsent says so of its error.
+// Dial creates a channel to an address without blocking: it connects on first use and reconnects as needed. After a failed
+// connection attempt, calls fail immediately while disconnected, with an error for which Unsent is true.
 func (d *Dialer) Dial(address string) (Conn, error) {
 	if name, ok := strings.CutPrefix(address, localScheme); ok {
 		if d.local == nil {
@@ -113,8 +113,8 @@ func (d *Dialer) Dial(address string) (Conn, error) {
 	return grpc.NewClient(passthroughTo+address, append(d.dialOptions(address, marking), grpc.WithStatsHandler(sentWatcher{}))...)
 }
 
-// DialData is Dial for record batches: it watches no call, which would cost allocations for each message, so Unsent is
-// false for all its errors. Services in the same process cannot be reached so: their contract is called directly.
+// DialData is Dial for record batches: it does not track calls, which would cost allocations for each message, so Unsent is
+// false for all its errors. Services in the same process cannot be reached this way: their interface is called directly.
 func (d *Dialer) DialData(address string) (*grpc.ClientConn, error) {
 	if _, _, err := splitAddress(address); err != nil {
 		return nil, err
@@ -150,7 +150,7 @@ func (d *Dialer) dialOptions(address string, marks callMarks) []grpc.DialOption 
 	}
 }
 
-// serverOptions are the same for a server that listens on an address.
+// serverOptions returns the matching options for a server that listens on an address.
 func (o Options) serverOptions(address string) []grpc.ServerOption {
 	maxBytes := o.MaxRequestBytes + messageSlack
 	streamWindow, connWindow, buffer := windows(address)
@@ -212,8 +212,8 @@ func dialNet(ctx context.Context, address string) (net.Conn, error) {
 	return conn, nil
 }
 
-// growUnixBuffers makes the socket buffers of a unix socket large enough for a window of data; the kernel's default of
-// about 200 KiB costs a wake-up for each few messages.
+// growUnixBuffers makes the socket buffers of a unix socket large enough for a window of data; the kernel's default of about
+// 200 KiB costs a wake-up every few messages.
 func growUnixBuffers(conn net.Conn) error {
 	u, ok := conn.(*net.UnixConn)
 	if !ok {
@@ -225,8 +225,8 @@ func growUnixBuffers(conn net.Conn) error {
 	return u.SetWriteBuffer(unixSocketBuffer)
 }
 
-// JoinAddress makes an address of a registered endpoint. Hosts that are whole addresses already, of unix sockets and of
-// services in the same process, have no port.
+// JoinAddress builds an address from a registered endpoint. Hosts that are already complete addresses (unix sockets and
+// in-process services) have no port.
 func JoinAddress(host string, port uint16) string {
 	if strings.HasPrefix(host, unixScheme) || strings.HasPrefix(host, localScheme) {
 		return host

@@ -23,7 +23,7 @@ func OnDisconnect(ctx context.Context, name string, f func(connection any)) (con
 	return c
 }
 
-// watchedConn is an accepted connection whose end is noticed.
+// watchedConn is an accepted connection that reports when it closes.
 type watchedConn struct {
 	net.Conn
 	addr *watchedAddr
@@ -33,7 +33,7 @@ func watched(c net.Conn) net.Conn {
 	return &watchedConn{Conn: c, addr: &watchedAddr{Addr: c.RemoteAddr(), watchers: map[string]func(){}}}
 }
 
-// RemoteAddr is the address by which gRPC lets handlers know the connection.
+// RemoteAddr returns the address by which gRPC handlers identify the connection.
 func (c *watchedConn) RemoteAddr() net.Addr { return c.addr }
 
 // Close closes the connection and notifies its watchers.

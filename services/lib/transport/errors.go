@@ -11,7 +11,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// hintedError adds to an error the address to ask instead.
+// hintedError annotates an error with the address to try instead.
 type hintedError struct {
 	error
 	address string
@@ -41,8 +41,8 @@ type unsentError struct{ error }
 
 func (e *unsentError) Unwrap() error { return e.error }
 
-// Unsent reports whether a call failed before any of it was written to a connection: then it may be repeated, whatever it
-// would have done. For all other failures of the transport the other side may have carried it out.
+// Unsent reports whether a call failed before any of it was written to a connection, so that it is safe to retry even if not
+// idempotent. After any other transport failure the peer may have executed it.
 func Unsent(err error) bool {
 	var u *unsentError
 	return errors.As(err, &u)
@@ -53,14 +53,14 @@ type lostError struct{ error }
 
 func (e *lostError) Unwrap() error { return e.error }
 
-// Answered reports whether err is the other side's own answer: it has decided, and nothing is left open.
+// Answered reports whether err is the peer's own response, so that the outcome is known.
 func Answered(err error) bool {
 	var l *lostError
 	return err != nil && !errors.As(err, &l)
 }
 
 // ToStatus turns a handler's error into a gRPC status with a KafkaError detail. It is for servers outside this package's
-// interceptors; those apply it by themselves.
+// interceptors; those apply it automatically.
 func ToStatus(err error) error {
 	if err == nil {
 		return nil
@@ -135,7 +135,7 @@ func FromStatus(ctx context.Context, err error) error {
 	}
 	switch st.Code() {
 	case codes.DeadlineExceeded:
-		// The other side may see the common deadline pass a moment before this one does.
+		// The peer may see the shared deadline expire slightly before this side does.
 		return &lostError{errcode.RequestTimedOut.Wrap(errors.Join(context.DeadlineExceeded, err))}
 	case codes.Canceled, codes.Unavailable, codes.Internal, codes.ResourceExhausted:
 		return &lostError{errcode.NetworkException.Wrap(err)}

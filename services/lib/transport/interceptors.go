@@ -14,7 +14,7 @@ import (
 // defaultCallTimeout is the deadline of unary calls whose caller set none.
 const defaultCallTimeout = 30 * time.Second
 
-// callMarks is the client side of a connection; watched says that a sentWatcher looks on.
+// callMarks is the client side of a connection; watched says that a sentWatcher is installed.
 type callMarks struct{ watched bool }
 
 // unaryClient gives each call a deadline, turns its status into a Kafka error and notes whether it was sent at all.
@@ -43,7 +43,7 @@ func (c callMarks) mark(ctx context.Context) (context.Context, *sentMark) {
 	return context.WithValue(ctx, sentKey{}, m), m
 }
 
-// withDefaultDeadline bounds a call that its caller did not bound.
+// withDefaultDeadline adds a deadline to a call that has none.
 func withDefaultDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return ctx, func() {}
@@ -51,7 +51,7 @@ func withDefaultDeadline(ctx context.Context) (context.Context, context.CancelFu
 	return context.WithTimeout(ctx, defaultCallTimeout)
 }
 
-// mappedClientStream is a client stream whose errors are Kafka's; io.EOF stays.
+// mappedClientStream is a client stream whose errors are Kafka's; io.EOF passes through.
 type mappedClientStream struct{ grpc.ClientStream }
 
 func (s mappedClientStream) SendMsg(m any) error { return s.mapped(s.ClientStream.SendMsg(m)) }
@@ -82,10 +82,10 @@ func (o Options) streamServer(srv any, ss grpc.ServerStream, info *grpc.StreamSe
 	return ToStatus(handle(srv, ss))
 }
 
-// sentKey finds the sentMark of a call in its context.
+// sentKey is the context key for a call's sentMark.
 type sentKey struct{}
 
-// sentMark notes that the headers of a call went out to a connection. A nil mark belongs to a call that nobody watches.
+// sentMark notes that the headers of a call went out to a connection. A nil mark belongs to an untracked call.
 type sentMark struct{ sent atomic.Bool }
 
 func (m *sentMark) classify(err error) error {

@@ -16,8 +16,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// Local holds the channels to the services of this process, by name. One Local belongs to one process (or, in tests, to
-// each process that a test plays).
+// Local holds the channels to the services of this process, by name. One Local belongs to one process (or, in tests, to each
+// process that a test simulates).
 type Local struct {
 	codec    encoding.CodecV2
 	mu       sync.Mutex
@@ -29,8 +29,8 @@ func NewLocal(pool *Pool) *Local {
 	return &Local{codec: NewCodec(pool), channels: map[string]*Channel{}}
 }
 
-// Channel is the channel of a name, the same one for every caller: the server registers its services on it, clients call
-// them through it, in any order. A call before the registration fails as one to a port where nobody listens.
+// Channel returns the named channel, the same one for every caller: the server registers its services on it, clients call them
+// through it, in any order. A call before registration fails like a call to a closed port.
 func (l *Local) Channel(name string) *Channel {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -45,8 +45,8 @@ func (l *Local) Channel(name string) *Channel {
 // LocalAddress is the address of a channel of a Local.
 func LocalAddress(name string) string { return localScheme + name }
 
-// Channel carries calls between services of one process without HTTP/2. Messages are copied, so that the ends share
-// nothing; errors are those that a network would show.
+// Channel carries calls between services of one process without HTTP/2. Messages are copied, so that the ends share nothing;
+// errors are the same as over a network.
 //
 // A unary call runs on the caller's goroutine and returns when the handler does: handlers must honor their context.
 type Channel struct {
@@ -66,7 +66,7 @@ var (
 	_ Conn                  = (*Channel)(nil)
 )
 
-// RegisterService offers a service on the channel, in place of an earlier one of the same name.
+// RegisterService registers a service on the channel, replacing any earlier one of the same name.
 func (c *Channel) RegisterService(desc *grpc.ServiceDesc, impl any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -158,8 +158,8 @@ func (c *Channel) NewStream(ctx context.Context, _ *grpc.StreamDesc, fullMethod 
 // localStreamDepth is how many messages may wait in each direction.
 const localStreamDepth = 16
 
-// localStream is what the two ends of a stream share. Messages travel in their wire form, since neither end knows the
-// type that the other receives into.
+// localStream is what the two ends of a stream share. Messages travel encoded, since neither end knows the type that the other
+// receives into.
 type localStream struct {
 	codec    encoding.CodecV2
 	client   context.Context
@@ -168,7 +168,7 @@ type localStream struct {
 	toServer chan mem.BufferSlice
 	toClient chan mem.BufferSlice
 	closing  sync.Once
-	// ended is closed when the handler has returned; err is what it returned, and is set before.
+	// ended is closed when the handler has returned; err is what it returned, and is set first.
 	ended chan struct{}
 	err   error
 }
@@ -194,7 +194,7 @@ func (s localClientStream) CloseSend() error {
 	return nil
 }
 
-// SendMsg returns io.EOF when the handler has ended, as gRPC does; RecvMsg then tells why.
+// SendMsg returns io.EOF when the handler has returned, as gRPC does; RecvMsg then reports why.
 func (s localClientStream) SendMsg(m any) error {
 	select {
 	case <-s.ended:
@@ -225,7 +225,7 @@ func (s localClientStream) RecvMsg(m any) error {
 		return FromStatus(s.client, ToStatus(s.client.Err()))
 	case <-s.ended:
 	}
-	// The handler is gone, but what it sent before is still to be read.
+	// The handler has returned, but messages that it sent may still be unread.
 	select {
 	case data := <-s.toClient:
 		return s.receive(data, m)

@@ -15,8 +15,8 @@ const (
 	poisonByte   = 0xdb
 )
 
-// Pool lends byte buffers, one sync.Pool for each power of two from 1 KiB to 8 MiB. Buffers are not zeroed: whoever gets
-// one writes all of it before showing it to anyone. Larger buffers are allocated and left to the garbage collector.
+// Pool lends byte buffers, one sync.Pool for each power of two from 1 KiB to 8 MiB. Buffers are not zeroed: the caller must
+// overwrite all of a buffer before exposing it. Larger buffers are allocated and left to the garbage collector.
 //
 // A Pool is a mem.BufferPool, so gRPC itself and mem.NewBuffer can use it.
 type Pool struct {
@@ -30,8 +30,8 @@ var _ mem.BufferPool = (*Pool)(nil)
 // NewPool creates a pool.
 func NewPool() *Pool { return &Pool{} }
 
-// NewDebugPool creates a pool that overwrites what is put back, so that a use after the last Free shows, and counts what
-// is lent. It is for tests.
+// NewDebugPool creates a pool that overwrites returned buffers, to expose any use after the last Free, and counts outstanding
+// ones. It is for tests.
 func NewDebugPool() *Pool { return &Pool{debug: true} }
 
 // Get lends a buffer of the given length.
@@ -52,7 +52,7 @@ func (p *Pool) Get(length int) *[]byte {
 	return &b
 }
 
-// Put takes a buffer back. Buffers whose capacity is none of the pool's are left to the garbage collector.
+// Put returns a buffer to the pool. Buffers whose capacity matches no size class are left to the garbage collector.
 func (p *Pool) Put(b *[]byte) {
 	whole := (*b)[:cap(*b)]
 	if p.debug {
@@ -67,7 +67,7 @@ func (p *Pool) Put(b *[]byte) {
 	}
 }
 
-// Buffer lends a buffer as a reference-counted one, which goes back with its last Free. The caller writes to the slice
+// Buffer returns a reference-counted buffer, which goes back to the pool on its last Free. The caller writes to the slice
 // before it shares the buffer with anyone, and never after.
 //
 // Buffers of up to 1 KiB are ordinary memory: for them Ref and Free do nothing.
@@ -83,7 +83,7 @@ func (p *Pool) Buffer(length int) (mem.Buffer, []byte) {
 	return mem.NewBuffer(b, p), *b
 }
 
-// Outstanding is how many buffers are lent; only a debug pool counts them.
+// Outstanding is how many buffers are in use; only a debug pool counts them.
 func (p *Pool) Outstanding() int64 { return p.outstanding.Load() }
 
 // poolClass is the index of the smallest class that holds n bytes.

@@ -17,8 +17,8 @@ import (
 	"chancery.example/chancery.git/services/lib/fdbudget"
 )
 
-// Server listens on an address and serves the services registered on it, with gRPC's health service beside them. It is a
-// lifecycle.Service; services register before Start.
+// Server listens on an address and serves the services registered on it, plus gRPC's health service. It is a lifecycle.Service;
+// services register before Start.
 type Server struct {
 	address string
 	logger  *slog.Logger
@@ -95,8 +95,8 @@ func (s *Server) Address() string {
 	return ""
 }
 
-// Stop takes no more calls, waits for those in flight within the context's time, then breaks the rest. Long streams
-// last until their handlers end them, so services stop before their server.
+// Stop rejects new calls, waits for those in flight until the context expires, then aborts the rest. Long-lived streams last
+// until their handlers end them, so services stop before their server.
 func (s *Server) Stop(ctx context.Context) error {
 	s.serving.Store(false)
 	s.health.Shutdown()
@@ -116,7 +116,7 @@ func (s *Server) Stop(ctx context.Context) error {
 	}
 }
 
-// Failed reports an unexpected end of serving.
+// Failed reports that the server stopped unexpectedly.
 func (s *Server) Failed() <-chan error { return s.failed }
 
 // Ready is nil while the server accepts connections.
@@ -127,8 +127,8 @@ func (s *Server) Ready() error {
 	return nil
 }
 
-// removeStaleSocket removes the socket that an earlier process left behind: a unix socket outlives its listener. A socket
-// that someone answers on is left, and listening then fails.
+// removeStaleSocket removes the socket that an earlier process left behind: a unix socket outlives its listener. A socket that
+// still accepts connections is left alone, and listening then fails.
 func removeStaleSocket(path string) error {
 	info, err := os.Lstat(path)
 	if errors.Is(err, os.ErrNotExist) || err == nil && info.Mode()&os.ModeSocket == 0 {
@@ -143,7 +143,7 @@ func removeStaleSocket(path string) error {
 	return os.Remove(path)
 }
 
-// growingListener gives accepted unix sockets large buffers, and has the end of connections noticed.
+// growingListener gives accepted unix sockets large buffers, and watches connections for disconnects.
 type growingListener struct{ net.Listener }
 
 func (l growingListener) Accept() (net.Conn, error) {
