@@ -8,7 +8,7 @@ import (
 // Op is an operation that can be made to fail.
 type Op string
 
-// The operations that a Faulty file system asks about.
+// The operations that a Faulty file system can fail.
 const (
 	OpOpen     Op = "open"
 	OpRead     Op = "read"
@@ -102,7 +102,7 @@ func (f faultyFile) ReadAt(p []byte, off int64) (int, error) {
 
 func (f faultyFile) WriteAt(p []byte, off int64) (int, error) {
 	if err := f.inject(OpWrite, f.name); err != nil {
-		n, _ := f.File.WriteAt(p[:len(p)/2], off) // the injected error is the one to tell
+		n, _ := f.File.WriteAt(p[:len(p)/2], off) // the injected error takes precedence
 		return n, err
 	}
 	return f.File.WriteAt(p, off)
@@ -110,7 +110,7 @@ func (f faultyFile) WriteAt(p []byte, off int64) (int, error) {
 
 func (f faultyFile) WriteBuffers(buffers [][]byte, off int64) (int64, error) {
 	if err := f.inject(OpWrite, f.name); err != nil {
-		n, _ := f.File.WriteBuffers(buffers[:len(buffers)/2], off) // the injected error is the one to tell
+		n, _ := f.File.WriteBuffers(buffers[:len(buffers)/2], off) // the injected error takes precedence
 		return n, err
 	}
 	return f.File.WriteBuffers(buffers, off)

@@ -23,7 +23,7 @@ func Lock(name string) (*os.File, error) {
 	return f, nil
 }
 
-// LockedError says that another process has the lock.
+// LockedError means that another process holds the lock.
 type LockedError struct {
 	Name string
 	Err  error

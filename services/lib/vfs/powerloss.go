@@ -15,7 +15,7 @@ type PowerLoss struct {
 	FS
 
 	mu sync.Mutex
-	// names are the states that the names may be found in, the newest last; the first is durable.
+	// names lists the namespace states that a power loss may leave, newest last; the first is durable.
 	names []map[string]*inode
 }
 
@@ -25,7 +25,7 @@ type inode struct{ synced []byte }
 // NewPowerLoss wraps a file system and tracks the files created from now on.
 func NewPowerLoss(fs FS) *PowerLoss { return &PowerLoss{FS: fs, names: []map[string]*inode{{}}} }
 
-// change adds a state of the names. The lock is held.
+// change appends a namespace state. The lock is held.
 func (p *PowerLoss) change(f func(names map[string]*inode)) {
 	next := maps.Clone(p.names[len(p.names)-1])
 	f(next)
@@ -82,7 +82,7 @@ func (p *PowerLoss) Remove(name string) error {
 	return nil
 }
 
-// SyncDir makes the names in a directory durable, and, as a journal does, all changes before.
+// SyncDir makes a directory's entries durable and, like a journal, all earlier changes too.
 func (p *PowerLoss) SyncDir(name string) error {
 	if err := p.FS.SyncDir(name); err != nil {
 		return err
@@ -113,7 +113,7 @@ func (p *PowerLoss) Lose(choose func(what string, n int) int) error {
 	for _, name := range slices.Sorted(maps.Keys(survivors)) {
 		n := survivors[name]
 		data := n.synced
-		// Bytes behind the synced ones may have reached the disk on their own, also with zeros where they have not.
+		// Bytes past the synced length may have reached the disk anyway, possibly with zero-filled holes.
 		if now := contents[n]; len(now) > len(data) && string(now[:len(data)]) == string(data) {
 			reached := len(data) + choose("bytes of "+filepath.Base(name), len(now)-len(data))
 			length := reached + choose("zeros of "+filepath.Base(name), len(now)-reached)

@@ -40,10 +40,10 @@ type FS interface {
 type File interface {
 	io.ReaderAt
 	io.WriterAt
-	// WriteBuffers writes buffers one behind the other from an offset on, with as few system calls as there can be. It
-	// returns how many bytes were written, which is all of them if err is nil.
+	// WriteBuffers writes buffers consecutively, starting at an offset, with as few system calls as possible. It returns how
+	// many bytes were written, which is all of them if err is nil.
 	WriteBuffers(buffers [][]byte, offset int64) (int64, error)
-	// Reserve asks for disk space without changing the file's size. File systems that cannot do it do nothing.
+	// Reserve preallocates disk space without changing the file's size. It is a no-op on file systems that lack support.
 	Reserve(size int64) error
 	Truncate(size int64) error
 	Sync() error
@@ -79,7 +79,7 @@ func (OS) Stat(name string) (fs.FileInfo, error) { return os.Stat(name) }
 // MkdirAll creates a directory and its parents.
 func (OS) MkdirAll(name string, perm os.FileMode) error { return os.MkdirAll(name, perm) }
 
-// Rename moves a file or directory; it replaces a file.
+// Rename moves a file or directory, replacing any existing file.
 func (OS) Rename(from, to string) error { return os.Rename(from, to) }
 
 // Remove removes a file or an empty directory.
@@ -88,7 +88,7 @@ func (OS) Remove(name string) error { return os.Remove(name) }
 // RemoveAll removes a directory with everything in it.
 func (OS) RemoveAll(name string) error { return os.RemoveAll(name) }
 
-// Chtimes sets when a file was modified, and leaves the time of the last access alone.
+// Chtimes sets a file's modification time and leaves its access time unchanged.
 func (OS) Chtimes(name string, modified time.Time) error {
 	return os.Chtimes(name, time.Time{}, modified)
 }

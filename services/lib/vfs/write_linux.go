@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxIovecs is the most buffers that the kernel takes in one call.
+// maxIovecs is the maximum number of buffers that the kernel accepts in one call.
 const maxIovecs = 1024
 
 func (f osFile) WriteBuffers(buffers [][]byte, offset int64) (int64, error) {
@@ -33,7 +33,7 @@ func (f osFile) WriteBuffers(buffers [][]byte, offset int64) (int64, error) {
 			buffers = buffers[1:]
 		}
 		if n > 0 {
-			// The rest of a buffer that was truncated goes alone, so that the caller's slice need not be changed.
+			// Write the rest of a partly written buffer separately, to avoid modifying the caller's slice.
 			m, err := f.WriteAt(buffers[0][n:], offset)
 			written += int64(m)
 			if err != nil {
