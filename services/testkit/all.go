@@ -11,12 +11,12 @@ import (
 	"chancery.example/chancery.git/services/lib/config"
 )
 
-// stopTime bounds the orderly end of a process in a test.
+// stopTime bounds the graceful shutdown of a process in a test.
 const stopTime = 30 * time.Second
 
-// AllOptions say how everything in one process runs.
+// AllOptions configures a single-process cluster.
 type AllOptions struct {
-	// Properties are settings by Kafka's names.
+	// Properties are settings keyed by Kafka's config names.
 	Properties map[string]string
 }
 
@@ -32,7 +32,7 @@ type All struct {
 	Admin string
 }
 
-// StartAll runs everything in the test's process until the test ends, and returns once clients can work.
+// StartAll runs everything in the test's process until the test ends, and returns once it is ready for clients.
 func StartAll(t testing.TB, o AllOptions) *All {
 	t.Helper()
 	a := &All{t: t, options: o, dir: t.TempDir(), Bootstrap: FreeAddress(t), Admin: FreeAddress(t)}
@@ -41,10 +41,10 @@ func StartAll(t testing.TB, o AllOptions) *All {
 	return a
 }
 
-// Dir is the folder with all data.
+// Dir returns the data directory.
 func (a *All) Dir() string { return a.dir }
 
-// Start starts the process again after Stop, with the same data and addresses.
+// Start restarts the process after Stop, with the same data and addresses.
 func (a *All) Start() {
 	a.t.Helper()
 	var sets []string
@@ -77,13 +77,13 @@ func (a *All) Start() {
 	}
 }
 
-// Stop ends the process in order. It does nothing when it has ended already.
+// Stop shuts the process down gracefully. It does nothing if the process has already stopped.
 func (a *All) Stop() {
 	a.t.Helper()
 	if a.process == nil {
 		return
 	}
-	// The context of a test ends before its clean-up.
+	// A test's context is cancelled before its cleanup runs.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(a.t.Context()), stopTime)
 	defer cancel()
 	if err := a.process.Stop(ctx); err != nil {

@@ -27,7 +27,7 @@ func Binary(t testing.TB) string {
 	return path
 }
 
-// Root is the module's folder.
+// Root returns the module's root directory.
 func Root(t testing.TB) string {
 	t.Helper()
 	root, err := moduleRoot()
@@ -45,9 +45,9 @@ func moduleRoot() (string, error) {
 	return filepath.Dir(strings.TrimSpace(string(out))), nil
 }
 
-// build puts the binary into a folder that all test processes of a user with one copy of the sources share: processes that a test
-// starts later must be of the same sources. Go's build cache makes the second build cheap, and a rename at the end keeps a running
-// test's binary whole.
+// build writes the binary to a directory shared by all test processes of one user and checkout: processes that a test starts
+// later must come from the same sources. Go's build cache makes rebuilds cheap, and a final rename keeps a running test's
+// binary intact.
 func build() (string, error) {
 	if path := os.Getenv(BinaryEnv); path != "" {
 		return filepath.Abs(path)

@@ -21,7 +21,7 @@ func Logger(t testing.TB) *slog.Logger {
 	return slog.New(slog.NewTextHandler(buffer, &slog.HandlerOptions{Level: slog.LevelInfo}))
 }
 
-// logBuffer keeps the end of a log.
+// logBuffer keeps the tail of a log.
 type logBuffer struct {
 	mu   sync.Mutex
 	data bytes.Buffer
@@ -51,7 +51,7 @@ func showOnFailure(t testing.TB, title string, text func() string) {
 	})
 }
 
-// fileTail is the end of a log file.
+// fileTail returns the tail of a log file.
 func fileTail(path string) string {
 	f, err := os.Open(path)
 	if err != nil {
@@ -70,7 +70,7 @@ func fileTail(path string) string {
 	return lastLines(data)
 }
 
-// lastLines cuts data to a length that can be read, at the start of a line.
+// lastLines trims data to a readable length, at a line boundary.
 func lastLines(data []byte) string {
 	if len(data) > logTailBytes {
 		data = data[len(data)-logTailBytes:]
@@ -81,7 +81,7 @@ func lastLines(data []byte) string {
 	return strings.TrimSpace(string(data))
 }
 
-// showLogFiles prints the ends of the log files below a folder when the test has failed.
+// showLogFiles prints the tails of the log files under a directory when the test has failed.
 func showLogFiles(t testing.TB, dir string) {
 	t.Cleanup(func() {
 		if !t.Failed() {

@@ -18,10 +18,10 @@ import (
 	"chancery.example/chancery.git/services/app/playground"
 )
 
-// Network stands between the storage nodes and controllers of a playground and everybody who calls them, and can cut single
-// processes off. The quorum of the controllers does not go through it.
+// Network proxies all connections to a playground's storage nodes and controllers, and can isolate individual processes.
+// Controller quorum traffic bypasses it.
 type Network struct {
-	// source names the process that has made a connection.
+	// source names the process that opened a connection.
 	source func(net.Conn) string
 
 	mu      sync.Mutex
@@ -72,7 +72,7 @@ func newNetwork(t testing.TB, source func(net.Conn) string) *Network {
 	return n
 }
 
-// SetProperty changes a setting of one process, from its next start on.
+// SetProperty changes a setting of one process, effective at its next start.
 func (p *Playground) SetProperty(process playground.Process, key, value string) {
 	p.t.Helper()
 	name := filepath.Join(p.dir, process.Name, process.Service+".properties")
@@ -92,10 +92,10 @@ func (p *Playground) SetProperty(process playground.Process, key, value string) 
 	}
 }
 
-// Cut stops all that goes to a process or comes from it. Connections stay, as they do when a cable is pulled.
+// Cut blocks all traffic to and from a process. Connections stay open, as when a cable is pulled.
 func (n *Network) Cut(name string) { n.set(name, true) }
 
-// Mend lets everything flow again, also what was on its way.
+// Mend restores traffic, including data that was in flight.
 func (n *Network) Mend(name string) { n.set(name, false) }
 
 func (n *Network) set(name string, cut bool) {
@@ -111,18 +111,18 @@ func (n *Network) close() {
 	n.closed = true
 	n.changed.Broadcast()
 	for c := range n.conns {
-		_ = c.Close() // Whatever it says, it is not used any more.
+		_ = c.Close() // The connection is no longer used.
 	}
 }
 
-// listen takes connections for a process.
+// listen accepts connections for a process.
 func (n *Network) listen(t testing.TB, name, target string) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = l.Close() }) // It has no more to say.
+	t.Cleanup(func() { _ = l.Close() }) // A close error does not matter here.
 	go func() {
 		for {
 			c, err := l.Accept()
@@ -135,7 +135,7 @@ func (n *Network) listen(t testing.TB, name, target string) string {
 	return l.Addr().String()
 }
 
-// serve carries one connection.
+// serve proxies one connection.
 func (n *Network) serve(from net.Conn, name, target string) {
 	defer from.Close()
 	source := n.source(from)
@@ -155,7 +155,7 @@ func (n *Network) serve(from net.Conn, name, target string) {
 	for _, way := range [][2]net.Conn{{from, to}, {to, from}} {
 		both.Go(func() {
 			n.carry(way[0], way[1], source, name)
-			// Each end is to see that the other one is gone.
+			// Propagate the close to both ends.
 			_ = from.Close()
 			_ = to.Close()
 		})
@@ -198,7 +198,7 @@ func (n *Network) carry(from io.Reader, to io.Writer, a, b string) {
 	}
 }
 
-// pass waits until two processes can reach each other; false at the end.
+// pass waits until two processes can reach each other. It returns false once the network is closed.
 func (n *Network) pass(a, b string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -208,7 +208,7 @@ func (n *Network) pass(a, b string) bool {
 	return !n.closed
 }
 
-// owner is the process that has made a connection; empty for one that is none of the playground.
+// owner returns the process that opened a connection; empty if it is not part of the playground.
 func (p *Playground) owner(c net.Conn) string {
 	inode, err := inodeOf(c.RemoteAddr(), c.LocalAddr())
 	if err != nil {
@@ -243,7 +243,7 @@ func inodeOf(local, remote net.Addr) (string, error) {
 	return "", errors.New("no such socket")
 }
 
-// procAddress is an IPv4 address as /proc/net/tcp shows it: the four bytes of the IP as a number of the machine's byte order.
+// procAddress is an IPv4 address as /proc/net/tcp shows it: the four bytes of the IP as a number in host byte order.
 func procAddress(a net.Addr) string {
 	tcp, ok := a.(*net.TCPAddr)
 	if !ok || tcp.IP.To4() == nil {

@@ -28,12 +28,12 @@ const (
 	commandTime = time.Minute
 	// readyTime bounds how long a process may take to become ready.
 	readyTime = time.Minute
-	// pollInterval is how often a process is asked whether it is ready.
+	// pollInterval is how often a process is polled for readiness.
 	pollInterval = 20 * time.Millisecond
 )
 
-// PlaygroundOptions is the shape of a playground. Zero numbers mean: three storage nodes, two gateways, three controllers,
-// two coordinators; no tiering.
+// PlaygroundOptions is the shape of a playground. Zero values mean three storage nodes, two gateways, three controllers, two
+// coordinators; no tiering.
 type PlaygroundOptions struct {
 	Storage, Gateways, Controllers, Coordinators, Tiering int
 	// LogDirs is how many log directories each storage node has; 0 means one.
@@ -55,7 +55,7 @@ type Playground struct {
 	Bootstrap []string
 }
 
-// StartPlayground runs `chancery playground` until the test ends, and returns once clients can work.
+// StartPlayground runs `chancery playground` until the test ends, and returns once it is ready for clients.
 func StartPlayground(t testing.TB, o PlaygroundOptions) *Playground {
 	t.Helper()
 	shape := playground.Config{
@@ -97,7 +97,7 @@ func StartPlayground(t testing.TB, o PlaygroundOptions) *Playground {
 // quickGroups makes a group of one member ready at once instead of after three seconds.
 var quickGroups = map[string]string{"group.initial.rebalance.delay.ms": "0"}
 
-// setFlags makes --set flags of properties, the later ones before the earlier.
+// setFlags converts properties to --set flags; later layers override earlier ones.
 func setFlags(layers ...map[string]string) []string {
 	merged := map[string]string{}
 	for _, l := range layers {
@@ -110,7 +110,7 @@ func setFlags(layers ...map[string]string) []string {
 	return flags
 }
 
-// readyLine waits for the line that says where Kafka clients go, and drains what comes after it.
+// readyLine waits for the line that announces the bootstrap addresses, then drains the remaining output.
 func readyLine(out io.Reader) ([]string, error) {
 	lines := bufio.NewScanner(out)
 	for lines.Scan() {
@@ -138,22 +138,22 @@ func (p *Playground) end() {
 	}
 }
 
-// Dir is the folder of the playground.
+// Dir returns the playground's directory.
 func (p *Playground) Dir() string { return p.dir }
 
-// Kill ends a process with SIGKILL.
+// Kill kills a process with SIGKILL.
 func (p *Playground) Kill(name string) { p.command(playground.Kill, name) }
 
-// Stop ends a process with SIGTERM and waits until it has ended.
+// Stop sends SIGTERM to a process and waits for it to exit.
 func (p *Playground) Stop(name string) { p.command(playground.Stop, name) }
 
 // Start starts a process that was killed or stopped.
 func (p *Playground) Start(name string) { p.command(playground.Start, name) }
 
-// Pause halts a process with SIGSTOP.
+// Pause suspends a process with SIGSTOP.
 func (p *Playground) Pause(name string) { p.command(playground.Pause, name) }
 
-// Resume lets a paused process go on.
+// Resume resumes a paused process.
 func (p *Playground) Resume(name string) { p.command(playground.Resume, name) }
 
 // Restart starts a process that was killed or stopped, and waits until it is ready.
@@ -172,7 +172,7 @@ func (p *Playground) command(command, name string) {
 	}
 }
 
-// Processes are all processes of the playground.
+// Processes returns all processes of the playground.
 func (p *Playground) Processes() []playground.Process {
 	p.t.Helper()
 	processes, err := p.processes()
@@ -188,7 +188,7 @@ func (p *Playground) processes() ([]playground.Process, error) {
 	return playground.Status(ctx, p.dir)
 }
 
-// Process is one process by name.
+// Process returns a process by name.
 func (p *Playground) Process(name string) playground.Process {
 	p.t.Helper()
 	processes := p.Processes()
@@ -199,13 +199,13 @@ func (p *Playground) Process(name string) playground.Process {
 	return processes[i]
 }
 
-// HasFailed says whether a process has ended by itself.
+// HasFailed reports whether a process has exited unexpectedly.
 func (p *Playground) HasFailed(name string) bool {
 	p.t.Helper()
 	return p.Process(name).State == playground.Failed
 }
 
-// AwaitReady waits until a process says that it is ready.
+// AwaitReady waits until a process reports that it is ready.
 func (p *Playground) AwaitReady(name string) {
 	p.t.Helper()
 	url := "http://" + p.Process(name).Addresses["admin"] + "/readyz"
@@ -216,7 +216,7 @@ func (p *Playground) AwaitReady(name string) {
 	}, func() error { return last })
 }
 
-// await asks again and again until the answer is yes.
+// await polls until the condition is met.
 func (p *Playground) await(what string, met func(context.Context) bool, why func() error) {
 	p.t.Helper()
 	ctx, cancel := context.WithTimeout(p.t.Context(), readyTime)

@@ -8,13 +8,13 @@ import (
 	"chancery.example/chancery.git/services/testkit/ports"
 )
 
-// FreeAddress is an address of the loopback interface that nobody listens on.
+// FreeAddress returns an unused loopback address.
 func FreeAddress(t testing.TB) string {
 	t.Helper()
 	return net.JoinHostPort("127.0.0.1", strconv.Itoa(FreePorts(t, 1)))
 }
 
-// FreePorts finds n ports in a row that nobody listens on, and gives the first.
+// FreePorts finds n consecutive unused ports and returns the first.
 func FreePorts(t testing.TB, n int) int {
 	t.Helper()
 	port, err := ports.FreeRun(n)
