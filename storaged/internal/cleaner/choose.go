@@ -6,22 +6,22 @@ import (
 	"chancery.example/chancery.git/storaged/internal/log"
 )
 
-// candidate is a compacted log that somebody could clean now.
+// candidate is a compacted log that is available for cleaning.
 type candidate struct {
 	target Target
 	log    *log.Log
 	bounds log.CleanBounds
 }
 
-// due reports whether a log must be cleaned: enough of it is dirty, or a record of it has waited for max.compaction.lag.ms.
+// due reports whether a log must be cleaned: enough of it is dirty, or one of its records has waited for max.compaction.lag.ms.
 func (c *candidate) due() bool {
 	return c.overdue() || c.bounds.DirtyRatio() > c.bounds.Config.MinCleanableDirtyRatio
 }
 
 func (c *candidate) overdue() bool { return c.bounds.Overdue > 0 && c.bounds.CleanableBytes > 0 }
 
-// choose picks the log to clean next: the dirtiest of those whose time has come, else the dirtiest of those that are dirty
-// enough. It is nil when no log is due. survey is what is known of all of them.
+// choose picks the log to clean next: the dirtiest overdue one, or else the dirtiest of those that are dirty enough. It returns
+// nil when no log is due. survey summarizes all candidates.
 func choose(candidates []candidate) (next *candidate, s survey) {
 	for i := range candidates {
 		c := &candidates[i]
@@ -47,9 +47,9 @@ func (c *candidate) before(other *candidate) bool {
 	return c.bounds.DirtyRatio() > other.bounds.DirtyRatio()
 }
 
-// survey is what a look at all logs has shown.
+// survey summarizes a scan of all logs.
 type survey struct {
-	// dirtiest is the largest dirty ratio, delay the longest time by which max.compaction.lag.ms has been missed.
+	// dirtiest is the largest dirty ratio, delay the longest time by which max.compaction.lag.ms has been exceeded.
 	dirtiest float64
 	delay    time.Duration
 }

@@ -41,7 +41,7 @@ type Config struct {
 	Backoff time.Duration
 }
 
-// limits are each thread's share.
+// limits returns each thread's share of the limits.
 func (c *Config) limits() Limits {
 	threads := max(1, c.Threads)
 	return Limits{
@@ -51,16 +51,16 @@ func (c *Config) limits() Limits {
 	}
 }
 
-// minIOBufferBytes keeps a tiny log.cleaner.io.buffer.size from making a system call of each record.
+// minIOBufferBytes keeps a tiny log.cleaner.io.buffer.size from costing a system call per record.
 const minIOBufferBytes = 4 << 10
 
 // Options are the cleaner's dependencies.
 type Options struct {
-	// Targets are all replicas of the node.
+	// Targets returns all replicas on the node.
 	Targets func() []Target
-	// Cleaned is told after each pass that the offset up to which a log is clean has moved.
+	// Cleaned is called after each pass to report that the log's clean offset has advanced.
 	Cleaned func(Target)
-	// Failed is told that the disk under a log does not work.
+	// Failed is called when a log's disk fails.
 	Failed func(Target, error)
 	Codecs *recordbatch.Codecs
 	Logger *slog.Logger
@@ -71,7 +71,7 @@ type Cleaner struct {
 	o        Options
 	throttle *ratelimit.Limiter
 
-	// running ends the threads of the current settings.
+	// running stops the threads started with the current settings.
 	stopMu  sync.Mutex
 	cancel  context.CancelFunc
 	threads sync.WaitGroup
@@ -80,7 +80,7 @@ type Cleaner struct {
 	// busy are the logs that are being cleaned, uncleanable those that could not be, with the reason.
 	busy        map[Target]bool
 	uncleanable map[Target]error
-	// dirtiest and lastRun are of the last look at all logs, delay of the last one that found a log to clean.
+	// dirtiest and lastRun come from the last scan of all logs, delay from the last scan that found a log to clean.
 	dirtiest float64
 	lastRun  time.Time
 	delay    time.Duration
@@ -129,7 +129,7 @@ func (c *Cleaner) Reconfigure(config Config) {
 	c.Start(config)
 }
 
-// run is a thread.
+// run is the main loop of a cleaner thread.
 func (c *Cleaner) run(ctx context.Context, thread int, config Config) {
 	lowerPriority()
 	filter := &recordbatch.Filter{Codecs: c.o.Codecs}
@@ -194,7 +194,7 @@ func (c *Cleaner) grab(now time.Time) *candidate {
 		}
 		bounds, err := l.CleanBounds(now)
 		if err != nil {
-			// A log whose directory has failed is somebody else's to tell; it is not asked again.
+			// A failed log directory is reported elsewhere; just skip this log from now on.
 			c.uncleanable[t] = err
 			c.o.Logger.Error("cannot determine the cleanable range; marking the log uncleanable", "partition", t, "error", err)
 			continue
@@ -212,7 +212,7 @@ func (c *Cleaner) grab(now time.Time) *candidate {
 	return &found
 }
 
-// forgetRemoved drops what is known of replicas that are gone.
+// forgetRemoved drops the state of removed replicas.
 func (c *Cleaner) forgetRemoved(targets []Target) {
 	if len(c.uncleanable) == 0 {
 		return
@@ -268,16 +268,16 @@ func (c *Cleaner) cleaned(thread int, done *candidate, end int64, stats Stats) {
 
 // Metrics are the cleaner's metrics, defined as in Kafka.
 type Metrics struct {
-	// MaxBufferUtilizationPercent, CleanerRecopyPercent and MaxCleanTime are about the last pass of each thread.
+	// MaxBufferUtilizationPercent, CleanerRecopyPercent and MaxCleanTime describe the last pass of each thread.
 	MaxBufferUtilizationPercent int64
 	CleanerRecopyPercent        int64
 	MaxCleanTime                time.Duration
-	// MaxCompactionDelay is by how much max.compaction.lag.ms was missed, MaxDirtyPercent the dirtiest log's ratio, and
+	// MaxCompactionDelay is how far max.compaction.lag.ms was exceeded, MaxDirtyPercent the dirtiest log's ratio, and
 	// TimeSinceLastRun the age of both.
 	MaxCompactionDelay time.Duration
 	MaxDirtyPercent    int64
 	TimeSinceLastRun   time.Duration
-	// UncleanablePartitions and UncleanableBytes are those that had to be given up, by log directory.
+	// UncleanablePartitions and UncleanableBytes count the logs that the cleaner gave up on, by log directory.
 	UncleanablePartitions map[string]int64
 	UncleanableBytes      map[string]int64
 }

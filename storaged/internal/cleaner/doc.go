@@ -9,12 +9,12 @@
 // A pass first reads the dirty range and maps each key to its last offset. It then rewrites all segments up to that point
 // without superseded records, merging small ones. Reads and appends continue; only the swap runs in the log's writer.
 //
-// What stays besides the newest record of each key:
+// Besides the latest record of each key, a pass retains:
 //
-//   - Tombstones, for delete.retention.ms from the first pass that has seen them. That pass writes the time when they may go,
+//   - Tombstones, for delete.retention.ms from the first pass that has seen them. That pass writes the time when they expire,
 //     the delete horizon, into their batch (KIP-534).
 //   - A transaction's marker as long as there is a record of the transaction, and delete.retention.ms longer. Records of
-//     aborted transactions go at once.
-//   - The header of a producer's last batch, since its sequence number must be found after a restart, and the header of the
+//     aborted transactions are removed immediately.
+//   - The header of a producer's last batch, since its sequence number must be recoverable after a restart, and the header of the
 //     batch at the high watermark.
 package cleaner

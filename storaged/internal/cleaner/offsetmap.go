@@ -10,14 +10,14 @@ import (
 // slotBytes is the memory that a key takes: 16 bytes of hash and its offset, as in Kafka.
 const slotBytes = 24
 
-// offsetMap knows the newest offset of each key, in bounded memory: of a key it keeps 128 bits of SHA-256. Two keys with the
-// same bits would lose one of them, which nobody can bring about, on purpose or by chance.
+// offsetMap maps each key to its latest offset in bounded memory, storing only 128 bits of the key's SHA-256. A collision would
+// lose one of the keys, but is infeasible by accident or by design.
 type offsetMap struct {
 	slots []slot
 	n     int
-	// most is how many keys the map takes: above it, searches would be long.
+	// most is the map's capacity in keys; beyond it, probing gets slow.
 	most int
-	// latest is the offset up to which the map knows all keys.
+	// latest is the offset up to which the map covers all keys.
 	latest int64
 }
 
@@ -27,7 +27,7 @@ type slot struct {
 	next int64
 }
 
-// newOffsetMap creates a map within a bound of memory; where fewer keys can come it is smaller.
+// newOffsetMap creates a map within a memory limit, smaller if fewer keys are possible.
 func newOffsetMap(memoryBytes int64, loadFactor float64, keys int64) *offsetMap {
 	slots := max(2, min(memoryBytes, math.MaxInt32)/slotBytes) // As in Kafka, a thread uses at most 2 GiB.
 	if loadFactor > 0 && float64(keys+1)/loadFactor < float64(slots) {
@@ -58,7 +58,7 @@ func (m *offsetMap) find(key []byte) *slot {
 	}
 }
 
-// put records a key's offset. It is false, and nothing is noted, when the key is new and the map full.
+// put records a key's offset. It returns false and stores nothing if the key is new and the map is full.
 func (m *offsetMap) put(key []byte, offset int64) bool {
 	s := m.find(key)
 	if s.next == 0 {

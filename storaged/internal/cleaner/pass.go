@@ -11,10 +11,10 @@ import (
 
 // Limits bound what one thread may use.
 type Limits struct {
-	// DedupeBytes is the memory of the map of keys, LoadFactor how full it may become.
+	// DedupeBytes is the size of the offset map, LoadFactor how full it may become.
 	DedupeBytes int64
 	LoadFactor  float64
-	// IOBufferBytes is the size of the buffers for reading and for writing, each.
+	// IOBufferBytes is the size of each of the read and write buffers.
 	IOBufferBytes int
 }
 
@@ -22,17 +22,17 @@ type Limits struct {
 type Stats struct {
 	BytesRead, BytesWritten       int64
 	MessagesRead, MessagesWritten int64
-	// MapBytesRead and MapMessagesRead are those of the first part, which reads the dirty records.
+	// MapBytesRead and MapMessagesRead cover the first phase, which reads the dirty records.
 	MapBytesRead, MapMessagesRead int64
 	// InvalidMessages are records without a key, which a compacted log must not have.
 	InvalidMessages int64
-	// BufferUtilization is how full the map of keys was.
+	// BufferUtilization is how full the offset map was.
 	BufferUtilization float64
-	// MapTime is how long the first part took, Time how long both did.
+	// MapTime is how long the first phase took, Time how long both did.
 	MapTime, Time time.Duration
 }
 
-// checkEvery is how many bytes go by between two looks at whether to continue.
+// checkEvery is the number of bytes between cancellation checks.
 const checkEvery = 64 << 10
 
 // pass is one cleaning of one log.
@@ -50,14 +50,14 @@ type pass struct {
 
 	unchecked int64
 	txns      *transactions
-	// out is the segment that is written to, which begins with the first batch that stays.
+	// out is the output segment, created at the first retained batch.
 	out     *log.CleanedSegment
 	outputs int
 	changed bool
 }
 
-// run cleans everything below the bounds' end, or as much as the map of keys can hold. It gives the offset up to which the log
-// is clean now.
+// run cleans everything below the bounds' end, or as much as the offset map can hold. It returns the offset up to which the log
+// is now clean.
 func (p *pass) run(b log.CleanBounds) (int64, error) {
 	p.keys = newOffsetMap(p.limits.DedupeBytes, p.limits.LoadFactor, b.FirstUncleanable-b.FirstDirty)
 	if err := p.readKeys(b.FirstDirty); err != nil {
@@ -77,7 +77,7 @@ func (p *pass) run(b log.CleanBounds) (int64, error) {
 	return max(end, b.FirstDirty), nil
 }
 
-// groupFrom says how many segments may become one: together they, and their indexes, are not larger than a segment may be.
+// groupFrom returns how many segments can be merged without exceeding the size limits of a segment and its indexes.
 func groupFrom(sources []log.CleanSource, end int64, segmentBytes, indexBytes int) int {
 	first := &sources[0]
 	size, offsets, times := first.SizeBytes, first.IndexBytes, first.TimeIndexBytes
@@ -96,7 +96,7 @@ func groupFrom(sources []log.CleanSource, end int64, segmentBytes, indexBytes in
 // maxOffsetRange is how far apart the offsets of a segment may be.
 const maxOffsetRange = 1<<31 - 1
 
-// readKeys is the first part: it notes the keys from an offset on.
+// readKeys is the first phase: it builds the offset map, starting at an offset.
 func (p *pass) readKeys(from int64) error {
 	sources := p.cleaning.Sources()
 	txns := newTransactions()
@@ -164,10 +164,10 @@ func (p *pass) readKeysIn(batch []byte, from int64) (full bool, err error) {
 	return false, records.Err()
 }
 
-// rewrite is the second part for a group of segments: it makes new ones of what stays of them, and puts those into their place.
+// rewrite is the second phase for a group of segments: it writes their retained records to new segments and swaps those in.
 func (p *pass) rewrite(first, count int) error {
 	sources := p.cleaning.Sources()[first : first+count]
-	// A group becomes at least one segment, even if it has no records any more.
+	// A group yields at least one segment, even if no records remain.
 	if err := p.begin(sources[0].Base); err != nil {
 		return err
 	}
@@ -243,7 +243,7 @@ func (p *pass) rewriteSource(source int, last map[int64]log.LastRecord) error {
 	}
 }
 
-// filterBatch decides what stays of a batch. For the marker of an aborted transaction of which records were seen it gives the
+// filterBatch decides what to retain from a batch. For an abort marker whose transaction's records were seen, it returns the
 // transaction.
 func (p *pass) filterBatch(batch []byte, last map[int64]log.LastRecord) (recordbatch.Filtered, *log.AbortedTxn, error) {
 	h := recordbatch.Header(batch)
@@ -293,7 +293,7 @@ func (p *pass) keepsHeader(h recordbatch.Header, last map[int64]log.LastRecord) 
 	return h.NextOffset() == p.cleaning.HighWatermark()
 }
 
-// keepsRecord reports whether a record of data stays. horizonOver says that the delete horizon of its batch has passed.
+// keepsRecord reports whether a data record is retained. horizonOver means that the delete horizon of its batch has passed.
 func (p *pass) keepsRecord(r *recordbatch.Record, horizonOver bool) bool {
 	if r.Offset > p.keys.latest {
 		return true
@@ -305,7 +305,7 @@ func (p *pass) keepsRecord(r *recordbatch.Record, horizonOver bool) bool {
 	return r.Offset >= p.keys.get(r.Key) && (r.Value != nil || !horizonOver)
 }
 
-// spent counts bytes, and periodically looks whether the pass may continue, and waits as the rate limit asks.
+// spent counts bytes, and periodically checks for cancellation and applies the rate limit.
 func (p *pass) spent(bytes int64) error {
 	p.unchecked += bytes
 	if p.unchecked < checkEvery {

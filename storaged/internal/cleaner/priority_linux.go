@@ -9,11 +9,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// niceness is how much less of a processor a cleaning thread gets when others want it, too.
+// niceness is the nice value of cleaner threads, which reduces their CPU share under contention.
 const niceness = 10
 
-// lowerPriority makes the calling goroutine one of lower priority, for the rest of its life: produce and fetch go first. A
-// system that does not allow it leaves things as they are.
+// lowerPriority permanently lowers the calling goroutine's priority, in favor of produce and fetch. It does nothing if the
+// system does not allow that.
 func lowerPriority() {
 	runtime.LockOSThread()
 	_ = unix.Setpriority(unix.PRIO_PROCESS, unix.Gettid(), niceness)

@@ -8,18 +8,18 @@ import (
 	"chancery.example/chancery.git/storaged/internal/log"
 )
 
-// transactions follows the transactions of a log while its batches are read in order.
+// transactions tracks the transactions of a log while its batches are read in order.
 type transactions struct {
-	// coming are aborted transactions whose first record has not been reached, sorted by it.
+	// coming are aborted transactions whose first record has not been reached, sorted by first offset.
 	coming []log.AbortedTxn
-	// aborted are those that are in progress, committed the producers whose transaction in progress was not aborted.
+	// aborted holds the open transactions that end in an abort, committed the producers whose open transaction does not.
 	aborted   map[int64]*abortedTxn
 	committed map[int64]bool
 }
 
 type abortedTxn struct {
 	log.AbortedTxn
-	// seen says that a record of the transaction is still in the log.
+	// seen means that a record of the transaction is still in the log.
 	seen bool
 }
 
@@ -27,13 +27,13 @@ func newTransactions() *transactions {
 	return &transactions{aborted: map[int64]*abortedTxn{}, committed: map[int64]bool{}}
 }
 
-// expect announces aborted transactions. One that reaches over several segments comes with each of them.
+// expect registers aborted transactions. One that spans several segments is passed once for each.
 func (t *transactions) expect(list []log.AbortedTxn) {
 	t.coming = append(t.coming, list...)
 	slices.SortStableFunc(t.coming, func(a, b log.AbortedTxn) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
 }
 
-// reach begins the aborted transactions up to an offset.
+// reach activates the aborted transactions that start at or before an offset.
 func (t *transactions) reach(offset int64) {
 	n := 0
 	for ; n < len(t.coming) && t.coming[n].FirstOffset <= offset; n++ {
@@ -45,7 +45,7 @@ func (t *transactions) reach(offset int64) {
 	t.coming = t.coming[n:]
 }
 
-// data records a batch of data and reports whether it has been aborted.
+// data records a data batch and reports whether it has been aborted.
 func (t *transactions) data(h recordbatch.Header) bool {
 	t.reach(h.LastOffset())
 	if !h.IsTransactional() {
@@ -59,13 +59,13 @@ func (t *transactions) data(h recordbatch.Header) bool {
 	return false
 }
 
-// marker records a control batch and reports whether nothing is left of its transaction, so that it may go in time. When a
-// record of an aborted transaction is left the transaction is given, since the index must keep it.
+// marker records a control batch and reports whether nothing is left of its transaction, so that the marker can eventually be
+// removed. If records of an aborted transaction remain, it returns the transaction, since the index must keep it.
 func (t *transactions) marker(batch []byte) (superfluous bool, kept *log.AbortedTxn, err error) {
 	h := recordbatch.Header(batch)
 	t.reach(h.LastOffset())
 	if h.Count() == 0 {
-		return true, nil, nil // its record went in an earlier pass
+		return true, nil, nil // an earlier pass removed its record
 	}
 	records := recordbatch.RecordsOf(batch)
 	if !records.Next() {
