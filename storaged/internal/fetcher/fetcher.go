@@ -29,11 +29,12 @@ type Config struct {
 	Epoch func() int64
 	// Nodes returns the leaders.
 	Nodes func(id int32) (storage.Node, error)
-	// BehindRemote is follower.fetch.last.tiered.offset.enable: new replicas of tiered partitions begin behind what is remote.
+	// BehindRemote is follower.fetch.last.tiered.offset.enable: new replicas of tiered partitions start after the last tiered
+	// offset.
 	BehindRemote func() bool
-	// MetadataOffset is that of the node's newest image.
+	// MetadataOffset returns the offset of the node's latest image.
 	MetadataOffset func() int64
-	// Fetchers is how many fetches run at a time from one leader (num.replica.fetchers).
+	// Fetchers is the number of concurrent fetches per leader (num.replica.fetchers).
 	Fetchers int
 	// MaxWait, MinBytes, ResponseMaxBytes and PartitionMaxBytes are replica.fetch.wait.max.ms and so on.
 	MaxWait           time.Duration
@@ -44,13 +45,14 @@ type Config struct {
 	Backoff time.Duration
 	// Timeout bounds a fetch beyond MaxWait (replica.socket.timeout.ms).
 	Timeout time.Duration
-	// Quota bounds the copying of the partitions whose topics' configs name them (follower.replication.throttled.rate).
+	// Quota limits replication of the partitions that their topic's configs list as throttled
+	// (follower.replication.throttled.rate).
 	Quota   *ratelimit.Quota
 	Metrics *replica.Metrics
 	Logger  *slog.Logger
 }
 
-// Set is all the fetchers of a node. It is safe for concurrent use and do not wait.
+// Set is all the fetchers of a node. It is safe for concurrent use and does not block.
 type Set struct {
 	config Config
 	ctx    context.Context
@@ -62,7 +64,7 @@ type Set struct {
 	// fetchers is the current number of workers for each leader.
 	fetchers int
 	workers  map[workerID]*worker
-	// placed says where a replica's copying is done.
+	// placed maps each replica to the worker that fetches for it.
 	placed map[kafka.TopicIDPartition]*worker
 }
 
@@ -71,7 +73,7 @@ type workerID struct {
 	index  int
 }
 
-// New creates a set without work.
+// New creates an empty set.
 func New(c Config) *Set {
 	ctx, cancel := context.WithCancel(context.Background())
 	return &Set{config: c, ctx: ctx, cancel: cancel, fetchers: c.Fetchers, workers: map[workerID]*worker{}, placed: map[kafka.TopicIDPartition]*worker{}}
@@ -108,7 +110,7 @@ func spread(k kafka.TopicIDPartition, n int) int {
 	return int(h % uint32(max(1, n)))
 }
 
-// Reconfigure changes how many workers there are for each leader.
+// Reconfigure changes the number of workers per leader.
 func (s *Set) Reconfigure(fetchers int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

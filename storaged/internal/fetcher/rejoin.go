@@ -8,13 +8,13 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// The positions of ListOffsets that a follower asks for.
+// The special ListOffsets timestamps that a follower uses.
 const (
 	latest   int64 = -1
 	earliest int64 = -2
 )
 
-// rejoin brings replicas back whose offset the leader does not have: they have to know where its log begins and ends.
+// rejoin recovers replicas whose fetch offset is out of range, by looking up the leader's log start and end offsets.
 func (w *worker) rejoin(ctx context.Context, lost []*part) {
 	c := w.config
 	node, err := c.Nodes(w.leader)
@@ -47,14 +47,14 @@ func (w *worker) rejoin(ctx context.Context, lost []*part) {
 			continue
 		}
 		if !p.replica.Rejoin(p.leaderEpoch, start.GetOffset(), end.GetOffset()) {
-			// The leader refuses an offset that it has; what makes it do so may end.
+			// The leader rejected an offset within its range; the cause may be transient.
 			w.delay(p, errcode.OffsetOutOfRange)
 		}
 	}
 }
 
-// startLocally lets replicas continue where the leader's local log begins. The leader has all that they need to know of what is
-// before that, in the remote tier.
+// startLocally restarts replicas at the leader's local log start. The leader supplies all the state they need about the
+// earlier, remote records.
 func (w *worker) startLocally(ctx context.Context, tiered []*part) {
 	c := w.config
 	node, err := c.Nodes(w.leader)

@@ -12,7 +12,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
-// round is the handing out of one answer.
+// round dispatches one fetch response to its partitions.
 type round struct {
 	worker *worker
 	taken  sync.WaitGroup
@@ -20,7 +20,7 @@ type round struct {
 	again, lost, tiered []*part
 }
 
-// fetch asks the leader and hands out what comes.
+// fetch sends a fetch to the leader and dispatches the response.
 func (w *worker) fetch(ctx context.Context, req *storage.FetchRequest) {
 	res, err := w.ask(ctx, req)
 	if err != nil {
@@ -46,7 +46,7 @@ func (w *worker) fetch(ctx context.Context, req *storage.FetchRequest) {
 	if len(r.lost) == 0 && len(r.tiered) == 0 {
 		return
 	}
-	// The interrupt of the fetch is not meant for what follows; the end of the set is.
+	// Interrupting the fetch must not cancel the work below, but closing the set must.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), w.config.Timeout)
 	defer cancel()
 	defer context.AfterFunc(w.set.ctx, cancel)() //nolint:contextcheck // two contexts end this: its own and the set's
@@ -58,8 +58,8 @@ func (w *worker) fetch(ctx context.Context, req *storage.FetchRequest) {
 	}
 }
 
-// match finds the partitions that an answer is about; nil where it is about one that the leader does not know the current
-// position of.
+// match maps a response's entries to partitions. An entry maps to nil if the leader does not have that partition's current
+// position.
 func (w *worker) match(res *storage.FetchResult) []*part {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -73,7 +73,7 @@ func (w *worker) match(res *storage.FetchResult) []*part {
 	return out
 }
 
-// hand gives a partition what came for it.
+// hand delivers a partition's fetch result.
 func (r *round) hand(p *part, res *storage.FetchPartitionResult) {
 	if res.ExpectsPosition(&p.position) {
 		r.again = append(r.again, p)
@@ -105,7 +105,7 @@ func (r *round) hand(p *part, res *storage.FetchPartitionResult) {
 	}
 }
 
-// failed waits before the next try when a fetch as a whole failed.
+// failed backs off after a whole fetch has failed.
 func (w *worker) failed(ctx context.Context, err error) {
 	if ctx.Err() != nil || errcode.Of(err) == errcode.FetchSessionIdNotFound {
 		return
@@ -140,7 +140,7 @@ func (w *worker) delay(p *part, code errcode.Code) {
 	failures := p.failures
 	w.mu.Unlock()
 	w.config.Metrics.ReplicaFetchErrors.Add(1)
-	// The usual reason is that one of the two nodes has learned of a new leader first, which ends by itself.
+	// The usual reason is that one of the two nodes has learned of a new leader first, which resolves itself.
 	log := w.config.Logger.Debug
 	if failures > 5 {
 		log = w.config.Logger.Warn
@@ -148,7 +148,7 @@ func (w *worker) delay(p *part, code errcode.Code) {
 	log("cannot replicate a partition", "partition", p.replica.String(), "leader", w.leader, "epoch", p.leaderEpoch, "error", code.Name())
 }
 
-// settled records what the replica made of the leader's answer.
+// settled records the outcome of applying the leader's response.
 func (w *worker) settled(p *part, code errcode.Code) {
 	if code != errcode.None {
 		w.delay(p, code)

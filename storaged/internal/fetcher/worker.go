@@ -16,41 +16,41 @@ import (
 // minBackoff is the pause after a first failure; it doubles with each further one.
 const minBackoff = 20 * time.Millisecond
 
-// worker copies some replicas from one leader, with one fetch at a time. It has a goroutine while it has replicas.
+// worker fetches for a group of replicas from one leader, one request at a time. It has a goroutine while it has replicas.
 type worker struct {
 	set    *Set
 	config *Config
 	leader int32
 
-	// mu guards the partitions. Replicas are never called while it is held, except for what does not wait.
+	// mu guards the partitions. Only non-blocking replica methods may be called while it is held.
 	mu    sync.Mutex
 	parts map[kafka.TopicIDPartition]*part
-	// due are the partitions that the leader is to be notified of with the next fetch, or when their pause is over; forgotten
-	// those that it is to forget.
+	// due lists the partitions to send in the next fetch, or once their back-off expires; forgotten lists those to remove from
+	// the session.
 	due       []*part
 	forgotten []kafka.TopicIDPartition
 	running   bool
-	// interrupt ends the wait of the fetch in progress, or the pause; nil when there is neither.
+	// interrupt cancels the in-flight fetch's wait or the current pause; nil when there is neither.
 	interrupt context.CancelFunc
 
-	// session is the one with the leader; an epoch of 0 begins it again. failures counts fetches in a row that brought nothing at
-	// all. Both are run's.
+	// session is the fetch session with the leader; epoch 0 restarts it. failures counts consecutive fetches that failed
+	// entirely. Both are owned by run.
 	session  storage.FetchSession
 	failures int
 }
 
-// part is a replica that is being copied.
+// part is a replica that the worker fetches for.
 type part struct {
 	replica     *replica.Replica
 	leaderEpoch int32
-	// position is what the leader was told last, in the current session if sent is set. It is run's.
+	// position is the last position sent to the leader, in the current session if sent is set. It is owned by run.
 	position storage.FetchPartition
-	// leaderHigh is the leader's high watermark as of the last answer about this partition.
+	// leaderHigh is the leader's high watermark as of the last response for this partition.
 	leaderHigh atomic.Int64
 
-	// The worker's mutex guards what follows. queued says that it is among those that are due.
+	// The worker's mutex guards the fields below. queued is set while the partition is in the due list.
 	sent, queued, removed bool
-	// notBefore is when to ask again after failures; zero for now.
+	// notBefore is when to retry after failures; zero means immediately.
 	notBefore time.Time
 	failures  int
 }
@@ -62,13 +62,13 @@ func newWorker(s *Set, leader int32) *worker {
 	}
 }
 
-// add begins to copy a replica. The fetch in progress is cut short: without that the newcomer would have to wait until the others
+// add starts fetching for a replica. It interrupts the in-flight fetch; otherwise the new replica would wait until the others
 // have updates.
 func (w *worker) add(r *replica.Replica, epoch int32) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	p := &part{replica: r, leaderEpoch: epoch}
-	p.leaderHigh.Store(math.MaxInt64) // nobody knows yet how far it is behind
+	p.leaderHigh.Store(math.MaxInt64) // the lag is not known yet
 	w.parts[r.Key()] = p
 	w.queue(p)
 	if w.running {
@@ -96,7 +96,7 @@ func (w *worker) remove(k kafka.TopicIDPartition) {
 	}
 }
 
-// touch says that a replica has another position than the leader was told, though nothing was copied.
+// touch records that a replica's position differs from the one sent to the leader, although nothing was fetched.
 func (w *worker) touch(k kafka.TopicIDPartition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -105,7 +105,7 @@ func (w *worker) touch(k kafka.TopicIDPartition) {
 	}
 }
 
-// all returns the replicas that are being copied.
+// all returns the worker's replicas.
 func (w *worker) all() []*part {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -116,7 +116,7 @@ func (w *worker) all() []*part {
 	return out
 }
 
-// queue makes a partition due. The caller holds mu.
+// queue adds a partition to the due list. The caller holds mu.
 func (w *worker) queue(p *part) {
 	if !p.queued && !p.removed {
 		p.queued = true
@@ -130,7 +130,7 @@ func (w *worker) wake() {
 	}
 }
 
-// run copies until there is nothing left to copy, or the set is closed.
+// run fetches until no replicas remain or the set is closed.
 func (w *worker) run() {
 	for {
 		ctx, cancel := context.WithCancel(w.set.ctx)
@@ -158,8 +158,8 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// build makes the next request; without one it says how long until there may be something to ask for. ok is false when there
-// is nothing left to copy.
+// build returns the next request or, if there is none, how long to wait before trying again. ok is false when no replicas
+// remain.
 func (w *worker) build(interrupt context.CancelFunc) (req *storage.FetchRequest, wait time.Duration, ok bool) {
 	told, forgotten, wait, watched, ok := w.take(interrupt)
 	if !ok || !watched {
@@ -182,8 +182,8 @@ func (w *worker) build(interrupt context.CancelFunc) (req *storage.FetchRequest,
 	return req, 0, true
 }
 
-// take gives the partitions to tell the leader of now, and those to be forgotten. wait is when further ones are due; watched says
-// whether the leader watches any partition for this worker.
+// take returns the partitions to send to the leader now, and those to remove from the session. wait is the time until more are
+// due; watched reports whether the leader is watching any partition for this worker.
 func (w *worker) take(interrupt context.CancelFunc) (told []*part, forgotten []kafka.TopicIDPartition, wait time.Duration, watched, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -218,7 +218,7 @@ func (w *worker) take(interrupt context.CancelFunc) (told []*part, forgotten []k
 	clear(w.due[len(kept):])
 	w.due = kept
 	for _, k := range w.forgotten {
-		// One that has come back since is told again instead.
+		// A partition that has since been re-added is resent instead.
 		if w.parts[k] == nil {
 			forgotten = append(forgotten, k)
 		}
@@ -227,8 +227,8 @@ func (w *worker) take(interrupt context.CancelFunc) (told []*part, forgotten []k
 	return told, forgotten, wait, len(kept) < len(w.parts), true
 }
 
-// throttled is how long a partition may not be copied, because the quota of followers is used up and the partition is one of
-// those that it is for. Those in sync are copied all the same: they would fall out of the ISR.
+// throttled returns how long a throttled partition must wait because the follower quota is exhausted. In-sync replicas are
+// exempt, since they would otherwise drop out of the ISR.
 func (w *worker) throttled(p *part, now time.Time) time.Duration {
 	if _, ok := p.replica.Throttled(); !ok || p.replica.View().LogEnd >= p.leaderHigh.Load() {
 		return 0
