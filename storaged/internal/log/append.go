@@ -66,7 +66,7 @@ func (l *Log) AppendAsFollowerOf(records mem.BufferSlice, leaderEpoch int32) err
 	return a.flush()
 }
 
-// checkCopied checks a leader's answer and says up to which byte it may be appended.
+// checkCopied validates a leader's response and returns how many of its bytes may be appended.
 func (l *Log) checkCopied(records mem.BufferSlice, leaderEpoch int32) (int, error) {
 	it := recordbatch.IterateBuffers(records)
 	next := l.logEnd
@@ -93,10 +93,10 @@ func (l *Log) checkCopied(records mem.BufferSlice, leaderEpoch int32) (int, erro
 // bufferRange yields pieces of buffers, going forward only.
 type bufferRange struct {
 	buffers mem.BufferSlice
-	start   int // where the first of buffers begins
+	start   int // position of the first buffer
 }
 
-// take returns the pieces of n bytes from a position on.
+// take returns the slices that cover n bytes starting at a position.
 func (r *bufferRange) take(position, n int) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for n > 0 {
@@ -117,8 +117,8 @@ func (r *bufferRange) take(position, n int) iter.Seq[[]byte] {
 	}
 }
 
-// appender collects batches for one write to the active segment. What it changes in the segment's state shows in its own
-// fields until the write has succeeded.
+// appender collects batches for one write to the active segment. It stages changes to the segment's state in its own fields
+// until the write succeeds.
 type appender struct {
 	log     *Log
 	segment *segment
@@ -128,7 +128,7 @@ type appender struct {
 	// position is where the next batch goes, end the offset after the last one.
 	position int64
 	end      int64
-	// The segment's bookkeeping, as it will be.
+	// The segment's state after the write.
 	maxTime       int64
 	maxTimeOffset int64
 	sinceEntry    int
@@ -155,7 +155,7 @@ func (l *Log) begin() *appender {
 	return a
 }
 
-// take begins with a segment.
+// take points the appender at a segment.
 func (a *appender) take(s *segment) {
 	a.segment = s
 	a.position, a.end = s.size, a.log.logEnd
@@ -184,7 +184,7 @@ func (a *appender) clear() {
 	a.batches, a.produced = a.batches[:0], a.produced[:0]
 }
 
-// add takes one batch of a leader.
+// add adds one batch on the leader.
 func (a *appender) add(b *recordbatch.Batch) error {
 	h := b.Header()
 	if h.BaseOffset() < a.end {
@@ -216,7 +216,7 @@ func (a *appender) add(b *recordbatch.Batch) error {
 	return a.note(h, b.Body, b.Skip)
 }
 
-// put adds bytes to the write. What lies behind the last bytes in memory becomes one buffer with them.
+// put adds bytes to the write. Bytes that directly follow the previous ones in memory are merged into one buffer.
 func (a *appender) put(p []byte) {
 	if n := len(a.buffers); n > 0 && len(p) > 0 {
 		last := a.buffers[n-1]
@@ -228,7 +228,7 @@ func (a *appender) put(p []byte) {
 	a.buffers = append(a.buffers, p)
 }
 
-// prepare makes sure that the active segment may take a batch, and rolls it otherwise.
+// prepare rolls the active segment if it cannot accept a batch.
 func (a *appender) prepare(h recordbatch.Header) error {
 	roll, err := a.mustRoll(h)
 	if err != nil || !roll {
@@ -237,8 +237,8 @@ func (a *appender) prepare(h recordbatch.Header) error {
 	if err := a.flush(); err != nil {
 		return err
 	}
-	// The next segment begins where this one ends, though the cleaner may have been at work where the batch comes from and it
-	// begins later: recovery takes a gap between segments for a loss.
+	// The next segment starts where this one ends, even if the batch starts later because its source log was compacted:
+	// recovery treats a gap between segments as data loss.
 	base := a.log.logEnd
 	if h.LastOffset()-base > math.MaxInt32 {
 		base = max(h.BaseOffset(), base)
@@ -280,8 +280,8 @@ func maxSegmentMs(c *configdef.Topic) int64 {
 	return ms
 }
 
-// segmentSpanMs is how much time a segment covers: by the records' clock if its first batch has a timestamp, else by the
-// machine's.
+// segmentSpanMs is how much time a segment covers: by record timestamps if its first batch has one, otherwise by the wall
+// clock.
 func (l *Log) segmentSpanMs(s *segment, timestamp int64) (int64, error) {
 	if s.firstTime == noFirstTime && s.size > 0 {
 		h, err := l.headerAt(s, 0)
@@ -289,7 +289,7 @@ func (l *Log) segmentSpanMs(s *segment, timestamp int64) (int64, error) {
 		case err == nil:
 			s.firstTime = h.MaxTimestamp()
 		case errcode.Of(err) == errcode.CorruptMessage:
-			// What is behind it is as good as before, and so is the disk for new records: the machine's clock has to do.
+			// Later batches are unaffected and the disk can still take new records, so fall back to the wall clock.
 			s.firstTime = recordbatch.NoTimestamp
 		default:
 			return 0, l.fail("read the first batch", err)
@@ -301,7 +301,7 @@ func (l *Log) segmentSpanMs(s *segment, timestamp int64) (int64, error) {
 	return saturate.Sub(timestamp, s.firstTime), nil
 }
 
-// note does the bookkeeping for a batch whose bytes have been put. Its records begin in body at skip.
+// note does the bookkeeping for a batch that was passed to put. Its records start at byte skip of body.
 func (a *appender) note(h recordbatch.Header, body mem.BufferSlice, skip int) error {
 	l := a.log
 	if h.LeaderEpoch() != l.epochs.latest() {
@@ -346,7 +346,7 @@ func (a *appender) note(h recordbatch.Header, body mem.BufferSlice, skip int) er
 	return nil
 }
 
-// newestIn is a batch's largest timestamp; none for a batch of which the cleaner has left only the header.
+// newestIn returns a batch's largest timestamp, or none if the cleaner has left only its header.
 func newestIn(h header) int64 {
 	if h.Count() == 0 {
 		return recordbatch.NoTimestamp
@@ -372,7 +372,7 @@ func markerOf(h recordbatch.Header, body mem.BufferSlice, skip int) (*recordbatc
 	return &m, err
 }
 
-// flush writes the batches that have been put, and lets readers see them.
+// flush writes the collected batches and makes them visible to readers.
 func (a *appender) flush() error {
 	if len(a.batches) == 0 {
 		return nil
@@ -415,8 +415,8 @@ func (a *appender) flush() error {
 	return nil
 }
 
-// applyProducers takes the written batches into the producers' state. It returns the transactions that were aborted, and
-// the first offset that is not stable.
+// applyProducers applies the written batches to the producer state. It returns the aborted transactions and the first unstable
+// offset.
 func (a *appender) applyProducers() (aborted []abortedTxn, unstable int64) {
 	s := &a.log.producers
 	s.mu.Lock()
@@ -471,7 +471,7 @@ func (l *Log) rollAt(base int64) error {
 	return nil
 }
 
-// finishSegment writes the last entry of the time index: the largest timestamp, by which the segment will be retired.
+// finishSegment writes the last entry of the time index: the largest timestamp, which retention uses to expire the segment.
 func (l *Log) finishSegment(s *segment) error {
 	last, err := s.times.last()
 	if err != nil {

@@ -13,14 +13,14 @@ import (
 	"chancery.example/chancery.git/services/lib/vfs"
 )
 
-// CleanedSegment is a segment that is being made by the cleaner, in files with the suffix .cleaned.
+// CleanedSegment is a segment that the cleaner is writing, in files with the suffix .cleaned.
 //
-// A crash at any time leaves one of these, which load makes good again:
+// A crash at any time leaves one of these states, which load repairs:
 //
 //  1. .cleaned files: they are removed, nothing has happened.
-//  2. some .swap and some .cleaned files of one set: the .swap files from the least .cleaned offset on are removed. The files
-//     are renamed from the highest offset down, so no part of a set is ever taken for the whole.
-//  3. only .swap files: the set is complete. It replaces what lies in its range of offsets.
+//  2. some .swap and some .cleaned files of one set: the .swap files from the lowest .cleaned offset on are removed. The files
+//     are renamed from the highest offset down, so no part of a set is ever mistaken for the whole.
+//  3. only .swap files: the set is complete. It replaces the segments in its offset range.
 type CleanedSegment struct {
 	cleaning *Cleaning
 	base     int64
@@ -38,7 +38,7 @@ type CleanedSegment struct {
 	maxOffset int64
 }
 
-// NewSegment begins a segment. bufferBytes is how much is written at once.
+// NewSegment starts a new segment. bufferBytes is the size of the write buffer.
 func (c *Cleaning) NewSegment(base int64, bufferBytes int) (*CleanedSegment, error) {
 	s := &CleanedSegment{cleaning: c, base: base, end: base, maxTime: -1, maxOffset: base, buf: make([]byte, 0, bufferBytes)}
 	if err := s.remove(); err != nil {
@@ -85,7 +85,7 @@ func (s *CleanedSegment) Fits(size int, lastOffset int64) bool {
 	return s.size == 0 || s.size+int64(size) <= maxSegmentBytes && lastOffset-s.base <= maxSegmentBytes
 }
 
-// Append writes a batch with the offsets that it has. The bytes are not kept.
+// Append writes a batch, preserving its offsets. It does not retain the bytes.
 func (s *CleanedSegment) Append(batch []byte) error {
 	h := header(batch)
 	if h.BaseOffset() < s.end {
@@ -139,7 +139,7 @@ func (s *CleanedSegment) addTime() {
 	}
 }
 
-// AppendAborted records a transaction whose marker has been appended, and of which records remain.
+// AppendAborted records a transaction whose marker has been appended, and that still has records.
 func (s *CleanedSegment) AppendAborted(t AbortedTxn) {
 	s.aborted = append(s.aborted, abortedTxn{producerID: t.ProducerID, first: t.FirstOffset, last: t.LastOffset, lastStable: t.LastStableOffset})
 }
@@ -208,7 +208,7 @@ func (s *CleanedSegment) remove() error {
 	})
 }
 
-// segmentSuffixes are those of a segment's files.
+// segmentSuffixes are the suffixes of a segment's files.
 var segmentSuffixes = []string{logSuffix, indexSuffix, timeIndexSuffix, txnIndexSuffix}
 
 // Replace swaps the finished segments in for a run of sources, whose files are renamed now and removed after
@@ -251,7 +251,7 @@ func (c *Cleaning) Replace(first, count int) error {
 	}))
 }
 
-// swap renames the files. Between its two halves the new names are made durable: the old files must not be gone before.
+// swap renames the files in two steps, syncing in between: the old files must not be removed before the new names are durable.
 func (c *Cleaning) swap(old []*segment) error {
 	l := c.log
 	for _, w := range slices.Backward(c.written) {
@@ -287,7 +287,7 @@ func renameIfExists(fsys vfs.FS, from, to string) error {
 	return nil
 }
 
-// segment is the finished segment as the log has it. Its files are opened when somebody needs them.
+// segment returns the finished segment in the log's representation. Its files are opened on demand.
 func (s *CleanedSegment) segment(last *segment) *segment {
 	l := s.cleaning.log
 	out := newSegment(l.fs, l.dir, s.base, last.created)

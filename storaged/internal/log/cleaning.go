@@ -18,22 +18,22 @@ var ErrCleaningAborted = errors.New("the log changed during compaction")
 
 // CleanBounds is the range of a log that the cleaner may compact.
 type CleanBounds struct {
-	// FirstDirty is where the part begins whose keys have not been compared with those before.
+	// FirstDirty is the start of the dirty range, whose keys have not been deduplicated against earlier records.
 	FirstDirty int64
 	// FirstUncleanable is where the cleaner must stop: the base of a segment, never above the active one's.
 	FirstUncleanable int64
 	// CleanBytes lie before the dirty part, CleanableBytes in it.
 	CleanBytes, CleanableBytes int64
-	// Overdue is how long ago max.compaction.lag.ms has passed for the oldest dirty record; 0 while it has not.
+	// Overdue is how far the oldest dirty record is past max.compaction.lag.ms; 0 if it is not.
 	Overdue time.Duration
 	// Config is the topic's configs.
 	Config *configdef.Topic
 }
 
-// TotalBytes is the size of all that a cleaning would read.
+// TotalBytes is the number of bytes that a pass would read.
 func (b *CleanBounds) TotalBytes() int64 { return b.CleanBytes + b.CleanableBytes }
 
-// DirtyRatio is the dirty share of what a cleaning would read.
+// DirtyRatio is the dirty fraction of what a pass would read.
 func (b *CleanBounds) DirtyRatio() float64 {
 	if b.TotalBytes() == 0 {
 		return 0
@@ -57,8 +57,8 @@ func (c *Cleaning) SetCleanedTo(offset int64) {
 	}
 }
 
-// CleanBounds says what may be cleaned at a time. The end is the last stable offset, the active segment, or the first segment
-// with a record younger than min.compaction.lag.ms, whichever comes first. It is safe for concurrent use.
+// CleanBounds returns the range that is cleanable at the given time. The end is the last stable offset, the active segment, or
+// the first segment with a record younger than min.compaction.lag.ms, whichever comes first. It is safe for concurrent use.
 func (l *Log) CleanBounds(now time.Time) (CleanBounds, error) {
 	l.mu.RLock()
 	segments, config := l.segments, l.config
@@ -141,11 +141,11 @@ func (l *Log) firstTimeOf(s *segment) (int64, error) {
 type Cleaning struct {
 	log     *Log
 	sources []CleanSource
-	// all are the segments of the log from the first source on, the active one too, for their aborted transactions.
+	// all holds the log's segments from the first source through the active one, for their aborted transactions.
 	all    []*segment
 	cuts   uint64
 	config *configdef.Topic
-	// written are the segments that have been begun and not yet replaced anything.
+	// written holds the new segments that have not been swapped in yet.
 	written []*CleanedSegment
 }
 
@@ -168,7 +168,7 @@ func (l *Log) BeginCleaning(b CleanBounds) (*Cleaning, error) {
 		return nil, err
 	}
 	if l.RecoveryPoint() < b.FirstUncleanable {
-		// An older record goes because of a newer one, which must not be lost with the power then.
+		// A record is dropped because a newer one supersedes it, so the newer one must survive a power loss.
 		if err := l.Flush(); err != nil {
 			return nil, err
 		}
@@ -193,7 +193,7 @@ func (l *Log) BeginCleaning(b CleanBounds) (*Cleaning, error) {
 	return c, nil
 }
 
-// describe fills in what the file system knows.
+// describe fills in the file metadata.
 func (c *Cleaning) describe(s *CleanSource) error {
 	for _, x := range []struct {
 		suffix string
@@ -201,7 +201,7 @@ func (c *Cleaning) describe(s *CleanSource) error {
 	}{{indexSuffix, &s.IndexBytes}, {timeIndexSuffix, &s.TimeIndexBytes}, {logSuffix, new(int64)}} {
 		st, err := c.log.fs.Stat(s.segment.path(x.suffix))
 		if isNotExist(err) && x.suffix != logSuffix {
-			continue // it will be rebuilt when somebody needs it
+			continue // rebuilt on demand
 		}
 		if err != nil {
 			return c.readError(s, err)
@@ -211,13 +211,13 @@ func (c *Cleaning) describe(s *CleanSource) error {
 	return nil
 }
 
-// Sources are the segments that may be cleaned, the oldest first.
+// Sources are the segments that may be cleaned, oldest first.
 func (c *Cleaning) Sources() []CleanSource { return c.sources }
 
-// Config is the topic's configs as they were when the cleaning was decided.
+// Config returns the topic's configs as of when the log was chosen for cleaning.
 func (c *Cleaning) Config() *configdef.Topic { return c.config }
 
-// HighWatermark is the log's high watermark now.
+// HighWatermark returns the log's current high watermark.
 func (c *Cleaning) HighWatermark() int64 {
 	c.log.mu.RLock()
 	defer c.log.mu.RUnlock()
@@ -246,7 +246,7 @@ func (c *Cleaning) Close() {
 	c.Discard()
 }
 
-// Discard removes the segments that have been made since the last Replace.
+// Discard removes the segments created since the last Replace.
 func (c *Cleaning) Discard() {
 	for _, s := range c.written {
 		if err := s.remove(); err != nil && !errors.Is(err, ErrCleaningAborted) {
@@ -256,10 +256,10 @@ func (c *Cleaning) Discard() {
 	c.written = nil
 }
 
-// readError is the error of reading a source: that of the disk, unless the log has changed under the cleaner.
+// readError classifies a failed read of a source: it is a disk error unless the log changed under the cleaner.
 func (c *Cleaning) readError(s *CleanSource, err error) error {
 	if c.Alive() != nil || isNotExist(err) {
-		return ErrCleaningAborted // a file that is gone is that of a segment which retention has taken
+		return ErrCleaningAborted // a missing file means that retention deleted the segment
 	}
 	if errcode.Of(err) != errcode.UnknownServerError || errors.Is(err, errBatch) {
 		return fmt.Errorf("segment %d: %w", s.Base, err)
@@ -318,16 +318,16 @@ func (r *CleanReader) Next() ([]byte, error) {
 	return b, nil
 }
 
-// AbortedTxn is an aborted transaction as the transaction index has it.
+// AbortedTxn is an aborted transaction as stored in the transaction index.
 type AbortedTxn struct {
 	ProducerID int64
-	// FirstOffset is that of its first record, LastOffset that of its marker.
+	// FirstOffset is the offset of its first record, LastOffset that of its marker.
 	FirstOffset, LastOffset int64
 	// LastStableOffset is the last stable offset after the marker.
 	LastStableOffset int64
 }
 
-// Aborted are the aborted transactions with anything in a range of offsets.
+// Aborted returns the aborted transactions that overlap an offset range.
 func (c *Cleaning) Aborted(from, to int64) ([]AbortedTxn, error) {
 	var out []AbortedTxn
 	for _, s := range c.all[max(0, indexOfSegment(c.all, from)):] {
@@ -347,9 +347,9 @@ func (c *Cleaning) Aborted(from, to int64) ([]AbortedTxn, error) {
 	return out, nil
 }
 
-// LastRecord is what must be kept of a producer so that its state can be found in the log.
+// LastRecord identifies what the cleaner must retain so that a producer's state can be rebuilt from the log.
 type LastRecord struct {
-	// LastOffset is that of its last batch of data; -1 when only a marker is known of its epoch.
+	// LastOffset is the last offset of its last data batch; -1 if its epoch has only a marker.
 	LastOffset int64
 	Epoch      int16
 }
@@ -370,7 +370,7 @@ func (c *Cleaning) LastRecords() map[int64]LastRecord {
 	return out
 }
 
-// indexOfSegment is segmentAt for a list of segments; -1 when the offset lies before all.
+// indexOfSegment is segmentAt for a list of segments; -1 when the offset precedes them all.
 func indexOfSegment(segments []*segment, offset int64) int {
 	lo, hi := 0, len(segments)
 	for lo < hi {
@@ -383,7 +383,7 @@ func indexOfSegment(segments []*segment, offset int64) int {
 	return lo - 1
 }
 
-// Compacted reports whether the topic's cleanup.policy has compact. It is safe for concurrent use.
+// Compacted reports whether the topic's cleanup.policy includes compact. It is safe for concurrent use.
 func (l *Log) Compacted() bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

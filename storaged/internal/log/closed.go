@@ -21,8 +21,7 @@ type TierSegment struct {
 	MaxTimestampMs int64
 }
 
-// TierSegments are the segments that do not end at or before an offset, the oldest first; the last one is active. Any goroutine
-// may call it.
+// TierSegments returns the segments that end after an offset, oldest first; the last one is active. Any goroutine may call it.
 func (l *Log) TierSegments(from int64) ([]TierSegment, error) {
 	l.mu.RLock()
 	segments, end := l.segments, l.logEnd
@@ -45,7 +44,7 @@ func (l *Log) TierSegments(from int64) ([]TierSegment, error) {
 			return nil, err
 		}
 		if t == 1<<63-1 {
-			t = -1 // its index has to be recreated, which describing it does
+			t = -1 // its index needs rebuilding, which happens when the segment is described
 		}
 		out = append(out, TierSegment{BaseOffset: s.base, EndOffset: next, SizeBytes: sizes[i], MaxTimestampMs: t})
 	}
@@ -55,19 +54,19 @@ func (l *Log) TierSegments(from int64) ([]TierSegment, error) {
 // ClosedSegment holds the indexes and producer snapshot of a closed segment, in Kafka's file formats.
 type ClosedSegment struct {
 	TierSegment
-	// CRC32C is the checksum of the records' bytes, all of which were found to be good.
+	// CRC32C is the checksum of the records' bytes, all of which passed validation.
 	CRC32C uint32
 	// BlockCRCs are the checksums of the same bytes in blocks, as a remote segment stores them.
 	BlockCRCs                                                  []uint32
 	OffsetIndex, TimeIndex, TransactionIndex, ProducerSnapshot []byte
-	// Epochs are those of the segment's records.
+	// Epochs are the leader epochs of the segment's records.
 	Epochs []kafka.EpochStart
 }
 
 var (
 	// ErrNoSegment means that there is no closed segment with that base offset.
 	ErrNoSegment = errors.New("no such closed segment")
-	// ErrIndex means that a segment's indexes do not fit its records: RepairIndexes makes them again.
+	// ErrIndex means that a segment's indexes do not match its records: RepairIndexes rebuilds them.
 	ErrIndex = errIndex
 )
 
@@ -170,7 +169,7 @@ type indexCheck struct {
 	wrong          string
 }
 
-// batch looks at the offset entry that points at a batch, if one does.
+// batch checks the offset index entry that points at a batch, if there is one.
 func (c *indexCheck) batch(h header, position int64) {
 	if len(c.offsets) < offsetEntryBytes || c.wrong != "" {
 		return
@@ -235,7 +234,7 @@ func (l *Log) RepairIndexes(base int64) error {
 	return l.rebuildIndexes(l.segments[i])
 }
 
-// ProducersAt is the producer snapshot of an offset; empty when there is none. It is safe for concurrent use.
+// ProducersAt returns the producer snapshot at an offset; empty when there is none. It is safe for concurrent use.
 func (l *Log) ProducersAt(offset int64) ([]byte, error) {
 	data, err := l.fs.ReadFile(segmentPath(l.dir, offset, snapshotSuffix))
 	if errors.Is(err, os.ErrNotExist) {

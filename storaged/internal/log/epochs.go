@@ -12,11 +12,11 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
-// epochs is the history of leader epochs: where each one begins. It grows in both fields.
+// epochs is the leader epoch history: each epoch's start offset. Both fields are increasing.
 type epochs []kafka.EpochStart
 
-// assign records that an epoch begins at an offset, and reports whether that was news. Entries that contradict it go: the
-// leader's word is newer.
+// assign records that an epoch begins at an offset, and reports whether anything changed. Conflicting entries are removed,
+// since the leader's information is newer.
 func (e *epochs) assign(epoch int32, start int64) bool {
 	if epoch < 0 || start < 0 {
 		return false
@@ -45,7 +45,7 @@ func (e *epochs) truncateFromEnd(end int64) bool {
 	return n < len(s)
 }
 
-// truncateFromStart lets the history begin at an offset: the epoch that is current there begins there.
+// truncateFromStart drops the history before an offset, which becomes the start of the epoch that contains it.
 func (e *epochs) truncateFromStart(start int64) bool {
 	s := *e
 	n := 0
@@ -67,8 +67,8 @@ func (e epochs) latest() int32 {
 	return e[len(e)-1].Epoch
 }
 
-// endOffsetFor finds the largest epoch that is not above the asked one, and where it ends, as KIP-101 and KIP-279 have
-// it. For an epoch older than all of the history it is that epoch, with the start of the history as its end.
+// endOffsetFor returns the largest epoch at or below the requested one, and its end offset (KIP-101, KIP-279). An epoch older
+// than the whole history is returned as is, with the start of the history as its end.
 func (e epochs) endOffsetFor(epoch int32, logEnd int64) storage.EpochEndOffset {
 	if epoch < 0 || len(e) == 0 || epoch > e.latest() {
 		return storage.NoDivergence
@@ -84,7 +84,7 @@ func (e epochs) endOffsetFor(epoch int32, logEnd int64) storage.EpochEndOffset {
 	return storage.EpochEndOffset{Epoch: found, EndOffset: e[above].StartOffset}
 }
 
-// forOffset is the epoch that is current at an offset; -1 for one before the history.
+// forOffset returns the epoch that contains an offset; -1 if the offset precedes the history.
 func (e epochs) forOffset(offset int64) int32 {
 	above := sort.Search(len(e), func(i int) bool { return e[i].StartOffset > offset })
 	if above == 0 {

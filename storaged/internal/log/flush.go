@@ -43,7 +43,7 @@ func (l *Log) flushLocked() error {
 	for _, s := range segments {
 		err := l.syncSegment(s)
 		if s.leaving.Load() && errors.Is(err, os.ErrNotExist) {
-			continue // what retention has deleted meanwhile need not last
+			continue // already deleted by retention, so no need to sync it
 		}
 		if err != nil {
 			return l.fail("flush", err)
@@ -99,7 +99,7 @@ func (l *Log) syncSegment(s *segment) error {
 
 func (l *Log) syncPath(name string) error { return syncFile(l.fs, filepath.Join(l.dir, name)) }
 
-// syncFile makes a file durable that may not exist, or not any more.
+// syncFile syncs a file, if it exists.
 func syncFile(fsys vfs.FS, path string) error {
 	f, err := fsys.OpenFile(path, os.O_RDWR, 0)
 	if errors.Is(err, os.ErrNotExist) {
@@ -139,7 +139,7 @@ func (l *Log) closeCleanly() error {
 // Abandon closes the log without writing, as a crash would. It is for a log whose disk has failed.
 func (l *Log) Abandon() { l.shut() }
 
-// shut releases the files, and lets reads find nothing.
+// shut releases the files; later reads find nothing.
 func (l *Log) shut() {
 	if l.closed.Swap(true) {
 		return
@@ -168,7 +168,7 @@ func (l *Log) Delete() error {
 	return nil
 }
 
-// later runs the removal of files after file.delete.delay.ms. A removal that fails is made up for at the next start.
+// later schedules file removal after file.delete.delay.ms. A failed removal is retried at the next startup.
 func (l *Log) later(remove func() error) {
 	l.after(saturate.Millis(l.config.FileDeleteDelayMs), func() {
 		if err := remove(); err != nil {

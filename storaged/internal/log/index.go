@@ -15,14 +15,14 @@ const (
 	timeEntryBytes   = 12
 )
 
-// index is one index file of a segment. Entries grow in both of their fields, so one can be looked for by either.
+// index is one index file of a segment. Both entry fields are increasing, so it can be searched by either.
 //
-// The writer changes it under the log's lock; readers copy it under the lock and look into the copy. That is safe since
-// the bytes behind sample and tail are only ever appended to: cutting an index short makes new ones.
+// The writer changes it under the log's lock; readers copy it under the lock and search the copy. That is safe since the arrays
+// backing sample and tail are only ever appended to: truncation allocates new ones.
 type index struct {
 	path  string
 	entry int
-	// file is open once it has been read or written.
+	// file is opened on the first read or write.
 	file vfs.File
 	n    int
 	// sample is the first entry of each full page, tail the entries after the last full page.
@@ -30,7 +30,7 @@ type index struct {
 	tail   []byte
 }
 
-// How the fields of an entry are read.
+// Accessors for an entry's fields.
 func entryOffset(e []byte) int64   { return int64(int32(binary.BigEndian.Uint32(e))) }
 func entryPosition(e []byte) int64 { return int64(int32(binary.BigEndian.Uint32(e[4:]))) }
 func entryTime(e []byte) int64     { return int64(binary.BigEndian.Uint64(e)) }
@@ -48,7 +48,7 @@ func appendTimeEntry(b []byte, timestamp, offset int64) []byte {
 	return binary.BigEndian.AppendUint32(b, uint32(offset))
 }
 
-// open opens the file for writing and reading; it is made if it is missing. The caller holds the log's lock.
+// open opens the file for reading and writing, creating it if needed. The caller holds the log's lock.
 func (x *index) open(fsys vfs.FS) error {
 	if x.file != nil {
 		return nil
@@ -74,7 +74,7 @@ func (x *index) add(entries []byte) {
 	}
 }
 
-// writeEntries puts entries behind those in the file of the active segment's index. Writer only.
+// writeEntries appends entries to an index file of the active segment. Writer only.
 func (l *Log) writeEntries(x *index, entries []byte) error {
 	if len(entries) == 0 {
 		return nil
@@ -91,8 +91,8 @@ func (l *Log) writeEntries(x *index, entries []byte) error {
 	return err
 }
 
-// load reads the file. What is in it is believed if it can be true: whole entries that grow and lie within the segment.
-// errIndex means that it cannot, and the segment must be recovered.
+// load reads the file and trusts it if it passes a sanity check: complete, increasing entries within the segment. Otherwise it
+// returns errIndex, and the segment must be recovered.
 func (x *index) load(fsys vfs.FS, check func(entry []byte) bool) (index, error) {
 	out := index{path: x.path, entry: x.entry}
 	f, err := fsys.OpenFile(x.path, os.O_RDWR, 0)
@@ -140,7 +140,7 @@ func grows(a, b []byte) bool {
 	return entryTime(b) > entryTime(a) && entryTimeOffset(b) >= entryTimeOffset(a)
 }
 
-// setAll takes the contents of the whole file.
+// setAll initializes the index from the contents of the whole file.
 func (x *index) setAll(data []byte) {
 	page := pageEntries * x.entry
 	x.n = len(data) / x.entry
@@ -171,7 +171,7 @@ func (x *index) cut(fsys vfs.FS, n int) error {
 	if x.file == nil {
 		return nil
 	}
-	// Also when nothing is cut off: a file that Kafka left preallocated ends in zeros.
+	// Truncate even if no entry is dropped: a file that Kafka preallocated ends in zeros.
 	return x.file.Truncate(int64(x.n * x.entry))
 }
 
@@ -188,8 +188,8 @@ func (x *index) last() ([]byte, error) {
 	return e, err
 }
 
-// search finds the last entry whose field is not above target: its place and a copy of it; -1 when there is none. The
-// file is read at most once. buf is a page of scratch.
+// search returns the slot and a copy of the last entry whose field is at or below target, or -1 if there is none. It reads the
+// file at most once. buf is a scratch page.
 func (x *index) search(target int64, field func([]byte) int64, buf []byte) (slot int, entry [timeEntryBytes]byte, err error) {
 	find := func(entries []byte) int {
 		return sort.Search(len(entries)/x.entry, func(i int) bool { return field(entries[i*x.entry:]) > target }) - 1

@@ -15,7 +15,7 @@ import (
 
 func isNotExist(err error) bool { return errors.Is(err, os.ErrNotExist) }
 
-// load opens the files, or makes them, and recovers what has to be.
+// load opens or creates the files and runs recovery where needed.
 func (l *Log) load(clean bool) error {
 	if err := l.fs.MkdirAll(l.dir, 0o755); err != nil {
 		return err
@@ -42,7 +42,7 @@ func (l *Log) load(clean bool) error {
 	if clean {
 		upTo = l.active().base
 	} else {
-		// What a process that crashed has written may not be durable yet, the names of its files among it.
+		// A crashed process's writes, including directory entries, may not be durable yet.
 		l.dirDirty, l.epochsDirty, l.metadataDirty = true, true, true
 	}
 	from, err := l.recoveryStart(upTo)
@@ -96,8 +96,8 @@ func (l *Log) firstSegment() error {
 	return nil
 }
 
-// cleanUp removes what a crash has left, and finishes what the cleaner had begun: once new segments have the suffix
-// .swap, they replace those that they were made from.
+// cleanUp removes crash leftovers and completes an interrupted cleaner swap: once new segments have the suffix .swap, they
+// replace their sources.
 func (l *Log) cleanUp() error {
 	entries, err := l.fs.ReadDir(l.dir)
 	if err != nil {
@@ -124,8 +124,7 @@ func (l *Log) cleanUp() error {
 	return l.finishSwap(swaps, leastCleaned, entries)
 }
 
-// finishSwap lets swapped segments take the place of those that they were made from. Ones from leastCleaned on belong to
-// a set that was not finished.
+// finishSwap replaces source segments with their .swap segments. Those at or above leastCleaned belong to an incomplete set.
 func (l *Log) finishSwap(swaps []string, leastCleaned int64, entries []os.DirEntry) error {
 	first, end := int64(1<<63-1), int64(-1)
 	valid := swaps[:0]
@@ -169,7 +168,7 @@ func endOfFile(fsys vfs.FS, path string, base int64) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	defer func() { _ = f.Close() }() // only read from
+	defer func() { _ = f.Close() }() // read-only
 	size, err := f.Size()
 	if err != nil {
 		return 0, err
@@ -185,7 +184,7 @@ func endOfFile(fsys vfs.FS, path string, base int64) (int64, error) {
 	}
 }
 
-// findSegments lists the segments and snapshots. Index files without records go.
+// findSegments lists the segments and snapshots. It removes orphaned index files.
 func (l *Log) findSegments() error {
 	entries, err := l.fs.ReadDir(l.dir)
 	if err != nil {
@@ -227,7 +226,7 @@ func (l *Log) findSegments() error {
 	return nil
 }
 
-// loadEpochs reads the leader epochs. False says that they are not known and must be read from the records.
+// loadEpochs reads the leader epochs. It returns false if they are unknown and must be rebuilt from the records.
 func (l *Log) loadEpochs() (bool, error) {
 	data, err := l.fs.ReadFile(filepath.Join(l.dir, epochCheckpointName))
 	if isNotExist(err) {
@@ -250,8 +249,8 @@ func (l *Log) loadEpochs() (bool, error) {
 	return true, nil
 }
 
-// rebuildEpochs reads the leader epochs from all batches. The first one is taken for that of records in the remote tier, too: the
-// log must not seem to begin where its local part does.
+// rebuildEpochs reads the leader epochs from all batches. The first one is assumed to cover the remote records too, so that the
+// log does not appear to begin at its local start.
 func (l *Log) rebuildEpochs() error {
 	l.epochs = nil
 	for _, s := range l.segments {
@@ -271,8 +270,8 @@ func (l *Log) rebuildEpochs() error {
 	return nil
 }
 
-// recoveryStart is where recovery has to begin: at the recovery point, or at the first segment before it whose transaction index is broken,
-// since it can be built only from the records. Kafka checks it at each start, too.
+// recoveryStart is where recovery has to begin: at the recovery point, or at the first segment before it whose transaction
+// index is corrupt, since it can be built only from the records. Kafka checks it at every startup, too.
 func (l *Log) recoveryStart(recoveryPoint int64) (int64, error) {
 	for _, s := range l.segments[:max(0, l.segmentAt(recoveryPoint))] {
 		_, err := loadAbortedTxns(l.fs, s.path(txnIndexSuffix), s.base)
@@ -325,7 +324,7 @@ func (l *Log) openActive() error {
 	return err
 }
 
-// findEnd finds the log's end from the last index entry on. A closed log ends with a whole batch.
+// findEnd finds the log end by scanning from the last index entry. A cleanly closed log ends with a complete batch.
 func (l *Log) findEnd(s *segment) error {
 	position := int64(0)
 	last, err := s.offsets.last()
@@ -345,7 +344,7 @@ func (l *Log) findEnd(s *segment) error {
 	})
 }
 
-// loadProducers brings the producers to the log's end, and drops snapshots that nothing needs.
+// loadProducers rebuilds the producer state up to the log end and drops unneeded snapshots.
 func (l *Log) loadProducers(clean bool) error {
 	newest := int64(-1)
 	if n := len(l.snapshots); n > 0 {
@@ -367,12 +366,12 @@ func (l *Log) loadProducers(clean bool) error {
 	}
 	if !clean && l.producers.end == l.logEnd {
 		l.firstUnstable = l.producers.firstUnstable()
-		return nil // the recovery has brought them there
+		return nil // recovery has already rebuilt the state
 	}
 	return l.rebuildProducers()
 }
 
-// rebuildProducers brings the producers from the newest snapshot to the log's end.
+// rebuildProducers replays the producer state from the latest snapshot to the log end.
 func (l *Log) rebuildProducers() error {
 	if err := l.restoreProducers(l.logEnd); err != nil {
 		return err
@@ -389,11 +388,11 @@ func (l *Log) rebuildProducers() error {
 	return nil
 }
 
-// replayProducers continues from where the state is to an offset.
+// replayProducers replays the producer state from its current end up to an offset.
 func (l *Log) replayProducers(to int64) error {
 	from := l.producers.end
 	if from >= to {
-		return nil // the snapshot says it all
+		return nil // the snapshot is up to date
 	}
 	for i := max(0, l.segmentAt(from)); i < len(l.segments) && l.segments[i].base < to; i++ {
 		s := l.segments[i]

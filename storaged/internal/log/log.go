@@ -30,7 +30,7 @@ var (
 	ErrClosed = errors.New("the log is closed")
 
 	errIndex = errors.New("corrupt index")
-	// errMoved tells a reader that the writer cut the log while it read.
+	// errMoved tells a reader that the writer truncated the log during the read.
 	errMoved = errors.New("the log changed during the read")
 )
 
@@ -40,11 +40,10 @@ type Options struct {
 	Dir       string
 	Topic     string
 	Partition int32
-	// DirName is the name of the partition's directory; empty means DirName(Topic, Partition). A replica on its way to another
-	// log directory has one of its own (FutureDirName).
+	// DirName is the name of the partition's directory; empty means DirName(Topic, Partition). A replica being moved to another
+	// log directory has a different name (FutureDirName).
 	DirName string
-	// TopicID is written to partition.metadata of a new log, and compared with that of an old one. Zero takes whatever is
-	// there.
+	// TopicID is written to partition.metadata of a new log, and compared with that of an existing one. Zero accepts any id.
 	TopicID uuid.UUID
 	Config  *configdef.Topic
 	// LogStartOffset and RecoveryPoint are from the checkpoints; 0 when there is none.
@@ -52,25 +51,26 @@ type Options struct {
 	RecoveryPoint  int64
 	// CleanedTo is from the cleaner's checkpoint; 0 when there is none.
 	CleanedTo int64
-	// CleanShutdown says that the log was closed: nothing has to be recovered.
+	// CleanShutdown means that the log was closed cleanly and needs no recovery.
 	CleanShutdown bool
 	// ProducerIDExpiration is producer.id.expiration.ms.
 	ProducerIDExpiration time.Duration
 
 	Logger *slog.Logger
-	// Codecs are for looking into compressed batches.
+	// Codecs decompress batches when their records must be read.
 	Codecs *recordbatch.Codecs
-	// Pools, FS, Now, After and Jitter may be left out: a log of its own, the operating system, its clock and randomness.
-	// After runs a function later, to remove files; Jitter gives a number from 0 to n-1.
+	// Pools, FS, Now, After and Jitter are optional. They default to private pools and the system's file system, clock and
+	// randomness. After schedules a function, for delayed file removal; Jitter returns a number from 0 to n-1.
 	Pools  *Pools
 	FS     vfs.FS
 	Now    func() time.Time
 	After  func(d time.Duration, f func())
 	Jitter func(n int64) int64
-	// Rolled, if set, is called by the writer after it has begun a new segment: time to flush the one before, elsewhere.
+	// Rolled, if set, is called by the writer after it rolls a new segment, so that another goroutine can flush the previous
+	// one.
 	Rolled func()
-	// RecoveryPointFell, if set, is called before files that were taken for durable are changed: the checkpoint of the recovery
-	// point must be written by the time it returns. After a crash nothing below the checkpoint is looked at.
+	// RecoveryPointFell, if set, is called before files considered durable are changed: the recovery point checkpoint must be
+	// written by the time it returns. Crash recovery checks nothing below the checkpoint.
 	RecoveryPointFell func()
 }
 
@@ -121,18 +121,17 @@ type Log struct {
 	// recoveryPointFell may be nil.
 	recoveryPointFell func()
 
-	// What follows up to mu belongs to the writer, which changes config under the lock, for the cleaner to read.
+	// The fields up to mu are owned by the writer. It changes config under the lock, because the cleaner reads it.
 	config    *configdef.Topic
 	producers producers
 	// snapshots are the offsets of the snapshots on disk, sorted.
 	snapshots []int64
 
-	// failed is the first error of a write. After it nothing more is written, since the files may not be what memory
-	// says they are.
+	// failed is the first write error. After it nothing more is written, since the files may not match the in-memory state.
 	failed atomic.Pointer[error]
 	closed atomic.Bool
 
-	// ioMu lets only one of the writer's truncation and a flush work on the files.
+	// ioMu serializes truncation and flushing.
 	ioMu sync.Mutex
 	// dirMu keeps Delete from renaming the directory while the cleaner changes a file in it.
 	dirMu sync.Mutex
@@ -150,18 +149,18 @@ type Log struct {
 	remoteEnd int64
 	lastFlush time.Time
 	epochs    epochs
-	// epochsDirty, metadataDirty and dirDirty say what a flush has to make durable beside the segments.
+	// epochsDirty, metadataDirty and dirDirty track what a flush must sync besides the segments.
 	epochsDirty   bool
 	metadataDirty bool
 	dirDirty      bool
-	// cleanedTo is the offset below which the cleaner has compared all keys; 0 before it has come.
+	// cleanedTo is the offset below which the cleaner has deduplicated all keys; 0 before the first pass.
 	cleanedTo int64
-	// cuts counts truncations, and changes those and the segments that the cleaner has put into others' places: so readers
-	// can tell a file that was changed under them from a corrupt one.
+	// cuts counts truncations; changes counts both truncations and cleaner swaps. Readers use them to distinguish a
+	// concurrently modified file from a corrupt one.
 	cuts    uint64
 	changes uint64
-	// names is held while files lose or change their names and the list of segments does not say so yet. Readers who meet a segment
-	// that is leaving wait for that; it is taken before mu.
+	// names is held from when files are removed or renamed until the segment list reflects it. Readers that find a leaving
+	// segment wait on it. Acquire it before mu.
 	names sync.RWMutex
 	// recent are the newest batches of the active segment.
 	recent recentBatches
@@ -220,8 +219,7 @@ func (l *Log) loadMetadata() error {
 
 func encodeTopicID(id uuid.UUID) []byte { return []byte("version: 0\ntopic_id: " + id.String()) }
 
-// isTorn reports whether a partition.metadata is what a power loss leaves of a file that was never made durable: only its
-// beginning, or zeros in place of the bytes.
+// isTorn reports whether a partition.metadata looks like an unsynced file after a power loss: truncated or zero-filled.
 func isTorn(data []byte) bool {
 	whole := encodeTopicID(uuid.Zero)
 	id := bytes.LastIndexByte(whole, ' ') + 1
@@ -250,7 +248,7 @@ func ReadTopicID(fsys vfs.FS, partitionDir string) (uuid.UUID, error) {
 	return uuid.Zero, fmt.Errorf("%s has no topic_id", path)
 }
 
-// fail records a failed write and makes it the error of everything after it.
+// fail records a write error, which all later writes return.
 func (l *Log) fail(doing string, err error) error {
 	if err == nil {
 		return nil
@@ -262,7 +260,7 @@ func (l *Log) fail(doing string, err error) error {
 	return wrapped
 }
 
-// writable is the error of an earlier write, or that the log is closed.
+// writable returns an error if an earlier write failed or the log is closed.
 func (l *Log) writable() error {
 	if e := l.failed.Load(); e != nil {
 		return *e
@@ -310,7 +308,7 @@ func (l *Log) RecoveryPoint() int64 {
 	return l.recoveryPoint
 }
 
-// changesNow is how often what readers may be looking at has been replaced.
+// changesNow returns the number of truncations and cleaner swaps so far.
 func (l *Log) changesNow() uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -362,7 +360,7 @@ type SegmentInfo struct {
 	SizeBytes  int64
 }
 
-// Segments describes all segments, the oldest first.
+// Segments describes all segments, oldest first.
 func (l *Log) Segments() []SegmentInfo {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -426,13 +424,13 @@ func (l *Log) CopyEpochs(from *Log) error {
 	return l.fail("write leader epochs", l.writeEpochs())
 }
 
-// writeEpochs writes the checkpoint. It is made durable by the next flush, before the recovery point moves: epochs of
-// records above that are found again in the records.
+// writeEpochs writes the checkpoint. It is made durable by the next flush, before the recovery point moves: epochs above the
+// recovery point can be rebuilt from the records.
 func (l *Log) writeEpochs() error {
 	l.mu.Lock()
 	data := l.epochs.encode()
 	l.epochsDirty = true
-	// What is known of records that are here can be read from them again; what is known of those in the remote tier cannot.
+	// Epochs of local records can be rebuilt from them; epochs of remote records cannot.
 	remote := l.logStart < l.segments[0].base
 	l.mu.Unlock()
 	return vfs.WriteFileAtomically(l.fs, filepath.Join(l.dir, epochCheckpointName), data, remote)

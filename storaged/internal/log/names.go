@@ -23,9 +23,9 @@ const (
 	epochCheckpointName   = "leader-epoch-checkpoint"
 	partitionMetadataName = "partition.metadata"
 
-	// deleteDirSuffix ends the name of a directory that is to be removed.
+	// deleteDirSuffix marks a directory scheduled for deletion.
 	deleteDirSuffix = "-delete"
-	// futureDirSuffix ends the name of a directory that a replica is being copied to.
+	// futureDirSuffix marks a directory that a replica is being copied to.
 	futureDirSuffix = "-future"
 	// maxNameBytes is the longest name that a directory may have.
 	maxNameBytes = 255
@@ -76,7 +76,7 @@ func ParseFutureDirName(name string) (topic string, partition int32, ok bool) {
 	return ParseDirName(rest[:i])
 }
 
-// deletedDirName is a new name for a directory that is to be removed, as Kafka makes it: the topic may be cut short.
+// deletedDirName returns a new name, in Kafka's format, for a directory scheduled for deletion. The topic may be truncated.
 func deletedDirName(topic string, partition int32, id uuid.UUID) string {
 	end := fmt.Sprintf("-%d.%x%s", partition, id[:], deleteDirSuffix)
 	return topic[:min(len(topic), maxNameBytes-len(end))] + end

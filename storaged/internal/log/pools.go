@@ -10,11 +10,11 @@ import (
 const (
 	// pageEntries is how many index entries make a page, the unit that a lookup reads.
 	pageEntries = 512
-	// scanBytes is how much is read at once to find a batch from an index entry on.
+	// scanBytes is the read size when scanning from an index entry to a batch.
 	scanBytes = 4 << 10
-	// copyBelow is the size below which batches are copied together, for one plain write, and not written in place.
+	// copyBelow is the size below which batches are coalesced into a single write instead of being written in place.
 	copyBelow = 4 << 10
-	// gatherBytes is how much is copied together at most.
+	// gatherBytes is the maximum number of bytes to coalesce.
 	gatherBytes = 64 << 10
 	// maxCopiedBytes bounds the records that unsent fetch responses hold in memory instead of in pinned files.
 	maxCopiedBytes = 256 << 20

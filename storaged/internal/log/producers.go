@@ -10,7 +10,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
-// rememberedBatches is how many batches of a producer can be told from new ones when they come again.
+// rememberedBatches is how many batches per producer are kept for duplicate detection.
 const rememberedBatches = 5
 
 // Duplicate locates the original of a retried batch.
@@ -44,7 +44,7 @@ func (b *batchInfo) firstSequence() int32 {
 	return recordbatch.DecrementSequence(b.lastSequence, b.offsetDelta)
 }
 
-// producer is what the log knows of one producer id.
+// producer is what the log knows about one producer id.
 type producer struct {
 	id               int64
 	epoch            int16
@@ -52,7 +52,7 @@ type producer struct {
 	lastTimestamp    int64
 	// txnStart is the first offset of the open transaction; -1 for none.
 	txnStart int64
-	// batches are the newest of the current epoch, the oldest first.
+	// batches holds the latest batches of the current epoch, oldest first.
 	batches [rememberedBatches]batchInfo
 	n       int
 }
@@ -103,15 +103,15 @@ func (p *producer) duplicate(h recordbatch.Header) Duplicate {
 	return Duplicate{}
 }
 
-// openTxn is a transaction of which no marker has been written, or, with last set, whose marker is not yet committed.
+// openTxn is a transaction that has no marker yet, or, with last set, whose marker is not yet committed.
 type openTxn struct {
 	producerID int64
 	first      int64
 	last       int64
 }
 
-// producers is the state of all producers of a log: their newest batches and their transactions. It has its own lock, so
-// that a description of the producers does not have to go through the log's writer.
+// producers is the state of all producers of a log: their newest batches and their transactions. It has its own lock, so that
+// describing the producers does not have to go through the log's writer.
 type producers struct {
 	mu sync.Mutex
 	// expiration is how long a producer without an open transaction is remembered after its last batch.
@@ -142,11 +142,11 @@ func (s *producers) get(id int64) *producer {
 	return p
 }
 
-// newest is the producer of a batch that is about to be appended, with those of its batches that are about to be, too; nil when
-// it is not known. The lock is held.
+// newest returns the state of an incoming batch's producer, including its pending batches, or nil if it is unknown. The caller
+// holds the lock.
 func (s *producers) newest(h recordbatch.Header) *producer {
 	if h.BaseOffset() <= s.end && len(s.pending) > 0 {
-		// The batches that were checked before did not come.
+		// The previously checked batches were never appended.
 		clear(s.pending)
 	}
 	if p := s.pending[h.ProducerID()]; p != nil {
@@ -155,7 +155,7 @@ func (s *producers) newest(h recordbatch.Header) *producer {
 	return s.byID[h.ProducerID()]
 }
 
-// check judges a batch that is about to be appended, with its offset, and notes it as pending.
+// check validates a batch that is about to be appended, with its offset, and records it as pending.
 func (s *producers) check(h recordbatch.Header, origin recordbatch.Origin) (Duplicate, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -186,7 +186,7 @@ func (s *producers) check(h recordbatch.Header, origin recordbatch.Origin) (Dupl
 	return Duplicate{}, nil
 }
 
-// admit reports whether a batch of data may follow what the producer has written.
+// admit reports whether a data batch may follow what the producer has written.
 func (p *producer) admit(h recordbatch.Header, origin recordbatch.Origin) error {
 	if h.ProducerEpoch() < p.epoch {
 		return errcode.InvalidProducerEpoch.Errorf("Epoch of producer %d is %d, which is smaller than the last seen epoch %d",
@@ -220,9 +220,8 @@ func (p *producer) admitSequence(h recordbatch.Header) error {
 		"%d (incoming seq. number), %d (current end sequence number)", p.id, h.BaseOffset(), first, last)
 }
 
-// checkMarker judges the marker that is to end a transaction. With transaction version 2 the coordinator raises the epoch
-// for each marker, so that one with the epoch of the data is late; but a marker that comes again after it was
-// written must be let through.
+// checkMarker validates a transaction marker. With transaction version 2 the coordinator bumps the epoch for each marker, so a
+// marker with the same epoch as the data is stale; but a retry of a marker already written must be accepted.
 func (s *producers) checkMarker(id int64, epoch int16, m recordbatch.EndTxnMarker, transactionVersion int16) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -245,7 +244,7 @@ func (s *producers) checkMarker(id int64, epoch int16, m recordbatch.EndTxnMarke
 	return nil
 }
 
-// appended records a batch of data that is in the log.
+// appended records a data batch that is in the log.
 func (s *producers) appended(h recordbatch.Header) {
 	p := s.get(h.ProducerID())
 	before := p.txnStart
@@ -327,13 +326,13 @@ func (s *producers) expire(now time.Time, after time.Duration) {
 	}
 }
 
-// reset empties the state and lets it reflect an offset.
+// reset clears the state and sets its end offset.
 func (s *producers) reset(end int64) {
 	s.byID, s.pending, s.ongoing, s.unreplicated = nil, nil, nil, nil
 	s.end = end
 }
 
-// restore takes the producers of a snapshot.
+// restore loads the producers from a snapshot.
 func (s *producers) restore(list []producer, end int64, now time.Time) {
 	s.reset(end)
 	s.snapshotEnd = end
@@ -350,7 +349,7 @@ func (s *producers) restore(list []producer, end int64, now time.Time) {
 	sort.Slice(s.ongoing, func(i, j int) bool { return s.ongoing[i].first < s.ongoing[j].first })
 }
 
-// list is a copy of all producers, sorted by id.
+// list returns a copy of all producers, sorted by id.
 func (s *producers) list() []producer {
 	out := make([]producer, 0, len(s.byID))
 	for _, p := range s.byID {
@@ -382,13 +381,13 @@ func (l *Log) InTransaction(producerID int64) bool {
 
 // ProducerStatus is a producer's state just before a batch.
 type ProducerStatus struct {
-	// Duplicate is the batch that this one repeats.
+	// Duplicate is the batch that this one duplicates.
 	Duplicate Duplicate
 	// Epoch is the producer's newest epoch, NoProducerEpoch for one that is not known.
 	Epoch int16
-	// Fresh says that the producer has no batch of its newest epoch.
+	// Fresh means that the producer has no batch in its latest epoch.
 	Fresh bool
-	// InTransaction says that the producer has a transaction open in the partition, with the batch's epoch.
+	// InTransaction means that the producer has a transaction open in the partition, with the batch's epoch.
 	InTransaction bool
 }
 
@@ -407,7 +406,7 @@ func (l *Log) ProducerStatus(h recordbatch.Header) ProducerStatus {
 	}
 }
 
-// ActiveProducers are the producers that the log knows, by id. It is safe for concurrent use.
+// ActiveProducers returns the producers that the log knows, by id. It is safe for concurrent use.
 func (l *Log) ActiveProducers() []Producer {
 	l.producers.mu.Lock()
 	defer l.producers.mu.Unlock()
@@ -421,6 +420,6 @@ func (l *Log) ActiveProducers() []Producer {
 	return out
 }
 
-// ExpireProducers forgets producers that have not written for a time (producer.id.expiration.ms). Any
-// goroutine may call it.
+// ExpireProducers forgets producers that have been idle for the given duration (producer.id.expiration.ms). Any goroutine may
+// call it.
 func (l *Log) ExpireProducers(now time.Time, after time.Duration) { l.producers.expire(now, after) }

@@ -13,7 +13,7 @@ import (
 	"chancery.example/chancery.git/services/lib/vfs"
 )
 
-// readRetries is how often a read restarts when the log is truncated under it.
+// readRetries is how many times a read restarts when the log is truncated under it.
 const readRetries = 10
 
 // Read returns whole batches from one segment, starting with the batch that contains or follows offset. They end before limit
@@ -61,7 +61,7 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (storag
 		if found {
 			return r, nil
 		}
-		// Nothing at or after the offset is left in the segment: the cleaner took it. It continues in the next.
+		// The cleaner removed everything at or after the offset in this segment. Continue in the next one.
 		offset = v.end
 		l.mu.RLock()
 		v, ok = l.viewOf(offset)
@@ -83,12 +83,12 @@ type segmentView struct {
 	size    int64
 	// end is the offset after the segment.
 	end int64
-	// active says that recent of the log is about this segment.
+	// active is set if the log's recent batches refer to this segment.
 	active  bool
 	changes uint64
 }
 
-// segmentAt returns the place of the segment that an offset belongs to; -1 when it lies before all. The lock is held.
+// segmentAt returns the index of the segment that an offset belongs to; -1 when it precedes all segments. The lock is held.
 func (l *Log) segmentAt(offset int64) int {
 	lo, hi := 0, len(l.segments)
 	for lo < hi {
@@ -101,7 +101,7 @@ func (l *Log) segmentAt(offset int64) int {
 	return lo - 1
 }
 
-// viewOf copies the state of the segment that an offset belongs to, for a reader who must close it. The lock is held.
+// viewOf snapshots the state of the segment that contains an offset. The caller holds the lock and must close the view.
 func (l *Log) viewOf(offset int64) (segmentView, bool) {
 	if l.closed.Load() {
 		return segmentView{}, false
@@ -121,7 +121,7 @@ func (l *Log) viewOf(offset int64) (segmentView, bool) {
 
 func (v *segmentView) close() { v.segment.release() }
 
-// prepare opens what is not yet open.
+// prepare opens any files that are not yet open.
 func (v *segmentView) prepare() error {
 	if v.file == nil {
 		f, err := v.log.open(v.segment)
@@ -135,7 +135,7 @@ func (v *segmentView) prepare() error {
 	}
 	err := v.log.loadIndexes(v.segment)
 	if errors.Is(err, errIndex) {
-		// A corrupt index of an old segment costs the time to read the segment from its start, nothing else.
+		// A corrupt index on an old segment only costs a scan from the segment's start.
 		v.log.logger.Warn("ignoring a corrupt index", "segment", v.segment.base, "error", err)
 		v.offsets = index{entry: offsetEntryBytes}
 		v.loaded = true
@@ -156,15 +156,15 @@ func (l *Log) awaitNames() {
 	defer l.names.RUnlock()
 }
 
-// moved reports whether the log was truncated, the segment deleted, or the cleaner has replaced segments, since the view was made, so that
-// what was found may be wrong.
+// moved reports whether a truncation, the segment's deletion or a cleaner swap has invalidated the view, and so anything read
+// through it.
 func (v *segmentView) moved() bool {
 	v.log.mu.RLock()
 	defer v.log.mu.RUnlock()
 	return v.log.changes != v.changes || v.segment.leaving.Load() || v.log.closed.Load()
 }
 
-// readError tells a file that was truncated during the read from a corrupt one.
+// readError distinguishes a file that was truncated during the read from a corrupt one.
 func (v *segmentView) readError(err error) error {
 	if v.moved() {
 		return errMoved
@@ -239,7 +239,7 @@ func (v *segmentView) find(offset int64) (recentBatch, error) {
 	if v.active {
 		v.log.mu.RLock()
 		b, ok := v.log.recent.find(offset)
-		// The writer may have begun another segment, or cut this one, since the view was made.
+		// The writer may have rolled or truncated this segment since the view was taken.
 		ok = ok && v.log.changes == v.changes && v.log.active() == v.segment && b.position+int64(b.size) <= v.size
 		v.log.mu.RUnlock()
 		if ok {
@@ -319,7 +319,7 @@ func (v *segmentView) cut(first recentBatch, maxBytes int, minOne bool) (int64, 
 	}
 }
 
-// readFull fills p from an offset on; a file that ends before gives io.ErrUnexpectedEOF.
+// readFull fills p starting at an offset. It returns io.ErrUnexpectedEOF if the file is too short.
 func readFull(f vfs.File, p []byte, at int64) error {
 	n, err := f.ReadAt(p, at)
 	if n == len(p) {
@@ -331,7 +331,7 @@ func readFull(f vfs.File, p []byte, at int64) error {
 	return err
 }
 
-// scanner reads batch headers one after the other, several with one read where the batches are small.
+// scanner reads batch headers sequentially, several per read when batches are small.
 type scanner struct {
 	file vfs.File
 	at   int64 // of the next batch
@@ -405,8 +405,8 @@ func (l *Log) AbortedTransactions(from, to int64) ([]storage.AbortedTransaction,
 	return out, nil
 }
 
-// abortedOf returns a segment's aborted transactions, from its file at first. A file that is gone is that of a segment that
-// has been deleted since, whose records the reader cannot get either.
+// abortedOf returns a segment's aborted transactions, loading them on first use. A missing file means that the segment was
+// deleted, so its records are unreadable too.
 func (l *Log) abortedOf(s *segment) ([]abortedTxn, error) {
 	l.mu.RLock()
 	list, loaded := s.aborted, s.abortedLoaded
@@ -429,7 +429,7 @@ func (l *Log) abortedOf(s *segment) ([]abortedTxn, error) {
 // ReadCommitted is Read, with the aborted transactions that a reader of offsets below limit has to skip.
 func (l *Log) ReadCommitted(offset int64, maxBytes int, limit int64, minOne bool) (storage.Records, []storage.AbortedTransaction, error) {
 	for range readRetries {
-		// The cleaner drops an aborted transaction together with its records, so both must be from before or after it.
+		// The cleaner drops an aborted transaction together with its records, so both must be read on the same side of a swap.
 		before := l.changesNow()
 		r, err := l.Read(offset, maxBytes, limit, minOne)
 		if err != nil {

@@ -18,9 +18,9 @@ type header = recordbatch.Header
 // recoverBuffer is how much of a segment is read at once during recovery.
 const recoverBuffer = 1 << 20
 
-// recoverFrom checks every batch from the segment of an offset on. The first corrupt one ends the log: it and everything
-// after it goes. Indexes are rebuilt on the way, and so are transaction indexes, for which the producers are brought to
-// each segment's start.
+// recoverFrom validates every batch, starting at the segment that contains an offset, and truncates the log at the first
+// corrupt one. It rebuilds the indexes as it goes, including the transaction indexes, which need the producer state at each
+// segment's start.
 func (l *Log) recoverFrom(offset int64) error {
 	first := max(0, l.segmentAt(offset))
 	if err := l.restoreProducers(l.segments[first].base); err != nil {
@@ -37,8 +37,9 @@ func (l *Log) recoverFrom(offset int64) error {
 			return fmt.Errorf("recover segment %d: %w", s.base, err)
 		}
 		if !cut && i+1 < len(l.segments) && r.end < l.segments[i+1].base && !l.config.CleanupCompact && r.end >= l.cleanedTo {
-			// Only the cleaner leaves gaps between segments, also in a topic that is no longer compacted. Where it has not
-			// been, the end of this one never reached the disk, and what is behind must not be read as if nothing were missing.
+			// Only the cleaner leaves gaps between segments, and they remain after compaction is turned off. Outside the
+			// cleaned range, a gap means that this segment's tail never reached the disk, and later segments must not be read
+			// as if nothing were missing.
 			cut, r.reason = true, fmt.Errorf("%w: offsets %d to %d are missing", errBatch, r.end, l.segments[i+1].base)
 		}
 		if !cut {
@@ -56,13 +57,13 @@ func (l *Log) recoverFrom(offset int64) error {
 		if err := l.removeSnapshots(func(o int64) bool { return o > r.end }); err != nil {
 			return err
 		}
-		return l.fs.SyncDir(l.dir) // so that nothing of it comes back
+		return l.fs.SyncDir(l.dir) // make the removal durable
 	}
 	return nil
 }
 
-// snapshotBetween writes the producers as they are before the segment after one that has been recovered, so that each
-// segment has its snapshot, as it would without the crash.
+// snapshotBetween snapshots the producer state at the end of a recovered segment, so that each segment has its snapshot, as it
+// would without the crash.
 func (l *Log) snapshotBetween(i int) error {
 	if i+1 == len(l.segments) {
 		return nil
@@ -71,8 +72,8 @@ func (l *Log) snapshotBetween(i int) error {
 	return l.takeSnapshot()
 }
 
-// rebuildIndexes makes a segment's offset and time index again. A corrupt batch in the middle of the log, which nothing can
-// be done about here, is an error.
+// rebuildIndexes rebuilds a segment's offset and time indexes. A corrupt batch in the middle of the log cannot be repaired here
+// and is an error.
 func (l *Log) rebuildIndexes(s *segment) error {
 	r := recovery{log: l, segment: s}
 	cut, err := r.run()
@@ -86,10 +87,10 @@ func (l *Log) rebuildIndexes(s *segment) error {
 type recovery struct {
 	log     *Log
 	segment *segment
-	// producers, if set, are brought along, and the transaction index is rebuilt; corrupt batches are cut off only then.
+	// producers, if set, is updated and the transaction index is rebuilt; only then are corrupt batches truncated.
 	producers *producers
 
-	// size is the file's size before, end the offset after the last good batch, reason what was wrong with the next.
+	// size is the file's original size, end the offset after the last good batch, reason what was wrong with the next.
 	size   int64
 	end    int64
 	reason error
@@ -136,10 +137,10 @@ func (r *recovery) run() (cut bool, err error) {
 	return r.position < r.size, r.finish(f)
 }
 
-// errBatch means that what is on disk is no good batch.
+// errBatch means that the bytes on disk are not a valid batch.
 var errBatch = errors.New("corrupt batch")
 
-// take checks one batch and notes what it says.
+// take validates one batch and updates the recovery state.
 func (r *recovery) take(batch []byte) error {
 	h, s := header(batch), r.segment
 	switch {
@@ -172,7 +173,7 @@ func (r *recovery) addTime() {
 	}
 }
 
-// follow brings epochs and producers along.
+// follow applies a batch to the leader epochs and the producer state.
 func (r *recovery) follow(h header, batch []byte) error {
 	if h.LeaderEpoch() > r.log.epochs.latest() {
 		r.log.epochs.assign(h.LeaderEpoch(), h.BaseOffset())
@@ -190,7 +191,7 @@ func (r *recovery) follow(h header, batch []byte) error {
 	return nil
 }
 
-// finish cuts the file behind the last good batch and writes the indexes.
+// finish truncates the file after the last good batch and writes the indexes.
 func (r *recovery) finish(f vfs.File) error {
 	s, l := r.segment, r.log
 	if r.position < r.size {
@@ -231,7 +232,7 @@ func (r *recovery) writeAborted() error {
 	return vfs.WriteFileAtomically(r.log.fs, path, data, false)
 }
 
-// replace writes the whole index again. The log's lock is held.
+// replace rewrites the whole index. The log's lock is held.
 func (x *index) replace(fsys vfs.FS, data []byte) error {
 	if err := x.open(fsys); err != nil {
 		return err
@@ -248,7 +249,7 @@ func (x *index) replace(fsys vfs.FS, data []byte) error {
 	return nil
 }
 
-// applyBatch takes a batch that is in the log into the producers' state, and returns the transaction that it aborts.
+// applyBatch applies a stored batch to the producer state, and returns the transaction that it aborts.
 func (l *Log) applyBatch(h header, batch mem.BufferSlice) (t abortedTxn, aborted bool, err error) {
 	l.producers.mu.Lock()
 	defer l.producers.mu.Unlock()
@@ -282,7 +283,7 @@ func (l *Log) replayBatch(s *segment, h header, position int64) error {
 	return err
 }
 
-// eachHeader calls f for each batch of a segment from a position on.
+// eachHeader calls f for each batch of a segment starting at a position.
 func (l *Log) eachHeader(s *segment, position int64, f func(h header, position int64) error) error {
 	if s.size == 0 {
 		return nil
@@ -306,20 +307,20 @@ func (l *Log) eachHeader(s *segment, position int64, f func(h header, position i
 	}
 }
 
-// batchReader reads whole batches one after the other.
+// batchReader reads whole batches sequentially.
 type batchReader struct {
 	file vfs.File
-	at   int64 // in the file, of the byte after buf
+	at   int64 // file position of the byte after buf
 	end  int64
 	// bufferBytes is how much is read at once, recoverBuffer if 0.
 	bufferBytes int
 
 	buf  []byte
-	rest []byte // what of buf has not been given out
+	rest []byte // the unconsumed part of buf
 }
 
-// next returns the next batch, valid until the next call; nil at the end of the file. errBatch says that there is something
-// else.
+// next returns the next batch, valid until the next call; nil at the end of the file. It returns errBatch for anything that is
+// not a batch.
 func (b *batchReader) next() ([]byte, error) {
 	if err := b.want(recordbatch.HeaderSize); err != nil {
 		return nil, err
@@ -344,7 +345,7 @@ func (b *batchReader) next() ([]byte, error) {
 	return batch, nil
 }
 
-// want reads until rest has n bytes, or all that there are.
+// want reads until rest has n bytes or the input ends.
 func (b *batchReader) want(n int) error {
 	if len(b.rest) >= n || b.at >= b.end {
 		return nil

@@ -11,11 +11,11 @@ import (
 	"chancery.example/chancery.git/services/lib/vfs"
 )
 
-// maxSegmentBytes is what positions in an index can tell apart.
+// maxSegmentBytes is the largest position that an index can store.
 const maxSegmentBytes = 1<<31 - 1
 
-// segment is a part of the log: a file of batches and its indexes. Files are opened when they are needed; what is not
-// active and not read costs no open file and little memory.
+// segment is a part of the log: a file of batches and its indexes. Files are opened on demand; an inactive segment with no
+// readers uses no file descriptor and little memory.
 //
 // The fields below mu's comment in Log are guarded by the log's mu, except for those that never change.
 type segment struct {
@@ -27,10 +27,9 @@ type segment struct {
 	// done releases a file region. It is stored so that a read does not allocate it.
 	done func()
 
-	// leaving says that the files are losing their names, to nobody or to the files of another segment: what is not open yet must
-	// not be opened by name any more.
+	// leaving is set when the files are being removed or replaced by another segment's: they must no longer be opened by name.
 	leaving atomic.Bool
-	// refs counts those who use the files: the log and each region that was given out. The last one closes them.
+	// refs counts the users of the files: the log and each outstanding region. The last release closes them.
 	refs atomic.Int32
 
 	// loadMu lets one reader at a time open files and load indexes.
@@ -42,7 +41,7 @@ type segment struct {
 	size    int64
 	offsets index
 	times   index
-	// loaded says that the indexes, maxTime and maxTimeOffset are in memory.
+	// loaded means that the indexes, maxTime and maxTimeOffset are in memory.
 	loaded bool
 	// maxTime is the largest timestamp, -1 for none, and maxTimeOffset the last offset of the first batch that has it.
 	maxTime       int64
@@ -51,17 +50,17 @@ type segment struct {
 	aborted       []abortedTxn
 	abortedLoaded bool
 
-	// The rest belongs to the writer.
+	// The remaining fields are owned by the writer.
 	created time.Time
 	// firstTime is the largest timestamp of the first batch; noFirstTime until it is known.
 	firstTime int64
 	// sinceEntry is how many bytes were appended since the last index entry.
 	sinceEntry int
-	// idleSize is what size was when files were last looked for that nobody uses.
+	// idleSize is the size at the last check for idle files.
 	idleSize int64
 }
 
-// noFirstTime says that the first batch's timestamp has not been read.
+// noFirstTime means that the first batch's timestamp has not been read.
 const noFirstTime int64 = -1 << 63
 
 func newSegment(fsys vfs.FS, dir string, base int64, created time.Time) *segment {
@@ -78,7 +77,7 @@ func newSegment(fsys vfs.FS, dir string, base int64, created time.Time) *segment
 	return s
 }
 
-// createSegment creates a new, empty segment with its files. Files that are in the way are leftovers and go.
+// createSegment creates a new, empty segment with its files. Existing files with those names are leftovers and are discarded.
 func (l *Log) createSegment(base int64) (*segment, error) {
 	s := newSegment(l.fs, l.dir, base, l.now())
 	s.loaded, s.abortedLoaded = true, true
@@ -118,10 +117,10 @@ func leave(segments []*segment) {
 	}
 }
 
-// retain takes a reference to the files. The caller holds one already, or the lock under which the log's own is safe.
+// retain takes a reference to the files. The caller must hold either a reference or the lock that protects the log's own.
 func (s *segment) retain() { s.refs.Add(1) }
 
-// release drops a reference. The last one closes the files, whatever has become of their names.
+// release drops a reference. The last one closes the files, even if they were renamed or removed.
 func (s *segment) release() {
 	if s.refs.Add(-1) > 0 {
 		return
@@ -135,8 +134,8 @@ func (s *segment) release() {
 	_ = s.times.close()
 }
 
-// closeFiles lets go of files that will be opened again when they are needed. An index of which memory has only a part stays
-// open. The log's lock is held, and nobody else has a reference to the segment.
+// closeFiles closes files, which are reopened on demand. An index that is only partly in memory stays open. The caller holds
+// the log's lock, and there are no other references to the segment.
 func (s *segment) closeFiles() {
 	for _, f := range []vfs.File{s.file, s.writer} {
 		if f != nil {
@@ -183,8 +182,8 @@ func (l *Log) openOnce(s *segment, field *vfs.File, flag int) (vfs.File, error) 
 	return f, nil
 }
 
-// loadIndexes brings the indexes into memory. The indexes of a segment that has not been recovered are believed, but for
-// what cannot be: then errIndex comes, and the writer must rebuild them.
+// loadIndexes loads the indexes into memory. Those of an unrecovered segment are trusted unless they fail a sanity check; it
+// then returns errIndex, and the writer must rebuild them.
 func (l *Log) loadIndexes(s *segment) error {
 	l.mu.RLock()
 	loaded, size := s.loaded, s.size
@@ -227,7 +226,7 @@ func (l *Log) loadIndexes(s *segment) error {
 	return nil
 }
 
-// largestTime is the largest timestamp of a segment, or when its file was written last if no record has one.
+// largestTime is the largest timestamp of a segment, or its file's modification time if no record has one.
 func (l *Log) largestTime(s *segment) (int64, error) {
 	if err := l.loadIndexes(s); err != nil {
 		return 0, err
@@ -245,8 +244,8 @@ func (l *Log) largestTime(s *segment) (int64, error) {
 	return st.ModTime().UnixMilli(), nil
 }
 
-// recentBatches remembers where the newest batches of the active segment are, so that readers at the log's end, and
-// those who look up the high watermark, need no file.
+// recentBatches remembers where the newest batches of the active segment are, so that tail reads and high watermark lookups can
+// locate them without I/O.
 type recentBatches struct {
 	ring  []recentBatch
 	first int // of the oldest
@@ -286,7 +285,7 @@ func (r *recentBatches) cut(position int64) {
 	}
 }
 
-// find gives the batch that holds an offset or comes first after it, if the memory reaches that far back.
+// find returns the batch that contains an offset, or else the next one, if the cache reaches that far back.
 func (r *recentBatches) find(offset int64) (recentBatch, bool) {
 	if r.n == 0 || offset < r.at(0).base {
 		return recentBatch{}, false
@@ -305,7 +304,7 @@ func (r *recentBatches) find(offset int64) (recentBatch, bool) {
 	return *r.at(lo), true
 }
 
-// floor gives the end of the last batch that ends at or before a position, if the memory reaches that far back.
+// floor returns the end of the last batch that ends at or before a position, if the cache reaches that far back.
 func (r *recentBatches) floor(position int64) (int64, bool) {
 	if r.n == 0 || r.at(0).position > position {
 		return 0, false

@@ -79,8 +79,8 @@ func parseSnapshot(b []byte) ([]producer, error) {
 	return out, nil
 }
 
-// takeSnapshot writes the producers as they are before the offset that the state reflects, unless there is such a
-// snapshot. It is not synced: a crash costs only the time to build the state again.
+// takeSnapshot writes the producer state at its end offset, unless that snapshot exists. It is not synced: a crash costs only
+// the time to rebuild the state.
 func (l *Log) takeSnapshot() error {
 	s := &l.producers
 	s.mu.Lock()
@@ -124,8 +124,8 @@ func (l *Log) removeSnapshots(match func(offset int64) bool) error {
 	return errors.Join(errs...)
 }
 
-// cutSnapshots removes the snapshots behind an offset permanently: one that came back with a power loss, when the log has gone on past
-// it, would tell of records that are not in the log any more.
+// cutSnapshots durably removes the snapshots after an offset. If one reappeared after a power loss, once the log had grown past
+// it, it would describe records that are no longer in the log.
 func (l *Log) cutSnapshots(end int64) error {
 	if n := len(l.snapshots); n == 0 || l.snapshots[n-1] <= end {
 		return nil
@@ -136,8 +136,8 @@ func (l *Log) cutSnapshots(end int64) error {
 	return l.fs.SyncDir(l.dir)
 }
 
-// restoreProducers loads the newest good snapshot at or below an offset, and empties the state when there is none.
-// Broken snapshots are removed.
+// restoreProducers loads the newest valid snapshot at or below an offset, and clears the state when there is none. Corrupt
+// snapshots are removed.
 func (l *Log) restoreProducers(upTo int64) error {
 	s := &l.producers
 	s.mu.Lock()

@@ -9,18 +9,18 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// A tiered log (remote.storage.enable) begins in the remote tier: its local segments may begin later than the log does.
-// The leader epochs reach back to the log's start all the same, so that every offset's epoch is known here. Which
-// segments are remote is told to the log; only those may be deleted by local retention.
+// A tiered log (remote.storage.enable) begins in the remote tier: its local segments may begin later than the log does. The
+// leader epochs still reach back to the log start, so that every offset's epoch is known locally. The caller tells the log
+// which segments are remote; only those may be deleted by local retention.
 
 // tiered reports whether the log's older part may be in the remote tier only. Writer only.
 func (l *Log) tiered() bool { return l.config.RemoteStorageEnable }
 
-// copied reports whether segments come to the remote tier, so that local retention waits for that. Writer only.
+// copied reports whether segments are uploaded to the remote tier, which local retention must wait for. Writer only.
 func (l *Log) copied() bool { return l.tiered() && !l.config.RemoteLogCopyDisable }
 
-// loadedStart is where a log begins that was found on disk. The first leader epoch of a tiered log begins there and is
-// written each time, which the checkpoint of log starts is not.
+// loadedStart returns the start offset of a log loaded from disk. A tiered log's first leader epoch begins there and, unlike
+// the log start offset checkpoint, is written on every change.
 func (l *Log) loadedStart(epochsKnown bool) int64 {
 	if !l.tiered() {
 		return max(l.logStart, l.segments[0].base)
@@ -34,33 +34,33 @@ func (l *Log) loadedStart(epochsKnown bool) int64 {
 	return l.logStart
 }
 
-// LocalLogStartOffset is the first offset that is here.
+// LocalLogStartOffset is the first offset stored locally.
 func (l *Log) LocalLogStartOffset() int64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.localStart()
 }
 
-// localStart is LocalLogStartOffset for those who hold the lock.
+// localStart is LocalLogStartOffset for callers that hold the lock.
 func (l *Log) localStart() int64 { return max(l.logStart, l.segments[0].base) }
 
-// RemoteEndOffset is the offset after the last record that is in the remote tier, as far as was told; 0 for none.
+// RemoteEndOffset is the offset after the last record that is in the remote tier, as last reported; 0 for none.
 func (l *Log) RemoteEndOffset() int64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.remoteEnd
 }
 
-// SetRemoteEndOffset tells up to where the remote tier has the log's records. It may be lowered, when the log was cut or another
-// leader's history counts. Writer only.
+// SetRemoteEndOffset records how far the remote tier covers the log. The offset may decrease after a truncation, or when
+// another leader's history takes over. Writer only.
 func (l *Log) SetRemoteEndOffset(offset int64) {
 	l.mu.Lock()
 	l.remoteEnd = offset
 	l.mu.Unlock()
 }
 
-// DropRemote lets a log that is not tiered any more begin where its local segments do, and says whether that moved its start.
-// Writer only.
+// DropRemote advances the start of a log that is no longer tiered to its local start, and reports whether it moved. Writer
+// only.
 func (l *Log) DropRemote() (bool, error) {
 	if l.tiered() || l.logStart >= l.segments[0].base {
 		return false, nil
@@ -71,7 +71,7 @@ func (l *Log) DropRemote() (bool, error) {
 	return true, l.fail("move the log start", l.moveStart(l.segments[0].base))
 }
 
-// localRetention is how long and how much of the log is kept here; -1 for no limit.
+// localRetention returns the local retention time and size; -1 for no limit.
 func (l *Log) localRetention() (maxMs, maxBytes int64) {
 	if !l.copied() {
 		return l.config.RetentionMs, l.config.RetentionBytes
@@ -93,14 +93,15 @@ func (l *Log) retentionTime(s *segment, now time.Time) (int64, error) {
 	return info.ModTime().UnixMilli(), nil
 }
 
-// deletable reports whether retention may delete a segment that ends at an offset: one that is to be copied waits for that,
-// unless the log begins behind it.
+// deletable reports whether retention may delete a segment that ends at an offset. A segment awaiting upload is kept, unless it
+// is below the log start offset.
 func (l *Log) deletable(end int64) bool {
 	return !l.copied() || end <= l.remoteEnd || end <= l.logStart
 }
 
-// rollExpired begins a new segment when the active one of a tiered log is due to go, by its age or because nothing at all is to
-// stay here, since only closed segments are copied. It waits until all before it have been, so that a store that is unavailable does not leave many small segments.
+// rollExpired rolls a tiered log's active segment when it is due for deletion, by age or because local retention is zero, since
+// only closed segments are uploaded. It waits until all earlier segments are uploaded, so that an object store outage does not
+// produce many small segments.
 func (l *Log) rollExpired(now time.Time) error {
 	active := l.active()
 	maxMs, maxBytes := l.localRetention()
@@ -121,8 +122,8 @@ func (l *Log) rollExpired(now time.Time) error {
 	return l.rollAt(l.logEnd)
 }
 
-// truncateBelowLocal removes everything that is here, because the log is cut at an offset before it. What is remote below the
-// offset still belongs to a tiered log.
+// truncateBelowLocal removes all local records, for a truncation below the local log start. A tiered log keeps its remote
+// records below the offset.
 func (l *Log) truncateBelowLocal(offset int64) error {
 	start, history := l.logStart, l.epochs
 	if !l.tiered() || offset < start {
@@ -132,19 +133,19 @@ func (l *Log) truncateBelowLocal(offset int64) error {
 	return l.StartLocallyAt(LocalStart{LogStart: start, LocalStart: offset, epochs: history})
 }
 
-// LocalStart is what a tiered log is when its older part is in the remote tier.
+// LocalStart is the initial state of a log whose older part is in the remote tier.
 type LocalStart struct {
 	// LogStart is where the log begins, LocalStart where its local part does.
 	LogStart, LocalStart int64
 	// Epochs are the leader epochs from the log's start up to the local one.
 	Epochs []kafka.EpochStart
-	// Producers is a producer snapshot of the local start; empty for none.
+	// Producers is a producer snapshot at the local start; empty for none.
 	Producers []byte
 
 	epochs epochs
 }
 
-// StartLocallyAt empties the log and lets its local part begin at an offset, behind what is in the remote tier. Writer only.
+// StartLocallyAt empties the log and restarts its local part at an offset, after the records in the remote tier. Writer only.
 func (l *Log) StartLocallyAt(at LocalStart) error {
 	if err := l.writable(); err != nil {
 		return err

@@ -15,8 +15,8 @@ type TimestampOffset struct {
 	LeaderEpoch int32
 }
 
-// OffsetForTimestamp finds the first record, not before the log's start, whose timestamp is not smaller; false when there
-// is none. It is safe for concurrent use.
+// OffsetForTimestamp finds the first record at or after the log start whose timestamp is at least the given one; false when
+// there is none. It is safe for concurrent use.
 func (l *Log) OffsetForTimestamp(timestamp int64) (TimestampOffset, bool, error) {
 	return l.retryTimes(func() (TimestampOffset, bool, error) {
 		l.mu.RLock()
@@ -45,7 +45,7 @@ func (l *Log) OffsetForTimestamp(timestamp int64) (TimestampOffset, bool, error)
 			if found {
 				return t, true, nil
 			}
-			// What made the segment's largest timestamp lies before the log's start; records that count may come later.
+			// The record with the segment's largest timestamp is below the log start; a later segment may still match.
 		}
 		return TimestampOffset{}, false, nil
 	})
@@ -90,8 +90,7 @@ func (l *Log) OffsetOfMaxTimestamp() (TimestampOffset, bool, error) {
 
 func (l *Log) retryTimes(f func() (TimestampOffset, bool, error)) (TimestampOffset, bool, error) {
 	for range readRetries {
-		// A segment that is no longer there has been deleted, or others have taken its place. Only then it must be looked
-		// for again.
+		// A missing segment was either deleted or replaced. Only a replacement requires another search.
 		before := l.changesNow()
 		t, found, err := f()
 		if !errors.Is(err, errMoved) && l.changesNow() == before {
@@ -102,7 +101,7 @@ func (l *Log) retryTimes(f func() (TimestampOffset, bool, error)) (TimestampOffs
 	return TimestampOffset{}, false, errcode.UnknownServerError.Wrap(fmt.Errorf("search %s by time: %w", l.dir, errMoved))
 }
 
-// largestOf is largestTime for readers, who hold no segment: one that has been deleted has no times left.
+// largestOf is largestTime for readers, which hold no reference to the segment: a deleted one has no timestamps.
 func (l *Log) largestOf(s *segment) (int64, error) {
 	v, ok := l.viewOfSegment(s)
 	if !ok {
@@ -111,7 +110,7 @@ func (l *Log) largestOf(s *segment) (int64, error) {
 	defer v.close()
 	t, err := l.largestTime(s)
 	if errors.Is(err, errIndex) {
-		return 1<<63 - 1, nil // the records themselves will tell
+		return 1<<63 - 1, nil // fall back to scanning the records
 	}
 	if err != nil {
 		return 0, v.readError(err)
@@ -137,7 +136,7 @@ func (l *Log) maxTimeOf(s *segment) (timestamp, offset int64, err error) {
 	return s.maxTime, s.maxTimeOffset, nil
 }
 
-// newestBatch finds the first batch with the segment's largest timestamp in the records themselves.
+// newestBatch finds the first batch with the segment's largest timestamp by scanning the records.
 func (v *segmentView) newestBatch() (timestamp, offset int64, err error) {
 	if err := v.prepare(); err != nil {
 		return -1, 0, v.readError(err)
@@ -157,7 +156,7 @@ func (v *segmentView) newestBatch() (timestamp, offset int64, err error) {
 	}
 }
 
-// viewOfSegment is viewOf for a segment that may have been deleted: then it is false.
+// viewOfSegment is viewOf for a segment that may have been deleted, in which case it returns false.
 func (l *Log) viewOfSegment(s *segment) (segmentView, bool) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -174,7 +173,7 @@ func (l *Log) viewOfSegment(s *segment) (segmentView, bool) {
 	return v, true
 }
 
-// firstWithTime finds the first record from start on whose timestamp is at least the given one.
+// firstWithTime finds the first record at or after start whose timestamp is at least the given one.
 func (v *segmentView) firstWithTime(timestamp, start int64) (TimestampOffset, bool, error) {
 	if err := v.prepare(); err != nil {
 		return TimestampOffset{}, false, err
@@ -215,8 +214,8 @@ func (v *segmentView) firstWithTime(timestamp, start int64) (TimestampOffset, bo
 	}
 }
 
-// recordWithTime finds the first record with exactly the given time, in the first batch at or after an offset whose
-// largest time it is.
+// recordWithTime finds the first record with exactly the given timestamp, in the first batch at or after an offset that has it
+// as its largest timestamp.
 func (v *segmentView) recordWithTime(offset, timestamp int64) (TimestampOffset, bool, error) {
 	if err := v.prepare(); err != nil {
 		return TimestampOffset{}, false, err
@@ -254,6 +253,6 @@ func (v *segmentView) searchBatch(position int64, size int, match func(*recordba
 	return TimestampOffset{}, false, records.Err()
 }
 
-// maxDecompressed bounds what a batch of this log may become when it is looked into. The leader has checked it already,
-// against the topic's config of its time, so the bound here is that of the format.
+// maxDecompressed bounds the decompressed size of a batch. The leader already checked it against the topic's config at append
+// time, so only the format's limit applies here.
 func (l *Log) maxDecompressed() int { return 1<<31 - 9 }

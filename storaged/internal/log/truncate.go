@@ -40,7 +40,7 @@ func (l *Log) TruncateTo(offset int64) error {
 	return l.fail("truncate", l.truncate(offset))
 }
 
-// lowerRecoveryPoint makes sure that what changes from an offset on is looked at after a crash.
+// lowerRecoveryPoint ensures that crash recovery checks any changes at or after an offset.
 func (l *Log) lowerRecoveryPoint(offset int64) {
 	l.mu.Lock()
 	fell := l.recoveryPoint > offset
@@ -93,8 +93,8 @@ func (l *Log) truncate(offset int64) error {
 	return l.rebuildProducers()
 }
 
-// cutSegment makes a segment the active one and lets it end at a position, where the log's end offset is then end. The
-// segments after it leave the log.
+// cutSegment truncates a segment at a position, makes it active and sets the log end offset to end. Later segments are removed
+// from the log.
 func (l *Log) cutSegment(s *segment, position, end int64, removed []*segment) error {
 	f, err := l.openWriter(s)
 	if err != nil {
@@ -112,7 +112,7 @@ func (l *Log) cutSegment(s *segment, position, end int64, removed []*segment) er
 	if err != nil {
 		return err
 	}
-	// Readers must know before the file changes, so that what they find there then is not taken for a broken disk.
+	// Notify readers before the file changes, so that they do not mistake the change for disk corruption.
 	l.mu.Lock()
 	l.cuts++
 	l.changes++
@@ -132,8 +132,8 @@ func (l *Log) cutSegment(s *segment, position, end int64, removed []*segment) er
 	if err != nil {
 		return err
 	}
-	// What was cut off must not come back after a power loss, between what stays and what is appended from now on: no check
-	// could tell it from the rest of the log.
+	// Truncated records must not reappear after a power loss, between the retained records and new appends: no check could
+	// distinguish them from the rest of the log.
 	if err := errors.Join(f.Truncate(position), f.Sync()); err != nil {
 		return err
 	}
@@ -147,7 +147,7 @@ func (l *Log) cutSegment(s *segment, position, end int64, removed []*segment) er
 	return l.resetMaxTime(s)
 }
 
-// entriesBefore counts the index entries that are about batches before a position and offset.
+// entriesBefore counts the index entries for batches before a position and offset.
 func (l *Log) entriesBefore(s *segment, position, end int64) (offsets, times int, err error) {
 	page := l.pools.page()
 	defer l.pools.freePage(page)
@@ -213,19 +213,19 @@ func (l *Log) TruncateFullyAndStartAt(offset int64) error {
 	return l.fail("truncate", l.startAt(offset, nil))
 }
 
-// startAt lets the log restart at an offset. history are the leader epochs before it, of what is in the remote tier.
+// startAt restarts the log at an offset. history holds the leader epochs of the remote records before it.
 func (l *Log) startAt(offset int64, history epochs) error {
 	old := l.segments
 	l.lowerRecoveryPoint(min(offset, old[0].base))
 	l.names.Lock()
 	defer l.names.Unlock()
 	leave(old)
-	// The old files make room first: one of them may have the new segment's name.
+	// Remove the old files first: one of them may have the new segment's name.
 	if err := l.removeFiles(old, true); err != nil {
 		return err
 	}
 	if len(history) > 0 {
-		// No record tells what was before the first segment, so that must be known whenever the segment is there.
+		// The state before the first segment cannot be rebuilt from records, so it must be on disk before the segment is.
 		if err := vfs.WriteFileAtomically(l.fs, filepath.Join(l.dir, epochCheckpointName), history.encode(), true); err != nil {
 			return err
 		}
@@ -262,8 +262,8 @@ func (l *Log) startAt(offset int64, history epochs) error {
 	return nil
 }
 
-// removeFiles takes the files of segments away: their names at once, and the space after file.delete.delay.ms. With
-// keepHold the caller still has to release the segments; otherwise that is done, too.
+// removeFiles removes the files of segments, freeing their names immediately and their space after file.delete.delay.ms. It
+// also releases the segments, unless keepHold leaves that to the caller.
 func (l *Log) removeFiles(segments []*segment, keepHold bool) error {
 	var paths []string
 	for _, s := range segments {
@@ -390,8 +390,8 @@ func (l *Log) deleteByTime(now time.Time, maxMs int64) error {
 	return err
 }
 
-// deleteWhile deletes segments from the oldest on while a condition holds and they lie below the high watermark. When
-// all go, a new one begins first. An empty active segment stays.
+// deleteWhile deletes segments, oldest first, while a condition holds and they lie below the high watermark. It rolls a new
+// segment before deleting the last one. An empty active segment is kept.
 func (l *Log) deleteWhile(condition func(i int) (bool, error)) (int, error) {
 	n := 0
 	for n < len(l.segments) {
@@ -421,7 +421,7 @@ func (l *Log) deleteWhile(condition func(i int) (bool, error)) (int, error) {
 		}
 	}
 	old, next := l.segments[:n], l.segments[n].base
-	// What has been copied stays a part of the log, whose history is then nowhere but in the file of epochs.
+	// Uploaded records remain part of the log, and the leader epoch checkpoint becomes the only copy of their history.
 	if l.copied() {
 		if err := l.syncPath(epochCheckpointName); err != nil {
 			return 0, err
@@ -442,8 +442,8 @@ func (l *Log) deleteWhile(condition func(i int) (bool, error)) (int, error) {
 	return n, l.removeSnapshots(func(o int64) bool { return o < next })
 }
 
-// unloadIdle closes the files of inactive segments and forgets their indexes, unless somebody has a reference to them. The files of
-// the active segment are closed when nothing was written since the last time: a node may have more partitions than files.
+// unloadIdle closes the files and unloads the indexes of unreferenced inactive segments. It also closes the active segment's
+// files if nothing was written since the last call: a node may have more partitions than file descriptors.
 func (l *Log) unloadIdle() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

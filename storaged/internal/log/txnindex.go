@@ -11,14 +11,13 @@ import (
 
 const abortedTxnBytes = 34
 
-// abortedTxn is an aborted transaction as the transaction index of the segment with its marker has it.
+// abortedTxn is an aborted transaction, as stored in the transaction index of the segment that holds its marker.
 type abortedTxn struct {
 	producerID int64
 	first      int64
 	// last is the offset of the marker.
 	last int64
-	// lastStable is the last stable offset once this transaction was out of the way: no reader below it needs to look at
-	// later entries.
+	// lastStable is the last stable offset once this transaction completed: no reader below it needs to look at later entries.
 	lastStable int64
 }
 
@@ -49,7 +48,7 @@ func parseAbortedTxns(data []byte, base int64) ([]abortedTxn, error) {
 	return out, nil
 }
 
-// loadAbortedTxns reads a segment's transaction index; no file is an empty one.
+// loadAbortedTxns reads a segment's transaction index; a missing file counts as empty.
 func loadAbortedTxns(fsys vfs.FS, path string, base int64) ([]abortedTxn, error) {
 	data, err := fsys.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -61,7 +60,7 @@ func loadAbortedTxns(fsys vfs.FS, path string, base int64) ([]abortedTxn, error)
 	return parseAbortedTxns(data, base)
 }
 
-// writeAbortedTxn puts an entry behind the n that are in the file, and syncs nothing.
+// writeAbortedTxn writes an entry after the file's n existing ones, without syncing.
 func writeAbortedTxn(fsys vfs.FS, path string, n int, t abortedTxn) error {
 	f, err := fsys.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -71,7 +70,7 @@ func writeAbortedTxn(fsys vfs.FS, path string, n int, t abortedTxn) error {
 	return errors.Join(err, f.Close())
 }
 
-// cutAbortedTxns keeps n entries of the file.
+// cutAbortedTxns truncates the file to n entries.
 func cutAbortedTxns(fsys vfs.FS, path string, n int) error {
 	f, err := fsys.OpenFile(path, os.O_WRONLY, 0)
 	if errors.Is(err, os.ErrNotExist) {
