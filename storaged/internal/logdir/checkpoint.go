@@ -28,7 +28,7 @@ const checkpointVersion = "0"
 // Offsets is the contents of an offset checkpoint.
 type Offsets map[kafka.TopicPartition]int64
 
-// ReadOffsets reads a checkpoint; a file that does not exist is an empty one.
+// ReadOffsets reads a checkpoint; a missing file counts as empty.
 func ReadOffsets(path string) (Offsets, error) {
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -44,8 +44,8 @@ func ReadOffsets(path string) (Offsets, error) {
 	return offsets, nil
 }
 
-// parseOffsets reads lines: the version, the number of entries, and "topic partition offset" for each. Apache Kafka makes all of
-// its checkpoints as empty files, and leaves them so until there is something to write.
+// parseOffsets reads lines: the version, the number of entries, and "topic partition offset" for each. Apache Kafka creates all
+// of its checkpoints as empty files, and leaves them empty until there is something to write.
 func parseOffsets(data []byte) (Offsets, error) {
 	if len(data) == 0 || string(bytes.TrimSpace(data)) == checkpointVersion {
 		return Offsets{}, nil
@@ -87,7 +87,7 @@ func parseOffsets(data []byte) (Offsets, error) {
 	return offsets, nil
 }
 
-// WriteOffsets replaces a checkpoint as a whole: a crash leaves the old or the new one.
+// WriteOffsets replaces a checkpoint atomically: a crash leaves the old or the new one.
 func WriteOffsets(fsys vfs.FS, path string, offsets Offsets) error {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "%s\n%d\n", checkpointVersion, len(offsets))

@@ -26,7 +26,7 @@ type Dir struct {
 	clean bool
 	epoch int64
 
-	// failure is the first error that made the directory useless; nil while it works.
+	// failure is the first error that made the directory unusable; nil while it is healthy.
 	failure atomic.Pointer[error]
 	// replicas is how many replicas live here, for placement.
 	replicas atomic.Int64
@@ -34,7 +34,7 @@ type Dir struct {
 	highWatermarks, recoveryPoints, logStarts, cleaned Offsets
 }
 
-// openDir makes a directory ours and reads what is at its root.
+// openDir locks a directory and reads the files at its root.
 func openDir(path string, nodeID int32) (*Dir, meta, error) {
 	d := &Dir{path: path, epoch: noEpoch}
 	m, err := d.open(nodeID)
@@ -79,12 +79,12 @@ func (d *Dir) open(nodeID int32) (meta, error) {
 	return m, err
 }
 
-// identityError says that a directory belongs to someone else, which no other directory makes up for.
+// identityError means that a directory belongs to someone else. This is fatal even if other directories are healthy.
 type identityError struct{ error }
 
 func (e *identityError) Unwrap() error { return e.error }
 
-// takeLock keeps other processes out, Apache Kafka's too.
+// takeLock keeps other processes out, including Apache Kafka.
 func (d *Dir) takeLock() error {
 	f, err := vfs.Lock(d.file(lockFile))
 	if locked, ok := errors.AsType[*vfs.LockedError](err); ok {
@@ -109,10 +109,10 @@ func (d *Dir) Path() string { return d.path }
 // ID is the directory's id (KIP-858).
 func (d *Dir) ID() uuid.UUID { return d.id }
 
-// Clean reports whether the last stop was a clean one, so that logs need no recovery.
+// Clean reports whether the last shutdown was clean, so that logs need no recovery.
 func (d *Dir) Clean() bool { return d.clean }
 
-// Err is nil while the directory works.
+// Err is nil while the directory is healthy.
 func (d *Dir) Err() error {
 	if err := d.failure.Load(); err != nil {
 		return *err
@@ -147,7 +147,7 @@ func (d *Dir) Check() error {
 	return err
 }
 
-// Space is the size of the volume and what is free on it for ordinary users.
+// Space returns the volume's size and the space available to unprivileged users.
 func (d *Dir) Space() (total, usable int64, err error) {
 	var st unix.Statfs_t
 	if err := unix.Statfs(d.path, &st); err != nil {
@@ -160,19 +160,18 @@ func (d *Dir) Space() (total, usable int64, err error) {
 // Found is a replica's directory on disk.
 type Found struct {
 	Replica kafka.TopicPartition
-	// TopicID is zero when the directory does not say.
+	// TopicID is zero when the directory does not record one.
 	TopicID uuid.UUID
 	Path    string
 }
 
-// straySuffix ends the names of directories that hold stray replicas.
+// straySuffix marks directories that hold stray replicas.
 const straySuffix = "-stray"
 
 // metadataDir is the metadata log's directory, which a controller may keep beside the partitions.
 const metadataDir = "__cluster_metadata-0"
 
-// listing is what is in a log directory: replicas, those that were on their way here, and directories that are waiting for
-// their deletion.
+// listing is the contents of a log directory: replicas, future replicas, and directories awaiting deletion.
 type listing struct {
 	replicas, futures []Found
 	deleted           []string

@@ -22,7 +22,7 @@ const (
 	lockFile          = ".lock"
 )
 
-// noEpoch is the broker epoch of a node whose last stop was not clean.
+// noEpoch is the broker epoch of a node whose last shutdown was not clean.
 const noEpoch int64 = -1
 
 // meta is the contents of meta.properties, version 1: whose directory this is.
@@ -32,7 +32,7 @@ type meta struct {
 	directory uuid.UUID
 }
 
-// readMeta gives false for a directory that has no identity yet.
+// readMeta returns false for a directory that has no identity yet.
 func readMeta(dir string) (meta, bool, error) {
 	path := filepath.Join(dir, metaFile)
 	data, err := os.ReadFile(path)
@@ -90,14 +90,14 @@ func writeMeta(dir string, m meta) error {
 	return vfs.WriteFileAtomically(vfs.OS{}, filepath.Join(dir, metaFile), []byte(text), true)
 }
 
-// cleanShutdown is the contents of the file that a clean stop leaves behind.
+// cleanShutdown is the contents of the file that a clean shutdown leaves behind.
 type cleanShutdown struct {
 	Version     int   `json:"version"`
 	BrokerEpoch int64 `json:"brokerEpoch"`
 }
 
-// takeCleanShutdown reports whether the last stop was clean, and of which broker epoch. The file is removed: a crash while
-// the logs are being opened is not a clean stop.
+// takeCleanShutdown reports whether the last shutdown was clean, and in which broker epoch. The file is removed: a crash while
+// the logs are being opened is not a clean shutdown.
 func takeCleanShutdown(dir string) (epoch int64, clean bool, err error) {
 	path := filepath.Join(dir, cleanShutdownFile)
 	data, err := os.ReadFile(path)
@@ -109,7 +109,7 @@ func takeCleanShutdown(dir string) (epoch int64, clean bool, err error) {
 	}
 	c := cleanShutdown{BrokerEpoch: noEpoch}
 	if json.Unmarshal(data, &c) != nil {
-		// An empty file of an old version marks a clean stop as well, without saying of which epoch.
+		// An empty file from an old version also marks a clean shutdown, but has no epoch.
 		c.BrokerEpoch = noEpoch
 	}
 	return c.BrokerEpoch, true, os.Remove(path)

@@ -19,7 +19,7 @@ import (
 type Set struct {
 	nodeID    int32
 	clusterID string
-	// dirs are in the order in which they were configured, the failed ones too.
+	// dirs lists the directories in configuration order, including failed ones.
 	dirs   []*Dir
 	logger *slog.Logger
 
@@ -27,7 +27,7 @@ type Set struct {
 	// found are the replicas on disk that have not been claimed yet, futures those that were being copied to another
 	// directory.
 	found, futures map[kafka.TopicPartition]foundIn
-	// preferred is where replicas that do not exist yet were told to go.
+	// preferred holds the requested directories of replicas that do not exist yet.
 	preferred map[kafka.TopicPartition]*Dir
 }
 
@@ -71,7 +71,7 @@ func Open(paths []string, nodeID int32, clusterID string, logger *slog.Logger) (
 	return s, nil
 }
 
-// agree makes sure that all directories are of one cluster.
+// agree checks that all directories belong to the same cluster.
 func (s *Set) agree(path string, m meta) error {
 	switch {
 	case m.clusterID == "" || m.clusterID == s.clusterID:
@@ -91,7 +91,7 @@ func (s *Set) find(d *Dir) error {
 	}
 	for _, f := range list.futures {
 		if _, ok := s.futures[f.Replica]; ok {
-			// A replica goes to one directory at a time; which of the two it was is not known.
+			// A replica moves to only one directory at a time, and there is no way to tell which of the two copies is current.
 			list.deleted = append(list.deleted, f.Path)
 			continue
 		}
@@ -151,7 +151,7 @@ func (s *Set) Stamp(clusterID string) error {
 	return nil
 }
 
-// PreviousEpoch is the broker epoch of the last run when it ended cleanly in every directory, otherwise -1. The controller
+// PreviousEpoch is the broker epoch of the last run if it shut down cleanly in every directory, otherwise -1. The controller
 // keeps the replicas of such a node in the ELR (KIP-966).
 func (s *Set) PreviousEpoch() int64 {
 	epoch := noEpoch
@@ -164,7 +164,7 @@ func (s *Set) PreviousEpoch() int64 {
 	return epoch
 }
 
-// All are the directories in the order in which they were configured, the failed ones too.
+// All returns the directories in configuration order, including failed ones.
 func (s *Set) All() []*Dir { return s.dirs }
 
 // Online returns the directories that have not failed.
@@ -192,7 +192,7 @@ func (s *Set) Offline() []uuid.UUID {
 // Placement is where a replica lives.
 type Placement struct {
 	Dir *Dir
-	// New says that there is nothing on disk yet.
+	// New means that there is nothing on disk yet.
 	New bool
 }
 
@@ -218,7 +218,7 @@ func (s *Set) Place(r kafka.TopicPartition, topic, assigned uuid.UUID, cordoned 
 		if f.TopicID.IsZero() || f.TopicID == topic {
 			return Placement{Dir: f.dir}, nil
 		}
-		// A topic of this name was deleted and recreated while this node was away.
+		// A topic of this name was deleted and recreated while this node was down.
 		if err := s.markStray(f); err != nil {
 			return Placement{}, err
 		}
@@ -262,8 +262,8 @@ func (s *Set) Place(r kafka.TopicPartition, topic, assigned uuid.UUID, cordoned 
 	return Placement{Dir: best, New: true}, nil
 }
 
-// promote takes a copy for the replica that there is no other of: the controller had agreed to the move, and the former
-// directory does not have the replica any more, or does not work.
+// promote promotes a future replica that is the only copy left: the controller had approved the move, and the old directory has
+// failed or no longer has the replica.
 func (s *Set) promote(r kafka.TopicPartition, topic, assigned uuid.UUID) (Placement, bool, error) {
 	f, ok := s.futures[r]
 	if !ok || f.dir.id != assigned || f.TopicID != topic || !f.dir.works() {
@@ -300,7 +300,7 @@ func (s *Set) ByPath(path string) (*Dir, bool) {
 	return s.dirs[i], true
 }
 
-// maxPreferred bounds what is remembered about replicas that may never come.
+// maxPreferred limits the directory preferences kept for replicas that may never be created.
 const maxPreferred = 10_000
 
 // Prefer sets the directory for a replica that does not exist yet, unless the controller assigns one.
