@@ -23,17 +23,17 @@ const (
 	flushBytes = 64 << 20
 	// finishReads bounds how many chunks are copied while the replica waits.
 	finishReads = 4
-	// pollInterval is how soon a copy that the controller has not agreed to yet looks for more to copy.
+	// pollInterval is how often a copy awaiting the controller's approval checks for new records.
 	pollInterval = 100 * time.Millisecond
 )
 
-// stage says how far a move is with the controller.
+// stage tracks the controller's approval of a move.
 type stage int8
 
 const (
 	// stageCopying has not asked yet: the copy has not caught up.
 	stageCopying stage = iota
-	// stageAsking has asked the controller to agree.
+	// stageAsking has asked the controller for approval.
 	stageAsking
 	// stageAgreed may take the replica's place as soon as it has caught up again.
 	stageAgreed
@@ -49,21 +49,21 @@ type move struct {
 	// unflushed is how many bytes were copied since the last flush.
 	unflushed int
 
-	// The set's mutex guards what follows.
+	// The set's mutex guards the fields below.
 	stage stage
-	// woken says that something happened during the turn that is in progress.
+	// woken means that something happened during the turn that is in progress.
 	queued, running, woken, cancelled, finished bool
 	// gone, if set, is closed when the move is over.
 	gone chan struct{}
 }
 
-// next says what follows a turn: another one at once, or after a pause, or the end.
+// next is what follows a turn: another turn, immediately or after a pause, or the end of the move.
 type next struct {
 	again, over bool
 	pause       time.Duration
 }
 
-// errSource means that the source log could not be read: the trouble of its directory, not of the copy's.
+// errSource means that the source log could not be read: the fault is in its directory, not the copy's.
 var errSource = errors.New("the source log cannot be read")
 
 // turn does one step of a move.
@@ -107,7 +107,7 @@ func (m *move) currentStage() stage {
 	return m.stage
 }
 
-// ask has the controller agree that the replica is in the new directory. The source one continues serving until then.
+// ask asks the controller to assign the replica to the new directory. The source log keeps serving until then.
 func (m *move) ask() {
 	m.set.mu.Lock()
 	m.stage = stageAsking
@@ -132,7 +132,7 @@ func (m *move) failed(err error) next {
 	return next{over: true}
 }
 
-// abort removes the copy, and takes back what the controller was told, be it by this move or by one before a restart.
+// abort removes the copy and reverts the assignment sent to the controller, whether by this move or by one before a restart.
 func (m *move) abort() {
 	if err := m.future.Delete(); err != nil && m.to.Err() == nil {
 		m.set.config.DirFailed(m.to, err)
@@ -141,10 +141,10 @@ func (m *move) abort() {
 	m.set.config.Logger.Info("replica move aborted", "partition", m.replica.String(), "to", m.to.Path())
 }
 
-// copy brings the copy nearer to the source log by one read, and says how many bytes that were.
+// copy copies one chunk from the source log and returns its size in bytes.
 //
-// Like a follower's, the copy is first cut to what the source log has: that may have been cut itself, and written to
-// again, since the last turn.
+// Like a follower, the copy is first truncated to match the source log, which may itself have been truncated and appended to
+// since the last turn.
 func (m *move) copy(source *log.Log) (int, error) {
 	if err := m.align(source); err != nil {
 		return 0, err
@@ -179,8 +179,8 @@ func (m *move) copy(source *log.Log) (int, error) {
 	return n, nil
 }
 
-// append writes to the copy. One that begins inside a batch, because the records before were deleted, begins with the whole batch and
-// hides those.
+// append writes to the copy. If the copy starts inside a batch because earlier records were deleted, it stores the whole batch
+// and hides those records.
 func (m *move) append(records mem.BufferSlice, from int64) error {
 	it := recordbatch.IterateBuffers(records)
 	if !it.Next() || it.Header().BaseOffset() >= from || m.future.LocalLogStartOffset() < from {
@@ -195,7 +195,7 @@ func (m *move) append(records mem.BufferSlice, from int64) error {
 	return m.future.SetLogStartOffset(from)
 }
 
-// align cuts the copy where it differs from the source log, and lets it begin where that begins.
+// align truncates the copy where it diverges from the source log, and matches the source's log start offset.
 func (m *move) align(source *log.Log) error {
 	start := source.LocalLogStartOffset()
 	if m.future.LogEndOffset() < start {
@@ -226,8 +226,8 @@ func (m *move) align(source *log.Log) error {
 	return nil
 }
 
-// restart empties the copy and lets it begin where the source log does. What of a tiered log is only in the remote tier is
-// not copied; who had written then is in the snapshot that was taken when the first local segment began.
+// restart empties the copy and restarts it at the source log's start. Records that are only in the remote tier are not copied;
+// their producer state comes from the snapshot at the start of the first local segment.
 func (m *move) restart(source *log.Log, start int64) error {
 	logStart := source.LogStartOffset()
 	if logStart == start {
@@ -242,7 +242,7 @@ func (m *move) restart(source *log.Log, start int64) error {
 	return m.future.StartLocallyAt(at)
 }
 
-// finish lets the copy take the replica's place. What is still missing is copied while the replica waits, which is little.
+// finish replaces the replica's log with the copy. The replica is blocked while the small remainder is copied.
 func (m *move) finish() next {
 	if err := m.future.Flush(); err != nil {
 		return m.failed(err)
@@ -278,8 +278,8 @@ func (m *move) finish() next {
 	return next{over: true}
 }
 
-// swap gives the copy the name of the source log, which goes. The home is empty when everything is as it was; with an error
-// otherwise the replica has lost its log.
+// swap renames the copy to the source log's name and deletes the source. An empty home means that nothing changed; an error
+// with a non-empty home means that the replica has lost its log.
 func (m *move) swap(source *log.Log) (replica.Home, error) {
 	c := &m.set.config
 	if err := m.future.CopyEpochs(source); err != nil {
@@ -290,11 +290,11 @@ func (m *move) swap(source *log.Log) (replica.Home, error) {
 	}
 	err := source.Delete()
 	if err == nil {
-		// After a power loss the replica must not be in both directories, which nobody could choose from.
+		// After a power loss the replica must not be in both directories: there would be no way to choose between them.
 		err = c.FS.SyncDir(m.from.Path())
 	}
 	if err != nil {
-		// The records are safe in the copy. The former directory is as good as lost.
+		// The records are safe in the copy. Treat the old directory as failed.
 		c.DirFailed(m.from, err)
 	}
 	r := m.replica
@@ -310,8 +310,8 @@ func (m *move) swap(source *log.Log) (replica.Home, error) {
 	if err != nil {
 		return replica.Home{Dir: m.to}, err
 	}
-	// A log that is opened forgets epochs without records, of which the source one of a leader can be one: followers that were
-	// cut off in an older epoch would find none here that tells them where to continue.
+	// Opening a log drops epochs without records, which may include the leader's current one. Without it, followers that were
+	// disconnected in an older epoch could not find where to resume.
 	if err := opened.CopyEpochs(source); err != nil {
 		return replica.Home{Dir: m.to}, err
 	}

@@ -17,46 +17,46 @@ import (
 
 // Config configures a Set.
 type Config struct {
-	// Open opens the log of a replica in a directory under a name; after is the source log of a new copy, where it begins.
+	// Open opens a replica's log under the given name in a log directory.
 	Open func(r *replica.Replica, dir *logdir.Dir, name string, as OpenAs) (*log.Log, error)
-	// Assign has the controller agree to a replica's directory, and then calls done; it continues trying until then.
+	// Assign asks the controller to assign a replica to a directory, retries until it does, and then calls done.
 	Assign func(k kafka.TopicIDPartition, dir uuid.UUID, done func())
-	// Quota is that of replica.alter.log.dirs.io.max.bytes.per.second.
+	// Quota enforces replica.alter.log.dirs.io.max.bytes.per.second.
 	Quota *ratelimit.Quota
 	// Threads is how many replicas are copied at a time (num.replica.alter.log.dirs.threads).
 	Threads int
-	// DirFailed says that a log directory has failed.
+	// DirFailed is called when a log directory has failed.
 	DirFailed func(d *logdir.Dir, err error)
-	// Moved says that a replica has moved.
+	// Moved is called after a replica has moved.
 	Moved  func(r *replica.Replica, from, to *logdir.Dir)
 	FS     vfs.FS
 	Logger *slog.Logger
 }
 
-// OpenAs says how a log is to be opened.
+// OpenAs holds the options for opening a log.
 type OpenAs struct {
 	// LogStart is where the log begins.
 	LogStart int64
-	// Clean says that the log was closed a moment ago, so that nothing is to be recovered.
+	// Clean means that the log was just closed and needs no recovery.
 	Clean bool
-	// InService lets the closed segments of the log be flushed in the background, as those of a replica in service.
+	// InService enables background flushing of closed segments, as for a live replica.
 	InService bool
 }
 
-// Set is the moves of a node. It is safe for concurrent use.
+// Set manages a node's moves. It is safe for concurrent use.
 type Set struct {
 	config Config
 	done   sync.WaitGroup
 
 	mu    sync.Mutex
 	moves map[kafka.TopicIDPartition]*move
-	// queue are the moves that have something to do, in the order of their turns.
+	// queue holds the runnable moves, in turn order.
 	queue   []*move
 	running int
 	stopped bool
 }
 
-// New creates a set without moves.
+// New creates an empty set.
 func New(c Config) *Set {
 	return &Set{config: c, moves: map[kafka.TopicIDPartition]*move{}}
 }
@@ -96,7 +96,7 @@ func (s *Set) Begin(r *replica.Replica, to *logdir.Dir, name string) error {
 	return nil
 }
 
-// enqueueLocked gives a move a turn, after the one that it has. The caller holds mu.
+// enqueueLocked schedules a turn for a move, after any that is running. The caller holds mu.
 func (s *Set) enqueueLocked(m *move) {
 	if s.stopped || m.queued || m.finished {
 		return
@@ -119,7 +119,7 @@ func (s *Set) enqueue(m *move) {
 	s.enqueueLocked(m)
 }
 
-// work takes turns until there is nothing left to do.
+// work runs turns until there is nothing left to do.
 func (s *Set) work() {
 	for {
 		s.mu.Lock()
@@ -193,7 +193,7 @@ type Copy struct {
 	LogEnd  int64
 }
 
-// Copies are the copies in progress.
+// Copies returns the copies in progress.
 func (s *Set) Copies() []Copy {
 	s.mu.Lock()
 	defer s.mu.Unlock()
