@@ -31,7 +31,7 @@ func (n *Node) Append(req *storage.AppendRequest, done func(*storage.AppendResul
 		}
 		n.produced.add(time.Now(), bytes)
 	}
-	// The request belongs to the replicas from the moment when the last of them has its part.
+	// The replicas own the request as soon as the last of them has received its partition.
 	acksAll, timeout := req.Acks == storage.AcksAll, time.Duration(req.TimeoutMs)*time.Millisecond
 	op := replica.NewAppendOp(req, done)
 	held := false
@@ -43,7 +43,7 @@ func (n *Node) Append(req *storage.AppendRequest, done func(*storage.AppendResul
 	}
 }
 
-// place gives one partition of an append to its replica, or holds it until the image reports whether there is one.
+// place routes one partition of an append to its replica, or holds it until the image shows whether there is one.
 func (n *Node) place(op *replica.AppendOp, i int) (held bool) {
 	k := appendKey(op, i)
 	if n.held.count.Load() == 0 {
@@ -54,7 +54,7 @@ func (n *Node) place(op *replica.AppendOp, i int) (held bool) {
 	}
 	n.held.mu.Lock()
 	r, where := n.routeAppend(op.Request(), k)
-	// Nobody may overtake those who wait for the same partition.
+	// An append must not overtake those held for the same partition.
 	if len(n.held.byKey[k]) > 0 || where == toHold {
 		n.held.add(k, op, i)
 		n.held.mu.Unlock()
@@ -85,7 +85,7 @@ const (
 	toRefusal
 )
 
-// routeAppend says where an append goes. It is held when this node would have to refuse it, but its sender knows a newer
+// routeAppend decides where an append goes. It is held when this node would have to refuse it, but its sender has a newer
 // image.
 func (n *Node) routeAppend(req *storage.AppendRequest, k kafka.TopicIDPartition) (*replica.Replica, appendRoute) {
 	r := n.replicas.Lookup(k)
@@ -106,7 +106,7 @@ func (n *Node) writerAhead(req *storage.AppendRequest, r *replica.Replica) bool 
 	return req.WriterEpoch > n.replicas.Newest().Shard(r.Shards(), r.Key().Partition).Epoch
 }
 
-// heldAppends are the appends that wait for the image, in the order of the calls for each partition.
+// heldAppends are the appends that wait for the image, in call order per partition.
 type heldAppends struct {
 	count atomic.Int64
 	mu    sync.Mutex
@@ -126,7 +126,7 @@ func (h *heldAppends) add(k kafka.TopicIDPartition, op *replica.AppendOp, i int)
 	h.count.Add(1)
 }
 
-// releaseHeld lets go of the appends that the applied image decides about, and of those whose timeout has expired.
+// releaseHeld releases the held appends that the applied image resolves, and those that have timed out.
 func (n *Node) releaseHeld() {
 	if n.held.count.Load() == 0 {
 		return

@@ -58,7 +58,7 @@ func (n *Node) describeResource(req *kmsg.DescribeConfigsRequest, res *kmsg.Desc
 	}
 }
 
-// brokerLayers are where this node's own settings come from.
+// brokerLayers returns the sources of this node's own configs.
 func (n *Node) brokerLayers() configdef.Layers {
 	image := n.replicas.Applied()
 	return configdef.Layers{
@@ -93,7 +93,7 @@ func (n *Node) describeLoggers(req *kmsg.DescribeConfigsRequest, names []string)
 	c := kmsg.NewDescribeConfigsResponseResourceConfig()
 	level := levelName(n.o.LogLevel.Level())
 	c.Name, c.Value, c.Source = rootLogger, &level, kmsg.ConfigSource(configdef.DynamicBrokerLogger)
-	// Loggers have a text also where none was asked for, as in Kafka.
+	// As in Kafka, loggers have a documentation string even if none was requested.
 	doc := ""
 	if req.IncludeDocumentation {
 		doc = "The least level of what is logged: TRACE, DEBUG, INFO, WARN or ERROR."
@@ -102,7 +102,7 @@ func (n *Node) describeLoggers(req *kmsg.DescribeConfigsRequest, names []string)
 	return []kmsg.DescribeConfigsResponseResourceConfig{c}
 }
 
-// levelName is a level by Kafka's names.
+// levelName returns Kafka's name for a level.
 func levelName(l slog.Level) string {
 	switch {
 	case l < slog.LevelDebug:
@@ -117,7 +117,7 @@ func levelName(l slog.Level) string {
 	return "ERROR"
 }
 
-// levelOf reads a level by Kafka's names.
+// levelOf parses a Kafka level name.
 func levelOf(name string) (slog.Level, bool) {
 	switch strings.ToUpper(name) {
 	case "TRACE":
@@ -149,7 +149,7 @@ func (n *Node) alterLoggers(req *kmsg.IncrementalAlterConfigsRequest) *kmsg.Incr
 	return resp
 }
 
-// alterLogger checks all changes of a resource before it makes the first.
+// alterLogger validates all changes to a resource before applying any.
 func (n *Node) alterLogger(res *kmsg.IncrementalAlterConfigsRequestResource, validateOnly bool) error {
 	if metadata.ResourceType(res.ResourceType) != metadata.ResourceBrokerLogger {
 		return errcode.InvalidRequest.Errorf("Unsupported resource type: %d", res.ResourceType)

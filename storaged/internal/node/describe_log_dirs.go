@@ -47,7 +47,7 @@ func (n *Node) describeLogDirs(req *kmsg.DescribeLogDirsRequest) *kmsg.DescribeL
 	return resp
 }
 
-// held is what a log directory has of a replica: the replica itself, or the copy that is to take its place.
+// held is a replica in a log directory, or the future replica that will replace it.
 type held struct {
 	replica   *replica.Replica
 	size, lag int64

@@ -7,7 +7,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
-// DescribeProducers (61), version 0: the producers that a partition's leader knows.
+// DescribeProducers (61), version 0: the producers known to a partition's leader.
 
 func (n *Node) describeProducers(req *kmsg.DescribeProducersRequest) *kmsg.DescribeProducersResponse {
 	resp := kmsg.NewPtrDescribeProducersResponse()

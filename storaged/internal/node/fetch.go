@@ -22,11 +22,11 @@ type fetch struct {
 
 // fetchTarget is one partition of a fetch.
 type fetchTarget struct {
-	// replica is nil where there is none; code and leader then say why.
+	// replica is nil if there is none; code and leader then say why.
 	replica *replica.Replica
 	code    errcode.Code
 	leader  storage.CurrentLeader
-	// view is what the last read went by.
+	// view is the view that the last read used.
 	view *replica.View
 }
 
@@ -79,8 +79,8 @@ func (f *fetch) resolve() (refused bool) {
 	return refused
 }
 
-// read reads all partitions in the order of the request and reports whether the answer can go out. The first read of a
-// follower's fetch tells the replicas how far it is.
+// read reads all partitions in request order and reports whether the response is ready. The first read of a follower's fetch
+// reports its progress to the replicas.
 func (f *fetch) read(first bool) (res *storage.FetchResult, enough bool) {
 	res = &storage.FetchResult{Partitions: make([]storage.FetchPartitionResult, len(f.targets))}
 	left, bytes, minOne := int(f.req.MaxBytes), 0, true
@@ -91,7 +91,7 @@ func (f *fetch) read(first bool) (res *storage.FetchResult, enough bool) {
 		out := &res.Partitions[i]
 		if t.replica == nil {
 			*out = replica.FailedFetch(p, t.code, t.leader)
-			// A topic that does not exist does not keep the others from waiting.
+			// An unknown topic does not end the wait for the others.
 			enough = enough || t.code == errcode.NotLeaderOrFollower
 			continue
 		}
@@ -119,14 +119,14 @@ func (f *fetch) read(first bool) (res *storage.FetchResult, enough bool) {
 			if first {
 				t.replica.Report(f.req, p, t.view, f.at)
 			}
-			// The follower is to learn at once that records were deleted: DeleteRecords waits for it.
+			// The follower must learn immediately that records were deleted: DeleteRecords waits for it.
 			enough = enough || t.view.LogStart > p.LogStartOffset
 		}
 	}
 	return res, enough || watchable == 0 || bytes >= int(f.req.MinBytes)
 }
 
-// preferred is the replica that a consumer should rather read from; -1 for this one.
+// preferred returns a consumer's preferred read replica; -1 for this one.
 func (f *fetch) preferred(r *replica.Replica, p *storage.FetchPartition) int32 {
 	if !f.node.rackAware || f.follower || f.req.RackID == "" || !r.View().Leads() {
 		return -1
@@ -134,7 +134,7 @@ func (f *fetch) preferred(r *replica.Replica, p *storage.FetchPartition) int32 {
 	return f.node.closest(r, p.FetchOffset, f.req.RackID)
 }
 
-// closest is the in-sync replica in a rack that is furthest; -1 when this one is in the rack as well, or none is.
+// closest returns the most caught-up in-sync replica in a rack; -1 if this replica is in that rack, or none is.
 func (n *Node) closest(r *replica.Replica, offset int64, rack string) int32 {
 	image := n.replicas.Newest()
 	best, bestEnd := int32(-1), int64(-1)
@@ -153,8 +153,8 @@ func (n *Node) closest(r *replica.Replica, offset int64, rack string) int32 {
 	return best
 }
 
-// throttled reports whether a follower gets no records now: the quota of leaders is used up, the partition is one of those that
-// it is for, and the follower is not in sync, so that no producer waits for it.
+// throttled reports whether to withhold records from a follower: the leader quota is exhausted, it applies to the partition,
+// and the follower is out of sync, so no producer is waiting for it.
 func (n *Node) throttled(req *storage.FetchRequest, r *replica.Replica) bool {
 	asLeader, _ := r.Throttled()
 	return asLeader && req.ReplicaID >= 0 && !slices.Contains(r.View().ISR, req.ReplicaID) && n.replicas.Env().LeaderQuota.Exceeded(time.Now())
@@ -217,7 +217,7 @@ func (f *fetch) missed() bool {
 	return false
 }
 
-// countFetch counts what a fetch brought.
+// countFetch records the metrics of a fetch.
 func (n *Node) countFetch(req *storage.FetchRequest, res *storage.FetchResult) {
 	follower := req.ReplicaID >= 0
 	bytes, failed := 0, 0

@@ -9,7 +9,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
-// defaultTimeout bounds requests that do not say how long they may take.
+// defaultTimeout bounds requests that specify no timeout.
 const defaultTimeout = 30 * time.Second
 
 func timeoutOf(ms int32) time.Duration {
@@ -19,7 +19,7 @@ func timeoutOf(ms int32) time.Duration {
 	return time.Duration(ms) * time.Millisecond
 }
 
-// stale reports whether a refusal may come from knowing less than the sender.
+// stale reports whether an error may be due to this node's image lagging the sender's.
 func stale(code errcode.Code) bool {
 	switch code {
 	case errcode.UnknownTopicId, errcode.UnknownTopicOrPartition, errcode.NotLeaderOrFollower, errcode.UnknownLeaderEpoch:
@@ -29,8 +29,7 @@ func stale(code errcode.Code) bool {
 	}
 }
 
-// ask runs a question, and once more when the answer may come from knowing less than the sender, after the image has
-// caught up.
+// ask runs a lookup. If the result may be due to this node's image lagging the sender's, it retries once after catching up.
 func (n *Node) ask(ctx context.Context, metadataOffset int64, timeout time.Duration, question func() errcode.Code) {
 	behind := n.AppliedOffset() < metadataOffset
 	if code := question(); behind && stale(code) && n.await(ctx, metadataOffset, timeout) {
@@ -64,7 +63,7 @@ func (n *Node) findOffset(req *storagev1.ListOffsetsRequest, q *storagev1.ListOf
 	if !ok {
 		return refusal
 	}
-	// The end of a log counts for a coordinator only when the node knows of the coordinator's epoch.
+	// A coordinator can rely on the log end offset only once the node has seen the coordinator's epoch.
 	if q.GetLogEnd() && n.AppliedOffset() < req.GetMetadataOffset() {
 		refusal.Code = errcode.NotLeaderOrFollower
 		return refusal
@@ -145,7 +144,7 @@ func (n *Node) DeleteRecords(ctx context.Context, req *storagev1.DeleteRecordsRe
 	return resp, nil
 }
 
-// leader finds a replica that leads.
+// leader looks up a leader replica.
 func (n *Node) leader(topicID []byte, partition int32) (*replica.Replica, errcode.Code) {
 	k, ok := keyOf(topicID, partition)
 	if !ok {

@@ -15,7 +15,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
-// WriteTxnMarkers (27), versions 1 and 2: ends transactions in partitions that this node leads. Version 2 says by which
+// WriteTxnMarkers (27), versions 1 and 2: ends transactions in partitions that this node leads. Version 2 adds the
 // transaction.version.
 
 // writeTxnMarkers answers when every marker has reached all in-sync replicas, or has failed.
@@ -44,7 +44,7 @@ func (n *Node) writeTxnMarkers(ctx context.Context, req *kmsg.WriteTxnMarkersReq
 				}
 				switch {
 				case m.ProducerID < 0 || m.ProducerEpoch == recordbatch.NoProducerEpoch:
-					// Nobody has such an id. Apache Kafka cannot make a batch of it, and says no more than that.
+					// The id is invalid. Apache Kafka fails to build a batch with it and returns only this generic error.
 					place.ErrorCode = int16(errcode.UnknownServerError)
 					continue
 				case m.ProducerEpoch < 0:
@@ -99,5 +99,5 @@ func (n *Node) appendMarkers(ctx context.Context, m *kmsg.WriteTxnMarkersRequest
 	op.Watch(timeout)
 }
 
-// newestProduce decides nothing for a marker.
+// newestProduce is the Produce version passed with markers, on which it has no effect.
 const newestProduce = 13

@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// meterWindow is over how long a meter counts: the current window and the one before.
+// meterWindow is the length of a window. A meter covers the current window and the previous one.
 const meterWindow = time.Second
 
 // meter measures what clients produce. It may be used from any goroutine.
 type meter struct {
 	mu sync.Mutex
-	// began is when the current window did, bytes what it has, before what the one before it had.
+	// began is the start of the current window, bytes its total, and before the previous window's total.
 	began         time.Time
 	bytes, before int64
 }
@@ -23,7 +23,7 @@ func (m *meter) add(now time.Time, bytes int) {
 	m.bytes += int64(bytes)
 }
 
-// perSecond is at least 1 while there was anything.
+// perSecond returns the rate, which is at least 1 if there was any traffic.
 func (m *meter) perSecond(now time.Time) int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -6,8 +6,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// AlterReplicaLogDirs (34), versions 1 to 2: replicas of this node move to other log directories of it. The answer comes when
-// the move has begun. For a replica that does not exist yet, the directory is remembered.
+// AlterReplicaLogDirs (34), versions 1 to 2: moves replicas between this node's log directories. It responds once the move has
+// started. For a replica that does not exist yet, the directory is remembered.
 
 func (n *Node) alterReplicaLogDirs(req *kmsg.AlterReplicaLogDirsRequest) *kmsg.AlterReplicaLogDirsResponse {
 	resp := kmsg.NewPtrAlterReplicaLogDirsResponse()

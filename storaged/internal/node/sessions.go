@@ -14,7 +14,7 @@ import (
 // Followers fetch in sessions (storage.FetchSession): the leader's node remembers where each follower is, and looks only at the
 // partitions that have updates, so that the others cost nothing.
 
-// sessionIdle is after how long without a fetch a session is forgotten.
+// sessionIdle is how long a session may go without a fetch before it expires.
 const sessionIdle = time.Minute
 
 // sessions are the sessions of all followers.
@@ -28,23 +28,23 @@ type sessionID struct {
 	id      uint64
 }
 
-// session is what the node knows of one session.
+// session is the leader's state for one fetch session.
 type session struct {
 	node         *Node
 	replicaEpoch int64
 
-	// The mutex of the sessions guards epoch and used.
+	// The sessions' mutex guards epoch and used.
 	epoch int32
 	used  time.Time
 
-	// turn has a token for the one fetch that may be in progress; it owns entries. over is closed when the session is not wanted
-	// any more.
+	// turn has a token for the one fetch that may be in progress; it owns entries. over is closed when the session is
+	// discarded.
 	turn    chan struct{}
 	over    chan struct{}
 	entries map[kafka.TopicIDPartition]*sessionEntry
 
-	// ready are the partitions that may have updates, in the order in which they had it first; wake has room for one signal that
-	// there is more than a new high watermark.
+	// ready lists the partitions that may have updates, in the order they became ready. wake buffers one signal, sent for any
+	// update other than just a new high watermark.
 	mu    sync.Mutex
 	ready []*sessionEntry
 	wake  chan struct{}
@@ -53,21 +53,21 @@ type session struct {
 // sessionEntry is one partition of a session.
 type sessionEntry struct {
 	session *session
-	// position is where the follower is; fresh says that the replica has not been notified of it yet, waiting that the follower has
-	// to tell a new one before anything more is read.
+	// position is the follower's fetch position. fresh means that it has not been reported to the replica yet; waiting means
+	// that nothing more is read until the follower sends a new one.
 	position       storage.FetchPartition
 	fresh, waiting bool
-	// registration is at the partition's replica; nil where there is none, and code and leader then say why.
+	// registration is held on the partition's replica. It is nil if there is no replica; code and leader then say why.
 	registration *replica.Registration
 	code         errcode.Code
 	leader       storage.CurrentLeader
 	// sentHighWatermark and sentRemoteEnd are the high watermark and the end of the remote tier that the follower knows of.
 	sentHighWatermark, sentRemoteEnd int64
-	// queued says that the entry is among those that are ready; the session's mu guards it.
+	// queued is set while the entry is in the ready list; the session's mu guards it.
 	queued bool
 }
 
-// take finds the session of a request, or begins it.
+// take finds or creates a request's session.
 func (s *sessions) take(n *Node, req *storage.FetchRequest, now time.Time) (*session, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -96,7 +96,7 @@ func (s *sessions) take(n *Node, req *storage.FetchRequest, now time.Time) (*ses
 	return x, nil
 }
 
-// expire forgets the sessions of followers that have gone.
+// expire drops the sessions of followers that have stopped fetching.
 func (s *sessions) expire() {
 	now := time.Now()
 	s.mu.Lock()
@@ -110,7 +110,7 @@ func (s *sessions) expire() {
 	}
 }
 
-// drop ends the session's registrations, after the fetch that may be in progress.
+// drop cancels the session's registrations, after any in-flight fetch.
 func (x *session) drop() {
 	<-x.turn
 	for _, e := range x.entries {
@@ -124,7 +124,7 @@ func (e *sessionEntry) forget() {
 		e.registration.Close()
 		e.registration = nil
 	}
-	e.waiting = true // what is still queued is passed over
+	e.waiting = true // skip it if it is still queued
 }
 
 // Woken implements replica.Listener.
@@ -139,12 +139,12 @@ func (e *sessionEntry) Woken(soft bool) {
 	if !soft {
 		select {
 		case x.wake <- struct{}{}:
-		default: // it has been told
+		default: // already signaled
 		}
 	}
 }
 
-// fetchInSession answers a fetch of a follower's session.
+// fetchInSession answers a fetch in a follower's session.
 func (n *Node) fetchInSession(ctx context.Context, req *storage.FetchRequest, at time.Time) (*storage.FetchResult, error) {
 	x, err := n.sessions.take(n, req, at)
 	if err != nil {
@@ -163,7 +163,7 @@ func (n *Node) fetchInSession(ctx context.Context, req *storage.FetchRequest, at
 	return x.collect(ctx, req, at, maxWait), nil
 }
 
-// update records what the follower says.
+// update applies the follower's request to the session.
 func (x *session) update(ctx context.Context, req *storage.FetchRequest, maxWait time.Duration) {
 	for _, k := range req.Session.Forgotten {
 		key := k
@@ -182,7 +182,7 @@ func (x *session) update(ctx context.Context, req *storage.FetchRequest, maxWait
 			x.entries[key] = e
 		}
 		if e.position.CurrentLeaderEpoch != p.CurrentLeaderEpoch {
-			e.sentHighWatermark, e.sentRemoteEnd = -1, -1 // what was told in another epoch may not have been taken
+			e.sentHighWatermark, e.sentRemoteEnd = -1, -1 // values sent in another epoch may have been ignored
 		}
 		e.position, e.fresh, e.waiting = *p, true, false
 		refused = e.place() || refused
@@ -199,7 +199,7 @@ func (x *session) update(ctx context.Context, req *storage.FetchRequest, maxWait
 	}
 }
 
-// place finds the entry's replica and reports whether a newer image might find another answer.
+// place finds the entry's replica and reports whether a newer image might change the result.
 func (e *sessionEntry) place() (refused bool) {
 	r, code, leader := e.session.node.find(kafka.TopicIDPartition{TopicID: e.position.TopicID, Partition: e.position.Partition})
 	if e.registration != nil && e.registration.Replica() != r {
@@ -219,7 +219,7 @@ func (e *sessionEntry) place() (refused bool) {
 	return code == errcode.UnknownLeaderEpoch || code == errcode.NotLeaderOrFollower
 }
 
-// collect reads what has updates until the answer can go out or the timeout has expired.
+// collect reads the partitions with updates until the answer can go out or the timeout has expired.
 func (x *session) collect(ctx context.Context, req *storage.FetchRequest, at time.Time, maxWait time.Duration) *storage.FetchResult {
 	c := &collection{session: x, req: req, at: at, left: int(req.MaxBytes), result: &storage.FetchResult{}}
 	over := maxWait <= 0
@@ -250,19 +250,18 @@ func (x *session) collect(ctx context.Context, req *storage.FetchRequest, at tim
 	}
 }
 
-// collection is the answer of a session's fetch while it is put together.
+// collection accumulates the response to a session fetch.
 type collection struct {
 	session *session
 	req     *storage.FetchRequest
 	at      time.Time
 	result  *storage.FetchResult
-	// left is how many bytes there is still room for, bytes how many there are; enough says that the answer must not wait.
+	// left is the remaining byte budget and bytes the size so far; enough means that the response must be sent without waiting.
 	left, bytes int
 	enough      bool
 }
 
-// round reads the partitions that are ready now, each once. Those that there is no room for stay in the queue, before those that
-// come later.
+// round reads each ready partition once. Those that do not fit stay queued, ahead of later arrivals.
 func (c *collection) round() {
 	x := c.session
 	x.mu.Lock()
@@ -286,7 +285,7 @@ func (c *collection) round() {
 	x.mu.Unlock()
 }
 
-// read adds what a partition has to the answer, and reports whether there is more.
+// read adds a partition's updates to the response, and reports whether there is more.
 func (c *collection) read(e *sessionEntry) (more bool) {
 	p := &e.position
 	var out storage.FetchPartitionResult
@@ -308,7 +307,7 @@ func (c *collection) read(e *sessionEntry) (more bool) {
 	size := out.Records.Len()
 	c.left, c.bytes = max(0, c.left-size), c.bytes+size
 	if out.ExpectsPosition(p) {
-		// The follower is to learn at once that records were deleted, too: DeleteRecords waits for it.
+		// The follower must also learn immediately that records were deleted: DeleteRecords waits for it.
 		e.waiting = true
 		c.enough = c.enough || size == 0
 	} else {

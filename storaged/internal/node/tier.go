@@ -13,7 +13,7 @@ import (
 const (
 	// maxSegmentRead bounds one ReadSegment.
 	maxSegmentRead = 4 << 20
-	// maxDescribing bounds the segments that are being checked at a time: each is read as a whole, and clients come first.
+	// maxDescribing limits concurrent segment checks: each reads a whole segment, and clients have priority.
 	maxDescribing = 2
 )
 
