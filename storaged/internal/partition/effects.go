@@ -7,24 +7,23 @@ import (
 
 // Effects is what an event asks the caller to do, in the order of the fields. The zero value asks for nothing.
 type Effects struct {
-	// AssignEpoch is to be written to the log's leader epochs before anything else.
+	// AssignEpoch must be written to the log's leader epochs before anything else.
 	AssignEpoch *kafka.EpochStart
-	// StopFetching ends copying from the leader; Fetch starts it again, from the log's end.
+	// StopFetching stops replicating from the leader; Fetch restarts it from the log's end.
 	StopFetching bool
 	Fetch        *FetchFrom
-	// HighWatermarkMoved says that readers may see more, and that appends with acks=all that end at or below the high
-	// watermark are to be answered.
+	// HighWatermarkMoved means that readers may see more, and that appends with acks=all that end at or below the high
+	// watermark can be acknowledged.
 	HighWatermarkMoved bool
-	// FailAcks, when not None, is the answer to every append that still waits; whether it survives is unknown.
+	// FailAcks, when not None, is the error for every waiting append; whether its batch survives is unknown.
 	FailAcks errcode.Code
-	// AlterPartition is to be sent to the controller, and its outcome reported with AlterPartitionDone or
-	// AlterPartitionFailed.
+	// AlterPartition must be sent to the controller, and its outcome reported with AlterPartitionDone or AlterPartitionFailed.
 	AlterPartition *AlterPartition
-	// ISRGrowth is by how many replicas the ISR of a partition that was led before has grown, or shrunk when it is negative.
+	// ISRGrowth is the change in ISR size, negative for a shrink, of a partition that this replica was already leading.
 	ISRGrowth int
-	// LowWatermarkMoved says that waiting deletions may be done.
+	// LowWatermarkMoved means that waiting deletions may have completed.
 	LowWatermarkMoved bool
-	// LookAgain says that the leader, its epoch or the log itself is another one: waiting readers must look again.
+	// LookAgain means that the leader, its epoch or the log itself changed: waiting readers must recheck.
 	LookAgain bool
 }
 
@@ -38,7 +37,7 @@ type FetchFrom struct {
 type AlterPartition struct {
 	LeaderEpoch    int32
 	PartitionEpoch int32
-	// ISR is the wanted one, with the broker epochs that make sure that each member is the incarnation that caught up.
+	// ISR is the proposed ISR. The broker epochs ensure that each member is the incarnation that caught up.
 	ISR []Member
 	// Added is the replica that joins; -1 when replicas leave.
 	Added int32
@@ -47,6 +46,6 @@ type AlterPartition struct {
 // Member is a replica in a proposed ISR.
 type Member struct {
 	ID int32
-	// BrokerEpoch is -1 where it is not known, which the controller takes for the current one.
+	// BrokerEpoch is -1 if unknown, which the controller treats as the current one.
 	BrokerEpoch int64
 }

@@ -12,15 +12,15 @@ func (p *Partition) inMaximalISR(id int32) bool {
 	return slices.Contains(p.isr, id) || p.pending != nil && p.pending.Added == id
 }
 
-// mayJoin reports whether the controller would take a follower into the ISR: its node is registered, unfenced, not about to
-// stop, and the same incarnation as the one that fetched.
+// mayJoin reports whether the controller would accept a follower into the ISR: its node is registered, unfenced, not shutting
+// down, and the same incarnation as the one that fetched.
 func (p *Partition) mayJoin(f *follower) bool {
 	b, ok := p.config.Broker(f.id)
 	return ok && !b.Fenced && !b.ShuttingDown && f.known && (f.epoch == -1 || f.epoch == b.Epoch)
 }
 
-// maybeExpandISR asks for a follower to be applied once it has every record that may be committed: those below the
-// high watermark and those from before this leader's epoch, which earlier leaders may have committed.
+// maybeExpandISR proposes adding a follower to the ISR once it has every record that may be committed: those below the high
+// watermark and those from before this leader's epoch, which earlier leaders may have committed.
 func (p *Partition) maybeExpandISR(f *follower, out *Effects) {
 	if p.pending != nil || slices.Contains(p.isr, f.id) {
 		return
@@ -31,8 +31,8 @@ func (p *Partition) maybeExpandISR(f *follower, out *Effects) {
 	p.propose(append(slices.Clone(p.isr), f.id), f.id, out)
 }
 
-// expandISR looks for a follower that has been ready to join for a while: one proposal had to end first, or the controller
-// had to unfence the follower's node.
+// expandISR looks for a follower that has been ready to join for a while: another proposal had to complete first, or the
+// controller had to unfence the follower's node.
 func (p *Partition) expandISR(out *Effects) {
 	for i := range p.followers {
 		if f := &p.followers[i]; f.known {
@@ -45,8 +45,8 @@ func (p *Partition) expandISR(out *Effects) {
 // have failed, and a caught-up follower sends no new position.
 func (p *Partition) Tick(now time.Time) Effects {
 	var out Effects
-	// A follower that is not in the ISR holds the high watermark back only until it lags; followers that have everything
-	// already do not fetch again to make that seen.
+	// A follower that is not in the ISR holds the high watermark back only until it lags; caught-up followers send no new fetch
+	// that would trigger this check.
 	p.advance(now, &out)
 	if p.role != Leading || p.pending != nil {
 		return out
@@ -122,10 +122,9 @@ func (p *Partition) AlterPartitionFailed(now time.Time, proposal *AlterPartition
 		p.advance(now, &out)
 	case errcode.UnknownTopicOrPartition, errcode.UnknownTopicId, errcode.FencedLeaderEpoch,
 		errcode.InvalidUpdateVersion, errcode.InvalidRequest, errcode.NewLeaderElected:
-		// The controller knows better than this replica, which waits, with the stricter of both states, for the
-		// metadata log to tell.
+		// The controller has newer state. Keep the stricter of the two ISRs until the metadata log catches up.
 	default:
-		// Whether it was carried out is unknown. Asking again with the same partition epoch is harmless.
+		// The outcome is unknown. Retrying with the same partition epoch is harmless.
 		out.AlterPartition = proposal
 	}
 	return out

@@ -7,19 +7,19 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// follower is what a leader knows of another replica.
+// follower is what a leader knows about another replica.
 type follower struct {
 	id int32
-	// epoch is the broker epoch that its fetches carry; known reports whether it has fetched in this leader's time.
+	// epoch is the broker epoch that its fetches carry; known reports whether it has fetched from this leader.
 	epoch    int64
 	known    bool
 	logStart int64
 	logEnd   int64
-	// lastFetch is when it fetched last, and leaderEndThen where the leader's log ended at that moment.
+	// lastFetch is the time of its last fetch, and leaderEndThen the leader's log end offset at that time.
 	lastFetch     time.Time
 	leaderEndThen int64
-	// caughtUp is the newest moment at which the follower had everything that the leader had. A follower that always lags
-	// by what arrives during one round trip still counts as caught up at the time of its previous fetch.
+	// caughtUp is the last time the follower had everything that the leader had. A follower that always lags by what arrives
+	// during one round trip still counts as caught up at the time of its previous fetch.
 	caughtUp time.Time
 }
 
@@ -42,7 +42,7 @@ func (f *follower) isCaughtUp(now time.Time, leaderEnd int64, lag time.Duration)
 	return f.logEnd == leaderEnd || now.Sub(f.caughtUp) <= lag
 }
 
-// assignFollowers keeps the state of followers that remain and begins with nothing for new ones.
+// assignFollowers keeps the state of remaining followers and creates empty state for new ones.
 func (p *Partition) assignFollowers(replicas []int32) {
 	followers := make([]follower, 0, len(replicas))
 	for _, id := range replicas {
@@ -113,12 +113,12 @@ func (p *Partition) BrokersChanged(now time.Time) Effects {
 	return out
 }
 
-// FollowerFetch is a fetch of a follower that the leader has answered without finding divergence.
+// FollowerFetch is a follower's fetch that the leader has answered without finding divergence.
 type FollowerFetch struct {
 	Replica int32
-	// BrokerEpoch is -1 for a follower that does not say.
+	// BrokerEpoch is -1 if the follower did not send one.
 	BrokerEpoch int64
-	// LeaderEpoch is the epoch of the leader that answered; the fetch counts for no other.
+	// LeaderEpoch is the epoch of the leader that answered; the fetch counts only in that epoch.
 	LeaderEpoch int32
 	FetchOffset int64
 	LogStart    int64
@@ -171,10 +171,10 @@ func later(a, b time.Time) time.Time {
 	return a
 }
 
-// advance moves the leader's high watermark as far as the replicas allow, and says which acknowledgements that frees.
+// advance moves the leader's high watermark as far as the replicas allow, and reports which acknowledgements that releases.
 //
-// Followers that are caught up and may join the ISR count like members: otherwise a follower that comes back could chase
-// a high watermark that the leader alone moves, and never catch it.
+// Followers that are caught up and may join the ISR count as members: otherwise a follower that comes back could chase a high
+// watermark that the leader alone moves, and never catch it.
 func (p *Partition) advance(now time.Time, out *Effects) {
 	if p.role != Leading || p.UnderMinISR() {
 		return

@@ -16,9 +16,9 @@ type Role int8
 const (
 	// Idle holds a log but neither leads nor follows: no leader is known, or the log is offline.
 	Idle Role = iota
-	// Leading takes appends and serves followers.
+	// Leading accepts appends and serves followers.
 	Leading
-	// Following copies from the leader.
+	// Following replicates from the leader.
 	Following
 )
 
@@ -40,8 +40,9 @@ type Config struct {
 	ReplicaLagTimeMax time.Duration
 	// Broker looks a storage node up in the newest metadata image; false when it is not registered.
 	Broker func(id int32) (BrokerState, bool)
-	// LastContact is when a node last fetched anything from this one; zero for never. A follower that has everything says so once,
-	// and from then on counts as caught up at each of its node's fetches. Without the function it counts only when it fetches.
+	// LastContact is when a node last fetched anything from this one; zero for never. A caught-up follower reports its position
+	// once, and from then on counts as caught up at each of its node's fetches. If LastContact is nil, only fetches of this
+	// partition count.
 	LastContact func(id int32) time.Time
 	// SelfEpoch is the broker epoch of this node, which the controller checks in ISR changes.
 	SelfEpoch func() int64
@@ -101,7 +102,7 @@ func (p *Partition) PartitionEpoch() int32 { return p.partitionEpoch }
 // EpochStart is the end of the leader's log when its epoch began; only a leader has one.
 func (p *Partition) EpochStart() int64 { return p.epochStart }
 
-// HighWatermark is the offset below which records are committed, as far as is known here.
+// HighWatermark is the offset below which records are committed, as far as this replica knows.
 func (p *Partition) HighWatermark() int64 { return p.highWatermark }
 
 // LogEnd is the offset of the next record.
@@ -110,7 +111,7 @@ func (p *Partition) LogEnd() int64 { return p.logEnd }
 // LogStart is the offset of the first record that may be read.
 func (p *Partition) LogStart() int64 { return p.logStart }
 
-// ISR are the committed in-sync replicas; only a leader knows them. The slice is never changed in place.
+// ISR returns the committed in-sync replicas; only a leader knows them. The slice is never changed in place.
 func (p *Partition) ISR() []int32 { return p.isr }
 
 // Replicas are the assigned replicas. The slice is never changed in place.
@@ -134,8 +135,8 @@ func (p *Partition) AtMinISR() bool {
 	return p.role == Leading && len(p.isr) == p.effectiveMinISR()
 }
 
-// effectiveMinISR does not ask for more replicas than there are: min.insync.replicas above the replication factor would
-// otherwise block a topic forever.
+// effectiveMinISR is capped at the number of replicas: min.insync.replicas above the replication factor would otherwise block a
+// topic forever.
 func (p *Partition) effectiveMinISR() int { return min(p.minISR, len(p.followers)+1) }
 
 // BecomeLeader makes the replica the leader, or applies a newer registration to a leader.
@@ -157,8 +158,8 @@ func (p *Partition) BecomeLeader(now time.Time, reg *metadata.Partition, minISR 
 	p.role, p.leader = Leading, p.config.Self
 	p.minISR = minISR
 	if !wasLeading || newEpoch || reg.PartitionEpoch > p.partitionEpoch {
-		// A registration that an answer of the controller has told before says nothing about what was proposed since, which may
-		// have been agreed to already.
+		// A registration already seen in a controller response says nothing about later proposals, which may already have been
+		// accepted.
 		p.pending = nil
 	}
 	p.partitionEpoch = reg.PartitionEpoch
@@ -166,13 +167,13 @@ func (p *Partition) BecomeLeader(now time.Time, reg *metadata.Partition, minISR 
 	p.assignFollowers(reg.Replicas)
 	if newEpoch || !wasLeading {
 		p.leaderEpoch, p.epochStart = reg.LeaderEpoch, p.logEnd
-		// Followers may have records of epochs that this log has never seen. They can find where to cut only if the new
-		// epoch and its start are known before the first fetch.
+		// Followers may have records of epochs that this log has never seen. They can find their truncation point only if the
+		// new epoch and its start are known before the first fetch.
 		out.AssignEpoch = &kafka.EpochStart{Epoch: p.leaderEpoch, StartOffset: p.epochStart}
 		for i := range p.followers {
 			p.followers[i].reset(now, p.logEnd, !wasLeading, slices.Contains(p.isr, p.followers[i].id))
 		}
-		// Appends of an earlier epoch of this same leader continue waiting: the log was not cut.
+		// Appends of an earlier epoch of this same leader continue waiting: the log was not truncated.
 		out.LookAgain = true
 	}
 	p.advance(now, &out)
