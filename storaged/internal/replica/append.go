@@ -16,7 +16,7 @@ const (
 	// A write takes at most this many batches and bytes, so that those behind it need not wait for all of them.
 	maxWriteBatches = 512
 	maxWriteBytes   = 8 << 20
-	// Clients that know TRANSACTION_ABORTABLE speak this version of Produce.
+	// The first Produce version whose clients understand TRANSACTION_ABORTABLE.
 	abortableVersion = 11
 )
 
@@ -26,7 +26,7 @@ type appendEvent struct {
 	index int
 }
 
-// stagedAppend is an append that has passed and waits for the write; its batch is at the same place in batches.
+// stagedAppend is a validated append waiting to be written; its batch has the same index in batches.
 type stagedAppend struct {
 	appendEvent
 	result appendResult
@@ -53,7 +53,7 @@ func (r *Replica) Append(op *AppendOp, index int) {
 	r.post(event{append: appendEvent{op, index}})
 }
 
-// appendAll judges appends in order and writes those that pass together.
+// appendAll validates appends in order and writes the accepted ones together.
 func (r *Replica) appendAll(events []event) {
 	now := r.env.now()
 	r.rules.NowMs = now.UnixMilli()
@@ -118,10 +118,11 @@ func (r *Replica) stage(now time.Time, a appendEvent, batch *recordbatch.Batch) 
 func (r *Replica) answerDuplicate(now time.Time, a appendEvent, dup log.Duplicate) {
 	a.op.free(a.index)
 	if dup.LastOffset >= r.machine.LogEnd() {
-		// It repeats one that is still to be written.
+		// It duplicates a batch that is still staged.
 		r.write(now)
 	}
-	// Kafka answers a repeated batch with its largest timestamp as the time of the append, whatever the topic's type.
+	// For a duplicate batch Kafka returns its largest timestamp as the log append time, regardless of the topic's timestamp
+	// type.
 	res := appendResult{dup.BaseOffset, dup.TimestampMs, r.machine.LogStart()}
 	switch {
 	case dup.LastOffset >= r.machine.LogEnd():
@@ -133,7 +134,7 @@ func (r *Replica) answerDuplicate(now time.Time, a appendEvent, dup log.Duplicat
 	}
 }
 
-// write writes what is staged and answers, or lets wait, what was written.
+// write writes the staged appends, then acknowledges each one or parks it until it is replicated.
 func (r *Replica) write(now time.Time) {
 	if len(r.staged) == 0 {
 		return
@@ -175,14 +176,14 @@ func (r *Replica) clearStaged() {
 	r.staged, r.batches, r.stagedBytes = r.staged[:0], r.batches[:0], 0
 }
 
-// settle answers an append that has what it asked for.
+// settle answers an append whose acks are satisfied.
 func (a appendEvent) settle(res appendResult) {
 	a.op.settle(a.index, func(p *storage.PartitionAppendResult) {
 		p.BaseOffset, p.LogAppendTimeMs, p.LogStartOffset = res.baseOffset, res.logAppendTimeMs, res.logStart
 	})
 }
 
-// await lets an append wait. They are in the order of their offsets; only a repeated batch may have an earlier one.
+// await parks an append. Waiting appends are sorted by offset; only a duplicate batch can arrive out of order.
 func (r *Replica) await(w waitingAck) {
 	r.env.Metrics.WaitingProduces.Add(1)
 	at := len(r.acks)
@@ -205,7 +206,7 @@ func (r *Replica) acknowledge() {
 	r.dropAcks(n)
 }
 
-// failWaiting answers the appends that wait: their batches are in the log, but may be cut off by the next leader.
+// failWaiting fails the waiting appends: their batches are in the log, but the next leader may truncate them.
 func (r *Replica) failWaiting(code errcode.Code) {
 	leader := r.View().CurrentLeader()
 	for _, w := range r.acks {
@@ -242,7 +243,7 @@ func (r *Replica) refuse(a appendEvent, err error) {
 	if code == errcode.NotLeaderOrFollower {
 		leader = r.View().CurrentLeader()
 	}
-	// As with Apache Kafka, a text goes along only where single records are named.
+	// As in Apache Kafka, a message is included only with per-record errors.
 	text := ""
 	if e := (*errcode.Error)(nil); invalid != nil && len(invalid.Records) > 0 && errors.As(err, &e) {
 		text = e.Text
@@ -251,7 +252,7 @@ func (r *Replica) refuse(a appendEvent, err error) {
 		p.Error, p.Leader = code, leader
 		p.ErrorMessage = text
 		if invalid == nil {
-			// As Kafka does, what the log itself refuses comes with the log's start.
+			// As in Kafka, a rejection by the log itself includes the log start offset.
 			if refusedByLog(code) && !errors.Is(err, errStaleProducer) {
 				p.LogStartOffset = r.machine.LogStart()
 			}
@@ -266,8 +267,7 @@ func (r *Replica) refuse(a appendEvent, err error) {
 	})
 }
 
-// refusedByLog reports whether a code without a fault in the batch itself means that the log looked at the batch: its
-// producer's state does not allow it.
+// refusedByLog reports whether a code means that the log rejected an otherwise valid batch because of its producer's state.
 func refusedByLog(code errcode.Code) bool {
 	switch code {
 	case errcode.OutOfOrderSequenceNumber, errcode.InvalidProducerEpoch, errcode.UnknownProducerId, errcode.InvalidTxnState,

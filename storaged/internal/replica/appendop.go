@@ -11,15 +11,15 @@ import (
 )
 
 // AppendOp is an append request in progress: it collects the outcomes of its partitions, in whatever order they come, and
-// answers once all are there or the timeout has expired.
+// answers once all have arrived or the timeout has expired.
 //
-// Each partition settles once. Until the batch is being written the time-out may settle it as never written; afterwards only
-// as of unknown outcome.
+// Each partition settles once. A timeout before the write starts reports the batch as not written; after that, the outcome is
+// unknown.
 type AppendOp struct {
 	req  *storage.AppendRequest
 	done func(*storage.AppendResult)
 
-	// marker says that the batches are transaction markers; nil for everything else.
+	// marker is set if the batches are transaction markers, and nil otherwise.
 	marker *Marker
 
 	mu      sync.Mutex
@@ -32,13 +32,14 @@ type AppendOp struct {
 	overdue bool
 }
 
-// stage says how far a partition of an append is.
+// stage is the progress of one partition of an append.
 type stage int8
 
 const (
 	// stageHeld waits for metadata: nothing has been decided.
 	stageHeld stage = iota
-	// stageVerifying waits for a transaction's coordinator: nothing has been written, and nothing will if the timeout has expired.
+	// stageVerifying waits for a transaction's coordinator: nothing has been written, and nothing will be if the timeout has
+	// expired.
 	stageVerifying
 	// stageQueued is in a replica's mailbox.
 	stageQueued
@@ -70,7 +71,7 @@ func NewAppendOp(req *storage.AppendRequest, done func(*storage.AppendResult)) *
 // Marker describes the transaction markers of a request.
 type Marker struct {
 	recordbatch.EndTxnMarker
-	// TransactionVersion is the transaction.version by which the coordinator ends the transaction.
+	// TransactionVersion is the transaction.version under which the coordinator ends the transaction.
 	TransactionVersion int16
 }
 
@@ -81,14 +82,14 @@ func NewMarkerOp(req *storage.AppendRequest, m Marker, done func(*storage.Append
 	return op
 }
 
-// Request is the request.
+// Request returns the append request.
 func (op *AppendOp) Request() *storage.AppendRequest { return op.req }
 
 // minWriteTime is the time that a batch gets to reach the leader's log, however short the request's timeout. In Kafka the timeout
 // only bounds the wait for followers, so a timeout of 0 still writes.
 const minWriteTime = time.Second
 
-// Watch bounds the time of what has not settled yet.
+// Watch sets a timeout for the partitions that have not settled yet.
 func (op *AppendOp) Watch(timeout time.Duration) {
 	op.mu.Lock()
 	defer op.mu.Unlock()
@@ -135,7 +136,7 @@ func (op *AppendOp) replicating(i int) {
 	}
 }
 
-// advance moves a partition to a later stage; false when it has settled meanwhile.
+// advance moves a partition to a later stage. It returns false if the partition has already settled.
 func (op *AppendOp) advance(i int, s stage) bool {
 	op.mu.Lock()
 	defer op.mu.Unlock()
@@ -146,7 +147,7 @@ func (op *AppendOp) advance(i int, s stage) bool {
 	return true
 }
 
-// settle gives a partition its outcome, unless it has one, and answers the request when it was the last.
+// settle sets a partition's outcome, unless it already has one, and answers the request once the last partition settles.
 func (op *AppendOp) settle(i int, set func(*storage.PartitionAppendResult)) {
 	op.mu.Lock()
 	if op.stages[i] == stageSettled {
@@ -182,7 +183,7 @@ func (op *AppendOp) Settled(i int) bool {
 	return op.stages[i] == stageSettled
 }
 
-// Discard frees the records of a partition that has its outcome and that no replica has taken.
+// Discard frees the records of a settled partition that no replica has taken.
 func (op *AppendOp) Discard(i int) { op.free(i) }
 
 // free releases a partition's records. Whoever holds the partition's turn calls it, once.

@@ -16,15 +16,15 @@ func (r *Replica) LogDir() string {
 	return ""
 }
 
-// Write runs a function in the loop, as the log's writer, and returns its error. It is log.ErrClosed when the log is not in use
-// any more.
+// Write runs a function in the loop, as the log's writer, and returns its error. It returns log.ErrClosed if the log is no
+// longer in use.
 func (r *Replica) Write(f func() error) error {
 	err := log.ErrClosed
 	r.Do(func() {
 		if !r.usable() {
 			return
 		}
-		// A log that the replica has left for one in another directory is closed, which is nobody's fault.
+		// The old log is closed when the replica moves to another directory; that is not a failure.
 		if err = f(); errcode.Of(err) == errcode.KafkaStorageError && !errors.Is(err, log.ErrClosed) {
 			r.fail(fmt.Errorf("write: %w", err))
 		}

@@ -15,14 +15,14 @@ type Deleted struct {
 	LowWatermark int64
 }
 
-// waitingDelete waits until every live replica begins at its offset.
+// waitingDelete waits until every live replica has advanced its log start to the offset.
 type waitingDelete struct {
 	offset int64
 	result chan<- Deleted
 }
 
-// DeleteRecords moves the log start up. The outcome comes on the channel, which must have room for it, once every live
-// replica has followed. A shard's log is refused without pruneShard.
+// DeleteRecords advances the log start offset. Once every live replica has done the same, the outcome is sent on the channel,
+// which must have room for it. Deleting from a shard's log requires pruneShard.
 func (r *Replica) DeleteRecords(offset int64, pruneShard bool, result chan<- Deleted) {
 	r.post(event{do: func() {
 		offset, err := r.deleteBelow(offset, pruneShard)
@@ -80,7 +80,7 @@ func (r *Replica) ForgetDelete(result chan<- Deleted) {
 	}})
 }
 
-// finishDeletes answers the deletions that every live replica has followed.
+// finishDeletes answers the deletions that every live replica has applied.
 func (r *Replica) finishDeletes() {
 	if len(r.deletes) == 0 {
 		return

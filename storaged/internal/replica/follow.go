@@ -13,13 +13,13 @@ import (
 
 // Copied is a follower's fetch response for one partition.
 type Copied struct {
-	// LeaderEpoch and FetchOffset are those of the fetch: what was asked in another epoch, or from elsewhere than the log's
-	// end, is out of date.
+	// LeaderEpoch and FetchOffset come from the fetch request. A response for another epoch, or for an offset other than the
+	// log end, is stale.
 	LeaderEpoch int32
 	FetchOffset int64
-	// Result has no error. The replica takes its records over.
+	// Result has no error. The replica takes ownership of its records.
 	Result *storage.FetchPartitionResult
-	// Done is called when the log has taken everything in, or, with a code, when it could not take what the leader sent.
+	// Done is called once the log has applied the leader's response, with an error code if it could not.
 	Done func(errcode.Code)
 }
 
@@ -31,7 +31,7 @@ func (r *Replica) HasUpdates(res *storage.FetchPartitionResult) bool {
 		res.RemoteEndOffset != v.RemoteEnd
 }
 
-// errLeaderFile means that a leader on this machine could not be read from: its trouble, not the follower's.
+// errLeaderFile means that a leader on this machine could not be read from: the fault is the leader's, not the follower's.
 var errLeaderFile = errors.New("the leader's file cannot be read")
 
 // TakeCopied queues a fetch response for a follower.
@@ -48,7 +48,7 @@ func (r *Replica) takeCopied(c *Copied) {
 	switch code = errcode.Of(err); {
 	case err == nil:
 	case errors.Is(err, errLeaderFile), code == errcode.CorruptMessage, code == errcode.InvalidRecord:
-		// The local disk is as good as before.
+		// The local disk is not at fault.
 		r.env.Logger.Warn("cannot append the records fetched from the leader", "partition", r.String(), "error", err)
 	default:
 		r.fail(err)
@@ -60,7 +60,7 @@ func (r *Replica) copyIn(c *Copied) error {
 	if res.Diverging != storage.NoDivergence {
 		return r.cut(res.Diverging)
 	}
-	// What is here may all lie before the leader's start, inside the batch that comes: then the log is as good as empty.
+	// All local records may precede the leader's log start, within the incoming batch. The log is then effectively empty.
 	if res.LogStartOffset == r.machine.LogEnd() {
 		if err := r.followStart(res.LogStartOffset); err != nil {
 			return err
@@ -82,7 +82,7 @@ func (r *Replica) copyIn(c *Copied) error {
 	return nil
 }
 
-// followStart lets the log begin where the leader's does, if that is not behind its end.
+// followStart advances the log start offset to the leader's, unless that is past the log end.
 func (r *Replica) followStart(start int64) error {
 	if start <= r.machine.LogStart() || start > r.machine.LogEnd() {
 		return nil
@@ -94,7 +94,7 @@ func (r *Replica) followStart(start int64) error {
 	return nil
 }
 
-// appendCopied writes records as they came. Those of a leader on the same machine are regions of its files.
+// appendCopied writes fetched records unchanged. From a leader on the same machine they arrive as file regions.
 func (r *Replica) appendCopied(c *Copied) error {
 	records := &c.Result.Records
 	n := records.Len()
@@ -118,8 +118,8 @@ func (r *Replica) appendCopied(c *Copied) error {
 	return nil
 }
 
-// appendFrom appends the leader's batches to the log. An empty log that begins inside the first of them, because the leader
-// has deleted the records before, begins with that batch; its records before the start stay hidden.
+// appendFrom appends the leader's batches to the log. If the log is empty and starts inside the first batch, because the leader
+// deleted the earlier records, it restarts at that batch; records below the log start stay hidden.
 func (r *Replica) appendFrom(records mem.BufferSlice, leaderEpoch int32) error {
 	l := r.Log()
 	start := l.LogStartOffset()
@@ -131,7 +131,7 @@ func (r *Replica) appendFrom(records mem.BufferSlice, leaderEpoch int32) error {
 	if err := l.TruncateFullyAndStartAt(base); err != nil {
 		return err
 	}
-	// Should the append fail, the log is empty at an earlier offset, from where the leader is asked again.
+	// If the append fails, the log is left empty at an earlier offset, and fetching resumes from there.
 	r.machine.Restarted(base, base)
 	if err := l.AppendAsFollowerOf(records, leaderEpoch); err != nil {
 		return err
@@ -139,7 +139,7 @@ func (r *Replica) appendFrom(records mem.BufferSlice, leaderEpoch int32) error {
 	return l.SetLogStartOffset(start)
 }
 
-// cut removes what the leader does not have.
+// cut truncates the records that the leader does not have.
 func (r *Replica) cut(leader storage.EpochEndOffset) error {
 	local := r.Log().EndOffsetForEpoch(leader.Epoch)
 	to := r.machine.TruncateTo(leader, local, local.Epoch >= 0)
@@ -153,8 +153,8 @@ func (r *Replica) cut(leader storage.EpochEndOffset) error {
 		return fmt.Errorf("truncate to %d: %w", to, err)
 	}
 	if l := r.Log(); len(l.Epochs()) == 0 && l.LogStartOffset() < l.LogEndOffset() {
-		// What is left was deleted once, and is back since a crash took the mark of that. Without its epochs nobody can compare it
-		// with what the leader has there.
+		// The remaining records had been deleted, and reappeared because a crash lost the new log start offset. Without their
+		// epochs they cannot be compared with the leader's.
 		return r.restartAt(l.LogStartOffset())
 	}
 	r.Log().SetRemoteEndOffset(0)

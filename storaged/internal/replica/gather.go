@@ -2,21 +2,21 @@ package replica
 
 import "chancery.example/chancery.git/services/lib/clients/transactionclient"
 
-// gather collects what the partitions of one request ask a transaction's coordinator, so that they ask together. Each
-// partition says once whether it asks. The mutex of its AppendOp guards it; nil collects nothing.
+// gather batches the transaction coordinator queries of one request's partitions. Each partition reports once whether it has a
+// query. It is guarded by its AppendOp's mutex; a nil gather collects nothing.
 type gather struct {
 	left int
 	has  []bool
 	questions
 }
 
-// questions are those of a request, and who is asked.
+// questions holds a request's queries and the function that sends them.
 type questions struct {
 	list []transactionclient.Question
 	to   func(*transactionclient.Question)
 }
 
-// said records that a partition has said whether it asks. When it was the last one it returns all questions.
+// said records that a partition has reported whether it has a query. After the last partition it returns all queries.
 func (g *gather) said(i int) questions {
 	if g == nil || g.has[i] {
 		return questions{}
@@ -30,7 +30,7 @@ func (g *gather) said(i int) questions {
 	return all
 }
 
-// send asks what there is to ask, with one question for each transaction.
+// send sends the collected queries, one per transaction.
 func (q questions) send() {
 	var merged []*transactionclient.Question
 next:
@@ -48,7 +48,7 @@ next:
 	}
 }
 
-// ask has a partition's question asked: together with those of the request's other partitions, unless these have been asked.
+// ask submits a partition's query, batched with those of the request's other partitions unless they were already sent.
 func (op *AppendOp) ask(i int, to func(*transactionclient.Question), q transactionclient.Question) {
 	op.mu.Lock()
 	if op.gather == nil || op.gather.has[i] {
@@ -62,7 +62,7 @@ func (op *AppendOp) ask(i int, to func(*transactionclient.Question), q transacti
 	all.send()
 }
 
-// decided says that a partition has nothing to ask, or not now.
+// decided records that a partition has no query, at least for now.
 func (op *AppendOp) decided(i int) {
 	if op.gather == nil {
 		return

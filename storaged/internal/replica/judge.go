@@ -115,7 +115,7 @@ func (r *Replica) judgeTransaction(req *storage.AppendRequest, h recordbatch.Hea
 	return verdict{action: actionWait}
 }
 
-// admit checks what does not depend on the batch.
+// admit runs the checks that do not depend on the batch.
 func (r *Replica) admit(op *AppendOp) error {
 	req := op.req
 	if r.failed {
@@ -139,8 +139,8 @@ func (r *Replica) admit(op *AppendOp) error {
 	return r.admitWriter(req)
 }
 
-// admitWriter fences coordinators that have lost their shard: no append of an epoch may follow one of a later epoch, nor what
-// the owner of a later epoch has read. The image is the newest one, and this runs right before the write.
+// admitWriter fences coordinators that have lost their shard: an append must never follow an append or a read by the owner of a
+// later epoch. It checks the latest image, right before the write.
 func (r *Replica) admitWriter(req *storage.AppendRequest) error {
 	if r.shards == 0 {
 		return errcode.InvalidRequest.Errorf("topic %s holds no coordinator's state", r.topic)
@@ -157,7 +157,7 @@ func (r *Replica) admitWriter(req *storage.AppendRequest) error {
 	return nil
 }
 
-// makeRules turns the topic's configs into what batches are checked against.
+// makeRules derives the batch validation rules from the topic's configs.
 func (r *Replica) makeRules() {
 	c := r.config
 	rules := recordbatch.Rules{
@@ -177,7 +177,7 @@ func (r *Replica) makeRules() {
 	r.rules = rules
 }
 
-// codecOf reads compression.type and the level that belongs to it.
+// codecOf reads compression.type and the matching compression level.
 func codecOf(c *configdef.Topic) (recompress bool, codec recordbatch.Compression, level int) {
 	switch c.CompressionType {
 	case "uncompressed":

@@ -16,7 +16,7 @@ type event struct {
 	do         func()
 }
 
-// mailbox is the events that wait for the loop.
+// mailbox queues events for the loop.
 type mailbox struct {
 	mu     sync.Mutex
 	queue  []event
@@ -27,7 +27,7 @@ type mailbox struct {
 // keptEvents is the capacity that an idle mailbox keeps: a node may have tens of thousands of them.
 const keptEvents = 2
 
-// post queues an event and starts the loop when it does not run.
+// post queues an event and starts the loop if it is not running.
 func (r *Replica) post(e event) {
 	b := &r.box
 	b.mu.Lock()
@@ -64,7 +64,7 @@ func (r *Replica) loop() {
 	}
 }
 
-// handle does events in order; appends that follow each other are done together.
+// handle processes events in order, batching consecutive appends.
 func (r *Replica) handle(events []event) {
 	for i := 0; i < len(events); {
 		e := &events[i]

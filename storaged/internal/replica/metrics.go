@@ -2,7 +2,7 @@ package replica
 
 import "sync/atomic"
 
-// Metrics counts what replicas do. The Waiting ones go up and down, all others only grow.
+// Metrics counts replica activity. The Waiting fields are gauges; the rest are counters.
 type Metrics struct {
 	BytesIn, MessagesIn                     atomic.Int64
 	BytesOut                                atomic.Int64

@@ -10,7 +10,7 @@ import (
 // Home is where a replica lives after a move.
 type Home struct {
 	Dir *logdir.Dir
-	// Log is nil when the replica has lost its log on the way. It is offline then.
+	// Log is nil if the replica lost its log during the move, which leaves it offline.
 	Log *log.Log
 }
 

@@ -7,7 +7,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/log"
 )
 
-// The special positions that ListOffsets knows.
+// The special timestamps of ListOffsets.
 const (
 	latest                = -1
 	earliest              = -2
@@ -17,20 +17,20 @@ const (
 	earliestPendingUpload = -6
 )
 
-// Replica ids of ListOffsets: ordinary clients, and debugging ones, which may ask followers and see everything.
+// Replica ids of ListOffsets: ordinary clients, and debugging clients, which may query followers and see everything.
 const (
 	clientReplicaID    = -1
 	debuggingReplicaID = -2
 )
 
-// Offset is the answer to one question of ListOffsets.
+// Offset is the result of one ListOffsets lookup.
 type Offset struct {
 	Code        errcode.Code
 	Timestamp   int64
 	Offset      int64
 	LeaderEpoch int32
-	// SearchTier says that records before the local log may be what was asked for: those from LogStart up to LocalStart are in the
-	// remote tier, in the history of CurrentLeaderEpoch.
+	// SearchTier means that the match may precede the local log: records from LogStart up to LocalStart are in the remote tier,
+	// in the history of CurrentLeaderEpoch.
 	SearchTier           bool
 	LogStart, LocalStart int64
 	CurrentLeaderEpoch   int32
@@ -40,7 +40,7 @@ func noOffset(code errcode.Code) Offset {
 	return Offset{Code: code, Timestamp: -1, Offset: -1, LeaderEpoch: -1}
 }
 
-// FindOffset answers one question of ListOffsets.
+// FindOffset performs one ListOffsets lookup.
 func (r *Replica) FindOffset(req *storagev1.ListOffsetsRequest, q *storagev1.ListOffsetsPartition) Offset {
 	if q.GetLogEnd() {
 		return r.logEnd(q)
@@ -56,7 +56,7 @@ func (r *Replica) FindOffset(req *storagev1.ListOffsetsRequest, q *storagev1.Lis
 		if int8(req.GetIsolation()) == storage.ReadCommitted {
 			bound = ToLastStable
 		}
-		// A new leader does not know yet how much of what earlier leaders had is committed. An offset below what a client
+		// A new leader does not yet know how much of the log from earlier epochs is committed. An offset below what a client
 		// has already seen would send it back in time.
 		lagging = v.Leads() && v.EpochStart > v.HighWatermark
 	}
@@ -100,14 +100,14 @@ func (r *Replica) addRemoteRange(out *Offset, v *View) {
 	out.LogStart, out.CurrentLeaderEpoch = r.Log().LogStartOffset(), v.LeaderEpoch
 }
 
-// positionAt is the answer that names an offset of the log, with its epoch; of an empty log it is the one that begins there.
+// positionAt returns an offset with its leader epoch. For an empty log, that is the epoch starting at the offset.
 func (r *Replica) positionAt(offset int64) Offset {
 	return Offset{Timestamp: -1, Offset: offset, LeaderEpoch: r.Log().EpochForOffset(offset)}
 }
 
-// tierPosition is the last offset in the remote tier, or the first that still has to come there; nothing for a log that is not
-// tiered, and while a new leader has not been told what is there. As any other offset that is searched for, one that is not
-// below the reader's bound does not exist: nothing is pending in a log that is remote up to its end.
+// tierPosition returns the last offset in the remote tier, or the first one pending upload. It returns no offset if the log is
+// not tiered, or if a new leader has not yet learned what is remote. As in any other lookup, an offset at or above the reader's
+// bound is not found: a fully uploaded log has nothing pending.
 func (r *Replica) tierPosition(v *View, position, end int64, lagging bool) Offset {
 	if !r.tiered.Load() {
 		return noOffset(errcode.None)
@@ -126,7 +126,7 @@ func (r *Replica) tierPosition(v *View, position, end int64, lagging bool) Offse
 	return r.searched(found, true, nil, end, lagging)
 }
 
-// searched is the answer of a search. What is found beyond the reader's bound does not exist for it.
+// searched builds the result of a search. A match beyond the reader's bound counts as not found.
 func (r *Replica) searched(found log.TimestampOffset, ok bool, err error, end int64, lagging bool) Offset {
 	switch {
 	case err != nil:
@@ -139,8 +139,8 @@ func (r *Replica) searched(found log.TimestampOffset, ok bool, err error, end in
 	return noOffset(errcode.None)
 }
 
-// logEnd is the end of the leader's log, in turn with the appends: when it is known, no append of an older shard epoch than
-// that of the node's image can come before it any more.
+// logEnd returns the leader's log end offset, serialized with the appends: once it returns, no append with a shard epoch older
+// than the one in the node's image can still be written.
 func (r *Replica) logEnd(q *storagev1.ListOffsetsPartition) Offset {
 	var out Offset
 	r.Do(func() {

@@ -47,8 +47,8 @@ func FailedFetch(p *storage.FetchPartition, code errcode.Code, leader storage.Cu
 func (r *Replica) Read(req *storage.FetchRequest, p *storage.FetchPartition, maxBytes int, minOne bool) (res storage.FetchPartitionResult, view *View) {
 	v := r.View()
 	follower := req.ReplicaID >= 0
-	// A consumer that names its rack may have been sent to a follower; any other one means the leader, and must not be
-	// told by a follower that its offset is out of range.
+	// A consumer that names its rack may have been sent to a follower; any other consumer expects the leader, and must not get
+	// an out-of-range error from a follower.
 	leaderOnly := follower || req.RackID == ""
 	code := v.Check(p.CurrentLeaderEpoch, leaderOnly)
 	if code == errcode.None && follower {
@@ -89,7 +89,7 @@ func (r *Replica) Read(req *storage.FetchRequest, p *storage.FetchPartition, max
 		res.Records.Release()
 		res.Records = storage.Records{}
 		if errcode.Of(err) == errcode.OffsetMovedToTieredStorage {
-			return r.movedToTier(req, p, v, &res), v // it was deleted here since the view was made
+			return r.movedToTier(req, p, v, &res), v // deleted locally since the view was taken
 		}
 		return r.readFailed(p, v, err), v
 	}
@@ -117,14 +117,13 @@ func abortedIn(res *storage.FetchPartitionResult, from, limit int64) []storage.A
 	return slices.DeleteFunc(list, func(t storage.AbortedTransaction) bool { return t.FirstOffset >= limit })
 }
 
-// readFailed turns an error of the log into an answer. An offset may have fallen out of the log since the view was made; every
-// other error is the disk's.
+// readFailed converts a log error into a fetch result. The offset may have left the log since the view was taken; any other
+// error is a disk error.
 func (r *Replica) readFailed(p *storage.FetchPartition, v *View, err error) storage.FetchPartitionResult {
 	return FailedFetch(p, r.readError(err), v.CurrentLeader())
 }
 
-// readError gives the code for an error of the log. A disk that does not give back what was written takes the log directory
-// offline.
+// readError maps a log error to a code. A disk that does not return what was written takes the log directory offline.
 func (r *Replica) readError(err error) errcode.Code {
 	code := errcode.Of(err)
 	switch code {
@@ -146,8 +145,8 @@ func (r *Replica) readError(err error) errcode.Code {
 	return code
 }
 
-// isDiskError reports whether an error is the file system's. A file that
-// is not there may just have been deleted by retention; it is the disk's fault when its directory is gone as well.
+// isDiskError reports whether an error comes from the file system. A missing file may simply have been deleted by retention, so
+// it counts only if its directory is missing too.
 func isDiskError(err error, dir string) bool {
 	var path *fs.PathError
 	var errno syscall.Errno
@@ -161,11 +160,11 @@ func isDiskError(err error, dir string) bool {
 	return !errors.Is(err, fs.ErrClosed)
 }
 
-// checkFollower makes sure that a follower is one, and of the current incarnation.
+// checkFollower checks that the fetcher is an assigned follower, in its current incarnation.
 func (r *Replica) checkFollower(req *storage.FetchRequest, p *storage.FetchPartition, v *View) errcode.Code {
 	if req.ReplicaID == r.env.Machine.Self || !slices.Contains(v.Replicas, req.ReplicaID) {
 		if p.CurrentLeaderEpoch >= 0 {
-			// The follower knows of its assignment before this leader does: it will try again.
+			// The follower learned of its assignment before this leader did; it will retry.
 			return errcode.UnknownLeaderEpoch
 		}
 		return errcode.NotLeaderOrFollower

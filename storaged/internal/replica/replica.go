@@ -25,12 +25,12 @@ import (
 type Host interface {
 	// AlterPartition sends a proposal to the controller; the outcome goes to Altered or AlterFailed.
 	AlterPartition(r *Replica, p *partition.AlterPartition)
-	// StartFetching makes a follower copy from a leader, StopFetching ends it.
+	// StartFetching starts replicating from a leader; StopFetching stops it.
 	StartFetching(r *Replica, from partition.FetchFrom)
 	StopFetching(r *Replica)
-	// PositionMoved says that a replica's log begins elsewhere, which its leader is to know if it follows.
+	// PositionMoved reports that a replica's log start offset changed, which a follower must pass on to its leader.
 	PositionMoved(r *Replica)
-	// LogFailed says that a replica's log directory has failed.
+	// LogFailed reports that a replica's log directory has failed.
 	LogFailed(d *logdir.Dir, err error)
 }
 
@@ -41,17 +41,17 @@ type Env struct {
 	Codecs  *recordbatch.Codecs
 	// HeaderOnly is record.validation=header.
 	HeaderOnly bool
-	// LeaderQuota bounds what followers take of throttled partitions (leader.replication.throttled.rate).
+	// LeaderQuota limits the rate at which followers fetch throttled partitions (leader.replication.throttled.rate).
 	LeaderQuota *ratelimit.Quota
-	// Transactions is how the coordinators of transactions are asked.
+	// Transactions connects to the transaction coordinators.
 	Transactions Transactions
 	// Image is the newest metadata image that the node has applied.
 	Image   func() metadata.Reader
 	Metrics *Metrics
 	Logger  *slog.Logger
-	// Workers run the loops of replicas; nil makes a goroutine for each.
+	// Workers run the loops of replicas; nil starts a goroutine for each.
 	Workers *Workers
-	// Now is the node's clock; nil is the operating system's.
+	// Now is the node's clock; nil means the system clock.
 	Now func() time.Time
 }
 
@@ -77,12 +77,12 @@ type Replica struct {
 	reports fetchReports
 	// flushMs is flush.ms, in milliseconds as in the config.
 	flushMs atomic.Int64
-	// leaderThrottled and followerThrottled say whether the topic's configs put this partition's copying under the quotas.
+	// leaderThrottled and followerThrottled are set if the topic's configs subject this partition to the replication quotas.
 	leaderThrottled, followerThrottled atomic.Bool
 	// tiered is remote.storage.enable.
 	tiered atomic.Bool
 
-	// The rest belongs to the loop.
+	// The remaining fields are owned by the loop.
 	machine     *partition.Partition
 	config      *configdef.Topic
 	rules       recordbatch.Rules
@@ -93,7 +93,7 @@ type Replica struct {
 	stagedBytes int
 	acks        []waitingAck
 	deletes     []waitingDelete
-	// verifications are the producers whose transaction is being asked about, by id.
+	// verifications holds the pending transaction verifications, by producer id.
 	verifications map[int64]*verification
 	verified      verified
 }
@@ -135,7 +135,7 @@ func New(env *Env, o Options) *Replica {
 	return r
 }
 
-// Key names the replica.
+// Key identifies the replica.
 func (r *Replica) Key() kafka.TopicIDPartition { return r.key }
 
 // Topic is the topic's name.
@@ -153,7 +153,7 @@ func (r *Replica) View() *View { return r.view.Load() }
 // Log returns the log for reading, or nil if the replica is offline. A move between directories closes and replaces it.
 func (r *Replica) Log() *log.Log { return r.home.Load().log }
 
-// Producers are the producers that the log knows.
+// Producers returns the log's active producers.
 func (r *Replica) Producers() []log.Producer { return r.Log().ActiveProducers() }
 
 func (r *Replica) String() string { return fmt.Sprintf("%s-%d", r.topic, r.key.Partition) }
@@ -191,7 +191,7 @@ func (r *Replica) configure(c *configdef.Topic) {
 	r.makeRules()
 }
 
-// throttledBy reports whether a list of throttled replicas, which are partition:broker or * for all, has this one.
+// throttledBy reports whether a list of throttled replicas, which are partition:broker or * for all, includes this one.
 func (r *Replica) throttledBy(list []string) bool {
 	if len(list) == 0 {
 		return false
@@ -206,7 +206,8 @@ func (r *Replica) Configure(c *configdef.Topic) {
 		if r.usable() {
 			r.Log().SetConfig(c)
 			if !c.RemoteStorageEnable {
-				// What is remote may be deleted now. Should the topic be tiered again, what is there then has to be told again.
+				// The remote records may now be deleted. If tiering is re-enabled, the remote end offset must be reported
+				// again.
 				r.forgetTier()
 			}
 			if moved, err := r.Log().DropRemote(); err != nil {
@@ -257,7 +258,7 @@ func (r *Replica) AlterFailed(p *partition.AlterPartition, code errcode.Code) {
 // usable reports whether the log may be written to.
 func (r *Replica) usable() bool { return r.Log() != nil && !r.failed && !r.closed }
 
-// apply carries out what the machine asks for, in the order that partition.Effects gives.
+// apply carries out the machine's effects, in the order that partition.Effects defines.
 func (r *Replica) apply(out partition.Effects) {
 	if out.AssignEpoch != nil {
 		if err := r.Log().AssignEpochStart(out.AssignEpoch.Epoch, out.AssignEpoch.StartOffset); err != nil {
@@ -300,7 +301,7 @@ func (r *Replica) noteISR(growth int) {
 	r.env.Logger.Info("in-sync replicas changed", "partition", r.String(), "isr", v.ISR, "partition_epoch", v.PartitionEpoch)
 }
 
-// fail takes the replica out of service because its log does not work.
+// fail takes the replica out of service because its log has failed.
 func (r *Replica) fail(err error) {
 	if r.failed {
 		return
@@ -387,7 +388,7 @@ func (r *Replica) startMoved() {
 	r.env.Host.PositionMoved(r)
 }
 
-// FlushDue makes the log durable when flush.ms have passed since the last time. Appends continue meanwhile.
+// FlushDue flushes the log if flush.ms has elapsed since the last flush. Appends are not blocked.
 func (r *Replica) FlushDue(now time.Time) {
 	if r.Log() != nil && now.Sub(r.Log().LastFlush()) >= saturate.Millis(r.flushMs.Load()) {
 		r.Flush()
@@ -404,7 +405,7 @@ func (r *Replica) Flush() {
 	}
 }
 
-// Readable gives the in-sync replicas that hold an offset, with their log ends; this one is among them.
+// Readable returns the in-sync replicas that hold an offset, including this one, with their log end offsets.
 func (r *Replica) Readable(offset int64) map[int32]int64 {
 	out := map[int32]int64{}
 	r.Do(func() {
@@ -425,8 +426,7 @@ func (r *Replica) forget() {
 	}
 }
 
-// fetchReports are the newest fetches of followers that the loop has been notified of, so that fetches that say nothing new
-// need no event.
+// fetchReports holds the latest follower fetches reported to the loop, so that a fetch with no progress needs no event.
 type fetchReports struct {
 	mu      sync.Mutex
 	entries []fetchReport
@@ -442,7 +442,7 @@ type fetchReport struct {
 	at          time.Time
 }
 
-// reportEvery bounds how old the time of a follower's last fetch may be, which its lag is measured from.
+// reportEvery bounds the staleness of a follower's last fetch time, from which its lag is measured.
 const reportEvery = time.Second
 
 // Fetched records a follower's progress.

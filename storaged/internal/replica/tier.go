@@ -15,8 +15,8 @@ import (
 // Tiered reports whether the topic has remote.storage.enable.
 func (r *Replica) Tiered() bool { return r.tiered.Load() }
 
-// movedToTier answers a fetch of an offset that is not here any more: a consumer reads it from the remote tier, a follower
-// begins where the local log does.
+// movedToTier answers a fetch for an offset that is no longer local: a consumer reads it from the remote tier, and a follower
+// restarts at the local log start.
 func (r *Replica) movedToTier(req *storage.FetchRequest, p *storage.FetchPartition, v *View, res *storage.FetchPartitionResult) storage.FetchPartitionResult {
 	if req.ReplicaID >= 0 {
 		return FailedFetch(p, errcode.OffsetMovedToTieredStorage, v.CurrentLeader())
@@ -38,8 +38,8 @@ func (r *Replica) movedToTier(req *storage.FetchRequest, p *storage.FetchPartiti
 	return *res
 }
 
-// forgetTier waits for what the new leader says about the remote tier: what an earlier one said may be about records that are
-// going to be cut off.
+// forgetTier discards the remote tier state until the new leader reports it: an earlier leader's may cover records that are
+// about to be truncated.
 func (r *Replica) forgetTier() {
 	if r.Log() != nil && r.Log().RemoteEndOffset() != 0 {
 		r.Log().SetRemoteEndOffset(0)
@@ -76,7 +76,8 @@ func (r *Replica) DescribeTier(q *storagev1.DescribeTierPartition, out *storagev
 	return errcode.None
 }
 
-// startBehind is the first offset of the last segment whose begin is remote, or where the local log begins.
+// startBehind returns the base offset of the last segment that starts at or below the remote end offset, or else the local log
+// start.
 func startBehind(segments []log.TierSegment, v *View) int64 {
 	start := v.LocalStart
 	for _, s := range segments {
@@ -95,7 +96,7 @@ func protoEpochs(list []kafka.EpochStart) []*storagev1.EpochStart {
 	return out
 }
 
-// tierFailed turns an error of the log into a code.
+// tierFailed maps a log error to a code.
 func (r *Replica) tierFailed(err error) errcode.Code {
 	code := errcode.Of(err)
 	switch {
@@ -134,7 +135,7 @@ func (r *Replica) UpdateTier(q *storagev1.UpdateTierPartition) (logStart int64, 
 	return logStart, code
 }
 
-// admitTier fences owners that have lost their shard, and updates that are about another leader's log.
+// admitTier fences owners that have lost their shard, and updates for another leader's log.
 func (r *Replica) admitTier(q *storagev1.UpdateTierPartition) errcode.Code {
 	v := r.View()
 	if !r.usable() {
@@ -152,7 +153,7 @@ func (r *Replica) admitTier(q *storagev1.UpdateTierPartition) errcode.Code {
 	return errcode.None
 }
 
-// DescribeSegment checks a closed segment and gives its indexes and checksums. Broken indexes are rebuilt first.
+// DescribeSegment checks a closed segment and returns its indexes and checksums. Corrupt indexes are rebuilt first.
 func (r *Replica) DescribeSegment(q *storagev1.DescribeSegmentRequest) (*storagev1.DescribeSegmentResponse, errcode.Code) {
 	if code := r.View().Check(q.GetLeaderEpoch(), !q.GetAnyReplica()); code != errcode.None {
 		return nil, code
@@ -189,14 +190,14 @@ func (r *Replica) ReadSegment(q *storagev1.ReadSegmentRequest, p []byte) errcode
 	return errcode.None
 }
 
-// Empty reports whether there is no record here.
+// Empty reports whether the local log has no records.
 func (r *Replica) Empty() bool {
 	v := r.View()
 	return v.LogEnd == v.LocalStart
 }
 
-// StartLocally lets a follower begin where the leader's local log does: what it would need next is in the remote tier. It returns
-// when that is done.
+// StartLocally restarts a follower at the leader's local log start, because the next records it needs are in the remote tier.
+// It blocks until that is done.
 func (r *Replica) StartLocally(leaderEpoch int32, d *storagev1.TierDescription) {
 	r.Do(func() {
 		if !r.usable() || !r.machine.FollowsIn(leaderEpoch) || d.GetLocalLogStartOffset() <= r.machine.LogEnd() {

@@ -12,12 +12,12 @@ import (
 // addingVersion is the first version of Produce that adds its partitions to the transaction (KIP-890, transaction version 2).
 const addingVersion = 12
 
-// verificationKept is how long a verification that has failed is remembered for the producer to come back.
+// verificationKept is how long a failed verification is kept for the producer's retry.
 const verificationKept = time.Hour
 
 // Transactions connects replicas to the transaction coordinators.
 type Transactions struct {
-	// Ask asks the transaction's coordinator.
+	// Ask queries the transaction's coordinator.
 	Ask func(q *transactionclient.Question)
 	// Verify is transaction.partition.verification.enable.
 	Verify func() bool
@@ -28,23 +28,22 @@ type Transactions struct {
 // ended.
 type verification struct {
 	epoch int16
-	// adds says that the producer's requests add the partition.
+	// adds means that the producer's requests add the partition.
 	adds bool
-	// lowest is the lowest sequence that has asked. A higher one must not be written before it, even when the lowest was
-	// refused for the moment and comes again.
+	// lowest is the lowest sequence number seen. A higher one must not be written first, even if the lowest got a retriable
+	// error and has yet to be resent.
 	lowest int32
-	// asked says that an answer is awaited; waiting are the producer's appends that wait for it, in their order.
+	// asked is set while a query is in flight; waiting holds the producer's appends blocked on it, in order.
 	asked   bool
 	waiting []appendEvent
-	// void says that a marker has been written since.
+	// void is set if a marker was written after the query was sent.
 	void bool
 	at   time.Time
-	// higher is what is remembered of a higher epoch, for which nobody has vouched either. It is back in this one's place when
-	// the coordinator does not confirm this one.
+	// higher is the saved verification of a higher epoch, also unconfirmed. It is restored if the coordinator rejects this one.
 	higher *verification
 }
 
-// awaitVerification lets an append wait for the coordinator's answer, and asks for it where that has not been done.
+// awaitVerification parks an append until the coordinator responds, sending a query unless one is in flight.
 func (r *Replica) awaitVerification(now time.Time, a appendEvent, h recordbatch.Header) {
 	id := h.ProducerID()
 	v := r.verifications[id]
@@ -56,7 +55,7 @@ func (r *Replica) awaitVerification(now time.Time, a appendEvent, h recordbatch.
 		}
 		r.verifications[id] = v
 	case h.ProducerEpoch() < v.epoch:
-		// Anybody can name a higher epoch: as long as the coordinator has not confirmed it, it fences nobody.
+		// Any client can claim a higher epoch, so it fences nothing until the coordinator confirms it.
 		v = &verification{epoch: h.ProducerEpoch(), lowest: h.BaseSequence(), higher: v}
 		r.verifications[id] = v
 	case h.ProducerEpoch() > v.epoch:
@@ -93,7 +92,7 @@ func (r *Replica) ask(id int64, v *verification, a appendEvent) {
 // answered records the coordinator's answer.
 func (r *Replica) answered(id int64, v *verification, code errcode.Code) {
 	if r.verifications[id] != v || !v.asked {
-		return // this is no longer the leader, or another epoch has come
+		return // leadership was lost, or the producer epoch changed
 	}
 	v.asked = false
 	switch {
@@ -103,7 +102,7 @@ func (r *Replica) answered(id int64, v *verification, code errcode.Code) {
 			r.verifications[id] = v.higher
 		}
 	case v.void:
-		// The next answer is about the transaction as it is now.
+		// Ask again to get the transaction's current state.
 		if first, ok := v.firstWaiting(); ok {
 			r.ask(id, v, first)
 		} else {
@@ -123,7 +122,7 @@ func (r *Replica) answered(id int64, v *verification, code errcode.Code) {
 	}
 }
 
-// firstWaiting is the first append whose time is not over.
+// firstWaiting returns the first append that has not timed out.
 func (v *verification) firstWaiting() (appendEvent, bool) {
 	for _, a := range v.waiting {
 		if !a.op.Settled(a.index) {
@@ -133,7 +132,7 @@ func (v *verification) firstWaiting() (appendEvent, bool) {
 	return appendEvent{}, false
 }
 
-// endVerified forgets a verification once the transaction is open in the log, so that its batches need none any more.
+// endVerified forgets a verification once the transaction is open in the log, after which its batches need no verification.
 func (r *Replica) endVerified(id int64, v *verification) {
 	if r.verifications[id] == v && r.Log().InTransaction(id) {
 		delete(r.verifications, id)
@@ -149,7 +148,7 @@ type verified struct {
 
 var noneVerified = verified{producerID: recordbatch.NoProducerID}
 
-// checkVerified refuses a batch that must not begin the transaction in this partition, since one before it has not come.
+// checkVerified refuses a batch that must not begin the transaction in this partition, since an earlier one has not arrived.
 func (r *Replica) checkVerified(h recordbatch.Header) error {
 	s, v, first := r.Log().ProducerStatus(h), r.verified.verification, h.BaseSequence()
 	switch {
@@ -166,7 +165,7 @@ func (r *Replica) checkVerified(h recordbatch.Header) error {
 	return nil
 }
 
-// markerStaged makes void what coordinators are about to say of the transaction that a marker ends.
+// markerStaged invalidates in-flight coordinator responses for the transaction that a marker ends.
 func (r *Replica) markerStaged(id int64) {
 	v := r.verifications[id]
 	switch {
@@ -178,7 +177,7 @@ func (r *Replica) markerStaged(id int64) {
 	}
 }
 
-// refuseWaiting answers the appends that wait for the coordinator.
+// refuseWaiting fails the appends waiting for the coordinator.
 func (r *Replica) refuseWaiting(v *verification, code errcode.Code) {
 	waiting := v.waiting
 	v.waiting = nil
@@ -188,14 +187,14 @@ func (r *Replica) refuseWaiting(v *verification, code errcode.Code) {
 	}
 }
 
-// refuseUnverified answers an append before the log has looked at it.
+// refuseUnverified fails an append before the log has checked it.
 func (r *Replica) refuseUnverified(a appendEvent, code errcode.Code, text string) {
 	r.env.Metrics.FailedProducePartitions.Add(1)
 	a.op.free(a.index)
 	a.op.settle(a.index, func(p *storage.PartitionAppendResult) { p.Error, p.ErrorMessage = code, text })
 }
 
-// failVerifications refuses everything that waits, because this is no longer the leader.
+// failVerifications fails all waiting appends, because this replica is no longer the leader.
 func (r *Replica) failVerifications(code errcode.Code) {
 	leader := r.View().CurrentLeader()
 	for _, v := range r.verifications {
@@ -207,7 +206,7 @@ func (r *Replica) failVerifications(code errcode.Code) {
 	r.verifications = nil
 }
 
-// expireVerifications forgets those that nobody has come back for.
+// expireVerifications drops verifications whose producer never retried.
 func (r *Replica) expireVerifications(now time.Time) {
 	for id, v := range r.verifications {
 		if !v.asked && len(v.waiting) == 0 && now.Sub(v.at) > verificationKept {
@@ -216,7 +215,7 @@ func (r *Replica) expireVerifications(now time.Time) {
 	}
 }
 
-// unverified is what a producer is told when the coordinator does not confirm its transaction, as Kafka translates it.
+// unverified maps a failed verification to the error for the producer, as Kafka does.
 func unverified(code errcode.Code, apiVersion int16) (errcode.Code, string) {
 	switch code {
 	case errcode.ProducerFenced:
@@ -237,7 +236,7 @@ func unverified(code errcode.Code, apiVersion int16) (errcode.Code, string) {
 	default:
 		return code, ""
 	}
-	// Producers try again on this one without asking for new metadata first.
+	// Producers retry this error without refreshing metadata first.
 	return errcode.NotEnoughReplicas,
 		"Unable to verify the partition has been added to the transaction. Underlying error: " + code.Name()
 }

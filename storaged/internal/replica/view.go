@@ -11,11 +11,11 @@ type View struct {
 	Leader         int32
 	LeaderEpoch    int32
 	PartitionEpoch int32
-	// EpochStart is where the leader's epoch began; a leader's only.
+	// EpochStart is the start offset of the leader's epoch; set only on leaders.
 	EpochStart int64
 	LogStart   int64
-	// LocalStart is where the log begins here; what is before it is in the remote tier. RemoteEnd is the offset after the last
-	// record there, as far as is known; 0 for none.
+	// LocalStart is the local log start offset; earlier records are in the remote tier. RemoteEnd is the offset after the last
+	// record known to be remote; 0 for none.
 	LocalStart    int64
 	RemoteEnd     int64
 	HighWatermark int64
@@ -23,9 +23,9 @@ type View struct {
 	LogEnd        int64
 	// LastEpoch is the newest epoch in the log; -1 for none.
 	LastEpoch int32
-	// Failed says that the log cannot be used.
+	// Failed means that the log cannot be used.
 	Failed bool
-	// ISR is known by leaders only.
+	// ISR is set only on leaders.
 	ISR      []int32
 	Replicas []int32
 
@@ -74,7 +74,7 @@ func (v *View) End(b Bound) int64 {
 	return v.HighWatermark
 }
 
-// publish shows readers the current state and wakes those who wait for it.
+// publish makes the current state visible to readers and wakes the waiters.
 func (r *Replica) publish() {
 	m := r.machine
 	v := &View{

@@ -4,8 +4,8 @@ import "sync"
 
 // Listener is notified when a replica changes. It must not block or call the replica.
 type Listener interface {
-	// Woken says that there is something to read, or an error to be told; or, when soft is set, only that the high watermark or
-	// the end of the remote tier is another one.
+	// Woken signals that there are records to read or an error to report. If soft is set, only the high watermark or the remote
+	// end offset changed.
 	Woken(soft bool)
 }
 
@@ -14,7 +14,8 @@ type Registration struct {
 	listener Listener
 	replica  *Replica
 	bound    Bound
-	// at is the offset that the reader would read next. The mutex of the replica's list guards it, and index, the place there.
+	// at is the offset that the reader would read next. The mutex of the replica's wait list guards it and index, its position
+	// in that list.
 	at    int64
 	index int
 }
@@ -36,14 +37,14 @@ func (e *Registration) Move(at int64) {
 	e.at = at
 }
 
-// Close ends the registration.
+// Close cancels the registration.
 func (e *Registration) Close() { e.replica.waiters.remove(e) }
 
 // Waiter is woken when one of the replicas that it is registered on has updates for it. It belongs to one goroutine.
 type Waiter struct {
-	// C gets a value, at most one at a time, when there may be something new.
+	// C is signaled when there may be something new. It buffers at most one signal.
 	C chan struct{}
-	// slab is where entries are taken from, one allocation for all of a fetch.
+	// slab backs the entries, so that a fetch needs only one allocation.
 	slab    []Registration
 	entries []*Registration
 }
@@ -60,7 +61,7 @@ func (w *Waiter) Woken(soft bool) {
 	}
 	select {
 	case w.C <- struct{}{}:
-	default: // it has been told
+	default: // already signaled
 	}
 }
 
@@ -76,7 +77,7 @@ func (w *Waiter) Watch(r *Replica, b Bound, at int64) {
 	r.waiters.add(e)
 }
 
-// Close ends the waiter's registrations.
+// Close cancels the waiter's registrations.
 func (w *Waiter) Close() {
 	for _, e := range w.entries {
 		e.replica.waiters.remove(e)
@@ -84,7 +85,7 @@ func (w *Waiter) Close() {
 	w.entries = nil
 }
 
-// waitList is the waiters of a replica.
+// waitList holds a replica's waiters.
 type waitList struct {
 	mu      sync.Mutex
 	entries []*Registration
@@ -110,8 +111,8 @@ func (l *waitList) remove(e *Registration) {
 	}
 }
 
-// wake tells the waiters for whom a new view makes a difference: there is something to read, or the reader may have to
-// be told an error, or, for a follower, that the log begins elsewhere.
+// wake notifies the waiters that a new view affects: there are records to read, there may be an error to report, or, for a
+// follower, the log start offset changed.
 func (l *waitList) wake(old, v *View) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
