@@ -361,7 +361,7 @@ func TestRecords(t *testing.T) {
 				if x.Partitions == nil {
 					x.Partitions = map[kafka.TopicPartition]struct{}{}
 				}
-				x.Partitions[kafka.TopicPartition{rapid.String().Draw(rt, "topic"), rapid.Int32().Draw(rt, "partition")}] = struct{}{}
+				x.Partitions[kafka.TopicPartition{Topic: rapid.String().Draw(rt, "topic"), Partition: rapid.Int32().Draw(rt, "partition")}] = struct{}{}
 			}
 		}
 		bytes, at, ok := Codec{}.Encode([]byte("before"), r)

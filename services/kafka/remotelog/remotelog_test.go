@@ -35,7 +35,7 @@ func genRecord(t *rapid.T) Record {
 			TxnIndexEmpty: rapid.Bool().Draw(t, "empty"),
 		}
 		for range rapid.IntRange(0, 5).Draw(t, "epochs") {
-			s.LeaderEpochs = append(s.LeaderEpochs, kafka.EpochStart{rapid.Int32().Draw(t, "epoch"), rapid.Int64().Draw(t, "offset")})
+			s.LeaderEpochs = append(s.LeaderEpochs, kafka.EpochStart{Epoch: rapid.Int32().Draw(t, "epoch"), StartOffset: rapid.Int64().Draw(t, "offset")})
 		}
 		return s
 	case 1:
