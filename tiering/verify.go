@@ -25,7 +25,7 @@ func (c *check) damage(ctx context.Context, m *objectstore.SegmentMetadata) (str
 	if err != nil {
 		return corruption(err)
 	}
-	var sums segmentobject.Summer
+	var sums segmentobject.Checksummer
 	_, err = io.Copy(&sums, body)
 	if err = errors.Join(err, body.Close()); err != nil {
 		return corruption(err)

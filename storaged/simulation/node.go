@@ -209,7 +209,7 @@ func (n *Node) open(r reconcile.NewReplica) *hosted {
 		// The records of a simulation have timestamps by which nothing must expire.
 		ProducerIDExpiration: math.MaxInt64,
 		Rolled:               func() { n.rolled = append(n.rolled, k) },
-		RecoveryPointFell:    n.recoveryPointFell,
+		RecoveryPointLowered: n.recoveryPointFell,
 	})
 	if err != nil {
 		n.o.Logger.Warn("a log cannot be opened", "dir", d.Path, "error", err)

@@ -130,7 +130,7 @@ func (v *segmentView) describe() (*ClosedSegment, error) {
 	check := indexCheck{base: s.base, offsets: out.OffsetIndex, times: out.TimeIndex}
 	read := batchReader{file: file, end: v.size}
 	position := int64(0)
-	var sums segmentobject.Summer
+	var sums segmentobject.Checksummer
 	out.MaxTimestampMs = -1
 	for {
 		batch, err := read.next()

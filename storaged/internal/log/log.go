@@ -69,9 +69,9 @@ type Options struct {
 	// Rolled, if set, is called by the writer after it rolls a new segment, so that another goroutine can flush the previous
 	// one.
 	Rolled func()
-	// RecoveryPointFell, if set, is called before files considered durable are changed: the recovery point checkpoint must be
+	// RecoveryPointLowered, if set, is called before files considered durable are changed: the recovery point checkpoint must be
 	// written by the time it returns. Crash recovery checks nothing below the checkpoint.
-	RecoveryPointFell func()
+	RecoveryPointLowered func()
 }
 
 func (o *Options) fill() {
@@ -180,7 +180,7 @@ func Open(o Options) (*Log, error) {
 	l.lastFlush = o.Now()
 	err := l.load(o.CleanShutdown)
 	if err == nil {
-		l.recoveryPointFell = o.RecoveryPointFell
+		l.recoveryPointFell = o.RecoveryPointLowered
 		l.mu.Lock()
 		for _, s := range l.segments {
 			s.closeFiles()

@@ -49,7 +49,7 @@ func TestRecoveryPointFallsFirst(t *testing.T) {
 			calls := 0
 			f = newFixture(t, t.TempDir(), func(o *Options) {
 				o.Config.SegmentBytes = 200
-				o.RecoveryPointFell = func() {
+				o.RecoveryPointLowered = func() {
 					calls++
 					if f.RecoveryPoint() > c.max {
 						t.Errorf("the recovery point is %d", f.RecoveryPoint())

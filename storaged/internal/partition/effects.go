@@ -23,8 +23,8 @@ type Effects struct {
 	ISRGrowth int
 	// LowWatermarkMoved means that waiting deletions may have completed.
 	LowWatermarkMoved bool
-	// LookAgain means that the leader, its epoch or the log itself changed: waiting readers must recheck.
-	LookAgain bool
+	// Recheck means that the leader, its epoch or the log itself changed: waiting readers must recheck.
+	Recheck bool
 }
 
 // FetchFrom identifies the leader to fetch from.

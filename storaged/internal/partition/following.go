@@ -26,13 +26,13 @@ func (p *Partition) Followed(logEnd, leaderHighWatermark int64) Effects {
 func (p *Partition) Truncated(logEnd int64) Effects {
 	p.logStart, p.logEnd = min(p.logStart, logEnd), logEnd
 	p.highWatermark = min(p.highWatermark, logEnd)
-	return Effects{LookAgain: true}
+	return Effects{Recheck: true}
 }
 
 // Restarted records that the local log was emptied and continues at an offset. Earlier records are in the remote tier.
 func (p *Partition) Restarted(logStart, logEnd int64) Effects {
 	p.logStart, p.highWatermark, p.logEnd = logStart, logEnd, logEnd
-	return Effects{LookAgain: true}
+	return Effects{Recheck: true}
 }
 
 // TruncateTo returns the offset to truncate a follower to, given the leader's end offset for the diverging epoch. local is the

@@ -174,7 +174,7 @@ func (p *Partition) BecomeLeader(now time.Time, reg *metadata.Partition, minISR 
 			p.followers[i].reset(now, p.logEnd, !wasLeading, slices.Contains(p.isr, p.followers[i].id))
 		}
 		// Appends of an earlier epoch of this same leader continue waiting: the log was not truncated.
-		out.LookAgain = true
+		out.Recheck = true
 	}
 	p.advance(now, &out)
 	return out
@@ -199,9 +199,9 @@ func (p *Partition) BecomeFollower(reg *metadata.Partition) Effects {
 	p.leaderEpoch, p.partitionEpoch = reg.LeaderEpoch, reg.PartitionEpoch
 	p.replicas, p.adding = reg.Replicas, reg.AddingReplicas
 	p.isr, p.pending, p.followers = nil, nil, nil
-	out.LookAgain = newEpoch || before != p.role || leaderBefore != p.leader
+	out.Recheck = newEpoch || before != p.role || leaderBefore != p.leader
 	switch {
-	case p.role == Following && out.LookAgain:
+	case p.role == Following && out.Recheck:
 		// The fetcher starts again with each epoch, so that no answer from an earlier one is appended.
 		out.Fetch = &FetchFrom{Leader: p.leader, LeaderEpoch: p.leaderEpoch}
 	case p.role == Idle && before == Following:
@@ -221,7 +221,7 @@ func (p *Partition) GoOffline(why errcode.Code) Effects {
 	}
 	p.role, p.leader = Idle, metadata.NoLeader
 	p.isr, p.pending, p.followers = nil, nil, nil
-	out.LookAgain = true
+	out.Recheck = true
 	return out
 }
 

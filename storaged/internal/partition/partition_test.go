@@ -43,16 +43,16 @@ func (b *bench) fetched(id int32, offset int64) partition.Effects {
 func TestBecomingLeader(t *testing.T) {
 	b := newBench(5)
 	out := b.lead(1, 1, 2, 3)
-	if out.AssignEpoch == nil || *out.AssignEpoch != (kafka.EpochStart{Epoch: 4, StartOffset: 5}) || !out.LookAgain || out.HighWatermarkMoved {
-		t.Fatalf("got %+v; want AssignEpoch set, AssignEpoch {Epoch: 4, StartOffset: 5}, LookAgain true and HighWatermarkMoved false", out)
+	if out.AssignEpoch == nil || *out.AssignEpoch != (kafka.EpochStart{Epoch: 4, StartOffset: 5}) || !out.Recheck || out.HighWatermarkMoved {
+		t.Fatalf("got %+v; want AssignEpoch set, AssignEpoch {Epoch: 4, StartOffset: 5}, Recheck true and HighWatermarkMoved false", out)
 	}
 	// What the metadata log tells after the controller's own answer is old news.
 	if out := b.p.BecomeFollower(&metadata.Partition{Leader: 2, LeaderEpoch: 3, PartitionEpoch: 6}); out != (partition.Effects{}) || b.p.Role() != partition.Leading {
 		t.Fatalf("got %+v, want no effects and Role Leading", out)
 	}
 	// The same registration again changes nothing.
-	if out := b.lead(1, 1, 2, 3); out.AssignEpoch != nil || out.LookAgain {
-		t.Fatalf("got %+v, want AssignEpoch nil and LookAgain false", out)
+	if out := b.lead(1, 1, 2, 3); out.AssignEpoch != nil || out.Recheck {
+		t.Fatalf("got %+v, want AssignEpoch nil and Recheck false", out)
 	}
 	alone := newBench(5)
 	if out := alone.lead(1, 1); !out.HighWatermarkMoved || alone.p.HighWatermark() != 5 {

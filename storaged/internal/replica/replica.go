@@ -288,7 +288,7 @@ func (r *Replica) apply(out partition.Effects) {
 	if out.AlterPartition != nil {
 		r.env.Host.AlterPartition(r, out.AlterPartition)
 	}
-	if out.LowWatermarkMoved || out.LookAgain {
+	if out.LowWatermarkMoved || out.Recheck {
 		r.finishDeletes()
 	}
 }

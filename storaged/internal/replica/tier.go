@@ -66,7 +66,7 @@ func (r *Replica) DescribeTier(q *storagev1.DescribeTierPartition, out *storagev
 	out.HighWatermark, out.LastStableOffset, out.LogEndOffset, out.RemoteEndOffset = v.HighWatermark, v.LastStable, v.LogEnd, v.RemoteEnd
 	out.Epochs = protoEpochs(r.Log().Epochs())
 	if q.GetBehindRemote() {
-		out.LocalLogStartOffset = startBehind(segments, v)
+		out.LocalLogStartOffset = startAfter(segments, v)
 	}
 	if q.GetWithProducers() {
 		if out.ProducerSnapshot, err = r.Log().ProducersAt(out.GetLocalLogStartOffset()); err != nil {
@@ -76,9 +76,9 @@ func (r *Replica) DescribeTier(q *storagev1.DescribeTierPartition, out *storagev
 	return errcode.None
 }
 
-// startBehind returns the base offset of the last segment that starts at or below the remote end offset, or else the local log
+// startAfter returns the base offset of the last segment that starts at or below the remote end offset, or else the local log
 // start.
-func startBehind(segments []log.TierSegment, v *View) int64 {
+func startAfter(segments []log.TierSegment, v *View) int64 {
 	start := v.LocalStart
 	for _, s := range segments {
 		if s.BaseOffset > start && s.BaseOffset <= v.RemoteEnd {

@@ -163,7 +163,7 @@ func (s *Set) logOptions(k kafka.TopicIDPartition, topic string, dir *logdir.Dir
 		Dir: dir.Path(), Topic: topic, Partition: k.Partition, TopicID: k.TopicID, Config: config,
 		ProducerIDExpiration: s.config.Load().Duration("producer.id.expiration.ms"),
 		Codecs:               s.env.Codecs, Pools: &s.pools, FS: s.o.FS, Logger: s.o.Logger,
-		RecoveryPointFell: func() { s.write(&s.checkpoints.recoveryPoints) },
+		RecoveryPointLowered: func() { s.write(&s.checkpoints.recoveryPoints) },
 	}
 }
 

@@ -40,7 +40,7 @@ func (f *fakeManager) CopyLogSegmentData(_ context.Context, s *objectstore.Segme
 		return nil, err
 	}
 	x := d.Indexes
-	var sums segmentobject.Summer
+	var sums segmentobject.Checksummer
 	sums.Write(log)
 	x.BlockCRCs, x.SegmentCRC = sums.Sums()
 	f.logs[s.ID], f.indexes[s.ID] = log, &x

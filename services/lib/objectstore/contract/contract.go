@@ -128,7 +128,7 @@ func readsWhatWasCopied(t *testing.T, m objectstore.RemoteStorageManager) {
 				t.Fatal(err)
 			}
 			want := d.Indexes
-			var sums segmentobject.Summer
+			var sums segmentobject.Checksummer
 			if _, err := sums.Write(log); err != nil {
 				t.Fatal(err)
 			}

@@ -66,8 +66,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // Checksum returns the CRC-32C of bytes.
 func Checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
-// Summer computes the checksums of a log from its bytes in order: of each block and of the whole.
-type Summer struct {
+// Checksummer computes the checksums of a log from its bytes in order: of each block and of the whole.
+type Checksummer struct {
 	blocks  []uint32
 	inBlock int
 	block   uint32
@@ -75,7 +75,7 @@ type Summer struct {
 }
 
 // Write consumes the next bytes of the log; it never fails.
-func (s *Summer) Write(p []byte) (int, error) {
+func (s *Checksummer) Write(p []byte) (int, error) {
 	n := len(p)
 	s.whole = crc32.Update(s.whole, castagnoli, p)
 	for len(p) > 0 {
@@ -92,7 +92,7 @@ func (s *Summer) Write(p []byte) (int, error) {
 }
 
 // Sums returns the checksums of each block, and of all that was written.
-func (s *Summer) Sums() (blocks []uint32, whole uint32) {
+func (s *Checksummer) Sums() (blocks []uint32, whole uint32) {
 	blocks = s.blocks[:len(s.blocks):len(s.blocks)]
 	if s.inBlock > 0 {
 		blocks = append(blocks, s.block)

@@ -26,7 +26,7 @@ func example(t testing.TB, logBytes int) (uuid.UUID, *objectstore.Indexes, []byt
 	for i := range log {
 		log[i] = byte(r.Uint32())
 	}
-	var s segmentobject.Summer
+	var s segmentobject.Checksummer
 	s.Write(log)
 	x := &objectstore.Indexes{
 		Offset:           bytes.Repeat([]byte{1}, 8*5),
@@ -150,7 +150,7 @@ func TestSummer(t *testing.T) {
 		log[i] = byte(i * 31 >> 3)
 	}
 	for _, piece := range []int{1000, objectstore.BlockBytes - 1, objectstore.BlockBytes, objectstore.BlockBytes + 1, len(log)} {
-		var s segmentobject.Summer
+		var s segmentobject.Checksummer
 		for at := 0; at < len(log); at += piece {
 			s.Write(log[at:min(at+piece, len(log))])
 		}

@@ -98,7 +98,7 @@ func (m *Manager) verifyOnce(ctx context.Context, s *objectstore.SegmentMetadata
 func (m *Manager) object(ctx context.Context, key string, s *objectstore.SegmentMetadata, d *objectstore.SegmentData) (o blob.PutObject, custom []byte, blocks []uint32, err error) {
 	x := d.Indexes
 	if len(x.BlockCRCs) == 0 {
-		var sums segmentobject.Summer
+		var sums segmentobject.Checksummer
 		if err := readLog(ctx, d.Log, s.SizeBytes, &sums); err != nil {
 			return o, nil, nil, err
 		}
