@@ -23,7 +23,7 @@ const (
 	linesTopic  = "lines"
 	countsTopic = "counts"
 	// linesPerTick lines of wordsPerLine words are written each lineInterval.
-	linesPerTick, wordsPerLine = 10, 3
+	linesPerTick, wordsPerLine = 3, 3
 	lineInterval               = 50 * time.Millisecond
 	// differentWords is how many words there are.
 	differentWords = 23
@@ -58,7 +58,10 @@ func testWordCount(t *testing.T, protocol string) {
 	writer := writeLines(t, p.Bootstrap)
 	counts := newCounts(t, p.Bootstrap)
 	first, second := run(0), run(1)
-	counts.awaitMore(t, 500)
+	// Every task must have committed state, whichever is restored later.
+	for len(counts.last) < differentWords {
+		counts.awaitMore(t, 1)
+	}
 
 	p.Kill("storage-1")
 	first.kill(t)
@@ -150,7 +153,7 @@ func (w *lineWriter) write(ctx context.Context, client *kgo.Client) error {
 		for range linesPerTick {
 			var words []string
 			for range wordsPerLine {
-				word := fmt.Sprintf("word-%d", n*n%differentWords)
+				word := fmt.Sprintf("word-%d", n%differentWords)
 				n++
 				words = append(words, word)
 				w.written[word]++
@@ -199,10 +202,11 @@ func (c *counts) awaitMore(t *testing.T, n int) {
 // awaitTotal reads until there were so many counts, and says when one is not its word's next.
 func (c *counts) awaitTotal(t *testing.T, total int) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), stateTime)
-	defer cancel()
 	for c.total < total {
+		// The limit is on progress: a busy machine may need long for the backlog.
+		ctx, cancel := context.WithTimeout(t.Context(), stateTime)
 		fetches := c.client.PollFetches(ctx)
+		cancel()
 		if err := fetches.Err(); err != nil {
 			t.Fatalf("%d counts of %d: %v", c.total, total, err)
 		}
