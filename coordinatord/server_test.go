@@ -568,7 +568,7 @@ func TestTopicsOfAnotherIDKeepTheirOffsets(t *testing.T) {
 	}
 }
 
-func TestOffsetsTopicMadeAnew(t *testing.T) {
+func TestOffsetsTopicRecreated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
 		one := c.start(1)

@@ -148,7 +148,7 @@ func awaitReady(t *testing.T, s *storaged.Server) {
 		select {
 		case <-ticker.C:
 		case <-deadline:
-			t.Fatal(s.Ready())
+			t.Fatalf("Ready() = %v at the deadline, want nil", s.Ready())
 		}
 	}
 }

@@ -67,7 +67,7 @@ func (w *world) deleteObject(base int64) {
 				w.t.Fatal(err)
 			}
 			if errs := inventory.DeleteObjects(w.t.Context(), []string{key}); errs != nil {
-				w.t.Fatal(errs)
+				w.t.Fatalf("Delete returned %v, want no errors", errs)
 			}
 			w.s.reader.Forget(m)
 		}

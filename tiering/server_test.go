@@ -301,7 +301,7 @@ func TestWhatAPassDoes(t *testing.T) {
 	}{
 		"nothing new":       {func(w *world) {}, twoSegments, 6},
 		"the topic is gone": {func(w *world) { w.push(&metarecord.RemoveTopicRecord{TopicID: tieredID}) }, "[]", 0},
-		"made anew": {func(w *world) {
+		"recreated": {func(w *world) {
 			w.push(&metarecord.RemoveTopicRecord{TopicID: tieredID})
 			w.topic("tiered", uuid.UUID{8}, 1)
 		}, "[]", 0},

@@ -150,7 +150,7 @@ func (c benchCluster) topic(b *testing.B, cl *kgo.Client, name string) kadm.Topi
 		"file.delete.delay.ms": set("1000"),
 	}, name)
 	if err != nil || resp.Err != nil {
-		b.Fatal(err, resp.Err)
+		b.Fatalf("got request error %v and topic error %v, want neither", err, resp.Err)
 	}
 	return resp.ID
 }
@@ -378,7 +378,7 @@ func (c benchCluster) uncopied(b *testing.B, cl *kgo.Client, topic string) {
 	b.Helper()
 	resp, err := kadm.NewClient(cl).CreateTopic(b.Context(), 1, 1, map[string]*string{"segment.bytes": set(strconv.Itoa(tierBenchSegmentBytes))}, topic)
 	if err != nil || resp.Err != nil {
-		b.Fatal(err, resp.Err)
+		b.Fatalf("got request error %v and topic error %v, want neither", err, resp.Err)
 	}
 	value := make([]byte, tierBenchBatchBytes-1000)
 	for sent := 0; sent < tierBenchBytes+tierBenchSegmentBytes/2; {
@@ -398,6 +398,6 @@ func tier(b *testing.B, cl *kgo.Client, topic string) {
 	b.Helper()
 	resp, err := kadm.NewClient(cl).AlterTopicConfigs(b.Context(), []kadm.AlterConfig{{Name: "remote.storage.enable", Value: set("true")}}, topic)
 	if err != nil || resp[0].Err != nil {
-		b.Fatal(err, resp)
+		b.Fatalf("got response %+v and error %v, want success", resp, err)
 	}
 }

@@ -49,7 +49,7 @@ func TestTieredStates(t *testing.T) {
 	t.Run("one large batch in each segment", func(t *testing.T) { largeBatches(t, b) })
 	t.Run("transactions over the border", func(t *testing.T) { transactionsOverTheBorder(t, b) })
 	t.Run("a damaged object is put right", func(t *testing.T) { damagedObject(t, a) })
-	t.Run("tiered anew", func(t *testing.T) { tieredAnew(t, a) })
+	t.Run("tiered again", func(t *testing.T) { tieredAgain(t, a) })
 }
 
 func largeBatches(t *testing.T, b []string) {
@@ -191,10 +191,10 @@ func damagedObject(t *testing.T, a *testkit.All) {
 	}
 }
 
-// tieredAnew takes a topic out of the remote tier, with what was there, and tiers it again.
-func tieredAnew(t *testing.T, a *testkit.All) {
+// tieredAgain takes a topic out of the remote tier, with what was there, and tiers it again.
+func tieredAgain(t *testing.T, a *testkit.All) {
 	b := []string{a.Bootstrap}
-	const topic = "tiered-anew"
+	const topic = "tiered-again"
 	tieredTopic(t, b, topic, 1, 1, map[string]*string{"local.retention.ms": set("-2")})
 	fill(t, b, topic, 0, 0, 5000)
 	awaitOffset(t, b, topic, 0, latestTiered, 3900)

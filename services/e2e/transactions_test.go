@@ -293,7 +293,7 @@ func startTransactions(t *testing.T, p *testkit.Playground, opts []kgo.Opt) *tra
 	return w
 }
 
-// again makes a worker anew whenever it has failed: its client then does not know what became of its last transaction.
+// again recreates a worker after each failure: its client then does not know what became of its last transaction.
 func (w *transactions) again(ctx context.Context, work func() error) error {
 	for ctx.Err() == nil {
 		if err := work(); err != nil && ctx.Err() == nil {

@@ -133,7 +133,7 @@ func TestFencingMovesLeaders(t *testing.T) {
 	w.wantPartition("a", 0, 3, []int32{3}, []int32{2})
 	w.beat(2, nil)
 	if code := w.alterISR("a", 0, nil, 3, 2); code != 0 {
-		t.Fatal(code.Name())
+		t.Fatalf("AlterPartition returned %s, want NONE", code.Name())
 	}
 	w.wantPartition("a", 0, 3, []int32{3, 2}, nil)
 }
@@ -177,7 +177,7 @@ func TestLastKnownLeader(t *testing.T) {
 		t.Fatalf("got %+v; want leader 1, recovering, no last known ELR", p)
 	}
 	if code := w.alterISR("a", 0, nil, 1); code != 0 {
-		t.Fatal(code.Name())
+		t.Fatalf("AlterPartition returned %s, want NONE", code.Name())
 	}
 	if p = w.partition("a", 0); p.RecoveringUnclean {
 		t.Fatalf("got %+v, want a recovered leader", p)
@@ -196,7 +196,7 @@ func TestUncleanElection(t *testing.T) {
 	w.mustCreate(assigned("b", []int32{1, 2}))
 	for _, topic := range []string{"a", "b"} {
 		if code := w.alterISR(topic, 0, nil, 1); code != 0 {
-			t.Fatal(code.Name())
+			t.Fatalf("AlterPartition returned %s, want NONE", code.Name())
 		}
 	}
 	w.silence(1)
@@ -212,14 +212,14 @@ func TestUncleanElection(t *testing.T) {
 		return errcode.Code(w.apply(w.m.ElectLeaders(req)).(*kmsg.ElectLeadersResponse).Topics[0].Partitions[0].ErrorCode)
 	}
 	if code := elect(electionTypePreferred); code != errcode.PreferredLeaderNotAvailable {
-		t.Fatal(code.Name())
+		t.Fatalf("ElectLeaders returned %s, want PREFERRED_LEADER_NOT_AVAILABLE", code.Name())
 	}
 	if code := elect(electionTypeUnclean); code != 0 {
-		t.Fatal(code.Name())
+		t.Fatalf("ElectLeaders returned %s, want NONE", code.Name())
 	}
 	w.wantPartition("b", 0, 2, []int32{2}, nil)
 	if code := elect(electionTypeUnclean); code != errcode.ElectionNotNeeded {
-		t.Fatal(code.Name())
+		t.Fatalf("ElectLeaders returned %s, want ELECTION_NOT_NEEDED", code.Name())
 	}
 }
 
@@ -298,12 +298,12 @@ func TestControlledShutdown(t *testing.T) {
 	if !w.m.Image().Broker(1).InControlledShutdown {
 		t.Fatal("nobody knows that it leaves")
 	}
-	// The other node has not heard of its new role yet.
+	// The other node has not seen its new role yet.
 	if r := w.beat(1, want); r.ShouldShutdown {
 		t.Fatal("it may stop before the new leader knows")
 	}
 	if code := w.alterISR("a", 0, nil, 2, 1); code != errcode.IneligibleReplica {
-		t.Fatal(code.Name())
+		t.Fatalf("AlterPartition returned %s, want INELIGIBLE_REPLICA", code.Name())
 	}
 	if r := w.create(assigned("b", []int32{1})); errcode.Code(r[0].ErrorCode) != errcode.InvalidReplicaAssignment {
 		t.Fatalf("got %+v, want INVALID_REPLICA_ASSIGNMENT", r)
@@ -455,7 +455,7 @@ func TestAlterPartition(t *testing.T) {
 			w.mustCreate(assigned("a", []int32{1, 2, 3, 4}))
 			w.silence(4)
 			if code := w.alterISR("a", 0, nil, 1, 2); code != 0 {
-				t.Fatal(code.Name())
+				t.Fatalf("AlterPartition returned %s, want NONE", code.Name())
 			}
 			// The leader's epoch shall not be 0, so that one below it is no special value.
 			var change func(*kmsg.AlterPartitionRequest, *kmsg.AlterPartitionRequestTopicPartition)
@@ -482,10 +482,10 @@ func TestUnregisterBroker(t *testing.T) {
 		return errcode.Code(w.apply(w.m.UnregisterBroker(req)).(*kmsg.UnregisterBrokerResponse).ErrorCode)
 	}
 	if code := unregister(999); code != errcode.BrokerIdNotRegistered {
-		t.Fatal(code.Name())
+		t.Fatalf("UnregisterBroker returned %s, want BROKER_ID_NOT_REGISTERED", code.Name())
 	}
 	if code := unregister(1); code != 0 || w.m.Image().Broker(1) != nil {
-		t.Fatal(code.Name())
+		t.Fatalf("UnregisterBroker returned %s and left broker %+v, want NONE and nil", code.Name(), w.m.Image().Broker(1))
 	}
 	w.wantPartition("a", 0, 2, []int32{2}, nil)
 	if _, err := w.m.checkBrokerEpoch(1, w.epochs[1]); errcode.Of(err) != errcode.StaleBrokerEpoch {
@@ -592,7 +592,7 @@ func TestReassignment(t *testing.T) {
 		t.Fatalf("got %+v, want no reassignments", list())
 	}
 	if code := reassign(0, []int32{3, 4}); code != 0 {
-		t.Fatal(code.Name())
+		t.Fatalf("the reassignment returned %s, want NONE", code.Name())
 	}
 	p := w.partition("a", 0)
 	if !slices.Equal(p.Replicas, []int32{3, 4, 1, 2}) || !slices.Equal(p.AddingReplicas, []int32{3, 4}) || !slices.Equal(p.RemovingReplicas, []int32{1, 2}) || p.Leader != 1 {
@@ -602,10 +602,10 @@ func TestReassignment(t *testing.T) {
 		t.Fatalf("got %+v, want one reassignment", got)
 	}
 	if code := w.alterISR("a", 0, nil, 1, 2, 3); code != 0 {
-		t.Fatal(code.Name())
+		t.Fatalf("AlterPartition returned %s, want NONE", code.Name())
 	}
 	if code := w.alterISR("a", 0, nil, 1, 2, 3, 4); code != errcode.NewLeaderElected {
-		t.Fatal(code.Name())
+		t.Fatalf("AlterPartition returned %s, want NEW_LEADER_ELECTED", code.Name())
 	}
 	p = w.partition("a", 0)
 	if !slices.Equal(p.Replicas, []int32{3, 4}) || p.AddingReplicas != nil || p.RemovingReplicas != nil || p.Leader != 3 || len(list()) != 0 {
@@ -613,7 +613,7 @@ func TestReassignment(t *testing.T) {
 	}
 	reassign(0, []int32{4, 1})
 	if code := reassign(0, nil); code != 0 {
-		t.Fatal(code.Name())
+		t.Fatalf("the reassignment returned %s, want NONE", code.Name())
 	}
 	if p = w.partition("a", 0); !slices.Equal(p.Replicas, []int32{4, 3}) && !slices.Equal(p.Replicas, []int32{3, 4}) || isReassigning(p) {
 		t.Fatalf("got %+v; want replicas 3 and 4, no reassignment", p)
@@ -627,11 +627,11 @@ func TestReassignment(t *testing.T) {
 		Partitions: []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Replicas: []int32{1, 2, 3}}}}}
 	resp := w.apply(w.m.AlterPartitionReassignments(v1)).(*kmsg.AlterPartitionAssignmentsResponse)
 	if code := errcode.Code(resp.Topics[0].Partitions[0].ErrorCode); code != errcode.InvalidReplicationFactor {
-		t.Fatal(code.Name())
+		t.Fatalf("the reassignment returned %s, want INVALID_REPLICATION_FACTOR", code.Name())
 	}
 }
 
-// TestCleanShutdownOfAnotherRun: a clean stop counts only for the run that the controller has heard of last. What was written in a later one
+// TestCleanShutdownOfAnotherRun: a clean stop counts only for the last run that the controller knows. What was written in a later one
 // may be lost.
 func TestCleanShutdownOfAnotherRun(t *testing.T) {
 	w := newWorld(t, map[string]string{"min.insync.replicas": "2"})
@@ -641,7 +641,7 @@ func TestCleanShutdownOfAnotherRun(t *testing.T) {
 	w.silence(1)
 	w.up(1)
 	if code := w.alterISR("a", 0, nil, 2, 1); code != 0 {
-		t.Fatal(code.Name())
+		t.Fatalf("AlterPartition returned %s, want NONE", code.Name())
 	}
 	w.silence(1)
 	w.wantPartition("a", 0, 2, []int32{2}, []int32{1})
@@ -688,7 +688,7 @@ func TestEligibleReplicaWaitsForTheISR(t *testing.T) {
 	elect.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: "t", Partitions: []int32{0}}}
 	resp := w.apply(w.m.ElectLeaders(elect)).(*kmsg.ElectLeadersResponse)
 	if code := errcode.Code(resp.Topics[0].Partitions[0].ErrorCode); code != errcode.PreferredLeaderNotAvailable {
-		t.Error(code.Name())
+		t.Errorf("ElectLeaders returned %s, want PREFERRED_LEADER_NOT_AVAILABLE", code.Name())
 	}
 	w.wantPartition("t", 0, 3, []int32{3}, []int32{2})
 	// Without an ISR it is the best there is.

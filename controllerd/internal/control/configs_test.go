@@ -158,7 +158,7 @@ func TestAlterConfigsReplaces(t *testing.T) {
 		return errcode.Code(w.apply(w.m.AlterConfigs(req)).(*kmsg.AlterConfigsResponse).Resources[0].ErrorCode)
 	}
 	if code := alter(topicResource, "a", "retention.ms", "1000", "retention.bytes", "7"); code != 0 {
-		t.Fatal(code.Name())
+		t.Fatalf("AlterConfigs returned %s, want NONE", code.Name())
 	}
 	configs := w.m.Image().Config(metadata.ResourceTopic, "a")
 	if len(configs) != 2 || configs["retention.ms"] != "1000" || configs["retention.bytes"] != "7" {
@@ -188,19 +188,19 @@ func TestMinISRChangeClearsELR(t *testing.T) {
 	w.mustCreate(assigned("a", []int32{1, 2, 3}))
 	w.mustCreate(assigned("b", []int32{1, 2, 3}))
 	if code := w.alter(incremental(brokerResource, "", alteration(minInsyncReplicas, opSet, "3"))); code != 0 {
-		t.Fatal(code.Name())
+		t.Fatalf("IncrementalAlterConfigs returned %s, want NONE", code.Name())
 	}
 	w.silence(3)
 	for _, topic := range []string{"a", "b"} {
 		w.wantPartition(topic, 0, 1, []int32{1, 2}, []int32{3})
 	}
 	if code := w.alter(incremental(topicResource, "a", alteration(minInsyncReplicas, opSet, "2"))); code != 0 {
-		t.Fatal(code.Name())
+		t.Fatalf("IncrementalAlterConfigs returned %s, want NONE", code.Name())
 	}
 	w.wantPartition("a", 0, 1, []int32{1, 2}, nil)
 	w.wantPartition("b", 0, 1, []int32{1, 2}, []int32{3})
 	if code := w.alter(incremental(brokerResource, "", alteration(minInsyncReplicas, opSet, "2"))); code != 0 {
-		t.Fatal(code.Name())
+		t.Fatalf("IncrementalAlterConfigs returned %s, want NONE", code.Name())
 	}
 	w.wantPartition("b", 0, 1, []int32{1, 2}, nil)
 }

@@ -224,10 +224,10 @@ func TestRegisterControllerNeedsTrust(t *testing.T) {
 		return errcode.Code(w.apply(w.m.RegisterController(req, trusted)).(*kmsg.ControllerRegistrationResponse).ErrorCode)
 	}
 	if code := register(1, false); code != errcode.ClusterAuthorizationFailed {
-		t.Fatal(code.Name())
+		t.Fatalf("ControllerRegistration returned %s, want CLUSTER_AUTHORIZATION_FAILED", code.Name())
 	}
 	if code := register(2, true); code != 0 || len(w.m.Image().Controllers()) != 1 {
-		t.Fatal(code.Name())
+		t.Fatalf("ControllerRegistration returned %s and left %d controllers, want NONE and 1", code.Name(), len(w.m.Image().Controllers()))
 	}
 	unregister := kmsg.NewPtrUnregisterControllerRequest()
 	unregister.ControllerID = 998

@@ -32,7 +32,7 @@ func TestReserve(t *testing.T) {
 		t.Fatal("there is no reserve")
 	}
 	if info, err := os.Stat(path); err != nil || info.Size() != 1<<20 {
-		t.Fatal(info, err)
+		t.Fatalf("Stat of the reserve = %v, %v, want a file of 1 MiB", info, err)
 	}
 	switch {
 	case !keep(1 << 20):

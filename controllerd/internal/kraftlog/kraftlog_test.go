@@ -172,9 +172,9 @@ func TestCopyCutsTornEnd(t *testing.T) {
 	})
 }
 
-// TestCopyBeginsAnew has copies that the controller's log does not continue from: of a longer log, of another one, and one
+// TestCopyStartsOver has copies that the controller's log does not continue from: of a longer log, of another one, and one
 // that is far behind.
-func TestCopyBeginsAnew(t *testing.T) {
+func TestCopyStartsOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := filepath.Join(t.TempDir(), DirName)
 		w := newWorld(t, dir)
@@ -204,7 +204,7 @@ func TestCopyBeginsAnew(t *testing.T) {
 		for {
 			part, size, ok, err := ReadSnapshot(dir, 102, 8, int64(len(parts)), 50)
 			if err != nil || !ok || size != int64(len(whole)) {
-				t.Fatal(size, ok, err)
+				t.Fatalf("got size %d, %t, %v, want %d, true and no error", size, ok, err, len(whole))
 			}
 			if len(part) == 0 {
 				break

@@ -299,7 +299,7 @@ func TestNewMemberMustHearWithinFiveMinutes(t *testing.T) {
 	w.Silent(b.ticket)
 	w.After(time.Second)
 	r := reply[*kmsg.JoinGroupResponse](w, b.ticket)
-	w.code("join of a member that nobody heard of", r.ErrorCode, errcode.UnknownMemberId)
+	w.code("join of an unknown member", r.ErrorCode, errcode.UnknownMemberId)
 }
 
 func TestFirstOfTwoEqualJoinsIsAnswered(t *testing.T) {
@@ -565,7 +565,7 @@ func TestStaticMemberReturnsDuringRebalances(t *testing.T) {
 	a, b := w.client("g").static("one"), w.client("g").static("two")
 	joinBoth(a, b)
 	waiting := b.sendSync(nil)
-	// Between join and sync: the old id is fenced, and everyone joins anew.
+	// Between join and sync: the old id is fenced, and everyone rejoins.
 	again := w.client("g").static("two")
 	again.sendJoin()
 	w.code("old sync", reply[*kmsg.SyncGroupResponse](w, waiting).ErrorCode, errcode.FencedInstanceId)
@@ -597,8 +597,8 @@ func TestAbsentStaticMembersStayUntilTheirSessionEnds(t *testing.T) {
 	}
 }
 
-// TestRebalanceOfAbsentStaticMembersGoesOn: as long as none of them comes, the time to join begins anew. When one has come, it ends, and
-// who has come leads.
+// TestRebalanceOfAbsentStaticMembersGoesOn: the join timeout restarts until one of them joins. Then it runs out, and
+// that member leads.
 func TestRebalanceOfAbsentStaticMembersGoesOn(t *testing.T) {
 	w := newWorld(t)
 	a, b := w.client("g").static("one"), w.client("g").static("two")

@@ -56,7 +56,7 @@ func TestUpgradeAndDowngradeWithMembers(t *testing.T) {
 		t.Fatalf("got %+v, want Classic 1, len(g.Members) 2", g.Counts)
 	}
 	w.consumersAre("g", "Reconciling", 2, 2)
-	// The classic member hears of it, gives up half, and keeps the rest.
+	// The classic member is notified, gives up half, and keeps the rest.
 	w.code("heartbeat", int16(old.heartbeat()), errcode.RebalanceInProgress)
 	owned := [][]byte{ownedSubscription(0, 1, 2, 3), ownedSubscription(0, 1)}
 	if got := old.stepWith(t, owned[0]); !slices.Equal(got, []int32{0, 1}) {

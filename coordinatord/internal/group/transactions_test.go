@@ -281,7 +281,7 @@ func TestRolledBackTransactions(t *testing.T) {
 	})
 }
 
-// TestWhoMayCommitInTransactionsOfConsumers: members are known by their epoch, which clients before version 6 are told of in other words.
+// TestWhoMayCommitInTransactionsOfConsumers: members are checked by epoch; clients before version 6 get other error codes.
 func TestWhoMayCommitInTransactionsOfConsumers(t *testing.T) {
 	w := newWorld(t)
 	w.topics(map[string]int{"t": 2})

@@ -313,7 +313,7 @@ func TestEndTxnVersions(t *testing.T) {
 	}
 }
 
-// TestEndTxnGetsAProducerID where the epochs of the present one are used up.
+// TestEndTxnGetsAProducerID where the epochs of the current one are used up.
 func TestEndTxnGetsAProducerID(t *testing.T) {
 	l := newLedger(t)
 	p := ask[*kmsg.InitProducerIDResponse](l, 4, initRequest("tx"))

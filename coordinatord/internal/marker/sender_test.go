@@ -265,7 +265,7 @@ func TestMarkersOfDeletedTopics(t *testing.T) {
 		if at := <-done; at != began {
 			t.Fatal("a partition that this instance knew, and that is gone, holds nothing up")
 		}
-		// Another instance may have known a topic that this one is about to hear of.
+		// Another instance may have known a topic that this one has yet to see.
 		m, done = marker(kafka.TopicPartition{Topic: "new", Partition: 0})
 		m.Resumed = true
 		s.Send(m)

@@ -30,7 +30,7 @@ func TestCommitOfVersion1(t *testing.T) {
 	}
 }
 
-// TestEndOfVersion1 is what EndTxn answers in each state. The epoch must be the present one.
+// TestEndOfVersion1 is what EndTxn answers in each state. The epoch must be the current one.
 func TestEndOfVersion1(t *testing.T) {
 	for _, x := range []struct {
 		state  State

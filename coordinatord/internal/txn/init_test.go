@@ -38,7 +38,7 @@ func TestInitByState(t *testing.T) {
 		{"new epoch from Empty", Transaction{ProducerID: 5, Epoch: 3, LastEpoch: 2}, nil, 0, Producer{5, 4}, -1},
 		{"new epoch from CompleteCommit", Transaction{ProducerID: 5, Epoch: 3, State: CompleteCommit}, nil, 0, Producer{5, 4}, -1},
 		{"new epoch from CompleteAbort", Transaction{ProducerID: 5, Epoch: 3, State: CompleteAbort}, nil, 0, Producer{5, 4}, -1},
-		{"the present producer goes on", Transaction{ProducerID: 5, Epoch: 3}, expect(5, 3), 0, Producer{5, 4}, 3},
+		{"the current producer goes on", Transaction{ProducerID: 5, Epoch: 3}, expect(5, 3), 0, Producer{5, 4}, 3},
 		{"a repeated request", Transaction{ProducerID: 5, Epoch: 4, LastEpoch: 3}, expect(5, 3), 0, Producer{5, 4}, 3},
 		{"a fenced producer", Transaction{ProducerID: 5, Epoch: 4, LastEpoch: -1}, expect(5, 3), errcode.ProducerFenced, noProducer, 0},
 		{"an epoch to come", Transaction{ProducerID: 5, Epoch: 4, LastEpoch: 3}, expect(5, 5), errcode.ProducerFenced, noProducer, 0},

@@ -351,7 +351,7 @@ func TestLookUpsFollowTheLeader(t *testing.T) {
 		if time.Since(start) != time.Second || c.nodes[1].calls > 10 {
 			t.Errorf("took %v, with %d calls of the old leader", time.Since(start), c.nodes[1].calls)
 		}
-		// A leader that does not come is what the client is told of in the end.
+		// If no leader appears, the client eventually gets that error.
 		c.nodes[2].err = errcode.NetworkException.Err()
 		start = time.Now()
 		resp = c.ask(t, listOffsetsOf(-1, map[string][]int32{"a": {0}}), 11).(*kmsg.ListOffsetsResponse)

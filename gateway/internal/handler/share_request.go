@@ -29,7 +29,7 @@ type shareRequest struct {
 	acks     []shareAck
 	ackIndex map[kafka.TopicIDPartition]int
 
-	// view is computed when a client has to be told of a leader; endpoints are those leaders.
+	// view is computed when the response has to name a leader; endpoints are those leaders.
 	view      *routing.View
 	endpoints []routing.Node
 }

@@ -26,7 +26,7 @@ func open(t *testing.T, c *Cache, now time.Time, n int) int32 {
 	}
 	f, code := c.Begin(now, "", NoSession, InitialEpoch, false, reads, nil)
 	if code != errcode.None {
-		t.Fatal(code.Name())
+		t.Fatalf("Begin returned %s, want NONE", code.Name())
 	}
 	a := f.Finish(now, outcomes(n))
 	if a.Include != nil {
@@ -62,7 +62,7 @@ func TestErrorsAreToldAgain(t *testing.T) {
 		epoch++
 		f, code := c.Begin(start, "", id, epoch, false, nil, nil)
 		if code != errcode.None {
-			t.Fatal(code.Name())
+			t.Fatalf("Begin returned %s, want NONE", code.Name())
 		}
 		return f.Finish(start, []Outcome{o}).Include[0]
 	}
@@ -90,7 +90,7 @@ func TestEviction(t *testing.T) {
 	late := start.Add(50 * time.Second)
 	for id, epoch := range map[int32]int32{a: 1, b: 1} {
 		if f, code := c.Begin(late, "", id, epoch, false, nil, nil); code != errcode.None {
-			t.Error(code.Name())
+			t.Errorf("Begin returned %s, want NONE", code.Name())
 		} else {
 			f.Finish(late, outcomes(len(f.Reads)))
 		}
@@ -164,7 +164,7 @@ func TestSessionsAgainstAModel(t *testing.T) {
 				}
 				f, code := c.Begin(now, "", id, epoch, false, append([]Read{}, reads...), forget)
 				if code != errcode.None {
-					t.Fatal(code.Name())
+					t.Fatalf("Begin returned %s, want NONE", code.Name())
 				}
 				for _, r := range reads {
 					if _, ok := wants[r.Partition]; !ok {
@@ -211,7 +211,7 @@ func TestSessionsAgainstAModel(t *testing.T) {
 					t.Skip()
 				}
 				if _, code := c.Begin(now, "", id, epoch+1, false, nil, nil); code != errcode.InvalidFetchSessionEpoch {
-					t.Fatal(code.Name())
+					t.Fatalf("Begin returned %s, want INVALID_FETCH_SESSION_EPOCH", code.Name())
 				}
 			},
 			"other versions": func(t *rapid.T) {
@@ -219,7 +219,7 @@ func TestSessionsAgainstAModel(t *testing.T) {
 					t.Skip()
 				}
 				if _, code := c.Begin(now, "", id, epoch, true, nil, nil); code != errcode.FetchSessionTopicIdError {
-					t.Fatal(code.Name())
+					t.Fatalf("Begin returned %s, want FETCH_SESSION_TOPIC_ID_ERROR", code.Name())
 				}
 			},
 		})

@@ -44,7 +44,7 @@ func TestHangingTransactions(t *testing.T) {
 }
 
 // hanging is a partition with two transactions that nobody will end: one of a producer that has a transactional id, and one of a
-// producer that no coordinator has ever heard of.
+// producer that no coordinator knows.
 type hanging struct {
 	t         *testing.T
 	tools     *tools

@@ -32,7 +32,7 @@ var interchanged = map[string]map[string]string{
 	"kafka-transacted": {"segment.ms": "500"},
 }
 
-// cleanStop is the mark of a clean stop in a log directory. Without it all batches are checked and all indexes made anew.
+// cleanStop is the mark of a clean stop in a log directory. Without it all batches are checked and all indexes rebuilt.
 const cleanStop = ".kafka_cleanshutdown"
 
 // TestInterchange lets Apache Kafka open, recover, serve and continue the log directory of this broker, and this broker that of

@@ -125,7 +125,7 @@ func TestRoundTrip(t *testing.T) {
 			r.Metadata.Members = nil
 		}
 		if !reflect.DeepEqual(*r.Metadata, v) {
-			t.Fatalf("%+v\n%+v", *r.Metadata, v)
+			t.Fatalf("decoded metadata:\ngot  %+v\nwant %+v", *r.Metadata, v)
 		}
 	})
 }

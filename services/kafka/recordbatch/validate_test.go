@@ -169,7 +169,7 @@ func TestValidateStamps(t *testing.T) {
 	})
 }
 
-// TestValidateRecompressesAnySize: a batch that is compressed anew has the records that were sent, however large their fields
+// TestValidateRecompressesAnySize: a batch that is recompressed has the records that were sent, however large their fields
 // are beside the buffers on the way.
 func TestValidateRecompressesAnySize(t *testing.T) {
 	c := NewCodecs()

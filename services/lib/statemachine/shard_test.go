@@ -286,7 +286,7 @@ func TestWhoWritesTooMuchFailsAlone(t *testing.T) {
 	})
 }
 
-func TestUnknownOutcomeLoadsAnew(t *testing.T) {
+func TestUnknownOutcomeReloads(t *testing.T) {
 	for _, written := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			l := &fakeLog{}

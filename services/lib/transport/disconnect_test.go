@@ -11,7 +11,7 @@ import (
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 )
 
-// TestDisconnect ends connections from the client's side: whoever watches hears of it once, and only by the last name.
+// TestDisconnect ends connections from the client's side: a watcher is notified once, and only by the last name.
 func TestDisconnect(t *testing.T) {
 	for _, address := range []string{"127.0.0.1:0", "unix://" + filepath.Join(t.TempDir(), "s")} {
 		t.Run(address, func(t *testing.T) {
@@ -45,16 +45,16 @@ func TestDisconnect(t *testing.T) {
 			select {
 			case c := <-heard:
 				if c == nil || c != connection {
-					t.Fatalf("heard of %v, want %v", c, connection)
+					t.Fatalf("notified of %v, want %v", c, connection)
 				}
 			case <-ctx.Done():
-				t.Fatal("nobody has heard of the end of the connection")
+				t.Fatal("got no notification of the disconnect, want one")
 			}
 			if err := s.Stop(ctx); err != nil {
 				t.Fatal(err)
 			}
 			if len(heard) > 0 {
-				t.Fatal("heard of it twice")
+				t.Fatal("got two notifications, want one")
 			}
 		})
 	}

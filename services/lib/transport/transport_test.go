@@ -390,7 +390,7 @@ func TestServerLifecycle(t *testing.T) {
 		t.Error("two servers on one socket")
 	}
 	if first.Ready() != nil {
-		t.Error(first.Ready())
+		t.Errorf("Ready() = %v, want nil", first.Ready())
 	}
 	if err := first.Stop(t.Context()); err != nil {
 		t.Error(err)

@@ -253,7 +253,7 @@ func TestTransactionIndexOfAnOldSegment(t *testing.T) {
 		f.append(1, spec{})
 		want, err := f.AbortedTransactions(0, 3)
 		if err != nil || len(want) != 1 {
-			t.Fatal(want, err)
+			t.Fatalf("AbortedTransactions(0, 3) = %v, %v, want one transaction", want, err)
 		}
 		if err := f.Close(); err != nil {
 			t.Fatal(err)

@@ -104,7 +104,7 @@ func TestActiveSegmentRollsForTheTier(t *testing.T) {
 	f := tieredLog(t)
 	for range 3 { // while segments before it wait to be copied, it grows
 		if _, err := f.ApplyRetention(f.clock); err != nil || len(f.Segments()) != 10 {
-			t.Fatal(err, f.Segments())
+			t.Fatalf("ApplyRetention left %v with error %v, want 10 segments", f.Segments(), err)
 		}
 	}
 	f.SetRemoteEndOffset(9)
@@ -127,7 +127,7 @@ func TestActiveSegmentRollsWhereNothingIsToStay(t *testing.T) {
 	}{{1, 1}, {0, 2}} {
 		f.config.LocalRetentionBytes = tt.bytes
 		if _, err := f.ApplyRetention(f.clock); err != nil || len(f.Segments()) != tt.segments {
-			t.Fatal(tt, err, f.Segments())
+			t.Fatalf("%+v: ApplyRetention left %v with error %v, want %d segments", tt, f.Segments(), err, tt.segments)
 		}
 	}
 }

@@ -124,7 +124,7 @@ func TestUnfencedOnceItsRegistrationIsApplied(t *testing.T) {
 	})
 }
 
-func TestRegistersAnewWhenForgotten(t *testing.T) {
+func TestReregistersWhenForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := start(t)
 		f.apply(100)

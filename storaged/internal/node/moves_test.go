@@ -125,7 +125,7 @@ func TestReplicaMovesToAnotherDirectory(t *testing.T) {
 		})
 		send()
 		if got := values(t, fetch(t, n, fetchRequest(topic, 0))); !slices.Equal(got, want) {
-			t.Fatalf("%v\n%v", got, want)
+			t.Fatalf("fetched values:\ngot  %v\nwant %v", got, want)
 		}
 		if names, _ := filepath.Glob(filepath.Join(to, "*")); !slices.Contains(names, filepath.Join(to, "a-0")) {
 			t.Fatalf("got %v, want it to contain %v", names, filepath.Join(to, "a-0"))
@@ -137,7 +137,7 @@ func TestReplicaMovesToAnotherDirectory(t *testing.T) {
 		c.stop(1)
 		n = c.start(1)
 		if got := values(t, fetch(t, n, fetchRequest(topic, 0))); !slices.Equal(got, want) {
-			t.Fatalf("%v\n%v", got, want)
+			t.Fatalf("fetched values:\ngot  %v\nwant %v", got, want)
 		}
 		c.commit(&metarecord.RemoveTopicRecord{TopicID: topic})
 		pass(2 * time.Minute)
@@ -404,7 +404,7 @@ func TestMoveIsNeverInBothDirectories(t *testing.T) {
 			return strings.HasPrefix(op, "rename "+filepath.Join(to, "a-0.")) && strings.HasSuffix(op, "-future")
 		})
 		if gone < 0 || durable < 0 || named < gone+1+durable {
-			t.Fatalf("the present log went at %d, for good at %d, and the copy took its name at %d", gone, gone+1+durable, named)
+			t.Fatalf("the current log was removed at %d, durably at %d, and the copy took its name at %d", gone, gone+1+durable, named)
 		}
 	})
 }

@@ -584,7 +584,7 @@ func TestDeleteRecords(t *testing.T) {
 	})
 }
 
-func TestFollowerFarBehindStartsAnew(t *testing.T) {
+func TestFollowerFarBehindStartsOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2, map[string]string{"replica.lag.time.max.ms": "5000"})
 		topic := c.topic("a", 1, 1, 2)

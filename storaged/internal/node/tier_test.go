@@ -122,7 +122,7 @@ func TestTieredPartition(t *testing.T) {
 		eventually(t, "the new replica is in sync", func() bool { return sameSet(c.partition(topic).ISR, 1, 2, 3) })
 		c.elect(topic, 3, 1, 2, 3)
 		if got := positions(c.node(3)); got != "0 6 -1 -1" {
-			t.Fatal(got) // it has not been told yet what is remote
+			t.Fatalf("positions of node 3 = %s, want 0 6 -1 -1: it does not know yet what is remote", got)
 		}
 		if r := updateTier(t, c.node(3), topic, func(q *storagev1.UpdateTierPartition) { q.LeaderEpoch, q.RemoteEndOffset = 1, 6 }); r.GetErrorCode() != 0 {
 			t.Fatalf("got %+v, want no error", r)
@@ -153,9 +153,9 @@ func TestTieredPartition(t *testing.T) {
 	})
 }
 
-// TestTieredAnew: with remote.storage.enable=false what is remote may be deleted, so when the topic is tiered again, nothing local
+// TestTieredAgain: with remote.storage.enable=false what is remote may be deleted, so when the topic is tiered again, nothing local
 // may be deleted for what was remote before, also not when a pass of then ends late.
-func TestTieredAnew(t *testing.T) {
+func TestTieredAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2, nil)
 		topic := tieredTopic(c, 1, 2)

@@ -117,7 +117,7 @@ func TestISRShrinksAndGrows(t *testing.T) {
 	out := b.p.Tick(b.now)
 	if out.AlterPartition == nil || len(out.AlterPartition.ISR) != 2 || out.AlterPartition.Added != -1 ||
 		out.AlterPartition.ISR[0] != (partition.Member{ID: 1, BrokerEpoch: 11}) || out.AlterPartition.ISR[1] != (partition.Member{ID: 2, BrokerEpoch: 12}) {
-		t.Fatalf("%+v", out.AlterPartition)
+		t.Fatalf("AlterPartition = %+v, want an ISR of brokers 1 and 2 with epochs 11 and 12, and none added", out.AlterPartition)
 	}
 	// Until the controller agrees, the one that leaves still counts, and nothing else is proposed.
 	if b.p.HighWatermark() != 0 || b.p.Tick(b.now) != (partition.Effects{}) || b.fetched(3, 0).AlterPartition != nil {

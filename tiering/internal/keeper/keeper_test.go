@@ -91,7 +91,7 @@ func (w *world) View(_ context.Context, p kafka.TopicIDPartition) (*remotestate.
 	return view, nil
 }
 
-// Write implements Metadata. A crash comes before the record is written, or after, when nobody hears of it any more.
+// Write implements Metadata. A crash comes before the record is written, or after, so that the acknowledgement is lost.
 func (w *world) Write(_ context.Context, r remotelog.Record) error {
 	if err := w.fuse.step("before a record"); err != nil {
 		return err
@@ -301,7 +301,7 @@ func TestPass(t *testing.T) {
 	w.config.FileDeleteDelayMs, w.config.RetentionMs = 0, w.now.UnixMilli()-1000-60
 	w.mustRun()
 	if w.leader.start != 60 || w.leader.remoteEnd != 60 {
-		t.Fatal(w.leader.start, w.leader.remoteEnd) // what was tiered last is still known
+		t.Fatalf("log start = %d and remote end = %d, want 60 for both", w.leader.start, w.leader.remoteEnd) // what was tiered last is still known
 	}
 	w.leader.grow(100)
 	w.mustRun()

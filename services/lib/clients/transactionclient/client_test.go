@@ -110,7 +110,7 @@ func TestAnswers(t *testing.T) {
 			q, answer := question("a", 0, false, 0)
 			c.Ask(q)
 			if got := <-answer; got != x.want && x.err == nil || x.err != nil && got == errcode.None {
-				t.Errorf("%v %s: %s", x.err, x.answer, got)
+				t.Errorf("call error %v, response %s: got %s, want %s (any error if the call failed)", x.err, x.answer, got, x.want)
 			}
 		}
 		c := newClient(t, &coordinators{}, false)
@@ -148,7 +148,7 @@ func TestQuestionsGoTogether(t *testing.T) {
 		close(c.gate)
 		for _, answer := range answers {
 			if code := <-answer; code != errcode.None {
-				t.Fatal(code)
+				t.Fatalf("verification returned %s, want no error", code)
 			}
 		}
 		synctest.Wait()
@@ -161,7 +161,7 @@ func TestQuestionsGoTogether(t *testing.T) {
 			together, alone = alone, together
 		}
 		if len(together.Transactions) != 2 || len(together.Transactions[0].Topics[0].Partitions) != 5 || len(alone.Transactions) != 1 {
-			t.Fatalf("%+v, %+v", together, alone)
+			t.Fatalf("got requests %+v and %+v, want 2 transactions (the first with 5 partitions) and 1", together, alone)
 		}
 		for _, answer := range answers {
 			if len(answer) != 0 {
@@ -197,7 +197,7 @@ func TestCloseAnswersEverybody(t *testing.T) {
 		client.Close()
 		client.Ask(late)
 		if a, b := <-answer, <-lateAnswer; a == errcode.None || b != errcode.CoordinatorNotAvailable {
-			t.Fatal(a, b)
+			t.Fatalf("got %s and, for the late call, %s; want an error and COORDINATOR_NOT_AVAILABLE", a, b)
 		}
 	})
 }

@@ -267,7 +267,7 @@ func deletes(t *testing.T, m objectstore.RemoteStorageManager) {
 	// A copy whose outcome is unknown has no custom metadata.
 	all[0].Custom = nil
 	if errs := m.DeleteLogSegmentData(t.Context(), all[:4]); errs != nil {
-		t.Fatal(errs)
+		t.Fatalf("Delete returned %v, want no errors", errs)
 	}
 	for i, s := range all[1:] {
 		if _, err := tryRead(t.Context(), m, s, 0, 10); errors.Is(err, objectstore.ErrNotFound) != (i < 3) {
@@ -337,7 +337,7 @@ func lists(t *testing.T, m objectstore.RemoteStorageManager) {
 		}
 	}
 	if errs := inventory.DeleteObjects(t.Context(), keys[:2]); errs != nil {
-		t.Fatal(errs)
+		t.Fatalf("Delete returned %v, want no errors", errs)
 	}
 	if got := objects(t, m, objectstore.Scope{TopicID: topic, Partition: objectstore.AllPartitions}); !slices.Equal(got, keys[2:]) {
 		t.Errorf("after a deletion the topic has %v, want %v", got, keys[2:])

@@ -63,7 +63,7 @@ func TestFilesForPeople(t *testing.T) {
 		t.Error(err)
 	}
 	if errs := m.DeleteLogSegmentData(t.Context(), []*objectstore.SegmentMetadata{s}); errs != nil {
-		t.Fatal(errs)
+		t.Fatalf("Delete returned %v, want no errors", errs)
 	}
 	if names := files(t, root); len(names) > 0 {
 		t.Errorf("%v are left", names)
@@ -95,7 +95,7 @@ func TestLayoutOfBefore(t *testing.T) {
 		t.Errorf("%d objects, %v", listed, err)
 	}
 	if errs := m.DeleteLogSegmentData(t.Context(), []*objectstore.SegmentMetadata{s}); errs != nil {
-		t.Fatal(errs)
+		t.Fatalf("Delete returned %v, want no errors", errs)
 	}
 	if names := files(t, root); len(names) > 0 {
 		t.Errorf("%v are left", names)
@@ -293,7 +293,7 @@ func crashAt(t *testing.T, layout segmentobject.Layout, step string) {
 	m.DeleteLogSegmentData(t.Context(), []*objectstore.SegmentMetadata{s})
 	after := open(t, root, layout, segmentstore.Deps{})
 	if errs := after.DeleteLogSegmentData(t.Context(), []*objectstore.SegmentMetadata{s}); errs != nil {
-		t.Fatal(errs)
+		t.Fatalf("Delete returned %v, want no errors", errs)
 	}
 	if _, err := after.AbortStaleUploads(t.Context(), time.Now().Add(time.Hour), false); err != nil {
 		t.Fatal(err)

@@ -320,7 +320,7 @@ func TestCrashAtEachStep(t *testing.T) {
 				}
 				after := start(t, deps())
 				if errs := after.DeleteLogSegmentData(t.Context(), []*objectstore.SegmentMetadata{s}); errs != nil {
-					t.Fatal(errs)
+					t.Fatalf("Delete returned %v, want no errors", errs)
 				}
 				later := time.Now().Add(time.Hour)
 				if _, err := after.AbortStaleUploads(t.Context(), later, false); err != nil {

@@ -94,7 +94,7 @@ func TestReadsEnd(t *testing.T) {
 							t.Errorf("%d bytes came, or others", len(got))
 						}
 						if closed := body.Close(); closed != nil {
-							t.Error(closed)
+							t.Errorf("Close() = %v, want nil", closed)
 						}
 						if n, after := body.Read(make([]byte, 1)); n != 0 || after == nil {
 							t.Errorf("%d bytes after the close, %v", n, after)

@@ -122,7 +122,7 @@ func TestShardsFollowTheMetadata(t *testing.T) {
 		f.give(1, 7, 2)
 		f.here(0, 1)
 		if f.set.Find(0) != first || first.Context().Err() != nil {
-			t.Error("a shard that stays was made anew")
+			t.Error("a shard that stays was recreated")
 		}
 		// It was another's meanwhile.
 		f.give(0, 7, 5)
