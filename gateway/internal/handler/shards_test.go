@@ -452,7 +452,7 @@ func TestProducerIDs(t *testing.T) {
 				mu.Lock()
 				defer mu.Unlock()
 				if resp.ErrorCode != 0 || resp.ProducerEpoch != 0 || seen[resp.ProducerID] {
-					t.Errorf("got %+v", resp)
+					t.Errorf("got %+v, want no error, epoch 0 and an unused producer id", resp)
 				}
 				seen[resp.ProducerID] = true
 			})

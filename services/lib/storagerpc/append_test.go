@@ -108,7 +108,7 @@ func TestAppendCarriesEverything(t *testing.T) {
 	back.RecordErrors, want.RecordErrors = nil, nil
 	if back.ErrorMessage != want.ErrorMessage || back.Leader != want.Leader || back.Error != want.Error || !back.OutcomeUnknown ||
 		back.BaseOffset != -1 || back.LogAppendTimeMs != -1 || back.LogStartOffset != 4 || back.Partition != 3 {
-		t.Errorf("got %+v", back)
+		t.Errorf("got %+v, want %+v", back, want)
 	}
 	f.expectNoLeaks(t)
 }

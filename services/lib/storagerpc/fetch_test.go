@@ -76,7 +76,7 @@ func TestFetchOfEveryKindOfRecords(t *testing.T) {
 			p := &got.Partitions[i]
 			if p.Partition != int32(i) || p.HighWatermark != int64(i) || p.Diverging != storage.NoDivergence || p.Leader != storage.NoLeader ||
 				p.PreferredReadReplica != -1 || len(p.AbortedTransactions) != 1 {
-				t.Errorf("got %+v", p)
+				t.Errorf("got %+v, want partition and high watermark %d, one aborted transaction and no hints", p, i)
 			}
 			if !bytes.Equal(p.Records.Buffers.Materialize(), want[i]) {
 				t.Errorf("partition %d: %d bytes, want %d, or others", i, p.Records.Len(), len(want[i]))

@@ -137,7 +137,7 @@ func TestLogger(t *testing.T) {
 	log.Info("quiet")
 	log.Warn("loud", "n", 1)
 	if s := out.String(); strings.Contains(s, "quiet") || !strings.Contains(s, `"msg":"loud","n":1`) {
-		t.Errorf("got %q", s)
+		t.Errorf("logged %q, want only the warning, as JSON", s)
 	}
 	level.Set(slog.LevelInfo)
 	if log.Info("heard"); !strings.Contains(out.String(), "heard") {
