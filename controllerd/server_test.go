@@ -252,7 +252,7 @@ func (n *node) awaitWith(what string, meanwhile func(), condition func(*metadata
 		case <-tick.C:
 			meanwhile()
 		case <-deadline:
-			n.c.t.Fatalf("no %s", what)
+			n.c.t.Fatalf("timed out waiting for %s", what)
 		}
 	}
 }
@@ -322,7 +322,7 @@ func (c *cluster) awaitQuorum(what string, condition func(kmsg.DescribeQuorumRes
 		select {
 		case <-tick.C:
 		case <-deadline:
-			c.t.Fatalf("no %s: %+v", what, p)
+			c.t.Fatalf("timed out waiting for %s: %+v", what, p)
 		}
 	}
 }

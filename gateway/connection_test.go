@@ -217,7 +217,7 @@ func TestProducesRunConcurrently(t *testing.T) {
 	}
 	k.recv()
 	if end := c.Node(1).End(id, 0); end != 6 {
-		t.Errorf("end %d", end)
+		t.Errorf("log end offset = %d, want 6", end)
 	}
 }
 
@@ -232,7 +232,7 @@ func TestAcksZero(t *testing.T) {
 	k.write(k.frame(req))
 	ask[*kmsg.MetadataResponse](k, metadataOf(12))
 	if end := c.Node(1).End(id, 0); end != 4 {
-		t.Errorf("end %d", end)
+		t.Errorf("log end offset = %d, want 4", end)
 	}
 	bad := produce(9, "a", 7, batchOf(t, 2, 10, -1))
 	bad.Acks = 0

@@ -252,7 +252,7 @@ func TestTheLastOfARepeatedPartitionCounts(t *testing.T) {
 		}
 	}
 	if len(answered) != 2 || answered[0] != 1 || answered[1] != 1 {
-		t.Errorf("answered %v", answered)
+		t.Errorf("answered %v, want partitions 0 and 1 once each", answered)
 	}
 	if got := partOf(ask[*kmsg.ProduceResponse](k, produce(9, "a", 0, batchOf(t, 1, 50, -1)))); got.BaseOffset != 3 {
 		t.Errorf("the partition has %d records, want those of the last batch", got.BaseOffset)

@@ -60,7 +60,7 @@ func TestFetchFromTheTier(t *testing.T) {
 	got := ask[*kmsg.FetchResponse](k, req).Topics[0].Partitions
 	for i, want := range [][]byte{{0, 2}, {1, 3}} {
 		if p := got[i]; p.ErrorCode != 0 || !slices.Equal(p.RecordBatches, want) || p.HighWatermark != 20 {
-			t.Errorf("partition %d: %+v", i, p)
+			t.Errorf("partition %d = %+v, want records %v and high watermark 20", i, p, want)
 		}
 	}
 	if len(got[2].RecordBatches) == 0 {
@@ -73,7 +73,7 @@ func TestFetchFromTheTier(t *testing.T) {
 	}
 	slices.Sort(aborted)
 	if !slices.Equal(aborted, []int64{5, 7}) {
-		t.Errorf("aborted %v", aborted)
+		t.Errorf("aborted = %v, want [5 7]", aborted)
 	}
 }
 
@@ -162,7 +162,7 @@ func TestColdReadsYieldToProducers(t *testing.T) {
 		req.Topics[0].Partitions[0].PartitionMaxBytes = bytes
 		p := ask[*kmsg.FetchResponse](k, req).Topics[0].Partitions[0]
 		if p.ErrorCode != 0 {
-			t.Errorf("error %d", p.ErrorCode)
+			t.Errorf("Fetch returned error %d, want none", p.ErrorCode)
 		}
 		select {
 		case asked = <-reads:
@@ -220,7 +220,7 @@ func TestOffsetsByTimeInTheTier(t *testing.T) {
 	}{1: {4, 0}, 2: {20, 0}, 3: {-1, errcode.RequestTimedOut}, -1: {20, 0}} {
 		got := ask[*kmsg.ListOffsetsResponse](k, offsetsAt(7, timestamp)).Topics[0].Partitions[0]
 		if got.Offset != want.offset || got.ErrorCode != int16(want.code) {
-			t.Errorf("at %d: %+v", timestamp, got)
+			t.Errorf("at %d: got %+v, want %+v", timestamp, got, want)
 		}
 	}
 }

@@ -186,6 +186,6 @@ func TestTieredTransactions(t *testing.T) {
 	end(begin("f", 1), kgo.TryCommit) // 15
 	awaitOffset(t, b, topic, 0, latestTiered, 14)
 	if got := committed(16); got != "[0 1 8 9 15]" {
-		t.Fatalf("afterwards: %s", got)
+		t.Fatalf("committed offsets afterwards = %s, want [0 1 8 9 15]", got)
 	}
 }

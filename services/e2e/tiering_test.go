@@ -179,7 +179,7 @@ func TestTieredTopic(t *testing.T) {
 		t.Fatalf("%d is remote, the next is %d", tiered, pending)
 	}
 	if n := len(remoteObjects(t, remoteDir(a))); n < 3 {
-		t.Fatalf("%d objects", n)
+		t.Fatalf("got %d objects, want at least 3", n)
 	}
 	for at, want := range map[int64]int64{0: 0, began: 0, time.Now().UnixMilli() + 1000: -1} {
 		if got := offsetAt(t, b, topic, 0, at); got != want {

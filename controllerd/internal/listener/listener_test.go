@@ -200,7 +200,7 @@ func TestFetchSnapshot(t *testing.T) {
 		{4, 10, -1, errcode.PositionOutOfRange},
 	} {
 		if p := fetch(refused.epoch, refused.end, refused.position); p.ErrorCode != int16(refused.want) {
-			t.Errorf("%+v: got %s", refused, errcode.Code(p.ErrorCode).Name())
+			t.Errorf("%+v: got %s, want code %d", refused, errcode.Code(p.ErrorCode).Name(), refused.want)
 		}
 	}
 }

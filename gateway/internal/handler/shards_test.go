@@ -356,7 +356,7 @@ func TestLookUpsFollowTheLeader(t *testing.T) {
 		start = time.Now()
 		resp = c.ask(t, listOffsetsOf(-1, map[string][]int32{"a": {0}}), 11).(*kmsg.ListOffsetsResponse)
 		if p := resp.Topics[0].Partitions[0]; p.ErrorCode != int16(errcode.NotLeaderOrFollower) || time.Since(start) != leaderWait {
-			t.Errorf("%+v after %v", p, time.Since(start))
+			t.Errorf("got %+v after %v, want NOT_LEADER_OR_FOLLOWER after %v", p, time.Since(start), leaderWait)
 		}
 	})
 }
@@ -372,7 +372,7 @@ func TestUnknownTopicsAreBelievedAfterAMoment(t *testing.T) {
 			}
 		}
 		if d := time.Since(start); d > 2*unknownTopicGrace {
-			t.Errorf("took %v", d)
+			t.Errorf("took %v, want at most %v", d, 2*unknownTopicGrace)
 		}
 		time.AfterFunc(unknownTopicGrace/2, func() { c.move(func(i *lookUpImage) { i.leaders = map[string][]int32{"new": {1}} }) })
 		resp = c.ask(t, listOffsetsOf(-1, map[string][]int32{"new": {0}}), 11).(*kmsg.ListOffsetsResponse)
@@ -561,7 +561,7 @@ func TestOneGroupGoesToItsShard(t *testing.T) {
 		t.Errorf("got %+v, want REBALANCE_IN_PROGRESS", resp)
 	}
 	if !slices.Equal(c.asked, []int32{hash.GroupPartition("payments", 50)}) {
-		t.Errorf("asked %v", c.asked)
+		t.Errorf("asked shards %v, want only the group's", c.asked)
 	}
 }
 

@@ -72,7 +72,7 @@ func TestTxnOffsetCommitGoesToTheGroup(t *testing.T) {
 		c := newTxnCluster()
 		c.coordinator = func(shard int32, _ *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
 			if shard != hash.GroupPartition("g", 3) {
-				t.Errorf("shard %d", shard)
+				t.Errorf("asked shard %d, want %d", shard, hash.GroupPartition("g", 3))
 			}
 			return nil, errcode.CoordinatorLoadInProgress.Err()
 		}

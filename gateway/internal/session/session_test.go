@@ -42,7 +42,7 @@ func TestPartitionsWithDataGoLast(t *testing.T) {
 	o := outcomes(3)
 	o[0].Bytes = 5
 	if a := f.Finish(start, o); !a.Include[0] || a.Include[1] || a.Include[2] {
-		t.Errorf("included %v", a.Include)
+		t.Errorf("included %v, want only the first partition", a.Include)
 	}
 	f, _ = c.Begin(start, "", id, 2, false, nil, nil)
 	var order []int32
@@ -50,7 +50,7 @@ func TestPartitionsWithDataGoLast(t *testing.T) {
 		order = append(order, r.Partition)
 	}
 	if len(order) != 3 || order[0] != 1 || order[2] != 0 {
-		t.Errorf("order %v", order)
+		t.Errorf("order = %v, want [1 2 0]", order)
 	}
 }
 

@@ -90,7 +90,7 @@ func TestDecodeRefuses(t *testing.T) {
 		t.Errorf("another kind of group: %v", err)
 	}
 	if r, err := Decode(key, nil); err != nil || r.Offset != nil || r.Type != TypeOffsetCommit {
-		t.Errorf("tombstone: %+v %v", r, err)
+		t.Errorf("tombstone decoded as %+v, %v, want an offset commit without a value", r, err)
 	}
 }
 

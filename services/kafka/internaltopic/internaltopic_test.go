@@ -32,7 +32,7 @@ func TestFor(t *testing.T) {
 			t.Errorf("%s: %v", c.name, err)
 		}
 		if Is(c.name) != c.internal {
-			t.Errorf("%s: internal %v", c.name, !c.internal)
+			t.Errorf("Is(%q) = %v, want %v", c.name, !c.internal, c.internal)
 		}
 	}
 	if _, ok := For("topic", n); ok || Is("topic") || Is(ClusterMetadata) {

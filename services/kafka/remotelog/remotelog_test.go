@@ -93,7 +93,7 @@ func TestMayFollow(t *testing.T) {
 	for from := CopyStarted; from <= DeleteFinished; from++ {
 		for to := CopyStarted; to <= DeleteFinished; to++ {
 			if got := to.MayFollow(from); got != allowed[[2]SegmentState{from, to}] {
-				t.Errorf("%s after %s: %v", to, from, got)
+				t.Errorf("%s.MayFollow(%s) = %v, want %v", to, from, got, !got)
 			}
 		}
 	}

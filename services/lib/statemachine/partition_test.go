@@ -473,7 +473,7 @@ func TestShardOnAPartition(t *testing.T) {
 		}
 		<-s.Done()
 		if len(n.batches) != 5 {
-			t.Fatalf("%d batches", len(n.batches))
+			t.Fatalf("got %d batches, want 5", len(n.batches))
 		}
 	})
 }

@@ -248,7 +248,7 @@ func TestFailedAppendTakesEverythingBack(t *testing.T) {
 			t.Fatalf("Do: got %v, %v, want n 1, no error", n, err)
 		}
 		if l.loads != 1 {
-			t.Fatalf("%d loads", l.loads)
+			t.Fatalf("got %d loads, want 1", l.loads)
 		}
 	})
 }
@@ -477,7 +477,7 @@ func TestQueueIsBounded(t *testing.T) {
 			t.Fatalf("got %v, want not 0, not 100", refused)
 		}
 		if n, _ := s.Do(t.Context(), add{read: true}); n != 100-refused {
-			t.Fatalf("%d of %d", n, 100-refused)
+			t.Fatalf("read %d, want %d", n, 100-refused)
 		}
 	})
 }
@@ -491,7 +491,7 @@ func TestBatchesAreSplitWhereTheyMay(t *testing.T) {
 			t.Fatalf("Do: got %v, %v, want n 100, no error", n, err)
 		}
 		if len(l.batches) < 3 {
-			t.Fatalf("%d batches", len(l.batches))
+			t.Fatalf("got %d batches, want at least 3", len(l.batches))
 		}
 		for _, b := range l.batches {
 			if len(b) > 400 {

@@ -54,7 +54,7 @@ func TestAdmin(t *testing.T) {
 	}
 	url := "http://" + a.Address()
 	if code, body := get(t, url+"/readyz"); code != 503 || !strings.Contains(body, "no metadata yet") {
-		t.Errorf("readyz: %d %q", code, body)
+		t.Errorf("readyz = %d %q, want 503 with the reason", code, body)
 	}
 	mu.Lock()
 	missing = nil

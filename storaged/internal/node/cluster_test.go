@@ -437,7 +437,7 @@ func eventually(t *testing.T, what string, condition func() bool) {
 		}
 		pass(100 * time.Millisecond)
 	}
-	t.Fatalf("never: %s", what)
+	t.Fatalf("timed out waiting for: %s", what)
 }
 
 func latest(t *testing.T, n *node.Node, topic uuid.UUID, edit func(*storagev1.ListOffsetsPartition)) *storagev1.ListOffsetsPartitionResult {

@@ -52,7 +52,7 @@ func offsetOf(t *testing.T, n *node.Node, topic uuid.UUID, position int64) int64
 	t.Helper()
 	r := latest(t, n, topic, func(q *storagev1.ListOffsetsPartition) { q.Timestamp = position })
 	if r.GetErrorCode() != 0 {
-		t.Fatalf("position %d: %+v", position, r)
+		t.Fatalf("position %d: got %+v, want no error", position, r)
 	}
 	return r.GetOffset()
 }
@@ -334,7 +334,7 @@ func TestTierRefusals(t *testing.T) {
 				{TopicId: tt.topic[:], CurrentLeaderEpoch: tt.epoch},
 			}})
 			if got := errcode.Code(d.GetPartitions()[0].GetErrorCode()); err != nil || got != tt.want || (got == errcode.None) != (len(d.GetPartitions()[0].GetSegments()) > 0) {
-				t.Errorf("%s: DescribeTier: %s, %v", name, got.Name(), err)
+				t.Errorf("%s: DescribeTier = %s, %v, want %s, with segments only on success", name, got.Name(), err, tt.want.Name())
 			}
 			r := updateTier(t, n, tt.topic, func(q *storagev1.UpdateTierPartition) { q.LeaderEpoch = tt.epoch })
 			if got := errcode.Code(r.GetErrorCode()); got != tt.want || (got == errcode.None) != (r.GetLogStartOffset() == 0) {

@@ -524,7 +524,7 @@ func TestRecordsFromTheFuture(t *testing.T) {
 	segments := []Local{{EndOffset: 10, SizeBytes: 100, MaxTimestampMs: 9000}, {BaseOffset: 10, EndOffset: 20, MaxTimestampMs: 9000}}
 	for now, n := range map[int64]int{8999: 1, 9000: 0, 9001: 0, 9999: 0, 10_000: 1} {
 		if got := Candidates(segments, 0, 100, &configdef.Topic{RemoteCopyLagMs: 1000, RemoteCopyLagBytes: 1 << 40}, now); len(got) != n {
-			t.Errorf("at %d: %v", now, got)
+			t.Errorf("candidates at %d = %v, want %d of them", now, got, n)
 		}
 	}
 }

@@ -58,7 +58,7 @@ func write(t *testing.T, m *Machine, r remotelog.Record) {
 		}
 	})
 	if code != errcode.None || answers != 1 {
-		t.Fatalf("%+v: %d answers, %s", r, answers, code.Name())
+		t.Fatalf("%+v: got %d responses and %s, want one without an error", r, answers, code.Name())
 	}
 	records := e.Records()
 	for _, r := range records {

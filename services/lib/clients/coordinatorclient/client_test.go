@@ -142,7 +142,7 @@ func TestRoutesByTheImage(t *testing.T) {
 	for shard, owner := range map[int32]int32{0: 1, 1: 2} {
 		reply, err := f.client.Handle(t.Context(), metadata.GroupShard, shard, envelope(kmsg.JoinGroup))
 		if err != nil || string(reply.GetBody()) != "body" {
-			t.Fatalf("got %v, %v", reply, err)
+			t.Fatalf("got %v, %v, want the request's body back", reply, err)
 		}
 		got := f.instances[owner].last
 		if got.GetShard() != shard || got.GetKind() != coordinatorv1.ShardKind_SHARD_KIND_GROUP || got.GetEnvelope().GetMetadataOffset() != 33 {
@@ -163,7 +163,7 @@ func TestFollowsAMove(t *testing.T) {
 			t.Fatal(err)
 		}
 		if d := time.Since(start); d != 2*time.Second {
-			t.Errorf("took %v", d)
+			t.Errorf("took %v, want 2s", d)
 		}
 		if n := f.instances[1].calls; n == 0 || n > 10 {
 			t.Errorf("the old owner was asked %d times", n)
@@ -182,13 +182,13 @@ func TestNoOwnerIsNotAvailable(t *testing.T) {
 			start := time.Now()
 			_, err := f.client.Handle(t.Context(), metadata.GroupShard, 0, envelope(kmsg.JoinGroup))
 			if errcode.Of(err) != errcode.CoordinatorNotAvailable || time.Since(start) > ownerWait+retryPauseMax {
-				t.Errorf("%s: %v after %v", name, err, time.Since(start))
+				t.Errorf("%s: got %v after %v, want COORDINATOR_NOT_AVAILABLE within %v", name, err, time.Since(start), ownerWait+retryPauseMax)
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			start = time.Now()
 			_, err = f.client.Handle(ctx, metadata.GroupShard, 0, envelope(kmsg.JoinGroup))
 			if errcode.Of(err) != errcode.CoordinatorNotAvailable || time.Since(start) != time.Second {
-				t.Errorf("%s: %v after %v", name, err, time.Since(start))
+				t.Errorf("%s: got %v after %v, want COORDINATOR_NOT_AVAILABLE after 1s", name, err, time.Since(start))
 			}
 			cancel()
 		}
@@ -228,14 +228,14 @@ func TestHandleAll(t *testing.T) {
 	f := newFixture(&fakeImage{owners: []int32{2, 1, 2, -1, 1}, members: []int32{1, 2}})
 	replies, err := f.client.HandleAll(t.Context(), metadata.GroupShard, envelope(kmsg.ListGroups))
 	if err != nil || len(replies) != 2 || f.instances[1].calls != 1 || f.instances[2].calls != 1 {
-		t.Errorf("%d replies, %v", len(replies), err)
+		t.Errorf("got %d replies, %v, want 2, from one call to each instance", len(replies), err)
 	}
 	if f.instances[1].last.GetShard() != -1 {
 		t.Errorf("asked for shard %d", f.instances[1].last.GetShard())
 	}
 	f.instances[2].answer = func() error { return errcode.CoordinatorLoadInProgress.Err() }
 	if _, err := f.client.HandleAll(t.Context(), metadata.GroupShard, envelope(kmsg.ListGroups)); errcode.Of(err) != errcode.CoordinatorLoadInProgress {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want COORDINATOR_LOAD_IN_PROGRESS", err)
 	}
 }
 

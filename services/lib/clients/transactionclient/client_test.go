@@ -143,7 +143,7 @@ func TestQuestionsGoTogether(t *testing.T) {
 		}
 		ask("a", 2, true, 0)
 		if len(c.asked) != maxInFlight {
-			t.Fatalf("%d requests", len(c.asked))
+			t.Fatalf("got %d requests, want %d", len(c.asked), maxInFlight)
 		}
 		close(c.gate)
 		for _, answer := range answers {
@@ -153,7 +153,7 @@ func TestQuestionsGoTogether(t *testing.T) {
 		}
 		synctest.Wait()
 		if len(c.asked) != maxInFlight+2 {
-			t.Fatalf("%d requests", len(c.asked))
+			t.Fatalf("got %d requests, want %d", len(c.asked), maxInFlight+2)
 		}
 		// The two go out beside each other.
 		together, alone := c.asked[maxInFlight], c.asked[maxInFlight+1]

@@ -27,14 +27,14 @@ func TestNoReferenceIsLost(t *testing.T) {
 		"too little is asked for": func(t *testing.T, f *fakeManager, r *coldread.Reader, h *history) {
 			for _, s := range h.segments {
 				if data, _, err := read(t.Context(), r, coldread.ReadRequest{Segments: h.segments, Offset: s.BaseOffset, MaxBytes: 1}); err != nil || len(data) != 0 {
-					t.Errorf("%d bytes, %v", len(data), err)
+					t.Errorf("read %d bytes, %v, want none and no error", len(data), err)
 				}
 			}
 		},
 		"by time": func(t *testing.T, f *fakeManager, r *coldread.Reader, h *history) {
 			for offset := int64(0); offset < h.end; offset += 37 {
 				if found, ok, err := r.OffsetForTimestamp(t.Context(), h.segments, 1000+10*offset, 0); err != nil || !ok || found.Offset != offset {
-					t.Fatalf("offset %d: %+v, %v, %v", offset, found, ok, err)
+					t.Fatalf("timestamp of offset %d: got %+v, %v, %v, want that offset", offset, found, ok, err)
 				}
 			}
 		},

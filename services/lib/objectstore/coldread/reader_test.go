@@ -678,7 +678,7 @@ func TestAbortedTransactions(t *testing.T) {
 	}
 	_, result, err := read(t.Context(), r, coldread.ReadRequest{Segments: h.segments, Offset: 30, MaxBytes: 1, MinOneBatch: true, ReadCommitted: true})
 	if err != nil || len(result.AbortedTransactions) != 1 || !result.AbortedComplete {
-		t.Errorf("got %+v %v", result, err)
+		t.Errorf("got %+v, %v, want a complete list of one aborted transaction", result, err)
 	}
 }
 

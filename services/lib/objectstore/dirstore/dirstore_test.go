@@ -92,7 +92,7 @@ func TestLayoutOfBefore(t *testing.T) {
 		return nil
 	})
 	if err != nil || listed != 1 {
-		t.Errorf("%d objects, %v", listed, err)
+		t.Errorf("listed %d objects, %v, want 1", listed, err)
 	}
 	if errs := m.DeleteLogSegmentData(t.Context(), []*objectstore.SegmentMetadata{s}); errs != nil {
 		t.Fatalf("Delete returned %v, want no errors", errs)
@@ -200,7 +200,7 @@ func TestCrashWhileWriting(t *testing.T) {
 		t.Errorf("dry run: %d %v", n, err)
 	}
 	if n, err := m.AbortStaleUploads(t.Context(), time.Now().Add(time.Hour), false); n != 1 || err != nil {
-		t.Errorf("abort: %d %v", n, err)
+		t.Errorf("aborted %d uploads, %v, want 1", n, err)
 	}
 	if _, err := os.Stat(left); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("it is still there: %v", err)
@@ -222,10 +222,10 @@ func damage(t *testing.T, layout segmentobject.Layout) {
 	corrupt := func(what string, indexes bool) {
 		t.Helper()
 		if r, err := m.FetchLogSegment(t.Context(), s, 0, s.SizeBytes); !indexes && !errors.Is(err, objectstore.ErrCorrupt) {
-			t.Errorf("%s: log %v, %v", what, r, err)
+			t.Errorf("%s: FetchLogSegment = %v, %v, want ErrCorrupt", what, r, err)
 		}
 		if _, err := m.FetchIndexes(t.Context(), s); !errors.Is(err, objectstore.ErrCorrupt) {
-			t.Errorf("%s: indexes %v", what, err)
+			t.Errorf("%s: FetchIndexes returned %v, want ErrCorrupt", what, err)
 		}
 	}
 	for _, name := range files(t, root) {

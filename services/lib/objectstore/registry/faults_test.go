@@ -364,7 +364,7 @@ func TestBucketAway(t *testing.T) {
 				t.Errorf("indexes: %v", err)
 			}
 			if errs := m.DeleteLogSegmentData(t.Context(), []*objectstore.SegmentMetadata{s}); len(errs) != 1 || !errors.Is(errs[0], objectstore.ErrRejected) {
-				t.Errorf("delete: %v", errs)
+				t.Errorf("Delete returned %v, want one ErrRejected", errs)
 			}
 			server.CreateBucket(t, bucket)
 			contract.Copy(t, m, s, d)

@@ -89,7 +89,7 @@ func TestCheckRange(t *testing.T) {
 	} {
 		size, err := s3wire.CheckRange(c.header, c.start)
 		if (err == nil) != c.ok || size != c.size {
-			t.Errorf("%q from %d: %d %v", c.header, c.start, size, err)
+			t.Errorf("CheckRange(%q, %d) = %d, %v, want %d, success %t", c.header, c.start, size, err, c.size, c.ok)
 		}
 	}
 }

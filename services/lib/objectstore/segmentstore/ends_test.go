@@ -133,7 +133,7 @@ func TestReadsOfAGivenUpCaller(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			began := time.Now()
 			if _, err := m.FetchLogSegment(ctx, s, 0, 10); err == nil || time.Since(began) != time.Second {
-				t.Fatalf("%v after %s", err, time.Since(began))
+				t.Fatalf("got %v after %s, want an error after 1s", err, time.Since(began))
 			}
 			cancel()
 		}

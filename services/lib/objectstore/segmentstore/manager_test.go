@@ -441,7 +441,7 @@ func TestListPages(t *testing.T) {
 			return nil
 		})
 		if err != nil || len(seen) != 10 {
-			t.Errorf("%d objects, %v", len(seen), err)
+			t.Errorf("listed %d objects, %v, want 10", len(seen), err)
 		}
 	})
 }

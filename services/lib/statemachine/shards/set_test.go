@@ -103,7 +103,7 @@ func (f *fixture) here(want ...int32) {
 		if reply, err := f.set.Do(f.t.Context(), number, 5); err == nil && reply == 5 {
 			got = append(got, number)
 		} else if errcode.Of(err) != errcode.NotCoordinator {
-			f.t.Errorf("shard %d: %d, %v", number, reply, err)
+			f.t.Errorf("shard %d: got %d, %v, want its reply or NOT_COORDINATOR", number, reply, err)
 		}
 	}
 	if !slices.Equal(got, want) {
