@@ -21,6 +21,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/hash"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -40,6 +41,8 @@ func topicIDOf(name string) uuid.UUID {
 	copy(id[:], name)
 	return id
 }
+
+func (i *lookUpImage) Tenants() *tenant.Set { return nil }
 
 func (i *lookUpImage) Offset() int64 { return i.offset }
 
