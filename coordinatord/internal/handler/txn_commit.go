@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/clients/transactionclient"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -101,7 +102,8 @@ func (h *Handler) commitInTransaction(ctx context.Context, c call, req *kmsg.Txn
 		}
 		return none, code, err
 	}
-	command.Trusted = req.Version < txnCommitAdds && !h.config.VerifyTransactions(image)
+	// Tenants share this partition, so an unverified commit could fence the producer of another one.
+	command.Trusted = req.Version < txnCommitAdds && !h.config.VerifyTransactions(image) && tenant.PrefixOf(req.Group) == ""
 	for range verifyAttempts {
 		reply, code, err := do[group.TxnCommitReply](ctx, h, c, command)
 		if err != nil || code != errcode.None || reply.Guard == 0 {

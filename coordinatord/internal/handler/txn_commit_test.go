@@ -140,6 +140,15 @@ func TestVerificationMayBeOff(t *testing.T) {
 	}
 }
 
+func TestCommitsOfTenantsAreAlwaysVerified(t *testing.T) {
+	c := newCluster(t)
+	c.vouching(func(*transactionclient.Question) errcode.Code { return errcode.TransactionAbortable })
+	c.h.config.VerifyTransactions = func(metadata.Reader) bool { return false }
+	if got := committed(send[*kmsg.TxnOffsetCommitResponse](c, 4, txnCommitRequest(4, "_t1aaaaa-g"))); got != errcode.TransactionAbortable {
+		t.Fatalf("got %v, want TransactionAbortable", got)
+	}
+}
+
 func markersOf(epoch int16, partitions ...int32) *kmsg.WriteTxnMarkersRequest {
 	req := kmsg.NewPtrWriteTxnMarkersRequest()
 	req.Markers = []kmsg.WriteTxnMarkersRequestMarker{{
