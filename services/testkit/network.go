@@ -1,10 +1,6 @@
 package testkit
 
 import (
-	"bufio"
-	"encoding/binary"
-	"errors"
-	"fmt"
 	"io"
 	"net"
 	"os"
@@ -224,32 +220,6 @@ func (p *Playground) owner(c net.Conn) string {
 		}
 	}
 	return ""
-}
-
-// inodeOf finds the socket of a connection's end. Its own port is not enough: the kernel gives one port to several clients that
-// connect to different servers.
-func inodeOf(local, remote net.Addr) (string, error) {
-	want := [2]string{procAddress(local), procAddress(remote)}
-	f, err := os.Open("/proc/net/tcp")
-	if err != nil {
-		return "", err
-	}
-	defer f.Close()
-	for lines := bufio.NewScanner(f); lines.Scan(); {
-		if fields := strings.Fields(lines.Text()); len(fields) > 9 && [2]string(fields[1:3]) == want && fields[9] != "0" {
-			return fields[9], nil
-		}
-	}
-	return "", errors.New("no such socket")
-}
-
-// procAddress is an IPv4 address as /proc/net/tcp shows it: the four bytes of the IP as a number in host byte order.
-func procAddress(a net.Addr) string {
-	tcp, ok := a.(*net.TCPAddr)
-	if !ok || tcp.IP.To4() == nil {
-		return ""
-	}
-	return fmt.Sprintf("%08X:%04X", binary.NativeEndian.Uint32(tcp.IP.To4()), tcp.Port)
 }
 
 func hasSocket(pid int, inode string) bool {
