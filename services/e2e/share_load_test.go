@@ -107,6 +107,8 @@ func (l *queueLoad) readDeadLetters(cl *kgo.Client) {
 
 // queueWorker observes one share consumer.
 type queueWorker struct {
+	alive context.Context
+
 	mu      sync.Mutex
 	fetches []fetchTime
 	// confirmed says for each partition with a result whether all acknowledgements since the last poll succeeded.
@@ -114,6 +116,13 @@ type queueWorker struct {
 }
 
 type fetchTime struct{ sent, answered time.Time }
+
+// OnBrokerConnect breaks the consumer's connections when it dies, as those of a killed process do.
+func (w *queueWorker) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, conn net.Conn, _ error) {
+	if conn != nil {
+		context.AfterFunc(w.alive, func() { conn.Close() })
+	}
+}
 
 func (w *queueWorker) OnBrokerE2E(_ kgo.BrokerMetadata, key int16, e kgo.BrokerE2E) {
 	if now := time.Now(); key == kmsg.ShareFetch.Int16() {
@@ -147,10 +156,10 @@ func (w *queueWorker) askedAt(r *kgo.Record) time.Time {
 
 // startWorker runs a consumer, and another in its place when it dies.
 func (l *queueLoad) startWorker() {
-	w := &queueWorker{confirmed: map[int32]bool{}}
 	alive, kill := context.WithCancel(l.ctx)
-	cl, err := kgo.NewClient(shareOptions(l.bootstrap, l.name, l.name, kgo.WithHooks(w), kgo.ShareAckCallback(w.onAcks),
-		kgo.WithContext(alive), kgo.Dialer(dialWhile(alive)), kgo.ShareMaxRecords(100), kgo.RequestTimeoutOverhead(3*time.Second))...)
+	w := &queueWorker{alive: alive, confirmed: map[int32]bool{}}
+	cl, err := dialFranz(l.bootstrap, shareOptions(l.name, l.name, kgo.WithHooks(w), kgo.ShareAckCallback(w.onAcks),
+		kgo.WithContext(alive), kgo.ShareMaxRecords(100), kgo.RequestTimeoutOverhead(3*time.Second))...)
 	if err != nil {
 		kill()
 		l.t.Errorf("create a share consumer: %v", err)
@@ -179,17 +188,6 @@ func (l *queueLoad) startWorker() {
 			}
 		}
 	})
-}
-
-// dialWhile returns a dialer whose connections break when ctx ends, as those of a killed process do.
-func dialWhile(ctx context.Context) func(context.Context, string, string) (net.Conn, error) {
-	return func(_ context.Context, network, address string) (net.Conn, error) {
-		conn, err := new(net.Dialer).DialContext(ctx, network, address)
-		if err == nil {
-			context.AfterFunc(ctx, func() { conn.Close() })
-		}
-		return conn, err
-	}
 }
 
 func (l *queueLoad) work(w *queueWorker, cl *kgo.Client, records []*kgo.Record) {

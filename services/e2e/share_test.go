@@ -40,9 +40,9 @@ func awaitWithin(t *testing.T, what string, met func(context.Context) (bool, err
 	await(ctx, t, what, func() (bool, error) { return met(ctx) })
 }
 
-func shareOptions(bootstrap []string, group, topic string, more ...kgo.Opt) []kgo.Opt {
+func shareOptions(group, topic string, more ...kgo.Opt) []kgo.Opt {
 	return append([]kgo.Opt{
-		kgo.SeedBrokers(bootstrap...), kgo.ShareGroup(group), kgo.ConsumeTopics(topic),
+		kgo.ShareGroup(group), kgo.ConsumeTopics(topic),
 		kgo.FetchMaxWait(100 * time.Millisecond), kgo.MetadataMinAge(100 * time.Millisecond),
 	}, more...)
 }
@@ -109,7 +109,7 @@ func drainQueue(t *testing.T, bootstrap []string, group, topic string, from, to 
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
 	defer cancel()
-	cl := newClient(t, bootstrap, shareOptions(bootstrap, group, topic)...)
+	cl := newClient(t, bootstrap, shareOptions(group, topic)...)
 	defer cl.Close()
 	for from < to {
 		fetches := cl.PollFetches(ctx)
@@ -215,7 +215,7 @@ func TestShareGroups(t *testing.T) {
 	})
 	t.Run("MaxRecords holds over several leaders", func(t *testing.T) {
 		createTopics(t.Context(), t, adm, 3, 1, nil, "spread")
-		member := newClient(t, bootstrap, shareOptions(bootstrap, "spread", "spread")...)
+		member := newClient(t, bootstrap, shareOptions("spread", "spread")...)
 		awaitShareLag(t, adm, "spread", 0)
 		member.Close()
 		for p := range int32(3) {

@@ -33,6 +33,7 @@ type queue struct {
 	stateMu             sync.Mutex
 	state               sharestate.State
 	stateErr, remoteErr error
+	remoteLost          bool
 }
 
 func newQueue(t testing.TB) *queue {
@@ -76,6 +77,9 @@ func (q *queue) Read(_ context.Context, req *tieringv1.ReadRequest) (*storagerpc
 	q.stateMu.Lock()
 	defer q.stateMu.Unlock()
 	data, beyond := batch("remote").Materialize(), batch("stale").Materialize()
+	if q.remoteLost {
+		data = recordbatch.EmptyBatch(0, 0, 0)
+	}
 	recordbatch.Header(data).SetBaseOffset(req.GetFetchOffset())
 	recordbatch.Header(beyond).SetBaseOffset(req.GetFetchOffset() + 1)
 	data = append(data, beyond...)

@@ -268,13 +268,25 @@ func (q *queue) metric(name string) float64 {
 	return sum
 }
 
+func (q *queue) tierFirstRecord(t *testing.T) {
+	q.id = tieredTopic(q.cluster, 1)
+	q.send("a")
+	q.send("b")
+	updateTier(t, q.node(1), q.id, func(p *storagev1.UpdateTierPartition) { p.RemoteEndOffset = 1 })
+	eventually(t, "the first segment leaves the node", func() bool { return offsetOf(t, q.node(1), q.id, -4) == 1 })
+}
+
+func TestShareSkipsLostRemoteSegments(t *testing.T) {
+	onQueue(t, func(t *testing.T, q *queue) {
+		q.tierFirstRecord(t)
+		q.remoteLost = true
+		q.receives("x", `[{1 1 1}] ["b"]`)
+	})
+}
+
 func TestShareRemoteFailuresCostNoDelivery(t *testing.T) {
 	onQueue(t, func(t *testing.T, q *queue) {
-		q.id = tieredTopic(q.cluster, 1)
-		q.send("a")
-		q.send("b")
-		updateTier(t, q.node(1), q.id, func(p *storagev1.UpdateTierPartition) { p.RemoteEndOffset = 1 })
-		eventually(t, "the first segment leaves the node", func() bool { return offsetOf(t, q.node(1), q.id, -4) == 1 })
+		q.tierFirstRecord(t)
 		q.locked(func() { q.remoteErr = errcode.RequestTimedOut.Err() })
 		q.receives("x", "")
 		q.locked(func() { q.remoteErr = errcode.CorruptMessage.Err() })

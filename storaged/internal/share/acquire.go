@@ -89,7 +89,7 @@ func (d *delivery) take(read *storage.FetchPartitionResult) error {
 			break
 		}
 		d.bytesLeft, d.minOne, offered = d.bytesLeft-b.size, false, true
-		if b.aborted {
+		if b.void {
 			d.Skip(b.lastOffset + 1)
 		} else if d.Offer(b.baseOffset, b.lastOffset) {
 			if to == 0 {

@@ -18,7 +18,8 @@ const (
 type batch struct {
 	baseOffset, lastOffset int64
 	position, size         int
-	aborted                bool
+	// void is set if the batch is aborted, or holds no records: compaction has emptied it, or it stands for lost remote segments.
+	void bool
 }
 
 // batchScanner walks the batch headers of what one read has returned: a file region, or buffers.
@@ -76,7 +77,7 @@ func (s *batchScanner) next() bool {
 	if h.IsControl() {
 		delete(s.aborting, h.ProducerID())
 	}
-	s.batch = batch{h.BaseOffset(), h.LastOffset(), at, h.Size(), h.IsTransactional() && s.aborting[h.ProducerID()]}
+	s.batch = batch{h.BaseOffset(), h.LastOffset(), at, h.Size(), h.Count() == 0 || h.IsTransactional() && s.aborting[h.ProducerID()]}
 	return true
 }
 

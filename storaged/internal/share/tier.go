@@ -119,15 +119,18 @@ func (p *partition) readChunk(offset int64) (chunk, error) {
 	if read.Tiered {
 		ctx, cancel := context.WithTimeout(p.ctx, callTimeout)
 		defer cancel()
-		key := p.replica.Key()
+		key, limit := p.replica.Key(), read.LocalLogStart
+		if c.readCommitted && offset < read.LastStableOffset {
+			limit = min(limit, read.LastStableOffset)
+		}
 		remote, err := p.manager.config.Tiering.Read(ctx, &tieringv1.ReadRequest{
 			TopicId: key.TopicID[:], Partition: key.Partition, FetchOffset: offset, Epoch: read.TieredEpoch, LeaderEpoch: read.TieredLeaderEpoch,
-			MaxBytes: int32(size), MinOne: true, ReadCommitted: c.readCommitted, LimitOffset: read.LocalLogStart,
+			MaxBytes: int32(size), MinOne: true, ReadCommitted: c.readCommitted, LimitOffset: limit,
 		})
 		if err != nil {
 			return chunk{}, err
 		}
-		remote.Truncate(read.LocalLogStart) // an older tiering instance ignores LimitOffset
+		remote.Truncate(limit) // an older tiering instance ignores LimitOffset
 		read.Records, c.endOffset = remote.Records, remote.EndOffset
 		c.aborted = slices.Concat(remote.AbortedTransactions, read.AbortedTransactions)
 		slices.SortFunc(c.aborted, func(a, b storage.AbortedTransaction) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
