@@ -8,7 +8,9 @@ VERSITYGW_VERSION          := v1.8.0
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 TOOLS   := $(CURDIR)/.bin
 BINARY  := bin/chancery
-RELEASE := -trimpath -ldflags "-X main.version=$(VERSION)"
+# With the same flags, the binary and the tests share compiled packages. The linters run vet.
+export GOFLAGS += -trimpath -vet=off
+RELEASE := -ldflags "-X main.version=$(VERSION)"
 # Tests on real processes mostly wait, so more of them run at once than there are cores.
 PARALLEL ?= 4
 GOFILES  = $(shell git ls-files '*.go' | grep -v '\.pb\.go$$')

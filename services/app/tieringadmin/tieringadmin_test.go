@@ -39,7 +39,7 @@ func TestCheck(t *testing.T) {
 		"a repaired orphan":  {difference("orphan", true), false, ""},
 		"somebody else's":    {difference("foreign", false), false, ""},
 		"not all shards":     {tieringclient.CheckReport{Shards: 1, ShardsInAll: 2}, false, "1 of 2 shards"},
-		"work that failed":   {tieringclient.CheckReport{Shards: 2, ShardsInAll: 2, Errors: []string{"refused"}}, false, "1 things could not be done"},
+		"work that failed":   {tieringclient.CheckReport{Shards: 2, ShardsInAll: 2, Errors: []string{"refused"}}, false, "1 checks or repairs failed"},
 		"no shards to check": {tieringclient.CheckReport{}, false, ""},
 	} {
 		var asked http.Request
