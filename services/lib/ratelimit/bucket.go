@@ -43,5 +43,8 @@ func (b *Bucket) Delay(now time.Time) time.Duration {
 		return 0
 	}
 	seconds := b.debt/b.perSecond - now.Sub(b.asOf).Seconds() - b.Burst.Seconds()
-	return time.Duration(min(max(seconds, 0), maxDelay.Seconds()) * float64(time.Second))
+	return delayOf(seconds)
 }
+
+// Full reports whether everything taken has been paid off, so that the bucket is as good as a new one.
+func (b *Bucket) Full(now time.Time) bool { return b.debt <= b.perSecond*now.Sub(b.asOf).Seconds() }

@@ -2,7 +2,9 @@
 //
 //   - Bucket is a token bucket without a clock or a lock, for state machines that compute a throttle time.
 //   - Limiter is a Bucket that blocks its callers.
-//   - Quota measures a rate over sampled windows, as Kafka's replication and client quotas do.
+//   - Quota measures a rate over sampled windows, as Kafka's replication quotas do.
+//   - Window shares a rate among the connections of one process.
+//   - Pace and Allocator share a rate among the connections of many processes.
 //   - Semaphore bounds concurrency and can be resized.
 //
 // It owns the accounting and the waiting. It must never know what is counted, nor choose a limit.

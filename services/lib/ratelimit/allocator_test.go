@@ -1,0 +1,213 @@
+package ratelimit
+
+import (
+	"cmp"
+	"math"
+	"math/rand/v2"
+	"testing"
+	"time"
+)
+
+const (
+	simStep   = 2 * time.Millisecond
+	simEvent  = 30 * time.Second
+	simEnd    = 90 * time.Second
+	simSample = 100 * time.Millisecond
+)
+
+// scenario describes clients under a limit of 1 per second. Zero fields mean 60 clients that want twice the limit in requests of
+// 64 KB per 10 MB/s, measured over every 10 s.
+type scenario struct {
+	name              string
+	gateways, clients int
+	size, demand      float64
+	// place assigns a client its gateway; move does so again at simEvent.
+	place, move func(client, gateways int) int
+	// bursts has clients pause for 2 s out of 4; lossy drops 5 % of the messages and delays 20 % by up to a second.
+	bursts, lossy bool
+	// At simEvent: the clients start, gateway 0 dies, the allocator is lost for a time.
+	start, kill bool
+	outage      time.Duration
+
+	window    time.Duration
+	tolerance float64
+}
+
+type simClient struct {
+	flow          *Flow
+	gateway       int
+	demand, sent  float64
+	phase         time.Duration
+	wants, wakeAt time.Duration
+	muted         bool
+}
+
+type simGateway struct {
+	pace              *Pace
+	reportAt, arrival time.Duration
+	usage             []Usage
+	grant             Grant
+	inFlight          bool
+}
+
+// run returns the cumulative usage at every simSample.
+func (s scenario) run(seed uint64) (samples []float64, clients []simClient) {
+	random, epoch := rand.New(rand.NewPCG(seed, 1)), time.Unix(1e9, 0)
+	upTo := func(d time.Duration) time.Duration { return time.Duration(random.Int64N(int64(d))) }
+	free := Grant{Share: 1, SteadyShare: 1}
+	gateways := make([]simGateway, s.gateways)
+	for i := range gateways {
+		gateways[i] = simGateway{grant: free, pace: NewPace(epoch, 1), reportAt: upTo(ReportInterval)}
+	}
+	clients = make([]simClient, cmp.Or(s.clients, 60))
+	var weights, total float64
+	for i := range clients {
+		clients[i] = simClient{flow: new(Flow), gateway: s.place(i, s.gateways), demand: math.Exp(random.NormFloat64()), phase: upTo(4 * time.Second)}
+		weights += clients[i].demand
+	}
+	for i := range clients {
+		clients[i].demand *= cmp.Or(s.demand, 2) / weights
+		if clients[i].wants = 2 * time.Second; s.start {
+			clients[i].wants = simEvent
+		}
+	}
+	allocator, size := new(Allocator), cmp.Or(s.size, 0.0064)
+	for t := time.Duration(0); t <= simEnd; t += simStep {
+		now := epoch.Add(t)
+		if t%simSample == 0 {
+			samples = append(samples, total)
+		}
+		for i := range clients {
+			c := &clients[i]
+			if t == simEvent && s.move != nil && s.move(i, s.gateways) != c.gateway {
+				c.gateway, c.flow, c.muted = s.move(i, s.gateways), new(Flow), false
+			}
+			pace := gateways[c.gateway].pace
+			if !c.muted && t >= c.wants && (!s.bursts || (t+c.phase)%(4*time.Second) < 2*time.Second) {
+				pace.Charge(now, c.flow, size)
+				total, c.sent = total+size, c.sent+size
+				c.wants = max(c.wants, t-100*time.Millisecond) + delayOf(size/c.demand*(0.5+random.Float64()))
+				c.muted, c.wakeAt = true, t
+			}
+			if c.muted && t >= c.wakeAt {
+				delay := pace.Delay(now, c.flow)
+				c.muted, c.wakeAt = delay > 0, t+min(delay, ReportInterval)
+			}
+		}
+		if t == simEvent && s.outage > 0 {
+			allocator = new(Allocator)
+		}
+		for i := range gateways {
+			switch g := &gateways[i]; {
+			case s.kill && i == 0 && t >= simEvent:
+			case !g.inFlight && t >= g.reportAt:
+				g.usage, g.inFlight, g.reportAt, g.arrival = nil, true, t+ReportInterval, t+upTo(3*time.Millisecond)
+				if u, ok := g.pace.Report(now); ok {
+					g.usage = []Usage{u}
+				}
+				if s.lossy && random.Float64() < 0.2 {
+					g.arrival += upTo(time.Second)
+				}
+			case g.inFlight && t >= g.arrival:
+				g.inFlight = false
+				g.pace.SetShare(now, g.grant.SteadyShare)
+				if t >= simEvent && t < simEvent+s.outage || s.lossy && random.Float64() < 0.05 {
+					continue
+				}
+				if grants, learning := allocator.Report(now, int32(i), g.usage); !learning {
+					g.grant = append(grants, free)[0]
+					g.pace.SetShare(now, g.grant.Share)
+				}
+				if g.grant == free {
+					g.pace.SplitEvenly(now, s.gateways)
+				}
+			}
+		}
+	}
+	return samples, clients
+}
+
+// worstError is the largest relative deviation from a rate over any window between from and to.
+func worstError(samples []float64, rate float64, from, to, window time.Duration) (worst float64) {
+	for t := from; t+window <= to; t += simSample {
+		if e := (samples[(t+window)/simSample]-samples[t/simSample])/window.Seconds()/rate - 1; math.Abs(e) > math.Abs(worst) {
+			worst = e
+		}
+	}
+	return worst
+}
+
+func evenly(client, gateways int) int { return client % gateways }
+func onFirst(int, int) int            { return 0 }
+func onSecond(int, int) int           { return 1 }
+func offFirst(client, n int) int      { return 1 + client%(n-1) }
+func tenToOne(client, _ int) int      { return client / 10 }
+func skewed(client, gateways int) int {
+	if client < 36 {
+		return 0
+	}
+	return offFirst(client, gateways)
+}
+
+func TestClusterLimit(t *testing.T) {
+	for _, s := range []scenario{
+		{name: "skewed", gateways: 20, place: skewed, tolerance: 0.03},
+		{name: "all on one", gateways: 10, place: onFirst, tolerance: 0.03},
+		{name: "one client", gateways: 10, clients: 1, size: 0.07, place: onFirst, tolerance: 0.03},
+		{name: "bursts", gateways: 20, place: skewed, bursts: true, demand: 4, tolerance: 0.03},
+		{name: "lossy", gateways: 20, place: skewed, lossy: true, tolerance: 0.03},
+		{name: "all move", gateways: 10, place: onFirst, move: onSecond, tolerance: 0.06},
+		{name: "busiest dies", gateways: 5, place: skewed, move: offFirst, kill: true, tolerance: 0.06},
+		{name: "one joins", gateways: 2, place: onFirst, move: evenly, tolerance: 0.06},
+		{name: "all start", gateways: 10, place: evenly, start: true, demand: 3, tolerance: 0.06},
+		{name: "failover", gateways: 20, place: skewed, outage: time.Second, tolerance: 0.03},
+		{name: "outage and move", gateways: 10, place: onFirst, move: offFirst, outage: time.Minute, tolerance: 0.06},
+		{name: "below the limit", gateways: 20, place: skewed, demand: 0.8, tolerance: 0.04},
+		{name: "greedy", gateways: 3, clients: 11, place: tenToOne, size: 0.016, demand: 100, start: true, tolerance: 0.06},
+		{name: "greedy, spread", gateways: 6, clients: 12, place: evenly, size: 0.016, demand: 100, start: true, tolerance: 0.06},
+		{name: "huge requests, spread", gateways: 3, clients: 12, place: evenly, size: 0.95, demand: 100, window: 30 * time.Second, tolerance: 0.1},
+		{name: "huge requests", gateways: 3, clients: 11, place: tenToOne, size: 0.95, demand: 100, window: 30 * time.Second, tolerance: 0.09},
+	} {
+		t.Run(s.name, func(t *testing.T) {
+			for seed := range uint64(5) {
+				samples, _ := s.run(seed)
+				from, rate := 20*time.Second+s.window/2, min(1, cmp.Or(s.demand, 1))
+				if s.start {
+					from = simEvent
+				}
+				worst := worstError(samples, rate, from, simEnd, cmp.Or(s.window, 10*time.Second))
+				settled := worstError(samples, rate, simEvent+4*time.Second, simEvent+10*time.Second, 2*time.Second)
+				t.Logf("seed %d: worst %+.1f %%, settled %+.1f %%", seed, 100*worst, 100*settled)
+				if math.Abs(worst) > s.tolerance {
+					t.Errorf("seed %d: the total is off by %.3f, want at most %v", seed, worst, s.tolerance)
+				}
+				if (s.start || s.move != nil) && math.Abs(settled) > 0.1 {
+					t.Errorf("seed %d: 4 s after the change the total is off by %.3f, want at most 0.1", seed, settled)
+				}
+			}
+		})
+	}
+}
+
+func TestClusterLimitIsFairAcrossGateways(t *testing.T) {
+	samples, clients := scenario{gateways: 3, clients: 11, place: tenToOne, demand: 1000}.run(1)
+	want := samples[len(samples)-1] / 11
+	for i, c := range clients {
+		if math.Abs(c.sent/want-1) > 0.1 {
+			t.Errorf("client %d on gateway %d sent %.2f, want %.2f", i, c.gateway, c.sent, want)
+		}
+	}
+}
+
+func BenchmarkAllocator10000Limits(b *testing.B) {
+	usage := make([]Usage, 10_000)
+	for i := range usage {
+		usage[i] = Usage{ID: uint64(i), Active: 2, Saturated: 2, Rate: 0.05}
+	}
+	var a Allocator
+	now := time.Unix(1e9, 0)
+	for i := int32(0); b.Loop(); i++ {
+		now = now.Add(ReportInterval / 20)
+		a.Report(now, i%20, usage)
+	}
+}

@@ -1,0 +1,57 @@
+package ratelimit
+
+import "time"
+
+// Window shares a rate among flows, first come, first served. It is not safe for concurrent use.
+//
+// It starts to delay when Kafka's sampled window does, and by as much: usage/rate - max(Span, elapsed). Unlike Kafka's it does
+// not forget usage while the flows stay busy, so they settle at the rate instead of bursting once per window.
+type Window struct {
+	// Span is how much of the rate may be used in advance after a pause.
+	Span time.Duration
+
+	perSecond     float64
+	charged, paid float64
+	asOf          time.Time
+	busySince     time.Time
+	delayed       bool
+}
+
+func (w *Window) advance(now time.Time) {
+	if !now.After(w.asOf) {
+		return
+	}
+	w.paid += w.perSecond * now.Sub(w.asOf).Seconds()
+	w.asOf = now
+	// Delayed flows catch up after a short stall; only a real pause earns them another advance.
+	if unused := w.paid - w.charged; unused >= 0 && (!w.delayed || unused >= w.perSecond*w.Span.Seconds()/2) {
+		w.paid, w.busySince, w.delayed = w.charged, now, false
+	}
+}
+
+// SetRate sets a positive rate. A higher one shortens the current delays; a lower one does not lengthen them.
+func (w *Window) SetRate(now time.Time, perSecond float64) {
+	w.advance(now)
+	if perSecond < w.perSecond {
+		w.paid = w.charged - (w.charged-w.paid)*perSecond/w.perSecond
+	}
+	w.perSecond = perSecond
+}
+
+// Charge records that a flow has used n.
+func (w *Window) Charge(now time.Time, f *Flow, n float64) {
+	w.advance(now)
+	w.charged += n
+	f.finish = w.charged - w.perSecond*max(0, w.Span-w.asOf.Sub(w.busySince)).Seconds()
+	w.delayed = w.delayed || f.finish > w.paid
+}
+
+// Delay returns how long a flow must still wait, at most an hour.
+func (w *Window) Delay(now time.Time, f *Flow) time.Duration {
+	w.advance(now)
+	return delayOf((f.finish - w.paid) / w.perSecond)
+}
+
+func delayOf(seconds float64) time.Duration {
+	return time.Duration(min(max(seconds, 0), maxDelay.Seconds()) * float64(time.Second))
+}
