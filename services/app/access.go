@@ -26,6 +26,7 @@ var callers = map[string][]mtls.Role{
 	controllerv1.Controller_FollowMetadata_FullMethodName:   mtls.Services(),
 	controllerv1.Controller_RegisterService_FullMethodName:  {mtls.Gateway, mtls.Coordinator, mtls.Tiering},
 	controllerv1.Controller_ServiceHeartbeat_FullMethodName: {mtls.Gateway, mtls.Coordinator, mtls.Tiering},
+	controllerv1.Controller_ReportQuotas_FullMethodName:     {mtls.Gateway},
 	controllerv1.Controller_JoinQuorum_FullMethodName:       {mtls.Controller},
 	controllerv1.Controller_RaiseEpochs_FullMethodName:      {mtls.Controller},
 

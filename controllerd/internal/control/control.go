@@ -62,8 +62,9 @@ type Manager struct {
 	image *metadata.Image
 	next  int64
 
-	sessions map[memberKey]*session
-	tokens   tokenIndex
+	sessions  map[memberKey]*session
+	tokens    tokenIndex
+	mutations mutationQuotas
 	// similar are the topics by their names with dots as underscores: those two collide in metric names. Only names with
 	// either are in it.
 	similar     map[string][]string
@@ -105,6 +106,7 @@ func (m *Manager) Reset(image *metadata.Image, next int64, now time.Time) {
 	m.shardsChanged = true
 	m.resetSessions()
 	m.resetTokens()
+	m.mutations.reset()
 }
 
 // At sets the time of what is decided next.

@@ -48,6 +48,9 @@ func (m *Manager) DeleteTopics(req *kmsg.DeleteTopicsRequest) Decision {
 	for _, t := range m.resolveDeletions(wanted, add) {
 		name := t.Name
 		err := m.checkDeletable(t)
+		if err == nil {
+			err = m.chargeMutation(name, len(t.Partitions))
+		}
 		if add(&name, t.ID, err); err != nil {
 			continue
 		}
@@ -199,6 +202,9 @@ func (m *Manager) createPartitions(req *kmsg.CreatePartitionsRequestTopic, grant
 		records = append(records, p.Record(t.ID, index))
 	}
 	if err := m.growTenant(granted, t.Name, tenantSize{partitions: int64(additional)}); err != nil {
+		return nil, err
+	}
+	if err := m.chargeMutation(t.Name, additional); err != nil {
 		return nil, err
 	}
 	return records, nil

@@ -145,6 +145,9 @@ func (m *Manager) createTopic(t *kmsg.CreateTopicsRequestTopic, granted tenantSi
 	if err := m.growTenant(granted, t.Topic, tenantSize{1, int64(len(partitions))}); err != nil {
 		return result, nil, err
 	}
+	if err := m.chargeMutation(t.Topic, len(partitions)); err != nil {
+		return result, nil, err
+	}
 	records := make([]metarecord.Record, 0, 1+len(configs)+len(partitions))
 	records = append(records, &metarecord.TopicRecord{Name: t.Topic, TopicID: id})
 	for _, name := range slices.Sorted(maps.Keys(configs)) {

@@ -50,6 +50,7 @@ func table() map[kmsg.Key]route {
 		kmsg.IncrementalAlterConfigs:      {},
 		kmsg.AlterPartitionAssignments:    {},
 		kmsg.ListPartitionReassignments:   {},
+		kmsg.AlterClientQuotas:            {},
 		kmsg.Vote:                         {answer: here((*Listener).vote)},
 		kmsg.BeginQuorumEpoch:             {answer: here((*Listener).beginQuorumEpoch)},
 		kmsg.EndQuorumEpoch:               {answer: here((*Listener).endQuorumEpoch)},

@@ -35,7 +35,8 @@ type Server struct {
 	Follow     *feed.Server
 	Log        metalog.Log
 
-	joiners joiners
+	joiners   joiners
+	allocator allocator
 	// changing is held by a change of the voters.
 	changing sync.Mutex
 }
@@ -51,10 +52,12 @@ func (s *Server) Handle(ctx context.Context, envelope *commonv1.Envelope) (*comm
 		return s.describe(ctx, func(state feed.State) kmsg.Response { return s.describeQuorum(ctx, r, state) })
 	case *kmsg.DescribeClusterRequest:
 		return s.describe(ctx, func(state feed.State) kmsg.Response { return DescribeCluster(r, state) })
+	case *kmsg.AlterClientQuotasRequest:
+		return s.alterClientQuotas(ctx, r)
 	case *kmsg.AddRaftVoterRequest, *kmsg.RemoveRaftVoterRequest, *kmsg.UpdateRaftVoterRequest:
 		return s.changeVoters(ctx, r)
 	}
-	answer, err := s.Controller.Do(ctx, maxWait(req), func(m *control.Manager) (control.Decision, error) {
+	answer, err := s.Controller.Do(ctx, maxWait(req), metered(envelope, req, func(m *control.Manager) (control.Decision, error) {
 		if h, ok := req.(*kmsg.BrokerHeartbeatRequest); ok && h.WantShutdown {
 			s.noteApplied(m)
 		}
@@ -63,7 +66,7 @@ func (s *Server) Handle(ctx context.Context, envelope *commonv1.Envelope) (*comm
 			return d, errcode.UnsupportedVersion.Errorf("a controller does not answer %s", kmsg.NameForKey(req.Key()))
 		}
 		return d, nil
-	})
+	}))
 	if err != nil {
 		return nil, err
 	}

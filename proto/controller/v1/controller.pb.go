@@ -1279,6 +1279,289 @@ func (*RaiseEpochsResponse) Descriptor() ([]byte, []int) {
 	return file_controller_v1_controller_proto_rawDescGZIP(), []int{17}
 }
 
+type ReportQuotasRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	GatewayId int32                  `protobuf:"varint,1,opt,name=gateway_id,json=gatewayId,proto3" json:"gateway_id,omitempty"`
+	// The limits with recent traffic at this gateway.
+	Usage         []*QuotaUsage `protobuf:"bytes,2,rep,name=usage,proto3" json:"usage,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportQuotasRequest) Reset() {
+	*x = ReportQuotasRequest{}
+	mi := &file_controller_v1_controller_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportQuotasRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportQuotasRequest) ProtoMessage() {}
+
+func (x *ReportQuotasRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_v1_controller_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportQuotasRequest.ProtoReflect.Descriptor instead.
+func (*ReportQuotasRequest) Descriptor() ([]byte, []int) {
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *ReportQuotasRequest) GetGatewayId() int32 {
+	if x != nil {
+		return x.GatewayId
+	}
+	return 0
+}
+
+func (x *ReportQuotasRequest) GetUsage() []*QuotaUsage {
+	if x != nil {
+		return x.Usage
+	}
+	return nil
+}
+
+// Amounts are in seconds' worth of the limit, rates in multiples of it.
+type QuotaUsage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A hash of the limit's name; opaque to the controller.
+	Id uint64 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`
+	// Cumulative usage, and its growth since the last report.
+	Total  float64 `protobuf:"fixed64,2,opt,name=total,proto3" json:"total,omitempty"`
+	Recent float32 `protobuf:"fixed32,3,opt,name=recent,proto3" json:"recent,omitempty"`
+	// Usage for which connections are still waiting.
+	Unpaid float32 `protobuf:"fixed32,4,opt,name=unpaid,proto3" json:"unpaid,omitempty"`
+	// Connections with traffic, and those among them that would use a larger share.
+	Active          uint32  `protobuf:"varint,5,opt,name=active,proto3" json:"active,omitempty"`
+	Saturated       uint32  `protobuf:"varint,6,opt,name=saturated,proto3" json:"saturated,omitempty"`
+	Rate            float32 `protobuf:"fixed32,7,opt,name=rate,proto3" json:"rate,omitempty"`
+	UnsaturatedRate float32 `protobuf:"fixed32,8,opt,name=unsaturated_rate,json=unsaturatedRate,proto3" json:"unsaturated_rate,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *QuotaUsage) Reset() {
+	*x = QuotaUsage{}
+	mi := &file_controller_v1_controller_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QuotaUsage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QuotaUsage) ProtoMessage() {}
+
+func (x *QuotaUsage) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_v1_controller_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QuotaUsage.ProtoReflect.Descriptor instead.
+func (*QuotaUsage) Descriptor() ([]byte, []int) {
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *QuotaUsage) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *QuotaUsage) GetTotal() float64 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
+}
+
+func (x *QuotaUsage) GetRecent() float32 {
+	if x != nil {
+		return x.Recent
+	}
+	return 0
+}
+
+func (x *QuotaUsage) GetUnpaid() float32 {
+	if x != nil {
+		return x.Unpaid
+	}
+	return 0
+}
+
+func (x *QuotaUsage) GetActive() uint32 {
+	if x != nil {
+		return x.Active
+	}
+	return 0
+}
+
+func (x *QuotaUsage) GetSaturated() uint32 {
+	if x != nil {
+		return x.Saturated
+	}
+	return 0
+}
+
+func (x *QuotaUsage) GetRate() float32 {
+	if x != nil {
+		return x.Rate
+	}
+	return 0
+}
+
+func (x *QuotaUsage) GetUnsaturatedRate() float32 {
+	if x != nil {
+		return x.UnsaturatedRate
+	}
+	return 0
+}
+
+type ReportQuotasResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The controller has not heard from all gateways yet; the previous grants stay.
+	Learning bool `protobuf:"varint,1,opt,name=learning,proto3" json:"learning,omitempty"`
+	// The reported limits, and all others with a share below 1.
+	Grants        []*QuotaGrant `protobuf:"bytes,2,rep,name=grants,proto3" json:"grants,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportQuotasResponse) Reset() {
+	*x = ReportQuotasResponse{}
+	mi := &file_controller_v1_controller_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportQuotasResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportQuotasResponse) ProtoMessage() {}
+
+func (x *ReportQuotasResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_v1_controller_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportQuotasResponse.ProtoReflect.Descriptor instead.
+func (*ReportQuotasResponse) Descriptor() ([]byte, []int) {
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *ReportQuotasResponse) GetLearning() bool {
+	if x != nil {
+		return x.Learning
+	}
+	return false
+}
+
+func (x *ReportQuotasResponse) GetGrants() []*QuotaGrant {
+	if x != nil {
+		return x.Grants
+	}
+	return nil
+}
+
+type QuotaGrant struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    uint64                 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`
+	// The part of the limit that each connection may use.
+	Share float32 `protobuf:"fixed32,2,opt,name=share,proto3" json:"share,omitempty"`
+	// The usage at all gateways, as a multiple of the limit.
+	Rate float32 `protobuf:"fixed32,3,opt,name=rate,proto3" json:"rate,omitempty"`
+	// The recent mean of share, to use while there are no new grants.
+	SteadyShare   float32 `protobuf:"fixed32,4,opt,name=steady_share,json=steadyShare,proto3" json:"steady_share,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QuotaGrant) Reset() {
+	*x = QuotaGrant{}
+	mi := &file_controller_v1_controller_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QuotaGrant) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QuotaGrant) ProtoMessage() {}
+
+func (x *QuotaGrant) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_v1_controller_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QuotaGrant.ProtoReflect.Descriptor instead.
+func (*QuotaGrant) Descriptor() ([]byte, []int) {
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *QuotaGrant) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *QuotaGrant) GetShare() float32 {
+	if x != nil {
+		return x.Share
+	}
+	return 0
+}
+
+func (x *QuotaGrant) GetRate() float32 {
+	if x != nil {
+		return x.Rate
+	}
+	return 0
+}
+
+func (x *QuotaGrant) GetSteadyShare() float32 {
+	if x != nil {
+		return x.SteadyShare
+	}
+	return 0
+}
+
 var File_controller_v1_controller_proto protoreflect.FileDescriptor
 
 const file_controller_v1_controller_proto_rawDesc = "" +
@@ -1369,14 +1652,37 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
 	"\x0equorum_address\x18\x02 \x01(\tR\rquorumAddress\"\x14\n" +
 	"\x12RaiseEpochsRequest\"\x15\n" +
-	"\x13RaiseEpochsResponse*\xb4\x01\n" +
+	"\x13RaiseEpochsResponse\"n\n" +
+	"\x13ReportQuotasRequest\x12\x1d\n" +
+	"\n" +
+	"gateway_id\x18\x01 \x01(\x05R\tgatewayId\x128\n" +
+	"\x05usage\x18\x02 \x03(\v2\".chancery.controller.v1.QuotaUsageR\x05usage\"\xd7\x01\n" +
+	"\n" +
+	"QuotaUsage\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x14\n" +
+	"\x05total\x18\x02 \x01(\x01R\x05total\x12\x16\n" +
+	"\x06recent\x18\x03 \x01(\x02R\x06recent\x12\x16\n" +
+	"\x06unpaid\x18\x04 \x01(\x02R\x06unpaid\x12\x16\n" +
+	"\x06active\x18\x05 \x01(\rR\x06active\x12\x1c\n" +
+	"\tsaturated\x18\x06 \x01(\rR\tsaturated\x12\x12\n" +
+	"\x04rate\x18\a \x01(\x02R\x04rate\x12)\n" +
+	"\x10unsaturated_rate\x18\b \x01(\x02R\x0funsaturatedRate\"n\n" +
+	"\x14ReportQuotasResponse\x12\x1a\n" +
+	"\blearning\x18\x01 \x01(\bR\blearning\x12:\n" +
+	"\x06grants\x18\x02 \x03(\v2\".chancery.controller.v1.QuotaGrantR\x06grants\"i\n" +
+	"\n" +
+	"QuotaGrant\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x14\n" +
+	"\x05share\x18\x02 \x01(\x02R\x05share\x12\x12\n" +
+	"\x04rate\x18\x03 \x01(\x02R\x04rate\x12!\n" +
+	"\fsteady_share\x18\x04 \x01(\x02R\vsteadyShare*\xb4\x01\n" +
 	"\vServiceKind\x12\x1c\n" +
 	"\x18SERVICE_KIND_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14SERVICE_KIND_GATEWAY\x10\x01\x12\x1c\n" +
 	"\x18SERVICE_KIND_COORDINATOR\x10\x02\x12\x18\n" +
 	"\x14SERVICE_KIND_TIERING\x10\x03\x12\x18\n" +
 	"\x14SERVICE_KIND_STORAGE\x10\x04\x12\x1b\n" +
-	"\x17SERVICE_KIND_CONTROLLER\x10\x052\x84\x05\n" +
+	"\x17SERVICE_KIND_CONTROLLER\x10\x052\xef\x05\n" +
 	"\n" +
 	"Controller\x12I\n" +
 	"\x06Handle\x12\x1c.chancery.common.v1.Envelope\x1a!.chancery.common.v1.EnvelopeReply\x12r\n" +
@@ -1384,7 +1690,8 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\x10ServiceHeartbeat\x12/.chancery.controller.v1.ServiceHeartbeatRequest\x1a0.chancery.controller.v1.ServiceHeartbeatResponse\x12s\n" +
 	"\x0eFollowMetadata\x12-.chancery.controller.v1.FollowMetadataRequest\x1a..chancery.controller.v1.FollowMetadataResponse(\x010\x01\x12c\n" +
 	"\n" +
-	"JoinQuorum\x12).chancery.controller.v1.JoinQuorumRequest\x1a*.chancery.controller.v1.JoinQuorumResponse\x12f\n" +
+	"JoinQuorum\x12).chancery.controller.v1.JoinQuorumRequest\x1a*.chancery.controller.v1.JoinQuorumResponse\x12i\n" +
+	"\fReportQuotas\x12+.chancery.controller.v1.ReportQuotasRequest\x1a,.chancery.controller.v1.ReportQuotasResponse\x12f\n" +
 	"\vRaiseEpochs\x12*.chancery.controller.v1.RaiseEpochsRequest\x1a+.chancery.controller.v1.RaiseEpochsResponseB@Z>chancery.example/chancery.git/proto/controller/v1;controllerv1b\x06proto3"
 
 var (
@@ -1400,7 +1707,7 @@ func file_controller_v1_controller_proto_rawDescGZIP() []byte {
 }
 
 var file_controller_v1_controller_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_controller_v1_controller_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_controller_v1_controller_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_controller_v1_controller_proto_goTypes = []any{
 	(ServiceKind)(0),                 // 0: chancery.controller.v1.ServiceKind
 	(*Endpoint)(nil),                 // 1: chancery.controller.v1.Endpoint
@@ -1421,8 +1728,12 @@ var file_controller_v1_controller_proto_goTypes = []any{
 	(*QuorumMember)(nil),             // 16: chancery.controller.v1.QuorumMember
 	(*RaiseEpochsRequest)(nil),       // 17: chancery.controller.v1.RaiseEpochsRequest
 	(*RaiseEpochsResponse)(nil),      // 18: chancery.controller.v1.RaiseEpochsResponse
-	(*v1.Envelope)(nil),              // 19: chancery.common.v1.Envelope
-	(*v1.EnvelopeReply)(nil),         // 20: chancery.common.v1.EnvelopeReply
+	(*ReportQuotasRequest)(nil),      // 19: chancery.controller.v1.ReportQuotasRequest
+	(*QuotaUsage)(nil),               // 20: chancery.controller.v1.QuotaUsage
+	(*ReportQuotasResponse)(nil),     // 21: chancery.controller.v1.ReportQuotasResponse
+	(*QuotaGrant)(nil),               // 22: chancery.controller.v1.QuotaGrant
+	(*v1.Envelope)(nil),              // 23: chancery.common.v1.Envelope
+	(*v1.EnvelopeReply)(nil),         // 24: chancery.common.v1.EnvelopeReply
 }
 var file_controller_v1_controller_proto_depIdxs = []int32{
 	0,  // 0: chancery.controller.v1.RegisterServiceRequest.kind:type_name -> chancery.controller.v1.ServiceKind
@@ -1437,23 +1748,27 @@ var file_controller_v1_controller_proto_depIdxs = []int32{
 	12, // 9: chancery.controller.v1.FollowMetadataResponse.batch:type_name -> chancery.controller.v1.Batch
 	13, // 10: chancery.controller.v1.FollowMetadataResponse.heartbeat:type_name -> chancery.controller.v1.Heartbeat
 	16, // 11: chancery.controller.v1.JoinQuorumResponse.members:type_name -> chancery.controller.v1.QuorumMember
-	19, // 12: chancery.controller.v1.Controller.Handle:input_type -> chancery.common.v1.Envelope
-	2,  // 13: chancery.controller.v1.Controller.RegisterService:input_type -> chancery.controller.v1.RegisterServiceRequest
-	4,  // 14: chancery.controller.v1.Controller.ServiceHeartbeat:input_type -> chancery.controller.v1.ServiceHeartbeatRequest
-	6,  // 15: chancery.controller.v1.Controller.FollowMetadata:input_type -> chancery.controller.v1.FollowMetadataRequest
-	14, // 16: chancery.controller.v1.Controller.JoinQuorum:input_type -> chancery.controller.v1.JoinQuorumRequest
-	17, // 17: chancery.controller.v1.Controller.RaiseEpochs:input_type -> chancery.controller.v1.RaiseEpochsRequest
-	20, // 18: chancery.controller.v1.Controller.Handle:output_type -> chancery.common.v1.EnvelopeReply
-	3,  // 19: chancery.controller.v1.Controller.RegisterService:output_type -> chancery.controller.v1.RegisterServiceResponse
-	5,  // 20: chancery.controller.v1.Controller.ServiceHeartbeat:output_type -> chancery.controller.v1.ServiceHeartbeatResponse
-	8,  // 21: chancery.controller.v1.Controller.FollowMetadata:output_type -> chancery.controller.v1.FollowMetadataResponse
-	15, // 22: chancery.controller.v1.Controller.JoinQuorum:output_type -> chancery.controller.v1.JoinQuorumResponse
-	18, // 23: chancery.controller.v1.Controller.RaiseEpochs:output_type -> chancery.controller.v1.RaiseEpochsResponse
-	18, // [18:24] is the sub-list for method output_type
-	12, // [12:18] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	20, // 12: chancery.controller.v1.ReportQuotasRequest.usage:type_name -> chancery.controller.v1.QuotaUsage
+	22, // 13: chancery.controller.v1.ReportQuotasResponse.grants:type_name -> chancery.controller.v1.QuotaGrant
+	23, // 14: chancery.controller.v1.Controller.Handle:input_type -> chancery.common.v1.Envelope
+	2,  // 15: chancery.controller.v1.Controller.RegisterService:input_type -> chancery.controller.v1.RegisterServiceRequest
+	4,  // 16: chancery.controller.v1.Controller.ServiceHeartbeat:input_type -> chancery.controller.v1.ServiceHeartbeatRequest
+	6,  // 17: chancery.controller.v1.Controller.FollowMetadata:input_type -> chancery.controller.v1.FollowMetadataRequest
+	14, // 18: chancery.controller.v1.Controller.JoinQuorum:input_type -> chancery.controller.v1.JoinQuorumRequest
+	19, // 19: chancery.controller.v1.Controller.ReportQuotas:input_type -> chancery.controller.v1.ReportQuotasRequest
+	17, // 20: chancery.controller.v1.Controller.RaiseEpochs:input_type -> chancery.controller.v1.RaiseEpochsRequest
+	24, // 21: chancery.controller.v1.Controller.Handle:output_type -> chancery.common.v1.EnvelopeReply
+	3,  // 22: chancery.controller.v1.Controller.RegisterService:output_type -> chancery.controller.v1.RegisterServiceResponse
+	5,  // 23: chancery.controller.v1.Controller.ServiceHeartbeat:output_type -> chancery.controller.v1.ServiceHeartbeatResponse
+	8,  // 24: chancery.controller.v1.Controller.FollowMetadata:output_type -> chancery.controller.v1.FollowMetadataResponse
+	15, // 25: chancery.controller.v1.Controller.JoinQuorum:output_type -> chancery.controller.v1.JoinQuorumResponse
+	21, // 26: chancery.controller.v1.Controller.ReportQuotas:output_type -> chancery.controller.v1.ReportQuotasResponse
+	18, // 27: chancery.controller.v1.Controller.RaiseEpochs:output_type -> chancery.controller.v1.RaiseEpochsResponse
+	21, // [21:28] is the sub-list for method output_type
+	14, // [14:21] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_controller_v1_controller_proto_init() }
@@ -1474,7 +1789,7 @@ func file_controller_v1_controller_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_controller_v1_controller_proto_rawDesc), len(file_controller_v1_controller_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   18,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -27,6 +27,7 @@ const (
 	Controller_ServiceHeartbeat_FullMethodName = "/chancery.controller.v1.Controller/ServiceHeartbeat"
 	Controller_FollowMetadata_FullMethodName   = "/chancery.controller.v1.Controller/FollowMetadata"
 	Controller_JoinQuorum_FullMethodName       = "/chancery.controller.v1.Controller/JoinQuorum"
+	Controller_ReportQuotas_FullMethodName     = "/chancery.controller.v1.Controller/ReportQuotas"
 	Controller_RaiseEpochs_FullMethodName      = "/chancery.controller.v1.Controller/RaiseEpochs"
 )
 
@@ -50,6 +51,8 @@ type ControllerClient interface {
 	FollowMetadata(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[FollowMetadataRequest, FollowMetadataResponse], error)
 	// JoinQuorum announces a candidate voter. The candidate polls; once it is admitted, the response lists the members.
 	JoinQuorum(ctx context.Context, in *JoinQuorumRequest, opts ...grpc.CallOption) (*JoinQuorumResponse, error)
+	// ReportQuotas exchanges a gateway's usage of cluster-wide limits for their current shares. Nothing is stored.
+	ReportQuotas(ctx context.Context, in *ReportQuotasRequest, opts ...grpc.CallOption) (*ReportQuotasResponse, error)
 	// RaiseEpochs moves leader epochs, shard epochs and producer ids past any that were issued before the metadata was restored
 	// from a backup. Repeating it is harmless.
 	RaiseEpochs(ctx context.Context, in *RaiseEpochsRequest, opts ...grpc.CallOption) (*RaiseEpochsResponse, error)
@@ -116,6 +119,16 @@ func (c *controllerClient) JoinQuorum(ctx context.Context, in *JoinQuorumRequest
 	return out, nil
 }
 
+func (c *controllerClient) ReportQuotas(ctx context.Context, in *ReportQuotasRequest, opts ...grpc.CallOption) (*ReportQuotasResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReportQuotasResponse)
+	err := c.cc.Invoke(ctx, Controller_ReportQuotas_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *controllerClient) RaiseEpochs(ctx context.Context, in *RaiseEpochsRequest, opts ...grpc.CallOption) (*RaiseEpochsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RaiseEpochsResponse)
@@ -146,6 +159,8 @@ type ControllerServer interface {
 	FollowMetadata(grpc.BidiStreamingServer[FollowMetadataRequest, FollowMetadataResponse]) error
 	// JoinQuorum announces a candidate voter. The candidate polls; once it is admitted, the response lists the members.
 	JoinQuorum(context.Context, *JoinQuorumRequest) (*JoinQuorumResponse, error)
+	// ReportQuotas exchanges a gateway's usage of cluster-wide limits for their current shares. Nothing is stored.
+	ReportQuotas(context.Context, *ReportQuotasRequest) (*ReportQuotasResponse, error)
 	// RaiseEpochs moves leader epochs, shard epochs and producer ids past any that were issued before the metadata was restored
 	// from a backup. Repeating it is harmless.
 	RaiseEpochs(context.Context, *RaiseEpochsRequest) (*RaiseEpochsResponse, error)
@@ -173,6 +188,9 @@ func (UnimplementedControllerServer) FollowMetadata(grpc.BidiStreamingServer[Fol
 }
 func (UnimplementedControllerServer) JoinQuorum(context.Context, *JoinQuorumRequest) (*JoinQuorumResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method JoinQuorum not implemented")
+}
+func (UnimplementedControllerServer) ReportQuotas(context.Context, *ReportQuotasRequest) (*ReportQuotasResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReportQuotas not implemented")
 }
 func (UnimplementedControllerServer) RaiseEpochs(context.Context, *RaiseEpochsRequest) (*RaiseEpochsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RaiseEpochs not implemented")
@@ -277,6 +295,24 @@ func _Controller_JoinQuorum_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Controller_ReportQuotas_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReportQuotasRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ControllerServer).ReportQuotas(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Controller_ReportQuotas_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ControllerServer).ReportQuotas(ctx, req.(*ReportQuotasRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Controller_RaiseEpochs_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(RaiseEpochsRequest)
 	if err := dec(in); err != nil {
@@ -317,6 +353,10 @@ var Controller_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "JoinQuorum",
 			Handler:    _Controller_JoinQuorum_Handler,
+		},
+		{
+			MethodName: "ReportQuotas",
+			Handler:    _Controller_ReportQuotas_Handler,
 		},
 		{
 			MethodName: "RaiseEpochs",

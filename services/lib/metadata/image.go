@@ -221,6 +221,8 @@ type Reader interface {
 
 	ScramCredential(user string, mechanism int8) *metarecord.UserScramCredentialRecord
 	ScramCredentials() iter.Seq2[ScramID, *metarecord.UserScramCredentialRecord]
+	ClientQuota(e QuotaEntity) map[string]float64
+	SameClientQuotas(other Reader) bool
 	ClientQuotas() iter.Seq2[QuotaEntity, map[string]float64]
 	DelegationToken(id string) *metarecord.DelegationTokenRecord
 	DelegationTokens() iter.Seq2[string, *metarecord.DelegationTokenRecord]

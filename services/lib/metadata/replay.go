@@ -289,7 +289,7 @@ func (d *Delta) replaySecurity(r metarecord.Record) error {
 }
 
 func (d *Delta) replayClientQuota(r *metarecord.ClientQuotaRecord) error {
-	entity, err := quotaEntity(r.Entity)
+	entity, err := QuotaEntityOf(r.Entity)
 	if err != nil {
 		return err
 	}
@@ -322,7 +322,8 @@ const (
 	quotaIP       = "ip"
 )
 
-func quotaEntity(parts []metarecord.QuotaEntity) (QuotaEntity, error) {
+// QuotaEntityOf is the inverse of Parts.
+func QuotaEntityOf(parts []metarecord.QuotaEntity) (QuotaEntity, error) {
 	var e QuotaEntity
 	for _, p := range parts {
 		name := QuotaName{Set: true, Default: p.Name == nil}

@@ -171,7 +171,7 @@ func (i *Image) quotaRecords() iter.Seq[metarecord.Record] {
 		for _, e := range entities {
 			quotas := i.ClientQuota(e)
 			for _, key := range slices.Sorted(maps.Keys(quotas)) {
-				if !yield(&metarecord.ClientQuotaRecord{Entity: e.parts(), Key: key, Value: quotas[key]}) {
+				if !yield(&metarecord.ClientQuotaRecord{Entity: e.Parts(), Key: key, Value: quotas[key]}) {
 					return
 				}
 			}
@@ -196,7 +196,8 @@ func compareEntities(a, b QuotaEntity) int {
 }
 
 // parts returns the entity as records and requests have it.
-func (e QuotaEntity) parts() []metarecord.QuotaEntity {
+// Parts returns the entity as a record holds it.
+func (e QuotaEntity) Parts() []metarecord.QuotaEntity {
 	var parts []metarecord.QuotaEntity
 	add := func(kind string, n QuotaName) {
 		if !n.Set {

@@ -268,8 +268,17 @@ func (i *Image) DelegationTokens() iter.Seq2[string, *metarecord.DelegationToken
 
 // ClientQuota returns the quotas of an entity by their keys; nil when there are none.
 func (i *Image) ClientQuota(e QuotaEntity) map[string]float64 {
+	if i.quotas.size == 0 {
+		return nil
+	}
 	q, _ := i.quotas.get(e)
 	return q
+}
+
+// SameClientQuotas reports in constant time whether two images share their quotas. Equal quotas may still report false.
+func (i *Image) SameClientQuotas(other Reader) bool {
+	o, ok := other.(*Image)
+	return ok && i.quotas.shards == o.quotas.shards
 }
 
 // ClientQuotas are the quotas of all entities, in no order.

@@ -111,6 +111,15 @@ func (c *Client) Handle(ctx context.Context, envelope *commonv1.Envelope) (*comm
 	return reply, err
 }
 
+// ReportQuotas sends a gateway's usage of cluster-wide limits to the active controller.
+func (c *Client) ReportQuotas(ctx context.Context, req *controllerv1.ReportQuotasRequest) (resp *controllerv1.ReportQuotasResponse, err error) {
+	err = c.call(ctx, true, func(ctx context.Context, cc controllerv1.ControllerClient) (err error) {
+		resp, err = cc.ReportQuotas(ctx, req)
+		return err
+	})
+	return resp, err
+}
+
 // JoinQuorum asks the active controller to let a controller be a voter.
 func (c *Client) JoinQuorum(ctx context.Context, req *controllerv1.JoinQuorumRequest) (*controllerv1.JoinQuorumResponse, error) {
 	var resp *controllerv1.JoinQuorumResponse

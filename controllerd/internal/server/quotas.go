@@ -1,0 +1,82 @@
+package server
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/lib/clientquota"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/ratelimit"
+
+	"chancery.example/chancery.git/controllerd/internal/control"
+)
+
+// allocator runs beside the controller's loop, so reports never wait for the metadata log.
+type allocator struct {
+	sync.Mutex
+	ratelimit.Allocator
+}
+
+// ReportQuotas exchanges a gateway's usage of cluster-wide limits for their current shares.
+func (s *Server) ReportQuotas(ctx context.Context, req *controllerv1.ReportQuotasRequest) (*controllerv1.ReportQuotasResponse, error) {
+	if !s.Controller.IsActive() {
+		if err := s.mustBeActive(ctx); err != nil {
+			return nil, err
+		}
+	}
+	usage := make([]ratelimit.Usage, len(req.GetUsage()))
+	for i, u := range req.GetUsage() {
+		usage[i] = ratelimit.Usage{
+			ID: u.GetId(), Total: u.GetTotal(), Recent: float64(u.GetRecent()), Unpaid: float64(u.GetUnpaid()),
+			Active: u.GetActive(), Saturated: u.GetSaturated(), Rate: float64(u.GetRate()), UnsaturatedRate: float64(u.GetUnsaturatedRate()),
+		}
+	}
+	s.allocator.Lock()
+	grants, learning := s.allocator.Report(time.Now(), req.GetGatewayId(), usage)
+	s.allocator.Unlock()
+	resp := &controllerv1.ReportQuotasResponse{Learning: learning, Grants: make([]*controllerv1.QuotaGrant, len(grants))}
+	for i, g := range grants {
+		resp.Grants[i] = &controllerv1.QuotaGrant{Id: g.ID, Share: float32(g.Share), SteadyShare: float32(g.SteadyShare), Rate: float32(g.Rate)}
+	}
+	return resp, nil
+}
+
+// alterClientQuotas resolves host names first, which must not block the controller's loop.
+func (s *Server) alterClientQuotas(ctx context.Context, req *kmsg.AlterClientQuotasRequest) (*commonv1.EnvelopeReply, error) {
+	lookups, cancel := context.WithTimeout(ctx, clientquota.LookupTimeout)
+	defer cancel()
+	resolved, image := map[string]bool{}, s.Feed.State().Image
+	for _, entry := range req.Entries {
+		for _, e := range entry.Entity {
+			if e.Type != "ip" || e.Name == nil {
+				continue
+			}
+			// The quota of a host that no longer resolves must remain removable.
+			known := image != nil && image.ClientQuota(metadata.QuotaEntity{IP: clientquota.Named(*e.Name)}) != nil
+			_, err := clientquota.Addresses(lookups, *e.Name)
+			resolved[*e.Name] = known || err == nil
+		}
+	}
+	answer, err := s.Controller.Do(ctx, 0, func(m *control.Manager) (control.Decision, error) { return m.AlterClientQuotas(req, resolved), nil })
+	if err != nil {
+		return nil, err
+	}
+	return reply(answer.Reply, answer.Offset)
+}
+
+type decider = func(*control.Manager) (control.Decision, error)
+
+// metered applies the sender's mutation quota. The services' own requests come through no listener and have none.
+func metered(e *commonv1.Envelope, req kmsg.Request, decide decider) decider {
+	if e.GetListener() == "" {
+		return decide
+	}
+	return func(m *control.Manager) (control.Decision, error) {
+		return m.Metered(req, e.GetPrincipal(), e.GetClientId(), decide)
+	}
+}
