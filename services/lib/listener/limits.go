@@ -1,113 +1,116 @@
 package listener
 
 import (
+	"context"
+	"errors"
 	"fmt"
-	"net"
+	"maps"
 	"net/netip"
 	"strconv"
 	"strings"
-	"sync"
 
-	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/lib/clientquota"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// connections tracks the open connections and enforces the limits on their number.
-type connections struct {
-	maxTotal, maxPerIP int
-	overrides          map[netip.Addr]int
+// limit bounds the number of connections, and of new ones per second. 0 is no bound.
+type limit struct{ count, perSecond int }
 
-	mu sync.Mutex
-	// room is signalled when a connection closes, and on stop.
-	room sync.Cond
-	// open maps each connection to the address that it counts against; nil while that is not known.
-	open    map[*Conn]*netip.Addr
-	perIP   map[netip.Addr]int
-	stopped bool
+// limits are the connection limits under one metadata image; immutable.
+type limits struct {
+	image           metadata.Reader
+	cluster, broker map[string]string
+	// hosts caches resolved names from one image to the next.
+	hosts map[string][]netip.Addr
+
+	process   limit
+	listeners map[string]limit
+	// The zero address holds the default of both maps. A count of 0 refuses every connection.
+	countPerIP, ratePerIP map[netip.Addr]int
 }
 
-func newConnections(node *configdef.Node) (*connections, error) {
-	const key = "max.connections.per.ip.overrides"
-	t := &connections{
-		maxTotal: node.Int("max.connections"), maxPerIP: node.Int("max.connections.per.ip"),
-		overrides: map[netip.Addr]int{}, open: map[*Conn]*netip.Addr{}, perIP: map[netip.Addr]int{},
+func forAddress(values map[netip.Addr]int, a netip.Addr) int {
+	if v, ok := values[a]; ok {
+		return v
 	}
-	t.room.L = &t.mu
-	for _, pair := range commaSeparated(node.String(key)) {
+	return values[netip.Addr{}]
+}
+
+// currentLimits rereads the limits if the dynamic configs or the quotas have changed.
+func (s *Server) currentLimits() *limits {
+	s.limitsMu.Lock()
+	defer s.limitsMu.Unlock()
+	old, image := s.limits, s.deps.Image()
+	if image == old.image {
+		return old
+	}
+	next := *old
+	next.image, next.cluster, next.broker = image, image.Config(metadata.ResourceBroker, ""), s.dynamicConfigs(hasLimits)
+	if !image.SameClientQuotas(old.image) || !maps.Equal(next.cluster, old.cluster) || !maps.Equal(next.broker, old.broker) {
+		if err := s.readLimits(&next); err != nil {
+			s.deps.Logger.Warn("ignoring some connection limits", "error", err)
+		}
+	}
+	s.limits = &next
+	return s.limits
+}
+
+func hasLimits(configs map[string]string) bool {
+	for key := range configs {
+		if strings.Contains(key, "max.connection") {
+			return true
+		}
+	}
+	return false
+}
+
+// readLimits fills in l from its configs and its image, which may be nil. It skips the entries that the error names.
+func (s *Server) readLimits(l *limits) error {
+	const overrides = "max.connections.per.ip.overrides"
+	node := s.config.Node.WithDynamic(l.cluster, l.broker)
+	read := func(get func(string) int) limit {
+		return limit{count: get("max.connections"), perSecond: max(1, get("max.connection.creation.rate"))}
+	}
+	l.process, l.listeners = read(node.Int), map[string]limit{}
+	for name := range s.listeners {
+		l.listeners[name] = read(node.ForListener(name, "").Int)
+	}
+
+	ctx, cancel := context.WithTimeout(context.Background(), clientquota.LookupTimeout)
+	defer cancel()
+	var errs []error
+	cached := l.hosts
+	l.hosts, l.countPerIP, l.ratePerIP = map[string][]netip.Addr{}, map[netip.Addr]int{{}: node.Int("max.connections.per.ip")}, map[netip.Addr]int{}
+	set := func(values map[netip.Addr]int, key, host string, value int) {
+		addresses, ok := cached[host]
+		if !ok {
+			var err error
+			if addresses, err = clientquota.Addresses(ctx, host); err != nil {
+				errs = append(errs, fmt.Errorf("%s: %w", key, err))
+			}
+		}
+		l.hosts[host] = addresses
+		for _, a := range addresses {
+			values[a] = value
+		}
+	}
+	for _, pair := range commaSeparated(node.String(overrides)) {
 		at := strings.LastIndexByte(pair, ':')
-		n, err := strconv.Atoi(strings.TrimSpace(pair[at+1:]))
-		if at < 0 || err != nil || n < 0 {
-			return nil, fmt.Errorf("%s: %q is not host:count", key, pair)
-		}
-		ips, err := net.LookupIP(strings.Trim(pair[:at], "[] "))
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", key, err)
-		}
-		for _, ip := range ips {
-			address, _ := netip.AddrFromSlice(ip)
-			t.overrides[address.Unmap()] = n
+		if n, err := strconv.Atoi(strings.TrimSpace(pair[at+1:])); at < 0 || err != nil || n < 0 {
+			errs = append(errs, fmt.Errorf("%s: %q is not host:count", overrides, pair))
+		} else {
+			set(l.countPerIP, overrides, strings.TrimSpace(pair[:at]), n)
 		}
 	}
-	return t, nil
-}
-
-// add waits until the process and the listener have room for a connection. It returns false after stop.
-func (t *connections) add(c *Conn) bool {
-	full := func(n, limit int) bool { return limit > 0 && n >= limit }
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for !t.stopped && (full(len(t.open), t.maxTotal) || full(int(c.listener.stats.Open.Load()), c.listener.maxConnections)) {
-		t.room.Wait()
+	if l.image == nil {
+		return errors.Join(errs...)
 	}
-	if t.stopped {
-		return false
-	}
-	t.open[c] = nil
-	c.listener.stats.Open.Add(1)
-	return true
-}
-
-// charge counts a connection against its client's address. It returns false if that has too many, or the connection is closed.
-func (t *connections) charge(c *Conn) bool {
-	limit, ok := t.overrides[c.Address]
-	if !ok {
-		limit = t.maxPerIP
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if _, open := t.open[c]; !open || t.perIP[c.Address] >= limit {
-		return false
-	}
-	t.open[c] = &c.Address
-	t.perIP[c.Address]++
-	return true
-}
-
-func (t *connections) remove(c *Conn) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	address, open := t.open[c]
-	if !open {
-		return
-	}
-	delete(t.open, c)
-	if address != nil {
-		if t.perIP[*address]--; t.perIP[*address] == 0 {
-			delete(t.perIP, *address)
+	for entity, quotas := range l.image.ClientQuotas() {
+		if rate := int(quotas[clientquota.ConnectionCreationRate]); entity.IP.Default {
+			l.ratePerIP[netip.Addr{}] = rate
+		} else if entity.IP.Set {
+			set(l.ratePerIP, clientquota.ConnectionCreationRate, entity.IP.Name, rate)
 		}
 	}
-	c.listener.stats.Open.Add(-1)
-	t.room.Broadcast()
-}
-
-// stop refuses further connections and returns the open ones.
-func (t *connections) stop() []*Conn {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.stopped = true
-	t.room.Broadcast()
-	open := make([]*Conn, 0, len(t.open))
-	for c := range t.open {
-		open = append(open, c)
-	}
-	return open
+	return errors.Join(errs...)
 }

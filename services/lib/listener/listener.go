@@ -14,7 +14,7 @@ import (
 
 // Stats are the counters of one listener.
 type Stats struct {
-	Open, Accepted, Refused atomic.Int64
+	Open, Accepted, Delayed, Refused atomic.Int64
 	// Authentications counts connections that completed TLS and SASL, as far as the listener has them.
 	Authentications, FailedAuthentications     atomic.Int64
 	Reauthentications, FailedReauthentications atomic.Int64
@@ -27,7 +27,6 @@ type listener struct {
 	stats    Stats
 	refusals *refusalLog
 
-	maxConnections                      int
 	sendBufferBytes, receiveBufferBytes int
 	proxies                             []netip.Prefix
 	loginTimeout, failureDelay          time.Duration
@@ -48,7 +47,6 @@ func newListener(node *configdef.Node, e Endpoint, accounts *accounts) (l *liste
 		name:               e.Name,
 		refusals:           newRefusalLog(),
 		scramAccounts:      map[string]sasl.Accounts{},
-		maxConnections:     own.Int("max.connections"),
 		sendBufferBytes:    socketBufferBytes(own, "socket.send.buffer.bytes"),
 		receiveBufferBytes: socketBufferBytes(own, "socket.receive.buffer.bytes"),
 		loginTimeout:       own.Duration("connection.authentication.timeout.ms"),

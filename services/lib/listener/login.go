@@ -95,7 +95,9 @@ func (l *login) establish(proxied bool, h Handler) error {
 		if err != nil {
 			return fmt.Errorf("PROXY header: %w", err)
 		}
-		if l.Address = cmp.Or(address, l.Address); !l.server.admit(l.Conn) {
+		l.Address = cmp.Or(address, l.Address)
+		if delay, ok := l.server.admit(l.Conn); !ok {
+			l.server.closeAfter(l.Conn, delay)
 			return net.ErrClosed
 		}
 	}

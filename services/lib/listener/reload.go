@@ -23,7 +23,7 @@ func (s *Server) Reload() {
 			continue
 		}
 		logger := s.deps.Logger.With("listener", l.name)
-		own := s.config.Node.WithDynamic(nil, s.dynamicConfigs(l)).ForListener(l.name, "")
+		own := s.config.Node.WithDynamic(nil, s.dynamicConfigs(l.hasTLSConfigs)).ForListener(l.name, "")
 		if wanted := tlsconfig.SettingsOf(own.String); wanted == l.tls.store.Load().Settings() {
 			l.tls.rejected.Store(nil)
 		} else if store, err := l.tls.open(wanted); err == nil {
@@ -37,16 +37,16 @@ func (s *Server) Reload() {
 	}
 }
 
-// dynamicConfigs returns the per-broker configs that apply to a listener. A gateway stands for every broker, so if its own id has
+// dynamicConfigs returns the relevant per-broker configs. A gateway stands for every broker, so if its own id has
 // none, it takes those of the first broker that does.
-func (s *Server) dynamicConfigs(l *listener) map[string]string {
+func (s *Server) dynamicConfigs(relevant func(map[string]string) bool) map[string]string {
 	image := s.deps.Image()
 	ids := []int32{s.config.NodeID}
 	for _, b := range image.Brokers() {
 		ids = append(ids, b.ID)
 	}
 	for _, id := range ids {
-		if configs := image.Config(metadata.ResourceBroker, strconv.Itoa(int(id))); l.hasTLSConfigs(configs) {
+		if configs := image.Config(metadata.ResourceBroker, strconv.Itoa(int(id))); relevant(configs) {
 			return configs
 		}
 	}

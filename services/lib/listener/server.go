@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -62,6 +63,10 @@ type Server struct {
 	largeLogins chan struct{}
 	reloading   sync.Mutex
 
+	limitsMu      sync.Mutex
+	limits        *limits
+	delayedCloses atomic.Int64
+
 	// ctx is done after StopAccepting.
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -79,9 +84,7 @@ func New(config Config, deps Deps) (s *Server, err error) {
 		accounts:    &accounts{image: deps.Image, secret: delegation.SecretOf(config.Node), derived: map[tokenKey]derivation{}},
 		largeLogins: make(chan struct{}, maxLargeLogins), failed: make(chan error, 1),
 	}
-	if s.connections, err = newConnections(config.Node); err != nil {
-		return nil, err
-	}
+	s.connections, s.limits = newConnections(config.Node), new(limits)
 	for _, e := range config.Endpoints {
 		if s.listeners[e.Name] != nil {
 			continue
@@ -91,6 +94,9 @@ func New(config Config, deps Deps) (s *Server, err error) {
 		}
 	}
 	if err := s.reserveForTenants(config.TenantListeners); err != nil {
+		return nil, err
+	}
+	if err := s.readLimits(s.limits); err != nil {
 		return nil, err
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -191,14 +197,20 @@ func (s *Server) accept(endpoint int, newHandler func(*Conn) Handler) {
 	}
 }
 
-// start runs on the accept loop. It blocks only while max.connections is reached; it never waits for the client.
+// start runs on the accept loop. It blocks only for the connection limits; it never waits for the client.
 func (s *Server) start(c *Conn, newHandler func(*Conn) Handler) {
 	l := c.listener
 	l.stats.Accepted.Add(1)
 	proxied := slices.ContainsFunc(l.proxies, func(p netip.Prefix) bool { return p.Contains(c.Address) })
-	if !s.connections.add(c) || !proxied && !s.admit(c) {
+	if !s.awaitRoom(c) {
 		c.Close()
 		return
+	}
+	if !proxied {
+		if delay, ok := s.admit(c); !ok {
+			s.running.Go(func() { s.closeAfter(c, delay) })
+			return
+		}
 	}
 	l.setBuffers(c.Socket)
 	h := newHandler(c)
@@ -223,16 +235,6 @@ func (s *Server) start(c *Conn, newHandler func(*Conn) Handler) {
 		// A new goroutine, so that an idle connection does not keep the large stack of the handshake.
 		s.running.Go(serve)
 	})
-}
-
-// admit applies the limits that depend on the client's address.
-func (s *Server) admit(c *Conn) bool {
-	if s.connections.charge(c) {
-		return true
-	}
-	c.listener.stats.Refused.Add(1)
-	c.logRefusal("connection refused", "the address has reached max.connections.per.ip")
-	return false
 }
 
 func (l *listener) setBuffers(socket net.Conn) {
