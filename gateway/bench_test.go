@@ -121,6 +121,22 @@ func BenchmarkProduce(b *testing.B) {
 	}
 }
 
+// BenchmarkQuotas sends small requests under quotas that apply to the client but never throttle it.
+func BenchmarkQuotas(b *testing.B) {
+	for _, req := range []kmsg.Request{produce(12, "a", 0, batchOf(b, 1, 100, -1)), fetch(12, "a", from(0, 0))} {
+		for _, quotas := range []int{0, 10_000} {
+			b.Run(fmt.Sprintf("%s/quotas=%d", kmsg.NameForKey(req.Key()), quotas), func(b *testing.B) {
+				c := fake.NewCluster(1)
+				c.AddTopic("a", 1)
+				for i := range quotas {
+					c.Apply(quota("client-id", fmt.Sprint(i), "producer_byte_rate", 1e12), quota("client-id", fmt.Sprint(i), "consumer_byte_rate", 1e12))
+				}
+				pipeline(b, benchGateway(b, c, discard{}), kmsg.NewRequestFormatter(kmsg.FormatterClientID("0")).AppendRequest(nil, req, 1), 1)
+			})
+		}
+	}
+}
+
 func BenchmarkFetch(b *testing.B) {
 	f, err := os.CreateTemp(b.TempDir(), "segment")
 	if err != nil {

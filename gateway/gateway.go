@@ -23,6 +23,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/server"
 	"chancery.example/chancery.git/gateway/internal/session"
 	"chancery.example/chancery.git/gateway/internal/sharesession"
+	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/lib/authorizer"
@@ -55,6 +56,8 @@ type Deps struct {
 	Controller  Controller
 	Coordinator Coordinator
 	Tiering     Tiering
+	// Allocator is needed for limits over all gateways.
+	Allocator throttle.Allocator
 	// NewMember creates the gateway's registration, normally with controllerclient.NewMember. Nil leaves it unregistered.
 	NewMember func(controllerclient.MemberConfig) lifecycle.Service
 	// Buffers lends the buffers of produce requests; a *transport.Pool is one.
@@ -80,6 +83,7 @@ type Gateway struct {
 	server    *server.Server
 	member    lifecycle.Service
 	acls      *authorizer.Authorizer
+	quotas    *throttle.Manager
 
 	shareSessions *sharesession.Cache
 }
@@ -112,9 +116,13 @@ func New(config Config, deps Deps) (*Gateway, error) {
 		Addresses: routing.NewAddresses(g.own), Sessions: g.sessions, Messages: new(wire.Pool), Now: deps.Now, Logger: deps.Logger,
 	})
 	g.shareSessions = handlers.ShareSessions()
-	g.server = server.New(s.server, server.Deps{Listeners: g.listeners, Handlers: handlers, Buffers: deps.Buffers, Now: deps.Now, Logger: deps.Logger})
+	g.quotas = throttle.New(config.NodeID, s.node, throttle.Deps{Image: deps.Image, Allocator: deps.Allocator, Now: deps.Now, Logger: deps.Logger})
+	g.server = server.New(s.server, server.Deps{Quotas: g.quotas, Listeners: g.listeners, Handlers: handlers, Buffers: deps.Buffers, Now: deps.Now, Logger: deps.Logger})
 	return g, nil
 }
+
+// Offer adds the gateway's routes to an admin port.
+func (g *Gateway) Offer(admin *telemetry.Admin) { g.quotas.Offer(admin) }
 
 // Start opens the listeners and then registers the gateway. Ready reports when the registration has been accepted.
 func (g *Gateway) Start(ctx context.Context) error {

@@ -300,6 +300,7 @@ func buildGateway(p *parts) (lifecycle.Service, error) {
 		Await:       images.Await,
 		Storage:     p.nodes.Node,
 		Controller:  p.controllers,
+		Allocator:   p.controllers.ReportQuotas,
 		Coordinator: p.coordinators,
 		Tiering:     p.tiers,
 		NewMember: func(c controllerclient.MemberConfig) lifecycle.Service {
@@ -312,6 +313,9 @@ func buildGateway(p *parts) (lifecycle.Service, error) {
 	})
 	if err != nil {
 		return nil, err
+	}
+	if p.admin != nil {
+		g.Offer(p.admin)
 	}
 	p.gateway = g
 	if p.admin != nil {

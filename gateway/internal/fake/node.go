@@ -239,6 +239,11 @@ func (n *Node) records(l *partitionLog, p *storage.FetchPartition, left int, fir
 	return storage.Records{Files: []storage.FileRegion{{File: n.file, Offset: at, Length: len(bytes)}}}
 }
 
+// ShareAcknowledge accepts the release of a session.
+func (n *Node) ShareAcknowledge(context.Context, *storagev1.ShareAcknowledgeRequest) (*storagev1.ShareAcknowledgeResponse, error) {
+	return &storagev1.ShareAcknowledgeResponse{}, nil
+}
+
 // ListOffsets is part of storage.Node: it knows the ends only.
 func (n *Node) ListOffsets(_ context.Context, req *storagev1.ListOffsetsRequest) (*storagev1.ListOffsetsResponse, error) {
 	n.mu.Lock()

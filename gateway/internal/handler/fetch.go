@@ -47,6 +47,9 @@ type fetchRequest struct {
 
 // fetchesOrder is the Order of Fetch: fetches without a session are independent.
 func fetchesOrder(r *Request) Order {
+	if r.Quota.Limited() {
+		return Alone // Each response must be charged before the next fetch reads.
+	}
 	if r.Version < 7 {
 		return Fetches
 	}
@@ -160,6 +163,14 @@ func (h *Handlers) fetch(ctx context.Context, r *Request) (*wire.Message, error)
 	q, ok := decodeFetch(r)
 	if !ok {
 		return nil, wire.ErrMalformed
+	}
+	allowed := r.Quota.FetchBytes()
+	if allowed == 0 {
+		return h.throttledFetch(r, q), nil
+	}
+	if q.maxBytes > allowed {
+		// Whole batches never fill the bound exactly, so a min_bytes near it would always wait.
+		q.maxBytes, q.minBytes = allowed, min(q.minBytes, max(1, allowed/2))
 	}
 	about, code := h.Sessions.Begin(h.Now(), r.Conn.Tenant, q.sessionID, q.sessionEpoch, r.Version >= 13, q.wanted, q.forgotten)
 	if code != errcode.None {

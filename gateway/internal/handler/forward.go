@@ -44,8 +44,8 @@ func (h *Handlers) forward(ctx context.Context, r *Request, q kmsg.Request, body
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	began := h.Now()
+	defer func() { r.Waited += h.Now().Sub(began) }()
 	reply, err := h.Controller.Handle(ctx, h.envelope(r, body))
-	r.Waited += h.Now().Sub(began)
 	if err != nil {
 		h.Logger.Warn("request to the controller failed", "api", h.byKey[r.Key].Name, "error", err)
 		return nil, err

@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/gateway/internal/session"
 	"chancery.example/chancery.git/gateway/internal/sharesession"
+	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
@@ -73,8 +74,13 @@ type Request struct {
 	Frame  mem.Buffer
 	BodyAt int
 	// Waited is the part of the time that the request spent waiting for others: for data, acknowledgements, a rebalance.
-	// Handlers add to it; it goes into the metrics only.
+	// Handlers add to it; it does not count as request time.
 	Waited time.Duration
+	// Quota is the account that the request is charged to; nil before the login.
+	Quota *throttle.Account
+
+	// timed means that the request counts towards request_percentage, overQuota that a fetch was not allowed to read.
+	timed, overQuota bool
 }
 
 // clientID is the client id as a string; null becomes empty.

@@ -119,10 +119,12 @@ func (h *Handlers) beginShareFetch(r *Request, q *kmsg.ShareFetchRequest) (*shar
 // fetch does all its throttling before it acquires: a record that is locked and then held back would lose a delivery.
 func (f *shareFetching) fetch(ctx context.Context, deadline time.Time) {
 	h := f.h
+	allowed := f.r.Quota.AwaitFetch(ctx, deadline.Sub(h.Now()))
+	f.r.overQuota = allowed == 0
 	f.routePartitions()
-	f.maxBytes = int(h.fetched.room(max(1, min(f.q.MaxBytes, h.config.FetchMaxBytes))))
+	f.maxBytes = int(min(allowed, h.fetched.room(max(1, min(f.q.MaxBytes, h.config.FetchMaxBytes)))))
 	granted := 0
-	if f.ref.Cold {
+	if f.ref.Cold && allowed > 0 {
 		granted = h.Pacer.Wait(ctx, f.maxBytes, max(0, deadline.Sub(h.Now())))
 		f.maxBytes = granted
 	}

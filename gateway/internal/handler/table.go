@@ -27,6 +27,7 @@ func table() map[kmsg.Key]API {
 		kmsg.ExpireDelegationToken:        {Handle: (*Handlers).toController},
 		kmsg.DescribeDelegationToken:      {Handle: on((*Handlers).describeTokens)},
 		kmsg.DescribeClientQuotas:         {Handle: on((*Handlers).describeClientQuotas)},
+		kmsg.AlterClientQuotas:            {Handle: (*Handlers).toController},
 		kmsg.ApiVersions:                  {Handle: (*Handlers).apiVersions},
 		kmsg.CreateTopics:                 {Handle: (*Handlers).toController},
 		kmsg.DeleteTopics:                 {Handle: (*Handlers).toController},

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"chancery.example/chancery.git/gateway/internal/handler"
+	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/services/lib/listener"
 )
 
@@ -30,6 +31,7 @@ type Config struct {
 type Deps struct {
 	Listeners *listener.Server
 	Handlers  *handler.Handlers
+	Quotas    *throttle.Manager
 	// Buffers lends the buffers of produce requests.
 	Buffers mem.BufferPool
 	Now     func() time.Time

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/handler"
+	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/lib/listener"
 )
@@ -68,6 +69,9 @@ type conn struct {
 	// clientID is that of the last request, blockedFor how long it kept those behind it waiting; the reading goroutine owns both.
 	clientID   *string
 	blockedFor time.Duration
+	// account belongs to the reading goroutine too, which sets muted while it waits for a quota.
+	account *throttle.Account
+	muted   atomic.Bool
 
 	mu sync.Mutex
 	// changed is signalled when a request has ended or the connection was closed.
@@ -123,6 +127,7 @@ func (c *conn) Serve() {
 	c.stopWaits()
 	graceful := c.settle()
 	c.reader.close()
+	c.account.Close()
 	level := slog.LevelDebug
 	if errors.Is(err, wire.ErrMalformed) || errors.Is(err, errFrameSize) {
 		level, graceful = slog.LevelInfo, true
@@ -150,6 +155,8 @@ func (c *conn) readRequests() error {
 			}
 			return err
 		}
+		c.admit(x)
+		mutedBy := x.api.MutedBy()
 		reauthenticate, err := c.client.Admit(x.req.Key)
 		switch {
 		case err != nil:
@@ -166,6 +173,7 @@ func (c *conn) readRequests() error {
 		if err != nil {
 			return err
 		}
+		c.mute(mutedBy)
 	}
 }
 
@@ -173,7 +181,7 @@ func (c *conn) readRequests() error {
 func (c *conn) runSeveral(first *exchange) error {
 	xs := []*exchange{first}
 	var broken error
-	for len(xs) < min(maxBatch, c.s.config.MaxInFlight) {
+	for len(xs) < min(maxBatch, c.s.config.MaxInFlight) && c.account.ThrottleTime(first.req.Arrived, first.api.MutedBy()) == 0 {
 		f, ok := c.reader.following(first.req.Key, first.req.Version)
 		if !ok {
 			break
@@ -184,6 +192,7 @@ func (c *conn) runSeveral(first *exchange) error {
 			broken = err
 			break
 		}
+		c.admit(x)
 		xs = append(xs, x)
 	}
 	if len(xs) == 1 {
@@ -363,6 +372,7 @@ func (c *conn) end(x *exchange, m *wire.Message, err error, here bool) {
 func (c *conn) endAll(here bool, xs ...*exchange) {
 	now := c.s.deps.Now()
 	for _, x := range xs {
+		x.api.ChargeResponse(&x.req, x.message, x.begun, now)
 		if x.message != nil {
 			x.message.Seal()
 		}

@@ -67,6 +67,7 @@ func (s *Server) Collect(to *telemetry.Scrape) {
 	for name, l := range s.deps.Listeners.Stats() {
 		to.Gauge("chancery_gateway_connections", "Open connections.", l.Open.Load(), "listener", name)
 		to.Counter("chancery_gateway_connections_accepted_total", "Connections accepted.", l.Accepted.Load(), "listener", name)
+		to.Counter("chancery_gateway_connections_delayed_total", "Times that a connection limit has paused accepting.", l.Delayed.Load(), "listener", name)
 		to.Counter("chancery_gateway_connections_refused_total", "Connections refused by a limit.", l.Refused.Load(), "listener", name)
 		to.Counter("chancery_gateway_successful_authentication_total", "Connections that completed PROXY, TLS and SASL.", l.Authentications.Load(), "listener", name)
 		to.Counter("chancery_gateway_failed_authentication_total", "Connections that failed or timed out in PROXY, TLS or SASL.", l.FailedAuthentications.Load(), "listener", name)

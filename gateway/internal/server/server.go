@@ -54,6 +54,7 @@ func (s *Server) since() time.Duration { return s.deps.Now().Sub(s.began) }
 func (s *Server) Serve() {
 	s.deps.Listeners.Serve(func(client *listener.Conn) listener.Handler { return newConn(s, client) })
 	s.sweeping.Go(s.sweep)
+	s.sweeping.Go(func() { s.deps.Quotas.Run(s.ctx) })
 }
 
 // Stop stops accepting, answers the requests already received, and closes each connection. If ctx is done first, the rest is
@@ -138,7 +139,7 @@ func (s *Server) overdue(now time.Duration) (idle, old []*conn) {
 	defer s.mu.Unlock()
 	for c := range s.conns {
 		switch {
-		case s.config.IdleTimeout > 0 && now-time.Duration(c.active.Load()) > s.config.IdleTimeout:
+		case s.config.IdleTimeout > 0 && c.idleFor(now) > s.config.IdleTimeout:
 			idle = append(idle, c)
 		case c.expires > 0 && now > c.expires:
 			c.expires = 0

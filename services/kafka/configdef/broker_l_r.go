@@ -184,6 +184,8 @@ var brokerConfigsLToR = table{
 		Doc: "Bytes queued before reading stops; -1 = no limit."},
 	{Name: "queued.max.requests", Type: Int, Default: "500", Valid: atLeast(1), Importance: High, Mode: ReadOnly,
 		Doc: "Requests queued before network threads block."},
+	{Name: "quota.scope", Type: String, Default: "broker", Valid: oneOf("broker", "cluster"), Importance: Medium, Mode: ReadOnly, Own: true,
+		Doc: "Whether a client quota applies at each gateway (broker) or to all gateways together (cluster)."},
 	{Name: "quota.window.num", Type: Int, Default: "11", Valid: atLeast(1), Importance: Low, Mode: ReadOnly,
 		Doc: "Samples kept for client quotas."},
 	{Name: "quota.window.size.seconds", Type: Int, Default: "1", Valid: atLeast(1), Importance: Low, Mode: ReadOnly,

@@ -1,0 +1,114 @@
+package handler
+
+import (
+	"encoding/binary"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/gateway/internal/session"
+	"chancery.example/chancery.git/gateway/internal/throttle"
+	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/errcode"
+)
+
+const (
+	// baseRequestTime stands for the work on a request that the gateway does not time: the network, and the services behind it.
+	baseRequestTime = 50 * time.Microsecond
+	// maxRequestTime keeps a stall of the gateway from being charged to the client.
+	maxRequestTime = 50 * time.Millisecond
+	// maxShareThrottle bounds how long a share consumer is told to hold back its requests, and with them its acknowledgements.
+	maxShareThrottle = 100 * time.Millisecond
+	// responseHeaderBytes is the length prefix and the correlation id.
+	responseHeaderBytes = 8
+)
+
+// MutedBy returns the resources whose quotas mute a connection after a request.
+//
+// Only Fetch waits for the read quotas in this way. A share consumer's acknowledgements must get through before its locks expire,
+// so ShareFetch waits in its handler instead.
+func (a *API) MutedBy() throttle.Set {
+	if kmsg.Key(a.Key) == kmsg.Fetch {
+		return throttle.All
+	}
+	return throttle.All &^ throttle.Reads
+}
+
+// ChargeArrival charges what is known before a request runs.
+func (r *Request) ChargeArrival() {
+	r.timed = kmsg.Key(r.Key) != kmsg.WriteTxnMarkers
+	if kmsg.Key(r.Key) == kmsg.Produce {
+		r.Quota.Charge(r.Arrived, throttle.Produced, int64(r.BodyAt+len(r.Body)))
+		in := wire.NewReader(r.Body)
+		in.NullableString(r.Version >= 9)
+		r.timed = in.Int16() != 0 // acks
+	}
+	if r.timed {
+		r.Quota.Charge(r.Arrived, throttle.RequestTime, int64(baseRequestTime))
+	}
+}
+
+// ChargeResponse charges the rest when the handler is done, and sets the throttle time of the response, which may be nil.
+func (a *API) ChargeResponse(r *Request, m *wire.Message, begun, now time.Time) {
+	if r.timed {
+		r.Quota.Charge(now, throttle.RequestTime, int64(min(max(0, now.Sub(begun)-r.Waited), maxRequestTime)))
+	}
+	if m == nil {
+		return
+	}
+	key := kmsg.Key(r.Key)
+	if (key == kmsg.Fetch || key == kmsg.ShareFetch) && !r.overQuota {
+		r.Quota.Charge(now, throttle.Fetched, int64(m.Len()))
+	}
+	if !r.Quota.Limited() || !a.Serves(r.Version) {
+		return
+	}
+	body := m.B[responseHeaderBytes:]
+	if a.FlexibleResponseHeader(r.Version) {
+		body = body[1:]
+	}
+	if (key == kmsg.CreateTopics || key == kmsg.DeleteTopics || key == kmsg.CreatePartitions) && len(body) >= 4 {
+		r.Quota.Impose(now, time.Duration(binary.BigEndian.Uint32(body))*time.Millisecond)
+	}
+	d := r.Quota.ThrottleTime(now, a.MutedBy())
+	if key == kmsg.ShareFetch {
+		d = max(d, min(r.Quota.ThrottleTime(now, throttle.Reads), maxShareThrottle))
+	}
+	if d > 0 || r.overQuota {
+		raiseThrottleTime(a.Spec, r.Version, body, int32(max(1, d.Milliseconds())))
+	}
+}
+
+// raiseThrottleTime edits an encoded response in place, if its version has a throttle time.
+func raiseThrottleTime(spec *api.Spec, version int16, body []byte, ms int32) {
+	if key := kmsg.Key(spec.Key); key == kmsg.Fetch || key == kmsg.ShareFetch {
+		binary.BigEndian.PutUint32(body, uint32(ms)) // These bodies lack their records, so they cannot be decoded.
+		return
+	}
+	resp, ok := kmsg.ResponseForKey(spec.Key).(interface {
+		kmsg.Response
+		kmsg.ThrottleResponse
+		kmsg.SetThrottleResponse
+	})
+	if !ok {
+		return
+	}
+	if resp.SetVersion(version); resp.ReadFrom(body) != nil {
+		return
+	}
+	current, _ := resp.Throttle()
+	resp.SetThrottle(max(current, ms))
+	if edited := resp.AppendTo(make([]byte, 0, len(body))); len(edited) == len(body) {
+		copy(body, edited)
+	}
+}
+
+// throttledFetch is the empty response to a connection that must wait before it reads anything. It leaves no session.
+func (h *Handlers) throttledFetch(r *Request, q *fetchRequest) *wire.Message {
+	r.overQuota = true
+	if q.sessionEpoch > 0 {
+		return h.fetchResponse(r, nil, session.Answer{Error: errcode.InvalidFetchSessionEpoch})
+	}
+	return h.fetchResponse(r, nil, session.Answer{})
+}

@@ -1,0 +1,192 @@
+package throttle
+
+import (
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"chancery.example/chancery.git/services/lib/ratelimit"
+)
+
+const (
+	// fetchSeconds is how much of a connection's rate one fetch may take.
+	fetchSeconds = 0.5
+	// leastFetchBytes keeps response headers from eating a quota that many connections share.
+	leastFetchBytes = 32 << 10
+)
+
+// Account binds a connection to its limits. Its methods are safe for concurrent use, and those that handlers call accept nil.
+type Account struct {
+	m      *Manager
+	who    Identity
+	offset int64
+	usage  *usage
+	flows  []*flow
+}
+
+// Bind returns the account for a connection's next request: previous, which may be nil, or one that replaces it. Requests in
+// flight may go on using the previous one.
+func (m *Manager) Bind(previous *Account, who Identity) *Account {
+	image := m.deps.Image()
+	if previous != nil && previous.offset == image.Offset() && previous.who == who {
+		return previous
+	}
+	now := m.deps.Now()
+	a := &Account{m: m, who: who, offset: image.Offset(), usage: m.history.open(now, who)}
+	for _, limit := range m.limitsOf(image, who) {
+		f := previous.find(limit.Key)
+		if f == nil {
+			f = m.attach(now, limit)
+		}
+		f.update(now, limit, a.offset)
+		a.flows = append(a.flows, f)
+	}
+	previous.closeExcept(a.flows)
+	return a
+}
+
+func (a *Account) all() []*flow {
+	if a == nil {
+		return nil
+	}
+	return a.flows
+}
+
+func (a *Account) find(key Key) *flow {
+	for _, f := range a.all() {
+		if f.key == key {
+			return f
+		}
+	}
+	return nil
+}
+
+// Close releases the last account of a connection.
+func (a *Account) Close() { a.closeExcept(nil) }
+
+func (a *Account) closeExcept(kept []*flow) {
+	if a == nil {
+		return
+	}
+	a.usage.connections.Add(-1)
+	for _, f := range a.flows {
+		if !slices.Contains(kept, f) {
+			f.close()
+			a.m.detach(f)
+		}
+	}
+}
+
+// Limited reports whether any limit applies.
+func (a *Account) Limited() bool { return len(a.all()) > 0 }
+
+// Charge records usage, whether or not it is limited.
+func (a *Account) Charge(now time.Time, r Resource, amount int64) {
+	if a == nil {
+		return
+	}
+	a.usage.unsampled[r].Add(amount)
+	for _, f := range a.flows {
+		if f.resource == r {
+			f.charge(now, float64(amount), a.m)
+		}
+	}
+}
+
+// Impose adopts the controller's throttle time for a mutation.
+func (a *Account) Impose(now time.Time, d time.Duration) {
+	for _, f := range a.all() {
+		if f.resource == Mutations {
+			f.mu.Lock()
+			f.chargedAt, f.until = now, now.Add(d)
+			f.mu.Unlock()
+		}
+	}
+}
+
+// Set is a set of resources.
+type Set uint8
+
+// The sets that connections wait for.
+const (
+	All   = ^Set(0)
+	Reads = Set(1 << Fetched)
+)
+
+// longest returns the flow with the longest wait; nil if none has to wait.
+func (a *Account) longest(now time.Time, of Set) (worst *flow, wait, tell time.Duration) {
+	for _, f := range a.all() {
+		if of&(1<<f.resource) == 0 {
+			continue
+		}
+		w, t := f.delay(now, a.m)
+		if tell = max(tell, t); w > wait {
+			worst, wait = f, w
+		}
+	}
+	return worst, wait, tell
+}
+
+// ThrottleTime returns the wait to announce to the client.
+func (a *Account) ThrottleTime(now time.Time, of Set) time.Duration {
+	_, _, tell := a.longest(now, of)
+	return tell
+}
+
+// Pause sleeps for a part of the current wait, short enough to notice a changed limit. It returns false if there is no wait or
+// ctx is done.
+func (a *Account) Pause(ctx context.Context, of Set) bool {
+	if !a.Limited() {
+		return false
+	}
+	began := a.m.deps.Now()
+	f, wait, _ := a.longest(began, of)
+	if f == nil {
+		return false
+	}
+	a.m.waiting.Add(1)
+	err := ratelimit.Sleep(ctx, min(wait, ratelimit.ReportInterval))
+	a.m.waiting.Add(-1)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.waitedSeconds += a.m.deps.Now().Sub(began).Seconds()
+	return err == nil
+}
+
+// FetchBytes bounds the size of the next fetch. It is 0 while the connection must wait: a new connection queues behind those that
+// have used up the quota, or reconnecting would get around it.
+func (a *Account) FetchBytes() int32 {
+	bound := float64(math.MaxInt32)
+	for _, f := range a.all() {
+		if Reads&(1<<f.resource) == 0 {
+			continue
+		}
+		f.mu.Lock()
+		first, whole := f.chargedAt.IsZero(), f.perSecond*fetchSeconds
+		bound = min(bound, whole, max(leastFetchBytes, whole*min(f.share, 1/float64(max(1, f.users)))))
+		f.mu.Unlock()
+		now := a.m.deps.Now()
+		if first {
+			f.charge(now, 0, a.m)
+		}
+		if wait, _ := f.delay(now, a.m); wait > 0 {
+			return 0
+		}
+	}
+	return max(1, int32(bound))
+}
+
+// AwaitFetch is FetchBytes after waiting for up to maxWait.
+func (a *Account) AwaitFetch(ctx context.Context, maxWait time.Duration) int32 {
+	if n := a.FetchBytes(); n > 0 {
+		return n
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxWait)
+	defer cancel()
+	for {
+		if !a.Pause(ctx, Reads) {
+			return a.FetchBytes()
+		}
+	}
+}

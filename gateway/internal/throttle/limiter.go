@@ -1,0 +1,169 @@
+package throttle
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"chancery.example/chancery.git/services/lib/clientquota"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/ratelimit"
+)
+
+const (
+	// rateSmoothing is the time constant of displayed rates.
+	rateSmoothing = 5 * time.Second
+	logInterval   = time.Minute
+	// throttledRetention is how long a limiter that has throttled stays visible without connections.
+	throttledRetention = time.Hour
+)
+
+// scheduler is a ratelimit.Window or a ratelimit.Pace.
+type scheduler interface {
+	SetRate(now time.Time, perSecond float64)
+	Charge(now time.Time, f *ratelimit.Flow, n float64)
+	Delay(now time.Time, f *ratelimit.Flow) time.Duration
+}
+
+// limiter enforces one Limit.
+type limiter struct {
+	key         Key
+	resource    Resource
+	id          uint64
+	connections atomic.Int64
+	// loggedAt is guarded by the Manager's mutex.
+	loggedAt time.Time
+
+	mu        sync.Mutex
+	scheduler scheduler
+	// pace is the scheduler of a cluster-wide limit, otherwise nil.
+	pace *ratelimit.Pace
+	// value and entity are from the image at offset. perSecond is value in the resource's unit.
+	value, perSecond float64
+	entity           metadata.QuotaEntity
+	offset           int64
+	// share and clusterLoad are the allocator's.
+	share, clusterLoad float64
+	// users counts the open connections that have been charged.
+	users int
+
+	unsampled, rate              float64
+	createdAt, sampledAt, usedAt time.Time
+	throttledAt                  time.Time
+	lastThrottle                 time.Duration
+	waitedSeconds                float64
+}
+
+// flow is a connection's use of a limiter, whose mutex guards it.
+type flow struct {
+	*limiter
+	place     ratelimit.Flow
+	chargedAt time.Time
+	lastCost  float64
+	// counted means that the flow is among the limiter's users.
+	counted, closed bool
+	// until is the end of a throttle time that the controller has set.
+	until time.Time
+}
+
+func newLimiter(now time.Time, limit Limit, span time.Duration) *limiter {
+	l := &limiter{
+		key: limit.Key, resource: limit.Resource, scheduler: &ratelimit.Window{Span: span}, offset: math.MinInt64, share: 1,
+		createdAt: now, sampledAt: now, usedAt: now,
+	}
+	if limit.Cluster {
+		sum := sha256.Sum256([]byte(limit.Quota + " " + limit.clients()))
+		l.id, l.pace = binary.BigEndian.Uint64(sum[:]), ratelimit.NewPace(now, math.MaxFloat64)
+		l.scheduler = l.pace
+	}
+	return l
+}
+
+// update applies a limit, unless another connection has seen a newer image.
+func (l *limiter) update(now time.Time, limit Limit, offset int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if offset > l.offset {
+		l.value, l.entity, l.offset = limit.PerSecond, limit.Entity, offset
+		l.perSecond = min(max(limit.PerSecond*l.resource.unit(), 1e-3), ratelimit.Unlimited)
+		l.scheduler.SetRate(now, l.perSecond)
+	}
+}
+
+func (l *limiter) sample(now time.Time, span time.Duration) (logDue, expired bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if elapsed := now.Sub(l.sampledAt).Seconds(); elapsed > 0 {
+		weight := min(1, elapsed/min(now.Sub(l.createdAt), rateSmoothing).Seconds())
+		l.rate += (l.unsampled/elapsed - l.rate) * weight
+		l.unsampled, l.sampledAt = 0, now
+	}
+	return l.throttledAt.After(l.loggedAt) && now.Sub(l.loggedAt) >= logInterval && now.Sub(l.throttledAt) < rateSmoothing,
+		l.connections.Load() == 0 && now.Sub(l.usedAt) > span && now.Sub(l.throttledAt) > throttledRetention
+}
+
+func (l *limiter) status(gatewayID int32) clientquota.Status {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	round := func(rate float64) float64 { return math.Round(rate/l.resource.unit()*1000) / 1000 }
+	s := clientquota.Status{
+		Gateway: gatewayID, Quota: l.key.Quota, Clients: l.key.clients(), Entity: clientquota.Describe(l.entity), Scope: "broker",
+		Limit: l.value, Rate: round(l.rate), Connections: int(l.connections.Load()),
+		ThrottleMs: l.lastThrottle.Milliseconds(), LastThrottled: l.throttledAt, ThrottledSeconds: l.waitedSeconds,
+	}
+	if l.pace != nil {
+		s.Scope, s.ClusterRate = "cluster", round(l.clusterLoad*l.perSecond)
+	}
+	return s
+}
+
+func (f *flow) charge(now time.Time, cost float64, m *Manager) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.counted && !f.closed {
+		f.counted = true
+		f.users++
+	}
+	f.chargedAt, f.usedAt, f.lastCost = now, now, cost
+	f.unsampled += cost
+	if f.resource == RequestTime {
+		// Its waits are capped, so unbounded debt would never be paid off.
+		cost = min(cost, f.perSecond*(m.span+m.window).Seconds())
+		if f.scheduler.Delay(now, &f.place) > m.window {
+			return
+		}
+	}
+	f.scheduler.Charge(now, &f.place, cost)
+}
+
+func (f *flow) close() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.closed = true; f.counted {
+		f.users--
+	}
+}
+
+// delay returns how long the flow must wait, and what to tell its client.
+func (f *flow) delay(now time.Time, m *Manager) (wait, tell time.Duration) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	wait = f.scheduler.Delay(now, &f.place)
+	if f.resource == RequestTime && wait > 0 {
+		wait = max(0, min(wait, m.window, m.window-now.Sub(f.chargedAt)))
+	}
+	if tell = wait; f.pace != nil && wait > time.Second {
+		// The share may rise, and a client would sit out the old estimate.
+		tell = max(time.Second, wait/2, time.Duration(min(wait.Seconds(), f.lastCost/f.perSecond)*float64(time.Second)))
+	}
+	if f.until.After(now) {
+		wait, tell = f.until.Sub(now), f.until.Sub(now)
+	}
+	if wait > 0 && f.chargedAt.After(f.throttledAt) {
+		f.throttledAt, f.lastThrottle = f.chargedAt, wait
+	}
+	return wait, tell
+}
