@@ -12,7 +12,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"net/url"
 	"slices"
@@ -20,8 +19,8 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"chancery.example/chancery.git/services/lib/clients/adminclient"
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
-	"chancery.example/chancery.git/services/lib/mtls"
 )
 
 // Instances are the admin ports of tiering instances, as host:port, and whether their answers are printed as JSON.
@@ -32,14 +31,9 @@ type Instances struct {
 	Keystore, Truststore string
 }
 
-func (i Instances) ask(ctx context.Context, method, address, path string, q url.Values, into any) (err error) {
-	var id *mtls.Identity
-	if i.Keystore != "" {
-		if id, err = mtls.Load(mtls.Config{Keystore: i.Keystore, Truststore: i.Truststore, Logger: slog.New(slog.DiscardHandler)}); err != nil {
-			return err
-		}
-	}
-	return tieringclient.AskAdmin(ctx, id, method, address, path, q, into)
+func (i Instances) ask(ctx context.Context, method, address, path string, q url.Values, into any) error {
+	c := adminclient.Client{Of: "a tiering instance with remote.log.storage.system.enable=true", Keystore: i.Keystore, Truststore: i.Truststore}
+	return c.Ask(ctx, method, address, path, q, into)
 }
 
 // Status prints how the remote tier of each partition is.

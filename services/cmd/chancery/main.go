@@ -90,7 +90,7 @@ func rootCommand() *cobra.Command {
 	for _, s := range services {
 		root.AddCommand(serviceCommand(s))
 	}
-	root.AddCommand(playgroundCommand(), certsCommand(), versionCommand())
+	root.AddCommand(playgroundCommand(), certsCommand(), quotasCommand(), versionCommand())
 	return root
 }
 

@@ -1,17 +1,5 @@
 package tieringclient
 
-import (
-	"context"
-	"encoding/json"
-	"fmt"
-	"io"
-	"net/http"
-	"net/url"
-	"strings"
-
-	"chancery.example/chancery.git/services/lib/mtls"
-)
-
 // The paths of the admin port that the command line asks.
 const (
 	StatusPath = "/tiering/status"
@@ -77,31 +65,4 @@ type UnreadableSegment struct {
 	StartOffset, EndOffset int64
 	// Reason is the kind of the error, as in the metrics; Failure is its text.
 	Reason, Failure string
-}
-
-// AskAdmin asks the admin port of a tiering instance and decodes its answer. With an identity it uses TLS.
-func AskAdmin(ctx context.Context, id *mtls.Identity, method, address, path string, q url.Values, into any) error {
-	scheme, client := "http://", http.DefaultClient
-	if id != nil {
-		// A process that runs everything may hold any service's certificate.
-		scheme, client = "https://", &http.Client{Transport: &http.Transport{TLSClientConfig: id.ClientConfig(mtls.Services()...)}}
-		defer client.CloseIdleConnections()
-	}
-	req, err := http.NewRequestWithContext(ctx, method, scheme+address+path+"?"+q.Encode(), nil)
-	if err != nil {
-		return err
-	}
-	resp, err := client.Do(req)
-	if err != nil {
-		return fmt.Errorf("%w: is this the admin port (admin.listeners) of a tiering instance?", err)
-	}
-	defer func() { _ = resp.Body.Close() }() // only read from
-	if resp.StatusCode == http.StatusNotFound {
-		return fmt.Errorf("%s is not the admin port of a tiering instance with remote.log.storage.system.enable=true", address)
-	}
-	if resp.StatusCode != http.StatusOK {
-		text, _ := io.ReadAll(io.LimitReader(resp.Body, 4096)) // what can be read of the reason is shown
-		return fmt.Errorf("%s: %s: %s", address, resp.Status, strings.TrimSpace(string(text)))
-	}
-	return json.NewDecoder(resp.Body).Decode(into)
 }
