@@ -9,7 +9,7 @@ const (
 	// learningTime is how long a new Allocator only listens, so that it knows all processes before it changes a share.
 	learningTime = time.Second
 	// silenceTime is how long a process's last report stands in for its usage.
-	silenceTime = 1300 * time.Millisecond
+	silenceTime = 1500 * time.Millisecond
 	// retentionTime is how long silent processes and unused limits are remembered.
 	retentionTime = 5 * time.Second
 
@@ -55,6 +55,7 @@ type Allocator struct {
 type allocation struct {
 	Grant
 	reports []report
+	began   time.Time
 	// balance is the time that has passed up to asOf, less the reported usage.
 	balance float64
 	asOf    time.Time
@@ -77,7 +78,7 @@ func (a *Allocator) Report(now time.Time, process int32, usage []Usage) (grants 
 	for _, u := range usage {
 		l := a.limits[u.ID]
 		if l == nil {
-			l = &allocation{Grant: Grant{ID: u.ID, Share: 1}, balance: maxCredit, asOf: now.Add(-ReportInterval / 2)}
+			l = &allocation{Grant: Grant{ID: u.ID, Share: 1}, began: now, balance: maxCredit, asOf: now.Add(-ReportInterval / 2)}
 			a.limits[u.ID] = l
 		}
 		l.record(report{u, process, now})
@@ -90,6 +91,8 @@ func (a *Allocator) Report(now time.Time, process int32, usage []Usage) (grants 
 		switch {
 		case now.Sub(l.asOf) > retentionTime:
 			delete(a.limits, id)
+		case now.Sub(l.began) < ReportInterval:
+			// Other processes may have started too, and not reported yet.
 		case l.Share < 1 || l.asOf.Equal(now):
 			grants = append(grants, l.Grant)
 		}
@@ -149,5 +152,6 @@ func (l *allocation) allocate(now time.Time, incomplete bool) {
 	if l.Share > 2*l.SteadyShare || l.Share < l.SteadyShare/2 {
 		l.SteadyShare = l.Share
 	}
-	l.SteadyShare += (l.Share - l.SteadyShare) * min(1, elapsed/repaySeconds)
+	// A harmonic mean, because the noise is in the divisor.
+	l.SteadyShare /= 1 + (l.SteadyShare/l.Share-1)*min(1, elapsed/repaySeconds)
 }
