@@ -390,6 +390,9 @@ func (l *Log) AbortedTransactions(from, to int64) ([]storage.AbortedTransaction,
 	var out []storage.AbortedTransaction
 	for _, s := range segments {
 		list, err := l.abortedOf(s)
+		if l.closed.Load() {
+			return nil, errNotHere
+		}
 		if err != nil {
 			return nil, errcode.KafkaStorageError.Wrap(fmt.Errorf("transaction index of segment %d of %s: %w", s.base, l.dir, err))
 		}
@@ -406,7 +409,7 @@ func (l *Log) AbortedTransactions(from, to int64) ([]storage.AbortedTransaction,
 }
 
 // abortedOf returns a segment's aborted transactions, loading them on first use. A missing file means that the segment was
-// deleted, so its records are unreadable too.
+// deleted or has none, so readers must check afterwards that it is still in the log.
 func (l *Log) abortedOf(s *segment) ([]abortedTxn, error) {
 	l.mu.RLock()
 	list, loaded := s.aborted, s.abortedLoaded
@@ -436,7 +439,9 @@ func (l *Log) ReadCommitted(offset int64, maxBytes int, limit int64, minOne bool
 			return r, nil, err
 		}
 		aborted, err := l.AbortedTransactions(offset, limit)
-		if l.changesNow() == before {
+		l.awaitNames() // A swap renames the indexes before it counts as a change.
+		// Retention takes a segment's aborted transactions with it, while the records that were read stay valid.
+		if l.changesNow() == before && offset >= l.LocalLogStartOffset() {
 			return r, aborted, err
 		}
 		r.Release()

@@ -93,6 +93,9 @@ func (l *Log) retryTimes(f func() (TimestampOffset, bool, error)) (TimestampOffs
 		// A missing segment was either deleted or replaced. Only a replacement requires another search.
 		before := l.changesNow()
 		t, found, err := f()
+		if l.closed.Load() {
+			return TimestampOffset{}, false, errNotHere
+		}
 		if !errors.Is(err, errMoved) && l.changesNow() == before {
 			return t, found, err
 		}
