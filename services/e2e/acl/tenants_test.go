@@ -72,6 +72,7 @@ func (c *cluster) furnish(word string) names {
 	c.populate(n)
 	for key, fields := range map[kmsg.Key]values{
 		kmsg.AlterUserSCRAMCredentials: {"Name": word},
+		kmsg.AlterClientQuotas:         {"Type": "user", "Name": word, "Key": "producer_byte_rate", "Value": 1e9},
 		kmsg.CreateACLs:                {"Principal": "User:" + word},
 		kmsg.CreateDelegationToken:     {"OwnerPrincipalType": "User", "OwnerPrincipalName": word},
 		kmsg.IncrementalAlterConfigs:   {"ResourceType": 32, "ResourceName": n.group, "Name": "share.record.lock.duration.ms"},
@@ -91,7 +92,7 @@ func (c *cluster) listings() map[string][]byte {
 	for key, fields := range map[kmsg.Key]values{
 		kmsg.Metadata: {"Topics": nil}, kmsg.DescribeTopicPartitions: {"Topics": nil}, kmsg.DescribeLogDirs: {"Topics": nil},
 		kmsg.ListGroups: nil, kmsg.ListTransactions: nil, kmsg.ListConfigResources: nil, kmsg.DescribeACLs: anyACL,
-		kmsg.DescribeUserSCRAMCredentials: {"Users": nil}, kmsg.DescribeDelegationToken: nil,
+		kmsg.DescribeUserSCRAMCredentials: {"Users": nil}, kmsg.DescribeDelegationToken: nil, kmsg.DescribeClientQuotas: {"Components": nil},
 	} {
 		for x := latest(key).with(fields); x.version >= x.Min; x.version-- {
 			if x.version > 0 || !x.is(kmsg.ListConfigResources) {
@@ -220,6 +221,25 @@ func TestTenantHasItsOwnACLs(t *testing.T) {
 				}
 			}
 			granting.must(superUser, latest(kmsg.DeleteACLs).with(grant).request(n))
+		}
+	}
+}
+
+func TestTenantHasItsOwnDefaultQuotas(t *testing.T) {
+	t.Parallel()
+	for _, entity := range []string{"user", "client-id"} {
+		c := start(t, nil)
+		a, _ := c.tenant("acme")
+		b, _ := c.tenant("globex")
+		fields := values{"Type": entity, "EntityType": entity, "MatchType": 1, "Name": nil, "Key": "producer_byte_rate", "Value": 1}
+		a.must(superUser, latest(kmsg.AlterClientQuotas).with(fields).request(names{}))
+		for _, in := range []*cluster{a, b, c} {
+			found := in.must(superUser, latest(kmsg.DescribeClientQuotas).with(fields).request(names{})).(*kmsg.DescribeClientQuotasResponse).Entries
+			listed := len(found) == 1 && found[0].Entity[0].Name == nil
+			throttled := in.must(superUser, latest(kmsg.Produce).request(in.names("same")[0])).(*kmsg.ProduceResponse).ThrottleMillis > 0
+			if want := in == a; listed != want || throttled != want {
+				t.Errorf("default %s of one tenant: listed %v and throttled %v, want %v", entity, listed, throttled, want)
+			}
 		}
 	}
 }

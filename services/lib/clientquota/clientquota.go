@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -57,9 +58,15 @@ type Match struct {
 }
 
 // Resolve finds the most specific of the eight entities that sets a key. An empty client id is a name like any other.
+//
+// The user of a tenant has only that tenant's entities: their names have its prefix, and the bare prefix is its default.
 func Resolve(lookup func(metadata.QuotaEntity) map[string]float64, key, user, clientID string) (Match, bool) {
-	for _, u := range [...]metadata.QuotaName{Named(user), Default(), {}} {
-		for _, c := range [...]metadata.QuotaName{Named(clientID), Default(), {}} {
+	fallback := Default()
+	if p := tenant.PrefixOf(user); p != "" {
+		fallback, clientID = Named(string(p)), p.Add(clientID)
+	}
+	for _, u := range [...]metadata.QuotaName{Named(user), fallback, {}} {
+		for _, c := range [...]metadata.QuotaName{Named(clientID), fallback, {}} {
 			m := Match{Entity: metadata.QuotaEntity{User: u, ClientID: c}}
 			if m.Value = lookup(m.Entity)[key]; m.Value > 0 {
 				if u.Set {
