@@ -14,10 +14,10 @@ const (
 	retentionTime = 5 * time.Second
 
 	// Deviations from the limit are made up for over repaySeconds, by at most maxCorrection of the limit.
-	repaySeconds  = 3.0
+	repaySeconds  = 2.0
 	maxCorrection = 0.3
 	// The balance is bounded, in seconds' worth of the limit.
-	maxCredit, maxDebt = 0.25, 5.0
+	maxCredit, maxDebt = 0.2, 5.0
 )
 
 // Usage is a process's report on one limit. Amounts are in seconds' worth of the limit, rates in multiples of it.
@@ -139,6 +139,9 @@ func (l *allocation) allocate(now time.Time, incomplete bool) {
 	l.balance, l.asOf = balance+unreported, now
 	l.Rate += (rate - l.Rate) * min(1, elapsed/repaySeconds)
 
+	if balance < 0 && unpaid > 1 {
+		balance = min(0, balance+unpaid-1) // Flows already wait for their large requests; do not make them pay twice.
+	}
 	target := 1 + min(max(balance/(repaySeconds+unpaid), -maxCorrection), maxCorrection)
 	switch even := target / max(1, active); {
 	case saturated > 0:

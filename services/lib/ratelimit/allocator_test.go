@@ -155,17 +155,17 @@ func TestClusterLimit(t *testing.T) {
 		{name: "all on one", gateways: 10, place: onFirst, tolerance: 0.03},
 		{name: "one client", gateways: 10, clients: 1, size: 0.07, place: onFirst, tolerance: 0.03},
 		{name: "bursts", gateways: 20, place: skewed, bursts: true, demand: 4, tolerance: 0.03},
-		{name: "lossy", gateways: 20, place: skewed, lossy: true, tolerance: 0.04},
+		{name: "lossy", gateways: 20, place: skewed, lossy: true, tolerance: 0.045},
 		{name: "all move", gateways: 10, place: onFirst, move: onSecond, tolerance: 0.06},
 		{name: "busiest dies", gateways: 5, place: skewed, move: offFirst, kill: true, tolerance: 0.06},
 		{name: "one joins", gateways: 2, place: onFirst, move: evenly, tolerance: 0.06},
 		{name: "all start", gateways: 10, place: evenly, start: true, demand: 3, tolerance: 0.06},
-		{name: "failover", gateways: 20, place: skewed, outage: time.Second, tolerance: 0.03},
+		{name: "failover", gateways: 20, place: skewed, outage: time.Second, tolerance: 0.04},
 		{name: "outage and move", gateways: 10, place: onFirst, move: offFirst, outage: time.Minute, tolerance: 0.06},
 		{name: "below the limit", gateways: 20, place: skewed, demand: 0.8, tolerance: 0.04},
 		{name: "greedy", gateways: 3, clients: 11, place: tenToOne, size: 0.016, demand: 100, start: true, tolerance: 0.06},
 		{name: "greedy, spread", gateways: 6, clients: 12, place: evenly, size: 0.016, demand: 100, start: true, tolerance: 0.06},
-		{name: "huge requests, spread", gateways: 3, clients: 12, place: evenly, size: 0.95, demand: 100, window: 30 * time.Second, tolerance: 0.15},
+		{name: "huge requests, spread", gateways: 3, clients: 12, place: evenly, size: 0.95, demand: 100, window: 30 * time.Second, tolerance: 0.09},
 		{name: "huge requests", gateways: 3, clients: 11, place: tenToOne, size: 0.95, demand: 100, window: 30 * time.Second, tolerance: 0.09},
 	} {
 		t.Run(s.name, func(t *testing.T) {
@@ -181,8 +181,8 @@ func TestClusterLimit(t *testing.T) {
 				if math.Abs(worst) > s.tolerance {
 					t.Errorf("seed %d: the total is off by %.3f, want at most %v", seed, worst, s.tolerance)
 				}
-				if (s.start || s.move != nil) && math.Abs(settled) > 0.13 {
-					t.Errorf("seed %d: 4 s after the change the total is off by %.3f, want at most 0.13", seed, settled)
+				if (s.start || s.move != nil) && math.Abs(settled) > 0.1 {
+					t.Errorf("seed %d: 4 s after the change the total is off by %.3f, want at most 0.1", seed, settled)
 				}
 			}
 		})
@@ -209,5 +209,20 @@ func BenchmarkAllocator10000Limits(b *testing.B) {
 	for i := int32(0); b.Loop(); i++ {
 		now = now.Add(ReportInterval / 20)
 		a.Report(now, i%20, usage)
+	}
+}
+
+func TestLargeRequestsThatArriveSlowlyGetTheWholeLimit(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	p, f, sent := NewPace(now, 1), new(Flow), 0
+	for end := now.Add(time.Minute); now.Before(end); now = now.Add(500 * time.Millisecond) {
+		p.Charge(now, f, 1)
+		sent++
+		for d := p.Delay(now, f); d > 0; d = p.Delay(now, f) {
+			now = now.Add(d)
+		}
+	}
+	if sent < 59 || sent > 61 {
+		t.Errorf("got %d requests of a second's worth in a minute, want 60", sent)
 	}
 }

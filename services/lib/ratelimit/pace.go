@@ -25,8 +25,10 @@ type Flow struct {
 	stagger, turn float64
 	// unstaggered is the size of a delayed request until its stagger is set.
 	unstaggered float64
-	unreported  float64
-	active      bool
+	// catchUp widens the slack after a large request, since the next one takes a while to arrive.
+	catchUp    float64
+	unreported float64
+	active     bool
 }
 
 // Pace is one process's part of a limit over many. It is not safe for concurrent use.
@@ -95,9 +97,10 @@ func (p *Pace) Charge(now time.Time, f *Flow, n float64) {
 	p.advance(now)
 	size := n / p.perSecond
 	p.total += size
-	p.queued = max(p.queued, p.served-slackSeconds*p.ceiling) + size
-	f.finish = max(f.finish, p.virtual-slackSeconds*p.share-f.stagger) + size
+	p.queued = max(p.queued, p.served-max(slackSeconds*p.ceiling, f.catchUp)) + size
+	f.finish = max(f.finish, p.virtual-max(slackSeconds*p.share, f.catchUp)-f.stagger) + size
 	f.unreported += size
+	f.catchUp = min(size, p.share)
 	f.stagger, f.unstaggered, f.turn = 0, 0, p.queued
 	if f.finish > p.virtual || size > slackSeconds*p.share {
 		f.unstaggered = size
@@ -112,7 +115,7 @@ func (p *Pace) Delay(now time.Time, f *Flow) time.Duration {
 	p.advance(now)
 	if f.unstaggered > 0 && delayOf((f.finish-p.virtual)/p.share) == 0 {
 		// Flows that started together would otherwise send their large requests together forever.
-		release := max(p.nextRelease, p.virtual-slackSeconds*p.share)
+		release := max(p.nextRelease, p.virtual-max(slackSeconds*p.share, f.catchUp))
 		p.nextRelease = release + f.unstaggered/float64(max(1, len(p.flows)))
 		f.stagger, f.unstaggered = max(0, release-f.finish), 0
 	}
