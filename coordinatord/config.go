@@ -23,6 +23,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/lib/tenantusage"
 )
 
 // Config identifies this instance and holds its settings.
@@ -62,8 +63,10 @@ type Deps struct {
 	Coordinators Coordinators
 	// Controller is where the instance registers.
 	Controller *controllerclient.Client
-	Metrics    *telemetry.Metrics
-	Logger     *slog.Logger
+	// Usage counts the groups of tenants; nil leaves them unlimited.
+	Usage   *tenantusage.Meter
+	Metrics *telemetry.Metrics
+	Logger  *slog.Logger
 }
 
 // settings are the parsed Properties.

@@ -65,8 +65,9 @@ type Server struct {
 	// gone holds the last maxGone topics whose deletion this instance has seen.
 	gone goneTopics
 
-	groups      *groupShards
-	shareStates *shareStateShards
+	tenantGroups tenantGroups
+	groups       *groupShards
+	shareStates  *shareStateShards
 	// background tracks the shards' background work.
 	background         sync.WaitGroup
 	transactions       *transactionShards
@@ -96,6 +97,7 @@ func New(config Config, deps Deps) (*Server, error) {
 		codecs:   recordbatch.NewCodecs(),
 		slots:    make(chan struct{}, max(1, set.loadConcurrency)),
 	}
+	s.tenantGroups = tenantGroups{meter: deps.Usage, references: map[string]int{}, admitting: map[string]chan struct{}{}}
 	s.image.Store(deps.Metadata.Image())
 	s.groups = shards.New(shards.Config[group.Command, *group.Record, group.Reply]{
 		NodeID: config.NodeID, Kind: metadata.GroupShard, Image: s.image.Load, Build: s.newGroupShard,
@@ -250,8 +252,8 @@ func (s *Server) tellImage(delta *metadata.Delta, image *metadata.Image) {
 	for c := range delta.Topics() {
 		changed, created = true, created || c.Old == nil
 	}
-	for range delta.Configs() {
-		changed = true
+	for r := range delta.Configs() {
+		changed = changed || r.Type != metadata.ResourceBill
 	}
 	if !changed {
 		return
@@ -287,12 +289,15 @@ func (s *Server) newGroupShard(spec shards.Spec) *shard {
 	config.MaxBatchBytes = maxBatchBytes(spec.Image, internaltopic.ConsumerOffsets)
 	config.Logger = s.deps.Logger.With(slog.String("shard", name))
 	var made *shard
+	counted := &shardGroups{all: &s.tenantGroups, done: func() <-chan struct{} { return made.Done() }}
+	config.OnGroup = counted.update
 	config.Background = func(work func() group.Command) {
 		s.background.Go(func() { made.Tell(work()) })
 	}
 	made = statemachine.NewShard(statemachine.Config[group.Command, *group.Record, group.Reply]{
 		Name: name,
 		New: func() statemachine.Machine[group.Command, *group.Record, group.Reply] {
+			counted.reset()
 			c := config
 			c.Image = s.image.Load()
 			c.Settings = settingsOfGroups(s.settings.node)

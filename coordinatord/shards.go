@@ -2,6 +2,7 @@ package coordinatord
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -38,7 +39,7 @@ func (s *Server) Do(ctx context.Context, number int32, metadataOffset int64, com
 	if err := s.catchUp(ctx, metadataOffset); err != nil {
 		return nil, err
 	}
-	return s.groups.Do(ctx, number, command)
+	return s.doWithinLimit(ctx, number, command)
 }
 
 // DoEach is Do for commands that follow one another.
@@ -50,7 +51,14 @@ func (s *Server) DoEach(ctx context.Context, number int32, metadataOffset int64,
 		}
 		return make([]group.Reply, len(commands)), errs
 	}
-	return s.groups.DoEach(ctx, number, commands)
+	if !slices.ContainsFunc(commands, s.tenantGroups.limited) {
+		return s.groups.DoEach(ctx, number, commands)
+	}
+	replies, errs := make([]group.Reply, len(commands)), make([]error, len(commands))
+	for i, command := range commands {
+		replies[i], errs[i] = s.doWithinLimit(ctx, number, command)
+	}
+	return replies, errs
 }
 
 func (s *Server) catchUp(ctx context.Context, metadataOffset int64) error {

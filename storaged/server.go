@@ -72,6 +72,15 @@ func New(c Config, d Deps) (*Server, error) {
 // Node is the data path of this node. It may be handed out before Start, and refuses everything until then.
 func (s *Server) Node() storage.Node { return s.node }
 
+// LogSizes lists the size of each replica.
+func (s *Server) LogSizes(add func(topic string, bytes int64)) {
+	for _, r := range s.replicas.All() {
+		if log := r.Log(); log != nil {
+			add(r.Topic(), log.Size())
+		}
+	}
+}
+
 // BrokerEpoch is the node's epoch; -1 while it is not registered.
 func (s *Server) BrokerEpoch() int64 { return s.epoch.Load() }
 

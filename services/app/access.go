@@ -24,6 +24,7 @@ var callers = map[string][]mtls.Role{
 
 	controllerv1.Controller_Handle_FullMethodName:           mtls.Services(),
 	controllerv1.Controller_FollowMetadata_FullMethodName:   mtls.Services(),
+	controllerv1.Controller_ReportTenants_FullMethodName:    {mtls.Gateway, mtls.Storage, mtls.Coordinator, mtls.Tiering},
 	controllerv1.Controller_RegisterService_FullMethodName:  {mtls.Gateway, mtls.Coordinator, mtls.Tiering},
 	controllerv1.Controller_ServiceHeartbeat_FullMethodName: {mtls.Gateway, mtls.Coordinator, mtls.Tiering},
 	controllerv1.Controller_ReportQuotas_FullMethodName:     {mtls.Gateway},

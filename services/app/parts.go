@@ -19,6 +19,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/lib/tenantusage"
 	"chancery.example/chancery.git/services/lib/transport"
 	"chancery.example/chancery.git/storaged"
 )
@@ -59,6 +60,7 @@ type parts struct {
 	nodes        *storageclient.Pool
 	coordinators *coordinatorclient.Client
 	tiers        *tieringclient.Client
+	usage        *tenantusage.Meter
 	storage      *storaged.Server
 	gateway      *gateway.Gateway
 }

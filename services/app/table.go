@@ -50,10 +50,11 @@ func components() []component {
 		{name: "controllerd", needs: []string{"admin", "grpc"}, build: buildController},
 		{name: "metadata", needs: []string{"admin"}, build: buildMetadata},
 		{name: "clients", needs: []string{"metadata"}, build: buildClients},
-		{name: "storaged", needs: []string{"grpc", "clients"}, build: buildStorage},
-		{name: "coordinatord", needs: []string{"grpc", "clients"}, build: buildCoordinator},
-		{name: "tiering", needs: []string{"grpc", "clients"}, build: buildTiering},
-		{name: "gateway", needs: []string{"clients"}, build: buildGateway},
+		{name: "tenant usage", needs: []string{"metadata"}, build: buildTenantUsage},
+		{name: "storaged", needs: []string{"grpc", "clients", "tenant usage"}, build: buildStorage},
+		{name: "coordinatord", needs: []string{"grpc", "clients", "tenant usage"}, build: buildCoordinator},
+		{name: "tiering", needs: []string{"grpc", "clients", "tenant usage"}, build: buildTiering},
+		{name: "gateway", needs: []string{"clients", "tenant usage"}, build: buildGateway},
 	}
 }
 

@@ -23,6 +23,7 @@ import (
 	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/storagerpc"
 	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/lib/tenantusage"
 	"chancery.example/chancery.git/services/lib/transport"
 	"chancery.example/chancery.git/storaged"
 	"chancery.example/chancery.git/tiering"
@@ -202,6 +203,7 @@ func buildStorage(p *parts) (lifecycle.Service, error) {
 	if err != nil {
 		return nil, err
 	}
+	p.usage.Measure(tenantusage.LocalBytes, p.storage.LogSizes)
 	p.nodes.AddLocal(p.id, p.storage.Node())
 	if p.inOneProcess() {
 		return p.storage, nil
@@ -238,6 +240,7 @@ func buildCoordinator(p *parts) (lifecycle.Service, error) {
 		Version:    p.version,
 		Properties: p.settings.Map(),
 	}, coordinatord.Deps{
+		Usage:        p.usage,
 		Metadata:     p.follower,
 		Nodes:        p.nodes.Node,
 		Coordinators: p.coordinators,
@@ -277,6 +280,7 @@ func buildTiering(p *parts) (lifecycle.Service, error) {
 	if p.inOneProcess() {
 		address = ""
 	}
+	p.usage.Measure(tenantusage.RemoteBytes, t.RemoteSizes)
 	t.Register(p.registrar(localTiering), address, p.identity)
 	if p.admin != nil && p.node.Bool("remote.log.storage.system.enable") {
 		t.Offer(p.admin)

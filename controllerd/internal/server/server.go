@@ -18,6 +18,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/tenantusage"
 	"chancery.example/chancery.git/services/lib/transport"
 
 	"chancery.example/chancery.git/controllerd/internal/control"
@@ -39,6 +40,7 @@ type Server struct {
 	allocator allocator
 	// changing is held by a change of the voters.
 	changing sync.Mutex
+	census   tenantusage.Census
 }
 
 // Handle answers a request in Kafka's format.

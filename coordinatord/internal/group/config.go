@@ -34,6 +34,8 @@ type Config struct {
 	Image metadata.Reader
 	// Background runs slow work on another goroutine and submits the resulting command to the machine.
 	Background func(work func() Command)
+	// OnGroup, if set, is called when a group appears or disappears, also during loading.
+	OnGroup func(id string, exists bool)
 	// Consumer is the settings of consumer groups.
 	Consumer ConsumerConfig
 	// ShareMaxSize and StreamsMaxSize limit the members of a share and a streams group.

@@ -350,6 +350,7 @@ func (m *Machine) slotOf(id string) *slot {
 	if s == nil {
 		s = &slot{}
 		m.groups[id] = s
+		m.announce(id, true)
 	}
 	return s
 }
@@ -357,6 +358,7 @@ func (m *Machine) slotOf(id string) *slot {
 func (m *Machine) tidy(id string) {
 	if s := m.groups[id]; s != nil && s.newest == nil && s.durable == nil {
 		delete(m.groups, id)
+		m.announce(id, false)
 	}
 }
 

@@ -1207,6 +1207,347 @@ func (x *QuorumMember) GetQuorumAddress() string {
 	return ""
 }
 
+type ReportTenantsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Kind  ServiceKind            `protobuf:"varint,1,opt,name=kind,proto3,enum=chancery.controller.v1.ServiceKind" json:"kind,omitempty"`
+	Id    int32                  `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`
+	// Identifies this run of the process.
+	Incarnation string `protobuf:"bytes,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	// What the process holds or is about to admit, by the tenants' prefixes.
+	Levels map[string]*TenantLevels `protobuf:"bytes,4,rep,name=levels,proto3" json:"levels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Optional. A response means that it is durably in the bill; until then it is resent unchanged.
+	Batch         *TrafficBatch `protobuf:"bytes,5,opt,name=batch,proto3" json:"batch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportTenantsRequest) Reset() {
+	*x = ReportTenantsRequest{}
+	mi := &file_controller_v1_controller_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportTenantsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportTenantsRequest) ProtoMessage() {}
+
+func (x *ReportTenantsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_v1_controller_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportTenantsRequest.ProtoReflect.Descriptor instead.
+func (*ReportTenantsRequest) Descriptor() ([]byte, []int) {
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *ReportTenantsRequest) GetKind() ServiceKind {
+	if x != nil {
+		return x.Kind
+	}
+	return ServiceKind_SERVICE_KIND_UNSPECIFIED
+}
+
+func (x *ReportTenantsRequest) GetId() int32 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *ReportTenantsRequest) GetIncarnation() string {
+	if x != nil {
+		return x.Incarnation
+	}
+	return ""
+}
+
+func (x *ReportTenantsRequest) GetLevels() map[string]*TenantLevels {
+	if x != nil {
+		return x.Levels
+	}
+	return nil
+}
+
+func (x *ReportTenantsRequest) GetBatch() *TrafficBatch {
+	if x != nil {
+		return x.Batch
+	}
+	return nil
+}
+
+type TenantLevels struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Connections   int64                  `protobuf:"varint,1,opt,name=connections,proto3" json:"connections,omitempty"`
+	Groups        int64                  `protobuf:"varint,2,opt,name=groups,proto3" json:"groups,omitempty"`
+	LocalBytes    int64                  `protobuf:"varint,3,opt,name=local_bytes,json=localBytes,proto3" json:"local_bytes,omitempty"`
+	RemoteBytes   int64                  `protobuf:"varint,4,opt,name=remote_bytes,json=remoteBytes,proto3" json:"remote_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TenantLevels) Reset() {
+	*x = TenantLevels{}
+	mi := &file_controller_v1_controller_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TenantLevels) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TenantLevels) ProtoMessage() {}
+
+func (x *TenantLevels) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_v1_controller_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TenantLevels.ProtoReflect.Descriptor instead.
+func (*TenantLevels) Descriptor() ([]byte, []int) {
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *TenantLevels) GetConnections() int64 {
+	if x != nil {
+		return x.Connections
+	}
+	return 0
+}
+
+func (x *TenantLevels) GetGroups() int64 {
+	if x != nil {
+		return x.Groups
+	}
+	return 0
+}
+
+func (x *TenantLevels) GetLocalBytes() int64 {
+	if x != nil {
+		return x.LocalBytes
+	}
+	return 0
+}
+
+func (x *TenantLevels) GetRemoteBytes() int64 {
+	if x != nil {
+		return x.RemoteBytes
+	}
+	return 0
+}
+
+type TrafficBatch struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Grows within an incarnation.
+	Sequence int64 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
+	// When the batch began; it is billed to that day.
+	TimestampMs int64 `protobuf:"varint,2,opt,name=timestamp_ms,json=timestampMs,proto3" json:"timestamp_ms,omitempty"`
+	// By the tenants' prefixes.
+	Traffic       map[string]*TenantTraffic `protobuf:"bytes,3,rep,name=traffic,proto3" json:"traffic,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrafficBatch) Reset() {
+	*x = TrafficBatch{}
+	mi := &file_controller_v1_controller_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrafficBatch) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrafficBatch) ProtoMessage() {}
+
+func (x *TrafficBatch) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_v1_controller_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrafficBatch.ProtoReflect.Descriptor instead.
+func (*TrafficBatch) Descriptor() ([]byte, []int) {
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *TrafficBatch) GetSequence() int64 {
+	if x != nil {
+		return x.Sequence
+	}
+	return 0
+}
+
+func (x *TrafficBatch) GetTimestampMs() int64 {
+	if x != nil {
+		return x.TimestampMs
+	}
+	return 0
+}
+
+func (x *TrafficBatch) GetTraffic() map[string]*TenantTraffic {
+	if x != nil {
+		return x.Traffic
+	}
+	return nil
+}
+
+type TenantTraffic struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The tenant may have been deleted since.
+	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	BytesIn       int64  `protobuf:"varint,2,opt,name=bytes_in,json=bytesIn,proto3" json:"bytes_in,omitempty"`
+	BytesOut      int64  `protobuf:"varint,3,opt,name=bytes_out,json=bytesOut,proto3" json:"bytes_out,omitempty"`
+	ColdReadBytes int64  `protobuf:"varint,4,opt,name=cold_read_bytes,json=coldReadBytes,proto3" json:"cold_read_bytes,omitempty"`
+	Requests      int64  `protobuf:"varint,5,opt,name=requests,proto3" json:"requests,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TenantTraffic) Reset() {
+	*x = TenantTraffic{}
+	mi := &file_controller_v1_controller_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TenantTraffic) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TenantTraffic) ProtoMessage() {}
+
+func (x *TenantTraffic) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_v1_controller_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TenantTraffic.ProtoReflect.Descriptor instead.
+func (*TenantTraffic) Descriptor() ([]byte, []int) {
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *TenantTraffic) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *TenantTraffic) GetBytesIn() int64 {
+	if x != nil {
+		return x.BytesIn
+	}
+	return 0
+}
+
+func (x *TenantTraffic) GetBytesOut() int64 {
+	if x != nil {
+		return x.BytesOut
+	}
+	return 0
+}
+
+func (x *TenantTraffic) GetColdReadBytes() int64 {
+	if x != nil {
+		return x.ColdReadBytes
+	}
+	return 0
+}
+
+func (x *TenantTraffic) GetRequests() int64 {
+	if x != nil {
+		return x.Requests
+	}
+	return 0
+}
+
+type ReportTenantsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Some processes may not have reported to this controller yet.
+	Learning bool `protobuf:"varint,1,opt,name=learning,proto3" json:"learning,omitempty"`
+	// The sums over all processes, this request included.
+	Totals        map[string]*TenantLevels `protobuf:"bytes,2,rep,name=totals,proto3" json:"totals,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportTenantsResponse) Reset() {
+	*x = ReportTenantsResponse{}
+	mi := &file_controller_v1_controller_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportTenantsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportTenantsResponse) ProtoMessage() {}
+
+func (x *ReportTenantsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_v1_controller_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportTenantsResponse.ProtoReflect.Descriptor instead.
+func (*ReportTenantsResponse) Descriptor() ([]byte, []int) {
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *ReportTenantsResponse) GetLearning() bool {
+	if x != nil {
+		return x.Learning
+	}
+	return false
+}
+
+func (x *ReportTenantsResponse) GetTotals() map[string]*TenantLevels {
+	if x != nil {
+		return x.Totals
+	}
+	return nil
+}
+
 type RaiseEpochsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1215,7 +1556,7 @@ type RaiseEpochsRequest struct {
 
 func (x *RaiseEpochsRequest) Reset() {
 	*x = RaiseEpochsRequest{}
-	mi := &file_controller_v1_controller_proto_msgTypes[16]
+	mi := &file_controller_v1_controller_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1227,7 +1568,7 @@ func (x *RaiseEpochsRequest) String() string {
 func (*RaiseEpochsRequest) ProtoMessage() {}
 
 func (x *RaiseEpochsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[16]
+	mi := &file_controller_v1_controller_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1240,7 +1581,7 @@ func (x *RaiseEpochsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseEpochsRequest.ProtoReflect.Descriptor instead.
 func (*RaiseEpochsRequest) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{16}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{21}
 }
 
 type RaiseEpochsResponse struct {
@@ -1251,7 +1592,7 @@ type RaiseEpochsResponse struct {
 
 func (x *RaiseEpochsResponse) Reset() {
 	*x = RaiseEpochsResponse{}
-	mi := &file_controller_v1_controller_proto_msgTypes[17]
+	mi := &file_controller_v1_controller_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1263,7 +1604,7 @@ func (x *RaiseEpochsResponse) String() string {
 func (*RaiseEpochsResponse) ProtoMessage() {}
 
 func (x *RaiseEpochsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[17]
+	mi := &file_controller_v1_controller_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1276,7 +1617,7 @@ func (x *RaiseEpochsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseEpochsResponse.ProtoReflect.Descriptor instead.
 func (*RaiseEpochsResponse) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{17}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{22}
 }
 
 type ReportQuotasRequest struct {
@@ -1290,7 +1631,7 @@ type ReportQuotasRequest struct {
 
 func (x *ReportQuotasRequest) Reset() {
 	*x = ReportQuotasRequest{}
-	mi := &file_controller_v1_controller_proto_msgTypes[18]
+	mi := &file_controller_v1_controller_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1302,7 +1643,7 @@ func (x *ReportQuotasRequest) String() string {
 func (*ReportQuotasRequest) ProtoMessage() {}
 
 func (x *ReportQuotasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[18]
+	mi := &file_controller_v1_controller_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1315,7 +1656,7 @@ func (x *ReportQuotasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportQuotasRequest.ProtoReflect.Descriptor instead.
 func (*ReportQuotasRequest) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{18}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReportQuotasRequest) GetGatewayId() int32 {
@@ -1353,7 +1694,7 @@ type QuotaUsage struct {
 
 func (x *QuotaUsage) Reset() {
 	*x = QuotaUsage{}
-	mi := &file_controller_v1_controller_proto_msgTypes[19]
+	mi := &file_controller_v1_controller_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1365,7 +1706,7 @@ func (x *QuotaUsage) String() string {
 func (*QuotaUsage) ProtoMessage() {}
 
 func (x *QuotaUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[19]
+	mi := &file_controller_v1_controller_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1378,7 +1719,7 @@ func (x *QuotaUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaUsage.ProtoReflect.Descriptor instead.
 func (*QuotaUsage) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{19}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *QuotaUsage) GetId() uint64 {
@@ -1449,7 +1790,7 @@ type ReportQuotasResponse struct {
 
 func (x *ReportQuotasResponse) Reset() {
 	*x = ReportQuotasResponse{}
-	mi := &file_controller_v1_controller_proto_msgTypes[20]
+	mi := &file_controller_v1_controller_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1461,7 +1802,7 @@ func (x *ReportQuotasResponse) String() string {
 func (*ReportQuotasResponse) ProtoMessage() {}
 
 func (x *ReportQuotasResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[20]
+	mi := &file_controller_v1_controller_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1474,7 +1815,7 @@ func (x *ReportQuotasResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportQuotasResponse.ProtoReflect.Descriptor instead.
 func (*ReportQuotasResponse) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{20}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ReportQuotasResponse) GetLearning() bool {
@@ -1506,7 +1847,7 @@ type QuotaGrant struct {
 
 func (x *QuotaGrant) Reset() {
 	*x = QuotaGrant{}
-	mi := &file_controller_v1_controller_proto_msgTypes[21]
+	mi := &file_controller_v1_controller_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1518,7 +1859,7 @@ func (x *QuotaGrant) String() string {
 func (*QuotaGrant) ProtoMessage() {}
 
 func (x *QuotaGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[21]
+	mi := &file_controller_v1_controller_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1531,7 +1872,7 @@ func (x *QuotaGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaGrant.ProtoReflect.Descriptor instead.
 func (*QuotaGrant) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{21}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *QuotaGrant) GetId() uint64 {
@@ -1650,7 +1991,41 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\amembers\x18\x02 \x03(\v2$.chancery.controller.v1.QuorumMemberR\amembers\"I\n" +
 	"\fQuorumMember\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
-	"\x0equorum_address\x18\x02 \x01(\tR\rquorumAddress\"\x14\n" +
+	"\x0equorum_address\x18\x02 \x01(\tR\rquorumAddress\"\xf0\x02\n" +
+	"\x14ReportTenantsRequest\x127\n" +
+	"\x04kind\x18\x01 \x01(\x0e2#.chancery.controller.v1.ServiceKindR\x04kind\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\x05R\x02id\x12 \n" +
+	"\vincarnation\x18\x03 \x01(\tR\vincarnation\x12P\n" +
+	"\x06levels\x18\x04 \x03(\v28.chancery.controller.v1.ReportTenantsRequest.LevelsEntryR\x06levels\x12:\n" +
+	"\x05batch\x18\x05 \x01(\v2$.chancery.controller.v1.TrafficBatchR\x05batch\x1a_\n" +
+	"\vLevelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12:\n" +
+	"\x05value\x18\x02 \x01(\v2$.chancery.controller.v1.TenantLevelsR\x05value:\x028\x01\"\x8c\x01\n" +
+	"\fTenantLevels\x12 \n" +
+	"\vconnections\x18\x01 \x01(\x03R\vconnections\x12\x16\n" +
+	"\x06groups\x18\x02 \x01(\x03R\x06groups\x12\x1f\n" +
+	"\vlocal_bytes\x18\x03 \x01(\x03R\n" +
+	"localBytes\x12!\n" +
+	"\fremote_bytes\x18\x04 \x01(\x03R\vremoteBytes\"\xfd\x01\n" +
+	"\fTrafficBatch\x12\x1a\n" +
+	"\bsequence\x18\x01 \x01(\x03R\bsequence\x12!\n" +
+	"\ftimestamp_ms\x18\x02 \x01(\x03R\vtimestampMs\x12K\n" +
+	"\atraffic\x18\x03 \x03(\v21.chancery.controller.v1.TrafficBatch.TrafficEntryR\atraffic\x1aa\n" +
+	"\fTrafficEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12;\n" +
+	"\x05value\x18\x02 \x01(\v2%.chancery.controller.v1.TenantTrafficR\x05value:\x028\x01\"\x9f\x01\n" +
+	"\rTenantTraffic\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x19\n" +
+	"\bbytes_in\x18\x02 \x01(\x03R\abytesIn\x12\x1b\n" +
+	"\tbytes_out\x18\x03 \x01(\x03R\bbytesOut\x12&\n" +
+	"\x0fcold_read_bytes\x18\x04 \x01(\x03R\rcoldReadBytes\x12\x1a\n" +
+	"\brequests\x18\x05 \x01(\x03R\brequests\"\xe7\x01\n" +
+	"\x15ReportTenantsResponse\x12\x1a\n" +
+	"\blearning\x18\x01 \x01(\bR\blearning\x12Q\n" +
+	"\x06totals\x18\x02 \x03(\v29.chancery.controller.v1.ReportTenantsResponse.TotalsEntryR\x06totals\x1a_\n" +
+	"\vTotalsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12:\n" +
+	"\x05value\x18\x02 \x01(\v2$.chancery.controller.v1.TenantLevelsR\x05value:\x028\x01\"\x14\n" +
 	"\x12RaiseEpochsRequest\"\x15\n" +
 	"\x13RaiseEpochsResponse\"n\n" +
 	"\x13ReportQuotasRequest\x12\x1d\n" +
@@ -1682,7 +2057,7 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\x18SERVICE_KIND_COORDINATOR\x10\x02\x12\x18\n" +
 	"\x14SERVICE_KIND_TIERING\x10\x03\x12\x18\n" +
 	"\x14SERVICE_KIND_STORAGE\x10\x04\x12\x1b\n" +
-	"\x17SERVICE_KIND_CONTROLLER\x10\x052\xef\x05\n" +
+	"\x17SERVICE_KIND_CONTROLLER\x10\x052\xdd\x06\n" +
 	"\n" +
 	"Controller\x12I\n" +
 	"\x06Handle\x12\x1c.chancery.common.v1.Envelope\x1a!.chancery.common.v1.EnvelopeReply\x12r\n" +
@@ -1692,7 +2067,8 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\n" +
 	"JoinQuorum\x12).chancery.controller.v1.JoinQuorumRequest\x1a*.chancery.controller.v1.JoinQuorumResponse\x12i\n" +
 	"\fReportQuotas\x12+.chancery.controller.v1.ReportQuotasRequest\x1a,.chancery.controller.v1.ReportQuotasResponse\x12f\n" +
-	"\vRaiseEpochs\x12*.chancery.controller.v1.RaiseEpochsRequest\x1a+.chancery.controller.v1.RaiseEpochsResponseB@Z>chancery.example/chancery.git/proto/controller/v1;controllerv1b\x06proto3"
+	"\vRaiseEpochs\x12*.chancery.controller.v1.RaiseEpochsRequest\x1a+.chancery.controller.v1.RaiseEpochsResponse\x12l\n" +
+	"\rReportTenants\x12,.chancery.controller.v1.ReportTenantsRequest\x1a-.chancery.controller.v1.ReportTenantsResponseB@Z>chancery.example/chancery.git/proto/controller/v1;controllerv1b\x06proto3"
 
 var (
 	file_controller_v1_controller_proto_rawDescOnce sync.Once
@@ -1707,7 +2083,7 @@ func file_controller_v1_controller_proto_rawDescGZIP() []byte {
 }
 
 var file_controller_v1_controller_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_controller_v1_controller_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_controller_v1_controller_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_controller_v1_controller_proto_goTypes = []any{
 	(ServiceKind)(0),                 // 0: chancery.controller.v1.ServiceKind
 	(*Endpoint)(nil),                 // 1: chancery.controller.v1.Endpoint
@@ -1726,14 +2102,22 @@ var file_controller_v1_controller_proto_goTypes = []any{
 	(*JoinQuorumRequest)(nil),        // 14: chancery.controller.v1.JoinQuorumRequest
 	(*JoinQuorumResponse)(nil),       // 15: chancery.controller.v1.JoinQuorumResponse
 	(*QuorumMember)(nil),             // 16: chancery.controller.v1.QuorumMember
-	(*RaiseEpochsRequest)(nil),       // 17: chancery.controller.v1.RaiseEpochsRequest
-	(*RaiseEpochsResponse)(nil),      // 18: chancery.controller.v1.RaiseEpochsResponse
-	(*ReportQuotasRequest)(nil),      // 19: chancery.controller.v1.ReportQuotasRequest
-	(*QuotaUsage)(nil),               // 20: chancery.controller.v1.QuotaUsage
-	(*ReportQuotasResponse)(nil),     // 21: chancery.controller.v1.ReportQuotasResponse
-	(*QuotaGrant)(nil),               // 22: chancery.controller.v1.QuotaGrant
-	(*v1.Envelope)(nil),              // 23: chancery.common.v1.Envelope
-	(*v1.EnvelopeReply)(nil),         // 24: chancery.common.v1.EnvelopeReply
+	(*ReportTenantsRequest)(nil),     // 17: chancery.controller.v1.ReportTenantsRequest
+	(*TenantLevels)(nil),             // 18: chancery.controller.v1.TenantLevels
+	(*TrafficBatch)(nil),             // 19: chancery.controller.v1.TrafficBatch
+	(*TenantTraffic)(nil),            // 20: chancery.controller.v1.TenantTraffic
+	(*ReportTenantsResponse)(nil),    // 21: chancery.controller.v1.ReportTenantsResponse
+	(*RaiseEpochsRequest)(nil),       // 22: chancery.controller.v1.RaiseEpochsRequest
+	(*RaiseEpochsResponse)(nil),      // 23: chancery.controller.v1.RaiseEpochsResponse
+	(*ReportQuotasRequest)(nil),      // 24: chancery.controller.v1.ReportQuotasRequest
+	(*QuotaUsage)(nil),               // 25: chancery.controller.v1.QuotaUsage
+	(*ReportQuotasResponse)(nil),     // 26: chancery.controller.v1.ReportQuotasResponse
+	(*QuotaGrant)(nil),               // 27: chancery.controller.v1.QuotaGrant
+	nil,                              // 28: chancery.controller.v1.ReportTenantsRequest.LevelsEntry
+	nil,                              // 29: chancery.controller.v1.TrafficBatch.TrafficEntry
+	nil,                              // 30: chancery.controller.v1.ReportTenantsResponse.TotalsEntry
+	(*v1.Envelope)(nil),              // 31: chancery.common.v1.Envelope
+	(*v1.EnvelopeReply)(nil),         // 32: chancery.common.v1.EnvelopeReply
 }
 var file_controller_v1_controller_proto_depIdxs = []int32{
 	0,  // 0: chancery.controller.v1.RegisterServiceRequest.kind:type_name -> chancery.controller.v1.ServiceKind
@@ -1748,27 +2132,37 @@ var file_controller_v1_controller_proto_depIdxs = []int32{
 	12, // 9: chancery.controller.v1.FollowMetadataResponse.batch:type_name -> chancery.controller.v1.Batch
 	13, // 10: chancery.controller.v1.FollowMetadataResponse.heartbeat:type_name -> chancery.controller.v1.Heartbeat
 	16, // 11: chancery.controller.v1.JoinQuorumResponse.members:type_name -> chancery.controller.v1.QuorumMember
-	20, // 12: chancery.controller.v1.ReportQuotasRequest.usage:type_name -> chancery.controller.v1.QuotaUsage
-	22, // 13: chancery.controller.v1.ReportQuotasResponse.grants:type_name -> chancery.controller.v1.QuotaGrant
-	23, // 14: chancery.controller.v1.Controller.Handle:input_type -> chancery.common.v1.Envelope
-	2,  // 15: chancery.controller.v1.Controller.RegisterService:input_type -> chancery.controller.v1.RegisterServiceRequest
-	4,  // 16: chancery.controller.v1.Controller.ServiceHeartbeat:input_type -> chancery.controller.v1.ServiceHeartbeatRequest
-	6,  // 17: chancery.controller.v1.Controller.FollowMetadata:input_type -> chancery.controller.v1.FollowMetadataRequest
-	14, // 18: chancery.controller.v1.Controller.JoinQuorum:input_type -> chancery.controller.v1.JoinQuorumRequest
-	19, // 19: chancery.controller.v1.Controller.ReportQuotas:input_type -> chancery.controller.v1.ReportQuotasRequest
-	17, // 20: chancery.controller.v1.Controller.RaiseEpochs:input_type -> chancery.controller.v1.RaiseEpochsRequest
-	24, // 21: chancery.controller.v1.Controller.Handle:output_type -> chancery.common.v1.EnvelopeReply
-	3,  // 22: chancery.controller.v1.Controller.RegisterService:output_type -> chancery.controller.v1.RegisterServiceResponse
-	5,  // 23: chancery.controller.v1.Controller.ServiceHeartbeat:output_type -> chancery.controller.v1.ServiceHeartbeatResponse
-	8,  // 24: chancery.controller.v1.Controller.FollowMetadata:output_type -> chancery.controller.v1.FollowMetadataResponse
-	15, // 25: chancery.controller.v1.Controller.JoinQuorum:output_type -> chancery.controller.v1.JoinQuorumResponse
-	21, // 26: chancery.controller.v1.Controller.ReportQuotas:output_type -> chancery.controller.v1.ReportQuotasResponse
-	18, // 27: chancery.controller.v1.Controller.RaiseEpochs:output_type -> chancery.controller.v1.RaiseEpochsResponse
-	21, // [21:28] is the sub-list for method output_type
-	14, // [14:21] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	0,  // 12: chancery.controller.v1.ReportTenantsRequest.kind:type_name -> chancery.controller.v1.ServiceKind
+	28, // 13: chancery.controller.v1.ReportTenantsRequest.levels:type_name -> chancery.controller.v1.ReportTenantsRequest.LevelsEntry
+	19, // 14: chancery.controller.v1.ReportTenantsRequest.batch:type_name -> chancery.controller.v1.TrafficBatch
+	29, // 15: chancery.controller.v1.TrafficBatch.traffic:type_name -> chancery.controller.v1.TrafficBatch.TrafficEntry
+	30, // 16: chancery.controller.v1.ReportTenantsResponse.totals:type_name -> chancery.controller.v1.ReportTenantsResponse.TotalsEntry
+	25, // 17: chancery.controller.v1.ReportQuotasRequest.usage:type_name -> chancery.controller.v1.QuotaUsage
+	27, // 18: chancery.controller.v1.ReportQuotasResponse.grants:type_name -> chancery.controller.v1.QuotaGrant
+	18, // 19: chancery.controller.v1.ReportTenantsRequest.LevelsEntry.value:type_name -> chancery.controller.v1.TenantLevels
+	20, // 20: chancery.controller.v1.TrafficBatch.TrafficEntry.value:type_name -> chancery.controller.v1.TenantTraffic
+	18, // 21: chancery.controller.v1.ReportTenantsResponse.TotalsEntry.value:type_name -> chancery.controller.v1.TenantLevels
+	31, // 22: chancery.controller.v1.Controller.Handle:input_type -> chancery.common.v1.Envelope
+	2,  // 23: chancery.controller.v1.Controller.RegisterService:input_type -> chancery.controller.v1.RegisterServiceRequest
+	4,  // 24: chancery.controller.v1.Controller.ServiceHeartbeat:input_type -> chancery.controller.v1.ServiceHeartbeatRequest
+	6,  // 25: chancery.controller.v1.Controller.FollowMetadata:input_type -> chancery.controller.v1.FollowMetadataRequest
+	14, // 26: chancery.controller.v1.Controller.JoinQuorum:input_type -> chancery.controller.v1.JoinQuorumRequest
+	24, // 27: chancery.controller.v1.Controller.ReportQuotas:input_type -> chancery.controller.v1.ReportQuotasRequest
+	22, // 28: chancery.controller.v1.Controller.RaiseEpochs:input_type -> chancery.controller.v1.RaiseEpochsRequest
+	17, // 29: chancery.controller.v1.Controller.ReportTenants:input_type -> chancery.controller.v1.ReportTenantsRequest
+	32, // 30: chancery.controller.v1.Controller.Handle:output_type -> chancery.common.v1.EnvelopeReply
+	3,  // 31: chancery.controller.v1.Controller.RegisterService:output_type -> chancery.controller.v1.RegisterServiceResponse
+	5,  // 32: chancery.controller.v1.Controller.ServiceHeartbeat:output_type -> chancery.controller.v1.ServiceHeartbeatResponse
+	8,  // 33: chancery.controller.v1.Controller.FollowMetadata:output_type -> chancery.controller.v1.FollowMetadataResponse
+	15, // 34: chancery.controller.v1.Controller.JoinQuorum:output_type -> chancery.controller.v1.JoinQuorumResponse
+	26, // 35: chancery.controller.v1.Controller.ReportQuotas:output_type -> chancery.controller.v1.ReportQuotasResponse
+	23, // 36: chancery.controller.v1.Controller.RaiseEpochs:output_type -> chancery.controller.v1.RaiseEpochsResponse
+	21, // 37: chancery.controller.v1.Controller.ReportTenants:output_type -> chancery.controller.v1.ReportTenantsResponse
+	30, // [30:38] is the sub-list for method output_type
+	22, // [22:30] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_controller_v1_controller_proto_init() }
@@ -1789,7 +2183,7 @@ func file_controller_v1_controller_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_controller_v1_controller_proto_rawDesc), len(file_controller_v1_controller_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   22,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -29,6 +29,7 @@ const (
 	Controller_JoinQuorum_FullMethodName       = "/chancery.controller.v1.Controller/JoinQuorum"
 	Controller_ReportQuotas_FullMethodName     = "/chancery.controller.v1.Controller/ReportQuotas"
 	Controller_RaiseEpochs_FullMethodName      = "/chancery.controller.v1.Controller/RaiseEpochs"
+	Controller_ReportTenants_FullMethodName    = "/chancery.controller.v1.Controller/ReportTenants"
 )
 
 // ControllerClient is the client API for Controller service.
@@ -56,6 +57,8 @@ type ControllerClient interface {
 	// RaiseEpochs moves leader epochs, shard epochs and producer ids past any that were issued before the metadata was restored
 	// from a backup. Repeating it is harmless.
 	RaiseEpochs(ctx context.Context, in *RaiseEpochsRequest, opts ...grpc.CallOption) (*RaiseEpochsResponse, error)
+	// ReportTenants exchanges a process's part of the tenants' usage for the totals. Repeating it is harmless.
+	ReportTenants(ctx context.Context, in *ReportTenantsRequest, opts ...grpc.CallOption) (*ReportTenantsResponse, error)
 }
 
 type controllerClient struct {
@@ -139,6 +142,16 @@ func (c *controllerClient) RaiseEpochs(ctx context.Context, in *RaiseEpochsReque
 	return out, nil
 }
 
+func (c *controllerClient) ReportTenants(ctx context.Context, in *ReportTenantsRequest, opts ...grpc.CallOption) (*ReportTenantsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReportTenantsResponse)
+	err := c.cc.Invoke(ctx, Controller_ReportTenants_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ControllerServer is the server API for Controller service.
 // All implementations must embed UnimplementedControllerServer
 // for forward compatibility.
@@ -164,6 +177,8 @@ type ControllerServer interface {
 	// RaiseEpochs moves leader epochs, shard epochs and producer ids past any that were issued before the metadata was restored
 	// from a backup. Repeating it is harmless.
 	RaiseEpochs(context.Context, *RaiseEpochsRequest) (*RaiseEpochsResponse, error)
+	// ReportTenants exchanges a process's part of the tenants' usage for the totals. Repeating it is harmless.
+	ReportTenants(context.Context, *ReportTenantsRequest) (*ReportTenantsResponse, error)
 	mustEmbedUnimplementedControllerServer()
 }
 
@@ -194,6 +209,9 @@ func (UnimplementedControllerServer) ReportQuotas(context.Context, *ReportQuotas
 }
 func (UnimplementedControllerServer) RaiseEpochs(context.Context, *RaiseEpochsRequest) (*RaiseEpochsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RaiseEpochs not implemented")
+}
+func (UnimplementedControllerServer) ReportTenants(context.Context, *ReportTenantsRequest) (*ReportTenantsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReportTenants not implemented")
 }
 func (UnimplementedControllerServer) mustEmbedUnimplementedControllerServer() {}
 func (UnimplementedControllerServer) testEmbeddedByValue()                    {}
@@ -331,6 +349,24 @@ func _Controller_RaiseEpochs_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Controller_ReportTenants_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReportTenantsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ControllerServer).ReportTenants(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Controller_ReportTenants_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ControllerServer).ReportTenants(ctx, req.(*ReportTenantsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Controller_ServiceDesc is the grpc.ServiceDesc for Controller service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -361,6 +397,10 @@ var Controller_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RaiseEpochs",
 			Handler:    _Controller_RaiseEpochs_Handler,
+		},
+		{
+			MethodName: "ReportTenants",
+			Handler:    _Controller_ReportTenants_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -28,6 +28,8 @@ const (
 	ResourceGroup         ResourceType = 32
 	// ResourceTenant is our own: its configs define a tenant.
 	ResourceTenant ResourceType = 127
+	// ResourceBill is our own: its configs are one day of the tenants' bill.
+	ResourceBill ResourceType = 126
 )
 
 // ServiceKind is the kind of a member that Kafka does not know; the numbers are those of proto/controller/v1.

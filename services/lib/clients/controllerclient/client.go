@@ -139,6 +139,15 @@ func (c *Client) RaiseEpochs(ctx context.Context) error {
 	})
 }
 
+// ReportTenants sends a process's part of the tenants' usage to the active controller.
+func (c *Client) ReportTenants(ctx context.Context, req *controllerv1.ReportTenantsRequest) (resp *controllerv1.ReportTenantsResponse, err error) {
+	err = c.call(ctx, true, func(ctx context.Context, cc controllerv1.ControllerClient) (err error) {
+		resp, err = cc.ReportTenants(ctx, req)
+		return err
+	})
+	return resp, err
+}
+
 // Request is Handle for a typed request in the version that is set in it.
 func (c *Client) Request(ctx context.Context, req kmsg.Request, from Sender) (kmsg.Response, error) {
 	reply, err := c.Handle(ctx, &commonv1.Envelope{

@@ -1,0 +1,128 @@
+package coordinatord
+
+import (
+	"context"
+	"sync"
+
+	"chancery.example/chancery.git/coordinatord/internal/group"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/tenantusage"
+)
+
+// tenantGroups counts the groups of tenants for max.groups. A group counts once while its shard, or any request that may create
+// it, holds a reference.
+type tenantGroups struct {
+	meter *tenantusage.Meter
+
+	mu         sync.Mutex
+	references map[string]int
+	// admitting has a channel for each new group that waits for the totals, so that members who join together claim one group.
+	admitting map[string]chan struct{}
+}
+
+func (g *tenantGroups) tally(id string) *tenantusage.Tally { return g.meter.Of(tenant.PrefixOf(id)) }
+
+func (g *tenantGroups) retain(id string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.references[id]++; g.references[id] == 1 {
+		g.tally(id).Add(tenantusage.Groups, 1)
+	}
+}
+
+func (g *tenantGroups) release(id string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.references[id]--; g.references[id] == 0 {
+		delete(g.references, id)
+		g.tally(id).Add(tenantusage.Groups, -1)
+	}
+}
+
+// admit is retain within the tenant's limit. loaded must fail while the group's shard may still have groups to announce.
+func (g *tenantGroups) admit(ctx context.Context, id string, loaded func() error) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for done := g.admitting[id]; done != nil; done = g.admitting[id] {
+		g.mu.Unlock()
+		<-done
+		g.mu.Lock()
+	}
+	if g.references[id] > 0 {
+		g.references[id]++
+		return nil
+	}
+	g.admitting[id] = make(chan struct{})
+	g.mu.Unlock()
+	err := loaded()
+	if err == nil {
+		err = g.tally(id).Acquire(ctx, tenantusage.Groups)
+	}
+	g.mu.Lock()
+	close(g.admitting[id])
+	delete(g.admitting, id)
+	switch announced := g.references[id] > 0; {
+	case err != nil && !announced:
+		return err
+	case err == nil && announced:
+		g.tally(id).Add(tenantusage.Groups, -1)
+	}
+	g.references[id]++
+	return nil
+}
+
+// shardGroups are the references of one shard. They belong to its goroutine until it is done.
+type shardGroups struct {
+	all  *tenantGroups
+	done func() <-chan struct{}
+	ids  map[string]struct{}
+}
+
+// update implements group.Config.OnGroup.
+func (s *shardGroups) update(id string, exists bool) {
+	if s.all.tally(id) == nil {
+		return
+	}
+	if s.ids == nil {
+		s.ids = map[string]struct{}{}
+		go func() {
+			<-s.done()
+			s.reset()
+		}()
+	}
+	if exists {
+		s.ids[id] = struct{}{}
+		s.all.retain(id)
+	} else {
+		delete(s.ids, id)
+		s.all.release(id)
+	}
+}
+
+func (s *shardGroups) reset() {
+	for id := range s.ids {
+		s.update(id, false)
+	}
+}
+
+// limited reports whether a command may create a group under a tenant's max.groups.
+func (g *tenantGroups) limited(command group.Command) bool {
+	t := g.tally(group.MayCreate(command))
+	return t != nil && t.Limit(tenantusage.Groups) > 0
+}
+
+// doWithinLimit executes a command unless it would create one group too many.
+func (s *Server) doWithinLimit(ctx context.Context, number int32, command group.Command) (group.Reply, error) {
+	if s.tenantGroups.limited(command) {
+		id := group.MayCreate(command)
+		err := s.tenantGroups.admit(ctx, id, func() error {
+			_, err := s.groups.Do(ctx, number, &group.DescribeGroups{})
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+		defer s.tenantGroups.release(id)
+	}
+	return s.groups.Do(ctx, number, command)
+}

@@ -1,0 +1,15 @@
+package app
+
+import (
+	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/tenantusage"
+)
+
+// buildTenantUsage creates the meter that the services of a process share.
+func buildTenantUsage(p *parts) (lifecycle.Service, error) {
+	p.usage = tenantusage.NewMeter(tenantusage.Config{
+		Kind: p.memberKind(), ID: p.id, Image: images{p.follower}.Image, Report: p.controllers.ReportTenants, Logger: p.logger,
+	})
+	p.metrics.Register(p.usage.Collect)
+	return p.usage, nil
+}

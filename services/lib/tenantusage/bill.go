@@ -1,0 +1,130 @@
+package tenantusage
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// A day of the bill is a metadata.ResourceBill. It maps each tenant's prefix to a Line in JSON, and cursorKey plus a process's
+// incarnation to the sequence of its last batch.
+const (
+	cursorKey = "batch."
+	// retainedDays counts days with entries rather than calendar days, so that a wrong clock cannot erase the bill.
+	retainedDays = 100
+)
+
+// Line is what one tenant used on one day.
+type Line struct {
+	Day    string `json:"day"`
+	Tenant string `json:"tenant"`
+	// Prefix distinguishes tenants that had the same name.
+	Prefix        string `json:"prefix"`
+	BytesIn       int64  `json:"bytes_in"`
+	BytesOut      int64  `json:"bytes_out"`
+	ColdReadBytes int64  `json:"cold_read_bytes"`
+	Requests      int64  `json:"requests"`
+	// The stored bytes are the day's peaks.
+	StoredLocalBytes  int64 `json:"stored_local_bytes"`
+	StoredRemoteBytes int64 `json:"stored_remote_bytes"`
+}
+
+func dayOf(t time.Time) string { return t.UTC().Format(time.DateOnly) }
+
+func readLine(image metadata.Reader, day, prefix string) (Line, error) {
+	line := Line{Day: day, Prefix: prefix}
+	if text, ok := image.Config(metadata.ResourceBill, day)[prefix]; ok {
+		if err := json.Unmarshal([]byte(text), &line); err != nil {
+			return line, fmt.Errorf("read the bill of %s for %s: %w", prefix, day, err)
+		}
+	}
+	return line, nil
+}
+
+func (l Line) record() metarecord.Record {
+	text, _ := json.Marshal(l) // Strings and integers always encode.
+	return billRecord(l.Day, l.Prefix, new(string(text)))
+}
+
+func billRecord(day, key string, value *string) metarecord.Record {
+	return &metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceBill), ResourceName: day, Name: key, Value: value}
+}
+
+// Bill returns all lines, sorted by day and tenant.
+func Bill(image metadata.Reader) ([]Line, error) {
+	lines := []Line{}
+	for _, day := range image.ConfigResources(metadata.ResourceBill) {
+		for key := range image.Config(metadata.ResourceBill, day) {
+			if tenant.PrefixOf(key) == "" {
+				continue
+			}
+			line, err := readLine(image, day, key)
+			if err != nil {
+				return nil, err
+			}
+			lines = append(lines, line)
+		}
+	}
+	slices.SortFunc(lines, func(a, b Line) int {
+		return cmp.Or(cmp.Compare(a.Day, b.Day), cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Prefix, b.Prefix))
+	})
+	return lines, nil
+}
+
+// BillTraffic returns the records that add a batch to the bill, to be written atomically; none if it has been added before.
+func BillTraffic(image metadata.Reader, incarnation string, batch *controllerv1.TrafficBatch) ([]metarecord.Record, error) {
+	day, cursor := dayOf(time.UnixMilli(batch.GetTimestampMs())), cursorKey+incarnation
+	if last, err := strconv.ParseInt(image.Config(metadata.ResourceBill, day)[cursor], 10, 64); err == nil && last >= batch.GetSequence() {
+		return nil, nil
+	}
+	records := append(expire(image), billRecord(day, cursor, new(strconv.FormatInt(batch.GetSequence(), 10))))
+	for prefix, used := range batch.GetTraffic() {
+		line, err := readLine(image, day, prefix)
+		if err != nil {
+			return nil, err
+		}
+		line.Tenant = cmp.Or(line.Tenant, used.GetName())
+		line.BytesIn += used.GetBytesIn()
+		line.BytesOut += used.GetBytesOut()
+		line.ColdReadBytes += used.GetColdReadBytes()
+		line.Requests += used.GetRequests()
+		records = append(records, line.record())
+	}
+	return records, nil
+}
+
+// BillStorage returns the records that raise the day's peaks.
+func BillStorage(image metadata.Reader, now time.Time, sustained map[string]Levels) ([]metarecord.Record, error) {
+	records := expire(image)
+	for _, t := range image.Tenants().All() {
+		line, err := readLine(image, dayOf(now), string(t.Prefix))
+		if err != nil {
+			return nil, err
+		}
+		if held := sustained[line.Prefix]; held[LocalBytes] > line.StoredLocalBytes || held[RemoteBytes] > line.StoredRemoteBytes {
+			line.Tenant = t.Name
+			line.StoredLocalBytes = max(line.StoredLocalBytes, held[LocalBytes])
+			line.StoredRemoteBytes = max(line.StoredRemoteBytes, held[RemoteBytes])
+			records = append(records, line.record())
+		}
+	}
+	return records, nil
+}
+
+// expire removes the oldest day if there are too many.
+func expire(image metadata.Reader) (records []metarecord.Record) {
+	if days := image.ConfigResources(metadata.ResourceBill); len(days) > retainedDays {
+		for key := range image.Config(metadata.ResourceBill, days[0]) {
+			records = append(records, billRecord(days[0], key, nil))
+		}
+	}
+	return records
+}

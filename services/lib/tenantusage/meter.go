@@ -1,0 +1,238 @@
+package tenantusage
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/ratelimit"
+)
+
+const (
+	// reportSpacing bounds the reports that a flood of connections can cause.
+	reportSpacing = 20 * time.Millisecond
+	reportTimeout = 2 * time.Second
+	// tallyRetention is how long a deleted tenant's tally outlives it.
+	tallyRetention = time.Hour
+)
+
+// Config is what a Meter needs.
+type Config struct {
+	Kind  controllerv1.ServiceKind
+	ID    int32
+	Image func() metadata.Reader
+	// Report calls the active controller.
+	Report func(context.Context, *controllerv1.ReportTenantsRequest) (*controllerv1.ReportTenantsResponse, error)
+	Logger *slog.Logger
+}
+
+// Sizes lists the bytes that a service stores. A topic may occur many times.
+type Sizes func(add func(topic string, bytes int64))
+
+// Meter holds the tallies of a process and reports them. It is a lifecycle.Service, and sends nothing without tenants.
+type Meter struct {
+	config      Config
+	incarnation string
+	sizes       map[Level]Sizes
+	wake        chan struct{}
+	cancel      context.CancelFunc
+	running     sync.WaitGroup
+
+	// mu is taken before a tally's.
+	mu      sync.RWMutex
+	tallies map[tenant.Prefix]*Tally
+	// next is closed when the report that begins next has ended.
+	next chan struct{}
+
+	// The rest belongs to the reporting goroutine. batches are not acknowledged yet, oldest first.
+	batches  []*controllerv1.TrafficBatch
+	sequence int64
+	cutAt    time.Time
+	failing  bool
+}
+
+// NewMeter creates a Meter.
+func NewMeter(c Config) *Meter {
+	return &Meter{
+		config: c, incarnation: uuid.Random().String(), sizes: map[Level]Sizes{}, wake: make(chan struct{}, 1),
+		tallies: map[tenant.Prefix]*Tally{}, next: make(chan struct{}), cutAt: time.Now(),
+	}
+}
+
+// Measure sets the source of a level. It must be called before Start.
+func (m *Meter) Measure(l Level, sizes Sizes) { m.sizes[l] = sizes }
+
+// Of returns a tenant's tally; nil for the empty prefix or a nil Meter.
+func (m *Meter) Of(p tenant.Prefix) *Tally {
+	if m == nil || p == "" {
+		return nil
+	}
+	m.mu.RLock()
+	t := m.tallies[p]
+	m.mu.RUnlock()
+	if t != nil {
+		return t
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.tallies[p] == nil {
+		m.tallies[p] = &Tally{meter: m, prefix: p, existedAt: time.Now()}
+		m.tallies[p].observe(m.config.Image().Tenants().Get(p))
+	}
+	return m.tallies[p]
+}
+
+// hurry asks for an early report.
+func (m *Meter) hurry() {
+	select {
+	case m.wake <- struct{}{}:
+	default:
+	}
+}
+
+// refresh is hurry with a channel that is closed when that report has ended.
+func (m *Meter) refresh() <-chan struct{} {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	m.hurry()
+	return m.next
+}
+
+// Start begins to report.
+func (m *Meter) Start(ctx context.Context) error {
+	ctx, m.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	m.running.Go(func() {
+		ticker := time.NewTicker(reportInterval)
+		defer ticker.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-ticker.C:
+				m.sample()
+			case <-m.wake:
+			}
+			err := m.report(ctx)
+			if err != nil && !m.failing && ctx.Err() == nil {
+				m.config.Logger.Warn("cannot report the tenants' usage to the active controller; keeping the last totals", "error", err)
+			}
+			m.failing = err != nil
+			_ = ratelimit.Sleep(ctx, reportSpacing) // The select sees a cancellation.
+		}
+	})
+	return nil
+}
+
+// Stop bills the remaining traffic, or logs it if the controllers are unreachable.
+func (m *Meter) Stop(ctx context.Context) error {
+	m.cancel()
+	m.running.Wait()
+	for m.cut(time.Now()); len(m.batches) > 0; {
+		if err := m.report(ctx); err != nil {
+			m.config.Logger.Warn("stopping with traffic that may be missing from the tenants' bill", "traffic", m.batches, "error", err)
+			break
+		}
+	}
+	return nil
+}
+
+// Failed returns nil: reports are retried indefinitely.
+func (*Meter) Failed() <-chan error { return nil }
+
+// Ready returns nil.
+func (*Meter) Ready() error { return nil }
+
+// sample measures the stored bytes, and cuts a batch if one is due.
+func (m *Meter) sample() {
+	now, tenants := time.Now(), m.config.Image().Tenants()
+	if dayOf(now) != dayOf(m.cutAt) || len(m.batches) == 0 && now.Sub(m.cutAt) >= billInterval(tenants) {
+		m.cut(now)
+	}
+	if tenants == nil {
+		return
+	}
+	for l, sizes := range m.sizes {
+		sums := map[tenant.Prefix]int64{}
+		sizes(func(topic string, bytes int64) { sums[tenant.PrefixOf(topic)] += bytes })
+		for _, current := range tenants.All() {
+			t := m.Of(current.Prefix)
+			t.mu.Lock()
+			t.own[l] = sums[current.Prefix]
+			t.mu.Unlock()
+		}
+	}
+}
+
+// cut moves the traffic into a batch, and drops the tallies of deleted tenants. A batch never changes, so that it can be resent.
+func (m *Meter) cut(now time.Time) {
+	traffic := map[string]*controllerv1.TenantTraffic{}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for p, t := range m.tallies {
+		t.mu.Lock()
+		used := &controllerv1.TenantTraffic{
+			Name: t.name, BytesIn: t.BytesIn.Swap(0), BytesOut: t.BytesOut.Swap(0), ColdReadBytes: t.ColdReadBytes.Swap(0), Requests: t.Requests.Swap(0),
+		}
+		if t.observe(m.config.Image().Tenants().Get(p)); now.Sub(t.existedAt) > tallyRetention {
+			delete(m.tallies, p)
+		}
+		t.mu.Unlock()
+		if used.BytesIn+used.BytesOut+used.ColdReadBytes+used.Requests > 0 {
+			traffic[string(p)] = used
+		}
+	}
+	if len(traffic) > 0 {
+		m.sequence++
+		m.batches = append(m.batches, &controllerv1.TrafficBatch{Sequence: m.sequence, TimestampMs: m.cutAt.UnixMilli(), Traffic: traffic})
+	}
+	m.cutAt = now
+}
+
+func (m *Meter) report(ctx context.Context) error {
+	m.mu.Lock()
+	defer close(m.next)
+	m.next = make(chan struct{})
+	m.mu.Unlock()
+	tenants := m.config.Image().Tenants()
+	if tenants == nil && len(m.batches) == 0 {
+		return nil
+	}
+	req := &controllerv1.ReportTenantsRequest{
+		Kind: m.config.Kind, Id: m.config.ID, Incarnation: m.incarnation, Levels: map[string]*controllerv1.TenantLevels{},
+	}
+	for _, current := range tenants.All() {
+		t := m.Of(current.Prefix)
+		t.mu.Lock()
+		t.observe(current)
+		claimed := t.own
+		for l, n := range t.wanted {
+			claimed[l] += n
+		}
+		t.mu.Unlock()
+		if claimed != (Levels{}) {
+			req.Levels[string(current.Prefix)] = claimed.proto()
+		}
+	}
+	if len(m.batches) > 0 {
+		req.Batch = m.batches[0]
+	}
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	resp, err := m.config.Report(ctx, req)
+	if err != nil {
+		return err
+	}
+	if req.Batch != nil {
+		m.batches = m.batches[1:]
+	}
+	for _, current := range tenants.All() {
+		p := string(current.Prefix)
+		m.Of(current.Prefix).learn(levelsOf(resp.GetTotals()[p]), levelsOf(req.Levels[p]), resp.GetLearning())
+	}
+	return nil
+}

@@ -1,0 +1,222 @@
+package tenantusage
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+const acme = "_t4k3x9q-"
+
+// world is a controller whose requests and responses can get lost.
+type world struct {
+	t     *testing.T
+	image atomic.Pointer[metadata.Image]
+	calls atomic.Int64
+
+	mu     sync.Mutex
+	census *Census
+	loss   float64
+	random *rand.Rand
+}
+
+func inWorld(t *testing.T, test func(*testing.T, *world)) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &world{t: t, census: new(Census), random: rand.New(rand.NewPCG(1, 2))}
+		w.image.Store(metadata.Empty("c"))
+		w.set("prefix", new(acme))
+		test(t, w)
+	})
+}
+
+func (w *world) write(records []metarecord.Record, err error) {
+	image := w.image.Load()
+	delta, failed := image.Apply(image.Offset()+int64(len(records)), 1, records...)
+	if err := errors.Join(err, failed); err != nil {
+		w.t.Errorf("write the metadata: %v", err)
+		return
+	}
+	w.image.Store(delta.Image())
+}
+
+func (w *world) set(key string, value *string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.write([]metarecord.Record{&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceTenant), ResourceName: "acme", Name: key, Value: value}}, nil)
+}
+
+func (w *world) failOver(loss float64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.census, w.loss = new(Census), loss
+}
+
+func (w *world) report(_ context.Context, req *controllerv1.ReportTenantsRequest) (*controllerv1.ReportTenantsResponse, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.calls.Add(1); w.random.Float64() < w.loss {
+		return nil, errors.New("request lost")
+	}
+	resp, sustained := w.census.Report(time.Now(), w.image.Load(), req)
+	if req.Batch != nil {
+		w.write(BillTraffic(w.image.Load(), req.Incarnation, req.Batch))
+	}
+	if sustained != nil {
+		w.write(BillStorage(w.image.Load(), time.Now(), sustained))
+	}
+	if w.random.Float64() < w.loss {
+		return nil, errors.New("response lost")
+	}
+	return resp, nil
+}
+
+// start runs a process that stores the same bytes in both tiers.
+func (w *world) start(id int32, stored int64) *Meter {
+	m := NewMeter(Config{ID: id, Image: func() metadata.Reader { return w.image.Load() }, Report: w.report, Logger: slog.New(slog.DiscardHandler)})
+	for _, l := range []Level{LocalBytes, RemoteBytes} {
+		m.Measure(l, func(add func(string, int64)) { add(acme+"orders", stored); add("orders", 1<<40) })
+	}
+	m.Start(w.t.Context())
+	w.t.Cleanup(func() { m.Stop(context.Background()) })
+	return m
+}
+
+func (w *world) wantBill(want ...Line) {
+	w.t.Helper()
+	for i := range want {
+		want[i].Tenant, want[i].Prefix = "acme", acme
+	}
+	if got, err := Bill(w.image.Load()); err != nil || !slices.Equal(got, want) {
+		w.t.Errorf("bill: got %+v, %v; want %+v", got, err, want)
+	}
+}
+
+func pass(d time.Duration) {
+	<-time.After(d)
+	synctest.Wait()
+}
+
+func TestLimitHoldsOverAllProcesses(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.set("max.connections", new("25"))
+		first, second, third := w.start(1, 0), w.start(2, 0), w.start(3, 0)
+		burst := func(when string, want int64, meters ...*Meter) {
+			t.Helper()
+			var admitted atomic.Int64
+			var clients sync.WaitGroup
+			for _, m := range slices.Repeat(meters, 10) {
+				clients.Go(func() {
+					if m.Of(acme).Acquire(t.Context(), Connections) == nil {
+						admitted.Add(1)
+					}
+				})
+			}
+			if clients.Wait(); admitted.Load() != want {
+				t.Errorf("%s: admitted %d, want %d", when, admitted.Load(), want)
+			}
+		}
+		burst("below the limit", 10, first)
+		pass(2 * learningTime)
+		burst("two processes at once", 15, second, third)
+		pass(time.Second)
+		w.failOver(0)
+		burst("after a failover", 0, second)
+		w.failOver(1)
+		pass(time.Minute)
+		burst("without a controller", 0, first, second, third)
+		w.failOver(0)
+		pass(time.Second)
+		first.Stop(t.Context())
+		pass(silenceTime + time.Second)
+		burst("after a process died", 10, second, second)
+	})
+}
+
+func TestStoredBytes(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.set("max.local.bytes", new("1000"))
+		w.set("max.remote.bytes", new("1000"))
+		gateway, node := w.start(1, 0).Of(acme), w.start(2, 600)
+		check := func(when string, after time.Duration, local, remote errcode.Code) {
+			t.Helper()
+			pass(after)
+			if l, r := gateway.CheckStored(LocalBytes), gateway.CheckStored(RemoteBytes); errcode.Of(l) != local || errcode.Of(r) != remote {
+				t.Errorf("%s: got local %v, remote %v; want %v, %v", when, l, r, local, remote)
+			}
+		}
+		check("below the limit", time.Minute, errcode.None, errcode.None)
+		node.Stop(t.Context())
+		w.start(2, 600)
+		check("after a restart", time.Second, errcode.None, errcode.None)
+		node = w.start(3, 400)
+		check("on reaching the limit", time.Second, errcode.PolicyViolation, errcode.None)
+		node.Stop(t.Context())
+		check("after the time for a handover", handoverTime, errcode.PolicyViolation, errcode.PolicyViolation)
+		check("below it again", time.Minute, errcode.None, errcode.None)
+		w.wantBill(Line{Day: "2000-01-01", StoredLocalBytes: 600, StoredRemoteBytes: 600})
+	})
+}
+
+func TestTrafficIsBilledExactlyOnce(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		pass(24*time.Hour - 100*time.Second)
+		meters := []*Meter{w.start(1, 0), w.start(2, 0)}
+		for second := range 305 {
+			if w.failOver(0.5); second > 60 && second < 140 {
+				w.failOver(1) // over midnight
+			}
+			for _, m := range meters {
+				m.Of(acme).BytesIn.Add(1000)
+				m.Of(acme).BytesOut.Add(100)
+				m.Of(acme).ColdReadBytes.Add(10)
+				m.Of(acme).Requests.Add(1)
+			}
+			pass(time.Second)
+		}
+		w.failOver(0)
+		w.set("prefix", nil)
+		for _, m := range meters {
+			m.Stop(t.Context())
+		}
+		w.wantBill(
+			Line{Day: "2000-01-01", BytesIn: 200_000, BytesOut: 20_000, ColdReadBytes: 2000, Requests: 200},
+			Line{Day: "2000-01-02", BytesIn: 410_000, BytesOut: 41_000, ColdReadBytes: 4100, Requests: 410},
+		)
+	})
+}
+
+func TestOldDaysExpire(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		var want []Line
+		for range retainedDays + 5 {
+			for range 2 {
+				w.write(BillStorage(w.image.Load(), time.Now(), map[string]Levels{acme: {LocalBytes: 1}}))
+			}
+			want = append(want, Line{Day: dayOf(time.Now()), StoredLocalBytes: 1})
+			pass(24 * time.Hour)
+		}
+		w.wantBill(want[5:]...)
+	})
+}
+
+func TestNoReportsWithoutTenants(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.set("prefix", nil)
+		w.start(1, 100)
+		if pass(time.Minute); w.calls.Load() != 0 {
+			t.Errorf("got %d reports, want none", w.calls.Load())
+		}
+	})
+}
