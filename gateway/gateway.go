@@ -33,6 +33,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/lib/tenantusage"
 )
 
 // The services that the gateway's handlers call.
@@ -58,6 +59,8 @@ type Deps struct {
 	Tiering     Tiering
 	// Allocator is needed for limits over all gateways.
 	Allocator throttle.Allocator
+	// Usage counts the tenants' connections and traffic, and knows their stored bytes. It may be nil.
+	Usage *tenantusage.Meter
 	// NewMember creates the gateway's registration, normally with controllerclient.NewMember. Nil leaves it unregistered.
 	NewMember func(controllerclient.MemberConfig) lifecycle.Service
 	// Buffers lends the buffers of produce requests; a *transport.Pool is one.
@@ -116,7 +119,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 		Addresses: routing.NewAddresses(g.own), Sessions: g.sessions, Messages: new(wire.Pool), Now: deps.Now, Logger: deps.Logger,
 	})
 	g.shareSessions = handlers.ShareSessions()
-	g.quotas = throttle.New(config.NodeID, s.node, throttle.Deps{Image: deps.Image, Allocator: deps.Allocator, Now: deps.Now, Logger: deps.Logger})
+	g.quotas = throttle.New(config.NodeID, s.node, throttle.Deps{Image: deps.Image, Allocator: deps.Allocator, Usage: deps.Usage, Now: deps.Now, Logger: deps.Logger})
 	g.server = server.New(s.server, server.Deps{Quotas: g.quotas, Listeners: g.listeners, Handlers: handlers, Buffers: deps.Buffers, Now: deps.Now, Logger: deps.Logger})
 	return g, nil
 }

@@ -305,6 +305,7 @@ func buildGateway(p *parts) (lifecycle.Service, error) {
 		Storage:     p.nodes.Node,
 		Controller:  p.controllers,
 		Allocator:   p.controllers.ReportQuotas,
+		Usage:       p.usage,
 		Coordinator: p.coordinators,
 		Tiering:     p.tiers,
 		NewMember: func(c controllerclient.MemberConfig) lifecycle.Service {
@@ -324,6 +325,7 @@ func buildGateway(p *parts) (lifecycle.Service, error) {
 	p.gateway = g
 	if p.admin != nil {
 		tenantadmin.Offer(p.admin, p.follower, p.controllers)
+		tenantadmin.OfferUsage(p.admin, images.Image, p.usage)
 	}
 	return g, nil
 }

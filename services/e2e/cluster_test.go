@@ -101,7 +101,7 @@ func endOffsets(ctx context.Context, t *testing.T, adm *kadm.Client, topics ...s
 const pollInterval = 20 * time.Millisecond
 
 // await asks until the answer is yes, and fails the test when ctx ends before.
-func await(ctx context.Context, t *testing.T, what string, met func() (bool, error)) {
+func await(ctx context.Context, t testing.TB, what string, met func() (bool, error)) {
 	t.Helper()
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()

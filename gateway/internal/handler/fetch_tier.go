@@ -2,10 +2,13 @@ package handler
 
 import (
 	"context"
+	"math"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/gateway/internal/throttle"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
@@ -51,13 +54,23 @@ func (f *fetching) readTier(ctx context.Context, maxBytes int32) {
 	ctx, cancel := context.WithTimeout(ctx, longest)
 	defer cancel()
 	var wg sync.WaitGroup
-	for n, i := range cold {
-		size := min(share, f.reads[i].MaxBytes)
+	began := f.h.Now()
+	quota, first := f.r.Quota.AwaitColdRead(ctx, turn), 0
+	if quota < math.MaxInt32 {
+		// The quota may not reach to the last partition, and none must starve.
+		first, turn = rand.IntN(len(cold)), max(0, turn-f.h.Now().Sub(began))
+	}
+	for k := 0; k < len(cold) && quota > 0; k++ {
+		n := (first + k) % len(cold)
 		if share <= 0 && n > 0 {
-			break
+			continue
 		}
+		i := cold[n]
+		size := max(1, min(share, f.reads[i].MaxBytes))
+		allowed := min(size, quota)
+		quota -= allowed
 		// As for local reads, the first partition gives something even if it is more than was asked for.
-		read := func() { f.readCold(ctx, i, max(size, 1), leads && n == 0, turn) }
+		read := func() { f.readCold(ctx, i, size, allowed, leads && n == 0, turn) }
 		if len(cold) == 1 {
 			read()
 			return
@@ -73,12 +86,12 @@ func (h *Handlers) remoteFetchMaxWait(r *Request) time.Duration {
 }
 
 // readCold reads one partition, when it is its turn.
-func (f *fetching) readCold(ctx context.Context, i int, maxBytes int32, minOne bool, turn time.Duration) {
+func (f *fetching) readCold(ctx context.Context, i int, maxBytes, allowed int32, minOne bool, turn time.Duration) {
 	res, read := &f.results[i], &f.reads[i]
 	id := f.places[i].topicID
 	local := res.AbortedTransactions
 	res.AbortedTransactions = nil
-	granted := f.h.Pacer.Wait(ctx, int(maxBytes), turn)
+	granted := f.h.Pacer.Wait(ctx, int(allowed), turn)
 	if granted == 0 {
 		return
 	}
@@ -110,6 +123,7 @@ func (f *fetching) readCold(ctx context.Context, i int, maxBytes int32, minOne b
 		res.AbortedTransactions = mergeAborted(got, local)
 	}
 	res.Records = got.Records
+	f.r.Quota.Charge(f.h.Now(), throttle.ColdRead, int64(res.Records.Len()))
 }
 
 // readAfterGap answers a partition with the first local records, if there are any, when the remote tier has only an empty batch up

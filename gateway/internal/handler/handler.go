@@ -25,6 +25,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/storagerpc"
+	"chancery.example/chancery.git/services/lib/tenantusage"
 )
 
 // UnknownNode is the node of a connection whose client has not said which node it means.
@@ -42,6 +43,8 @@ type Conn struct {
 	Tenant tenant.Prefix
 	// TenantHost, if set, is advertised for every node, so that the client's next connection selects the same tenant.
 	TenantHost string
+	// Tally is the tenant's usage; nil without a tenant.
+	Tally *tenantusage.Tally
 	// TokenRequests means that the client may manage delegation tokens: it has authenticated, and not with a token.
 	TokenRequests bool
 	// NodeID is the node that the client thinks it is connected to, from ApiVersions (KIP-1242) or the port; otherwise UnknownNode.

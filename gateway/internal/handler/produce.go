@@ -326,6 +326,7 @@ func (p *produce) route(img metadata.Reader, part *producePart) {
 		p.fail(part, errcode.InvalidRequiredAcks)
 	case internaltopic.Is(topic.Name) && !p.admin():
 		p.fail(part, errcode.InvalidTopicException)
+	case p.failIfFull(img, topic.Name, part):
 	case partition.Leader < 0:
 		p.refuse(part, errcode.NotLeaderOrFollower)
 		part.result.Leader = storage.CurrentLeader{ID: -1, Epoch: partition.LeaderEpoch}

@@ -37,6 +37,7 @@ func (a *API) MutedBy() throttle.Set {
 
 // ChargeArrival charges what is known before a request runs.
 func (r *Request) ChargeArrival() {
+	r.Quota.Charge(r.Arrived, throttle.Requests, 1)
 	r.timed = kmsg.Key(r.Key) != kmsg.WriteTxnMarkers
 	if kmsg.Key(r.Key) == kmsg.Produce {
 		r.Quota.Charge(r.Arrived, throttle.Produced, int64(r.BodyAt+len(r.Body)))

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/gateway/internal/sharesession"
+	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka"
@@ -120,6 +121,9 @@ func (h *Handlers) beginShareFetch(r *Request, q *kmsg.ShareFetchRequest) (*shar
 func (f *shareFetching) fetch(ctx context.Context, deadline time.Time) {
 	h := f.h
 	allowed := f.r.Quota.AwaitFetch(ctx, deadline.Sub(h.Now()))
+	if f.ref.Cold {
+		allowed = min(allowed, f.r.Quota.AwaitColdRead(ctx, deadline.Sub(h.Now())))
+	}
 	f.r.overQuota = allowed == 0
 	f.routePartitions()
 	f.maxBytes = int(min(allowed, h.fetched.room(max(1, min(f.q.MaxBytes, h.config.FetchMaxBytes)))))
@@ -134,6 +138,7 @@ func (f *shareFetching) fetch(ctx context.Context, deadline time.Time) {
 	}
 	if granted > 0 || f.coldBytes > 0 {
 		h.Pacer.Settle(granted, f.coldBytes)
+		f.r.Quota.Charge(h.Now(), throttle.ColdRead, int64(f.coldBytes))
 	}
 	if f.records == 0 && !f.moved && (f.failed || len(f.nodes) == 0) {
 		h.awaitNewer(ctx, f.image.Offset(), min(shareErrorPause, deadline.Sub(h.Now())))

@@ -123,11 +123,15 @@ func (c *conn) Serve() {
 		return
 	}
 	defer c.s.serving.Done()
-	err := c.readRequests()
+	err := c.joinTenant()
+	if err == nil {
+		err = c.readRequests()
+	}
 	c.stopWaits()
 	graceful := c.settle()
 	c.reader.close()
 	c.account.Close()
+	c.leaveTenant()
 	level := slog.LevelDebug
 	if errors.Is(err, wire.ErrMalformed) || errors.Is(err, errFrameSize) {
 		level, graceful = slog.LevelInfo, true

@@ -9,7 +9,7 @@ import (
 
 // bind updates the connection's account for the latest client id and quotas.
 func (c *conn) bind() {
-	who := throttle.Identity{User: clientquota.User(c.info.Principal)}
+	who := throttle.Identity{User: clientquota.User(c.info.Principal), Tenant: c.info.Tenant}
 	if c.clientID != nil {
 		who.ClientID = *c.clientID
 	}

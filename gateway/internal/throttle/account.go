@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/tenantusage"
 )
 
 const (
@@ -23,6 +24,7 @@ type Account struct {
 	offset int64
 	usage  *usage
 	flows  []*flow
+	tally  *tenantusage.Tally
 }
 
 // Bind returns the account for a connection's next request: previous, which may be nil, or one that replaces it. Requests in
@@ -33,7 +35,7 @@ func (m *Manager) Bind(previous *Account, who Identity) *Account {
 		return previous
 	}
 	now := m.deps.Now()
-	a := &Account{m: m, who: who, offset: image.Offset(), usage: m.history.open(now, who)}
+	a := &Account{m: m, who: who, offset: image.Offset(), usage: m.history.open(now, who), tally: m.Tally(who.Tenant)}
 	for _, limit := range m.limitsOf(image, who) {
 		f := previous.find(limit.Key)
 		if f == nil {
@@ -87,6 +89,7 @@ func (a *Account) Charge(now time.Time, r Resource, amount int64) {
 		return
 	}
 	a.usage.unsampled[r].Add(amount)
+	a.bill(r, amount)
 	for _, f := range a.flows {
 		if f.resource == r {
 			f.charge(now, float64(amount), a.m)
@@ -110,8 +113,10 @@ type Set uint8
 
 // The sets that connections wait for.
 const (
-	All   = ^Set(0)
+	All   = ^coldReads
 	Reads = Set(1 << Fetched)
+	// coldReads never mute a connection, which would hold up its local partitions.
+	coldReads = Set(1 << ColdRead)
 )
 
 // longest returns the flow with the longest wait; nil if none has to wait.
@@ -156,10 +161,12 @@ func (a *Account) Pause(ctx context.Context, of Set) bool {
 
 // FetchBytes bounds the size of the next fetch. It is 0 while the connection must wait: a new connection queues behind those that
 // have used up the quota, or reconnecting would get around it.
-func (a *Account) FetchBytes() int32 {
+func (a *Account) FetchBytes() int32 { return a.readBytes(Reads) }
+
+func (a *Account) readBytes(of Set) int32 {
 	bound := float64(math.MaxInt32)
 	for _, f := range a.all() {
-		if Reads&(1<<f.resource) == 0 {
+		if of&(1<<f.resource) == 0 {
 			continue
 		}
 		f.mu.Lock()
@@ -179,14 +186,18 @@ func (a *Account) FetchBytes() int32 {
 
 // AwaitFetch is FetchBytes after waiting for up to maxWait.
 func (a *Account) AwaitFetch(ctx context.Context, maxWait time.Duration) int32 {
-	if n := a.FetchBytes(); n > 0 {
+	return a.awaitRead(ctx, Reads, maxWait)
+}
+
+func (a *Account) awaitRead(ctx context.Context, of Set, maxWait time.Duration) int32 {
+	if n := a.readBytes(of); n > 0 {
 		return n
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxWait)
 	defer cancel()
 	for {
-		if !a.Pause(ctx, Reads) {
-			return a.FetchBytes()
+		if !a.Pause(ctx, of) {
+			return a.readBytes(of)
 		}
 	}
 }

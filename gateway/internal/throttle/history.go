@@ -32,7 +32,7 @@ type usage struct {
 
 type slot struct {
 	startUnix int64
-	used      [resources]float32
+	used      [Mutations]float32
 }
 
 func (h *history) open(now time.Time, who Identity) *usage {

@@ -110,7 +110,7 @@ func (l *limiter) status(gatewayID int32) clientquota.Status {
 	defer l.mu.Unlock()
 	round := func(rate float64) float64 { return math.Round(rate/l.resource.unit()*1000) / 1000 }
 	s := clientquota.Status{
-		Gateway: gatewayID, Quota: l.key.Quota, Clients: l.key.clients(), Entity: clientquota.Describe(l.entity), Scope: "broker",
+		Gateway: gatewayID, Quota: l.key.Quota, Clients: l.key.clients(), Entity: l.key.describe(l.entity), Scope: "broker",
 		Limit: l.value, Rate: round(l.rate), Connections: int(l.connections.Load()),
 		ThrottleMs: l.lastThrottle.Milliseconds(), LastThrottled: l.throttledAt, ThrottledSeconds: l.waitedSeconds,
 	}

@@ -15,9 +15,11 @@ import (
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/saturate"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/clientquota"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/tenantusage"
 )
 
 const (
@@ -38,6 +40,9 @@ const (
 	RequestTime
 	// Mutations are counted by the controller; the gateway only enforces its throttle time.
 	Mutations
+	// Requests, and ColdRead in bytes from the remote tier, are limited only for tenants.
+	Requests
+	ColdRead
 	resources
 )
 
@@ -56,16 +61,28 @@ func (r Resource) unit() float64 {
 }
 
 // Identity is who sends a request.
-type Identity struct{ User, ClientID string }
+type Identity struct {
+	User, ClientID string
+	Tenant         tenant.Prefix
+}
 
 // Key identifies a limit, at every gateway.
 type Key struct {
 	Quota string
 	Group metadata.QuotaEntity
+	// Tenant is the name of the tenant whose own limit this is; Group is then empty.
+	Tenant string
 }
 
 // clients describes who shares the limit. It must differ for different keys of one quota.
-func (k Key) clients() string { return clientquota.Describe(k.Group) }
+func (k Key) clients() string { return k.describe(k.Group) }
+
+func (k Key) describe(e metadata.QuotaEntity) string {
+	if k.Tenant != "" {
+		return "tenant=" + k.Tenant
+	}
+	return clientquota.Describe(e)
+}
 
 // Limit is a rate that a group of connections shares.
 type Limit struct {
@@ -86,6 +103,7 @@ type Allocator func(context.Context, *controllerv1.ReportQuotasRequest) (*contro
 type Deps struct {
 	Image     func() metadata.Reader
 	Allocator Allocator
+	Usage     *tenantusage.Meter
 	Now       func() time.Time
 	Logger    *slog.Logger
 }
@@ -150,7 +168,7 @@ func (m *Manager) limitsOf(image metadata.Reader, who Identity) (limits []Limit)
 			})
 		}
 	}
-	return limits
+	return append(limits, tenantLimits(image.Tenants().Get(who.Tenant))...)
 }
 
 // attach adds a connection to a limit.

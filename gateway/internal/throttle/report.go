@@ -11,11 +11,11 @@ import (
 // reportTimeout leaves the controller client enough time to notice a frozen controller.
 const reportTimeout = 2 * time.Second
 
-// report exchanges one message with the allocator. Under quota.scope=cluster it does so without traffic too, to have the shares
+// report exchanges one message with the allocator. Under quota.scope=cluster or with tenants it does so without traffic too, to have the shares
 // at hand when clients move here.
 func (m *Manager) report(ctx context.Context) {
 	req := m.usage(m.deps.Now())
-	if !m.clusterScope && len(req.Usage) == 0 {
+	if !m.clusterScope && len(req.Usage) == 0 && m.deps.Image().Tenants() == nil {
 		return
 	}
 	call, cancel := context.WithTimeout(ctx, reportTimeout)

@@ -27,9 +27,12 @@ type Gateway struct {
 // Keys returns the keys that Create and Alter accept.
 func Keys() []string { return tenant.Keys() }
 
+func (g *Gateway) client() adminclient.Client {
+	return adminclient.Client{Of: "a gateway", Keystore: g.Keystore, Truststore: g.Truststore}
+}
+
 func (g *Gateway) ask(ctx context.Context, method, path string, q url.Values) (all []Description, err error) {
-	client := adminclient.Client{Of: "a gateway", Keystore: g.Keystore, Truststore: g.Truststore}
-	err = client.Ask(ctx, method, g.Address, path, q, &all)
+	err = g.client().Ask(ctx, method, g.Address, path, q, &all)
 	return all, err
 }
 

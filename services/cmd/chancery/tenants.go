@@ -35,9 +35,10 @@ func tenantsCommand() *cobra.Command {
 	}
 	remove.Flags().BoolVar(&withTopics, "delete-topics", false, "also delete its topics and all their records")
 
+	bill := tenantBillCommand(&g)
 	root := &cobra.Command{Use: "tenants", Short: "Manage tenants", Args: noArgs}
 	root.RunE = func(c *cobra.Command, _ []string) error { return orFailure(c.Help()) }
-	for _, c := range []*cobra.Command{create, alter, list, describe, remove} {
+	for _, c := range []*cobra.Command{create, alter, list, describe, remove, tenantUsageCommand(&g), bill} {
 		c.Flags().StringVar(&g.Address, "admin", "127.0.0.1:9644", "admin `HOST:PORT` of any gateway (admin.listeners)")
 		adminTLSFlags(c, &g.Keystore, &g.Truststore)
 		if c != remove {
@@ -45,6 +46,7 @@ func tenantsCommand() *cobra.Command {
 		}
 		root.AddCommand(c)
 	}
+	bill.MarkFlagsMutuallyExclusive("csv", "json")
 	return root
 }
 

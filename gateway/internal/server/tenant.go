@@ -1,0 +1,31 @@
+package server
+
+import (
+	"time"
+
+	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/tenantusage"
+)
+
+// tenantRefusalDelay slows down clients that reconnect at once.
+const tenantRefusalDelay = time.Second
+
+// joinTenant counts the connection towards its tenant's max.connections.
+func (c *conn) joinTenant() error {
+	tally := c.s.deps.Quotas.Tally(c.info.Tenant)
+	if tally == nil {
+		return nil
+	}
+	if err := tally.Acquire(c.waits, tenantusage.Connections); err != nil {
+		_ = ratelimit.Sleep(c.waits, tenantRefusalDelay) // A drain only closes it sooner.
+		return err
+	}
+	c.info.Tally = tally
+	return nil
+}
+
+func (c *conn) leaveTenant() {
+	if c.info.Tally != nil {
+		c.info.Tally.Add(tenantusage.Connections, -1)
+	}
+}

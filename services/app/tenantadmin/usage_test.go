@@ -1,0 +1,47 @@
+package tenantadmin
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/tenantusage"
+)
+
+func TestBillAsCSV(t *testing.T) {
+	image := metadata.Empty("cluster")
+	for day, name := range []string{"acme", "1e5", "=A1,B1"} {
+		records, _ := tenantusage.BillTraffic(image, "gateway", &controllerv1.TrafficBatch{
+			TimestampMs: time.Date(2026, 1, 1+day, 0, 0, 0, 0, time.UTC).UnixMilli(),
+			Traffic:     map[string]*controllerv1.TenantTraffic{"_t4k3x9q-": {Name: name, BytesIn: 1, BytesOut: 2, ColdReadBytes: 3, Requests: 4}},
+		})
+		delta, err := image.Apply(image.Offset()+int64(len(records)), 1, records...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		image = delta.Image()
+	}
+	const header = "day,tenant,prefix,bytes_in,bytes_out,cold_read_bytes,requests,stored_local_bytes,stored_remote_bytes\n"
+	const rest = ",_t4k3x9q-,1,2,3,4,0,0\n"
+	for filter, want := range map[BillFilter]string{
+		{Tenant: "acme"}:                       header + "2026-01-01,acme" + rest,
+		{From: "2026-01-02", To: "2026-01-02"}: header + "2026-01-02,'1e5" + rest,
+		{From: "2026-01-03"}:                   header + `2026-01-03,"'=A1,B1"` + rest,
+		{Tenant: "acme", To: "2025-12-31"}:     header,
+		{Tenant: "acne"}:                       `there is no tenant "acne", and none in the bill`,
+		{To: "2026-02-30"}:                     `invalid day "2026-02-30": want YYYY-MM-DD, such as 2026-01-31`,
+		{From: "2026-01-02", To: "2026-01-01"}: "the first day 2026-01-02 is after the last day 2026-01-01",
+	} {
+		var got strings.Builder
+		if lines, err := billOf(image, filter); err != nil {
+			got.WriteString(err.Error())
+		} else {
+			printBill(&got, lines, true)
+		}
+		if got.String() != want {
+			t.Errorf("%+v: got %q, want %q", filter, got.String(), want)
+		}
+	}
+}
