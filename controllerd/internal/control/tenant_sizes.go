@@ -30,7 +30,7 @@ func (s tenantSizes) count(t *metadata.Topic, sign int64) {
 // growTenant checks the limits of a topic's tenant, and adds to what the request has been granted so far.
 func (m *Manager) growTenant(granted tenantSizes, topic string, by tenantSize) error {
 	p := tenant.PrefixOf(topic)
-	if p == "" {
+	if p == "" || m.image.Tenants() == nil {
 		return nil
 	}
 	switch t, after := m.image.Tenants().Get(p), m.tenantSizes[p].plus(granted[p]).plus(by); {

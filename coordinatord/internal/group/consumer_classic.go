@@ -54,7 +54,7 @@ func (m *Machine) classicStep(now time.Time, g *consumerGroup, join *Join, out *
 	if err != nil {
 		return nil, err
 	}
-	sub, err := readSubscription(g.ID, protocols[0].metadata)
+	sub, err := readSubscription(tenantOf(m.image, g.ID), protocols[0].metadata)
 	if err != nil {
 		return nil, errcode.InconsistentGroupProtocol.Wrap(err)
 	}
@@ -219,9 +219,17 @@ func (m *Machine) leaveConsumer(now time.Time, g *consumerGroup, c *Leave, out *
 
 var errProtocol = errors.New("the embedded consumer protocol is malformed")
 
+// tenantOf returns the prefix of a group's tenant, which is empty if the id only looks like that of a tenant's group.
+func tenantOf(image metadata.Reader, group string) tenant.Prefix {
+	if p := tenant.PrefixOf(group); p != "" && image.Tenants().Get(p) != nil {
+		return p
+	}
+	return ""
+}
+
 // readSubscription reads what a member of the classic protocol subscribes to. Gateways do not translate these bytes, so the
 // prefix of the group's tenant is added here.
-func readSubscription(group string, b []byte) (*kmsg.ConsumerMemberMetadata, error) {
+func readSubscription(prefix tenant.Prefix, b []byte) (*kmsg.ConsumerMemberMetadata, error) {
 	sub := kmsg.NewConsumerMemberMetadata()
 	if len(b) < 2 {
 		return nil, errProtocol
@@ -229,7 +237,6 @@ func readSubscription(group string, b []byte) (*kmsg.ConsumerMemberMetadata, err
 	if err := sub.ReadFrom(b); err != nil {
 		return nil, fmt.Errorf("%w: %w", errProtocol, err)
 	}
-	prefix := tenant.PrefixOf(group)
 	for i, name := range sub.Topics {
 		sub.Topics[i] = prefix.Add(name)
 	}
@@ -242,12 +249,12 @@ func readSubscription(group string, b []byte) (*kmsg.ConsumerMemberMetadata, err
 // writeAssignment writes what a member gets, in the version in which it subscribes.
 func writeAssignment(image metadata.Reader, group string, p assignor.Partitions, subscription []byte) []byte {
 	a := kmsg.NewConsumerMemberAssignment()
-	if sub, err := readSubscription(group, subscription); err == nil {
+	if sub, err := readSubscription("", subscription); err == nil {
 		a.Version = sub.Version
 	}
 	for topic, partitions := range p {
 		if t := image.Topic(topic); t != nil {
-			a.Topics = append(a.Topics, kmsg.ConsumerMemberAssignmentTopic{Topic: tenant.PrefixOf(group).Cut(t.Name), Partitions: partitions})
+			a.Topics = append(a.Topics, kmsg.ConsumerMemberAssignmentTopic{Topic: tenantOf(image, group).Cut(t.Name), Partitions: partitions})
 		}
 	}
 	slices.SortFunc(a.Topics, func(x, y kmsg.ConsumerMemberAssignmentTopic) int { return cmp.Compare(x.Topic, y.Topic) })

@@ -7,7 +7,6 @@ import (
 
 	"chancery.example/chancery.git/coordinatord/internal/consumer"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
-	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // regexRefreshMinInterval is the shortest time between two matches of a group's regular expressions.
@@ -73,7 +72,7 @@ func (m *Machine) resolve(now time.Time, g *consumerGroup) {
 	image := m.image
 	expressions := g.subscribers(image.ACLIndex())
 	m.config.Background(func() Command {
-		return &regexResolved{group: g, resolved: consumer.Resolve(image, tenant.PrefixOf(g.ID), expressions, now.UnixMilli())}
+		return &regexResolved{group: g, resolved: consumer.Resolve(image, tenantOf(image, g.ID), expressions, now.UnixMilli())}
 	})
 }
 

@@ -13,7 +13,6 @@ import (
 	"chancery.example/chancery.git/coordinatord/internal/membership"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
-	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 var errCustomAssignor = errors.New("an unsupported custom assignor is in use. Please refer to the documentation or switch to a default " +
@@ -98,7 +97,7 @@ func (m *Machine) upgradeMember(g *Group, mem *member) (*consumer.Member, error)
 	if g.protocol == nil {
 		chosen = g.selectProtocol()
 	}
-	sub, err := readSubscription(g.id, mem.metadata(chosen))
+	sub, err := readSubscription(tenantOf(m.image, g.id), mem.metadata(chosen))
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +136,7 @@ func (m *Machine) readAssignment(group string, b []byte) (assignor.Partitions, e
 		return nil, errCustomAssignor
 	}
 	for _, t := range a.Topics {
-		if topic := m.image.TopicByName(tenant.PrefixOf(group).Add(t.Topic)); topic != nil && len(t.Partitions) > 0 {
+		if topic := m.image.TopicByName(tenantOf(m.image, group).Add(t.Topic)); topic != nil && len(t.Partitions) > 0 {
 			p[topic.ID] = slices.Sorted(slices.Values(slices.Concat(p[topic.ID], t.Partitions)))
 		}
 	}

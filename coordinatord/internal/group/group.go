@@ -382,6 +382,8 @@ func (g *Group) subscriptions() map[string]struct{} {
 			return nil
 		}
 		for _, name := range names {
+			// Both forms, since without the image it is unknown whether the prefix is really a tenant's.
+			topics[name] = struct{}{}
 			topics[tenant.PrefixOf(g.id).Add(name)] = struct{}{}
 		}
 	}

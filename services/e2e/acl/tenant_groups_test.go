@@ -33,11 +33,20 @@ func TestTenantPatternsMatchItsOwnNames(t *testing.T) {
 func TestTenantClassicGroupIsUnderstoodAndConverted(t *testing.T) {
 	t.Parallel()
 	a, _ := start(t, nil).tenant("acme")
-	n := a.names("same")[0]
+	a.convertClassicGroup(a.names("same")[0])
+}
+
+func TestNamesThatLookLikeATenantsWorkWithoutTenants(t *testing.T) {
+	t.Parallel()
+	c := start(t, nil)
+	c.convertClassicGroup(c.names("_t1abcde-x")[0])
+}
+
+func (c *cluster) convertClassicGroup(n names) {
 	commit := latest(kmsg.OffsetCommit).request(n)
-	for _, resp := range a.pipeline(api.Broker, superUser, commit, commit, commit) {
+	for _, resp := range c.pipeline(api.Broker, superUser, commit, commit, commit) {
 		if got := errorsIn(resp); got != nil {
-			t.Errorf("pipelined commit: got errors %v, want none", got)
+			c.t.Errorf("pipelined commit: got errors %v, want none", got)
 		}
 	}
 	assignment := (&kmsg.ConsumerMemberAssignment{Topics: []kmsg.ConsumerMemberAssignmentTopic{{Topic: n.topic, Partitions: []int32{0}}}}).AppendTo(nil)
@@ -46,15 +55,15 @@ func TestTenantClassicGroupIsUnderstoodAndConverted(t *testing.T) {
 		"Metadata": (&kmsg.ConsumerMemberMetadata{Topics: []string{n.topic}}).AppendTo(nil),
 	}
 	rejoin := func(when string) {
-		joined := a.must(superUser, latest(kmsg.JoinGroup).with(fields).request(n)).(*kmsg.JoinGroupResponse)
+		joined := c.must(superUser, latest(kmsg.JoinGroup).with(fields).request(n)).(*kmsg.JoinGroupResponse)
 		fields["MemberID"], fields["Generation"] = joined.MemberID, joined.Generation
-		if got := a.must(superUser, latest(kmsg.SyncGroup).with(fields).request(n)).(*kmsg.SyncGroupResponse).MemberAssignment; !bytes.Equal(got, assignment) {
-			t.Errorf("%s: got the assignment %q, want %q", when, got, assignment)
+		if got := c.must(superUser, latest(kmsg.SyncGroup).with(fields).request(n)).(*kmsg.SyncGroupResponse).MemberAssignment; !bytes.Equal(got, assignment) {
+			c.t.Errorf("%s: got the assignment %q, want %q", when, got, assignment)
 		}
-		a.must(superUser, latest(kmsg.OffsetDelete).request(n), "GROUP_SUBSCRIBED_TO_TOPIC")
+		c.must(superUser, latest(kmsg.OffsetDelete).request(n), "GROUP_SUBSCRIBED_TO_TOPIC")
 	}
 	rejoin("in a classic group")
-	a.must(superUser, latest(kmsg.ConsumerGroupHeartbeat).with(values{"SubscribedTopicNames": "other"}).request(n))
+	c.must(superUser, latest(kmsg.ConsumerGroupHeartbeat).with(values{"SubscribedTopicNames": "other"}).request(n))
 	rejoin("in a consumer group")
 }
 

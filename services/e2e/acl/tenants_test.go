@@ -283,6 +283,7 @@ func TestTenantLimitsAndDeletion(t *testing.T) {
 	a.must(superUser, latest(kmsg.DeleteTopics).request(n))
 	a.must(superUser, create("third"))
 
+	change("other/create", http.StatusOK)
 	change("acme/delete-with-topics", http.StatusOK)
 	for what, body := range c.listings() {
 		if !strings.HasPrefix(what, "ListGroups") && !strings.HasPrefix(what, "ListTransactions") && !strings.HasPrefix(what, "DescribeLogDirs") {
