@@ -3,6 +3,8 @@ package server
 import (
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/services/lib/clientquota"
 )
@@ -19,6 +21,10 @@ func (c *conn) bind() {
 // admit charges a request before it runs. Charging with the response would let a whole pipeline pass.
 func (c *conn) admit(x *exchange) {
 	c.bind()
+	if queued := c.account.Enqueue(x.req.Arrived, kmsg.Key(x.req.Key) == kmsg.Produce); queued != 0 {
+		c.mute(queued)
+		x.req.Arrived = c.s.deps.Now()
+	}
 	x.req.Quota = c.account
 	x.req.ChargeArrival()
 }

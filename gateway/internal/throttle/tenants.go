@@ -43,6 +43,24 @@ func (a *Account) bill(r Resource, amount int64) {
 	}
 }
 
+// Enqueue returns what a request must wait for before it runs. A connection's first use of a tenant's limit queues behind the
+// others, or a client could exceed the limit by reconnecting whenever it is muted.
+func (a *Account) Enqueue(now time.Time, produce bool) (queued Set) {
+	for _, f := range a.all() {
+		if used := f.resource == Requests || produce && f.resource == Produced; !used || f.key.Tenant == "" {
+			continue
+		}
+		f.mu.Lock()
+		first := f.chargedAt.IsZero()
+		f.mu.Unlock()
+		if first {
+			f.charge(now, 0, a.m)
+			queued |= 1 << f.resource
+		}
+	}
+	return queued
+}
+
 // AwaitColdRead is AwaitFetch for the remote tier.
 func (a *Account) AwaitColdRead(ctx context.Context, maxWait time.Duration) int32 {
 	return a.awaitRead(ctx, coldReads, maxWait)
