@@ -62,7 +62,8 @@ func BenchmarkNoisyTenant(b *testing.B) {
 		for round, multiple := range []int{0, 1, 10} {
 			var noise sync.WaitGroup
 			for range noisyClients {
-				cl := dial(c.bootstrap)
+				// Java's batch size. With batches of 1 MB, the debt of the first requests would outlast the warm-up.
+				cl := dial(c.bootstrap, kgo.ProducerBatchMaxBytes(16<<10))
 				noise.Go(func() {
 					defer cl.Close()
 					offer(cl, multiple*limitRecords/noisyClients, 10*time.Millisecond, func(_ time.Duration, err error) {
