@@ -26,8 +26,8 @@ type Config struct {
 }
 
 const (
-	// defaultQueuedBytes bounds the requests in memory where queued.max.request.bytes does not; what clients have not read of
-	// fetched records has the same bound.
+	// defaultQueuedBytes bounds the requests in memory where queued.max.request.bytes does not; unsent responses have
+	// the same bound.
 	defaultQueuedBytes = 512 << 20
 	// maxInFlight bounds the requests of one connection that run concurrently.
 	maxInFlight = 256
@@ -53,7 +53,6 @@ func newSettings(c Config) (*settings, error) {
 	if queued <= 0 {
 		queued = max(defaultQueuedBytes, node.Long("socket.request.max.bytes"))
 	}
-	s.handler.AnswerBytes = queued
 	s.server = server.Config{
 		MaxRequestBytes: int32(node.Int("socket.request.max.bytes")),
 		MaxQueuedBytes:  queued,

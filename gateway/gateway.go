@@ -175,11 +175,15 @@ func (g *Gateway) Addresses() map[string]string {
 	return out
 }
 
-// Stop unregisters, finishes the requests in flight, and closes all connections.
+// Stop unregisters, keeps serving for shutdown.delay.ms, finishes the requests in flight, and closes all connections.
 func (g *Gateway) Stop(ctx context.Context) error {
 	var left error
 	if g.member != nil {
 		left = g.member.Stop(ctx)
+	}
+	if delay := g.settings.node.Duration("shutdown.delay.ms"); delay > 0 {
+		g.deps.Logger.Info("moving clients to other gateways before shutdown", "delay", delay)
+		g.server.Shed(ctx, delay)
 	}
 	return errors.Join(left, g.server.Stop(ctx))
 }

@@ -13,7 +13,8 @@ func (f *fetching) ask(ctx context.Context, wait time.Duration) {
 	if len(f.nodes) == 0 {
 		return
 	}
-	maxBytes := f.h.fetched.room(min(f.q.maxBytes, f.h.config.FetchMaxBytes))
+	maxBytes := f.r.Conn.Memory.ReserveFetch(min(f.q.maxBytes, f.h.config.FetchMaxBytes))
+	defer f.r.Conn.Memory.ReleaseFetch(maxBytes)
 	minBytes := min(f.q.minBytes, maxBytes)
 	if f.failed || wait < 0 {
 		wait = 0

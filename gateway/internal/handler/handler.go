@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"google.golang.org/grpc/mem"
 
+	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/gateway/internal/pacer"
 	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/gateway/internal/session"
@@ -53,6 +54,8 @@ type Conn struct {
 	SoftwareVersion string
 	// Rotation is updated forevery request, so only those that run alone may read it.
 	Rotation routing.Rotation
+	// Memory limits the size of fetch responses.
+	Memory *memory.Account
 
 	keysByAddress bool
 	produces      produceOrder
@@ -157,8 +160,6 @@ type Config struct {
 	AutoCreateTopics bool
 	// FetchMaxBytes bounds one fetch response (fetch.max.bytes).
 	FetchMaxBytes int32
-	// AnswerBytes is a soft limit on fetched records in memory that clients have not read yet.
-	AnswerBytes int64
 	// MaxRequestPartitionSizeLimit bounds the partitions in one response to DescribeTopicPartitions.
 	MaxRequestPartitionSizeLimit int32
 	// RequestTimeout bounds requests to other services that carry no timeout of their own (request.timeout.ms).
@@ -217,7 +218,6 @@ type Handlers struct {
 	creating    topicCreation
 	producerIDs *controllerclient.ProducerIDs
 	produces    producePool
-	fetched     fetchMemory
 
 	shareSessions sharesession.Cache
 }
@@ -236,7 +236,6 @@ func New(config Config, deps Deps) *Handlers {
 		}
 	}
 	h.producerIDs = controllerclient.NewProducerIDs(deps.Controller.Handle, config.RequestTimeout)
-	h.fetched.limit = config.AnswerBytes
 	h.creating.inFlight = make(map[string]chan struct{})
 	h.byKey = make(map[int16]*API, len(h.apis))
 	for i := range h.apis {

@@ -126,7 +126,9 @@ func (f *shareFetching) fetch(ctx context.Context, deadline time.Time) {
 	}
 	f.r.overQuota = allowed == 0
 	f.routePartitions()
-	f.maxBytes = int(min(allowed, h.fetched.room(max(1, min(f.q.MaxBytes, h.config.FetchMaxBytes)))))
+	room := f.r.Conn.Memory.ReserveFetch(max(1, min(f.q.MaxBytes, h.config.FetchMaxBytes)))
+	defer f.r.Conn.Memory.ReleaseFetch(room)
+	f.maxBytes = int(min(allowed, room))
 	granted := 0
 	if f.ref.Cold && allowed > 0 {
 		granted = h.Pacer.Wait(ctx, f.maxBytes, max(0, deadline.Sub(h.Now())))

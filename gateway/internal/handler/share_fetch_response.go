@@ -17,17 +17,12 @@ func (f *shareFetching) response() *wire.Message {
 	m.B = wire.AppendInt32(m.B, f.lockTimeoutMs())
 	topics := byTopic(f.reported(), func(r *shareResult) kafka.TopicIDPartition { return r.key })
 	m.B = wire.AppendCount(m.B, len(topics), true)
-	buffered := 0
 	for _, results := range topics {
 		m.B = wire.AppendCount(append(m.B, results[0].key.TopicID[:]...), len(results), true)
 		for _, r := range results {
-			buffered += r.records.Buffers.Len()
 			f.appendPartition(m, r)
 		}
 		m.B = append(m.B, 0)
-	}
-	if buffered > 0 {
-		m.OnRelease(f.h.fetched.hold(buffered))
 	}
 	m.B = wire.AppendCount(m.B, len(f.endpoints), true)
 	for _, n := range f.endpoints {

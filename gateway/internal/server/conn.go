@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/handler"
+	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/lib/listener"
@@ -21,8 +22,8 @@ import (
 const (
 	// maxBatch limits the responses that are written together.
 	maxBatch = 128
-	// decodedShare is the part of the budget that one decoded request takes at most.
-	decodedShare = 8
+	// maxFetches limits the concurrent fetches of a connection, each of which may exceed its size limit by a batch.
+	maxFetches = 32
 	// lapseAfter is how long a request must have been blocked before we check that its client is still connected. Requests sent just
 	// before an orderly close are still executed.
 	lapseAfter = time.Second
@@ -38,7 +39,7 @@ type exchange struct {
 	req     handler.Request
 	api     *handler.API
 	metrics *apiMetrics
-	taken   int64
+	lease   memory.Lease
 	// begun is when handling started, ended when the response was ready.
 	begun, ended time.Time
 	// answered ensures that an asynchronous request completes only once.
@@ -57,6 +58,8 @@ type conn struct {
 	info   handler.Conn
 	reader *frameReader
 	out    responseWriter
+	// sending is active while out writes.
+	sending transfer
 	// ctx is cancelled when the connection closes; waits also when it starts draining.
 	ctx       context.Context
 	cancel    context.CancelFunc
@@ -101,13 +104,15 @@ func (c *conn) open() {
 	c.identify()
 	c.reader = newFrameReader(c.client.Stream)
 	c.reader.chunks, c.reader.buffers = &s.chunks, s.deps.Buffers
-	c.reader.max, c.reader.budget, c.reader.maxDecodedBytes = s.config.MaxRequestBytes, s.budget, s.config.MaxQueuedBytes/decodedShare
+	c.info.Memory = s.memory.Open(memory.Owner{Tenant: c.info.Tenant, Principal: c.info.Principal, Host: c.info.Host})
+	c.reader.max, c.reader.memory = s.config.MaxRequestBytes, c.info.Memory
 	c.reader.received = func(n int) {
 		s.metrics.received.Add(int64(n))
 		c.touch()
 	}
 	c.out = newResponseWriter(c.client, &s.chunks, func(n int) {
 		s.metrics.sent.Add(int64(n))
+		c.sending.advance(n)
 		c.touch()
 	})
 	c.touch()
@@ -118,6 +123,7 @@ func (c *conn) touch() { c.active.Store(int64(c.s.since())) }
 // Serve reads and runs requests until the connection ends, then waits for what is still running.
 func (c *conn) Serve() {
 	c.open()
+	defer c.info.Memory.Close()
 	if !c.s.remember(c) {
 		c.cancel()
 		return
@@ -153,7 +159,7 @@ func (c *conn) readRequests() error {
 		}
 		x, err := c.parse(&f)
 		if err != nil {
-			c.s.budget.Release(f.taken)
+			c.info.Memory.Release(f.lease)
 			if f.buffer != nil {
 				f.buffer.Free()
 			}
@@ -192,7 +198,7 @@ func (c *conn) runSeveral(first *exchange) error {
 		}
 		x, err := c.parse(&f)
 		if err != nil {
-			c.s.budget.Release(f.taken)
+			c.info.Memory.Release(f.lease)
 			broken = err
 			break
 		}
@@ -255,7 +261,7 @@ func (c *conn) parse(f *frame) (*exchange, error) {
 	}
 	c.clientID = header.ClientID
 	c.info.Rotation.Observe(header.CorrelationID)
-	x := &exchange{api: api, metrics: c.s.metrics.api(key), taken: f.taken}
+	x := &exchange{api: api, metrics: c.s.metrics.api(key), lease: f.lease}
 	x.req = handler.Request{
 		Key: key, Version: version, CorrelationID: header.CorrelationID, ClientID: header.ClientID,
 		Conn: &c.info, Arrived: c.s.deps.Now(), Body: b[header.Size:], Frame: f.buffer, BodyAt: header.Size,
@@ -360,7 +366,7 @@ func (c *conn) begin(order handler.Order, xs ...*exchange) bool {
 // mayBegin reports whether a request may start alongside the running ones. Unsent responses count too: a client that does not
 // read gets no more work done.
 func (c *conn) mayBegin(order handler.Order) bool {
-	if len(c.queue)-c.head >= c.s.config.MaxInFlight {
+	if len(c.queue)-c.head >= c.s.config.MaxInFlight || c.info.Memory.Backlogged() || order == handler.Fetches && c.running >= maxFetches {
 		return false
 	}
 	return c.running == 0 || order != handler.Alone && order != handler.Watched && order == c.order
@@ -379,9 +385,10 @@ func (c *conn) endAll(here bool, xs ...*exchange) {
 		x.api.ChargeResponse(&x.req, x.message, x.begun, now)
 		if x.message != nil {
 			x.message.Seal()
+			c.info.Memory.AddUnsent(x.message.MemoryBytes())
 		}
 		x.ended = now
-		c.s.budget.Release(x.taken)
+		c.info.Memory.Release(x.lease)
 	}
 	c.mu.Lock()
 	for _, x := range xs {
@@ -406,7 +413,7 @@ func (c *conn) endAll(here bool, xs ...*exchange) {
 // drop releases requests that never started.
 func (c *conn) drop(xs ...*exchange) {
 	for _, x := range xs {
-		c.s.budget.Release(x.taken)
+		c.info.Memory.Release(x.lease)
 		if x.req.Frame != nil {
 			x.req.Frame.Free()
 		}
@@ -465,10 +472,13 @@ func (c *conn) send(batch []*exchange) {
 			c.out.add(x.message)
 		}
 	}
+	c.sending.begin()
 	err := c.out.flush()
+	c.sending.end()
 	now := c.s.deps.Now()
 	for _, x := range batch {
 		if x.message != nil {
+			c.info.Memory.AddUnsent(-x.message.MemoryBytes())
 			x.message.Release()
 		}
 		c.s.metrics.inFlight.Add(-1)

@@ -35,6 +35,7 @@ func (m *apiMetrics) observe(x *exchange, now time.Time) {
 
 // metrics is everything that a server counts.
 type metrics struct {
+	stalled  atomic.Int64
 	apis     map[int16]*apiMetrics
 	inFlight atomic.Int64
 	received atomic.Int64
@@ -76,6 +77,11 @@ func (s *Server) Collect(to *telemetry.Scrape) {
 		to.Counter("chancery_gateway_expired_connections_killed_total", "Connections closed for a request after their session expired.", l.ExpiredSessions.Load(), "listener", name)
 	}
 	to.Gauge("chancery_gateway_requests_in_flight", "Requests started and not yet answered.", m.inFlight.Load())
+	used := s.memory.Stats()
+	to.Gauge("chancery_gateway_request_memory_bytes", "Memory charged to requests that are being read or handled.", used.RequestBytes)
+	to.Gauge("chancery_gateway_response_memory_bytes", "Memory held by responses that are not sent yet.", used.ResponseBytes)
+	to.Gauge("chancery_gateway_connections_waiting_for_memory", "Connections whose next request is waiting for memory.", used.WaitingConnections)
+	to.Counter("chancery_gateway_stalled_connections_closed_total", "Stalled connections closed to free memory for others.", m.stalled.Load())
 	to.Counter("chancery_gateway_received_bytes_total", "Bytes received from clients.", m.received.Load())
 	to.Counter("chancery_gateway_sent_bytes_total", "Bytes sent to clients.", m.sent.Load())
 }

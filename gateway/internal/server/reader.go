@@ -11,8 +11,8 @@ import (
 
 	"google.golang.org/grpc/mem"
 
+	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/gateway/internal/wire"
-	"chancery.example/chancery.git/services/lib/transport"
 )
 
 const (
@@ -25,9 +25,6 @@ const (
 	largeFrame = chunkSize / 2
 	// growStep is how far a body's buffer grows at a time, so that a claimed size alone costs no memory.
 	growStep = 1 << 20
-	// decodedFactor is how much larger a request may be when it is decoded, roughly; the budget counts it so. Records stay
-	// as they are.
-	decodedFactor = 8
 	// sizeLength is the size of the length in front of a frame.
 	sizeLength = 4
 	// keyLength is the size of the API key and version, with which a request begins.
@@ -56,8 +53,7 @@ func (c *chunkPool) put(b *[]byte) { c.pool.Put(b) }
 type frame struct {
 	body   []byte
 	buffer mem.Buffer
-	// taken is what the frame holds of the budget.
-	taken int64
+	lease  memory.Lease
 }
 
 func (f *frame) bytes() []byte {
@@ -86,9 +82,9 @@ type frameReader struct {
 	chunks  *chunkPool
 	buffers mem.BufferPool
 	max     int32
-	budget  *transport.Budget
-	// maxDecodedBytes caps what a request is charged for its decoded size: one that needed the whole budget would starve.
-	maxDecodedBytes int64
+	memory  *memory.Account
+	// receiving is active while a body is read.
+	receiving transfer
 	// received is called with the size of each read.
 	received func(n int)
 }
@@ -121,16 +117,18 @@ func (r *frameReader) next(ctx context.Context) (frame, error) {
 	r.large = size >= largeFrame
 	var f frame
 	var err error
-	if f.taken, err = r.budget.Acquire(ctx, r.cost(key, size)); err != nil {
+	if f.lease, err = r.memory.Acquire(ctx, memory.Request{Bytes: size, Produce: key == produceKey}); err != nil {
 		return frame{}, err
 	}
+	r.receiving.begin()
+	defer r.receiving.end()
 	if key == produceKey {
 		f.buffer, err = r.pooledBody(int(size))
 	} else {
 		f.body, err = r.body(int(size))
 	}
 	if err != nil {
-		r.budget.Release(f.taken)
+		r.memory.Release(f.lease)
 		return frame{}, err
 	}
 	return f, nil
@@ -144,15 +142,7 @@ func (r *frameReader) Read(p []byte) (int, error) {
 	return r.count(r.nc.Read(p))
 }
 
-// cost is what a frame takes of the budget.
-func (r *frameReader) cost(key int16, size int32) int64 {
-	if key == produceKey {
-		return int64(size)
-	}
-	return min(int64(size)*decodedFactor, max(int64(size), r.maxDecodedBytes))
-}
-
-// following returns the next frame if it has been read already, is of an API and a version, and need not wait for the budget.
+// following returns the next frame if it has been read already, is of an API and a version, and need not wait for memory.
 func (r *frameReader) following(api, version int16) (frame, bool) {
 	if r.chunk == nil || r.to-r.from < sizeLength+wire.MinHeaderSize {
 		return frame{}, false
@@ -165,14 +155,14 @@ func (r *frameReader) following(api, version int16) (frame, bool) {
 	if size < wire.MinHeaderSize || size > r.max || int(size) > len(b)-sizeLength {
 		return frame{}, false
 	}
-	taken, ok := r.budget.TryAcquire(r.cost(api, size))
+	lease, ok := r.memory.TryAcquire(memory.Request{Bytes: size, Produce: api == produceKey})
 	if !ok {
 		return frame{}, false
 	}
 	r.from += sizeLength
 	body := make([]byte, size)
 	r.drain(body)
-	return frame{body: body, taken: taken}, true
+	return frame{body: body, lease: lease}, true
 }
 
 // pooledBody reads a body into a pooled buffer. A small one is not worth the pool.
@@ -310,6 +300,7 @@ func (r *frameReader) readReady(fd uintptr) bool {
 func (r *frameReader) count(n int, err error) (int, error) {
 	if n > 0 {
 		r.received(n)
+		r.receiving.advance(n)
 		return n, nil
 	}
 	return n, err

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/services/lib/transport"
 )
 
@@ -34,7 +35,7 @@ func (p *pieces) Read(b []byte) (int, error) {
 
 func testReader(nc net.Conn, max int32) *frameReader {
 	r := newFrameReader(nc)
-	r.chunks, r.buffers, r.max, r.budget = new(chunkPool), transport.NewDebugPool(), max, transport.NewBudget(1<<30)
+	r.chunks, r.buffers, r.max, r.memory = new(chunkPool), transport.NewDebugPool(), max, memory.NewPool(1<<30).Open(memory.Owner{})
 	r.received = func(int) {}
 	return r
 }
@@ -64,7 +65,7 @@ func FuzzFrames(f *testing.F) {
 				t.Fatal("a frame in the wrong kind of memory")
 			}
 			rest = rest[4+size:]
-			r.budget.Release(got.taken)
+			r.memory.Release(got.lease)
 			if got.buffer != nil {
 				got.buffer.Free()
 			}

@@ -3,13 +3,15 @@ package server
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/services/lib/listener"
 	"chancery.example/chancery.git/services/lib/ratelimit"
-	"chancery.example/chancery.git/services/lib/transport"
 )
 
 // sweepInterval is how often connections are checked for idleness and age.
@@ -19,7 +21,7 @@ const sweepInterval = time.Second
 type Server struct {
 	config  Config
 	deps    Deps
-	budget  *transport.Budget
+	memory  *memory.Pool
 	metrics *metrics
 	chunks  chunkPool
 	began   time.Time
@@ -39,7 +41,7 @@ type Server struct {
 // New creates a server.
 func New(config Config, deps Deps) *Server {
 	s := &Server{
-		config: config, deps: deps, budget: transport.NewBudget(config.MaxQueuedBytes), began: deps.Now(),
+		config: config, deps: deps, memory: memory.NewPool(config.MaxQueuedBytes), began: deps.Now(),
 		conns: make(map[*conn]struct{}),
 	}
 	s.metrics = newMetrics(deps.Handlers.APIs())
@@ -57,15 +59,28 @@ func (s *Server) Serve() {
 	s.sweeping.Go(func() { s.deps.Quotas.Run(s.ctx) })
 }
 
+// Shed keeps serving for delay, and drains the current connections one by one in the middle half of it. A disconnect is the only
+// way to make a client refresh its metadata, which it must do while the address that it knows still works.
+func (s *Server) Shed(ctx context.Context, delay time.Duration) {
+	if ratelimit.Sleep(ctx, delay/4) != nil {
+		return
+	}
+	s.mu.Lock()
+	conns := slices.Collect(maps.Keys(s.conns))
+	s.mu.Unlock()
+	for _, c := range conns {
+		timer := time.AfterFunc(rand.N(delay/2+1), c.drain)
+		context.AfterFunc(s.ctx, func() { timer.Stop() })
+	}
+	_ = ratelimit.Sleep(ctx, delay-delay/4) // Stop reports an expired context.
+}
+
 // Stop stops accepting, answers the requests already received, and closes each connection. If ctx is done first, the rest is
 // aborted.
 func (s *Server) Stop(ctx context.Context) error {
 	s.mu.Lock()
 	s.draining = true
-	conns := make([]*conn, 0, len(s.conns))
-	for c := range s.conns {
-		conns = append(conns, c)
-	}
+	conns := slices.Collect(maps.Keys(s.conns))
 	s.mu.Unlock()
 	s.deps.Listeners.StopAccepting()
 	for _, c := range conns {
@@ -113,7 +128,7 @@ func (s *Server) forget(c *conn) {
 	delete(s.conns, c)
 }
 
-// sweep closes idle connections and drains those that are too old.
+// sweep closes stalled and idle connections, and drains those that are too old.
 func (s *Server) sweep() {
 	interval := sweepInterval
 	for _, d := range []time.Duration{s.config.IdleTimeout, s.config.MaxAge} {
@@ -122,6 +137,7 @@ func (s *Server) sweep() {
 		}
 	}
 	for ratelimit.Sleep(s.ctx, interval) == nil {
+		s.closeStalled(s.since())
 		idle, old := s.overdue(s.since())
 		for _, c := range idle {
 			s.deps.Logger.Debug("closing an idle connection", "client", c.client.Address, "listener", c.client.Listener)

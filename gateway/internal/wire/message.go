@@ -25,7 +25,6 @@ type Message struct {
 	// records is the size of all cuts.
 	records int
 	pool    *Pool
-	release func()
 }
 
 // cut is a place in B where records go.
@@ -62,8 +61,14 @@ func (m *Message) AddRecords(r storage.Records) {
 // Len is the size of the frame with its length field.
 func (m *Message) Len() int { return len(m.B) + m.records }
 
-// OnRelease calls f when the message has been sent or dropped.
-func (m *Message) OnRelease(f func()) { m.release = f }
+// MemoryBytes is Len without the records that are sent from files.
+func (m *Message) MemoryBytes() int64 {
+	n := len(m.B)
+	for i := range m.cuts {
+		n += m.cuts[i].records.Buffers.Len()
+	}
+	return int64(n)
+}
 
 // Seal writes the length; nothing may be appended afterwards.
 func (m *Message) Seal() {
@@ -97,11 +102,8 @@ func (m *Message) Release() {
 		m.cuts[i].records.Release()
 		m.cuts[i] = cut{}
 	}
-	if m.release != nil {
-		m.release()
-	}
 	p := m.pool
-	m.cuts, m.records, m.release = m.cuts[:0], 0, nil
+	m.cuts, m.records = m.cuts[:0], 0
 	if cap(m.B) <= maxKept {
 		p.messages.Put(m)
 	}

@@ -72,8 +72,6 @@ func TestMessageKeepsThePlacesOfRecords(t *testing.T) {
 	var pool Pool
 	for range 2 { // the second one is used again
 		m := pool.New(7, true)
-		released := 0
-		m.OnRelease(func() { released++ })
 		records := func(s string) storage.Records {
 			return storage.Records{Buffers: storage.Buffers{mem.SliceBuffer(s)}}
 		}
@@ -97,8 +95,9 @@ func TestMessageKeepsThePlacesOfRecords(t *testing.T) {
 		if binary.BigEndian.Uint32(got) != uint32(len(got)-4) {
 			t.Error("the length is wrong")
 		}
-		if m.Release(); released != 1 {
-			t.Errorf("released %d times", released)
+		if m.MemoryBytes() != int64(len(got)) {
+			t.Errorf("%d bytes in memory, want %d", m.MemoryBytes(), len(got))
 		}
+		m.Release()
 	}
 }

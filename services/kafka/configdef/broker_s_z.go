@@ -142,6 +142,8 @@ var brokerConfigsSToZ = table{
 		Doc: "Time to replicate a share state write."},
 	{Name: "share.fetch.purgatory.purge.interval.requests", Type: Int, Default: "1000", Importance: Medium, Mode: ReadOnly,
 		Doc: "Purge step of waiting share fetches."},
+	{Name: "shutdown.delay.ms", Type: Long, Default: "0", Valid: atLeast(0), Importance: Low, Mode: ReadOnly, Own: true,
+		Doc: "Gateway: how long it keeps serving after SIGTERM while it reports not ready. Adds to shutdown.timeout.ms."},
 	{Name: "shutdown.timeout.ms", Type: Long, Default: "30000", Valid: atLeast(0), Importance: Low, Mode: ReadOnly, Own: true,
 		Doc: "How long a graceful shutdown may take."},
 	{Name: "socket.connection.setup.timeout.max.ms", Type: Long, Default: "30000", Importance: Medium, Mode: ReadOnly,

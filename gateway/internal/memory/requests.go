@@ -1,0 +1,110 @@
+package memory
+
+import (
+	"context"
+	"sync/atomic"
+
+	"chancery.example/chancery.git/services/lib/transport"
+)
+
+// Requests wait in lanes with separate memory, so that a huge request delays no ordinary one, and produce requests stuck behind a
+// slow storage node delay no heartbeat or fetch.
+const (
+	otherLane = iota
+	produceLane
+	largeLane
+	laneCount
+)
+
+const (
+	// largeBytes is the cost above which a request is large: twice what producers send at most by default.
+	largeBytes = 2 << 20
+	// decodedFactor estimates how much a request grows when it is decoded. Produce requests do not grow.
+	decodedFactor = 8
+)
+
+// queue hands out bytes in order of arrival. A request for more than the queue has runs alone.
+type queue struct {
+	*transport.Budget
+	waiting atomic.Int32
+}
+
+func newQueue(bytes int64) *queue { return &queue{Budget: transport.NewBudget(max(bytes, 1))} }
+
+// Request describes a request that has not been read yet.
+type Request struct {
+	Bytes   int32
+	Produce bool
+}
+
+// Lease is the memory that one request holds.
+type Lease struct {
+	lane  int32
+	cost  int64
+	taken [3]int64
+}
+
+// queues lists the narrowest level first, so that a client over its own limit takes no place in the gateway's queue.
+func (a *Account) queues(lane int32) [3]*queue {
+	return [3]*queue{a.requests, a.owner.lanes[lane], a.pool.gateway.lanes[lane]}
+}
+
+// Acquire waits for the memory of a request.
+func (a *Account) Acquire(ctx context.Context, r Request) (Lease, error) {
+	l, ok := a.acquire(r, func(q *queue, bytes int64) (int64, bool) {
+		if taken, ok := q.TryAcquire(bytes); ok {
+			return taken, true
+		}
+		q.waiting.Add(1)
+		defer q.waiting.Add(-1)
+		a.pool.waiting.Add(1)
+		defer a.pool.waiting.Add(-1)
+		taken, err := q.Acquire(ctx, bytes)
+		return taken, err == nil
+	})
+	if !ok {
+		return Lease{}, ctx.Err()
+	}
+	return l, nil
+}
+
+// TryAcquire is like Acquire, but returns false instead of waiting.
+func (a *Account) TryAcquire(r Request) (Lease, bool) { return a.acquire(r, (*queue).TryAcquire) }
+
+func (a *Account) acquire(r Request, take func(*queue, int64) (int64, bool)) (Lease, bool) {
+	l := Lease{lane: produceLane}
+	cost, total := int64(r.Bytes), a.pool.gateway.limitBytes
+	if !r.Produce {
+		// The cap keeps an estimate from taking a whole lane.
+		l.lane, cost = otherLane, max(cost, min(cost*decodedFactor, total/decodedFactor))
+	}
+	if cost > min(largeBytes, total/connectionDivisor) {
+		l.lane = largeLane
+	}
+	for i, q := range a.queues(l.lane) {
+		taken, ok := take(q, cost)
+		if !ok {
+			a.Release(l)
+			return Lease{}, false
+		}
+		l.taken[i] = taken
+	}
+	l.cost = cost
+	a.pool.requests.Add(cost)
+	a.lane.Store(l.lane)
+	return l, true
+}
+
+// Release returns the memory of a request.
+func (a *Account) Release(l Lease) {
+	a.pool.requests.Add(-l.cost)
+	for i, q := range a.queues(l.lane) {
+		q.Release(l.taken[i])
+	}
+}
+
+// BlocksRequests reports whether other connections are waiting for the memory that this one's latest request took.
+func (a *Account) BlocksRequests() bool {
+	lane := a.lane.Load()
+	return a.owner.lanes[lane].waiting.Load() > 0 || a.pool.gateway.lanes[lane].waiting.Load() > 0
+}
