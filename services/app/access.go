@@ -50,7 +50,8 @@ var callers = map[string][]mtls.Role{
 	tieringv1.Tiering_FindOffset_FullMethodName: {mtls.Gateway, mtls.Storage},
 }
 
-// ownRequests are the Kafka requests that each service sends on its own behalf. DescribeQuorum finds the active controller.
+// ownRequests are the Kafka requests that each service sends on its own behalf. DescribeQuorum finds the active controller;
+// AllocateProducerIds also supplies node ids.
 var ownRequests = map[mtls.Role][]kmsg.Key{
 	mtls.Gateway: {kmsg.AllocateProducerIDs},
 	mtls.Storage: {
@@ -62,7 +63,7 @@ var ownRequests = map[mtls.Role][]kmsg.Key{
 		kmsg.DescribeQuorum, kmsg.AllocateProducerIDs, kmsg.AddPartitionsToTxn, kmsg.WriteTxnMarkers,
 		kmsg.InitializeShareGroupState, kmsg.DeleteShareGroupState, kmsg.ReadShareGroupStateSummary,
 	},
-	mtls.Tiering: {kmsg.DescribeQuorum, kmsg.CreateTopics},
+	mtls.Tiering: {kmsg.DescribeQuorum, kmsg.AllocateProducerIDs, kmsg.CreateTopics},
 }
 
 // memberKinds are what each service registers and follows the metadata as.

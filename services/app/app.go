@@ -41,6 +41,9 @@ func New(o Options) (*Process, error) {
 	if err := checkSettings(o.Target, o.Settings); err != nil {
 		return nil, err
 	}
+	if o.Settings.Node().IsNull("node.id") {
+		return nil, errors.New("node.id is not set; only Run gets one from the controller")
+	}
 	group := lifecycle.NewGroup(o.Logger)
 	p, err := newParts(o, group.Ready)
 	if err != nil {
@@ -112,15 +115,24 @@ func (p *Process) AdminAddress() string {
 // GRPCAddress is where other services reach this process; empty where none does.
 func (p *Process) GRPCAddress() string { return p.parts.grpcAddress }
 
-// Run runs a process until ctx ends or a service fails, and calls ready once everything can take work.
-func Run(ctx context.Context, o Options, ready func(*Process)) error {
+// launch creates a process and starts it.
+func launch(ctx context.Context, o Options) (*Process, error) {
+	if err := assignNodeID(ctx, o); err != nil {
+		return nil, err
+	}
 	p, err := New(o)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	logChanges(o)
+	return p, p.Start(ctx)
+}
+
+// Run runs a process until ctx ends or a service fails, and calls ready once everything can take work.
+func Run(ctx context.Context, o Options, ready func(*Process)) error {
 	begin := time.Now()
-	if err := p.Start(ctx); err != nil {
+	p, err := launch(ctx, o)
+	if err != nil {
 		if ctx.Err() != nil {
 			o.Logger.Info("interrupted during startup", "reason", err)
 			return nil
@@ -142,7 +154,11 @@ func Run(ctx context.Context, o Options, ready func(*Process)) error {
 	if failure != nil {
 		o.Logger.Error("stopping after a failure", "error", failure)
 	}
-	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), o.Settings.Node().Duration("shutdown.timeout.ms"))
+	timeout := p.parts.node.Duration("shutdown.timeout.ms")
+	if p.parts.gateway != nil {
+		timeout += p.parts.node.Duration("shutdown.delay.ms")
+	}
+	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 	stopErr := p.Stop(stopCtx)
 	o.Logger.Info("stopped", "target", string(o.Target))

@@ -106,7 +106,7 @@ func freeAdminAddress() string {
 func checkSettings(t Target, s *config.Settings) error {
 	node := s.Node()
 	var errs []error
-	if node.IsNull("node.id") {
+	if node.IsNull("node.id") && !t.stateless() {
 		errs = append(errs, errors.New("node.id is not set: want the number of this process among those of its service, such as 1"))
 	}
 	for key, hint := range needed[t] {

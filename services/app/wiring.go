@@ -63,18 +63,23 @@ func buildServers(p *parts) (lifecycle.Service, error) {
 	return servers, nil
 }
 
-// buildMetadata creates the client of the controllers and the follower of their metadata log.
-func buildMetadata(p *parts) (lifecycle.Service, error) {
+// connectControllers creates the client of the controllers.
+func (p *parts) connectControllers() error {
 	targets := []string{transport.LocalAddress(localController)}
 	if !p.inOneProcess() {
 		var err error
 		if targets, err = bootstrapControllers(p.node); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	var err error
 	p.controllers, err = controllerclient.New(controllerclient.Config{Targets: targets, Dialer: p.dialer.To(mtls.Controller), Logger: p.logger})
-	if err != nil {
+	return err
+}
+
+// buildMetadata creates the client of the controllers and the follower of their metadata log.
+func buildMetadata(p *parts) (lifecycle.Service, error) {
+	if err := p.connectControllers(); err != nil {
 		return nil, err
 	}
 	p.follower = metadata.NewFollower(metadata.Config{

@@ -33,7 +33,7 @@ func TestUsage(t *testing.T) {
 		{"storaged --set node.id=one", exitFailed, []string{"--set", "node.id", "whole number"}},
 		{"storaged --set node.id", exitFailed, []string{"want key=value"}},
 		{"storaged --set node.id=1", exitFailed, []string{"controller.quorum.bootstrap.servers is not set", "grpc.listeners is not set"}},
-		{"gateway --set controller.quorum.bootstrap.servers=c:1", exitFailed, []string{"node.id is not set"}},
+		{"storaged --set controller.quorum.bootstrap.servers=c:1", exitFailed, []string{"node.id is not set"}},
 		{"gateway --set node.id=1 --set controller.quorum.bootstrap.servers=here", exitFailed, []string{"controller.quorum.bootstrap.servers", `"here"`, "host:port"}},
 		{"coordinatord --set node.id=1 --set controller.quorum.bootstrap.servers=c:1 --set grpc.listeners=0.0.0.0:1", exitFailed,
 			[]string{"grpc.listeners", "others cannot dial 0.0.0.0:1", "advertised.grpc.listeners"}},
