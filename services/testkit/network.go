@@ -71,6 +71,17 @@ func newNetwork(t testing.TB, source func(net.Conn) string) *Network {
 // SetProperty changes a setting of one process, effective at its next start.
 func (p *Playground) SetProperty(process playground.Process, key, value string) {
 	p.t.Helper()
+	p.replaceProperty(process, key, key+"="+value)
+}
+
+// UnsetProperty removes a setting of one process, from its next start on.
+func (p *Playground) UnsetProperty(process playground.Process, key string) {
+	p.t.Helper()
+	p.replaceProperty(process, key, "")
+}
+
+func (p *Playground) replaceProperty(process playground.Process, key, newLine string) {
+	p.t.Helper()
 	name := filepath.Join(p.dir, process.Name, process.Service+".properties")
 	old, err := os.ReadFile(name)
 	if err != nil {
@@ -82,7 +93,7 @@ func (p *Playground) SetProperty(process playground.Process, key, value string) 
 			lines = append(lines, strings.TrimRight(line, "\n"))
 		}
 	}
-	lines = append(lines, key+"="+value, "")
+	lines = append(lines, newLine, "")
 	if err := os.WriteFile(name, []byte(strings.Join(lines, "\n")), 0o600); err != nil {
 		p.t.Fatal(err)
 	}

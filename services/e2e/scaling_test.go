@@ -1,0 +1,266 @@
+package e2e_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/app/playground"
+	"chancery.example/chancery.git/services/lib/listener"
+	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/testkit"
+)
+
+const (
+	crowdClients    = 200
+	crowdPartitions = 3
+)
+
+// crowd is many clients that each write to a topic of their own and read it back. Any error that reaches one fails the test.
+type crowd struct {
+	t      *testing.T
+	rounds [crowdClients]atomic.Int64
+}
+
+func startCrowd(t *testing.T, p *testkit.Playground, seeds []string) *crowd {
+	c := &crowd{t: t}
+	var topics []string
+	for i := range crowdClients {
+		topics = append(topics, fmt.Sprint("client-", i))
+	}
+	createTopics(t.Context(), t, admin(t, p.Bootstrap), crowdPartitions, 1, nil, topics...)
+	var running sync.WaitGroup
+	t.Cleanup(running.Wait)
+	for i, name := range topics {
+		opts := []kgo.Opt{
+			kgo.SeedBrokers(seeds...), kgo.ClientID(name), kgo.DefaultProduceTopic(name), kgo.ConsumeTopics(name),
+			kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(250 * time.Millisecond),
+		}
+		if i%10 == 0 {
+			opts = append(opts, kgo.ConsumerGroup(name), kgo.DisableAutoCommit())
+		}
+		client := newClient(t, p.Bootstrap, opts...)
+		running.Go(func() {
+			for ctx := t.Context(); ratelimit.Sleep(ctx, time.Second) == nil; c.rounds[i].Add(1) {
+				if err := echoRound(ctx, client, c.rounds[i].Load()); err != nil && ctx.Err() == nil {
+					t.Errorf("%s: %v", name, err)
+					return
+				}
+			}
+		})
+	}
+	return c
+}
+
+// echoRound writes one record, reads it back and, in a group, commits.
+func echoRound(ctx context.Context, client *kgo.Client, round int64) error {
+	sent := &kgo.Record{Partition: int32(round % crowdPartitions), Value: fmt.Appendf(nil, "%d", round)}
+	if err := client.ProduceSync(ctx, sent).FirstErr(); err != nil {
+		return fmt.Errorf("produce: %w", err)
+	}
+	var got []*kgo.Record
+	for len(got) == 0 {
+		fetches := client.PollFetches(ctx)
+		if err := fetches.Err(); err != nil {
+			return fmt.Errorf("fetch: %w", err)
+		}
+		got = fetches.Records()
+	}
+	if len(got) != 1 || !slices.Equal(got[0].Value, sent.Value) {
+		return fmt.Errorf("read %d records beginning with %s, want only %s", len(got), got[0].Value, sent.Value)
+	}
+	if client.OptValue(kgo.ConsumerGroup) == "" {
+		return nil
+	}
+	return client.CommitRecords(ctx, got...)
+}
+
+// awaitRounds waits until every client has finished n more rounds.
+func (c *crowd) awaitRounds(n int64) {
+	c.t.Helper()
+	ctx, cancel := context.WithTimeout(c.t.Context(), recoveryTime)
+	defer cancel()
+	var want [crowdClients]int64
+	for i := range want {
+		want[i] = c.rounds[i].Load() + n
+	}
+	for i := range want {
+		await(ctx, c.t, fmt.Sprint("client-", i), func() (bool, error) { return c.rounds[i].Load() >= want[i] || c.t.Failed(), nil })
+	}
+	if c.t.Failed() {
+		c.t.FailNow()
+	}
+}
+
+// awaitBalance waits until each gateway receives within 25 % of the mean.
+func (c *crowd) awaitBalance(gateways []playground.Process) {
+	const metric = "chancery_gateway_received_bytes_total"
+	ctx, cancel := context.WithTimeout(c.t.Context(), recoveryTime)
+	defer cancel()
+	await(ctx, c.t, "an even load", func() (bool, error) {
+		loads, mean := make([]float64, len(gateways)), 0.0
+		for i, g := range gateways {
+			loads[i] = -processMetric(c.t, g, metric)
+		}
+		c.awaitRounds(crowdPartitions)
+		for i, g := range gateways {
+			loads[i] += processMetric(c.t, g, metric)
+			mean += loads[i] / float64(len(loads))
+		}
+		c.t.Logf("bytes received per gateway: %.0f", loads)
+		return slices.Min(loads) >= 0.75*mean && slices.Max(loads) <= 1.25*mean, nil
+	})
+}
+
+func processMetric(t *testing.T, p playground.Process, name string) float64 {
+	t.Helper()
+	resp, err := http.Get("http://" + p.Addresses["admin"] + "/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	page, err := io.ReadAll(resp.Body)
+	match := regexp.MustCompile(`(?m)^` + name + ` (.*)`).FindSubmatch(page)
+	if match == nil {
+		t.Fatalf("%s has no metric %s: %s, %v", p.Name, name, resp.Status, err)
+	}
+	value, err := strconv.ParseFloat(string(match[1]), 64)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return value
+}
+
+func skipIfSecure(t *testing.T) {
+	if os.Getenv(testkit.SecureEnv) != "" {
+		t.Skip("needs plaintext ports")
+	}
+}
+
+func TestGatewaysScale(t *testing.T) {
+	t.Parallel()
+	skipIfSecure(t)
+	for name, balanced := range map[string]bool{"direct": false, "balancer": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			testGatewaysScale(t, balanced)
+		})
+	}
+}
+
+func testGatewaysScale(t *testing.T, balanced bool) {
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{
+		Gateways: 4, Controllers: 1, Coordinators: 1, Properties: map[string]string{"offsets.topic.num.partitions": "3"},
+	})
+	gateways := slices.DeleteFunc(p.Processes(), func(g playground.Process) bool { return g.Service != "gateway" })
+	lb, seeds := startBalancer(t, gateways), p.Bootstrap[:1]
+	for _, g := range gateways {
+		p.Stop(g.Name)
+		p.UnsetProperty(g, "node.id")
+		p.UnsetProperty(g, "node.ports")
+		p.SetProperty(g, "connection.max.age.ms", "5000")
+		p.SetProperty(g, "shutdown.delay.ms", "2000")
+		if balanced {
+			seeds = []string{lb.Addr().String()}
+			p.SetProperty(g, "advertised.listeners", "PLAINTEXT://"+seeds[0])
+		}
+	}
+	p.Restart(gateways[0].Name)
+	lb.probe(gateways)
+	c := startCrowd(t, p, seeds)
+	c.awaitRounds(crowdPartitions)
+	for _, g := range gateways[1:] {
+		p.Restart(g.Name)
+	}
+	c.awaitBalance(gateways)
+	for _, g := range gateways {
+		p.Stop(g.Name)
+		p.Restart(g.Name)
+	}
+	c.awaitRounds(1)
+	for _, g := range gateways[1:] {
+		p.Stop(g.Name)
+	}
+	c.awaitRounds(crowdPartitions)
+	if n := lb.refused.Load(); n > 0 {
+		t.Errorf("gateways refused %d connections of the load balancer, want none", n)
+	}
+}
+
+func TestNodeIDsFromTheController(t *testing.T) {
+	t.Parallel()
+	// With sessions of an hour, a process that was given a killed one's id would never get ready.
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{
+		Storage: 1, Controllers: 1, Tiering: 1, Secure: true, Properties: map[string]string{"broker.session.timeout.ms": "3600000"},
+	})
+	stateless := slices.DeleteFunc(p.Processes(), func(s playground.Process) bool { return s.Service == "storaged" || s.Service == "controllerd" })
+	for range 2 {
+		p.Kill("controller-1")
+		for _, s := range stateless {
+			p.Kill(s.Name)
+			p.UnsetProperty(s, "node.id")
+			p.Start(s.Name)
+		}
+		p.Start("controller-1")
+		for _, s := range stateless {
+			p.AwaitReady(s.Name)
+		}
+	}
+}
+
+func TestIdleConnectionsAreSmall(t *testing.T) {
+	t.Parallel()
+	skipIfSecure(t)
+	connections := number(t, "CHANCERY_E2E_CONNECTIONS", 2000)
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1})
+	createTopics(t.Context(), t, admin(t, p.Bootstrap), 1, 1, nil, "a")
+	g := p.Process("gateway-1")
+	fetch := kmsg.NewPtrFetchRequest()
+	fetch.Version = 12
+	fetch.Topics = []kmsg.FetchRequestTopic{{Topic: "a", Partitions: []kmsg.FetchRequestTopicPartition{kmsg.NewFetchRequestTopicPartition()}}}
+	measure := func() (live, resident float64) {
+		resp, err := http.Get("http://" + g.Addresses["admin"] + "/debug/pprof/heap?gc=1")
+		if err != nil {
+			t.Fatal(err)
+		}
+		resp.Body.Close()
+		scale := float64(connections << 10)
+		return (processMetric(t, g, "go_memstats_heap_alloc_bytes") + processMetric(t, g, "go_memstats_stack_inuse_bytes")) / scale,
+			processMetric(t, g, "process_resident_memory_bytes") / scale
+	}
+	liveBefore, residentBefore := measure()
+	for range connections {
+		conn, err := net.Dial("tcp", p.Bootstrap[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { conn.Close() })
+		conn.SetDeadline(time.Now().Add(recoveryTime))
+		for _, request := range []kmsg.Request{kmsg.NewPtrApiVersionsRequest(), &kmsg.MetadataRequest{Version: 12}, fetch} {
+			if _, err = conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("idle")).AppendRequest(nil, request, 1)); err == nil {
+				_, err = listener.ReadFrame(conn, 4, 1<<20)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	live, resident := measure()
+	t.Logf("per connection: %.1f KiB live, %.1f KiB resident", live-liveBefore, resident-residentBefore)
+	if live-liveBefore >= 24 {
+		t.Errorf("an idle connection takes %.1f KiB, want less than 24", live-liveBefore)
+	}
+}
