@@ -172,7 +172,7 @@ func (h *Handlers) fetch(ctx context.Context, r *Request) (*wire.Message, error)
 		// Whole batches never fill the bound exactly, so a min_bytes near it would always wait.
 		q.maxBytes, q.minBytes = allowed, min(q.minBytes, max(1, allowed/2))
 	}
-	about, code := h.Sessions.Begin(h.Now(), r.Conn.Tenant, q.sessionID, q.sessionEpoch, r.Version >= 13, q.wanted, q.forgotten)
+	about, code := h.Sessions.Begin(h.Now(), r.Conn.Principal, q.sessionID, q.sessionEpoch, r.Version >= 13, q.wanted, q.forgotten)
 	if code != errcode.None {
 		return h.fetchResponse(r, nil, session.Answer{Error: code}), nil
 	}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // Cache holds the sessions of a gateway, up to a limit. Its mutex guards the map, the order of use and the fields of
@@ -41,8 +40,8 @@ func (c *Cache) Stats() (sessions, partitions int, evictions int64) {
 }
 
 // Begin resolves a session id and epoch to the partitions to read. An error code applies to the whole response. The Fetch
-// retains wanted. The sessions of other tenants do not exist for the owner.
-func (c *Cache) Begin(now time.Time, owner tenant.Prefix, id, epoch int32, usesIDs bool, wanted []Read, forgotten []Key) (*Fetch, errcode.Code) {
+// retains wanted. owner is the client's principal, which includes its tenant; the sessions of others do not exist for it.
+func (c *Cache) Begin(now time.Time, owner string, id, epoch int32, usesIDs bool, wanted []Read, forgotten []Key) (*Fetch, errcode.Code) {
 	if epoch == InitialEpoch || epoch == FinalEpoch {
 		if id != NoSession {
 			c.remove(owner, id)
@@ -93,7 +92,7 @@ func (s *session) begin(epoch int32, usesIDs bool, wanted []Read, forgotten []Ke
 }
 
 // open creates a session, or returns NoSession when there is no room.
-func (c *Cache) open(now time.Time, owner tenant.Prefix, usesIDs bool, reads []Read, outcomes []Outcome) int32 {
+func (c *Cache) open(now time.Time, owner string, usesIDs bool, reads []Read, outcomes []Outcome) int32 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.sessions) >= c.limit && !c.evict(now, len(reads)) {
@@ -132,7 +131,7 @@ func (c *Cache) evict(now time.Time, size int) bool {
 	return true
 }
 
-func (c *Cache) remove(owner tenant.Prefix, id int32) {
+func (c *Cache) remove(owner string, id int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if s := c.sessions[id]; s != nil && s.owner == owner {

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -68,7 +67,7 @@ type entry struct {
 // Session is the state of one session. The mutex guards everything below it.
 type session struct {
 	id       int32
-	owner    tenant.Prefix
+	owner    string
 	usesIDs  bool
 	created  time.Time
 	lastUsed time.Time
@@ -141,7 +140,7 @@ type Fetch struct {
 	Reads []Read
 
 	cache   *Cache
-	owner   tenant.Prefix
+	owner   string
 	opens   bool
 	usesIDs bool
 	// session and entries are set for an incremental fetch; entries are those of Reads.

@@ -225,3 +225,16 @@ func TestSessionsAgainstAModel(t *testing.T) {
 		})
 	})
 }
+
+func TestOnlyItsOwnerCanUseOrCloseASession(t *testing.T) {
+	c := NewCache(10, time.Minute)
+	f, _ := c.Begin(start, "User:alice", NoSession, InitialEpoch, false, []Read{read(0, 0)}, nil)
+	id := f.Finish(start, outcomes(1)).SessionID
+	if _, code := c.Begin(start, "User:bob", id, 1, false, nil, nil); code != errcode.FetchSessionIdNotFound {
+		t.Errorf("bob got %s, want FETCH_SESSION_ID_NOT_FOUND", code.Name())
+	}
+	c.Begin(start, "User:bob", id, FinalEpoch, false, nil, nil)
+	if _, code := c.Begin(start, "User:alice", id, 1, false, nil, nil); code != errcode.None {
+		t.Errorf("alice got %s after bob closed her session's id, want NONE", code.Name())
+	}
+}
