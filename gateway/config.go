@@ -58,6 +58,7 @@ func newSettings(c Config) (*settings, error) {
 		MaxQueuedBytes:  queued,
 		MaxInFlight:     maxInFlight,
 		IdleTimeout:     node.Duration("connections.max.idle.ms"),
+		ShutdownDelay:   node.Duration("shutdown.delay.ms"),
 		MaxAge:          node.Duration("connection.max.age.ms"),
 	}
 	return s, s.readEndpoints()

@@ -286,6 +286,17 @@ func TestOldConnectionsAreClosedBetweenRequests(t *testing.T) {
 	k.closed()
 }
 
+func TestAnOldConnectionStillServesItsFirstRequest(t *testing.T) {
+	g := serve(t, fake.NewCluster(1), map[string]string{"connection.max.age.ms": "10"})
+	unused, used := dial(t, g), dial(t, g)
+	ask[*kmsg.ApiVersionsResponse](unused, &kmsg.ApiVersionsRequest{})
+	ask[*kmsg.MetadataResponse](used, metadataOf(12))
+	used.closed()
+	unused.silent()
+	ask[*kmsg.MetadataResponse](unused, metadataOf(12))
+	unused.closed()
+}
+
 func TestConnectionsPerAddress(t *testing.T) {
 	g := serve(t, fake.NewCluster(1), map[string]string{"max.connections.per.ip": "2"})
 	a, b := dial(t, g), dial(t, g)

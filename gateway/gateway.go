@@ -181,10 +181,6 @@ func (g *Gateway) Stop(ctx context.Context) error {
 	if g.member != nil {
 		left = g.member.Stop(ctx)
 	}
-	if delay := g.settings.node.Duration("shutdown.delay.ms"); delay > 0 {
-		g.deps.Logger.Info("moving clients to other gateways before shutdown", "delay", delay)
-		g.server.Shed(ctx, delay)
-	}
 	return errors.Join(left, g.server.Stop(ctx))
 }
 

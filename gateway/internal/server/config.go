@@ -25,6 +25,8 @@ type Config struct {
 	IdleTimeout time.Duration
 	// MaxAge closes connections of this age, between two requests (connection.max.age.ms); 0 or less means never.
 	MaxAge time.Duration
+	// ShutdownDelay is how long Stop keeps serving (shutdown.delay.ms).
+	ShutdownDelay time.Duration
 }
 
 // Deps are the dependencies of a server.

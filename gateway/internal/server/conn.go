@@ -67,6 +67,8 @@ type conn struct {
 	stopWaits context.CancelFunc
 	// active is when something was last read or written, in nanoseconds since the server began.
 	active atomic.Int64
+	// used is set by the first request other than ApiVersions, retiring by retire.
+	used, retiring atomic.Bool
 	// expires is when the connection is too old, 0 for never; the server's mutex guards it.
 	expires time.Duration
 	// clientID is that of the last request, blockedFor how long it kept those behind it waiting; the reading goroutine owns both.
@@ -167,6 +169,9 @@ func (c *conn) readRequests() error {
 		}
 		c.admit(x)
 		mutedBy := x.api.MutedBy()
+		if x.req.Key != apiVersionsKey && !c.used.Swap(true) && c.retiring.Load() {
+			c.drain()
+		}
 		reauthenticate, err := c.client.Admit(x.req.Key)
 		switch {
 		case err != nil:
@@ -496,6 +501,15 @@ func (c *conn) logFailure(failed, write error) {
 		c.s.deps.Logger.Info("closing a connection after a failed request", "client", c.client.Address, "reason", failed)
 	case write != nil && !errors.Is(write, net.ErrClosed) && !errors.Is(write, os.ErrDeadlineExceeded):
 		c.s.deps.Logger.Debug("cannot send a response", "client", c.client.Address, "error", write)
+	}
+}
+
+// retire drains the connection, but not before its first real request: franz-go takes an earlier close for a wrong TLS or SASL
+// setting and does not retry.
+func (c *conn) retire() {
+	c.retiring.Store(true)
+	if c.used.Load() {
+		c.drain()
 	}
 }
 

@@ -59,9 +59,9 @@ func (s *Server) Serve() {
 	s.sweeping.Go(func() { s.deps.Quotas.Run(s.ctx) })
 }
 
-// Shed keeps serving for delay, and drains the current connections one by one in the middle half of it. A disconnect is the only
+// shed keeps serving for delay, and drains the current connections one by one in the middle half of it. A disconnect is the only
 // way to make a client refresh its metadata, which it must do while the address that it knows still works.
-func (s *Server) Shed(ctx context.Context, delay time.Duration) {
+func (s *Server) shed(ctx context.Context, delay time.Duration) {
 	if ratelimit.Sleep(ctx, delay/4) != nil {
 		return
 	}
@@ -69,20 +69,27 @@ func (s *Server) Shed(ctx context.Context, delay time.Duration) {
 	conns := slices.Collect(maps.Keys(s.conns))
 	s.mu.Unlock()
 	for _, c := range conns {
-		timer := time.AfterFunc(rand.N(delay/2+1), c.drain)
+		timer := time.AfterFunc(rand.N(delay/2+1), c.retire)
 		context.AfterFunc(s.ctx, func() { timer.Stop() })
 	}
 	_ = ratelimit.Sleep(ctx, delay-delay/4) // Stop reports an expired context.
 }
 
-// Stop stops accepting, answers the requests already received, and closes each connection. If ctx is done first, the rest is
-// aborted.
+// Stop sheds clients for ShutdownDelay, stops accepting, answers the requests already received, and closes each connection. If
+// ctx is done first, the rest is aborted.
 func (s *Server) Stop(ctx context.Context) error {
+	delay := s.config.ShutdownDelay
+	if delay > 0 {
+		s.deps.Logger.Info("moving clients to other gateways before shutdown", "delay", delay)
+		s.shed(ctx, delay)
+	}
+	s.deps.Listeners.StopAccepting()
+	// Let the newest connections send their first request; see retire.
+	_ = ratelimit.Sleep(ctx, min(delay/4, time.Second))
 	s.mu.Lock()
 	s.draining = true
 	conns := slices.Collect(maps.Keys(s.conns))
 	s.mu.Unlock()
-	s.deps.Listeners.StopAccepting()
 	for _, c := range conns {
 		c.drain()
 	}
@@ -144,7 +151,7 @@ func (s *Server) sweep() {
 			c.close()
 		}
 		for _, c := range old {
-			c.drain()
+			c.retire()
 		}
 	}
 }
