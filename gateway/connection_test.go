@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -295,6 +296,18 @@ func TestAnOldConnectionStillServesItsFirstRequest(t *testing.T) {
 	unused.silent()
 	ask[*kmsg.MetadataResponse](unused, metadataOf(12))
 	unused.closed()
+}
+
+func TestStopResetsUnusedConnections(t *testing.T) {
+	g := start(t, fake.NewCluster(1), nil)
+	k := dial(t, g)
+	ask[*kmsg.ApiVersionsResponse](k, &kmsg.ApiVersionsRequest{})
+	if err := g.Stop(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := k.readFrame(limit); !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("got %v, want a reset", err)
+	}
 }
 
 func TestConnectionsPerAddress(t *testing.T) {

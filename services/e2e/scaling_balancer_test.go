@@ -68,9 +68,12 @@ func (b *balancer) forward(client net.Conn) {
 		b.refused.Add(1)
 		return
 	}
+	defer gateway.Close()
 	go func() {
-		defer gateway.Close()
+		defer gateway.(*net.TCPConn).CloseWrite()
 		io.Copy(struct{ io.Writer }{gateway}, struct{ io.Reader }{client}) // Hides splice, which takes two more descriptors.
 	}()
-	io.Copy(struct{ io.Writer }{client}, struct{ io.Reader }{gateway})
+	if _, err := io.Copy(struct{ io.Writer }{client}, struct{ io.Reader }{gateway}); err != nil {
+		client.(*net.TCPConn).SetLinger(0) // Pass a reset on.
+	}
 }

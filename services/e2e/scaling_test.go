@@ -56,7 +56,7 @@ func startCrowd(t *testing.T, p *testkit.Playground, seeds []string) *crowd {
 		running.Go(func() {
 			for ctx := t.Context(); ratelimit.Sleep(ctx, time.Second) == nil; c.rounds[i].Add(1) {
 				if err := echoRound(ctx, client, c.rounds[i].Load()); err != nil && ctx.Err() == nil {
-					t.Errorf("%s: %v", name, err)
+					t.Errorf("%s at %s: %v", name, time.Now().Format(time.StampMilli), err)
 					return
 				}
 			}
@@ -172,7 +172,7 @@ func testGatewaysScale(t *testing.T, balanced bool) {
 		p.UnsetProperty(g, "node.id")
 		p.UnsetProperty(g, "node.ports")
 		p.SetProperty(g, "connection.max.age.ms", "5000")
-		p.SetProperty(g, "shutdown.delay.ms", "2000")
+		p.SetProperty(g, "shutdown.delay.ms", "4000")
 		if balanced {
 			seeds = []string{lb.Addr().String()}
 			p.SetProperty(g, "advertised.listeners", "PLAINTEXT://"+seeds[0])
@@ -180,6 +180,11 @@ func testGatewaysScale(t *testing.T, balanced bool) {
 	}
 	p.Restart(gateways[0].Name)
 	lb.probe(gateways)
+	t.Cleanup(func() {
+		if n := lb.refused.Load(); n > 0 {
+			t.Errorf("gateways refused %d connections of the load balancer, want none", n)
+		}
+	})
 	c := startCrowd(t, p, seeds)
 	c.awaitRounds(crowdPartitions)
 	for _, g := range gateways[1:] {
@@ -195,9 +200,6 @@ func testGatewaysScale(t *testing.T, balanced bool) {
 		p.Stop(g.Name)
 	}
 	c.awaitRounds(crowdPartitions)
-	if n := lb.refused.Load(); n > 0 {
-		t.Errorf("gateways refused %d connections of the load balancer, want none", n)
-	}
 }
 
 func TestNodeIDsFromTheController(t *testing.T) {

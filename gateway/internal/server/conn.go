@@ -137,6 +137,9 @@ func (c *conn) Serve() {
 	}
 	c.stopWaits()
 	graceful := c.settle()
+	if graceful && !c.used.Load() {
+		graceful = !resetOnClose(c.client.Socket)
+	}
 	c.reader.close()
 	c.account.Close()
 	c.leaveTenant()
