@@ -112,7 +112,7 @@ func (s *supervisor) listen() (*http.Server, error) {
 		return nil, fmt.Errorf("listen for commands: %w", err)
 	}
 	s.state.PID, s.state.Control, s.state.Secret = os.Getpid(), l.Addr().String(), rand.Text()
-	server := &http.Server{Handler: s.controlHandler(s.state.Secret), ReadHeaderTimeout: time.Second}
+	server := &http.Server{Handler: s.controlHandler(s.state.Secret), ReadHeaderTimeout: time.Minute}
 	go func() {
 		if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 			s.logger.Error("the command port failed", "error", err)
