@@ -452,7 +452,7 @@ func TestEveryProducerHasItsTransactionsForItself(t *testing.T) {
 			case 1, 2, 3:
 				if len(producers) > 0 {
 					p := rapid.SampledFrom(producers).Draw(rt, "producer")
-					w.Do(&Add{ID: "tx", Producer: p, Version: version, Partitions: []kafka.TopicPartition{{"t", rapid.Int32Range(0, 2).Draw(rt, "partition")}}})
+					w.Do(&Add{ID: "tx", Producer: p, Version: version, Partitions: []kafka.TopicPartition{{Topic: "t", Partition: rapid.Int32Range(0, 2).Draw(rt, "partition")}}})
 				}
 			case 4:
 				if len(producers) > 0 {

@@ -38,9 +38,14 @@ func (h *Handlers) newTenantAPIs() map[int16]*API {
 			table[key] = inner // These decode by themselves, and translate as they do.
 		default:
 			outer, t := *inner, translated{schema, inner}
-			outer.Handle, outer.Start = t.handle, nil
+			outer.Start = nil
+			outer.Handle = func(h *Handlers, ctx context.Context, r *Request) (*wire.Message, error) {
+				return t.handle(ctx, h, r)
+			}
 			if inner.Several != nil {
-				outer.Several = t.several
+				outer.Several = func(h *Handlers, ctx context.Context, rs []*Request) ([]*wire.Message, error) {
+					return t.several(ctx, h, rs)
+				}
 			}
 			table[key] = &outer
 		}
@@ -54,7 +59,7 @@ type translated struct {
 	inner  *API
 }
 
-func (t translated) handle(h *Handlers, ctx context.Context, r *Request) (*wire.Message, error) {
+func (t translated) handle(ctx context.Context, h *Handlers, r *Request) (*wire.Message, error) {
 	x, body, err := t.request(h, r)
 	if errors.Is(err, wire.ErrMalformed) || errors.Is(err, errTenantDeleted) {
 		return nil, err
@@ -76,11 +81,11 @@ func (t translated) handle(h *Handlers, ctx context.Context, r *Request) (*wire.
 }
 
 // several keeps pipelined requests in one batch, unless one of them is refused.
-func (t translated) several(h *Handlers, ctx context.Context, rs []*Request) (messages []*wire.Message, err error) {
+func (t translated) several(ctx context.Context, h *Handlers, rs []*Request) (messages []*wire.Message, err error) {
 	xs, bodies := make([]*namespace.Exchange, len(rs)), make([][]byte, len(rs))
 	for i, r := range rs {
 		if xs[i], bodies[i], err = t.request(h, r); err != nil {
-			return t.oneByOne(h, ctx, rs)
+			return t.oneByOne(ctx, h, rs)
 		}
 	}
 	for i, r := range rs {
@@ -98,9 +103,9 @@ func (t translated) several(h *Handlers, ctx context.Context, rs []*Request) (me
 	return messages, err
 }
 
-func (t translated) oneByOne(h *Handlers, ctx context.Context, rs []*Request) (messages []*wire.Message, _ error) {
+func (t translated) oneByOne(ctx context.Context, h *Handlers, rs []*Request) (messages []*wire.Message, _ error) {
 	for _, r := range rs {
-		m, err := t.handle(h, ctx, r)
+		m, err := t.handle(ctx, h, r)
 		if err != nil {
 			return messages, err
 		}

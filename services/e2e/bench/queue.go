@@ -194,8 +194,10 @@ func (c *queueConsumer) drain(ctx context.Context, adm *kadm.Client, address str
 	if c.bytesPerSecond > 0 {
 		left = math.MaxInt64
 	}
-	for n := int64(0); left > 0 && err == nil; left -= n {
+	for left > 0 && err == nil {
+		var n int64
 		n, err = c.shareFetch()
+		left -= n
 	}
 	return err
 }

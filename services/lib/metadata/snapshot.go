@@ -195,7 +195,7 @@ func compareEntities(a, b QuotaEntity) int {
 	return cmp.Or(name(a.User, b.User), name(a.ClientID, b.ClientID), name(a.IP, b.IP))
 }
 
-// parts returns the entity as records and requests have it.
+// Parts returns the entity as records and requests have it.
 // Parts returns the entity as a record holds it.
 func (e QuotaEntity) Parts() []metarecord.QuotaEntity {
 	var parts []metarecord.QuotaEntity
