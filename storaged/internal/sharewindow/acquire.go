@@ -40,7 +40,7 @@ func (w *Window) Next() int64 { return w.nextFrom(w.start, w.summary.Locks < w.L
 
 // nextFrom skips records that were never delivered unless fresh is set. Redeliveries ignore the lock limit: they do not grow the window.
 func (w *Window) nextFrom(offset int64, fresh bool) int64 {
-	for i := w.find(offset); i < len(w.runs); i++ {
+	for i := w.find(offset); w.anyAvailable && i < len(w.runs); i++ {
 		if r := &w.runs[i]; r.is(sharestate.Available) && (fresh || r.count > 0) {
 			return max(offset, r.first)
 		}
@@ -161,6 +161,11 @@ func (a *Acquisition) Finish() (ranges []Range, records int64) {
 			a.window.update(acquired.FirstOffset, acquired.LastOffset, func(r *run) { r.cohort = cohortOf(r.size()) })
 		}
 	}
-	a.window.normalize()
+	// The usual acquisition only locks new records at the end, and must not cost a scan of all that are in flight.
+	if w, s := a.window, &a.window.summary; !w.anyAvailable && a.acquired > 0 && w.end == s.EndOffset+a.acquired {
+		s.EndOffset, s.Locks, s.Deadline = w.end, a.locks, min(s.Deadline, a.deadline)
+	} else {
+		w.normalize()
+	}
 	return a.ranges, a.acquired
 }

@@ -101,7 +101,9 @@ type Window struct {
 	start, end int64
 	// saveStart asks for a write of the start offset although no run is dirty.
 	saveStart bool
-	summary   Summary
+	// anyAvailable is false if no run is available, so that only the end of the window can be acquired.
+	anyAvailable bool
+	summary      Summary
 }
 
 // New returns the window of a stored state.
@@ -167,6 +169,7 @@ func (w *Window) update(first, last int64, f func(*run)) {
 func (w *Window) normalize() {
 	s := Summary{EndOffset: w.end, Deadline: Never, Unsaved: w.saveStart}
 	kept := w.runs[:0]
+	w.anyAvailable = false
 	for _, r := range w.runs {
 		switch {
 		case r.settled():
@@ -179,6 +182,8 @@ func (w *Window) normalize() {
 		case r.state == sharestate.Acquired:
 			s.Locks += r.size()
 			s.Deadline = min(s.Deadline, r.deadline)
+		case r.state == sharestate.Available:
+			w.anyAvailable = true
 		case r.state == sharestate.Archiving:
 			s.Locks += r.size()
 			s.DeadLetters += r.size()
