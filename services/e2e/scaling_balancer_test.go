@@ -8,8 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery.example/chancery.git/services/app/playground"
-	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/testkit"
 )
 
 const balancerProbeInterval = 300 * time.Millisecond
@@ -22,7 +21,7 @@ type balancer struct {
 	refused atomic.Int64
 }
 
-func startBalancer(t *testing.T, gateways []playground.Process) *balancer {
+func startBalancer(t *testing.T, gateways []testkit.Process) *balancer {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -31,7 +30,7 @@ func startBalancer(t *testing.T, gateways []playground.Process) *balancer {
 	b := &balancer{Listener: l}
 	b.probe(gateways)
 	go func() {
-		for ratelimit.Sleep(t.Context(), balancerProbeInterval) == nil {
+		for nextTick(t.Context(), balancerProbeInterval) {
 			b.probe(gateways)
 		}
 	}()
@@ -47,7 +46,7 @@ func startBalancer(t *testing.T, gateways []playground.Process) *balancer {
 	return b
 }
 
-func (b *balancer) probe(gateways []playground.Process) {
+func (b *balancer) probe(gateways []testkit.Process) {
 	var ready []string
 	for _, g := range gateways {
 		resp, err := http.Get("http://" + g.Addresses["admin"] + "/readyz")

@@ -2,6 +2,7 @@ package e2e_test
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 	"io"
 	"net"
@@ -18,9 +19,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/services/app/playground"
-	"chancery.example/chancery.git/services/lib/listener"
-	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/testkit"
 )
 
@@ -54,7 +52,7 @@ func startCrowd(t *testing.T, p *testkit.Playground, seeds []string) *crowd {
 		}
 		client := newClient(t, p.Bootstrap, opts...)
 		running.Go(func() {
-			for ctx := t.Context(); ratelimit.Sleep(ctx, time.Second) == nil; c.rounds[i].Add(1) {
+			for ctx := t.Context(); nextTick(ctx, time.Second); c.rounds[i].Add(1) {
 				if err := echoRound(ctx, client, c.rounds[i].Load()); err != nil && ctx.Err() == nil {
 					t.Errorf("%s at %s: %v", name, time.Now().Format(time.StampMilli), err)
 					return
@@ -106,7 +104,7 @@ func (c *crowd) awaitRounds(n int64) {
 }
 
 // awaitBalance waits until each gateway receives within 25 % of the mean.
-func (c *crowd) awaitBalance(gateways []playground.Process) {
+func (c *crowd) awaitBalance(gateways []testkit.Process) {
 	const metric = "chancery_gateway_received_bytes_total"
 	ctx, cancel := context.WithTimeout(c.t.Context(), recoveryTime)
 	defer cancel()
@@ -125,7 +123,7 @@ func (c *crowd) awaitBalance(gateways []playground.Process) {
 	})
 }
 
-func processMetric(t *testing.T, p playground.Process, name string) float64 {
+func processMetric(t *testing.T, p testkit.Process, name string) float64 {
 	t.Helper()
 	resp, err := http.Get("http://" + p.Addresses["admin"] + "/metrics")
 	if err != nil {
@@ -165,7 +163,7 @@ func testGatewaysScale(t *testing.T, balanced bool) {
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{
 		Gateways: 4, Controllers: 1, Coordinators: 1, Properties: map[string]string{"offsets.topic.num.partitions": "3"},
 	})
-	gateways := slices.DeleteFunc(p.Processes(), func(g playground.Process) bool { return g.Service != "gateway" })
+	gateways := slices.DeleteFunc(p.Processes(), func(g testkit.Process) bool { return g.Service != "gateway" })
 	lb, seeds := startBalancer(t, gateways), p.Bootstrap[:1]
 	for _, g := range gateways {
 		p.Stop(g.Name)
@@ -208,7 +206,7 @@ func TestNodeIDsFromTheController(t *testing.T) {
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{
 		Storage: 1, Controllers: 1, Tiering: 1, Secure: true, Properties: map[string]string{"broker.session.timeout.ms": "3600000"},
 	})
-	stateless := slices.DeleteFunc(p.Processes(), func(s playground.Process) bool { return s.Service == "storaged" || s.Service == "controllerd" })
+	stateless := slices.DeleteFunc(p.Processes(), func(s testkit.Process) bool { return s.Service == "storaged" || s.Service == "controllerd" })
 	for range 2 {
 		p.Kill("controller-1")
 		for _, s := range stateless {
@@ -253,7 +251,7 @@ func TestIdleConnectionsAreSmall(t *testing.T) {
 		conn.SetDeadline(time.Now().Add(recoveryTime))
 		for _, request := range []kmsg.Request{kmsg.NewPtrApiVersionsRequest(), &kmsg.MetadataRequest{Version: 12}, fetch} {
 			if _, err = conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("idle")).AppendRequest(nil, request, 1)); err == nil {
-				_, err = listener.ReadFrame(conn, 4, 1<<20)
+				err = skipFrame(conn)
 			}
 			if err != nil {
 				t.Fatal(err)
@@ -265,4 +263,23 @@ func TestIdleConnectionsAreSmall(t *testing.T) {
 	if live-liveBefore >= 24 {
 		t.Errorf("an idle connection takes %.1f KiB, want less than 24", live-liveBefore)
 	}
+}
+
+// nextTick paces a loop, and returns false once ctx is done.
+func nextTick(ctx context.Context, interval time.Duration) bool {
+	select {
+	case <-time.After(interval):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+func skipFrame(r io.Reader) error {
+	var size int32
+	if err := binary.Read(r, binary.BigEndian, &size); err != nil {
+		return err
+	}
+	_, err := io.CopyN(io.Discard, r, int64(size))
+	return err
 }

@@ -46,6 +46,9 @@ type PlaygroundOptions struct {
 	Binary string
 }
 
+// Process is the status of one process of a playground.
+type Process = playground.Process
+
 // Playground is a cluster of real processes.
 type Playground struct {
 	t   testing.TB
