@@ -218,9 +218,6 @@ func TestKilledSupervisor(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("only Linux kills children along with their parent")
 	}
-	if runtime.GOOS != "linux" {
-		t.Skip("only Linux ends children with their parent")
-	}
 	dir := t.TempDir()
 	c := smallCluster(dir, 0)
 	base := freeRun(t, c.Ports())
