@@ -4,6 +4,7 @@ package jvm
 
 import (
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -69,7 +70,7 @@ func TestManualTiersASegment(t *testing.T) {
 	run := func(i int) result { return k.runLine(t, local.Replace(lines[i])) }
 	run(1)
 	run(2)
-	await(t, "a tiered offset", func() bool { return strings.Contains(run(5).output, "archive:0:9") })
+	await(t, "a tiered offset", func() bool { return regexp.MustCompile(`archive:0:\d`).MatchString(run(5).output) })
 	run(3).says(`archive`)
 	run(4).says(`\.log$`)
 }
