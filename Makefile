@@ -51,7 +51,7 @@ race: s3-server ## all tests under the race detector, in random order
 
 long: ## the client and fault tests with more records and rounds, at full speed; go install
 	CHANCERY_E2E_ROUNDS=5 CHANCERY_E2E_RATE=1000000 CHANCERY_E2E_RECORDS=100000 \
-		go test -count=1 -tags install -parallel 2 -timeout 30m -run '^Test(Install|Clients$$|Killed|Stopped|Paused|EverythingRestarts)' ./services/e2e
+		go test -count=1 -tags install -parallel 2 -timeout 30m -run '^Test(Install|GatewaysScale|MutualTLSRollout|Clients$$|Killed|Stopped|Paused|EverythingRestarts)' ./services/e2e
 
 platforms: ## code and tests must compile for macOS on arm64
 	GOOS=darwin GOARCH=arm64 go vet ./...

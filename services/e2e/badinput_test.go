@@ -104,7 +104,7 @@ func header(key, version int16, correlation int32) []byte {
 // TestBadInput shows a server what no proper client sends. It answers with the right error or closes the connection, and
 // goes on serving others with little memory.
 func TestBadInput(t *testing.T) {
-	t.Parallel()
+	// Not parallel: it measures the memory of this process.
 	a := testkit.StartAll(t, testkit.AllOptions{})
 	b := badInput{a.Bootstrap, a.Admin, newClient(t, []string{a.Bootstrap})}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)

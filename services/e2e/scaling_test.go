@@ -149,7 +149,9 @@ func skipIfSecure(t *testing.T) {
 }
 
 func TestGatewaysScale(t *testing.T) {
-	t.Parallel()
+	if os.Getenv("CHANCERY_E2E_ROUNDS") == "" {
+		t.Skip("needs the machine to itself for a minute; run make long")
+	}
 	skipIfSecure(t)
 	for name, balanced := range map[string]bool{"direct": false, "balancer": true} {
 		t.Run(name, func(t *testing.T) {

@@ -175,8 +175,10 @@ func TestTieredTopic(t *testing.T) {
 	if start := offsetAt(t, b, topic, 0, earliest); start != 0 {
 		t.Fatalf("the log begins at %d", start)
 	}
-	if pending, tiered := offsetAt(t, b, topic, 0, earliestPending), offsetAt(t, b, topic, 0, latestTiered); pending != tiered+1 {
-		t.Fatalf("%d is remote, the next is %d", tiered, pending)
+	// Copying goes on between the lookups, and once everything is remote nothing is pending.
+	before, pending, after := offsetAt(t, b, topic, 0, latestTiered), offsetAt(t, b, topic, 0, earliestPending), offsetAt(t, b, topic, 0, latestTiered)
+	if done := pending == -1 && after == 3199; !done && (pending <= before || pending > after+1) {
+		t.Fatalf("got the first pending offset %d, want %d to %d", pending, before+1, after+1)
 	}
 	if n := len(remoteObjects(t, remoteDir(a))); n < 3 {
 		t.Fatalf("got %d objects, want at least 3", n)

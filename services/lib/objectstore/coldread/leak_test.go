@@ -39,12 +39,12 @@ func TestNoReferenceIsLost(t *testing.T) {
 			}
 		},
 		"damaged and broken": func(t *testing.T, f *fakeManager, r *coldread.Reader, h *history) {
-			random := rand.New(rand.NewPCG(1, 2))
+			random, faults := rand.New(rand.NewPCG(1, 2)), rand.New(rand.NewPCG(3, 4))
 			var mu sync.Mutex
 			f.onStream = func(p []byte, _ int64) (int, error) {
 				mu.Lock()
 				defer mu.Unlock()
-				switch random.IntN(30) {
+				switch faults.IntN(30) {
 				case 0:
 					return 0, failing
 				case 1, 2:
