@@ -32,6 +32,10 @@ func TestShareConsumers(t *testing.T) {
 	}
 	drained := func(when string) {
 		await(t, "both groups to have no lag "+when, func() bool {
+			// An admin client of franz-go keeps dialing a dead gateway until it loads metadata.
+			if _, err := adm.BrokerMetadata(t.Context()); err != nil {
+				return false
+			}
 			groups, _ := adm.DescribeShareGroupOffsets(t.Context(), "implicit", "explicit")
 			partitions := 0
 			for _, g := range groups {

@@ -447,8 +447,9 @@ func TestSenderThatKnowsFirst(t *testing.T) {
 			&metarecord.PartitionRecord{TopicID: id, Replicas: []int32{1}, ISR: []int32{1}, Leader: 1})
 		synctest.Wait()
 		<-fetched
-		if len(values(t, got)) != 5 {
-			t.Fatalf("got %+v, want 5 values", got)
+		// The held fetch may wake after any of the held appends.
+		if early, all := len(values(t, got)), len(values(t, fetch(t, c.node(1), fetchRequest(id, 0)))); early == 0 || all != 5 {
+			t.Fatalf("got %d values in the held fetch and %d in the log, want at least 1 and 5", early, all)
 		}
 		if results["never"].Error != errcode.UnknownTopicId || results["never"].OutcomeUnknown {
 			t.Fatalf("got %+v, want UnknownTopicId with a known outcome", results["never"])
