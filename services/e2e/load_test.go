@@ -206,6 +206,8 @@ func (l *load) awaitProgress(after string) {
 // finish ends the work, reads everything, and holds the cluster to its promises.
 func (l *load) finish(bootstrap []string) {
 	l.t.Helper()
+	// The idle connections of the old admin client may lead to gateways that have since been stopped.
+	l.adm = admin(l.t, bootstrap)
 	ctx, cancel := context.WithTimeout(l.t.Context(), 2*recoveryTime)
 	defer cancel()
 	l.stop()

@@ -33,7 +33,7 @@ func TestShareConsumers(t *testing.T) {
 	drained := func(when string) {
 		await(t, "both groups to have no lag "+when, func() bool {
 			// An admin client of franz-go keeps dialing a dead gateway until it loads metadata.
-			if _, err := adm.BrokerMetadata(t.Context()); err != nil {
+			if _, err := adm.Metadata(t.Context()); err != nil {
 				return false
 			}
 			groups, _ := adm.DescribeShareGroupOffsets(t.Context(), "implicit", "explicit")
