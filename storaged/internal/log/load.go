@@ -246,7 +246,8 @@ func (l *Log) loadEpochs() (bool, error) {
 		l.epochs = nil
 		return false, nil
 	}
-	return true, nil
+	// A power loss can leave a checkpoint that lists no epoch. Recovery alone would miss the epochs of flushed segments.
+	return len(l.epochs) > 0 || len(l.segments) <= 1, nil
 }
 
 // rebuildEpochs reads the leader epochs from all batches. The first one is assumed to cover the remote records too, so that the

@@ -119,3 +119,22 @@ func TestPowerLossKeepsTheHistoryOfTheRemoteTier(t *testing.T) {
 		}
 	})
 }
+
+func TestCheckpointWithoutEpochsDoesNotMoveTheLogStart(t *testing.T) {
+	f := newFixture(t, t.TempDir(), func(o *Options) { o.Config.SegmentBytes, o.Config.RemoteStorageEnable = 300, true })
+	for range 3 {
+		f.append(0, spec{bytes: 60, timestamp: 1})
+	}
+	if err := f.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	f.o.CleanShutdown, f.o.RecoveryPoint = false, f.RecoveryPoint()
+	f.Abandon()
+	if err := vfs.WriteFileAtomically(vfs.OS{}, f.dir+"/"+epochCheckpointName, []byte("0\n0\n"), false); err != nil {
+		t.Fatal(err)
+	}
+	f.open()
+	if start, epoch := f.LogStartOffset(), f.EpochForOffset(0); start != 0 || epoch != 0 {
+		t.Fatalf("got log start %d and epoch %d for offset 0, want 0 and 0", start, epoch)
+	}
+}
