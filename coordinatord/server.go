@@ -24,6 +24,7 @@ import (
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	coordinatorv1 "chancery.example/chancery.git/proto/coordinator/v1"
+	reportv1 "chancery.example/chancery.git/proto/report/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
@@ -33,6 +34,7 @@ import (
 	"chancery.example/chancery.git/services/lib/clients/transactionclient"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/reportrpc"
 	"chancery.example/chancery.git/services/lib/statemachine"
 	"chancery.example/chancery.git/services/lib/statemachine/shards"
 )
@@ -160,6 +162,7 @@ func (i images) Image() metadata.Reader { return i.Metadata.Image() }
 // shards.
 func (s *Server) Register(r grpc.ServiceRegistrar) {
 	coordinatorv1.RegisterCoordinatorServer(r, service{s: s})
+	reportv1.RegisterRelayServer(r, reportrpc.NewRelay(s.life.Done()))
 }
 
 // service is the gRPC side of a Server.

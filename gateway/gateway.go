@@ -19,6 +19,7 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/handler"
 	"chancery.example/chancery.git/gateway/internal/pacer"
+	"chancery.example/chancery.git/gateway/internal/reports"
 	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/gateway/internal/server"
 	"chancery.example/chancery.git/gateway/internal/session"
@@ -31,6 +32,7 @@ import (
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/listener"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/reportrpc"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/services/lib/tenantusage"
@@ -57,6 +59,8 @@ type Deps struct {
 	Controller  Controller
 	Coordinator Coordinator
 	Tiering     Tiering
+	// Reports reaches the other services for their parts of reports.
+	Reports *reportrpc.Client
 	// Allocator is needed for limits over all gateways.
 	Allocator throttle.Allocator
 	// Usage counts the tenants' connections and traffic, and knows their stored bytes. It may be nil.
@@ -89,6 +93,8 @@ type Gateway struct {
 	quotas    *throttle.Manager
 
 	shareSessions *sharesession.Cache
+	reports       *reportrpc.Gatherer
+	stopReports   func()
 }
 
 var _ lifecycle.Service = (*Gateway)(nil)
@@ -113,8 +119,9 @@ func New(config Config, deps Deps) (*Gateway, error) {
 		return nil, err
 	}
 	s.handler.GatewayID = config.NodeID
+	g.reports = &reportrpc.Gatherer{Client: deps.Reports, GatewayID: config.NodeID, Image: deps.Image, Await: deps.Await}
 	handlers := handler.New(s.handler, handler.Deps{
-		Authorizer: g.acls, CheckStores: g.listeners.CheckConfigs,
+		Authorizer: g.acls, Reports: g.reports, CheckStores: g.listeners.CheckConfigs,
 		Image: deps.Image, Await: deps.Await, Storage: deps.Storage, Controller: deps.Controller, Coordinator: deps.Coordinator, Tiering: deps.Tiering, Pacer: g.pacer,
 		Addresses: routing.NewAddresses(g.own), Sessions: g.sessions, Messages: new(wire.Pool), Now: deps.Now, Logger: deps.Logger,
 	})
@@ -125,7 +132,10 @@ func New(config Config, deps Deps) (*Gateway, error) {
 }
 
 // Offer adds the gateway's routes to an admin port.
-func (g *Gateway) Offer(admin *telemetry.Admin) { g.quotas.Offer(admin) }
+func (g *Gateway) Offer(admin *telemetry.Admin) {
+	g.quotas.Offer(admin)
+	admin.Handle(reports.LagRoute, telemetry.Observe, reports.ServeLag(g.reports))
+}
 
 // Start opens the listeners and then registers the gateway. Ready reports when the registration has been accepted.
 func (g *Gateway) Start(ctx context.Context) error {
@@ -148,6 +158,7 @@ func (g *Gateway) Start(ctx context.Context) error {
 		g.member = nil
 		return errors.Join(err, g.server.Stop(ctx))
 	}
+	g.stopReports = g.reports.Start()
 	return nil
 }
 
@@ -180,6 +191,7 @@ func (g *Gateway) Stop(ctx context.Context) error {
 	var left error
 	if g.member != nil {
 		left = g.member.Stop(ctx)
+		g.stopReports()
 	}
 	return errors.Join(left, g.server.Stop(ctx))
 }

@@ -10,6 +10,7 @@ import (
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	coordinatorv1 "chancery.example/chancery.git/proto/coordinator/v1"
+	reportv1 "chancery.example/chancery.git/proto/report/v1"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	transportv1 "chancery.example/chancery.git/proto/transport/v1"
@@ -45,6 +46,11 @@ var callers = map[string][]mtls.Role{
 	storagev1.Storage_ReadSegment_FullMethodName:          {mtls.Tiering},
 	storagev1.Storage_ShareAcknowledge_FullMethodName:     {mtls.Gateway},
 	storagev1.Storage_ShareForget_FullMethodName:          {mtls.Coordinator},
+
+	reportv1.Reports_Get_FullMethodName:      {mtls.Gateway},
+	reportv1.Relay_Attach_FullMethodName:     {mtls.Gateway},
+	reportv1.Relay_Forward_FullMethodName:    {mtls.Gateway},
+	reportv1.Backlogs_Measure_FullMethodName: {mtls.Coordinator},
 
 	tieringv1.Tiering_Read_FullMethodName:       {mtls.Gateway, mtls.Storage},
 	tieringv1.Tiering_FindOffset_FullMethodName: {mtls.Gateway, mtls.Storage},

@@ -18,6 +18,7 @@ import (
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/mtls"
+	"chancery.example/chancery.git/services/lib/reportrpc"
 	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/services/lib/tenantusage"
 	"chancery.example/chancery.git/services/lib/transport"
@@ -60,6 +61,7 @@ type parts struct {
 	nodes        *storageclient.Pool
 	coordinators *coordinatorclient.Client
 	tiers        *tieringclient.Client
+	reports      *reportrpc.Client
 	usage        *tenantusage.Meter
 	storage      *storaged.Server
 	gateway      *gateway.Gateway

@@ -21,6 +21,7 @@ import (
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/mtls"
+	"chancery.example/chancery.git/services/lib/reportrpc"
 	"chancery.example/chancery.git/services/lib/storagerpc"
 	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/services/lib/tenantusage"
@@ -128,14 +129,18 @@ func buildClients(p *parts) (lifecycle.Service, error) {
 		},
 	})
 	p.coordinators = coordinatorclient.New(instances.Config{Image: images.Image, Await: images.Await, Dialer: p.dialer.To(mtls.Coordinator)})
+	p.reports = reportrpc.NewClient(p.dialer)
 	tierDialer := storagerpc.TierDialer{Dialer: p.dialer.To(mtls.Tiering), Identity: p.identity}
 	p.tiers = tieringclient.New(instances.Config{Image: images.Image, Await: images.Await, Dialer: tierDialer})
 	p.follower.Subscribe(metadata.PublisherFunc(func(_ context.Context, _ *metadata.Delta, image *metadata.Image) {
 		p.nodes.Update(image)
 		p.coordinators.Update(image)
 		p.tiers.Update(image)
+		p.reports.Update(image)
 	}))
-	return closer(func() error { return errors.Join(p.tiers.Close(), p.coordinators.Close(), p.nodes.Close()) }), nil
+	return closer(func() error {
+		return errors.Join(p.reports.Close(), p.tiers.Close(), p.coordinators.Close(), p.nodes.Close())
+	}), nil
 }
 
 // images is a read-only view of the follower.
@@ -312,6 +317,7 @@ func buildGateway(p *parts) (lifecycle.Service, error) {
 		Allocator:   p.controllers.ReportQuotas,
 		Usage:       p.usage,
 		Coordinator: p.coordinators,
+		Reports:     p.reports,
 		Tiering:     p.tiers,
 		NewMember: func(c controllerclient.MemberConfig) lifecycle.Service {
 			return controllerclient.NewMember(p.controllers, c)

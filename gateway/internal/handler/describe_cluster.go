@@ -6,11 +6,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/gateway/internal/reports"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/report"
 )
 
-// DescribeCluster (60): the cluster's id and nodes.
+// DescribeCluster (60): the cluster's id and nodes, and a report if a tagged field asks for one.
 //
 // Version 1 asks for a type of endpoints, 2 for fenced nodes too. A gateway knows the storage nodes only: controllers
 // are asked at a controller.
@@ -21,7 +23,7 @@ const (
 	controllerEndpoints int8 = 2
 )
 
-func (h *Handlers) describeCluster(_ context.Context, r *Request, req *kmsg.DescribeClusterRequest) (kmsg.Response, error) {
+func (h *Handlers) describeCluster(ctx context.Context, r *Request, req *kmsg.DescribeClusterRequest) (kmsg.Response, error) {
 	resp := kmsg.NewPtrDescribeClusterResponse()
 	switch req.EndpointType {
 	case brokerEndpoints:
@@ -46,5 +48,18 @@ func (h *Handlers) describeCluster(_ context.Context, r *Request, req *kmsg.Desc
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = acl.ClusterOperations
 	}
+	if asked := report.Field(&req.UnknownTags); asked != nil && h.Reports != nil {
+		h.addReport(ctx, r, asked, resp)
+	}
 	return resp, nil
+}
+
+// addReport answers the tagged field. The time counts towards the client's request quota, because other services spend it working.
+func (h *Handlers) addReport(ctx context.Context, r *Request, asked []byte, resp *kmsg.DescribeClusterResponse) {
+	body, err := reports.Answer(ctx, h.Reports, reports.Viewer{Principal: r.Conn.Principal, Tenant: r.Conn.Tenant, Access: r.Access}, asked)
+	if err != nil {
+		resp.ErrorCode, resp.ErrorMessage = int16(errcode.Of(err)), kmsg.StringPtr(errcode.Text(err))
+	} else if body != nil {
+		resp.UnknownTags.Set(report.Tag, body)
+	}
 }

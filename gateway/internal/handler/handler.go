@@ -24,6 +24,7 @@ import (
 	"chancery.example/chancery.git/services/lib/authorizer"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/reportrpc"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/storagerpc"
 	"chancery.example/chancery.git/services/lib/tenantusage"
@@ -195,6 +196,8 @@ type Deps struct {
 	Tiering     Tiering
 	// Authorizer is nil if authorization is off.
 	Authorizer *authorizer.Authorizer
+	// Reports gathers reports; without it they are not served.
+	Reports *reportrpc.Gatherer
 	// Pacer lets reads from the remote tier yield to producers.
 	Pacer *pacer.Pacer
 	// Addresses gives each node the address of a gateway.

@@ -43,6 +43,16 @@ func (a *Access) DeniesCreation(topic string) bool {
 	return a != nil && !a.clusterGrants(acl.Create) && !a.demand(acl.Create, acl.Topic, topic)
 }
 
+// Allows checks a right without auditing, to filter a list.
+func (a *Access) Allows(op acl.Operation, resource acl.ResourceType, name string) bool {
+	return a == nil || a.may(op, resource, name)
+}
+
+// Denies checks and audits a right that the API table does not list.
+func (a *Access) Denies(op acl.Operation, resource acl.ResourceType, name string) bool {
+	return a != nil && !a.demand(op, resource, name)
+}
+
 // Hides reports whether the client must not learn of a topic.
 func (a *Access) Hides(topic string) bool { return a != nil && !a.may(acl.Describe, acl.Topic, topic) }
 

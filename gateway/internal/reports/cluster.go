@@ -1,0 +1,72 @@
+package reports
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/mtls"
+	"chancery.example/chancery.git/services/lib/reportrpc"
+)
+
+func connections(ctx context.Context, r request) (out report.Result[report.Connection], _ error) {
+	if err := r.needCluster(acl.Describe); err != nil {
+		return out, err
+	}
+	out = reportrpc.Gather(ctx, r.from, mtls.Gateway, report.Connections, r.query)
+	out.Rows = keep(out.Rows, func(c *report.Connection) bool { return r.revealClient(&c.Identity) })
+	slices.SortStableFunc(out.Rows, func(a, b report.Connection) int { return r.query.By.Compare(a.Traffic, b.Traffic) })
+	return out, nil
+}
+
+func clients(ctx context.Context, r request) (out report.Result[report.Client], _ error) {
+	if err := r.needCluster(acl.Describe); err != nil {
+		return out, err
+	}
+	out = reportrpc.Gather(ctx, r.from, mtls.Gateway, report.Clients, r.query)
+	out.Rows = merge(out.Rows, func(c *report.Client) report.Identity { return c.Identity }, func(into, from *report.Client) {
+		into.Connections += from.Connections
+		into.Add(from.Traffic)
+	})
+	out.Rows = keep(out.Rows, func(c *report.Client) bool { return r.revealClient(&c.Identity) })
+	slices.SortFunc(out.Rows, func(a, b report.Client) int {
+		return cmp.Or(r.query.By.Compare(a.Traffic, b.Traffic), cmp.Compare(a.ClientID, b.ClientID), cmp.Compare(a.Host, b.Host))
+	})
+	return out, nil
+}
+
+func (v Viewer) revealClient(who *report.Identity) bool {
+	owner := tenant.PrefixOfPrincipal(who.Principal)
+	who.Principal = v.Tenant.CutFromPrincipal(who.Principal)
+	return v.Tenant == "" || v.Tenant == owner
+}
+
+func slowReplicas(ctx context.Context, r request) (out report.Result[report.AckWait], _ error) {
+	if err := r.needOperator(); err != nil {
+		return out, err
+	}
+	out = reportrpc.Gather(ctx, r.from, mtls.Storage, report.SlowReplicas, r.query)
+	total := func(w report.AckWait) float64 { return float64(w.Appends)*w.MeanWaitMs + w.PendingMs }
+	slices.SortFunc(out.Rows, func(a, b report.AckWait) int { return cmp.Compare(total(b), total(a)) })
+	return out, nil
+}
+
+func services(_ context.Context, r request) (out report.Result[report.Service], _ error) {
+	if err := r.needOperator(); err != nil {
+		return out, err
+	}
+	for _, kind := range []metadata.ServiceKind{metadata.Gateway, metadata.Coordinator, metadata.Tiering} {
+		for _, s := range r.from.Image().Services(kind) {
+			row := report.Service{Kind: kind.String(), ID: s.ID, Version: s.Version, Fenced: s.Fenced}
+			if s.Rack != nil {
+				row.Rack = *s.Rack
+			}
+			out.Rows = append(out.Rows, row)
+		}
+	}
+	return out, nil
+}

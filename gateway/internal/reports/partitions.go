@@ -1,0 +1,112 @@
+package reports
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/mtls"
+	"chancery.example/chancery.git/services/lib/reportrpc"
+)
+
+type partitionRow[T any] interface {
+	*T
+	Subject() *report.TopicPartition
+}
+
+// gatherPartitions returns the rows about topics on which the client has a right, sorted by partition.
+func gatherPartitions[T any, P partitionRow[T]](ctx context.Context, r request, from mtls.Role, kind report.Kind[T], op acl.Operation) report.Result[T] {
+	out := reportrpc.Gather(ctx, r.from, from, kind, r.query)
+	out.Rows = keep(out.Rows, func(row *T) bool { return r.reveal(op, acl.Topic, &P(row).Subject().Topic) })
+	var left, right T // Declared once, because they escape.
+	a, b := P(&left).Subject(), P(&right).Subject()
+	slices.SortFunc(out.Rows, func(x, y T) int {
+		left, right = x, y
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	return out
+}
+
+func hotPartitions(ctx context.Context, r request) (report.Result[report.PartitionLoad], error) {
+	out := gatherPartitions(ctx, r, mtls.Storage, report.HotPartitions, acl.Describe)
+	// Former leaders, and followers that serve consumers, have a part of the traffic.
+	out.Rows = merge(out.Rows, func(p *report.PartitionLoad) report.TopicPartition { return p.TopicPartition },
+		func(into, from *report.PartitionLoad) { into.Add(from.Rates) })
+	produced := map[string]float64{}
+	for _, p := range out.Rows {
+		produced[p.Topic] += p.BytesInPerSecond
+	}
+	for i, p := range out.Rows {
+		if p.BytesInPerSecond > 0 {
+			out.Rows[i].TopicShare = p.BytesInPerSecond / produced[p.Topic]
+		}
+	}
+	slices.SortStableFunc(out.Rows, func(a, b report.PartitionLoad) int {
+		return cmp.Compare(b.BytesInPerSecond+b.BytesOutPerSecond, a.BytesInPerSecond+a.BytesOutPerSecond)
+	})
+	return out, nil
+}
+
+func throughput(ctx context.Context, r request) (out report.Result[report.Sample], _ error) {
+	if len(r.query.Topics) == 0 {
+		if err := r.needCluster(acl.Describe); err != nil {
+			return out, err
+		}
+	}
+	for _, topic := range r.query.Topics {
+		if r.Access.Denies(acl.Describe, acl.Topic, topic) {
+			return out, errcode.TopicAuthorizationFailed.Errorf("This report needs Describe permission on topic %.249q.", r.Tenant.Cut(topic))
+		}
+	}
+	out = reportrpc.Gather(ctx, r.from, mtls.Storage, report.Throughput, r.query)
+	out.Rows = merge(out.Rows, func(s *report.Sample) int64 { return s.Time.Unix() }, func(into, from *report.Sample) { into.Add(from.Rates) })
+	slices.SortFunc(out.Rows, func(a, b report.Sample) int { return a.Time.Compare(b.Time) })
+	return out, nil
+}
+
+// laggingReplicas joins what leaders know of their followers with what those know themselves, in rows that name no leader.
+func laggingReplicas(ctx context.Context, r request) (report.Result[report.ReplicaLag], error) {
+	type replica struct {
+		report.TopicPartition
+		node int32
+	}
+	out := gatherPartitions(ctx, r, mtls.Storage, report.LaggingReplicas, acl.Describe)
+	out.Rows = merge(out.Rows, func(l *report.ReplicaLag) replica { return replica{l.TopicPartition, l.Follower} }, func(into, from *report.ReplicaLag) {
+		if into.Leader == metadata.NoLeader {
+			*into, *from = *from, *into
+		}
+		into.CopiedPerSecond, into.Failure, into.Throttled = from.CopiedPerSecond, from.Failure, into.Throttled || from.Throttled
+	})
+	out.Rows = keep(out.Rows, func(l *report.ReplicaLag) bool {
+		r.redact(&l.Failure)
+		return l.Leader != metadata.NoLeader
+	})
+	slices.SortStableFunc(out.Rows, func(a, b report.ReplicaLag) int { return cmp.Compare(b.Records, a.Records) })
+	return out, nil
+}
+
+func refusals(ctx context.Context, r request) (report.Result[report.Refusal], error) {
+	out := gatherPartitions(ctx, r, mtls.Storage, report.Refusals, acl.Describe)
+	for i := range out.Rows {
+		r.redact(&out.Rows[i].Message)
+	}
+	return out, nil
+}
+
+func openTransactions(ctx context.Context, r request) (report.Result[report.OpenTransaction], error) {
+	out := gatherPartitions(ctx, r, mtls.Storage, report.OpenTransactions, acl.Read)
+	slices.SortStableFunc(out.Rows, func(a, b report.OpenTransaction) int { return cmp.Compare(b.AgeSeconds, a.AgeSeconds) })
+	return out, nil
+}
+
+func tiering(ctx context.Context, r request) (report.Result[report.TierState], error) {
+	out := gatherPartitions(ctx, r, mtls.Tiering, report.Tiering, acl.Describe)
+	for i := range out.Rows {
+		r.redact(&out.Rows[i].Failure)
+	}
+	return out, nil
+}

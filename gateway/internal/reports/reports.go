@@ -1,0 +1,69 @@
+// Package reports answers a client's request for a report: it gathers the parts, merges them, and removes what the client may not
+// see.
+//
+// It owns the table of reports and their access rules. It must never return a row that has not passed a Viewer.
+package reports
+
+import (
+	"context"
+	"encoding/json"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/reportrpc"
+)
+
+// table lists the reports.
+func table() []row {
+	return []row{
+		serve(report.Lag, lag),
+		serve(report.Connections, connections),
+		serve(report.Clients, clients),
+		serve(report.HotPartitions, hotPartitions),
+		serve(report.Throughput, throughput),
+		serve(report.LaggingReplicas, laggingReplicas),
+		serve(report.Refusals, refusals),
+		serve(report.OpenTransactions, openTransactions),
+		serve(report.Tiering, tiering),
+		serve(report.SlowReplicas, slowReplicas),
+		serve(report.Services, services),
+	}
+}
+
+// request is a report in the making. The query has stored names.
+type request struct {
+	Viewer
+	from  *reportrpc.Gatherer
+	query report.Query
+}
+
+type row struct {
+	name  string
+	build func(context.Context, request) (any, error)
+}
+
+func serve[T any](kind report.Kind[T], build func(context.Context, request) (report.Result[T], error)) row {
+	return row{string(kind), func(ctx context.Context, r request) (any, error) {
+		result, err := build(ctx, r)
+		result.Truncate(r.query.Limit)
+		return result, err
+	}}
+}
+
+// Answer returns the tagged field of the response for that of a request; nil if there is no such report.
+func Answer(ctx context.Context, from *reportrpc.Gatherer, v Viewer, body []byte) ([]byte, error) {
+	asked, err := report.ParseRequest(body)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range table() {
+		if r.name != asked.Name {
+			continue
+		}
+		result, err := r.build(ctx, request{v, from, v.stored(asked.Query)})
+		if err != nil {
+			return nil, err
+		}
+		return json.Marshal(result)
+	}
+	return nil, nil
+}

@@ -1,0 +1,88 @@
+package reports
+
+import (
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/authorizer"
+)
+
+// Viewer is the client that asks. The zero value sees everything.
+type Viewer struct {
+	Principal string
+	Tenant    tenant.Prefix
+	Access    *authorizer.Access
+}
+
+// stored translates a query to stored names, and confines it to the tenant.
+func (v Viewer) stored(q report.Query) report.Query {
+	q.Tenant = v.Tenant
+	for _, names := range [][]string{q.Groups, q.Topics} {
+		for i := range names {
+			names[i] = v.Tenant.Add(names[i])
+		}
+	}
+	if q.User != "" {
+		q.User = v.Tenant.Add(q.User)
+	}
+	return q
+}
+
+// reveal reports whether the client has a right on a resource, and if so translates its stored name in place.
+func (v Viewer) reveal(op acl.Operation, resource acl.ResourceType, name *string) bool {
+	if !v.Tenant.Owns(*name) || !v.Access.Allows(op, resource, *name) {
+		return false
+	}
+	*name = v.Tenant.Cut(*name)
+	return true
+}
+
+// needCluster requires a right on the cluster, which for a tenant's client means the tenant.
+func (v Viewer) needCluster(op acl.Operation) error {
+	if v.Access.Denies(op, acl.Cluster, acl.ClusterName) {
+		return errcode.ClusterAuthorizationFailed.Errorf("This report needs %s permission on the cluster.", op)
+	}
+	return nil
+}
+
+// needOperator requires Describe on the real cluster.
+func (v Viewer) needOperator() error {
+	if v.Tenant != "" {
+		return errcode.ClusterAuthorizationFailed.Errorf("This report is only for the operator of the cluster.")
+	}
+	return v.needCluster(acl.Describe)
+}
+
+// redact clears an internal error, which may name addresses, paths and buckets, unless the client is an operator.
+func (v Viewer) redact(text *string) {
+	if *text != "" && (v.Tenant != "" || !v.Access.Allows(acl.Describe, acl.Cluster, acl.ClusterName)) {
+		*text = ""
+	}
+}
+
+// keep filters rows in place; the test may change them.
+func keep[T any](rows []T, test func(*T) bool) []T {
+	out := rows[:0]
+	for i := range rows {
+		if test(&rows[i]) {
+			out = append(out, rows[i])
+		}
+	}
+	return out
+}
+
+// merge folds rows with the same key into the first of them.
+func merge[T any, K comparable](rows []T, key func(*T) K, add func(into, from *T)) []T {
+	out, index := rows[:0], make(map[K]int, len(rows))
+	for i := range rows {
+		k := key(&rows[i])
+		if first, ok := index[k]; ok {
+			add(&out[first], &rows[i])
+		} else {
+			index[k] = len(out)
+			out = append(out, rows[i])
+		}
+	}
+	return out
+}

@@ -1,0 +1,88 @@
+package report
+
+import (
+	"cmp"
+	"time"
+)
+
+// The reports about clients cover all gateways, and use User, ClientID and By. They need Describe on the cluster.
+const (
+	// Connections lists the open connections.
+	Connections Kind[Connection] = "connections"
+	// Clients sums connections by identity, including those that closed within the last minute.
+	Clients Kind[Client] = "clients"
+)
+
+// Order is what clients are sorted by, the largest first.
+type Order string
+
+// The orders; ByBytes is the default.
+const (
+	ByBytes    Order = "bytes"
+	ByRequests Order = "requests"
+	ByLatency  Order = "latency"
+)
+
+// Compare is the order's comparison for sorting.
+func (o Order) Compare(a, b Traffic) int {
+	switch o {
+	case ByRequests:
+		return cmp.Compare(b.RequestsPerSecond, a.RequestsPerSecond)
+	case ByLatency:
+		return cmp.Compare(b.MeanLatencyMs, a.MeanLatencyMs)
+	}
+	return cmp.Compare(b.BytesInPerSecond+b.BytesOutPerSecond, a.BytesInPerSecond+a.BytesOutPerSecond)
+}
+
+// Identity is who is behind a connection.
+type Identity struct {
+	// Principal is like "User:alice", Host like "10.0.0.7".
+	Principal       string `json:"principal"`
+	ClientID        string `json:"client_id"`
+	Host            string `json:"host"`
+	SoftwareName    string `json:"software_name"`
+	SoftwareVersion string `json:"software_version"`
+}
+
+// Traffic is the average over about the last minute.
+type Traffic struct {
+	// BytesInPerSecond is what the client sent.
+	BytesInPerSecond  float64 `json:"bytes_in_per_second"`
+	BytesOutPerSecond float64 `json:"bytes_out_per_second"`
+	RequestsPerSecond float64 `json:"requests_per_second"`
+	// Latency runs from the complete request until its response is written. Long polls and rebalances count without their wait.
+	MeanLatencyMs float64 `json:"mean_latency_ms"`
+	MaxLatencyMs  float64 `json:"max_latency_ms"`
+}
+
+// Add merges the traffic of another connection.
+func (t *Traffic) Add(o Traffic) {
+	t.BytesInPerSecond += o.BytesInPerSecond
+	t.BytesOutPerSecond += o.BytesOutPerSecond
+	if t.RequestsPerSecond += o.RequestsPerSecond; t.RequestsPerSecond > 0 {
+		t.MeanLatencyMs += (o.MeanLatencyMs - t.MeanLatencyMs) * o.RequestsPerSecond / t.RequestsPerSecond
+	}
+	t.MaxLatencyMs = max(t.MaxLatencyMs, o.MaxLatencyMs)
+}
+
+// Connection is an open connection.
+type Connection struct {
+	Identity
+	// Address is the client's host and port.
+	Address     string    `json:"address"`
+	Gateway     int32     `json:"gateway"`
+	Listener    string    `json:"listener"`
+	Opened      time.Time `json:"opened"`
+	IdleSeconds float64   `json:"idle_seconds"`
+	// Throttled means that the connection is waiting for a quota.
+	Throttled bool `json:"throttled,omitempty"`
+	Traffic
+}
+
+// Client is all connections with the same identity.
+type Client struct {
+	Identity
+	// Connections counts the open ones.
+	Connections int `json:"connections"`
+	Traffic
+}

@@ -1,0 +1,29 @@
+package report
+
+// The reports about the cluster itself need Describe on it, and are refused to tenants.
+const (
+	// SlowReplicas lists the followers that acks=all has waited for in the last minute, the longest total wait first.
+	SlowReplicas Kind[AckWait] = "slow-replicas"
+	// Services lists the registered gateways, coordinators and tiering instances.
+	Services Kind[Service] = "services"
+)
+
+// AckWait covers the appends on one leader for which one follower was the last to confirm.
+type AckWait struct {
+	Leader     int32   `json:"leader"`
+	Follower   int32   `json:"follower"`
+	Appends    int64   `json:"appends"`
+	MeanWaitMs float64 `json:"mean_wait_ms"`
+	// PendingMs is how long the oldest append that still needs the follower has waited.
+	PendingMs float64 `json:"pending_ms"`
+}
+
+// Service is an instance of a service that Kafka does not have.
+type Service struct {
+	// Kind is "gateway", "coordinator" or "tiering instance".
+	Kind    string `json:"kind"`
+	ID      int32  `json:"id"`
+	Version string `json:"version"`
+	Rack    string `json:"rack,omitempty"`
+	Fenced  bool   `json:"fenced"`
+}

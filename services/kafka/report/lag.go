@@ -1,0 +1,67 @@
+package report
+
+// Lag lists groups with their lag, the furthest behind in seconds first. It uses Groups, Topics and Partitions. With Topics it
+// lists only the groups that have offsets for them. A client sees the groups and topics that it may describe.
+const Lag Kind[GroupLag] = "lag"
+
+// Backlog is what a group has yet to read of the partitions for which it has committed offsets.
+type Backlog struct {
+	// Records counts what a read_committed consumer would receive: no markers, and no aborted, compacted or deleted records.
+	Records int64 `json:"records"`
+	// Seconds is the age of the first of them, by its timestamp.
+	Seconds float64 `json:"seconds"`
+	// StalledSeconds is how long a partition has had unread records without its committed offset changing.
+	StalledSeconds float64 `json:"stalled_seconds,omitempty"`
+	// Blocked counts the offsets that open transactions hold back.
+	Blocked int64 `json:"blocked,omitempty"`
+	// Expired counts the offsets that were deleted before the group read them.
+	Expired int64 `json:"expired,omitempty"`
+	// Estimated means that part of the log was not inspected: Records may be too high and Seconds too low.
+	Estimated bool `json:"estimated,omitempty"`
+	// Unknown counts the partitions whose leader did not answer. The other fields leave them out.
+	Unknown int `json:"unknown,omitempty"`
+}
+
+// Add sums the counts and keeps the longer times.
+func (b *Backlog) Add(o Backlog) {
+	b.Records += o.Records
+	b.Seconds = max(b.Seconds, o.Seconds)
+	b.StalledSeconds = max(b.StalledSeconds, o.StalledSeconds)
+	b.Blocked += o.Blocked
+	b.Expired += o.Expired
+	b.Estimated = b.Estimated || o.Estimated
+	b.Unknown += o.Unknown
+}
+
+// GroupLag is a group's backlog over its topics.
+type GroupLag struct {
+	Group string `json:"group"`
+	// Type and State are as in ListGroups.
+	Type    string `json:"type"`
+	State   string `json:"state"`
+	Members int    `json:"members"`
+	// WaitingFor lists a few of the members that a rebalance waits for, as "client id at host".
+	WaitingFor []string `json:"waiting_for,omitempty"`
+	Backlog
+	// Topics are sorted by name.
+	Topics []TopicLag `json:"topics,omitempty"`
+}
+
+// TopicLag is a group's backlog in one topic.
+type TopicLag struct {
+	Topic string `json:"topic"`
+	// Unsubscribed means that the group has members, but none of them reads the topic any more.
+	Unsubscribed bool `json:"unsubscribed,omitempty"`
+	Backlog
+	Partitions []PartitionLag `json:"partitions,omitempty"`
+}
+
+// PartitionLag is a group's backlog in one partition.
+type PartitionLag struct {
+	Partition int32 `json:"partition"`
+	Committed int64 `json:"committed"`
+	// LogStart and End, the last stable offset, are -1 if unknown.
+	LogStart int64 `json:"log_start"`
+	End      int64 `json:"end"`
+	Backlog
+}

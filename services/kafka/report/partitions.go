@@ -1,0 +1,133 @@
+package report
+
+import "time"
+
+// The reports about partitions use Topics. A client sees the topics that it may describe.
+const (
+	// HotPartitions lists the partitions with traffic in the last minute, the most bytes first.
+	HotPartitions Kind[PartitionLoad] = "hot-partitions"
+	// Throughput is the sum over the topics at every SampleInterval of the last HistoryLength, oldest first. Without Topics it
+	// covers all but the internal topics, and needs Describe on the cluster.
+	Throughput Kind[Sample] = "throughput"
+	// LaggingReplicas lists the followers that are outside the ISR or over a second behind, the furthest behind first.
+	LaggingReplicas Kind[ReplicaLag] = "lagging-replicas"
+	// Refusals lists the partitions that refused appends in the last minute.
+	Refusals Kind[Refusal] = "refusals"
+	// OpenTransactions lists the transactions that hold back last stable offsets, oldest first. Like DescribeProducers, it needs
+	// Read on the topic.
+	OpenTransactions Kind[OpenTransaction] = "open-transactions"
+	// Tiering lists the partitions of tiered topics by name.
+	Tiering Kind[TierState] = "tiering"
+)
+
+// How traffic is sampled.
+const (
+	SampleInterval = 10 * time.Second
+	RateWindow     = time.Minute
+	HistoryLength  = 15 * time.Minute
+)
+
+// TopicPartition is the subject of a row.
+type TopicPartition struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+}
+
+// Subject gives generic code access to the partition of a row.
+func (p *TopicPartition) Subject() *TopicPartition { return p }
+
+// Rates is the traffic of producers and consumers, without replication.
+type Rates struct {
+	BytesInPerSecond   float64 `json:"bytes_in_per_second"`
+	RecordsInPerSecond float64 `json:"records_in_per_second"`
+	BytesOutPerSecond  float64 `json:"bytes_out_per_second"`
+}
+
+// Add sums rates.
+func (r *Rates) Add(o Rates) {
+	r.BytesInPerSecond += o.BytesInPerSecond
+	r.RecordsInPerSecond += o.RecordsInPerSecond
+	r.BytesOutPerSecond += o.BytesOutPerSecond
+}
+
+// PartitionLoad is a partition's traffic.
+type PartitionLoad struct {
+	TopicPartition
+	Leader int32 `json:"leader"`
+	Rates
+	// TopicShare is the partition's part of the bytes produced to its topic, from 0 to 1.
+	TopicShare float64 `json:"topic_share"`
+}
+
+// Sample is the traffic in the interval that ends at a time.
+type Sample struct {
+	Time time.Time `json:"time"`
+	Rates
+}
+
+// ReplicaLag is a follower that is behind its leader.
+type ReplicaLag struct {
+	TopicPartition
+	Leader   int32 `json:"leader"`
+	Follower int32 `json:"follower"`
+	// InSync means that it is still in the ISR, so that acks=all waits for it.
+	InSync bool `json:"in_sync"`
+	// Records is -1 if the follower has not fetched from this leader.
+	Records int64 `json:"records"`
+	// Seconds is the time since it last had everything, LastFetchSeconds since its last fetch; -1 for never under this leader.
+	Seconds          float64 `json:"seconds"`
+	LastFetchSeconds float64 `json:"last_fetch_seconds"`
+	// The rates cover the last minute. The follower catches up only if it copies more than is produced.
+	ProducedPerSecond float64 `json:"produced_records_per_second"`
+	CopiedPerSecond   float64 `json:"copied_records_per_second"`
+	// Throttled means that a replication quota applies, on either side.
+	Throttled bool `json:"throttled,omitempty"`
+	// Failure is the follower's last fetch error. Only the cluster's operators see it.
+	Failure string `json:"failure,omitempty"`
+}
+
+// Refusal is the last append that a partition refused, other than for a leader change or a duplicate.
+type Refusal struct {
+	TopicPartition
+	Node int32 `json:"node"`
+	// Error is the name of a Kafka error, such as NOT_ENOUGH_REPLICAS. Only the cluster's operators see Message.
+	Error   string `json:"error"`
+	Message string `json:"message,omitempty"`
+	// Count is the number of refusals with this error, each within a minute of the one before.
+	Count      int64   `json:"count"`
+	AgeSeconds float64 `json:"age_seconds"`
+	// Recovered means that the partition has accepted an append since.
+	Recovered bool `json:"recovered,omitempty"`
+}
+
+// OpenTransaction is the oldest open transaction in a partition.
+type OpenTransaction struct {
+	TopicPartition
+	ProducerID    int64 `json:"producer_id"`
+	ProducerEpoch int16 `json:"producer_epoch"`
+	StartOffset   int64 `json:"start_offset"`
+	// Blocked counts the offsets that read_committed consumers cannot reach.
+	Blocked int64 `json:"blocked"`
+	// AgeSeconds is how long the node has seen the transaction open, whatever the timestamps of its records say.
+	AgeSeconds float64 `json:"age_seconds"`
+	// Late means that a coordinator should have ended it by now, given transaction.max.timeout.ms.
+	Late bool `json:"late"`
+}
+
+// TierState is a partition's state in the remote tier.
+type TierState struct {
+	TopicPartition
+	RemoteSegments int64 `json:"remote_segments"`
+	RemoteBytes    int64 `json:"remote_bytes"`
+	// CopyLagSegments and CopyLagBytes count the closed segments that are not remote yet; Reason is why.
+	CopyLagSegments    int64  `json:"copy_lag_segments"`
+	CopyLagBytes       int64  `json:"copy_lag_bytes"`
+	Reason             string `json:"reason,omitempty"`
+	DeleteLagSegments  int64  `json:"delete_lag_segments"`
+	UnreadableSegments int    `json:"unreadable_segments,omitempty"`
+	// Failures counts the passes that failed in a row.
+	Failures         int  `json:"failures,omitempty"`
+	StoreUnavailable bool `json:"store_unavailable,omitempty"`
+	// Failure is the last error. Only the cluster's operators see it.
+	Failure string `json:"failure,omitempty"`
+}

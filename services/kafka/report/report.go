@@ -1,0 +1,132 @@
+// Package report defines what Chancery can tell a client beyond Kafka's protocol: lag in seconds, connections, hot partitions and
+// the like. A report travels as JSON in a tagged field of DescribeCluster, which Apache Kafka and older releases ignore.
+//
+// It owns the names and the JSON of reports, to which fields may only be added. It must never collect or authorize anything.
+package report
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
+)
+
+// Tag is the number of the tagged field, far above those that Kafka assigns.
+const Tag = 0x43484e
+
+// MaxRequestBytes limits the JSON of a request.
+const MaxRequestBytes = 1 << 20
+
+// ErrUnsupported means that the broker is Apache Kafka, or a release without the report.
+var ErrUnsupported = errors.New("the broker does not provide this report")
+
+// Kind is the name of a report whose rows have the type T.
+type Kind[T any] string
+
+// Query selects rows. Each report says which fields it uses; an empty field selects everything.
+type Query struct {
+	Groups []string `json:"groups,omitempty"`
+	Topics []string `json:"topics,omitempty"`
+	// User is the name in a principal: "alice".
+	User     string `json:"user,omitempty"`
+	ClientID string `json:"client_id,omitempty"`
+	// Partitions asks for the lag of each partition.
+	Partitions bool  `json:"partitions,omitempty"`
+	By         Order `json:"by,omitempty"`
+	// Limit keeps only the first rows, in any report.
+	Limit int `json:"limit,omitempty"`
+	// Tenant is set by the gateway, whatever the client sends.
+	Tenant tenant.Prefix `json:"tenant,omitempty"`
+}
+
+// Selects returns a test for whether a stored name is the tenant's and, unless the list is empty, in the list.
+func (q *Query) Selects(names []string) func(name string) bool {
+	set := make(map[string]bool, len(names))
+	for _, name := range names {
+		set[name] = true
+	}
+	return func(name string) bool { return q.Tenant.Owns(name) && (len(set) == 0 || set[name]) }
+}
+
+// Request is the content of the tagged field in a request.
+type Request struct {
+	Name string `json:"name"`
+	Query
+}
+
+// Result is the content of the tagged field in a response.
+type Result[T any] struct {
+	Rows []T `json:"rows"`
+	// Omitted counts the rows beyond the query's limit.
+	Omitted int `json:"omitted,omitempty"`
+	// Missing has a sentence for each part of the cluster that did not answer. The rows come from the others.
+	Missing []string `json:"missing,omitempty"`
+}
+
+// Truncate applies a query's limit.
+func (r *Result[T]) Truncate(limit int) {
+	if limit > 0 && len(r.Rows) > limit {
+		r.Omitted += len(r.Rows) - limit
+		r.Rows = r.Rows[:limit]
+	}
+}
+
+// Get asks any broker for the report over the whole cluster; a *kgo.Client is a requestor. A refusal is an errcode error.
+func (k Kind[T]) Get(ctx context.Context, broker kmsg.Requestor, q Query) (Result[T], error) {
+	var out Result[T]
+	body, err := json.Marshal(Request{Name: string(k), Query: q})
+	if err != nil {
+		return out, err
+	}
+	req := kmsg.NewPtrDescribeClusterRequest()
+	req.UnknownTags.Set(Tag, body)
+	resp, err := req.RequestWith(ctx, broker)
+	switch {
+	case err != nil:
+	case resp.ErrorCode != 0 && resp.ErrorMessage != nil:
+		err = errcode.Code(resp.ErrorCode).Errorf("%s", *resp.ErrorMessage)
+	case resp.ErrorCode != 0:
+		err = errcode.Code(resp.ErrorCode).WithMessage()
+	case Field(&resp.UnknownTags) == nil:
+		err = ErrUnsupported
+	default:
+		err = json.Unmarshal(Field(&resp.UnknownTags), &out)
+	}
+	if err != nil {
+		return Result[T]{}, fmt.Errorf("%s report: %w", k, err)
+	}
+	return out, nil
+}
+
+// Field returns the report's field among a message's tags, or nil.
+func Field(tags *kmsg.Tags) (body []byte) {
+	tags.Each(func(tag uint32, value []byte) {
+		if tag == Tag {
+			body = value
+		}
+	})
+	return body
+}
+
+// ParseRequest decodes and validates a client's request.
+func ParseRequest(body []byte) (r Request, err error) {
+	if len(body) > MaxRequestBytes {
+		return r, errcode.InvalidRequest.Errorf("The report request has %d bytes; the limit is %d.", len(body), MaxRequestBytes)
+	}
+	if err := json.Unmarshal(body, &r); err != nil {
+		return r, errcode.InvalidRequest.Errorf("The report request is malformed: %v.", err)
+	}
+	if r.Limit < 0 {
+		return r, errcode.InvalidRequest.Errorf("The limit of a report must not be negative, but is %d.", r.Limit)
+	}
+	switch r.By {
+	case "", ByBytes, ByRequests, ByLatency:
+		return r, nil
+	}
+	return r, errcode.InvalidRequest.Errorf("A report cannot be ordered by %.40q; use bytes, requests or latency.", r.By)
+}

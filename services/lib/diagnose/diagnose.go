@@ -1,0 +1,78 @@
+// Package diagnose explains what is wrong with a cluster: cause, proof and next step. It works with any Kafka, and says more where
+// the broker provides reports.
+//
+// It owns the gathering of facts and the pure rules over them. It must never change the cluster, nor fail because a part of it does.
+package diagnose
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// DefaultOlderThan is the default of Options.OlderThan.
+const DefaultOlderThan = 5 * time.Minute
+
+// Options narrows a diagnosis. With topics or groups it covers only what affects them, and also explains harmless states.
+type Options struct {
+	Topics, Groups []string
+	// OlderThan is how long a group must stand still, or a transaction stay open, to be reported.
+	OlderThan time.Duration
+}
+
+// Severity is how urgent a finding is.
+type Severity string
+
+// The severities.
+const (
+	// Critical means that clients are failing now.
+	Critical Severity = "critical"
+	// Warning means that clients are delayed, or that data is at risk.
+	Warning Severity = "warning"
+	// Info explains a state that may well be intended.
+	Info Severity = "info"
+)
+
+// Finding is one cause with everything that it affects. Its texts quote the names that users chose.
+type Finding struct {
+	Severity Severity `json:"severity"`
+	// Check is a stable name for the symptom, such as "under-replicated".
+	Check   string `json:"check"`
+	Summary string `json:"summary"`
+	Cause   string `json:"cause"`
+	// Proof has the first few observations.
+	Proof []string `json:"proof"`
+	// Next is the next step in words. Commands, if any, carry it out in a POSIX shell.
+	Next     string   `json:"next"`
+	Commands []string `json:"commands,omitempty"`
+	// Runbook is a page of the manual, such as "docs/runbooks/stuck-group.md".
+	Runbook string `json:"runbook,omitempty"`
+	// Topics and Groups are the first few that are affected, unquoted.
+	Topics []string `json:"topics,omitempty"`
+	Groups []string `json:"groups,omitempty"`
+}
+
+// Diagnosis is the outcome of Run.
+type Diagnosis struct {
+	// Findings are sorted, the most severe first.
+	Findings []Finding `json:"findings"`
+	// Unchecked says what could not be examined, and why.
+	Unchecked []string `json:"unchecked,omitempty"`
+	// The counts are of what was examined.
+	Nodes      int `json:"nodes"`
+	Topics     int `json:"topics"`
+	Partitions int `json:"partitions"`
+	Groups     int `json:"groups"`
+}
+
+// Healthy reports whether there is no finding above Info.
+func (d *Diagnosis) Healthy() bool {
+	return !slices.ContainsFunc(d.Findings, func(f Finding) bool { return f.Severity != Info })
+}
+
+// Run diagnoses a cluster. It fails only if no broker returns metadata, or a named topic or group does not exist.
+func Run(ctx context.Context, client *kgo.Client, o Options) (*Diagnosis, error) {
+	return &Diagnosis{Unchecked: []string{"no rules yet"}}, client.Ping(ctx)
+}

@@ -1,0 +1,88 @@
+package reportrpc
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	reportv1 "chancery.example/chancery.git/proto/report/v1"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/mtls"
+)
+
+const reattachAfter = time.Second
+
+// relayOf returns the coordinator through which gateways reach each other, or the zero value if none is needed or available.
+func relayOf(image metadata.Reader) instance {
+	coordinators := live(image, mtls.Coordinator)
+	if len(coordinators) == 0 || len(image.Services(metadata.Gateway)) < 2 {
+		return instance{}
+	}
+	return coordinators[0]
+}
+
+// Start begins to answer the other gateways' questions, and returns the function that stops it.
+func (g *Gatherer) Start() (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	if g.Client != nil {
+		wg.Go(func() { g.followRelay(ctx) })
+	}
+	return func() {
+		cancel()
+		wg.Wait()
+	}
+}
+
+func (g *Gatherer) followRelay(ctx context.Context) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for err := error(nil); err == nil; {
+		image := g.Image()
+		relay := relayOf(image)
+		attached, detach := context.WithCancel(ctx)
+		if relay != (instance{}) {
+			wg.Go(func() { g.stayAttached(attached, relay) })
+		}
+		for err == nil && relayOf(image) == relay {
+			err = g.Await(ctx, image.Offset()+1)
+			image = g.Image()
+		}
+		detach()
+	}
+}
+
+func (g *Gatherer) stayAttached(ctx context.Context, relay instance) {
+	for ctx.Err() == nil {
+		_ = g.attach(ctx, relay) // Reports name the gateways that are missing.
+		select {
+		case <-ctx.Done():
+		case <-time.After(reattachAfter):
+		}
+	}
+}
+
+func (g *Gatherer) attach(ctx context.Context, relay instance) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	conn, err := g.Client.channel(relay)
+	if err != nil {
+		return err
+	}
+	stream, err := reportv1.NewRelayClient(conn).Attach(ctx)
+	if err != nil {
+		return err
+	}
+	for answer := (&reportv1.Answer{Gateway: g.GatewayID}); ; {
+		if err := stream.Send(answer); err != nil {
+			return err
+		}
+		question, err := stream.Recv()
+		if err != nil {
+			return err
+		}
+		if answer, err = g.Own.Get(ctx, question); err != nil {
+			answer = &reportv1.Answer{Error: err.Error()}
+		}
+	}
+}

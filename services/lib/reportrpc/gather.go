@@ -1,0 +1,92 @@
+package reportrpc
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	reportv1 "chancery.example/chancery.git/proto/report/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/mtls"
+)
+
+// Timeout is how long a report waits for an instance. A source that asks others must give up on them sooner.
+const Timeout = 4 * time.Second
+
+// Gatherer is a gateway's access to the sources of the cluster, its own included.
+type Gatherer struct {
+	Client    *Client
+	GatewayID int32
+	Image     func() metadata.Reader
+	Await     func(ctx context.Context, offset int64) error
+	Own       Sources
+}
+
+// Gather asks all unfenced instances of a service at once, and concatenates their rows.
+func Gather[T any](ctx context.Context, g *Gatherer, from mtls.Role, kind report.Kind[T], q report.Query) report.Result[T] {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	request, _ := json.Marshal(report.Request{Name: string(kind), Query: q}) // It holds only strings and integers.
+	instances := live(g.Image(), from)
+	if from == mtls.Gateway && !slices.ContainsFunc(instances, func(i instance) bool { return i.id == g.GatewayID }) {
+		instances = append(instances, instance{role: from, id: g.GatewayID})
+	}
+	parts := make([]report.Result[T], len(instances))
+	var wg sync.WaitGroup
+	for i, to := range instances {
+		wg.Go(func() {
+			answer, err := g.ask(ctx, to, &reportv1.Question{Request: request, Gateway: to.id})
+			if err == nil {
+				err = json.Unmarshal(answer.GetResult(), &parts[i])
+			}
+			if err != nil {
+				parts[i] = report.Result[T]{Missing: []string{fmt.Sprintf("%s %s", to, Explain(err))}}
+			}
+		})
+	}
+	wg.Wait()
+	out := report.Result[T]{Rows: []T{}}
+	for _, p := range parts {
+		out.Rows, out.Missing, out.Omitted = append(out.Rows, p.Rows...), append(out.Missing, p.Missing...), out.Omitted+p.Omitted
+	}
+	slices.Sort(out.Missing)
+	out.Missing = slices.Compact(out.Missing)
+	return out
+}
+
+// Explain completes a sentence about an instance whose call failed. It leaves out addresses, which are not for every client.
+func Explain(err error) string {
+	switch code := errcode.Of(err); {
+	case code == errcode.UnsupportedVersion:
+		return "cannot provide this report until the cluster is upgraded"
+	case code == errcode.RequestTimedOut || errors.Is(err, context.DeadlineExceeded):
+		return "did not answer in time"
+	}
+	return "is unreachable"
+}
+
+func (g *Gatherer) ask(ctx context.Context, to instance, q *reportv1.Question) (*reportv1.Answer, error) {
+	relayed := to.role == mtls.Gateway
+	if relayed {
+		if to.id == g.GatewayID {
+			return g.Own.Get(ctx, q)
+		}
+		if to = relayOf(g.Image()); to == (instance{}) {
+			return nil, errcode.CoordinatorNotAvailable.Err()
+		}
+	}
+	conn, err := g.Client.channel(to)
+	if err != nil {
+		return nil, err
+	}
+	if relayed {
+		return reportv1.NewRelayClient(conn).Forward(ctx, q)
+	}
+	return reportv1.NewReportsClient(conn).Get(ctx, q)
+}
