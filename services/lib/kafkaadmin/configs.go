@@ -1,0 +1,195 @@
+package kafkaadmin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// The kinds of resources that have configs.
+const (
+	TopicResource = "topic"
+	NodeResource  = "node"
+	// ClusterResource holds the defaults of all nodes, and has no name.
+	ClusterResource       = "cluster"
+	GroupResource         = "group"
+	ClientMetricsResource = "client-metrics"
+	// LoggerResource holds the log levels of a node.
+	LoggerResource = "logger"
+)
+
+// ResourceKinds lists the kinds of resources that have configs.
+func ResourceKinds() []string {
+	return []string{TopicResource, NodeResource, ClusterResource, GroupResource, ClientMetricsResource, LoggerResource}
+}
+
+// Resource is something that has configs.
+type Resource struct{ Kind, Name string }
+
+func resourceType(kind string) kmsg.ConfigResourceType {
+	return map[string]kmsg.ConfigResourceType{
+		TopicResource: kmsg.ConfigResourceTypeTopic, NodeResource: kmsg.ConfigResourceTypeBroker, ClusterResource: kmsg.ConfigResourceTypeBroker,
+		GroupResource: kmsg.ConfigResourceTypeGroupConfig, ClientMetricsResource: kmsg.ConfigResourceTypeClientMetrics,
+		LoggerResource: kmsg.ConfigResourceTypeBrokerLogger,
+	}[kind]
+}
+
+func (r Resource) refusal(code int16, message *string) error {
+	switch r.Kind {
+	case TopicResource:
+		return topicError(r.Name, kerr.ErrorForCode(code), deref(message))
+	case ClusterResource:
+		return codeError(code, message)
+	}
+	return about(r.Kind, r.Name, codeError(code, message))
+}
+
+// DefaultSource is the Source of a config that nobody has set.
+const DefaultSource = "default"
+
+// Config is one setting of a resource.
+type Config struct {
+	Name string `json:"name"`
+	// Value is nil if the config is unset or sensitive.
+	Value *string `json:"value"`
+	// Source is the kind of resource on which the value is set, "file" for a node's properties, or DefaultSource.
+	Source    string  `json:"source"`
+	Default   *string `json:"default"`
+	ReadOnly  bool    `json:"read_only"`
+	Sensitive bool    `json:"sensitive"`
+}
+
+func sourceName(source kmsg.ConfigSource) string {
+	names := []string{"unknown", TopicResource, NodeResource, ClusterResource, "file", DefaultSource, LoggerResource, ClientMetricsResource, GroupResource}
+	if source < 0 || int(source) >= len(names) {
+		source = 0
+	}
+	return names[source]
+}
+
+// Configs returns all configs of a resource.
+func (a *Admin) Configs(ctx context.Context, r Resource) ([]Config, error) {
+	if err := a.checkResource(ctx, r); err != nil {
+		return nil, err
+	}
+	all, err := a.ConfigsOf(ctx, r.Kind, []string{r.Name})
+	return all[r.Name], err
+}
+
+// checkResource refuses an unknown node, for which the client would wait.
+func (a *Admin) checkResource(ctx context.Context, r Resource) error {
+	if r.Kind != NodeResource && r.Kind != LoggerResource {
+		return nil
+	}
+	nodes, err := a.liveNodes(ctx)
+	if err == nil && !slices.Contains(nodes, r.Name) {
+		return fmt.Errorf("there is no live node %q: want one of %s", r.Name, strings.Join(nodes, ", "))
+	}
+	return err
+}
+
+// ConfigsOf returns the given keys, or all, of many resources by name.
+func (a *Admin) ConfigsOf(ctx context.Context, kind string, names []string, keys ...string) (map[string][]Config, error) {
+	all := map[string][]Config{}
+	if len(names) == 0 {
+		return all, nil
+	}
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.IncludeSynonyms = true
+	for _, name := range names {
+		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: resourceType(kind), ResourceName: name, ConfigNames: keys})
+	}
+	var errs []error
+	err := sharded(ctx, a, req, func(_ int32, resp *kmsg.DescribeConfigsResponse) {
+		for _, r := range resp.Resources {
+			errs = append(errs, Resource{kind, r.ResourceName}.refusal(r.ErrorCode, r.ErrorMessage))
+			configs := make([]Config, len(r.Configs))
+			for i, c := range r.Configs {
+				configs[i] = Config{Name: c.Name, Value: c.Value, Source: sourceName(c.Source), ReadOnly: c.ReadOnly, Sensitive: c.IsSensitive, Default: defaultOf(c)}
+			}
+			slices.SortFunc(configs, func(a, b Config) int { return cmp.Compare(a.Name, b.Name) })
+			all[r.ResourceName] = configs
+		}
+	})
+	return all, errors.Join(append(errs, err)...)
+}
+
+func defaultOf(c kmsg.DescribeConfigsResponseResourceConfig) *string {
+	if c.Source == kmsg.ConfigSourceDefaultConfig {
+		return c.Value
+	}
+	for _, s := range c.ConfigSynonyms {
+		// A synonym may be in another unit, such as log.retention.hours.
+		if s.Source == kmsg.ConfigSourceDefaultConfig && strings.HasSuffix(s.Name, ".ms") == strings.HasSuffix(c.Name, ".ms") {
+			return s.Value
+		}
+	}
+	return nil
+}
+
+// Changed returns the configs that somebody has set.
+func Changed(configs []Config) (changed []Config) {
+	for _, c := range configs {
+		if c.Source != DefaultSource {
+			changed = append(changed, c)
+		}
+	}
+	return changed
+}
+
+// ConfigChange sets a config, deletes it, or adds to or removes from a list. The zero Op sets.
+type ConfigChange struct {
+	Name, Value string
+	Op          kmsg.IncrementalAlterConfigOp
+}
+
+// AlterConfigs applies all changes or none.
+func (a *Admin) AlterConfigs(ctx context.Context, r Resource, validateOnly bool, changes ...ConfigChange) error {
+	if err := a.checkResource(ctx, r); err != nil {
+		return err
+	}
+	return a.alterConfigs(ctx, r.Kind, validateOnly, map[string][]ConfigChange{r.Name: changes})
+}
+
+func (a *Admin) alterConfigs(ctx context.Context, kind string, validateOnly bool, changes map[string][]ConfigChange) error {
+	var errs []error
+	for names := range slices.Chunk(sortedKeys(changes), maxChangesPerRequest) {
+		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+		req.ValidateOnly = validateOnly
+		for _, name := range names {
+			r := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: resourceType(kind), ResourceName: name}
+			for _, c := range changes[name] {
+				r.Configs = append(r.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: c.Name, Op: c.Op, Value: &c.Value})
+			}
+			req.Resources = append(req.Resources, r)
+		}
+		err := sharded(ctx, a, req, func(_ int32, resp *kmsg.IncrementalAlterConfigsResponse) {
+			for _, r := range resp.Resources {
+				errs = append(errs, Resource{kind, r.ResourceName}.refusal(r.ErrorCode, r.ErrorMessage))
+			}
+		})
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}
+
+// maxChangesPerRequest keeps a request below the 10,000 metadata records that a controller writes at once.
+const maxChangesPerRequest = 1000
+
+// ConfigResources returns the names of the resources of a kind.
+func (a *Admin) ConfigResources(ctx context.Context, kind string) ([]string, error) {
+	listed, err := a.kadm.ListConfigResources(ctx, resourceType(kind))
+	var names []string
+	for _, r := range listed.Resources {
+		if r.Type == resourceType(kind) {
+			names = append(names, r.Name)
+		}
+	}
+	return distinct(names), withMessage(cmp.Or(err, listed.Err), "")
+}

@@ -1,0 +1,132 @@
+package kafkaadmin
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	// maxFetchBytes bounds one node's response.
+	maxFetchBytes = 8 << 20
+	// maxExpandedBytes is how much of one partition's response is decompressed; the rest is fetched again.
+	maxExpandedBytes = 16 << 20
+)
+
+// FetchOptions are the parameters of a Fetch request.
+type FetchOptions struct {
+	Isolation         Isolation
+	PartitionMaxBytes int32
+	MaxWait           time.Duration
+}
+
+// Fetched is one partition's part of a response, not yet decompressed.
+type Fetched struct {
+	TopicPartition
+	Err error
+
+	response     kmsg.FetchResponseTopicPartition
+	offset       int64
+	isolation    Isolation
+	decompressor kgo.Decompressor
+}
+
+// Fetch sends one sessionless request to the leader of each partition, and returns a result for each. Unlike the client's
+// consumer it keeps no state, so many readers can share a client. Earlier partitions are served first.
+func (a *Admin) Fetch(ctx context.Context, partitions []Partition, from Offsets, o FetchOptions) []Fetched {
+	byLeader := map[int32][]Partition{}
+	for _, p := range partitions {
+		byLeader[p.Leader] = append(byLeader[p.Leader], p)
+	}
+	results := make([][]Fetched, len(byLeader))
+	var wg sync.WaitGroup
+	for i, leader := range sortedKeys(byLeader) {
+		wg.Go(func() { results[i] = a.fetchFrom(ctx, leader, byLeader[leader], from, o) })
+	}
+	wg.Wait()
+	return sortByPartition(slices.Concat(results...))
+}
+
+func (a *Admin) fetchFrom(ctx context.Context, leader int32, partitions []Partition, from Offsets, o FetchOptions) []Fetched {
+	req := kmsg.NewPtrFetchRequest()
+	req.ReplicaID, req.SessionEpoch, req.IsolationLevel = -1, -1, int8(o.Isolation)
+	req.MinBytes, req.MaxBytes, req.MaxWaitMillis = 1, maxFetchBytes, int32(o.MaxWait.Milliseconds())
+	names := map[[16]byte]string{}
+	for i, p := range partitions {
+		if i == 0 || partitions[i-1].Topic != p.Topic {
+			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: p.Topic, TopicID: p.topicID})
+			names[p.topicID] = p.Topic
+		}
+		rp := kmsg.NewFetchRequestTopicPartition()
+		rp.Partition, rp.CurrentLeaderEpoch, rp.FetchOffset, rp.PartitionMaxBytes = p.Partition, p.LeaderEpoch, from[p.key()], o.PartitionMaxBytes
+		rt := &req.Topics[len(req.Topics)-1]
+		rt.Partitions = append(rt.Partitions, rp)
+	}
+	var resp *kmsg.FetchResponse
+	err := errOffline()
+	if leader >= 0 {
+		resp, err = req.RequestWith(ctx, a.client.Broker(int(leader)))
+	}
+	// A throttled response leaves partitions out.
+	answers := map[TopicPartition]kmsg.FetchResponseTopicPartition{}
+	if err == nil {
+		err = codeError(resp.ErrorCode, nil)
+		for _, t := range resp.Topics {
+			if t.Topic == "" {
+				t.Topic = names[t.TopicID]
+			}
+			for _, p := range t.Partitions {
+				answers[TopicPartition{t.Topic, p.Partition}] = p
+			}
+		}
+	}
+	decompressor, _ := a.client.OptValue(kgo.WithDecompressor).(kgo.Decompressor)
+	results := make([]Fetched, len(partitions))
+	for i, p := range partitions {
+		f := Fetched{TopicPartition: p.key(), response: answers[p.key()], offset: from[p.key()], isolation: o.Isolation, decompressor: decompressor}
+		if failed := errors.Join(err, codeError(f.response.ErrorCode, nil)); failed != nil {
+			f.Err = p.wrap(failed)
+		}
+		results[i] = f
+	}
+	return results
+}
+
+// Bytes returns the size of the batches as they were sent.
+func (f *Fetched) Bytes() int { return len(f.response.RecordBatches) }
+
+// Records decodes the response, transaction markers included, and returns the offset to fetch next.
+func (f *Fetched) Records() (records []*kgo.Record, next int64, err error) {
+	if f.Err != nil {
+		return nil, f.offset, f.Err
+	}
+	o := kgo.ProcessFetchPartitionOpts{KeepControlRecords: true, Offset: f.offset, Topic: f.Topic, Partition: f.Partition}
+	if f.isolation == ReadCommitted {
+		o.IsolationLevel = kgo.ReadCommitted()
+	}
+	p, next := kgo.ProcessFetchPartition(o, &f.response, &budgetedDecompressor{inner: f.decompressor}, nil)
+	if next > f.offset && errors.Is(p.Err, kerr.RecordListTooLarge) {
+		p.Err = nil
+	}
+	return p.Records, next, f.wrap(p.Err)
+}
+
+type budgetedDecompressor struct {
+	inner kgo.Decompressor
+	bytes int
+}
+
+func (d *budgetedDecompressor) Decompress(src []byte, codec kgo.CompressionCodecType) ([]byte, error) {
+	if d.bytes > maxExpandedBytes {
+		return nil, kerr.RecordListTooLarge
+	}
+	out, err := d.inner.Decompress(src, codec)
+	d.bytes += len(out)
+	return out, err
+}

@@ -1,0 +1,210 @@
+package kafkaadmin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// The types of groups.
+const (
+	ClassicGroup  = "classic"
+	ConsumerGroup = "consumer"
+	ShareGroup    = "share"
+	StreamsGroup  = "streams"
+)
+
+// GroupTypes lists the types of groups.
+func GroupTypes() []string { return []string{ClassicGroup, ConsumerGroup, ShareGroup, StreamsGroup} }
+
+// GroupSummary is a group without its members and partitions.
+type GroupSummary struct {
+	Name  string `json:"name"`
+	Type  string `json:"type"`
+	State string `json:"state"`
+	// Coordinator is a node id.
+	Coordinator int32    `json:"coordinator"`
+	Assignor    string   `json:"assignor"`
+	MemberCount int      `json:"member_count"`
+	Topics      []string `json:"topics"`
+	// Lag is the sum over the partitions that have an offset; LagSeconds is their maximum.
+	Lag        *int64 `json:"lag"`
+	LagSeconds *int64 `json:"lag_seconds"`
+}
+
+// Group is a group of any type.
+type Group struct {
+	GroupSummary
+	Members []Member      `json:"members"`
+	Offsets []GroupOffset `json:"offsets"`
+}
+
+// Member is a member of a group.
+type Member struct {
+	ID         string           `json:"id"`
+	InstanceID string           `json:"instance_id"`
+	ClientID   string           `json:"client_id"`
+	Host       string           `json:"host"`
+	Assigned   []TopicPartition `json:"assigned"`
+}
+
+// Groups lists the groups with name, type, state and coordinator only; Inspect adds the rest.
+func (a *Admin) Groups(ctx context.Context) ([]Group, error) {
+	var groups []Group
+	var errs []error
+	err := sharded(ctx, a, kmsg.NewPtrListGroupsRequest(), func(node int32, resp *kmsg.ListGroupsResponse) {
+		errs = append(errs, about("groups of node", fmt.Sprint(node), codeError(resp.ErrorCode, nil)))
+		for _, g := range resp.Groups {
+			groups = append(groups, Group{GroupSummary: GroupSummary{
+				Name: g.Group, Type: cmp.Or(strings.ToLower(g.GroupType), ClassicGroup), State: g.GroupState, Coordinator: node,
+			}})
+		}
+	})
+	slices.SortFunc(groups, func(a, b Group) int { return cmp.Compare(a.Name, b.Name) })
+	return slices.CompactFunc(groups, func(a, b Group) bool { return a.Name == b.Name }), errors.Join(append(errs, err)...)
+}
+
+// Inspect fills in the members, offsets and lag of listed groups, with a few requests for all of them. It reads no records, so
+// LagSeconds may stay unknown.
+func (a *Admin) Inspect(ctx context.Context, groups []Group) error {
+	names := map[string][]string{}
+	for _, g := range groups {
+		names[g.Type] = append(names[g.Type], g.Name)
+	}
+	d := describer{Admin: a, found: map[string]Group{}}
+	for groupType, names := range names {
+		d.describe(ctx, groupType, names)
+	}
+	for i, g := range groups {
+		if described, ok := d.found[g.Name]; ok {
+			groups[i] = described
+		}
+	}
+	return errors.Join(append(d.errs, a.addOffsets(ctx, groups), a.addLag(ctx, groups, false))...)
+}
+
+// Group describes a group of any type, with its lag in records and seconds.
+func (a *Admin) Group(ctx context.Context, name string) (Group, error) {
+	g, err := a.findGroup(ctx, name)
+	if err != nil {
+		return g, err
+	}
+	groups := []Group{g}
+	err = a.addLag(ctx, groups, true)
+	return groups[0], err
+}
+
+// findGroup returns a group with its members and offsets. No request tells a group's type, so it tries each.
+func (a *Admin) findGroup(ctx context.Context, name string) (Group, error) {
+	for _, groupType := range GroupTypes() {
+		d := describer{Admin: a, found: map[string]Group{}}
+		d.describe(ctx, groupType, []string{name})
+		if g, ok := d.found[name]; ok {
+			groups := []Group{g}
+			err := a.addOffsets(ctx, groups)
+			return groups[0], err
+		}
+		if err := errors.Join(d.errs...); err != nil && !unsupported(err) {
+			return Group{}, err
+		}
+	}
+	return Group{}, noGroup(name)
+}
+
+func noGroup(name string) error {
+	return &Error{kerr.GroupIDNotFound, fmt.Sprintf("there is no group %q", name)}
+}
+
+// activeError names the members that keep a group from being changed, which Kafka's own error does not.
+func activeError(group string, members []Member) error {
+	const shown = 10
+	var names []string
+	for _, m := range members[:min(shown, len(members))] {
+		names = append(names, fmt.Sprintf("client %q on %s (member %q)", m.ClientID, m.Host, cmp.Or(m.InstanceID, m.ID)))
+	}
+	if len(members) > shown {
+		names = append(names, fmt.Sprintf("and %d more", len(members)-shown))
+	}
+	return &Error{kerr.NonEmptyGroup, fmt.Sprintf("group %q is in use; first stop %s", group, strings.Join(names, ", "))}
+}
+
+// groupError explains why a change to a group was refused.
+func (a *Admin) groupError(ctx context.Context, name string, err error) error {
+	if errors.Is(err, kerr.GroupIDNotFound) {
+		return noGroup(name)
+	}
+	if errors.Is(err, kerr.NonEmptyGroup) || errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.GroupSubscribedToTopic) {
+		if g, _ := a.findGroup(ctx, name); len(g.Members) > 0 {
+			return activeError(name, g.Members)
+		}
+	}
+	return about("group", name, err)
+}
+
+// DeleteGroups deletes empty groups with their offsets.
+func (a *Admin) DeleteGroups(ctx context.Context, names ...string) (deleted []string, err error) {
+	results, err := a.kadm.DeleteGroups(ctx, distinct(names)...)
+	errs := []error{err}
+	for _, r := range results.Sorted() {
+		if r.Err == nil {
+			deleted = append(deleted, r.Group)
+		}
+		errs = append(errs, a.groupError(ctx, r.Group, withMessage(r.Err, r.ErrMessage)))
+	}
+	return deleted, errors.Join(errs...)
+}
+
+// RemoveMembers evicts members by member or instance id, or all without ids. A member that is still running joins again.
+func (a *Admin) RemoveMembers(ctx context.Context, group string, ids ...string) (removed []string, err error) {
+	g, err := a.findGroup(ctx, group)
+	if err != nil {
+		return nil, err
+	}
+	if g.Type == ShareGroup || g.Type == StreamsGroup {
+		return nil, fmt.Errorf("members of a %s group cannot be removed: stop them, and they leave within their session timeout", g.Type)
+	}
+	var members []Member
+	if len(ids) == 0 {
+		members = g.Members
+	}
+	for _, id := range distinct(ids) {
+		i := slices.IndexFunc(g.Members, func(m Member) bool { return id != "" && (m.ID == id || m.InstanceID == id) })
+		if i < 0 {
+			return nil, fmt.Errorf("group %q has no member with the member id or instance id %q", group, id)
+		}
+		members = append(members, g.Members[i])
+	}
+	if len(members) == 0 {
+		return nil, nil
+	}
+	req := kmsg.NewPtrLeaveGroupRequest()
+	req.Group = group
+	for _, m := range members {
+		req.Members = append(req.Members, kmsg.LeaveGroupRequestMember{MemberID: m.ID, InstanceID: optional(m.InstanceID), Reason: new("removed by an operator")})
+	}
+	resp, err := req.RequestWith(ctx, a.client)
+	if err != nil {
+		return nil, err
+	}
+	errs := []error{codeError(resp.ErrorCode, nil)}
+	for _, m := range resp.Members {
+		if m.ErrorCode == 0 {
+			removed = append(removed, m.MemberID)
+		}
+		errs = append(errs, about("member", m.MemberID, codeError(m.ErrorCode, nil)))
+	}
+	return removed, errors.Join(errs...)
+}
+
+func optional(s string) *string {
+	if s == "" {
+		return nil
+	}
+	return &s
+}

@@ -1,0 +1,196 @@
+package kafkaadmin
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// GroupOffset is a group's progress in a partition that it has an offset for or is assigned.
+type GroupOffset struct {
+	TopicPartition
+	// Committed is the start offset in a share group.
+	Committed   *int64 `json:"committed"`
+	Metadata    string `json:"metadata"`
+	StartOffset *int64 `json:"start_offset"`
+	// EndOffset is the last stable offset.
+	EndOffset *int64 `json:"end_offset"`
+	// Lag leaves out records that retention has deleted, and the transaction markers at the end.
+	Lag *int64 `json:"lag"`
+	// LagSeconds is the age of the first unread record.
+	LagSeconds *int64 `json:"lag_seconds"`
+	// Members holds the ids of the members that read the partition; only share groups have several.
+	Members []string `json:"members"`
+}
+
+// position returns the offset that the group reads next.
+func (o *GroupOffset) position() int64 { return max(deref(o.Committed), deref(o.StartOffset)) }
+
+func (a *Admin) addOffsets(ctx context.Context, groups []Group) error {
+	var committing, sharing []string
+	for _, g := range groups {
+		if g.Type == ShareGroup {
+			sharing = append(sharing, g.Name)
+		} else {
+			committing = append(committing, g.Name)
+		}
+	}
+	var errs []error
+	offsets := map[string][]GroupOffset{}
+	add := func(group string, o GroupOffset, err error) {
+		if err != nil {
+			errs = append(errs, about("group", group, o.wrap(withMessage(err, ""))))
+		} else if o.Committed != nil {
+			offsets[group] = append(offsets[group], o)
+		}
+	}
+	for name, r := range a.kadm.FetchManyOffsets(ctx, committing...) {
+		errs = append(errs, about("group", name, withMessage(r.Err, "")))
+		r.Fetched.Each(func(o kadm.OffsetResponse) {
+			add(name, GroupOffset{TopicPartition: TopicPartition{o.Topic, o.Partition}, Committed: known(o.At), Metadata: o.Metadata}, o.Err)
+		})
+	}
+	if len(sharing) > 0 {
+		described, err := a.kadm.DescribeShareGroupOffsets(ctx, sharing...)
+		errs = append(errs, err)
+		for name, r := range described {
+			errs = append(errs, about("group", name, withMessage(r.Err, "")))
+			for _, partitions := range r.Offsets {
+				for _, o := range partitions {
+					add(name, GroupOffset{TopicPartition: TopicPartition{o.Topic, o.Partition}, Committed: known(o.StartOffset), Lag: known(o.Lag)}, o.Err)
+				}
+			}
+		}
+	}
+	for i := range groups {
+		groups[i].setOffsets(offsets[groups[i].Name])
+	}
+	return errors.Join(errs...)
+}
+
+func (g *Group) setOffsets(committed []GroupOffset) {
+	index := indexOf(committed)
+	for _, m := range g.Members {
+		for _, tp := range m.Assigned {
+			o := index[tp]
+			o.TopicPartition, o.Members = tp, append(o.Members, m.ID)
+			index[tp] = o
+		}
+	}
+	g.Offsets, g.Topics = nil, nil
+	for _, o := range index {
+		g.Offsets, g.Topics = append(g.Offsets, o), append(g.Topics, o.Topic)
+	}
+	g.Offsets, g.Topics = sortByPartition(g.Offsets), distinct(g.Topics)
+}
+
+// addLag leaves the lag unknown where a partition's leader does not answer.
+func (a *Admin) addLag(ctx context.Context, groups []Group, withAge bool) error {
+	var all []*GroupOffset
+	for _, g := range groups {
+		for i := range g.Offsets {
+			all = append(all, &g.Offsets[i])
+		}
+	}
+	partitions, err := a.existing(ctx, setOf(all))
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, detailTimeout)
+	defer cancel()
+	bounds, _ := a.Bounds(ctx, partitions, ReadCommitted)
+	slowest := Offsets{}
+	for _, o := range all {
+		o.StartOffset, o.EndOffset = lookup(bounds.Start, o.key()), lookup(bounds.End, o.key())
+		if other, ok := slowest[o.key()]; o.Committed != nil && (!ok || o.position() < other) {
+			slowest[o.key()] = o.position()
+		}
+	}
+	a.skipMarkers(ctx, partitions, bounds.End, slowest)
+	for _, o := range all {
+		if o.Committed == nil || o.EndOffset == nil {
+			continue
+		}
+		// Only the broker knows what a share group has acknowledged out of order.
+		if o.Lag == nil {
+			o.Lag = new(max(0, bounds.End[o.key()]-o.position()))
+		}
+		if *o.Lag == 0 {
+			o.LagSeconds = new(int64)
+		}
+	}
+	for i := range groups {
+		if withAge {
+			a.addAges(ctx, partitions, groups[i].Offsets)
+		}
+		groups[i].sumLag()
+	}
+	return nil
+}
+
+// skipMarkers moves each end back over the transaction markers before it, but not below its floor. Without the right to read
+// a topic its ends stay.
+func (a *Admin) skipMarkers(ctx context.Context, partitions []Partition, ends, floors Offsets) {
+	const maxMarkers, markerBytes = 64, 128
+	index := indexOf(partitions)
+	for range maxMarkers {
+		from := Offsets{}
+		var ask []Partition
+		for _, p := range partitions {
+			if floor, ok := floors[p.key()]; ok && ends[p.key()] > floor {
+				ask, from[p.key()] = append(ask, p), ends[p.key()]-1
+			}
+		}
+		partitions = nil
+		for _, f := range a.Fetch(ctx, ask, from, FetchOptions{PartitionMaxBytes: markerBytes}) {
+			if records, _, _ := f.Records(); len(records) > 0 && records[0].Attrs.IsControl() {
+				ends[f.key()]--
+				partitions = append(partitions, index[f.key()])
+			}
+		}
+	}
+}
+
+// addAges reads the first unread record of each partition that lags.
+func (a *Admin) addAges(ctx context.Context, partitions []Partition, offsets []GroupOffset) {
+	from, waiting := Offsets{}, map[TopicPartition]*GroupOffset{}
+	for i := range offsets {
+		if o := &offsets[i]; deref(o.Lag) > 0 && o.LagSeconds == nil {
+			from[o.key()], waiting[o.key()] = o.position(), o
+		}
+	}
+	options := FetchOptions{PartitionMaxBytes: 16 << 10, MaxWait: 500 * time.Millisecond}
+	for progress := true; progress; options.PartitionMaxBytes = 1 << 20 {
+		progress = false
+		ask := slices.DeleteFunc(slices.Clone(partitions), func(p Partition) bool { return waiting[p.key()] == nil })
+		for _, f := range a.Fetch(ctx, ask, from, options) {
+			records, next, _ := f.Records()
+			progress = progress || next > from[f.key()]
+			from[f.key()] = next
+			if i := slices.IndexFunc(records, func(r *kgo.Record) bool { return !r.Attrs.IsControl() }); i >= 0 {
+				if written := records[i].Timestamp; written.UnixMilli() >= 0 {
+					waiting[f.key()].LagSeconds = new(max(0, int64(time.Since(written).Seconds())))
+				}
+				delete(waiting, f.key())
+			}
+		}
+	}
+}
+
+func (g *Group) sumLag() {
+	lag, seconds := new(int64), new(int64)
+	for _, o := range g.Offsets {
+		if o.Committed == nil {
+			continue
+		}
+		lag = sum(lag, o.Lag)
+		if seconds != nil && (o.LagSeconds == nil || *o.LagSeconds > *seconds) {
+			seconds = o.LagSeconds
+		}
+		g.Lag, g.LagSeconds = lag, seconds
+	}
+}

@@ -1,0 +1,269 @@
+package kafkaadmin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Cluster is a cluster's identity and its registered nodes.
+type Cluster struct {
+	ID    string `json:"id"`
+	Nodes []Node `json:"nodes"`
+}
+
+// Node is a storage node, or a broker of Kafka.
+type Node struct {
+	ID      int32  `json:"id"`
+	Address string `json:"address"`
+	Rack    string `json:"rack"`
+	Fenced  bool   `json:"fenced"`
+	// The counts cover the topics that the user may see.
+	Leaders   int `json:"leaders"`
+	Replicas  int `json:"replicas"`
+	OutOfSync int `json:"out_of_sync_replicas"`
+}
+
+// Cluster returns the nodes, fenced ones included, without their counts.
+func (a *Admin) Cluster(ctx context.Context) (Cluster, error) {
+	req := kmsg.NewPtrDescribeClusterRequest()
+	req.IncludeFencedBrokers = true
+	resp, err := req.RequestWith(ctx, a.client)
+	if unsupported(err) {
+		var m kadm.Metadata
+		m, err = a.kadm.BrokerMetadata(ctx)
+		resp = &kmsg.DescribeClusterResponse{ClusterID: m.Cluster}
+		for _, b := range m.Brokers {
+			resp.Brokers = append(resp.Brokers, kmsg.DescribeClusterResponseBroker{NodeID: b.NodeID, Host: b.Host, Port: b.Port, Rack: b.Rack})
+		}
+	}
+	if err != nil {
+		return Cluster{}, err
+	}
+	c := Cluster{ID: resp.ClusterID}
+	for _, b := range resp.Brokers {
+		c.Nodes = append(c.Nodes, Node{ID: b.NodeID, Address: net.JoinHostPort(b.Host, fmt.Sprint(b.Port)), Rack: deref(b.Rack), Fenced: b.IsFenced})
+	}
+	slices.SortFunc(c.Nodes, func(a, b Node) int { return cmp.Compare(a.ID, b.ID) })
+	return c, codeError(resp.ErrorCode, resp.ErrorMessage)
+}
+
+// liveNodes returns the ids of the unfenced nodes as names of config resources.
+func (a *Admin) liveNodes(ctx context.Context) (names []string, err error) {
+	c, err := a.Cluster(ctx)
+	for _, n := range c.Nodes {
+		if !n.Fenced {
+			names = append(names, fmt.Sprint(n.ID))
+		}
+	}
+	return names, err
+}
+
+// Nodes returns the nodes with their counts.
+func (a *Admin) Nodes(ctx context.Context) ([]Node, error) {
+	c, err := a.Cluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	partitions, err := a.Partitions(ctx)
+	leaders, replicas, inSync := map[int32]int{}, map[int32]int{}, map[int32]int{}
+	for _, p := range partitions {
+		leaders[p.Leader]++
+		for _, id := range p.Replicas {
+			replicas[id]++
+		}
+		for _, id := range p.ISR {
+			inSync[id]++
+		}
+	}
+	for i := range c.Nodes {
+		n := &c.Nodes[i]
+		n.Leaders, n.Replicas, n.OutOfSync = leaders[n.ID], replicas[n.ID], replicas[n.ID]-inSync[n.ID]
+	}
+	return c.Nodes, err
+}
+
+// LogDir is a log directory of a node.
+type LogDir struct {
+	Node int32  `json:"node"`
+	Path string `json:"path"`
+	// Error says why the directory is offline.
+	Error    string `json:"error"`
+	Cordoned bool   `json:"cordoned"`
+	// TotalBytes and FreeBytes describe the volume; SizeBytes is the sum of the replicas.
+	TotalBytes   *int64    `json:"total_bytes"`
+	FreeBytes    *int64    `json:"free_bytes"`
+	SizeBytes    int64     `json:"size_bytes"`
+	ReplicaCount int       `json:"replica_count"`
+	Replicas     []Replica `json:"-"`
+}
+
+// Replica is a partition's copy in a log directory.
+type Replica struct {
+	TopicPartition
+	Node      int32  `json:"node"`
+	Path      string `json:"path"`
+	SizeBytes int64  `json:"size_bytes"`
+	OffsetLag int64  `json:"offset_lag"`
+	// Future marks the target of a move between a node's directories.
+	Future bool `json:"future"`
+}
+
+// LogDirs returns the directories of the live nodes.
+func (a *Admin) LogDirs(ctx context.Context) ([]LogDir, error) { return a.logDirs(ctx, nil) }
+
+// logDirs asks only the live nodes; the client would wait for each node that has a replica.
+func (a *Admin) logDirs(ctx context.Context, only kadm.TopicsSet) ([]LogDir, error) {
+	c, err := a.Cluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	dirs, errs := make([][]LogDir, len(c.Nodes)), make([]error, len(c.Nodes))
+	var wg sync.WaitGroup
+	for i, n := range c.Nodes {
+		if !n.Fenced {
+			wg.Go(func() {
+				found, err := a.logDirsOf(ctx, n.ID, only)
+				dirs[i], errs[i] = found, about("node", fmt.Sprint(n.ID), err)
+			})
+		}
+	}
+	wg.Wait()
+	return slices.Concat(dirs...), errors.Join(errs...)
+}
+
+func (a *Admin) logDirsOf(ctx context.Context, node int32, only kadm.TopicsSet) (dirs []LogDir, err error) {
+	req := kmsg.NewPtrDescribeLogDirsRequest()
+	for topic, ids := range only {
+		req.Topics = append(req.Topics, kmsg.DescribeLogDirsRequestTopic{Topic: topic, Partitions: sortedKeys(ids)})
+	}
+	resp, err := req.RequestWith(ctx, a.client.Broker(int(node)))
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range resp.Dirs {
+		dir := LogDir{Node: node, Path: d.Dir, Cordoned: d.IsCordoned, TotalBytes: known(d.TotalBytes), FreeBytes: known(d.UsableBytes)}
+		if err := codeError(d.ErrorCode, nil); err != nil {
+			dir.Error = err.Error()
+		}
+		for _, t := range d.Topics {
+			for _, p := range t.Partitions {
+				dir.Replicas = append(dir.Replicas, Replica{TopicPartition{t.Topic, p.Partition}, node, d.Dir, p.Size, p.OffsetLag, p.IsFuture})
+				dir.SizeBytes += p.Size
+			}
+		}
+		dir.ReplicaCount = len(sortByPartition(dir.Replicas))
+		dirs = append(dirs, dir)
+	}
+	slices.SortFunc(dirs, func(a, b LogDir) int { return cmp.Compare(a.Path, b.Path) })
+	return dirs, codeError(resp.ErrorCode, nil)
+}
+
+type replicaKey struct {
+	TopicPartition
+	node int32
+}
+
+// replicaSizes returns the sizes that can be had in good time.
+func (a *Admin) replicaSizes(ctx context.Context, partitions []Partition) map[replicaKey]int64 {
+	sizes := map[replicaKey]int64{}
+	if len(partitions) == 0 {
+		return sizes
+	}
+	ctx, cancel := context.WithTimeout(ctx, detailTimeout)
+	defer cancel()
+	dirs, _ := a.logDirs(ctx, setOf(partitions))
+	for _, d := range dirs {
+		for _, r := range d.Replicas {
+			if !r.Future {
+				sizes[replicaKey{r.key(), r.Node}] = r.SizeBytes
+			}
+		}
+	}
+	return sizes
+}
+
+// QuorumMember is a controller, or a node that follows the metadata log.
+type QuorumMember struct {
+	ID int32 `json:"id"`
+	// Role is "leader", "follower" or "observer".
+	Role         string     `json:"role"`
+	EndOffset    *int64     `json:"end_offset"`
+	Lag          *int64     `json:"lag"`
+	LastCaughtUp *time.Time `json:"last_caught_up"`
+}
+
+// Quorum describes the replication of the metadata log.
+func (a *Admin) Quorum(ctx context.Context) ([]QuorumMember, error) {
+	req := kmsg.NewPtrDescribeQuorumRequest()
+	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
+	resp, err := req.RequestWith(ctx, a.client)
+	if err != nil {
+		return nil, err
+	}
+	if len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
+		return nil, codeError(resp.ErrorCode, resp.ErrorMessage)
+	}
+	p := resp.Topics[0].Partitions[0]
+	var members []QuorumMember
+	for i, r := range slices.Concat(p.CurrentVoters, p.Observers) {
+		m := QuorumMember{ID: r.ReplicaID, Role: "follower", EndOffset: known(r.LogEndOffset), LastCaughtUp: knownTime(r.LastCaughtUpTimestamp)}
+		if i >= len(p.CurrentVoters) {
+			m.Role = "observer"
+		} else if m.ID == p.LeaderID {
+			m.Role = "leader"
+		}
+		if m.EndOffset != nil {
+			m.Lag = new(max(0, p.HighWatermark-r.LogEndOffset))
+		}
+		members = append(members, m)
+	}
+	slices.SortStableFunc(members, func(a, b QuorumMember) int { return cmp.Compare(a.ID, b.ID) })
+	return members, codeError(p.ErrorCode, p.ErrorMessage)
+}
+
+// ElectLeaders moves leadership to the preferred replicas of the selected partitions, or of all, and returns those that changed.
+// An unclean election instead gives offline partitions any live replica as their leader, and may lose records.
+func (a *Admin) ElectLeaders(ctx context.Context, unclean bool, selections ...Selection) (elected []TopicPartition, err error) {
+	partitions, err := a.Partitions(ctx, selections...)
+	if err != nil {
+		return nil, err
+	}
+	how, settled := kadm.ElectPreferredReplica, func(p Partition) bool { return slices.Index(p.Replicas, p.Leader) == 0 }
+	if unclean {
+		how, settled = kadm.ElectLiveReplica, func(p Partition) bool { return p.Leader >= 0 }
+	}
+	var errs []error
+	for chunk := range slices.Chunk(slices.DeleteFunc(partitions, settled), maxChangesPerRequest) {
+		results, err := a.kadm.ElectLeaders(ctx, how, setOf(chunk))
+		if err != nil {
+			return elected, withMessage(err, "")
+		}
+		for _, p := range chunk {
+			if r := results[p.Topic][p.Partition]; r.Err == nil {
+				elected = append(elected, p.key())
+			} else if !errors.Is(r.Err, kerr.ElectionNotNeeded) {
+				errs = append(errs, p.wrap(withMessage(r.Err, r.ErrMessage)))
+			}
+		}
+	}
+	return elected, errors.Join(errs...)
+}
+
+// Unregister removes a node's registration.
+func (a *Admin) Unregister(ctx context.Context, id int32) error {
+	resp, err := (&kmsg.UnregisterBrokerRequest{BrokerID: id}).RequestWith(ctx, a.client)
+	if err != nil {
+		return err
+	}
+	return about("node", fmt.Sprint(id), codeError(resp.ErrorCode, resp.ErrorMessage))
+}

@@ -1,0 +1,234 @@
+package kafkaadmin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// TopicPartition names a partition.
+type TopicPartition struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+}
+
+// Name returns "topic:partition", the form that ParseSelection reads.
+func (tp TopicPartition) Name() string { return tp.Topic + ":" + strconv.Itoa(int(tp.Partition)) }
+
+func (tp TopicPartition) compare(o TopicPartition) int {
+	return cmp.Or(cmp.Compare(tp.Topic, o.Topic), cmp.Compare(tp.Partition, o.Partition))
+}
+
+func (tp TopicPartition) key() TopicPartition { return tp }
+
+func (tp TopicPartition) wrap(err error) error { return about("partition", tp.Name(), err) }
+
+// partitioned is any type that embeds a TopicPartition.
+type partitioned interface{ key() TopicPartition }
+
+func sortByPartition[T partitioned](s []T) []T {
+	slices.SortStableFunc(s, func(a, b T) int { return a.key().compare(b.key()) })
+	return s
+}
+
+func setOf[T partitioned](s []T) kadm.TopicsSet {
+	set := kadm.TopicsSet{}
+	for _, p := range s {
+		set.Add(p.key().Topic, p.key().Partition)
+	}
+	return set
+}
+
+func indexOf[T partitioned](s []T) map[TopicPartition]T {
+	index := make(map[TopicPartition]T, len(s))
+	for _, p := range s {
+		index[p.key()] = p
+	}
+	return index
+}
+
+func byTopic[T partitioned](s []T) map[string][]T {
+	topics := map[string][]T{}
+	for _, p := range s {
+		topics[p.key().Topic] = append(topics[p.key().Topic], p)
+	}
+	return topics
+}
+
+// Partition is a partition's placement and, where a method says so, its offsets and size.
+type Partition struct {
+	TopicPartition
+	// Leader is -1 while the partition is offline.
+	Leader          int32   `json:"leader"`
+	LeaderEpoch     int32   `json:"leader_epoch"`
+	Replicas        []int32 `json:"replicas"`
+	ISR             []int32 `json:"isr"`
+	OfflineReplicas []int32 `json:"offline_replicas"`
+	StartOffset     *int64  `json:"start_offset"`
+	// EndOffset is the high watermark.
+	EndOffset *int64 `json:"end_offset"`
+	// SizeBytes is the size on the leader's disk.
+	SizeBytes *int64 `json:"size_bytes"`
+
+	topicID [16]byte
+}
+
+// Selection is some partitions of a topic; none listed means all.
+type Selection struct {
+	Topic      string
+	Partitions []int32
+}
+
+// ParseSelection reads "topic" or "topic:0,1".
+func ParseSelection(text string) (Selection, error) {
+	topic, list, listed := strings.Cut(text, ":")
+	s := Selection{Topic: topic}
+	var err error
+	if listed {
+		s.Partitions, err = ParseIDs(list)
+	}
+	if topic == "" || err != nil {
+		return s, fmt.Errorf("%q is not TOPIC or TOPIC:PARTITION,..., such as orders:0,1", text)
+	}
+	return s, nil
+}
+
+// ParseIDs reads a comma-separated list of partition or node ids.
+func ParseIDs(text string) ([]int32, error) {
+	var ids []int32
+	for field := range strings.SplitSeq(text, ",") {
+		id, err := strconv.ParseUint(strings.TrimSpace(field), 10, 31)
+		if err != nil {
+			return nil, fmt.Errorf("%q is not an id: want a whole number from 0", field)
+		}
+		ids = append(ids, int32(id))
+	}
+	return ids, nil
+}
+
+// Partitions returns the placement of the selected partitions, which must exist, or of all without a selection.
+func (a *Admin) Partitions(ctx context.Context, selections ...Selection) ([]Partition, error) {
+	var names []string
+	for _, s := range selections {
+		names = append(names, s.Topic)
+	}
+	topics, err := a.Topics(ctx, names...)
+	if err != nil || len(selections) == 0 {
+		return partitionsOf(topics), err
+	}
+	all := byTopic(partitionsOf(topics))
+	var selected []Partition
+	for _, s := range selections {
+		partitions := all[s.Topic]
+		if len(s.Partitions) == 0 {
+			selected = append(selected, partitions...)
+		}
+		for _, id := range s.Partitions {
+			if id < 0 || int(id) >= len(partitions) {
+				return nil, fmt.Errorf("topic %q has no partition %d: it has 0 to %d", s.Topic, id, len(partitions)-1)
+			}
+			selected = append(selected, partitions[id])
+		}
+	}
+	return slices.CompactFunc(sortByPartition(selected), func(a, b Partition) bool { return a.key() == b.key() }), nil
+}
+
+func partitionsOf(topics []Topic) (all []Partition) {
+	for _, t := range topics {
+		all = append(all, t.Partitions...)
+	}
+	return all
+}
+
+// existing returns those of the wanted partitions that exist and that the user may see.
+func (a *Admin) existing(ctx context.Context, wanted kadm.TopicsSet) ([]Partition, error) {
+	if len(wanted) == 0 {
+		return nil, nil
+	}
+	topics, _, err := a.metadata(ctx, wanted.Topics())
+	return slices.DeleteFunc(partitionsOf(topics), func(p Partition) bool { return !wanted.Lookup(p.Topic, p.Partition) }), err
+}
+
+// Isolation says whether the records of open and aborted transactions count.
+type Isolation int8
+
+// Kafka's isolation levels.
+const (
+	ReadUncommitted Isolation = iota
+	ReadCommitted
+)
+
+// Special timestamps of ListOffsets.
+const (
+	latestTimestamp   = -1
+	earliestTimestamp = -2
+)
+
+// Offsets holds an offset for each of some partitions.
+type Offsets map[TopicPartition]int64
+
+func (a *Admin) listOffsets(ctx context.Context, partitions []Partition, timestamp int64, isolation Isolation) (Offsets, error) {
+	offsets := make(Offsets, len(partitions))
+	var errs []error
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.IsolationLevel = int8(isolation)
+	for topic, partitions := range byTopic(partitions) {
+		rt := kmsg.ListOffsetsRequestTopic{Topic: topic}
+		for _, p := range partitions {
+			if p.Leader < 0 { // the client would retry until its timeout
+				errs = append(errs, p.wrap(errOffline()))
+				continue
+			}
+			rp := kmsg.NewListOffsetsRequestTopicPartition()
+			rp.Partition, rp.Timestamp = p.Partition, timestamp
+			rt.Partitions = append(rt.Partitions, rp)
+		}
+		if len(rt.Partitions) > 0 {
+			req.Topics = append(req.Topics, rt)
+		}
+	}
+	if len(req.Topics) == 0 {
+		return offsets, errors.Join(errs...)
+	}
+	err := sharded(ctx, a, req, func(_ int32, resp *kmsg.ListOffsetsResponse) {
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				if tp := (TopicPartition{t.Topic, p.Partition}); p.ErrorCode != 0 {
+					errs = append(errs, tp.wrap(codeError(p.ErrorCode, nil)))
+				} else {
+					offsets[tp] = p.Offset
+				}
+			}
+		}
+	})
+	return offsets, errors.Join(append(errs, err)...)
+}
+
+func errOffline() error { return &Error{kerr.LeaderNotAvailable, "it has no leader"} }
+
+// Bounds are the first offset of each of some partitions, and the offset after its last record.
+type Bounds struct{ Start, End Offsets }
+
+// Bounds returns the log start offsets, and the high watermarks or last stable offsets.
+func (a *Admin) Bounds(ctx context.Context, partitions []Partition, isolation Isolation) (Bounds, error) {
+	// In this order no start can be past its end.
+	start, startErr := a.listOffsets(ctx, partitions, earliestTimestamp, isolation)
+	answering := slices.DeleteFunc(slices.Clone(partitions), func(p Partition) bool { return lookup(start, p.key()) == nil })
+	end, endErr := a.listOffsets(ctx, answering, latestTimestamp, isolation)
+	return Bounds{start, end}, errors.Join(startErr, endErr)
+}
+
+func lookup[K comparable](m map[K]int64, key K) *int64 {
+	if n, ok := m[key]; ok {
+		return &n
+	}
+	return nil
+}

@@ -1,0 +1,118 @@
+package kafkaadmin
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// PositionForms describes what ParsePosition reads, for help texts.
+const PositionForms = "start, end, an offset (1200), offsets before the end (-100), a time ago (-10m, -2d), " +
+	"a date (2026-03-01, 2026-03-01T14:30:00Z) or Unix milliseconds (@1772375400000)"
+
+type positionKind int8
+
+const (
+	unset positionKind = iota
+	atOffset
+	beforeEnd
+	atTime
+)
+
+// Position is a place in each partition of a topic. The zero value is "not given".
+type Position struct {
+	kind positionKind
+	n    int64
+}
+
+// AtOffset is an offset; AtOffset(0) is the start.
+func AtOffset(offset int64) Position { return Position{atOffset, offset} }
+
+// BeforeEnd is n offsets before the end; BeforeEnd(0) is the end.
+func BeforeEnd(n int64) Position { return Position{beforeEnd, n} }
+
+// AtTime is the first record with a timestamp of t or later, or the end if there is none.
+func AtTime(t time.Time) Position { return Position{atTime, max(0, t.UnixMilli())} }
+
+// ParsePosition reads one of PositionForms; empty text is the zero Position. A date without a zone is in now's zone.
+func ParsePosition(text string, now time.Time) (Position, error) {
+	text = strings.TrimSpace(text)
+	switch strings.ToLower(text) {
+	case "":
+		return Position{}, nil
+	case "start", "earliest", "beginning", "oldest":
+		return AtOffset(0), nil
+	case "end", "latest", "newest", "now":
+		return BeforeEnd(0), nil
+	}
+	if n, err := strconv.ParseUint(text, 10, 63); err == nil {
+		return AtOffset(int64(n)), nil
+	}
+	if n, err := strconv.ParseUint(text[1:], 10, 63); err == nil {
+		switch {
+		case text[0] == '-':
+			return BeforeEnd(int64(n)), nil
+		case text[0] == '@' && len(text[1:]) == len("1772375400"):
+			return Position{}, fmt.Errorf("%q looks like seconds: want milliseconds, such as %s000", text, text)
+		case text[0] == '@':
+			return Position{atTime, int64(n)}, nil
+		}
+	}
+	if ago, ok := parseDuration(text[1:]); ok && text[0] == '-' {
+		return AtTime(now.Add(-ago)), nil
+	}
+	date := strings.Replace(text, " ", "T", 1)
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05Z0700", "2006-01-02T15:04Z07:00", "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
+		if t, err := time.ParseInLocation(layout, date, now.Location()); err == nil {
+			return AtTime(t), nil
+		}
+	}
+	return Position{}, fmt.Errorf("%q is not a position: want %s", text, PositionForms)
+}
+
+// parseDuration reads Go's durations, with optional days in front.
+func parseDuration(text string) (time.Duration, bool) {
+	var days time.Duration
+	if count, rest, ok := strings.Cut(text, "d"); ok {
+		n, err := strconv.ParseUint(count, 10, 16)
+		if err != nil {
+			return 0, false
+		}
+		days, text = time.Duration(n)*24*time.Hour, "0s"+rest
+	}
+	d, err := time.ParseDuration(text)
+	return days + d, err == nil && d >= 0 && d <= math.MaxInt64-days
+}
+
+// Resolve returns a position's offset in each partition, within its bounds.
+func (a *Admin) Resolve(ctx context.Context, partitions []Partition, bounds Bounds, at Position) (Offsets, error) {
+	offsets := make(Offsets, len(partitions))
+	if at.kind == atTime {
+		var err error
+		if offsets, err = a.listOffsets(ctx, partitions, at.n, ReadUncommitted); err != nil {
+			return nil, err
+		}
+	}
+	for _, p := range partitions {
+		offset, end := offsets[p.key()], bounds.End[p.key()]
+		switch {
+		case at.kind == unset:
+			return nil, fmt.Errorf("no position given: want %s", PositionForms)
+		case at.kind == atOffset:
+			offset = at.n
+		case at.kind == beforeEnd:
+			offset = end - at.n
+		case offset < 0:
+			offset = end
+		}
+		offsets[p.key()] = bounds.clamp(p.key(), offset)
+	}
+	return offsets, nil
+}
+
+func (b Bounds) clamp(tp TopicPartition, offset int64) int64 {
+	return max(b.Start[tp], min(offset, b.End[tp]))
+}

@@ -1,0 +1,74 @@
+package kafkaadmin
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+)
+
+// QuotaEntity maps "user", "client-id" or "ip" to a name, or to nil for the default.
+type QuotaEntity map[string]*string
+
+// String returns a form such as "user=alice client-id=<default>".
+func (e QuotaEntity) String() string {
+	var parts []string
+	for _, kind := range slices.Backward(sortedKeys(e)) {
+		parts = append(parts, kind+"="+*cmp.Or(e[kind], new("<default>")))
+	}
+	return strings.Join(parts, " ")
+}
+
+// Quota is one limit of an entity.
+type Quota struct {
+	Entity QuotaEntity `json:"entity"`
+	Key    string      `json:"key"`
+	Value  float64     `json:"value"`
+}
+
+// Quotas returns the quotas whose entities include all parts of the filter, which may be nil.
+func (a *Admin) Quotas(ctx context.Context, filter QuotaEntity) (all []Quota, err error) {
+	const matchDefault = 1
+	var components []kadm.DescribeClientQuotaComponent
+	for kind, name := range filter {
+		c := kadm.DescribeClientQuotaComponent{Type: kind, MatchName: name}
+		if name == nil {
+			c.MatchType = matchDefault
+		}
+		components = append(components, c)
+	}
+	described, err := a.kadm.DescribeClientQuotas(ctx, false, components)
+	byName := map[string][]Quota{}
+	for _, d := range described {
+		entity := QuotaEntity{}
+		for _, c := range d.Entity {
+			entity[c.Type] = c.Name
+		}
+		for _, v := range d.Values {
+			name := entity.String() + "\x00" + v.Key
+			byName[name] = append(byName[name], Quota{entity, v.Key, v.Value})
+		}
+	}
+	for _, name := range sortedKeys(byName) {
+		all = append(all, byName[name]...)
+	}
+	return all, err
+}
+
+// AlterQuotas sets an entity's quotas by key; a nil value deletes one.
+func (a *Admin) AlterQuotas(ctx context.Context, entity QuotaEntity, values map[string]*float64) error {
+	var entry kadm.AlterClientQuotaEntry
+	for kind, name := range entity {
+		entry.Entity = append(entry.Entity, kadm.ClientQuotaEntityComponent{Type: kind, Name: name})
+	}
+	for key, value := range values {
+		entry.Ops = append(entry.Ops, kadm.AlterClientQuotaOp{Key: key, Value: deref(value), Remove: value == nil})
+	}
+	results, err := a.kadm.AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{entry})
+	for _, r := range results {
+		err = cmp.Or(err, withMessage(r.Err, r.ErrMessage))
+	}
+	return err
+}

@@ -1,0 +1,228 @@
+package kafkaadmin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Move is a planned or running change of a partition's replicas.
+type Move struct {
+	TopicPartition
+	From []int32 `json:"from"`
+	To   []int32 `json:"to"`
+	// BytesLeft is what the new replicas still have to copy.
+	BytesLeft *int64 `json:"bytes_left"`
+}
+
+func without(ids, drop []int32) []int32 {
+	return slices.DeleteFunc(slices.Clone(ids), func(id int32) bool { return slices.Contains(drop, id) })
+}
+
+// PlanDrain plans moving all replicas off some nodes.
+func (a *Admin) PlanDrain(ctx context.Context, ids ...int32) ([]Move, error) {
+	return a.planMoves(ctx, nil, func(nodes []Node, partitions []Partition) ([]Move, error) { return planDrain(nodes, partitions, ids) })
+}
+
+// PlanBalance plans evening out the replicas and preferred leaders of the selected partitions, or of all.
+func (a *Admin) PlanBalance(ctx context.Context, selections ...Selection) ([]Move, error) {
+	return a.planMoves(ctx, selections, func(nodes []Node, partitions []Partition) ([]Move, error) { return planBalance(nodes, partitions), nil })
+}
+
+// PlanMoves checks and completes moves of which the partition and To are given.
+func (a *Admin) PlanMoves(ctx context.Context, wanted []Move) ([]Move, error) {
+	var selections []Selection
+	for _, m := range wanted {
+		selections = append(selections, Selection{m.Topic, []int32{m.Partition}})
+	}
+	index := indexOf(wanted)
+	if len(wanted) == 0 || len(index) < len(wanted) {
+		return nil, errors.New("want at least one partition, each listed once")
+	}
+	return a.planMoves(ctx, selections, func(nodes []Node, partitions []Partition) ([]Move, error) {
+		pl := newPlacement(nodes, partitions, nil)
+		for i := range pl.moves {
+			m := &pl.moves[i]
+			m.To = index[m.key()].To
+			if len(m.To) == 0 || len(distinct(m.To)) < len(m.To) {
+				return nil, m.wrap(fmt.Errorf("replicas %v: want at least one node, each listed once", m.To))
+			}
+			if unknown := without(m.To, sortedKeys(pl.racks)); len(unknown) > 0 {
+				return nil, m.wrap(fmt.Errorf("there is no node %d: the nodes are %v", unknown[0], sortedKeys(pl.racks)))
+			}
+		}
+		return pl.changes(), nil
+	})
+}
+
+// planMoves refuses partitions that are moving already, whose replica lists hold both old and new nodes.
+func (a *Admin) planMoves(ctx context.Context, selections []Selection, plan func([]Node, []Partition) ([]Move, error)) ([]Move, error) {
+	running, err := a.runningMoves(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c, err := a.Cluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	partitions, err := a.Partitions(ctx, selections...)
+	if err != nil {
+		return nil, err
+	}
+	selected := setOf(partitions)
+	for _, m := range running {
+		if selected.Lookup(m.Topic, m.Partition) {
+			return nil, m.wrap(&Error{kerr.ReassignmentInProgress, "it is being reassigned"})
+		}
+	}
+	moves, err := plan(c.Nodes, partitions)
+	if err != nil {
+		return nil, err
+	}
+	return moves, a.addBytesLeft(ctx, moves)
+}
+
+func (a *Admin) addBytesLeft(ctx context.Context, moves []Move) error {
+	partitions, err := a.existing(ctx, setOf(moves))
+	sizes, index := a.replicaSizes(ctx, partitions), indexOf(partitions)
+	for i := range moves {
+		m := &moves[i]
+		p := index[m.key()]
+		if size, ok := sizes[replicaKey{m.key(), p.Leader}]; ok {
+			m.BytesLeft = new(int64)
+			for _, id := range without(m.To, p.ISR) {
+				*m.BytesLeft += max(0, size-sizes[replicaKey{m.key(), id}])
+			}
+		}
+	}
+	return err
+}
+
+// Reassignments returns the running moves.
+func (a *Admin) Reassignments(ctx context.Context) ([]Move, error) {
+	moves, err := a.runningMoves(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return moves, a.addBytesLeft(ctx, moves)
+}
+
+func (a *Admin) runningMoves(ctx context.Context) (moves []Move, err error) {
+	resp, err := kmsg.NewPtrListPartitionReassignmentsRequest().RequestWith(ctx, a.client)
+	if err != nil {
+		return nil, err
+	}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			moves = append(moves, Move{
+				TopicPartition: TopicPartition{t.Topic, p.Partition}, From: without(p.Replicas, p.AddingReplicas), To: without(p.Replicas, p.RemovingReplicas),
+			})
+		}
+	}
+	return sortByPartition(moves), codeError(resp.ErrorCode, resp.ErrorMessage)
+}
+
+// Unfinished returns the moves whose partitions exist and are not on the target nodes.
+func (a *Admin) Unfinished(ctx context.Context, moves []Move) ([]Move, error) {
+	partitions, err := a.existing(ctx, setOf(moves))
+	index := indexOf(partitions)
+	return slices.DeleteFunc(slices.Clone(moves), func(m Move) bool {
+		p, exists := index[m.key()]
+		return !exists || slices.Equal(p.Replicas, m.To)
+	}), err
+}
+
+// Reassign starts moves. One whose To is nil cancels the partition's running move.
+func (a *Admin) Reassign(ctx context.Context, moves []Move) error {
+	var errs []error
+	for chunk := range slices.Chunk(moves, maxChangesPerRequest) {
+		req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+		req.AllowReplicationFactorChange = true
+		for topic, moves := range byTopic(chunk) {
+			rt := kmsg.AlterPartitionAssignmentsRequestTopic{Topic: topic}
+			for _, m := range moves {
+				rt.Partitions = append(rt.Partitions, kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: m.Partition, Replicas: m.To})
+			}
+			req.Topics = append(req.Topics, rt)
+		}
+		resp, err := req.RequestWith(ctx, a.client)
+		if err != nil {
+			return err
+		}
+		errs = append(errs, codeError(resp.ErrorCode, resp.ErrorMessage))
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				errs = append(errs, TopicPartition{t.Topic, p.Partition}.wrap(codeError(p.ErrorCode, p.ErrorMessage)))
+			}
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// Kafka's configs that throttle replication.
+const (
+	leaderRate       = "leader.replication.throttled.rate"
+	followerRate     = "follower.replication.throttled.rate"
+	leaderReplicas   = "leader.replication.throttled.replicas"
+	followerReplicas = "follower.replication.throttled.replicas"
+)
+
+// Throttle limits what each node sends and receives for the planned and the running moves.
+func (a *Admin) Throttle(ctx context.Context, planned []Move, bytesPerSecond int64) error {
+	running, err := a.runningMoves(ctx)
+	if err != nil {
+		return err
+	}
+	live, err := a.liveNodes(ctx)
+	if err != nil {
+		return err
+	}
+	topics, nodes := map[string][]ConfigChange{}, map[string][]ConfigChange{}
+	for topic, moves := range byTopic(append(running, planned...)) {
+		var sources, targets []string
+		for _, m := range moves {
+			for _, id := range m.From {
+				sources = append(sources, fmt.Sprintf("%d:%d", m.Partition, id))
+			}
+			for _, id := range without(m.To, m.From) {
+				targets = append(targets, fmt.Sprintf("%d:%d", m.Partition, id))
+			}
+		}
+		topics[topic] = []ConfigChange{{Name: leaderReplicas, Value: strings.Join(sources, ",")}, {Name: followerReplicas, Value: strings.Join(targets, ",")}}
+	}
+	for _, node := range live {
+		nodes[node] = []ConfigChange{{Name: leaderRate, Value: fmt.Sprint(bytesPerSecond)}, {Name: followerRate, Value: fmt.Sprint(bytesPerSecond)}}
+	}
+	return errors.Join(a.alterConfigs(ctx, NodeResource, false, nodes), a.alterConfigs(ctx, TopicResource, false, topics))
+}
+
+// ClearThrottle removes the replication throttles of all topics and live nodes.
+func (a *Admin) ClearThrottle(ctx context.Context) error {
+	live, err := a.liveNodes(ctx)
+	if err != nil {
+		return err
+	}
+	partitions, err := a.Partitions(ctx)
+	if err != nil {
+		return err
+	}
+	const remove = kmsg.IncrementalAlterConfigOpDelete
+	topics, nodes := map[string][]ConfigChange{}, map[string][]ConfigChange{}
+	for _, node := range live {
+		nodes[node] = []ConfigChange{{Name: leaderRate, Op: remove}, {Name: followerRate, Op: remove}}
+	}
+	configs, err := a.ConfigsOf(ctx, TopicResource, setOf(partitions).Topics(), leaderReplicas, followerReplicas)
+	for topic, configs := range configs {
+		for _, c := range Changed(configs) {
+			if c.Name == leaderReplicas || c.Name == followerReplicas {
+				topics[topic] = append(topics[topic], ConfigChange{Name: c.Name, Op: remove})
+			}
+		}
+	}
+	return errors.Join(err, a.alterConfigs(ctx, NodeResource, false, nodes), a.alterConfigs(ctx, TopicResource, false, topics))
+}

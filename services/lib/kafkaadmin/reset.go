@@ -1,0 +1,262 @@
+package kafkaadmin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chancery.example/chancery.git/services/kafka/saturate"
+)
+
+// Reset says where a group's offsets are to go.
+type Reset struct {
+	Group string
+	// Topics defaults to the topics that the group has offsets for. With Topics the group need not exist yet.
+	Topics []Selection
+	To     Position
+	// Shift moves the committed offsets by this much if To is not given.
+	Shift int64
+	// Type is the type of a group that does not exist yet; only ShareGroup makes a difference.
+	Type string
+}
+
+// ResetPlan is the preview of a change to a group's offsets.
+type ResetPlan struct {
+	Group   string         `json:"group"`
+	Type    string         `json:"type"`
+	Changes []OffsetChange `json:"changes"`
+	// MustStop are the members that keep the plan from being applied.
+	MustStop []Member `json:"must_stop"`
+}
+
+// OffsetChange is the change to one partition. A nil offset means that the group has none.
+type OffsetChange struct {
+	TopicPartition
+	Old      *int64 `json:"old"`
+	New      *int64 `json:"new"`
+	Replayed int64  `json:"replayed"`
+	Skipped  int64  `json:"skipped"`
+	// Clamped is set if the offset that was asked for is outside the log, so that New is the log's start or end.
+	Clamped bool `json:"clamped"`
+
+	oldMetadata, newMetadata string
+}
+
+// SavedOffsets is the way back from a reset.
+type SavedOffsets struct {
+	Group   string        `json:"group"`
+	Type    string        `json:"type"`
+	Offsets []SavedOffset `json:"offsets"`
+}
+
+// SavedOffset is a committed offset, or -1 if there was none.
+type SavedOffset struct {
+	TopicPartition
+	Offset   *int64 `json:"offset"`
+	Metadata string `json:"metadata"`
+}
+
+// PlanReset changes nothing; ApplyReset carries the plan out.
+func (a *Admin) PlanReset(ctx context.Context, r Reset) (ResetPlan, error) {
+	g, partitions, bounds, err := a.resetScope(ctx, r)
+	if err != nil {
+		return ResetPlan{}, err
+	}
+	targets := Offsets{}
+	if r.To.kind != unset || r.Shift == 0 {
+		if targets, err = a.Resolve(ctx, partitions, bounds, r.To); err != nil {
+			return ResetPlan{}, err
+		}
+	}
+	plan, current := ResetPlan{Group: g.Name, Type: g.Type, MustStop: g.Members}, indexOf(g.Offsets)
+	for _, p := range partitions {
+		old, target := current[p.key()], targets[p.key()]
+		switch {
+		case r.To.kind == unset && old.Committed == nil:
+			continue
+		case r.To.kind == unset:
+			target = saturate.Add(*old.Committed, r.Shift)
+		case r.To.kind == atOffset && r.To.n > 0:
+			target = r.To.n // so that the preview shows where it is clamped
+		}
+		plan.Changes = append(plan.Changes, offsetChange(p.key(), old, &target, bounds))
+	}
+	if len(plan.Changes) == 0 {
+		return ResetPlan{}, fmt.Errorf("group %q has no offsets to shift in these partitions", g.Name)
+	}
+	return plan, nil
+}
+
+func (a *Admin) resetScope(ctx context.Context, r Reset) (g Group, partitions []Partition, bounds Bounds, err error) {
+	g, err = a.findGroup(ctx, r.Group)
+	if errors.Is(err, kerr.GroupIDNotFound) && len(r.Topics) > 0 {
+		g.Name, g.Type, err = r.Group, cmp.Or(r.Type, ClassicGroup), nil
+	}
+	if err != nil {
+		return g, nil, bounds, err
+	}
+	if len(r.Topics) == 0 {
+		for _, topic := range g.Topics {
+			r.Topics = append(r.Topics, Selection{Topic: topic})
+		}
+	}
+	if len(r.Topics) == 0 {
+		return g, nil, bounds, fmt.Errorf("group %q has no offsets: name a topic", r.Group)
+	}
+	if partitions, err = a.Partitions(ctx, r.Topics...); err == nil {
+		bounds, err = a.Bounds(ctx, partitions, ReadUncommitted)
+	}
+	return g, partitions, bounds, err
+}
+
+func offsetChange(tp TopicPartition, old GroupOffset, target *int64, bounds Bounds) OffsetChange {
+	c := OffsetChange{TopicPartition: tp, Old: old.Committed, oldMetadata: old.Metadata}
+	if target == nil {
+		return c
+	}
+	c.New = new(bounds.clamp(tp, *target))
+	c.Clamped = *c.New != *target
+	if c.Old != nil {
+		moved := *c.New - bounds.clamp(tp, *c.Old)
+		c.Replayed, c.Skipped = max(0, -moved), max(0, moved)
+	}
+	return c
+}
+
+// Saved returns the offsets that the plan replaces.
+func (p ResetPlan) Saved() SavedOffsets {
+	saved := SavedOffsets{Group: p.Group, Type: p.Type}
+	for _, c := range p.Changes {
+		saved.Offsets = append(saved.Offsets, SavedOffset{c.key(), cmp.Or(c.Old, new(int64(-1))), c.oldMetadata})
+	}
+	return saved
+}
+
+// PlanRestore plans the return to saved offsets.
+func (a *Admin) PlanRestore(ctx context.Context, saved SavedOffsets) (ResetPlan, error) {
+	r := Reset{Group: saved.Group, Type: saved.Type}
+	for _, o := range saved.Offsets {
+		if o.Offset == nil {
+			return ResetPlan{}, o.wrap(errors.New("no saved offset: want a number, or -1 for none"))
+		}
+		r.Topics = append(r.Topics, Selection{o.Topic, []int32{o.Partition}})
+	}
+	if r.Group == "" || len(r.Topics) == 0 || len(indexOf(saved.Offsets)) < len(saved.Offsets) {
+		return ResetPlan{}, errors.New("saved offsets need a group and at least one partition, each listed once")
+	}
+	g, _, bounds, err := a.resetScope(ctx, r)
+	if err != nil {
+		return ResetPlan{}, err
+	}
+	plan, current := ResetPlan{Group: g.Name, Type: g.Type, MustStop: g.Members}, indexOf(g.Offsets)
+	for _, o := range saved.Offsets {
+		c := offsetChange(o.key(), current[o.key()], known(*o.Offset), bounds)
+		c.newMetadata = o.Metadata
+		plan.Changes = append(plan.Changes, c)
+	}
+	sortByPartition(plan.Changes)
+	return plan, nil
+}
+
+// Blocked returns an error that names the members in MustStop, or nil.
+func (p ResetPlan) Blocked() error {
+	if len(p.MustStop) == 0 {
+		return nil
+	}
+	return activeError(p.Group, p.MustStop)
+}
+
+// ApplyReset writes a plan's offsets.
+func (a *Admin) ApplyReset(ctx context.Context, plan ResetPlan) error {
+	if err := plan.Blocked(); err != nil {
+		return err
+	}
+	var offsets kadm.Offsets
+	var remove []Selection
+	for _, c := range plan.Changes {
+		if c.New != nil {
+			offsets.Add(kadm.Offset{Topic: c.Topic, Partition: c.Partition, At: *c.New, LeaderEpoch: -1, Metadata: c.newMetadata})
+		} else if c.Old != nil {
+			remove = append(remove, Selection{c.Topic, []int32{c.Partition}})
+		}
+	}
+	if len(remove) > 0 {
+		if _, err := a.DeleteOffsets(ctx, plan.Group, remove...); err != nil {
+			return err
+		}
+	}
+	if len(offsets) == 0 {
+		return nil
+	}
+	if plan.Type == ShareGroup {
+		results, err := a.kadm.AlterShareGroupOffsets(ctx, plan.Group, offsets)
+		return a.groupError(ctx, plan.Group, cmp.Or(err, partitionErrors(results)))
+	}
+	results, err := a.kadm.CommitOffsets(ctx, plan.Group, offsets)
+	errs := []error{withMessage(err, "")}
+	for _, r := range results.Sorted() {
+		errs = append(errs, TopicPartition{r.Topic, r.Partition}.wrap(withMessage(r.Err, "")))
+	}
+	return a.groupError(ctx, plan.Group, errors.Join(errs...))
+}
+
+func partitionErrors(results map[string]map[int32]error) error {
+	var errs []error
+	for _, topic := range sortedKeys(results) {
+		for _, p := range sortedKeys(results[topic]) {
+			errs = append(errs, TopicPartition{topic, p}.wrap(withMessage(results[topic][p], "")))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// DeleteOffsets deletes a group's offsets in topics that it no longer reads.
+func (a *Admin) DeleteOffsets(ctx context.Context, group string, selections ...Selection) ([]TopicPartition, error) {
+	g, err := a.findGroup(ctx, group)
+	if err != nil {
+		return nil, err
+	}
+	committed := setOf(slices.DeleteFunc(g.Offsets, func(o GroupOffset) bool { return o.Committed == nil }))
+	var selected []TopicPartition
+	for _, s := range selections {
+		if len(s.Partitions) == 0 {
+			s.Partitions = sortedKeys(committed[s.Topic])
+		}
+		if len(s.Partitions) == 0 {
+			return nil, fmt.Errorf("group %q has no offsets in topic %q", group, s.Topic)
+		}
+		for _, p := range s.Partitions {
+			if !committed.Lookup(s.Topic, p) {
+				return nil, fmt.Errorf("group %q has no offset in partition %d of topic %q", group, p, s.Topic)
+			}
+			selected = append(selected, TopicPartition{s.Topic, p})
+		}
+	}
+	set := setOf(selected)
+	var results kadm.DeleteOffsetsResponses
+	if g.Type == ShareGroup {
+		results, err = a.deleteShareOffsets(ctx, group, set, committed)
+	} else {
+		results, err = a.kadm.DeleteOffsets(ctx, group, set)
+	}
+	deleted := slices.DeleteFunc(selected, func(tp TopicPartition) bool { return err != nil || results[tp.Topic][tp.Partition] != nil })
+	return slices.Compact(sortByPartition(deleted)), a.groupError(ctx, group, cmp.Or(err, partitionErrors(results)))
+}
+
+func (a *Admin) deleteShareOffsets(ctx context.Context, group string, set, committed kadm.TopicsSet) (kadm.DeleteOffsetsResponses, error) {
+	results := kadm.DeleteOffsetsResponses{}
+	for topic := range set {
+		if len(set[topic]) < len(committed[topic]) {
+			return nil, fmt.Errorf("a share group's offsets can only be deleted for all partitions of topic %q at once", topic)
+		}
+		results[topic] = map[int32]error{}
+	}
+	topics, err := a.kadm.DeleteShareGroupOffsets(ctx, group, set.Topics()...)
+	set.Each(func(topic string, p int32) { results[topic][p] = topics[topic] })
+	return results, err
+}

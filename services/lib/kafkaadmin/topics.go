@@ -1,0 +1,207 @@
+package kafkaadmin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/uuid"
+)
+
+// Topic is a topic with its partitions.
+type Topic struct {
+	Name              string `json:"name"`
+	ID                string `json:"id"`
+	Internal          bool   `json:"internal"`
+	PartitionCount    int    `json:"partition_count"`
+	ReplicationFactor int    `json:"replication_factor"`
+	UnderReplicated   int    `json:"under_replicated_partitions"`
+	Offline           int    `json:"offline_partitions"`
+	// Records counts offsets, so it includes transaction markers and compacted records. Measure sets it and SizeBytes.
+	Records    *int64      `json:"records"`
+	SizeBytes  *int64      `json:"size_bytes"`
+	Partitions []Partition `json:"partitions,omitempty"`
+}
+
+// Topics returns the named topics, or all, internal ones included. It costs one request; Measure adds offsets and sizes.
+func (a *Admin) Topics(ctx context.Context, names ...string) ([]Topic, error) {
+	topics, refused, err := a.metadata(ctx, names)
+	return topics, errors.Join(append(refused, err)...)
+}
+
+func (a *Admin) metadata(ctx context.Context, names []string) (topics []Topic, refused []error, err error) {
+	req := kmsg.NewPtrMetadataRequest()
+	req.AllowAutoTopicCreation = false
+	for _, name := range distinct(names) {
+		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+	resp, err := req.RequestWith(ctx, a.client)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, rt := range resp.Topics {
+		t := Topic{Name: deref(rt.Topic), ID: uuid.UUID(rt.TopicID).String(), Internal: rt.IsInternal, PartitionCount: len(rt.Partitions)}
+		if rt.ErrorCode != 0 {
+			refused = append(refused, topicError(t.Name, kerr.ErrorForCode(rt.ErrorCode), ""))
+			continue
+		}
+		for i, p := range rt.Partitions {
+			t.Partitions = append(t.Partitions, Partition{
+				TopicPartition: TopicPartition{t.Name, p.Partition}, topicID: rt.TopicID,
+				Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, Replicas: p.Replicas, ISR: p.ISR, OfflineReplicas: p.OfflineReplicas,
+			})
+			if i == 0 || len(p.Replicas) < t.ReplicationFactor { // a partition that is moving has more
+				t.ReplicationFactor = len(p.Replicas)
+			}
+			if p.Leader < 0 {
+				t.Offline++
+			} else if len(p.ISR) < len(p.Replicas) {
+				t.UnderReplicated++
+			}
+		}
+		sortByPartition(t.Partitions)
+		topics = append(topics, t)
+	}
+	slices.SortFunc(topics, func(a, b Topic) int { return cmp.Compare(a.Name, b.Name) })
+	return topics, refused, nil
+}
+
+func topicError(name string, err error, message string) error {
+	if errors.Is(err, kerr.UnknownTopicOrPartition) {
+		return &Error{kerr.UnknownTopicOrPartition, fmt.Sprintf("there is no topic %q", name)}
+	}
+	return about("topic", name, withMessage(err, message))
+}
+
+// Measure fills in the offsets and sizes of topics and their partitions. What is offline, or what the user may not see (sizes
+// need Describe on the cluster), stays nil.
+func (a *Admin) Measure(ctx context.Context, topics []Topic) {
+	ctx, cancel := context.WithTimeout(ctx, detailTimeout)
+	defer cancel()
+	partitions := partitionsOf(topics)
+	var sizes map[replicaKey]int64
+	var wg sync.WaitGroup
+	wg.Go(func() { sizes = a.replicaSizes(ctx, partitions) })
+	bounds, _ := a.Bounds(ctx, partitions, ReadUncommitted)
+	wg.Wait()
+	for i := range topics {
+		t := &topics[i]
+		t.Records, t.SizeBytes = new(int64), new(int64)
+		for j := range t.Partitions {
+			p := &t.Partitions[j]
+			p.StartOffset, p.EndOffset = lookup(bounds.Start, p.key()), lookup(bounds.End, p.key())
+			p.SizeBytes = lookup(sizes, replicaKey{p.key(), p.Leader})
+			t.Records = sum(t.Records, sum(p.EndOffset, new(-deref(p.StartOffset))))
+			t.SizeBytes = sum(t.SizeBytes, p.SizeBytes)
+		}
+	}
+}
+
+// TopicSpec says how to create topics. Zero means the cluster's default.
+type TopicSpec struct {
+	Partitions        int32
+	ReplicationFactor int16
+	Configs           map[string]string
+	// IfNotExists skips topics that exist.
+	IfNotExists  bool
+	ValidateOnly bool
+}
+
+// CreatedTopic is a new topic with the defaults filled in.
+type CreatedTopic struct {
+	Name              string `json:"name"`
+	PartitionCount    int32  `json:"partition_count"`
+	ReplicationFactor int16  `json:"replication_factor"`
+}
+
+// CreateTopics creates topics.
+func (a *Admin) CreateTopics(ctx context.Context, spec TopicSpec, names ...string) (created []CreatedTopic, err error) {
+	configs := map[string]*string{}
+	for key, value := range spec.Configs {
+		configs[key] = &value
+	}
+	create := a.kadm.CreateTopics
+	if spec.ValidateOnly {
+		create = a.kadm.ValidateCreateTopics
+	}
+	results, err := create(ctx, cmp.Or(spec.Partitions, -1), cmp.Or(spec.ReplicationFactor, -1), configs, distinct(names)...)
+	errs := []error{err}
+	for _, r := range results.Sorted() {
+		if r.Err == nil {
+			created = append(created, CreatedTopic{r.Topic, r.NumPartitions, r.ReplicationFactor})
+		} else if !spec.IfNotExists || !errors.Is(r.Err, kerr.TopicAlreadyExists) {
+			errs = append(errs, topicError(r.Topic, r.Err, r.ErrMessage))
+		}
+	}
+	return created, errors.Join(errs...)
+}
+
+// DeleteTopics deletes topics.
+func (a *Admin) DeleteTopics(ctx context.Context, names ...string) (deleted []string, err error) {
+	results, err := a.kadm.DeleteTopics(ctx, distinct(names)...)
+	errs := []error{err}
+	for _, r := range results.Sorted() {
+		if r.Err == nil {
+			deleted = append(deleted, r.Topic)
+		}
+		errs = append(errs, topicError(r.Topic, r.Err, r.ErrMessage))
+	}
+	return deleted, errors.Join(errs...)
+}
+
+// GrowTopic raises a topic's partition count to total.
+func (a *Admin) GrowTopic(ctx context.Context, name string, total int32) error {
+	results, err := a.kadm.UpdatePartitions(ctx, int(total), name)
+	return cmp.Or(err, topicError(name, results[name].Err, results[name].ErrMessage))
+}
+
+// Trim is the deletion of a partition's oldest records.
+type Trim struct {
+	TopicPartition
+	OldStartOffset int64 `json:"old_start_offset"`
+	NewStartOffset int64 `json:"new_start_offset"`
+	EndOffset      int64 `json:"end_offset"`
+}
+
+// PlanTrim returns what deleting the records before a position would do.
+func (a *Admin) PlanTrim(ctx context.Context, s Selection, before Position) ([]Trim, error) {
+	partitions, err := a.Partitions(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	bounds, err := a.Bounds(ctx, partitions, ReadUncommitted)
+	if err != nil {
+		return nil, err
+	}
+	offsets, err := a.Resolve(ctx, partitions, bounds, before)
+	var plan []Trim
+	for tp, offset := range offsets {
+		// Clamping a mistyped offset would delete everything.
+		if before.kind == atOffset && before.n > bounds.End[tp] {
+			return nil, tp.wrap(fmt.Errorf("offset %d is past the end, %d; to delete all records, say end", before.n, bounds.End[tp]))
+		}
+		plan = append(plan, Trim{tp, bounds.Start[tp], offset, bounds.End[tp]})
+	}
+	return sortByPartition(plan), err
+}
+
+// Trim deletes records for good.
+func (a *Admin) Trim(ctx context.Context, plan []Trim) error {
+	var offsets kadm.Offsets
+	for _, t := range plan {
+		offsets.AddOffset(t.Topic, t.Partition, t.NewStartOffset, -1)
+	}
+	results, err := a.kadm.DeleteRecords(ctx, offsets)
+	errs := []error{err}
+	for _, r := range results.Sorted() {
+		errs = append(errs, TopicPartition{r.Topic, r.Partition}.wrap(withMessage(r.Err, "")))
+	}
+	return errors.Join(errs...)
+}

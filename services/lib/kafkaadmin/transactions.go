@@ -1,0 +1,223 @@
+package kafkaadmin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Transaction is a transactional id as its coordinator knows it.
+type Transaction struct {
+	ID            string           `json:"id"`
+	State         string           `json:"state"`
+	Coordinator   int32            `json:"coordinator"`
+	ProducerID    int64            `json:"producer_id"`
+	ProducerEpoch int16            `json:"producer_epoch"`
+	TimeoutMs     int32            `json:"timeout_ms"`
+	Started       *time.Time       `json:"started"`
+	Partitions    []TopicPartition `json:"partitions"`
+}
+
+// Open reports whether the transaction has begun and is not complete.
+func (t Transaction) Open() bool {
+	return slices.Contains([]string{"Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"}, t.State)
+}
+
+// Transactions describes the given transactional ids, or all.
+func (a *Admin) Transactions(ctx context.Context, ids ...string) ([]Transaction, error) {
+	if len(ids) == 0 {
+		return a.transactionsOf(ctx, nil)
+	}
+	return a.describeTransactions(ctx, distinct(ids), true)
+}
+
+func (a *Admin) transactionsOf(ctx context.Context, producerIDs []int64) ([]Transaction, error) {
+	listed, listErr := a.kadm.ListTransactions(ctx, producerIDs, nil)
+	if len(listed) == 0 {
+		return nil, listErr
+	}
+	all, err := a.describeTransactions(ctx, sortedKeys(listed), false)
+	return all, errors.Join(listErr, err)
+}
+
+func (a *Admin) describeTransactions(ctx context.Context, ids []string, mustExist bool) (all []Transaction, err error) {
+	described, err := a.kadm.DescribeTransactions(ctx, ids...)
+	errs := []error{err}
+	for _, d := range described.Sorted() {
+		if d.Err != nil {
+			if mustExist || !errors.Is(d.Err, kerr.TransactionalIDNotFound) {
+				errs = append(errs, about("transactional id", d.TxnID, withMessage(d.Err, "")))
+			}
+			continue
+		}
+		t := Transaction{
+			ID: d.TxnID, State: d.State, Coordinator: d.Coordinator, ProducerID: d.ProducerID, ProducerEpoch: d.ProducerEpoch,
+			TimeoutMs: d.TimeoutMillis, Started: knownTime(d.StartTimestamp),
+		}
+		d.Topics.Each(func(topic string, p int32) { t.Partitions = append(t.Partitions, TopicPartition{topic, p}) })
+		sortByPartition(t.Partitions)
+		all = append(all, t)
+	}
+	return all, errors.Join(errs...)
+}
+
+// Producer is an idempotent or transactional producer as a partition's leader knows it.
+type Producer struct {
+	TopicPartition
+	ProducerID       int64      `json:"producer_id"`
+	ProducerEpoch    int16      `json:"producer_epoch"`
+	CoordinatorEpoch int32      `json:"coordinator_epoch"`
+	LastSequence     int32      `json:"last_sequence"`
+	LastWrite        *time.Time `json:"last_write"`
+	// TransactionStartOffset is nil without an open transaction.
+	TransactionStartOffset *int64 `json:"transaction_start_offset"`
+}
+
+// Producers returns the producers of the selected partitions, or of all.
+func (a *Admin) Producers(ctx context.Context, selections ...Selection) ([]Producer, error) {
+	partitions, err := a.Partitions(ctx, selections...)
+	errs := []error{err}
+	req := kmsg.NewPtrDescribeProducersRequest()
+	online := slices.DeleteFunc(partitions, func(p Partition) bool {
+		if p.Leader < 0 {
+			errs = append(errs, p.wrap(errOffline()))
+		}
+		return p.Leader < 0
+	})
+	if len(online) == 0 {
+		return nil, errors.Join(errs...)
+	}
+	for topic, ids := range setOf(online) {
+		req.Topics = append(req.Topics, kmsg.DescribeProducersRequestTopic{Topic: topic, Partitions: sortedKeys(ids)})
+	}
+	var all []Producer
+	err = sharded(ctx, a, req, func(_ int32, resp *kmsg.DescribeProducersResponse) {
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				tp := TopicPartition{t.Topic, p.Partition}
+				errs = append(errs, tp.wrap(codeError(p.ErrorCode, p.ErrorMessage)))
+				for _, s := range p.ActiveProducers {
+					all = append(all, Producer{tp, s.ProducerID, int16(s.ProducerEpoch), s.CoordinatorEpoch, s.LastSequence, knownTime(s.LastTimestamp), known(s.CurrentTxnStartOffset)})
+				}
+			}
+		}
+	})
+	slices.SortFunc(all, func(a, b Producer) int { return cmp.Or(a.compare(b.key()), cmp.Compare(a.ProducerID, b.ProducerID)) })
+	return all, errors.Join(append(errs, err)...)
+}
+
+// FindHanging returns the open transactions that no coordinator will end and that last wrote more than olderThan ago.
+func (a *Admin) FindHanging(ctx context.Context, olderThan time.Duration, selections ...Selection) ([]Producer, error) {
+	producers, partial := a.Producers(ctx, selections...)
+	open := slices.DeleteFunc(producers, func(p Producer) bool {
+		return p.TransactionStartOffset == nil || max(0, time.Since(deref(p.LastWrite))) < olderThan
+	})
+	owners, err := a.owners(ctx, open)
+	if err != nil {
+		return nil, err
+	}
+	suspects := map[producerKey]int64{}
+	var again []Selection
+	for _, p := range open {
+		if _, owned := owners[p.producerKey()]; !owned {
+			suspects[p.producerKey()] = *p.TransactionStartOffset
+			again = append(again, Selection{p.Topic, []int32{p.Partition}})
+		}
+	}
+	if len(again) == 0 {
+		return nil, partial
+	}
+	// A transaction that completed between the two questions has no owner either.
+	producers, err = a.Producers(ctx, again...)
+	return slices.DeleteFunc(producers, func(p Producer) bool {
+		start, suspect := suspects[p.producerKey()]
+		return !suspect || !p.startsAt(start)
+	}), errors.Join(partial, err)
+}
+
+type producerKey struct {
+	TopicPartition
+	id int64
+}
+
+func (p Producer) producerKey() producerKey { return producerKey{p.key(), p.ProducerID} }
+
+func (p Producer) startsAt(offset int64) bool {
+	return p.TransactionStartOffset != nil && *p.TransactionStartOffset == offset
+}
+
+// owners returns the transactional ids of the transactions that a coordinator tracks.
+func (a *Admin) owners(ctx context.Context, producers []Producer) (map[producerKey]string, error) {
+	owners := map[producerKey]string{}
+	var ids []int64
+	for _, p := range producers {
+		ids = append(ids, p.ProducerID)
+	}
+	if len(ids) == 0 {
+		return owners, nil
+	}
+	transactions, err := a.transactionsOf(ctx, distinct(ids))
+	for _, t := range transactions {
+		for _, tp := range t.Partitions {
+			owners[producerKey{tp, t.ProducerID}] = t.ID
+		}
+	}
+	return owners, err
+}
+
+// NotHangingError refuses to abort one partition of a transaction that may still commit in the others.
+type NotHangingError struct{ TransactionalID string }
+
+func (e *NotHangingError) Error() string {
+	return fmt.Sprintf("the transaction is not hanging: it belongs to transactional id %q, which may still commit it", e.TransactionalID)
+}
+
+// AbortHanging writes an abort marker for the transaction that starts at an offset. With force no coordinator is asked first.
+func (a *Admin) AbortHanging(ctx context.Context, tp TopicPartition, startOffset int64, force bool) (Producer, error) {
+	producers, err := a.Producers(ctx, Selection{tp.Topic, []int32{tp.Partition}})
+	i := slices.IndexFunc(producers, func(p Producer) bool { return p.startsAt(startOffset) })
+	if i < 0 {
+		return Producer{}, cmp.Or(err, tp.wrap(fmt.Errorf("no open transaction starts at offset %d", startOffset)))
+	}
+	p := producers[i]
+	if !force {
+		owners, err := a.owners(ctx, []Producer{p})
+		if err != nil {
+			return p, err
+		}
+		if id, owned := owners[p.producerKey()]; owned {
+			return p, &NotHangingError{id}
+		}
+	}
+	results, err := a.kadm.WriteTxnMarkers(ctx, kadm.TxnMarkers{
+		ProducerID: p.ProducerID, ProducerEpoch: p.ProducerEpoch, CoordinatorEpoch: max(0, p.CoordinatorEpoch), Topics: setOf([]Producer{p}),
+	})
+	return p, tp.wrap(withMessage(cmp.Or(err, results[p.ProducerID].Topics[tp.Topic].Partitions[tp.Partition].Err), ""))
+}
+
+// Terminate fences the producer of a transactional id, which aborts its open transaction in all partitions.
+func (a *Admin) Terminate(ctx context.Context, id string) error {
+	// InitProducerId would create an id that does not exist.
+	found, err := a.Transactions(ctx, id)
+	if len(found) == 0 {
+		return cmp.Or[error](err, kerr.TransactionalIDNotFound)
+	}
+	req := kmsg.NewPtrInitProducerIDRequest()
+	req.TransactionalID, req.TransactionTimeoutMillis = &id, min(found[0].TimeoutMs, int32(time.Minute.Milliseconds()))
+	for {
+		resp, err := req.RequestWith(ctx, a.client)
+		if err != nil {
+			return err
+		}
+		if resp.ErrorCode != kerr.ConcurrentTransactions.Code || Pause(ctx, 20*time.Millisecond) != nil {
+			return about("transactional id", id, codeError(resp.ErrorCode, nil))
+		}
+	}
+}

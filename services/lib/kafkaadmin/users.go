@@ -1,0 +1,65 @@
+package kafkaadmin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+)
+
+// Credential is a user's password for one SCRAM mechanism.
+type Credential struct {
+	User       string `json:"user"`
+	Mechanism  string `json:"mechanism"`
+	Iterations int32  `json:"iterations"`
+}
+
+func (c Credential) mechanism() (kadm.ScramMechanism, error) {
+	for _, m := range []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512} {
+		if strings.EqualFold(c.Mechanism, m.String()) {
+			return m, nil
+		}
+	}
+	return 0, fmt.Errorf("unknown mechanism %q: want SCRAM-SHA-256 or SCRAM-SHA-512", c.Mechanism)
+}
+
+// Credentials returns the credentials of the given users, or of all.
+func (a *Admin) Credentials(ctx context.Context, users ...string) (all []Credential, err error) {
+	described, err := a.kadm.DescribeUserSCRAMs(ctx, distinct(users)...)
+	errs := []error{withMessage(err, "")}
+	for _, u := range described {
+		errs = append(errs, about("user", u.User, withMessage(u.Err, u.ErrMessage)))
+		for _, c := range u.CredInfos {
+			all = append(all, Credential{u.User, c.Mechanism.String(), c.Iterations})
+		}
+	}
+	slices.SortFunc(all, func(a, b Credential) int { return cmp.Or(cmp.Compare(a.User, b.User), cmp.Compare(a.Mechanism, b.Mechanism)) })
+	return all, errors.Join(errs...)
+}
+
+// SetCredential creates or replaces a credential. Only a salted hash of the password is sent.
+func (a *Admin) SetCredential(ctx context.Context, c Credential, password string) error {
+	m, err := c.mechanism()
+	if err != nil {
+		return err
+	}
+	return a.alterUser(ctx, c.User, nil, []kadm.UpsertSCRAM{{User: c.User, Mechanism: m, Iterations: c.Iterations, Password: password}})
+}
+
+// DeleteCredential deletes a credential.
+func (a *Admin) DeleteCredential(ctx context.Context, c Credential) error {
+	m, err := c.mechanism()
+	if err != nil {
+		return err
+	}
+	return a.alterUser(ctx, c.User, []kadm.DeleteSCRAM{{User: c.User, Mechanism: m}}, nil)
+}
+
+func (a *Admin) alterUser(ctx context.Context, user string, remove []kadm.DeleteSCRAM, upsert []kadm.UpsertSCRAM) error {
+	results, err := a.kadm.AlterUserSCRAMs(ctx, remove, upsert)
+	return about("user", user, withMessage(cmp.Or(err, results[user].Err), results[user].ErrMessage))
+}
