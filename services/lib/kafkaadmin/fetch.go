@@ -60,8 +60,8 @@ func (a *Admin) fetchFrom(ctx context.Context, leader int32, partitions []Partit
 	names := map[[16]byte]string{}
 	for i, p := range partitions {
 		if i == 0 || partitions[i-1].Topic != p.Topic {
-			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: p.Topic, TopicID: p.topicID})
-			names[p.topicID] = p.Topic
+			req.Topics = append(req.Topics, kmsg.FetchRequestTopic{Topic: p.Topic, TopicID: p.TopicID})
+			names[p.TopicID] = p.Topic
 		}
 		rp := kmsg.NewFetchRequestTopicPartition()
 		rp.Partition, rp.CurrentLeaderEpoch, rp.FetchOffset, rp.PartitionMaxBytes = p.Partition, p.LeaderEpoch, from[p.key()], o.PartitionMaxBytes
@@ -97,9 +97,6 @@ func (a *Admin) fetchFrom(ctx context.Context, leader int32, partitions []Partit
 	}
 	return results
 }
-
-// Bytes returns the size of the batches as they were sent.
-func (f *Fetched) Bytes() int { return len(f.response.RecordBatches) }
 
 // Records decodes the response, transaction markers included, and returns the offset to fetch next.
 func (f *Fetched) Records() (records []*kgo.Record, next int64, err error) {

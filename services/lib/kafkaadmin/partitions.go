@@ -76,15 +76,28 @@ type Partition struct {
 	// EndOffset is the high watermark.
 	EndOffset *int64 `json:"end_offset"`
 	// SizeBytes is the size on the leader's disk.
-	SizeBytes *int64 `json:"size_bytes"`
-
-	topicID [16]byte
+	SizeBytes *int64   `json:"size_bytes"`
+	TopicID   [16]byte `json:"-"`
 }
 
 // Selection is some partitions of a topic; none listed means all.
 type Selection struct {
 	Topic      string
 	Partitions []int32
+}
+
+// Of picks the selected ones from all partitions of the topic.
+func (s Selection) Of(all []Partition) (selected []Partition, err error) {
+	if len(s.Partitions) == 0 {
+		return all, nil
+	}
+	for _, id := range distinct(s.Partitions) {
+		if id < 0 || int(id) >= len(all) {
+			return nil, fmt.Errorf("topic %q has no partition %d: it has 0 to %d", s.Topic, id, len(all)-1)
+		}
+		selected = append(selected, all[id])
+	}
+	return selected, nil
 }
 
 // ParseSelection reads "topic" or "topic:0,1".
@@ -127,16 +140,11 @@ func (a *Admin) Partitions(ctx context.Context, selections ...Selection) ([]Part
 	all := byTopic(partitionsOf(topics))
 	var selected []Partition
 	for _, s := range selections {
-		partitions := all[s.Topic]
-		if len(s.Partitions) == 0 {
-			selected = append(selected, partitions...)
+		partitions, err := s.Of(all[s.Topic])
+		if err != nil {
+			return nil, err
 		}
-		for _, id := range s.Partitions {
-			if id < 0 || int(id) >= len(partitions) {
-				return nil, fmt.Errorf("topic %q has no partition %d: it has 0 to %d", s.Topic, id, len(partitions)-1)
-			}
-			selected = append(selected, partitions[id])
-		}
+		selected = append(selected, partitions...)
 	}
 	return slices.CompactFunc(sortByPartition(selected), func(a, b Partition) bool { return a.key() == b.key() }), nil
 }

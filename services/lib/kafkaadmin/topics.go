@@ -54,7 +54,7 @@ func (a *Admin) metadata(ctx context.Context, names []string) (topics []Topic, r
 		}
 		for i, p := range rt.Partitions {
 			t.Partitions = append(t.Partitions, Partition{
-				TopicPartition: TopicPartition{t.Name, p.Partition}, topicID: rt.TopicID,
+				TopicPartition: TopicPartition{t.Name, p.Partition}, TopicID: rt.TopicID,
 				Leader: p.Leader, LeaderEpoch: p.LeaderEpoch, Replicas: p.Replicas, ISR: p.ISR, OfflineReplicas: p.OfflineReplicas,
 			})
 			if i == 0 || len(p.Replicas) < t.ReplicationFactor { // a partition that is moving has more

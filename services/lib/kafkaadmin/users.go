@@ -37,7 +37,9 @@ func (a *Admin) Credentials(ctx context.Context, users ...string) (all []Credent
 			all = append(all, Credential{u.User, c.Mechanism.String(), c.Iterations})
 		}
 	}
-	slices.SortFunc(all, func(a, b Credential) int { return cmp.Or(cmp.Compare(a.User, b.User), cmp.Compare(a.Mechanism, b.Mechanism)) })
+	slices.SortFunc(all, func(a, b Credential) int {
+		return cmp.Or(cmp.Compare(a.User, b.User), cmp.Compare(a.Mechanism, b.Mechanism))
+	})
 	return all, errors.Join(errs...)
 }
 

@@ -1,0 +1,60 @@
+package browse
+
+import (
+	"bytes"
+	"encoding/hex"
+	"encoding/json"
+	"unicode/utf8"
+)
+
+// Format is what a key, value or header turned out to be.
+type Format string
+
+// The formats. Hex is everything that is none of the others.
+const (
+	Null       Format = "null"
+	Text       Format = "text"
+	Hex        Format = "hex"
+	JSON       Format = "json"
+	Avro       Format = "avro"
+	Protobuf   Format = "protobuf"
+	JSONSchema Format = "json-schema"
+	Internal   Format = "internal"
+)
+
+// Decoded is a key, value or header in readable form.
+type Decoded struct {
+	Format Format
+	// Text is JSON if Structured. Pass it through Escape before showing it.
+	Text string
+	// SchemaID is set if a schema registry was asked.
+	SchemaID int32
+	// Err says why bytes that name a schema could not be decoded with it.
+	Err error
+}
+
+// Structured reports whether Text is JSON.
+func (d Decoded) Structured() bool { return d.Format != Null && d.Format != Text && d.Format != Hex }
+
+// Decode tells the format of bytes by their look. Only objects and arrays count as JSON, so the key 42 is text.
+func Decode(b []byte) Decoded {
+	switch trimmed := bytes.TrimSpace(b); {
+	case b == nil:
+		return Decoded{Format: Null}
+	case !isText(b):
+		return Decoded{Format: Hex, Text: hex.EncodeToString(b)}
+	case len(trimmed) > 0 && (trimmed[0] == '{' || trimmed[0] == '[') && json.Valid(b):
+		return Decoded{Format: JSON, Text: string(b)}
+	}
+	return Decoded{Format: Text, Text: string(b)}
+}
+
+// isText excludes the lowest control characters, because small binary integers are valid UTF-8.
+func isText(b []byte) bool {
+	for _, c := range b {
+		if c < '\a' {
+			return false
+		}
+	}
+	return utf8.Valid(b)
+}

@@ -1,0 +1,162 @@
+package browse
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"cel.dev/cel-go/cel"
+	"cel.dev/cel-go/common/types"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// FilterFields lists what a filter expression can use, for help texts.
+const FilterFields = "record.key, record.value, record.key_text, record.value_text, record.headers, record.header_values, " +
+	"record.topic, record.partition, record.offset, record.timestamp, record.size"
+
+const (
+	maxExpressionLength = 4096
+	// maxFilterCost bounds the work for one record, in CEL's units: about one for each operation or ten bytes of text.
+	maxFilterCost = 2_000_000
+)
+
+// Filter selects records. It is safe for concurrent use; nil matches everything.
+type Filter struct {
+	program cel.Program
+	text    string
+}
+
+// NewFilter returns a filter for records that satisfy a CEL expression and contain a text, in any case, in their key, value or
+// headers. Either may be empty.
+func NewFilter(expression, text string) (*Filter, error) {
+	f := &Filter{text: strings.ToLower(text)}
+	if strings.TrimSpace(expression) == "" {
+		return f, nil
+	}
+	// With a variable for each field, a misspelled one is an error here instead of a filter that never matches.
+	env, err := cel.NewEnv(
+		cel.Variable("record.key", cel.DynType), cel.Variable("record.value", cel.DynType),
+		cel.Variable("record.key_text", cel.StringType), cel.Variable("record.value_text", cel.StringType),
+		cel.Variable("record.headers", cel.MapType(cel.StringType, cel.StringType)),
+		cel.Variable("record.header_values", cel.MapType(cel.StringType, cel.ListType(cel.StringType))),
+		cel.Variable("record.topic", cel.StringType), cel.Variable("record.partition", cel.IntType), cel.Variable("record.offset", cel.IntType),
+		cel.Variable("record.timestamp", cel.TimestampType), cel.Variable("record.size", cel.IntType),
+		cel.CrossTypeNumericComparisons(true), cel.ParserExpressionSizeLimit(maxExpressionLength), cel.ASTValidators(cel.ValidateTimestampLiterals()),
+	)
+	if err != nil {
+		return nil, err
+	}
+	ast, issues := env.Compile(expression)
+	if issues.Err() != nil {
+		first := issues.Errors()[0]
+		message := first.Message
+		if strings.HasPrefix(message, "undeclared reference") {
+			message = "unknown name; text goes in quotes, and the fields are " + FilterFields
+		}
+		return nil, fmt.Errorf("filter, column %d: %s", first.Location.Column()+1, message)
+	}
+	if t := ast.OutputType(); !t.IsAssignableType(cel.BoolType) {
+		return nil, fmt.Errorf("the filter is of type %s: want a condition, such as record.value.amount > 100", t)
+	}
+	f.program, err = env.Program(ast, cel.EvalOptions(cel.OptOptimize), cel.CostLimit(maxFilterCost), cel.InterruptCheckFrequency(100))
+	if err != nil {
+		return nil, fmt.Errorf("filter: %w", err)
+	}
+	return f, nil
+}
+
+// Match returns false and the reason if the expression cannot be evaluated for this record.
+func (f *Filter) Match(ctx context.Context, r *Record) (bool, error) {
+	if f != nil && f.text != "" && !f.contains(ctx, r) {
+		return false, nil
+	}
+	if f == nil || f.program == nil {
+		return true, nil
+	}
+	result, _, err := f.program.ContextEval(ctx, &activation{ctx: ctx, record: r, resolved: map[string]any{}})
+	if _, ok := result.(types.Bool); err == nil && !ok {
+		err = fmt.Errorf("the result is of type %s, not true or false", result.Type().TypeName())
+	}
+	return result == types.True, err
+}
+
+func (f *Filter) contains(ctx context.Context, r *Record) bool {
+	in := func(text string) bool { return strings.Contains(strings.ToLower(text), f.text) }
+	if in(string(r.Key)) || in(string(r.Value)) || slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return in(h.Key) || in(string(h.Value)) }) {
+		return true
+	}
+	decoded := func(d Decoded) bool { return d.Structured() && in(d.Text) }
+	return (r.registry != nil || r.decodeInternal()) && (decoded(r.DecodedKey(ctx)) || decoded(r.DecodedValue(ctx)))
+}
+
+// activation decodes only the fields that an expression reads.
+type activation struct {
+	ctx      context.Context
+	record   *Record
+	resolved map[string]any
+}
+
+func (*activation) Parent() cel.Activation { return nil }
+
+func (a *activation) ResolveName(name string) (any, bool) {
+	value, ok := a.resolved[name]
+	if !ok {
+		value = a.resolve(name)
+		a.resolved[name] = value
+	}
+	return value, value != nil
+}
+
+func (a *activation) resolve(name string) any {
+	switch r := a.record; name {
+	case "record.key":
+		return celValue(r.DecodedKey(a.ctx), r.Key)
+	case "record.value":
+		return celValue(r.DecodedValue(a.ctx), r.Value)
+	case "record.key_text":
+		return r.DecodedKey(a.ctx).Text
+	case "record.value_text":
+		return r.DecodedValue(a.ctx).Text
+	case "record.headers":
+		last := map[string]string{}
+		for _, h := range r.Headers {
+			last[h.Key] = Decode(h.Value).Text
+		}
+		return last
+	case "record.header_values":
+		all := map[string][]string{}
+		for _, h := range r.Headers {
+			all[h.Key] = append(all[h.Key], Decode(h.Value).Text)
+		}
+		return all
+	case "record.topic":
+		return r.Topic
+	case "record.partition":
+		return r.Partition
+	case "record.offset":
+		return r.Offset
+	case "record.timestamp":
+		return r.Timestamp
+	case "record.size":
+		return r.Size()
+	}
+	return nil
+}
+
+func celValue(d Decoded, raw []byte) any {
+	switch d.Format {
+	case Text:
+		return d.Text
+	case Hex:
+		return raw
+	}
+	var value any
+	decoder := json.NewDecoder(strings.NewReader(d.Text))
+	decoder.UseNumber() // 64-bit ids do not survive as floats
+	if decoder.Decode(&value) != nil || value == nil {
+		return types.NullValue
+	}
+	return value
+}

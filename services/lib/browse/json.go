@@ -1,0 +1,151 @@
+package browse
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// AppendJSON appends a record as one line of JSON, without the line end, from which ParseJSON restores every byte. What only a
+// schema makes readable is added as decoded_key and decoded_value.
+func (r *Record) AppendJSON(ctx context.Context, dst []byte) []byte {
+	dst = appendBytes(append(dst, `{"topic":`...), []byte(r.Topic))
+	dst = strconv.AppendInt(append(dst, `,"partition":`...), int64(r.Partition), 10)
+	dst = strconv.AppendInt(append(dst, `,"offset":`...), r.Offset, 10)
+	dst = strconv.AppendInt(append(dst, `,"timestamp":`...), r.Timestamp.UnixMilli(), 10)
+	dst = appendBytes(append(dst, `,"key":`...), r.Key)
+	dst = appendBytes(append(dst, `,"value":`...), r.Value)
+	dst = append(dst, `,"headers":[`...)
+	for i, h := range r.Headers {
+		if i > 0 {
+			dst = append(dst, ',')
+		}
+		dst = appendBytes(append(dst, `{"key":`...), []byte(h.Key))
+		dst = append(appendBytes(append(dst, `,"value":`...), h.Value), '}')
+	}
+	dst = append(dst, ']')
+	if r.registry != nil || r.decodeInternal() {
+		dst = appendDecoded(dst, `,"decoded_key":`, r.DecodedKey(ctx))
+		dst = appendDecoded(dst, `,"decoded_value":`, r.DecodedValue(ctx))
+	}
+	return append(dst, '}')
+}
+
+func appendDecoded(dst []byte, name string, d Decoded) []byte {
+	if !d.Structured() || d.Format == JSON {
+		return dst
+	}
+	return AppendSafeJSON(append(dst, name...), []byte(d.Text))
+}
+
+func appendBytes(dst, b []byte) []byte {
+	switch {
+	case b == nil:
+		return append(dst, "null"...)
+	case !isText(b):
+		return append(base64.StdEncoding.AppendEncode(append(dst, `{"base64":"`...), b), `"}`...)
+	}
+	dst = append(dst, '"')
+	start, ascii := 0, true
+	flush := func(end int) {
+		if ascii {
+			dst = append(dst, b[start:end]...)
+		} else {
+			dst = AppendSafeJSON(dst, b[start:end])
+		}
+		start, ascii = end+1, true
+	}
+	for i, c := range b {
+		switch {
+		case c == '"', c == '\\':
+			flush(i)
+			dst = append(dst, '\\', c)
+		case c == '\n':
+			flush(i)
+			dst = append(dst, `\n`...)
+		case c < ' ':
+			flush(i)
+			dst = fmt.Appendf(dst, `\u%04x`, c)
+		case c >= unicode.MaxASCII:
+			ascii = false
+		}
+	}
+	flush(len(b))
+	return append(dst, '"')
+}
+
+// AnyPartition is the partition of a parsed record that names none.
+const AnyPartition = -1
+
+// ParseJSON reads what AppendJSON wrote. Every field is optional but the value; offset and decoded fields are ignored.
+func ParseJSON(line []byte) (*kgo.Record, error) {
+	type missing struct{}
+	var j struct {
+		Topic             string
+		Partition         *int32
+		Offset, Timestamp *int64
+		Key, Value        any
+		Headers           []struct{ Key, Value any }
+		DecodedKey        json.RawMessage `json:"decoded_key"`
+		DecodedValue      json.RawMessage `json:"decoded_value"`
+	}
+	j.Value = missing{}
+	if !utf8.Valid(line) {
+		return nil, errors.New(`not UTF-8: write other bytes as {"base64": "..."}`)
+	}
+	d := json.NewDecoder(bytes.NewReader(line))
+	d.DisallowUnknownFields()
+	err := d.Decode(&j)
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		err = fmt.Errorf("unexpected %s at byte %d", wrong.Value, wrong.Offset)
+	}
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf(`%w: want one object a line, such as {"key":"k","value":"v","headers":[{"key":"h","value":"x"}]}`, err)
+	case len(bytes.TrimSpace(line[d.InputOffset():])) > 0:
+		return nil, errors.New("text after the record: want one object a line")
+	case j.Value == missing{}:
+		return nil, errors.New(`no "value": a tombstone is "value": null`)
+	case j.Partition != nil && *j.Partition < 0:
+		return nil, fmt.Errorf("partition %d: want 0 or more", *j.Partition)
+	}
+	field := func(name string, v any) []byte {
+		b, ok := parseBytes(v)
+		if !ok {
+			err = fmt.Errorf(`%s: want a string, null or {"base64": "..."}`, name)
+		}
+		return b
+	}
+	r := &kgo.Record{Topic: j.Topic, Partition: AnyPartition, Key: field("key", j.Key), Value: field("value", j.Value)}
+	for _, h := range j.Headers {
+		r.Headers = append(r.Headers, kgo.RecordHeader{Key: string(field("header key", h.Key)), Value: field("header value", h.Value)})
+	}
+	if j.Partition != nil {
+		r.Partition = *j.Partition
+	}
+	if j.Timestamp != nil {
+		r.Timestamp = time.UnixMilli(*j.Timestamp)
+	}
+	return r, err
+}
+
+func parseBytes(v any) ([]byte, bool) {
+	switch v := v.(type) {
+	case string:
+		return []byte(v), true
+	case map[string]any:
+		text, ok := v["base64"].(string)
+		b, err := base64.StdEncoding.DecodeString(text)
+		return b, ok && len(v) == 1 && err == nil
+	}
+	return nil, v == nil
+}

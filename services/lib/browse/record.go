@@ -1,0 +1,56 @@
+package browse
+
+import (
+	"bytes"
+	"context"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// Record is a record whose key and value are decoded on first use. It is not safe for concurrent use.
+type Record struct {
+	*kgo.Record
+	registry   *Registry
+	key, value Decoded
+}
+
+// NewRecord wraps a record. The registry may be nil.
+func NewRecord(r *kgo.Record, registry *Registry) *Record {
+	return &Record{Record: r, registry: registry}
+}
+
+// DecodedKey returns the key in readable form.
+func (r *Record) DecodedKey(ctx context.Context) Decoded {
+	if r.key.Format == "" && !r.decodeInternal() {
+		r.key = r.registry.Decode(ctx, r.Key)
+	}
+	return r.key
+}
+
+// DecodedValue returns the value in readable form.
+func (r *Record) DecodedValue(ctx context.Context) Decoded {
+	if r.value.Format == "" && !r.decodeInternal() {
+		r.value = r.registry.Decode(ctx, r.Value)
+	}
+	return r.value
+}
+
+// Size returns the bytes of key, value and headers.
+func (r *Record) Size() int {
+	size := len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		size += len(h.Key) + len(h.Value)
+	}
+	return size
+}
+
+// Clone returns a copy that does not keep the fetch response in memory.
+func (r *Record) Clone() *Record {
+	raw := *r.Record
+	raw.Key, raw.Value, raw.Headers, raw.Context = bytes.Clone(r.Key), bytes.Clone(r.Value), nil, nil
+	for _, h := range r.Headers {
+		raw.Headers = append(raw.Headers, kgo.RecordHeader{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)})
+	}
+	return &Record{&raw, r.registry, r.key, r.value}
+}

@@ -1,0 +1,333 @@
+// Package browse reads, decodes and filters records for people: the command line and the console. It must never join a group,
+// commit an offset, or run a filter that can do more than look at one record.
+package browse
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
+)
+
+// Query selects records of a topic.
+type Query struct {
+	Topic string
+	// Partitions defaults to all.
+	Partitions []int32
+	// From defaults to the start. To is exclusive and defaults to the end as it is when the scan begins.
+	From, To kafkaadmin.Position
+	// Resume continues an earlier scan, in place of Partitions, From and To.
+	Resume Cursor
+	// Follow waits for new records and new partitions, in place of To.
+	Follow bool
+	// Uncommitted includes the records of open and aborted transactions.
+	Uncommitted bool
+	// Filter and Registry may be nil.
+	Filter   *Filter
+	Registry *Registry
+	// Redact, if set, may change each record before the filter sees it.
+	Redact func(*kgo.Record)
+
+	// A scan stops without an error at the first limit that it reaches; zero means none.
+	MaxRecords int64
+	MaxBytes   int64
+	MaxTime    time.Duration
+	// Patience is how long a partition may keep failing; the default is 30 s.
+	Patience time.Duration
+	// OnProgress is called before each round of fetches. An error ends the scan.
+	OnProgress func(Progress) error
+}
+
+// Progress is how far a scan has come.
+type Progress struct {
+	// Scanned and Matched count records, Bytes their uncompressed size.
+	Scanned, Matched, Bytes int64
+	// Deleted counts the offsets that retention removed before the scan reached them.
+	Deleted int64
+	// Unstable counts the offsets left out because they are behind an open transaction.
+	Unstable int64
+	// FilterFailures counts the records that the filter could not evaluate, such as those without a field that it names.
+	FilterFailures int64
+	FilterError    error
+	// Rest is what is left to read; it is empty after a complete scan.
+	Rest Cursor
+}
+
+const (
+	// partitionsPerRound and partitionMaxBytes bound the memory of a scan.
+	partitionsPerRound = 1024
+	partitionMaxBytes  = 1 << 20
+	fetchWait          = 500 * time.Millisecond
+	followWait         = 100 * time.Millisecond
+	retryPause         = 200 * time.Millisecond
+	metadataMaxAge     = 10 * time.Second
+)
+
+var errLimit = errors.New("limit reached")
+
+type scan struct {
+	Query
+	Progress
+	admin      *kafkaadmin.Admin
+	isolation  kafkaadmin.Isolation
+	emit       func(*Record) error
+	partitions []kafkaadmin.Partition // by id
+	refreshed  time.Time
+	stuckSince map[int32]time.Time
+	// busy is set if the last round advanced.
+	busy bool
+}
+
+// Scan calls emit for each record that matches, in offset order within each partition. A record shares memory with its whole
+// fetch response: keep a Clone. If emit fails, Rest starts at that record.
+func Scan(ctx context.Context, client *kgo.Client, q Query, emit func(*Record) error) (Progress, error) {
+	s := &scan{Query: q, admin: kafkaadmin.New(client), isolation: kafkaadmin.ReadCommitted, emit: emit, stuckSince: map[int32]time.Time{}}
+	s.Patience = cmp.Or(q.Patience, 30*time.Second)
+	if q.Uncommitted {
+		s.isolation = kafkaadmin.ReadUncommitted
+	}
+	if q.MaxTime > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, q.MaxTime, errLimit)
+		defer cancel()
+	}
+	err := s.plan(ctx)
+	if err != nil {
+		return Progress{}, err
+	}
+	for s.dropFinished(); err == nil && len(s.Rest) > 0; s.dropFinished() {
+		err = s.round(ctx)
+	}
+	if errors.Is(err, errLimit) {
+		err = nil
+	}
+	return s.Progress, err
+}
+
+func (s *scan) dropFinished() {
+	s.Rest = slices.DeleteFunc(s.Rest, func(span Span) bool { return span.Next >= span.End })
+}
+
+func (s *scan) plan(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, s.Patience)
+	defer cancel()
+	if s.partitions, err = s.admin.Partitions(ctx, kafkaadmin.Selection{Topic: s.Topic}); err != nil {
+		return err
+	}
+	s.refreshed = time.Now()
+	ids := s.Partitions
+	if len(s.Resume) > 0 {
+		s.Rest, ids = slices.Clone(s.Resume), nil
+		for _, span := range s.Rest {
+			ids = append(ids, span.Partition)
+		}
+	}
+	selected, err := kafkaadmin.Selection{Topic: s.Topic, Partitions: ids}.Of(s.partitions)
+	if err != nil || len(s.Resume) > 0 {
+		return err
+	}
+	// The high watermarks come first, so that records written meanwhile do not count as unstable.
+	written, err := s.admin.Bounds(ctx, selected, kafkaadmin.ReadUncommitted)
+	if err != nil {
+		return err
+	}
+	bounds, err := s.admin.Bounds(ctx, selected, s.isolation)
+	if err != nil {
+		return err
+	}
+	from, fromErr := s.admin.Resolve(ctx, selected, bounds, cmp.Or(s.From, kafkaadmin.AtOffset(0)))
+	to, toErr := s.admin.Resolve(ctx, selected, bounds, cmp.Or(s.To, kafkaadmin.BeforeEnd(0)))
+	for _, p := range selected {
+		span := Span{p.Partition, from[p.TopicPartition], to[p.TopicPartition]}
+		if s.Follow {
+			span.End = math.MaxInt64
+		} else if span.End == bounds.End[p.TopicPartition] {
+			s.Unstable += max(0, written.End[p.TopicPartition]-span.End)
+		}
+		s.Rest = append(s.Rest, span)
+	}
+	return cmp.Or(fromErr, toErr)
+}
+
+// refresh looks up the leaders again. Passing failures are left to the next fetch to report.
+func (s *scan) refresh(ctx context.Context) error {
+	s.refreshed = time.Now()
+	partitions, err := s.admin.Partitions(ctx, kafkaadmin.Selection{Topic: s.Topic})
+	if errors.Is(err, kerr.UnknownTopicOrPartition) || len(partitions) > 0 && partitions[0].TopicID != s.partitions[0].TopicID {
+		return fmt.Errorf("topic %q was deleted while it was being read", s.Topic)
+	}
+	if len(partitions) >= len(s.partitions) {
+		for _, p := range partitions[len(s.partitions):] {
+			if s.Follow && len(s.Partitions) == 0 {
+				s.Rest = append(s.Rest, Span{p.Partition, 0, math.MaxInt64})
+			}
+		}
+		s.partitions = partitions
+	}
+	return nil
+}
+
+func (s *scan) round(ctx context.Context) error {
+	if err := s.limit(ctx); err != nil {
+		return err
+	}
+	if s.OnProgress != nil {
+		if err := s.OnProgress(s.Progress); err != nil {
+			return err
+		}
+	}
+	fetched, err := s.fetch(ctx)
+	if err != nil {
+		return err
+	}
+	spans, advanced := map[int32]*Span{}, map[int32]int{}
+	for i := range fetched {
+		spans[s.Rest[i].Partition] = &s.Rest[i]
+	}
+	failed := false
+	for _, f := range fetched {
+		span := spans[f.Partition]
+		before := span.Next
+		if err := s.consume(ctx, &f, span); err != nil {
+			return err
+		}
+		if span.Next > before {
+			advanced[f.Partition] = 1
+		}
+		failed = failed || f.Err != nil
+	}
+	// Partitions that were not asked, or did not fit into the response, go first next time.
+	s.Rest = slices.Concat(s.Rest[len(fetched):], s.Rest[:len(fetched)])
+	slices.SortStableFunc(s.Rest, func(a, b Span) int { return advanced[a.Partition] - advanced[b.Partition] })
+	if s.busy = len(advanced) > 0; s.busy && !failed {
+		clear(s.stuckSince)
+	}
+	if failed {
+		s.refreshed = time.Time{}
+	}
+	if !s.busy && (failed || !s.Follow) {
+		_ = kafkaadmin.Pause(ctx, retryPause) // the next round notices a cancellation
+	}
+	return nil
+}
+
+// fetch asks for the first spans of Rest.
+func (s *scan) fetch(ctx context.Context) ([]kafkaadmin.Fetched, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.Patience+fetchWait)
+	defer cancel()
+	if time.Since(s.refreshed) > metadataMaxAge {
+		if err := s.refresh(ctx); err != nil {
+			return nil, err
+		}
+	}
+	var ask []kafkaadmin.Partition
+	from := kafkaadmin.Offsets{}
+	for _, span := range s.Rest[:min(len(s.Rest), partitionsPerRound)] {
+		p := s.partitions[span.Partition]
+		ask, from[p.TopicPartition] = append(ask, p), span.Next
+	}
+	o := kafkaadmin.FetchOptions{Isolation: s.isolation, PartitionMaxBytes: partitionMaxBytes, MaxWait: fetchWait}
+	if s.Follow { // a round lasts as long as its idlest node waits
+		if o.MaxWait = followWait; s.busy {
+			o.MaxWait = 0
+		}
+	}
+	return s.admin.Fetch(ctx, ask, from, o), nil
+}
+
+func (s *scan) limit(ctx context.Context) error {
+	if s.MaxRecords > 0 && s.Matched >= s.MaxRecords || s.MaxBytes > 0 && s.Bytes >= s.MaxBytes {
+		return errLimit
+	}
+	return context.Cause(ctx)
+}
+
+func (s *scan) consume(ctx context.Context, f *kafkaadmin.Fetched, span *Span) error {
+	if err := s.limit(ctx); err != nil {
+		return err
+	}
+	if errors.Is(f.Err, kerr.OffsetOutOfRange) {
+		return s.skipDeleted(ctx, f, span)
+	}
+	records, next, damaged := f.Records()
+	if f.Err != nil || damaged == nil && next == span.Next && !s.Follow {
+		return s.stuck(f, span)
+	}
+	delete(s.stuckSince, f.Partition)
+	for _, r := range records {
+		if r.Offset < span.End && !r.Attrs.IsControl() {
+			span.Next = r.Offset
+			if err := s.offer(ctx, r); err != nil {
+				return err
+			}
+		}
+	}
+	span.Next = next
+	return damaged
+}
+
+func (s *scan) offer(ctx context.Context, raw *kgo.Record) error {
+	if err := s.limit(ctx); err != nil {
+		return err
+	}
+	r := NewRecord(raw, s.Registry)
+	size := r.Size()
+	if s.Redact != nil {
+		s.Redact(raw)
+	}
+	match, failure := s.Filter.Match(ctx, r)
+	if ctx.Err() != nil { // the verdict may be that of an interrupted filter
+		return context.Cause(ctx)
+	}
+	if failure != nil {
+		s.FilterFailures++
+		s.FilterError = failure
+	}
+	if match {
+		if err := s.emit(r); err != nil {
+			return err
+		}
+		s.Matched++
+	}
+	s.Scanned++
+	s.Bytes += int64(size)
+	return nil
+}
+
+// stuck returns an error once it is no use fetching a partition again.
+func (s *scan) stuck(f *kafkaadmin.Fetched, span *Span) error {
+	if f.Err != nil && !passing(f.Err) {
+		return f.Err
+	}
+	since, ok := s.stuckSince[f.Partition]
+	if !ok {
+		s.stuckSince[f.Partition] = time.Now()
+	} else if time.Since(since) > s.Patience && (f.Err != nil || !s.busy) {
+		return cmp.Or(f.Err, fmt.Errorf("partition %q: no records at offset %d for %v, though it ends at %d", f.Name(), span.Next, s.Patience, span.End))
+	}
+	return nil
+}
+
+func passing(err error) bool {
+	code, refused := errors.AsType[*kerr.Error](err)
+	return !refused || code.Retriable || errors.Is(err, kerr.FencedLeaderEpoch)
+}
+
+func (s *scan) skipDeleted(ctx context.Context, f *kafkaadmin.Fetched, span *Span) error {
+	bounds, err := s.admin.Bounds(ctx, s.partitions[f.Partition:f.Partition+1], s.isolation)
+	start := min(bounds.Start[f.TopicPartition], span.End)
+	if start <= span.Next {
+		return cmp.Or(context.Cause(ctx), err, fmt.Errorf("offset %d: %w", span.Next, f.Err))
+	}
+	s.Deleted += start - span.Next
+	span.Next = start
+	return nil
+}
