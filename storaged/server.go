@@ -1,6 +1,7 @@
 package storaged
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,6 +29,8 @@ type Server struct {
 	static *configdef.Node
 	epoch  atomic.Int64
 	failed chan error
+	// inSyncAt is when InSync last found every replica in its ISR.
+	inSyncAt atomic.Pointer[time.Time]
 
 	replicas *replicaset.Set
 	node     *node.Node
@@ -127,9 +130,16 @@ func (s *Server) membership() membership.Config {
 				s.deps.Metadata.Acknowledge()
 			}()
 		},
-		Fatal:    s.fail,
-		Interval: s.static.Duration("broker.heartbeat.interval.ms"),
-		Logger:   s.deps.Logger,
+		Holder: func() []metadata.Endpoint {
+			if b := s.deps.Metadata.Image().Broker(s.config.NodeID); b != nil {
+				return b.Endpoints
+			}
+			return nil
+		},
+		TurnTimeout: s.static.Duration("shutdown.timeout.ms") / 2,
+		Fatal:       s.fail,
+		Interval:    s.static.Duration("broker.heartbeat.interval.ms"),
+		Logger:      s.deps.Logger,
 	}
 }
 
@@ -166,12 +176,12 @@ func (s *Server) Stop(ctx context.Context) error {
 	return errors.Join(mark(s.epoch.Load()), s.dirs.Close())
 }
 
-// handOver waits for the controller to move leadership away. It leaves half of the time for closing the logs, since a
+// handOver waits for the controller to move leadership away. It leaves a quarter of the time for closing the logs, since a
 // process that exits before that has to recover them at its next start.
 func (s *Server) handOver(ctx context.Context) {
 	if deadline, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
+		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/4*3)
 		defer cancel()
 	}
 	if err := s.member.Leave(ctx); err != nil {
@@ -187,7 +197,7 @@ func (s *Server) Ready() error {
 	if !s.replicas.Running() {
 		return errors.New("the storage node is not running")
 	}
-	if err := errors.Join(s.replicas.Ready(), s.member.Ready()); err != nil {
+	if err := cmp.Or(s.member.Ready(), s.replicas.Ready()); err != nil {
 		return err
 	}
 	// The heartbeat response arrives before the image that unfences the node and returns its partitions to it.

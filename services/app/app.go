@@ -125,6 +125,7 @@ func launch(ctx context.Context, o Options) (*Process, error) {
 		return nil, err
 	}
 	logChanges(o)
+	defer background(ctx, p.parts.logProblems)()
 	return p, p.Start(ctx)
 }
 
@@ -139,6 +140,7 @@ func Run(ctx context.Context, o Options, ready func(*Process)) error {
 		}
 		return err
 	}
+	stopWatching := background(ctx, p.parts.logProblems, p.parts.checkAdvertised)
 	failure := p.AwaitReady(ctx)
 	switch {
 	case failure == nil:
@@ -149,6 +151,11 @@ func Run(ctx context.Context, o Options, ready func(*Process)) error {
 		case failure = <-p.Failed():
 		}
 	case ctx.Err() != nil:
+		failure = nil
+	}
+	stopWatching()
+	if errors.Is(failure, lifecycle.ErrRetired) {
+		o.Logger.Warn("this process was removed from the cluster; stopping")
 		failure = nil
 	}
 	if failure != nil {

@@ -28,7 +28,10 @@ func assignNodeID(ctx context.Context, o Options) (err error) {
 	if err := checkSettings(o.Target, o.Settings); err != nil {
 		return err
 	}
-	p, err := newParts(o, func() error { return errors.New("waiting for a node id from the controller") })
+	var p *parts
+	p, err = newParts(o, func() error {
+		return errors.Join(errors.New("waiting for a node id from the controller"), p.controllers.Unavailable())
+	})
 	if err != nil {
 		return err
 	}
@@ -48,6 +51,7 @@ func assignNodeID(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, lifecycle.Abort(ctx, group.Stop)) }()
+	defer background(ctx, p.logProblems)()
 	for {
 		attempt, cancel := context.WithTimeout(ctx, nodeIDTimeout)
 		id, err := p.controllers.AllocateNodeID(attempt)
@@ -59,6 +63,8 @@ func assignNodeID(ctx context.Context, o Options) (err error) {
 		if ratelimit.Sleep(ctx, nodeIDBackoff) != nil {
 			return fmt.Errorf("get a node id from the controller: %w", err)
 		}
-		o.Logger.Warn("node.id is not set and the controller has not assigned one yet", "error", err)
+		if p.controllers.Unavailable() == nil {
+			o.Logger.Warn("node.id is not set and the controller has not assigned one yet", "error", err)
+		}
 	}
 }

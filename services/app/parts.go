@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync/atomic"
 
 	"google.golang.org/grpc"
 
@@ -44,13 +45,17 @@ type parts struct {
 	logger   *slog.Logger
 	logLevel *slog.LevelVar
 	ready    func() error
-	metrics  *telemetry.Metrics
-	buffers  *transport.Pool
-	fds      *fdbudget.Budget
-	local    *transport.Local
-	dialer   *transport.Dialer
-	options  transport.Options
-	identity *mtls.Identity
+	// warnings report problems that leave the process ready. Components add to them while they are built.
+	warnings []func() error
+	// unreachable is what is wrong with the advertised listeners.
+	unreachable atomic.Pointer[error]
+	metrics     *telemetry.Metrics
+	buffers     *transport.Pool
+	fds         *fdbudget.Budget
+	local       *transport.Local
+	dialer      *transport.Dialer
+	options     transport.Options
+	identity    *mtls.Identity
 
 	admin *telemetry.Admin
 	// grpcAddress is where other services reach this process; registrars are the servers behind it.
@@ -147,7 +152,18 @@ func (closer) Failed() <-chan error { return nil }
 func (closer) Ready() error { return nil }
 
 // followed is the metadata follower; it has started when the cluster's metadata is here, so that services begin with it.
-type followed struct{ *metadata.Follower }
+type followed struct {
+	*metadata.Follower
+	controllers *controllerclient.Client
+}
+
+// Ready adds which controllers were tried, and how they failed.
+func (f followed) Ready() error {
+	if err := f.Follower.Ready(); err != nil {
+		return errors.Join(err, f.controllers.Unavailable())
+	}
+	return nil
+}
 
 // Start waits for a controller as long as the context lives.
 func (f followed) Start(ctx context.Context) error {

@@ -37,9 +37,10 @@ func buildAdmin(p *parts) (lifecycle.Service, error) {
 		return nil, nil
 	}
 	p.admin = telemetry.NewAdmin(telemetry.AdminConfig{
-		Address: addresses[0], Ready: p.ready, Metrics: p.metrics, Identity: p.identity, HideNames: p.hasACLs(), Logger: p.logger,
+		Address: addresses[0], Ready: p.ready, Warning: p.warning, Metrics: p.metrics, Identity: p.identity, HideNames: p.hasACLs(), Logger: p.logger,
 		Limit: func(l net.Listener) net.Listener { return p.fds.Listener(l, fdbudget.Admin) },
 	})
+	p.admin.Handle("GET /readyz/replicas", telemetry.Probe, p.readyzReplicas)
 	return p.admin, nil
 }
 
@@ -83,6 +84,7 @@ func buildMetadata(p *parts) (lifecycle.Service, error) {
 	if err := p.connectControllers(); err != nil {
 		return nil, err
 	}
+	p.warnings = append(p.warnings, p.controllers.Unavailable)
 	p.follower = metadata.NewFollower(metadata.Config{
 		Kind:        p.memberKind(),
 		ID:          p.id,
@@ -96,7 +98,7 @@ func buildMetadata(p *parts) (lifecycle.Service, error) {
 	}))
 	group := lifecycle.NewGroup(p.logger)
 	group.Add("controller client", closer(p.controllers.Close))
-	group.Add("follower", followed{p.follower})
+	group.Add("follower", followed{p.follower, p.controllers})
 	return group, nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/shutdownturn"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -170,10 +171,16 @@ func (m *Manager) BrokerHeartbeat(req *kmsg.BrokerHeartbeatRequest) Decision {
 		return Decision{Reply: resp}
 	}
 	s := m.sessions[storageNode(b.ID)]
-	s.lastContact = m.now
+	s.lastContact, s.wantsShutdown = m.now, req.WantShutdown
 	s.applied = max(s.applied, req.CurrentMetadataOffset)
 	d := Decision{Reply: resp}
 	now, next := m.stateOf(b, s), m.nextState(req, b, s)
+	if now == stateUnfenced && !b.InControlledShutdown && !req.WantFence && shutdownturn.Offered(req) {
+		if reason := m.reasonToStay(b.ID); reason != "" {
+			next = now
+			shutdownturn.Defer(resp, reason)
+		}
+	}
 	if next != now {
 		d.Records = m.enter(next, b)
 	}

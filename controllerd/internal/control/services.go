@@ -32,7 +32,7 @@ func (m *Manager) RegisterService(req *controllerv1.RegisterServiceRequest) (Dec
 	}
 	old := m.image.Service(kind, req.GetId())
 	if old != nil && old.IncarnationID != incarnation && m.holdsID(memberKey{kind, old.ID}, old.Epoch) {
-		return Decision{}, errcode.DuplicateBrokerRegistration.Errorf("another instance of this kind is registered with id %d", old.ID)
+		return Decision{}, metadata.IDInUse(kind.String(), old.ID, old.Endpoints)
 	}
 	record := &metarecord.RegisterServiceRecord{
 		Kind: int8(kind), ID: req.GetId(), Epoch: m.next, IncarnationID: incarnation, Version: req.GetVersion(), Fenced: true,

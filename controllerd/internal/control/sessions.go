@@ -32,6 +32,8 @@ type session struct {
 	registered int64
 	// shutdown is the offset of the records that moved its leaderships away, -1 while it is not leaving.
 	shutdown int64
+	// wantsShutdown is set from a storage node's first request to shut down, even while it waits for its turn.
+	wantsShutdown bool
 	// draining means that a service is about to leave.
 	draining bool
 	// connection carried the last heartbeat; nil if unknown. disconnected is when it closed; zero while it is open.

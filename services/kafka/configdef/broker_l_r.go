@@ -30,6 +30,8 @@ var brokerConfigsLToR = table{
 		Doc: "Data directory when log.dirs is not set."},
 	{Name: "log.dir.failure.timeout.ms", Type: Long, Default: "30000", Valid: atLeast(1), Importance: Low, Mode: ReadOnly,
 		Doc: "Broker stops when it cannot report a failed directory within this."},
+	{Name: "log.dir.min.free.bytes", Type: Long, Default: "-1", Valid: atLeast(-1), Importance: Medium, Mode: ClusterWide, Own: true,
+		Doc: "Storage node: produce is refused while a log directory has less free space. -1 means 5% of the volume, at most 256 MiB."},
 	{Name: "log.dirs", Type: List, DefaultKind: NoDefault, Valid: nonEmptyList, Importance: High, Mode: ReadOnly,
 		Doc: "Data directories."},
 	{Name: "log.flush.interval.messages", Type: Long, Default: "9223372036854775807", Valid: atLeast(1), Importance: High, Mode: ClusterWide,

@@ -145,7 +145,7 @@ var brokerConfigsSToZ = table{
 	{Name: "shutdown.delay.ms", Type: Long, Default: "0", Valid: atLeast(0), Importance: Low, Mode: ReadOnly, Own: true,
 		Doc: "Gateway: how long it keeps serving after SIGTERM while it reports not ready. Adds to shutdown.timeout.ms."},
 	{Name: "shutdown.timeout.ms", Type: Long, Default: "30000", Valid: atLeast(0), Importance: Low, Mode: ReadOnly, Own: true,
-		Doc: "How long a graceful shutdown may take."},
+		Doc: "How long a graceful shutdown may take. A storage node waits up to half of it for its turn."},
 	{Name: "socket.connection.setup.timeout.max.ms", Type: Long, Default: "30000", Importance: Medium, Mode: ReadOnly,
 		Doc: "Longest connect timeout of connections the broker opens."},
 	{Name: "socket.connection.setup.timeout.ms", Type: Long, Default: "10000", Importance: Medium, Mode: ReadOnly,

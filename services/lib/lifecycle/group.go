@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 )
 
@@ -15,7 +16,9 @@ type Group struct {
 	members []member
 	// started is how many of the members run; they are always the first ones.
 	started int
-	failed  chan error
+	// queued is how many members wait for an earlier one to start; they are always the last ones.
+	queued atomic.Int32
+	failed chan error
 	// stopping is closed when Stop begins, which ends the watchers.
 	stopping chan struct{}
 }
@@ -40,6 +43,7 @@ func (g *Group) Start(ctx context.Context) error {
 	ctx, abort := context.WithCancel(ctx)
 	defer abort()
 	for _, m := range g.members {
+		g.queued.Store(int32(len(g.members) - g.started - 1))
 		begin := time.Now()
 		if err := bounded(ctx, m.service.Start); err != nil {
 			select {
@@ -93,10 +97,14 @@ func (g *Group) Failed() <-chan error { return g.failed }
 // Ready is nil while every member is ready; otherwise it says which ones are not, and why.
 func (g *Group) Ready() error {
 	var errs []error
-	for _, m := range g.members {
+	reached := len(g.members) - int(g.queued.Load())
+	for _, m := range g.members[:reached] {
 		if err := m.service.Ready(); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", m.name, err))
 		}
+	}
+	if errs == nil && reached < len(g.members) {
+		return fmt.Errorf("%s: starting", g.members[reached-1].name)
 	}
 	return errors.Join(errs...)
 }

@@ -3,7 +3,13 @@
 // It owns the contract of a part and the group that runs several in order; it must never know which parts there are.
 package lifecycle
 
-import "context"
+import (
+	"context"
+	"errors"
+)
+
+// ErrRetired, delivered by Failed, means that an operator took the service out of the cluster. The process exits successfully.
+var ErrRetired = errors.New("removed from the cluster")
 
 // Service is a part of a process that runs for a while: a gateway, a storage node, an HTTP server.
 type Service interface {

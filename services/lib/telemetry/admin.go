@@ -28,7 +28,9 @@ type AdminConfig struct {
 	// Limit, if set, wraps the listener to bound its connections.
 	Limit func(net.Listener) net.Listener
 	// Ready reports whether the process can take work, and otherwise what is missing.
-	Ready   func() error
+	Ready func() error
+	// Warning, if set, reports problems that leave the process ready. /readyz prints them after "ok".
+	Warning func() error
 	Metrics *Metrics
 	// Identity lets callers prove a role with TLS, on the same port; nil means plain HTTP only.
 	Identity *mtls.Identity
@@ -144,7 +146,13 @@ func (a *Admin) readyz(w http.ResponseWriter, _ *http.Request) {
 		writeText(w, http.StatusServiceUnavailable, err.Error())
 		return
 	}
-	writeText(w, http.StatusOK, "ok")
+	text := "ok"
+	if a.config.Warning != nil {
+		if err := a.config.Warning(); err != nil {
+			text += "\nwarning: " + err.Error()
+		}
+	}
+	writeText(w, http.StatusOK, text)
 }
 
 func writeText(w http.ResponseWriter, status int, text string) {

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/shutdownturn"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -61,6 +62,10 @@ type Config struct {
 	// Registered is called with each new epoch, Fatal when the controller will never take this node.
 	Registered func(epoch int64)
 	Fatal      func(error)
+	// Holder returns the endpoints registered under this node's id.
+	Holder func() []metadata.Endpoint
+	// TurnTimeout is how long the controller may defer a shutdown that would leave partitions below min.insync.replicas.
+	TurnTimeout time.Duration
 	// Interval is that of heartbeats (broker.heartbeat.interval.ms).
 	Interval time.Duration
 	Logger   *slog.Logger
@@ -82,6 +87,11 @@ type Member struct {
 	fenced   bool
 	leaving  bool
 	released bool
+	// turnDeadline is when a leaving node stops waiting for its turn; deferred is why it waits.
+	turnDeadline time.Time
+	deferred     string
+	// refusal is why the last registration failed.
+	refusal error
 	// changed is closed and recreated when any of the above changes.
 	changed chan struct{}
 }
@@ -120,10 +130,14 @@ func (m *Member) Ready() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	switch {
+	case m.deferred != "":
+		return errors.New("waiting for its turn to shut down: " + m.deferred)
+	case m.epoch < 0 && m.refusal != nil:
+		return fmt.Errorf("the node cannot register: %w", m.refusal)
 	case m.epoch < 0:
 		return errors.New("the node is not registered yet")
 	case m.fenced:
-		return errors.New("the controller has fenced the node")
+		return errors.New("the node is fenced until it has applied the metadata and opened its logs")
 	case m.leaving:
 		return errors.New("the node is shutting down")
 	}
@@ -152,7 +166,7 @@ func (m *Member) poke() {
 
 // Leave requests a controlled shutdown and waits until the controller allows it or the context is done.
 func (m *Member) Leave(ctx context.Context) error {
-	m.update(func() { m.leaving = true })
+	m.update(func() { m.leaving, m.turnDeadline = true, time.Now().Add(m.config.TurnTimeout) })
 	m.poke()
 	for {
 		m.mu.Lock()
@@ -194,14 +208,17 @@ func (m *Member) register(ctx context.Context) bool {
 		switch {
 		case err == nil:
 			m.config.Logger.Info("registered", "epoch", epoch)
-			m.update(func() { m.epoch, m.fenced = epoch, true })
+			m.update(func() { m.epoch, m.fenced, m.refusal = epoch, true, nil })
 			m.config.Registered(epoch)
 			return true
 		case errcode.Of(err) == errcode.InconsistentClusterId:
 			m.config.Fatal(fmt.Errorf("register storage node %d: %w", m.config.NodeID, err))
 			return false
 		case ctx.Err() == nil:
-			m.config.Logger.Warn("cannot register yet", "error", err)
+			if errcode.Of(err) == errcode.DuplicateBrokerRegistration {
+				err = metadata.IDInUse("storage node", m.config.NodeID, m.config.Holder())
+			}
+			m.update(func() { m.refusal = err })
 		}
 		m.mu.Lock()
 		leaving := m.leaving
@@ -267,7 +284,7 @@ func (m *Member) request(ctx context.Context, req kmsg.Request) (kmsg.Response, 
 // beat sends a heartbeat and waits for the next; false when the node must register again or the end has come.
 func (m *Member) beat(ctx context.Context) bool {
 	m.mu.Lock()
-	epoch, leaving := m.epoch, m.leaving
+	epoch, leaving, turnDeadline := m.epoch, m.leaving, m.turnDeadline
 	m.mu.Unlock()
 	req := kmsg.NewPtrBrokerHeartbeatRequest()
 	req.Version = heartbeatVersion
@@ -276,6 +293,9 @@ func (m *Member) beat(ctx context.Context) bool {
 	// A node that has not yet seen its own registration has not seen what it leads either.
 	req.WantFence = req.CurrentMetadataOffset < epoch
 	req.WantShutdown = leaving
+	if time.Now().Before(turnDeadline) {
+		shutdownturn.Offer(req)
+	}
 	req.OfflineLogDirs = sorted(m.config.OfflineDirs())
 	req.CordonedLogDirs = sorted(m.config.Cordoned())
 
@@ -329,7 +349,14 @@ func (m *Member) applyHeartbeat(r *kmsg.BrokerHeartbeatResponse) {
 		if m.fenced != r.IsFenced {
 			m.config.Logger.Info("fencing state changed", "fenced", r.IsFenced)
 		}
-		m.fenced = r.IsFenced
+		deferred := shutdownturn.Deferred(r)
+		switch left := time.Until(m.turnDeadline); {
+		case deferred != "" && m.deferred == "":
+			m.config.Logger.Warn("waiting for its turn to shut down", "reason", deferred, "at_most", left.Round(time.Second))
+		case deferred == "" && m.deferred != "" && left <= 0:
+			m.config.Logger.Warn("shutting down out of turn; raise shutdown.timeout.ms to wait longer", "reason", m.deferred)
+		}
+		m.fenced, m.deferred = r.IsFenced, deferred
 		m.released = m.released || m.leaving && r.ShouldShutdown
 	})
 }

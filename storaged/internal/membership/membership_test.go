@@ -3,6 +3,7 @@ package membership
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/shutdownturn"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -22,6 +24,7 @@ import (
 type fakeController struct {
 	mu        sync.Mutex
 	down      bool
+	needed    bool
 	forget    bool
 	mustWait  int
 	epoch     int64
@@ -47,7 +50,9 @@ func (c *fakeController) Request(_ context.Context, req kmsg.Request, _ controll
 		if c.forget {
 			resp.ErrorCode = int16(errcode.StaleBrokerEpoch)
 		}
-		if r.WantShutdown {
+		if c.needed && shutdownturn.Offered(r) {
+			shutdownturn.Defer(resp, "needed")
+		} else if r.WantShutdown {
 			c.mustWait--
 			resp.ShouldShutdown = c.mustWait <= 0
 		}
@@ -90,6 +95,7 @@ func start(t *testing.T) *fixture {
 		LogDirs:     func() []uuid.UUID { return []uuid.UUID{{2}, {1}} },
 		OfflineDirs: none, Cordoned: none,
 		PreviousEpoch: -1,
+		TurnTimeout:   time.Minute,
 		Applied: func() int64 {
 			f.mu.Lock()
 			defer f.mu.Unlock()
@@ -191,6 +197,24 @@ func TestLeavesWithoutAControllerAfterAWhile(t *testing.T) {
 		}
 		if took := time.Since(begin); took < shutdownTimeout || took > 2*shutdownTimeout {
 			t.Fatalf("took %v, want %v to %v", took, shutdownTimeout, 2*shutdownTimeout)
+		}
+	})
+}
+
+func TestWaitsForItsTurnUntilTheTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := start(t)
+		f.apply(100)
+		synctest.Wait()
+		f.controller.set(func() { f.controller.needed = true })
+		time.AfterFunc(time.Second, func() {
+			if got, want := fmt.Sprint(f.member.Ready()), "waiting for its turn to shut down: needed"; got != want {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		})
+		begin := time.Now()
+		if err := f.member.Leave(t.Context()); err != nil || time.Since(begin) != time.Minute {
+			t.Fatalf("got %v after %v, want no error after a minute", err, time.Since(begin))
 		}
 	})
 }

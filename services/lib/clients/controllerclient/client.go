@@ -6,6 +6,7 @@
 package controllerclient
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -60,6 +61,8 @@ type Client struct {
 	// nextTarget is the target to try while the active one is unknown, nextFollow the one to follow next.
 	nextTarget int
 	nextFollow int
+	// failures has the last error of each address that has failed since metadata last arrived.
+	failures map[string]error
 }
 
 var _ metadata.Source = (*Client)(nil)
@@ -69,7 +72,7 @@ func New(c Config) (*Client, error) {
 	if len(c.Targets) == 0 {
 		return nil, errors.New("no addresses of controllers")
 	}
-	return &Client{dialer: c.Dialer, logger: c.Logger, targets: c.Targets, conns: map[string]transport.Conn{}}, nil
+	return &Client{dialer: c.Dialer, logger: c.Logger, targets: c.Targets, conns: map[string]transport.Conn{}, failures: map[string]error{}}, nil
 }
 
 // Close breaks all connections.
@@ -200,6 +203,7 @@ func (c *Client) call(ctx context.Context, repeatable bool, do func(context.Cont
 		if !c.tryElsewhere(address, err, repeatable || !sent) {
 			return err
 		}
+		c.observe(address, err)
 		if quick--; quick > 0 && ctx.Err() == nil {
 			continue
 		}
@@ -287,9 +291,15 @@ func (c *Client) Open(ctx context.Context) (metadata.Stream, error) {
 	}
 	stream, err := controllerv1.NewControllerClient(cc).FollowMetadata(ctx)
 	if err != nil {
+		c.observe(address, cmp.Or(context.Cause(ctx), err))
 		return nil, fmt.Errorf("follow metadata of %s: %w", address, err)
 	}
-	return stream, nil
+	return observedStream{stream, func(err error) {
+		if err != nil {
+			err = cmp.Or(context.Cause(ctx), err)
+		}
+		c.observe(address, err)
+	}}, nil
 }
 
 // sleep waits and reports whether the context still lives.

@@ -3,6 +3,7 @@ package controllerclient
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -80,6 +81,8 @@ type Member struct {
 	wantShutdown bool
 	// released means that the controller has let the member go.
 	released bool
+	// refusal is why the last registration failed.
+	refusal error
 	// changed is closed and replaced whenever one of the fields above changes.
 	changed chan struct{}
 }
@@ -131,6 +134,8 @@ func (m *Member) Ready() error {
 	switch {
 	case m.wantShutdown:
 		return errors.New("leaving the cluster")
+	case m.epoch < 0 && m.refusal != nil:
+		return fmt.Errorf("cannot register with the controller: %w", m.refusal)
 	case m.epoch < 0:
 		return errors.New("not registered with the controller yet")
 	case m.fenced:
@@ -210,13 +215,14 @@ func (m *Member) join(ctx context.Context) bool {
 	for delay := eagerInterval; !m.leaving(); delay = min(2*delay, registerRetry) {
 		resp, err := m.controller.register(ctx, req)
 		if err == nil {
-			m.update(func() { m.epoch, m.fenced, m.released = resp.GetEpoch(), true, false })
+			m.update(func() { m.epoch, m.fenced, m.released, m.refusal = resp.GetEpoch(), true, false, nil })
 			m.config.Logger.Info("registered with the controller", "kind", m.config.Kind.String(), "id", m.config.ID, "epoch", resp.GetEpoch())
 			return true
 		}
 		if ctx.Err() != nil {
 			return false
 		}
+		m.update(func() { m.refusal = err })
 		if code := errcode.Of(err); code != lastCode {
 			// Log each kind of failure once: a previous incarnation's session, for example, takes seconds to expire.
 			m.config.Logger.Warn("cannot register with the controller yet", "kind", m.config.Kind.String(), "id", m.config.ID, "error", err)
