@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
@@ -57,7 +58,7 @@ type Budget struct {
 	open, held atomic.Int64
 	shares     [uses]share
 	evictions  atomic.Int64
-	lastWarnMs atomic.Int64
+	warnings   ratelimit.Log
 
 	// mu guards cache, the open files in eviction order. It is taken before a file's own mutex.
 	mu    sync.Mutex
@@ -157,8 +158,7 @@ func (b *Budget) makeRoom() {
 }
 
 func (b *Budget) warn(message string, args ...any) {
-	now, last := time.Now().UnixMilli(), b.lastWarnMs.Load()
-	if now-last >= warnInterval.Milliseconds() && b.lastWarnMs.CompareAndSwap(last, now) {
+	if _, ok := b.warnings.Allow(time.Now(), warnInterval, 1); ok {
 		b.logger.Warn(message, append(args, "limit", b.limit)...)
 	}
 }

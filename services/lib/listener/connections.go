@@ -23,9 +23,7 @@ type connections struct {
 	// open maps each connection to the address that it counts against; nil while that is not known.
 	open    map[*Conn]*netip.Addr
 	perIP   map[netip.Addr]int
-	buckets map[rateKey]*ratelimit.Bucket
-	// pruneAt is the number of buckets at which the full ones are dropped.
-	pruneAt int
+	buckets ratelimit.Buckets[rateKey]
 	stopped bool
 }
 
@@ -39,7 +37,7 @@ func newConnections(node *configdef.Node) *connections {
 	seconds := node.Long("quota.window.size.seconds")
 	return &connections{
 		window: saturate.Duration(seconds, time.Second), burst: saturate.Duration(seconds*max(1, node.Long("quota.window.num")-1), time.Second),
-		open: map[*Conn]*netip.Addr{}, perIP: map[netip.Addr]int{}, buckets: map[rateKey]*ratelimit.Bucket{},
+		open: map[*Conn]*netip.Addr{}, perIP: map[netip.Addr]int{},
 	}
 }
 
@@ -50,16 +48,7 @@ func (t *connections) take(now time.Time, key rateKey, perSecond int, maxDelay t
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.buckets) >= t.pruneAt {
-		maps.DeleteFunc(t.buckets, func(_ rateKey, b *ratelimit.Bucket) bool { return b.Full(now) })
-		t.pruneAt = 2*len(t.buckets) + 1
-	}
-	b := t.buckets[key]
-	if b == nil {
-		b = &ratelimit.Bucket{Burst: t.burst}
-		t.buckets[key] = b
-	}
-	b.SetRate(now, float64(perSecond))
+	b := t.buckets.Get(now, key, float64(perSecond), t.burst)
 	b.Take(now, 1)
 	delay := b.Delay(now)
 	if delay > maxDelay {

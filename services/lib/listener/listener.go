@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/sasl"
 	"chancery.example/chancery.git/services/lib/oauth"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 // Stats are the counters of one listener.
@@ -25,7 +26,7 @@ type Stats struct {
 type listener struct {
 	name     string
 	stats    Stats
-	refusals *refusalLog
+	refusals ratelimit.Log
 
 	sendBufferBytes, receiveBufferBytes int
 	proxies                             []netip.Prefix
@@ -45,7 +46,6 @@ func newListener(node *configdef.Node, e Endpoint, accounts *accounts) (l *liste
 	own := node.ForListener(e.Name, "")
 	l = &listener{
 		name:               e.Name,
-		refusals:           newRefusalLog(),
 		scramAccounts:      map[string]sasl.Accounts{},
 		sendBufferBytes:    socketBufferBytes(own, "socket.send.buffer.bytes"),
 		receiveBufferBytes: socketBufferBytes(own, "socket.receive.buffer.bytes"),

@@ -230,16 +230,6 @@ func TestLargeLoginsAreLimitedAndDoNotBlockOthers(t *testing.T) {
 	})
 }
 
-func TestRefusalLogIsRateLimited(t *testing.T) {
-	r, now := newRefusalLog(), time.Now()
-	for range 1001 {
-		r.take(now)
-	}
-	if suppressed, ok := r.take(now.Add(time.Second)); !ok || suppressed != 900 {
-		t.Errorf("a second after a flood: got logged=%v with %d suppressed, want true with 900", ok, suppressed)
-	}
-}
-
 // fragments delivers bytes in pieces of any size.
 type fragments struct {
 	net.Conn

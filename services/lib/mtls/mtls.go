@@ -15,9 +15,9 @@ import (
 	"log/slog"
 	"os"
 	"slices"
-	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/tlsconfig"
 )
 
@@ -81,11 +81,10 @@ type Config struct {
 // Identity is a process's certificate and the CAs that it trusts; nil means no TLS. It is a lifecycle.Service that reloads both.
 type Identity struct {
 	Config
-	role  Role
-	store *tlsconfig.Store
-	stop  context.CancelFunc
-	// warnedAt is the Unix second of the last warning.
-	warnedAt atomic.Int64
+	role     Role
+	store    *tlsconfig.Store
+	stop     context.CancelFunc
+	warnings ratelimit.Log
 }
 
 // Load reads the files, and checks that peers with the same trust store would accept the certificate.
@@ -161,7 +160,7 @@ func (id *Identity) ClientConfig(servers ...Role) *tls.Config {
 
 // Warn logs a refusal, at most one per second: strangers must not be able to fill the log.
 func (id *Identity) Warn(msg string, args ...any) {
-	if now := time.Now().Unix(); id.warnedAt.Swap(now) != now {
+	if _, ok := id.warnings.Allow(time.Now(), time.Second, 1); ok {
 		id.Logger.Warn(msg, args...)
 	}
 }

@@ -1,6 +1,9 @@
 package ratelimit
 
-import "time"
+import (
+	"maps"
+	"time"
+)
 
 // maxDelay keeps a huge debt at a tiny rate from overflowing a time.Duration.
 const maxDelay = time.Hour
@@ -48,3 +51,28 @@ func (b *Bucket) Delay(now time.Time) time.Duration {
 
 // Full reports whether everything taken has been paid off, so that the bucket is as good as a new one.
 func (b *Bucket) Full(now time.Time) bool { return b.debt <= b.perSecond*now.Sub(b.asOf).Seconds() }
+
+// Buckets has a Bucket for each key, and drops the full ones as it grows. The zero value is empty. It is not safe for concurrent use.
+type Buckets[K comparable] struct {
+	byKey   map[K]*Bucket
+	pruneAt int
+}
+
+// Get returns the bucket of a key, set to a rate and a burst. It is valid until the next call.
+func (s *Buckets[K]) Get(now time.Time, key K, perSecond float64, burst time.Duration) *Bucket {
+	if s.byKey == nil {
+		s.byKey = map[K]*Bucket{}
+	}
+	if len(s.byKey) >= s.pruneAt {
+		maps.DeleteFunc(s.byKey, func(_ K, b *Bucket) bool { return b.Full(now) })
+		s.pruneAt = 2*len(s.byKey) + 1
+	}
+	b := s.byKey[key]
+	if b == nil {
+		b = new(Bucket)
+		s.byKey[key] = b
+	}
+	b.Burst = burst
+	b.SetRate(now, perSecond)
+	return b
+}

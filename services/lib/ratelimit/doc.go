@@ -1,6 +1,8 @@
 // Package ratelimit has the rate and concurrency limiters of all services.
 //
 //   - Bucket is a token bucket without a clock or a lock, for state machines that compute a throttle time.
+//   - Buckets is a Bucket for each of many keys.
+//   - Log limits log lines.
 //   - Limiter is a Bucket that blocks its callers.
 //   - Quota measures a rate over sampled windows, as Kafka's replication quotas do.
 //   - Window shares a rate among the connections of one process.
