@@ -58,6 +58,28 @@ func TestPipelineStopsAtTheQuota(t *testing.T) {
 	}
 }
 
+func TestReconnectingProducerWaitsWithoutMemory(t *testing.T) {
+	t.Parallel()
+	c, at := fake.NewCluster(1), newClock()
+	c.AddTopic("a", 1)
+	g := serveAt(t, at.now, c, map[string]string{"queued.max.request.bytes": "150", "quota.window.num": "2"})
+	k, req := dial(t, g), produce(12, "a", 0, batchOf(t, 1, 10, -1))
+	c.Apply(quota("client-id", "test", "producer_byte_rate", float64(len(k.frame(req))-4)))
+	ask[*kmsg.ProduceResponse](k, req)
+	ask[*kmsg.ProduceResponse](dial(t, g), req)
+	for _, release := range []func(){
+		func() { at.advance(time.Second) },
+		func() { c.Apply(quota("client-id", "test", "producer_byte_rate", 0)) },
+	} {
+		k = dial(t, g)
+		k.send(req)
+		k.silent()
+		ask[*kmsg.ProduceResponse](dial(t, g).as("other"), req)
+		release()
+		k.recv()
+	}
+}
+
 func TestMutedConnectionIsNotIdleAndDrains(t *testing.T) {
 	t.Parallel()
 	c, at := fake.NewCluster(1), newClock()

@@ -1,7 +1,6 @@
 package control
 
 import (
-	"maps"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -22,21 +21,22 @@ var strictFrom = map[kmsg.Key]int16{kmsg.CreateTopics: 6, kmsg.DeleteTopics: 5, 
 
 // mutationQuotas enforces controller_mutation_rate. As in Kafka, a new active controller starts with full buckets.
 type mutationQuotas struct {
-	buckets map[metadata.QuotaEntity]*ratelimit.Bucket
-	// pruneAt is the number of buckets at which the full ones are dropped.
-	pruneAt int
+	buckets ratelimit.Buckets[metadata.QuotaEntity]
 
 	// The request being decided; bucket is nil if it has no quota.
 	bucket          *ratelimit.Bucket
 	strict, refused bool
+	charged         int64
 }
 
-func (q *mutationQuotas) reset() {
-	*q = mutationQuotas{buckets: map[metadata.QuotaEntity]*ratelimit.Bucket{}}
-}
+func (q *mutationQuotas) reset() { *q = mutationQuotas{} }
+
+// Mutations returns the partitions that the last call of Metered charged.
+func (m *Manager) Mutations() int64 { return m.mutations.charged }
 
 // Metered runs decide under a client's controller_mutation_rate, and sets the throttle time of its reply.
 func (m *Manager) Metered(req kmsg.Request, principal, clientID string, decide func(*Manager) (Decision, error)) (Decision, error) {
+	m.mutations.charged = 0
 	version, metered := strictFrom[kmsg.Key(req.Key())]
 	match, limited := clientquota.Resolve(m.image.ClientQuota, clientquota.ControllerMutationRate, clientquota.User(principal), clientID)
 	if !metered || !limited {
@@ -53,19 +53,8 @@ func (m *Manager) Metered(req kmsg.Request, principal, clientID string, decide f
 }
 
 func (m *Manager) mutationBucket(match clientquota.Match) *ratelimit.Bucket {
-	q := &m.mutations
-	if len(q.buckets) >= q.pruneAt {
-		maps.DeleteFunc(q.buckets, func(_ metadata.QuotaEntity, b *ratelimit.Bucket) bool { return b.Full(m.now) })
-		q.pruneAt = 2*len(q.buckets) + 1
-	}
-	b := q.buckets[match.Group]
-	if b == nil {
-		seconds := m.settings.Node.Long("controller.quota.window.num") * m.settings.Node.Long("controller.quota.window.size.seconds")
-		b = &ratelimit.Bucket{Burst: saturate.Duration(seconds, time.Second)}
-		q.buckets[match.Group] = b
-	}
-	b.SetRate(m.now, match.Value*tokensPerPartition)
-	return b
+	seconds := m.settings.Node.Long("controller.quota.window.num") * m.settings.Node.Long("controller.quota.window.size.seconds")
+	return m.mutations.buckets.Get(m.now, match.Group, match.Value*tokensPerPartition, saturate.Duration(seconds, time.Second))
 }
 
 // chargeMutation counts partitions that are about to be created or deleted. Internal topics are free: all clients need them.
@@ -78,6 +67,7 @@ func (m *Manager) chargeMutation(topic string, partitions int) error {
 		q.refused = true
 		return errcode.ThrottlingQuotaExceeded.Err()
 	}
+	q.charged += int64(partitions)
 	q.bucket.Take(m.now, int64(partitions)*tokensPerPartition)
 	return nil
 }

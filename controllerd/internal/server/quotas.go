@@ -22,6 +22,15 @@ type allocator struct {
 	ratelimit.Allocator
 }
 
+// disconnected gives the shares of a killed gateway's clients to the others.
+func (a *allocator) disconnected(kind metadata.ServiceKind, id int32) {
+	if kind == metadata.Gateway {
+		a.Lock()
+		defer a.Unlock()
+		a.Forget(id)
+	}
+}
+
 // ReportQuotas exchanges a gateway's usage of cluster-wide limits for their current shares.
 func (s *Server) ReportQuotas(ctx context.Context, req *controllerv1.ReportQuotasRequest) (*controllerv1.ReportQuotasResponse, error) {
 	if !s.Controller.IsActive() {
@@ -34,6 +43,8 @@ func (s *Server) ReportQuotas(ctx context.Context, req *controllerv1.ReportQuota
 		usage[i] = ratelimit.Usage{
 			ID: u.GetId(), Total: u.GetTotal(), Recent: float64(u.GetRecent()), Unpaid: float64(u.GetUnpaid()),
 			Active: u.GetActive(), Saturated: u.GetSaturated(), Rate: float64(u.GetRate()), UnsaturatedRate: float64(u.GetUnsaturatedRate()),
+			TurnRate: float64(u.GetTurnRate()), Owed: float64(u.GetOwed()), Next: float64(u.GetNext()), NextDue: float64(u.GetNextDueSeconds()),
+			Uptime: time.Duration(req.GetUptimeMs()) * time.Millisecond,
 		}
 	}
 	s.allocator.Lock()
@@ -41,7 +52,9 @@ func (s *Server) ReportQuotas(ctx context.Context, req *controllerv1.ReportQuota
 	s.allocator.Unlock()
 	resp := &controllerv1.ReportQuotasResponse{Learning: learning, Grants: make([]*controllerv1.QuotaGrant, len(grants))}
 	for i, g := range grants {
-		resp.Grants[i] = &controllerv1.QuotaGrant{Id: g.ID, Share: float32(g.Share), SteadyShare: float32(g.SteadyShare), Rate: float32(g.Rate)}
+		resp.Grants[i] = &controllerv1.QuotaGrant{
+			Id: g.ID, Share: float32(g.Share), SteadyShare: float32(g.SteadyShare), Rate: float32(g.Rate), Backlog: new(float32(g.Backlog)),
+		}
 	}
 	return resp, nil
 }
@@ -71,12 +84,23 @@ func (s *Server) alterClientQuotas(ctx context.Context, req *kmsg.AlterClientQuo
 
 type decider = func(*control.Manager) (control.Decision, error)
 
-// metered applies the sender's mutation quota. The services' own requests come through no listener and have none.
-func metered(e *commonv1.Envelope, req kmsg.Request, decide decider) decider {
-	if e.GetListener() == "" {
-		return decide
+// metered answers a request under the sender's mutation quota. The services' own requests come through no listener and have none.
+func (s *Server) metered(ctx context.Context, e *commonv1.Envelope, req kmsg.Request, decide decider) (*commonv1.EnvelopeReply, error) {
+	var mutations int64
+	answer, err := s.Controller.Do(ctx, maxWait(req), func(m *control.Manager) (control.Decision, error) {
+		if e.GetListener() == "" {
+			return decide(m)
+		}
+		d, err := m.Metered(req, e.GetPrincipal(), e.GetClientId(), decide)
+		mutations = m.Mutations()
+		return d, err
+	})
+	if err != nil {
+		return nil, err
 	}
-	return func(m *control.Manager) (control.Decision, error) {
-		return m.Metered(req, e.GetPrincipal(), e.GetClientId(), decide)
+	out, err := reply(answer.Reply, answer.Offset)
+	if err == nil {
+		out.Mutations = mutations
 	}
+	return out, err
 }

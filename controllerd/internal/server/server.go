@@ -59,7 +59,7 @@ func (s *Server) Handle(ctx context.Context, envelope *commonv1.Envelope) (*comm
 	case *kmsg.AddRaftVoterRequest, *kmsg.RemoveRaftVoterRequest, *kmsg.UpdateRaftVoterRequest:
 		return s.changeVoters(ctx, r)
 	}
-	answer, err := s.Controller.Do(ctx, maxWait(req), metered(envelope, req, func(m *control.Manager) (control.Decision, error) {
+	return s.metered(ctx, envelope, req, func(m *control.Manager) (control.Decision, error) {
 		if h, ok := req.(*kmsg.BrokerHeartbeatRequest); ok && h.WantShutdown {
 			s.noteApplied(m)
 		}
@@ -68,11 +68,7 @@ func (s *Server) Handle(ctx context.Context, envelope *commonv1.Envelope) (*comm
 			return d, errcode.UnsupportedVersion.Errorf("a controller does not answer %s", kmsg.NameForKey(req.Key()))
 		}
 		return d, nil
-	}))
-	if err != nil {
-		return nil, err
-	}
-	return reply(answer.Reply, answer.Offset)
+	})
 }
 
 // noteApplied passes the storage nodes' offsets to the manager: their streams report them sooner than their heartbeats.
@@ -137,6 +133,7 @@ const disconnectedTimeout = time.Second
 
 // disconnected reports a member's closed connection to the manager. A standby ignores it.
 func (s *Server) disconnected(ctx context.Context, kind metadata.ServiceKind, id int32, connection any) {
+	s.allocator.disconnected(kind, id)
 	ctx, cancel := context.WithTimeout(ctx, disconnectedTimeout)
 	defer cancel()
 	_, _ = s.Controller.Do(ctx, 0, func(m *control.Manager) (control.Decision, error) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/kafka/api"
@@ -46,6 +47,7 @@ func (h *Handlers) forward(ctx context.Context, r *Request, q kmsg.Request, body
 	began := h.Now()
 	defer func() { r.Waited += h.Now().Sub(began) }()
 	reply, err := h.Controller.Handle(ctx, h.envelope(r, body))
+	r.Quota.Charge(h.Now(), throttle.Mutations, reply.GetMutations())
 	if err != nil {
 		h.Logger.Warn("request to the controller failed", "api", h.byKey[r.Key].Name, "error", err)
 		return nil, err

@@ -158,6 +158,9 @@ func (c *conn) Serve() {
 // readRequests returns the reason why there are no more requests.
 func (c *conn) readRequests() error {
 	for {
+		if err := c.awaitTurn(); err != nil {
+			return err
+		}
 		f, err := c.reader.next(c.ctx)
 		if err != nil {
 			return err

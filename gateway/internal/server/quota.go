@@ -18,27 +18,49 @@ func (c *conn) bind() {
 	c.account = c.s.deps.Quotas.Bind(c.account, who)
 }
 
+// awaitTurn holds the next request back if it must take turns. Its body is not read yet, so it takes none of the memory budget.
+func (c *conn) awaitTurn() error {
+	header, size, err := c.reader.peek(c.clientID)
+	if err != nil {
+		return err
+	}
+	if c.account == nil || header.ClientID != c.clientID {
+		c.clientID = header.ClientID
+		c.bind()
+	}
+	arrival := throttle.Arrival{Fetch: kmsg.Key(header.Key) == kmsg.Fetch}
+	if header.Key == produceKey {
+		arrival.ProduceBytes = size
+	}
+	if c.account.TakesTurns(arrival) {
+		defer c.unmute(c.s.since())
+		c.muted.Store(true)
+		c.bind()
+		c.account = c.account.AwaitTurn(c.waits, arrival)
+	}
+	return nil
+}
+
 // admit charges a request before it runs. Charging with the response would let a whole pipeline pass.
 func (c *conn) admit(x *exchange) {
 	c.bind()
-	if queued := c.account.Enqueue(x.req.Arrived, kmsg.Key(x.req.Key) == kmsg.Produce); queued != 0 {
-		c.mute(queued)
-		x.req.Arrived = c.s.deps.Now()
-	}
 	x.req.Quota = c.account
 	x.req.ChargeArrival()
 }
 
 // mute stops reading until the client is within its quotas, or the connection drains. Responses are still sent meanwhile.
 func (c *conn) mute(by throttle.Set) {
-	if !c.account.Limited() {
+	if !c.account.Owes(by) {
 		return
 	}
 	c.muted.Store(true)
-	began := c.s.since()
+	defer c.unmute(c.s.since())
 	for c.account.Pause(c.waits, by) {
 		c.bind()
 	}
+}
+
+func (c *conn) unmute(began time.Duration) {
 	now := c.s.since()
 	c.blockedFor += now - began
 	c.active.Store(int64(now))

@@ -27,8 +27,8 @@ const (
 	growStep = 1 << 20
 	// sizeLength is the size of the length in front of a frame.
 	sizeLength = 4
-	// keyLength is the size of the API key and version, with which a request begins.
-	keyLength = 4
+	// clientIDAt is where the client id begins in a header, after its length.
+	clientIDAt = wire.MinHeaderSize + 2
 	// produceKey is the API whose requests get buffers of their own.
 	produceKey int16 = 0
 )
@@ -99,24 +99,48 @@ func newFrameReader(nc net.Conn) *frameReader {
 	return r
 }
 
-// next reads a frame. io.EOF means that the client has closed between two frames.
-func (r *frameReader) next(ctx context.Context) (frame, error) {
+// size waits for the start of a frame and returns its size.
+func (r *frameReader) size() (int32, error) {
 	// Check the size immediately: a client that sends garbage may never send more.
 	if err := r.fill(sizeLength); err != nil {
-		return frame{}, err
+		return 0, err
 	}
 	size := int32(binary.BigEndian.Uint32((*r.chunk)[r.from:r.to]))
 	if size < wire.MinHeaderSize || size > r.max {
-		return frame{}, errFrameSize
+		return 0, errFrameSize
 	}
-	if err := r.fill(sizeLength + keyLength); err != nil {
+	return size, r.fill(sizeLength + min(int(size), clientIDAt))
+}
+
+// peek returns the next frame's header and size without consuming them. An unchanged client id is returned as previous.
+func (r *frameReader) peek(previous *string) (wire.Header, int32, error) {
+	size, err := r.size()
+	if err != nil {
+		return wire.Header{}, 0, err
+	}
+	if size < clientIDAt {
+		return wire.Header{}, 0, wire.ErrMalformed
+	}
+	idLength := int16(binary.BigEndian.Uint16((*r.chunk)[r.from+sizeLength+wire.MinHeaderSize:]))
+	n := sizeLength + min(int(size), clientIDAt+int(max(0, idLength)))
+	r.large = r.large && n <= peekSize
+	if err := r.fill(n); err != nil {
+		return wire.Header{}, 0, err
+	}
+	header, err := wire.ParseHeader((*r.chunk)[r.from+sizeLength:r.from+n], false, previous)
+	return header, size, err
+}
+
+// next reads a frame. io.EOF means that the client has closed between two frames.
+func (r *frameReader) next(ctx context.Context) (frame, error) {
+	size, err := r.size()
+	if err != nil {
 		return frame{}, err
 	}
 	key, _, _ := wire.PeekKey((*r.chunk)[r.from+sizeLength : r.to])
 	r.from += sizeLength
 	r.large = size >= largeFrame
 	var f frame
-	var err error
 	if f.lease, err = r.memory.Acquire(ctx, memory.Request{Bytes: size, Produce: key == produceKey}); err != nil {
 		return frame{}, err
 	}

@@ -25,18 +25,21 @@ type Account struct {
 	usage  *usage
 	flows  []*flow
 	tally  *tenantusage.Tally
+	// nearlyFullRate is the tally's at the time of binding.
+	nearlyFullRate int64
 }
 
 // Bind returns the account for a connection's next request: previous, which may be nil, or one that replaces it. Requests in
 // flight may go on using the previous one.
 func (m *Manager) Bind(previous *Account, who Identity) *Account {
 	image := m.deps.Image()
-	if previous != nil && previous.offset == image.Offset() && previous.who == who {
+	if previous != nil && previous.offset == image.Offset() && previous.who == who && previous.nearlyFullRate == previous.tally.NearlyFullRate() {
 		return previous
 	}
 	now := m.deps.Now()
 	a := &Account{m: m, who: who, offset: image.Offset(), usage: m.history.open(now, who), tally: m.Tally(who.Tenant)}
-	for _, limit := range m.limitsOf(image, who) {
+	a.nearlyFullRate = a.tally.NearlyFullRate()
+	for _, limit := range m.limitsOf(image, who, a.nearlyFullRate) {
 		f := previous.find(limit.Key)
 		if f == nil {
 			f = m.attach(now, limit)
@@ -103,6 +106,7 @@ func (a *Account) Impose(now time.Time, d time.Duration) {
 		if f.resource == Mutations {
 			f.mu.Lock()
 			f.chargedAt, f.until = now, now.Add(d)
+			f.owes.Store(true)
 			f.mu.Unlock()
 		}
 	}
@@ -119,10 +123,15 @@ const (
 	coldReads = Set(1 << ColdRead)
 )
 
+// Owes reports whether the connection may have to wait.
+func (a *Account) Owes(of Set) bool {
+	return slices.ContainsFunc(a.all(), func(f *flow) bool { return of&(1<<f.resource) != 0 && f.owes.Load() })
+}
+
 // longest returns the flow with the longest wait; nil if none has to wait.
 func (a *Account) longest(now time.Time, of Set) (worst *flow, wait, tell time.Duration) {
 	for _, f := range a.all() {
-		if of&(1<<f.resource) == 0 {
+		if of&(1<<f.resource) == 0 || !f.owes.Load() {
 			continue
 		}
 		w, t := f.delay(now, a.m)
@@ -142,14 +151,15 @@ func (a *Account) ThrottleTime(now time.Time, of Set) time.Duration {
 // Pause sleeps for a part of the current wait, short enough to notice a changed limit. It returns false if there is no wait or
 // ctx is done.
 func (a *Account) Pause(ctx context.Context, of Set) bool {
-	if !a.Limited() {
+	if !a.Owes(of) {
 		return false
 	}
 	began := a.m.deps.Now()
 	f, wait, _ := a.longest(began, of)
-	if f == nil {
-		return false
-	}
+	return f != nil && a.sleep(ctx, f, began, wait)
+}
+
+func (a *Account) sleep(ctx context.Context, f *flow, began time.Time, wait time.Duration) bool {
 	a.m.waiting.Add(1)
 	err := ratelimit.Sleep(ctx, min(wait, ratelimit.ReportInterval))
 	a.m.waiting.Add(-1)
@@ -170,16 +180,15 @@ func (a *Account) readBytes(of Set) int32 {
 			continue
 		}
 		f.mu.Lock()
-		first, whole := f.chargedAt.IsZero(), f.perSecond*fetchSeconds
+		whole := f.perSecond * fetchSeconds
 		bound = min(bound, whole, max(leastFetchBytes, whole*min(f.share, 1/float64(max(1, f.users)))))
 		f.mu.Unlock()
-		now := a.m.deps.Now()
-		if first {
-			f.charge(now, 0, a.m)
+		if !f.started.Load() {
+			f.charge(a.m.deps.Now(), 0, a.m)
 		}
-		if wait, _ := f.delay(now, a.m); wait > 0 {
-			return 0
-		}
+	}
+	if a.Owes(of) && a.ThrottleTime(a.m.deps.Now(), of) > 0 {
+		return 0
 	}
 	return max(1, int32(bound))
 }

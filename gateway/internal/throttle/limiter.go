@@ -26,6 +26,9 @@ type scheduler interface {
 	SetRate(now time.Time, perSecond float64)
 	Charge(now time.Time, f *ratelimit.Flow, n float64)
 	Delay(now time.Time, f *ratelimit.Flow) time.Duration
+	Enqueue(now time.Time, f *ratelimit.Flow, n float64)
+	Turn(now time.Time, f *ratelimit.Flow) time.Duration
+	Admit(now time.Time, f *ratelimit.Flow)
 }
 
 // limiter enforces one Limit.
@@ -34,6 +37,8 @@ type limiter struct {
 	resource    Resource
 	id          uint64
 	connections atomic.Int64
+	// large is the cost from which a request takes turns.
+	large atomic.Int64
 	// loggedAt is guarded by the Manager's mutex.
 	loggedAt time.Time
 
@@ -62,7 +67,9 @@ type flow struct {
 	*limiter
 	place     ratelimit.Flow
 	chargedAt time.Time
-	lastCost  float64
+	// The atomics spare requests within their quota the mutex and the clock. owes means that the flow may have to wait.
+	lastCost      atomic.Int64
+	started, owes atomic.Bool
 	// counted means that the flow is among the limiter's users.
 	counted, closed bool
 	// until is the end of a throttle time that the controller has set.
@@ -86,10 +93,11 @@ func newLimiter(now time.Time, limit Limit, span time.Duration) *limiter {
 func (l *limiter) update(now time.Time, limit Limit, offset int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if offset > l.offset {
+	if offset >= l.offset {
 		l.value, l.entity, l.offset = limit.PerSecond, limit.Entity, offset
 		l.perSecond = min(max(limit.PerSecond*l.resource.unit(), 1e-3), ratelimit.Unlimited)
 		l.scheduler.SetRate(now, l.perSecond)
+		l.large.Store(int64(math.Ceil(l.perSecond * ratelimit.LargeSeconds)))
 	}
 }
 
@@ -126,17 +134,26 @@ func (f *flow) charge(now time.Time, cost float64, m *Manager) {
 	if !f.counted && !f.closed {
 		f.counted = true
 		f.users++
+		f.started.Store(true)
 	}
-	f.chargedAt, f.usedAt, f.lastCost = now, now, cost
+	f.chargedAt, f.usedAt = now, now
+	f.lastCost.Store(int64(cost))
 	f.unsampled += cost
+	if f.resource == Mutations {
+		return
+	}
 	if f.resource == RequestTime {
 		// Its waits are capped, so unbounded debt would never be paid off.
 		cost = min(cost, f.perSecond*(m.span+m.window).Seconds())
 		if f.scheduler.Delay(now, &f.place) > m.window {
+			f.owes.Store(true)
 			return
 		}
 	}
 	f.scheduler.Charge(now, &f.place, cost)
+	if f.scheduler.Delay(now, &f.place) > 0 {
+		f.owes.Store(true)
+	}
 }
 
 func (f *flow) close() {
@@ -155,9 +172,9 @@ func (f *flow) delay(now time.Time, m *Manager) (wait, tell time.Duration) {
 	if f.resource == RequestTime && wait > 0 {
 		wait = max(0, min(wait, m.window, m.window-now.Sub(f.chargedAt)))
 	}
-	if tell = wait; f.pace != nil && wait > time.Second {
-		// The share may rise, and a client would sit out the old estimate.
-		tell = max(time.Second, wait/2, time.Duration(min(wait.Seconds(), f.lastCost/f.perSecond)*float64(time.Second)))
+	if tell = wait; f.pace != nil && wait > time.Second && f.lastCost.Load() < f.large.Load() {
+		// The share may rise, and a client would sit out the old estimate. The wait after a large request allows for that already.
+		tell = max(time.Second, wait/2)
 	}
 	if f.until.After(now) {
 		wait, tell = f.until.Sub(now), f.until.Sub(now)
@@ -165,5 +182,6 @@ func (f *flow) delay(now time.Time, m *Manager) (wait, tell time.Duration) {
 	if wait > 0 && f.chargedAt.After(f.throttledAt) {
 		f.throttledAt, f.lastThrottle = f.chargedAt, wait
 	}
+	f.owes.Store(wait > 0)
 	return wait, tell
 }

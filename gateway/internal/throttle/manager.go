@@ -127,6 +127,7 @@ type Manager struct {
 	paced map[*limiter]struct{}
 	// grants is the allocator's last answer; unallocated means that a report has brought no grants since.
 	grants      map[uint64]*controllerv1.QuotaGrant
+	grantedAt   time.Time
 	unallocated bool
 	logs        ratelimit.Bucket
 }
@@ -159,7 +160,7 @@ func (m *Manager) Run(ctx context.Context) {
 }
 
 // limitsOf returns all limits that apply to a client.
-func (m *Manager) limitsOf(image metadata.Reader, who Identity) (limits []Limit) {
+func (m *Manager) limitsOf(image metadata.Reader, who Identity, nearlyFullRate int64) (limits []Limit) {
 	for i, key := range clientQuotas {
 		if match, ok := clientquota.Resolve(image.ClientQuota, key, who.User, who.ClientID); ok {
 			limits = append(limits, Limit{
@@ -168,7 +169,7 @@ func (m *Manager) limitsOf(image metadata.Reader, who Identity) (limits []Limit)
 			})
 		}
 	}
-	return append(limits, tenantLimits(image.Tenants().Get(who.Tenant))...)
+	return append(limits, tenantLimits(image.Tenants().Get(who.Tenant), nearlyFullRate)...)
 }
 
 // attach adds a connection to a limit.
@@ -181,7 +182,7 @@ func (m *Manager) attach(now time.Time, limit Limit) *flow {
 		m.limiters[limit.Key] = l
 		if l.pace != nil {
 			m.paced[l] = struct{}{}
-			m.applyGrant(now, l, m.liveGateways())
+			m.applyGrant(l, m.liveGateways())
 		}
 	}
 	l.connections.Add(1)

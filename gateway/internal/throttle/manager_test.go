@@ -69,6 +69,7 @@ func TestLimitsHoldWithoutTheAllocator(t *testing.T) {
 			return &controllerv1.ReportQuotasResponse{Grants: []*controllerv1.QuotaGrant{{Id: id, Share: 0.2, SteadyShare: 0.25}}}, err
 		}
 		m.report(t.Context())
+		*now = now.Add(time.Second)
 	}
 	for user, want := range map[string]time.Duration{"moved": 40 * time.Second, "new": 20 * time.Second} {
 		a := m.Bind(nil, Identity{User: user})

@@ -1,6 +1,7 @@
 package throttle
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -31,21 +32,22 @@ func (m *Manager) report(ctx context.Context) {
 		if !m.unallocated {
 			m.deps.Logger.Warn("cannot report quota usage to the active controller; keeping the last shares", "error", err)
 		}
-	} else if !resp.GetLearning() {
-		m.grants = make(map[uint64]*controllerv1.QuotaGrant, len(resp.GetGrants()))
-		for _, g := range resp.GetGrants() {
-			m.grants[g.GetId()] = g
-		}
 	}
-	m.unallocated = err != nil || resp.GetLearning()
-	now, gateways := m.deps.Now(), m.liveGateways()
+	if m.unallocated = err != nil || resp.GetLearning(); m.unallocated {
+		return
+	}
+	m.grants, m.grantedAt = make(map[uint64]*controllerv1.QuotaGrant, len(resp.GetGrants())), m.deps.Now()
+	for _, g := range resp.GetGrants() {
+		m.grants[g.GetId()] = g
+	}
+	gateways := m.liveGateways()
 	for l := range m.paced {
-		m.applyGrant(now, l, gateways)
+		m.applyGrant(l, gateways)
 	}
 }
 
 func (m *Manager) usage(now time.Time) *controllerv1.ReportQuotasRequest {
-	req := &controllerv1.ReportQuotasRequest{GatewayId: m.gatewayID}
+	req := &controllerv1.ReportQuotasRequest{GatewayId: m.gatewayID, UptimeMs: now.Sub(m.history.began).Milliseconds()}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for l := range m.paced {
@@ -56,6 +58,7 @@ func (m *Manager) usage(now time.Time) *controllerv1.ReportQuotasRequest {
 			req.Usage = append(req.Usage, &controllerv1.QuotaUsage{
 				Id: l.id, Total: u.Total, Recent: float32(u.Recent), Unpaid: float32(u.Unpaid),
 				Active: u.Active, Saturated: u.Saturated, Rate: float32(u.Rate), UnsaturatedRate: float32(u.UnsaturatedRate),
+				TurnRate: float32(u.TurnRate), Owed: float32(u.Owed), Next: float32(u.Next), NextDueSeconds: float32(u.NextDue),
 			})
 		}
 	}
@@ -63,19 +66,18 @@ func (m *Manager) usage(now time.Time) *controllerv1.ReportQuotasRequest {
 }
 
 // applyGrant needs m.mu.
-func (m *Manager) applyGrant(now time.Time, l *limiter, gateways int) {
+func (m *Manager) applyGrant(l *limiter, gateways int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	g := m.grants[l.id]
 	if l.share, l.clusterLoad = 1, float64(g.GetRate()); g.GetShare() > 0 {
 		l.share = float64(g.GetShare())
-		if m.unallocated && g.GetSteadyShare() > 0 {
-			l.share = float64(g.GetSteadyShare())
-		}
 	}
-	l.pace.SetShare(now, l.share)
+	l.pace.SetShare(m.grantedAt, l.share, cmp.Or(float64(g.GetSteadyShare()), l.share))
 	if g == nil {
-		l.pace.SplitEvenly(now, gateways)
+		l.pace.SplitEvenly(m.grantedAt, gateways)
+	} else if g.Backlog != nil {
+		l.pace.Schedule(m.grantedAt, float64(g.GetBacklog()))
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // tenantLimits returns the rate limits of a tenant, which may be nil.
-func tenantLimits(t *tenant.Tenant) (limits []Limit) {
+func tenantLimits(t *tenant.Tenant, nearlyFullRate int64) (limits []Limit) {
 	if t == nil {
 		return nil
 	}
@@ -22,6 +22,7 @@ func tenantLimits(t *tenant.Tenant) (limits []Limit) {
 	add("fetch.byte.rate", Fetched, t.Limits.FetchByteRate)
 	add("cold.read.byte.rate", ColdRead, t.Limits.ColdReadByteRate)
 	add("request.rate", Requests, t.Limits.RequestRate)
+	add("nearly.full.byte.rate", Produced, nearlyFullRate)
 	return limits
 }
 
@@ -41,24 +42,6 @@ func (a *Account) bill(r Resource, amount int64) {
 	case r == Requests:
 		a.tally.Requests.Add(amount)
 	}
-}
-
-// Enqueue returns what a request must wait for before it runs. A connection's first use of a tenant's limit queues behind the
-// others, or a client could exceed the limit by reconnecting whenever it is muted.
-func (a *Account) Enqueue(now time.Time, produce bool) (queued Set) {
-	for _, f := range a.all() {
-		if used := f.resource == Requests || produce && f.resource == Produced; !used || f.key.Tenant == "" {
-			continue
-		}
-		f.mu.Lock()
-		first := f.chargedAt.IsZero()
-		f.mu.Unlock()
-		if first {
-			f.charge(now, 0, a.m)
-			queued |= 1 << f.resource
-		}
-	}
-	return queued
 }
 
 // AwaitColdRead is AwaitFetch for the remote tier.

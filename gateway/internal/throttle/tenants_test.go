@@ -3,6 +3,7 @@ package throttle
 import (
 	"math"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/metarecord"
@@ -23,19 +24,28 @@ func tenantWith(t *testing.T, key string) (connect func() *Account, now *time.Ti
 	return func() *Account { return m.Bind(nil, Identity{Tenant: prefix}) }, now
 }
 
-func TestReconnectingStaysWithinTenantLimits(t *testing.T) {
-	for key, resource := range map[string]Resource{"produce.byte.rate": Produced, "request.rate": Requests} {
-		connect, now := tenantWith(t, key)
-		began := *now
-		for range 1000 {
-			a := connect()
-			*now = now.Add(a.ThrottleTime(*now, a.Enqueue(*now, true)))
-			a.Charge(*now, resource, 100)
-			a.Close()
-		}
-		if got := 100_000 / now.Sub(began).Seconds(); got < 1000 || got > 1110 {
-			t.Errorf("%s: got %.0f a second, want 1000 to 1110", key, got)
-		}
+func TestReconnectingStaysWithinLimits(t *testing.T) {
+	for _, limit := range []string{"produce.byte.rate", "request.rate", "broker", "cluster"} {
+		synctest.Test(t, func(t *testing.T) {
+			m, _, _ := newManager(limit)
+			connect, want := func() *Account { return m.Bind(nil, Identity{User: "u"}) }, 1000.0
+			if limit == "cluster" {
+				want /= 2 // There are two gateways and no allocator.
+			} else if limit != "broker" {
+				connect, _ = tenantWith(t, limit)
+			}
+			began, sent := time.Unix(1e9, 0), 0.0
+			<-time.After(time.Until(began))
+			for connect().m.deps.Now = time.Now; time.Since(began) < 30*time.Second && sent < 60_000; sent++ {
+				a := connect().AwaitTurn(t.Context(), Arrival{ProduceBytes: 1})
+				a.Charge(time.Now(), Produced, 1)
+				a.Charge(time.Now(), Requests, 1)
+				a.Close()
+			}
+			if got := sent / time.Since(began).Seconds(); math.Abs(got/want-1) > 0.05 {
+				t.Errorf("%s: got %.0f a second, want %v", limit, got, want)
+			}
+		})
 	}
 }
 

@@ -173,7 +173,9 @@ type EnvelopeReply struct {
 	More [][]byte `protobuf:"bytes,3,rep,name=more,proto3" json:"more,omitempty"`
 	// A CreateTopics request (key, version and body) that the sender should run on the client's behalf: the missing internal
 	// topics of a streams group.
-	CreateTopics  *Envelope `protobuf:"bytes,4,opt,name=create_topics,json=createTopics,proto3" json:"create_topics,omitempty"`
+	CreateTopics *Envelope `protobuf:"bytes,4,opt,name=create_topics,json=createTopics,proto3" json:"create_topics,omitempty"`
+	// The partitions charged to the client's controller_mutation_rate.
+	Mutations     int64 `protobuf:"varint,5,opt,name=mutations,proto3" json:"mutations,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -234,6 +236,13 @@ func (x *EnvelopeReply) GetCreateTopics() *Envelope {
 		return x.CreateTopics
 	}
 	return nil
+}
+
+func (x *EnvelopeReply) GetMutations() int64 {
+	if x != nil {
+		return x.Mutations
+	}
+	return 0
 }
 
 // The Kafka error behind a gRPC status, carried in its details.
@@ -320,12 +329,13 @@ const file_common_v1_common_proto_rawDesc = "" +
 	" \x03(\fR\x04moreB\f\n" +
 	"\n" +
 	"_client_idB\x12\n" +
-	"\x10_allow_if_no_acl\"\xa3\x01\n" +
+	"\x10_allow_if_no_acl\"\xc1\x01\n" +
 	"\rEnvelopeReply\x12\x12\n" +
 	"\x04body\x18\x01 \x01(\fR\x04body\x12'\n" +
 	"\x0fmetadata_offset\x18\x02 \x01(\x03R\x0emetadataOffset\x12\x12\n" +
 	"\x04more\x18\x03 \x03(\fR\x04more\x12A\n" +
-	"\rcreate_topics\x18\x04 \x01(\v2\x1c.chancery.common.v1.EnvelopeR\fcreateTopics\"]\n" +
+	"\rcreate_topics\x18\x04 \x01(\v2\x1c.chancery.common.v1.EnvelopeR\fcreateTopics\x12\x1c\n" +
+	"\tmutations\x18\x05 \x01(\x03R\tmutations\"]\n" +
 	"\n" +
 	"KafkaError\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\x05R\x04code\x12\x18\n" +

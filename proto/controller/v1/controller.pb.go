@@ -1624,7 +1624,9 @@ type ReportQuotasRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	GatewayId int32                  `protobuf:"varint,1,opt,name=gateway_id,json=gatewayId,proto3" json:"gateway_id,omitempty"`
 	// The limits with recent traffic at this gateway.
-	Usage         []*QuotaUsage `protobuf:"bytes,2,rep,name=usage,proto3" json:"usage,omitempty"`
+	Usage []*QuotaUsage `protobuf:"bytes,2,rep,name=usage,proto3" json:"usage,omitempty"`
+	// The gateway's monotonic clock, by which a delayed report is recognized.
+	UptimeMs      int64 `protobuf:"varint,3,opt,name=uptime_ms,json=uptimeMs,proto3" json:"uptime_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1673,6 +1675,13 @@ func (x *ReportQuotasRequest) GetUsage() []*QuotaUsage {
 	return nil
 }
 
+func (x *ReportQuotasRequest) GetUptimeMs() int64 {
+	if x != nil {
+		return x.UptimeMs
+	}
+	return 0
+}
+
 // Amounts are in seconds' worth of the limit, rates in multiples of it.
 type QuotaUsage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1688,8 +1697,14 @@ type QuotaUsage struct {
 	Saturated       uint32  `protobuf:"varint,6,opt,name=saturated,proto3" json:"saturated,omitempty"`
 	Rate            float32 `protobuf:"fixed32,7,opt,name=rate,proto3" json:"rate,omitempty"`
 	UnsaturatedRate float32 `protobuf:"fixed32,8,opt,name=unsaturated_rate,json=unsaturatedRate,proto3" json:"unsaturated_rate,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The part of rate from requests that take turns, and what the limit has not yet paid off of those.
+	TurnRate float32 `protobuf:"fixed32,9,opt,name=turn_rate,json=turnRate,proto3" json:"turn_rate,omitempty"`
+	Owed     float32 `protobuf:"fixed32,10,opt,name=owed,proto3" json:"owed,omitempty"`
+	// The size of the first request that waits for its turn, and when it is due.
+	Next           float32 `protobuf:"fixed32,11,opt,name=next,proto3" json:"next,omitempty"`
+	NextDueSeconds float32 `protobuf:"fixed32,12,opt,name=next_due_seconds,json=nextDueSeconds,proto3" json:"next_due_seconds,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *QuotaUsage) Reset() {
@@ -1778,11 +1793,39 @@ func (x *QuotaUsage) GetUnsaturatedRate() float32 {
 	return 0
 }
 
+func (x *QuotaUsage) GetTurnRate() float32 {
+	if x != nil {
+		return x.TurnRate
+	}
+	return 0
+}
+
+func (x *QuotaUsage) GetOwed() float32 {
+	if x != nil {
+		return x.Owed
+	}
+	return 0
+}
+
+func (x *QuotaUsage) GetNext() float32 {
+	if x != nil {
+		return x.Next
+	}
+	return 0
+}
+
+func (x *QuotaUsage) GetNextDueSeconds() float32 {
+	if x != nil {
+		return x.NextDueSeconds
+	}
+	return 0
+}
+
 type ReportQuotasResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The controller has not heard from all gateways yet; the previous grants stay.
 	Learning bool `protobuf:"varint,1,opt,name=learning,proto3" json:"learning,omitempty"`
-	// The reported limits, and all others with a share below 1.
+	// The reported limits, and all others that are used up.
 	Grants        []*QuotaGrant `protobuf:"bytes,2,rep,name=grants,proto3" json:"grants,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1840,7 +1883,9 @@ type QuotaGrant struct {
 	// The usage at all gateways, as a multiple of the limit.
 	Rate float32 `protobuf:"fixed32,3,opt,name=rate,proto3" json:"rate,omitempty"`
 	// The recent mean of share, to use while there are no new grants.
-	SteadyShare   float32 `protobuf:"fixed32,4,opt,name=steady_share,json=steadyShare,proto3" json:"steady_share,omitempty"`
+	SteadyShare float32 `protobuf:"fixed32,4,opt,name=steady_share,json=steadyShare,proto3" json:"steady_share,omitempty"`
+	// What must be paid off before this gateway's next turn; negative for credit. Unset by controllers that assign no turns.
+	Backlog       *float32 `protobuf:"fixed32,5,opt,name=backlog,proto3,oneof" json:"backlog,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1899,6 +1944,13 @@ func (x *QuotaGrant) GetRate() float32 {
 func (x *QuotaGrant) GetSteadyShare() float32 {
 	if x != nil {
 		return x.SteadyShare
+	}
+	return 0
+}
+
+func (x *QuotaGrant) GetBacklog() float32 {
+	if x != nil && x.Backlog != nil {
+		return *x.Backlog
 	}
 	return 0
 }
@@ -2027,11 +2079,12 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12:\n" +
 	"\x05value\x18\x02 \x01(\v2$.chancery.controller.v1.TenantLevelsR\x05value:\x028\x01\"\x14\n" +
 	"\x12RaiseEpochsRequest\"\x15\n" +
-	"\x13RaiseEpochsResponse\"n\n" +
+	"\x13RaiseEpochsResponse\"\x8b\x01\n" +
 	"\x13ReportQuotasRequest\x12\x1d\n" +
 	"\n" +
 	"gateway_id\x18\x01 \x01(\x05R\tgatewayId\x128\n" +
-	"\x05usage\x18\x02 \x03(\v2\".chancery.controller.v1.QuotaUsageR\x05usage\"\xd7\x01\n" +
+	"\x05usage\x18\x02 \x03(\v2\".chancery.controller.v1.QuotaUsageR\x05usage\x12\x1b\n" +
+	"\tuptime_ms\x18\x03 \x01(\x03R\buptimeMs\"\xc6\x02\n" +
 	"\n" +
 	"QuotaUsage\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x14\n" +
@@ -2041,16 +2094,24 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\x06active\x18\x05 \x01(\rR\x06active\x12\x1c\n" +
 	"\tsaturated\x18\x06 \x01(\rR\tsaturated\x12\x12\n" +
 	"\x04rate\x18\a \x01(\x02R\x04rate\x12)\n" +
-	"\x10unsaturated_rate\x18\b \x01(\x02R\x0funsaturatedRate\"n\n" +
+	"\x10unsaturated_rate\x18\b \x01(\x02R\x0funsaturatedRate\x12\x1b\n" +
+	"\tturn_rate\x18\t \x01(\x02R\bturnRate\x12\x12\n" +
+	"\x04owed\x18\n" +
+	" \x01(\x02R\x04owed\x12\x12\n" +
+	"\x04next\x18\v \x01(\x02R\x04next\x12(\n" +
+	"\x10next_due_seconds\x18\f \x01(\x02R\x0enextDueSeconds\"n\n" +
 	"\x14ReportQuotasResponse\x12\x1a\n" +
 	"\blearning\x18\x01 \x01(\bR\blearning\x12:\n" +
-	"\x06grants\x18\x02 \x03(\v2\".chancery.controller.v1.QuotaGrantR\x06grants\"i\n" +
+	"\x06grants\x18\x02 \x03(\v2\".chancery.controller.v1.QuotaGrantR\x06grants\"\x94\x01\n" +
 	"\n" +
 	"QuotaGrant\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x14\n" +
 	"\x05share\x18\x02 \x01(\x02R\x05share\x12\x12\n" +
 	"\x04rate\x18\x03 \x01(\x02R\x04rate\x12!\n" +
-	"\fsteady_share\x18\x04 \x01(\x02R\vsteadyShare*\xb4\x01\n" +
+	"\fsteady_share\x18\x04 \x01(\x02R\vsteadyShare\x12\x1d\n" +
+	"\abacklog\x18\x05 \x01(\x02H\x00R\abacklog\x88\x01\x01B\n" +
+	"\n" +
+	"\b_backlog*\xb4\x01\n" +
 	"\vServiceKind\x12\x1c\n" +
 	"\x18SERVICE_KIND_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14SERVICE_KIND_GATEWAY\x10\x01\x12\x1c\n" +
@@ -2177,6 +2238,7 @@ func file_controller_v1_controller_proto_init() {
 		(*FollowMetadataResponse_Batch)(nil),
 		(*FollowMetadataResponse_Heartbeat)(nil),
 	}
+	file_controller_v1_controller_proto_msgTypes[26].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -12,10 +12,14 @@ const (
 	silenceTime = 1500 * time.Millisecond
 	// retentionTime is how long silent processes and unused limits are remembered.
 	retentionTime = 5 * time.Second
+	// maxClockDrift is how far two clocks may drift apart between reports.
+	maxClockDrift = time.Millisecond
 
 	// Deviations from the limit are made up for over repaySeconds, by at most maxCorrection of the limit.
-	repaySeconds  = 2.0
+	repaySeconds  = 0.5
 	maxCorrection = 0.3
+	// meanSeconds is the time constant of SteadyShare and Rate.
+	meanSeconds = 2.0
 	// The balance is bounded, in seconds' worth of the limit.
 	maxCredit, maxDebt = 0.2, 5.0
 )
@@ -24,6 +28,8 @@ const (
 type Usage struct {
 	// ID identifies the limit.
 	ID uint64
+	// Uptime is the sender's clock, by which a report that was delayed is recognized; 0 if unknown.
+	Uptime time.Duration
 	// Total is cumulative, so a lost report loses nothing. Recent is its growth since the last report.
 	Total, Recent float64
 	// Unpaid is the part of Total for which flows are still waiting.
@@ -32,6 +38,10 @@ type Usage struct {
 	Active, Saturated uint32
 	// Rate is that of all flows.
 	Rate, UnsaturatedRate float64
+	// TurnRate is the part of Rate that comes from requests that take turns, Owed what the limit has not yet paid off of those.
+	TurnRate, Owed float64
+	// Next is the size of the first request that waits for its turn, or 0. It is due in NextDue seconds.
+	Next, NextDue float64
 }
 
 // Grant is the Allocator's decision on one limit.
@@ -43,6 +53,8 @@ type Grant struct {
 	SteadyShare float64
 	// Rate is the smoothed usage of all processes, as a multiple of the limit.
 	Rate float64
+	// Backlog is what must be paid off before the process's next turn; negative for credit.
+	Backlog float64
 }
 
 // Allocator computes max-min fair shares from the reports of all Paces. All its state is rebuilt from reports. The zero value is
@@ -58,17 +70,23 @@ type allocation struct {
 	began   time.Time
 	// balance is the time that has passed up to asOf, less the reported usage.
 	balance float64
-	asOf    time.Time
+	// estimate is the balance less what has probably been used since the reports.
+	estimate float64
+	asOf     time.Time
 }
 
 type report struct {
 	Usage
 	process int32
-	at      time.Time
+	// The report arrived at at, after lag on its way.
+	at  time.Time
+	lag time.Duration
+	// imminent means that Next will run before the process hears from the Allocator again.
+	imminent bool
 }
 
-// Report takes a process's usage. It returns the grants for those limits and for every other with a share below 1, so that flows
-// can move to this process while the Allocator is unreachable. While it is learning, the caller must use its last SteadyShare.
+// Report takes a process's usage. It returns the grants for those limits and for every other that is used up, so that flows
+// can move to this process while the Allocator is unreachable. While it is learning, the last grants stay.
 func (a *Allocator) Report(now time.Time, process int32, usage []Usage) (grants []Grant, learning bool) {
 	if now.Sub(a.lastReport) > silenceTime {
 		a.limits, a.began = map[uint64]*allocation{}, now
@@ -81,7 +99,7 @@ func (a *Allocator) Report(now time.Time, process int32, usage []Usage) (grants 
 			l = &allocation{Grant: Grant{ID: u.ID, Share: 1}, began: now, balance: maxCredit, asOf: now.Add(-ReportInterval / 2)}
 			a.limits[u.ID] = l
 		}
-		l.record(report{u, process, now})
+		l.record(report{Usage: u, process: process, at: now})
 		l.allocate(now, now.Sub(a.began) < 2*ReportInterval)
 	}
 	if learning {
@@ -93,11 +111,41 @@ func (a *Allocator) Report(now time.Time, process int32, usage []Usage) (grants 
 			delete(a.limits, id)
 		case now.Sub(l.began) < ReportInterval:
 			// Other processes may have started too, and not reported yet.
-		case l.Share < 1 || l.asOf.Equal(now):
+		case l.Share < 1 || l.estimate < 0 || l.asOf.Equal(now):
+			l.Backlog = l.backlog(now, process)
 			grants = append(grants, l.Grant)
 		}
 	}
 	return grants, false
+}
+
+// Forget drops the flows of a process that has died, without waiting for its silence.
+func (a *Allocator) Forget(process int32) {
+	for _, l := range a.limits {
+		for i, r := range l.reports {
+			if r.process == process {
+				l.reports[i].Usage = Usage{ID: r.ID, Total: r.Total}
+			}
+		}
+	}
+}
+
+// backlog returns the debt, plus the requests of other processes whose turn comes first.
+func (l *allocation) backlog(now time.Time, process int32) float64 {
+	own := &report{at: now}
+	if last := &l.reports[len(l.reports)-1]; last.process == process && last.at.Equal(now) {
+		own = last
+	}
+	backlog := -min(l.estimate+now.Sub(l.asOf).Seconds(), max(l.estimate, 0))
+	for i := range l.reports {
+		r := &l.reports[i]
+		age := now.Sub(r.at)
+		if r.process != process && age < 2*grantLifetime && (r.imminent || r.NextDue-age.Seconds() < own.NextDue) {
+			backlog += r.Next
+		}
+	}
+	own.imminent = backlog < grantLifetime.Seconds()
+	return backlog
 }
 
 func (l *allocation) record(r report) {
@@ -105,6 +153,9 @@ func (l *allocation) record(r report) {
 	l.reports = slices.DeleteFunc(l.reports, func(old report) bool {
 		if old.process == r.process && r.Total >= old.Total { // otherwise the process has restarted
 			used = r.Total - old.Total
+			if old.Uptime > 0 && r.Uptime > old.Uptime {
+				r.lag = max(0, old.lag+r.at.Sub(old.at)-(r.Uptime-old.Uptime)-maxClockDrift)
+			}
 		}
 		return old.process == r.process || r.at.Sub(old.at) > retentionTime
 	})
@@ -114,7 +165,7 @@ func (l *allocation) record(r report) {
 
 // allocate sets the share. Incomplete means that some processes cannot have reported yet.
 func (l *allocation) allocate(now time.Time, incomplete bool) {
-	var active, saturated, rate, unsaturatedRate, unpaid, unreported float64
+	var active, saturated, rate, unsaturatedRate, unpaid, unreported, owed, unknown, allowance float64
 	for i := range l.reports {
 		r := &l.reports[i]
 		if age := now.Sub(r.at); age <= silenceTime {
@@ -123,26 +174,32 @@ func (l *allocation) allocate(now time.Time, incomplete bool) {
 			rate += r.Rate
 			unsaturatedRate += r.UnsaturatedRate
 			unpaid += r.Unpaid
-			unreported += r.Rate * age.Seconds()
+			unreported += (r.Rate - r.TurnRate) * (age + r.lag).Seconds()
+			owed += max(0, r.Owed-age.Seconds())
+			if r.Next > 0 && r.Next < LargeSeconds {
+				allowance = slackSeconds + ReportInterval.Seconds()/2 // The queue runs up this debt; the other flows must not pay for it.
+			}
+		} else {
+			unknown += (r.Rate - r.TurnRate) * (silenceTime + r.lag).Seconds()
 		}
 	}
 	elapsed := now.Sub(l.asOf).Seconds()
-	// Large requests swing the balance; clipping those swings would bias the total.
-	credit := maxCredit + min(unpaid, 1)
+	// Large requests and silent processes swing the balance; clipping those swings would bias the total.
+	credit := maxCredit + min(unpaid, 1) + unknown
 	if l.Share < 1 {
 		credit += maxCredit
 	}
-	balance := min(max(l.balance+elapsed-unreported, -maxDebt-min(unpaid, maxDebt)), credit)
+	balance := min(max(l.balance+elapsed-unreported, -maxDebt-unpaid), credit)
 	if incomplete {
-		balance = 0
+		balance = -owed
 	}
-	l.balance, l.asOf = balance+unreported, now
-	l.Rate += (rate - l.Rate) * min(1, elapsed/repaySeconds)
+	l.balance, l.estimate, l.asOf = balance+unreported, balance, now
+	l.Rate += (rate - l.Rate) * min(1, elapsed/meanSeconds)
 
-	if balance < 0 && unpaid > 1 {
-		balance = min(0, balance+unpaid-1) // Flows already wait for their large requests; do not make them pay twice.
+	if balance < 0 {
+		balance = min(0, balance+max(unpaid-1, owed, allowance)) // Flows already wait for their large requests; do not make them pay twice.
 	}
-	target := 1 + min(max(balance/(repaySeconds+unpaid), -maxCorrection), maxCorrection)
+	target := 1 + min(max(balance/(repaySeconds+2*unpaid), -maxCorrection), maxCorrection)
 	switch even := target / max(1, active); {
 	case saturated > 0:
 		l.Share = max(even, (target-unsaturatedRate)/saturated)
@@ -156,5 +213,5 @@ func (l *allocation) allocate(now time.Time, incomplete bool) {
 		l.SteadyShare = l.Share
 	}
 	// A harmonic mean, because the noise is in the divisor.
-	l.SteadyShare /= 1 + (l.SteadyShare/l.Share-1)*min(1, elapsed/repaySeconds)
+	l.SteadyShare /= 1 + (l.SteadyShare/l.Share-1)*min(1, elapsed/meanSeconds)
 }

@@ -2,8 +2,10 @@ package ratelimit
 
 import (
 	"cmp"
+	"flag"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 )
@@ -13,6 +15,8 @@ const (
 	simEvent  = 30 * time.Second
 	simEnd    = 90 * time.Second
 	simSample = 100 * time.Millisecond
+	// hugeRequest is 1 MB under 1 MiB/s.
+	hugeRequest = 0.954
 )
 
 // scenario describes clients under a limit of 1 per second. Zero fields mean 60 clients that want twice the limit in requests of
@@ -25,9 +29,11 @@ type scenario struct {
 	place, move func(client, gateways int) int
 	// bursts has clients pause for 2 s out of 4; lossy drops 5 % of the messages and delays 20 % by up to a second.
 	bursts, lossy bool
+	// The first clients differ from the rest: so many reconnect for each request, or send huge ones.
+	reconnecting, huge int
 	// At simEvent: the clients start, gateway 0 dies, the allocator is lost for a time.
-	start, kill bool
-	outage      time.Duration
+	start, kill, silently bool
+	outage                time.Duration
 
 	window    time.Duration
 	tolerance float64
@@ -39,14 +45,36 @@ type simClient struct {
 	demand, sent  float64
 	phase         time.Duration
 	wants, wakeAt time.Duration
-	muted         bool
+	size          float64
+	queuedAt      time.Duration
+
+	muted, queued, started bool
+}
+
+func (c *simClient) reconnect() {
+	c.flow, c.muted, c.queued, c.started = new(Flow), false, false, false
+}
+
+// mayRun reports whether the client's request needs no turn, or has got it.
+func (c *simClient) mayRun(now time.Time, t time.Duration, pace *Pace) bool {
+	if !c.queued && (!c.started || c.size >= LargeSeconds) {
+		pace.Enqueue(now, c.flow, c.size)
+		c.queued, c.started, c.queuedAt, c.wakeAt = true, true, t, t
+	}
+	if c.queued && t >= c.wakeAt {
+		if t-c.queuedAt >= MaxTurnWait {
+			pace.Admit(now, c.flow)
+		}
+		delay := pace.Turn(now, c.flow)
+		c.queued, c.wakeAt = delay > 0, t+min(delay, ReportInterval)
+	}
+	return !c.queued
 }
 
 type simGateway struct {
 	pace              *Pace
 	reportAt, arrival time.Duration
 	usage             []Usage
-	grant             Grant
 	inFlight          bool
 }
 
@@ -54,15 +82,17 @@ type simGateway struct {
 func (s scenario) run(seed uint64) (samples []float64, clients []simClient) {
 	random, epoch := rand.New(rand.NewPCG(seed, 1)), time.Unix(1e9, 0)
 	upTo := func(d time.Duration) time.Duration { return time.Duration(random.Int64N(int64(d))) }
-	free := Grant{Share: 1, SteadyShare: 1}
 	gateways := make([]simGateway, s.gateways)
 	for i := range gateways {
-		gateways[i] = simGateway{grant: free, pace: NewPace(epoch, 1), reportAt: upTo(ReportInterval)}
+		gateways[i] = simGateway{pace: NewPace(epoch, 1), reportAt: upTo(ReportInterval)}
 	}
 	clients = make([]simClient, cmp.Or(s.clients, 60))
 	var weights, total float64
 	for i := range clients {
 		clients[i] = simClient{flow: new(Flow), gateway: s.place(i, s.gateways), demand: math.Exp(random.NormFloat64()), phase: upTo(4 * time.Second)}
+		if clients[i].size = cmp.Or(s.size, 0.0064); i < s.huge {
+			clients[i].size = hugeRequest
+		}
 		weights += clients[i].demand
 	}
 	for i := range clients {
@@ -71,7 +101,7 @@ func (s scenario) run(seed uint64) (samples []float64, clients []simClient) {
 			clients[i].wants = simEvent
 		}
 	}
-	allocator, size := new(Allocator), cmp.Or(s.size, 0.0064)
+	allocator := new(Allocator)
 	for t := time.Duration(0); t <= simEnd; t += simStep {
 		now := epoch.Add(t)
 		if t%simSample == 0 {
@@ -80,19 +110,26 @@ func (s scenario) run(seed uint64) (samples []float64, clients []simClient) {
 		for i := range clients {
 			c := &clients[i]
 			if t == simEvent && s.move != nil && s.move(i, s.gateways) != c.gateway {
-				c.gateway, c.flow, c.muted = s.move(i, s.gateways), new(Flow), false
+				c.gateway = s.move(i, s.gateways)
+				c.reconnect()
 			}
 			pace := gateways[c.gateway].pace
-			if !c.muted && t >= c.wants && (!s.bursts || (t+c.phase)%(4*time.Second) < 2*time.Second) {
+			if !c.muted && t >= c.wants && (!s.bursts || (t+c.phase)%(4*time.Second) < 2*time.Second) && c.mayRun(now, t, pace) {
+				size := c.size
 				pace.Charge(now, c.flow, size)
 				total, c.sent = total+size, c.sent+size
 				c.wants = max(c.wants, t-100*time.Millisecond) + delayOf(size/c.demand*(0.5+random.Float64()))
-				c.muted, c.wakeAt = true, t
+				if c.muted, c.wakeAt = true, t; i < s.reconnecting {
+					c.reconnect()
+				}
 			}
 			if c.muted && t >= c.wakeAt {
 				delay := pace.Delay(now, c.flow)
 				c.muted, c.wakeAt = delay > 0, t+min(delay, ReportInterval)
 			}
+		}
+		if t == simEvent && s.kill && !s.silently {
+			allocator.Forget(0)
 		}
 		if t == simEvent && s.outage > 0 {
 			allocator = new(Allocator)
@@ -103,6 +140,7 @@ func (s scenario) run(seed uint64) (samples []float64, clients []simClient) {
 			case !g.inFlight && t >= g.reportAt:
 				g.usage, g.inFlight, g.reportAt, g.arrival = nil, true, t+ReportInterval, t+upTo(3*time.Millisecond)
 				if u, ok := g.pace.Report(now); ok {
+					u.Uptime = t
 					g.usage = []Usage{u}
 				}
 				if s.lossy && random.Float64() < 0.2 {
@@ -110,15 +148,14 @@ func (s scenario) run(seed uint64) (samples []float64, clients []simClient) {
 				}
 			case g.inFlight && t >= g.arrival:
 				g.inFlight = false
-				g.pace.SetShare(now, g.grant.SteadyShare)
 				if t >= simEvent && t < simEvent+s.outage || s.lossy && random.Float64() < 0.05 {
 					continue
 				}
-				if grants, learning := allocator.Report(now, int32(i), g.usage); !learning {
-					g.grant = append(grants, free)[0]
-					g.pace.SetShare(now, g.grant.Share)
-				}
-				if g.grant == free {
+				if grants, learning := allocator.Report(now, int32(i), g.usage); len(grants) > 0 {
+					g.pace.SetShare(now, grants[0].Share, grants[0].SteadyShare)
+					g.pace.Schedule(now, grants[0].Backlog)
+				} else if !learning {
+					g.pace.SetShare(now, 1, 1)
 					g.pace.SplitEvenly(now, s.gateways)
 				}
 			}
@@ -155,46 +192,92 @@ func TestClusterLimit(t *testing.T) {
 		{name: "all on one", gateways: 10, place: onFirst, tolerance: 0.03},
 		{name: "one client", gateways: 10, clients: 1, size: 0.07, place: onFirst, tolerance: 0.03},
 		{name: "bursts", gateways: 20, place: skewed, bursts: true, demand: 4, tolerance: 0.03},
-		{name: "lossy", gateways: 20, place: skewed, lossy: true, tolerance: 0.045},
+		{name: "lossy", gateways: 20, place: skewed, lossy: true, tolerance: 0.03},
 		{name: "all move", gateways: 10, place: onFirst, move: onSecond, tolerance: 0.06},
 		{name: "busiest dies", gateways: 5, place: skewed, move: offFirst, kill: true, tolerance: 0.06},
+		{name: "busiest freezes", gateways: 5, place: skewed, move: offFirst, kill: true, silently: true, tolerance: 0.06},
 		{name: "one joins", gateways: 2, place: onFirst, move: evenly, tolerance: 0.06},
 		{name: "all start", gateways: 10, place: evenly, start: true, demand: 3, tolerance: 0.06},
-		{name: "failover", gateways: 20, place: skewed, outage: time.Second, tolerance: 0.04},
+		{name: "failover", gateways: 20, place: skewed, outage: time.Second, tolerance: 0.03},
 		{name: "outage and move", gateways: 10, place: onFirst, move: offFirst, outage: time.Minute, tolerance: 0.06},
 		{name: "below the limit", gateways: 20, place: skewed, demand: 0.8, tolerance: 0.04},
 		{name: "greedy", gateways: 3, clients: 11, place: tenToOne, size: 0.016, demand: 100, start: true, tolerance: 0.06},
 		{name: "greedy, spread", gateways: 6, clients: 12, place: evenly, size: 0.016, demand: 100, start: true, tolerance: 0.06},
-		{name: "huge requests, spread", gateways: 3, clients: 12, place: evenly, size: 0.95, demand: 100, window: 30 * time.Second, tolerance: 0.09},
-		{name: "huge requests", gateways: 3, clients: 11, place: tenToOne, size: 0.95, demand: 100, window: 30 * time.Second, tolerance: 0.09},
 	} {
-		t.Run(s.name, func(t *testing.T) {
-			for seed := range uint64(5) {
-				samples, _ := s.run(seed)
-				from, rate := 20*time.Second+s.window/2, min(1, cmp.Or(s.demand, 1))
-				if s.start {
-					from = simEvent
-				}
-				worst := worstError(samples, rate, from, simEnd, cmp.Or(s.window, 10*time.Second))
-				settled := worstError(samples, rate, simEvent+4*time.Second, simEvent+10*time.Second, 2*time.Second)
-				t.Logf("seed %d: worst %+.1f %%, settled %+.1f %%", seed, 100*worst, 100*settled)
-				if math.Abs(worst) > s.tolerance {
-					t.Errorf("seed %d: the total is off by %.3f, want at most %v", seed, worst, s.tolerance)
-				}
-				if (s.start || s.move != nil) && math.Abs(settled) > 0.1 {
-					t.Errorf("seed %d: 4 s after the change the total is off by %.3f, want at most 0.1", seed, settled)
-				}
-			}
-		})
+		t.Run(s.name, s.check)
 	}
 }
 
+// TestSmallClusterLimit has a few greedy clients under 1 MiB/s, measured over every 30 s from their start.
+func TestSmallClusterLimit(t *testing.T) {
+	for _, s := range []scenario{
+		{name: "64 KB", size: 0.06},
+		{name: "128 KB", size: 0.12, place: evenly},
+		{name: "300 KB", size: 0.3},
+		{name: "1 MB", huge: 11},
+		{name: "1 MB, spread", huge: 11, place: evenly},
+		{name: "1 MB, alone", huge: 1, clients: 1},
+		{name: "1 MB, gateway dies", huge: 11, move: offFirst, kill: true},
+		{name: "1 MB, failover", huge: 11, outage: time.Second},
+		{name: "1 MB, outage", huge: 11, outage: time.Minute},
+		{name: "1 MB among 16 KB", huge: 3},
+		{name: "16 KB, gateway dies", move: offFirst, kill: true},
+		{name: "16 KB, failover", outage: time.Second},
+		{name: "reconnecting", reconnecting: 11, place: evenly},
+		{name: "reconnecting among others", reconnecting: 3, place: evenly},
+		{name: "reconnecting with 1 MB", reconnecting: 11, huge: 11, place: evenly},
+	} {
+		s.gateways, s.clients, s.size, s.demand = 3, cmp.Or(s.clients, 11), cmp.Or(s.size, 0.016), 1000
+		if s.window, s.tolerance = 30*time.Second, 0.05; s.place == nil {
+			s.place = tenToOne
+		}
+		t.Run(s.name, s.check)
+	}
+}
+
+var (
+	firstSeed = flag.Uint64("first-seed", 0, "the first seed of each simulation")
+	seeds     = flag.Uint64("seeds", 5, "the number of seeds")
+)
+
+func (s scenario) check(t *testing.T) {
+	from, rate := 20*time.Second, min(1, cmp.Or(s.demand, 1))
+	if s.start {
+		from = simEvent
+	} else if s.window > 0 {
+		from = 2 * time.Second
+	}
+	var all []float64
+	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
+		samples, _ := s.run(seed)
+		worst := worstError(samples, rate, from, simEnd, cmp.Or(s.window, 10*time.Second))
+		if all = append(all, 100*math.Abs(worst)); math.Abs(worst) > s.tolerance {
+			t.Errorf("seed %d: the total is off by %.3f, want at most %v", seed, worst, s.tolerance)
+		}
+		settled := worstError(samples, rate, simEvent+4*time.Second, simEvent+10*time.Second, 2*time.Second)
+		if s.huge == 0 && (s.start || s.move != nil) && math.Abs(settled) > 0.1 {
+			t.Errorf("seed %d: 4 s after the change the total is off by %.3f, want at most 0.1", seed, settled)
+		}
+	}
+	slices.Sort(all)
+	t.Logf("%s: off by %.1f %% in the median seed, %.1f %% in the worst", s.name, all[len(all)/2], slices.Max(all))
+}
+
 func TestClusterLimitIsFairAcrossGateways(t *testing.T) {
-	samples, clients := scenario{gateways: 3, clients: 11, place: tenToOne, demand: 1000}.run(1)
-	want := samples[len(samples)-1] / 11
-	for i, c := range clients {
-		if math.Abs(c.sent/want-1) > 0.1 {
-			t.Errorf("client %d on gateway %d sent %.2f, want %.2f", i, c.gateway, c.sent, want)
+	for _, s := range []scenario{
+		{name: "small", tolerance: 0.1},
+		{name: "huge", huge: 11, tolerance: 0.2},
+		{name: "300 KB", size: 0.3, tolerance: 0.25},
+		{name: "mixed", huge: 3, tolerance: 0.5},
+		{name: "some reconnect", reconnecting: 3, tolerance: 0.5},
+	} {
+		s.gateways, s.clients, s.place, s.demand = 3, 11, tenToOne, 1000
+		samples, clients := s.run(1)
+		want := samples[len(samples)-1] / 11
+		for i, c := range clients {
+			if math.Abs(c.sent/want-1) > s.tolerance {
+				t.Errorf("%s: client %d on gateway %d sent %.2f, want %.2f", s.name, i, c.gateway, c.sent, want)
+			}
 		}
 	}
 }

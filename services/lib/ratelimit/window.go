@@ -15,6 +15,8 @@ type Window struct {
 	asOf          time.Time
 	busySince     time.Time
 	delayed       bool
+	// last is the finish of the latest request, jumper that of the latest one to skip the queue.
+	last, jumper float64
 }
 
 func (w *Window) advance(now time.Time) {
@@ -41,15 +43,36 @@ func (w *Window) SetRate(now time.Time, perSecond float64) {
 // Charge records that a flow has used n.
 func (w *Window) Charge(now time.Time, f *Flow, n float64) {
 	w.advance(now)
-	w.charged += n
+	w.charged += n - f.prepaid
 	f.finish = w.charged - w.perSecond*max(0, w.Span-w.asOf.Sub(w.busySince)).Seconds()
 	w.delayed = w.delayed || f.finish > w.paid
+	w.last, f.prepaid = f.finish, 0
 }
+
+// Enqueue queues a request of about n as if it came on the same flow as the one before. It may run once Turn has returned 0, and
+// must be charged as usual. One small request at a time runs at once, as all do in Kafka.
+func (w *Window) Enqueue(now time.Time, f *Flow, n float64) {
+	f.due = w.last
+	w.Charge(now, new(Flow), n)
+	f.prepaid += n
+	if n < LargeSeconds*w.perSecond && w.jumper <= w.paid {
+		f.due, w.jumper = w.paid, w.last
+	}
+}
+
+// Turn returns how long a queued request must still wait.
+func (w *Window) Turn(now time.Time, f *Flow) time.Duration {
+	w.advance(now)
+	return delayOf((min(f.due, w.charged) - w.paid) / w.perSecond)
+}
+
+// Admit ends the wait of a queued request.
+func (w *Window) Admit(_ time.Time, f *Flow) { f.due = min(f.due, w.paid) }
 
 // Delay returns how long a flow must still wait, at most an hour.
 func (w *Window) Delay(now time.Time, f *Flow) time.Duration {
 	w.advance(now)
-	return delayOf((f.finish - w.paid) / w.perSecond)
+	return delayOf((min(f.finish, w.charged) - w.paid) / w.perSecond)
 }
 
 func delayOf(seconds float64) time.Duration {

@@ -220,3 +220,17 @@ func TestNoReportsWithoutTenants(t *testing.T) {
 		}
 	})
 }
+
+func TestProducersSlowDownWhenNearlyFull(t *testing.T) {
+	for stored, want := range map[int64]int64{53e9: 0, 54e9: 100e6, 594e8: 10e6, 60e9 - 1: leastFillRate, 60e9: 0} {
+		inWorld(t, func(t *testing.T, w *world) {
+			w.set("max.local.bytes", new("60000000000"))
+			w.start(1, stored)
+			gateway := w.start(2, 0)
+			<-time.After(learningTime)
+			if got := gateway.Of(acme).NearlyFullRate(); got != want {
+				t.Errorf("with %d bytes stored: got a rate of %d, want %d", stored, got, want)
+			}
+		})
+	}
+}

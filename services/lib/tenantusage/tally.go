@@ -1,6 +1,7 @@
 package tenantusage
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -8,6 +9,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 const (
@@ -16,12 +18,19 @@ const (
 	// handoverTime is how long two tiering instances may report the same shard.
 	handoverTime = 4 * reportInterval
 	logInterval  = time.Minute
+
+	// From nearlyFull of a limit on stored bytes, producers may fill the rest no faster than in fillSeconds.
+	nearlyFull, fillSeconds = 0.9, 60
+	// leastFillRate, in bytes per second, lets them reach the limit and get its error.
+	leastFillRate = 256 << 10
 )
 
 // Tally is one tenant's usage in one process. It is safe for concurrent use.
 type Tally struct {
 	// The traffic that is in no batch yet.
 	BytesIn, BytesOut, ColdReadBytes, Requests atomic.Int64
+
+	nearlyFullRate atomic.Int64
 
 	meter  *Meter
 	prefix tenant.Prefix
@@ -35,7 +44,7 @@ type Tally struct {
 	// existedAt is when the tenant was last seen in the image.
 	existedAt time.Time
 	refusals  Levels
-	loggedAt  [levels]time.Time
+	logs      [levels]ratelimit.Log
 }
 
 // Limit returns the tenant's current limit; 0 for none.
@@ -99,11 +108,28 @@ func (t *Tally) CheckStored(l Level) error {
 	return t.refuse(l, limit)
 }
 
+// NearlyFullRate returns the bytes per second to which producers are slowed near a limit on stored bytes; otherwise 0, also for nil.
+func (t *Tally) NearlyFullRate() int64 {
+	if t == nil {
+		return 0
+	}
+	return t.nearlyFullRate.Load()
+}
+
+// fillRate needs t.mu. At the limit it is 0, so that refusals come at once.
+func (t *Tally) fillRate(l Level) int64 {
+	limit, used := t.Limit(l), t.own[l]+t.others[l]
+	if used >= limit || float64(used) < nearlyFull*float64(limit) {
+		return 0
+	}
+	return max(leastFillRate, (limit-used)/fillSeconds)
+}
+
 // refuse needs t.mu.
 func (t *Tally) refuse(l Level, limit int64) error {
 	used := t.own[l] + t.others[l]
-	if t.refusals[l]++; time.Since(t.loggedAt[l]) >= logInterval {
-		t.loggedAt[l] = time.Now()
+	t.refusals[l]++
+	if _, ok := t.logs[l].Allow(time.Now(), logInterval, 1); ok {
 		t.meter.config.Logger.Warn("a tenant has reached a limit", "tenant", t.name, "key", l.Key(), "limit", limit, "used", used, "refusals", t.refusals[l])
 	}
 	return errcode.PolicyViolation.Errorf("Tenant %s has reached its %s of %d: it uses %d.", t.name, l.Key(), limit, used)
@@ -129,4 +155,6 @@ func (t *Tally) learn(totals, reported Levels, incomplete bool) {
 			t.others[l] = n
 		}
 	}
+	local, remote := t.fillRate(LocalBytes), t.fillRate(RemoteBytes)
+	t.nearlyFullRate.Store(cmp.Or(min(local, remote), local, remote))
 }
