@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/coordinatord/internal/assignor"
 	"chancery.example/chancery.git/coordinatord/internal/group"
 	"chancery.example/chancery.git/coordinatord/internal/handler"
+	"chancery.example/chancery.git/coordinatord/internal/lag"
 	"chancery.example/chancery.git/coordinatord/internal/streams"
 	"chancery.example/chancery.git/coordinatord/internal/txn"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
@@ -61,6 +62,8 @@ type Deps struct {
 	Nodes func(id int32) (storage.Node, error)
 	// Coordinators are the owners of all shards, this instance among them.
 	Coordinators Coordinators
+	// Leaders measure the lag of groups.
+	Leaders lag.Leaders
 	// Controller is where the instance registers.
 	Controller *controllerclient.Client
 	// Usage counts the groups of tenants; nil leaves them unlimited.

@@ -13,6 +13,7 @@ import (
 )
 
 func (s *Server) collect(to *telemetry.Scrape) {
+	s.collectLag(to)
 	ctx, cancel := context.WithTimeout(context.Background(), countTimeout)
 	defer cancel()
 	collectShards(ctx, to, internaltopic.ConsumerOffsets, s.groups.All(), group.Command(&group.Count{}))

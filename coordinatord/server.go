@@ -61,6 +61,7 @@ type Server struct {
 	codecs            *recordbatch.Codecs
 	slots             chan struct{}
 	unregisterMetrics func()
+	lagMetrics        lagMetrics
 
 	// image is the newest image that has been published here; it may be ahead of Deps.Metadata.Image.
 	image atomic.Pointer[metadata.Image]
@@ -162,6 +163,7 @@ func (i images) Image() metadata.Reader { return i.Metadata.Image() }
 // shards.
 func (s *Server) Register(r grpc.ServiceRegistrar) {
 	coordinatorv1.RegisterCoordinatorServer(r, service{s: s})
+	reportv1.RegisterReportsServer(r, s.reports())
 	reportv1.RegisterRelayServer(r, reportrpc.NewRelay(s.life.Done()))
 }
 

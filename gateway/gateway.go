@@ -128,6 +128,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	g.shareSessions = handlers.ShareSessions()
 	g.quotas = throttle.New(config.NodeID, s.node, throttle.Deps{Image: deps.Image, Allocator: deps.Allocator, Usage: deps.Usage, Now: deps.Now, Logger: deps.Logger})
 	g.server = server.New(s.server, server.Deps{Quotas: g.quotas, Listeners: g.listeners, Handlers: handlers, Buffers: deps.Buffers, Now: deps.Now, Logger: deps.Logger})
+	g.server.Traffic().Provide(&g.reports.Own, config.NodeID)
 	return g, nil
 }
 

@@ -4,6 +4,7 @@ import "chancery.example/chancery.git/services/lib/telemetry"
 
 func (g *Gateway) collect(to *telemetry.Scrape) {
 	g.server.Collect(to)
+	g.server.Traffic().Collect(to)
 	g.quotas.Collect(to)
 	to.Counter("chancery_gateway_authorization_denials_total", "Operations that ACLs denied.", g.acls.Denials())
 

@@ -10,6 +10,7 @@ import (
 
 func (s *Server) collect(to *telemetry.Scrape) {
 	s.node.Shares().Collect(to)
+	s.activity.Collect(to)
 	collectRequests(to, s.node)
 	collectReplicas(to, s.node)
 	collectCleaner(to, s.replicas.CleanerMetrics())

@@ -8,6 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc"
+
+	reportv1 "chancery.example/chancery.git/proto/report/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clients/sharestateclient"
@@ -15,6 +18,8 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/storaged/internal/activity"
+	"chancery.example/chancery.git/storaged/internal/backlog"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/membership"
 	"chancery.example/chancery.git/storaged/internal/node"
@@ -34,6 +39,8 @@ type Server struct {
 
 	replicas *replicaset.Set
 	node     *node.Node
+	activity *activity.Monitor
+	backlogs *backlog.Server
 
 	// The following are made by Start.
 	dirs              *logdir.Set
@@ -68,12 +75,19 @@ func New(c Config, d Deps) (*Server, error) {
 			Tiering: d.Tiering, Controller: d.Controller, Nodes: d.Nodes,
 		},
 	})
+	s.activity, s.backlogs = activity.New(c.NodeID, s.replicas), backlog.New(s.replicas, d.Tiering)
 	s.replicas.OnApplied(func() { s.member.Nudge() })
 	return s, nil
 }
 
 // Node is the data path of this node. It may be handed out before Start, and refuses everything until then.
 func (s *Server) Node() storage.Node { return s.node }
+
+// RegisterReports adds the node's part of the reports to a gRPC server or a local channel.
+func (s *Server) RegisterReports(r grpc.ServiceRegistrar) {
+	reportv1.RegisterReportsServer(r, s.activity.Sources())
+	reportv1.RegisterBacklogsServer(r, s.backlogs)
+}
 
 // LogSizes lists the size of each replica.
 func (s *Server) LogSizes(add func(topic string, bytes int64)) {

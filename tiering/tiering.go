@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	reportv1 "chancery.example/chancery.git/proto/report/v1"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/remotelog"
@@ -127,6 +128,7 @@ func endpoints(list []metadata.Endpoint) []*controllerv1.Endpoint {
 // Register registers the service on a gRPC server or a local channel. The address is the one by which other processes reach it;
 // empty when there are none.
 func (s *Server) Register(r grpc.ServiceRegistrar, address string, identity *mtls.Identity) {
+	reportv1.RegisterReportsServer(r, s.reports())
 	s.served = storagerpc.RegisterTiering(r, service{s: s}, address, identity, s.deps.Logger)
 }
 

@@ -216,6 +216,7 @@ func buildStorage(p *parts) (lifecycle.Service, error) {
 		return nil, err
 	}
 	p.usage.Measure(tenantusage.LocalBytes, p.storage.LogSizes)
+	p.storage.RegisterReports(p.registrar(localStorage))
 	p.nodes.AddLocal(p.id, p.storage.Node())
 	if p.inOneProcess() {
 		return p.storage, nil
@@ -252,6 +253,7 @@ func buildCoordinator(p *parts) (lifecycle.Service, error) {
 		Version:    p.version,
 		Properties: p.settings.Map(),
 	}, coordinatord.Deps{
+		Leaders:      p.reports,
 		Usage:        p.usage,
 		Metadata:     p.follower,
 		Nodes:        p.nodes.Node,

@@ -73,6 +73,8 @@ func (m *Machine) Decide(now time.Time, t Ticket, c Command, out *Effects) {
 		out.Answer(t, m.deleteGroups(now, c, out))
 	case *DeleteOffsets:
 		out.Answer(t, m.deleteOffsets(c, out))
+	case *ListPositions:
+		out.AnswerNow(t, m.listPositions(c))
 	case *Count:
 		out.AnswerNow(t, m.count())
 	case *TopicsGone:

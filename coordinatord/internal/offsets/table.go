@@ -23,6 +23,8 @@ type entry struct {
 	newest, durable *Value
 	// underWay counts those records, also one that deletes what is not there yet.
 	underWay int
+	// movedMs is when the durable offset last changed; stuck consumers keep committing the same one.
+	movedMs int64
 }
 
 type topicOffsets map[int32]*entry
@@ -121,6 +123,9 @@ func (t *Table) makeDurable(e *entry, v *Value) {
 	}
 	if v != nil {
 		t.durable++
+		if e.durable == nil || e.durable.Offset.Offset != v.Offset.Offset {
+			e.movedMs = v.CommitTimestampMs
+		}
 	}
 	e.durable = v
 }
@@ -149,6 +154,9 @@ func (t *Table) Durable(group string, k kafka.TopicPartition) *Value {
 	}
 	return nil
 }
+
+// MovedMs returns when a durable offset, which must exist, last changed.
+func (t *Table) MovedMs(group string, k kafka.TopicPartition) int64 { return t.find(group, k).movedMs }
 
 // Has reports whether a group has offsets in the newest view or in open transactions.
 func (t *Table) Has(group string) bool {

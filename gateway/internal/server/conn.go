@@ -77,6 +77,7 @@ type conn struct {
 	// account belongs to the reading goroutine too, which sets muted while it waits for a quota.
 	account *throttle.Account
 	muted   atomic.Bool
+	meter   metered
 
 	mu sync.Mutex
 	// changed is signalled when a request has ended or the connection was closed.
@@ -110,10 +111,12 @@ func (c *conn) open() {
 	c.reader.max, c.reader.memory = s.config.MaxRequestBytes, c.info.Memory
 	c.reader.received = func(n int) {
 		s.metrics.received.Add(int64(n))
+		c.meter.BytesIn.Add(int64(n))
 		c.touch()
 	}
 	c.out = newResponseWriter(c.client, &s.chunks, func(n int) {
 		s.metrics.sent.Add(int64(n))
+		c.meter.BytesOut.Add(int64(n))
 		c.sending.advance(n)
 		c.touch()
 	})
@@ -131,6 +134,8 @@ func (c *conn) Serve() {
 		return
 	}
 	defer c.s.serving.Done()
+	c.openMeter()
+	defer c.s.traffic.Close(&c.meter.Meter)
 	err := c.joinTenant()
 	if err == nil {
 		err = c.readRequests()
@@ -194,6 +199,7 @@ func (c *conn) readRequests() error {
 		if err != nil {
 			return err
 		}
+		c.refreshIdentity()
 		c.mute(mutedBy)
 	}
 }
@@ -492,6 +498,7 @@ func (c *conn) send(batch []*exchange) {
 			c.info.Memory.AddUnsent(-x.message.MemoryBytes())
 			x.message.Release()
 		}
+		c.meter.Answered(x.latency(now))
 		c.s.metrics.inFlight.Add(-1)
 		x.metrics.observe(x, now)
 	}

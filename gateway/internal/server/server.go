@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/memory"
+	"chancery.example/chancery.git/gateway/internal/traffic"
 	"chancery.example/chancery.git/services/lib/listener"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 )
@@ -23,6 +24,7 @@ type Server struct {
 	deps    Deps
 	memory  *memory.Pool
 	metrics *metrics
+	traffic *traffic.Registry
 	chunks  chunkPool
 	began   time.Time
 
@@ -42,7 +44,7 @@ type Server struct {
 func New(config Config, deps Deps) *Server {
 	s := &Server{
 		config: config, deps: deps, memory: memory.NewPool(config.MaxQueuedBytes), began: deps.Now(),
-		conns: make(map[*conn]struct{}),
+		conns: make(map[*conn]struct{}), traffic: traffic.NewRegistry(deps.Now),
 	}
 	s.metrics = newMetrics(deps.Handlers.APIs())
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -144,6 +146,7 @@ func (s *Server) sweep() {
 		}
 	}
 	for ratelimit.Sleep(s.ctx, interval) == nil {
+		s.traffic.Tick()
 		s.closeStalled(s.since())
 		idle, old := s.overdue(s.since())
 		for _, c := range idle {

@@ -190,6 +190,8 @@ var brokerConfigsAToK = table{
 		Doc: "Event loop threads of the coordinator."},
 	{Name: "group.initial.rebalance.delay.ms", Type: Int, Default: "3000", Importance: Medium, Mode: ReadOnly,
 		Doc: "Wait for more members before the first classic rebalance."},
+	{Name: "group.lag.metrics.max.series", Type: Int, Default: "5000", Valid: atLeast(0), Importance: Low, Mode: ReadOnly, Own: true,
+		Doc: "Coordinator: most pairs of group and topic with lag metrics; 0 turns them off."},
 	{Name: "group.max.session.timeout.ms", Type: Int, Default: "1800000", Importance: Medium, Mode: ReadOnly,
 		Doc: "Upper bound of classic session timeouts."},
 	{Name: "group.max.size", Type: Int, Default: "2147483647", Valid: atLeast(1), Importance: Medium, Mode: ReadOnly,

@@ -68,7 +68,7 @@ func (t *Traffic) Add(o Traffic) {
 // Connection is an open connection.
 type Connection struct {
 	Identity
-	// Address is the client's host and port.
+	// Address is the client's host, with its port unless it came through the PROXY protocol.
 	Address     string    `json:"address"`
 	Gateway     int32     `json:"gateway"`
 	Listener    string    `json:"listener"`

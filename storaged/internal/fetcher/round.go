@@ -29,6 +29,7 @@ func (w *worker) fetch(ctx context.Context, req *storage.FetchRequest) {
 		return
 	}
 	w.failures = 0
+	w.lastFailure.Store(nil)
 	w.session.Epoch++
 	defer res.Release()
 	r := round{worker: w}
@@ -111,6 +112,7 @@ func (w *worker) failed(ctx context.Context, err error) {
 		return
 	}
 	w.failures++
+	w.lastFailure.Store(new(err.Error()))
 	w.config.Metrics.ReplicaFetchErrors.Add(1)
 	if w.failures == 1 {
 		w.mu.Lock()
@@ -136,6 +138,7 @@ func (w *worker) ask(ctx context.Context, req *storage.FetchRequest) (*storage.F
 func (w *worker) delay(p *part, code errcode.Code) {
 	w.mu.Lock()
 	p.failures++
+	p.lastFailure = code
 	p.notBefore = time.Now().Add(backoff(p.failures, w.config.Backoff))
 	failures := p.failures
 	w.mu.Unlock()

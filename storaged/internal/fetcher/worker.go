@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
@@ -37,6 +38,8 @@ type worker struct {
 	// entirely. Both are owned by run.
 	session  storage.FetchSession
 	failures int
+	// lastFailure is set while whole fetches fail.
+	lastFailure atomic.Pointer[string]
 }
 
 // part is a replica that the worker fetches for.
@@ -51,8 +54,9 @@ type part struct {
 	// The worker's mutex guards the fields below. queued is set while the partition is in the due list.
 	sent, queued, removed bool
 	// notBefore is when to retry after failures; zero means immediately.
-	notBefore time.Time
-	failures  int
+	notBefore   time.Time
+	failures    int
+	lastFailure errcode.Code
 }
 
 func newWorker(s *Set, leader int32) *worker {

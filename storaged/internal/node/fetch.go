@@ -228,11 +228,13 @@ func (n *Node) countFetch(req *storage.FetchRequest, res *storage.FetchResult) {
 		if p.Error != errcode.None {
 			failed++
 		}
-		if size == 0 || !follower {
+		if size == 0 {
 			continue
 		}
-		if r := n.replicas.Lookup(kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition}); r != nil {
+		if r := n.replicas.Lookup(kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition}); r != nil && follower {
 			r.CountReplicated(time.Now(), size)
+		} else if r != nil {
+			r.Activity.BytesOut.Add(int64(size))
 		}
 	}
 	n.metrics.FailedFetchPartitions.Add(int64(failed))

@@ -42,6 +42,7 @@ type waitingAck struct {
 	appendEvent
 	offset int64
 	result appendResult
+	since  time.Time
 }
 
 // Append queues one partition of a request. Appends are written in the order of the calls.
@@ -108,6 +109,8 @@ func (r *Replica) stage(now time.Time, a appendEvent, batch *recordbatch.Batch) 
 	r.stagedBytes += h.Size()
 	r.env.Metrics.BytesIn.Add(int64(h.Size()))
 	r.env.Metrics.MessagesIn.Add(int64(h.Count()))
+	r.Activity.BytesIn.Add(int64(h.Size()))
+	r.Activity.RecordsIn.Add(int64(h.Count()))
 	if a.op.marker != nil {
 		r.markerStaged(h.ProducerID())
 		r.write(now)
@@ -128,7 +131,7 @@ func (r *Replica) answerDuplicate(now time.Time, a appendEvent, dup log.Duplicat
 	case dup.LastOffset >= r.machine.LogEnd():
 		a.op.settle(a.index, func(p *storage.PartitionAppendResult) { p.Error, p.OutcomeUnknown = errcode.KafkaStorageError, true })
 	case a.op.req.Acks == storage.AcksAll && dup.LastOffset >= r.machine.HighWatermark():
-		r.await(waitingAck{a, dup.LastOffset + 1, res})
+		r.await(waitingAck{a, dup.LastOffset + 1, res, now})
 	default:
 		a.settle(res)
 	}
@@ -156,7 +159,7 @@ func (r *Replica) write(now time.Time) {
 	end := r.batches[len(r.batches)-1].Header().NextOffset()
 	for i, s := range r.staged {
 		if s.op.req.Acks == storage.AcksAll {
-			r.await(waitingAck{s.appendEvent, r.batches[i].Header().NextOffset(), s.result})
+			r.await(waitingAck{s.appendEvent, r.batches[i].Header().NextOffset(), s.result, now})
 		}
 	}
 	r.apply(r.machine.Appended(now, end))
@@ -236,6 +239,7 @@ func (r *Replica) refuse(a appendEvent, err error) {
 	var invalid *recordbatch.ValidationError
 	atLog := errors.As(err, &invalid) && invalid.AtLog
 	code := errcode.Of(err)
+	r.noteRefusal(code, err)
 	if code == errcode.UnknownServerError {
 		r.env.Logger.Warn("append refused", "partition", r.String(), "error", err)
 	}

@@ -114,6 +114,7 @@ func (r *Replica) appendCopied(c *Copied) error {
 	if err := r.appendFrom(buffers, c.LeaderEpoch); err != nil {
 		return fmt.Errorf("append copied records: %w", err)
 	}
+	r.Activity.RecordsCopied.Add(r.Log().LogEndOffset() - c.FetchOffset)
 	r.env.Metrics.ReplicationBytesIn.Add(int64(n))
 	return nil
 }

@@ -1,6 +1,9 @@
 package replica
 
-import "sync/atomic"
+import (
+	"sync"
+	"sync/atomic"
+)
 
 // Metrics counts replica activity. The Waiting fields are gauges; the rest are counters.
 type Metrics struct {
@@ -15,4 +18,6 @@ type Metrics struct {
 	FailedISRUpdates                        atomic.Int64
 	WaitingProduces, WaitingDeletes         atomic.Int64
 	Truncations, ReplicaFetchErrors         atomic.Int64
+	// AckWaits maps a follower's node id to its *AckWaits.
+	AckWaits sync.Map
 }

@@ -64,6 +64,8 @@ func (e *Env) now() time.Time {
 
 // Replica is one replica.
 type Replica struct {
+	Activity Activity
+
 	key   kafka.TopicIDPartition
 	topic string
 	env   *Env
@@ -474,5 +476,6 @@ func (r *Replica) followerFetched(f partition.FollowerFetch) {
 	if !out.HighWatermarkMoved && out.AlterPartition == nil && !out.LowWatermarkMoved && before == r.machine.HighWatermark() {
 		return
 	}
+	r.chargeWaits(now, f.Replica)
 	r.apply(out)
 }

@@ -66,3 +66,6 @@ func (c *contacts) last(node int32) time.Time {
 	defer c.mu.Unlock()
 	return c.at[node]
 }
+
+// FetchFailure returns why a follower's last fetch failed, or "".
+func (s *Set) FetchFailure(r *replica.Replica) string { return s.fetchers.Failure(r.Key()) }

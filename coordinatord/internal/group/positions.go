@@ -1,0 +1,97 @@
+package group
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"chancery.example/chancery.git/coordinatord/internal/membership"
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/report"
+)
+
+const maxAwaited = 5
+
+// ListPositions asks where groups stand, answered with []Positions.
+type ListPositions struct {
+	// IDs are distinct; nil means all groups.
+	IDs                        []string
+	SelectsGroup, SelectsTopic func(string) bool
+}
+
+func (*ListPositions) command() {}
+
+// Positions is a group's row in the lag report before the leaders have been asked.
+type Positions struct {
+	report.GroupLag
+	Offsets []Position
+	// Shared are the partitions of a share group, whose offsets the share coordinators hold.
+	Shared []kafka.TopicIDPartition
+}
+
+// Position is a committed offset, or the start offset of a share-partition.
+type Position struct {
+	kafka.TopicPartition
+	Offset int64
+	// MovedMs is when the offset last changed; 0 if unknown.
+	MovedMs      int64
+	Unsubscribed bool
+	// Completed counts the offsets after Offset that a share group is done with.
+	Completed int64
+}
+
+func (m *Machine) listPositions(c *ListPositions) (list []Positions) {
+	ids := slices.Values(c.IDs)
+	if c.IDs == nil {
+		ids = maps.Keys(m.groups)
+	}
+	for id := range ids {
+		s := m.groups[id]
+		if s == nil || s.durable == nil || !c.SelectsGroup(id) {
+			continue
+		}
+		g := s.durable
+		p := Positions{GroupLag: report.GroupLag{Group: id, Type: g.typeName(), State: g.State(), Members: g.Size(), WaitingFor: awaited(g)}}
+		for k, v := range m.offsets.AllDurable(id) {
+			if c.SelectsTopic(k.Topic) {
+				p.Offsets = append(p.Offsets, Position{
+					TopicPartition: k, Offset: v.Offset.Offset, MovedMs: m.offsets.MovedMs(id, k), Unsubscribed: p.Members > 0 && !g.SubscribedTo(k.Topic),
+				})
+			}
+		}
+		if hasShareState(g) {
+			for _, t := range m.listSharePartitions(&ListSharePartitions{Group: id}).List() {
+				for _, n := range t.Partitions {
+					p.Shared = append(p.Shared, kafka.TopicIDPartition{TopicID: t.TopicID, Partition: n})
+				}
+			}
+		}
+		list = append(list, p)
+	}
+	return list
+}
+
+// awaited names the members that have to rejoin, assign or revoke before a rebalance can finish.
+func awaited(g anyGroup) (names []string) {
+	add := func(clientID, host string) {
+		if len(names) < maxAwaited {
+			names = append(names, clientID+" at "+strings.TrimPrefix(host, "/"))
+		}
+	}
+	switch g := g.(type) {
+	case *Group:
+		var none Ticket
+		for _, m := range g.order {
+			if g.state == preparingRebalance && m.join == none || g.state == completingRebalance && m.id == g.leader {
+				add(m.clientID, m.clientHost)
+			}
+		}
+	case modernGroup:
+		for m := range g.All {
+			if m.State == membership.Unrevoked {
+				add(m.ClientID, m.ClientHost)
+			}
+		}
+	}
+	return names
+}

@@ -1,0 +1,122 @@
+package activity
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/storaged/internal/partition"
+	"chancery.example/chancery.git/storaged/internal/replica"
+)
+
+const (
+	// inspectTimeout bounds the wait for the replicas' loops.
+	inspectTimeout = time.Second
+	// normalLagSeconds is how far behind a healthy follower may appear: an idle one reports only this often.
+	normalLagSeconds = 1
+)
+
+type waitTotals struct{ appends, microseconds int64 }
+
+func (m *Monitor) waitTotals() map[int32]waitTotals {
+	out := map[int32]waitTotals{}
+	for key, value := range m.replicas.Env().Metrics.AckWaits.Range {
+		follower, _ := key.(int32)
+		waits, _ := value.(*replica.AckWaits)
+		out[follower] = waitTotals{waits.Appends.Load(), waits.Microseconds.Load()}
+	}
+	return out
+}
+
+// stragglers asks only the leaders whose view shows that they have any.
+func (m *Monitor) stragglers(of []*replica.Replica) (out []replica.Straggler, missing []string) {
+	of = slices.DeleteFunc(of, func(r *replica.Replica) bool {
+		v := r.View()
+		return !v.Leads() || v.HighWatermark == v.LogEnd && len(v.ISR) == len(v.Replicas)
+	})
+	answers := make(chan []replica.Straggler, len(of))
+	for _, r := range of {
+		r.Stragglers(answers)
+	}
+	timeout := time.After(inspectTimeout)
+	for i := range of {
+		select {
+		case some := <-answers:
+			out = append(out, some...)
+		case <-timeout:
+			return out, []string{fmt.Sprintf("%d partitions on node %d did not answer in time", len(of)-i, m.id)}
+		}
+	}
+	return out, nil
+}
+
+func (m *Monitor) laggingReplicas(_ context.Context, q report.Query) report.Result[report.ReplicaLag] {
+	now, selected := time.Now(), m.selected(q)
+	rows := m.ownLag(selected, now)
+	stragglers, missing := m.stragglers(selected)
+	limited := m.replicas.Env().LeaderQuota.Bound() < math.MaxInt64
+	for _, s := range stragglers {
+		throttled, _ := s.Of.Throttled()
+		row := report.ReplicaLag{
+			TopicPartition: nameOf(s.Of), Leader: m.id, Follower: s.Follower, InSync: s.InSync, Records: s.LeaderEnd - s.LogEnd,
+			Seconds: secondsSince(s.CaughtUp), LastFetchSeconds: secondsSince(s.LastFetch),
+			ProducedPerSecond: m.perSecond(s.Of, now)[recordsIn], Throttled: throttled && limited && !s.InSync,
+		}
+		if s.LogEnd == partition.UnknownOffset {
+			row.Records = -1
+		}
+		if !s.InSync || row.Seconds > normalLagSeconds {
+			rows = append(rows, row)
+		}
+	}
+	return report.Result[report.ReplicaLag]{Rows: rows, Missing: missing}
+}
+
+// ownLag describes this node's followers that fail or are outside the ISR, for the gateway to join with their leaders' rows.
+func (m *Monitor) ownLag(of []*replica.Replica, now time.Time) (rows []report.ReplicaLag) {
+	image := m.replicas.Applied()
+	limited := m.replicas.Config().Long("follower.replication.throttled.rate") < math.MaxInt64
+	for _, r := range of {
+		p := image.Partition(r.Key().TopicID, r.Key().Partition)
+		if p == nil || p.Leader == m.id {
+			continue
+		}
+		if failure := m.replicas.FetchFailure(r); failure != "" || !slices.Contains(p.ISR, m.id) {
+			_, throttled := r.Throttled()
+			rows = append(rows, report.ReplicaLag{
+				TopicPartition: nameOf(r), Leader: metadata.NoLeader, Follower: m.id,
+				CopiedPerSecond: m.perSecond(r, now)[recordsCopied], Throttled: throttled && limited, Failure: failure,
+			})
+		}
+	}
+	return rows
+}
+
+func (m *Monitor) slowReplicas(context.Context, report.Query) (out report.Result[report.AckWait]) {
+	rows := map[int32]*report.AckWait{}
+	m.mu.Lock()
+	before := m.waits[m.windowStart()%len(m.waits)]
+	m.mu.Unlock()
+	for follower, total := range m.waitTotals() {
+		if n := total.appends - before[follower].appends; n > 0 {
+			rows[follower] = &report.AckWait{Appends: n, MeanWaitMs: float64((total.microseconds-before[follower].microseconds)/n) / 1000}
+		}
+	}
+	var stragglers []replica.Straggler
+	stragglers, out.Missing = m.stragglers(m.replicas.All())
+	for _, s := range stragglers {
+		if !s.AwaitedSince.IsZero() {
+			row := entry(rows, s.Follower)
+			row.PendingMs = max(row.PendingMs, float64(time.Since(s.AwaitedSince).Milliseconds()))
+		}
+	}
+	for follower, row := range rows {
+		row.Leader, row.Follower = m.id, follower
+		out.Rows = append(out.Rows, *row)
+	}
+	return out
+}

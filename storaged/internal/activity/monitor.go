@@ -1,0 +1,100 @@
+// Package activity is a storage node's part of the reports about traffic, replicas, refusals and transactions.
+//
+// It owns the recent history of the replicas' counters, and keeps nothing for idle replicas. It must never change a replica.
+package activity
+
+import (
+	"sync"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/reportrpc"
+	"chancery.example/chancery.git/storaged/internal/replica"
+	"chancery.example/chancery.git/storaged/internal/replicaset"
+)
+
+const (
+	windowSlots  = int(report.RateWindow / report.SampleInterval)
+	historySlots = int(report.HistoryLength / report.SampleInterval)
+	// Samples are aligned to the wall clock, to within tick, so that those of all nodes add up.
+	tick = time.Second
+)
+
+// Monitor samples the replicas of a node. It is safe for concurrent use.
+type Monitor struct {
+	id       int32
+	replicas *replicaset.Set
+
+	mu sync.Mutex
+	// samples counts the samples taken, and indexes the rings. Sample 0 is the start.
+	samples   int
+	sampledAt [historySlots + 1]time.Time
+	recent    map[*replica.Replica]*[windowSlots]counts
+	history   map[string]*[historySlots]rates
+	// waits holds the followers' totals at each of the last samples.
+	waits   [windowSlots + 1]map[int32]waitTotals
+	blocked map[*replica.Replica]blockage
+}
+
+// New creates the monitor of a replica set that has not started yet.
+func New(id int32, replicas *replicaset.Set) *Monitor {
+	m := &Monitor{id: id, replicas: replicas, recent: map[*replica.Replica]*[windowSlots]counts{}, history: map[string]*[historySlots]rates{}}
+	m.sampledAt[0] = time.Now()
+	replicas.Schedule(tick, func() { m.sample(time.Now()) })
+	return m
+}
+
+// Sources returns the node's reports.
+func (m *Monitor) Sources() *reportrpc.Sources {
+	s := new(reportrpc.Sources)
+	reportrpc.Provide(s, report.HotPartitions, m.hotPartitions)
+	reportrpc.Provide(s, report.Throughput, m.throughput)
+	reportrpc.Provide(s, report.Refusals, m.refusals)
+	reportrpc.Provide(s, report.LaggingReplicas, m.laggingReplicas)
+	reportrpc.Provide(s, report.SlowReplicas, m.slowReplicas)
+	reportrpc.Provide(s, report.OpenTransactions, m.openTransactions)
+	return s
+}
+
+func (m *Monitor) sample(now time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	last := m.timeOf(m.samples)
+	if now.Truncate(report.SampleInterval).Equal(last.Truncate(report.SampleInterval)) {
+		return
+	}
+	m.samples++
+	m.sampledAt[m.samples%len(m.sampledAt)] = now
+	m.waits[m.samples%len(m.waits)] = m.waitTotals()
+	all := m.replicas.All()
+	m.sampleTraffic(all, now.Sub(last))
+	m.sampleBlockages(all, now)
+}
+
+func (m *Monitor) timeOf(sample int) time.Time { return m.sampledAt[sample%len(m.sampledAt)] }
+
+// windowStart is the sample from which rates are measured.
+func (m *Monitor) windowStart() int { return max(0, m.samples-windowSlots) }
+
+// selected returns the replicas of the topics that a query is about.
+func (m *Monitor) selected(q report.Query) (out []*replica.Replica) {
+	selects := q.Selects(q.Topics)
+	for _, r := range m.replicas.All() {
+		if selects(r.Topic()) {
+			out = append(out, r)
+		}
+	}
+	return out
+}
+
+func nameOf(r *replica.Replica) report.TopicPartition {
+	return report.TopicPartition{Topic: r.Topic(), Partition: r.Key().Partition}
+}
+
+// secondsSince returns -1 for the zero time.
+func secondsSince(t time.Time) float64 {
+	if t.IsZero() {
+		return -1
+	}
+	return float64(time.Since(t).Milliseconds()) / 1000
+}

@@ -1,0 +1,210 @@
+// Package backlog tells coordinators how many records lie between a committed offset and the last stable offset, and how old the
+// first is.
+//
+// It owns a cache of counts, so that an offset that stands still costs no reads. It must never work unless it is asked.
+package backlog
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	reportv1 "chancery.example/chancery.git/proto/report/v1"
+	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/storagerpc"
+	"chancery.example/chancery.git/storaged/internal/replica"
+	"chancery.example/chancery.git/storaged/internal/replicaset"
+)
+
+const (
+	// A request reads only the first chunk for each offset after softLimit, the remote tier not after remoteLimit, and nothing
+	// after hardLimit. The next request continues where it stopped.
+	softLimit   = 500 * time.Millisecond
+	remoteLimit = time.Second
+	hardLimit   = 2 * time.Second
+
+	remoteReaders = 4
+	// The cache keeps what was used in this generation or the last.
+	generation     = 5 * time.Minute
+	generationSize = 100_000
+)
+
+// Tiering reads the remote tier.
+type Tiering interface {
+	Read(ctx context.Context, req *tieringv1.ReadRequest) (*storagerpc.TierRead, error)
+}
+
+// Server implements reportv1.BacklogsServer.
+type Server struct {
+	reportv1.UnimplementedBacklogsServer
+	replicas *replicaset.Set
+	tiering  Tiering
+	buffers  sync.Pool
+
+	mu           sync.Mutex
+	fresh, stale map[key]count
+}
+
+type key struct {
+	kafka.TopicIDPartition
+	leaderEpoch int32
+	offset      int64
+	// compactedBytes is the size of a compacted log, whose counts expire whenever it changes.
+	compactedBytes int64
+}
+
+// New creates the server of a replica set that has not started yet.
+func New(replicas *replicaset.Set, tiering Tiering) *Server {
+	s := &Server{replicas: replicas, tiering: tiering, fresh: map[key]count{}}
+	s.buffers.New = func() any { return new([]byte) }
+	replicas.Schedule(generation, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.fresh, s.stale = map[key]count{}, s.fresh
+	})
+	return s
+}
+
+// Measure implements reportv1.BacklogsServer.
+func (s *Server) Measure(ctx context.Context, req *reportv1.MeasureRequest) (*reportv1.MeasureResponse, error) {
+	began, resp := time.Now(), &reportv1.MeasureResponse{}
+	var remote []func() error
+	for _, p := range req.GetPartitions() {
+		out, id := &reportv1.PartitionBacklogs{}, kafka.TopicIDPartition{Partition: p.GetPartition()}
+		resp.Partitions = append(resp.Partitions, out)
+		copy(id.TopicID[:], p.GetTopicId())
+		r := s.replicas.Lookup(id)
+		if r == nil {
+			continue
+		}
+		v := r.View()
+		if v.Check(-1, true) != errcode.None {
+			continue
+		}
+		out.LogStartOffset, out.LastStableOffset, out.HighWatermark = v.LogStart, v.LastStable, v.HighWatermark
+		out.Backlogs = make([]*reportv1.Backlog, len(p.GetOffsets()))
+		m := measurement{s, r, v, began}
+		for i, offset := range p.GetOffsets() {
+			if offset = max(offset, v.LogStart); offset >= v.LocalStart {
+				out.Backlogs[i] = m.from(ctx, offset)
+				continue
+			}
+			remote = append(remote, func() error {
+				out.Backlogs[i] = m.from(ctx, offset)
+				return nil
+			})
+		}
+	}
+	var readers errgroup.Group
+	readers.SetLimit(remoteReaders)
+	for _, measure := range remote {
+		readers.Go(measure)
+	}
+	return resp, readers.Wait()
+}
+
+// measurement is one request's work on one partition.
+type measurement struct {
+	*Server
+	replica *replica.Replica
+	view    *replica.View
+	began   time.Time
+}
+
+func (m measurement) from(ctx context.Context, offset int64) *reportv1.Backlog {
+	end := m.view.LastStable
+	out := &reportv1.Backlog{TimestampMs: recordbatch.NoTimestamp}
+	if offset >= end {
+		return out
+	}
+	c := m.count(ctx, offset)
+	out.Records, out.Estimated = c.records+max(0, end-c.next), c.next < end
+	switch {
+	case c.records > 0:
+		out.TimestampMs = c.firstMs
+	case out.Estimated && c.next < m.view.LocalStart:
+		out.TimestampMs = m.from(ctx, m.view.LocalStart).GetTimestampMs()
+	}
+	return out
+}
+
+func (m measurement) count(ctx context.Context, offset int64) count {
+	k := key{TopicIDPartition: m.replica.Key(), leaderEpoch: m.view.LeaderEpoch, offset: offset}
+	if log := m.replica.Log(); log.Compacted() {
+		k.compactedBytes = log.Size()
+	}
+	c := m.cached(k)
+	buffer, _ := m.buffers.Get().(*[]byte)
+	defer m.buffers.Put(buffer)
+	limit := hardLimit
+	// After a failed read the count is merely incomplete. Fetches are what reports broken disks and stores.
+	_ = c.extend(m.view.LastStable, func(from, to int64, maxBytes int) (chunk, error) {
+		if time.Since(m.began) > limit {
+			return chunk{}, context.DeadlineExceeded
+		}
+		limit = softLimit
+		records, aborted, err := m.read(ctx, from, to, maxBytes)
+		defer records.Release()
+		if err != nil {
+			return chunk{}, err
+		}
+		*buffer = slices.Grow((*buffer)[:0], records.Len())[:records.Len()]
+		return chunk{*buffer, aborted}, records.ReadInto(*buffer)
+	}, m.replicas.Env().Codecs)
+	m.remember(k, c)
+	return c
+}
+
+func (m measurement) read(ctx context.Context, from, to int64, maxBytes int) (storage.Records, []storage.AbortedTransaction, error) {
+	log, id := m.replica.Log(), m.replica.Key()
+	if from >= m.view.LocalStart {
+		return log.ReadCommitted(from, maxBytes, to, true)
+	}
+	// The marker of a remote transaction may be local.
+	aborted, err := log.AbortedTransactions(from, to)
+	if err != nil {
+		return storage.Records{}, nil, err
+	}
+	ctx, cancel := context.WithDeadline(ctx, m.began.Add(remoteLimit))
+	defer cancel()
+	to = min(to, m.view.LocalStart)
+	remote, err := m.tiering.Read(ctx, &tieringv1.ReadRequest{
+		TopicId: id.TopicID[:], Partition: id.Partition, FetchOffset: from, Epoch: log.EpochForOffset(from), LeaderEpoch: m.view.LeaderEpoch,
+		MaxBytes: int32(maxBytes), MinOne: true, ReadCommitted: true, LimitOffset: to,
+	})
+	if err != nil {
+		return storage.Records{}, nil, err
+	}
+	if remote.Truncate(to); remote.Records.Len() == 0 {
+		err = errcode.OffsetNotAvailable.Err() // Unlike an empty local read, this does not prove that there are no records.
+	}
+	return remote.Records, append(aborted, remote.AbortedTransactions...), err
+}
+
+func (s *Server) cached(k key) count {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c, ok := s.fresh[k]; ok {
+		return c
+	}
+	if c, ok := s.stale[k]; ok {
+		return c
+	}
+	return count{next: k.offset, sparse: k.compactedBytes > 0}
+}
+
+func (s *Server) remember(k key, c count) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.fresh) >= generationSize {
+		s.fresh, s.stale = map[key]count{}, s.fresh
+	}
+	s.fresh[k] = c
+}

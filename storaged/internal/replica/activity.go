@@ -1,0 +1,90 @@
+package replica
+
+import (
+	"sync/atomic"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/storaged/internal/partition"
+)
+
+// Activity is what reports need to know of one replica.
+type Activity struct {
+	// The counters hold what happened since the sampler last reset them.
+	BytesIn, RecordsIn, BytesOut, RecordsCopied atomic.Int64
+	LastRefusal                                 atomic.Pointer[Refusal]
+}
+
+// Refusal is a refused append; immutable.
+type Refusal struct {
+	Err error
+	At  time.Time
+	// Count includes the recent ones with the same code.
+	Count  int64
+	LogEnd int64
+}
+
+// noteRefusal ignores the errors that are a normal part of leader changes and transactions.
+func (r *Replica) noteRefusal(code errcode.Code, err error) {
+	switch code {
+	case errcode.NotLeaderOrFollower, errcode.FencedLeaderEpoch, errcode.DuplicateSequenceNumber, errcode.OutOfOrderSequenceNumber,
+		errcode.UnknownProducerId, errcode.ConcurrentTransactions, errcode.NotCoordinator, errcode.OffsetOutOfRange:
+		return
+	}
+	next := &Refusal{Err: err, At: r.env.now(), Count: 1, LogEnd: r.machine.LogEnd()}
+	if last := r.Activity.LastRefusal.Load(); last != nil && errcode.Of(last.Err) == code && next.At.Sub(last.At) < report.RateWindow {
+		next.Count += last.Count
+	}
+	r.Activity.LastRefusal.Store(next)
+}
+
+// AckWaits counts the appends with acks=all that one follower was the last to confirm, and how long they waited.
+type AckWaits struct{ Appends, Microseconds atomic.Int64 }
+
+// chargeWaits attributes the appends that a follower's fetch is about to release.
+func (r *Replica) chargeWaits(now time.Time, follower int32) {
+	var waited time.Duration
+	n := 0
+	for ; n < len(r.acks) && r.acks[n].offset <= r.machine.HighWatermark(); n++ {
+		waited += now.Sub(r.acks[n].since)
+	}
+	if n == 0 {
+		return
+	}
+	entry, ok := r.env.Metrics.AckWaits.Load(follower)
+	if !ok {
+		entry, _ = r.env.Metrics.AckWaits.LoadOrStore(follower, new(AckWaits))
+	}
+	waits, _ := entry.(*AckWaits)
+	waits.Appends.Add(int64(n))
+	waits.Microseconds.Add(waited.Microseconds())
+}
+
+// Straggler is a follower that lacks records or is outside the ISR.
+type Straggler struct {
+	partition.Progress
+	Of        *Replica
+	LeaderEnd int64
+	// AwaitedSince is when the oldest append that waits for it was written; zero for none.
+	AwaitedSince time.Time
+}
+
+// Stragglers sends a leader's stragglers to a channel, which must have room. It does not wait, because the disk may hang.
+func (r *Replica) Stragglers(to chan<- []Straggler) {
+	r.post(event{do: func() {
+		var out []Straggler
+		for p := range r.machine.Progress {
+			s := Straggler{Progress: p, Of: r, LeaderEnd: r.machine.LogEnd()}
+			for i := 0; p.InSync && i < len(r.acks) && s.AwaitedSince.IsZero(); i++ {
+				if r.acks[i].offset > p.LogEnd {
+					s.AwaitedSince = r.acks[i].since
+				}
+			}
+			if !p.InSync || p.LogEnd < s.LeaderEnd {
+				out = append(out, s)
+			}
+		}
+		to <- out
+	}})
+}

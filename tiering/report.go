@@ -1,0 +1,35 @@
+package tiering
+
+import (
+	"cmp"
+	"context"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/reportrpc"
+)
+
+func (s *Server) reports() *reportrpc.Sources {
+	sources := new(reportrpc.Sources)
+	reportrpc.Provide(sources, report.Tiering, s.tierStates)
+	return sources
+}
+
+func (s *Server) tierStates(_ context.Context, q report.Query) (out report.Result[report.TierState]) {
+	selects := q.Selects(q.Topics)
+	for _, p := range s.Status() {
+		if !selects(p.Topic) {
+			continue
+		}
+		row := report.TierState{
+			TopicPartition: report.TopicPartition{Topic: p.Topic, Partition: p.Partition},
+			RemoteSegments: p.RemoteSegments, RemoteBytes: p.RemoteBytes, CopyLagSegments: p.CopyLagSegments, CopyLagBytes: p.CopyLagBytes,
+			Reason: p.Reason, DeleteLagSegments: p.DeleteLagSegments, UnreadableSegments: len(p.Unreadable), Failures: p.Failures,
+			StoreUnavailable: p.StoreFailure != "", Failure: cmp.Or(p.StoreFailure, p.Failure),
+		}
+		if row.Failure == "" && len(p.Unreadable) > 0 {
+			row.Failure = p.Unreadable[0].Failure
+		}
+		out.Rows = append(out.Rows, row)
+	}
+	return out
+}
