@@ -179,4 +179,5 @@ func logChanges(o Options) {
 		changed = append(changed, s.Key+"="+s.Value)
 	}
 	o.Logger.Info("starting", "target", string(o.Target), "version", o.Version, "settings", strings.Join(changed, " "))
+	warnOfPlugins(o.Settings, o.Logger)
 }

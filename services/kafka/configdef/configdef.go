@@ -190,6 +190,9 @@ func Lookup(r Resource, name string) *Def {
 // All returns the definitions of a resource in the order of their names. They must not be changed.
 func All(r Resource) []Def { return r.defs() }
 
+// RackAwareSelector is the replica.selector.class that ships with Kafka.
+const RackAwareSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
+
 // pluginPrefixes begin the names of configs that are handed on to plugins as they are.
 var pluginPrefixes = []string{"rlmm.config.", "rsm.config.", "remote.log.metadata.", "config.providers."}
 

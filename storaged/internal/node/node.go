@@ -47,9 +47,6 @@ type Node struct {
 
 var _ storage.Node = (*Node)(nil)
 
-// rackAwareSelector is the replica.selector.class that ships with Kafka.
-const rackAwareSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
-
 var errNotRunning = errcode.NotLeaderOrFollower.Errorf("the storage node is not running")
 
 // New returns the node for a replica set that has not been started yet.
@@ -57,7 +54,7 @@ func New(replicas *replicaset.Set, o Options) *Node {
 	n := &Node{
 		o: o, replicas: replicas, metrics: replicas.Env().Metrics,
 		describing: make(chan struct{}, maxDescribing),
-		rackAware:  o.Static.String("replica.selector.class") == rackAwareSelector,
+		rackAware:  o.Static.String("replica.selector.class") == configdef.RackAwareSelector,
 	}
 	n.imageApplied.Store(new(make(chan struct{})))
 	n.serveShares()
