@@ -37,6 +37,7 @@ import (
 	"chancery.example/chancery.git/services/lib/reportrpc"
 	"chancery.example/chancery.git/services/lib/statemachine"
 	"chancery.example/chancery.git/services/lib/statemachine/shards"
+	"chancery.example/chancery.git/services/lib/stopwatch"
 )
 
 var _ lifecycle.Service = (*Server)(nil)
@@ -175,6 +176,15 @@ type service struct {
 
 // Handle answers a request that names one shard, or all of the instance.
 func (g service) Handle(ctx context.Context, req *coordinatorv1.HandleRequest) (*coordinatorv1.HandleResponse, error) {
+	ctx, watch := stopwatch.StartIf(ctx, req.GetEnvelope().GetTimed())
+	resp, err := g.dispatch(ctx, req)
+	if reply := resp.GetReply(); reply != nil {
+		reply.Timing = watch.Stop("respond", g.s.config.NodeID)
+	}
+	return resp, err
+}
+
+func (g service) dispatch(ctx context.Context, req *coordinatorv1.HandleRequest) (*coordinatorv1.HandleResponse, error) {
 	if req.GetEnvelope() == nil {
 		return nil, errcode.InvalidRequest.Wrap(errors.New("the request has no envelope"))
 	}

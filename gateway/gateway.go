@@ -91,6 +91,7 @@ type Gateway struct {
 	member    lifecycle.Service
 	acls      *authorizer.Authorizer
 	quotas    *throttle.Manager
+	exports   exports
 
 	shareSessions *sharesession.Cache
 	reports       *reportrpc.Gatherer
@@ -118,16 +119,19 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	if err != nil {
 		return nil, err
 	}
+	if g.exports, err = newExports(config.NodeID, s.node, deps); err != nil {
+		return nil, err
+	}
 	s.handler.GatewayID = config.NodeID
 	g.reports = &reportrpc.Gatherer{Client: deps.Reports, GatewayID: config.NodeID, Image: deps.Image, Await: deps.Await}
 	handlers := handler.New(s.handler, handler.Deps{
-		Authorizer: g.acls, Reports: g.reports, CheckStores: g.listeners.CheckConfigs,
+		Authorizer: g.acls, Reports: g.reports, CheckStores: g.listeners.CheckConfigs, ClientMetrics: g.exports.clientMetrics,
 		Image: deps.Image, Await: deps.Await, Storage: deps.Storage, Controller: deps.Controller, Coordinator: deps.Coordinator, Tiering: deps.Tiering, Pacer: g.pacer,
 		Addresses: routing.NewAddresses(g.own), Sessions: g.sessions, Messages: new(wire.Pool), Now: deps.Now, Logger: deps.Logger,
 	})
 	g.shareSessions = handlers.ShareSessions()
 	g.quotas = throttle.New(config.NodeID, s.node, throttle.Deps{Image: deps.Image, Allocator: deps.Allocator, Usage: deps.Usage, Now: deps.Now, Logger: deps.Logger})
-	g.server = server.New(s.server, server.Deps{Quotas: g.quotas, Listeners: g.listeners, Handlers: handlers, Buffers: deps.Buffers, Now: deps.Now, Logger: deps.Logger})
+	g.server = server.New(s.server, server.Deps{Tracer: g.exports.tracer, Quotas: g.quotas, Listeners: g.listeners, Handlers: handlers, Buffers: deps.Buffers, Now: deps.Now, Logger: deps.Logger})
 	g.server.Traffic().Provide(&g.reports.Own, config.NodeID)
 	return g, nil
 }
@@ -145,6 +149,7 @@ func (g *Gateway) Start(ctx context.Context) error {
 		return err
 	}
 	g.deps.Metrics.Register(g.collect)
+	g.exports.start()
 	endpoints := g.advertise(bound)
 	g.server.Serve() //nolint:contextcheck // what is served outlives the start
 	if g.deps.NewMember == nil {
@@ -157,6 +162,7 @@ func (g *Gateway) Start(ctx context.Context) error {
 	})
 	if err := g.member.Start(ctx); err != nil {
 		g.member = nil
+		defer g.exports.stop()
 		return errors.Join(err, g.server.Stop(ctx))
 	}
 	g.stopReports = g.reports.Start()
@@ -189,6 +195,7 @@ func (g *Gateway) Addresses() map[string]string {
 
 // Stop unregisters, keeps serving for shutdown.delay.ms, finishes the requests in flight, and closes all connections.
 func (g *Gateway) Stop(ctx context.Context) error {
+	defer g.exports.stop()
 	var left error
 	if g.member != nil {
 		left = g.member.Stop(ctx)

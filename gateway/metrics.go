@@ -6,6 +6,8 @@ func (g *Gateway) collect(to *telemetry.Scrape) {
 	g.server.Collect(to)
 	g.server.Traffic().Collect(to)
 	g.quotas.Collect(to)
+	g.listeners.CollectCertificates(to)
+	g.exports.collect(to)
 	to.Counter("chancery_gateway_authorization_denials_total", "Operations that ACLs denied.", g.acls.Denials())
 
 	sessions, partitions, evictions := g.sessions.Stats()

@@ -18,6 +18,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/objectstore"
 	"chancery.example/chancery.git/services/lib/objectstore/coldread"
+	"chancery.example/chancery.git/services/lib/stopwatch"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/storagerpc"
 	"chancery.example/chancery.git/tiering/internal/keeper"
@@ -182,16 +183,19 @@ func (s *Server) begin(ctx context.Context, topicID []byte, partition int32, met
 // Read is part of the Tiering service.
 func (g service) Read(ctx context.Context, req *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
 	s := g.s
+	ctx, watch := stopwatch.StartIf(ctx, req.GetTimed())
 	o, p, err := s.begin(ctx, req.GetTopicId(), req.GetPartition(), req.GetMetadataOffset())
 	if err != nil {
 		return nil, err
 	}
 	defer s.settings.limits.readers.Release()
+	watch.Lap("queue")
 	counters := s.countersOf(p)
 	counters.Fetches.Add(1)
 	resp, err := s.read(ctx, o, p, req)
 	switch {
 	case err == nil:
+		resp.Timing = watch.Stop("read", s.config.NodeID)
 		counters.FetchBytes.Add(int64(resp.Records.Len()))
 	case ctx.Err() == nil && errcode.Of(err) != errcode.OffsetOutOfRange && errcode.Of(err) != errcode.CoordinatorLoadInProgress:
 		counters.FetchErrors.Add(1)
@@ -227,6 +231,7 @@ func (s *Server) read(ctx context.Context, o ownedShard, p kafka.TopicIDPartitio
 			return &storagerpc.TierRead{Records: storage.Records{Buffers: mem.BufferSlice{mem.SliceBuffer(batch)}}, EndOffset: recordbatch.Header(batch).NextOffset()}, nil
 		}
 	}
+	stopwatch.From(ctx).Lap("locate")
 	got, err := s.reader.Read(ctx, coldread.ReadRequest{
 		Segments: h.segments, Offset: offset, LimitOffset: req.GetLimitOffset(),
 		MaxBytes: int(req.GetMaxBytes()), MinOneBatch: req.GetMinOne(), ReadCommitted: req.GetReadCommitted(),

@@ -108,7 +108,8 @@ func tenantRemoval(t *tenant.Tenant, r metarecord.Record) (undo metarecord.Recor
 		return &metarecord.RemoveTopicRecord{TopicID: r.TopicID}, t.Prefix.Owns(r.Name)
 	case *metarecord.ConfigRecord:
 		kind := metadata.ResourceType(r.ResourceType)
-		own = kind == metadata.ResourceGroup && t.Prefix.Owns(r.ResourceName) || kind == metadata.ResourceTenant && r.ResourceName == t.Name
+		prefixed := kind == metadata.ResourceGroup || kind == metadata.ResourceClientMetrics
+		own = prefixed && t.Prefix.Owns(r.ResourceName) || kind == metadata.ResourceTenant && r.ResourceName == t.Name
 		return &metarecord.ConfigRecord{ResourceType: r.ResourceType, ResourceName: r.ResourceName, Name: r.Name}, own
 	case *metarecord.AccessControlEntryRecord:
 		return &metarecord.RemoveAccessControlEntryRecord{ID: r.ID}, tenant.PrefixOfPrincipal(r.Principal) == t.Prefix

@@ -22,6 +22,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/stopwatch"
 	"chancery.example/chancery.git/services/lib/transport"
 )
 
@@ -116,6 +117,7 @@ type operation struct {
 	deadline time.Time
 	// asked is when it was enqueued.
 	asked time.Time
+	watch *stopwatch.Watch
 	done  chan outcome
 }
 
@@ -138,6 +140,8 @@ func (c *Controller) Do(ctx context.Context, maxWait time.Duration, decide func(
 		return Answer{}, c.notActive()
 	}
 	op := &operation{decide: decide, asked: time.Now(), deadline: time.Now().Add(min(maxWait, leaderWait)), done: make(chan outcome, 1)}
+	op.watch = stopwatch.From(ctx)
+	defer op.watch.Lap("commit")
 	if end, ok := ctx.Deadline(); ok && end.Before(op.deadline) {
 		op.deadline = end
 	}

@@ -176,6 +176,7 @@ func (t *activeTerm) run(op *operation, decide func(*control.Manager) (control.D
 	if op != nil {
 		t.c.Metrics.QueueTime.Observe(begin.Sub(op.asked))
 		t.c.Metrics.Operations.Add(1)
+		op.watch.Lap("queue")
 	}
 	defer func() { t.c.Metrics.ProcessingTime.Observe(time.Since(begin)) }()
 	d, err := t.decide(decide)
@@ -191,6 +192,7 @@ func (t *activeTerm) run(op *operation, decide func(*control.Manager) (control.D
 		}
 		return
 	}
+	op.watch.Lap("decide")
 	answer := parkedAnswer{op: op, err: err, leaders: d.Leaders, answer: Answer{Reply: d.Reply, Offset: t.working.NextOffset() - 1}}
 	t.park(answer)
 }

@@ -18,6 +18,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/stopwatch"
 	"chancery.example/chancery.git/services/lib/tenantusage"
 	"chancery.example/chancery.git/services/lib/transport"
 
@@ -45,6 +46,15 @@ type Server struct {
 
 // Handle answers a request in Kafka's format.
 func (s *Server) Handle(ctx context.Context, envelope *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
+	ctx, watch := stopwatch.StartIf(ctx, envelope.GetTimed())
+	out, err := s.dispatch(ctx, envelope)
+	if out != nil {
+		out.Timing = watch.Stop("respond", s.Controller.ID)
+	}
+	return out, err
+}
+
+func (s *Server) dispatch(ctx context.Context, envelope *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
 	req, err := api.Decode(envelope.GetApiKey(), envelope.GetApiVersion(), envelope.GetBody())
 	if err != nil {
 		return nil, err

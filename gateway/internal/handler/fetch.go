@@ -227,6 +227,7 @@ func (f *fetching) run(ctx context.Context) {
 	began := f.h.Now()
 	defer func() { f.r.Waited += f.h.Now().Sub(began) }()
 	wait := time.Duration(max(f.q.maxWaitMs, 0)) * time.Millisecond
+	f.r.Trace.ExpectWait(wait)
 	retryUntil := began.Add(min(wait, fetchRetryWait))
 	for {
 		f.route()

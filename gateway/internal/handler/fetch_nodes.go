@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"chancery.example/chancery.git/gateway/internal/trace"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/storage"
 )
@@ -67,7 +68,10 @@ func (f *fetching) fetchFrom(ctx context.Context, node int32, wait time.Duration
 			FetchOffset: read.FetchOffset, LastFetchedEpoch: read.LastFetchedEpoch, LogStartOffset: -1, MaxBytes: read.MaxBytes,
 		})
 	}
-	return to.Fetch(ctx, req)
+	called := f.r.Trace.Now()
+	res, err := to.Fetch(ctx, req)
+	f.r.Trace.Add(called, trace.Call{Service: trace.Storage, Node: node, Err: err})
+	return res, err
 }
 
 func (f *fetching) countOf(node int32) int {

@@ -96,12 +96,14 @@ func (f *fetching) readCold(ctx context.Context, i int, maxBytes, allowed int32,
 		return
 	}
 	less := granted < int(maxBytes)
+	called := f.r.Trace.Now()
 	got, err := f.h.Tiering.Read(ctx, &tieringv1.ReadRequest{
 		TopicId: id[:], Partition: read.Partition, FetchOffset: read.FetchOffset, Epoch: res.TieredEpoch, LeaderEpoch: res.TieredLeaderEpoch,
-		MaxBytes: int32(granted), LimitOffset: res.LocalLogStart,
+		MaxBytes: int32(granted), LimitOffset: res.LocalLogStart, Timed: f.r.Trace != nil,
 		// What is larger than a turn, but not than what was asked for, comes all the same.
 		MinOne: minOne || less, ReadCommitted: f.q.isolation == storage.ReadCommitted,
 	})
+	f.traceColdRead(called, i, got, err)
 	if err != nil {
 		f.h.Pacer.Settle(granted, 0)
 		f.coldFailed(ctx, i, err)

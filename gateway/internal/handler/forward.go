@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/gateway/internal/throttle"
+	"chancery.example/chancery.git/gateway/internal/trace"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/kafka/api"
@@ -48,6 +49,7 @@ func (h *Handlers) forward(ctx context.Context, r *Request, q kmsg.Request, body
 	defer func() { r.Waited += h.Now().Sub(began) }()
 	reply, err := h.Controller.Handle(ctx, h.envelope(r, body))
 	r.Quota.Charge(h.Now(), throttle.Mutations, reply.GetMutations())
+	r.Trace.Add(began, trace.Call{Service: trace.Controller, Timing: reply.GetTiming(), Err: err})
 	if err != nil {
 		h.Logger.Warn("request to the controller failed", "api", h.byKey[r.Key].Name, "error", err)
 		return nil, err

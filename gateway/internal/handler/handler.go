@@ -9,12 +9,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"google.golang.org/grpc/mem"
 
+	"chancery.example/chancery.git/gateway/internal/clientmetrics"
 	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/gateway/internal/pacer"
 	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/gateway/internal/session"
 	"chancery.example/chancery.git/gateway/internal/sharesession"
 	"chancery.example/chancery.git/gateway/internal/throttle"
+	"chancery.example/chancery.git/gateway/internal/trace"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
@@ -39,6 +41,8 @@ type Conn struct {
 	Listener string
 	// Host is the client's address as Kafka shows it: "/127.0.0.1".
 	Host string
+	// SourcePort is the client's port; 0 behind the PROXY protocol.
+	SourcePort uint16
 	// Principal is who the client is: "User:alice".
 	Principal string
 	// Tenant is the prefix of the client's tenant, empty for none. The name in Principal begins with it.
@@ -61,6 +65,7 @@ type Conn struct {
 	keysByAddress bool
 	produces      produceOrder
 	shares        sharesession.Conn
+	telemetry     clientmetrics.Conn
 }
 
 // Request is one request of a client.
@@ -85,6 +90,8 @@ type Request struct {
 	Waited time.Duration
 	// Quota is the account that the request is charged to; nil before the login.
 	Quota *throttle.Account
+	// Trace notes the calls to other services; nil if tracing is off.
+	Trace *trace.Trace
 
 	// timed means that the request counts towards request_percentage, overQuota that a fetch was not allowed to read.
 	timed, overQuota bool
@@ -198,6 +205,8 @@ type Deps struct {
 	Authorizer *authorizer.Authorizer
 	// Reports gathers reports; without it they are not served.
 	Reports *reportrpc.Gatherer
+	// ClientMetrics is nil if there is nowhere to send them.
+	ClientMetrics *clientmetrics.Receiver
 	// Pacer lets reads from the remote tier yield to producers.
 	Pacer *pacer.Pacer
 	// Addresses gives each node the address of a gateway.
@@ -229,6 +238,10 @@ type Handlers struct {
 func New(config Config, deps Deps) *Handlers {
 	h := &Handlers{config: config, Deps: deps}
 	handlers := table()
+	if deps.ClientMetrics == nil {
+		delete(handlers, kmsg.GetTelemetrySubscriptions)
+		delete(handlers, kmsg.PushTelemetry)
+	}
 	for spec := range api.On(api.Broker) {
 		if a, ok := handlers[kmsg.Key(spec.Key)]; ok {
 			a.Spec = spec
@@ -262,6 +275,7 @@ func (h *Handlers) envelope(r *Request, body []byte) *commonv1.Envelope {
 		Listener:       r.Conn.Listener,
 		Body:           body,
 		MetadataOffset: h.Image().Offset(),
+		Timed:          r.Trace != nil,
 		Trusted:        r.Conn.Tenant == "" && h.Authorizer.Trusts(r.Conn.Principal),
 		AllowIfNoAcl:   h.Authorizer.DefaultFor(h.Image().Tenants(), r.Conn.Principal),
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/gateway/internal/trace"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -50,7 +51,7 @@ func (h *Handlers) callLeaders(ctx context.Context, r *Request, calls []leaderCa
 	defer cancel()
 	for pause := minLeaderRetry; ; pause = min(2*pause, maxLeaderRetry) {
 		img := h.Image()
-		h.askLeaders(ctx, calls, routeCalls(img, calls), img.Offset(), ask)
+		h.askLeaders(ctx, r.Trace, calls, routeCalls(img, calls), img.Offset(), ask)
 		settleCalls(calls, h.Now().Sub(began) >= unknownTopicGrace)
 		if !slices.ContainsFunc(calls, func(c leaderCall) bool { return c.pending }) {
 			return
@@ -90,13 +91,15 @@ func routeCalls(img metadata.Reader, calls []leaderCall) map[int32][]int {
 }
 
 // askLeaders asks the nodes concurrently. Calls that a node did not answer get NotLeaderOrFollower.
-func (h *Handlers) askLeaders(ctx context.Context, calls []leaderCall, routes map[int32][]int, offset int64, ask askLeader) {
+func (h *Handlers) askLeaders(ctx context.Context, t *trace.Trace, calls []leaderCall, routes map[int32][]int, offset int64, ask askLeader) {
 	var wg sync.WaitGroup
 	for id, indexes := range routes {
 		one := func() {
 			node, err := h.Storage(id)
 			if err == nil {
+				called := t.Now()
 				err = ask(ctx, node, offset, indexes)
+				t.Add(called, trace.Call{Service: trace.Storage, Node: id, Err: err})
 			}
 			if err == nil {
 				return

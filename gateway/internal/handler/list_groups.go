@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/gateway/internal/trace"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -46,6 +47,7 @@ func listShards[R kmsg.Response](ctx context.Context, h *Handlers, r *Request, k
 	defer cancel()
 	began := h.Now()
 	replies, err := h.Coordinator.HandleAll(ctx, kind, h.envelope(r, r.Body))
+	r.Trace.Add(began, trace.Call{Service: trace.Coordinator, Err: err})
 	r.Waited += h.Now().Sub(began)
 	parts := make([]R, len(replies))
 	for i, reply := range replies {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/gateway/internal/trace"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
@@ -51,7 +52,9 @@ func (h *Handlers) searchTier(ctx context.Context, r *Request, req *kmsg.ListOff
 			} else {
 				h.awaitTurn(ctx, turn)
 			}
+			called := r.Trace.Now()
 			found, err := h.Tiering.FindOffset(ctx, q)
+			r.Trace.Add(called, trace.Call{Service: trace.Tiering, Topic: asked.calls[i].topic, Partition: q.GetPartition(), Err: err})
 			switch {
 			case err != nil:
 				h.Logger.Debug("cannot search the remote tier", "topic", asked.calls[i].topic, "partition", asked.calls[i].partition, "error", err)

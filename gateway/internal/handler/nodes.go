@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/gateway/internal/trace"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
@@ -21,7 +22,9 @@ func (h *Handlers) callNode(ctx context.Context, r *Request, id int32, q kmsg.Re
 	defer cancel()
 	e := h.envelope(r, q.AppendTo(nil))
 	e.ApiKey, e.ApiVersion = int32(q.Key()), int32(q.GetVersion())
+	called := r.Trace.Now()
 	reply, err := node.Handle(ctx, &storagev1.HandleRequest{Envelope: e})
+	r.Trace.Add(called, trace.Call{Service: trace.Storage, Node: id, Err: err})
 	if err != nil {
 		return fmt.Errorf("node %d: %w", id, err)
 	}

@@ -386,10 +386,10 @@ func (p *produce) send(node int32) {
 		p.appendDone()
 		return
 	}
-	to.Append(req, func(res *storage.AppendResult) {
+	to.Append(req, p.h.tracedAppend(p.r.Trace, node, req, func(res *storage.AppendResult) {
 		p.take(node, res)
 		p.appendDone()
-	})
+	}))
 }
 
 // notSent marks the parts of an unreachable node for retry.

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/gateway/internal/trace"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/kafka/api"
@@ -54,10 +55,13 @@ func (h *Handlers) askOwner(ctx context.Context, r *Request, kind metadata.Shard
 	timeout := h.config.RequestTimeout
 	if a := h.byKey[r.Key]; a != nil && a.EndsOnDrain {
 		timeout = rebalanceWait
+		r.Trace.ExpectWait(rebalanceWait)
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	called := r.Trace.Now()
 	reply, err := h.Coordinator.Handle(ctx, kind, shard, e)
+	r.Trace.Add(called, trace.Call{Service: trace.Coordinator, Topic: kind.Topic(), Partition: shard, Timing: reply.GetTiming(), Err: err})
 	if err != nil {
 		h.Logger.Debug("request to a coordinator failed", "api", r.Key, "shard", shard, "error", err)
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/gateway/internal/sharesession"
+	"chancery.example/chancery.git/gateway/internal/trace"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/api"
@@ -122,7 +123,7 @@ func (s *shareRequest) acknowledgeAt(ctx context.Context, leader int32, acks []*
 			Key: &storagev1.PartitionKey{TopicId: a.key.TopicID[:], Partition: a.key.Partition}, Batches: a.batches,
 		})
 	}
-	results := s.h.sendShareAcknowledge(ctx, leader, req, shareAcknowledgeTimeout)
+	results := s.h.sendShareAcknowledge(ctx, s.r.Trace, leader, req, shareAcknowledgeTimeout)
 	for i, a := range acks {
 		a.code = errcode.NotLeaderOrFollower
 		if i < len(results) {
@@ -132,13 +133,15 @@ func (s *shareRequest) acknowledgeAt(ctx context.Context, leader int32, acks []*
 }
 
 // sendShareAcknowledge returns no results if the node did not respond.
-func (h *Handlers) sendShareAcknowledge(ctx context.Context, id int32, req *storagev1.ShareAcknowledgeRequest, timeout time.Duration) []*storagev1.ShareAcknowledgeResult {
+func (h *Handlers) sendShareAcknowledge(ctx context.Context, t *trace.Trace, id int32, req *storagev1.ShareAcknowledgeRequest, timeout time.Duration) []*storagev1.ShareAcknowledgeResult {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 	var resp *storagev1.ShareAcknowledgeResponse
 	node, err := h.Storage(id)
 	if err == nil {
+		called := t.Now()
 		resp, err = node.ShareAcknowledge(ctx, req)
+		t.Add(called, trace.Call{Service: trace.Storage, Node: id, Err: err})
 	}
 	if err != nil {
 		h.Logger.Debug("ShareAcknowledge to a storage node failed", "node", id, "error", err)
@@ -151,7 +154,7 @@ func (h *Handlers) releaseShareSession(ctx context.Context, ref sharesession.Ref
 	var wg sync.WaitGroup
 	for _, node := range ref.Release {
 		req := &storagev1.ShareAcknowledgeRequest{Session: h.lockOwner(ref), CloseSession: true}
-		wg.Go(func() { h.sendShareAcknowledge(ctx, node, req, shareReleaseTimeout) })
+		wg.Go(func() { h.sendShareAcknowledge(ctx, nil, node, req, shareReleaseTimeout) })
 	}
 	wg.Wait()
 }

@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/sharesession"
 	"chancery.example/chancery.git/gateway/internal/throttle"
+	"chancery.example/chancery.git/gateway/internal/trace"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka"
@@ -67,6 +68,7 @@ func (h *Handlers) shareFetch(ctx context.Context, r *Request) (*wire.Message, e
 		return nil, wire.ErrMalformed
 	}
 	deadline := h.Now().Add(time.Duration(q.MaxWaitMillis) * time.Millisecond)
+	r.Trace.ExpectWait(deadline.Sub(r.Arrived))
 	f, err := h.beginShareFetch(r, q)
 	if err != nil {
 		if errcode.Of(err) == errcode.ShareSessionLimitReached {
@@ -240,7 +242,9 @@ func (f *shareFetching) ask(ctx context.Context, n shareNode, maxRecords int32, 
 	var res *storage.FetchResult
 	node, err := f.h.Storage(n.id)
 	if err == nil {
+		called := f.r.Trace.Now()
 		res, err = node.Fetch(ctx, req)
+		f.r.Trace.Add(called, trace.Call{Service: trace.Storage, Node: n.id, Err: err})
 	}
 	if err != nil {
 		f.h.Logger.Debug("a share fetch from a storage node failed", "node", n.id, "error", err)

@@ -62,6 +62,8 @@ func table() map[kmsg.Key]API {
 		kmsg.ListTransactions:             {Handle: on((*Handlers).listTransactions)},
 		kmsg.ConsumerGroupHeartbeat:       {Handle: toGroup(consumerHeartbeatGroup)},
 		kmsg.ConsumerGroupDescribe:        {Handle: on((*Handlers).consumerGroupDescribe)},
+		kmsg.GetTelemetrySubscriptions:    {Handle: on((*Handlers).getTelemetrySubscriptions)},
+		kmsg.PushTelemetry:                {Handle: on((*Handlers).pushTelemetry)},
 		kmsg.ListConfigResources:          {Handle: on((*Handlers).listConfigResources)},
 		kmsg.DescribeTopicPartitions:      {Handle: on((*Handlers).describeTopicPartitions)},
 		kmsg.AddRaftVoter:                 {Handle: (*Handlers).toController},

@@ -72,8 +72,8 @@ func isPrivate(c kmsg.DescribeConfigsResponseResourceConfig) bool {
 }
 
 func (x *Exchange) addToAltered(kind kmsg.ConfigResourceType, name *string) bool {
-	if k := metadata.ResourceType(kind); k != metadata.ResourceTopic && k != metadata.ResourceGroup {
-		return x.refuse(errcode.ClusterAuthorizationFailed.Errorf("Only the configs of topics and groups can be altered."))
+	if k := metadata.ResourceType(kind); k != metadata.ResourceTopic && k != metadata.ResourceGroup && k != metadata.ResourceClientMetrics {
+		return x.refuse(errcode.ClusterAuthorizationFailed.Errorf("Only the configs of topics, groups and client metrics can be altered."))
 	}
 	return x.addToName(name)
 }

@@ -25,7 +25,7 @@ var refused = []kmsg.Key{
 	kmsg.AlterReplicaLogDirs, kmsg.ElectLeaders, kmsg.AlterPartitionAssignments, kmsg.UpdateFeatures,
 	kmsg.DescribeQuorum, kmsg.AddRaftVoter, kmsg.RemoveRaftVoter, kmsg.UnregisterBroker, kmsg.UnregisterController,
 	kmsg.InitializeShareGroupState, kmsg.ReadShareGroupState, kmsg.WriteShareGroupState, kmsg.DeleteShareGroupState,
-	kmsg.ReadShareGroupStateSummary, kmsg.GetTelemetrySubscriptions, kmsg.PushTelemetry,
+	kmsg.ReadShareGroupStateSummary,
 }
 
 // Schema has the translations of all APIs; immutable.

@@ -8,6 +8,7 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/handler"
 	"chancery.example/chancery.git/gateway/internal/throttle"
+	"chancery.example/chancery.git/gateway/internal/trace"
 	"chancery.example/chancery.git/services/lib/listener"
 )
 
@@ -34,6 +35,8 @@ type Deps struct {
 	Listeners *listener.Server
 	Handlers  *handler.Handlers
 	Quotas    *throttle.Manager
+	// Tracer is nil if tracing is off.
+	Tracer *trace.Tracer
 	// Buffers lends the buffers of produce requests.
 	Buffers mem.BufferPool
 	Now     func() time.Time

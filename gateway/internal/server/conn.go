@@ -282,6 +282,7 @@ func (c *conn) parse(f *frame) (*exchange, error) {
 	x.req = handler.Request{
 		Key: key, Version: version, CorrelationID: header.CorrelationID, ClientID: header.ClientID,
 		Conn: &c.info, Arrived: c.s.deps.Now(), Body: b[header.Size:], Frame: f.buffer, BodyAt: header.Size,
+		Trace: c.s.deps.Tracer.Begin(),
 	}
 	return x, x.req.Upgrade()
 }
@@ -501,6 +502,9 @@ func (c *conn) send(batch []*exchange) {
 		c.meter.Answered(x.latency(now))
 		c.s.metrics.inFlight.Add(-1)
 		x.metrics.observe(x, now)
+		if x.req.Trace != nil {
+			c.finishTrace(x, now)
+		}
 	}
 	if err != nil || failed != nil {
 		c.logFailure(failed, err)

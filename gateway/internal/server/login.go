@@ -1,11 +1,17 @@
 package server
 
-import "slices"
+import (
+	"net"
+	"slices"
+)
 
 // identify passes on to the handlers who the client is. No request may be running.
 func (c *conn) identify() {
 	c.info.Host, c.info.Principal, c.info.TokenRequests = "/"+c.client.Address.String(), c.client.Principal, c.client.TokenRequests
 	c.info.Tenant, c.info.TenantHost = c.client.Tenant, c.client.TenantHost
+	if peer, ok := c.client.Socket.RemoteAddr().(*net.TCPAddr); ok && peer.IP.Equal(c.client.Address.AsSlice()) {
+		c.info.SourcePort = uint16(peer.Port)
+	}
 }
 
 // APIVersions answers an ApiVersions request before the SASL login.

@@ -57,6 +57,9 @@ func (m *metrics) api(key int16) *apiMetrics { return m.apis[key] }
 func (s *Server) Collect(to *telemetry.Scrape) {
 	m := s.metrics
 	for _, a := range m.apis {
+		if a.requests.Load() == 0 {
+			continue
+		}
 		to.Counter("chancery_gateway_requests_total", "Requests answered.", a.requests.Load(), "api", a.name)
 		to.Counter("chancery_gateway_request_errors_total", "Requests that closed their connection.", a.errors.Load(), "api", a.name)
 		to.Histogram("chancery_gateway_request_queue_seconds", "From the complete request to the start of its work.", a.queue, "api", a.name)

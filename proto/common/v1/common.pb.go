@@ -49,7 +49,9 @@ type Envelope struct {
 	AllowIfNoAcl *bool `protobuf:"varint,15,opt,name=allow_if_no_acl,json=allowIfNoAcl,proto3,oneof" json:"allow_if_no_acl,omitempty"`
 	// The bodies of further requests of the same kind from the same client (pipelined offset commits), to be executed in order
 	// after the first. They are answered together, and all fail if the call fails.
-	More          [][]byte `protobuf:"bytes,10,rep,name=more,proto3" json:"more,omitempty"`
+	More [][]byte `protobuf:"bytes,10,rep,name=more,proto3" json:"more,omitempty"`
+	// Whether the reply should have a timing.
+	Timed         bool `protobuf:"varint,14,opt,name=timed,proto3" json:"timed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -161,6 +163,13 @@ func (x *Envelope) GetMore() [][]byte {
 	return nil
 }
 
+func (x *Envelope) GetTimed() bool {
+	if x != nil {
+		return x.Timed
+	}
+	return false
+}
+
 // The answer to an Envelope.
 type EnvelopeReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -175,7 +184,8 @@ type EnvelopeReply struct {
 	// topics of a streams group.
 	CreateTopics *Envelope `protobuf:"bytes,4,opt,name=create_topics,json=createTopics,proto3" json:"create_topics,omitempty"`
 	// The partitions charged to the client's controller_mutation_rate.
-	Mutations     int64 `protobuf:"varint,5,opt,name=mutations,proto3" json:"mutations,omitempty"`
+	Mutations     int64   `protobuf:"varint,5,opt,name=mutations,proto3" json:"mutations,omitempty"`
+	Timing        *Timing `protobuf:"bytes,14,opt,name=timing,proto3" json:"timing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -245,6 +255,13 @@ func (x *EnvelopeReply) GetMutations() int64 {
 	return 0
 }
 
+func (x *EnvelopeReply) GetTiming() *Timing {
+	if x != nil {
+		return x.Timing
+	}
+	return nil
+}
+
 // The Kafka error behind a gRPC status, carried in its details.
 type KafkaError struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -307,11 +324,117 @@ func (x *KafkaError) GetHintAddress() string {
 	return ""
 }
 
+// Where an instance spent its time on a call. The gateway builds traces from it.
+type Timing struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	InstanceId int32                  `protobuf:"varint,1,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
+	// Consecutive, from the arrival of the call to its reply.
+	Stages        []*Stage `protobuf:"bytes,2,rep,name=stages,proto3" json:"stages,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Timing) Reset() {
+	*x = Timing{}
+	mi := &file_common_v1_common_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Timing) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Timing) ProtoMessage() {}
+
+func (x *Timing) ProtoReflect() protoreflect.Message {
+	mi := &file_common_v1_common_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Timing.ProtoReflect.Descriptor instead.
+func (*Timing) Descriptor() ([]byte, []int) {
+	return file_common_v1_common_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Timing) GetInstanceId() int32 {
+	if x != nil {
+		return x.InstanceId
+	}
+	return 0
+}
+
+func (x *Timing) GetStages() []*Stage {
+	if x != nil {
+		return x.Stages
+	}
+	return nil
+}
+
+type Stage struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	DurationNs    int64                  `protobuf:"varint,2,opt,name=duration_ns,json=durationNs,proto3" json:"duration_ns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Stage) Reset() {
+	*x = Stage{}
+	mi := &file_common_v1_common_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Stage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Stage) ProtoMessage() {}
+
+func (x *Stage) ProtoReflect() protoreflect.Message {
+	mi := &file_common_v1_common_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Stage.ProtoReflect.Descriptor instead.
+func (*Stage) Descriptor() ([]byte, []int) {
+	return file_common_v1_common_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Stage) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Stage) GetDurationNs() int64 {
+	if x != nil {
+		return x.DurationNs
+	}
+	return 0
+}
+
 var File_common_v1_common_proto protoreflect.FileDescriptor
 
 const file_common_v1_common_proto_rawDesc = "" +
 	"\n" +
-	"\x16common/v1/common.proto\x12\x12chancery.common.v1\"\xfa\x02\n" +
+	"\x16common/v1/common.proto\x12\x12chancery.common.v1\"\x90\x03\n" +
 	"\bEnvelope\x12\x17\n" +
 	"\aapi_key\x18\x01 \x01(\x05R\x06apiKey\x12\x1f\n" +
 	"\vapi_version\x18\x02 \x01(\x05R\n" +
@@ -326,21 +449,31 @@ const file_common_v1_common_proto_rawDesc = "" +
 	"\atrusted\x18\t \x01(\bR\atrusted\x12*\n" +
 	"\x0fallow_if_no_acl\x18\x0f \x01(\bH\x01R\fallowIfNoAcl\x88\x01\x01\x12\x12\n" +
 	"\x04more\x18\n" +
-	" \x03(\fR\x04moreB\f\n" +
+	" \x03(\fR\x04more\x12\x14\n" +
+	"\x05timed\x18\x0e \x01(\bR\x05timedB\f\n" +
 	"\n" +
 	"_client_idB\x12\n" +
-	"\x10_allow_if_no_acl\"\xc1\x01\n" +
+	"\x10_allow_if_no_acl\"\xf5\x01\n" +
 	"\rEnvelopeReply\x12\x12\n" +
 	"\x04body\x18\x01 \x01(\fR\x04body\x12'\n" +
 	"\x0fmetadata_offset\x18\x02 \x01(\x03R\x0emetadataOffset\x12\x12\n" +
 	"\x04more\x18\x03 \x03(\fR\x04more\x12A\n" +
 	"\rcreate_topics\x18\x04 \x01(\v2\x1c.chancery.common.v1.EnvelopeR\fcreateTopics\x12\x1c\n" +
-	"\tmutations\x18\x05 \x01(\x03R\tmutations\"]\n" +
+	"\tmutations\x18\x05 \x01(\x03R\tmutations\x122\n" +
+	"\x06timing\x18\x0e \x01(\v2\x1a.chancery.common.v1.TimingR\x06timing\"]\n" +
 	"\n" +
 	"KafkaError\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\x05R\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12!\n" +
-	"\fhint_address\x18\x03 \x01(\tR\vhintAddressB8Z6chancery.example/chancery.git/proto/common/v1;commonv1b\x06proto3"
+	"\fhint_address\x18\x03 \x01(\tR\vhintAddress\"\\\n" +
+	"\x06Timing\x12\x1f\n" +
+	"\vinstance_id\x18\x01 \x01(\x05R\n" +
+	"instanceId\x121\n" +
+	"\x06stages\x18\x02 \x03(\v2\x19.chancery.common.v1.StageR\x06stages\"<\n" +
+	"\x05Stage\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
+	"\vduration_ns\x18\x02 \x01(\x03R\n" +
+	"durationNsB8Z6chancery.example/chancery.git/proto/common/v1;commonv1b\x06proto3"
 
 var (
 	file_common_v1_common_proto_rawDescOnce sync.Once
@@ -354,19 +487,23 @@ func file_common_v1_common_proto_rawDescGZIP() []byte {
 	return file_common_v1_common_proto_rawDescData
 }
 
-var file_common_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_common_v1_common_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_common_v1_common_proto_goTypes = []any{
 	(*Envelope)(nil),      // 0: chancery.common.v1.Envelope
 	(*EnvelopeReply)(nil), // 1: chancery.common.v1.EnvelopeReply
 	(*KafkaError)(nil),    // 2: chancery.common.v1.KafkaError
+	(*Timing)(nil),        // 3: chancery.common.v1.Timing
+	(*Stage)(nil),         // 4: chancery.common.v1.Stage
 }
 var file_common_v1_common_proto_depIdxs = []int32{
 	0, // 0: chancery.common.v1.EnvelopeReply.create_topics:type_name -> chancery.common.v1.Envelope
-	1, // [1:1] is the sub-list for method output_type
-	1, // [1:1] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	3, // 1: chancery.common.v1.EnvelopeReply.timing:type_name -> chancery.common.v1.Timing
+	4, // 2: chancery.common.v1.Timing.stages:type_name -> chancery.common.v1.Stage
+	3, // [3:3] is the sub-list for method output_type
+	3, // [3:3] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_common_v1_common_proto_init() }
@@ -381,7 +518,7 @@ func file_common_v1_common_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_common_v1_common_proto_rawDesc), len(file_common_v1_common_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

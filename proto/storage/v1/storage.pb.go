@@ -93,8 +93,10 @@ type Append struct {
 	Partitions      []*AppendPartition `protobuf:"bytes,8,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	// Whether a partition's append is to be refused with OFFSET_OUT_OF_RANGE unless the log ends at its end_offset.
 	CheckEndOffset bool `protobuf:"varint,9,opt,name=check_end_offset,json=checkEndOffset,proto3" json:"check_end_offset,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Whether the results should have times.
+	Timed         bool `protobuf:"varint,11,opt,name=timed,proto3" json:"timed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Append) Reset() {
@@ -186,6 +188,13 @@ func (x *Append) GetPartitions() []*AppendPartition {
 func (x *Append) GetCheckEndOffset() bool {
 	if x != nil {
 		return x.CheckEndOffset
+	}
+	return false
+}
+
+func (x *Append) GetTimed() bool {
+	if x != nil {
+		return x.Timed
 	}
 	return false
 }
@@ -368,8 +377,12 @@ type AppendPartitionResult struct {
 	LeaderId        int32                  `protobuf:"zigzag32,9,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"`
 	LeaderEpoch     int32                  `protobuf:"zigzag32,10,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
 	OutcomeUnknown  bool                   `protobuf:"varint,11,opt,name=outcome_unknown,json=outcomeUnknown,proto3" json:"outcome_unknown,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Time before the write, of the write, and waiting for followers; only for a timed append.
+	QueueUs       uint32 `protobuf:"varint,12,opt,name=queue_us,json=queueUs,proto3" json:"queue_us,omitempty"`
+	WriteUs       uint32 `protobuf:"varint,13,opt,name=write_us,json=writeUs,proto3" json:"write_us,omitempty"`
+	ReplicateUs   uint32 `protobuf:"varint,14,opt,name=replicate_us,json=replicateUs,proto3" json:"replicate_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AppendPartitionResult) Reset() {
@@ -477,6 +490,27 @@ func (x *AppendPartitionResult) GetOutcomeUnknown() bool {
 		return x.OutcomeUnknown
 	}
 	return false
+}
+
+func (x *AppendPartitionResult) GetQueueUs() uint32 {
+	if x != nil {
+		return x.QueueUs
+	}
+	return 0
+}
+
+func (x *AppendPartitionResult) GetWriteUs() uint32 {
+	if x != nil {
+		return x.WriteUs
+	}
+	return 0
+}
+
+func (x *AppendPartitionResult) GetReplicateUs() uint32 {
+	if x != nil {
+		return x.ReplicateUs
+	}
+	return 0
 }
 
 type RecordError struct {
@@ -3832,7 +3866,7 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\x18storage/v1/storage.proto\x12\x13chancery.storage.v1\x1a\x16common/v1/common.proto\"^\n" +
 	"\vAppendFrame\x125\n" +
 	"\aappends\x18\x01 \x03(\v2\x1b.chancery.storage.v1.AppendR\aappends\x12\x18\n" +
-	"\apayload\x18\x0f \x01(\fR\apayload\"\xd9\x02\n" +
+	"\apayload\x18\x0f \x01(\fR\apayload\"\xef\x02\n" +
 	"\x06Append\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04acks\x18\x02 \x01(\x11R\x04acks\x12\x1d\n" +
@@ -3846,7 +3880,8 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\b \x03(\v2$.chancery.storage.v1.AppendPartitionR\n" +
 	"partitions\x12(\n" +
-	"\x10check_end_offset\x18\t \x01(\bR\x0echeckEndOffsetJ\x04\b\n" +
+	"\x10check_end_offset\x18\t \x01(\bR\x0echeckEndOffset\x12\x14\n" +
+	"\x05timed\x18\v \x01(\bR\x05timedJ\x04\b\n" +
 	"\x10\v\"}\n" +
 	"\x0fAppendPartition\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
@@ -3860,7 +3895,7 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12J\n" +
 	"\n" +
 	"partitions\x18\x02 \x03(\v2*.chancery.storage.v1.AppendPartitionResultR\n" +
-	"partitions\"\xbc\x03\n" +
+	"partitions\"\x95\x04\n" +
 	"\x15AppendPartitionResult\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x1d\n" +
@@ -3875,7 +3910,10 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\tleader_id\x18\t \x01(\x11R\bleaderId\x12!\n" +
 	"\fleader_epoch\x18\n" +
 	" \x01(\x11R\vleaderEpoch\x12'\n" +
-	"\x0foutcome_unknown\x18\v \x01(\bR\x0eoutcomeUnknown\"H\n" +
+	"\x0foutcome_unknown\x18\v \x01(\bR\x0eoutcomeUnknown\x12\x19\n" +
+	"\bqueue_us\x18\f \x01(\rR\aqueueUs\x12\x19\n" +
+	"\bwrite_us\x18\r \x01(\rR\awriteUs\x12!\n" +
+	"\freplicate_us\x18\x0e \x01(\rR\vreplicateUs\"H\n" +
 	"\vRecordError\x12\x1f\n" +
 	"\vbatch_index\x18\x01 \x01(\x05R\n" +
 	"batchIndex\x12\x18\n" +

@@ -9,6 +9,7 @@
 package tieringv1
 
 import (
+	v1 "chancery.example/chancery.git/proto/common/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
@@ -45,7 +46,9 @@ type ReadRequest struct {
 	LeaderEpoch int32 `protobuf:"varint,11,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
 	// Where the local log of the replica that was asked begins; 0 if unknown. The read stops there, because the sender knows the
 	// aborted transactions of the local log only for records before it.
-	LimitOffset   int64 `protobuf:"varint,12,opt,name=limit_offset,json=limitOffset,proto3" json:"limit_offset,omitempty"`
+	LimitOffset int64 `protobuf:"varint,12,opt,name=limit_offset,json=limitOffset,proto3" json:"limit_offset,omitempty"`
+	// Whether the response should have a timing.
+	Timed         bool `protobuf:"varint,13,opt,name=timed,proto3" json:"timed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -164,6 +167,13 @@ func (x *ReadRequest) GetLimitOffset() int64 {
 	return 0
 }
 
+func (x *ReadRequest) GetTimed() bool {
+	if x != nil {
+		return x.Timed
+	}
+	return false
+}
+
 type ReadResponse struct {
 	state               protoimpl.MessageState `protogen:"open.v1"`
 	Records             []byte                 `protobuf:"bytes,1,opt,name=records,proto3" json:"records,omitempty"`
@@ -171,7 +181,8 @@ type ReadResponse struct {
 	// The offset after the last record returned.
 	EndOffset int64 `protobuf:"varint,3,opt,name=end_offset,json=endOffset,proto3" json:"end_offset,omitempty"`
 	// How many bytes of records were passed on the sender's channel; if any were, this message carries none.
-	PassedBytes   int64 `protobuf:"varint,4,opt,name=passed_bytes,json=passedBytes,proto3" json:"passed_bytes,omitempty"`
+	PassedBytes   int64      `protobuf:"varint,4,opt,name=passed_bytes,json=passedBytes,proto3" json:"passed_bytes,omitempty"`
+	Timing        *v1.Timing `protobuf:"bytes,5,opt,name=timing,proto3" json:"timing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -232,6 +243,13 @@ func (x *ReadResponse) GetPassedBytes() int64 {
 		return x.PassedBytes
 	}
 	return 0
+}
+
+func (x *ReadResponse) GetTiming() *v1.Timing {
+	if x != nil {
+		return x.Timing
+	}
+	return nil
 }
 
 type AbortedTransaction struct {
@@ -462,7 +480,7 @@ var File_tiering_v1_tiering_proto protoreflect.FileDescriptor
 
 const file_tiering_v1_tiering_proto_rawDesc = "" +
 	"\n" +
-	"\x18tiering/v1/tiering.proto\x12\x13chancery.tiering.v1\"\x97\x03\n" +
+	"\x18tiering/v1/tiering.proto\x12\x13chancery.tiering.v1\x1a\x16common/v1/common.proto\"\xad\x03\n" +
 	"\vReadRequest\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12'\n" +
@@ -476,13 +494,15 @@ const file_tiering_v1_tiering_proto_rawDesc = "" +
 	"\rrecord_number\x18\n" +
 	" \x01(\x04R\frecordNumber\x12!\n" +
 	"\fleader_epoch\x18\v \x01(\x05R\vleaderEpoch\x12!\n" +
-	"\flimit_offset\x18\f \x01(\x03R\vlimitOffset\"\xc6\x01\n" +
+	"\flimit_offset\x18\f \x01(\x03R\vlimitOffset\x12\x14\n" +
+	"\x05timed\x18\r \x01(\bR\x05timed\"\xfa\x01\n" +
 	"\fReadResponse\x12\x18\n" +
 	"\arecords\x18\x01 \x01(\fR\arecords\x12Z\n" +
 	"\x14aborted_transactions\x18\x02 \x03(\v2'.chancery.tiering.v1.AbortedTransactionR\x13abortedTransactions\x12\x1d\n" +
 	"\n" +
 	"end_offset\x18\x03 \x01(\x03R\tendOffset\x12!\n" +
-	"\fpassed_bytes\x18\x04 \x01(\x03R\vpassedBytes\"X\n" +
+	"\fpassed_bytes\x18\x04 \x01(\x03R\vpassedBytes\x122\n" +
+	"\x06timing\x18\x05 \x01(\v2\x1a.chancery.common.v1.TimingR\x06timing\"X\n" +
 	"\x12AbortedTransaction\x12\x1f\n" +
 	"\vproducer_id\x18\x01 \x01(\x03R\n" +
 	"producerId\x12!\n" +
@@ -526,18 +546,20 @@ var file_tiering_v1_tiering_proto_goTypes = []any{
 	(*AbortedTransaction)(nil), // 2: chancery.tiering.v1.AbortedTransaction
 	(*FindOffsetRequest)(nil),  // 3: chancery.tiering.v1.FindOffsetRequest
 	(*FindOffsetResponse)(nil), // 4: chancery.tiering.v1.FindOffsetResponse
+	(*v1.Timing)(nil),          // 5: chancery.common.v1.Timing
 }
 var file_tiering_v1_tiering_proto_depIdxs = []int32{
 	2, // 0: chancery.tiering.v1.ReadResponse.aborted_transactions:type_name -> chancery.tiering.v1.AbortedTransaction
-	0, // 1: chancery.tiering.v1.Tiering.Read:input_type -> chancery.tiering.v1.ReadRequest
-	3, // 2: chancery.tiering.v1.Tiering.FindOffset:input_type -> chancery.tiering.v1.FindOffsetRequest
-	1, // 3: chancery.tiering.v1.Tiering.Read:output_type -> chancery.tiering.v1.ReadResponse
-	4, // 4: chancery.tiering.v1.Tiering.FindOffset:output_type -> chancery.tiering.v1.FindOffsetResponse
-	3, // [3:5] is the sub-list for method output_type
-	1, // [1:3] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	5, // 1: chancery.tiering.v1.ReadResponse.timing:type_name -> chancery.common.v1.Timing
+	0, // 2: chancery.tiering.v1.Tiering.Read:input_type -> chancery.tiering.v1.ReadRequest
+	3, // 3: chancery.tiering.v1.Tiering.FindOffset:input_type -> chancery.tiering.v1.FindOffsetRequest
+	1, // 4: chancery.tiering.v1.Tiering.Read:output_type -> chancery.tiering.v1.ReadResponse
+	4, // 5: chancery.tiering.v1.Tiering.FindOffset:output_type -> chancery.tiering.v1.FindOffsetResponse
+	4, // [4:6] is the sub-list for method output_type
+	2, // [2:4] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_tiering_v1_tiering_proto_init() }

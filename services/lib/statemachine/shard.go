@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/stopwatch"
 )
 
 // The errors of a Log that have no Kafka error code.
@@ -96,6 +97,7 @@ type Shard[C, R, A any] struct {
 type request[C, A any] struct {
 	command C
 	caller  chan outcome[A]
+	watch   *stopwatch.Watch
 }
 
 type settled struct {
@@ -163,9 +165,12 @@ func (s *Shard[C, R, A]) Serving() bool {
 // Do executes a command and waits for its reply. It fails with CoordinatorLoadInProgress while the shard loads, and with
 // NotCoordinator when it stops; the error wraps ErrNotDecided if the command was not executed.
 func (s *Shard[C, R, A]) Do(ctx context.Context, command C) (A, error) {
+	watch := stopwatch.From(ctx)
+	watch.Lap("prepare")
+	defer watch.Lap("commit")
 	var none A
 	caller := make(chan outcome[A], 1)
-	if err := s.submit(request[C, A]{command: command, caller: caller}); err != nil {
+	if err := s.submit(request[C, A]{command: command, caller: caller, watch: watch}); err != nil {
 		return none, err
 	}
 	select {
@@ -178,10 +183,16 @@ func (s *Shard[C, R, A]) Do(ctx context.Context, command C) (A, error) {
 
 // DoEach executes commands in order, with no others in between, and returns a reply or an error for each, as Do does.
 func (s *Shard[C, R, A]) DoEach(ctx context.Context, commands []C) (replies []A, errs []error) {
+	watch := stopwatch.From(ctx)
+	watch.Lap("prepare")
+	defer watch.Lap("commit")
 	replies, errs = make([]A, len(commands)), make([]error, len(commands))
 	requests := make([]request[C, A], len(commands))
 	for i, c := range commands {
 		requests[i] = request[C, A]{command: c, caller: make(chan outcome[A], 1)}
+	}
+	if len(requests) > 0 {
+		requests[0].watch = watch
 	}
 	if err := s.submit(requests...); err != nil {
 		for i := range errs {
@@ -396,6 +407,7 @@ func (s *Shard[C, R, A]) settle(now time.Time, c *core[C, R, A], result *settled
 func (s *Shard[C, R, A]) decide(now time.Time, c *core[C, R, A], requests []request[C, A]) {
 	for i := range requests {
 		r := &requests[i]
+		r.watch.Lap("queue")
 		if c.queuedBytes > s.config.MaxQueuedBytes {
 			s.refuse(requests[i:i+1], errcode.CoordinatorNotAvailable.Wrap(ErrNotDecided))
 			continue

@@ -92,6 +92,8 @@ type AppendRequest struct {
 	// coordinator: an append with an unknown outcome can then never land after a later one. A partition may be named several
 	// times, with consecutive batches.
 	CheckEndOffset bool
+	// Timed asks for the Times of the results.
+	Timed bool
 	// APIVersion is the version of the Produce request, which affects some responses (zstd before 7, transactions from 11).
 	// Coordinators pass the latest.
 	APIVersion      int16
@@ -131,7 +133,15 @@ type PartitionAppendResult struct {
 	// OutcomeUnknown means that the batch may be in the log although Error is set: leadership or the connection was lost after
 	// the append began, or it timed out. Such an append may be retried only for an idempotent producer.
 	OutcomeUnknown bool
+	// Times is zero unless the request was Timed.
+	Times AppendTimes
 }
+
+// AppendTimes says how long an append waited for its turn, took to validate and write, and waited for followers.
+type AppendTimes struct{ QueueUs, WriteUs, ReplicateUs uint32 }
+
+// TotalUs is the time that the append spent on the node.
+func (t AppendTimes) TotalUs() uint32 { return t.QueueUs + t.WriteUs + t.ReplicateUs }
 
 // RecordError identifies a record that made its batch fail (KIP-467).
 type RecordError struct {

@@ -125,6 +125,7 @@ func encodeAppend(b []byte, a numberedAppend) []byte {
 		b = closeNested(b, inner)
 	}
 	b = appendBool(b, 9, a.req.CheckEndOffset)
+	b = appendBool(b, 11, a.req.Timed)
 	return closeNested(b, mark)
 }
 
@@ -210,6 +211,8 @@ func (d *appendDecoder) number(field protowire.Number, v uint64) error {
 		d.req.APIVersion = int16(v)
 	case 9:
 		d.req.CheckEndOffset = v != 0
+	case 11:
+		d.req.Timed = v != 0
 	}
 	return nil
 }
@@ -304,6 +307,9 @@ func encodeAppendResult(b []byte, p *storage.PartitionAppendResult) []byte {
 	b = appendZigZag(b, 9, int64(p.Leader.ID))
 	b = appendZigZag(b, 10, int64(p.Leader.Epoch))
 	b = appendBool(b, 11, p.OutcomeUnknown)
+	b = appendNumber(b, 12, uint64(p.Times.QueueUs))
+	b = appendNumber(b, 13, uint64(p.Times.WriteUs))
+	b = appendNumber(b, 14, uint64(p.Times.ReplicateUs))
 	return closeNested(b, mark)
 }
 
@@ -370,6 +376,12 @@ func (d *partitionAppendResultDecoder) number(field protowire.Number, v uint64) 
 		d.Leader.Epoch = zigZag32(v)
 	case 11:
 		d.OutcomeUnknown = protowire.DecodeBool(v)
+	case 12:
+		d.Times.QueueUs = uint32(v)
+	case 13:
+		d.Times.WriteUs = uint32(v)
+	case 14:
+		d.Times.ReplicateUs = uint32(v)
 	}
 	return nil
 }

@@ -9,7 +9,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
 
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/mtls"
@@ -25,6 +27,8 @@ type TierRead struct {
 	AbortedTransactions []storage.AbortedTransaction
 	// EndOffset is the offset after the last record.
 	EndOffset int64
+	// Timing is set if the request was timed.
+	Timing *commonv1.Timing
 	// passed is how many bytes of records were sent over the side channel.
 	passed int64
 }
@@ -44,8 +48,11 @@ func (r *TierRead) Truncate(end int64) {
 	r.Records, r.EndOffset = storage.Records{Buffers: mem.BufferSlice{mem.SliceBuffer(data[:keep])}}, end
 }
 
-// recordsField is the field number of the records in a ReadResponse.
-const recordsField = 1
+// Field numbers of a ReadResponse.
+const (
+	recordsField = 1
+	timingField  = 5
+)
 
 // MarshalBuffers encodes the records after the other fields and transfers ownership of them.
 func (r *TierRead) MarshalBuffers() (mem.BufferSlice, error) {
@@ -57,6 +64,13 @@ func (r *TierRead) MarshalBuffers() (mem.BufferSlice, error) {
 		b = appendNumber(b, 1, uint64(a.ProducerID))
 		b = appendNumber(b, 2, uint64(a.FirstOffset))
 		b = closeNested(b, mark)
+	}
+	if r.Timing != nil {
+		timing, err := proto.Marshal(r.Timing)
+		if err != nil {
+			return nil, err
+		}
+		b = protowire.AppendBytes(protowire.AppendTag(b, timingField, protowire.BytesType), timing)
 	}
 	records := r.Records.Buffers
 	r.Records.Buffers = nil
@@ -90,6 +104,10 @@ func (r *TierRead) number(field protowire.Number, v uint64) error {
 }
 
 func (r *TierRead) bytes(field protowire.Number, b []byte) error {
+	if field == timingField {
+		r.Timing = new(commonv1.Timing)
+		return proto.Unmarshal(b, r.Timing)
+	}
 	if field != 2 {
 		return nil
 	}

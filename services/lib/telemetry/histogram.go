@@ -1,8 +1,10 @@
 package telemetry
 
 import (
+	"maps"
 	"runtime"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -21,7 +23,14 @@ type Histogram struct {
 	perUnit float64
 	// shards keep processors off each other's cache lines. Each holds a count per bound, the overflow count, and the sum.
 	shards [][]atomic.Int64
+
+	mu sync.Mutex
+	// exemplars holds the latest one of each bucket.
+	exemplars map[int]metricdata.Exemplar[float64]
 }
+
+// SpanRef identifies a span of an exported trace.
+type SpanRef struct{ TraceID, SpanID []byte }
 
 // NewHistogram returns a histogram of durations, exported in seconds. Without bounds it has powers of two from 1 µs to 67 s.
 func NewHistogram(bounds ...time.Duration) *Histogram {
@@ -61,6 +70,17 @@ func (h *Histogram) ObserveSize(value int64) {
 	shard[len(shard)-1].Add(value)
 }
 
+// SetExemplar links the bucket of an observed duration to a trace.
+func (h *Histogram) SetExemplar(d time.Duration, at time.Time, span SpanRef) {
+	bucket, _ := slices.BinarySearch(h.bounds, int64(d))
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.exemplars == nil {
+		h.exemplars = map[int]metricdata.Exemplar[float64]{}
+	}
+	h.exemplars[bucket] = metricdata.Exemplar[float64]{Time: at, Value: max(0, d).Seconds(), TraceID: span.TraceID, SpanID: span.SpanID}
+}
+
 // snapshot adds up the shards. Writers go on meanwhile, so Count is derived from the buckets, as Prometheus requires.
 func (h *Histogram) snapshot() metricdata.HistogramDataPoint[float64] {
 	p := metricdata.HistogramDataPoint[float64]{Bounds: make([]float64, len(h.bounds)), BucketCounts: make([]uint64, len(h.bounds)+1)}
@@ -75,5 +95,8 @@ func (h *Histogram) snapshot() metricdata.HistogramDataPoint[float64] {
 		}
 		p.Sum += float64(shard[len(shard)-1].Load()) / h.perUnit
 	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	p.Exemplars = slices.Collect(maps.Values(h.exemplars))
 	return p
 }

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -18,8 +19,9 @@ import (
 
 // Metrics is the set of collectors of one process.
 type Metrics struct {
-	registry *prometheus.Registry
-	provider *sdkmetric.MeterProvider
+	registry  *prometheus.Registry
+	provider  *sdkmetric.MeterProvider
+	exemplars atomic.Bool
 
 	// mu is read-locked during a scrape, so that a collector never runs after it was unregistered.
 	mu         sync.RWMutex
@@ -84,7 +86,22 @@ func (m *Metrics) Produce(context.Context) ([]metricdata.ScopeMetrics, error) {
 // Handler serves the metrics in Prometheus's text format. One bad series does not hide the others; it is counted in
 // promhttp_metric_handler_errors_total.
 func (m *Metrics) Handler() http.Handler {
-	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{Registry: m.registry, ErrorHandling: promhttp.ContinueOnError})
+	return m.handlerFor(m.registry)
+}
+
+// EnableExemplars offers scrapers OpenMetrics, the text format that has exemplars. It is not the default because it spells whole
+// bucket bounds differently, which starts new series in Prometheus 2. On a nil set it does nothing.
+func (m *Metrics) EnableExemplars() {
+	if m != nil {
+		m.exemplars.Store(true)
+	}
+}
+
+func (m *Metrics) handlerFor(g prometheus.Gatherer) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		options := promhttp.HandlerOpts{Registry: m.registry, ErrorHandling: promhttp.ContinueOnError, EnableOpenMetrics: m.exemplars.Load()}
+		promhttp.HandlerFor(g, options).ServeHTTP(w, r)
+	})
 }
 
 // Shutdown stops the exporter.

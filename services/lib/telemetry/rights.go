@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 	dto "github.com/prometheus/client_model/go"
 
 	"chancery.example/chancery.git/services/lib/mtls"
@@ -82,11 +81,11 @@ func (m *Metrics) anonymousHandler() http.Handler {
 			return l.GetValue() != "" && slices.Contains(nameLabels, l.GetName())
 		})
 	}
-	return promhttp.HandlerFor(prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
+	return m.handlerFor(prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
 		families, err := m.registry.Gather()
 		for _, f := range families {
 			f.Metric = slices.DeleteFunc(f.Metric, named)
 		}
 		return slices.DeleteFunc(families, func(f *dto.MetricFamily) bool { return len(f.Metric) == 0 }), err
-	}), promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError})
+	}))
 }

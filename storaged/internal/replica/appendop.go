@@ -21,6 +21,8 @@ type AppendOp struct {
 
 	// marker is set if the batches are transaction markers, and nil otherwise.
 	marker *Marker
+	// arrived is set if the request is timed.
+	arrived *time.Time
 
 	mu      sync.Mutex
 	gather  *gather
@@ -54,6 +56,9 @@ const (
 func NewAppendOp(req *storage.AppendRequest, done func(*storage.AppendResult)) *AppendOp {
 	n := len(req.Partitions)
 	op := &AppendOp{req: req, done: done, pending: n, stages: make([]stage, n)}
+	if req.Timed {
+		op.arrived = new(time.Now())
+	}
 	if req.TransactionalID != "" && n > 1 {
 		op.gather = &gather{left: n, has: make([]bool, n)}
 	}
@@ -128,7 +133,7 @@ func (op *AppendOp) timeOut(i int) {
 // replicating records that a partition is written and, unless it is acknowledged already, waits for the followers.
 func (op *AppendOp) replicating(i int) {
 	op.mu.Lock()
-	op.stages[i] = max(op.stages[i], stageReplicating)
+	op.enter(i, max(op.stages[i], stageReplicating))
 	overdue := op.overdue
 	op.mu.Unlock()
 	if overdue {
@@ -143,8 +148,33 @@ func (op *AppendOp) advance(i int, s stage) bool {
 	if op.stages[i] == stageSettled {
 		return false
 	}
-	op.stages[i] = s
+	op.enter(i, s)
 	return true
+}
+
+// enter changes a partition's stage. The mutex is held.
+func (op *AppendOp) enter(i int, s stage) {
+	if op.arrived != nil {
+		op.chargeStage(i)
+	}
+	op.stages[i] = s
+}
+
+// chargeStage adds the time since a partition's last change to the stage that it is leaving.
+func (op *AppendOp) chargeStage(i int) {
+	if op.stages[i] == stageSettled {
+		return // The result may be the caller's by now.
+	}
+	times := &op.result.Partitions[i].Times
+	us := uint32(time.Since(*op.arrived).Microseconds()) - times.TotalUs()
+	switch op.stages[i] {
+	case stageWriting:
+		times.WriteUs += us
+	case stageReplicating:
+		times.ReplicateUs += us
+	default:
+		times.QueueUs += us
+	}
 }
 
 // settle sets a partition's outcome, unless it already has one, and answers the request once the last partition settles.
@@ -156,7 +186,7 @@ func (op *AppendOp) settle(i int, set func(*storage.PartitionAppendResult)) {
 	}
 	questions := op.gather.said(i)
 	set(&op.result.Partitions[i])
-	op.stages[i] = stageSettled
+	op.enter(i, stageSettled)
 	op.pending--
 	last := op.pending == 0
 	timer := op.timer

@@ -1,0 +1,123 @@
+package clientmetrics
+
+import (
+	"cmp"
+	"fmt"
+	"hash/crc32"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// longestIntervalMs is the default of interval.ms. As in Kafka, a subscription can only shorten it.
+const longestIntervalMs = 300_000
+
+// Client is what the gateway knows about the sender of a request.
+type Client struct {
+	ID, SoftwareName, SoftwareVersion string
+	Address, Port                     string
+	Principal, TenantName             string
+	Tenant                            tenant.Prefix
+}
+
+// selectors returns what a subscription can match, as pairs of name and value.
+func (c Client) selectors(instance uuid.UUID) []string {
+	return []string{
+		"client_instance_id", instance.String(), "client_id", c.ID,
+		"client_software_name", cmp.Or(c.SoftwareName, "unknown"), "client_software_version", cmp.Or(c.SoftwareVersion, "unknown"),
+		"client_source_address", c.Address, "client_source_port", c.Port,
+	}
+}
+
+// subscription is a parsed config resource; immutable.
+type subscription struct {
+	configs    map[string]string
+	metrics    []string
+	intervalMs int32
+	match      map[string]*regexp.Regexp
+}
+
+func parseSubscription(configs map[string]string) *subscription {
+	s := &subscription{configs: configs, intervalMs: longestIntervalMs}
+	var err error
+	if s.match, err = configdef.MatchPatterns(configdef.SplitList(configs["match"])); err != nil {
+		return s // Metadata taken over from Kafka may have a pattern that only Java accepts. It then asks for nothing.
+	}
+	s.metrics = configdef.SplitList(configs["metrics"])
+	if ms, err := strconv.ParseInt(strings.TrimSpace(configs["interval.ms"]), 10, 32); err == nil {
+		s.intervalMs = int32(ms)
+	}
+	return s
+}
+
+func (s *subscription) matches(selectors []string) bool {
+	for pair := range slices.Chunk(selectors, 2) {
+		if pattern := s.match[pair[0]]; pattern != nil && !pattern.MatchString(pair[1]) {
+			return false
+		}
+	}
+	return true
+}
+
+// subscriptions caches the parsed subscriptions of the newest image.
+type subscriptions struct {
+	mu      sync.Mutex
+	offset  int64
+	byName  map[string]*subscription
+	byOwner map[tenant.Prefix][]*subscription
+}
+
+// visibleTo returns the operator's subscriptions and then the tenant's, each in the order of their names.
+func (s *subscriptions) visibleTo(img metadata.Reader, owner tenant.Prefix) []*subscription {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.byName == nil || img.Offset() > s.offset {
+		old := s.byName
+		s.offset, s.byName, s.byOwner = img.Offset(), map[string]*subscription{}, map[tenant.Prefix][]*subscription{}
+		for _, name := range img.ConfigResources(metadata.ResourceClientMetrics) {
+			sub, configs, prefix := old[name], img.Config(metadata.ResourceClientMetrics, name), tenant.PrefixOf(name)
+			if sub == nil || !maps.Equal(sub.configs, configs) {
+				sub = parseSubscription(configs)
+			}
+			s.byName[name], s.byOwner[prefix] = sub, append(s.byOwner[prefix], sub)
+		}
+	}
+	if owner == "" {
+		return s.byOwner[""]
+	}
+	return slices.Concat(s.byOwner[""], s.byOwner[owner])
+}
+
+// wanted is the union of the subscriptions that match a client instance.
+type wanted struct {
+	id, intervalMs int32
+	metrics        []string
+}
+
+func (s *subscriptions) of(img metadata.Reader, c Client, instance uuid.UUID) wanted {
+	w, seen, selectors := wanted{intervalMs: longestIntervalMs}, map[string]bool{}, c.selectors(instance)
+	for _, sub := range s.visibleTo(img, c.Tenant) {
+		if !sub.matches(selectors) {
+			continue
+		}
+		w.intervalMs = min(w.intervalMs, sub.intervalMs)
+		for _, prefix := range sub.metrics {
+			if !seen[prefix] {
+				seen[prefix], w.metrics = true, append(w.metrics, prefix)
+			}
+		}
+	}
+	if seen["*"] {
+		w.metrics = []string{"*"}
+	}
+	w.id = int32(crc32.ChecksumIEEE(fmt.Appendf(nil, "%s %d %q", instance, w.intervalMs, w.metrics)))
+	return w
+}

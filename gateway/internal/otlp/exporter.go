@@ -1,0 +1,181 @@
+// Package otlp sends encoded telemetry to an OpenTelemetry collector, as protobuf over HTTP.
+//
+// It owns the queue, batching and retries. It must never make a request wait: what does not fit is dropped and counted.
+// OpenTelemetry's exporters are not used because they take the SDK's own types, and what we send was measured by other processes.
+package otlp
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/telemetry"
+)
+
+const (
+	maxQueueBytes = 16 << 20
+	maxBatchBytes = 1 << 20
+	linger        = 200 * time.Millisecond
+	postTimeout   = 10 * time.Second
+	// The pause between attempts doubles from minBackoff to maxBackoff.
+	minBackoff = 250 * time.Millisecond
+	maxBackoff = 30 * time.Second
+	// flushTimeout is how long an unreachable collector may delay a shutdown.
+	flushTimeout = 2 * time.Second
+	warnInterval = time.Minute
+)
+
+// Exporter sends one signal. It is safe for concurrent use.
+type Exporter struct {
+	signal  Signal
+	url     string
+	headers http.Header
+	client  *http.Client
+	logger  *slog.Logger
+
+	wake     chan struct{}
+	stopping chan struct{}
+	stop     func()
+	// warned belongs to the sending goroutine.
+	warned                  time.Time
+	sent, dropped, rejected atomic.Int64
+	failures                atomic.Int64
+
+	mu    sync.Mutex
+	queue [][]byte
+	bytes int
+}
+
+// Export queues an encoded TracesData or MetricsData, and takes ownership of it.
+func (e *Exporter) Export(item []byte) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.bytes+len(item) > maxQueueBytes {
+		e.dropped.Add(1)
+		return
+	}
+	e.queue, e.bytes = append(e.queue, item), e.bytes+len(item)
+	select {
+	case e.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Start begins sending.
+func (e *Exporter) Start() {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { e.run(ctx) })
+	e.stop = sync.OnceFunc(func() {
+		close(e.stopping)
+		defer cancel()
+		defer time.AfterFunc(flushTimeout, cancel).Stop()
+		running.Wait()
+		e.client.CloseIdleConnections()
+	})
+}
+
+// Stop sends what is queued, for at most flushTimeout.
+func (e *Exporter) Stop() { e.stop() }
+
+func (e *Exporter) run(ctx context.Context) {
+	for last := false; !last; {
+		select {
+		case <-e.wake:
+			_ = ratelimit.Sleep(ctx, linger) // If it is cut short, so is the delivery.
+		case <-e.stopping:
+			last = true
+		}
+		for full := true; full; {
+			var batch [][]byte
+			if batch, full = e.take(); len(batch) > 0 {
+				e.deliver(ctx, batch)
+			}
+		}
+	}
+}
+
+// take dequeues a batch, and reports whether more is waiting.
+func (e *Exporter) take() (batch [][]byte, more bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	size := 0
+	for len(e.queue) > 0 && (size == 0 || size+len(e.queue[0]) <= maxBatchBytes) {
+		size += len(e.queue[0])
+		batch = append(batch, e.queue[0])
+		e.queue[0] = nil
+		e.queue = e.queue[1:]
+	}
+	e.bytes -= size
+	return batch, len(e.queue) > 0
+}
+
+// deliver posts a batch until the collector accepts or rejects it.
+func (e *Exporter) deliver(ctx context.Context, batch [][]byte) {
+	// Concatenating protobuf messages merges their lists, and an export request has the same single field as the items.
+	body := bytes.Join(batch, nil)
+	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
+		retryAfter, err := e.post(ctx, body)
+		if err == nil {
+			e.sent.Add(int64(len(batch)))
+			return
+		}
+		e.failures.Add(1)
+		if time.Since(e.warned) >= warnInterval {
+			e.warned = time.Now()
+			e.logger.Warn("cannot export telemetry; otlp.endpoint must be a collector's OTLP/HTTP port", "signal", e.signal, "error", err)
+		}
+		if retryAfter == never {
+			e.rejected.Add(int64(len(batch)))
+			return
+		}
+		if ratelimit.Sleep(ctx, max(backoff, retryAfter)) != nil {
+			e.dropped.Add(int64(len(batch)))
+			return
+		}
+	}
+}
+
+// never is the retry delay of a permanent failure.
+const never time.Duration = -1
+
+func (e *Exporter) post(ctx context.Context, body []byte) (retryAfter time.Duration, _ error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, e.url, bytes.NewReader(body))
+	if err != nil {
+		return never, err
+	}
+	req.Header = e.headers
+	resp, err := e.client.Do(req)
+	if err != nil {
+		return 0, err
+	}
+	defer resp.Body.Close()
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, 512)) // It only adds to the status.
+	if resp.StatusCode/100 == 2 {
+		return 0, nil
+	}
+	err = fmt.Errorf("%s answered %s: %q", e.url, resp.Status, text)
+	switch resp.StatusCode {
+	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+		seconds, _ := strconv.ParseUint(resp.Header.Get("Retry-After"), 10, 8) // 0 if absent, and at most 255
+		return time.Duration(seconds) * time.Second, err
+	}
+	return never, err
+}
+
+// Collect reports the exporter's metrics.
+func (e *Exporter) Collect(to *telemetry.Scrape) {
+	for result, n := range map[string]int64{"sent": e.sent.Load(), "dropped": e.dropped.Load(), "rejected": e.rejected.Load()} {
+		to.Counter("chancery_gateway_otlp_items_total", "Traces and pushes of client metrics: sent, dropped from a full queue, or rejected by the collector.",
+			n, "signal", string(e.signal), "result", result)
+	}
+	to.Counter("chancery_gateway_otlp_failures_total", "Failed requests to the collector.", e.failures.Load(), "signal", string(e.signal))
+}
