@@ -56,7 +56,8 @@ long: ## the client and fault tests with more records and rounds, at full speed;
 platforms: ## code and tests must compile for macOS on arm64
 	GOOS=darwin GOARCH=arm64 go vet ./...
 
-docs: ## regenerate the tables of metrics and config keys
+docs: ## regenerate the tables of metrics and config keys, the alerts and the dashboard
+	go run ./deploy/monitoring
 	go test ./docs -run '^TestGenerated' -update
 
 proto: $(TOOLS)/buf-$(BUF_VERSION) $(TOOLS)/protoc-gen-go $(TOOLS)/protoc-gen-go-grpc ## check the contracts and generate code from them

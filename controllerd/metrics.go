@@ -22,8 +22,12 @@ func (s *Server) collect(to *telemetry.Scrape) {
 	to.Counter("chancery_controller_new_active_controllers_total", "Times that this controller became active.", m.Terms.Load())
 	to.Counter("chancery_controller_event_queue_operations_started_total", "Requests processed.", m.Operations.Load())
 	to.Counter("chancery_controller_metadata_errors_total", "Requests that failed with an internal error.", m.FailedOperations.Load())
+	if s.listener != nil {
+		s.listener.Collect(to)
+	}
 	state := s.feed.State()
 	collectCluster(to, state.Image)
+	s.collectMembers(to, state.Image)
 	s.collectLog(to, state)
 }
 

@@ -26,6 +26,11 @@ func collectShards[C, R, A any](ctx context.Context, to *telemetry.Scrape, topic
 	serving := int64(0)
 	for number, o := range owned {
 		shard, stats := strconv.Itoa(int(number)), o.Shard.Stats()
+		if stats.LoadedRecords.Load()+stats.Records.Load()+stats.Rollbacks.Load() == 0 {
+			// In a small cluster most shards are empty, and each would add ten series.
+			serving += telemetry.OneIf(o.Shard.Serving())
+			continue
+		}
 		to.Counter("chancery_coordinator_commands_total", "Commands processed.", stats.Commands.Load(), "topic", topic, "shard", shard)
 		to.Counter("chancery_coordinator_records_total", "Records written.", stats.Records.Load(), "topic", topic, "shard", shard)
 		to.Counter("chancery_coordinator_batches_total", "Batches appended.", stats.Batches.Load(), "topic", topic, "shard", shard)

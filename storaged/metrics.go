@@ -12,7 +12,7 @@ func (s *Server) collect(to *telemetry.Scrape) {
 	s.node.Shares().Collect(to)
 	s.activity.Collect(to)
 	collectRequests(to, s.node)
-	collectReplicas(to, s.node)
+	collectReplicas(to, s.node, s.static.Bool("metrics.per.replica.enable"))
 	collectCleaner(to, s.replicas.CleanerMetrics())
 }
 
@@ -46,7 +46,7 @@ func collectRequests(to *telemetry.Scrape, n *node.Node) {
 	}
 }
 
-func collectReplicas(to *telemetry.Scrape, n *node.Node) {
+func collectReplicas(to *telemetry.Scrape, n *node.Node, perReplica bool) {
 	var replicas, leaders, offline, underReplicated, underMinISR, atMinISR int64
 	for _, r := range n.Replicas().All() {
 		v := r.View()
@@ -57,7 +57,7 @@ func collectReplicas(to *telemetry.Scrape, n *node.Node) {
 		underMinISR += telemetry.OneIf(v.UnderMinISR)
 		atMinISR += telemetry.OneIf(v.AtMinISR)
 		log := r.Log()
-		if log == nil {
+		if log == nil || !perReplica {
 			continue
 		}
 		topic, partition := r.Topic(), strconv.Itoa(int(r.Key().Partition))

@@ -23,7 +23,7 @@ const root = "../.."
 var services = []string{"gateway", "storaged", "controllerd", "coordinatord", "tiering"}
 
 // top are the folders above the services: what puts them together, and what tests them whole.
-var top = []string{"services/app", "services/cmd", "services/testkit", "services/e2e", "docs"}
+var top = []string{"services/app", "services/cmd", "services/testkit", "services/e2e", "docs", "deploy/monitoring"}
 
 // simulations are what the simulator, and nobody else, sees of the insides of services.
 var simulations = []string{"storaged/simulation", "controllerd/simulation"}
@@ -48,6 +48,7 @@ var layers = []layer{
 		"tests generated from the API table or compared with Kafka's authorizer see nothing else inside"},
 	{[]string{"services/e2e"}, []string{"services/e2e", "services/testkit"}, "tests with real clients see a cluster from outside"},
 	{[]string{"docs"}, []string{"services/kafka", "services/testkit"}, "the manual is checked against the tables and the binary"},
+	{[]string{"deploy/monitoring"}, []string{"services/testkit"}, "alerts see a cluster from outside"},
 	{leaves, leaves, "servers for tests, and their ports, know nothing of ours"},
 	{[]string{"services/testkit/sim"}, append([]string{"services/testkit/sim", "services/kafka", "services/lib/metadata", "services/lib/storage", "services/lib/vfs"}, simulations...),
 		"the simulator plays services and has none"},

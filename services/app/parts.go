@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"runtime"
+	"strconv"
 	"sync/atomic"
 
 	"google.golang.org/grpc"
@@ -101,6 +103,10 @@ func newParts(o Options, ready func() error) (*parts, error) {
 	p.fds = fdbudget.New(fdbudget.ProcessLimit(), o.Logger)
 	p.options.Descriptors = p.fds
 	metrics.Register(p.fds.Collect)
+	metrics.Register(func(to *telemetry.Scrape) {
+		to.Gauge("chancery_build_info", "Always 1; the labels describe the process.", 1,
+			"role", string(o.Target), "node_id", strconv.Itoa(int(p.id)), "version", o.Version, "go_version", runtime.Version())
+	})
 	p.dialer = transport.NewDialer(p.options, p.local)
 	return p, nil
 }

@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/lib/authorizer"
 	"chancery.example/chancery.git/services/lib/listener"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
 const (
@@ -58,6 +59,9 @@ type Listener struct {
 	maxRequestBytes int
 	idleTimeout     time.Duration
 }
+
+// Collect reports the listener's metrics.
+func (l *Listener) Collect(to *telemetry.Scrape) { l.server.CollectCertificates(to) }
 
 // Endpoints returns the controller listeners that the properties configure, if any.
 func Endpoints(properties map[string]string) ([]listener.Endpoint, error) {

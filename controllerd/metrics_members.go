@@ -1,0 +1,29 @@
+package controllerd
+
+import (
+	"context"
+	"time"
+
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/telemetry"
+)
+
+// collectMembers reports what alerts need to notice a missing process. Only the active controller's view is current.
+func (s *Server) collectMembers(to *telemetry.Scrape, image *metadata.Image) {
+	if !s.Active() {
+		return
+	}
+	for role, kind := range map[string]metadata.ServiceKind{"gateway": metadata.Gateway, "coordinatord": metadata.Coordinator} {
+		var live int64
+		for _, instance := range image.Services(kind) {
+			live += telemetry.OneIf(!instance.Fenced)
+		}
+		to.Gauge("chancery_controller_registered_instance_count", "Gateways and coordinators that are not fenced, on the active controller.",
+			live, "role", role)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	if voters, err := s.log.Voters(ctx); err == nil {
+		to.Gauge("chancery_controller_voter_count", "Voters of the quorum, on the active controller.", int64(len(voters)))
+	}
+}

@@ -1,0 +1,301 @@
+package main
+
+// sections is the table. A critical alert must stay silent through a rolling restart, and every alert needs a case in rules_test.go.
+func sections() []section {
+	return []section{
+		{"Availability", availability()},
+		{"Clients", clients()},
+		{"Groups and transactions", groups()},
+		{"Replication", replication()},
+		{"Disks", disks()},
+		{"Tiered storage", tiering()},
+		{"Processes", processes()},
+	}
+}
+
+func availability() []signal {
+	return []signal{
+		{title: "Processes that answer", unit: "short",
+			query: "sum by (CLUSTER) (up) and on (CLUSTER) last_over_time(chancery_build_info[1d])",
+			alerts: []alert{{
+				name: "Down", severity: critical, pending: "2m", when: "== 0",
+				summary:  "No process of the cluster can be scraped.",
+				action:   "Check whether the processes run, and whether Prometheus can reach their admin ports.",
+				runbooks: []string{"operations.md#health", "runbooks/restore-cluster.md"},
+			}}},
+		{title: "Processes that do not answer", unit: "short", legend: "instance",
+			query: "(1 - up) and on (CLUSTER) chancery_build_info",
+			alerts: []alert{{
+				name: "ProcessDown", severity: warning, pending: "10m", when: "== 1",
+				summary:  "{instance} cannot be scraped.",
+				action:   "Read the end of its log, which says why it exited, and start it again.",
+				runbooks: []string{"operations.md#health", "runbooks/node-gone.md"},
+			}}},
+		{title: "Offline partitions", unit: "short",
+			query: "max by (CLUSTER) (chancery_controller_offline_partitions_count and chancery_controller_active_controller_count == 1)",
+			alerts: []alert{{
+				name: "PartitionsOffline", severity: critical, pending: "1m", when: "> 0",
+				summary:  "Partitions have no leader, and can be neither read nor written.",
+				action:   "`chancery diagnose` names the partitions and the nodes that they wait for. Bring one of those back.",
+				runbooks: []string{"runbooks/node-gone.md"},
+			}}},
+		{title: "Partitions below min.insync.replicas", unit: "short",
+			query: "sum by (CLUSTER) (chancery_storage_under_min_isr_partitions)",
+			alerts: []alert{{
+				name: "WritesRefused", severity: critical, pending: "1m", when: "> 0",
+				summary:  "Partitions have too few in-sync replicas, and refuse writes with acks=all.",
+				action:   "`chancery diagnose` names the missing replicas and the reason.",
+				runbooks: []string{"runbooks/lagging-replica.md", "runbooks/node-gone.md"},
+			}}},
+		{title: "Active controllers", unit: "short",
+			query: "sum by (CLUSTER) (chancery_controller_active_controller_count) or 0 * group by (CLUSTER) (chancery_build_info)",
+			alerts: []alert{{
+				name: "NoActiveController", severity: critical, pending: "1m", when: "!= 1",
+				summary:  "There is not exactly one active controller, so failed leaders are not replaced.",
+				action:   "`/readyz` of each controller says what it waits for. Bring back a majority of the voters.",
+				runbooks: []string{"runbooks/lost-quorum.md", "runbooks/metadata-backup.md"},
+			}}},
+		{title: "Missing voters", unit: "short",
+			query: "max by (CLUSTER) (chancery_controller_voter_count) - count by (CLUSTER) (chancery_controller_current_leader >= 0)",
+			alerts: []alert{{
+				name: "QuorumDegraded", severity: warning, pending: "10m", when: "> 0",
+				summary:  "A controller is missing from the quorum.",
+				action:   "`chancery nodes quorum` shows which. Restart or replace it before another one fails.",
+				runbooks: []string{"runbooks/controller-disk-lost.md"},
+			}}},
+		{title: "Registered instances", unit: "short", legend: "role",
+			query: "max by (CLUSTER, role) (chancery_controller_registered_instance_count)",
+			alerts: []alert{{
+				name: "ServiceMissing", severity: critical, pending: "2m", when: "== 0",
+				summary:  "No {role} is registered: clients need a gateway, groups and transactions a coordinator.",
+				action:   "Start an instance. If one runs, its `/readyz` says what it waits for.",
+				runbooks: []string{"operations.md#health"},
+			}}},
+		{title: "Fenced storage nodes", unit: "short",
+			query: "max by (CLUSTER) (chancery_controller_fenced_broker_count and chancery_controller_active_controller_count == 1)",
+			alerts: []alert{{
+				name: "NodeFenced", severity: warning, pending: "10m", when: "> 0",
+				summary:  "A storage node is fenced.",
+				action:   "`chancery nodes list` shows which. Start it, or move its replicas away and unregister it.",
+				runbooks: []string{"runbooks/node-gone.md"},
+			}}},
+		{title: "Unclean elections in 10 minutes", unit: "short",
+			query: "sum by (CLUSTER) (increase(chancery_controller_unclean_leader_elections_total[10m]))",
+			alerts: []alert{{
+				name: "UncleanElection", severity: critical, pending: "0m", when: "> 0",
+				summary:  "A replica outside the ISR became leader, so acknowledged records may be lost.",
+				action:   "Find the partitions in the active controller's log, and tell the owners of their topics.",
+				runbooks: []string{"runbooks/node-gone.md"},
+			}}},
+	}
+}
+
+func clients() []signal {
+	return []signal{
+		{title: "Produced", unit: "Bps", legend: "instance",
+			query: "sum by (instance) (rate(chancery_storage_bytes_in_total[5m]))"},
+		{title: "Consumed", unit: "Bps", legend: "instance",
+			query: "sum by (instance) (rate(chancery_storage_bytes_out_total[5m]))"},
+		{title: "Requests", unit: "reqps", legend: "api",
+			query: "sum by (api) (rate(chancery_gateway_requests_total[5m]))"},
+		{title: "Refused appends", unit: "percentunit",
+			query: "sum by (CLUSTER) (rate(chancery_storage_failed_produce_partitions_total[2m])) / " +
+				"sum by (CLUSTER) (rate(chancery_storage_produce_partitions_total[2m]))",
+			alerts: []alert{{
+				name: "ProduceErrors", severity: critical, pending: "5m", when: "> 0.01",
+				summary:  "Storage nodes refuse more than 1% of the appends.",
+				action:   "Run `chancery diagnose`. If the cluster is healthy, look for a producer whose batches are invalid or too large.",
+				runbooks: []string{"runbooks/lagging-replica.md", "runbooks/disk-full.md"},
+			}}},
+		{title: "Produce latency, p99", unit: "s",
+			query: `histogram_quantile(0.99, sum by (CLUSTER, le) (rate(chancery_gateway_request_seconds_bucket{api="Produce"}[5m])))`,
+			alerts: []alert{{
+				name: "ProduceSlow", severity: warning, pending: "15m", when: "> 0.25",
+				summary:  "More than 1% of the produce requests take longer than 250 ms.",
+				action:   "A trace shows the stage that takes the time. `chancery nodes slow-replicas` and `chancery topics hot` name the usual causes.",
+				runbooks: []string{"runbooks/hot-partition.md", "runbooks/lagging-replica.md"},
+			}}},
+		{title: "Produce queue time, p99", unit: "s", legend: "instance",
+			query: `histogram_quantile(0.99, sum by (CLUSTER, instance, le) (rate(chancery_gateway_request_queue_seconds_bucket{api="Produce"}[5m])))`,
+			alerts: []alert{{
+				name: "GatewaySaturated", severity: warning, pending: "10m", when: "> 0.05",
+				summary:  "Produce requests queue at gateway {instance}.",
+				action:   "Add gateways if this one is short of CPU. `chancery clients list` shows the heaviest clients.",
+				runbooks: []string{"deploy.md#scale-gateways"},
+			}}},
+		{title: "Connections", unit: "short", legend: "instance",
+			query: "sum by (instance) (chancery_gateway_connections)"},
+		{title: "Throttled connections", unit: "short", legend: "instance",
+			query: "sum by (instance) (chancery_gateway_throttled_connections)"},
+		{title: "Heaviest clients", unit: "Bps", legend: "principal client_id",
+			query: "topk(10, sum by (principal, client_id) (chancery_gateway_top_client_bytes_per_second))"},
+	}
+}
+
+func groups() []signal {
+	return []signal{
+		{title: "Lag in time", unit: "s", legend: "group topic",
+			query: "max by (CLUSTER, group, topic) (chancery_coordinator_group_lag_seconds)",
+			alerts: []alert{{
+				name: "GroupFallingBehind", severity: warning, pending: "10m", when: "> 900" +
+					" > max by (CLUSTER, group, topic) (chancery_coordinator_group_lag_seconds offset 5m)",
+				summary:  "Group {group} is more than 15 minutes behind on {topic}, and not catching up.",
+				action:   "`chancery diagnose --group GROUP` says why. Delete the group if it is no longer used.",
+				runbooks: []string{"runbooks/stuck-group.md"},
+			}}},
+		{title: "Lag in records", unit: "short", legend: "group topic",
+			query: "topk(20, max by (group, topic) (chancery_coordinator_group_lag_records))"},
+		{title: "Loading coordinator shards", unit: "short", legend: "instance",
+			query: `sum by (CLUSTER, instance) (chancery_coordinator_shards{state="loading"})`,
+			alerts: []alert{{
+				name: "GroupsNotServed", severity: critical, pending: "2m", when: "> 0",
+				summary:  "Coordinator {instance} has not loaded its shards, so their groups and transactions stand still.",
+				action:   "`chancery diagnose` shows whether partitions of the internal topics are offline or short of replicas.",
+				runbooks: []string{"runbooks/stuck-group.md"},
+			}}},
+		{title: "Open transactions past their time limit", unit: "s", legend: "topic partition producer_id",
+			query: "max by (CLUSTER, topic, partition, producer_id) (chancery_storage_late_transaction_age_seconds)",
+			alerts: []alert{{
+				name: "TransactionHanging", severity: warning, pending: "5m", when: "> 0",
+				summary:  "A transaction of producer {producer_id} blocks read_committed consumers of {topic}-{partition}.",
+				action:   "Confirm it with `chancery transactions find-hanging`, and abort it.",
+				runbooks: []string{"runbooks/hanging-transaction.md"},
+			}}},
+	}
+}
+
+func replication() []signal {
+	return []signal{
+		{title: "Under-replicated partitions", unit: "short",
+			query: "sum by (CLUSTER) (chancery_storage_under_replicated_partitions)",
+			alerts: []alert{{
+				name: "UnderReplicated", severity: warning, pending: "15m", when: "> 0",
+				summary:  "Replicas are out of sync.",
+				action:   "`chancery diagnose` names them, and says whether they are catching up.",
+				runbooks: []string{"runbooks/lagging-replica.md"},
+			}}},
+		{title: "ISR shrinks in 10 minutes", unit: "short", legend: "instance",
+			query: "sum by (CLUSTER, instance) (increase(chancery_storage_isr_shrinks_total[10m]))",
+			alerts: []alert{{
+				name: "ISRFlapping", severity: warning, pending: "30m", when: "> 0",
+				summary:  "Followers keep dropping out of the partitions that {instance} leads.",
+				action:   "`chancery nodes slow-replicas` names the follower. Check its disk and network.",
+				runbooks: []string{"runbooks/lagging-replica.md"},
+			}}},
+		{title: "Leaders", unit: "short", legend: "instance",
+			query: "chancery_storage_leaders"},
+	}
+}
+
+func disks() []signal {
+	return []signal{
+		{title: "Free space", unit: "percentunit", legend: "instance log_directory",
+			query: "chancery_storage_log_dir_free_bytes / chancery_storage_log_dir_total_bytes",
+			alerts: []alert{{
+				name: "DiskLow", severity: warning, pending: "10m", when: "< 0.15",
+				summary:  "{log_directory} on {instance} has less than 15% free.",
+				action:   "Grow the disk, shorten retention, or move replicas away.",
+				runbooks: []string{"runbooks/disk-full.md"},
+			}, {
+				name: "DiskFilling", severity: warning, pending: "1h", when: "< 0.4" +
+					" and predict_linear(chancery_storage_log_dir_free_bytes[6h], 3 * 86400) < 0",
+				summary:  "{log_directory} on {instance} will be full within three days.",
+				action:   "`chancery topics hot` shows what grows. Check that its retention fits the disk.",
+				runbooks: []string{"runbooks/disk-full.md"},
+			}, {
+				name: "DiskAlmostFull", severity: critical, pending: "2m", when: "< 0.07",
+				summary:  "{log_directory} on {instance} has less than 7% free.",
+				action:   "Free space now: writes stop at `log.dir.min.free.bytes`.",
+				runbooks: []string{"runbooks/disk-full.md"},
+			}}},
+		{title: "Full log directories", unit: "short", legend: "instance log_directory",
+			query: "chancery_storage_log_dir_full",
+			alerts: []alert{{
+				name: "DiskFull", severity: critical, pending: "1m", when: "== 1",
+				summary:  "{log_directory} on {instance} is full, and its partitions refuse writes.",
+				action:   "Free space. Writes resume without a restart.",
+				runbooks: []string{"runbooks/disk-full.md"},
+			}}},
+		{title: "Free space of controllers", unit: "percentunit", legend: "instance",
+			query: "chancery_controller_metadata_dir_free_bytes / chancery_controller_metadata_dir_total_bytes",
+			alerts: []alert{{
+				name: "ControllerDiskLow", severity: warning, pending: "10m", when: "< 0.15",
+				summary:  "The metadata directory of {instance} has less than 15% free.",
+				action:   "Grow the disk, or remove what else is on it.",
+				runbooks: []string{"runbooks/disk-full.md"},
+			}}},
+		{title: "Offline replicas", unit: "short", legend: "instance",
+			query: "chancery_storage_offline_replicas",
+			alerts: []alert{{
+				name: "LogDirectoryFailed", severity: critical, pending: "1m", when: "> 0",
+				summary:  "A log directory of {instance} has failed.",
+				action:   "`chancery nodes log-dirs` shows which. Replace the disk and restart the node.",
+				runbooks: []string{"operations.md#several-disks"},
+			}}},
+		{title: "Logs that cannot be compacted", unit: "short", legend: "instance",
+			query: "sum by (CLUSTER, instance) (chancery_storage_log_cleaner_uncleanable_partitions_count)",
+			alerts: []alert{{
+				name: "CompactionStuck", severity: warning, pending: "10m", when: "> 0",
+				summary:  "Compacted logs on {instance} cannot be cleaned, and keep growing.",
+				action:   "The node's log names the partition and the error.",
+				runbooks: []string{"operations.md#compaction"},
+			}}},
+	}
+}
+
+func tiering() []signal {
+	return []signal{
+		{title: "Not yet copied", unit: "bytes",
+			query: "sum by (CLUSTER) (remote_copy_lag_bytes)",
+			alerts: []alert{{
+				name: "TieringBehind", severity: critical, pending: "30m", when: "> 0.5 * " +
+					"min by (CLUSTER) (sum by (CLUSTER, instance) (chancery_storage_log_dir_free_bytes))",
+				summary:  "Segments that wait for the object store exceed half of the free space of the fullest node.",
+				action:   "`chancery diagnose` says why they are not copied. Until they are, they cannot leave the disks.",
+				runbooks: []string{"runbooks/store-away.md"},
+			}}},
+		{title: "Object store unavailable", unit: "short",
+			query: "max by (CLUSTER) (chancery_objectstore_unavailable)",
+			alerts: []alert{{
+				name: "ObjectStoreUnavailable", severity: warning, pending: "15m", when: "> 0",
+				summary:  "The object store is unreachable, refuses the credentials or lacks the bucket.",
+				action:   "The log of a tiering instance has the store's error.",
+				runbooks: []string{"runbooks/store-away.md"},
+			}}},
+		{title: "Read from the remote tier", unit: "Bps", legend: "instance",
+			query: "sum by (instance) (rate(chancery_gateway_cold_read_bytes_total[5m]))"},
+	}
+}
+
+func processes() []signal {
+	return []signal{
+		{title: "CPU cores", unit: "short", legend: "instance",
+			query: "rate(process_cpu_seconds_total[5m])"},
+		{title: "Resident memory", unit: "bytes", legend: "instance",
+			query: "process_resident_memory_bytes"},
+		{title: "Versions", unit: "short", legend: "role version",
+			query: "count by (role, version) (chancery_build_info)"},
+		{title: "Until a certificate expires", unit: "s", legend: "instance",
+			query: "min by (CLUSTER, instance) (chancery_listener_certificate_expiry_timestamp_seconds" +
+				" or chancery_cluster_certificate_expiry_timestamp_seconds) - time()",
+			alerts: []alert{{
+				name: "CertificateExpiring", severity: warning, pending: "10m", when: "< 14 * 86400",
+				summary:  "A certificate of {instance} expires within 14 days.",
+				action:   "Replace its file. No restart is needed.",
+				runbooks: []string{"authentication.md#replacing-certificates", "security.md#renewing-certificates"},
+			}, {
+				name: "CertificateAboutToExpire", severity: critical, pending: "10m", when: "< 2 * 86400",
+				summary:  "A certificate of {instance} expires within two days.",
+				action:   "Replace its file now. After that, new connections fail.",
+				runbooks: []string{"authentication.md#replacing-certificates", "security.md#renewing-certificates"},
+			}}},
+		{title: "Failed exports of telemetry", unit: "reqps", legend: "instance",
+			query: "sum by (CLUSTER, instance) (rate(chancery_gateway_otlp_failures_total[10m]))",
+			alerts: []alert{{
+				name: "TelemetryExportFailing", severity: warning, pending: "30m", when: "> 0",
+				summary:  "Gateway {instance} cannot deliver traces or client metrics.",
+				action:   "Its log has the collector's error. Clients are not affected.",
+				runbooks: []string{"monitoring.md#the-collector"},
+			}}},
+	}
+}
