@@ -298,12 +298,13 @@ func (p *produce) attempt(img metadata.Reader) {
 			p.nodes = append(p.nodes, part.node)
 		}
 	}
+	now := p.h.Now()
 	if p.sentAt.IsZero() {
-		p.sentAt = p.h.Now()
+		p.sentAt = now
 	}
 	p.out.Store(1)
 	for _, node := range p.nodes {
-		p.send(node)
+		p.send(now, node)
 	}
 	p.appendDone()
 }
@@ -346,7 +347,7 @@ func (p *produce) refuse(part *producePart, code errcode.Code) {
 }
 
 // send appends the parts of a node with one request.
-func (p *produce) send(node int32) {
+func (p *produce) send(now time.Time, node int32) {
 	n := 0
 	for i := range p.parts {
 		if part := &p.parts[i]; part.attempt == p.attempts && part.node == node {
@@ -355,7 +356,7 @@ func (p *produce) send(node int32) {
 	}
 	req := &storage.AppendRequest{
 		Acks:            p.acks,
-		TimeoutMs:       p.timeLeftMs(),
+		TimeoutMs:       p.timeLeftMs(now),
 		MetadataOffset:  p.imageOffset,
 		WriterEpoch:     storage.NoWriterEpoch,
 		APIVersion:      p.r.Version,
@@ -431,8 +432,8 @@ func leadershipLost(code errcode.Code) bool {
 	return false
 }
 
-func (p *produce) timeLeftMs() int32 {
-	left := p.deadline.Sub(p.h.Now()).Milliseconds()
+func (p *produce) timeLeftMs(now time.Time) int32 {
+	left := p.deadline.Sub(now).Milliseconds()
 	return int32(max(0, min(left, int64(max(p.timeoutMs, 0)))))
 }
 
@@ -444,7 +445,7 @@ func (p *produce) appendDone() {
 }
 
 // shouldRetry reports whether any pending part has time left. The others keep their last error.
-func (p *produce) shouldRetry(now time.Time) bool {
+func (p *produce) shouldRetry() bool {
 	again := false
 	for i := range p.parts {
 		part := &p.parts[i]
@@ -455,7 +456,7 @@ func (p *produce) shouldRetry(now time.Time) bool {
 		if code := part.result.Error; code == errcode.UnknownTopicOrPartition || code == errcode.UnknownTopicId {
 			limit = p.r.Arrived.Add(unknownTopicGrace)
 		}
-		if now.Before(limit) && p.ctx.Err() == nil {
+		if p.h.Now().Before(limit) && p.ctx.Err() == nil {
 			again = true
 			continue
 		}

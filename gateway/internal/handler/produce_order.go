@@ -42,7 +42,7 @@ func (o *produceOrder) start(p *produce) {
 	}
 	o.running++
 	o.mu.Unlock()
-	p.settled = o.firstSettled
+	p.settled = func(p *produce) { p.r.Conn.produces.firstSettled(p) }
 	p.attempt(img)
 }
 
@@ -65,7 +65,7 @@ func (p *produce) leadersDiffer(before, after metadata.Reader) bool {
 // firstSettled is called when the first attempt of a request has returned. A sequence gap is judged by the goroutine, once the
 // results of the earlier requests are known.
 func (o *produceOrder) firstSettled(p *produce) {
-	queued := p.shouldRetry(p.h.Now()) || slices.ContainsFunc(p.parts, func(part producePart) bool { return sequenceGap(part.result.Error) })
+	queued := p.shouldRetry() || slices.ContainsFunc(p.parts, func(part producePart) bool { return sequenceGap(part.result.Error) })
 	o.mu.Lock()
 	if queued {
 		o.waiting = append(o.waiting, p)
@@ -144,7 +144,7 @@ func finishSettled(queue []*produce) (left []*produce) {
 				p.refuse(part, errcode.NotLeaderOrFollower)
 			}
 		}
-		if p.attempts == 0 || p.shouldRetry(p.h.Now()) {
+		if p.attempts == 0 || p.shouldRetry() {
 			left = append(left, p)
 		} else {
 			p.finish()

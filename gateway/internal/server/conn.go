@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"runtime"
 	"runtime/debug"
 	"sync"
 	"sync/atomic"
@@ -22,6 +23,8 @@ import (
 const (
 	// maxBatch limits the responses that are written together.
 	maxBatch = 128
+	// gatherFrom is how many other requests must be running for a response to yield to them.
+	gatherFrom = 2
 	// maxFetches limits the concurrent fetches of a connection, each of which may exceed its size limit by a batch.
 	maxFetches = 32
 	// lapseAfter is how long a request must have been blocked before we check that its client is still connected. Requests sent just
@@ -417,12 +420,19 @@ func (c *conn) endAll(here bool, xs ...*exchange) {
 	if due {
 		c.writing = true
 	}
+	pipelined := c.running >= gatherFrom
 	c.changed.Broadcast()
 	c.mu.Unlock()
 	switch {
 	case !due:
 	case here:
 		c.flush()
+	case pipelined:
+		go func() {
+			// Let the requests that are about to finish share the write. In an idle process this returns immediately.
+			runtime.Gosched()
+			c.flush()
+		}()
 	default:
 		go c.flush()
 	}
@@ -450,7 +460,7 @@ func (c *conn) settle() (draining bool) {
 
 // flush sends all responses that are due, until there are none. One goroutine at a time does this.
 func (c *conn) flush() {
-	var batch []*exchange
+	batch := make([]*exchange, 0, 32)
 	for {
 		batch = c.takeDone(batch[:0])
 		if len(batch) == 0 {

@@ -13,6 +13,7 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/lib/socket"
 )
 
 const (
@@ -305,20 +306,15 @@ func (r *frameReader) readReady(fd uintptr) bool {
 		}
 		p = (*r.chunk)[r.to:r.n]
 	}
-	for {
-		n, err := syscall.Read(int(fd), p)
-		switch {
-		case errors.Is(err, syscall.EINTR):
-			continue
-		case errors.Is(err, syscall.EAGAIN):
-			if r.p == nil {
-				r.release()
-			}
-			return false
+	n, err := socket.ReadNow(fd, p)
+	if errors.Is(err, syscall.EAGAIN) {
+		if r.p == nil {
+			r.release()
 		}
-		r.n, r.err = max(n, 0), err
-		return true
+		return false
 	}
+	r.n, r.err = n, err
+	return true
 }
 
 func (r *frameReader) count(n int, err error) (int, error) {

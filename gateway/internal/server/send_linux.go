@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"chancery.example/chancery.git/services/lib/socket"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
@@ -30,7 +31,7 @@ func (w *responseWriter) writeMore() error {
 			case unix.EAGAIN:
 				return false
 			case nil:
-				rest = consume(rest, n)
+				rest = socket.Consume(rest, n)
 			default:
 				return true
 			}
@@ -41,18 +42,6 @@ func (w *responseWriter) writeMore() error {
 		return waitErr
 	}
 	return err
-}
-
-// consume drops n written bytes of v, and pieces without bytes.
-func consume(v [][]byte, n int) [][]byte {
-	for len(v) > 0 && n >= len(v[0]) {
-		n -= len(v[0])
-		v = v[1:]
-	}
-	if n > 0 {
-		v[0] = v[0][n:]
-	}
-	return v
 }
 
 // sendfile has the kernel send a region of a file. The offset is given with each call, so that many may send from

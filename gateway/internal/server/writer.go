@@ -6,6 +6,7 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/lib/listener"
+	"chancery.example/chancery.git/services/lib/socket"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
@@ -20,10 +21,11 @@ const (
 
 // responseWriter writes messages to a connection: small pieces together, large regions of files by the kernel alone.
 type responseWriter struct {
-	client *listener.Conn
 	// raw is nil when the connection is no socket; then regions of files are copied.
-	raw    syscall.RawConn
-	chunks *chunkPool
+	raw syscall.RawConn
+	// writeAll writes pieces to the client.
+	writeAll func([][]byte) error
+	chunks   *chunkPool
 	// sent is called with the size of each write.
 	sent func(n int)
 
@@ -36,7 +38,10 @@ type responseWriter struct {
 }
 
 func newResponseWriter(client *listener.Conn, chunks *chunkPool, sent func(int)) responseWriter {
-	w := responseWriter{client: client, chunks: chunks, sent: sent}
+	w := responseWriter{writeAll: client.WriteAll, chunks: chunks, sent: sent}
+	if bare := socket.Of(client.Stream); bare != nil {
+		w.writeAll = bare.WriteAll
+	}
 	if sc, ok := client.Stream.(syscall.Conn); ok && canSendfile {
 		if raw, err := sc.SyscallConn(); err == nil {
 			w.raw = raw
@@ -149,7 +154,7 @@ func (w *responseWriter) write(more bool) error {
 	if more && w.raw != nil {
 		err = w.writeMore()
 	} else {
-		err = w.client.WriteAll(w.vector)
+		err = w.writeAll(w.vector)
 	}
 	if err == nil {
 		w.sent(n)

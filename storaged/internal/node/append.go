@@ -24,12 +24,13 @@ func (n *Node) Append(req *storage.AppendRequest, done func(*storage.AppendResul
 		done(&storage.AppendResult{})
 		return
 	}
+	now := time.Now()
 	if req.WriterEpoch == storage.NoWriterEpoch {
 		bytes := 0
 		for i := range req.Partitions {
 			bytes += req.Partitions[i].Records.Len()
 		}
-		n.produced.add(time.Now(), bytes)
+		n.produced.add(now, bytes)
 	}
 	// The replicas own the request as soon as the last of them has received its partition.
 	acksAll, timeout := req.Acks == storage.AcksAll, time.Duration(req.TimeoutMs)*time.Millisecond
@@ -39,7 +40,7 @@ func (n *Node) Append(req *storage.AppendRequest, done func(*storage.AppendResul
 		held = n.place(op, i) || held
 	}
 	if held || acksAll {
-		op.Watch(timeout)
+		n.timeouts.Watch(op, now, timeout)
 	}
 }
 

@@ -96,7 +96,7 @@ func (n *Node) appendMarkers(ctx context.Context, m *kmsg.WriteTxnMarkersRequest
 	for i := range parts {
 		n.place(op, i)
 	}
-	op.Watch(timeout)
+	n.timeouts.Watch(op, time.Now(), timeout)
 }
 
 // newestProduce is the Produce version passed with markers, on which it has no effect.

@@ -38,6 +38,7 @@ type Node struct {
 	// imageApplied is closed and replaced after each applied image.
 	imageApplied atomic.Pointer[chan struct{}]
 	held         heldAppends
+	timeouts     replica.Timeouts
 	sessions     sessions
 	waiting      struct{ fetches, metadata atomic.Int64 }
 	produced     meter

@@ -32,6 +32,12 @@ type AppendOp struct {
 	timer   *time.Timer
 	// overdue means that the timeout has passed and only writes are still awaited.
 	overdue bool
+	// timeouts is the list that the append was put in. Its mutex guards slot.
+	timeouts *Timeouts
+	slot     int
+	deadline time.Time
+	// fewStages backs stages for a small request.
+	fewStages [7]stage
 }
 
 // stage is the progress of one partition of an append.
@@ -55,7 +61,8 @@ const (
 // NewAppendOp takes ownership of a request and its buffers.
 func NewAppendOp(req *storage.AppendRequest, done func(*storage.AppendResult)) *AppendOp {
 	n := len(req.Partitions)
-	op := &AppendOp{req: req, done: done, pending: n, stages: make([]stage, n)}
+	op := &AppendOp{req: req, done: done, pending: n}
+	op.stages = slices.Grow(op.fewStages[:0], n)[:n]
 	if req.Timed {
 		op.arrived = new(time.Now())
 	}
@@ -94,12 +101,12 @@ func (op *AppendOp) Request() *storage.AppendRequest { return op.req }
 // only bounds the wait for followers, so a timeout of 0 still writes.
 const minWriteTime = time.Second
 
-// Watch sets a timeout for the partitions that have not settled yet.
-func (op *AppendOp) Watch(timeout time.Duration) {
+// startTimer calls expire after a delay.
+func (op *AppendOp) startTimer(delay, extra time.Duration) {
 	op.mu.Lock()
 	defer op.mu.Unlock()
-	if op.pending > 0 && op.timer == nil {
-		op.timer = time.AfterFunc(timeout, func() { op.expire(minWriteTime - max(timeout, 0)) })
+	if op.pending > 0 {
+		op.timer = time.AfterFunc(delay, func() { op.expire(extra) })
 	}
 }
 
@@ -189,12 +196,15 @@ func (op *AppendOp) settle(i int, set func(*storage.PartitionAppendResult)) {
 	op.enter(i, stageSettled)
 	op.pending--
 	last := op.pending == 0
-	timer := op.timer
+	timer, timeouts := op.timer, op.timeouts
 	op.mu.Unlock()
 	questions.send()
 	if last {
 		if timer != nil {
 			timer.Stop()
+		}
+		if timeouts != nil {
+			timeouts.forget(op)
 		}
 		op.done(&op.result)
 	}

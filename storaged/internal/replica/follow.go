@@ -103,9 +103,8 @@ func (r *Replica) appendCopied(c *Copied) error {
 	}
 	buffers := records.Buffers
 	if len(records.Files) > 0 {
-		pool := mem.DefaultBufferPool()
-		data := pool.Get(n)
-		defer pool.Put(data)
+		data := r.env.copies.Get(n)
+		defer r.env.copies.Put(data)
 		if err := records.ReadInto((*data)[:n]); err != nil {
 			return fmt.Errorf("%w: %w", errLeaderFile, err)
 		}

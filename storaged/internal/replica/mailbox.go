@@ -3,6 +3,7 @@ package replica
 import (
 	"sync"
 
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/storaged/internal/partition"
 )
 
@@ -18,25 +19,37 @@ type event struct {
 
 // mailbox queues events for the loop.
 type mailbox struct {
-	mu     sync.Mutex
-	queue  []event
-	spare  []event
-	active bool
+	mu    sync.Mutex
+	queue []event
+	// loop is the replica's loop method, bound once.
+	loop func()
 }
 
-// keptEvents is the capacity that an idle mailbox keeps: a node may have tens of thousands of them.
-const keptEvents = 2
+// scratch is the memory of a running loop. It is borrowed, because a node may have tens of thousands of idle replicas.
+type scratch struct {
+	// spareQueue is swapped with the mailbox's queue in each round.
+	spareQueue []event
+	// idleQueue and idleAcks hold the arrays of the mailbox's queue and of the replica's acks between loops.
+	idleQueue []event
+	idleAcks  []waitingAck
+
+	staged      []stagedAppend
+	batches     []recordbatch.Batch
+	stagedBytes int
+}
 
 // post queues an event and starts the loop if it is not running.
 func (r *Replica) post(e event) {
 	b := &r.box
 	b.mu.Lock()
+	start := r.scratch == nil
+	if start {
+		r.borrowScratch()
+	}
 	b.queue = append(b.queue, e)
-	start := !b.active
-	b.active = true
 	b.mu.Unlock()
 	if start {
-		r.env.Workers.Go(r.loop)
+		r.env.Workers.Go(b.loop)
 	}
 }
 
@@ -47,21 +60,35 @@ func (r *Replica) loop() {
 		b.mu.Lock()
 		events := b.queue
 		if len(events) == 0 {
-			b.active = false
-			if cap(b.queue) > keptEvents {
-				b.queue = nil
-			}
-			b.spare = nil
-			r.forget()
+			r.returnScratch()
 			b.mu.Unlock()
 			return
 		}
-		b.queue = b.spare[:0]
+		b.queue = r.spareQueue
 		b.mu.Unlock()
 		r.handle(events)
 		clear(events)
-		b.spare = events[:0]
+		r.spareQueue = events[:0]
 	}
+}
+
+func (r *Replica) borrowScratch() {
+	if r.scratch, _ = r.env.scratches.Get().(*scratch); r.scratch == nil {
+		r.scratch = new(scratch)
+	}
+	r.box.queue, r.idleQueue = r.idleQueue, nil
+	if r.acks == nil {
+		r.acks, r.idleAcks = r.idleAcks, nil
+	}
+}
+
+func (r *Replica) returnScratch() {
+	r.idleQueue, r.box.queue = r.box.queue, nil
+	if len(r.acks) == 0 {
+		r.idleAcks, r.acks = r.acks, nil
+	}
+	r.env.scratches.Put(r.scratch)
+	r.scratch = nil
 }
 
 // handle processes events in order, batching consecutive appends.

@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/transport"
 	"chancery.example/chancery.git/storaged/internal/log"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/partition"
@@ -53,6 +54,10 @@ type Env struct {
 	Workers *Workers
 	// Now is the node's clock; nil means the system clock.
 	Now func() time.Time
+
+	scratches sync.Pool
+	// copies lends the buffers in which followers copy from files.
+	copies transport.Pool
 }
 
 func (e *Env) now() time.Time {
@@ -84,17 +89,17 @@ type Replica struct {
 	// tiered is remote.storage.enable.
 	tiered atomic.Bool
 
+	// scratch is set, under the mailbox's mutex, while the loop runs.
+	*scratch
+
 	// The remaining fields are owned by the loop.
-	machine     *partition.Partition
-	config      *configdef.Topic
-	rules       recordbatch.Rules
-	failed      bool
-	closed      bool
-	staged      []stagedAppend
-	batches     []recordbatch.Batch
-	stagedBytes int
-	acks        []waitingAck
-	deletes     []waitingDelete
+	machine *partition.Partition
+	config  *configdef.Topic
+	rules   recordbatch.Rules
+	failed  bool
+	closed  bool
+	acks    []waitingAck
+	deletes []waitingDelete
 	// verifications holds the pending transaction verifications, by producer id.
 	verifications map[int64]*verification
 	verified      verified
@@ -123,6 +128,7 @@ type Options struct {
 // New creates a replica without a role.
 func New(env *Env, o Options) *Replica {
 	r := &Replica{key: o.Key, topic: o.Topic, env: env, shards: o.Shards, failed: o.Log == nil, verified: noneVerified}
+	r.box.loop = r.loop
 	r.home.Store(&home{o.Dir, o.Log})
 	var start, end int64
 	if o.Log != nil {
@@ -418,14 +424,6 @@ func (r *Replica) Readable(offset int64) map[int32]int64 {
 		out[r.env.Machine.Self] = r.machine.LogEnd()
 	})
 	return out
-}
-
-// forget drops what the loop keeps between events, so that an idle replica is small. It runs while the mailbox is locked.
-func (r *Replica) forget() {
-	r.staged, r.batches = nil, nil
-	if len(r.acks) == 0 {
-		r.acks = nil
-	}
 }
 
 // fetchReports holds the latest follower fetches reported to the loop, so that a fetch with no progress needs no event.

@@ -1,0 +1,114 @@
+// Package socket reads and writes non-blocking sockets more cheaply than package net.
+//
+// Go treats every system call as one that may block: the first after an idle moment wakes the runtime's monitor thread, which then
+// polls every 20 µs. On a broker with many small requests that is a tenth of all CPU time. Calls on a non-blocking socket need
+// none of it. The package must never be used for files, which do block.
+package socket
+
+import (
+	"io"
+	"net"
+	"os"
+	"syscall"
+)
+
+// Conn is a connection's socket. Deadlines and Close remain the connection's. One goroutine at a time may read, and one may write.
+type Conn struct {
+	raw syscall.RawConn
+	// The callbacks are bound once, so that a call allocates nothing.
+	onReadable, onWritable func(fd uintptr) bool
+
+	into      []byte
+	readBytes int
+	readErr   error
+
+	unwritten [][]byte
+	writeErr  error
+}
+
+// Of returns the socket of a connection, or nil if the connection is not a bare socket.
+func Of(conn net.Conn) *Conn {
+	bare, ok := conn.(syscall.Conn)
+	if !ok {
+		return nil
+	}
+	raw, err := bare.SyscallConn()
+	if err != nil {
+		return nil
+	}
+	c := &Conn{raw: raw}
+	c.onReadable, c.onWritable = c.tryRead, c.tryWrite
+	return c
+}
+
+// Read implements io.Reader.
+func (c *Conn) Read(p []byte) (int, error) {
+	c.into = p
+	err := c.raw.Read(c.onReadable)
+	c.into = nil
+	switch {
+	case err != nil:
+		return 0, err
+	case c.readErr != nil:
+		return 0, os.NewSyscallError("read", c.readErr)
+	case c.readBytes == 0 && len(p) > 0:
+		return 0, io.EOF
+	}
+	return c.readBytes, nil
+}
+
+func (c *Conn) tryRead(fd uintptr) bool {
+	c.readBytes, c.readErr = ReadNow(fd, c.into)
+	return c.readErr != syscall.EAGAIN
+}
+
+// ReadNow reads what has arrived on a socket, or fails with EAGAIN.
+func ReadNow(fd uintptr, p []byte) (int, error) {
+	for {
+		if n, err := read(fd, p); err != syscall.EINTR {
+			return max(n, 0), err
+		}
+	}
+}
+
+// WriteAll writes all pieces. It may modify the slice.
+func (c *Conn) WriteAll(pieces [][]byte) error {
+	c.unwritten, c.writeErr = pieces, nil
+	err := c.raw.Write(c.onWritable)
+	c.unwritten = nil
+	if err != nil {
+		return err
+	}
+	return c.writeErr
+}
+
+// maxPieces is how many pieces one system call takes.
+const maxPieces = 256
+
+func (c *Conn) tryWrite(fd uintptr) bool {
+	for len(c.unwritten) > 0 {
+		switch n, err := write(fd, c.unwritten[:min(len(c.unwritten), maxPieces)]); err {
+		case nil:
+			c.unwritten = Consume(c.unwritten, n)
+		case syscall.EINTR:
+		case syscall.EAGAIN:
+			return false
+		default:
+			c.writeErr = os.NewSyscallError("writev", err)
+			return true
+		}
+	}
+	return true
+}
+
+// Consume drops n written bytes from pieces, and the empty pieces that follow them.
+func Consume(pieces [][]byte, n int) [][]byte {
+	for len(pieces) > 0 && n >= len(pieces[0]) {
+		n -= len(pieces[0])
+		pieces = pieces[1:]
+	}
+	if n > 0 {
+		pieces[0] = pieces[0][n:]
+	}
+	return pieces
+}

@@ -1,0 +1,63 @@
+package replica
+
+import (
+	"sync"
+	"time"
+)
+
+// timerDelay is the longest that an append runs without a timer.
+const timerDelay = 500 * time.Millisecond
+
+// Timeouts enforces the timeouts of appends. Nearly all finish within milliseconds, and a timer for each would be a tenth of their
+// cost, so they wait in a list, and only those that are still there at the next sweep get one. The zero value is ready to use.
+type Timeouts struct {
+	mu sync.Mutex
+	// recent holds each append at the index in its slot field.
+	recent   []*AppendOp
+	sweepDue bool
+}
+
+// Watch times out the partitions of an append that have not settled by now+timeout.
+func (t *Timeouts) Watch(op *AppendOp, now time.Time, timeout time.Duration) {
+	if timeout <= minWriteTime {
+		op.startTimer(timeout, minWriteTime-max(timeout, 0))
+		return
+	}
+	op.mu.Lock()
+	defer op.mu.Unlock()
+	if op.pending == 0 {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	op.timeouts, op.deadline, op.slot = t, now.Add(timeout), len(t.recent)
+	t.recent = append(t.recent, op)
+	if !t.sweepDue {
+		t.sweepDue = true
+		time.AfterFunc(timerDelay, t.sweep)
+	}
+}
+
+// forget drops a finished append, unless a sweep has taken it.
+func (t *Timeouts) forget(op *AppendOp) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	last := len(t.recent) - 1
+	if op.slot > last || t.recent[op.slot] != op {
+		return
+	}
+	moved := t.recent[last]
+	t.recent[op.slot], moved.slot = moved, op.slot
+	t.recent[last] = nil
+	t.recent = t.recent[:last]
+}
+
+func (t *Timeouts) sweep() {
+	t.mu.Lock()
+	running := t.recent
+	t.recent, t.sweepDue = nil, false
+	t.mu.Unlock()
+	for _, op := range running {
+		op.startTimer(time.Until(op.deadline), 0)
+	}
+}
