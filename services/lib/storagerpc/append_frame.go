@@ -13,6 +13,9 @@ import (
 // handling a buffer per batch.
 const coalesceBytes = 4 << 10
 
+// smallBatchBytes is the mean batch size up to which a larger frame is copied too.
+const smallBatchBytes = 256
+
 // appendFrame is an AppendFrame: several appends and their record batches.
 type appendFrame struct {
 	appends []numberedAppend
@@ -55,7 +58,7 @@ func (f *appendFrame) MarshalBuffers() (mem.BufferSlice, error) {
 			buffers += len(a.req.Partitions[i].Records)
 		}
 	}
-	coalesce := payload <= coalesceBytes
+	coalesce := payload <= max(coalesceBytes, buffers*smallBatchBytes)
 	if coalesce {
 		header += payload
 	}

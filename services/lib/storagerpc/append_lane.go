@@ -12,6 +12,7 @@ import (
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/transport"
 )
 
 const (
@@ -133,7 +134,7 @@ func (l *appendLane) open() (*appendStream, error) {
 		return stream, nil
 	}
 	ctx, cancel := context.WithCancel(l.ctx)
-	rpc, err := l.rpc.Append(ctx)
+	rpc, err := l.rpc.Append(ctx, transport.Direct())
 	if err != nil {
 		cancel()
 		return nil, err

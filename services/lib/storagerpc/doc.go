@@ -8,8 +8,8 @@
 // # Connections
 //
 // A Client has one connection for small requests and the lookups, and a few for bulk (requests above 64 KiB). Each has one
-// Append stream and one Fetch stream, opened when first needed. Small requests can queue behind bulk ones only in the node
-// itself.
+// Append stream and one Fetch stream (transport.Direct), opened when first needed. Small requests can queue behind bulk ones only
+// in the node itself.
 //
 // # Order of appends
 //

@@ -10,6 +10,7 @@ import (
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/transport"
 )
 
 const (
@@ -152,7 +153,7 @@ func (l *fetchLane) open() (*fetchStream, error) {
 		return nil, errcode.NetworkException.Wrap(errors.New("storage client is closed"))
 	}
 	ctx, cancel := context.WithCancel(l.ctx)
-	rpc, err := l.rpc.Fetch(ctx)
+	rpc, err := l.rpc.Fetch(ctx, transport.Direct())
 	if err != nil {
 		cancel()
 		return nil, err

@@ -24,7 +24,7 @@ const (
 	// channelTokenBytes is the length of a channel's random token.
 	channelTokenBytes = 16
 	// minPassedBytes is the size of a partition's records below which passing a file costs more than it saves.
-	minPassedBytes = 64 << 10
+	minPassedBytes = 32 << 10
 	// maxPassedFiles is how many files are passed for one fetch; the system's limit for one message is 253.
 	maxPassedFiles = 64
 	// passTimeout bounds both sending files and waiting for announced ones.

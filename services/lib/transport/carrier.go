@@ -212,7 +212,7 @@ func (s *carrierStream) giveUp(call *carriedCall) (sent bool) {
 func (s *carrierStream) run(ctx context.Context, calls transportv1.CallsClient) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stream, err := calls.Carry(ctx)
+	stream, err := calls.Carry(ctx, Direct())
 	if err != nil {
 		s.end(err, true)
 		return

@@ -24,7 +24,7 @@ const (
 	tcpConnWindow    = 1 << 20
 	unixStreamWindow = 1 << 20
 	unixConnWindow   = 4 << 20
-	tcpBuffer        = 256 << 10
+	tcpBuffer        = 64 << 10
 	unixBuffer       = 128 << 10
 	unixSocketBuffer = 2 << 20
 
@@ -75,6 +75,8 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
+func (o Options) maxMessageBytes() int { return o.MaxRequestBytes + messageSlack }
+
 // Conn is a channel to a service, over the network or inside the process.
 type Conn interface {
 	grpc.ClientConnInterface
@@ -124,7 +126,7 @@ func (d *Dialer) DialData(address string) (*grpc.ClientConn, error) {
 
 func (d *Dialer) dialOptions(address string, marks callMarks) []grpc.DialOption {
 	o := d.options
-	maxBytes := o.MaxRequestBytes + messageSlack
+	maxBytes := o.maxMessageBytes()
 	streamWindow, connWindow, buffer := windows(address)
 	return []grpc.DialOption{
 		grpc.WithTransportCredentials(d.credentials()),
@@ -145,17 +147,18 @@ func (d *Dialer) dialOptions(address string, marks callMarks) []grpc.DialOption 
 			Backoff:           backoff.Config{BaseDelay: redialBase, Multiplier: 1.6, Jitter: 0.2, MaxDelay: redialMax},
 			MinConnectTimeout: dialTimeout}),
 		grpc.WithUnaryInterceptor(marks.unaryClient),
-		grpc.WithStreamInterceptor(marks.streamClient),
+		grpc.WithChainStreamInterceptor(marks.streamClient, d.directStreams(address)),
 		experimental.WithBufferPool(o.Pool),
 	}
 }
 
 // serverOptions returns the matching options for a server that listens on an address.
 func (o Options) serverOptions(address string) []grpc.ServerOption {
-	maxBytes := o.MaxRequestBytes + messageSlack
+	maxBytes := o.maxMessageBytes()
 	streamWindow, connWindow, buffer := windows(address)
+	direct := &directAcceptor{TransportCredentials: o.serverCredentials(), options: o}
 	return []grpc.ServerOption{
-		grpc.Creds(o.serverCredentials()),
+		grpc.Creds(direct),
 		grpc.InitialWindowSize(streamWindow),
 		grpc.InitialConnWindowSize(connWindow),
 		grpc.ReadBufferSize(buffer),
@@ -166,7 +169,7 @@ func (o Options) serverOptions(address string) []grpc.ServerOption {
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPingInterval, PermitWithoutStream: true}),
 		grpc.UnaryInterceptor(o.unaryServer),
-		grpc.StreamInterceptor(o.streamServer),
+		grpc.ChainStreamInterceptor(direct.intercept, o.streamServer),
 		experimental.BufferPool(o.Pool),
 	}
 }

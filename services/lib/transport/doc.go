@@ -10,6 +10,10 @@
 // An address is "host:port", "unix:///path" or, for a service in the same process, "local:name", where name was given to
 // Local.Channel.
 //
+// # Busy streams
+//
+// Carried puts unary calls on a shared stream, and Direct gives a stream's messages a connection of their own.
+//
 // # Errors
 //
 // A handler returns an *errcode.Error, perhaps with a hint (WithHint) of where to ask instead; the caller gets an equal one,
