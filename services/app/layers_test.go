@@ -43,7 +43,7 @@ var leaves = []string{"services/testkit/s3", "services/testkit/ports", "services
 var layers = []layer{
 	{[]string{"proto"}, []string{"proto"}, "contracts know nobody"},
 	{[]string{"services/kafka"}, []string{"services/kafka"}, "Kafka's formats and rules stand for themselves"},
-	{[]string{"services/cmd"}, []string{"services/app", "services/lib/config", "services/lib/mtls/certs", "services/lib/telemetry"}, "main is thin"},
+	{[]string{"services/cmd"}, []string{"services/app", "services/lib/config", "services/lib/footprint", "services/lib/mtls/certs", "services/lib/telemetry"}, "main is thin"},
 	{[]string{"services/e2e/acl", "services/e2e/jvm"}, []string{"services/testkit", "services/kafka/api", "services/kafka/acl", "services/kafka/errcode"},
 		"tests generated from the API table or compared with Kafka's authorizer see nothing else inside"},
 	{[]string{"services/e2e"}, []string{"services/e2e", "services/testkit"}, "tests with real clients see a cluster from outside"},

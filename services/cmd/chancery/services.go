@@ -9,6 +9,7 @@ import (
 
 	"chancery.example/chancery.git/services/app"
 	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/lib/footprint"
 	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
@@ -103,6 +104,8 @@ func run(c *cobra.Command, target app.Target, settings *config.Settings, dir str
 	}
 	options := app.Options{Target: target, Settings: settings, Version: version, Logger: logger, LogLevel: level}
 	return app.Run(c.Context(), options, func(p *app.Process) {
+		footprint.ReleaseStartupPages()
+		footprint.KeepMinimumHeap()
 		// A closed standard output is no reason to end.
 		_, _ = fmt.Fprintln(c.OutOrStdout(), readyLine(target, p, dir))
 	})
