@@ -27,6 +27,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/authorizer"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/lifecycle"
@@ -123,7 +124,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 		return nil, err
 	}
 	s.handler.GatewayID = config.NodeID
-	g.reports = &reportrpc.Gatherer{Client: deps.Reports, GatewayID: config.NodeID, Image: deps.Image, Await: deps.Await}
+	g.reports = &reportrpc.Gatherer{Client: deps.Reports, GatewayID: config.NodeID, Image: deps.Image, Await: deps.Await, Usage: deps.Usage}
 	handlers := handler.New(s.handler, handler.Deps{
 		Authorizer: g.acls, Reports: g.reports, CheckStores: g.listeners.CheckConfigs, ClientMetrics: g.exports.clientMetrics,
 		Image: deps.Image, Await: deps.Await, Storage: deps.Storage, Controller: deps.Controller, Coordinator: deps.Coordinator, Tiering: deps.Tiering, Pacer: g.pacer,
@@ -133,6 +134,8 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	g.quotas = throttle.New(config.NodeID, s.node, throttle.Deps{Image: deps.Image, Allocator: deps.Allocator, Usage: deps.Usage, Now: deps.Now, Logger: deps.Logger})
 	g.server = server.New(s.server, server.Deps{Tracer: g.exports.tracer, Quotas: g.quotas, Listeners: g.listeners, Handlers: handlers, Buffers: deps.Buffers, Now: deps.Now, Logger: deps.Logger})
 	g.server.Traffic().Provide(&g.reports.Own, config.NodeID)
+	reportrpc.Provide(&g.reports.Own, report.Throttles, g.quotas.Throttles)
+	reportrpc.Provide(&g.reports.Own, report.QuotaHistory, g.quotas.History)
 	return g, nil
 }
 

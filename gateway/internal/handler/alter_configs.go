@@ -158,6 +158,9 @@ func (h *Handlers) alterConfigs(ctx context.Context, r *Request, q *kmsg.AlterCo
 }
 
 func (h *Handlers) incrementalAlterConfigs(ctx context.Context, r *Request, q *kmsg.IncrementalAlterConfigsRequest) (kmsg.Response, error) {
+	if len(q.Resources) == 1 && metadata.ResourceType(q.Resources[0].ResourceType) == metadata.ResourceTenant {
+		return h.changeTenant(ctx, r, q)
+	}
 	resources := make([]altered, len(q.Resources))
 	for i, x := range q.Resources {
 		resources[i] = altered{kind: metadata.ResourceType(x.ResourceType), name: x.ResourceName}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 )
@@ -77,7 +78,7 @@ func (h *Handlers) startCreation(ctx context.Context, r *Request, names []string
 		return done
 	}
 	// Creation outlives the request and the connection.
-	r = &Request{ClientID: r.ClientID, Conn: r.Conn}
+	r = &Request{ClientID: r.ClientID, Conn: r.Conn, Quota: r.Quota}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.config.RequestTimeout)
 	time.AfterFunc(pause, func() {
 		defer cancel()
@@ -97,6 +98,7 @@ func (h *Handlers) createNow(ctx context.Context, r *Request, names []string) {
 	r.Key, r.Version = q.Key(), q.Version
 	e := h.envelope(r, q.AppendTo(nil))
 	reply, err := h.Controller.Handle(ctx, e)
+	r.Quota.Charge(h.Now(), throttle.Mutations, reply.GetMutations())
 	if err != nil {
 		h.Logger.Warn("cannot auto-create topics", "topics", names, "error", err)
 		return

@@ -26,6 +26,11 @@ func table() []row {
 		serve(report.Tiering, tiering),
 		serve(report.SlowReplicas, slowReplicas),
 		serve(report.Services, services),
+		serve(report.Throttles, throttles),
+		serve(report.QuotaHistory, quotaHistory),
+		serve(report.Tenants, tenants),
+		serve(report.TenantUsage, tenantUsage),
+		serve(report.Bill, bill),
 	}
 }
 

@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"slices"
 
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/clientquota"
-	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
@@ -25,14 +25,15 @@ func (m *Manager) snapshot() []*limiter {
 
 func (m *Manager) serveStatus(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
-	covers := func(part metadata.QuotaName, parameter string) bool {
-		return !part.Set || !query.Has(parameter) || part.Name == clientquota.Shorten(query.Get(parameter))
+	parameter := func(name string) *string {
+		if !query.Has(name) {
+			return nil
+		}
+		return new(query.Get(name))
 	}
 	all := []clientquota.Status{}
-	for _, l := range m.snapshot() {
-		if covers(l.key.Group.User, "user") && covers(l.key.Group.ClientID, "client-id") {
-			all = append(all, l.status(m.gatewayID))
-		}
+	for _, t := range m.throttles("", parameter("user"), parameter("client-id")) {
+		all = append(all, clientquota.Status(t))
 	}
 	writeJSON(w, all)
 }
@@ -43,24 +44,11 @@ func (m *Manager) serveUsage(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "proposal: "+err.Error(), http.StatusBadRequest)
 		return
 	}
-	resource := slices.Index(clientQuotas[:Mutations], p.Quota)
-	if resource < 0 {
-		http.Error(w, "usage is recorded only for producer_byte_rate, consumer_byte_rate and request_percentage", http.StatusBadRequest)
+	if err := p.Check(); err != nil {
+		http.Error(w, errcode.Text(err), http.StatusBadRequest)
 		return
 	}
-	image, proposed := m.deps.Image(), map[string]float64{p.Quota: p.Value}
-	lookup := func(e metadata.QuotaEntity) map[string]float64 {
-		if e == p.Entity {
-			return proposed
-		}
-		return image.ClientQuota(e)
-	}
-	h := m.history.read(m.deps.Now(), Resource(resource), func(who Identity) (string, bool) {
-		match, ok := clientquota.Resolve(lookup, p.Quota, who.User, who.ClientID)
-		return clientquota.Describe(match.Group), ok && match.Entity == p.Entity
-	})
-	h.Gateway, h.ClusterScope = m.gatewayID, m.clusterScope
-	writeJSON(w, h)
+	writeJSON(w, clientquota.History(m.historyOf(p, "")))
 }
 
 func writeJSON(w http.ResponseWriter, v any) {

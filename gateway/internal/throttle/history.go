@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/clientquota"
 )
 
@@ -80,7 +81,7 @@ func (h *history) sample(now time.Time) {
 }
 
 // read sums the rates of a resource by group, for the clients that have one.
-func (h *history) read(now time.Time, r Resource, groupOf func(Identity) (string, bool)) clientquota.History {
+func (h *history) read(now time.Time, r Resource, groupOf func(Identity) (string, bool)) report.History {
 	type snapshot struct {
 		slots     []slot
 		unsampled int64
@@ -90,7 +91,7 @@ func (h *history) read(now time.Time, r Resource, groupOf func(Identity) (string
 	for who, u := range h.clients {
 		clients[who] = snapshot{u.slots, u.unsampled[r].Load()}
 	}
-	out := clientquota.History{
+	out := report.History{
 		Since: now.Add(-min(historyLength, now.Sub(h.began))), Incomplete: now.Sub(h.overflowedAt) < historyLength,
 		Rates: map[string]map[int64]float64{},
 	}

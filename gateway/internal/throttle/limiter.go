@@ -8,7 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/clientquota"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 )
@@ -113,12 +114,13 @@ func (l *limiter) sample(now time.Time, span time.Duration) (logDue, expired boo
 		l.connections.Load() == 0 && now.Sub(l.usedAt) > span && now.Sub(l.throttledAt) > throttledRetention
 }
 
-func (l *limiter) status(gatewayID int32) clientquota.Status {
+func (l *limiter) status(gatewayID int32, viewer tenant.Prefix) report.Throttle {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	round := func(rate float64) float64 { return math.Round(rate/l.resource.unit()*1000) / 1000 }
-	s := clientquota.Status{
-		Gateway: gatewayID, Quota: l.key.Quota, Clients: l.key.clients(), Entity: l.key.describe(l.entity), Scope: "broker",
+	s := report.Throttle{
+		Gateway: gatewayID, Quota: l.key.Quota, Scope: "broker",
+		Clients: l.key.describe(seenBy(viewer, l.key.Group, false)), Entity: l.key.describe(seenBy(viewer, l.entity, true)),
 		Limit: l.value, Rate: round(l.rate), Connections: int(l.connections.Load()),
 		ThrottleMs: l.lastThrottle.Milliseconds(), LastThrottled: l.throttledAt, ThrottledSeconds: l.waitedSeconds,
 	}

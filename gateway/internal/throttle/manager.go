@@ -72,6 +72,8 @@ type Key struct {
 	Group metadata.QuotaEntity
 	// Tenant is the name of the tenant whose own limit this is; Group is then empty.
 	Tenant string
+	// Prefix is the tenant of the clients, if any.
+	Prefix tenant.Prefix
 }
 
 // clients describes who shares the limit. It must differ for different keys of one quota.
@@ -164,7 +166,7 @@ func (m *Manager) limitsOf(image metadata.Reader, who Identity, nearlyFullRate i
 	for i, key := range clientQuotas {
 		if match, ok := clientquota.Resolve(image.ClientQuota, key, who.User, who.ClientID); ok {
 			limits = append(limits, Limit{
-				Key: Key{Quota: key, Group: match.Group}, Resource: Resource(i), PerSecond: match.Value, Entity: match.Entity,
+				Key: Key{Quota: key, Group: match.Group, Prefix: who.Tenant}, Resource: Resource(i), PerSecond: match.Value, Entity: match.Entity,
 				Cluster: m.clusterScope || Resource(i) == Mutations,
 			})
 		}
@@ -218,7 +220,7 @@ func (m *Manager) sample(now time.Time) {
 	}
 	m.mu.Unlock()
 	for _, l := range throttled {
-		s := l.status(m.gatewayID)
+		s := l.status(m.gatewayID, "")
 		m.deps.Logger.Warn("throttling clients", "quota", s.Quota, "clients", s.Clients, "set_on", s.Entity, "scope", s.Scope,
 			"limit", s.Limit, "rate", max(s.Rate, s.ClusterRate), "throttle_ms", s.ThrottleMs)
 	}

@@ -15,6 +15,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/services/lib/tenantusage"
@@ -85,18 +86,18 @@ func usageOf(image metadata.Reader, meter *tenantusage.Meter, name string) ([]us
 	return all, nil
 }
 
-func billOf(image metadata.Reader, f BillFilter) ([]tenantusage.Line, error) {
+func billOf(image metadata.Reader, f BillFilter) ([]report.BillLine, error) {
 	lines, err := tenantusage.Bill(image)
 	if err := cmp.Or(f.Check(), err); err != nil {
 		return nil, err
 	}
 	if f.Tenant != "" {
-		lines = slices.DeleteFunc(lines, func(l tenantusage.Line) bool { return l.Tenant != f.Tenant })
+		lines = slices.DeleteFunc(lines, func(l report.BillLine) bool { return l.Tenant != f.Tenant })
 		if len(lines) == 0 && image.Tenants().Named(f.Tenant) == nil {
 			return nil, fmt.Errorf("there is no tenant %q, and none in the bill", f.Tenant)
 		}
 	}
-	return slices.DeleteFunc(lines, func(l tenantusage.Line) bool { return l.Day < f.From || f.To != "" && l.Day > f.To }), nil
+	return slices.DeleteFunc(lines, func(l report.BillLine) bool { return l.Day < f.From || f.To != "" && l.Day > f.To }), nil
 }
 
 // Usage prints what one tenant holds, or all for an empty name.
@@ -121,7 +122,7 @@ func (g *Gateway) Usage(ctx context.Context, out io.Writer, name string) error {
 
 // Bill prints lines of the bill.
 func (g *Gateway) Bill(ctx context.Context, out io.Writer, f BillFilter, asCSV bool) error {
-	var lines []tenantusage.Line
+	var lines []report.BillLine
 	q := url.Values{"tenant": {f.Tenant}, "from": {f.From}, "to": {f.To}}
 	if err := g.client().Ask(ctx, http.MethodGet, g.Address, billPath, q, &lines); err != nil {
 		return err
@@ -132,7 +133,7 @@ func (g *Gateway) Bill(ctx context.Context, out io.Writer, f BillFilter, asCSV b
 	return printBill(out, lines, asCSV)
 }
 
-func printBill(out io.Writer, lines []tenantusage.Line, asCSV bool) error {
+func printBill(out io.Writer, lines []report.BillLine, asCSV bool) error {
 	rows := [][]string{{"day", "tenant", "prefix", "bytes_in", "bytes_out", "cold_read_bytes", "requests", "stored_local_bytes", "stored_remote_bytes"}}
 	for _, l := range lines {
 		if asCSV && l.Tenant != "" && (l.Tenant[0] < 'a' || l.Tenant[0] > 'z') {

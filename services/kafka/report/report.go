@@ -36,8 +36,13 @@ type Query struct {
 	User     string `json:"user,omitempty"`
 	ClientID string `json:"client_id,omitempty"`
 	// Partitions asks for the lag of each partition.
-	Partitions bool  `json:"partitions,omitempty"`
-	By         Order `json:"by,omitempty"`
+	Partitions bool      `json:"partitions,omitempty"`
+	By         Order     `json:"by,omitempty"`
+	Proposal   *Proposal `json:"proposal,omitempty"`
+	TenantName string    `json:"tenant_name,omitempty"`
+	// From and To are the first and the last day, as YYYY-MM-DD in UTC.
+	From string `json:"from,omitempty"`
+	To   string `json:"to,omitempty"`
 	// Limit keeps only the first rows, in any report.
 	Limit int `json:"limit,omitempty"`
 	// Tenant is set by the gateway, whatever the client sends.

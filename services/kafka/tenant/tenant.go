@@ -40,7 +40,7 @@ const (
 	ClusterIDKey = "cluster.id"
 )
 
-// ActionKey holds the Action in the IncrementalAlterConfigs request by which an admin port changes a tenant. The request's other
+// ActionKey holds the Action in the IncrementalAlterConfigs request that changes a tenant. The request's other
 // configs are set, or removed if their value is empty.
 const ActionKey = "action"
 
@@ -63,6 +63,17 @@ func (l *Limits) byKey() map[string]*int64 {
 		"max.topics": &l.Topics, "max.partitions": &l.Partitions, "max.groups": &l.Groups,
 		"max.local.bytes": &l.LocalBytes, "max.remote.bytes": &l.RemoteBytes,
 	}
+}
+
+// PublicConfigs returns the configs that the tenant's own clients may see.
+func (t *Tenant) PublicConfigs() map[string]string {
+	configs := map[string]string{ClusterIDKey: t.ClusterID}
+	for key, limit := range t.Limits.byKey() {
+		if *limit > 0 {
+			configs[key] = strconv.FormatInt(*limit, 10)
+		}
+	}
+	return configs
 }
 
 // Keys returns the keys that an operator may set.

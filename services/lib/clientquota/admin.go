@@ -1,8 +1,14 @@
 package clientquota
 
 import (
+	"cmp"
+	"slices"
+	"strings"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -17,38 +23,73 @@ const (
 // SlotLength is the resolution of a History.
 const SlotLength = 10 * time.Second
 
-// Status is the state of one quota at one gateway.
+// Status is a report.Throttle with the admin port's field names.
 type Status struct {
-	Gateway int32
-	Quota   string
-	// Clients share the quota, which is configured on Entity. Both are formatted by Describe.
-	Clients, Entity string
-	// Scope is "broker" or "cluster".
-	Scope string
-	// Limit and the rates are in the quota's unit. Rate is this gateway's.
-	Limit, Rate, ClusterRate float64
-	Connections              int
-	// ThrottleMs is the latest throttle time, from LastThrottled.
-	ThrottleMs    int64
-	LastThrottled time.Time `json:",omitzero"`
-	// ThrottledSeconds sums the waits of all connections.
-	ThrottledSeconds float64
+	Gateway                       int32
+	Quota, Clients, Entity, Scope string
+	Limit, Rate, ClusterRate      float64
+	Connections                   int
+	ThrottleMs                    int64
+	LastThrottled                 time.Time `json:",omitzero"`
+	ThrottledSeconds              float64
 }
 
-// Proposal is a quota that is not set yet.
+// History is a report.History with the admin port's field names.
+type History struct {
+	Gateway      int32
+	ClusterScope bool
+	Since        time.Time
+	Incomplete   bool
+	Rates        map[string]map[int64]float64
+}
+
+// Proposal is a quota that is not set yet, with stored names.
 type Proposal struct {
 	Entity metadata.QuotaEntity
 	Quota  string
 	Value  float64
 }
 
-// History is the past usage of the clients to which a Proposal would apply.
-type History struct {
-	Gateway      int32
-	ClusterScope bool
-	Since        time.Time
-	// Incomplete means that there were too many clients to record all.
-	Incomplete bool
-	// Rates maps each group of clients to its mean rate in each slot, by the slot's start in Unix seconds.
-	Rates map[string]map[int64]float64
+// Propose validates the proposal of a client in a tenant, or in none.
+func Propose(p *report.Proposal, in tenant.Prefix) (Proposal, error) {
+	if p == nil || p.User == nil && p.ClientID == nil && !p.DefaultUser && !p.DefaultClientID {
+		return Proposal{}, errcode.InvalidRequest.Errorf("A dry run needs a quota for a user or a client id.")
+	}
+	part := func(name *string, isDefault bool) metadata.QuotaName {
+		switch {
+		case name != nil:
+			return Named(in.Add(*name))
+		case isDefault && in != "":
+			return Named(string(in))
+		}
+		return metadata.QuotaName{Set: isDefault, Default: isDefault}
+	}
+	out := Proposal{metadata.QuotaEntity{User: part(p.User, p.DefaultUser), ClientID: part(p.ClientID, p.DefaultClientID)}, p.Quota, p.Value}
+	return out, out.Check()
+}
+
+// Check reports whether the proposal can have a dry run.
+func (p Proposal) Check() error {
+	if keys := []string{ProducerByteRate, ConsumerByteRate, RequestPercentage}; !slices.Contains(keys, p.Quota) {
+		return errcode.InvalidRequest.Errorf("Usage is not recorded for %.100q; want one of %s.", p.Quota, strings.Join(keys, ", "))
+	}
+	return Check(p.Entity, p.Quota, p.Value)
+}
+
+// MergeThrottles sorts the rows of several gateways, and sums their mutation rates, which the allocator does not see.
+func MergeThrottles(rows []report.Throttle) {
+	sums := map[string]float64{}
+	for _, t := range rows {
+		if t.Quota == ControllerMutationRate {
+			sums[t.Clients] += t.Rate
+		}
+	}
+	for i, t := range rows {
+		if t.Quota == ControllerMutationRate {
+			rows[i].ClusterRate = sums[t.Clients]
+		}
+	}
+	slices.SortStableFunc(rows, func(a, b report.Throttle) int {
+		return cmp.Or(b.LastThrottled.Compare(a.LastThrottled), cmp.Compare(a.Clients, b.Clients), cmp.Compare(a.Quota, b.Quota))
+	})
 }

@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/mtls"
+	"chancery.example/chancery.git/services/lib/tenantusage"
 )
 
 // Timeout is how long a report waits for an instance. A source that asks others must give up on them sooner.
@@ -26,6 +27,8 @@ type Gatherer struct {
 	Image     func() metadata.Reader
 	Await     func(ctx context.Context, offset int64) error
 	Own       Sources
+	// Usage already has the tenants' totals over the cluster.
+	Usage *tenantusage.Meter
 }
 
 // Gather asks all unfenced instances of a service at once, and concatenates their rows.

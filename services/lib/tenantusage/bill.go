@@ -10,11 +10,12 @@ import (
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// A day of the bill is a metadata.ResourceBill. It maps each tenant's prefix to a Line in JSON, and cursorKey plus a process's
+// A day of the bill is a metadata.ResourceBill. It maps each tenant's prefix to a report.BillLine in JSON, and cursorKey plus a process's
 // incarnation to the sequence of its last batch.
 const (
 	cursorKey = "batch."
@@ -22,25 +23,10 @@ const (
 	retainedDays = 100
 )
 
-// Line is what one tenant used on one day.
-type Line struct {
-	Day    string `json:"day"`
-	Tenant string `json:"tenant"`
-	// Prefix distinguishes tenants that had the same name.
-	Prefix        string `json:"prefix"`
-	BytesIn       int64  `json:"bytes_in"`
-	BytesOut      int64  `json:"bytes_out"`
-	ColdReadBytes int64  `json:"cold_read_bytes"`
-	Requests      int64  `json:"requests"`
-	// The stored bytes are the day's peaks.
-	StoredLocalBytes  int64 `json:"stored_local_bytes"`
-	StoredRemoteBytes int64 `json:"stored_remote_bytes"`
-}
-
 func dayOf(t time.Time) string { return t.UTC().Format(time.DateOnly) }
 
-func readLine(image metadata.Reader, day, prefix string) (Line, error) {
-	line := Line{Day: day, Prefix: prefix}
+func readLine(image metadata.Reader, day, prefix string) (report.BillLine, error) {
+	line := report.BillLine{Day: day, Prefix: prefix}
 	if text, ok := image.Config(metadata.ResourceBill, day)[prefix]; ok {
 		if err := json.Unmarshal([]byte(text), &line); err != nil {
 			return line, fmt.Errorf("read the bill of %s for %s: %w", prefix, day, err)
@@ -49,7 +35,7 @@ func readLine(image metadata.Reader, day, prefix string) (Line, error) {
 	return line, nil
 }
 
-func (l Line) record() metarecord.Record {
+func lineRecord(l report.BillLine) metarecord.Record {
 	text, _ := json.Marshal(l) // Strings and integers always encode.
 	return billRecord(l.Day, l.Prefix, new(string(text)))
 }
@@ -59,8 +45,8 @@ func billRecord(day, key string, value *string) metarecord.Record {
 }
 
 // Bill returns all lines, sorted by day and tenant.
-func Bill(image metadata.Reader) ([]Line, error) {
-	lines := []Line{}
+func Bill(image metadata.Reader) ([]report.BillLine, error) {
+	lines := []report.BillLine{}
 	for _, day := range image.ConfigResources(metadata.ResourceBill) {
 		for key := range image.Config(metadata.ResourceBill, day) {
 			if tenant.PrefixOf(key) == "" {
@@ -73,7 +59,7 @@ func Bill(image metadata.Reader) ([]Line, error) {
 			lines = append(lines, line)
 		}
 	}
-	slices.SortFunc(lines, func(a, b Line) int {
+	slices.SortFunc(lines, func(a, b report.BillLine) int {
 		return cmp.Or(cmp.Compare(a.Day, b.Day), cmp.Compare(a.Tenant, b.Tenant), cmp.Compare(a.Prefix, b.Prefix))
 	})
 	return lines, nil
@@ -96,7 +82,7 @@ func BillTraffic(image metadata.Reader, incarnation string, batch *controllerv1.
 		line.BytesOut += used.GetBytesOut()
 		line.ColdReadBytes += used.GetColdReadBytes()
 		line.Requests += used.GetRequests()
-		records = append(records, line.record())
+		records = append(records, lineRecord(line))
 	}
 	return records, nil
 }
@@ -113,7 +99,7 @@ func BillStorage(image metadata.Reader, now time.Time, sustained map[string]Leve
 			line.Tenant = t.Name
 			line.StoredLocalBytes = max(line.StoredLocalBytes, held[LocalBytes])
 			line.StoredRemoteBytes = max(line.StoredRemoteBytes, held[RemoteBytes])
-			records = append(records, line.record())
+			records = append(records, lineRecord(line))
 		}
 	}
 	return records, nil

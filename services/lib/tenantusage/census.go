@@ -12,7 +12,7 @@ import (
 // Census sums the levels that processes report. The zero value is ready to use; it is safe for concurrent use.
 type Census struct {
 	mu                sync.Mutex
-	reports           map[member]report
+	reports           map[member]holding
 	totals            map[string]Levels
 	began, lastReport time.Time
 	// lowest are the lowest totals since lowestSince. The bill takes these, so that a shard which two owners report during a
@@ -28,7 +28,7 @@ type member struct {
 	incarnation string
 }
 
-type report struct {
+type holding struct {
 	levels map[string]*controllerv1.TenantLevels
 	at     time.Time
 }
@@ -40,7 +40,7 @@ func (c *Census) Report(now time.Time, image metadata.Reader, req *controllerv1.
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if now.Sub(c.lastReport) > silenceTime {
-		c.reports, c.totals, c.lowest, c.began = map[member]report{}, map[string]Levels{}, nil, now
+		c.reports, c.totals, c.lowest, c.began = map[member]holding{}, map[string]Levels{}, nil, now
 	}
 	c.lastReport = now
 	from := member{kind: metadata.ServiceKind(req.GetKind()), id: req.GetId()}
@@ -53,7 +53,7 @@ func (c *Census) Report(now time.Time, image metadata.Reader, req *controllerv1.
 			delete(c.reports, m)
 		}
 	}
-	c.reports[from] = report{req.GetLevels(), now}
+	c.reports[from] = holding{req.GetLevels(), now}
 	c.add(c.reports[from], 1)
 
 	resp = &controllerv1.ReportTenantsResponse{Learning: now.Sub(c.began) < learningTime, Totals: map[string]*controllerv1.TenantLevels{}}
@@ -84,7 +84,7 @@ func (m member) lostShards(image metadata.Reader) bool {
 	return s == nil || s.Fenced
 }
 
-func (c *Census) add(r report, sign int64) {
+func (c *Census) add(r holding, sign int64) {
 	for prefix, reported := range r.levels {
 		total := c.totals[prefix]
 		for l, n := range levelsOf(reported) {

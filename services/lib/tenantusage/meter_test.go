@@ -15,6 +15,7 @@ import (
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -93,7 +94,7 @@ func (w *world) start(id int32, stored int64) *Meter {
 	return m
 }
 
-func (w *world) wantBill(want ...Line) {
+func (w *world) wantBill(want ...report.BillLine) {
 	w.t.Helper()
 	for i := range want {
 		want[i].Tenant, want[i].Prefix = "acme", acme
@@ -165,7 +166,7 @@ func TestStoredBytes(t *testing.T) {
 		node.Stop(t.Context())
 		check("after the time for a handover", handoverTime, errcode.PolicyViolation, errcode.PolicyViolation)
 		check("below it again", time.Minute, errcode.None, errcode.None)
-		w.wantBill(Line{Day: "2000-01-01", StoredLocalBytes: 600, StoredRemoteBytes: 600})
+		w.wantBill(report.BillLine{Day: "2000-01-01", StoredLocalBytes: 600, StoredRemoteBytes: 600})
 	})
 }
 
@@ -191,20 +192,20 @@ func TestTrafficIsBilledExactlyOnce(t *testing.T) {
 			m.Stop(t.Context())
 		}
 		w.wantBill(
-			Line{Day: "2000-01-01", BytesIn: 200_000, BytesOut: 20_000, ColdReadBytes: 2000, Requests: 200},
-			Line{Day: "2000-01-02", BytesIn: 410_000, BytesOut: 41_000, ColdReadBytes: 4100, Requests: 410},
+			report.BillLine{Day: "2000-01-01", BytesIn: 200_000, BytesOut: 20_000, ColdReadBytes: 2000, Requests: 200},
+			report.BillLine{Day: "2000-01-02", BytesIn: 410_000, BytesOut: 41_000, ColdReadBytes: 4100, Requests: 410},
 		)
 	})
 }
 
 func TestOldDaysExpire(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		var want []Line
+		var want []report.BillLine
 		for range retainedDays + 5 {
 			for range 2 {
 				w.write(BillStorage(w.image.Load(), time.Now(), map[string]Levels{acme: {LocalBytes: 1}}))
 			}
-			want = append(want, Line{Day: dayOf(time.Now()), StoredLocalBytes: 1})
+			want = append(want, report.BillLine{Day: dayOf(time.Now()), StoredLocalBytes: 1})
 			pass(24 * time.Hour)
 		}
 		w.wantBill(want[5:]...)

@@ -1,0 +1,61 @@
+package reports
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/clientquota"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/mtls"
+	"chancery.example/chancery.git/services/lib/reportrpc"
+	"chancery.example/chancery.git/services/lib/tenantusage"
+)
+
+func throttles(ctx context.Context, r request) (out report.Result[report.Throttle], _ error) {
+	ownOnly := !r.Access.Allows(acl.DescribeConfigs, acl.Cluster, acl.ClusterName)
+	if ownOnly {
+		own := clientquota.User(r.Principal)
+		if own == "" || cmp.Or(r.query.User, own) != own {
+			return out, r.needCluster(acl.DescribeConfigs)
+		}
+		r.query.User = own
+	}
+	out = reportrpc.Gather(ctx, r.from, mtls.Gateway, report.Throttles, r.query)
+	if ownOnly && r.query.ClientID == "" {
+		// All users share these, so they would reveal the client ids of others.
+		out.Rows = keep(out.Rows, func(t *report.Throttle) bool { return !strings.HasPrefix(t.Clients, "client-id=") })
+	}
+	clientquota.MergeThrottles(out.Rows)
+	return out, nil
+}
+
+func quotaHistory(ctx context.Context, r request) (out report.Result[report.History], _ error) {
+	_, invalid := clientquota.Propose(r.query.Proposal, r.Tenant)
+	if err := cmp.Or(r.needCluster(acl.DescribeConfigs), invalid); err != nil {
+		return out, err
+	}
+	return reportrpc.Gather(ctx, r.from, mtls.Gateway, report.QuotaHistory, r.query), nil
+}
+
+func tenants(_ context.Context, r request) (report.Result[report.Tenant], error) {
+	return ofTenants(r, tenantusage.Tenants)
+}
+
+func tenantUsage(_ context.Context, r request) (report.Result[report.Usage], error) {
+	return ofTenants(r, r.from.Usage.Usage)
+}
+
+func bill(_ context.Context, r request) (report.Result[report.BillLine], error) {
+	return ofTenants(r, tenantusage.BillFor)
+}
+
+// ofTenants answers from this gateway alone. The source confines the rows to the query's tenant.
+func ofTenants[T any](r request, source func(metadata.Reader, report.Query) ([]T, error)) (out report.Result[T], err error) {
+	if err = r.needCluster(acl.DescribeConfigs); err == nil {
+		out.Rows, err = source(r.from.Image(), r.query)
+	}
+	return out, err
+}

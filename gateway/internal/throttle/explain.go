@@ -1,0 +1,75 @@
+package throttle
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/clientquota"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// Throttles is this gateway's part of report.Throttles. The query's User is a stored name; the rows have the tenant's names.
+func (m *Manager) Throttles(_ context.Context, q report.Query) report.Result[report.Throttle] {
+	var user, clientID *string
+	if q.User != "" {
+		user = &q.User
+	}
+	if q.ClientID != "" {
+		clientID = new(cmp.Or(q.Tenant, tenant.PrefixOf(q.User)).Add(q.ClientID))
+	}
+	return report.Result[report.Throttle]{Rows: m.throttles(q.Tenant, user, clientID)}
+}
+
+// throttles lists the limits that can apply to a user and a client id; nil matches all.
+func (m *Manager) throttles(viewer tenant.Prefix, user, clientID *string) (rows []report.Throttle) {
+	covers := func(part metadata.QuotaName, name *string) bool {
+		return !part.Set || name == nil || part.Name == clientquota.Shorten(*name)
+	}
+	for _, l := range m.snapshot() {
+		visible := viewer.Owns(string(l.key.Prefix)) && (user == nil || tenant.PrefixOf(*user) == l.key.Prefix)
+		if visible && covers(l.key.Group.User, user) && covers(l.key.Group.ClientID, clientID) {
+			rows = append(rows, l.status(m.gatewayID, viewer))
+		}
+	}
+	return rows
+}
+
+// History is this gateway's part of report.QuotaHistory.
+func (m *Manager) History(_ context.Context, q report.Query) report.Result[report.History] {
+	p, err := clientquota.Propose(q.Proposal, q.Tenant)
+	if err != nil {
+		return report.Result[report.History]{Missing: []string{err.Error()}}
+	}
+	return report.Result[report.History]{Rows: []report.History{m.historyOf(p, q.Tenant)}}
+}
+
+// historyOf needs a valid proposal.
+func (m *Manager) historyOf(p clientquota.Proposal, viewer tenant.Prefix) report.History {
+	image, proposed := m.deps.Image(), map[string]float64{p.Quota: p.Value}
+	lookup := func(e metadata.QuotaEntity) map[string]float64 {
+		if e == p.Entity {
+			return proposed
+		}
+		return image.ClientQuota(e)
+	}
+	h := m.history.read(m.deps.Now(), Resource(slices.Index(clientQuotas[:], p.Quota)), func(who Identity) (string, bool) {
+		match, ok := clientquota.Resolve(lookup, p.Quota, who.User, who.ClientID)
+		return clientquota.Describe(seenBy(viewer, match.Group, false)), ok && match.Entity == p.Entity && viewer.Owns(string(who.Tenant))
+	})
+	h.Gateway, h.ClusterScope = m.gatewayID, m.clusterScope
+	return h
+}
+
+// seenBy returns an entity with a tenant's own names. In a configured entity, the bare prefix is the tenant's default.
+func seenBy(viewer tenant.Prefix, e metadata.QuotaEntity, configured bool) metadata.QuotaEntity {
+	for _, part := range []*metadata.QuotaName{&e.User, &e.ClientID} {
+		if part.Set && viewer != "" {
+			part.Name = viewer.Cut(part.Name)
+			part.Default = configured && part.Name == ""
+		}
+	}
+	return e
+}

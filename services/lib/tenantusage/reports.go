@@ -1,0 +1,75 @@
+package tenantusage
+
+import (
+	"cmp"
+	"slices"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// selected returns the tenants of a query. To a tenant's client, the others do not exist.
+func selected(image metadata.Reader, q report.Query) (all []*tenant.Tenant, err error) {
+	for _, t := range image.Tenants().All() {
+		if selects(q, t.Name, string(t.Prefix)) {
+			all = append(all, t)
+		}
+	}
+	if q.TenantName != "" && len(all) == 0 {
+		return nil, errcode.ResourceNotFound.Errorf("there is no tenant %.100q", q.TenantName)
+	}
+	return all, nil
+}
+
+func selects(q report.Query, name, prefix string) bool {
+	return q.Tenant.Owns(prefix) && (q.TenantName == "" || q.TenantName == name)
+}
+
+// Tenants returns the rows of report.Tenants.
+func Tenants(image metadata.Reader, q report.Query) ([]report.Tenant, error) {
+	tenants, err := selected(image, q)
+	rows, byPrefix := make([]report.Tenant, len(tenants)), map[tenant.Prefix]*report.Tenant{}
+	for i, t := range tenants {
+		rows[i] = report.Tenant{Name: t.Name, Configs: image.Config(metadata.ResourceTenant, t.Name)}
+		if byPrefix[t.Prefix] = &rows[i]; q.Tenant != "" {
+			rows[i].Configs = t.PublicConfigs()
+		}
+	}
+	for t := range image.Topics() {
+		if row := byPrefix[tenant.PrefixOf(t.Name)]; row != nil {
+			row.Topics++
+			row.Partitions += len(t.Partitions)
+		}
+	}
+	return rows, err
+}
+
+// Usage returns the rows of report.TenantUsage.
+func (m *Meter) Usage(image metadata.Reader, q report.Query) ([]report.Usage, error) {
+	tenants, err := selected(image, q)
+	rows := []report.Usage{}
+	for _, t := range tenants {
+		for l, used := range m.Of(t.Prefix).Totals() {
+			rows = append(rows, report.Usage{Tenant: t.Name, Key: Level(l).Key(), Used: used, Limit: Level(l).Limit(t)})
+		}
+	}
+	return rows, err
+}
+
+// BillFor returns the rows of report.Bill.
+func BillFor(image metadata.Reader, q report.Query) ([]report.BillLine, error) {
+	lines, err := Bill(image)
+	if err := cmp.Or(q.CheckDays(), err); err != nil {
+		return nil, err
+	}
+	lines = slices.DeleteFunc(lines, func(l report.BillLine) bool { return !selects(q, l.Tenant, l.Prefix) })
+	if _, err := selected(image, q); err != nil && len(lines) == 0 {
+		return nil, errcode.ResourceNotFound.Errorf("%s, and none in the bill", errcode.Text(err))
+	}
+	for i := range lines {
+		lines[i].Prefix = q.Tenant.Cut(lines[i].Prefix)
+	}
+	return slices.DeleteFunc(lines, func(l report.BillLine) bool { return l.Day < q.From || q.To != "" && l.Day > q.To }), nil
+}
