@@ -1,0 +1,145 @@
+package diagnosis
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/testkit"
+)
+
+const patience = time.Minute
+
+type cluster struct {
+	*testkit.Playground
+	t         testing.TB
+	bootstrap []string
+	client    *kgo.Client
+	admin     *kadm.Client
+}
+
+// properties adds settings, given as key=value, to those that keep a cluster small and quick.
+func properties(more ...string) map[string]string {
+	all := map[string]string{
+		"offsets.topic.num.partitions": "4", "transaction.state.log.num.partitions": "1", "share.coordinator.state.topic.num.partitions": "1",
+		"rlmm.config.remote.log.metadata.topic.num.partitions": "1", "remote.log.manager.task.interval.ms": "100",
+		"remote.log.manager.task.retry.backoff.max.ms": "500", "log.cleaner.backoff.ms": "100",
+	}
+	for _, setting := range more {
+		key, value, _ := strings.Cut(setting, "=")
+		all[key] = value
+	}
+	return all
+}
+
+func connect(t testing.TB, bootstrap ...string) *cluster {
+	c := &cluster{t: t, bootstrap: bootstrap}
+	c.client = c.newClient()
+	c.admin = kadm.NewClient(c.client)
+	return c
+}
+
+// startProcesses runs one process of each service unless the options say otherwise.
+func startProcesses(t *testing.T, o testkit.PlaygroundOptions, settings ...string) *cluster {
+	o.Storage, o.Gateways, o.Coordinators, o.Controllers = max(1, o.Storage), max(1, o.Gateways), max(1, o.Coordinators), 1
+	o.Properties = properties(settings...)
+	p := testkit.StartPlayground(t, o)
+	c := connect(t, p.Bootstrap...)
+	c.Playground = p
+	return c
+}
+
+func (c *cluster) ok(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *cluster) newClient(opts ...kgo.Opt) *kgo.Client {
+	if l := testkit.LoginFor(c.bootstrap); l != nil {
+		opts = append(opts, kgo.DialTLSConfig(l.TLS), kgo.SASL(scram.Auth{User: l.User, Pass: l.Password}.AsSha256Mechanism()))
+	}
+	client, err := kgo.NewClient(append([]kgo.Opt{
+		kgo.SeedBrokers(c.bootstrap...), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()),
+		kgo.MetadataMinAge(50 * time.Millisecond),
+	}, opts...)...)
+	c.ok(err)
+	c.t.Cleanup(client.Close)
+	return client
+}
+
+func (c *cluster) createTopic(name string, partitions int32, replicas int16, settings ...string) {
+	c.t.Helper()
+	configs := map[string]*string{}
+	for _, setting := range settings {
+		key, value, _ := strings.Cut(setting, "=")
+		configs[key] = &value
+	}
+	_, err := c.admin.CreateTopic(c.t.Context(), partitions, replicas, configs, name)
+	c.ok(err)
+}
+
+// produce writes records of 1 KiB with one key and a given age to partition 0.
+func (c *cluster) produce(client *kgo.Client, topic string, n int, age time.Duration) {
+	c.t.Helper()
+	records := make([]*kgo.Record, n)
+	for i := range records {
+		records[i] = &kgo.Record{Topic: topic, Key: []byte("customer-7"), Value: []byte(strings.Repeat("x", 1024)), Timestamp: time.Now().Add(-age)}
+	}
+	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
+	defer cancel()
+	c.ok(client.ProduceSync(ctx, records...).FirstErr())
+}
+
+func (c *cluster) commit(group, topic string, offset int64) {
+	c.t.Helper()
+	var offsets kadm.Offsets
+	offsets.AddOffset(topic, 0, offset, -1)
+	c.ok(c.admin.CommitAllOffsets(c.t.Context(), group, offsets))
+}
+
+// await polls until the text matches a regular expression, in which a dot also matches a newline.
+func (c *cluster) await(want string, text func() string) {
+	c.t.Helper()
+	pattern, limit := regexp.MustCompile("(?s)"+want), time.After(patience)
+	for got := text(); !pattern.MatchString(got); got = text() {
+		select {
+		case <-time.After(200 * time.Millisecond):
+		case <-limit:
+			c.t.Fatalf("got\n%.4000s\nwant a match for %s", got, want)
+		}
+	}
+}
+
+func (c *cluster) page(address, path string) func() string {
+	return func() string {
+		resp, err := http.Get("http://" + address + path)
+		c.ok(err)
+		defer resp.Body.Close()
+		body, err := io.ReadAll(resp.Body)
+		c.ok(err)
+		return fmt.Sprintf("%d %s", resp.StatusCode, body)
+	}
+}
+
+func (c *cluster) metrics(process string) func() string {
+	return c.page(c.Process(process).Addresses["admin"], "/metrics")
+}
+
+func reported[T any](c *cluster, kind report.Kind[T], q report.Query) func() string {
+	return func() string {
+		result, err := kind.Get(c.t.Context(), c.client, q)
+		return fmt.Sprintf("%+v %v", result, err)
+	}
+}

@@ -1,0 +1,160 @@
+package diagnosis
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/testkit"
+)
+
+// awaitLag waits for a group's lag, with its age in hours.
+func (c *cluster) awaitLag(group, want string) {
+	c.t.Helper()
+	c.await("^"+want+"$", func() string {
+		result, err := report.Lag.Get(c.t.Context(), c.client, report.Query{Groups: []string{group}})
+		if err != nil || len(result.Rows) != 1 || result.Rows[0].Unknown > 0 || result.Rows[0].Estimated {
+			return fmt.Sprintf("%+v %v", result, err)
+		}
+		g := result.Rows[0]
+		return fmt.Sprintf("%d records, %.0fh, %d blocked, %d expired", g.Records, g.Seconds/3600, g.Blocked, g.Expired)
+	})
+}
+
+func (c *cluster) lagAt(topic string, offset int64, want string) {
+	c.t.Helper()
+	c.commit(topic, topic, offset)
+	c.awaitLag(topic, want)
+}
+
+// transact writes 0-2 committed (3h old), 4-8 aborted, 10-11 committed (1h old) and 13-16 aborted; the log ends at 18.
+func (c *cluster) transact(topic string) *kgo.Client {
+	producer := c.newClient(kgo.TransactionalID(topic))
+	for i, n := range []int{3, 5, 2, 4} {
+		c.ok(producer.BeginTransaction())
+		c.produce(producer, topic, n, time.Duration(3-i)*time.Hour)
+		c.ok(producer.EndTransaction(c.t.Context(), i%2 == 0))
+	}
+	return producer
+}
+
+func (c *cluster) checkTransactionalLags(topic string) {
+	c.t.Helper()
+	c.lagAt(topic, 1, "4 records, 3h, 0 blocked, 0 expired")
+	c.lagAt(topic, 3, "2 records, 1h, 0 blocked, 0 expired")
+	c.lagAt(topic, 6, "2 records, 1h, 0 blocked, 0 expired")
+	c.lagAt(topic, 12, "0 records, 0h, 0 blocked, 0 expired")
+}
+
+func TestLag(t *testing.T) {
+	t.Parallel()
+	all := testkit.StartAll(t, testkit.AllOptions{Properties: properties("remote.log.storage.system.enable=true")})
+	for name, test := range map[string]func(c *cluster, topic string){
+		"transactions": func(c *cluster, topic string) {
+			c.createTopic(topic, 1, 1)
+			producer := c.transact(topic)
+			c.checkTransactionalLags(topic)
+			c.ok(producer.BeginTransaction())
+			c.produce(producer, topic, 7, 5*time.Hour)
+			c.awaitLag(topic, "0 records, 0h, 7 blocked, 0 expired")
+			c.ok(producer.EndTransaction(c.t.Context(), kgo.TryCommit))
+			c.awaitLag(topic, "7 records, 5h, 0 blocked, 0 expired")
+		},
+		"retention": func(c *cluster, topic string) {
+			c.createTopic(topic, 1, 1)
+			c.produce(c.client, topic, 100, 9*time.Hour)
+			c.produce(c.client, topic, 100, 2*time.Hour)
+			c.lagAt(topic, 10, "190 records, 9h, 0 blocked, 0 expired")
+			var before kadm.Offsets
+			before.AddOffset(topic, 0, 150, -1)
+			_, err := c.admin.DeleteRecords(c.t.Context(), before)
+			c.ok(err)
+			c.awaitLag(topic, "50 records, 2h, 0 blocked, 140 expired")
+			c.lagAt(topic, 1<<63-1, "0 records, 0h, 0 blocked, 0 expired")
+		},
+		"compaction": func(c *cluster, topic string) {
+			c.createTopic(topic, 1, 1, "cleanup.policy=compact", "segment.ms=7200000", "min.cleanable.dirty.ratio=0.01")
+			c.produce(c.client, topic, 50, 5*time.Hour)
+			c.produce(c.client, topic, 50, 4*time.Hour)
+			c.lagAt(topic, 0, "100 records, 5h, 0 blocked, 0 expired")
+			c.produce(c.client, topic, 1, 0) // rolls the segment
+			c.awaitLag(topic, "2 records, 4h, 0 blocked, 0 expired")
+		},
+		"tiered": func(c *cluster, topic string) {
+			c.createTopic(topic, 1, 1, "remote.storage.enable=true", "local.retention.ms=500")
+			c.transact(topic)
+			c.await("^18 ", func() string {
+				starts, err := c.admin.ListLocalLogStartOffsets(c.t.Context(), topic)
+				return fmt.Sprint(starts[topic][0].Offset, err)
+			})
+			c.checkTransactionalLags(topic)
+		},
+		"queue": func(c *cluster, topic string) {
+			c.createTopic(topic, 1, 1)
+			c.produce(c.client, topic, 10, 2*time.Hour)
+			req := kmsg.AlterShareGroupOffsetsRequest{GroupID: topic, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
+				{Topic: topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: 4}}},
+			}}
+			_, err := req.RequestWith(c.t.Context(), c.client)
+			c.ok(err)
+			c.awaitLag(topic, "6 records, 2h, 0 blocked, 0 expired")
+		},
+		"http": func(c *cluster, topic string) {
+			c.createTopic(topic, 1, 1)
+			c.produce(c.client, topic, 10, time.Hour)
+			c.commit("team/a b", topic, 3)
+			c.await(`^200 \{"group":"team/a b",[^[]*"records":7,"seconds":3\d\d\d`, c.page(all.Admin, "/api/v1/groups/team%2Fa%20b/lag?topic=http"))
+			c.await(`^404 `, c.page(all.Admin, "/api/v1/groups/team%2Fa%20b/lag?topic=other"))
+			c.await(`^404 `, c.page(all.Admin, "/api/v1/groups/nobody/lag"))
+			c.await(`group_lag_records\{group="team/a b",topic="http"\} 7\n.*group_lag_seconds\{group="team/a b",topic="http"\} 3`, c.page(all.Admin, "/metrics"))
+			c.await(`BytesInPerSecond:[1-9]`, reported(c, report.Throughput, report.Query{Topics: []string{topic}}))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(connect(t, all.Bootstrap), name)
+		})
+	}
+}
+
+func TestReportsAcrossProcessesThatFail(t *testing.T) {
+	t.Parallel()
+	c := startProcesses(t, testkit.PlaygroundOptions{Gateways: 2, Coordinators: 2}, "group.lag.metrics.max.series=1")
+	for i, address := range c.bootstrap {
+		client := c.newClient(kgo.SeedBrokers(address), kgo.ClientID("probe"), kgo.SoftwareNameAndVersion("shop", "1.2"))
+		for range 1 + 5*i {
+			_, err := client.SeedBrokers()[0].Request(t.Context(), kmsg.NewPtrMetadataRequest())
+			c.ok(err)
+		}
+	}
+	probes := report.Query{ClientID: "probe"}
+	c.await(`SoftwareName:shop SoftwareVersion:1.2\} Connections:2 .*Missing:\[\]`, reported(c, report.Clients, probes))
+	c.await(`Omitted:1 Missing:\[\]`, reported(c, report.Connections, report.Query{ClientID: "probe", Limit: 1}))
+
+	c.createTopic("orders", 1, 1)
+	c.produce(c.client, "orders", 10, time.Hour)
+	for i, group := range []string{"a", "b", "c", "d"} {
+		c.commit(group, "orders", int64(10-i))
+	}
+	c.await(`Group:d .*Group:a .*Missing:\[\]`, reported(c, report.Lag, report.Query{Topics: []string{"orders"}}))
+
+	c.Stop("coordinator-1") // the relay
+	c.await(`Connections:2 .*Missing:\[\]`, reported(c, report.Clients, probes))
+	c.await(`group_lag_omitted_series 3\n.*group_lag_records\{group="[bcd]"`, c.metrics("coordinator-2"))
+
+	c.Kill("controller-1") // so that the others stay registered
+	c.Kill("gateway-2")
+	c.await(`Connections:1 .*Missing:\[gateway \d+ is unreachable\]`, func() string {
+		result, err := report.Clients.Get(t.Context(), c.client.SeedBrokers()[0], probes)
+		return fmt.Sprintf("%+v %v", result, err)
+	})
+	c.Kill("storage-1")
+	c.await(`^503 `, c.page(c.Process("gateway-1").Addresses["admin"], "/api/v1/groups/d/lag"))
+	c.Kill("gateway-1")
+	c.Kill("coordinator-2")
+}
