@@ -18,6 +18,14 @@ type AckWait struct {
 	PendingMs float64 `json:"pending_ms"`
 }
 
+// FullDisk is a log directory that refuses produce for lack of space.
+type FullDisk struct {
+	Node         int32  `json:"node"`
+	Path         string `json:"path"`
+	FreeBytes    int64  `json:"free_bytes"`
+	MinFreeBytes int64  `json:"min_free_bytes"`
+}
+
 // Service is an instance of a service that Kafka does not have.
 type Service struct {
 	// Kind is "gateway", "coordinator" or "tiering instance".

@@ -5,11 +5,14 @@
 package diagnose
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
 )
 
 // DefaultOlderThan is the default of Options.OlderThan.
@@ -74,5 +77,15 @@ func (d *Diagnosis) Healthy() bool {
 
 // Run diagnoses a cluster. It fails only if no broker returns metadata, or a named topic or group does not exist.
 func Run(ctx context.Context, client *kgo.Client, o Options) (*Diagnosis, error) {
-	return &Diagnosis{Unchecked: []string{"no rules yet"}}, client.Ping(ctx)
+	o.OlderThan = cmp.Or(o.OlderThan, DefaultOlderThan)
+	g := &gatherer{facts: facts{Options: o, now: time.Now()}, admin: kafkaadmin.New(client)}
+	if err := g.gather(ctx); err != nil {
+		return nil, err
+	}
+	slices.Sort(g.unchecked)
+	d := &Diagnosis{Findings: judge(&g.facts), Unchecked: slices.Compact(g.unchecked), Nodes: len(g.nodes), Topics: len(g.topics), Groups: len(g.groups)}
+	for _, t := range g.topics {
+		d.Partitions += len(t.Partitions)
+	}
+	return d, nil
 }

@@ -1,0 +1,97 @@
+package diagnose
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
+)
+
+type topicPartition = report.TopicPartition
+
+// facts is all that the rules know. What could not be gathered is empty, and a rule must not take that for a fault.
+type facts struct {
+	Options
+	now time.Time
+	// reports means that the broker provides them.
+	reports bool
+
+	nodes  []kafkaadmin.Node
+	topics []kafkaadmin.Topic
+	// configs covers the named and the under-replicated topics.
+	configs  map[string][]kafkaadmin.Config
+	dirs     []kafkaadmin.LogDir
+	moves    []kafkaadmin.Move
+	services []report.Service
+	// quorumFailure is set if no controller answered.
+	quorumFailure string
+
+	fullDisks    []report.FullDisk
+	replicas     []report.ReplicaLag
+	ackWaits     []report.AckWait
+	refusals     []report.Refusal
+	loads        []report.PartitionLoad
+	tiers        []report.TierState
+	throttles    []report.Throttle
+	transactions []transaction
+	// groups have partitions only if they are suspect.
+	groups []report.GroupLag
+}
+
+// transaction has been open for long. It is neither hanging nor owned if its coordinator did not answer.
+type transaction struct {
+	report.OpenTransaction
+	hanging bool
+	owner   *kafkaadmin.Transaction
+}
+
+func (o Options) narrowed() bool { return len(o.Topics)+len(o.Groups) > 0 }
+
+// ifAsked is the severity of a state that may be intended: whoever names its subject suspects that it is not.
+func (o Options) ifAsked() Severity {
+	if o.narrowed() {
+		return Warning
+	}
+	return Info
+}
+
+func (o Options) tooLong(seconds float64) bool {
+	return seconds > 0 && seconds >= o.OlderThan.Seconds()
+}
+
+func (f *facts) partitions(yield func(topicPartition, *kafkaadmin.Partition) bool) {
+	for _, t := range f.topics {
+		for i := range t.Partitions {
+			if p := &t.Partitions[i]; !yield(topicPartition(p.TopicPartition), p) {
+				return
+			}
+		}
+	}
+}
+
+// down includes nodes that are not listed: before version 4.0 Kafka omits the fenced ones.
+func (f *facts) down(node int32) bool {
+	return len(f.nodes) > 0 && !slices.ContainsFunc(f.nodes, func(n kafkaadmin.Node) bool { return n.ID == node && !n.Fenced })
+}
+
+func (f *facts) config(topic, key string) string {
+	for _, c := range f.configs[topic] {
+		if c.Name == key && c.Value != nil {
+			return *c.Value
+		}
+	}
+	return ""
+}
+
+// minISR is 0 if unknown. Brokers cap it at the number of replicas.
+func (f *facts) minISR(p *kafkaadmin.Partition) int {
+	n, _ := strconv.Atoi(f.config(p.Topic, "min.insync.replicas"))
+	return min(n, len(p.Replicas))
+}
+
+// lacks reports whether a service is known to have no running instance.
+func (f *facts) lacks(kind string) bool {
+	return len(f.services) > 0 && !slices.ContainsFunc(f.services, func(s report.Service) bool { return s.Kind == kind && !s.Fenced })
+}

@@ -1,0 +1,85 @@
+package diagnose
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
+
+// maxListed bounds each list in a finding.
+const maxListed = 5
+
+// findings collects observations by cause, so that a node that is down is one finding and not thousands.
+type findings struct {
+	all     []*draft
+	byCause map[[2]string]*draft
+}
+
+type draft struct {
+	Finding
+	noun  string
+	count int
+}
+
+// judge applies the rules, causes before their consequences.
+func judge(f *facts) []Finding {
+	c := &findings{byCause: map[[2]string]*draft{}}
+	for _, rule := range []func(*facts, *findings){
+		checkServices, checkDisks, checkOffline, checkMinISR, checkRefusals, checkReplicas, checkAckWaits,
+		checkTransactions, checkGroups, checkTiering, checkThrottles, checkHotPartitions,
+	} {
+		rule(f, c)
+	}
+	out := make([]Finding, len(c.all))
+	for i, d := range c.all {
+		if d.noun != "" {
+			d.Summary = counted(int64(d.count), d.noun) + " " + d.Summary
+		}
+		if d.count > maxListed {
+			d.Proof = append(d.Proof, fmt.Sprintf("and %d more", d.count-maxListed))
+		}
+		if d.Runbook != "" {
+			d.Runbook = "docs/runbooks/" + d.Runbook + ".md"
+		}
+		out[i] = d.Finding
+	}
+	order := []Severity{Critical, Warning, Info}
+	slices.SortStableFunc(out, func(a, b Finding) int {
+		return cmp.Compare(slices.Index(order, a.Severity), slices.Index(order, b.Severity))
+	})
+	return out
+}
+
+// add records an observation. Unless the noun is empty, the summary will be preceded by their number: "3 partitions".
+func (c *findings) add(f Finding, noun, format string, args ...any) *draft {
+	key := [2]string{f.Check, f.Cause}
+	d := c.byCause[key]
+	if d == nil {
+		d = &draft{Finding: f, noun: noun}
+		c.all, c.byCause[key] = append(c.all, d), d
+	}
+	if d.count++; d.count <= maxListed {
+		d.Proof = append(d.Proof, fmt.Sprintf(format, args...))
+		for _, command := range f.Commands {
+			d.Commands = include(d.Commands, command)
+		}
+	}
+	return d
+}
+
+func (c *findings) partition(f Finding, p topicPartition, format string, args ...any) {
+	d := c.add(f, "partition", "%s:%d: "+format, append([]any{p.Topic, p.Partition}, args...)...)
+	d.Topics = include(d.Topics, p.Topic)
+}
+
+func (c *findings) group(f Finding, name, format string, args ...any) {
+	d := c.add(f, "group", "%.200q: "+format, append([]any{name}, args...)...)
+	d.Groups = include(d.Groups, name)
+}
+
+func include(list []string, item string) []string {
+	if len(list) >= maxListed || slices.Contains(list, item) {
+		return list
+	}
+	return append(list, item)
+}

@@ -1,0 +1,149 @@
+package diagnose
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
+)
+
+// probeTimeout is longer than a gateway waits for the parts of a report.
+const probeTimeout = 5 * time.Second
+
+// gatherer runs one probe at a time. A broker answers a connection's requests in order, so a probe that hangs would otherwise
+// make those behind it fail too.
+type gatherer struct {
+	facts
+	admin *kafkaadmin.Admin
+	// scope is the topics to examine, sorted; empty means all.
+	scope     []string
+	unchecked []string
+}
+
+func (g *gatherer) gather(ctx context.Context) (err error) {
+	if len(g.Topics) > 0 {
+		if _, err := g.admin.Topics(ctx, g.Topics...); err != nil {
+			return err
+		}
+	}
+	if g.topics, err = g.admin.Topics(ctx); err != nil && len(g.topics) == 0 {
+		return err
+	}
+	g.skip("topics", err)
+	g.nodes = probe(ctx, g, "nodes", g.admin.Cluster).Nodes
+	if err := g.gatherGroups(ctx); err != nil {
+		return err
+	}
+	g.narrow()
+	g.gatherConfigs(ctx)
+	if g.reports {
+		g.gatherReports(ctx)
+	} else {
+		g.unchecked = append(g.unchecked, "throttling, refused appends, slow replicas, hot partitions and tiering: the broker does not report them")
+	}
+	g.gatherTransactions(ctx)
+	g.dirs = probe(ctx, g, "log directories", g.admin.LogDirs)
+	g.gatherFromController(ctx)
+	return nil
+}
+
+// skip records why something could not be examined.
+func (g *gatherer) skip(what string, err error) {
+	if err != nil {
+		first, _, _ := strings.Cut(err.Error(), "\n")
+		g.unchecked = append(g.unchecked, what+": "+plain(first))
+	}
+}
+
+// probe returns whatever arrives in time, even along with an error.
+func probe[T any](ctx context.Context, g *gatherer, what string, ask func(context.Context) (T, error)) T {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	out, err := ask(ctx)
+	g.skip(what, err)
+	return out
+}
+
+func rows[T any](ctx context.Context, g *gatherer, kind report.Kind[T], q report.Query) []T {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	result, err := kind.Get(ctx, g.admin.Client(), q)
+	if errors.Is(err, report.ErrUnsupported) && string(kind) == string(report.Lag) {
+		g.reports = false
+	} else if err != nil {
+		result.Missing = []string{err.Error()}
+	}
+	for _, text := range result.Missing {
+		g.unchecked = append(g.unchecked, plain(text))
+	}
+	return result.Rows
+}
+
+// narrow keeps the named topics, and those on which the named groups depend.
+func (g *gatherer) narrow() {
+	if !g.narrowed() {
+		return
+	}
+	g.scope = slices.Clone(g.Topics)
+	if len(g.Groups) > 0 {
+		g.scope = append(g.scope, internaltopic.ConsumerOffsets)
+		for _, group := range g.groups {
+			for _, t := range group.Topics {
+				g.scope = append(g.scope, t.Topic)
+			}
+		}
+	}
+	slices.Sort(g.scope)
+	g.topics = slices.DeleteFunc(g.topics, func(t kafkaadmin.Topic) bool {
+		_, found := slices.BinarySearch(g.scope, t.Name)
+		return !found
+	})
+}
+
+func (g *gatherer) gatherConfigs(ctx context.Context) {
+	var names []string
+	for _, t := range g.topics {
+		if t.UnderReplicated > 0 || slices.Contains(g.Topics, t.Name) {
+			names = append(names, t.Name)
+		}
+	}
+	keys := []string{"min.insync.replicas"}
+	if len(g.Topics) > 0 {
+		keys = append(keys, "remote.storage.enable", "segment.bytes", "segment.ms")
+	}
+	g.configs = probe(ctx, g, "topic configs", func(ctx context.Context) (map[string][]kafkaadmin.Config, error) {
+		return g.admin.ConfigsOf(ctx, kafkaadmin.TopicResource, names, keys...)
+	})
+}
+
+func (g *gatherer) gatherReports(ctx context.Context) {
+	q := report.Query{Topics: g.scope}
+	g.services = rows(ctx, g, report.Services, q)
+	g.throttles = rows(ctx, g, report.Throttles, q)
+	g.tiers = rows(ctx, g, report.Tiering, q)
+	g.replicas = rows(ctx, g, report.LaggingReplicas, q)
+	g.ackWaits = rows(ctx, g, report.SlowReplicas, q)
+	g.refusals = rows(ctx, g, report.Refusals, q)
+	g.loads = rows(ctx, g, report.HotPartitions, q)
+}
+
+func (g *gatherer) gatherFromController(ctx context.Context) {
+	probe(ctx, g, "controllers", func(limited context.Context) (any, error) {
+		_, err := g.admin.Quorum(limited)
+		if err != nil && ctx.Err() == nil && (limited.Err() != nil || errors.Is(err, kerr.RequestTimedOut) || errors.Is(err, kerr.NotController)) {
+			g.quorumFailure, err = fmt.Sprintf("DescribeQuorum failed within %s: %s", probeTimeout, plain(err.Error())), nil
+		}
+		return nil, err
+	})
+	if g.quorumFailure == "" && slices.ContainsFunc(g.topics, func(t kafkaadmin.Topic) bool { return t.UnderReplicated > 0 }) {
+		g.moves = probe(ctx, g, "reassignments", g.admin.Reassignments)
+	}
+}

@@ -1,0 +1,138 @@
+package diagnose
+
+import (
+	"fmt"
+	"slices"
+
+	"chancery.example/chancery.git/services/kafka/report"
+)
+
+func checkGroups(f *facts, c *findings) {
+	blocking := map[string]*transaction{}
+	for i, t := range f.transactions {
+		if blocking[t.Topic] == nil || t.hanging {
+			blocking[t.Topic] = &f.transactions[i]
+		}
+	}
+	for _, g := range f.groups {
+		s := summarize(g)
+		if s.Expired > 0 && (f.narrowed() || g.Members > 0 && s.Records > 0) {
+			c.group(Finding{
+				Severity: f.ifAsked(), Check: "offsets-expired", Summary: "behind the start of the log", Runbook: "stuck-group",
+				Cause: "Records were deleted before the group read them. With auto.offset.reset=none its consumers fail.",
+				Next:  "Reset the group's offsets, and make retention longer than its outages.", Commands: command("groups describe", g.Group),
+			}, g.Group, "%s deleted unread", counted(s.Expired, "offset"))
+		}
+		if finding, proof := whyStuck(f, s, blocking); finding.Cause != "" {
+			finding.Commands = command("groups describe", g.Group)
+			c.group(finding, g.Group, "%s", proof)
+		}
+	}
+}
+
+// groupSummary is a group without the topics that it no longer reads.
+type groupSummary struct {
+	report.GroupLag
+	// worst has stalled longest, or else has the most lag. partitions is 0 if they were not fetched.
+	worst      report.PartitionLag
+	worstTopic string
+	partitions int
+}
+
+func summarize(g report.GroupLag) groupSummary {
+	s := groupSummary{GroupLag: g}
+	s.Backlog, s.Topics = report.Backlog{}, slices.DeleteFunc(slices.Clone(g.Topics), func(t report.TopicLag) bool { return t.Unsubscribed })
+	for _, t := range s.Topics {
+		s.Add(t.Backlog)
+		s.partitions += len(t.Partitions)
+	}
+	return s
+}
+
+func (s *groupSummary) findWorst(measure func(report.PartitionLag) float64) {
+	for _, t := range s.Topics {
+		for _, p := range t.Partitions {
+			if measure(p) > measure(s.worst) {
+				s.worst, s.worstTopic = p, t.Topic
+			}
+		}
+	}
+}
+
+func (s *groupSummary) String() string {
+	text := fmt.Sprintf("%s and %s behind", counted(s.Records, "record"), durationText(s.Seconds))
+	if s.worstTopic != "" {
+		text += fmt.Sprintf("; %s:%d is at offset %d of %d", s.worstTopic, s.worst.Partition, s.worst.Committed, s.worst.End)
+	}
+	return text
+}
+
+// whyStuck returns a finding without a cause for a group that is fine.
+func whyStuck(f *facts, s groupSummary, blocking map[string]*transaction) (out Finding, proof string) {
+	out = Finding{Severity: Warning, Check: "group-stuck", Summary: "standing still", Runbook: "stuck-group"}
+	if !f.tooLong(s.Seconds) {
+		return whyStarved(f, s, blocking, out)
+	}
+	// Kafka does not say when an offset last moved, and a share group has none to move.
+	stalled, dated := f.tooLong(s.StalledSeconds), f.reports && s.Type != "share"
+	if stalled {
+		s.findWorst(func(p report.PartitionLag) float64 { return p.StalledSeconds })
+		proof = fmt.Sprintf("%s, unchanged for %s", &s, durationText(s.StalledSeconds))
+	} else {
+		s.findWorst(func(p report.PartitionLag) float64 { return float64(p.Records) })
+		proof = s.String()
+	}
+	switch {
+	case s.Members == 0 && (stalled || !dated):
+		out.Severity, out.Cause, out.Next = f.ifAsked(), "The group has no members.", "Start its consumers, or delete it if it is obsolete."
+	case s.State != "Stable" && (stalled || !dated):
+		out.Cause = "The group is waiting for a rebalance to finish."
+		out.Next = "Restart or remove the member that holds it up; usually its poll loop is blocked."
+		if proof += "; state " + plain(s.State); len(s.WaitingFor) > 0 {
+			proof += fmt.Sprintf(", waiting for %.200q", s.WaitingFor)
+		}
+	case stalled:
+		out.Cause = "Members are connected, but their offset does not advance."
+		out.Next = "Read the log of the partition's consumer: it is blocked, fails on one record, or does not commit."
+	case dominates(float64(s.worst.Records)/float64(s.Records), s.partitions):
+		out.Severity, out.Check, out.Summary, out.Runbook = f.ifAsked(), "group-behind", "behind", "hot-partition"
+		out.Cause, out.Next = "Most of the lag is in one partition.", "Check that partition's consumer and keys; more consumers will not help."
+	default:
+		out.Severity, out.Check, out.Summary = f.ifAsked(), "group-behind", "behind"
+		out.Cause, out.Next = "The consumers are slower than the producers, or are replaying old records.", "If the lag does not shrink, check or add consumers."
+	}
+	return out, proof
+}
+
+// whyStarved covers a group that has read all that it can get.
+func whyStarved(f *facts, s groupSummary, blocking map[string]*transaction, out Finding) (Finding, string) {
+	if s.Members == 0 && !f.narrowed() {
+		return out, ""
+	}
+	for _, topic := range s.Topics {
+		t := blocking[topic.Topic]
+		if t == nil || !t.hanging && !f.narrowed() {
+			continue
+		}
+		atIt := func(p report.PartitionLag) bool { return p.Partition == t.Partition && p.Committed <= t.StartOffset }
+		if topic.Blocked > 0 || slices.ContainsFunc(topic.Partitions, atIt) {
+			out.Cause, out.Next, out.Runbook = "An open transaction hides the records after it.", "End the transaction; its own finding says how.", "hanging-transaction"
+			return out, fmt.Sprintf("in %s:%d %s", t.Topic, t.Partition, t)
+		}
+	}
+	switch {
+	case len(f.Groups) == 0:
+	case s.Unknown > 0:
+		out.Cause, out.Next = "Partitions that the group reads are unavailable.", "Restore their leaders."
+		return out, "no leader answered for " + counted(int64(s.Unknown), "partition")
+	case len(s.Topics) == 0:
+		out.Severity, out.Check, out.Summary = Info, "no-offsets", "with an unknown lag"
+		out.Cause, out.Next = "The group has not committed an offset for its topics.", "Check that its consumers receive records and commit."
+		return out, counted(int64(s.Members), "member") + ", state " + plain(s.State)
+	case s.Members == 0 && s.Records > 0:
+		out.Severity, out.Check, out.Summary = Info, "group-behind", "behind"
+		out.Cause, out.Next = "The group has no members at the moment.", "Start its consumers, unless they assign partitions themselves."
+		return out, s.String()
+	}
+	return out, ""
+}

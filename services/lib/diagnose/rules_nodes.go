@@ -1,0 +1,73 @@
+package diagnose
+
+import (
+	"fmt"
+	"slices"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
+)
+
+// A disk is nearly full below both of these. A share alone would raise alarms for large volumes with plenty of room.
+const (
+	lowDiskShare = 0.07
+	lowDiskBytes = 10 << 30
+)
+
+func checkServices(f *facts, c *findings) {
+	if f.quorumFailure != "" {
+		c.add(Finding{
+			Severity: Critical, Check: "no-controller", Summary: "No active controller", Runbook: "lost-quorum",
+			Cause: "A majority of the controllers is down or unreachable, so leaders, topics and configs cannot change.",
+			Next:  "Start the controllers that are down. Until then the other findings rest on stale metadata.",
+		}, "", "%s", f.quorumFailure)
+	}
+	if f.lacks("coordinator") {
+		c.add(Finding{
+			Severity: Critical, Check: "no-coordinator", Summary: "Groups and transactions are not served",
+			Cause: "No coordinator is running.", Next: "Start a coordinatord process; it needs no data of its own.",
+		}, "", "no unfenced coordinator is registered")
+	}
+	for _, n := range f.nodes {
+		if !n.Fenced && len(f.dirs) > 0 && !slices.ContainsFunc(f.dirs, func(d kafkaadmin.LogDir) bool { return d.Node == n.ID }) {
+			c.add(Finding{
+				Severity: Warning, Check: "node-unreachable", Summary: "not answering", Runbook: "node-gone",
+				Cause: "The process has just died, hangs or is cut off, and the controller has not fenced it yet.",
+				Next:  "Check the process and its network. Its partitions get new leaders after broker.session.timeout.ms.",
+			}, "node", "node %d did not answer DescribeLogDirs, but others did", n.ID)
+		}
+	}
+}
+
+func checkDisks(f *facts, c *findings) {
+	finding := Finding{
+		Runbook: "disk-full", Next: "Grow the volume, shorten the retention of its largest topics, or move replicas away.",
+		Commands: []string{"chancery nodes log-dirs"},
+	}
+	for _, d := range f.fullDisks {
+		finding.Severity, finding.Check, finding.Summary = Critical, "disk-full", "full"
+		finding.Cause = "Free space is below log.dir.min.free.bytes, so produce is refused. It resumes when space is freed."
+		c.add(finding, "disk", "node %d, %s: %s free, floor %s", d.Node, plain(d.Path), bytesText(d.FreeBytes), bytesText(d.MinFreeBytes))
+	}
+	for _, d := range f.dirs {
+		switch {
+		case d.Error != "":
+			c.add(Finding{
+				Severity: Warning, Check: "disk-offline", Summary: "offline", Runbook: "lagging-replica",
+				Cause: "The log directory failed with an I/O error, and its replicas are out of service.",
+				Next:  "Find the error in the node's log, repair or replace the disk, and restart the node.",
+			}, "disk", "node %d, %s: %s", d.Node, plain(d.Path), plain(d.Error))
+		case d.FreeBytes == nil || d.TotalBytes == nil:
+		case slices.ContainsFunc(f.fullDisks, func(full report.FullDisk) bool { return full.Node == d.Node && full.Path == d.Path }):
+		case float64(*d.FreeBytes) < min(lowDiskBytes, lowDiskShare*float64(*d.TotalBytes)):
+			finding.Severity, finding.Check, finding.Summary = Warning, "disk-low", "nearly full"
+			finding.Cause = fmt.Sprintf("Less than %.0f%% of the volume is free.", 100*lowDiskShare)
+			c.add(finding, "disk", "node %d, %s: %s of %s free; replicas take %s",
+				d.Node, plain(d.Path), bytesText(*d.FreeBytes), bytesText(*d.TotalBytes), bytesText(d.SizeBytes))
+		}
+	}
+}
+
+func (f *facts) diskFull(node int32) bool {
+	return slices.ContainsFunc(f.fullDisks, func(d report.FullDisk) bool { return d.Node == node })
+}

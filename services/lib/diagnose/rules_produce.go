@@ -1,0 +1,107 @@
+package diagnose
+
+import (
+	"cmp"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/report"
+)
+
+const (
+	// A partition is hot with over half of its topic's bytes and over hotFactor times an even share.
+	hotFactor         = 2
+	hotBytesPerSecond = 1 << 20
+	// persistentRefusals tell a misconfigured producer from a single bad record.
+	persistentRefusals = 10
+)
+
+func checkMinISR(f *facts, c *findings) {
+	for name, p := range f.partitions {
+		if p.Leader >= 0 && len(p.ISR) < len(p.Replicas) && len(p.ISR) < f.minISR(p) {
+			c.partition(Finding{
+				Severity: Critical, Check: "produce-refused", Summary: "refusing acks=all", Runbook: "lagging-replica",
+				Cause: fmt.Sprintf("Without %s the ISR is smaller than min.insync.replicas.", nodesText(outOfSync(p))),
+				Next:  "Bring the replicas back; the under-replicated findings say how. Lowering min.insync.replicas trades durability for writes.",
+			}, name, "ISR %v, min.insync.replicas=%d", p.ISR, f.minISR(p))
+		}
+	}
+}
+
+func checkRefusals(f *facts, c *findings) {
+	for _, r := range f.refusals {
+		finding := Finding{
+			Severity: Warning, Check: "produce-refused", Summary: "refusing records", Cause: "The leader answers " + plain(r.Error) + ".",
+			Next: "Find the producer by this error in its log.",
+		}
+		switch r.Error {
+		case errcode.NotEnoughReplicas.Name():
+			continue // checkMinISR knows whether it still holds.
+		case errcode.KafkaStorageError.Name():
+			// Only operators see disks, and so know that the trouble is over.
+			if r.Recovered || len(f.services) > 0 && !f.diskFull(r.Node) {
+				continue
+			}
+			finding.Severity, finding.Runbook = Critical, "disk-full"
+			finding.Cause, finding.Next = fmt.Sprintf("A disk of the leader, node %d, is full.", r.Node), "Free space on it; writes then resume."
+		case errcode.MessageTooLarge.Name(), errcode.RecordListTooLarge.Name():
+			finding.Cause, finding.Next = "Batches are larger than the topic allows.", "Send smaller batches, or raise max.message.bytes and segment.bytes."
+		case errcode.InvalidTimestamp.Name():
+			finding.Cause = "Timestamps are too far from the broker's clock."
+			finding.Next = "Correct the producer's clock or unit, or raise message.timestamp.before.max.ms or message.timestamp.after.max.ms."
+		case errcode.InvalidRecord.Name():
+			finding.Cause, finding.Next = "Records fail validation.", "Correct the producer. The usual mistake is a record without a key in a compacted topic."
+		}
+		if finding.Severity == Critical || r.Count >= persistentRefusals || f.narrowed() {
+			c.partition(finding, r.TopicPartition, "%s, the last %s ago: %s", counted(r.Count, "refusal"), durationText(r.AgeSeconds), plain(cmp.Or(r.Message, r.Error)))
+		}
+	}
+}
+
+func dominates(share float64, partitions int) bool {
+	return share > 0.5 && share*float64(partitions) > hotFactor
+}
+
+func checkHotPartitions(f *facts, c *findings) {
+	sizes := map[string]int{}
+	for _, t := range f.topics {
+		sizes[t.Name] = len(t.Partitions)
+	}
+	for _, l := range f.loads {
+		if dominates(l.TopicShare, sizes[l.Topic]) && (l.BytesInPerSecond >= hotBytesPerSecond || f.narrowed() && !internaltopic.Is(l.Topic)) {
+			c.partition(Finding{
+				Severity: Info, Check: "hot-partition", Summary: "with most of a topic's traffic", Runbook: "hot-partition",
+				Cause: "A frequent key, or the partitioner, sends most records to one partition.",
+				Next:  "Find the producer and look at its keys.", Commands: []string{"chancery clients list --by bytes"},
+			}, l.TopicPartition, "%s/s on node %d, %.0f%% of a topic with %d partitions", bytesText(l.BytesInPerSecond), l.Leader, 100*l.TopicShare, sizes[l.Topic])
+		}
+	}
+}
+
+func checkThrottles(f *facts, c *findings) {
+	for _, t := range f.throttles {
+		if f.now.Sub(t.LastThrottled) > report.RateWindow {
+			continue
+		}
+		finding := Finding{
+			Severity: Warning, Check: "throttled", Summary: "Clients are throttled",
+			Cause: fmt.Sprintf("They have reached %s=%s, which is set on %s.", t.Quota, strconv.FormatFloat(t.Limit, 'f', -1, 64), plain(t.Entity)),
+			Next:  "Raise the limit, or have the clients do less.", Commands: []string{"chancery quotas list"},
+		}
+		if strings.HasPrefix(t.Entity, "tenant=") {
+			finding.Commands = nil
+		}
+		if f.narrowed() {
+			finding.Severity = Info // Quotas apply to clients, which may have nothing to do with the topic or group.
+		}
+		rate := fmt.Sprintf("rate %.0f", t.Rate)
+		if t.ClusterRate > 0 {
+			rate += fmt.Sprintf(" of %.0f on all gateways", t.ClusterRate)
+		}
+		c.add(finding, "", "%s on gateway %d: %s; last delayed by %s, in total by %s",
+			plain(t.Clients), t.Gateway, rate, durationText(float64(t.ThrottleMs)/1000), durationText(t.ThrottledSeconds))
+	}
+}

@@ -1,0 +1,142 @@
+package diagnose
+
+import (
+	"fmt"
+	"slices"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
+)
+
+const (
+	// silentSeconds without a fetch mean that a follower is not merely slow.
+	silentSeconds = 15
+	// A follower holds up producers if enough appends wait this long on average, or one waits for pendingAckMs.
+	slowAckMs, slowAckAppends, pendingAckMs = 500, 100, 3000
+)
+
+func outOfSync(p *kafkaadmin.Partition) (ids []int32) {
+	for _, id := range p.Replicas {
+		if !slices.Contains(p.ISR, id) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+func checkOffline(f *facts, c *findings) {
+	for name, p := range f.partitions {
+		if p.Leader >= 0 {
+			continue
+		}
+		lost := slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool { return !f.down(id) && !slices.Contains(p.OfflineReplicas, id) })
+		finding := Finding{Severity: Critical, Check: "offline", Summary: "without a leader", Runbook: "node-gone"}
+		switch len(lost) {
+		case 0:
+			finding.Cause = "The replicas are up, but none is known to have every acknowledged record."
+			finding.Next = "If no leader is elected shortly, an unclean election restores service but may lose records."
+		case len(p.Replicas):
+			finding.Cause = fmt.Sprintf("Every replica is down or on a failed disk: %s.", nodesText(lost))
+			finding.Next = fmt.Sprintf("Bring back %s.", nodesText(lost))
+		default:
+			finding.Cause = fmt.Sprintf("Only out-of-sync replicas are left after the loss of %s.", nodesText(lost))
+			finding.Next = fmt.Sprintf("Bring back %s. If the data is gone for good, an unclean election restores service but loses records.", nodesText(lost))
+		}
+		c.partition(finding, name, "replicas %v, ISR %v", p.Replicas, p.ISR)
+	}
+}
+
+func checkReplicas(f *facts, c *findings) {
+	type replica struct {
+		topicPartition
+		node int32
+	}
+	lags, adding := map[replica]*report.ReplicaLag{}, map[replica]bool{}
+	for i, l := range f.replicas {
+		lags[replica{l.TopicPartition, l.Follower}] = &f.replicas[i]
+	}
+	for _, m := range f.moves {
+		for _, id := range m.To {
+			adding[replica{topicPartition(m.TopicPartition), id}] = !slices.Contains(m.From, id)
+		}
+	}
+	for name, p := range f.partitions {
+		if p.Leader < 0 {
+			continue
+		}
+		for _, id := range outOfSync(p) {
+			finding, detail := whyOutOfSync(f, p, id, lags[replica{name, id}], adding[replica{name, id}])
+			c.partition(finding, name, "replicas %v, ISR %v%s", p.Replicas, p.ISR, detail)
+		}
+	}
+}
+
+// whyOutOfSync explains one replica; lag is nil if its leader has not reported it.
+func whyOutOfSync(f *facts, p *kafkaadmin.Partition, id int32, lag *report.ReplicaLag, adding bool) (out Finding, detail string) {
+	out = Finding{Severity: Warning, Check: "under-replicated", Summary: "under-replicated", Runbook: "lagging-replica"}
+	because := func(cause, next string) { out.Cause, out.Next = fmt.Sprintf(cause, id), next }
+	known := lag != nil
+	losing := known && lag.Records > 0 && lag.CopiedPerSecond < lag.ProducedPerSecond
+	if known {
+		detail = progressText(lag)
+	}
+	switch {
+	case f.down(id):
+		because("Node %d is down.", "Start it. If it is gone for good, move its replicas to other nodes.")
+		out.Runbook = "node-gone"
+	case slices.Contains(p.OfflineReplicas, id):
+		because("A log directory of node %d has failed.", "Repair or replace the disk, and restart the node.")
+	case f.diskFull(id):
+		because("A disk of node %d is full.", "Free space on it; the replicas then catch up.")
+		out.Runbook = "disk-full"
+	case known && lag.Failure != "":
+		because("Node %d cannot fetch from the leader.", "Check that it can reach the leader's advertised.grpc.listeners, and read its log.")
+		detail += "; " + plain(lag.Failure)
+	case adding && !losing:
+		because("A reassignment is copying new replicas to node %d.", "Wait for it to finish.")
+		out.Severity, out.Check, out.Summary, out.Commands = Info, "reassigning", "being moved", []string{"chancery nodes reassignments"}
+	case known && lag.Throttled:
+		because("A replication throttle limits node %d.", "Raise or delete leader.replication.throttled.rate and follower.replication.throttled.rate.")
+		out.Commands = []string{fmt.Sprint("chancery configs get node ", id), fmt.Sprint("chancery configs get node ", p.Leader)}
+	case !known:
+		because("Node %d is up but has fallen behind.", "After a restart, wait. Otherwise check its log, disk and network, and any replication throttle.")
+	case lag.LastFetchSeconds < 0 || lag.LastFetchSeconds > silentSeconds:
+		because("Node %d is up but does not fetch.", "After a restart, wait until it has opened its logs. Otherwise check its disk and network.")
+	case losing:
+		because("Node %d copies more slowly than clients produce.", "Check its disk and network, raise num.replica.fetchers, or limit the producers.")
+	default:
+		because("Node %d is catching up.", "Wait, and restart no other node meanwhile.")
+	}
+	return out, detail
+}
+
+func progressText(l *report.ReplicaLag) string {
+	if l.Records < 0 {
+		return ""
+	}
+	text := "; " + counted(l.Records, "record") + " behind"
+	switch gain := l.CopiedPerSecond - l.ProducedPerSecond; {
+	case l.LastFetchSeconds > silentSeconds:
+		text += ", last fetch " + durationText(l.LastFetchSeconds) + " ago"
+	case gain > 0:
+		text += ", in sync in about " + durationText(float64(l.Records)/gain)
+	case l.CopiedPerSecond > 0:
+		text += fmt.Sprintf(", never in sync at the last minute's rates (%.1f/s copied, %.1f/s produced)", l.CopiedPerSecond, l.ProducedPerSecond)
+	}
+	return text
+}
+
+func checkAckWaits(f *facts, c *findings) {
+	for _, w := range f.ackWaits {
+		finding := Finding{
+			Severity: Warning, Check: "slow-replica", Summary: "Producers with acks=all are delayed", Runbook: "lagging-replica",
+			Cause: fmt.Sprintf("Node %d is in the ISR, but slow to replicate.", w.Follower),
+			Next:  "Check its disk, CPU and network.", Commands: []string{"chancery nodes slow-replicas"},
+		}
+		if w.PendingMs >= pendingAckMs {
+			c.add(finding, "", "an append on node %d has been waiting for it for %s", w.Leader, durationText(w.PendingMs/1000))
+		} else if w.MeanWaitMs >= slowAckMs && w.Appends >= slowAckAppends {
+			c.add(finding, "", "%d appends on node %d waited %s for it on average", w.Appends, w.Leader, durationText(w.MeanWaitMs/1000))
+		}
+	}
+}

@@ -1,0 +1,129 @@
+package diagnose
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
+)
+
+var orders0 = topicPartition{Topic: "orders"}
+
+// busy is a healthy cluster with the things that a careless rule would take for faults.
+func busy() *facts {
+	f := &facts{
+		Options: Options{OlderThan: DefaultOlderThan}, reports: true, now: time.Unix(1000, 0),
+		throttles: []report.Throttle{{Quota: "producer_byte_rate", Limit: 1e6, Entity: "user=<default>", LastThrottled: time.Unix(900, 0)}, {}},
+		nodes:     []kafkaadmin.Node{{ID: 1}, {ID: 2}, {ID: 3}, {ID: 4, Fenced: true}},
+		topics:    []kafkaadmin.Topic{{Name: "orders"}},
+		configs:   map[string][]kafkaadmin.Config{"orders": {{Name: "min.insync.replicas", Value: new("2")}}},
+		services:  []report.Service{{Kind: "coordinator", Fenced: true}, {Kind: "coordinator"}, {Kind: "tiering instance"}},
+		ackWaits:  []report.AckWait{{Leader: 1, Follower: 2, Appends: 3, MeanWaitMs: 900, PendingMs: 40}},
+		loads:     []report.PartitionLoad{{TopicPartition: orders0, Leader: 1, Rates: report.Rates{BytesInPerSecond: 1 << 30}, TopicShare: 0.4}},
+		tiers:     []report.TierState{{TopicPartition: orders0, CopyLagSegments: 2, Failures: 1, Reason: "being copied"}},
+		refusals: []report.Refusal{
+			{TopicPartition: orders0, Error: "NOT_ENOUGH_REPLICAS", Count: 99}, {TopicPartition: orders0, Error: "MESSAGE_TOO_LARGE", Count: 1},
+			{TopicPartition: orders0, Error: "KAFKA_STORAGE_ERROR", Count: 99, Node: 1},
+		},
+		groups: []report.GroupLag{{Group: "billing", State: "Stable", Members: 2, Topics: []report.TopicLag{
+			{Topic: "orders", Backlog: report.Backlog{Records: 1000, Seconds: 4, StalledSeconds: 4, Blocked: 9}},
+			{Topic: "old", Unsubscribed: true, Backlog: report.Backlog{Records: 5, Seconds: 1e6, StalledSeconds: 1e6, Expired: 7}},
+		}}},
+	}
+	for i := range int32(8) {
+		f.topics[0].Partitions = append(f.topics[0].Partitions, kafkaadmin.Partition{
+			TopicPartition: kafkaadmin.TopicPartition{Topic: "orders", Partition: i}, Leader: 1, Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2, 3},
+		})
+	}
+	for _, n := range f.nodes[:3] {
+		f.dirs = append(f.dirs, kafkaadmin.LogDir{Node: n.ID, Path: "/data", TotalBytes: new(int64(2 << 40)), FreeBytes: new(int64(60 << 30))})
+	}
+	return f
+}
+
+func TestRules(t *testing.T) {
+	var f *facts
+	var p *kafkaadmin.Partition
+	var g *report.GroupLag
+	behind := func(l report.ReplicaLag) {
+		l.TopicPartition, l.Follower, l.Records = orders0, 3, 6000
+		p.ISR, f.replicas = p.ISR[:2], []report.ReplicaLag{l}
+	}
+	stall := func() { g.Topics[0].Seconds, g.Topics[0].StalledSeconds = 900, 600 }
+	open := func(hanging bool, timeoutMs int32) {
+		f.tiers, f.transactions = nil, []transaction{{
+			report.OpenTransaction{TopicPartition: orders0, ProducerID: 7, StartOffset: 42, AgeSeconds: 600}, hanging,
+			&kafkaadmin.Transaction{ID: "checkout", TimeoutMs: timeoutMs},
+		}}
+	}
+	// Each key has one line for each finding.
+	for want, change := range map[string]func(){
+		``:   func() {},
+		`()`: func() { *f = facts{Options: f.Options, topics: f.topics} },
+		`warning 8 partitions under-replicated: Node 3 is down.*and 3 more.*`: func() {
+			f.nodes[2].Fenced = true
+			for _, p := range f.partitions {
+				p.ISR = p.ISR[:2]
+			}
+		},
+		`critical .*Without nodes 2, 3 .*\nwarning .*Node 2 is up.*\nwarning .*directory of node 3.*`: func() { p.ISR, p.OfflineReplicas = p.ISR[:1], []int32{3} },
+		`critical .*Every replica is down.*node 4.*`:                                                  func() { p.Leader, p.Replicas = -1, []int32{4} },
+		`critical .*Only out-of-sync.*loses records.*`:                                                func() { p.Leader, p.Replicas = -1, []int32{4, 1} },
+		`warning .*catching up.*in about 1m0s.*`:                                                      func() { behind(report.ReplicaLag{CopiedPerSecond: 150, ProducedPerSecond: 50}) },
+		`warning .*more slowly.*never in sync.*`:                                                      func() { behind(report.ReplicaLag{CopiedPerSecond: 50, ProducedPerSecond: 150}) },
+		`warning .*cannot fetch.*"refused\\x1b".*`:                                                    func() { behind(report.ReplicaLag{Failure: "refused\x1b"}) },
+		`warning .*does not fetch.*40s ago.*`:                                                         func() { behind(report.ReplicaLag{LastFetchSeconds: 40}) },
+		`info 1 partition being moved.*`: func() {
+			behind(report.ReplicaLag{Throttled: true})
+			f.moves = []kafkaadmin.Move{{TopicPartition: p.TopicPartition, From: []int32{1, 2}, To: []int32{1, 3}}}
+		},
+		`warning .*Node 2 is in the ISR.*8s.*`:                                   func() { f.ackWaits[0].PendingMs = 8000 },
+		`warning 1 node not answering.*node 3.*`:                                 func() { f.dirs = f.dirs[:2] },
+		`warning 1 disk nearly full.*1 GiB.*`:                                    func() { f.dirs[0].FreeBytes = new(int64(1 << 30)) },
+		`critical 1 disk full.*\ncritical .*leader, node 1.*`:                    func() { f.fullDisks = []report.FullDisk{{Node: 1}} },
+		`warning .*larger than the topic allows.*`:                               func() { f.refusals[1].Count = 10 },
+		`warning .*producer_byte_rate=1000000, which is set on user=<default>.*`: func() { f.throttles[0].LastThrottled = f.now },
+		`info .*90% of a topic with 8.*`:                                         func() { f.loads[0].TopicShare = 0.9 },
+		`warning .*does not advance.*unchanged for 10m0s.*`:                      stall,
+		`info .*no members.*`:                                                    func() { stall(); g.Members = 0 },
+		`warning .*no members.*`:                                                 func() { stall(); g.Members, f.Groups, f.refusals = 0, []string{"billing"}, nil },
+		`warning .*rebalance.*"app at 10.0.0.7".*`:                               func() { stall(); g.State, g.WaitingFor = "PreparingRebalance", []string{"app at 10.0.0.7"} },
+		`info 1 group behind: .*replaying.*`:                                     func() { g.Topics[0].Seconds = 1e6 },
+		`info .*in one partition.*orders:2 .*`: func() {
+			g.Topics[0].Seconds, g.Topics[0].Partitions = 900, []report.PartitionLag{2: {Partition: 2, Backlog: report.Backlog{Records: 990}}}
+		},
+		`info .*7 offsets deleted unread.*`: func() { g.Topics[0].Expired = 7 },
+		`critical .*--start-offset 42 --topic orders.*\nwarning 1 group standing still.*producer 7.*`: func() { open(true, 0) },
+		`critical .*cannot write the markers.*`:                                                       func() { open(false, 60_000) },
+		`info .*terminate checkout.*`:                                                                 func() { open(false, 900_000) },
+		`warning 1 partition not tiered.*node 2 is full in about 1m0s.*`: func() {
+			f.tiers[0].StoreUnavailable, f.dirs[1].Replicas = true, []kafkaadmin.Replica{{TopicPartition: p.TopicPartition}}
+		},
+	} {
+		f = busy()
+		p, g = &f.topics[0].Partitions[0], &f.groups[0]
+		change()
+		var lines []string
+		for _, x := range judge(f) {
+			lines = append(lines, fmt.Sprintf("%s %s: %s %v %s %v", x.Severity, x.Summary, x.Cause, x.Proof, x.Next, x.Commands))
+		}
+		if got := strings.Join(lines, "\n"); !regexp.MustCompile("^" + want + "$").MatchString(got) {
+			t.Errorf("got\n%s\nwant\n%s", got, want)
+		}
+	}
+}
+
+func TestNamesStayTextInCommands(t *testing.T) {
+	for name, want := range map[string]string{
+		"billing": "[chancery x billing]", "a $(b) it's": `[chancery x 'a $(b) it'\''s']`, "--all": "[chancery x -- --all]", "": "[chancery x '']",
+		"two\nlines": "[]", "\u202ereversed": "[]",
+	} {
+		if got := fmt.Sprint(command("x", name)); got != want {
+			t.Errorf("%q: got %s, want %s", name, got, want)
+		}
+	}
+}

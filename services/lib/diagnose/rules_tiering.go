@@ -1,0 +1,95 @@
+package diagnose
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
+)
+
+// persistentFailures tell a failing copy from one that met a change of leader.
+const persistentFailures = 3
+
+func checkTiering(f *facts, c *findings) {
+	inUse := slices.ContainsFunc(f.topics, func(t kafkaadmin.Topic) bool {
+		return t.Name == internaltopic.RemoteLogShard.Topic() || f.config(t.Name, "remote.storage.enable") == "true"
+	})
+	if inUse && f.lacks("tiering instance") {
+		c.add(Finding{
+			Severity: Warning, Check: "not-tiered", Summary: "Remote segments are neither copied nor read", Runbook: "store-away",
+			Cause: "No tiering instance is running.", Next: "Start a tiering process; it needs no data of its own.",
+		}, "", "no unfenced tiering instance is registered")
+	}
+	for _, topic := range f.Topics {
+		if f.config(topic, "remote.storage.enable") == "false" && !f.lacks("tiering instance") {
+			c.add(Finding{
+				Severity: Info, Check: "not-tiered", Summary: "stored only locally",
+				Cause: "Tiering is off for the topic.", Next: "If it should be tiered, set remote.storage.enable=true.",
+			}, "topic", "%s: remote.storage.enable=false", topic)
+		}
+	}
+	held := map[topicPartition]*transaction{}
+	for i, t := range f.transactions {
+		held[t.TopicPartition] = &f.transactions[i]
+	}
+	outlook := diskOutlook(f)
+	for _, t := range f.tiers {
+		if finding, proof := whyNotTiered(f, t, held[t.TopicPartition], outlook); finding.Cause != "" {
+			c.partition(finding, t.TopicPartition, "%s", proof)
+		}
+	}
+}
+
+func whyNotTiered(f *facts, t report.TierState, held *transaction, outlook string) (out Finding, proof string) {
+	out = Finding{Severity: Warning, Check: "not-tiered", Summary: "not tiered", Runbook: "store-away"}
+	proof = fmt.Sprintf("%s (%s) waiting", counted(t.CopyLagSegments, "segment"), bytesText(t.CopyLagBytes))
+	switch {
+	case t.StoreUnavailable, t.CopyLagSegments > 0 && t.Failures >= persistentFailures:
+		out.Cause = "Requests to the object store fail. Segments stay on the local disks until they are copied."
+		out.Next = "Restore the store or the access to it; copying then resumes." + outlook
+	case t.UnreadableSegments > 0:
+		out.Check, out.Summary, out.Cause = "remote-unreadable", "with unreadable remote segments", "Reads from the object store fail."
+		out.Next, proof = "Restore the store or the objects; `chancery tiering fsck` lists the missing ones.", counted(int64(t.UnreadableSegments), "segment")
+	case t.CopyLagSegments > 0 && held != nil:
+		out.Severity, out.Cause = f.ifAsked(), "Only segments below the last stable offset are copied, and a transaction holds it back."
+		out.Next, out.Runbook, proof = "End the transaction; its own finding says how.", "hanging-transaction", proof+"; "+held.String()
+	case !slices.Contains(f.Topics, t.Topic):
+	case t.CopyLagSegments > 0:
+		out.Severity, out.Cause, out.Next = Info, "The tiering instance reports: "+plain(t.Reason)+".", "Wait, or change the setting that it names."
+	case t.RemoteSegments == 0:
+		out.Severity, out.Cause, out.Next = Info, "Only closed segments are copied, and none has been closed yet.", "Wait, or lower segment.bytes or segment.ms."
+		proof = fmt.Sprintf("segment.bytes=%s, segment.ms=%s", f.config(t.Topic, "segment.bytes"), f.config(t.Topic, "segment.ms"))
+	}
+	if t.Failure != "" {
+		proof += "; " + plain(t.Failure)
+	}
+	return out, proof
+}
+
+// diskOutlook estimates when the first disk fills up if nothing is copied.
+func diskOutlook(f *facts) (text string) {
+	growth := map[topicPartition]float64{}
+	for _, t := range f.tiers {
+		growth[t.TopicPartition] = 0
+	}
+	for _, l := range f.loads {
+		if _, tiered := growth[l.TopicPartition]; tiered {
+			growth[l.TopicPartition] = l.BytesInPerSecond
+		}
+	}
+	soonest := math.Inf(1)
+	for _, d := range f.dirs {
+		rate := 0.0
+		for _, r := range d.Replicas {
+			rate += growth[topicPartition(r.TopicPartition)]
+		}
+		if rate > 0 && d.FreeBytes != nil && float64(*d.FreeBytes)/rate < soonest {
+			soonest = float64(*d.FreeBytes) / rate
+			text = fmt.Sprintf(" At %s/s a disk of node %d is full in about %s.", bytesText(rate), d.Node, durationText(soonest))
+		}
+	}
+	return text
+}

@@ -1,0 +1,69 @@
+package diagnose
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+)
+
+func counted(n int64, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprintf("%d %s", n, noun)
+}
+
+// nodesText returns "node 1" or "nodes 1, 2".
+func nodesText(ids []int32) string {
+	if len(ids) == 1 {
+		return fmt.Sprint("node ", ids[0])
+	}
+	return "nodes " + strings.ReplaceAll(strings.Trim(fmt.Sprint(slices.Sorted(slices.Values(ids))), "[]"), " ", ", ")
+}
+
+func durationText(seconds float64) string {
+	const day = 24 * 60 * 60
+	switch d := time.Duration(seconds * float64(time.Second)); {
+	case seconds >= 2*day:
+		return fmt.Sprintf("%.0f days", seconds/day)
+	case seconds >= 1:
+		return d.Round(time.Second).String()
+	default:
+		return d.Round(time.Millisecond).String()
+	}
+}
+
+func bytesText[N int64 | float64](n N) string {
+	size, units := float64(n), []string{"B", "KiB", "MiB", "GiB", "TiB"}
+	for ; size >= 1024 && len(units) > 1; units = units[1:] {
+		size /= 1024
+	}
+	return strings.TrimSuffix(fmt.Sprintf("%.1f", size), ".0") + " " + units[0]
+}
+
+func unprintable(r rune) bool { return !unicode.IsPrint(r) || r == unicode.ReplacementChar }
+
+// plain shortens a broker's message, and quotes it if it could control a terminal.
+func plain(text string) string {
+	if text = fmt.Sprintf("%.500s", text); strings.ContainsFunc(text, unprintable) {
+		return strconv.Quote(text)
+	}
+	return text
+}
+
+// command returns a command line that ends with a name, or nothing if the name cannot be shown and pasted safely.
+func command(words, name string) []string {
+	if len(name) > 300 || strings.ContainsFunc(name, unprintable) {
+		return nil
+	}
+	if strings.HasPrefix(name, "-") && !strings.HasSuffix(words, "--topic") {
+		words += " --"
+	}
+	if name == "" || strings.Trim(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-:") != "" {
+		name = "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
+	}
+	return []string{"chancery " + words + " " + name}
+}
