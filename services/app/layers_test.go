@@ -64,11 +64,11 @@ var layers = []layer{
 	{[]string{"services/lib"}, []string{"services/kafka", "proto"}, "libraries do not know who uses them"},
 }
 
-// external are packages of others that one folder alone may import.
-var external = map[string]string{
-	"google.golang.org/grpc/experimental": "services/lib/transport",
-	"go.etcd.io/":                         "controllerd",
-	"github.com/spf13/":                   "services/cmd",
+// external are packages of others that only some folders may import.
+var external = map[string][]string{
+	"google.golang.org/grpc/experimental": {"services/lib/transport"},
+	"go.etcd.io/":                         {"controllerd"},
+	"github.com/spf13/":                   {"services/cmd", "services/app/cli"},
 }
 
 // pure are the folders whose code takes events and time and gives effects: no clock, file, socket or goroutine.
@@ -200,7 +200,7 @@ func forbidden(from, to string) string {
 func checkExternal(t *testing.T, s source, spec *ast.ImportSpec, imported string) {
 	t.Helper()
 	for prefix, owner := range external {
-		if strings.HasPrefix(imported, prefix) && !within(s.dir, []string{owner}) {
+		if strings.HasPrefix(imported, prefix) && !within(s.dir, owner) {
 			t.Errorf("%s imports %s: only %s may", s.at(spec.Pos()), imported, owner)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery.example/chancery.git/services/app/cli"
 	"chancery.example/chancery.git/services/lib/mtls/certs"
 )
 
@@ -23,7 +24,7 @@ func certsCommand() *cobra.Command {
   admin.pem, monitor.pem  for callers of the admin port
   listener.pem            ssl.keystore.location of Kafka listeners
   client-NAME.pem         for a Kafka client with the principal User:CN=NAME`,
-		Args: noArgs,
+		Args: cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if o.Validity <= 0 {
 				return fmt.Errorf("--valid-for %s: want a positive duration, such as 720h", o.Validity)
@@ -32,10 +33,10 @@ func certsCommand() *cobra.Command {
 				return err
 			}
 			if err := certs.Dir(dir).Issue(o); err != nil {
-				return failure{err}
+				return cli.Failed(err)
 			}
 			_, err := fmt.Fprintf(c.OutOrStdout(), "wrote certificates to %s, valid until %s\n", dir, time.Now().Add(o.Validity).Format(time.DateOnly))
-			return orFailure(err)
+			return cli.Failed(err)
 		},
 	}
 	c.Flags().StringVar(&dir, "dir", "certs", "output `DIR`")

@@ -13,11 +13,11 @@ import (
 	"os/signal"
 	"runtime"
 	"runtime/debug"
-	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
 
+	"chancery.example/chancery.git/services/app/cli"
 	"chancery.example/chancery.git/services/app/tieringadmin"
 )
 
@@ -40,25 +40,19 @@ func main() {
 	os.Exit(execute(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
 
-// failure is an error of a command that was understood; any other error is one of its usage.
-type failure struct{ error }
-
-// Unwrap returns the error itself.
-func (f failure) Unwrap() error { return f.error }
-
 func execute(ctx context.Context, args []string, out, errOut io.Writer) int {
 	root := rootCommand()
 	root.SetArgs(args)
 	root.SetOut(out)
 	root.SetErr(errOut)
 	command, err := root.ExecuteContextC(ctx)
-	var failed failure
+	var failed cli.Failure
 	switch {
 	case err == nil:
 		return exitOK
 	case errors.As(err, &failed):
-		fmt.Fprintf(errOut, "%s: %v\n", command.CommandPath(), failed.error)
-		if errors.Is(err, tieringadmin.ErrDifferences) {
+		fmt.Fprintf(errOut, "%s: %v\n", command.CommandPath(), failed)
+		if errors.Is(err, tieringadmin.ErrDifferences) || errors.Is(err, cli.ErrFound) {
 			return exitDifferences
 		}
 		return exitFailed
@@ -75,35 +69,42 @@ func rootCommand() *cobra.Command {
 		Version:       versionText(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		Args:          noArgs,
+		Args:          cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := c.Help(); err != nil {
-				return failure{err}
+				return cli.Failed(err)
 			}
 			return errors.New("no command given")
 		},
 	}
 	root.SetVersionTemplate("{{.Name}} {{.Version}}\n")
 	root.SuggestionsMinimumDistance = 2
-	root.CompletionOptions.DisableDefaultCmd = true
-	root.AddCommand(allCommand(), tenantsCommand())
+	root.Long = root.Short + `.
+
+  chancery all                             run a broker on localhost:9092
+  chancery produce demo --create hello     send a record
+  chancery consume demo                    read it
+
+Exit codes: 0 success, 1 failure, 2 wrong command line, 3 a check found a problem.`
+	servers := []*cobra.Command{allCommand(), playgroundCommand()}
 	for _, s := range services {
-		root.AddCommand(serviceCommand(s))
+		servers = append(servers, serviceCommand(s))
 	}
-	root.AddCommand(playgroundCommand(), certsCommand(), quotasCommand(), versionCommand())
+	addGroup(root, "Work with a cluster:", append(cli.Env{Version: version, Getenv: os.Getenv}.Commands(), tenantsCommand()))
+	addGroup(root, "Run a cluster:", servers)
+	if quotas, _, err := root.Find([]string{"quotas"}); err == nil {
+		quotas.AddCommand(quotasStatusCommand(), quotasDryRunCommand())
+	}
+	root.AddCommand(certsCommand(), cli.ManCommand(), versionCommand())
 	return root
 }
 
-// noArgs refuses arguments of a command that has none: most likely a subcommand was meant.
-func noArgs(c *cobra.Command, args []string) error {
-	if len(args) == 0 {
-		return nil
+func addGroup(root *cobra.Command, title string, commands []*cobra.Command) {
+	root.AddGroup(&cobra.Group{ID: title, Title: title})
+	for _, c := range commands {
+		c.GroupID = title
+		root.AddCommand(c)
 	}
-	text := fmt.Sprintf("unknown command %q for %q", args[0], c.CommandPath())
-	if near := c.SuggestionsFor(args[0]); len(near) > 0 {
-		text += ", did you mean " + strings.Join(near, " or ") + "?"
-	}
-	return errors.New(text)
 }
 
 // versionText is the product's version, and what it was built with and for.
@@ -119,17 +120,10 @@ func versionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
 		Short: "Print the version",
-		Args:  noArgs,
+		Args:  cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			_, err := fmt.Fprintf(c.OutOrStdout(), "chancery %s\n", versionText())
-			return orFailure(err)
+			return cli.Failed(err)
 		},
 	}
-}
-
-func orFailure(err error) error {
-	if err == nil {
-		return nil
-	}
-	return failure{err}
 }

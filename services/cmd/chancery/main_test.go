@@ -20,8 +20,8 @@ func TestUsage(t *testing.T) {
 		exit int
 		want []string
 	}{
-		{"", exitUsage, []string{"no command given", "Available Commands", "playground"}},
-		{"--help", exitOK, []string{"Available Commands", "gateway", "storaged", "controllerd", "coordinatord", "tiering", "all", "version"}},
+		{"", exitUsage, []string{"no command given", "Run a cluster", "playground"}},
+		{"--help", exitOK, []string{"Run a cluster", "gateway", "storaged", "controllerd", "coordinatord", "tiering", "all", "version"}},
 		{"version", exitOK, []string{"chancery unknown (go1."}},
 		{"--version", exitOK, []string{"chancery unknown (go1."}},
 		{"version now", exitUsage, []string{"unknown command"}},

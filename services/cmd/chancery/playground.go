@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery.example/chancery.git/services/app/cli"
 	"chancery.example/chancery.git/services/app/playground"
 	"chancery.example/chancery.git/services/lib/config"
 )
@@ -27,7 +28,7 @@ func playgroundCommand() *cobra.Command {
 		Short: "Run a cluster of real processes on this machine",
 		Long: "Run a cluster of real processes on this machine, in the foreground. The processes are called controller-1, storage-1, gateway-1,\n" +
 			"coordinator-1, tiering-1 and so on, and can be killed, stopped, paused and started again by name.",
-		Args: noArgs,
+		Args: cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if shape.LogDirs < 1 {
 				return fmt.Errorf("--log-dirs %d: must be at least 1", shape.LogDirs)
@@ -37,9 +38,9 @@ func playgroundCommand() *cobra.Command {
 			}
 			// Report bad settings once here, instead of from every process.
 			if _, err := config.Load(flags.file, flags.sets); err != nil {
-				return failure{err}
+				return cli.Failed(err)
 			}
-			return orFailure(runPlayground(c, shape, flags))
+			return cli.Failed(runPlayground(c, shape, flags))
 		},
 	}
 	f := c.Flags()
@@ -101,26 +102,26 @@ func processCommand(name, short string) *cobra.Command {
 	}
 	dir := dataFlag(c)
 	c.RunE = func(c *cobra.Command, args []string) error {
-		return orFailure(playground.Command(c.Context(), *dir, name, args[0]))
+		return cli.Failed(playground.Command(c.Context(), *dir, name, args[0]))
 	}
 	return c
 }
 
 func downCommand() *cobra.Command {
-	c := &cobra.Command{Use: "down --data DIR", Short: "Stop the playground", Args: noArgs}
+	c := &cobra.Command{Use: "down --data DIR", Short: "Stop the playground", Args: cli.NoArgs}
 	dir := dataFlag(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return orFailure(playground.Down(c.Context(), *dir))
+		return cli.Failed(playground.Down(c.Context(), *dir))
 	}
 	return c
 }
 
 func statusCommand() *cobra.Command {
-	c := &cobra.Command{Use: "status [--json] --data DIR", Short: "Show the processes", Args: noArgs}
+	c := &cobra.Command{Use: "status [--json] --data DIR", Short: "Show the processes", Args: cli.NoArgs}
 	dir := dataFlag(c)
 	asJSON := c.Flags().Bool("json", false, "print JSON")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return orFailure(printStatus(c.Context(), c.OutOrStdout(), *dir, *asJSON))
+		return cli.Failed(printStatus(c.Context(), c.OutOrStdout(), *dir, *asJSON))
 	}
 	return c
 }

@@ -3,15 +3,9 @@ package main
 import (
 	"github.com/spf13/cobra"
 
+	"chancery.example/chancery.git/services/app/cli"
 	"chancery.example/chancery.git/services/app/quotaadmin"
 )
-
-func quotasCommand() *cobra.Command {
-	c := &cobra.Command{Use: "quotas", Short: "Explain throttling and try out quotas", Args: noArgs}
-	c.RunE = func(c *cobra.Command, _ []string) error { return orFailure(c.Help()) }
-	c.AddCommand(quotasStatusCommand(), quotasDryRunCommand())
-	return c
-}
 
 func quotaFlags(c *cobra.Command) *quotaadmin.Options {
 	o, f := new(quotaadmin.Options), c.Flags()
@@ -27,11 +21,11 @@ func quotasStatusCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status [--admin HOST:PORT,...] [--user NAME] [--client-id ID] [--json]",
 		Short: "Show which quotas apply to clients, their rates, and how long they are throttled",
-		Args:  noArgs,
+		Args:  cli.NoArgs,
 	}
 	o := quotaFlags(c)
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		return orFailure(quotaadmin.Status(c.Context(), c.OutOrStdout(), *o))
+		return cli.Failed(quotaadmin.Status(c.Context(), c.OutOrStdout(), *o))
 	}
 	return c
 }
@@ -53,7 +47,7 @@ func quotasDryRunCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return orFailure(quotaadmin.DryRun(c.Context(), c.OutOrStdout(), *o, p))
+		return cli.Failed(quotaadmin.DryRun(c.Context(), c.OutOrStdout(), *o, p))
 	}
 	return c
 }

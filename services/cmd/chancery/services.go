@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery.example/chancery.git/services/app"
+	"chancery.example/chancery.git/services/app/cli"
 	"chancery.example/chancery.git/services/lib/config"
 	"chancery.example/chancery.git/services/lib/footprint"
 	"chancery.example/chancery.git/services/lib/telemetry"
@@ -43,16 +44,16 @@ func serviceCommand(s service) *cobra.Command {
 	c := &cobra.Command{
 		Use:   string(s.target) + " --config FILE.properties [--set key=value ...]",
 		Short: s.short,
-		Args:  noArgs,
+		Args:  cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if flags.file == "" && len(flags.sets) == 0 {
 				return errors.New("want --config FILE.properties, or settings with --set")
 			}
 			settings, err := config.Load(flags.file, flags.sets)
 			if err != nil {
-				return failure{err}
+				return cli.Failed(err)
 			}
-			return orFailure(run(c, s.target, settings, ""))
+			return cli.Failed(run(c, s.target, settings, ""))
 		},
 	}
 	flags.add(c)
@@ -68,20 +69,20 @@ func allCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "all [--data DIR] [--kafka-listen HOST:PORT] [--config FILE.properties] [--set key=value ...]",
 		Short: "Run everything in this process",
-		Args:  noArgs,
+		Args:  cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			settings, err := config.Load(flags.file, flags.sets)
 			if err != nil {
-				return failure{err}
+				return cli.Failed(err)
 			}
 			err = app.CompleteAll(settings, app.AllFlags{
 				Dir: dir, DirGiven: c.Flags().Changed("data"),
 				KafkaListen: listen, KafkaListenGiven: c.Flags().Changed("kafka-listen"),
 			})
 			if err != nil {
-				return failure{err}
+				return cli.Failed(err)
 			}
-			return orFailure(run(c, app.All, settings, dir))
+			return cli.Failed(run(c, app.All, settings, dir))
 		},
 	}
 	c.Flags().StringVar(&dir, "data", "data", "`DIR` for all data")

@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery.example/chancery.git/services/app/cli"
 	"chancery.example/chancery.git/services/app/tenantadmin"
 )
 
@@ -12,7 +13,7 @@ func tenantUsageCommand(g *tenantadmin.Gateway) *cobra.Command {
 	return &cobra.Command{
 		Use: "usage [NAME]", Short: "Show connections, groups and stored bytes with their limits", Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			return orFailure(g.Usage(c.Context(), c.OutOrStdout(), cmp.Or(args...)))
+			return cli.Failed(g.Usage(c.Context(), c.OutOrStdout(), cmp.Or(args...)))
 		},
 	}
 }
@@ -27,7 +28,7 @@ func tenantBillCommand(g *tenantadmin.Gateway) *cobra.Command {
 				return err
 			}
 			filter.Tenant = cmp.Or(args...)
-			return orFailure(g.Bill(c.Context(), c.OutOrStdout(), filter, asCSV))
+			return cli.Failed(g.Bill(c.Context(), c.OutOrStdout(), filter, asCSV))
 		},
 	}
 	c.Flags().StringVar(&filter.From, "from", "", "first `DAY`, as YYYY-MM-DD in UTC")

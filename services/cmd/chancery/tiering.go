@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery.example/chancery.git/services/app/cli"
 	"chancery.example/chancery.git/services/app/tieringadmin"
 )
 
@@ -26,9 +27,9 @@ func tieringStatusCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status [--admin HOST:PORT,...] [--json]",
 		Short: "Show each tiered partition's remote segments, backlog and failures",
-		Args:  noArgs,
+		Args:  cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return orFailure(tieringadmin.Status(c.Context(), c.OutOrStdout(), instances))
+			return cli.Failed(tieringadmin.Status(c.Context(), c.OutOrStdout(), instances))
 		},
 	}
 	instanceFlags(c, &instances)
@@ -54,9 +55,9 @@ func tieringCheckCommand() *cobra.Command {
 			"  foreign     an object that is not a segment; it is left alone, and does not count\n\n" +
 			"Objects below an earlier rsm.config.prefix are only looked at with --former-prefix.\n\n" +
 			"Exit code: 0 when nothing is left to be repaired, 3 when there are differences, 1 when not everything could be compared or done, 2 for a wrong command line.",
-		Args: noArgs,
+		Args: cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return orFailure(tieringadmin.Check(c.Context(), c.OutOrStdout(), instances, o))
+			return cli.Failed(tieringadmin.Check(c.Context(), c.OutOrStdout(), instances, o))
 		},
 	}
 	instanceFlags(c, &instances)

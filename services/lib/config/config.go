@@ -34,6 +34,18 @@ type Settings struct {
 // variables of config providers. As in Java, the last value of a key wins. The error names each unknown key and invalid value,
 // with its location and what would be valid.
 func Load(path string, sets []string) (*Settings, error) {
+	s, err := Read(path, sets)
+	if err == nil {
+		err = s.Check()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// Read is Load without the check of keys and values, for settings that need not be a valid node's.
+func Read(path string, sets []string) (*Settings, error) {
 	s := &Settings{values: make(map[string]string), where: make(map[string]string), unresolved: make(map[string]string)}
 	if path != "" {
 		data, err := os.ReadFile(path)
@@ -56,9 +68,6 @@ func Load(path string, sets []string) (*Settings, error) {
 		s.Set(key, value, commandLine)
 	}
 	if err := s.resolveVariables(); err != nil {
-		return nil, err
-	}
-	if err := s.Check(); err != nil {
 		return nil, err
 	}
 	return s, nil

@@ -3,6 +3,7 @@ package config
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"strconv"
 	"strings"
 	"unicode/utf16"
@@ -19,7 +20,10 @@ type property struct {
 // the end of a line continues on the next one, and \t, \n, \r, \f and \uXXXX are what they are in Java. Text that is not
 // UTF-8 is taken for Latin-1, as Java reads all of it.
 func parse(data []byte) ([]property, error) {
-	data = bytes.TrimPrefix(data, []byte("\ufeff")) // the byte order mark of Windows editors
+	data, err := io.ReadAll(UTF8(bytes.NewReader(data)))
+	if err != nil {
+		return nil, err
+	}
 	text := string(data)
 	if !utf8.ValidString(text) {
 		runes := make([]rune, len(data))

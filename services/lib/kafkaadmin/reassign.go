@@ -127,14 +127,24 @@ func (a *Admin) runningMoves(ctx context.Context) (moves []Move, err error) {
 	return sortByPartition(moves), codeError(resp.ErrorCode, resp.ErrorMessage)
 }
 
-// Unfinished returns the moves whose partitions exist and are not on the target nodes.
-func (a *Admin) Unfinished(ctx context.Context, moves []Move) ([]Move, error) {
-	partitions, err := a.existing(ctx, setOf(moves))
-	index := indexOf(partitions)
-	return slices.DeleteFunc(slices.Clone(moves), func(m Move) bool {
-		p, exists := index[m.key()]
-		return !exists || slices.Equal(p.Replicas, m.To)
-	}), err
+// MovesLeft returns those of the started moves that are still running. Once none is, it fails if a partition is not where it
+// was sent, which for a moment may only be stale metadata.
+func (a *Admin) MovesLeft(ctx context.Context, started []Move) ([]Move, error) {
+	running, err := a.runningMoves(ctx)
+	if err != nil {
+		return nil, err
+	}
+	index := indexOf(started)
+	if running = slices.DeleteFunc(running, func(m Move) bool { return index[m.key()].To == nil }); len(running) > 0 {
+		return running, a.addBytesLeft(ctx, running)
+	}
+	partitions, err := a.existing(ctx, setOf(started))
+	for _, p := range partitions {
+		if to := index[p.key()].To; !slices.Equal(p.Replicas, to) {
+			return nil, p.wrap(fmt.Errorf("it is on nodes %v instead of %v: the move was canceled or replaced", p.Replicas, to))
+		}
+	}
+	return nil, err
 }
 
 // Reassign starts moves. One whose To is nil cancels the partition's running move.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -140,7 +141,21 @@ func (a *Admin) CreateTopics(ctx context.Context, spec TopicSpec, names ...strin
 			errs = append(errs, topicError(r.Topic, r.Err, r.ErrMessage))
 		}
 	}
+	if !spec.ValidateOnly && len(created) > 0 {
+		a.awaitTopic(ctx, created[len(created)-1].Name)
+	}
 	return created, errors.Join(errs...)
+}
+
+// awaitTopic gives Apache Kafka's brokers a moment to learn of a topic that their controller has created.
+func (a *Admin) awaitTopic(ctx context.Context, name string) {
+	ctx, cancel := context.WithTimeout(ctx, detailTimeout)
+	defer cancel()
+	for {
+		if _, err := a.Topics(ctx, name); !errors.Is(err, kerr.UnknownTopicOrPartition) || Pause(ctx, 20*time.Millisecond) != nil {
+			return
+		}
+	}
 }
 
 // DeleteTopics deletes topics.

@@ -1,0 +1,225 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
+)
+
+func (e Env) acls() *cobra.Command {
+	return noun("acls", "List, add and delete access rules", e.aclsList(), e.aclsAdd(), e.aclsDelete())
+}
+
+const aclHeader = "PRINCIPAL PERMISSION OPERATION RESOURCE NAME PATTERN HOST"
+
+func aclRow(a kafkaadmin.ACL) row {
+	return row{a.Principal, a.Permission, a.Operation, a.ResourceType, a.ResourceName, a.Pattern, a.Host}
+}
+
+const operationNames = "all, read, write, create, delete, alter, describe, describe-configs, alter-configs, cluster-action, " +
+	"idempotent-write, create-tokens or describe-tokens"
+
+// aclFlags describe every combination of their values.
+type aclFlags struct {
+	principals, hosts, operations []string
+	resources                     []kafkaadmin.ACL
+	cluster, allow, deny          bool
+	pattern                       string
+}
+
+func (a *aclFlags) add(f *pflag.FlagSet, patterns ...string) {
+	f.StringArrayVar(&a.principals, "principal", nil, "a `PRINCIPAL`, such as User:alice or just alice; repeatable")
+	resource := func(name, short, what string, kind kmsg.ACLResourceType) {
+		f.FuncP(name, short, "the `NAME` of "+what+", or '*'; repeatable", func(name string) error {
+			a.resources = append(a.resources, kafkaadmin.ACL{ResourceType: kind, ResourceName: name})
+			return nil
+		})
+	}
+	resource("topic", "t", "a topic", kmsg.ACLResourceTypeTopic)
+	resource("group", "g", "a group", kmsg.ACLResourceTypeGroup)
+	resource("transactional-id", "", "a transactional id", kmsg.ACLResourceTypeTransactionalId)
+	resource("delegation-token", "", "a delegation token", kmsg.ACLResourceTypeDelegationToken)
+	resource("token-owner", "", "a principal that owns tokens", kmsg.ACLResourceTypeUser)
+	f.BoolVar(&a.cluster, "cluster", false, "the cluster")
+	choiceFlag(f, &a.pattern, "pattern", "", "the `TYPE` of the names", patterns...)
+	f.StringArrayVar(&a.operations, "operation", nil, "`OPERATION,...`: "+operationNames)
+	f.StringArrayVar(&a.hosts, "host", nil, "a client's `ADDRESS`, or '*'; repeatable")
+	f.BoolVar(&a.allow, "allow", false, "rules that allow")
+	f.BoolVar(&a.deny, "deny", false, "rules that deny")
+}
+
+// cross multiplies rules by the values of a field; no values leave it unset.
+func cross[T any](rules []kafkaadmin.ACL, values []T, set func(*kafkaadmin.ACL, T)) (all []kafkaadmin.ACL) {
+	if len(values) == 0 {
+		return rules
+	}
+	for _, rule := range rules {
+		for _, value := range values {
+			set(&rule, value)
+			all = append(all, rule)
+		}
+	}
+	return all
+}
+
+func (a *aclFlags) rules() ([]kafkaadmin.ACL, error) {
+	names := mapped(a.resources, func(r kafkaadmin.ACL) string { return r.ResourceName })
+	if slices.Contains(slices.Concat(names, a.principals, a.hosts), "") { // it would match everything
+		return nil, usagef("a principal, host or resource name is empty")
+	}
+	var base kafkaadmin.ACL
+	base.Pattern, _ = kmsg.ParseACLResourcePatternType(a.pattern)
+	switch {
+	case a.allow && a.deny:
+		return nil, usagef("--allow and --deny cannot be combined")
+	case a.allow:
+		base.Permission = kmsg.ACLPermissionTypeAllow
+	case a.deny:
+		base.Permission = kmsg.ACLPermissionTypeDeny
+	}
+	var operations []kmsg.ACLOperation
+	for _, name := range slices.Concat(mapped(a.operations, func(list string) []string { return strings.Split(list, ",") })...) {
+		op, err := kmsg.ParseACLOperation(name)
+		if err != nil {
+			return nil, usagef("unknown operation %q: want %s", name, operationNames)
+		}
+		operations = append(operations, op)
+	}
+	resources := a.resources
+	if a.cluster {
+		resources = append(resources, kafkaadmin.ACL{ResourceType: kmsg.ACLResourceTypeCluster, ResourceName: "kafka-cluster", Pattern: kmsg.ACLResourcePatternTypeLiteral})
+	}
+	rules := cross([]kafkaadmin.ACL{base}, resources, func(r *kafkaadmin.ACL, v kafkaadmin.ACL) {
+		r.ResourceType, r.ResourceName, r.Pattern = v.ResourceType, v.ResourceName, cmp.Or(v.Pattern, base.Pattern)
+	})
+	rules = cross(rules, a.principals, func(r *kafkaadmin.ACL, principal string) {
+		if r.Principal = principal; !strings.Contains(principal, ":") {
+			r.Principal = "User:" + principal
+		}
+	})
+	rules = cross(rules, a.hosts, func(r *kafkaadmin.ACL, host string) { r.Host = host })
+	return cross(rules, operations, setOperation), nil
+}
+
+func setOperation(r *kafkaadmin.ACL, op kmsg.ACLOperation) { r.Operation = op }
+
+const aclFilterHelp = "A flag that is left out matches everything. --pattern match finds all rules that apply to a name, prefixes and '*' included."
+
+func (e Env) aclsList() *cobra.Command {
+	var flags aclFlags
+	return e.build(command{
+		use: "list", short: "List access rules", long: aclFilterHelp,
+		examples: []string{"acls list --principal alice", "acls list --topic orders --pattern match"},
+		flags:    func(f *pflag.FlagSet) { flags.add(f, "literal", "prefixed", "match") },
+		run: func(ctx context.Context, s *session, _ []string) error {
+			filters, err := flags.rules()
+			if err != nil {
+				return err
+			}
+			acls, err := s.admin.ACLs(ctx, filters...)
+			return list(s, "ACLs", acls, err, aclHeader, aclRow)
+		},
+	})
+}
+
+func (e Env) aclsAdd() *cobra.Command {
+	flags := aclFlags{pattern: "literal"}
+	var producer, consumer bool
+	c := e.build(command{
+		use: "add --principal PRINCIPAL", short: "Add access rules",
+		long: "There is a rule for each combination of principal, resource, operation and host. By default they allow, from any host.",
+		examples: []string{
+			"acls add --principal alice --consumer --topic orders --group billing",
+			"acls add --principal shop --producer --topic shop. --pattern prefixed", "acls add --principal ops --cluster --operation describe,alter",
+		},
+		flags: func(f *pflag.FlagSet) {
+			flags.add(f, "literal", "prefixed")
+			f.BoolVar(&producer, "producer", false, "write and describe the topics and transactional ids, and create the topics")
+			f.BoolVar(&consumer, "consumer", false, "read and describe the topics, and read the groups")
+		},
+		run: func(ctx context.Context, s *session, _ []string) error {
+			given, err := flags.rules()
+			if err = cmp.Or(err, s.require("principal"), s.exclusive("operation", "producer", "consumer")); err != nil {
+				return err
+			}
+			var rules []kafkaadmin.ACL
+			for _, r := range given {
+				r.Host, r.Permission = cmp.Or(r.Host, "*"), cmp.Or(r.Permission, kmsg.ACLPermissionTypeAllow)
+				operations := roleOperations(r.ResourceType, producer, consumer)
+				switch {
+				case r.ResourceName == "":
+					return usagef("want a resource: --topic, --group, --transactional-id or --cluster")
+				case r.Operation == 0 && len(operations) == 0:
+					return usagef("no operation for %s %q: want --operation, or a role that uses it (--producer, --consumer)", r.ResourceType, r.ResourceName)
+				case r.ResourceType == kmsg.ACLResourceTypeTopic && r.ResourceName != "*" && strings.Contains(r.ResourceName, "*"):
+					return usagef("no topic can match %q: give the prefix alone, with --pattern prefixed", r.ResourceName)
+				}
+				rules = append(rules, cross([]kafkaadmin.ACL{r}, operations, setOperation)...)
+			}
+			created, err := s.admin.CreateACLs(ctx, rules)
+			return list(s, "ACLs", created, err, aclHeader, aclRow)
+		},
+	})
+	c.Aliases = []string{"create"}
+	return c
+}
+
+// roleOperations are those of kafka-acls.sh --producer and --consumer.
+func roleOperations(kind kmsg.ACLResourceType, producer, consumer bool) (ops []kmsg.ACLOperation) {
+	topic := kind == kmsg.ACLResourceTypeTopic
+	writes := producer && (topic || kind == kmsg.ACLResourceTypeTransactionalId)
+	for op, needed := range map[kmsg.ACLOperation]bool{
+		kmsg.ACLOperationWrite:    writes,
+		kmsg.ACLOperationCreate:   producer && topic,
+		kmsg.ACLOperationRead:     consumer && (topic || kind == kmsg.ACLResourceTypeGroup),
+		kmsg.ACLOperationDescribe: writes || consumer && topic,
+	} {
+		if needed {
+			ops = append(ops, op)
+		}
+	}
+	return ops
+}
+
+func (e Env) aclsDelete() *cobra.Command {
+	var flags aclFlags
+	var execute bool
+	return e.build(command{
+		use: "delete", short: "Delete the access rules that match, after a preview", long: aclFilterHelp, destructive: true,
+		examples: []string{"acls delete --principal alice", "acls delete --principal alice --topic orders --execute"},
+		flags: func(f *pflag.FlagSet) {
+			flags.add(f, "literal", "prefixed", "match")
+			executeFlag(f, &execute)
+		},
+		run: func(ctx context.Context, s *session, _ []string) error {
+			filters, err := flags.rules()
+			if err != nil {
+				return err
+			}
+			if filters[0] == (kafkaadmin.ACL{}) {
+				return usagef("want at least one filter, such as --principal or --topic")
+			}
+			acls, err := s.admin.ACLs(ctx, filters...)
+			if err == nil && execute {
+				err = s.admin.DeleteACLs(ctx, acls)
+			}
+			if err != nil {
+				return err
+			}
+			err = s.print(change[kafkaadmin.ACL]{execute, acls}, tableOf(acls, aclHeader, aclRow))
+			if execute || len(acls) == 0 {
+				s.note("Deleted %s.", count(len(acls), "rule"))
+			} else {
+				s.previewNote(false)
+			}
+			return err
+		},
+	})
+}

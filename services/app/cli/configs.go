@@ -1,0 +1,203 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
+)
+
+func (e Env) configs() *cobra.Command {
+	return noun("configs", "Show and change the configs of topics, nodes, groups and the cluster", e.configsList(), e.configsGet(), e.configsSet(), e.configsDelete())
+}
+
+const resourceHelp = `A RESOURCE is one of:
+
+  topic NAME
+  group NAME
+  node ID
+  cluster                 the defaults of all nodes
+  logger ID               a node's log levels
+  client-metrics NAME     a subscription to client metrics`
+
+const configHeader = "CONFIG VALUE SOURCE | DEFAULT READ-ONLY"
+
+func configRow(c kafkaadmin.Config) row {
+	if c.Sensitive && c.Source != kafkaadmin.DefaultSource {
+		c.Value = new("[hidden]")
+	}
+	return row{c.Name, c.Value, c.Source, c.Default, c.ReadOnly}
+}
+
+func configName(c kafkaadmin.Config) string { return c.Name }
+
+func parseKind(word string) (string, error) {
+	for _, kind := range kafkaadmin.ResourceKinds() {
+		if word := strings.Replace(word, "broker", kafkaadmin.NodeResource, 1); word == kind || word == kind+"s" {
+			return kind, nil
+		}
+	}
+	return "", usagef("%q is not a kind of resource: want %s", word, oneOf(kafkaadmin.ResourceKinds()))
+}
+
+func parseResource(args []string) (r kafkaadmin.Resource, rest []string, err error) {
+	if r.Kind, err = parseKind(args[0]); err != nil || r.Kind == kafkaadmin.ClusterResource {
+		return r, args[1:], err
+	}
+	if len(args) < 2 || args[1] == "" {
+		return r, nil, usagef("missing the name or id of the %s", r.Kind)
+	}
+	r.Name = args[1]
+	return r, args[2:], nil
+}
+
+func completeConfigs(ctx context.Context, s *session, args []string) []string {
+	if len(args) == 0 {
+		return kafkaadmin.ResourceKinds()
+	}
+	r, _, err := parseResource(args)
+	if err == nil {
+		configs, _ := s.admin.Configs(ctx, r)
+		return mapped(configs, configName)
+	}
+	names, _ := s.admin.ConfigResources(ctx, r.Kind)
+	if r.Kind == kafkaadmin.GroupResource {
+		names = append(names, groupNames(ctx, s, nil)...)
+	}
+	return names
+}
+
+func (e Env) configsList() *cobra.Command {
+	return e.build(command{
+		use: "list KIND", short: "List the resources of a kind that can have configs", complete: completeConfigs,
+		long: "KIND is topic, group, node, logger or client-metrics.", examples: []string{"configs list client-metrics"},
+		run: func(ctx context.Context, s *session, args []string) error {
+			kind, err := parseKind(args[0])
+			if err != nil {
+				return err
+			}
+			if kind == kafkaadmin.ClusterResource {
+				return usagef("there is only one cluster: see 'chancery configs get cluster'")
+			}
+			names, err := s.admin.ConfigResources(ctx, kind)
+			return list(s, "resources", names, err, "NAME", func(name string) row { return row{name} })
+		},
+	})
+}
+
+func (e Env) configsGet() *cobra.Command {
+	var all bool
+	c := e.build(command{
+		use: "get RESOURCE [KEY...]", short: "Show the configs that are set, or the given ones",
+		long:     "In a key, * and ? are wildcards. SOURCE says where the value is set.\n\n" + resourceHelp,
+		examples: []string{"configs get topic orders", "configs get node 1 'log.retention.*'"}, complete: completeConfigs,
+		flags: func(f *pflag.FlagSet) { f.BoolVarP(&all, "all", "a", false, "include the defaults") },
+		run: func(ctx context.Context, s *session, args []string) error {
+			r, keys, err := parseResource(args)
+			if err != nil {
+				return err
+			}
+			configs, err := s.admin.Configs(ctx, r)
+			if err != nil {
+				return err
+			}
+			if len(keys) == 0 && !all {
+				return list(s, "configs are set; --all shows the defaults", kafkaadmin.Changed(configs), nil, configHeader, configRow)
+			}
+			if r.Kind != kafkaadmin.ClusterResource { // which lists only what is set
+				err = unknownKey(configs, slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return strings.ContainsAny(key, "*?") }))
+			}
+			return list(s, "such configs are set", matching(configs, keys, configName), err, configHeader, configRow)
+		},
+	})
+	c.Aliases = []string{"describe"}
+	return c
+}
+
+func unknownKey(configs []kafkaadmin.Config, keys []string) error {
+	names := mapped(configs, configName)
+	for _, key := range keys {
+		if slices.Contains(names, key) {
+			continue
+		}
+		if near := config.Nearest(key, names); near != "" {
+			return fmt.Errorf("unknown config %q, did you mean %s?", key, near)
+		}
+		return fmt.Errorf("unknown config %q: 'chancery configs get --all' lists them", key)
+	}
+	return nil
+}
+
+func (e Env) configsSet() *cobra.Command {
+	return e.alterConfigs(command{
+		use: "set RESOURCE KEY=VALUE...", short: "Set configs", long: "KEY+=VALUE adds to a list and KEY-=VALUE removes from it.\n\n" + resourceHelp,
+		examples: []string{"configs set topic orders retention.ms=86400000 cleanup.policy+=compact", "configs set cluster min.insync.replicas=2"},
+	}, "set", func(arg string) (kafkaadmin.ConfigChange, bool) {
+		key, value, ok := strings.Cut(arg, "=")
+		c := kafkaadmin.ConfigChange{Name: strings.TrimRight(key, "+-"), Value: value}
+		if strings.HasSuffix(key, "+") {
+			c.Op = kmsg.IncrementalAlterConfigOpAppend
+		} else if strings.HasSuffix(key, "-") {
+			c.Op = kmsg.IncrementalAlterConfigOpSubtract
+		}
+		return c, ok
+	})
+}
+
+func (e Env) configsDelete() *cobra.Command {
+	return e.alterConfigs(command{
+		use: "delete RESOURCE KEY...", short: "Return configs to their defaults", long: resourceHelp,
+		examples: []string{"configs delete topic orders retention.ms"},
+	}, "deleted", func(arg string) (kafkaadmin.ConfigChange, bool) {
+		return kafkaadmin.ConfigChange{Name: arg, Op: kmsg.IncrementalAlterConfigOpDelete}, !strings.Contains(arg, "=")
+	})
+}
+
+func (e Env) alterConfigs(spec command, status string, parse func(string) (kafkaadmin.ConfigChange, bool)) *cobra.Command {
+	var dryRun bool
+	spec.complete, spec.destructive = completeConfigs, true // a shorter retention deletes records
+	spec.flags = func(f *pflag.FlagSet) { f.BoolVar(&dryRun, "dry-run", false, "only let the cluster check the change") }
+	spec.run = func(ctx context.Context, s *session, args []string) error {
+		r, rest, err := parseResource(args)
+		if err != nil {
+			return err
+		}
+		if len(rest) == 0 {
+			return usagef("no configs after %s %q: want %s", r.Kind, r.Name, s.cmd.UseLine())
+		}
+		var changes []kafkaadmin.ConfigChange
+		var keys []string
+		for _, arg := range rest {
+			c, ok := parse(arg)
+			if !ok || c.Name == "" {
+				return usagef("unexpected argument %q: want %s", arg, s.cmd.UseLine())
+			}
+			changes, keys = append(changes, c), append(keys, c.Name)
+		}
+		s.warn(s.misspelled(ctx, r, keys))
+		if err := s.admin.AlterConfigs(ctx, r, dryRun, changes...); err != nil {
+			return err
+		}
+		return s.done("CONFIG", unlessDryRun(dryRun, status), nil, keys...)
+	}
+	return e.build(spec)
+}
+
+// misspelled looks for typos, because brokers accept any key for a node, and the deletion of any key.
+func (s *session) misspelled(ctx context.Context, r kafkaadmin.Resource, keys []string) error {
+	if r.Kind == kafkaadmin.ClusterResource {
+		if ids := nodeIDs(ctx, s, nil); len(ids) > 0 {
+			r = kafkaadmin.Resource{Kind: kafkaadmin.NodeResource, Name: ids[0]}
+		}
+	}
+	configs, _ := s.admin.Configs(ctx, r)
+	names := mapped(configs, configName)
+	return unknownKey(configs, slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return config.Nearest(key, names) == "" }))
+}

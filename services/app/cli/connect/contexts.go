@@ -1,0 +1,156 @@
+package connect
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"chancery.example/chancery.git/services/lib/config"
+)
+
+// Context is a named way to reach a cluster.
+type Context struct {
+	BootstrapServers string `yaml:"bootstrap_servers,omitempty"`
+	// CommandConfig is the path of a properties file, which Properties override.
+	CommandConfig string     `yaml:"command_config,omitempty"`
+	Properties    Properties `yaml:"properties,omitempty"`
+	// Protected makes destructive commands ask for the context's name.
+	Protected bool `yaml:"protected,omitempty"`
+}
+
+// Contexts is the user's config file.
+type Contexts struct {
+	Current  string             `yaml:"current,omitempty"`
+	Contexts map[string]Context `yaml:"contexts"`
+	path     string
+}
+
+// LoadContexts reads the config file, which need not exist.
+func LoadContexts(getenv func(string) string) (*Contexts, error) {
+	c := &Contexts{path: getenv("CHANCERY_CONFIG")}
+	if base, home := getenv("XDG_CONFIG_HOME"), getenv("HOME"); c.path == "" && base+home != "" {
+		c.path = filepath.Join(cmp.Or(base, filepath.Join(home, ".config")), "chancery", "config.yaml")
+	}
+	data, err := os.ReadFile(c.path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	d := yaml.NewDecoder(bytes.NewReader(data))
+	d.KnownFields(true) // a misspelled "protected" must not go unnoticed
+	if err := d.Decode(c); err != nil && !errors.Is(err, io.EOF) {
+		return nil, fmt.Errorf("%s: %w", c.path, err)
+	}
+	if c.Contexts == nil {
+		c.Contexts = map[string]Context{}
+	}
+	return c, nil
+}
+
+// Names returns the sorted names.
+func (c *Contexts) Names() []string { return slices.Sorted(maps.Keys(c.Contexts)) }
+
+// CurrentName returns the current context, which the environment may override for one shell.
+func (c *Contexts) CurrentName(getenv func(string) string) string {
+	return cmp.Or(getenv("CHANCERY_CONTEXT"), c.Current)
+}
+
+// Find returns a context that must exist.
+func (c *Contexts) Find(name string) (Context, error) {
+	found, ok := c.Contexts[name]
+	if !ok {
+		return found, fmt.Errorf("there is no context %q in %s, which has %s", name, c.path, cmp.Or(strings.Join(c.Names(), ", "), "none"))
+	}
+	return found, nil
+}
+
+// Save replaces the file with one that only its owner can read.
+func (c *Contexts) Save() error {
+	if c.path == "" {
+		return errors.New("no place for contexts: set HOME or CHANCERY_CONFIG")
+	}
+	data, err := yaml.Marshal(c)
+	if err != nil {
+		return err
+	}
+	target, _ := filepath.EvalSymlinks(c.path) // dotfiles are often links
+	path := cmp.Or(target, c.path)
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return err
+	}
+	f, err := os.CreateTemp(filepath.Dir(path), ".config-*")
+	if err != nil {
+		return err
+	}
+	defer os.Remove(f.Name())
+	_, err = f.Write(data)
+	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return os.Rename(f.Name(), path)
+}
+
+// Load returns the context's properties.
+func (c Context) Load() (Properties, error) {
+	var sets []string
+	for key, value := range c.Properties {
+		sets = append(sets, key+"="+value)
+	}
+	if c.BootstrapServers != "" {
+		sets = append(sets, bootstrapKey+"="+c.BootstrapServers)
+	}
+	settings, err := config.Read(c.CommandConfig, sets)
+	if err != nil {
+		return nil, err
+	}
+	p := Properties(settings.Map())
+	return p, p.checkTypos()
+}
+
+// Target is the cluster that a command talks to.
+type Target struct {
+	Properties
+	// Context is empty if none applies.
+	Context   string
+	Protected bool
+}
+
+// Resolve lays the flags over the named context. The current context applies only if nothing else names a server.
+func Resolve(flags Context, name string, getenv func(string) string) (Target, error) {
+	given, err := flags.Load()
+	if err != nil {
+		return Target{}, err
+	}
+	if server := getenv("CHANCERY_BOOTSTRAP_SERVER"); name == "" && given.bootstrap() == "" && server != "" {
+		given[bootstrapKey] = server
+	}
+	if name == "" && given.bootstrap() != "" {
+		return Target{Properties: given}, nil
+	}
+	contexts, err := LoadContexts(getenv)
+	if err != nil {
+		return Target{}, err
+	}
+	if name = cmp.Or(name, contexts.CurrentName(getenv)); name == "" {
+		return Target{Properties: given}, nil
+	}
+	c, err := contexts.Find(name)
+	if err != nil {
+		return Target{}, err
+	}
+	p, err := c.Load()
+	if err != nil {
+		return Target{}, fmt.Errorf("context %q: %w", name, err)
+	}
+	maps.Copy(p, given)
+	return Target{p, name, c.Protected}, nil
+}

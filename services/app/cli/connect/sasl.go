@@ -1,0 +1,43 @@
+package connect
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/sasl"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"chancery.example/chancery.git/services/kafka/jaas"
+)
+
+func (p Properties) sasl() (sasl.Mechanism, error) {
+	var module jaas.Entry
+	if text := p.Get("sasl.jaas.config"); text != "" {
+		var err error
+		if module, err = jaas.Parse(strings.TrimSuffix(text, ";") + ";"); err != nil {
+			return nil, fmt.Errorf("sasl.jaas.config: %w", err)
+		}
+	}
+	user, password := cmp.Or(p.Get("sasl.username"), module.Options["username"]), cmp.Or(p.Get("sasl.password"), module.Options["password"])
+	auth := scram.Auth{User: user, Pass: password, IsToken: strings.EqualFold(module.Options["tokenauth"], "true")}
+	var mechanism sasl.Mechanism
+	switch name := p.Get("sasl.mechanism", "sasl.mechanisms"); strings.ToUpper(name) {
+	case "PLAIN":
+		mechanism = plain.Auth{User: user, Pass: password}.AsMechanism()
+	case "SCRAM-SHA-256":
+		mechanism = auth.AsSha256Mechanism()
+	case "SCRAM-SHA-512":
+		mechanism = auth.AsSha512Mechanism()
+	case "OAUTHBEARER":
+		return p.oauth(module.Options)
+	default:
+		return nil, fmt.Errorf("sasl.mechanism is %.40q: want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER", name)
+	}
+	if user == "" || password == "" {
+		return nil, errors.New(`no user or no password: set sasl.username and sasl.password, or both in sasl.jaas.config, whose continued lines must end in \`)
+	}
+	return mechanism, nil
+}

@@ -1,0 +1,74 @@
+package cli
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"chancery.example/chancery.git/services/lib/browse"
+	"chancery.example/chancery.git/services/lib/diagnose"
+)
+
+func (e Env) diagnose() *cobra.Command {
+	var o diagnose.Options
+	c := e.build(command{
+		use: "diagnose", short: "Explain what is wrong: cause, proof and next step",
+		long: "It looks for offline and under-replicated partitions, refused writes, groups that stand still, hanging transactions,\n" +
+			"late tiering and throttled clients. It changes nothing. The exit code is 3 if it finds a problem.",
+		examples: []string{"diagnose", "diagnose --group billing", "diagnose --topic orders -o json"},
+		flags: func(f *pflag.FlagSet) {
+			f.StringArrayVarP(&o.Topics, "topic", "t", nil, "only what affects `TOPIC`; repeatable")
+			f.StringArrayVarP(&o.Groups, "group", "g", nil, "only what affects `GROUP`; repeatable")
+			f.DurationVar(&o.OlderThan, "older-than", diagnose.DefaultOlderThan, "how long a group must stand still, or a transaction stay open")
+		},
+		run: func(ctx context.Context, s *session, _ []string) error {
+			d, err := diagnose.Run(ctx, s.client, o)
+			if err != nil {
+				return err
+			}
+			if err := s.printDiagnosis(d); err != nil || d.Healthy() {
+				return err
+			}
+			problems := slices.DeleteFunc(d.Findings, func(f diagnose.Finding) bool { return f.Severity == diagnose.Info })
+			return fmt.Errorf("%w %s", ErrFound, count(len(problems), "problem"))
+		},
+	})
+	c.SuggestFor = []string{"health", "status", "doctor"}
+	return c
+}
+
+func (s *session) printDiagnosis(d *diagnose.Diagnosis) error {
+	if !s.forPeople() {
+		return s.print(d, tableOf(d.Findings, "CHECK", func(f diagnose.Finding) row { return row{f.Check} }))
+	}
+	w := bufio.NewWriter(s.cmd.OutOrStdout())
+	labeled := func(label string, lines ...string) {
+		for _, line := range lines {
+			if line != "" {
+				fmt.Fprintf(w, "%-10s %s\n", label, browse.Escape(line))
+				label = ""
+			}
+		}
+	}
+	for _, f := range d.Findings {
+		labeled(strings.ToUpper(string(f.Severity)), f.Summary+" ["+f.Check+"]")
+		labeled("  Cause", f.Cause)
+		labeled("  Proof", f.Proof...)
+		labeled("  Next", f.Next)
+		labeled("  Run", mapped(f.Commands, s.suggest)...)
+		labeled("  Runbook", f.Runbook)
+		fmt.Fprintln(w)
+	}
+	labeled("UNCHECKED", d.Unchecked...)
+	verdict := "Checked"
+	if d.Healthy() {
+		verdict = "No problems found in"
+	}
+	fmt.Fprintf(w, "%s %s, %s, %s and %s.\n", verdict, count(d.Nodes, "node"), count(d.Topics, "topic"), count(d.Partitions, "partition"), count(d.Groups, "group"))
+	return w.Flush()
+}

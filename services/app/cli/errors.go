@@ -1,0 +1,93 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/browse"
+)
+
+// ErrFound is wrapped by the error of a check that ran and found a problem.
+var ErrFound = errors.New("found")
+
+// Failure is the error of a command that was understood; any other error is one of usage.
+type Failure struct{ error }
+
+// Unwrap returns the cause.
+func (f Failure) Unwrap() error { return f.error }
+
+// Failed marks an error, if there is one, as a Failure.
+func Failed(err error) error {
+	if _, usage := errors.AsType[usageError](err); err == nil || usage {
+		return err
+	}
+	return Failure{err}
+}
+
+// usageError is a mistake in the command line that is noticed while the command runs.
+type usageError struct{ error }
+
+func usagef(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
+
+// explained is an error in the form in which it is shown.
+type explained struct {
+	cause error
+	next  string
+}
+
+func (e explained) Unwrap() error { return e.cause }
+
+func (e explained) Error() string {
+	const shown = 10
+	lines := slices.Compact(strings.Split(e.cause.Error(), "\n"))
+	if len(lines) > shown+1 {
+		lines = append(lines[:shown], fmt.Sprintf("and %d more", len(lines)-shown))
+	}
+	if e.next != "" {
+		lines = append(lines, e.next)
+	}
+	for i, line := range lines {
+		lines[i] = browse.Escape(line)
+	}
+	return strings.Join(lines, "\n")
+}
+
+// nextStep returns advice for an error, if there is any.
+func (s *session) nextStep(err error) string {
+	is := func(targets ...error) bool {
+		return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
+	}
+	switch {
+	case is(kerr.UnknownTopicOrPartition) && s.cmd.Name() == "produce":
+		return "Add --create to create it, or see 'chancery topics list'."
+	case is(kerr.UnknownTopicOrPartition):
+		return "See 'chancery topics list'."
+	case is(kerr.GroupIDNotFound):
+		return "See 'chancery groups list'."
+	case is(kerr.TransactionalIDNotFound):
+		return "See 'chancery transactions list'."
+	case is(kerr.TopicAlreadyExists):
+		return "Add --if-not-exists to skip topics that exist."
+	case is(kerr.ReassignmentInProgress):
+		return "Wait for it or cancel it with 'chancery nodes reassignments'."
+	case is(kerr.MessageTooLarge):
+		return "Raise the topic's max.message.bytes with 'chancery configs set'."
+	case is(kerr.SecurityDisabled):
+		return "ACLs are off: the cluster has no authorizer.class.name."
+	case is(kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed, kerr.TransactionalIDAuthorizationFailed):
+		return "Log in as another user (--command-config, --context), or have the right granted with 'chancery acls add'."
+	case is(kerr.NotEnoughReplicas, kerr.LeaderNotAvailable, kerr.CoordinatorNotAvailable, kerr.KafkaStorageError, kerr.PreferredLeaderNotAvailable):
+		return "Run 'chancery diagnose' to find out why."
+	case is(report.ErrUnsupported):
+		return "Kafka's protocol has no such figures: this command needs a current Chancery."
+	case is(context.DeadlineExceeded):
+		return fmt.Sprintf("There was no answer within %v, so a change may or may not have been made. Raise --timeout, or run 'chancery diagnose'.", s.timeout)
+	}
+	return ""
+}

@@ -1,0 +1,143 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/spf13/pflag"
+
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
+)
+
+// choice is a flag with a fixed set of values.
+type choice struct {
+	value   *string
+	choices []string
+}
+
+func (c choice) String() string { return *c.value }
+
+func (choice) Type() string { return "string" }
+
+func (c choice) Set(text string) error {
+	i := slices.IndexFunc(c.choices, func(s string) bool { return strings.EqualFold(s, text) })
+	if i < 0 {
+		return fmt.Errorf("want %s", oneOf(c.choices))
+	}
+	*c.value = c.choices[i]
+	return nil
+}
+
+func oneOf(choices []string) string {
+	last := len(choices) - 1
+	return strings.TrimPrefix(strings.Join(choices[:last], ", ")+" or "+choices[last], " or ")
+}
+
+func choiceFlag(f *pflag.FlagSet, value *string, name, short, usage string, choices ...string) {
+	f.VarP(choice{value, choices}, name, short, usage+": "+oneOf(choices))
+}
+
+func pairsFlag(f *pflag.FlagSet, pairs map[string]string, name, short, usage string) {
+	f.FuncP(name, short, usage+"; repeatable", func(text string) error {
+		key, value, ok := strings.Cut(text, "=")
+		if !ok || key == "" {
+			return errors.New("want KEY=VALUE")
+		}
+		pairs[key] = value
+		return nil
+	})
+}
+
+const positionHelp = `A POSITION is one of:
+
+  start, end              the ends of the log
+  1200                    an offset
+  -100                    that many offsets before the end of each partition
+  -10m, -2d12h            that long ago
+  2026-03-01T14:30        a date or time, local unless it ends in Z or +01:00
+  @1772375400000          Unix milliseconds`
+
+func positionFlag(f *pflag.FlagSet, p *kafkaadmin.Position, name, usage string) {
+	f.Func(name, usage, func(text string) (err error) {
+		if strings.TrimSpace(text) == "" {
+			return errors.New("want " + kafkaadmin.PositionForms)
+		}
+		*p, err = kafkaadmin.ParsePosition(text, time.Now())
+		return err
+	})
+}
+
+func selectionsFlag(f *pflag.FlagSet, selections *[]kafkaadmin.Selection, usage string) {
+	f.FuncP("topic", "t", usage+"; repeatable", func(text string) error {
+		s, err := kafkaadmin.ParseSelection(text)
+		*selections = append(*selections, s)
+		return err
+	})
+}
+
+func executeFlag(f *pflag.FlagSet, execute *bool) {
+	f.BoolVar(execute, "execute", false, "make the change, instead of showing a preview")
+}
+
+func parseSelections(args []string) ([]kafkaadmin.Selection, error) {
+	selections := make([]kafkaadmin.Selection, len(args))
+	for i, arg := range args {
+		var err error
+		if selections[i], err = kafkaadmin.ParseSelection(arg); err != nil {
+			return nil, usageError{err}
+		}
+	}
+	return selections, nil
+}
+
+// parseRate reads a positive number of bytes with an optional unit and "/s".
+func parseRate(text string) (int64, error) {
+	n, err := humanize.ParseBytes(strings.TrimSuffix(text, "/s"))
+	if err != nil || n == 0 || n > math.MaxInt64 || strings.Contains(text, ",") { // 1,5MB would be read as 15 MB
+		return 0, errors.New("want bytes a second, such as 1048576, 50MB or 1.5GiB")
+	}
+	return int64(n), nil
+}
+
+// matching keeps the items whose name matches one of the patterns, in which * and ? are wildcards; no patterns keep all.
+func matching[T any](items []T, patterns []string, name func(T) string) []T {
+	if len(patterns) == 0 {
+		return items
+	}
+	wildcards := strings.NewReplacer(`\\`, `\\`, `\*`, ".*", `\?`, ".")
+	alternatives := mapped(patterns, func(p string) string { return wildcards.Replace(regexp.QuoteMeta(strings.ToValidUTF8(p, "?"))) })
+	pattern, err := regexp.Compile("(?s)^(?:" + strings.Join(alternatives, "|") + ")$")
+	return slices.DeleteFunc(items, func(item T) bool { return err != nil || !pattern.MatchString(name(item)) })
+}
+
+func mapped[T, U any](items []T, f func(T) U) []U {
+	out := make([]U, len(items))
+	for i, item := range items {
+		out[i] = f(item)
+	}
+	return out
+}
+
+// require is cobra's MarkFlagRequired with a message that shows the usage line.
+func (s *session) require(flags ...string) error {
+	for _, name := range flags {
+		if !s.cmd.Flags().Changed(name) {
+			return usagef("missing --%s: want %s", name, s.cmd.UseLine())
+		}
+	}
+	return nil
+}
+
+// exclusive refuses the first flag together with any of the others.
+func (s *session) exclusive(flag string, others ...string) error {
+	if i := slices.IndexFunc(others, s.cmd.Flags().Changed); i >= 0 && s.cmd.Flags().Changed(flag) {
+		return usagef("--%s and --%s cannot be combined", flag, others[i])
+	}
+	return nil
+}

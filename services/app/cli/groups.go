@@ -1,0 +1,151 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
+)
+
+func (e Env) groups() *cobra.Command {
+	return noun("groups", "Show the lag and members of groups, and reset their offsets",
+		e.groupsList(), e.groupsDescribe(), e.groupsReset(), e.groupsRestore(), e.groupsDelete(), e.groupsDeleteOffsets(), e.groupsRemoveMembers())
+}
+
+func groupName(g kafkaadmin.Group) string { return g.Name }
+
+const groupHeader = "GROUP TYPE STATE MEMBERS LAG BEHIND | COORDINATOR ASSIGNOR TOPICS"
+
+func groupRow(g kafkaadmin.GroupSummary) row {
+	return row{g.Name, g.Type, g.State, g.MemberCount, g.Lag, age(orUnknown(g.LagSeconds)), g.Coordinator, g.Assignor, g.Topics}
+}
+
+const lagHelp = "LAG counts the records that are left to read. BEHIND is the age of the first of them."
+
+func (e Env) groupsList() *cobra.Command {
+	var groupType, state, topic string
+	by := "name"
+	return e.build(command{
+		use: "list [PATTERN...]", short: "List groups of all types with their lag", long: "In a pattern, * and ? are wildcards.\n" + lagHelp,
+		examples: []string{"groups list --by lag", "groups list --topic orders", "groups list 'test-*' --state empty -o name"},
+		complete: groupNames,
+		flags: func(f *pflag.FlagSet) {
+			f.StringVarP(&topic, "topic", "t", "", "only groups that read `TOPIC`")
+			choiceFlag(f, &groupType, "type", "", "only groups of a `TYPE`", kafkaadmin.GroupTypes()...)
+			choiceFlag(f, &state, "state", "", "only groups in a `STATE`",
+				"Stable", "Empty", "PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling", "NotReady")
+			choiceFlag(f, &by, "by", "", "sort by `KEY`", "name", "lag", "behind")
+		},
+		run: func(ctx context.Context, s *session, args []string) error {
+			groups, err := s.admin.Groups(ctx)
+			groups = slices.DeleteFunc(matching(groups, args, groupName), func(g kafkaadmin.Group) bool {
+				return groupType != "" && g.Type != groupType || state != "" && !strings.EqualFold(g.State, state)
+			})
+			byTopic := s.cmd.Flags().Changed("topic")
+			if s.format != formatName || by != "name" || byTopic {
+				err = errors.Join(err, s.admin.Inspect(ctx, groups))
+			}
+			groups = slices.DeleteFunc(groups, func(g kafkaadmin.Group) bool { return byTopic && !slices.Contains(g.Topics, topic) })
+			switch by {
+			case "lag":
+				largestFirst(groups, func(g kafkaadmin.Group) *int64 { return g.Lag })
+			case "behind":
+				largestFirst(groups, func(g kafkaadmin.Group) *int64 { return g.LagSeconds })
+			}
+			return list(s, "groups", mapped(groups, func(g kafkaadmin.Group) kafkaadmin.GroupSummary { return g.GroupSummary }), err, groupHeader, groupRow)
+		},
+	})
+}
+
+func (e Env) groupsDescribe() *cobra.Command {
+	return e.build(command{
+		use: "describe GROUP", short: "Show a group's members, and its lag in each partition",
+		long:     lagHelp + "\nEND is the last stable offset. For a share group, COMMITTED is its start offset.",
+		examples: []string{"groups describe billing", "groups describe billing -o json | jq .lag"}, complete: groupNames,
+		run: func(ctx context.Context, s *session, args []string) error {
+			g, err := s.admin.Group(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			clients := map[string]string{}
+			for _, m := range g.Members {
+				clients[m.ID] = m.ClientID + "@" + m.Host
+			}
+			offsets := tableOf(g.Offsets, "PARTITION COMMITTED END LAG BEHIND CLIENT | START MEMBER METADATA", func(o kafkaadmin.GroupOffset) row {
+				readers := slices.Compact(mapped(o.Members, func(id string) string { return clients[id] }))
+				return row{o.Name(), o.Committed, o.EndOffset, o.Lag, age(orUnknown(o.LagSeconds)), readers, o.StartOffset, o.Members, o.Metadata}
+			})
+			members := tableOf(g.Members, "MEMBER CLIENT HOST INSTANCE ASSIGNED", func(m kafkaadmin.Member) row {
+				return row{m.ID, m.ClientID, m.Host, m.InstanceID, partitionList(m.Assigned)}
+			})
+			return s.print(g, fields(groupHeader, groupRow(g.GroupSummary)), offsets, members)
+		},
+	})
+}
+
+// partitionList formats sorted partitions as "orders:0,1 prices:2".
+func partitionList(partitions []kafkaadmin.TopicPartition) string {
+	var b strings.Builder
+	for i, p := range partitions {
+		if i > 0 && partitions[i-1].Topic == p.Topic {
+			fmt.Fprintf(&b, ",%d", p.Partition)
+		} else {
+			b.WriteString(" " + p.Name())
+		}
+	}
+	return strings.TrimPrefix(b.String(), " ")
+}
+
+func (e Env) groupsDelete() *cobra.Command {
+	return e.build(command{
+		use: "delete GROUP...", short: "Delete groups that have no members, with their offsets", destructive: true, complete: groupNames,
+		examples: []string{"groups delete billing"},
+		run: func(ctx context.Context, s *session, args []string) error {
+			deleted, err := s.admin.DeleteGroups(ctx, args...)
+			return s.done("GROUP", "deleted", err, deleted...)
+		},
+	})
+}
+
+func (e Env) groupsDeleteOffsets() *cobra.Command {
+	return e.build(command{
+		use: "delete-offsets GROUP TOPIC[:PARTITIONS]...", short: "Delete a group's offsets in topics that it no longer reads",
+		examples: []string{"groups delete-offsets billing old-orders"}, destructive: true, complete: firstThen(groupNames, topicNames),
+		run: func(ctx context.Context, s *session, args []string) error {
+			selections, err := parseSelections(args[1:])
+			if err != nil {
+				return err
+			}
+			deleted, err := s.admin.DeleteOffsets(ctx, args[0], selections...)
+			return s.done("OFFSET-IN", "deleted", err, mapped(deleted, kafkaadmin.TopicPartition.Name)...)
+		},
+	})
+}
+
+func (e Env) groupsRemoveMembers() *cobra.Command {
+	var all bool
+	members := func(ctx context.Context, s *session, args []string) []string {
+		g, _ := s.admin.Group(ctx, args[0])
+		return mapped(g.Members, func(m kafkaadmin.Member) string { return m.ID })
+	}
+	return e.build(command{
+		use: "remove-members GROUP [MEMBER...]", short: "Remove stopped members without waiting for their session timeout",
+		long:        "A MEMBER is a member id or a group.instance.id, in a classic or consumer group. One that is still running joins again.",
+		examples:    []string{"groups remove-members billing billing-2", "groups remove-members billing --all"},
+		destructive: true, complete: firstThen(groupNames, members),
+		flags: func(f *pflag.FlagSet) { f.BoolVar(&all, "all", false, "remove all members") },
+		run: func(ctx context.Context, s *session, args []string) error {
+			if all == (len(args) > 1) {
+				return usagef("want either members or --all")
+			}
+			removed, err := s.admin.RemoveMembers(ctx, args[0], args[1:]...)
+			return s.done("MEMBER", "removed", err, removed...)
+		},
+	})
+}

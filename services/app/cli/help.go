@@ -1,0 +1,203 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+const (
+	commonAnnotation = "common"
+	helpWidth        = 120
+)
+
+// markCommon sets flags apart in help texts, because all client commands have them.
+func markCommon(f *pflag.FlagSet, names ...string) {
+	for _, name := range names {
+		f.Lookup(name).Annotations = map[string][]string{commonAnnotation: {}}
+	}
+}
+
+func splitFlags(c *cobra.Command) (own, common *pflag.FlagSet) {
+	own, common = new(pflag.FlagSet), new(pflag.FlagSet)
+	add := func(f *pflag.Flag) {
+		if _, ok := f.Annotations[commonAnnotation]; ok {
+			common.AddFlag(f)
+		} else if f.Name != "help" && !f.Hidden {
+			own.AddFlag(f)
+		}
+	}
+	c.LocalFlags().VisitAll(add)
+	c.InheritedFlags().VisitAll(add)
+	return own, common
+}
+
+func writeUsage(c *cobra.Command) error {
+	own, common := splitFlags(c)
+	text := "Usage:\n  " + c.UseLine() + "\n"
+	for _, part := range [][2]string{{"Examples", c.Example}, {"Flags", own.FlagUsagesWrapped(helpWidth)}, {"Common flags", common.FlagUsagesWrapped(helpWidth)}} {
+		if part[1] != "" {
+			text += "\n" + part[0] + ":\n" + strings.TrimRight(part[1], "\n") + "\n"
+		}
+	}
+	_, err := fmt.Fprint(c.OutOrStderr(), text)
+	return err
+}
+
+// ManCommand writes the documentation of all commands. It does without cobra/doc, whose Markdown parser every broker would load.
+func ManCommand() *cobra.Command {
+	var markdown bool
+	c := &cobra.Command{Use: "man DIR", Short: "Write a manual page for each command into a directory", Args: argsFromUse}
+	c.Example = "  chancery man ~/.local/share/man/man1"
+	c.Flags().BoolVar(&markdown, "markdown", false, "write the single page commands.md instead")
+	c.RunE = func(c *cobra.Command, args []string) error {
+		err := os.MkdirAll(args[0], 0o755)
+		write := func(name, text string) {
+			err = cmp.Or(err, os.WriteFile(filepath.Join(args[0], name), []byte(text), 0o644))
+		}
+		if markdown {
+			write("commands.md", reference(c.Root()))
+			return Failed(err)
+		}
+		for _, page := range descendants(c.Root()) {
+			write(pageName(page)+".1", manPage(page))
+		}
+		return Failed(err)
+	}
+	return c
+}
+
+func children(c *cobra.Command) (visible []*cobra.Command) {
+	for _, child := range c.Commands() {
+		if child.IsAvailableCommand() {
+			visible = append(visible, child)
+		}
+	}
+	return visible
+}
+
+func descendants(c *cobra.Command) []*cobra.Command {
+	all := []*cobra.Command{c}
+	for _, child := range children(c) {
+		all = append(all, descendants(child)...)
+	}
+	return all
+}
+
+func pageName(c *cobra.Command) string { return strings.ReplaceAll(c.CommandPath(), " ", "-") }
+
+func describeFlag(f *pflag.Flag) (name, usage string) {
+	value, usage := pflag.UnquoteUsage(f)
+	name = strings.TrimSpace("--" + f.Name + " " + value)
+	if f.Shorthand != "" {
+		name = "-" + f.Shorthand + ", " + name
+	}
+	if d := strings.Trim(f.DefValue, "[]"); d != "" && d != "false" && d != "0" && d != "0s" {
+		usage += " (default " + d + ")"
+	}
+	return name, usage
+}
+
+// blocks rewrites a help text, in which indented lines are preformatted.
+func blocks(text string, line func(text string, preformatted bool) string, begin, end string) string {
+	var b strings.Builder
+	inside := false
+	for l := range strings.Lines(strings.TrimRight(text, "\n") + "\n\n") {
+		indented := l[0] == ' ' || l[0] == '\t'
+		if indented && !inside {
+			b.WriteString(begin)
+		} else if !indented && inside {
+			b.WriteString(end)
+		}
+		inside = indented
+		b.WriteString(line(l, inside))
+	}
+	return b.String()
+}
+
+func manPage(c *cobra.Command) string {
+	escape := strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "`", `\(ga`, "~", `\(ti`, "\n.", "\n\\&.").Replace
+	text := func(s string) string {
+		return strings.TrimSuffix(blocks(s, func(line string, _ bool) string {
+			if line == "\n" {
+				return ".PP\n"
+			}
+			return `\&` + escape(line)
+		}, ".nf\n", ".fi\n"), ".PP\n")
+	}
+	var b strings.Builder
+	fmt.Fprintf(&b, ".TH %s 1 \"\" Chancery \"Chancery Manual\"\n.nh\n.ad l\n.SH NAME\n%s \\- %s\n.SH SYNOPSIS\n%s.SH DESCRIPTION\n%s",
+		escape(strings.ToUpper(pageName(c))), escape(pageName(c)), escape(c.Short), text(c.UseLine()), text(cmp.Or(c.Long, c.Short+".")))
+	heading := ".SH COMMANDS\n"
+	item := func(name, description string) {
+		fmt.Fprintf(&b, "%s.TP\n\\fB%s\\fP\n%s", heading, escape(name), text(description))
+		heading = ""
+	}
+	for _, child := range children(c) {
+		item(pageName(child)+"(1)", child.Short)
+	}
+	heading = ".SH OPTIONS\n"
+	own, common := splitFlags(c)
+	own.AddFlagSet(common)
+	own.VisitAll(func(f *pflag.Flag) { item(describeFlag(f)) })
+	if c.Example != "" {
+		b.WriteString(".SH EXAMPLES\n" + text(c.Example))
+	}
+	if c.HasParent() {
+		fmt.Fprintf(&b, ".SH SEE ALSO\n.BR %s (1)\n", escape(pageName(c.Parent())))
+	}
+	return b.String()
+}
+
+func reference(root *cobra.Command) string {
+	escape := strings.NewReplacer("*", `\*`, "<", `\<`, "|", `\|`, "__", `\_\_`).Replace
+	var b strings.Builder
+	text := func(s string) {
+		b.WriteString(blocks(s, func(line string, preformatted bool) string {
+			if preformatted {
+				return "    " + strings.TrimPrefix(line[1:], " ")
+			}
+			return escape(line)
+		}, "\n", "\n"))
+	}
+	flags := func(set *pflag.FlagSet) {
+		if set.HasFlags() {
+			b.WriteString("| flag | meaning |\n|---|---|\n")
+		}
+		set.VisitAll(func(f *pflag.Flag) {
+			name, usage := describeFlag(f)
+			fmt.Fprintf(&b, "| `%s` | %s |\n", strings.ReplaceAll(name, "|", `\|`), escape(usage))
+		})
+		b.WriteString("\n")
+	}
+	b.WriteString("# Commands\n\n`make docs` generates this page from the commands' help. [The command line](cli.md) is the introduction.\n\n| command | purpose |\n|---|---|\n")
+	for _, c := range children(root) {
+		fmt.Fprintf(&b, "| [%s](#%s) | %s |\n", c.Name(), pageName(c), escape(c.Short))
+	}
+	b.WriteString("\nThe commands that talk to a cluster share these flags:\n\n")
+	_, common := splitFlags(Env{}.build(command{}))
+	flags(common)
+	for _, c := range descendants(root)[1:] {
+		if c.Parent().Name() == "completion" {
+			continue
+		}
+		fmt.Fprintf(&b, "%s %s\n\n", strings.Repeat("#", len(strings.Fields(c.CommandPath()))), c.CommandPath())
+		own, _ := splitFlags(c)
+		if own.HasFlags() || !c.HasSubCommands() {
+			text("  " + c.UseLine())
+		}
+		text(cmp.Or(c.Long, c.Short+"."))
+		flags(own)
+		text(c.Example)
+	}
+	page := b.String()
+	for strings.Contains(page, "\n\n\n") {
+		page = strings.ReplaceAll(page, "\n\n\n", "\n\n")
+	}
+	return strings.TrimSpace(page) + "\n"
+}

@@ -1,0 +1,161 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
+)
+
+func (e Env) nodes() *cobra.Command {
+	c := noun("nodes", "Show nodes and their disks, and move replicas and leaders",
+		e.nodesList(), e.nodesServices(), e.nodesQuorum(), e.nodesLogDirs(), e.nodesSlowReplicas(),
+		e.nodesReassign(), e.nodesDrain(), e.nodesBalance(), e.nodesReassignments(), e.nodesElectLeaders(), e.nodesUnregister())
+	c.Aliases, c.SuggestFor = append(c.Aliases, "brokers"), []string{"cluster"}
+	return c
+}
+
+func liveness(fenced bool) string {
+	if fenced {
+		return "fenced"
+	}
+	return "live"
+}
+
+func (e Env) nodesList() *cobra.Command {
+	return e.build(command{
+		use: "list", short: "List the storage nodes, which clients see as brokers", examples: []string{"nodes list"},
+		run: func(ctx context.Context, s *session, _ []string) error {
+			nodes, err := s.admin.Nodes(ctx)
+			return list(s, "nodes", nodes, err, "NODE STATE ADDRESS RACK LEADERS REPLICAS OUT-OF-SYNC", func(n kafkaadmin.Node) row {
+				return row{n.ID, liveness(n.Fenced), n.Address, n.Rack, n.Leaders, n.Replicas, n.OutOfSync}
+			})
+		},
+	})
+}
+
+func (e Env) nodesQuorum() *cobra.Command {
+	return e.build(command{
+		use: "quorum", short: "Show the controllers, and who follows the metadata log", examples: []string{"nodes quorum"},
+		run: func(ctx context.Context, s *session, _ []string) error {
+			members, err := s.admin.Quorum(ctx)
+			return list(s, "controllers", members, err, "NODE ROLE END-OFFSET LAG SINCE-CAUGHT-UP", func(m kafkaadmin.QuorumMember) row {
+				return row{m.ID, m.Role, m.EndOffset, m.Lag, since(m.LastCaughtUp)}
+			})
+		},
+	})
+}
+
+func parseNodes(args []string) (all []int32, err error) {
+	for _, arg := range args {
+		ids, err := kafkaadmin.ParseIDs(arg)
+		if err != nil {
+			return nil, usageError{err}
+		}
+		all = append(all, ids...)
+	}
+	return all, nil
+}
+
+func (e Env) nodesLogDirs() *cobra.Command {
+	var replicas bool
+	var topics []string
+	return e.build(command{
+		use: "log-dirs [NODE...]", short: "Show how full the log directories of the live nodes are, and with what",
+		examples: []string{"nodes log-dirs", "nodes log-dirs 2 --replicas | head"}, complete: nodeIDs,
+		flags: func(f *pflag.FlagSet) {
+			f.BoolVar(&replicas, "replicas", false, "list the replicas instead, the largest first")
+			f.StringArrayVarP(&topics, "topic", "t", nil, "list the replicas of the topics that match `PATTERN`; repeatable")
+		},
+		run: func(ctx context.Context, s *session, args []string) error {
+			ids, err := parseNodes(args)
+			if err != nil {
+				return err
+			}
+			dirs, err := s.admin.LogDirs(ctx)
+			dirs = slices.DeleteFunc(dirs, func(d kafkaadmin.LogDir) bool { return len(ids) > 0 && !slices.Contains(ids, d.Node) })
+			for _, id := range ids {
+				if err == nil && !slices.ContainsFunc(dirs, func(d kafkaadmin.LogDir) bool { return d.Node == id }) {
+					err = fmt.Errorf("there is no live node %d: see 'chancery nodes list'", id)
+				}
+			}
+			if !replicas && len(topics) == 0 {
+				return list(s, "log directories", dirs, err, "NODE STATE REPLICAS SIZE FREE TOTAL USED PATH | ERROR", logDirRow)
+			}
+			all := slices.Concat(mapped(dirs, func(d kafkaadmin.LogDir) []kafkaadmin.Replica { return d.Replicas })...)
+			all = matching(all, topics, func(r kafkaadmin.Replica) string { return r.Topic })
+			largestFirst(all, func(r kafkaadmin.Replica) *int64 { return &r.SizeBytes })
+			return list(s, "replicas", all, err, "PARTITION NODE SIZE PATH | OFFSET-LAG FUTURE", func(r kafkaadmin.Replica) row {
+				return row{r.Name(), r.Node, size(r.SizeBytes), r.Path, r.OffsetLag, r.Future}
+			})
+		},
+	})
+}
+
+func logDirRow(d kafkaadmin.LogDir) row {
+	state, used, free, total := "online", "", orUnknown(d.FreeBytes), orUnknown(d.TotalBytes)
+	if d.Error != "" {
+		state = "offline"
+	} else if d.Cordoned {
+		state = "cordoned"
+	}
+	if total > 0 && free >= 0 {
+		used = percent(1 - float64(free)/float64(total))
+	}
+	return row{d.Node, state, d.ReplicaCount, size(d.SizeBytes), size(free), size(total), used, d.Path, d.Error}
+}
+
+func percent(share float64) string { return fmt.Sprintf("%.0f%%", 100*share) }
+
+func (e Env) nodesElectLeaders() *cobra.Command {
+	var unclean bool
+	return e.build(command{
+		use: "elect-leaders [TOPIC[:PARTITIONS]...]", short: "Move leadership back to the preferred replicas",
+		examples: []string{"nodes elect-leaders", "nodes elect-leaders --unclean orders:3"}, destructive: true, complete: topicNames,
+		flags: func(f *pflag.FlagSet) {
+			f.BoolVar(&unclean, "unclean", false, "instead let any live replica lead an offline partition; the records that it lacks are lost")
+		},
+		run: func(ctx context.Context, s *session, args []string) error {
+			selections, err := parseSelections(args)
+			if err != nil {
+				return err
+			}
+			elected, err := s.admin.ElectLeaders(ctx, unclean, selections...)
+			return s.done("PARTITION", "elected", err, mapped(elected, kafkaadmin.TopicPartition.Name)...)
+		},
+	})
+}
+
+func (e Env) nodesUnregister() *cobra.Command {
+	var force bool
+	return e.build(command{
+		use: "unregister NODE", short: "Remove a node that is drained and stopped",
+		examples: []string{"nodes unregister 4"}, destructive: true, complete: nodeIDs,
+		flags: func(f *pflag.FlagSet) { f.BoolVar(&force, "force", false, "even if it is live or has replicas") },
+		run: func(ctx context.Context, s *session, args []string) error {
+			nodes, err := s.admin.Nodes(ctx)
+			if err != nil {
+				return err
+			}
+			ids, err := parseNodes(args)
+			if err != nil || len(ids) != 1 {
+				return usagef("%q is not the id of one node", args[0])
+			}
+			switch i := slices.IndexFunc(nodes, func(n kafkaadmin.Node) bool { return n.ID == ids[0] }); {
+			case i < 0 || force:
+			case nodes[i].Replicas > 0:
+				return fmt.Errorf("node %d has %s: first run 'chancery nodes drain %[1]d', or add --force", ids[0], count(nodes[i].Replicas, "replica"))
+			case !nodes[i].Fenced:
+				return fmt.Errorf("node %d is live: first stop it, or add --force", ids[0])
+			}
+			if err := s.admin.Unregister(ctx, ids[0]); err != nil {
+				return err
+			}
+			return s.done("NODE", "unregistered", nil, args[0])
+		},
+	})
+}

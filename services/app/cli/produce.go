@@ -1,0 +1,296 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/lib/browse"
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
+)
+
+const produceHelp = `It sends each VALUE, or else reads standard input. Keys go to the same partitions as with Java's producer.
+It succeeds only if the cluster has acknowledged every record.
+
+  --input lines   a record for each line, empty ones too
+  --input json    a line of 'chancery consume -o json' for each record; only "value" is required
+  --input raw     all input is one record
+  --input auto    json if the first line has all fields of consume's output, else the lines that are not empty`
+
+type produceFlags struct {
+	recordReader
+	acks, compression string
+	create            bool
+}
+
+func (e Env) produce() *cobra.Command {
+	p := produceFlags{recordReader: recordReader{input: inputAuto, partition: browse.AnyPartition}, acks: "all", compression: "none"}
+	return e.build(command{
+		use: "produce TOPIC[:PARTITION] [VALUE...]", short: "Send records to a topic", long: produceHelp,
+		examples: []string{
+			`produce orders -k alice -H trace=7 '{"amount": 120}'`, "produce orders --key-separator : < keyed.txt",
+			"produce prices -k apple --tombstone", "produce images --input raw < logo.png",
+			"chancery consume dead-letters -o json | chancery produce orders --repartition",
+		},
+		unbounded: true, complete: firstThen(topicNames, nil),
+		flags: func(f *pflag.FlagSet) {
+			f.FuncP("key", "k", "the `KEY` of all records", func(key string) error { p.key = []byte(key); return nil })
+			f.StringVar(&p.keySeparator, "key-separator", "", "split each line into key and value at the first `TEXT`, such as : or '\\t'")
+			f.FuncP("header", "H", "add a header `KEY=VALUE`; repeatable", func(text string) error {
+				key, value, ok := strings.Cut(text, "=")
+				if !ok {
+					return errors.New("want KEY=VALUE")
+				}
+				p.headers = append(p.headers, kgo.RecordHeader{Key: key, Value: []byte(value)})
+				return nil
+			})
+			f.BoolVar(&p.tombstone, "tombstone", false, "send empty values as null; with --key, send one tombstone")
+			choiceFlag(f, &p.input, "input", "i", "input `FORMAT`", inputAuto, inputLines, formatJSON, formatRaw)
+			f.BoolVar(&p.repartition, "repartition", false, "ignore the partitions in JSON input")
+			f.BoolVar(&p.create, "create", false, "create the topic with the cluster's defaults if it does not exist")
+			choiceFlag(f, &p.compression, "compression", "z", "the `CODEC`", "none", "gzip", "snappy", "lz4", "zstd")
+			choiceFlag(f, &p.acks, "acks", "", "how many `REPLICAS` must confirm", "all", "1")
+		},
+		run: p.run,
+	})
+}
+
+func (p *produceFlags) run(ctx context.Context, s *session, args []string) error {
+	selections, err := parseSelections(args[:1])
+	if err = cmp.Or(err, s.exclusive("key", "key-separator")); err != nil {
+		return err
+	}
+	target, values := selections[0], args[1:]
+	if len(target.Partitions) > 1 {
+		return usagef("%q: want at most one partition", args[0])
+	} else if len(target.Partitions) == 1 {
+		p.partition = target.Partitions[0]
+	}
+	if p.tombstone && p.key != nil && len(values) == 0 {
+		values = []string{""}
+	}
+	if p.keySeparator = unescapeFlag(p.keySeparator); len(values) > 0 && p.input == inputAuto {
+		p.input = inputLines
+	}
+	client, partitions, err := p.producer(ctx, s, target)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+
+	// Records that were read before an interrupt or a bad line are still delivered.
+	delivering, abandon := context.WithCancelCause(context.WithoutCancel(ctx))
+	reading, stopReading := context.WithCancelCause(ctx)
+	defer stopReading(nil)
+	d := &delivery{partitions: map[int32]*delivered{}, fail: stopReading}
+	var watcher sync.WaitGroup
+	watcher.Go(func() { abandon(d.watch(delivering, s, client)) })
+	var line, sent int64
+	send := func(piece []byte) error {
+		line++
+		r, err := p.record(piece)
+		if r != nil && int(r.Partition) >= partitions {
+			err = fmt.Errorf("topic %q has no partition %d; --repartition places records by their keys", target.Topic, r.Partition)
+		}
+		if err != nil {
+			return fmt.Errorf("line %d: %w", line, err)
+		}
+		if r != nil {
+			r.Topic = target.Topic
+			sent++
+			client.Produce(delivering, r, d.promise(line))
+		}
+		return context.Cause(reading)
+	}
+	err = p.feed(reading, s, values, send)
+	_ = client.Flush(delivering) // fails only after watch has reported why
+	abandon(nil)
+	watcher.Wait()
+	return d.report(s, sent, err)
+}
+
+func (p *produceFlags) feed(ctx context.Context, s *session, values []string, send func([]byte) error) error {
+	for _, value := range values {
+		if err := send([]byte(value)); err != nil {
+			return err
+		}
+	}
+	if len(values) > 0 {
+		return nil
+	}
+	typed := isTerminal(s.cmd.InOrStdin())
+	if typed {
+		s.say("Type a record on each line, and Ctrl-D to finish.")
+	}
+	err := p.pieces(interruptible(ctx, s.cmd.InOrStdin()), send)
+	if typed && s.cmd.Context().Err() != nil {
+		return nil
+	}
+	return err
+}
+
+// producer returns a client whose batches fit the topic, and the topic's partition count.
+func (p *produceFlags) producer(ctx context.Context, s *session, target kafkaadmin.Selection) (*kgo.Client, int, error) {
+	ctx, cancel := s.step(ctx)
+	defer cancel()
+	if p.create {
+		if _, err := s.admin.CreateTopics(ctx, kafkaadmin.TopicSpec{IfNotExists: true}, target.Topic); err != nil {
+			return nil, 0, err
+		}
+	}
+	partitions, err := s.admin.Partitions(ctx, kafkaadmin.Selection{Topic: target.Topic})
+	if err == nil {
+		_, err = target.Of(partitions)
+	}
+	if err != nil {
+		return nil, 0, err
+	}
+	const limitKey, leastBatch, largestBatch = "max.message.bytes", 512, 96 << 20
+	limit := s.target.Get("max.request.size")
+	configs, _ := s.admin.ConfigsOf(ctx, kafkaadmin.TopicResource, []string{target.Topic}, limitKey) // producers often may not read configs
+	for _, c := range configs[target.Topic] {
+		if c.Name == limitKey && c.Value != nil {
+			limit = cmp.Or(limit, *c.Value)
+		}
+	}
+	batch, err := strconv.Atoi(cmp.Or(limit, "1048576"))
+	if err != nil {
+		return nil, 0, fmt.Errorf("max.request.size is %q: want a number of bytes", limit)
+	}
+	batch = max(leastBatch, min(batch, largestBatch))
+	codecs := map[string]kgo.CompressionCodec{
+		"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
+	}
+	options := append(s.client.Opts(), kgo.ProducerBatchMaxBytes(int32(batch)), kgo.MaxBufferedBytes(max(batch, 16<<20)), kgo.ProducerLinger(2*time.Millisecond),
+		kgo.ProducerBatchCompression(codecs[p.compression]), kgo.RecordPartitioner(partitioner{}), kgo.RecordDeliveryTimeout(max(time.Second, s.timeout*2/3)))
+	if p.acks == "1" {
+		options = append(options, kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
+	}
+	client, err := kgo.NewClient(options...)
+	return client, len(partitions), err
+}
+
+// partitioner keeps a record's partition if it has one, and otherwise chooses as Java's producer does.
+type partitioner struct{ kgo.TopicBackupPartitioner }
+
+func (partitioner) ForTopic(topic string) kgo.TopicPartitioner {
+	inner, _ := kgo.UniformBytesPartitioner(16<<10, false, true, nil).ForTopic(topic).(kgo.TopicBackupPartitioner)
+	return partitioner{inner}
+}
+
+func (p partitioner) RequiresConsistency(r *kgo.Record) bool {
+	return r.Partition != browse.AnyPartition || p.TopicBackupPartitioner.RequiresConsistency(r)
+}
+
+func (p partitioner) PartitionByBackup(r *kgo.Record, n int, backups kgo.TopicBackupIter) int {
+	if r.Partition != browse.AnyPartition {
+		return int(r.Partition)
+	}
+	return p.TopicBackupPartitioner.PartitionByBackup(r, n, backups)
+}
+
+// delivered sums up the acknowledged records of a partition.
+type delivered struct {
+	kafkaadmin.TopicPartition
+	Records     int64 `json:"records"`
+	FirstOffset int64 `json:"first_offset"`
+	LastOffset  int64 `json:"last_offset"`
+}
+
+// delivery collects acknowledgments.
+type delivery struct {
+	fail context.CancelCauseFunc
+
+	mu           sync.Mutex
+	partitions   map[int32]*delivered
+	acknowledged int64
+	err          error
+}
+
+func (d *delivery) failed(err error) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.err = cmp.Or(d.err, err)
+	d.fail(err)
+	return err
+}
+
+func (d *delivery) promise(line int64) func(*kgo.Record, error) {
+	return func(r *kgo.Record, err error) {
+		if err != nil {
+			_ = d.failed(fmt.Errorf("line %d: %w", line, err))
+			return
+		}
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		p := d.partitions[r.Partition]
+		if p == nil {
+			p = &delivered{TopicPartition: kafkaadmin.TopicPartition{Topic: r.Topic, Partition: r.Partition}, FirstOffset: r.Offset}
+			d.partitions[r.Partition] = p
+		}
+		p.LastOffset = r.Offset
+		p.Records++
+		d.acknowledged++
+	}
+}
+
+// watch shows progress, and gives up if records wait for --timeout without any being acknowledged. An idempotent producer
+// would retry a request with an unknown outcome forever.
+func (d *delivery) watch(ctx context.Context, s *session, client *kgo.Client) error {
+	bar, lastChange, last := s.progress(), time.Now(), int64(0)
+	defer bar.clear()
+	for kafkaadmin.Pause(ctx, progressInterval) == nil {
+		d.mu.Lock()
+		n := d.acknowledged
+		d.mu.Unlock()
+		if n != last || client.BufferedProduceRecords() == 0 {
+			lastChange, last = time.Now(), n
+		} else if time.Since(lastChange) > s.timeout {
+			return d.failed(fmt.Errorf("waiting for acknowledgments: %w", context.DeadlineExceeded))
+		}
+		if !isTerminal(s.cmd.InOrStdin()) {
+			bar.update(time.Now(), s.inputLeft(), count(n, "record")+" sent")
+		}
+	}
+	return nil
+}
+
+func (d *delivery) report(s *session, sent int64, inputErr error) error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	err := cmp.Or(d.err, inputErr)
+	if err != nil && sent > 0 {
+		defer s.say("%d of the %s read until then were acknowledged.", d.acknowledged, count(sent, "record"))
+	}
+	rows := slices.SortedFunc(maps.Values(d.partitions), func(a, b *delivered) int { return cmp.Compare(a.Partition, b.Partition) })
+	return list(s, "records in the input", rows, err, "PARTITION RECORDS FIRST-OFFSET LAST-OFFSET", func(p *delivered) row {
+		return row{p.Name(), p.Records, p.FirstOffset, p.LastOffset}
+	})
+}
+
+// inputLeft returns the unread bytes of standard input, or -1 if it is not a file.
+func (s *session) inputLeft() int64 {
+	f, ok := s.cmd.InOrStdin().(*os.File)
+	if !ok {
+		return -1
+	}
+	info, statErr := f.Stat()
+	position, err := f.Seek(0, io.SeekCurrent)
+	if statErr != nil || err != nil {
+		return -1
+	}
+	return info.Size() - position
+}

@@ -1,0 +1,135 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
+)
+
+func (e Env) quotas() *cobra.Command {
+	return noun("quotas", "Set quotas, and explain throttling", e.quotasList(), e.quotasSet(), e.quotasDelete())
+}
+
+func entityFlags(entity kafkaadmin.QuotaEntity) func(*pflag.FlagSet) {
+	return func(f *pflag.FlagSet) {
+		for _, flag := range [][2]string{{"user", "a user's `NAME`"}, {"client-id", "a client `ID`"}, {"ip", "an IP `ADDRESS`"}} {
+			kind := flag[0]
+			set := func(name *string) error {
+				if old, ok := entity[kind]; ok && cell(old) != cell(name) {
+					return fmt.Errorf("want one --%s or --default-%[1]s", kind)
+				}
+				entity[kind] = name
+				return nil
+			}
+			f.Func(kind, flag[1], func(name string) error { return set(&name) })
+			f.BoolFunc("default-"+kind, "the default for each "+kind, func(text string) error {
+				if on, err := strconv.ParseBool(text); !on {
+					return err
+				}
+				return set(nil)
+			})
+		}
+	}
+}
+
+func quotaKeys(context.Context, *session, []string) []string {
+	return []string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate", "connection_creation_rate"}
+}
+
+func isByteRate(key string) bool { return strings.HasSuffix(key, "_byte_rate") }
+
+const noEntity = "want --user, --client-id, --ip or one of their --default flags"
+
+func (e Env) quotasList() *cobra.Command {
+	entity := kafkaadmin.QuotaEntity{}
+	return e.build(command{
+		use: "list", short: "List the quotas that are set", examples: []string{"quotas list", "quotas list --user alice"}, flags: entityFlags(entity),
+		run: func(ctx context.Context, s *session, _ []string) error {
+			quotas, err := s.admin.Quotas(ctx, entity)
+			return list(s, "quotas", quotas, err, "ENTITY QUOTA VALUE | EXACT", func(q kafkaadmin.Quota) row {
+				exact := strconv.FormatFloat(q.Value, 'f', -1, 64)
+				if isByteRate(q.Key) {
+					return row{q.Entity, q.Key, size(q.Value) + "/s", exact}
+				}
+				return row{q.Entity, q.Key, exact, exact}
+			})
+		},
+	})
+}
+
+func (e Env) quotasSet() *cobra.Command {
+	entity := kafkaadmin.QuotaEntity{}
+	return e.build(command{
+		use: "set KEY=VALUE...", short: "Set quotas for a user, a client id, both, or an IP address",
+		long: `The keys are:
+
+  producer_byte_rate, consumer_byte_rate   bytes a second, such as 10MiB
+  request_percentage                       percent of one thread's time
+  controller_mutation_rate                 partitions created or deleted a second
+  connection_creation_rate                 connections a second, for an IP address`,
+		examples: []string{"quotas set --user alice producer_byte_rate=10MiB", "quotas set --default-ip connection_creation_rate=50"},
+		flags:    entityFlags(entity), complete: quotaKeys,
+		run: func(ctx context.Context, s *session, args []string) error {
+			if len(entity) == 0 {
+				return usagef(noEntity)
+			}
+			values := map[string]*float64{}
+			for _, arg := range args {
+				key, text, _ := strings.Cut(arg, "=")
+				value, err := strconv.ParseFloat(text, 64)
+				if rate, notRate := parseRate(text); err != nil && isByteRate(key) {
+					value, err = float64(rate), notRate
+				}
+				if err != nil || math.IsNaN(value) || math.IsInf(value, 0) {
+					return usagef("%q is not KEY=NUMBER, such as producer_byte_rate=10MiB", arg)
+				}
+				values[key] = &value
+			}
+			return s.alterQuotas(ctx, entity, values, "set")
+		},
+	})
+}
+
+func (e Env) quotasDelete() *cobra.Command {
+	entity := kafkaadmin.QuotaEntity{}
+	return e.build(command{
+		use: "delete [KEY...]", short: "Delete the given quotas of an entity, or all", destructive: true,
+		examples: []string{"quotas delete --user alice producer_byte_rate"}, flags: entityFlags(entity), complete: quotaKeys,
+		run: func(ctx context.Context, s *session, keys []string) error {
+			if len(entity) == 0 {
+				return usagef(noEntity)
+			}
+			values := map[string]*float64{}
+			quotas, err := s.admin.Quotas(ctx, entity)
+			if err != nil {
+				return err
+			}
+			for _, q := range quotas {
+				if len(q.Entity) == len(entity) && (len(keys) == 0 || slices.Contains(keys, q.Key)) {
+					values[q.Key] = nil
+				}
+			}
+			if len(values) < max(1, len(keys)) {
+				return errors.New(entity.String() + " has no such quota: see 'chancery quotas list'")
+			}
+			return s.alterQuotas(ctx, entity, values, "deleted")
+		},
+	})
+}
+
+func (s *session) alterQuotas(ctx context.Context, entity kafkaadmin.QuotaEntity, values map[string]*float64, status string) error {
+	if err := s.admin.AlterQuotas(ctx, entity, values); err != nil {
+		return err
+	}
+	return s.done("QUOTA", status, nil, slices.Sorted(maps.Keys(values))...)
+}

@@ -1,0 +1,289 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
+)
+
+const moveHeader = "PARTITION FROM TO TO-COPY"
+
+func moveRow(m kafkaadmin.Move) row { return row{m.Name(), m.From, m.To, size(orUnknown(m.BytesLeft))} }
+
+// assignmentFile is the format of kafka-reassign-partitions.sh.
+type assignmentFile struct {
+	Version    int          `json:"version"`
+	Partitions []assignment `json:"partitions"`
+}
+
+type assignment struct {
+	kafkaadmin.TopicPartition
+	Replicas []int32  `json:"replicas"`
+	LogDirs  []string `json:"log_dirs,omitempty"`
+}
+
+func (e Env) nodesReassign() *cobra.Command {
+	var file string
+	return e.moveCommand(command{
+		use: "reassign [TOPIC[:PARTITIONS]=NODES...]", short: "Put partitions on the given nodes, after a preview",
+		long:     "The first node is the preferred leader. A longer or shorter list changes the replication factor.",
+		examples: []string{"nodes reassign orders:0=1,2,3 orders:1=2,3,4", "nodes reassign --file plan.json --throttle 50MiB --execute"},
+		complete: topicNames,
+		flags: func(f *pflag.FlagSet) {
+			f.StringVar(&file, "file", "", "read the assignments from a `FILE` of --save or kafka-reassign-partitions.sh")
+		},
+	}, func(ctx context.Context, s *session, args []string) ([]kafkaadmin.Move, error) {
+		if (file == "") == (len(args) == 0) {
+			return nil, usagef("want either assignments, such as orders:0=1,2,3, or --file")
+		}
+		var plan assignmentFile
+		if file != "" {
+			if err := s.readJSON(ctx, file, &plan); err != nil {
+				return nil, err
+			}
+		}
+		var wanted []kafkaadmin.Move
+		for _, a := range plan.Partitions {
+			if slices.ContainsFunc(a.LogDirs, func(dir string) bool { return dir != "any" }) {
+				return nil, fmt.Errorf(`%s: partition %s: log_dirs must be "any"; kafka-reassign-partitions.sh moves replicas between directories`, file, a.Name())
+			}
+			wanted = append(wanted, kafkaadmin.Move{TopicPartition: a.TopicPartition, To: a.Replicas})
+		}
+		for _, arg := range args {
+			left, right, _ := strings.Cut(arg, "=")
+			selection, selectionErr := kafkaadmin.ParseSelection(left)
+			nodes, err := kafkaadmin.ParseIDs(right)
+			if selectionErr != nil || err != nil {
+				return nil, usagef("%q is not an assignment, such as orders:0=1,2,3", arg)
+			}
+			partitions, err := s.admin.Partitions(ctx, selection)
+			if err != nil {
+				return nil, err
+			}
+			for _, p := range partitions {
+				wanted = append(wanted, kafkaadmin.Move{TopicPartition: p.TopicPartition, To: nodes})
+			}
+		}
+		return s.admin.PlanMoves(ctx, wanted)
+	})
+}
+
+func (e Env) nodesDrain() *cobra.Command {
+	return e.moveCommand(command{
+		use: "drain NODE...", short: "Move all replicas off nodes, after a preview",
+		long: "Each replica goes to the live node that keeps its partition on the most racks and has the fewest replicas.\n" +
+			"The nodes may be dead. A live one still gets new topics, so drain it again just before you stop it.",
+		examples: []string{"nodes drain 4", "nodes drain 4 --throttle 50MiB --execute"}, complete: nodeIDs,
+	}, func(ctx context.Context, s *session, args []string) ([]kafkaadmin.Move, error) {
+		ids, err := parseNodes(args)
+		if err != nil {
+			return nil, err
+		}
+		return s.admin.PlanDrain(ctx, ids...)
+	})
+}
+
+func (e Env) nodesBalance() *cobra.Command {
+	return e.moveCommand(command{
+		use: "balance [TOPIC...]", short: "Even out replicas and preferred leaders over the live nodes, after a preview",
+		long:     "It balances counts, not bytes, and never puts a partition on fewer racks. 'chancery nodes elect-leaders' then moves the leaders.",
+		examples: []string{"nodes balance", "nodes balance orders --save before.json --execute"}, complete: topicNames,
+	}, func(ctx context.Context, s *session, args []string) ([]kafkaadmin.Move, error) {
+		selections, err := parseSelections(args)
+		if err != nil {
+			return nil, err
+		}
+		return s.admin.PlanBalance(ctx, selections...)
+	})
+}
+
+type moveFlags struct {
+	throttle        int64
+	save            string
+	execute, noWait bool
+}
+
+func throttleFlag(f *pflag.FlagSet, rate *int64) {
+	f.Func("throttle", "limit each node's copying to `BYTES` a second, such as 50MiB", func(text string) (err error) {
+		*rate, err = parseRate(text)
+		return err
+	})
+}
+
+func (e Env) moveCommand(spec command, plan func(context.Context, *session, []string) ([]kafkaadmin.Move, error)) *cobra.Command {
+	var m moveFlags
+	own := spec.flags
+	spec.unbounded, spec.destructive = true, true
+	spec.flags = func(f *pflag.FlagSet) {
+		if own != nil {
+			own(f)
+		}
+		throttleFlag(f, &m.throttle)
+		f.StringVar(&m.save, "save", "", "first write the old assignments to `FILE`, for 'chancery nodes reassign --file'")
+		executeFlag(f, &m.execute)
+		f.BoolVar(&m.noWait, "no-wait", false, "return once the moves have started")
+	}
+	spec.run = func(ctx context.Context, s *session, args []string) error {
+		step, cancel := s.step(ctx)
+		defer cancel()
+		moves, err := plan(step, s, args)
+		if err == nil && len(moves) > 0 {
+			err = m.start(ctx, s, moves)
+		}
+		if err != nil {
+			return err
+		}
+		if err := s.print(change[kafkaadmin.Move]{m.execute, moves}, tableOf(moves, moveHeader, moveRow)); err != nil {
+			return err
+		}
+		s.note("%s.", summarize(moves))
+		switch {
+		case len(moves) == 0:
+		case !m.execute:
+			s.previewNote(false)
+		case m.noWait:
+			s.note("%s", s.followAdvice(m.throttle > 0))
+		default:
+			return s.awaitMoves(ctx, moves, m.throttle > 0)
+		}
+		return nil
+	}
+	return e.build(spec)
+}
+
+func (m *moveFlags) start(ctx context.Context, s *session, moves []kafkaadmin.Move) error {
+	if m.save != "" {
+		old := mapped(moves, func(m kafkaadmin.Move) assignment {
+			return assignment{TopicPartition: m.TopicPartition, Replicas: m.From}
+		})
+		if err := saveJSON(m.save, assignmentFile{1, old}); err != nil {
+			return fmt.Errorf("nothing was changed: %w", err)
+		}
+	}
+	if !m.execute {
+		return nil
+	}
+	ctx, cancel := s.step(ctx)
+	defer cancel()
+	var err error
+	if m.throttle > 0 {
+		err = s.admin.Throttle(ctx, moves, m.throttle)
+	}
+	if err == nil {
+		err = s.admin.Reassign(ctx, moves)
+	}
+	if err != nil {
+		return explained{err, "Some moves may have started. " + s.followAdvice(m.throttle > 0)}
+	}
+	return nil
+}
+
+func (s *session) followAdvice(throttled bool) string {
+	advice := "To follow them: " + s.suggest("chancery nodes reassignments --wait")
+	if throttled {
+		advice += " --clear-throttle"
+	}
+	return advice
+}
+
+func bytesLeft(moves []kafkaadmin.Move) (n int64) {
+	for _, m := range moves {
+		n += max(0, orUnknown(m.BytesLeft))
+	}
+	return n
+}
+
+func summarize(moves []kafkaadmin.Move) string {
+	amount := size(bytesLeft(moves))
+	if slices.ContainsFunc(moves, func(m kafkaadmin.Move) bool { return m.BytesLeft == nil }) {
+		amount = "at least " + amount
+	}
+	return fmt.Sprintf("%s to move, %s to copy", count(len(moves), "partition"), amount)
+}
+
+// awaitMoves waits until the partitions are on their new nodes. It outlasts failures shorter than --timeout, such as a
+// controller's failover, or metadata that lags behind the controller.
+func (s *session) awaitMoves(ctx context.Context, moves []kafkaadmin.Move, clearThrottle bool) error {
+	bar, began, lastGood := s.progress(), time.Now(), time.Now()
+	defer bar.clear()
+	for {
+		step, cancel := s.step(ctx)
+		running, err := s.admin.MovesLeft(step, moves)
+		cancel()
+		if err == nil && len(running) == 0 {
+			break
+		}
+		if err == nil {
+			lastGood = time.Now()
+			bar.update(lastGood, bytesLeft(running), summarize(running))
+		} else if time.Since(lastGood) > s.timeout {
+			return explained{err, "Other moves go on. " + s.followAdvice(clearThrottle)}
+		}
+		if kafkaadmin.Pause(ctx, min(time.Second, 20*time.Millisecond+time.Since(began)/2)) != nil {
+			return errors.New("interrupted, but the moves go on. " + s.followAdvice(clearThrottle))
+		}
+	}
+	bar.clear()
+	s.note("Moved %s in %s.", count(len(moves), "partition"), age(time.Since(began).Seconds()))
+	if !clearThrottle {
+		return nil
+	}
+	ctx, cancel := s.step(ctx)
+	defer cancel()
+	others, err := s.admin.Reassignments(ctx)
+	if err != nil || len(others) > 0 {
+		s.say("The throttle stays for other moves. %s", s.followAdvice(true))
+		return err
+	}
+	return s.admin.ClearThrottle(ctx)
+}
+
+func (e Env) nodesReassignments() *cobra.Command {
+	var wait, revert, clearThrottle bool
+	var throttle int64
+	return e.build(command{
+		use: "reassignments [PATTERN...]", short: "Show, follow, throttle or cancel the running moves", long: "Patterns select topics; * and ? are wildcards.",
+		examples:  []string{"nodes reassignments --wait --clear-throttle", "nodes reassignments --throttle 200MiB", "nodes reassignments orders --cancel"},
+		unbounded: true, complete: topicNames,
+		flags: func(f *pflag.FlagSet) {
+			f.BoolVar(&wait, "wait", false, "wait until they are done")
+			f.BoolVar(&revert, "cancel", false, "return the partitions to their old nodes")
+			throttleFlag(f, &throttle)
+			f.BoolVar(&clearThrottle, "clear-throttle", false, "then remove the replication throttles of all topics and live nodes")
+		},
+		run: func(ctx context.Context, s *session, args []string) error {
+			if err := s.exclusive("cancel", "wait", "throttle"); err != nil {
+				return err
+			}
+			step, cancel := s.step(ctx)
+			defer cancel()
+			moves, err := s.admin.Reassignments(step)
+			moves = matching(moves, args, func(m kafkaadmin.Move) string { return m.Topic })
+			switch err = list(s, "reassignments", moves, err, moveHeader, moveRow); {
+			case err != nil || len(moves) == 0:
+			case revert:
+				if err = s.admin.Reassign(step, mapped(moves, func(m kafkaadmin.Move) kafkaadmin.Move { m.To = nil; return m })); err == nil {
+					s.note("Canceled %s.", count(len(moves), "move"))
+				}
+			case throttle > 0:
+				err = s.admin.Throttle(step, nil, throttle)
+			}
+			switch {
+			case err != nil:
+			case wait:
+				err = s.awaitMoves(ctx, moves, clearThrottle)
+			case clearThrottle:
+				err = s.admin.ClearThrottle(step)
+			}
+			return err
+		},
+	})
+}

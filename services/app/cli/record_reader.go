@@ -1,0 +1,112 @@
+package cli
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/lib/browse"
+	"chancery.example/chancery.git/services/lib/config"
+)
+
+// The values of --input, beside formatJSON and formatRaw.
+const (
+	inputAuto  = "auto"
+	inputLines = "lines"
+)
+
+// maxInputBytes bounds one line, or all input of --input raw.
+const maxInputBytes = 128 << 20
+
+// recordReader turns input into records.
+type recordReader struct {
+	input, keySeparator    string
+	key                    []byte
+	headers                []kgo.RecordHeader
+	partition              int32
+	tombstone, repartition bool
+	// detected is what the first line of automatic input looked like.
+	detected string
+}
+
+// pieces calls each with every line, or with all of raw input. A line that a read error cut short is never passed on.
+func (p *recordReader) pieces(in io.Reader, each func([]byte) error) error {
+	lines := p.input != formatRaw
+	if lines {
+		in = config.UTF8(in)
+	}
+	r := bufio.NewReaderSize(in, 64<<10)
+	for piece := []byte{}; ; {
+		part, err := r.ReadSlice('\n')
+		piece = append(piece, part...)
+		end := errors.Is(err, io.EOF)
+		switch {
+		case len(piece) > maxInputBytes:
+			return fmt.Errorf("a record's input is longer than %s", size(int64(maxInputBytes)))
+		case errors.Is(err, bufio.ErrBufferFull), err == nil && !lines:
+			continue
+		case err != nil && !end:
+			return err
+		case lines && len(piece) == 0:
+			return nil
+		case lines:
+			piece = bytes.TrimSuffix(bytes.TrimSuffix(piece, []byte("\n")), []byte("\r"))
+		}
+		if err := each(piece); err != nil || end {
+			return err
+		}
+		piece = []byte{}
+	}
+}
+
+// record takes ownership of a piece. It returns nil for an empty line, which editors and Enter add by accident.
+func (p *recordReader) record(piece []byte) (r *kgo.Record, err error) {
+	if len(piece) == 0 && p.input == inputAuto && !p.tombstone {
+		return nil, nil
+	}
+	if p.input == inputAuto && p.detected == "" {
+		if p.detected = inputLines; fromConsume(piece) {
+			p.detected = formatJSON
+		}
+	}
+	r = &kgo.Record{Value: piece, Partition: browse.AnyPartition}
+	if p.input == formatJSON || p.detected == formatJSON {
+		if len(bytes.TrimSpace(piece)) == 0 {
+			return nil, nil
+		}
+		if r, err = browse.ParseJSON(piece); err != nil {
+			return nil, err
+		}
+	} else if p.keySeparator != "" {
+		var found bool
+		if r.Key, r.Value, found = bytes.Cut(piece, []byte(p.keySeparator)); !found {
+			return nil, fmt.Errorf("no key separator %q", p.keySeparator)
+		}
+	}
+	if p.key != nil {
+		r.Key = p.key
+	}
+	if p.tombstone && len(r.Value) == 0 {
+		r.Value = nil
+	}
+	if p.repartition || p.partition != browse.AnyPartition {
+		r.Partition = p.partition
+	}
+	r.Headers = append(r.Headers, p.headers...)
+	return r, nil
+}
+
+// fromConsume tells the output of consume -o json from a value that happens to be JSON, by having all its fields.
+func fromConsume(line []byte) bool {
+	var object map[string]json.RawMessage
+	all := json.Unmarshal(line, &object) == nil
+	for _, field := range []string{"topic", "partition", "offset", "timestamp", "key", "value", "headers"} {
+		all = all && object[field] != nil
+	}
+	return all
+}

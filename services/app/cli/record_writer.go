@@ -1,0 +1,125 @@
+package cli
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/lib/browse"
+)
+
+// The values of -o that only consume has.
+const (
+	formatValue = "value"
+	formatRaw   = "raw"
+)
+
+// recordWriter prints records as they arrive.
+type recordWriter struct {
+	*bufio.Writer
+	format, delimiter     string
+	terminal, hasRegistry bool
+	line                  []byte
+	// widths of a table's columns only grow, since later records are not known yet.
+	widths []int
+	// undecoded is the first failure to apply a schema.
+	undecoded error
+}
+
+func (s *session) recordWriter(hasRegistry bool) *recordWriter {
+	out := s.cmd.OutOrStdout()
+	return &recordWriter{Writer: bufio.NewWriterSize(out, 64<<10), format: s.format, delimiter: "\n", terminal: isTerminal(out), hasRegistry: hasRegistry}
+}
+
+func (w *recordWriter) write(ctx context.Context, r *browse.Record) (err error) {
+	line := w.line[:0]
+	switch w.format {
+	case formatJSON:
+		line = append(r.AppendJSON(ctx, line), '\n')
+	case formatYAML:
+		line, err = appendYAML(append(line, "---\n"...), r.AppendJSON(ctx, nil))
+	case formatName:
+		line = fmt.Appendf(line, "%s:%d@%d\n", r.Topic, r.Partition, r.Offset)
+	case formatValue:
+		line = append(append(line, oneLine(r.DecodedValue(ctx))...), '\n')
+	case formatRaw:
+		value := r.Value
+		if w.terminal {
+			value = []byte(browse.Escape(string(value)))
+		}
+		line = append(append(line, value...), w.delimiter...)
+	default:
+		line = w.appendRow(ctx, line, r)
+	}
+	if w.hasRegistry && w.undecoded == nil && w.format != formatRaw {
+		if failure := r.DecodedValue(ctx).Err; failure != nil {
+			w.undecoded = fmt.Errorf("not all values could be decoded; the first is at %s:%d@%d: %w", r.Topic, r.Partition, r.Offset, failure)
+		}
+	}
+	w.line = line
+	_, writeErr := w.Write(line)
+	return cmp.Or(err, writeErr)
+}
+
+func (w *recordWriter) appendRow(ctx context.Context, line []byte, r *browse.Record) []byte {
+	header := "PARTITION OFFSET TIME KEY VALUE"
+	cells := []string{strconv.Itoa(int(r.Partition)), strconv.FormatInt(r.Offset, 10), r.Timestamp.Format("2006-01-02T15:04:05.000"), cmp.Or(oneLine(r.DecodedKey(ctx)), `""`)}
+	if w.format == formatWide {
+		header = "PARTITION OFFSET TIME KEY SIZE FORMAT HEADERS VALUE"
+		headers := mapped(r.Headers, func(h kgo.RecordHeader) string { return h.Key + "=" + oneLine(browse.Decode(h.Value)) })
+		cells = append(cells, size(int64(r.Size())), string(r.DecodedValue(ctx).Format), cell(headers))
+	}
+	rows := [][]string{append(cells, cmp.Or(oneLine(r.DecodedValue(ctx)), `""`))}
+	if w.widths == nil {
+		rows = [][]string{strings.Fields(header), rows[0]}
+		w.widths = mapped(rows[0], func(title string) int { return max(len(title), 8) })
+	}
+	for i, c := range cells {
+		if n := displayWidth(c); n <= maxColumnWidth {
+			w.widths[i] = max(w.widths[i], n)
+		}
+	}
+	for _, row := range rows {
+		for i := range cells {
+			line = append(append(line, pad(row[i], w.widths[i])...), "  "...)
+		}
+		line = append(append(line, row[len(cells)]...), '\n')
+	}
+	return line
+}
+
+// oneLine is safe for a terminal, and keeps JSON valid.
+func oneLine(d browse.Decoded) string {
+	var compact bytes.Buffer
+	switch {
+	case d.Format == browse.Null:
+		return "null"
+	case d.Format == browse.Hex:
+		return "0x" + d.Text
+	case d.Structured() && json.Compact(&compact, []byte(d.Text)) == nil:
+		return string(browse.AppendSafeJSON(nil, compact.Bytes()))
+	}
+	return browse.Escape(d.Text)
+}
+
+// unescapeFlag reads the characters that are hard to type in a shell.
+func unescapeFlag(text string) string {
+	return strings.NewReplacer(`\t`, "\t", `\n`, "\n", `\r`, "\r", `\0`, "\x00", `\\`, `\`).Replace(text)
+}
+
+func isFile(stream any) bool {
+	f, ok := stream.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && info.Mode().IsRegular()
+}

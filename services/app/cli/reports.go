@@ -1,0 +1,137 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
+)
+
+// reportRows returns a report's rows, and warns of the parts of the cluster that they leave out.
+func reportRows[T any](ctx context.Context, s *session, kind report.Kind[T], q report.Query) ([]T, error) {
+	if q.Limit < 0 {
+		return nil, usagef("--limit %d: want 0 for all, or more", q.Limit)
+	}
+	if len(q.Topics) > 0 { // a mistyped name would look idle
+		if _, err := s.admin.Topics(ctx, q.Topics...); err != nil {
+			return nil, err
+		}
+	}
+	result, err := kind.Get(ctx, s.client, q)
+	s.warn(errors.Join(mapped(result.Missing, errors.New)...))
+	if result.Omitted > 0 {
+		s.say("The first %d of %d; --limit 0 shows all.", len(result.Rows), len(result.Rows)+result.Omitted)
+	}
+	return result.Rows, err
+}
+
+func limitFlag(f *pflag.FlagSet, q *report.Query) {
+	f.IntVarP(&q.Limit, "limit", "n", 20, "show the first `N`, or all for 0")
+}
+
+const lastMinute = "Figures cover the last minute. Apache Kafka does not provide them."
+
+func (e Env) topicsHot() *cobra.Command {
+	var q report.Query
+	return e.build(command{
+		use: "hot [TOPIC...]", short: "Show the partitions with the most traffic",
+		long:     "SHARE is the partition's part of what is produced to its topic.\n" + lastMinute,
+		examples: []string{"topics hot", "topics hot orders"}, complete: topicNames, flags: func(f *pflag.FlagSet) { limitFlag(f, &q) },
+		run: func(ctx context.Context, s *session, args []string) error {
+			q.Topics = args
+			rows, err := reportRows(ctx, s, report.HotPartitions, q)
+			return list(s, "traffic in the last minute", rows, err, "PARTITION LEADER IN/S RECORDS/S OUT/S SHARE", func(p report.PartitionLoad) row {
+				return row{kafkaadmin.TopicPartition(p.TopicPartition).Name(), p.Leader, size(p.BytesInPerSecond), p.RecordsInPerSecond, size(p.BytesOutPerSecond), percent(p.TopicShare)}
+			})
+		},
+	})
+}
+
+func (e Env) clients() *cobra.Command {
+	const traffic = " IN/S OUT/S REQUESTS/S MEAN-MS MAX-MS "
+	cells := func(id report.Identity, t report.Traffic, where, which any) row {
+		return row{
+			id.ClientID, id.Principal, where, which, size(t.BytesInPerSecond), size(t.BytesOutPerSecond), t.RequestsPerSecond, t.MeanLatencyMs, t.MaxLatencyMs,
+			strings.Trim(id.SoftwareName+"/"+id.SoftwareVersion, "/"),
+		}
+	}
+	return noun("clients", "Show the heaviest and the slowest clients",
+		clientsCommand(e, command{use: "list", short: "List clients by their traffic or latency", examples: []string{"clients list", "clients list --by latency"}},
+			report.Clients, "CLIENT PRINCIPAL HOST CONNECTIONS"+traffic+"| SOFTWARE",
+			func(c report.Client) row { return cells(c.Identity, c.Traffic, c.Host, c.Connections) }),
+		clientsCommand(e, command{use: "connections", short: "List the open connections of all gateways", examples: []string{"clients connections --user alice -o wide"}},
+			report.Connections, "CLIENT PRINCIPAL ADDRESS GATEWAY"+traffic+"| SOFTWARE LISTENER AGE IDLE THROTTLED",
+			func(c report.Connection) row {
+				return append(cells(c.Identity, c.Traffic, c.Address, c.Gateway), c.Listener, since(&c.Opened), age(c.IdleSeconds), c.Throttled)
+			}))
+}
+
+func clientsCommand[T any](e Env, spec command, kind report.Kind[T], header string, cells func(T) row) *cobra.Command {
+	q := report.Query{By: report.ByBytes}
+	spec.long = lastMinute
+	spec.flags = func(f *pflag.FlagSet) {
+		choiceFlag(f, (*string)(&q.By), "by", "", "sort by `KEY`", string(report.ByBytes), string(report.ByRequests), string(report.ByLatency))
+		f.StringVar(&q.User, "user", "", "only the user `NAME`")
+		f.StringVar(&q.ClientID, "client-id", "", "only the client `ID`")
+		limitFlag(f, &q)
+	}
+	spec.run = func(ctx context.Context, s *session, _ []string) error {
+		q.User = strings.TrimPrefix(q.User, "User:")
+		rows, err := reportRows(ctx, s, kind, q)
+		return list(s, string(kind), rows, err, header, cells)
+	}
+	return e.build(spec)
+}
+
+func (e Env) nodesServices() *cobra.Command {
+	return e.build(command{
+		use: "services", short: "List Chancery's gateways, coordinators and tiering instances", examples: []string{"nodes services"},
+		run: func(ctx context.Context, s *session, _ []string) error {
+			rows, err := reportRows(ctx, s, report.Services, report.Query{})
+			return list(s, "services", rows, err, "ID STATE VERSION RACK KIND", func(r report.Service) row { return row{r.ID, liveness(r.Fenced), r.Version, r.Rack, r.Kind} })
+		},
+	})
+}
+
+func (e Env) nodesSlowReplicas() *cobra.Command {
+	var q report.Query
+	return e.build(command{
+		use: "slow-replicas", short: "Show the replicas that are behind, and the followers that acks=all waits for", long: lastMinute,
+		examples: []string{"nodes slow-replicas"}, flags: func(f *pflag.FlagSet) { limitFlag(f, &q) },
+		run: func(ctx context.Context, s *session, _ []string) error {
+			lagging, err := reportRows(ctx, s, report.LaggingReplicas, q)
+			if err != nil {
+				return err
+			}
+			waits, err := reportRows(ctx, s, report.SlowReplicas, q)
+			if err != nil {
+				return err
+			}
+			if len(lagging) == 0 {
+				s.note("No replica is behind.")
+			}
+			return s.print(struct {
+				Lagging  []report.ReplicaLag `json:"lagging"`
+				AckWaits []report.AckWait    `json:"ack_waits"`
+			}{lagging, waits},
+				tableOf(lagging, "PARTITION FOLLOWER LEADER IN-SYNC LAG BEHIND PRODUCED/S COPIED/S THROTTLED | LAST-FETCH ERROR", func(r report.ReplicaLag) row {
+					var lag any
+					if r.Records >= 0 {
+						lag = r.Records
+					}
+					return row{
+						kafkaadmin.TopicPartition(r.TopicPartition).Name(), r.Follower, r.Leader, r.InSync, lag, age(r.Seconds),
+						r.ProducedPerSecond, r.CopiedPerSecond, r.Throttled, age(r.LastFetchSeconds), r.Failure,
+					}
+				}),
+				tableOf(waits, "FOLLOWER LEADER LAST-TO-CONFIRM MEAN-WAIT-MS PENDING-MS", func(w report.AckWait) row {
+					return row{w.Follower, w.Leader, w.Appends, w.MeanWaitMs, w.PendingMs}
+				}))
+		},
+	})
+}

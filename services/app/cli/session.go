@@ -1,0 +1,247 @@
+package cli
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/app/cli/connect"
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
+)
+
+const (
+	defaultTimeout = 30 * time.Second
+	dialTimeout    = 5 * time.Second
+)
+
+// command describes a command. Its arguments are checked against use.
+type command struct {
+	use, short, long string
+	// examples are command lines without the leading "chancery", unless they contain it.
+	examples []string
+	// formats replaces the usual choices of -o; the first is the default.
+	formats []string
+	// complete suggests the next argument.
+	complete completer
+	// unbounded commands apply --timeout to their steps themselves, with session.step.
+	unbounded bool
+	// destructive commands ask first in a protected context.
+	destructive bool
+	// local commands have no connection flags and no client.
+	local bool
+	flags func(f *pflag.FlagSet)
+	run   func(ctx context.Context, s *session, args []string) error
+}
+
+// session is one run of a command. Its client connects on first use.
+type session struct {
+	Env
+	cmd                            *cobra.Command
+	flags                          connect.Context
+	contextName, confirmed, format string
+	timeout                        time.Duration
+
+	target connect.Target
+	reach  *reach
+	client *kgo.Client
+	admin  *kafkaadmin.Admin
+}
+
+func (e Env) build(spec command) *cobra.Command {
+	c := &cobra.Command{Use: spec.use, Short: spec.short, Long: strings.TrimSpace(spec.short + ".\n\n" + spec.long), Args: argsFromUse}
+	for _, example := range spec.examples {
+		if !strings.Contains(example, "chancery ") {
+			example = "chancery " + example
+		}
+		c.Example = strings.TrimPrefix(c.Example+"\n  "+example, "\n")
+	}
+	s, f := &session{Env: e, cmd: c, timeout: defaultTimeout}, c.Flags()
+	f.SortFlags = false
+	if spec.flags != nil {
+		spec.flags(f)
+	}
+	if spec.destructive {
+		f.StringVar(&s.confirmed, "confirm", "", "the `NAME` of a protected context, in place of the prompt")
+	}
+	formats := spec.formats
+	if formats == nil {
+		formats = []string{formatTable, formatWide, formatJSON, formatYAML, formatName}
+	}
+	s.format = formats[0]
+	choiceFlag(f, &s.format, "output", "o", "output `FORMAT`", formats...)
+	if spec.formats == nil {
+		markCommon(f, "output")
+	}
+	if !spec.local {
+		connectionFlags(f, &s.flags)
+		f.StringVar(&s.contextName, "context", "", "use the context `NAME` instead of the current one")
+		f.DurationVar(&s.timeout, "timeout", defaultTimeout, "how long to wait for the cluster")
+		markCommon(f, "bootstrap-server", "command-config", "property", "context", "timeout")
+	}
+	s.addCompletions(spec.complete)
+	c.SetUsageFunc(writeUsage)
+	c.RunE = func(c *cobra.Command, args []string) error { return Failed(s.execute(c.Context(), spec, args)) }
+	return c
+}
+
+func connectionFlags(f *pflag.FlagSet, c *connect.Context) {
+	c.Properties = connect.Properties{}
+	f.StringVarP(&c.BootstrapServers, "bootstrap-server", "b", "", "`HOST:PORT,...` of the cluster (default "+connect.DefaultServer+")")
+	f.StringVar(&c.CommandConfig, "command-config", "", "a Kafka client's properties `FILE`, for TLS and login")
+	pairsFlag(f, c.Properties, "property", "X", "a client property as `KEY=VALUE`")
+}
+
+func (s *session) execute(ctx context.Context, spec command, args []string) error {
+	if s.timeout <= 0 {
+		return usagef("--timeout %v: want a positive duration, such as 30s", s.timeout)
+	}
+	// An unset shell variable must not select another cluster, or drop the way back.
+	for _, name := range []string{"bootstrap-server", "command-config", "context", "save"} {
+		if f := s.cmd.Flags().Lookup(name); !spec.local && f != nil && f.Changed && f.Value.String() == "" {
+			return usagef("--%s is empty", name)
+		}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if spec.local {
+		return s.explain(spec.run(ctx, s, args))
+	}
+	if err := s.open(cancel); err != nil {
+		return s.explain(err)
+	}
+	defer s.client.Close()
+	if spec.destructive && s.executes() {
+		if err := s.confirm(ctx); err != nil {
+			return err
+		}
+	}
+	if !spec.unbounded {
+		ctx, cancel = s.step(ctx)
+		defer cancel()
+	}
+	return s.explain(spec.run(ctx, s, args))
+}
+
+// step bounds one exchange with the cluster.
+func (s *session) step(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, s.timeout)
+}
+
+// open creates the client; giveUp is called if no bootstrap server can be reached.
+func (s *session) open(giveUp context.CancelFunc) (err error) {
+	if s.target, err = connect.Resolve(s.flags, s.contextName, s.Getenv); err != nil {
+		return err
+	}
+	options, err := s.target.Options()
+	if err != nil {
+		return err
+	}
+	servers, _ := s.target.Servers() // Options has checked them
+	s.reach = &reach{servers: len(servers), giveUp: giveUp, seeds: map[string]error{}, nodes: map[string]error{}}
+	s.client, err = kgo.NewClient(append(options,
+		kgo.WithHooks(s.reach), kgo.SoftwareNameAndVersion("chancery-cli", softwareVersion(s.Version)), kgo.DisableClientMetrics(),
+		kgo.DialTimeout(dialTimeout), kgo.RequestTimeoutOverhead(min(max(s.timeout/3, 10*time.Second), 15*time.Minute)),
+		// Retries end before the command does, so that the user sees the cluster's last error instead of a timeout.
+		kgo.RetryTimeout(s.timeout/2), kgo.MetadataMinAge(time.Second),
+		kgo.RetryBackoffFn(func(tries int) time.Duration { return min(time.Duration(tries*tries)*25*time.Millisecond, time.Second) }),
+	)...)
+	s.admin = kafkaadmin.New(s.client)
+	return err
+}
+
+// softwareVersion keeps the characters that brokers accept.
+func softwareVersion(version string) string {
+	parts := strings.FieldsFunc(strings.ToLower(version), func(r rune) bool { return (r < 'a' || r > 'z') && (r < '0' || r > '9') })
+	return cmp.Or(strings.Join(parts, "."), "unknown")
+}
+
+func (s *session) explain(err error) error {
+	if s.reach != nil {
+		cluster, nodes := s.reach.failures()
+		if cluster != nil && err != nil {
+			return explained{cluster, connectAdvice(cluster, s.target.Protocol())}
+		}
+		s.warn(nodes)
+	}
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, context.Canceled):
+		return errors.New("interrupted")
+	}
+	return explained{err, s.nextStep(err)}
+}
+
+// executes reports whether the command is going to change something, and not only show a preview.
+func (s *session) executes() bool {
+	for _, name := range []string{"execute", "unclean"} {
+		if on, err := s.cmd.Flags().GetBool(name); err == nil {
+			return on
+		}
+	}
+	dryRun, _ := s.cmd.Flags().GetBool("dry-run")
+	return !dryRun
+}
+
+// confirm asks for the name of a protected context.
+func (s *session) confirm(ctx context.Context) error {
+	name, answer := s.target.Context, s.confirmed
+	switch {
+	case answer != "":
+	case !s.target.Protected:
+		return nil
+	case !isTerminal(s.cmd.InOrStdin()):
+		return fmt.Errorf("context %q is protected: add --confirm %s", name, shellWord(name))
+	default:
+		fmt.Fprintf(s.cmd.ErrOrStderr(), "Context %q is protected. Type its name to go on: ", name)
+		answer, _ = bufio.NewReader(interruptible(ctx, s.cmd.InOrStdin())).ReadString('\n')
+	}
+	if answer = strings.TrimSpace(answer); answer != name {
+		return fmt.Errorf("nothing was changed: the context is %q, not %q", name, answer)
+	}
+	return nil
+}
+
+// interruptible lets a read from a terminal or a pipe end with the context.
+func interruptible(ctx context.Context, in io.Reader) io.Reader {
+	r, w := io.Pipe()
+	context.AfterFunc(ctx, func() { w.CloseWithError(context.Cause(ctx)) })
+	go func() {
+		_, err := io.Copy(w, in)
+		w.CloseWithError(err)
+	}()
+	return r
+}
+
+// suggest adds this run's connection flags to a command line, so that pasting it reaches the same cluster. Properties may be
+// secret and are left out.
+func (s *session) suggest(line string) string {
+	c, _, err := s.cmd.Root().Find(strings.Fields(strings.TrimPrefix(line, "chancery ")))
+	if err != nil || c.Flags().Lookup("bootstrap-server") == nil || !strings.HasPrefix(line, c.CommandPath()) {
+		return line
+	}
+	head := c.CommandPath()
+	server := cmp.Or(s.flags.BootstrapServers, s.flags.Properties.Get("bootstrap.servers"))
+	for _, flag := range [][2]string{{"--context", s.contextName}, {"-b", server}, {"--command-config", s.flags.CommandConfig}} {
+		if flag[1] != "" {
+			head += " " + flag[0] + " " + shellWord(flag[1])
+		}
+	}
+	return head + line[len(c.CommandPath()):]
+}
+
+func shellWord(word string) string {
+	if word != "" && strings.Trim(word, alphanumeric+"_-.,:/=") == "" {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}

@@ -1,0 +1,214 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
+)
+
+func (e Env) topics() *cobra.Command {
+	return noun("topics", "List, describe, create and delete topics",
+		e.topicsList(), e.topicsDescribe(), e.topicsCreate(), e.topicsDelete(), e.topicsAddPartitions(), e.topicsTrim(), e.topicsHot())
+}
+
+func topicName(t kafkaadmin.Topic) string { return t.Name }
+
+const topicHeader = "TOPIC PARTITIONS REPLICAS RECORDS SIZE STATUS | INTERNAL ID"
+
+func topicRow(t kafkaadmin.Topic) row {
+	return row{t.Name, t.PartitionCount, t.ReplicationFactor, t.Records, size(orUnknown(t.SizeBytes)), health(t.Offline > 0, t.UnderReplicated > 0), t.Internal, t.ID}
+}
+
+func health(offline, underReplicated bool) string {
+	switch {
+	case offline:
+		return "offline"
+	case underReplicated:
+		return "under-replicated"
+	}
+	return "ok"
+}
+
+// largestFirst sorts by a figure, with the unknown ones last.
+func largestFirst[T any](items []T, figure func(T) *int64) {
+	slices.SortStableFunc(items, func(a, b T) int { return cmp.Compare(orUnknown(figure(b)), orUnknown(figure(a))) })
+}
+
+func (e Env) topicsList() *cobra.Command {
+	var internal, unhealthy bool
+	by := "name"
+	return e.build(command{
+		use: "list [PATTERN...]", short: "List topics with their size and health",
+		long: "In a pattern, * and ? are wildcards. RECORDS counts offsets, so it includes transaction markers and compacted records.\n" +
+			"SIZE is one copy, on the leaders' disks.",
+		examples: []string{"topics list", "topics list 'orders.*' --by size", "topics list --unhealthy -o name"},
+		complete: topicNames,
+		flags: func(f *pflag.FlagSet) {
+			f.BoolVarP(&internal, "internal", "i", false, "include internal topics")
+			f.BoolVar(&unhealthy, "unhealthy", false, "only topics with offline or under-replicated partitions, internal ones too")
+			choiceFlag(f, &by, "by", "", "sort by `KEY`", "name", "size", "records")
+		},
+		run: func(ctx context.Context, s *session, args []string) error {
+			topics, err := s.admin.Topics(ctx)
+			topics = slices.DeleteFunc(matching(topics, args, topicName), func(t kafkaadmin.Topic) bool {
+				if unhealthy {
+					return t.Offline+t.UnderReplicated == 0
+				}
+				return t.Internal && !internal
+			})
+			if s.format != formatName || by != "name" {
+				s.admin.Measure(ctx, topics)
+			}
+			for i := range topics {
+				topics[i].Partitions = nil
+			}
+			switch by {
+			case "size":
+				largestFirst(topics, func(t kafkaadmin.Topic) *int64 { return t.SizeBytes })
+			case "records":
+				largestFirst(topics, func(t kafkaadmin.Topic) *int64 { return t.Records })
+			}
+			return list(s, "topics", topics, err, topicHeader, topicRow)
+		},
+	})
+}
+
+func (e Env) topicsDescribe() *cobra.Command {
+	return e.build(command{
+		use: "describe TOPIC", short: "Show a topic's partitions and the configs that differ from the default",
+		long:     "'chancery groups list --topic TOPIC' shows who reads it.",
+		examples: []string{"topics describe orders"}, complete: topicNames,
+		run: func(ctx context.Context, s *session, args []string) error {
+			topics, err := s.admin.Topics(ctx, args[0])
+			if len(topics) == 0 {
+				return err
+			}
+			s.admin.Measure(ctx, topics)
+			configs, err := s.admin.Configs(ctx, kafkaadmin.Resource{Kind: kafkaadmin.TopicResource, Name: args[0]})
+			if err != nil {
+				s.say("warning: configs are left out: %v", err)
+			}
+			t := struct {
+				kafkaadmin.Topic
+				Configs []kafkaadmin.Config `json:"configs"`
+			}{topics[0], kafkaadmin.Changed(configs)}
+			partitions := tableOf(t.Partitions, "PARTITION LEADER REPLICAS ISR START END SIZE STATUS | EPOCH OFFLINE-REPLICAS", func(p kafkaadmin.Partition) row {
+				return row{
+					p.Partition, p.Leader, p.Replicas, p.ISR, p.StartOffset, p.EndOffset, size(orUnknown(p.SizeBytes)),
+					health(p.Leader < 0, len(p.ISR) < len(p.Replicas)), p.LeaderEpoch, p.OfflineReplicas,
+				}
+			})
+			return s.print(t, fields(topicHeader, topicRow(t.Topic)), tableOf(t.Configs, configHeader, configRow), partitions)
+		},
+	})
+}
+
+func (e Env) topicsCreate() *cobra.Command {
+	spec := kafkaadmin.TopicSpec{Configs: map[string]string{}}
+	return e.build(command{
+		use: "create TOPIC...", short: "Create topics",
+		examples: []string{"topics create orders -p 6", "topics create prices -r 3 -c cleanup.policy=compact --if-not-exists"},
+		flags: func(f *pflag.FlagSet) {
+			f.Int32VarP(&spec.Partitions, "partitions", "p", 0, "`N` partitions (default: the cluster's num.partitions)")
+			f.Int16VarP(&spec.ReplicationFactor, "replication-factor", "r", 0, "`N` replicas (default: the cluster's default.replication.factor)")
+			pairsFlag(f, spec.Configs, "config", "c", "a topic config as `KEY=VALUE`")
+			f.BoolVar(&spec.IfNotExists, "if-not-exists", false, "skip topics that exist")
+			f.BoolVar(&spec.ValidateOnly, "dry-run", false, "only let the cluster check the request")
+		},
+		run: func(ctx context.Context, s *session, args []string) error {
+			if given := s.cmd.Flags().Changed; given("partitions") && spec.Partitions == 0 || given("replication-factor") && spec.ReplicationFactor == 0 {
+				return usagef("a topic needs at least one partition and one replica")
+			}
+			created, err := s.admin.CreateTopics(ctx, spec, args...)
+			return list(s, "new topics", created, err, "TOPIC PARTITIONS REPLICAS STATUS", func(t kafkaadmin.CreatedTopic) row {
+				return row{t.Name, t.PartitionCount, t.ReplicationFactor, unlessDryRun(spec.ValidateOnly, "created")}
+			})
+		},
+	})
+}
+
+func unlessDryRun(dryRun bool, status string) string {
+	if dryRun {
+		return "valid"
+	}
+	return status
+}
+
+func (e Env) topicsDelete() *cobra.Command {
+	var ifExists bool
+	return e.build(command{
+		use: "delete TOPIC...", short: "Delete topics with all their records", destructive: true, complete: topicNames,
+		examples: []string{"topics delete orders", "chancery topics list 'test-*' -o name | xargs chancery topics delete"},
+		flags:    func(f *pflag.FlagSet) { f.BoolVar(&ifExists, "if-exists", false, "skip topics that do not exist") },
+		run: func(ctx context.Context, s *session, args []string) error {
+			deleted, err := s.admin.DeleteTopics(ctx, args...)
+			if joined, ok := err.(interface{ Unwrap() []error }); ok && ifExists {
+				err = errors.Join(slices.DeleteFunc(joined.Unwrap(), func(err error) bool { return errors.Is(err, kerr.UnknownTopicOrPartition) })...)
+			}
+			return s.done("TOPIC", "deleted", err, deleted...)
+		},
+	})
+}
+
+func (e Env) topicsAddPartitions() *cobra.Command {
+	var total int32
+	return e.build(command{
+		use: "add-partitions TOPIC --total N", short: "Raise a topic's partition count", destructive: true, complete: topicNames,
+		long:     "This cannot be undone, and most keys move to another partition.",
+		examples: []string{"topics add-partitions orders --total 12"},
+		flags:    func(f *pflag.FlagSet) { f.Int32Var(&total, "total", 0, "the new count `N`") },
+		run: func(ctx context.Context, s *session, args []string) error {
+			if err := s.require("total"); err != nil {
+				return err
+			}
+			if err := s.admin.GrowTopic(ctx, args[0], total); err != nil {
+				return err
+			}
+			return s.done("TOPIC", "grown", nil, args[0])
+		},
+	})
+}
+
+// change is the output of a command with a preview.
+type change[T any] struct {
+	Executed bool `json:"executed"`
+	Changes  []T  `json:"changes"`
+}
+
+func (e Env) topicsTrim() *cobra.Command {
+	var before kafkaadmin.Position
+	var execute bool
+	return e.build(command{
+		use: "trim TOPIC[:PARTITIONS] --before POSITION", short: "Delete a topic's oldest records, after a preview", long: positionHelp,
+		examples:    []string{"topics trim orders --before -7d", "topics trim orders:0,1 --before 1200 --execute"},
+		destructive: true, complete: topicNames,
+		flags: func(f *pflag.FlagSet) {
+			positionFlag(f, &before, "before", "the `POSITION` of the first record to keep")
+			executeFlag(f, &execute)
+		},
+		run: func(ctx context.Context, s *session, args []string) error {
+			selections, err := parseSelections(args)
+			if err = cmp.Or(err, s.require("before")); err != nil {
+				return err
+			}
+			plan, err := s.admin.PlanTrim(ctx, selections[0], before)
+			if err == nil && execute {
+				err = s.admin.Trim(ctx, plan)
+			}
+			if err != nil {
+				return err
+			}
+			defer s.previewNote(execute)
+			return s.print(change[kafkaadmin.Trim]{execute, plan}, tableOf(plan, "PARTITION OLD-START NEW-START DELETED KEPT", func(t kafkaadmin.Trim) row {
+				return row{t.Name(), t.OldStartOffset, t.NewStartOffset, t.NewStartOffset - t.OldStartOffset, t.EndOffset - t.NewStartOffset}
+			}))
+		},
+	})
+}

@@ -1,0 +1,124 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"golang.org/x/term"
+
+	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
+)
+
+func (e Env) users() *cobra.Command {
+	return noun("users", "Manage SCRAM users and their passwords", e.usersList(), e.usersSet(), e.usersDelete())
+}
+
+func credentialUser(c kafkaadmin.Credential) string { return c.User }
+
+func scramMechanisms() []string { return []string{"SCRAM-SHA-256", "SCRAM-SHA-512"} }
+
+func (e Env) usersList() *cobra.Command {
+	return e.build(command{
+		use: "list [PATTERN...]", short: "List users with their mechanisms", examples: []string{"users list"}, complete: userNames,
+		run: func(ctx context.Context, s *session, args []string) error {
+			all, err := s.admin.Credentials(ctx)
+			return list(s, "users", matching(all, args, credentialUser), err, "USER MECHANISM ITERATIONS", func(c kafkaadmin.Credential) row {
+				return row{c.User, c.Mechanism, c.Iterations}
+			})
+		},
+	})
+}
+
+func (e Env) usersSet() *cobra.Command {
+	var only string
+	var iterations int32
+	return e.build(command{
+		use: "set USER", short: "Create a user, or change a password",
+		long:     "It asks for the password, or reads it from standard input, and sets it for both SCRAM mechanisms.",
+		examples: []string{"users set alice", "users set alice --mechanism SCRAM-SHA-512 < password.txt"}, unbounded: true, complete: userNames,
+		flags: func(f *pflag.FlagSet) {
+			choiceFlag(f, &only, "mechanism", "", "only for one `MECHANISM`", scramMechanisms()...)
+			f.Int32Var(&iterations, "iterations", 4096, "hash the password `N` times")
+		},
+		run: func(ctx context.Context, s *session, args []string) error {
+			if iterations < 4096 || iterations > 16384 {
+				return usagef("--iterations %d: want 4096 to 16384", iterations)
+			}
+			password, err := s.readPassword(ctx)
+			if err != nil {
+				return err
+			}
+			if password == "" || len(password) > maxPasswordBytes || strings.Contains(password, "\n") {
+				return fmt.Errorf("want a password of one line and 1 to %d bytes on standard input", maxPasswordBytes)
+			}
+			ctx, cancel := s.step(ctx)
+			defer cancel()
+			for _, mechanism := range slices.DeleteFunc(scramMechanisms(), func(m string) bool { return only != "" && m != only }) {
+				if err := s.admin.SetCredential(ctx, kafkaadmin.Credential{User: args[0], Mechanism: mechanism, Iterations: iterations}, password); err != nil {
+					return fmt.Errorf("%s: %w", mechanism, err)
+				}
+			}
+			return s.done("USER", "set", nil, args[0])
+		},
+	})
+}
+
+const maxPasswordBytes = 4096
+
+func (s *session) readPassword(ctx context.Context) (string, error) {
+	in := interruptible(ctx, s.cmd.InOrStdin())
+	tty, ok := s.cmd.InOrStdin().(*os.File)
+	if !ok || !isTerminal(tty) {
+		data, err := io.ReadAll(io.LimitReader(config.UTF8(in), 2*maxPasswordBytes))
+		return strings.TrimRight(string(data), "\r\n"), err
+	}
+	// In raw mode Ctrl-C is input, so the terminal is always restored.
+	state, err := term.MakeRaw(int(tty.Fd()))
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = term.Restore(int(tty.Fd()), state) }()
+	prompt := term.NewTerminal(struct {
+		io.Reader
+		io.Writer
+	}{in, s.cmd.ErrOrStderr()}, "")
+	password, err := prompt.ReadPassword("Password: ")
+	if err != nil {
+		return "", context.Canceled
+	}
+	if again, _ := prompt.ReadPassword("Again: "); again != password {
+		return "", errors.New("the passwords differ")
+	}
+	return password, nil
+}
+
+func (e Env) usersDelete() *cobra.Command {
+	var only string
+	return e.build(command{
+		use: "delete USER...", short: "Delete the passwords of users", long: "Their ACLs and quotas stay.",
+		examples: []string{"users delete alice"}, destructive: true, complete: userNames,
+		flags: func(f *pflag.FlagSet) {
+			choiceFlag(f, &only, "mechanism", "", "only for one `MECHANISM`", scramMechanisms()...)
+		},
+		run: func(ctx context.Context, s *session, args []string) error {
+			all, err := s.admin.Credentials(ctx, args...)
+			var deleted []string
+			for _, c := range slices.DeleteFunc(all, func(c kafkaadmin.Credential) bool { return only != "" && c.Mechanism != only }) {
+				if failed := s.admin.DeleteCredential(ctx, c); failed != nil {
+					err = errors.Join(err, failed)
+				} else {
+					deleted = append(deleted, c.User)
+				}
+			}
+			return s.done("USER", "deleted", err, slices.Compact(deleted)...)
+		},
+	})
+}
