@@ -41,6 +41,8 @@ type Conn struct {
 	tls     *tls.Conn
 	records *tlsSocket
 	session *sasl.Session
+	// localServerName stands in for the TLS server name on a connection from Local.Dial.
+	localServerName string
 }
 
 // Close closes the socket and frees its place in the connection limits. It never blocks and may be called more than once.

@@ -38,8 +38,9 @@ type listener struct {
 	mechanisms []sasl.Mechanism
 	oauth      *oauth.Validator
 	// scramAccounts has the user lookup of each SCRAM mechanism.
-	scramAccounts map[string]sasl.Accounts
-	forTenants    bool
+	scramAccounts  map[string]sasl.Accounts
+	plainPasswords map[string]string
+	forTenants     bool
 }
 
 func newListener(node *configdef.Node, e Endpoint, accounts *accounts) (l *listener, err error) {

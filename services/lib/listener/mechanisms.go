@@ -65,6 +65,7 @@ func (l *listener) newMechanism(node *configdef.Node, name string, accounts *acc
 		return nil, fmt.Errorf(`no users; set %s=org.apache.kafka.common.security.plain.PlainLoginModule required user_NAME="PASSWORD";`+
 			` or java.security.auth.login.config`, configdef.ListenerKey(l.name, name, "sasl.jaas.config"))
 	}
+	l.plainPasswords = passwords
 	return func() sasl.Exchange { return sasl.Plain(passwords) }, nil
 }
 

@@ -63,6 +63,10 @@ type Server struct {
 	largeLogins chan struct{}
 	reloading   sync.Mutex
 
+	newHandler func(*Conn) Handler
+	// dialing keeps Local.Dial from starting a handler while Close waits for them.
+	dialing sync.RWMutex
+
 	limitsMu      sync.Mutex
 	limits        *limits
 	delayedCloses atomic.Int64
@@ -122,6 +126,7 @@ func (s *Server) Listen() ([]Endpoint, error) {
 
 // Serve starts accepting. newHandler is called before the client is known; it must be cheap and hold nothing that needs releasing.
 func (s *Server) Serve(newHandler func(*Conn) Handler) {
+	s.newHandler = newHandler
 	s.Reload()
 	for _, l := range s.listeners {
 		if l.oauth != nil {
@@ -156,7 +161,9 @@ func (s *Server) Stats() map[string]*Stats {
 // StopAccepting closes the sockets and aborts logins in progress. Established connections continue.
 func (s *Server) StopAccepting() {
 	s.cancel()
+	s.dialing.Lock()
 	s.connections.stop()
+	s.dialing.Unlock()
 	for _, socket := range s.sockets {
 		_ = socket.Close()
 	}

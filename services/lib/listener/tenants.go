@@ -27,7 +27,7 @@ func (s *Server) reserveForTenants(names []string) error {
 
 func (c *Conn) serverName() string {
 	if c.tls == nil {
-		return ""
+		return c.localServerName
 	}
 	return c.tls.ConnectionState().ServerName
 }
