@@ -2,7 +2,7 @@ version: "2"
 
 run:
   timeout: 15m
-  build-tags: [jvm, install]
+  build-tags: [browser, jvm, install]
 
 issues:
   max-issues-per-linter: 0

@@ -78,6 +78,16 @@ bench: build ## throughput, latency, CPU and memory, in one process and split
 test-jvm: build ## Kafka's own tools, Java clients, Streams and server against the binary; needs a JDK and Maven
 	CHANCERY_BINARY=$(CURDIR)/$(BINARY) go test -count=1 -tags jvm -timeout 30m -v ./services/e2e/jvm
 
+.PHONY: test-browser pictures
+test-browser: $(TOOLS)/browser ## the console in Chromium; needs Node.js, and chromium on the PATH or in CHROMIUM
+	go test -count=1 -tags browser -v -run '^TestBrowser$$' ./services/e2e/console
+
+pictures: $(TOOLS)/browser ## the screenshots of docs/tour.md; needs the same
+	go test -count=1 -tags browser -v -run '^TestPictures$$' ./services/e2e/console -traffic 6m
+
+$(TOOLS)/browser:
+	npm install --prefix $@ --ignore-scripts playwright-core@1.66.1 axe-core@4.14.1 upng-js@2.1.0 || { rm -rf $@; exit 1; }
+
 FUZZTIME ?= 10s
 fuzz: ## each fuzz target for a short time
 	@for package in $$(git grep -l '^func Fuzz' -- '*_test.go' | xargs -n1 dirname | sort -u); do \

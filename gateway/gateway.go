@@ -17,6 +17,7 @@ import (
 
 	"google.golang.org/grpc/mem"
 
+	"chancery.example/chancery.git/gateway/internal/console"
 	"chancery.example/chancery.git/gateway/internal/handler"
 	"chancery.example/chancery.git/gateway/internal/pacer"
 	"chancery.example/chancery.git/gateway/internal/reports"
@@ -89,6 +90,7 @@ type Gateway struct {
 	pacer     *pacer.Pacer
 	listeners *listener.Server
 	server    *server.Server
+	console   *console.Console
 	member    lifecycle.Service
 	acls      *authorizer.Authorizer
 	quotas    *throttle.Manager
@@ -123,6 +125,9 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	if g.exports, err = newExports(config.NodeID, s.node, deps); err != nil {
 		return nil, err
 	}
+	if g.console, err = g.newConsole(); err != nil {
+		return nil, err
+	}
 	s.handler.GatewayID = config.NodeID
 	g.reports = &reportrpc.Gatherer{Client: deps.Reports, GatewayID: config.NodeID, Image: deps.Image, Await: deps.Await, Usage: deps.Usage}
 	handlers := handler.New(s.handler, handler.Deps{
@@ -143,6 +148,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 func (g *Gateway) Offer(admin *telemetry.Admin) {
 	g.quotas.Offer(admin)
 	admin.Handle(reports.LagRoute, telemetry.Observe, reports.ServeLag(g.reports))
+	admin.Handle("GET /console", telemetry.Probe, g.redirectToConsole)
 }
 
 // Start opens the listeners and then registers the gateway. Ready reports when the registration has been accepted.
@@ -155,6 +161,9 @@ func (g *Gateway) Start(ctx context.Context) error {
 	g.exports.start()
 	endpoints := g.advertise(bound)
 	g.server.Serve() //nolint:contextcheck // what is served outlives the start
+	if err := g.console.Start(); err != nil {
+		return errors.Join(err, g.Stop(ctx))
+	}
 	if g.deps.NewMember == nil {
 		return nil
 	}
@@ -165,8 +174,7 @@ func (g *Gateway) Start(ctx context.Context) error {
 	})
 	if err := g.member.Start(ctx); err != nil {
 		g.member = nil
-		defer g.exports.stop()
-		return errors.Join(err, g.server.Stop(ctx))
+		return errors.Join(err, g.Stop(ctx))
 	}
 	g.stopReports = g.reports.Start()
 	return nil
@@ -199,6 +207,7 @@ func (g *Gateway) Addresses() map[string]string {
 // Stop unregisters, keeps serving for shutdown.delay.ms, finishes the requests in flight, and closes all connections.
 func (g *Gateway) Stop(ctx context.Context) error {
 	defer g.exports.stop()
+	defer g.console.Stop(ctx)
 	var left error
 	if g.member != nil {
 		left = g.member.Stop(ctx)

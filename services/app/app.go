@@ -104,6 +104,14 @@ func (p *Process) KafkaAddresses() []string {
 	return slices.Sorted(maps.Values(p.parts.gateway.Addresses()))
 }
 
+// ConsoleURLs are where the gateway serves the web console; none before Start, or without a gateway.
+func (p *Process) ConsoleURLs() []string {
+	if p.parts.gateway == nil {
+		return nil
+	}
+	return p.parts.gateway.ConsoleURLs()
+}
+
 // AdminAddress is where the admin port is; empty before Start, or without one.
 func (p *Process) AdminAddress() string {
 	if p.parts.admin == nil {

@@ -63,6 +63,7 @@ func CompleteAll(s *config.Settings, f AllFlags) error {
 	flag("metadata.log.dir", filepath.Join(f.Dir, "metadata"), dataFlag, f.DirGiven)
 	flag("listeners", "PLAINTEXT://"+f.KafkaListen, "--kafka-listen", f.KafkaListenGiven)
 	s.SetDefault("node.id", "1", allDefault)
+	s.SetDefault("console.listeners", "auto", allDefault)
 	s.SetDefault("log.level", "warn", allDefault)
 	for _, key := range []string{
 		"offsets.topic.replication.factor", "transaction.state.log.replication.factor", "transaction.state.log.min.isr",

@@ -122,6 +122,9 @@ func plan(c Config) []processPlan {
 		p.addresses[addressKafka] = next()
 		p.properties["listeners"] = "PLAINTEXT://" + p.addresses[addressKafka]
 	}
+	if _, ok := c.Properties["console.listeners"]; !ok {
+		gateways[0].properties["console.listeners"] = "auto"
+	}
 	controllers := build(serviceController, "controller", c.Controllers, controllerIDBase)
 	for _, p := range controllers {
 		p.addresses[addressQuorum] = next()

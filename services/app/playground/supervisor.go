@@ -133,8 +133,8 @@ func (s *supervisor) run(ctx context.Context, out io.Writer) error {
 	if err := s.awaitReady(ctx); err != nil || ctx.Err() != nil {
 		return err
 	}
-	fmt.Fprintf(out, "chancery playground is ready: Kafka on %s (%d processes, data in %s)\n",
-		strings.Join(s.state.Bootstrap, ","), len(s.children), s.config.Dir)
+	fmt.Fprintf(out, "chancery playground is ready: Kafka on %s (%d processes, data in %s)\n%s",
+		strings.Join(s.state.Bootstrap, ","), len(s.children), s.config.Dir, s.consoleLine(ctx))
 	if s.config.Secure {
 		fmt.Fprintf(out, "Kafka's tools log in with --command-config %s\n", filepath.Join(s.config.Dir, clientsDir, SuperUser+".properties"))
 	}

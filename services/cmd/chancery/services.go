@@ -109,6 +109,14 @@ func run(c *cobra.Command, target app.Target, settings *config.Settings, dir str
 		footprint.KeepMinimumHeap()
 		// A closed standard output is no reason to end.
 		_, _ = fmt.Fprintln(c.OutOrStdout(), readyLine(target, p, dir))
+		// Scripts rely on standard output being that one line.
+		for _, url := range p.ConsoleURLs() {
+			if node.String("log.format") == "json" {
+				logger.Info("the console is ready", "url", url)
+			} else {
+				_, _ = fmt.Fprintln(c.ErrOrStderr(), "The console is at", url)
+			}
+		}
 	})
 }
 

@@ -1,0 +1,152 @@
+package console
+
+import (
+	"crypto/rand"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/lib/listener"
+)
+
+const (
+	// auto is the value of console.listeners that never prevents a start: any free port on loopback, and no console at all if
+	// the Kafka listener requires client certificates.
+	auto        = "auto"
+	autoAddress = "127.0.0.1:9680"
+
+	minSecretLength = 32
+)
+
+// The values of console.records.
+const (
+	recordsAll  = "all"
+	recordsNone = "none"
+)
+
+// settings are the checked console.* keys.
+type settings struct {
+	sites          []*site
+	auto           bool
+	readOnly       bool
+	records        string
+	secret         string
+	sessionTimeout time.Duration
+	publicURL      string
+	proxies        []netip.Prefix
+}
+
+// site is one of console.listeners, with the Kafka listener that its users connect through.
+type site struct {
+	scheme, address string
+	kafka           *listener.Local
+}
+
+func (s *site) hasLogin() bool { return len(s.kafka.Mechanisms()) > 0 }
+
+func (s *site) takesTokens() bool { return slices.Contains(s.kafka.Mechanisms(), "OAUTHBEARER") }
+
+func (s *site) needsCertificate() bool {
+	c := s.kafka.TLS()
+	return c != nil && c.ClientAuth == tls.RequireAndVerifyClientCert
+}
+
+// open reports whether the site admits users without any credential.
+func (s *site) open() bool { return !s.hasLogin() && !s.needsCertificate() }
+
+func readSettings(node *configdef.Node, listeners []*listener.Local) (*settings, error) {
+	s := &settings{
+		readOnly: node.Bool("console.read.only"), records: node.String("console.records"),
+		secret: node.String("console.session.secret"), sessionTimeout: node.Duration("console.session.timeout.ms"),
+		publicURL: strings.TrimSuffix(node.String("console.url"), "/"),
+	}
+	if u, err := url.Parse(s.publicURL); s.publicURL != "" && (err != nil || s.publicURL != "https://"+u.Host) {
+		return nil, fmt.Errorf("console.url is %q; want https://host or https://host:port, without a path", s.publicURL)
+	}
+	for _, text := range node.List("console.trusted.proxies") {
+		network, err := netip.ParsePrefix(text)
+		if err != nil {
+			return nil, fmt.Errorf("console.trusted.proxies: %q is not a network such as 10.0.0.0/24", text)
+		}
+		s.proxies = append(s.proxies, network)
+	}
+	urls, names := node.List("console.listeners"), node.List("console.listener.names")
+	if s.auto = slices.Equal(urls, []string{auto}); s.auto {
+		urls = []string{"http://" + autoAddress}
+	}
+	if len(names) > 0 && len(urls) > 0 && len(names) != len(urls) {
+		return nil, fmt.Errorf("console.listener.names has %d names; want one for each of the %d console.listeners", len(names), len(urls))
+	}
+	for i, text := range urls {
+		at := &site{kafka: slices.MaxFunc(listeners, func(a, b *listener.Local) int { return preference(a) - preference(b) })}
+		if len(names) > 0 {
+			found := slices.IndexFunc(listeners, func(l *listener.Local) bool { return strings.EqualFold(l.Name(), names[i]) })
+			if found < 0 {
+				return nil, fmt.Errorf("console.listener.names: %q is not a client listener in listeners", names[i])
+			}
+			at.kafka = listeners[found]
+		}
+		if s.auto && at.needsCertificate() {
+			continue
+		}
+		at.scheme, at.address, _ = strings.Cut(strings.ToLower(text), "://")
+		if err := s.check(at); err != nil {
+			return nil, fmt.Errorf("console.listeners: %s: %w", text, err)
+		}
+		s.sites = append(s.sites, at)
+	}
+	if s.secret == "" && (s.auto || !slices.ContainsFunc(s.sites, (*site).hasLogin)) {
+		s.secret = rand.Text() + rand.Text()
+	}
+	if len(s.secret) < minSecretLength {
+		return nil, fmt.Errorf("console.session.secret: want at least %d random characters, the same on all gateways; try `openssl rand -hex 32`", minSecretLength)
+	}
+	return s, nil
+}
+
+// preference ranks the listeners for the default, so that the console asks for credentials if any operator's listener does.
+func preference(l *listener.Local) int {
+	switch s := (&site{kafka: l}); {
+	case l.ForTenants():
+		return 0
+	case s.hasLogin():
+		return 4
+	case s.needsCertificate():
+		return 3
+	case l.TLS() != nil:
+		return 2
+	}
+	return 1
+}
+
+// check refuses a site that would be easier to get into than its Kafka listener.
+func (s *settings) check(at *site) error {
+	_, _, err := net.SplitHostPort(at.address)
+	switch name := at.kafka.Name(); {
+	case err != nil, at.scheme != "http" && at.scheme != "https":
+		return errors.New("want http://host:port, https://host:port or auto")
+	case at.open() && (!isLoopback(at.address) || s.publicURL != ""):
+		return fmt.Errorf("listener %s has no authentication, so the console may only be on loopback, without console.url; add a SASL listener", name)
+	case at.scheme == "https" && at.kafka.TLS() == nil:
+		return fmt.Errorf("https uses the certificate of listener %s, which has none; name a TLS listener in console.listener.names", name)
+	case at.scheme == "http" && at.needsCertificate():
+		return fmt.Errorf("listener %s requires client certificates; want https", name)
+	case at.scheme == "http" && !isLoopback(at.address) && s.publicURL == "":
+		return errors.New("passwords would travel unencrypted; want https, or console.url if a proxy terminates TLS")
+	}
+	return nil
+}
+
+func hostOf(hostPort string) string { return (&url.URL{Host: hostPort}).Hostname() }
+
+func isLoopback(hostPort string) bool {
+	host := hostOf(hostPort)
+	return strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback()
+}

@@ -1,0 +1,139 @@
+// Package console is the gateway's web interface.
+//
+// It owns the HTTP listeners and the session cookies, and keeps nothing between requests. Each page is built by a Kafka client
+// that connects to this gateway, in process, as the user. The package must never reach the cluster in another way: that is what
+// makes ACLs, quotas, tenants and the audit log apply.
+package console
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"html/template"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/url"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/net/http/httpproxy"
+
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/lib/browse"
+	"chancery.example/chancery.git/services/lib/listener"
+	"chancery.example/chancery.git/services/lib/tlsconfig"
+)
+
+const (
+	requestTimeout  = 20 * time.Second
+	outboundTimeout = 10 * time.Second
+	idleTimeout     = time.Minute
+	// stopGrace is short because browsers open spare connections, for which Shutdown waits.
+	stopGrace = time.Second
+	// maxHeaderBytes leaves room for the cursor of a search in thousands of partitions.
+	maxHeaderBytes = 512 << 10
+)
+
+// Deps are the dependencies of a console.
+type Deps struct {
+	Listeners []*listener.Local
+	// Listen opens a socket; nil means TCP.
+	Listen    func(address string) (net.Listener, error)
+	ClusterID func() string
+	Version   string
+	Logger    *slog.Logger
+	Now       func() time.Time
+}
+
+// Console serves console.listeners.
+type Console struct {
+	*settings
+	deps     Deps
+	oidc     *oidcClient
+	registry *browse.Registry
+	// Logins have their own slots, so that strangers cannot hold up those who are signed in.
+	pageSlots, loginSlots *slots
+	templates             func() (*template.Template, error)
+
+	urls    atomic.Value
+	servers []*http.Server
+	serving sync.WaitGroup
+}
+
+// New checks the settings. With no console.listeners the console does nothing.
+func New(node *configdef.Node, deps Deps) (c *Console, err error) {
+	if deps.Listen == nil {
+		deps.Listen = func(address string) (net.Listener, error) { return net.Listen("tcp", address) }
+	}
+	c = &Console{deps: deps, pageSlots: newSlots(16, 6), loginSlots: newSlots(8, 2), templates: sync.OnceValues(parseTemplates)}
+	if c.settings, err = readSettings(node, deps.Listeners); err != nil || len(c.sites) == 0 {
+		return c, err
+	}
+	trust, err := tlsconfig.Open(tlsconfig.Settings{TruststoreLocation: node.String("console.ssl.truststore.location")})
+	if err != nil {
+		return nil, fmt.Errorf("console.ssl.truststore.location: %w", err)
+	}
+	if address := node.String("console.schema.registry.url"); address != "" {
+		if c.registry, err = browse.NewRegistry(browse.RegistryConfig{URL: address, TLS: &tls.Config{RootCAs: trust.Roots()}}); err != nil {
+			return nil, fmt.Errorf("console.schema.registry.url: %w", err)
+		}
+	}
+	outbound := &http.Client{Timeout: outboundTimeout, Transport: &http.Transport{
+		// Not http.ProxyFromEnvironment, which a controller in this process may have disabled.
+		Proxy:           func(r *http.Request) (*url.URL, error) { return httpproxy.FromEnvironment().ProxyFunc()(r.URL) },
+		TLSClientConfig: &tls.Config{RootCAs: trust.Roots()}, IdleConnTimeout: idleTimeout,
+	}}
+	c.oidc, err = newOIDCClient(node, c.sites, outbound)
+	return c, err
+}
+
+// Start listens and serves. The Kafka listeners must be serving already.
+func (c *Console) Start() error {
+	for _, at := range c.sites {
+		socket, err := c.deps.Listen(at.address)
+		if err != nil && c.auto {
+			socket, err = c.deps.Listen("127.0.0.1:0")
+		}
+		if err != nil {
+			return fmt.Errorf("console.listeners: %w", err)
+		}
+		c.urls.Store(append(c.URLs(), at.scheme+"://"+socket.Addr().String()))
+		if at.scheme == "https" {
+			socket = tls.NewListener(socket, &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return at.kafka.TLS(), nil }})
+		}
+		server := &http.Server{
+			Handler: c.handler(at), MaxHeaderBytes: maxHeaderBytes,
+			ReadTimeout: 2 * requestTimeout, ReadHeaderTimeout: requestTimeout, WriteTimeout: 3 * requestTimeout, IdleTimeout: idleTimeout,
+			// Anyone can provoke handshake errors.
+			ErrorLog: slog.NewLogLogger(c.deps.Logger.Handler(), slog.LevelDebug),
+		}
+		c.servers = append(c.servers, server)
+		c.serving.Go(func() {
+			if err := server.Serve(socket); !errors.Is(err, http.ErrServerClosed) {
+				c.deps.Logger.Error("the console stopped listening", "address", at.address, "error", err)
+			}
+		})
+	}
+	return nil
+}
+
+// URLs returns where the console listens, after Start.
+func (c *Console) URLs() []string {
+	urls, _ := c.urls.Load().([]string)
+	return urls
+}
+
+// Stop gives the requests in flight a moment, and then aborts them.
+func (c *Console) Stop(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, stopGrace)
+	defer cancel()
+	for _, server := range c.servers {
+		if server.Shutdown(ctx) != nil {
+			_ = server.Close()
+		}
+	}
+	c.serving.Wait()
+}

@@ -1,0 +1,96 @@
+package console
+
+import (
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/hkdf"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"hash/crc32"
+	"net/http"
+	"time"
+)
+
+// The kinds of cookies.
+const (
+	sessionCookie = "session"
+	flowCookie    = "oidc"
+	noticeCookie  = "notice"
+)
+
+// sealer encrypts and authenticates values. Each scope has its own key, so that a value is useless in any other.
+type sealer struct{ secret, scope string }
+
+type sealed struct {
+	Expires time.Time
+	Value   any
+}
+
+func (s sealer) cipher() (cipher.AEAD, error) {
+	key, err := hkdf.Key(sha256.New, []byte(s.secret), nil, s.scope, 32)
+	if err != nil {
+		return nil, err
+	}
+	block, err := aes.NewCipher(key)
+	if err != nil {
+		return nil, err
+	}
+	return cipher.NewGCMWithRandomNonce(block)
+}
+
+func (s sealer) seal(value any, expires time.Time) (string, error) {
+	aead, err := s.cipher()
+	if err != nil {
+		return "", err
+	}
+	plain, err := json.Marshal(sealed{expires, value})
+	return base64.RawURLEncoding.EncodeToString(aead.Seal(nil, nil, plain, nil)), err
+}
+
+func (s sealer) open(text string, now time.Time, into any) bool {
+	aead, err := s.cipher()
+	if err != nil {
+		return false
+	}
+	data, err := base64.RawURLEncoding.DecodeString(text)
+	if err != nil {
+		return false
+	}
+	plain, err := aead.Open(nil, nil, data, nil)
+	box := sealed{Value: into}
+	return err == nil && json.Unmarshal(plain, &box) == nil && now.Before(box.Expires)
+}
+
+func (r *request) cookie(kind string) (*http.Cookie, sealer) {
+	scope := r.console.deps.ClusterID() + "/" + r.site.kafka.Name() + "/" + kind
+	// Browsers share cookies among the ports of a host, so the name has to tell clusters apart.
+	c := &http.Cookie{Name: fmt.Sprintf("chancery-%s-%08x", kind, crc32.ChecksumIEEE([]byte(scope))), Path: "/", HttpOnly: true, SameSite: http.SameSiteLaxMode}
+	// What remains is plain HTTP on loopback, where Safari drops secure cookies.
+	if r.TLS != nil || r.console.publicURL != "" {
+		c.Name, c.Secure = "__Host-"+c.Name, true
+	}
+	return c, sealer{r.console.secret, scope}
+}
+
+func (r *request) setCookie(kind string, value any, lifetime time.Duration) (err error) {
+	c, s := r.cookie(kind)
+	c.MaxAge = int(lifetime.Seconds())
+	if c.Value, err = s.seal(value, r.now.Add(lifetime)); err == nil {
+		http.SetCookie(r.w, c)
+	}
+	return err
+}
+
+func (r *request) readCookie(kind string, into any) bool {
+	c, s := r.cookie(kind)
+	c, err := r.Cookie(c.Name)
+	return err == nil && s.open(c.Value, r.now, into)
+}
+
+func (r *request) clearCookie(kind string) {
+	c, _ := r.cookie(kind)
+	c.MaxAge = -1
+	http.SetCookie(r.w, c)
+}

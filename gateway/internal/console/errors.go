@@ -1,0 +1,83 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+)
+
+// refusal is an error of the console's own, worded for the page.
+type refusal struct {
+	status int
+	text   string
+}
+
+func (r *refusal) Error() string { return r.text }
+
+func refuse(status int, format string, args ...any) error {
+	return &refusal{status, fmt.Sprintf(format, args...)}
+}
+
+func badInput(format string, args ...any) error {
+	return refuse(http.StatusBadRequest, format, args...)
+}
+
+func codeOf(err error) errcode.Code {
+	if e, ok := errors.AsType[*kerr.Error](err); ok {
+		return errcode.Code(e.Code)
+	}
+	return errcode.Of(err)
+}
+
+// deniedOn returns the kind of resource on which the user lacks a right; empty for other errors.
+func deniedOn(err error) string {
+	return map[errcode.Code]string{
+		errcode.ClusterAuthorizationFailed: "cluster", errcode.TopicAuthorizationFailed: "topic",
+		errcode.GroupAuthorizationFailed: "group", errcode.TransactionalIdAuthorizationFailed: "transactional id",
+	}[codeOf(err)]
+}
+
+func statusOf(err error) int {
+	if r, ok := errors.AsType[*refusal](err); ok {
+		return r.status
+	}
+	switch code := codeOf(err); {
+	case err == nil:
+		return http.StatusOK
+	case errors.Is(err, context.DeadlineExceeded):
+		return http.StatusGatewayTimeout
+	case deniedOn(err) != "":
+		return http.StatusForbidden
+	case code == errcode.UnknownTopicOrPartition, code == errcode.GroupIdNotFound, code == errcode.TransactionalIdNotFound:
+		return http.StatusNotFound
+	case kerr.IsRetriable(kerr.ErrorForCode(int16(code))):
+		return http.StatusServiceUnavailable
+	}
+	return http.StatusUnprocessableEntity
+}
+
+// explain words an error for the page.
+func explain(err error) string {
+	switch {
+	case errors.Is(err, context.DeadlineExceeded):
+		return "The cluster did not answer in time. The Health page may show why."
+	case deniedOn(err) != "":
+		return fmt.Sprintf("You do not have the permission on the %s that this needs.", deniedOn(err))
+	}
+	text := clip(err.Error(), 2000)
+	first, size := utf8.DecodeRuneInString(text)
+	return string(unicode.ToUpper(first)) + text[size:]
+}
+
+func errorPage(err error) *page {
+	look := map[int][2]string{http.StatusForbidden: {"Not allowed", "access"}, http.StatusNotFound: {"Not found", "search"}}[statusOf(err)]
+	return &page{Template: "error", Title: cmp.Or(look[0], "The request failed"), Problem: err, Data: fields{"Icon": cmp.Or(look[1], "warning")}}
+}

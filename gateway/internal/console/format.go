@@ -1,0 +1,169 @@
+package console
+
+import (
+	"encoding/json"
+	"fmt"
+	"html/template"
+	"math"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/report"
+)
+
+const unknown = "–"
+
+func templateFuncs() template.FuncMap {
+	return template.FuncMap{
+		"count": formatCount, "bytes": formatBytes, "rate": formatRate, "seconds": formatSeconds, "time": formatTime, "plural": plural,
+		"byteRate": func(v any) string { return formatBytes(v) + "/s" },
+		"millis":   func(v any) string { return formatSeconds(number(v) / 1000) },
+		"percent":  func(part, whole any) string { return fmt.Sprintf("%.0f%%", 100*share(part, whole)) },
+		"name":     func(s string) template.HTML { return marked(clip(s, 300)) },
+		"list":     func(items ...any) []any { return items },
+		"since":    func(t time.Time) string { return formatSeconds(max(0, time.Since(t).Seconds())) },
+		"bar":      bar, "largest": largest, "series": series, "tone": tone, "gloss": gloss, "join": strings.Join,
+		"limit": formatLimit, "number": number, "valueOf": valueOf, "has": slices.Contains[[]int32], "lower": strings.ToLower,
+		"explain": explain, "denied": deniedOn, "verbatim": verbatim, "topicPath": topicPath, "groupPath": groupPath,
+	}
+}
+
+// number converts any number, or a pointer to one. As in Kafka's protocol, -1 means unknown.
+func number(v any) float64 {
+	switch n := reflect.Indirect(reflect.ValueOf(v)); {
+	case n.CanInt():
+		return float64(n.Int())
+	case n.CanFloat():
+		return n.Float()
+	}
+	return -1
+}
+
+func formatCount(v any) string {
+	if number(v) < 0 {
+		return unknown
+	}
+	digits := strconv.FormatFloat(number(v), 'f', 0, 64)
+	if exact, ok := v.(int64); ok {
+		digits = strconv.FormatInt(exact, 10)
+	}
+	for i := len(digits) - 3; i > 0; i -= 3 {
+		digits = digits[:i] + "," + digits[i:]
+	}
+	return digits
+}
+
+func plural(v any, noun string) string {
+	if number(v) != 1 {
+		noun += "s"
+	}
+	return formatCount(v) + " " + noun
+}
+
+// formatRate shows a decimal only where it matters.
+func formatRate(v any) string {
+	if n := number(v); n > 0 && n < 100 {
+		return strconv.FormatFloat(max(1, math.Round(n*10))/10, 'f', -1, 64)
+	}
+	return formatCount(v)
+}
+
+func formatBytes(v any) string {
+	n, units := math.Round(number(v)), []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"}
+	if n < 0 {
+		return unknown
+	}
+	for ; n >= 1024 && len(units) > 1; n /= 1024 {
+		units = units[1:]
+	}
+	return formatRate(n) + " " + units[0]
+}
+
+func formatSeconds(v any) string {
+	switch s := number(v); {
+	case s < 0:
+		return unknown
+	case s > 0 && s < 1:
+		return formatRate(s*1000) + " ms"
+	case s < 60:
+		return formatRate(s) + " s"
+	case s < 3600:
+		return formatRate(s/60) + " min"
+	case s < 2*86400:
+		return formatRate(s/3600) + " h"
+	default:
+		return formatRate(s/86400) + " days"
+	}
+}
+
+func formatTime(t time.Time) string {
+	if t.UnixMilli() < 0 {
+		return unknown
+	}
+	return t.UTC().Format("2006-01-02 15:04:05.000")
+}
+
+// gloss restates the value of a setting in a readable unit; it is empty if that adds nothing.
+func gloss(key, value string) string {
+	switch n, err := strconv.ParseInt(value, 10, 64); {
+	case err != nil || n < 1024:
+	case n == math.MaxInt64:
+		return "unlimited"
+	case strings.HasSuffix(key, ".ms"):
+		return formatSeconds(float64(n) / 1000)
+	case strings.HasSuffix(key, ".bytes"):
+		return formatBytes(n)
+	}
+	return ""
+}
+
+// tone returns the CSS class for the state of a group or a transaction.
+func tone(state string) string {
+	switch state {
+	case "Stable", "CompleteCommit":
+		return "good"
+	case "Ongoing":
+		return "info"
+	case "Empty", "Dead", "CompleteAbort":
+		return ""
+	}
+	return "warning"
+}
+
+func share(part, whole any) float64 {
+	if number(whole) <= 0 {
+		return 0
+	}
+	return min(1, max(0, number(part)/number(whole)))
+}
+
+// bar is SVG because the content security policy forbids style attributes.
+func bar(part, whole any) template.HTML {
+	return template.HTML(fmt.Sprintf(`<svg class="bar" aria-hidden="true"><rect width="%.1f%%" height="6" rx="3"/></svg>`, 100*share(part, whole)))
+}
+
+// largest returns the maximum of a field over a slice of structs: the scale of their bars.
+func largest(rows any, field string) (most float64) {
+	for _, row := range reflect.ValueOf(rows).Seq2() {
+		most = max(most, number(reflect.Indirect(row).FieldByName(field).Interface()))
+	}
+	return most
+}
+
+// series returns the columns of a plot: times, and then bytes in and out, or records in.
+func series(samples []report.Sample, unit string) (string, error) {
+	var times, in, out, records []float64
+	for _, s := range samples {
+		times, records = append(times, float64(s.Time.Unix())), append(records, s.RecordsInPerSecond)
+		in, out = append(in, s.BytesInPerSecond), append(out, s.BytesOutPerSecond)
+	}
+	columns := [][]float64{times, records}
+	if unit == "bytes" {
+		columns = [][]float64{times, in, out}
+	}
+	data, err := json.Marshal(columns)
+	return string(data), err
+}

@@ -1,0 +1,71 @@
+package console
+
+import (
+	"math"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
+)
+
+// submit shows a form, and runs change once it is posted. After a failure the form returns with what the user entered.
+func (r *request) submit(form *page, change func() (*page, error)) (*page, error) {
+	if !r.posted() {
+		return form, nil
+	}
+	var next *page
+	if next, form.Problem = change(); form.Problem == nil {
+		return next, nil
+	}
+	return form, nil
+}
+
+// confirmation describes a change that cannot be undone. The user has to type word.
+type confirmation struct{ verb, subject, consequence, word, back string }
+
+func (r *request) confirm(c confirmation, change func() (*page, error)) (*page, error) {
+	form := &page{Template: "confirm", Title: c.verb + " " + clip(c.subject, 300), Data: fields{"Verb": c.verb, "Consequence": c.consequence, "Word": c.word, "Back": c.back}}
+	return r.submit(form, func() (*page, error) {
+		if strings.TrimSpace(r.PostFormValue("confirm")) != c.word {
+			return nil, badInput("Nothing was changed. Type %s to confirm.", c.word)
+		}
+		return change()
+	})
+}
+
+// integer parses a number within bounds; empty text is 0.
+func integer(label, text string, least, most int64) (int64, error) {
+	n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 64)
+	if text != "" && (err != nil || n < least || n > most) {
+		return 0, badInput("%s must be a number from %d to %d, not %.40q.", label, least, most, text)
+	}
+	return n, nil
+}
+
+// multiline returns a text area's content. Browsers submit its line breaks as CRLF.
+func (r *request) multiline(name string) string {
+	return strings.ReplaceAll(r.FormValue(name), "\r\n", "\n")
+}
+
+// pairs parses lines of name=value.
+func pairs(label, text string) (out []kgo.RecordHeader, err error) {
+	for i, line := range strings.Split(text, "\n") {
+		if name, value, ok := strings.Cut(line, "="); ok {
+			out = append(out, kgo.RecordHeader{Key: strings.TrimSpace(name), Value: []byte(value)})
+		} else if strings.TrimSpace(line) != "" {
+			return nil, badInput("%s, line %d: want name=value, not %.40q.", label, i+1, line)
+		}
+	}
+	return out, nil
+}
+
+// location reads the topic, partition and offset in the path.
+func (r *request) location() (tp kafkaadmin.TopicPartition, offset int64, err error) {
+	partition, err := integer("The partition", r.PathValue("partition"), 0, math.MaxInt32)
+	if err == nil {
+		offset, err = integer("The offset", r.PathValue("offset"), 0, math.MaxInt64-1)
+	}
+	return kafkaadmin.TopicPartition{Topic: r.PathValue("topic"), Partition: int32(partition)}, offset, err
+}

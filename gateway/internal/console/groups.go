@@ -1,0 +1,60 @@
+package console
+
+import (
+	"sync"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/diagnose"
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
+)
+
+func groups(r *request) (*page, error) {
+	result, err := report.Lag.Get(r.Context(), r.kafka, report.Query{Topics: r.Form["topic"]})
+	if err != nil {
+		return nil, err
+	}
+	type row = report.GroupLag
+	rows := matching(r, result.Rows, func(g row) string { return g.Group + " " + g.State })
+	return &page{Template: "groups", Title: "Groups", Data: fields{"Result": result, "Table": paginate(r, rows, orders[row]{
+		"name":    by(func(g row) string { return g.Group }),
+		"state":   by(func(g row) string { return g.State }),
+		"members": by(func(g row) int { return g.Members }),
+		"lag":     by(func(g row) int64 { return g.Records }),
+		"behind":  by(func(g row) float64 { return g.Seconds }),
+	})}}, nil
+}
+
+func group(r *request) (*page, error) {
+	name := groupName(r.PathValue("group"))
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	diagnosis := r.loadDiagnosis(&wg, diagnose.Options{Groups: []string{name}})
+	g, err := r.admin.Group(r.Context(), name)
+	if err != nil && g.Type == "" {
+		return nil, err
+	}
+	p := &page{Template: "group", Title: clip(name, 300), Data: fields{"Group": g, "Err": err, "Diagnosis": diagnosis, "May": r.groupRights(name)}}
+	if r.FormValue("tab") == "members" {
+		p.Data["Members"] = paginate(r, g.Members, nil)
+		return p, nil
+	}
+	clients := map[string]string{}
+	for _, m := range g.Members {
+		clients[m.ID] = m.ClientID
+	}
+	type row = kafkaadmin.GroupOffset
+	p.Data["Clients"], p.Data["Offsets"] = clients, paginate(r, g.Offsets, orders[row]{
+		"lag":    by(func(o row) float64 { return number(o.Lag) }),
+		"behind": by(func(o row) float64 { return number(o.LagSeconds) }),
+	})
+	return p, nil
+}
+
+func deleteGroup(r *request) (*page, error) {
+	name := groupName(r.PathValue("group"))
+	const consequence = "This deletes the group's offsets. Consumers that return start where their auto.offset.reset says."
+	return r.confirm(confirmation{"Delete group", name, consequence, "delete", groupPath(name)}, func() (*page, error) {
+		_, err := r.admin.DeleteGroups(r.Context(), name)
+		return r.done(err, "/groups", "Deleted group %s.", name)
+	})
+}

@@ -1,0 +1,82 @@
+package console
+
+import (
+	"fmt"
+	"net/url"
+	"strconv"
+	"strings"
+	"sync"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
+)
+
+// defaultEntity is how a form names the default user, client id or address.
+const defaultEntity = "<default>"
+
+type quota struct {
+	kafkaadmin.Quota
+	EditURL string
+}
+
+func quotas(r *request) (*page, error) {
+	var wg sync.WaitGroup
+	throttles := loadReport(&wg, r, report.Throttles, report.Query{})
+	all, err := r.admin.Quotas(r.Context(), nil)
+	wg.Wait()
+	throttles.Value.Rows = matching(r, throttles.Value.Rows, func(t report.Throttle) string { return t.Clients + " " + t.Quota })
+	throttles.Value.Truncate(4 * topRows)
+	var rows []quota
+	for _, q := range matching(r, all, func(q kafkaadmin.Quota) string { return fmt.Sprint(q.Entity, " ", q.Key) }) {
+		form := url.Values{"key": {q.Key}, "value": {strconv.FormatFloat(q.Value, 'f', -1, 64)}}
+		for kind, name := range q.Entity {
+			if form.Set(kind, defaultEntity); name != nil {
+				form.Set(kind, *name)
+			}
+		}
+		rows = append(rows, quota{q, "/quotas/edit?" + form.Encode()})
+	}
+	return &page{Template: "quotas", Title: "Quotas", Data: fields{
+		"Table": paginate(r, rows, nil), "Count": len(all), "Err": err, "Throttles": throttles, "May": r.clusterRights(),
+	}}, nil
+}
+
+func editQuota(r *request) (*page, error) {
+	return r.submit(&page{Template: "edit-quota", Title: "Set a quota"}, func() (*page, error) {
+		entity, key := kafkaadmin.QuotaEntity{}, r.PostFormValue("key")
+		for _, kind := range []string{"user", "client-id", "ip"} {
+			if name := r.PostFormValue(kind); name == defaultEntity {
+				entity[kind] = nil
+			} else if name != "" {
+				entity[kind] = &name
+			}
+		}
+		if len(entity) == 0 {
+			return nil, badInput("Name a user, a client id or an address, or %s for each of them.", defaultEntity)
+		}
+		if r.PostForm.Has("remove") {
+			return r.done(r.admin.AlterQuotas(r.Context(), entity, map[string]*float64{key: nil}), "/quotas", "Removed %s for %s.", key, entity)
+		}
+		text := strings.TrimSpace(r.PostFormValue("value"))
+		value, err := strconv.ParseFloat(text, 64)
+		if err != nil || !(value > 0) {
+			return nil, badInput("The limit must be a positive number, not %.40q.", text)
+		}
+		return r.done(r.admin.AlterQuotas(r.Context(), entity, map[string]*float64{key: &value}), "/quotas", "Set %s to %s for %s.", key, text, entity)
+	})
+}
+
+// formatLimit shows a value in the unit of a quota or a tenant's limit.
+func formatLimit(key string, value any) string {
+	text := formatRate(value)
+	if strings.Contains(key, "byte") {
+		text = formatBytes(value)
+	}
+	switch {
+	case strings.HasSuffix(key, "rate"):
+		return text + "/s"
+	case strings.HasSuffix(key, "percentage"):
+		return text + "%"
+	}
+	return text
+}

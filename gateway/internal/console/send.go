@@ -1,0 +1,68 @@
+package console
+
+import (
+	"encoding/base64"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
+)
+
+func sendRecord(r *request, t *kafkaadmin.Topic, form *page) (*page, error) {
+	return r.submit(form, func() (*page, error) {
+		key, keyErr := decodeField("key", r.FormValue("key"), r.FormValue("key-format"))
+		value, valueErr := decodeField("value", r.multiline("value"), r.FormValue("value-format"))
+		headers, headersErr := pairs("Headers", r.multiline("headers"))
+		partition, err := integer("The partition", r.FormValue("partition"), 0, int64(t.PartitionCount)-1)
+		if err := errors.Join(keyErr, valueErr, headersErr, err); err != nil {
+			return nil, err
+		}
+		if len(key) == 0 {
+			key = nil
+		}
+		// Without idempotence: a producer id for each record would stay in the partition's state for a day.
+		options := []kgo.Opt{kgo.DisableIdempotentWrite(), kgo.RecordRetries(0), kgo.ProducerLinger(0), kgo.ProducerBatchMaxBytes(2 * maxFormBytes)}
+		if r.FormValue("partition") != "" {
+			options = append(options, kgo.RecordPartitioner(kgo.ManualPartitioner()))
+		}
+		producer, err := r.newClient(options...)
+		if err != nil {
+			return nil, err
+		}
+		defer producer.Close()
+		sent := &kgo.Record{Topic: t.Name, Partition: int32(partition), Key: key, Value: value, Headers: headers}
+		err = producer.ProduceSync(r.Context(), sent).FirstErr()
+		next := topicPath(t.Name)
+		if may, _ := form.Data["May"].(rights); may.Read && r.console.records != recordsNone {
+			next += "/records"
+		}
+		return r.done(err, next, "Sent to partition %d at offset %d.", sent.Partition, sent.Offset)
+	})
+}
+
+func decodeField(name, text, format string) (data []byte, err error) {
+	switch packed := strings.Join(strings.Fields(text), ""); format {
+	case "", "text":
+		data = []byte(text)
+	case "json":
+		data, err = []byte(text), json.Unmarshal([]byte(text), new(json.RawMessage))
+	case "hex":
+		data, err = hex.DecodeString(packed)
+	case "base64":
+		data, err = base64.StdEncoding.DecodeString(packed)
+	case "null":
+		if packed != "" {
+			err = errors.New("leave it empty")
+		}
+	default:
+		err = errors.New("the formats are text, json, hex, base64 and null")
+	}
+	if err != nil {
+		return nil, badInput("Cannot send the %s as %.20s: %v.", name, format, err)
+	}
+	return data, nil
+}

@@ -1,0 +1,117 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
+)
+
+// setting is a config with the nodes on which it has this value, if that is not all of them.
+type setting struct {
+	kafkaadmin.Config
+	Nodes []string
+	// Owner is where an edit applies.
+	Owner kafkaadmin.Resource
+}
+
+func valueOf(text *string) string { return *cmp.Or(text, new(string)) }
+
+// settingsTable puts first what differs from the default.
+func (r *request) settingsTable(rows []setting) *table[setting] {
+	slices.SortStableFunc(rows, by(func(s setting) string { return fmt.Sprint(s.Source == kafkaadmin.DefaultSource, s.Name) }))
+	return paginate(r, matching(r, rows, func(s setting) string { return s.Name }), nil)
+}
+
+func topicSettings(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
+	owner := kafkaadmin.Resource{Kind: kafkaadmin.TopicResource, Name: t.Name}
+	configs, err := r.admin.Configs(r.Context(), owner)
+	var rows []setting
+	for _, c := range configs {
+		rows = append(rows, setting{Config: c, Owner: owner})
+	}
+	p.Data["Table"], p.Problem = r.settingsTable(rows), err
+	return p, nil
+}
+
+func clusterSettings(r *request) (*page, error) {
+	cluster, err := r.admin.Cluster(r.Context())
+	if err != nil {
+		return nil, err
+	}
+	var ids []string
+	for _, n := range cluster.Nodes {
+		if !n.Fenced {
+			ids = append(ids, fmt.Sprint(n.ID))
+		}
+	}
+	configs, err := r.admin.ConfigsOf(r.Context(), kafkaadmin.NodeResource, ids)
+	if deniedOn(err) != "" {
+		return nil, err
+	}
+	rows := mergeSettings(ids, configs)
+	if r.FormValue("all") == "" {
+		rows = slices.DeleteFunc(rows, func(s setting) bool { return s.Source == kafkaadmin.DefaultSource })
+	}
+	return &page{Template: "settings", Title: "Settings", Data: fields{"Table": r.settingsTable(rows), "Err": err, "May": r.clusterRights()}}, nil
+}
+
+// mergeSettings returns one row for all nodes that agree, so that those that differ stand out.
+func mergeSettings(ids []string, configs map[string][]kafkaadmin.Config) (rows []setting) {
+	index := map[[4]string]int{}
+	for _, id := range ids {
+		for _, c := range configs[id] {
+			owner := kafkaadmin.Resource{Kind: kafkaadmin.ClusterResource}
+			if c.Source == kafkaadmin.NodeResource {
+				owner = kafkaadmin.Resource{Kind: kafkaadmin.NodeResource, Name: id}
+			}
+			key := [4]string{c.Name, valueOf(c.Value), c.Source, owner.Name}
+			if _, ok := index[key]; !ok {
+				index[key], rows = len(rows), append(rows, setting{Config: c, Owner: owner})
+			}
+			row := &rows[index[key]]
+			if row.Nodes = append(row.Nodes, id); len(row.Nodes) == len(ids) {
+				row.Nodes = nil
+			}
+		}
+	}
+	return rows
+}
+
+func editSetting(r *request) (*page, error) {
+	owner, key := kafkaadmin.Resource{Kind: r.FormValue("kind"), Name: r.FormValue("name")}, r.FormValue("key")
+	subject, back := owner.Kind+" "+owner.Name, "/settings"
+	switch owner.Kind {
+	case kafkaadmin.TopicResource:
+		back = topicPath(owner.Name) + "/settings"
+	case kafkaadmin.ClusterResource:
+		subject, owner.Name = "all nodes", ""
+	case kafkaadmin.NodeResource:
+	default:
+		return nil, badInput("The kind must be topic, node or cluster, not %.40q.", owner.Kind)
+	}
+	configs, err := r.admin.Configs(r.Context(), owner)
+	if err != nil {
+		return nil, err
+	}
+	var current kafkaadmin.Config
+	if i := slices.IndexFunc(configs, func(c kafkaadmin.Config) bool { return c.Name == key }); i >= 0 {
+		current = configs[i]
+	}
+	if !r.posted() {
+		r.Form.Set("value", valueOf(current.Value))
+	}
+	form := &page{Template: "edit-setting", Title: clip(key, 200), Data: fields{"Subject": subject, "Back": back, "IsSet": current.Source == owner.Kind}}
+	return r.submit(form, func() (*page, error) {
+		change, verb := kafkaadmin.ConfigChange{Name: key, Value: strings.TrimSpace(r.PostFormValue("value"))}, "Set"
+		if r.PostForm.Has("unset") {
+			change.Op, verb = kmsg.IncrementalAlterConfigOpDelete, "Unset"
+		}
+		// The value may be a password, so it stays out of the log.
+		return r.done(r.admin.AlterConfigs(r.Context(), owner, false, change), back, "%s %s for %s.", verb, key, subject)
+	})
+}

@@ -1,0 +1,141 @@
+package console
+
+import (
+	"cmp"
+	"errors"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/diagnose"
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
+)
+
+func topics(r *request) (*page, error) {
+	var wg sync.WaitGroup
+	hot := loadReport(&wg, r, report.HotPartitions, report.Query{})
+	all, err := r.admin.Topics(r.Context())
+	if wg.Wait(); err != nil && all == nil {
+		return nil, err
+	}
+	type row = kafkaadmin.Topic
+	if r.FormValue("internal") == "" {
+		all = slices.DeleteFunc(all, func(t row) bool { return t.Internal })
+	}
+	rows, rates := matching(r, all, func(t row) string { return t.Name }), map[string]report.Rates{}
+	for _, p := range hot.Value.Rows {
+		sum := rates[p.Topic]
+		sum.Add(p.Rates)
+		rates[p.Topic] = sum
+	}
+	// Only the visible topics are measured, unless the order depends on it.
+	measureAll := slices.Contains([]string{"size", "records"}, strings.TrimPrefix(r.FormValue("sort"), "-"))
+	if measureAll {
+		r.admin.Measure(r.Context(), rows)
+	}
+	t := paginate(r, rows, orders[row]{
+		"name":       by(func(t row) string { return t.Name }),
+		"partitions": by(func(t row) int { return t.PartitionCount }),
+		"records":    by(func(t row) float64 { return number(t.Records) }),
+		"size":       by(func(t row) float64 { return number(t.SizeBytes) }),
+		"in":         by(func(t row) float64 { return rates[t.Name].BytesInPerSecond }),
+		"out":        by(func(t row) float64 { return rates[t.Name].BytesOutPerSecond }),
+	})
+	if !measureAll {
+		r.admin.Measure(r.Context(), t.Rows)
+	}
+	return &page{Template: "topics", Title: "Topics", Data: fields{"Table": t, "Count": len(all), "Rates": rates, "Hot": hot, "Err": err}}, nil
+}
+
+// ofTopic looks up the topic in the path, and passes the handler a page that has what the topic's heading needs.
+func ofTopic(template string, handle func(*request, *kafkaadmin.Topic, *page) (*page, error)) func(*request) (*page, error) {
+	return func(r *request) (*page, error) {
+		found, err := r.admin.Topics(r.Context(), r.PathValue("topic"))
+		if err != nil {
+			return nil, err
+		}
+		t := &found[0]
+		return handle(r, t, &page{Template: template, Title: t.Name, Data: fields{"Topic": t, "May": r.topicRights(t.Name)}})
+	}
+}
+
+func topicOverview(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
+	var wg sync.WaitGroup
+	q := report.Query{Topics: []string{t.Name}}
+	p.Data["Throughput"] = loadReport(&wg, r, report.Throughput, q)
+	p.Data["Diagnosis"] = r.loadDiagnosis(&wg, diagnose.Options{Topics: q.Topics})
+	p.Data["Lag"] = loadReport(&wg, r, report.Lag, report.Query{Topics: q.Topics, Limit: 2 * topRows})
+	hot := loadReport(&wg, r, report.HotPartitions, q)
+	measured := []kafkaadmin.Topic{*t}
+	r.admin.Measure(r.Context(), measured)
+	*t = measured[0]
+	wg.Wait()
+	type row struct {
+		kafkaadmin.Partition
+		BytesInPerSecond, Records float64
+	}
+	rates, rows := map[int32]float64{}, make([]row, len(t.Partitions))
+	for _, l := range hot.Value.Rows {
+		rates[l.Partition] = l.BytesInPerSecond
+	}
+	for i, partition := range t.Partitions {
+		rows[i] = row{partition, rates[partition.Partition], number(partition.EndOffset) - max(0, number(partition.StartOffset))}
+	}
+	p.Data["Table"] = paginate(r, rows, orders[row]{
+		"in":      by(func(p row) float64 { return p.BytesInPerSecond }),
+		"size":    by(func(p row) float64 { return number(p.SizeBytes) }),
+		"records": by(func(p row) float64 { return p.Records }),
+	})
+	return p, nil
+}
+
+func createTopic(r *request) (*page, error) {
+	return r.submit(&page{Template: "new-topic", Title: "New topic"}, func() (*page, error) {
+		partitions, partitionsErr := integer("Partitions", r.FormValue("partitions"), 1, math.MaxInt32)
+		replicas, replicasErr := integer("Replicas", r.FormValue("replicas"), 1, math.MaxInt16)
+		configs, err := pairs("Settings", r.multiline("configs"))
+		if err := errors.Join(partitionsErr, replicasErr, err); err != nil {
+			return nil, err
+		}
+		spec := kafkaadmin.TopicSpec{Partitions: int32(partitions), ReplicationFactor: int16(replicas), Configs: map[string]string{}}
+		for _, c := range configs {
+			spec.Configs[c.Key] = strings.TrimSpace(string(c.Value))
+		}
+		name := strings.TrimSpace(r.FormValue("name"))
+		_, err = r.admin.CreateTopics(r.Context(), spec, name)
+		return r.done(err, topicPath(name), "Created topic %s.", name)
+	})
+}
+
+func growTopic(r *request, t *kafkaadmin.Topic, form *page) (*page, error) {
+	return r.submit(form, func() (*page, error) {
+		total, err := integer("The new total", cmp.Or(r.FormValue("total"), "0"), int64(t.PartitionCount)+1, math.MaxInt32)
+		if err == nil {
+			err = r.admin.GrowTopic(r.Context(), t.Name, int32(total))
+		}
+		return r.done(err, topicPath(t.Name), "Topic %s now has %d partitions.", t.Name, total)
+	})
+}
+
+func emptyTopic(r *request) (*page, error) {
+	name := r.PathValue("topic")
+	const consequence = "This permanently deletes all records. The topic, its settings and the offsets of groups remain."
+	return r.confirm(confirmation{"Empty topic", name, consequence, name, topicPath(name)}, func() (*page, error) {
+		plan, err := r.admin.PlanTrim(r.Context(), kafkaadmin.Selection{Topic: name}, kafkaadmin.BeforeEnd(0))
+		if err == nil {
+			err = r.admin.Trim(r.Context(), plan)
+		}
+		return r.done(err, topicPath(name), "Deleted all records of %s.", name)
+	})
+}
+
+func deleteTopic(r *request) (*page, error) {
+	name := r.PathValue("topic")
+	const consequence = "This permanently deletes the topic, its records in every tier, and the offsets that groups have for it."
+	return r.confirm(confirmation{"Delete topic", name, consequence, name, topicPath(name)}, func() (*page, error) {
+		_, err := r.admin.DeleteTopics(r.Context(), name)
+		return r.done(err, "/topics", "Deleted topic %s.", name)
+	})
+}

@@ -1,0 +1,168 @@
+// TestBrowser starts the cluster and runs this file.
+const assert = require("node:assert/strict");
+const { test, before, after } = require("node:test");
+const axe = require("axe-core");
+const { launch } = require("./chromium.js");
+
+let browser;
+before(async () => (browser = await launch()));
+after(() => browser.close());
+
+// scenario fails on any script error or violation of the content security policy.
+function scenario(name, steps, options) {
+  test(name, async (t) => {
+    const page = await browser.newPage({ baseURL: process.env.CONSOLE, ignoreHTTPSErrors: true, ...options });
+    t.after(() => page.close());
+    page.setDefaultTimeout(60_000);
+    const errors = [];
+    page.on("pageerror", (error) => errors.push(error.stack));
+    page.on("console", (message) => /Content.Security.Policy/.test(message.text()) && errors.push(message.text()));
+    await steps(page);
+    assert.deepEqual(errors, []);
+  });
+}
+
+const shows = (page, text) => page.getByText(text).filter({ visible: true }).first().waitFor();
+const click = (page, name) => page.getByRole("link", { name, exact: true }).or(page.getByRole("button", { name, exact: true })).click();
+
+async function signIn(page, path, user = "alice", password = "alice-secret") {
+  await page.goto(path);
+  await page.locator("[name=user]:focus").waitFor();
+  await page.keyboard.type(user);
+  await page.keyboard.press("Tab");
+  await page.keyboard.type(password + "\n");
+  await page.waitForURL(path);
+}
+
+scenario("single sign-on returns to the page; signing out ends the session", async (page) => {
+  await page.goto("/groups");
+  await click(page, "Use single sign-on");
+  await page.waitForURL("/groups");
+  await shows(page, "carol");
+  await click(page, "Sign out");
+  await page.waitForURL("/login");
+  await page.goto("/groups");
+  await shows(page, "Use single sign-on");
+});
+
+scenario("find a record by a header, and save the search", async (page) => {
+  await signIn(page, "/topics/orders/records");
+  await page.getByLabel("Filter").fill('record.headers["trace"] == "t-17"');
+  await click(page, "Search");
+  await shows(page, "1 record found");
+  await shows(page, "order-17");
+  page.once("dialog", (dialog) => dialog.accept("seventeen"));
+  await click(page, "Save");
+  await page.goto("/topics/orders/records");
+  await click(page, "seventeen");
+  await shows(page, "1 record found");
+});
+
+scenario("reset a group with a preview, and undo it", async (page) => {
+  await signIn(page, "/groups/billing");
+  await click(page, "Reset offsets");
+  await page.locator("[name=to]").fill("start");
+  await click(page, "Preview");
+  await shows(page, "20 read again");
+  await click(page, "Apply these offsets");
+  await shows(page, "Applied");
+  await click(page, "Undo");
+  await shows(page, "Lag in records10");
+});
+
+scenario("send a record after correcting a mistake, then follow the topic", async (page) => {
+  const value = "\ntwo\nlines <b>&amp; \u202e\u0085";
+  await signIn(page, "/topics/orders/send");
+  await page.locator("[name=value]").fill(value);
+  await page.getByLabel("Partition").fill("9");
+  await click(page, "Send");
+  await shows(page, "from 0 to 0");
+  await page.getByLabel("Partition").fill("0");
+  await click(page, "Send");
+  await shows(page, "Sent to partition 0 at offset 30");
+  assert.equal(await (await page.request.get("/topics/orders/records/0/30?download=value")).text(), value);
+  await click(page, "Follow");
+  await shows(page, "following");
+  await page.request.post("/topics/orders/send", { form: { value: "arrived later" } });
+  await shows(page, "arrived later");
+  await page.context().clearCookies();
+  await shows(page, "Your session has ended");
+});
+
+scenario("a user without rights sees and may do nothing", async (page) => {
+  await signIn(page, "/topics", "bob", "bob");
+  for (const path of await sectionsOf(page)) {
+    await page.goto(path);
+    assert.doesNotMatch(await page.content(), /orders|billing|hostile/, path);
+  }
+  await page.goto("/topics/orders/delete");
+  await page.locator("[name=confirm]").fill("orders");
+  await click(page, "Delete topic");
+  await shows(page, "You do not have the permission");
+});
+
+scenario("markup and bidi characters stay text, even without the policy", async (page) => {
+  await signIn(page, "/groups");
+  for (const path of ["/groups", "/jump?name=script", "/topics/hostile/records", "/topics/hostile/records/0/0"]) {
+    await page.goto(path);
+    await shows(page, "<script>window.ran=1</script><img src=x onerror=window.ran=1>\\u202egpj.exe");
+    assert.equal(await page.evaluate("window.ran"), undefined, path);
+    assert.doesNotMatch(await page.content(), /\u202e/, path);
+  }
+}, { bypassCSP: true });
+
+scenario("keyboard only", async (page) => {
+  const keys = page.keyboard;
+  async function activate(text) {
+    for (let stops = 0; await page.evaluate("document.activeElement.textContent") !== text; stops++) {
+      assert.ok(stops < 60, `Tab does not reach ${text}`);
+      await keys.press("Tab");
+    }
+    await keys.press("Enter");
+  }
+  await signIn(page, "/");
+  await keys.type("gt");
+  await page.waitForURL("/topics");
+  await keys.type("/ord");
+  await page.waitForURL("/topics?q=ord");
+  await keys.press("Escape");
+  await keys.type("j\n");
+  await page.waitForURL("/topics/orders");
+  await activate("Send a record");
+  await page.locator("[name=key]:focus").waitFor();
+  await keys.type("typed");
+  await activate("Send");
+  await page.waitForURL("/topics/orders/records");
+  await shows(page, "typed");
+  await keys.type("j\n");
+  await shows(page, "Open this record");
+  await keys.press("Control+k");
+  await keys.type("bill");
+  await page.locator("#matches a:only-child", { hasText: "billing" }).waitFor();
+  await keys.press("ArrowDown");
+  await keys.press("Enter");
+  await page.waitForURL("/groups/billing");
+});
+
+const sectionsOf = (page) => page.locator("aside nav a").evaluateAll((links) => links.map((link) => link.pathname));
+const isDark = (page) => page.evaluate(() => getComputedStyle(document.querySelector("main")).backgroundColor.match(/\d+/)[0] < 128);
+
+for (const colorScheme of ["light", "dark"]) {
+  scenario(`the ${colorScheme} theme is accessible and can be switched`, async (page) => {
+    await signIn(page, "/");
+    await page.locator(".plot canvas").first().waitFor();
+    const details = ["/topics/orders", "/topics/hostile/records", "/topics/orders/send", "/groups/billing", "/groups/billing/reset?to=end", "/nowhere"];
+    const violations = [];
+    for (const path of ["/login", ...await sectionsOf(page), ...details]) {
+      await page.goto(path);
+      await page.evaluate(axe.source);
+      const found = await page.evaluate(async () => (await axe.run({ preload: false, resultTypes: ["violations"] })).violations);
+      violations.push(...found.map((v) => `${path}: ${v.id}: ${v.nodes[0].html}`));
+    }
+    assert.deepEqual(violations, []);
+    assert.equal(await isDark(page), colorScheme === "dark");
+    await click(page, "Switch theme");
+    await page.reload();
+    assert.equal(await isDark(page), colorScheme !== "dark");
+  }, { colorScheme });
+}

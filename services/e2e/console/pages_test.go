@@ -1,0 +1,129 @@
+package console
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+func TestLifeOfATopic(t *testing.T) {
+	t.Parallel()
+	v := visit(t, start(t).url, nil)
+	for _, path := range sections {
+		v.get(path).want(200)
+	}
+	v.get("/").want(200, "No topics yet")
+	v.get("/topics/t").want(404, `no topic "t"`)
+	v.post("/new-topic", "name", "t", "replicas", "9").want(422, "INVALID_REPLICATION_FACTOR")
+	v.post("/new-topic", "name", "t", "configs", "oops").want(400, "line 1")
+	v.post("/new-topic", "name", "t", "configs", "retention.ms=7200000\r\n").want(200, "Created topic t")
+	v.get("/topics/t/records").want(200, "No records")
+	v.post("/topics/t/grow", "total", "3").want(200, "Partitions 3")
+
+	v.post("/topics/t/send", "value", "{", "value-format", "json").want(400, "as json")
+	v.post("/topics/t/send", "partition", "3").want(400, "from 0 to 2")
+	v.post("/topics/t/send", "value", "00 ff", "value-format", "hex", "partition", "2").want(200, "partition 2 at offset 0", "hex 00ff")
+	if got := v.get("/topics/t/records/2/0?download=value"); got.body != "\x00\xff" || got.Header.Get("Content-Type") != "application/octet-stream" {
+		t.Errorf("downloaded %q with %v, want the bytes 00 ff as an octet stream", got.body, got.Header)
+	}
+	v.post("/topics/t/send", "key", "k", "value-format", "null", "headers", "a=b=c").want(200, "k null a b=c")
+	v.get("/topics/t/records/2/99").want(404, "no record at offset 99")
+
+	const edit = "/settings/edit?kind=topic&name=t&key=retention.ms"
+	v.get("/topics/t/settings").want(200, "retention.ms 7200000 2 h")
+	v.post(edit, "value", "soon").want(422, "INVALID_CONFIG")
+	v.post(edit, "unset", "").want(200, "retention.ms 604800000")
+	v.post("/settings/edit?kind=cluster&key=log.retention.ms", "value", "10800000").want(200, "log.retention.ms 10800000 3 h")
+	v.post("/quotas/edit", "user", "<default>", "key", "producer_byte_rate", "value", "1048576").want(200, "user default producer_byte_rate 1 MiB/s")
+	v.post("/quotas/edit", "user", "<default>", "key", "producer_byte_rate", "remove", "").want(200, "No quotas")
+	v.post("/nodes/elect").want(200, "0 moved")
+
+	v.post("/topics/t/empty", "confirm", "t").want(200, "Records 0")
+	v.post("/topics/t/delete", "confirm", "yes").want(400, "Nothing was changed")
+	v.post("/topics/t/delete", "confirm", "t").want(200, "No topics yet")
+}
+
+func TestRecords(t *testing.T) {
+	t.Parallel()
+	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintf(w, `{"schema":%q}`, `{"type":"record","name":"R","fields":[{"name":"city","type":"string"}]}`)
+	}))
+	defer registry.Close()
+	c := start(t, properties{"console.schema.registry.url": registry.URL})
+	v := visit(t, c.url, nil)
+	var records []*kgo.Record
+	for i := range 450 {
+		records = append(records, withHeader(kgo.KeyStringRecord(fmt.Sprint("key-", i), fmt.Sprintf(`{"n":%d}`, i)), "trace", fmt.Sprint("t", i)))
+	}
+	c.topic("t", 3, records...)
+	for _, first := range []string{"/topics/t/records", "/topics/t/records?from=start"} {
+		seen, rows := map[string]bool{}, 0
+		for path := first; path != ""; {
+			page := v.get(path).want(200)
+			for _, key := range regexp.MustCompile(`key-\d+`).FindAllString(page.text, -1) {
+				seen[key] = true
+				rows++
+			}
+			path = page.attribute(`rel="next" href`)
+		}
+		if len(seen) != len(records) || rows != len(records) {
+			t.Errorf("paging from %s showed %d records in %d rows, want %d", first, len(seen), rows, len(records))
+		}
+	}
+	v.get("/topics/t/records?"+form("filter", `record.headers["trace"] == "t77"`)).want(200, "1 record found", "key-77", "Searched 450")
+	v.get("/topics/t/records?"+form("filter", "record.value.m > 1")).want(200, "did not apply to 450 records")
+	for _, bad := range []string{"filter=record.", "from=soon", "partitions=7", "cursor=9:0-1", "within=x"} {
+		if got := v.get("/topics/t/records?" + bad); got.StatusCode/100 != 4 || !strings.Contains(got.body, "notice critical") {
+			t.Errorf("%s: got %d, want the form with an error: %s", bad, got.StatusCode, got.text)
+		}
+	}
+	c.topic("odd", 1, kgo.StringRecord("\x00\x00\x00\x00\x07\x08Oslo"), kgo.StringRecord("<script>\u202e"), kgo.StringRecord(strings.Repeat("x", 900_000)))
+	if got := v.get("/topics/odd/records").want(200, `"city" : "Oslo"`, "avro, schema 7", `<script> \u202e`, "!\u202e", "shown in part"); len(got.body) > 50_000 {
+		t.Errorf("the page has %d bytes, want the long value cut", len(got.body))
+	}
+}
+
+func TestResetAndUndo(t *testing.T) {
+	t.Parallel()
+	c := start(t)
+	v := visit(t, c.url, nil)
+	for i, name := range []string{"plain", "..", "a//b?c#d%2F <b>\u202e\n\u0085é"} {
+		topic := fmt.Sprint("t", i)
+		c.topic(topic, 1, kgo.StringRecord("a"), kgo.StringRecord("b"), kgo.StringRecord("c"))
+		c.commit(name, topic, 1)
+		path := v.get("/groups").want(200, "1 group.", "!\u202e").attribute("<th><a href")
+		const offsets = `name="offsets" value`
+		preview := v.get(path+"/reset?to=end").want(200, "2 skipped")
+		// This record was not in the preview, so it must not be skipped.
+		v.post("/topics/"+topic+"/send", "value", "d").want(200)
+		v.get(path).want(200, "Lag in records 3")
+		applied := v.post(path+"/reset", "offsets", preview.attribute(offsets)).want(200, "Applied")
+		v.get(path).want(200, "Lag in records 1")
+		v.post(path+"/reset", "offsets", applied.attribute(offsets), "undo", "").want(200, "Lag in records 3")
+		v.post(path+"/delete", "confirm", "delete").want(200, "No groups")
+	}
+	check(t, connect(t, c.Bootstrap, kgo.ClientID("worker"), kgo.ConsumerGroup("busy"), kgo.ConsumeTopics("t0")).PollFetches(t.Context()).Err())
+	v.get("/groups").want(200, "busy Stable")
+	v.get("/groups/busy/reset?to=start").want(200, "Stop these members first", "worker")
+	v.get("/connections?q=worker").want(200, "worker", "!chancery-console")
+}
+
+func TestOpenTransaction(t *testing.T) {
+	t.Parallel()
+	c := start(t)
+	c.topic("t", 1)
+	producer := connect(t, c.Bootstrap, kgo.TransactionalID("ledger"), kgo.DefaultProduceTopic("t"))
+	check(t, producer.BeginTransaction())
+	check(t, producer.ProduceSync(t.Context(), kgo.StringRecord("tentative")).FirstErr())
+	v := visit(t, c.url, nil)
+	v.get("/topics/t/records").want(200, "1 offset behind an open transaction", "!tentative")
+	v.get("/topics/t/records?uncommitted=on").want(200, "tentative")
+	v.get("/transactions").want(200, "ledger Ongoing", "Holding back")
+	v.post("/transactions/abort/t/0/0", "confirm", "abort").want(422, "ledger")
+	v.post("/transactions/terminate?id=ledger", "confirm", "terminate").want(200, "Terminated", "!Ongoing")
+}
