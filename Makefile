@@ -64,6 +64,10 @@ proto: $(TOOLS)/buf-$(BUF_VERSION) $(TOOLS)/protoc-gen-go $(TOOLS)/protoc-gen-go
 	$< lint
 	$< generate
 
+.PHONY: test-alerts
+test-alerts: ## every alert rule, and a rolling restart; needs Prometheus's promtool
+	go test -count=1 -tags promtool ./deploy/monitoring
+
 SEEDS ?= 1000
 sim: ## simulated clusters with faults, from many seeds
 	CHANCERY_SIM_SEEDS=$(SEEDS) go test -count=1 -v -timeout 60m -run '^TestSeeds$$' ./services/testkit/sim

@@ -76,6 +76,7 @@ func start(t *testing.T, users map[string][]entry) *cluster {
 		"listener.name.client.plain.sasl.jaas.config":     jaas + ";",
 		"listener.name.controller.plain.sasl.jaas.config": jaas + ";",
 		"authorizer.class.name":                           "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"otlp.endpoint":                                   testkit.StartCollector(t).URL,
 		"authorizer.audit":                                "none",
 		"super.users":                                     "User:" + superUser,
 		"delegation.token.secret.key":                     "key",

@@ -20,6 +20,7 @@ var scripts = map[string]string{
 	"kafka-console-share-consumer.sh": "org.apache.kafka.tools.consumer.ConsoleShareConsumer",
 	"kafka-share-groups.sh":           "org.apache.kafka.tools.consumer.group.ShareGroupCommand",
 	"kafka-producer-perf-test.sh":     producerPerfTool,
+	"kafka-client-metrics.sh":         "org.apache.kafka.tools.ClientMetricsCommand",
 	"kafka-get-offsets.sh":            getOffsetsTool,
 	"kafka-features.sh":               featureTool,
 	"kafka-metadata-quorum.sh":        metadataQuorumTool,

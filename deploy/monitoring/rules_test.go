@@ -1,0 +1,212 @@
+//go:build promtool
+
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// series maps "instance metric [labels]" to values in promtool's notation, a minute apart. A single number is a constant.
+type series = map[string]string
+
+func healthy() series {
+	all := series{
+		`c1 controller_voter_count`:                                       "3",
+		`c1 controller_registered_instance_count role="gateway"`:          "1",
+		`g1 gateway_otlp_failures_total`:                                  "3",
+		`g1 listener_certificate_expiry_timestamp_seconds listener="SSL"`: "9000000",
+		`k1 coordinator_shards state="serving"`:                           "50",
+		`k1 coordinator_shards state="loading"`:                           "0",
+		`k1 coordinator_group_lag_seconds group="g",topic="t"`:            "2",
+		`t1 objectstore_unavailable`:                                      "0",
+		`t1 remote_copy_lag_bytes`:                                        "100",
+	}
+	for _, histogram := range []string{"g1 gateway_request_seconds_bucket", "g1 gateway_request_queue_seconds_bucket"} {
+		for _, le := range []string{"0.01", "1", "+Inf"} {
+			all[histogram+` api="Produce",le="`+le+`"`] = "0+100x80"
+		}
+	}
+	for instances, metrics := range map[string]string{
+		"c1 c2 c3 s1 s2 s3 g1 k1 t1": "up=1 build_info=1 cluster_certificate_expiry_timestamp_seconds=9000000",
+		"c1":                         "controller_active_controller_count=1",
+		"c2 c3":                      "controller_active_controller_count=0",
+		"c1 c2 c3": `controller_current_leader=0 controller_offline_partitions_count=0 controller_fenced_broker_count=0
+			controller_unclean_leader_elections_total=0 controller_metadata_dir_free_bytes=900 controller_metadata_dir_total_bytes=1000`,
+		"s1 s2 s3": `storage_under_min_isr_partitions=0 storage_under_replicated_partitions=0 storage_offline_replicas=0
+			storage_isr_shrinks_total=0 storage_produce_partitions_total=0+1000x80 storage_failed_produce_partitions_total=0+1x80
+			storage_log_dir_free_bytes=600 storage_log_dir_total_bytes=1000 storage_log_dir_full=0`,
+	} {
+		for instance := range strings.FieldsSeq(instances) {
+			for metric := range strings.FieldsSeq(metrics) {
+				name, values, _ := strings.Cut(metric, "=")
+				all[instance+" "+name] = values
+			}
+		}
+	}
+	return all
+}
+
+// gone makes instances fail for good after five minutes.
+func gone(instances ...string) series {
+	changed := series{}
+	for key, values := range healthy() {
+		if instance, metric, _ := strings.Cut(key, " "); slices.Contains(instances, instance) {
+			first, _, _ := strings.Cut(values, "+")
+			if changed[key] = first + "x4 stale"; metric == "up" {
+				changed[key] = "1x4 0x80"
+			}
+		}
+	}
+	return changed
+}
+
+// rollingRestart takes every process away for two minutes. The controllers and storage nodes take turns, a scrape falls into each
+// handover, and the storage nodes need two more minutes to catch up.
+func rollingRestart() series {
+	changed, start := series{}, map[string]int{"c2": 2, "c3": 5, "c1": 8, "s1": 2, "s2": 6, "s3": 10, "g1": 3, "k1": 3, "t1": 3}
+	for key, values := range healthy() {
+		instance, metric, _ := strings.Cut(key, " ")
+		gap := "stale _"
+		if metric == "up" {
+			gap = "0 0"
+		}
+		changed[key] = fmt.Sprintf("%sx%d %s %[1]sx80", strings.TrimSuffix(values, "x80"), start[instance], gap)
+	}
+	maps.Copy(changed, series{
+		`c1 controller_active_controller_count`:      "1x8 stale _ 0x80",
+		`c2 controller_active_controller_count`:      "0x2 stale _ 0x4 1x80",
+		`c1 controller_fenced_broker_count`:          "0x2 1 1 0 0 1 1 stale _ 1 1 0x80",
+		`c2 controller_fenced_broker_count`:          "0x2 stale _ 0 0 1 1 0 0 1 1 0x80",
+		`c1 controller_offline_partitions_count`:     "0x2 4 0x4 stale _ 0x80",
+		`s3 storage_under_replicated_partitions`:     "0x2 300x7 stale _ 0x80",
+		`s1 storage_under_replicated_partitions`:     "0x2 stale _ 0 0 300x7 0x80",
+		`s3 storage_under_min_isr_partitions`:        "0x6 2 0x2 stale _ 0x80",
+		`s3 storage_isr_shrinks_total`:               "0x2 300x3 600x3 stale _ 0x80",
+		`s2 storage_failed_produce_partitions_total`: "0x5 500 stale _ 0x80",
+		`k1 coordinator_shards state="loading"`:      "0x3 stale _ 50 0x80",
+	})
+	return changed
+}
+
+type scenario struct {
+	name string
+	// fires lists all alerts that must fire within the minutes, which default to 20.
+	fires   string
+	changed series
+	minutes int
+}
+
+func scenarios() []scenario {
+	const lag, free = `k1 coordinator_group_lag_seconds group="g",topic="t"`, "s1 storage_log_dir_free_bytes"
+	return []scenario{
+		{"rolling restart", "", rollingRestart(), 60},
+		{"everything gone", "Down", gone("c1", "c2", "c3", "s1", "s2", "s3", "g1", "k1", "t1"), 0},
+		{"standby gone", "ProcessDown QuorumDegraded", gone("c2"), 0},
+		{"controllers gone", "NoActiveController", gone("c1", "c2", "c3"), 7},
+		{"no election", "NoActiveController", series{"c1 controller_active_controller_count": "1 0x9"}, 2},
+		{"no gateway", "ServiceMissing", series{`c1 controller_registered_instance_count role="gateway"`: "1 0x9"}, 3},
+		{"no leader", "PartitionsOffline", series{"c1 controller_offline_partitions_count": "0 1x9"}, 2},
+		{"standby with old metadata", "", series{"c2 controller_offline_partitions_count": "1"}, 0},
+		{"small ISR", "WritesRefused", series{"s2 storage_under_min_isr_partitions": "0 1x9"}, 2},
+		{"node away", "NodeFenced UnderReplicated", series{"c1 controller_fenced_broker_count": "1", "s1 storage_under_replicated_partitions": "9"}, 0},
+		{"unclean election", "UncleanElection", series{"c1 controller_unclean_leader_elections_total": "0 0 1x9"}, 2},
+		{"refused appends", "ProduceErrors", series{"s1 storage_failed_produce_partitions_total": "0+60x80"}, 7},
+		{"slow produce", "ProduceSlow", series{`g1 gateway_request_seconds_bucket api="Produce",le="0.01"`: "0+95x80"}, 0},
+		{"queueing", "GatewaySaturated", series{`g1 gateway_request_queue_seconds_bucket api="Produce",le="0.01"`: "0+95x80"}, 0},
+		{"group stopped", "GroupFallingBehind", series{lag: "0+60x80"}, 27},
+		{"group catching up", "", series{lag: "9000-60x80"}, 0},
+		{"shards do not load", "GroupsNotServed", series{`k1 coordinator_shards state="loading"`: "3"}, 3},
+		{"late transaction", "TransactionHanging", series{`s1 storage_late_transaction_age_seconds topic="t",partition="0",producer_id="7"`: "1300"}, 6},
+		{"flapping", "ISRFlapping", series{"s1 storage_isr_shrinks_total": "0+1x80"}, 35},
+		{"disk steady", "", series{free: "300"}, 70},
+		{"disk filling", "DiskFilling", series{free: "390-0.2x80"}, 70},
+		{"disk low", "DiskLow", series{free: "140"}, 0},
+		{"disk full", "DiskAlmostFull DiskFull", series{free: "10", "s1 storage_log_dir_full": "1"}, 3},
+		{"controller's disk", "ControllerDiskLow", series{"c3 controller_metadata_dir_free_bytes": "100"}, 0},
+		{"disk failed", "LogDirectoryFailed", series{"s3 storage_offline_replicas": "12"}, 2},
+		{"uncleanable", "CompactionStuck", series{"s1 storage_log_cleaner_uncleanable_partitions_count": "1"}, 0},
+		{"store away", "ObjectStoreUnavailable TieringBehind", series{"t1 objectstore_unavailable": "1", "t1 remote_copy_lag_bytes": "301"}, 35},
+		{"a week left", "CertificateExpiring", series{`g1 listener_certificate_expiry_timestamp_seconds listener="SSL"`: "604800"}, 0},
+		{"a day left", "CertificateExpiring CertificateAboutToExpire", series{"g1 cluster_certificate_expiry_timestamp_seconds": "86400"}, 0},
+		{"collector away", "TelemetryExportFailing", series{"g1 gateway_otlp_failures_total": "0+2x80"}, 35},
+	}
+}
+
+func inputs(job string, changed series) (all []object) {
+	cluster := healthy()
+	maps.Copy(cluster, changed)
+	for key, values := range cluster {
+		instance, rest, _ := strings.Cut(key, " ")
+		metric, labels, _ := strings.Cut(rest, " ")
+		if !selector.MatchString(metric) {
+			metric = "chancery_" + metric
+		}
+		if !strings.Contains(values, "x") {
+			values += "x80"
+		}
+		// Older versions of promtool read "0x9" as a hexadecimal number.
+		values = strings.TrimSpace(strings.ReplaceAll(" "+values, " 0x", " 0+0x"))
+		all = append(all, object{"series": fmt.Sprintf("%s{job=%q,instance=%q,%s}", metric, job, instance, labels), "values": values})
+	}
+	return all
+}
+
+// promtool runs a command on a file with the content as JSON, which is valid YAML.
+func promtool(t *testing.T, verb string, content object) {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "input.yaml")
+	text, _ := json.Marshal(content)
+	if err := os.WriteFile(path, text, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.CommandContext(t.Context(), "promtool", verb, "rules", path).CombinedOutput(); err != nil {
+		t.Errorf("promtool %s rules: %v\n%s", verb, err, out)
+	}
+}
+
+// Each scenario shares its Prometheus with a healthy cluster and a foreign target that is down. Neither may raise or mask an alert.
+func TestRulesFire(t *testing.T) {
+	var tests []object
+	covered := map[string]bool{}
+	for _, s := range scenarios() {
+		var want []object
+		for name := range strings.FieldsSeq(s.fires) {
+			covered[name] = true
+			want = append(want, object{"labels": fmt.Sprintf(`{alertname="Chancery%s",job="tested"}`, name), "value": 1})
+		}
+		foreign := []object{{"series": `up{job="foreign"}`, "values": "0+0x80"}}
+		tests = append(tests, object{
+			"interval": "1m", "input_series": slices.Concat(inputs("tested", s.changed), inputs("healthy", nil), foreign),
+			"promql_expr_test": []object{{
+				"expr":      `group by (alertname, job) (max_over_time(ALERTS{alertstate="firing"}[1d])) # ` + s.name,
+				"eval_time": fmt.Sprint(cmp.Or(s.minutes, 20), "m"), "exp_samples": want,
+			}},
+		})
+	}
+	file, _ := filepath.Abs("../helm/chancery/files/alerts.yaml")
+	promtool(t, "test", object{"rule_files": []string{file}, "evaluation_interval": "1m", "tests": tests})
+	for _, s := range allSignals() {
+		for _, a := range s.alerts {
+			if !covered[a.name] {
+				t.Errorf("no scenario makes %s fire", a.name)
+			}
+		}
+	}
+}
+
+func TestPanelQueriesParse(t *testing.T) {
+	var queries []object
+	for i, s := range allSignals() {
+		queries = append(queries, object{"record": fmt.Sprint("panel", i), "expr": s.panelQuery()})
+	}
+	promtool(t, "check", object{"groups": []object{{"name": "panels", "rules": queries}}})
+}
