@@ -40,6 +40,8 @@ type Node struct {
 	storage.Shares
 	cluster *Cluster
 	id      int32
+	// sessions is nil if the node keeps none; mu guards it.
+	sessions map[uint64]positions
 	// Refuse gives an append an error instead of carrying it out; nil or None lets it pass.
 	Refuse func(req *storage.AppendRequest, p *storage.PartitionAppend) storage.PartitionAppendResult
 	// Hold keeps the results of appends back: they are handed to it instead of being given at once.
@@ -149,7 +151,13 @@ func (n *Node) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.F
 	n.mu.Unlock()
 	for last := false; ; {
 		n.mu.Lock()
-		res, bytes, failed := n.read(req)
+		all, kept, err := n.inSession(req)
+		if err != nil {
+			n.mu.Unlock()
+			return nil, err
+		}
+		res, bytes, failed := n.read(all)
+		res.InSession = kept
 		changed := n.changed
 		n.mu.Unlock()
 		if last || failed || bytes >= int(req.MinBytes) || req.MaxWaitMs <= 0 {

@@ -8,7 +8,6 @@ import (
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 )
@@ -176,8 +175,8 @@ func (h *Handlers) fetch(ctx context.Context, r *Request) (*wire.Message, error)
 	if code != errcode.None {
 		return h.fetchResponse(r, nil, session.Answer{Error: code}), nil
 	}
-	f := &fetching{h: h, r: r, q: q, reads: about.Reads, results: make([]storage.FetchPartitionResult, len(about.Reads)),
-		outcomes: make([]session.Outcome, len(about.Reads)), places: make([]place, len(about.Reads))}
+	f := &fetching{h: h, r: r, q: q, session: about}
+	f.resumeWatch()
 	if len(f.reads) > 0 && q.replicaID < 0 && !validIsolation(q.isolation) {
 		return f.failAll(errcode.UnknownServerError), nil
 	}
@@ -189,7 +188,7 @@ func (h *Handlers) fetch(ctx context.Context, r *Request) (*wire.Message, error)
 
 // place is where a partition is read.
 type place struct {
-	topicID uuid.UUID
+	topic *metadata.Topic
 	// node is noNode for a partition that cannot be read, whose result is set already.
 	node int32
 	// unknown means that the topic or partition does not exist for this client, which does not end the wait for others.
@@ -198,15 +197,17 @@ type place struct {
 
 const noNode int32 = -1
 
-// fetching is a fetch in flight; reads, places, results and outcomes have the same index.
+// fetching is a fetch in flight; reads, places and results have the same index.
 type fetching struct {
-	h        *Handlers
-	r        *Request
-	q        *fetchRequest
-	reads    []session.Read
-	places   []place
-	results  []storage.FetchPartitionResult
-	outcomes []session.Outcome
+	h       *Handlers
+	r       *Request
+	q       *fetchRequest
+	reads   []session.Read
+	places  []place
+	results []storage.FetchPartitionResult
+	session *session.Fetch
+	// watch is nil if every partition is read in every fetch.
+	watch *watch
 
 	nodes       []int32
 	imageOffset int64
@@ -229,9 +230,14 @@ func (f *fetching) run(ctx context.Context) {
 	wait := time.Duration(max(f.q.maxWaitMs, 0)) * time.Millisecond
 	f.r.Trace.ExpectWait(wait)
 	retryUntil := began.Add(min(wait, fetchRetryWait))
-	for {
+	for reopened := false; ; {
 		f.route()
 		f.ask(ctx, wait-f.h.Now().Sub(began))
+		if f.lostWatch() && !reopened {
+			reopened = true
+			f.release()
+			continue
+		}
 		left := retryUntil.Sub(f.h.Now())
 		if !f.worthRetrying() || left <= 0 {
 			return
@@ -250,6 +256,7 @@ func (f *fetching) run(ctx context.Context) {
 func (f *fetching) route() {
 	img := f.h.Image()
 	f.imageOffset, f.failed, f.nodes = img.Offset(), false, f.nodes[:0]
+	f.checkWatch(img)
 	ids := f.r.Version >= 13
 	for i := range f.reads {
 		read, at := &f.reads[i], &f.places[i]
@@ -271,7 +278,7 @@ func (f *fetching) route() {
 			at.unknown = true
 			f.results[i] = failedResult(errcode.UnknownTopicOrPartition)
 		default:
-			at.topicID, read.KnownAs = topic.ID, topic.Name
+			at.topic, read.KnownAs = topic, topic.Name
 			if code := f.check(i, partition); code != errcode.None {
 				f.refuse(i, code)
 				continue
@@ -284,6 +291,7 @@ func (f *fetching) route() {
 			f.addNode(at.node)
 		}
 	}
+	f.watchPlaces()
 }
 
 func (f *fetching) addNode(id int32) {
@@ -338,12 +346,13 @@ func (f *fetching) release() {
 
 // outcome sums the results up for the session.
 func (f *fetching) outcome() []session.Outcome {
+	outcomes := make([]session.Outcome, len(f.results))
 	for i := range f.results {
 		res := &f.results[i]
-		f.outcomes[i] = session.Outcome{
-			HighWatermark: res.HighWatermark, LogStartOffset: res.LogStartOffset, Bytes: res.Records.Len(),
+		outcomes[i] = session.Outcome{
+			HighWatermark: res.HighWatermark, LogStartOffset: res.LogStartOffset, Bytes: res.Records.Len(), Idle: f.idle(i),
 			Failed: res.Error != errcode.None, Preferred: res.PreferredReadReplica >= 0, Diverging: res.Diverging != storage.NoDivergence,
 		}
 	}
-	return f.outcomes
+	return outcomes
 }

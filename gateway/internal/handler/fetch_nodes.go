@@ -53,6 +53,9 @@ func (f *fetching) fetchFrom(ctx context.Context, node int32, wait time.Duration
 		ReplicaID: storage.ConsumerReplicaID, ReplicaEpoch: -1, MaxWaitMs: int32(wait.Milliseconds()),
 		MinBytes: minBytes, MaxBytes: maxBytes, Isolation: f.q.isolation, RackID: f.q.rack, MetadataOffset: f.imageOffset,
 	}
+	if f.watch != nil {
+		req.Session = new(f.watch.nodes[node].next)
+	}
 	n := len(f.reads)
 	if len(f.nodes) > 1 {
 		n = f.countOf(node)
@@ -64,7 +67,7 @@ func (f *fetching) fetchFrom(ctx context.Context, node int32, wait time.Duration
 		}
 		read := &f.reads[i]
 		req.Partitions = append(req.Partitions, storage.FetchPartition{
-			TopicID: f.places[i].topicID, Partition: read.Partition, CurrentLeaderEpoch: read.LeaderEpoch,
+			TopicID: f.places[i].topic.ID, Partition: read.Partition, CurrentLeaderEpoch: read.LeaderEpoch,
 			FetchOffset: read.FetchOffset, LastFetchedEpoch: read.LastFetchedEpoch, LogStartOffset: -1, MaxBytes: read.MaxBytes,
 		})
 	}
@@ -96,17 +99,23 @@ func (f *fetching) take(node int32, res *storage.FetchResult, err error) {
 			f.failed = true
 			continue
 		}
-		f.results[i] = res.Partitions[k]
-		if f.r.Version < 13 {
-			f.results[i].Error = byName(f.results[i].Error)
-		}
-		res.Partitions[k].Records = storage.Records{}
+		f.takeResult(i, &res.Partitions[k])
 		k++
 	}
 	if err != nil {
 		f.h.Logger.Debug("fetch from a storage node failed", "node", node, "error", err)
 	}
+	f.takeChanged(node, res, k)
 	res.Release()
+}
+
+// takeResult moves a node's result to the i-th partition.
+func (f *fetching) takeResult(i int, p *storage.FetchPartitionResult) {
+	f.results[i] = *p
+	if f.r.Version < 13 {
+		f.results[i].Error = byName(p.Error)
+	}
+	p.Records = storage.Records{}
 }
 
 // enough reports whether the results so far end the wait.
@@ -140,7 +149,7 @@ func (f *fetching) askSeveral(ctx context.Context, wait time.Duration, minBytes,
 	f.askAll(ctx, func(ctx context.Context, node int32) (*storage.FetchResult, error) {
 		return f.fetchFrom(ctx, node, 0, 0, share)
 	}, false)
-	if wait <= 0 || f.enough(minBytes) {
+	if wait <= 0 || f.lostWatch() || f.enough(minBytes) {
 		return
 	}
 	need := make(map[int32]int32, len(f.nodes))
@@ -196,5 +205,6 @@ func (f *fetching) redirect() (redirected bool) {
 			f.addNode(node)
 		}
 	}
+	f.watchPlaces()
 	return redirected
 }

@@ -88,7 +88,7 @@ func (h *Handlers) remoteFetchMaxWait(r *Request) time.Duration {
 // readCold reads one partition, when it is its turn.
 func (f *fetching) readCold(ctx context.Context, i int, maxBytes, allowed int32, minOne bool, turn time.Duration) {
 	res, read := &f.results[i], &f.reads[i]
-	id := f.places[i].topicID
+	id := f.places[i].topic.ID
 	local := res.AbortedTransactions
 	res.AbortedTransactions = nil
 	granted := f.h.Pacer.Wait(ctx, int(allowed), turn)
@@ -193,7 +193,7 @@ func (f *fetching) holdFailedColdReads(ctx context.Context, deadline time.Time) 
 		return
 	}
 	delay := deadline.Sub(f.h.Now())
-	if failed < len(f.results) {
+	if failed < len(f.results) || f.watch != nil && failed < f.session.Size {
 		delay = min(delay, f.h.remoteFetchMaxWait(f.r))
 	}
 	_ = ratelimit.Sleep(ctx, delay) // the response is the same if the wait is cut short

@@ -71,7 +71,7 @@ func tierFetch(tier *fakeTier, isolation int8, partitionBytes int32, local ...in
 		} else {
 			res.Records = records(n, &freed{})
 		}
-		f.reads, f.places, f.results = append(f.reads, read), append(f.places, place{topicID: uuid.UUID{7}}), append(f.results, res)
+		f.reads, f.places, f.results = append(f.reads, read), append(f.places, place{topic: &metadata.Topic{ID: uuid.UUID{7}}}), append(f.results, res)
 	}
 	return f
 }

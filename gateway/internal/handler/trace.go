@@ -60,7 +60,7 @@ func (f *fetching) traceColdRead(began time.Time, i int, got *storagerpc.TierRea
 	if f.r.Trace == nil {
 		return
 	}
-	call := trace.Call{Service: trace.Tiering, Topic: f.h.topicLabel(f.places[i].topicID), Partition: f.reads[i].Partition, Err: err}
+	call := trace.Call{Service: trace.Tiering, Topic: f.places[i].topic.Name, Partition: f.reads[i].Partition, Err: err}
 	if err == nil {
 		call.Timing = got.Timing
 	}

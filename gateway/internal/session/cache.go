@@ -62,7 +62,7 @@ func (c *Cache) Begin(now time.Time, owner string, id, epoch int32, usesIDs bool
 		c.unlink(s)
 		f.Reads = unique(wanted)
 	default:
-		c.touch(s, now, len(f.Reads))
+		c.touch(s, now, f.Size)
 	}
 	f.cache = c
 	return f, errcode.None
@@ -83,10 +83,16 @@ func (s *session) begin(epoch int32, usesIDs bool, wanted []Read, forgotten []Ke
 		return &Fetch{}, errcode.None
 	}
 	s.epoch = nextEpoch(s.epoch)
-	f := &Fetch{session: s, epoch: s.epoch, Reads: make([]Read, 0, len(s.entries)), entries: make([]*entry, 0, len(s.entries))}
+	f := &Fetch{
+		Reads: make([]Read, 0, s.awake), Size: len(s.entries), Watch: s.watch,
+		session: s, epoch: s.epoch, entries: make([]*entry, 0, s.awake),
+	}
+	s.watch = nil
 	for e := s.ring.next; e != &s.ring; e = e.next {
-		f.Reads = append(f.Reads, e.read)
-		f.entries = append(f.entries, e)
+		f.include(e)
+	}
+	if f.Watch == nil {
+		f.wakeAll()
 	}
 	return f, errcode.None
 }

@@ -18,7 +18,7 @@ import (
 const (
 	// InitialEpoch opens a session.
 	InitialEpoch int32 = 0
-	// FinalEpoch asks foreverything without opening a session, and closes the one that it names.
+	// FinalEpoch asks for everything without opening a session, and closes the one that it names.
 	FinalEpoch int32 = -1
 )
 
@@ -53,6 +53,8 @@ type Outcome struct {
 	Failed    bool
 	Preferred bool
 	Diverging bool
+	// Idle parks the partition: later fetches leave it out until the client names it or the reader wakes it.
+	Idle bool
 }
 
 // entry is a partition of a session. The entries of a session form a ring in the order in which they are read: those that had
@@ -62,6 +64,7 @@ type entry struct {
 	highWatermark  int64
 	logStartOffset int64
 	previous, next *entry
+	parked         bool
 }
 
 // Session is the state of one session. The mutex guards everything below it.
@@ -79,13 +82,17 @@ type session struct {
 	mu      sync.Mutex
 	epoch   int32
 	entries map[Key]*entry
-	// ring is the sentinel of the ring of entries.
-	ring entry
+	// ring is the sentinel of the entries that each fetch reads, and awake their number; parked is that of the others.
+	ring, parked entry
+	awake        int
+	// watch is nil while a fetch has it.
+	watch any
 }
 
 func newSession(id int32, usesIDs bool, now time.Time, size int) *session {
 	s := &session{id: id, usesIDs: usesIDs, created: now, epoch: 1, entries: make(map[Key]*entry, size)}
 	s.ring.next, s.ring.previous = &s.ring, &s.ring
+	s.parked.next, s.parked.previous = &s.parked, &s.parked
 	return s
 }
 
@@ -95,11 +102,26 @@ func (s *session) add(e *entry) {
 }
 
 func (s *session) pushBack(e *entry) {
-	e.previous, e.next = s.ring.previous, &s.ring
-	e.previous.next, s.ring.previous = e, e
+	ring := &s.parked
+	if !e.parked {
+		ring = &s.ring
+		s.awake++
+	}
+	e.previous, e.next = ring.previous, ring
+	e.previous.next, ring.previous = e, e
+}
+
+// moveBack makes an entry the last of the parked ones, or of those that are read.
+func (s *session) moveBack(e *entry, parked bool) {
+	s.unlink(e)
+	e.parked = parked
+	s.pushBack(e)
 }
 
 func (s *session) unlink(e *entry) {
+	if !e.parked {
+		s.awake--
+	}
 	e.previous.next, e.next.previous = e.next, e.previous
 	e.previous, e.next = nil, nil
 }
@@ -110,6 +132,9 @@ func (s *session) update(wanted []Read, forgotten []Key) {
 		if e := s.entries[w.Key]; e != nil {
 			w.KnownAs = e.read.KnownAs
 			e.read = w
+			if e.parked {
+				s.moveBack(e, false)
+			}
 			continue
 		}
 		s.add(&entry{read: w, highWatermark: -1, logStartOffset: -1})
@@ -138,6 +163,11 @@ func (e *entry) mustInclude(o Outcome) bool {
 type Fetch struct {
 	// Reads are the partitions to read, in order, each once.
 	Reads []Read
+	// Size is the number of partitions in the session, including parked ones; 0 unless the fetch is incremental.
+	Size int
+	// Watch is the reader's means of knowing when to wake parked partitions. Finish passes it on to the session's next fetch. A
+	// fetch that inherits none, for example because its predecessor is still running, starts with no partition parked.
+	Watch any
 
 	cache   *Cache
 	owner   string
@@ -147,6 +177,45 @@ type Fetch struct {
 	session *session
 	entries []*entry
 	epoch   int32
+}
+
+func (f *Fetch) include(e *entry) {
+	f.Reads = append(f.Reads, e.read)
+	f.entries = append(f.entries, e)
+}
+
+// Wake appends a parked partition of an incremental fetch to Reads, and reports whether it did.
+func (f *Fetch) Wake(k Key) bool {
+	s := f.session
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	e := s.entries[k]
+	if s.epoch != f.epoch || e == nil || !e.parked {
+		return false
+	}
+	s.moveBack(e, false)
+	f.include(e)
+	return true
+}
+
+// WakeAll appends all parked partitions to Reads.
+func (f *Fetch) WakeAll() {
+	if len(f.Reads) >= f.Size {
+		return
+	}
+	f.session.mu.Lock()
+	defer f.session.mu.Unlock()
+	if f.session.epoch == f.epoch {
+		f.wakeAll()
+	}
+}
+
+func (f *Fetch) wakeAll() {
+	s := f.session
+	for e := s.parked.next; e != &s.parked; e = s.parked.next {
+		s.moveBack(e, false)
+		f.include(e)
+	}
 }
 
 // Answer is what the response says about the session.
@@ -176,11 +245,15 @@ func (f *Fetch) Finish(now time.Time, outcomes []Outcome) Answer {
 	for i, e := range f.entries {
 		e.read.KnownAs = f.Reads[i].KnownAs
 		include[i] = e.mustInclude(outcomes[i])
-		if outcomes[i].Bytes > 0 && e.next != nil {
-			s.unlink(e)
-			s.pushBack(e)
+		switch o := &outcomes[i]; {
+		case e.next == nil: // forgotten by a request that closed the session
+		case o.Bytes > 0:
+			s.moveBack(e, false)
+		case o.Idle && !o.Failed && !o.Preferred && !o.Diverging:
+			s.moveBack(e, true)
 		}
 	}
+	s.watch = f.Watch
 	return Answer{SessionID: s.id, Include: include}
 }
 

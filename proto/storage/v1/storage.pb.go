@@ -581,8 +581,8 @@ type FetchFrame struct {
 	RackId         string            `protobuf:"bytes,9,opt,name=rack_id,json=rackId,proto3" json:"rack_id,omitempty"`
 	MetadataOffset int64             `protobuf:"varint,10,opt,name=metadata_offset,json=metadataOffset,proto3" json:"metadata_offset,omitempty"`
 	Partitions     []*FetchPartition `protobuf:"bytes,11,rep,name=partitions,proto3" json:"partitions,omitempty"`
-	// A follower's session: the node remembers the partitions and positions of earlier fetches, and returns only those that
-	// changed. 0 for a sessionless fetch.
+	// In a session the node remembers the partitions and positions of earlier fetches, and returns only those that
+	// changed; for a consumer, after those that the fetch lists. 0 for a sessionless fetch.
 	SessionId uint64 `protobuf:"varint,12,opt,name=session_id,json=sessionId,proto3" json:"session_id,omitempty"`
 	// 0 opens the session; incremented with each fetch.
 	SessionEpoch int32 `protobuf:"varint,13,opt,name=session_epoch,json=sessionEpoch,proto3" json:"session_epoch,omitempty"`
@@ -899,6 +899,8 @@ type FetchResultFrame struct {
 	// Set when the whole fetch failed.
 	ErrorCode  int32                   `protobuf:"varint,3,opt,name=error_code,json=errorCode,proto3" json:"error_code,omitempty"`
 	Partitions []*FetchPartitionResult `protobuf:"bytes,4,rep,name=partitions,proto3" json:"partitions,omitempty"`
+	// Confirms a consumer's session. A node that keeps none answers as if the fetch were sessionless.
+	InSession bool `protobuf:"varint,5,opt,name=in_session,json=inSession,proto3" json:"in_session,omitempty"`
 	// The records of the partitions, concatenated. The last field on the wire when sent by us.
 	Payload       []byte `protobuf:"bytes,15,opt,name=payload,proto3" json:"payload,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -961,6 +963,13 @@ func (x *FetchResultFrame) GetPartitions() []*FetchPartitionResult {
 		return x.Partitions
 	}
 	return nil
+}
+
+func (x *FetchResultFrame) GetInSession() bool {
+	if x != nil {
+		return x.InSession
+	}
+	return false
 }
 
 func (x *FetchResultFrame) GetPayload() []byte {
@@ -3953,7 +3962,7 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\ffetch_offset\x18\x04 \x01(\x03R\vfetchOffset\x12,\n" +
 	"\x12last_fetched_epoch\x18\x05 \x01(\x11R\x10lastFetchedEpoch\x12(\n" +
 	"\x10log_start_offset\x18\x06 \x01(\x12R\x0elogStartOffset\x12\x1b\n" +
-	"\tmax_bytes\x18\a \x01(\x05R\bmaxBytes\"\xba\x01\n" +
+	"\tmax_bytes\x18\a \x01(\x05R\bmaxBytes\"\xd9\x01\n" +
 	"\x10FetchResultFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\x12\x1d\n" +
@@ -3961,7 +3970,9 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"error_code\x18\x03 \x01(\x05R\terrorCode\x12I\n" +
 	"\n" +
 	"partitions\x18\x04 \x03(\v2).chancery.storage.v1.FetchPartitionResultR\n" +
-	"partitions\x12\x18\n" +
+	"partitions\x12\x1d\n" +
+	"\n" +
+	"in_session\x18\x05 \x01(\bR\tinSession\x12\x18\n" +
 	"\apayload\x18\x0f \x01(\fR\apayload\"\x8b\a\n" +
 	"\x14FetchPartitionResult\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +

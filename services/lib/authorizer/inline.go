@@ -28,6 +28,14 @@ func (a *Access) deniesTopic(topic *metadata.Topic, name string) bool {
 	return a.topic(name) != errcode.None
 }
 
+// MetadataOffset identifies the ACLs that the checks use: a decision holds for as long as it stays the same.
+func (a *Access) MetadataOffset() int64 {
+	if a == nil {
+		return -1
+	}
+	return a.image.Offset()
+}
+
 // DeniesTransaction reports whether the client lacks the API's right on a transactional id.
 func (a *Access) DeniesTransaction(id string) bool {
 	return a != nil && a.transaction(id) != errcode.None

@@ -179,20 +179,24 @@ type FetchRequest struct {
 	Isolation      int8
 	RackID         string
 	MetadataOffset int64
-	// Session is set in the fetches of a follower's session, nil in all others.
+	// Session is set in the fetches of a session, nil in all others.
 	Session    *FetchSession
 	Partitions []FetchPartition
 	// Share is set in the fetches of share groups, nil in all others.
 	Share *storagev1.ShareFetch
 }
 
-// FetchSession makes a follower's fetches incremental. The node remembers the session's partitions and the follower's position
-// in each. A request lists only changed positions; a result lists only partitions with updates, in any order. An unknown
-// session fails the whole fetch with FetchSessionIdNotFound.
+// FetchSession makes fetches incremental. The node remembers the session's partitions and the reader's position in each. An
+// unknown session fails the whole fetch with FetchSessionIdNotFound.
 //
-// After a result for which ExpectsPosition is true, the node omits that partition until the follower sends a new position.
+// A follower's request lists only changed positions, and its result only partitions with updates, in any order. After a result
+// for which ExpectsPosition is true, the node omits that partition until the follower sends a new position.
+//
+// A consumer's result has the listed partitions, as without a session, followed by the others that have changed since they were
+// last in a result. A change is reported once, so the consumer must keep listing a partition until it has read it to the end. The
+// isolation level is fixed for the session. The node may decline to open one; see FetchResult.InSession.
 type FetchSession struct {
-	// ID is the follower's identifier for the session, unique among its sessions with one node; never 0.
+	// ID is never 0. A follower's is unique among its sessions with one node; a consumer's is random.
 	ID uint64
 	// Epoch is 0 in the request that opens the session, which lists all partitions, and increments with each later request. One
 	// request is in flight at a time.
@@ -217,6 +221,8 @@ type FetchPartition struct {
 // FetchResult answers a FetchRequest; Partitions is in the order of the request.
 type FetchResult struct {
 	Partitions []FetchPartitionResult
+	// InSession confirms that the node keeps a consumer's session.
+	InSession bool
 }
 
 // Release frees the records' resources. The result must not be used afterwards. It may be called twice.

@@ -188,6 +188,7 @@ func (d *fetchPartitionDecoder) bytes(field protowire.Number, b []byte) error {
 type fetchResultFrame struct {
 	id         uint64
 	last       bool
+	inSession  bool
 	err        errcode.Code
 	partitions []partitionPart
 	// payload holds the records of all partitions in an outgoing frame; in an incoming frame, each part holds its own.
@@ -218,6 +219,7 @@ func (f *fetchResultFrame) MarshalBuffers() (mem.BufferSlice, error) {
 	for i := range f.partitions {
 		b = encodePartitionPart(b, &f.partitions[i])
 	}
+	b = appendBool(b, 5, f.inSession)
 	if n := f.payload.Len(); n > 0 {
 		b = protowire.AppendTag(b, payloadField, protowire.BytesType)
 		b = protowire.AppendVarint(b, uint64(n))
@@ -320,6 +322,8 @@ func (f *fetchResultFrame) number(field protowire.Number, v uint64) error {
 		f.last = protowire.DecodeBool(v)
 	case 3:
 		f.err = errcode.Code(v)
+	case 5:
+		f.inSession = protowire.DecodeBool(v)
 	}
 	return nil
 }

@@ -243,6 +243,7 @@ func (s *fetchStream) take(frame *fetchResultFrame) {
 	if !frame.last {
 		return
 	}
+	call.result.InSession = frame.inSession
 	if frame.err != errcode.None {
 		call.err = frame.err.Err()
 	}

@@ -17,7 +17,11 @@ type fetch struct {
 	req      *storage.FetchRequest
 	at       time.Time
 	follower bool
-	targets  []fetchTarget
+	// positions and targets have the same index: the request's partitions, then those that the session has added.
+	positions []storage.FetchPartition
+	targets   []fetchTarget
+	// session is nil outside a consumer's session.
+	session *consumerSession
 }
 
 // fetchTarget is one partition of a fetch.
@@ -38,7 +42,7 @@ func (n *Node) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.F
 	if req.Share != nil {
 		return n.shareFetch(ctx, req), nil
 	}
-	f := &fetch{node: n, req: req, at: time.Now(), follower: req.ReplicaID >= 0, targets: make([]fetchTarget, len(req.Partitions))}
+	f := &fetch{node: n, req: req, at: time.Now(), follower: req.ReplicaID >= 0, positions: req.Partitions}
 	if f.follower {
 		n.metrics.FollowerFetches.Add(1)
 		n.replicas.FollowerFetched(req.ReplicaID, f.at)
@@ -48,9 +52,20 @@ func (n *Node) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.F
 	if f.follower && req.Session != nil {
 		return n.fetchInSession(ctx, req, f.at)
 	}
+	f.targets = make([]fetchTarget, len(f.positions))
 	maxWait := time.Duration(req.MaxWaitMs) * time.Millisecond
 	if f.resolve() && n.AppliedOffset() < req.MetadataOffset && n.await(ctx, req.MetadataOffset, maxWait) {
 		f.resolve()
+	}
+	if req.Session != nil {
+		var err error
+		if f.session, err = n.consumers.take(req); err != nil {
+			return nil, err
+		}
+	}
+	if f.session != nil {
+		defer n.consumers.put(f.session)
+		f.session.update(f)
 	}
 	res, enough := f.read(true)
 	if !enough && maxWait > 0 {
@@ -64,7 +79,7 @@ func (n *Node) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.F
 func (f *fetch) resolve() (refused bool) {
 	leaderOnly := f.follower || f.req.RackID == ""
 	for i := range f.targets {
-		t, p := &f.targets[i], &f.req.Partitions[i]
+		t, p := &f.targets[i], &f.positions[i]
 		t.replica, t.code, t.leader = f.node.find(kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition})
 		if t.replica == nil {
 			refused = true
@@ -82,12 +97,16 @@ func (f *fetch) resolve() (refused bool) {
 // read reads all partitions in request order and reports whether the response is ready. The first read of a follower's fetch
 // reports its progress to the replicas.
 func (f *fetch) read(first bool) (res *storage.FetchResult, enough bool) {
-	res = &storage.FetchResult{Partitions: make([]storage.FetchPartitionResult, len(f.targets))}
-	left, bytes, minOne := int(f.req.MaxBytes), 0, true
 	watchable := 0
+	if f.session != nil {
+		f.session.addChanged(f)
+		watchable = len(f.session.entries)
+	}
+	res = &storage.FetchResult{Partitions: make([]storage.FetchPartitionResult, len(f.targets)), InSession: f.session != nil}
+	left, bytes, minOne := int(f.req.MaxBytes), 0, true
 	enough = f.req.MinBytes <= 0 || f.req.MaxWaitMs <= 0
 	for i := range f.targets {
-		t, p := &f.targets[i], &f.req.Partitions[i]
+		t, p := &f.targets[i], &f.positions[i]
 		out := &res.Partitions[i]
 		if t.replica == nil {
 			*out = replica.FailedFetch(p, t.code, t.leader)
@@ -174,13 +193,18 @@ func (f *fetch) redirect(t *fetchTarget, p *storage.FetchPartition, id int32) st
 
 // wait reads again whenever there are updates, until the answer can go out or the timeout has expired.
 func (f *fetch) wait(ctx context.Context, res *storage.FetchResult, left time.Duration) *storage.FetchResult {
-	bound := replica.BoundOf(f.req)
-	w := replica.NewWaiter(len(f.targets))
-	defer w.Close()
-	for i := range f.targets {
-		if t := &f.targets[i]; t.replica != nil {
-			w.Watch(t.replica, bound, f.req.Partitions[i].FetchOffset)
+	var wake <-chan struct{}
+	if f.session != nil {
+		wake = f.session.wake
+	} else {
+		w := replica.NewWaiter(len(f.targets))
+		defer w.Close()
+		for i := range f.targets {
+			if t := &f.targets[i]; t.replica != nil {
+				w.Watch(t.replica, replica.BoundOf(f.req), f.positions[i].FetchOffset)
+			}
 		}
+		wake = w.C
 	}
 	f.node.waiting.fetches.Add(1)
 	defer f.node.waiting.fetches.Add(-1)
@@ -196,7 +220,7 @@ func (f *fetch) wait(ctx context.Context, res *storage.FetchResult, left time.Du
 			}
 		}
 		select {
-		case <-w.C:
+		case <-wake:
 		case <-timer.C:
 			over = true
 		case <-ctx.Done():

@@ -40,6 +40,7 @@ type Node struct {
 	held         heldAppends
 	timeouts     replica.Timeouts
 	sessions     sessions
+	consumers    consumerSessions
 	waiting      struct{ fetches, metadata atomic.Int64 }
 	produced     meter
 	// describing limits concurrent DescribeSegment calls.
@@ -65,6 +66,7 @@ func New(replicas *replicaset.Set, o Options) *Node {
 	})
 	replicas.Schedule(time.Second, n.releaseHeld)
 	replicas.Schedule(sessionIdle/2, n.sessions.expire)
+	replicas.Schedule(consumerSessionIdle/2, n.consumers.expire)
 	return n
 }
 

@@ -4,8 +4,8 @@ import "sync"
 
 // Listener is notified when a replica changes. It must not block or call the replica.
 type Listener interface {
-	// Woken signals that there are records to read or an error to report. If soft is set, only the high watermark or the remote
-	// end offset changed.
+	// Woken signals that there are records to read or an error to report. If soft is set, only offsets that the reader
+	// does not wait for have changed.
 	Woken(soft bool)
 }
 
@@ -123,7 +123,7 @@ func (l *waitList) wake(old, v *View) {
 	for _, e := range l.entries {
 		if turned || v.End(e.bound) > e.at || e.bound == ToLogEnd && old.LogStart != v.LogStart {
 			e.listener.Woken(false)
-		} else if e.bound == ToLogEnd && (old.HighWatermark != v.HighWatermark || old.RemoteEnd != v.RemoteEnd) {
+		} else if old.HighWatermark != v.HighWatermark || old.LogStart != v.LogStart || e.bound == ToLogEnd && old.RemoteEnd != v.RemoteEnd {
 			e.listener.Woken(true)
 		}
 	}

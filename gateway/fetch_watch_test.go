@@ -1,0 +1,62 @@
+package gateway_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/gateway/internal/fake"
+)
+
+func TestFetchSkipsIdlePartitions(t *testing.T) {
+	const partitions = 40
+	c := fake.NewCluster(1, 2)
+	c.AddTopic("a", slices.Repeat([]int32{1, 2}, partitions/2)...)
+	c.Node(1).ResetSessions(true)
+	c.Node(2).ResetSessions(true)
+	k := dial(t, serve(t, c, nil))
+	var id, epoch int32
+	poll := func(moved ...kmsg.FetchRequestTopicPartition) []kmsg.FetchResponseTopic {
+		req := fetch(12, "a", moved...)
+		req.SessionID, req.SessionEpoch, req.MaxWaitMillis = id, epoch, 0
+		resp := ask[*kmsg.FetchResponse](k, req)
+		id, epoch = resp.SessionID, epoch+1
+		return resp.Topics
+	}
+	listed := func() int { return c.Node(1).TakeListed() + c.Node(2).TakeListed() }
+	var all []kmsg.FetchRequestTopicPartition
+	for p := range int32(partitions) {
+		all = append(all, from(p, 0))
+	}
+	poll(all...)
+	poll()
+	for i, step := range []struct {
+		name   string
+		change func()
+		// first and then are how many partitions the nodes are asked for after the change, and once the client has caught up.
+		first, then int
+	}{
+		{"nothing", func() {}, 0, 0},
+		{"another topic", func() { c.AddTopic("b", 1) }, 0, 0},
+		{"a new leader", func() { c.Lead("a", 4, 2) }, partitions, 0},
+		{"a lost session", func() { c.Node(1).ResetSessions(true) }, partitions, 0},
+		{"a downgrade", func() { c.Node(1).ResetSessions(false) }, partitions, 19},
+		{"an upgrade", func() { c.Node(1).ResetSessions(true) }, 19, 0},
+	} {
+		step.change()
+		p := int32(2 * i)
+		ask[*kmsg.ProduceResponse](k, produce(9, "a", p, batchOf(t, 1, 10, -1)))
+		listed()
+		got := poll()
+		if len(got) != 1 || len(got[0].Partitions) != 1 || got[0].Partitions[0].Partition != p || len(got[0].Partitions[0].RecordBatches) == 0 {
+			t.Fatalf("after %s: got %+v, want the records of partition %d", step.name, got, p)
+		}
+		first := listed()
+		poll(from(p, 1))
+		listed()
+		if got, then := poll(), listed(); len(got) > 0 || first != step.first || then != step.then {
+			t.Errorf("after %s: got %d and then %d partitions listed, and %+v; want %d, %d and nothing", step.name, first, then, got, step.first, step.then)
+		}
+	}
+}

@@ -1,0 +1,136 @@
+package growth
+
+import (
+	"bytes"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/testkit"
+)
+
+const timeout = 2 * time.Minute
+
+func ok(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func await(t testing.TB, what string, met func() bool) {
+	t.Helper()
+	for poll, limit := time.Tick(10*time.Millisecond), time.After(timeout); !met(); {
+		select {
+		case <-poll:
+		case <-limit:
+			t.Fatalf("timed out waiting for %s", what)
+		}
+	}
+}
+
+// cluster is a running cluster with a client.
+type cluster struct {
+	t       testing.TB
+	address string
+	pids    []int
+	client  *kgo.Client
+	admin   *kadm.Client
+}
+
+func connect(t testing.TB, address string) *cluster {
+	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
+		kgo.MetadataMinAge(50*time.Millisecond))
+	ok(t, err)
+	t.Cleanup(client.Close)
+	admin := kadm.NewClient(client)
+	admin.SetTimeoutMillis(int32(timeout.Milliseconds()))
+	return &cluster{t: t, address: address, client: client, admin: admin}
+}
+
+// single is `chancery all` as a process of its own.
+type single struct {
+	*cluster
+	dir, adminAddress string
+	cmd               *exec.Cmd
+}
+
+func startSingle(t testing.TB) *single {
+	s := &single{cluster: connect(t, testkit.FreeAddress(t)), dir: t.TempDir(), adminAddress: testkit.FreeAddress(t)}
+	s.start()
+	t.Cleanup(func() { s.stop(syscall.SIGKILL) })
+	return s
+}
+
+func (s *single) start() {
+	s.cmd = exec.Command(testkit.Binary(s.t), "all", "--data", s.dir, "--kafka-listen", s.address, "--set", "admin.listeners="+s.adminAddress)
+	ok(s.t, s.cmd.Start())
+	s.pids = []int{s.cmd.Process.Pid}
+	await(s.t, "the broker to be ready", func() bool {
+		resp, err := http.Get("http://" + s.adminAddress + "/readyz")
+		return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK
+	})
+}
+
+func (s *single) stop(signal os.Signal) error {
+	s.cmd.Process.Signal(signal)
+	return s.cmd.Wait()
+}
+
+func startSplit(t testing.TB) *cluster {
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1})
+	c := connect(t, p.Bootstrap[0])
+	for _, process := range p.Processes() {
+		c.pids = append(c.pids, process.PID)
+	}
+	return c
+}
+
+type partition struct {
+	topic   string
+	topicID [16]byte
+	index   int32
+}
+
+// create creates topics named t0, t1 and so on.
+func (c *cluster) create(topics, partitions int, replicas int16) (all []partition) {
+	for next := 0; next < topics; {
+		var names []string
+		for ; next < topics && len(names)*partitions < 2000; next++ {
+			names = append(names, fmt.Sprint("t", next))
+		}
+		created, err := c.admin.CreateTopics(c.t.Context(), int32(partitions), replicas, nil, names...)
+		ok(c.t, err)
+		ok(c.t, created.Error())
+		for _, name := range names {
+			for i := range int32(partitions) {
+				all = append(all, partition{name, created[name].ID, i})
+			}
+		}
+	}
+	return all
+}
+
+// stat sums a field of /proc/PID/stat, numbered as in proc(5), over the cluster's processes.
+func (c *cluster) stat(field int) (sum float64) {
+	for _, pid := range c.pids {
+		data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+		ok(c.t, err)
+		value, err := strconv.ParseFloat(strings.Fields(string(data[bytes.LastIndexByte(data, ')')+1:]))[field-3], 64)
+		ok(c.t, err)
+		sum += value
+	}
+	return sum
+}
+
+func (c *cluster) cpuSeconds() float64  { return (c.stat(14) + c.stat(15)) / 100 }
+func (c *cluster) residentMiB() float64 { return c.stat(24) * float64(os.Getpagesize()) / (1 << 20) }

@@ -1,0 +1,65 @@
+package node_test
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/storage"
+)
+
+func TestConsumerSession(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		topic := c.topic("a", 3, 1)
+		write := func(partition int32) {
+			req := appendRequest(topic, storage.AcksAll, batch("x"))
+			req.Partitions[0].Partition = partition
+			produce(c.node(1), req)
+		}
+		session := storage.FetchSession{ID: 7}
+		ask := func(listed ...int32) (*storage.FetchResult, error) {
+			req := fetchRequest(topic, 0)
+			position := req.Partitions[0]
+			req.Session, req.MinBytes, req.MaxWaitMs, req.Partitions = new(session), 1, 60_000, nil
+			for _, position.Partition = range listed {
+				req.Partitions = append(req.Partitions, position)
+			}
+			session.Epoch, session.Forgotten = session.Epoch+1, nil
+			return c.node(1).Fetch(t.Context(), req)
+		}
+		expect := func(listed, want []int32, after time.Duration) {
+			t.Helper()
+			began := time.Now()
+			res, err := ask(listed...)
+			if err != nil || !res.InSession {
+				t.Fatalf("got %+v, %v; want a result in the session", res, err)
+			}
+			defer res.Release()
+			var got []int32
+			for _, p := range res.Partitions {
+				got = append(got, p.Partition)
+			}
+			if !slices.Equal(got, want) || time.Since(began) != after {
+				t.Fatalf("got the partitions %v after %s, want %v after %s", got, time.Since(began), want, after)
+			}
+		}
+		expect([]int32{0, 1, 2}, []int32{0, 1, 2}, time.Minute)
+		expect(nil, nil, time.Minute)
+		time.AfterFunc(time.Second, func() { write(1) })
+		expect([]int32{2}, []int32{2, 1}, time.Second)
+		write(0)
+		write(2)
+		expect([]int32{2}, []int32{2, 0}, 0)
+		write(0)
+		session.Forgotten = []kafka.TopicIDPartition{{TopicID: topic}}
+		expect(nil, nil, time.Minute)
+		pass(time.Minute)
+		if _, err := ask(); errcode.Of(err) != errcode.FetchSessionIdNotFound {
+			t.Fatalf("got %v after an idle minute, want FETCH_SESSION_ID_NOT_FOUND", err)
+		}
+	})
+}
