@@ -60,9 +60,10 @@ type Budget struct {
 	evictions  atomic.Int64
 	warnings   ratelimit.Log
 
-	// mu guards cache, the open files in eviction order. It is taken before a file's own mutex.
-	mu    sync.Mutex
-	cache list.List
+	// mu guards cache, the open files in eviction order, and reopened. It is taken before a file's own mutex.
+	mu       sync.Mutex
+	cache    list.List
+	reopened uint
 }
 
 // share limits one use: it may hold up to most descriptors, and only while all uses together stay within ceiling.

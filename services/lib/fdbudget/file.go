@@ -25,7 +25,8 @@ type file struct {
 	// users counts running operations and pins; either prevents eviction.
 	users, pins int
 	// recent gives the file a second chance at eviction.
-	recent bool
+	recent  bool
+	evicted bool
 	// err fails all further operations: the file was closed, or its eviction reported a delayed write error.
 	err error
 }
@@ -59,6 +60,10 @@ func (f *file) done() {
 	f.mu.Unlock()
 }
 
+// admitEvery is how many reopened files it takes for one to get a full turn in the cache; the others are the next to be evicted
+// unless they are used again. Otherwise producers that cycle through a few more partitions than fit would miss every time.
+const admitEvery = 8
+
 func (f *file) open(flag int, perm os.FileMode) (h vfs.File, err error) {
 	b := f.fs.budget
 	f.fs.withDescriptor(func() error { h, err = f.fs.FS.OpenFile(f.name, flag, perm); return err })
@@ -71,6 +76,11 @@ func (f *file) open(flag int, perm os.FileMode) (h vfs.File, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.handle, f.entry = h, b.cache.PushBack(f)
+	if f.evicted {
+		if b.reopened++; b.reopened%admitEvery != 0 {
+			b.cache.MoveToFront(f.entry)
+		}
+	}
 	f.users++
 	return h, nil
 }
@@ -128,6 +138,7 @@ func (b *Budget) victim() (*file, vfs.File) {
 		f.mu.Lock()
 		if f.users == 0 && !f.recent && f.changing.TryLock() {
 			h := f.detach()
+			f.evicted = true
 			f.mu.Unlock()
 			return f, h
 		}

@@ -383,10 +383,10 @@ func (a *appender) flush() error {
 		_, err = f.WriteBuffers(a.buffers, s.size)
 	}
 	if err == nil {
-		err = l.writeEntries(&s.offsets, a.offsets)
+		err = l.makeRoom(&s.offsets, a.offsets)
 	}
 	if err == nil {
-		err = l.writeEntries(&s.times, a.times)
+		err = l.makeRoom(&s.times, a.times)
 	}
 	if err != nil {
 		return l.fail("append", err)
@@ -471,8 +471,12 @@ func (l *Log) rollAt(base int64) error {
 	return nil
 }
 
-// finishSegment writes the last entry of the time index: the largest timestamp, which retention uses to expire the segment.
+// finishSegment completes the index files. The last entry of the time index is the largest timestamp, which retention uses to
+// expire the segment.
 func (l *Log) finishSegment(s *segment) error {
+	if err := l.writeIndexes(s); err != nil {
+		return err
+	}
 	last, err := s.times.last()
 	if err != nil {
 		return err

@@ -89,6 +89,9 @@ func (l *Log) syncSegment(s *segment) error {
 	if err := f.Sync(); err != nil {
 		return err
 	}
+	if err := l.writeIndexes(s); err != nil {
+		return err
+	}
 	for _, suffix := range []string{indexSuffix, timeIndexSuffix, txnIndexSuffix} {
 		if err := syncFile(l.fs, s.path(suffix)); err != nil {
 			return err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"sort"
 
 	"chancery.example/chancery.git/services/lib/vfs"
@@ -24,7 +25,8 @@ type index struct {
 	entry int
 	// file is opened on the first read or write.
 	file vfs.File
-	n    int
+	// n is the number of entries, of which the file has the first written: always the full pages, and all of a closed segment.
+	n, written int
 	// sample is the first entry of each full page, tail the entries after the last full page.
 	sample []byte
 	tail   []byte
@@ -74,21 +76,64 @@ func (x *index) add(entries []byte) {
 	}
 }
 
-// writeEntries appends entries to an index file of the active segment. Writer only.
-func (l *Log) writeEntries(x *index, entries []byte) error {
-	if len(entries) == 0 {
+// makeRoom must precede add. If the entries complete a page, which then leaves memory, it writes them. Writer only.
+func (l *Log) makeRoom(x *index, entries []byte) error {
+	if len(x.tail)+len(entries) < pageEntries*x.entry {
 		return nil
 	}
-	if x.file == nil {
-		l.mu.Lock()
-		err := x.open(l.fs)
+	return l.writeEntries(x, entries)
+}
+
+// writeEntries writes the entries that are only in memory, followed by those that the writer is about to add. Callers other than
+// the writer hold ioMu and a reference to the segment; if they overlap with it, both write the same bytes.
+func (l *Log) writeEntries(x *index, next []byte) error {
+	l.mu.Lock()
+	first := min(x.written, x.n)
+	entries := slices.Concat(x.tail[len(x.tail)-(x.n-first)*x.entry:], next)
+	if len(entries) == 0 {
 		l.mu.Unlock()
-		if err != nil {
-			return err
-		}
+		return nil
 	}
-	_, err := x.file.WriteAt(entries, int64(x.n*x.entry))
-	return err
+	err := x.open(l.fs)
+	file, position := x.file, int64(first*x.entry)
+	l.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	if _, err := file.WriteAt(entries, position); err != nil {
+		return err
+	}
+	l.mu.Lock()
+	x.written = max(x.written, first+len(entries)/x.entry)
+	l.mu.Unlock()
+	return nil
+}
+
+func (l *Log) writeIndexes(s *segment) error {
+	if err := l.writeEntries(&s.offsets, nil); err != nil {
+		return err
+	}
+	return l.writeEntries(&s.times, nil)
+}
+
+// WriteIndexes brings the active segment's index files up to date, for tools that read them. The log does not depend on it, so
+// after a failure the entries just stay in memory. It is safe for concurrent use.
+func (l *Log) WriteIndexes() {
+	if !l.ioMu.TryLock() {
+		return
+	}
+	defer l.ioMu.Unlock()
+	if l.writable() != nil {
+		return
+	}
+	l.mu.RLock()
+	s := l.active()
+	s.retain()
+	l.mu.RUnlock()
+	defer s.release()
+	if err := l.writeIndexes(s); err != nil {
+		l.logger.Debug("cannot write index entries yet", "error", err)
+	}
 }
 
 // load reads the file and trusts it if it passes a sanity check: complete, increasing entries within the segment. Otherwise it
@@ -144,7 +189,7 @@ func grows(a, b []byte) bool {
 func (x *index) setAll(data []byte) {
 	page := pageEntries * x.entry
 	x.n = len(data) / x.entry
-	x.sample = nil
+	x.written, x.sample = x.n, nil
 	full := len(data) / page
 	for i := range full {
 		x.sample = append(x.sample, data[i*page:i*page+x.entry]...)
@@ -161,18 +206,21 @@ func (x *index) cut(fsys vfs.FS, n int) error {
 		page := pageEntries * x.entry
 		full := n / pageEntries
 		tail := make([]byte, n*x.entry-full*page)
-		if len(tail) > 0 {
+		if full == x.n/pageEntries {
+			copy(tail, x.tail)
+		} else if len(tail) > 0 {
 			if _, err := x.file.ReadAt(tail, int64(full*page)); err != nil {
 				return err
 			}
 		}
 		x.n, x.sample, x.tail = n, append([]byte(nil), x.sample[:full*x.entry]...), tail
 	}
+	x.written = min(x.written, x.n)
 	if x.file == nil {
 		return nil
 	}
 	// Truncate even if no entry is dropped: a file that Kafka preallocated ends in zeros.
-	return x.file.Truncate(int64(x.n * x.entry))
+	return x.file.Truncate(int64(x.written * x.entry))
 }
 
 // last is the last entry, or nil.

@@ -537,3 +537,26 @@ func TestTimesWithoutATimeIndex(t *testing.T) {
 		t.Fatalf("got %v, ok %v, error %v; want a match, Offset 0 and no error", got, ok, err)
 	}
 }
+
+// An append writes only to the segment, and everything that others rely on completes the index files.
+func TestIndexEntriesAreWrittenLate(t *testing.T) {
+	for name, complete := range map[string]func(*Log) error{
+		"flush": (*Log).Flush, "roll": (*Log).Roll, "close": (*Log).Close,
+		"background": func(l *Log) error { l.WriteIndexes(); return nil },
+	} {
+		f := newFixture(t, t.TempDir(), func(o *Options) { o.Config.IndexIntervalBytes, o.Config.SegmentBytes = 1, 1<<20 })
+		expect := func(err error, entries int64) {
+			t.Helper()
+			data, readErr := os.ReadFile(segmentPath(f.Dir(), 0, indexSuffix))
+			if got := int64(len(data) / offsetEntryBytes); err != nil || readErr != nil || got != entries {
+				t.Fatalf("%s: got %d entries in the file (%v, %v), want %d", name, got, err, readErr, entries)
+			}
+		}
+		for offset := range int64(pageEntries + 20) {
+			batch := recordbatch.BatchOf(makeBatch(t, offset, 1, spec{}))
+			expect(f.Append([]recordbatch.Batch{batch}), offset/pageEntries*pageEntries)
+		}
+		expect(f.TruncateTo(pageEntries+11), pageEntries)
+		expect(complete(f.Log), pageEntries+10)
+	}
+}

@@ -42,6 +42,7 @@ func (s *Set) scheduleMaintenance() {
 	// As in Kafka, a lagging follower leaves the ISR after at most 1.5 times the lag limit.
 	s.Schedule(max(time.Millisecond, s.o.Static.Duration("replica.lag.time.max.ms")/2), s.checkISR)
 	s.Schedule(waitingInterval, s.checkWaiting)
+	s.Schedule(time.Second, s.writeIndexes)
 	every("replica.high.watermark.checkpoint.interval.ms", func() { s.write(&s.checkpoints.highWatermarks) })
 	every("log.flush.offset.checkpoint.interval.ms", func() { s.write(&s.checkpoints.recoveryPoints) })
 	every("log.flush.offset.checkpoint.interval.ms", func() { s.write(&s.checkpoints.cleanerOffsets) })
@@ -77,6 +78,26 @@ func (s *Set) checkWaiting() {
 	for _, r := range s.All() {
 		if v := r.View(); v.Leads() && v.HighWatermark < v.LogEnd {
 			r.Tick()
+		}
+	}
+}
+
+// indexedPerSecond bounds the work of writeIndexes.
+const indexedPerSecond = 256
+
+// writeIndexes keeps the index files of active segments current for kafka-dump-log.sh. On a large node it takes a random sample.
+func (s *Set) writeIndexes() {
+	sample := make([]*replica.Replica, 0, indexedPerSecond)
+	s.mu.RLock()
+	for _, r := range s.replicas {
+		if sample = append(sample, r); len(sample) == indexedPerSecond {
+			break
+		}
+	}
+	s.mu.RUnlock()
+	for _, r := range sample {
+		if l := r.Log(); l != nil && !r.View().Failed {
+			l.WriteIndexes()
 		}
 	}
 }
