@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"testing"
 	"time"
 
@@ -175,6 +176,66 @@ func benchPass(ctx context.Context, l *log.Log, replace func(func() error) error
 		ctx: ctx, cleaning: c, limits: Limits{DedupeBytes: 128 << 20, LoadFactor: 0.9, IOBufferBytes: 256 << 10},
 		filter: &recordbatch.Filter{Codecs: testCodecs}, spend: func(context.Context, int64) error { return nil }, replace: replace,
 	}
-	_, err = p.run(bounds)
+	end, err := p.run(bounds)
+	if err == nil {
+		c.SetCleanedTo(end)
+	}
 	return err
+}
+
+// BenchmarkKeys compacts a log with the default settings until it is clean. A tenth of its keys occur twice.
+func BenchmarkKeys(b *testing.B) {
+	for _, keys := range []int64{2e5, 2e6, 2e7} {
+		b.Run(fmt.Sprint(keys), func(b *testing.B) {
+			var spent time.Duration
+			passes := 0
+			for b.Loop() {
+				b.StopTimer()
+				l := keysLog(b, keys)
+				b.StartTimer()
+				before := processorTime(b)
+				for ; l.CleanedTo() < l.LogEndOffset(); passes++ {
+					if err := benchPass(b.Context(), l, func(f func() error) error { return f() }); err != nil {
+						b.Fatal(err)
+					}
+				}
+				spent += processorTime(b) - before
+				if err := l.Delete(); err != nil {
+					b.Fatal(err)
+				}
+			}
+			b.ReportMetric(float64(spent.Nanoseconds())/float64(keys)/float64(b.N), "cpu-ns/key")
+			b.ReportMetric(float64(passes)/float64(b.N), "passes")
+		})
+	}
+}
+
+func keysLog(b *testing.B, keys int64) *log.Log {
+	l := benchLog(b, 0, 1, recordbatch.None)
+	var key []byte
+	for next := int64(0); next < keys; {
+		o := recordbatch.NewOptions()
+		o.BaseOffset, o.LeaderEpoch = l.LogEndOffset(), 0
+		build := recordbatch.NewBuilder(testCodecs, o)
+		for range 500 {
+			key = strconv.AppendInt(key[:0], 1e12+next, 10)
+			build.Append(1, key, key)
+			if next++; next%10 == 0 {
+				key = strconv.AppendInt(key[:0], 1e12+next/2, 10)
+				build.Append(1, key, key)
+			}
+		}
+		batch, err := build.Build()
+		if err == nil {
+			err = l.Append([]recordbatch.Batch{recordbatch.BatchOf(batch)})
+		}
+		if err != nil {
+			b.Fatal(err)
+		}
+	}
+	if err := l.Roll(); err != nil {
+		b.Fatal(err)
+	}
+	l.SetHighWatermark(l.LogEndOffset())
+	return l
 }

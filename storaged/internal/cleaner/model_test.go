@@ -169,7 +169,7 @@ func (w *world) clean() error {
 	if err != nil || b.CleanableBytes == 0 {
 		return err
 	}
-	memory := rapid.SampledFrom([]int64{1 << 20, 6 * slotBytes}).Draw(w.t, "map bytes")
+	memory := rapid.SampledFrom([]int64{1 << 20, 6 * slotBytes, 4 * slotBytes}).Draw(w.t, "map bytes")
 	c, err := w.log.BeginCleaning(b)
 	if err != nil {
 		return err

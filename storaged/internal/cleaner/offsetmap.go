@@ -21,8 +21,15 @@ type offsetMap struct {
 	latest int64
 }
 
+type keyHash struct{ high, low uint64 }
+
+func hashKey(key []byte) keyHash {
+	sum := sha256.Sum256(key)
+	return keyHash{binary.LittleEndian.Uint64(sum[:8]), binary.LittleEndian.Uint64(sum[8:16])}
+}
+
 type slot struct {
-	high, low uint64
+	key keyHash
 	// next is the key's offset + 1; 0 for an empty slot.
 	next int64
 }
@@ -39,17 +46,15 @@ func newOffsetMap(memoryBytes int64, loadFactor float64, keys int64) *offsetMap 
 }
 
 // find returns the slot of a key: its own, or the empty one where it belongs.
-func (m *offsetMap) find(key []byte) *slot {
-	sum := sha256.Sum256(key)
-	high, low := binary.LittleEndian.Uint64(sum[:8]), binary.LittleEndian.Uint64(sum[8:16])
-	at, _ := bits.Mul64(high, uint64(len(m.slots)))
+func (m *offsetMap) find(key keyHash) *slot {
+	at, _ := bits.Mul64(key.high, uint64(len(m.slots)))
 	for {
 		s := &m.slots[at]
 		if s.next == 0 {
-			s.high, s.low = high, low
+			s.key = key
 			return s
 		}
-		if s.high == high && s.low == low {
+		if s.key == key {
 			return s
 		}
 		if at++; at == uint64(len(m.slots)) {
@@ -60,20 +65,30 @@ func (m *offsetMap) find(key []byte) *slot {
 
 // put records a key's offset. It returns false and stores nothing if the key is new and the map is full.
 func (m *offsetMap) put(key []byte, offset int64) bool {
+	_, ok := m.swap(hashKey(key), offset)
+	return ok
+}
+
+// swap is put for a hashed key. It also returns the key's previous offset; -1 for none.
+func (m *offsetMap) swap(key keyHash, offset int64) (previous int64, ok bool) {
 	s := m.find(key)
 	if s.next == 0 {
 		if m.n >= m.most {
-			return false
+			return -1, false
 		}
 		m.n++
 	}
-	s.next = offset + 1
-	m.latest = offset
-	return true
+	previous, s.next, m.latest = s.next-1, offset+1, offset
+	return previous, true
+}
+
+func (m *offsetMap) reset() {
+	clear(m.slots)
+	m.n, m.latest = 0, -1
 }
 
 // get returns a key's newest offset; -1 when there is none.
-func (m *offsetMap) get(key []byte) int64 { return m.find(key).next - 1 }
+func (m *offsetMap) get(key []byte) int64 { return m.find(hashKey(key)).next - 1 }
 
 // utilization is how much of the map is in use.
 func (m *offsetMap) utilization() float64 { return float64(m.n) / float64(len(m.slots)) }

@@ -28,6 +28,8 @@ type Stats struct {
 	InvalidMessages int64
 	// BufferUtilization is how full the offset map was.
 	BufferUtilization float64
+	// SpillError is why the pass made do with the offset map, although it had far more keys.
+	SpillError error
 	// MapTime is how long the first phase took, Time how long both did.
 	MapTime, Time time.Duration
 }
@@ -40,13 +42,18 @@ type pass struct {
 	ctx      context.Context
 	cleaning *log.Cleaning
 	limits   Limits
-	keys     *offsetMap
 	filter   *recordbatch.Filter
 	nowMs    int64
 	stats    Stats
 	// spend waits until bytes may be read or written; replace runs a function in the log's writer.
 	spend   func(ctx context.Context, bytes int64) error
 	replace func(func() error) error
+
+	// The first phase leaves either keys or superseded, which cover the offsets up to latest. rank is that of the batch that the
+	// second phase is at.
+	keys         *offsetMap
+	superseded   rankSet
+	latest, rank int64
 
 	unchecked int64
 	txns      *transactions
@@ -56,14 +63,13 @@ type pass struct {
 	changed bool
 }
 
-// run cleans everything below the bounds' end, or as much as the offset map can hold. It returns the offset up to which the log
+// run cleans everything below the bounds' end, or as much as its limits allow. It returns the offset up to which the log
 // is now clean.
 func (p *pass) run(b log.CleanBounds) (int64, error) {
-	p.keys = newOffsetMap(p.limits.DedupeBytes, p.limits.LoadFactor, b.FirstUncleanable-b.FirstDirty)
-	if err := p.readKeys(b.FirstDirty); err != nil {
+	if err := p.findSuperseded(b); err != nil {
 		return 0, err
 	}
-	end := p.keys.latest + 1
+	end := p.latest + 1
 	p.txns = newTransactions()
 	sources := p.cleaning.Sources()
 	for first := 0; first < len(sources) && sources[first].Base < end; {
@@ -73,7 +79,6 @@ func (p *pass) run(b log.CleanBounds) (int64, error) {
 		}
 		first += count
 	}
-	p.stats.BufferUtilization = p.keys.utilization()
 	return max(end, b.FirstDirty), nil
 }
 
@@ -96,7 +101,27 @@ func groupFrom(sources []log.CleanSource, end int64, segmentBytes, indexBytes in
 // maxOffsetRange is how far apart the offsets of a segment may be.
 const maxOffsetRange = 1<<31 - 1
 
-// readKeys is the first phase: it builds the offset map, starting at an offset.
+// findSuperseded is the first phase.
+func (p *pass) findSuperseded(b log.CleanBounds) error {
+	if err := p.buildMap(b); err != nil || !p.worthSpilling(b) {
+		return err
+	}
+	p.keys = nil
+	if p.stats.SpillError = p.spillKeys(); p.stats.SpillError == nil {
+		return nil
+	}
+	// The map needs no disk space. If the log itself is at fault, or the pass was cancelled, that error comes up again.
+	return p.buildMap(b)
+}
+
+func (p *pass) buildMap(b log.CleanBounds) error {
+	p.keys = newOffsetMap(p.limits.DedupeBytes, p.limits.LoadFactor, b.FirstUncleanable-b.FirstDirty)
+	err := p.readKeys(b.FirstDirty)
+	p.latest, p.stats.BufferUtilization = p.keys.latest, p.keys.utilization()
+	return err
+}
+
+// readKeys builds the offset map, starting at an offset.
 func (p *pass) readKeys(from int64) error {
 	sources := p.cleaning.Sources()
 	txns := newTransactions()
@@ -213,6 +238,7 @@ func (p *pass) rewriteSource(source int, last map[int64]log.LastRecord) error {
 		if err != nil {
 			return err
 		}
+		p.rank += ranksIn(batch)
 		p.stats.BytesRead += int64(len(batch))
 		p.stats.BytesWritten += int64(len(kept.Batch))
 		p.stats.MessagesRead += int64(kept.Read)
@@ -261,7 +287,7 @@ func (p *pass) filterBatch(batch []byte, last map[int64]log.LastRecord) (recordb
 	} else if p.txns.data(h) {
 		how.Keep = func(*recordbatch.Record) bool { return false }
 	} else {
-		how.Keep = func(r *recordbatch.Record) bool { return p.keepsRecord(r, over) }
+		how.Keep = func(r *recordbatch.Record) bool { return p.keepsRecord(h, r, over) }
 	}
 	out, err := p.filter.Apply(batch, &how)
 	return out, kept, err
@@ -294,15 +320,21 @@ func (p *pass) keepsHeader(h recordbatch.Header, last map[int64]log.LastRecord) 
 }
 
 // keepsRecord reports whether a data record is retained. horizonOver means that the delete horizon of its batch has passed.
-func (p *pass) keepsRecord(r *recordbatch.Record, horizonOver bool) bool {
-	if r.Offset > p.keys.latest {
+func (p *pass) keepsRecord(h recordbatch.Header, r *recordbatch.Record, horizonOver bool) bool {
+	if r.Offset > p.latest || h.BaseOffset() > p.latest {
 		return true
 	}
 	if r.Key == nil {
 		p.stats.InvalidMessages++
 		return false
 	}
-	return r.Offset >= p.keys.get(r.Key) && (r.Value != nil || !horizonOver)
+	if r.Value == nil && horizonOver {
+		return false
+	}
+	if p.keys == nil {
+		return !p.superseded.has(p.rank + r.Offset - h.BaseOffset())
+	}
+	return r.Offset >= p.keys.get(r.Key)
 }
 
 // spent counts bytes, and periodically checks for cancellation and applies the rate limit.

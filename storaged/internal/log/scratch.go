@@ -1,0 +1,62 @@
+package log
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+
+	"chancery.example/chancery.git/services/lib/vfs"
+)
+
+// scratchName has a suffix by which both this package and Kafka remove the file after a crash.
+const scratchName = "cleaner-scratch" + deletedSuffix
+
+// Scratch is a cleaning's temporary file, in the partition's directory.
+type Scratch struct {
+	log  *Log
+	file vfs.File
+	size int64
+}
+
+// NewScratch creates the file. The caller must Remove it before creating another.
+func (c *Cleaning) NewScratch() (*Scratch, error) {
+	s := &Scratch{log: c.log}
+	return s, s.use(func() (err error) {
+		s.file, err = c.log.fs.OpenFile(filepath.Join(c.log.dir, scratchName), os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o644)
+		return err
+	})
+}
+
+// use runs an operation unless the log is closed, after which the file's name may belong to a recreated topic.
+func (s *Scratch) use(op func() error) error {
+	s.log.dirMu.Lock()
+	defer s.log.dirMu.Unlock()
+	if s.log.closed.Load() {
+		return ErrCleaningAborted
+	}
+	return op()
+}
+
+// Append writes bytes and returns their position.
+func (s *Scratch) Append(b []byte) (int64, error) {
+	position := s.size
+	s.size += int64(len(b))
+	return position, s.use(func() error {
+		_, err := s.file.WriteAt(b, position)
+		return err
+	})
+}
+
+// Fill reads all of b from a position.
+func (s *Scratch) Fill(b []byte, position int64) error {
+	return s.use(func() error { return readFull(s.file, b, position) })
+}
+
+// Remove deletes the file.
+func (s *Scratch) Remove() {
+	_ = s.file.Close() // Its contents are no longer needed.
+	err := s.use(func() error { return removeIfExists(s.log.fs, filepath.Join(s.log.dir, scratchName)) })
+	if err != nil && !errors.Is(err, ErrCleaningAborted) {
+		s.log.logger.Warn("the cleaner's scratch file could not be removed", "error", err)
+	}
+}
