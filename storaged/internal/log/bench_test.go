@@ -192,3 +192,34 @@ func openFiles(b *testing.B) int {
 	}
 	return len(entries)
 }
+
+// BenchmarkRollWithProducers is how long a roll, which writes a producer snapshot, holds up appends.
+func BenchmarkRollWithProducers(b *testing.B) {
+	for _, producers := range []int64{1e3, 1e4, 1e5} {
+		b.Run(fmt.Sprint(producers), func(b *testing.B) {
+			f := benchmarkLog(b)
+			produce := func(id int64) {
+				batch := recordbatch.BatchOf(makeBatch(b, f.LogEndOffset(), 1, spec{pid: id}))
+				if err := f.Append([]recordbatch.Batch{batch}); err != nil {
+					b.Fatal(err)
+				}
+			}
+			for id := range producers {
+				produce(id + 1)
+			}
+			b.ReportAllocs()
+			for b.Loop() {
+				produce(1)
+				if err := f.Roll(); err != nil {
+					b.Fatal(err)
+				}
+				b.StopTimer()
+				if err := f.SetLogStartOffset(f.LogEndOffset()); err != nil {
+					b.Fatal(err)
+				}
+				f.SetHighWatermark(f.LogEndOffset())
+				b.StartTimer()
+			}
+		})
+	}
+}

@@ -2,6 +2,7 @@ package log
 
 import (
 	"math"
+	"slices"
 	"sort"
 	"sync"
 	"time"
@@ -118,6 +119,8 @@ type producers struct {
 	expiration time.Duration
 
 	byID map[int64]*producer
+	// all has the same producers in the order of their allocation, in which a snapshot reads them much faster than from the map.
+	all []*producer
 	// pending are copies of producers with the batches that were checked and are about to be appended.
 	pending map[int64]*producer
 	// ongoing and unreplicated are sorted by their first offset.
@@ -137,7 +140,7 @@ func (s *producers) get(id int64) *producer {
 		if s.byID == nil {
 			s.byID = make(map[int64]*producer)
 		}
-		s.byID[id] = p
+		s.byID[id], s.all = p, append(s.all, p)
 	}
 	return p
 }
@@ -319,25 +322,26 @@ func (s *producers) expire(now time.Time, after time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.expiration = after
-	for id, p := range s.byID {
-		if s.expired(p, now) {
-			delete(s.byID, id)
+	s.all = slices.DeleteFunc(s.all, func(p *producer) bool {
+		expired := s.expired(p, now)
+		if expired {
+			delete(s.byID, p.id)
 		}
-	}
+		return expired
+	})
 }
 
 // reset clears the state and sets its end offset.
 func (s *producers) reset(end int64) {
-	s.byID, s.pending, s.ongoing, s.unreplicated = nil, nil, nil, nil
+	s.byID, s.all, s.pending, s.ongoing, s.unreplicated = nil, nil, nil, nil, nil
 	s.end = end
 }
 
 // restore loads the producers from a snapshot.
-func (s *producers) restore(list []producer, end int64, now time.Time) {
+func (s *producers) restore(list []*producer, end int64, now time.Time) {
 	s.reset(end)
 	s.snapshotEnd = end
-	for i := range list {
-		p := &list[i]
+	for _, p := range list {
 		if s.expired(p, now) {
 			continue
 		}
@@ -347,16 +351,6 @@ func (s *producers) restore(list []producer, end int64, now time.Time) {
 		}
 	}
 	sort.Slice(s.ongoing, func(i, j int) bool { return s.ongoing[i].first < s.ongoing[j].first })
-}
-
-// list returns a copy of all producers, sorted by id.
-func (s *producers) list() []producer {
-	out := make([]producer, 0, len(s.byID))
-	for _, p := range s.byID {
-		out = append(out, *p)
-	}
-	sort.Slice(out, func(i, j int) bool { return out[i].id < out[j].id })
-	return out
 }
 
 // CheckProducer validates a batch with a producer id, already stamped with its offset. It returns the original if the batch is
@@ -409,14 +403,15 @@ func (l *Log) ProducerStatus(h recordbatch.Header) ProducerStatus {
 // ActiveProducers returns the producers that the log knows, by id. It is safe for concurrent use.
 func (l *Log) ActiveProducers() []Producer {
 	l.producers.mu.Lock()
-	defer l.producers.mu.Unlock()
-	var out []Producer
-	for _, p := range l.producers.list() {
+	out := slices.Grow([]Producer(nil), len(l.producers.all))
+	for _, p := range l.producers.all {
 		out = append(out, Producer{
 			ID: p.id, Epoch: p.epoch, LastSequence: p.lastSequence(), LastTimestampMs: p.lastTimestamp,
 			CoordinatorEpoch: p.coordinatorEpoch, TxnStart: p.txnStart,
 		})
 	}
+	l.producers.mu.Unlock()
+	sort.Slice(out, func(i, j int) bool { return out[i].ID < out[j].ID })
 	return out
 }
 

@@ -306,10 +306,31 @@ func TestBrokenSnapshot(t *testing.T) {
 	}
 }
 
+type fixedBuffer []byte
+
+func (b fixedBuffer) WriteAt(p []byte, at int64) (int, error) { return copy(b[at:], p), nil }
+
+func encodeSnapshot(list []*producer) []byte {
+	b := make(fixedBuffer, snapshotHeaderBytes+len(list)*snapshotEntryBytes)
+	writeSnapshot(b, list)
+	return b
+}
+
+func TestSnapshotOfSeveralChunks(t *testing.T) {
+	var want []*producer
+	for id := range int64(2*snapshotChunkEntries + 1) {
+		want = append(want, new(newProducer(id)))
+	}
+	got, err := parseSnapshot(encodeSnapshot(want))
+	if err != nil || len(got) != len(want) || *got[len(got)-1] != *want[len(want)-1] {
+		t.Fatalf("got %d producers (%v), want the %d that were written", len(got), err, len(want))
+	}
+}
+
 func FuzzParseSnapshot(f *testing.F) {
 	p := newProducer(7)
 	p.n = 1
-	f.Add(encodeSnapshot([]producer{p, newProducer(8)}))
+	f.Add(encodeSnapshot([]*producer{&p, new(newProducer(8))}))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		list, err := parseSnapshot(data)
 		if err != nil {

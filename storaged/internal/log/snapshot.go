@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"os"
 	"slices"
 
@@ -24,12 +25,31 @@ var errSnapshot = errors.New("not a valid producer snapshot")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-func encodeSnapshot(list []producer) []byte {
-	b := make([]byte, 6, snapshotHeaderBytes+len(list)*snapshotEntryBytes)
-	binary.BigEndian.PutUint16(b, snapshotVersion)
-	b = binary.BigEndian.AppendUint32(b, uint32(len(list)))
-	for i := range list {
-		p := &list[i]
+// snapshotChunkEntries is how many entries are encoded at a time. Appends wait for a snapshot, and a large buffer takes longer to
+// allocate than to fill.
+const snapshotChunkEntries = 2048
+
+// writeSnapshot writes the checksum last, so that an interrupted snapshot is invalid.
+func writeSnapshot(to io.WriterAt, list []*producer) error {
+	head := make([]byte, snapshotHeaderBytes)
+	binary.BigEndian.PutUint16(head, snapshotVersion)
+	binary.BigEndian.PutUint32(head[6:], uint32(len(list)))
+	crc, position := crc32.Checksum(head[6:], castagnoli), int64(len(head))
+	b := make([]byte, 0, min(len(list), snapshotChunkEntries)*snapshotEntryBytes)
+	for chunk := range slices.Chunk(list, snapshotChunkEntries) {
+		b = appendSnapshotEntries(b[:0], chunk)
+		if _, err := to.WriteAt(b, position); err != nil {
+			return err
+		}
+		crc, position = crc32.Update(crc, castagnoli, b), position+int64(len(b))
+	}
+	binary.BigEndian.PutUint32(head[2:], crc)
+	_, err := to.WriteAt(head, 0)
+	return err
+}
+
+func appendSnapshotEntries(b []byte, list []*producer) []byte {
+	for _, p := range list {
 		lastOffset, delta := int64(-1), int32(0)
 		if p.n > 0 {
 			lastOffset, delta = p.batches[p.n-1].lastOffset, p.batches[p.n-1].offsetDelta
@@ -43,11 +63,10 @@ func encodeSnapshot(list []producer) []byte {
 		b = binary.BigEndian.AppendUint32(b, uint32(p.coordinatorEpoch))
 		b = binary.BigEndian.AppendUint64(b, uint64(p.txnStart))
 	}
-	binary.BigEndian.PutUint32(b[2:], crc32.Checksum(b[6:], castagnoli))
 	return b
 }
 
-func parseSnapshot(b []byte) ([]producer, error) {
+func parseSnapshot(b []byte) ([]*producer, error) {
 	if len(b) < snapshotHeaderBytes || binary.BigEndian.Uint16(b) != snapshotVersion {
 		return nil, fmt.Errorf("%w: version", errSnapshot)
 	}
@@ -59,7 +78,7 @@ func parseSnapshot(b []byte) ([]producer, error) {
 	if n < 0 || n > len(b)/snapshotEntryBytes {
 		return nil, fmt.Errorf("%w: %d entries in %d bytes", errSnapshot, n, len(b))
 	}
-	out := make([]producer, n)
+	out := make([]*producer, n)
 	for i := range out {
 		e := b[i*snapshotEntryBytes:]
 		p := newProducer(int64(binary.BigEndian.Uint64(e)))
@@ -74,7 +93,7 @@ func parseSnapshot(b []byte) ([]producer, error) {
 			}
 			p.n = 1
 		}
-		out[i] = p
+		out[i] = &p
 	}
 	return out, nil
 }
@@ -84,8 +103,8 @@ func parseSnapshot(b []byte) ([]producer, error) {
 func (l *Log) takeSnapshot() error {
 	s := &l.producers
 	s.mu.Lock()
-	end, list := s.end, s.list()
-	s.mu.Unlock()
+	defer s.mu.Unlock()
+	end := s.end
 	if end <= s.snapshotEnd {
 		return nil
 	}
@@ -94,8 +113,7 @@ func (l *Log) takeSnapshot() error {
 	if err != nil {
 		return err
 	}
-	_, err = f.WriteAt(encodeSnapshot(list), 0)
-	if err := errors.Join(err, f.Close()); err != nil {
+	if err := errors.Join(writeSnapshot(f, s.all), f.Close()); err != nil {
 		return err
 	}
 	s.snapshotEnd = end

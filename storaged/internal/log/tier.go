@@ -150,7 +150,7 @@ func (l *Log) StartLocallyAt(at LocalStart) error {
 	if err := l.writable(); err != nil {
 		return err
 	}
-	var list []producer
+	var list []*producer
 	if len(at.Producers) > 0 {
 		var err error
 		if list, err = parseSnapshot(at.Producers); err != nil {
@@ -167,7 +167,7 @@ func (l *Log) StartLocallyAt(at LocalStart) error {
 	return l.fail("start behind the remote tier", l.startLocally(at, list))
 }
 
-func (l *Log) startLocally(at LocalStart, list []producer) error {
+func (l *Log) startLocally(at LocalStart, list []*producer) error {
 	start := min(at.LogStart, at.LocalStart)
 	at.epochs.truncateFromStart(start)
 	if err := l.startAt(at.LocalStart, at.epochs); err != nil {
