@@ -16,17 +16,12 @@ import (
 func isNotExist(err error) bool { return errors.Is(err, os.ErrNotExist) }
 
 // load opens or creates the files and runs recovery where needed.
-func (l *Log) load(clean bool) error {
-	if err := l.fs.MkdirAll(l.dir, 0o755); err != nil {
+func (l *Log) load(clean, verified bool) error {
+	entries, err := l.prepareDir(verified)
+	if err != nil {
 		return err
 	}
-	if err := l.loadMetadata(); err != nil {
-		return err
-	}
-	if err := l.cleanUp(); err != nil {
-		return err
-	}
-	if err := l.findSegments(); err != nil {
+	if err := l.findSegments(entries); err != nil {
 		return err
 	}
 	epochsKnown, err := l.loadEpochs()
@@ -85,6 +80,27 @@ func (l *Log) load(clean bool) error {
 	return l.loadProducers(clean)
 }
 
+// prepareDir creates or checks the directory, unless it has been verified, and returns its files after any cleanup.
+func (l *Log) prepareDir(verified bool) ([]os.DirEntry, error) {
+	if !verified {
+		if err := l.fs.MkdirAll(l.dir, 0o755); err != nil {
+			return nil, err
+		}
+		if err := l.loadMetadata(); err != nil {
+			return nil, err
+		}
+	}
+	entries, err := l.fs.ReadDir(l.dir)
+	if err == nil {
+		err = l.cleanUp(entries)
+	}
+	// Only a swap changes the files that make up the log.
+	if err == nil && slices.ContainsFunc(entries, func(e os.DirEntry) bool { return strings.HasSuffix(e.Name(), swapSuffix) }) {
+		return l.fs.ReadDir(l.dir)
+	}
+	return entries, err
+}
+
 // firstSegment creates the segment of an empty log.
 func (l *Log) firstSegment() error {
 	s, err := l.createSegment(l.logStart)
@@ -98,11 +114,7 @@ func (l *Log) firstSegment() error {
 
 // cleanUp removes crash leftovers and completes an interrupted cleaner swap: once new segments have the suffix .swap, they
 // replace their sources.
-func (l *Log) cleanUp() error {
-	entries, err := l.fs.ReadDir(l.dir)
-	if err != nil {
-		return err
-	}
+func (l *Log) cleanUp(entries []os.DirEntry) (err error) {
 	var swaps []string
 	leastCleaned := int64(1<<63 - 1)
 	for _, e := range entries {
@@ -185,11 +197,7 @@ func endOfFile(fsys vfs.FS, path string, base int64) (int64, error) {
 }
 
 // findSegments lists the segments and snapshots. It removes orphaned index files.
-func (l *Log) findSegments() error {
-	entries, err := l.fs.ReadDir(l.dir)
-	if err != nil {
-		return err
-	}
+func (l *Log) findSegments(entries []os.DirEntry) error {
 	bases := map[int64]bool{}
 	for _, e := range entries {
 		base, suffix, ok := parseSegmentName(e.Name())

@@ -47,7 +47,9 @@ type Options struct {
 	DirName string
 	// TopicID is written to partition.metadata of a new log, and compared with that of an existing one. Zero accepts any id.
 	TopicID uuid.UUID
-	Config  *configdef.Topic
+	// Verified means that the caller has just read TopicID from the directory.
+	Verified bool
+	Config   *configdef.Topic
 	// LogStartOffset and RecoveryPoint are from the checkpoints; 0 when there is none.
 	LogStartOffset int64
 	RecoveryPoint  int64
@@ -180,7 +182,7 @@ func Open(o Options) (*Log, error) {
 	}
 	l.producers.expiration = o.ProducerIDExpiration
 	l.lastFlush = o.Now()
-	err := l.load(o.CleanShutdown)
+	err := l.load(o.CleanShutdown, o.Verified)
 	if err == nil {
 		l.recoveryPointFell = o.RecoveryPointLowered
 		l.mu.Lock()

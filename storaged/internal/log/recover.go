@@ -292,7 +292,9 @@ func (l *Log) eachHeader(s *segment, position int64, f func(h header, position i
 	if err != nil {
 		return err
 	}
-	scan := scanner{file: file, at: position, end: s.size, buf: make([]byte, scanBytes)}
+	page := l.pools.page()
+	defer l.pools.freePage(page)
+	scan := scanner{file: file, at: position, end: s.size, buf: (*page)[:scanBytes]}
 	for {
 		h, err := scan.next()
 		if err != nil {

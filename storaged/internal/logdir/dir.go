@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
@@ -199,16 +200,30 @@ func (d *Dir) list() (out listing, err error) {
 				continue // something that is not ours, such as lost+found
 			}
 		}
-		id, err := log.ReadTopicID(vfs.OS{}, d.file(name))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return out, err
-		}
-		f := Found{Replica: kafka.TopicPartition{Topic: topic, Partition: partition}, TopicID: id, Path: d.file(name)}
+		f := Found{Replica: kafka.TopicPartition{Topic: topic, Partition: partition}, Path: d.file(name)}
 		if future {
 			out.futures = append(out.futures, f)
 		} else {
 			out.replicas = append(out.replicas, f)
 		}
 	}
-	return out, nil
+	return out, errors.Join(readTopicIDs(out.replicas), readTopicIDs(out.futures))
+}
+
+// readTopicIDs fills in the ids, reading several files at a time.
+func readTopicIDs(found []Found) error {
+	var errs [8]error
+	var done sync.WaitGroup
+	for worker := range min(len(errs), len(found)) {
+		done.Go(func() {
+			for i := worker; i < len(found) && errs[worker] == nil; i += len(errs) {
+				var err error
+				if found[i].TopicID, err = log.ReadTopicID(vfs.OS{}, found[i].Path); !errors.Is(err, fs.ErrNotExist) {
+					errs[worker] = err
+				}
+			}
+		})
+	}
+	done.Wait()
+	return errors.Join(errs[:]...)
 }

@@ -194,6 +194,8 @@ type Placement struct {
 	Dir *Dir
 	// New means that there is nothing on disk yet.
 	New bool
+	// Verified means that the replica's directory exists and has the topic's id.
+	Verified bool
 }
 
 // ErrOffline means that a replica may be in a failed directory.
@@ -216,7 +218,7 @@ func (s *Set) Place(r kafka.TopicPartition, topic, assigned uuid.UUID, cordoned 
 			return Placement{}, fmt.Errorf("%w: %w", ErrOffline, err)
 		}
 		if f.TopicID.IsZero() || f.TopicID == topic {
-			return Placement{Dir: f.dir}, nil
+			return Placement{Dir: f.dir, Verified: f.TopicID == topic}, nil
 		}
 		// A topic of this name was deleted and recreated while this node was down.
 		if err := s.markStray(f); err != nil {

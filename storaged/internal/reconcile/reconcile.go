@@ -22,6 +22,9 @@ import (
 
 // Machine turns a sequence of images into a sequence of plans. It is not safe for concurrent use.
 type Machine struct {
+	// defaults is the config that all topics without overrides share; nil until it is needed.
+	defaults *configdef.Topic
+
 	self   int32
 	config *configdef.Node
 	image  *metadata.Image
@@ -118,7 +121,7 @@ func (m *Machine) planConfigs(plan *Plan, delta *metadata.Delta) {
 		switch {
 		case res.Type == metadata.ResourceBroker && (res.Name == "" || res.Name == self):
 			m.config = m.config.WithDynamic(m.image.Config(metadata.ResourceBroker, ""), m.image.Config(metadata.ResourceBroker, self))
-			plan.NodeConfig = m.config
+			plan.NodeConfig, m.defaults = m.config, nil
 		case res.Type == metadata.ResourceTopic:
 			changed = append(changed, m.image.TopicByName(res.Name))
 		}
@@ -139,7 +142,14 @@ func (m *Machine) planConfigs(plan *Plan, delta *metadata.Delta) {
 }
 
 func (m *Machine) topicConfig(plan *Plan, topic string) *configdef.Topic {
-	config, err := m.config.Topic(m.image.Config(metadata.ResourceTopic, topic))
+	overrides := m.image.Config(metadata.ResourceTopic, topic)
+	if len(overrides) == 0 && m.defaults != nil {
+		return m.defaults
+	}
+	config, err := m.config.Topic(overrides)
+	if len(overrides) == 0 {
+		m.defaults = &config
+	}
 	if err != nil {
 		plan.InvalidConfigs = errors.Join(plan.InvalidConfigs, fmt.Errorf("topic %s: %w", topic, err))
 	}

@@ -138,7 +138,7 @@ func (s *Set) openReplica(p placedReplica) *replica.Replica {
 		return replica.New(s.env, options)
 	}
 	o := s.logOptions(p.Key, p.Name.Topic, dir, p.Config)
-	o.CleanShutdown = dir.Clean()
+	o.CleanShutdown, o.Verified = dir.Clean(), p.at.Verified
 	var highWatermark int64
 	if !p.at.New { // Otherwise the checkpoints describe an earlier replica of the same name.
 		highWatermark, o.RecoveryPoint, o.LogStartOffset = dir.Checkpointed(p.Name)
