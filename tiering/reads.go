@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"sort"
 	"sync"
 	"sync/atomic"
 
@@ -78,6 +79,7 @@ func (r *reads) of(p kafka.TopicIDPartition, h *history, view *remotestate.View)
 	}
 	next := &history{log: h.log, epoch: h.epoch, view: view}
 	line := remotestate.LineageOf(view.Segments, &h.log)
+	next.segments = make([]coldread.Segment, 0, len(line.Spans))
 	for i := range line.Spans {
 		s := &line.Spans[i]
 		next.segments = append(next.segments, coldread.Segment{SegmentMetadata: keeper.SegmentMetadata(&s.Entry), FirstOffset: s.First, LastOffset: s.Last})
@@ -104,12 +106,11 @@ func (r *reads) usable(p kafka.TopicIDPartition, view *remotestate.View, leaderE
 
 // holds reports whether an offset is in the history's segments, in the epoch that the reader's leader has there.
 func (h *history) holds(offset int64, epoch int32) bool {
-	for _, s := range h.segments {
-		if offset >= s.FirstOffset && offset <= s.LastOffset {
-			return epoch < 0 || epochAt(s.LeaderEpochs, offset) == epoch
-		}
+	i := sort.Search(len(h.segments), func(i int) bool { return h.segments[i].LastOffset >= offset })
+	if i == len(h.segments) || offset < h.segments[i].FirstOffset {
+		return false
 	}
-	return false
+	return epoch < 0 || epochAt(h.segments[i].LeaderEpochs, offset) == epoch
 }
 
 // reaches reports whether the history is recent enough to have every remote segment below an offset.

@@ -71,7 +71,7 @@ func (v *View) Overlaps(start, end int64) bool {
 // The spans stop at any gap that the local log could fill: everything after it must be copied again. A gap below the local
 // log can no longer be filled and is skipped.
 func LineageOf(segments []Entry, log *Log) Lineage {
-	l := Lineage{End: log.Start}
+	l := Lineage{End: log.Start, Spans: make([]Span, 0, len(segments))}
 	for _, e := range segments {
 		if e.State != remotelog.CopyFinished {
 			continue
@@ -146,7 +146,7 @@ type Expired struct {
 
 // Expire finds the segments that readers no longer need: those at the start of the log's history that exceed the retention
 // time or size, and those of any history that are below the log start offset or too old. localBytes is the size of the data
-// held only in the local log.
+// held only in the local log. lineage must be that of the same segments.
 func Expire(segments []Entry, lineage *Lineage, log *Log, limits Limits, localBytes, nowMs int64) Expired {
 	out := Expired{LogStart: log.Start}
 	excess := int64(-1)
@@ -157,24 +157,26 @@ func Expire(segments []Entry, lineage *Lineage, log *Log, limits Limits, localBy
 		}
 	}
 	tooOld := func(e *Entry) bool { return limits.Ms >= 0 && nowMs-e.time() > limits.Ms }
-	kept, gone := map[*remotelog.Segment]bool{}, map[*remotelog.Segment]bool{}
+	expired := 0
 	for i := range lineage.Spans {
 		s := &lineage.Spans[i]
 		if excess < int64(s.SizeBytes) && !tooOld(&s.Entry) {
-			for _, rest := range lineage.Spans[i:] {
-				kept[rest.Segment] = true
-			}
 			break
 		}
 		excess -= int64(s.SizeBytes)
 		out.LogStart = s.Last + 1
-		gone[s.Segment] = true
+		expired++
 	}
+	spans := lineage.Spans // a subsequence of the segments
 	for _, e := range segments {
-		if e.State != remotelog.CopyFinished || kept[e.Segment] {
-			continue
+		var gone bool
+		if len(spans) > 0 && spans[0].Segment == e.Segment {
+			gone, spans = expired > 0, spans[1:]
+			expired--
+		} else {
+			gone = e.EndOffset < out.LogStart || !log.Holds(e.Segment) && tooOld(&e)
 		}
-		if gone[e.Segment] || e.EndOffset < out.LogStart || !log.Holds(e.Segment) && tooOld(&e) {
+		if gone && e.State == remotelog.CopyFinished {
 			out.Segments = append(out.Segments, e)
 		}
 	}

@@ -2,6 +2,7 @@ package remotestate
 
 import (
 	"encoding/binary"
+	"fmt"
 	"runtime"
 	"testing"
 	"time"
@@ -84,4 +85,38 @@ func BenchmarkLoad(b *testing.B) {
 	b.ReportMetric((float64(after.HeapAlloc)-float64(before.HeapAlloc))/float64(b.N), "heap-B/op")
 	runtime.KeepAlive(m)
 	runtime.KeepAlive(log)
+}
+
+// BenchmarkPass is the bookkeeping of a pass that copies one segment of a partition that has many.
+func BenchmarkPass(b *testing.B) {
+	for _, segments := range []int64{1e4, 1e5, 1e6} {
+		b.Run(fmt.Sprint(segments), func(b *testing.B) {
+			m, key := New(), kafka.TopicIDPartition{TopicID: uuid.UUID{2}}
+			log := Log{Epochs: []kafka.EpochStart{{}}}
+			add := func() {
+				s := &remotelog.Segment{
+					Partition: key, StartOffset: log.End, EndOffset: log.End, State: remotelog.CopyFinished,
+					LeaderEpochs: []kafka.EpochStart{{StartOffset: log.End}},
+				}
+				binary.BigEndian.PutUint64(s.ID[:], uint64(log.End))
+				m.Apply(s)
+				m.Commit(time.Time{}, 0, s, nil)
+				log.End++
+			}
+			for range segments {
+				add()
+			}
+			m.partitions[key].look(key)
+			b.ReportAllocs()
+			for b.Loop() {
+				add()
+				view := m.partitions[key].look(key)
+				line := LineageOf(view.Segments, &log)
+				if gone := Expire(view.Segments, &line, &log, Limits{Ms: -1, Bytes: -1}, 0, 0); line.End != log.End || len(gone.Segments) > 0 {
+					b.Fatalf("got the remote end %d and %d expired segments, want %d and none", line.End, len(gone.Segments), log.End)
+				}
+			}
+			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/float64(segments), "ns/segment")
+		})
+	}
 }

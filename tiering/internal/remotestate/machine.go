@@ -7,6 +7,7 @@ package remotestate
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -69,8 +70,9 @@ type partition struct {
 	deleted  remotelog.DeleteState
 	// pending are the records that are not durable yet, the oldest first.
 	pending []remotelog.Record
-	// view is built on demand.
-	view *View
+	// view is built on demand. changed are the segments that have been added, updated or deleted since.
+	view    *View
+	changed []Entry
 }
 
 // New creates an empty machine.
@@ -172,14 +174,17 @@ func (m *Machine) Commit(_ time.Time, _ int64, r remotelog.Record, _ *statemachi
 	if p.pending = p.pending[1:]; len(p.pending) == 0 {
 		p.pending = nil
 	}
-	p.view = nil
 	switch r := r.(type) {
 	case *remotelog.Segment:
 		p.topic = r.Topic
+		p.noteChange(r.ID)
 		p.segments[r.ID] = Entry{Segment: r, State: r.State, EventTimestampMs: r.EventTimestampMs, CustomMetadata: r.CustomMetadata}
+		p.noteChange(r.ID)
 	case *remotelog.SegmentUpdate:
+		p.noteChange(r.ID)
 		p.update(r)
 	case *remotelog.PartitionDelete:
+		p.view, p.changed = nil, nil
 		p.topic, p.deleting, p.deleted = r.Topic, r.State != remotelog.PartitionFinished, r.State
 		if r.State == remotelog.PartitionFinished {
 			p.deleted = 0 // as if it had never existed
@@ -230,20 +235,57 @@ func (m *Machine) Due() time.Time { return time.Time{} }
 // Tick implements statemachine.Machine.
 func (m *Machine) Tick(time.Time, *statemachine.Effects[remotelog.Record, Reply]) {}
 
+// noteChange records that a segment's place in the view is out of date.
+func (p *partition) noteChange(id uuid.UUID) {
+	if p.view == nil {
+		return
+	}
+	if e, ok := p.segments[id]; ok {
+		p.changed = append(p.changed, e)
+	}
+	if len(p.changed) > len(p.segments) {
+		p.view, p.changed = nil, nil
+	}
+}
+
+func compareEntries(a, b Entry) int {
+	if a.StartOffset != b.StartOffset {
+		return cmp.Compare(a.StartOffset, b.StartOffset)
+	}
+	return cmp.Or(cmp.Compare(b.EndOffset, a.EndOffset), slices.Compare(a.ID[:], b.ID[:]))
+}
+
 // look returns the view of what is durable.
 func (p *partition) look(k kafka.TopicIDPartition) *View {
-	if p.view != nil {
+	if p.view != nil && len(p.changed) == 0 {
 		return p.view
 	}
 	v := &View{Topic: p.topic, Partition: k, Deleting: p.deleting, Delete: p.deleted, Segments: make([]Entry, 0, len(p.segments))}
-	for _, e := range p.segments {
-		v.Segments = append(v.Segments, e)
+	if p.view == nil {
+		v.Segments = slices.AppendSeq(v.Segments, maps.Values(p.segments))
+		slices.SortFunc(v.Segments, compareEntries)
+	} else {
+		v.Segments = p.mergeChanges(v.Segments)
 	}
-	slices.SortFunc(v.Segments, func(a, b Entry) int {
-		return cmp.Or(cmp.Compare(a.StartOffset, b.StartOffset), cmp.Compare(b.EndOffset, a.EndOffset), slices.Compare(a.ID[:], b.ID[:]))
-	})
-	p.view = v
+	p.view, p.changed = v, nil
 	return v
+}
+
+// mergeChanges appends the segments in order, sorting only those that have changed since the last view.
+func (p *partition) mergeChanges(out []Entry) []Entry {
+	slices.SortFunc(p.changed, compareEntries)
+	old := p.view.Segments
+	for _, e := range slices.CompactFunc(p.changed, func(a, b Entry) bool { return compareEntries(a, b) == 0 }) {
+		at, found := slices.BinarySearchFunc(old, e, compareEntries)
+		out, old = append(out, old[:at]...), old[at:]
+		if found {
+			old = old[1:]
+		}
+		if now, ok := p.segments[e.ID]; ok && compareEntries(now, e) == 0 {
+			out = append(out, now)
+		}
+	}
+	return append(out, old...)
 }
 
 // Codec is the statemachine.Codec of the records.

@@ -3,6 +3,7 @@ package remotestate
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"testing"
 	"time"
 
@@ -300,4 +301,26 @@ func TestCodecGivesNoKeys(t *testing.T) {
 	if at != len("before") || !ok || len(b) <= at {
 		t.Fatalf("got %v, %v, %v, want a value appended after the prefix", at, ok, len(b))
 	}
+}
+
+func TestViewsFollowChanges(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		m, key := New(), kafka.TopicIDPartition{}
+		for range 80 {
+			id, start := uuid.UUID{rapid.ByteRange(0, 12).Draw(t, "id")}, rapid.Int64Range(0, 5).Draw(t, "start")
+			r := rapid.SampledFrom([]remotelog.Record{
+				&remotelog.Segment{ID: id, StartOffset: start, EndOffset: 5},
+				&remotelog.SegmentUpdate{ID: id, State: remotelog.DeleteStarted},
+				&remotelog.SegmentUpdate{ID: id, State: remotelog.DeleteFinished},
+			}).Draw(t, "record")
+			m.Apply(r)
+			m.Commit(time.Time{}, 0, r, nil)
+			if p := m.partitions[key]; p != nil && rapid.Bool().Draw(t, "look") {
+				got, want := p.look(key).Segments, (&partition{segments: p.segments}).look(key).Segments
+				if !slices.EqualFunc(got, want, func(a, b Entry) bool { return a.Segment == b.Segment && a.State == b.State }) {
+					t.Fatalf("got %v, want %v", got, want)
+				}
+			}
+		}
+	})
 }
