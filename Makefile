@@ -15,7 +15,7 @@ RELEASE := -ldflags "-X main.version=$(VERSION)"
 PARALLEL ?= 4
 GOFILES  = $(shell git ls-files '*.go' | grep -v '\.pb\.go$$')
 
-.PHONY: build install run test check fmt lint layers generated platforms race long docs proto sim faults bench test-jvm fuzz s3-server clean
+.PHONY: build install run test check fmt lint layers generated platforms race long docs proto sim faults soak bench test-jvm fuzz s3-server clean
 
 build: ## the binary
 	go build $(RELEASE) -o $(BINARY) ./services/cmd/chancery
@@ -75,6 +75,10 @@ sim: ## simulated clusters with faults, from many seeds
 ROUNDS ?= 100
 faults: ## rounds of faults on real processes under load; the table is in services/e2e/FAULTS.md
 	CHANCERY_E2E_ROUNDS=$(ROUNDS) go test -count=1 -v -timeout 180m -run '^Test(Share)?Faults$$' ./services/e2e
+
+DURATION ?= 60m
+soak: build ## an hour of mixed load with rolling restarts; the end must look like the beginning
+	CHANCERY_BINARY=$(CURDIR)/$(BINARY) CHANCERY_SOAK_DURATION=$(DURATION) go test -count=1 -v -timeout 0 ./services/e2e/soak
 
 bench: build ## throughput, latency, CPU and memory, in one process and split
 	go run ./services/e2e/bench --binary $(BINARY)
