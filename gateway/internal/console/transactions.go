@@ -42,7 +42,7 @@ func abortTransaction(r *request) (*page, error) {
 	subject := fmt.Sprintf("the transaction at offset %d of %s", offset, tp.Name())
 	const consequence = "Consumers with read_committed will skip its records and move on. This is refused if a coordinator still owns the transaction."
 	return r.confirm(confirmation{"Abort", subject, consequence, "abort", "/transactions"}, func() (*page, error) {
-		_, err := r.admin.AbortHanging(r.Context(), tp, offset, false)
+		err := r.admin.AbortHanging(r.Context(), tp, offset, false)
 		return r.done(err, "/transactions", "Aborted %s.", subject)
 	})
 }
