@@ -17,6 +17,8 @@ type facts struct {
 	now time.Time
 	// reports means that the broker provides them.
 	reports bool
+	// usesTiering means that some topic, named or not, is or was tiered.
+	usesTiering bool
 
 	nodes  []kafkaadmin.Node
 	topics []kafkaadmin.Topic

@@ -42,6 +42,7 @@ func (g *gatherer) gather(ctx context.Context) (err error) {
 	if err := g.gatherGroups(ctx); err != nil {
 		return err
 	}
+	g.usesTiering = slices.ContainsFunc(g.topics, func(t kafkaadmin.Topic) bool { return t.Name == internaltopic.RemoteLogShard.Topic() })
 	g.narrow()
 	g.gatherConfigs(ctx)
 	if g.reports {

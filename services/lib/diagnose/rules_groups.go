@@ -100,6 +100,9 @@ func whyStuck(f *facts, s groupSummary, blocking map[string]*transaction) (out F
 	default:
 		out.Severity, out.Check, out.Summary = f.ifAsked(), "group-behind", "behind"
 		out.Cause, out.Next = "The consumers are slower than the producers, or are replaying old records.", "If the lag does not shrink, check or add consumers."
+		if !dated {
+			out.Cause = "The consumers are blocked or slow, or are replaying old records."
+		}
 	}
 	return out, proof
 }

@@ -5,7 +5,6 @@ import (
 	"math"
 	"slices"
 
-	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/kafkaadmin"
 )
@@ -14,8 +13,8 @@ import (
 const persistentFailures = 3
 
 func checkTiering(f *facts, c *findings) {
-	inUse := slices.ContainsFunc(f.topics, func(t kafkaadmin.Topic) bool {
-		return t.Name == internaltopic.RemoteLogShard.Topic() || f.config(t.Name, "remote.storage.enable") == "true"
+	inUse := f.usesTiering && !f.narrowed() || slices.ContainsFunc(f.topics, func(t kafkaadmin.Topic) bool {
+		return f.config(t.Name, "remote.storage.enable") == "true"
 	})
 	if inUse && f.lacks("tiering instance") {
 		c.add(Finding{
@@ -24,7 +23,7 @@ func checkTiering(f *facts, c *findings) {
 		}, "", "no unfenced tiering instance is registered")
 	}
 	for _, topic := range f.Topics {
-		if f.config(topic, "remote.storage.enable") == "false" && !f.lacks("tiering instance") {
+		if f.config(topic, "remote.storage.enable") == "false" && f.usesTiering {
 			c.add(Finding{
 				Severity: Info, Check: "not-tiered", Summary: "stored only locally",
 				Cause: "Tiering is off for the topic.", Next: "If it should be tiered, set remote.storage.enable=true.",
