@@ -119,7 +119,7 @@ func progressText(l *report.ReplicaLag) string {
 	case l.LastFetchSeconds > silentSeconds:
 		text += ", last fetch " + durationText(l.LastFetchSeconds) + " ago"
 	case gain > 0:
-		text += ", in sync in about " + durationText(float64(l.Records)/gain)
+		text += ", in sync in about " + durationText(float64(l.Records)/gain) + " at the last minute's rates"
 	case l.CopiedPerSecond > 0:
 		text += fmt.Sprintf(", never in sync at the last minute's rates (%.1f/s copied, %.1f/s produced)", l.CopiedPerSecond, l.ProducedPerSecond)
 	}
