@@ -66,7 +66,9 @@ func (s *Server) positions(ctx context.Context, image metadata.Reader, q report.
 		if len(named) > 0 && named[number] == nil {
 			continue
 		}
-		reply, err := o.Shard.Do(ctx, &group.ListPositions{IDs: named[number], SelectsGroup: q.Tenant.Owns, SelectsTopic: selectsTopic})
+		reply, err := o.Shard.Do(ctx, &group.ListPositions{
+			IDs: named[number], SelectsGroup: q.Tenant.Owns, SelectsTopic: selectsTopic, OnlyReaders: len(q.Topics) > 0,
+		})
 		some, _ := reply.([]group.Positions)
 		groups, complete = append(groups, some...), complete && err == nil
 	}

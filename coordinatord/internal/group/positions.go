@@ -17,6 +17,8 @@ type ListPositions struct {
 	// IDs are distinct; nil means all groups.
 	IDs                        []string
 	SelectsGroup, SelectsTopic func(string) bool
+	// OnlyReaders leaves out the groups without offsets for a selected topic.
+	OnlyReaders bool
 }
 
 func (*ListPositions) command() {}
@@ -66,7 +68,9 @@ func (m *Machine) listPositions(c *ListPositions) (list []Positions) {
 				}
 			}
 		}
-		list = append(list, p)
+		if !c.OnlyReaders || len(p.Offsets)+len(p.Shared) > 0 {
+			list = append(list, p)
+		}
 	}
 	return list
 }

@@ -64,9 +64,7 @@ func Measure(ctx context.Context, leaders Leaders, image metadata.Reader, groups
 	wg.Wait()
 	nowMs := time.Now().UnixMilli()
 	for _, g := range groups {
-		if len(g.Offsets) > 0 || len(q.Topics) == 0 {
-			out.Rows = append(out.Rows, sum(g, partitions, nowMs, q.Partitions))
-		}
+		out.Rows = append(out.Rows, sum(g, partitions, nowMs, q.Partitions))
 	}
 	return out
 }
