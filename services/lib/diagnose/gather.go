@@ -44,7 +44,6 @@ func (g *gatherer) gather(ctx context.Context) (err error) {
 	}
 	g.usesTiering = slices.ContainsFunc(g.topics, func(t kafkaadmin.Topic) bool { return t.Name == internaltopic.RemoteLogShard.Topic() })
 	g.narrow()
-	g.gatherConfigs(ctx)
 	if g.reports {
 		g.gatherReports(ctx)
 	} else {
@@ -52,8 +51,22 @@ func (g *gatherer) gather(ctx context.Context) (err error) {
 	}
 	g.gatherTransactions(ctx)
 	g.dirs = probe(ctx, g, "log directories", g.admin.LogDirs)
+	g.refreshMetadata(ctx)
+	g.gatherConfigs(ctx)
 	g.gatherFromController(ctx)
 	return nil
+}
+
+// refreshMetadata catches up after slow probes: the node that they waited for has often been fenced meanwhile.
+func (g *gatherer) refreshMetadata(ctx context.Context) {
+	if time.Since(g.now) < probeTimeout {
+		return
+	}
+	topics := probe(ctx, g, "topics", func(ctx context.Context) ([]kafkaadmin.Topic, error) { return g.admin.Topics(ctx) })
+	if nodes := probe(ctx, g, "nodes", g.admin.Cluster).Nodes; topics != nil && nodes != nil {
+		g.topics, g.nodes = topics, nodes
+		g.narrow()
+	}
 }
 
 // skip records why something could not be examined.

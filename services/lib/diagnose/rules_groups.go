@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
 )
 
 func checkGroups(f *facts, c *findings) {
@@ -125,7 +126,8 @@ func whyStarved(f *facts, s groupSummary, blocking map[string]*transaction, out 
 	}
 	switch {
 	case len(f.Groups) == 0:
-	case s.Unknown > 0:
+	// The lag is also unknown while a leader runs an older release.
+	case s.Unknown > 0 && slices.ContainsFunc(f.topics, func(t kafkaadmin.Topic) bool { return t.Offline > 0 }):
 		out.Cause, out.Next = "Partitions that the group reads are unavailable.", "Restore their leaders."
 		return out, "no leader answered for " + counted(int64(s.Unknown), "partition")
 	case len(s.Topics) == 0:

@@ -3,11 +3,11 @@ package diagnose
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/report"
 )
 
@@ -71,7 +71,7 @@ func checkHotPartitions(f *facts, c *findings) {
 		sizes[t.Name] = len(t.Partitions)
 	}
 	for _, l := range f.loads {
-		if dominates(l.TopicShare, sizes[l.Topic]) && (l.BytesInPerSecond >= hotBytesPerSecond || f.narrowed() && !internaltopic.Is(l.Topic)) {
+		if dominates(l.TopicShare, sizes[l.Topic]) && (l.BytesInPerSecond >= hotBytesPerSecond || slices.Contains(f.Topics, l.Topic)) {
 			c.partition(Finding{
 				Severity: Info, Check: "hot-partition", Summary: "with most of a topic's traffic", Runbook: "hot-partition",
 				Cause: "A frequent key, or the partitioner, sends most records to one partition.",

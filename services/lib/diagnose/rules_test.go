@@ -62,8 +62,9 @@ func TestRules(t *testing.T) {
 	}
 	// Each key has one line for each finding.
 	for want, change := range map[string]func(){
-		``:   func() {},
-		`()`: func() { *f = facts{Options: f.Options, topics: f.topics} },
+		`(healthy){0}`:         func() {},
+		`(only metadata){0}`:   func() { *f = facts{Options: f.Options, topics: f.topics} },
+		`(an older leader){0}`: func() { g.Topics[0].Unknown, f.Groups, f.refusals = 1, []string{"billing"}, nil },
 		`warning 8 partitions under-replicated: Node 3 is down.*and 3 more.*`: func() {
 			f.nodes[2].Fenced = true
 			for _, p := range f.partitions {
