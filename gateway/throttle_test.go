@@ -162,6 +162,20 @@ func TestRequestQuotaWaitsOneWindowAtMost(t *testing.T) {
 	k.silent()
 }
 
+func TestConnectionCreationRateDelaysAccepting(t *testing.T) {
+	t.Parallel()
+	for _, key := range []string{"max.connection.creation.rate", "listener.name.plaintext.max.connection.creation.rate"} {
+		g := serveAt(t, newClock().now, fake.NewCluster(1), map[string]string{key: "1", "quota.window.num": "3"})
+		for i := range 3 {
+			k := dial(t, g)
+			if k.send(metadataOf(12)); i == 2 {
+				k.silent()
+			}
+			k.recv()
+		}
+	}
+}
+
 func TestConnectionLimitsAreDynamic(t *testing.T) {
 	t.Parallel()
 	c, at := fake.NewCluster(1), newClock()

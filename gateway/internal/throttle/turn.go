@@ -7,6 +7,8 @@ import (
 	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
+const usualMaxBatchBytes = 1 << 20
+
 // Arrival is what is known of a request before its body is read.
 type Arrival struct {
 	// ProduceBytes is the size of a Produce request, otherwise 0.
@@ -22,9 +24,13 @@ func (f *flow) turnCost(r Arrival) (cost int64) {
 		cost = 1
 	case f.resource == Produced:
 		cost = int64(r.ProduceBytes)
-	case f.resource == Fetched && r.Fetch && f.pace != nil:
-		// The last response is the best guess, up to a second's worth. Even a small guess keeps first fetches apart.
-		cost = max(int64(min(float64(f.lastCost.Load()), float64(large)/ratelimit.LargeSeconds)), min(leastFetchBytes, large/2))
+	case f.resource == Fetched && r.Fetch && (f.pace != nil || f.started.Load()): // Otherwise see FetchBytes.
+		// The last response is the best guess, up to a second's worth. A first fetch may bring a whole batch: the guess need only
+		// hold the next one back until the size is known.
+		cost = int64(min(float64(f.lastCost.Load()), float64(large)/ratelimit.LargeSeconds))
+		if !f.started.Load() {
+			cost = min(large, usualMaxBatchBytes)
+		}
 	}
 	if cost < large && f.started.Load() {
 		return 0

@@ -22,6 +22,8 @@ const (
 	meanSeconds = 2.0
 	// The balance is bounded, in seconds' worth of the limit.
 	maxCredit, maxDebt = 0.2, 5.0
+	// The flows of a dead process need a while to reconnect. For makeUpTime, they may make up for makeUpCredit of that.
+	makeUpTime, makeUpCredit = 20 * time.Second, 2.0
 )
 
 // Usage is a process's report on one limit. Amounts are in seconds' worth of the limit, rates in multiples of it.
@@ -68,6 +70,8 @@ type allocation struct {
 	Grant
 	reports []report
 	began   time.Time
+	// lostAt is when a process with flows last died.
+	lostAt time.Time
 	// balance is the time that has passed up to asOf, less the reported usage.
 	balance float64
 	// estimate is the balance less what has probably been used since the reports.
@@ -100,7 +104,7 @@ func (a *Allocator) Report(now time.Time, process int32, usage []Usage) (grants 
 			a.limits[u.ID] = l
 		}
 		l.record(report{Usage: u, process: process, at: now})
-		l.allocate(now, now.Sub(a.began) < 2*ReportInterval)
+		l.allocate(now, learning)
 	}
 	if learning {
 		return nil, true
@@ -124,6 +128,7 @@ func (a *Allocator) Forget(process int32) {
 	for _, l := range a.limits {
 		for i, r := range l.reports {
 			if r.process == process {
+				l.lostAt = l.asOf
 				l.reports[i].Usage = Usage{ID: r.ID, Total: r.Total}
 			}
 		}
@@ -163,7 +168,7 @@ func (l *allocation) record(r report) {
 	l.balance -= used
 }
 
-// allocate sets the share. Incomplete means that some processes cannot have reported yet.
+// allocate sets the share. Incomplete means that reports may still be missing, or be retries from before a failover.
 func (l *allocation) allocate(now time.Time, incomplete bool) {
 	var active, saturated, rate, unsaturatedRate, unpaid, unreported, owed, unknown, allowance float64
 	for i := range l.reports {
@@ -188,6 +193,9 @@ func (l *allocation) allocate(now time.Time, incomplete bool) {
 	credit := maxCredit + min(unpaid, 1) + unknown
 	if l.Share < 1 {
 		credit += maxCredit
+	}
+	if now.Sub(l.lostAt) < makeUpTime {
+		credit += makeUpCredit
 	}
 	balance := min(max(l.balance+elapsed-unreported, -maxDebt-unpaid), credit)
 	if incomplete {

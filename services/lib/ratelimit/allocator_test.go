@@ -147,6 +147,10 @@ func (s scenario) run(seed uint64) (samples []float64, clients []simClient) {
 					g.arrival += upTo(time.Second)
 				}
 			case g.inFlight && t >= g.arrival:
+				if t >= simEvent && t < simEvent+s.outage && t < g.reportAt+2*time.Second {
+					g.arrival = t + upTo(500*time.Millisecond) // The same report is retried.
+					continue
+				}
 				g.inFlight = false
 				if t >= simEvent && t < simEvent+s.outage || s.lossy && random.Float64() < 0.05 {
 					continue
@@ -224,6 +228,7 @@ func TestSmallClusterLimit(t *testing.T) {
 		{name: "16 KB, gateway dies", move: offFirst, kill: true},
 		{name: "16 KB, failover", outage: time.Second},
 		{name: "reconnecting", reconnecting: 11, place: evenly},
+		{name: "reconnecting, outage", reconnecting: 11, place: evenly, outage: 5 * time.Second},
 		{name: "reconnecting among others", reconnecting: 3, place: evenly},
 		{name: "reconnecting with 1 MB", reconnecting: 11, huge: 11, place: evenly},
 	} {

@@ -119,7 +119,7 @@ func (p *Pace) Charge(now time.Time, f *Flow, n float64) {
 		p.takeTurn(size - f.prepaid/p.perSecond)
 		if f.prepaid = 0; size >= LargeSeconds {
 			f.large = size
-		} else if p.scheduled() {
+		} else if p.scheduled() || p.share < 1 {
 			p.waived += size // The flow may be gone already, and must not take a share from the others.
 			return
 		}

@@ -53,11 +53,15 @@ func (p *Pace) Turn(now time.Time, f *Flow) time.Duration {
 	for f.waiting {
 		head := p.waiting[0]
 		seconds := p.backlog / p.turnRate()
+		due := head.due
 		if head.wanted < LargeSeconds {
 			seconds -= slackSeconds // Busy flows keep the balance around zero.
+			if p.share < 1 {
+				due += head.wanted // Charge will waive it.
+			}
 		}
 		if !p.scheduled() {
-			seconds = max(seconds, (head.due-p.virtual)/p.share)
+			seconds = max(seconds, (due-p.virtual)/p.share)
 		}
 		if delayOf(seconds) > 0 {
 			for i := 0; i < lookAhead && p.waiting[i] != f; i++ {
