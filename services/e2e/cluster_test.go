@@ -60,7 +60,7 @@ func admin(t *testing.T, bootstrap []string) *kadm.Client {
 }
 
 // newClient makes a client that lives as long as the test.
-func newClient(t *testing.T, bootstrap []string, opts ...kgo.Opt) *kgo.Client {
+func newClient(t testing.TB, bootstrap []string, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	cl, err := dialFranz(bootstrap, opts...)
 	if err != nil {

@@ -305,7 +305,7 @@ func awaitPartitions(t *testing.T, adm *kadm.Client, topic, what string, met fun
 }
 
 // activeController asks the quorum who leads it.
-func activeController(ctx context.Context, t *testing.T, bootstrap []string) int32 {
+func activeController(ctx context.Context, t testing.TB, bootstrap []string) int32 {
 	t.Helper()
 	cl := newClient(t, bootstrap)
 	leader := int32(-1)

@@ -3,10 +3,13 @@ package acl
 import (
 	"context"
 	"crypto/tls"
+	"encoding/binary"
+	"io"
 	"net"
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -69,4 +72,43 @@ func TestTenantIsChosenByServerNameOrPrincipal(t *testing.T) {
 	check(l.SASL, "acme.test", testkit.User, testkit.Password, "acme")
 	check(l.MutualTLS, "", "", "", "acme")
 	check(l.MutualTLS, "globex.test", "", "", "refused")
+}
+
+func TestReauthenticationStaysInTheTenant(t *testing.T) {
+	t.Parallel()
+	l := testkit.NewLogins(t)
+	l.Properties["tenant.listener.names"] = "SASL"
+	c := &cluster{t: t, All: testkit.StartAll(t, testkit.AllOptions{Properties: l.Properties})}
+	acme := c.createTenant("acme", "principals=User:"+testkit.User)["cluster.id"]
+	conn, err := tls.Dial("tcp", l.SASL, l.TLS())
+	c.ok(err)
+	defer conn.Close()
+	c.ok(conn.SetDeadline(time.Now().Add(timeout)))
+	// login returns the response to a Metadata request that follows it; nil if the connection is closed.
+	login := func() (body []byte) {
+		for _, q := range []kmsg.Request{
+			&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PLAIN"},
+			&kmsg.SASLAuthenticateRequest{Version: 1, SASLAuthBytes: []byte("\x00" + testkit.User + "\x00" + testkit.Password)},
+			&kmsg.MetadataRequest{Version: 2},
+		} {
+			var size int32
+			if conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, q, 1)); binary.Read(conn, binary.BigEndian, &size) != nil {
+				return nil
+			}
+			body = make([]byte, size)
+			io.ReadFull(conn, body)
+		}
+		return body
+	}
+	for i := range 2 {
+		if got := login(); !strings.Contains(string(got), acme) {
+			t.Fatalf("login %d: got %q, want the cluster id %s", i, got, acme)
+		}
+	}
+	c.changeTenant("acme/alter?principals=")
+	c.createTenant("globex", "principals=User:"+testkit.User)
+	<-time.After(time.Second) // A sooner re-authentication would be refused anyway.
+	if got := login(); got != nil {
+		t.Errorf("after the user moved to another tenant: got %q, want a closed connection", got)
+	}
 }

@@ -1,0 +1,102 @@
+package acl
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/report"
+)
+
+func TestQuotaAndTenantReportsAreConfined(t *testing.T) {
+	t.Parallel()
+	c := start(t, map[string][]entry{"nobody": nil})
+	views, prefixes := map[string]*cluster{"operator": c}, []string{}
+	for _, name := range tenantNames {
+		in, prefix := c.tenant(name)
+		views[name], prefixes = in, append(prefixes, prefix)
+		c.changeTenant(name + "/alter?request.rate=100000")
+	}
+	for name, in := range views {
+		_, err := kadm.NewClient(in.client(superUser)).AlterClientQuotas(t.Context(), []kadm.AlterClientQuotaEntry{
+			{Entity: kadm.ClientQuotaEntity{{Type: "client-id"}}, Ops: []kadm.AlterClientQuotaOp{{Key: "controller_mutation_rate", Value: 100}}},
+			{Entity: kadm.ClientQuotaEntity{{Type: "user"}}, Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1e9}}},
+		})
+		c.ok(err)
+		_, err = kadm.NewClient(in.client(superUser, kgo.ClientID(name+"-app"))).CreateTopic(t.Context(), 2, 1, nil, "orders")
+		c.ok(err)
+	}
+	ask := func(client *kgo.Client, name string, q report.Query) ([]byte, error) {
+		q.Proposal = &report.Proposal{DefaultClientID: true, Quota: "request_percentage", Value: 1}
+		result, err := report.Kind[json.RawMessage](name).Get(t.Context(), client, q)
+		return fmt.Appendf(nil, "%s", result.Rows), err
+	}
+	operator, acme, nobody := c.client(superUser), views["acme"].client(superUser), views["acme"].client("nobody")
+	for _, name := range []string{"throttles", "quota-history", "tenants", "tenant-usage", "bill"} {
+		c.await("both tenants in the operator's "+name, func() bool {
+			body, err := ask(operator, name, report.Query{})
+			c.ok(err)
+			return bytes.Contains(body, []byte("acme")) && bytes.Contains(body, []byte("globex"))
+		})
+		body, err := ask(acme, name, report.Query{})
+		if c.lacks(name, body, append(prefixes, "globex", "operator", "super.users")...); !bytes.Contains(body, []byte("acme")) {
+			t.Errorf("%s in a tenant: got %s and %v, want its own rows", name, body, err)
+		}
+		body, _ = ask(acme, name, report.Query{TenantName: "globex", User: prefixes[1] + superUser})
+		c.lacks(name, body, "globex")
+		if _, err := ask(nobody, name, report.Query{User: superUser}); errcode.Of(err) != errcode.ClusterAuthorizationFailed {
+			t.Errorf("%s without rights: got %v, want CLUSTER_AUTHORIZATION_FAILED", name, err)
+		}
+	}
+	own, err := report.Throttles.Get(t.Context(), nobody, report.Query{})
+	var got []string
+	for _, row := range own.Rows {
+		got = append(got, row.Clients+" on "+row.Entity)
+	}
+	slices.Sort(got)
+	if want := []string{"tenant=acme on tenant=acme", `user="nobody" on user=<default>`}; !slices.Equal(got, want) {
+		t.Errorf("a user without rights got %q and %v, want %q", got, err, want)
+	}
+	c.await("a mutation rate", func() bool {
+		result, err := report.Throttles.Get(t.Context(), acme, report.Query{ClientID: "acme-app"})
+		c.ok(err)
+		return slices.ContainsFunc(result.Rows, func(r report.Throttle) bool { return r.Quota == "controller_mutation_rate" && r.ClusterRate > 0 })
+	})
+}
+
+func TestOnlyOperatorsChangeTenants(t *testing.T) {
+	t.Parallel()
+	alter, configs := right{acl.Alter, acl.Cluster}, right{acl.AlterConfigs, acl.Cluster}
+	allow := func(rights ...right) []entry { return entries(kmsg.ACLPermissionTypeAllow, "", rights...) }
+	c := start(t, map[string][]entry{"alter": allow(alter), "configs": allow(configs), "both": allow(alter, configs)})
+	acme, _ := c.tenant("acme")
+	for _, step := range []struct {
+		in           *cluster
+		user         string
+		validateOnly bool
+		want         errcode.Code
+	}{
+		{c, "alter", false, errcode.ClusterAuthorizationFailed},
+		{c, "configs", false, errcode.ClusterAuthorizationFailed},
+		{acme, superUser, false, errcode.ClusterAuthorizationFailed},
+		{c, "both", true, errcode.InvalidRequest},
+		{c, "both", false, errcode.None},
+		{c, "both", false, errcode.DuplicateResource},
+	} {
+		q := &kmsg.IncrementalAlterConfigsRequest{Version: 1, ValidateOnly: step.validateOnly, Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+			ResourceType: 127, ResourceName: "initech", Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "action", Value: new("create")}},
+		}}}
+		if got := errcode.Code(step.in.ask(api.Broker, step.user, q).(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode); got != step.want {
+			t.Errorf("user %s: got %s, want %s", step.user, got.Name(), step.want.Name())
+		}
+	}
+}
