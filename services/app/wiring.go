@@ -339,8 +339,7 @@ func buildGateway(p *parts) (lifecycle.Service, error) {
 	}
 	p.gateway = g
 	if p.admin != nil {
-		tenantadmin.Offer(p.admin, p.follower, p.controllers)
-		tenantadmin.OfferUsage(p.admin, images.Image, p.usage)
+		tenantadmin.Offer(p.admin, p.follower, p.controllers, p.usage)
 	}
 	return g, nil
 }

@@ -31,12 +31,16 @@ func TestQuotaCommandsOfTheManual(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			out, err := exec.CommandContext(ctx, binary, append(strings.Fields(command)[1:], "--admin", all.Admin)...).CombinedOutput()
-			if err != nil {
-				t.Fatalf("%s: %v: %s", command, err, out)
+			for _, via := range []string{"--admin=" + all.Admin, "--bootstrap-server=" + all.Bootstrap} {
+				out, err := exec.CommandContext(ctx, binary, append(strings.Fields(command)[1:], via)...).CombinedOutput()
+				if err != nil {
+					t.Fatalf("%s %s: %v: %s", command, via, err, out)
+				}
+				if t.Logf("%s", out); !regexp.MustCompile(want).Match(out) {
+					return false, nil
+				}
 			}
-			t.Logf("%s", out)
-			return regexp.MustCompile(want).Match(out), nil
+			return true, nil
 		})
 	}
 	produceAndRun(3, "Dry run", `client-id="importer" +all `)
@@ -48,4 +52,37 @@ func TestQuotaCommandsOfTheManual(t *testing.T) {
 	}
 	// The cluster rate has been to the allocator and back.
 	produceAndRun(1, "Why am I throttled?", `client-id="importer" +producer_byte_rate +client-id=<default> +1048576 +[1-9]\d+ +[1-9]\d+ +\d+ +\d+ ms`)
+}
+
+func TestTenantCommandsByBothWays(t *testing.T) {
+	t.Parallel()
+	all := testkit.StartAll(t, testkit.AllOptions{})
+	for _, via := range []string{"--admin=" + all.Admin, "--bootstrap-server=" + all.Bootstrap} {
+		for _, step := range []struct {
+			command string
+			exit    int
+			want    string
+		}{
+			{"list --json", 0, `^\[\]\n$`},
+			{"create acme max.topics=5 max.groups=7", 0, `(?s)^name +acme\n.*max.topics +5\n$`},
+			{"create acme", 1, `exists already`},
+			{"alter acme max.topics=x", 1, `want a whole number`},
+			{"alter acme action=delete", 1, `cannot set "action"`},
+			{"alter acme max.topics", 2, `is not KEY=VALUE`},
+			{"alter acme max.topics= --json", 0, `^{"Name":"acme","Topics":0,"Partitions":0,"Configs":{"cluster.id":"[\w-]+","max.groups":"7","prefix":"_t\w+-"}}\n$`},
+			{"describe acme -o json", 0, `^{\s+"name": "acme",\s+"topics": 0,\s+"partitions": 0,\s+"configs": {`},
+			{"list -o name", 0, `^acme\n$`},
+			{"usage acme", 0, `acme +max.groups +0 +7\n`},
+			{"usage acne", 1, `there is no tenant "acne"`},
+			{"bill acme --csv", 0, `^day,tenant,`},
+			{"bill --from yesterday", 2, `want YYYY-MM-DD`},
+			{"delete acme", 0, `acme +deleted`},
+			{"describe acme", 1, `there is no tenant "acme"`},
+		} {
+			c := exec.Command(testkit.Binary(t), strings.Fields("tenants "+step.command+" "+via)...)
+			if out, _ := c.CombinedOutput(); c.ProcessState.ExitCode() != step.exit || !regexp.MustCompile(step.want).Match(out) {
+				t.Errorf("tenants %s %s: got %q and exit code %d, want %s and %d", step.command, via, out, c.ProcessState.ExitCode(), step.want, step.exit)
+			}
+		}
+	}
 }

@@ -17,7 +17,7 @@ import (
 )
 
 func (e Env) quotas() *cobra.Command {
-	return noun("quotas", "Set quotas, and explain throttling", e.quotasList(), e.quotasSet(), e.quotasDelete())
+	return noun("quotas", "Set quotas, and explain throttling", e.quotasList(), e.quotasSet(), e.quotasDelete(), e.quotasStatus(), e.quotasDryRun())
 }
 
 func entityFlags(entity kafkaadmin.QuotaEntity) func(*pflag.FlagSet) {
@@ -47,6 +47,18 @@ func quotaKeys(context.Context, *session, []string) []string {
 }
 
 func isByteRate(key string) bool { return strings.HasSuffix(key, "_byte_rate") }
+
+func parseQuota(arg string) (string, float64, error) {
+	key, text, _ := strings.Cut(arg, "=")
+	value, err := strconv.ParseFloat(text, 64)
+	if rate, notRate := parseRate(text); err != nil && isByteRate(key) {
+		value, err = float64(rate), notRate
+	}
+	if err != nil || math.IsNaN(value) || math.IsInf(value, 0) {
+		return "", 0, usagef("%q is not KEY=NUMBER, such as producer_byte_rate=10MiB", arg)
+	}
+	return key, value, nil
+}
 
 const noEntity = "want --user, --client-id, --ip or one of their --default flags"
 
@@ -85,13 +97,9 @@ func (e Env) quotasSet() *cobra.Command {
 			}
 			values := map[string]*float64{}
 			for _, arg := range args {
-				key, text, _ := strings.Cut(arg, "=")
-				value, err := strconv.ParseFloat(text, 64)
-				if rate, notRate := parseRate(text); err != nil && isByteRate(key) {
-					value, err = float64(rate), notRate
-				}
-				if err != nil || math.IsNaN(value) || math.IsInf(value, 0) {
-					return usagef("%q is not KEY=NUMBER, such as producer_byte_rate=10MiB", arg)
+				key, value, err := parseQuota(arg)
+				if err != nil {
+					return err
 				}
 				values[key] = &value
 			}

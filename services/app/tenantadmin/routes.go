@@ -1,4 +1,4 @@
-// Package tenantadmin is both ends of managing tenants: the routes on a gateway's admin port, and the commands that call them.
+// Package tenantadmin has the request that changes a tenant, and the routes for tenants on a gateway's admin port.
 //
 // It must never decide whether a change is valid: the active controller does.
 package tenantadmin
@@ -16,18 +16,24 @@ import (
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/lib/tenantusage"
 )
 
+// The routes. Their parameters are "tenant", "from" and "to".
 const (
-	path          = "/tenants"
-	changeTimeout = 30 * time.Second
+	Path      = "/tenants"
+	UsagePath = Path + "/usage"
+	BillPath  = Path + "/bill"
 )
 
-// Description is a tenant with its size.
+const changeTimeout = 30 * time.Second
+
+// Description is a report.Tenant with the admin port's field names.
 type Description struct {
 	Name               string
 	Topics, Partitions int
@@ -35,13 +41,12 @@ type Description struct {
 }
 
 // Offer adds the routes. GET lists the tenants; POST applies its query as the changes, and returns the list after them.
-func Offer(admin *telemetry.Admin, follower *metadata.Follower, controllers *controllerclient.Client) {
-	list := func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(describe(follower.Image())) // It fails only if the caller has gone.
-	}
-	admin.Handle("GET "+path, telemetry.Observe, list)
-	admin.Handle("POST "+path+"/{name}/{action}", telemetry.Operate, func(w http.ResponseWriter, r *http.Request) {
+func Offer(admin *telemetry.Admin, follower *metadata.Follower, controllers *controllerclient.Client, meter *tenantusage.Meter) {
+	list := serve(follower, describe)
+	admin.Handle("GET "+Path, telemetry.Observe, list)
+	admin.Handle("GET "+UsagePath, telemetry.Observe, serve(follower, meter.Usage))
+	admin.Handle("GET "+BillPath, telemetry.Observe, serve(follower, tenantusage.BillFor))
+	admin.Handle("POST "+Path+"/{name}/{action}", telemetry.Operate, func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), changeTimeout)
 		defer cancel()
 		q, err := request(r)
@@ -71,12 +76,20 @@ func Offer(admin *telemetry.Admin, follower *metadata.Follower, controllers *con
 
 func request(r *http.Request) (kmsg.Request, error) {
 	changes, err := url.ParseQuery(r.URL.RawQuery)
-	if err != nil || changes.Has(tenant.ActionKey) {
-		return nil, cmp.Or(err, tenant.CheckKeys(map[string]string{tenant.ActionKey: ""}))
+	if err != nil {
+		return nil, err
 	}
-	changes.Set(tenant.ActionKey, r.PathValue("action"))
+	return Change(r.PathValue("name"), tenant.Action(r.PathValue("action")), changes)
+}
+
+// Change returns the request for an action on a tenant. An empty value removes its key.
+func Change(name string, action tenant.Action, changes url.Values) (*kmsg.IncrementalAlterConfigsRequest, error) {
+	if changes.Has(tenant.ActionKey) {
+		return nil, tenant.CheckKeys(map[string]string{tenant.ActionKey: ""})
+	}
 	resource := kmsg.IncrementalAlterConfigsRequestResource{
-		ResourceType: kmsg.ConfigResourceType(metadata.ResourceTenant), ResourceName: r.PathValue("name"),
+		ResourceType: kmsg.ConfigResourceType(metadata.ResourceTenant), ResourceName: name,
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: tenant.ActionKey, Value: new(string(action))}},
 	}
 	for key, values := range changes {
 		if len(values) > 1 {
@@ -87,17 +100,24 @@ func request(r *http.Request) (kmsg.Request, error) {
 	return &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{resource}}, nil
 }
 
-func describe(image metadata.Reader) []*Description {
-	all, byPrefix := []*Description{}, map[tenant.Prefix]*Description{}
-	for _, t := range image.Tenants().All() {
-		byPrefix[t.Prefix] = &Description{Name: t.Name, Configs: image.Config(metadata.ResourceTenant, t.Name)}
-		all = append(all, byPrefix[t.Prefix])
-	}
-	for t := range image.Topics() {
-		if d := byPrefix[tenant.PrefixOf(t.Name)]; d != nil {
-			d.Topics++
-			d.Partitions += len(t.Partitions)
+func serve[T any](follower *metadata.Follower, source func(metadata.Reader, report.Query) ([]T, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		q := r.URL.Query()
+		rows, err := source(follower.Image(), report.Query{TenantName: q.Get("tenant"), From: q.Get("from"), To: q.Get("to")})
+		if err != nil {
+			http.Error(w, errcode.Text(err), http.StatusBadRequest)
+			return
 		}
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(rows) // It fails only if the caller has gone.
 	}
-	return all
+}
+
+func describe(image metadata.Reader, q report.Query) ([]Description, error) {
+	tenants, err := tenantusage.Tenants(image, q)
+	all := make([]Description, len(tenants))
+	for i, t := range tenants {
+		all[i] = Description(t)
+	}
+	return all, err
 }

@@ -90,11 +90,8 @@ Exit codes: 0 success, 1 failure, 2 wrong command line, 3 a check found a proble
 	for _, s := range services {
 		servers = append(servers, serviceCommand(s))
 	}
-	addGroup(root, "Work with a cluster:", append(cli.Env{Version: version, Getenv: os.Getenv}.Commands(), tenantsCommand()))
+	addGroup(root, "Work with a cluster:", cli.Env{Version: version, Getenv: os.Getenv}.Commands())
 	addGroup(root, "Run a cluster:", servers)
-	if quotas, _, err := root.Find([]string{"quotas"}); err == nil {
-		quotas.AddCommand(quotasStatusCommand(), quotasDryRunCommand())
-	}
 	root.AddCommand(certsCommand(), cli.ManCommand(), versionCommand())
 	return root
 }

@@ -1,4 +1,4 @@
-package tenantadmin
+package cli
 
 import (
 	"strings"
@@ -6,6 +6,8 @@ import (
 	"time"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/tenantusage"
 )
@@ -25,7 +27,7 @@ func TestBillAsCSV(t *testing.T) {
 	}
 	const header = "day,tenant,prefix,bytes_in,bytes_out,cold_read_bytes,requests,stored_local_bytes,stored_remote_bytes\n"
 	const rest = ",_t4k3x9q-,1,2,3,4,0,0\n"
-	for filter, want := range map[BillFilter]string{
+	for filter, want := range map[struct{ Tenant, From, To string }]string{
 		{Tenant: "acme"}:                       header + "2026-01-01,acme" + rest,
 		{From: "2026-01-02", To: "2026-01-02"}: header + "2026-01-02,'1e5" + rest,
 		{From: "2026-01-03"}:                   header + `2026-01-03,"'=A1,B1"` + rest,
@@ -35,10 +37,10 @@ func TestBillAsCSV(t *testing.T) {
 		{From: "2026-01-02", To: "2026-01-01"}: "the first day 2026-01-02 is after the last day 2026-01-01",
 	} {
 		var got strings.Builder
-		if lines, err := billOf(image, filter); err != nil {
-			got.WriteString(err.Error())
+		if lines, err := tenantusage.BillFor(image, report.Query{TenantName: filter.Tenant, From: filter.From, To: filter.To}); err != nil {
+			got.WriteString(errcode.Text(err))
 		} else {
-			printBill(&got, lines, true)
+			writeBillCSV(&got, lines)
 		}
 		if got.String() != want {
 			t.Errorf("%+v: got %q, want %q", filter, got.String(), want)

@@ -1,0 +1,85 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"encoding/csv"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"chancery.example/chancery.git/services/app/tenantadmin"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/report"
+)
+
+func (e Env) tenantsUsage() *cobra.Command {
+	var p adminPort
+	return e.buildWith(&p, command{
+		use: "usage [NAME]", short: "Show connections, groups and stored bytes with their limits", examples: []string{"tenants usage acme"}, complete: tenantNames,
+		run: func(ctx context.Context, s *session, args []string) error {
+			rows, err := tenantRows(ctx, s, &p, report.TenantUsage, tenantadmin.UsagePath, report.Query{TenantName: cmp.Or(args...)})
+			if p.json && err == nil {
+				return s.printLine(rows)
+			}
+			return list(s, "tenants", rows, err, "TENANT KEY USED LIMIT", func(u report.Usage) row {
+				if u.Limit == 0 {
+					return row{u.Tenant, u.Key, u.Used, "none"}
+				}
+				return row{u.Tenant, u.Key, u.Used, u.Limit}
+			})
+		},
+	})
+}
+
+const billColumns = "day tenant prefix bytes_in bytes_out cold_read_bytes requests stored_local_bytes stored_remote_bytes"
+
+func billCells(l report.BillLine) row {
+	return row{l.Day, l.Tenant, l.Prefix, l.BytesIn, l.BytesOut, l.ColdReadBytes, l.Requests, l.StoredLocalBytes, l.StoredRemoteBytes}
+}
+
+func (e Env) tenantsBill() *cobra.Command {
+	var p adminPort
+	var q report.Query
+	var asCSV bool
+	return e.buildWith(&p, command{
+		use: "bill [NAME]", short: "Show traffic and stored bytes by day", examples: []string{"tenants bill acme --from 2026-01-01 --csv"}, complete: tenantNames,
+		flags: func(f *pflag.FlagSet) {
+			f.StringVar(&q.From, "from", "", "first `DAY`, as YYYY-MM-DD in UTC")
+			f.StringVar(&q.To, "to", "", "last `DAY`")
+			f.BoolVar(&asCSV, "csv", false, "print CSV")
+		},
+		run: func(ctx context.Context, s *session, args []string) error {
+			if err := q.CheckDays(); err != nil {
+				return usagef("%s", errcode.Text(err))
+			}
+			if err := s.exclusive("csv", "json", "output"); err != nil {
+				return err
+			}
+			q.TenantName = cmp.Or(args...)
+			lines, err := tenantRows(ctx, s, &p, report.Bill, tenantadmin.BillPath, q)
+			switch {
+			case err != nil:
+				return err
+			case p.json:
+				return s.printLine(lines)
+			case asCSV:
+				return writeBillCSV(s.cmd.OutOrStdout(), lines)
+			}
+			return list(s, "usage on these days", lines, nil, strings.ToUpper(strings.ReplaceAll(billColumns, "_", "-")), billCells)
+		},
+	})
+}
+
+func writeBillCSV(out io.Writer, lines []report.BillLine) error {
+	records := [][]string{strings.Fields(billColumns)}
+	for _, l := range lines {
+		if l.Tenant != "" && (l.Tenant[0] < 'a' || l.Tenant[0] > 'z') {
+			l.Tenant = "'" + l.Tenant // A spreadsheet would evaluate a name such as 1e5.
+		}
+		records = append(records, mapped(billCells(l), cell))
+	}
+	return csv.NewWriter(out).WriteAll(records)
+}

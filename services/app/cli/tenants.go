@@ -1,0 +1,170 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/app/tenantadmin"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
+)
+
+func (e Env) tenants() *cobra.Command {
+	return noun("tenants", "Manage tenants, and show their usage and bills", e.tenantsList(), e.tenantsDescribe(),
+		e.tenantsConfigure(tenant.Create, command{
+			use: "create NAME [KEY=VALUE...]", short: "Create a tenant", examples: []string{"tenants create acme listeners=ACME max.topics=100"},
+		}),
+		e.tenantsConfigure(tenant.Alter, command{
+			use: "alter NAME KEY=VALUE...", short: "Change a tenant; an empty value removes a key", complete: tenantNames,
+			examples: []string{"tenants alter acme produce.byte.rate=10485760 max.topics="},
+		}),
+		e.tenantsDelete(), e.tenantsUsage(), e.tenantsBill())
+}
+
+func tenantNames(ctx context.Context, s *session, args []string) []string {
+	if len(args) > 0 {
+		return nil
+	}
+	result, _ := report.Tenants.Get(ctx, s.client, report.Query{}) // A completion has nowhere to show an error.
+	return mapped(result.Rows, func(t report.Tenant) string { return t.Name })
+}
+
+// tenantRows gets a report, or the same rows from a route of the admin port.
+func tenantRows[T any](ctx context.Context, s *session, p *adminPort, kind report.Kind[T], path string, q report.Query) (rows []T, err error) {
+	if !p.used() {
+		return reportRows(ctx, s, kind, q)
+	}
+	err = p.Ask(ctx, http.MethodGet, p.addresses[0], path, url.Values{"tenant": {q.TenantName}, "from": {q.From}, "to": {q.To}}, &rows)
+	return rows, err
+}
+
+func (e Env) tenantsList() *cobra.Command {
+	var p adminPort
+	return e.buildWith(&p, command{
+		use: "list", short: "List the tenants", examples: []string{"tenants list"},
+		run: func(ctx context.Context, s *session, _ []string) error {
+			rows, err := tenantRows(ctx, s, &p, report.Tenants, tenantadmin.Path, report.Query{})
+			if p.json && err == nil {
+				return s.printLine(mapped(rows, func(t report.Tenant) tenantadmin.Description { return tenantadmin.Description(t) }))
+			}
+			return list(s, "tenants", rows, err, "NAME PREFIX CLUSTER-ID TOPICS PARTITIONS | LISTENERS SERVER-NAMES", func(t report.Tenant) row {
+				return row{t.Name, t.Configs[tenant.PrefixKey], t.Configs[tenant.ClusterIDKey], t.Topics, t.Partitions, t.Configs["listeners"], t.Configs["server.names"]}
+			})
+		},
+	})
+}
+
+func (e Env) tenantsDescribe() *cobra.Command {
+	var p adminPort
+	return e.buildWith(&p, command{
+		use: "describe NAME", short: "Show a tenant's size, settings and limits", examples: []string{"tenants describe acme"}, complete: tenantNames,
+		run: func(ctx context.Context, s *session, args []string) error {
+			rows, err := tenantRows(ctx, s, &p, report.Tenants, tenantadmin.Path, report.Query{})
+			return p.printTenant(s, rows, err, args[0])
+		},
+	})
+}
+
+func (p *adminPort) printTenant(s *session, all []report.Tenant, err error, name string) error {
+	i := slices.IndexFunc(all, func(t report.Tenant) bool { return t.Name == name })
+	if i < 0 {
+		return cmp.Or(err, fmt.Errorf("there is no tenant %q", name))
+	}
+	t := all[i]
+	if p.json {
+		return s.printLine(tenantadmin.Description(t))
+	}
+	header, cells := "name topics partitions", row{t.Name, t.Topics, t.Partitions}
+	for _, key := range append([]string{tenant.PrefixKey, tenant.ClusterIDKey}, tenant.Keys()...) {
+		if value := t.Configs[key]; value != "" {
+			header, cells = header+" "+key, append(cells, value)
+		}
+	}
+	return s.print(t, fields(header, cells))
+}
+
+// changeTenant returns the tenants after a change.
+func (p *adminPort) changeTenant(ctx context.Context, s *session, name string, action tenant.Action, configs url.Values) (all []report.Tenant, err error) {
+	q, err := tenantadmin.Change(name, action, configs)
+	if err := cmp.Or(tenant.CheckName(name), err); err != nil {
+		return nil, err
+	}
+	if p.used() {
+		err = p.Ask(ctx, http.MethodPost, p.addresses[0], tenantadmin.Path+"/"+name+"/"+string(action), configs, &all)
+		return all, err
+	}
+	// A cluster that has no such report would only complain of a resource type.
+	if _, err := report.Tenants.Get(ctx, s.client, report.Query{Limit: 1}); err != nil {
+		return nil, err
+	}
+	cluster, err := kmsg.NewPtrDescribeClusterRequest().RequestWith(ctx, s.client)
+	if err != nil || len(cluster.Brokers) == 0 {
+		return nil, cmp.Or(err, errors.New("the cluster has no live node; use --admin"))
+	}
+	gateway := s.client.Broker(int(cluster.Brokers[0].NodeID)) // Another one might not show the change yet.
+	resp, err := q.RequestWith(ctx, gateway)
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range resp.Resources {
+		if code := errcode.Code(r.ErrorCode); code != errcode.None {
+			return nil, errors.New(*cmp.Or(r.ErrorMessage, new(code.Message())))
+		}
+	}
+	result, err := report.Tenants.Get(ctx, gateway, report.Query{})
+	return result.Rows, err
+}
+
+func (e Env) tenantsConfigure(action tenant.Action, spec command) *cobra.Command {
+	var p adminPort
+	spec.long = "The keys are:\n\n  " + strings.Join(tenant.Keys(), "\n  ")
+	spec.run = func(ctx context.Context, s *session, args []string) error {
+		configs := url.Values{}
+		for _, arg := range args[1:] {
+			key, value, ok := strings.Cut(arg, "=")
+			if !ok {
+				return usagef("%q is not KEY=VALUE, such as max.topics=100", arg)
+			}
+			configs.Add(key, value)
+		}
+		all, err := p.changeTenant(ctx, s, args[0], action, configs)
+		return p.printTenant(s, all, err, args[0])
+	}
+	return e.buildWith(&p, spec)
+}
+
+func (e Env) tenantsDelete() *cobra.Command {
+	var p adminPort
+	var withTopics bool
+	return e.buildWith(&p, command{
+		use: "delete NAME", short: "Delete a tenant with its users, tokens, ACLs and quotas", destructive: true, complete: tenantNames,
+		examples: []string{"tenants delete acme --delete-topics"},
+		flags: func(f *pflag.FlagSet) {
+			f.BoolVar(&withTopics, "delete-topics", false, "also delete its topics and all their records")
+		},
+		run: func(ctx context.Context, s *session, args []string) error {
+			action := tenant.Delete
+			if withTopics {
+				action = tenant.DeleteWithTopics
+			}
+			if _, err := p.changeTenant(ctx, s, args[0], action, nil); err != nil {
+				return err
+			}
+			if p.json {
+				return s.printLine(outcome{args[0], "deleted"})
+			}
+			return s.done("TENANT", "deleted", nil, args[0])
+		},
+	})
+}

@@ -1,0 +1,148 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"math"
+	"net/url"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/clientquota"
+)
+
+func clientFlags(f *pflag.FlagSet, user, clientID **string) {
+	f.Func("user", "a user's `NAME`", func(s string) error { *user = &s; return nil })
+	f.Func("client-id", "a client `ID`", func(s string) error { *clientID = &s; return nil })
+}
+
+// quotaRate keeps the digits of small rates, such as 0.001 partitions a second.
+func quotaRate(v float64) string {
+	if v >= 1000 {
+		return strconv.FormatFloat(math.Round(v), 'f', -1, 64)
+	}
+	return strconv.FormatFloat(v, 'g', 4, 64)
+}
+
+func (p *adminPort) throttles(ctx context.Context, s *session, user, clientID *string) ([]report.Throttle, error) {
+	if !p.used() {
+		return reportRows(ctx, s, report.Throttles, report.Query{User: *cmp.Or(user, new("")), ClientID: *cmp.Or(clientID, new(""))})
+	}
+	q := url.Values{}
+	for key, value := range map[string]*string{"user": user, "client-id": clientID} {
+		if value != nil {
+			q.Set(key, *value)
+		}
+	}
+	answers, err := askEach[[]clientquota.Status](ctx, p, clientquota.StatusPath, q)
+	rows := mapped(slices.Concat(answers...), func(t clientquota.Status) report.Throttle { return report.Throttle(t) })
+	clientquota.MergeThrottles(rows)
+	return rows, err
+}
+
+func (e Env) quotasStatus() *cobra.Command {
+	var p adminPort
+	var user, clientID *string
+	return e.buildWith(&p, command{
+		use: "status", short: "Show which quotas apply to clients, their rates, and how long they are throttled",
+		long:     "Without DescribeConfigs on the cluster, you see the quotas that apply to you.",
+		examples: []string{"quotas status", "quotas status --user alice --client-id importer"},
+		flags:    func(f *pflag.FlagSet) { clientFlags(f, &user, &clientID) },
+		run: func(ctx context.Context, s *session, _ []string) error {
+			rows, err := p.throttles(ctx, s, user, clientID)
+			if p.json && (err == nil || len(rows) > 0) {
+				return errors.Join(err, s.printLine(mapped(rows, func(t report.Throttle) clientquota.Status { return clientquota.Status(t) })))
+			}
+			if s.format == formatName {
+				return list(s, "", rows, err, "CLIENTS", func(t report.Throttle) row { return row{t.Clients} })
+			}
+			const header = "GATEWAY CLIENTS QUOTA SET-ON LIMIT RATE CLUSTER-RATE CONNECTIONS LAST-THROTTLE TOTAL-WAIT | SCOPE"
+			return list(s, "quota applies to a matching client that is connected or was throttled in the last hour", rows, err, header, throttleCells)
+		},
+	})
+}
+
+func throttleCells(t report.Throttle) row {
+	clusterRate, last := "", "never"
+	if t.Scope == "cluster" {
+		clusterRate = quotaRate(t.ClusterRate)
+	}
+	if !t.LastThrottled.IsZero() {
+		last = cell(t.ThrottleMs) + " ms, " + since(&t.LastThrottled) + " ago"
+	}
+	return row{t.Gateway, t.Clients, t.Quota, t.Entity, quotaRate(t.Limit), quotaRate(t.Rate), clusterRate, t.Connections, last, cell(t.ThrottledSeconds) + "s", t.Scope}
+}
+
+// histories fails unless every gateway answers: a verdict without some would look harmless.
+func (p *adminPort) histories(ctx context.Context, s *session, proposal *report.Proposal) ([]report.History, error) {
+	stored, err := clientquota.Propose(proposal, "")
+	if err != nil {
+		return nil, usagef("%s", errcode.Text(err))
+	}
+	if !p.used() {
+		result, err := report.QuotaHistory.Get(ctx, s.client, report.Query{Proposal: proposal})
+		return result.Rows, errors.Join(append(mapped(result.Missing, errors.New), err)...)
+	}
+	encoded, _ := json.Marshal(stored) // Its value is finite.
+	answers, err := askEach[clientquota.History](ctx, p, clientquota.UsagePath, url.Values{"proposal": {string(encoded)}})
+	return mapped(answers, func(h clientquota.History) report.History { return report.History(h) }), err
+}
+
+func (e Env) quotasDryRun() *cobra.Command {
+	var p adminPort
+	var q report.Proposal
+	c := e.buildWith(&p, command{
+		use: "dry-run KEY=VALUE", short: "Show who would have been throttled by a quota in the last hour",
+		long:     "KEY is producer_byte_rate, consumer_byte_rate or request_percentage.",
+		examples: []string{"quotas dry-run --default-client-id producer_byte_rate=10MiB"},
+		flags: func(f *pflag.FlagSet) {
+			clientFlags(f, &q.User, &q.ClientID)
+			f.BoolVar(&q.DefaultUser, "default-user", false, "the default for each user")
+			f.BoolVar(&q.DefaultClientID, "default-client-id", false, "the default for each client id")
+		},
+		run: func(ctx context.Context, s *session, args []string) (err error) {
+			if q.Quota, q.Value, err = parseQuota(args[0]); err != nil {
+				return err
+			}
+			histories, err := p.histories(ctx, s, &q)
+			if err != nil {
+				return err
+			}
+			return p.printVerdict(s, clientquota.Judge(histories, q.Value))
+		},
+	})
+	c.MarkFlagsMutuallyExclusive("user", "default-user")
+	c.MarkFlagsMutuallyExclusive("client-id", "default-client-id")
+	c.MarkFlagsOneRequired("user", "default-user", "client-id", "default-client-id")
+	return c
+}
+
+func (p *adminPort) printVerdict(s *session, v clientquota.Verdict) error {
+	if p.json {
+		type untagged struct {
+			Clients, Gateway                  string
+			PeakRate, OverSeconds, LagSeconds float64
+			LastOver                          time.Time
+		}
+		throttled := mapped(v.Throttled, func(t clientquota.Throttled) untagged { return untagged(t) })
+		return s.printLine(map[string]any{"Since": v.Since, "Incomplete": v.Incomplete, "Covered": v.Covered, "Throttled": throttled})
+	}
+	s.note("Groups of clients under this quota since %s: %d", cell(v.Since), v.Covered)
+	if v.Incomplete {
+		s.say("Some clients are missing: a gateway had too many to record.")
+	}
+	if len(v.Throttled) == 0 {
+		s.note("None would have been throttled.")
+	}
+	return s.print(v, tableOf(v.Throttled, "WOULD-THROTTLE GATEWAY PEAK-RATE TIME-OVER LARGEST-LAG LAST-OVER", func(t clientquota.Throttled) row {
+		return row{t.Clients, t.Gateway, quotaRate(t.PeakRate), cell(t.OverSeconds) + "s", cell(t.LagSeconds) + "s", t.LastOver}
+	}))
+}
