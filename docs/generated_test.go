@@ -6,11 +6,13 @@ import (
 	"go/ast"
 	"maps"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/testkit"
 )
 
 var update = flag.Bool("update", false, "rewrite the generated parts of the pages")
@@ -40,6 +42,18 @@ func TestGeneratedConfigKeys(t *testing.T) {
 		}
 	}
 	checkGenerated(t, "configuration.md", table)
+}
+
+func TestGeneratedCommands(t *testing.T) {
+	dir := t.TempDir()
+	if out, err := exec.CommandContext(t.Context(), testkit.Binary(t), "man", "--markdown", dir).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	page, err := os.ReadFile(dir + "/commands.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	checkGenerated(t, "commands.md", strings.TrimPrefix(string(page), "# Commands\n"))
 }
 
 type metric struct {

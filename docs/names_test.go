@@ -115,6 +115,9 @@ func TestMakeTargetsExist(t *testing.T) {
 // With --help the binary resolves the subcommand and parses the flags, and runs nothing.
 func TestCommandsParse(t *testing.T) {
 	eachMention(t, "(?m)(?:`|^ {4,})(?:bin/)?chancery ([a-z][^`#|>&\n]*)", func(page, line string) {
+		if page == "docs/commands.md" { // generated; the commands' own tests parse its examples
+			return
+		}
 		args := strings.Fields(strings.NewReplacer("[", "", "]", "").Replace(line))
 		out, err := exec.CommandContext(t.Context(), testkit.Binary(t), append(args, "--help")...).CombinedOutput()
 		if err != nil {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/browse"
@@ -82,7 +83,7 @@ func (s *session) nextStep(err error) string {
 		return "ACLs are off: the cluster has no authorizer.class.name."
 	case is(kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed, kerr.TransactionalIDAuthorizationFailed):
 		return "Log in as another user (--command-config, --context), or have the right granted with 'chancery acls add'."
-	case is(kerr.NotEnoughReplicas, kerr.LeaderNotAvailable, kerr.CoordinatorNotAvailable, kerr.KafkaStorageError, kerr.PreferredLeaderNotAvailable):
+	case is(kgo.ErrRecordRetries, kerr.NotEnoughReplicas, kerr.LeaderNotAvailable, kerr.CoordinatorNotAvailable, kerr.KafkaStorageError, kerr.PreferredLeaderNotAvailable):
 		return "Run 'chancery diagnose' to find out why."
 	case is(report.ErrUnsupported):
 		return "Kafka's protocol has no such figures: this command needs a current Chancery."

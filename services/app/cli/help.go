@@ -175,7 +175,7 @@ func reference(root *cobra.Command) string {
 		})
 		b.WriteString("\n")
 	}
-	b.WriteString("# Commands\n\n`make docs` generates this page from the commands' help. [The command line](cli.md) is the introduction.\n\n| command | purpose |\n|---|---|\n")
+	b.WriteString("# Commands\n\n| command | purpose |\n|---|---|\n")
 	for _, c := range children(root) {
 		fmt.Fprintf(&b, "| [%s](#%s) | %s |\n", c.Name(), pageName(c), escape(c.Short))
 	}

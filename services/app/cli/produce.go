@@ -175,7 +175,9 @@ func (p *produceFlags) producer(ctx context.Context, s *session, target kafkaadm
 		"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
 	}
 	options := append(s.client.Opts(), kgo.ProducerBatchMaxBytes(int32(batch)), kgo.MaxBufferedBytes(max(batch, 16<<20)), kgo.ProducerLinger(2*time.Millisecond),
-		kgo.ProducerBatchCompression(codecs[p.compression]), kgo.RecordPartitioner(partitioner{}), kgo.RecordDeliveryTimeout(max(time.Second, s.timeout*2/3)))
+		kgo.ProducerBatchCompression(codecs[p.compression]), kgo.RecordPartitioner(partitioner{}),
+		// About a second each. The client's delivery timeout counts from a record's timestamp, and would fail every old record.
+		kgo.RecordRetries(max(3, int(s.timeout.Seconds()*2/3))))
 	if p.acks == "1" {
 		options = append(options, kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
 	}
@@ -273,7 +275,7 @@ func (d *delivery) report(s *session, sent int64, inputErr error) error {
 	defer d.mu.Unlock()
 	err := cmp.Or(d.err, inputErr)
 	if err != nil && sent > 0 {
-		defer s.say("%d of the %s read until then were acknowledged.", d.acknowledged, count(sent, "record"))
+		defer s.say("Stopped with %s sent and %d acknowledged.", count(sent, "record"), d.acknowledged)
 	}
 	rows := slices.SortedFunc(maps.Values(d.partitions), func(a, b *delivered) int { return cmp.Compare(a.Partition, b.Partition) })
 	return list(s, "records in the input", rows, err, "PARTITION RECORDS FIRST-OFFSET LAST-OFFSET", func(p *delivered) row {

@@ -66,7 +66,7 @@ func (p *recordReader) pieces(in io.Reader, each func([]byte) error) error {
 
 // record takes ownership of a piece. It returns nil for an empty line, which editors and Enter add by accident.
 func (p *recordReader) record(piece []byte) (r *kgo.Record, err error) {
-	if len(piece) == 0 && p.input == inputAuto && !p.tombstone {
+	if len(piece) == 0 && p.input == inputAuto {
 		return nil, nil
 	}
 	if p.input == inputAuto && p.detected == "" {

@@ -2,7 +2,6 @@ package browse
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -152,10 +151,8 @@ func celValue(d Decoded, raw []byte) any {
 	case Hex:
 		return raw
 	}
-	var value any
-	decoder := json.NewDecoder(strings.NewReader(d.Text))
-	decoder.UseNumber() // 64-bit ids do not survive as floats
-	if decoder.Decode(&value) != nil || value == nil {
+	value, err := unmarshal(d.Text)
+	if err != nil || value == nil {
 		return types.NullValue
 	}
 	return value

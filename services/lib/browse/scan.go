@@ -263,7 +263,8 @@ func (s *scan) consume(ctx context.Context, f *kafkaadmin.Fetched, span *Span) e
 	}
 	delete(s.stuckSince, f.Partition)
 	for _, r := range records {
-		if r.Offset < span.End && !r.Attrs.IsControl() {
+		// A scan that follows may have started at the end, before the offset that was asked for.
+		if r.Offset < span.End && !r.Attrs.IsControl() && !s.From.After(r.Offset) {
 			span.Next = r.Offset
 			if err := s.offer(ctx, r); err != nil {
 				return err

@@ -1,6 +1,7 @@
 package browse
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/base64"
 	"encoding/binary"
@@ -39,12 +40,24 @@ func avroDecoder(sources []source) (toJSON func([]byte) ([]byte, error), err err
 		if len(rest) > 0 {
 			return nil, fmt.Errorf("%d bytes follow the Avro value", len(rest))
 		}
-		var text strings.Builder
-		encoder := json.NewEncoder(&text)
-		encoder.SetEscapeHTML(false)
-		err = encoder.Encode(plainAvro(value))
-		return []byte(text.String()), err
+		return marshal(plainAvro(value))
 	}, nil
+}
+
+func marshal(value any) ([]byte, error) {
+	var text bytes.Buffer
+	encoder := json.NewEncoder(&text)
+	encoder.SetEscapeHTML(false)
+	err := encoder.Encode(value)
+	return text.Bytes(), err
+}
+
+// unmarshal keeps numbers exact: 64-bit ids do not survive as floats.
+func unmarshal(text string) (value any, err error) {
+	decoder := json.NewDecoder(strings.NewReader(text))
+	decoder.UseNumber()
+	err = decoder.Decode(&value)
+	return value, err
 }
 
 // plainAvro turns decimals into numbers, and what JSON has no number for into text.
@@ -107,8 +120,48 @@ func protobufDecoder(sources []source) (func([]byte) ([]byte, error), error) {
 		if err := proto.Unmarshal(payload, message); err != nil {
 			return nil, err
 		}
-		return options.Marshal(message)
+		text, err := options.Marshal(message)
+		if err != nil {
+			return nil, err
+		}
+		value, err := unmarshal(string(text))
+		if err != nil {
+			return nil, err
+		}
+		return marshal(unquoteMessage(descriptor, value))
 	}, nil
+}
+
+// unquoteMessage turns the 64-bit integers that Protobuf's JSON quotes back into numbers, so that filters can compare them.
+func unquoteMessage(message protoreflect.MessageDescriptor, value any) any {
+	if name := message.FullName(); name == "google.protobuf.Int64Value" || name == "google.protobuf.UInt64Value" {
+		return unquoteField(message.Fields().ByNumber(1), value)
+	}
+	object, _ := value.(map[string]any)
+	for name, item := range object {
+		object[name] = unquoteField(message.Fields().ByTextName(name), item)
+	}
+	return value
+}
+
+func unquoteField(field protoreflect.FieldDescriptor, value any) any {
+	switch items, isList := value.([]any); {
+	case field == nil:
+	case isList:
+		for i, item := range items {
+			items[i] = unquoteField(field, item)
+		}
+	case field.IsMap():
+		entries, _ := value.(map[string]any)
+		for key, item := range entries {
+			entries[key] = unquoteField(field.MapValue(), item)
+		}
+	case field.Message() != nil:
+		return unquoteMessage(field.Message(), value)
+	case strings.HasSuffix(field.Kind().String(), "64"):
+		return json.Number(fmt.Sprint(value))
+	}
+	return value
 }
 
 // messageOf reads the path to a nested message: a count and that many indexes, where no indexes mean the first message.

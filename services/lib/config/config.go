@@ -44,7 +44,8 @@ func Load(path string, sets []string) (*Settings, error) {
 	return s, nil
 }
 
-// Read is Load without the check of keys and values, for settings that need not be a valid node's.
+// Read is Load without the check of keys and values, for settings that need not be a valid node's. If only a variable
+// cannot be resolved, it returns the settings with the error.
 func Read(path string, sets []string) (*Settings, error) {
 	s := &Settings{values: make(map[string]string), where: make(map[string]string), unresolved: make(map[string]string)}
 	if path != "" {
@@ -67,10 +68,7 @@ func Read(path string, sets []string) (*Settings, error) {
 		}
 		s.Set(key, value, commandLine)
 	}
-	if err := s.resolveVariables(); err != nil {
-		return nil, err
-	}
-	return s, nil
+	return s, s.resolveVariables()
 }
 
 func (s *Settings) addFile(name string, data []byte) error {

@@ -70,8 +70,8 @@ func (a *Admin) Groups(ctx context.Context) ([]Group, error) {
 	return slices.CompactFunc(groups, func(a, b Group) bool { return a.Name == b.Name }), errors.Join(append(errs, err)...)
 }
 
-// Inspect fills in the members, offsets and lag of listed groups, with a few requests for all of them. It reads no records, so
-// LagSeconds may stay unknown.
+// Inspect fills in the members, offsets and lag of listed groups, with a few requests for all of them. With Apache Kafka
+// it leaves LagSeconds unknown, which would cost a fetch for each.
 func (a *Admin) Inspect(ctx context.Context, groups []Group) error {
 	names := map[string][]string{}
 	for _, g := range groups {

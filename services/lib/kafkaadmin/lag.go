@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/kafka/report"
 )
 
 // GroupOffset is a group's progress in a partition that it has an offset for or is assigned.
@@ -19,7 +21,8 @@ type GroupOffset struct {
 	StartOffset *int64 `json:"start_offset"`
 	// EndOffset is the last stable offset.
 	EndOffset *int64 `json:"end_offset"`
-	// Lag leaves out records that retention has deleted, and the transaction markers at the end.
+	// Lag leaves out records that retention has deleted, and the transaction markers at the end. Chancery also leaves out
+	// the other markers, and aborted and compacted records.
 	Lag *int64 `json:"lag"`
 	// LagSeconds is the age of the first unread record.
 	LagSeconds *int64 `json:"lag_seconds"`
@@ -90,12 +93,61 @@ func (g *Group) setOffsets(committed []GroupOffset) {
 
 // addLag leaves the lag unknown where a partition's leader does not answer.
 func (a *Admin) addLag(ctx context.Context, groups []Group, withAge bool) error {
-	var all []*GroupOffset
+	reported := a.reportedLag(ctx, groups)
+	var rest []*GroupOffset
 	for _, g := range groups {
 		for i := range g.Offsets {
-			all = append(all, &g.Offsets[i])
+			o := &g.Offsets[i]
+			if p, ok := reported[groupPartition{g.Name, o.key()}]; ok {
+				o.Committed, o.StartOffset, o.EndOffset, o.Lag, o.LagSeconds = known(p.Committed), known(p.LogStart), known(p.End), nil, nil
+				if p.Unknown == 0 {
+					o.Lag, o.LagSeconds = new(p.Records), new(int64(p.Seconds))
+				}
+			} else {
+				rest = append(rest, o)
+			}
 		}
 	}
+	err := a.computeLag(ctx, rest, withAge)
+	for i := range groups {
+		groups[i].sumLag()
+	}
+	return err
+}
+
+type groupPartition struct {
+	group string
+	TopicPartition
+}
+
+// reportedLag returns what Chancery knows; Apache Kafka reports nothing.
+func (a *Admin) reportedLag(ctx context.Context, groups []Group) map[groupPartition]report.PartitionLag {
+	q, bytes := report.Query{Partitions: true}, 0
+	for _, g := range groups {
+		if len(g.Offsets) > 0 {
+			q.Groups, bytes = append(q.Groups, g.Name), bytes+len(g.Name)+len(`"",`)
+		}
+	}
+	if bytes == 0 {
+		return nil
+	}
+	if bytes > report.MaxRequestBytes/2 {
+		q.Groups = nil
+	}
+	result, _ := report.Lag.Get(ctx, a.client, q)
+	lags := map[groupPartition]report.PartitionLag{}
+	for _, g := range result.Rows {
+		for _, t := range g.Topics {
+			for _, p := range t.Partitions {
+				lags[groupPartition{g.Group, TopicPartition{t.Topic, p.Partition}}] = p
+			}
+		}
+	}
+	return lags
+}
+
+// computeLag uses only Kafka's requests. With withAge, the offsets must be those of one group.
+func (a *Admin) computeLag(ctx context.Context, all []*GroupOffset, withAge bool) error {
 	partitions, err := a.existing(ctx, setOf(all))
 	if err != nil {
 		return err
@@ -123,11 +175,8 @@ func (a *Admin) addLag(ctx context.Context, groups []Group, withAge bool) error 
 			o.LagSeconds = new(int64)
 		}
 	}
-	for i := range groups {
-		if withAge {
-			a.addAges(ctx, partitions, groups[i].Offsets)
-		}
-		groups[i].sumLag()
+	if withAge {
+		a.addAges(ctx, partitions, all)
 	}
 	return nil
 }
@@ -156,10 +205,10 @@ func (a *Admin) skipMarkers(ctx context.Context, partitions []Partition, ends, f
 }
 
 // addAges reads the first unread record of each partition that lags.
-func (a *Admin) addAges(ctx context.Context, partitions []Partition, offsets []GroupOffset) {
+func (a *Admin) addAges(ctx context.Context, partitions []Partition, offsets []*GroupOffset) {
 	from, waiting := Offsets{}, map[TopicPartition]*GroupOffset{}
-	for i := range offsets {
-		if o := &offsets[i]; deref(o.Lag) > 0 && o.LagSeconds == nil {
+	for _, o := range offsets {
+		if deref(o.Lag) > 0 && o.LagSeconds == nil {
 			from[o.key()], waiting[o.key()] = o.position(), o
 		}
 	}

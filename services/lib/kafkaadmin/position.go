@@ -37,6 +37,9 @@ func BeforeEnd(n int64) Position { return Position{beforeEnd, n} }
 // AtTime is the first record with a timestamp of t or later, or the end if there is none.
 func AtTime(t time.Time) Position { return Position{atTime, max(0, t.UnixMilli())} }
 
+// After reports whether the position is an offset greater than the given one.
+func (p Position) After(offset int64) bool { return p.kind == atOffset && p.n > offset }
+
 // ParsePosition reads one of PositionForms; empty text is the zero Position. A date without a zone is in now's zone.
 func ParsePosition(text string, now time.Time) (Position, error) {
 	text = strings.TrimSpace(text)

@@ -199,7 +199,7 @@ func (a *Admin) PlanTrim(ctx context.Context, s Selection, before Position) ([]T
 	var plan []Trim
 	for tp, offset := range offsets {
 		// Clamping a mistyped offset would delete everything.
-		if before.kind == atOffset && before.n > bounds.End[tp] {
+		if before.After(bounds.End[tp]) {
 			return nil, tp.wrap(fmt.Errorf("offset %d is past the end, %d; to delete all records, say end", before.n, bounds.End[tp]))
 		}
 		plan = append(plan, Trim{tp, bounds.Start[tp], offset, bounds.End[tp]})

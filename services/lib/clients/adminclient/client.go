@@ -22,7 +22,7 @@ type Client struct {
 	Keystore, Truststore string
 }
 
-// Ask calls a route and decodes its response.
+// Ask calls a route and decodes its response, or copies it if into is an io.Writer.
 func (c Client) Ask(ctx context.Context, method, address, path string, q url.Values, into any) error {
 	scheme, client := "http://", http.DefaultClient
 	if c.Keystore != "" {
@@ -49,6 +49,10 @@ func (c Client) Ask(ctx context.Context, method, address, path string, q url.Val
 	if resp.StatusCode != http.StatusOK {
 		text, _ := io.ReadAll(io.LimitReader(resp.Body, 4096)) // A partial reason is still worth showing.
 		return fmt.Errorf("%s: %s: %s", address, resp.Status, strings.TrimSpace(string(text)))
+	}
+	if w, ok := into.(io.Writer); ok {
+		_, err := io.Copy(w, resp.Body)
+		return err
 	}
 	return json.NewDecoder(resp.Body).Decode(into)
 }

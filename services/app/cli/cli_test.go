@@ -1,0 +1,139 @@
+package cli
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"reflect"
+	"regexp"
+	"strings"
+	"testing"
+	"testing/iotest"
+	"time"
+
+	"github.com/spf13/cobra"
+	"go.yaml.in/yaml/v3"
+	"pgregory.net/rapid"
+
+	"chancery.example/chancery.git/services/lib/browse"
+	"chancery.example/chancery.git/services/testkit/ports"
+)
+
+func testRoot(env map[string]string) *cobra.Command {
+	root := &cobra.Command{Use: "chancery", SilenceErrors: true, SilenceUsage: true}
+	root.AddCommand(Env{Getenv: func(name string) string { return env[name] }}.Commands()...)
+	return root
+}
+
+func shellWords(line string) []string {
+	return mapped(regexp.MustCompile(`'[^']*'|\S+`).FindAllString(line, -1), func(word string) string { return strings.Trim(word, "'") })
+}
+
+func TestExamplesParse(t *testing.T) {
+	invocation := regexp.MustCompile(`(?:  |\| )chancery ((?:'[^']*'|[^|<>\n])*)`)
+	for _, c := range descendants(testRoot(nil)) {
+		examples := invocation.FindAllStringSubmatch(c.Example, -1)
+		if len(examples) == 0 && !c.HasSubCommands() {
+			t.Errorf("%s has no example", c.CommandPath())
+		}
+		for _, example := range examples {
+			found, args, err := testRoot(nil).Find(shellWords(example[1]))
+			if err := errors.Join(err, found.ParseFlags(args), found.ValidateArgs(found.Flags().Args())); err != nil {
+				t.Errorf("%s: %v", example[1], err)
+			}
+		}
+	}
+}
+
+func TestUsageErrorsNeedNoCluster(t *testing.T) {
+	nobody, err := ports.FreeAddresses(1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line, want := range map[string]string{
+		"topics lsit -o json":                            "did you mean list?",
+		"topics describe":                                "missing TOPIC",
+		"topics describe a b":                            `unexpected argument "b"`,
+		"topics list -o xml":                             "want table, wide, json, yaml or name",
+		"topics delete a --context ''":                   "--context is empty",
+		"topics create a -p 0":                           "at least one partition",
+		"topics trim a":                                  "missing --before",
+		"groups reset g":                                 "either --to",
+		"groups reset g --to 01/02/2026":                 "is not a position",
+		"groups reset g --to end --topic ''":             "is not TOPIC",
+		"groups remove-members g":                        "either members or --all",
+		"configs set topic retention.ms=1":               "no configs after",
+		"consume a --follow --to 5":                      "cannot be combined",
+		"consume a --filter record.vaule==1":             "the fields are record.key",
+		"nodes drain 1 --throttle 1,5MB":                 "want bytes a second",
+		"nodes reassign a:0":                             "is not an assignment",
+		"acls delete --execute":                          "at least one filter",
+		"acls delete --topic a --principal ''":           "is empty",
+		"acls add --principal a --consumer --topic a*":   "--pattern prefixed",
+		"quotas set --user a request_percentage=NaN":     "is not KEY=NUMBER",
+		"transactions abort --topic a --start-offset 12": "missing --partition",
+	} {
+		root := testRoot(map[string]string{"CHANCERY_BOOTSTRAP_SERVER": nobody[0]})
+		root.SetArgs(shellWords(line))
+		if err := root.ExecuteContext(t.Context()); err == nil || errors.As(err, new(Failure)) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %T %[2]v, want a usage error with %q", line, err, want)
+		}
+	}
+}
+
+func TestYAMLMeansTheSameAsJSON(t *testing.T) {
+	text := rapid.OneOf(rapid.StringN(0, 30, -1), rapid.SampledFrom([]string{"no", "Null", "1e3", "2026-01-01", "a: b", "\u202e", "\U000e0041"}))
+	rapid.Check(t, func(t *rapid.T) {
+		encoded, err := marshal(rapid.SliceOfN(rapid.MapOfN(text, rapid.SliceOfN(rapid.Ptr(text, true), 0, 3), 0, 3), 0, 3).Draw(t, "value"))
+		converted, convertErr := appendYAML(nil, encoded)
+		var want, got any
+		if err := errors.Join(err, convertErr, json.Unmarshal(encoded, &want), yaml.Unmarshal(converted, &got)); err != nil || !reflect.DeepEqual(got, want) {
+			t.Fatalf("%s became\n%s%v", encoded, converted, err)
+		}
+		if both := strings.ReplaceAll(string(encoded)+string(converted), "\n", ""); browse.Escape(both) != both {
+			t.Fatalf("%q is not safe for a terminal", both)
+		}
+	})
+}
+
+func TestTableAlignsWideCharacters(t *testing.T) {
+	var got strings.Builder
+	table{header: "NAME LAG | MORE", rows: []row{{"日本語", new(int64(7)), 1}, {"a\tb", (*int64)(nil), 2}}}.write(&got, false)
+	if want := "NAME    LAG\n日本語  7\na\\tb    -\n"; got.String() != want {
+		t.Errorf("got\n%swant\n%s", &got, want)
+	}
+}
+
+func TestProgressEstimates(t *testing.T) {
+	var out strings.Builder
+	p := progress{out: &out}
+	for _, step := range []struct {
+		second, left int64
+		want         string
+	}{{0, 1000, "x"}, {10, 900, "x, about 1m31s to go"}, {50, 950, "x, not catching up"}} {
+		out.Reset()
+		if p.update(time.Unix(step.second, 0), step.left, "x"); out.String() != "\r"+step.want+"\x1b[K" {
+			t.Errorf("at %d s: got %q, want %q", step.second, &out, step.want)
+		}
+	}
+}
+
+func TestInterruptedLineIsNotProduced(t *testing.T) {
+	var got []string
+	err := new(recordReader).pieces(io.MultiReader(strings.NewReader("whole\nhal"), iotest.ErrReader(io.ErrClosedPipe)), func(line []byte) error {
+		got = append(got, string(line))
+		return nil
+	})
+	if !errors.Is(err, io.ErrClosedPipe) || len(got) != 1 {
+		t.Errorf("got %q, %v; want the whole line and the error", got, err)
+	}
+}
+
+func TestManPage(t *testing.T) {
+	page := manPage(Env{}.produce())
+	for _, want := range []string{".TH PRODUCE 1", `\fB\-k, \-\-key KEY\fP`, `\(aq\et\(aq`, `\-\-bootstrap\-server`, ".SH EXAMPLES\n.nf\n"} {
+		if !strings.Contains(page, want) {
+			t.Errorf("no %q in\n%s", want, page)
+		}
+	}
+}

@@ -1,0 +1,189 @@
+package cli_test
+
+import (
+	"archive/zip"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"net/http/httptest"
+	"path/filepath"
+	"strings"
+	"testing"
+	"unicode/utf16"
+
+	"github.com/pavlo-v-chernykh/keystore-go/v4"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"software.sslmate.com/src/go-pkcs12"
+
+	"chancery.example/chancery.git/services/lib/browse"
+	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/pki"
+)
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func expect(t *testing.T, shell *testkit.Shell, line, want string) string {
+	t.Helper()
+	got := shell.Run(line)
+	if !strings.Contains(got, want) {
+		t.Errorf("%s:\n%swant %q", line, got, want)
+	}
+	return got
+}
+
+// The transcripts are the contract of the JSON output: fields may be added, but not renamed or removed.
+func TestTranscripts(t *testing.T) {
+	t.Parallel()
+	all := testkit.StartAll(t, testkit.AllOptions{Properties: testkit.CommandProperties()})
+	testkit.ReplayCommands(t, all.Bootstrap).Replay("testdata/reports.txt")
+}
+
+func TestMoves(t *testing.T) {
+	t.Parallel()
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 3, Gateways: 1, Controllers: 1, Coordinators: 1, Properties: map[string]string{"min.insync.replicas": "1"}})
+	shell := testkit.NewShell(t, p.Bootstrap[0])
+	shell.Env = append(shell.Env, "PLAYGROUND="+p.Dir())
+	shell.Replay("testdata/moves.txt")
+}
+
+func TestScanResumesWithoutGapsOrRepeats(t *testing.T) {
+	t.Parallel()
+	all := testkit.StartAll(t, testkit.AllOptions{})
+	shell := testkit.NewShell(t, all.Bootstrap)
+	expect(t, shell, "chancery topics create t -p 3 && seq 500 | sed 's/.*/&:&/' | chancery produce t --key-separator : -z lz4", "t:2")
+	client, err := kgo.NewClient(kgo.SeedBrokers(all.Bootstrap))
+	check(t, err)
+	defer client.Close()
+	for _, q := range []browse.Query{{Topic: "t", MaxRecords: 37}, {Topic: "t", MaxBytes: 200}} {
+		seen, pages := map[string]bool{}, 0
+		for ; pages == 0 || len(q.Resume) > 0; pages++ {
+			p, err := browse.Scan(t.Context(), client, q, func(r *browse.Record) error {
+				if seen[string(r.Value)] {
+					return fmt.Errorf("%s came twice", r.Value)
+				}
+				seen[string(r.Value)] = true
+				return nil
+			})
+			check(t, err)
+			q.Resume, err = browse.ParseCursor(p.Rest.String())
+			check(t, err)
+		}
+		if len(seen) != 500 || pages != 14 {
+			t.Errorf("%+v: %d records in %d pages, want 500 in 14", q, len(seen), pages)
+		}
+	}
+
+	expect(t, shell, "chancery topics trim t:0 --before 10 --execute", "t:0")
+	p, err := browse.Scan(t.Context(), client, browse.Query{Topic: "t", Resume: browse.Cursor{{Next: 4, End: 15}}}, func(*browse.Record) error { return nil })
+	if err != nil || p.Deleted != 6 || p.Scanned != 5 {
+		t.Errorf("after a trim: %+v, %v; want 6 deleted and 5 scanned", p, err)
+	}
+	// One fetch expands to more than a scan decompresses at once.
+	expect(t, shell, `yes "$(printf %0999d 0)" | head -n 20000 | chancery produce zeros --create -z zstd >/dev/null && chancery consume zeros -o raw | wc -c`, "20000000\n")
+}
+
+func TestProperties(t *testing.T) {
+	t.Parallel()
+	l := testkit.NewLogins(t)
+	testkit.StartAll(t, testkit.AllOptions{Properties: l.Properties})
+	shell := testkit.NewShell(t, l.SASL)
+	write := func(name, text string) { pki.Write(t, filepath.Join(shell.Dir, name), []byte(text)) }
+	token := l.CA.Token(testkit.User, nil)
+	write("token", token+"\n")
+	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, secret, _ := r.BasicAuth(); secret != testkit.Password || r.FormValue("grant_type") != "client_credentials" {
+			http.Error(w, `{"error":"invalid_client"}`, http.StatusUnauthorized)
+			return
+		}
+		fmt.Fprintf(w, `{"access_token":%q,"expires_in":"3600"}`, token)
+	}))
+	defer provider.Close()
+	p12, err := pkcs12.Modern.Encode(l.Client.TLS.PrivateKey, l.Client.TLS.Leaf, nil, testkit.Password)
+	check(t, err)
+	write("key.p12", string(p12))
+	store, jks := keystore.New(), new(strings.Builder)
+	check(t, store.SetTrustedCertificateEntry("server", keystore.TrustedCertificateEntry{Certificate: keystore.Certificate{Type: "X509", Content: l.Server.TLS.Certificate[0]}}))
+	check(t, store.Store(jks, []byte(testkit.Password)))
+	write("trust.jks", jks.String())
+	fill := strings.NewReplacer("USER", testkit.User, "SECRET", testkit.Password, "CAFILE", l.CA.File, "KEYFILE", l.Client.File).Replace
+
+	const ok = "OUT-OF-SYNC"
+	sasl, mutual := "security.protocol=SASL_SSL\nssl.truststore.location=CAFILE\n", "security.protocol=SSL\nbootstrap.servers=SSL://"+l.MutualTLS+"\n"
+	scram := sasl + "sasl.mechanism = SCRAM-SHA-512 \nsasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required \\\n  username=\"USER\" \\\n  password='SECRET';\nacks=all\n"
+	oauth := sasl + "sasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.token.endpoint.url="
+	var powershell []byte
+	for _, unit := range utf16.Encode([]rune("\ufeff" + strings.ReplaceAll(fill(scram), "\n", "\r\n"))) {
+		powershell = append(powershell, byte(unit), byte(unit>>8))
+	}
+	for name, c := range map[string][2]string{
+		"jaas":           {scram, ok},
+		"powershell":     {string(powershell), ok},
+		"librdkafka":     {"security.protocol=sasl_ssl\nssl.ca.location=CAFILE\nsasl.mechanisms=PLAIN\nsasl.username=USER\nsasl.password=SECRET", ok},
+		"pem":            {mutual + "ssl.ca.location=CAFILE\nssl.key.location=KEYFILE\nssl.certificate.location=KEYFILE", ok},
+		"stores":         {mutual + "ssl.truststore.location=trust.jks\nssl.truststore.password=SECRET\nssl.keystore.location=key.p12\nssl.keystore.password=SECRET", ok},
+		"oauth":          {oauth + provider.URL + "\nsasl.jaas.config=x.OAuthBearerLoginModule required clientId=\"app\" clientSecret=\"SECRET\";", ok},
+		"token":          {oauth + "file://" + shell.Dir + "/token", ok},
+		"any-host":       {scram + "ssl.endpoint.identification.algorithm=", ok},
+		"one-dead":       {"bootstrap.servers=" + testkit.FreeAddress(t) + ", " + l.Open, ok},
+		"all-dead":       {"bootstrap.servers=" + testkit.FreeAddress(t) + "," + testkit.FreeAddress(t), "connection refused\nStart a broker"},
+		"wrong-client":   {oauth + provider.URL + "\nsasl.oauthbearer.client.id=app\nsasl.oauthbearer.client.secret=xSECRET", "invalid_client"},
+		"wrong-password": {scram + "sasl.password=xSECRET", "Check the credentials"},
+		"wrong-ca":       {scram + "ssl.endpoint.identification.algorithm=\nssl.truststore.location=" + pki.New(t).File, "Set ssl.truststore.location"},
+		"no-tls":         {"", "security.protocol=PLAINTEXT?"},
+		"no-login":       {"security.protocol=SSL\nssl.ca.location=CAFILE", "security.protocol=SSL?"},
+		"needless-tls":   {"security.protocol=SSL\nbootstrap.servers=" + l.Open, "security.protocol=SSL?"},
+		"no-protocol":    {"sasl.username=USER\nsasl.password=SECRET", "no security.protocol"},
+		"no-backslash":   {strings.ReplaceAll(scram, "\\", ""), "continued lines"},
+		"typo":           {"bootstrap.server=" + l.Open, "did you mean bootstrap.servers?"},
+	} {
+		write(name+".properties", fill(c[0]))
+		// The shell gives up long before this timeout, so failures must not wait for it.
+		if got := expect(t, shell, "chancery nodes list --timeout 1h --command-config "+name+".properties", c[1]); strings.Contains(got, testkit.Password) {
+			t.Errorf("%s: the output shows the password: %s", name, got)
+		}
+	}
+	expect(t, shell, "chancery produce t --create hello --command-config jaas.properties", "t:0")
+	// The current context's login goes only to its own cluster.
+	expect(t, shell, "chancery contexts set c --use --command-config jaas.properties && chancery nodes list -b "+l.Open, ok)
+}
+
+func TestBundle(t *testing.T) {
+	t.Parallel()
+	all := testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{"delegation.token.secret.key": "LEAK-1"}})
+	shell := testkit.NewShell(t, all.Bootstrap)
+	pki.Write(t, filepath.Join(shell.Dir, "node.properties"), []byte("num.partitions=7\nssl.key.password=LEAK-2\nnum.io.threads=LEAK-3\nLEAK-4\n"+
+		"sasl.oauthbearer.jwks.endpoint.url=https://u:LEAK-5@idp\nsasl.jaas.config=M required user_a=\"LEAK-6\";\nssl.keystore.password=${env:UNSET}\n"+
+		"broker.rack=a\\\nssl.truststore.password=LEAK-7\nlog.dirs="+all.Dir()))
+	pki.Write(t, filepath.Join(shell.Dir, "node.log"), []byte("started with LEAK-2 and LEAK-6\n{\"Password\": \"a LEAK\"}\nGET https://u:LEAK@host\n"+
+		"-----BEGIN PRIVATE KEY-----\nLEAK\n-----END PRIVATE KEY-----\nAuthorization: Basic LEAK\nthe last line\n"))
+	expect(t, shell, "chancery topics create t -c cleanup.policy=compact && chancery produce t -k LEAK LEAK", "t:0")
+	take := func(name string, want ...string) {
+		t.Helper()
+		expect(t, shell, fmt.Sprintf("chancery bundle %s --admin %s --scrape-interval 1ms --config '*.properties' --log node.log --log $(find %s -path '*/t-0/*.log') && echo done",
+			name, all.Admin, all.Dir()), "done\n")
+		archive, err := zip.OpenReader(filepath.Join(shell.Dir, name))
+		check(t, err)
+		defer archive.Close()
+		var everything strings.Builder
+		for _, f := range archive.File {
+			data, err := fs.ReadFile(archive, f.Name)
+			check(t, err)
+			if fmt.Fprintln(&everything, f.Name, string(data)); strings.Contains(string(data), "LEAK") {
+				t.Errorf("%s holds a secret:\n%s", f.Name, data)
+			}
+		}
+		for _, text := range append(want, "num.partitions=7", "the last line", `t-0": {`, "may hold records") {
+			if !strings.Contains(everything.String(), text) {
+				t.Errorf("%s lacks %q", name, text)
+			}
+		}
+	}
+	take("up.zip", "metrics-2.txt #", "goroutine profile", `"findings"`, `"cleanup.policy": "compact"`)
+	all.Stop()
+	take("down.zip", "cluster: cannot connect", "goroutines.txt: ")
+}

@@ -1,0 +1,30 @@
+package kafkaadmin
+
+import (
+	"testing"
+	"time"
+)
+
+func TestParsePosition(t *testing.T) {
+	now := time.Date(2026, 3, 3, 12, 0, 0, 0, time.FixedZone("", 3600))
+	for text, want := range map[string]Position{
+		"Earliest": AtOffset(0), "now": BeforeEnd(0), "010": AtOffset(10), "-100": BeforeEnd(100),
+		"-10m": AtTime(now.Add(-10 * time.Minute)), "-2d12h": AtTime(now.Add(-60 * time.Hour)), "-60000d": AtTime(time.Unix(0, 0)),
+		"2026-03-03": AtTime(now.Add(-12 * time.Hour)), "2026-03-03 12:00": AtTime(now), "2026-03-03T11:00:00.000Z": AtTime(now), "@5": AtTime(time.UnixMilli(5)),
+		"10m": {}, "+5": {}, "-": {}, "--5m": {}, "1,000": {}, "03/01/2026": {}, "@1772375400": {}, "9223372036854775808": {},
+	} {
+		if got, err := ParsePosition(text, now); got != want || (err != nil) != (want == Position{}) {
+			t.Errorf("%s: got %+v, %v; want %+v", text, got, err, want)
+		}
+	}
+}
+
+// ListOffsets would take a negative timestamp for one of its special values.
+func FuzzParsePosition(f *testing.F) {
+	f.Add("1969-12-31T23:59:59.999Z")
+	f.Fuzz(func(t *testing.T, text string) {
+		if p, _ := ParsePosition(text, time.Unix(1e9, 0)); p.n < 0 {
+			t.Errorf("%q became %+v", text, p)
+		}
+	})
+}
