@@ -31,6 +31,8 @@ const (
 	requestTimeout  = 20 * time.Second
 	outboundTimeout = 10 * time.Second
 	idleTimeout     = time.Minute
+	// sideTimeout bounds the panels that a page can do without, so that it still opens when the quorum is lost.
+	sideTimeout = 3 * time.Second
 	// stopGrace is short because browsers open spare connections, for which Shutdown waits.
 	stopGrace = time.Second
 	// maxHeaderBytes leaves room for the cursor of a search in thousands of partitions.

@@ -28,7 +28,7 @@ func group(r *request) (*page, error) {
 	name := groupName(r.PathValue("group"))
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	diagnosis := r.loadDiagnosis(&wg, diagnose.Options{Groups: []string{name}})
+	diagnosis := r.loadDiagnosis(&wg, sideTimeout, diagnose.Options{Groups: []string{name}})
 	g, err := r.admin.Group(r.Context(), name)
 	if err != nil && g.Type == "" {
 		return nil, err

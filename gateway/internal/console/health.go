@@ -1,21 +1,30 @@
 package console
 
 import (
+	"context"
 	"sync"
+	"time"
 
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/diagnose"
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
 )
 
 // topRows is the length of the rankings on the health page.
 const topRows = 6
 
 func loadReport[T any](wg *sync.WaitGroup, r *request, kind report.Kind[T], q report.Query) *panel[report.Result[T]] {
-	return load(wg, func() (report.Result[T], error) { return kind.Get(r.Context(), r.kafka, q) })
+	return load(wg, r, func(admin *kafkaadmin.Admin) (report.Result[T], error) {
+		return kind.Get(r.Context(), admin.Client(), q)
+	})
 }
 
-func (r *request) loadDiagnosis(wg *sync.WaitGroup, o diagnose.Options) *panel[*diagnose.Diagnosis] {
-	return load(wg, func() (*diagnose.Diagnosis, error) { return diagnose.Run(r.Context(), r.kafka, o) })
+func (r *request) loadDiagnosis(wg *sync.WaitGroup, timeout time.Duration, o diagnose.Options) *panel[*diagnose.Diagnosis] {
+	return load(wg, r, func(admin *kafkaadmin.Admin) (*diagnose.Diagnosis, error) {
+		ctx, cancel := context.WithTimeout(r.Context(), timeout)
+		defer cancel()
+		return diagnose.Run(ctx, admin.Client(), o)
+	})
 }
 
 func health(r *request) (*page, error) {
@@ -23,7 +32,7 @@ func health(r *request) (*page, error) {
 	defer wg.Wait()
 	return &page{Template: "health", Title: "Health", Data: fields{
 		"Cluster":    r.console.deps.ClusterID(),
-		"Diagnosis":  r.loadDiagnosis(&wg, diagnose.Options{}),
+		"Diagnosis":  r.loadDiagnosis(&wg, requestTimeout, diagnose.Options{}),
 		"Throughput": loadReport(&wg, r, report.Throughput, report.Query{}),
 		"Lag":        loadReport(&wg, r, report.Lag, report.Query{Limit: topRows}),
 		"Hot":        loadReport(&wg, r, report.HotPartitions, report.Query{Limit: topRows}),

@@ -16,32 +16,29 @@ type disk struct {
 	NearlyFull bool
 }
 
-const nearlyFullShare = 0.85
+const nearlyFullShare = 0.9
 
 func nodes(r *request) (*page, error) {
-	ctx := r.Context()
+	ctx, cancel := context.WithTimeout(r.Context(), sideTimeout)
+	defer cancel()
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	return &page{Template: "nodes", Title: "Nodes and disks", Data: fields{
-		"Nodes": load(&wg, func() ([]kafkaadmin.Node, error) { return r.admin.Nodes(ctx) }),
-		"Disks": load(&wg, func() (disks []disk, err error) {
-			dirs, err := r.admin.LogDirs(ctx)
+		"Nodes": load(&wg, r, func(admin *kafkaadmin.Admin) ([]kafkaadmin.Node, error) { return admin.Nodes(ctx) }),
+		"Disks": load(&wg, r, func(admin *kafkaadmin.Admin) (disks []disk, err error) {
+			dirs, err := admin.LogDirs(ctx)
 			for _, d := range dirs {
 				used := number(d.TotalBytes) - number(d.FreeBytes)
 				disks = append(disks, disk{d, used, share(used, d.TotalBytes) > nearlyFullShare})
 			}
 			return disks, err
 		}),
-		"Moves": load(&wg, func() (*table[kafkaadmin.Move], error) {
-			ctx, cancel := context.WithTimeout(ctx, retryTimeout) // The page matters most when the quorum is lost.
-			defer cancel()
-			moves, err := r.admin.Reassignments(ctx)
+		"Moves": load(&wg, r, func(admin *kafkaadmin.Admin) (*table[kafkaadmin.Move], error) {
+			moves, err := admin.Reassignments(ctx)
 			return paginate(r, moves, nil), err
 		}),
-		"Quorum": load(&wg, func() ([]kafkaadmin.QuorumMember, error) {
-			ctx, cancel := context.WithTimeout(ctx, retryTimeout)
-			defer cancel()
-			members, err := r.admin.Quorum(ctx)
+		"Quorum": load(&wg, r, func(admin *kafkaadmin.Admin) ([]kafkaadmin.QuorumMember, error) {
+			members, err := admin.Quorum(ctx)
 			return slices.DeleteFunc(members, func(m kafkaadmin.QuorumMember) bool { return m.Role == "observer" }), err
 		}),
 		"Lagging":  loadReport(&wg, r, report.LaggingReplicas, report.Query{Limit: 2 * topRows}),

@@ -13,6 +13,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/kafkaadmin"
 )
 
 // fields is what a page's template shows.
@@ -50,8 +51,9 @@ type panel[T any] struct {
 	Err   error
 }
 
-// load fills a panel in the background; it is complete after wg.Wait.
-func load[T any](wg *sync.WaitGroup, get func() (T, error)) *panel[T] {
+// load fills a panel in the background; it is complete after wg.Wait. Each has its own client, because a connection answers in
+// order and one slow request would hold up the other panels.
+func load[T any](wg *sync.WaitGroup, r *request, get func(*kafkaadmin.Admin) (T, error)) *panel[T] {
 	p := new(panel[T])
 	wg.Go(func() {
 		defer func() {
@@ -59,7 +61,11 @@ func load[T any](wg *sync.WaitGroup, get func() (T, error)) *panel[T] {
 				p.Err = fmt.Errorf("internal error: %v", cause)
 			}
 		}()
-		p.Value, p.Err = get()
+		client, err := r.newClient()
+		if p.Err = err; err == nil {
+			defer client.Close()
+			p.Value, p.Err = get(kafkaadmin.New(client))
+		}
 	})
 	return p
 }

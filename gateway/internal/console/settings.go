@@ -21,9 +21,11 @@ type setting struct {
 
 func valueOf(text *string) string { return *cmp.Or(text, new(string)) }
 
-// settingsTable puts first what differs from the default.
+// settingsTable orders by source: dynamic, file, default.
 func (r *request) settingsTable(rows []setting) *table[setting] {
-	slices.SortStableFunc(rows, by(func(s setting) string { return fmt.Sprint(s.Source == kafkaadmin.DefaultSource, s.Name) }))
+	slices.SortStableFunc(rows, by(func(s setting) string {
+		return fmt.Sprint(s.Source == kafkaadmin.DefaultSource, s.Source == "file", s.Name)
+	}))
 	return paginate(r, matching(r, rows, func(s setting) string { return s.Name }), nil)
 }
 

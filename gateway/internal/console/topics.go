@@ -65,7 +65,7 @@ func topicOverview(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
 	var wg sync.WaitGroup
 	q := report.Query{Topics: []string{t.Name}}
 	p.Data["Throughput"] = loadReport(&wg, r, report.Throughput, q)
-	p.Data["Diagnosis"] = r.loadDiagnosis(&wg, diagnose.Options{Topics: q.Topics})
+	p.Data["Diagnosis"] = r.loadDiagnosis(&wg, sideTimeout, diagnose.Options{Topics: q.Topics})
 	p.Data["Lag"] = loadReport(&wg, r, report.Lag, report.Query{Topics: q.Topics, Limit: 2 * topRows})
 	hot := loadReport(&wg, r, report.HotPartitions, q)
 	measured := []kafkaadmin.Topic{*t}

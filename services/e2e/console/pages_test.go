@@ -40,6 +40,8 @@ func TestLifeOfATopic(t *testing.T) {
 	v.post(edit, "unset", "").want(200, "retention.ms 604800000")
 	v.post("/settings/edit?kind=cluster&key=log.retention.ms", "value", "10800000").want(200, "log.retention.ms 10800000 3 h")
 	v.post("/quotas/edit", "user", "<default>", "key", "producer_byte_rate", "value", "1048576").want(200, "user default producer_byte_rate 1 MiB/s")
+	v.post("/topics/t/send", "value", "counted").want(200)
+	v.get("/quotas").want(200, "In use", "ANONYMOUS", "of 1 MiB/s")
 	v.post("/quotas/edit", "user", "<default>", "key", "producer_byte_rate", "remove", "").want(200, "No quotas")
 	v.post("/nodes/elect").want(200, "0 moved")
 

@@ -13,26 +13,37 @@ if (localStorage.theme) root.dataset.theme = localStorage.theme;
 
 let plots = [];
 
-function formatRate(value, bytes) {
-  if (!bytes) return value.toLocaleString("en", { notation: "compact", maximumSignificantDigits: 3 }) + "/s";
+function format(value, unit) {
+  if (unit !== "bytes") return value.toLocaleString("en", { notation: "compact", maximumSignificantDigits: 3 }) + unit;
   const power = Math.min(4, Math.floor(Math.log2(Math.max(value, 1)) / 10));
   return `${+(value / 1024 ** power).toPrecision(3)} ${["B", "KiB", "MiB", "GiB", "TiB"][power]}/s`;
 }
 
+// The cluster keeps no history of lag, so each update of the page adds a point.
+const samples = [];
+
+function sampled(box) {
+  if (!box.counted) samples.push([Date.now() / 1000, Number(box.dataset.sample)]);
+  box.counted = true;
+  while (samples[0][0] < samples.at(-1)[0] - 15 * 60) samples.shift();
+  return [samples.map(([time]) => time), samples.map(([, value]) => value)];
+}
+
 function drawPlot(box) {
-  const data = JSON.parse(box.dataset.series);
-  const bytes = box.dataset.unit === "bytes";
+  const data = box.dataset.series ? JSON.parse(box.dataset.series) : sampled(box);
+  const unit = box.dataset.unit ?? "";
+  const bytes = unit === "bytes";
   const legend = box.parentElement.querySelector(".legend");
   const style = getComputedStyle(box);
   const clock = (seconds, length) => new Date(seconds * 1000).toISOString().slice(11, 11 + length);
   const axis = { stroke: style.color, font: "11px Inter", ticks: { show: false }, grid: { stroke: style.borderTopColor, width: 1 } };
   const series = all("i", legend).map((swatch, i) => {
     const stroke = getComputedStyle(swatch).color;
-    return { stroke, width: 1.75, points: { show: data[0].length === 1 }, ...(i ? { dash: [5, 3] } : { fill: stroke.replace(")", ", 0.1)") }) };
+    return { stroke, width: 1.75, points: { show: data[0].length < 4 }, ...(i ? { dash: [5, 3] } : { fill: stroke.replace(")", ", 0.1)") }) };
   });
   const showValues = ({ cursor: { idx } }) => {
     legend.firstElementChild.textContent = idx == null ? "" : clock(data[0][idx], 8);
-    all("b", legend).forEach((b, i) => (b.textContent = formatRate(data[i + 1].at(idx ?? -1), bytes)));
+    all("b", legend).forEach((b, i) => (b.textContent = format(data[i + 1].at(idx ?? -1), unit)));
   };
   return new uPlot({
     width: box.clientWidth, height: box.clientHeight, legend: { show: false },
@@ -40,7 +51,7 @@ function drawPlot(box) {
     scales: { x: { range: (_, first) => [Math.min(first, data[0].at(-1) - 60), data[0].at(-1)] }, y: { range: (_, __, max) => [0, Math.max(max * 1.12, 2)] } },
     axes: [
       { ...axis, size: 26, space: 70, incrs: [60, 120, 300], grid: { show: false }, values: (_, ticks) => ticks.map((t) => clock(t, 5)) },
-      { ...axis, size: bytes ? 74 : 54, values: (_, ticks) => ticks.map((v) => formatRate(v, bytes)), ...(bytes && { incrs: Array.from({ length: 44 }, (_, i) => 2 ** i) }) },
+      { ...axis, size: bytes ? 74 : 54, space: 22, values: (_, ticks) => ticks.map((v) => format(v, unit)), ...(bytes && { incrs: Array.from({ length: 44 }, (_, i) => 2 ** i) }) },
     ],
     series: [{}, ...series], hooks: { setCursor: [showValues], ready: [showValues] },
   }, data, box);
@@ -51,21 +62,25 @@ function drawPlots() {
   plots = all(".plot").map(drawPlot);
 }
 
-addEventListener("load", () => document.fonts.ready.then(drawPlots));
-addEventListener("resize", drawPlots);
-addEventListener("htmx:afterSwap", drawPlots);
-prefersDark.addEventListener("change", drawPlots);
+addEventListener("load", () => {
+  document.fonts.ready.then(drawPlots);
+  addEventListener("resize", drawPlots);
+  addEventListener("htmx:afterSwap", drawPlots);
+  prefersDark.addEventListener("change", drawPlots);
+});
 
 // Live updates
 
 // An update would take away the focus, the selection or what the user has unfolded.
 function inUse(region) {
-  return region.contains(document.activeElement) || !getSelection().isCollapsed || region.querySelector("details[open]:not([data-unfolded])");
+  return region.querySelector(":focus-visible") || !getSelection().isCollapsed || region.querySelector("details[open]:not([data-unfolded])");
 }
 
 function holdUpdate(event) {
   const source = event.detail.requestConfig.elt;
-  if (source.id === "live" && (document.hidden || inUse(source))) event.preventDefault();
+  if (source.id !== "live") return;
+  one("#paused").hidden = !inUse(source);
+  if (document.hidden || inUse(source)) event.preventDefault();
 }
 
 addEventListener("htmx:beforeRequest", holdUpdate);
