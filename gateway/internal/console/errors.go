@@ -68,7 +68,7 @@ func statusOf(err error) int {
 func explain(err error) string {
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return "The cluster did not answer in time. The Health page may show why."
+		return "The cluster did not answer in time. A node may be down, or a quota may be throttling you; see Health."
 	case deniedOn(err) != "":
 		return fmt.Sprintf("You do not have the permission on the %s that this needs.", deniedOn(err))
 	}

@@ -111,6 +111,7 @@ func TestResetAndUndo(t *testing.T) {
 	}
 	check(t, connect(t, c.Bootstrap, kgo.ClientID("worker"), kgo.ConsumerGroup("busy"), kgo.ConsumeTopics("t0")).PollFetches(t.Context()).Err())
 	v.get("/groups").want(200, "busy Stable")
+	v.get("/groups/busy?tab=members").want(200, "worker 127.0.0.1")
 	v.get("/groups/busy/reset?to=start").want(200, "Stop these members first", "worker")
 	v.get("/connections?q=worker").want(200, "worker", "!chancery-console")
 }

@@ -19,7 +19,7 @@ async function main() {
   await take("records", "/topics/orders/records?from=-1m&filter=record.value.amount > 400", 760, "dark", () => page.locator("tbody summary").nth(2).click());
   await take("reset", "/groups/billing/reset?to=-2m", 680, "light");
   process.kill(Number(process.env.VICTIM), "SIGKILL");
-  await take("finding", "/", 680, "light", () => page.locator(".finding[open]", { hasText: "fenced" }).first().waitFor({ timeout: 90_000 }));
+  await take("finding", "/", 680, "light", () => page.locator(".finding[open]", { hasText: "is down" }).first().waitFor({ timeout: 90_000 }));
   await browser.close();
 }
 
