@@ -2,7 +2,7 @@ version: "2"
 
 run:
   timeout: 15m
-  build-tags: [browser, jvm, install]
+  build-tags: [browser, jvm, install, recovery]
 
 issues:
   max-issues-per-linter: 0

@@ -29,7 +29,7 @@ run: build ## everything in one process, on localhost:9092
 test: s3-server ## all tests; Go is all they need, and a C compiler for those with librdkafka
 	go test -parallel $(PARALLEL) -timeout 20m ./...
 
-check: fmt lint layers generated platforms race long sim ## what must be clean before a commit
+check: fmt lint layers generated platforms race long test-recovery sim ## what must be clean before a commit
 
 fmt: ## files that are not formatted fail the check
 	@unformatted=$$(gofmt -l $(GOFILES)); if [ -n "$$unformatted" ]; then echo "not formatted, run gofmt -w:"; echo "$$unformatted"; exit 1; fi
@@ -95,6 +95,17 @@ pictures: $(TOOLS)/browser ## the screenshots of docs/tour.md; needs the same
 
 $(TOOLS)/browser:
 	npm install --prefix $@ --ignore-scripts playwright-core@1.66.1 axe-core@4.14.1 upng-js@2.1.0 || { rm -rf $@; exit 1; }
+
+# The git revision of the last release.
+RELEASED ?= cc8baee
+.PHONY: test-upgrade test-recovery
+test-upgrade: ## a rolling upgrade from the last release and back, under load
+	@old=$$(mktemp -d) && trap 'rm -rf $$old' EXIT && git archive -o $$old/source.tar $(RELEASED) && tar -xf $$old/source.tar -C $$old && \
+		go -C $$old build -o chancery ./services/cmd/chancery && \
+		CHANCERY_RELEASED_BINARY=$$old/chancery go test -count=1 -v -run '^TestUpgrade$$' ./services/e2e
+
+test-recovery: ## destroy disks, nodes and whole clusters, and follow the runbooks
+	go test -count=1 -tags recovery -parallel $(PARALLEL) -run '^TestRecover' ./services/e2e
 
 FUZZTIME ?= 10s
 fuzz: ## each fuzz target for a short time

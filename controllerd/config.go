@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
 
+	"chancery.example/chancery.git/controllerd/internal/etcdlog"
 	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/services/lib/tlsconfig"
@@ -154,6 +156,22 @@ func (c *Config) validateVoters() error {
 		return fmt.Errorf("controller.quorum.voters does not name this controller, %d", c.NodeID)
 	}
 	return nil
+}
+
+func (c *Config) voters() []etcdlog.Voter {
+	var voters []etcdlog.Voter
+	for _, v := range c.Voters {
+		voters = append(voters, etcdlog.Voter(v))
+	}
+	return voters
+}
+
+// peerAddress is where the other voters reach this controller.
+func (c *Config) peerAddress() string {
+	if i := slices.IndexFunc(c.Voters, func(v Voter) bool { return v.ID == c.NodeID }); i >= 0 {
+		return c.Voters[i].Address
+	}
+	return c.QuorumAddress
 }
 
 // Dialer opens channels to other controllers; *transport.Dialer implements it.

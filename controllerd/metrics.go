@@ -7,6 +7,7 @@ import (
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 // collect reports the controller's metrics, under Kafka's names.
@@ -24,6 +25,10 @@ func (s *Server) collect(to *telemetry.Scrape) {
 	to.Counter("chancery_controller_metadata_errors_total", "Requests that failed with an internal error.", m.FailedOperations.Load())
 	if s.listener != nil {
 		s.listener.Collect(to)
+	}
+	if total, free, err := vfs.Space(s.config.Dir); err == nil {
+		to.Gauge("chancery_controller_metadata_dir_free_bytes", "Free space on the volume of metadata.log.dir.", free)
+		to.Gauge("chancery_controller_metadata_dir_total_bytes", "Size of the volume of metadata.log.dir.", total)
 	}
 	state := s.feed.State()
 	collectCluster(to, state.Image)

@@ -2,6 +2,7 @@ package controllerd
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"sync"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 // restoredFile in metadata.log.dir marks a restore from a backup that is not completed yet. An operator creates it, or the
@@ -24,9 +26,13 @@ type restore struct {
 
 func (s *Server) restoredPath() string { return filepath.Join(s.config.Dir, restoredFile) }
 
+func markRestored(dir string) error {
+	return vfs.WriteFileAtomically(vfs.OS{}, filepath.Join(dir, restoredFile), nil, true)
+}
+
 func (s *Server) noticeRestore() {
 	s.restore.once.Do(func() {
-		if err := os.WriteFile(s.restoredPath(), nil, 0o600); err != nil {
+		if err := markRestored(s.config.Dir); err != nil {
 			s.deps.Logger.Warn("cannot mark the metadata as restored", "error", err)
 		}
 		s.restore.pending.Store(true)
@@ -55,7 +61,7 @@ func (s *Server) completeRestore(ctx context.Context) {
 			return
 		}
 	}
-	if err := os.Remove(s.restoredPath()); err != nil {
+	if err := errors.Join(os.RemoveAll(filepath.Join(s.config.Dir, backupFile)), os.Remove(s.restoredPath())); err != nil {
 		s.deps.Logger.Warn("cannot remove the restore marker", "error", err)
 	}
 	s.restore.pending.Store(false)

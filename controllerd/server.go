@@ -1,6 +1,7 @@
 package controllerd
 
 import (
+	"chancery.example/chancery.git/services/lib/backup"
 	"context"
 	"errors"
 	"fmt"
@@ -64,6 +65,8 @@ type Server struct {
 	listener *listener.Listener
 	client   *controllerclient.Client
 
+	// candidate is set while this controller waits to be admitted to the quorum.
+	candidate         atomic.Pointer[candidate]
 	restore           restore
 	unregisterMetrics func()
 	stopping          chan struct{}
@@ -93,6 +96,9 @@ func New(c Config, d Deps) (*Server, error) {
 	settings := s.settings()
 	var err error
 	if settings.BootstrapUsers, err = bootstrapUsers(settings.Node, c.Dir); err != nil {
+		return nil, err
+	}
+	if settings.Backup, err = backup.ReadImage(filepath.Join(c.Dir, backupFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	s.service.Controller = controller.New(controller.Options{
@@ -172,7 +178,7 @@ func (s *Server) Start(ctx context.Context) error {
 	if _, err := os.Stat(s.restoredPath()); err == nil {
 		s.noticeRestore()
 	}
-	joins := s.mustJoin()
+	joins := s.mustJoin(ctx, &meta)
 	if !joins {
 		if s.log, err = s.openLog(meta, nil); err != nil { //nolint:contextcheck // The log outlives Start.
 			return errors.Join(err, s.lock.Close())
@@ -212,76 +218,6 @@ func (s *Server) closeLog(ctx context.Context) error {
 	return errors.Join(err, s.lock.Close())
 }
 
-// mustJoin reports whether this controller is to join a quorum and has never done so.
-func (s *Server) mustJoin() bool {
-	if len(s.config.JoinTargets) == 0 {
-		return false
-	}
-	_, err := os.Stat(filepath.Join(s.config.Dir, quorumDir))
-	return errors.Is(err, fs.ErrNotExist)
-}
-
-// join asks to be a voter until it is one, and then serves.
-func (s *Server) join(ctx context.Context, meta metaProperties, endpoints []metadata.Endpoint) {
-	members, clusterID, err := s.askToJoin(ctx, meta)
-	if err != nil {
-		return // The context is done.
-	}
-	meta.clusterID = clusterID
-	if err := meta.store(s.config.Dir); err != nil {
-		s.fail(err)
-		return
-	}
-	log, err := s.openLog(meta, members) //nolint:contextcheck // The log outlives this call.
-	if err != nil {
-		s.fail(err)
-		return
-	}
-	s.log = log
-	s.serve(ctx, meta, endpoints)
-}
-
-// askToJoin polls the active controller until this one is admitted, and stores the cluster id meanwhile.
-func (s *Server) askToJoin(ctx context.Context, meta metaProperties) ([]metalog.Member, string, error) {
-	client, err := controllerclient.New(controllerclient.Config{Targets: s.config.JoinTargets, Dialer: s.deps.Dialer, Logger: s.deps.Logger})
-	if err != nil {
-		return nil, "", err
-	}
-	defer func() { _ = client.Close() }()
-	s.deps.Logger.Info("this controller is not a voter yet; waiting for add-controller", "id", s.config.NodeID, "directory", meta.directoryID.String())
-	for {
-		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
-		resp, err := client.JoinQuorum(attempt, &controllerv1.JoinQuorumRequest{
-			ClusterId: meta.clusterID, ControllerId: s.config.NodeID, DirectoryId: meta.directoryID[:],
-			QuorumAddress: etcdlog.PeerAddress(s.config.QuorumAddress, s.deps.Identity),
-		})
-		cancel()
-		switch {
-		case err != nil:
-			s.deps.Logger.Info("cannot reach the quorum to join it", "error", err)
-		case len(resp.GetMembers()) > 0:
-			var members []metalog.Member
-			for _, m := range resp.GetMembers() {
-				members = append(members, metalog.Member{Name: m.GetName(), Address: m.GetQuorumAddress()})
-			}
-			return members, resp.GetClusterId(), nil
-		case meta.clusterID == "":
-			// The tool that adds a controller reads the directory id from this file.
-			meta.clusterID = resp.GetClusterId()
-			if err := meta.store(s.config.Dir); err != nil {
-				s.fail(err)
-			}
-		}
-		t := time.NewTimer(joinPause)
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			t.Stop()
-			return nil, "", ctx.Err()
-		}
-	}
-}
-
 // listen opens the client listener, if one is configured, and returns where clients reach it.
 func (s *Server) listen(ctx context.Context) ([]metadata.Endpoint, error) {
 	if s.listener == nil {
@@ -310,10 +246,7 @@ func (s *Server) openLog(meta metaProperties, join []metalog.Member) (metalog.Lo
 	if token == "" {
 		token = c.ClusterID
 	}
-	var voters []etcdlog.Voter
-	for _, v := range c.Voters {
-		voters = append(voters, etcdlog.Voter{ID: v.ID, Address: v.Address})
-	}
+	voters := c.voters()
 	if token == "" {
 		// Without an id the voters' addresses tell one new quorum from another.
 		var list []string
@@ -324,8 +257,8 @@ func (s *Server) openLog(meta metaProperties, join []metalog.Member) (metalog.Lo
 		token = "chancery:" + strings.Join(list, ",")
 	}
 	joinAddress := ""
-	if len(c.JoinTargets) > 0 {
-		joinAddress = c.QuorumAddress
+	if len(c.JoinTargets) > 0 || join != nil {
+		joinAddress, voters = c.peerAddress(), nil
 	}
 	return etcdlog.Start(etcdlog.Config{
 		ID: c.NodeID, Dir: filepath.Join(c.Dir, quorumDir), Token: token, Address: c.Address, DirectoryID: meta.directoryID,
@@ -463,7 +396,7 @@ func (s *Server) Failed() <-chan error { return s.failed }
 // Ready returns nil while the controller serves the metadata log and knows the active controller.
 func (s *Server) Ready() error {
 	if !s.inContact() {
-		return errors.New("no contact with a majority of the controllers")
+		return s.whyNoContact()
 	}
 	state := s.feed.State()
 	switch {
@@ -477,6 +410,19 @@ func (s *Server) Ready() error {
 		return s.listener.Ready()
 	}
 	return nil
+}
+
+func (s *Server) whyNoContact() error {
+	if c := s.candidate.Load(); c != nil {
+		return c.waiting(s.config.Dir)
+	}
+	if !s.started.Load() {
+		return errors.New("opening the metadata log")
+	}
+	if member, ok := s.log.(*etcdlog.Member); ok {
+		return errors.Join(errors.New("no contact with a majority of the controllers"), member.Missing())
+	}
+	return fmt.Errorf("no contact with the etcd at %s (controller.etcd.endpoints)", strings.Join(s.config.EtcdEndpoints, ","))
 }
 
 // Active reports whether this controller is the one that decides.

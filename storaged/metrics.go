@@ -11,6 +11,7 @@ import (
 func (s *Server) collect(to *telemetry.Scrape) {
 	s.node.Shares().Collect(to)
 	s.activity.Collect(to)
+	s.collectSpace(to)
 	collectRequests(to, s.node)
 	collectReplicas(to, s.node, s.static.Bool("metrics.per.replica.enable"))
 	collectCleaner(to, s.replicas.CleanerMetrics())

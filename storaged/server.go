@@ -134,6 +134,7 @@ func (s *Server) membership() membership.Config {
 		},
 		OfflineDirs:   s.dirs.Offline,
 		Cordoned:      s.replicas.Cordoned,
+		FullDirs:      s.dirs.Full,
 		PreviousEpoch: s.dirs.PreviousEpoch(),
 		Applied:       s.node.AppliedOffset,
 		Registered: func(epoch int64) {

@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/coordinatord"
 	"chancery.example/chancery.git/gateway"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/app/recovery"
 	"chancery.example/chancery.git/services/app/tenantadmin"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/clients/coordinatorclient"
@@ -160,10 +161,17 @@ func buildController(p *parts) (lifecycle.Service, error) {
 	if err != nil {
 		return nil, err
 	}
-	return controllerd.New(c, controllerd.Deps{
+	server, err := controllerd.New(c, controllerd.Deps{
 		Registrar: p.registrar(localController), Dialer: p.dialer.To(mtls.Controller), Identity: p.identity,
 		Listen: p.fds.ListenFunc(fdbudget.Client), Metrics: p.metrics, Logger: p.logger,
 	})
+	if err != nil {
+		return nil, err
+	}
+	if p.admin != nil {
+		recovery.Offer(p.admin, server)
+	}
+	return server, nil
 }
 
 // storageSettings are the settings that a storage node shows as its own. Where the metadata log of a controller in the same process
@@ -217,6 +225,7 @@ func buildStorage(p *parts) (lifecycle.Service, error) {
 	}
 	p.usage.Measure(tenantusage.LocalBytes, p.storage.LogSizes)
 	p.storage.RegisterReports(p.registrar(localStorage))
+	p.warnings = append(p.warnings, p.storage.Full)
 	p.nodes.AddLocal(p.id, p.storage.Node())
 	if p.inOneProcess() {
 		return p.storage, nil

@@ -6,9 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"runtime"
 	"testing"
 	"time"
 
@@ -227,22 +225,11 @@ func (r *rounds) hold(d time.Duration) {
 
 // mountSmallDisk gives a node's log directory a file system of its own, where the system and its rights allow it.
 func (r *rounds) mountSmallDisk(name string) {
-	if runtime.GOOS != "linux" || os.Getuid() != 0 {
-		return
-	}
 	r.p.Stop(name)
-	data := filepath.Join(r.p.Dir(), name, "data")
-	out, err := exec.CommandContext(r.t.Context(), "mount", "-t", "tmpfs", "-o", fmt.Sprintf("size=%dm", smallDiskMB), "tmpfs", data).CombinedOutput()
-	if err != nil {
-		r.t.Logf("no disk will be full: mount: %v: %s", err, out)
+	if err := mountDisk(r.t, filepath.Join(r.p.Dir(), name, "data"), smallDiskMB); err != nil {
+		r.t.Logf("no disk will be full: %v", err)
 	} else {
 		r.smallDisk = name
-		r.t.Cleanup(func() {
-			// The processes are still there; what they have open goes with them.
-			if out, err := exec.CommandContext(context.WithoutCancel(r.t.Context()), "umount", "-l", data).CombinedOutput(); err != nil {
-				r.t.Errorf("umount: %v: %s", err, out)
-			}
-		})
 	}
 	r.p.Restart(name)
 }
@@ -254,14 +241,11 @@ func (r *rounds) fillDisk() {
 	if err := fillUp(filler); err != nil {
 		r.t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(r.t.Context(), recoveryTime)
-	defer cancel()
-	await(ctx, r.t, name+" to give up", func() (bool, error) { return r.p.HasFailed(name), nil })
+	awaitProbe(r.t, r.p.Process(name).Addresses["admin"]+"/readyz", "is full")
 	r.l.awaitProgress("the disk of " + name + " is full")
 	if err := os.Remove(filler); err != nil {
 		r.t.Fatal(err)
 	}
-	r.p.Restart(name)
 }
 
 // fillUp writes a file until there is no more room.

@@ -1,49 +1,110 @@
 package e2e_test
 
 import (
+	"cmp"
+	"context"
 	"math/rand/v2"
 	"os"
-	"path/filepath"
+	"strings"
+	"sync"
 	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
 )
+
+// refusals is a client log that collects the error codes of produce responses, which the client hides by retrying.
+type refusals struct {
+	mu    sync.Mutex
+	codes map[string]int
+}
+
+func (*refusals) Level() kgo.LogLevel { return kgo.LogLevelInfo }
+
+func (r *refusals) Log(_ kgo.LogLevel, message string, keyValues ...any) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, v := range keyValues {
+		if err, ok := v.(*kerr.Error); ok && strings.Contains(message, "produce request") {
+			r.codes[err.Message]++
+		}
+	}
+}
+
+// rollUnderLoad runs a rolling restart. A producer with default settings must get no refusal; the load must lose nothing.
+func rollUnderLoad(t *testing.T, o *operator, roll func()) {
+	l := startLoad(t, o.Playground, "rolled")
+	createTopics(t.Context(), t, l.adm, loadTopicPartitions, 3, map[string]*string{"min.insync.replicas": set("2")}, "timed")
+	seen := &refusals{codes: map[string]int{}}
+	cl := newClient(t, o.Bootstrap, kgo.WithLogger(seen), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	var slowest time.Duration
+	var failure error
+	var producing sync.WaitGroup
+	producing.Go(func() {
+		for nextTick(ctx, 10*time.Millisecond) {
+			cl.Produce(t.Context(), &kgo.Record{Topic: "timed"}, func(r *kgo.Record, err error) {
+				if took := time.Since(r.Timestamp); took > max(slowest, time.Second) {
+					t.Logf("a record sent at %s took %s", r.Timestamp.Format(time.StampMilli), took)
+				}
+				slowest, failure = max(slowest, time.Since(r.Timestamp)), cmp.Or(failure, err)
+			})
+		}
+	})
+	roll()
+	l.awaitProgress("the last restart")
+	stop()
+	producing.Wait()
+	if err := cl.Flush(recoveryContext(t)); err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("the slowest record took %s; error codes: %v", slowest.Round(time.Millisecond), seen.codes)
+	delete(seen.codes, kerr.NotLeaderForPartition.Message) // That is how Kafka redirects a producer.
+	if failure != nil || len(seen.codes) > 0 {
+		t.Errorf("got the failure %v and the refusals %v, want none", failure, seen.codes)
+	}
+	l.finish(o.Bootstrap)
+}
+
+var rolledCluster = testkit.PlaygroundOptions{Gateways: 2, Coordinators: 2, Tiering: 1}
+
+func TestRollingRestart(t *testing.T) {
+	t.Parallel()
+	o := startOperator(t, rolledCluster)
+	o.refused("gateway-1", "chancery playground roll storage-9 --data /tmp/pg", "no process is called")
+	o.refused("gateway-1", "chancery playground roll --binary missing --data /tmp/pg", "not a chancery binary")
+	before := o.Processes()
+	rollUnderLoad(t, o, func() { o.run("gateway-1", testkit.ManualCommands(t, "docs/upgrade.md", "Rehearse it")[0]) })
+	for i, p := range o.Processes() {
+		if p.PID == 0 || p.PID == before[i].PID {
+			t.Errorf("%s has pid %d, and had %d; want a new one", p.Name, p.PID, before[i].PID)
+		}
+	}
+}
 
 // TestUpgrade starts a cluster of the last release, replaces its processes one by one under load, in an order that
 // CHANCERY_E2E_SEED chooses, and then rolls them back.
 func TestUpgrade(t *testing.T) {
 	released := os.Getenv("CHANCERY_RELEASED_BINARY")
 	if released == "" {
-		t.Skip("set CHANCERY_RELEASED_BINARY to a build of the last release")
+		t.Skip("run make test-upgrade, or set CHANCERY_RELEASED_BINARY to a build of the last release")
 	}
 	t.Parallel()
-	// A playground starts each process from its own path, so replacing that file changes what a restart runs.
-	binary := filepath.Join(t.TempDir(), "chancery")
-	install := func(from string) {
-		program, err := os.ReadFile(from)
-		if err == nil {
-			err = os.WriteFile(binary+".new", program, 0o700)
+	options := rolledCluster
+	options.Binary = released
+	o := startOperator(t, options)
+	random, processes := rand.New(rand.NewPCG(uint64(number(t, "CHANCERY_E2E_SEED", 1)), 0)), o.Processes()
+	rollUnderLoad(t, o, func() {
+		for _, build := range []string{testkit.Binary(t), released} {
+			line := strings.Replace(testkit.ManualCommands(t, "docs/upgrade.md", "Rehearse it")[1], "./chancery-new", build, 1)
+			for _, i := range random.Perm(len(processes)) {
+				line += " " + processes[i].Name
+			}
+			o.run("gateway-1", line)
 		}
-		if err == nil {
-			err = os.Rename(binary+".new", binary)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	install(released)
-	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Binary: binary, Tiering: 1})
-	l := startLoad(t, p, "upgraded")
-	random, processes := rand.New(rand.NewPCG(uint64(number(t, "CHANCERY_E2E_SEED", 1)), 0)), p.StatusJSON()
-	for _, build := range []string{testkit.Binary(t), released} {
-		install(build)
-		for _, i := range random.Perm(len(processes)) {
-			name := processes[i].Name
-			p.Stop(name)
-			p.Restart(name)
-			awaitInSync(t, l.adm, l.topic)
-			l.awaitProgress("the replacement of " + name)
-		}
-	}
-	l.finish(p.Bootstrap)
+	})
 }

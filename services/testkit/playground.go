@@ -42,7 +42,7 @@ type PlaygroundOptions struct {
 	Properties map[string]string
 	// Secure starts it with --secure, as SecureEnv does for all playgrounds. Clients then need LoginFor.
 	Secure bool
-	// Binary is the program to run; empty means the one under test.
+	// Binary is the program that the services run; empty means the one under test.
 	Binary string
 }
 
@@ -74,7 +74,10 @@ func StartPlayground(t testing.TB, o PlaygroundOptions) *Playground {
 		args = append(args, "--secure")
 	}
 	args = append(args, setFlags(quickGroups, o.Properties)...)
-	p.cmd = exec.Command(cmp.Or(o.Binary, Binary(t)), args...)
+	if o.Binary != "" {
+		args = append(args, "--binary", o.Binary)
+	}
+	p.cmd = exec.Command(Binary(t), args...)
 	var stderr bytes.Buffer
 	p.cmd.Stderr = &stderr
 	out, err := p.cmd.StdoutPipe()

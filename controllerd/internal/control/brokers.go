@@ -8,8 +8,8 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
+	"chancery.example/chancery.git/services/kafka/heartbeat"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/kafka/shutdownturn"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -175,10 +175,10 @@ func (m *Manager) BrokerHeartbeat(req *kmsg.BrokerHeartbeatRequest) Decision {
 	s.applied = max(s.applied, req.CurrentMetadataOffset)
 	d := Decision{Reply: resp}
 	now, next := m.stateOf(b, s), m.nextState(req, b, s)
-	if now == stateUnfenced && !b.InControlledShutdown && !req.WantFence && shutdownturn.Offered(req) {
+	if now == stateUnfenced && !b.InControlledShutdown && !req.WantFence && heartbeat.OffersToWait(req) {
 		if reason := m.reasonToStay(b.ID); reason != "" {
 			next = now
-			shutdownturn.Defer(resp, reason)
+			heartbeat.Defer(resp, reason)
 		}
 	}
 	if next != now {
@@ -194,6 +194,10 @@ func (m *Manager) BrokerHeartbeat(req *kmsg.BrokerHeartbeatRequest) Decision {
 		s.shutdown = m.next + int64(len(d.Records)) - 1
 	}
 	d.Records = append(d.Records, m.directoriesOffline(b, req.OfflineLogDirs)...)
+	// Other records of this heartbeat may change the same partitions; the next one is soon enough then.
+	if s.fullDirs = heartbeat.FullDirs(req); len(s.fullDirs) > 0 && len(d.Records) == 0 {
+		d.Records = m.leaveFullDirs(b.ID)
+	}
 	d.Records = append(d.Records, m.directoriesCordoned(b, req)...)
 	resp.IsCaughtUp = req.CurrentMetadataOffset >= s.registered
 	resp.IsFenced = next == stateFenced || next == stateStop

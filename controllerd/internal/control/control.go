@@ -32,6 +32,8 @@ type Settings struct {
 	ControllerID int32
 	// BootstrapUsers are the SCRAM users of a new cluster.
 	BootstrapUsers []*metarecord.UserScramCredentialRecord
+	// Backup, if set, is what an empty log starts with.
+	Backup *metadata.Image
 	// SingleProcess is set when all members run in the controller's own process.
 	SingleProcess bool
 }

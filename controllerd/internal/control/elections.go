@@ -188,7 +188,8 @@ func (m *Manager) electLeader(topic string, partition int32, unclean bool) (meta
 // BalanceLeaders moves leaders back to the preferred replicas; more reports whether there are more to move.
 func (m *Manager) BalanceLeaders() (d Decision, more bool) {
 	c := m.newChanges(removal{metadata.NoLeader, metadata.NoLeader, metadata.NoLeader})
-	m.partitionsWhere(func(p *metadata.Partition) bool { return p.Leader != p.Replicas[0] }, func(t *metadata.Topic, partition int32) {
+	misplaced := func(p *metadata.Partition) bool { return p.Leader != p.Replicas[0] && !m.isFull(p, p.Replicas[0]) }
+	m.partitionsWhere(misplaced, func(t *metadata.Topic, partition int32) {
 		if len(c.records) >= maxElections {
 			more = true
 			return

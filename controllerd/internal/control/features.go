@@ -17,6 +17,9 @@ import (
 
 // Bootstrap returns the first records of a new cluster, as one that is formatted with Kafka 4.4 has them.
 func (m *Manager) Bootstrap() Decision {
+	if m.settings.Backup != nil {
+		return restored(m.settings.Backup)
+	}
 	name := "Bootstrap records"
 	records := []metarecord.Record{&metarecord.BeginTransactionRecord{Name: &name}}
 	for _, f := range feature.Bootstrap() {

@@ -1,8 +1,12 @@
 package control
 
 import (
+	"slices"
+
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 const (
@@ -33,4 +37,22 @@ func (m *Manager) RaiseEpochs() Decision {
 	}
 	m.logger.Warn("the metadata was restored from a backup; raising leader epochs, shard epochs and producer ids", "epoch", floor)
 	return Decision{Records: records, Atomic: true, Reply: &controllerv1.RaiseEpochsResponse{}}
+}
+
+// restored returns the first records of a log that continues from a backup. Controllers and stateless services are left out, since
+// they register again. Storage nodes report their replicas' directories again, since the disks may be new.
+func restored(backup *metadata.Image) Decision {
+	d := Decision{Atomic: true}
+	for record := range backup.Records() {
+		switch r := record.(type) {
+		case *metarecord.RegisterControllerRecord, *metarecord.RegisterServiceRecord:
+			continue
+		case *metarecord.PartitionRecord:
+			r.Directories = slices.Repeat([]uuid.UUID{uuid.UnassignedDir}, len(r.Replicas))
+		case *metarecord.ShardRecord:
+			r.Owner = -1
+		}
+		d.Records = append(d.Records, record)
+	}
+	return d
 }

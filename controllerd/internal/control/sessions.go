@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -34,6 +35,8 @@ type session struct {
 	shutdown int64
 	// wantsShutdown is set from a storage node's first request to shut down, even while it waits for its turn.
 	wantsShutdown bool
+	// fullDirs are a storage node's log directories that refuse produce.
+	fullDirs []uuid.UUID
 	// draining means that a service is about to leave.
 	draining bool
 	// connection carried the last heartbeat; nil if unknown. disconnected is when it closed; zero while it is open.

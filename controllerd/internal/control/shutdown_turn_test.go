@@ -7,15 +7,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
-	"chancery.example/chancery.git/services/kafka/shutdownturn"
+	"chancery.example/chancery.git/services/kafka/heartbeat"
 )
 
 func TestShutdownWaitsForItsTurn(t *testing.T) {
 	// leave requests a shutdown and returns why it is deferred.
 	leave := func(w *world, id int32) string {
-		return shutdownturn.Deferred(w.beat(id, func(r *kmsg.BrokerHeartbeatRequest) {
+		return heartbeat.Deferred(w.beat(id, func(r *kmsg.BrokerHeartbeatRequest) {
 			r.WantShutdown = true
-			shutdownturn.Offer(r)
+			heartbeat.OfferToWait(r)
 		}))
 	}
 	const waits = "1 partitions would be below min.insync.replicas until storage nodes [3] are in sync"

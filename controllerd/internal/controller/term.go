@@ -82,6 +82,8 @@ func (c *Controller) runTerm(ctx context.Context) error {
 	}
 	if c.manager.Image().FeatureLevel(feature.MetadataVersion) == 0 {
 		t.run(nil, func(m *control.Manager) (control.Decision, error) { return m.Bootstrap(), nil })
+		// Storage nodes restored from a backup need sessions, or one that never returns would never be fenced.
+		c.manager.Reset(c.manager.Image(), t.working.NextOffset(), time.Now())
 	}
 	t.startAppend()
 	c.Logger.Info("this controller is active", "epoch", t.term.Epoch(), "offset", c.manager.Image().Offset())

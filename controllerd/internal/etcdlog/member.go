@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"go.etcd.io/etcd/server/v3/embed"
@@ -78,6 +79,8 @@ type Config struct {
 	JoinAddress string
 	// ListenAddress is the "host:port" to bind; empty means the address that the others dial.
 	ListenAddress string
+	// ForceNewCluster removes all other members from an existing log.
+	ForceNewCluster bool
 	// Identity secures the traffic between members; nil means plaintext.
 	Identity *mtls.Identity
 	// Election is how long voters wait for a silent leader; 0 means the default.
@@ -107,10 +110,14 @@ type Member struct {
 	quota      int64
 	leadership chan bool
 	failed     chan error
-	stop       chan struct{}
-	closeOnce  sync.Once
-	closing    atomic.Bool
-	watchers   sync.WaitGroup
+	stop       <-chan struct{}
+	cancel     context.CancelFunc
+	missing    atomic.Pointer[error]
+	// removed is set once etcd has logged this member's removal, which it reports in no other way.
+	removed   atomic.Bool
+	closeOnce sync.Once
+	closing   atomic.Bool
+	watchers  sync.WaitGroup
 }
 
 var _ metalog.Log = (*Member)(nil)
@@ -139,17 +146,16 @@ func Start(c Config) (*Member, error) {
 		portless:   len(c.Voters) == 0 && c.JoinAddress == "",
 		leadership: make(chan bool, 1),
 		failed:     make(chan error, 1),
-		stop:       make(chan struct{}),
 		crashed:    make(chan struct{}),
 	}
-	config, err := embedConfig(c, newZapLogger(c.Logger, &m.closing, m.crash))
+	config, err := embedConfig(c, newZapLogger(c.Logger, &m.closing, m.crash).WithOptions(zap.Hooks(m.noteRemoval)))
 	if err != nil {
 		return nil, err
 	}
 	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("directory of the metadata quorum: %w", err)
 	}
-	if err := keepReserve(c.Dir, c.ReserveBytes, c.Logger); err != nil {
+	if err := keepReserve(c.Dir, reserveBytes(c), c.Logger); err != nil {
 		c.Logger.Warn("cannot reserve disk space for the metadata quorum", "error", err)
 	}
 	m.quota = config.QuotaBackendBytes
@@ -165,6 +171,8 @@ func Start(c Config) (*Member, error) {
 		reclaim: m.makeRoom,
 		fail:    m.fail,
 	}
+	running, cancel := context.WithCancel(context.Background())
+	m.stop, m.cancel = running.Done(), cancel
 	if err := m.servePeers(c, config.AdvertisePeerUrls[0].Host); err != nil {
 		return nil, errors.Join(err, lifecycle.Abort(context.Background(), m.Close))
 	}
@@ -172,6 +180,10 @@ func Start(c Config) (*Member, error) {
 	m.watchers.Go(m.watchLeader)
 	m.watchers.Go(m.watchSize)
 	m.watchers.Go(m.watchEnd)
+	m.watchers.Go(func() { m.watchVoters(running, c.Identity) })
+	if c.ReserveBytes > 0 {
+		m.watchers.Go(func() { m.watchDisk(running, c) })
+	}
 	return m, nil
 }
 
@@ -207,6 +219,7 @@ func (m *Member) crash(err error) {
 func embedConfig(c Config, logger *zap.Logger) (*embed.Config, error) {
 	e := embed.NewConfig()
 	e.Dir = c.Dir
+	e.ForceNewCluster = c.ForceNewCluster
 	e.Name = memberName(c.ID)
 	e.InitialClusterToken = c.Token
 	e.ClusterState = embed.ClusterStateFlagNew
@@ -253,6 +266,9 @@ func memberName(id int32) string { return fmt.Sprintf("controller-%d", id) }
 
 // fail reports the first failure.
 func (m *Member) fail(err error) {
+	if strings.Contains(err.Error(), syscall.ENOSPC.Error()) { // etcd's fatal errors arrive as text.
+		err = fmt.Errorf("the disk of metadata.log.dir is full; free space and start the controller again (docs/runbooks/disk-full.md): %w", err)
+	}
 	select {
 	case m.failed <- err:
 	default:
@@ -283,7 +299,11 @@ func (m *Member) watchEnd() {
 	select {
 	case <-m.stop:
 	case <-m.etcd.Server.StopNotify():
-		m.fail(errors.New("the metadata quorum member stopped: it was removed, or its storage failed"))
+		if m.removed.Load() {
+			m.fail(lifecycle.ErrRetired)
+		} else {
+			m.fail(errors.New("the metadata quorum member stopped unexpectedly"))
+		}
 	}
 }
 
@@ -342,7 +362,7 @@ func (m *Member) Close(ctx context.Context) (err error) {
 
 func (m *Member) close(ctx context.Context) error {
 	m.closing.Store(true)
-	close(m.stop)
+	m.cancel()
 	if m.peers != nil {
 		defer m.peers.Close()
 	}

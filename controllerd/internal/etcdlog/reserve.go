@@ -1,31 +1,35 @@
 package etcdlog
 
 import (
+	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"time"
 
-	"golang.org/x/sys/unix"
+	"go.etcd.io/etcd/server/v3/storage/datadir"
 
+	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 const (
 	reserveFile = "ballast"
 	// roomForReserve is the multiple of its own size that must be free before the reserve is created.
-	roomForReserve = 8
+	roomForReserve   = 8
+	reserveStepBytes = 4 << 20
+	diskInterval     = time.Second
 )
 
-// keepReserve maintains a file that reserves disk space. A full disk stops the member; the next start deletes the file, so that
+// keepReserve maintains a file that reserves disk space. A start on a full disk deletes the file, so that
 // the quorum can run and truncate its log. The file is recreated when there is plenty of space.
 func keepReserve(dir string, bytes int64, logger *slog.Logger) error {
 	if bytes <= 0 {
 		return nil
 	}
-	free, err := freeBytes(dir)
+	_, free, err := vfs.Space(dir)
 	if err != nil {
 		return err
 	}
@@ -43,12 +47,43 @@ func keepReserve(dir string, bytes int64, logger *slog.Logger) error {
 	}
 }
 
-func freeBytes(dir string) (int64, error) {
-	var st unix.Statfs_t
-	if err := unix.Statfs(dir, &st); err != nil {
-		return 0, fmt.Errorf("free space of %s: %w", dir, err)
+// reserveBytes scales the reserve down on a small volume.
+func reserveBytes(c Config) int64 {
+	total, _, _ := vfs.Space(c.Dir) // No size, no reserve.
+	return min(c.ReserveBytes, total/32)
+}
+
+// watchDisk keeps the member running when something else fills its disk, since etcd does not survive a failed write. The WAL is
+// allocated ahead by etcd, and the database here. Other files get space from the reserve, a step at a time.
+func (m *Member) watchDisk(ctx context.Context, c Config) {
+	path, want := filepath.Join(c.Dir, reserveFile), reserveBytes(c)
+	for allocatedFor := int64(-1); ctx.Err() == nil; _ = ratelimit.Sleep(ctx, diskInterval) {
+		var held int64
+		if info, err := os.Stat(path); err == nil {
+			held = info.Size()
+		}
+		switch _, free, err := vfs.Space(c.Dir); {
+		case err != nil:
+		case free < reserveStepBytes/4 && held > 0:
+			held = max(0, held-reserveStepBytes)
+			m.logger.Warn("the disk of the metadata quorum is full; using the reserve", "dir", c.Dir, "bytes_left", held)
+			_ = os.Truncate(path, held) // All of this is tried again in the next round.
+		case free > roomForReserve*want && held < want:
+			_ = makeReserve(path, want)
+		}
+		if size := m.etcd.Server.Backend().Size(); size != allocatedFor && allocate(datadir.ToBackendFileName(c.Dir), size+reserveStepBytes) == nil {
+			allocatedFor = size
+		}
 	}
-	return int64(st.Bavail) * int64(st.Bsize), nil //nolint:unconvert // Its type differs between systems.
+}
+
+// allocate reserves blocks for a file without changing its size or contents.
+func allocate(path string, bytes int64) error {
+	f, err := vfs.OS{}.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Reserve(bytes), f.Close())
 }
 
 func makeReserve(path string, bytes int64) error {

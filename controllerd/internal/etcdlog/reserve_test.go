@@ -5,13 +5,15 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 func TestReserve(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, reserveFile)
 	logger := slog.New(slog.NewTextHandler(t.Output(), nil))
-	free, err := freeBytes(dir)
+	_, free, err := vfs.Space(dir)
 	if err != nil {
 		t.Fatal(err)
 	}

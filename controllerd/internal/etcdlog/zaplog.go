@@ -97,3 +97,11 @@ func describe(fields []zapcore.Field) string {
 	}
 	return ""
 }
+
+// noteRemoval recognizes the entry with which etcd stops a member that was removed from the quorum.
+func (m *Member) noteRemoval(entry zapcore.Entry) error {
+	if entry.Message == "data-dir used by this member must be removed" {
+		m.removed.Store(true)
+	}
+	return nil
+}

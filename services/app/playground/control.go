@@ -39,6 +39,11 @@ func (s *supervisor) controlHandler(secret string) http.Handler {
 			http.Error(w, err.Error(), http.StatusConflict)
 		}
 	})
+	mux.HandleFunc("POST /restart", func(w http.ResponseWriter, r *http.Request) {
+		if err := s.restart(r.Context(), r.URL.Query()); err != nil {
+			http.Error(w, err.Error(), http.StatusConflict)
+		}
+	})
 	want := []byte("Bearer " + secret)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if subtle.ConstantTimeCompare([]byte(r.Header.Get("Authorization")), want) != 1 {

@@ -13,7 +13,7 @@ import (
 // State is the state of a playground process.
 type State string
 
-// The states. A process is stopped or killed on request, and failed if it exited by itself.
+// The states. A process is stopped or killed on request, and failed if it exited with an error.
 const (
 	Running State = "running"
 	Stopped State = "stopped"
@@ -103,11 +103,13 @@ func (c *child) start() error {
 
 // wait records the process's exit. If it was asked to stop, its state is already set.
 func (c *child) wait(cmd *exec.Cmd, exited chan struct{}) {
-	// An exit that nobody requested is a failure, whatever the exit code.
-	_ = cmd.Wait()
+	state := Failed
+	if cmd.Wait() == nil {
+		state = Stopped // Such as a controller that was removed from the quorum.
+	}
 	c.mu.Lock()
 	if c.runsLocked() {
-		c.state = Failed
+		c.state = state
 	}
 	c.mu.Unlock()
 	close(exited)

@@ -167,7 +167,7 @@ func (s *supervisor) awaitReady(ctx context.Context) error {
 	}()
 	g, groupCtx := errgroup.WithContext(ctx)
 	for _, c := range s.children {
-		g.Go(func() error { return c.awaitReady(groupCtx) })
+		g.Go(func() error { return c.await(groupCtx, c.ready) })
 	}
 	if err := g.Wait(); err != nil && ctx.Err() == nil {
 		return err
@@ -175,38 +175,54 @@ func (s *supervisor) awaitReady(ctx context.Context) error {
 	return nil
 }
 
-func (c *child) awaitReady(ctx context.Context) error {
+// await repeats a probe until it succeeds.
+func (c *child) await(ctx context.Context, probe func(context.Context) error) error {
 	c.mu.Lock()
 	exited := c.exited
 	c.mu.Unlock()
 	tick := time.NewTicker(readyInterval)
 	defer tick.Stop()
-	for !isReady(ctx, c.plan.addresses[addressAdmin]) {
+	for err := probe(ctx); err != nil; err = probe(ctx) {
 		select {
 		case <-tick.C:
 		case <-exited:
 			return fmt.Errorf("%s exited during startup; its log %s ends with:\n%s", c.plan.name, c.logPath, tail(c.logPath))
 		case <-ctx.Done():
-			return ctx.Err()
+			return fmt.Errorf("%s is not ready: %w", c.plan.name, err)
 		}
 	}
 	return nil
 }
 
-func isReady(ctx context.Context, admin string) bool {
+func (c *child) ready(ctx context.Context) error {
+	_, err := c.get(ctx, "/readyz")
+	return err
+}
+
+var errNoRoute = errors.New("the admin port has no such route")
+
+// get reads a route of the admin port.
+func (c *child) get(ctx context.Context, path string) (string, error) {
 	// Another program on that port may accept the connection and never answer.
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+admin+"/readyz", http.NoBody)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+c.plan.addresses[addressAdmin]+path, http.NoBody)
 	if err != nil {
-		return false
+		return "", err
 	}
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
-		return false
+		return "", err
 	}
-	_ = resp.Body.Close()
-	return resp.StatusCode == http.StatusOK
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	switch resp.StatusCode {
+	case http.StatusOK:
+		return string(body), err
+	case http.StatusNotFound:
+		return "", errNoRoute
+	}
+	return "", errors.New(strings.TrimSpace(string(body)))
 }
 
 // tail returns the end of a log, cut at a line boundary if truncated.

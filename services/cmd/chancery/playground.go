@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -52,9 +53,10 @@ func playgroundCommand() *cobra.Command {
 	f.IntVar(&shape.LogDirs, "log-dirs", 1, "number of log directories of each storage node")
 	f.StringVar(&shape.Dir, "data", "playground", "`DIR` for everything that the processes write")
 	f.IntVar(&shape.BasePort, "base-port", 9092, "first of a range of ports; the gateways' Kafka listeners have the first ones")
+	f.StringVar(&shape.Binary, "binary", "", "run the services from this `FILE`, such as an earlier release")
 	f.BoolVar(&shape.Secure, "secure", false, "turn on TLS, SASL, ACLs and mutual TLS between the processes; client settings go to DIR/clients")
 	flags.add(c)
-	c.AddCommand(statusCommand(), downCommand())
+	c.AddCommand(statusCommand(), downCommand(), rollCommand())
 	for _, command := range []struct{ name, short string }{
 		{playground.Kill, "Kill a process (SIGKILL)"},
 		{playground.Stop, "Stop a process gracefully (SIGTERM) and wait for it to exit"},
@@ -77,7 +79,12 @@ func runPlayground(c *cobra.Command, shape playground.Config, flags settingFlags
 		return err
 	}
 	shape.Properties, shape.Overrides = file.Map(), sets.Map()
-	if shape.Binary, err = os.Executable(); err != nil {
+	if shape.Binary == "" {
+		shape.Binary, err = os.Executable()
+	} else {
+		shape.Binary, err = filepath.Abs(shape.Binary)
+	}
+	if err != nil {
 		return err
 	}
 	logger := slog.New(slog.NewTextHandler(c.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelWarn}))

@@ -57,6 +57,7 @@ func serviceCommand(s service) *cobra.Command {
 		},
 	}
 	flags.add(c)
+	c.AddCommand(recoveryCommands(s.target)...)
 	if s.target == app.Tiering {
 		c.AddCommand(tieringStatusCommand(), tieringCheckCommand())
 	}

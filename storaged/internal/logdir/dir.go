@@ -10,22 +10,25 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"golang.org/x/sys/unix"
-
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/storaged/internal/log"
+	"chancery.example/chancery.git/storaged/internal/space"
 )
+
+// minStartBytes is the free space without which a directory could not even write its checkpoints.
+const minStartBytes = 64 << 10
 
 // Dir is one log directory. It is safe for concurrent use.
 type Dir struct {
-	path  string
-	id    uuid.UUID
-	known bool // whether it has a meta.properties
-	lock  *os.File
-	clean bool
-	epoch int64
+	path   string
+	id     uuid.UUID
+	known  bool // whether it has a meta.properties
+	lock   *os.File
+	clean  bool
+	epoch  int64
+	volume *space.Volume
 
 	// failure is the first error that made the directory unusable; nil while it is healthy.
 	failure atomic.Pointer[error]
@@ -37,7 +40,7 @@ type Dir struct {
 
 // openDir locks a directory and reads the files at its root.
 func openDir(path string, nodeID int32) (*Dir, meta, error) {
-	d := &Dir{path: path, epoch: noEpoch}
+	d := &Dir{path: path, epoch: noEpoch, volume: space.New(path)}
 	m, err := d.open(nodeID)
 	if err != nil {
 		d.unlock()
@@ -63,6 +66,10 @@ func (d *Dir) open(nodeID int32) (meta, error) {
 	d.known, d.id = known && !m.directory.IsZero(), m.directory
 	if d.id.IsZero() {
 		d.id = uuid.Random()
+	}
+	if total, free, _ := vfs.Space(d.path); total > 0 && free < minStartBytes {
+		return m, fmt.Errorf("the disk is full: %d bytes are free, and starting takes at least %d; grow the volume or delete other files "+
+			"(docs/runbooks/disk-full.md)", free, minStartBytes)
 	}
 	if d.epoch, d.clean, err = takeCleanShutdown(d.path); err != nil {
 		return m, err
@@ -148,15 +155,8 @@ func (d *Dir) Check() error {
 	return err
 }
 
-// Space returns the volume's size and the space available to unprivileged users.
-func (d *Dir) Space() (total, usable int64, err error) {
-	var st unix.Statfs_t
-	if err := unix.Statfs(d.path, &st); err != nil {
-		return 0, 0, err
-	}
-	block := uint64(st.Bsize) // The field's type differs between systems.
-	return int64(st.Blocks * block), int64(st.Bavail * block), nil
-}
+// Volume tracks the directory's free space.
+func (d *Dir) Volume() *space.Volume { return d.volume }
 
 // Found is a replica's directory on disk.
 type Found struct {

@@ -49,6 +49,13 @@ func readMeta(dir string) (meta, bool, error) {
 	return m, true, nil
 }
 
+// InUse reports whether a directory belongs to a node or holds replicas.
+func InUse(path string) bool {
+	_, known, err := readMeta(path)
+	found, _ := (&Dir{path: path}).list()
+	return known || err != nil || len(found.replicas) > 0
+}
+
 func parseMeta(data []byte) (meta, error) {
 	values := map[string]string{}
 	lines := bufio.NewScanner(bytes.NewReader(data))

@@ -1,6 +1,7 @@
 package logdir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -13,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/storaged/internal/log"
+	"chancery.example/chancery.git/storaged/internal/space"
 )
 
 // Set is the log directories of a node.
@@ -189,6 +191,17 @@ func (s *Set) Offline() []uuid.UUID {
 	return out
 }
 
+// Full returns the ids of the online directories that are short of space.
+func (s *Set) Full() []uuid.UUID {
+	var out []uuid.UUID
+	for _, d := range s.Online() {
+		if d.volume.Level() > space.Normal {
+			out = append(out, d.id)
+		}
+	}
+	return out
+}
+
 // Placement is where a replica lives.
 type Placement struct {
 	Dir *Dir
@@ -202,7 +215,7 @@ type Placement struct {
 var ErrOffline = errors.New("the replica's log directory is offline")
 
 // Place returns a replica's directory: where it is on disk, else where it is assigned, else the uncordoned one with the fewest
-// replicas. If all are cordoned it picks the first, since the controller placed the replica before it knew and an offline
+// replicas, avoiding full ones. If all are cordoned it picks the first, since the controller placed the replica before it knew and an offline
 // replica would be worse.
 //
 // A replica assigned to an offline directory is not recreated elsewhere, because it would come back empty.
@@ -249,7 +262,7 @@ func (s *Set) Place(r kafka.TopicPartition, topic, assigned uuid.UUID, cordoned 
 		if slices.Contains(cordoned, d.id) {
 			continue
 		}
-		if best == nil || d.replicas.Load() < best.replicas.Load() {
+		if best == nil || cmp.Or(cmp.Compare(d.volume.Level(), best.volume.Level()), cmp.Compare(d.replicas.Load(), best.replicas.Load())) < 0 {
 			best = d
 		}
 	}

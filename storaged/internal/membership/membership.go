@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/shutdownturn"
+	"chancery.example/chancery.git/services/kafka/heartbeat"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -55,6 +55,8 @@ type Config struct {
 	LogDirs     func() []uuid.UUID
 	OfflineDirs func() []uuid.UUID
 	Cordoned    func() []uuid.UUID
+	// FullDirs are those that refuse produce.
+	FullDirs func() []uuid.UUID
 	// PreviousEpoch is that of the last run when it ended cleanly; -1 otherwise.
 	PreviousEpoch int64
 	// Applied is the metadata offset that the node has applied.
@@ -294,8 +296,9 @@ func (m *Member) beat(ctx context.Context) bool {
 	req.WantFence = req.CurrentMetadataOffset < epoch
 	req.WantShutdown = leaving
 	if time.Now().Before(turnDeadline) {
-		shutdownturn.Offer(req)
+		heartbeat.OfferToWait(req)
 	}
+	heartbeat.SetFullDirs(req, m.config.FullDirs())
 	req.OfflineLogDirs = sorted(m.config.OfflineDirs())
 	req.CordonedLogDirs = sorted(m.config.Cordoned())
 
@@ -349,7 +352,7 @@ func (m *Member) applyHeartbeat(r *kmsg.BrokerHeartbeatResponse) {
 		if m.fenced != r.IsFenced {
 			m.config.Logger.Info("fencing state changed", "fenced", r.IsFenced)
 		}
-		deferred := shutdownturn.Deferred(r)
+		deferred := heartbeat.Deferred(r)
 		switch left := time.Until(m.turnDeadline); {
 		case deferred != "" && m.deferred == "":
 			m.config.Logger.Warn("waiting for its turn to shut down", "reason", deferred, "at_most", left.Round(time.Second))

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/shutdownturn"
+	"chancery.example/chancery.git/services/kafka/heartbeat"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -50,8 +50,8 @@ func (c *fakeController) Request(_ context.Context, req kmsg.Request, _ controll
 		if c.forget {
 			resp.ErrorCode = int16(errcode.StaleBrokerEpoch)
 		}
-		if c.needed && shutdownturn.Offered(r) {
-			shutdownturn.Defer(resp, "needed")
+		if c.needed && heartbeat.OffersToWait(r) {
+			heartbeat.Defer(resp, "needed")
 		} else if r.WantShutdown {
 			c.mustWait--
 			resp.ShouldShutdown = c.mustWait <= 0
@@ -93,7 +93,7 @@ func start(t *testing.T) *fixture {
 		Incarnation: uuid.Random(),
 		Endpoints:   []metadata.Endpoint{{Name: metadata.GRPCEndpoint, Host: "h", Port: 1}},
 		LogDirs:     func() []uuid.UUID { return []uuid.UUID{{2}, {1}} },
-		OfflineDirs: none, Cordoned: none,
+		OfflineDirs: none, Cordoned: none, FullDirs: none,
 		PreviousEpoch: -1,
 		TurnTimeout:   time.Minute,
 		Applied: func() int64 {

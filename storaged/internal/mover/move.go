@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/log"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/replica"
+	"chancery.example/chancery.git/storaged/internal/space"
 )
 
 const (
@@ -76,6 +77,9 @@ func (m *move) turn(cancelled bool) next {
 	if source == nil || m.replica.View().Failed {
 		m.abort()
 		return next{over: true}
+	}
+	if m.to.Volume().Level() > space.Normal {
+		return next{pause: pollInterval}
 	}
 	if wait := m.set.config.Quota.Wait(time.Now()); wait > 0 && m.future.LogEndOffset() < source.LogEndOffset() {
 		return next{pause: wait}

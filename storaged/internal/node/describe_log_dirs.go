@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
@@ -33,7 +34,7 @@ func (n *Node) describeLogDirs(req *kmsg.DescribeLogDirsRequest) *kmsg.DescribeL
 	for _, d := range n.replicas.Dirs() {
 		out := kmsg.NewDescribeLogDirsResponseDir()
 		out.Dir = d.Path()
-		total, usable, err := d.Space()
+		total, usable, err := vfs.Space(d.Path())
 		if err != nil || d.Err() != nil {
 			out.ErrorCode = int16(errcode.KafkaStorageError)
 			resp.Dirs = append(resp.Dirs, out)

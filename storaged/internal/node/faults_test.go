@@ -80,10 +80,10 @@ func TestEveryKindOfDiskErrorTakesTheDirectoryOffline(t *testing.T) {
 		// use is what meets the error.
 		use func(t *testing.T, c *cluster, topic uuid.UUID)
 	}{
-		"no space for an append": {vfs.OpWrite, syscall.ENOSPC, func(_ *testing.T, c *cluster, topic uuid.UUID) {
+		"an append": {vfs.OpWrite, syscall.EIO, func(_ *testing.T, c *cluster, topic uuid.UUID) {
 			produce(c.node(1), appendRequest(topic, storage.AcksAll, batch("1")))
 		}},
-		"no space for a new segment": {vfs.OpOpen, syscall.ENOSPC, func(_ *testing.T, c *cluster, topic uuid.UUID) {
+		"a new segment": {vfs.OpOpen, syscall.EROFS, func(_ *testing.T, c *cluster, topic uuid.UUID) {
 			produce(c.node(1), appendRequest(topic, storage.AcksAll, batch(strings.Repeat("x", 1000))))
 		}},
 		"a search that cannot read": {vfs.OpRead, syscall.EIO, func(t *testing.T, c *cluster, topic uuid.UUID) {

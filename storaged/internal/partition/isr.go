@@ -25,7 +25,7 @@ func (p *Partition) maybeExpandISR(f *follower, out *Effects) {
 	if p.pending != nil || slices.Contains(p.isr, f.id) {
 		return
 	}
-	if f.logEnd < p.highWatermark || f.logEnd < p.epochStart || !p.mayJoin(f) {
+	if f.stalled || f.logEnd < p.highWatermark || f.logEnd < p.epochStart || !p.mayJoin(f) {
 		return
 	}
 	p.propose(append(slices.Clone(p.isr), f.id), f.id, out)

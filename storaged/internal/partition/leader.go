@@ -21,6 +21,8 @@ type follower struct {
 	// caughtUp is the last time the follower had everything that the leader had. A follower that always lags by what arrives
 	// during one round trip still counts as caught up at the time of its previous fetch.
 	caughtUp time.Time
+	// stalled means that its disk is full, so it is given no time to catch up.
+	stalled bool
 }
 
 // reset prepares a follower for a new leader epoch. One outside the ISR is not given credit for having been caught up, so
@@ -39,7 +41,7 @@ func (f *follower) reset(now time.Time, leaderEnd int64, newLeader, inSync bool)
 }
 
 func (f *follower) isCaughtUp(now time.Time, leaderEnd int64, lag time.Duration) bool {
-	return f.logEnd == leaderEnd || now.Sub(f.caughtUp) <= lag
+	return f.logEnd == leaderEnd || !f.stalled && now.Sub(f.caughtUp) <= lag
 }
 
 // assignFollowers keeps the state of remaining followers and creates empty state for new ones.
@@ -124,6 +126,8 @@ type FollowerFetch struct {
 	LogStart    int64
 	// LeaderEnd is where the leader's log ended when it was read.
 	LeaderEnd int64
+	// Stalled means that the follower has no space for more records.
+	Stalled bool
 	// At is when the fetch came in.
 	At time.Time
 }
@@ -143,7 +147,7 @@ func (p *Partition) FollowerFetched(now time.Time, fetch FollowerFetch) Effects 
 	case fetch.FetchOffset >= f.leaderEndThen:
 		f.caughtUp = later(f.caughtUp, f.lastFetch)
 	}
-	f.epoch, f.known = fetch.BrokerEpoch, true
+	f.epoch, f.known, f.stalled = fetch.BrokerEpoch, true, fetch.Stalled
 	f.logStart, f.logEnd = fetch.LogStart, fetch.FetchOffset
 	f.lastFetch, f.leaderEndThen = fetch.At, max(f.leaderEndThen, fetch.LeaderEnd)
 

@@ -247,10 +247,12 @@ func (r *Replica) refuse(a appendEvent, err error) {
 	if code == errcode.NotLeaderOrFollower {
 		leader = r.View().CurrentLeader()
 	}
-	// As in Apache Kafka, a message is included only with per-record errors.
+	// As in Apache Kafka, a message is included only with per-record errors. A full disk has no code of its own.
 	text := ""
 	if e := (*errcode.Error)(nil); invalid != nil && len(invalid.Records) > 0 && errors.As(err, &e) {
 		text = e.Text
+	} else if errors.Is(err, errDiskFull) {
+		text = errDiskFull.Error()
 	}
 	a.op.settle(a.index, func(p *storage.PartitionAppendResult) {
 		p.Error, p.Leader = code, leader

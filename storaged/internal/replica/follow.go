@@ -98,7 +98,7 @@ func (r *Replica) followStart(start int64) error {
 func (r *Replica) appendCopied(c *Copied) error {
 	records := &c.Result.Records
 	n := records.Len()
-	if n == 0 {
+	if n == 0 || !r.MayReplicate() {
 		return nil
 	}
 	buffers := records.Buffers

@@ -121,6 +121,9 @@ func (r *Replica) admit(op *AppendOp) error {
 	if r.failed {
 		return errcode.KafkaStorageError.Err()
 	}
+	if !r.mayAppend(op) && r.View().Leads() {
+		return errcode.KafkaStorageError.Wrap(errDiskFull)
+	}
 	if code := r.machine.CheckAppend(req.Acks == storage.AcksAll); code != errcode.None {
 		return code.Err()
 	}

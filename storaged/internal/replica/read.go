@@ -200,7 +200,7 @@ func (r *Replica) Position(leaderEpoch int32, maxBytes int32) storage.FetchParti
 	return storage.FetchPartition{
 		TopicID: r.key.TopicID, Partition: r.key.Partition,
 		CurrentLeaderEpoch: leaderEpoch, FetchOffset: v.LogEnd, LastFetchedEpoch: v.LastEpoch,
-		LogStartOffset: v.LogStart, MaxBytes: maxBytes,
+		LogStartOffset: v.LogStart, MaxBytes: r.fetchBytes(maxBytes),
 	}
 }
 
@@ -208,6 +208,6 @@ func (r *Replica) Position(leaderEpoch int32, maxBytes int32) storage.FetchParti
 func (r *Replica) Report(req *storage.FetchRequest, p *storage.FetchPartition, v *View, at time.Time) {
 	r.Fetched(partition.FollowerFetch{
 		Replica: req.ReplicaID, BrokerEpoch: req.ReplicaEpoch, LeaderEpoch: v.LeaderEpoch,
-		FetchOffset: p.FetchOffset, LogStart: p.LogStartOffset, LeaderEnd: v.LogEnd, At: at,
+		FetchOffset: p.FetchOffset, LogStart: p.LogStartOffset, LeaderEnd: v.LogEnd, At: at, Stalled: p.MaxBytes == 0,
 	})
 }

@@ -31,6 +31,8 @@ type Host interface {
 	StopFetching(r *Replica)
 	// PositionMoved reports that a replica's log start offset changed, which a follower must pass on to its leader.
 	PositionMoved(r *Replica)
+	// ReplicationStalled reports a follower that asks for no records. It must fetch again once MayReplicate is true.
+	ReplicationStalled(r *Replica)
 	// LogFailed reports that a replica's log directory has failed.
 	LogFailed(d *logdir.Dir, err error)
 }
@@ -439,6 +441,7 @@ type fetchReport struct {
 	offset      int64
 	logStart    int64
 	caughtUp    bool
+	stalled     bool
 	at          time.Time
 }
 
@@ -447,7 +450,7 @@ const reportEvery = time.Second
 
 // Fetched records a follower's progress.
 func (r *Replica) Fetched(f partition.FollowerFetch) {
-	n := fetchReport{f.Replica, f.BrokerEpoch, f.LeaderEpoch, f.FetchOffset, f.LogStart, f.FetchOffset >= f.LeaderEnd, f.At}
+	n := fetchReport{f.Replica, f.BrokerEpoch, f.LeaderEpoch, f.FetchOffset, f.LogStart, f.FetchOffset >= f.LeaderEnd, f.Stalled, f.At}
 	l := &r.reports
 	l.mu.Lock()
 	i := slices.IndexFunc(l.entries, func(e fetchReport) bool { return e.replica == f.Replica })

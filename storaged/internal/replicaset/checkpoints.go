@@ -69,7 +69,7 @@ func (s *Set) write(c *checkpoint) {
 		if old, ok := c.written[d]; ok && maps.Equal(old, offsets) {
 			err = d.Check() // Lets an idle node notice a directory that has disappeared.
 		} else {
-			err = d.Write(s.o.FS, c.file, offsets)
+			err = d.Write(s.diskOf(d), c.file, offsets)
 		}
 		if err != nil {
 			s.LogFailed(d, err)

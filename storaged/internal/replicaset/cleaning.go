@@ -12,14 +12,14 @@ func newCleaner(s *Set) *cleaner.Cleaner {
 		Targets: func() []cleaner.Target {
 			var out []cleaner.Target
 			for _, r := range s.All() {
-				if r.Log() != nil && !r.View().Failed {
+				if _, postponed := s.postponed.Load(r); !postponed && r.Log() != nil && !r.View().Failed {
 					out = append(out, r)
 				}
 			}
 			return out
 		},
 		Cleaned: func(cleaner.Target) { s.write(&s.checkpoints.cleanerOffsets) },
-		Failed:  func(t cleaner.Target, err error) { s.LogFailed(t.(*replica.Replica).Dir(), err) },
+		Failed:  func(t cleaner.Target, err error) { s.cleaningFailed(t.(*replica.Replica), err) },
 		Codecs:  s.env.Codecs,
 		Logger:  s.o.Logger,
 	})

@@ -162,7 +162,7 @@ func (s *Set) logOptions(k kafka.TopicIDPartition, topic string, dir *logdir.Dir
 	return log.Options{
 		Dir: dir.Path(), Topic: topic, Partition: k.Partition, TopicID: k.TopicID, Config: config,
 		ProducerIDExpiration: s.config.Load().Duration("producer.id.expiration.ms"),
-		Codecs:               s.env.Codecs, Pools: &s.pools, FS: s.o.FS, Logger: s.o.Logger,
+		Codecs:               s.env.Codecs, Pools: &s.pools, FS: s.diskOf(dir), After: dir.Volume().RemoveAfter, Logger: s.o.Logger,
 		RecoveryPointLowered: func() { s.write(&s.checkpoints.recoveryPoints) },
 	}
 }

@@ -87,6 +87,8 @@ type background struct {
 	checkpoints checkpoints
 	tasks       []task
 	running     sync.WaitGroup
+	// stalled holds the followers, and postponed the compactions, that wait for disk space. The keys are replicas.
+	stalled, postponed sync.Map
 }
 
 // idleWorkers is how many goroutines are kept for the next replica that has work.
@@ -176,6 +178,7 @@ func (noCoordinators) Handle(context.Context, metadata.ShardKind, int32, *common
 // Start takes over the log directories and starts the background work. It must precede Publish.
 func (s *Set) Start(dirs *logdir.Set) {
 	s.dirs = dirs
+	s.checkSpace()
 	s.moves = newMoves(s)
 	for _, t := range s.tasks {
 		s.running.Go(func() { t.repeat(s.stopping) })
@@ -213,6 +216,9 @@ func (s *Set) Stop() {
 	s.write(&s.checkpoints.logStarts)
 	s.write(&s.checkpoints.cleanerOffsets)
 	s.env.Workers.Close()
+	for _, d := range s.dirs.All() {
+		d.Volume().Close() // This makes room for the clean shutdown marker.
+	}
 }
 
 // Running reports whether Start has been called and Stop has not.

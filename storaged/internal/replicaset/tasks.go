@@ -41,6 +41,8 @@ func (s *Set) scheduleMaintenance() {
 	every := func(setting string, run func()) { s.Schedule(s.o.Static.Duration(setting), run) }
 	// As in Kafka, a lagging follower leaves the ISR after at most 1.5 times the lag limit.
 	s.Schedule(max(time.Millisecond, s.o.Static.Duration("replica.lag.time.max.ms")/2), s.checkISR)
+	s.Schedule(spaceInterval, s.checkSpace)
+	s.Schedule(fullRetentionInterval, s.retainFull)
 	s.Schedule(waitingInterval, s.checkWaiting)
 	s.Schedule(time.Second, s.writeIndexes)
 	every("replica.high.watermark.checkpoint.interval.ms", func() { s.write(&s.checkpoints.highWatermarks) })

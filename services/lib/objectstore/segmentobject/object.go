@@ -35,6 +35,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"math"
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -306,4 +307,20 @@ func decodeCRCs(b []byte) []uint32 {
 		out = append(out, binary.BigEndian.Uint32(b))
 	}
 	return out
+}
+
+// Locate recovers a segment's custom metadata from its object's key, size and footer. s is the result of ParseKey.
+func Locate(prefix string, s *objectstore.SegmentMetadata, objectBytes int64, last [FooterBytes]byte) (Custom, error) {
+	f, err := decodeFooter(last[:])
+	if err != nil {
+		return Custom{}, err
+	}
+	if f.tailBytes < FooterBytes || f.tailBytes > min(objectBytes, math.MaxUint32) || f.logBytes != objectBytes-f.tailBytes {
+		return Custom{}, corrupt("the footer describes %d and %d bytes, but the object has %d", f.logBytes, f.tailBytes, objectBytes)
+	}
+	c := Custom{TailBytes: uint32(f.tailBytes), SegmentCRC: f.segmentCRC, LastLeaderEpoch: s.LastLeaderEpoch(), Prefix: prefix}
+	if s.Topic != "" {
+		c.Layout = ByTopicName
+	}
+	return c, nil
 }

@@ -1,0 +1,226 @@
+package controllerd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/controllerd/internal/etcdlog"
+	"chancery.example/chancery.git/controllerd/internal/metalog"
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/feature"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// candidate is a controller without a log that waits to be admitted to an existing quorum.
+type candidate struct {
+	// targets are the gRPC addresses of the quorum's controllers.
+	targets     []string
+	directoryID uuid.UUID
+	// lostLog means that the quorum still has a voter with this controller's id.
+	lostLog bool
+	// unreachable is why the last request to join failed.
+	unreachable atomic.Pointer[error]
+}
+
+// waiting says what the operator has to do.
+func (c *candidate) waiting(dir string) error {
+	err := errors.New("this controller is not a voter; add it with 'chancery controllerd join --admin HOST:PORT' (its admin.listeners), " +
+		"or with kafka-metadata-quorum.sh add-controller")
+	if c.lostLog {
+		err = fmt.Errorf("this controller was a voter, but its metadata log in %s is gone; mount the right disk, or replace the voter with "+
+			"'chancery controllerd join --replace --admin HOST:PORT' (its admin.listeners); see docs/runbooks/controller-disk-lost.md", dir)
+	}
+	if cause := c.unreachable.Load(); cause != nil && *cause != nil {
+		return fmt.Errorf("%w; there is no active controller at %s yet", err, strings.Join(c.targets, ","))
+	}
+	return err
+}
+
+// mustJoin reports whether this controller has to be admitted to a quorum before it opens a log, and makes it a candidate if so.
+func (s *Server) mustJoin(ctx context.Context, meta *metaProperties) bool {
+	if etcdlog.HasLog(filepath.Join(s.config.Dir, quorumDir)) {
+		return false
+	}
+	c := &candidate{targets: s.config.JoinTargets}
+	if len(c.targets) == 0 {
+		c.targets, c.lostLog = etcdlog.Established(ctx, s.config.NodeID, s.config.voters(), s.deps.Identity)
+	}
+	if len(c.targets) == 0 {
+		return false
+	}
+	if c.lostLog {
+		meta.directoryID = uuid.Random() // It has forgotten its votes, so it must not pass for the old voter.
+	}
+	c.directoryID = meta.directoryID
+	s.candidate.Store(c)
+	return true
+}
+
+// join asks to be a voter until it is one, and then serves.
+func (s *Server) join(ctx context.Context, meta metaProperties, endpoints []metadata.Endpoint) {
+	members, clusterID, err := s.askToJoin(ctx, meta)
+	if err != nil {
+		return // The context is done.
+	}
+	meta.clusterID = clusterID
+	if err := meta.store(s.config.Dir); err != nil {
+		s.fail(err)
+		return
+	}
+	log, err := s.openLog(meta, members) //nolint:contextcheck // The log outlives this call.
+	if err != nil {
+		s.fail(err)
+		return
+	}
+	s.log = log
+	s.candidate.Store(nil)
+	s.serve(ctx, meta, endpoints)
+}
+
+// askToJoin polls the active controller until this one is admitted, and stores the cluster id meanwhile.
+func (s *Server) askToJoin(ctx context.Context, meta metaProperties) ([]metalog.Member, string, error) {
+	c, stored := s.candidate.Load(), false
+	client, err := controllerclient.New(controllerclient.Config{Targets: c.targets, Dialer: s.deps.Dialer, Logger: s.deps.Logger})
+	if err != nil {
+		return nil, "", err
+	}
+	defer func() { _ = client.Close() }()
+	s.deps.Logger.Info("this controller is not a voter yet; waiting for add-controller", "id", s.config.NodeID, "directory", meta.directoryID.String())
+	for {
+		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
+		resp, err := client.JoinQuorum(attempt, &controllerv1.JoinQuorumRequest{
+			ClusterId: meta.clusterID, ControllerId: s.config.NodeID, DirectoryId: meta.directoryID[:],
+			QuorumAddress: etcdlog.PeerAddress(s.config.peerAddress(), s.deps.Identity),
+		})
+		cancel()
+		c.unreachable.Store(&err)
+		switch {
+		case err != nil:
+			s.deps.Logger.Info("cannot reach the quorum to join it", "error", err)
+		case len(resp.GetMembers()) > 0:
+			var members []metalog.Member
+			for _, m := range resp.GetMembers() {
+				members = append(members, metalog.Member{Name: m.GetName(), Address: m.GetQuorumAddress()})
+			}
+			return members, resp.GetClusterId(), nil
+		case !stored:
+			// The tool that adds a controller reads the directory id from this file.
+			meta.clusterID, stored = resp.GetClusterId(), true
+			if err := meta.store(s.config.Dir); err != nil {
+				s.fail(err)
+			}
+		}
+		t := time.NewTimer(joinPause)
+		select {
+		case <-t.C:
+		case <-ctx.Done():
+			t.Stop()
+			return nil, "", ctx.Err()
+		}
+	}
+}
+
+// Join makes this waiting controller a voter. With replace, it first removes a voter that has the same id.
+func (s *Server) Join(ctx context.Context, replace bool) error {
+	c, id := s.candidate.Load(), s.config.NodeID
+	if c == nil {
+		return fmt.Errorf("controller %d is not waiting to join a quorum", id)
+	}
+	client, err := controllerclient.New(controllerclient.Config{Targets: c.targets, Dialer: s.deps.Dialer, Logger: s.deps.Logger})
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	quorum := quorumAdmin{client}
+	if err := quorum.allowChanges(ctx); err != nil {
+		return fmt.Errorf("set kraft.version=1, which takes a majority of the voters: %w", err)
+	}
+	switch old, found, err := quorum.voter(ctx, id); {
+	case err != nil:
+		return fmt.Errorf("describe the quorum: %w", err)
+	case found && !replace:
+		return fmt.Errorf("the quorum already has a voter %d, with directory %s; if its disk is lost, repeat with --replace", id, old)
+	case found:
+		if err := quorum.remove(ctx, id, old); err != nil {
+			return fmt.Errorf("remove the old voter %d: %w", id, err)
+		}
+	}
+	if err := quorum.add(ctx, id, c.directoryID); err != nil {
+		return fmt.Errorf("add voter %d, which takes all other voters to be running: %w", id, err)
+	}
+	return nil
+}
+
+// quorumAdmin changes the voters with the requests that Kafka's tools send.
+type quorumAdmin struct{ client *controllerclient.Client }
+
+func ask[R kmsg.Response](ctx context.Context, q quorumAdmin, req kmsg.Request) (R, error) {
+	resp, err := q.client.Request(ctx, req, controllerclient.Sender{Trusted: true})
+	typed, _ := resp.(R)
+	return typed, err
+}
+
+func refusal(code int16, message *string) error {
+	if code == 0 || message == nil {
+		return errcode.Code(code).Err()
+	}
+	return errcode.Code(code).Errorf("%s", *message)
+}
+
+func (q quorumAdmin) allowChanges(ctx context.Context) error {
+	resp, err := ask[*kmsg.UpdateFeaturesResponse](ctx, q, &kmsg.UpdateFeaturesRequest{
+		Version: 2, FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: feature.KRaftVersion, MaxVersionLevel: 1, UpgradeType: 1}},
+	})
+	if err != nil {
+		return err
+	}
+	return refusal(resp.ErrorCode, resp.ErrorMessage)
+}
+
+func (q quorumAdmin) voter(ctx context.Context, id int32) (directoryID uuid.UUID, found bool, err error) {
+	resp, err := ask[*kmsg.DescribeQuorumResponse](ctx, q, &kmsg.DescribeQuorumRequest{
+		Version: 2, Topics: []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}},
+	})
+	if err != nil {
+		return uuid.Zero, false, err
+	}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			for _, v := range p.CurrentVoters {
+				if v.ReplicaID == id {
+					return v.ReplicaDirectoryID, true, nil
+				}
+			}
+		}
+	}
+	return uuid.Zero, false, refusal(resp.ErrorCode, resp.ErrorMessage)
+}
+
+func (q quorumAdmin) remove(ctx context.Context, id int32, directoryID uuid.UUID) error {
+	resp, err := ask[*kmsg.RemoveRaftVoterResponse](ctx, q, &kmsg.RemoveRaftVoterRequest{VoterID: id, VoterDirectoryID: directoryID})
+	if err != nil {
+		return err
+	}
+	return refusal(resp.ErrorCode, resp.ErrorMessage)
+}
+
+func (q quorumAdmin) add(ctx context.Context, id int32, directoryID uuid.UUID) error {
+	// Only the listener's name is checked: the new voter registers its addresses itself.
+	resp, err := ask[*kmsg.AddRaftVoterResponse](ctx, q, &kmsg.AddRaftVoterRequest{
+		VoterID: id, VoterDirectoryID: directoryID, Listeners: []kmsg.AddRaftVoterRequestListener{{Name: "CONTROLLER"}},
+	})
+	if err != nil {
+		return err
+	}
+	return refusal(resp.ErrorCode, resp.ErrorMessage)
+}

@@ -1,0 +1,127 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"os"
+	"slices"
+	"text/tabwriter"
+
+	"chancery.example/chancery.git/controllerd"
+	"chancery.example/chancery.git/services/lib/backup"
+	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/storaged"
+	"chancery.example/chancery.git/tiering"
+)
+
+// Stopped is a service that is not running, known by its settings.
+type Stopped struct {
+	Settings *config.Settings
+	Out      io.Writer
+	Logger   *slog.Logger
+}
+
+// nodeID returns node.id, after checking that it and the key of the service's directory are set.
+func (s Stopped) nodeID(dirKey string) (int32, error) {
+	for _, key := range []string{"node.id", dirKey} {
+		if value, _ := s.Settings.Get(key); value == "" {
+			return 0, fmt.Errorf("%s is not set: pass the service's own settings with --config or --set", key)
+		}
+	}
+	return int32(s.Settings.Node().Int("node.id")), nil
+}
+
+// ForceNewQuorum makes a controller the only voter.
+func (s Stopped) ForceNewQuorum(ctx context.Context) error {
+	id, err := s.nodeID("metadata.log.dir")
+	if err != nil {
+		return err
+	}
+	if err := controllerd.ForceNewQuorum(ctx, s.Settings.Node().String("metadata.log.dir"), id, s.Logger); err != nil {
+		return err
+	}
+	fmt.Fprintf(s.Out, "Controller %d is the only voter. Start it, and then the others with empty directories; add each with 'chancery controllerd join'.\n", id)
+	return nil
+}
+
+// RestoreController prepares a controller to start from a backup.
+func (s Stopped) RestoreController(path string) error {
+	id, err := s.nodeID("metadata.log.dir")
+	if err != nil {
+		return err
+	}
+	var m backup.Metadata
+	if err := backup.Read(path, &m); err != nil {
+		return err
+	}
+	summary, err := summarize(&m)
+	if err != nil {
+		return err
+	}
+	if err := controllerd.Restore(s.Settings.Node().String("metadata.log.dir"), id, &m); err != nil {
+		return err
+	}
+	fmt.Fprintf(s.Out, "Controller %d will start with %s. Restore every controller before you start any.\n", id, summary)
+	return nil
+}
+
+// InventoryOptions are the arguments of TakeInventory.
+type InventoryOptions struct {
+	// Backup is the file to read, and To the one to write.
+	Backup, To     string
+	FormerPrefixes []string
+	// Partial accepts objects that cannot be restored.
+	Partial bool
+}
+
+// TakeInventory lists the store of a tiering instance, and prints the offsets that can be restored.
+func (s Stopped) TakeInventory(ctx context.Context, o InventoryOptions) error {
+	image, err := backup.ReadImage(o.Backup)
+	if err != nil {
+		return err
+	}
+	if _, err := os.Stat(o.To); err == nil {
+		return fmt.Errorf("%s already exists; choose another file", o.To)
+	}
+	inventory, skipped, err := tiering.TakeInventory(ctx, s.Settings.Map(), image, o.FormerPrefixes, s.Logger)
+	if err != nil {
+		return err
+	}
+	table := tabwriter.NewWriter(s.Out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "TOPIC\tPARTITION\tSTART\tEND")
+	for _, l := range inventory.Logs {
+		if l.Values == nil {
+			fmt.Fprintf(table, "%s\t%d\t%d\t%d\n", l.Topic, l.Partition, l.Start, l.End)
+		}
+	}
+	_ = table.Flush()
+	for _, reason := range slices.Sorted(maps.Keys(skipped)) {
+		fmt.Fprintf(s.Out, "Skipped %d objects: %s\n", skipped[reason], reason)
+	}
+	if len(skipped) > 0 && !o.Partial {
+		return errors.New("the restored cluster would delete the skipped objects as orphans; use a newer backup, or copy them elsewhere and pass --partial")
+	}
+	return backup.Write(o.To, inventory)
+}
+
+// RestoreStorage prepares a storage node to serve the segments of an inventory.
+func (s Stopped) RestoreStorage(path string) error {
+	id, err := s.nodeID("log.dirs")
+	if err != nil {
+		return err
+	}
+	var inventory backup.Inventory
+	if err := backup.Read(path, &inventory); err != nil {
+		return err
+	}
+	replicas, err := storaged.Restore(s.Settings.Node().List("log.dirs"), id, &inventory, s.Logger)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(s.Out, "Restored %d replicas on storage node %d. Restore all of the nodes %v before you start any.\n", replicas, id, inventory.Nodes)
+	return nil
+}

@@ -1,0 +1,100 @@
+// Package recovery is what the commands for backups and disaster recovery do, with the controller's admin routes that they call.
+//
+// It owns their checks and output. It must never know a file's layout: each service restores its own directories.
+package recovery
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"chancery.example/chancery.git/controllerd"
+	"chancery.example/chancery.git/services/lib/backup"
+	"chancery.example/chancery.git/services/lib/clients/adminclient"
+	"chancery.example/chancery.git/services/lib/telemetry"
+)
+
+const (
+	backupPath = "/controller/backup"
+	joinPath   = "/controller/join"
+	// callTimeout bounds a call, including the time for a new voter to catch up.
+	callTimeout = time.Minute
+)
+
+// Offer adds a controller's routes to its admin port.
+func Offer(admin *telemetry.Admin, controller *controllerd.Server) {
+	route := func(pattern string, call func(context.Context, url.Values) (any, error)) {
+		admin.Handle(pattern, telemetry.Operate, func(w http.ResponseWriter, r *http.Request) {
+			ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
+			defer cancel()
+			result, err := call(ctx, r.URL.Query())
+			if err != nil {
+				http.Error(w, err.Error(), http.StatusConflict)
+				return
+			}
+			w.Header().Set("Content-Type", "application/json")
+			_ = json.NewEncoder(w).Encode(result) // The caller notices a truncated response.
+		})
+	}
+	// A POST from a web page always has an Origin header, which the admin port refuses. A GET need not, and this has credentials.
+	route("POST "+backupPath, func(ctx context.Context, _ url.Values) (any, error) { return controller.Backup(ctx) })
+	route("POST "+joinPath, func(ctx context.Context, q url.Values) (any, error) {
+		return struct{}{}, controller.Join(ctx, q.Get("replace") == "true")
+	})
+}
+
+// Controller is the admin port of a running controller.
+type Controller struct{ Address, Keystore, Truststore string }
+
+func (c Controller) call(ctx context.Context, path string, q url.Values, into any) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
+	defer cancel()
+	return adminclient.Client{Of: "a controller", Keystore: c.Keystore, Truststore: c.Truststore}.Ask(ctx, http.MethodPost, c.Address, path, q, into)
+}
+
+// Backup saves the cluster's metadata to a file, or to out if the path is "-".
+func (c Controller) Backup(ctx context.Context, out io.Writer, path string) error {
+	var m backup.Metadata
+	if err := c.call(ctx, backupPath, nil, &m); err != nil {
+		return err
+	}
+	summary, err := summarize(&m)
+	if err != nil {
+		return err
+	}
+	if path == "-" {
+		data, err := backup.Encode(&m)
+		if err == nil {
+			_, err = out.Write(data)
+		}
+		return err
+	}
+	if err := backup.Write(path, &m); err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "Saved %s to %s.\n", summary, path)
+	return nil
+}
+
+// summarize describes a backup, and proves that it can be replayed.
+func summarize(m *backup.Metadata) (string, error) {
+	image, err := m.Image()
+	if err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("the metadata of cluster %s as of %s (%d topics)", m.ClusterID, m.Created.Format(time.RFC3339), image.TopicCount()), nil
+}
+
+// Join makes a waiting controller a voter.
+func (c Controller) Join(ctx context.Context, out io.Writer, replace bool) error {
+	if err := c.call(ctx, joinPath, url.Values{"replace": {strconv.FormatBool(replace)}}, &struct{}{}); err != nil {
+		return err
+	}
+	fmt.Fprintln(out, "The controller is a voter.")
+	return nil
+}

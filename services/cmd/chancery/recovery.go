@@ -1,0 +1,109 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+
+	"github.com/spf13/cobra"
+
+	"chancery.example/chancery.git/services/app"
+	"chancery.example/chancery.git/services/app/cli"
+	"chancery.example/chancery.git/services/app/recovery"
+	"chancery.example/chancery.git/services/lib/config"
+)
+
+// recoveryCommands returns a service's subcommands for backups and disaster recovery.
+func recoveryCommands(target app.Target) []*cobra.Command {
+	switch target {
+	case app.Controllerd:
+		return []*cobra.Command{backupCommand(), joinCommand(), recoverCommand(),
+			restoreCommand("Prepare an empty controller to start from a backup", "chancery controllerd backup", recovery.Stopped.RestoreController)}
+	case app.Storaged:
+		return []*cobra.Command{
+			restoreCommand("Prepare an empty storage node to serve the segments in the object store", "chancery tiering inventory", recovery.Stopped.RestoreStorage)}
+	case app.Tiering:
+		return []*cobra.Command{inventoryCommand()}
+	}
+	return nil
+}
+
+// onlineCommand calls the admin port of a controller.
+func onlineCommand(use, short string, run func(*cobra.Command, recovery.Controller) error) *cobra.Command {
+	var controller recovery.Controller
+	c := &cobra.Command{Use: use, Short: short, Args: cli.NoArgs, RunE: func(c *cobra.Command, _ []string) error { return cli.Failed(run(c, controller)) }}
+	c.Flags().StringVar(&controller.Address, "admin", "127.0.0.1:9644", "admin `HOST:PORT` of the controller (admin.listeners)")
+	adminTLSFlags(c, &controller.Keystore, &controller.Truststore)
+	return c
+}
+
+// offlineCommand works with the settings of a stopped service.
+func offlineCommand(use, short string, run func(context.Context, recovery.Stopped) error) *cobra.Command {
+	var flags settingFlags
+	c := &cobra.Command{Use: use, Short: short, Args: cli.NoArgs, RunE: func(c *cobra.Command, _ []string) error {
+		settings, err := config.Load(flags.file, flags.sets)
+		if err != nil {
+			return cli.Failed(err)
+		}
+		logger := slog.New(slog.NewTextHandler(c.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelError}))
+		return cli.Failed(run(c.Context(), recovery.Stopped{Settings: settings, Out: c.OutOrStdout(), Logger: logger}))
+	}}
+	flags.add(c)
+	return c
+}
+
+func requiredFile(c *cobra.Command, path *string, name, usage string) {
+	c.Flags().StringVar(path, name, "", usage)
+	_ = c.MarkFlagRequired(name) // It fails only for an unknown flag.
+}
+
+func backupCommand() *cobra.Command {
+	var to string
+	c := onlineCommand("backup --to FILE [--admin HOST:PORT]", "Save the metadata of a running cluster, including its credentials",
+		func(c *cobra.Command, controller recovery.Controller) error {
+			return controller.Backup(c.Context(), c.OutOrStdout(), to)
+		})
+	requiredFile(c, &to, "to", "`FILE` to write, or - for standard output")
+	return c
+}
+
+func joinCommand() *cobra.Command {
+	var replace bool
+	c := onlineCommand("join [--replace] [--admin HOST:PORT]", "Make a controller that waits with an empty directory a voter",
+		func(c *cobra.Command, controller recovery.Controller) error {
+			return controller.Join(c.Context(), c.OutOrStdout(), replace)
+		})
+	c.Flags().BoolVar(&replace, "replace", false, "first remove the voter with the same node.id, whose disk is lost")
+	return c
+}
+
+func recoverCommand() *cobra.Command {
+	c := offlineCommand("recover --force-new-cluster --config FILE.properties", "Make a stopped controller the only voter, after a majority is lost for good",
+		func(ctx context.Context, s recovery.Stopped) error { return s.ForceNewQuorum(ctx) })
+	force := c.Flags().Bool("force-new-cluster", false, "confirm that the other voters will never start with their old directories")
+	c.PreRunE = func(*cobra.Command, []string) error {
+		if !*force {
+			return errors.New("this drops the other voters and any changes that only they had; read docs/runbooks/lost-quorum.md, then pass --force-new-cluster")
+		}
+		return nil
+	}
+	return c
+}
+
+func restoreCommand(short, writer string, restore func(recovery.Stopped, string) error) *cobra.Command {
+	var from string
+	c := offlineCommand("restore --from FILE --config FILE.properties", short, func(_ context.Context, s recovery.Stopped) error { return restore(s, from) })
+	requiredFile(c, &from, "from", "`FILE` written by '"+writer+"'")
+	return c
+}
+
+func inventoryCommand() *cobra.Command {
+	var o recovery.InventoryOptions
+	c := offlineCommand("inventory --backup FILE --to FILE --config FILE.properties", "List what a lost cluster left in the object store, for restoring its storage nodes",
+		func(ctx context.Context, s recovery.Stopped) error { return s.TakeInventory(ctx, o) })
+	requiredFile(c, &o.Backup, "backup", "`FILE` written by 'chancery controllerd backup'")
+	requiredFile(c, &o.To, "to", "`FILE` to write")
+	c.Flags().StringArrayVar(&o.FormerPrefixes, "former-prefix", nil, "also list objects below an earlier `PREFIX` (rsm.config.prefix); repeatable")
+	c.Flags().BoolVar(&o.Partial, "partial", false, "leave out objects that are damaged or unknown to the backup")
+	return c
+}

@@ -1,0 +1,167 @@
+package e2e_test
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/testkit"
+)
+
+// startOnSmallDisk gives storage-1 a disk of 64 MiB, whose default floor is 16 MiB.
+func startOnSmallDisk(t *testing.T, options testkit.PlaygroundOptions) *operator {
+	options.Controllers = 1
+	o := startOperator(t, options)
+	o.Stop("storage-1")
+	if err := mountDisk(t, o.dataOf("storage-1"), 64); err != nil {
+		t.Skip(err)
+	}
+	o.Restart("storage-1")
+	return o
+}
+
+func produceUntilFull(t *testing.T, cl *kgo.Client, topic string) {
+	t.Helper()
+	for range 1000 {
+		if r := produceOnce(t, cl, topic, make([]byte, 500_000)); r.ErrorCode != 0 {
+			if r.ErrorCode != kerr.KafkaStorageError.Code || r.ErrorMessage == nil || !strings.Contains(*r.ErrorMessage, "is full") {
+				t.Fatalf("got %+v, want KAFKA_STORAGE_ERROR with a message about the disk", r)
+			}
+			return
+		}
+	}
+	t.Fatal("500 MB were accepted, want a refusal")
+}
+
+func awaitWritable(t *testing.T, cl *kgo.Client, topic, after string) {
+	t.Helper()
+	begin := time.Now()
+	await(recoveryContext(t), t, "writes after "+after, func() (bool, error) {
+		err := kerr.ErrorForCode(produceOnce(t, cl, topic, nil).ErrorCode)
+		return err == nil, err
+	})
+	t.Logf("writes resumed %s after %s", time.Since(begin).Round(time.Millisecond), after)
+}
+
+func commitOffset(t *testing.T, cl *kgo.Client, topic string, at int64) {
+	t.Helper()
+	if err := kadm.NewClient(cl).CommitAllOffsets(recoveryContext(t), "readers", kadm.Offsets{topic: {0: {Topic: topic, At: at, LeaderEpoch: -1}}}); err != nil {
+		t.Fatalf("commit an offset: %v", err)
+	}
+}
+
+// Each way of freeing space must work on a disk that producers have filled, without waiting for file.delete.delay.ms.
+func TestFullDiskIsFreed(t *testing.T) {
+	t.Parallel()
+	properties := map[string]string{"log.segment.bytes": "1048576", "log.cleaner.backoff.ms": "200",
+		"remote.log.storage.manager.class.name": "dir", "rsm.config.dir.path": t.TempDir()}
+	maps.Copy(properties, tieringOn)
+	o := startOnSmallDisk(t, testkit.PlaygroundOptions{Storage: 1, Tiering: 1, Properties: properties})
+	cl := newClient(t, o.Bootstrap)
+	createTopics(t.Context(), t, kadm.NewClient(cl), 1, 1, nil, "kept", "events", "clicks", "scratch", "compacted", "tiered")
+	fill(t, o.Bootstrap, "kept", 0, 0, 100)
+	configure := func(args string) { o.run("gateway-1", "chancery configs set topic "+args+" -b gateway:9092") }
+	for _, c := range []struct {
+		topic string
+		free  func()
+	}{
+		{"events", func() {
+			o.says("storage-1", "is full")
+			o.follow("disk-full", "Find what uses the space", "storage-1")
+			o.Stop("storage-1")
+			o.Restart("storage-1")
+			o.follow("disk-full", "Shorten retention", "storage-1")
+		}},
+		{"scratch", func() { o.follow("disk-full", "Delete a topic", "storage-1") }},
+		{"compacted", func() { configure("compacted cleanup.policy=compact") }},
+		{"tiered", func() { configure("tiered remote.storage.enable=true local.retention.bytes=1") }},
+		{"clicks", func() { o.follow("disk-full", "Lower the floor", "storage-1") }},
+	} {
+		produceUntilFull(t, cl, c.topic)
+		commitOffset(t, cl, "kept", 1)
+		readFrom(t, o.Bootstrap, "kept", 0, 0, 100)
+		c.free()
+		awaitWritable(t, cl, "clicks", "the remedy for "+c.topic)
+	}
+}
+
+// Another program takes the last byte of one node's disk. With a lag limit of an hour, acks=all would stall if the leaders waited
+// for that node.
+func TestFullDiskUnderLoad(t *testing.T) {
+	t.Parallel()
+	o := startOnSmallDisk(t, testkit.PlaygroundOptions{Properties: map[string]string{"replica.lag.time.max.ms": "3600000"}})
+	l, filler := startLoad(t, o.Playground, "filled"), filepath.Join(o.dataOf("storage-1"), "filler")
+	for round := range roundsOfFaults(t) {
+		// From the second round on it also takes each part of the reserve that the node releases.
+		for i := range 1 + min(round, 1)*12 {
+			if err := errors.Join(os.MkdirAll(filler, 0o700), fillUp(filepath.Join(filler, strconv.Itoa(i)))); err != nil {
+				t.Fatal(err)
+			}
+			l.awaitProgress("filling the disk")
+		}
+		awaitPartitions(t, l.adm, l.topic, "an ISR without the full node", func(d kadm.PartitionDetail) bool { return !slices.Contains(d.ISR, 1) })
+		l.awaitProgress("the full node has left the ISR")
+		if err := os.RemoveAll(filler); err != nil {
+			t.Fatal(err)
+		}
+		awaitInSync(t, l.adm, l.topic)
+	}
+	// What the node wrote around the failed writes must be intact.
+	if _, err := l.adm.ElectLeaders(t.Context(), kadm.ElectPreferredReplica, nil); err != nil {
+		t.Fatal(err)
+	}
+	l.awaitProgress("the return of the leaders")
+	l.finish(o.Bootstrap)
+}
+
+// In one process the controller shares the disk.
+func TestFullDiskInOneProcess(t *testing.T) {
+	t.Parallel()
+	dir, address, adminPort := t.TempDir(), testkit.FreeAddress(t), testkit.FreeAddress(t)
+	if err := mountDisk(t, dir, 256); err != nil {
+		t.Skip(err)
+	}
+	args, filler := []string{"all", "--data", dir, "--kafka-listen", address, "--set", "admin.listeners=" + adminPort}, filepath.Join(dir, "filler")
+	fillUp(filler)
+	if out, err := exec.CommandContext(recoveryContext(t), testkit.Binary(t), args...).CombinedOutput(); err == nil || !bytes.Contains(out, []byte("is full")) {
+		t.Fatalf("a first start on a full disk: got %v, %s; want a failure that says so", err, out)
+	}
+	os.Remove(filler)
+	cmd := startProcess(t, nil, args...)
+	awaitReadyz(t, adminPort)
+	cl := newClient(t, []string{address})
+	createTopics(t.Context(), t, kadm.NewClient(cl), 1, 1, nil, "kept", "probe")
+	fill(t, []string{address}, "kept", 0, 0, 100)
+
+	fillUp(filler)
+	produceUntilFull(t, cl, "probe")
+	commitOffset(t, cl, "kept", 1)
+	for i := range 20 {
+		createTopics(t.Context(), t, kadm.NewClient(cl), 1, 1, nil, fmt.Sprint("new-", i))
+	}
+	os.Remove(filler)
+	awaitWritable(t, cl, "probe", "deleting the other file")
+
+	cmd.Process.Kill()
+	cmd.Wait()
+	// On tmpfs even reading the holes of etcd's sparse database takes space, so a little is left.
+	os.WriteFile(filler+"-spare", make([]byte, 12<<20), 0o600)
+	fillUp(filler)
+	os.Remove(filler + "-spare")
+	startProcess(t, nil, args...)
+	awaitProbe(t, adminPort+"/readyz", "200 ok\nwarning: log directory")
+	readFrom(t, []string{address}, "kept", 0, 0, 100)
+}

@@ -1,0 +1,179 @@
+package e2e_test
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"maps"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/testkit"
+)
+
+// operator runs commands against a playground, from a directory of its own.
+type operator struct {
+	*testkit.Playground
+	t   *testing.T
+	dir string
+}
+
+func startOperator(t *testing.T, o testkit.PlaygroundOptions) *operator {
+	t.Helper()
+	properties := maps.Clone(quickFencing)
+	maps.Copy(properties, o.Properties)
+	o.Properties, o.Gateways, o.Coordinators = properties, cmp.Or(o.Gateways, 1), cmp.Or(o.Coordinators, 1)
+	return &operator{testkit.StartPlayground(t, o), t, t.TempDir()}
+}
+
+func (o *operator) adminOf(name string) string { return o.Process(name).Addresses["admin"] }
+func (o *operator) dataOf(name string) string  { return filepath.Join(o.Dir(), name, "data") }
+
+// try runs a command line of the manual as if on the machine of a process.
+func (o *operator) try(on, line string) (string, error) {
+	file := o.Process(on).Service + ".properties"
+	adminFlag, clientFlag := o.adminOf(on), o.Bootstrap[0]
+	if login := testkit.LoginFor(o.Bootstrap); login != nil {
+		adminFlag += " --keystore " + filepath.Join(o.Dir(), "certs", "admin.pem") + " --truststore " + login.CAFile
+		clientFlag += " --command-config " + filepath.Join(o.Dir(), "clients", "admin.properties")
+	}
+	local := strings.NewReplacer("localhost:9644", adminFlag, "gateway:9092", clientFlag, file, filepath.Join(o.Dir(), on, file), "/tmp/pg", o.Dir())
+	cmd := exec.CommandContext(o.t.Context(), testkit.Binary(o.t), strings.Fields(local.Replace(line))[1:]...)
+	cmd.Dir = o.dir
+	out, err := cmd.CombinedOutput()
+	o.t.Logf("%s$ %s\n%.1500s", on, line, out)
+	return string(out), err
+}
+
+func (o *operator) run(on, line string) {
+	o.t.Helper()
+	if _, err := o.try(on, line); err != nil {
+		o.t.Fatalf("%s: %v", line, err)
+	}
+}
+
+func (o *operator) refused(on, line, want string) {
+	o.t.Helper()
+	if out, err := o.try(on, line); err == nil || !strings.Contains(out, want) {
+		o.t.Fatalf("%s: got %v, %q; want a failure with %q", line, err, out, want)
+	}
+}
+
+// follow runs the commands under a heading of a runbook, on each of the machines.
+func (o *operator) follow(page, heading string, on ...string) {
+	o.t.Helper()
+	for _, name := range on {
+		for _, line := range testkit.ManualCommands(o.t, "docs/runbooks/"+page+".md", heading) {
+			o.run(name, line)
+		}
+	}
+}
+
+// destroy kills processes and deletes their data.
+func (o *operator) destroy(names ...string) {
+	o.t.Helper()
+	for _, name := range names {
+		o.Kill(name)
+		if err := os.RemoveAll(o.dataOf(name)); err != nil {
+			o.t.Fatal(err)
+		}
+	}
+}
+
+// startAll starts what is not running, and waits until everything is ready.
+func (o *operator) startAll() {
+	o.t.Helper()
+	for _, p := range o.Processes() {
+		if p.PID == 0 {
+			o.Start(p.Name)
+		}
+	}
+	for _, p := range o.Processes() {
+		o.AwaitReady(p.Name)
+	}
+}
+
+// says waits until a text is in both /readyz and the log of a process.
+func (o *operator) says(name, want string) {
+	o.t.Helper()
+	awaitProbe(o.t, o.adminOf(name)+"/readyz", want)
+	path := filepath.Join(o.Dir(), name, o.Process(name).Service+".log")
+	await(recoveryContext(o.t), o.t, path+" to contain "+want, func() (bool, error) {
+		log, err := os.ReadFile(path)
+		return bytes.Contains(log, []byte(want)), err
+	})
+}
+
+func recoveryContext(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+// awaitProbe waits until "STATUS BODY" of an admin route contains a text.
+func awaitProbe(t *testing.T, route, want string) {
+	t.Helper()
+	await(recoveryContext(t), t, route+" to say "+want, func() (bool, error) {
+		resp, err := http.Get("http://" + route)
+		if err != nil {
+			return false, err
+		}
+		defer resp.Body.Close()
+		body, _ := io.ReadAll(resp.Body)
+		got := fmt.Sprintf("%d %s", resp.StatusCode, body)
+		if strings.Contains(got, want) {
+			t.Logf("%s: %.600s", route, got)
+		}
+		return strings.Contains(got, want), fmt.Errorf("got %.600q", got)
+	})
+}
+
+// mountDisk puts a small file system over a directory until the test ends. That takes Linux and the right to mount.
+func mountDisk(t *testing.T, dir string, megabytes int) error {
+	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", fmt.Sprintf("size=%dm", megabytes), "tmpfs", dir).CombinedOutput(); err != nil {
+		return fmt.Errorf("mount: %w: %s", err, out)
+	}
+	t.Cleanup(func() {
+		// Lazily, because the processes may still be running.
+		if out, err := exec.Command("umount", "-l", dir).CombinedOutput(); err != nil {
+			t.Errorf("umount: %v: %s", err, out)
+		}
+	})
+	return nil
+}
+
+// produceOnce sends one record with acks=all to partition 0, and returns the first response instead of retrying.
+func produceOnce(t *testing.T, cl *kgo.Client, topic string, value []byte) kmsg.ProduceResponseTopicPartition {
+	t.Helper()
+	ctx := recoveryContext(t)
+	topics, err := kadm.NewClient(cl).ListTopics(ctx, topic)
+	if err != nil {
+		t.Fatal(err)
+	}
+	record := kmsg.Record{Key: []byte("key"), Value: value}
+	record.Length = int32(len(record.AppendTo(nil)) - 1)
+	now := time.Now().UnixMilli()
+	batch := kmsg.RecordBatch{Magic: 2, FirstTimestamp: now, MaxTimestamp: now, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1, NumRecords: 1, Records: record.AppendTo(nil)}
+	raw := batch.AppendTo(nil)
+	batch.Length, batch.CRC = int32(len(raw)-12), int32(crc32.Checksum(raw[21:], crc32.MakeTable(crc32.Castagnoli)))
+	req := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 30_000, Topics: []kmsg.ProduceRequestTopic{
+		{Topic: topic, TopicID: topics[topic].ID, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch.AppendTo(nil)}}},
+	}}
+	resp, err := req.RequestWith(ctx, cl)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return resp.Topics[0].Partitions[0]
+}

@@ -1,0 +1,60 @@
+package e2e_test
+
+import (
+	"fmt"
+	"math"
+	"syscall"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"chancery.example/chancery.git/services/testkit"
+)
+
+func TestRestartWaitsForReplicas(t *testing.T) {
+	t.Parallel()
+	o := startOperator(t, testkit.PlaygroundOptions{Controllers: 1, Properties: map[string]string{"shutdown.timeout.ms": "3600000"}})
+	l := startLoad(t, o.Playground, "restarted")
+	o.Stop("storage-3")
+	l.awaitProgress("the stop")
+	// A floor above the disk's size keeps the node from catching up.
+	o.SetProperty(o.Process("storage-3"), "log.dir.min.free.bytes", fmt.Sprint(int64(math.MaxInt64)))
+	o.Restart("storage-3")
+	awaitProbe(t, o.adminOf("storage-3")+"/readyz/replicas", "503 6 replicas are not in sync")
+	awaitProbe(t, o.adminOf("storage-2")+"/readyz/replicas", "200 ok")
+
+	if err := syscall.Kill(o.Process("storage-2").PID, syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	o.says("storage-2", "until storage nodes [3] are in sync")
+	l.awaitProgress("SIGTERM to a node that is needed")
+	if _, err := l.adm.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: "log.dir.min.free.bytes", Value: set("-1")}}); err != nil {
+		t.Fatal(err)
+	}
+	awaitProbe(t, o.adminOf("storage-3")+"/readyz/replicas", "200 ok")
+	await(recoveryContext(t), t, "storage-2 to exit", func() (bool, error) { return o.Process("storage-2").PID == 0, nil })
+	l.finish(o.Bootstrap)
+}
+
+func TestProcessesSayWhatTheyWaitFor(t *testing.T) {
+	t.Parallel()
+	skipIfSecure(t)
+	o := startOperator(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 4, Controllers: 1, Coordinators: 2})
+	closed := testkit.FreeAddress(t)
+	o.UnsetProperty(o.Process("gateway-4"), "node.id")
+	cases := []struct{ name, key, value, want string }{
+		{"storage-2", "node.id", "1", "node.id 1 is in use by the storage node at " + o.Process("storage-1").Addresses["grpc"]},
+		{"coordinator-2", "node.id", "1", "node.id 1 is in use by the coordinator at " + o.Process("coordinator-1").Addresses["grpc"]},
+		{"gateway-2", "advertised.listeners", "PLAINTEXT://" + closed, closed + ", which this gateway cannot reach"},
+		{"gateway-3", "controller.quorum.bootstrap.servers", closed, "is available: " + closed},
+		{"gateway-4", "controller.quorum.bootstrap.servers", closed, "is available: " + closed},
+	}
+	for _, c := range cases {
+		o.destroy(c.name)
+		o.SetProperty(o.Process(c.name), c.key, c.value)
+		o.Start(c.name)
+	}
+	for _, c := range cases {
+		o.says(c.name, c.want)
+	}
+}

@@ -1,0 +1,67 @@
+// Package heartbeat encodes our tagged fields in BrokerHeartbeat. A controller that does not know them ignores them and acts as
+// Kafka does.
+//
+// It owns their encoding, and must never decide anything.
+package heartbeat
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/uuid"
+)
+
+// The tags are far above those that Kafka assigns.
+const (
+	turnTag     = 10_100
+	fullDirsTag = 10_101
+)
+
+// OfferToWait marks a shutdown request as one that the controller may defer.
+func OfferToWait(req *kmsg.BrokerHeartbeatRequest) { req.UnknownTags.Set(turnTag, []byte{1}) }
+
+// OffersToWait reports whether the controller may defer the shutdown.
+func OffersToWait(req *kmsg.BrokerHeartbeatRequest) bool {
+	return req.WantShutdown && len(value(&req.UnknownTags, turnTag)) > 0
+}
+
+// Defer tells a node why it has to wait.
+func Defer(resp *kmsg.BrokerHeartbeatResponse, reason string) {
+	resp.UnknownTags.Set(turnTag, []byte(reason))
+}
+
+// Deferred returns why the node has to wait, or "" if it does not.
+func Deferred(resp *kmsg.BrokerHeartbeatResponse) string {
+	return string(value(&resp.UnknownTags, turnTag))
+}
+
+// SetFullDirs reports the log directories that refuse produce for lack of space.
+func SetFullDirs(req *kmsg.BrokerHeartbeatRequest, dirs []uuid.UUID) {
+	var ids []byte
+	for _, d := range dirs {
+		ids = append(ids, d[:]...)
+	}
+	if ids != nil {
+		req.UnknownTags.Set(fullDirsTag, ids)
+	}
+}
+
+// FullDirs returns what SetFullDirs has set.
+func FullDirs(req *kmsg.BrokerHeartbeatRequest) (dirs []uuid.UUID) {
+	for b := range slices.Chunk(value(&req.UnknownTags, fullDirsTag), len(uuid.Zero)) {
+		if id, ok := uuid.FromBytes(b); ok {
+			dirs = append(dirs, id)
+		}
+	}
+	return dirs
+}
+
+func value(tags *kmsg.Tags, tag uint32) (found []byte) {
+	tags.Each(func(key uint32, v []byte) {
+		if key == tag {
+			found = v
+		}
+	})
+	return found
+}

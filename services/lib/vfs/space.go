@@ -1,0 +1,22 @@
+package vfs
+
+import (
+	"errors"
+	"fmt"
+	"math"
+
+	"golang.org/x/sys/unix"
+)
+
+// Space returns the size of the volume that holds a path, and the space available to unprivileged users, in bytes.
+func Space(path string) (total, free int64, err error) {
+	var st unix.Statfs_t
+	if err := unix.Statfs(path, &st); err != nil {
+		return 0, 0, fmt.Errorf("free space of %s: %w", path, err)
+	}
+	block := uint64(st.Bsize) // The field's type differs between systems.
+	return int64(min(st.Blocks*block, math.MaxInt64)), int64(min(st.Bavail*block, math.MaxInt64)), nil
+}
+
+// IsFull reports whether an operation failed for lack of space or quota.
+func IsFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }

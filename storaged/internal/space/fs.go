@@ -1,0 +1,106 @@
+package space
+
+import (
+	"os"
+	"syscall"
+	"time"
+
+	"chancery.example/chancery.git/services/lib/vfs"
+)
+
+// retryInterval is how often a write that waits for space is repeated.
+const retryInterval = 100 * time.Millisecond
+
+// FS is a view of a volume on which a lack of space is not an error: the operation is repeated until it succeeds. That is safe
+// because every write names its position. Sync is never repeated, since a failed one may have dropped the data.
+type FS struct {
+	vfs.FS
+	Volume *Volume
+	// Stop, once closed, makes operations fail instead of waiting.
+	Stop <-chan struct{}
+	// Disposable selects files whose writer can start over. They fail with ENOSPC before the volume is completely full.
+	Disposable func(name string) bool
+}
+
+// retry runs an operation until it no longer fails for lack of space.
+func (s *FS) retry(op func() error) error {
+	v := s.Volume
+	err := op()
+	for ; vfs.IsFull(err) && v.releaseReserve(); err = op() {
+		v.measure()
+	}
+	if !vfs.IsFull(err) {
+		return err
+	}
+	v.blocked.Add(1)
+	defer v.blocked.Add(-1)
+	v.measure()
+	for ; vfs.IsFull(err); err = op() {
+		select {
+		case <-time.After(retryInterval):
+		case <-s.Stop:
+			return err
+		}
+	}
+	return err
+}
+
+// OpenFile implements vfs.FS.
+func (s *FS) OpenFile(name string, flag int, perm os.FileMode) (vfs.File, error) {
+	f := &file{fs: s, disposable: s.Disposable(name)}
+	err := f.write(func() (err error) { f.File, err = s.FS.OpenFile(name, flag, perm); return err })
+	if err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+// MkdirAll implements vfs.FS.
+func (s *FS) MkdirAll(name string, perm os.FileMode) error {
+	return s.retry(func() error { return s.FS.MkdirAll(name, perm) })
+}
+
+// Rename implements vfs.FS.
+func (s *FS) Rename(from, to string) error {
+	return s.retry(func() error { return s.FS.Rename(from, to) })
+}
+
+type file struct {
+	vfs.File
+	fs         *FS
+	disposable bool
+}
+
+func (f *file) write(op func() error) error {
+	if !f.disposable {
+		return f.fs.retry(op)
+	}
+	if u := f.fs.Volume.Usage(); u.Free < u.reserveBytes()/2 {
+		return syscall.ENOSPC
+	}
+	return op()
+}
+
+func (f *file) WriteAt(p []byte, offset int64) (n int, err error) {
+	err = f.write(func() (err error) { n, err = f.File.WriteAt(p, offset); return err })
+	f.fs.Volume.wrote(int64(n))
+	return n, err
+}
+
+func (f *file) WriteBuffers(buffers [][]byte, offset int64) (n int64, err error) {
+	err = f.write(func() (err error) { n, err = f.File.WriteBuffers(buffers, offset); return err })
+	f.fs.Volume.wrote(n)
+	return n, err
+}
+
+// Reserve skips a preallocation that does not fit above the floor.
+func (f *file) Reserve(size int64) error {
+	if u := f.fs.Volume.Usage(); u.Free-size < u.Floor {
+		return nil
+	}
+	defer f.fs.Volume.wrote(size)
+	if err := f.File.Reserve(size); !vfs.IsFull(err) {
+		return err
+	}
+	return nil
+}

@@ -1,0 +1,20 @@
+package storaged
+
+import (
+	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/storaged/internal/space"
+)
+
+// Full describes the log directories that are short of space; nil if there are none.
+func (s *Server) Full() error { return s.replicas.Full() }
+
+func (s *Server) collectSpace(to *telemetry.Scrape) {
+	for _, d := range s.dirs.Online() {
+		u, dir := d.Volume().Usage(), d.Path()
+		to.Gauge("chancery_storage_log_dir_free_bytes", "Free space on a log directory's volume.", u.Free, "log_directory", dir)
+		to.Gauge("chancery_storage_log_dir_total_bytes", "Size of a log directory's volume.", u.Total, "log_directory", dir)
+		to.Gauge("chancery_storage_log_dir_min_free_bytes", "Free space below which produce is refused.", u.Floor, "log_directory", dir)
+		to.Gauge("chancery_storage_log_dir_full", "1 while a log directory refuses produce for lack of space.",
+			telemetry.OneIf(d.Volume().Level() > space.Normal), "log_directory", dir)
+	}
+}
