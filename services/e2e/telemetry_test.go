@@ -73,7 +73,10 @@ func testTraces(t *testing.T, c *limitedTenant, collector *testkit.Collector) {
 			collector.Await(t, fmt.Sprintf("%s/call %s/%[1]s/%[3]s", want.api, want.service, stage), "service.name", "chancery-"+want.service)
 		}
 	}
-	collector.Await(t, "Produce/call storaged", "messaging.destination.name", "traced", "client.address", "127.0.0.1")
+	span := collector.Await(t, "Produce/call storaged/Produce/replicate", "messaging.destination.name", "traced", "client.address", "127.0.0.1")
+	if span.Duration == 0 {
+		t.Errorf("got %+v, want the time that the append waited for its follower", span)
+	}
 
 	// A single request, so that no other replaces its exemplar.
 	if _, err := directlyTo(t, c.Bootstrap[0], "once").Request(t.Context(), kmsg.NewPtrListGroupsRequest()); err != nil {

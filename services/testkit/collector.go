@@ -35,7 +35,8 @@ type Item struct {
 	// Attributes are those of the resource, and of a span and its ancestors.
 	Attributes map[string]string
 	// TraceID is in hexadecimal.
-	TraceID string
+	TraceID  string
+	Duration time.Duration
 }
 
 // StartCollector runs a collector until the test ends.
@@ -126,6 +127,7 @@ func decodeSpans(body []byte) (items []Item, _ error) {
 				item := Item{
 					Name: strings.TrimPrefix(parent.Name+"/"+s.Name, "/"), TraceID: hex.EncodeToString(s.TraceId),
 					Attributes: withAttributes(parent.Attributes, slices.Concat(resource.GetResource().GetAttributes(), s.Attributes)),
+					Duration:   time.Duration(s.EndTimeUnixNano - s.StartTimeUnixNano),
 				}
 				byID[string(s.TraceId)+string(s.SpanId)], items = item, append(items, item)
 			}

@@ -1,0 +1,142 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/testkit"
+)
+
+func scrape(t *testing.T, all *testkit.All) string {
+	t.Helper()
+	resp, err := http.Get("http://" + all.Admin + "/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(body)
+}
+
+// use produces to a new topic and commits an offset.
+func use(t *testing.T, bootstrap string, configs map[string]*string) {
+	t.Helper()
+	cl, err := kgo.NewClient(kgo.SeedBrokers(bootstrap))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(cl.Close)
+	if _, err := kadm.NewClient(cl).CreateTopic(t.Context(), 1, 1, configs, "t"); err != nil {
+		t.Fatal(err)
+	}
+	if err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: "t"}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	var offsets kadm.Offsets
+	offsets.AddOffset("t", 0, 0, -1)
+	if err := kadm.NewClient(cl).CommitAllOffsets(t.Context(), "g", offsets); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestScrapeIsSmall(t *testing.T) {
+	t.Parallel()
+	for _, perReplica := range []bool{true, false} {
+		all := testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{"metrics.per.replica.enable": fmt.Sprint(perReplica)}})
+		use(t, all.Bootstrap, nil)
+		text := scrape(t, all)
+		if len(text) > 200_000 {
+			t.Errorf("a scrape has %d bytes, want at most 200,000", len(text))
+		}
+		if empty := regexp.MustCompile(`(?m)^.*(le="\+Inf"|gateway_requests_total|coordinator_records_total).* 0$`).FindString(text); empty != "" {
+			t.Errorf("got the empty series %s, want none", empty)
+		}
+		if got := strings.Contains(text, "chancery_storage_log_end_offset"); got != perReplica {
+			t.Errorf("series of replicas: got %v, want %v", got, perReplica)
+		}
+	}
+}
+
+// documentedSeries makes up series from docs/metrics.md, which is generated from the code, for metrics that need a hanging
+// transaction, a damaged log or mutual TLS between services.
+func documentedSeries(t *testing.T, names ...string) (text string) {
+	t.Helper()
+	page, err := os.ReadFile("../../docs/metrics.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range names {
+		if row := regexp.MustCompile(name + "` . gauge . ([^|]*) ").FindSubmatch(page); row != nil {
+			text += name + "{" + strings.ReplaceAll(string(row[1]), ", ", "=,") + "=}\n"
+		}
+	}
+	return text
+}
+
+// missing lists the metrics, label values and labels that a query or its legend names and a scrape lacks.
+func missing(text, query, legend string) (lacks []string) {
+	var matched string
+	for _, m := range selector.FindAllStringSubmatch(query, -1) {
+		line := regexp.MustCompile(`\n` + m[1] + `\b.*` + regexp.QuoteMeta(m[2]) + `.*`).FindString(text)
+		if matched += line; line == "" {
+			lacks = append(lacks, m[0])
+		}
+	}
+	labels := strings.Fields(legend)
+	for _, m := range regexp.MustCompile(`\b(?:by|on) \(([^)]*)\)`).FindAllStringSubmatch(query, -1) {
+		labels = append(labels, strings.Split(m[1], ", ")...)
+	}
+	for _, label := range labels {
+		ofTarget := slices.Contains([]string{"namespace", "job", "instance"}, label)
+		if !ofTarget && !regexp.MustCompile(`[{,]`+label+`=`).MatchString(matched) {
+			lacks = append(lacks, fmt.Sprintf("the label %s of %s", label, query))
+		}
+	}
+	return lacks
+}
+
+func TestNamesAndLabelsAreScraped(t *testing.T) {
+	t.Parallel()
+	logins := testkit.NewLogins(t)
+	properties := map[string]string{
+		"otlp.endpoint": testkit.StartCollector(t).URL, "remote.log.storage.system.enable": "true", "remote.log.manager.task.interval.ms": "100",
+		"rlmm.config.remote.log.metadata.topic.num.partitions": "1", "offsets.topic.num.partitions": "1",
+	}
+	maps.Copy(properties, logins.Properties)
+	all := testkit.StartAll(t, testkit.AllOptions{Properties: properties})
+	use(t, logins.Open, map[string]*string{"remote.storage.enable": new("true")})
+	others := "up 1\n" + documentedSeries(t, "chancery_storage_late_transaction_age_seconds",
+		"chancery_storage_log_cleaner_uncleanable_partitions_count", "chancery_cluster_certificate_expiry_timestamp_seconds")
+	for timeout := time.After(time.Minute); ; {
+		var lacks []string
+		text := scrape(t, all) + others
+		for _, s := range allSignals() {
+			lacks = append(lacks, missing(text, expand(s.query), s.legend)...)
+			for _, a := range s.alerts {
+				lacks = append(lacks, missing(text, expand(a.when), "")...)
+			}
+		}
+		if lacks == nil {
+			return
+		}
+		select {
+		case <-time.After(250 * time.Millisecond):
+		case <-timeout:
+			t.Fatalf("/metrics lacks:\n%s", strings.Join(lacks, "\n"))
+		}
+	}
+}
