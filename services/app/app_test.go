@@ -97,7 +97,8 @@ func TestExamples(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			for _, key := range []string{"log.dirs", "metadata.log.dir"} {
+			settings.SetDefault("node.id", "1", "in place of an assigned one")
+			for _, key := range []string{"log.dirs", "metadata.log.dir", "rsm.config.dir.path"} {
 				if _, ok := settings.Get(key); ok {
 					settings.Set(key, t.TempDir(), "the test's own directory")
 				}
