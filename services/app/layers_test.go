@@ -42,6 +42,7 @@ var leaves = []string{"services/testkit/s3", "services/testkit/ports", "services
 // layers is the picture of ARCHITECTURE.md: arrows run from cmd to app to services to shared packages to proto.
 var layers = []layer{
 	{[]string{"proto"}, []string{"proto"}, "contracts know nobody"},
+	{[]string{"deploy/dist"}, nil, "packaging sees only the binary"},
 	{[]string{"services/kafka"}, []string{"services/kafka"}, "Kafka's formats and rules stand for themselves"},
 	{[]string{"services/cmd"}, []string{"services/app", "services/lib/config", "services/lib/footprint", "services/lib/mtls/certs", "services/lib/telemetry"}, "main is thin"},
 	{[]string{"services/e2e/acl", "services/e2e/jvm"}, []string{"services/testkit", "services/kafka/api", "services/kafka/acl", "services/kafka/errcode", "services/kafka/report"},

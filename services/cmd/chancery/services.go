@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/coreos/go-systemd/v22/daemon"
 	"github.com/spf13/cobra"
 
 	"chancery.example/chancery.git/services/app"
@@ -117,6 +118,9 @@ func run(c *cobra.Command, target app.Target, settings *config.Settings, dir str
 			} else {
 				_, _ = fmt.Fprintln(c.ErrOrStderr(), "The console is at", url)
 			}
+		}
+		if _, err := daemon.SdNotify(false, daemon.SdNotifyReady); err != nil {
+			logger.Warn("cannot tell systemd that the process is ready", "error", err)
 		}
 	})
 }

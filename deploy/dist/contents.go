@@ -1,0 +1,129 @@
+package main
+
+import (
+	"debug/buildinfo"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// file is an entry of an archive. A path that ends in a slash is a directory.
+type file struct {
+	path  string
+	mode  int64
+	owner int
+	data  []byte
+}
+
+func regular(path string, data []byte) file { return file{path: path, mode: 0o644, data: data} }
+
+// under moves files into a directory.
+func under(dir string, files []file) []file {
+	files = slices.Clone(files)
+	for i := range files {
+		files[i].path = path.Join(dir, files[i].path)
+	}
+	return files
+}
+
+// program is the binary with the licenses that must accompany it.
+func (b build) program() []file {
+	return append([]file{{path: "bin/chancery", mode: 0o755, data: b.binary}}, b.licenses...)
+}
+
+// installation returns the files below the prefix, such as /usr, and those of /etc/chancery.
+func (b build) installation() (prefixed, settings []file, err error) {
+	units, err := readFiles(b.source, "deploy/linux/*.service")
+	if err != nil {
+		return nil, nil, err
+	}
+	users, err := readFiles(b.source, "deploy/linux/chancery.conf")
+	if err != nil {
+		return nil, nil, err
+	}
+	settings, err = readFiles(b.source, "deploy/*.properties", "deploy/linux/*.properties")
+	return slices.Concat(b.program(), b.manuals, under("lib/systemd/system", units), under("lib/sysusers.d", users)), settings, err
+}
+
+// readFiles returns the matching files under their base names.
+func readFiles(dir string, patterns ...string) ([]file, error) {
+	var files []file
+	for _, pattern := range patterns {
+		names, err := filepath.Glob(filepath.Join(dir, pattern))
+		if err != nil || len(names) == 0 {
+			return nil, fmt.Errorf("no file in %s matches %s", dir, pattern)
+		}
+		for _, name := range names {
+			data, err := os.ReadFile(name)
+			if err != nil {
+				return nil, err
+			}
+			files = append(files, regular(filepath.Base(name), data))
+		}
+	}
+	return files, nil
+}
+
+// generateManuals gets the man pages and shell completions from a binary.
+func (r release) generateManuals(binary string) ([]file, error) {
+	if _, err := r.output(binary, "man", r.work); err != nil {
+		return nil, err
+	}
+	files, err := readFiles(r.work, "*.1")
+	if err != nil {
+		return nil, err
+	}
+	for i, page := range files {
+		files[i] = regular("share/man/man1/"+page.path+".gz", compress(page.data))
+	}
+	for _, c := range []struct{ shell, path string }{
+		{"bash", "share/bash-completion/completions/chancery"},
+		{"fish", "share/fish/vendor_completions.d/chancery.fish"},
+		{"zsh", "share/zsh/site-functions/_chancery"},
+		{"zsh", "share/zsh/vendor-completions/_chancery"}, // Debian's zsh looks here.
+	} {
+		script, err := r.output(binary, "completion", c.shell)
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, regular(c.path, script))
+	}
+	return files, nil
+}
+
+// collectLicenses returns Chancery's license and those of the modules in a binary.
+func (r release) collectLicenses(info *buildinfo.BuildInfo) ([]file, error) {
+	args := []string{"list", "-m", "-f", "{{.Path}} {{.Dir}}"}
+	for _, dep := range info.Deps {
+		args = append(args, dep.Path)
+	}
+	modules, err := r.output("go", args...)
+	if err != nil {
+		return nil, err
+	}
+	var texts []byte
+	legal := regexp.MustCompile(`(?i)^(licen[sc]e|copying|notice)`)
+	for line := range strings.Lines(string(modules)) {
+		module, dir, _ := strings.Cut(strings.TrimSpace(line), " ")
+		entries, err := os.ReadDir(dir)
+		if err != nil {
+			return nil, fmt.Errorf("license of %s: %w", module, err)
+		}
+		for _, e := range entries {
+			if e.IsDir() || !legal.MatchString(e.Name()) {
+				continue
+			}
+			text, err := os.ReadFile(filepath.Join(dir, e.Name()))
+			if err != nil {
+				return nil, err
+			}
+			texts = fmt.Appendf(texts, "==== %s: %s\n\n%s\n", module, e.Name(), text)
+		}
+	}
+	own, err := readFiles(r.source, "LICENSE")
+	return under("share/doc/chancery", append(own, regular("THIRD-PARTY-LICENSES", texts))), err
+}

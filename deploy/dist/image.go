@@ -1,0 +1,98 @@
+package main
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"maps"
+
+	"golang.org/x/crypto/x509roots/fallback/bundle"
+)
+
+const (
+	// imageName has the host localhost so that no runtime looks for it in a public registry.
+	imageName = "localhost/chancery"
+	imageUser = 10001
+	mediaType = "application/vnd.oci.image."
+)
+
+type object = map[string]any
+
+// image returns an OCI image layout as a tar archive. Its manifest.json makes it a Docker archive as well.
+func (b build) image() ([]byte, error) {
+	root, err := b.archive(append(under("usr", b.program()),
+		regular("etc/passwd", fmt.Appendf(nil, "chancery:x:%d:%[1]d::/var/lib/chancery:/sbin/nologin\n", imageUser)),
+		regular("etc/group", fmt.Appendf(nil, "chancery:x:%d:\n", imageUser)),
+		regular("etc/ssl/certs/ca-certificates.crt", publicCAs()),
+		file{path: "tmp/", mode: 0o1777},
+		file{path: "var/lib/chancery/", mode: 0o750, owner: imageUser},
+	))
+	if err != nil {
+		return nil, err
+	}
+	var l layout
+	layer, layerPath := l.addBlob("layer.v1.tar+gzip", compress(root))
+	config, configPath := l.addBlob("config.v1+json", l.encode(object{
+		"created": b.time, "os": "linux", "architecture": b.arch,
+		"rootfs": object{"type": "layers", "diff_ids": []string{digest(root)}},
+		"config": object{
+			"User": fmt.Sprintf("%d:%[1]d", imageUser), "WorkingDir": "/var/lib/chancery", "Env": []string{"PATH=/usr/bin"},
+			"Entrypoint":   []string{"/usr/bin/chancery"},
+			"Cmd":          []string{"all", "--kafka-listen=:9092", "--set=advertised.listeners=PLAINTEXT://localhost:9092"},
+			"ExposedPorts": object{"9092/tcp": object{}},
+			"Labels": object{
+				"org.opencontainers.image.title": "Chancery", "org.opencontainers.image.description": description,
+				"org.opencontainers.image.version": b.version, "org.opencontainers.image.licenses": license,
+			},
+		},
+	}))
+	manifest, _ := l.addBlob("manifest.v1+json", l.encode(object{
+		"schemaVersion": 2, "mediaType": mediaType + "manifest.v1+json", "config": config, "layers": []object{layer},
+	}))
+	// Tools copy a layout without further arguments only if it has one entry, so there is one tag; the version is a label.
+	const reference = imageName + ":latest"
+	maps.Copy(manifest, object{
+		"platform":    object{"os": "linux", "architecture": b.arch},
+		"annotations": object{"io.containerd.image.name": reference, "org.opencontainers.image.ref.name": "latest"},
+	})
+	data, err := b.archive(append(l.blobs,
+		regular("oci-layout", l.encode(object{"imageLayoutVersion": "1.0.0"})),
+		regular("index.json", l.encode(object{"schemaVersion": 2, "mediaType": mediaType + "index.v1+json", "manifests": []object{manifest}})),
+		regular("manifest.json", l.encode([]object{{"Config": configPath, "RepoTags": []string{reference}, "Layers": []string{layerPath}}})),
+	))
+	return data, errors.Join(l.err, err)
+}
+
+// layout collects an image's blobs and any encoding errors.
+type layout struct {
+	blobs []file
+	err   error
+}
+
+func (l *layout) encode(v any) []byte {
+	data, err := json.Marshal(v)
+	l.err = errors.Join(l.err, err)
+	return data
+}
+
+func (l *layout) addBlob(kind string, data []byte) (descriptor object, path string) {
+	path = fmt.Sprintf("blobs/sha256/%x", sha256.Sum256(data))
+	l.blobs = append(l.blobs, regular(path, data))
+	return object{"mediaType": mediaType + kind, "digest": digest(data), "size": len(data)}, path
+}
+
+func digest(data []byte) string { return fmt.Sprintf("sha256:%x", sha256.Sum256(data)) }
+
+// publicCAs returns Mozilla's roots, for object stores and identity providers. Those with constraints that PEM cannot express
+// are left out.
+func publicCAs() []byte {
+	var out []byte
+	for root := range bundle.Roots() {
+		if root.Constraint == nil {
+			out = append(out, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate})...)
+		}
+	}
+	return out
+}
