@@ -56,6 +56,10 @@ func TestGeneratedCommands(t *testing.T) {
 	checkGenerated(t, "commands.md", strings.TrimPrefix(string(page), "# Commands\n"))
 }
 
+func TestGeneratedChartKeys(t *testing.T) {
+	checkGenerated(t, "../deploy/helm/chancery/files/config-keys.txt", strings.Join(configdef.BrokerNamePatterns(), "\n")+"\n")
+}
+
 type metric struct {
 	kind, help string
 	labels     []string

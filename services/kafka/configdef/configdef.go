@@ -199,6 +199,19 @@ var pluginPrefixes = []string{"rlmm.config.", "rsm.config.", "remote.log.metadat
 // pluginNames are the configs of Kafka's own authorizer, which are no broker configs.
 var pluginNames = []string{"super.users", "allow.everyone.if.no.acl.found"}
 
+// BrokerNamePatterns lists the names that a properties file may use, sorted; * stands for any text.
+func BrokerNamePatterns() []string {
+	patterns := append([]string{"listener.name.*"}, pluginNames...)
+	for _, prefix := range pluginPrefixes {
+		patterns = append(patterns, prefix+"*")
+	}
+	for _, d := range All(BrokerResource) {
+		patterns = append(patterns, d.Name)
+	}
+	slices.Sort(patterns)
+	return patterns
+}
+
 // KnownBrokerName reports whether a key may appear in a properties file: a broker config, one with a listener's prefix, or one
 // for a plugin.
 func KnownBrokerName(name string) bool {

@@ -1,0 +1,155 @@
+{{/* A service's pod template. Takes the root context and the service. */}}
+{{- define "chancery.pod" -}}
+{{- $ := first . }}{{ $s := last . }}{{ $v := $.Values }}
+{{- $settings := include "chancery.settings" . | fromJson -}}
+metadata:
+  labels: {{ merge (dict) $s.selector $s.labels | toJson }}
+  annotations:
+    {{- with $s.annotations }}{{ toYaml . | nindent 4 }}{{ end }}
+    {{- /* Unlike a ConfigMap, this changes pod by pod: an old image that restarts never sees a newer one's settings. */}}
+    chancery/properties: |
+      {{- range $key, $value := $settings }}
+      {{ $key }}={{ $value | replace "\\" "\\\\" | replace "\n" "\\n" | replace "\r" "\\r" }}
+      {{- end }}
+spec:
+  serviceAccountName: {{ $s.fullName }}
+  automountServiceAccountToken: false
+  enableServiceLinks: false
+  terminationGracePeriodSeconds: {{ div (add (get $settings "shutdown.timeout.ms") (get $settings "shutdown.delay.ms") 15000) 1000 }}
+  {{- range $key, $value := pick $s "securityContext" "nodeSelector" "tolerations" "priorityClassName" }}
+  {{- if $value }}
+  {{ $key }}: {{ toJson $value }}
+  {{- end }}
+  {{- end }}
+  {{- with $v.image.pullSecrets }}
+  imagePullSecrets:
+    {{- range . }}
+    - name: {{ quote . }}
+    {{- end }}
+  {{- end }}
+  {{- if or $s.onePerNode $s.nodeAffinity }}
+  affinity:
+    {{- with $s.nodeAffinity }}
+    nodeAffinity: {{ toJson . }}
+    {{- end }}
+    {{- if $s.onePerNode }}
+    podAntiAffinity:
+      requiredDuringSchedulingIgnoredDuringExecution:
+        - topologyKey: kubernetes.io/hostname
+          labelSelector: {matchLabels: {{ toJson $s.selector }}}
+    {{- end }}
+  {{- end }}
+  topologySpreadConstraints:
+    - topologyKey: kubernetes.io/hostname
+      maxSkew: 1
+      whenUnsatisfiable: ScheduleAnyway
+      labelSelector: {matchLabels: {{ toJson $s.selector }}}
+    {{- if $v.zones.enabled }}
+    - topologyKey: topology.kubernetes.io/zone
+      maxSkew: 1
+      {{- /* Stateless pods must be able to leave a failed zone. */}}
+      whenUnsatisfiable: {{ empty $s.disks | ternary "ScheduleAnyway" "DoNotSchedule" }}
+      labelSelector: {matchLabels: {{ toJson $s.selector }}}
+    {{- end }}
+  containers:
+    - name: chancery
+      image: "{{ $v.image.repository }}:{{ $s.imageTag | default $v.image.tag }}"
+      imagePullPolicy: {{ $v.image.pullPolicy }}
+      args: [{{ $s.command }}, --config=/etc/chancery/config/chancery.properties]
+      terminationMessagePolicy: FallbackToLogsOnError
+      securityContext:
+        allowPrivilegeEscalation: false
+        readOnlyRootFilesystem: true
+        capabilities: {drop: [ALL]}
+      resources: {{ toJson $s.resources }}
+      env:
+        - name: POD_IP
+          valueFrom: {fieldRef: {fieldPath: status.podIP}}
+        {{- if $s.disks }}
+        - name: POD_INDEX
+          valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+        {{- end }}
+        {{- if $v.zones.enabled }}
+        - name: ZONE
+          valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+        {{- end }}
+        {{- with $s.env }}{{ toYaml . | nindent 8 }}{{ end }}
+      {{- with $s.envFrom }}
+      envFrom: {{ toJson . }}
+      {{- end }}
+      ports:
+        - {name: admin, containerPort: 9644}
+        {{- if eq $s.name "gateway" }}
+        - {name: kafka, containerPort: 9092}
+        - {name: external, containerPort: 9094}
+        - {name: console, containerPort: 9680}
+        {{- else }}
+        - {name: grpc, containerPort: 9090}
+        {{- end }}
+        {{- if eq $s.name "controller" }}
+        - {name: quorum, containerPort: 9093}
+        {{- end }}
+      {{- /* The admin port opens before log recovery, so no startup probe is needed. */}}
+      livenessProbe:
+        httpGet: {path: /livez, port: admin}
+        timeoutSeconds: 5
+        failureThreshold: 6
+      readinessProbe:
+        httpGet: {path: {{ $s.readinessPath | default "/readyz" }}, port: admin}
+        initialDelaySeconds: {{ $s.readyDelaySeconds | default 1 }}
+        periodSeconds: 2
+        timeoutSeconds: 2
+      volumeMounts:
+        - {name: config, mountPath: /etc/chancery/config, readOnly: true}
+        {{- if $v.tls.enabled }}
+        - {name: secrets, mountPath: /etc/chancery/secrets, readOnly: true}
+        {{- end }}
+        {{- range $s.disks }}
+        - {name: {{ . }}, mountPath: /var/lib/chancery/{{ . }}}
+        {{- end }}
+        {{- if $s.cacheGiB }}
+        - {name: cache, mountPath: /var/lib/chancery/cache}
+        {{- end }}
+        {{- with $s.volumeMounts }}{{ toYaml . | nindent 8 }}{{ end }}
+  volumes:
+    - name: config
+      downwardAPI:
+        items:
+          - path: chancery.properties
+            fieldRef: {fieldPath: "metadata.annotations['chancery/properties']"}
+    {{- if $v.tls.enabled }}
+    - name: secrets
+      projected:
+        defaultMode: 288 # 0440
+        sources: {{- include "chancery.secrets" . | nindent 10 }}
+    {{- end }}
+    {{- if $s.cacheGiB }}
+    - name: cache
+      emptyDir: {sizeLimit: {{ add1 $s.cacheGiB }}Gi}
+    {{- end }}
+    {{- with $s.volumes }}{{ toYaml . | nindent 4 }}{{ end }}
+{{- end }}
+
+{{/* The keys of Secrets that a service may read. */}}
+{{- define "chancery.secrets" -}}
+{{- $ := first . }}{{ $s := last . }}{{ $v := $.Values }}
+{{- $own := include "chancery.certificate" (list $ $s.command) | fromJson -}}
+- secret:
+    name: {{ $own.secret }}
+    items: [{key: {{ $own.keystore }}, path: service.pem}, {key: {{ $own.ca }}, path: ca.pem}]
+{{- if eq $s.name "gateway" }}
+{{- $listener := include "chancery.certificate" (list $ "listener") | fromJson }}
+- secret:
+    name: {{ $listener.secret }}
+    items: [{key: {{ $listener.keystore }}, path: listener.pem}]
+{{- end }}
+{{- if and $v.auth.enabled (eq $s.name "gateway") $v.console.enabled }}
+- secret:
+    name: {{ $v.auth.existingSecret }}
+    items: [{key: console-secret, path: console-secret}]
+{{- else if and $v.auth.enabled (eq $s.name "controller") }}
+- secret:
+    name: {{ $v.auth.existingSecret }}
+    items: [{key: scram-users, path: scram-users}]
+{{- end }}
+{{- end }}

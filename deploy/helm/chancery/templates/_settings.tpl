@@ -1,0 +1,115 @@
+{{/* The chart's own settings for a service, as YAML. Takes the root context and the service. */}}
+{{- define "chancery.defaults" -}}
+{{- $ := first . }}{{ $s := last . }}{{ $v := $.Values }}
+{{- $ip := eq $v.network.ipFamily "IPv6" | ternary "[${env:POD_IP}]" "${env:POD_IP}" }}
+{{- $bind := $v.network.bindToPodIP | ternary $ip "" }}
+{{- $controller := printf "%s-controller" (include "chancery.name" $) }}
+{{- $controllerDomain := printf "%s.%s" $controller (include "chancery.domain" $) }}
+{{- $servers := list }}{{ $voters := list }}
+{{- range until (int $v.controller.replicas) }}
+  {{- $servers = append $servers (printf "%s-%d.%s:9090" $controller . $controllerDomain) }}
+  {{- $voters = append $voters (printf "%d@%s-%d.%s:9093" . $controller . $controllerDomain) }}
+{{- end }}
+{{- $replicas := min 3 $v.storage.replicas }}
+{{- $minISR := max 1 (sub $replicas 1) }}
+config.providers: env,dir,file
+log.format: json
+admin.listeners: "{{ $bind }}:9644"
+shutdown.timeout.ms: 60000
+remote.log.storage.system.enable: {{ $v.tiering.enabled }}
+default.replication.factor: {{ $replicas }}
+min.insync.replicas: {{ $minISR }}
+offsets.topic.replication.factor: {{ $replicas }}
+{{- range list "transaction.state.log" "share.coordinator.state.topic" "rlmm.config.remote.log.metadata.topic" }}
+{{ . }}.replication.factor: {{ $replicas }}
+{{ . }}.min.isr: {{ $minISR }}
+{{- end }}
+{{- if $s.disks }}
+node.id: ${env:POD_INDEX}
+{{- end }}
+{{- if $v.zones.enabled }}
+broker.rack: ${env:ZONE}
+{{- end }}
+{{- if $v.tls.enabled }}
+cluster.ssl.keystore.location: /etc/chancery/secrets/service.pem
+cluster.ssl.truststore.location: /etc/chancery/secrets/ca.pem
+{{- end }}
+{{- if $v.auth.enabled }}
+authorizer.class.name: org.apache.kafka.metadata.authorizer.StandardAuthorizer
+super.users: {{ join ";" $v.auth.superUsers | quote }}
+{{- end }}
+
+{{- if eq $s.name "controller" }}
+controller.quorum.voters: {{ join "," $voters }}
+controller.quorum.listener: "{{ $bind }}:9093"
+grpc.listeners: "{{ $bind }}:9090"
+advertised.grpc.listeners: {{ $controller }}-${env:POD_INDEX}.{{ $controllerDomain }}:9090
+metadata.log.dir: /var/lib/chancery/disk0/metadata
+  {{- if $v.auth.enabled }}
+scram.bootstrap.users.file: /etc/chancery/secrets/scram-users
+  {{- end }}
+{{- else }}
+controller.quorum.bootstrap.servers: {{ join "," $servers }}
+{{- end }}
+
+{{- /* These register their address, so no DNS cache delays a restarted pod. */}}
+{{- if has $s.name (list "storage" "coordinator" "tiering") }}
+grpc.listeners: "{{ $bind }}:9090"
+advertised.grpc.listeners: "{{ $ip }}:9090"
+{{- end }}
+
+{{- /* A subdirectory, because a volume's root may contain lost+found. */}}
+{{- if eq $s.name "storage" }}
+log.dirs: {{ range $i, $disk := $s.disks }}{{ if $i }},{{ end }}/var/lib/chancery/{{ $disk }}/data{{ end }}
+{{- end }}
+
+{{- if eq $s.name "tiering" }}
+remote.log.storage.manager.class.name: s3
+{{- end }}
+{{- if $s.cacheGiB }}
+rsm.config.cache.disk.path: /var/lib/chancery/cache
+rsm.config.cache.disk.bytes: {{ mul $s.cacheGiB 1073741824 }}
+{{- end }}
+
+{{- if eq $s.name "gateway" }}
+  {{- $protocol := $v.auth.enabled | ternary "SASL_SSL" ($v.tls.enabled | ternary "SSL" "PLAINTEXT") }}
+connection.max.age.ms: 600000
+shutdown.delay.ms: 30000
+listeners: INTERNAL://{{ $bind }}:9092{{ if $s.external.enabled }},EXTERNAL://{{ $bind }}:9094{{ end }}
+advertised.listeners: INTERNAL://{{ include "chancery.host" $ }}:9092
+  {{- if $s.external.enabled }},EXTERNAL://{{ $s.external.host }}:{{ $s.external.port }}{{ end }}
+listener.security.protocol.map: INTERNAL:{{ $protocol }},EXTERNAL:{{ $protocol }}
+  {{- if $v.tls.enabled }}
+ssl.keystore.location: /etc/chancery/secrets/listener.pem
+  {{- end }}
+  {{- if $v.auth.enabled }}
+sasl.enabled.mechanisms: SCRAM-SHA-512,SCRAM-SHA-256
+connections.max.reauth.ms: 3600000
+  {{- end }}
+  {{- if $v.console.enabled }}
+console.read.only: {{ $v.console.readOnly }}
+console.records: {{ $v.console.records }}
+    {{- if $v.auth.enabled }}
+console.listeners: https://{{ $bind }}:9680
+console.session.secret: ${dir:/etc/chancery/secrets:console-secret}
+    {{- else }}
+console.listeners: auto
+    {{- end }}
+    {{- if $v.console.ingress.enabled }}
+console.url: https://{{ $v.console.ingress.host }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* A service's final settings, as a JSON object of strings. */}}
+{{- define "chancery.settings" -}}
+{{- $settings := dict -}}
+{{- range list (include "chancery.defaults" . | fromYaml) (first .).Values.config (last .).config -}}
+  {{- range $key, $value := . -}}
+    {{- /* toString would print 604800000 as 6.048e+08. */ -}}
+    {{- $_ := set $settings $key (kindIs "string" $value | ternary $value (toJson $value)) -}}
+  {{- end -}}
+{{- end -}}
+{{ toJson $settings }}
+{{- end }}

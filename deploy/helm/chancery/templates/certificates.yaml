@@ -1,0 +1,55 @@
+{{- if and .Values.tls.enabled (not .Values.tls.existingSecret) }}
+{{- $name := include "chancery.name" . }}
+{{- /* Each release has its own CA, because any certificate with a role's name gets that role's rights. */ -}}
+apiVersion: cert-manager.io/v1
+kind: Issuer
+{{ include "chancery.metadata" (list $ "self-signed") }}
+spec:
+  selfSigned: {}
+---
+apiVersion: cert-manager.io/v1
+kind: Certificate
+{{ include "chancery.metadata" (list $ "ca") }}
+spec:
+  isCA: true
+  commonName: {{ $name }}-ca
+  secretName: {{ $name }}-ca
+  duration: 87600h
+  privateKey: {algorithm: ECDSA, rotationPolicy: Never}
+  issuerRef: {name: {{ $name }}-self-signed}
+---
+apiVersion: cert-manager.io/v1
+kind: Issuer
+{{ include "chancery.metadata" (list $ "ca") }}
+spec:
+  ca: {secretName: {{ $name }}-ca}
+{{- $roles := list "listener" "admin" "monitor" }}
+{{- range include "chancery.services" . | fromJson }}{{ $roles = append $roles .command }}{{ end }}
+{{- range $role := $roles }}
+---
+apiVersion: cert-manager.io/v1
+kind: Certificate
+{{ include "chancery.metadata" (list $ $role) }}
+spec:
+  secretName: {{ (include "chancery.certificate" (list $ $role) | fromJson).secret }}
+  privateKey: {algorithm: ECDSA, encoding: PKCS8, rotationPolicy: Always}
+  additionalOutputFormats: [{type: CombinedPEM}]
+  {{- if eq $role "listener" }}
+  commonName: {{ $name }}
+  dnsNames:
+    - {{ $name }}
+    - {{ $name }}.{{ $.Release.Namespace }}.svc
+    - {{ include "chancery.host" $ }}
+    {{- if $.Values.gateway.external.enabled }}
+    - {{ $.Values.gateway.external.host }}
+    {{- end }}
+  usages: [digital signature, server auth]
+  issuerRef: {{ $.Values.tls.listenerIssuerRef | default (dict "name" (print $name "-ca")) | toJson }}
+  {{- else }}
+  commonName: {{ $role }}.chancery
+  dnsNames: [{{ $role }}.chancery]
+  usages: [digital signature, server auth, client auth]
+  issuerRef: {name: {{ $name }}-ca}
+  {{- end }}
+{{- end }}
+{{- end }}

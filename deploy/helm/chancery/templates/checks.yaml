@@ -1,0 +1,57 @@
+{{- /* Refuses what values.schema.json cannot express. Renders nothing. */}}
+{{- $v := .Values }}
+{{- $services := include "chancery.services" . | fromJson }}
+
+{{- /* A StatefulSet's name and revision hash must fit into a label. */}}
+{{- if gt (len $services.controller.fullName) 52 }}
+  {{- fail (printf "the release name is too long: %s must have at most 52 characters" $services.controller.fullName) }}
+{{- end }}
+
+{{- $known := printf "^(%s)$" (.Files.Lines "files/config-keys.txt" | rest | compact | join "|" | replace "." "\\." | replace "*" "\\S+") }}
+{{- range $s := $services }}
+  {{- range $key, $value := merge (dict) $s.config $v.config }}
+    {{- if not (regexMatch $known $key) }}
+      {{- fail (printf "%sconfig: unknown key %s; the chart's files/config-keys.txt lists the valid ones" (hasKey $v.config $key | ternary "" (print $s.name ".")) $key) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
+{{- if and $v.auth.enabled (not (and $v.tls.enabled $v.auth.existingSecret)) }}
+  {{- fail "auth.enabled requires tls.enabled and auth.existingSecret" }}
+{{- end }}
+{{- if and $v.console.ingress.enabled (not (and $v.console.enabled $v.auth.enabled $v.console.ingress.host)) }}
+  {{- fail "console.ingress.enabled requires console.enabled, auth.enabled and console.ingress.host" }}
+{{- end }}
+{{- with $v.gateway.external }}
+  {{- if and .enabled (not .host) }}
+    {{- fail "gateway.external.enabled requires gateway.external.host, the DNS name of the load balancer" }}
+  {{- else if and .enabled (not $v.auth.enabled) (not .allowAnonymous) }}
+    {{- fail "gateway.external would give all rights to anyone who reaches it; set auth.enabled or gateway.external.allowAnonymous" }}
+  {{- end }}
+{{- end }}
+{{- with $v.gateway }}
+  {{- if and .autoscaling.enabled (or (not ((.resources).requests).cpu) (gt (int .replicas) (int .autoscaling.maxReplicas))) }}
+    {{- fail "gateway.autoscaling requires gateway.resources.requests.cpu, and maxReplicas of at least gateway.replicas" }}
+  {{- end }}
+{{- end }}
+{{- with $services.tiering }}
+  {{- $settings := include "chancery.settings" (list $ .) | fromJson }}
+  {{- if ne (get $settings "remote.log.storage.manager.class.name") "dir" }}
+    {{- if not (get $settings "rsm.config.bucket") }}
+      {{- fail "tiering.enabled requires rsm.config.bucket in tiering.config" }}
+    {{- else if and $v.networkPolicy.enabled $v.networkPolicy.restrictEgress (not .egress) }}
+      {{- fail "networkPolicy.restrictEgress would block the object store; allow it in tiering.egress, such as [{ports: [{port: 443}]}]" }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $services.controller.fullName }}
+  {{- if and .spec.replicas (ne (int .spec.replicas) (int $v.controller.replicas)) }}
+    {{- fail (printf "controller.replicas must stay %d: the quorum's voters were fixed at installation" (int .spec.replicas)) }}
+  {{- end }}
+{{- end }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $services.storage.fullName }}
+  {{- if and (gt (int .spec.replicas) (int $v.storage.replicas)) (not $v.storage.allowScaleDown) }}
+    {{- fail (printf "storage.replicas would remove the nodes from id %d up; run 'chancery nodes drain' for each, then set storage.allowScaleDown" (int $v.storage.replicas)) }}
+  {{- end }}
+{{- end }}

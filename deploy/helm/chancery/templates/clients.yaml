@@ -1,0 +1,52 @@
+{{- $gateway := (include "chancery.services" . | fromJson).gateway -}}
+apiVersion: v1
+kind: Service
+{{ include "chancery.metadata" (list $ "") }}
+spec:
+  selector: {{ toJson $gateway.selector }}
+  ports:
+    - {name: kafka, port: 9092, targetPort: kafka}
+    {{- if and .Values.console.enabled .Values.auth.enabled }}
+    - {name: https-console, port: 9680, targetPort: console, appProtocol: https}
+    {{- end }}
+{{- with $gateway.external }}
+{{- if .enabled }}
+---
+apiVersion: v1
+kind: Service
+{{ include "chancery.metadata" (list $ "external") }}
+  annotations: {{ toJson .annotations }}
+spec:
+  type: LoadBalancer
+  {{- /* Keeps the clients' addresses for ACLs, quotas and network policies. */}}
+  externalTrafficPolicy: Local
+  loadBalancerSourceRanges: {{ toJson .sourceRanges }}
+  selector: {{ toJson $gateway.selector }}
+  ports:
+    - {name: kafka, port: {{ .port }}, targetPort: external}
+{{- end }}
+{{- end }}
+{{- with .Values.console.ingress }}
+{{- if .enabled }}
+---
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+{{ include "chancery.metadata" (list $ "console") }}
+  annotations: {{ toJson .annotations }}
+spec:
+  {{- with .className }}
+  ingressClassName: {{ quote . }}
+  {{- end }}
+  tls:
+    - hosts: [{{ .host }}]
+      secretName: {{ quote .tlsSecret }}
+  rules:
+    - host: {{ .host }}
+      http:
+        paths:
+          - path: /
+            pathType: Prefix
+            backend:
+              service: {name: {{ include "chancery.name" $ }}, port: {name: https-console}}
+{{- end }}
+{{- end }}

@@ -1,0 +1,37 @@
+{{- $policy := .Values.networkPolicy }}
+{{- if $policy.enabled }}
+{{- $release := list (dict "podSelector" (dict "matchLabels" (include "chancery.selector" . | fromYaml))) }}
+{{- range $s := include "chancery.services" . | fromJson }}
+{{- $peersByPort := dict "9644" $policy.monitoring }}
+{{- if eq $s.name "gateway" }}
+  {{- $_ := merge $peersByPort (dict "9092" $policy.clients "9094" $policy.clients "9680" $policy.console) }}
+{{- else }}
+  {{- $_ := set $peersByPort "9090" $release }}
+{{- end }}
+{{- if eq $s.name "controller" }}
+  {{- $_ := set $peersByPort "9093" (list (dict "podSelector" (dict "matchLabels" $s.selector))) }}
+{{- end }}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+{{ include "chancery.metadata" (list $ $s.name $s.selector) }}
+spec:
+  podSelector: {matchLabels: {{ toJson $s.selector }}}
+  policyTypes: [Ingress{{ if $policy.restrictEgress }}, Egress{{ end }}]
+  ingress:
+    {{- /* A rule without peers would admit everyone. */}}
+    {{- range $port, $peers := $peersByPort }}
+    {{- if $peers }}
+    - ports: [{port: {{ $port }}}]
+      from: {{ toJson $peers }}
+    {{- end }}
+    {{- end }}
+  {{- if $policy.restrictEgress }}
+  egress:
+    - ports: [{port: 9090}, {port: 9093}]
+      to: {{ toJson $release }}
+    - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
+    {{- with $s.egress }}{{ toYaml . | nindent 4 }}{{ end }}
+  {{- end }}
+{{- end }}
+{{- end }}

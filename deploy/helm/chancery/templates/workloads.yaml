@@ -1,0 +1,54 @@
+{{- range $s := include "chancery.services" . | fromJson }}
+{{- $metadata := include "chancery.metadata" (list $ $s.name $s.selector) }}
+---
+apiVersion: apps/v1
+kind: {{ empty $s.disks | ternary "Deployment" "StatefulSet" }}
+{{ $metadata }}
+spec:
+  {{- if not ($s.autoscaling).enabled }}
+  replicas: {{ $s.replicas }}
+  {{- end }}
+  selector: {matchLabels: {{ toJson $s.selector }}}
+  template: {{- include "chancery.pod" (list $ $s) | nindent 4 }}
+  {{- if $s.disks }}
+  serviceName: {{ $s.fullName }}
+  {{- /* OrderedReady would wait for the first pod, which waits for the others. Updates still go one pod at a time. */}}
+  podManagementPolicy: Parallel
+  volumeClaimTemplates:
+    {{- range $s.disks }}
+    - metadata: {name: {{ . }}}
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources: {requests: {storage: {{ $s.persistence.size }}}}
+        {{- with $s.persistence.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+    {{- end }}
+  {{- else }}
+  strategy:
+    rollingUpdate: {maxSurge: 25%, maxUnavailable: 0}
+  {{- end }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+{{ $metadata }}
+spec:
+  maxUnavailable: 1
+  selector: {matchLabels: {{ toJson $s.selector }}}
+---
+apiVersion: v1
+kind: ServiceAccount
+{{ $metadata }}
+  annotations: {{ toJson $s.serviceAccountAnnotations }}
+---
+apiVersion: v1
+kind: Service
+{{ $metadata }}
+spec:
+  clusterIP: None
+  {{- /* Controllers must find each other before any of them is ready. */}}
+  publishNotReadyAddresses: true
+  selector: {{ toJson $s.selector }}
+  ports:
+    - {name: admin, port: 9644, targetPort: admin}
+{{- end }}

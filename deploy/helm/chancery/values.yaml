@@ -1,0 +1,164 @@
+# docs/kubernetes.md explains these values by topic.
+
+image:
+  # The name that "make dist" gives the image. Push it to your registry and name that here.
+  repository: localhost/chancery
+  tag: latest
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# Settings of all processes, such as "log.retention.hours: 72". They override the chart's own.
+config: {}
+
+network:
+  clusterDomain: cluster.local
+  # The family of the pods' primary addresses: IPv4 or IPv6.
+  ipFamily: IPv4
+  # Listen on the pod's address only, which shuts out kubectl port-forward.
+  bindToPodIP: false
+
+zones:
+  # Spread pods evenly over zones, and make each pod's zone its broker.rack.
+  # Before Kubernetes 1.35, racks need the feature gate PodTopologyLabelsAdmission.
+  enabled: false
+
+tls:
+  # TLS for clients, and mutual TLS between services.
+  enabled: false
+  # A Secret with the files of "chancery certs". If empty, cert-manager issues the certificates.
+  existingSecret: ""
+  # The cert-manager issuer of the certificate that clients see, such as {kind: ClusterIssuer, name: corporate}.
+  # If empty, the release's own CA.
+  listenerIssuerRef: {}
+
+auth:
+  # SCRAM logins and ACLs. Requires tls.enabled.
+  enabled: false
+  # A Secret with the keys scram-users and, for the console, console-secret.
+  existingSecret: ""
+  superUsers: ["User:admin"]
+
+console:
+  # On each gateway's port 9680: for kubectl port-forward, or with auth.enabled over HTTPS behind a Service.
+  enabled: true
+  readOnly: false
+  # all, keys or none
+  records: all
+  ingress:
+    # Requires auth.enabled. The ingress controller must use HTTPS towards the pods.
+    enabled: false
+    host: ""
+    className: ""
+    tlsSecret: ""
+    annotations: {}
+
+networkPolicy:
+  enabled: false
+  # NetworkPolicy peers that may reach the Kafka listeners, the console and the admin ports. An empty list admits nobody.
+  clients: [{podSelector: {}}]
+  console: []
+  monitoring: []
+  # Limit outgoing traffic to the release's own pods, DNS, and each service's "egress" rules.
+  restrictEgress: false
+
+monitoring:
+  # ServiceMonitors and a PrometheusRule, if the cluster has the Prometheus Operator's types.
+  enabled: true
+  interval: 30s
+  # Labels by which your Prometheus selects them.
+  labels: {}
+  alerts: true
+  dashboard:
+    # A ConfigMap for Grafana's dashboard sidecar.
+    enabled: false
+    labels: {grafana_dashboard: "1"}
+
+# Defaults for all services. The same key in a service's section below replaces the default.
+pods:
+  # Overrides image.tag, to upgrade one service at a time.
+  imageTag: ""
+  # Never schedule two pods of a service on one node. Otherwise that is only a preference.
+  onePerNode: false
+  nodeSelector: {}
+  nodeAffinity: {}
+  tolerations: []
+  priorityClassName: ""
+  labels: {}
+  annotations: {}
+  serviceAccountAnnotations: {}
+  env: []
+  envFrom: []
+  volumes: []
+  volumeMounts: []
+  egress: []
+  securityContext:
+    runAsNonRoot: true
+    runAsUser: 10001
+    runAsGroup: 10001
+    fsGroup: 10001
+    fsGroupChangePolicy: OnRootMismatch
+    seccompProfile: {type: RuntimeDefault}
+
+controller:
+  # 1, 3 or 5. Fixed at installation.
+  replicas: 3
+  # Must exceed the cluster's DNS cache time. Otherwise a rolling update can change all controllers' addresses
+  # before the other services resolve the first new one.
+  readyDelaySeconds: 35
+  persistence: {size: 10Gi, storageClass: ""}
+  resources:
+    requests: {cpu: 250m, memory: 512Mi}
+  config: {}
+
+storage:
+  replicas: 3
+  # Confirms that the nodes to be removed hold no replicas.
+  allowScaleDown: false
+  # /readyz only for images that predate /readyz/replicas.
+  readinessPath: /readyz/replicas
+  # Each pod gets "disks" volumes of this size.
+  persistence: {size: 100Gi, storageClass: "", disks: 1}
+  resources:
+    requests: {cpu: "1", memory: 2Gi}
+  config: {}
+
+coordinator:
+  replicas: 2
+  resources:
+    requests: {cpu: 250m, memory: 256Mi}
+  config: {}
+
+gateway:
+  # With autoscaling, the minimum.
+  replicas: 2
+  autoscaling:
+    enabled: false
+    maxReplicas: 10
+    # Of resources.requests.cpu.
+    targetCPUPercent: 60
+    # Remove at most one pod in this time, and only after the load has been low for as long.
+    scaleDownSeconds: 600
+    extraMetrics: []
+  external:
+    # A second listener behind a LoadBalancer Service, for clients outside Kubernetes.
+    enabled: false
+    # The DNS name under which they reach the load balancer.
+    host: ""
+    port: 9094
+    annotations: {}
+    sourceRanges: []
+    # Confirms that the listener may be open to anyone, without auth.enabled.
+    allowAnonymous: false
+  resources:
+    requests: {cpu: "1", memory: 1Gi}
+  config: {}
+
+tiering:
+  enabled: false
+  replicas: 2
+  # A disk cache in an emptyDir; 0 turns it off.
+  cacheGiB: 10
+  resources:
+    requests: {cpu: 500m, memory: 1Gi}
+  # rsm.config.bucket and the store's other settings.
+  config: {}
