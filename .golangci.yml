@@ -2,7 +2,7 @@ version: "2"
 
 run:
   timeout: 15m
-  build-tags: [browser, jvm, install, recovery, promtool]
+  build-tags: [browser, deploy, jvm, install, recovery, promtool]
 
 issues:
   max-issues-per-linter: 0

@@ -107,6 +107,26 @@ test-upgrade: ## a rolling upgrade from the last release and back, under load
 test-recovery: ## destroy disks, nodes and whole clusters, and follow the runbooks
 	go test -count=1 -tags recovery -parallel $(PARALLEL) -run '^TestRecover' ./services/e2e
 
+.PHONY: dist test-deploy
+ARCHS ?= amd64 arm64
+dist: ## packages, images, SBOMs and checksums for Linux, in dist/
+	rm -rf dist
+	go -C deploy/dist run . -version $(VERSION) -archs "$(ARCHS)" -epoch $${SOURCE_DATE_EPOCH:-$$(git log -1 --format=%ct 2>/dev/null || echo 1)}
+
+# The chart's custom resources are validated against the definitions in these modules.
+CRD_MODULES := github.com/cert-manager/cert-manager@v1.21.3 github.com/prometheus-operator/prometheus-operator@v0.85.0
+test-deploy: ARCHS = $(shell go env GOARCH)
+test-deploy: dist $(TOOLS)/deploy/crds s3-server ## packages, examples and the chart; needs Linux, root, micromamba, dpkg, rpm and systemd's tools
+	go -C deploy/dist test .
+	PATH="$(TOOLS)/deploy/bin:$$PATH" go test -count=1 -tags deploy -timeout 40m -v ./services/e2e/deploy
+
+$(TOOLS)/deploy/crds:
+	micromamba create -y -p $(@D) -c conda-forge kubernetes-server=1.34 kubernetes-client=1.34 kubernetes-helm=4.2 etcd=3.4 \
+		crane=0.21 syft=1.44 docker-compose=5.5
+	cd / && go mod download $(CRD_MODULES)
+	cd "$$(go env GOMODCACHE)" && install -D -m 644 -t $@ $$(find $(CRD_MODULES) -type f | \
+		grep -E '(deploy/crds|example/prometheus-operator-crd)/.*_(certificates|issuers|servicemonitors|prometheusrules)\.yaml$$')
+
 FUZZTIME ?= 10s
 fuzz: ## each fuzz target for a short time
 	@for package in $$(git grep -l '^func Fuzz' -- '*_test.go' | xargs -n1 dirname | sort -u); do \
@@ -118,7 +138,7 @@ fuzz: ## each fuzz target for a short time
 s3-server: $(TOOLS)/versitygw-$(VERSITYGW_VERSION) ## the S3 server that tests of tiered storage start; they are skipped when it cannot be installed
 
 clean: ## what the build made
-	rm -rf bin .bin
+	rm -rf bin .bin dist
 
 $(TOOLS)/golangci-lint-$(GOLANGCI_LINT_VERSION):
 	GOBIN=$(TOOLS) go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_LINT_VERSION)

@@ -1,0 +1,50 @@
+//go:build deploy && linux
+
+package deploy
+
+import (
+	"math"
+	"os/exec"
+	"strings"
+	"testing"
+)
+
+func TestChartRefusesMistakes(t *testing.T) {
+	for flags, want := range map[string]string{
+		"--set=gatway.replicas=3":                                                 "gatway",
+		"--set=storage.persistence.sise=1Gi":                                      "sise",
+		"--set=storage.nodeSelecter.a=b":                                          "nodeSelecter",
+		"--set=pods.onePerNode=often":                                             "onePerNode",
+		"--set=gateway.resources.requests.cpus=1":                                 "cpus",
+		"--set=networkPolicy.clients[0].podSelector.matchLabel.a=b":               "matchLabel",
+		"--set=controller.replicas=2":                                             "/controller/replicas",
+		setting("config", "log.retention.huors", 1):                               "config: unknown key log.retention.huors",
+		setting("storage.config", "logXdirs", 1):                                  "storage.config: unknown key logXdirs",
+		setting("config", "log.retention.ms", math.MaxInt64):                      "maximum",
+		"--set=auth.enabled=true":                                                 "requires tls.enabled",
+		"--set=console.ingress.enabled=true":                                      "auth.enabled",
+		"--set=tiering.enabled=true":                                              "requires rsm.config.bucket",
+		"--set=gateway.external.enabled=true,gateway.external.host=kafka.example": "allowAnonymous",
+		values("large") + " --set=gateway.replicas=31":                            "maxReplicas",
+		values("large") + " " + values("locked-down"):                             "tiering.egress",
+	} {
+		out, err := exec.Command("helm", append([]string{"template", chart}, strings.Fields(flags)...)...).CombinedOutput()
+		if err == nil || !strings.Contains(string(out), want) {
+			t.Errorf("%s: got %v and %.300q, want a refusal with %q", flags, err, out, want)
+		}
+	}
+}
+
+func TestChartSettings(t *testing.T) {
+	for flag, want := range map[string]string{
+		`--set-json=config={"log.retention.ms":604800000}`:                 "log.retention.ms=604800000\n",
+		`--set-json=gateway.config={"shutdown.delay.ms":0}`:                "shutdown.delay.ms=0\n",
+		`--set-json=config={"listener.name.a.ssl.keystore.key":"a\\b\nc"}`: `ssl.keystore.key=a\\b\nc`,
+		`--set-json=storage.config={"shutdown.timeout.ms":1200000}`:        "terminationGracePeriodSeconds: 1215\n",
+		"--set=network.ipFamily=IPv6":                                      "advertised.grpc.listeners=[${env:POD_IP}]:9090\n",
+		"--set=storage.replicas=1":                                         "offsets.topic.replication.factor=1\n",
+		"--set=storage.imageTag=next":                                      "localhost/chancery:next",
+	} {
+		contains(t, flag, run(t, "helm", "template", chart, flag), want)
+	}
+}
