@@ -131,7 +131,6 @@ func (r release) compile(goos, arch string) (string, error) {
 func (r release) output(name string, args ...string) ([]byte, error) {
 	cmd := exec.Command(name, args...)
 	cmd.Dir, cmd.Stderr = r.source, os.Stderr
-	cmd.Env = append(os.Environ(), "TZ=UTC", fmt.Sprint("SOURCE_DATE_EPOCH=", r.time.Unix()))
 	out, err := cmd.Output()
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", cmd, err)

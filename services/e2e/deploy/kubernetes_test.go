@@ -118,7 +118,7 @@ func testUpgrade(t *testing.T, r release) {
 }
 
 func testAutoscaling(t *testing.T, r release) {
-	r.install(values("small"), "--set=controller.replicas=1,gateway.resources.requests.cpu=100m", setting("gateway.config", "connection.max.age.ms", 5000),
+	r.install(values("small"), "--set=controller.replicas=1,gateway.resources.requests.cpu=50m", setting("gateway.config", "connection.max.age.ms", 5000),
 		`--set-json=gateway.autoscaling={"enabled":true,"maxReplicas":4,"scaleDownSeconds":10}`)
 	serveMetrics(t, r.kubelet)
 	awaitGateways := func(want int) {

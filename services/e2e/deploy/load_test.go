@@ -97,8 +97,8 @@ func underLoad(t *testing.T, options []kgo.Opt, disturb func()) {
 			problems[what+": "+err.Error()]++
 		}
 	}
-	stopProducing := every(20*time.Millisecond, func(context.Context) {
-		for range 10 {
+	stopProducing := every(100*time.Millisecond, func(context.Context) {
+		for range 50 {
 			sent++
 			begin := time.Now()
 			producer.Produce(t.Context(), kgo.KeySliceRecord(fmt.Append(nil, sent), make([]byte, 1024)), func(_ *kgo.Record, err error) {
