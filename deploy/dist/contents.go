@@ -95,7 +95,7 @@ func (r release) generateManuals(binary string) ([]file, error) {
 	return files, nil
 }
 
-// collectLicenses returns Chancery's license and those of the modules in a binary.
+// collectLicenses returns Chancery's license and those of the modules, scripts and fonts in a binary.
 func (r release) collectLicenses(info *buildinfo.BuildInfo) ([]file, error) {
 	args := []string{"list", "-m", "-f", "{{.Path}} {{.Dir}}"}
 	for _, dep := range info.Deps {
@@ -123,6 +123,13 @@ func (r release) collectLicenses(info *buildinfo.BuildInfo) ([]file, error) {
 			}
 			texts = fmt.Appendf(texts, "==== %s: %s\n\n%s\n", module, e.Name(), text)
 		}
+	}
+	embedded, err := readFiles(r.source, "gateway/internal/console/static/third_party/*.LICENSE")
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range embedded {
+		texts = fmt.Appendf(texts, "==== console: %s\n\n%s\n", f.path, f.data)
 	}
 	own, err := readFiles(r.source, "LICENSE")
 	return under("share/doc/chancery", append(own, regular("THIRD-PARTY-LICENSES", texts))), err
