@@ -37,16 +37,20 @@ func (b build) program() []file {
 
 // installation returns the files below the prefix, such as /usr, and those of /etc/chancery.
 func (b build) installation() (prefixed, settings []file, err error) {
-	units, err := readFiles(b.source, "deploy/linux/*.service")
-	if err != nil {
-		return nil, nil, err
-	}
-	users, err := readFiles(b.source, "deploy/linux/chancery.conf")
-	if err != nil {
-		return nil, nil, err
+	prefixed = append(b.program(), b.manuals...)
+	for _, f := range []struct{ name, dir string }{
+		{"chancery@.service", "lib/systemd/system"},
+		{"order.conf", "lib/systemd/system/chancery@controllerd.service.d"},
+		{"chancery.conf", "lib/sysusers.d"},
+	} {
+		files, err := readFiles(b.source, "deploy/linux/"+f.name)
+		if err != nil {
+			return nil, nil, err
+		}
+		prefixed = append(prefixed, under(f.dir, files)...)
 	}
 	settings, err = readFiles(b.source, "deploy/*.properties", "deploy/linux/*.properties")
-	return slices.Concat(b.program(), b.manuals, under("lib/systemd/system", units), under("lib/sysusers.d", users)), settings, err
+	return prefixed, settings, err
 }
 
 // readFiles returns the matching files under their base names.
