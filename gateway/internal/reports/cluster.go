@@ -55,6 +55,13 @@ func slowReplicas(ctx context.Context, r request) (out report.Result[report.AckW
 	return out, nil
 }
 
+func fullDisks(ctx context.Context, r request) (out report.Result[report.FullDisk], _ error) {
+	if err := r.needOperator(); err != nil {
+		return out, err
+	}
+	return reportrpc.Gather(ctx, r.from, mtls.Storage, report.FullDisks, r.query), nil
+}
+
 func services(_ context.Context, r request) (out report.Result[report.Service], _ error) {
 	if err := r.needOperator(); err != nil {
 		return out, err

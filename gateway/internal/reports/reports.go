@@ -25,6 +25,7 @@ func table() []row {
 		serve(report.OpenTransactions, openTransactions),
 		serve(report.Tiering, tiering),
 		serve(report.SlowReplicas, slowReplicas),
+		serve(report.FullDisks, fullDisks),
 		serve(report.Services, services),
 		serve(report.Throttles, throttles),
 		serve(report.QuotaHistory, quotaHistory),

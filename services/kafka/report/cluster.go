@@ -4,6 +4,8 @@ package report
 const (
 	// SlowReplicas lists the followers that acks=all has waited for in the last minute, the longest total wait first.
 	SlowReplicas Kind[AckWait] = "slow-replicas"
+	// FullDisks lists the log directories that are below log.dir.min.free.bytes.
+	FullDisks Kind[FullDisk] = "full-disks"
 	// Services lists the registered gateways, coordinators and tiering instances.
 	Services Kind[Service] = "services"
 )

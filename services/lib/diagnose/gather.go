@@ -145,6 +145,7 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 	g.tiers = rows(ctx, g, report.Tiering, q)
 	g.replicas = rows(ctx, g, report.LaggingReplicas, q)
 	g.ackWaits = rows(ctx, g, report.SlowReplicas, q)
+	g.fullDisks = rows(ctx, g, report.FullDisks, q)
 	g.refusals = rows(ctx, g, report.Refusals, q)
 	g.loads = rows(ctx, g, report.HotPartitions, q)
 }

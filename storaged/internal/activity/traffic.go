@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/storaged/internal/replica"
@@ -110,19 +109,6 @@ func (m *Monitor) throughput(_ context.Context, q report.Query) (out report.Resu
 		at := m.timeOf(sample).Truncate(report.SampleInterval)
 		if age := time.Since(at); age > 2*tick && age < report.HistoryLength {
 			out.Rows = append(out.Rows, report.Sample{Time: at.UTC(), Rates: sums[sample%historySlots]})
-		}
-	}
-	return out
-}
-
-func (m *Monitor) refusals(_ context.Context, q report.Query) (out report.Result[report.Refusal]) {
-	for _, r := range m.selected(q) {
-		last, v := r.Activity.LastRefusal.Load(), r.View()
-		if last != nil && v.Leads() && time.Since(last.At) < report.RateWindow {
-			out.Rows = append(out.Rows, report.Refusal{
-				TopicPartition: nameOf(r), Node: m.id, Error: errcode.Of(last.Err).Name(), Message: last.Err.Error(),
-				Count: last.Count, AgeSeconds: secondsSince(last.At), Recovered: v.LogEnd > last.LogEnd,
-			})
 		}
 	}
 	return out

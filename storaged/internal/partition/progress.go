@@ -13,6 +13,12 @@ type Progress struct {
 // Progress lists the followers of a leader.
 func (p *Partition) Progress(yield func(Progress) bool) {
 	for _, f := range p.followers {
+		// Fetch sessions leave out idle partitions.
+		if f.known && p.config.LastContact != nil {
+			if f.lastFetch = later(f.lastFetch, p.config.LastContact(f.id)); f.logEnd == p.logEnd {
+				f.caughtUp = f.lastFetch
+			}
+		}
 		if p.role != Leading || !yield(Progress{f.id, p.inMaximalISR(f.id), f.logEnd, f.lastFetch, f.caughtUp}) {
 			return
 		}
