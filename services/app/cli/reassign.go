@@ -144,9 +144,12 @@ func (e Env) moveCommand(spec command, plan func(context.Context, *session, []st
 		if err := s.print(change[kafkaadmin.Move]{m.execute, moves}, tableOf(moves, moveHeader, moveRow)); err != nil {
 			return err
 		}
+		if len(moves) == 0 {
+			s.note("Nothing needs to move.")
+			return nil
+		}
 		s.note("%s.", summarize(moves))
 		switch {
-		case len(moves) == 0:
 		case !m.execute:
 			s.previewNote(false)
 		case m.noWait:

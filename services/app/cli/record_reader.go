@@ -69,9 +69,9 @@ func (p *recordReader) record(piece []byte) (r *kgo.Record, err error) {
 	if len(piece) == 0 && p.input == inputAuto {
 		return nil, nil
 	}
-	if p.input == inputAuto && p.detected == "" {
-		if p.detected = inputLines; fromConsume(piece) {
-			p.detected = formatJSON
+	if p.input == inputAuto {
+		if err := p.detect(piece); err != nil {
+			return nil, err
 		}
 	}
 	r = &kgo.Record{Value: piece, Partition: browse.AnyPartition}
@@ -99,6 +99,21 @@ func (p *recordReader) record(piece []byte) (r *kgo.Record, err error) {
 	}
 	r.Headers = append(r.Headers, p.headers...)
 	return r, nil
+}
+
+// detect settles the format at the first line, and refuses what was probably not meant to be sent line by line.
+func (p *recordReader) detect(line []byte) error {
+	if p.detected == "" {
+		if p.detected = inputLines; fromConsume(line) {
+			p.detected = formatJSON
+		} else if first := string(bytes.TrimSpace(line)); first == "{" || first == "[" {
+			return errors.New("this looks like JSON over several lines: put each record on one line (jq -c), or choose --input raw or --input lines")
+		}
+	}
+	if p.detected == inputLines && bytes.HasPrefix(line, []byte("{")) && bytes.Contains(line, []byte(`,"headers":[`)) && bytes.Contains(line, []byte(`,"value":`)) {
+		return errors.New("this looks like edited output of consume: choose --input json, or --input lines to send the line as a value")
+	}
+	return nil
 }
 
 // fromConsume tells the output of consume -o json from a value that happens to be JSON, by having all its fields.

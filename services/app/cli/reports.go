@@ -25,7 +25,7 @@ func reportRows[T any](ctx context.Context, s *session, kind report.Kind[T], q r
 	result, err := kind.Get(ctx, s.client, q)
 	s.warn(errors.Join(mapped(result.Missing, errors.New)...))
 	if result.Omitted > 0 {
-		s.say("The first %d of %d; --limit 0 shows all.", len(result.Rows), len(result.Rows)+result.Omitted)
+		s.say("The first %d of %d %s; --limit 0 shows all.", len(result.Rows), len(result.Rows)+result.Omitted, strings.ReplaceAll(string(kind), "-", " "))
 	}
 	return result.Rows, err
 }

@@ -176,9 +176,24 @@ func (s *session) readJSON(ctx context.Context, path string, into any) error {
 		return err
 	}
 	defer in.Close()
-	d := json.NewDecoder(io.LimitReader(config.UTF8(in), maxFileBytes))
+	data, err := io.ReadAll(io.LimitReader(config.UTF8(in), maxFileBytes+1))
+	if err != nil {
+		return err
+	}
+	if len(data) == 0 || len(data) > maxFileBytes {
+		return fmt.Errorf("%s is empty, or larger than %s", path, size(int64(maxFileBytes)))
+	}
+	line := func(offset int64) int { return 1 + bytes.Count(data[:min(int(offset), len(data))], []byte("\n")) }
+	d := json.NewDecoder(bytes.NewReader(data))
 	d.DisallowUnknownFields()
-	if err := d.Decode(into); err != nil {
+	err = d.Decode(into)
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		return fmt.Errorf("%s:%d: unexpected %s", path, line(wrong.Offset), wrong.Value)
+	}
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		return fmt.Errorf("%s:%d: %w", path, line(syntax.Offset), err)
+	}
+	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	if d.More() {

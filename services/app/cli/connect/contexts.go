@@ -113,6 +113,9 @@ func (c Context) Load() (Properties, error) {
 		return nil, err
 	}
 	p := Properties(settings.Map())
+	if c.CommandConfig != "" && len(p) == 0 { // a failed export must not select the default cluster
+		return nil, fmt.Errorf("%s has no settings", c.CommandConfig)
+	}
 	return p, p.checkTypos()
 }
 
