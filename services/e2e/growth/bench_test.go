@@ -128,8 +128,8 @@ func BenchmarkStart(b *testing.B) {
 	}
 }
 
-// BenchmarkMetadataFolder changes topic configs 4 GiB worth, 40 KiB at a time, and reports the largest size of the data directory
-// up to several points on the way.
+// BenchmarkMetadataFolder writes config changes of 40 KiB until the metadata log has rolled twice, and reports the largest size of
+// the data directory up to several points on the way.
 func BenchmarkMetadataFolder(b *testing.B) {
 	c := startSingle(b)
 	var topics []string
@@ -137,7 +137,7 @@ func BenchmarkMetadataFolder(b *testing.B) {
 		topics = append(topics, p.topic)
 	}
 	var peak int64
-	for change := 1; change <= 100000; change++ {
+	for change := 1; change <= 60000; change++ {
 		value := fmt.Sprint(strings.Repeat("1000000000:1000000000,", 186), change, ":1")
 		results, err := c.admin.AlterTopicConfigs(b.Context(), []kadm.AlterConfig{{Name: "leader.replication.throttled.replicas", Value: &value}}, topics...)
 		ok(b, err)
@@ -145,7 +145,7 @@ func BenchmarkMetadataFolder(b *testing.B) {
 		if change%100 == 0 {
 			peak = max(peak, diskBytes(c.dir))
 		}
-		if change == 1000 || change == 10000 || change%25000 == 0 {
+		if change == 1000 || change == 10000 || change%30000 == 0 {
 			b.ReportMetric(float64(peak>>20), fmt.Sprint("MiB@", change))
 		}
 	}
