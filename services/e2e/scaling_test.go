@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -200,6 +201,28 @@ func testGatewaysScale(t *testing.T, balanced bool) {
 		p.Stop(g.Name)
 	}
 	c.awaitRounds(crowdPartitions)
+}
+
+func TestJoinOutlastsTheConnectionAge(t *testing.T) {
+	t.Parallel()
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1, Properties: map[string]string{
+		"connection.max.age.ms": "500", "group.initial.rebalance.delay.ms": "2000", "offsets.topic.num.partitions": "1",
+	}})
+	client := newClient(t, p.Bootstrap)
+	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
+	defer cancel()
+	join := &kmsg.JoinGroupRequest{
+		InstanceID: new("static"), SessionTimeoutMillis: 30_000, RebalanceTimeoutMillis: 30_000,
+		ProtocolType: "test", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "test"}},
+	}
+	await(ctx, t, "a join that succeeds in one request", func() (bool, error) {
+		join.Group += "g" // Only a new group waits. The first attempts may find no coordinator.
+		resp, err := join.RequestWith(ctx, client.SeedBrokers()[0])
+		if err == nil {
+			err = kerr.ErrorForCode(resp.ErrorCode)
+		}
+		return err == nil, err
+	})
 }
 
 func TestNodeIDsFromTheController(t *testing.T) {

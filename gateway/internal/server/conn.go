@@ -32,6 +32,8 @@ const (
 	lapseAfter = time.Second
 	// apiVersionsKey is the API that is answered in any version.
 	apiVersionsKey int16 = 18
+
+	joinGroupKey, syncGroupKey int16 = 11, 14
 )
 
 // errClientGone closes a connection whose client disconnected while its requests were blocked.
@@ -70,8 +72,8 @@ type conn struct {
 	stopWaits context.CancelFunc
 	// active is when something was last read or written, in nanoseconds since the server began.
 	active atomic.Int64
-	// used is set by the first request other than ApiVersions, retiring by retire.
-	used, retiring atomic.Bool
+	// used is set by the first request other than ApiVersions, retiring by retire, rebalancing during JoinGroup and SyncGroup.
+	used, retiring, rebalancing atomic.Bool
 	// expires is when the connection is too old, 0 for never; the server's mutex guards it.
 	expires time.Duration
 	// clientID is that of the last request, blockedFor how long it kept those behind it waiting; the reading goroutine owns both.
@@ -183,8 +185,12 @@ func (c *conn) readRequests() error {
 		}
 		c.admit(x)
 		mutedBy := x.api.MutedBy()
+		rebalance := x.req.Key == joinGroupKey || x.req.Key == syncGroupKey
+		if rebalance {
+			c.rebalancing.Store(true)
+		}
 		if x.req.Key != apiVersionsKey && !c.used.Swap(true) && c.retiring.Load() {
-			c.drain()
+			c.retire()
 		}
 		reauthenticate, err := c.client.Admit(x.req.Key)
 		switch {
@@ -201,6 +207,9 @@ func (c *conn) readRequests() error {
 		}
 		if err != nil {
 			return err
+		}
+		if rebalance && c.rebalancing.Swap(false) && c.retiring.Load() {
+			c.retire()
 		}
 		c.refreshIdentity()
 		c.mute(mutedBy)
@@ -532,10 +541,10 @@ func (c *conn) logFailure(failed, write error) {
 }
 
 // retire drains the connection, but not before its first real request: franz-go takes an earlier close for a wrong TLS or SASL
-// setting and does not retry.
+// setting and does not retry. Nor during a rebalance, which would fail with COORDINATOR_NOT_AVAILABLE.
 func (c *conn) retire() {
 	c.retiring.Store(true)
-	if c.used.Load() {
+	if c.used.Load() && !c.rebalancing.Load() {
 		c.drain()
 	}
 }
