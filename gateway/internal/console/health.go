@@ -29,12 +29,11 @@ func (r *request) loadDiagnosis(wg *sync.WaitGroup, timeout time.Duration, o dia
 
 func health(r *request) (*page, error) {
 	var wg sync.WaitGroup
-	defer wg.Wait()
-	return &page{Template: "health", Title: "Health", Data: fields{
-		"Cluster":    r.console.deps.ClusterID(),
-		"Diagnosis":  r.loadDiagnosis(&wg, requestTimeout, diagnose.Options{}),
-		"Throughput": loadReport(&wg, r, report.Throughput, report.Query{}),
-		"Lag":        loadReport(&wg, r, report.Lag, report.Query{Limit: topRows}),
-		"Hot":        loadReport(&wg, r, report.HotPartitions, report.Query{Limit: topRows}),
-	}}, nil
+	diagnosis, throughput := r.loadDiagnosis(&wg, requestTimeout, diagnose.Options{}), loadReport(&wg, r, report.Throughput, report.Query{})
+	wg.Wait()
+	data := fields{"Cluster": r.console.deps.ClusterID(), "Diagnosis": diagnosis, "Throughput": throughput}
+	if d := diagnosis.Value; d != nil {
+		data["Lag"], data["Hot"] = d.Lags[:min(len(d.Lags), topRows)], d.Loads[:min(len(d.Loads), topRows)]
+	}
+	return &page{Template: "health", Title: "Health", Data: data}, nil
 }

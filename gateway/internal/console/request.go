@@ -24,6 +24,9 @@ const (
 	maxFormBytes      = 4 << 20
 	maxLoginFormBytes = 64 << 10
 	retryTimeout      = 3 * time.Second
+
+	// maxBatchBytes bounds a decompressed batch, which a producer could otherwise make large enough to exhaust the gateway.
+	maxBatchBytes = 32 << 20
 )
 
 // request is an HTTP request with its user.
@@ -124,7 +127,7 @@ func (r *request) newClient(options ...kgo.Opt) (*kgo.Client, error) {
 		kgo.Dialer(func(context.Context, string, string) (net.Conn, error) {
 			return r.site.kafka.Dial(r.origin, r.principal)
 		}),
-		kgo.ClientID(clientID), kgo.DisableClientMetrics(), kgo.RetryTimeout(retryTimeout),
+		kgo.ClientID(clientID), kgo.DisableClientMetrics(), kgo.RetryTimeout(retryTimeout), kgo.MaxDecompressBatchBytes(maxBatchBytes),
 	)...)
 }
 

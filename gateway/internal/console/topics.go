@@ -30,23 +30,48 @@ func topics(r *request) (*page, error) {
 		sum.Add(p.Rates)
 		rates[p.Topic] = sum
 	}
-	// Only the visible topics are measured, unless the order depends on it.
-	measureAll := slices.Contains([]string{"size", "records"}, strings.TrimPrefix(r.FormValue("sort"), "-"))
-	if measureAll {
-		r.admin.Measure(r.Context(), rows)
-	}
+	weights, weighErr := r.weigh(rows)
+	byWeight := by(func(t row) int64 { return weights[t.Name] })
 	t := paginate(r, rows, orders[row]{
 		"name":       by(func(t row) string { return t.Name }),
 		"partitions": by(func(t row) int { return t.PartitionCount }),
-		"records":    by(func(t row) float64 { return number(t.Records) }),
-		"size":       by(func(t row) float64 { return number(t.SizeBytes) }),
+		"records":    byWeight,
+		"size":       byWeight,
 		"in":         by(func(t row) float64 { return rates[t.Name].BytesInPerSecond }),
 		"out":        by(func(t row) float64 { return rates[t.Name].BytesOutPerSecond }),
 	})
-	if !measureAll {
-		r.admin.Measure(r.Context(), t.Rows)
+	r.admin.Measure(r.Context(), t.Rows)
+	return &page{Template: "topics", Title: "Topics", Data: fields{"Table": t, "Count": len(all), "Rates": rates, "Hot": hot, "Err": cmp.Or(err, weighErr)}}, nil
+}
+
+// weigh returns the sizes or record counts of all topics, if the order depends on them. Measuring both takes too long for that.
+func (r *request) weigh(topics []kafkaadmin.Topic) (weights map[string]int64, err error) {
+	weights = map[string]int64{}
+	switch strings.TrimPrefix(r.FormValue("sort"), "-") {
+	case "size":
+		var dirs []kafkaadmin.LogDir
+		dirs, err = r.admin.LogDirs(r.Context())
+		sizes := map[kafkaadmin.TopicPartition]int64{}
+		for _, d := range dirs {
+			for _, replica := range d.Replicas {
+				sizes[replica.TopicPartition] = max(sizes[replica.TopicPartition], replica.SizeBytes)
+			}
+		}
+		for tp, size := range sizes {
+			weights[tp.Topic] += size
+		}
+	case "records":
+		var partitions []kafkaadmin.Partition
+		for _, t := range topics {
+			partitions = append(partitions, t.Partitions...)
+		}
+		var bounds kafkaadmin.Bounds
+		bounds, err = r.admin.Bounds(r.Context(), partitions, kafkaadmin.ReadUncommitted)
+		for tp, end := range bounds.End {
+			weights[tp.Topic] += end - bounds.Start[tp]
+		}
 	}
-	return &page{Template: "topics", Title: "Topics", Data: fields{"Table": t, "Count": len(all), "Rates": rates, "Hot": hot, "Err": err}}, nil
+	return weights, err
 }
 
 // ofTopic looks up the topic in the path, and passes the handler a page that has what the topic's heading needs.

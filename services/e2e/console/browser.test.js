@@ -68,6 +68,7 @@ scenario("reset a group with a preview, and undo it", async (page) => {
   await shows(page, "Applied");
   await click(page, "Undo");
   await shows(page, "Lag in records10");
+  await page.locator(".legend b", { hasText: "10" }).waitFor();
 });
 
 scenario("send a record after correcting a mistake, then follow the topic", async (page) => {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -129,4 +130,28 @@ func TestOpenTransaction(t *testing.T) {
 	v.get("/transactions").want(200, "ledger Ongoing", "Holding back")
 	v.post("/transactions/abort/t/0/0", "confirm", "abort").want(422, "ledger")
 	v.post("/transactions/terminate?id=ledger", "confirm", "terminate").want(200, "Terminated", "!Ongoing")
+}
+
+func TestShareGroup(t *testing.T) {
+	t.Parallel()
+	c := start(t, properties{"share.coordinator.state.topic.num.partitions": "1"})
+	c.topic("t", 1, kgo.StringRecord("a"), kgo.StringRecord("b"))
+	var offsets kadm.Offsets
+	offsets.AddOffset("t", 0, 0, -1)
+	_, err := c.admin.AlterShareGroupOffsets(t.Context(), "queue", offsets)
+	check(t, err)
+	v := visit(t, c.url, nil)
+	v.get("/groups").want(200, "queue Empty share")
+	v.get("/groups/queue").want(200, "t / 0 nobody 0 2", "Reset offsets")
+	preview := v.get("/groups/queue/reset?to=1").want(200, "1 skipped")
+	v.post("/groups/queue/reset", "offsets", preview.attribute(`name="offsets" value`)).want(200, "Applied")
+	v.get("/groups/queue").want(200, "t / 0 nobody 1 2")
+}
+
+func TestOversizedBatchIsRefused(t *testing.T) {
+	t.Parallel()
+	c := start(t)
+	c.kafka = connect(t, c.Bootstrap, kgo.ProducerBatchMaxBytes(40<<20), kgo.ProducerBatchCompression(kgo.Lz4Compression()))
+	c.topic("t", 1, kgo.SliceRecord(make([]byte, 33<<20)))
+	visit(t, c.url, nil).get("/topics/t/records").want(422, "decompress")
 }

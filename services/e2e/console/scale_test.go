@@ -32,7 +32,7 @@ func TestManyTopicsAndGroups(t *testing.T) {
 		c.commit(name, name, 0)
 	}
 	v := visit(t, c.url, nil)
-	for _, path := range slices.Concat(sections, []string{"/topics?sort=-size", "/topics/n00007", "/topics/n00007/records", "/groups/n00007", "/jump?name=n00007"}) {
+	for _, path := range slices.Concat(sections, []string{"/topics?sort=-size", "/topics?sort=-records", "/topics/n00007", "/topics/n00007/records", "/groups/n00007", "/jump?name=n00007"}) {
 		began := time.Now()
 		size := len(v.get(path).want(200).body)
 		t.Logf("%-24s %4d ms %4d KB", path, time.Since(began).Milliseconds(), size/1000)
@@ -40,6 +40,8 @@ func TestManyTopicsAndGroups(t *testing.T) {
 	v.get("/topics").want(200, "n00199", "!n00200")
 	v.get("/topics?page=2").want(200, "n00200", "!n00199")
 	v.get("/topics?sort=-records").want(200, "Bar n00249")
+	v.get("/topics?sort=-size").want(200, "Bar n00249")
+	v.get("/").want(200, "Behind Bar n0")
 	v.get("/groups?sort=-lag").want(200, "Bar n00249")
 	v.get("/groups?q=N00231&page=99").want(200, "n00231", "!n00230")
 }

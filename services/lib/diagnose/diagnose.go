@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/kafkaadmin"
 )
 
@@ -68,6 +69,9 @@ type Diagnosis struct {
 	Topics     int `json:"topics"`
 	Partitions int `json:"partitions"`
 	Groups     int `json:"groups"`
+	// Lags and Loads are the rows of the reports that were examined, which are too costly to request twice.
+	Lags  []report.GroupLag      `json:"-"`
+	Loads []report.PartitionLoad `json:"-"`
 }
 
 // Healthy reports whether there is no finding above Info.
@@ -84,6 +88,7 @@ func Run(ctx context.Context, client *kgo.Client, o Options) (*Diagnosis, error)
 	}
 	slices.Sort(g.unchecked)
 	d := &Diagnosis{Findings: judge(&g.facts), Unchecked: slices.Compact(g.unchecked), Nodes: len(g.nodes), Topics: len(g.topics), Groups: len(g.groups)}
+	d.Lags, d.Loads = g.groups, g.loads
 	for _, t := range g.topics {
 		d.Partitions += len(t.Partitions)
 	}
