@@ -236,13 +236,7 @@ func (s *Server) Stop(ctx context.Context) error {
 	s.questions.Close()
 	s.background.Wait()
 	s.unregisterMetrics()
-	stopErr := s.member.Stop(ctx)
-	if errors.Is(stopErr, context.DeadlineExceeded) {
-		// The controllers are unreachable; they will notice the missing heartbeats.
-		s.deps.Logger.Warn("shut down without confirmation from the controller", slog.Any("error", stopErr))
-		return nil
-	}
-	return stopErr
+	return s.member.Stop(ctx)
 }
 
 // Failed returns nil: the instance retries indefinitely.

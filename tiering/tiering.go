@@ -185,11 +185,6 @@ func (s *Server) Stop(ctx context.Context) error {
 	s.cancel()
 	s.loops.Wait()
 	err := s.member.Stop(ctx)
-	if errors.Is(err, context.DeadlineExceeded) {
-		// The controllers cannot be reached: they will see that the heartbeats have stopped.
-		s.deps.Logger.Warn("stopped without the controller's confirmation", "error", err)
-		err = nil
-	}
 	s.unregisterMetrics()
 	return errors.Join(err, s.closeStore())
 }

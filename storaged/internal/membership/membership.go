@@ -301,6 +301,7 @@ func (m *Member) beat(ctx context.Context) bool {
 	heartbeat.SetFullDirs(req, m.config.FullDirs())
 	req.OfflineLogDirs = sorted(m.config.OfflineDirs())
 	req.CordonedLogDirs = sorted(m.config.Cordoned())
+	sent := time.Now()
 
 	resp, err := m.request(ctx, req)
 	if ctx.Err() != nil {
@@ -326,7 +327,7 @@ func (m *Member) beat(ctx context.Context) bool {
 	wait := m.config.Interval
 	if leaving {
 		wait = shutdownInterval
-		m.giveUp(err)
+		m.giveUp(sent, err)
 	} else if err != nil {
 		wait = min(retryMax, m.config.Interval)
 	}
@@ -335,12 +336,12 @@ func (m *Member) beat(ctx context.Context) bool {
 }
 
 // giveUp ends the wish to leave in order when the controller has been silent for long. It is run's.
-func (m *Member) giveUp(err error) {
+func (m *Member) giveUp(sent time.Time, err error) {
 	switch {
 	case err == nil:
 		m.silentSince = time.Time{}
 	case m.silentSince.IsZero():
-		m.silentSince = time.Now()
+		m.silentSince = sent
 	case time.Since(m.silentSince) >= shutdownTimeout:
 		m.config.Logger.Warn("the controller does not respond; skipping controlled shutdown", "error", err)
 		m.update(func() { m.released = true })

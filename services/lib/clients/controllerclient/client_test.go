@@ -2,7 +2,6 @@ package controllerclient
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"sync"
 	"testing"
@@ -352,8 +351,8 @@ func TestMemberStopsWithoutControllers(t *testing.T) {
 		}
 		c.set(hang)
 		start := time.Now()
-		if err := m.Stop(t.Context()); !errors.Is(err, context.DeadlineExceeded) || time.Since(start) > leaveTimeout {
-			t.Errorf("got %v after %v, want a timeout within %v", err, time.Since(start), leaveTimeout)
+		if err := m.Stop(t.Context()); err != nil || time.Since(start) > leaveTimeout {
+			t.Errorf("got %v after %v, want no error within %v", err, time.Since(start), leaveTimeout)
 		}
 		never := member(t, &fakeController{answer: hang})
 		if err := never.Start(t.Context()); err != nil {

@@ -114,14 +114,19 @@ func (m *Member) Start(ctx context.Context) error {
 	return nil
 }
 
-// Stop calls Leave and stops the heartbeats.
+// Stop calls Leave, unless the owner already has, and stops the heartbeats. Unreachable controllers are no failure: the whole
+// cluster may be stopping, and the registration expires anyway.
 func (m *Member) Stop(ctx context.Context) error {
 	leaveCtx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
-	err := m.Leave(leaveCtx)
+	if !m.leaving() {
+		if err := m.Leave(leaveCtx); err != nil {
+			m.config.Logger.Warn("the controller does not respond; stopping without unregistering", "error", err)
+		}
+	}
 	m.cancel()
 	<-m.done
-	return err
+	return nil
 }
 
 // Failed returns nil: a member retries indefinitely.
