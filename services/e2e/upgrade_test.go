@@ -78,7 +78,9 @@ func TestRollingRestart(t *testing.T) {
 	o.refused("gateway-1", "chancery playground roll storage-9 --data /tmp/pg", "no process is called")
 	o.refused("gateway-1", "chancery playground roll --binary missing --data /tmp/pg", "not a chancery binary")
 	before := o.Processes()
-	rollUnderLoad(t, o, func() { o.run("gateway-1", testkit.ManualCommands(t, "docs/upgrade.md", "Rehearse it")[0]) })
+	rollUnderLoad(t, o, func() {
+		o.run("gateway-1", testkit.ManualCommands(t, "docs/upgrade.md", "Rehearse it")[0]+" --gateway-pause 0s")
+	})
 	for i, p := range o.Processes() {
 		if p.PID == 0 || p.PID == before[i].PID {
 			t.Errorf("%s has pid %d, and had %d; want a new one", p.Name, p.PID, before[i].PID)

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -25,6 +26,9 @@ type RollOptions struct {
 	Binary string
 	// Timeout bounds the restart of each process.
 	Timeout time.Duration
+	// GatewayPause precedes the restart of each gateway. A client that has just refreshed its metadata will not do so again for some
+	// time, 5 s in franz-go, and stalls if its gateway leaves meanwhile.
+	GatewayPause time.Duration
 }
 
 // Roll restarts processes one at a time, each when the previous one is ready and in sync. It stops at the first failure.
@@ -58,6 +62,13 @@ func Roll(ctx context.Context, dir string, o RollOptions, out io.Writer) error {
 		}
 	}
 	for _, name := range o.Names {
+		if slices.ContainsFunc(processes, func(p Process) bool { return p.Name == name && p.Service == serviceGateway }) {
+			select {
+			case <-time.After(o.GatewayPause):
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}
 		begin := time.Now()
 		query := url.Values{"name": {name}, "binary": {o.Binary}, "timeout": {o.Timeout.String()}}
 		if _, err := ask(ctx, dir, state, http.MethodPost, "restart?"+query.Encode()); err != nil {
@@ -86,8 +97,12 @@ func (s *supervisor) restart(ctx context.Context, query url.Values) error {
 		}
 	}
 	c.mu.Lock()
-	c.binary = cmp.Or(query.Get("binary"), c.binary)
+	binary := cmp.Or(query.Get("binary"), c.binary)
+	c.binary = binary
 	c.mu.Unlock()
+	if err := c.dropUnknownConsole(ctx, binary); err != nil {
+		return err
+	}
 	if err := c.start(); err != nil {
 		return err
 	}
@@ -111,4 +126,22 @@ func (s *supervisor) inSync(ctx context.Context, c *child) error {
 		}
 	}
 	return nil
+}
+
+// dropUnknownConsole takes the console, which the playground turns on by itself, out of the settings of a release that has none
+// and would refuse to start.
+func (c *child) dropUnknownConsole(ctx context.Context, binary string) error {
+	const key = "console.listeners"
+	if c.plan.properties[key] != "auto" {
+		return nil
+	}
+	// Without the other settings, every release exits with an error.
+	if out, _ := exec.CommandContext(ctx, binary, c.plan.service, "--set", key+"=auto").CombinedOutput(); !bytes.Contains(out, []byte("unknown key")) {
+		return nil
+	}
+	text, err := os.ReadFile(c.configPath)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(c.configPath, bytes.Replace(text, []byte(key+"=auto\n"), nil, 1), 0o600)
 }

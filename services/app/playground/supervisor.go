@@ -124,7 +124,13 @@ func (s *supervisor) listen() (*http.Server, error) {
 // run starts the processes and waits for a request to stop.
 func (s *supervisor) run(ctx context.Context, out io.Writer) error {
 	begin := time.Now()
+	own, _ := os.Executable()
 	for _, c := range s.children {
+		if s.config.Binary != own {
+			if err := c.dropUnknownConsole(ctx, s.config.Binary); err != nil {
+				return err
+			}
+		}
 		if err := c.start(); err != nil {
 			return err
 		}

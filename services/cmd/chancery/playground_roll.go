@@ -19,6 +19,7 @@ func rollCommand() *cobra.Command {
 	dir := dataFlag(c)
 	c.Flags().StringVar(&o.Binary, "binary", "", "run this `FILE` from now on, to upgrade or roll back")
 	c.Flags().DurationVar(&o.Timeout, "timeout", 2*time.Minute, "how long each process may take")
+	c.Flags().DurationVar(&o.GatewayPause, "gateway-pause", 11*time.Second, "how long to wait before each gateway, since clients limit how often they refresh metadata")
 	c.RunE = func(c *cobra.Command, names []string) error {
 		o.Names = names
 		return cli.Failed(playground.Roll(c.Context(), *dir, o, c.OutOrStdout()))
