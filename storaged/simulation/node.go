@@ -348,6 +348,9 @@ func (h *host) StopFetching(r *replica.Replica) {
 // PositionMoved implements replica.Host. Each fetch of the simulation tells the follower's position, so there is nothing to do.
 func (h *host) PositionMoved(*replica.Replica) {}
 
+// ReplicationStalled implements replica.Host. Simulated disks never fill.
+func (h *host) ReplicationStalled(*replica.Replica) {}
+
 // LogFailed implements replica.Host.
 func (h *host) LogFailed(_ *logdir.Dir, err error) {
 	h.o.Logger.Error("a log has failed", "error", err)
