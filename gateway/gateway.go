@@ -210,7 +210,10 @@ func (g *Gateway) Stop(ctx context.Context) error {
 	defer g.console.Stop(ctx)
 	var left error
 	if g.member != nil {
-		left = g.member.Stop(ctx)
+		if left = g.member.Stop(ctx); errors.Is(left, context.DeadlineExceeded) {
+			g.deps.Logger.Warn("shutting down without confirmation from the controller", "error", left)
+			left = nil
+		}
 		g.stopReports()
 	}
 	return errors.Join(left, g.server.Stop(ctx))
