@@ -181,6 +181,7 @@ func testGatewaysScale(t *testing.T, balanced bool) {
 	}
 	p.Restart(gateways[0].Name)
 	lb.probe(gateways)
+	lb.refused.Store(0) // A starting gateway tries its advertised address before the balancer knows which ones are up.
 	t.Cleanup(func() {
 		if n := lb.refused.Load(); n > 0 {
 			t.Errorf("gateways refused %d connections of the load balancer, want none", n)
