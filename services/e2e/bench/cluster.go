@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -31,6 +32,8 @@ type cluster struct {
 type usage struct {
 	cpuSeconds float64
 	rssMiB     float64
+	// privateMiB leaves out the binary's pages, which all processes share.
+	privateMiB float64
 }
 
 // clockTicksPerSecond is the unit of the times in /proc, which is fixed for programs.
@@ -50,9 +53,14 @@ func (c *cluster) usage() usage {
 		}
 		if status, err := os.ReadFile(filepath.Join(dir, "status")); err == nil {
 			for line := range strings.Lines(string(status)) {
-				if kib, ok := strings.CutPrefix(line, "VmRSS:"); ok {
-					n, _ := strconv.ParseFloat(strings.Fields(kib)[0], 64)
-					u.rssMiB += n / 1024
+				var name string
+				var kib float64
+				_, _ = fmt.Sscan(line, &name, &kib) // Lines without a number are of no interest.
+				switch name {
+				case "VmRSS:":
+					u.rssMiB += kib / 1024
+				case "RssAnon:":
+					u.privateMiB += kib / 1024
 				}
 			}
 		}
@@ -75,22 +83,38 @@ func parsePids(list string) ([]int, error) {
 	return pids, nil
 }
 
-// splitPorts is more than a playground with one process of each service needs.
-const splitPorts = 20
+// allShapes are the clusters that the program can start.
+const allShapes = "floor,all,split,replicated"
+
+// splitPorts is more than the largest playground needs.
+const splitPorts = 40
 
 // startCluster starts the binary in a shape and waits until it says where Kafka clients go.
-func startCluster(ctx context.Context, shape, binary, dir string) (*cluster, error) {
+func startCluster(ctx context.Context, o options, shape, dir string) (*cluster, error) {
 	port, err := ports.FreeRun(splitPorts)
 	if err != nil {
 		return nil, err
 	}
 	c := &cluster{shape: shape}
-	var args []string
-	if shape == "all" {
-		args = []string{"all", "--data", dir, "--kafka-listen", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)), "--set", "admin.listeners=127.0.0.1:0"}
-	} else {
-		args = []string{"playground", "--storage", "1", "--gateways", "1", "--controllers", "1", "--coordinators", "1", "--tiering", "0",
-			"--data", dir, "--base-port", strconv.Itoa(port)}
+	binary, args := o.binary, []string{"--data", dir}
+	for _, s := range append([]string{"log.retention.check.interval.ms=300", "log.initial.task.delay.ms=0", "group.initial.rebalance.delay.ms=0"}, o.settings...) {
+		args = append(args, "--set", s)
+	}
+	playground := []string{"playground", "--gateways", "1", "--controllers", "1", "--coordinators", "1", "--tiering", "0", "--base-port", strconv.Itoa(port)}
+	switch shape {
+	case "floor":
+		if binary, err = os.Executable(); err != nil {
+			return nil, err
+		}
+		args = []string{"--serve-floor", dir}
+	case "all":
+		args = append([]string{"all", "--kafka-listen", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)), "--set", "admin.listeners=127.0.0.1:0"}, args...)
+	case "split":
+		args = slices.Concat(playground, []string{"--storage", "1"}, args)
+	case "replicated":
+		args = slices.Concat(playground, []string{"--storage", "3", "--set", "default.replication.factor=3", "--set", "min.insync.replicas=2"}, args)
+	default:
+		return nil, fmt.Errorf("unknown shape; want one of %s", allShapes)
 	}
 	c.server = exec.CommandContext(ctx, binary, args...)
 	c.server.Cancel = func() error { return c.server.Process.Signal(syscall.SIGTERM) }
@@ -116,7 +140,7 @@ func startCluster(ctx context.Context, shape, binary, dir string) (*cluster, err
 		}
 	}()
 	c.pids = []int{c.server.Process.Pid}
-	if shape != "all" {
+	if args[0] == "playground" {
 		c.pids, err = playgroundPids(ctx, binary, dir)
 	}
 	return c, err

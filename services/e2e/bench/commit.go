@@ -26,7 +26,7 @@ type commitLoad struct {
 }
 
 func (l commitLoad) run(ctx context.Context, bootstrap []string, t *tally) error {
-	if err := ensureTopic(ctx, bootstrap, l.topic); err != nil {
+	if err := ensureTopic(ctx, bootstrap, l.topic, nil); err != nil {
 		return err
 	}
 	if err := ensureGroups(ctx, bootstrap); err != nil {

@@ -10,6 +10,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
@@ -31,8 +32,13 @@ func dial(ctx context.Context, addr string) (*conn, error) {
 	return &conn{Conn: c, in: bufio.NewReaderSize(c, 64<<10)}, nil
 }
 
+const (
+	clientID       = "bench"
+	produceVersion = 9
+)
+
 func frame(req kmsg.Request, correlation int32) []byte {
-	return kmsg.NewRequestFormatter(kmsg.FormatterClientID("bench")).AppendRequest(nil, req, correlation)
+	return kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)).AppendRequest(nil, req, correlation)
 }
 
 // readFrame gives the next answer without its length; it is valid until the next call.
@@ -77,13 +83,31 @@ type produceLoad struct {
 	connections, inFlight   int
 	batchBytes, recordBytes int
 	partitionsPerRequest    int
+	// codec compresses the batch; storedAs, if set, is the topic's compression.type.
+	codec    kgo.CompressionCodec
+	storedAs string
+	// requestsPerSecond paces the load, and latency then counts from when a request was due. 0 sends at full speed.
+	requestsPerSecond int
+}
+
+func (l produceLoad) prepare(ctx context.Context, bootstrap []string) error {
+	configs := boundedTopic()
+	if l.storedAs != "" {
+		configs["compression.type"] = &l.storedAs
+	}
+	return ensureTopic(ctx, bootstrap, l.topic, configs)
+}
+
+func (l produceLoad) readBack() fetchLoad {
+	return fetchLoad{topic: l.topic, connections: l.connections, partitionsPerRequest: l.partitionsPerRequest}
 }
 
 func (l produceLoad) run(ctx context.Context, bootstrap []string, t *tally) error {
-	if err := ensureTopic(ctx, bootstrap, l.topic); err != nil {
+	plain := buildBatch(l.batchBytes, l.recordBytes)
+	batch, err := compress(plain, l.codec)
+	if err != nil {
 		return err
 	}
-	batch := buildBatch(l.batchBytes, l.recordBytes)
 	g, ctx := errgroup.WithContext(ctx)
 	for i := range l.connections {
 		c, err := dial(ctx, bootstrap[i%len(bootstrap)])
@@ -93,16 +117,17 @@ func (l produceLoad) run(ctx context.Context, bootstrap []string, t *tally) erro
 		context.AfterFunc(ctx, func() { c.Close() })
 		sent := make(chan time.Time, l.inFlight)
 		g.Go(func() error { return l.send(ctx, c, batch, share(i, l.connections), sent) })
-		g.Go(func() error { return l.receive(ctx, c, len(batch), sent, t) })
+		g.Go(func() error { return l.receive(ctx, c, len(plain), sent, t) })
 	}
 	return g.Wait()
 }
 
 func (l produceLoad) send(ctx context.Context, c *conn, batch []byte, partitions []int32, sent chan<- time.Time) error {
-	next := 0
-	for correlation := int32(0); ; correlation++ {
+	// The frames are built once: the partitions repeat after this many.
+	frames, next := make([][]byte, len(partitions)), 0
+	for i := range frames {
 		req := kmsg.NewPtrProduceRequest()
-		req.Version, req.Acks, req.TimeoutMillis = 9, -1, 30000
+		req.Version, req.Acks, req.TimeoutMillis = produceVersion, -1, 30000
 		topic := kmsg.NewProduceRequestTopic()
 		topic.Topic = l.topic
 		for range l.partitionsPerRequest {
@@ -112,9 +137,18 @@ func (l produceLoad) send(ctx context.Context, c *conn, batch []byte, partitions
 			topic.Partitions = append(topic.Partitions, p)
 		}
 		req.Topics = append(req.Topics, topic)
-		f := frame(req, correlation)
+		frames[i] = frame(req, 0)
+	}
+	start := time.Now()
+	for i := 0; ; i++ {
+		f, due := frames[i%len(frames)], time.Now()
+		binary.BigEndian.PutUint32(f[8:], uint32(i)) // the correlation id
+		if l.requestsPerSecond > 0 {
+			due = start.Add(time.Duration(i*l.connections) * time.Second / time.Duration(l.requestsPerSecond))
+			time.Sleep(time.Until(due))
+		}
 		select {
-		case sent <- time.Now():
+		case sent <- due:
 		case <-ctx.Done():
 			return nil
 		}
@@ -131,7 +165,7 @@ func (l produceLoad) receive(ctx context.Context, c *conn, batchBytes int, sent 
 			return ended(ctx, err)
 		}
 		resp := kmsg.NewPtrProduceResponse()
-		resp.Version = 9
+		resp.Version = produceVersion
 		if err := resp.ReadFrom(f[flexibleResponseHeader:]); err != nil {
 			return err
 		}
@@ -197,18 +231,24 @@ func (l fetchLoad) read(c *conn, partitions []int32, t *tally) error {
 		}
 		for _, topic := range resp.Topics {
 			for _, p := range topic.Partitions {
+				if p.ErrorCode == kerr.OffsetOutOfRange.Code {
+					offsets[p.Partition] += 1000 // Retention has moved the start, and the error does not say where.
+					continue
+				}
 				if p.ErrorCode != 0 {
 					t.failed(p.ErrorCode)
 					continue
 				}
 				t.bytes.Add(int64(len(p.RecordBatches)))
-				offsets[p.Partition] = nextOffset(p.RecordBatches)
+				if offsets[p.Partition] = nextOffset(p.RecordBatches); offsets[p.Partition] >= p.HighWatermark {
+					offsets[p.Partition] = p.LogStartOffset
+				}
 			}
 		}
 	}
 }
 
-// nextOffset is the offset after the last whole batch; 0, the start again, where there is none.
+// nextOffset is the offset after the last whole batch, or 0 if there is none.
 func nextOffset(batches []byte) int64 {
 	var next int64
 	for len(batches) >= 61 {
@@ -227,25 +267,34 @@ func nextOffset(batches []byte) int64 {
 type endToEndLoad struct {
 	topic                       string
 	bytesPerSecond, recordBytes int
+	// groups is how many consumer groups read the topic; 0 means one consumer without a group.
+	groups int
 }
 
 func (l endToEndLoad) run(ctx context.Context, bootstrap []string, t *tally) error {
-	if err := ensureTopic(ctx, bootstrap, l.topic); err != nil {
+	if err := ensureTopic(ctx, bootstrap, l.topic, nil); err != nil {
 		return err
 	}
-	producer, err := kgo.NewClient(kgo.SeedBrokers(bootstrap...), kgo.DefaultProduceTopic(l.topic), kgo.ProducerLinger(0))
+	producer, err := kgo.NewClient(kgo.SeedBrokers(bootstrap...), kgo.DefaultProduceTopic(l.topic), kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	if err != nil {
 		return err
 	}
 	defer producer.Close()
-	consumer, err := kgo.NewClient(kgo.SeedBrokers(bootstrap...), kgo.ConsumeTopics(l.topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()), kgo.FetchMaxWait(500*time.Millisecond))
-	if err != nil {
-		return err
-	}
-	defer consumer.Close()
-
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return l.consume(ctx, consumer, t) })
+	for i := range max(l.groups, 1) {
+		opts := []kgo.Opt{kgo.SeedBrokers(bootstrap...), kgo.ConsumeTopics(l.topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()), kgo.FetchMaxWait(500 * time.Millisecond)}
+		if l.groups > 0 {
+			opts = append(opts, kgo.ConsumerGroup(fmt.Sprintf("bench-%d-%d", time.Now().UnixNano(), i)), kgo.AutoCommitInterval(time.Second))
+		}
+		g.Go(func() error {
+			consumer, err := kgo.NewClient(opts...)
+			if err != nil {
+				return err
+			}
+			defer consumer.Close()
+			return l.consume(ctx, consumer, t)
+		})
+	}
 	g.Go(func() error { return l.produce(ctx, producer) })
 	return g.Wait()
 }

@@ -1,10 +1,10 @@
 // Command bench measures a Chancery cluster as its users would load it and prints a table: throughput, latency, CPU
-// seconds per GiB and resident memory, in one process and split into services.
+// seconds per GiB and resident memory, in one process, split into services and replicated, beside the floor of the machine.
 //
 // It owns the load and the figures; it must never judge them: speed is compared by people, side by side, not by tests.
 // The load costs little itself: prebuilt batches, raw frames, requests pipelined on each connection.
 //
-//	bench --binary bin/chancery                     starts and measures both shapes
+//	bench --binary bin/chancery                     starts and measures each shape
 //	bench --bootstrap host:port --pids 12,34        measures a cluster that is already there
 //	bench --beside host:port --beside-pids 56       measures another broker after these, in the same run
 package main
@@ -17,6 +17,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"text/tabwriter"
@@ -32,21 +33,25 @@ type options struct {
 	beside      string
 	besidePids  string
 	only        string
-	work        string
+	work        *regexp.Regexp
+	settings    []string
+	floorDir    string
 	measureTime time.Duration
 	warmUp      time.Duration
 }
 
 func main() {
-	var o options
+	o := options{work: regexp.MustCompile("")}
 	flag.StringVar(&o.binary, "binary", "bin/chancery", "the binary to start and measure")
 	flag.StringVar(&o.dataDir, "data", "", "where the servers keep their data (default: a new folder on a memory file system where there is one)")
 	flag.StringVar(&o.bootstrap, "bootstrap", "", "measure the cluster at these addresses instead of starting one")
 	flag.StringVar(&o.pids, "pids", "", "with --bootstrap: process ids whose CPU and memory count, comma-separated")
 	flag.StringVar(&o.beside, "beside", "", "then measure the cluster at these addresses in the same way, to compare")
 	flag.StringVar(&o.besidePids, "beside-pids", "", "process ids of that cluster")
-	flag.StringVar(&o.only, "only", "", "measure this shape only: all or split")
-	flag.StringVar(&o.work, "work", "", "measure only the work whose name contains this")
+	flag.StringVar(&o.only, "only", allShapes, "the shapes to measure, comma-separated")
+	flag.TextVar(o.work, "work", o.work, "measure only the work whose name matches this regular expression")
+	flag.Func("set", "a broker setting as key=value; repeatable", func(s string) error { o.settings = append(o.settings, s); return nil })
+	flag.StringVar(&o.floorDir, "serve-floor", "", "be the floor's server, with its files in this folder")
 	flag.DurationVar(&o.measureTime, "time", 8*time.Second, "measured time of each kind of work")
 	flag.DurationVar(&o.warmUp, "warm-up", 2*time.Second, "time before it that does not count")
 	flag.Parse()
@@ -60,6 +65,9 @@ func main() {
 }
 
 func run(ctx context.Context, o options) error {
+	if o.floorDir != "" {
+		return serveFloor(ctx, o.floorDir)
+	}
 	var rows []row
 	defer func() { printTable(rows) }()
 	measureGiven := func(shape, bootstrap, pids string) error {
@@ -88,7 +96,7 @@ func run(ctx context.Context, o options) error {
 	return measureGiven("beside", o.beside, o.besidePids)
 }
 
-// measureShapes starts and measures one process, then the services apart.
+// measureShapes starts and measures one shape after the other.
 func measureShapes(ctx context.Context, o options) ([]row, error) {
 	dir, err := dataDir(o.dataDir)
 	if err != nil {
@@ -96,17 +104,14 @@ func measureShapes(ctx context.Context, o options) ([]row, error) {
 	}
 	defer os.RemoveAll(dir)
 	var rows []row
-	for _, shape := range []string{"all", "split"} {
-		if o.only != "" && o.only != shape {
-			continue
-		}
-		c, err := startCluster(ctx, shape, o.binary, filepath.Join(dir, shape))
+	for shape := range strings.SplitSeq(o.only, ",") {
+		c, err := startCluster(ctx, o, shape, filepath.Join(dir, shape))
 		if err != nil {
 			return rows, fmt.Errorf("start %s: %w", shape, err)
 		}
 		got, err := measureCluster(ctx, o, c)
 		rows = append(rows, got...)
-		if err := errors.Join(err, c.stop()); err != nil {
+		if err := errors.Join(err, c.stop(), os.RemoveAll(filepath.Join(dir, shape))); err != nil {
 			return rows, fmt.Errorf("measure %s: %w", shape, err)
 		}
 	}
@@ -133,13 +138,13 @@ type row struct {
 	cpuPerGiB   float64
 	// cpuPerReq is in microseconds.
 	cpuPerReq float64
-	rssMiB    float64
+	memory    usage
 }
 
 func measureCluster(ctx context.Context, o options, c *cluster) ([]row, error) {
 	var rows []row
 	for _, w := range works() {
-		if !strings.Contains(w.name, o.work) {
+		if !o.work.MatchString(w.name) || !w.basic && (c.shape == "floor" || c.shape == "replicated") {
 			continue
 		}
 		r, err := measure(ctx, o, c, w)
@@ -156,7 +161,7 @@ func measureCluster(ctx context.Context, o options, c *cluster) ([]row, error) {
 func measure(ctx context.Context, o options, c *cluster, w work) ([]row, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if w.prepare != nil {
+	if w.prepare != nil && c.shape != "floor" {
 		if err := w.prepare(ctx, c.bootstrap); err != nil {
 			return nil, fmt.Errorf("prepare: %w", err)
 		}
@@ -183,7 +188,7 @@ func measure(ctx context.Context, o options, c *cluster, w work) ([]row, error) 
 	if n := t.failures.Load(); n > 0 {
 		return nil, fmt.Errorf("%d partitions answered with an error, the first %s", n, t.firstFailure())
 	}
-	r := row{shape: c.shape, work: w.name, mbPerSec: float64(bytes) / elapsed / (1 << 20), reqPerSec: float64(requests) / elapsed, rssMiB: used.rssMiB}
+	r := row{shape: c.shape, work: w.name, mbPerSec: float64(bytes) / elapsed / (1 << 20), reqPerSec: float64(requests) / elapsed, memory: used}
 	r.p50, r.p99 = t.quantile(0.50), t.quantile(0.99)
 	cpu := used.cpuSeconds - usage0.cpuSeconds
 	r.cpuCores = cpu / elapsed
@@ -216,10 +221,10 @@ func pause(ctx context.Context, d time.Duration, done <-chan error) error {
 
 func printTable(rows []row) {
 	tw := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(tw, "shape\twork\tMB/s\trequests/s\tp50 ms\tp99 ms\tcores\tCPU s/GiB\tCPU µs/request\tRSS MiB\t")
+	fmt.Fprintln(tw, "shape\twork\tMB/s\trequests/s\tp50 ms\tp99 ms\tcores\tCPU s/GiB\tCPU µs/request\tRSS MiB\tprivate MiB\t")
 	for _, r := range rows {
-		fmt.Fprintf(tw, "%s\t%s\t%.1f\t%.0f\t%.2f\t%.2f\t%.2f\t%.2f\t%.1f\t%.0f\t\n", r.shape, r.work, r.mbPerSec, r.reqPerSec,
-			float64(r.p50.Microseconds())/1000, float64(r.p99.Microseconds())/1000, r.cpuCores, r.cpuPerGiB, r.cpuPerReq, r.rssMiB)
+		fmt.Fprintf(tw, "%s\t%s\t%.1f\t%.0f\t%.2f\t%.2f\t%.2f\t%.2f\t%.1f\t%.0f\t%.0f\t\n", r.shape, r.work, r.mbPerSec, r.reqPerSec,
+			float64(r.p50.Microseconds())/1000, float64(r.p99.Microseconds())/1000, r.cpuCores, r.cpuPerGiB, r.cpuPerReq, r.memory.rssMiB, r.memory.privateMiB)
 	}
 	tw.Flush()
 }

@@ -12,6 +12,10 @@ import (
 
 // tally is what a load counts. Latencies are kept while counting is on.
 type tally struct {
+	// whole is set for one load of a mix, which reports its latencies there as the step of this name.
+	whole *tally
+	name  string
+
 	bytes, requests, failures atomic.Int64
 	counting                  atomic.Bool
 	failureCode               atomic.Int32
@@ -28,6 +32,9 @@ func (t *tally) request(latency time.Duration) {
 }
 
 func (t *tally) latency(d time.Duration) {
+	if t.whole != nil {
+		t.whole.step(t.name, d)
+	}
 	if !t.counting.Load() {
 		return
 	}
@@ -51,6 +58,12 @@ func (t *tally) step(name string, d time.Duration) {
 
 // failed notes an error code of a partition.
 func (t *tally) failed(code int16) {
+	if t.whole != nil {
+		t = t.whole
+	}
+	if !t.counting.Load() {
+		return // A new topic may have no leader yet.
+	}
 	t.failureCode.CompareAndSwap(0, int32(code))
 	t.failures.Add(1)
 }

@@ -36,7 +36,7 @@ func (l transactionLoad) at(perSecond, producers int, versionOne bool) func(cont
 // run measures transactions from the moment each was due until it is committed, so that one that has to wait for the one before,
 // or that is told to come again later, is not forgiven. Without a rate that is from when it begins.
 func (l transactionLoad) run(ctx context.Context, bootstrap []string, t *tally) error {
-	if err := ensureTopic(ctx, bootstrap, l.topic); err != nil {
+	if err := ensureTopic(ctx, bootstrap, l.topic, nil); err != nil {
 		return err
 	}
 	g, ctx := errgroup.WithContext(ctx)

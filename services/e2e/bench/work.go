@@ -2,36 +2,49 @@ package main
 
 import (
 	"context"
-	"encoding/binary"
-	"hash/crc32"
-	"math/rand/v2"
-	"time"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/errgroup"
 )
 
-// work is one kind of load.
+// load runs against a cluster until ctx ends.
+type load = func(ctx context.Context, bootstrap []string, t *tally) error
+
+// work is one row of the table.
 type work struct {
 	name string
 	// prepare, if set, runs before the warm-up.
 	prepare func(ctx context.Context, bootstrap []string) error
-	// run loads the cluster until ctx ends.
-	run func(ctx context.Context, bootstrap []string, t *tally) error
+	run     load
+	// basic work also runs on the floor, without prepare, and on the replicated cluster.
+	basic bool
 }
 
 // topicPartitions is the number of partitions of each topic that is loaded.
 const topicPartitions = 12
 
-// works are measured in this order: fetch reads what the first produce wrote.
+// Produce loads keep this much of each partition. A virtual machine charges up to 2 CPU seconds per GiB for pages that it has never
+// touched, which would hide the broker's cost.
+const (
+	segmentBytes  = 8 << 20
+	retainedBytes = 32 << 20
+)
+
+// works are measured in this order: a fetch reads what the produce before it wrote.
 func works() []work {
 	bulk := produceLoad{topic: "bench-bulk", connections: 2, inFlight: 8, batchBytes: 64 << 10, recordBytes: 1 << 10, partitionsPerRequest: 4}
 	small := produceLoad{topic: "bench-small", connections: 2, inFlight: 32, batchBytes: 100, recordBytes: 100, partitionsPerRequest: 1}
 	ten := transactionLoad{topic: "bench-transactions", partitions: 10}
-	return append([]work{
-		{name: "produce acks=all, 64 KiB batches", run: bulk.run},
-		{name: "produce acks=all, one 100 B record a request", run: small.run},
-		{name: "fetch from the page cache", run: fetchLoad{topic: bulk.topic, connections: 2, partitionsPerRequest: 4}.run},
+	return slices.Concat([]work{
+		{name: "produce acks=all, 64 KiB batches", prepare: bulk.prepare, run: bulk.run, basic: true},
+		{name: "produce acks=all, one 100 B record a request", prepare: small.prepare, run: small.run, basic: true},
+		{name: "fetch from the page cache", run: bulk.readBack().run},
 		{name: "commit of one offset, one shard", run: commitLoad{topic: "bench-bulk", connections: 32, inFlight: 16, shards: 1}.run},
 		{name: "commit of one offset, all shards", run: commitLoad{topic: "bench-bulk", connections: 64, inFlight: 16, shards: offsetsPartitions}.run},
 		{name: "transactions over 10 partitions", run: ten.run},
@@ -39,65 +52,75 @@ func works() []work {
 		{name: "40 transactions a second over 10 partitions", run: ten.at(40, 2, false)},
 		{name: "40 transactions a second over 10 partitions, version 1", run: ten.at(40, 2, true)},
 		{name: "end to end at 10 MB/s, 1 KiB records", run: endToEndLoad{topic: "bench-latency", bytesPerSecond: 10 << 20, recordBytes: 1 << 10}.run},
-	}, queueWorks()...)
+	}, compressionWorks(bulk), fanOutWorks(), mixedWorks(bulk, small, ten), queueWorks())
 }
 
-// castagnoli is the polynomial of a record batch's checksum.
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
-// buildBatch makes an uncompressed batch of random records, at most batchBytes of records but at least one.
-func buildBatch(batchBytes, recordBytes int) []byte {
-	value := make([]byte, recordBytes)
-	rng := rand.New(rand.NewPCG(1, 2))
-	for i := range value {
-		value[i] = byte(rng.Uint32())
+// compressionWorks count produced bytes before compression, and fetched bytes as stored.
+func compressionWorks(l produceLoad) []work {
+	var all []work
+	for _, c := range []struct {
+		name  string
+		codec kgo.CompressionCodec
+	}{{"lz4", kgo.Lz4Compression()}, {"snappy", kgo.SnappyCompression()}, {"zstd", kgo.ZstdCompression()}, {"gzip", kgo.GzipCompression()}} {
+		l.topic, l.codec = "bench-"+c.name, c.codec
+		all = append(all,
+			work{name: "compression: produce " + c.name, prepare: l.prepare, run: l.run},
+			work{name: "compression: fetch " + c.name, run: l.readBack().run})
 	}
-	var records []byte
-	count := 0
-	for len(records)+recordBytes+16 <= batchBytes || count == 0 {
-		record := []byte{0}                                // attributes
-		record = binary.AppendVarint(record, 0)            // timestamp delta
-		record = binary.AppendVarint(record, int64(count)) // offset delta
-		record = binary.AppendVarint(record, -1)           // no key
-		record = binary.AppendVarint(record, int64(len(value)))
-		record = append(record, value...)
-		record = binary.AppendVarint(record, 0) // no headers
-		records = binary.AppendVarint(records, int64(len(record)))
-		records = append(records, record...)
-		count++
-	}
-	now := uint64(time.Now().UnixMilli())
-	b := make([]byte, batchHeaderBytes, batchHeaderBytes+len(records))
-	b = append(b, records...)
-	binary.BigEndian.PutUint32(b[8:], uint32(len(b)-12))
-	binary.BigEndian.PutUint32(b[12:], ^uint32(0)) // partition leader epoch: the broker's to set
-	b[16] = 2                                      // magic
-	binary.BigEndian.PutUint32(b[23:], uint32(count-1))
-	binary.BigEndian.PutUint64(b[27:], now)
-	binary.BigEndian.PutUint64(b[35:], now)
-	binary.BigEndian.PutUint64(b[43:], ^uint64(0)) // no producer id
-	binary.BigEndian.PutUint16(b[51:], ^uint16(0))
-	binary.BigEndian.PutUint32(b[53:], ^uint32(0))
-	binary.BigEndian.PutUint32(b[57:], uint32(count))
-	binary.BigEndian.PutUint32(b[17:], crc32.Checksum(b[21:], castagnoli))
-	return b
+	l.topic, l.codec, l.storedAs = "bench-recompressed", kgo.Lz4Compression(), "zstd"
+	return append(all, work{name: "compression: produce lz4, stored as zstd", prepare: l.prepare, run: l.run})
 }
 
-// ensureTopic makes a topic; one that is there already is fine.
-func ensureTopic(ctx context.Context, bootstrap []string, topic string) error {
+func fanOutWorks() []work {
+	var all []work
+	for _, groups := range []int{1, 10, 100} {
+		l := endToEndLoad{topic: fmt.Sprintf("bench-groups-%d", groups), bytesPerSecond: 1 << 20, recordBytes: 16 << 10, groups: groups}
+		all = append(all, work{name: fmt.Sprintf("fan-out of 1 MB/s, groups: %d", groups), run: l.run})
+	}
+	return all
+}
+
+// mixedWorks measure each kind of paced work alone and beside all the others.
+func mixedWorks(bulk, small produceLoad, transactions transactionLoad) []work {
+	bulk.requestsPerSecond, small.requestsPerSecond = 100, 1000
+	kinds := []work{
+		{name: "bulk at 25 MB/s", run: bulk.run},
+		{name: "1,000 small requests/s", run: small.run},
+		{name: "transactions at 20/s", run: transactions.at(20, 1, false)},
+		{name: "a group at 1 MB/s", run: endToEndLoad{topic: "bench-mixed", bytesPerSecond: 1 << 20, recordBytes: 1 << 10, groups: 1}.run},
+	}
+	prepare := func(ctx context.Context, bootstrap []string) error {
+		return errors.Join(bulk.prepare(ctx, bootstrap), small.prepare(ctx, bootstrap))
+	}
+	var all []work
+	for _, kind := range kinds {
+		all = append(all, work{name: "mixed, alone: " + kind.name, prepare: prepare, run: kind.run})
+	}
+	return append(all, work{name: "mixed, together", prepare: prepare, run: func(ctx context.Context, bootstrap []string, t *tally) error {
+		g, ctx := errgroup.WithContext(ctx)
+		for _, kind := range kinds {
+			g.Go(func() error { return kind.run(ctx, bootstrap, &tally{whole: t, name: kind.name}) })
+		}
+		return g.Wait()
+	}})
+}
+
+func boundedTopic() map[string]*string {
+	return map[string]*string{
+		"segment.bytes": new(strconv.Itoa(segmentBytes)), "retention.bytes": new(strconv.Itoa(retainedBytes)), "file.delete.delay.ms": new("0"),
+	}
+}
+
+// ensureTopic creates a topic with the cluster's default replication factor, unless it exists.
+func ensureTopic(ctx context.Context, bootstrap []string, topic string, configs map[string]*string) error {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(bootstrap...))
 	if err != nil {
 		return err
 	}
 	defer cl.Close()
-	adm := kadm.NewClient(cl)
-	there, err := adm.ListTopics(ctx, topic)
-	if err != nil {
-		return err
-	}
-	if d, ok := there[topic]; ok && d.Err == nil {
+	_, err = kadm.NewClient(cl).CreateTopic(ctx, topicPartitions, -1, configs, topic)
+	if errors.Is(err, kerr.TopicAlreadyExists) {
 		return nil
 	}
-	_, err = adm.CreateTopic(ctx, topicPartitions, 1, nil, topic)
 	return err
 }
