@@ -1,0 +1,277 @@
+# Generated from deploy/monitoring by make docs.
+groups:
+  - name: chancery-availability
+    rules:
+      - alert: ChanceryDown
+        expr: "(sum by (namespace, job) (up) and on (namespace, job) last_over_time(chancery_build_info[1d])) == 0"
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No process of the cluster can be scraped."
+          description: "Check whether the processes run, and whether Prometheus can reach their admin ports."
+          runbook: "docs/operations.md#health"
+      - alert: ChanceryProcessDown
+        expr: "((1 - up) and on (namespace, job) chancery_build_info) == 1"
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} cannot be scraped."
+          description: "Read the end of its log, which says why it exited, and start it again."
+          runbook: "docs/operations.md#health"
+      - alert: ChanceryPartitionsOffline
+        expr: "(max by (namespace, job) (chancery_controller_offline_partitions_count and chancery_controller_active_controller_count == 1)) > 0"
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Partitions have no leader, and can be neither read nor written."
+          description: "`chancery diagnose` names the partitions and the nodes that they wait for. Bring one of those back."
+          runbook: "docs/runbooks/node-gone.md"
+      - alert: ChanceryWritesRefused
+        expr: "(sum by (namespace, job) (chancery_storage_under_min_isr_partitions)) > 0"
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Partitions have too few in-sync replicas, and refuse writes with acks=all."
+          description: "`chancery diagnose` names the missing replicas and the reason."
+          runbook: "docs/runbooks/lagging-replica.md"
+      - alert: ChanceryNoActiveController
+        expr: "(sum by (namespace, job) (chancery_controller_active_controller_count) or 0 * group by (namespace, job) (chancery_build_info)) != 1"
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "There is not exactly one active controller, so failed leaders are not replaced."
+          description: "`/readyz` of each controller says what it waits for. Bring back a majority of the voters."
+          runbook: "docs/runbooks/lost-quorum.md"
+      - alert: ChanceryQuorumDegraded
+        expr: "(max by (namespace, job) (chancery_controller_voter_count) - count by (namespace, job) (chancery_controller_current_leader >= 0)) > 0"
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A controller is missing from the quorum."
+          description: "`chancery nodes quorum` shows which. Restart or replace it before another one fails."
+          runbook: "docs/runbooks/controller-disk-lost.md"
+      - alert: ChanceryServiceMissing
+        expr: "(max by (namespace, job, role) (chancery_controller_registered_instance_count)) == 0"
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No {{ $labels.role }} is registered: clients need a gateway, groups and transactions a coordinator."
+          description: "Start an instance. If one runs, its `/readyz` says what it waits for."
+          runbook: "docs/operations.md#health"
+      - alert: ChanceryNodeFenced
+        expr: "(max by (namespace, job) (chancery_controller_fenced_broker_count and chancery_controller_active_controller_count == 1)) > 0"
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A storage node is fenced."
+          description: "`chancery nodes list` shows which. Start it, or move its replicas away and unregister it."
+          runbook: "docs/runbooks/node-gone.md"
+      - alert: ChanceryUncleanElection
+        expr: "(sum by (namespace, job) (increase(chancery_controller_unclean_leader_elections_total[10m]))) > 0"
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A replica outside the ISR became leader, so acknowledged records may be lost."
+          description: "Find the partitions in the active controller's log, and tell the owners of their topics."
+          runbook: "docs/runbooks/node-gone.md"
+  - name: chancery-clients
+    rules:
+      - alert: ChanceryProduceErrors
+        expr: "(sum by (namespace, job) (rate(chancery_storage_failed_produce_partitions_total[2m])) / sum by (namespace, job) (rate(chancery_storage_produce_partitions_total[2m]))) > 0.01"
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Storage nodes refuse more than 1% of the appends."
+          description: "Run `chancery diagnose`. If the cluster is healthy, look for a producer whose batches are invalid or too large."
+          runbook: "docs/runbooks/lagging-replica.md"
+      - alert: ChanceryProduceSlow
+        expr: "(histogram_quantile(0.99, sum by (namespace, job, le) (rate(chancery_gateway_request_seconds_bucket{api=\"Produce\"}[5m])))) > 0.25"
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "More than 1% of the produce requests take longer than 250 ms."
+          description: "A trace shows the stage that takes the time. `chancery nodes slow-replicas` and `chancery topics hot` name the usual causes."
+          runbook: "docs/runbooks/hot-partition.md"
+      - alert: ChanceryGatewaySaturated
+        expr: "(histogram_quantile(0.99, sum by (namespace, job, instance, le) (rate(chancery_gateway_request_queue_seconds_bucket{api=\"Produce\"}[5m])))) > 0.05"
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Produce requests queue at gateway {{ $labels.instance }}."
+          description: "Add gateways if this one is short of CPU. `chancery clients list` shows the heaviest clients."
+          runbook: "docs/deploy.md#scale-gateways"
+  - name: chancery-groups-and-transactions
+    rules:
+      - alert: ChanceryGroupFallingBehind
+        expr: "(max by (namespace, job, group, topic) (chancery_coordinator_group_lag_seconds)) > 900 > max by (namespace, job, group, topic) (chancery_coordinator_group_lag_seconds offset 5m)"
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Group {{ $labels.group }} is more than 15 minutes behind on {{ $labels.topic }}, and not catching up."
+          description: "`chancery diagnose --group GROUP` says why. Delete the group if it is no longer used."
+          runbook: "docs/runbooks/stuck-group.md"
+      - alert: ChanceryGroupsNotServed
+        expr: "(sum by (namespace, job, instance) (chancery_coordinator_shards{state=\"loading\"})) > 0"
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Coordinator {{ $labels.instance }} has not loaded its shards, so their groups and transactions stand still."
+          description: "`chancery diagnose` shows whether partitions of the internal topics are offline or short of replicas."
+          runbook: "docs/runbooks/stuck-group.md"
+      - alert: ChanceryTransactionHanging
+        expr: "(max by (namespace, job, topic, partition, producer_id) (chancery_storage_late_transaction_age_seconds)) > 0"
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A transaction of producer {{ $labels.producer_id }} blocks read_committed consumers of {{ $labels.topic }}-{{ $labels.partition }}."
+          description: "Confirm it with `chancery transactions find-hanging`, and abort it."
+          runbook: "docs/runbooks/hanging-transaction.md"
+  - name: chancery-replication
+    rules:
+      - alert: ChanceryUnderReplicated
+        expr: "(sum by (namespace, job) (chancery_storage_under_replicated_partitions)) > 0"
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Replicas are out of sync."
+          description: "`chancery diagnose` names them, and says whether they are catching up."
+          runbook: "docs/runbooks/lagging-replica.md"
+      - alert: ChanceryISRFlapping
+        expr: "(sum by (namespace, job, instance) (increase(chancery_storage_isr_shrinks_total[10m]))) > 0"
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Followers keep dropping out of the partitions that {{ $labels.instance }} leads."
+          description: "`chancery nodes slow-replicas` names the follower. Check its disk and network."
+          runbook: "docs/runbooks/lagging-replica.md"
+  - name: chancery-disks
+    rules:
+      - alert: ChanceryDiskLow
+        expr: "(chancery_storage_log_dir_free_bytes / chancery_storage_log_dir_total_bytes) < 0.15"
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.log_directory }} on {{ $labels.instance }} has less than 15% free."
+          description: "Grow the disk, shorten retention, or move replicas away."
+          runbook: "docs/runbooks/disk-full.md"
+      - alert: ChanceryDiskFilling
+        expr: "(chancery_storage_log_dir_free_bytes / chancery_storage_log_dir_total_bytes) < 0.4 and predict_linear(chancery_storage_log_dir_free_bytes[6h], 3 * 86400) < 0"
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.log_directory }} on {{ $labels.instance }} will be full within three days."
+          description: "`chancery topics hot` shows what grows. Check that its retention fits the disk."
+          runbook: "docs/runbooks/disk-full.md"
+      - alert: ChanceryDiskAlmostFull
+        expr: "(chancery_storage_log_dir_free_bytes / chancery_storage_log_dir_total_bytes) < 0.07"
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.log_directory }} on {{ $labels.instance }} has less than 7% free."
+          description: "Free space now: writes stop at `log.dir.min.free.bytes`."
+          runbook: "docs/runbooks/disk-full.md"
+      - alert: ChanceryDiskFull
+        expr: "(chancery_storage_log_dir_full) == 1"
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.log_directory }} on {{ $labels.instance }} is full, and its partitions refuse writes."
+          description: "Free space. Writes resume without a restart."
+          runbook: "docs/runbooks/disk-full.md"
+      - alert: ChanceryControllerDiskLow
+        expr: "(chancery_controller_metadata_dir_free_bytes / chancery_controller_metadata_dir_total_bytes) < 0.15"
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The metadata directory of {{ $labels.instance }} has less than 15% free."
+          description: "Grow the disk, or remove what else is on it."
+          runbook: "docs/runbooks/disk-full.md"
+      - alert: ChanceryLogDirectoryFailed
+        expr: "(chancery_storage_offline_replicas) > 0"
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A log directory of {{ $labels.instance }} has failed."
+          description: "`chancery nodes log-dirs` shows which. Replace the disk and restart the node."
+          runbook: "docs/operations.md#several-disks"
+      - alert: ChanceryCompactionStuck
+        expr: "(sum by (namespace, job, instance) (chancery_storage_log_cleaner_uncleanable_partitions_count)) > 0"
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Compacted logs on {{ $labels.instance }} cannot be cleaned, and keep growing."
+          description: "The node's log names the partition and the error."
+          runbook: "docs/operations.md#compaction"
+  - name: chancery-tiered-storage
+    rules:
+      - alert: ChanceryTieringBehind
+        expr: "(sum by (namespace, job) (remote_copy_lag_bytes)) > 0.5 * min by (namespace, job) (sum by (namespace, job, instance) (chancery_storage_log_dir_free_bytes))"
+        for: 30m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Segments that wait for the object store exceed half of the free space of the fullest node."
+          description: "`chancery diagnose` says why they are not copied. Until they are, they cannot leave the disks."
+          runbook: "docs/runbooks/store-away.md"
+      - alert: ChanceryObjectStoreUnavailable
+        expr: "(max by (namespace, job) (chancery_objectstore_unavailable)) > 0"
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The object store is unreachable, refuses the credentials or lacks the bucket."
+          description: "The log of a tiering instance has the store's error."
+          runbook: "docs/runbooks/store-away.md"
+  - name: chancery-processes
+    rules:
+      - alert: ChanceryCertificateExpiring
+        expr: "(min by (namespace, job, instance) (chancery_listener_certificate_expiry_timestamp_seconds or chancery_cluster_certificate_expiry_timestamp_seconds) - time()) < 14 * 86400"
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} expires within 14 days."
+          description: "Replace its file. No restart is needed."
+          runbook: "docs/authentication.md#replacing-certificates"
+      - alert: ChanceryCertificateAboutToExpire
+        expr: "(min by (namespace, job, instance) (chancery_listener_certificate_expiry_timestamp_seconds or chancery_cluster_certificate_expiry_timestamp_seconds) - time()) < 2 * 86400"
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} expires within two days."
+          description: "Replace its file now. After that, new connections fail."
+          runbook: "docs/authentication.md#replacing-certificates"
+      - alert: ChanceryTelemetryExportFailing
+        expr: "(sum by (namespace, job, instance) (rate(chancery_gateway_otlp_failures_total[10m]))) > 0"
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Gateway {{ $labels.instance }} cannot deliver traces or client metrics."
+          description: "Its log has the collector's error. Clients are not affected."
+          runbook: "docs/monitoring.md#the-collector"
