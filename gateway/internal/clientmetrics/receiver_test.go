@@ -61,7 +61,7 @@ func TestDialogue(t *testing.T) {
 	img := image{configs: map[string]map[string]string{}}
 	now, id, subscriptionID := time.Now(), uuid.UUID{1}, int32(0)
 	for i, step := range []struct {
-		afterMs time.Duration
+		afterMs int
 		metrics string // changes the subscription
 		push    *push  // nil subscribes
 		want    errcode.Code
@@ -80,7 +80,7 @@ func TestDialogue(t *testing.T) {
 		{push: &push{Terminating: true}},
 		{afterMs: 100, push: &push{}, want: errcode.InvalidRequest},
 	} {
-		if now = now.Add(step.afterMs * time.Millisecond); step.metrics != "" {
+		if now = now.Add(time.Duration(step.afterMs) * time.Millisecond); step.metrics != "" {
 			img.offset, img.configs["s"] = img.offset+1, map[string]string{"metrics": step.metrics, "interval.ms": "100"}
 		}
 		var got errcode.Code

@@ -137,7 +137,7 @@ func (p *produceFlags) feed(ctx context.Context, s *session, values []string, se
 	}
 	err := p.pieces(interruptible(ctx, s.cmd.InOrStdin()), send)
 	if typed && s.cmd.Context().Err() != nil {
-		return nil
+		return nil //nolint:nilerr // Ctrl-C is a normal way to stop typing.
 	}
 	return err
 }

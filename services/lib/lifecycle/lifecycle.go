@@ -8,7 +8,7 @@ import (
 	"errors"
 )
 
-// ErrRetired, delivered by Failed, means that an operator took the service out of the cluster. The process exits successfully.
+// ErrRetired is delivered by Failed when an operator took the service out of the cluster. The process exits successfully.
 var ErrRetired = errors.New("removed from the cluster")
 
 // Service is a part of a process that runs for a while: a gateway, a storage node, an HTTP server.

@@ -6,6 +6,7 @@
 package socket
 
 import (
+	"errors"
 	"io"
 	"net"
 	"os"
@@ -59,13 +60,13 @@ func (c *Conn) Read(p []byte) (int, error) {
 
 func (c *Conn) tryRead(fd uintptr) bool {
 	c.readBytes, c.readErr = ReadNow(fd, c.into)
-	return c.readErr != syscall.EAGAIN
+	return !errors.Is(c.readErr, syscall.EAGAIN)
 }
 
 // ReadNow reads what has arrived on a socket, or fails with EAGAIN.
 func ReadNow(fd uintptr, p []byte) (int, error) {
 	for {
-		if n, err := read(fd, p); err != syscall.EINTR {
+		if n, err := read(fd, p); !errors.Is(err, syscall.EINTR) {
 			return max(n, 0), err
 		}
 	}
@@ -87,11 +88,11 @@ const maxPieces = 256
 
 func (c *Conn) tryWrite(fd uintptr) bool {
 	for len(c.unwritten) > 0 {
-		switch n, err := write(fd, c.unwritten[:min(len(c.unwritten), maxPieces)]); err {
-		case nil:
+		switch n, err := write(fd, c.unwritten[:min(len(c.unwritten), maxPieces)]); {
+		case err == nil:
 			c.unwritten = Consume(c.unwritten, n)
-		case syscall.EINTR:
-		case syscall.EAGAIN:
+		case errors.Is(err, syscall.EINTR):
+		case errors.Is(err, syscall.EAGAIN):
 			return false
 		default:
 			c.writeErr = os.NewSyscallError("writev", err)
