@@ -192,13 +192,14 @@ func (s *Set) Start(dirs *logdir.Set) {
 // Stop stops the background work, fails waiting requests, closes the logs and writes the checkpoints.
 func (s *Set) Stop() {
 	close(s.stopping)
+	// Outside the lock: a request in flight may be waiting for this node to take an image.
+	s.link.Close()
 	s.images.applying.Lock()
 	defer s.images.applying.Unlock()
 	s.running.Wait()
 	s.cleaner.Stop()
 	s.fetchers.Close()
 	s.moves.Close()
-	s.link.Close()
 	s.verifier.Close()
 	s.flushes.Close()
 	// High watermarks go first: they are what a crash during shutdown would miss most.
