@@ -3,6 +3,6 @@
 //
 // It must never know how a cluster works inside. `make soak` runs it; the test reads these environment variables:
 //
-//	CHANCERY_SOAK_DURATION  how long the load runs, at least 2m; the test is skipped when it is not set
+//	CHANCERY_SOAK_DURATION  how long the load runs, at least 7m; the test is skipped when it is not set
 //	CHANCERY_SOAK_RATE      records of 1 KiB per second and topic; 1000 when not set
 package soak

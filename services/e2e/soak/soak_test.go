@@ -17,7 +17,12 @@ import (
 	"chancery.example/chancery.git/services/testkit"
 )
 
-const timeout = 2 * time.Minute
+const (
+	timeout = 2 * time.Minute
+	// minRounds leave room to restart each process once before the measurement, and once in each of the compared quarters.
+	minRounds   = 28
+	minDuration = 7 * time.Minute
+)
 
 func ok(t *testing.T, err error) {
 	t.Helper()
@@ -37,18 +42,18 @@ func await(t *testing.T, what string, met func() bool) {
 	}
 }
 
-// TestSoak runs in rounds. Each restarts a process, replays old records, and then measures the steady load. After the first
-// sixth of the rounds, in which logs and caches fill, the next quarter is compared with the last.
+// TestSoak runs in rounds. Each restarts a process, replays old records, and then measures the steady load. After a warm-up
+// the next quarter of the rounds is compared with the last.
 func TestSoak(t *testing.T) {
 	if os.Getenv("CHANCERY_SOAK_DURATION") == "" {
 		t.Skip("run make soak")
 	}
 	duration, _ := time.ParseDuration(os.Getenv("CHANCERY_SOAK_DURATION"))
 	rate, _ := strconv.Atoi(cmp.Or(os.Getenv("CHANCERY_SOAK_RATE"), "1000"))
-	if duration < 2*time.Minute || rate < burstRecords {
-		t.Fatalf("got a duration of %s and a rate of %d, want at least 2m and %d", duration, rate, burstRecords)
+	if duration < minDuration || rate < burstRecords {
+		t.Fatalf("got a duration of %s and a rate of %d, want at least %s and %d", duration, rate, minDuration, burstRecords)
 	}
-	rounds := max(8, int(duration/time.Minute))
+	rounds := max(minRounds, int(duration/time.Minute))
 	round := duration / time.Duration(rounds)
 	ms := func(d time.Duration) *string { return new(fmt.Sprint(d.Milliseconds())) }
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Tiering: 2, Properties: map[string]string{
@@ -69,7 +74,7 @@ func TestSoak(t *testing.T) {
 
 	l := &load{t: t, bootstrap: p.Bootstrap, rate: rate}
 	l.admin = kadm.NewClient(l.client())
-	t.Cleanup(l.admin.Close)
+	t.Cleanup(func() { l.admin.Close() })
 	finish := l.start(streams)
 
 	// The first process of each service is never restarted, so that its leaks add up.
@@ -93,6 +98,9 @@ func TestSoak(t *testing.T) {
 			p.Stop(name)
 		}
 		p.Restart(name)
+		// franz-go does not retry the coordinator lookup of DeleteGroups, which fails on an idle connection to the old process.
+		l.admin.Close()
+		l.admin = kadm.NewClient(l.client())
 		l.awaitPreferredLeaders()
 		l.churn(fmt.Sprint("churn-", i))
 		l.replay(compacted, int32(i)%compacted.partitions)
@@ -123,7 +131,9 @@ func TestSoak(t *testing.T) {
 		return
 	}
 	finish()
-	compare(t, samples[rounds/6:][:rounds/4], samples[rounds-rounds/4:])
+	// Logs and caches fill, and a process connects to more storage nodes when it first stands in for another.
+	warmUp := max(rounds/6, len(restarted))
+	compare(t, samples[warmUp:][:rounds/4], samples[rounds-rounds/4:])
 	starts, err := l.admin.ListStartOffsets(t.Context(), retained.topic, tiered.topic)
 	ok(t, err)
 	starts.Each(func(o kadm.ListedOffset) {
