@@ -30,21 +30,20 @@ func (g *gather) said(i int) questions {
 	return all
 }
 
-// send sends the collected queries, one per transaction.
-func (q questions) send() {
-	var merged []*transactionclient.Question
-next:
-	for i := range q.list {
-		for _, m := range merged {
-			if m.Same(&q.list[i]) {
-				m.Partitions = append(m.Partitions, q.list[i].Partitions...)
-				continue next
-			}
+// add keeps one query per transaction.
+func (g *gather) add(q transactionclient.Question) {
+	for i := range g.list {
+		if known := &g.list[i]; known.Same(&q) {
+			known.Partitions = append(known.Partitions, q.Partitions...)
+			return
 		}
-		merged = append(merged, &q.list[i])
 	}
-	for _, m := range merged {
-		q.to(m)
+	g.list = append(g.list, q)
+}
+
+func (q questions) send() {
+	for i := range q.list {
+		q.to(&q.list[i])
 	}
 }
 
@@ -53,10 +52,11 @@ func (op *AppendOp) ask(i int, to func(*transactionclient.Question), q transacti
 	op.mu.Lock()
 	if op.gather == nil || op.gather.has[i] {
 		op.mu.Unlock()
-		to(&q)
+		to(new(q))
 		return
 	}
-	op.gather.list, op.gather.to = append(op.gather.list, q), to
+	op.gather.to = to
+	op.gather.add(q)
 	all := op.gather.said(i)
 	op.mu.Unlock()
 	all.send()

@@ -1,12 +1,30 @@
 package replica
 
 import (
+	"slices"
+
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/partition"
 )
 
 // View is an immutable snapshot of a replica for readers.
 type View struct {
+	HighWatermark int64
+	LastStable    int64
+	LogEnd        int64
+	*standing
+}
+
+// standing is the part of a view that an ordinary append leaves alone. Successive views share it.
+type standing struct {
+	status
+	// ISR is set only on leaders.
+	ISR      []int32
+	Replicas []int32
+}
+
+// status holds the fields of a standing that == can compare.
+type status struct {
 	Role           partition.Role
 	Leader         int32
 	LeaderEpoch    int32
@@ -16,18 +34,12 @@ type View struct {
 	LogStart   int64
 	// LocalStart is the local log start offset; earlier records are in the remote tier. RemoteEnd is the offset after the last
 	// record known to be remote; 0 for none.
-	LocalStart    int64
-	RemoteEnd     int64
-	HighWatermark int64
-	LastStable    int64
-	LogEnd        int64
+	LocalStart int64
+	RemoteEnd  int64
 	// LastEpoch is the newest epoch in the log; -1 for none.
 	LastEpoch int32
 	// Failed means that the log cannot be used.
 	Failed bool
-	// ISR is set only on leaders.
-	ISR      []int32
-	Replicas []int32
 
 	UnderReplicated, UnderMinISR, AtMinISR bool
 }
@@ -77,30 +89,32 @@ func (v *View) End(b Bound) int64 {
 // publish makes the current state visible to readers and wakes the waiters.
 func (r *Replica) publish() {
 	m := r.machine
-	v := &View{
+	v := &View{HighWatermark: m.HighWatermark(), LastStable: m.HighWatermark(), LogEnd: m.LogEnd()}
+	s := status{
 		Role:            m.Role(),
 		Leader:          m.Leader(),
 		LeaderEpoch:     m.LeaderEpoch(),
 		PartitionEpoch:  m.PartitionEpoch(),
 		EpochStart:      m.EpochStart(),
 		LogStart:        m.LogStart(),
-		HighWatermark:   m.HighWatermark(),
-		LogEnd:          m.LogEnd(),
 		LastEpoch:       -1,
 		Failed:          r.failed,
-		ISR:             m.ISR(),
-		Replicas:        m.Replicas(),
 		UnderReplicated: m.UnderReplicated(),
 		UnderMinISR:     m.UnderMinISR(),
 		AtMinISR:        m.AtMinISR(),
 	}
-	v.LastStable = v.HighWatermark
 	if r.Log() != nil {
-		v.LastEpoch = r.Log().LatestEpoch()
-		v.LocalStart = r.Log().LocalLogStartOffset()
-		v.RemoteEnd = r.Log().RemoteEndOffset()
+		s.LastEpoch = r.Log().LatestEpoch()
+		s.LocalStart = r.Log().LocalLogStartOffset()
+		s.RemoteEnd = r.Log().RemoteEndOffset()
 		v.LastStable = min(v.HighWatermark, r.Log().LastStableOffset())
 	}
-	old := r.view.Swap(v)
+	old := r.view.Load()
+	if old != nil && old.status == s && slices.Equal(old.ISR, m.ISR()) && slices.Equal(old.Replicas, m.Replicas()) {
+		v.standing = old.standing
+	} else {
+		v.standing = &standing{status: s, ISR: m.ISR(), Replicas: m.Replicas()}
+	}
+	r.view.Store(v)
 	r.waiters.wake(old, v)
 }
