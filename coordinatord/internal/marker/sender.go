@@ -21,6 +21,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/workers"
 )
 
 const (
@@ -95,9 +96,10 @@ type pending struct {
 
 // Sender sends markers. It is safe for concurrent use.
 type Sender struct {
-	config Config
-	ctx    context.Context // ends all requests; it is not a request's
-	cancel context.CancelFunc
+	config  Config
+	ctx     context.Context // ends all requests; it is not a request's
+	cancel  context.CancelFunc
+	workers *workers.Pool
 
 	mu      sync.Mutex
 	closed  bool
@@ -112,7 +114,7 @@ type queue struct {
 
 // New creates a sender.
 func New(c Config) *Sender {
-	s := &Sender{config: c, queues: map[destination]*queue{}}
+	s := &Sender{config: c, queues: map[destination]*queue{}, workers: workers.New(maxInFlight)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }
@@ -124,6 +126,7 @@ func (s *Sender) Close() {
 	s.mu.Unlock()
 	s.cancel()
 	s.running.Wait()
+	s.workers.Close()
 }
 
 // Send has a marker written. It returns at once.
@@ -203,7 +206,11 @@ func (s *Sender) put(d destination, parts []part) {
 	q.waiting = append(q.waiting, parts...)
 	if q.inFlight < maxInFlight {
 		q.inFlight++
-		s.running.Go(func() { s.work(d, q) })
+		s.running.Add(1)
+		s.workers.Go(func() {
+			defer s.running.Done()
+			s.work(d, q)
+		})
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/workers"
 )
 
 const (
@@ -71,9 +72,10 @@ type Config struct {
 
 // Client asks questions. Its methods may be called from any goroutine.
 type Client struct {
-	config Config
-	ctx    context.Context // cancels all requests; not scoped to any one of them
-	cancel context.CancelFunc
+	config  Config
+	ctx     context.Context // cancels all requests; not scoped to any one of them
+	cancel  context.CancelFunc
+	workers *workers.Pool
 
 	mu     sync.Mutex
 	closed bool
@@ -90,7 +92,7 @@ type queue struct {
 
 // New creates a client.
 func New(config Config) *Client {
-	c := &Client{config: config, shards: map[int32]*queue{}}
+	c := &Client{config: config, shards: map[int32]*queue{}, workers: workers.New(maxInFlight)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
 }
@@ -102,6 +104,7 @@ func (c *Client) Close() {
 	c.mu.Unlock()
 	c.cancel()
 	c.running.Wait()
+	c.workers.Close()
 }
 
 // Ask submits a question without blocking.
@@ -131,7 +134,11 @@ func (c *Client) put(q *Question) {
 	s.waiting = append(s.waiting, q)
 	if s.inFlight < maxInFlight {
 		s.inFlight++
-		c.running.Go(func() { c.work(shard, s) })
+		c.running.Add(1)
+		c.workers.Go(func() {
+			defer c.running.Done()
+			c.work(shard, s)
+		})
 	}
 	c.mu.Unlock()
 }
