@@ -108,7 +108,11 @@ func run(c *cobra.Command, target app.Target, settings *config.Settings, dir str
 	options := app.Options{Target: target, Settings: settings, Version: version, Logger: logger, LogLevel: level}
 	return app.Run(c.Context(), options, func(p *app.Process) {
 		footprint.ReleaseStartupPages()
-		footprint.PaceCollections()
+		processes := 2 // A gateway and a storage node.
+		if target == app.All {
+			processes = 1
+		}
+		go footprint.PaceCollections(c.Context(), processes)
 		// A closed standard output is no reason to end.
 		_, _ = fmt.Fprintln(c.OutOrStdout(), readyLine(target, p, dir))
 		// Scripts rely on standard output being that one line.

@@ -1,14 +1,58 @@
 package footprint
 
-import "testing"
+import (
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"testing"
+)
 
 func TestGCPercent(t *testing.T) {
-	for _, c := range []struct {
-		liveMiB, mibPerSecond uint64
-		want                  int
-	}{{0, 0, 50}, {0, 1, 400}, {4, 0, 50}, {6, 3, 100}, {6, 5, 150}, {6, 1000, 250}, {15, 1000, 100}, {16, 0, 100}, {4096, 1000, 100}} {
-		if got := gcPercent(c.liveMiB<<20, float64(c.mibPerSecond<<20)); got != c.want {
-			t.Errorf("%d MiB live, %d MiB/s allocated: got %d %%, want %d", c.liveMiB, c.mibPerSecond, got, c.want)
+	for liveMiB, want := range map[uint64]int{0: 400, 4: 400, 6: 250, 15: 100, 16: 100, 4096: 100} {
+		if got := gcPercent(liveMiB << 20); got != want {
+			t.Errorf("%d MiB live: got %d %%, want %d", liveMiB, got, want)
 		}
+	}
+}
+
+func TestSchedule(t *testing.T) {
+	for name, c := range map[string]struct {
+		liveMiB, kibPerCheck uint64
+		want                 []int
+	}{
+		"idle":                     {6, 10, nil},
+		"light load":               {6, 256, []int{8}},
+		"light load, larger heap":  {12, 256, []int{12}},
+		"bulk":                     {6, 2048, []int{3, 6, 9, 12}},
+		"Go's trigger comes first": {6, 8192, nil},
+		"large heap":               {16, 2048, nil},
+	} {
+		var s schedule
+		var got []int
+		h := heap{scannedBytes: c.liveMiB << 20}
+		for check := 1; check <= 12; check++ {
+			if h.newBytes += c.kibPerCheck << 10; h.newBytes >= smallHeapBytes {
+				h.newBytes, h.collections = 0, h.collections+1
+			}
+			if s.due(h) {
+				got, h.newBytes, h.collections = append(got, check), 0, h.collections+1
+			}
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: got collections at checks %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestReadHeap(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+	runtime.GC()
+	kept := make([]byte, 8<<20)
+	before := readHeap()
+	runtime.GC()
+	after := readHeap()
+	runtime.KeepAlive(kept)
+	if before.newBytes < 7<<20 || after.newBytes > 1<<20 || after.scannedBytes < 8<<20 || after.collections != before.collections+1 {
+		t.Errorf("got %+v before a collection and %+v after, want 8 MiB to go from new to scanned", before, after)
 	}
 }
