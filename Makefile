@@ -11,6 +11,8 @@ BINARY  := bin/chancery
 # With the same flags, the binary and the tests share compiled packages. The linters run vet.
 export GOFLAGS += -trimpath -vet=off
 RELEASE := -ldflags "-X main.version=$(VERSION)"
+# Without the C library, like the packages. CGO_ENABLED=1 resolves host names through its plugins.
+STATIC  := CGO_ENABLED=$(or $(CGO_ENABLED),0)
 # Tests on real processes mostly wait, so more of them run at once than there are cores.
 PARALLEL ?= 4
 GOFILES  = $(shell git ls-files '*.go' | grep -v '\.pb\.go$$')
@@ -18,10 +20,10 @@ GOFILES  = $(shell git ls-files '*.go' | grep -v '\.pb\.go$$')
 .PHONY: build install run test check fmt lint layers generated platforms race long docs proto sim faults soak bench test-jvm fuzz s3-server clean
 
 build: ## the binary
-	go build $(RELEASE) -o $(BINARY) ./services/cmd/chancery
+	$(STATIC) go build $(RELEASE) -o $(BINARY) ./services/cmd/chancery
 
 install: ## the binary, into GOBIN
-	go install $(RELEASE) ./services/cmd/chancery
+	$(STATIC) go install $(RELEASE) ./services/cmd/chancery
 
 run: build ## everything in one process, on localhost:9092
 	$(BINARY) all --data ./data --kafka-listen localhost:9092
