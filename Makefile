@@ -8,7 +8,7 @@ VERSITYGW_VERSION          := v1.8.0
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 TOOLS   := $(CURDIR)/.bin
 BINARY  := bin/chancery
-# With the same flags, the binary and the tests share compiled packages. The linters run vet.
+# With the same flags, the binary and the tests share most compiled packages. The linters run vet.
 export GOFLAGS += -trimpath -vet=off
 RELEASE := -ldflags "-X main.version=$(VERSION)"
 # Without the C library, like the packages. CGO_ENABLED=1 resolves host names through its plugins.

@@ -30,7 +30,8 @@ const (
 	// defaultElection is how long voters wait for a silent leader. It is far above the pauses that a slow disk or a
 	// neighbour's garbage collection cause, and lets another controller answer within a second.
 	defaultElection = 500 * time.Millisecond
-	// aloneElection is the same for one voter, which waits for nobody: it only delays startup.
+	// aloneElection is the same for one voter, which waits for nobody: it only delays startup. Forcing a campaign with
+	// MsgTimeoutNow instead makes Raft panic if it arrives while etcd replays and compacts its log.
 	aloneElection    = 50 * time.Millisecond
 	ticksPerElection = 10
 
