@@ -9,6 +9,8 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
+
+	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 // A broker's live heap is a few MiB, so by Go's default a busy one would collect dozens of times a second. And since an allocation
@@ -37,12 +39,8 @@ func PaceCollections(ctx context.Context, processes int) {
 	adjustGC(defaultGCPercent)
 	var s schedule
 	interval := time.Duration(processes) * checkInterval
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(interval*3/4 + rand.N(interval/2)): // The jitter avoids falling into step with a periodic client.
-		}
+	// The jitter avoids falling into step with a periodic client.
+	for ratelimit.Sleep(ctx, interval*3/4+rand.N(interval/2)) == nil {
 		if s.due(readHeap()) {
 			runtime.GC()
 		}
