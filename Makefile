@@ -100,7 +100,7 @@ $(TOOLS)/browser:
 	npm install --prefix $@ --ignore-scripts playwright-core@1.66.1 axe-core@4.14.1 upng-js@2.1.0 || { rm -rf $@; exit 1; }
 
 # The git revision of the last release.
-RELEASED ?= 187d322
+RELEASED ?= 5ebb0dc
 .PHONY: test-upgrade test-recovery
 test-upgrade: ## a rolling upgrade from the last release and back, under load
 	@old=$$(mktemp -d) && trap 'rm -rf $$old' EXIT && git archive -o $$old/source.tar $(RELEASED) && tar -xf $$old/source.tar -C $$old && \
