@@ -204,7 +204,7 @@ func TestProducesRunConcurrently(t *testing.T) {
 	id := c.AddTopic("a", 1)
 	h := holdAppends(c.Node(1))
 	k := dial(t, serve(t, c, nil))
-	k.send(produce(9, "a", 0, batchOf(t, 1, 10, -1)), produce(9, "a", 0, batchOf(t, 2, 10, -1)), produce(9, "a", 0, batchOf(t, 3, 10, -1)), metadataOf(12))
+	k.send(apart(produce(9, "a", 0, batchOf(t, 1, 10, -1)), produce(9, "a", 0, batchOf(t, 2, 10, -1)), produce(9, "a", 0, batchOf(t, 3, 10, -1)), metadataOf(12))...)
 	// All three are on their way though none is done; the metadata request waits.
 	h.await(t, 3)
 	h.finish(2)

@@ -200,7 +200,7 @@ func TestProducesKeepTheirOrderOverAChangeOfLeaders(t *testing.T) {
 	for i := range 6 {
 		reqs = append(reqs, produce(9, "a", 0, batchOf(t, i+1, 10, 7)))
 	}
-	k.send(reqs[:3]...)
+	k.send(apart(reqs[:3]...)...)
 	h.await(t, 3)
 	// The second comes back first, the others later; those that come meanwhile must not overtake them.
 	h.finish(1)
@@ -315,7 +315,7 @@ func TestASequenceGapBehindALostBatchIsRetried(t *testing.T) {
 		return res
 	}
 	k := dial(t, serve(t, c, nil))
-	k.send(produce(9, "a", 0, batchOf(t, 1, 10, 7)), produce(9, "a", 0, batchOf(t, 1, 10, 7)))
+	k.send(apart(produce(9, "a", 0, batchOf(t, 1, 10, 7)), produce(9, "a", 0, batchOf(t, 1, 10, 7)))...)
 	h.await(t, 2)
 	c.Lead("a", 0, 2)
 	h.finish(1)

@@ -16,9 +16,11 @@ func authorized(inner API) API {
 	outer := inner
 	inline := authorizer.Inline(kmsg.Key(inner.Key))
 	if inline && inner.Start != nil {
-		outer.Start = func(h *Handlers, ctx context.Context, r *Request, done func(*wire.Message, error)) {
-			h.beginAccess(r)
-			inner.Start(h, ctx, r, done)
+		outer.Start = func(h *Handlers, ctx context.Context, rs []*Request, done func(int, []Answer)) {
+			for _, r := range rs {
+				h.beginAccess(r)
+			}
+			inner.Start(h, ctx, rs, done)
 		}
 		return outer
 	}

@@ -58,12 +58,13 @@ type Conn struct {
 	NodeID          int32
 	SoftwareName    string
 	SoftwareVersion string
-	// Rotation is updated forevery request, so only those that run alone may read it.
+	// Rotation is updated for every request, so only those that run alone may read it.
 	Rotation routing.Rotation
 	// Memory limits the size of fetch responses.
 	Memory *memory.Account
 
 	keysByAddress bool
+	lastTopic     string
 	produces      produceOrder
 	shares        sharesession.Conn
 	telemetry     clientmetrics.Conn
@@ -81,6 +82,8 @@ type Request struct {
 	Access *authorizer.Access
 	// Arrived is when the frame was complete.
 	Arrived time.Time
+	// SizeBytes is the size of header and body.
+	SizeBytes int
 	// Body is the request without its header. It may be retained, except for Produce, where it is a slice of Frame.
 	Body []byte
 	// Frame and BodyAt are set for Produce: the buffer that holds the frame, and where the body begins in it.
@@ -138,9 +141,16 @@ type API struct {
 	// Several, if set, handles pipelined requests of one version in order. On error it returns the responses to the requests before
 	// the failed one.
 	Several func(h *Handlers, ctx context.Context, rs []*Request) ([]*wire.Message, error)
-	// Start replaces Handle for a non-blocking API. It calls done exactly once, from any goroutine. Once it has returned
-	// and done is called, the request is reused.
-	Start func(h *Handlers, ctx context.Context, r *Request, done func(*wire.Message, error))
+	// Start replaces Handle for a non-blocking API, and takes requests that arrived together with one version and client id. It
+	// answers each exactly once, from any goroutine: done takes the answers to consecutive requests from an index on. Once Start
+	// has returned and all are answered, the requests are reused.
+	Start func(h *Handlers, ctx context.Context, rs []*Request, done func(from int, answers []Answer))
+}
+
+// Answer is what Handle would return.
+type Answer struct {
+	Message *wire.Message
+	Err     error
 }
 
 // Controller takes requests to the active controller. An error carries a Kafka error code where there is one.
@@ -174,7 +184,7 @@ type Config struct {
 	MaxRequestPartitionSizeLimit int32
 	// RequestTimeout bounds requests to other services that carry no timeout of their own (request.timeout.ms).
 	RequestTimeout time.Duration
-	// MaxShareSessionsPerNode is group.share.max.share.sessions; a gateway stands forevery node.
+	// MaxShareSessionsPerNode is group.share.max.share.sessions; a gateway stands for every node.
 	MaxShareSessionsPerNode int
 	// GatewayID is the id under which this gateway registers.
 	GatewayID int32

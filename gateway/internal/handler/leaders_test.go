@@ -20,7 +20,7 @@ func TestTopicsAskedByName(t *testing.T) {
 	}
 	for version, want := range map[int16]errcode.Code{12: errcode.UnknownTopicOrPartition, 13: errcode.UnknownTopicId} {
 		p := &produce{r: &Request{Version: version}, attempts: 1, parts: []producePart{{node: 1, attempt: 1}}}
-		p.take(1, &storage.AppendResult{Partitions: []storage.PartitionAppendResult{{Error: errcode.UnknownTopicId}}})
+		produces{p}.take(1, []storage.PartitionAppendResult{{Error: errcode.UnknownTopicId}})
 		if got := p.parts[0].result.Error; got != want {
 			t.Errorf("Produce %d: %s, want %s", version, got.Name(), want.Name())
 		}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -83,10 +84,12 @@ type produceTopic struct {
 // produce is a request in flight. While appends are outstanding, each callback owns the parts of its node, and the last one to
 // finish owns the request.
 type produce struct {
-	h    *Handlers
-	r    *Request
-	ctx  context.Context
-	done func(*wire.Message, error)
+	h   *Handlers
+	r   *Request
+	ctx context.Context
+	// index is the position among the requests that were started together, by which done knows it.
+	index int
+	done  func(int, []Answer)
 
 	// identified distinguishes an empty transactionalID from null.
 	transactionalID string
@@ -102,12 +105,17 @@ type produce struct {
 	// attempts counts the times that pending parts were sent; nodes are those of the current attempt.
 	attempts int32
 	nodes    []int32
+	// target is the first partition that was routed; mixed means that another one waits for different nodes.
+	target *metadata.Partition
+	mixed  bool
 	// sentAt is when the first append went out, imageOffset the metadata offset of the last attempt.
 	sentAt      time.Time
 	imageOffset int64
-	// out counts outstanding appends, plus one while more may be sent.
+
+	// The rest is used in the first of the requests that share an append. out counts outstanding appends, plus one while they are sent.
 	out     atomic.Int32
-	settled func(*produce)
+	settled func(produces)
+	answers []Answer
 }
 
 // producePool recycles finished requests.
@@ -123,8 +131,8 @@ func (p *producePool) get() *produce {
 func (p *producePool) put(q *produce) {
 	clear(q.topics)
 	clear(q.parts)
-	topics, parts, nodes := q.topics[:0], q.parts[:0], q.nodes[:0]
-	*q = produce{topics: topics, parts: parts, nodes: nodes}
+	clear(q.answers)
+	*q = produce{topics: q.topics[:0], parts: q.parts[:0], nodes: q.nodes[:0], answers: q.answers[:0]}
 	p.requests.Put(q)
 }
 
@@ -132,14 +140,37 @@ func (p *producePool) put(q *produce) {
 func producesOrder(*Request) Order { return Produces }
 
 // startProduce is the Start of Produce.
-func (h *Handlers) startProduce(ctx context.Context, r *Request, done func(*wire.Message, error)) {
-	p := h.produces.get()
-	p.h, p.r, p.ctx, p.done = h, r, ctx, done
+func (h *Handlers) startProduce(ctx context.Context, rs []*Request, done func(int, []Answer)) {
+	img, order := h.Image(), &rs[0].Conn.produces
+	unsent := make(produces, 0, len(rs))
+	for i, r := range rs {
+		p := h.produces.get()
+		p.h, p.r, p.ctx, p.index, p.done = h, r, ctx, i, done
+		due := p.prepare() && order.admit(p, img)
+		if due {
+			p.routePending(img)
+		}
+		if len(unsent) > 0 && (!due || !unsent.accepts(p)) {
+			unsent.send(firstSettled)
+			unsent = unsent[len(unsent):]
+		}
+		if due {
+			unsent = append(unsent, p)
+		}
+	}
+	if len(unsent) > 0 {
+		unsent.send(firstSettled)
+	}
+}
+
+// prepare decodes the request. It answers and releases a malformed one, and returns false.
+func (p *produce) prepare() bool {
+	r := p.r
 	if !p.decode(r) {
 		r.Frame.Free()
-		h.produces.put(p)
-		done(nil, wire.ErrMalformed)
-		return
+		p.done(p.index, []Answer{{Err: wire.ErrMalformed}})
+		p.h.produces.put(p)
+		return false
 	}
 	p.mergeTopics()
 	p.dropRepeated()
@@ -147,7 +178,7 @@ func (h *Handlers) startProduce(ctx context.Context, r *Request, done func(*wire
 		p.failAll(errcode.TransactionalIdAuthorizationFailed)
 	}
 	p.deadline = r.Arrived.Add(time.Duration(max(p.timeoutMs, 0)) * time.Millisecond)
-	r.Conn.produces.start(p)
+	return true
 }
 
 // decode reads the request. The records stay where they are.
@@ -166,7 +197,7 @@ func (p *produce) decode(r *Request) bool {
 		if ids {
 			t.id = in.UUID()
 		} else {
-			t.name = r.Conn.Tenant.Add(string(in.String(flexible)))
+			t.name = r.Conn.producedTopic(in.String(flexible))
 		}
 		t.parts = in.Count(flexible, 5)
 		p.topics = append(p.topics, t)
@@ -195,6 +226,14 @@ func (p *produce) decode(r *Request) bool {
 		in.SkipTags()
 	}
 	return !in.Failed()
+}
+
+// producedTopic returns a topic's stored name. It allocates only if the name differs from the last one.
+func (c *Conn) producedTopic(name []byte) string {
+	if rest, ok := strings.CutPrefix(c.lastTopic, string(c.Tenant)); !ok || rest != string(name) {
+		c.lastTopic = c.Tenant.Add(string(name))
+	}
+	return c.lastTopic
 }
 
 // produceKey identifies a partition as the request does: by topic name or by topic id.
@@ -283,9 +322,8 @@ func (p *produce) fail(part *producePart, code errcode.Code) {
 	}
 }
 
-// attempt sends all pending parts to where the image says. The function in settled is called once all of them have a
-// result or are pending again; that may be before attempt returns.
-func (p *produce) attempt(img metadata.Reader) {
+// routePending begins an attempt: it finds the nodes of all pending parts.
+func (p *produce) routePending(img metadata.Reader) {
 	p.imageOffset = img.Offset()
 	p.attempts++
 	p.nodes = p.nodes[:0]
@@ -298,15 +336,6 @@ func (p *produce) attempt(img metadata.Reader) {
 			p.nodes = append(p.nodes, part.node)
 		}
 	}
-	now := p.h.Now()
-	if p.sentAt.IsZero() {
-		p.sentAt = now
-	}
-	p.out.Store(1)
-	for _, node := range p.nodes {
-		p.send(now, node)
-	}
-	p.appendDone()
 }
 
 // route finds the node of a pending part, or why there is none.
@@ -334,6 +363,11 @@ func (p *produce) route(img metadata.Reader, part *producePart) {
 	default:
 		part.result.TopicID = topic.ID
 		part.node, part.attempt, part.state = partition.Leader, p.attempts, partSent
+		if p.target == nil {
+			p.target = partition
+		} else if !p.mixed {
+			p.mixed = !p.waitsAlike(p.target, partition)
+		}
 	}
 }
 
@@ -344,82 +378,6 @@ func (p *produce) admin() bool { return p.r.clientID() == adminClientID }
 func (p *produce) refuse(part *producePart, code errcode.Code) {
 	p.fail(part, code)
 	part.state = partPending
-}
-
-// send appends the parts of a node with one request.
-func (p *produce) send(now time.Time, node int32) {
-	n := 0
-	for i := range p.parts {
-		if part := &p.parts[i]; part.attempt == p.attempts && part.node == node {
-			n++
-		}
-	}
-	req := &storage.AppendRequest{
-		Acks:            p.acks,
-		TimeoutMs:       p.timeLeftMs(now),
-		MetadataOffset:  p.imageOffset,
-		WriterEpoch:     storage.NoWriterEpoch,
-		APIVersion:      p.r.Version,
-		TransactionalID: p.transactionalID,
-		Partitions:      make([]storage.PartitionAppend, 0, n),
-	}
-	if p.admin() {
-		req.WriterEpoch = storage.AdminWriterEpoch
-	}
-	buffers := make(storage.Buffers, 0, n)
-	for i := range p.parts {
-		part := &p.parts[i]
-		if part.attempt != p.attempts || part.node != node {
-			continue
-		}
-		at := p.r.BodyAt + part.at
-		buffers = append(buffers, p.r.Frame.Slice(at, at+part.size))
-		k := len(buffers)
-		req.Partitions = append(req.Partitions, storage.PartitionAppend{
-			TopicID: part.result.TopicID, Partition: part.partition, Records: buffers[k-1 : k : k],
-		})
-	}
-	p.out.Add(1)
-	to, err := p.h.Storage(node)
-	if err != nil {
-		buffers.Free()
-		p.notSent(node)
-		p.appendDone()
-		return
-	}
-	to.Append(req, p.h.tracedAppend(p.r.Trace, node, req, func(res *storage.AppendResult) {
-		p.take(node, res)
-		p.appendDone()
-	}))
-}
-
-// notSent marks the parts of an unreachable node for retry.
-func (p *produce) notSent(node int32) {
-	for i := range p.parts {
-		if part := &p.parts[i]; part.attempt == p.attempts && part.node == node {
-			p.refuse(part, errcode.NotLeaderOrFollower)
-		}
-	}
-}
-
-// take distributes a node's results, which are in the order of its parts.
-func (p *produce) take(node int32, res *storage.AppendResult) {
-	k := 0
-	for i := range p.parts {
-		part := &p.parts[i]
-		if part.attempt != p.attempts || part.node != node || k >= len(res.Partitions) {
-			continue
-		}
-		part.result = res.Partitions[k]
-		k++
-		if p.r.Version < 13 {
-			part.result.Error = byName(part.result.Error)
-		}
-		part.state = partDone
-		if leadershipLost(part.result.Error) && (!part.result.OutcomeUnknown || p.idempotent(part)) {
-			part.state = partPending
-		}
-	}
 }
 
 // leadershipLost reports whether an error means that somebody else leads the partition now, or soon.
@@ -435,13 +393,6 @@ func leadershipLost(code errcode.Code) bool {
 func (p *produce) timeLeftMs(now time.Time) int32 {
 	left := p.deadline.Sub(now).Milliseconds()
 	return int32(max(0, min(left, int64(max(p.timeoutMs, 0)))))
-}
-
-// appendDone counts down out; the last call settles the attempt.
-func (p *produce) appendDone() {
-	if p.out.Add(-1) == 0 {
-		p.settled(p)
-	}
 }
 
 // shouldRetry reports whether any pending part has time left. The others keep their last error.
@@ -463,25 +414,6 @@ func (p *produce) shouldRetry() bool {
 		part.state = partDone
 	}
 	return again
-}
-
-// finish sends the response and releases the request.
-func (p *produce) finish() {
-	h, r, done := p.h, p.r, p.done
-	if !p.sentAt.IsZero() {
-		r.Waited = h.Now().Sub(p.sentAt)
-	}
-	var m *wire.Message
-	var err error
-	if p.acks == storage.AcksNone {
-		err = p.errorOfAcksZero()
-	} else {
-		m = p.response()
-	}
-	h.produces.put(p)
-	r.Frame.Free()
-	h.Pacer.Produced(r.Arrived)
-	done(m, err)
 }
 
 func (p *produce) errorOfAcksZero() error {

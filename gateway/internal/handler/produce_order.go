@@ -26,24 +26,21 @@ type produceOrder struct {
 	retrying bool
 }
 
-// start sends a request, or queues it if it could overtake an earlier one.
-func (o *produceOrder) start(p *produce) {
-	img := p.h.Image()
+// admit reports whether the caller must send a request, routed by img. It queues one that could overtake an earlier one.
+func (o *produceOrder) admit(p *produce, img metadata.Reader) bool {
 	o.mu.Lock()
+	defer o.mu.Unlock()
 	o.sequence++
 	p.sequence = o.sequence
 	if o.retrying || len(o.waiting) > 0 || o.running > 0 && p.leadersDiffer(o.routedBy, img) {
 		o.waiting = append(o.waiting, p)
-		o.mu.Unlock()
-		return
+		return false
 	}
 	if o.running == 0 {
 		o.routedBy = img
 	}
 	o.running++
-	o.mu.Unlock()
-	p.settled = func(p *produce) { p.r.Conn.produces.firstSettled(p) }
-	p.attempt(img)
+	return true
 }
 
 // leadersDiffer reports whether any partition of the request changed leader, appeared or disappeared between two images.
@@ -62,15 +59,17 @@ func (p *produce) leadersDiffer(before, after metadata.Reader) bool {
 	return false
 }
 
-// firstSettled is called when the first attempt of a request has returned. A sequence gap is judged by the goroutine, once the
-// results of the earlier requests are known.
-func (o *produceOrder) firstSettled(p *produce) {
-	queued := p.shouldRetry() || slices.ContainsFunc(p.parts, func(part producePart) bool { return sequenceGap(part.result.Error) })
-	o.mu.Lock()
-	if queued {
-		o.waiting = append(o.waiting, p)
+// firstSettled is called when the first attempt of some requests has returned. From the first that may need another, they go to
+// the goroutine, which also judges a sequence gap once the results of the earlier requests are known.
+func firstSettled(ps produces) {
+	o := &ps[0].r.Conn.produces
+	finished := 0
+	for finished < len(ps) && !ps[finished].shouldRetry() && !ps[finished].hasSequenceGap() {
+		finished++
 	}
-	if o.running--; o.running == 0 {
+	o.mu.Lock()
+	o.waiting = append(o.waiting, ps[finished:]...)
+	if o.running -= len(ps); o.running == 0 {
 		o.routedBy = nil
 	}
 	begin := o.running == 0 && len(o.waiting) > 0
@@ -78,12 +77,16 @@ func (o *produceOrder) firstSettled(p *produce) {
 		o.retrying = true
 	}
 	o.mu.Unlock()
-	if !queued {
-		p.finish()
+	if finished > 0 {
+		ps[:finished].finish()
 	}
 	if begin {
 		go o.retry()
 	}
+}
+
+func (p *produce) hasSequenceGap() bool {
+	return slices.ContainsFunc(p.parts, func(part producePart) bool { return sequenceGap(part.result.Error) })
 }
 
 func sequenceGap(code errcode.Code) bool {
@@ -125,8 +128,8 @@ func attemptAll(queue []*produce) {
 	var wg sync.WaitGroup
 	wg.Add(len(queue))
 	for _, p := range queue {
-		p.settled = func(*produce) { wg.Done() }
-		p.attempt(img)
+		p.routePending(img)
+		produces{p}.send(func(produces) { wg.Done() })
 	}
 	wg.Wait()
 }
@@ -147,7 +150,7 @@ func finishSettled(queue []*produce) (left []*produce) {
 		if p.attempts == 0 || p.shouldRetry() {
 			left = append(left, p)
 		} else {
-			p.finish()
+			produces{p}.finish()
 		}
 	}
 	return left

@@ -40,7 +40,7 @@ func (r *Request) ChargeArrival() {
 	r.Quota.Charge(r.Arrived, throttle.Requests, 1)
 	r.timed = kmsg.Key(r.Key) != kmsg.WriteTxnMarkers
 	if kmsg.Key(r.Key) == kmsg.Produce {
-		r.Quota.Charge(r.Arrived, throttle.Produced, int64(r.BodyAt+len(r.Body)))
+		r.Quota.Charge(r.Arrived, throttle.Produced, int64(r.SizeBytes))
 		in := wire.NewReader(r.Body)
 		in.NullableString(r.Version >= 9)
 		r.timed = in.Int16() != 0 // acks

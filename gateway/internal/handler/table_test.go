@@ -68,8 +68,8 @@ func call(t testing.TB, h *Handlers, a *API, version int16, body []byte) (m *wir
 		m, err = a.Handle(h, ctx, r)
 	} else {
 		done := make(chan struct{})
-		a.Start(h, ctx, r, func(answer *wire.Message, failed error) {
-			m, err = answer, failed
+		a.Start(h, ctx, []*Request{r}, func(_ int, answers []Answer) {
+			m, err = answers[0].Message, answers[0].Err
 			close(done)
 		})
 		<-done

@@ -97,6 +97,9 @@ func (a *Account) acquire(r Request, take func(*queue, int64) (int64, bool)) (Le
 
 // Release returns the memory of a request.
 func (a *Account) Release(l Lease) {
+	if l == (Lease{}) {
+		return
+	}
 	a.pool.requests.Add(-l.cost)
 	for i, q := range a.queues(l.lane) {
 		q.Release(l.taken[i])

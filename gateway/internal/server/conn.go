@@ -154,7 +154,7 @@ func (c *conn) readRequests() error {
 		if err := c.awaitTurn(); err != nil {
 			return err
 		}
-		f, err := c.reader.next(c.ctx)
+		f, err := c.reader.next(c.ctx, c.burstLimit())
 		if err != nil {
 			return err
 		}
@@ -183,6 +183,8 @@ func (c *conn) readRequests() error {
 		case reauthenticate:
 			c.drop(x)
 			err = c.reauthenticate(f.body)
+		case x.burst != nil:
+			err = c.runBurst(x)
 		case x.api.Several != nil:
 			err = c.runSeveral(x)
 		default:
@@ -228,14 +230,12 @@ func (c *conn) runSeveral(first *exchange) error {
 		c.drop(xs...)
 		return net.ErrClosed
 	}
-	now := c.s.deps.Now()
 	requests := make([]*handler.Request, len(xs))
 	for i, x := range xs {
-		x.begun, requests[i] = now, &x.req
+		requests[i] = &x.req
 	}
-	c.s.metrics.inFlight.Add(int64(len(xs)))
 	messages, err := c.handleSeveral(first, requests)
-	c.blockedFor = c.s.deps.Now().Sub(now)
+	c.blockedFor = c.s.deps.Now().Sub(first.begun)
 	for i, x := range xs {
 		if i < len(messages) {
 			x.message = messages[i]
@@ -243,7 +243,7 @@ func (c *conn) runSeveral(first *exchange) error {
 			x.err = err
 		}
 	}
-	c.endAll(true, xs...)
+	c.end(true, xs...)
 	return errors.Join(err, broken)
 }
 
@@ -278,7 +278,7 @@ func (c *conn) parse(f *frame) (*exchange, error) {
 	x.req = handler.Request{
 		Key: key, Version: version, CorrelationID: header.CorrelationID, ClientID: header.ClientID,
 		Conn: &c.info, Arrived: c.s.deps.Now(), Body: b[header.Size:], Frame: f.buffer, BodyAt: header.Size,
-		Trace: c.s.deps.Tracer.Begin(),
+		SizeBytes: len(b), Trace: c.s.deps.Tracer.Begin(),
 	}
 	return x, x.req.Upgrade()
 }
@@ -297,38 +297,18 @@ func (c *conn) run(x *exchange) error {
 		c.drop(x)
 		return net.ErrClosed
 	}
-	x.begun = c.s.deps.Now()
-	c.blockedFor = 0
-	c.s.metrics.inFlight.Add(1)
-	switch {
-	case x.api.Start != nil:
-		// A started request completes even if the client disconnects.
-		c.start(x)
-	case order == handler.Alone:
-		m, err := c.handle(x)
-		c.blockedFor = c.s.deps.Now().Sub(x.begun)
-		c.end(x, m, err, true)
-		if err != nil {
-			return err
-		}
-	default:
+	if order != handler.Alone {
+		c.blockedFor = 0
 		c.s.workers.Go(func() {
-			m, err := c.handle(x)
-			c.end(x, m, err, true)
+			x.message, x.err = c.handle(x)
+			c.end(true, x)
 		})
+		return nil
 	}
-	return nil
-}
-
-// start runs an asynchronous handler. A panic closes the connection, and a later response is dropped.
-func (c *conn) start(x *exchange) {
-	defer func() {
-		if p := recover(); p != nil && x.answered.CompareAndSwap(false, true) {
-			c.end(x, nil, c.panicked(x, p), false)
-		}
-	}()
-	x.api.Start(c.s.deps.Handlers, c.s.ctx, &x.req, x.onAnswer)
-	x.release() // Not after a panic, when the handler may still answer.
+	x.message, x.err = c.handle(x)
+	c.blockedFor = c.s.deps.Now().Sub(x.begun)
+	c.end(true, x)
+	return x.err
 }
 
 // panicked logs a bug in a handler.
@@ -363,7 +343,12 @@ func (c *conn) begin(order handler.Order, xs ...*exchange) bool {
 	}
 	c.order = order
 	c.running += len(xs)
-	if c.head > 0 && len(c.queue) == cap(c.queue) {
+	c.s.metrics.inFlight.Add(int64(len(xs)))
+	now := c.s.deps.Now()
+	for _, x := range xs {
+		x.begun = now
+	}
+	if c.head > 0 && len(c.queue)+len(xs) > cap(c.queue) {
 		n := copy(c.queue, c.queue[c.head:])
 		clear(c.queue[n:])
 		c.queue, c.head = c.queue[:n], 0
@@ -372,33 +357,32 @@ func (c *conn) begin(order handler.Order, xs ...*exchange) bool {
 	return true
 }
 
+// unsent counts the requests whose responses have not been sent. The mutex is held.
+func (c *conn) unsent() int { return len(c.queue) - c.head }
+
 // mayBegin reports whether a request may start alongside the running ones. Unsent responses count too: a client that does not
 // read gets no more work done.
 func (c *conn) mayBegin(order handler.Order) bool {
-	if len(c.queue)-c.head >= c.s.config.MaxInFlight || c.info.Memory.Backlogged() || order == handler.Fetches && c.running >= maxFetches {
+	if c.unsent() >= c.s.config.MaxInFlight || c.info.Memory.Backlogged() || order == handler.Fetches && c.running >= maxFetches {
 		return false
 	}
 	return c.running == 0 || order != handler.Alone && order != handler.Watched && order == c.order
 }
 
-// end records a request's response; here means that this goroutine may write it.
-func (c *conn) end(x *exchange, m *wire.Message, err error, here bool) {
-	x.message, x.err = m, err
-	c.endAll(here, x)
-}
-
-// endAll marks requests as done, which publishes the responses stored in them.
-func (c *conn) endAll(here bool, xs ...*exchange) {
+// end marks requests as done, which publishes the responses stored in them; here means that this goroutine may write them.
+func (c *conn) end(here bool, xs ...*exchange) {
 	now := c.s.deps.Now()
+	var bytes int64
 	for _, x := range xs {
 		x.api.ChargeResponse(&x.req, x.message, x.begun, now)
 		if x.message != nil {
 			x.message.Seal()
-			c.info.Memory.AddUnsent(x.message.MemoryBytes())
+			bytes += x.message.MemoryBytes()
 		}
 		x.ended = now
 		c.info.Memory.Release(x.lease)
 	}
+	c.info.Memory.AddUnsent(bytes)
 	c.mu.Lock()
 	for _, x := range xs {
 		x.done = true
@@ -493,23 +477,37 @@ func (c *conn) send(batch []*exchange) {
 	c.sending.begin()
 	err := c.out.flush()
 	c.sending.end()
-	now := c.s.deps.Now()
-	for _, x := range batch {
-		if x.message != nil {
-			c.info.Memory.AddUnsent(-x.message.MemoryBytes())
-			x.message.Release()
-		}
-		c.meter.Answered(x.latency(now))
-		c.s.metrics.inFlight.Add(-1)
-		x.metrics.observe(x, now)
-		if x.req.Trace != nil {
-			c.finishTrace(x, now)
-		}
-		x.release()
-	}
+	c.noteSent(batch)
 	if err != nil || failed != nil {
 		c.logFailure(failed, err)
 		c.close()
+	}
+}
+
+// noteSent counts and releases requests whose responses have been written.
+func (c *conn) noteSent(batch []*exchange) {
+	now := c.s.deps.Now()
+	var bytes int64
+	for _, x := range batch {
+		if x.message != nil {
+			bytes += x.message.MemoryBytes()
+			x.message.Release()
+		}
+		if x.req.Trace != nil {
+			c.finishTrace(x, now)
+		}
+	}
+	c.info.Memory.AddUnsent(-bytes)
+	c.s.metrics.inFlight.Add(-int64(len(batch)))
+	for len(batch) > 0 {
+		x, n := batch[0], 1
+		for n < len(batch) && x.timedAlike(batch[n]) {
+			n++
+		}
+		c.meter.Answered(x.latency(now), int64(n))
+		x.metrics.observe(x, now, int64(n))
+		x.burst.release(n)
+		batch = batch[n:]
 	}
 }
 

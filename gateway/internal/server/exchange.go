@@ -19,11 +19,8 @@ type exchange struct {
 	begun, ended time.Time
 	// answered ensures that an asynchronous request completes only once.
 	answered atomic.Bool
-	// users counts who still needs an asynchronous exchange: the goroutine that starts it, and the one that sends its response.
-	users atomic.Int32
-	// conn and onAnswer, which is the answer method bound once, are set for asynchronous requests.
-	conn     *conn
-	onAnswer func(*wire.Message, error)
+	// burst is set for asynchronous requests.
+	burst *burst
 	// done is guarded by the connection's mutex, and so are message and err once it is set. A nil message without an error means no
 	// response; an error closes the connection after the earlier responses are sent.
 	done    bool
@@ -36,28 +33,12 @@ func (c *conn) newExchange(api *handler.API) *exchange {
 	if api.Start == nil {
 		return &exchange{api: api}
 	}
-	x, _ := c.s.exchanges.Get().(*exchange)
-	if x == nil {
-		x = new(exchange)
-		x.onAnswer = x.answer
-	}
-	x.api, x.conn = api, c
-	x.users.Store(2)
+	x := c.newBurst().add()
+	x.api = api
 	return x
 }
 
-func (x *exchange) answer(m *wire.Message, err error) {
-	if x.answered.CompareAndSwap(false, true) {
-		x.conn.end(x, m, err, false)
-	} else if m != nil {
-		m.Release()
-	}
-}
-
-// release ends one use of an exchange.
-func (x *exchange) release() {
-	if c := x.conn; c != nil && x.users.Add(-1) == 0 {
-		*x = exchange{onAnswer: x.onAnswer}
-		c.s.exchanges.Put(x)
-	}
+// timedAlike reports whether two requests took the same time in each stage, so that the metrics can count them together.
+func (x *exchange) timedAlike(y *exchange) bool {
+	return x.burst != nil && x.burst == y.burst && x.ended.Equal(y.ended) && x.req.Waited == y.req.Waited && x.err == nil && y.err == nil
 }

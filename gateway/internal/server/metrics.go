@@ -20,17 +20,17 @@ type apiMetrics struct {
 	total    *telemetry.Histogram
 }
 
-// observe counts a request whose response has been written.
-func (m *apiMetrics) observe(x *exchange, now time.Time) {
-	m.requests.Add(1)
+// observe counts n requests like x whose responses have been written.
+func (m *apiMetrics) observe(x *exchange, now time.Time, n int64) {
+	m.requests.Add(n)
 	if x.err != nil {
-		m.errors.Add(1)
+		m.errors.Add(n)
 	}
-	m.queue.Observe(x.begun.Sub(x.req.Arrived))
-	m.wait.Observe(x.req.Waited)
-	m.service.Observe(x.ended.Sub(x.begun) - x.req.Waited)
-	m.send.Observe(now.Sub(x.ended))
-	m.total.Observe(now.Sub(x.req.Arrived))
+	m.queue.ObserveN(x.begun.Sub(x.req.Arrived), n)
+	m.wait.ObserveN(x.req.Waited, n)
+	m.service.ObserveN(x.ended.Sub(x.begun)-x.req.Waited, n)
+	m.send.ObserveN(now.Sub(x.ended), n)
+	m.total.ObserveN(now.Sub(x.req.Arrived), n)
 }
 
 // metrics is everything that a server counts.

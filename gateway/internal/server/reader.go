@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -53,14 +54,16 @@ func (c *chunkPool) put(b *[]byte) { c.pool.Put(b) }
 
 // frame is one request as it was read. Exactly one of body and buffer is set.
 type frame struct {
-	body   []byte
+	body []byte
+	// buffer holds the request in its first size bytes, followed by the other frames of its burst, each with its length.
 	buffer mem.Buffer
+	size   int32
 	lease  memory.Lease
 }
 
 func (f *frame) bytes() []byte {
 	if f.buffer != nil {
-		return f.buffer.ReadOnlyData()
+		return f.buffer.ReadOnlyData()[:f.size]
 	}
 	return f.body
 }
@@ -133,8 +136,8 @@ func (r *frameReader) peek(previous *string) (wire.Header, int32, error) {
 	return header, size, err
 }
 
-// next reads a frame. io.EOF means that the client has closed between two frames.
-func (r *frameReader) next(ctx context.Context) (frame, error) {
+// next reads a frame, or a burst of up to limit. io.EOF means that the client has closed between two frames.
+func (r *frameReader) next(ctx context.Context, limit int) (frame, error) {
 	size, err := r.size()
 	if err != nil {
 		return frame{}, err
@@ -142,11 +145,12 @@ func (r *frameReader) next(ctx context.Context) (frame, error) {
 	key, _, _ := wire.PeekKey((*r.chunk)[r.from+sizeLength : r.to])
 	r.from += sizeLength
 	r.large = size >= largeFrame
-	request := memory.Request{Bytes: size}
+	f, request := frame{size: size}, memory.Request{Bytes: size}
 	if key == produceKey {
-		request = memory.Request{Bytes: max(size, transport.MinBufferBytes), Produce: true}
+		count, end := r.measureBurst((*r.chunk)[r.from:r.to], int(size), limit)
+		size = int32(end)
+		request = memory.Request{Bytes: max(size, int32(count)*transport.MinBufferBytes), Produce: true}
 	}
-	var f frame
 	if f.lease, err = r.memory.Acquire(ctx, request); err != nil {
 		return frame{}, err
 	}
@@ -162,6 +166,26 @@ func (r *frameReader) next(ctx context.Context) (frame, error) {
 		return frame{}, err
 	}
 	return f, nil
+}
+
+// measureBurst finds the small, complete frames that follow a request of the given size in b and have its API, version and client
+// id. It returns their number, with that request, and where they end.
+func (r *frameReader) measureBurst(b []byte, size, limit int) (count, end int) {
+	b = b[:min(len(b), largeFrame)]
+	if size < clientIDAt || size >= len(b) {
+		return 1, size
+	}
+	const keyAndVersion = 4
+	idEnd := clientIDAt + int(max(0, int16(binary.BigEndian.Uint16(b[wire.MinHeaderSize:]))))
+	for count, end = 1, size; count < limit && end+sizeLength <= len(b); count++ {
+		next, n := b[end+sizeLength:], int(int32(binary.BigEndian.Uint32(b[end:])))
+		if n < idEnd || n > min(len(next), int(r.max)) || !bytes.Equal(next[:keyAndVersion], b[:keyAndVersion]) ||
+			!bytes.Equal(next[wire.MinHeaderSize:idEnd], b[wire.MinHeaderSize:idEnd]) {
+			break
+		}
+		end += sizeLength + n
+	}
+	return count, end
 }
 
 // Read returns the raw bytes after the last frame, starting with those already buffered.

@@ -48,12 +48,13 @@ func FuzzFrames(f *testing.F) {
 	}
 	f.Add(append(frame(0, 100), frame(3, 50)...), []byte{0, 3, 1, 200})
 	f.Add(append(frame(3, 40000), frame(0, 70000)...), []byte{255})
+	f.Add(append(bytes.Repeat(frame(0, 20), 70), frame(3, 20)...), []byte{60})
 	f.Fuzz(func(t *testing.T, stream, sizes []byte) {
 		const limit = 1 << 20
 		r := testReader(&pieces{left: stream, sizes: sizes}, limit)
 		rest := stream
 		for {
-			got, err := r.next(t.Context())
+			got, err := r.next(t.Context(), maxBurst)
 			if err != nil {
 				break
 			}
@@ -65,6 +66,17 @@ func FuzzFrames(f *testing.F) {
 				t.Fatal("a frame in the wrong kind of memory")
 			}
 			rest = rest[4+size:]
+			if got.buffer != nil {
+				others, ok := got.buffer.ReadOnlyData()[size:], false
+				if rest, ok = bytes.CutPrefix(rest, others); !ok {
+					t.Fatal("a burst that is not there")
+				}
+				for ; len(others) > 0; others = others[4+binary.BigEndian.Uint32(others):] {
+					if !bytes.HasPrefix(others[4:], got.bytes()[:4]) {
+						t.Fatal("another API or version in a burst")
+					}
+				}
+			}
 			r.memory.Release(got.lease)
 			if got.buffer != nil {
 				got.buffer.Free()
@@ -104,7 +116,7 @@ func TestAWaitingReaderHoldsNoBuffer(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 {
-		if _, err := r.next(t.Context()); err != nil {
+		if _, err := r.next(t.Context(), 1); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -112,7 +124,7 @@ func TestAWaitingReaderHoldsNoBuffer(t *testing.T) {
 		t.Error("a buffer is held after the last frame")
 	}
 	_ = nc.SetReadDeadline(time.Now().Add(20 * time.Millisecond))
-	if _, err := r.next(t.Context()); err == nil {
+	if _, err := r.next(t.Context(), 1); err == nil {
 		t.Fatal("a frame out of nothing")
 	}
 	if r.chunk != nil {

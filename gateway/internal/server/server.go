@@ -31,9 +31,9 @@ type Server struct {
 	traffic *traffic.Registry
 	chunks  chunkPool
 	workers *workers.Pool
-	// exchanges recycles the exchanges of asynchronous requests.
-	exchanges sync.Pool
-	began     time.Time
+	// bursts recycles asynchronous requests.
+	bursts sync.Pool
+	began  time.Time
 
 	// ctx is cancelled when the server has stopped.
 	ctx      context.Context

@@ -38,10 +38,10 @@ type Meter struct {
 	recent   *window
 }
 
-// Answered counts a request. Only the connection's writer may call it.
-func (m *Meter) Answered(latency time.Duration) {
-	m.requests.Add(1)
-	m.latencyNs.Add(int64(latency))
+// Answered counts n requests of one latency.
+func (m *Meter) Answered(latency time.Duration, n int64) {
+	m.requests.Add(n)
+	m.latencyNs.Add(n * int64(latency))
 	if int64(latency) > m.maxLatencyNs.Load() {
 		m.maxLatencyNs.Store(int64(latency))
 	}

@@ -30,7 +30,7 @@ func TestClientsCoverTheLastMinute(t *testing.T) {
 		r.Open(m, func() report.Connection { return report.Connection{Identity: who} })
 		m.BytesIn.Add(600)
 		for range 60 {
-			m.Answered(latency)
+			m.Answered(latency, 1)
 		}
 	}
 	r.Close(&leaves)

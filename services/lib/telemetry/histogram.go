@@ -58,16 +58,21 @@ func NewSizeHistogram(bounds ...int64) *Histogram {
 }
 
 // Observe counts a duration.
-func (h *Histogram) Observe(d time.Duration) { h.ObserveSize(int64(d)) }
+func (h *Histogram) Observe(d time.Duration) { h.add(int64(d), 1) }
+
+// ObserveN counts a duration n times.
+func (h *Histogram) ObserveN(d time.Duration, n int64) { h.add(int64(d), n) }
 
 // ObserveSize counts a size.
-func (h *Histogram) ObserveSize(value int64) {
+func (h *Histogram) ObserveSize(value int64) { h.add(value, 1) }
+
+func (h *Histogram) add(value, n int64) {
 	value = max(0, value)
 	// The low bits of a duration are random enough to choose a shard.
 	shard := h.shards[uint32(value)%uint32(len(h.shards))]
 	bucket, _ := slices.BinarySearch(h.bounds, value)
-	shard[bucket].Add(1)
-	shard[len(shard)-1].Add(value)
+	shard[bucket].Add(n)
+	shard[len(shard)-1].Add(n * value)
 }
 
 // SetExemplar links the bucket of an observed duration to a trace.

@@ -1,0 +1,160 @@
+package handler
+
+import (
+	"iter"
+	"slices"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
+)
+
+// produces are consecutive requests of a connection that share one append. A request with several leaders is always alone.
+type produces []*produce
+
+// accepts reports whether a routed request can join. An append is answered as a whole, so requests share one only if they wait
+// for the same nodes for the same time: none is held up by a follower that only a later one needs.
+func (ps produces) accepts(p *produce) bool {
+	first := ps[0]
+	return first.shareable() && p.shareable() && p.acks == first.acks && p.timeoutMs == first.timeoutMs && p.waitsAlike(first.target, p.target)
+}
+
+// shareable excludes requests for which the append carries something of their own: a transactional id, or the times of a trace.
+func (p *produce) shareable() bool {
+	return p.target != nil && !p.mixed && !p.transactional && p.transactionalID == "" && p.r.Trace == nil
+}
+
+// waitsAlike reports whether the request's acks need the same nodes for two partitions.
+func (p *produce) waitsAlike(a, b *metadata.Partition) bool {
+	if a.Leader != b.Leader {
+		return false
+	}
+	return p.acks != storage.AcksAll ||
+		len(a.ISR) == len(b.ISR) && !slices.ContainsFunc(a.ISR, func(id int32) bool { return !slices.Contains(b.ISR, id) })
+}
+
+// send sends the routed parts, and calls settled once each has a result or is pending again; that may be before send returns.
+func (ps produces) send(settled func(produces)) {
+	first := ps[0]
+	now := first.h.Now()
+	for _, p := range ps {
+		if p.sentAt.IsZero() {
+			p.sentAt = now
+		}
+	}
+	first.settled = settled
+	first.out.Store(int32(len(first.nodes)) + 1)
+	for _, node := range first.nodes {
+		ps.sendTo(now, node)
+	}
+	ps.appendDone()
+}
+
+func (ps produces) sendTo(now time.Time, node int32) {
+	h := ps[0].h
+	to, err := h.Storage(node)
+	if err != nil {
+		for p, part := range ps.partsOf(node) {
+			p.refuse(part, errcode.NotLeaderOrFollower)
+		}
+		ps.appendDone()
+		return
+	}
+	req := ps.appendRequest(now, node)
+	to.Append(req, h.tracedAppend(ps[0].r.Trace, node, req, func(res *storage.AppendResult) {
+		ps.take(node, res.Partitions)
+		ps.appendDone()
+	}))
+}
+
+// partsOf yields the parts that go to a node in this attempt.
+func (ps produces) partsOf(node int32) iter.Seq2[*produce, *producePart] {
+	return func(yield func(*produce, *producePart) bool) {
+		for _, p := range ps {
+			for i := range p.parts {
+				if part := &p.parts[i]; part.attempt == p.attempts && part.node == node && !yield(p, part) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func (ps produces) appendRequest(now time.Time, node int32) *storage.AppendRequest {
+	first, n := ps[0], 0
+	for range ps.partsOf(node) {
+		n++
+	}
+	req := &storage.AppendRequest{
+		Acks:            first.acks,
+		TimeoutMs:       first.timeLeftMs(now),
+		MetadataOffset:  first.imageOffset,
+		WriterEpoch:     storage.NoWriterEpoch,
+		APIVersion:      first.r.Version,
+		TransactionalID: first.transactionalID,
+		Partitions:      make([]storage.PartitionAppend, 0, n),
+	}
+	if first.admin() {
+		req.WriterEpoch = storage.AdminWriterEpoch
+	}
+	buffers := make(storage.Buffers, 0, n)
+	for p, part := range ps.partsOf(node) {
+		at := p.r.BodyAt + part.at
+		buffers = append(buffers, p.r.Frame.Slice(at, at+part.size))
+		k := len(buffers)
+		req.Partitions = append(req.Partitions, storage.PartitionAppend{
+			TopicID: part.result.TopicID, Partition: part.partition, Records: buffers[k-1 : k : k],
+		})
+	}
+	return req
+}
+
+// take distributes a node's results, which are in the order of its parts.
+func (ps produces) take(node int32, results []storage.PartitionAppendResult) {
+	for p, part := range ps.partsOf(node) {
+		if len(results) == 0 {
+			return
+		}
+		part.result, results = results[0], results[1:]
+		if p.r.Version < 13 {
+			part.result.Error = byName(part.result.Error)
+		}
+		part.state = partDone
+		if leadershipLost(part.result.Error) && (!part.result.OutcomeUnknown || p.idempotent(part)) {
+			part.state = partPending
+		}
+	}
+}
+
+// appendDone counts down out; the last call settles the attempt.
+func (ps produces) appendDone() {
+	if first := ps[0]; first.out.Add(-1) == 0 {
+		first.settled(ps)
+	}
+}
+
+// finish sends the responses and releases the requests.
+func (ps produces) finish() {
+	first := ps[0]
+	h := first.h
+	now := h.Now()
+	var waited time.Duration
+	if !first.sentAt.IsZero() {
+		waited = now.Sub(first.sentAt)
+	}
+	for _, p := range ps {
+		p.r.Waited = waited
+		if p.acks == storage.AcksNone {
+			first.answers = append(first.answers, Answer{Err: p.errorOfAcksZero()})
+		} else {
+			first.answers = append(first.answers, Answer{Message: p.response()})
+		}
+		p.r.Frame.Free()
+	}
+	h.Pacer.Produced(first.r.Arrived)
+	first.done(first.index, first.answers)
+	for _, p := range ps {
+		h.produces.put(p)
+	}
+}
