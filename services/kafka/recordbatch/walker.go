@@ -16,6 +16,9 @@ type walker struct {
 
 // next reads the record at an index of the batch.
 func (w *walker) next(index int32) {
+	if w.out == nil && w.skim() {
+		return
+	}
 	c := w.cursor
 	length := c.varint()
 	if c.err == nil && length < 0 {
@@ -29,10 +32,7 @@ func (w *walker) next(index int32) {
 	if c.err != nil {
 		return
 	}
-	w.timestamp = w.header.BaseTimestamp() + timestampDelta
-	if w.header.TimestampType() == LogAppendTime {
-		w.timestamp = w.header.MaxTimestamp()
-	}
+	w.setTimestamp(timestampDelta)
 	end := start + int64(length)
 	if w.out != nil {
 		w.begin(attributes, timestampDelta, index, end-c.position())
@@ -53,6 +53,57 @@ func (w *walker) next(index int32) {
 	if c.err == nil && c.position() != end {
 		c.fail(errStructure)
 	}
+}
+
+func (w *walker) setTimestamp(delta int64) {
+	w.timestamp = w.header.BaseTimestamp() + delta
+	if w.header.TimestampType() == LogAppendTime {
+		w.timestamp = w.header.MaxTimestamp()
+	}
+}
+
+// skim is the fast path of next, for a well-formed record within the cursor's piece whose varints have one or two bytes. For any
+// other it consumes nothing and returns false.
+func (w *walker) skim() bool {
+	c := w.cursor
+	if c.at == len(c.buf) && !c.fill() {
+		return false
+	}
+	b := c.buf
+	length, start := shortVarint(b, c.at)
+	timestampDelta, at := shortVarint(b, start+1)
+	offsetDelta, at := shortVarint(b, at)
+	keyLength, at := shortVarint(b, at)
+	n, at := shortVarint(b, at+max(0, keyLength))
+	headers, at := shortVarint(b, at+max(0, n))
+	for ; headers > 0 && at <= len(b); headers-- {
+		if n, at = shortVarint(b, at); n < 0 {
+			return false
+		}
+		n, at = shortVarint(b, at+n)
+		at += max(0, n)
+	}
+	if headers != 0 || at > len(b) || at != start+length {
+		return false
+	}
+	c.at, w.offsetDelta, w.hasKey = at, int32(offsetDelta), keyLength >= 0
+	w.setTimestamp(int64(timestampDelta))
+	return true
+}
+
+// shortVarint reads a zigzag varint of one or two bytes. If there is none, next is beyond the end of b.
+func shortVarint(b []byte, at int) (value, next int) {
+	if at >= len(b) {
+		return 0, at + 1
+	}
+	u := int(b[at])
+	if u >= 0x80 {
+		if at++; at >= len(b) || b[at] >= 0x80 {
+			return 0, len(b) + 1
+		}
+		u = u&0x7f | int(b[at])<<7
+	}
+	return u>>1 ^ -(u & 1), at + 1
 }
 
 // field passes over a length and as many bytes, within the record, and returns the length.
