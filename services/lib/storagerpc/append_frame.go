@@ -1,6 +1,8 @@
 package storagerpc
 
 import (
+	"slices"
+
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
 
@@ -168,11 +170,12 @@ func (f *appendFrame) share(payload mem.BufferSlice) error {
 	if total != c.left {
 		return errSizes
 	}
-	next := 0
+	next, spare := 0, make(mem.BufferSlice, 0, len(f.sizes)+len(payload))
 	for _, a := range f.appends {
 		for i := range a.req.Partitions {
 			if size := f.sizes[next]; size >= 0 {
-				a.req.Partitions[i].Records = c.references(int(size))
+				records := c.appendReferences(spare, int(size))
+				a.req.Partitions[i].Records, spare = slices.Clip(records), records[len(records):]
 			}
 			next++
 		}

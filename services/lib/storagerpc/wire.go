@@ -1,6 +1,7 @@
 package storagerpc
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"unicode/utf8"
@@ -99,9 +100,12 @@ func countFields(b []byte, field protowire.Number) (count int) {
 // decodeNested decodes a contiguous message.
 func decodeNested(b []byte, f fields) error {
 	for len(b) > 0 {
-		num, kind, n := protowire.ConsumeTag(b)
-		if n < 0 {
-			return protowire.ParseError(n)
+		// Nearly all tags and most numbers have one byte, for which a call into protowire costs more than the decoding.
+		num, kind, n := protowire.Number(b[0]>>3), protowire.Type(b[0]&7), 1
+		if b[0] >= 0x80 {
+			if num, kind, n = protowire.ConsumeTag(b); n < 0 {
+				return protowire.ParseError(n)
+			}
 		}
 		if !num.IsValid() {
 			return fmt.Errorf("invalid field number %d", num)
@@ -109,8 +113,10 @@ func decodeNested(b []byte, f fields) error {
 		b = b[n:]
 		switch kind {
 		case protowire.VarintType:
-			v, n := protowire.ConsumeVarint(b)
-			if n < 0 {
+			v, n := uint64(0), 1
+			if len(b) > 0 && b[0] < 0x80 {
+				v = uint64(b[0])
+			} else if v, n = protowire.ConsumeVarint(b); n < 0 {
 				return protowire.ParseError(n)
 			}
 			b = b[n:]
@@ -212,7 +218,10 @@ func (c *cursor) contiguous(n int) []byte {
 
 // references returns the next n bytes as references to the underlying buffers; never nil, so that empty and absent differ.
 func (c *cursor) references(n int) mem.BufferSlice {
-	out := make(mem.BufferSlice, 0, c.span(n))
+	return c.appendReferences(make(mem.BufferSlice, 0, c.span(n)), n)
+}
+
+func (c *cursor) appendReferences(out mem.BufferSlice, n int) mem.BufferSlice {
 	c.left -= n
 	for n > 0 {
 		step := min(n, len(c.current()))
@@ -234,13 +243,18 @@ func (c *cursor) span(n int) int {
 	return count
 }
 
+// appendTag is protowire.AppendTag, but small enough to be inlined.
+func appendTag(b []byte, field protowire.Number, kind protowire.Type) []byte {
+	return binary.AppendUvarint(b, protowire.EncodeTag(field, kind))
+}
+
 // appendNumber writes a varint field; zero is omitted, as in proto3. Signed numbers that are not zigzag are sign-extended to 64
 // bits by the conversion.
 func appendNumber(b []byte, field protowire.Number, v uint64) []byte {
 	if v == 0 {
 		return b
 	}
-	return protowire.AppendVarint(protowire.AppendTag(b, field, protowire.VarintType), v)
+	return binary.AppendUvarint(appendTag(b, field, protowire.VarintType), v)
 }
 
 // appendZigZag writes an sint32 or sint64 field.
@@ -259,18 +273,18 @@ func appendString(b []byte, field protowire.Number, s string) []byte {
 	if s == "" {
 		return b
 	}
-	return protowire.AppendString(protowire.AppendTag(b, field, protowire.BytesType), s)
+	return protowire.AppendString(appendTag(b, field, protowire.BytesType), s)
 }
 
 func appendTopicID(b []byte, field protowire.Number, id uuid.UUID) []byte {
-	b = protowire.AppendTag(b, field, protowire.BytesType)
+	b = appendTag(b, field, protowire.BytesType)
 	return append(append(b, byte(len(id))), id[:]...)
 }
 
 // openNested begins a message field; closeNested, given the returned mark, fills in its length. Most are below 128 bytes, so
 // one byte is reserved, and the content is shifted if the length needs more.
 func openNested(b []byte, field protowire.Number) (_ []byte, mark int) {
-	b = append(protowire.AppendTag(b, field, protowire.BytesType), 0)
+	b = append(appendTag(b, field, protowire.BytesType), 0)
 	return b, len(b)
 }
 
@@ -282,7 +296,7 @@ func closeNested(b []byte, mark int) []byte {
 		b = append(b, zeros[:extra]...)
 		copy(b[mark+extra:], b[mark:mark+n])
 	}
-	protowire.AppendVarint(b[:mark-1], uint64(n))
+	binary.AppendUvarint(b[:mark-1], uint64(n))
 	return b
 }
 
