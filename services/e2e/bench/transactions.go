@@ -64,7 +64,7 @@ func (l transactionLoad) produce(ctx context.Context, bootstrap []string, n int,
 		due := time.Now()
 		if l.perSecond > 0 {
 			due = begin.Add(time.Duration(i) * time.Second / time.Duration(l.perSecond))
-			time.Sleep(time.Until(due))
+			sleepUntil(due)
 		}
 		if err := l.commit(ctx, cl, due, t); err != nil {
 			return err
