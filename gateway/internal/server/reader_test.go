@@ -67,10 +67,11 @@ func FuzzFrames(f *testing.F) {
 			}
 			rest = rest[4+size:]
 			if got.buffer != nil {
-				others, ok := got.buffer.ReadOnlyData()[size:], false
-				if rest, ok = bytes.CutPrefix(rest, others); !ok {
+				others := got.buffer.ReadOnlyData()[size:]
+				if !bytes.HasPrefix(rest, others) {
 					t.Fatal("a burst that is not there")
 				}
+				rest = rest[len(others):]
 				for ; len(others) > 0; others = others[4+binary.BigEndian.Uint32(others):] {
 					if !bytes.HasPrefix(others[4:], got.bytes()[:4]) {
 						t.Fatal("another API or version in a burst")

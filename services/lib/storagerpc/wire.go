@@ -113,7 +113,8 @@ func decodeNested(b []byte, f fields) error {
 		b = b[n:]
 		switch kind {
 		case protowire.VarintType:
-			v, n := uint64(0), 1
+			var v uint64
+			n := 1
 			if len(b) > 0 && b[0] < 0x80 {
 				v = uint64(b[0])
 			} else if v, n = protowire.ConsumeVarint(b); n < 0 {
