@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"google.golang.org/grpc/mem"
+
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/storage"
 )
@@ -46,6 +48,24 @@ func BenchmarkAppend64KiB16ClientsTCP(b *testing.B) { benchmarkAppend(b, "127.0.
 func BenchmarkAppend1MiB16ClientsTCP(b *testing.B)  { benchmarkAppend(b, "127.0.0.1:0", 1<<20, 16) }
 func BenchmarkAppend64KiB16ClientsUnix(b *testing.B) {
 	benchmarkAppend(b, "unix://"+filepath.Join(b.TempDir(), "s"), 64<<10, 16)
+}
+
+// BenchmarkAppendBurst sends what a gateway makes of twelve pipelined requests to six partitions.
+func BenchmarkAppendBurst(b *testing.B) {
+	f := serve(b, "127.0.0.1:0", &fakeNode{onAppend: accept})
+	topic, records := uuid.Random(), storage.Buffers{mem.SliceBuffer(make([]byte, 170))}
+	done := make(chan *storage.AppendResult, 1)
+	b.ReportAllocs()
+	for b.Loop() {
+		req := &storage.AppendRequest{Acks: storage.AcksAll, TimeoutMs: 30000, Partitions: make([]storage.PartitionAppend, 12)}
+		for i := range req.Partitions {
+			req.Partitions[i] = storage.PartitionAppend{TopicID: topic, Partition: int32(i % 6), Records: records}
+		}
+		f.client.Append(req, func(r *storage.AppendResult) { done <- r })
+		if r := <-done; r.Partitions[0].Error != 0 {
+			b.Fatalf("got %v, want no error", r.Partitions[0].Error)
+		}
+	}
 }
 
 // benchmarkFetch reads file regions of one segment.

@@ -52,7 +52,7 @@ func (u unixPass) receive() (id uint64, files []passedFile, err error) {
 			continue // other control messages mean nothing here
 		}
 		for _, fd := range fds {
-			unix.CloseOnExec(fd)
+			// Package net has set close-on-exec.
 			files = append(files, os.NewFile(uintptr(fd), "segment of another process"))
 		}
 	}
