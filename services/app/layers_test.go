@@ -44,7 +44,7 @@ var layers = []layer{
 	{[]string{"proto"}, []string{"proto"}, "contracts know nobody"},
 	{[]string{"deploy/dist"}, nil, "packaging sees only the binary"},
 	{[]string{"services/kafka"}, []string{"services/kafka"}, "Kafka's formats and rules stand for themselves"},
-	{[]string{"services/cmd"}, []string{"services/app", "services/lib/config", "services/lib/footprint", "services/lib/mtls/certs", "services/lib/telemetry"}, "main is thin"},
+	{[]string{"services/cmd"}, []string{"services/app", "services/lib/config", "services/lib/footprint", "services/lib/mtls/certs", "services/lib/procs", "services/lib/telemetry"}, "main is thin"},
 	{[]string{"services/e2e/acl", "services/e2e/jvm"}, []string{"services/testkit", "services/kafka/api", "services/kafka/acl", "services/kafka/errcode", "services/kafka/report"},
 		"tests generated from the API table or compared with Kafka's authorizer see nothing else inside"},
 	{[]string{"services/e2e/diagnosis"}, []string{"services/testkit", "services/kafka", "services/lib/diagnose"}, "reports are tested through their clients"},

@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/app/cli"
 	"chancery.example/chancery.git/services/lib/config"
 	"chancery.example/chancery.git/services/lib/footprint"
+	"chancery.example/chancery.git/services/lib/procs"
 	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
@@ -113,6 +114,9 @@ func run(c *cobra.Command, target app.Target, settings *config.Settings, dir str
 			processes = 1
 		}
 		go footprint.PaceCollections(c.Context(), processes)
+		if target == app.Gateway { // Not where files are written: a call that waits for the disk would hold up the only thread.
+			go procs.Adapt(c.Context())
+		}
 		// A closed standard output is no reason to end.
 		_, _ = fmt.Fprintln(c.OutOrStdout(), readyLine(target, p, dir))
 		// Scripts rely on standard output being that one line.
