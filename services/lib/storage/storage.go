@@ -28,8 +28,9 @@ type Node interface {
 // Partitions is the part of a node that serves client requests.
 type Partitions interface {
 	// Append writes record batches to partitions that the node leads. It returns at once; done is called exactly once, from any
-	// goroutine, and must not block. Requests that name the same partition are appended in the order of the calls. The node
-	// takes ownership of req and the buffers of its records, and releases them when done.
+	// goroutine, and must not block. Batches for the same partition are appended in the order of the calls, and within a
+	// request in the order of its Partitions. The node takes ownership of req and the buffers of its records, and releases them
+	// when done.
 	//
 	// The result is delivered once each partition has failed or satisfied req.Acks. With acks=0 that is the local append, as
 	// with acks=1: nobody waits for the answer, but the client's next request on its connection must see it.
@@ -89,8 +90,7 @@ type AppendRequest struct {
 	WriterEpoch int32
 	// CheckEndOffset makes the append conditional: the leader appends to a partition only while its log ends at the EndOffset
 	// given there, and otherwise refuses with OffsetOutOfRange and OutcomeUnknown false. It is for a partition's sole writer, a
-	// coordinator: an append with an unknown outcome can then never land after a later one. A partition may be named several
-	// times, with consecutive batches.
+	// coordinator: an append with an unknown outcome can then never land after a later one.
 	CheckEndOffset bool
 	// Timed asks for the Times of the results.
 	Timed bool
