@@ -12,7 +12,7 @@ const (
 )
 
 func TestRequestLimits(t *testing.T) {
-	batch, huge, heartbeat := Request{mib, true}, Request{100 * mib, true}, Request{100, false}
+	batch, huge, heartbeat := Request{Bytes: mib, Produce: true}, Request{Bytes: 100 * mib, Produce: true}, Request{Bytes: 100}
 	sameClient := func(string) Owner { return Owner{Host: "h"} }
 	sameTenant := func(n string) Owner { return Owner{Tenant: "t", Principal: n, Host: n} }
 	distinct := func(n string) Owner { return Owner{Host: n} }
@@ -27,6 +27,7 @@ func TestRequestLimits(t *testing.T) {
 		"tenant":        {50, sameTenant, batch, batch, 48},
 		"gateway":       {50, distinct, batch, heartbeat, 192},
 		"huge requests": {50, distinct, huge, batch, 100},
+		"a burst":       {50, distinct, huge, Request{Bytes: 2 * largeBytes, Produce: true, Burst: true}, 100},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := NewPool(poolBytes)

@@ -35,6 +35,8 @@ func newQueue(bytes int64) *queue { return &queue{Budget: transport.NewBudget(ma
 type Request struct {
 	Bytes   int32
 	Produce bool
+	// Burst means several small requests, which are not a large one however much they add up to.
+	Burst bool
 }
 
 // Lease is the memory that one request holds.
@@ -78,7 +80,7 @@ func (a *Account) acquire(r Request, take func(*queue, int64) (int64, bool)) (Le
 		// The cap keeps an estimate from taking a whole lane.
 		l.lane, cost = otherLane, max(cost, min(cost*decodedFactor, total/decodedFactor))
 	}
-	if cost > min(largeBytes, total/connectionDivisor) {
+	if !r.Burst && cost > min(largeBytes, total/connectionDivisor) {
 		l.lane = largeLane
 	}
 	for i, q := range a.queues(l.lane) {

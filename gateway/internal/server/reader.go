@@ -149,7 +149,7 @@ func (r *frameReader) next(ctx context.Context, limit int) (frame, error) {
 	if key == produceKey {
 		count, end := r.measureBurst((*r.chunk)[r.from:r.to], int(size), limit)
 		size = int32(end)
-		request = memory.Request{Bytes: max(size, int32(count)*transport.MinBufferBytes), Produce: true}
+		request = memory.Request{Bytes: max(size, int32(count)*transport.MinBufferBytes), Produce: true, Burst: count > 1}
 	}
 	if f.lease, err = r.memory.Acquire(ctx, request); err != nil {
 		return frame{}, err
