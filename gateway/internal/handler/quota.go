@@ -50,10 +50,11 @@ func (r *Request) ChargeArrival() {
 	}
 }
 
-// ChargeResponse charges the rest when the handler is done, and sets the throttle time of the response, which may be nil.
-func (a *API) ChargeResponse(r *Request, m *wire.Message, begun, now time.Time) {
+// ChargeResponse charges the rest when the handler is done, and sets the throttle time of the response, which may be nil. worked is
+// the gateway's own time for the request.
+func (a *API) ChargeResponse(r *Request, m *wire.Message, worked time.Duration, now time.Time) {
 	if r.timed {
-		r.Quota.Charge(now, throttle.RequestTime, int64(min(max(0, now.Sub(begun)-r.Waited), maxRequestTime)))
+		r.Quota.Charge(now, throttle.RequestTime, int64(min(worked, maxRequestTime)))
 	}
 	if m == nil {
 		return

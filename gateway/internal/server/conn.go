@@ -374,12 +374,12 @@ func (c *conn) end(here bool, xs ...*exchange) {
 	now := c.s.deps.Now()
 	var bytes int64
 	for _, x := range xs {
-		x.api.ChargeResponse(&x.req, x.message, x.begun, now)
+		x.ended = now
+		x.api.ChargeResponse(&x.req, x.message, x.worked(), now)
 		if x.message != nil {
 			x.message.Seal()
 			bytes += x.message.MemoryBytes()
 		}
-		x.ended = now
 		c.info.Memory.Release(x.lease)
 	}
 	c.info.Memory.AddUnsent(bytes)

@@ -38,6 +38,15 @@ func (c *conn) newExchange(api *handler.API) *exchange {
 	return x
 }
 
+// worked is the gateway's own time for a request that has ended. The requests of a burst divide theirs.
+func (x *exchange) worked() time.Duration {
+	d := max(0, x.ended.Sub(x.begun)-x.req.Waited)
+	if x.burst != nil {
+		d /= time.Duration(len(x.burst.exchanges))
+	}
+	return d
+}
+
 // timedAlike reports whether two requests took the same time in each stage, so that the metrics can count them together.
 func (x *exchange) timedAlike(y *exchange) bool {
 	return x.burst != nil && x.burst == y.burst && x.ended.Equal(y.ended) && x.req.Waited == y.req.Waited && x.err == nil && y.err == nil
