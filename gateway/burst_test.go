@@ -104,18 +104,21 @@ func TestARetryHoldsUpOnlyLaterRequestsOfItsAppend(t *testing.T) {
 	}
 }
 
-func TestRequestsBeforeAMalformedOneOfTheirBurstAreAnswered(t *testing.T) {
+func TestABurstEndsAtAMalformedRequest(t *testing.T) {
 	for name, size := range map[string]int{"header": 14, "body": 30} {
 		t.Run(name, func(t *testing.T) {
 			c := fake.NewCluster(1)
-			c.AddTopic("a", 1)
+			id := c.AddTopic("a", 1)
 			k := dial(t, serve(t, c, nil))
 			req := produce(9, "a", 0, batchOf(t, 1, 10, -1))
 			good := append(k.frame(req), k.frame(req)...)
 			k.sent, k.ids = []kmsg.Request{req, req}, []int32{1, 2}
-			k.write(append(binary.BigEndian.AppendUint32(good, uint32(size)), k.frame(req)[4:4+size]...))
+			k.write(slices.Concat(good, binary.BigEndian.AppendUint32(nil, uint32(size)), k.frame(req)[4:4+size], good))
 			wantBaseOffsets(k, 0, 1)
 			k.closed()
+			if end := c.Node(1).End(id, 0); end != 2 {
+				t.Errorf("the log has %d records, want only the 2 that were acknowledged", end)
+			}
 		})
 	}
 }
@@ -134,4 +137,17 @@ func TestABurstHasOneClientID(t *testing.T) {
 	k.write(frames)
 	wantBaseOffsets(k, 0)
 	wantCode(t, "the other client", partOf(k.recv().(*kmsg.ProduceResponse)).ErrorCode, errcode.InvalidTopicException)
+}
+
+func TestANewQuotaAppliesToTheNextBurst(t *testing.T) {
+	c := fake.NewCluster(1)
+	id := c.AddTopic("a", 1)
+	k, req := dial(t, serveAt(t, newClock().now, c, nil)), produce(9, "a", 0, batchOf(t, 1, 10, -1))
+	ask[*kmsg.ProduceResponse](k, req)
+	c.Apply(quota("client-id", "test", "producer_byte_rate", 1))
+	k.send(req, req, req)
+	k.recv()
+	if end := c.Node(1).End(id, 0); end != 2 {
+		t.Errorf("the log has %d records, want 2: one before the quota, and one that exceeds it", end)
+	}
 }

@@ -146,7 +146,12 @@ func (h *Handlers) startProduce(ctx context.Context, rs []*Request, done func(in
 	for i, r := range rs {
 		p := h.produces.get()
 		p.h, p.r, p.ctx, p.index, p.done = h, r, ctx, i, done
-		due := p.prepare() && order.admit(p, img)
+		if !p.prepare() {
+			h.produces.put(p)
+			refuseMalformed(rs, i, done)
+			break
+		}
+		due := order.admit(p, img)
 		if due {
 			p.routePending(img)
 		}
@@ -163,13 +168,18 @@ func (h *Handlers) startProduce(ctx context.Context, rs []*Request, done func(in
 	}
 }
 
-// prepare decodes the request. It answers and releases a malformed one, and returns false.
+// refuseMalformed fails the requests from a malformed one on. It closes the connection, so the others would never be acknowledged.
+func refuseMalformed(rs []*Request, from int, done func(int, []Answer)) {
+	for _, r := range rs[from:] {
+		r.Frame.Free()
+	}
+	done(from, slices.Repeat([]Answer{{Err: wire.ErrMalformed}}, len(rs)-from))
+}
+
+// prepare decodes the request, and reports whether it is well-formed.
 func (p *produce) prepare() bool {
 	r := p.r
 	if !p.decode(r) {
-		r.Frame.Free()
-		p.done(p.index, []Answer{{Err: wire.ErrMalformed}})
-		p.h.produces.put(p)
 		return false
 	}
 	p.mergeTopics()

@@ -14,7 +14,7 @@ import (
 type produces []*produce
 
 // accepts reports whether a routed request can join. An append is answered as a whole, so requests share one only if they wait
-// for the same nodes for the same time: none is held up by a follower that only a later one needs.
+// for the same nodes for the same time.
 func (ps produces) accepts(p *produce) bool {
 	first := ps[0]
 	return first.shareable() && p.shareable() && p.acks == first.acks && p.timeoutMs == first.timeoutMs && p.waitsAlike(first.target, p.target)

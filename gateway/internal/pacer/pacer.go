@@ -30,7 +30,8 @@ type Stats struct {
 // New creates a pacer.
 func New(now func() time.Time) *Pacer { return &Pacer{now: now} }
 
-// Produced notes a produce request that arrived at a time and ends now.
+// Produced notes a produce request that arrived at a time and ends now. Requests that share an append are noted once: they are
+// slow together, and the governor needs independent samples.
 func (p *Pacer) Produced(arrived time.Time) {
 	now := p.now()
 	p.mu.Lock()

@@ -24,10 +24,8 @@ func (c *conn) awaitTurn() error {
 	if err != nil {
 		return err
 	}
-	if c.account == nil || header.ClientID != c.clientID {
-		c.clientID = header.ClientID
-		c.bind()
-	}
+	c.clientID = header.ClientID
+	c.bind()
 	arrival := throttle.Arrival{Fetch: kmsg.Key(header.Key) == kmsg.Fetch}
 	if header.Key == produceKey {
 		arrival.ProduceBytes = size
@@ -35,7 +33,6 @@ func (c *conn) awaitTurn() error {
 	if c.account.TakesTurns(arrival) {
 		defer c.unmute(c.s.since())
 		c.muted.Store(true)
-		c.bind()
 		c.account = c.account.AwaitTurn(c.waits, arrival)
 	}
 	return nil
