@@ -16,8 +16,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
-	"chancery.example/chancery.git/services/lib/objectstore"
 	"chancery.example/chancery.git/tiering/internal/keeper"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 

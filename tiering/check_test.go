@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/lib/objectstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 
 // oneSegment is a store that lists nothing and answers reads of any segment alike.

@@ -9,12 +9,12 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/objectstore"
-	"chancery.example/chancery.git/services/lib/objectstore/coldread"
-	"chancery.example/chancery.git/services/lib/objectstore/registry"
-	"chancery.example/chancery.git/services/lib/objectstore/segmentstore"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/coldread"
+	"chancery.example/chancery.git/tiering/internal/objectstore/segmentstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
 )
 
 // Config identifies this instance. Kafka's broker configs are passed in Properties.
@@ -86,8 +86,8 @@ func newSettings(c Config) settings {
 }
 
 // store holds the settings of the store and of its reader.
-func (s *settings) store(c Config, clusterID string) (*registry.Config, error) {
-	return registry.Parse(c.Properties, s.node.String("remote.log.storage.manager.impl.prefix"), clusterID)
+func (s *settings) store(c Config, clusterID string) (*stores.Config, error) {
+	return stores.Parse(c.Properties, s.node.String("remote.log.storage.manager.impl.prefix"), clusterID)
 }
 
 // open creates the configured store and its reader. The cluster id, which is part of the keys, may be unknown until the
@@ -97,7 +97,7 @@ func open(ctx context.Context, c Config, s settings, deps Deps) (objectstore.Rem
 	if err != nil {
 		return nil, nil, err
 	}
-	manager, err := registry.Stores().Open(ctx, s.node.String(registry.ClassNameConfig), store, segmentstore.Deps{Metrics: deps.Metrics, Logger: deps.Logger, Step: c.Step})
+	manager, err := stores.Stores().Open(ctx, s.node.String(stores.ClassNameConfig), store, segmentstore.Deps{Metrics: deps.Metrics, Logger: deps.Logger, Step: c.Step})
 	if err != nil {
 		return nil, nil, err
 	}

@@ -18,9 +18,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/lib/backup"
 	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/objectstore"
-	"chancery.example/chancery.git/services/lib/objectstore/registry"
-	"chancery.example/chancery.git/services/lib/objectstore/segmentstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/segmentstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
 )
 
 // inventoryReaders is how many objects are read at a time.
@@ -34,11 +34,11 @@ func TakeInventory(ctx context.Context, properties map[string]string, image *met
 		return nil, nil, errors.New("the backup is of a cluster without tiered storage")
 	}
 	node := configdef.NewNode(properties)
-	config, err := registry.Parse(properties, node.String("remote.log.storage.manager.impl.prefix"), image.ClusterID())
+	config, err := stores.Parse(properties, node.String("remote.log.storage.manager.impl.prefix"), image.ClusterID())
 	if err != nil {
 		return nil, nil, err
 	}
-	opened, err := registry.Stores().Open(ctx, node.String(registry.ClassNameConfig), config, segmentstore.Deps{Logger: logger})
+	opened, err := stores.Stores().Open(ctx, node.String(stores.ClassNameConfig), config, segmentstore.Deps{Logger: logger})
 	if err != nil {
 		return nil, nil, err
 	}

@@ -16,12 +16,12 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/objectstore"
-	"chancery.example/chancery.git/services/lib/objectstore/coldread"
 	"chancery.example/chancery.git/services/lib/stopwatch"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/storagerpc"
 	"chancery.example/chancery.git/tiering/internal/keeper"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/coldread"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 

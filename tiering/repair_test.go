@@ -15,9 +15,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/objectstore"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/tiering/internal/keeper"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 
 // threeRemote runs a test with offsets 0 to 29 in the remote tier only.

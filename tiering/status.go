@@ -6,7 +6,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
-	"chancery.example/chancery.git/services/lib/objectstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 
 // Status is what this instance knows of the partitions that it manages, by name.

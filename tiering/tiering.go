@@ -28,11 +28,11 @@ import (
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/mtls"
-	"chancery.example/chancery.git/services/lib/objectstore"
-	"chancery.example/chancery.git/services/lib/objectstore/coldread"
 	"chancery.example/chancery.git/services/lib/statemachine/shards"
 	"chancery.example/chancery.git/services/lib/storagerpc"
 	"chancery.example/chancery.git/tiering/internal/keeper"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/coldread"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"io"
 
-	"chancery.example/chancery.git/services/lib/objectstore"
-	"chancery.example/chancery.git/services/lib/objectstore/segmentobject"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 
 // damage reads a whole segment and describes any corruption; empty if it is intact. An error means the result is unknown. It
@@ -25,7 +25,7 @@ func (c *check) damage(ctx context.Context, m *objectstore.SegmentMetadata) (str
 	if err != nil {
 		return corruption(err)
 	}
-	var sums segmentobject.Checksummer
+	var sums storage.Checksummer
 	_, err = io.Copy(&sums, body)
 	if err = errors.Join(err, body.Close()); err != nil {
 		return corruption(err)

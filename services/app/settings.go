@@ -7,10 +7,10 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"tiering"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/lib/config"
-	"chancery.example/chancery.git/services/lib/objectstore/registry"
 	"chancery.example/chancery.git/services/lib/transport"
 	"chancery.example/chancery.git/services/lib/vfs"
 )
@@ -125,7 +125,7 @@ func checkSettings(t Target, s *config.Settings) error {
 		}
 	}
 	if t == All || t == Tiering {
-		if err := checkStore(s); err != nil {
+		if err := tiering.CheckSettings(s); err != nil {
 			return err
 		}
 	}
@@ -135,39 +135,6 @@ func checkSettings(t Target, s *config.Settings) error {
 		}
 	}
 	return nil
-}
-
-// checkStore reports invalid object store settings with their locations.
-func checkStore(s *config.Settings) error {
-	node := s.Node()
-	if !node.Bool("remote.log.storage.system.enable") {
-		return nil
-	}
-	prefix := node.String("remote.log.storage.manager.impl.prefix")
-	var errs []error
-	for _, p := range registry.Problems(s.Map(), node.String(registry.ClassNameConfig), prefix) {
-		err := p.Err
-		if p.Unknown {
-			err = unknownStoreSetting(p, prefix)
-		}
-		if where := s.Where(p.Key); where != "" {
-			err = fmt.Errorf("%s: %w", where, err)
-		}
-		errs = append(errs, err)
-	}
-	return errors.Join(errs...)
-}
-
-// unknownStoreSetting says what an unknown setting was most likely meant to be.
-func unknownStoreSetting(p registry.Problem, prefix string) error {
-	var names []string
-	for _, known := range registry.Settings() {
-		names = append(names, prefix+known.Name)
-	}
-	if near := config.Nearest(p.Key, names); near != "" {
-		return fmt.Errorf("unknown key %s, did you mean %s?", p.Key, near)
-	}
-	return p.Err
 }
 
 // checkLogDirs wants one log directory that works: a broken one among several only takes its partitions offline.

@@ -9,7 +9,7 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/objectstore/segmentobject"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // TierSegment is a segment as tiering sees it.
@@ -129,7 +129,7 @@ func (v *segmentView) describe() (*ClosedSegment, error) {
 	check := indexCheck{base: s.base, offsets: out.OffsetIndex, times: out.TimeIndex}
 	read := batchReader{file: file, end: v.size}
 	position := int64(0)
-	var sums segmentobject.Checksummer
+	var sums storage.Checksummer
 	out.MaxTimestampMs = -1
 	for {
 		batch, err := read.next()

@@ -18,9 +18,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/objectstore"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 

@@ -20,11 +20,11 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/objectstore"
-	"chancery.example/chancery.git/services/lib/objectstore/registry"
-	"chancery.example/chancery.git/services/lib/objectstore/segmentstore"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/statemachine"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/segmentstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
@@ -59,11 +59,11 @@ var partition = kafka.TopicIDPartition{TopicID: uuid.UUID{7}, Partition: 3}
 func newWorld(t *testing.T) *world {
 	w := &world{t: t, machine: remotestate.New(), now: time.UnixMilli(1_000_000)}
 	w.fuse.left.Store(1 << 40)
-	config, err := registry.Parse(map[string]string{"dir.path": filepath.Join(t.TempDir(), "store")}, "", "cluster")
+	config, err := stores.Parse(map[string]string{"dir.path": filepath.Join(t.TempDir(), "store")}, "", "cluster")
 	if err != nil {
 		t.Fatal(err)
 	}
-	store, err := registry.Stores().Open(t.Context(), "dir", config, segmentstore.Deps{
+	store, err := stores.Stores().Open(t.Context(), "dir", config, segmentstore.Deps{
 		Logger: slog.New(slog.DiscardHandler), Step: w.fuse.step,
 	})
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 
 	"chancery.example/chancery.git/services/kafka/remotelog"
-	"chancery.example/chancery.git/services/lib/objectstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/objectstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 
 // awayStore is a store that can go away.

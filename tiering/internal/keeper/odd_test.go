@@ -15,8 +15,8 @@ import (
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/remotelog"
-	"chancery.example/chancery.git/services/lib/objectstore"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 
 // oddLeader answers otherwise than it should.

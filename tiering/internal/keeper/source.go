@@ -10,7 +10,7 @@ import (
 	"time"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
-	"chancery.example/chancery.git/services/lib/objectstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 
 const (

@@ -1,0 +1,194 @@
+package coldread
+
+import (
+	"container/list"
+	"iter"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
+)
+
+const (
+	// maxStreams is how many readers are remembered between two reads.
+	maxStreams = 4096
+	// firstWindow is the read-ahead window on a reader's second read.
+	firstWindow = 2 * objectstore.BlockBytes
+	// windowShare is how many requests a reader's window is split into: enough for several times the throughput of one
+	// connection.
+	windowShare = 16
+	// maxRequestBlocks is the largest request, in blocks.
+	maxRequestBlocks = 8
+	// consumedShare bounds the window by what the reader has consumed: one that reads little gets little read ahead.
+	consumedShare = 8
+	// aheadTime bounds the window by how fast the reader has been: what it will not read within that time can wait. So a reader
+	// that is slow, or is throttled, causes no burst of requests.
+	aheadTime = time.Second
+	// pressurePause is the minimum interval between halvings of the largest window.
+	pressurePause = time.Second
+)
+
+// streamKey is where a sequential reader is expected to read next.
+type streamKey struct {
+	topic     uuid.UUID
+	partition int32
+	offset    int64
+}
+
+// stream is the state of a sequential reader.
+type stream struct {
+	// segment and position are where its next batch begins.
+	segment  uuid.UUID
+	position int64
+	// window is how many bytes are read ahead of it.
+	window   int64
+	consumed int64
+	// read is when its last read began, perSecond how fast it has been recently, in bytes; 0 while it is not known.
+	read      time.Time
+	perSecond float64
+	// aheadSegment and aheadBlock are where reading ahead continues.
+	aheadSegment uuid.UUID
+	aheadBlock   int32
+}
+
+// streams tracks the most recent readers. The reader's lock guards it.
+type streams struct {
+	byKey  map[streamKey]*list.Element
+	recent *list.List
+	// largest caps all windows. It shrinks when blocks are evicted unread.
+	largest int64
+	shrunk  time.Time
+}
+
+type streamEntry struct {
+	key    streamKey
+	stream stream
+}
+
+func newStreams(largest int64) *streams {
+	return &streams{byKey: make(map[streamKey]*list.Element), recent: list.New(), largest: largest}
+}
+
+// get finds the reader expected at an offset. The entry is kept, since others may read at the same pace.
+func (s *streams) get(key streamKey) (stream, bool) {
+	e, ok := s.byKey[key]
+	if !ok {
+		return stream{}, false
+	}
+	s.recent.MoveToFront(e)
+	return e.Value.(*streamEntry).stream, true
+}
+
+func (s *streams) put(key streamKey, value stream) {
+	if e, ok := s.byKey[key]; ok {
+		s.recent.MoveToFront(e)
+		e.Value.(*streamEntry).stream = value
+		return
+	}
+	s.byKey[key] = s.recent.PushFront(&streamEntry{key, value})
+	if s.recent.Len() > maxStreams {
+		oldest := s.recent.Back()
+		delete(s.byKey, s.recent.Remove(oldest).(*streamEntry).key)
+	}
+}
+
+// pressure halves the largest window, because prefetched blocks are being evicted unread.
+func (s *streams) pressure(now time.Time) {
+	if now.Sub(s.shrunk) >= pressurePause {
+		s.shrunk = now
+		s.largest = max(s.largest/2, min(s.largest, firstWindow))
+	}
+}
+
+// grow returns the next window for a returning reader, and lets the largest window recover.
+func (s *streams) grow(now time.Time, st *stream, limit int64) {
+	if now.Sub(s.shrunk) >= pressurePause {
+		s.largest = min(limit, s.largest+objectstore.BlockBytes)
+	}
+	most := max(objectstore.BlockBytes, consumedShare*st.consumed)
+	if st.perSecond > 0 {
+		most = min(most, max(firstWindow, int64(st.perSecond*aheadTime.Seconds())))
+	}
+	st.window = min(s.largest, max(firstWindow, 2*st.window), most)
+}
+
+// speedWeight is the weight of the latest read in a reader's average speed.
+const speedWeight = 0.25
+
+// took records a read's size and start time. The time since the previous read started is attributed to that read's bytes.
+func (st *stream) took(began time.Time, bytes int64) {
+	if d := began.Sub(st.read); !st.read.IsZero() && d > 0 {
+		speed := float64(bytes) / d.Seconds()
+		if st.perSecond == 0 {
+			st.perSecond = speed
+		}
+		st.perSecond += speedWeight * (speed - st.perSecond)
+	}
+	st.read = began
+}
+
+// requestBlocks returns the number of blocks per request for a window.
+func requestBlocks(window int64) int32 {
+	return int32(max(1, min(maxRequestBlocks, window/windowShare/objectstore.BlockBytes)))
+}
+
+// Reachable returns as many of the segments as a read that starts in the first one can use, including its read-ahead.
+func (r *Reader) Reachable(segments iter.Seq[Segment], maxBytes int) []Segment {
+	var list []Segment
+	leftBytes := int64(max(0, maxBytes)) + r.config.ReadAheadMaxBytes
+	for s := range segments {
+		// Only segments that are read in full count: any other may have no batch to return.
+		if len(list) > 0 && s.FirstOffset == s.BaseOffset && s.LastOffset == s.EndOffset {
+			leftBytes -= segmentobject.Blocks(s.SizeBytes) * objectstore.BlockBytes
+		}
+		if list = append(list, s); leftBytes < 0 {
+			break
+		}
+	}
+	return list
+}
+
+// readAhead prefetches the unrequested part of the window of a reader at a position in segment i.
+func (r *Reader) readAhead(segments []Segment, i int, position int64, st *stream) {
+	if st.window == 0 {
+		return
+	}
+	count := requestBlocks(st.window)
+	at, ai := int32(position/objectstore.BlockBytes), i
+	ahead := int64(at)*objectstore.BlockBytes - position
+	// Resume from the read-ahead position, unless the reader has passed it.
+	skipped := ahead
+	for j := i; j < len(segments) && skipped <= st.window; j++ {
+		if segments[j].ID == st.aheadSegment && (j > i || st.aheadBlock >= at) {
+			first := int32(0)
+			if j == i {
+				first = at
+			}
+			ahead = skipped + int64(st.aheadBlock-first)*objectstore.BlockBytes
+			at, ai = st.aheadBlock, j
+			break
+		}
+		first := int64(0)
+		if j == i {
+			first = int64(at)
+		}
+		skipped += (segmentobject.Blocks(segments[j].SizeBytes) - first) * objectstore.BlockBytes
+	}
+	for ai < len(segments) && ahead+int64(count)*objectstore.BlockBytes <= st.window {
+		left := segmentobject.Blocks(segments[ai].SizeBytes) - int64(at)
+		if left <= 0 {
+			ai, at = ai+1, 0
+			continue
+		}
+		n := int32(min(int64(count), left))
+		if !r.prefetch(segments[ai].SegmentMetadata, at, n) {
+			break
+		}
+		at += n
+		ahead += int64(n) * objectstore.BlockBytes
+	}
+	if ai < len(segments) {
+		st.aheadSegment, st.aheadBlock = segments[ai].ID, at
+	}
+}

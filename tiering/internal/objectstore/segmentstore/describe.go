@@ -1,0 +1,73 @@
+package segmentstore
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io"
+
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
+)
+
+// Describe rebuilds the metadata of a segment from its object alone, which was listed under a prefix. It makes three small reads.
+func (m *Manager) Describe(ctx context.Context, prefix string, o objectstore.Object) (*objectstore.SegmentMetadata, *objectstore.Indexes, error) {
+	var footer [segmentobject.FooterBytes]byte
+	if o.SizeBytes < segmentobject.FooterBytes {
+		return nil, nil, fmt.Errorf("%w: the object has only %d bytes", objectstore.ErrCorrupt, o.SizeBytes)
+	}
+	r := &rangeReader{m: m, ctx: ctx, key: o.Key, at: o.SizeBytes - segmentobject.FooterBytes, end: o.SizeBytes, objectBytes: o.SizeBytes}
+	defer r.Close()
+	if _, err := io.ReadFull(r, footer[:]); err != nil {
+		return nil, nil, err
+	}
+	s := *o.Segment
+	custom, err := segmentobject.Locate(prefix, &s, o.SizeBytes, footer)
+	if err != nil {
+		return nil, nil, err
+	}
+	s.SizeBytes, s.Custom = o.SizeBytes-int64(custom.TailBytes), custom.Encode()
+	x, err := m.FetchIndexes(ctx, &s)
+	if err != nil {
+		return nil, nil, err
+	}
+	s.TxnIndexEmpty, s.LeaderEpochs = len(x.Transaction) == 0, nil
+	for _, e := range x.LeaderEpochs {
+		if e.StartOffset <= s.BaseOffset {
+			s.LeaderEpochs, e.StartOffset = nil, s.BaseOffset
+		}
+		s.LeaderEpochs = append(s.LeaderEpochs, e)
+	}
+	return &s, x, m.scanEnd(ctx, &s, x)
+}
+
+// scanEnd sets a segment's last offset and largest timestamp from the last index entries and the batches after them.
+func (m *Manager) scanEnd(ctx context.Context, s *objectstore.SegmentMetadata, x *objectstore.Indexes) error {
+	s.EndOffset, s.MaxTimestampMs = s.BaseOffset-1, recordbatch.NoTimestamp
+	if n := len(x.Time); n > 0 {
+		s.MaxTimestampMs = int64(binary.BigEndian.Uint64(x.Time[n-12:]))
+	}
+	var position int64
+	if n := len(x.Offset); n > 0 {
+		position = int64(binary.BigEndian.Uint32(x.Offset[n-4:]))
+	}
+	body, err := m.FetchLogSegment(ctx, s, position, s.SizeBytes)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	batches, err := io.ReadAll(body)
+	if err != nil {
+		return err
+	}
+	for it := recordbatch.Iterate(batches); it.Next() && it.CheckCRC(); {
+		h := it.Header()
+		s.EndOffset, s.MaxTimestampMs = h.LastOffset(), max(s.MaxTimestampMs, h.MaxTimestamp())
+		position += int64(h.Size())
+	}
+	if position != s.SizeBytes {
+		return fmt.Errorf("%w: invalid batch at byte %d", objectstore.ErrCorrupt, position)
+	}
+	return nil
+}

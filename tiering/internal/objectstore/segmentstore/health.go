@@ -1,0 +1,78 @@
+package segmentstore
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
+)
+
+// probeBackoff spaces the checks of a store whose requests fail.
+var probeBackoff = objectstore.Backoff{Base: 2 * time.Second, Max: 15 * time.Second}
+
+// Watch implements objectstore.Monitor.
+func (m *Manager) Watch(ctx context.Context) {
+	for failures := 0; ; {
+		switch err := m.probe(ctx); {
+		case ctx.Err() != nil:
+			return
+		case err != nil:
+			m.unavailable.Store(&err)
+			if failures++; failures == 1 {
+				m.deps.Logger.Warn("the object store cannot be used; segments stay on the storage nodes meanwhile", "error", err)
+			}
+		case failures > 0:
+			m.unavailable.Store(nil)
+			m.deps.Logger.Warn("the object store can be used now", "attempts", failures+1)
+			failures = 0
+		}
+		if ratelimit.Sleep(ctx, probeBackoff.Delay(max(1, failures), 0)) != nil {
+			return
+		}
+		if failures == 0 {
+			select {
+			case <-m.requestFailed:
+			case <-ctx.Done():
+				return
+			}
+		}
+	}
+}
+
+// probe lists an empty prefix, which needs the endpoint, the bucket and the credentials but no object.
+func (m *Manager) probe(ctx context.Context) error {
+	prefix := segmentobject.Root(m.config.Prefix, m.config.ClusterID) + uuid.Random().String() + "/"
+	err := m.do(ctx, "list", prefix, 0, func(ctx context.Context) error {
+		_, err := m.store.List(ctx, prefix, "")
+		return err
+	})
+	if errors.Is(err, objectstore.ErrThrottled) {
+		return nil
+	}
+	return err
+}
+
+// observe tells Watch how a request ended.
+func (m *Manager) observe(err error) {
+	switch {
+	case err == nil:
+		m.unavailable.Store(nil)
+	case errors.Is(err, objectstore.ErrTransient), errors.Is(err, objectstore.ErrCredentials), errors.Is(err, objectstore.ErrRejected):
+		select {
+		case m.requestFailed <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// Unavailable implements objectstore.Monitor.
+func (m *Manager) Unavailable() error {
+	if err := m.unavailable.Load(); err != nil {
+		return *err
+	}
+	return nil
+}

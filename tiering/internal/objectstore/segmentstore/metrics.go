@@ -1,0 +1,92 @@
+package segmentstore
+
+import (
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+)
+
+// metrics is what a manager counts.
+type metrics struct {
+	ops         telemetry.Vec[string, opMetrics]
+	crcFailures telemetry.Vec[string, atomic.Int64]
+	topics      telemetry.Vec[topicOp, topicMetrics]
+}
+
+// opMetrics counts one kind of request, such as "get".
+type opMetrics struct {
+	results                   telemetry.Vec[string, atomic.Int64]
+	retries, throttles, bytes atomic.Int64
+	firstByte, total          *telemetry.Histogram
+}
+
+type topicOp struct{ topic, op string }
+
+type topicMetrics struct{ bytes, requests atomic.Int64 }
+
+func newMetrics() *metrics {
+	var bounds []time.Duration
+	for _, ms := range []float64{1, 2.5, 5, 10, 20, 35, 50, 75, 100, 150, 250, 500, 1000, 2500, 5000, 10000, 30000, 60000} {
+		bounds = append(bounds, time.Duration(ms*float64(time.Millisecond)))
+	}
+	m := new(metrics)
+	m.ops.New = func() *opMetrics {
+		return &opMetrics{firstByte: telemetry.NewHistogram(bounds...), total: telemetry.NewHistogram(bounds...)}
+	}
+	return m
+}
+
+func (m *metrics) requested(op string, err error, took time.Duration) {
+	result := "ok"
+	if err != nil {
+		result = objectstore.KindName(err)
+	}
+	o := m.ops.Of(op)
+	o.results.Of(result).Add(1)
+	o.total.Observe(took)
+	if errors.Is(err, objectstore.ErrThrottled) {
+		o.throttles.Add(1)
+	}
+}
+
+func (m *metrics) chargeTopic(topic, op string, bytes, requests int64) {
+	t := m.topics.Of(topicOp{topic, op})
+	t.bytes.Add(bytes)
+	t.requests.Add(requests)
+}
+
+// KeepTopics drops the counters of topics that are no longer wanted.
+func (m *Manager) KeepTopics(wanted func(topic string) bool) {
+	m.metrics.topics.Keep(func(of topicOp) bool { return wanted(of.topic) })
+}
+
+func (m *Manager) collect(to *telemetry.Scrape) {
+	to.Gauge("chancery_objectstore_request_limit", "Requests that may be in flight.", m.gate.bound())
+	to.Gauge("chancery_objectstore_unavailable", "1 while the object store is unreachable, refuses the credentials or lacks the bucket.", telemetry.OneIf(m.Unavailable() != nil))
+	for op, o := range m.metrics.ops.All() {
+		for result, n := range o.results.All() {
+			to.Counter("chancery_objectstore_requests_total", "Requests to the object store.", n.Load(), "op", op, "result", result)
+		}
+		to.Counter("chancery_objectstore_retries_total", "Requests retried.", o.retries.Load(), "op", op)
+		to.Counter("chancery_objectstore_throttles_total", "Requests that the store throttled.", o.throttles.Load(), "op", op)
+		to.Counter("chancery_objectstore_bytes_total", "Bytes of request and response bodies.", o.bytes.Load(), "op", op)
+		to.Histogram("chancery_objectstore_first_byte_seconds", "Time to the first byte of the response.", o.firstByte, "op", op)
+		to.Histogram("chancery_objectstore_request_seconds", "Duration of a request.", o.total, "op", op)
+	}
+	for where, n := range m.metrics.crcFailures.All() {
+		to.Counter("chancery_objectstore_crc_failures_total", "Checksum mismatches.", n.Load(), "where", where)
+	}
+	prices := map[string]float64{"put": m.config.PutDollars, "get": m.config.GetDollars}
+	for of, t := range m.metrics.topics.All() {
+		to.Counter("chancery_objectstore_topic_bytes_total", "Bytes copied and read.", t.bytes.Load(), "op", of.op, "topic", of.topic)
+		to.Counter("chancery_objectstore_topic_requests_total", "Requests that copied and read.",
+			t.requests.Load(), "op", of.op, "topic", of.topic)
+		if price := prices[of.op]; price > 0 {
+			to.FloatCounter("chancery_objectstore_topic_cost_dollars_total", "Cost of the requests that copied and read.",
+				price*float64(t.requests.Load()), "op", of.op, "topic", of.topic)
+		}
+	}
+}

@@ -1,0 +1,94 @@
+package segmentstore
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"syscall"
+
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
+	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
+)
+
+// uploadMode is the set of optional store features that an upload uses.
+type uploadMode struct {
+	multipart, ifAbsent bool
+	checksums           blob.Checksums
+}
+
+// fallbacks returns the mode itself, then those with fewer features, best first. Keys are unique, so checksums matter more than
+// If-None-Match.
+func (u uploadMode) fallbacks() []uploadMode {
+	var modes []uploadMode
+	for _, multipart := range slices.Compact([]bool{u.multipart, false}) {
+		for checksums := u.checksums; checksums <= blob.NoChecksums; checksums++ {
+			for _, ifAbsent := range slices.Compact([]bool{u.ifAbsent, false}) {
+				modes = append(modes, uploadMode{multipart, ifAbsent, checksums})
+			}
+		}
+	}
+	return modes
+}
+
+// upload stores an object. If the store lacks a feature, this and all later uploads go without it.
+func (m *Manager) upload(ctx context.Context, s *objectstore.SegmentMetadata, o blob.PutObject, blocks []uint32) error {
+	learned := &m.smallUploads
+	if s.SizeBytes > m.config.PutMaxBytes {
+		learned = &m.largeUploads
+	}
+	mode := learned.Load()
+	err := m.uploadAs(ctx, *mode, s.Topic, o, blocks)
+	// A store that refuses the headers may close the connection while the body is being sent.
+	hungUp := errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, net.ErrClosed)
+	if !errors.Is(err, blob.ErrUnsupported) && !hungUp {
+		return err
+	}
+	next := m.negotiate(ctx, *s, *mode)
+	if next == *mode {
+		return err
+	}
+	if learned.CompareAndSwap(mode, &next) {
+		m.deps.Logger.Warn("the object store lacks a feature; uploads continue without it",
+			"multipart", next.multipart, "checksums", next.checksums.String(), "if_none_match", next.ifAbsent, "error", err)
+	}
+	return m.uploadAs(ctx, next, s.Topic, o, blocks)
+}
+
+// negotiate returns the best mode in which the store takes a tiny object, or the given one if that cannot be found out. Error
+// codes differ too much between stores to tell which feature is missing.
+func (m *Manager) negotiate(ctx context.Context, s objectstore.SegmentMetadata, mode uploadMode) uploadMode {
+	// Under a segment's key, so that the sweeper deletes what a crash or a failed deletion leaves.
+	s.ID = uuid.Random()
+	key, body := m.config.Layout.Key(m.config.Prefix, m.config.ClusterID, &s), []byte("probe")
+	defer m.DeleteObjects(ctx, []string{key})
+	probe := blob.PutObject{Key: key, Body: bytes.NewReader(body), Bytes: int64(len(body)), CRC32C: segmentobject.Checksum(body)}
+	for _, next := range mode.fallbacks() {
+		err := m.uploadAs(ctx, next, s.Topic, probe, nil)
+		if err == nil {
+			return next
+		}
+		if !errors.Is(err, blob.ErrUnsupported) {
+			break
+		}
+	}
+	return mode
+}
+
+func (m *Manager) uploadAs(ctx context.Context, mode uploadMode, topic string, o blob.PutObject, blocks []uint32) (err error) {
+	o.IfAbsent, o.Checksums = mode.ifAbsent, mode.checksums
+	requests := int64(1)
+	if store, ok := m.store.(blob.Multipart); ok && mode.multipart {
+		requests = 2 + (o.Bytes-1)/m.partBytes(o.Bytes) + 1
+		err = m.putParts(ctx, store, o, blocks)
+	} else {
+		err = m.put(ctx, o)
+	}
+	if err == nil {
+		m.metrics.chargeTopic(topic, "put", o.Bytes, requests)
+	}
+	return err
+}
