@@ -47,7 +47,7 @@ var layers = []layer{
 	{[]string{"services/cmd"}, []string{"services/app", "services/lib/config", "services/lib/footprint", "services/lib/mtls/certs", "services/lib/procs", "services/lib/telemetry"}, "main is thin"},
 	{[]string{"services/e2e/acl", "services/e2e/jvm"}, []string{"services/testkit", "services/kafka/api", "services/kafka/acl", "services/kafka/errcode", "services/kafka/report"},
 		"tests generated from the API table or compared with Kafka's authorizer see nothing else inside"},
-	{[]string{"services/e2e/diagnosis"}, []string{"services/testkit", "services/kafka", "services/lib/diagnose"}, "reports are tested through their clients"},
+	{[]string{"services/e2e/diagnosis"}, []string{"services/testkit", "services/kafka", "services/admin/diagnose"}, "reports are tested through their clients"},
 	{[]string{"services/e2e"}, []string{"services/e2e", "services/testkit"}, "tests with real clients see a cluster from outside"},
 	{[]string{"docs"}, []string{"services/kafka", "services/testkit"}, "the manual is checked against the tables and the binary"},
 	{[]string{"deploy/monitoring"}, []string{"services/testkit"}, "alerts see a cluster from outside"},

@@ -22,8 +22,8 @@ import (
 
 	"golang.org/x/net/http/httpproxy"
 
+	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/lib/browse"
 	"chancery.example/chancery.git/services/lib/listener"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/tlsconfig"

@@ -3,9 +3,9 @@ package console
 import (
 	"sync"
 
+	"chancery.example/chancery.git/services/admin/diagnose"
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/diagnose"
-	"chancery.example/chancery.git/services/lib/kafkaadmin"
 )
 
 func groups(r *request) (*page, error) {

@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/services/admin/diagnose"
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/diagnose"
-	"chancery.example/chancery.git/services/lib/kafkaadmin"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"sync"
 
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/kafkaadmin"
 )
 
 // disk is a log directory with the used part of its volume.

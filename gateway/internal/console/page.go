@@ -11,9 +11,9 @@ import (
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/kafkaadmin"
 )
 
 // fields is what a page's template shows.

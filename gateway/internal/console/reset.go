@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"strings"
 
-	"chancery.example/chancery.git/services/lib/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
 
 func (r *request) resetPage() (name string, p *page) {

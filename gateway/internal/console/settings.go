@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/services/lib/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
 
 // setting is a config with the nodes on which it has this value, if that is not all of them.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/kafkaadmin"
 )
 
 func reported[T any](row T) *panel[report.Result[T]] {

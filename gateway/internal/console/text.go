@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"chancery.example/chancery.git/services/lib/browse"
+	"chancery.example/chancery.git/services/admin/browse"
 )
 
 // invisible reports whether a character could hide or reorder text.

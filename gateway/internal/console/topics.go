@@ -9,9 +9,9 @@ import (
 	"strings"
 	"sync"
 
+	"chancery.example/chancery.git/services/admin/diagnose"
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/diagnose"
-	"chancery.example/chancery.git/services/lib/kafkaadmin"
 )
 
 func topics(r *request) (*page, error) {

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"sync"
 
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/kafkaadmin"
 )
 
 func transactions(r *request) (*page, error) {

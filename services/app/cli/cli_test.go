@@ -15,8 +15,8 @@ import (
 	"go.yaml.in/yaml/v3"
 	"pgregory.net/rapid"
 
+	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/app/cli/connect"
-	"chancery.example/chancery.git/services/lib/browse"
 	"chancery.example/chancery.git/services/testkit/ports"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/lib/config"
-	"chancery.example/chancery.git/services/lib/kafkaadmin"
 )
 
 func (e Env) configs() *cobra.Command {

@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chancery.example/chancery.git/services/lib/browse"
-	"chancery.example/chancery.git/services/lib/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/browse"
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
 
 const consumeHelp = `It reads committed records from the start to the end as it is when the command begins, in order within each partition.

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"chancery.example/chancery.git/services/lib/browse"
-	"chancery.example/chancery.git/services/lib/diagnose"
+	"chancery.example/chancery.git/services/admin/browse"
+	"chancery.example/chancery.git/services/admin/diagnose"
 )
 
 func (e Env) diagnose() *cobra.Command {

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/term"
 
-	"chancery.example/chancery.git/services/lib/browse"
+	"chancery.example/chancery.git/services/admin/browse"
 )
 
 // The values of -o.

@@ -19,8 +19,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chancery.example/chancery.git/services/lib/browse"
-	"chancery.example/chancery.git/services/lib/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/browse"
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
 
 const produceHelp = `It sends each VALUE; without any, or with -, it reads standard input. Keys go to the same partitions as with Java's producer.

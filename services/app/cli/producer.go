@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chancery.example/chancery.git/services/lib/browse"
+	"chancery.example/chancery.git/services/admin/browse"
 )
 
 // The client's bounds for the size of a batch.

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"chancery.example/chancery.git/services/lib/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
 
 func (e Env) quotas() *cobra.Command {

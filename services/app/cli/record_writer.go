@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chancery.example/chancery.git/services/lib/browse"
+	"chancery.example/chancery.git/services/admin/browse"
 )
 
 // The values of -o that only consume has.

@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/app/cli/connect"
-	"chancery.example/chancery.git/services/lib/kafkaadmin"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"golang.org/x/text/width"
 
-	"chancery.example/chancery.git/services/lib/browse"
+	"chancery.example/chancery.git/services/admin/browse"
 )
 
 // row holds the values of a table's line; cell formats them.

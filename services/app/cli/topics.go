@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"chancery.example/chancery.git/services/lib/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
 
 func (e Env) topics() *cobra.Command {

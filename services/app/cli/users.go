@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/term"
 
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/lib/config"
-	"chancery.example/chancery.git/services/lib/kafkaadmin"
 )
 
 func (e Env) users() *cobra.Command {

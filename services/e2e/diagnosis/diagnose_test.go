@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
+	"chancery.example/chancery.git/services/admin/diagnose"
 	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/diagnose"
 	"chancery.example/chancery.git/services/testkit"
 )
 

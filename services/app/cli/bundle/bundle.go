@@ -16,8 +16,8 @@ import (
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/lib/clients/adminclient"
-	"chancery.example/chancery.git/services/lib/kafkaadmin"
 )
 
 // Options say what to collect.

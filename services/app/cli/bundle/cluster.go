@@ -13,9 +13,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chancery.example/chancery.git/services/admin/diagnose"
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/diagnose"
-	"chancery.example/chancery.git/services/lib/kafkaadmin"
 )
 
 // maxReportRows keeps the worst rows of each report.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/kafkaadmin"
 )
 
 // A disk is nearly full below both of these. A share alone would raise alarms for large volumes with plenty of room.

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/kafkaadmin"
 )
 
 var orders0 = topicPartition{Topic: "orders"}

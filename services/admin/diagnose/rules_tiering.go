@@ -5,8 +5,8 @@ import (
 	"math"
 	"slices"
 
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/kafkaadmin"
 )
 
 // persistentFailures tell a failing copy from one that met a change of leader.

@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"time"
 
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/kafkaadmin"
 )
 
 type topicPartition = report.TopicPartition
