@@ -55,7 +55,7 @@ var layers = []layer{
 	{[]string{"services/testkit/sim"}, append([]string{"services/testkit/sim", "services/kafka", "services/lib/metadata", "services/lib/storage", "services/lib/vfs"}, simulations...),
 		"the simulator plays services and has none"},
 	{[]string{"services/testkit"}, []string{"services/testkit", "services/app", "services/lib/config"}, "test clusters are put together by app"},
-	{[]string{"services/app/playground"}, []string{"services/lib/mtls"}, "a playground knows its children as an operator does"},
+	{[]string{"services/cli/playground"}, []string{"services/lib/mtls"}, "a playground knows its children as an operator does"},
 	{[]string{"services/app"}, append([]string{"proto", "services"}, services...), "app wires everything"},
 	{[]string{"gateway"}, []string{"gateway", "services", "proto"}, "no service imports another"},
 	{[]string{"storaged"}, []string{"storaged", "services", "proto"}, "no service imports another"},
@@ -69,7 +69,7 @@ var layers = []layer{
 var external = map[string][]string{
 	"google.golang.org/grpc/experimental": {"services/lib/transport"},
 	"go.etcd.io/":                         {"controllerd"},
-	"github.com/spf13/":                   {"services/cmd", "services/app/cli"},
+	"github.com/spf13/":                   {"services/cmd", "services/cli"},
 }
 
 // pure are the folders whose code takes events and time and gives effects: no clock, file, socket or goroutine.

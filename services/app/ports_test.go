@@ -20,7 +20,7 @@ import (
 	coordinatorv1 "chancery.example/chancery.git/proto/coordinator/v1"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
-	"chancery.example/chancery.git/services/app/playground"
+	"chancery.example/chancery.git/services/cli/playground"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/mtls/certs"

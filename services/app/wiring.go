@@ -11,8 +11,8 @@ import (
 	"chancery.example/chancery.git/coordinatord"
 	"chancery.example/chancery.git/gateway"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
-	"chancery.example/chancery.git/services/app/recovery"
 	"chancery.example/chancery.git/services/app/tenantadmin"
+	"chancery.example/chancery.git/services/cli/servers"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/clients/coordinatorclient"
 	"chancery.example/chancery.git/services/lib/clients/instances"
@@ -169,7 +169,7 @@ func buildController(p *parts) (lifecycle.Service, error) {
 		return nil, err
 	}
 	if p.admin != nil {
-		recovery.Offer(p.admin, server)
+		server.OfferRoutes(p.admin)
 	}
 	return server, nil
 }

@@ -23,7 +23,7 @@ func CommandProperties() map[string]string {
 // ReplayCommands checks the transcripts that hold for a new cluster of one node, be it Chancery or Apache Kafka.
 func ReplayCommands(t *testing.T, bootstrap string) *Shell {
 	shell := NewShell(t, bootstrap)
-	replay := func(name string) { shell.Replay(filepath.Join(Root(t), "services/app/cli/testdata", name+".txt")) }
+	replay := func(name string) { shell.Replay(filepath.Join(Root(t), "services/cli/testdata", name+".txt")) }
 	for _, name := range []string{"topics", "records", "offsets", "access", "contexts"} {
 		replay(name)
 	}

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"testing"
 
-	"chancery.example/chancery.git/services/app/playground"
+	"chancery.example/chancery.git/services/cli/playground"
 )
 
 // Network proxies all connections to a playground's storage nodes and controllers, and can isolate individual processes.

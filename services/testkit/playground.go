@@ -20,7 +20,7 @@ import (
 	"testing"
 	"time"
 
-	"chancery.example/chancery.git/services/app/playground"
+	"chancery.example/chancery.git/services/cli/playground"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"os"
 	"sync"
 
-	"chancery.example/chancery.git/services/app/playground"
+	"chancery.example/chancery.git/services/cli/playground"
 )
 
 // SecureEnv names the variable that makes every playground of a test run secure.

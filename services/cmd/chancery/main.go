@@ -18,8 +18,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery.example/chancery.git/services/app/cli"
-	"chancery.example/chancery.git/services/app/tieringadmin"
+	"chancery.example/chancery.git/services/cli"
+	"chancery.example/chancery.git/services/cli/servers"
+	"chancery.example/chancery.git/services/cli/tieringadmin"
 )
 
 // version is set by the linker.
@@ -88,15 +89,12 @@ func rootCommand(args ...string) *cobra.Command {
   chancery consume demo                    read it
 
 Exit codes: 0 success, 1 failure, 2 wrong command line, 3 a check found a problem.`
-	servers := []*cobra.Command{allCommand(), playgroundCommand()}
-	for _, s := range services {
-		servers = append(servers, serviceCommand(s))
-	}
-	if len(args) == 0 || !slices.ContainsFunc(servers, func(c *cobra.Command) bool { return c.Name() == args[0] }) {
+	serve := servers.Commands(version)
+	if len(args) == 0 || !slices.ContainsFunc(serve, func(c *cobra.Command) bool { return c.Name() == args[0] }) {
 		addGroup(root, "Work with a cluster:", cli.Env{Version: version, Getenv: os.Getenv}.Commands())
 	}
-	addGroup(root, "Run a cluster:", servers)
-	root.AddCommand(certsCommand(), cli.ManCommand(), versionCommand())
+	addGroup(root, "Run a cluster:", serve)
+	root.AddCommand(servers.CertsCommand(), cli.ManCommand(), versionCommand())
 	return root
 }
 

@@ -16,7 +16,7 @@ import (
 	"pgregory.net/rapid"
 
 	"chancery.example/chancery.git/services/admin/browse"
-	"chancery.example/chancery.git/services/app/cli/connect"
+	"chancery.example/chancery.git/services/cli/connect"
 	"chancery.example/chancery.git/services/testkit/ports"
 )
 

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/lib/clients/adminclient"
+	"chancery.example/chancery.git/services/cli/adminclient"
 )
 
 // Options say what to collect.

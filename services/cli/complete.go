@@ -12,7 +12,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/app/cli/connect"
+	"chancery.example/chancery.git/services/cli/connect"
 )
 
 // completionTimeout keeps a shell responsive when the cluster is not. --timeout overrides it.

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/app/cli/connect"
+	"chancery.example/chancery.git/services/cli/connect"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"chancery.example/chancery.git/services/app/cli/connect"
-	"chancery.example/chancery.git/services/lib/clients/adminclient"
+	"chancery.example/chancery.git/services/cli/adminclient"
+	"chancery.example/chancery.git/services/cli/connect"
 )
 
 const defaultAdminPort = "127.0.0.1:9644"

@@ -1,11 +1,10 @@
-// Package recovery is what the commands for backups and disaster recovery do, with the controller's admin routes that they call.
+// Package recovery is what the commands for backups and disaster recovery do.
 //
 // It owns their checks and output. It must never know a file's layout: each service restores its own directories.
 package recovery
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -14,45 +13,15 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/controllerd"
+	"chancery.example/chancery.git/services/cli/adminclient"
 	"chancery.example/chancery.git/services/lib/backup"
-	"chancery.example/chancery.git/services/lib/clients/adminclient"
-	"chancery.example/chancery.git/services/lib/telemetry"
 )
-
-const (
-	backupPath = "/controller/backup"
-	joinPath   = "/controller/join"
-	// callTimeout bounds a call, including the time for a new voter to catch up.
-	callTimeout = time.Minute
-)
-
-// Offer adds a controller's routes to its admin port.
-func Offer(admin *telemetry.Admin, controller *controllerd.Server) {
-	route := func(pattern string, call func(context.Context, url.Values) (any, error)) {
-		admin.Handle(pattern, telemetry.Operate, func(w http.ResponseWriter, r *http.Request) {
-			ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
-			defer cancel()
-			result, err := call(ctx, r.URL.Query())
-			if err != nil {
-				http.Error(w, err.Error(), http.StatusConflict)
-				return
-			}
-			w.Header().Set("Content-Type", "application/json")
-			_ = json.NewEncoder(w).Encode(result) // The caller notices a truncated response.
-		})
-	}
-	// A POST from a web page always has an Origin header, which the admin port refuses. A GET need not, and this has credentials.
-	route("POST "+backupPath, func(ctx context.Context, _ url.Values) (any, error) { return controller.Backup(ctx) })
-	route("POST "+joinPath, func(ctx context.Context, q url.Values) (any, error) {
-		return struct{}{}, controller.Join(ctx, q.Get("replace") == "true")
-	})
-}
 
 // Controller is the admin port of a running controller.
 type Controller struct{ Address, Keystore, Truststore string }
 
 func (c Controller) call(ctx context.Context, path string, q url.Values, into any) error {
-	ctx, cancel := context.WithTimeout(ctx, 2*callTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 2*controllerd.RouteTimeout)
 	defer cancel()
 	return adminclient.Client{Of: "a controller", Keystore: c.Keystore, Truststore: c.Truststore}.Ask(ctx, http.MethodPost, c.Address, path, q, into)
 }
@@ -60,7 +29,7 @@ func (c Controller) call(ctx context.Context, path string, q url.Values, into an
 // Backup saves the cluster's metadata to a file, or to out if the path is "-".
 func (c Controller) Backup(ctx context.Context, out io.Writer, path string) error {
 	var m backup.Metadata
-	if err := c.call(ctx, backupPath, nil, &m); err != nil {
+	if err := c.call(ctx, controllerd.BackupPath, nil, &m); err != nil {
 		return err
 	}
 	summary, err := summarize(&m)
@@ -92,7 +61,7 @@ func summarize(m *backup.Metadata) (string, error) {
 
 // Join makes a waiting controller a voter.
 func (c Controller) Join(ctx context.Context, out io.Writer, replace bool) error {
-	if err := c.call(ctx, joinPath, url.Values{"replace": {strconv.FormatBool(replace)}}, &struct{}{}); err != nil {
+	if err := c.call(ctx, controllerd.JoinPath, url.Values{"replace": {strconv.FormatBool(replace)}}, &struct{}{}); err != nil {
 		return err
 	}
 	fmt.Fprintln(out, "The controller is a voter.")

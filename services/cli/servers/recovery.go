@@ -1,4 +1,4 @@
-package main
+package servers
 
 import (
 	"context"
@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery.example/chancery.git/services/app"
-	"chancery.example/chancery.git/services/app/cli"
-	"chancery.example/chancery.git/services/app/recovery"
+	"chancery.example/chancery.git/services/cli"
+	"chancery.example/chancery.git/services/cli/recovery"
 	"chancery.example/chancery.git/services/lib/config"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"chancery.example/chancery.git/services/app/cli/connect"
+	"chancery.example/chancery.git/services/cli/connect"
 )
 
 func (e Env) contexts() *cobra.Command {

@@ -1,4 +1,7 @@
-package main
+// Package servers has the commands that run, back up and repair the cluster's own processes.
+//
+// It must never put services together itself; that is services/app.
+package servers
 
 import (
 	"errors"
@@ -9,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"chancery.example/chancery.git/services/app"
-	"chancery.example/chancery.git/services/app/cli"
+	"chancery.example/chancery.git/services/cli"
 	"chancery.example/chancery.git/services/lib/config"
 	"chancery.example/chancery.git/services/lib/footprint"
 	"chancery.example/chancery.git/services/lib/procs"
@@ -30,6 +33,15 @@ var services = []service{
 	{app.Tiering, "Run a tiering instance, which copies segments to the object store and reads them back"},
 }
 
+// Commands returns the commands that run a cluster or one of its services.
+func Commands(version string) []*cobra.Command {
+	commands := []*cobra.Command{allCommand(version), playgroundCommand()}
+	for _, s := range services {
+		commands = append(commands, serviceCommand(s, version))
+	}
+	return commands
+}
+
 // settingFlags are the flags that every service takes.
 type settingFlags struct {
 	file string
@@ -41,7 +53,7 @@ func (f *settingFlags) add(c *cobra.Command) {
 	c.Flags().StringArrayVar(&f.sets, "set", nil, "a setting as `key=value`, over the file; repeatable")
 }
 
-func serviceCommand(s service) *cobra.Command {
+func serviceCommand(s service, version string) *cobra.Command {
 	var flags settingFlags
 	c := &cobra.Command{
 		Use:   string(s.target) + " --config FILE.properties [--set key=value ...]",
@@ -55,7 +67,7 @@ func serviceCommand(s service) *cobra.Command {
 			if err != nil {
 				return cli.Failed(err)
 			}
-			return cli.Failed(run(c, s.target, settings, ""))
+			return cli.Failed(run(c, s.target, settings, "", version))
 		},
 	}
 	flags.add(c)
@@ -66,7 +78,7 @@ func serviceCommand(s service) *cobra.Command {
 	return c
 }
 
-func allCommand() *cobra.Command {
+func allCommand(version string) *cobra.Command {
 	var flags settingFlags
 	var dir, listen string
 	c := &cobra.Command{
@@ -85,7 +97,7 @@ func allCommand() *cobra.Command {
 			if err != nil {
 				return cli.Failed(err)
 			}
-			return cli.Failed(run(c, app.All, settings, dir))
+			return cli.Failed(run(c, app.All, settings, dir, version))
 		},
 	}
 	c.Flags().StringVar(&dir, "data", "data", "`DIR` for all data")
@@ -95,7 +107,7 @@ func allCommand() *cobra.Command {
 }
 
 // run runs a target until the command's context ends, and prints one line when it is ready.
-func run(c *cobra.Command, target app.Target, settings *config.Settings, dir string) error {
+func run(c *cobra.Command, target app.Target, settings *config.Settings, dir, version string) error {
 	node := settings.Node()
 	logger, level, err := telemetry.NewLogger(c.ErrOrStderr(), node.String("log.level"), node.String("log.format"))
 	if err != nil {

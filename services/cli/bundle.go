@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/app/cli/bundle"
+	"chancery.example/chancery.git/services/cli/bundle"
 )
 
 const bundleHelp = `The zip file holds the cluster's diagnosis, metadata, groups and configs, and whatever the flags add. A part that fails is a

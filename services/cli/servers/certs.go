@@ -1,4 +1,4 @@
-package main
+package servers
 
 import (
 	"fmt"
@@ -6,11 +6,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery.example/chancery.git/services/app/cli"
+	"chancery.example/chancery.git/services/cli"
 	"chancery.example/chancery.git/services/lib/mtls/certs"
 )
 
-func certsCommand() *cobra.Command {
+// CertsCommand returns the command that creates certificates for a test cluster.
+func CertsCommand() *cobra.Command {
 	var dir string
 	var o certs.Options
 	c := &cobra.Command{

@@ -1,12 +1,12 @@
-package main
+package servers
 
 import (
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"chancery.example/chancery.git/services/app/cli"
-	"chancery.example/chancery.git/services/app/playground"
+	"chancery.example/chancery.git/services/cli"
+	"chancery.example/chancery.git/services/cli/playground"
 )
 
 func rollCommand() *cobra.Command {

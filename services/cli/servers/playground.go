@@ -1,4 +1,4 @@
-package main
+package servers
 
 import (
 	"context"
@@ -16,8 +16,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"chancery.example/chancery.git/services/app/cli"
-	"chancery.example/chancery.git/services/app/playground"
+	"chancery.example/chancery.git/services/cli"
+	"chancery.example/chancery.git/services/cli/playground"
 	"chancery.example/chancery.git/services/lib/config"
 )
 

@@ -19,7 +19,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/clients/adminclient"
+	"chancery.example/chancery.git/services/cli/adminclient"
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 )
 
