@@ -16,13 +16,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery.example/chancery.git/controllerd/internal/control"
 	"chancery.example/chancery.git/controllerd/internal/controller"
 	"chancery.example/chancery.git/controllerd/internal/etcdlog"
 	"chancery.example/chancery.git/controllerd/internal/feed"
 	"chancery.example/chancery.git/controllerd/internal/kraftlog"
 	"chancery.example/chancery.git/controllerd/internal/listener"
 	"chancery.example/chancery.git/controllerd/internal/metalog"
+	"chancery.example/chancery.git/controllerd/internal/rules"
 	"chancery.example/chancery.git/controllerd/internal/server"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -136,7 +136,7 @@ func New(c Config, d Deps) (*Server, error) {
 	return s, nil
 }
 
-func (s *Server) settings() control.Settings {
+func (s *Server) settings() rules.Settings {
 	properties := maps.Clone(s.config.Properties)
 	if properties == nil {
 		properties = map[string]string{}
@@ -144,7 +144,7 @@ func (s *Server) settings() control.Settings {
 	properties["num.partitions"] = strconv.Itoa(int(s.config.NumPartitions))
 	properties["default.replication.factor"] = strconv.Itoa(int(s.config.DefaultReplicationFactor))
 	properties["delete.topic.enable"] = strconv.FormatBool(s.config.DeleteTopicEnable)
-	settings := control.Settings{
+	settings := rules.Settings{
 		Node: configdef.NewNode(properties), SessionTimeout: s.config.SessionTimeout, ControllerID: s.config.NodeID,
 		SingleProcess: s.config.SingleProcess,
 	}

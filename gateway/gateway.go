@@ -19,12 +19,12 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"chancery.example/chancery.git/gateway/internal/console"
+	"chancery.example/chancery.git/gateway/internal/fetchsession"
 	"chancery.example/chancery.git/gateway/internal/handler"
 	"chancery.example/chancery.git/gateway/internal/pacer"
 	"chancery.example/chancery.git/gateway/internal/reports"
 	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/gateway/internal/server"
-	"chancery.example/chancery.git/gateway/internal/session"
 	"chancery.example/chancery.git/gateway/internal/sharesession"
 	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/gateway/internal/wire"
@@ -87,7 +87,7 @@ type Gateway struct {
 	settings  *settings
 	deps      Deps
 	own       map[string]routing.Address
-	sessions  *session.Cache
+	sessions  *fetchsession.Cache
 	pacer     *pacer.Pacer
 	listeners *listener.Server
 	server    *server.Server
@@ -113,7 +113,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	if deps.Now == nil {
 		deps.Now = time.Now
 	}
-	g := &Gateway{config: config, settings: s, deps: deps, own: make(map[string]routing.Address), sessions: session.NewCache(s.sessions, s.sessionEviction), pacer: pacer.New(deps.Now)}
+	g := &Gateway{config: config, settings: s, deps: deps, own: make(map[string]routing.Address), sessions: fetchsession.NewCache(s.sessions, s.sessionEviction), pacer: pacer.New(deps.Now)}
 	if g.acls, err = authorizer.New(config.Properties, deps.Logger); err != nil {
 		return nil, err
 	}

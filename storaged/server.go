@@ -22,8 +22,8 @@ import (
 	"chancery.example/chancery.git/storaged/internal/activity"
 	"chancery.example/chancery.git/storaged/internal/backlog"
 	"chancery.example/chancery.git/storaged/internal/logdir"
-	"chancery.example/chancery.git/storaged/internal/membership"
 	"chancery.example/chancery.git/storaged/internal/node"
+	"chancery.example/chancery.git/storaged/internal/registration"
 	"chancery.example/chancery.git/storaged/internal/replicaset"
 	"chancery.example/chancery.git/storaged/internal/share"
 )
@@ -45,7 +45,7 @@ type Server struct {
 
 	// The following are made by Start.
 	dirs              *logdir.Set
-	member            *membership.Member
+	member            *registration.Member
 	unregisterMetrics func()
 }
 
@@ -110,7 +110,7 @@ func (s *Server) Start(ctx context.Context) error {
 		return fmt.Errorf("storage node %d: %w", s.config.NodeID, err)
 	}
 	s.dirs = dirs
-	s.member = membership.New(s.membership(), s.deps.Controller)
+	s.member = registration.New(s.membership(), s.deps.Controller)
 	s.replicas.Start(dirs)
 	s.unregisterMetrics = s.deps.Metrics.Register(s.collect)
 	s.deps.Metadata.Subscribe(s.replicas)
@@ -118,8 +118,8 @@ func (s *Server) Start(ctx context.Context) error {
 	return nil
 }
 
-func (s *Server) membership() membership.Config {
-	return membership.Config{
+func (s *Server) membership() registration.Config {
+	return registration.Config{
 		NodeID:      s.config.NodeID,
 		ClusterID:   s.clusterID,
 		Incarnation: heartbeat.Incarnation(uuid.Random(), s.dirs.LockID()),

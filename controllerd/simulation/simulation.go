@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/controllerd/internal/control"
+	"chancery.example/chancery.git/controllerd/internal/rules"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -35,7 +35,7 @@ type Options struct {
 // Controller is an active controller. It belongs to one goroutine.
 type Controller struct {
 	o       Options
-	manager *control.Manager
+	manager *rules.Manager
 	working *metadata.Loader
 	epoch   int32
 }
@@ -49,8 +49,8 @@ func New(o Options) *Controller {
 		}
 		return id
 	}
-	settings := control.Settings{Node: o.Static, SessionTimeout: o.SessionTimeout, ControllerID: o.ID}
-	return &Controller{o: o, manager: control.New(settings, o.Random, newID, o.Logger)}
+	settings := rules.Settings{Node: o.Static, SessionTimeout: o.SessionTimeout, ControllerID: o.ID}
+	return &Controller{o: o, manager: rules.New(settings, o.Random, newID, o.Logger)}
 }
 
 // Activate starts a term from the image at the end of the log.
@@ -105,7 +105,7 @@ func (c *Controller) ElectUnclean(now time.Time) (Decided, error) {
 
 // accept applies records so that later decisions see them. They round-trip through their encoded form, as they do in the
 // log.
-func (c *Controller) accept(d control.Decision) (Decided, error) {
+func (c *Controller) accept(d rules.Decision) (Decided, error) {
 	reply, _ := d.Reply.(kmsg.Response)
 	out := Decided{BaseOffset: c.working.NextOffset(), Reply: reply}
 	if len(d.Records) == 0 {

@@ -15,9 +15,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery.example/chancery.git/controllerd/internal/control"
 	"chancery.example/chancery.git/controllerd/internal/feed"
 	"chancery.example/chancery.git/controllerd/internal/metalog"
+	"chancery.example/chancery.git/controllerd/internal/rules"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -46,7 +46,7 @@ type Options struct {
 	Log       metalog.Log
 	Feed      *feed.Feed
 	Acks      *feed.Acks
-	Control   control.Settings
+	Control   rules.Settings
 
 	SnapshotBytes    int64
 	SnapshotInterval time.Duration
@@ -62,7 +62,7 @@ type Options struct {
 type Controller struct {
 	Options
 	Metrics  *Metrics
-	manager  *control.Manager
+	manager  *rules.Manager
 	requests chan *operation
 	// term is the current term while this controller is the active one and ready, else nil.
 	term atomic.Pointer[activeTerm]
@@ -77,7 +77,7 @@ func New(o Options) *Controller {
 	return &Controller{
 		Options:  o,
 		Metrics:  NewMetrics(),
-		manager:  control.New(o.Control, random, uuid.Random, o.Logger),
+		manager:  rules.New(o.Control, random, uuid.Random, o.Logger),
 		requests: make(chan *operation, queueDepth),
 	}
 }
@@ -112,7 +112,7 @@ type Answer struct {
 
 // operation is an in-flight request.
 type operation struct {
-	decide func(*control.Manager) (control.Decision, error)
+	decide func(*rules.Manager) (rules.Decision, error)
 	// deadline bounds the wait for leaders of new partitions.
 	deadline time.Time
 	// asked is when it was enqueued.
@@ -135,7 +135,7 @@ func (o *operation) finish(a Answer, err error) {
 
 // Do runs a decision on the event loop and returns the answer once it is durable. The decision must not block or have side
 // effects. An answer about new partitions waits for their leaders, at most maxWait.
-func (c *Controller) Do(ctx context.Context, maxWait time.Duration, decide func(*control.Manager) (control.Decision, error)) (Answer, error) {
+func (c *Controller) Do(ctx context.Context, maxWait time.Duration, decide func(*rules.Manager) (rules.Decision, error)) (Answer, error) {
 	if !c.IsActive() {
 		return Answer{}, c.notActive()
 	}

@@ -16,10 +16,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/controllerd/internal/control"
 	"chancery.example/chancery.git/controllerd/internal/feed"
 	"chancery.example/chancery.git/controllerd/internal/memlog"
 	"chancery.example/chancery.git/controllerd/internal/metalog"
+	"chancery.example/chancery.git/controllerd/internal/rules"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -41,7 +41,7 @@ func start(t *testing.T, store *memlog.Store, id int32) *running {
 	t.Helper()
 	c := New(Options{
 		ID: id, Address: fmt.Sprintf("controller-%d:1", id), ClusterID: "cluster", Log: store.Node(id), Feed: feed.New(), Acks: feed.NewAcks(),
-		Control:       control.Settings{Node: configdef.NewNode(nil), SessionTimeout: time.Minute, ControllerID: id},
+		Control:       rules.Settings{Node: configdef.NewNode(nil), SessionTimeout: time.Minute, ControllerID: id},
 		SnapshotBytes: 4 << 10, SnapshotInterval: time.Hour,
 		Logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError})),
 	})
@@ -61,9 +61,9 @@ func (r *running) stop() {
 }
 
 // registration makes a member out of a number, so that it can be found again.
-func registration(n int32) func(*control.Manager) (control.Decision, error) {
+func registration(n int32) func(*rules.Manager) (rules.Decision, error) {
 	incarnation := uuid.Random()
-	return func(m *control.Manager) (control.Decision, error) {
+	return func(m *rules.Manager) (rules.Decision, error) {
 		return m.RegisterService(&controllerv1.RegisterServiceRequest{
 			Kind: controllerv1.ServiceKind_SERVICE_KIND_GATEWAY, Id: n, IncarnationId: incarnation[:],
 		})
@@ -221,13 +221,13 @@ func TestNothingUnseatsTheController(t *testing.T) {
 	c := start(t, store, 1)
 	store.Elect(1)
 	eventually(t, "active", c.IsActive)
-	var broken func() (control.Decision, error)
-	for name, decide := range map[string]func(*control.Manager) (control.Decision, error){
-		"a decision that breaks off": func(*control.Manager) (control.Decision, error) { return broken() },
-		"a record that does not fit": func(*control.Manager) (control.Decision, error) {
-			return control.Decision{Records: []metarecord.Record{&metarecord.RemoveTopicRecord{TopicID: uuid.Random()}}}, nil
+	var broken func() (rules.Decision, error)
+	for name, decide := range map[string]func(*rules.Manager) (rules.Decision, error){
+		"a decision that breaks off": func(*rules.Manager) (rules.Decision, error) { return broken() },
+		"a record that does not fit": func(*rules.Manager) (rules.Decision, error) {
+			return rules.Decision{Records: []metarecord.Record{&metarecord.RemoveTopicRecord{TopicID: uuid.Random()}}}, nil
 		},
-		"an error": func(*control.Manager) (control.Decision, error) { return control.Decision{}, errors.New("no") },
+		"an error": func(*rules.Manager) (rules.Decision, error) { return rules.Decision{}, errors.New("no") },
 	} {
 		if _, err := c.Do(t.Context(), 0, decide); errcode.Of(err) != errcode.UnknownServerError {
 			t.Fatalf("%s: got %v, want UNKNOWN_SERVER_ERROR", name, err)
@@ -246,9 +246,9 @@ func TestLargeDecisionIsATransaction(t *testing.T) {
 	c := start(t, store, 1)
 	store.Elect(1)
 	eventually(t, "active", c.IsActive)
-	large := func(atomic bool, kind string) func(*control.Manager) (control.Decision, error) {
-		return func(*control.Manager) (control.Decision, error) {
-			d := control.Decision{Atomic: atomic}
+	large := func(atomic bool, kind string) func(*rules.Manager) (rules.Decision, error) {
+		return func(*rules.Manager) (rules.Decision, error) {
+			d := rules.Decision{Atomic: atomic}
 			for i := range 3000 {
 				value := fmt.Sprintf("%0500d", i)
 				d.Records = append(d.Records, &metarecord.ConfigRecord{
@@ -340,7 +340,7 @@ func TestConcurrentRequestsShareAppends(t *testing.T) {
 	for range 500 {
 		callers.Go(func() {
 			allocate := func() (Answer, error) {
-				return c.Do(t.Context(), 0, func(m *control.Manager) (control.Decision, error) {
+				return c.Do(t.Context(), 0, func(m *rules.Manager) (rules.Decision, error) {
 					req := kmsg.NewPtrAllocateProducerIDsRequest()
 					req.BrokerID, req.BrokerEpoch = -1, -1
 					return m.AllocateProducerIDs(req, true), nil

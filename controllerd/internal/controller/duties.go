@@ -6,9 +6,9 @@ import (
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 
-	"chancery.example/chancery.git/controllerd/internal/control"
 	"chancery.example/chancery.git/controllerd/internal/feed"
 	"chancery.example/chancery.git/controllerd/internal/metalog"
+	"chancery.example/chancery.git/controllerd/internal/rules"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 )
 
@@ -26,7 +26,7 @@ const (
 func (t *activeTerm) periodic(now time.Time) time.Duration {
 	c := t.c
 	if c.manager.ShardsChanged() {
-		t.run(nil, func(m *control.Manager) (control.Decision, error) { return m.AssignShards(), nil })
+		t.run(nil, func(m *rules.Manager) (rules.Decision, error) { return m.AssignShards(), nil })
 	}
 	expiry := c.manager.NextExpiry()
 	if !expiry.IsZero() && !expiry.After(now) || !now.Before(t.nextSweep) {
@@ -46,7 +46,7 @@ func (t *activeTerm) periodic(now time.Time) time.Duration {
 func (t *activeTerm) sweep() {
 	for range maxFencesAtOnce {
 		found := false
-		t.run(nil, func(m *control.Manager) (d control.Decision, err error) {
+		t.run(nil, func(m *rules.Manager) (d rules.Decision, err error) {
 			d, found = m.FenceSilent()
 			return d, nil
 		})
@@ -59,12 +59,12 @@ func (t *activeTerm) sweep() {
 
 // scheduled runs the periodic tasks that are due.
 func (t *activeTerm) scheduled(now time.Time) {
-	due := func(next *time.Time, interval time.Duration, task func(*control.Manager) (control.Decision, bool)) {
+	due := func(next *time.Time, interval time.Duration, task func(*rules.Manager) (rules.Decision, bool)) {
 		if interval <= 0 || now.Before(*next) {
 			return
 		}
 		*next = now.Add(interval)
-		t.run(nil, func(m *control.Manager) (control.Decision, error) {
+		t.run(nil, func(m *rules.Manager) (rules.Decision, error) {
 			d, more := task(m)
 			if more {
 				*next = now
@@ -72,9 +72,9 @@ func (t *activeTerm) scheduled(now time.Time) {
 			return d, nil
 		})
 	}
-	due(&t.nextBalance, t.c.BalanceInterval, (*control.Manager).BalanceLeaders)
-	due(&t.nextUnclean, t.c.UncleanInterval, (*control.Manager).ElectUncleanLeaders)
-	due(&t.nextTokenSweep, t.c.TokenSweepInterval, (*control.Manager).RemoveExpiredTokens)
+	due(&t.nextBalance, t.c.BalanceInterval, (*rules.Manager).BalanceLeaders)
+	due(&t.nextUnclean, t.c.UncleanInterval, (*rules.Manager).ElectUncleanLeaders)
+	due(&t.nextTokenSweep, t.c.TokenSweepInterval, (*rules.Manager).RemoveExpiredTokens)
 }
 
 // deliver sends an answer. If it concerns new partitions, it first waits until their leaders are serving.

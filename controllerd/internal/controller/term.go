@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"chancery.example/chancery.git/controllerd/internal/control"
 	"chancery.example/chancery.git/controllerd/internal/feed"
 	"chancery.example/chancery.git/controllerd/internal/metalog"
+	"chancery.example/chancery.git/controllerd/internal/rules"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/metarecord"
@@ -81,7 +81,7 @@ func (c *Controller) runTerm(ctx context.Context) error {
 		return err
 	}
 	if c.manager.Image().FeatureLevel(feature.MetadataVersion) == 0 {
-		t.run(nil, func(m *control.Manager) (control.Decision, error) { return m.Bootstrap(), nil })
+		t.run(nil, func(m *rules.Manager) (rules.Decision, error) { return m.Bootstrap(), nil })
 		// Storage nodes restored from a backup need sessions, or one that never returns would never be fenced.
 		c.manager.Reset(c.manager.Image(), t.working.NextOffset(), time.Now())
 	}
@@ -173,7 +173,7 @@ func (t *activeTerm) drain() {
 }
 
 // run executes one decision. op is nil for internal work.
-func (t *activeTerm) run(op *operation, decide func(*control.Manager) (control.Decision, error)) {
+func (t *activeTerm) run(op *operation, decide func(*rules.Manager) (rules.Decision, error)) {
 	begin := time.Now()
 	if op != nil {
 		t.c.Metrics.QueueTime.Observe(begin.Sub(op.asked))
@@ -186,7 +186,7 @@ func (t *activeTerm) run(op *operation, decide func(*control.Manager) (control.D
 		err = t.accept(&d)
 	}
 	if err != nil {
-		d = control.Decision{}
+		d = rules.Decision{}
 	}
 	if op == nil {
 		if err != nil {
@@ -200,7 +200,7 @@ func (t *activeTerm) run(op *operation, decide func(*control.Manager) (control.D
 }
 
 // decide runs a decision and recovers from its panics: no request may end the leadership.
-func (t *activeTerm) decide(decide func(*control.Manager) (control.Decision, error)) (d control.Decision, err error) {
+func (t *activeTerm) decide(decide func(*rules.Manager) (rules.Decision, error)) (d rules.Decision, err error) {
 	defer func() {
 		if fault := recover(); fault != nil {
 			t.c.Metrics.FailedOperations.Add(1)
@@ -213,7 +213,7 @@ func (t *activeTerm) decide(decide func(*control.Manager) (control.Decision, err
 }
 
 // accept applies the records of a decision to the working image and queues them.
-func (t *activeTerm) accept(d *control.Decision) error {
+func (t *activeTerm) accept(d *rules.Decision) error {
 	if len(d.Records) == 0 {
 		return nil
 	}

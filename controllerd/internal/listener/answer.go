@@ -15,7 +15,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
 
-	"chancery.example/chancery.git/controllerd/internal/control"
+	"chancery.example/chancery.git/controllerd/internal/rules"
 	"chancery.example/chancery.git/controllerd/internal/server"
 	"chancery.example/chancery.git/services/kafka/delegation"
 )
@@ -109,7 +109,7 @@ func (l *Listener) apiVersions(req *kmsg.ApiVersionsRequest) kmsg.Response {
 			resp.ApiKeys = append(resp.ApiKeys, spec.Advertised())
 		}
 	}
-	for _, f := range control.ControllerFeatures() {
+	for _, f := range rules.ControllerFeatures() {
 		if f.MinSupportedVersion > 0 || req.Version >= 4 {
 			resp.SupportedFeatures = append(resp.SupportedFeatures, kmsg.ApiVersionsResponseSupportedFeature{
 				Name: f.Name, MinVersion: f.MinSupportedVersion, MaxVersion: f.MaxSupportedVersion,

@@ -13,7 +13,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 
-	"chancery.example/chancery.git/controllerd/internal/control"
+	"chancery.example/chancery.git/controllerd/internal/rules"
 )
 
 // allocator runs beside the controller's loop, so reports never wait for the metadata log.
@@ -75,19 +75,19 @@ func (s *Server) alterClientQuotas(ctx context.Context, req *kmsg.AlterClientQuo
 			resolved[*e.Name] = known || err == nil
 		}
 	}
-	answer, err := s.Controller.Do(ctx, 0, func(m *control.Manager) (control.Decision, error) { return m.AlterClientQuotas(req, resolved), nil })
+	answer, err := s.Controller.Do(ctx, 0, func(m *rules.Manager) (rules.Decision, error) { return m.AlterClientQuotas(req, resolved), nil })
 	if err != nil {
 		return nil, err
 	}
 	return reply(answer.Reply, answer.Offset)
 }
 
-type decider = func(*control.Manager) (control.Decision, error)
+type decider = func(*rules.Manager) (rules.Decision, error)
 
 // metered answers a request under the sender's mutation quota. The services' own requests come through no listener and have none.
 func (s *Server) metered(ctx context.Context, e *commonv1.Envelope, req kmsg.Request, decide decider) (*commonv1.EnvelopeReply, error) {
 	var mutations int64
-	answer, err := s.Controller.Do(ctx, maxWait(req), func(m *control.Manager) (control.Decision, error) {
+	answer, err := s.Controller.Do(ctx, maxWait(req), func(m *rules.Manager) (rules.Decision, error) {
 		if e.GetListener() == "" {
 			return decide(m)
 		}

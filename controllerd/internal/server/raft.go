@@ -18,9 +18,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
 
-	"chancery.example/chancery.git/controllerd/internal/control"
 	"chancery.example/chancery.git/controllerd/internal/feed"
 	"chancery.example/chancery.git/controllerd/internal/metalog"
+	"chancery.example/chancery.git/controllerd/internal/rules"
 )
 
 const (
@@ -110,7 +110,7 @@ func (s *Server) JoinQuorum(ctx context.Context, req *controllerv1.JoinQuorumReq
 // mustBeActive fails unless this controller is active. It proves that with an empty decision, which completes once
 // everything before it is durable.
 func (s *Server) mustBeActive(ctx context.Context) error {
-	_, err := s.Controller.Do(ctx, 0, func(*control.Manager) (control.Decision, error) { return control.Decision{}, nil })
+	_, err := s.Controller.Do(ctx, 0, func(*rules.Manager) (rules.Decision, error) { return rules.Decision{}, nil })
 	return err
 }
 
@@ -282,7 +282,7 @@ func (s *Server) updateVoter(ctx context.Context, req *kmsg.UpdateRaftVoterReque
 	for _, l := range req.Listeners {
 		listeners = append(listeners, metarecord.Endpoint{Name: l.Name, Host: l.Host, Port: l.Port})
 	}
-	_, err = s.Controller.Do(ctx, 0, func(m *control.Manager) (control.Decision, error) {
+	_, err = s.Controller.Do(ctx, 0, func(m *rules.Manager) (rules.Decision, error) {
 		return m.UpdateControllerListeners(req.VoterID, listeners), nil
 	})
 	return err

@@ -15,9 +15,9 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/transport"
 
-	"chancery.example/chancery.git/controllerd/internal/control"
 	"chancery.example/chancery.git/controllerd/internal/feed"
 	"chancery.example/chancery.git/controllerd/internal/metalog"
+	"chancery.example/chancery.git/controllerd/internal/rules"
 )
 
 const (
@@ -169,7 +169,7 @@ func (r *Reporter) register(ctx context.Context, handle func(context.Context, *c
 		l.Name, l.Host, l.Port, l.SecurityProtocol = e.Name, e.Host, e.Port, e.SecurityProtocol
 		req.Listeners = append(req.Listeners, l)
 	}
-	req.Features = control.ControllerFeatures()
+	req.Features = rules.ControllerFeatures()
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	reply, err := handle(ctx, &commonv1.Envelope{ApiKey: int32(req.Key()), Body: req.AppendTo(nil), Trusted: true})

@@ -22,10 +22,10 @@ import (
 	"chancery.example/chancery.git/services/lib/tenantusage"
 	"chancery.example/chancery.git/services/lib/transport"
 
-	"chancery.example/chancery.git/controllerd/internal/control"
 	"chancery.example/chancery.git/controllerd/internal/controller"
 	"chancery.example/chancery.git/controllerd/internal/feed"
 	"chancery.example/chancery.git/controllerd/internal/metalog"
+	"chancery.example/chancery.git/controllerd/internal/rules"
 )
 
 // Server implements the Controller service.
@@ -69,7 +69,7 @@ func (s *Server) dispatch(ctx context.Context, envelope *commonv1.Envelope) (*co
 	case *kmsg.AddRaftVoterRequest, *kmsg.RemoveRaftVoterRequest, *kmsg.UpdateRaftVoterRequest:
 		return s.changeVoters(ctx, r)
 	}
-	return s.metered(ctx, envelope, req, func(m *control.Manager) (control.Decision, error) {
+	return s.metered(ctx, envelope, req, func(m *rules.Manager) (rules.Decision, error) {
 		if h, ok := req.(*kmsg.BrokerHeartbeatRequest); ok && h.WantShutdown {
 			s.noteApplied(m)
 		}
@@ -82,7 +82,7 @@ func (s *Server) dispatch(ctx context.Context, envelope *commonv1.Envelope) (*co
 }
 
 // noteApplied passes the storage nodes' offsets to the manager: their streams report them sooner than their heartbeats.
-func (s *Server) noteApplied(m *control.Manager) {
+func (s *Server) noteApplied(m *rules.Manager) {
 	for who, ack := range s.Acks.All() {
 		if who.Kind == controllerv1.ServiceKind_SERVICE_KIND_STORAGE {
 			m.Applied(metadata.ServiceKind(who.Kind), who.ID, ack.Epoch, ack.Offset)
@@ -120,7 +120,7 @@ func (s *Server) describe(ctx context.Context, response func(feed.State) kmsg.Re
 
 // RegisterService makes a gateway, coordinator or tiering instance a member.
 func (s *Server) RegisterService(ctx context.Context, req *controllerv1.RegisterServiceRequest) (*controllerv1.RegisterServiceResponse, error) {
-	return call[controllerv1.RegisterServiceResponse](ctx, s, func(m *control.Manager) (control.Decision, error) { return m.RegisterService(req) })
+	return call[controllerv1.RegisterServiceResponse](ctx, s, func(m *rules.Manager) (rules.Decision, error) { return m.RegisterService(req) })
 }
 
 // ServiceHeartbeat keeps a member alive.
@@ -129,7 +129,7 @@ func (s *Server) ServiceHeartbeat(ctx context.Context, req *controllerv1.Service
 	connection := transport.OnDisconnect(ctx, fmt.Sprintf("%d-%d", kind, id), func(connection any) {
 		go s.disconnected(context.WithoutCancel(ctx), kind, id, connection)
 	})
-	return call[controllerv1.ServiceHeartbeatResponse](ctx, s, func(m *control.Manager) (control.Decision, error) {
+	return call[controllerv1.ServiceHeartbeatResponse](ctx, s, func(m *rules.Manager) (rules.Decision, error) {
 		d, err := m.ServiceHeartbeat(req)
 		if err == nil {
 			m.Connected(kind, id, connection)
@@ -146,13 +146,13 @@ func (s *Server) disconnected(ctx context.Context, kind metadata.ServiceKind, id
 	s.allocator.disconnected(kind, id)
 	ctx, cancel := context.WithTimeout(ctx, disconnectedTimeout)
 	defer cancel()
-	_, _ = s.Controller.Do(ctx, 0, func(m *control.Manager) (control.Decision, error) {
+	_, _ = s.Controller.Do(ctx, 0, func(m *rules.Manager) (rules.Decision, error) {
 		m.Disconnected(kind, id, connection)
-		return control.Decision{}, nil
+		return rules.Decision{}, nil
 	})
 }
 
-func call[R any](ctx context.Context, s *Server, decide func(*control.Manager) (control.Decision, error)) (*R, error) {
+func call[R any](ctx context.Context, s *Server, decide func(*rules.Manager) (rules.Decision, error)) (*R, error) {
 	answer, err := s.Controller.Do(ctx, 0, decide)
 	if err != nil {
 		return nil, err
@@ -171,5 +171,5 @@ func (s *Server) FollowMetadata(stream grpc.BidiStreamingServer[controllerv1.Fol
 
 // RaiseEpochs completes a restore from a backup.
 func (s *Server) RaiseEpochs(ctx context.Context, _ *controllerv1.RaiseEpochsRequest) (*controllerv1.RaiseEpochsResponse, error) {
-	return call[controllerv1.RaiseEpochsResponse](ctx, s, func(m *control.Manager) (control.Decision, error) { return m.RaiseEpochs(), nil })
+	return call[controllerv1.RaiseEpochsResponse](ctx, s, func(m *rules.Manager) (rules.Decision, error) { return m.RaiseEpochs(), nil })
 }

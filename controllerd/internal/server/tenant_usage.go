@@ -7,7 +7,7 @@ import (
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/lib/tenantusage"
 
-	"chancery.example/chancery.git/controllerd/internal/control"
+	"chancery.example/chancery.git/controllerd/internal/rules"
 )
 
 // ReportTenants exchanges a process's part of the tenants' usage for the totals. Only the bill waits for the metadata log.
@@ -21,15 +21,15 @@ func (s *Server) ReportTenants(ctx context.Context, req *controllerv1.ReportTena
 	resp, sustained := s.census.Report(now, s.Feed.Image(), req)
 	var err error
 	if req.GetBatch() != nil {
-		_, err = s.Controller.Do(ctx, 0, func(m *control.Manager) (control.Decision, error) {
+		_, err = s.Controller.Do(ctx, 0, func(m *rules.Manager) (rules.Decision, error) {
 			records, err := tenantusage.BillTraffic(m.Image(), req.GetIncarnation(), req.GetBatch())
-			return control.Decision{Records: records, Atomic: true}, err
+			return rules.Decision{Records: records, Atomic: true}, err
 		})
 	}
 	if err == nil && len(sustained) > 0 {
-		_, err = s.Controller.Do(ctx, 0, func(m *control.Manager) (control.Decision, error) {
+		_, err = s.Controller.Do(ctx, 0, func(m *rules.Manager) (rules.Decision, error) {
 			records, err := tenantusage.BillStorage(m.Image(), now, sustained)
-			return control.Decision{Records: records}, err
+			return rules.Decision{Records: records}, err
 		})
 	}
 	return resp, err

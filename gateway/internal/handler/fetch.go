@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"chancery.example/chancery.git/gateway/internal/session"
+	"chancery.example/chancery.git/gateway/internal/fetchsession"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -39,8 +39,8 @@ type fetchRequest struct {
 	isolation    int8
 	sessionID    int32
 	sessionEpoch int32
-	wanted       []session.Read
-	forgotten    []session.Key
+	wanted       []fetchsession.Read
+	forgotten    []fetchsession.Key
 	rack         string
 }
 
@@ -59,7 +59,7 @@ func fetchesOrder(r *Request) Order {
 	}
 	in.Bytes(at)
 	in.Int32()
-	if in.Int32() == session.FinalEpoch && !in.Failed() {
+	if in.Int32() == fetchsession.FinalEpoch && !in.Failed() {
 		return Fetches
 	}
 	return Alone
@@ -68,7 +68,7 @@ func fetchesOrder(r *Request) Order {
 func decodeFetch(r *Request) (*fetchRequest, bool) {
 	v := r.Version
 	flexible, ids := v >= 12, v >= 13
-	q := &fetchRequest{replicaID: storage.ConsumerReplicaID, sessionEpoch: session.FinalEpoch}
+	q := &fetchRequest{replicaID: storage.ConsumerReplicaID, sessionEpoch: fetchsession.FinalEpoch}
 	in := wire.NewReader(r.Body)
 	if v < 15 {
 		q.replicaID = in.Int32()
@@ -81,7 +81,7 @@ func decodeFetch(r *Request) (*fetchRequest, bool) {
 		key := decodeTopic(&in, r.Conn.Tenant, flexible, ids)
 		n := in.Count(flexible, 16)
 		if q.wanted == nil && n > 0 {
-			q.wanted = make([]session.Read, 0, n)
+			q.wanted = make([]fetchsession.Read, 0, n)
 		}
 		for range n {
 			q.wanted = append(q.wanted, decodeFetchPartition(&in, v, key))
@@ -114,15 +114,15 @@ func decodeFetch(r *Request) (*fetchRequest, bool) {
 }
 
 // decodeTopic reads the name or id of a topic.
-func decodeTopic(in *wire.Reader, prefix tenant.Prefix, flexible, ids bool) session.Key {
+func decodeTopic(in *wire.Reader, prefix tenant.Prefix, flexible, ids bool) fetchsession.Key {
 	if ids {
-		return session.Key{TopicID: in.UUID()}
+		return fetchsession.Key{TopicID: in.UUID()}
 	}
-	return session.Key{Topic: prefix.Add(string(in.String(flexible)))}
+	return fetchsession.Key{Topic: prefix.Add(string(in.String(flexible)))}
 }
 
-func decodeFetchPartition(in *wire.Reader, v int16, key session.Key) session.Read {
-	p := session.Read{Key: key, LeaderEpoch: -1, LastFetchedEpoch: -1, LogStartOffset: -1}
+func decodeFetchPartition(in *wire.Reader, v int16, key fetchsession.Key) fetchsession.Read {
+	p := fetchsession.Read{Key: key, LeaderEpoch: -1, LastFetchedEpoch: -1, LogStartOffset: -1}
 	p.Partition = in.Int32()
 	if v >= 9 {
 		p.LeaderEpoch = in.Int32()
@@ -173,7 +173,7 @@ func (h *Handlers) fetch(ctx context.Context, r *Request) (*wire.Message, error)
 	}
 	about, code := h.Sessions.Begin(h.Now(), r.Conn.Principal, q.sessionID, q.sessionEpoch, r.Version >= 13, q.wanted, q.forgotten)
 	if code != errcode.None {
-		return h.fetchResponse(r, nil, session.Answer{Error: code}), nil
+		return h.fetchResponse(r, nil, fetchsession.Answer{Error: code}), nil
 	}
 	f := &fetching{h: h, r: r, q: q, session: about}
 	f.resumeWatch()
@@ -202,10 +202,10 @@ type fetching struct {
 	h       *Handlers
 	r       *Request
 	q       *fetchRequest
-	reads   []session.Read
+	reads   []fetchsession.Read
 	places  []place
 	results []storage.FetchPartitionResult
-	session *session.Fetch
+	session *fetchsession.Fetch
 	// watch is nil if every partition is read in every fetch.
 	watch *watch
 
@@ -345,11 +345,11 @@ func (f *fetching) release() {
 }
 
 // outcome sums the results up for the session.
-func (f *fetching) outcome() []session.Outcome {
-	outcomes := make([]session.Outcome, len(f.results))
+func (f *fetching) outcome() []fetchsession.Outcome {
+	outcomes := make([]fetchsession.Outcome, len(f.results))
 	for i := range f.results {
 		res := &f.results[i]
-		outcomes[i] = session.Outcome{
+		outcomes[i] = fetchsession.Outcome{
 			HighWatermark: res.HighWatermark, LogStartOffset: res.LogStartOffset, Bytes: res.Records.Len(), Idle: f.idle(i),
 			Failed: res.Error != errcode.None, Preferred: res.PreferredReadReplica >= 0, Diverging: res.Diverging != storage.NoDivergence,
 		}

@@ -3,7 +3,7 @@ package handler
 import (
 	"slices"
 
-	"chancery.example/chancery.git/gateway/internal/session"
+	"chancery.example/chancery.git/gateway/internal/fetchsession"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -19,7 +19,7 @@ func validIsolation(level int8) bool {
 
 // failAll fails the request as a whole. Before version 13 the error is repeated for each partition.
 func (f *fetching) failAll(code errcode.Code) *wire.Message {
-	answer := session.Answer{Error: code, SessionID: f.q.sessionID}
+	answer := fetchsession.Answer{Error: code, SessionID: f.q.sessionID}
 	if f.r.Version >= 13 {
 		return f.h.fetchResponse(f.r, nil, answer)
 	}
@@ -57,7 +57,7 @@ func (f *fetching) failNegativeSizes() {
 }
 
 // unknownIDCode is the error for a topic id that does not exist. A session that knew the topic says what became of its name.
-func unknownIDCode(img metadata.Reader, read *session.Read) errcode.Code {
+func unknownIDCode(img metadata.Reader, read *fetchsession.Read) errcode.Code {
 	if read.KnownAs == "" {
 		return errcode.UnknownTopicId
 	}

@@ -3,14 +3,14 @@ package handler
 import (
 	"encoding/binary"
 
-	"chancery.example/chancery.git/gateway/internal/session"
+	"chancery.example/chancery.git/gateway/internal/fetchsession"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // fetchResponse builds the response. It takes ownership of the records of f, which is nil when the session failed.
-func (h *Handlers) fetchResponse(r *Request, f *fetching, answer session.Answer) *wire.Message {
+func (h *Handlers) fetchResponse(r *Request, f *fetching, answer fetchsession.Answer) *wire.Message {
 	v := r.Version
 	m := h.newMessage(r)
 	m.B = wire.AppendInt32(m.B, 0) // throttle time

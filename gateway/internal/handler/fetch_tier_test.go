@@ -11,8 +11,8 @@ import (
 
 	"google.golang.org/grpc/mem"
 
+	"chancery.example/chancery.git/gateway/internal/fetchsession"
 	"chancery.example/chancery.git/gateway/internal/pacer"
-	"chancery.example/chancery.git/gateway/internal/session"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -62,7 +62,7 @@ func tierFetch(tier *fakeTier, isolation int8, partitionBytes int32, local ...in
 		r: &Request{Conn: &Conn{NodeID: UnknownNode}}, q: &fetchRequest{isolation: isolation},
 	}
 	for i, n := range local {
-		read := session.Read{FetchOffset: int64(100 + i), MaxBytes: partitionBytes}
+		read := fetchsession.Read{FetchOffset: int64(100 + i), MaxBytes: partitionBytes}
 		read.Partition = int32(i)
 		res := storage.FetchPartitionResult{HighWatermark: 1000, LastStableOffset: 1000, LocalLogStart: 500}
 		if n < 0 {

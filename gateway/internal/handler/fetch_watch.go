@@ -4,7 +4,7 @@ import (
 	"math"
 	"math/rand/v2"
 
-	"chancery.example/chancery.git/gateway/internal/session"
+	"chancery.example/chancery.git/gateway/internal/fetchsession"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -169,9 +169,9 @@ func (f *fetching) takeChanged(node int32, res *storage.FetchResult, listed int)
 		if w.partitions[kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition}] != s {
 			continue
 		}
-		topic, key := w.topics[p.TopicID], session.Key{TopicID: p.TopicID, Partition: p.Partition}
+		topic, key := w.topics[p.TopicID], fetchsession.Key{TopicID: p.TopicID, Partition: p.Partition}
 		if f.r.Version < 13 {
-			key = session.Key{Topic: topic.Name, Partition: p.Partition}
+			key = fetchsession.Key{Topic: topic.Name, Partition: p.Partition}
 		}
 		if f.session.Wake(key) {
 			f.grow()

@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"google.golang.org/grpc/mem"
 
-	"chancery.example/chancery.git/gateway/internal/session"
+	"chancery.example/chancery.git/gateway/internal/fetchsession"
 )
 
 func FuzzDecodeProduce(f *testing.F) {
@@ -90,7 +90,7 @@ func FuzzDecodeFetch(f *testing.F) {
 			got.sessionID != q.SessionID || got.sessionEpoch != q.SessionEpoch || got.rack != q.Rack {
 			t.Fatalf("%+v, want %+v", got, q)
 		}
-		if (order == Fetches) != (q.SessionEpoch == session.FinalEpoch) {
+		if (order == Fetches) != (q.SessionEpoch == fetchsession.FinalEpoch) {
 			t.Fatalf("order %d with session epoch %d", order, q.SessionEpoch)
 		}
 		at := 0

@@ -10,10 +10,10 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"chancery.example/chancery.git/gateway/internal/clientmetrics"
+	"chancery.example/chancery.git/gateway/internal/fetchsession"
 	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/gateway/internal/pacer"
 	"chancery.example/chancery.git/gateway/internal/routing"
-	"chancery.example/chancery.git/gateway/internal/session"
 	"chancery.example/chancery.git/gateway/internal/sharesession"
 	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/gateway/internal/trace"
@@ -223,7 +223,7 @@ type Deps struct {
 	Pacer *pacer.Pacer
 	// Addresses gives each node the address of a gateway.
 	Addresses *routing.Addresses
-	Sessions  *session.Cache
+	Sessions  *fetchsession.Cache
 	// CheckStores validates changes to the TLS stores of listeners; nil accepts all.
 	CheckStores func(kept, set map[string]string) error
 	// Messages are the buffers of responses.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/gateway/internal/session"
+	"chancery.example/chancery.git/gateway/internal/fetchsession"
 	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/api"
@@ -110,7 +110,7 @@ func raiseThrottleTime(spec *api.Spec, version int16, body []byte, ms int32) {
 func (h *Handlers) throttledFetch(r *Request, q *fetchRequest) *wire.Message {
 	r.overQuota = true
 	if q.sessionEpoch > 0 {
-		return h.fetchResponse(r, nil, session.Answer{Error: errcode.InvalidFetchSessionEpoch})
+		return h.fetchResponse(r, nil, fetchsession.Answer{Error: errcode.InvalidFetchSessionEpoch})
 	}
-	return h.fetchResponse(r, nil, session.Answer{})
+	return h.fetchResponse(r, nil, fetchsession.Answer{})
 }

@@ -11,9 +11,9 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"chancery.example/chancery.git/gateway/internal/fake"
+	"chancery.example/chancery.git/gateway/internal/fetchsession"
 	"chancery.example/chancery.git/gateway/internal/pacer"
 	"chancery.example/chancery.git/gateway/internal/routing"
-	"chancery.example/chancery.git/gateway/internal/session"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/kafka/api"
@@ -38,7 +38,7 @@ func handlersOf(c *fake.Cluster) *Handlers {
 	config := NewConfig(configdef.NewNode(map[string]string{"request.timeout.ms": "1000"}))
 	return New(config, Deps{
 		Image: c.Image, Await: c.Await, Storage: c.Storage, Controller: c, Coordinator: noCoordinator{},
-		Addresses: routing.NewAddresses(nil), Sessions: session.NewCache(10, time.Minute), Messages: new(wire.Pool), Now: time.Now,
+		Addresses: routing.NewAddresses(nil), Sessions: fetchsession.NewCache(10, time.Minute), Messages: new(wire.Pool), Now: time.Now,
 		Pacer: pacer.New(time.Now), Logger: slog.New(slog.NewTextHandler(io.Discard, nil)),
 	})
 }

@@ -1,0 +1,201 @@
+// Package rules decides what the active controller does: which records answer a request, a silence or an election.
+//
+// It owns Kafka's rules for topics, partitions, storage nodes, configs and features, and ours for the members and shards that
+// Kafka does not know. It is pure: it reads an image and the time that it is given, and returns records and replies. It must
+// never do IO, start a goroutine, read a clock, or change the image: records do that, when they are applied.
+package rules
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/feature"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// maxRecordsPerOperation is how many records one request of a client may lead to.
+const maxRecordsPerOperation = 10_000
+
+// Settings are what an operator sets.
+type Settings struct {
+	// Node has the static configs: defaults of topics and of requests.
+	Node *configdef.Node
+	// SessionTimeout is how long a member may be silent before it is fenced.
+	SessionTimeout time.Duration
+	// ControllerID is the id of this controller.
+	ControllerID int32
+	// BootstrapUsers are the SCRAM users of a new cluster.
+	BootstrapUsers []*metarecord.UserScramCredentialRecord
+	// Backup, if set, is what an empty log starts with.
+	Backup *metadata.Image
+	// SingleProcess is set when all members run in the controller's own process.
+	SingleProcess bool
+}
+
+// Decision is the outcome of a request. Its records are appended to the log and applied; the reply is sent once they and all
+// earlier records are durable.
+type Decision struct {
+	Records []metarecord.Record
+	// Atomic means that the records must take effect together.
+	Atomic bool
+	Reply  any
+	// Leaders are the nodes that lead new partitions: the reply waits until each of them has taken its role.
+	Leaders []int32
+}
+
+// Manager decides. It belongs to one goroutine.
+//
+// In addition to the image it holds the members' sessions, which are not in the log.
+type Manager struct {
+	settings Settings
+	takeover map[string]configdef.TakeoverTopic
+	random   Random
+	newID    func() uuid.UUID
+	logger   Logger
+
+	now time.Time
+	// image is the state after all records decided so far, next the offset of the next record.
+	image *metadata.Image
+	next  int64
+
+	sessions  map[memberKey]*session
+	tokens    tokenIndex
+	mutations mutationQuotas
+	// similar are the topics by their names with dots as underscores: those two collide in metric names. Only names with
+	// either are in it.
+	similar     map[string][]string
+	tenantSizes tenantSizes
+	// topicDefaults are the resolved configs of a topic that sets none, under defaultsOf, the cluster's dynamic configs.
+	topicDefaults configdef.Topic
+	defaultsOf    map[string]string
+	haveDefaults  bool
+	// shardsChanged means that shards may have to change owners.
+	shardsChanged bool
+}
+
+// Random is the source of the choices in replica placement; *rand.Rand implements it.
+type Random interface {
+	IntN(n int) int
+	Shuffle(n int, swap func(i, j int))
+}
+
+// Logger receives events for operators; *slog.Logger implements it.
+type Logger interface {
+	Info(msg string, args ...any)
+	Warn(msg string, args ...any)
+}
+
+// New creates a manager without a state; Reset gives it one.
+func New(s Settings, random Random, newID func() uuid.UUID, logger Logger) *Manager {
+	return &Manager{settings: s, random: random, newID: newID, logger: logger, takeover: s.Node.TakeoverTopics()}
+}
+
+// Reset starts from the image at the end of the log. Every unfenced member gets a full session timeout to send its next heartbeat.
+func (m *Manager) Reset(image *metadata.Image, next int64, now time.Time) {
+	m.image, m.next, m.now = image, next, now
+	m.similar, m.tenantSizes = map[string][]string{}, tenantSizes{}
+	for t := range image.Topics() {
+		m.noteName(t.Name)
+		m.tenantSizes.count(t, 1)
+	}
+	m.haveDefaults = false
+	m.shardsChanged = true
+	m.resetSessions()
+	m.resetTokens()
+	m.mutations.reset()
+}
+
+// At sets the time of what is decided next.
+func (m *Manager) At(now time.Time) { m.now = now }
+
+// Image is the state after all decisions so far.
+func (m *Manager) Image() *metadata.Image { return m.image }
+
+// Apply advances the manager by a delta; next is the offset of the next record.
+func (m *Manager) Apply(delta *metadata.Delta, next int64) {
+	m.next = next
+	if delta == nil {
+		return
+	}
+	m.image = delta.Image()
+	for change := range delta.Topics() {
+		m.tenantSizes.count(change.Old, -1)
+		m.tenantSizes.count(change.New, 1)
+		switch {
+		case change.Old == nil:
+			m.noteName(change.New.Name)
+		case change.New == nil:
+			m.forgetName(change.Old.Name)
+		}
+		m.shardsChanged = m.shardsChanged || isShardTopic(change.Name())
+	}
+	for range delta.Services() {
+		m.shardsChanged = true
+		break
+	}
+	m.haveDefaults = m.haveDefaults && sameMap(m.defaultsOf, m.image.Config(metadata.ResourceBroker, ""))
+	m.applySessions(delta)
+	for change := range delta.DelegationTokens() {
+		m.indexToken(cmp.Or(change.New, change.Old).TokenID)
+	}
+}
+
+// fail is the code and the message of a response for an error.
+func fail(err error) (int16, *string) {
+	if err == nil {
+		return 0, nil
+	}
+	return int16(errcode.Of(err)), kmsg.StringPtr(errcode.Text(err))
+}
+
+// tooMany refuses operations that would lead to too many records.
+func tooMany(records []metarecord.Record) error {
+	if len(records) > maxRecordsPerOperation {
+		return errcode.PolicyViolation.Errorf("Unable to perform excessively large batch operation.")
+	}
+	return nil
+}
+
+// elrEnabled reports whether eligible leader replicas are kept (KIP-966).
+func (m *Manager) elrEnabled() bool {
+	return m.image.FeatureLevel(feature.EligibleLeaderReplicasVersion) >= 1
+}
+
+// topicConfig resolves the configs of a topic, with those of all brokers behind them.
+func (m *Manager) topicConfig(name string) configdef.Topic {
+	cluster := m.image.Config(metadata.ResourceBroker, "")
+	own := m.image.Config(metadata.ResourceTopic, name)
+	node := m.settings.Node.WithDynamic(cluster, nil)
+	if len(own) > 0 {
+		t, _ := node.Topic(own) // A value that cannot be parsed counts as not set.
+		return t
+	}
+	if !m.haveDefaults {
+		m.topicDefaults, _ = node.Topic(nil)
+		m.defaultsOf, m.haveDefaults = cluster, true
+	}
+	return m.topicDefaults
+}
+
+// minISR is how many replicas a topic's partitions must have in sync.
+func (m *Manager) minISR(t *metadata.Topic, c configdef.Topic) int {
+	return min(c.MinInsyncReplicas, len(t.Partitions[0].Replicas))
+}
+
+func sameMap(a, b map[string]string) bool {
+	if len(a) != len(b) {
+		return false
+	}
+	for k, v := range a {
+		if w, ok := b[k]; !ok || v != w {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,108 @@
+package rules
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/lib/clientquota"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// AlterClientQuotas sets and removes quotas; each entity succeeds or fails as a whole. resolved holds the valid names of ip entities.
+func (m *Manager) AlterClientQuotas(req *kmsg.AlterClientQuotasRequest, resolved map[string]bool) Decision {
+	resp := &kmsg.AlterClientQuotasResponse{Version: req.Version}
+	var changes [][]metarecord.Record
+	seen := map[string]int{}
+	for _, entry := range req.Entries {
+		parts, identity := distinctParts(entry.Entity)
+		if i, ok := seen[identity]; ok {
+			resp.Entries[i].ErrorCode, resp.Entries[i].ErrorMessage = fail(errcode.InvalidRequest.Errorf("The entity appears more than once in the request."))
+			changes[i] = nil
+			continue
+		}
+		seen[identity] = len(changes)
+		var result kmsg.AlterClientQuotasResponseEntry
+		for _, p := range parts {
+			result.Entity = append(result.Entity, kmsg.AlterClientQuotasResponseEntryEntity{Type: p.Type, Name: p.Name})
+		}
+		var records []metarecord.Record
+		entity, err := checkQuotaEntity(parts, resolved)
+		if err == nil {
+			records, err = m.quotaRecords(entity, entry.Ops)
+		}
+		result.ErrorCode, result.ErrorMessage = fail(err)
+		resp.Entries, changes = append(resp.Entries, result), append(changes, records)
+	}
+	records := slices.Concat(changes...)
+	if err := tooMany(records); err != nil {
+		return Decision{Reply: api.ErrorResponse(req, err)}
+	}
+	if req.ValidateOnly {
+		records = nil
+	}
+	return Decision{Reply: resp, Records: records, Atomic: true}
+}
+
+// distinctParts sorts an entity by type. As in Kafka, the last name of a repeated type counts.
+func distinctParts(entity []kmsg.AlterClientQuotasRequestEntryEntity) (parts []metarecord.QuotaEntity, identity string) {
+	names := map[string]*string{}
+	for _, e := range entity {
+		names[e.Type] = e.Name
+	}
+	var id []byte
+	for _, kind := range slices.Sorted(maps.Keys(names)) {
+		parts, id = append(parts, metarecord.QuotaEntity{Type: kind, Name: names[kind]}), fmt.Appendf(id, "%q", kind)
+		if names[kind] != nil {
+			id = fmt.Appendf(id, "=%q", *names[kind])
+		}
+	}
+	return parts, string(id)
+}
+
+func checkQuotaEntity(parts []metarecord.QuotaEntity, resolved map[string]bool) (e metadata.QuotaEntity, err error) {
+	for i, p := range parts {
+		switch e, err = metadata.QuotaEntityOf(parts[:i+1]); {
+		case err != nil:
+			return e, errcode.InvalidRequest.Errorf("Unhandled client quota entity type: %.200s", p.Type)
+		case p.Name != nil && *p.Name == "":
+			return e, errcode.InvalidRequest.Errorf("Empty %s not supported", p.Type)
+		case p.Name != nil && len(*p.Name) > maxUserNameBytes:
+			return e, errcode.InvalidRequest.Errorf("A %s may have at most %d bytes", p.Type, maxUserNameBytes)
+		}
+	}
+	switch {
+	case len(parts) == 0:
+		return e, errcode.InvalidRequest.Errorf("Invalid empty client quota entity")
+	case e.IP.Set && len(parts) > 1:
+		return e, errcode.InvalidRequest.Errorf("Invalid quota entity combination, IP entity should not be combined with User or ClientId")
+	}
+	if e.IP.Name != "" && !resolved[e.IP.Name] {
+		return e, errcode.InvalidRequest.Errorf("%.300s is not a valid IP or resolvable host.", e.IP.Name)
+	}
+	return e, nil
+}
+
+func (m *Manager) quotaRecords(entity metadata.QuotaEntity, ops []kmsg.AlterClientQuotasRequestEntryOp) (records []metarecord.Record, err error) {
+	current, seen := m.image.ClientQuota(entity), map[string]bool{}
+	for _, op := range ops {
+		if seen[op.Key] {
+			return nil, errcode.InvalidRequest.Errorf("Duplicate quota key %.200s", op.Key)
+		}
+		seen[op.Key] = true
+		if op.Remove {
+			op.Value = 0
+		} else if err := clientquota.Check(entity, op.Key, op.Value); err != nil {
+			return nil, err
+		}
+		if op.Value != current[op.Key] {
+			records = append(records, &metarecord.ClientQuotaRecord{Entity: entity.Parts(), Key: op.Key, Value: op.Value, Remove: op.Remove})
+		}
+	}
+	return records, nil
+}

@@ -1,0 +1,58 @@
+package rules
+
+import (
+	"slices"
+
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+const (
+	// epochOriginUnix is 2025-01-01. Seconds since then fit an epoch for decades.
+	epochOriginUnix = 1_735_689_600
+	// The floor stays within these bounds on a machine with a wrong clock.
+	minEpochFloor, maxEpochFloor = 1 << 20, 1 << 30
+	producerIDsPerSecond         = 1 << 20
+)
+
+// RaiseEpochs makes restored metadata safe for partition logs that are newer than the backup. With a lower leader epoch followers
+// cannot fetch, with a lower shard epoch transaction markers are fenced, and with a reused producer id records are dropped as
+// duplicates. The lost values are unknown, so the new ones come from the clock: that also clears an earlier restore of the same backup.
+func (m *Manager) RaiseEpochs() Decision {
+	floor := int32(min(max(m.now.Unix()-epochOriginUnix, minEpochFloor), maxEpochFloor))
+	records := []metarecord.Record{&metarecord.ProducerIDsRecord{
+		BrokerID: -1, BrokerEpoch: noBrokerEpoch, NextProducerID: max(m.image.NextProducerID()+1, int64(floor)*producerIDsPerSecond),
+	}}
+	for record := range m.image.Records() {
+		switch r := record.(type) {
+		case *metarecord.PartitionRecord:
+			r.LeaderEpoch, r.PartitionEpoch = max(r.LeaderEpoch+1, floor), r.PartitionEpoch+1
+			records = append(records, r)
+		case *metarecord.ShardRecord:
+			r.Epoch = max(r.Epoch+1, floor)
+			records = append(records, r)
+		}
+	}
+	m.logger.Warn("the metadata was restored from a backup; raising leader epochs, shard epochs and producer ids", "epoch", floor)
+	return Decision{Records: records, Atomic: true, Reply: &controllerv1.RaiseEpochsResponse{}}
+}
+
+// restored returns the first records of a log that continues from a backup. Controllers and stateless services are left out, since
+// they register again. Storage nodes report their replicas' directories again, since the disks may be new.
+func restored(backup *metadata.Image) Decision {
+	d := Decision{Atomic: true}
+	for record := range backup.Records() {
+		switch r := record.(type) {
+		case *metarecord.RegisterControllerRecord, *metarecord.RegisterServiceRecord:
+			continue
+		case *metarecord.PartitionRecord:
+			r.Directories = slices.Repeat([]uuid.UUID{uuid.UnassignedDir}, len(r.Replicas))
+		case *metarecord.ShardRecord:
+			r.Owner = -1
+		}
+		d.Records = append(d.Records, record)
+	}
+	return d
+}

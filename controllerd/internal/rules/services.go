@@ -1,0 +1,243 @@
+package rules
+
+import (
+	"slices"
+	"time"
+
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// forgottenAfter is the number of session timeouts after which a fenced service is unregistered: most never return under the same
+// id.
+const forgottenAfter = 10
+
+// RegisterService registers a gateway, coordinator or tiering instance.
+func (m *Manager) RegisterService(req *controllerv1.RegisterServiceRequest) (Decision, error) {
+	kind := metadata.ServiceKind(req.GetKind())
+	if !slices.Contains(serviceKinds(), kind) {
+		return Decision{}, errcode.InvalidRequest.Errorf("no service of kind %d can register", req.GetKind())
+	}
+	incarnation, ok := uuid.FromBytes(req.GetIncarnationId())
+	if !ok || incarnation.IsZero() {
+		return Decision{}, errcode.InvalidRequest.Errorf("the incarnation id must be 16 bytes and not zero")
+	}
+	if req.GetClusterId() != "" && req.GetClusterId() != m.image.ClusterID() {
+		return Decision{}, errcode.InconsistentClusterId.Errorf("Expected cluster ID %s, but got cluster ID %s",
+			m.image.ClusterID(), req.GetClusterId())
+	}
+	old := m.image.Service(kind, req.GetId())
+	if old != nil && old.IncarnationID != incarnation && m.holdsID(memberKey{kind, old.ID}, old.Epoch) {
+		return Decision{}, metadata.IDInUse(kind.String(), old.ID, old.Endpoints)
+	}
+	record := &metarecord.RegisterServiceRecord{
+		Kind: int8(kind), ID: req.GetId(), Epoch: m.next, IncarnationID: incarnation, Version: req.GetVersion(), Fenced: true,
+	}
+	if req.GetRack() != "" {
+		rack := req.GetRack()
+		record.Rack = &rack
+	}
+	for _, e := range req.GetEndpoints() {
+		if e.GetPort() > 65535 {
+			return Decision{}, errcode.InvalidRequest.Errorf("%d is not a valid port", e.GetPort())
+		}
+		record.EndPoints = append(record.EndPoints, metarecord.Endpoint{
+			Name: e.GetName(), Host: e.GetHost(), Port: uint16(e.GetPort()), SecurityProtocol: securityProtocol(e.GetSecurityProtocol()),
+		})
+	}
+	if old != nil && old.IncarnationID == incarnation {
+		// The answer to an earlier attempt was lost, or its endpoints have changed: it stays the same member.
+		record.Epoch, record.Fenced = old.Epoch, old.Fenced
+		if s := m.sessions[memberKey{kind, old.ID}]; s != nil {
+			s.lastContact, s.registered = m.now, m.next
+		}
+	}
+	m.logger.Info("registering a service", "kind", req.GetKind().String(), "id", req.GetId(), "epoch", record.Epoch)
+	records := []metarecord.Record{record}
+	if old != nil && !old.Fenced && record.Fenced {
+		records = append(records, m.moveShards(kind, old.ID)...)
+	}
+	return Decision{Records: records, Reply: &controllerv1.RegisterServiceResponse{Epoch: record.Epoch}}, nil
+}
+
+// securityProtocol is Kafka's id for a security protocol.
+func securityProtocol(name string) int16 {
+	return max(int16(slices.Index([]string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, name)), 0)
+}
+
+// ServiceHeartbeat renews a service's session, unfences it once it has caught up, and lets it leave on request.
+func (m *Manager) ServiceHeartbeat(req *controllerv1.ServiceHeartbeatRequest) (Decision, error) {
+	kind := metadata.ServiceKind(req.GetKind())
+	service := m.image.Service(kind, req.GetId())
+	if service == nil {
+		return Decision{}, errcode.BrokerIdNotRegistered.Errorf("no instance of this kind is registered with id %d", req.GetId())
+	}
+	if service.Epoch != req.GetEpoch() {
+		return Decision{}, errcode.StaleBrokerEpoch.Errorf("Expected epoch %d, but got epoch %d", service.Epoch, req.GetEpoch())
+	}
+	s := m.sessions[memberKey{kind, service.ID}]
+	s.lastContact = m.now
+	s.applied = max(s.applied, req.GetAppliedOffset())
+	if req.GetWantShutdown() {
+		return m.releaseService(service, s), nil
+	}
+	d := Decision{Reply: &controllerv1.ServiceHeartbeatResponse{Fenced: service.Fenced}}
+	if service.Fenced && req.GetAppliedOffset() >= s.registered {
+		m.logger.Info("unfencing a service", "kind", kind, "id", service.ID)
+		d.Records = append(d.Records, &metarecord.ServiceChangeRecord{Kind: int8(kind), ID: service.ID, Epoch: service.Epoch})
+		d.Reply = &controllerv1.ServiceHeartbeatResponse{}
+	}
+	return d, nil
+}
+
+// releaseService handles a shutdown: it first moves the service's shards, then unregisters it.
+func (m *Manager) releaseService(service *metadata.Service, s *session) Decision {
+	if !s.draining {
+		s.draining = true
+		m.logger.Info("a service is shutting down", "kind", service.Kind, "id", service.ID)
+		if records := m.moveShards(service.Kind, service.ID); len(records) > 0 {
+			return Decision{Records: records, Reply: &controllerv1.ServiceHeartbeatResponse{Fenced: service.Fenced}}
+		}
+	}
+	return Decision{
+		Records: []metarecord.Record{&metarecord.UnregisterServiceRecord{Kind: int8(service.Kind), ID: service.ID, Epoch: service.Epoch}},
+		Reply:   &controllerv1.ServiceHeartbeatResponse{Fenced: true, ShouldShutdown: true},
+	}
+}
+
+// fenceService returns the records for a service that missed its heartbeats: it is fenced first, and forgotten much later.
+func (m *Manager) fenceService(key memberKey, s *session, silent time.Duration) []metarecord.Record {
+	service := m.image.Service(key.kind, key.id)
+	switch {
+	case service == nil || service.Epoch != s.epoch:
+		return nil
+	case !service.Fenced:
+		m.logger.Warn("fencing a service that missed its heartbeats", "kind", key.kind, "id", key.id, "silent", silent)
+		fence := &metarecord.ServiceChangeRecord{Kind: int8(key.kind), ID: key.id, Epoch: service.Epoch, Fenced: true}
+		return append([]metarecord.Record{fence}, m.moveShards(key.kind, key.id)...)
+	case silent > forgottenAfter*m.settings.SessionTimeout:
+		return []metarecord.Record{&metarecord.UnregisterServiceRecord{Kind: int8(key.kind), ID: key.id, Epoch: service.Epoch}}
+	}
+	return nil
+}
+
+// liveOwners returns the instances of a kind that can own shards.
+func (m *Manager) liveOwners(kind metadata.ServiceKind) []int32 {
+	var live []int32
+	for _, c := range m.image.Services(kind) {
+		if s := m.sessions[memberKey{c.Kind, c.ID}]; !c.Fenced && (s == nil || !s.draining) {
+			live = append(live, c.ID)
+		}
+	}
+	return live
+}
+
+// moveShards returns the records that reassign the shards of a departing instance.
+func (m *Manager) moveShards(kind metadata.ServiceKind, id int32) []metarecord.Record {
+	live := slices.DeleteFunc(m.liveOwners(kind), func(c int32) bool { return c == id })
+	return m.assignShards(kind, live)
+}
+
+// ShardsChanged reports whether members or topics have changed since AssignShards, so that it has work.
+func (m *Manager) ShardsChanged() bool { return m.shardsChanged }
+
+// AssignShards assigns every shard to a live owner and balances shards across owners.
+func (m *Manager) AssignShards() Decision {
+	m.shardsChanged = false
+	var records []metarecord.Record
+	for _, kind := range []metadata.ServiceKind{metadata.Coordinator, metadata.Tiering} {
+		records = append(records, m.assignShards(kind, m.liveOwners(kind))...)
+	}
+	return Decision{Records: records}
+}
+
+func isShardTopic(name string) bool { return internaltopic.ShardKindOf(name) != internaltopic.NoShard }
+
+// assignShards distributes the shards that services of a kind own.
+func (m *Manager) assignShards(owners metadata.ServiceKind, live []int32) []metarecord.Record {
+	var records []metarecord.Record
+	for kind := range internaltopic.ShardKinds {
+		if metadata.OwnerOf(kind) == owners {
+			records = append(records, m.assignKind(kind, m.image.TopicByName(kind.Topic()), live)...)
+		}
+	}
+	return records
+}
+
+// assignKind balances the shards of one kind. Orphans go to the least loaded owner; then as few as possible move until the counts
+// differ by at most one. The shards of a deleted topic lose their owners.
+func (m *Manager) assignKind(kind metadata.ShardKind, topic *metadata.Topic, live []int32) []metarecord.Record {
+	owners := map[int32]int32{}
+	held := map[int32][]int32{}
+	for _, id := range live {
+		held[id] = nil
+	}
+	count := 0
+	if topic != nil {
+		count = len(topic.Partitions)
+	}
+	var orphans []int32
+	for shard := range int32(count) {
+		owner := m.image.Shard(kind, shard).Owner
+		if _, ok := held[owner]; ok {
+			held[owner] = append(held[owner], shard)
+		} else {
+			orphans = append(orphans, shard)
+		}
+	}
+	give := func(shard, to int32) {
+		owners[shard] = to
+		held[to] = append(held[to], shard)
+	}
+	for _, shard := range orphans {
+		if len(live) == 0 {
+			owners[shard] = -1
+			continue
+		}
+		give(shard, fewest(live, held))
+	}
+	for len(live) > 1 {
+		from, to := most(live, held), fewest(live, held)
+		if len(held[from])-len(held[to]) < 2 {
+			break
+		}
+		last := len(held[from]) - 1
+		shard := held[from][last]
+		held[from] = held[from][:last]
+		give(shard, to)
+	}
+	return m.shardRecords(kind, int32(count), owners)
+}
+
+func fewest(live []int32, held map[int32][]int32) int32 {
+	return slices.MinFunc(live, func(a, b int32) int { return len(held[a]) - len(held[b]) })
+}
+
+func most(live []int32, held map[int32][]int32) int32 {
+	return slices.MaxFunc(live, func(a, b int32) int { return len(held[a]) - len(held[b]) })
+}
+
+// shardRecords returns the records for new owners. Each ownership change bumps the epoch, which lets storage nodes recognize
+// the old owner's writes.
+func (m *Manager) shardRecords(kind metadata.ShardKind, count int32, owners map[int32]int32) []metarecord.Record {
+	var records []metarecord.Record
+	for shard := range count {
+		owner, ok := owners[shard]
+		now := m.image.Shard(kind, shard)
+		if !ok || owner == now.Owner {
+			continue
+		}
+		records = append(records, &metarecord.ShardRecord{Kind: int8(kind), Shard: shard, Owner: owner, Epoch: now.Epoch + 1})
+	}
+	// A topic that was deleted, or recreated with fewer partitions, leaves shards behind.
+	for id, s := range m.image.Shards() {
+		if id.Kind == kind && id.Shard >= count && s.Owner >= 0 {
+			records = append(records, &metarecord.ShardRecord{Kind: int8(kind), Shard: id.Shard, Owner: -1, Epoch: s.Epoch + 1})
+		}
+	}
+	return records
+}

@@ -1,0 +1,54 @@
+package rules
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// reasonToStay returns why a storage node should not shut down yet, or "" if it is its turn. The text is shown to anonymous
+// probes, so it names no topics.
+func (m *Manager) reasonToStay(node int32) string {
+	if m.clusterIsStopping() {
+		return ""
+	}
+	partitions, awaited := 0, map[int32]bool{}
+	for t := range m.image.Topics() {
+		minISR := 0
+		for _, p := range t.Partitions {
+			if len(p.ISR) == len(p.Replicas) || !slices.Contains(p.ISR, node) {
+				continue
+			}
+			if minISR == 0 {
+				minISR = m.minISR(t, m.topicConfig(t.Name))
+			}
+			missing := slices.DeleteFunc(slices.Clone(p.Replicas), func(id int32) bool {
+				return slices.Contains(p.ISR, id) || m.image.Broker(id) == nil
+			})
+			// Waiting is pointless if the partition needs this node even with every other replica in sync.
+			if len(p.ISR) > minISR || len(p.ISR)+len(missing) <= minISR {
+				continue
+			}
+			partitions++
+			for _, id := range missing {
+				awaited[id] = true
+			}
+		}
+	}
+	if partitions == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d partitions would be below min.insync.replicas until storage nodes %v are in sync", partitions, slices.Sorted(maps.Keys(awaited)))
+}
+
+// clusterIsStopping reports whether no gateway is left to take writes, or every running storage node wants to shut down.
+func (m *Manager) clusterIsStopping() bool {
+	serves := func(s *metadata.Service) bool { return !s.Fenced }
+	stays := func(b *metadata.Broker) bool {
+		key := storageNode(b.ID)
+		return m.holdsID(key, b.Epoch) && !m.sessions[key].wantsShutdown
+	}
+	return !slices.ContainsFunc(m.image.Services(metadata.Gateway), serves) || !slices.ContainsFunc(m.image.Brokers(), stays)
+}

@@ -1,0 +1,125 @@
+package rules
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+func isTenantChange(req *kmsg.IncrementalAlterConfigsRequest) bool {
+	return len(req.Resources) == 1 && metadata.ResourceType(req.Resources[0].ResourceType) == metadata.ResourceTenant
+}
+
+// changeTenant creates, alters or deletes a tenant; see tenant.ActionKey.
+func (m *Manager) changeTenant(req *kmsg.IncrementalAlterConfigsRequest) Decision {
+	r := req.Resources[0]
+	changes := map[string]string{}
+	for _, c := range r.Configs {
+		changes[c.Name] = *cmp.Or(c.Value, new(""))
+	}
+	action := tenant.Action(changes[tenant.ActionKey])
+	delete(changes, tenant.ActionKey)
+	records, err := m.tenantRecords(r.ResourceName, action, changes)
+	if err == nil {
+		m.logger.Info("changing a tenant", "tenant", r.ResourceName, "action", action, "changes", changes)
+	}
+	return Decision{Records: records, Atomic: true, Reply: api.ErrorResponse(req, err)}
+}
+
+func (m *Manager) tenantRecords(name string, action tenant.Action, changes map[string]string) ([]metarecord.Record, error) {
+	if err := cmp.Or(tenant.CheckName(name), tenant.CheckKeys(changes)); err != nil {
+		return nil, errcode.InvalidConfig.Errorf("%v", err)
+	}
+	switch t := m.image.Tenants().Named(name); {
+	case action == tenant.Create && t != nil:
+		return nil, errcode.DuplicateResource.Errorf("tenant %s exists already", name)
+	case action == tenant.Create:
+		changes[tenant.PrefixKey], changes[tenant.ClusterIDKey] = string(m.newPrefix()), m.newID().String()
+		return m.configureTenant(name, changes)
+	case t == nil:
+		return nil, errcode.ResourceNotFound.Errorf("there is no tenant %s", name)
+	case action == tenant.Alter:
+		return m.configureTenant(name, changes)
+	case action == tenant.Delete, action == tenant.DeleteWithTopics:
+		return m.deleteTenant(t, action == tenant.DeleteWithTopics)
+	}
+	return nil, errcode.InvalidRequest.Errorf("unknown action %.100q on a tenant", action)
+}
+
+func (m *Manager) newPrefix() tenant.Prefix {
+	for {
+		if p := tenant.NewPrefix(m.random.IntN); m.image.Tenants().Get(p) == nil && m.tenantSizes[p].topics == 0 {
+			return p
+		}
+	}
+}
+
+func (m *Manager) configureTenant(name string, changes map[string]string) (records []metarecord.Record, _ error) {
+	configs := map[string]string{}
+	maps.Copy(configs, m.image.Config(metadata.ResourceTenant, name))
+	for _, key := range slices.Sorted(maps.Keys(changes)) {
+		record := &metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceTenant), ResourceName: name, Name: key}
+		delete(configs, key)
+		if value := changes[key]; value != "" {
+			configs[key], record.Value = value, &value
+		}
+		records = append(records, record)
+	}
+	t, err := tenant.Parse(name, configs)
+	if err := cmp.Or(err, m.image.Tenants().CheckClaims(t)); err != nil {
+		return nil, errcode.InvalidConfig.Errorf("%v", err)
+	}
+	return records, nil
+}
+
+// deleteTenant removes all that the metadata has of a tenant. Its groups and transactional ids expire.
+func (m *Manager) deleteTenant(t *tenant.Tenant, withTopics bool) (records []metarecord.Record, _ error) {
+	switch topics := m.tenantSizes[t.Prefix].topics; {
+	case topics > 0 && !withTopics:
+		return nil, errcode.PolicyViolation.Errorf("tenant %s has %d topic(s); delete them first, or use --delete-topics", t.Name, topics)
+	case topics > 0 && !m.settings.Node.Bool("delete.topic.enable"):
+		return nil, errcode.TopicDeletionDisabled.Errorf("tenant %s has %d topic(s), and delete.topic.enable is false", t.Name, topics)
+	}
+	for r := range m.image.Records() {
+		if topic, ok := r.(*metarecord.TopicRecord); ok && t.Prefix.Owns(topic.Name) {
+			if err := m.checkDeletable(m.image.Topic(topic.TopicID)); err != nil {
+				return nil, err
+			}
+		}
+		if undo, own := tenantRemoval(t, r); own {
+			records = append(records, undo)
+		}
+	}
+	return records, nil
+}
+
+// tenantRemoval returns the record that undoes a record of a snapshot, and whether that one is the tenant's.
+func tenantRemoval(t *tenant.Tenant, r metarecord.Record) (undo metarecord.Record, own bool) {
+	switch r := r.(type) {
+	case *metarecord.TopicRecord:
+		return &metarecord.RemoveTopicRecord{TopicID: r.TopicID}, t.Prefix.Owns(r.Name)
+	case *metarecord.ConfigRecord:
+		kind := metadata.ResourceType(r.ResourceType)
+		prefixed := kind == metadata.ResourceGroup || kind == metadata.ResourceClientMetrics
+		own = prefixed && t.Prefix.Owns(r.ResourceName) || kind == metadata.ResourceTenant && r.ResourceName == t.Name
+		return &metarecord.ConfigRecord{ResourceType: r.ResourceType, ResourceName: r.ResourceName, Name: r.Name}, own
+	case *metarecord.AccessControlEntryRecord:
+		return &metarecord.RemoveAccessControlEntryRecord{ID: r.ID}, tenant.PrefixOfPrincipal(r.Principal) == t.Prefix
+	case *metarecord.UserScramCredentialRecord:
+		return &metarecord.RemoveUserScramCredentialRecord{Name: r.Name, Mechanism: r.Mechanism}, t.Prefix.Owns(r.Name)
+	case *metarecord.DelegationTokenRecord:
+		return &metarecord.RemoveDelegationTokenRecord{TokenID: r.TokenID}, tenant.PrefixOfPrincipal(r.Owner) == t.Prefix
+	case *metarecord.ClientQuotaRecord:
+		own = slices.ContainsFunc(r.Entity, func(e metarecord.QuotaEntity) bool { return e.Name != nil && t.Prefix.Owns(*e.Name) })
+		return &metarecord.ClientQuotaRecord{Entity: r.Entity, Key: r.Key, Remove: true}, own
+	}
+	return nil, false
+}
