@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 const (
@@ -51,7 +51,7 @@ func (p *parts) checkAdvertised(ctx context.Context) {
 			delete(pending, name)
 		}
 		p.unreachable.Store(new(errors.Join(errs...)))
-		if errs == nil || ratelimit.Sleep(ctx, advertisedRetry) != nil {
+		if errs == nil || lifecycle.Sleep(ctx, advertisedRetry) != nil {
 			return
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 const (
@@ -48,7 +48,7 @@ func (p *parts) warning() error {
 func (p *parts) logProblems(ctx context.Context) {
 	var logged string
 	var loggedAt time.Time
-	for ratelimit.Sleep(ctx, problemInterval) == nil {
+	for lifecycle.Sleep(ctx, problemInterval) == nil {
 		message, err := "not ready", p.ready()
 		if err == nil {
 			message, err = "ready, with a warning", p.warning()

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 const (
@@ -60,7 +59,7 @@ func assignNodeID(ctx context.Context, o Options) (err error) {
 			o.Settings.Set("node.id", strconv.Itoa(int(id)), "assigned by the controller")
 			return nil
 		}
-		if ratelimit.Sleep(ctx, nodeIDBackoff) != nil {
+		if lifecycle.Sleep(ctx, nodeIDBackoff) != nil {
 			return fmt.Errorf("get a node id from the controller: %w", err)
 		}
 		if p.controllers.Unavailable() == nil {

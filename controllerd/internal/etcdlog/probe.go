@@ -15,8 +15,8 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/datadir"
 	"go.etcd.io/etcd/server/v3/storage/wal"
 
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/mtls"
-	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 const (
@@ -85,7 +85,7 @@ func (m *Member) Missing() error {
 
 // watchVoters keeps Missing up to date.
 func (m *Member) watchVoters(ctx context.Context, id *mtls.Identity) {
-	for ratelimit.Sleep(ctx, probeTimeout) == nil {
+	for lifecycle.Sleep(ctx, probeTimeout) == nil {
 		if m.InContact() {
 			m.missing.Store(nil)
 			continue

@@ -10,8 +10,8 @@ import (
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/lib/clientquota"
+	"chancery.example/chancery.git/services/lib/fairshare"
 	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/ratelimit"
 
 	"chancery.example/chancery.git/controllerd/internal/rules"
 )
@@ -19,7 +19,7 @@ import (
 // allocator runs beside the controller's loop, so reports never wait for the metadata log.
 type allocator struct {
 	sync.Mutex
-	ratelimit.Allocator
+	fairshare.Allocator
 }
 
 // disconnected gives the shares of a killed gateway's clients to the others.
@@ -38,9 +38,9 @@ func (s *Server) ReportQuotas(ctx context.Context, req *controllerv1.ReportQuota
 			return nil, err
 		}
 	}
-	usage := make([]ratelimit.Usage, len(req.GetUsage()))
+	usage := make([]fairshare.Usage, len(req.GetUsage()))
 	for i, u := range req.GetUsage() {
-		usage[i] = ratelimit.Usage{
+		usage[i] = fairshare.Usage{
 			ID: u.GetId(), Total: u.GetTotal(), Recent: float64(u.GetRecent()), Unpaid: float64(u.GetUnpaid()),
 			Active: u.GetActive(), Saturated: u.GetSaturated(), Rate: float64(u.GetRate()), UnsaturatedRate: float64(u.GetUnsaturatedRate()),
 			TurnRate: float64(u.GetTurnRate()), Owed: float64(u.GetOwed()), Next: float64(u.GetNext()), NextDue: float64(u.GetNextDueSeconds()),

@@ -12,7 +12,7 @@ import (
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/storagerpc"
 )
@@ -196,5 +196,5 @@ func (f *fetching) holdFailedColdReads(ctx context.Context, deadline time.Time) 
 	if failed < len(f.results) || f.watch != nil && failed < f.session.Size {
 		delay = min(delay, f.h.remoteFetchMaxWait(f.r))
 	}
-	_ = ratelimit.Sleep(ctx, delay) // the response is the same if the wait is cut short
+	_ = lifecycle.Sleep(ctx, delay) // the response is the same if the wait is cut short
 }

@@ -16,7 +16,7 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
@@ -72,7 +72,7 @@ func (h *Handlers) shareFetch(ctx context.Context, r *Request) (*wire.Message, e
 	f, err := h.beginShareFetch(r, q)
 	if err != nil {
 		if errcode.Of(err) == errcode.ShareSessionLimitReached {
-			_ = ratelimit.Sleep(ctx, deadline.Sub(h.Now())) // clients retry at once; the response is the same if the wait is cut short
+			_ = lifecycle.Sleep(ctx, deadline.Sub(h.Now())) // clients retry at once; the response is the same if the wait is cut short
 		}
 		return h.encode(r, api.ErrorResponse(q, err)), nil
 	}

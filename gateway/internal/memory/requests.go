@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
-	"chancery.example/chancery.git/services/lib/transport"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 // Requests wait in lanes with separate memory, so that a huge request delays no ordinary one, and produce requests stuck behind a
@@ -25,11 +25,11 @@ const (
 
 // queue hands out bytes in order of arrival. A request for more than the queue has runs alone.
 type queue struct {
-	*transport.Budget
+	*ratelimit.Budget
 	waiting atomic.Int32
 }
 
-func newQueue(bytes int64) *queue { return &queue{Budget: transport.NewBudget(max(bytes, 1))} }
+func newQueue(bytes int64) *queue { return &queue{Budget: ratelimit.NewBudget(max(bytes, 1))} }
 
 // Request describes a request that has not been read yet.
 type Request struct {

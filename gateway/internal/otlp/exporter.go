@@ -16,7 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
@@ -90,7 +90,7 @@ func (e *Exporter) run(ctx context.Context) {
 	for last := false; !last; {
 		select {
 		case <-e.wake:
-			_ = ratelimit.Sleep(ctx, linger) // If it is cut short, so is the delivery.
+			_ = lifecycle.Sleep(ctx, linger) // If it is cut short, so is the delivery.
 		case <-e.stopping:
 			last = true
 		}
@@ -137,7 +137,7 @@ func (e *Exporter) deliver(ctx context.Context, batch [][]byte) {
 			e.rejected.Add(int64(len(batch)))
 			return
 		}
-		if ratelimit.Sleep(ctx, max(backoff, retryAfter)) != nil {
+		if lifecycle.Sleep(ctx, max(backoff, retryAfter)) != nil {
 			e.dropped.Add(int64(len(batch)))
 			return
 		}

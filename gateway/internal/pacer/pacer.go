@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 // Pacer makes cold reads wait. It is safe for concurrent use.
@@ -49,7 +49,7 @@ func (p *Pacer) Wait(ctx context.Context, bytes int, most time.Duration) (grante
 		p.stats.Refused++
 	}
 	p.mu.Unlock()
-	if ratelimit.Sleep(ctx, wait) != nil {
+	if lifecycle.Sleep(ctx, wait) != nil {
 		p.Settle(granted, 0)
 		return 0
 	}

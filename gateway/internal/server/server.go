@@ -11,8 +11,8 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/gateway/internal/traffic"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/listener"
-	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/workers"
 )
 
@@ -78,7 +78,7 @@ func (s *Server) Stop(ctx context.Context) error {
 	}
 	s.deps.Listeners.StopAccepting()
 	// Let the newest connections send their first request; see retire.
-	_ = ratelimit.Sleep(ctx, min(delay/4, time.Second))
+	_ = lifecycle.Sleep(ctx, min(delay/4, time.Second))
 	s.mu.Lock()
 	s.draining = true
 	conns := slices.Collect(maps.Keys(s.conns))
@@ -137,7 +137,7 @@ func (s *Server) sweep() {
 			interval = min(interval, max(d/4, time.Millisecond))
 		}
 	}
-	for ratelimit.Sleep(s.ctx, interval) == nil {
+	for lifecycle.Sleep(s.ctx, interval) == nil {
 		s.traffic.Tick()
 		s.closeStalled(s.since())
 		idle, old := s.overdue(s.since())

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 const (
@@ -29,19 +29,19 @@ func (s *Server) HandOver(ctx context.Context, hasSuccessor func() bool) {
 	}
 	s.deps.Logger.Info("moving clients to other gateways before shutdown", "delay", refreshLimit+refreshTime)
 	for begin := time.Now(); time.Since(begin) < refreshLimit; {
-		if ratelimit.Sleep(ctx, handOverPoll) != nil || !needed() {
+		if lifecycle.Sleep(ctx, handOverPoll) != nil || !needed() {
 			return
 		}
 	}
 	s.retireAll(refreshTime / 6)
-	_ = ratelimit.Sleep(ctx, refreshTime) // Stop reports an expired context.
+	_ = lifecycle.Sleep(ctx, refreshTime) // Stop reports an expired context.
 }
 
 // shed keeps serving for delay, and drains the current connections in the middle half of it.
 func (s *Server) shed(ctx context.Context, delay time.Duration) {
-	if ratelimit.Sleep(ctx, delay/4) == nil {
+	if lifecycle.Sleep(ctx, delay/4) == nil {
 		s.retireAll(delay / 2)
-		_ = ratelimit.Sleep(ctx, delay-delay/4) // Stop reports an expired context.
+		_ = lifecycle.Sleep(ctx, delay-delay/4) // Stop reports an expired context.
 	}
 }
 

@@ -3,7 +3,7 @@ package server
 import (
 	"time"
 
-	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/tenantusage"
 )
 
@@ -17,7 +17,7 @@ func (c *conn) joinTenant() error {
 		return nil
 	}
 	if err := tally.Acquire(c.waits, tenantusage.Connections); err != nil {
-		_ = ratelimit.Sleep(c.waits, tenantRefusalDelay) // A drain only closes it sooner.
+		_ = lifecycle.Sleep(c.waits, tenantRefusalDelay) // A drain only closes it sooner.
 		return err
 	}
 	c.info.Tally = tally

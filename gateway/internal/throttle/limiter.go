@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/fairshare"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 )
@@ -25,11 +26,11 @@ const (
 // scheduler is a ratelimit.Window or a ratelimit.Pace.
 type scheduler interface {
 	SetRate(now time.Time, perSecond float64)
-	Charge(now time.Time, f *ratelimit.Flow, n float64)
-	Delay(now time.Time, f *ratelimit.Flow) time.Duration
-	Enqueue(now time.Time, f *ratelimit.Flow, n float64)
-	Turn(now time.Time, f *ratelimit.Flow) time.Duration
-	Admit(now time.Time, f *ratelimit.Flow)
+	Charge(now time.Time, f *fairshare.Flow, n float64)
+	Delay(now time.Time, f *fairshare.Flow) time.Duration
+	Enqueue(now time.Time, f *fairshare.Flow, n float64)
+	Turn(now time.Time, f *fairshare.Flow) time.Duration
+	Admit(now time.Time, f *fairshare.Flow)
 }
 
 // limiter enforces one Limit.
@@ -46,7 +47,7 @@ type limiter struct {
 	mu        sync.Mutex
 	scheduler scheduler
 	// pace is the scheduler of a cluster-wide limit, otherwise nil.
-	pace *ratelimit.Pace
+	pace *fairshare.Pace
 	// value and entity are from the image at offset. perSecond is value in the resource's unit.
 	value, perSecond float64
 	entity           metadata.QuotaEntity
@@ -66,7 +67,7 @@ type limiter struct {
 // flow is a connection's use of a limiter, whose mutex guards it.
 type flow struct {
 	*limiter
-	place     ratelimit.Flow
+	place     fairshare.Flow
 	chargedAt time.Time
 	// The atomics spare requests within their quota the mutex and the clock. owes means that the flow may have to wait.
 	lastCost      atomic.Int64
@@ -79,12 +80,12 @@ type flow struct {
 
 func newLimiter(now time.Time, limit Limit, span time.Duration) *limiter {
 	l := &limiter{
-		key: limit.Key, resource: limit.Resource, scheduler: &ratelimit.Window{Span: span}, offset: math.MinInt64, share: 1,
+		key: limit.Key, resource: limit.Resource, scheduler: &fairshare.Window{Span: span}, offset: math.MinInt64, share: 1,
 		createdAt: now, sampledAt: now, usedAt: now,
 	}
 	if limit.Cluster {
 		sum := sha256.Sum256([]byte(limit.Quota + " " + limit.clients()))
-		l.id, l.pace = binary.BigEndian.Uint64(sum[:]), ratelimit.NewPace(now, math.MaxFloat64)
+		l.id, l.pace = binary.BigEndian.Uint64(sum[:]), fairshare.NewPace(now, math.MaxFloat64)
 		l.scheduler = l.pace
 	}
 	return l
@@ -98,7 +99,7 @@ func (l *limiter) update(now time.Time, limit Limit, offset int64) {
 		l.value, l.entity, l.offset = limit.PerSecond, limit.Entity, offset
 		l.perSecond = min(max(limit.PerSecond*l.resource.unit(), 1e-3), ratelimit.Unlimited)
 		l.scheduler.SetRate(now, l.perSecond)
-		l.large.Store(int64(math.Ceil(l.perSecond * ratelimit.LargeSeconds)))
+		l.large.Store(int64(math.Ceil(l.perSecond * fairshare.LargeSeconds)))
 	}
 }
 

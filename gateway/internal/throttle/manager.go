@@ -17,6 +17,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/clientquota"
+	"chancery.example/chancery.git/services/lib/fairshare"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/tenantusage"
@@ -152,11 +154,11 @@ func (m *Manager) Run(ctx context.Context) {
 	var reporting sync.WaitGroup
 	defer reporting.Wait()
 	reporting.Go(func() {
-		for ratelimit.Sleep(ctx, ratelimit.ReportInterval) == nil {
+		for lifecycle.Sleep(ctx, fairshare.ReportInterval) == nil {
 			m.report(ctx)
 		}
 	})
-	for ratelimit.Sleep(ctx, sampleInterval) == nil {
+	for lifecycle.Sleep(ctx, sampleInterval) == nil {
 		m.sample(m.deps.Now())
 	}
 }

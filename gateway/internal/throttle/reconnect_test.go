@@ -14,8 +14,9 @@ import (
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/lib/fairshare"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 // runManagers runs gateways with a real allocator. The client's limits on request time and cold reads are both perSecond.
@@ -30,11 +31,11 @@ func runManagers(t *testing.T, n int, scope string, perSecond int) (managers []*
 		t.Fatal(err)
 	}
 	var mu sync.Mutex
-	var allocator ratelimit.Allocator
+	var allocator fairshare.Allocator
 	allocate := func(_ context.Context, req *controllerv1.ReportQuotasRequest) (*controllerv1.ReportQuotasResponse, error) {
-		var usage []ratelimit.Usage
+		var usage []fairshare.Usage
 		for _, u := range req.Usage {
-			usage = append(usage, ratelimit.Usage{
+			usage = append(usage, fairshare.Usage{
 				ID: u.Id, Total: u.Total, Recent: float64(u.Recent), Unpaid: float64(u.Unpaid), Active: u.Active, Saturated: u.Saturated,
 				Rate: float64(u.Rate), UnsaturatedRate: float64(u.UnsaturatedRate), TurnRate: float64(u.TurnRate), Owed: float64(u.Owed),
 			})
@@ -90,7 +91,7 @@ func TestReconnectingWithUnknownCosts(t *testing.T) {
 			for i := range used {
 				go func() {
 					var a *Account
-					for ratelimit.Sleep(ctx, 5*time.Millisecond+time.Duration(i)*time.Microsecond) == nil {
+					for lifecycle.Sleep(ctx, 5*time.Millisecond+time.Duration(i)*time.Microsecond) == nil {
 						if a = managers[i%c.gateways].Bind(a, who); a.TakesTurns(Arrival{}) {
 							a = a.AwaitTurn(ctx, Arrival{})
 						}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/fairshare"
 )
 
 const usualMaxBatchBytes = 1 << 20
@@ -27,7 +27,7 @@ func (f *flow) turnCost(r Arrival) (cost int64) {
 	case f.resource == Fetched && r.Fetch && (f.pace != nil || f.started.Load()): // Otherwise see FetchBytes.
 		// The last response is the best guess, up to a second's worth. A first fetch may bring a whole batch: the guess need only
 		// hold the next one back until the size is known.
-		cost = int64(min(float64(f.lastCost.Load()), float64(large)/ratelimit.LargeSeconds))
+		cost = int64(min(float64(f.lastCost.Load()), float64(large)/fairshare.LargeSeconds))
 		if !f.started.Load() {
 			cost = min(large, usualMaxBatchBytes)
 		}
@@ -50,7 +50,7 @@ func (a *Account) TakesTurns(r Arrival) bool {
 
 // AwaitTurn waits until such a request may run, for ratelimit.MaxTurnWait at most. It returns what Bind would.
 func (a *Account) AwaitTurn(ctx context.Context, r Arrival) *Account {
-	deadline := a.m.deps.Now().Add(ratelimit.MaxTurnWait)
+	deadline := a.m.deps.Now().Add(fairshare.MaxTurnWait)
 	for _, f := range a.flows {
 		cost := f.turnCost(r)
 		if cost == 0 {

@@ -17,6 +17,7 @@ import (
 
 	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/services/lib/vfs/memfs"
+	"chancery.example/chancery.git/services/lib/vfs/vfstest"
 )
 
 func newBudget(limit int) *Budget { return New(limit, slog.New(slog.DiscardHandler)) }
@@ -139,8 +140,8 @@ func TestEvictionKeepsAWriteError(t *testing.T) {
 func TestSystemShortageIsNotAnError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		until := time.Now().Add(time.Minute)
-		fsys := newBudget(100).FS(vfs.Faulty{FS: memfs.New(time.Now), Inject: func(op vfs.Op, _ string) error {
-			if op == vfs.OpOpen && time.Now().Before(until) {
+		fsys := newBudget(100).FS(vfstest.Faulty{FS: memfs.New(time.Now), Inject: func(op vfstest.Op, _ string) error {
+			if op == vfstest.OpOpen && time.Now().Before(until) {
 				return syscall.EMFILE
 			}
 			return nil

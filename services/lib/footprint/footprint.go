@@ -10,7 +10,7 @@ import (
 	"runtime/metrics"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 // A broker's live heap is a few MiB, so by Go's default a busy one would collect dozens of times a second. And since an allocation
@@ -40,7 +40,7 @@ func PaceCollections(ctx context.Context, processes int) {
 	var s schedule
 	interval := time.Duration(processes) * checkInterval
 	// The jitter avoids falling into step with a periodic client.
-	for ratelimit.Sleep(ctx, interval*3/4+rand.N(interval/2)) == nil {
+	for lifecycle.Sleep(ctx, interval*3/4+rand.N(interval/2)) == nil {
 		if s.due(readHeap()) {
 			runtime.GC()
 		}

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 const (
@@ -21,7 +21,7 @@ func (s *Server) awaitRoom(c *Conn) bool {
 	if delay > 0 {
 		c.listener.stats.Delayed.Add(1)
 		c.logRefusal("connection delayed", "max.connection.creation.rate is reached")
-		if ratelimit.Sleep(s.ctx, min(delay, t.window)) != nil {
+		if lifecycle.Sleep(s.ctx, min(delay, t.window)) != nil {
 			return false
 		}
 	}
@@ -61,7 +61,7 @@ func (s *Server) admit(c *Conn) (delay time.Duration, ok bool) {
 // closeAfter keeps a refused connection open for a moment, which slows down a client that reconnects in a loop.
 func (s *Server) closeAfter(c *Conn, delay time.Duration) {
 	if s.delayedCloses.Add(1) <= maxDelayedCloses {
-		_ = ratelimit.Sleep(s.ctx, delay) // On stop it closes early.
+		_ = lifecycle.Sleep(s.ctx, delay) // On stop it closes early.
 	}
 	s.delayedCloses.Add(-1)
 	c.Close()

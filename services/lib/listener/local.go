@@ -20,7 +20,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/kafka/sasl"
 	"chancery.example/chancery.git/services/kafka/scram"
-	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 // Local is a listener as seen by a front end in the same process, which authenticates its users once and then opens connections
@@ -118,7 +118,7 @@ func (l *Local) Authenticate(ctx context.Context, o Origin, clients ...saslclien
 	l.listener.stats.FailedAuthentications.Add(1)
 	c.logRefusal("authentication failed", strings.Join(causes, "; "))
 	// The delay includes the time spent hashing, which differs between known and unknown users.
-	_ = ratelimit.Sleep(ctx, l.listener.failureDelay-l.server.deps.Now().Sub(began))
+	_ = lifecycle.Sleep(ctx, l.listener.failureDelay-l.server.deps.Now().Sub(began))
 	return Login{}, ErrAuthentication
 }
 

@@ -15,7 +15,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/kafka/sasl"
-	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 const (
@@ -78,7 +78,7 @@ func (c *Conn) runLogin(from io.Reader, failures *atomic.Int64, steps func(*logi
 	}
 	failures.Add(1)
 	c.logRefusal("authentication failed", err)
-	if ratelimit.Sleep(ctx, c.listener.failureDelay) == nil && (l.lastFrame == nil || c.WriteFrame(l.lastFrame) == nil) {
+	if lifecycle.Sleep(ctx, c.listener.failureDelay) == nil && (l.lastFrame == nil || c.WriteFrame(l.lastFrame) == nil) {
 		c.Linger()
 	}
 	return err

@@ -15,8 +15,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/delegation"
 	"chancery.example/chancery.git/services/kafka/principal"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/tlsconfig"
 )
 
@@ -138,7 +138,7 @@ func (s *Server) Serve(newHandler func(*Conn) Handler) {
 	}
 	if slices.ContainsFunc(s.config.Endpoints, func(e Endpoint) bool { return e.Protocol != Plaintext }) {
 		s.running.Go(func() {
-			for ratelimit.Sleep(s.ctx, tlsconfig.PollInterval) == nil {
+			for lifecycle.Sleep(s.ctx, tlsconfig.PollInterval) == nil {
 				s.Reload()
 				s.accounts.prune()
 			}
@@ -199,7 +199,7 @@ func (s *Server) accept(endpoint int, newHandler func(*Conn) Handler) {
 			return
 		default:
 			s.deps.Logger.Warn("cannot accept a connection", "listener", l.name, "error", err)
-			_ = ratelimit.Sleep(s.ctx, acceptBackoff) // On stop, the next Accept fails.
+			_ = lifecycle.Sleep(s.ctx, acceptBackoff) // On stop, the next Accept fails.
 		}
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 // Whenever one goroutine hands work to another, Go wakes a thread in case the two can run in parallel. Without a free core they
@@ -29,7 +29,7 @@ func Adapt(ctx context.Context) {
 	}
 	var p policy
 	before := readClocks()
-	for ratelimit.Sleep(ctx, checkInterval) == nil {
+	for lifecycle.Sleep(ctx, checkInterval) == nil {
 		now, was := readClocks(), p.single()
 		if p.observe(before, now); p.single() != was {
 			setSingle(p.single())

@@ -5,9 +5,9 @@
 //   - Log limits log lines.
 //   - Limiter is a Bucket that blocks its callers.
 //   - Quota measures a rate over sampled windows, as Kafka's replication quotas do.
-//   - Window shares a rate among the connections of one process.
-//   - Pace and Allocator share a rate among the connections of many processes.
 //   - Semaphore bounds concurrency and can be resized.
+//   - Slots bounds concurrency, with a smaller bound for each owner.
+//   - Budget bounds the bytes that are held in memory.
 //
 // It owns the accounting and the waiting. It must never know what is counted, nor choose a limit.
 package ratelimit

@@ -11,6 +11,7 @@ import (
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/mtls"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/transport"
 	"chancery.example/chancery.git/services/lib/workers"
@@ -28,7 +29,7 @@ type ServerConfig struct {
 	Pool *transport.Pool
 	// AppendBudget bounds the bytes of unanswered appends of all clients; nil means 256 MiB. Followers' fetches, on which
 	// appends wait, do not count against it.
-	AppendBudget *transport.Budget
+	AppendBudget *ratelimit.Budget
 	// Address is where clients reach the node. Those on the same machine then get records as open files; empty disables this.
 	Address string
 	// Identity authenticates the channel to a peer on this machine; nil without mutual TLS.
@@ -44,7 +45,7 @@ type Server struct {
 	storage.Node
 
 	pool    *transport.Pool
-	budget  *transport.Budget
+	budget  *ratelimit.Budget
 	logger  *slog.Logger
 	files   fileChannels
 	fetches *workers.Pool
@@ -57,7 +58,7 @@ type Server struct {
 // Register serves a node on a gRPC server.
 func Register(r grpc.ServiceRegistrar, node storage.Node, config ServerConfig) *Server {
 	if config.AppendBudget == nil {
-		config.AppendBudget = transport.NewBudget(defaultAppendBudget)
+		config.AppendBudget = ratelimit.NewBudget(defaultAppendBudget)
 	}
 	s := &Server{
 		Node:    node,

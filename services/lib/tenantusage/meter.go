@@ -9,8 +9,8 @@ import (
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 const (
@@ -122,7 +122,7 @@ func (m *Meter) Start(ctx context.Context) error {
 				m.config.Logger.Warn("cannot report the tenants' usage to the active controller; keeping the last totals", "error", err)
 			}
 			m.failing = err != nil
-			_ = ratelimit.Sleep(ctx, reportSpacing) // The select sees a cancellation.
+			_ = lifecycle.Sleep(ctx, reportSpacing) // The select sees a cancellation.
 		}
 	})
 	return nil

@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/services/lib/vfs/memfs"
+	"chancery.example/chancery.git/services/lib/vfs/vfstest"
 	"chancery.example/chancery.git/storaged/simulation"
 )
 
@@ -83,8 +84,8 @@ type disk struct {
 var errDisk = errors.New("input/output error")
 
 func (d *disk) fs() vfs.FS {
-	return vfs.Faulty{FS: d.memory, Inject: func(op vfs.Op, _ string) error {
-		if !d.broken || op == vfs.OpRead || op == vfs.OpOpen {
+	return vfstest.Faulty{FS: d.memory, Inject: func(op vfstest.Op, _ string) error {
+		if !d.broken || op == vfstest.OpRead || op == vfstest.OpOpen {
 			return nil
 		}
 		if d.left--; d.left >= 0 {

@@ -18,6 +18,7 @@ import (
 	"chancery.example/chancery.git/services/lib/fdbudget"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/lib/vfs/vfstest"
 	"chancery.example/chancery.git/storaged/internal/log"
 )
 
@@ -428,8 +429,8 @@ func TestCrash(t *testing.T) {
 		w := newWorld(t, dir)
 		left := -1
 		w.log.Abandon()
-		w.o.FS = vfs.Faulty{FS: unsynced{vfs.OS{}}, Inject: func(op vfs.Op, _ string) error {
-			if left < 0 || op == vfs.OpRead {
+		w.o.FS = vfstest.Faulty{FS: unsynced{vfs.OS{}}, Inject: func(op vfstest.Op, _ string) error {
+			if left < 0 || op == vfstest.OpRead {
 				return nil
 			}
 			if left == 0 {
@@ -498,9 +499,9 @@ func TestPowerLoss(t *testing.T) {
 			t.Fatal(err)
 		}
 		left := -1
-		disk := vfs.NewPowerLoss(unsynced{vfs.OS{}})
-		w.o.FS = vfs.Faulty{FS: disk, Inject: func(op vfs.Op, _ string) error {
-			if left < 0 || op == vfs.OpRead {
+		disk := vfstest.NewPowerLoss(unsynced{vfs.OS{}})
+		w.o.FS = vfstest.Faulty{FS: disk, Inject: func(op vfstest.Op, _ string) error {
+			if left < 0 || op == vfstest.OpRead {
 				return nil
 			}
 			if left == 0 {

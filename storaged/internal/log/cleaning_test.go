@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/lib/vfs/vfstest"
 )
 
 // dropped runs a cleaning that keeps only some batches, in the place of the first n segments.
@@ -280,7 +280,7 @@ func TestUnfinishedSwap(t *testing.T) {
 func TestSwapIsDurableBeforeTheOldFilesGo(t *testing.T) {
 	var ops []string
 	f := segmented(t, 3, func(o *Options) {
-		o.FS = vfs.Faulty{FS: o.FS, Inject: func(op vfs.Op, path string) error {
+		o.FS = vfstest.Faulty{FS: o.FS, Inject: func(op vfstest.Op, path string) error {
 			ops = append(ops, string(op)+" "+filepath.Base(path))
 			return nil
 		}}

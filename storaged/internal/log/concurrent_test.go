@@ -11,7 +11,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/fdbudget"
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/lib/vfs/vfstest"
 )
 
 // TestReadersBesideTheWriter reads in every way while the log grows, rolls, is cut and loses its oldest segments.
@@ -144,8 +144,8 @@ func TestReadersAreToldBeforeNamesGo(t *testing.T) {
 			var view *segmentView
 			gone := 0
 			f := segmented(t, 4, func(o *Options) {
-				o.FS = vfs.Faulty{FS: o.FS, Inject: func(op vfs.Op, path string) error {
-					if view != nil && op == vfs.OpRename && path == view.segment.path(logSuffix) {
+				o.FS = vfstest.Faulty{FS: o.FS, Inject: func(op vfstest.Op, path string) error {
+					if view != nil && op == vfstest.OpRename && path == view.segment.path(logSuffix) {
 						if gone++; !view.moved() {
 							t.Error("the segment is still there for its readers")
 						}

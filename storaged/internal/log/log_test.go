@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/lib/vfs/vfstest"
 )
 
 func TestNewLogFiles(t *testing.T) {
@@ -441,9 +442,9 @@ func TestTimestamps(t *testing.T) {
 
 func TestWriteErrorsStick(t *testing.T) {
 	errDisk := errors.New("disk")
-	var failing vfs.Op
+	var failing vfstest.Op
 	f := newFixture(t, t.TempDir(), func(o *Options) {
-		o.FS = vfs.Faulty{FS: vfs.OS{}, Inject: func(op vfs.Op, _ string) error {
+		o.FS = vfstest.Faulty{FS: vfs.OS{}, Inject: func(op vfstest.Op, _ string) error {
 			if op == failing {
 				return errDisk
 			}
@@ -451,7 +452,7 @@ func TestWriteErrorsStick(t *testing.T) {
 		}}
 	})
 	f.append(1, spec{bytes: 10})
-	failing = vfs.OpWrite
+	failing = vfstest.OpWrite
 	b := recordbatch.BatchOf(makeBatch(t, 1, 1, spec{bytes: 5000}))
 	for range 2 {
 		if err := f.Append([]recordbatch.Batch{b}); errcode.Of(err) != errcode.KafkaStorageError || !errors.Is(err, errDisk) {
@@ -470,7 +471,7 @@ func TestWriteErrorsStick(t *testing.T) {
 	if f.LogEndOffset() != 1 {
 		t.Fatal("half a batch was kept")
 	}
-	failing = vfs.OpSync
+	failing = vfstest.OpSync
 	if err := f.Flush(); !errors.Is(err, errDisk) {
 		t.Fatal(err)
 	}

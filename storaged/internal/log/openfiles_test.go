@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/lib/fdbudget"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/lib/vfs/vfstest"
 )
 
 func budgetOf(limit int) *fdbudget.Budget { return fdbudget.New(limit, slog.New(slog.DiscardHandler)) }
@@ -125,8 +126,8 @@ func TestReopenedFileIsNeverMistaken(t *testing.T) {
 			var f *fixture
 			armed := false
 			f = newFixture(t, t.TempDir(), func(o *Options) {
-				o.FS = budgetOf(10).FS(vfs.Faulty{FS: o.FS, Inject: func(op vfs.Op, _ string) error {
-					if armed && op == vfs.OpOpen {
+				o.FS = budgetOf(10).FS(vfstest.Faulty{FS: o.FS, Inject: func(op vfstest.Op, _ string) error {
+					if armed && op == vfstest.OpOpen {
 						armed = false
 						if err := tt.change(f); err != nil {
 							t.Error(err)

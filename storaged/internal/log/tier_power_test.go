@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/services/lib/vfs/memfs"
+	"chancery.example/chancery.git/services/lib/vfs/vfstest"
 )
 
 var errPower = errors.New("no power")
@@ -25,8 +26,8 @@ func TestPowerLossWhileStartingLocally(t *testing.T) {
 		left := 1 << 30
 		f := newFixture(t, "/d", func(o *Options) {
 			o.Config.RemoteStorageEnable, o.Config.SegmentBytes = true, 400
-			o.FS = vfs.Faulty{FS: disk, Inject: func(op vfs.Op, _ string) error {
-				if left--; left < 0 && op != vfs.OpRead {
+			o.FS = vfstest.Faulty{FS: disk, Inject: func(op vfstest.Op, _ string) error {
+				if left--; left < 0 && op != vfstest.OpRead {
 					return errPower
 				}
 				return nil

@@ -7,6 +7,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/lib/vfs/vfstest"
 	"chancery.example/chancery.git/storaged/internal/log"
 )
 
@@ -25,8 +26,8 @@ func TestRetentionDuringACopyIsNotADiskFailure(t *testing.T) {
 	}
 	var source *log.Log
 	armed := false
-	source = open(vfs.Faulty{FS: vfs.OS{}, Inject: func(op vfs.Op, _ string) error {
-		if !armed || op != vfs.OpRead {
+	source = open(vfstest.Faulty{FS: vfs.OS{}, Inject: func(op vfstest.Op, _ string) error {
+		if !armed || op != vfstest.OpRead {
 			return nil
 		}
 		armed = false

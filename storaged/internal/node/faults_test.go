@@ -20,6 +20,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/lib/vfs/vfstest"
 )
 
 func TestBrokenDirectoryLeavesTheOthersServing(t *testing.T) {
@@ -28,8 +29,8 @@ func TestBrokenDirectoryLeavesTheOthersServing(t *testing.T) {
 		good, bad := t.TempDir(), t.TempDir()
 		var broken atomic.Bool
 		c.dirs[1], c.more[1] = good, []string{bad}
-		c.disks[1] = vfs.Faulty{FS: vfs.OS{}, Inject: func(op vfs.Op, name string) error {
-			if broken.Load() && op == vfs.OpWrite && strings.HasPrefix(name, bad) {
+		c.disks[1] = vfstest.Faulty{FS: vfs.OS{}, Inject: func(op vfstest.Op, name string) error {
+			if broken.Load() && op == vfstest.OpWrite && strings.HasPrefix(name, bad) {
 				return errors.New("the disk is broken")
 			}
 			return nil
@@ -75,21 +76,21 @@ func TestBrokenDirectoryLeavesTheOthersServing(t *testing.T) {
 // Whatever the disk refuses, only what is on it goes offline.
 func TestEveryKindOfDiskErrorTakesTheDirectoryOffline(t *testing.T) {
 	kinds := map[string]struct {
-		op  vfs.Op
+		op  vfstest.Op
 		err error
 		// use is what meets the error.
 		use func(t *testing.T, c *cluster, topic uuid.UUID)
 	}{
-		"an append": {vfs.OpWrite, syscall.EIO, func(_ *testing.T, c *cluster, topic uuid.UUID) {
+		"an append": {vfstest.OpWrite, syscall.EIO, func(_ *testing.T, c *cluster, topic uuid.UUID) {
 			produce(c.node(1), appendRequest(topic, storage.AcksAll, batch("1")))
 		}},
-		"a new segment": {vfs.OpOpen, syscall.EROFS, func(_ *testing.T, c *cluster, topic uuid.UUID) {
+		"a new segment": {vfstest.OpOpen, syscall.EROFS, func(_ *testing.T, c *cluster, topic uuid.UUID) {
 			produce(c.node(1), appendRequest(topic, storage.AcksAll, batch(strings.Repeat("x", 1000))))
 		}},
-		"a search that cannot read": {vfs.OpRead, syscall.EIO, func(t *testing.T, c *cluster, topic uuid.UUID) {
+		"a search that cannot read": {vfstest.OpRead, syscall.EIO, func(t *testing.T, c *cluster, topic uuid.UUID) {
 			latest(t, c.node(1), topic, func(q *storagev1.ListOffsetsPartition) { q.Timestamp = 1 })
 		}},
-		"a flush": {vfs.OpSync, syscall.EIO, func(_ *testing.T, c *cluster, topic uuid.UUID) {
+		"a flush": {vfstest.OpSync, syscall.EIO, func(_ *testing.T, c *cluster, topic uuid.UUID) {
 			produce(c.node(1), appendRequest(topic, storage.AcksAll, batch("1"))) // something that is not durable yet
 			pass(time.Minute)
 		}},
@@ -99,7 +100,7 @@ func TestEveryKindOfDiskErrorTakesTheDirectoryOffline(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newCluster(t, 0, map[string]string{"log.segment.bytes": "1048576", "log.flush.interval.ms": "1000", "log.flush.scheduler.interval.ms": "1000"})
 				var bad atomic.Pointer[string]
-				n, dirs := twoDirs(t, c, vfs.Faulty{FS: vfs.OS{}, Inject: func(o vfs.Op, name string) error {
+				n, dirs := twoDirs(t, c, vfstest.Faulty{FS: vfs.OS{}, Inject: func(o vfstest.Op, name string) error {
 					if b := bad.Load(); b != nil && o == kind.op && strings.HasPrefix(name, *b) {
 						return &fs.PathError{Op: string(o), Path: name, Err: kind.err}
 					}

@@ -24,6 +24,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/lib/vfs/vfstest"
 	"chancery.example/chancery.git/storaged/internal/node"
 )
 
@@ -347,12 +348,12 @@ func TestMovesAreThrottled(t *testing.T) {
 
 // A disk that breaks under the copy ends the move; the replica continues where it is.
 func TestBrokenDiskEndsAMove(t *testing.T) {
-	for _, op := range []vfs.Op{vfs.OpWrite, vfs.OpSync, vfs.OpRename, vfs.OpOpen} {
+	for _, op := range []vfstest.Op{vfstest.OpWrite, vfstest.OpSync, vfstest.OpRename, vfstest.OpOpen} {
 		t.Run(string(op), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newCluster(t, 0, nil)
 				var bad atomic.Pointer[string]
-				n, dirs := twoDirs(t, c, vfs.Faulty{FS: vfs.OS{}, Inject: func(o vfs.Op, name string) error {
+				n, dirs := twoDirs(t, c, vfstest.Faulty{FS: vfs.OS{}, Inject: func(o vfstest.Op, name string) error {
 					if b := bad.Load(); b != nil && o == op && strings.HasPrefix(name, *b) {
 						return errors.New("the disk is broken")
 					}
@@ -385,7 +386,7 @@ func TestMoveIsNeverInBothDirectories(t *testing.T) {
 		c := newCluster(t, 0, nil)
 		var mu sync.Mutex
 		var ops []string
-		n, dirs := twoDirs(t, c, vfs.Faulty{FS: vfs.OS{}, Inject: func(o vfs.Op, name string) error {
+		n, dirs := twoDirs(t, c, vfstest.Faulty{FS: vfs.OS{}, Inject: func(o vfstest.Op, name string) error {
 			mu.Lock()
 			defer mu.Unlock()
 			ops = append(ops, string(o)+" "+name)

@@ -12,7 +12,7 @@ import (
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/sharestate"
-	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/replica"
 	"chancery.example/chancery.git/storaged/internal/sharewindow"
@@ -33,7 +33,7 @@ func (p *partition) backOff(attempt int, message string, err error) bool {
 	if attempt%warningPeriod == firstWarning {
 		p.logger.Warn(message, "error", err)
 	}
-	return ratelimit.Sleep(p.ctx, min(minBackoff<<min(attempt, 10), maxBackoff)) == nil
+	return lifecycle.Sleep(p.ctx, min(minBackoff<<min(attempt, 10), maxBackoff)) == nil
 }
 
 func (p *partition) callCoordinator(op kmsg.Key, state sharestate.State) (sharestate.State, error) {

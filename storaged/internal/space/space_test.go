@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/lib/vfs/vfstest"
 )
 
 const mib = 1 << 20
@@ -47,8 +48,8 @@ func TestWritesWaitForSpace(t *testing.T) {
 		v.Refresh(0)
 		var full atomic.Bool
 		disk := &FS{Volume: v, Stop: stop, Disposable: func(name string) bool { return strings.Contains(name, "scratch") },
-			FS: vfs.Faulty{FS: vfs.OS{}, Inject: func(op vfs.Op, _ string) error {
-				if full.Load() && op == vfs.OpWrite {
+			FS: vfstest.Faulty{FS: vfs.OS{}, Inject: func(op vfstest.Op, _ string) error {
+				if full.Load() && op == vfstest.OpWrite {
 					return syscall.ENOSPC
 				}
 				return nil

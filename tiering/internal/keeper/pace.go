@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
@@ -48,5 +49,5 @@ func (p *Pace) reserve(now time.Time, bytes int64) time.Duration {
 }
 
 func (p *Pace) wait(ctx context.Context, bytes int64) error {
-	return ratelimit.Sleep(ctx, p.reserve(time.Now(), bytes))
+	return lifecycle.Sleep(ctx, p.reserve(time.Now(), bytes))
 }

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/coldread"
 )
@@ -62,7 +62,7 @@ func TestSlowStoreMakesProgress(t *testing.T) {
 		var request context.Context
 		f.onFetch = func(ctx context.Context, _ *objectstore.SegmentMetadata, _, _ int64) error { request = ctx; return nil }
 		f.onStream = func(p []byte, _ int64) (int, error) {
-			return len(p), ratelimit.Sleep(request, time.Duration(len(p))*time.Second/10_000)
+			return len(p), lifecycle.Sleep(request, time.Duration(len(p))*time.Second/10_000)
 		}
 		if data, _, err := read(t.Context(), newReader(t, f, nil), coldread.ReadRequest{Segments: h.segments, MaxBytes: 1 << 20}); len(data) == 0 {
 			t.Errorf("at 10 KB/s: got error %v, want records", err)

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
 )
@@ -30,7 +30,7 @@ func (m *Manager) Watch(ctx context.Context) {
 			m.deps.Logger.Warn("the object store can be used now", "attempts", failures+1)
 			failures = 0
 		}
-		if ratelimit.Sleep(ctx, probeBackoff.Delay(max(1, failures), 0)) != nil {
+		if lifecycle.Sleep(ctx, probeBackoff.Delay(max(1, failures), 0)) != nil {
 			return
 		}
 		if failures == 0 {

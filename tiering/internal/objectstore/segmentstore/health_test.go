@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentstore"
@@ -89,7 +89,7 @@ func (s slowStore) Put(ctx context.Context, o blob.PutObject) error {
 		if ahead := at + 4<<20; ahead < o.Bytes {
 			o.Body.ReadAt(piece, ahead)
 		}
-		if err := ratelimit.Sleep(ctx, time.Second); err != nil {
+		if err := lifecycle.Sleep(ctx, time.Second); err != nil {
 			return err
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
@@ -196,7 +196,7 @@ func wait(ctx context.Context, failures int, err error) error {
 	if errors.Is(err, objectstore.ErrThrottled) {
 		backoff = throttleBackoff
 	}
-	return ratelimit.Sleep(ctx, backoff.Delay(failures, rand.Float64()))
+	return lifecycle.Sleep(ctx, backoff.Delay(failures, rand.Float64()))
 }
 
 // errCircuitOpen is the cause when a request was not made because the store is unavailable.

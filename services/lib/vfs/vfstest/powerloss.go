@@ -1,4 +1,4 @@
-package vfs
+package vfstest
 
 import (
 	"maps"
@@ -7,12 +7,14 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 // PowerLoss is a file system for tests that can drop unsynced data. It uses real files and tracks what is durable: contents
 // after Sync, directory entries after SyncDir. As with a journal, a prefix of the unsynced directory changes survives.
 type PowerLoss struct {
-	FS
+	vfs.FS
 
 	mu sync.Mutex
 	// names lists the namespace states that a power loss may leave, newest last; the first is durable.
@@ -23,7 +25,7 @@ type PowerLoss struct {
 type inode struct{ synced []byte }
 
 // NewPowerLoss wraps a file system and tracks the files created from now on.
-func NewPowerLoss(fs FS) *PowerLoss { return &PowerLoss{FS: fs, names: []map[string]*inode{{}}} }
+func NewPowerLoss(fs vfs.FS) *PowerLoss { return &PowerLoss{FS: fs, names: []map[string]*inode{{}}} }
 
 // change appends a namespace state. The lock is held.
 func (p *PowerLoss) change(f func(names map[string]*inode)) {
@@ -35,7 +37,7 @@ func (p *PowerLoss) change(f func(names map[string]*inode)) {
 func (p *PowerLoss) now() map[string]*inode { return p.names[len(p.names)-1] }
 
 // OpenFile opens a file whose unsynced bytes can be lost.
-func (p *PowerLoss) OpenFile(name string, flag int, perm os.FileMode) (File, error) {
+func (p *PowerLoss) OpenFile(name string, flag int, perm os.FileMode) (vfs.File, error) {
 	if flag&os.O_WRONLY != 0 {
 		flag = flag&^os.O_WRONLY | os.O_RDWR // Sync reads what it makes durable
 	}
@@ -129,7 +131,7 @@ func (p *PowerLoss) Lose(choose func(what string, n int) int) error {
 }
 
 type powerLossFile struct {
-	File
+	vfs.File
 	fs    *PowerLoss
 	inode *inode
 }

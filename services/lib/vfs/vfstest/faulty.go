@@ -1,8 +1,11 @@
-package vfs
+// Package vfstest has a file system whose operations fail on demand, for tests.
+package vfstest
 
 import (
 	"io/fs"
 	"os"
+
+	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 // Op is an operation that can be made to fail.
@@ -23,12 +26,12 @@ const (
 // Faulty wraps a file system with fault injection. Inject is called before each operation, and a non-nil error replaces it. A
 // failed write first writes half of its bytes.
 type Faulty struct {
-	FS
+	vfs.FS
 	Inject func(op Op, name string) error
 }
 
 // OpenFile opens a file whose operations can fail.
-func (f Faulty) OpenFile(name string, flag int, perm os.FileMode) (File, error) {
+func (f Faulty) OpenFile(name string, flag int, perm os.FileMode) (vfs.File, error) {
 	if err := f.Inject(OpOpen, name); err != nil {
 		return nil, err
 	}
@@ -88,7 +91,7 @@ func (f Faulty) SyncDir(name string) error {
 }
 
 type faultyFile struct {
-	File
+	vfs.File
 	inject func(Op, string) error
 	name   string
 }
