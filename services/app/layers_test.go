@@ -23,7 +23,7 @@ const root = "../.."
 var services = []string{"gateway", "storaged", "controllerd", "coordinatord", "tiering"}
 
 // top are the folders above the services: what puts them together, and what tests them whole.
-var top = []string{"services/app", "services/cmd", "services/testkit", "services/e2e", "docs", "deploy/monitoring"}
+var top = []string{"services/app", "services/cli", "services/cmd", "services/testkit", "services/e2e", "docs", "deploy/monitoring"}
 
 // simulations are what the simulator, and nobody else, sees of the insides of services.
 var simulations = []string{"storaged/simulation", "controllerd/simulation"}
@@ -36,15 +36,19 @@ type layer struct {
 	why string
 }
 
+// shared are the folders that every service may import.
+var shared = []string{"services/lib", "services/kafka", "proto"}
+
 // leaves are parts of testkit that know nothing of a cluster, so that tests of shared packages may use them, too.
-var leaves = []string{"services/testkit/s3", "services/testkit/ports", "services/testkit/pki"}
+var leaves = []string{"services/testkit/s3", "services/testkit/ports", "services/testkit/pki", "services/testkit/wait"}
 
 // layers is the picture of ARCHITECTURE.md: arrows run from cmd to app to services to shared packages to proto.
 var layers = []layer{
 	{[]string{"proto"}, []string{"proto"}, "contracts know nobody"},
 	{[]string{"deploy/dist"}, nil, "packaging sees only the binary"},
 	{[]string{"services/kafka"}, []string{"services/kafka"}, "Kafka's formats and rules stand for themselves"},
-	{[]string{"services/cmd"}, []string{"services/app", "services/lib/config", "services/lib/footprint", "services/lib/mtls/certs", "services/lib/procs", "services/lib/telemetry"}, "main is thin"},
+	{[]string{"services/cmd"}, []string{"services/cli"}, "main is thin"},
+	{[]string{"services/admin"}, []string{"services/kafka"}, "clients of Kafka's protocol work against any Kafka"},
 	{[]string{"services/e2e/acl", "services/e2e/jvm"}, []string{"services/testkit", "services/kafka/api", "services/kafka/acl", "services/kafka/errcode", "services/kafka/report"},
 		"tests generated from the API table or compared with Kafka's authorizer see nothing else inside"},
 	{[]string{"services/e2e/diagnosis"}, []string{"services/testkit", "services/kafka", "services/admin/diagnose"}, "reports are tested through their clients"},
@@ -54,14 +58,18 @@ var layers = []layer{
 	{leaves, leaves, "servers for tests, and their ports, know nothing of ours"},
 	{[]string{"services/testkit/sim"}, append([]string{"services/testkit/sim", "services/kafka", "services/lib/metadata", "services/lib/storage", "services/lib/vfs"}, simulations...),
 		"the simulator plays services and has none"},
-	{[]string{"services/testkit"}, []string{"services/testkit", "services/app", "services/lib/config"}, "test clusters are put together by app"},
+	{[]string{"services/testkit"}, []string{"services/testkit", "services/app", "services/cli/playground", "services/lib/config"}, "test clusters are put together by app"},
 	{[]string{"services/cli/playground"}, []string{"services/lib/mtls"}, "a playground knows its children as an operator does"},
-	{[]string{"services/app"}, append([]string{"proto", "services"}, services...), "app wires everything"},
-	{[]string{"gateway"}, []string{"gateway", "services", "proto"}, "no service imports another"},
-	{[]string{"storaged"}, []string{"storaged", "services", "proto"}, "no service imports another"},
-	{[]string{"controllerd"}, []string{"controllerd", "services", "proto"}, "no service imports another"},
-	{[]string{"coordinatord"}, []string{"coordinatord", "services", "proto"}, "no service imports another"},
-	{[]string{"tiering"}, []string{"tiering", "services", "proto"}, "no service imports another"},
+	{[]string{"services/cli/servers", "services/cli/recovery"}, slices.Concat([]string{"services/cli", "services/app"}, shared, services),
+		"commands that run or repair a service use what it exports"},
+	{[]string{"services/cli"}, append([]string{"services/admin", "services/testkit"}, shared...), "commands for a running cluster see it from outside"},
+	{[]string{"services/app"}, slices.Concat(shared, services), "app is wiring only"},
+	{[]string{"gateway/internal/console"}, append([]string{"gateway", "services/admin"}, shared...), "the console is a client of its gateway"},
+	{[]string{"gateway"}, shared, "no service imports another, or a client of Kafka's protocol"},
+	{[]string{"storaged"}, shared, "no service imports another, or a client of Kafka's protocol"},
+	{[]string{"controllerd"}, shared, "no service imports another, or a client of Kafka's protocol"},
+	{[]string{"coordinatord"}, shared, "no service imports another, or a client of Kafka's protocol"},
+	{[]string{"tiering"}, shared, "no service imports another, or a client of Kafka's protocol"},
 	{[]string{"services/lib"}, []string{"services/kafka", "proto"}, "libraries do not know who uses them"},
 }
 
@@ -160,7 +168,7 @@ func TestLayers(t *testing.T) {
 				checkExternal(t, s, spec, imported)
 				continue
 			}
-			if s.test && within(ours, leaves) {
+			if s.test && (within(ours, leaves) || s.dir == "services/app" && within(ours, []string{"services/cli/playground", "services/testkit"})) {
 				continue
 			}
 			if reason := forbidden(s.dir, ours); reason != "" {
@@ -247,6 +255,13 @@ func TestLayersForbid(t *testing.T) {
 	}{
 		{"gateway/internal/server", "services/lib/transport", true},
 		{"gateway", "storaged", false},
+		{"services/admin/browse", "services/lib/metadata", false},
+		{"services/admin/browse", "services/admin/kafkaadmin", true},
+		{"gateway/internal/console", "services/admin/browse", true},
+		{"gateway/internal/handler", "services/admin/kafkaadmin", false},
+		{"services/lib/metadata", "services/admin/kafkaadmin", false},
+		{"services/app", "services/cli", false},
+		{"services/cli", "storaged", false},
 		{"services/lib/metadata", "gateway", false},
 		{"services/kafka/recordbatch", "services/lib/storage", false},
 		{"services/kafka/recordbatch", "services/kafka/errcode", true},

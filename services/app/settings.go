@@ -7,12 +7,12 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"tiering"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/lib/config"
 	"chancery.example/chancery.git/services/lib/transport"
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/tiering"
 )
 
 // needed are the keys that a target cannot do without, and what to set where one is missing.

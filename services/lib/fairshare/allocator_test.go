@@ -8,6 +8,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 const (
@@ -118,7 +120,7 @@ func (s scenario) run(seed uint64) (samples []float64, clients []simClient) {
 				size := c.size
 				pace.Charge(now, c.flow, size)
 				total, c.sent = total+size, c.sent+size
-				c.wants = max(c.wants, t-100*time.Millisecond) + delayOf(size/c.demand*(0.5+random.Float64()))
+				c.wants = max(c.wants, t-100*time.Millisecond) + ratelimit.DelayOf(size/c.demand*(0.5+random.Float64()))
 				if c.muted, c.wakeAt = true, t; i < s.reconnecting {
 					c.reconnect()
 				}

@@ -3,6 +3,8 @@ package fairshare
 import (
 	"slices"
 	"time"
+
+	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 const (
@@ -165,14 +167,14 @@ func (p *Pace) activate(f *Flow) {
 // Delay estimates how long a flow must still wait. It may go on only once Delay has returned 0.
 func (p *Pace) Delay(now time.Time, f *Flow) time.Duration {
 	p.advance(now)
-	if f.unstaggered > 0 && delayOf((f.finish-p.virtual)/p.share) == 0 {
+	if f.unstaggered > 0 && ratelimit.DelayOf((f.finish-p.virtual)/p.share) == 0 {
 		// Flows that started together would otherwise send their large requests together forever.
 		release := max(p.nextRelease, p.virtual-max(slackSeconds*p.share, f.catchUp))
 		p.nextRelease = release + f.unstaggered/float64(max(1, len(p.flows)))
 		f.stagger, f.unstaggered = max(0, release-f.finish), 0
 	}
 	lead := min(f.large/p.share/4, maxLeadSeconds)
-	return delayOf(max((f.finish+f.stagger-p.virtual)/p.share-lead, (f.slot-p.served)/p.ceiling))
+	return ratelimit.DelayOf(max((f.finish+f.stagger-p.virtual)/p.share-lead, (f.slot-p.served)/p.ceiling))
 }
 
 // Report returns the usage since the last call; false if there is nothing to report.

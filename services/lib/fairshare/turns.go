@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sort"
 	"time"
+
+	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 // Delaying a flow after its request leaves every flow one request ahead of the limit. That is too much if the requests are large,
@@ -63,11 +65,11 @@ func (p *Pace) Turn(now time.Time, f *Flow) time.Duration {
 		if !p.scheduled() {
 			seconds = max(seconds, (due-p.virtual)/p.share)
 		}
-		if delayOf(seconds) > 0 {
+		if ratelimit.DelayOf(seconds) > 0 {
 			for i := 0; i < lookAhead && p.waiting[i] != f; i++ {
 				seconds += p.waiting[i].wanted
 			}
-			return delayOf(seconds)
+			return ratelimit.DelayOf(seconds)
 		}
 		if p.scheduled() {
 			head.finish, head.stagger = p.virtual, 0

@@ -1,6 +1,10 @@
 package fairshare
 
-import "time"
+import (
+	"time"
+
+	"chancery.example/chancery.git/services/lib/ratelimit"
+)
 
 // Window shares a rate among flows, first come, first served. It is not safe for concurrent use.
 //
@@ -63,7 +67,7 @@ func (w *Window) Enqueue(now time.Time, f *Flow, n float64) {
 // Turn returns how long a queued request must still wait.
 func (w *Window) Turn(now time.Time, f *Flow) time.Duration {
 	w.advance(now)
-	return delayOf((min(f.due, w.charged) - w.paid) / w.perSecond)
+	return ratelimit.DelayOf((min(f.due, w.charged) - w.paid) / w.perSecond)
 }
 
 // Admit ends the wait of a queued request.
@@ -72,9 +76,5 @@ func (w *Window) Admit(_ time.Time, f *Flow) { f.due = min(f.due, w.paid) }
 // Delay returns how long a flow must still wait, at most an hour.
 func (w *Window) Delay(now time.Time, f *Flow) time.Duration {
 	w.advance(now)
-	return delayOf((min(f.finish, w.charged) - w.paid) / w.perSecond)
-}
-
-func delayOf(seconds float64) time.Duration {
-	return time.Duration(min(max(seconds, 0), maxDelay.Seconds()) * float64(time.Second))
+	return ratelimit.DelayOf((min(f.finish, w.charged) - w.paid) / w.perSecond)
 }

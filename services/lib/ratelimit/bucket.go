@@ -8,6 +8,11 @@ import (
 // maxDelay keeps a huge debt at a tiny rate from overflowing a time.Duration.
 const maxDelay = time.Hour
 
+// DelayOf converts a wait in seconds, which may be negative or huge, to a duration of at most an hour.
+func DelayOf(seconds float64) time.Duration {
+	return time.Duration(min(max(seconds, 0), maxDelay.Seconds()) * float64(time.Second))
+}
+
 // Bucket is a token bucket that may go into debt: work of any size is admitted, and later work waits until it is paid off.
 // The zero value is unlimited. It is not safe for concurrent use.
 type Bucket struct {
@@ -46,7 +51,7 @@ func (b *Bucket) Delay(now time.Time) time.Duration {
 		return 0
 	}
 	seconds := b.debt/b.perSecond - now.Sub(b.asOf).Seconds() - b.Burst.Seconds()
-	return delayOf(seconds)
+	return DelayOf(seconds)
 }
 
 // Full reports whether everything taken has been paid off, so that the bucket is as good as a new one.
