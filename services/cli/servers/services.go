@@ -15,7 +15,6 @@ import (
 	"chancery.example/chancery.git/services/cli"
 	"chancery.example/chancery.git/services/lib/config"
 	"chancery.example/chancery.git/services/lib/footprint"
-	"chancery.example/chancery.git/services/lib/procs"
 	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
@@ -118,17 +117,9 @@ func run(c *cobra.Command, target app.Target, settings *config.Settings, dir, ve
 			return err
 		}
 	}
+	footprint.KeepHeapFloor()
 	options := app.Options{Target: target, Settings: settings, Version: version, Logger: logger, LogLevel: level}
 	return app.Run(c.Context(), options, func(p *app.Process) {
-		footprint.ReleaseStartupPages()
-		processes := 2 // A gateway and a storage node.
-		if target == app.All {
-			processes = 1
-		}
-		go footprint.PaceCollections(c.Context(), processes)
-		if target == app.Gateway { // Not where files are written: a call that waits for the disk would hold up the only thread.
-			go procs.Adapt(c.Context())
-		}
 		// A closed standard output is no reason to end.
 		_, _ = fmt.Fprintln(c.OutOrStdout(), readyLine(target, p, dir))
 		// Scripts rely on standard output being that one line.

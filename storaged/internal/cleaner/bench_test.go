@@ -132,7 +132,6 @@ func BenchmarkAppendBesidePass(b *testing.B) {
 			done := make(chan struct{})
 			go func() {
 				defer close(done)
-				lowerPriority()
 				for cleaning && ctx.Err() == nil {
 					// Without the replacement the log stays dirty.
 					_ = benchPass(ctx, dirty, func(func() error) error { return log.ErrCleaningAborted })

@@ -131,7 +131,6 @@ func (c *Cleaner) Reconfigure(config Config) {
 
 // run is the main loop of a cleaner thread.
 func (c *Cleaner) run(ctx context.Context, thread int, config Config) {
-	lowerPriority()
 	filter := &recordbatch.Filter{Codecs: c.o.Codecs}
 	for ctx.Err() == nil {
 		if c.cleanNext(ctx, thread, config.limits(), filter) {
@@ -154,10 +153,7 @@ func (c *Cleaner) cleanNext(ctx context.Context, thread int, limits Limits, filt
 	}
 	defer c.release(next.target)
 	began := time.Now()
-	var stats Stats
-	var end int64
-	var err error
-	withExtraProc(func() { stats, end, err = c.clean(ctx, next, limits, filter, began) })
+	stats, end, err := c.clean(ctx, next, limits, filter, began)
 	switch {
 	case err == nil:
 		stats.Time = time.Since(began)

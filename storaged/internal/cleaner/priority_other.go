@@ -1,7 +1,0 @@
-//go:build !linux
-
-package cleaner
-
-func lowerPriority() {}
-
-func withExtraProc(pass func()) { pass() }
