@@ -27,7 +27,6 @@ import (
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/statemachine/shards"
 	"chancery.example/chancery.git/services/lib/storagerpc"
 	"chancery.example/chancery.git/tiering/internal/keeper"
@@ -50,8 +49,6 @@ type Server struct {
 	env               *keeper.Env
 	reads             reads
 	unregisterMetrics func()
-	// served is nil until Register.
-	served *storagerpc.TierServer
 
 	// image is the newest image that has been published here; it may be ahead of Deps.Metadata.Image.
 	image atomic.Pointer[metadata.Image]
@@ -125,11 +122,10 @@ func endpoints(list []metadata.Endpoint) []*controllerv1.Endpoint {
 	return out
 }
 
-// Register registers the service on a gRPC server or a local channel. The address is the one by which other processes reach it;
-// empty when there are none.
-func (s *Server) Register(r grpc.ServiceRegistrar, address string, identity *mtls.Identity) {
+// Register registers the service on a gRPC server or a local channel.
+func (s *Server) Register(r grpc.ServiceRegistrar) {
 	reportv1.RegisterReportsServer(r, s.reports())
-	s.served = storagerpc.RegisterTiering(r, service{s: s}, address, identity, s.deps.Logger)
+	storagerpc.RegisterTiering(r, service{s: s})
 }
 
 // Start begins to register, and to manage the shards that the controller gives to this instance.
@@ -179,9 +175,6 @@ func (s *Server) Stop(ctx context.Context) error {
 	}
 	cancel()
 	s.shards.Drain(ctx)
-	if s.served != nil {
-		s.served.Close()
-	}
 	s.cancel()
 	s.loops.Wait()
 	err := s.member.Stop(ctx)

@@ -113,7 +113,7 @@ func (s secured) testCalls(t *testing.T) {
 	} {
 		for _, role := range mtls.Services() {
 			plain := s.dial(t, role, c.process)
-			for how, conn := range map[string]transport.Conn{"plain": plain, "carried": transport.Carried(plain)} {
+			for how, conn := range map[string]transport.Conn{"plain": plain, "carried": transport.Multiplexed(plain)} {
 				err := conn.Invoke(t.Context(), c.method, c.request, &emptypb.Empty{})
 				if want := slices.Contains(c.admitted, role); (errcode.Of(err) != errcode.ClusterAuthorizationFailed) != want {
 					t.Errorf("%s call of %s {%v} as %s: got error %v, want admitted: %t", how, c.method, c.request, role, err, want)

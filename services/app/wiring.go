@@ -132,8 +132,7 @@ func buildClients(p *parts) (lifecycle.Service, error) {
 	})
 	p.coordinators = coordinatorclient.New(instances.Config{Image: images.Image, Await: images.Await, Dialer: p.dialer.To(mtls.Coordinator)})
 	p.reports = reportrpc.NewClient(p.dialer)
-	tierDialer := storagerpc.TierDialer{Dialer: p.dialer.To(mtls.Tiering), Identity: p.identity}
-	p.tiers = tieringclient.New(instances.Config{Image: images.Image, Await: images.Await, Dialer: tierDialer})
+	p.tiers = tieringclient.New(instances.Config{Image: images.Image, Await: images.Await, Dialer: p.dialer.To(mtls.Tiering)})
 	p.follower.Subscribe(metadata.PublisherFunc(func(_ context.Context, _ *metadata.Delta, image *metadata.Image) {
 		p.nodes.Update(image)
 		p.coordinators.Update(image)
@@ -229,10 +228,11 @@ func buildStorage(p *parts) (lifecycle.Service, error) {
 	if p.inOneProcess() {
 		return p.storage, nil
 	}
-	streams := storagerpc.Register(p.registrar(localStorage), p.storage.Node(), storagerpc.ServerConfig{
-		Pool: p.buffers, Address: transport.JoinAddress(endpoint.Host, endpoint.Port), Identity: p.identity, Logger: p.logger,
-	})
-	return servedStorage{p.storage, streams}, nil
+	served := storagerpc.ServerConfig{Pool: p.buffers, Identity: p.identity, Logger: p.logger}
+	if p.node.Bool("fetch.file.passing.enable") {
+		served.Address = transport.JoinAddress(endpoint.Host, endpoint.Port)
+	}
+	return servedStorage{p.storage, storagerpc.Register(p.registrar(localStorage), p.storage.Node(), served)}, nil
 }
 
 // servedStorage is a storage node that others reach over streams, which end after it.
@@ -298,12 +298,8 @@ func buildTiering(p *parts) (lifecycle.Service, error) {
 	if err != nil {
 		return nil, err
 	}
-	address := transport.JoinAddress(endpoint.Host, endpoint.Port)
-	if p.inOneProcess() {
-		address = ""
-	}
 	p.usage.Measure(tenantusage.RemoteBytes, t.RemoteSizes)
-	t.Register(p.registrar(localTiering), address, p.identity)
+	t.Register(p.registrar(localTiering))
 	if p.admin != nil && p.node.Bool("remote.log.storage.system.enable") {
 		t.Offer(p.admin)
 	}

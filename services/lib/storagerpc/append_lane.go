@@ -12,7 +12,6 @@ import (
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/transport"
 )
 
 const (
@@ -125,9 +124,8 @@ func (s *appendStream) send(frame *appendFrame) {
 	s.lane.appender.mu.Lock()
 	s.lane.fill(frame, s)
 	s.lane.appender.mu.Unlock()
-	if len(frame.appends) > 0 && s.grpc.SendMsg(frame) != nil {
-		// The receiver also sees the stream end, and fails its in-flight appends.
-		s.cancel()
+	if len(frame.appends) > 0 {
+		_ = s.grpc.SendMsg(frame) // A failure ends the stream. The receiver gets the reason, and fails the appends in flight.
 	}
 }
 
@@ -143,7 +141,7 @@ func (l *appendLane) open() (*appendStream, error) {
 		return stream, nil
 	}
 	ctx, cancel := context.WithCancel(l.ctx)
-	rpc, err := l.rpc.Append(ctx, transport.Direct())
+	rpc, err := l.rpc.Append(ctx)
 	if err != nil {
 		cancel()
 		return nil, err

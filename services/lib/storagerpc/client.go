@@ -88,9 +88,9 @@ func NewClient(address string, config ClientConfig) (*Client, error) {
 			return nil, errors.Join(err, c.closeConns())
 		}
 		if len(c.conns) == 0 {
-			carried := transport.Carried(conn)
-			c.conns = append(c.conns, carried)
-			c.control, c.small = storagev1.NewStorageClient(conn), storagev1.NewStorageClient(carried)
+			shared := transport.Multiplexed(conn)
+			c.conns = append(c.conns, shared)
+			c.control, c.small = storagev1.NewStorageClient(conn), storagev1.NewStorageClient(shared)
 		} else {
 			c.conns = append(c.conns, conn)
 		}

@@ -8,7 +8,7 @@
 // # Connections
 //
 // A Client has one connection for small requests and the lookups, and a few for bulk (requests above 64 KiB). Each has one
-// Append stream and one Fetch stream (transport.Direct), opened when first needed. Small requests can queue behind bulk ones only
+// Append stream and one Fetch stream, opened when first needed. Small requests can queue behind bulk ones only
 // in the node itself.
 //
 // # Order of appends
@@ -27,6 +27,5 @@
 // # Files
 //
 // A client on the node's machine, running as the same user, receives the records of a fetch as open files over a unix socket
-// alongside the streams: file_channel.go says how. Elsewhere, and whenever that does not work, they go over the streams. The
-// records of large reads from a tiering instance on the same machine come over such a socket, too, as bytes: record_channel.go.
+// alongside the streams: file_channel.go says how. Elsewhere, and whenever that does not work, they go over the streams.
 package storagerpc

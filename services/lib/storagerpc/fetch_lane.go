@@ -15,6 +15,8 @@ import (
 
 const (
 	cancelGrace = 500 * time.Millisecond
+	// lateAfter is how long after its maximum wait a fetch is owed an answer.
+	lateAfter = time.Second
 	// fetchGrace is how far a node may overrun a fetch's maximum wait; Kafka's replica.socket.timeout.ms.
 	fetchGrace = 30 * time.Second
 )
@@ -50,6 +52,7 @@ type fetchStream struct {
 	// unanswered is nil once the stream is broken.
 	unanswered map[uint64]*fetchCall
 	nextID     uint64
+	watchdog   transport.Watchdog
 }
 
 // fetchCall is a fetch that waits for its answer. Its result belongs to the stream until done is closed, or until the fetch has
@@ -76,7 +79,7 @@ func (l *fetchLane) close() {
 }
 
 func (l *fetchLane) fetch(ctx context.Context, req *storage.FetchRequest) (*storage.FetchResult, error) {
-	stream, err := l.open() //nolint:contextcheck // A stream outlives the fetch that opens it.
+	stream, err := l.open()
 	if err != nil {
 		return nil, err
 	}
@@ -117,15 +120,22 @@ func (l *fetchLane) fetch(ctx context.Context, req *storage.FetchRequest) (*stor
 
 // wait waits for the response. If the context is cancelled, it asks the node to return what it has.
 func (s *fetchStream) wait(ctx context.Context, id uint64, call *fetchCall, req *storage.FetchRequest) error {
-	overdue := time.NewTimer(time.Duration(max(0, req.MaxWaitMs))*time.Millisecond + fetchGrace)
-	defer overdue.Stop()
-	select {
-	case <-call.done:
-		return nil
-	case <-overdue.C:
-		return errcode.RequestTimedOut.Wrap(errors.New("fetch from the storage node timed out"))
-	case <-ctx.Done():
+	timer := time.NewTimer(time.Duration(max(0, req.MaxWaitMs))*time.Millisecond + lateAfter)
+	defer timer.Stop()
+	for late := false; ctx.Err() == nil; late = true {
+		select {
+		case <-call.done:
+			return nil
+		case <-timer.C:
+			if late {
+				return errcode.RequestTimedOut.Wrap(errors.New("fetch from the storage node timed out"))
+			}
+			timer.Reset(fetchGrace - lateAfter)
+			s.expect(id)
+		case <-ctx.Done():
+		}
 	}
+	s.expect(id)
 	if err := s.send(&fetchFrame{id: id, cancel: true}); err != nil {
 		return errcode.NetworkException.Wrap(errors.Join(ctx.Err(), err))
 	}
@@ -136,6 +146,15 @@ func (s *fetchStream) wait(ctx context.Context, id uint64, call *fetchCall, req 
 		return nil
 	case <-grace.C:
 		return errcode.NetworkException.Wrap(ctx.Err())
+	}
+}
+
+// expect has the stream replaced if it stays silent while it owes the answer to a fetch.
+func (s *fetchStream) expect(id uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.unanswered[id] != nil {
+		s.watchdog.Expect()
 	}
 }
 
@@ -153,13 +172,13 @@ func (l *fetchLane) open() (*fetchStream, error) {
 		return nil, errcode.NetworkException.Wrap(errors.New("storage client is closed"))
 	}
 	ctx, cancel := context.WithCancel(l.ctx)
-	rpc, err := l.rpc.Fetch(ctx, transport.Direct())
+	rpc, err := l.rpc.Fetch(ctx)
 	if err != nil {
 		cancel()
 		return nil, err
 	}
 	l.channel(true)
-	s := &fetchStream{lane: l, grpc: rpc, cancel: cancel, unanswered: map[uint64]*fetchCall{}}
+	s := &fetchStream{lane: l, grpc: rpc, cancel: cancel, unanswered: map[uint64]*fetchCall{}, watchdog: transport.Watchdog{Cancel: cancel}}
 	l.mu.Lock()
 	l.stream = s
 	l.mu.Unlock()
@@ -222,6 +241,7 @@ func (s *fetchStream) receive() {
 	s.lane.mu.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.watchdog.Heard()
 	for _, call := range s.unanswered {
 		call.err = errcode.NetworkException.Wrap(errors.Join(errStreamBroken, err))
 		close(call.done)
@@ -233,6 +253,7 @@ func (s *fetchStream) receive() {
 func (s *fetchStream) take(frame *fetchResultFrame) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.watchdog.Heard()
 	call := s.unanswered[frame.id]
 	if call == nil {
 		return

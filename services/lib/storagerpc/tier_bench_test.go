@@ -23,17 +23,16 @@ func (i copyingInstance) Read(context.Context, *tieringv1.ReadRequest) (*tiering
 }
 
 // BenchmarkTierRead hands 1 MiB from a tiering instance to a gateway: by reference and as the generated message does, in one process
-// and between two ends of a TCP connection, and beside that over a unix socket.
+// and between two ends of a TCP connection.
 func BenchmarkTierRead(b *testing.B) {
 	const size = 1 << 20
 	pool := transport.NewPool()
 	buffer, _ := pool.Buffer(size)
-	byReference := func(r grpc.ServiceRegistrar) func() {
-		return RegisterTiering(r, tieringInstance{buffer}, "", nil, discard()).Close
+	byReference := func(r grpc.ServiceRegistrar) {
+		RegisterTiering(r, tieringInstance{buffer})
 	}
-	byCopy := func(r grpc.ServiceRegistrar) func() {
+	byCopy := func(r grpc.ServiceRegistrar) {
 		tieringv1.RegisterTieringServer(r, copyingInstance{records: buffer})
-		return func() {}
 	}
 	readReference := func(b *testing.B, c transport.Conn) int {
 		got, err := ReadTier(b.Context(), c, &tieringv1.ReadRequest{MaxBytes: size})
@@ -53,7 +52,7 @@ func BenchmarkTierRead(b *testing.B) {
 	}
 	for _, how := range []struct {
 		name     string
-		register func(grpc.ServiceRegistrar) func()
+		register func(grpc.ServiceRegistrar)
 		read     func(*testing.B, transport.Conn) int
 	}{{"reference", byReference, readReference}, {"message", byCopy, readCopy}} {
 		run := func(name string, c transport.Conn) {
@@ -74,32 +73,16 @@ func BenchmarkTierRead(b *testing.B) {
 		run("TCP", conn)
 		stop()
 	}
-	served := func(r grpc.ServiceRegistrar) func() {
-		return RegisterTiering(r, tieringInstance{buffer}, "benchmark", nil, discard()).Close
-	}
-	conn, stop := dialTier(b, pool, served)
-	defer stop()
-	beside := &tierConn{Conn: conn, address: "benchmark", pool: pool}
-	b.Run("unix socket", func(b *testing.B) {
-		b.SetBytes(size)
-		b.ReportAllocs()
-		for range b.N {
-			if n := readReference(b, beside); n != size {
-				b.Fatalf("%d bytes", n)
-			}
-		}
-	})
-	beside.records.close()
 }
 
 // dialTier starts a server on TCP and connects to it.
-func dialTier(t testing.TB, pool *transport.Pool, register func(grpc.ServiceRegistrar) func()) (conn transport.Conn, stop func()) {
+func dialTier(t testing.TB, pool *transport.Pool, register func(grpc.ServiceRegistrar)) (conn transport.Conn, stop func()) {
 	t.Helper()
 	server, err := transport.NewServer("127.0.0.1:0", transport.Options{Pool: pool}, discard())
 	if err != nil {
 		t.Fatal(err)
 	}
-	unregister := register(server)
+	register(server)
 	if err := server.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -111,7 +94,6 @@ func dialTier(t testing.TB, pool *transport.Pool, register func(grpc.ServiceRegi
 		if err := conn.Close(); err != nil {
 			t.Error(err)
 		}
-		unregister()
 		if err := server.Stop(context.WithoutCancel(t.Context())); err != nil {
 			t.Error(err)
 		}

@@ -425,7 +425,7 @@ func TestTierReadIsNotCopied(t *testing.T) {
 	copy(data, "records")
 	local := transport.NewLocal(pool)
 	channel := local.Channel("tiering")
-	defer RegisterTiering(channel, tieringInstance{buffer}, "", nil, discard()).Close()
+	RegisterTiering(channel, tieringInstance{buffer})
 	got, err := ReadTier(t.Context(), channel, &tieringv1.ReadRequest{FetchOffset: 5})
 	if err != nil {
 		t.Fatal(err)

@@ -147,7 +147,7 @@ func (d *Dialer) dialOptions(address string, marks callMarks) []grpc.DialOption 
 			Backoff:           backoff.Config{BaseDelay: redialBase, Multiplier: 1.6, Jitter: 0.2, MaxDelay: redialMax},
 			MinConnectTimeout: dialTimeout}),
 		grpc.WithUnaryInterceptor(marks.unaryClient),
-		grpc.WithChainStreamInterceptor(marks.streamClient, d.directStreams(address)),
+		grpc.WithStreamInterceptor(marks.streamClient),
 		experimental.WithBufferPool(o.Pool),
 	}
 }
@@ -156,9 +156,8 @@ func (d *Dialer) dialOptions(address string, marks callMarks) []grpc.DialOption 
 func (o Options) serverOptions(address string) []grpc.ServerOption {
 	maxBytes := o.maxMessageBytes()
 	streamWindow, connWindow, buffer := windows(address)
-	direct := &directAcceptor{TransportCredentials: o.serverCredentials(), options: o}
 	return []grpc.ServerOption{
-		grpc.Creds(direct),
+		grpc.Creds(o.serverCredentials()),
 		grpc.InitialWindowSize(streamWindow),
 		grpc.InitialConnWindowSize(connWindow),
 		grpc.ReadBufferSize(buffer),
@@ -169,7 +168,7 @@ func (o Options) serverOptions(address string) []grpc.ServerOption {
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPingInterval, PermitWithoutStream: true}),
 		grpc.UnaryInterceptor(o.unaryServer),
-		grpc.ChainStreamInterceptor(direct.intercept, o.streamServer),
+		grpc.StreamInterceptor(o.streamServer),
 		experimental.BufferPool(o.Pool),
 	}
 }

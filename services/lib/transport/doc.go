@@ -10,9 +10,10 @@
 // An address is "host:port", "unix:///path" or, for a service in the same process, "local:name", where name was given to
 // Local.Channel.
 //
-// # Busy streams
+// # Long-lived streams
 //
-// Carried puts unary calls on a shared stream, and Direct gives a stream's messages a connection of their own.
+// Multiplexed puts the unary calls of a connection on one shared stream. gRPC's keepalive finds a dead connection, but behind a
+// proxy only the next hop answers pings, so the owner of such a stream also keeps a Watchdog.
 //
 // # Errors
 //

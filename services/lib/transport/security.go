@@ -50,7 +50,7 @@ type peerRole mtls.Role
 
 func (peerRole) AuthType() string { return "role" }
 
-// authorize is the one check of unary, streamed and carried calls.
+// authorize is the one check of unary, streamed and multiplexed calls.
 func (o Options) authorize(ctx context.Context, method string, request any) error {
 	if o.Identity == nil {
 		return nil

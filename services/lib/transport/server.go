@@ -25,7 +25,7 @@ type Server struct {
 	grpc    *grpc.Server
 	fds     *fdbudget.Budget
 	health  *health.Server
-	carried *carriedServices
+	calls   *callServer
 	bound   atomic.Pointer[string]
 	serving atomic.Bool
 	failed  chan error
@@ -42,18 +42,18 @@ func NewServer(address string, o Options, logger *slog.Logger) (*Server, error) 
 		grpc:    grpc.NewServer(o.withDefaults().serverOptions(address)...),
 		fds:     o.Descriptors,
 		health:  health.NewServer(),
-		carried: newCarriedServices(o),
+		calls:   newCallServer(o),
 		failed:  make(chan error, 1),
 	}
 	healthv1.RegisterHealthServer(s.grpc, s.health)
-	transportv1.RegisterCallsServer(s.grpc, s.carried)
+	transportv1.RegisterCallsServer(s.grpc, s.calls)
 	return s, nil
 }
 
 // RegisterService makes the server a grpc.ServiceRegistrar.
 func (s *Server) RegisterService(desc *grpc.ServiceDesc, impl any) {
 	s.grpc.RegisterService(desc, impl)
-	s.carried.add(desc, impl)
+	s.calls.add(desc, impl)
 }
 
 // Start listens and serves.
@@ -100,7 +100,7 @@ func (s *Server) Address() string {
 func (s *Server) Stop(ctx context.Context) error {
 	s.serving.Store(false)
 	s.health.Shutdown()
-	s.carried.leave()
+	s.calls.leave()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

@@ -48,7 +48,7 @@ func overEachTransport(t *testing.T, impl controllerv1.ControllerServer, test fu
 		wrap          func(Conn) Conn
 	}{
 		{"tcp", "127.0.0.1:0", plain}, {"unix", unix, plain}, {"local", LocalAddress("controller"), plain},
-		{"tcp, carried", "127.0.0.1:0", Carried}, {"local, carried", LocalAddress("controller"), Carried},
+		{"tcp, multiplexed", "127.0.0.1:0", Multiplexed}, {"local, multiplexed", LocalAddress("controller"), Multiplexed},
 	} {
 		t.Run(way.name, func(t *testing.T) {
 			address := way.address
@@ -327,36 +327,6 @@ func TestDebugPoolPoisons(t *testing.T) {
 	if b[0] != poisonByte || p.Outstanding() != 0 {
 		t.Errorf("not poisoned: %x, %d outstanding", b[0], p.Outstanding())
 	}
-}
-
-func TestBudget(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		b := NewBudget(100)
-		all, err := b.Acquire(t.Context(), 1000)
-		if err != nil || all != 100 {
-			t.Fatalf("took %d, %v; want 100", all, err)
-		}
-		got := make(chan int64)
-		go func() {
-			n, _ := b.Acquire(t.Context(), 10)
-			got <- n
-		}()
-		synctest.Wait()
-		select {
-		case <-got:
-			t.Fatal("more was given than there is")
-		default:
-		}
-		b.Release(all)
-		if n := <-got; n != 10 {
-			t.Errorf("took %d, want 10", n)
-		}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		if _, err := b.Acquire(ctx, 91); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("got %v, want context.DeadlineExceeded", err)
-		}
-	})
 }
 
 func TestAddresses(t *testing.T) {

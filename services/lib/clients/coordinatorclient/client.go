@@ -56,7 +56,7 @@ func (d carrying) Dial(address string) (transport.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return transport.Carried(conn), nil
+	return transport.Multiplexed(conn), nil
 }
 
 // AddLocal routes calls to an instance over an in-process channel.

@@ -23,11 +23,11 @@ import (
 // idleCallWorkers is how many goroutines are kept for the next calls.
 const idleCallWorkers = 32
 
-// carriedServices executes calls that share streams, on the services of a server.
-type carriedServices struct {
+// callServer executes calls that share streams, on the services of a server.
+type callServer struct {
 	transportv1.UnimplementedCallsServer
 	// methods holds the methods of all services, by full name. Services are registered before the server starts.
-	methods map[string]carriedMethod
+	methods map[string]unaryMethod
 	options Options
 	workers *workers.Pool
 	// leaving is closed when the server is about to stop.
@@ -35,32 +35,32 @@ type carriedServices struct {
 	once    sync.Once
 }
 
-type carriedMethod struct {
+type unaryMethod struct {
 	impl    any
 	handler grpc.MethodHandler
 }
 
-func newCarriedServices(o Options) *carriedServices {
-	return &carriedServices{options: o, workers: workers.New(idleCallWorkers), methods: map[string]carriedMethod{}, leaving: make(chan struct{})}
+func newCallServer(o Options) *callServer {
+	return &callServer{options: o, workers: workers.New(idleCallWorkers), methods: map[string]unaryMethod{}, leaving: make(chan struct{})}
 }
 
-func (c *carriedServices) add(desc *grpc.ServiceDesc, impl any) {
+func (c *callServer) add(desc *grpc.ServiceDesc, impl any) {
 	for _, m := range desc.Methods {
-		c.methods["/"+desc.ServiceName+"/"+m.MethodName] = carriedMethod{impl: impl, handler: m.Handler}
+		c.methods["/"+desc.ServiceName+"/"+m.MethodName] = unaryMethod{impl: impl, handler: m.Handler}
 	}
 }
 
 // leave tells the streams to end once all accepted calls are answered.
-func (c *carriedServices) leave() {
+func (c *callServer) leave() {
 	c.once.Do(func() { close(c.leaving) })
 	c.workers.Close()
 }
 
 // Carry serves one stream.
-func (c *carriedServices) Carry(stream transportv1.Calls_CarryServer) error {
+func (c *callServer) Carry(stream transportv1.Calls_CarryServer) error {
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
-	s := &carriedCalls{services: c, ctx: ctx, wake: make(chan struct{}, 1), running: map[uint64]context.CancelFunc{}}
+	s := &servedStream{services: c, ctx: ctx, wake: make(chan struct{}, 1), running: map[uint64]context.CancelFunc{}}
 	received := make(chan error, 1)
 	go func() { received <- s.receive(stream) }()
 	ended := make(chan error, 1)
@@ -83,9 +83,9 @@ func (c *carriedServices) Carry(stream transportv1.Calls_CarryServer) error {
 	}
 }
 
-// carriedCalls are the calls of one stream.
-type carriedCalls struct {
-	services *carriedServices
+// servedStream are the calls of one stream.
+type servedStream struct {
+	services *callServer
 	ctx      context.Context // the stream's
 	wake     chan struct{}
 
@@ -98,7 +98,7 @@ type carriedCalls struct {
 }
 
 // receive starts calls until the client stops sending.
-func (s *carriedCalls) receive(stream transportv1.Calls_CarryServer) error {
+func (s *servedStream) receive(stream transportv1.Calls_CarryServer) error {
 	for {
 		frame, err := stream.Recv()
 		if err != nil {
@@ -109,7 +109,7 @@ func (s *carriedCalls) receive(stream transportv1.Calls_CarryServer) error {
 }
 
 // begin starts a frame's calls, or rejects them if the stream no longer accepts any.
-func (s *carriedCalls) begin(frame *transportv1.CallFrame) {
+func (s *servedStream) begin(frame *transportv1.CallFrame) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, id := range frame.GetCancelled() {
@@ -124,18 +124,18 @@ func (s *carriedCalls) begin(frame *transportv1.CallFrame) {
 		}
 		ctx, cancel := context.WithTimeout(s.ctx, saturate.Duration(call.GetTimeoutUs(), time.Microsecond))
 		s.running[call.GetId()] = cancel
-		s.services.workers.Go(func() { s.carryOut(ctx, call) })
+		s.services.workers.Go(func() { s.execute(ctx, call) })
 	}
 }
 
 // put queues a reply. The mutex is held.
-func (s *carriedCalls) put(r *transportv1.Reply) {
+func (s *servedStream) put(r *transportv1.Reply) {
 	if s.replies = append(s.replies, r); len(s.replies) == 1 {
 		s.signal()
 	}
 }
 
-func (s *carriedCalls) carryOut(ctx context.Context, call *transportv1.Call) {
+func (s *servedStream) execute(ctx context.Context, call *transportv1.Call) {
 	response, err := s.services.call(ctx, call.GetMethod(), call.GetRequest())
 	reply := &transportv1.Reply{Id: call.GetId(), Response: response}
 	if err != nil {
@@ -150,7 +150,7 @@ func (s *carriedCalls) carryOut(ctx context.Context, call *transportv1.Call) {
 }
 
 // call invokes one method with an encoded request.
-func (c *carriedServices) call(ctx context.Context, name string, request []byte) ([]byte, error) {
+func (c *callServer) call(ctx context.Context, name string, request []byte) ([]byte, error) {
 	m, ok := c.methods[name]
 	if !ok {
 		return nil, errcode.UnsupportedVersion.Wrap(fmt.Errorf("no method %s", strings.TrimPrefix(name, "/")))
@@ -167,7 +167,7 @@ func (c *carriedServices) call(ctx context.Context, name string, request []byte)
 	return proto.Marshal(response.(proto.Message))
 }
 
-func (s *carriedCalls) signal() {
+func (s *servedStream) signal() {
 	select {
 	case s.wake <- struct{}{}:
 	default:
@@ -175,7 +175,7 @@ func (s *carriedCalls) signal() {
 }
 
 // finish tells the sender to exit once every call is answered.
-func (s *carriedCalls) finish() {
+func (s *servedStream) finish() {
 	s.mu.Lock()
 	s.finishing = true
 	s.mu.Unlock()
@@ -183,14 +183,14 @@ func (s *carriedCalls) finish() {
 }
 
 // busy reports whether other replies might join the queued ones if the sender yields.
-func (s *carriedCalls) busy() bool {
+func (s *servedStream) busy() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.replies) > 0 && len(s.running) > 0
 }
 
 // next builds a frame from the queued replies; over means that no more will follow.
-func (s *carriedCalls) next() (frame *transportv1.ReplyFrame, over bool) {
+func (s *servedStream) next() (frame *transportv1.ReplyFrame, over bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n, bytes := 0, 0
@@ -209,7 +209,7 @@ func (s *carriedCalls) next() (frame *transportv1.ReplyFrame, over bool) {
 }
 
 // send sends replies until the last one is sent or the stream is lost.
-func (s *carriedCalls) send(stream transportv1.Calls_CarryServer) error {
+func (s *servedStream) send(stream transportv1.Calls_CarryServer) error {
 	for {
 		if s.busy() {
 			runtime.Gosched()

@@ -18,27 +18,27 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-func carriedClient(t *testing.T, address string) (controllerv1.ControllerClient, Conn) {
+func multiplexedClient(t *testing.T, address string) (controllerv1.ControllerClient, Conn) {
 	t.Helper()
 	conn, err := NewDialer(Options{}, nil).Dial(address)
 	if err != nil {
 		t.Fatal(err)
 	}
-	conn = Carried(conn)
+	conn = Multiplexed(conn)
 	t.Cleanup(func() { _ = conn.Close() })
 	return controllerv1.NewControllerClient(conn), conn
 }
 
-// TestCarriedCallsAreMatched: each of many calls at once gets its own answer, in whatever order they end, and messages that fill
+// TestMultiplexedCallsAreMatched: each of many calls at once gets its own answer, in whatever order they end, and messages that fill
 // several frames arrive whole.
-func TestCarriedCallsAreMatched(t *testing.T) {
+func TestMultiplexedCallsAreMatched(t *testing.T) {
 	s := startServer(t, "127.0.0.1:0", &fakeController{handle: func(_ context.Context, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
 		if e.GetApiKey()%7 == 3 {
 			return nil, errcode.InvalidRequest.Errorf("number %d", e.GetApiKey())
 		}
 		return &commonv1.EnvelopeReply{Body: e.GetBody(), MetadataOffset: int64(e.GetApiKey())}, nil
 	}})
-	c, _ := carriedClient(t, s.Address())
+	c, _ := multiplexedClient(t, s.Address())
 	var wg sync.WaitGroup
 	for i := range int32(2000) {
 		wg.Go(func() {
@@ -58,8 +58,8 @@ func TestCarriedCallsAreMatched(t *testing.T) {
 	wg.Wait()
 }
 
-// TestCarriedCallIsCancelled: the server learns that nobody waits any more, and the stream serves on.
-func TestCarriedCallIsCancelled(t *testing.T) {
+// TestMultiplexedCallIsCancelled: the server learns that nobody waits any more, and the stream serves on.
+func TestMultiplexedCallIsCancelled(t *testing.T) {
 	begun, ended := make(chan struct{}), make(chan struct{})
 	s := startServer(t, "127.0.0.1:0", &fakeController{handle: func(ctx context.Context, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
 		if e.GetApiKey() == 1 {
@@ -70,7 +70,7 @@ func TestCarriedCallIsCancelled(t *testing.T) {
 		close(ended)
 		return nil, ctx.Err()
 	}})
-	c, conn := carriedClient(t, s.Address())
+	c, conn := multiplexedClient(t, s.Address())
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() {
 		<-begun
@@ -80,15 +80,15 @@ func TestCarriedCallIsCancelled(t *testing.T) {
 		t.Errorf("the cancelled call: %v, want an unknown outcome", err)
 	}
 	<-ended
-	before := conn.(*carrier).stream
-	if _, err := c.Handle(t.Context(), &commonv1.Envelope{ApiKey: 1}); err != nil || conn.(*carrier).stream != before {
+	before := conn.(*multiplexer).stream
+	if _, err := c.Handle(t.Context(), &commonv1.Envelope{ApiKey: 1}); err != nil || conn.(*multiplexer).stream != before {
 		t.Errorf("the call after it: %v", err)
 	}
 }
 
-// TestCarriedCallsOfAServerThatStops: what it has taken is answered, what it has not taken may be repeated, and a new server at
+// TestMultiplexedCallsOfAServerThatStops: what it has taken is answered, what it has not taken may be repeated, and a new server at
 // the same address is found.
-func TestCarriedCallsOfAServerThatStops(t *testing.T) {
+func TestMultiplexedCallsOfAServerThatStops(t *testing.T) {
 	begun, release := make(chan struct{}), make(chan struct{})
 	slow := &fakeController{handle: func(_ context.Context, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
 		if e.GetApiKey() == 1 {
@@ -98,7 +98,7 @@ func TestCarriedCallsOfAServerThatStops(t *testing.T) {
 		return &commonv1.EnvelopeReply{}, nil
 	}}
 	s := startServer(t, "127.0.0.1:0", slow)
-	c, _ := carriedClient(t, s.Address())
+	c, _ := multiplexedClient(t, s.Address())
 	first := make(chan error, 1)
 	go func() {
 		_, err := c.Handle(t.Context(), &commonv1.Envelope{ApiKey: 1})
@@ -145,8 +145,8 @@ func TestCarriedCallsOfAServerThatStops(t *testing.T) {
 	}
 }
 
-// TestCarriedCallsAreLostWithTheirServer: what had been sent may have been executed.
-func TestCarriedCallsAreLostWithTheirServer(t *testing.T) {
+// TestMultiplexedCallsAreLostWithTheirServer: what had been sent may have been executed.
+func TestMultiplexedCallsAreLostWithTheirServer(t *testing.T) {
 	var begun sync.WaitGroup
 	begun.Add(3)
 	s := startServer(t, "127.0.0.1:0", &fakeController{handle: func(ctx context.Context, _ *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
@@ -154,7 +154,7 @@ func TestCarriedCallsAreLostWithTheirServer(t *testing.T) {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}})
-	c, _ := carriedClient(t, s.Address())
+	c, _ := multiplexedClient(t, s.Address())
 	var wg sync.WaitGroup
 	for range 3 {
 		wg.Go(func() {
@@ -170,14 +170,14 @@ func TestCarriedCallsAreLostWithTheirServer(t *testing.T) {
 	wg.Wait()
 }
 
-func TestCarriedCallsToNobody(t *testing.T) {
+func TestMultiplexedCallsToNobody(t *testing.T) {
 	s := startServer(t, "127.0.0.1:0", &fakeController{})
 	gone := s.Address()
 	if err := s.Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 {
-		c, conn := carriedClient(t, gone)
+		c, conn := multiplexedClient(t, gone)
 		if _, err := c.Handle(t.Context(), &commonv1.Envelope{}); !Unsent(err) || Answered(err) {
 			t.Errorf("got %v, want an unsent call", err)
 		}
@@ -203,7 +203,7 @@ func TestServerThatCarriesNoCalls(t *testing.T) {
 	}})
 	go func() { _ = old.Serve(l) }()
 	defer old.Stop()
-	c, _ := carriedClient(t, l.Addr().String())
+	c, _ := multiplexedClient(t, l.Addr().String())
 	var wg sync.WaitGroup
 	for range 8 {
 		wg.Go(func() {
@@ -238,7 +238,7 @@ func BenchmarkCalls(b *testing.B) {
 	for _, way := range []struct {
 		name string
 		wrap func(Conn) Conn
-	}{{"plain", func(c Conn) Conn { return c }}, {"carried", Carried}} {
+	}{{"plain", func(c Conn) Conn { return c }}, {"multiplexed", Multiplexed}} {
 		b.Run(way.name, func(b *testing.B) {
 			conn, err := NewDialer(Options{}, nil).Dial(s.Address())
 			if err != nil {

@@ -24,66 +24,67 @@ const (
 	maxFrameBytes = 512 << 10
 )
 
-// Carried multiplexes a connection's unary calls over one stream, where concurrent calls share a frame: a standalone call costs
+// Multiplexed sends a connection's unary calls over one stream, where concurrent calls share a frame: a standalone call costs
 // ten times more. Errors behave as for a plain call, including Unsent and Answered. Streaming calls are unaffected. An
-// in-process channel is returned unchanged, and a server from an older release that lacks the stream gets plain calls.
-func Carried(conn Conn) Conn {
+// in-process channel is returned unchanged, and a server that lacks the stream gets plain calls.
+func Multiplexed(conn Conn) Conn {
 	if _, ok := conn.(*Channel); ok {
 		return conn
 	}
-	c := &carrier{Conn: conn, calls: transportv1.NewCallsClient(conn)}
+	c := &multiplexer{Conn: conn, calls: transportv1.NewCallsClient(conn)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
 }
 
-// carrier is a connection and its current stream.
-type carrier struct {
+// multiplexer is a connection and its current stream.
+type multiplexer struct {
 	Conn
 	calls  transportv1.CallsClient
 	ctx    context.Context // cancelled by Close; not tied to any call
 	cancel context.CancelFunc
 
-	// plain means that the server does not carry calls.
+	// plain means that the server does not multiplex calls.
 	plain atomic.Bool
 
 	mu     sync.Mutex
-	stream *carrierStream
+	stream *callStream
 }
 
-// carriedCall is a call that waits for its answer.
-type carriedCall struct {
+// pendingCall is a call that waits for its answer.
+type pendingCall struct {
 	method  string
 	request []byte
 	// deadline is when the caller stops waiting.
 	deadline time.Time
 	// id is 0 until the call has been put into a frame; the stream's mutex guards it.
 	id   uint64
-	done chan carriedAnswer
+	done chan callAnswer
 }
 
-type carriedAnswer struct {
+type callAnswer struct {
 	reply *transportv1.Reply
 	err   error
 	// plain asks for a plain call instead: this one was not executed.
 	plain bool
 }
 
-// carrierStream is one Carry stream. One goroutine opens it and sends, one receives.
-type carrierStream struct {
+// callStream is one Carry stream. One goroutine opens it and sends, one receives.
+type callStream struct {
 	// wake buffers one signal that there is something to send.
 	wake chan struct{}
 
 	mu        sync.Mutex
-	queue     []*carriedCall
+	queue     []*pendingCall
 	cancelled []uint64
-	pending   map[uint64]*carriedCall
+	pending   map[uint64]*pendingCall
 	lastID    uint64
+	watchdog  Watchdog
 	// broken is set once the stream has ended: it accepts no more calls.
 	broken bool
 }
 
 // Invoke makes a unary call.
-func (c *carrier) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
+func (c *multiplexer) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
 	if c.plain.Load() {
 		return c.Conn.Invoke(ctx, method, args, reply, opts...)
 	}
@@ -97,7 +98,7 @@ func (c *carrier) Invoke(ctx context.Context, method string, args, reply any, op
 	}
 	ctx, cancel := withDefaultDeadline(ctx)
 	defer cancel()
-	call := &carriedCall{method: method, request: request, done: make(chan carriedAnswer, 1)}
+	call := &pendingCall{method: method, request: request, done: make(chan callAnswer, 1)}
 	call.deadline, _ = ctx.Deadline()
 	stream := c.enqueue(call)
 	select {
@@ -119,13 +120,13 @@ func protoMessages(args, reply any) (in, out proto.Message, err error) {
 	in, isMessage := args.(proto.Message)
 	out, takesMessage := reply.(proto.Message)
 	if !isMessage || !takesMessage {
-		return nil, nil, errcode.InvalidRequest.Wrap(errors.New("only protobuf messages can be carried"))
+		return nil, nil, errcode.InvalidRequest.Wrap(errors.New("only protobuf messages can be multiplexed"))
 	}
 	return in, out, nil
 }
 
 // read decodes the reply.
-func (a carriedAnswer) read(ctx context.Context, out proto.Message) error {
+func (a callAnswer) read(ctx context.Context, out proto.Message) error {
 	if a.err != nil {
 		return a.err
 	}
@@ -148,26 +149,27 @@ func errStopping() error {
 }
 
 // Close closes the connection.
-func (c *carrier) Close() error {
+func (c *multiplexer) Close() error {
 	c.cancel()
 	return c.Conn.Close()
 }
 
 // enqueue puts a call on the stream in use, or on a new one.
-func (c *carrier) enqueue(call *carriedCall) *carrierStream {
+func (c *multiplexer) enqueue(call *pendingCall) *callStream {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.stream != nil && c.stream.put(call) {
 		return c.stream
 	}
-	c.stream = &carrierStream{wake: make(chan struct{}, 1), pending: map[uint64]*carriedCall{}}
+	ctx, cancel := context.WithCancel(c.ctx)
+	c.stream = &callStream{wake: make(chan struct{}, 1), pending: map[uint64]*pendingCall{}, watchdog: Watchdog{Cancel: cancel}}
 	c.stream.put(call)
-	go c.stream.run(c.ctx, c.calls)
+	go c.stream.run(ctx, cancel, c.calls)
 	return c.stream
 }
 
 // put queues a call; false means that the stream no longer accepts calls.
-func (s *carrierStream) put(call *carriedCall) bool {
+func (s *callStream) put(call *pendingCall) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.broken {
@@ -180,7 +182,7 @@ func (s *carrierStream) put(call *carriedCall) bool {
 	return true
 }
 
-func (s *carrierStream) signal() {
+func (s *callStream) signal() {
 	select {
 	case s.wake <- struct{}{}:
 	default:
@@ -188,7 +190,7 @@ func (s *carrierStream) signal() {
 }
 
 // giveUp cancels a call, on the server too, and reports whether it may have been sent.
-func (s *carrierStream) giveUp(call *carriedCall) (sent bool) {
+func (s *callStream) giveUp(call *pendingCall) (sent bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if call.id == 0 {
@@ -203,16 +205,16 @@ func (s *carrierStream) giveUp(call *carriedCall) (sent bool) {
 	if s.pending[call.id] == call {
 		delete(s.pending, call.id)
 		s.cancelled = append(s.cancelled, call.id)
+		s.watchdog.Expect() // The server answers cancelled calls too.
 		s.signal()
 	}
 	return true
 }
 
 // run opens the stream and sends until it is broken.
-func (s *carrierStream) run(ctx context.Context, calls transportv1.CallsClient) {
-	ctx, cancel := context.WithCancel(ctx)
+func (s *callStream) run(ctx context.Context, cancel context.CancelFunc, calls transportv1.CallsClient) {
 	defer cancel()
-	stream, err := calls.Carry(ctx, Direct())
+	stream, err := calls.Carry(ctx)
 	if err != nil {
 		s.end(err, true)
 		return
@@ -238,8 +240,7 @@ func (s *carrierStream) run(ctx context.Context, calls transportv1.CallsClient) 
 				break
 			}
 			if stream.Send(frame) != nil {
-				// The receiver also sees the stream end, and fails its in-flight calls.
-				cancel()
+				// The stream has ended. The receiver gets the reason, which cancelling would hide, and fails the calls in flight.
 				<-received
 				return
 			}
@@ -249,14 +250,14 @@ func (s *carrierStream) run(ctx context.Context, calls transportv1.CallsClient) 
 
 // busy reports whether there are concurrent calls, which makes it worth yielding for more to share the frame. A lone call
 // does not yield, because that wakes another thread.
-func (s *carrierStream) busy() bool {
+func (s *callStream) busy() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.queue) > 0 && len(s.queue)+len(s.pending) > 1
 }
 
 // next builds a frame from the queue; nil if the queue is empty.
-func (s *carrierStream) next() *transportv1.CallFrame {
+func (s *callStream) next() *transportv1.CallFrame {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.broken || len(s.queue) == 0 && len(s.cancelled) == 0 {
@@ -286,18 +287,22 @@ func (s *carrierStream) next() *transportv1.CallFrame {
 }
 
 // receive reads replies until the stream ends.
-func (s *carrierStream) receive(stream transportv1.Calls_CarryClient) {
+func (s *callStream) receive(stream transportv1.Calls_CarryClient) {
 	for {
 		frame, err := stream.Recv()
 		if err != nil {
+			if errors.Is(err, context.Canceled) { // The watchdog or Close has ended the stream, not the callers.
+				err = &lostError{errcode.NetworkException.Wrap(errors.New("the server has stopped answering"))}
+			}
 			s.end(err, errors.Is(err, io.EOF))
 			return
 		}
 		s.mu.Lock()
+		s.watchdog.Heard()
 		for _, reply := range frame.GetReplies() {
 			if call := s.pending[reply.GetId()]; call != nil {
 				delete(s.pending, reply.GetId())
-				call.done <- carriedAnswer{reply: reply}
+				call.done <- callAnswer{reply: reply}
 			}
 		}
 		s.mu.Unlock()
@@ -305,17 +310,18 @@ func (s *carrierStream) receive(stream transportv1.Calls_CarryClient) {
 }
 
 // end fails the unanswered calls. After a graceful close, or if the stream never opened, none of them was executed.
-func (s *carrierStream) end(err error, untouched bool) {
+func (s *callStream) end(err error, untouched bool) {
 	if errors.Is(err, io.EOF) {
 		err = errStopping()
 	}
-	neverSent := carriedAnswer{err: err, plain: Answered(err) && errcode.Of(err) == errcode.UnsupportedVersion}
+	neverSent := callAnswer{err: err, plain: Answered(err) && errcode.Of(err) == errcode.UnsupportedVersion}
 	if !Unsent(err) {
 		neverSent.err = &unsentError{err}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.broken = true
+	s.watchdog.Heard()
 	for _, call := range s.queue {
 		call.done <- neverSent
 	}
@@ -323,7 +329,7 @@ func (s *carrierStream) end(err error, untouched bool) {
 		if untouched || neverSent.plain {
 			call.done <- neverSent
 		} else {
-			call.done <- carriedAnswer{err: err}
+			call.done <- callAnswer{err: err}
 		}
 	}
 	s.queue, s.pending = nil, nil
