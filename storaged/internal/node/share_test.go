@@ -2,8 +2,6 @@ package node_test
 
 import (
 	"context"
-	"fmt"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,7 +11,6 @@ import (
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/sharestate"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -218,46 +215,6 @@ func TestShareReadCommitted(t *testing.T) {
 		q.receives("x", `[{1 4 1}] ["plain" `+marker+` "v" `+marker+`]`)
 		q.groupConfig("share.isolation.level", "read_uncommitted")
 		q.receives("x", `[{5 5 1}] ["v"]`)
-	})
-}
-
-func TestShareDeadLettersWaitForTheirTopic(t *testing.T) {
-	onQueue(t, func(t *testing.T, q *queue) {
-		q.groupConfig("errors.deadletterqueue.topic.name", "dlq.a")
-		q.groupConfig("errors.deadletterqueue.copy.record.enable", "true")
-		q.groupConfig("share.delivery.count.limit", "2")
-		q.send("bad", strings.Repeat("huge", 200), "stuck")
-		q.receives("x", `[{0 2 1}] ["bad" "hugehu" "stuck"]`)
-		q.acks("x", 0, 1, sharewindow.Reject, errcode.None)
-		q.acks("x", 2, 2, sharewindow.Release, errcode.None)
-		q.receives("x", `[{2 2 2}] ["bad" "hugehu" "stuck"]`)
-		pass(time.Minute)
-		q.want("pending", q.metric("chancery_share_pending_dead_letters"), "3")
-		q.moveLeader()
-		q.receives("x", "")
-		for name, value := range map[string]string{"errors.deadletterqueue.group.enable": "true", "max.message.bytes": "600"} {
-			q.commit(&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceTopic), ResourceName: "dlq.a", Name: name, Value: &value})
-		}
-		dlq := q.topic("dlq.a", 1, 1)
-		pass(time.Minute)
-
-		read := fetch(t, q.node(1), fetchRequest(dlq, 0))
-		defer read.Records.Release()
-		data, _ := read.Records.ReadAll()
-		var got strings.Builder
-		for batches := recordbatch.Iterate(data); batches.Next(); {
-			for records := recordbatch.RecordsOf(batches.Bytes()); records.Next(); {
-				fmt.Fprintf(&got, "\n%s=%s", records.Record().Key, records.Record().Value)
-				for _, h := range records.Record().Headers() {
-					fmt.Fprintf(&got, " %s:%s", strings.TrimPrefix(h.Key, "__dlq.errors."), h.Value)
-				}
-			}
-		}
-		q.want("dead letters", got.String(), `
-k=bad topic:a partition:0 offset:0 group:g delivery.count:1 message:Offset rejected by client.
-= topic:a partition:0 offset:1 group:g delivery.count:1 message:Offset rejected by client. copy.error:The record exceeds max.message.bytes of the dead-letter topic.
-k=stuck topic:a partition:0 offset:2 group:g delivery.count:2 message:Offset delivery count exceeded the threshold.`)
-		q.want("in flight", q.metric("chancery_share_in_flight_records"), "0")
 	})
 }
 

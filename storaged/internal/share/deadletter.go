@@ -2,7 +2,9 @@ package share
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"google.golang.org/grpc/mem"
@@ -16,22 +18,70 @@ import (
 	"chancery.example/chancery.git/storaged/internal/sharewindow"
 )
 
-// maxDeadLetters bounds the records of one append to a dead-letter topic.
-const maxDeadLetters = 1000
+const (
+	// maxDeadLetters bounds the records of one append to a dead-letter topic.
+	maxDeadLetters = 1000
+	// letterPatience is how long one letter may hold up those behind it, which leaves time for the object store to come back or for
+	// an operator to raise a limit.
+	letterPatience = 5 * time.Minute
+)
 
-// forwardDeadLetters writes records in the Archiving state to the group's dead-letter topic (KIP-1191). It never gives up: a record is
-// archived only once its dead letter is committed, so a failure in between can duplicate a dead letter but not lose it.
+// letterForm is how much a dead letter may contain. Each form is smaller than the one before.
+type letterForm int
+
+const (
+	withCopy letterForm = iota
+	withCopyError
+	bare
+)
+
+// forwarding is how the next batch of dead letters is tried. Only the leader of the dead-letter topic knows what fits, because it
+// may compress the batch or have other limits.
+type forwarding struct {
+	maxLetters int64
+	form       letterForm
+	// stuckSince is when the first letter began to fail for a reason of its own; zero if it has not.
+	stuckSince time.Time
+}
+
+// shrink makes the batch smaller after a refusal, and returns false if it is as small as it gets.
+func (f *forwarding) shrink(letters int64) bool {
+	switch {
+	case letters > 1:
+		f.maxLetters = letters / 2
+	case f.form < bare:
+		f.maxLetters, f.form = 1, f.form+1
+	default:
+		return false
+	}
+	return true
+}
+
+// givesUp notes a failure of the first letter, and reports whether it has held up the others for long enough.
+func (f *forwarding) givesUp() bool {
+	if f.stuckSince.IsZero() {
+		f.stuckSince = time.Now()
+	}
+	return time.Since(f.stuckSince) >= letterPatience
+}
+
+// forwardDeadLetters writes records in the Archiving state to the group's dead-letter topic (KIP-1191). A record is archived only once
+// its dead letter is committed, so a failure in between can duplicate a dead letter but not lose it.
 func (p *partition) forwardDeadLetters() {
+	f := forwarding{maxLetters: maxDeadLetters}
 	for attempt := 0; ; {
 		var letters []sharewindow.DeadLetter
 		if p.change(func(w *sharewindow.Window) error {
-			letters = w.DeadLetters(maxDeadLetters)
+			letters = w.DeadLetters(f.maxLetters)
 			p.forwarding = len(letters) > 0
 			return nil
 		}) != nil || len(letters) == 0 {
 			return
 		}
-		endOffset, err := p.forward(letters)
+		endOffset, err := p.forward(letters, &f)
+		if errors.Is(err, errShrunk) {
+			continue
+		}
 		if err != nil {
 			p.manager.metrics.failedDeadLetterWrites.Add(1)
 			if attempt++; !p.backOff(attempt, "cannot write dead letters; keeping them and retrying", err) {
@@ -39,7 +89,7 @@ func (p *partition) forwardDeadLetters() {
 			}
 			continue
 		}
-		attempt = 0
+		attempt, f.maxLetters, f.form = 0, min(2*f.maxLetters, maxDeadLetters), withCopy
 		_ = p.change(func(w *sharewindow.Window) error { // if the partition has closed, the next leader forwards them again
 			w.Archive(letters, endOffset)
 			return nil
@@ -47,8 +97,10 @@ func (p *partition) forwardDeadLetters() {
 	}
 }
 
+var errShrunk = errors.New("the batch was refused, and a smaller one can be tried")
+
 // forward writes one batch, and returns the offset below which the letters are done.
-func (p *partition) forward(letters []sharewindow.DeadLetter) (endOffset int64, err error) {
+func (p *partition) forward(letters []sharewindow.DeadLetter, f *forwarding) (endOffset int64, err error) {
 	m, settings := p.manager, p.settings()
 	name, image, node := settings.DeadLetterTopic, m.config.Image(), m.config.Node()
 	if name == "" {
@@ -59,8 +111,6 @@ func (p *partition) forward(letters []sharewindow.DeadLetter) (endOffset int64, 
 	}
 	prefix := tenant.PrefixOf(p.group.id)
 	name = prefix.Add(name)
-	ctx, cancel := context.WithTimeout(p.ctx, callTimeout)
-	defer cancel()
 	source, topic, configs := image.Topic(p.replica.Key().TopicID), image.TopicByName(name), image.Config(metadata.ResourceTopic, name)
 	if source == nil {
 		return 0, errcode.UnknownTopicId.Err()
@@ -69,13 +119,13 @@ func (p *partition) forward(letters []sharewindow.DeadLetter) (endOffset int64, 
 		return 0, err
 	}
 	if topic == nil || len(topic.Partitions) == 0 {
-		return 0, m.missingTopic(ctx, name)
+		return 0, m.missingTopic(p.ctx, name)
 	}
 	limits, err := node.Topic(configs)
 	if err != nil {
 		return 0, err
 	}
-	b := newLetterBatch(p, prefix.Cut(source.Name), min(limits.MaxMessageBytes, limits.SegmentBytes), settings.CopyDeadLetters)
+	b := newLetterBatch(p, prefix.Cut(source.Name), min(limits.MaxMessageBytes, limits.SegmentBytes), settings.CopyDeadLetters, f)
 	if endOffset, err = b.fill(letters); err != nil || b.builder.Count() == 0 {
 		return endOffset, err
 	}
@@ -83,8 +133,19 @@ func (p *partition) forward(letters []sharewindow.DeadLetter) (endOffset int64, 
 	if err != nil {
 		return 0, err
 	}
-	if err := m.append(ctx, image, topic, p.replica.Key().Partition%int32(len(topic.Partitions)), data); err != nil {
+	err = m.append(p.ctx, image, topic, p.replica.Key().Partition%int32(len(topic.Partitions)), data)
+	switch refused := isAboutTheBatch(err); {
+	case refused && f.shrink(int64(b.builder.Count())):
+		return 0, errShrunk
+	case refused && f.givesUp():
+		m.metrics.droppedDeadLetters.Add(1)
+		p.logger.Error("archiving a record without a dead letter, because even its headers are refused; raise max.message.bytes of the dead-letter topic",
+			"topic", name, "offset", endOffset-1, "error", err)
+		return endOffset, nil
+	case err != nil:
 		return 0, fmt.Errorf("append to %q: %w", name, err)
+	case !b.gaveUp:
+		f.stuckSince = time.Time{}
 	}
 	m.metrics.deadLetters.Add(int64(b.builder.Count()))
 	if b.uncopied > 0 {
@@ -94,11 +155,19 @@ func (p *partition) forward(letters []sharewindow.DeadLetter) (endOffset int64, 
 	return endOffset, nil
 }
 
+// isAboutTheBatch reports whether an append was refused for what it contained, so that repeating it cannot help.
+func isAboutTheBatch(err error) bool {
+	code := errcode.Of(err)
+	return code == errcode.MessageTooLarge || code == errcode.RecordListTooLarge || code == errcode.InvalidRecord
+}
+
 // missingTopic has the topic created if that is enabled. It returns an error either way: the image does not have the topic yet.
 func (m *Manager) missingTopic(ctx context.Context, name string) error {
 	if !m.config.Node().Bool("errors.deadletterqueue.auto.create.topics.enable") {
 		return fmt.Errorf("topic %q does not exist; create it with errors.deadletterqueue.group.enable=true", name)
 	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version, req.TimeoutMillis = api.Lookup(kmsg.CreateTopics).Max, int32(callTimeout.Milliseconds())
 	req.Topics = []kmsg.CreateTopicsRequestTopic{{
@@ -124,6 +193,8 @@ func (m *Manager) append(ctx context.Context, image *metadata.Image, topic *meta
 	if err != nil {
 		return err
 	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
 	done := make(chan error, 1)
 	node.Append(&storage.AppendRequest{
 		Acks: storage.AcksAll, TimeoutMs: int32(callTimeout.Milliseconds()), MetadataOffset: image.Offset(),

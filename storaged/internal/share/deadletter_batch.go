@@ -1,6 +1,7 @@
 package share
 
 import (
+	"fmt"
 	"strconv"
 	"time"
 
@@ -29,6 +30,9 @@ type letterBatch struct {
 	timestampMs int64
 	builder     *recordbatch.Builder
 	uncopied    int64
+	try         *forwarding
+	// gaveUp means that a letter lacks its copy because the source stayed unreadable.
+	gaveUp bool
 
 	// The position in the source: letters ascend, so each batch is decoded once. record is nil past the batch's last.
 	batches  recordbatch.Iterator
@@ -37,10 +41,10 @@ type letterBatch struct {
 	record   *recordbatch.Record
 }
 
-func newLetterBatch(p *partition, sourceTopic string, maxBytes int, copying bool) *letterBatch {
+func newLetterBatch(p *partition, sourceTopic string, maxBytes int, copying bool, try *forwarding) *letterBatch {
 	return &letterBatch{
 		partition: p, sourceTopic: sourceTopic, maxBytes: maxBytes, copying: copying, timestampMs: time.Now().UnixMilli(),
-		builder: recordbatch.NewBuilder(nil, recordbatch.NewOptions()),
+		builder: recordbatch.NewBuilder(nil, recordbatch.NewOptions()), try: try,
 	}
 }
 
@@ -77,19 +81,23 @@ func (b *letterBatch) add(offset int64, headers []recordbatch.RecordHeader) (boo
 	var copyError string
 	if b.copying {
 		switch found, err := b.seek(offset); {
+		case err != nil && b.builder.Count() > 0:
+			return false, nil
+		case err != nil && !b.try.givesUp():
+			return false, fmt.Errorf("read the record at offset %d: %w", offset, err)
 		case err != nil:
-			return false, err
+			copyError, b.gaveUp = "The record cannot be read from the log.", true
 		case !found:
 			copyError = "The record is no longer in the log, or cannot be decoded."
 		case b.batches.Header().IsControl():
 			return true, nil // a transaction marker, whose lock ran out along with those of its neighbours
-		case recordbatch.HeaderSize+encodedSize(b.record.Key, b.record.Value, headers) > b.maxBytes:
+		case b.try.form != withCopy || recordbatch.HeaderSize+encodedSize(b.record.Key, b.record.Value, headers) > b.maxBytes:
 			copyError = "The record exceeds max.message.bytes of the dead-letter topic."
 		default:
 			key, value = b.record.Key, b.record.Value
 		}
 	}
-	if copyError != "" {
+	if copyError != "" && b.try.form != bare {
 		headers = append(headers, recordbatch.RecordHeader{Key: copyErrorHeader, Value: []byte(copyError)})
 	}
 	if b.builder.Count() > 0 && b.builder.Size()+encodedSize(key, value, headers) > b.maxBytes {

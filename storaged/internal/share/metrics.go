@@ -8,11 +8,11 @@ import (
 )
 
 type metrics struct {
-	acquired, lockTimeouts, abandoned                        atomic.Int64
-	acknowledged                                             [sharewindow.Renew + 1]atomic.Int64
-	failedAcknowledgements, failedWrites, waitingFetches     atomic.Int64
-	deadLetters, uncopiedDeadLetters, failedDeadLetterWrites atomic.Int64
-	writeTime, acquireTime                                   *telemetry.Histogram
+	acquired, lockTimeouts, abandoned                                            atomic.Int64
+	acknowledged                                                                 [sharewindow.Renew + 1]atomic.Int64
+	failedAcknowledgements, failedWrites, waitingFetches                         atomic.Int64
+	deadLetters, uncopiedDeadLetters, droppedDeadLetters, failedDeadLetterWrites atomic.Int64
+	writeTime, acquireTime                                                       *telemetry.Histogram
 }
 
 // Collect reports the manager's metrics.
@@ -27,6 +27,8 @@ func (m *Manager) Collect(to *telemetry.Scrape) {
 	to.Counter("chancery_share_abandoned_records_total", "Records released because their session or gateway ended.", c.abandoned.Load())
 	to.Counter("chancery_share_dead_letters_total", "Records written to dead-letter topics.", c.deadLetters.Load())
 	to.Counter("chancery_share_uncopied_dead_letters_total", "Dead letters whose key and value could not be copied.", c.uncopiedDeadLetters.Load())
+	to.Counter("chancery_share_dropped_dead_letters_total", "Records archived without a dead letter, because its topic refused even the headers.",
+		c.droppedDeadLetters.Load())
 	to.Counter("chancery_share_failed_dead_letter_writes_total", "Failed attempts to write dead letters.", c.failedDeadLetterWrites.Load())
 	to.Counter("chancery_share_failed_state_writes_total", "Failed writes to the share coordinator.", c.failedWrites.Load())
 	to.Histogram("chancery_share_state_write_seconds", "Duration of writes to the share coordinator.", c.writeTime)
