@@ -93,6 +93,7 @@ func (s *Server) addShareOffsets(ctx context.Context, image metadata.Reader, gro
 		if entries == nil {
 			continue
 		}
+		g.ReadUncommitted = !s.settings.node.ShareGroup(image.Config(metadata.ResourceGroup, g.Group)).ReadCommitted
 		askers.Go(func() error {
 			for _, e := range states.Do(ctx, kmsg.ReadShareGroupStateSummary, g.Group, entries) {
 				if e.Err != nil {

@@ -29,6 +29,8 @@ type Positions struct {
 	Offsets []Position
 	// Shared are the partitions of a share group, whose offsets the share coordinators hold.
 	Shared []kafka.TopicIDPartition
+	// ReadUncommitted is known only of share groups, whose isolation level is a config of the group.
+	ReadUncommitted bool
 }
 
 // Position is a committed offset, or the start offset of a share-partition.

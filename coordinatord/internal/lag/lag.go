@@ -30,21 +30,58 @@ type partition struct {
 	answer *reportv1.PartitionBacklogs
 }
 
-// Measure completes the rows of groups. It leaves out negative offsets, and partitions that do not exist.
+// reader is a partition at one isolation level.
+type reader struct {
+	kafka.TopicPartition
+	uncommitted bool
+}
+
+// noPosition is the offset of a group that has not committed in a partition, or not fetched from it.
+const noPosition = -1
+
+// positionsOf returns a group's positions in partitions that exist. For q.WholeTopics it has one for each partition of the group's
+// topics and of those that the query names: records in any of them wait for the group, though it may never have seen them.
+func positionsOf(g *group.Positions, image metadata.Reader, q report.Query) []group.Position {
+	positions := slices.DeleteFunc(g.Offsets, func(o group.Position) bool {
+		t := image.TopicByName(o.Topic)
+		return o.Offset < 0 && !q.WholeTopics || t == nil || o.Partition < 0 || int(o.Partition) >= len(t.Partitions)
+	})
+	if !q.WholeTopics || len(positions) == 0 {
+		return positions
+	}
+	known, topics := map[kafka.TopicPartition]bool{}, slices.Clone(q.Topics)
+	for _, o := range positions {
+		known[o.TopicPartition], topics = true, append(topics, o.Topic)
+	}
+	slices.Sort(topics)
+	for _, name := range slices.Compact(topics) {
+		t := image.TopicByName(name)
+		if t == nil || !q.Tenant.Owns(name) {
+			continue
+		}
+		for i := range t.Partitions {
+			if p := (kafka.TopicPartition{Topic: name, Partition: int32(i)}); !known[p] {
+				positions = append(positions, group.Position{TopicPartition: p, Offset: noPosition})
+			}
+		}
+	}
+	return positions
+}
+
+// Measure completes the rows of groups.
 func Measure(ctx context.Context, leaders Leaders, image metadata.Reader, groups []group.Positions, q report.Query) (out report.Result[report.GroupLag]) {
-	partitions, byLeader := map[kafka.TopicPartition]*partition{}, map[int32][]*partition{}
+	partitions, byLeader := map[reader]*partition{}, map[int32][]*partition{}
 	for i := range groups {
-		groups[i].Offsets = slices.DeleteFunc(groups[i].Offsets, func(o group.Position) bool {
-			t := image.TopicByName(o.Topic)
-			return o.Offset < 0 || t == nil || o.Partition < 0 || int(o.Partition) >= len(t.Partitions)
-		})
-		for _, o := range groups[i].Offsets {
-			p := partitions[o.TopicPartition]
+		g := &groups[i]
+		g.Offsets = positionsOf(g, image, q)
+		for _, o := range g.Offsets {
+			r := reader{o.TopicPartition, g.ReadUncommitted}
+			p := partitions[r]
 			if p == nil {
 				t := image.TopicByName(o.Topic)
-				p = &partition{asked: reportv1.PartitionOffsets{TopicId: t.ID[:], Partition: o.Partition}}
+				p = &partition{asked: reportv1.PartitionOffsets{TopicId: t.ID[:], Partition: o.Partition, ReadUncommitted: r.uncommitted}}
 				leader := t.Partitions[o.Partition].Leader
-				partitions[o.TopicPartition], byLeader[leader] = p, append(byLeader[leader], p)
+				partitions[r], byLeader[leader] = p, append(byLeader[leader], p)
 			}
 			p.asked.Offsets = append(p.asked.Offsets, o.Offset)
 		}
@@ -86,7 +123,7 @@ func ask(ctx context.Context, leaders Leaders, image metadata.Reader, node int32
 }
 
 // sum adds up partitions to topics. The gateway adds up the topics that its client may see.
-func sum(g group.Positions, partitions map[kafka.TopicPartition]*partition, nowMs int64, detailed bool) report.GroupLag {
+func sum(g group.Positions, partitions map[reader]*partition, nowMs int64, detailed bool) report.GroupLag {
 	slices.SortFunc(g.Offsets, func(a, b group.Position) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
@@ -94,7 +131,7 @@ func sum(g group.Positions, partitions map[kafka.TopicPartition]*partition, nowM
 		if i == 0 || g.Offsets[i-1].Topic != o.Topic {
 			g.Topics = append(g.Topics, report.TopicLag{Topic: o.Topic, Unsubscribed: o.Unsubscribed})
 		}
-		t, row := &g.Topics[len(g.Topics)-1], partitions[o.TopicPartition].lagAt(o, nowMs)
+		t, row := &g.Topics[len(g.Topics)-1], partitions[reader{o.TopicPartition, g.ReadUncommitted}].lagAt(o, nowMs)
 		t.Add(row.Backlog)
 		if detailed {
 			t.Partitions = append(t.Partitions, row)
@@ -112,8 +149,13 @@ func (p *partition) lagAt(o group.Position, nowMs int64) report.PartitionLag {
 	i, _ := slices.BinarySearch(p.asked.Offsets, o.Offset)
 	b, high := p.answer.GetBacklogs()[i], p.answer.GetHighWatermark()
 	row.LogStart, row.End = p.answer.GetLogStartOffset(), p.answer.GetLastStableOffset()
-	row.Records, row.Estimated = min(b.GetRecords(), max(0, high-o.Offset-o.Completed)), b.GetEstimated()
-	row.Expired, row.Blocked = max(0, row.LogStart-o.Offset), max(0, high-max(row.End, o.Offset))
+	row.Records, row.Estimated, row.Blocked = b.GetRecords(), b.GetEstimated(), max(0, high-max(row.End, o.Offset))
+	if p.asked.GetReadUncommitted() && row.Blocked > 0 { // The leader is of release 0.2, and has stopped at an open transaction.
+		row.Records, row.Estimated, row.Blocked = row.Records+row.Blocked, true, 0
+	}
+	if o.Offset >= 0 {
+		row.Records, row.Expired = min(row.Records, max(0, high-o.Offset-o.Completed)), max(0, row.LogStart-o.Offset)
+	}
 	if row.Records > 0 && b.GetTimestampMs() >= 0 {
 		row.Seconds = float64(max(0, nowMs-b.GetTimestampMs())) / 1000
 	}

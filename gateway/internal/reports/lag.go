@@ -55,7 +55,7 @@ const LagRoute = "GET /api/v1/groups/{group}/lag"
 func ServeLag(from *reportrpc.Gatherer) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		group, params := r.PathValue("group"), r.URL.Query()
-		q := report.Query{Groups: []string{group}, Topics: params["topic"], Partitions: params.Get("partitions") == "true"}
+		q := report.Query{Groups: []string{group}, Topics: params["topic"], Partitions: params.Get("partitions") == "true", WholeTopics: true}
 		result, _ := lag(r.Context(), request{from: from, query: q}) // It refuses nobody.
 		switch found := len(result.Rows) > 0; {
 		case !found && len(result.Missing) > 0:

@@ -184,12 +184,15 @@ func (x *MeasureRequest) GetPartitions() []*PartitionOffsets {
 }
 
 type PartitionOffsets struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	TopicId       []byte                 `protobuf:"bytes,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
-	Partition     int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
-	Offsets       []int64                `protobuf:"varint,3,rep,packed,name=offsets,proto3" json:"offsets,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	TopicId   []byte                 `protobuf:"bytes,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	Partition int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	Offsets   []int64                `protobuf:"varint,3,rep,packed,name=offsets,proto3" json:"offsets,omitempty"`
+	// Count for a reader that also gets aborted records and those of open transactions. The answer then has the high watermark as
+	// its last stable offset; release 0.2 ignores this field.
+	ReadUncommitted bool `protobuf:"varint,4,opt,name=read_uncommitted,json=readUncommitted,proto3" json:"read_uncommitted,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *PartitionOffsets) Reset() {
@@ -241,6 +244,13 @@ func (x *PartitionOffsets) GetOffsets() []int64 {
 		return x.Offsets
 	}
 	return nil
+}
+
+func (x *PartitionOffsets) GetReadUncommitted() bool {
+	if x != nil {
+		return x.ReadUncommitted
+	}
+	return false
 }
 
 type MeasureResponse struct {
@@ -434,11 +444,12 @@ const file_report_v1_report_proto_rawDesc = "" +
 	"\x0eMeasureRequest\x12D\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2$.chancery.report.v1.PartitionOffsetsR\n" +
-	"partitions\"e\n" +
+	"partitions\"\x90\x01\n" +
 	"\x10PartitionOffsets\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x18\n" +
-	"\aoffsets\x18\x03 \x03(\x03R\aoffsets\"X\n" +
+	"\aoffsets\x18\x03 \x03(\x03R\aoffsets\x12)\n" +
+	"\x10read_uncommitted\x18\x04 \x01(\bR\x0freadUncommitted\"X\n" +
 	"\x0fMeasureResponse\x12E\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2%.chancery.report.v1.PartitionBacklogsR\n" +

@@ -32,6 +32,22 @@ func (c *cluster) lagAt(topic string, offset int64, want string) {
 	c.awaitLag(topic, want)
 }
 
+// startQueueAt sets where the share group that is named after a topic starts in partition 0.
+func (c *cluster) startQueueAt(topic string, offset int64) {
+	req := kmsg.AlterShareGroupOffsetsRequest{GroupID: topic, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
+		{Topic: topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: offset}}},
+	}}
+	_, err := req.RequestWith(c.t.Context(), c.client)
+	c.ok(err)
+}
+
+func (c *cluster) produceTo(topic string, partition int32, records int) {
+	producer := c.newClient(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	for range records {
+		c.ok(producer.ProduceSync(c.t.Context(), &kgo.Record{Topic: topic, Partition: partition}).FirstErr())
+	}
+}
+
 // transact writes 0-2 committed (3h old), 4-8 aborted, 10-11 committed (1h old) and 13-16 aborted; the log ends at 18.
 func (c *cluster) transact(topic string) *kgo.Client {
 	producer := c.newClient(kgo.TransactionalID(topic))
@@ -109,12 +125,39 @@ func TestLag(t *testing.T) {
 		"queue": func(c *cluster, topic string) {
 			c.createTopic(topic, 1, 1)
 			c.produce(c.client, topic, 10, 2*time.Hour)
-			req := kmsg.AlterShareGroupOffsetsRequest{GroupID: topic, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
-				{Topic: topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: 4}}},
-			}}
-			_, err := req.RequestWith(c.t.Context(), c.client)
-			c.ok(err)
+			c.startQueueAt(topic, 4)
 			c.awaitLag(topic, "6 records, 2h, 0 blocked, 0 expired")
+			_, err := c.admin.CreatePartitions(c.t.Context(), 1, topic)
+			c.ok(err)
+			c.produceTo(topic, 1, 5)
+			c.await(`^200 [^[]*"records":11,`, c.page(all.Admin, "/api/v1/groups/queue/lag"))
+		},
+		"queue-with-transactions": func(c *cluster, topic string) {
+			c.createTopic(topic, 1, 1)
+			producer := c.transact(topic)
+			c.ok(producer.BeginTransaction())
+			c.produce(producer, topic, 7, 5*time.Hour)
+			c.startQueueAt(topic, 12)
+			c.awaitLag(topic, "11 records, 0h, 0 blocked, 0 expired")
+			c.startQueueAt(topic, 18)
+			c.awaitLag(topic, "7 records, 5h, 0 blocked, 0 expired")
+			_, err := (&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+				ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: topic,
+				Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "share.isolation.level", Value: new("read_committed")}},
+			}}}).RequestWith(c.t.Context(), c.client)
+			c.ok(err)
+			c.awaitLag(topic, "0 records, 0h, 7 blocked, 0 expired")
+		},
+		"partition-without-a-commit": func(c *cluster, topic string) {
+			c.createTopic(topic, 2, 1)
+			c.createTopic("never-read", 1, 1)
+			c.commit(topic, topic, 0)
+			c.produceTo(topic, 1, 5)
+			c.produceTo("never-read", 0, 3)
+			route := "/api/v1/groups/" + topic + "/lag?topic=" + topic
+			c.await(`^200 [^[]*"records":5,.*"partition":1,"committed":-1,`, c.page(all.Admin, route+"&partitions=true"))
+			c.await(`^200 [^[]*"records":8,`, c.page(all.Admin, route+"&topic=never-read"))
+			c.awaitLag(topic, "0 records, 0h, 0 blocked, 0 expired") // as in Kafka's tools
 		},
 		"http": func(c *cluster, topic string) {
 			c.createTopic(topic, 1, 1)

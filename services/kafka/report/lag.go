@@ -6,7 +6,8 @@ const Lag Kind[GroupLag] = "lag"
 
 // Backlog is what a group has yet to read of the partitions for which it has committed offsets.
 type Backlog struct {
-	// Records counts what a read_committed consumer would receive: no markers, and no aborted, compacted or deleted records.
+	// Records counts what a read_committed consumer would receive: no markers, and no aborted, compacted or deleted records. For a
+	// share group it follows share.isolation.level.
 	Records int64 `json:"records"`
 	// Seconds is the age of the first of them, by its timestamp.
 	Seconds float64 `json:"seconds"`
@@ -59,6 +60,7 @@ type TopicLag struct {
 // PartitionLag is a group's backlog in one partition.
 type PartitionLag struct {
 	Partition int32 `json:"partition"`
+	// Committed is -1 if the group has no position in the partition.
 	Committed int64 `json:"committed"`
 	// LogStart and End, the last stable offset, are -1 if unknown.
 	LogStart int64 `json:"log_start"`

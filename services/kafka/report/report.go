@@ -36,10 +36,12 @@ type Query struct {
 	User     string `json:"user,omitempty"`
 	ClientID string `json:"client_id,omitempty"`
 	// Partitions asks for the lag of each partition.
-	Partitions bool      `json:"partitions,omitempty"`
-	By         Order     `json:"by,omitempty"`
-	Proposal   *Proposal `json:"proposal,omitempty"`
-	TenantName string    `json:"tenant_name,omitempty"`
+	Partitions bool `json:"partitions,omitempty"`
+	// WholeTopics counts the partitions in which a group has no position yet, from their start.
+	WholeTopics bool      `json:"whole_topics,omitempty"`
+	By          Order     `json:"by,omitempty"`
+	Proposal    *Proposal `json:"proposal,omitempty"`
+	TenantName  string    `json:"tenant_name,omitempty"`
 	// From and To are the first and the last day, as YYYY-MM-DD in UTC.
 	From string `json:"from,omitempty"`
 	To   string `json:"to,omitempty"`

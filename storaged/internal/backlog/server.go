@@ -56,6 +56,7 @@ type key struct {
 	kafka.TopicIDPartition
 	leaderEpoch int32
 	offset      int64
+	uncommitted bool
 	// compactedBytes is the size of a compacted log, whose counts expire whenever it changes.
 	compactedBytes int64
 }
@@ -88,9 +89,9 @@ func (s *Server) Measure(ctx context.Context, req *reportv1.MeasureRequest) (*re
 		if v.Check(-1, true) != errcode.None {
 			continue
 		}
-		out.LogStartOffset, out.LastStableOffset, out.HighWatermark = v.LogStart, v.LastStable, v.HighWatermark
+		m := measurement{s, r, v, began, sync.OnceValue(r.Log().HasTransactionalProducers), p.GetReadUncommitted()}
+		out.LogStartOffset, out.LastStableOffset, out.HighWatermark = v.LogStart, m.end(), v.HighWatermark
 		out.Backlogs = make([]*reportv1.Backlog, len(p.GetOffsets()))
-		m := measurement{s, r, v, began, sync.OnceValue(r.Log().HasTransactionalProducers)}
 		for i, offset := range p.GetOffsets() {
 			if offset = max(offset, v.LogStart); offset >= v.LocalStart {
 				out.Backlogs[i] = m.from(ctx, offset)
@@ -118,10 +119,19 @@ type measurement struct {
 	began   time.Time
 	// transactional reports that there may be markers even where a sample has none.
 	transactional func() bool
+	uncommitted   bool
+}
+
+// end is the offset up to which the reader gets records.
+func (m measurement) end() int64 {
+	if m.uncommitted {
+		return m.view.HighWatermark
+	}
+	return m.view.LastStable
 }
 
 func (m measurement) from(ctx context.Context, offset int64) *reportv1.Backlog {
-	end := m.view.LastStable
+	end := m.end()
 	out := &reportv1.Backlog{TimestampMs: recordbatch.NoTimestamp}
 	if offset >= end {
 		return out
@@ -138,17 +148,17 @@ func (m measurement) from(ctx context.Context, offset int64) *reportv1.Backlog {
 }
 
 func (m measurement) count(ctx context.Context, offset int64) count {
-	k := key{TopicIDPartition: m.replica.Key(), leaderEpoch: m.view.LeaderEpoch, offset: offset}
+	k := key{TopicIDPartition: m.replica.Key(), leaderEpoch: m.view.LeaderEpoch, offset: offset, uncommitted: m.uncommitted}
 	if log := m.replica.Log(); log.Compacted() {
 		k.compactedBytes = log.Size()
 	}
 	c := m.cached(k)
-	c.sparse = c.sparse || c.next < m.view.LastStable && m.transactional()
+	c.sparse = c.sparse || c.next < m.end() && m.transactional()
 	buffer, _ := m.buffers.Get().(*[]byte)
 	defer m.buffers.Put(buffer)
 	limit := hardLimit
 	// After a failed read the count is merely incomplete. Fetches are what reports broken disks and stores.
-	_ = c.extend(m.view.LastStable, func(from, to int64, maxBytes int) (chunk, error) {
+	_ = c.extend(m.end(), func(from, to int64, maxBytes int) (chunk, error) {
 		if time.Since(m.began) > limit {
 			return chunk{}, context.DeadlineExceeded
 		}
@@ -157,6 +167,9 @@ func (m measurement) count(ctx context.Context, offset int64) count {
 		defer records.Release()
 		if err != nil {
 			return chunk{}, err
+		}
+		if m.uncommitted {
+			aborted = nil
 		}
 		*buffer = slices.Grow((*buffer)[:0], records.Len())[:records.Len()]
 		return chunk{*buffer, aborted}, records.ReadInto(*buffer)
