@@ -6,7 +6,6 @@ import (
 	"io"
 	"runtime"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	spb "google.golang.org/genproto/googleapis/rpc/status"
@@ -26,7 +25,7 @@ const (
 
 // Multiplexed sends a connection's unary calls over one stream, where concurrent calls share a frame: a standalone call costs
 // ten times more. Errors behave as for a plain call, including Unsent and Answered. Streaming calls are unaffected. An
-// in-process channel is returned unchanged, and a server that lacks the stream gets plain calls.
+// in-process channel is returned unchanged.
 func Multiplexed(conn Conn) Conn {
 	if _, ok := conn.(*Channel); ok {
 		return conn
@@ -42,9 +41,6 @@ type multiplexer struct {
 	calls  transportv1.CallsClient
 	ctx    context.Context // cancelled by Close; not tied to any call
 	cancel context.CancelFunc
-
-	// plain means that the server does not multiplex calls.
-	plain atomic.Bool
 
 	mu     sync.Mutex
 	stream *callStream
@@ -64,8 +60,6 @@ type pendingCall struct {
 type callAnswer struct {
 	reply *transportv1.Reply
 	err   error
-	// plain asks for a plain call instead: this one was not executed.
-	plain bool
 }
 
 // callStream is one Carry stream. One goroutine opens it and sends, one receives.
@@ -84,10 +78,7 @@ type callStream struct {
 }
 
 // Invoke makes a unary call.
-func (c *multiplexer) Invoke(ctx context.Context, method string, args, reply any, opts ...grpc.CallOption) error {
-	if c.plain.Load() {
-		return c.Conn.Invoke(ctx, method, args, reply, opts...)
-	}
+func (c *multiplexer) Invoke(ctx context.Context, method string, args, reply any, _ ...grpc.CallOption) error {
 	in, out, err := protoMessages(args, reply)
 	if err != nil {
 		return err
@@ -103,10 +94,6 @@ func (c *multiplexer) Invoke(ctx context.Context, method string, args, reply any
 	stream := c.enqueue(call)
 	select {
 	case answer := <-call.done:
-		if answer.plain {
-			c.plain.Store(true)
-			return c.Conn.Invoke(ctx, method, args, reply, opts...)
-		}
 		return answer.read(ctx, out)
 	case <-ctx.Done():
 	}
@@ -314,7 +301,7 @@ func (s *callStream) end(err error, untouched bool) {
 	if errors.Is(err, io.EOF) {
 		err = errStopping()
 	}
-	neverSent := callAnswer{err: err, plain: Answered(err) && errcode.Of(err) == errcode.UnsupportedVersion}
+	neverSent := callAnswer{err: err}
 	if !Unsent(err) {
 		neverSent.err = &unsentError{err}
 	}
@@ -326,7 +313,7 @@ func (s *callStream) end(err error, untouched bool) {
 		call.done <- neverSent
 	}
 	for _, call := range s.pending {
-		if untouched || neverSent.plain {
+		if untouched {
 			call.done <- neverSent
 		} else {
 			call.done <- callAnswer{err: err}

@@ -4,14 +4,11 @@ import (
 	"context"
 	"io"
 	"log/slog"
-	"net"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"google.golang.org/grpc"
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
@@ -185,39 +182,6 @@ func TestMultiplexedCallsToNobody(t *testing.T) {
 		if _, err := c.Handle(t.Context(), &commonv1.Envelope{}); !Unsent(err) || Answered(err) {
 			t.Errorf("after the close: %v, want an unsent call", err)
 		}
-	}
-}
-
-// TestServerThatCarriesNoCalls: during an upgrade the other side may be of a release that does not know the stream.
-func TestServerThatCarriesNoCalls(t *testing.T) {
-	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	old := grpc.NewServer(Options{}.withDefaults().serverOptions(l.Addr().String())...)
-	controllerv1.RegisterControllerServer(old, &fakeController{handle: func(_ context.Context, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
-		if e.GetApiKey() == 1 {
-			return nil, errcode.NotController.Err()
-		}
-		return &commonv1.EnvelopeReply{Body: e.GetBody()}, nil
-	}})
-	go func() { _ = old.Serve(l) }()
-	defer old.Stop()
-	c, _ := multiplexedClient(t, l.Addr().String())
-	var wg sync.WaitGroup
-	for range 8 {
-		wg.Go(func() {
-			for range 8 {
-				reply, err := c.Handle(t.Context(), &commonv1.Envelope{Body: []byte("body")})
-				if err != nil || string(reply.GetBody()) != "body" {
-					t.Errorf("got %v, %v; want the body echoed", reply, err)
-				}
-			}
-		})
-	}
-	wg.Wait()
-	if _, err := c.Handle(t.Context(), &commonv1.Envelope{ApiKey: 1}); errcode.Of(err) != errcode.NotController {
-		t.Errorf("got %v, want NOT_CONTROLLER", err)
 	}
 }
 

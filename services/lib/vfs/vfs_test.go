@@ -1,4 +1,4 @@
-package vfs
+package vfs_test
 
 import (
 	"bytes"
@@ -9,6 +9,9 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/lib/vfs/vfstest"
 )
 
 func TestWriteBuffers(t *testing.T) {
@@ -21,7 +24,7 @@ func TestWriteBuffers(t *testing.T) {
 			buffers = append(buffers, b)
 			want = append(want, b...)
 		}
-		f, err := OS{}.OpenFile(filepath.Join(dir, "f"), os.O_CREATE|os.O_RDWR|os.O_TRUNC, 0o644)
+		f, err := vfs.OS{}.OpenFile(filepath.Join(dir, "f"), os.O_CREATE|os.O_RDWR|os.O_TRUNC, 0o644)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -40,23 +43,23 @@ func TestWriteBuffers(t *testing.T) {
 func TestWriteFileAtomically(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "f")
 	for _, sync := range []bool{false, true} {
-		if err := WriteFileAtomically(OS{}, name, []byte("new"), sync); err != nil {
+		if err := vfs.WriteFileAtomically(vfs.OS{}, name, []byte("new"), sync); err != nil {
 			t.Fatal(err)
 		}
 	}
 	errDisk := errors.New("disk")
-	for _, op := range []Op{OpOpen, OpWrite, OpSync, OpRename} {
-		faulty := Faulty{FS: OS{}, Inject: func(o Op, _ string) error {
+	for _, op := range []vfstest.Op{vfstest.OpOpen, vfstest.OpWrite, vfstest.OpSync, vfstest.OpRename} {
+		faulty := vfstest.Faulty{FS: vfs.OS{}, Inject: func(o vfstest.Op, _ string) error {
 			if o == op {
 				return errDisk
 			}
 			return nil
 		}}
-		if err := WriteFileAtomically(faulty, name, []byte("other"), true); !errors.Is(err, errDisk) {
+		if err := vfs.WriteFileAtomically(faulty, name, []byte("other"), true); !errors.Is(err, errDisk) {
 			t.Errorf("got op %v, error %v; want %v", op, err, errDisk)
 		}
 		// Only the sync of the directory comes after the rename.
-		if got, err := (OS{}).ReadFile(name); err != nil || string(got) != "new" {
+		if got, err := (vfs.OS{}).ReadFile(name); err != nil || string(got) != "new" {
 			t.Errorf("after a failed %s: got %q %v, want new and no error", op, got, err)
 		}
 	}
@@ -66,14 +69,14 @@ func TestWriteFileAtomically(t *testing.T) {
 func TestLock(t *testing.T) {
 	const variable = "CHANCERY_TEST_LOCK"
 	if name := os.Getenv(variable); name != "" {
-		_, err := Lock(name)
-		if _, ok := errors.AsType[*LockedError](err); !ok {
-			t.Fatalf("%v instead of a LockedError", err)
+		_, err := vfs.Lock(name)
+		if _, ok := errors.AsType[*vfs.LockedError](err); !ok {
+			t.Fatalf("%v instead of a vfs.LockedError", err)
 		}
 		return
 	}
 	name := filepath.Join(t.TempDir(), ".lock")
-	lock, err := Lock(name)
+	lock, err := vfs.Lock(name)
 	if err != nil {
 		t.Fatal(err)
 	}
