@@ -126,7 +126,7 @@ func TestShareDeadLetterWhoseRecordStaysUnreadable(t *testing.T) {
 		q.want("while the store may come back", q.deadLetters(t, dlq), "")
 		pass(2 * time.Minute)
 		q.want("dead letters", q.deadLetters(t, dlq), `
-= topic:a partition:0 offset:0 group:g delivery.count:1 message:Offset rejected by client. copy.error:The record cannot be read from the log.
-k=b topic:a partition:0 offset:1 group:g delivery.count:1 message:Offset rejected by client.`)
+= topic:tiered partition:0 offset:0 group:g delivery.count:1 message:Offset rejected by client. copy.error:The record cannot be read from the log.
+k=b topic:tiered partition:0 offset:1 group:g delivery.count:1 message:Offset rejected by client.`)
 	})
 }
