@@ -163,11 +163,18 @@ func (c *check) segment(ctx context.Context, owned ownedShard, e *remotestate.En
 		d.Kind = "undeleted"
 	case e.State != remotelog.CopyFinished:
 		return // being copied or deleted
-	case there && object.SizeBytes <= int64(e.SizeBytes): // indexes follow the log
-		d.Kind, d.Bytes = "short", object.SizeBytes
 	default:
-		if d.Kind, d.Detail, err = c.inspect(ctx, m, there); err != nil {
+		// A listing alone condemns nothing: an object that looks wrong in it is read.
+		short := there && object.SizeBytes <= int64(e.SizeBytes) // indexes follow the log
+		d.Kind, d.Detail, err = c.inspect(ctx, m, there && !short)
+		if there && d.Kind == "missing" {
+			d.Kind, err = "", fmt.Errorf("the store lists %s, but cannot find it", key)
+		}
+		if err != nil && c.unchanged(ctx, owned, e) {
 			c.failed(fmt.Errorf("check segment %s of %s: %w", e.ID, e.Topic, err))
+		}
+		if short && d.Kind == "damaged" {
+			d.Kind, d.Bytes, d.Detail = "short", object.SizeBytes, ""
 		}
 	}
 	if d.Kind == "" || !c.unchanged(ctx, owned, e) {
@@ -180,8 +187,8 @@ func (c *check) segment(ctx context.Context, owned ownedShard, e *remotestate.En
 }
 
 // inspect returns what is wrong with the object of a finished copy; kind is empty if nothing is, or if there is an error.
-func (c *check) inspect(ctx context.Context, m *objectstore.SegmentMetadata, listed bool) (kind, detail string, err error) {
-	if !listed { // it may be under a former prefix, or newer than the listing
+func (c *check) inspect(ctx context.Context, m *objectstore.SegmentMetadata, looksRight bool) (kind, detail string, err error) {
+	if !looksRight { // If it is not listed, it may be under a former prefix, or newer than the listing.
 		switch gone, err := c.isGone(ctx, m); {
 		case gone:
 			return "missing", "", nil

@@ -92,19 +92,23 @@ func (s *settings) store(c Config, clusterID string) (*stores.Config, error) {
 
 // open creates the configured store and its reader. The cluster id, which is part of the keys, may be unknown until the
 // metadata has loaded.
-func open(ctx context.Context, c Config, s settings, deps Deps) (objectstore.RemoteStorageManager, *coldread.Reader, error) {
-	store, err := s.store(c, deps.Metadata.Image().ClusterID())
+func (s *Server) open(ctx context.Context) error {
+	config, err := s.settings.store(s.config, s.deps.Metadata.Image().ClusterID())
 	if err != nil {
-		return nil, nil, err
+		return err
 	}
-	manager, err := stores.Stores().Open(ctx, s.node.String(stores.ClassNameConfig), store, segmentstore.Deps{Metrics: deps.Metrics, Logger: deps.Logger, Step: c.Step})
+	store, err := stores.Stores().Open(ctx, s.settings.node.String(stores.ClassNameConfig), config, segmentstore.Deps{
+		Metrics: s.deps.Metrics, Logger: s.deps.Logger, HasSegments: s.hasSegments, Step: s.config.Step,
+	})
 	if err != nil {
-		return nil, nil, err
+		return err
 	}
-	reader, err := coldread.New(manager, store.ColdRead, coldread.Deps{Metrics: deps.Metrics, Logger: deps.Logger, FetchLimiter: s.limits.fetching})
+	reader, err := coldread.New(store, config.ColdRead, coldread.Deps{Metrics: s.deps.Metrics, Logger: s.deps.Logger, FetchLimiter: s.settings.limits.fetching})
 	if err != nil {
-		return nil, nil, fmt.Errorf("cold reads: %w", closeBoth(manager, err))
+		return fmt.Errorf("cold reads: %w", closeBoth(store, err))
 	}
-	reader.SetIndexBytes(s.limits.indexBytes.Load())
-	return manager, reader, nil
+	reader.SetIndexBytes(s.settings.limits.indexBytes.Load())
+	s.store, s.reader = store, reader
+	s.env.Store, s.env.Forget = store, reader.Forget
+	return nil
 }

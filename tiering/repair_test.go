@@ -1,6 +1,8 @@
 package tiering
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -140,6 +142,55 @@ func TestLargestDeleteDelayKeepsObjects(t *testing.T) {
 		<-time.After(24 * time.Hour)
 		if w.round(); w.objects() != 9 {
 			t.Errorf("%d objects, want all 9", w.objects())
+		}
+	})
+}
+
+func TestRestartWithoutTheMountGivesNothingUp(t *testing.T) {
+	threeRemote(t, func(w *world) {
+		root := w.s.config.Properties["rsm.config.dir.path"]
+		if err := errors.Join(w.s.closeStore(), os.Rename(root, root+".away"), w.s.open(w.t.Context())); err != nil {
+			w.t.Fatal(err)
+		}
+		if report, err := w.s.Check(w.t.Context(), CheckOptions{ForgetMissing: true}); !errors.Is(err, objectstore.ErrTransient) {
+			t.Errorf("check: got %+v, %v; want the store to be unavailable", report, err)
+		}
+		w.expectRead("without the mount", -1, errcode.KafkaStorageError, at(13))
+		w.node.end = 55
+		w.round()
+		// The mount point must have stayed empty: what is written there disappears under the mount.
+		if err := errors.Join(os.Remove(root), os.Rename(root+".away", root)); err != nil {
+			w.t.Fatal(err)
+		}
+		w.expectRead("with the mount", 13, errcode.None, at(13))
+	})
+}
+
+// unfindable is a store that lists its objects, but answers every read with "not found".
+type unfindable struct{ objectstore.InventoryManager }
+
+func (unfindable) FetchIndexes(context.Context, *objectstore.SegmentMetadata) (*objectstore.Indexes, error) {
+	return nil, objectstore.ErrNotFound
+}
+
+// understating is a store whose listing gives every object a size of 0.
+type understating struct{ objectstore.InventoryManager }
+
+func (s understating) ListObjects(ctx context.Context, scope objectstore.Scope, visit func(objectstore.Object) error) error {
+	return s.InventoryManager.ListObjects(ctx, scope, func(o objectstore.Object) error {
+		o.SizeBytes = 0
+		return visit(o)
+	})
+}
+
+func TestOnlyWhatWasReadAndFoundWrongIsGivenUp(t *testing.T) {
+	threeRemote(t, func(w *world) {
+		intact := w.s.store.(objectstore.InventoryManager)
+		for _, w.s.store = range []objectstore.RemoteStorageManager{unfindable{intact}, understating{intact}} {
+			report, err := w.s.Check(w.t.Context(), CheckOptions{Verify: true, ForgetDamaged: true, ForgetMissing: true})
+			if err != nil || len(report.Differences) > 0 {
+				t.Errorf("%T: got %+v, %v; want no differences", w.s.store, report, err)
+			}
 		}
 	})
 }

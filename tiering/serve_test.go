@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -381,11 +383,14 @@ func TestCheckOfOddObjects(t *testing.T) {
 			t.Errorf("%s, want %s", got, want)
 		}
 		store.extra = nil
-		for more, want := range map[int]string{1: "6 objects, 6 segments, map[], 0 repaired", 0: "6 objects, 6 segments, map[short:6], 0 repaired"} {
-			store.edit = func(o *objectstore.Object) { o.SizeBytes = int64(len(w.node.data(o.Segment.BaseOffset)) + more) }
-			if got := w.differences(CheckOptions{Repair: true, OlderThan: ever}); got != want {
-				t.Errorf("objects of %d bytes more than their logs: %s, want %s", more, got, want)
+		indexes, _ := filepath.Glob(filepath.Join(w.s.config.Properties["rsm.config.dir.path"], "v1/c/tiered/*/*/*.indexes"))
+		for _, name := range indexes {
+			if err := os.Remove(name); err != nil {
+				t.Fatal(err)
 			}
+		}
+		if got, want := w.differences(CheckOptions{OlderThan: ever}), "6 objects, 6 segments, map[short:6], 0 repaired"; got != want {
+			t.Errorf("objects without their indexes: %s, want %s", got, want)
 		}
 		w.push(&metarecord.ShardRecord{Kind: int8(metadata.RemoteLogShard), Shard: 0, Owner: 2, Epoch: 6})
 		report, err = w.s.Check(w.t.Context(), CheckOptions{Repair: true, ForgetMissing: true, OlderThan: ever})

@@ -165,10 +165,9 @@ func run(t *testing.T, play func(w *world), properties ...string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if w.s.store, w.s.reader, err = open(t.Context(), w.s.config, w.s.settings, w.s.deps); err != nil {
+		if err := w.s.open(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		w.s.env.Store, w.s.env.Forget = w.s.store, w.s.reader.Forget
 		w.s.shards = shards.New(shards.Config[remotestate.Command, remotelog.Record, remotestate.Reply]{
 			NodeID: 1, Kind: metadata.RemoteLogShard, Image: w.s.image.Load, Build: memoryShard,
 		})

@@ -49,6 +49,30 @@ func (s *Server) serving() map[int32]ownedShard {
 	return serving
 }
 
+// hasSegments reports whether a shard of this instance lists a segment that was copied to the store. An error means that none was
+// found, but not every shard could be searched.
+func (s *Server) hasSegments(ctx context.Context) (bool, error) {
+	var unsearched error
+	for number, o := range s.shards.All() {
+		if !o.Shard.Serving() {
+			unsearched = fmt.Errorf("shard %d of remote log metadata is loading", number)
+			continue
+		}
+		views, err := ownedShard{o}.list(ctx)
+		if err != nil {
+			unsearched = err
+		}
+		for _, v := range views {
+			for e := range v.Segments.All() {
+				if e.CustomMetadata != nil {
+					return true, nil
+				}
+			}
+		}
+	}
+	return false, unsearched
+}
+
 // images is the metadata as shards see it.
 type images struct{ Metadata }
 

@@ -130,12 +130,10 @@ func (s *Server) Register(r grpc.ServiceRegistrar) {
 
 // Start begins to register, and to manage the shards that the controller gives to this instance.
 func (s *Server) Start(ctx context.Context) error {
-	var err error
 	if s.settings.enabled {
-		if s.store, s.reader, err = open(ctx, s.config, s.settings, s.deps); err != nil {
+		if err := s.open(ctx); err != nil {
 			return err
 		}
-		s.env.Store, s.env.Forget = s.store, s.reader.Forget
 	}
 	s.unregisterMetrics = s.deps.Metrics.Register(s.collect)
 	loopCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))

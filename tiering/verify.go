@@ -44,7 +44,7 @@ func (c *check) damage(ctx context.Context, m *objectstore.SegmentMetadata) (str
 
 // corruption separates errors that show an object is damaged from inconclusive ones.
 func corruption(err error) (string, error) {
-	if errors.Is(err, objectstore.ErrCorrupt) || errors.Is(err, objectstore.ErrNotFound) {
+	if errors.Is(err, objectstore.ErrCorrupt) {
 		return err.Error(), nil
 	}
 	return "", err

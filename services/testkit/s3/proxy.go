@@ -22,6 +22,8 @@ type Fault struct {
 	// error.
 	Status int
 	Code   string
+	// Page replaces S3's error document: the answer comes from something in front of the store.
+	Page string
 	// ResetBefore ends the connection before the store has seen the request, ResetAfter when it has done it: the answer is
 	// lost.
 	ResetBefore, ResetAfter bool
@@ -148,6 +150,10 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		case <-p.stopped:
 		}
 		reset()
+	case f.Page != "":
+		drain(r.Body)
+		http.Error(w, f.Page, f.Status)
+		return
 	case f.Status != 0:
 		drain(r.Body)
 		w.Header().Set("Content-Type", "application/xml")

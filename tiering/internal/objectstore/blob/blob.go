@@ -20,7 +20,7 @@ type Store interface {
 	// not say. A start beyond the object's end is objectstore.ErrCorrupt: the caller knew the size. Stream errors are of
 	// objectstore's kinds; it may end early without one, which the caller must detect.
 	Get(ctx context.Context, key string, start, end int64) (body io.ReadCloser, objectBytes int64, err error)
-	// Head describes an object.
+	// Head describes an object. For a missing one it may return ErrNoReason in place of objectstore.ErrNotFound.
 	Head(ctx context.Context, key string) (Info, error)
 	// Delete deletes up to MaxDelete objects; errs is nil or has an error for each that could not be deleted. A missing object
 	// counts as deleted.

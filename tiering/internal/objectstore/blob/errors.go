@@ -13,3 +13,7 @@ var (
 
 // ErrUnanswered means that a store's answer about several keys does not name this one: nobody knows.
 var ErrUnanswered = errors.New("the response does not mention the key")
+
+// ErrNoReason is the cause when Head got a 404. Its response has no body, so a missing bucket or a proxy looks the same as a
+// missing object. Only Get can tell.
+var ErrNoReason = errors.New("status 404 without a reason")

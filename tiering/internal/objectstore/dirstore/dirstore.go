@@ -8,6 +8,7 @@
 package dirstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,7 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -44,9 +46,14 @@ func indexesOf(name string) string {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
+const opPut = "put"
+
 // Store is a directory.
 type Store struct {
-	root string
+	config Config
+	root   string
+	// marked is set once .unfinished has been seen.
+	marked atomic.Bool
 }
 
 var (
@@ -54,12 +61,18 @@ var (
 	_ blob.Unfinished = (*Store)(nil)
 )
 
-// Open creates the directory if it is missing.
-func Open(root string) (*Store, error) {
-	if err := os.MkdirAll(filepath.Join(root, unfinished), 0o755); err != nil {
+// Open creates the directory if it is missing, and checks that it can be written to.
+func Open(config Config) (*Store, error) {
+	s := &Store{config: config, root: filepath.Clean(config.Root)}
+	if _, err := os.Stat(filepath.Join(s.root, unfinished)); err == nil {
+		s.marked.Store(true)
+		return s, nil
+	}
+	trial := filepath.Join(s.root, ".trial-"+uuid.Random().String())
+	if err := cmp.Or(os.MkdirAll(trial, 0o755), os.Remove(trial)); err != nil {
 		return nil, fmt.Errorf("directory of the object store: %w", err)
 	}
-	return &Store{root: filepath.Clean(root)}, nil
+	return s, nil
 }
 
 // Close does nothing: no file is open between two requests.
@@ -98,13 +111,17 @@ type piece struct {
 
 // Put writes an object to temporary files and renames them into place.
 func (s *Store) Put(ctx context.Context, o blob.PutObject) error {
+	return s.mounted(ctx, opPut, o.Key, func() error { return s.put(ctx, o) })
+}
+
+func (s *Store) put(ctx context.Context, o blob.PutObject) error {
 	name, err := s.file(o.Key)
 	if err != nil {
-		return failed("put", o.Key, err)
+		return err
 	}
 	if o.IfAbsent {
 		if _, err := os.Stat(name); err == nil {
-			return failed("put", o.Key, blob.ErrExists)
+			return blob.ErrExists
 		}
 	}
 	pieces := []piece{{name: name, end: o.Bytes}}
@@ -122,9 +139,8 @@ func (s *Store) Put(ctx context.Context, o blob.PutObject) error {
 		for _, p := range pieces {
 			err = errors.Join(err, remove(p.temporary))
 		}
-		return failed("put", o.Key, err)
 	}
-	return nil
+	return err
 }
 
 // write writes and syncs an object's files, and verifies the input.
@@ -216,12 +232,16 @@ func (s *Store) Get(ctx context.Context, key string, start, end int64) (io.ReadC
 		return nil, 0, failed("get", key, err)
 	}
 	b := &body{key: key, contextReader: contextReader{ctx: ctx}}
-	size, err := b.open(name, start, end)
-	if err == nil && start >= size && end > start {
-		err = fmt.Errorf("%w: the object has %d bytes, the range begins at %d", objectstore.ErrCorrupt, size, start)
-	}
+	var size int64
+	err = s.mounted(ctx, "get", key, func() error {
+		if size, err = b.open(name, start, end); err == nil && start >= size && end > start {
+			return fmt.Errorf("%w: the object has %d bytes, the range begins at %d", objectstore.ErrCorrupt, size, start)
+		}
+		return err
+	})
 	if err != nil {
-		return nil, 0, failed("get", key, errors.Join(err, b.Close()))
+		b.Close()
+		return nil, 0, err
 	}
 	return b, size, nil
 }
@@ -241,6 +261,12 @@ func (b *body) open(name string, start, end int64) (size int64, err error) {
 			continue
 		}
 		f, err := os.Open(name)
+		if errors.Is(err, fs.ErrNotExist) && len(b.files) > 0 {
+			// A deletion removes the log first, so a log without its indexes is damage.
+			if _, err := os.Stat(b.files[0].Name()); err == nil {
+				return 0, fmt.Errorf("%w: the file %s is missing", objectstore.ErrCorrupt, name)
+			}
+		}
 		if err != nil {
 			return 0, err
 		}
@@ -276,14 +302,14 @@ func (b *body) Close() error {
 }
 
 // Head describes an object; a directory keeps no metadata.
-func (s *Store) Head(_ context.Context, key string) (blob.Info, error) {
+func (s *Store) Head(ctx context.Context, key string) (blob.Info, error) {
 	name, err := s.file(key)
 	if err != nil {
 		return blob.Info{}, failed("head", key, err)
 	}
-	info, err := os.Stat(name)
-	if err != nil {
-		return blob.Info{}, failed("head", key, err)
+	var info fs.FileInfo
+	if err := s.mounted(ctx, "head", key, func() error { info, err = os.Stat(name); return err }); err != nil {
+		return blob.Info{}, err
 	}
 	return describe(key, name, info), nil
 }
@@ -303,11 +329,11 @@ func describe(key, name string, info fs.FileInfo) blob.Info {
 func (s *Store) Delete(ctx context.Context, keys []string) []error {
 	var errs []error
 	for i, key := range keys {
-		if err := s.deleteOne(ctx, key); err != nil {
+		if err := s.mounted(ctx, "delete", key, func() error { return s.deleteOne(ctx, key) }); err != nil {
 			if errs == nil {
 				errs = make([]error, len(keys))
 			}
-			errs[i] = failed("delete", key, err)
+			errs[i] = err
 		}
 	}
 	return errs
@@ -352,7 +378,7 @@ func (s *Store) List(ctx context.Context, prefix, _ string) (blob.Page, error) {
 		}
 		begin = dir
 	}
-	err := s.walk(ctx, begin, func(name, key string, e fs.DirEntry) error {
+	visit := func(name, key string, e fs.DirEntry) error {
 		if !strings.HasPrefix(key, prefix) || strings.HasSuffix(key, indexesSuffix) {
 			return nil
 		}
@@ -365,11 +391,9 @@ func (s *Store) List(ctx context.Context, prefix, _ string) (blob.Page, error) {
 		}
 		page.Objects = append(page.Objects, describe(key, name, info))
 		return nil
-	})
-	if err != nil {
-		return page, failed("list", prefix, err)
 	}
-	return page, nil
+	err := s.mounted(ctx, "list", prefix, func() error { return s.walk(ctx, begin, visit) })
+	return page, err
 }
 
 // walk calls visit for the files in a directory, other than those that are being written.
@@ -399,6 +423,9 @@ func (s *Store) walk(ctx context.Context, begin string, visit func(name, key str
 // ListUploads lists the files that are being written, or that a crash has left. Their keys are unknown, so they are listed
 // for every prefix. Indexes without a log have the key of their object.
 func (s *Store) ListUploads(ctx context.Context, _ string, visit func(blob.Upload) error) error {
+	if err := s.checkMounted(ctx, "list_uploads", ""); err != nil || !s.marked.Load() {
+		return err
+	}
 	entries, err := os.ReadDir(filepath.Join(s.root, unfinished))
 	if err != nil {
 		return failed("list_uploads", "", err)
@@ -433,7 +460,10 @@ func visitUpload(e fs.DirEntry, u blob.Upload, visit func(blob.Upload) error) er
 }
 
 // AbortUpload removes such a file.
-func (s *Store) AbortUpload(_ context.Context, key, uploadID string) error {
+func (s *Store) AbortUpload(ctx context.Context, key, uploadID string) error {
+	if err := s.checkMounted(ctx, "abort_upload", key); err != nil {
+		return err
+	}
 	if uploadID == "" {
 		return s.abortIndexes(key)
 	}

@@ -24,7 +24,7 @@ var layouts = map[string]segmentobject.Layout{"by name": segmentobject.ByTopicNa
 
 func open(t *testing.T, root string, layout segmentobject.Layout, deps segmentstore.Deps) *segmentstore.Manager {
 	t.Helper()
-	store, err := dirstore.Open(root)
+	store, err := dirstore.Open(dirstore.Config{Root: root})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -166,7 +166,7 @@ func TestIndexesWithoutLog(t *testing.T) {
 }
 
 func TestKeysStayBelowTheRoot(t *testing.T) {
-	s, err := dirstore.Open(filepath.Join(t.TempDir(), "store"))
+	s, err := dirstore.Open(dirstore.Config{Root: filepath.Join(t.TempDir(), "store")})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -183,7 +183,7 @@ func TestCrashWhileWriting(t *testing.T) {
 	root := t.TempDir()
 	m := open(t, root, segmentobject.ByTopicName, segmentstore.Deps{})
 	left := filepath.Join(root, ".unfinished", uuid.Random().String())
-	if err := os.WriteFile(left, []byte("half"), 0o644); err != nil {
+	if err := errors.Join(os.Mkdir(filepath.Dir(left), 0o755), os.WriteFile(left, []byte("half"), 0o644)); err != nil {
 		t.Fatal(err)
 	}
 	err := m.ListObjects(t.Context(), objectstore.Scope{}, func(o objectstore.Object) error {
@@ -258,8 +258,8 @@ func damage(t *testing.T, layout segmentobject.Layout) {
 			if err := os.Remove(name); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := m.FetchLogSegment(t.Context(), s, 0, s.SizeBytes); !errors.Is(err, objectstore.ErrNotFound) {
-				t.Errorf("without indexes: %v", err)
+			if _, err := m.FetchLogSegment(t.Context(), s, 0, s.SizeBytes); !errors.Is(err, objectstore.ErrCorrupt) {
+				t.Errorf("without indexes: got %v, want %v", err, objectstore.ErrCorrupt)
 			}
 			write(whole)
 		}
@@ -305,7 +305,7 @@ func crashAt(t *testing.T, layout segmentobject.Layout, step string) {
 
 // A store refuses bytes that differ from their checksum.
 func TestPutChecks(t *testing.T) {
-	s, err := dirstore.Open(t.TempDir())
+	s, err := dirstore.Open(dirstore.Config{Root: t.TempDir()})
 	if err != nil {
 		t.Fatal(err)
 	}

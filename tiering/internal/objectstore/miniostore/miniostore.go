@@ -262,6 +262,8 @@ func (s *Store) Delete(ctx context.Context, keys []string) []error {
 		switch {
 		case err == nil:
 		case errors.Is(err, objectstore.ErrNotFound) && known:
+			// The client also reports a 404 for the whole request under each key.
+			fail(i, s3wire.Unanswered(keys[i], nil))
 		case known:
 			fail(i, err)
 		default: // The whole request failed. The client may report further errors that only follow from the first.
@@ -300,7 +302,7 @@ func (s *Store) List(ctx context.Context, prefix, token string) (blob.Page, erro
 			break
 		}
 	}
-	return page, nil
+	return page, s.failed("list", prefix, ctx.Err()) // The client may end a cancelled listing as if it were complete.
 }
 
 // ListUploads lists multipart uploads that were not finished.

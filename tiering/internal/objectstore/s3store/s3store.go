@@ -86,7 +86,7 @@ func Open(ctx context.Context, settings s3wire.Settings) (*Store, error) {
 	if !ok {
 		cache = aws.NewCredentialsCache(loaded.Credentials)
 	}
-	s.credentials, loaded.Credentials = cache, cache
+	s.credentials, loaded.Credentials = cache, aws.CredentialsProviderFunc(s.retrieveCredentials)
 	s.client = s3.NewFromConfig(loaded, func(o *s3.Options) {
 		o.HTTPClient = client
 		o.HTTPSignerV4 = s.signer
@@ -96,6 +96,15 @@ func Open(ctx context.Context, settings s3wire.Settings) (*Store, error) {
 		}
 	})
 	return s, nil
+}
+
+// retrieveCredentials keeps only the text of a provider's error. Its HTTP status and error code would be taken for the store's.
+func (s *Store) retrieveCredentials(ctx context.Context) (aws.Credentials, error) {
+	c, err := s.credentials.Retrieve(ctx)
+	if err != nil {
+		return c, fmt.Errorf("%w: %s", objectstore.ErrCredentials, err.Error())
+	}
+	return c, nil
 }
 
 // fileCredentialsLife is how long credentials from a file are cached before it is reread.
@@ -114,7 +123,7 @@ func fileCredentials(file, profile string) aws.CredentialsProvider {
 			err = fmt.Errorf("profile %s has no keys", profile)
 		}
 		if err != nil {
-			return aws.Credentials{}, fmt.Errorf("%w: credentials.file %s: %w", objectstore.ErrCredentials, file, err)
+			return aws.Credentials{}, fmt.Errorf("credentials.file %s: %w", file, err)
 		}
 		c := shared.Credentials
 		c.CanExpire, c.Expires = true, time.Now().Add(fileCredentialsLife)
@@ -333,7 +342,9 @@ func (s *Store) List(ctx context.Context, prefix, token string) (blob.Page, erro
 		page.Objects[i] = blob.Info{Key: aws.ToString(o.Key), Bytes: aws.ToInt64(o.Size), LastModified: aws.ToTime(o.LastModified)}
 	}
 	if aws.ToBool(out.IsTruncated) {
-		page.Next = aws.ToString(out.NextContinuationToken)
+		if page.Next = aws.ToString(out.NextContinuationToken); page.Next == "" {
+			return blob.Page{}, s.failed("list", prefix, errors.New("the listing is truncated, but has no continuation token"))
+		}
 	}
 	return page, nil
 }

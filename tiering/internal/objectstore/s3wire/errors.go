@@ -32,7 +32,7 @@ var codes = map[string]error{
 	"BandwidthLimitExceeded":                 objectstore.ErrThrottled,
 	"NoSuchKey":                              objectstore.ErrNotFound,
 	"NoSuchUpload":                           objectstore.ErrNotFound,
-	"NotFound":                               objectstore.ErrNotFound,
+	"KMS.ThrottlingException":                objectstore.ErrThrottled,
 	"NoSuchBucket":                           objectstore.ErrRejected,
 	"InvalidRange":                           objectstore.ErrCorrupt,
 	"RequestTimeout":                         objectstore.ErrTransient,
@@ -61,12 +61,9 @@ var codes = map[string]error{
 	"AccessDeniedByDefaultEncryptionContext": objectstore.ErrCredentials,
 }
 
-// noCode is the code that Amazon's client reports for a response without one.
-const noCode = "UnknownError"
-
 // Kind classifies a failed request by S3's error code and the HTTP status, which is 0 if there was no response. Checksum mismatches
-// reported by the store are transient: the body was verified when it was read, so it was damaged in transit. A "not found" for
-// anything other than the object is not treated as a missing object, which would count as expired or deleted.
+// reported by the store are transient: the body was verified when it was read, so it was damaged in transit. Only the store's
+// own code makes an object missing or corrupt, never a status: a proxy may have sent that.
 func Kind(status int, code string) error {
 	if kind, ok := codes[code]; ok {
 		return kind
@@ -76,12 +73,10 @@ func Kind(status int, code string) error {
 		return objectstore.ErrRejected
 	case status == http.StatusTooManyRequests:
 		return objectstore.ErrThrottled
-	case status == http.StatusNotFound && (code == "" || code == noCode):
-		return objectstore.ErrNotFound
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
 		return objectstore.ErrCredentials
-	case status == http.StatusRequestedRangeNotSatisfiable:
-		return objectstore.ErrCorrupt
+	case status == http.StatusNotFound, status == http.StatusRequestedRangeNotSatisfiable:
+		return objectstore.ErrTransient
 	case status == http.StatusRequestTimeout, status == http.StatusConflict, status < 400, status >= 500:
 		return objectstore.ErrTransient
 	}
@@ -102,6 +97,7 @@ func (s *Settings) Failed(op, key string, status int, code, message string, err 
 		kind, meaning = objectstore.ErrRejected, blob.ErrExists
 	case code == "ConditionalRequestConflict":
 		meaning = blob.ErrConflict
+	case strings.HasPrefix(code, "KMS."): // The trouble is with the encryption key, not with a feature of the request.
 	case status == http.StatusNotImplemented, status == http.StatusMethodNotAllowed,
 		status == http.StatusBadRequest && errors.Is(kind, objectstore.ErrRejected),
 		// Each part has been verified, so the store computes the object's checksum in another way.
@@ -180,6 +176,8 @@ func hintFor(code, message string, err error) string {
 	switch {
 	case errors.Is(err, errRedirect):
 		return "set rsm.config.endpoint and rsm.config.region to where the bucket is"
+	case errors.Is(err, errNotTheStore):
+		return "check rsm.config.endpoint, and any proxy in front of the store"
 	case errors.As(err, &authority):
 		return "set rsm.config.tls.ca.file to the certificate of the authority that signed the store's"
 	case errors.As(err, &host):

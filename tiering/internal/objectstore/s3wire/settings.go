@@ -14,6 +14,8 @@ import (
 	"os"
 	"strings"
 	"time"
+
+	"golang.org/x/net/http/httpproxy"
 )
 
 // Settings say where the bucket is and how it is used.
@@ -94,8 +96,10 @@ func (s *Settings) CheckEndpoint() error {
 // Client creates the HTTP client. It follows no redirects of its own, and has no timeouts: those belong to each request.
 func (s *Settings) Client() (*http.Client, error) {
 	const dialTimeout = 5 * time.Second
+	// Not http.ProxyFromEnvironment, which a controller in this process may have disabled.
+	proxyFor := httpproxy.FromEnvironment().ProxyFunc()
 	base := &http.Transport{
-		Proxy:               http.ProxyFromEnvironment,
+		Proxy:               func(r *http.Request) (*url.URL, error) { return proxyFor(r.URL) },
 		DialContext:         (&net.Dialer{Timeout: dialTimeout, KeepAlive: 30 * time.Second}).DialContext,
 		TLSHandshakeTimeout: dialTimeout,
 		MaxIdleConns:        s.MaxConnections,

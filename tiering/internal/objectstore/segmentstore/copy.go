@@ -184,10 +184,17 @@ func (m *Manager) confirm(ctx context.Context, o blob.PutObject) error {
 	return nil
 }
 
+// head describes an object. If the answer is a bare 404, a read of one byte finds out whether the store itself calls it missing.
 func (m *Manager) head(ctx context.Context, key string) (info blob.Info, err error) {
 	err = m.do(ctx, "head", key, 0, func(ctx context.Context) error {
-		info, err = m.store.Head(ctx, key)
-		return err
+		if info, err = m.store.Head(ctx, key); !errors.Is(err, blob.ErrNoReason) {
+			return err
+		}
+		body, _, reason := m.store.Get(ctx, key, 0, 1)
+		if reason != nil {
+			return reason
+		}
+		return errors.Join(err, body.Close())
 	})
 	return info, err
 }

@@ -55,10 +55,16 @@ func (m *Manager) deleteBatch(ctx context.Context, keys []string, errs []error) 
 		}
 		errs[i] = m.deleteOne(ctx, store, key)
 	}
-	if refusal != nil && allOf(errs) == nil && !m.noBatchDelete.Swap(true) {
+	if refusal != nil && errs[0] == nil && m.refusesBatch(ctx, keys[0]) && !m.noBatchDelete.Swap(true) {
 		m.deps.Logger.Warn("the object store lacks batch deletion; objects are deleted one by one", "error", refusal)
 	}
 	return errors.Join(errs...) != nil
+}
+
+// refusesBatch repeats a refused batch deletion for a key that has been deleted since: the first refusal may have been a passing one.
+func (m *Manager) refusesBatch(ctx context.Context, key string) bool {
+	err := m.do(ctx, "delete", key, 0, func(ctx context.Context) error { return allOf(m.store.Delete(ctx, []string{key})) })
+	return errors.Is(err, blob.ErrUnsupported)
 }
 
 // deleteOne deletes an object until the store says that it is gone: each attempt to upload it may have left a version.

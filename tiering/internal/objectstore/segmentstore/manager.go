@@ -84,6 +84,9 @@ func (c *Config) Check() error {
 type Deps struct {
 	Metrics *telemetry.Metrics
 	Logger  *slog.Logger
+	// HasSegments reports whether the metadata lists segments in the store. A directory needs it to tell a new store from a missing
+	// mount. It may be nil.
+	HasSegments func(context.Context) (bool, error)
 	// Step is called at each named step of a copy or a deletion, for tests that stop there: an error ends the operation
 	// at once, and leaves everything as a crash would. Nil outside tests.
 	Step func(name string) error
@@ -104,7 +107,7 @@ type Manager struct {
 	unavailable   atomic.Pointer[error]
 
 	// What was learned about the store: how it takes segments up to and above PutMaxBytes, how slow it is, and what it lacks.
-	smallUploads, largeUploads atomic.Pointer[uploadMode]
+	smallUploads, largeUploads atomic.Pointer[fallback]
 	slowness                   atomic.Int32
 	noBatchDelete              atomic.Bool
 }
@@ -117,9 +120,6 @@ func New(store blob.Store, config Config, deps Deps) (*Manager, error) {
 		return nil, err
 	}
 	m := &Manager{store: store, config: config, deps: deps, gate: newGate(config.RequestConcurrency), requestFailed: make(chan struct{}, 1)}
-	_, multipart := store.(blob.Multipart)
-	m.smallUploads.Store(&uploadMode{checksums: config.Checksums, ifAbsent: config.IfAbsent})
-	m.largeUploads.Store(&uploadMode{checksums: config.Checksums, ifAbsent: config.IfAbsent, multipart: multipart})
 	m.metrics = newMetrics()
 	m.unregisterMetrics = deps.Metrics.Register(m.collect)
 	return m, nil

@@ -7,6 +7,7 @@ import (
 	"net"
 	"slices"
 	"syscall"
+	"time"
 
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
@@ -34,40 +35,77 @@ func (u uploadMode) fallbacks() []uploadMode {
 	return modes
 }
 
-// upload stores an object. If the store lacks a feature, this and all later uploads go without it.
+// fallback is a mode that the store was found to need.
+type fallback struct {
+	mode    uploadMode
+	expires time.Time
+}
+
+// fallbackLifetime is how long uploads go without a feature before it is tried again: the store, or a proxy in front of it, may
+// have been repaired.
+const fallbackLifetime = time.Hour
+
+// upload stores an object. If the store lacks a feature, this and later uploads go without it.
 func (m *Manager) upload(ctx context.Context, s *objectstore.SegmentMetadata, o blob.PutObject, blocks []uint32) error {
-	learned := &m.smallUploads
+	learned, mode := &m.smallUploads, uploadMode{checksums: m.config.Checksums, ifAbsent: m.config.IfAbsent}
 	if s.SizeBytes > m.config.PutMaxBytes {
 		learned = &m.largeUploads
+		_, mode.multipart = m.store.(blob.Multipart)
 	}
-	mode := learned.Load()
-	err := m.uploadAs(ctx, *mode, s.Topic, o, blocks)
+	if known := learned.Load(); known != nil && time.Now().Before(known.expires) {
+		mode = known.mode
+	}
+	err := m.uploadAs(ctx, mode, s.Topic, o, blocks)
 	// A store that refuses the headers may close the connection while the body is being sent.
 	hungUp := errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, net.ErrClosed)
 	if !errors.Is(err, blob.ErrUnsupported) && !hungUp {
 		return err
 	}
-	next := m.negotiate(ctx, *s, *mode)
-	if next == *mode {
+	next := m.negotiate(ctx, *s, mode)
+	if next == mode {
 		return err
 	}
-	if learned.CompareAndSwap(mode, &next) {
+	if before := learned.Swap(&fallback{next, time.Now().Add(fallbackLifetime)}); before == nil || before.mode != next {
 		m.deps.Logger.Warn("the object store lacks a feature; uploads continue without it",
 			"multipart", next.multipart, "checksums", next.checksums.String(), "if_none_match", next.ifAbsent, "error", err)
 	}
 	return m.uploadAs(ctx, next, s.Topic, o, blocks)
 }
 
+// confirmations is how often a lesser mode must be found again before it is used.
+const confirmations = 2
+
 // negotiate returns the best mode in which the store takes a tiny object, or the given one if that cannot be found out. Error
-// codes differ too much between stores to tell which feature is missing.
+// codes differ too much between stores to tell which feature is missing, or whether the refusal is a passing one. So a feature
+// counts as missing only if it is refused again after uploads without it have succeeded.
 func (m *Manager) negotiate(ctx context.Context, s objectstore.SegmentMetadata, mode uploadMode) uploadMode {
-	// Under a segment's key, so that the sweeper deletes what a crash or a failed deletion leaves.
-	s.ID = uuid.Random()
-	key, body := m.config.Layout.Key(m.config.Prefix, m.config.ClusterID, &s), []byte("probe")
-	defer m.DeleteObjects(ctx, []string{key})
-	probe := blob.PutObject{Key: key, Body: bytes.NewReader(body), Bytes: int64(len(body)), CRC32C: segmentobject.Checksum(body)}
+	var keys []string
+	defer func() { m.DeleteObjects(ctx, keys) }()
+	probe := func(mode uploadMode) error {
+		// Under a segment's key, so that the sweeper deletes what a crash or a failed deletion leaves.
+		s.ID = uuid.Random()
+		key, body := m.config.Layout.Key(m.config.Prefix, m.config.ClusterID, &s), []byte("probe")
+		o := blob.PutObject{Key: key, Body: bytes.NewReader(body), Bytes: int64(len(body)), CRC32C: segmentobject.Checksum(body)}
+		err := m.uploadAs(ctx, mode, s.Topic, o, nil)
+		if !errors.Is(err, blob.ErrUnsupported) {
+			keys = append(keys, key)
+		}
+		return err
+	}
+	best := firstAccepted(mode, probe)
+	for range confirmations {
+		// Two successes in a row rule out a store that refuses every other request, whatever its headers.
+		if best == mode || probe(best) != nil || firstAccepted(mode, probe) != best {
+			return mode
+		}
+	}
+	return best
+}
+
+// firstAccepted returns the best of a mode's fallbacks for which probe succeeds, or else the mode itself.
+func firstAccepted(mode uploadMode, probe func(uploadMode) error) uploadMode {
 	for _, next := range mode.fallbacks() {
-		err := m.uploadAs(ctx, next, s.Topic, probe, nil)
+		err := probe(next)
 		if err == nil {
 			return next
 		}

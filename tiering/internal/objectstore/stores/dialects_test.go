@@ -115,7 +115,7 @@ func TestVersionedBucket(t *testing.T) {
 				w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
 				switch {
 				case newest == "0":
-					w.WriteHeader(http.StatusNotFound)
+					http.Error(w, "<Error><Code>NoSuchKey</Code></Error>", http.StatusNotFound)
 				case r.Method == http.MethodDelete && r.URL.Query().Get("versionId") == newest:
 					versions.Add(-1)
 					w.WriteHeader(http.StatusNoContent)

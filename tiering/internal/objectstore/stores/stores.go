@@ -36,7 +36,9 @@ func Stores() Table {
 			if err := config.checkDir(); err != nil {
 				return nil, err
 			}
-			store, err := dirstore.Open(config.DirPath)
+			store, err := dirstore.Open(dirstore.Config{
+				Root: config.DirPath, ClusterFolder: segmentobject.Root(config.Store.Prefix, config.Store.ClusterID), HasSegments: deps.HasSegments,
+			})
 			if err != nil {
 				return nil, err
 			}
