@@ -8,6 +8,7 @@ import (
 	"maps"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc/mem"
 
@@ -189,6 +190,10 @@ func (s *Server) begin(ctx context.Context, topicID []byte, partition int32, met
 	return o, p, nil
 }
 
+// maxSlotTime is how long a read holds its slot. After that it is only waiting for the store, and must not keep cached data from
+// other readers.
+const maxSlotTime = 500 * time.Millisecond
+
 // Read is part of the Tiering service.
 func (g service) Read(ctx context.Context, req *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
 	s := g.s
@@ -197,7 +202,9 @@ func (g service) Read(ctx context.Context, req *tieringv1.ReadRequest) (*storage
 	if err != nil {
 		return nil, err
 	}
-	defer s.settings.limits.readers.Release()
+	release := sync.OnceFunc(s.settings.limits.readers.Release)
+	defer release()
+	defer time.AfterFunc(maxSlotTime, release).Stop()
 	watch.Lap("queue")
 	counters := s.countersOf(p)
 	counters.Fetches.Add(1)

@@ -5,11 +5,11 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/throttle"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/lifecycle"
@@ -17,11 +17,11 @@ import (
 	"chancery.example/chancery.git/services/lib/storagerpc"
 )
 
-// Partitions whose offset is below the local log are read from the remote tier, all in parallel, for at most
-// remote.fetch.max.wait.ms. What has not come by then is answered as empty, without an error: what was asked for is still
-// being read into the cache, where the client's next fetch finds it.
+// Partitions whose offset is below the local log are read from the remote tier, in parallel. A fetch waits for them for at most
+// remote.fetch.max.wait.ms, and answers the late ones as empty, without an error. Their reads go on (reads_tier.go), and a later
+// fetch of the connection delivers the records.
 //
-// While clients produce these reads wait for their turn first (package pacer), for up to half of that time, and bring less.
+// While clients produce, these reads first wait for their turn (package pacer), for up to half of that time, and bring less.
 
 // maxWaitWithRecords bounds the wait for a turn of a fetch that has records of other partitions already.
 const maxWaitWithRecords = 50 * time.Millisecond
@@ -51,33 +51,49 @@ func (f *fetching) readTier(ctx context.Context, maxBytes int32) {
 	if left < int(maxBytes) {
 		turn = min(turn, maxWaitWithRecords)
 	}
-	ctx, cancel := context.WithTimeout(ctx, longest)
+	waiting, cancel := context.WithTimeout(ctx, longest)
 	defer cancel()
-	var wg sync.WaitGroup
 	began := f.h.Now()
-	quota, first := f.r.Quota.AwaitColdRead(ctx, turn), 0
+	quota, first := f.r.Quota.AwaitColdRead(waiting, turn), 0
 	if quota < math.MaxInt32 {
 		// The quota may not reach to the last partition, and none must starve.
 		first, turn = rand.IntN(len(cold)), max(0, turn-f.h.Now().Sub(began))
 	}
-	for k := 0; k < len(cold) && quota > 0; k++ {
+	parts := make([]coldPart, len(cold))
+	for k := range cold {
 		n := (first + k) % len(cold)
-		if share <= 0 && n > 0 {
-			continue
-		}
-		i := cold[n]
-		size := max(1, min(share, f.reads[i].MaxBytes))
-		allowed := min(size, quota)
-		quota -= allowed
+		p := &parts[n]
 		// As for local reads, the first partition gives something even if it is more than was asked for.
-		read := func() { f.readCold(ctx, i, size, allowed, leads && n == 0, turn) }
-		if len(cold) == 1 {
-			read()
-			return
+		*p = coldPart{index: cold[n], maxBytes: max(1, min(share, f.reads[cold[n]].MaxBytes)), minOne: leads && n == 0}
+		if p.read = f.r.Conn.coldReads.resume(f.coldPosition(p.index)); p.read != nil {
+			p.resumed = true
+			quota -= min(p.read.maxBytes, quota)
+		} else if quota > 0 && (share > 0 || n == 0) {
+			allowed := min(p.maxBytes, quota)
+			quota -= allowed
+			f.startCold(ctx, p, allowed, turn)
 		}
-		wg.Go(read)
 	}
-	wg.Wait()
+	parts = slices.DeleteFunc(parts, func(p coldPart) bool { return p.read == nil })
+	f.awaitCold(waiting, parts, left < int(maxBytes))
+	f.deliverCold(ctx, parts, max(left, int(share)*len(cold)), leads)
+}
+
+// coldPart is a partition of a fetch that is read from the remote tier.
+type coldPart struct {
+	// index is its place in the fetch.
+	index    int
+	maxBytes int32
+	minOne   bool
+	read     *coldRead
+	// resumed means that an earlier fetch started the read; arrived, that this fetch has seen it finish.
+	resumed, arrived bool
+}
+
+func (f *fetching) coldPosition(i int) (kafka.TopicIDPartition, coldPosition) {
+	res, read := &f.results[i], &f.reads[i]
+	return kafka.TopicIDPartition{TopicID: f.places[i].topic.ID, Partition: read.Partition},
+		coldPosition{read.FetchOffset, res.TieredEpoch, res.TieredLeaderEpoch, f.q.isolation == storage.ReadCommitted}
 }
 
 // remoteFetchMaxWait bounds how long a fetch waits for the remote tier; it may be altered while the gateway runs.
@@ -85,47 +101,97 @@ func (h *Handlers) remoteFetchMaxWait(r *Request) time.Duration {
 	return h.nodeConfig(h.Image(), r).Duration("remote.fetch.max.wait.ms")
 }
 
-// readCold reads one partition, when it is its turn.
-func (f *fetching) readCold(ctx context.Context, i int, maxBytes, allowed int32, minOne bool, turn time.Duration) {
-	res, read := &f.results[i], &f.reads[i]
-	id := f.places[i].topic.ID
-	local := res.AbortedTransactions
-	res.AbortedTransactions = nil
-	granted := f.h.Pacer.Wait(ctx, int(allowed), turn)
-	if granted == 0 {
-		return
+// startCold starts the read of one partition. It may outlast the fetch, so it works on copies.
+func (f *fetching) startCold(ctx context.Context, p *coldPart, allowed int32, turn time.Duration) {
+	partition, at := f.coldPosition(p.index)
+	h, reads, local := f.h, &f.r.Conn.coldReads, f.results[p.index]
+	req := &tieringv1.ReadRequest{
+		TopicId: partition.TopicID[:], Partition: partition.Partition, FetchOffset: at.offset, Epoch: at.epoch, LeaderEpoch: at.leaderEpoch,
+		MaxBytes: p.maxBytes, MinOne: p.minOne, LimitOffset: local.LocalLogStart, ReadCommitted: at.readCommitted, Timed: f.r.Trace != nil,
 	}
-	less := granted < int(maxBytes)
-	called := f.r.Trace.Now()
-	got, err := f.h.Tiering.Read(ctx, &tieringv1.ReadRequest{
-		TopicId: id[:], Partition: read.Partition, FetchOffset: read.FetchOffset, Epoch: res.TieredEpoch, LeaderEpoch: res.TieredLeaderEpoch,
-		MaxBytes: int32(granted), LimitOffset: res.LocalLogStart, Timed: f.r.Trace != nil,
-		// What is larger than a turn, but not than what was asked for, comes all the same.
-		MinOne: minOne || less, ReadCommitted: f.q.isolation == storage.ReadCommitted,
+	p.read = &coldRead{
+		partition: partition, position: at, maxBytes: allowed,
+		committedEnd: min(local.LocalLogStart, local.LastStableOffset), localAborted: local.AbortedTransactions,
+	}
+	reads.start(ctx, p.read, func(ctx context.Context) (*storagerpc.TierRead, error) {
+		granted := h.Pacer.Wait(ctx, int(allowed), turn)
+		if granted == 0 {
+			return nil, nil
+		}
+		// A batch that is larger than the grant, but not than what was asked for, comes all the same.
+		req.MaxBytes, req.MinOne = int32(granted), req.GetMinOne() || granted < int(req.GetMaxBytes())
+		got, err := reads.window.Read(ctx, h.Tiering, req)
+		if err != nil {
+			h.Pacer.Settle(granted, 0)
+			return nil, err
+		}
+		h.Pacer.Settle(granted, got.Records.Len())
+		return got, nil
 	})
-	f.traceColdRead(called, i, got, err)
-	if err != nil {
-		f.h.Pacer.Settle(granted, 0)
-		f.coldFailed(ctx, i, err)
-		return
+}
+
+// awaitCold waits for the reads of a fetch. One that was late for an earlier fetch does not hold up the records of others again.
+func (f *fetching) awaitCold(ctx context.Context, parts []coldPart, hasRecords bool) {
+	called := f.r.Trace.Now()
+	for {
+		progress := f.r.Conn.coldReads.nextProgress()
+		var awaitsNew, awaitsResumed bool
+		for i := range parts {
+			switch p := &parts[i]; {
+			case p.arrived:
+			case p.read.finished.Load():
+				p.arrived, hasRecords = true, hasRecords || p.read.bytes > 0
+				if got := p.read.result.Load(); got != nil || p.read.err != nil {
+					f.traceColdRead(called, p.index, got, p.read.err)
+				}
+			case ctx.Err() != nil:
+				f.traceColdRead(called, p.index, nil, ctx.Err())
+			case p.resumed:
+				awaitsResumed = true
+			default:
+				awaitsNew = true
+			}
+		}
+		if !awaitsNew && (!awaitsResumed || hasRecords) {
+			return
+		}
+		select {
+		case <-progress:
+		case <-ctx.Done():
+		}
 	}
-	f.h.Pacer.Settle(granted, got.Records.Len())
-	if got.Records.Len() == recordbatch.HeaderSize && got.EndOffset == res.LocalLogStart && f.readAfterGap(ctx, i, maxBytes, minOne) {
-		got.Records.Release()
-		return
+}
+
+// deliverCold puts the finished reads into the response, within room bytes, and leaves the others for a later fetch. If no local
+// records come before them, the first records are delivered whatever their size.
+func (f *fetching) deliverCold(ctx context.Context, parts []coldPart, room int, leads bool) {
+	var later []*coldRead
+	for i := range parts {
+		p := &parts[i]
+		f.results[p.index].AbortedTransactions = nil // The read has its own copy of those of the local log.
+		if !p.arrived || !leads && p.read.bytes > max(0, min(room, int(f.reads[p.index].MaxBytes))) {
+			later = append(later, p.read)
+			continue
+		}
+		size := p.read.bytes
+		room, leads = room-size, leads && size == 0
+		res, got := &f.results[p.index], p.read.result.Swap(nil)
+		switch p.read.drop(); {
+		case p.read.err != nil:
+			f.coldFailed(p.index, p.read.err)
+		case got == nil:
+		case size == recordbatch.HeaderSize && got.EndOffset == res.LocalLogStart && f.readAfterGap(ctx, p.index, p.maxBytes, p.minOne):
+			got.Records.Release()
+		default:
+			if p.read.position.readCommitted {
+				got.Truncate(p.read.committedEnd)
+				res.AbortedTransactions = mergeAborted(got, p.read.localAborted)
+			}
+			res.Records = got.Records
+			f.r.Quota.Charge(f.h.Now(), throttle.ColdRead, int64(res.Records.Len()))
+		}
 	}
-	if got.Records.Len() > int(maxBytes) && !minOne {
-		got.Records.Release()
-		return
-	}
-	if f.q.isolation == storage.ReadCommitted {
-		// The replica has named the aborted transactions only up to here. A lagging follower may not have a marker yet, and an
-		// older tiering instance ignores LimitOffset.
-		got.Truncate(min(res.LocalLogStart, res.LastStableOffset))
-		res.AbortedTransactions = mergeAborted(got, local)
-	}
-	res.Records = got.Records
-	f.r.Quota.Charge(f.h.Now(), throttle.ColdRead, int64(res.Records.Len()))
+	f.r.Conn.coldReads.keep(later, f.h.config.FetchMaxBytes)
 }
 
 // readAfterGap answers a partition with the first local records, if there are any, when the remote tier has only an empty batch up
@@ -160,12 +226,12 @@ func mergeAborted(got *storagerpc.TierRead, local []storage.AbortedTransaction) 
 }
 
 // coldFailed answers a partition that could not be read. A timeout or a missing owner is not an error.
-func (f *fetching) coldFailed(ctx context.Context, i int, err error) {
+func (f *fetching) coldFailed(i int, err error) {
 	res := &f.results[i]
 	switch code := errcode.Of(err); {
 	case code == errcode.OffsetOutOfRange:
 		*res = failedResult(code)
-	case ctx.Err() != nil, code == errcode.RequestTimedOut:
+	case code == errcode.RequestTimedOut:
 		f.h.Logger.Debug("a read from the remote tier takes longer", "partition", f.reads[i].Partition, "error", err)
 	default:
 		// The tiering instance logs the cause, once for each segment.

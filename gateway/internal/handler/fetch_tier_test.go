@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,6 +19,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/storagerpc"
@@ -157,9 +159,11 @@ func TestColdAnswers(t *testing.T) {
 				f := tierFetch(tier, storage.ReadUncommitted, 5000, 100, -1)
 				began := time.Now()
 				f.readTier(t.Context(), 1000)
-				res := &f.results[1]
-				if res.Error != tt.code || res.Records.Len() != tt.bytes || pool.n != tt.freed || time.Since(began) != tt.took {
-					t.Errorf("%s, %d bytes, %d buffers freed, after %s", res.Error.Name(), res.Records.Len(), pool.n, time.Since(began))
+				res, took := &f.results[1], time.Since(began)
+				<-time.After(time.Minute)
+				synctest.Wait()
+				if res.Error != tt.code || res.Records.Len() != tt.bytes || pool.n != tt.freed || took != tt.took {
+					t.Errorf("got %s, %d bytes, %d buffers freed, after %s; want %+v", res.Error.Name(), res.Records.Len(), pool.n, took, tt)
 				}
 				if (res.HighWatermark == 1000) != (tt.code == errcode.None) || len(res.AbortedTransactions) != 0 {
 					t.Errorf("got %+v, want a high watermark only without an error, and no aborted transactions", res)
@@ -183,6 +187,7 @@ func TestColdPartitionsWaitTogether(t *testing.T) {
 		f.results[2].Error = errcode.NotLeaderOrFollower
 		began := time.Now()
 		f.readTier(t.Context(), 1000)
+		synctest.Wait()
 		if len(tier.asked) != 2 || time.Since(began) != 500*time.Millisecond || f.results[2].Error != errcode.NotLeaderOrFollower {
 			t.Errorf("%d were asked for, it took %s, the failed one: %s", len(tier.asked), time.Since(began), f.results[2].Error.Name())
 		}
@@ -257,4 +262,91 @@ func TestFailedColdReadsAreHeld(t *testing.T) {
 			}
 		})
 	}
+}
+
+// sharedLink carries the bytes of concurrent reads in turns, at a fixed rate.
+type sharedLink struct {
+	bytesPerSecond int
+	turn           chan struct{}
+	carried        atomic.Int64
+}
+
+func (l *sharedLink) read(ctx context.Context, q *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
+	const packet = 64 << 10
+	for sent := 0; sent < int(q.GetMaxBytes()) && ctx.Err() == nil; sent += packet {
+		l.turn <- struct{}{}
+		l.carried.Add(packet)
+		lifecycle.Sleep(ctx, packet*time.Second/time.Duration(l.bytesPerSecond))
+		<-l.turn
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	return &storagerpc.TierRead{Records: records(int(q.GetMaxBytes()), &freed{})}, nil
+}
+
+// consume fetches 1 MiB from each of some remote partitions, again and again, and returns how many bytes it got.
+func consume(ctx context.Context, tier *fakeTier, partitions int, duration time.Duration) (delivered int) {
+	f := tierFetch(tier, storage.ReadUncommitted, 1<<20, slices.Repeat([]int{-1}, partitions)...)
+	marked := slices.Clone(f.results)
+	for began := time.Now(); time.Since(began) < duration; {
+		copy(f.results, marked)
+		f.readTier(ctx, int32(partitions)<<20)
+		for i := range f.results {
+			delivered += f.results[i].Records.Len()
+			f.reads[i].FetchOffset += int64(f.results[i].Records.Len())
+		}
+	}
+	return delivered
+}
+
+func TestColdReadsUseASlowLink(t *testing.T) {
+	for _, tt := range []struct {
+		partitions, bytesPerSecond int
+		duration                   time.Duration
+	}{
+		{1, 100_000, 5 * time.Minute}, {24, 100_000, 15 * time.Minute}, {24, 1_000_000, time.Minute}, {24, 12_500_000, 20 * time.Second},
+		{200, 2_000_000, time.Minute},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			link := &sharedLink{bytesPerSecond: tt.bytesPerSecond, turn: make(chan struct{}, 1)}
+			delivered := float64(consume(t.Context(), &fakeTier{answer: link.read}, tt.partitions, tt.duration))
+			share, overhead := delivered/tt.duration.Seconds()/float64(tt.bytesPerSecond), float64(link.carried.Load())/delivered
+			if share < 0.7 || overhead > 1.1 {
+				t.Errorf("%+v: got %.2f of the link's rate and %.2f bytes sent for each delivered, want at least 0.7 and at most 1.1", tt, share, overhead)
+			}
+		})
+	}
+}
+
+func TestStuckColdReadsDoNotHoldUpOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		link := &sharedLink{bytesPerSecond: 10 << 20, turn: make(chan struct{}, 1)}
+		tier := &fakeTier{answer: func(ctx context.Context, q *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
+			if q.GetPartition() < 8 {
+				<-ctx.Done()
+			}
+			return link.read(ctx, q)
+		}}
+		if got, want := consume(t.Context(), tier, 16, 2*time.Minute), 120*link.bytesPerSecond*7/10; got < want {
+			t.Errorf("got %d bytes, want at least %d", got, want)
+		}
+	})
+}
+
+func TestLateColdReadIsNotDeliveredAfterASeek(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tier := &fakeTier{answer: func(ctx context.Context, q *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
+			if q.GetFetchOffset() == 100 {
+				lifecycle.Sleep(ctx, 600*time.Millisecond)
+			}
+			return &storagerpc.TierRead{Records: records(int(q.GetFetchOffset()), &freed{})}, nil
+		}}
+		f := tierFetch(tier, storage.ReadUncommitted, 5000, -1)
+		f.readTier(t.Context(), 1000)
+		f.reads[0].FetchOffset = 7
+		if f.readTier(t.Context(), 1000); f.results[0].Records.Len() != 7 {
+			t.Errorf("got the records of offset %d, want 7", f.results[0].Records.Len())
+		}
+	})
 }

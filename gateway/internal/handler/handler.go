@@ -68,6 +68,7 @@ type Conn struct {
 	produces      produceOrder
 	shares        sharesession.Conn
 	telemetry     clientmetrics.Conn
+	coldReads     coldReads
 }
 
 // Request is one request of a client.

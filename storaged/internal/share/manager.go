@@ -26,6 +26,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/sharestate"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/storagerpc"
@@ -99,8 +100,9 @@ type Manager struct {
 }
 
 type group struct {
-	id       string
-	settings atomic.Pointer[configdef.ShareGroup]
+	id          string
+	settings    atomic.Pointer[configdef.ShareGroup]
+	remoteReads tieringclient.Window
 	// partitions is guarded by the manager's mutex.
 	partitions map[kafka.TopicIDPartition]*partition
 }

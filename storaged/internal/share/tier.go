@@ -20,7 +20,10 @@ const (
 	// Chunks are small while the node holds more than chunkBudgetBytes.
 	smallChunkBytes  = 64 << 10
 	chunkBudgetBytes = 64 << 20
-	chunkLifetime    = 10 * time.Second
+	// chunkLifetime is how long a chunk stays after its last use.
+	chunkLifetime = time.Minute
+	// chunkTimeout is long because a read that is given up starts again from its first byte, which a slow link would never get past.
+	chunkTimeout = 15 * time.Minute
 )
 
 // chunk holds the batches of the offsets from startOffset up to endOffset. It is immutable.
@@ -47,6 +50,7 @@ func (p *partition) readChunkLocked(offset int64, read *storage.FetchPartitionRe
 	r, readCommitted := &p.remote, p.settings().ReadCommitted
 	if c := &r.chunk; c.startOffset <= offset && offset < c.endOffset && c.readCommitted == readCommitted {
 		read.Records.Buffers, read.AbortedTransactions = storage.Buffers{mem.SliceBuffer(c.data)}, c.aborted
+		r.expiry.Reset(chunkLifetime)
 		return nil
 	}
 	if err := r.err; err != nil {
@@ -117,13 +121,13 @@ func (p *partition) readChunk(offset int64) (chunk, error) {
 		return chunk{}, read.Error.Err()
 	}
 	if read.Tiered {
-		ctx, cancel := context.WithTimeout(p.ctx, callTimeout)
+		ctx, cancel := context.WithTimeout(p.ctx, chunkTimeout)
 		defer cancel()
 		key, limit := p.replica.Key(), read.LocalLogStart
 		if c.readCommitted && offset < read.LastStableOffset {
 			limit = min(limit, read.LastStableOffset)
 		}
-		remote, err := p.manager.config.Tiering.Read(ctx, &tieringv1.ReadRequest{
+		remote, err := p.group.remoteReads.Read(ctx, p.manager.config.Tiering, &tieringv1.ReadRequest{
 			TopicId: key.TopicID[:], Partition: key.Partition, FetchOffset: offset, Epoch: read.TieredEpoch, LeaderEpoch: read.TieredLeaderEpoch,
 			MaxBytes: int32(size), MinOne: true, ReadCommitted: c.readCommitted, LimitOffset: limit,
 		})

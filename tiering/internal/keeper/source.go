@@ -10,6 +10,7 @@ import (
 	"time"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 
@@ -18,8 +19,10 @@ const (
 	sourceChunk = objectstore.BlockBytes
 	// sourceChunks bounds the chunks that were begun and not read to their end: one for each part in flight, and those of failed attempts.
 	sourceChunks = 64
-	// chunkTimeout bounds the read of one chunk.
-	chunkTimeout = time.Minute
+	// The read of a chunk is given up after chunkTimeout if the pass is outdated, and otherwise after maxChunkTimeout. Giving up
+	// fails the whole copy, and on a slow link the next one would fare no better.
+	chunkTimeout    = time.Minute
+	maxChunkTimeout = 15 * time.Minute
 )
 
 // source exposes the records of a leader's segment as an io.ReaderAt, fetched in chunks that the leader checksums. A store may
@@ -106,8 +109,15 @@ func (s *source) fetch(at int64) ([]byte, error) {
 	if err := p.Env.Pace.wait(s.ctx, length); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(s.ctx, chunkTimeout)
+	ctx, cancel := context.WithTimeout(s.ctx, maxChunkTimeout)
 	defer cancel()
+	go func() {
+		for lifecycle.Sleep(ctx, chunkTimeout) == nil {
+			if p.Outdated != nil && p.Outdated() {
+				cancel()
+			}
+		}
+	}()
 	resp, err := s.from.node.ReadSegment(ctx, &storagev1.ReadSegmentRequest{
 		TopicId: id[:], Partition: p.Partition.Partition, LeaderEpoch: p.leader.epoch, BaseOffset: s.base, Position: at, Length: int32(length),
 		AnyReplica: s.from.anyRole,

@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clients/instances"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storagerpc"
 	"chancery.example/chancery.git/services/lib/transport"
@@ -51,7 +52,7 @@ func (c *Client) Close() error { return c.instances.Close() }
 // serving the shard, and returns the context's error if none appears. The caller releases the records.
 func (c *Client) Read(ctx context.Context, req *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
 	var resp *storagerpc.TierRead
-	err := c.ask(ctx, req.GetTopicId(), req.GetPartition(), func(conn transport.Conn, offset int64) (err error) {
+	err := c.ask(ctx, req.GetTopicId(), req.GetPartition(), func(ctx context.Context, conn transport.Conn, offset int64) (err error) {
 		req.MetadataOffset = offset
 		resp, err = storagerpc.ReadTier(ctx, conn, req)
 		return err
@@ -62,7 +63,7 @@ func (c *Client) Read(ctx context.Context, req *tieringv1.ReadRequest) (*storage
 // FindOffset looks up a record by timestamp, waiting as Read does.
 func (c *Client) FindOffset(ctx context.Context, req *tieringv1.FindOffsetRequest) (*tieringv1.FindOffsetResponse, error) {
 	var resp *tieringv1.FindOffsetResponse
-	err := c.ask(ctx, req.GetTopicId(), req.GetPartition(), func(conn transport.Conn, offset int64) (err error) {
+	err := c.ask(ctx, req.GetTopicId(), req.GetPartition(), func(ctx context.Context, conn transport.Conn, offset int64) (err error) {
 		req.MetadataOffset = offset
 		resp, err = tieringv1.NewTieringClient(conn).FindOffset(ctx, req)
 		return err
@@ -70,18 +71,18 @@ func (c *Client) FindOffset(ctx context.Context, req *tieringv1.FindOffsetReques
 	return resp, err
 }
 
+// question is one call to an instance.
+type question func(ctx context.Context, conn transport.Conn, metadataOffset int64) error
+
 // ask calls the owner of a partition's shard, retrying while there is none or it is not serving yet.
-func (c *Client) ask(ctx context.Context, topicID []byte, partition int32, question func(conn transport.Conn, metadataOffset int64) error) error {
+func (c *Client) ask(ctx context.Context, topicID []byte, partition int32, question question) error {
 	id, ok := uuid.FromBytes(topicID)
 	if !ok {
 		return errcode.InvalidRequest.Errorf("a topic id has 16 bytes")
 	}
 	for pause := retryPause; ; pause = min(2*pause, retryPauseMax) {
 		image := c.config.Image()
-		instance, err := c.owner(image, id, partition)
-		if err == nil {
-			err = question(instance, image.Offset())
-		}
+		err := c.askOwner(ctx, image, id, partition, question)
 		if err == nil || ctx.Err() == nil && !again(err) {
 			return err
 		}
@@ -89,6 +90,31 @@ func (c *Client) ask(ctx context.Context, topicID []byte, partition int32, quest
 			return errcode.RequestTimedOut.Wrap(err)
 		}
 	}
+}
+
+// ownerCheckInterval is how often a call that takes long checks whether its instance still owns the shard.
+const ownerCheckInterval = 250 * time.Millisecond
+
+// askOwner makes one call. Reads have no deadline, so one to an instance that hangs ends only because its shard moves.
+func (c *Client) askOwner(ctx context.Context, image metadata.Reader, topicID uuid.UUID, partition int32, question question) error {
+	instance, err := c.owner(image, topicID, partition)
+	if err != nil {
+		return err
+	}
+	call, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer time.AfterFunc(ownerCheckInterval, func() {
+		defer cancel()
+		for {
+			if now, err := c.owner(c.config.Image(), topicID, partition); err != nil || now != instance || lifecycle.Sleep(call, ownerCheckInterval) != nil {
+				return
+			}
+		}
+	}).Stop()
+	if err = question(call, instance, image.Offset()); err != nil && call.Err() != nil && ctx.Err() == nil {
+		return errcode.NotCoordinator.Errorf("the shard has moved during the call")
+	}
+	return err
 }
 
 // again reports whether an answer comes from an instance that does not own the shard, or not yet.

@@ -96,3 +96,39 @@ func TestRead(t *testing.T) {
 		t.Fatal("a closed client found an instance")
 	}
 }
+
+// hanging is an instance that never answers.
+type hanging struct {
+	tieringv1.UnimplementedTieringServer
+}
+
+func (hanging) Read(ctx context.Context, _ *tieringv1.ReadRequest) (*tieringv1.ReadResponse, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func TestReadFollowsItsShardFromAnInstanceThatHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		before := owned(t)
+		moved, err := before.Apply(4, 1, &metarecord.ShardRecord{Kind: int8(metadata.RemoteLogShard), Owner: 2, Epoch: 2})
+		if err != nil {
+			t.Fatal(err)
+		}
+		c, local, began := newTestClient(before, &instance{}), transport.NewLocal(transport.NewPool()), time.Now()
+		tieringv1.RegisterTieringServer(local.Channel("one"), hanging{})
+		tieringv1.RegisterTieringServer(local.Channel("two"), &instance{})
+		c.AddLocal(1, local.Channel("one"))
+		c.AddLocal(2, local.Channel("two"))
+		c.config.Image = func() metadata.Reader {
+			if time.Since(began) < 9*time.Second {
+				return before
+			}
+			return moved.Image()
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		if _, err := c.Read(ctx, &tieringv1.ReadRequest{TopicId: make([]byte, 16)}); err != nil {
+			t.Errorf("got %v, want the answer of the new owner", err)
+		}
+	})
+}

@@ -1,7 +1,9 @@
 package coldread
 
 import (
+	"cmp"
 	"container/list"
+	"time"
 
 	"google.golang.org/grpc/mem"
 
@@ -21,9 +23,9 @@ type memory struct {
 	kept     int64
 	inFlight int64
 	blocks   map[blockKey]*list.Element
-	// read holds the blocks that were consumed, unread those only prefetched; most recent first. Consumed blocks are evicted
-	// first: a sequential reader no longer needs them.
-	read, unread *list.List
+	// Each block is in one list, most recent first. passed are those that a reader has moved beyond, current those in which one has
+	// stopped, and unread those only prefetched. They are evicted in that order, after those whose reader has not come back.
+	passed, current, unread *list.List
 	// evicted is notified of each block that goes, while its bytes are still there.
 	evicted func(b *block, unread bool)
 }
@@ -34,10 +36,18 @@ type block struct {
 	data   mem.Buffer
 	crc    uint32
 	unread bool
+	// in is the block's list, and used when it got there.
+	in   *list.List
+	used time.Time
 }
 
+// readerTimeout is how long after its last read a reader is still expected back.
+const readerTimeout = 2 * time.Minute
+
 func newMemory(capacity int64, evicted func(*block, bool)) *memory {
-	return &memory{capacity: capacity, blocks: make(map[blockKey]*list.Element), read: list.New(), unread: list.New(), evicted: evicted}
+	return &memory{
+		capacity: capacity, blocks: make(map[blockKey]*list.Element), passed: list.New(), current: list.New(), unread: list.New(), evicted: evicted,
+	}
 }
 
 // get finds a block that somebody wants to read, and returns a reference to it.
@@ -47,15 +57,34 @@ func (m *memory) get(key blockKey) (mem.Buffer, bool) {
 		return nil, false
 	}
 	b := e.Value.(*block)
-	if b.unread {
-		m.unread.Remove(e)
-		b.unread = false
-		m.blocks[key] = m.read.PushFront(b)
-	} else {
-		m.read.MoveToFront(e)
-	}
+	b.unread = false
+	m.move(b, m.current)
 	b.data.Ref()
 	return b.data, true
+}
+
+// pass notes that a reader has moved on to another block.
+func (m *memory) pass(key blockKey) {
+	if e, ok := m.blocks[key]; ok {
+		m.move(e.Value.(*block), m.passed)
+	}
+}
+
+func (m *memory) move(b *block, to *list.List) {
+	if b.in != nil {
+		b.in.Remove(m.blocks[b.key])
+	}
+	b.in, b.used, m.blocks[b.key] = to, time.Now(), to.PushFront(b)
+}
+
+// victim returns the block to evict next.
+func (m *memory) victim() *list.Element {
+	for _, e := range [...]*list.Element{m.current.Back(), m.unread.Back()} {
+		if e != nil && time.Since(e.Value.(*block).used) > readerTimeout {
+			return e
+		}
+	}
+	return cmp.Or(m.passed.Back(), m.current.Back(), m.unread.Back())
 }
 
 // has reports whether a block is there, without being an interest in it.
@@ -70,11 +99,7 @@ func (m *memory) reserve(bytes int64) bool {
 		return false
 	}
 	for m.kept+m.inFlight+bytes > m.capacity {
-		oldest := m.read.Back()
-		if oldest == nil {
-			oldest = m.unread.Back()
-		}
-		m.remove(oldest, true)
+		m.remove(m.victim(), true)
 	}
 	m.inFlight += bytes
 	return true
@@ -85,9 +110,9 @@ func (m *memory) keep(b *block) {
 	m.inFlight -= int64(b.data.Len())
 	m.kept += int64(b.data.Len())
 	if b.unread {
-		m.blocks[b.key] = m.unread.PushFront(b)
+		m.move(b, m.unread)
 	} else {
-		m.blocks[b.key] = m.read.PushFront(b)
+		m.move(b, m.current)
 	}
 }
 
@@ -96,11 +121,7 @@ func (m *memory) cancel(bytes int64) { m.inFlight -= bytes }
 
 func (m *memory) remove(e *list.Element, tell bool) {
 	b := e.Value.(*block)
-	if b.unread {
-		m.unread.Remove(e)
-	} else {
-		m.read.Remove(e)
-	}
+	b.in.Remove(e)
 	delete(m.blocks, b.key)
 	m.kept -= int64(b.data.Len())
 	if tell {

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc/mem"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -148,8 +149,11 @@ func (r *Reader) Read(ctx context.Context, req ReadRequest) (*ReadResult, error)
 	topic, partition, began := req.Segments[i].TopicID, req.Segments[i].Partition, time.Now()
 	r.mu.Lock()
 	st, sequential := r.streams.get(streamKey{topic, partition, req.Offset})
+	partitions := r.streams.notePartition(began, kafka.TopicIDPartition{TopicID: topic, Partition: partition})
 	if sequential {
 		r.streams.grow(began, &st, r.config.ReadAheadMaxBytes)
+		// What is read ahead must stay until its turn, beside the current block of every partition.
+		st.window = min(st.window, max(0, r.memory.capacity/partitions-objectstore.BlockBytes))
 		r.metrics.windows.ObserveSize(st.window)
 	}
 	r.mu.Unlock()
@@ -236,6 +240,11 @@ func (w *walk) hold(ctx context.Context, s *objectstore.SegmentMetadata, index, 
 	key := blockKey{s.ID, index}
 	if w.held != nil && w.heldKey == key {
 		return w.held, nil
+	}
+	if w.held != nil {
+		w.r.mu.Lock()
+		w.r.memory.pass(w.heldKey)
+		w.r.mu.Unlock()
 	}
 	data, err := w.r.block(ctx, s, index, count)
 	if err != nil {

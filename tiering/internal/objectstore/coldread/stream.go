@@ -3,8 +3,10 @@ package coldread
 import (
 	"container/list"
 	"iter"
+	"maps"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
@@ -59,6 +61,9 @@ type streams struct {
 	// largest caps all windows. It shrinks when blocks are evicted unread.
 	largest int64
 	shrunk  time.Time
+	// partitions holds the time of each partition's last read; idle ones were last removed at pruned.
+	partitions map[kafka.TopicIDPartition]time.Time
+	pruned     time.Time
 }
 
 type streamEntry struct {
@@ -67,7 +72,17 @@ type streamEntry struct {
 }
 
 func newStreams(largest int64) *streams {
-	return &streams{byKey: make(map[streamKey]*list.Element), recent: list.New(), largest: largest}
+	return &streams{byKey: make(map[streamKey]*list.Element), recent: list.New(), largest: largest, partitions: map[kafka.TopicIDPartition]time.Time{}}
+}
+
+// notePartition records a read, and returns how many partitions are being read.
+func (s *streams) notePartition(now time.Time, p kafka.TopicIDPartition) int64 {
+	if now.Sub(s.pruned) >= readerTimeout/10 {
+		s.pruned = now
+		maps.DeleteFunc(s.partitions, func(_ kafka.TopicIDPartition, read time.Time) bool { return now.Sub(read) > readerTimeout })
+	}
+	s.partitions[p] = now
+	return int64(len(s.partitions))
 }
 
 // get finds the reader expected at an offset. The entry is kept, since others may read at the same pace.

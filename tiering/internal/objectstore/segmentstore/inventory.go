@@ -182,6 +182,9 @@ func (m *Manager) ObjectKey(s *objectstore.SegmentMetadata) (string, error) {
 	return m.config.Layout.KeyOf(m.config.Prefix, m.config.ClusterID, s)
 }
 
+// maxListSlowness is how many request timeouts the last attempt at a page of a listing may take.
+const maxListSlowness = 16
+
 // ListObjects lists the objects of a scope.
 func (m *Manager) ListObjects(ctx context.Context, scope objectstore.Scope, visit func(objectstore.Object) error) error {
 	keys := m.config.Prefix
@@ -197,8 +200,12 @@ func (m *Manager) ListObjects(ctx context.Context, scope objectstore.Scope, visi
 	}
 	for token := ""; ; {
 		var page blob.Page
-		err := m.do(ctx, "list", prefix, 0, func(ctx context.Context) error {
-			var err error
+		// A page cannot be resumed, so on a slow link each attempt needs more time than the one before.
+		timeout := m.config.RequestTimeout
+		err := m.retry(ctx, "list", prefix, func(ctx context.Context) (err error) {
+			ctx, cancel := context.WithTimeout(ctx, timeout)
+			defer cancel()
+			timeout = min(2*timeout, m.config.RequestTimeout*maxListSlowness)
 			page, err = m.store.List(ctx, prefix, token)
 			return err
 		})

@@ -99,6 +99,7 @@ type Manager struct {
 	deps              Deps
 	gate              *gate
 	breaker           breaker
+	races             raceBudget
 	metrics           *metrics
 	unregisterMetrics func()
 

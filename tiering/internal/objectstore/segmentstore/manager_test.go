@@ -256,6 +256,9 @@ func TestReadsGoOn(t *testing.T) {
 		storetest.Copy(t, m, s, d)
 		var stop <-chan struct{}
 		store.before = func(ctx context.Context, op string, n int) error {
+			if _, races := ctx.Deadline(); races {
+				return errors.New("no second request gets through")
+			}
 			stop = ctx.Done()
 			return nil
 		}

@@ -14,6 +14,8 @@ type metrics struct {
 	ops         telemetry.Vec[string, opMetrics]
 	crcFailures telemetry.Vec[string, atomic.Int64]
 	topics      telemetry.Vec[topicOp, topicMetrics]
+
+	racesWon, racesLost atomic.Int64
 }
 
 // opMetrics counts one kind of request, such as "get".
@@ -75,6 +77,9 @@ func (m *Manager) collect(to *telemetry.Scrape) {
 		to.Counter("chancery_objectstore_bytes_total", "Bytes of request and response bodies.", o.bytes.Load(), "op", op)
 		to.Histogram("chancery_objectstore_first_byte_seconds", "Time to the first byte of the response.", o.firstByte, "op", op)
 		to.Histogram("chancery_objectstore_request_seconds", "Duration of a request.", o.total, "op", op)
+	}
+	for result, n := range map[string]int64{"won": m.metrics.racesWon.Load(), "lost": m.metrics.racesLost.Load()} {
+		to.Counter("chancery_objectstore_races_total", "Second requests sent because a read trickled, by whether they were faster.", n, "result", result)
 	}
 	for where, n := range m.metrics.crcFailures.All() {
 		to.Counter("chancery_objectstore_crc_failures_total", "Checksum mismatches.", n.Load(), "where", where)

@@ -11,8 +11,8 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
 )
 
-// FetchLogSegment reads a range of a segment's log. A connection that breaks or stalls is transparently resumed from the
-// last good byte.
+// FetchLogSegment reads a range of a segment's log. A connection that breaks, stalls or trickles is transparently resumed
+// from the last good byte.
 func (m *Manager) FetchLogSegment(ctx context.Context, s *objectstore.SegmentMetadata, start, end int64) (io.ReadCloser, error) {
 	end = min(end, s.SizeBytes)
 	if start < 0 || start > end {
@@ -93,6 +93,9 @@ type rangeReader struct {
 	begun    time.Time
 	got      int64
 	closed   bool
+	progress *progress
+	// ahead are the bytes at r.at that a faster second request has brought.
+	ahead []byte
 }
 
 var errStalled = errors.New("the transfer stalled")
@@ -125,16 +128,26 @@ func (r *rangeReader) openOnce() error {
 	r.begun, r.got = time.Now(), 0
 	body, size, err := r.m.store.Get(r.request, r.key, r.at, r.end)
 	r.stall.Stop()
-	if err == nil && size >= 0 && size != r.objectBytes {
-		err = errors.Join(&objectstore.Error{
-			Kind: objectstore.ErrCorrupt, Op: "get", Key: r.key, Err: fmt.Errorf("the object has %d bytes, want %d", size, r.objectBytes),
-		}, body.Close())
+	if err == nil {
+		if err = r.checkSize(size); err != nil {
+			body.Close()
+		}
 	}
 	if err != nil {
 		return r.finish(err)
 	}
 	r.m.metrics.ops.Of("get").firstByte.Observe(time.Since(r.begun))
-	r.body = body
+	r.body, r.progress = body, &progress{}
+	r.progress.at.Store(r.at)
+	go r.watch(r.request, cancel, r.progress)
+	return nil
+}
+
+// checkSize compares the object's size, if the store has named it, with the metadata.
+func (r *rangeReader) checkSize(size int64) error {
+	if size >= 0 && size != r.objectBytes {
+		return &objectstore.Error{Kind: objectstore.ErrCorrupt, Op: "get", Key: r.key, Err: fmt.Errorf("the object has %d bytes, want %d", size, r.objectBytes)}
+	}
 	return nil
 }
 
@@ -147,6 +160,7 @@ func (r *rangeReader) finish(err error) error {
 	r.m.metrics.requested("get", err, time.Since(r.begun))
 	r.m.metrics.ops.Of("get").bytes.Add(r.got)
 	r.m.metrics.chargeTopic(r.topic, "get", r.got, 1)
+	r.m.races.earn(float64(r.got) / bytesPerRace)
 	r.m.leave(r.ctx, r.key, err)
 	r.cancel(nil)
 	return err
@@ -164,13 +178,21 @@ func (r *rangeReader) Read(p []byte) (int, error) {
 		if r.closed {
 			return 0, io.ErrClosedPipe
 		}
+		if len(r.ahead) > 0 {
+			n := copy(p, r.ahead)
+			r.ahead, r.at = r.ahead[n:], r.at+int64(n)
+			return n, nil
+		}
 		if r.body == nil {
 			if err := r.open(); err != nil {
 				return 0, err
 			}
 		}
 		r.stall.Reset(r.m.config.StallTimeout)
+		r.progress.waiting.Store(true)
 		n, err := r.body.Read(p[:min(int64(len(p)), r.end-r.at)])
+		r.progress.waiting.Store(false)
+		r.progress.at.Add(int64(n))
 		r.stall.Stop()
 		r.at += int64(n)
 		r.got += int64(n)
@@ -182,6 +204,11 @@ func (r *rangeReader) Read(p []byte) (int, error) {
 			return n, nil
 		}
 		if err == nil {
+			continue
+		}
+		if won := r.progress.winner.Load(); won != nil {
+			r.succeed()
+			r.ahead, r.failures = won.data[min(r.at-won.start, int64(len(won.data))):], 0
 			continue
 		}
 		if errors.Is(err, io.EOF) {

@@ -1,0 +1,143 @@
+package handler
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/storagerpc"
+)
+
+// coldReadLifetime is how long a read is kept after the last fetch that asked for it.
+const coldReadLifetime = 30 * time.Second
+
+// coldPosition is what a fetch must ask for to use the result of an earlier fetch's read.
+type coldPosition struct {
+	offset             int64
+	epoch, leaderEpoch int32
+	readCommitted      bool
+}
+
+// coldRead is a read from the remote tier. It may outlast the fetch that started it: cancelling it would waste what has crossed the
+// link, and on a slow link no read would ever finish.
+type coldRead struct {
+	partition kafka.TopicIDPartition
+	position  coldPosition
+	maxBytes  int32
+	// localAborted are the aborted transactions that the replica named when the read began. They are complete only below
+	// committedEnd: a lagging follower may not have a later marker yet.
+	localAborted []storage.AbortedTransaction
+	committedEnd int64
+	// drop cancels the read, and releases a result that nobody has taken.
+	drop   context.CancelFunc
+	expiry *time.Timer
+
+	// The fields below are set before finished. A read that got no turn has neither a result nor an error.
+	finished atomic.Bool
+	result   atomic.Pointer[storagerpc.TierRead]
+	bytes    int
+	err      error
+}
+
+// coldReads holds a connection's reads from the remote tier between its fetches, one for each partition. A read belongs either to
+// this set or to one fetch. The zero value is ready to use.
+type coldReads struct {
+	window tieringclient.Window
+
+	mu   sync.Mutex
+	kept map[kafka.TopicIDPartition]*coldRead
+	// progress is closed when a read finishes.
+	progress chan struct{}
+}
+
+// start runs a read in the background, until it is dropped or the connection's context ends.
+func (c *coldReads) start(ctx context.Context, r *coldRead, read func(context.Context) (*storagerpc.TierRead, error)) {
+	ctx, r.drop = context.WithCancel(ctx)
+	go func() {
+		got, err := read(ctx)
+		if ctx.Err() == nil {
+			r.err = err
+		}
+		if got != nil {
+			r.bytes = got.Records.Len()
+		}
+		r.result.Store(got)
+		r.finished.Store(true)
+		c.mu.Lock()
+		if c.progress != nil {
+			close(c.progress)
+			c.progress = nil
+		}
+		c.mu.Unlock()
+
+		<-ctx.Done()
+		c.mu.Lock()
+		if c.kept[r.partition] == r {
+			c.removeLocked(r)
+		}
+		c.mu.Unlock()
+		if unused := r.result.Swap(nil); unused != nil {
+			unused.Records.Release()
+		}
+	}()
+}
+
+// nextProgress returns a channel that is closed when the next read finishes.
+func (c *coldReads) nextProgress() <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.progress == nil {
+		c.progress = make(chan struct{})
+	}
+	return c.progress
+}
+
+// resume hands over the read that an earlier fetch left for a position; nil if there is none.
+func (c *coldReads) resume(partition kafka.TopicIDPartition, position coldPosition) *coldRead {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	r := c.kept[partition]
+	if r == nil {
+		return nil
+	}
+	if c.removeLocked(r); r.position != position {
+		r.drop()
+		return nil
+	}
+	return r
+}
+
+// keep stores the reads that a fetch did not deliver. If the connection's other reads ask for more than maxBytes, they are dropped.
+func (c *coldReads) keep(reads []*coldRead, maxBytes int32) {
+	if len(reads) == 0 {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	room := int64(maxBytes)
+	for _, other := range c.kept {
+		if room -= int64(other.maxBytes); room < 0 {
+			c.removeLocked(other)
+			other.drop()
+		}
+	}
+	if c.kept == nil {
+		c.kept = map[kafka.TopicIDPartition]*coldRead{}
+	}
+	for _, r := range reads {
+		if other := c.kept[r.partition]; other != nil {
+			c.removeLocked(other)
+			other.drop()
+		}
+		c.kept[r.partition], r.expiry = r, time.AfterFunc(coldReadLifetime, r.drop)
+	}
+}
+
+func (c *coldReads) removeLocked(r *coldRead) {
+	r.expiry.Stop()
+	delete(c.kept, r.partition)
+}
