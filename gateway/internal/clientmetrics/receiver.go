@@ -5,6 +5,7 @@
 package clientmetrics
 
 import (
+	"cmp"
 	"log/slog"
 	"slices"
 	"strconv"
@@ -113,7 +114,9 @@ func (r *Receiver) Push(now time.Time, img metadata.Reader, conn *Conn, c Client
 		return code
 	}
 	labels := append(c.selectors(q.ClientInstanceID), "principal", c.Principal, "tenant", c.TenantName,
-		"cluster_id", img.ClusterID(), "gateway_id", strconv.Itoa(int(r.config.GatewayID)))
+		"cluster_id", img.ClusterID(), "gateway_id", strconv.Itoa(int(r.config.GatewayID)),
+		// Prometheus tells senders apart by these alone: they become the labels job and instance.
+		"service.namespace", c.TenantName, "service.name", cmp.Or(c.ID, "kafka-client"), "service.instance.id", uuid.UUID(q.ClientInstanceID).String())
 	if err := r.forward(q, labels); err != nil {
 		// Log the 1st, 2nd, 4th, ... so that clients cannot flood the log.
 		if n := r.unreadable.Add(1); n&(n-1) == 0 {

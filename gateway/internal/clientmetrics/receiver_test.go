@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -152,4 +153,24 @@ func FuzzRelabel(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestEachClientIsAServiceInstance(t *testing.T) {
+	var data metricspb.MetricsData
+	r := New(Config{MaxBytes: 1000, Export: func(b []byte) { proto.Unmarshal(b, &data) }})
+	img, conn, client := metadata.Empty("c"), &Conn{}, Client{ID: "checkout", TenantName: "acme"}
+	s := r.Subscribe(time.Now(), img, conn, client, &kmsg.GetTelemetrySubscriptionsRequest{})
+	r.Push(time.Now(), img, conn, client, &kmsg.PushTelemetryRequest{
+		ClientInstanceID: s.ClientInstanceID, SubscriptionID: s.SubscriptionID, Metrics: payload(1, "service.name", "another"),
+	})
+	var got []string
+	for _, a := range data.GetResourceMetrics()[0].GetResource().GetAttributes() {
+		if strings.HasPrefix(a.GetKey(), "service.") {
+			got = append(got, a.GetKey()+"="+a.GetValue().GetStringValue())
+		}
+	}
+	want := []string{"service.namespace=acme", "service.name=checkout", "service.instance.id=" + uuid.UUID(s.ClientInstanceID).String()}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
 }

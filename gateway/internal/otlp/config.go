@@ -1,21 +1,22 @@
 package otlp
 
 import (
-	"context"
-	"crypto/tls"
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
+	"math"
 	"net/http"
 	"net/url"
+	"os"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/net/http/httpguts"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/lib/tlsconfig"
 )
 
 // Signal is a kind of telemetry, as otlp.signals and the collector's paths name it.
@@ -27,38 +28,70 @@ const (
 	Traces  Signal = "traces"
 )
 
-// New returns the exporter of a signal, or nil if the settings do not ask for it.
+const defaultTimeout = 10 * time.Second
+
+// New returns the exporter of a signal, or nil if the settings do not ask for it. Each otlp.* setting that is empty falls back to
+// OpenTelemetry's environment variables. A bad setting is an error, but a bad variable only a warning: the specification asks for
+// that, and platforms set these variables for every process.
 func New(node *configdef.Node, signal Signal, logger *slog.Logger) (*Exporter, error) {
-	endpoint := node.String("otlp.endpoint")
-	if endpoint == "" || !slices.Contains(node.List("otlp.signals"), string(signal)) {
+	if !slices.Contains(node.List("otlp.signals"), string(signal)) {
 		return nil, nil
 	}
-	base, err := url.Parse(endpoint)
-	if err != nil || base.Host == "" || base.User != nil || base.Scheme != "http" && base.Scheme != "https" {
-		return nil, errors.New("otlp.endpoint: want an http or https URL such as http://collector:4318; credentials go into otlp.headers")
+	env := environment{signal, logger}
+	target := ""
+	if endpoint := node.String("otlp.endpoint"); endpoint != "" {
+		base, err := parseEndpoint(endpoint)
+		if err != nil {
+			return nil, fmt.Errorf("otlp.endpoint: %w; credentials go into otlp.headers", err)
+		}
+		target = base.JoinPath("v1", string(signal)).String()
+	} else if target = env.endpoint(); target == "" {
+		return nil, nil
 	}
 	headers, err := parseHeaders(node.String("otlp.headers"))
 	if err != nil {
 		return nil, fmt.Errorf("otlp.headers: %w", err)
 	}
-	store, err := tlsconfig.Open(tlsconfig.Settings{
-		KeystoreLocation: node.String("otlp.ssl.keystore.location"), TruststoreLocation: node.String("otlp.ssl.truststore.location"),
-	})
+	if len(headers) == 0 {
+		headers = env.headers()
+	}
+	transport, err := newTransport(node, env)
 	if err != nil {
 		return nil, fmt.Errorf("TLS for otlp.endpoint: %w", err)
 	}
-	return &Exporter{
-		signal: signal, url: base.JoinPath("v1", string(signal)).String(), headers: headers, client: newClient(store, logger), logger: logger,
+	e := &Exporter{
+		signal: signal, url: target, headers: headers, gzip: env.gzip(), logger: logger,
+		client: &http.Client{
+			Timeout: env.timeout(), Transport: transport,
+			// A redirect would turn the POST into a GET, or take the headers to another host.
+			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		},
 		wake: make(chan struct{}, 1), stopping: make(chan struct{}), stop: func() {},
-	}, nil
+	}
+	headers.Set("Content-Type", "application/x-protobuf")
+	headers.Set("User-Agent", cmp.Or(headers.Get("User-Agent"), "Chancery-OTLP-Exporter-Go"))
+	if e.gzip {
+		headers.Set("Content-Encoding", "gzip")
+	}
+	return e, nil
+}
+
+// parseEndpoint does not quote the text in its error, since it may hold a password.
+func parseEndpoint(text string) (*url.URL, error) {
+	u, err := url.Parse(text)
+	if err != nil || u.Host == "" || u.User != nil || u.Scheme != "http" && u.Scheme != "https" {
+		return nil, errors.New("want an http or https URL such as http://collector:4318")
+	}
+	return u, nil
 }
 
 // parseHeaders reads the format of OTEL_EXPORTER_OTLP_HEADERS. Errors do not quote the text, which holds secrets.
 func parseHeaders(text string) (http.Header, error) {
-	headers := http.Header{"Content-Type": {"application/x-protobuf"}}
+	headers := http.Header{}
 	for i, entry := range configdef.SplitList(text) {
 		name, encoded, ok := strings.Cut(entry, "=")
-		value, err := url.PathUnescape(encoded)
+		name = strings.TrimSpace(name)
+		value, err := url.PathUnescape(strings.TrimSpace(encoded))
 		if !ok || err != nil || !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value) {
 			return nil, fmt.Errorf("entry %d is invalid; want name=value, with commas and percent signs in the value URL-encoded", i+1)
 		}
@@ -67,18 +100,81 @@ func parseHeaders(text string) (http.Header, error) {
 	return headers, nil
 }
 
-func newClient(store *tlsconfig.Store, logger *slog.Logger) *http.Client {
-	dialTLS := func(ctx context.Context, network, address string) (net.Conn, error) {
-		store.Reload(logger)
-		config := &tls.Config{RootCAs: store.Roots()}
-		if c := store.Certificate(); c != nil {
-			config.Certificates = []tls.Certificate{*c}
-		}
-		return (&tls.Dialer{NetDialer: &net.Dialer{Timeout: postTimeout}, Config: config}).DialContext(ctx, network, address)
+// environment reads the OTEL_EXPORTER_OTLP_* variables of one signal.
+type environment struct {
+	signal Signal
+	logger *slog.Logger
+}
+
+const variablePrefix = "OTEL_EXPORTER_OTLP_"
+
+// lookup returns the signal's own variable for an option if it is set, and otherwise the general one.
+func (e environment) lookup(option string) (name, value string) {
+	name = variablePrefix + strings.ToUpper(string(e.signal)) + "_" + option
+	if os.Getenv(name) == "" {
+		name = variablePrefix + option
 	}
-	return &http.Client{
-		Timeout: postTimeout, Transport: &http.Transport{DialTLSContext: dialTLS},
-		// A redirect would turn the POST into a GET, or take the headers to another host.
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	return name, strings.TrimSpace(os.Getenv(name))
+}
+
+func (e environment) ignore(name, reason string) {
+	e.logger.Warn("ignoring an OpenTelemetry variable", "variable", name, "signal", e.signal, "reason", reason)
+}
+
+// endpoint returns the URL to post to; empty if the signal is off.
+func (e environment) endpoint() string {
+	name, value := e.lookup("ENDPOINT")
+	exporter := os.Getenv("OTEL_" + strings.ToUpper(string(e.signal)) + "_EXPORTER")
+	if value == "" || strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true") || strings.EqualFold(exporter, "none") {
+		return ""
 	}
+	switch protocolName, protocol := e.lookup("PROTOCOL"); strings.ToLower(protocol) {
+	case "", "http/protobuf":
+	case "grpc":
+		e.ignore(name, protocolName+" is grpc, which is not supported; set otlp.endpoint to the collector's OTLP/HTTP port")
+		return ""
+	default:
+		e.ignore(protocolName, "only http/protobuf is supported")
+	}
+	u, err := parseEndpoint(value)
+	if err != nil {
+		e.ignore(name, err.Error())
+		return ""
+	}
+	if name == variablePrefix+"ENDPOINT" { // A signal's own URL is used as it is.
+		u = u.JoinPath("v1", string(e.signal))
+	}
+	return u.String()
+}
+
+func (e environment) headers() http.Header {
+	name, value := e.lookup("HEADERS")
+	headers, err := parseHeaders(value)
+	if err != nil {
+		e.ignore(name, err.Error())
+		return http.Header{}
+	}
+	return headers
+}
+
+func (e environment) gzip() bool {
+	name, value := e.lookup("COMPRESSION")
+	if value = strings.ToLower(value); value != "" && value != "none" && value != "gzip" {
+		e.ignore(name, "want gzip or none")
+	}
+	return value == "gzip"
+}
+
+// timeout returns the limit for one request; 0 means none.
+func (e environment) timeout() time.Duration {
+	name, value := e.lookup("TIMEOUT")
+	if value == "" {
+		return defaultTimeout
+	}
+	ms, err := strconv.ParseInt(value, 10, 64)
+	if err != nil || ms < 0 {
+		e.ignore(name, "want a number of milliseconds")
+		return defaultTimeout
+	}
+	return time.Duration(min(ms, math.MaxInt32)) * time.Millisecond
 }

@@ -6,15 +6,20 @@ package otlp
 
 import (
 	"bytes"
+	"compress/gzip"
 	"context"
 	"fmt"
 	"io"
 	"log/slog"
+	"math/rand/v2"
 	"net/http"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	collectorpb "go.opentelemetry.io/proto/otlp/collector/trace/v1"
+	"google.golang.org/protobuf/proto"
 
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/telemetry"
@@ -24,7 +29,9 @@ const (
 	maxQueueBytes = 16 << 20
 	maxBatchBytes = 1 << 20
 	linger        = 200 * time.Millisecond
-	postTimeout   = 10 * time.Second
+	// maxResponseBytes bounds what is read of a response, and maxMessageBytes what is logged of it.
+	maxResponseBytes = 64 << 10
+	maxMessageBytes  = 512
 	// The pause between attempts doubles from minBackoff to maxBackoff.
 	minBackoff = 250 * time.Millisecond
 	maxBackoff = 30 * time.Second
@@ -38,16 +45,17 @@ type Exporter struct {
 	signal  Signal
 	url     string
 	headers http.Header
+	gzip    bool
 	client  *http.Client
 	logger  *slog.Logger
 
 	wake     chan struct{}
 	stopping chan struct{}
 	stop     func()
-	// warned belongs to the sending goroutine.
-	warned                  time.Time
-	sent, dropped, rejected atomic.Int64
-	failures                atomic.Int64
+	// The times of the last warnings belong to the sending goroutine.
+	warnedOfFailure, warnedOfRejection time.Time
+	sent, dropped, rejected            atomic.Int64
+	failures, rejectedPoints           atomic.Int64
 
 	mu    sync.Mutex
 	queue [][]byte
@@ -122,60 +130,100 @@ func (e *Exporter) take() (batch [][]byte, more bool) {
 func (e *Exporter) deliver(ctx context.Context, batch [][]byte) {
 	// Concatenating protobuf messages merges their lists, and an export request has the same single field as the items.
 	body := bytes.Join(batch, nil)
+	if e.gzip {
+		body = compress(body)
+	}
 	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
-		retryAfter, err := e.post(ctx, body)
+		response, retryAfter, err := e.post(ctx, body)
 		if err == nil {
-			e.sent.Add(int64(len(batch)))
+			e.accepted(int64(len(batch)), response)
 			return
 		}
 		e.failures.Add(1)
-		if time.Since(e.warned) >= warnInterval {
-			e.warned = time.Now()
-			e.logger.Warn("cannot export telemetry; otlp.endpoint must be a collector's OTLP/HTTP port", "signal", e.signal, "error", err)
-		}
+		e.warn(&e.warnedOfFailure, "cannot export telemetry; the endpoint must be a collector's OTLP/HTTP port", "error", err)
 		if retryAfter == never {
 			e.rejected.Add(int64(len(batch)))
 			return
 		}
-		if lifecycle.Sleep(ctx, max(backoff, retryAfter)) != nil {
+		if lifecycle.Sleep(ctx, max(backoff/2+rand.N(backoff/2), retryAfter)) != nil {
 			e.dropped.Add(int64(len(batch)))
 			return
 		}
 	}
 }
 
+func compress(body []byte) []byte {
+	var out bytes.Buffer
+	w := gzip.NewWriter(&out)
+	_, _ = w.Write(body) // Writes to a buffer cannot fail.
+	w.Close()
+	return out.Bytes()
+}
+
+// accepted counts a batch that got a success status. The response may still reject some of it, which must not be sent again.
+func (e *Exporter) accepted(items int64, response []byte) {
+	// The response for metrics has the same fields, and counts data points instead of spans.
+	var parsed collectorpb.ExportTraceServiceResponse
+	if proto.Unmarshal(response, &parsed) != nil {
+		parsed.Reset()
+	}
+	points, message := max(0, parsed.GetPartialSuccess().GetRejectedSpans()), Text(parsed.GetPartialSuccess().GetErrorMessage())
+	// The collector does not say which items lost something, so count as many as may have.
+	rejected := min(items, points)
+	e.sent.Add(items - rejected)
+	e.rejected.Add(rejected)
+	e.rejectedPoints.Add(points)
+	switch {
+	case points > 0:
+		e.failures.Add(1)
+		e.warn(&e.warnedOfRejection, "the collector rejected part of the telemetry", "rejected", points, "message", message)
+	case message != "":
+		e.warn(&e.warnedOfRejection, "the collector accepted the telemetry with a warning", "message", message)
+	}
+}
+
+// warn logs at most once in warnInterval.
+func (e *Exporter) warn(last *time.Time, text string, args ...any) {
+	if time.Since(*last) >= warnInterval {
+		*last = time.Now()
+		e.logger.With("signal", e.signal).Warn(text, args...)
+	}
+}
+
 // never is the retry delay of a permanent failure.
 const never time.Duration = -1
 
-func (e *Exporter) post(ctx context.Context, body []byte) (retryAfter time.Duration, _ error) {
+func (e *Exporter) post(ctx context.Context, body []byte) (response []byte, retryAfter time.Duration, _ error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, e.url, bytes.NewReader(body))
 	if err != nil {
-		return never, err
+		return nil, never, err
 	}
 	req.Header = e.headers
 	resp, err := e.client.Do(req)
 	if err != nil {
-		return 0, err
+		return nil, 0, err
 	}
 	defer resp.Body.Close()
-	text, _ := io.ReadAll(io.LimitReader(resp.Body, 512)) // It only adds to the status.
+	response, _ = io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes)) // It only adds to the status.
 	if resp.StatusCode/100 == 2 {
-		return 0, nil
+		return response, 0, nil
 	}
-	err = fmt.Errorf("%s answered %s: %q", e.url, resp.Status, text)
+	err = fmt.Errorf("%s answered %s: %q", e.url, resp.Status, response[:min(len(response), maxMessageBytes)])
 	switch resp.StatusCode {
 	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
 		seconds, _ := strconv.ParseUint(resp.Header.Get("Retry-After"), 10, 8) // 0 if absent, and at most 255
-		return time.Duration(seconds) * time.Second, err
+		return nil, time.Duration(seconds) * time.Second, err
 	}
-	return never, err
+	return nil, never, err
 }
 
 // Collect reports the exporter's metrics.
 func (e *Exporter) Collect(to *telemetry.Scrape) {
 	for result, n := range map[string]int64{"sent": e.sent.Load(), "dropped": e.dropped.Load(), "rejected": e.rejected.Load()} {
-		to.Counter("chancery_gateway_otlp_items_total", "Traces and pushes of client metrics: sent, dropped from a full queue, or rejected by the collector.",
+		to.Counter("chancery_gateway_otlp_items_total", "Traces and pushes of client metrics: sent, dropped from a full queue, or rejected by the collector in whole or in part.",
 			n, "signal", string(e.signal), "result", result)
 	}
-	to.Counter("chancery_gateway_otlp_failures_total", "Failed requests to the collector.", e.failures.Load(), "signal", string(e.signal))
+	to.Counter("chancery_gateway_otlp_partly_rejected_total", "Data points and spans that the collector rejected from requests that it accepted.",
+		e.rejectedPoints.Load(), "signal", string(e.signal))
+	to.Counter("chancery_gateway_otlp_failures_total", "Requests to the collector that failed, or were partly rejected.", e.failures.Load(), "signal", string(e.signal))
 }

@@ -1,16 +1,22 @@
 package otlp
 
 import (
+	"compress/gzip"
 	"crypto/tls"
+	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	metricspb "go.opentelemetry.io/proto/otlp/collector/metrics/v1"
+	"google.golang.org/protobuf/proto"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/lib/tlsconfig"
@@ -103,5 +109,127 @@ func TestBadSettingsAreNamedWithoutSecrets(t *testing.T) {
 		if _, err := exporterWith(properties); err == nil || !strings.HasPrefix(err.Error(), key) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%s: got %v, want an error that names the key and not the value", set, err)
 		}
+	}
+}
+
+// sendOne exports one item.
+func sendOne(t *testing.T, properties map[string]string) (e *Exporter, log string) {
+	t.Helper()
+	var out strings.Builder
+	e, err := New(configdef.NewNode(properties), Traces, slog.New(slog.NewTextHandler(&out, nil)))
+	if e == nil {
+		t.Fatalf("got no exporter, error %v and log %q", err, out.String())
+	}
+	e.Start()
+	e.Export([]byte("a"))
+	e.Stop()
+	return e, out.String()
+}
+
+func TestPartialRejections(t *testing.T) {
+	response := func(points int64, message string) []byte {
+		b, _ := proto.Marshal(&metricspb.ExportMetricsServiceResponse{
+			PartialSuccess: &metricspb.ExportMetricsPartialSuccess{RejectedDataPoints: points, ErrorMessage: message},
+		})
+		return b
+	}
+	for name, c := range map[string]struct {
+		response []byte
+		// counts are items sent, items rejected and points rejected.
+		counts [3]int64
+		logged string
+	}{
+		"rejected":     {response(7, "too many series"), [3]int64{0, 1, 7}, "too many series"},
+		"warning":      {response(0, "deprecated unit"), [3]int64{1, 0, 0}, "deprecated unit"},
+		"empty":        {response(0, ""), [3]int64{1, 0, 0}, ""},
+		"negative":     {response(-3, ""), [3]int64{1, 0, 0}, ""},
+		"not protobuf": {[]byte("OK"), [3]int64{1, 0, 0}, ""},
+	} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write(c.response) }))
+		e, log := sendOne(t, map[string]string{"otlp.endpoint": server.URL})
+		server.Close()
+		got := [3]int64{e.sent.Load(), e.rejected.Load(), e.rejectedPoints.Load()}
+		if got != c.counts || !strings.Contains(log, c.logged) || c.logged == "" && log != "" {
+			t.Errorf("%s: got %v and log %q, want %v and %q", name, got, log, c.counts, c.logged)
+		}
+	}
+}
+
+func TestEnvironment(t *testing.T) {
+	const general = "ENDPOINT=http://a.invalid/base "
+	for _, c := range []struct{ variables, endpoint, want string }{
+		{"", "", "off"},
+		{general, "", "http://a.invalid/base/v1/traces  10s"},
+		{general + "TRACES_ENDPOINT=http://b.invalid/in", "", "http://b.invalid/in  10s"},
+		{"METRICS_ENDPOINT=http://b.invalid", "", "off"},
+		{general + "PROTOCOL=grpc", "", "off"},
+		{general + "PROTOCOL=grpc TRACES_PROTOCOL=http/protobuf", "", "http://a.invalid/base/v1/traces  10s"},
+		{"ENDPOINT=a.invalid:4317", "", "off"},
+		{general + "PROTOCOL=grpc HEADERS=key=a%2Cb TIMEOUT=1500", "http://c.invalid", "http://c.invalid/v1/traces a,b 1.5s"},
+		{"HEADERS=key=a TRACES_HEADERS=key=b", "http://c.invalid", "http://c.invalid/v1/traces b 10s"},
+		{"HEADERS=bad TIMEOUT=soon COMPRESSION=zip CERTIFICATE=/nowhere", "http://c.invalid", "http://c.invalid/v1/traces  10s"},
+	} {
+		t.Run(c.variables, func(t *testing.T) {
+			for pair := range strings.FieldsSeq(c.variables) {
+				name, value, _ := strings.Cut(pair, "=")
+				t.Setenv(variablePrefix+name, value)
+			}
+			e, err := exporterWith(map[string]string{"otlp.endpoint": c.endpoint})
+			got := "off"
+			if e != nil {
+				got = fmt.Sprint(e.url, " ", e.headers.Get("key"), " ", e.client.Timeout)
+			}
+			if got != c.want || err != nil {
+				t.Errorf("got %q, %v; want %q", got, err, c.want)
+			}
+		})
+	}
+}
+
+func TestMutualTLSAndGzipFromTheEnvironment(t *testing.T) {
+	ca := pki.New(t)
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		var body []byte
+		unzipped, err := gzip.NewReader(r.Body)
+		if err == nil {
+			body, err = io.ReadAll(unzipped)
+		}
+		if encoding := r.Header.Get("Content-Encoding"); string(body) != "a" || encoding != "gzip" {
+			t.Errorf("got %q in encoding %q, %v; want a in gzip", body, encoding, err)
+		}
+	}))
+	server.TLS = &tls.Config{Certificates: []tls.Certificate{ca.Issue("collector").TLS}, ClientAuth: tls.RequireAnyClientCert}
+	server.StartTLS()
+	defer server.Close()
+	own := ca.Issue("gateway").File
+	for name, value := range map[string]string{
+		"ENDPOINT": server.URL, "CERTIFICATE": ca.File, "CLIENT_CERTIFICATE": own, "CLIENT_KEY": own, "COMPRESSION": "gzip",
+	} {
+		t.Setenv(variablePrefix+name, value)
+	}
+	if e, log := sendOne(t, nil); e.sent.Load() != 1 {
+		t.Errorf("sent %d items with log %q, want 1", e.sent.Load(), log)
+	}
+}
+
+func TestProxyFromTheEnvironment(t *testing.T) {
+	for variable, c := range map[string]struct{ endpoint, want string }{
+		"HTTPS_PROXY": {"https://collector.invalid", "CONNECT collector.invalid:443"},
+		"HTTP_PROXY":  {"http://collector.invalid", "POST http://collector.invalid/v1/traces"},
+	} {
+		t.Run(variable, func(t *testing.T) {
+			var got atomic.Value
+			proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				got.Store(r.Method + " " + r.RequestURI)
+				w.WriteHeader(http.StatusForbidden)
+			}))
+			defer proxy.Close()
+			t.Setenv(variable, proxy.URL)
+			t.Setenv("NO_PROXY", "elsewhere.invalid")
+			e, _ := exporterWith(map[string]string{"otlp.endpoint": c.endpoint})
+			if e.post(t.Context(), nil); got.Load() != c.want {
+				t.Errorf("the proxy got %v, want %s", got.Load(), c.want)
+			}
+		})
 	}
 }

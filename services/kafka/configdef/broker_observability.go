@@ -55,7 +55,7 @@ var observabilityConfigs = table{
 	{Name: "metrics.sample.window.ms", Type: Long, Default: "30000", Valid: atLeast(1), Importance: Low, Mode: ReadOnly,
 		Doc: "Length of a metric sample."},
 	{Name: "otlp.endpoint", Type: String, Importance: Low, Mode: ReadOnly, Own: true,
-		Doc: "Base URL of an OpenTelemetry collector's OTLP/HTTP port, to which gateways send client metrics and traces; empty turns both off."},
+		Doc: "Base URL of an OpenTelemetry collector's OTLP/HTTP port, to which gateways send client metrics and traces; empty falls back to OTEL_EXPORTER_OTLP_ENDPOINT, without which both are off."},
 	{Name: "otlp.headers", Type: Password, DefaultKind: NoDefault, Importance: Low, Mode: ReadOnly, Own: true,
 		Doc: "HTTP headers for the collector, as name=value,name=value with URL-encoded values."},
 	{Name: "otlp.signals", Type: List, Default: "metrics,traces", Valid: nonEmptyListOf("metrics", "traces"), Importance: Low, Mode: ReadOnly, Own: true,
