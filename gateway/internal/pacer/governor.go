@@ -9,236 +9,179 @@ import (
 
 const (
 	// Floor is the minimum rate, in bytes per second for all cold readers of a gateway together.
-	Floor = 4 << 20
-	// ceiling is a rate that bounds nothing any more.
-	ceiling = 8 << 30
-	// producing is for how long after a produce request there may be another one.
-	producing = 2 * time.Second
-	// forgotten is after how long without cold reads the rate begins again.
-	forgotten = 10 * time.Second
-	// aftermath is for how long after cold bytes have passed producers may notice them: what was read ahead behind them.
-	aftermath = 150 * time.Millisecond
+	Floor             = 4 << 20
+	maxBytesPerSecond = 8 << 30
+	// Cold reads are unlimited once no produce request has ended for producerIdleTimeout.
+	producerIdleTimeout = 2 * time.Second
+	// The rate returns to the floor after readerIdleTimeout without cold reads.
+	readerIdleTimeout = 10 * time.Second
+	// A cold read affects producers for readAheadTime after it has ended, because tiering reads ahead.
+	readAheadTime = 150 * time.Millisecond
 
-	// A round is how long requests are watched before the rate changes: until there are roundRequests of them, but not longer than
-	// maxRound.
-	round         = 500 * time.Millisecond
-	maxRound      = 5 * time.Second
+	// The rate is adjusted after each round. A round ends after minRoundTime if it has roundRequests, and otherwise after maxRoundTime.
+	minRoundTime  = 500 * time.Millisecond
+	maxRoundTime  = 5 * time.Second
 	roundRequests = 200
-	// Without cold reads the share usual of the requests is not slow, and mostUsual not very slow. Of the former a round has enough
-	// to tell a little harm to many requests, and the latter tell rare harm that is large.
-	usual     = 0.95
-	mostUsual = 0.99
-	// The rate grows by a growthStep part for each of the last rounds that it has grown in, up to maxGrowth of them; before the
-	// first round as if there had been growthFirst. Of the rate at least cut is left after a round.
-	growthStep  = 16
-	growthFirst = 4
-	maxGrowth   = 8
-	cut         = 0.5
+	// Two quantiles of the baseline are watched: the first shows a small delay to many requests, the second a large delay to few.
+	slowQuantile, verySlowQuantile = 0.95, 0.99
+	// A good round raises the rate by growthPerRound for each good round since the last cut. That streak starts at initialStreak.
+	growthPerRound           = 1.0 / 16
+	initialStreak, maxStreak = 4, 8
+	// A bad round multiplies the rate by minCutFactor at worst.
+	minCutFactor = 0.5
 
-	// Cold reads pause for pause, each pauseEvery, or pauseFirst while it is not known what is usual without them.
-	pause      = time.Second
-	pauseEvery = 10 * time.Second
-	pauseFirst = time.Second
-	// minBaseline is how many requests it takes to know what is usual.
-	minBaseline = 20
+	// Cold reads stop for pauseTime after each pauseInterval, to measure the baseline. The first pause comes early if it has fewer than
+	// minBaselineSamples.
+	pauseTime          = time.Second
+	pauseInterval      = 10 * time.Second
+	earlyPauseAfter    = time.Second
+	minBaselineSamples = 20
 
-	// A grant is as many bytes as pass in grantTime, and no fewer than minGrant, what a consumer asks for by default: at a low
-	// rate few large pieces hold up fewer produce requests than many small ones.
-	grantTime = 30 * time.Millisecond
-	minGrant  = 1 << 20
+	// A grant is grantTime's worth of bytes, and at least a consumer's default fetch size. Grants are few and large because each delays
+	// a produce request or two, whatever its size.
+	grantTime     = 30 * time.Millisecond
+	minGrantBytes = 1 << 20
 )
 
-// Governor decides when cold bytes pass. It is a pure state machine: time comes in, and it is not safe for use by several
-// goroutines. The zero value is one that nobody has produced through yet.
+// Governor decides when cold reads may run. It is a pure state machine, and not safe for concurrent use.
 type Governor struct {
-	// produced is when the last produce request ended.
-	produced time.Time
-	// rate is in bytes per second, grown the rounds that it has grown in since it was last too high.
-	rate   float64
-	grown  int
-	bucket ratelimit.Bucket
-	// cold is when the last cold bytes passed, or will.
-	cold time.Time
+	bytesPerSecond float64
+	streak         int
+	bucket         ratelimit.Bucket
+	// lastColdRead is in the future while a granted read waits for its turn.
+	lastProduce, lastColdRead time.Time
+	pausedUntil, nextPause    time.Time
+	// baseline holds the latencies of produce requests that ran without cold reads.
+	baseline baseline
+	round    round
+}
 
-	// quiet are the times of requests while no cold bytes passed.
-	quiet baseline
-	// What follows is of the current round: requests beside cold bytes, those of them that are slow and very slow, from what times
-	// on they are, and whether a read had to wait.
+// round counts the produce requests that ran beside cold reads since the rate was last adjusted.
+type round struct {
 	began                    time.Time
 	requests, slow, verySlow int
-	slowFrom, verySlowFrom   time.Duration
-	waited                   bool
-	// known is from how many requests those times are known.
-	known int
-
-	// paused is until when no cold bytes pass, pauseAt when the next pause begins.
-	paused, pauseAt time.Time
+	// The thresholds are the baseline's quantiles when the round began, and baselineSamples its size.
+	slowThreshold, verySlowThreshold time.Duration
+	baselineSamples                  int
+	// readWaited is set if the rate has held up a read. Otherwise there is no reason to raise it.
+	readWaited bool
 }
 
 // limited reports whether there are producers to yield to.
 func (g *Governor) limited(now time.Time) bool {
-	return !g.produced.IsZero() && now.Sub(g.produced) < producing
+	return !g.lastProduce.IsZero() && now.Sub(g.lastProduce) < producerIdleTimeout
 }
 
-// Limit is the rate in bytes per second; 0 while there is none.
+// Limit returns the rate in bytes per second; 0 while there is none.
 func (g *Governor) Limit(now time.Time) float64 {
 	if !g.limited(now) {
 		return 0
 	}
-	return max(g.rate, Floor)
+	return g.bytesPerSecond
 }
 
-// Produced notes a produce request that ends now.
-func (g *Governor) Produced(now time.Time, took time.Duration) {
+// Produced records the latency of a produce request that ends now.
+func (g *Governor) Produced(now time.Time, latency time.Duration) {
 	if !g.limited(now) {
-		g.begin(now)
+		g.reset(now)
 	}
-	g.produced = now
-	if g.cold.Add(aftermath).Before(now.Add(-took)) {
-		g.quiet.add(took)
+	g.lastProduce = now
+	if g.lastColdRead.Add(readAheadTime).Before(now.Add(-latency)) {
+		g.baseline.add(latency)
 		return
 	}
-	g.requests++
-	if took > g.slowFrom {
-		g.slow++
+	r := &g.round
+	r.requests++
+	if latency > r.slowThreshold {
+		r.slow++
 	}
-	if took > g.verySlowFrom {
-		g.verySlow++
+	if latency > r.verySlowThreshold {
+		r.verySlow++
 	}
-	if watched := now.Sub(g.began); watched >= maxRound || watched >= round && g.requests >= roundRequests {
-		g.judge(now)
-	}
-}
-
-// begin starts with the minimum rate.
-func (g *Governor) begin(now time.Time) {
-	g.rate, g.grown = Floor, growthFirst
-	g.pauseAt = now.Add(pauseEvery)
-	if g.quiet.count() < minBaseline {
-		g.pauseAt = now.Add(pauseFirst)
-	}
-	g.newRound(now)
-}
-
-func (g *Governor) newRound(now time.Time) {
-	g.began, g.requests, g.slow, g.verySlow, g.waited = now, 0, 0, 0, false
-	g.slowFrom, g.verySlowFrom = math.MaxInt64, math.MaxInt64
-	if g.quiet.count() >= minBaseline {
-		g.slowFrom, g.verySlowFrom = g.quiet.quantile(usual), g.quiet.quantile(mostUsual)
-		g.known = g.quiet.count()
+	if age := now.Sub(r.began); age >= maxRoundTime || age >= minRoundTime && r.requests >= roundRequests {
+		g.adjustRate()
+		g.startRound(now)
 	}
 }
 
-// judge changes the rate by what the round has shown.
-func (g *Governor) judge(now time.Time) {
-	slow, verySlow := g.excess(g.slow, usual), g.excess(g.verySlow, mostUsual)
-	switch worst := max(slow, verySlow); {
-	case g.slowFrom == math.MaxInt64:
+// reset starts again from the floor.
+func (g *Governor) reset(now time.Time) {
+	g.bytesPerSecond, g.streak = Floor, initialStreak
+	g.nextPause = now.Add(pauseInterval)
+	if g.baseline.count() < minBaselineSamples {
+		g.nextPause = now.Add(earlyPauseAfter)
+	}
+	g.startRound(now)
+}
+
+func (g *Governor) startRound(now time.Time) {
+	g.round = round{
+		began: now, baselineSamples: g.baseline.count(),
+		slowThreshold: g.baseline.quantile(slowQuantile), verySlowThreshold: g.baseline.quantile(verySlowQuantile),
+	}
+}
+
+func (g *Governor) adjustRate() {
+	r := &g.round
+	if r.baselineSamples < minBaselineSamples {
+		return
+	}
+	switch worst := max(r.excess(r.slow, slowQuantile), r.excess(r.verySlow, verySlowQuantile)); {
 	case worst > 1:
-		g.rate, g.grown = max(Floor, g.rate*max(cut, 1/worst)), 0
-	case worst == 0 && g.waited:
-		g.grown = min(maxGrowth, g.grown+1)
-		g.rate = min(ceiling, g.rate*(1+float64(g.grown)/growthStep))
+		g.bytesPerSecond, g.streak = max(Floor, g.bytesPerSecond*max(minCutFactor, 1/worst)), 0
+	case worst == 0 && r.readWaited:
+		g.streak = min(maxStreak, g.streak+1)
+		g.bytesPerSecond = min(maxBytesPerSecond, g.bytesPerSecond*(1+float64(g.streak)*growthPerRound))
 	}
-	g.newRound(now)
 }
 
-// excess is by how many times more requests were slow than without cold reads: 0 if there were not more, and 1 if there were but that
-// can be chance, as what is usual is known from a number of requests, too.
-func (g *Governor) excess(slow int, usual float64) float64 {
-	expected := (1 - usual) * float64(g.requests)
-	deviation := math.Sqrt(expected * (1 + float64(g.requests)/float64(g.known)))
+// excess returns the ratio of the requests above a quantile to the number that the baseline predicts. It is 0 if there are no more
+// than predicted, and 1 if the difference is within three standard deviations, given that the baseline is a sample too.
+func (r *round) excess(above int, quantile float64) float64 {
+	expected := (1 - quantile) * float64(r.requests)
+	deviation := math.Sqrt(expected * (1 + float64(r.requests)/float64(r.baselineSamples)))
 	switch {
-	case float64(slow) <= expected:
+	case float64(above) <= expected:
 		return 0
-	case float64(slow) <= expected+3*deviation:
+	case float64(above) <= expected+3*deviation:
 		return 1
 	}
-	return float64(slow) / expected
+	return float64(above) / expected
 }
 
-// Reserve asks for cold bytes to pass. It returns how many may, and after what time; none may when that would be more than
-// most.
-func (g *Governor) Reserve(now time.Time, bytes int, most time.Duration) (granted int, wait time.Duration) {
+// Reserve returns how many of the bytes may be read, and after what wait. It grants nothing if the wait would exceed maxWait.
+func (g *Governor) Reserve(now time.Time, bytes int, maxWait time.Duration) (granted int, wait time.Duration) {
 	if !g.limited(now) {
-		g.bucket, g.cold = ratelimit.Bucket{}, now
+		g.bucket, g.lastColdRead = ratelimit.Bucket{}, now
 		return bytes, 0
 	}
-	if now.Sub(g.cold) > forgotten {
-		g.begin(now)
+	if now.Sub(g.lastColdRead) > readerIdleTimeout {
+		g.reset(now)
 	}
-	if !now.Before(g.pauseAt) {
-		g.paused, g.pauseAt = now.Add(pause), now.Add(pause+pauseEvery)
+	if !now.Before(g.nextPause) {
+		g.pausedUntil, g.nextPause = now.Add(pauseTime), now.Add(pauseTime+pauseInterval)
 	}
-	g.bucket.SetRate(now, g.rate)
-	wait = max(g.bucket.Delay(now), g.paused.Sub(now))
+	g.bucket.SetRate(now, g.bytesPerSecond)
+	wait = max(g.bucket.Delay(now), g.pausedUntil.Sub(now))
+	g.round.readWaited = g.round.readWaited || wait > 0
+	if wait > maxWait {
+		return 0, maxWait
+	}
 	at := now.Add(wait)
-	g.waited = g.waited || wait > 0
-	if wait > most {
-		return 0, most
-	}
-	granted = min(bytes, max(minGrant, int(g.rate*grantTime.Seconds())))
+	granted = min(bytes, max(minGrantBytes, int(g.bytesPerSecond*grantTime.Seconds())))
 	g.bucket.Take(at, int64(granted))
-	if at.After(g.cold) {
-		g.cold = at
+	if at.After(g.lastColdRead) {
+		g.lastColdRead = at
 	}
 	return granted, wait
 }
 
-// Settle corrects a grant by what has passed: a first batch may be larger, and there may be less.
-func (g *Governor) Settle(now time.Time, granted, passed int) {
+// Settle corrects a grant by the bytes that were really read. They may be fewer, or more if the first batch is large.
+func (g *Governor) Settle(now time.Time, granted, read int) {
 	if g.limited(now) {
-		g.bucket.Take(now, int64(passed-granted))
+		g.bucket.Take(now, int64(read-granted))
 	}
-	if passed > 0 && now.After(g.cold) {
-		g.cold = now
+	if read > 0 && now.After(g.lastColdRead) {
+		g.lastColdRead = now
 	}
-}
-
-const (
-	// timesPerDouble is how many classes of times there are between one and its double.
-	timesPerDouble = 32
-	// timesClasses reach from a microsecond to over a minute.
-	timesClasses = 26*timesPerDouble + 1
-	// generation is how many requests a baseline counts before it begins again.
-	generation = 1000
-)
-
-// baseline is how long requests took recently, in two generations of times: what is older than both is forgotten, since other
-// requests may come now.
-type baseline struct{ present, past times }
-
-func (b *baseline) count() int { return b.present.count + b.past.count }
-
-func (b *baseline) add(took time.Duration) {
-	if b.present.count >= generation {
-		b.past, b.present = b.present, times{}
-	}
-	b.present.add(took)
-}
-
-// quantile is a time that the given share of the requests did not exceed.
-func (b *baseline) quantile(share float64) time.Duration {
-	above := int((1 - share) * float64(b.count()))
-	for class := timesClasses - 1; class > 0; class-- {
-		if above -= int(b.present.classes[class]) + int(b.past.classes[class]); above < 0 {
-			return time.Duration(math.Exp2(float64(class+1)/timesPerDouble) * float64(time.Microsecond))
-		}
-	}
-	return time.Microsecond
-}
-
-// times are how long requests took, in classes.
-type times struct {
-	count   int
-	classes [timesClasses]int32
-}
-
-func (t *times) add(took time.Duration) {
-	class := 0
-	if us := float64(took) / float64(time.Microsecond); us > 1 {
-		class = min(int(timesPerDouble*math.Log2(us)), timesClasses-1)
-	}
-	t.classes[class]++
-	t.count++
 }

@@ -13,7 +13,7 @@ import (
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// Without producers nothing waits; beside them bytes pass at the minimum rate, in small pieces, and no longer once they have ended.
+// Reads are unlimited before and after clients produce. In between they run at the floor, a MiB at a time.
 func TestReserve(t *testing.T) {
 	const mib = 1 << 20
 	var g Governor
@@ -22,23 +22,23 @@ func TestReserve(t *testing.T) {
 		after    time.Duration
 		produced bool
 		bytes    int
-		most     time.Duration
+		maxWait  time.Duration
 		granted  int
 		wait     time.Duration
 	}{
-		{after: 0, bytes: 4 * mib, most: time.Second, granted: 4 * mib},
-		{after: 0, bytes: 50 * mib, most: time.Second, granted: 50 * mib},
-		{after: time.Second, produced: true, bytes: 4 * mib, most: time.Second, granted: mib},
-		{after: time.Second, bytes: 4 * mib, most: time.Second, granted: mib, wait: 250 * time.Millisecond},
-		{after: time.Second + 100*time.Millisecond, bytes: 1000, most: time.Second, granted: 1000, wait: 400 * time.Millisecond},
-		{after: time.Second + 150*time.Millisecond, bytes: mib, most: 20 * time.Millisecond, granted: 0, wait: 20 * time.Millisecond},
-		{after: time.Second + 600*time.Millisecond, bytes: 4 * mib, most: time.Second, granted: mib},
-		{after: 4 * time.Second, bytes: mib, most: 0, granted: mib},
+		{after: 0, bytes: 4 * mib, maxWait: time.Second, granted: 4 * mib},
+		{after: 0, bytes: 50 * mib, maxWait: time.Second, granted: 50 * mib},
+		{after: time.Second, produced: true, bytes: 4 * mib, maxWait: time.Second, granted: mib},
+		{after: time.Second, bytes: 4 * mib, maxWait: time.Second, granted: mib, wait: 250 * time.Millisecond},
+		{after: time.Second + 100*time.Millisecond, bytes: 1000, maxWait: time.Second, granted: 1000, wait: 400 * time.Millisecond},
+		{after: time.Second + 150*time.Millisecond, bytes: mib, maxWait: 20 * time.Millisecond, granted: 0, wait: 20 * time.Millisecond},
+		{after: time.Second + 600*time.Millisecond, bytes: 4 * mib, maxWait: time.Second, granted: mib},
+		{after: 4 * time.Second, bytes: mib, maxWait: 0, granted: mib},
 	} {
 		if step.produced {
 			g.Produced(at(step.after), time.Millisecond)
 		}
-		granted, wait := g.Reserve(at(step.after), step.bytes, step.most)
+		granted, wait := g.Reserve(at(step.after), step.bytes, step.maxWait)
 		if granted != step.granted || (wait-step.wait).Abs() > 200*time.Microsecond {
 			t.Errorf("step %d: %d bytes after %s, want %d after %s", i, granted, wait, step.granted, step.wait)
 		}
@@ -47,20 +47,20 @@ func TestReserve(t *testing.T) {
 
 func TestBaseline(t *testing.T) {
 	var x baseline
-	if q := x.quantile(usual); q > time.Microsecond {
-		t.Errorf("of nothing: %s", q)
+	if q := x.quantile(slowQuantile); q > time.Microsecond {
+		t.Errorf("empty baseline: got %s, want at most 1µs", q)
 	}
 	for i := range 100_000 {
 		x.add(time.Duration(1+i%1000) * time.Millisecond)
 	}
-	if q := x.quantile(usual); q < 940*time.Millisecond || q > 980*time.Millisecond {
-		t.Errorf("the 95th percentile of up to 1 s is %s", q)
+	if q := x.quantile(slowQuantile); q < 940*time.Millisecond || q > 980*time.Millisecond {
+		t.Errorf("95th percentile of 1 ms to 1 s: got %s, want about 950ms", q)
 	}
-	for range 2 * generation {
+	for range 2 * generationSamples {
 		x.add(time.Millisecond)
 	}
-	if q := x.quantile(usual); q > 1100*time.Microsecond {
-		t.Errorf("what was long ago still counts: %s", q)
+	if q := x.quantile(slowQuantile); q > 1100*time.Microsecond {
+		t.Errorf("after two generations of 1 ms: got %s, want about 1ms", q)
 	}
 	x.add(-1)
 	x.add(math.MaxInt64)
@@ -71,8 +71,8 @@ type simulated struct {
 	g      Governor
 	random *rand.Rand
 	now    time.Time
-	// base is how long a request takes by itself, harm how likely it is to meet a cold read for each byte per second, and to take
-	// four times as long.
+	// base is a request's median latency without cold reads. harm, times the rate of cold reads, is the chance that it takes four
+	// times as long.
 	base time.Duration
 	harm float64
 	// perSecond are produce requests.
@@ -125,7 +125,7 @@ func newSimulated() *simulated {
 	return &simulated{random: rand.New(rand.NewPCG(1, 2)), now: start, base: time.Millisecond, perSecond: 1000}
 }
 
-// On a machine with room for both the rate grows until it bounds nothing.
+// If cold reads do no harm, the rate grows until it limits nothing.
 func TestRoomForBoth(t *testing.T) {
 	for _, perSecond := range []int{20, 1000, 5000} {
 		s := newSimulated()
@@ -142,7 +142,7 @@ func TestRoomForBoth(t *testing.T) {
 	}
 }
 
-// Where cold reads harm, the rate stays where producers hardly notice them, and above the least all the same.
+// If cold reads do harm, the rate settles where producers hardly notice them, but not below the floor.
 func TestHarm(t *testing.T) {
 	for name, harmlessRate := range map[string]float64{"at every rate": 1e6, "above 100 MB/s": 100e6} {
 		s := newSimulated()
@@ -162,7 +162,7 @@ func TestHarm(t *testing.T) {
 	}
 }
 
-// Producers that become slower by themselves are not taken for harmed for long.
+// If producers slow down for another reason, the baseline follows and the rate recovers.
 func TestSlowerByThemselves(t *testing.T) {
 	s := newSimulated()
 	s.run(20 * time.Second)
@@ -210,7 +210,7 @@ func TestPacerWaits(t *testing.T) {
 		if took := time.Since(began); took < 700*time.Millisecond || took > 1500*time.Millisecond {
 			t.Errorf("%d bytes took %s", Floor, took)
 		}
-		// Who would have to wait for longer than he can gets nothing, after that time.
+		// A read whose turn is further away than its longest wait gets nothing.
 		began = time.Now()
 		n, refused := p.Wait(t.Context(), 1<<20, time.Second), 0
 		p.Settle(n, 100<<20)

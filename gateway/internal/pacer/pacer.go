@@ -17,11 +17,11 @@ type Pacer struct {
 	stats    Stats
 }
 
-// Stats are what a pacer has done.
+// Stats are a pacer's metrics.
 type Stats struct {
 	// Limit is the current rate in bytes per second; 0 while there is none.
 	Limit float64
-	// Passed counts bytes, Waited the time of reads, Refused the reads whose time was over before their turn.
+	// Passed counts the bytes read, Waited the time that reads waited, and Refused the reads whose turn was too far away.
 	Passed  int64
 	Waited  time.Duration
 	Refused int64
@@ -39,11 +39,11 @@ func (p *Pacer) Produced(arrived time.Time) {
 	p.governor.Produced(now, now.Sub(arrived))
 }
 
-// Wait waits until cold bytes may pass, and says how many, up to those asked for. It returns 0 after the longest wait, and when
-// the context ends. What has passed then is told with Settle.
-func (p *Pacer) Wait(ctx context.Context, bytes int, most time.Duration) (granted int) {
+// Wait blocks until a cold read may run, and returns how many of the bytes it may read; call Settle afterwards. It returns 0 if
+// maxWait passes or the context ends first.
+func (p *Pacer) Wait(ctx context.Context, bytes int, maxWait time.Duration) (granted int) {
 	p.mu.Lock()
-	granted, wait := p.governor.Reserve(p.now(), bytes, most)
+	granted, wait := p.governor.Reserve(p.now(), bytes, maxWait)
 	p.stats.Waited += wait
 	if granted == 0 && bytes > 0 {
 		p.stats.Refused++
@@ -56,12 +56,12 @@ func (p *Pacer) Wait(ctx context.Context, bytes int, most time.Duration) (grante
 	return granted
 }
 
-// Settle tells how many of the granted bytes have passed, or how many more.
-func (p *Pacer) Settle(granted, passed int) {
+// Settle reports how many bytes were read under a grant.
+func (p *Pacer) Settle(granted, read int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.governor.Settle(p.now(), granted, passed)
-	p.stats.Passed += int64(passed)
+	p.governor.Settle(p.now(), granted, read)
+	p.stats.Passed += int64(read)
 }
 
 // Stats returns the current counters.
