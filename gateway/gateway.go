@@ -113,7 +113,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	if deps.Now == nil {
 		deps.Now = time.Now
 	}
-	g := &Gateway{config: config, settings: s, deps: deps, own: make(map[string]routing.Address), sessions: fetchsession.NewCache(s.sessions, s.sessionEviction), pacer: pacer.New(deps.Now)}
+	g := &Gateway{config: config, settings: s, deps: deps, own: make(map[string]routing.Address), sessions: fetchsession.NewCache(s.sessions, s.sessionEviction), pacer: pacer.New(s.node, deps.Now)}
 	if g.acls, err = authorizer.New(config.Properties, deps.Logger); err != nil {
 		return nil, err
 	}

@@ -58,7 +58,7 @@ func tierFetch(tier *fakeTier, isolation int8, partitionBytes int32, local ...in
 	tier.asked = map[int32]*tieringv1.ReadRequest{}
 	f := &fetching{
 		h: &Handlers{config: Config{Node: configdef.NewNode(map[string]string{"remote.fetch.max.wait.ms": "500"})}, Deps: Deps{
-			Tiering: tier, Pacer: pacer.New(time.Now), Logger: slog.New(slog.DiscardHandler), Now: time.Now,
+			Tiering: tier, Pacer: pacer.New(configdef.NewNode(nil), time.Now), Logger: slog.New(slog.DiscardHandler), Now: time.Now,
 			Image: func() metadata.Reader { return metadata.Empty("c") },
 		}},
 		r: &Request{Conn: &Conn{NodeID: UnknownNode}}, q: &fetchRequest{isolation: isolation},

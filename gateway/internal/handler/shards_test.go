@@ -19,6 +19,7 @@ import (
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -218,7 +219,7 @@ func newLookUpCluster(leaders map[string][]int32) *lookUpCluster {
 		nodes: map[int32]*lookUpNode{1: {id: 1}, 2: {id: 2}},
 	}
 	c.handlers = New(Config{RequestTimeout: 30 * time.Second}, Deps{
-		Pacer: pacer.New(time.Now),
+		Pacer: pacer.New(configdef.NewNode(nil), time.Now),
 		Image: c.current,
 		Await: c.await,
 		Storage: func(id int32) (storage.Node, error) {

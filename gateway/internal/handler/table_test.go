@@ -39,7 +39,7 @@ func handlersOf(c *fake.Cluster) *Handlers {
 	return New(config, Deps{
 		Image: c.Image, Await: c.Await, Storage: c.Storage, Controller: c, Coordinator: noCoordinator{},
 		Addresses: routing.NewAddresses(nil), Sessions: fetchsession.NewCache(10, time.Minute), Messages: new(wire.Pool), Now: time.Now,
-		Pacer: pacer.New(time.Now), Logger: slog.New(slog.NewTextHandler(io.Discard, nil)),
+		Pacer: pacer.New(configdef.NewNode(nil), time.Now), Logger: slog.New(slog.NewTextHandler(io.Discard, nil)),
 	})
 }
 

@@ -8,8 +8,6 @@ import (
 )
 
 const (
-	// Floor is the minimum rate, in bytes per second for all cold readers of a gateway together.
-	Floor             = 4 << 20
 	maxBytesPerSecond = 8 << 30
 	// Cold reads are unlimited once no produce request has ended for producerIdleTimeout.
 	producerIdleTimeout = 2 * time.Second
@@ -45,9 +43,10 @@ const (
 
 // Governor decides when cold reads may run. It is a pure state machine, and not safe for concurrent use.
 type Governor struct {
-	bytesPerSecond float64
-	streak         int
-	bucket         ratelimit.Bucket
+	// floor is the minimum of bytesPerSecond, for all cold readers together; 0 turns pacing off.
+	floor, bytesPerSecond float64
+	streak                int
+	bucket                ratelimit.Bucket
 	// lastColdRead is in the future while a granted read waits for its turn.
 	lastProduce, lastColdRead time.Time
 	pausedUntil, nextPause    time.Time
@@ -69,7 +68,7 @@ type round struct {
 
 // limited reports whether there are producers to yield to.
 func (g *Governor) limited(now time.Time) bool {
-	return !g.lastProduce.IsZero() && now.Sub(g.lastProduce) < producerIdleTimeout
+	return g.floor > 0 && !g.lastProduce.IsZero() && now.Sub(g.lastProduce) < producerIdleTimeout
 }
 
 // Limit returns the rate in bytes per second; 0 while there is none.
@@ -82,6 +81,9 @@ func (g *Governor) Limit(now time.Time) float64 {
 
 // Produced records the latency of a produce request that ends now.
 func (g *Governor) Produced(now time.Time, latency time.Duration) {
+	if g.floor == 0 {
+		return
+	}
 	if !g.limited(now) {
 		g.reset(now)
 	}
@@ -106,7 +108,7 @@ func (g *Governor) Produced(now time.Time, latency time.Duration) {
 
 // reset starts again from the floor.
 func (g *Governor) reset(now time.Time) {
-	g.bytesPerSecond, g.streak = Floor, initialStreak
+	g.bytesPerSecond, g.streak = g.floor, initialStreak
 	g.nextPause = now.Add(pauseInterval)
 	if g.baseline.count() < minBaselineSamples {
 		g.nextPause = now.Add(earlyPauseAfter)
@@ -128,10 +130,10 @@ func (g *Governor) adjustRate() {
 	}
 	switch worst := max(r.excess(r.slow, slowQuantile), r.excess(r.verySlow, verySlowQuantile)); {
 	case worst > 1:
-		g.bytesPerSecond, g.streak = max(Floor, g.bytesPerSecond*max(minCutFactor, 1/worst)), 0
+		g.bytesPerSecond, g.streak = max(g.floor, g.bytesPerSecond*max(minCutFactor, 1/worst)), 0
 	case worst == 0 && r.readWaited:
 		g.streak = min(maxStreak, g.streak+1)
-		g.bytesPerSecond = min(maxBytesPerSecond, g.bytesPerSecond*(1+float64(g.streak)*growthPerRound))
+		g.bytesPerSecond = min(max(maxBytesPerSecond, g.floor), g.bytesPerSecond*(1+float64(g.streak)*growthPerRound))
 	}
 }
 

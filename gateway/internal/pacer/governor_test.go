@@ -9,14 +9,19 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"chancery.example/chancery.git/services/kafka/configdef"
 )
+
+// floor is the default of remote.fetch.pacing.min.bytes.per.second.
+const floor = 4 << 20
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // Reads are unlimited before and after clients produce. In between they run at the floor, a MiB at a time.
 func TestReserve(t *testing.T) {
 	const mib = 1 << 20
-	var g Governor
+	g := Governor{floor: floor}
 	at := func(after time.Duration) time.Time { return start.Add(after) }
 	for i, step := range []struct {
 		after    time.Duration
@@ -122,7 +127,7 @@ func (s *simulated) p99() time.Duration {
 }
 
 func newSimulated() *simulated {
-	return &simulated{random: rand.New(rand.NewPCG(1, 2)), now: start, base: time.Millisecond, perSecond: 1000}
+	return &simulated{g: Governor{floor: floor}, random: rand.New(rand.NewPCG(1, 2)), now: start, base: time.Millisecond, perSecond: 1000}
 }
 
 // If cold reads do no harm, the rate grows until it limits nothing.
@@ -132,7 +137,7 @@ func TestRoomForBoth(t *testing.T) {
 		s.perSecond = perSecond
 		s.run(20 * time.Second)
 		s.cold = true
-		if first := s.run(time.Second); first > 3*Floor {
+		if first := s.run(time.Second); first > 3*floor {
 			t.Errorf("%d requests a second: the first second brought %.0f MB", perSecond, first/1e6)
 		}
 		s.run(5 * time.Minute)
@@ -152,11 +157,11 @@ func TestHarm(t *testing.T) {
 		s.cold = true
 		s.run(time.Minute)
 		rate := s.run(2 * time.Minute)
-		if rate < 0.9*Floor {
+		if rate < 0.9*floor {
 			t.Errorf("harm %s: %.1f MB/s", name, rate/1e6)
 		}
 		ratio := float64(s.p99()) / float64(alone)
-		if harmlessRate > Floor && (rate < harmlessRate/8 || ratio > 1.15) || harmlessRate < Floor && rate > 2*Floor {
+		if harmlessRate > floor && (rate < harmlessRate/8 || ratio > 1.15) || harmlessRate < floor && rate > 2*floor {
 			t.Errorf("harm %s: %.1f MB/s, p99 of producers is %.2f times what it is without", name, rate/1e6, ratio)
 		}
 	}
@@ -186,7 +191,7 @@ func TestNobodyStarves(t *testing.T) {
 			s.perSecond = rapid.IntRange(0, 3000).Draw(t, "requests")
 			s.harm = rapid.Float64Range(0, 1e-6).Draw(t, "harm")
 			s.base = time.Duration(rapid.IntRange(1, 1_000_000).Draw(t, "us")) * time.Microsecond
-			if rate := s.run(2 * time.Second); rate < Floor/4 {
+			if rate := s.run(2 * time.Second); rate < floor/4 {
 				t.Fatalf("%.0f bytes a second", rate)
 			}
 		}
@@ -195,10 +200,10 @@ func TestNobodyStarves(t *testing.T) {
 
 func TestPacerWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := New(time.Now)
+		p := New(configdef.NewNode(nil), time.Now)
 		p.Produced(time.Now().Add(-time.Millisecond))
 		began := time.Now()
-		for passed := 0; passed < Floor; {
+		for passed := 0; passed < floor; {
 			n := p.Wait(t.Context(), 1<<20, time.Second)
 			if n == 0 {
 				t.Fatal("nothing passes")
@@ -208,7 +213,7 @@ func TestPacerWaits(t *testing.T) {
 			p.Produced(time.Now())
 		}
 		if took := time.Since(began); took < 700*time.Millisecond || took > 1500*time.Millisecond {
-			t.Errorf("%d bytes took %s", Floor, took)
+			t.Errorf("%d bytes took %s", floor, took)
 		}
 		// A read whose turn is further away than its longest wait gets nothing.
 		began = time.Now()
@@ -217,8 +222,26 @@ func TestPacerWaits(t *testing.T) {
 		if n = p.Wait(t.Context(), 1<<20, 200*time.Millisecond); n == 0 {
 			refused++
 		}
-		if s := p.Stats(); refused != 1 || s.Refused != 1 || s.Waited < 200*time.Millisecond || s.Passed != 100<<20+Floor && s.Passed < 100<<20 || s.Limit < Floor {
+		if s := p.Stats(); refused != 1 || s.Refused != 1 || s.Waited < 200*time.Millisecond || s.Passed != 100<<20+floor && s.Passed < 100<<20 || s.Limit < floor {
 			t.Errorf("%d bytes after %s, %+v", n, time.Since(began), s)
 		}
 	})
+}
+
+func TestSettings(t *testing.T) {
+	for _, tt := range []struct {
+		key, value string
+		limit      float64
+		granted    int
+	}{
+		{"remote.fetch.pacing.enable", "true", floor, minGrantBytes},
+		{"remote.fetch.pacing.enable", "false", 0, 50_000_000},
+		{"remote.fetch.pacing.min.bytes.per.second", "100000000", 100_000_000, 3_000_000},
+	} {
+		p := New(configdef.NewNode(map[string]string{tt.key: tt.value}), func() time.Time { return start })
+		p.Produced(start)
+		if granted := p.Wait(t.Context(), 50_000_000, 0); granted != tt.granted || p.Stats().Limit != tt.limit {
+			t.Errorf("%s=%s: got %d bytes at a limit of %.0f, want %d at %.0f", tt.key, tt.value, granted, p.Stats().Limit, tt.granted, tt.limit)
+		}
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
@@ -27,8 +28,14 @@ type Stats struct {
 	Refused int64
 }
 
-// New creates a pacer.
-func New(now func() time.Time) *Pacer { return &Pacer{now: now} }
+// New creates a pacer with the settings remote.fetch.pacing.*.
+func New(node *configdef.Node, now func() time.Time) *Pacer {
+	p := &Pacer{now: now}
+	if node.Bool("remote.fetch.pacing.enable") {
+		p.governor.floor = float64(node.Long("remote.fetch.pacing.min.bytes.per.second"))
+	}
+	return p
+}
 
 // Produced notes a produce request that arrived at a time and ends now. Requests that share an append are noted once: they are
 // slow together, and the governor needs independent samples.
