@@ -83,8 +83,12 @@ DURATION ?= 60m
 soak: build ## an hour of mixed load with rolling restarts; the end must look like the beginning
 	CHANCERY_BINARY=$(CURDIR)/$(BINARY) CHANCERY_SOAK_DURATION=$(DURATION) go test -count=1 -v -timeout 0 ./services/e2e/soak
 
-bench: build ## throughput, latency, CPU and memory, in one process and split
-	go run ./services/e2e/bench --binary $(BINARY)
+BENCH ?=
+bench: build $(TOOLS)/kafka ## throughput, latency, CPU and memory beside a warm Apache Kafka; needs a JDK and Maven
+	go run ./services/e2e/bench --binary $(BINARY) --kafka-jars $(TOOLS)/kafka $(BENCH)
+
+$(TOOLS)/kafka: services/e2e/jvm/pom.xml
+	rm -rf $@ && mvn -q -B -f $< dependency:copy-dependencies -DoutputDirectory=$@ -DincludeScope=runtime || { rm -rf $@; exit 1; }
 
 test-jvm: build ## Kafka's own tools, Java clients, Streams and server against the binary; needs a JDK and Maven
 	CHANCERY_BINARY=$(CURDIR)/$(BINARY) go test -count=1 -tags jvm -timeout 30m -v ./services/e2e/jvm

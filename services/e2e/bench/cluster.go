@@ -68,23 +68,33 @@ func (c *cluster) usage() usage {
 	return u
 }
 
-func parsePids(list string) ([]int, error) {
-	var pids []int
-	for s := range strings.SplitSeq(list, ",") {
+// givenCluster is one that runs already, with comma-separated addresses and process ids.
+func givenCluster(shape, bootstrap, pids string) (*cluster, error) {
+	c := &cluster{shape: shape, bootstrap: strings.Split(bootstrap, ",")}
+	for s := range strings.SplitSeq(pids, ",") {
 		if s = strings.TrimSpace(s); s == "" {
 			continue
 		}
 		pid, err := strconv.Atoi(s)
 		if err != nil {
-			return nil, fmt.Errorf("--pids: %q is no process id", s)
+			return nil, fmt.Errorf("%q is no process id", s)
 		}
-		pids = append(pids, pid)
+		c.pids = append(c.pids, pid)
 	}
-	return pids, nil
+	return c, nil
 }
 
-// allShapes are the clusters that the program can start.
-const allShapes = "floor,all,split,replicated"
+const (
+	// allShapes are the clusters that the program can start from the binary.
+	allShapes   = "floor,all,split,replicated"
+	kafkaShape  = "kafka"
+	besideShape = "beside"
+
+	startTimeout = time.Minute
+)
+
+// benchSettings make retention keep up with the load, in Chancery and Apache Kafka alike.
+var benchSettings = []string{"log.retention.check.interval.ms=300", "log.initial.task.delay.ms=0", "group.initial.rebalance.delay.ms=0"}
 
 // splitPorts is more than the largest playground needs.
 const splitPorts = 40
@@ -97,7 +107,8 @@ func startCluster(ctx context.Context, o options, shape, dir string) (*cluster, 
 	}
 	c := &cluster{shape: shape}
 	binary, args := o.binary, []string{"--data", dir}
-	for _, s := range append([]string{"log.retention.check.interval.ms=300", "log.initial.task.delay.ms=0", "group.initial.rebalance.delay.ms=0"}, o.settings...) {
+	// Processes on separate hosts cannot pass files, so these must not either.
+	for _, s := range slices.Concat(benchSettings, []string{"fetch.file.passing.enable=false"}, o.settings) {
 		args = append(args, "--set", s)
 	}
 	playground := []string{"playground", "--gateways", "1", "--controllers", "1", "--coordinators", "1", "--tiering", "0", "--base-port", strconv.Itoa(port)}
@@ -114,7 +125,7 @@ func startCluster(ctx context.Context, o options, shape, dir string) (*cluster, 
 	case "replicated":
 		args = slices.Concat(playground, []string{"--storage", "3", "--set", "default.replication.factor=3", "--set", "min.insync.replicas=2"}, args)
 	default:
-		return nil, fmt.Errorf("unknown shape; want one of %s", allShapes)
+		return nil, fmt.Errorf("unknown shape %q; want one of %s", shape, allShapes)
 	}
 	c.server = exec.CommandContext(ctx, binary, args...)
 	c.server.Cancel = func() error { return c.server.Process.Signal(syscall.SIGTERM) }
@@ -186,6 +197,9 @@ func (c *cluster) stop() error {
 	go func() { ended <- c.server.Wait() }()
 	select {
 	case err := <-ended:
+		if c.server.ProcessState.ExitCode() == 128+int(syscall.SIGTERM) { // A JVM's orderly end.
+			return nil
+		}
 		return err
 	case <-time.After(30 * time.Second):
 		return c.server.Process.Kill()
