@@ -16,10 +16,12 @@ linters:
     - depguard
     - errcheck
     - errorlint
+    - exhaustive
     - forbidigo
     - funlen
     - gochecknoinits
     - gocognit
+    - gosec
     - govet
     - ineffassign
     - interfacebloat
@@ -29,9 +31,12 @@ linters:
     - revive
     - staticcheck
     - unconvert
+    - unparam
     - unused
     - wastedassign
   settings:
+    exhaustive:
+      default-signifies-exhaustive: true
     funlen:
       lines: 100
       statements: -1

@@ -345,7 +345,7 @@ func TestShardsComeAndGo(t *testing.T) {
 			}
 		}
 		if ids := one.list(); len(ids) != 2 || ids[0] != "g0" || ids[1] != "g1" {
-			t.Fatalf("list: got %v, want len(ids) 2, ids[0] 'g0', ids[1] 'g1'", ids)
+			t.Fatalf("list: got %v, want g0 and g1", ids)
 		}
 		// A shard moves with everything in it.
 		c.metadata.push(t, own(0, 2, 2))
@@ -410,7 +410,7 @@ func TestMembersAreKeptOverAMove(t *testing.T) {
 		beat.Version, beat.Group, beat.MemberID, beat.Generation = 3, "g", j.MemberID, j.Generation
 		r, err = two.handle(0, beat, 0)
 		if err != nil || r.(*kmsg.HeartbeatResponse).ErrorCode != 0 {
-			t.Fatalf("got %v, %v, want no error, r.(*kmsg.HeartbeatResponse).ErrorCode 0", r, err)
+			t.Fatalf("got %v, %v, want a heartbeat without an error", r, err)
 		}
 	})
 }

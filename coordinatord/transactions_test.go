@@ -100,7 +100,7 @@ func (i *instance) initProducer(timeoutMs int32) *kmsg.InitProducerIDResponse {
 	req.TransactionalID = &id
 	r, err := askTransactions[*kmsg.InitProducerIDResponse](i, req)
 	if err != nil || r.ErrorCode != 0 {
-		i.c.t.Fatalf("got %v, %v, want no error, r.ErrorCode 0", err, r)
+		i.c.t.Fatalf("got %v, %v, want no error", err, r)
 	}
 	return r
 }
@@ -112,7 +112,7 @@ func (i *instance) addPartition(p *kmsg.InitProducerIDResponse) {
 	req.Topics = []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "a", Partitions: []int32{0}}}
 	r, err := askTransactions[*kmsg.AddPartitionsToTxnResponse](i, req)
 	if err != nil || r.Topics[0].Partitions[0].ErrorCode != 0 {
-		i.c.t.Fatalf("got %v, %v, want no error, r.Topics[0].Partitions[0].ErrorCode 0", err, r)
+		i.c.t.Fatalf("got %v, %v, want no error", err, r)
 	}
 }
 
@@ -122,7 +122,7 @@ func (i *instance) endTransaction(p *kmsg.InitProducerIDResponse) {
 	req.Version, req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Commit = 3, "tx", p.ProducerID, p.ProducerEpoch, true
 	r, err := askTransactions[*kmsg.EndTxnResponse](i, req)
 	if err != nil || r.ErrorCode != 0 {
-		i.c.t.Fatalf("got %v, %v, want no error, r.ErrorCode 0", err, r)
+		i.c.t.Fatalf("got %v, %v, want no error", err, r)
 	}
 }
 
@@ -150,11 +150,11 @@ func TestTransactionFromBeginToEnd(t *testing.T) {
 			t.Fatalf("transactionState: got %v, want 'CompleteCommit'", s)
 		}
 		if m := c.node.markers; len(m) != 1 || m[0].ProducerID != p.ProducerID || !m[0].Committed || m[0].CoordinatorEpoch != 0 || m[0].Topics[0].Topic != "a" {
-			t.Fatalf("got %+v, want len(m) 1, m[0].ProducerID p.ProducerID, m[0].Committed true, m[0].CoordinatorEpoch 0, m[0].Topics[0].Topic 'a'",
-				m)
+			t.Fatalf("got %+v, want one commit marker for producer %d in topic a, of coordinator epoch 0",
+				m, p.ProducerID)
 		}
 		if again := one.initProducer(60_000); again.ProducerID != p.ProducerID || again.ProducerEpoch != p.ProducerEpoch+1 {
-			t.Fatalf("initProducer: got %+v, want ProducerID p.ProducerID, ProducerEpoch p.ProducerEpoch+1", again)
+			t.Fatalf("initProducer: got %+v, want producer %d at epoch %d", again, p.ProducerID, p.ProducerEpoch+1)
 		}
 	})
 }
@@ -189,7 +189,7 @@ func TestTransactionMovesWhileItEnds(t *testing.T) {
 			t.Fatalf("transactionState: got %v, want 'CompleteCommit'", s)
 		}
 		if m := c.node.markers; len(m) != 1 || m[0].CoordinatorEpoch != 1 {
-			t.Fatalf("got %+v, want len(m) 1, m[0].CoordinatorEpoch 1", m)
+			t.Fatalf("got %+v, want one marker of coordinator epoch 1", m)
 		}
 	})
 }
@@ -210,7 +210,7 @@ func TestTransactionThatTakesTooLong(t *testing.T) {
 			t.Fatalf("transactionState: got %v, want 'CompleteAbort'", s)
 		}
 		if m := c.node.markers; len(m) != 1 || m[0].Committed || m[0].ProducerEpoch != p.ProducerEpoch+1 {
-			t.Fatalf("got %+v, want len(m) 1, m[0].Committed false, m[0].ProducerEpoch p.ProducerEpoch+1", m)
+			t.Fatalf("got %+v, want one abort marker with the epoch %d", m, p.ProducerEpoch+1)
 		}
 	})
 }

@@ -122,7 +122,7 @@ func TestCounts(t *testing.T) {
 			c.add(m, 1)
 		}
 		if c.Homogeneous() != tt.homogeneous || c.PreferredAssignor(c, "uniform") != tt.assignor {
-			t.Errorf("%s: got %+v, want Homogeneous() %v, PreferredAssignor(c, 'uniform') %v", tt.name, c, tt.homogeneous, tt.assignor)
+			t.Errorf("%s: got %+v, want homogeneous %v and the preferred assignor %v", tt.name, c, tt.homogeneous, tt.assignor)
 		}
 		for _, m := range tt.members {
 			c.add(m, -1)

@@ -19,7 +19,7 @@ func TestLifeOfAMember(t *testing.T) {
 		w.After(3 * time.Second)
 		r := a.joined()
 		if !a.leader || a.generation != 1 || a.members != 1 || *r.Protocol != "range" || *r.ProtocolType != "consumer" {
-			t.Fatalf("v%d: got %+v, want a.leader true, a.generation 1, a.members 1, *Protocol 'range', *ProtocolType 'consumer'", version, r)
+			t.Fatalf("v%d: got %+v, want the only member to lead generation 1, with the protocol range of type consumer", version, r)
 		}
 		w.state("g", "CompletingRebalance")
 		a.sendSync(map[string]string{a.id: "all"})
@@ -72,7 +72,7 @@ func TestJoinRefusals(t *testing.T) {
 		r := reply[*kmsg.JoinGroupResponse](w, c.sendJoin())
 		w.code(tt.name, r.ErrorCode, tt.want)
 		if r.MemberID != c.id || r.Generation != -1 {
-			t.Fatalf("%s: got %+v, want MemberID c.id, Generation -1", tt.name, r)
+			t.Fatalf("%s: got %+v, want the member id %q and no generation", tt.name, r, c.id)
 		}
 	}
 	for name, c := range map[string]*client{"no protocols": {kind: "consumer"}, "no protocol type": {protocols: []string{"x"}}} {
@@ -98,7 +98,7 @@ func TestTwoMembers(t *testing.T) {
 	a.joined()
 	b.joined()
 	if a.generation != 2 || b.generation != 2 || !a.leader || b.leader || a.members != 2 || b.members != 0 {
-		t.Fatalf("got %+v %+v, want a.generation 2, b.generation 2, a.leader true, b.leader false, a.members 2, b.members 0", a, b)
+		t.Fatalf("got %+v %+v, want both in generation 2, and only the first to lead and see both members", a, b)
 	}
 	if c := b.commit("t", 0, 2); c != errcode.RebalanceInProgress {
 		t.Fatal("commit before the assignment:", c.Name())
@@ -239,7 +239,7 @@ func TestVersion0UsesTheSessionForTheRebalance(t *testing.T) {
 	w.After(time.Second)
 	b.joined()
 	if !b.leader {
-		t.Fatalf("got %+v, want leader true", b)
+		t.Fatalf("got %+v, want this member to lead", b)
 	}
 }
 
@@ -510,14 +510,14 @@ func TestStaticMember(t *testing.T) {
 		b.sendJoin()
 		r := b.joined()
 		if b.id == a.id || b.generation != 1 {
-			t.Fatalf("got %+v, want id not a.id, generation 1", b)
+			t.Fatalf("got %+v, want a new member id in the same generation 1", b)
 		}
 		if version >= 9 {
 			if !b.leader || !r.SkipAssignment || len(r.Members) != 1 {
-				t.Fatalf("got %+v, want b.leader true, SkipAssignment true, len(Members) 1", r)
+				t.Fatalf("got %+v, want the leader to see one member and skip the assignment", r)
 			}
 		} else if r.LeaderID != a.id || len(r.Members) != 0 {
-			t.Fatalf("got %+v, want LeaderID a.id, len(Members) 0", r)
+			t.Fatalf("got %+v, want the old member id %q as the leader, and no members", r, a.id)
 		}
 		b.sendSync(nil)
 		b.synced("x")
@@ -540,7 +540,7 @@ func TestStaticMember(t *testing.T) {
 		inst := "one"
 		lr := reply[LeaveReply](w, w.Do(&Leave{Group: "g", Members: []LeavingMember{{InstanceID: &inst}, {InstanceID: &inst}}}))
 		if lr.Codes[0] != errcode.None || lr.Codes[1] != errcode.UnknownMemberId {
-			t.Fatalf("got %+v, want Codes[0] None, Codes[1] UnknownMemberId", lr)
+			t.Fatalf("got %+v, want NONE for the first member and UNKNOWN_MEMBER_ID for the second", lr)
 		}
 		w.state("g", "Empty")
 	}
@@ -616,7 +616,7 @@ func TestRebalanceOfAbsentStaticMembersGoesOn(t *testing.T) {
 	w.After(time.Second)
 	b.joined()
 	if !b.leader || b.members != 2 || b.generation != 2 {
-		t.Fatalf("got %+v, want leader true, members 2, generation 2", b)
+		t.Fatalf("got %+v, want this member to lead two members in generation 2", b)
 	}
 }
 

@@ -191,7 +191,7 @@ func TestRegularExpressions(t *testing.T) {
 	a.has(5, "ta[0]tb[0]")
 	a.leave(-1)
 	if g := w.consumers("g"); len(g.Resolved) != 0 {
-		t.Fatalf("consumers: got %v, want len(g.Resolved) 0", g.Resolved)
+		t.Fatalf("consumers: got %v, want no resolved patterns", g.Resolved)
 	}
 }
 
@@ -207,7 +207,7 @@ func TestPreferredAssignor(t *testing.T) {
 	a.has(3, "t[0]u[0]")
 	b.has(3, "t[1]u[1]")
 	if d := w.describeConsumers("g"); d.AssignorName != "range" || len(d.Members) != 2 || d.Members[0].MemberType != 1 {
-		t.Fatalf("describeConsumers: got %+v, want AssignorName 'range', len(Members) 2, Members[0].MemberType 1", d)
+		t.Fatalf("describeConsumers: got %+v, want the range assignor and two members, the first of the consumer protocol", d)
 	}
 }
 
@@ -316,7 +316,7 @@ func TestListsTellTypes(t *testing.T) {
 		}
 	}
 	if d := w.describe("g"); d.Exists || d.Missing != "Group g is not a classic group." {
-		t.Fatalf("describe: got %+v, want Exists false, Missing 'Group g is not a classic group.'", d)
+		t.Fatalf("describe: got %+v, want the message that g is not a classic group", d)
 	}
 	if d := w.describeConsumers("h"); errcode.Code(d.ErrorCode) != errcode.GroupIdNotFound {
 		t.Fatalf("describeConsumers: got %+v, want ErrorCode GroupIdNotFound", d)
@@ -420,7 +420,7 @@ func TestStaticMemberComesBackToAFullGroup(t *testing.T) {
 	again.instance = &instance
 	w.code("it comes back", int16(again.try()), errcode.None)
 	if d := w.describeConsumers("g"); len(d.Members) != 2 {
-		t.Fatalf("describeConsumers: got %+v, want len(d.Members) 2", d.Members)
+		t.Fatalf("describeConsumers: got %+v, want two members", d.Members)
 	}
 
 	w = newWorld(t)
@@ -459,7 +459,7 @@ func TestLeavingEndsTimeouts(t *testing.T) {
 	}
 	settle(a, b)
 	if d := w.describeConsumers("g"); len(d.Members) != 2 {
-		t.Fatalf("describeConsumers: got %+v, want len(d.Members) 2", d.Members)
+		t.Fatalf("describeConsumers: got %+v, want two members", d.Members)
 	}
 	if g := w.consumers("g"); g.Epoch != 5 {
 		t.Fatalf("a member was fenced: epoch %d", g.Epoch)
@@ -514,7 +514,7 @@ func TestStaticConsumerComesBackForOtherTopics(t *testing.T) {
 	c.instance = &instance
 	c.beat().has(4, "t[1]u[0]")
 	if g := w.consumers("g"); g.Members["b"] != nil || g.Static[instance] != "c" || g.alarms["b"] != nil {
-		t.Fatalf("consumers: got %+v, want g.Members['b'] nil, g.Static[instance] 'c', g.alarms['b'] nil", g.Members)
+		t.Fatalf("consumers: got %+v, want member c in place of b for the static instance, and no timer left for b", g.Members)
 	}
 	w.code("a commit from before it was away", int16((&modern{w: w, group: "g", id: "c", epoch: 3}).commit("t", 1, 6)), errcode.None)
 	w.code("of what is new", int16((&modern{w: w, group: "g", id: "c", epoch: 3}).commit("u", 0, 6)), errcode.StaleMemberEpoch)

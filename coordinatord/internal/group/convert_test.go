@@ -53,7 +53,7 @@ func TestUpgradeAndDowngradeWithMembers(t *testing.T) {
 	a := w.modern("g", "a", "t").beat().has(2, "")
 	g := w.consumers("g")
 	if g.Counts.Classic != 1 || len(g.Members) != 2 {
-		t.Fatalf("got %+v, want Classic 1, len(g.Members) 2", g.Counts)
+		t.Fatalf("got %+v, want two members, one of them classic", g.Counts)
 	}
 	w.consumersAre("g", "Reconciling", 2, 2)
 	// The classic member is notified, gives up half, and keeps the rest.
@@ -70,7 +70,7 @@ func TestUpgradeAndDowngradeWithMembers(t *testing.T) {
 	a.beat().has(2, "t[2 3]")
 	w.consumersAre("g", "Stable", 2, 2)
 	if d := w.describeConsumers("g"); !slices.ContainsFunc(d.Members, func(m kmsg.ConsumerGroupDescribeResponseGroupMember) bool { return m.MemberType == 0 }) {
-		t.Fatalf("describeConsumers: got %+v, want slices.ContainsFunc(d.Members, func(m kmsg.ConsumerGroupDescribeResponseGroupMember) bool { return m.MemberType == 0 }) true",
+		t.Fatalf("describeConsumers: got %+v, want a member of the classic protocol",
 			d.Members)
 	}
 	// The last member of the consumer protocol leaves: the group is classic again, and rebalances.
@@ -79,7 +79,7 @@ func TestUpgradeAndDowngradeWithMembers(t *testing.T) {
 	w.code("heartbeat", int16(old.heartbeat()), errcode.RebalanceInProgress)
 	old.sendJoin()
 	if r := old.joined(); r.Generation != 3 || r.LeaderID != old.id {
-		t.Fatalf("joined: got %+v, want Generation 3, LeaderID old.id", r)
+		t.Fatalf("joined: got %+v, want generation 3, led by %q", r, old.id)
 	}
 	old.sendSync(map[string]string{old.id: w.assigned(0, 1, 2, 3)})
 	old.synced(w.assigned(0, 1, 2, 3))
@@ -118,7 +118,7 @@ func TestUpgradeInTheMiddleOfARebalance(t *testing.T) {
 	a := w.modern("g", "a", "t").beat()
 	w.code("the one that waited", reply[*kmsg.JoinGroupResponse](w, waiting).ErrorCode, errcode.RebalanceInProgress)
 	if g := w.consumers("g"); len(g.Members) != 3 || g.Counts.Classic != 2 {
-		t.Fatalf("consumers: got %+v, want len(g.Members) 3, Classic 2", g.Counts)
+		t.Fatalf("consumers: got %+v, want three members, two of them classic", g.Counts)
 	}
 	w.code("heartbeat", int16(old.heartbeat()), errcode.RebalanceInProgress)
 	// Whoever does not join again in time is out; then nobody of the classic protocol is left.
@@ -233,7 +233,7 @@ func TestSessionsThatEndTogether(t *testing.T) {
 	w.modern("g", "a", "t").beat()
 	w.After(45 * time.Second)
 	if d := w.describeConsumers("g"); d.State != "Empty" || len(d.Members) != 0 {
-		t.Fatalf("describeConsumers: got %+v, want State 'Empty', len(Members) 0", d)
+		t.Fatalf("describeConsumers: got %+v, want an empty group", d)
 	}
 }
 
@@ -405,14 +405,14 @@ func TestClassicMemberIsToldWhatHasBecomeFree(t *testing.T) {
 	w.code("heartbeat when a part is free", int16(old.heartbeat()), errcode.None)
 	got := old.stepWith(t, ownedSubscription())
 	if len(got) != 1 {
-		t.Fatalf("got %v, want len(got) 1", got)
+		t.Fatalf("got %v, want one partition", got)
 	}
 	w.code("heartbeat with a part", int16(old.heartbeat()), errcode.None)
 	b.beat()
 	b.beat()
 	w.code("heartbeat when all is free", int16(old.heartbeat()), errcode.RebalanceInProgress)
 	if got := old.stepWith(t, ownedSubscription(got...)); len(got) != 2 {
-		t.Fatalf("stepWith: got %v, want len(got) 2", got)
+		t.Fatalf("stepWith: got %v, want two partitions", got)
 	}
 	w.code("heartbeat when it has everything", int16(old.heartbeat()), errcode.None)
 }

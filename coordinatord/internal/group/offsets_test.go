@@ -76,7 +76,7 @@ func TestCommitOfMembers(t *testing.T) {
 	long.Offsets = append(long.Offsets, OffsetToCommit{Key: kafka.TopicPartition{Topic: "t", Partition: 1}, Metadata: strings.Repeat("é", 4096)})
 	r := reply[CommitReply](w, w.Do(long))
 	if r.Code != errcode.None || r.Codes[0] != errcode.OffsetMetadataTooLarge || r.Codes[1] != errcode.None {
-		t.Fatalf("got %+v, want Code None, Codes[0] OffsetMetadataTooLarge, Codes[1] None", r)
+		t.Fatalf("got %+v, want OFFSET_METADATA_TOO_LARGE for the first partition, and no other error", r)
 	}
 	huge := a.commitCommand("t", 0, 7)
 	for i := range int32(20000) {
@@ -122,11 +122,11 @@ func TestFetchAll(t *testing.T) {
 	w.commitOutside("g", "u", 1, 2)
 	r := reply[FetchReply](w, w.Do(&FetchOffsets{Group: "g", All: true}))
 	if len(r.Offsets) != 2 {
-		t.Fatalf("got %+v, want len(Offsets) 2", r)
+		t.Fatalf("got %+v, want two offsets", r)
 	}
 	r = reply[FetchReply](w, w.Do(&FetchOffsets{Group: "other", All: true}))
 	if len(r.Offsets) != 0 {
-		t.Fatalf("got %+v, want len(Offsets) 0", r)
+		t.Fatalf("got %+v, want no offsets", r)
 	}
 }
 
@@ -136,7 +136,7 @@ func TestFetchOfARemadeTopic(t *testing.T) {
 	for id, want := range map[uuid.UUID]int64{{1}: 1, {2}: -1, {}: 1} {
 		r := reply[FetchReply](w, w.Do(&FetchOffsets{Group: "g", Partitions: []PartitionToFetch{{Key: kafka.TopicPartition{Topic: "t"}, TopicID: id}}}))
 		if r.Offsets[0].Offset != want {
-			t.Fatalf("%v: got %+v, want Offsets[0].Offset %v", id, r, want)
+			t.Fatalf("%v: got %+v, want the offset %v", id, r, want)
 		}
 	}
 }
@@ -186,14 +186,14 @@ func TestDeleteGroups(t *testing.T) {
 	a.commit("t", 0, 1)
 	del := func(ids ...string) []errcode.Code { return reply[[]errcode.Code](w, w.Do(&DeleteGroups{IDs: ids})) }
 	if c := del("g", "other"); c[0] != errcode.NonEmptyGroup || c[1] != errcode.GroupIdNotFound {
-		t.Fatalf("got %v, want c[0] NonEmptyGroup, c[1] GroupIdNotFound", c)
+		t.Fatalf("got %v, want NON_EMPTY_GROUP for g and GROUP_ID_NOT_FOUND for other", c)
 	}
 	a.leave()
 	if c := del("g"); c[0] != errcode.None {
-		t.Fatalf("got %v, want c[0] None", c)
+		t.Fatalf("got %v, want the deletion to succeed", c)
 	}
 	if c := del("g"); c[0] != errcode.GroupIdNotFound {
-		t.Fatalf("got %v, want c[0] GroupIdNotFound", c)
+		t.Fatalf("got %v, want GROUP_ID_NOT_FOUND", c)
 	}
 	w.state("g", "Dead")
 	if f := w.fetch("g", "t", 0, false); f.Offset != -1 {
@@ -229,7 +229,7 @@ func TestListGroups(t *testing.T) {
 		for _, g := range reply[[]ListedGroup](w, w.Do(&tt.c)) {
 			ids = append(ids, g.ID)
 			if g.Type != "classic" || g.ID == "g" && g.ProtocolType != "consumer" || g.ID == "simple" && g.ProtocolType != "" {
-				t.Fatalf("got %+v, want Type 'classic', ID not 'g' or ProtocolType 'consumer', ID not 'simple' or ProtocolType ''", g)
+				t.Fatalf("got %+v, want a classic group, of protocol type consumer for g and of none for simple", g)
 			}
 		}
 		slices.Sort(ids)
@@ -280,7 +280,7 @@ func TestOffsetsExpire(t *testing.T) {
 	w.state("members", "Dead")
 	w.state("kept", "Dead")
 	if len(w.m.groups) != 0 {
-		t.Fatalf("got %v, want len(w.m.groups) 0", w.m.groups)
+		t.Fatalf("got %v, want no groups", w.m.groups)
 	}
 }
 

@@ -51,7 +51,7 @@ func TestFailedAssignmentMakesARebalance(t *testing.T) {
 		r := reply[*kmsg.SyncGroupResponse](w, tk)
 		w.code("sync", r.ErrorCode, errcode.CoordinatorNotAvailable)
 		if len(r.MemberAssignment) != 0 {
-			t.Fatalf("got %q, want len(r.MemberAssignment) 0", r.MemberAssignment)
+			t.Fatalf("got %q, want an empty assignment", r.MemberAssignment)
 		}
 	}
 	w.state("g", "PreparingRebalance")

@@ -46,7 +46,7 @@ func TestTransactionalCommitIsSeenWithItsMarker(t *testing.T) {
 		w := newWorld(t)
 		w.commitOutside("g", "t", 0, 1)
 		if r := w.verified(txnCommit(7, 0, "g", 0, 5)); r.Code != errcode.None || r.Codes[0] != errcode.None {
-			t.Fatalf("verified: got %+v, want Code None, Codes[0] None", r)
+			t.Fatalf("verified: got %+v, want no error", r)
 		}
 		w.seesOffset("g", false, 1, errcode.None)
 		w.seesOffset("g", true, -1, errcode.UnstableOffsetCommit)
@@ -70,7 +70,7 @@ func TestVerificationOfTransactions(t *testing.T) {
 	first := reply[TxnCommitReply](w, w.Do(txnCommit(7, 0, "g", 0, 5)))
 	again := reply[TxnCommitReply](w, w.Do(txnCommit(7, 0, "g", 0, 5)))
 	if first.Guard == 0 || again.Guard != first.Guard || w.m.producerOf(7).open {
-		t.Fatalf("got %+v %+v, want first.Guard not 0, again.Guard first.Guard, w.m.producerOf(7).open false", first, again)
+		t.Fatalf("got %+v %+v, want the same guard twice, and no open transaction yet", first, again)
 	}
 	if code := w.end(&EndTransaction{ProducerID: 7}); code != errcode.None {
 		t.Fatalf("end: got %v, want None", code)
@@ -78,7 +78,7 @@ func TestVerificationOfTransactions(t *testing.T) {
 	late := txnCommit(7, 0, "g", 0, 5)
 	late.Verified = first.Guard
 	if r := reply[TxnCommitReply](w, w.Do(late)); r.Guard == 0 || r.Guard == first.Guard {
-		t.Fatalf("got %+v, want Guard not 0, Guard not first.Guard", r)
+		t.Fatalf("got %+v, want a new guard, not %v", r, first.Guard)
 	}
 	if r := w.verified(late); r.Code != errcode.None {
 		t.Fatalf("verified: got %+v, want Code None", r)
@@ -118,7 +118,7 @@ func TestWhoMayCommitInTransactions(t *testing.T) {
 		c := txnCommit(7, 0, x.group, 0, 5)
 		c.MemberID, c.Generation, c.APIVersion = x.member, x.generation, x.version
 		if r := w.verified(c); r.Code != x.want {
-			t.Errorf("%s: got %+v, want Code x.want", x.name, r)
+			t.Errorf("%s: got %+v, want %v", x.name, r, x.want)
 		}
 	}
 }

@@ -35,7 +35,7 @@ func TestConsumerGroupHeartbeatVersions(t *testing.T) {
 	r := send[*kmsg.ConsumerGroupHeartbeatResponse](c, 0, joinConsumers(""))
 	c.code("v0 without an id", r.ErrorCode, errcode.None)
 	if r.MemberID == nil || *r.MemberID != "id1" || r.MemberEpoch != 2 || r.HeartbeatIntervalMillis != 5000 || len(r.Assignment.Topics) != 1 {
-		t.Fatalf("got %+v, want MemberID not nil, *MemberID 'id1', MemberEpoch 2, HeartbeatIntervalMillis 5000, len(Assignment.Topics) 1", r)
+		t.Fatalf("got %+v, want member id1 at epoch 2, with one assigned topic and a heartbeat every 5000 ms", r)
 	}
 	c.code("v1 without an id", send[*kmsg.ConsumerGroupHeartbeatResponse](c, 1, joinConsumers("")).ErrorCode, errcode.InvalidRequest)
 	c.code("v1", send[*kmsg.ConsumerGroupHeartbeatResponse](c, 1, joinConsumers("m")).ErrorCode, errcode.None)

@@ -26,7 +26,7 @@ func TestJoinGroupVersions(t *testing.T) {
 		c.code("join", r.ErrorCode, errcode.None)
 		if r.Generation != 1 || r.LeaderID != r.MemberID || r.MemberID != "test-client-uuid1" || len(r.Members) != 1 || *r.Protocol != "range" ||
 			(v >= 7) != (r.ProtocolType != nil) {
-			t.Fatalf("v%d: got %+v, want Generation 1, LeaderID r.MemberID, MemberID 'test-client-uuid1', len(Members) 1, *Protocol 'range', (v >= 7) (r.ProtocolType != nil)",
+			t.Fatalf("v%d: got %+v, want test-client-uuid1 alone to lead generation 1 with the protocol range, and a protocol type only from v7 on",
 				v, r)
 		}
 		for name, tt := range map[string]struct {
@@ -46,7 +46,7 @@ func TestJoinGroupVersions(t *testing.T) {
 			r := send[*kmsg.JoinGroupResponse](c, v, req)
 			c.code(name, r.ErrorCode, tt.want)
 			if r.Generation != -1 || r.MemberID != req.MemberID || v >= 7 && r.Protocol != nil || v < 7 && *r.Protocol != "" {
-				t.Fatalf("v%d %s: got %+v, want Generation -1, MemberID req.MemberID, v below 7 or Protocol nil, v at least 7 or *Protocol ''", v, name, r)
+				t.Fatalf("v%d %s: got %+v, want the request's member id, no generation, and a protocol that is null from v7 on and empty before", v, name, r)
 			}
 		}
 	}
@@ -59,7 +59,7 @@ func TestSyncGroupVersions(t *testing.T) {
 		r := send[*kmsg.SyncGroupResponse](c, v, syncRequest("g", id, generation, ""))
 		c.code("again", r.ErrorCode, errcode.None)
 		if string(r.MemberAssignment) != "assigned" || v >= 5 && (*r.Protocol != "range" || *r.ProtocolType != "consumer") {
-			t.Fatalf("v%d: got %+v, want MemberAssignment 'assigned', v below 5 or *Protocol 'range', *ProtocolType 'consumer'", v, r)
+			t.Fatalf("v%d: got %+v, want the leader's assignment, and from v5 on the protocol range of type consumer", v, r)
 		}
 		c.code("generation", send[*kmsg.SyncGroupResponse](c, v, syncRequest("g", id, generation+1, "")).ErrorCode, errcode.IllegalGeneration)
 		c.code("member", send[*kmsg.SyncGroupResponse](c, v, syncRequest("g", "nobody", generation, "")).ErrorCode, errcode.UnknownMemberId)
@@ -111,15 +111,15 @@ func TestLeaveGroupVersions(t *testing.T) {
 		r = send[*kmsg.LeaveGroupResponse](c, v, leaveRequest("g", "nobody", id))
 		c.code("two", r.ErrorCode, errcode.None)
 		if len(r.Members) != 2 || errcode.Code(r.Members[0].ErrorCode) != errcode.UnknownMemberId || r.Members[1].ErrorCode != 0 || r.Members[1].MemberID != id {
-			t.Fatalf("v%d: got %+v, want len(Members) 2, Members[0].ErrorCode UnknownMemberId, Members[1].ErrorCode 0, Members[1].MemberID id",
-				v, r)
+			t.Fatalf("v%d: got %+v, want UNKNOWN_MEMBER_ID for the first member, and no error for the second, %q",
+				v, r, id)
 		}
 		if r = send[*kmsg.LeaveGroupResponse](c, v, leaveRequest("g")); r.ErrorCode != 0 || len(r.Members) != 0 {
-			t.Fatalf("v%d: got %+v, want ErrorCode 0, len(Members) 0", v, r)
+			t.Fatalf("v%d: got %+v, want no error and no members", v, r)
 		}
 		d := send[*kmsg.DescribeGroupsResponse](c, 5, describeRequest("g"))
 		if d.Groups[0].State != "Empty" || d.Groups[0].ProtocolType != "consumer" {
-			t.Fatalf("got %+v, want Groups[0].State 'Empty', Groups[0].ProtocolType 'consumer'", d)
+			t.Fatalf("got %+v, want an empty group of protocol type consumer", d)
 		}
 	}
 }
@@ -163,7 +163,7 @@ func TestOffsetCommitVersions(t *testing.T) {
 		} {
 			got := codes(tt.req)
 			if len(got) != len(tt.want) {
-				t.Fatalf("v%d %s: got %v, want len(got) len(tt.want)", v, tt.name, got)
+				t.Fatalf("v%d %s: got %v, want %v", v, tt.name, got, tt.want)
 			}
 			for i := range got {
 				if got[i] != tt.want[i] {
@@ -212,11 +212,11 @@ func TestOffsetFetchVersions(t *testing.T) {
 			req := fetchRequest("g", a0)
 			req.Groups = append(req.Groups, fetchRequest("other", a0).Groups...)
 			if r := send[*kmsg.OffsetFetchResponse](c, v, req); len(r.Groups) != 2 || r.Groups[1].Group != "other" {
-				t.Fatalf("v%d: got %+v, want len(Groups) 2, Groups[1].Group 'other'", v, r)
+				t.Fatalf("v%d: got %+v, want two groups, the second named other", v, r)
 			}
 			req.Groups = nil
 			if r := send[*kmsg.OffsetFetchResponse](c, v, req); len(r.Groups) != 0 || r.ErrorCode != 0 {
-				t.Fatalf("v%d: got %+v, want len(Groups) 0, ErrorCode 0", v, r)
+				t.Fatalf("v%d: got %+v, want no error and no groups", v, r)
 			}
 			req = fetchRequest("g")
 			req.Groups[0].Topics = []kmsg.OffsetFetchRequestGroupTopic{}
@@ -256,7 +256,7 @@ func TestDescribeGroupsVersions(t *testing.T) {
 		if v >= 6 {
 			want = errcode.GroupIdNotFound
 			if *other.ErrorMessage != "Group other not found." || other.AuthorizedOperations != -2147483648 {
-				t.Fatalf("got %+v, want *ErrorMessage 'Group other not found.', AuthorizedOperations -2147483648", other)
+				t.Fatalf("got %+v, want the message that other is not found, and no authorized operations", other)
 			}
 		}
 		c.code("unknown group", other.ErrorCode, want)
@@ -264,7 +264,7 @@ func TestDescribeGroupsVersions(t *testing.T) {
 			t.Fatalf("v%d: got %+v, want State 'Dead'", v, other)
 		}
 		if r := send[*kmsg.DescribeGroupsResponse](c, v, describeRequest()); len(r.Groups) != 0 {
-			t.Fatalf("v%d: got %+v, want len(Groups) 0", v, r)
+			t.Fatalf("v%d: got %+v, want no groups", v, r)
 		}
 		c.failure = errcode.CoordinatorLoadInProgress.Err()
 		c.code("loading", send[*kmsg.DescribeGroupsResponse](c, v, describeRequest("g")).Groups[0].ErrorCode, errcode.CoordinatorLoadInProgress)
@@ -300,17 +300,17 @@ func TestDeleteGroupsVersions(t *testing.T) {
 			return codes
 		}
 		if got := del("g", "other", "g"); len(got) != 2 || got[0] != errcode.NonEmptyGroup || got[1] != errcode.GroupIdNotFound {
-			t.Fatalf("got %v, want len(got) 2, got[0] NonEmptyGroup, got[1] GroupIdNotFound", got)
+			t.Fatalf("got %v, want NON_EMPTY_GROUP for g, once, and GROUP_ID_NOT_FOUND for other", got)
 		}
 		send[*kmsg.LeaveGroupResponse](c, 3, leaveRequest("g", id))
 		if got := del("g"); got[0] != errcode.None {
-			t.Fatalf("got %v, want got[0] None", got)
+			t.Fatalf("got %v, want the deletion to succeed", got)
 		}
 		if got := del("g"); got[0] != errcode.GroupIdNotFound {
-			t.Fatalf("got %v, want got[0] GroupIdNotFound", got)
+			t.Fatalf("got %v, want GROUP_ID_NOT_FOUND", got)
 		}
 		if got := del(); len(got) != 0 {
-			t.Fatalf("got %v, want len(got) 0", got)
+			t.Fatalf("got %v, want no results", got)
 		}
 	}
 }
@@ -332,7 +332,7 @@ func TestOffsetDelete(t *testing.T) {
 	send[*kmsg.OffsetCommitResponse](c, 9, commitRequest("g", "", -1, place{"a", topicID, 0, 5, ""}, place{"a", topicID, 1, 6, ""}))
 	r := del("g", "a", 0, 9)
 	if p := r.Topics[0].Partitions; r.ErrorCode != 0 || p[1].ErrorCode != 0 || errcode.Code(p[0].ErrorCode) != errcode.UnknownTopicOrPartition {
-		t.Fatalf("got %+v, want ErrorCode 0, p[1].ErrorCode 0, p[0].ErrorCode UnknownTopicOrPartition", r)
+		t.Fatalf("got %+v, want UNKNOWN_TOPIC_OR_PARTITION for the first partition, and no other error", r)
 	}
 	c.code("unknown topic", del("g", "nope", 0).Topics[0].Partitions[0].ErrorCode, errcode.UnknownTopicOrPartition)
 	if p := fetched(c, 8, send[*kmsg.OffsetFetchResponse](c, 8, fetchRequest("g", place{"a", topicID, 0, 0, ""}))); p.Offset != -1 {

@@ -246,14 +246,14 @@ func fetched(c *cluster, version int16, r *kmsg.OffsetFetchResponse) kmsg.Offset
 	c.t.Helper()
 	if version >= fetchSeveralGroups {
 		if len(r.Groups) != 1 || len(r.Groups[0].Topics) != 1 || len(r.Groups[0].Topics[0].Partitions) != 1 {
-			c.t.Fatalf("v%d: got %+v, want len(Groups) 1, len(Groups[0].Topics) 1, len(Groups[0].Topics[0].Partitions) 1", version, r)
+			c.t.Fatalf("v%d: got %+v, want one group with one partition", version, r)
 		}
 		c.code("group", r.Groups[0].ErrorCode, errcode.None)
 		return r.Groups[0].Topics[0].Partitions[0]
 	}
 	c.code("group", r.ErrorCode, errcode.None)
 	if len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
-		c.t.Fatalf("v%d: got %+v, want len(Topics) 1, len(Topics[0].Partitions) 1", version, r)
+		c.t.Fatalf("v%d: got %+v, want one partition", version, r)
 	}
 	p := r.Topics[0].Partitions[0]
 	return kmsg.OffsetFetchResponseGroupTopicPartition{Partition: p.Partition, Offset: p.Offset, LeaderEpoch: p.LeaderEpoch, Metadata: p.Metadata, ErrorCode: p.ErrorCode}

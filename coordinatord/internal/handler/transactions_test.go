@@ -171,7 +171,7 @@ func TestInitProducerIDRefusals(t *testing.T) {
 		req := initRequest("tx")
 		x.change(req)
 		if r := ask[*kmsg.InitProducerIDResponse](l, 4, req); errcode.Code(r.ErrorCode) != x.want {
-			t.Errorf("%s: got %+v, want ErrorCode x.want", x.name, r)
+			t.Errorf("%s: got %+v, want %v", x.name, r, x.want)
 		}
 	}
 	l.noIDs = true
@@ -220,10 +220,10 @@ func TestAddPartitionsToTxnVersions(t *testing.T) {
 			return addCodes(ask[*kmsg.AddPartitionsToTxnResponse](l, version, addRequest(version, p, topics...)))
 		}
 		if c := add("a", "none"); len(c) != 2 || c[0] != errcode.OperationNotAttempted || c[1] != errcode.UnknownTopicOrPartition {
-			t.Fatalf("v%d: got %v, want len(c) 2, c[0] OperationNotAttempted, c[1] UnknownTopicOrPartition", version, c)
+			t.Fatalf("v%d: got %v, want OPERATION_NOT_ATTEMPTED for the known topic and UNKNOWN_TOPIC_OR_PARTITION for the other", version, c)
 		}
 		if c := add("a"); len(c) != 1 || c[0] != errcode.None {
-			t.Fatalf("v%d: got %v, want len(c) 1, c[0] None", version, c)
+			t.Fatalf("v%d: got %v, want one partition without an error", version, c)
 		}
 		if c := add("a", "a"); len(c) != 2 || c[0] != errcode.None || c[1] != errcode.None {
 			t.Fatalf("v%d: named twice: %v", version, c)
@@ -234,7 +234,7 @@ func TestAddPartitionsToTxnVersions(t *testing.T) {
 			want = errcode.InvalidProducerEpoch
 		}
 		if c := add("a"); c[0] != want {
-			t.Fatalf("v%d: got %v, want c[0] %v", version, c, want)
+			t.Fatalf("v%d: got %v, want %v", version, c, want)
 		}
 		p.ProducerEpoch--
 		if version < 4 {
@@ -244,11 +244,11 @@ func TestAddPartitionsToTxnVersions(t *testing.T) {
 		verify.Transactions[0].Topics = append(verify.Transactions[0].Topics, kmsg.AddPartitionsToTxnRequestTransactionTopic{Topic: "b"})
 		verify.Transactions[0].VerifyOnly = true
 		if c := addCodes(ask[*kmsg.AddPartitionsToTxnResponse](l, version, verify)); len(c) != 2 || c[0] != errcode.None || c[1] != errcode.TransactionAbortable {
-			t.Fatalf("v%d: got %v, want len(c) 2, c[0] None, c[1] TransactionAbortable", version, c)
+			t.Fatalf("v%d: got %v, want NONE for the added partition and TRANSACTION_ABORTABLE for the other", version, c)
 		}
 		verify.Transactions[0].TransactionalID = ""
 		if c := addCodes(ask[*kmsg.AddPartitionsToTxnResponse](l, version, verify)); c[0] != errcode.InvalidRequest {
-			t.Fatalf("v%d: got %v, want c[0] InvalidRequest", version, c)
+			t.Fatalf("v%d: got %v, want INVALID_REQUEST", version, c)
 		}
 	}
 }
@@ -264,10 +264,10 @@ func TestAddOffsetsToTxnVersions(t *testing.T) {
 		}
 		d := ask[*kmsg.DescribeTransactionsResponse](l, 0, &kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{"tx", "", "none"}})
 		if x := d.TransactionStates[0]; x.State != "Ongoing" || len(x.Topics) != 1 || x.Topics[0].Topic != "__consumer_offsets" || x.TimeoutMillis != 60_000 {
-			t.Fatalf("got %+v, want State 'Ongoing', len(Topics) 1, Topics[0].Topic '__consumer_offsets', TimeoutMillis 60_000", x)
+			t.Fatalf("got %+v, want an ongoing transaction on __consumer_offsets alone, with a timeout of a minute", x)
 		}
 		if errcode.Code(d.TransactionStates[1].ErrorCode) != errcode.InvalidRequest || errcode.Code(d.TransactionStates[2].ErrorCode) != errcode.TransactionalIdNotFound {
-			t.Fatalf("got %+v, want TransactionStates[1].ErrorCode InvalidRequest, TransactionStates[2].ErrorCode TransactionalIdNotFound", d)
+			t.Fatalf("got %+v, want INVALID_REQUEST for the second id and TRANSACTIONAL_ID_NOT_FOUND for the third", d)
 		}
 		req.ProducerEpoch = 9
 		want := errcode.ProducerFenced
@@ -294,7 +294,7 @@ func TestEndTxnVersions(t *testing.T) {
 		for range 2 {
 			r := ask[*kmsg.EndTxnResponse](l, version, req)
 			if r.ErrorCode != 0 || version >= 5 && (r.ProducerID != p.ProducerID || r.ProducerEpoch != p.ProducerEpoch+1) || version < 5 && r.ProducerID != -1 {
-				t.Fatalf("v%d: got %+v, want ErrorCode 0, version below 5 or ProducerID p.ProducerID, ProducerEpoch p.ProducerEpoch+1, version at least 5 or ProducerID -1",
+				t.Fatalf("v%d: got %+v, want no error, and from v5 on the same producer id with the next epoch",
 					version, r)
 			}
 		}
@@ -337,11 +337,11 @@ func TestListTransactionsVersions(t *testing.T) {
 		ask[*kmsg.InitProducerIDResponse](l, 4, initRequest("tx"))
 		req := kmsg.NewPtrListTransactionsRequest()
 		if r := ask[*kmsg.ListTransactionsResponse](l, version, req); len(r.TransactionStates) != 1 || r.TransactionStates[0].TransactionState != "Empty" {
-			t.Fatalf("v%d: got %+v, want len(TransactionStates) 1, TransactionStates[0].TransactionState 'Empty'", version, r)
+			t.Fatalf("v%d: got %+v, want one empty transaction", version, r)
 		}
 		req.StateFilters = []string{"Ongoing", "Nonsense"}
 		if r := ask[*kmsg.ListTransactionsResponse](l, version, req); len(r.TransactionStates) != 0 || len(r.UnknownStateFilters) != 1 {
-			t.Fatalf("v%d: got %+v, want len(TransactionStates) 0, len(UnknownStateFilters) 1", version, r)
+			t.Fatalf("v%d: got %+v, want no transactions and one unknown state filter", version, r)
 		}
 		if version < 2 {
 			continue
@@ -350,7 +350,7 @@ func TestListTransactionsVersions(t *testing.T) {
 		for pattern, want := range map[string]int{"t.*": 1, "x": 0, "t": 0} {
 			req.TransactionalIDPattern = &pattern
 			if r := ask[*kmsg.ListTransactionsResponse](l, version, req); len(r.TransactionStates) != want {
-				t.Fatalf("%q: got %+v, want len(TransactionStates) %v", pattern, r, want)
+				t.Fatalf("%q: got %+v, want %v transactions", pattern, r, want)
 			}
 		}
 		pattern := "("

@@ -46,7 +46,7 @@ func TestTxnOffsetCommitVersions(t *testing.T) {
 		c := newCluster(t)
 		asked := c.vouching(func(q *transactionclient.Question) errcode.Code {
 			if q.Add != (version >= 5) || q.TransactionalID != "tx" || q.ProducerID != 7 || q.Partitions[0].Topic != "__consumer_offsets" {
-				t.Errorf("v%d: got %+v, want Add (version >= 5), TransactionalID 'tx', ProducerID 7, Partitions[0].Topic '__consumer_offsets'", version, q)
+				t.Errorf("v%d: got %+v, want a check of __consumer_offsets for tx and producer 7, which adds the partition only from v5 on", version, q)
 			}
 			return errcode.None
 		})
@@ -57,10 +57,10 @@ func TestTxnOffsetCommitVersions(t *testing.T) {
 				unknown = errcode.UnknownTopicId
 			}
 			if p := r.Topics[0].Partitions; committed(r) != errcode.None || p[0].Partition != 9 || errcode.Code(p[0].ErrorCode) != errcode.UnknownTopicOrPartition {
-				t.Fatalf("v%d: got %+v, want committed(r) None, p[0].Partition 9, p[0].ErrorCode UnknownTopicOrPartition", version, r)
+				t.Fatalf("v%d: got %+v, want the commit to succeed, and UNKNOWN_TOPIC_OR_PARTITION for partition 9", version, r)
 			}
 			if errcode.Code(r.Topics[1].Partitions[0].ErrorCode) != unknown {
-				t.Fatalf("v%d: got %+v, want Topics[1].Partitions[0].ErrorCode unknown", version, r)
+				t.Fatalf("v%d: got %+v, want %v for the second topic", version, r, unknown)
 			}
 		}
 		if *asked != 1 {
@@ -93,20 +93,20 @@ func TestTxnOffsetCommitFailures(t *testing.T) {
 	c := newCluster(t)
 	c.vouching(func(*transactionclient.Question) errcode.Code { return errcode.None })
 	if r := send[*kmsg.TxnOffsetCommitResponse](c, 4, txnCommitRequest(4, "")); committed(r) != errcode.InvalidGroupId {
-		t.Errorf("got %+v, want committed(r) InvalidGroupId", r)
+		t.Errorf("got %+v, want INVALID_GROUP_ID", r)
 	}
 	bad := txnCommitRequest(4, "g")
 	bad.ProducerEpoch = -1
 	if r := send[*kmsg.TxnOffsetCommitResponse](c, 4, bad); committed(r) != errcode.InvalidProducerEpoch {
-		t.Errorf("got %+v, want committed(r) InvalidProducerEpoch", r)
+		t.Errorf("got %+v, want INVALID_PRODUCER_EPOCH", r)
 	}
 	bad.ProducerID = -1
 	if r := send[*kmsg.TxnOffsetCommitResponse](c, 4, bad); committed(r) != errcode.InvalidProducerIdMapping {
-		t.Errorf("got %+v, want committed(r) InvalidProducerIdMapping", r)
+		t.Errorf("got %+v, want INVALID_PRODUCER_ID_MAPPING", r)
 	}
 	bad.TransactionalID = ""
 	if r := send[*kmsg.TxnOffsetCommitResponse](c, 4, bad); committed(r) != errcode.InvalidRequest {
-		t.Errorf("got %+v, want committed(r) InvalidRequest", r)
+		t.Errorf("got %+v, want INVALID_REQUEST", r)
 	}
 }
 
@@ -132,7 +132,7 @@ func TestVerificationMayBeOff(t *testing.T) {
 	asked := c.vouching(func(*transactionclient.Question) errcode.Code { return errcode.TransactionAbortable })
 	c.h.config.VerifyTransactions = func(metadata.Reader) bool { return false }
 	if r := send[*kmsg.TxnOffsetCommitResponse](c, 4, txnCommitRequest(4, "g")); committed(r) != errcode.None || *asked != 0 {
-		t.Fatalf("got %+v, want committed(r) None, *asked 0", r)
+		t.Fatalf("got %+v, want the commit to succeed without a verification; there were %d", r, *asked)
 	}
 	// What is added has to be added all the same.
 	if r := send[*kmsg.TxnOffsetCommitResponse](c, 5, txnCommitRequest(5, "h")); committed(r) != errcode.None || *asked != 0 {
@@ -166,13 +166,13 @@ func TestWriteTxnMarkersVersions(t *testing.T) {
 		r := send[*kmsg.WriteTxnMarkersResponse](c, version, markersOf(0, 0, 3))
 		p := r.Markers[0].Topics[0].Partitions
 		if r.Markers[0].ProducerID != 7 || p[0].ErrorCode != 0 || errcode.Code(p[1].ErrorCode) != errcode.UnknownTopicOrPartition {
-			t.Fatalf("got %+v, want Markers[0].ProducerID 7, p[0].ErrorCode 0, p[1].ErrorCode UnknownTopicOrPartition", r)
+			t.Fatalf("got %+v, want for producer 7 no error in the first partition and UNKNOWN_TOPIC_OR_PARTITION in the second", r)
 		}
 		fetch := kmsg.NewPtrOffsetFetchRequest()
 		fetch.Groups = []kmsg.OffsetFetchRequestGroup{{Group: "g", MemberEpoch: -1, Topics: []kmsg.OffsetFetchRequestGroupTopic{{Topic: "a", Partitions: []int32{0}}}}}
 		fetch.RequireStable = true
 		if f := send[*kmsg.OffsetFetchResponse](c, 8, fetch); f.Groups[0].Topics[0].Partitions[0].Offset != 5 {
-			t.Fatalf("got %+v, want Groups[0].Topics[0].Partitions[0].Offset 5", f)
+			t.Fatalf("got %+v, want the offset 5", f)
 		}
 		for _, x := range []struct {
 			id    int64
@@ -189,6 +189,6 @@ func TestWriteTxnMarkersVersions(t *testing.T) {
 	c := newCluster(t)
 	c.failure = errcode.CoordinatorLoadInProgress.Err()
 	if r := send[*kmsg.WriteTxnMarkersResponse](c, 2, markersOf(0, 0)); errcode.Code(r.Markers[0].Topics[0].Partitions[0].ErrorCode) != errcode.NotLeaderOrFollower {
-		t.Fatalf("got %+v, want Markers[0].Topics[0].Partitions[0].ErrorCode NotLeaderOrFollower", r)
+		t.Fatalf("got %+v, want NOT_LEADER_OR_FOLLOWER", r)
 	}
 }

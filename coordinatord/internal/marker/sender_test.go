@@ -188,7 +188,7 @@ func TestMarkersGoToLeadersAndShards(t *testing.T) {
 		}
 		for _, x := range w.written {
 			if !want[x] {
-				t.Errorf("got %+v, want want[x] true", x)
+				t.Errorf("got %+v, want one of %v", x, want)
 			}
 			delete(want, x)
 		}
@@ -218,7 +218,7 @@ func TestMarkersComeAgainUntilTheyAreWritten(t *testing.T) {
 			w.sender().Send(m)
 			<-done
 			if w.count() != 2 || failures != 0 {
-				t.Fatalf("%s: got %+v, want w.count() 2, failures 0", code, w.written)
+				t.Fatalf("%s: got %+v, want two markers and no failures; there were %d", code, w.written, failures)
 			}
 		})
 	}
@@ -273,7 +273,7 @@ func TestMarkersOfDeletedTopics(t *testing.T) {
 		w.topic("new", 1)
 		<-done
 		if !slices.Contains(w.written, written{destination{id: 1}, 7, true, "new", 0}) {
-			t.Fatalf("got %+v, want slices.Contains(w.written, written{destination{id: 1}, 7, true, 'new', 0}) true", w.written)
+			t.Fatalf("got %+v, want a commit marker for producer 7 in new-0 on node 1", w.written)
 		}
 		m, done = marker(kafka.TopicPartition{Topic: "never", Partition: 0})
 		m.Resumed = true

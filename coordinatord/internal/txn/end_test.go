@@ -14,7 +14,7 @@ func TestCommitOfVersion1(t *testing.T) {
 	p := w.begin()
 	w.mustAdd(p, 0, 1, 0)
 	if s := w.state(Ongoing); s.StartMs != w.Now.UnixMilli() || len(s.Partitions) != 2 {
-		t.Fatalf("state: got %+v, want StartMs w.Now.UnixMilli(), len(Partitions) 2", s)
+		t.Fatalf("state: got %+v, want two partitions in a transaction that starts now", s)
 	}
 	if r := w.end(p, 0, true); r.Code != errcode.None || r.Producer != noProducer {
 		t.Fatalf("end: got %+v, want Code None, Producer noProducer", r)
@@ -22,11 +22,11 @@ func TestCommitOfVersion1(t *testing.T) {
 	w.state(PrepareCommit)
 	w.written()
 	if s := w.state(CompleteCommit); s.Epoch != p.Epoch || s.Partitions != nil {
-		t.Fatalf("state: got %+v, want Epoch p.Epoch, Partitions nil", s)
+		t.Fatalf("state: got %+v, want the epoch %d and no partitions", s, p.Epoch)
 	}
 	w.mustAdd(p, 0, 3)
 	if s := w.state(Ongoing); len(s.Partitions) != 1 {
-		t.Fatalf("state: got %+v, want len(Partitions) 1", s)
+		t.Fatalf("state: got %+v, want one partition", s)
 	}
 }
 
@@ -112,7 +112,7 @@ func TestEndOfVersion2(t *testing.T) {
 					want = CompleteCommit
 				}
 				if s := w.state(want); s.Epoch != 4 || len(w.markers) != 0 {
-					t.Errorf("%s: got %+v, want Epoch 4, len(w.markers) 0", what, s)
+					t.Errorf("%s: got %+v, want the epoch 4, and no markers; there are %d", what, s, len(w.markers))
 				}
 			}
 		}
@@ -127,10 +127,10 @@ func TestCommitOfVersion2(t *testing.T) {
 		w.mustAdd(p, 2, 0)
 		r := w.end(p, 2, round%2 == 0)
 		if r.Code != errcode.None || r.Producer != (Producer{p.ID, p.Epoch + 1}) {
-			t.Fatalf("got %+v, want Code None, Producer (Producer{p.ID, p.Epoch + 1})", r)
+			t.Fatalf("got %+v, want no error, and the epoch after that of %+v", r, p)
 		}
 		if m := w.markers[round]; m.Epoch != p.Epoch+1 || m.ClientVersion != 2 {
-			t.Fatalf("got %+v, want Epoch p.Epoch+1, ClientVersion 2", m)
+			t.Fatalf("got %+v, want a marker of transaction version 2 with the epoch %d", m, p.Epoch+1)
 		}
 		w.written()
 		if again := w.end(p, 2, round%2 == 0); again != r {
@@ -153,7 +153,7 @@ func TestEpochsUsedUp(t *testing.T) {
 			t.Fatalf("got %+v, want Code None, Producer (Producer{1001, 0})", r)
 		}
 		if m := w.markers[0]; m.ProducerID != 5 || m.Epoch != math.MaxInt16 {
-			t.Fatalf("got %+v, want ProducerID 5, Epoch math.MaxInt16", m)
+			t.Fatalf("got %+v, want a marker for producer 5 with the last epoch", m)
 		}
 		// While the markers are being written the new id waits, though it is not the transaction's yet.
 		early := w.Do(&Add{ID: "tx", Producer: r.Producer, Version: 2, Partitions: []kafka.TopicPartition{{Topic: "t", Partition: 1}}})
@@ -204,7 +204,7 @@ func TestCommandsWaitForTheEnd(t *testing.T) {
 		t.Fatalf("got %v, %v, want a None, b None", a, b)
 	}
 	if s := w.state(Ongoing); len(s.Partitions) != 2 {
-		t.Fatalf("state: got %+v, want len(Partitions) 2", s)
+		t.Fatalf("state: got %+v, want two partitions", s)
 	}
 	w.After(parkTime)
 }
@@ -237,7 +237,7 @@ func TestNextTransactionSharesTheAppend(t *testing.T) {
 			w.After(completionPause)
 			w.Tick()
 			if a, ok := w.Answers[first]; !ok || a.Reply != errcode.ConcurrentTransactions {
-				t.Fatalf("got %+v, want ok true, Reply ConcurrentTransactions", a)
+				t.Fatalf("got %+v, want the answer CONCURRENT_TRANSACTIONS", a)
 			}
 			w.Commit()
 			first = add()

@@ -15,7 +15,7 @@ func TestFirstInitGivesANewProducer(t *testing.T) {
 	}
 	x := w.state(Empty)
 	if x.StartMs != -1 || x.TimeoutMs != 60_000 || x.UpdatedMs != w.Now.UnixMilli() {
-		t.Fatalf("got %+v, want StartMs -1, TimeoutMs 60_000, UpdatedMs w.Now.UnixMilli()", x)
+		t.Fatalf("got %+v, want no start time, a timeout of a minute, and an update time of now", x)
 	}
 	if p := w.begin(); p != (Producer{1001, 1}) {
 		t.Fatalf("again: %+v", p)
@@ -53,14 +53,14 @@ func TestInitByState(t *testing.T) {
 		w.put(x.is)
 		r := w.init(Init{ID: "tx", TimeoutMs: 7, Expected: x.expected})
 		if r.Code != x.code || r.Producer != x.want {
-			t.Errorf("%s: got %+v, want Code x.code, Producer x.want", x.name, r)
+			t.Errorf("%s: got %+v, want %v and the producer %+v", x.name, r, x.code, x.want)
 			continue
 		}
 		if x.code != errcode.None {
 			continue
 		}
 		if s := w.state(Empty); s.LastEpoch != x.lastWant || s.TimeoutMs != 7 || s.StartMs != -1 || s.Partitions != nil {
-			t.Errorf("%s: got %+v, want LastEpoch x.lastWant, TimeoutMs 7, StartMs -1, Partitions nil", x.name, s)
+			t.Errorf("%s: got %+v, want the last epoch %v, a timeout of 7 ms, and no transaction", x.name, s, x.lastWant)
 		}
 	}
 	for _, s := range []State{PrepareCommit, PrepareAbort} {
@@ -94,7 +94,7 @@ func TestInitAbortsAnOngoingTransaction(t *testing.T) {
 		w.written()
 		w.state(CompleteAbort)
 		if next := w.begin(); next != (Producer{p.ID, 2}) {
-			t.Fatalf("begin: got %+v, want (Producer{p.ID, 2})", next)
+			t.Fatalf("begin: got %+v, want producer %d at epoch 2", next, p.ID)
 		}
 		if code := w.addTo(p, 0, 0); code != errcode.ProducerFenced {
 			t.Fatalf("addTo: got %v, want ProducerFenced", code)
@@ -113,7 +113,7 @@ func TestFencingWithTheLastEpoch(t *testing.T) {
 			t.Fatalf("init: got %+v, want Code ConcurrentTransactions", r)
 		}
 		if m := w.markers[0]; m.ProducerID != 5 || m.Epoch != math.MaxInt16 {
-			t.Fatalf("got %+v, want ProducerID 5, Epoch math.MaxInt16", m)
+			t.Fatalf("got %+v, want a marker for producer 5 with the last epoch", m)
 		}
 		w.written()
 		w.state(CompleteAbort)
@@ -129,10 +129,10 @@ func TestAbortAtTheLargestEpoch(t *testing.T) {
 	w := newWorld(t)
 	w.put(Transaction{ProducerID: 5, Epoch: math.MaxInt16, State: Ongoing, Partitions: map[kafka.TopicPartition]struct{}{{Topic: "t", Partition: 0}: {}}, StartMs: w.Now.UnixMilli()})
 	if r := w.init(Init{ID: "tx"}); r.Code != errcode.ConcurrentTransactions || w.markers[0].Epoch != math.MaxInt16 {
-		t.Fatalf("init: got %+v, want Code ConcurrentTransactions, w.markers[0].Epoch math.MaxInt16", r)
+		t.Fatalf("init: got %+v, want CONCURRENT_TRANSACTIONS, and the last epoch in the marker %+v", r, w.markers[0])
 	}
 	w.written()
 	if r := w.init(Init{ID: "tx"}); r.Code != errcode.None || r.Producer.ID == 5 {
-		t.Fatalf("init: got %+v, want Code None, Producer.ID not 5", r)
+		t.Fatalf("init: got %+v, want no error, and a new producer id in place of 5", r)
 	}
 }

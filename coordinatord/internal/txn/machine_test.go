@@ -40,7 +40,7 @@ func TestAddPartitions(t *testing.T) {
 		}
 		w.mustAdd(p, version, 2)
 		if s := w.state(Ongoing); s.StartMs != began || s.UpdatedMs != began+1000 || len(s.Partitions) != 3 || s.ClientVersion != version {
-			t.Fatalf("state: got %+v, want StartMs began, UpdatedMs began+1000, len(Partitions) 3, ClientVersion version", s)
+			t.Fatalf("state: got %+v, want three partitions and transaction version %v, started at %v and updated a second later", s, version, began)
 		}
 	}
 }
@@ -59,11 +59,11 @@ func TestVerify(t *testing.T) {
 	}
 	p := w.begin()
 	if r := ask(p, 0); r.Code != errcode.None || r.Codes[0] != errcode.TransactionAbortable {
-		t.Fatalf("got %+v, want Code None, Codes[0] TransactionAbortable", r)
+		t.Fatalf("got %+v, want TRANSACTION_ABORTABLE for the partition only", r)
 	}
 	w.mustAdd(p, 0, 0)
 	if r := ask(p, 0, 1); r.Codes[0] != errcode.None || r.Codes[1] != errcode.TransactionAbortable {
-		t.Fatalf("got %+v, want Codes[0] None, Codes[1] TransactionAbortable", r)
+		t.Fatalf("got %+v, want NONE for the added partition and TRANSACTION_ABORTABLE for the other", r)
 	}
 	if r := ask(Producer{p.ID, 1}, 0); r.Code != errcode.ProducerFenced {
 		t.Fatalf("got %+v, want Code ProducerFenced", r)
@@ -74,7 +74,7 @@ func TestVerify(t *testing.T) {
 	}
 	w.written()
 	if r := ask(p, 0); r.Codes[0] != errcode.TransactionAbortable {
-		t.Fatalf("got %+v, want Codes[0] TransactionAbortable", r)
+		t.Fatalf("got %+v, want TRANSACTION_ABORTABLE", r)
 	}
 }
 
@@ -95,12 +95,12 @@ func TestAnswersWaitForTheLog(t *testing.T) {
 	w.state(Empty)
 	w.Fail(errcode.CoordinatorNotAvailable)
 	if w.Answers[end].Code != errcode.CoordinatorNotAvailable || len(w.markers) != 0 {
-		t.Fatalf("got %+v, want Code CoordinatorNotAvailable, len(w.markers) 0", w.Answers[end])
+		t.Fatalf("got %+v, want COORDINATOR_NOT_AVAILABLE, and no markers; there are %d", w.Answers[end], len(w.markers))
 	}
 	w.Manual = false
 	w.mustAdd(p, 0, 1)
 	if s := w.state(Ongoing); !maps.Equal(s.Partitions, map[kafka.TopicPartition]struct{}{{Topic: "t", Partition: 1}: {}}) {
-		t.Fatalf("state: got %+v, want Partitions map[kafka.TopicPartition]struct{}{{'t', 1}: {}}", s)
+		t.Fatalf("state: got %+v, want only the partition t-1", s)
 	}
 }
 
@@ -132,7 +132,7 @@ func TestNewOwnerGoesOn(t *testing.T) {
 	w.end(p, 2, true)
 	w.reload()
 	if len(w.markers) != 1 || w.resumed != 1 || len(w.markers[0].Partitions) != 2 || w.markers[0].State != PrepareCommit {
-		t.Fatalf("got %+v, want len(w.markers) 1, w.resumed 1, len(w.markers[0].Partitions) 2, w.markers[0].State PrepareCommit", w.markers)
+		t.Fatalf("got %+v, want one resumed commit with two partitions; %d were resumed", w.markers, w.resumed)
 	}
 	w.written()
 	w.state(CompleteCommit)
@@ -142,7 +142,7 @@ func TestNewOwnerGoesOn(t *testing.T) {
 	w.state(CompleteCommit)
 	w.reload()
 	if len(w.markers) != 0 {
-		t.Fatalf("got %+v, want len(w.markers) 0", w.markers)
+		t.Fatalf("got %+v, want no markers", w.markers)
 	}
 }
 
@@ -155,17 +155,17 @@ func TestTimeOut(t *testing.T) {
 		w.mustAdd(p, version, 0)
 		w.After(60 * time.Second)
 		if len(w.abandoned) != 0 {
-			t.Fatalf("got %+v, want len(w.abandoned) 0", w.abandoned)
+			t.Fatalf("got %+v, want no abandoned transactions", w.abandoned)
 		}
 		w.After(10 * time.Second)
 		if len(w.abandoned) != 1 || w.abandoned[0].Producer != p {
-			t.Fatalf("got %+v, want len(w.abandoned) 1, w.abandoned[0].Producer p", w.abandoned)
+			t.Fatalf("got %+v, want one abandoned transaction, of %+v", w.abandoned, p)
 		}
 		if r := reply[EndReply](w, w.Do(&w.abandoned[0])); r.Code != errcode.None {
 			t.Fatalf("got %+v, want Code None", r)
 		}
 		if s := w.state(PrepareAbort); s.Epoch != p.Epoch+1 || w.markers[0].Epoch != p.Epoch+1 {
-			t.Fatalf("state: got %+v, want Epoch p.Epoch+1, w.markers[0].Epoch p.Epoch+1", s)
+			t.Fatalf("state: got %+v, want the epoch %d there and in the marker %+v", s, p.Epoch+1, w.markers[0])
 		}
 		w.written()
 		if code := w.addTo(p, version, 0); code != errcode.ProducerFenced {
@@ -189,12 +189,12 @@ func TestTimeOutWithTheLastEpochNeedsAProducerID(t *testing.T) {
 	w.After(71 * time.Second)
 	c := w.abandoned[0]
 	if r := reply[EndReply](w, w.Do(&c)); !r.NeedsID {
-		t.Fatalf("got %+v, want NeedsID true", r)
+		t.Fatalf("got %+v, want a request for a new producer id", r)
 	}
 	again := c
 	again.NewProducerID = 77
 	if r := reply[EndReply](w, w.Do(&again)); r.Code != errcode.None || r.NeedsID {
-		t.Fatalf("got %+v, want Code None, NeedsID false", r)
+		t.Fatalf("got %+v, want no error, and no request for another producer id", r)
 	}
 	w.written()
 	if s := w.state(CompleteAbort); s.ProducerID != 77 || s.Epoch != 0 {
@@ -226,7 +226,7 @@ func TestLateAbortAfterATimeOut(t *testing.T) {
 			t.Fatalf("a commit of what was aborted: %+v", r)
 		}
 		if r := w.end(Producer{5, epoch}, 0, false); epoch == 3 && r.Code != errcode.ProducerFenced {
-			t.Fatalf("end: got %+v, want epoch not 3 or Code ProducerFenced", r)
+			t.Fatalf("end: got %+v, want PRODUCER_FENCED for epoch 3", r)
 		}
 	}
 }
@@ -258,7 +258,7 @@ func TestIDsExpire(t *testing.T) {
 		t.Fatalf("addTo: got %v, want InvalidProducerIdMapping", code)
 	}
 	if r := w.init(Init{ID: "tx", Expected: &p}); r.Code != errcode.None || r.Producer.ID == p.ID {
-		t.Fatalf("init: got %+v, want Code None, Producer.ID not p.ID", r)
+		t.Fatalf("init: got %+v, want no error, and a new producer id in place of %d", r, p.ID)
 	}
 }
 
@@ -394,7 +394,7 @@ func TestRecordsOfNewerVersions(t *testing.T) {
 		{Key: []byte{0, 9, 1}}, {Key: []byte{0, 0, 0, 1, 'x'}, Value: []byte{0, 7, 1}},
 	} {
 		if _, ok, err := c.Decode(plainHeader(t), &r); ok || err != nil {
-			t.Fatalf("Decode: got %v, %v, want ok false, no error", ok, err)
+			t.Fatalf("Decode: got %v, %v, want the record to be skipped without an error", ok, err)
 		}
 	}
 	if skipped != 2 {

@@ -65,7 +65,7 @@ func TestOldOffsetVersions(t *testing.T) {
 			key[1] = recordType
 			r, err := Decode(key, value)
 			if err != nil || *r.Offset != tt.want || r.Group != "g" || r.Topic != "t" || r.Partition != 7 {
-				t.Errorf("%s: got %+v %v, want no error, *r.Offset %v, r.Group 'g', r.Topic 't', r.Partition 7", tt.value, r, err, tt.want)
+				t.Errorf("%s: got %+v %v, want the offset %v of group g in t-7", tt.value, r, err, tt.want)
 			}
 		}
 	}
@@ -83,7 +83,7 @@ func TestDecodeRefuses(t *testing.T) {
 		"group version": {AppendGroupKey(nil, "g"), []byte{0, 9}},
 	} {
 		if _, err := Decode(tt.key, tt.value); err == nil || errors.Is(err, ErrUnknownType) {
-			t.Errorf("%s: got %v, want an error, errors.Is(err, ErrUnknownType) false", name, err)
+			t.Errorf("%s: got %v, want an error other than that of an unknown type", name, err)
 		}
 	}
 	if _, err := Decode([]byte{0, 99, 0, 0}, nil); !errors.Is(err, ErrUnknownType) {
@@ -105,7 +105,7 @@ func TestRoundTrip(t *testing.T) {
 		group, topic, p := text.Draw(t, "group"), text.Draw(t, "topic"), rapid.Int32().Draw(t, "partition")
 		r, err := Decode(AppendOffsetKey(nil, group, topic, p), AppendOffsetValue(nil, &o))
 		if err != nil || *r.Offset != o || r.Group != group || r.Topic != topic || r.Partition != p {
-			t.Fatalf("got %+v %v, want no error, *r.Offset o, r.Group group, r.Topic topic, r.Partition p", r, err)
+			t.Fatalf("got %+v %v, want the offset %+v of group %q in %s-%d", r, err, o, group, topic, p)
 		}
 		v := kmsg.NewGroupMetadataValue()
 		v.Version = groupMetadataValueVersion
@@ -119,7 +119,7 @@ func TestRoundTrip(t *testing.T) {
 		}
 		r, err = Decode(AppendGroupKey(nil, group), AppendGroupValue(nil, &v))
 		if err != nil || r.Group != group {
-			t.Fatalf("got %+v %v, want no error, r.Group group", r, err)
+			t.Fatalf("got %+v %v, want the group %q", r, err, group)
 		}
 		if len(v.Members) == 0 {
 			r.Metadata.Members = nil
@@ -152,7 +152,7 @@ func FuzzDecode(f *testing.F) {
 		}
 		again, err := Decode(AppendOffsetKey(nil, r.Group, r.Topic, r.Partition), AppendOffsetValue(nil, r.Offset))
 		if err != nil || again.Group != r.Group || again.Topic != r.Topic || again.Partition != r.Partition || again.Offset.Offset != r.Offset.Offset {
-			t.Fatalf("got %+v %+v %v, want no error, again.Group r.Group, again.Topic r.Topic, again.Partition r.Partition, again.Offset.Offset r.Offset.Offset",
+			t.Fatalf("got %+v %+v %v, want the same group, partition and offset after encoding it again",
 				r, again, err)
 		}
 	})
@@ -166,7 +166,7 @@ func fuzzEntry(t *testing.T, r *Entry) {
 	}
 	again, err := Decode(AppendEntryKey(nil, r), value)
 	if err != nil || !reflect.DeepEqual(again.Entry, r) {
-		t.Fatalf("got %+v %+v %v, want no error, again.Entry r", r, again.Entry, err)
+		t.Fatalf("got %+v %+v %v, want the same entry after encoding it again", r, again.Entry, err)
 	}
 }
 

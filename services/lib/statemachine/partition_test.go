@@ -240,7 +240,7 @@ func TestLoad(t *testing.T) {
 		p, _ := newTestPartition(t, n)
 		values, offsets, end, err := loadAll(t.Context(), p)
 		if err != nil || end != 10 || len(values) != 10 || offsets[9] != 9 || values[3] != "bb" {
-			t.Fatalf("got %v, %v, %v, %v, want no error, end 10, len(values) 10, offsets[9] 9, values[3] 'bb'", values, offsets, end, err)
+			t.Fatalf("got %v, %v, %v, %v, want ten records at offsets 0 to 9, the fourth bb, and the end 10", values, offsets, end, err)
 		}
 		if n.asked[0] != 40 {
 			t.Fatalf("the question for the end must carry the offset of the assignment: %v", n.asked)
@@ -296,7 +296,7 @@ func TestLoadOfALogThatBeginsLater(t *testing.T) {
 		p, _ := newTestPartition(t, n)
 		values, offsets, end, err := loadAll(t.Context(), p)
 		if err != nil || end != 3 || !slices.Equal(values, []string{"b", "c"}) || offsets[0] != 1 {
-			t.Fatalf("got %v, %v, %v, %v, want no error, end 3, values []string{'b', 'c'}, offsets[0] 1", values, offsets, end, err)
+			t.Fatalf("got %v, %v, %v, %v, want b and c from offset 1, and the end 3", values, offsets, end, err)
 		}
 		// A batch that compaction has taken from the end.
 		n.end, n.highWatermark = 5, 5
@@ -424,7 +424,7 @@ func TestAppendOutcomes(t *testing.T) {
 				p, _ := newTestPartition(t, tt.node)
 				base, err := appendTo(t, p, tt.end)
 				if !errors.Is(err, tt.want) || err == nil && base != tt.end {
-					t.Fatalf("got %v, %v, want err %v, an error or base %v", base, err, tt.want, tt.end)
+					t.Fatalf("got %v, %v, want the error %v, or without one the base offset %v", base, err, tt.want, tt.end)
 				}
 			})
 		})
@@ -437,7 +437,7 @@ func TestAppendFollowsTheLeader(t *testing.T) {
 		p, images := newTestPartition(t, first, second)
 		time.AfterFunc(time.Second, func() { images.lead(t, 2) })
 		if _, err := appendTo(t, p, 0); err != nil || len(second.batches) != 1 {
-			t.Fatalf("got %v, want no error, len(second.batches) 1", err)
+			t.Fatalf("got %v, want no error, and one batch at the second leader; it has %d", err, len(second.batches))
 		}
 	})
 }

@@ -240,12 +240,12 @@ func TestFailedAppendTakesEverythingBack(t *testing.T) {
 		synctest.Wait()
 		for range 2 {
 			if err := <-errs; errcode.Of(err) != errcode.CoordinatorNotAvailable || errors.Is(err, ErrNotDecided) {
-				t.Fatalf("got %v, want error CoordinatorNotAvailable, errors.Is(err, ErrNotDecided) false", err)
+				t.Fatalf("got %v, want COORDINATOR_NOT_AVAILABLE for a command that may have taken effect", err)
 			}
 		}
 		go func() { failures <- nil }()
 		if n, err := s.Do(t.Context(), add{by: 1}); n != 1 || err != nil {
-			t.Fatalf("Do: got %v, %v, want n 1, no error", n, err)
+			t.Fatalf("Do: got %v, %v, want the sum 1", n, err)
 		}
 		if l.loads != 1 {
 			t.Fatalf("got %d loads, want 1", l.loads)
@@ -281,7 +281,7 @@ func TestWhoWritesTooMuchFailsAlone(t *testing.T) {
 		}
 		go func() { gate <- struct{}{} }()
 		if n, err := s.Do(t.Context(), add{by: 1}); n != 3 || err != nil {
-			t.Fatalf("Do: got %v, %v, want n 3, no error", n, err)
+			t.Fatalf("Do: got %v, %v, want the sum 3", n, err)
 		}
 	})
 }
@@ -293,7 +293,7 @@ func TestUnknownOutcomeReloads(t *testing.T) {
 			s := start(l)
 			defer s.Stop(t.Context())
 			if n, err := s.Do(t.Context(), add{by: 1}); n != 1 || err != nil {
-				t.Fatalf("Do: got %v, %v, want n 1, no error", n, err)
+				t.Fatalf("Do: got %v, %v, want the sum 1", n, err)
 			}
 			l.outcome = func() error {
 				if written {
@@ -343,7 +343,7 @@ func TestFencedShardEnds(t *testing.T) {
 		synctest.Wait()
 		_, err := s.Do(t.Context(), add{by: 1})
 		if errcode.Of(err) != errcode.NotCoordinator || errors.Is(err, ErrNotDecided) {
-			t.Fatalf("got %v, want error NotCoordinator, errors.Is(err, ErrNotDecided) false", err)
+			t.Fatalf("got %v, want NOT_COORDINATOR for a command that may have taken effect", err)
 		}
 		if err := <-parked; errcode.Of(err) != errcode.NotCoordinator {
 			t.Fatalf("got %v, want error NotCoordinator", err)
@@ -382,7 +382,7 @@ func TestStopBringsAppendsToTheirEnd(t *testing.T) {
 			if err := <-errs; err != nil {
 				failed++
 				if errcode.Of(err) != errcode.NotCoordinator || errors.Is(err, ErrNotDecided) {
-					t.Fatalf("got %v, want error NotCoordinator, errors.Is(err, ErrNotDecided) false", err)
+					t.Fatalf("got %v, want NOT_COORDINATOR for a command that may have taken effect", err)
 				}
 			}
 		}
@@ -440,7 +440,7 @@ func TestAnswersDoNotWaitForASilentLog(t *testing.T) {
 			t.Fatalf("Do: got %v, want error CoordinatorNotAvailable", err)
 		}
 		if d := time.Since(began); d != 5*time.Second {
-			t.Fatalf("Since: got %v, want 5*time.Second", d)
+			t.Fatalf("Since: got %v, want 5s", d)
 		}
 		close(gate)
 		synctest.Wait()
@@ -474,7 +474,7 @@ func TestQueueIsBounded(t *testing.T) {
 			}
 		}
 		if refused == 0 || refused == 100 {
-			t.Fatalf("got %v, want not 0, not 100", refused)
+			t.Fatalf("got %v, want some of the 100 commands refused, but not all", refused)
 		}
 		if n, _ := s.Do(t.Context(), add{read: true}); n != 100-refused {
 			t.Fatalf("read %d, want %d", n, 100-refused)
@@ -488,7 +488,7 @@ func TestBatchesAreSplitWhereTheyMay(t *testing.T) {
 		s := start(l)
 		defer s.Stop(t.Context())
 		if n, err := s.Do(t.Context(), add{by: 1, many: 100}); n != 100 || err != nil {
-			t.Fatalf("Do: got %v, %v, want n 100, no error", n, err)
+			t.Fatalf("Do: got %v, %v, want the sum 100", n, err)
 		}
 		if len(l.batches) < 3 {
 			t.Fatalf("got %d batches, want at least 3", len(l.batches))
@@ -507,7 +507,7 @@ func TestTimersFire(t *testing.T) {
 		defer s.Stop(t.Context())
 		began := time.Now()
 		if n, err := s.Do(t.Context(), add{park: true}); n != -1 || err != nil || time.Since(began) != time.Minute {
-			t.Fatalf("Do: got %v, %v, %v, want n -1, no error, time.Since(began) time.Minute", n, err, time.Since(began))
+			t.Fatalf("Do: got %v, %v, %v, want the reply -1 after exactly a minute", n, err, time.Since(began))
 		}
 	})
 }
@@ -600,7 +600,7 @@ func TestCommandsTogether(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(time.Second, cancel)
 		if replies, errs = s.DoEach(ctx, []add{{by: 4}, {park: true}}); replies[0] != 10 || errs[0] != nil || !errors.Is(errs[1], context.Canceled) {
-			t.Fatalf("DoEach: got %v, %v, want replies[0] 10, errs[0] nil, errs[1] context.Canceled", replies, errs)
+			t.Fatalf("DoEach: got %v, %v, want the sum 10 for the first command, and the second cancelled", replies, errs)
 		}
 		s.Stop(t.Context())
 		_, errs = s.DoEach(t.Context(), []add{{by: 1}, {by: 2}})
