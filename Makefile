@@ -17,7 +17,7 @@ STATIC  := CGO_ENABLED=$(or $(CGO_ENABLED),0)
 PARALLEL ?= 4
 GOFILES  = $(shell git ls-files '*.go' | grep -v '\.pb\.go$$')
 
-.PHONY: build install run test check fmt lint layers generated platforms race long docs proto sim faults soak bench test-jvm fuzz s3-server clean
+.PHONY: build install run test check fmt lint lint-js layers generated platforms race long docs proto sim faults soak bench test-jvm fuzz s3-server clean
 
 build: ## the binary
 	$(STATIC) go build $(RELEASE) -o $(BINARY) ./services/cmd/chancery
@@ -31,7 +31,7 @@ run: build ## everything in one process, on localhost:9092
 test: s3-server ## all tests; Go is all they need, and a C compiler for those with librdkafka
 	go test -parallel $(PARALLEL) -timeout 20m ./...
 
-check: fmt lint layers generated platforms race long test-recovery sim ## what must be clean before a commit
+check: fmt lint lint-js layers generated platforms race long test-recovery sim ## what must be clean before a commit
 
 fmt: ## files that are not formatted fail the check
 	@unformatted=$$(gofmt -l $(GOFILES)); if [ -n "$$unformatted" ]; then echo "not formatted, run gofmt -w:"; echo "$$unformatted"; exit 1; fi
@@ -39,6 +39,13 @@ fmt: ## files that are not formatted fail the check
 lint: $(TOOLS)/golangci-lint-$(GOLANGCI_LINT_VERSION)
 	$< run ./...
 	cd deploy/dist && $< run ./...
+
+lint-js: $(TOOLS)/js ## the linter on all JavaScript, and the type check on the console's; needs Node.js
+	$</node_modules/.bin/oxlint --deny-warnings -D correctness -D suspicious $$(git ls-files '*.js' | grep -v third_party)
+	$</node_modules/.bin/tsc -p gateway/internal/console
+
+$(TOOLS)/js:
+	npm install --prefix $@ --ignore-scripts oxlint@1.99.0 typescript@5.9.3 uplot@1.6.32 || { rm -rf $@; exit 1; }
 
 layers: ## which package may import which
 	go test -count=1 -run '^TestLayers' ./services/app

@@ -2,8 +2,18 @@
 "use strict";
 
 const root = document.documentElement;
-const all = (selector, within = document) => [...within.querySelectorAll(selector)];
-const one = (selector) => document.querySelector(selector);
+/** @type {(selector: string, within?: ParentNode) => HTMLElement[]} */
+const all = (selector, within = document) => [.../** @type {NodeListOf<HTMLElement>} */ (within.querySelectorAll(selector))];
+/** @type {(selector: string, within?: ParentNode) => HTMLElement | null} An element that only some pages have. */
+const optional = (selector, within = document) => within.querySelector(selector);
+
+/** @type {(selector: string, within?: ParentNode) => HTMLElement} An element that the templates promise. */
+function one(selector, within = document) {
+  const element = optional(selector, within);
+  if (!element) throw new Error(`the page has no ${selector}`);
+  return element;
+}
+
 const prefersDark = matchMedia("(prefers-color-scheme: dark)");
 
 // This runs before the first paint, so that the other theme never flashes.
@@ -11,8 +21,10 @@ if (localStorage.theme) root.dataset.theme = localStorage.theme;
 
 // Plots
 
+/** @type {import("uplot")[]} */
 let plots = [];
 
+/** @type {(value: number, unit: string) => string} */
 function format(value, unit) {
   if (unit !== "bytes") return value.toLocaleString("en", { notation: "compact", maximumSignificantDigits: 3 }) + unit;
   const power = Math.min(4, Math.floor(Math.log2(Math.max(value, 1)) / 10));
@@ -20,35 +32,45 @@ function format(value, unit) {
 }
 
 // The cluster keeps no history of lag, so each update of the page adds a point.
+/** @type {[seconds: number, value: number][]} */
 const samples = [];
+/** @type {WeakSet<HTMLElement>} */
+const counted = new WeakSet();
 
+/** @type {(box: HTMLElement) => [number[], number[]]} */
 function sampled(box) {
-  if (!box.counted) samples.push([Date.now() / 1000, Number(box.dataset.sample)]);
-  box.counted = true;
-  while (samples[0][0] < samples.at(-1)[0] - 15 * 60) samples.shift();
+  if (!counted.has(box)) samples.push([Date.now() / 1000, Number(box.dataset.sample)]);
+  counted.add(box);
+  while (samples[0][0] < samples[samples.length - 1][0] - 15 * 60) samples.shift();
   return [samples.map(([time]) => time), samples.map(([, value]) => value)];
 }
 
+/** @type {(seconds: number, length: number) => string} */
+const clock = (seconds, length) => new Date(seconds * 1000).toISOString().slice(11, 11 + length);
+
+/** @param {HTMLElement} box */
 function drawPlot(box) {
+  /** @type {[number[], ...number[][]]} */
   const data = box.dataset.series ? JSON.parse(box.dataset.series) : sampled(box);
   const unit = box.dataset.unit ?? "";
   const bytes = unit === "bytes";
-  const legend = box.parentElement.querySelector(".legend");
+  const legend = one(".legend", box.parentElement ?? box);
+  const last = data[0].length - 1;
   const style = getComputedStyle(box);
-  const clock = (seconds, length) => new Date(seconds * 1000).toISOString().slice(11, 11 + length);
   const axis = { stroke: style.color, font: "11px Inter", ticks: { show: false }, grid: { stroke: style.borderTopColor, width: 1 } };
   const series = all("i", legend).map((swatch, i) => {
     const stroke = getComputedStyle(swatch).color;
     return { stroke, width: 1.75, points: { show: data[0].length < 4 }, ...(i ? { dash: [5, 3] } : { fill: stroke.replace(")", ", 0.1)") }) };
   });
+  /** @param {import("uplot")} plot */
   const showValues = ({ cursor: { idx } }) => {
-    legend.firstElementChild.textContent = idx == null ? "" : clock(data[0][idx], 8);
-    all("b", legend).forEach((b, i) => (b.textContent = format(data[i + 1].at(idx ?? -1), unit)));
+    legend.children[0].textContent = idx == null ? "" : clock(data[0][idx], 8);
+    all("b", legend).forEach((b, i) => (b.textContent = format(data[i + 1][idx ?? last], unit)));
   };
   return new uPlot({
     width: box.clientWidth, height: box.clientHeight, legend: { show: false },
     cursor: { y: false, drag: { x: false }, sync: { key: "time" } },
-    scales: { x: { range: (_, first) => [Math.min(first, data[0].at(-1) - 60), data[0].at(-1)] }, y: { range: (_, __, max) => [0, Math.max(max * 1.12, 2)] } },
+    scales: { x: { range: (_, first) => [Math.min(first, data[0][last] - 60), data[0][last]] }, y: { range: (_, __, max) => [0, Math.max(max * 1.12, 2)] } },
     axes: [
       { ...axis, size: 26, space: 70, incrs: [60, 120, 300], grid: { show: false }, values: (_, ticks) => ticks.map((t) => clock(t, 5)) },
       { ...axis, size: bytes ? 74 : 54, space: 22, values: (_, ticks) => ticks.map((v) => format(v, unit)), ...(bytes && { incrs: Array.from({ length: 44 }, (_, i) => 2 ** i) }) },
@@ -72,10 +94,12 @@ addEventListener("load", () => {
 // Live updates
 
 // An update would take away the focus, the selection or what the user has unfolded.
+/** @param {HTMLElement} region */
 function inUse(region) {
-  return region.querySelector(":focus-visible") || !getSelection().isCollapsed || region.querySelector("details[open]:not([data-unfolded])");
+  return region.querySelector(":focus-visible") || getSelection()?.isCollapsed === false || region.querySelector("details[open]:not([data-unfolded])");
 }
 
+/** @param {HtmxEvent} event */
 function holdUpdate(event) {
   const source = event.detail.requestConfig.elt;
   if (source.id !== "live") return;
@@ -96,6 +120,7 @@ addEventListener("htmx:sendError", () => {
 });
 
 // An update replaces the tables, which would scroll them back to their first column.
+/** @type {number[]} */
 let scrolled = [];
 addEventListener("htmx:beforeSwap", () => (scrolled = all(".scroll").map((box) => box.scrollLeft)));
 addEventListener("htmx:afterSwap", () => all(".scroll").forEach((box, i) => (box.scrollLeft = scrolled[i] ?? 0)));
@@ -103,8 +128,8 @@ addEventListener("htmx:afterSwap", () => all(".scroll").forEach((box, i) => (box
 // Navigation
 
 addEventListener("DOMContentLoaded", () => {
-  const current = one("aside [aria-current]");
-  if (current) current.parentElement.scrollLeft = current.offsetLeft - (innerWidth - current.offsetWidth) / 2;
+  const current = optional("aside [aria-current]");
+  if (current?.parentElement) current.parentElement.scrollLeft = current.offsetLeft - (innerWidth - current.offsetWidth) / 2;
 });
 
 // A second click would send a record twice, or apply a reset again and so lose its undo.
@@ -112,9 +137,10 @@ let submitted = -Infinity;
 const requestTimeoutMs = 20_000;
 
 addEventListener("submit", (event) => {
-  if (event.target.method === "dialog" || event.submitter?.name === "download") return;
+  const { method } = /** @type {HTMLFormElement} */ (event.target);
+  if (method === "dialog" || event.submitter?.getAttribute("name") === "download") return;
   root.classList.add("loading");
-  if (event.target.method !== "post") return;
+  if (method !== "post") return;
   if (event.timeStamp - submitted < requestTimeoutMs) event.preventDefault();
   else submitted = event.timeStamp;
 });
@@ -126,13 +152,13 @@ addEventListener("pagehide", () => {
 // Searches
 
 addEventListener("DOMContentLoaded", () => {
-  const text = one(".records")?.dataset.find;
+  const text = optional(".records")?.dataset.find;
   if (!text || !CSS.highlights) return;
   const pattern = new RegExp(text.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&"), "gi");
   const found = new Highlight();
   for (const part of all(".records :is(.clip, pre, .headers)")) {
     for (let node, texts = document.createNodeIterator(part, NodeFilter.SHOW_TEXT); (node = texts.nextNode());) {
-      for (const { index } of [...node.data.matchAll(pattern)].slice(0, 10)) {
+      for (const { index } of [...(node.textContent ?? "").matchAll(pattern)].slice(0, 10)) {
         found.add(new StaticRange({ startContainer: node, startOffset: index, endContainer: node, endOffset: index + text.length }));
       }
     }
@@ -143,8 +169,10 @@ addEventListener("DOMContentLoaded", () => {
 // Saved searches are kept in the browser, by user and topic.
 
 const savedKey = () => `searches ${one("#saved").dataset.owner} ${location.pathname}`;
+/** @type {() => Map<string, string>} */
 const savedSearches = () => new Map(JSON.parse(localStorage.getItem(savedKey()) ?? "[]"));
 
+/** @param {(searches: Map<string, string>) => void} edit */
 function editSearches(edit) {
   const searches = savedSearches();
   edit(searches);
@@ -153,10 +181,10 @@ function editSearches(edit) {
 }
 
 function showSearches() {
-  one("#saved")?.replaceChildren(...[...savedSearches()].map(([name, query]) => {
-    const chip = one("#saved-search").content.cloneNode(true);
-    Object.assign(chip.querySelector("a"), { textContent: name, href: `?${query}` });
-    Object.assign(chip.querySelector("button"), { value: name, ariaLabel: `Remove ${name}` });
+  optional("#saved")?.replaceChildren(...[...savedSearches()].map(([name, query]) => {
+    const chip = document.importNode(/** @type {HTMLTemplateElement} */ (one("#saved-search")).content, true);
+    Object.assign(one("a", chip), { textContent: name, href: `?${query}` });
+    Object.assign(one("button", chip), { value: name, ariaLabel: `Remove ${name}` });
     return chip;
   }));
 }
@@ -165,45 +193,55 @@ addEventListener("DOMContentLoaded", showSearches);
 
 // Buttons and keys
 
+/** @param {string} selector */
+const openDialog = (selector) => /** @type {HTMLDialogElement | null} */ (optional(selector))?.showModal();
+const openPalette = () => openDialog("#palette");
+const openShortcuts = () => openDialog("#shortcuts");
+
+/** @type {Record<string, (button: HTMLButtonElement) => unknown>} */
 const actions = {
   theme() {
     const dark = root.dataset.theme ? root.dataset.theme === "dark" : prefersDark.matches;
     root.dataset.theme = localStorage.theme = dark ? "light" : "dark";
     drawPlots();
   },
-  palette: () => one("#palette")?.showModal(),
-  shortcuts: () => one("#shortcuts")?.showModal(),
+  palette: openPalette,
+  shortcuts: openShortcuts,
   async copy(button) {
-    await navigator.clipboard.writeText(button.previousElementSibling.textContent);
+    await navigator.clipboard.writeText(button.previousElementSibling?.textContent ?? "");
     button.textContent = "Copied";
     setTimeout(() => (button.textContent = "Copy"), 1500);
   },
   saveSearch(button) {
     const name = prompt("Name of this search");
-    if (name) editSearches((searches) => searches.set(name, new URLSearchParams(new FormData(button.form)).toString()));
+    const fields = [...new FormData(button.form ?? undefined)].map(([field, value]) => [field, String(value)]);
+    if (name) editSearches((searches) => searches.set(name, new URLSearchParams(fields).toString()));
   },
   removeSearch: (button) => editSearches((searches) => searches.delete(button.value)),
 };
 
 addEventListener("click", ({ target }) => {
+  if (!(target instanceof Element)) return;
   const button = target.closest("[data-action]");
-  if (button) actions[button.dataset.action](button);
-  if (target.matches("dialog")) target.close();
+  if (button instanceof HTMLButtonElement) actions[button.dataset.action ?? ""](button);
+  if (target instanceof HTMLDialogElement) target.close();
 });
 
+/** @type {(stops: HTMLElement[], by: number) => void} */
 function step(stops, by) {
-  stops[Math.max(0, stops.indexOf(document.activeElement) + by)]?.focus();
+  stops[Math.max(0, stops.findIndex((stop) => stop === document.activeElement) + by)]?.focus();
 }
 
-const rowStops = () => all("main tbody tr").map((row) => row.querySelector("summary") ?? row.querySelector("a")).filter(Boolean);
+const rowStops = () => all("main tbody tr").flatMap((row) => optional("summary", row) ?? optional("a", row) ?? []);
 
 let afterG = false;
 
-// shortcut returns what a key does, if anything.
+/** @param {KeyboardEvent} event @returns what the key does, if anything. */
 function shortcut({ key, target, ctrlKey, metaKey, altKey }) {
   const going = afterG;
   afterG = false;
-  if (ctrlKey || metaKey || altKey) return key === "k" && !altKey && actions.palette;
+  if (!(target instanceof Element)) return false;
+  if (ctrlKey || metaKey || altKey) return key === "k" && !altKey && openPalette;
   if (target.closest("#palette")) {
     const by = { ArrowDown: 1, ArrowUp: -1 }[key];
     return by && (() => step(all("#palette :is(input, a)"), by));
@@ -214,8 +252,8 @@ function shortcut({ key, target, ctrlKey, metaKey, altKey }) {
     g: () => (afterG = true),
     j: () => step(rowStops(), 1),
     k: () => step(rowStops(), -1),
-    "/": () => (one("main [type=search]") ? one("main [type=search]").focus() : actions.palette()),
-    "?": actions.shortcuts,
+    "/": () => (optional("main [type=search]") ? one("main [type=search]").focus() : openPalette()),
+    "?": openShortcuts,
   }[key];
 }
 
