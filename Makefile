@@ -17,7 +17,7 @@ STATIC  := CGO_ENABLED=$(or $(CGO_ENABLED),0)
 PARALLEL ?= 4
 GOFILES  = $(shell git ls-files '*.go' | grep -v '\.pb\.go$$')
 
-.PHONY: build install run test check fmt lint lint-js layers generated platforms race long docs proto sim faults soak bench test-jvm fuzz s3-server clean
+.PHONY: build install run test check fmt lint lint-js layers generated platforms race race-faults test-scaling long docs proto sim faults soak bench test-jvm fuzz s3-server clean
 
 build: ## the binary
 	$(STATIC) go build $(RELEASE) -o $(BINARY) ./services/cmd/chancery
@@ -31,7 +31,7 @@ run: build ## everything in one process, on localhost:9092
 test: s3-server ## all tests; Go is all they need, and a C compiler for those with librdkafka
 	go test -parallel $(PARALLEL) -timeout 20m ./...
 
-check: fmt lint lint-js layers generated platforms race long test-recovery sim ## what must be clean before a commit
+check: fmt lint lint-js generated platforms test race ## what must be clean before a commit; .ci/run has the rest
 
 fmt: ## files that are not formatted fail the check
 	@unformatted=$$(gofmt -l $(GOFILES)); if [ -n "$$unformatted" ]; then echo "not formatted, run gofmt -w:"; echo "$$unformatted"; exit 1; fi
@@ -56,15 +56,23 @@ generated: $(TOOLS)/buf-$(BUF_VERSION) $(TOOLS)/protoc-gen-go $(TOOLS)/protoc-ge
 		cmp -s $$fresh/$$f $$f || { echo "$$f is not up to date, run make proto"; exit 1; }; \
 	done
 
-race: s3-server ## all tests under the race detector, in random order
-	go test -race -shuffle=on -parallel $(PARALLEL) -timeout 30m ./...
+race: s3-server ## all but the end-to-end tests under the race detector, in random order
+	go test -race -shuffle=on -parallel $(PARALLEL) -timeout 30m $$(go list ./... | grep -v /services/e2e)
+
+race-faults: ## one round of each fault, on processes that are built with the race detector
+	@dir=$$(mktemp -d) && trap 'rm -rf $$dir' EXIT && go build -race -o $$dir/chancery ./services/cmd/chancery && \
+		GORACE=log_path=$$dir/race CHANCERY_BINARY=$$dir/chancery go test -count=1 -timeout 20m -run '^TestFaults$$' ./services/e2e; \
+		status=$$?; if cat $$dir/race.* 2>/dev/null; then exit 1; fi; exit $$status
+
+test-scaling: ## gateways that come and go under load; needs the machine to itself
+	CHANCERY_E2E_ROUNDS=1 go test -count=1 -run '^TestGatewaysScale$$' ./services/e2e
 
 long: ## the client and fault tests with more records and rounds, at full speed; go install
 	CHANCERY_E2E_ROUNDS=5 CHANCERY_E2E_RATE=1000000 CHANCERY_E2E_RECORDS=100000 \
-		go test -count=1 -tags install -parallel 2 -timeout 30m -run '^Test(Install|GatewaysScale|MutualTLSRollout|Clients$$|Killed|Stopped|Paused|EverythingRestarts)' ./services/e2e
+		go test -count=1 -tags install -parallel 2 -timeout 30m -run '^Test(Install|MutualTLSRollout|Clients$$|Killed|Stopped|Paused|EverythingRestarts)' ./services/e2e
 
-platforms: ## code and tests must compile for macOS on arm64
-	GOOS=darwin GOARCH=arm64 go vet ./...
+platforms: ## code and tests must compile for macOS on arm64; the linters have the other checks of vet
+	GOOS=darwin GOARCH=arm64 go vet -gcflags='all=-N -l' -buildtag ./...
 
 docs: ## regenerate the tables of metrics and config keys, the alerts and the dashboard
 	go run ./deploy/monitoring
@@ -110,13 +118,15 @@ pictures: $(TOOLS)/browser ## the screenshots of docs/tour.md; needs the same
 $(TOOLS)/browser:
 	npm install --prefix $@ --ignore-scripts playwright-core@1.66.1 axe-core@4.14.1 upng-js@2.1.0 || { rm -rf $@; exit 1; }
 
-# The git revision of the last release.
-RELEASED ?= 5ebb0dc
+# The git revisions of releases 0.1 and 0.2.
+RELEASES ?= 0981161 c3ba726
 .PHONY: test-upgrade test-recovery
-test-upgrade: ## a rolling upgrade from the last release and back, under load
-	@old=$$(mktemp -d) && trap 'rm -rf $$old' EXIT && git archive -o $$old/source.tar $(RELEASED) && tar -xf $$old/source.tar -C $$old && \
-		go -C $$old build -o chancery ./services/cmd/chancery && \
-		CHANCERY_RELEASED_BINARY=$$old/chancery go test -count=1 -v -run '^TestUpgrade' ./services/e2e
+test-upgrade: $(RELEASES:%=$(TOOLS)/chancery-%) ## a rolling upgrade from each release and back, under load
+	for released in $^; do CHANCERY_RELEASED_BINARY=$$released go test -count=1 -run '^TestUpgrade' ./services/e2e || exit 1; done
+
+$(TOOLS)/chancery-%:
+	@old=$$(mktemp -d) && trap 'rm -rf $$old' EXIT && git archive -o $$old/source.tar $* && tar -xf $$old/source.tar -C $$old && \
+		go -C $$old build -o $@ ./services/cmd/chancery
 
 test-recovery: s3-server ## destroy disks, nodes and whole clusters, and follow the runbooks
 	go test -count=1 -tags recovery -parallel $(PARALLEL) -run '^TestRecover' ./services/e2e
@@ -149,7 +159,7 @@ fuzz: ## each fuzz target for a short time
 		done; \
 	done
 
-s3-server: $(TOOLS)/versitygw-$(VERSITYGW_VERSION) ## the S3 server that tests of tiered storage start; they are skipped when it cannot be installed
+s3-server: $(TOOLS)/versitygw-$(VERSITYGW_VERSION) ## the S3 server that tests of tiered storage start; outside CI they are skipped when it cannot be installed
 
 clean: ## what the build made
 	rm -rf bin .bin dist

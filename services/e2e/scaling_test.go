@@ -151,7 +151,7 @@ func skipIfSecure(t *testing.T) {
 
 func TestGatewaysScale(t *testing.T) {
 	if os.Getenv("CHANCERY_E2E_ROUNDS") == "" {
-		t.Skip("needs the machine to itself for a minute; run make long")
+		t.Skip("needs the machine to itself for a minute; run make test-scaling")
 	}
 	skipIfSecure(t)
 	for name, balanced := range map[string]bool{"direct": false, "balancer": true} {

@@ -25,6 +25,7 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/testkit/need"
 	"chancery.example/chancery.git/services/testkit/ports"
 )
 
@@ -68,13 +69,11 @@ func install() (string, error) {
 	return name, nil
 }
 
-// Start starts versitygw over an empty directory. The test is skipped when it is not installed and cannot be.
+// Start starts versitygw over an empty directory. Outside CI the test is skipped when that cannot be installed.
 func Start(t testing.TB, withTLS bool) *Server {
 	t.Helper()
 	binary, err := installOnce()
-	if err != nil {
-		t.Skipf("there is no S3 server to test with: %v", err)
-	}
+	need.Met(t, "an S3 server", err)
 	dir := t.TempDir()
 	s := &Server{Root: filepath.Join(dir, "root")}
 	if err := os.Mkdir(s.Root, 0o755); err != nil {
