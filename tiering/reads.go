@@ -302,7 +302,7 @@ func (s *Server) readFailed(ctx context.Context, o ownedShard, p kafka.TopicIDPa
 	switch {
 	case ctx.Err() != nil:
 		return err
-	case objectstore.MayRetry(err):
+	case errors.Is(err, objectstore.ErrTransient), errors.Is(err, objectstore.ErrThrottled):
 		return errcode.KafkaStorageError.Wrap(err)
 	case errors.Is(err, objectstore.ErrNotFound):
 		// The segment may have expired during the read.

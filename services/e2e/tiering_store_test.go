@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -157,4 +158,40 @@ func TestBadObjects(t *testing.T) {
 		t.Errorf("%d requests for bad objects, want at most %d", requests.Load(), limit)
 	}
 	t.Logf("%d fetches caused %d requests in %s", fetches.Load(), requests.Load(), time.Since(began))
+}
+
+// TestProxyBeforeTheStore has a proxy answer in the store's place during a check, and then let the first read trickle.
+func TestProxyBeforeTheStore(t *testing.T) {
+	t.Parallel()
+	proxy := s3.NewProxy(t, s3.NewSimulated(t, s3.Latency{}).Endpoint)
+	properties := map[string]string{
+		"remote.log.storage.manager.class.name": "s3", "rsm.config.bucket": "segments", "rsm.config.endpoint": proxy.Endpoint,
+		"rsm.config.region": s3.Region, "rsm.config.access.key": s3.AccessKey, "rsm.config.secret.key": s3.SecretKey,
+	}
+	maps.Copy(properties, tieringOn)
+	a := testkit.StartAll(t, testkit.AllOptions{Properties: properties})
+	b := []string{a.Bootstrap}
+	tieredTopic(t, b, "archive", 1, 1, nil)
+	fill(t, b, "archive", 0, 0, 200)
+	awaitOffset(t, b, "archive", 0, earliestLocal, 200)
+
+	proxy.Script(func(op string, _ *http.Request) s3.Fault {
+		if op == "get" {
+			return s3.Fault{Status: http.StatusNotFound, Page: "404 page not found"}
+		}
+		return s3.Fault{}
+	})
+	out, err := exec.CommandContext(t.Context(), testkit.Binary(t), "tiering", "fsck", "--admin", a.Admin, "--verify", "--forget-damaged").CombinedOutput()
+	if err == nil || !strings.Contains(string(out), "not from an S3 store") {
+		t.Fatalf("fsck: got %v and\n%s\nwant a failure that blames the proxy", err, out)
+	}
+
+	var trickled atomic.Bool
+	proxy.Script(func(_ string, r *http.Request) s3.Fault {
+		if strings.HasPrefix(r.Header.Get("Range"), "bytes=0-") && !trickled.Swap(true) {
+			return s3.Fault{BytesPerSecond: 10}
+		}
+		return s3.Fault{}
+	})
+	readFrom(t, b, "archive", 0, 0, 200)
 }

@@ -99,10 +99,11 @@ func Open(ctx context.Context, settings s3wire.Settings) (*Store, error) {
 }
 
 // retrieveCredentials keeps only the text of a provider's error. Its HTTP status and error code would be taken for the store's.
+// The store has refused nothing, so consumers see an outage, which they retry.
 func (s *Store) retrieveCredentials(ctx context.Context) (aws.Credentials, error) {
 	c, err := s.credentials.Retrieve(ctx)
 	if err != nil {
-		return c, fmt.Errorf("%w: %s", objectstore.ErrCredentials, err.Error())
+		return c, fmt.Errorf("%w: %w: %s", objectstore.ErrTransient, objectstore.ErrCredentials, err.Error())
 	}
 	return c, nil
 }
