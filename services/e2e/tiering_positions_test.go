@@ -3,6 +3,8 @@ package e2e_test
 import (
 	"context"
 	"fmt"
+	"os/exec"
+	"strings"
 	"testing"
 	"time"
 
@@ -187,5 +189,33 @@ func TestTieredTransactions(t *testing.T) {
 	awaitOffset(t, b, topic, 0, latestTiered, 14)
 	if got := committed(16); got != "[0 1 8 9 15]" {
 		t.Fatalf("committed offsets afterwards = %s, want [0 1 8 9 15]", got)
+	}
+}
+
+func TestManualTiersASegment(t *testing.T) {
+	t.Parallel()
+	lines := testkit.ManualCommands(t, "docs/tiered-storage.md", "Try it")
+	a := testkit.StartAll(t, testkit.AllOptions{Properties: tieringOn}) // the first line, with shorter intervals
+	run := func(line string, more ...string) string {
+		t.Helper()
+		args := append(strings.Fields(strings.NewReplacer("'", "", "/tmp/data", a.Dir()).Replace(line)), more...)
+		if args[0] == "chancery" {
+			args[0] = testkit.Binary(t)
+		}
+		out, err := exec.CommandContext(t.Context(), args[0], args[1:]...).CombinedOutput()
+		if err != nil {
+			t.Fatalf("%s: %v\n%s", line, err, out)
+		}
+		return string(out)
+	}
+	run(lines[1], "-b", a.Bootstrap)
+	run(lines[2], "-b", a.Bootstrap)
+	awaitOffset(t, []string{a.Bootstrap}, "archive", 0, earliestLocal, 3)
+	for want, got := range map[string]string{
+		"archive": run(lines[3], "--admin", a.Admin), ".log": run(lines[4]), "third": run(lines[5], "-b", a.Bootstrap),
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("got %q, want it to contain %q", got, want)
+		}
 	}
 }

@@ -4,7 +4,6 @@ package jvm
 
 import (
 	"os/exec"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -62,19 +61,4 @@ func TestManualDeliversARecord(t *testing.T) {
 		}
 		last.says(`(^| )hello$`)
 	}
-}
-
-func TestManualTiersASegment(t *testing.T) {
-	lines := testkit.ManualCommands(t, "docs/tiered-storage.md", "Try it")
-	_, setting, _ := strings.Cut(lines[0], "--set ")
-	key, value, _ := strings.Cut(setting, "=")
-	k := installTools(t)
-	a := testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{key: value, "remote.log.manager.task.interval.ms": "200"}})
-	local := strings.NewReplacer("localhost:9092", a.Bootstrap, "/tmp/data", a.Dir(), "tiering status", "tiering status --admin "+a.Admin)
-	run := func(i int) result { return k.runLine(t, local.Replace(lines[i])) }
-	run(1)
-	run(2)
-	await(t, "a tiered offset", func() bool { return regexp.MustCompile(`archive:0:\d`).MatchString(run(5).output) })
-	run(3).says(`archive`)
-	run(4).says(`\.log$`)
 }
