@@ -14,7 +14,7 @@ func Space(path string) (total, free int64, err error) {
 	if err := unix.Statfs(path, &st); err != nil {
 		return 0, 0, fmt.Errorf("free space of %s: %w", path, err)
 	}
-	block := uint64(st.Bsize) // The field's type differs between systems.
+	block := blockBytes(&st)
 	return int64(min(st.Blocks*block, math.MaxInt64)), int64(min(st.Bavail*block, math.MaxInt64)), nil
 }
 
