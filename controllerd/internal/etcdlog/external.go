@@ -88,6 +88,7 @@ func (c ExternalConfig) tlsConfig() (*tls.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("controller.etcd.%w", err) // The error starts with the rest of the key.
 	}
+	store.LogSkipped(c.Logger)
 	return &tls.Config{
 		RootCAs: store.Roots(),
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {

@@ -89,6 +89,7 @@ func New(node *configdef.Node, deps Deps) (c *Console, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("console.ssl.truststore.location: %w", err)
 	}
+	trust.LogSkipped(deps.Logger)
 	if address := node.String("console.schema.registry.url"); address != "" {
 		if c.registry, err = browse.NewRegistry(browse.RegistryConfig{URL: address, TLS: &tls.Config{RootCAs: trust.Roots()}}); err != nil {
 			return nil, fmt.Errorf("console.schema.registry.url: %w", err)

@@ -27,10 +27,7 @@ func (p Properties) tls() (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &tls.Config{RootCAs: store.Roots(), MinVersion: tls.VersionTLS12}
-	if certificate := store.Certificate(); certificate != nil {
-		c.Certificates = []tls.Certificate{*certificate}
-	}
+	c := &tls.Config{RootCAs: store.Roots(), Certificates: store.Certificates(), MinVersion: tls.VersionTLS12}
 	const identification = "ssl.endpoint.identification.algorithm"
 	if _, set := p[identification]; strings.EqualFold(p.Get("enable.ssl.certificate.verification"), "false") {
 		c.InsecureSkipVerify = true

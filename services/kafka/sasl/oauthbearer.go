@@ -20,6 +20,9 @@ func OAuthBearer(validate func(token string, now time.Time) (subject string, exp
 			return nil, nil, errors.New("malformed message; want a bearer token")
 		}
 		subject, expires, err := validate(strings.TrimSpace(token), now)
+		if errors.Is(err, ErrUnavailable) {
+			return nil, nil, err
+		}
 		if err != nil {
 			return nil, nil, deferred{refusal{err, `{"status":"invalid_token"}`}}
 		}

@@ -10,6 +10,9 @@ import (
 	"time"
 )
 
+// ErrUnavailable means that the server lacks what it needs to judge a login. The client should try again.
+var ErrUnavailable = errors.New("logins cannot be checked yet")
+
 // Identity is who a client has proved to be.
 type Identity struct {
 	Principal string

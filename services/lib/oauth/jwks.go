@@ -12,10 +12,10 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
-	"github.com/go-jose/go-jose/v4"
 	"golang.org/x/net/http/httpproxy"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -41,7 +41,10 @@ type keySet struct {
 	attempted chan struct{}
 
 	mu   sync.Mutex
-	keys []jose.JSONWebKey
+	keys []key
+	// loaded stays true once there have been keys. err is why the last load failed.
+	loaded bool
+	err    error
 }
 
 func newKeySet(node *configdef.Node, providerTLS tlsconfig.Settings) (*keySet, error) {
@@ -59,7 +62,8 @@ func newKeySet(node *configdef.Node, providerTLS tlsconfig.Settings) (*keySet, e
 	switch u.Scheme {
 	case "file":
 		s.interval = min(s.interval, tlsconfig.PollInterval)
-		return s, s.load(context.Background())
+		_, err := s.load(context.Background())
+		return s, err
 	case "http", "https":
 		_, err := tlsconfig.Open(providerTLS)
 		return s, err
@@ -68,7 +72,7 @@ func newKeySet(node *configdef.Node, providerTLS tlsconfig.Settings) (*keySet, e
 }
 
 // current waits for the first load: clients treat a refused login as fatal, so none may be refused just for being early.
-func (s *keySet) current() []jose.JSONWebKey {
+func (s *keySet) current() []key {
 	<-s.attempted
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -82,15 +86,39 @@ func (s *keySet) requestRefresh() {
 	}
 }
 
+// status returns whether there have ever been keys, and why the last load failed.
+func (s *keySet) status() (loaded bool, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.loaded, s.err
+}
+
 func (s *keySet) run(ctx context.Context, logger *slog.Logger) {
-	err := s.load(ctx)
+	logger = logger.With("url", s.url.Redacted())
+	if store, err := tlsconfig.Open(s.tls); err == nil { // Each load reports an error.
+		store.LogSkipped(logger)
+	}
+	var logged []skippedKey
+	refresh := func() error {
+		skipped, err := s.load(ctx)
+		for _, k := range skipped {
+			if !slices.Contains(logged, k) {
+				logger.Log(ctx, k.level, "ignoring a key of the OAuth provider", "kid", k.id, "reason", k.reason)
+			}
+		}
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		logged, s.err = skipped, err
+		return err
+	}
+	err := refresh()
 	close(s.attempted)
 	var notBefore time.Time
-	for backoff := s.backoff; ctx.Err() == nil; err = s.load(ctx) {
+	for backoff := s.backoff; ctx.Err() == nil; err = refresh() {
 		wait := s.interval
 		if err != nil {
 			wait, backoff = backoff, min(2*backoff, s.maxBackoff)
-			logger.Warn("cannot load the OAuth provider's keys", "url", s.url.Redacted(), "error", err, "retry_in", wait)
+			logger.Warn("cannot load the OAuth provider's keys", "error", err, "retry_in", wait)
 		} else {
 			backoff = s.backoff
 		}
@@ -109,37 +137,48 @@ func (s *keySet) run(ctx context.Context, logger *slog.Logger) {
 	}
 }
 
-func (s *keySet) load(ctx context.Context) error {
+// skippedKey is a key of the set that verifies nothing (RFC 7517, section 5).
+type skippedKey struct {
+	id, reason string
+	level      slog.Level
+}
+
+func (s *keySet) load(ctx context.Context) (skipped []skippedKey, err error) {
 	body, err := s.open(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer body.Close()
 	var set struct{ Keys []json.RawMessage }
 	if err := json.NewDecoder(io.LimitReader(body, maxJWKSBytes)).Decode(&set); err != nil {
-		return fmt.Errorf("want a JSON key set of at most %d bytes: %w", maxJWKSBytes, err)
+		return nil, fmt.Errorf("want a JSON key set of at most %d bytes: %w", maxJWKSBytes, err)
 	}
 	if set.Keys == nil {
-		return errors.New(`want a JSON key set, with a "keys" list`)
+		return nil, errors.New(`want a JSON key set, with a "keys" list`)
 	}
-	var keys []jose.JSONWebKey
-	for _, raw := range set.Keys {
-		// Keys of unknown types and for other uses are skipped (RFC 7517, section 5).
-		var key jose.JSONWebKey
-		if key.UnmarshalJSON(raw) != nil || cmp.Or(key.Use, "sig") != "sig" {
-			continue
-		}
-		if public := key.Public(); public.Valid() {
-			keys = append(keys, public)
+	var keys []key
+	for _, text := range set.Keys {
+		switch k, err := parseKey(text); {
+		case err == nil:
+			keys = append(keys, k)
+		case errors.Is(err, errOtherUse):
+			skipped = append(skipped, skippedKey{k.ID, err.Error(), slog.LevelInfo})
+		default:
+			skipped = append(skipped, skippedKey{k.ID, err.Error(), slog.LevelWarn})
 		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	// An empty set revokes the previous keys all the same.
 	if s.keys = keys; len(keys) == 0 {
-		return errors.New("the key set has no RSA, EC or Ed25519 signing key")
+		err = errors.New("the key set has no RSA, EC or Ed25519 signing key")
+		if len(skipped) > 0 {
+			err = fmt.Errorf("%w; key %.100q: %s", err, skipped[0].id, skipped[0].reason)
+		}
+		return skipped, err
 	}
-	return nil
+	s.loaded = true
+	return skipped, nil
 }
 
 func (s *keySet) open(ctx context.Context) (io.ReadCloser, error) {
@@ -150,10 +189,7 @@ func (s *keySet) open(ctx context.Context) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, err
 	}
-	config := &tls.Config{RootCAs: store.Roots()}
-	if c := store.Certificate(); c != nil {
-		config.Certificates = []tls.Certificate{*c}
-	}
+	config := &tls.Config{RootCAs: store.Roots(), Certificates: store.Certificates(), MinVersion: tls.VersionTLS12}
 	client := http.Client{
 		Timeout:   fetchTimeout,
 		Transport: &http.Transport{TLSClientConfig: config, Proxy: proxyFor, DisableKeepAlives: true},

@@ -5,6 +5,7 @@
 package oauth
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/sasl"
 	"chancery.example/chancery.git/services/lib/tlsconfig"
 )
 
@@ -59,7 +61,23 @@ func New(node *configdef.Node, providerTLS tlsconfig.Settings) (*Validator, erro
 // Run keeps the key set fresh until ctx is done.
 func (v *Validator) Run(ctx context.Context, logger *slog.Logger) { v.keys.run(ctx, logger) }
 
-// Validate returns a token's subject and expiry.
+// Ready returns an error until the provider's keys have loaded for the first time.
+func (v *Validator) Ready() error {
+	if loaded, err := v.keys.status(); !loaded {
+		return fmt.Errorf("no OAuth keys from %s yet: %w", v.keys.url.Redacted(), cmp.Or(err, errors.New("waiting for the first response")))
+	}
+	return nil
+}
+
+// Warning returns why the last refresh of the keys failed; nil if it succeeded, and until Ready.
+func (v *Validator) Warning() error {
+	if loaded, err := v.keys.status(); loaded && err != nil {
+		return fmt.Errorf("cannot refresh the OAuth keys from %s: %w", v.keys.url.Redacted(), err)
+	}
+	return nil
+}
+
+// Validate returns a token's subject and expiry. Until Ready, the error is sasl.ErrUnavailable.
 func (v *Validator) Validate(token string, now time.Time) (subject string, expires time.Time, err error) {
 	var registered jwt.Claims
 	var claims map[string]any
@@ -97,12 +115,14 @@ func (v *Validator) verify(token string, claims ...any) error {
 		return fmt.Errorf("not a signed JWT: %.200s", err.Error())
 	}
 	header := parsed.Headers[0]
+	keys := v.keys.current()
+	if err := v.Ready(); err != nil {
+		v.keys.requestRefresh()
+		return fmt.Errorf("%w: %w", sasl.ErrUnavailable, err)
+	}
 	err = errors.New("the provider's key set has no such key")
-	for _, key := range v.keys.current() {
-		if header.KeyID != "" && key.KeyID != header.KeyID || key.Algorithm != "" && key.Algorithm != header.Algorithm {
-			continue
-		}
-		if err = parsed.Claims(key, claims...); err == nil {
+	for _, k := range candidates(keys, header.KeyID, header.Algorithm) {
+		if err = parsed.Claims(k.public, claims...); err == nil {
 			return nil
 		}
 	}

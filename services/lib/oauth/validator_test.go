@@ -2,6 +2,7 @@ package oauth
 
 import (
 	"crypto/tls"
+	"errors"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -13,8 +14,10 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/sasl"
 	"chancery.example/chancery.git/services/lib/tlsconfig"
 	"chancery.example/chancery.git/services/testkit/pki"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 func start(t testing.TB, url string, settings tlsconfig.Settings) *Validator {
@@ -79,6 +82,9 @@ func TestKeyFileIsReloaded(t *testing.T) {
 			if _, _, err := v.Validate(provider.Token("alice", nil), time.Now()); (err == nil) != step.valid {
 				t.Errorf("after %s: got %v, want valid=%v", step.file, err, step.valid)
 			}
+			if v.Ready() != nil || (v.Warning() == nil) != strings.Contains(step.file, "kty") {
+				t.Errorf("after %s: got the readiness %v and the warning %v, want ready, and a warning without usable keys", step.file, v.Ready(), v.Warning())
+			}
 		}
 	})
 }
@@ -100,19 +106,16 @@ func TestProviderThatStartsLateAndRotatesKeys(t *testing.T) {
 	if keys := v.keys.current(); keys != nil {
 		t.Fatalf("got keys %v from a provider that is down, want none", keys)
 	}
-	await := func(what string, met func() bool) {
-		for deadline := time.Now().Add(time.Minute); !met(); <-time.After(5 * time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatalf("timed out waiting for %s", what)
-			}
-		}
+	if _, _, err := v.Validate(ca.Token("alice", nil), time.Now()); !errors.Is(err, sasl.ErrUnavailable) || v.Ready() == nil {
+		t.Errorf("got %v and the readiness %v, want neither a verdict nor readiness without keys", err, v.Ready())
 	}
 	current.Store(ca)
-	await("the retry", func() bool { return v.keys.current() != nil })
-	current.Store(pki.New(t))
-	await("the refresh for an unknown key", func() bool {
-		_, _, err := v.Validate(current.Load().Token("alice", nil), time.Now())
-		return err == nil
+	wait.Until(t, "the retry", v.Ready)
+	next := pki.New(t)
+	current.Store(next)
+	wait.Until(t, "the refresh for an unknown key", func() error {
+		_, _, err := v.Validate(next.Token("alice", nil), time.Now())
+		return err
 	})
 }
 

@@ -6,171 +6,150 @@ import (
 	"crypto"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/base64"
+	"encoding/asn1"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/pavlo-v-chernykh/keystore-go/v4"
-	"software.sslmate.com/src/go-pkcs12"
+	"unicode/utf16"
 )
 
-// entries is what a store file contains.
+// entries is what a store contains, as Java's KeyStore sees it.
 type entries struct {
-	key          crypto.PrivateKey
-	certificates []*x509.Certificate
+	keys []keyEntry
+	// certificates are all that the store has; trusted are those that count in a trust store.
+	certificates, trusted []*x509.Certificate
+	// skipped says what cannot be used, and why.
+	skipped []error
 }
 
-func (e *entries) addCertificate(der []byte) error {
-	c, err := x509.ParseCertificate(der)
-	if err == nil {
-		e.certificates = append(e.certificates, c)
+// keyEntry is a private key. It is decrypted only for a key store.
+type keyEntry struct {
+	alias string
+	// chain is empty if the store does not say which certificates belong to the key.
+	chain []*x509.Certificate
+	open  func(password string) (crypto.PrivateKey, error)
+}
+
+// addCertificate returns nil for a well-formed certificate that Go cannot use, such as one on a Brainpool curve. One of those in
+// a bundle must not make the others unusable.
+func (e *entries) addCertificate(name string, der []byte) (*x509.Certificate, error) {
+	var first asn1.RawValue
+	if _, err := asn1.Unmarshal(der, &first); err != nil {
+		return nil, fmt.Errorf("%s is damaged: %w", name, err)
 	}
-	return err
-}
-
-func decodeKeystore(data []byte, password, keyPassword string) (*tls.Certificate, error) {
-	keyPassword = cmp.Or(keyPassword, password)
-	e, err := decode(data, password, &keyPassword)
+	c, err := x509.ParseCertificate(first.FullBytes)
 	if err != nil {
-		return nil, err
+		e.skipped = append(e.skipped, fmt.Errorf("%s%s: %w", name, subjectOf(first.FullBytes), err))
+		return nil, nil
 	}
-	signer, ok := e.key.(crypto.Signer)
+	e.certificates = append(e.certificates, c)
+	return c, nil
+}
+
+func (e *entries) trust(c *x509.Certificate) {
+	if c != nil {
+		e.trusted = append(e.trusted, c)
+	}
+}
+
+// decode reads a store of any format.
+func decode(data []byte, password string) (*entries, error) {
+	switch {
+	case bytes.HasPrefix(data, []byte(jksMagic)), bytes.HasPrefix(data, []byte(jceksMagic)):
+		return decodeJKS(data, password)
+	case bytes.Contains(data, []byte(pemBegin)):
+		return decodePEM(data)
+	case bytes.HasPrefix(data, []byte{tagSequence}):
+		return decodePKCS12(data, password)
+	}
+	return nil, errors.New("unknown format; want PEM, JKS, JCEKS or PKCS12")
+}
+
+// decodeKeystore returns one key of each algorithm, with its chain.
+func decodeKeystore(data []byte, password, keyPassword string) (keys []tls.Certificate, skipped []error, err error) {
+	e, err := decode(data, password)
+	if err != nil {
+		return nil, nil, err
+	}
+	if len(e.keys) == 0 {
+		return nil, nil, errors.New("no private key found; want an RSA, ECDSA or Ed25519 key with its certificate chain")
+	}
+	sortAsJava(e.keys)
+	for _, entry := range e.keys {
+		key, err := e.openKey(entry, cmp.Or(keyPassword, password))
+		if err == nil && slices.ContainsFunc(keys, func(k tls.Certificate) bool { return k.Leaf.PublicKeyAlgorithm == key.Leaf.PublicKeyAlgorithm }) {
+			err = fmt.Errorf("another %s key is served in its place", key.Leaf.PublicKeyAlgorithm)
+		}
+		if err != nil {
+			e.skipped = append(e.skipped, fmt.Errorf("key %q: %w", entry.alias, err))
+			continue
+		}
+		keys = append(keys, key)
+	}
+	if len(keys) == 0 {
+		return nil, nil, errors.Join(e.skipped...)
+	}
+	return keys, e.skipped, nil
+}
+
+// sortAsJava puts keys into the order of a Java HashMap of their aliases, because Kafka serves the first that fits from such a map.
+func sortAsJava(keys []keyEntry) {
+	buckets := uint32(16)
+	for len(keys) > int(buckets/4*3) {
+		buckets *= 2
+	}
+	bucket := func(k keyEntry) uint32 {
+		var hash uint32
+		for _, unit := range utf16.Encode([]rune(strings.ToLower(k.alias))) {
+			hash = 31*hash + uint32(unit)
+		}
+		return (hash ^ hash>>16) % buckets
+	}
+	slices.SortStableFunc(keys, func(a, b keyEntry) int { return cmp.Compare(bucket(a), bucket(b)) })
+}
+
+func (e *entries) openKey(entry keyEntry, password string) (tls.Certificate, error) {
+	key, err := entry.open(password)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	signer, ok := key.(crypto.Signer)
 	if !ok {
-		return nil, errors.New("no private key found; want an RSA, ECDSA or Ed25519 key with its certificate chain")
+		return tls.Certificate{}, errors.New("it cannot sign; want an RSA, ECDSA or Ed25519 key")
 	}
-	at := slices.IndexFunc(e.certificates, func(c *x509.Certificate) bool {
+	matches := func(c *x509.Certificate) bool {
 		public, ok := c.PublicKey.(interface{ Equal(crypto.PublicKey) bool })
 		return ok && public.Equal(signer.Public())
-	})
-	if at < 0 {
-		return nil, errors.New("no certificate matches the private key")
 	}
-	out := &tls.Certificate{PrivateKey: signer, Leaf: e.certificates[at]}
-	// PKCS12 files mix the chain with trusted certificates, in any order, so follow the issuers.
-	for rest := e.certificates; at >= 0; {
-		c := rest[at]
+	chain := entry.chain
+	if len(chain) == 0 || !matches(chain[0]) {
+		at := slices.IndexFunc(e.certificates, matches)
+		if at < 0 {
+			return tls.Certificate{}, errors.New("no certificate matches the private key")
+		}
+		chain = e.chainOf(e.certificates[at])
+	}
+	out := tls.Certificate{PrivateKey: signer, Leaf: chain[0]}
+	for _, c := range chain {
 		out.Certificate = append(out.Certificate, c.Raw)
-		rest = slices.DeleteFunc(rest, c.Equal)
-		at = slices.IndexFunc(rest, func(issuer *x509.Certificate) bool { return bytes.Equal(issuer.RawSubject, c.RawIssuer) })
 	}
 	return out, nil
 }
 
-func decodeTruststore(data []byte, password string) (*x509.CertPool, error) {
-	e, err := decode(data, password, nil)
+// decodeTruststore never decrypts a key.
+func decodeTruststore(data []byte, password string) (trusted []*x509.Certificate, skipped []error, err error) {
+	e, err := decode(data, password)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	if len(e.certificates) == 0 {
-		return nil, errors.New("no certificate found")
-	}
-	pool := x509.NewCertPool()
 	for _, c := range e.certificates {
-		pool.AddCert(c)
-	}
-	return pool, nil
-}
-
-// decode reads a store of any format. A nil keyPassword means that only the certificates are wanted.
-func decode(data []byte, password string, keyPassword *string) (e entries, err error) {
-	defer func() {
-		// The libraries pass lengths from the file to ciphers that panic on wrong ones; a reload must survive that.
-		if p := recover(); p != nil {
-			err = fmt.Errorf("the store is corrupt: %v", p)
-		}
-	}()
-	switch {
-	case bytes.HasPrefix(data, []byte{0xfe, 0xed, 0xfe, 0xed}):
-		return decodeJKS(data, password, keyPassword)
-	case bytes.Contains(data, []byte(pemBegin)):
-		return decodePEM(data, keyPassword)
-	case bytes.HasPrefix(data, []byte{0x30}): // an ASN.1 sequence
-		return decodePKCS12(data, password)
-	}
-	return e, errors.New("unknown format; want PEM, JKS or PKCS12")
-}
-
-const pemBegin = "-----BEGIN "
-
-// pemBlock is more lenient than encoding/pem: PEM text in a properties file has lost its line breaks.
-var pemBlock = regexp.MustCompile(pemBegin + `([A-Z0-9 ]+)-----([^-]*)-----END [A-Z0-9 ]+-----`)
-
-func decodePEM(data []byte, keyPassword *string) (e entries, err error) {
-	blocks := pemBlock.FindAllSubmatch(data, -1)
-	if len(blocks) != bytes.Count(data, []byte(pemBegin)) {
-		return e, errors.New("a PEM block is truncated or has headers; convert legacy encrypted keys with `openssl pkcs8 -topk8`")
-	}
-	for _, block := range blocks {
-		kind := string(block[1])
-		der, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(string(block[2])), ""))
-		switch {
-		case err != nil:
-		case kind == "CERTIFICATE":
-			err = e.addCertificate(der)
-		case keyPassword == nil || e.key != nil:
-		case kind == "PRIVATE KEY":
-			e.key, err = x509.ParsePKCS8PrivateKey(der)
-		case kind == "RSA PRIVATE KEY":
-			e.key, err = x509.ParsePKCS1PrivateKey(der)
-		case kind == "EC PRIVATE KEY":
-			e.key, err = x509.ParseECPrivateKey(der)
-		case kind == "ENCRYPTED PRIVATE KEY":
-			e.key, err = decryptPKCS8(der, *keyPassword)
-		}
-		if err != nil {
-			return e, fmt.Errorf("PEM block %s: %w", kind, err)
+		if !slices.ContainsFunc(e.trusted, c.Equal) {
+			e.skipped = append(e.skipped, fmt.Errorf("certificate %q is not marked as trusted; to trust it, add it with `keytool -importcert`", c.Subject))
 		}
 	}
-	return e, nil
-}
-
-func decodePKCS12(data []byte, password string) (entries, error) {
-	if trusted, err := pkcs12.DecodeTrustStore(data, password); err == nil {
-		return entries{certificates: trusted}, nil
+	if len(e.trusted) == 0 {
+		return nil, nil, errors.Join(append([]error{errors.New("no certificate found that can be trusted")}, e.skipped...)...)
 	}
-	key, first, rest, err := pkcs12.DecodeChain(data, password)
-	if err != nil {
-		return entries{}, fmt.Errorf("%w; want the store's password, and one key or certificates imported by keytool", err)
-	}
-	return entries{key, append([]*x509.Certificate{first}, rest...)}, nil
-}
-
-func decodeJKS(data []byte, password string, keyPassword *string) (e entries, err error) {
-	store := keystore.New(keystore.WithOrderedAliases(), keystore.WithCaseExactAliases())
-	// Like Java, skip the integrity check when there is no password. The library has no error value for it.
-	if err := store.Load(bytes.NewReader(data), []byte(password)); err != nil && (password != "" || err.Error() != "got invalid digest") {
-		return e, fmt.Errorf("wrong password or corrupt JKS file: %w", err)
-	}
-	for _, alias := range store.Aliases() {
-		if keyPassword != nil && store.IsPrivateKeyEntry(alias) {
-			return jksKey(store, alias, *keyPassword)
-		}
-		// Java also trusts the first certificate of a key entry.
-		chain, _ := store.GetPrivateKeyEntryCertificateChain(alias)
-		if trusted, err := store.GetTrustedCertificateEntry(alias); err == nil {
-			chain = []keystore.Certificate{trusted.Certificate}
-		}
-		if keyPassword != nil || len(chain) == 0 {
-			continue
-		}
-		if err := e.addCertificate(chain[0].Content); err != nil {
-			return e, fmt.Errorf("entry %q: %w", alias, err)
-		}
-	}
-	return e, nil
-}
-
-func jksKey(store keystore.KeyStore, alias, password string) (e entries, err error) {
-	entry, err := store.GetPrivateKeyEntry(alias, []byte(password))
-	if err != nil {
-		return e, fmt.Errorf("entry %q: %w; check ssl.key.password", alias, err)
-	}
-	e.key, err = x509.ParsePKCS8PrivateKey(entry.PrivateKey)
-	for _, c := range entry.CertificateChain {
-		err = errors.Join(err, e.addCertificate(c.Content))
-	}
-	return e, err
+	return e.trusted, e.skipped, nil
 }

@@ -1,4 +1,4 @@
-// Package tlsconfig loads keys and certificates from PEM, JKS and PKCS12 stores, and reloads them when the files change.
+// Package tlsconfig loads keys and certificates from PEM, JKS, JCEKS and PKCS12 stores, and reloads them when the files change.
 //
 // It owns the store formats and Kafka's ssl.keystore.* and ssl.truststore.* settings. It must never open a connection or decide
 // what a peer may do.
@@ -6,6 +6,7 @@ package tlsconfig
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -14,6 +15,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -53,17 +55,28 @@ func SettingsOf(get func(key string) string) Settings {
 	}
 }
 
-// contents is one successful load; immutable.
-type contents struct {
-	settings             Settings
-	keystore, truststore []byte
-	certificate          *tls.Certificate
-	roots                *x509.CertPool
+// keys is a key store that has loaded; immutable.
+type keys struct {
+	file         []byte
+	certificates []tls.Certificate
+	skipped      []error
 }
 
-// Store holds the last key and certificates that loaded without error. It is safe for concurrent use.
+// trust is a trust store that has loaded; immutable.
+type trust struct {
+	file    []byte
+	roots   *x509.CertPool
+	skipped []error
+}
+
+// Store holds the last keys and certificates that loaded without error. It is safe for concurrent use.
 type Store struct {
-	current atomic.Pointer[contents]
+	// AcceptRenewal, if set before the first Reload, can refuse a new certificate.
+	AcceptRenewal func(*x509.Certificate) error
+
+	settings Settings
+	keys     atomic.Pointer[keys]
+	trust    atomic.Pointer[trust]
 
 	mu  sync.Mutex
 	err error
@@ -71,23 +84,62 @@ type Store struct {
 
 // Open loads the stores.
 func Open(settings Settings) (*Store, error) {
-	c, err := load(settings, nil)
-	if err != nil {
+	if (settings.Key == "") != (settings.CertificateChain == "") {
+		return nil, errors.New("ssl.keystore.key and ssl.keystore.certificate.chain must be set together")
+	}
+	s := &Store{settings: settings}
+	s.keys.Store(new(keys))
+	s.trust.Store(new(trust))
+	if err := cmp.Or(s.loadKeys(), s.loadTrust()); err != nil {
 		return nil, err
 	}
-	s := new(Store)
-	s.current.Store(c)
 	return s, nil
 }
 
-// Certificate returns the current key and chain, with Leaf set; nil without a key store.
-func (s *Store) Certificate() *tls.Certificate { return s.current.Load().certificate }
+// Certificates returns the current keys, one of each algorithm, with their chains and with Leaf set.
+func (s *Store) Certificates() []tls.Certificate { return s.keys.Load().certificates }
+
+// Certificate returns the first of Certificates; nil without a key store.
+func (s *Store) Certificate() *tls.Certificate {
+	if all := s.Certificates(); len(all) > 0 {
+		return &all[0]
+	}
+	return nil
+}
+
+// CertificateFor is a server's tls.Config.GetCertificate. Like Java, it takes the key whose algorithm the client prefers.
+func (s *Store) CertificateFor(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+	if all := s.Certificates(); len(all) > 1 {
+		narrowed := *hello
+		narrowed.ServerName = ""
+		for _, scheme := range hello.SignatureSchemes {
+			narrowed.SignatureSchemes = []tls.SignatureScheme{scheme}
+			for i := range all {
+				if narrowed.SupportsCertificate(&all[i]) == nil {
+					return &all[i], nil
+				}
+			}
+		}
+	}
+	return s.Certificate(), nil
+}
+
+// Expiry returns when the first of the current keys' certificates expires. There must be a key store.
+func (s *Store) Expiry() time.Time {
+	return slices.MinFunc(s.Certificates(), func(a, b tls.Certificate) int { return a.Leaf.NotAfter.Compare(b.Leaf.NotAfter) }).Leaf.NotAfter
+}
 
 // Roots returns the current trusted certificates; nil without a trust store.
-func (s *Store) Roots() *x509.CertPool { return s.current.Load().roots }
+func (s *Store) Roots() *x509.CertPool { return s.trust.Load().roots }
 
 // Settings returns the settings in use.
-func (s *Store) Settings() Settings { return s.current.Load().settings }
+func (s *Store) Settings() Settings { return s.settings }
+
+// LogSkipped warns of each entry of the stores that is not in use.
+func (s *Store) LogSkipped(logger *slog.Logger) {
+	s.settings.keystore().warn(logger, s.keys.Load().skipped)
+	s.settings.truststore().warn(logger, s.trust.Load().skipped)
+}
 
 // Err returns why the last reload failed; nil if it succeeded.
 func (s *Store) Err() error {
@@ -96,17 +148,18 @@ func (s *Store) Err() error {
 	return s.err
 }
 
-// Reload reads the files again. If they are broken, the previous contents stay in use and Err reports why.
+// Reload reads the files again. Of a broken one the previous contents stay in use, and Err reports why. The other one still
+// applies: a bad renewal must not keep a removed CA trusted.
 func (s *Store) Reload(logger *slog.Logger) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	old := s.current.Load()
-	c, err := load(old.settings, old)
-	switch {
-	case err == nil && c != old:
-		s.current.Store(c)
-		logger.Info("reloaded TLS stores", "keystore", c.settings.KeystoreLocation, "truststore", c.settings.TruststoreLocation)
-	case err != nil && (s.err == nil || s.err.Error() != err.Error()):
+	oldKeys, oldTrust := s.keys.Load(), s.trust.Load()
+	err := errors.Join(s.loadKeys(), s.loadTrust())
+	if s.keys.Load() != oldKeys || s.trust.Load() != oldTrust {
+		logger.Info("reloaded TLS stores", "keystore", s.settings.KeystoreLocation, "truststore", s.settings.TruststoreLocation)
+		s.LogSkipped(logger)
+	}
+	if err != nil && (s.err == nil || s.err.Error() != err.Error()) {
 		logger.Error("cannot reload TLS stores; keeping the previous certificates", "error", err)
 	}
 	s.err = err
@@ -126,45 +179,88 @@ func (s *Store) Watch(ctx context.Context, logger *slog.Logger) {
 	}
 }
 
-// load returns old if the files are unchanged. It compares bytes, not times: Kubernetes updates secrets by swapping a symlink.
-func load(s Settings, old *contents) (*contents, error) {
-	if (s.Key == "") != (s.CertificateChain == "") {
-		return nil, errors.New("ssl.keystore.key and ssl.keystore.certificate.chain must be set together")
+// loadKeys and loadTrust compare bytes, not times: Kubernetes updates secrets by swapping a symlink.
+func (s *Store) loadKeys() error {
+	from, old := s.settings.keystore(), s.keys.Load()
+	file, err := from.read()
+	if err != nil || bytes.Equal(file, old.file) {
+		return from.wrap(err)
 	}
-	keystore := source{"ssl.keystore.location", s.KeystoreLocation, "ssl.keystore.key", s.Key + s.CertificateChain}
-	truststore := source{"ssl.truststore.location", s.TruststoreLocation, "ssl.truststore.certificates", s.TrustedCertificates}
-	c := &contents{settings: s}
-	var err error
-	if c.keystore, err = keystore.read(); err != nil {
-		return nil, keystore.wrap(err)
+	next := &keys{file: file}
+	if next.certificates, next.skipped, err = decodeKeystore(file, s.settings.KeystorePassword, s.settings.KeyPassword); err != nil {
+		return from.wrap(err)
 	}
-	if c.truststore, err = truststore.read(); err != nil {
-		return nil, truststore.wrap(err)
-	}
-	if old != nil && bytes.Equal(c.keystore, old.keystore) && bytes.Equal(c.truststore, old.truststore) {
-		return old, nil
-	}
-	if len(c.keystore) > 0 {
-		if c.certificate, err = decodeKeystore(c.keystore, s.KeystorePassword, s.KeyPassword); err != nil {
-			return nil, keystore.wrap(err)
+	if old.file != nil {
+		if err := s.checkRenewal(old.certificates[0].Leaf, next.certificates[0].Leaf); err != nil {
+			return from.wrap(err)
 		}
 	}
-	if len(c.truststore) > 0 {
-		if c.roots, err = decodeTruststore(c.truststore, s.TruststorePassword); err != nil {
-			return nil, truststore.wrap(err)
+	s.keys.Store(next)
+	return nil
+}
+
+// checkRenewal keeps a certificate that peers accept from being replaced with one that they would refuse.
+func (s *Store) checkRenewal(old, next *x509.Certificate) error {
+	if isCurrent(old) && !isCurrent(next) {
+		return fmt.Errorf("the new certificate is valid only from %s to %s", next.NotBefore.Format(time.RFC3339), next.NotAfter.Format(time.RFC3339))
+	}
+	if s.AcceptRenewal != nil {
+		return s.AcceptRenewal(next)
+	}
+	return nil
+}
+
+func isCurrent(c *x509.Certificate) bool {
+	now := time.Now()
+	return !now.Before(c.NotBefore) && !now.After(c.NotAfter)
+}
+
+func (s *Store) loadTrust() error {
+	from := s.settings.truststore()
+	file, err := from.read()
+	if err != nil || bytes.Equal(file, s.trust.Load().file) {
+		return from.wrap(err)
+	}
+	trusted, skipped, err := decodeTruststore(file, s.settings.TruststorePassword)
+	if err != nil {
+		return from.wrap(err)
+	}
+	roots := x509.NewCertPool()
+	for _, c := range trusted {
+		roots.AddCert(c)
+		if time.Now().After(c.NotAfter) {
+			skipped = append(skipped, fmt.Errorf("certificate %q expired on %s", c.Subject, c.NotAfter.Format(time.DateOnly)))
 		}
 	}
-	return c, nil
+	s.trust.Store(&trust{file: file, roots: roots, skipped: skipped})
+	return nil
 }
 
 // source is a store given as a file or as text, with the names of the two settings.
 type source struct{ pathKey, path, textKey, text string }
 
+func (s Settings) keystore() source {
+	return source{"ssl.keystore.location", s.KeystoreLocation, "ssl.keystore.key", s.Key + s.CertificateChain}
+}
+
+func (s Settings) truststore() source {
+	return source{"ssl.truststore.location", s.TruststoreLocation, "ssl.truststore.certificates", s.TrustedCertificates}
+}
+
 func (s source) wrap(err error) error {
-	if s.path == "" {
+	switch {
+	case err == nil:
+		return nil
+	case s.path == "":
 		return fmt.Errorf("%s: %w", s.textKey, err)
 	}
 	return fmt.Errorf("%s %s: %w", s.pathKey, s.path, err)
+}
+
+func (s source) warn(logger *slog.Logger, skipped []error) {
+	for _, reason := range skipped {
+		logger.Warn("ignoring an entry of a TLS store", "store", cmp.Or(s.path, s.textKey), "reason", reason)
+	}
 }
 
 func (s source) read() ([]byte, error) {
