@@ -53,6 +53,10 @@ func CompleteAll(s *config.Settings, f AllFlags) error {
 	if f.Dir == "" {
 		return errors.New("--data is empty: want a directory for all data")
 	}
+	dir, err := dataDir(s, f)
+	if err != nil {
+		return err
+	}
 	flag := func(key, value, name string, given bool) {
 		if given && s.Where(key) != "--set" {
 			s.Set(key, value, name)
@@ -60,8 +64,8 @@ func CompleteAll(s *config.Settings, f AllFlags) error {
 			s.SetDefault(key, value, name)
 		}
 	}
-	flag("log.dirs", filepath.Join(f.Dir, "data"), dataFlag, f.DirGiven)
-	flag("metadata.log.dir", filepath.Join(f.Dir, "metadata"), dataFlag, f.DirGiven)
+	flag("log.dirs", filepath.Join(f.Dir, logsFolder), dataFlag, f.DirGiven)
+	flag("metadata.log.dir", filepath.Join(dir, metadataFolder), dataFlag, f.DirGiven)
 	flag("listeners", "PLAINTEXT://"+f.KafkaListen, "--kafka-listen", f.KafkaListenGiven)
 	s.SetDefault("node.id", "1", allDefault)
 	s.SetDefault("console.listeners", "auto", allDefault)
@@ -73,7 +77,7 @@ func CompleteAll(s *config.Settings, f AllFlags) error {
 	} {
 		s.SetDefault(key, "1", allDefault)
 	}
-	completeStore(s, f.Dir)
+	completeStore(s, dir)
 	if _, ok := s.Get("admin.listeners"); !ok {
 		s.Set("admin.listeners", freeAdminAddress(), allDefault)
 	}
@@ -87,7 +91,7 @@ func completeStore(s *config.Settings, dir string) {
 	}
 	s.SetDefault("remote.log.storage.manager.class.name", "dir", allDefault)
 	if node := s.Node(); node.String("remote.log.storage.manager.class.name") == "dir" {
-		s.SetDefault(node.String("remote.log.storage.manager.impl.prefix")+"dir.path", filepath.Join(dir, "remote"), allDefault)
+		s.SetDefault(node.String("remote.log.storage.manager.impl.prefix")+"dir.path", filepath.Join(dir, remoteFolder), allDefault)
 	}
 }
 

@@ -96,6 +96,9 @@ func allCommand(version string) *cobra.Command {
 			if err != nil {
 				return cli.Failed(err)
 			}
+			if settings.Where("log.dirs") != "--data" {
+				dir, _ = settings.Get("log.dirs")
+			}
 			return cli.Failed(run(c, app.All, settings, dir, version))
 		},
 	}
