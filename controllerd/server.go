@@ -94,15 +94,22 @@ func New(c Config, d Deps) (*Server, error) {
 		},
 	}
 	settings := s.settings()
-	var err error
-	if settings.BootstrapUsers, err = bootstrapUsers(settings.Node, c.Dir); err != nil {
-		return nil, err
+	var err, usersErr error
+	if settings.BootstrapUsers, usersErr = bootstrapUsers(settings.Node); usersErr != nil && !errors.Is(usersErr, errNoUsers) {
+		return nil, usersErr
 	}
 	if settings.Backup, err = backup.ReadImage(filepath.Join(c.Dir, backupFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	s.service.Controller = controller.New(controller.Options{
 		ID: c.NodeID, Address: c.Address, Feed: s.feed, Acks: acks, Control: settings,
+		MayBootstrap: func() bool {
+			if usersErr == nil || settings.Backup != nil {
+				return true
+			}
+			s.fail(usersErr)
+			return false
+		},
 		TokenSweepInterval: settings.Node.Duration("delegation.token.expiry.check.interval.ms"),
 		SnapshotBytes:      c.SnapshotBytes, SnapshotInterval: c.SnapshotInterval,
 		BalanceInterval: c.LeaderImbalanceCheckInterval, UncleanInterval: c.UncleanElectionCheckInterval,
@@ -406,10 +413,16 @@ func (s *Server) Ready() error {
 		return errors.New("this controller is about to become active")
 	case s.restore.pending.Load():
 		return errors.New("completing a restore of the metadata")
-	case s.listener != nil:
-		return s.listener.Ready()
 	}
 	return nil
+}
+
+// Warning reports what is wrong with the listener for Kafka's tools, which leaves the controller ready.
+func (s *Server) Warning() error {
+	if s.listener == nil {
+		return nil
+	}
+	return s.listener.Warning()
 }
 
 func (s *Server) whyNoContact() error {

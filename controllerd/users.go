@@ -6,27 +6,35 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/scram"
 )
 
-// bootstrapUsers reads the SCRAM users that a new cluster starts with. The file may be deleted after the first start.
-func bootstrapUsers(node *configdef.Node, dir string) ([]*scram.Credential, error) {
+// errNoUsers only matters when the cluster is created. Afterwards the file may be emptied or deleted.
+var errNoUsers = errors.New("nobody could log in to a cluster created without users; " +
+	"want a line such as SCRAM-SHA-512=[name=admin,password=SECRET], or remove the setting")
+
+// bootstrapUsers reads the SCRAM users that a new cluster starts with.
+func bootstrapUsers(node *configdef.Node) ([]*scram.Credential, error) {
 	const key = "scram.bootstrap.users.file"
 	path := node.String(key)
 	if path == "" {
 		return nil, nil
 	}
-	_, metaErr := os.Stat(filepath.Join(dir, metaFile))
 	text, err := os.ReadFile(path)
-	if deleted := metaErr == nil && errors.Is(err, fs.ErrNotExist); err != nil && !deleted {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%s %s does not exist: %w", key, path, errNoUsers)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w", key, err)
 	}
 	users, err := scram.ParseUsers(string(text), rand.Text)
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", key, path, err)
+	}
+	if len(users) == 0 {
+		return nil, fmt.Errorf("%s %s has no user: %w", key, path, errNoUsers)
 	}
 	return users, nil
 }

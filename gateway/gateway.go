@@ -241,7 +241,10 @@ func (g *Gateway) hasSuccessor() bool {
 // Failed reports a broken listener.
 func (g *Gateway) Failed() <-chan error { return g.listeners.Failed() }
 
-// Ready is nil while the gateway is registered, has metadata, and can load its certificates.
+// Warning reports certificates and OAuth keys that cannot be renewed.
+func (g *Gateway) Warning() error { return g.listeners.Warning() }
+
+// Ready is nil while the gateway is registered, has metadata, and has the keys to check OAuth tokens.
 func (g *Gateway) Ready() error {
 	if g.deps.Image().Offset() < 0 {
 		return errors.New("no metadata yet")

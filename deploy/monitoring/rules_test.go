@@ -36,7 +36,7 @@ func healthy() series {
 		}
 	}
 	for instances, metrics := range map[string]string{
-		"c1 c2 c3 s1 s2 s3 g1 k1 t1": "up=1 build_info=1 cluster_certificate_expiry_timestamp_seconds=9000000",
+		"c1 c2 c3 s1 s2 s3 g1 k1 t1": "up=1 build_info=1 cluster_certificate_expiry_timestamp_seconds=9000000 cluster_certificate_reload_failed=0",
 		"c1":                         "controller_active_controller_count=1",
 		"c2 c3":                      "controller_active_controller_count=0",
 		"c1 c2 c3": `controller_current_leader=0 controller_offline_partitions_count=0 controller_fenced_broker_count=0
@@ -137,6 +137,7 @@ func scenarios() []scenario {
 		{"store away", "ObjectStoreUnavailable TieringBehind", series{"t1 objectstore_unavailable": "1", "t1 remote_copy_lag_bytes": "301"}, 35},
 		{"a week left", "CertificateExpiring", series{`g1 listener_certificate_expiry_timestamp_seconds listener="SSL"`: "604800"}, 0},
 		{"a day left", "CertificateExpiring CertificateAboutToExpire", series{"g1 cluster_certificate_expiry_timestamp_seconds": "86400"}, 0},
+		{"bad renewal", "CertificateReloadFailing", series{`g1 listener_certificate_reload_failed listener="SSL"`: "1"}, 0},
 		{"collector away", "TelemetryExportFailing", series{"g1 gateway_otlp_failures_total": "0+2x80"}, 35},
 	}
 }

@@ -289,6 +289,14 @@ func processes() []signal {
 				action:   "Replace its file now. After that, new connections fail.",
 				runbooks: []string{"authentication.md#replacing-certificates", "security.md#renewing-certificates"},
 			}}},
+		{title: "Certificates that do not load", legend: "instance",
+			query: "max by (CLUSTER, instance) (chancery_listener_certificate_reload_failed == 1 or chancery_cluster_certificate_reload_failed)",
+			alerts: []alert{{
+				name: "CertificateReloadFailing", severity: warning, pending: "10m", when: "> 0",
+				summary:  "{instance} keeps its previous certificates because the new ones do not load.",
+				action:   "Its `/readyz` names the file and the reason. Fix the file before the process restarts, because it would not start.",
+				runbooks: []string{"authentication.md#replacing-certificates", "security.md#renewing-certificates"},
+			}}},
 		{title: "Failed exports of telemetry", unit: "reqps", legend: "instance",
 			query: "sum by (CLUSTER, instance) (rate(chancery_gateway_otlp_failures_total[10m]))",
 			alerts: []alert{{

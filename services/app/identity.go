@@ -50,9 +50,12 @@ func buildCertificates(p *parts) (lifecycle.Service, error) {
 	if p.identity == nil {
 		return nil, nil
 	}
+	p.warnings = append(p.warnings, p.identity.Warning)
 	p.metrics.Register(func(to *telemetry.Scrape) {
 		to.Gauge("chancery_cluster_certificate_expiry_timestamp_seconds", "Unix time at which the certificate for other services expires.",
 			p.identity.Expiry().Unix())
+		to.Gauge("chancery_cluster_certificate_reload_failed", "1 while the previous certificates for other services stay in use because the new ones do not load.",
+			telemetry.OneIf(p.identity.Warning() != nil))
 	})
 	return p.identity, nil
 }

@@ -18,6 +18,7 @@ import (
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 	"chancery.example/chancery.git/services/lib/fdbudget"
 	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/listener"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/reportrpc"
@@ -36,9 +37,13 @@ func buildAdmin(p *parts) (lifecycle.Service, error) {
 	if len(addresses) == 0 {
 		return nil, nil
 	}
+	proxies, err := listener.AllProxies(p.settings.Map())
+	if err != nil {
+		return nil, err
+	}
 	p.admin = telemetry.NewAdmin(telemetry.AdminConfig{
 		Address: addresses[0], Ready: p.ready, Warning: p.warning, Metrics: p.metrics, Identity: p.identity, HideNames: p.hasACLs(), Logger: p.logger,
-		Limit: func(l net.Listener) net.Listener { return p.fds.Listener(l, fdbudget.Admin) },
+		Wrap: func(l net.Listener) net.Listener { return proxies.Optional(p.fds.Listener(l, fdbudget.Admin)) },
 	})
 	p.admin.Handle("GET /readyz/replicas", telemetry.Probe, p.readyzReplicas)
 	return p.admin, nil
@@ -169,6 +174,7 @@ func buildController(p *parts) (lifecycle.Service, error) {
 	if p.admin != nil {
 		server.OfferRoutes(p.admin)
 	}
+	p.warnings = append(p.warnings, server.Warning)
 	return server, nil
 }
 
@@ -342,6 +348,7 @@ func buildGateway(p *parts) (lifecycle.Service, error) {
 		g.Offer(p.admin)
 	}
 	p.gateway = g
+	p.warnings = append(p.warnings, g.Warning)
 	if p.admin != nil {
 		tenantadmin.Offer(p.admin, p.follower, p.controllers, p.usage)
 	}

@@ -47,6 +47,8 @@ type Options struct {
 	Feed      *feed.Feed
 	Acks      *feed.Acks
 	Control   rules.Settings
+	// MayBootstrap, if set, is asked before a cluster is created. After a refusal the caller must stop the controller.
+	MayBootstrap func() bool
 
 	SnapshotBytes    int64
 	SnapshotInterval time.Duration

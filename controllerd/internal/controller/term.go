@@ -81,6 +81,10 @@ func (c *Controller) runTerm(ctx context.Context) error {
 		return err
 	}
 	if c.manager.Image().FeatureLevel(feature.MetadataVersion) == 0 {
+		if c.MayBootstrap != nil && !c.MayBootstrap() {
+			<-ctx.Done()
+			return ctx.Err()
+		}
 		t.run(nil, func(m *rules.Manager) (rules.Decision, error) { return m.Bootstrap(), nil })
 		// Storage nodes restored from a backup need sessions, or one that never returns would never be fenced.
 		c.manager.Reset(c.manager.Image(), t.working.NextOffset(), time.Now())

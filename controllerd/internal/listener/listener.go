@@ -97,8 +97,8 @@ func (l *Listener) Start(ctx context.Context) (err error) {
 	return nil
 }
 
-// Ready returns an error while changed certificates do not load.
-func (l *Listener) Ready() error { return l.server.Ready() }
+// Warning reports certificates and OAuth keys that do not load. The quorum must not depend on them.
+func (l *Listener) Warning() error { return errors.Join(l.server.Ready(), l.server.Warning()) }
 
 // Stop closes all connections.
 func (l *Listener) Stop() {

@@ -33,6 +33,9 @@ func ParseFile(text string) (map[string][]Entry, error) {
 	sections := map[string][]Entry{}
 	for p.more() {
 		name := p.value("a section name")
+		if sections[name] != nil {
+			p.fail("each section only once")
+		}
 		p.expect("{")
 		for p.err == nil && !p.accept("}") {
 			sections[name] = append(sections[name], p.entry())
@@ -42,7 +45,12 @@ func ParseFile(text string) (map[string][]Entry, error) {
 	return sections, p.err
 }
 
+// HasProperty reports whether Java would replace a part of a value in a file with a system property.
+func HasProperty(value string) bool { return property.MatchString(value) }
+
 var (
+	property = regexp.MustCompile(`\$\{(?:[^{}][^}]*)?\}`)
+
 	// A single slash starts a comment too. U+FEFF is the byte order mark of Windows editors.
 	space  = regexp.MustCompile(`^(?:[\x00- \x{feff}]+|/\*(?s:.*?)\*/|/[^\r\n]*)*`)
 	word   = regexp.MustCompile(`^[A-Za-z_$\-\x{a0}-\x{10ffff}][\w.$\-\x{a0}-\x{10ffff}]*`)

@@ -15,7 +15,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-var errNoMetadata = errors.New("the users have not been loaded from the metadata log yet")
+var errNoMetadata = fmt.Errorf("%w: the users have not been loaded from the metadata log", sasl.ErrUnavailable)
 
 // accounts finds SCRAM users and delegation tokens in the metadata image.
 type accounts struct {

@@ -2,7 +2,6 @@ package listener
 
 import (
 	"fmt"
-	"net/netip"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -29,7 +28,7 @@ type listener struct {
 	refusals ratelimit.Log
 
 	sendBufferBytes, receiveBufferBytes int
-	proxies                             []netip.Prefix
+	proxies                             Proxies
 	loginTimeout, failureDelay          time.Duration
 	maxLoginFrameBytes                  int
 
@@ -54,8 +53,8 @@ func newListener(node *configdef.Node, e Endpoint, accounts *accounts) (l *liste
 		failureDelay:       own.Duration("connection.failed.authentication.delay.ms"),
 		maxLoginFrameBytes: own.Int("sasl.server.max.receive.size"),
 	}
-	if l.proxies, err = parseNetworks(own.List("proxy.protocol.sources")); err != nil {
-		return nil, fmt.Errorf("proxy.protocol.sources: %w", err)
+	if l.proxies, err = parseNetworks(own.List(proxySourcesKey)); err != nil {
+		return nil, fmt.Errorf("%s: %w", proxySourcesKey, err)
 	}
 	if e.Protocol == Plaintext {
 		return l, nil

@@ -158,7 +158,7 @@ func (l *login) receive(frame []byte) error {
 		return l.WriteFrame(reply)
 	}
 	// Clients give up after SASL_AUTHENTICATION_FAILED, but retry after a plain disconnect.
-	if !errors.Is(err, errNoMetadata) {
+	if !errors.Is(err, sasl.ErrUnavailable) {
 		l.lastFrame = reply
 	}
 	return err

@@ -106,5 +106,13 @@ func (l *listener) jaasOptions(node *configdef.Node, mechanism string) (map[stri
 			maps.Copy(options, e.Options)
 		}
 	}
+	// Java would put a system property there. Taken literally, it would be a password that everybody who sees the file knows.
+	for _, key := range slices.Sorted(maps.Keys(options)) {
+		if (strings.HasPrefix(key, "user_") || strings.HasPrefix(key, "ssl.")) && jaas.HasProperty(options[key]) {
+			return nil, fmt.Errorf("%s %s: the option %s has a ${...}, but there are no Java system properties here; write the value itself, "+
+				"or move the login module to %s, where config providers such as ${env:NAME} work",
+				fileKey, path, key, configdef.ListenerKey(l.name, mechanism, "sasl.jaas.config"))
+		}
+	}
 	return options, nil
 }

@@ -14,6 +14,9 @@ import (
 // then used directly, for sendfile.
 
 const (
+	proxySourcesKey = "proxy.protocol.sources"
+
+	proxyV1Signature = "PROXY "
 	proxyV2Signature = "\r\n\r\n\x00\r\nQUIT\n"
 	maxProxyV1Bytes  = 107
 
@@ -44,7 +47,7 @@ func readProxyHeader(r io.Reader) (netip.Addr, error) {
 		return netip.Addr{}, err
 	case string(start) == proxyV2Signature:
 		return readProxyV2(r)
-	case bytes.HasPrefix(start, []byte("PROXY ")):
+	case bytes.HasPrefix(start, []byte(proxyV1Signature)):
 		return readProxyV1(r, start)
 	}
 	return netip.Addr{}, errors.New("missing, but required from the addresses in proxy.protocol.sources")

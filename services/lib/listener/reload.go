@@ -30,6 +30,7 @@ func (s *Server) Reload() {
 			l.tls.store.Store(store)
 			l.tls.rejected.Store(nil)
 			logger.Info("applied new TLS store settings", "keystore", wanted.KeystoreLocation, "truststore", wanted.TruststoreLocation)
+			store.LogSkipped(logger)
 		} else if l.tls.rejected.Swap(&err) == nil {
 			logger.Error("cannot apply new TLS store settings; keeping the previous ones", "error", err)
 		}
@@ -63,21 +64,12 @@ func (l *listener) hasTLSConfigs(configs map[string]string) bool {
 	return false
 }
 
-// Ready returns an error while a listener serves with outdated certificates because the new ones do not load.
-func (s *Server) Ready() error {
-	for _, l := range s.listeners {
-		if l.tls == nil {
-			continue
-		}
-		err := l.tls.store.Load().Err()
-		if rejected := l.tls.rejected.Load(); rejected != nil {
-			err = *rejected
-		}
-		if err != nil {
-			return fmt.Errorf("listener %s: %w", l.name, err)
-		}
+// reloadErr says why the certificates in use are not the configured ones; nil if they are.
+func (t *tlsServer) reloadErr() error {
+	if rejected := t.rejected.Load(); rejected != nil {
+		return *rejected
 	}
-	return nil
+	return t.store.Load().Err()
 }
 
 // CheckConfigs checks per-broker configs that are about to be set, on top of those that are kept. The stores must load here, and

@@ -96,6 +96,9 @@ func New(config Config, deps Deps) (s *Server, err error) {
 		if s.listeners[e.Name], err = newListener(config.Node, e, s.accounts); err != nil {
 			return nil, fmt.Errorf("listeners: listener %s: %w", e.Name, err)
 		}
+		if t := s.listeners[e.Name].tls; t != nil {
+			t.store.Load().LogSkipped(deps.Logger.With("listener", e.Name))
+		}
 	}
 	if err := s.reserveForTenants(config.TenantListeners); err != nil {
 		return nil, err
@@ -208,7 +211,7 @@ func (s *Server) accept(endpoint int, newHandler func(*Conn) Handler) {
 func (s *Server) start(c *Conn, newHandler func(*Conn) Handler) {
 	l := c.listener
 	l.stats.Accepted.Add(1)
-	proxied := slices.ContainsFunc(l.proxies, func(p netip.Prefix) bool { return p.Contains(c.Address) })
+	proxied := l.proxies.contain(c.Address)
 	if !s.awaitRoom(c) {
 		c.Close()
 		return

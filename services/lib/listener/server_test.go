@@ -8,6 +8,8 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -156,6 +158,42 @@ func TestJAASFileSectionOfTheListenerWins(t *testing.T) {
 		if got := verdict(dial(t, s), plainLogin(password)); !strings.HasPrefix(got, want) {
 			t.Errorf("password %s: got %q, want %q", password, got, want)
 		}
+	}
+}
+
+func TestJAASFileMeansNoMoreThanToJava(t *testing.T) {
+	for text, want := range map[string]string{
+		`KafkaServer { a.PlainLoginModule required user_a="${admin.password}"; };`:                                          "user_a has a ${...}",
+		`KafkaServer { a.PlainLoginModule required user_a="x${env:PASSWORD}"; };`:                                           "user_a has a ${...}",
+		`KafkaServer { a.PlainLoginModule required user_a="x"; }; KafkaServer { a.PlainLoginModule required user_b="x"; };`: "only once",
+		`KafkaServer { a.PlainLoginModule required user_a="$x{}${"; }; Client { a.B required keyTab="${user.home}/k"; };`:   "<nil>",
+	} {
+		path := filepath.Join(t.TempDir(), "jaas.conf")
+		pki.Write(t, path, []byte(text))
+		if _, err := newServer(t, SASLPlaintext, plainEnabled, "java.security.auth.login.config="+path); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: got %v, want %s", text, err, want)
+		}
+	}
+}
+
+// Clients give up after a refusal, but try another gateway after a disconnect.
+func TestNoRefusalWithoutOAuthKeys(t *testing.T) {
+	provider := httptest.NewServer(http.NotFoundHandler())
+	defer provider.Close()
+	s := mustServer(t, SASLPlaintext, "sasl.enabled.mechanisms=OAUTHBEARER", "sasl.oauthbearer.jwks.endpoint.url="+provider.URL,
+		"sasl.oauthbearer.expected.audience="+pki.Audience, "sasl.oauthbearer.expected.issuer="+pki.Issuer)
+	c, token := dial(t, s), "n,,\x01auth=Bearer "+pki.New(t).Token("alice", nil)+"\x01\x01"
+	frames := kmsg.NewRequestFormatter()
+	c.Write(frames.AppendRequest(nil, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "OAUTHBEARER"}, 1))
+	if _, err := ReadFrame(c, 0, 1<<10); err != nil {
+		t.Fatal(err)
+	}
+	c.Write(frames.AppendRequest(nil, &kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte(token)}, 2))
+	if frame, err := ReadFrame(c, 0, 1<<10); err == nil {
+		t.Errorf("got the response %q, want a disconnect", frame)
+	}
+	if err := s.Ready(); !strings.Contains(fmt.Sprint(err), "404") {
+		t.Errorf("got %v, want not to be ready, with the provider's response", err)
 	}
 }
 

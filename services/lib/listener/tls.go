@@ -67,7 +67,7 @@ func (t *tlsServer) open(settings tlsconfig.Settings) (*tlsconfig.Store, error) 
 // config returns the configuration for one handshake, with the current certificates.
 func (t *tlsServer) config() *tls.Config {
 	c, store := t.base.Clone(), t.store.Load()
-	c.Certificates, c.ClientCAs = []tls.Certificate{*store.Certificate()}, store.Roots()
+	c.GetCertificate, c.ClientCAs = store.CertificateFor, store.Roots()
 	return c
 }
 

@@ -107,6 +107,12 @@ func Load(c Config) (*Identity, error) {
 	if err != nil {
 		return nil, fmt.Errorf("key store %q: %w", c.Keystore, err)
 	}
+	store.AcceptRenewal = func(next *x509.Certificate) error {
+		if role, _ := roleOf(next); role != id.role {
+			return fmt.Errorf("the new certificate does not have the role %s", id.role)
+		}
+		return nil
+	}
 	return id, nil
 }
 
@@ -120,7 +126,7 @@ func (id *Identity) Dials() bool { return id != nil && id.Mode != Allow }
 func (id *Identity) Required() bool { return id != nil && id.Mode == Require }
 
 // Expiry returns when the current certificate expires.
-func (id *Identity) Expiry() time.Time { return id.store.Certificate().Leaf.NotAfter }
+func (id *Identity) Expiry() time.Time { return id.store.Expiry() }
 
 // verify checks a chain against the current CAs and returns its role, which must be one of want.
 func (id *Identity) verify(chain []*x509.Certificate, usage x509.ExtKeyUsage, want []Role) (Role, error) {
@@ -168,6 +174,7 @@ func (id *Identity) Warn(msg string, args ...any) {
 // Start begins to watch the files.
 func (id *Identity) Start(ctx context.Context) error {
 	ctx, id.stop = context.WithCancel(context.WithoutCancel(ctx))
+	id.store.LogSkipped(id.Logger)
 	go id.store.Watch(ctx, id.Logger)
 	return nil
 }
@@ -181,13 +188,18 @@ func (id *Identity) Stop(context.Context) error {
 // Failed returns nil: a broken file leaves the previous certificate in use.
 func (id *Identity) Failed() <-chan error { return nil }
 
-// Ready reports a file that cannot be reloaded, or a certificate that peers will refuse.
+// Ready reports a certificate that peers will refuse.
 func (id *Identity) Ready() error {
-	if role, _ := roleOf(id.store.Certificate().Leaf); role != id.role {
-		return fmt.Errorf("the certificate in %s no longer has the role %s", id.Keystore, id.role)
-	}
 	if time.Now().After(id.Expiry()) {
 		return fmt.Errorf("the certificate in %s expired on %s", id.Keystore, id.Expiry().Format(time.RFC3339))
 	}
-	return id.store.Err()
+	return nil
+}
+
+// Warning reports files that cannot be reloaded. The previous certificates still serve.
+func (id *Identity) Warning() error {
+	if err := id.store.Err(); err != nil {
+		return fmt.Errorf("TLS between services keeps its previous certificates: %w", err)
+	}
+	return nil
 }

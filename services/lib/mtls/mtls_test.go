@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -105,6 +106,28 @@ func TestRenewal(t *testing.T) {
 			t.Errorf("after the renewal: got %v, want ready", err)
 		}
 		mtlstest.Identity(t, pki, mtls.Storage, mtls.Require) // It loads only if the first CA signed it.
+	})
+}
+
+func TestBadRenewalKeepsTheCertificate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pki := mtlstest.Issue(t)
+		id := mtlstest.Identity(t, pki, mtls.Storage, mtls.Require)
+		id.Start(t.Context())
+		defer id.Stop(t.Context())
+		otherRole, err := os.ReadFile(mtlstest.Identity(t, pki, mtls.Gateway, mtls.Require).Keystore)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for want, file := range map[string][]byte{"unknown format": []byte("broken"), "does not have the role storaged": otherRole} {
+			if err := os.WriteFile(id.Keystore, file, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			<-time.After(time.Minute)
+			if id.Ready() != nil || !strings.Contains(fmt.Sprint(id.Warning()), want) {
+				t.Errorf("got the readiness %v and the warning %v, want ready with %q", id.Ready(), id.Warning(), want)
+			}
+		}
 	})
 }
 

@@ -8,6 +8,8 @@ import (
 	"net"
 	"net/http"
 	"net/http/pprof"
+	"os"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -25,8 +27,8 @@ const (
 type AdminConfig struct {
 	// Address is the "host:port" to listen on; port 0 means any free one.
 	Address string
-	// Limit, if set, wraps the listener to bound its connections.
-	Limit func(net.Listener) net.Listener
+	// Wrap, if set, wraps the listener, such as to bound its connections.
+	Wrap func(net.Listener) net.Listener
 	// Ready reports whether the process can take work, and otherwise what is missing.
 	Ready func() error
 	// Warning, if set, reports problems that leave the process ready. /readyz prints them after "ok".
@@ -67,7 +69,7 @@ func NewAdmin(config AdminConfig) *Admin {
 	})
 	for path, handler := range map[string]http.HandlerFunc{
 		"/debug/pprof/":        pprof.Index,
-		"/debug/pprof/cmdline": pprof.Cmdline,
+		"/debug/pprof/cmdline": commandLine,
 		"/debug/pprof/profile": pprof.Profile,
 		"/debug/pprof/symbol":  pprof.Symbol,
 		"/debug/pprof/trace":   pprof.Trace,
@@ -85,7 +87,7 @@ func NewAdmin(config AdminConfig) *Admin {
 func (a *Admin) Handle(pattern string, need Right, handler http.HandlerFunc) {
 	a.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 		if a.rightOf(r) < need {
-			writeText(w, http.StatusForbidden, a.refusal(need))
+			writeText(w, http.StatusForbidden, a.refusal(r, need))
 			return
 		}
 		handler(w, r)
@@ -98,8 +100,8 @@ func (a *Admin) Start(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("admin port: %w", err)
 	}
-	if a.config.Limit != nil {
-		l = a.config.Limit(l)
+	if a.config.Wrap != nil {
+		l = a.config.Wrap(l)
 	}
 	l = a.config.Identity.Listener(l, mtls.Port{Clients: []mtls.Role{mtls.Admin, mtls.Monitor}, Anonymous: true})
 	bound := l.Addr().String()
@@ -153,6 +155,22 @@ func (a *Admin) readyz(w http.ResponseWriter, _ *http.Request) {
 		}
 	}
 	writeText(w, http.StatusOK, text)
+}
+
+// commandLine is pprof.Cmdline without the values of --set, which may be secrets.
+func commandLine(w http.ResponseWriter, _ *http.Request) {
+	writeText(w, http.StatusOK, strings.Join(hideSettings(os.Args), "\x00"))
+}
+
+func hideSettings(args []string) (out []string) {
+	for i, arg := range args {
+		setting, joined := strings.CutPrefix(arg, "--set=")
+		if _, value, _ := strings.Cut(setting, "="); joined || i > 0 && args[i-1] == "--set" {
+			arg = strings.TrimSuffix(arg, value) + "[hidden]"
+		}
+		out = append(out, arg)
+	}
+	return out
 }
 
 func writeText(w http.ResponseWriter, status int, text string) {

@@ -4,8 +4,10 @@ import (
 	"context"
 	"net"
 	"net/http"
-	"net/netip"
+	"net/url"
+	"os"
 	"slices"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
@@ -46,7 +48,9 @@ func (a *Admin) rightOf(r *http.Request) Right {
 		return Observe
 	case a.config.Identity.Required():
 		return Probe // Behind a sidecar every caller is local.
-	case isLocal(r):
+	case a.isRebound(r):
+		return Probe
+	case a.isLocal(r):
 		return Operate
 	case a.config.HideNames:
 		return Probe
@@ -55,14 +59,37 @@ func (a *Admin) rightOf(r *http.Request) Right {
 }
 
 // isLocal reports whether a request comes from this host, and not through a proxy or from a web page.
-func isLocal(r *http.Request) bool {
-	peer, err := netip.ParseAddrPort(r.RemoteAddr)
+func (a *Admin) isLocal(r *http.Request) bool {
 	indirect := slices.ContainsFunc([]string{"Forwarded", "X-Forwarded-For", "Origin"}, func(h string) bool { return r.Header.Get(h) != "" })
-	return err == nil && peer.Addr().IsLoopback() && !indirect
+	otherSite := slices.Contains([]string{"cross-site", "same-site"}, r.Header.Get("Sec-Fetch-Site"))
+	return fromLoopback(r) && a.isOwnName(hostOf(r.Host)) && !indirect && !otherSite
 }
 
-func (a *Admin) refusal(need Right) string {
+// isRebound reports whether a request may be a web page's whose name resolves to loopback (DNS rebinding). Such a request has no
+// Origin. Where other hosts can reach the port, the page learns nothing that they could not; otherwise it must not get their rights.
+func (a *Admin) isRebound(r *http.Request) bool {
+	host, bound := hostOf(r.Host), hostOf(a.config.Address)
+	onlyLocal := strings.EqualFold(bound, "localhost") || net.ParseIP(bound).IsLoopback()
+	return onlyLocal && net.ParseIP(host) == nil && !a.isOwnName(host)
+}
+
+// isOwnName reports whether a host is one that no stranger's DNS can point here.
+func (a *Admin) isOwnName(host string) bool {
+	if ip := net.ParseIP(host); ip != nil {
+		return ip.IsLoopback() || ip.IsUnspecified()
+	}
+	machine, _ := os.Hostname()
+	return slices.ContainsFunc([]string{"", "localhost", machine, hostOf(a.config.Address)}, func(own string) bool { return strings.EqualFold(own, host) })
+}
+
+func fromLoopback(r *http.Request) bool { return net.ParseIP(hostOf(r.RemoteAddr)).IsLoopback() }
+
+func hostOf(hostPort string) string { return (&url.URL{Host: hostPort}).Hostname() }
+
+func (a *Admin) refusal(r *http.Request, need Right) string {
 	switch {
+	case a.config.Identity == nil && fromLoopback(r) && !a.isOwnName(hostOf(r.Host)):
+		return "this route is only for callers on the same host that address it as localhost or by a loopback address"
 	case a.config.Identity == nil:
 		return "this route is only for callers on the same host"
 	case need == Observe:

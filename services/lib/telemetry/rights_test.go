@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"cmp"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -23,7 +24,13 @@ func TestRightsWithoutCertificate(t *testing.T) {
 		{"local", AdminConfig{HideNames: true}, "[::1]:1", "", true, http.StatusOK},
 		{"remote", AdminConfig{}, "192.0.2.1:1", "", true, http.StatusForbidden},
 		{"remote, with ACLs", AdminConfig{HideNames: true}, "192.0.2.1:1", "", false, http.StatusForbidden},
-		{"through a local proxy", AdminConfig{}, "127.0.0.1:1", "X-Forwarded-For", true, http.StatusForbidden},
+		{"through a local proxy", AdminConfig{}, "127.0.0.1:1", "X-Forwarded-For: x", true, http.StatusForbidden},
+		{"an image on another site", AdminConfig{}, "127.0.0.1:1", "Sec-Fetch-Site: cross-site", true, http.StatusForbidden},
+		{"a page whose name resolves to loopback", AdminConfig{Address: "127.0.0.1:9644"}, "127.0.0.1:1", "Host: pages.example:9644", false, http.StatusForbidden},
+		{"the same, on a port for all hosts", AdminConfig{Address: ":9644"}, "127.0.0.1:1", "Host: pages.example", true, http.StatusForbidden},
+		{"through a sidecar", AdminConfig{Address: ":9644"}, "127.0.0.6:1", "Host: 192.0.2.1:9644", true, http.StatusForbidden},
+		{"at the wildcard address", AdminConfig{Address: ":9644"}, "[::1]:1", "Host: [::]:9644", true, http.StatusOK},
+		{"at the configured name", AdminConfig{Address: "admin.example:9644"}, "127.0.0.1:1", "Host: Admin.example:9644", true, http.StatusOK},
 		{"local, TLS required", AdminConfig{Identity: required}, "127.0.0.1:1", "", false, http.StatusForbidden},
 	} {
 		c.config.Logger = slog.New(slog.DiscardHandler)
@@ -36,8 +43,9 @@ func TestRightsWithoutCertificate(t *testing.T) {
 		a := NewAdmin(c.config)
 		serve := func(path string) *httptest.ResponseRecorder {
 			w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, path, nil)
-			r.RemoteAddr = c.peer
-			r.Header.Set(c.header, "x")
+			name, value, _ := strings.Cut(c.header, ": ")
+			r.Header.Set(name, value)
+			r.RemoteAddr, r.Host = c.peer, cmp.Or(r.Header.Get("Host"), "localhost:9644")
 			a.mux.ServeHTTP(w, r)
 			return w
 		}
@@ -47,5 +55,12 @@ func TestRightsWithoutCertificate(t *testing.T) {
 		if got := serve("/metrics").Body.String(); strings.Contains(got, "payroll") != c.names || !strings.Contains(got, "go_goroutines") {
 			t.Errorf("%s: want runtime metrics, and topic names: %t; got\n%s", c.name, c.names, got)
 		}
+	}
+}
+
+func TestCommandLineHidesSettings(t *testing.T) {
+	got := strings.Join(hideSettings(strings.Fields("chancery all --data=d --set a=se=cret --set=b=secret --config f")), " ")
+	if want := "chancery all --data=d --set a=[hidden] --set=b=[hidden] --config f"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

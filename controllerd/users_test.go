@@ -1,0 +1,38 @@
+package controllerd_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"chancery.example/chancery.git/controllerd"
+)
+
+func TestNoClusterIsCreatedWithoutItsUsers(t *testing.T) {
+	c, file := newCluster(t, 1), filepath.Join(t.TempDir(), "users")
+	c.configs[0].Properties = map[string]string{"scram.bootstrap.users.file": file}
+	write := func(text string) {
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	// The second start finds the directory of the first, but still no cluster.
+	for _, want := range []string{"does not exist", "has no user"} {
+		s, err := controllerd.New(c.configs[0], controllerd.Deps{Registrar: c.local.Channel("controller-1"), Dialer: c.dialer, Logger: testLogger(t)})
+		if err == nil {
+			if err = s.Start(t.Context()); err == nil {
+				c.controllers[0] = s
+			}
+		}
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Fatalf("got %v, want an error with %q", err, want)
+		}
+		write("# nobody\n")
+	}
+	for _, text := range []string{"SCRAM-SHA-512=[name=admin,password=secret]", ""} {
+		write(text)
+		c.startAll()
+		c.stopAll()
+	}
+}
