@@ -266,6 +266,15 @@ groups:
           summary: "A certificate of {{ $labels.instance }} expires within two days."
           description: "Replace its file now. After that, new connections fail."
           runbook: "docs/authentication.md#replacing-certificates"
+      - alert: ChanceryCertificateReloadFailing
+        expr: "(max by (namespace, job, instance) (chancery_listener_certificate_reload_failed == 1 or chancery_cluster_certificate_reload_failed)) > 0"
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} keeps its previous certificates because the new ones do not load."
+          description: "Its `/readyz` names the file and the reason. Fix the file before the process restarts, because it would not start."
+          runbook: "docs/authentication.md#replacing-certificates"
       - alert: ChanceryTelemetryExportFailing
         expr: "(sum by (namespace, job, instance) (rate(chancery_gateway_otlp_failures_total[10m]))) > 0"
         for: 30m
