@@ -54,7 +54,7 @@ func TestManualDeliversARecord(t *testing.T) {
 	} {
 		var last result
 		for _, line := range lines {
-			if strings.HasPrefix(line, "bin/chancery") {
+			if strings.HasPrefix(strings.TrimPrefix(line, "bin/"), "chancery ") {
 				line += " -b " + s.bootstrap
 			}
 			last = k.runLine(t, strings.ReplaceAll(line, "localhost:9092", s.bootstrap))
