@@ -92,9 +92,16 @@ func checkInstallation(t *testing.T, root, prefix string) {
 	if out, err := verify.CombinedOutput(); err != nil || len(out) > 0 {
 		t.Errorf("%s: got %v and %s, want no complaint", verify, err, out)
 	}
+	checkStartOrder(t, root+prefix+"/lib/systemd/system/")
 	p := startUnit(t, root, strings.ReplaceAll(readFile(t, root+prefix+"/lib/systemd/system/chancery@.service"), "%i", "all"))
 	roundTrip(t, kgo.SeedBrokers("localhost:9092"))
 	check(t, p.stop(patience))
+}
+
+// checkStartOrder wants nothing to wait for the readiness of a process that may never get a quorum.
+func checkStartOrder(t *testing.T, units string) {
+	contains(t, "the unit that the boot wants", readFile(t, units+"chancery@.service"), "\nDefaultDependencies=no\n")
+	contains(t, "the controller that other units follow", readFile(t, units+"chancery@controllerd.service.d/order.conf"), "\nType=exec\n")
 }
 
 // startUnit runs a unit's command as its user, and waits for the notification that systemd would wait for.
