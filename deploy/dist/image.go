@@ -27,7 +27,8 @@ func (b build) image() ([]byte, error) {
 		regular("etc/group", fmt.Appendf(nil, "chancery:x:%d:\n", imageUser)),
 		regular("etc/ssl/certs/ca-certificates.crt", publicCAs()),
 		file{path: "tmp/", mode: 0o1777},
-		file{path: "var/lib/chancery/", mode: 0o750, owner: imageUser},
+		// Its group is 0, which is what OpenShift and "docker run --user" give an arbitrary user id.
+		file{path: "var/lib/chancery/", mode: 0o770, owner: imageUser},
 	))
 	if err != nil {
 		return nil, err

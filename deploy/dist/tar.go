@@ -34,7 +34,7 @@ func (r release) archive(files []file) ([]byte, error) {
 	w := tar.NewWriter(&out)
 	for _, name := range slices.Sorted(maps.Keys(entries)) {
 		f := entries[name]
-		if err := w.WriteHeader(&tar.Header{Name: name, Mode: f.mode, Uid: f.owner, Gid: f.owner, Size: int64(len(f.data)), ModTime: r.time}); err != nil {
+		if err := w.WriteHeader(&tar.Header{Name: name, Mode: f.mode, Uid: f.owner, Size: int64(len(f.data)), ModTime: r.time}); err != nil {
 			return nil, err
 		}
 		if _, err := w.Write(f.data); err != nil {

@@ -10,6 +10,10 @@ image:
 # Settings of all processes, such as "log.retention.hours: 72". They override the chart's own.
 config: {}
 
+# Holds an upgrade or rollback back while a controller or storage node is not ready. It needs Kubernetes 1.30, and the right to
+# create ValidatingAdmissionPolicies and their bindings.
+updateGuard: true
+
 network:
   clusterDomain: cluster.local
   # The family of the pods' primary addresses: IPv4 or IPv6.

@@ -42,6 +42,7 @@ func TestChartSettings(t *testing.T) {
 		`--set-json=config={"listener.name.a.ssl.keystore.key":"a\\b\nc"}`: `ssl.keystore.key=a\\b\nc`,
 		`--set-json=storage.config={"shutdown.timeout.ms":1200000}`:        "terminationGracePeriodSeconds: 1215\n",
 		"--set=network.ipFamily=IPv6":                                      "advertised.grpc.listeners=[${env:POD_IP}]:9090\n",
+		"--show-only=templates/workloads.yaml":                             "{name: grpc, port: 9090, targetPort: grpc, appProtocol: tcp}\n    - {name: quorum, port: 9093,",
 		"--set=storage.replicas=1":                                         "offsets.topic.replication.factor=1\n",
 		"--set=storage.imageTag=next":                                      "localhost/chancery:next",
 	} {

@@ -75,11 +75,14 @@ func TestImage(t *testing.T) {
 		t.Error("the image has no CA certificates")
 	}
 	i.Args = append(i.Args, i.defaultArgs...)
-	i.Mounts = map[string]string{i.Dir: i.newVolume(t, i.Dir)}
-	p := start(t, "all", i.command())
-	p.awaitReady(t)
-	roundTrip(t, kgo.SeedBrokers("localhost:9092"))
-	check(t, p.stop(patience))
+	// OpenShift runs an image under a user id of its choice, with group 0.
+	for _, ids := range [][2]int{{i.UID, i.GID}, {1000620000, 0}} {
+		i.UID, i.GID, i.Mounts = ids[0], ids[1], map[string]string{i.Dir: i.newVolume(t, i.Dir)}
+		p := start(t, fmt.Sprint("all-as-", i.UID), i.command())
+		p.awaitReady(t)
+		roundTrip(t, kgo.SeedBrokers("localhost:9092"))
+		check(t, p.stop(patience))
+	}
 }
 
 // TestCompose runs the services as Compose resolves them, each on its own loopback address.

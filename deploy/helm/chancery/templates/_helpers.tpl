@@ -38,6 +38,9 @@ metadata:
     {{- range $key, $value := . }}{{ $_ := set $s $key $value }}{{ end -}}
   {{- end -}}
   {{- $_ := set $s "selector" (set (include "chancery.selector" $ | fromYaml) "app.kubernetes.io/component" $name) -}}
+  {{- $ports := eq $name "gateway" | ternary (dict "kafka" 9092 "external" 9094 "console" 9680) (dict "grpc" 9090) -}}
+  {{- if eq $name "controller" }}{{ $_ := set $ports "quorum" 9093 }}{{ end -}}
+  {{- $_ := set $s "ports" (set $ports "admin" 9644) -}}
   {{- $disks := list -}}
   {{- with $s.persistence -}}
     {{- range until (int (.disks | default 1)) }}{{ $disks = append $disks (printf "disk%d" .) }}{{ end -}}
@@ -54,5 +57,24 @@ metadata:
 {{ dict "secret" $.Values.tls.existingSecret "keystore" (print $role ".pem") "ca" "ca.pem" | toJson }}
 {{- else -}}
 {{ dict "secret" (printf "%s-%s-tls" (include "chancery.name" $) $role) "keystore" "tls-combined.pem" "ca" "ca.crt" | toJson }}
+{{- end -}}
+{{- end }}
+
+{{/* Not empty if updateguard.yaml applies. The value is missing after "helm upgrade --reuse-values" from a chart without it. */}}
+{{- define "chancery.guardsUpdates" -}}
+{{ if and (ne (toString .Values.updateGuard) "false") (semverCompare ">=1.30-0" .Capabilities.KubeVersion.Version) }}true{{ end }}
+{{- end }}
+
+{{/*
+The live number of an autoscaled Deployment's pods, if leaving "replicas" out would reset it to 1. That is so until Helm applies
+on the server side and the autoscaler has taken the field over. Takes the root context and the service.
+*/}}
+{{- define "chancery.replicasToKeep" -}}
+{{- with lookup "apps/v1" "Deployment" (first .).Release.Namespace (last .).fullName -}}
+  {{- $replicas := .spec.replicas -}}
+  {{- range .metadata.managedFields -}}
+    {{- if and (eq .manager "helm") (eq .operation "Apply") (not (hasKey (dig "f:spec" dict .fieldsV1) "f:replicas")) }}{{ $replicas = "" }}{{ end -}}
+  {{- end -}}
+  {{- $replicas -}}
 {{- end -}}
 {{- end }}

@@ -78,16 +78,8 @@ spec:
       envFrom: {{ toJson . }}
       {{- end }}
       ports:
-        - {name: admin, containerPort: 9644}
-        {{- if eq $s.name "gateway" }}
-        - {name: kafka, containerPort: 9092}
-        - {name: external, containerPort: 9094}
-        - {name: console, containerPort: 9680}
-        {{- else }}
-        - {name: grpc, containerPort: 9090}
-        {{- end }}
-        {{- if eq $s.name "controller" }}
-        - {name: quorum, containerPort: 9093}
+        {{- range $name, $port := $s.ports }}
+        - {name: {{ $name }}, containerPort: {{ $port }}}
         {{- end }}
       {{- /* The admin port opens before log recovery, so no startup probe is needed. */}}
       livenessProbe:

@@ -5,7 +5,7 @@ kind: Service
 spec:
   selector: {{ toJson $gateway.selector }}
   ports:
-    - {name: kafka, port: 9092, targetPort: kafka}
+    - {name: kafka, port: 9092, targetPort: kafka, appProtocol: tcp}
     {{- if and .Values.console.enabled .Values.auth.enabled }}
     - {name: https-console, port: 9680, targetPort: console, appProtocol: https}
     {{- end }}

@@ -7,12 +7,14 @@ kind: {{ empty $s.disks | ternary "Deployment" "StatefulSet" }}
 spec:
   {{- if not ($s.autoscaling).enabled }}
   replicas: {{ $s.replicas }}
+  {{- else if $current := include "chancery.replicasToKeep" (list $ $s) }}
+  replicas: {{ $current }}
   {{- end }}
   selector: {matchLabels: {{ toJson $s.selector }}}
   template: {{- include "chancery.pod" (list $ $s) | nindent 4 }}
   {{- if $s.disks }}
   serviceName: {{ $s.fullName }}
-  {{- /* OrderedReady would wait for the first pod, which waits for the others. Updates still go one pod at a time. */}}
+  {{- /* OrderedReady would wait for the first pod, which waits for the others. updateguard.yaml keeps updates safe. */}}
   podManagementPolicy: Parallel
   volumeClaimTemplates:
     {{- range $s.disks }}
@@ -49,6 +51,9 @@ spec:
   {{- /* Controllers must find each other before any of them is ready. */}}
   publishNotReadyAddresses: true
   selector: {{ toJson $s.selector }}
+  {{- /* A strict mesh passes only declared ports. As TCP, because the services may bring their own TLS. */}}
   ports:
-    - {name: admin, port: 9644, targetPort: admin}
+    {{- range $name, $port := $s.ports }}
+    - {name: {{ $name }}, port: {{ $port }}, targetPort: {{ $name }}, appProtocol: tcp}
+    {{- end }}
 {{- end }}
