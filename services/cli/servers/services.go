@@ -121,6 +121,7 @@ func run(c *cobra.Command, target app.Target, settings *config.Settings, dir, ve
 		}
 	}
 	footprint.KeepHeapFloor()
+	app.FitMemory(target, settings, footprint.FollowMemoryLimit(c.Context(), logger))
 	options := app.Options{Target: target, Settings: settings, Version: version, Logger: logger, LogLevel: level}
 	return app.Run(c.Context(), options, func(p *app.Process) {
 		// A closed standard output is no reason to end.

@@ -1,0 +1,27 @@
+package app
+
+import (
+	"strconv"
+
+	"chancery.example/chancery.git/services/lib/config"
+)
+
+// FitMemory lowers the defaults of the large buffers where they would not fit into a memory limit. A limit of 0 means none.
+func FitMemory(t Target, s *config.Settings, limitBytes uint64) {
+	const mib = 1 << 20
+	node := s.Node()
+	fit := func(key string, part, least, usual int64) {
+		if share := int64(min(limitBytes, 1<<62)) / part; limitBytes > 0 && share < usual {
+			s.SetDefault(key, strconv.FormatInt(max(share, least), 10), "the cgroup's memory limit")
+		}
+	}
+	if t == Gateway || t == All {
+		// Unsent responses may take as much again.
+		fit("queued.max.request.bytes", 4, node.Long("socket.request.max.bytes"), 512*mib)
+	}
+	if (t == Tiering || t == All) && node.Bool("remote.log.storage.system.enable") {
+		prefix := node.String("remote.log.storage.manager.impl.prefix")
+		fit(prefix+"cache.memory.bytes", 4, 8*mib, 256*mib)
+		fit(prefix+"cache.index.bytes", 16, mib, 64*mib)
+	}
+}

@@ -1,0 +1,33 @@
+package app
+
+import (
+	"testing"
+
+	"chancery.example/chancery.git/services/lib/config"
+)
+
+func TestBuffersFitTheMemoryLimit(t *testing.T) {
+	const queue, cache, tiered = "queued.max.request.bytes", "rsm.config.cache.memory.bytes", "remote.log.storage.system.enable=true"
+	for _, c := range []struct {
+		target         Target
+		limitMiB       uint64
+		set, key, want string
+	}{
+		{Gateway, 0, tiered, queue, ""},
+		{Gateway, 2048, tiered, queue, ""},
+		{Gateway, 512, tiered, queue, "134217728"},
+		{Gateway, 128, tiered, queue, "104857600"},
+		{Gateway, 512, queue + "=999999999", queue, "999999999"},
+		{Tiering, 256, tiered, cache, "67108864"},
+		{All, 256, "node.id=1", cache, ""},
+	} {
+		s, err := config.Load("", []string{c.set})
+		if err != nil {
+			t.Fatal(err)
+		}
+		FitMemory(c.target, s, c.limitMiB<<20)
+		if got, _ := s.Get(c.key); got != c.want || s.Check() != nil {
+			t.Errorf("%+v: got %q and the error %v", c, got, s.Check())
+		}
+	}
+}
