@@ -5,12 +5,10 @@ BUF_VERSION                := v1.75.0
 PROTOC_GEN_GO_GRPC_VERSION := v1.6.2
 VERSITYGW_VERSION          := v1.8.0
 
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 TOOLS   := $(CURDIR)/.bin
 BINARY  := bin/chancery
 # With the same flags, the binary and the tests share most compiled packages. The linters run vet.
 export GOFLAGS += -trimpath -vet=off
-RELEASE := -ldflags "-X main.version=$(VERSION)"
 # Without the C library, like the packages. CGO_ENABLED=1 resolves host names through its plugins.
 STATIC  := CGO_ENABLED=$(or $(CGO_ENABLED),0)
 # Tests on real processes mostly wait, so more of them run at once than there are cores.
@@ -20,10 +18,10 @@ GOFILES  = $(shell git ls-files '*.go' | grep -v '\.pb\.go$$')
 .PHONY: build install run test check fmt lint lint-js layers generated platforms race race-faults test-scaling long docs proto sim faults soak bench test-jvm fuzz s3-server clean
 
 build: ## the binary
-	$(STATIC) go build $(RELEASE) -o $(BINARY) ./services/cmd/chancery
+	$(STATIC) go build -o $(BINARY) ./services/cmd/chancery
 
 install: ## the binary, into GOBIN
-	$(STATIC) go install $(RELEASE) ./services/cmd/chancery
+	$(STATIC) go install ./services/cmd/chancery
 
 run: build ## everything in one process, on localhost:9092
 	$(BINARY) all --data ./data --kafka-listen localhost:9092
@@ -135,7 +133,7 @@ test-recovery: s3-server ## destroy disks, nodes and whole clusters, and follow 
 ARCHS ?= amd64 arm64
 dist: ## packages, images, SBOMs and checksums for Linux, in dist/
 	rm -rf dist
-	go -C deploy/dist run . -version $(VERSION) -archs "$(ARCHS)" -epoch $${SOURCE_DATE_EPOCH:-$$(git log -1 --format=%ct 2>/dev/null || echo 1)}
+	go -C deploy/dist run . -archs "$(ARCHS)" -epoch $${SOURCE_DATE_EPOCH:-$$(git log -1 --format=%ct 2>/dev/null || echo 1)}
 
 # The chart's custom resources are validated against the definitions in these modules.
 CRD_MODULES := github.com/cert-manager/cert-manager@v1.21.3 github.com/prometheus-operator/prometheus-operator@v0.85.0

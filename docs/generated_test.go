@@ -60,6 +60,11 @@ func TestGeneratedChartKeys(t *testing.T) {
 	checkGenerated(t, "../deploy/helm/chancery/files/config-keys.txt", strings.Join(configdef.BrokerNamePatterns(), "\n")+"\n")
 }
 
+func TestGeneratedChartVersion(t *testing.T) {
+	version := strings.TrimSpace(read(t, "services/cmd/chancery/VERSION"))
+	checkGenerated(t, "../deploy/helm/chancery/Chart.yaml", fmt.Sprintf("version: %s\nappVersion: %[1]q\n", version))
+}
+
 type metric struct {
 	kind, help string
 	labels     []string

@@ -52,7 +52,7 @@ func (b build) image() ([]byte, error) {
 	manifest, _ := l.addBlob("manifest.v1+json", l.encode(object{
 		"schemaVersion": 2, "mediaType": mediaType + "manifest.v1+json", "config": config, "layers": []object{layer},
 	}))
-	// Tools copy a layout without further arguments only if it has one entry, so there is one tag; the version is a label.
+	// Tools copy a layout without further arguments only if it has one entry, so it has one tag. Docker also gets the version as one.
 	const reference = imageName + ":latest"
 	maps.Copy(manifest, object{
 		"platform":    object{"os": "linux", "architecture": b.arch},
@@ -61,7 +61,7 @@ func (b build) image() ([]byte, error) {
 	data, err := b.archive(append(l.blobs,
 		regular("oci-layout", l.encode(object{"imageLayoutVersion": "1.0.0"})),
 		regular("index.json", l.encode(object{"schemaVersion": 2, "mediaType": mediaType + "index.v1+json", "manifests": []object{manifest}})),
-		regular("manifest.json", l.encode([]object{{"Config": configPath, "RepoTags": []string{reference}, "Layers": []string{layerPath}}})),
+		regular("manifest.json", l.encode([]object{{"Config": configPath, "RepoTags": []string{reference, imageName + ":" + b.version}, "Layers": []string{layerPath}}})),
 	))
 	return data, errors.Join(l.err, err)
 }

@@ -46,11 +46,10 @@ type build struct {
 func main() {
 	source := flag.String("source", "../..", "the repository's root")
 	out := flag.String("out", "../../dist", "output directory")
-	version := flag.String("version", "unknown", "the version, as git describe prints it")
 	epoch := flag.Int64("epoch", 0, "Unix time of the sources")
 	archs := flag.String("archs", "amd64 arm64", "architectures, separated by spaces")
 	flag.Parse()
-	if err := run(release{source: *source, version: *version, time: time.Unix(*epoch, 0).UTC()}, strings.Fields(*archs), *out); err != nil {
+	if err := run(release{source: *source, time: time.Unix(*epoch, 0).UTC()}, strings.Fields(*archs), *out); err != nil {
 		fmt.Fprintln(os.Stderr, "dist:", err)
 		os.Exit(1) //nolint:forbidigo // This is main.
 	}
@@ -60,8 +59,12 @@ func run(r release, archs []string, out string) (err error) {
 	if len(archs) == 0 || slices.ContainsFunc(archs, func(a string) bool { return a != "amd64" && a != "arm64" }) {
 		return fmt.Errorf("architectures %q: want amd64, arm64 or both", archs)
 	}
-	if !regexp.MustCompile(`^[[:alnum:]][[:alnum:].-]{0,127}$`).MatchString(r.version) {
-		return fmt.Errorf("version %q: want letters, digits, dots and hyphens, such as v1.2.0", r.version)
+	version, err := os.ReadFile(filepath.Join(r.source, "services/cmd/chancery/VERSION"))
+	if r.version = strings.TrimSpace(string(version)); err != nil {
+		return err
+	}
+	if !regexp.MustCompile(`^\d+\.\d+\.\d+(-[[:alnum:].]+)?$`).MatchString(r.version) {
+		return fmt.Errorf("version %q: want one such as 1.2.0 or 1.2.0-rc.1", r.version)
 	}
 	if r.work, err = os.MkdirTemp("", "chancery-dist"); err != nil {
 		return err
@@ -123,7 +126,7 @@ func (b build) name() string { return "chancery_" + b.version + "_linux_" + b.ar
 func (r release) compile(goos, arch string) (string, error) {
 	path := filepath.Join(r.work, "chancery-"+goos+"-"+arch)
 	_, err := r.output("env", "CGO_ENABLED=0", "GOOS="+goos, "GOARCH="+arch,
-		"go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-w -X main.version="+r.version, "-o", path, "./services/cmd/chancery")
+		"go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o", path, "./services/cmd/chancery")
 	return path, err
 }
 

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 
 	"github.com/goreleaser/nfpm/v2"
@@ -49,18 +48,5 @@ func (b build) pack(packager nfpm.Packager) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// packageVersion converts the output of git describe to a version that dpkg and rpm sort in commit order.
-func (r release) packageVersion() string {
-	m := regexp.MustCompile(`^v?(\d+\.\d+\.\d+)(?:-(.+?))??(?:-(\d+-g[0-9a-f]+(?:-dirty)?|dirty))?$`).FindStringSubmatch(r.version)
-	if m == nil {
-		return "0.0.0+" + r.time.Format("20060102150405.") + strings.ReplaceAll(r.version, "-", ".")
-	}
-	version, prerelease, sinceTag := m[1], m[2], m[3]
-	if prerelease != "" {
-		version += "~" + prerelease
-	}
-	if sinceTag != "" {
-		version += "+" + sinceTag
-	}
-	return strings.ReplaceAll(version, "-", ".")
-}
+// packageVersion marks a prerelease so that dpkg and rpm sort it before the release.
+func (r release) packageVersion() string { return strings.Replace(r.version, "-", "~", 1) }

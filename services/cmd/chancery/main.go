@@ -6,14 +6,15 @@ package main
 
 import (
 	"context"
+	_ "embed"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/signal"
 	"runtime"
-	"runtime/debug"
 	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -23,8 +24,13 @@ import (
 	"chancery.example/chancery.git/services/cli/tieringadmin"
 )
 
-// version is set by the linker.
-var version = "unknown"
+// versionFile is the one place of the product's version. make dist and make docs take it from there for the packages, the image and
+// the chart.
+//
+//go:embed VERSION
+var versionFile string
+
+var version = strings.TrimSpace(versionFile)
 
 // Exit codes.
 const (
@@ -108,11 +114,7 @@ func addGroup(root *cobra.Command, title string, commands []*cobra.Command) {
 
 // versionText is the product's version, and what it was built with and for.
 func versionText() string {
-	name := version
-	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Sum != "" {
-		name = info.Main.Version // installed as a module, without the Makefile's linker flag
-	}
-	return fmt.Sprintf("%s (%s, %s/%s)", name, runtime.Version(), runtime.GOOS, runtime.GOARCH)
+	return fmt.Sprintf("%s (%s, %s/%s)", version, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }
 
 func versionCommand() *cobra.Command {

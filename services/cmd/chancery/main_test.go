@@ -22,8 +22,8 @@ func TestUsage(t *testing.T) {
 	}{
 		{"", exitUsage, []string{"no command given", "Run a cluster", "playground"}},
 		{"--help", exitOK, []string{"Run a cluster", "gateway", "storaged", "controllerd", "coordinatord", "tiering", "all", "version"}},
-		{"version", exitOK, []string{"chancery unknown (go1."}},
-		{"--version", exitOK, []string{"chancery unknown (go1."}},
+		{"version", exitOK, []string{"chancery " + version + " (go1."}},
+		{"--version", exitOK, []string{"chancery " + version + " (go1."}},
 		{"version now", exitUsage, []string{"unknown command"}},
 		{"galeway", exitUsage, []string{`unknown command "galeway"`, "gateway", "See 'chancery --help'"}},
 		{"gateway", exitUsage, []string{"want --config FILE.properties", "See 'chancery gateway --help'"}},
