@@ -44,3 +44,12 @@ func (h *Handlers) encode(r *Request, resp kmsg.Response) *wire.Message {
 func (h *Handlers) newMessage(r *Request) *wire.Message {
 	return h.Messages.New(r.CorrelationID, api.Lookup(r.Key).FlexibleResponseHeader(r.Version))
 }
+
+// responseBodyAt is where the body begins in the response: after the length, the correlation id and any tagged fields.
+func (r *Request) responseBodyAt() int {
+	const lengthAndID = 8
+	if api.Lookup(r.Key).FlexibleResponseHeader(r.Version) {
+		return lengthAndID + 1
+	}
+	return lengthAndID
+}

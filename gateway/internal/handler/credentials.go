@@ -23,24 +23,13 @@ func (h *Handlers) outsideLogin(_ context.Context, r *Request) (*wire.Message, e
 	return h.encode(r, sasl.IllegalState(q)), nil
 }
 
-// guardTokenAPI makes a delegation token API reject connections that may not use it, which Kafka does before it checks ACLs.
-// It returns other APIs unchanged.
-func guardTokenAPI(a API) API {
-	if delegation.NotAllowed(kmsg.RequestForKey(a.Key), "") == nil {
-		return a
+// refuseTokenRequest answers a request about delegation tokens on a connection that may not manage them.
+func (h *Handlers) refuseTokenRequest(r *Request) (*wire.Message, error) {
+	q, err := api.Decode(r.Key, r.Version, r.Body)
+	if err != nil {
+		return nil, wire.ErrMalformed
 	}
-	inner := a.Handle
-	a.Handle = func(h *Handlers, ctx context.Context, r *Request) (*wire.Message, error) {
-		if r.Conn.TokenRequests {
-			return inner(h, ctx, r)
-		}
-		q, err := api.Decode(r.Key, r.Version, r.Body)
-		if err != nil {
-			return nil, wire.ErrMalformed
-		}
-		return h.encode(r, delegation.NotAllowed(q, r.Conn.Principal)), nil
-	}
-	return a
+	return h.encode(r, delegation.NotAllowed(q, r.Conn.Principal)), nil
 }
 
 func (h *Handlers) describeScramCredentials(_ context.Context, _ *Request, q *kmsg.DescribeUserSCRAMCredentialsRequest) (kmsg.Response, error) {

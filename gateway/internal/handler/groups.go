@@ -4,8 +4,6 @@ import "github.com/twmb/franz-go/pkg/kmsg"
 
 // Requests about one group go to its coordinator unchanged. These functions return the group id.
 
-func offsetCommitGroup(q *kmsg.OffsetCommitRequest) string { return q.Group }
-
 func joinGroupGroup(q *kmsg.JoinGroupRequest) string { return q.Group }
 
 func heartbeatGroup(q *kmsg.HeartbeatRequest) string { return q.Group }

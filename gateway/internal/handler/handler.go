@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/clientmetrics"
 	"chancery.example/chancery.git/gateway/internal/fetchsession"
 	"chancery.example/chancery.git/gateway/internal/memory"
+	"chancery.example/chancery.git/gateway/internal/namespace"
 	"chancery.example/chancery.git/gateway/internal/pacer"
 	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/gateway/internal/sharesession"
@@ -22,6 +23,7 @@ import (
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/delegation"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/authorizer"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
@@ -79,6 +81,8 @@ type Request struct {
 	// ClientID is nil when the header had null.
 	ClientID *string
 	Conn     *Conn
+	// Index is the position in the batch.
+	Index int
 	// Access builds the ACL checks that only a handler can make; it is nil without an authorizer.
 	Access *authorizer.Access
 	// Arrived is when the frame was complete.
@@ -87,7 +91,8 @@ type Request struct {
 	SizeBytes int
 	// Body is the request without its header. It may be retained, except for Produce, where it is a slice of Frame.
 	Body []byte
-	// Frame and BodyAt are set for Produce: the buffer that holds the frame, and where the body begins in it.
+	// Frame and BodyAt are set for Produce: the buffer of the batch, valid until the request is answered, and where the
+	// body begins in it.
 	Frame  mem.Buffer
 	BodyAt int
 	// Waited is the part of the time that the request spent waiting for others: for data, acknowledgements, a rebalance.
@@ -97,7 +102,12 @@ type Request struct {
 	Quota *throttle.Account
 	// Trace notes the calls to other services; nil if tracing is off.
 	Trace *trace.Trace
+	// Response and Err are the outcome. Both are nil if there is no response; an error closes the connection.
+	Response *wire.Message
+	Err      error
 
+	// edits are applied to the response, last first.
+	edits []func(*wire.Message) error
 	// timed means that the request counts towards request_percentage, overQuota that a fetch was not allowed to read.
 	timed, overQuota bool
 }
@@ -139,19 +149,18 @@ type API struct {
 	EndsOnDrain bool
 	// Handle answers a request. A nil message without an error means that there is no response.
 	Handle func(h *Handlers, ctx context.Context, r *Request) (*wire.Message, error)
-	// Several, if set, handles pipelined requests of one version in order. On error it returns the responses to the requests before
-	// the failed one.
-	Several func(h *Handlers, ctx context.Context, rs []*Request) ([]*wire.Message, error)
-	// Start replaces Handle for a non-blocking API, and takes requests that arrived together with one version and client id. It
-	// answers each exactly once, from any goroutine: done takes the answers to consecutive requests from an index on. Once Start
-	// has returned and all are answered, the requests are reused.
-	Start func(h *Handlers, ctx context.Context, rs []*Request, done func(from int, answers []Answer))
+	// HandleBatch replaces Handle for an API that gains from taking pipelined requests together. It executes them in order.
+	HandleBatch func(h *Handlers, ctx context.Context, rs []*Request, done Done)
+
+	managesTokens bool
 }
 
-// Answer is what Handle would return.
-type Answer struct {
-	Message *wire.Message
-	Err     error
+// OrderOf returns the order of a request of this API.
+func (a *API) OrderOf(r *Request) Order {
+	if a.Order == nil {
+		return Alone
+	}
+	return a.Order(r)
 }
 
 // Controller takes requests to the active controller. An error carries a Kafka error code where there is one.
@@ -239,7 +248,7 @@ type Handlers struct {
 	Deps
 	apis        []API
 	byKey       map[int16]*API
-	tenantAPIs  func() map[int16]*API
+	schema      func() *namespace.Schema
 	creating    topicCreation
 	producerIDs *controllerclient.ProducerIDs
 	produces    producePool
@@ -258,11 +267,8 @@ func New(config Config, deps Deps) *Handlers {
 	}
 	for spec := range api.On(api.Broker) {
 		if a, ok := handlers[kmsg.Key(spec.Key)]; ok {
-			a.Spec = spec
-			if deps.Authorizer != nil {
-				a = authorized(a)
-			}
-			h.apis = append(h.apis, guardTokenAPI(a))
+			a.Spec, a.managesTokens = spec, delegation.NotAllowed(kmsg.RequestForKey(spec.Key), "") != nil
+			h.apis = append(h.apis, a)
 		}
 	}
 	h.producerIDs = controllerclient.NewProducerIDs(deps.Controller.Handle, config.RequestTimeout)
@@ -271,9 +277,12 @@ func New(config Config, deps Deps) *Handlers {
 	for i := range h.apis {
 		h.byKey[h.apis[i].Key] = &h.apis[i]
 	}
-	h.tenantAPIs = sync.OnceValue(h.newTenantAPIs)
+	h.schema = sync.OnceValue(h.loadSchema)
 	return h
 }
+
+// API returns the row of an API key; nil if it is not served.
+func (h *Handlers) API(key int16) *API { return h.byKey[key] }
 
 // APIs are all rows, in the order of their keys.
 func (h *Handlers) APIs() []API { return h.apis }

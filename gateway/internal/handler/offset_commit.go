@@ -11,23 +11,22 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// offsetCommits answers OffsetCommits that a client has pipelined. Those of one shard go to its owner together, which executes
-// them in their order: so they cost little more than one.
-func (h *Handlers) offsetCommits(ctx context.Context, rs []*Request) ([]*wire.Message, error) {
+// offsetCommits serves OffsetCommit (8). The commits of one shard go to its owner in one call, which costs little more than one commit.
+func (h *Handlers) offsetCommits(ctx context.Context, rs []*Request, done Done) {
 	queries := make([]kmsg.OffsetCommitRequest, len(rs))
 	groups := make([]string, 0, len(rs))
-	var malformed error
 	for i, r := range rs {
 		q := &queries[i]
 		q.Version = r.Version
-		if err := api.Parse(q, r.Body); err != nil {
-			rs, malformed = rs[:i], wire.ErrMalformed
+		if api.Parse(q, r.Body) != nil {
+			failAll(rs[i:], wire.ErrMalformed, done)
+			rs = rs[:i]
 			break
 		}
 		groups = append(groups, q.Group)
 	}
 	if len(rs) == 0 {
-		return nil, malformed
+		return
 	}
 	answers := make([]*wire.Message, len(rs))
 	began := h.Now()
@@ -47,8 +46,9 @@ func (h *Handlers) offsetCommits(ctx context.Context, rs []*Request) ([]*wire.Me
 		if answers[i] == nil {
 			answers[i] = h.encode(r, api.ErrorResponse(&queries[i], codes[i].Err()))
 		}
+		r.answer(answers[i], nil)
 	}
-	return answers, malformed
+	done(rs)
 }
 
 // commitPart has the owner of one shard execute its part of the requests.
@@ -66,7 +66,7 @@ func (h *Handlers) commitPart(ctx context.Context, rs []*Request, p *groupPart, 
 		case k > 0 && k <= len(reply.GetMore()):
 			body = reply.GetMore()[k-1]
 		case k > 0:
-			// The coordinator is of an older release, which knows one request at a time only.
+			// A coordinator that does not know Envelope.More has answered only the first.
 			body, err = h.askShardOf(ctx, rs[i], metadata.GroupShard, p.shard, rs[i].Body)
 		}
 		if err != nil {

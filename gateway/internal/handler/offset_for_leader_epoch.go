@@ -10,7 +10,7 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
-// OffsetForLeaderEpoch (23): where leader epochs end, from the leaders, by which a consumer sees that the log was cut (KIP-320).
+// OffsetForLeaderEpoch (23): the offset at which a leader epoch ends. Consumers use it to detect truncation (KIP-320).
 //
 // Version 3 adds the replica id, 4 is flexible.
 

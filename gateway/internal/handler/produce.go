@@ -84,12 +84,10 @@ type produceTopic struct {
 // produce is a request in flight. While appends are outstanding, each callback owns the parts of its node, and the last one to
 // finish owns the request.
 type produce struct {
-	h   *Handlers
-	r   *Request
-	ctx context.Context
-	// index is the position among the requests that were started together, by which done knows it.
-	index int
-	done  func(int, []Answer)
+	h    *Handlers
+	r    *Request
+	ctx  context.Context
+	done Done
 
 	// identified distinguishes an empty transactionalID from null.
 	transactionalID string
@@ -113,9 +111,9 @@ type produce struct {
 	imageOffset int64
 
 	// The rest is used in the first of the requests that share an append. out counts outstanding appends, plus one while they are sent.
-	out     atomic.Int32
-	settled func(produces)
-	answers []Answer
+	out      atomic.Int32
+	requests []*Request
+	settled  func(produces)
 }
 
 // producePool recycles finished requests.
@@ -131,24 +129,24 @@ func (p *producePool) get() *produce {
 func (p *producePool) put(q *produce) {
 	clear(q.topics)
 	clear(q.parts)
-	clear(q.answers)
-	*q = produce{topics: q.topics[:0], parts: q.parts[:0], nodes: q.nodes[:0], answers: q.answers[:0]}
+	clear(q.requests)
+	*q = produce{topics: q.topics[:0], parts: q.parts[:0], nodes: q.nodes[:0], requests: q.requests[:0]}
 	p.requests.Put(q)
 }
 
 // producesOrder is the Order of Produce.
 func producesOrder(*Request) Order { return Produces }
 
-// startProduce is the Start of Produce.
-func (h *Handlers) startProduce(ctx context.Context, rs []*Request, done func(int, []Answer)) {
+// startProduce is the HandleBatch of Produce. It does not wait for the appends.
+func (h *Handlers) startProduce(ctx context.Context, rs []*Request, done Done) {
 	img, order := h.Image(), &rs[0].Conn.produces
 	unsent := make(produces, 0, len(rs))
 	for i, r := range rs {
 		p := h.produces.get()
-		p.h, p.r, p.ctx, p.index, p.done = h, r, ctx, i, done
+		p.h, p.r, p.ctx, p.done = h, r, ctx, done
 		if !p.prepare() {
 			h.produces.put(p)
-			refuseMalformed(rs, i, done)
+			failAll(rs[i:], wire.ErrMalformed, done)
 			break
 		}
 		due := order.admit(p, img)
@@ -166,14 +164,6 @@ func (h *Handlers) startProduce(ctx context.Context, rs []*Request, done func(in
 	if len(unsent) > 0 {
 		unsent.send(firstSettled)
 	}
-}
-
-// refuseMalformed fails the requests from a malformed one on. It closes the connection, so the others would never be acknowledged.
-func refuseMalformed(rs []*Request, from int, done func(int, []Answer)) {
-	for _, r := range rs[from:] {
-		r.Frame.Free()
-	}
-	done(from, slices.Repeat([]Answer{{Err: wire.ErrMalformed}}, len(rs)-from))
 }
 
 // prepare decodes the request, and reports whether it is well-formed.
@@ -352,7 +342,7 @@ func (p *produce) routePending(img metadata.Reader) {
 func (p *produce) route(img metadata.Reader, part *producePart) {
 	t := &p.topics[part.topic]
 	topic, partition := partitionOf(img, t.id, t.name, part.partition)
-	ids := p.r.Version >= 13
+	ids, full := p.r.Version >= 13, p.r.Conn.checkRoom(img, topic)
 	switch {
 	case ids && (!p.r.Conn.sees(topic) || t.id.IsZero()):
 		p.refuse(part, errcode.UnknownTopicId)
@@ -366,7 +356,9 @@ func (p *produce) route(img metadata.Reader, part *producePart) {
 		p.fail(part, errcode.InvalidRequiredAcks)
 	case internaltopic.Is(topic.Name) && !p.admin():
 		p.fail(part, errcode.InvalidTopicException)
-	case p.failIfFull(img, topic.Name, part):
+	case full != nil:
+		p.fail(part, errcode.Of(full))
+		part.result.ErrorMessage = errcode.Text(full)
 	case partition.Leader < 0:
 		p.refuse(part, errcode.NotLeaderOrFollower)
 		part.result.Leader = storage.CurrentLeader{ID: -1, Epoch: partition.LeaderEpoch}

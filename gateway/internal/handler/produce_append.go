@@ -146,14 +146,14 @@ func (ps produces) finish() {
 	for _, p := range ps {
 		p.r.Waited = waited
 		if p.acks == storage.AcksNone {
-			first.answers = append(first.answers, Answer{Err: p.errorOfAcksZero()})
+			p.r.answer(nil, p.errorOfAcksZero())
 		} else {
-			first.answers = append(first.answers, Answer{Message: p.response()})
+			p.r.answer(p.response(), nil)
 		}
-		p.r.Frame.Free()
+		first.requests = append(first.requests, p.r)
 	}
 	h.Pacer.Produced(first.r.Arrived)
-	first.done(first.index, first.answers)
+	first.done(first.requests)
 	for _, p := range ps {
 		h.produces.put(p)
 	}

@@ -3,24 +3,20 @@ package handler
 import (
 	"strings"
 
-	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/tenantusage"
 )
 
-// failIfFull fails a part if the client's tenant has no room in a tier that the topic uses.
-func (p *produce) failIfFull(img metadata.Reader, topic string, part *producePart) bool {
-	tally := p.r.Conn.Tally
-	if tally == nil {
-		return false
+// checkRoom returns an error if the client's tenant has no room in a tier that the topic, which may be nil, uses.
+func (c *Conn) checkRoom(img metadata.Reader, topic *metadata.Topic) error {
+	if c.Tally == nil || topic == nil {
+		return nil
 	}
-	err := tally.CheckStored(tenantusage.LocalBytes)
-	if err == nil && strings.EqualFold(strings.TrimSpace(img.Config(metadata.ResourceTopic, topic)["remote.storage.enable"]), "true") {
-		err = tally.CheckStored(tenantusage.RemoteBytes)
+	if err := c.Tally.CheckStored(tenantusage.LocalBytes); err != nil {
+		return err
 	}
-	if err != nil {
-		p.fail(part, errcode.Of(err))
-		part.result.ErrorMessage = errcode.Text(err)
+	if strings.EqualFold(strings.TrimSpace(img.Config(metadata.ResourceTopic, topic.Name)["remote.storage.enable"]), "true") {
+		return c.Tally.CheckStored(tenantusage.RemoteBytes)
 	}
-	return err != nil
+	return nil
 }

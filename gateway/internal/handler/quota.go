@@ -20,8 +20,6 @@ const (
 	maxRequestTime = 50 * time.Millisecond
 	// maxShareThrottle bounds how long a share consumer is told to hold back its requests, and with them its acknowledgements.
 	maxShareThrottle = 100 * time.Millisecond
-	// responseHeaderBytes is the length prefix and the correlation id.
-	responseHeaderBytes = 8
 )
 
 // MutedBy returns the resources whose quotas mute a connection after a request.
@@ -66,10 +64,7 @@ func (a *API) ChargeResponse(r *Request, m *wire.Message, worked time.Duration, 
 	if !r.Quota.Limited() || !a.Serves(r.Version) {
 		return
 	}
-	body := m.B[responseHeaderBytes:]
-	if a.FlexibleResponseHeader(r.Version) {
-		body = body[1:]
-	}
+	body := m.B[r.responseBodyAt():]
 	if (key == kmsg.CreateTopics || key == kmsg.DeleteTopics || key == kmsg.CreatePartitions) && len(body) >= 4 {
 		r.Quota.Impose(now, time.Duration(binary.BigEndian.Uint32(body))*time.Millisecond)
 	}

@@ -247,13 +247,14 @@ func (c *lookUpCluster) ask(t *testing.T, req kmsg.Request, version int16) kmsg.
 func (c *lookUpCluster) askAs(t *testing.T, req kmsg.Request, version int16, node int32) kmsg.Response {
 	t.Helper()
 	req.SetVersion(version)
-	api := c.handlers.APIFor(new(Conn), req.Key())
+	api := c.handlers.API(req.Key())
 	if api == nil || !api.Serves(version) {
 		t.Fatalf("API %d v%d is not served", req.Key(), version)
 	}
 	r := &Request{Key: req.Key(), Version: version, CorrelationID: 7, Arrived: time.Now(), Body: req.AppendTo(nil),
 		Conn: &Conn{SoftwareName: "apache-kafka-java", Listener: "PLAINTEXT", NodeID: node}}
-	m, err := api.Handle(c.handlers, t.Context(), r)
+	serve(t.Context(), c.handlers, r)
+	m, err := r.Response, r.Err
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -577,7 +578,7 @@ func TestUnreachableCoordinators(t *testing.T) {
 	}
 	for _, key := range []kmsg.Key{kmsg.OffsetCommit, kmsg.OffsetFetch, kmsg.JoinGroup, kmsg.Heartbeat, kmsg.LeaveGroup, kmsg.SyncGroup,
 		kmsg.DescribeGroups, kmsg.ListGroups, kmsg.DeleteGroups, kmsg.OffsetDelete} {
-		api := c.handlers.APIFor(new(Conn), int16(key))
+		api := c.handlers.API(int16(key))
 		for version := api.Min; version <= api.Max; version++ {
 			resp := c.ask(t, filled(kmsg.RequestForKey(int16(key))), version)
 			if got := firstCode(resp); got != errcode.CoordinatorNotAvailable {
@@ -711,7 +712,7 @@ func TestSeveralGroupsAreTakenApart(t *testing.T) {
 
 	for _, empty := range []kmsg.Request{kmsg.NewPtrOffsetFetchRequest(), kmsg.NewPtrDescribeGroupsRequest(), kmsg.NewPtrDeleteGroupsRequest()} {
 		c.asked = nil
-		c.ask(t, empty, min(9, c.handlers.APIFor(new(Conn), empty.Key()).Max))
+		c.ask(t, empty, min(9, c.handlers.API(empty.Key()).Max))
 		if len(c.asked) != 0 {
 			t.Errorf("%T without groups asked %v", empty, c.asked)
 		}
@@ -798,7 +799,19 @@ func TestSeveralCommitsAreTakenApart(t *testing.T) {
 		rs = append(rs, &Request{Key: req.Key(), Version: 7, Body: req.AppendTo(nil), Conn: &Conn{}})
 		want[hash.GroupPartition(name, shards)] = 1
 	}
-	messages, err := c.handlers.APIFor(new(Conn), 8).Several(c.handlers, t.Context(), rs)
+	commit := func(rs []*Request) (messages []*wire.Message, err error) {
+		for _, r := range rs {
+			r.Response, r.Err = nil, nil
+		}
+		serve(t.Context(), c.handlers, rs...)
+		for _, r := range rs {
+			if err = r.Err; err == nil {
+				messages = append(messages, r.Response)
+			}
+		}
+		return messages, err
+	}
+	messages, err := commit(rs)
 	if err != nil || len(messages) != len(names) || len(c.asked) != len(want) {
 		t.Fatalf("%d answers by %d calls, want %d: %v", len(messages), len(c.asked), len(want), err)
 	}
@@ -825,7 +838,7 @@ func TestSeveralCommitsAreTakenApart(t *testing.T) {
 		}
 		return reply, err
 	}
-	again, err := c.handlers.APIFor(new(Conn), 8).Several(c.handlers, t.Context(), rs)
+	again, err := commit(rs)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -835,10 +848,10 @@ func TestSeveralCommitsAreTakenApart(t *testing.T) {
 		}
 	}
 	rs[2].Body = rs[2].Body[:1]
-	if messages, err := c.handlers.APIFor(new(Conn), 8).Several(c.handlers, t.Context(), rs); err == nil || len(messages) != 2 {
+	if messages, err := commit(rs); err == nil || len(messages) != 2 {
 		t.Errorf("with a malformed third one: %d answers, %v", len(messages), err)
 	}
-	if messages, err := c.handlers.APIFor(new(Conn), 8).Several(c.handlers, t.Context(), rs[2:]); err == nil || len(messages) != 0 {
+	if messages, err := commit(rs[2:]); err == nil || len(messages) != 0 {
 		t.Errorf("with a malformed first one: %d answers, %v", len(messages), err)
 	}
 }

@@ -5,11 +5,11 @@ import "github.com/twmb/franz-go/pkg/kmsg"
 // table binds a handler to every API that a gateway serves and advertises. Names and versions come from package api.
 func table() map[kmsg.Key]API {
 	return map[kmsg.Key]API{
-		kmsg.Produce:                      {Order: producesOrder, Start: (*Handlers).startProduce},
+		kmsg.Produce:                      {Order: producesOrder, HandleBatch: (*Handlers).startProduce},
 		kmsg.Fetch:                        {Order: fetchesOrder, EndsOnDrain: true, Handle: (*Handlers).fetch},
 		kmsg.ListOffsets:                  {Handle: on((*Handlers).listOffsets)},
 		kmsg.Metadata:                     {Handle: on((*Handlers).metadata)},
-		kmsg.OffsetCommit:                 {LapsesWithClient: true, Handle: toGroup(offsetCommitGroup), Several: (*Handlers).offsetCommits},
+		kmsg.OffsetCommit:                 {LapsesWithClient: true, HandleBatch: (*Handlers).offsetCommits},
 		kmsg.OffsetFetch:                  {Handle: (*Handlers).offsetFetch},
 		kmsg.FindCoordinator:              {Handle: on((*Handlers).findCoordinator)},
 		kmsg.JoinGroup:                    {EndsOnDrain: true, LapsesWithClient: true, Handle: toGroup(joinGroupGroup)},

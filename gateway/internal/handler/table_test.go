@@ -4,6 +4,8 @@ import (
 	"context"
 	"io"
 	"log/slog"
+	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -48,8 +50,8 @@ func TestEveryHandlerIsOfABrokerAPI(t *testing.T) {
 		if spec := api.Lookup(key); spec == nil || spec.On&api.Broker == 0 {
 			t.Errorf("%s has a handler, but the API table does not put it on broker listeners", key.Name())
 		}
-		if (a.Handle == nil) == (a.Start == nil) {
-			t.Errorf("%s must have exactly one of Handle and Start", key.Name())
+		if (a.Handle == nil) == (a.HandleBatch == nil) {
+			t.Errorf("%s must have exactly one of Handle and HandleBatch", key.Name())
 		}
 	}
 }
@@ -63,18 +65,16 @@ func call(t testing.TB, h *Handlers, a *API, version int16, body []byte) (m *wir
 		Key: a.Key, Version: version, CorrelationID: 1, Body: body, Frame: mem.SliceBuffer(body), Arrived: time.Now(),
 		Conn: &Conn{Listener: "PLAINTEXT", Host: "/127.0.0.1", Principal: "User:ANONYMOUS", NodeID: UnknownNode},
 	}
-	var err error
-	if a.Handle != nil {
-		m, err = a.Handle(h, ctx, r)
-	} else {
-		done := make(chan struct{})
-		a.Start(h, ctx, []*Request{r}, func(_ int, answers []Answer) {
-			m, err = answers[0].Message, answers[0].Err
-			close(done)
-		})
-		<-done
-	}
-	return m, err == nil
+	serve(ctx, h, r)
+	return r.Response, r.Err == nil
+}
+
+// serve runs a batch to its end.
+func serve(ctx context.Context, h *Handlers, rs ...*Request) {
+	var unanswered sync.WaitGroup
+	unanswered.Add(len(rs))
+	h.Serve(ctx, slices.Clone(rs), func(answered []*Request) { unanswered.Add(-len(answered)) })
+	unanswered.Wait()
 }
 
 func TestEveryVersionIsAnsweredInThatVersion(t *testing.T) {

@@ -27,7 +27,7 @@ func TestRequestLimits(t *testing.T) {
 		"tenant":        {50, sameTenant, batch, batch, 48},
 		"gateway":       {50, distinct, batch, heartbeat, 192},
 		"huge requests": {50, distinct, huge, batch, 100},
-		"a burst":       {50, distinct, huge, Request{Bytes: 2 * largeBytes, Produce: true, Burst: true}, 100},
+		"a batch":       {50, distinct, huge, Request{Bytes: 2 * largeBytes, Produce: true, Batch: true}, 100},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := NewPool(poolBytes)
@@ -55,8 +55,10 @@ func TestRequestLimits(t *testing.T) {
 			}
 			other := p.Open(Owner{Tenant: "other"})
 			defer other.Close()
-			l, ok := other.TryAcquire(c.bystander)
-			if !ok {
+			impatient, cancel := context.WithCancel(t.Context())
+			cancel()
+			l, err := other.Acquire(impatient, c.bystander)
+			if err != nil {
 				t.Error("another tenant's request has to wait, want it admitted")
 			}
 			other.Release(l)

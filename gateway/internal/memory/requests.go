@@ -35,8 +35,8 @@ func newQueue(bytes int64) *queue { return &queue{Budget: ratelimit.NewBudget(ma
 type Request struct {
 	Bytes   int32
 	Produce bool
-	// Burst means several small requests, which are not a large one however much they add up to.
-	Burst bool
+	// Batch means several small requests, which are not a large one however much they add up to.
+	Batch bool
 }
 
 // Lease is the memory that one request holds.
@@ -53,48 +53,39 @@ func (a *Account) queues(lane int32) [3]*queue {
 
 // Acquire waits for the memory of a request.
 func (a *Account) Acquire(ctx context.Context, r Request) (Lease, error) {
-	l, ok := a.acquire(r, func(q *queue, bytes int64) (int64, bool) {
-		if taken, ok := q.TryAcquire(bytes); ok {
-			return taken, true
-		}
-		q.waiting.Add(1)
-		defer q.waiting.Add(-1)
-		a.pool.waiting.Add(1)
-		defer a.pool.waiting.Add(-1)
-		taken, err := q.Acquire(ctx, bytes)
-		return taken, err == nil
-	})
-	if !ok {
-		return Lease{}, ctx.Err()
-	}
-	return l, nil
-}
-
-// TryAcquire is like Acquire, but returns false instead of waiting.
-func (a *Account) TryAcquire(r Request) (Lease, bool) { return a.acquire(r, (*queue).TryAcquire) }
-
-func (a *Account) acquire(r Request, take func(*queue, int64) (int64, bool)) (Lease, bool) {
 	l := Lease{lane: produceLane}
 	cost, total := int64(r.Bytes), a.pool.gateway.limitBytes
 	if !r.Produce {
 		// The cap keeps an estimate from taking a whole lane.
 		l.lane, cost = otherLane, max(cost, min(cost*decodedFactor, total/decodedFactor))
 	}
-	if !r.Burst && cost > min(largeBytes, total/connectionDivisor) {
+	if !r.Batch && cost > min(largeBytes, total/connectionDivisor) {
 		l.lane = largeLane
 	}
 	for i, q := range a.queues(l.lane) {
-		taken, ok := take(q, cost)
-		if !ok {
+		taken, err := a.take(ctx, q, cost)
+		if err != nil {
 			a.Release(l)
-			return Lease{}, false
+			return Lease{}, err
 		}
 		l.taken[i] = taken
 	}
 	l.cost = cost
 	a.pool.requests.Add(cost)
 	a.lane.Store(l.lane)
-	return l, true
+	return l, nil
+}
+
+// take takes bytes from a queue, and counts the connection as waiting if it has to.
+func (a *Account) take(ctx context.Context, q *queue, bytes int64) (int64, error) {
+	if taken, ok := q.TryAcquire(bytes); ok {
+		return taken, nil
+	}
+	q.waiting.Add(1)
+	defer q.waiting.Add(-1)
+	a.pool.waiting.Add(1)
+	defer a.pool.waiting.Add(-1)
+	return q.Acquire(ctx, bytes)
 }
 
 // Release returns the memory of a request.

@@ -3,12 +3,7 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
-	"net"
-	"os"
-	"runtime"
-	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,10 +16,6 @@ import (
 )
 
 const (
-	// maxBatch limits the responses that are written together.
-	maxBatch = 128
-	// gatherFrom is how many other requests must be running for a response to yield to them.
-	gatherFrom = 2
 	// maxFetches limits the concurrent fetches of a connection, each of which may exceed its size limit by a batch.
 	maxFetches = 32
 	// lapseAfter is how long a request must have been blocked before we check that its client is still connected. Requests sent just
@@ -38,6 +29,9 @@ const (
 
 // errClientGone closes a connection whose client disconnected while its requests were blocked.
 var errClientGone = errors.New("the client gave up waiting")
+
+// errRequestFailed stops the reading. The writer logs the request's own error.
+var errRequestFailed = errors.New("a request failed")
 
 // conn is a client's connection.
 type conn struct {
@@ -151,44 +145,32 @@ func (c *conn) Serve() {
 // readRequests returns the reason why there are no more requests.
 func (c *conn) readRequests() error {
 	for {
-		if err := c.awaitTurn(); err != nil {
-			return err
-		}
-		f, err := c.reader.next(c.ctx, c.burstLimit())
+		key, err := c.awaitTurn()
 		if err != nil {
 			return err
 		}
-		x, err := c.parse(&f)
+		b, err := c.readBatch(key)
 		if err != nil {
-			c.info.Memory.Release(f.lease)
-			if f.buffer != nil {
-				f.buffer.Free()
-			}
 			return err
 		}
-		c.admit(x)
-		mutedBy := x.api.MutedBy()
-		rebalance := x.req.Key == joinGroupKey || x.req.Key == syncGroupKey
+		x := &b.exchanges[0]
+		rebalance := key == joinGroupKey || key == syncGroupKey
 		if rebalance {
 			c.rebalancing.Store(true)
 		}
-		if x.req.Key != apiVersionsKey && !c.used.Swap(true) && c.retiring.Load() {
+		if key != apiVersionsKey && !c.used.Swap(true) && c.retiring.Load() {
 			c.retire()
 		}
-		reauthenticate, err := c.client.Admit(x.req.Key)
+		reauthenticate, err := c.client.Admit(key)
 		switch {
 		case err != nil:
-			c.drop(x)
+			b.release()
 			c.drain()
 		case reauthenticate:
-			c.drop(x)
-			err = c.reauthenticate(f.body)
-		case x.burst != nil:
-			err = c.runBurst(x)
-		case x.api.Several != nil:
-			err = c.runSeveral(x)
+			b.release()
+			err = c.reauthenticate(b.frame.data)
 		default:
-			err = c.run(x)
+			err = b.run()
 		}
 		if err != nil {
 			return err
@@ -197,142 +179,12 @@ func (c *conn) readRequests() error {
 			c.retire()
 		}
 		c.refreshIdentity()
-		c.mute(mutedBy)
+		c.mute(x.api.MutedBy())
 	}
-}
-
-// runSeveral handles a request in one batch with the pipelined requests of the same API and version.
-func (c *conn) runSeveral(first *exchange) error {
-	xs := []*exchange{first}
-	var broken error
-	for len(xs) < min(maxBatch, c.s.config.MaxInFlight) && c.account.ThrottleTime(first.req.Arrived, first.api.MutedBy()) == 0 {
-		f, ok := c.reader.following(first.req.Key, first.req.Version)
-		if !ok {
-			break
-		}
-		x, err := c.parse(&f)
-		if err != nil {
-			c.info.Memory.Release(f.lease)
-			broken = err
-			break
-		}
-		c.admit(x)
-		xs = append(xs, x)
-	}
-	if len(xs) == 1 {
-		return errors.Join(c.run(first), broken)
-	}
-	if first.api.LapsesWithClient && c.blockedFor > lapseAfter && peerHasClosed(c.client.Socket) {
-		c.drop(xs...)
-		return errClientGone
-	}
-	if !c.begin(handler.Alone, xs...) {
-		c.drop(xs...)
-		return net.ErrClosed
-	}
-	requests := make([]*handler.Request, len(xs))
-	for i, x := range xs {
-		requests[i] = &x.req
-	}
-	messages, err := c.handleSeveral(first, requests)
-	c.blockedFor = c.s.deps.Now().Sub(first.begun)
-	for i, x := range xs {
-		if i < len(messages) {
-			x.message = messages[i]
-		} else {
-			x.err = err
-		}
-	}
-	c.end(true, xs...)
-	return errors.Join(err, broken)
-}
-
-// handleSeveral is handle for several requests.
-func (c *conn) handleSeveral(first *exchange, requests []*handler.Request) (messages []*wire.Message, err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			messages, err = nil, c.panicked(first, p)
-		}
-	}()
-	return first.api.Several(c.s.deps.Handlers, c.ctx, requests)
-}
-
-// parse reads the header of a frame.
-func (c *conn) parse(f *frame) (*exchange, error) {
-	b := f.bytes()
-	key, version, _ := wire.PeekKey(b)
-	api := c.s.deps.Handlers.APIFor(&c.info, key)
-	if api == nil || !api.Serves(version) && key != apiVersionsKey && !handler.Legacy(key, version) {
-		return nil, fmt.Errorf("%w: API %d version %d", wire.ErrMalformed, key, version)
-	}
-	// The header of an ApiVersions request of a future version is read as far as it is known.
-	flexible := api.Flexible(version) && api.Serves(version)
-	header, err := wire.ParseHeader(b, flexible, c.clientID)
-	if err != nil {
-		return nil, err
-	}
-	c.clientID = header.ClientID
-	c.info.Rotation.Observe(header.CorrelationID)
-	x := c.newExchange(api)
-	x.metrics, x.lease = c.s.metrics.api(key), f.lease
-	x.req = handler.Request{
-		Key: key, Version: version, CorrelationID: header.CorrelationID, ClientID: header.ClientID,
-		Conn: &c.info, Arrived: c.s.deps.Now(), Body: b[header.Size:], Frame: f.buffer, BodyAt: header.Size,
-		SizeBytes: len(b), Trace: c.s.deps.Tracer.Begin(),
-	}
-	return x, x.req.Upgrade()
-}
-
-// run starts a request once the earlier ones allow it, and waits for it if it must run alone.
-func (c *conn) run(x *exchange) error {
-	order := handler.Alone
-	if x.api.Order != nil {
-		order = x.api.Order(&x.req)
-	}
-	if x.api.LapsesWithClient && c.blockedFor > lapseAfter && peerHasClosed(c.client.Socket) {
-		c.drop(x)
-		return errClientGone
-	}
-	if !c.begin(order, x) {
-		c.drop(x)
-		return net.ErrClosed
-	}
-	if order != handler.Alone {
-		c.blockedFor = 0
-		c.s.workers.Go(func() {
-			x.message, x.err = c.handle(x)
-			c.end(true, x)
-		})
-		return nil
-	}
-	x.message, x.err = c.handle(x)
-	c.blockedFor = c.s.deps.Now().Sub(x.begun)
-	c.end(true, x)
-	return x.err
-}
-
-// panicked logs a bug in a handler.
-func (c *conn) panicked(x *exchange, p any) error {
-	c.s.deps.Logger.Error("a request handler panicked", "api", x.api.Name, "version", x.req.Version, "panic", p, "stack", string(debug.Stack()))
-	return fmt.Errorf("%s panicked: %v", x.api.Name, p)
-}
-
-// handle calls the handler. A panic in it is a bug that must cost one connection, not all of them.
-func (c *conn) handle(x *exchange) (m *wire.Message, err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			m, err = nil, c.panicked(x, p)
-		}
-	}()
-	ctx := c.ctx
-	if x.api.EndsOnDrain {
-		ctx = c.waits
-	}
-	return x.api.Handle(c.s.deps.Handlers, ctx, &x.req)
 }
 
 // begin waits until requests may begin and puts them into the queue; false when the connection is closed.
-func (c *conn) begin(order handler.Order, xs ...*exchange) bool {
+func (c *conn) begin(order handler.Order, xs []exchange) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for !c.closed && !c.mayBegin(order) {
@@ -345,15 +197,15 @@ func (c *conn) begin(order handler.Order, xs ...*exchange) bool {
 	c.running += len(xs)
 	c.s.metrics.inFlight.Add(int64(len(xs)))
 	now := c.s.deps.Now()
-	for _, x := range xs {
-		x.begun = now
-	}
 	if c.head > 0 && len(c.queue)+len(xs) > cap(c.queue) {
 		n := copy(c.queue, c.queue[c.head:])
 		clear(c.queue[n:])
 		c.queue, c.head = c.queue[:n], 0
 	}
-	c.queue = append(c.queue, xs...)
+	for i := range xs {
+		xs[i].begun = now
+		c.queue = append(c.queue, &xs[i])
+	}
 	return true
 }
 
@@ -369,53 +221,6 @@ func (c *conn) mayBegin(order handler.Order) bool {
 	return c.running == 0 || order != handler.Alone && order != handler.Watched && order == c.order
 }
 
-// end marks requests as done, which publishes the responses stored in them; here means that this goroutine may write them.
-func (c *conn) end(here bool, xs ...*exchange) {
-	now := c.s.deps.Now()
-	var bytes int64
-	for _, x := range xs {
-		x.ended = now
-		x.api.ChargeResponse(&x.req, x.message, x.worked(), now)
-		if x.message != nil {
-			x.message.Seal()
-			bytes += x.message.MemoryBytes()
-		}
-		c.info.Memory.Release(x.lease)
-	}
-	c.info.Memory.AddUnsent(bytes)
-	c.mu.Lock()
-	for _, x := range xs {
-		x.done = true
-	}
-	c.running -= len(xs)
-	due := !c.writing && c.queue[c.head].done
-	if due {
-		c.writing = true
-	}
-	pipelined := c.running >= gatherFrom
-	c.changed.Broadcast()
-	c.mu.Unlock()
-	switch {
-	case !due:
-	case here:
-		c.flush()
-	case pipelined:
-		c.s.workers.Go(c.gatherAndFlush)
-	default:
-		c.s.workers.Go(c.flush)
-	}
-}
-
-// drop releases requests that never started.
-func (c *conn) drop(xs ...*exchange) {
-	for _, x := range xs {
-		c.info.Memory.Release(x.lease)
-		if x.req.Frame != nil {
-			x.req.Frame.Free()
-		}
-	}
-}
-
 // settle waits until all started requests are answered, and reports whether the connection is open and draining.
 func (c *conn) settle() (draining bool) {
 	c.mu.Lock()
@@ -424,100 +229,6 @@ func (c *conn) settle() (draining bool) {
 		c.changed.Wait()
 	}
 	return c.draining && !c.closed
-}
-
-// gatherAndFlush lets the requests that are about to finish share the write. An idle process does not wait.
-func (c *conn) gatherAndFlush() {
-	runtime.Gosched()
-	c.flush()
-}
-
-// flush sends all responses that are due, until there are none. One goroutine at a time does this.
-func (c *conn) flush() {
-	batch := make([]*exchange, 0, 32)
-	for {
-		batch = c.takeDone(batch[:0])
-		if len(batch) == 0 {
-			return
-		}
-		c.send(batch)
-	}
-}
-
-// takeDone dequeues the responses that are next in order; if there are none, the caller stops being the writer.
-func (c *conn) takeDone(batch []*exchange) []*exchange {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for c.head < len(c.queue) && c.queue[c.head].done && len(batch) < maxBatch {
-		batch = append(batch, c.queue[c.head])
-		c.queue[c.head] = nil
-		c.head++
-	}
-	if c.head == len(c.queue) {
-		c.queue, c.head = c.queue[:0], 0
-	}
-	if len(batch) == 0 {
-		c.writing = false
-	}
-	c.changed.Broadcast()
-	return batch
-}
-
-// send writes a batch of responses, the last of which may be an error that closes the connection.
-func (c *conn) send(batch []*exchange) {
-	var failed error
-	for _, x := range batch {
-		if failed == nil && x.err != nil {
-			failed = x.err
-		}
-		if failed == nil && x.message != nil {
-			c.out.add(x.message)
-		}
-	}
-	c.sending.begin()
-	err := c.out.flush()
-	c.sending.end()
-	c.noteSent(batch)
-	if err != nil || failed != nil {
-		c.logFailure(failed, err)
-		c.close()
-	}
-}
-
-// noteSent counts and releases requests whose responses have been written.
-func (c *conn) noteSent(batch []*exchange) {
-	now := c.s.deps.Now()
-	var bytes int64
-	for _, x := range batch {
-		if x.message != nil {
-			bytes += x.message.MemoryBytes()
-			x.message.Release()
-		}
-		if x.req.Trace != nil {
-			c.finishTrace(x, now)
-		}
-	}
-	c.info.Memory.AddUnsent(-bytes)
-	c.s.metrics.inFlight.Add(-int64(len(batch)))
-	for len(batch) > 0 {
-		x, n := batch[0], 1
-		for n < len(batch) && x.timedAlike(batch[n]) {
-			n++
-		}
-		c.meter.Answered(x.latency(now), int64(n))
-		x.metrics.observe(x, now, int64(n))
-		x.burst.release(n)
-		batch = batch[n:]
-	}
-}
-
-func (c *conn) logFailure(failed, write error) {
-	switch {
-	case failed != nil && !errors.Is(failed, wire.ErrMalformed):
-		c.s.deps.Logger.Info("closing a connection after a failed request", "client", c.client.Address, "reason", failed)
-	case write != nil && !errors.Is(write, net.ErrClosed) && !errors.Is(write, os.ErrDeadlineExceeded):
-		c.s.deps.Logger.Debug("cannot send a response", "client", c.client.Address, "error", write)
-	}
 }
 
 // retire drains the connection, but not before its first real request: franz-go takes an earlier close for a wrong TLS or SASL

@@ -5,14 +5,12 @@ import (
 	"time"
 )
 
-func TestABurstIsChargedItsTimeOnce(t *testing.T) {
-	for _, requests := range []int{1, maxBurst} {
-		b, sum := new(burst), time.Duration(0)
-		for range requests {
-			x := b.add()
-			x.ended, x.req.Waited = x.begun.Add(5*time.Millisecond), 3*time.Millisecond
-		}
-		for _, x := range b.exchanges {
+func TestABatchIsChargedItsTimeOnce(t *testing.T) {
+	for _, requests := range []int{1, maxBatch} {
+		b, sum := &batch{exchanges: make([]exchange, requests)}, time.Duration(0)
+		for i := range b.exchanges {
+			x := &b.exchanges[i]
+			x.batch, x.ended, x.req.Waited = b, x.begun.Add(5*time.Millisecond), 3*time.Millisecond
 			sum += x.worked()
 		}
 		if sum != 2*time.Millisecond {

@@ -17,10 +17,11 @@ func (c *conn) identify() {
 // APIVersions answers an ApiVersions request before the SASL login.
 func (c *conn) APIVersions(request []byte) ([]byte, error) {
 	c.identify()
-	x, err := c.parse(&frame{body: request})
-	if err != nil {
+	b := batch{conn: c, frame: frame{data: request}}
+	if err := b.add(0, len(request), c.s.deps.Now()); err != nil {
 		return nil, err
 	}
+	x := &b.exchanges[0]
 	m, err := x.api.Handle(c.s.deps.Handlers, c.s.ctx, &x.req)
 	if err != nil {
 		return nil, err

@@ -19,28 +19,36 @@ func (c *conn) bind() {
 }
 
 // awaitTurn holds the next request back if it must take turns. Its body is not read yet, so it takes none of the memory budget.
-func (c *conn) awaitTurn() error {
+func (c *conn) awaitTurn() (key int16, err error) {
 	header, size, err := c.reader.peek(c.clientID)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	c.clientID = header.ClientID
 	c.bind()
-	arrival := throttle.Arrival{Fetch: kmsg.Key(header.Key) == kmsg.Fetch}
-	if header.Key == produceKey {
-		arrival.ProduceBytes = size
-	}
-	if c.account.TakesTurns(arrival) {
+	if next := arrival(header.Key, size); c.account.TakesTurns(next) {
 		defer c.unmute(c.s.since())
 		c.muted.Store(true)
-		c.account = c.account.AwaitTurn(c.waits, arrival)
+		c.account = c.account.AwaitTurn(c.waits, next)
 	}
-	return nil
+	return header.Key, nil
 }
 
-// admit charges a request before it runs. Charging with the response would let a whole pipeline pass.
-func (c *conn) admit(x *exchange) {
-	c.bind()
+func arrival(key int16, size int32) throttle.Arrival {
+	if key == produceKey {
+		return throttle.Arrival{ProduceBytes: size}
+	}
+	return throttle.Arrival{Fetch: kmsg.Key(key) == kmsg.Fetch}
+}
+
+// mustWait reports whether a quota keeps a request of some size out of the batch that begins with first.
+func (c *conn) mustWait(first *exchange, size int) bool {
+	return c.account.Limited() &&
+		(c.account.ThrottleTime(first.req.Arrived, first.api.MutedBy()) > 0 || c.account.TakesTurns(arrival(first.req.Key, int32(size))))
+}
+
+// charge charges a request before it runs. Charging with the response would let a whole pipeline pass.
+func (c *conn) charge(x *exchange) {
 	x.req.Quota = c.account
 	x.req.ChargeArrival()
 }

@@ -52,20 +52,14 @@ func (c *chunkPool) get() *[]byte {
 
 func (c *chunkPool) put(b *[]byte) { c.pool.Put(b) }
 
-// frame is one request as it was read. Exactly one of body and buffer is set.
+// frame is a request as it was read, in the first size bytes of data. The rest of data is a copy of the requests that may join its
+// batch, each with its length; they stay in the reader until they are skipped.
 type frame struct {
-	body []byte
-	// buffer holds the request in its first size bytes, followed by the other frames of its burst, each with its length.
+	data        []byte
+	size, count int
+	// buffer owns the data of Produce requests; otherwise it is nil.
 	buffer mem.Buffer
-	size   int32
 	lease  memory.Lease
-}
-
-func (f *frame) bytes() []byte {
-	if f.buffer != nil {
-		return f.buffer.ReadOnlyData()[:f.size]
-	}
-	return f.body
 }
 
 // frameReader splits a connection's input into frames.
@@ -136,30 +130,31 @@ func (r *frameReader) peek(previous *string) (wire.Header, int32, error) {
 	return header, size, err
 }
 
-// next reads a frame, or a burst of up to limit. io.EOF means that the client has closed between two frames.
+// next reads a frame of up to limit requests. io.EOF means that the client has closed between two frames.
 func (r *frameReader) next(ctx context.Context, limit int) (frame, error) {
 	size, err := r.size()
 	if err != nil {
 		return frame{}, err
 	}
-	key, _, _ := wire.PeekKey((*r.chunk)[r.from+sizeLength : r.to])
 	r.from += sizeLength
 	r.large = size >= largeFrame
-	f, request := frame{size: size}, memory.Request{Bytes: size}
-	if key == produceKey {
-		count, end := r.measureBurst((*r.chunk)[r.from:r.to], int(size), limit)
-		size = int32(end)
-		request = memory.Request{Bytes: max(size, int32(count)*transport.MinBufferBytes), Produce: true, Burst: count > 1}
+	buffered := (*r.chunk)[r.from:r.to]
+	key, _, _ := wire.PeekKey(buffered)
+	following, count := r.following(buffered, int(size), limit)
+	f := frame{size: int(size), count: count}
+	request := memory.Request{Bytes: size + int32(len(following)), Produce: key == produceKey, Batch: count > 1}
+	if request.Produce {
+		request.Bytes = max(request.Bytes, int32(count)*transport.MinBufferBytes)
 	}
 	if f.lease, err = r.memory.Acquire(ctx, request); err != nil {
 		return frame{}, err
 	}
 	r.receiving.begin()
 	defer r.receiving.end()
-	if key == produceKey {
-		f.buffer, err = r.pooledBody(int(size))
-	} else {
-		f.body, err = r.body(int(size))
+	if request.Produce {
+		f.buffer, f.data, err = r.pooledBody(f.size, following)
+	} else if f.data, err = r.body(f.size); err == nil {
+		f.data = append(f.data, following...)
 	}
 	if err != nil {
 		r.memory.Release(f.lease)
@@ -168,16 +163,16 @@ func (r *frameReader) next(ctx context.Context, limit int) (frame, error) {
 	return f, nil
 }
 
-// measureBurst finds the small, complete frames that follow a request of the given size in b and have its API, version and client
-// id. It returns their number, with that request, and where they end.
-func (r *frameReader) measureBurst(b []byte, size, limit int) (count, end int) {
+// following finds the small, complete requests behind the first one in b that have its API, version and client id. The count
+// includes the first.
+func (r *frameReader) following(b []byte, size, limit int) (requests []byte, count int) {
 	b = b[:min(len(b), largeFrame)]
 	if size < clientIDAt || size >= len(b) {
-		return 1, size
+		return nil, 1
 	}
 	const keyAndVersion = 4
-	idEnd := clientIDAt + int(max(0, int16(binary.BigEndian.Uint16(b[wire.MinHeaderSize:]))))
-	for count, end = 1, size; count < limit && end+sizeLength <= len(b); count++ {
+	idEnd, end := clientIDAt+int(max(0, int16(binary.BigEndian.Uint16(b[wire.MinHeaderSize:])))), size
+	for count = 1; count < limit && end+sizeLength <= len(b); count++ {
 		next, n := b[end+sizeLength:], int(int32(binary.BigEndian.Uint32(b[end:])))
 		if n < idEnd || n > min(len(next), int(r.max)) || !bytes.Equal(next[:keyAndVersion], b[:keyAndVersion]) ||
 			!bytes.Equal(next[wire.MinHeaderSize:idEnd], b[wire.MinHeaderSize:idEnd]) {
@@ -185,7 +180,13 @@ func (r *frameReader) measureBurst(b []byte, size, limit int) (count, end int) {
 		}
 		end += sizeLength + n
 	}
-	return count, end
+	return b[size:end], count
+}
+
+// skip consumes bytes of which the last frame has a copy.
+func (r *frameReader) skip(n int) {
+	r.from += n
+	r.release()
 }
 
 // Read returns the raw bytes after the last frame, starting with those already buffered.
@@ -196,38 +197,15 @@ func (r *frameReader) Read(p []byte) (int, error) {
 	return r.count(r.nc.Read(p))
 }
 
-// following returns the next frame if it has been read already, is of an API and a version, and need not wait for memory.
-func (r *frameReader) following(api, version int16) (frame, bool) {
-	if r.chunk == nil || r.to-r.from < sizeLength+wire.MinHeaderSize {
-		return frame{}, false
-	}
-	b := (*r.chunk)[r.from:r.to]
-	size := int32(binary.BigEndian.Uint32(b))
-	if k, v, _ := wire.PeekKey(b[sizeLength:]); k != api || v != version {
-		return frame{}, false
-	}
-	if size < wire.MinHeaderSize || size > r.max || int(size) > len(b)-sizeLength {
-		return frame{}, false
-	}
-	lease, ok := r.memory.TryAcquire(memory.Request{Bytes: size, Produce: api == produceKey})
-	if !ok {
-		return frame{}, false
-	}
-	r.from += sizeLength
-	body := make([]byte, size)
-	r.drain(body)
-	return frame{body: body, lease: lease}, true
-}
-
-// pooledBody reads a body into a pooled buffer.
-func (r *frameReader) pooledBody(size int) (mem.Buffer, error) {
-	b := r.buffers.Get(size)
-	n := r.drain(*b)
-	if err := r.readFull((*b)[n:]); err != nil {
+// pooledBody reads a body into a pooled buffer, and copies what follows it there too.
+func (r *frameReader) pooledBody(size int, following []byte) (mem.Buffer, []byte, error) {
+	b := r.buffers.Get(size + len(following))
+	copy((*b)[size:], following)
+	if err := r.readFull((*b)[r.drain((*b)[:size]):size]); err != nil {
 		r.buffers.Put(b)
-		return nil, err
+		return nil, nil, err
 	}
-	return mem.NewBuffer(b, r.buffers), nil
+	return mem.NewBuffer(b, r.buffers), *b, nil
 }
 
 // body reads a body into memory of its own, so that whoever answers may keep parts of it.
@@ -251,8 +229,7 @@ func (r *frameReader) body(size int) ([]byte, error) {
 // drain copies buffered bytes into b.
 func (r *frameReader) drain(b []byte) int {
 	n := copy(b, (*r.chunk)[r.from:r.to])
-	r.from += n
-	r.release()
+	r.skip(n)
 	return n
 }
 

@@ -54,28 +54,31 @@ func FuzzFrames(f *testing.F) {
 		r := testReader(&pieces{left: stream, sizes: sizes}, limit)
 		rest := stream
 		for {
-			got, err := r.next(t.Context(), maxBurst)
+			got, err := r.next(t.Context(), maxBatch)
 			if err != nil {
 				break
 			}
 			size := int(binary.BigEndian.Uint32(rest))
-			if size < 8 || size > limit || size > len(rest)-4 || !bytes.Equal(got.bytes(), rest[4:4+size]) {
-				t.Fatalf("a frame of %d bytes that is not there", len(got.bytes()))
+			if size < 8 || size > limit || size > len(rest)-4 || !bytes.Equal(got.data[:got.size], rest[4:4+size]) {
+				t.Fatalf("a frame of %d bytes that is not there", len(got.data[:got.size]))
 			}
 			if (got.buffer != nil) != (rest[4] == 0 && rest[5] == 0) {
 				t.Fatal("a frame in the wrong kind of memory")
 			}
 			rest = rest[4+size:]
-			if got.buffer != nil {
-				others := got.buffer.ReadOnlyData()[size:]
-				if !bytes.HasPrefix(rest, others) {
-					t.Fatal("a burst that is not there")
+			others := got.data[size:]
+			if !bytes.HasPrefix(rest, others) {
+				t.Fatal("a batch that is not there")
+			}
+			// Half of the requests join the batch; the reader must keep the rest.
+			for n := 0; len(others) > 0; n++ {
+				if !bytes.HasPrefix(others[4:], got.data[:4]) {
+					t.Fatal("another API or version in a batch")
 				}
-				rest = rest[len(others):]
-				for ; len(others) > 0; others = others[4+binary.BigEndian.Uint32(others):] {
-					if !bytes.HasPrefix(others[4:], got.bytes()[:4]) {
-						t.Fatal("another API or version in a burst")
-					}
+				length := 4 + int(binary.BigEndian.Uint32(others))
+				if others = others[length:]; n < got.count/2 {
+					r.skip(length)
+					rest = rest[length:]
 				}
 			}
 			r.memory.Release(got.lease)

@@ -31,9 +31,7 @@ type Server struct {
 	traffic *traffic.Registry
 	chunks  chunkPool
 	workers *workers.Pool
-	// bursts recycles asynchronous requests.
-	bursts sync.Pool
-	began  time.Time
+	began   time.Time
 
 	// ctx is cancelled when the server has stopped.
 	ctx      context.Context

@@ -11,7 +11,7 @@ func (c *conn) finishTrace(x *exchange, written time.Time) {
 	r := c.s.deps.Handlers.DescribeForTrace(&x.req)
 	r.Reason, r.Begun, r.Ended, r.Written, r.Err = reason, x.begun, x.ended, written, x.err
 	span := c.s.deps.Tracer.Export(x.req.Trace, r)
-	m := x.metrics
+	m := c.s.metrics.api(x.req.Key)
 	m.queue.SetExemplar(x.begun.Sub(r.Arrived), written, span)
 	m.wait.SetExemplar(x.req.Waited, written, span)
 	m.service.SetExemplar(x.ended.Sub(x.begun)-x.req.Waited, written, span)

@@ -23,7 +23,7 @@ const (
 	throttledRetention = time.Hour
 )
 
-// scheduler is a ratelimit.Window or a ratelimit.Pace.
+// scheduler is a fairshare.Window or a fairshare.Pace.
 type scheduler interface {
 	SetRate(now time.Time, perSecond float64)
 	Charge(now time.Time, f *fairshare.Flow, n float64)
@@ -103,6 +103,7 @@ func (l *limiter) update(now time.Time, limit Limit, offset int64) {
 	}
 }
 
+// sample updates the displayed rate, and reports whether to log the throttling and whether to drop the limiter.
 func (l *limiter) sample(now time.Time, span time.Duration) (logDue, expired bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -111,8 +112,11 @@ func (l *limiter) sample(now time.Time, span time.Duration) (logDue, expired boo
 		l.rate += (l.unsampled/elapsed - l.rate) * weight
 		l.unsampled, l.sampledAt = 0, now
 	}
-	return l.throttledAt.After(l.loggedAt) && now.Sub(l.loggedAt) >= logInterval && now.Sub(l.throttledAt) < rateSmoothing,
-		l.connections.Load() == 0 && now.Sub(l.usedAt) > span && now.Sub(l.throttledAt) > throttledRetention
+	throttling := l.throttledAt.After(l.loggedAt) && now.Sub(l.throttledAt) < rateSmoothing
+	unused := l.connections.Load() == 0 && now.Sub(l.usedAt) > span
+	logDue = throttling && now.Sub(l.loggedAt) >= logInterval
+	expired = unused && now.Sub(l.throttledAt) > throttledRetention
+	return logDue, expired
 }
 
 func (l *limiter) status(gatewayID int32, viewer tenant.Prefix) report.Throttle {

@@ -53,7 +53,7 @@ func TestWhichProducesShareAnAppend(t *testing.T) {
 		"another version":                 {[]kmsg.Request{to(0), older(to(0)), older(to(0))}, []int{1, 2}},
 		"a transactional id":              {[]kmsg.Request{to(0), transactional(to(0)), to(0)}, []int{1, 1, 1}},
 		"an unknown partition among them": {[]kmsg.Request{to(0), to(unknown, 0), to(0)}, []int{3}},
-		"more than a burst holds":         {slices.Repeat([]kmsg.Request{to(0)}, 70), []int{64, 6}},
+		"more than a batch holds":         {slices.Repeat([]kmsg.Request{to(0)}, 70), []int{64, 6}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := fake.NewCluster(1, 2, 3, 4)
@@ -104,7 +104,7 @@ func TestARetryHoldsUpOnlyLaterRequestsOfItsAppend(t *testing.T) {
 	}
 }
 
-func TestABurstEndsAtAMalformedRequest(t *testing.T) {
+func TestABatchEndsAtAMalformedRequest(t *testing.T) {
 	for name, size := range map[string]int{"header": 14, "body": 30} {
 		t.Run(name, func(t *testing.T) {
 			c := fake.NewCluster(1)
@@ -123,7 +123,7 @@ func TestABurstEndsAtAMalformedRequest(t *testing.T) {
 	}
 }
 
-func TestABurstHasOneClientID(t *testing.T) {
+func TestABatchHasOneClientID(t *testing.T) {
 	c := fake.NewCluster(1)
 	c.AddTopic("__consumer_offsets", 1)
 	k := dial(t, serve(t, c, nil))
@@ -139,7 +139,7 @@ func TestABurstHasOneClientID(t *testing.T) {
 	wantCode(t, "the other client", partOf(k.recv().(*kmsg.ProduceResponse)).ErrorCode, errcode.InvalidTopicException)
 }
 
-func TestANewQuotaAppliesToTheNextBurst(t *testing.T) {
+func TestANewQuotaAppliesToTheNextBatch(t *testing.T) {
 	c := fake.NewCluster(1)
 	id := c.AddTopic("a", 1)
 	k, req := dial(t, serveAt(t, newClock().now, c, nil)), produce(9, "a", 0, batchOf(t, 1, 10, -1))
@@ -149,5 +149,17 @@ func TestANewQuotaAppliesToTheNextBurst(t *testing.T) {
 	k.recv()
 	if end := c.Node(1).End(id, 0); end != 2 {
 		t.Errorf("the log has %d records, want 2: one before the quota, and one that exceeds it", end)
+	}
+}
+
+func TestRequestsWithinAQuotaShareAnAppend(t *testing.T) {
+	c := fake.NewCluster(1)
+	c.AddTopic("a", 1)
+	c.Apply(quota("client-id", "test", "producer_byte_rate", 1<<20))
+	k, req := dial(t, serveAt(t, newClock().now, c, nil)), produce(9, "a", 0, batchOf(t, 1, 10, -1))
+	k.send(req, req, req)
+	wantBaseOffsets(k, 0, 1, 2)
+	if got := len(c.Node(1).Appends); got != 1 {
+		t.Errorf("got %d appends, want 1", got)
 	}
 }

@@ -1,0 +1,176 @@
+package server
+
+import (
+	"encoding/binary"
+	"fmt"
+	"net"
+	"runtime/debug"
+	"sync/atomic"
+	"time"
+
+	"chancery.example/chancery.git/gateway/internal/handler"
+	"chancery.example/chancery.git/gateway/internal/wire"
+)
+
+// maxBatch limits the requests of a batch.
+const maxBatch = 64
+
+// batch is the requests that were read together: usually one, more if a client pipelines small Produce or OffsetCommit requests.
+// They share a frame, with its memory, and one call of the handler.
+type batch struct {
+	conn      *conn
+	frame     frame
+	exchanges []exchange
+	// unanswered counts down to the release of the frame.
+	unanswered atomic.Int32
+}
+
+// readBatch reads the next request, and those behind it that have arrived already and are within the client's quotas.
+func (c *conn) readBatch(key int16) (*batch, error) {
+	limit := 1
+	if api := c.s.deps.Handlers.API(key); api != nil && api.HandleBatch != nil {
+		c.mu.Lock()
+		limit = min(maxBatch, c.s.config.MaxInFlight-c.unsent())
+		c.mu.Unlock()
+	}
+	f, err := c.reader.next(c.ctx, limit)
+	if err != nil {
+		return nil, err
+	}
+	b := &batch{conn: c, frame: f, exchanges: make([]exchange, 0, f.count)}
+	now := c.s.deps.Now()
+	if err := b.add(0, f.size, now); err != nil {
+		b.release()
+		return nil, err
+	}
+	c.bind()
+	c.charge(&b.exchanges[0])
+	for end := f.size; end < len(f.data); {
+		size := int(binary.BigEndian.Uint32(f.data[end:]))
+		// A request that is left out, also a malformed one, stays in the reader and starts the next batch.
+		if c.mustWait(&b.exchanges[0], size) || b.add(end+sizeLength, size, now) != nil {
+			break
+		}
+		c.charge(&b.exchanges[len(b.exchanges)-1])
+		c.reader.skip(sizeLength + size)
+		end += sizeLength + size
+	}
+	return b, nil
+}
+
+// add parses the header of the request at a position in the frame.
+func (b *batch) add(at, size int, arrived time.Time) error {
+	c, data := b.conn, b.frame.data[at:at+size:at+size]
+	key, version, _ := wire.PeekKey(data)
+	api := c.s.deps.Handlers.API(key)
+	if api == nil || !api.Serves(version) && key != apiVersionsKey && !handler.Legacy(key, version) {
+		return fmt.Errorf("%w: API %d version %d", wire.ErrMalformed, key, version)
+	}
+	// The header of an ApiVersions request of a future version is read as far as it is known.
+	header, err := wire.ParseHeader(data, api.Flexible(version) && api.Serves(version), c.clientID)
+	if err != nil {
+		return err
+	}
+	c.clientID = header.ClientID
+	c.info.Rotation.Observe(header.CorrelationID)
+	r := handler.Request{
+		Key: key, Version: version, CorrelationID: header.CorrelationID, ClientID: header.ClientID, Conn: &c.info, Arrived: arrived,
+		Index: len(b.exchanges), Body: data[header.Size:], Frame: b.frame.buffer, BodyAt: at + header.Size, SizeBytes: size,
+	}
+	if err := r.Upgrade(); err != nil {
+		return err
+	}
+	r.Trace = c.s.deps.Tracer.Begin()
+	b.exchanges = append(b.exchanges, exchange{req: r, api: api, batch: b})
+	return nil
+}
+
+// run starts a batch once the earlier requests allow it, and waits for it if it must run alone.
+func (b *batch) run() error {
+	c, first := b.conn, &b.exchanges[0]
+	order := first.api.OrderOf(&first.req)
+	if first.api.LapsesWithClient && c.blockedFor > lapseAfter && peerHasClosed(c.client.Socket) {
+		b.release()
+		return errClientGone
+	}
+	if !c.begin(order, b.exchanges) {
+		b.release()
+		return net.ErrClosed
+	}
+	c.blockedFor = 0
+	switch order {
+	case handler.Fetches, handler.Watched:
+		c.s.workers.Go(b.serve)
+		return nil
+	case handler.Produces:
+		b.serve() // It only sends the appends, in order.
+	case handler.Alone:
+		b.serve()
+		c.blockedFor = c.s.deps.Now().Sub(first.begun)
+	}
+	if b.exchanges[len(b.exchanges)-1].failed.Load() {
+		return errRequestFailed
+	}
+	return nil
+}
+
+// serve calls the handler. A panic in it is a bug that must cost one connection, not all of them.
+func (b *batch) serve() {
+	c, first := b.conn, &b.exchanges[0]
+	defer func() {
+		if p := recover(); p != nil {
+			c.s.deps.Logger.Error("a request handler panicked", "api", first.api.Name, "version", first.req.Version, "panic", p,
+				"stack", string(debug.Stack()))
+			b.abort(fmt.Errorf("%s panicked: %v", first.api.Name, p))
+		}
+	}()
+	requests := make([]*handler.Request, len(b.exchanges))
+	for i := range requests {
+		requests[i] = &b.exchanges[i].req
+	}
+	b.unanswered.Store(int32(len(requests)))
+	ctx := c.ctx
+	if first.api.EndsOnDrain {
+		ctx = c.waits
+	}
+	c.s.deps.Handlers.Serve(ctx, requests, b.answer)
+}
+
+// answer ends requests that the handler has answered.
+func (b *batch) answer(requests []*handler.Request) {
+	ended := make([]*exchange, 0, maxBatch)
+	for _, r := range requests {
+		if x := &b.exchanges[r.Index]; x.settle(r.Response, r.Err) {
+			ended = append(ended, x)
+		}
+	}
+	if len(ended) == 0 {
+		return
+	}
+	if b.unanswered.Add(-int32(len(ended))) == 0 {
+		b.release()
+	}
+	b.conn.end(ended)
+}
+
+// abort fails the requests that have no answer yet. The buffer is left to the garbage collector, since appends may still use it.
+func (b *batch) abort(err error) {
+	var ended []*exchange
+	for i := range b.exchanges {
+		if x := &b.exchanges[i]; x.settle(nil, err) {
+			ended = append(ended, x)
+		}
+	}
+	if len(ended) > 0 {
+		b.conn.info.Memory.Release(b.frame.lease)
+		b.conn.end(ended)
+	}
+}
+
+// release returns the memory of the frame.
+func (b *batch) release() {
+	b.conn.info.Memory.Release(b.frame.lease)
+	if b.frame.buffer != nil {
+		b.frame.buffer.Free()
+	}
+}
