@@ -1,8 +1,10 @@
 package gateway_test
 
 import (
+	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -14,10 +16,13 @@ import (
 
 	"chancery.example/chancery.git/gateway"
 	"chancery.example/chancery.git/gateway/internal/fake"
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/services/lib/transport"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // silence is how long a test waits to see that nothing comes.
@@ -53,6 +58,9 @@ func startAt(t testing.TB, now func() time.Time, c *fake.Cluster, properties map
 	g, err := gateway.New(gateway.Config{NodeID: 1, Properties: all, Version: "test"}, gateway.Deps{
 		Image: func() metadata.Reader { return c.Image() }, Await: c.Await, Storage: c.Storage, Controller: c, Tiering: c,
 		Buffers: transport.NewDebugPool(), Logger: slog.New(slog.NewTextHandler(io.Discard, nil)), Now: now,
+		Allocator: func(context.Context, *controllerv1.ReportQuotasRequest) (*controllerv1.ReportQuotasResponse, error) {
+			return nil, errcode.RequestTimedOut.Err()
+		},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -256,4 +264,28 @@ func metadataOf(version int16, topics ...string) *kmsg.MetadataRequest {
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &t})
 	}
 	return req
+}
+
+// awaitMetric waits until the series of a metric add up to a value.
+func awaitMetric(t testing.TB, g *gateway.Gateway, name string, want float64) {
+	t.Helper()
+	metrics, err := telemetry.NewMetrics()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer metrics.Register(g.Collect)()
+	wait.Until(t, name, func() error {
+		if got, _ := metrics.Scrape().Sum(name); got != want {
+			return fmt.Errorf("got %v, want %v", got, want)
+		}
+		return nil
+	})
+}
+
+// sequenced builds a batch of one record of an idempotent producer.
+func sequenced(t testing.TB, sequence uint32) []byte {
+	const sequenceAt = 53
+	b := batchOf(t, 1, 10, 7)
+	binary.BigEndian.PutUint32(b[sequenceAt:], sequence)
+	return b
 }

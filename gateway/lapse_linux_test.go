@@ -3,9 +3,12 @@ package gateway_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -16,8 +19,10 @@ import (
 	"chancery.example/chancery.git/gateway"
 	"chancery.example/chancery.git/gateway/internal/fake"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/transport"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // slowCoordinator keeps the first request until it is released, and answers commits.
@@ -87,6 +92,76 @@ func TestCommitsLapseWithTheirClient(t *testing.T) {
 				t.Errorf("%d commits carried out, want %d", got, test.want)
 			}
 		})
+	}
+}
+
+// TestProducesLapseWithTheirClient holds a first append, and with it a second request.
+func TestProducesLapseWithTheirClient(t *testing.T) {
+	t.Parallel()
+	for name, properties := range map[string]map[string]string{
+		"memory": {"queued.max.request.bytes": "150"},
+		"order":  nil,
+	} {
+		for _, x := range []struct {
+			acks int16
+			held time.Duration
+			want int64
+		}{{1, time.Second, 1}, {0, time.Minute, 2}} {
+			t.Run(fmt.Sprintf("%s/acks=%d/%v", name, x.acks, x.held), func(t *testing.T) {
+				c, at := fake.NewCluster(1), newClock()
+				id := c.AddTopic("a", 1)
+				held, appends := make(chan func(), 1), new(atomic.Int32)
+				c.Node(1).Hold = func(finish func()) {
+					if appends.Add(1) == 1 {
+						held <- finish
+					} else {
+						finish()
+					}
+				}
+				g := serveAt(t, at.now, c, properties)
+				k, req := dial(t, g), produce(9, "a", 0, batchOf(t, 1, 10, -1))
+				req.Acks = x.acks
+				k.send(req)
+				finish := sync.OnceFunc(<-held)
+				defer finish()
+				want := x.want
+				if name == "memory" {
+					k.send(req)
+					awaitMetric(t, g, "chancery_gateway_connections_waiting_for_memory", 1)
+				} else {
+					const maxInFlight = 256
+					k.send(slices.Repeat([]kmsg.Request{req}, maxInFlight-1)...)
+					want += maxInFlight - 1
+					awaitMetric(t, g, "chancery_gateway_requests_in_flight", maxInFlight)
+					k.send(req)
+					awaitMetric(t, g, "chancery_gateway_request_memory_bytes", 2*transport.MinBufferBytes)
+				}
+				hangUp(t, k.nc.(*net.TCPConn))
+				at.advance(x.held)
+				finish()
+				awaitMetric(t, g, "chancery_gateway_connections", 0)
+				if got := c.Node(1).End(id, 0); got != want {
+					t.Errorf("got %d records, want %d", got, want)
+				}
+			})
+		}
+	}
+}
+
+func TestAProduceIsNotRetriedForAClientThatHasGone(t *testing.T) {
+	t.Parallel()
+	c := fake.NewCluster(1, 2)
+	id := c.AddTopic("a", 1)
+	refused := refuse(c.Node(1), 1<<30, errcode.NotLeaderOrFollower, false)
+	g := serveAt(t, newClock().now, c, nil)
+	k := dial(t, g)
+	k.send(produce(9, "a", 0, batchOf(t, 1, 10, -1)))
+	wait.For(t, "a retry", func() bool { return refused.Load() > 1 })
+	hangUp(t, k.nc.(*net.TCPConn))
+	c.Lead("a", 0, 2)
+	awaitMetric(t, g, "chancery_gateway_connections", 0)
+	if got := c.Node(2).End(id, 0); got != 0 {
+		t.Errorf("got %d records, want 0", got)
 	}
 }
 

@@ -159,7 +159,7 @@ func TestProduceWaitsForALeader(t *testing.T) {
 	c := fake.NewCluster(1, 2)
 	id := c.AddTopic("a", 1)
 	c.Lead("a", 0, -1)
-	k := dial(t, serve(t, c, nil))
+	k := dial(t, serveAt(t, newClock().now, c, nil))
 	k.send(produce(9, "a", 0, batchOf(t, 1, 10, -1)))
 	k.silent()
 	c.Lead("a", 0, 2)
@@ -172,7 +172,7 @@ func TestProduceWaitsForALeader(t *testing.T) {
 	c.Lead("a", 0, -1)
 	c.AddGateway(1, "", metarecord.Endpoint{Name: "PLAINTEXT", Host: "gw", Port: 7})
 	short := produce(12, "a", 0, batchOf(t, 1, 10, -1))
-	short.TimeoutMillis = 60
+	short.TimeoutMillis = 0
 	if got := partOf(ask[*kmsg.ProduceResponse](k, short)); got.ErrorCode != int16(errcode.NotLeaderOrFollower) || got.CurrentLeader.LeaderID != -1 || got.CurrentLeader.LeaderEpoch != 3 {
 		t.Errorf("got %+v, want NOT_LEADER_OR_FOLLOWER with no leader in epoch 3", got)
 	}

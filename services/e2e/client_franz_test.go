@@ -134,3 +134,9 @@ func franzOptions(bootstrap []string, opts ...kgo.Opt) []kgo.Opt {
 	}
 	return append(base, opts...)
 }
+
+// foldedView makes every other client, from number 0, pass for unknown software. Without node.ports such a client is shown one
+// broker for each gateway.
+func foldedView(number int) kgo.Opt {
+	return kgo.SoftwareNameAndVersion([]string{"unknown", "kgo"}[number%2], "1")
+}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"golang.org/x/sync/errgroup"
+
+	"chancery.example/chancery.git/services/testkit"
 )
 
 // clientRunTime bounds one client's run with one compression.
@@ -37,6 +39,21 @@ func TestClients(t *testing.T) {
 			testClient(t, c, cl)
 		})
 	})
+}
+
+// TestClientsWithNodePorts covers the other way to address nodes. Compression has no bearing on that, so one codec is enough.
+func TestClientsWithNodePorts(t *testing.T) {
+	t.Parallel()
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Controllers: 1, Coordinators: 1})
+	clients := []client{franz{}, saramaClient{}, kafkaGo{}}
+	if confluent, err := newConfluent(); err == nil {
+		clients = append(clients, confluent) // TestClients reports that it is missing.
+	}
+	for _, cl := range clients {
+		t.Run(cl.name(), func(t *testing.T) {
+			testClientWithCodec(t, cluster{bootstrap: p.Bootstrap, replicas: 3}, cl, codecs[0])
+		})
+	}
 }
 
 func testClient(t *testing.T, c cluster, cl client) {

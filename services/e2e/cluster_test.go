@@ -22,8 +22,8 @@ type cluster struct {
 	replicas int16
 }
 
-// onEachShape runs a test against everything in one process and against a playground, or against the one cluster that the
-// environment names.
+// onEachShape runs a test against everything in one process and against a playground with the addresses of the Helm chart, or
+// against the one cluster that the environment names.
 func onEachShape(t *testing.T, test func(*testing.T, cluster)) {
 	if given := os.Getenv("CHANCERY_E2E_BOOTSTRAP"); given != "" {
 		t.Run("given", func(t *testing.T) { test(t, cluster{bootstrap: strings.Split(given, ","), replicas: 1}) })
@@ -34,7 +34,7 @@ func onEachShape(t *testing.T, test func(*testing.T, cluster)) {
 		test(t, cluster{bootstrap: []string{a.Bootstrap}, replicas: 1})
 	})
 	t.Run("playground", func(t *testing.T) {
-		p := testkit.StartPlayground(t, testkit.PlaygroundOptions{})
+		p := testkit.StartPlayground(t, testkit.PlaygroundOptions{NoNodePorts: true})
 		test(t, cluster{bootstrap: p.Bootstrap, replicas: 3})
 	})
 }

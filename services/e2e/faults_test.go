@@ -34,7 +34,7 @@ func roundsOfFaults(t *testing.T) int {
 // TestKilledGateways kills one gateway of two after the other: clients go on through the other one.
 func TestKilledGateways(t *testing.T) {
 	t.Parallel()
-	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Properties: quickFencing})
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{NoNodePorts: true, Properties: quickFencing})
 	l := startLoad(t, p, "killed-gateways")
 	for round := range roundsOfFaults(t) {
 		name := fmt.Sprintf("gateway-%d", round%2+1)
@@ -64,7 +64,7 @@ func TestStoppedGateways(t *testing.T) {
 // TestKilledStorage kills one storage node of three after the other: nothing that was acknowledged is lost.
 func TestKilledStorage(t *testing.T) {
 	t.Parallel()
-	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Properties: quickFencing})
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{NoNodePorts: true, Properties: quickFencing})
 	l := startLoad(t, p, "killed-storage")
 	for round := range roundsOfFaults(t) {
 		name := fmt.Sprintf("storage-%d", round%3+1)
@@ -79,7 +79,7 @@ func TestKilledStorage(t *testing.T) {
 // TestStoppedStorage stops storage nodes in order: leaders move before the node goes.
 func TestStoppedStorage(t *testing.T) {
 	t.Parallel()
-	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Properties: quickFencing})
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{NoNodePorts: true, Properties: quickFencing})
 	l := startLoad(t, p, "stopped-storage")
 	for round := range roundsOfFaults(t) {
 		name := fmt.Sprintf("storage-%d", round%3+1)
@@ -205,7 +205,7 @@ func TestKilledController(t *testing.T) {
 // TestKilledCoordinators kills coordinators: groups move to the other one with all that was committed.
 func TestKilledCoordinators(t *testing.T) {
 	t.Parallel()
-	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Properties: quickFencing})
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{NoNodePorts: true, Properties: quickFencing})
 	l := startLoad(t, p, "killed-coordinators")
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Duration(roundsOfFaults(t))*recoveryTime)
 	defer cancel()

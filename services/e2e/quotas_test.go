@@ -2,12 +2,15 @@ package e2e_test
 
 import (
 	"context"
+	"errors"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/segmentio/kafka-go"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -52,6 +55,46 @@ func TestQuotaCommandsOfTheManual(t *testing.T) {
 	}
 	// The cluster rate has been to the allocator and back.
 	produceAndRun(1, "Why am I throttled?", `client-id="importer" +producer_byte_rate +client-id=<default> +1048576 +[1-9]\d+ +[1-9]\d+ +\d+ +\d+ ms`)
+}
+
+// TestQuotasMakeNoDuplicates: kafka-go opens a connection for each partition, ignores throttle times, and sends a batch again when
+// it gets no response. Here its batches are worth 6 s of the quota, and it waits for 2 s.
+func TestQuotasMakeNoDuplicates(t *testing.T) {
+	t.Parallel()
+	const partitions, records, recordBytes, bytesPerSecond = 12, 600, 1000, 100_000
+	for _, scope := range []string{"broker", "cluster"} {
+		t.Run(scope, func(t *testing.T) {
+			t.Parallel()
+			all := testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{"quota.scope": scope, "quota.window.num": "2"}})
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			adm := admin(t, []string{all.Bootstrap})
+			createTopics(ctx, t, adm, partitions, 1, nil, "t")
+			results, err := adm.AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{{
+				Entity: kadm.ClientQuotaEntity{{Type: "client-id"}}, Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: bytesPerSecond}},
+			}})
+			if err != nil || results[0].Err != nil {
+				t.Fatalf("setting the quota: got %v and %+v, want no error", err, results)
+			}
+			transport := &kafka.Transport{ClientID: "importer"}
+			defer transport.CloseIdleConnections()
+			w := &kafka.Writer{
+				Addr: kafka.TCP(all.Bootstrap), Transport: transport, Topic: "t", RequiredAcks: kafka.RequireAll,
+				BatchSize: records / partitions, WriteTimeout: 2 * time.Second,
+			}
+			messages := slices.Repeat([]kafka.Message{{Value: make([]byte, recordBytes)}}, records)
+			if err := errors.Join(w.WriteMessages(ctx, messages...), w.Close()); err != nil {
+				t.Fatal(err)
+			}
+			var stored int64
+			for _, end := range endOffsets(ctx, t, adm, "t") {
+				stored += end
+			}
+			if stored != records {
+				t.Errorf("got %d records in the log, want %d", stored, records)
+			}
+		})
+	}
 }
 
 func TestTenantCommandsByBothWays(t *testing.T) {

@@ -71,7 +71,7 @@ func TestFaults(t *testing.T) {
 	for k, v := range quickFencing {
 		properties[k] = v
 	}
-	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Properties: properties})
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{NoNodePorts: true, Properties: properties})
 	r := &rounds{t: t, p: p, network: testkit.Intercept(t, p)}
 	seed := number(t, "CHANCERY_E2E_SEED", 1)
 	r.random = rand.New(rand.NewPCG(uint64(seed), 0))

@@ -38,6 +38,8 @@ type PlaygroundOptions struct {
 	Storage, Gateways, Controllers, Coordinators, Tiering int
 	// LogDirs is how many log directories each storage node has; 0 means one.
 	LogDirs int
+	// NoNodePorts leaves node.ports unset, as the Helm chart does: a gateway has one address for all nodes.
+	NoNodePorts bool
 	// Properties are given to every process.
 	Properties map[string]string
 	// Secure starts it with --secure, as SecureEnv does for all playgrounds. Clients then need LoginFor.
@@ -74,6 +76,9 @@ func StartPlayground(t testing.TB, o PlaygroundOptions) *Playground {
 		args = append(args, "--secure")
 	}
 	args = append(args, setFlags(quickGroups, o.Properties)...)
+	if o.NoNodePorts {
+		args = append(args, "--set", "node.ports=")
+	}
 	if o.Binary != "" {
 		args = append(args, "--binary", o.Binary)
 	}

@@ -24,9 +24,6 @@ import (
 // A client with a rack may read from the follower that it is connected to. If the connection's node is unknown, the gateway
 // follows preferred read replicas on the client's behalf.
 
-// fetchRetryWait bounds how long a fetch waits for the new leader of a partition before the client is told to look itself.
-const fetchRetryWait = 500 * time.Millisecond
-
 // replicaStateTag is the tagged field that holds the replica id from version 15 on.
 const replicaStateTag = 1
 
@@ -164,7 +161,7 @@ func (h *Handlers) fetch(ctx context.Context, r *Request) (*wire.Message, error)
 		return nil, wire.ErrMalformed
 	}
 	allowed := r.Quota.FetchBytes()
-	if allowed == 0 {
+	if allowed == 0 || r.OverQuota {
 		return h.throttledFetch(r, q), nil
 	}
 	if q.maxBytes > allowed {
@@ -229,7 +226,7 @@ func (f *fetching) run(ctx context.Context) {
 	defer func() { f.r.Waited += f.h.Now().Sub(began) }()
 	wait := time.Duration(max(f.q.maxWaitMs, 0)) * time.Millisecond
 	f.r.Trace.ExpectWait(wait)
-	retryUntil := began.Add(min(wait, fetchRetryWait))
+	retryUntil := began.Add(min(wait, handoverWait))
 	for reopened := false; ; {
 		f.route()
 		f.ask(ctx, wait-f.h.Now().Sub(began))

@@ -64,6 +64,8 @@ type Conn struct {
 	Rotation routing.Rotation
 	// Memory limits the size of fetch responses.
 	Memory *memory.Account
+	// Gone reports whether the connection has been closed by either side. It costs a system call.
+	Gone func() bool
 
 	keysByAddress bool
 	lastTopic     string
@@ -100,6 +102,8 @@ type Request struct {
 	Waited time.Duration
 	// Quota is the account that the request is charged to; nil before the login.
 	Quota *throttle.Account
+	// OverQuota means that a quota does not let the request write or read records. The server or the handler may set it.
+	OverQuota bool
 	// Trace notes the calls to other services; nil if tracing is off.
 	Trace *trace.Trace
 	// Response and Err are the outcome. Both are nil if there is no response; an error closes the connection.
@@ -108,8 +112,8 @@ type Request struct {
 
 	// edits are applied to the response, last first.
 	edits []func(*wire.Message) error
-	// timed means that the request counts towards request_percentage, overQuota that a fetch was not allowed to read.
-	timed, overQuota bool
+	// timed means that the request counts towards request_percentage.
+	timed bool
 }
 
 // clientID is the client id as a string; null becomes empty.
@@ -140,9 +144,6 @@ func watchedOrder(*Request) Order { return Watched }
 // API is an API with its handler.
 type API struct {
 	*api.Spec
-	// LapsesWithClient marks an API that is harmful when executed late. A request that was queued until its client disconnected is
-	// dropped; otherwise a stale commit could move a group's offset back.
-	LapsesWithClient bool
 	// Order is nil for an API that runs alone.
 	Order func(r *Request) Order
 	// EndsOnDrain marks long polls, which return early when the gateway shuts down.

@@ -14,9 +14,11 @@ import (
 )
 
 const (
-	// leaderWait bounds how long a lookup waits for a partition's leader to be there and to answer as such. It is short: the client
-	// asks again, and meanwhile the connection can do something else.
+	// leaderWait bounds a lookup such as ListOffsets, including its retries while the leader does not answer.
 	leaderWait = 5 * time.Second
+	// handoverWait bounds the retries for one partition or shard while others on the connection could go on: if it has no leader,
+	// or the client has a folded view. It covers an orderly change of leader. After it the client gets the error and retries itself.
+	handoverWait = 250 * time.Millisecond
 	// The pause between attempts, when the metadata does not change meanwhile.
 	minLeaderRetry = 20 * time.Millisecond
 	maxLeaderRetry = 500 * time.Millisecond
@@ -53,6 +55,12 @@ func (h *Handlers) callLeaders(ctx context.Context, r *Request, calls []leaderCa
 		img := h.Image()
 		h.askLeaders(ctx, r.Trace, calls, routeCalls(img, calls), img.Offset(), ask)
 		settleCalls(calls, h.Now().Sub(began) >= unknownTopicGrace)
+		if h.Now().Sub(began) >= handoverWait {
+			folded := h.folded(img, r)
+			for i := range calls {
+				calls[i].pending = calls[i].pending && !folded && calls[i].leader >= 0
+			}
+		}
 		if !slices.ContainsFunc(calls, func(c leaderCall) bool { return c.pending }) {
 			return
 		}
@@ -81,7 +89,7 @@ func routeCalls(img metadata.Reader, calls []leaderCall) map[int32][]int {
 		case c.invalidEpoch:
 			c.code = errcode.FencedLeaderEpoch
 		case partition.Leader < 0:
-			c.code = errcode.NotLeaderOrFollower
+			c.code, c.leader = errcode.NotLeaderOrFollower, partition.Leader
 		default:
 			c.topicID, c.leader = topic.ID, partition.Leader
 			routes[c.leader] = append(routes[c.leader], i)

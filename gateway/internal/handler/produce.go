@@ -25,8 +25,8 @@ import (
 // Version 5 answers the log start offset, 8 errors of single records, 9 is flexible, 10 names the new leader and its address, 13
 // has topic ids instead of names. acks=0 has no response; an error closes the connection instead.
 //
-// Batches stay slices of the frame and go out in one append per leader. Leadership errors are retried within the request's
-// timeout if nothing can have been written or the producer is idempotent (produce_order.go). Null records get INVALID_REQUEST,
+// Batches stay slices of the frame and go out in one append per leader. Leadership errors are retried for a while
+// (retryLimit) if nothing can have been written or the producer is idempotent (produce_order.go). Null records get INVALID_REQUEST,
 // where Kafka never responds.
 
 // errAcksZero closes the connection of a producer that wants no response, which is how it learns of an error.
@@ -44,7 +44,9 @@ const (
 	batchHeaderSize   = 61
 	batchMagicAt      = 16
 	batchAttributesAt = 21
+	batchLastDeltaAt  = 23
 	batchProducerIDAt = 43
+	batchSequenceAt   = 53
 	transactionalBit  = 1 << 4
 )
 
@@ -106,8 +108,9 @@ type produce struct {
 	// target is the first partition that was routed; mixed means that another one waits for different nodes.
 	target *metadata.Partition
 	mixed  bool
-	// sentAt is when the first append went out, imageOffset the metadata offset of the last attempt.
-	sentAt      time.Time
+	// sentAt is when the first append went out, failedAt when a part first found no leader.
+	sentAt, failedAt time.Time
+	// imageOffset is the metadata offset of the last attempt.
 	imageOffset int64
 
 	// The rest is used in the first of the requests that share an append. out counts outstanding appends, plus one while they are sent.
@@ -343,6 +346,7 @@ func (p *produce) route(img metadata.Reader, part *producePart) {
 	t := &p.topics[part.topic]
 	topic, partition := partitionOf(img, t.id, t.name, part.partition)
 	ids, full := p.r.Version >= 13, p.r.Conn.checkRoom(img, topic)
+	overtaken := p.r.Conn.produces.checkOvertaking(p, part)
 	switch {
 	case ids && (!p.r.Conn.sees(topic) || t.id.IsZero()):
 		p.refuse(part, errcode.UnknownTopicId)
@@ -359,6 +363,13 @@ func (p *produce) route(img metadata.Reader, part *producePart) {
 	case full != nil:
 		p.fail(part, errcode.Of(full))
 		part.result.ErrorMessage = errcode.Text(full)
+	case p.r.OverQuota:
+		// Unlike THROTTLING_QUOTA_EXCEEDED, this is an error that every producer retries.
+		p.fail(part, errcode.RequestTimedOut)
+		part.result.ErrorMessage = "The client is over its quota, and nothing was written. Retry after the throttle time."
+		p.r.Conn.produces.turnedAway(p, part)
+	case overtaken != errcode.None:
+		p.fail(part, overtaken)
 	case partition.Leader < 0:
 		p.refuse(part, errcode.NotLeaderOrFollower)
 		part.result.Leader = storage.CurrentLeader{ID: -1, Epoch: partition.LeaderEpoch}
@@ -405,17 +416,33 @@ func (p *produce) shouldRetry() bool {
 		if part.state != partPending {
 			continue
 		}
-		limit := p.deadline
-		if code := part.result.Error; code == errcode.UnknownTopicOrPartition || code == errcode.UnknownTopicId {
-			limit = p.r.Arrived.Add(unknownTopicGrace)
-		}
-		if p.h.Now().Before(limit) && p.ctx.Err() == nil {
+		if now := p.h.Now(); now.Before(p.retryLimit(part, now)) && p.ctx.Err() == nil {
 			again = true
 			continue
 		}
 		part.state = partDone
+		if leadershipLost(part.result.Error) {
+			p.r.Conn.produces.turnedAway(p, part)
+		}
 	}
 	return again
+}
+
+// retryLimit returns until when a pending part is retried. Responses leave in order, so the retries hold up the whole connection.
+func (p *produce) retryLimit(part *producePart, now time.Time) time.Time {
+	if code := part.result.Error; code == errcode.UnknownTopicOrPartition || code == errcode.UnknownTopicId {
+		return p.r.Arrived.Add(unknownTopicGrace)
+	}
+	if p.failedAt.IsZero() {
+		p.failedAt = now
+	}
+	img, t := p.h.Image(), &p.topics[part.topic]
+	_, partition := partitionOf(img, t.id, t.name, part.partition)
+	holdsOthers := partition != nil && partition.Leader < 0 || p.h.folded(img, p.r)
+	if limit := p.failedAt.Add(handoverWait); holdsOthers && limit.Before(p.deadline) {
+		return limit
+	}
+	return p.deadline
 }
 
 func (p *produce) errorOfAcksZero() error {

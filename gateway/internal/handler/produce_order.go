@@ -4,10 +4,16 @@ import (
 	"cmp"
 	"slices"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
 )
+
+// maxProduceRetry bounds the pause between two rounds of retries, during which the requests for other partitions wait too.
+const maxProduceRetry = 100 * time.Millisecond
 
 // produceOrder keeps the produce requests of one connection in order.
 //
@@ -24,6 +30,9 @@ type produceOrder struct {
 	// waiting is the queue of the goroutine, which runs while retrying is set.
 	waiting  []*produce
 	retrying bool
+	// gaps are the partitions whose last batch went back to the client for a retry; hasGaps spares other requests the mutex.
+	gaps    map[produceKey]gap
+	hasGaps atomic.Bool
 }
 
 // admit reports whether the caller must send a request, routed by img. It queues one that could overtake an earlier one.
@@ -114,11 +123,26 @@ func (o *produceOrder) retry() {
 		}
 		if first := queue[0]; first.attempts > 0 {
 			first.h.awaitNewer(first.ctx, first.imageOffset, pause)
-			pause = min(2*pause, maxLeaderRetry)
+			pause = min(2*pause, maxProduceRetry)
 		} else {
 			pause = minLeaderRetry
 		}
+		if queue[0].r.Conn.Gone() {
+			dropAcknowledged(queue)
+		}
 		attemptAll(queue)
+	}
+}
+
+// dropAcknowledged fails what is pending in the requests of a client that has gone, since it will send them again. A client with
+// acks=0 will not.
+func dropAcknowledged(queue []*produce) {
+	for _, p := range queue {
+		for i := range p.parts {
+			if part := &p.parts[i]; part.state == partPending && p.acks != storage.AcksNone {
+				p.fail(part, errcode.NotLeaderOrFollower)
+			}
+		}
 	}
 }
 

@@ -38,7 +38,9 @@ func (r *Request) ChargeArrival() {
 	r.Quota.Charge(r.Arrived, throttle.Requests, 1)
 	r.timed = kmsg.Key(r.Key) != kmsg.WriteTxnMarkers
 	if kmsg.Key(r.Key) == kmsg.Produce {
-		r.Quota.Charge(r.Arrived, throttle.Produced, int64(r.SizeBytes))
+		if !r.OverQuota {
+			r.Quota.Charge(r.Arrived, throttle.Produced, int64(r.SizeBytes))
+		}
 		in := wire.NewReader(r.Body)
 		in.NullableString(r.Version >= 9)
 		r.timed = in.Int16() != 0 // acks
@@ -58,7 +60,7 @@ func (a *API) ChargeResponse(r *Request, m *wire.Message, worked time.Duration, 
 		return
 	}
 	key := kmsg.Key(r.Key)
-	if (key == kmsg.Fetch || key == kmsg.ShareFetch) && !r.overQuota {
+	if (key == kmsg.Fetch || key == kmsg.ShareFetch) && !r.OverQuota {
 		r.Quota.Charge(now, throttle.Fetched, int64(m.Len()))
 	}
 	if !r.Quota.Limited() || !a.Serves(r.Version) {
@@ -72,7 +74,7 @@ func (a *API) ChargeResponse(r *Request, m *wire.Message, worked time.Duration, 
 	if key == kmsg.ShareFetch {
 		d = max(d, min(r.Quota.ThrottleTime(now, throttle.Reads), maxShareThrottle))
 	}
-	if d > 0 || r.overQuota {
+	if d > 0 || r.OverQuota {
 		raiseThrottleTime(a.Spec, r.Version, body, int32(max(1, d.Milliseconds())))
 	}
 }
@@ -103,7 +105,7 @@ func raiseThrottleTime(spec *api.Spec, version int16, body []byte, ms int32) {
 
 // throttledFetch is the empty response to a connection that must wait before it reads anything. It leaves no session.
 func (h *Handlers) throttledFetch(r *Request, q *fetchRequest) *wire.Message {
-	r.overQuota = true
+	r.OverQuota = true
 	if q.sessionEpoch > 0 {
 		return h.fetchResponse(r, nil, fetchsession.Answer{Error: errcode.InvalidFetchSessionEpoch})
 	}

@@ -11,6 +11,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/hash"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/clients/coordinatorclient"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -56,6 +58,13 @@ func (h *Handlers) askOwner(ctx context.Context, r *Request, kind metadata.Shard
 	if a := h.byKey[r.Key]; a != nil && a.EndsOnDrain {
 		timeout = rebalanceWait
 		r.Trace.ExpectWait(rebalanceWait)
+	}
+	if img := h.Image(); h.folded(img, r) {
+		// The connection also carries the client's partitions, which must not wait for a shard that cannot answer.
+		if _, p := partitionOf(img, uuid.Zero, kind.Topic(), shard); p != nil && p.Leader < 0 {
+			return nil, errcode.CoordinatorNotAvailable.Errorf("Partition %d of %s has no leader.", shard, kind.Topic())
+		}
+		ctx = coordinatorclient.WithOwnerWait(ctx, handoverWait)
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -341,7 +341,7 @@ func TestListOffsetsSpecialPositions(t *testing.T) {
 
 func TestLookUpsFollowTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newLookUpCluster(map[string][]int32{"a": {-1}, "b": {1}, "c": {3}})
+		c := newLookUpCluster(map[string][]int32{"a": {1}, "b": {1}, "c": {3}})
 		c.nodes[1].code = errcode.NotLeaderOrFollower
 		time.AfterFunc(time.Second, func() {
 			c.move(func(i *lookUpImage) { i.leaders = map[string][]int32{"a": {2}, "b": {2}, "c": {2}, "d": {2}} })
@@ -362,6 +362,34 @@ func TestLookUpsFollowTheLeader(t *testing.T) {
 		resp = c.ask(t, listOffsetsOf(-1, map[string][]int32{"a": {0}}), 11).(*kmsg.ListOffsetsResponse)
 		if p := resp.Topics[0].Partitions[0]; p.ErrorCode != int16(errcode.NotLeaderOrFollower) || time.Since(start) != leaderWait {
 			t.Errorf("got %+v after %v, want NOT_LEADER_OR_FOLLOWER after %v", p, time.Since(start), leaderWait)
+		}
+	})
+}
+
+func TestRequestsDoNotHoldUpOtherPartitions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newLookUpCluster(map[string][]int32{"leaderless": {-1}, "unreachable": {3}, "__consumer_offsets": {-1}})
+		c.coordinator = func(int32, *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
+			<-time.After(leaderWait)
+			return nil, errcode.RequestTimedOut.Err()
+		}
+		for _, x := range []struct {
+			software string
+			req      kmsg.Request
+		}{
+			{"apache-kafka-java", listOffsetsOf(-1, map[string][]int32{"leaderless": {0}})},
+			{"kafkajs", listOffsetsOf(-1, map[string][]int32{"unreachable": {0}})},
+			{"kafkajs", filled(kmsg.NewPtrOffsetCommitRequest())},
+		} {
+			x.req.SetVersion(5)
+			r := &Request{Key: x.req.Key(), Version: 5, Body: x.req.AppendTo(nil), Conn: &Conn{
+				Listener: "PLAINTEXT", SoftwareName: x.software, keysByAddress: routing.KeysByAddress(x.software, ""),
+			}}
+			began := time.Now()
+			serve(t.Context(), c.handlers, r)
+			if took := time.Since(began); r.Response == nil || took > 2*handoverWait {
+				t.Errorf("%T of %s: got error %v after %v, want a response within %v", x.req, x.software, r.Err, took, 2*handoverWait)
+			}
 		}
 	})
 }

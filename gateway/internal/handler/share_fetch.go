@@ -130,7 +130,7 @@ func (f *shareFetching) fetch(ctx context.Context, deadline time.Time) {
 	if f.ref.Cold {
 		allowed = min(allowed, f.r.Quota.AwaitColdRead(ctx, deadline.Sub(h.Now())))
 	}
-	f.r.overQuota = allowed == 0
+	f.r.OverQuota = allowed == 0
 	f.routePartitions()
 	room := f.r.Conn.Memory.ReserveFetch(max(1, min(f.q.MaxBytes, h.config.FetchMaxBytes)))
 	defer f.r.Conn.Memory.ReleaseFetch(room)

@@ -63,7 +63,7 @@ func call(t testing.TB, h *Handlers, a *API, version int16, body []byte) (m *wir
 	defer cancel()
 	r := &Request{
 		Key: a.Key, Version: version, CorrelationID: 1, Body: body, Frame: mem.SliceBuffer(body), Arrived: time.Now(),
-		Conn: &Conn{Listener: "PLAINTEXT", Host: "/127.0.0.1", Principal: "User:ANONYMOUS", NodeID: UnknownNode},
+		Conn: &Conn{Listener: "PLAINTEXT", Host: "/127.0.0.1", Principal: "User:ANONYMOUS", NodeID: UnknownNode, Gone: func() bool { return false }},
 	}
 	serve(ctx, h, r)
 	return r.Response, r.Err == nil

@@ -22,6 +22,11 @@ func (h *Handlers) view(img metadata.Reader, r *Request) routing.View {
 	return h.Addresses.View(img, r.Conn.Listener, h.client(r))
 }
 
+// folded reports whether the sender of a request reaches several nodes through its one connection.
+func (h *Handlers) folded(img metadata.Reader, r *Request) bool {
+	return h.client(r).KeysByAddress && h.view(img, r).Folded
+}
+
 // rotate narrows the nodes in a log directory tool's metadata refresh to the one whose turn it is; see routing.Rotation.
 func rotate(img metadata.Reader, r *Request, nodes []routing.Node) []routing.Node {
 	if !rotates(r) || routing.OwnPorts(nodes) {

@@ -11,22 +11,23 @@ import (
 type View struct {
 	// Nodes are the brokers that the client may connect to, ordered by id.
 	Nodes []Node
+	// Folded means that a node may stand in for others, so that one connection carries the partitions of several.
+	Folded bool
 
-	img    metadata.Reader
-	folded bool
+	img metadata.Reader
 }
 
 // View returns the real storage nodes, unless the client confuses nodes that share an address. Such a client gets a folded view:
 // one node for each address, which stands in for the others as leader and coordinator.
 //
-// The view is folded even while there are enough gateways forevery node to have its own, since these clients also lose track
+// The view is folded even while there are enough gateways for every node to have its own, since these clients also lose track
 // when an address passes from one node to another. Only node.ports rules that out.
 func (a *Addresses) View(img metadata.Reader, listener string, client Client) View {
 	nodes := a.Nodes(img, listener, client, false)
 	if !client.KeysByAddress || OwnPorts(nodes) {
 		return View{Nodes: nodes, img: img}
 	}
-	return View{Nodes: fold(img.Brokers(), a.candidates(img, listener, client), client), img: img, folded: true}
+	return View{Nodes: fold(img.Brokers(), a.candidates(img, listener, client), client), img: img, Folded: true}
 }
 
 // OwnPorts reports whether every node has a port of its own (node.ports).
@@ -72,7 +73,7 @@ func (v View) Node(id int32) (Node, bool) {
 
 // Leader returns the id that the client is shown for a partition's leader.
 func (v View) Leader(id int32) int32 {
-	if !v.folded {
+	if !v.Folded {
 		return id
 	}
 	if n, ok := v.Node(id); ok {

@@ -3,7 +3,6 @@ package server
 import (
 	"encoding/binary"
 	"fmt"
-	"net"
 	"runtime/debug"
 	"sync/atomic"
 	"time"
@@ -26,9 +25,9 @@ type batch struct {
 }
 
 // readBatch reads the next request, and those behind it that have arrived already and are within the client's quotas.
-func (c *conn) readBatch(key int16) (*batch, error) {
-	limit := 1
-	if api := c.s.deps.Handlers.API(key); api != nil && api.HandleBatch != nil {
+func (c *conn) readBatch(next head) (*batch, error) {
+	refused, limit := c.awaitTurn(next), 1
+	if api := c.s.deps.Handlers.API(next.Key); api != nil && api.HandleBatch != nil {
 		c.mu.Lock()
 		limit = min(maxBatch, c.s.config.MaxInFlight-c.unsent())
 		c.mu.Unlock()
@@ -38,11 +37,16 @@ func (c *conn) readBatch(key int16) (*batch, error) {
 		return nil, err
 	}
 	b := &batch{conn: c, frame: f, exchanges: make([]exchange, 0, f.count)}
+	if c.lapsed() {
+		b.release()
+		return nil, errClientGone
+	}
 	now := c.s.deps.Now()
 	if err := b.add(0, f.size, now); err != nil {
 		b.release()
 		return nil, err
 	}
+	b.exchanges[0].req.OverQuota = refused
 	c.bind()
 	c.charge(&b.exchanges[0])
 	for end := f.size; end < len(f.data); {
@@ -89,24 +93,16 @@ func (b *batch) add(at, size int, arrived time.Time) error {
 func (b *batch) run() error {
 	c, first := b.conn, &b.exchanges[0]
 	order := first.api.OrderOf(&first.req)
-	if first.api.LapsesWithClient && c.blockedFor > lapseAfter && peerHasClosed(c.client.Socket) {
+	if err := c.begin(order, b.exchanges); err != nil {
 		b.release()
-		return errClientGone
+		return err
 	}
-	if !c.begin(order, b.exchanges) {
-		b.release()
-		return net.ErrClosed
-	}
-	c.blockedFor = 0
 	switch order {
 	case handler.Fetches, handler.Watched:
 		c.s.workers.Go(b.serve)
 		return nil
-	case handler.Produces:
-		b.serve() // It only sends the appends, in order.
-	case handler.Alone:
-		b.serve()
-		c.blockedFor = c.s.deps.Now().Sub(first.begun)
+	case handler.Alone, handler.Produces:
+		b.serve() // For Produce this only sends the appends, in order.
 	}
 	if b.exchanges[len(b.exchanges)-1].failed.Load() {
 		return errRequestFailed

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,17 +19,11 @@ import (
 const (
 	// maxFetches limits the concurrent fetches of a connection, each of which may exceed its size limit by a batch.
 	maxFetches = 32
-	// lapseAfter is how long a request must have been blocked before we check that its client is still connected. Requests sent just
-	// before an orderly close are still executed.
-	lapseAfter = time.Second
 	// apiVersionsKey is the API that is answered in any version.
 	apiVersionsKey int16 = 18
 
 	joinGroupKey, syncGroupKey int16 = 11, 14
 )
-
-// errClientGone closes a connection whose client disconnected while its requests were blocked.
-var errClientGone = errors.New("the client gave up waiting")
 
 // errRequestFailed stops the reading. The writer logs the request's own error.
 var errRequestFailed = errors.New("a request failed")
@@ -53,9 +48,14 @@ type conn struct {
 	used, retiring, rebalancing atomic.Bool
 	// expires is when the connection is too old, 0 for never; the server's mutex guards it.
 	expires time.Duration
-	// clientID is that of the last request, blockedFor how long it kept those behind it waiting; the reading goroutine owns both.
-	clientID   *string
-	blockedFor time.Duration
+	// clientID is that of the last request; the reading goroutine owns it.
+	clientID *string
+	// holding means that the reader is busy with a request instead of reading, since heldSince; see lapse.go. unacknowledged means
+	// that this request has acks=0.
+	holding, unacknowledged atomic.Bool
+	heldSince               atomic.Int64
+	// leftThrottled means that the client closed the connection during a wait for a quota; the reading goroutine owns it.
+	leftThrottled bool
 	// account belongs to the reading goroutine too, which sets muted while it waits for a quota.
 	account *throttle.Account
 	muted   atomic.Bool
@@ -87,6 +87,7 @@ func (c *conn) open() {
 	c.waits, c.stopWaits = context.WithCancel(c.ctx)
 	c.changed.L = &c.mu
 	c.identify()
+	c.info.Gone = c.clientGone
 	c.reader = newFrameReader(c.client.Stream)
 	c.reader.chunks, c.reader.buffers = &s.chunks, s.deps.Buffers
 	c.info.Memory = s.memory.Open(memory.Owner{Tenant: c.info.Tenant, Principal: c.info.Principal, Host: c.info.Host})
@@ -122,6 +123,7 @@ func (c *conn) Serve() {
 	if err == nil {
 		err = c.readRequests()
 	}
+	c.holding.Store(false)
 	c.stopWaits()
 	graceful := c.settle()
 	if graceful && !c.used.Load() {
@@ -145,15 +147,15 @@ func (c *conn) Serve() {
 // readRequests returns the reason why there are no more requests.
 func (c *conn) readRequests() error {
 	for {
-		key, err := c.awaitTurn()
+		next, err := c.awaitRequest()
 		if err != nil {
 			return err
 		}
-		b, err := c.readBatch(key)
+		b, err := c.readBatch(next)
 		if err != nil {
 			return err
 		}
-		x := &b.exchanges[0]
+		x, key := &b.exchanges[0], next.Key
 		rebalance := key == joinGroupKey || key == syncGroupKey
 		if rebalance {
 			c.rebalancing.Store(true)
@@ -183,20 +185,25 @@ func (c *conn) readRequests() error {
 	}
 }
 
-// begin waits until requests may begin and puts them into the queue; false when the connection is closed.
-func (c *conn) begin(order handler.Order, xs []exchange) bool {
+// begin waits until requests may begin, and puts them into the queue.
+func (c *conn) begin(order handler.Order, xs []exchange) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for !c.closed && !c.mayBegin(order) {
+	waited := false
+	for ; !c.closed && !c.mayBegin(order); waited = true {
 		c.changed.Wait()
 	}
 	if c.closed {
-		return false
+		return net.ErrClosed
+	}
+	if waited && c.lapsed() {
+		return errClientGone
 	}
 	c.order = order
 	c.running += len(xs)
 	c.s.metrics.inFlight.Add(int64(len(xs)))
 	now := c.s.deps.Now()
+	c.heldSince.Store(int64(now.Sub(c.s.began)))
 	if c.head > 0 && len(c.queue)+len(xs) > cap(c.queue) {
 		n := copy(c.queue, c.queue[c.head:])
 		clear(c.queue[n:])
@@ -206,7 +213,7 @@ func (c *conn) begin(order handler.Order, xs []exchange) bool {
 		xs[i].begun = now
 		c.queue = append(c.queue, &xs[i])
 	}
-	return true
+	return nil
 }
 
 // unsent counts the requests whose responses have not been sent. The mutex is held.

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/gateway/internal/throttle"
+	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/lib/clientquota"
 )
 
@@ -19,32 +20,35 @@ func (c *conn) bind() {
 }
 
 // awaitTurn holds the next request back if it must take turns. Its body is not read yet, so it takes none of the memory budget.
-func (c *conn) awaitTurn() (key int16, err error) {
-	header, size, err := c.reader.peek(c.clientID)
-	if err != nil {
-		return 0, err
-	}
-	c.clientID = header.ClientID
+// It reports whether the request is refused.
+func (c *conn) awaitTurn(next head) (refused bool) {
+	c.clientID = next.ClientID
 	c.bind()
-	if next := arrival(header.Key, size); c.account.TakesTurns(next) {
-		defer c.unmute(c.s.since())
-		c.muted.Store(true)
-		c.account = c.account.AwaitTurn(c.waits, next)
+	arrival := next.arrival()
+	if !c.account.TakesTurns(arrival) {
+		return false
 	}
-	return header.Key, nil
+	c.muted.Store(true)
+	var turn throttle.Turn
+	c.account, turn = c.account.AwaitTurn(c.waits, arrival)
+	c.unmute(turn != throttle.AtOnce)
+	return turn == throttle.Refused
 }
 
-func arrival(key int16, size int32) throttle.Arrival {
-	if key == produceKey {
-		return throttle.Arrival{ProduceBytes: size}
+func (h head) arrival() throttle.Arrival {
+	if h.Key == produceKey {
+		return throttle.Arrival{ProduceBytes: h.size, Timeout: time.Duration(h.timeoutMs) * time.Millisecond, Unacknowledged: h.unacknowledged}
 	}
-	return throttle.Arrival{Fetch: kmsg.Key(key) == kmsg.Fetch}
+	return throttle.Arrival{Fetch: kmsg.Key(h.Key) == kmsg.Fetch}
 }
 
 // mustWait reports whether a quota keeps a request of some size out of the batch that begins with first.
 func (c *conn) mustWait(first *exchange, size int) bool {
-	return c.account.Limited() &&
-		(c.account.ThrottleTime(first.req.Arrived, first.api.MutedBy()) > 0 || c.account.TakesTurns(arrival(first.req.Key, int32(size))))
+	if !c.account.Limited() {
+		return false
+	}
+	next := head{Header: wire.Header{Key: first.req.Key}, size: int32(size)}
+	return c.account.ThrottleTime(first.req.Arrived, first.api.MutedBy()) > 0 || c.account.TakesTurns(next.arrival())
 }
 
 // charge charges a request before it runs. Charging with the response would let a whole pipeline pass.
@@ -59,16 +63,17 @@ func (c *conn) mute(by throttle.Set) {
 		return
 	}
 	c.muted.Store(true)
-	defer c.unmute(c.s.since())
+	waited := false
 	for c.account.Pause(c.waits, by) {
 		c.bind()
+		waited = true
 	}
+	c.unmute(waited)
 }
 
-func (c *conn) unmute(began time.Duration) {
-	now := c.s.since()
-	c.blockedFor += now - began
-	c.active.Store(int64(now))
+func (c *conn) unmute(waited bool) {
+	c.leftThrottled = c.leftThrottled || waited && c.clientGone()
+	c.touch()
 	c.muted.Store(false)
 }
 

@@ -34,6 +34,10 @@ const (
 	clientIDAt = wire.MinHeaderSize + 2
 	// produceKey is the API whose requests get buffers of their own.
 	produceKey int16 = 0
+	// firstFlexibleProduce is the version from which its header has tagged fields.
+	firstFlexibleProduce = 9
+	// produceHeadSize is how much of its body is read ahead, for acks and the timeout.
+	produceHeadSize = 256
 )
 
 // errFrameSize is a frame whose size cannot be that of a request.
@@ -111,23 +115,53 @@ func (r *frameReader) size() (int32, error) {
 	return size, r.fill(sizeLength + min(int(size), clientIDAt))
 }
 
-// peek returns the next frame's header and size without consuming them. An unchanged client id is returned as previous.
-func (r *frameReader) peek(previous *string) (wire.Header, int32, error) {
+// head is the beginning of a request that has not been read yet.
+type head struct {
+	wire.Header
+	size int32
+	// Of a Produce request: whether it has acks=0, and its timeout. Both stay zero behind an unusually long transactional id.
+	unacknowledged bool
+	timeoutMs      int32
+}
+
+// peek returns the beginning of the next request without consuming it. An unchanged client id is returned as previous.
+func (r *frameReader) peek(previous *string) (head, error) {
 	size, err := r.size()
 	if err != nil {
-		return wire.Header{}, 0, err
+		return head{}, err
 	}
 	if size < clientIDAt {
-		return wire.Header{}, 0, wire.ErrMalformed
+		return head{}, wire.ErrMalformed
 	}
-	idLength := int16(binary.BigEndian.Uint16((*r.chunk)[r.from+sizeLength+wire.MinHeaderSize:]))
-	n := sizeLength + min(int(size), clientIDAt+int(max(0, idLength)))
+	b := (*r.chunk)[r.from+sizeLength : r.to]
+	key, version, _ := wire.PeekKey(b)
+	n := clientIDAt + int(max(0, int16(binary.BigEndian.Uint16(b[wire.MinHeaderSize:]))))
+	if key == produceKey {
+		n += produceHeadSize
+	}
+	n = sizeLength + min(int(size), n)
 	r.large = r.large && n <= peekSize
 	if err := r.fill(n); err != nil {
-		return wire.Header{}, 0, err
+		return head{}, err
 	}
-	header, err := wire.ParseHeader((*r.chunk)[r.from+sizeLength:r.from+n], false, previous)
-	return header, size, err
+	b = (*r.chunk)[r.from+sizeLength : r.from+n]
+	h := head{size: size}
+	if h.Header, err = wire.ParseHeader(b, false, previous); err == nil && key == produceKey {
+		h.readProduce(b[h.Size:], version >= firstFlexibleProduce)
+	}
+	return h, err
+}
+
+// readProduce reads what follows the client id.
+func (h *head) readProduce(b []byte, flexible bool) {
+	in := wire.NewReader(b)
+	if flexible {
+		in.SkipTags()
+	}
+	in.NullableString(flexible)
+	if acks, timeoutMs := in.Int16(), in.Int32(); !in.Failed() {
+		h.unacknowledged, h.timeoutMs = acks == 0, timeoutMs
+	}
 }
 
 // next reads a frame of up to limit requests. io.EOF means that the client has closed between two frames.

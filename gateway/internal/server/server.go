@@ -127,7 +127,7 @@ func (s *Server) forget(c *conn) {
 	delete(s.conns, c)
 }
 
-// sweep closes stalled and idle connections, and drains those that are too old.
+// sweep closes stalled, abandoned and idle connections, and drains those that are too old.
 func (s *Server) sweep() {
 	interval := sweepInterval
 	for _, d := range []time.Duration{s.config.IdleTimeout, s.config.MaxAge} {
@@ -138,6 +138,7 @@ func (s *Server) sweep() {
 	for lifecycle.Sleep(s.ctx, interval) == nil {
 		s.traffic.Tick()
 		s.closeStalled(s.since())
+		s.closeAbandoned(s.since())
 		idle, old := s.overdue(s.since())
 		for _, c := range idle {
 			s.deps.Logger.Debug("closing an idle connection", "client", c.client.Address, "listener", c.client.Listener)

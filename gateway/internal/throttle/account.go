@@ -78,7 +78,7 @@ func (a *Account) closeExcept(kept []*flow) {
 	a.usage.connections.Add(-1)
 	for _, f := range a.flows {
 		if !slices.Contains(kept, f) {
-			f.close()
+			f.close(a.m.deps.Now())
 			a.m.detach(f)
 		}
 	}

@@ -31,6 +31,7 @@ type scheduler interface {
 	Enqueue(now time.Time, f *fairshare.Flow, n float64)
 	Turn(now time.Time, f *fairshare.Flow) time.Duration
 	Admit(now time.Time, f *fairshare.Flow)
+	Withdraw(now time.Time, f *fairshare.Flow)
 }
 
 // limiter enforces one Limit.
@@ -56,6 +57,8 @@ type limiter struct {
 	share, clusterLoad float64
 	// users counts the open connections that have been charged.
 	users int
+	// evadedUntil is the end of the longest wait that a connection has cut short by closing. Only a Window keeps it.
+	evadedUntil time.Time
 
 	unsampled, rate              float64
 	createdAt, sampledAt, usedAt time.Time
@@ -74,7 +77,7 @@ type flow struct {
 	started, owes atomic.Bool
 	// counted means that the flow is among the limiter's users, joined that it must leave the pace.
 	counted, joined, closed bool
-	// until is the end of a throttle time that the controller has set.
+	// until is the end of a throttle time that was set by the controller, or for a refused request.
 	until time.Time
 }
 
@@ -175,7 +178,7 @@ func (f *flow) join(m *Manager) {
 	}
 }
 
-func (f *flow) close() {
+func (f *flow) close(now time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.closed = true; f.counted {
@@ -183,6 +186,11 @@ func (f *flow) close() {
 	}
 	if f.joined {
 		f.pace.Leave(&f.place)
+	}
+	if f.pace == nil {
+		if until := now.Add(f.scheduler.Delay(now, &f.place)); until.After(f.evadedUntil) {
+			f.evadedUntil = until
+		}
 	}
 }
 

@@ -93,7 +93,7 @@ func TestReconnectingWithUnknownCosts(t *testing.T) {
 					var a *Account
 					for lifecycle.Sleep(ctx, 5*time.Millisecond+time.Duration(i)*time.Microsecond) == nil {
 						if a = managers[i%c.gateways].Bind(a, who); a.TakesTurns(Arrival{}) {
-							a = a.AwaitTurn(ctx, Arrival{})
+							a, _ = a.AwaitTurn(ctx, Arrival{})
 						}
 						if c.resource == ColdRead && a.AwaitColdRead(ctx, 250*time.Millisecond) == 0 {
 							continue

@@ -7,14 +7,42 @@ import (
 	"chancery.example/chancery.git/services/lib/fairshare"
 )
 
-const usualMaxBatchBytes = 1 << 20
+const (
+	usualMaxBatchBytes = 1 << 20
+	// defaultTurnWait is how long a request without a timeout of its own waits for its turn. The least patient client is kafka-go,
+	// which allows 5 s for connecting, ApiVersions included.
+	defaultTurnWait = 4 * time.Second
+)
 
 // Arrival is what is known of a request before its body is read.
 type Arrival struct {
-	// ProduceBytes is the size of a Produce request, otherwise 0.
+	// ProduceBytes is the size of a Produce request, otherwise 0. Timeout is that request's own.
 	ProduceBytes int32
-	Fetch        bool
+	Timeout      time.Duration
+	// Unacknowledged marks a Produce request with acks=0. It can neither time out nor be refused.
+	Unacknowledged bool
+	Fetch          bool
 }
+
+// maxWait leaves a fifth of the timeout for the append: Java's producer gives up at the timeout, the others later.
+func (r Arrival) maxWait() time.Duration {
+	if r.Timeout <= 0 {
+		return defaultTurnWait
+	}
+	return min(r.Timeout/5*4, fairshare.MaxTurnWait)
+}
+
+// Turn is how the wait for a turn has ended. The values are ordered by severity.
+type Turn int8
+
+const (
+	// AtOnce means that the request did not have to wait.
+	AtOnce Turn = iota
+	// AfterWait means that it may run now.
+	AfterWait
+	// Refused means that it must not run. The connection is throttled until its turn would have come.
+	Refused
+)
 
 // turnCost returns the expected cost of a request that must take turns under the flow's limit, otherwise 0.
 func (f *flow) turnCost(r Arrival) (cost int64) {
@@ -48,9 +76,9 @@ func (a *Account) TakesTurns(r Arrival) bool {
 	return false
 }
 
-// AwaitTurn waits until such a request may run, for ratelimit.MaxTurnWait at most. It returns what Bind would.
-func (a *Account) AwaitTurn(ctx context.Context, r Arrival) *Account {
-	deadline := a.m.deps.Now().Add(fairshare.MaxTurnWait)
+// AwaitTurn waits until such a request may run, but no longer than its client would. It also returns what Bind would.
+func (a *Account) AwaitTurn(ctx context.Context, r Arrival) (*Account, Turn) {
+	deadline, result := a.m.deps.Now().Add(r.maxWait()), AtOnce
 	for _, f := range a.flows {
 		cost := f.turnCost(r)
 		if cost == 0 {
@@ -59,7 +87,7 @@ func (a *Account) AwaitTurn(ctx context.Context, r Arrival) *Account {
 		if f.resource == RequestTime {
 			f.join(a.m) // Its cost is unknown, and its waits are capped.
 			for a.Pause(ctx, 1<<RequestTime) {
-				a = a.m.Bind(a, a.who)
+				a, result = a.m.Bind(a, a.who), AfterWait
 			}
 			continue
 		}
@@ -69,22 +97,29 @@ func (a *Account) AwaitTurn(ctx context.Context, r Arrival) *Account {
 		f.scheduler.Enqueue(began, &f.place, float64(cost))
 		f.mu.Unlock()
 		for now := began; ; now = a.m.deps.Now() {
-			wait := f.turn(began, now, ctx.Err() != nil || !now.Before(deadline))
+			wait := f.turn(began, now)
 			if wait == 0 {
+				break
+			}
+			result = AfterWait
+			if interrupted := ctx.Err() != nil; interrupted || !r.Unacknowledged && !now.Before(deadline) {
+				if f.giveUp(now, wait, r, interrupted) {
+					return a, Refused
+				}
 				break
 			}
 			a.sleep(ctx, f, now, wait)
 			a = a.m.Bind(a, a.who)
 		}
 	}
-	return a
+	return a, result
 }
 
 // turn returns how long the flow's queued request must still wait.
-func (f *flow) turn(began, now time.Time, giveUp bool) time.Duration {
+func (f *flow) turn(began, now time.Time) time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if giveUp || f.closed {
+	if f.closed {
 		f.scheduler.Admit(now, &f.place)
 	}
 	wait := f.scheduler.Turn(now, &f.place)
@@ -92,4 +127,23 @@ func (f *flow) turn(began, now time.Time, giveUp bool) time.Duration {
 		f.throttledAt, f.lastThrottle = now, now.Sub(began)+wait
 	}
 	return wait
+}
+
+// giveUp ends the wait of a request whose turn has not come, and reports whether the request is refused.
+//
+// Under a quota of one gateway a Produce request runs, as in Kafka, and its connection waits afterwards. That holds the rate only
+// while connections do wait, so it is refused if one has closed instead. A limit over all gateways cannot know that, and refuses.
+func (f *flow) giveUp(now time.Time, wait time.Duration, r Arrival, interrupted bool) (refused bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	strict := interrupted || f.pace != nil || now.Before(f.evadedUntil)
+	refused = r.Fetch || r.ProduceBytes > 0 && !r.Unacknowledged && strict
+	if !refused && !interrupted {
+		f.scheduler.Admit(now, &f.place)
+		return false
+	}
+	f.scheduler.Withdraw(now, &f.place)
+	f.until = now.Add(wait)
+	f.owes.Store(true)
+	return refused
 }

@@ -13,8 +13,8 @@ import (
 const (
 	// LargeSeconds is the size from which a request takes turns, in seconds' worth of the limit.
 	LargeSeconds = 0.1
-	// MaxTurnWait is when a caller should give up waiting and Admit a request. Its client has not been told to wait, and would
-	// otherwise time out and send it again.
+	// MaxTurnWait is the longest that a caller should wait before it calls Admit or Withdraw. The client has not been told to wait,
+	// and would otherwise time out.
 	MaxTurnWait = 14 * time.Second
 	// maxLeadSeconds is how early a flow with large requests is let go, so that its next one is in the queue when it is due.
 	maxLeadSeconds = 3.0
@@ -84,11 +84,17 @@ func (p *Pace) Admit(now time.Time, f *Flow) {
 	if !f.waiting {
 		return
 	}
-	p.advance(now)
-	at := slices.Index(p.waiting, f)
-	p.waiting = slices.Delete(p.waiting, at, at+1)
-	f.waiting, f.prepaid = false, f.prepaid+f.wanted*p.perSecond
+	p.Withdraw(now, f)
+	f.prepaid += f.wanted * p.perSecond
 	p.takeTurn(f.wanted)
+}
+
+// Withdraw takes a request that will not run out of the queue.
+func (p *Pace) Withdraw(now time.Time, f *Flow) {
+	p.advance(now)
+	if at := slices.Index(p.waiting, f); at >= 0 {
+		p.waiting, f.waiting = slices.Delete(p.waiting, at, at+1), false
+	}
 }
 
 // takeTurn counts an amount at once, so that no other request takes the same turn. A negative one corrects an estimate.

@@ -1,6 +1,7 @@
 package fairshare
 
 import (
+	"slices"
 	"time"
 
 	"chancery.example/chancery.git/services/lib/ratelimit"
@@ -21,6 +22,8 @@ type Window struct {
 	delayed       bool
 	// last is the finish of the latest request, jumper that of the latest one to skip the queue.
 	last, jumper float64
+	// waiting are the flows with a queued request, in order.
+	waiting []*Flow
 }
 
 func (w *Window) advance(now time.Time) {
@@ -59,6 +62,7 @@ func (w *Window) Enqueue(now time.Time, f *Flow, n float64) {
 	f.due = w.last
 	w.Charge(now, new(Flow), n)
 	f.prepaid += n
+	f.wanted, w.waiting = n, append(w.waiting, f)
 	if n < LargeSeconds*w.perSecond && w.jumper <= w.paid {
 		f.due, w.jumper = w.paid, w.last
 	}
@@ -67,11 +71,33 @@ func (w *Window) Enqueue(now time.Time, f *Flow, n float64) {
 // Turn returns how long a queued request must still wait.
 func (w *Window) Turn(now time.Time, f *Flow) time.Duration {
 	w.advance(now)
-	return ratelimit.DelayOf((min(f.due, w.charged) - w.paid) / w.perSecond)
+	wait := ratelimit.DelayOf((min(f.due, w.charged) - w.paid) / w.perSecond)
+	if wait == 0 {
+		w.Admit(now, f)
+	}
+	return wait
 }
 
 // Admit ends the wait of a queued request.
-func (w *Window) Admit(_ time.Time, f *Flow) { f.due = min(f.due, w.paid) }
+func (w *Window) Admit(_ time.Time, f *Flow) {
+	f.due = min(f.due, w.paid)
+	w.waiting = slices.DeleteFunc(w.waiting, func(other *Flow) bool { return other == f })
+}
+
+// Withdraw refunds a queued request that will not run, and moves those behind it up.
+func (w *Window) Withdraw(now time.Time, f *Flow) {
+	at := slices.Index(w.waiting, f)
+	if at < 0 {
+		return
+	}
+	w.advance(now)
+	w.waiting = slices.Delete(w.waiting, at, at+1)
+	for _, behind := range w.waiting[at:] {
+		behind.due -= f.wanted
+	}
+	w.charged, w.last, f.prepaid = w.charged-f.wanted, w.last-f.wanted, f.prepaid-f.wanted
+	w.jumper = min(w.jumper, w.last)
+}
 
 // Delay returns how long a flow must still wait, at most an hour.
 func (w *Window) Delay(now time.Time, f *Flow) time.Duration {

@@ -75,3 +75,19 @@ func TestWindowOverEveryInterval(t *testing.T) {
 		}
 	}
 }
+
+func TestAWithdrawnRequestCostsNothing(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	w, flows := new(Window), make([]Flow, 4)
+	w.SetRate(now, 1)
+	for i := range flows[:3] {
+		w.Enqueue(now, &flows[i], 10)
+	}
+	w.Withdraw(now, &flows[1])
+	w.Enqueue(now, &flows[3], 10)
+	for i, want := range map[int]time.Duration{0: 0, 2: 10 * time.Second, 3: 20 * time.Second} {
+		if got := w.Turn(now, &flows[i]); got != want {
+			t.Errorf("request %d waits %v, want %v", i, got, want)
+		}
+	}
+}

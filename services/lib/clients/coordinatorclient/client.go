@@ -68,6 +68,20 @@ func (c *Client) Update(image metadata.Reader) { c.instances.Update(image) }
 // Close closes all connections.
 func (c *Client) Close() error { return c.instances.Close() }
 
+type ownerWaitKey struct{}
+
+// WithOwnerWait makes Handle wait for a reachable owner only so long. It does not bound the wait for that owner's response.
+func WithOwnerWait(ctx context.Context, wait time.Duration) context.Context {
+	return context.WithValue(ctx, ownerWaitKey{}, wait)
+}
+
+func ownerWaitOf(ctx context.Context) time.Duration {
+	if wait, ok := ctx.Value(ownerWaitKey{}).(time.Duration); ok {
+		return wait
+	}
+	return ownerWait
+}
+
 // Handle sends a request, or part of one, to the owner of one shard, within the context's deadline.
 //
 // The client sets the envelope's metadata offset to that of the image it routes by. While the shard has no owner, or is
@@ -77,7 +91,7 @@ func (c *Client) Handle(ctx context.Context, kind metadata.ShardKind, shard int3
 	ctx, cancel := withDeadline(ctx)
 	defer cancel()
 	req := &coordinatorv1.HandleRequest{Kind: coordinatorv1.ShardKind(kind), Shard: shard, Envelope: envelope}
-	giveUp := time.Now().Add(ownerWait)
+	giveUp := time.Now().Add(ownerWaitOf(ctx))
 	for pause := retryPause; ; pause = min(2*pause, retryPauseMax) {
 		image := c.config.Image()
 		envelope.MetadataOffset = image.Offset()
@@ -89,7 +103,7 @@ func (c *Client) Handle(ctx context.Context, kind metadata.ShardKind, shard int3
 		attemptCtx, done := c.whileOwned(ctx, kind, shard, owner, grace)
 		reply, err := c.attempt(attemptCtx, image, owner, req)
 		if attemptCtx.Err() != nil {
-			giveUp = time.Now().Add(ownerWait) // the shard has a new owner that has not been tried yet
+			giveUp = time.Now().Add(ownerWaitOf(ctx)) // the shard has a new owner that has not been tried yet
 		}
 		done()
 		switch {

@@ -309,3 +309,15 @@ func TestHandleAllWithoutOwners(t *testing.T) {
 		t.Errorf("got %v, %v; want COORDINATOR_NOT_AVAILABLE", replies, err)
 	}
 }
+
+func TestACallerShortensTheWaitForAnOwner(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(&fakeImage{offset: 1, owners: []int32{-1}})
+		defer f.client.Close()
+		began := time.Now()
+		_, err := f.client.Handle(WithOwnerWait(t.Context(), 100*time.Millisecond), metadata.GroupShard, 0, &commonv1.Envelope{})
+		if took := time.Since(began); errcode.Of(err) != errcode.CoordinatorNotAvailable || took > 100*time.Millisecond+retryPauseMax {
+			t.Errorf("got %v after %v, want COORDINATOR_NOT_AVAILABLE after 100 ms and one pause", err, took)
+		}
+	})
+}

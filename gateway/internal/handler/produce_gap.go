@@ -1,0 +1,73 @@
+package handler
+
+import (
+	"encoding/binary"
+	"math"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/storage"
+)
+
+// gap is a batch that went back to the client with a retriable error. The batches that the client had sent behind it get the same
+// error, or they would be written before its retry.
+type gap struct {
+	code errcode.Code
+	// lastRead is the sequence of the connection's last request that had been read by then.
+	lastRead uint64
+	// next identifies the following batch of an idempotent producer, which may still be unread.
+	next batchID
+}
+
+// batchID is a producer id and epoch, as they are encoded, with a sequence number. It is zero for other producers.
+type batchID struct {
+	producer   [batchSequenceAt - batchProducerIDAt]byte
+	sequence   uint32
+	idempotent bool
+}
+
+// batchIDs returns the id of a part's batch, and that of its successor.
+func (p *produce) batchIDs(part *producePart) (own, next batchID) {
+	if !p.idempotent(part) {
+		return own, next
+	}
+	b := p.r.Body[part.at:]
+	own.idempotent, own.sequence = true, binary.BigEndian.Uint32(b[batchSequenceAt:])
+	copy(own.producer[:], b[batchProducerIDAt:])
+	next = own
+	next.sequence = (own.sequence + binary.BigEndian.Uint32(b[batchLastDeltaAt:]) + 1) & math.MaxInt32
+	return own, next
+}
+
+// turnedAway notes a part that has failed for good with an error that the client will retry.
+func (o *produceOrder) turnedAway(p *produce, part *producePart) {
+	if p.acks == storage.AcksNone {
+		return
+	}
+	_, next := p.batchIDs(part)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.gaps == nil {
+		o.gaps = make(map[produceKey]gap)
+	}
+	o.gaps[p.key(part)] = gap{code: part.result.Error, lastRead: o.sequence, next: next}
+	o.hasGaps.Store(true)
+}
+
+// checkOvertaking returns the error for a part that was sent behind a gap. Any other part closes the gap.
+func (o *produceOrder) checkOvertaking(p *produce, part *producePart) errcode.Code {
+	if !o.hasGaps.Load() {
+		return errcode.None
+	}
+	own, next := p.batchIDs(part)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	key := p.key(part)
+	if g, ok := o.gaps[key]; ok && (p.sequence <= g.lastRead || own.idempotent && own == g.next) {
+		g.next = next
+		o.gaps[key] = g
+		return g.code
+	}
+	delete(o.gaps, key)
+	o.hasGaps.Store(len(o.gaps) > 0)
+	return errcode.None
+}
