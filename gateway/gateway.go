@@ -25,7 +25,6 @@ import (
 	"chancery.example/chancery.git/gateway/internal/reports"
 	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/gateway/internal/server"
-	"chancery.example/chancery.git/gateway/internal/sharesession"
 	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
@@ -97,9 +96,9 @@ type Gateway struct {
 	quotas    *throttle.Manager
 	exports   exports
 
-	shareSessions *sharesession.Cache
-	reports       *reportrpc.Gatherer
-	stopReports   func()
+	handlers    *handler.Handlers
+	reports     *reportrpc.Gatherer
+	stopReports func()
 }
 
 var _ lifecycle.Service = (*Gateway)(nil)
@@ -131,14 +130,13 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	}
 	s.handler.GatewayID = config.NodeID
 	g.reports = &reportrpc.Gatherer{Client: deps.Reports, GatewayID: config.NodeID, Image: deps.Image, Await: deps.Await, Usage: deps.Usage}
-	handlers := handler.New(s.handler, handler.Deps{
+	g.handlers = handler.New(s.handler, handler.Deps{
 		Authorizer: g.acls, Reports: g.reports, CheckStores: g.listeners.CheckConfigs, ClientMetrics: g.exports.clientMetrics,
 		Image: deps.Image, Await: deps.Await, Storage: deps.Storage, Controller: deps.Controller, Coordinator: deps.Coordinator, Tiering: deps.Tiering, Pacer: g.pacer,
 		Addresses: routing.NewAddresses(g.own), Sessions: g.sessions, Messages: new(wire.Pool), Now: deps.Now, Logger: deps.Logger,
 	})
-	g.shareSessions = handlers.ShareSessions()
 	g.quotas = throttle.New(config.NodeID, s.node, throttle.Deps{Image: deps.Image, Allocator: deps.Allocator, Usage: deps.Usage, Now: deps.Now, Logger: deps.Logger})
-	g.server = server.New(s.server, server.Deps{Tracer: g.exports.tracer, Quotas: g.quotas, Listeners: g.listeners, Handlers: handlers, Buffers: deps.Buffers, Now: deps.Now, Logger: deps.Logger})
+	g.server = server.New(s.server, server.Deps{Tracer: g.exports.tracer, Quotas: g.quotas, Listeners: g.listeners, Handlers: g.handlers, Buffers: deps.Buffers, Now: deps.Now, Logger: deps.Logger})
 	g.server.Traffic().Provide(&g.reports.Own, config.NodeID)
 	reportrpc.Provide(&g.reports.Own, report.Throttles, g.quotas.Throttles)
 	reportrpc.Provide(&g.reports.Own, report.QuotaHistory, g.quotas.History)
@@ -148,7 +146,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 
 // Offer adds the gateway's routes to an admin port.
 func (g *Gateway) Offer(admin *telemetry.Admin) {
-	g.quotas.Offer(admin)
+	reports.Routes{From: g.reports, Quotas: g.quotas, ChangeTenant: g.handlers.ChangeTenant}.Offer(admin)
 	admin.Handle(reports.LagRoute, telemetry.Observe, reports.ServeLag(g.reports))
 	admin.Handle("GET /console", telemetry.Probe, g.redirectToConsole)
 }

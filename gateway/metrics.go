@@ -14,7 +14,7 @@ func (g *Gateway) collect(to *telemetry.Scrape) {
 	to.Gauge("chancery_gateway_fetch_sessions", "Fetch sessions in the cache.", int64(sessions))
 	to.Gauge("chancery_gateway_fetch_session_partitions", "Partitions of the fetch sessions in the cache.", int64(partitions))
 	to.Counter("chancery_gateway_fetch_session_evictions_total", "Fetch sessions evicted to make room for others.", evictions)
-	sessions, partitions = g.shareSessions.Size()
+	sessions, partitions = g.handlers.ShareSessions().Size()
 	to.Gauge("chancery_gateway_share_sessions", "Open share sessions.", int64(sessions))
 	to.Gauge("chancery_gateway_share_session_partitions", "Partitions of the open share sessions.", int64(partitions))
 

@@ -24,7 +24,6 @@ import (
 	"chancery.example/chancery.git/services/lib/reportrpc"
 	"chancery.example/chancery.git/services/lib/storagerpc"
 	"chancery.example/chancery.git/services/lib/telemetry"
-	"chancery.example/chancery.git/services/lib/tenantadmin"
 	"chancery.example/chancery.git/services/lib/tenantusage"
 	"chancery.example/chancery.git/services/lib/transport"
 	"chancery.example/chancery.git/storaged"
@@ -349,8 +348,5 @@ func buildGateway(p *parts) (lifecycle.Service, error) {
 	}
 	p.gateway = g
 	p.warnings = append(p.warnings, g.Warning)
-	if p.admin != nil {
-		tenantadmin.Offer(p.admin, p.follower, p.controllers, p.usage)
-	}
 	return g, nil
 }

@@ -4,22 +4,23 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"net"
 	"net/http"
 	"net/url"
 	"slices"
 	"sync"
-	"syscall"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/cli/adminclient"
 	"chancery.example/chancery.git/services/cli/connect"
+	"chancery.example/chancery.git/services/kafka/report"
 )
 
 const defaultAdminPort = "127.0.0.1:9644"
 
-// adminPort is the second way by which the commands for tenants and throttling reach a cluster. It needs no Kafka login.
+// adminPort is what --admin selects for the commands on tenants and throttling. It needs no Kafka login.
 type adminPort struct {
 	adminclient.Client
 	// addresses is empty if the command uses Kafka's protocol.
@@ -35,7 +36,7 @@ func (e Env) buildWith(p *adminPort, spec command) *cobra.Command {
 		if flags != nil {
 			flags(f)
 		}
-		f.StringSliceVar(&p.addresses, "admin", nil, "use the gateways' admin ports, `HOST:PORT,...`; if no cluster is named, "+defaultAdminPort+" is tried first")
+		f.StringSliceVar(&p.addresses, "admin", nil, "use the gateways' admin ports, `HOST:PORT,...`, instead of Kafka's protocol")
 		f.StringVar(&p.Keystore, "keystore", "", "PEM `FILE` with a client key and certificate for the admin port")
 		f.StringVar(&p.Truststore, "truststore", "", "PEM `FILE` with the cluster's CA")
 		f.BoolVar(&p.json, "json", false, "print one line of JSON, with the admin port's field names")
@@ -52,18 +53,34 @@ func (e Env) buildWith(p *adminPort, spec command) *cobra.Command {
 		case len(p.addresses) > 0:
 		case s.cmd.Flags().Changed("admin"):
 			return usagef("--admin is empty")
-		case p.Keystore != "" || !named:
+		case p.Keystore != "":
 			p.addresses = []string{defaultAdminPort}
-			if err := run(ctx, s, args); p.Keystore != "" || !errors.Is(err, syscall.ECONNREFUSED) {
-				return err
-			}
-			p.addresses = nil
+		case !named && onlyAdminPortAnswers(ctx, s):
+			s.say("No cluster is named, and %s does not admit this command; using --admin %s.", connect.DefaultServer, defaultAdminPort)
+			p.addresses, s.reach = []string{defaultAdminPort}, nil
+			var cancel context.CancelFunc
+			ctx, cancel = s.step(s.cmd.Context()) // The failed connection has ended the other one.
+			defer cancel()
 		}
 		return run(ctx, s, args)
 	}
 	c := e.build(spec)
 	c.MarkFlagsRequiredTogether("keystore", "truststore")
 	return c
+}
+
+// onlyAdminPortAnswers keeps command lines working that rely on the local admin port, on a host whose Kafka listener has another
+// port or wants a login.
+func onlyAdminPortAnswers(ctx context.Context, s *session) bool {
+	port, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", defaultAdminPort)
+	if err != nil {
+		return false
+	}
+	_ = port.Close()
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	_, err = report.Tenants.Get(ctx, s.client, report.Query{Limit: 1})
+	return err != nil
 }
 
 func (p *adminPort) used() bool { return len(p.addresses) > 0 }

@@ -154,6 +154,24 @@ func manPage(c *cobra.Command) string {
 	return b.String()
 }
 
+func flagKey(f *pflag.Flag) string { return f.Name + " " + f.Usage + " " + f.DefValue }
+
+// sharedFlags returns the flags that many commands have with one meaning, other than the common ones.
+func sharedFlags(root *cobra.Command) *pflag.FlagSet {
+	const many = 6
+	shared, uses := new(pflag.FlagSet), map[string]int{}
+	shared.SortFlags = true
+	for _, c := range descendants(root) {
+		own, _ := splitFlags(c)
+		own.VisitAll(func(f *pflag.Flag) {
+			if uses[flagKey(f)]++; uses[flagKey(f)] == many && shared.Lookup(f.Name) == nil {
+				shared.AddFlag(f)
+			}
+		})
+	}
+	return shared
+}
+
 func reference(root *cobra.Command) string {
 	escape := strings.NewReplacer("*", `\*`, "<", `\<`, "|", `\|`, "__", `\_\_`).Replace
 	var b strings.Builder
@@ -182,6 +200,9 @@ func reference(root *cobra.Command) string {
 	b.WriteString("\nThe commands that talk to a cluster share these flags:\n\n")
 	_, common := splitFlags(Env{}.build(command{}))
 	flags(common)
+	shared := sharedFlags(root)
+	b.WriteString("These flags mean the same for every command that names them:\n\n")
+	flags(shared)
 	for _, c := range descendants(root)[1:] {
 		if c.Parent().Name() == "completion" {
 			continue
@@ -192,7 +213,18 @@ func reference(root *cobra.Command) string {
 			text("  " + c.UseLine())
 		}
 		text(cmp.Or(c.Long, c.Short+"."))
-		flags(own)
+		special, names := new(pflag.FlagSet), []string{}
+		own.VisitAll(func(f *pflag.Flag) {
+			if same := shared.Lookup(f.Name); same != nil && flagKey(same) == flagKey(f) {
+				names = append(names, "`--"+f.Name+"`")
+			} else {
+				special.AddFlag(f)
+			}
+		})
+		flags(special)
+		if len(names) > 0 {
+			b.WriteString("Shared flags: " + strings.Join(names, ", ") + ".\n\n")
+		}
 		text(c.Example)
 	}
 	page := b.String()

@@ -12,7 +12,6 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/tenantadmin"
 )
 
 func (e Env) tenantsUsage() *cobra.Command {
@@ -20,7 +19,7 @@ func (e Env) tenantsUsage() *cobra.Command {
 	return e.buildWith(&p, command{
 		use: "usage [NAME]", short: "Show connections, groups and stored bytes with their limits", examples: []string{"tenants usage acme"}, complete: tenantNames,
 		run: func(ctx context.Context, s *session, args []string) error {
-			rows, err := tenantRows(ctx, s, &p, report.TenantUsage, tenantadmin.UsagePath, report.Query{TenantName: cmp.Or(args...)})
+			rows, err := tenantRows(ctx, s, &p, report.TenantUsage, report.UsagePath, report.Query{TenantName: cmp.Or(args...)})
 			if p.json && err == nil {
 				return s.printLine(rows)
 			}
@@ -59,7 +58,7 @@ func (e Env) tenantsBill() *cobra.Command {
 				return err
 			}
 			q.TenantName = cmp.Or(args...)
-			lines, err := tenantRows(ctx, s, &p, report.Bill, tenantadmin.BillPath, q)
+			lines, err := tenantRows(ctx, s, &p, report.Bill, report.BillPath, q)
 			switch {
 			case err != nil:
 				return err

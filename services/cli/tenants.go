@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -12,12 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/tenantadmin"
 )
 
 func (e Env) tenants() *cobra.Command {
@@ -54,9 +50,9 @@ func (e Env) tenantsList() *cobra.Command {
 	return e.buildWith(&p, command{
 		use: "list", short: "List the tenants", examples: []string{"tenants list"},
 		run: func(ctx context.Context, s *session, _ []string) error {
-			rows, err := tenantRows(ctx, s, &p, report.Tenants, tenantadmin.Path, report.Query{})
+			rows, err := tenantRows(ctx, s, &p, report.Tenants, report.TenantsPath, report.Query{})
 			if p.json && err == nil {
-				return s.printLine(mapped(rows, func(t report.Tenant) tenantadmin.Description { return tenantadmin.Description(t) }))
+				return s.printLine(mapped(rows, func(t report.Tenant) report.AdminTenant { return report.AdminTenant(t) }))
 			}
 			return list(s, "tenants", rows, err, "NAME PREFIX CLUSTER-ID TOPICS PARTITIONS | LISTENERS SERVER-NAMES", func(t report.Tenant) row {
 				return row{t.Name, t.Configs[tenant.PrefixKey], t.Configs[tenant.ClusterIDKey], t.Topics, t.Partitions, t.Configs["listeners"], t.Configs["server.names"]}
@@ -70,7 +66,7 @@ func (e Env) tenantsDescribe() *cobra.Command {
 	return e.buildWith(&p, command{
 		use: "describe NAME", short: "Show a tenant's size, settings and limits", examples: []string{"tenants describe acme"}, complete: tenantNames,
 		run: func(ctx context.Context, s *session, args []string) error {
-			rows, err := tenantRows(ctx, s, &p, report.Tenants, tenantadmin.Path, report.Query{})
+			rows, err := tenantRows(ctx, s, &p, report.Tenants, report.TenantsPath, report.Query{})
 			return p.printTenant(s, rows, err, args[0])
 		},
 	})
@@ -83,7 +79,7 @@ func (p *adminPort) printTenant(s *session, all []report.Tenant, err error, name
 	}
 	t := all[i]
 	if p.json {
-		return s.printLine(tenantadmin.Description(t))
+		return s.printLine(report.AdminTenant(t))
 	}
 	header, cells := "name topics partitions", row{t.Name, t.Topics, t.Partitions}
 	for _, key := range append([]string{tenant.PrefixKey, tenant.ClusterIDKey}, tenant.Keys()...) {
@@ -96,34 +92,15 @@ func (p *adminPort) printTenant(s *session, all []report.Tenant, err error, name
 
 // changeTenant returns the tenants after a change.
 func (p *adminPort) changeTenant(ctx context.Context, s *session, name string, action tenant.Action, configs url.Values) (all []report.Tenant, err error) {
-	q, err := tenantadmin.Change(name, action, configs)
+	q, err := tenant.Request(name, action, configs)
 	if err := cmp.Or(tenant.CheckName(name), err); err != nil {
 		return nil, err
 	}
 	if p.used() {
-		err = p.Ask(ctx, http.MethodPost, p.addresses[0], tenantadmin.Path+"/"+name+"/"+string(action), configs, &all)
+		err = p.Ask(ctx, http.MethodPost, p.addresses[0], report.TenantsPath+"/"+name+"/"+string(action), configs, &all)
 		return all, err
 	}
-	// A cluster that has no such report would only complain of a resource type.
-	if _, err := report.Tenants.Get(ctx, s.client, report.Query{Limit: 1}); err != nil {
-		return nil, err
-	}
-	cluster, err := kmsg.NewPtrDescribeClusterRequest().RequestWith(ctx, s.client)
-	if err != nil || len(cluster.Brokers) == 0 {
-		return nil, cmp.Or(err, errors.New("the cluster has no live node; use --admin"))
-	}
-	gateway := s.client.Broker(int(cluster.Brokers[0].NodeID)) // Another one might not show the change yet.
-	resp, err := q.RequestWith(ctx, gateway)
-	if err != nil {
-		return nil, err
-	}
-	for _, r := range resp.Resources {
-		if code := errcode.Code(r.ErrorCode); code != errcode.None {
-			return nil, errors.New(*cmp.Or(r.ErrorMessage, new(code.Message())))
-		}
-	}
-	result, err := report.Tenants.Get(ctx, gateway, report.Query{})
-	return result.Rows, err
+	return s.admin.ChangeTenant(ctx, q)
 }
 
 func (e Env) tenantsConfigure(action tenant.Action, spec command) *cobra.Command {

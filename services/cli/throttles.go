@@ -42,8 +42,8 @@ func (p *adminPort) throttles(ctx context.Context, s *session, user, clientID *s
 			q.Set(key, *value)
 		}
 	}
-	answers, err := askEach[[]clientquota.Status](ctx, p, clientquota.StatusPath, q)
-	rows := mapped(slices.Concat(answers...), func(t clientquota.Status) report.Throttle { return report.Throttle(t) })
+	answers, err := askEach[[]report.AdminThrottle](ctx, p, report.ThrottlesPath, q)
+	rows := mapped(slices.Concat(answers...), func(t report.AdminThrottle) report.Throttle { return report.Throttle(t) })
 	clientquota.MergeThrottles(rows)
 	return rows, err
 }
@@ -59,7 +59,7 @@ func (e Env) quotasStatus() *cobra.Command {
 		run: func(ctx context.Context, s *session, _ []string) error {
 			rows, err := p.throttles(ctx, s, user, clientID)
 			if p.json && (err == nil || len(rows) > 0) {
-				return errors.Join(err, s.printLine(mapped(rows, func(t report.Throttle) clientquota.Status { return clientquota.Status(t) })))
+				return errors.Join(err, s.printLine(mapped(rows, func(t report.Throttle) report.AdminThrottle { return report.AdminThrottle(t) })))
 			}
 			if s.format == formatName {
 				return list(s, "", rows, err, "CLIENTS", func(t report.Throttle) row { return row{t.Clients} })
@@ -92,8 +92,8 @@ func (p *adminPort) histories(ctx context.Context, s *session, proposal *report.
 		return result.Rows, errors.Join(append(mapped(result.Missing, errors.New), err)...)
 	}
 	encoded, _ := json.Marshal(stored) // Its value is finite.
-	answers, err := askEach[clientquota.History](ctx, p, clientquota.UsagePath, url.Values{"proposal": {string(encoded)}})
-	return mapped(answers, func(h clientquota.History) report.History { return report.History(h) }), err
+	answers, err := askEach[report.AdminHistory](ctx, p, report.HistoryPath, url.Values{"proposal": {string(encoded)}})
+	return mapped(answers, func(h report.AdminHistory) report.History { return report.History(h) }), err
 }
 
 func (e Env) quotasDryRun() *cobra.Command {

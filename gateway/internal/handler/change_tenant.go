@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/gateway/internal/wire"
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -30,18 +32,30 @@ func (h *Handlers) changeTenant(ctx context.Context, r *Request, q *kmsg.Increme
 		return api.ErrorResponse(q, errcode.InvalidRequest.Errorf("A change to a tenant supports only SET, without validate_only.")), nil
 	}
 	h.Logger.Info("a client is changing a tenant", "tenant", q.Resources[0].ResourceName, "principal", r.Conn.Principal, "host", r.Conn.Host)
+	resp, err := h.ChangeTenant(ctx, q)
+	if err != nil {
+		return api.ErrorResponse(q, err), nil
+	}
+	return resp, nil
+}
+
+// ChangeTenant has the active controller change a tenant, and waits until this gateway's image shows it. The caller has checked the
+// client's rights: controllers accept this change only from a gateway itself.
+func (h *Handlers) ChangeTenant(ctx context.Context, q *kmsg.IncrementalAlterConfigsRequest) (*kmsg.IncrementalAlterConfigsResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, h.config.RequestTimeout)
 	defer cancel()
-	// Controllers accept this change only from a gateway itself.
-	e := h.envelope(r, q.AppendTo(nil))
-	e.Principal, e.Trusted = "", true
-	reply, err := h.Controller.Handle(ctx, e)
+	resp := &kmsg.IncrementalAlterConfigsResponse{Version: q.Version}
+	reply, err := h.Controller.Handle(ctx, &commonv1.Envelope{
+		ApiKey: int32(q.Key()), ApiVersion: int32(q.Version), Body: q.AppendTo(nil), MetadataOffset: h.Image().Offset(), Trusted: true,
+	})
+	if err == nil && (resp.ReadFrom(reply.GetBody()) != nil || len(resp.Resources) != len(q.Resources)) {
+		err = wire.ErrMalformed
+	}
 	if err != nil {
-		return api.ErrorResponse(q, forwardCode(err).Errorf("The controller has not confirmed the change: %s", errcode.Text(err))), nil
+		return nil, forwardCode(err).Errorf("The controller has not confirmed the change: %s", errcode.Text(err))
 	}
 	h.awaitReply(ctx, reply)
-	resp := q.ResponseKind()
-	return resp, resp.ReadFrom(reply.GetBody())
+	return resp, nil
 }
 
 // checkWithoutACLs applies the admin port's rule for callers without a certificate, unless there is an authorizer to decide.

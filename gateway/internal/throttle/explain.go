@@ -22,7 +22,7 @@ func (m *Manager) Throttles(_ context.Context, q report.Query) report.Result[rep
 	if q.ClientID != "" {
 		clientID = new(cmp.Or(q.Tenant, tenant.PrefixOf(q.User)).Add(q.ClientID))
 	}
-	return report.Result[report.Throttle]{Rows: m.throttles(q.Tenant, user, clientID)}
+	return report.Result[report.Throttle]{Rows: m.Matching(q.Tenant, user, clientID)}
 }
 
 // statuses yields the limiters whose limits are still set, with the current values. Only a request updates a limiter's own.
@@ -58,8 +58,8 @@ func (m *Manager) configured(image metadata.Reader, l *limiter) float64 {
 	return image.ClientQuota(l.entity)[l.key.Quota]
 }
 
-// throttles lists the limits that can apply to a user and a client id; nil matches all.
-func (m *Manager) throttles(viewer tenant.Prefix, user, clientID *string) (rows []report.Throttle) {
+// Matching lists the limits that can apply to a user and a client id; nil matches all.
+func (m *Manager) Matching(viewer tenant.Prefix, user, clientID *string) (rows []report.Throttle) {
 	covers := func(part metadata.QuotaName, name *string) bool {
 		return !part.Set || name == nil || part.Name == clientquota.Shorten(*name)
 	}
@@ -79,11 +79,11 @@ func (m *Manager) History(_ context.Context, q report.Query) report.Result[repor
 	if err != nil {
 		return report.Result[report.History]{Missing: []string{err.Error()}}
 	}
-	return report.Result[report.History]{Rows: []report.History{m.historyOf(p, q.Tenant)}}
+	return report.Result[report.History]{Rows: []report.History{m.HistoryOf(p, q.Tenant)}}
 }
 
-// historyOf needs a valid proposal.
-func (m *Manager) historyOf(p clientquota.Proposal, viewer tenant.Prefix) report.History {
+// HistoryOf returns the usage that a valid proposal would cover.
+func (m *Manager) HistoryOf(p clientquota.Proposal, viewer tenant.Prefix) report.History {
 	image, proposed := m.deps.Image(), map[string]float64{p.Quota: p.Value}
 	lookup := func(e metadata.QuotaEntity) map[string]float64 {
 		if e == p.Entity {

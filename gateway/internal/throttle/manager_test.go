@@ -84,11 +84,11 @@ func TestStatusFollowsChangesWithoutRequests(t *testing.T) {
 	m, _, _ := newManager("broker")
 	m.Bind(nil, Identity{User: "u"}).Close()
 	c := fake.NewCluster(1)
-	if m.deps.Image = c.Image; len(m.throttles("", nil, nil)) > 0 {
-		t.Errorf("got %+v, want no row for a removed quota", m.throttles("", nil, nil))
+	if m.deps.Image = c.Image; len(m.Matching("", nil, nil)) > 0 {
+		t.Errorf("got %+v, want no row for a removed quota", m.Matching("", nil, nil))
 	}
 	c.Apply(&metarecord.ClientQuotaRecord{Entity: []metarecord.QuotaEntity{{Type: "user"}}, Key: "producer_byte_rate", Value: 5})
-	if got := m.throttles("", nil, nil); len(got) != 1 || got[0].Limit != 5 {
+	if got := m.Matching("", nil, nil); len(got) != 1 || got[0].Limit != 5 {
 		t.Errorf("got %+v, want one row with the limit 5", got)
 	}
 }

@@ -12,36 +12,8 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// The routes of a gateway's admin port.
-const (
-	// StatusPath returns []Status. The parameters "user" and "client-id" filter it.
-	StatusPath = "/quotas/status"
-	// UsagePath returns the History for the Proposal in the parameter "proposal", as JSON.
-	UsagePath = "/quotas/usage"
-)
-
 // SlotLength is the resolution of a History.
 const SlotLength = 10 * time.Second
-
-// Status is a report.Throttle with the admin port's field names.
-type Status struct {
-	Gateway                       int32
-	Quota, Clients, Entity, Scope string
-	Limit, Rate, ClusterRate      float64
-	Connections                   int
-	ThrottleMs                    int64
-	LastThrottled                 time.Time `json:",omitzero"`
-	ThrottledSeconds              float64
-}
-
-// History is a report.History with the admin port's field names.
-type History struct {
-	Gateway      int32
-	ClusterScope bool
-	Since        time.Time
-	Incomplete   bool
-	Rates        map[string]map[int64]float64
-}
 
 // Proposal is a quota that is not set yet, with stored names.
 type Proposal struct {

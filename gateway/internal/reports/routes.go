@@ -1,0 +1,110 @@
+package reports
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/url"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/gateway/internal/throttle"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/clientquota"
+	"chancery.example/chancery.git/services/lib/reportrpc"
+	"chancery.example/chancery.git/services/lib/telemetry"
+)
+
+// Routes adapts the reports on tenants and throttles, and changes to tenants, to the admin port. That port checks the caller's
+// rights itself, so the routes see everything.
+type Routes struct {
+	From         *reportrpc.Gatherer
+	Quotas       *throttle.Manager
+	ChangeTenant func(context.Context, *kmsg.IncrementalAlterConfigsRequest) (*kmsg.IncrementalAlterConfigsResponse, error)
+}
+
+// Offer adds the routes.
+func (a Routes) Offer(admin *telemetry.Admin) {
+	admin.Handle("GET "+report.TenantsPath, telemetry.Observe, asJSON(a.tenants))
+	admin.Handle("GET "+report.UsagePath, telemetry.Observe, asJSON(rowsOf(a.From, tenantUsage)))
+	admin.Handle("GET "+report.BillPath, telemetry.Observe, asJSON(rowsOf(a.From, bill)))
+	admin.Handle("POST "+report.TenantsPath+"/{name}/{action}", telemetry.Operate, asJSON(a.change))
+	admin.Handle("GET "+report.ThrottlesPath, telemetry.Observe, asJSON(a.throttles))
+	admin.Handle("GET "+report.HistoryPath, telemetry.Inspect, asJSON(a.history))
+}
+
+func asJSON[T any](answer func(*http.Request) (T, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		switch v, err := answer(r); {
+		case err == nil:
+			w.Header().Set("Content-Type", "application/json")
+			_ = json.NewEncoder(w).Encode(v) // It fails only if the caller has gone.
+		case errcode.Of(err) == errcode.RequestTimedOut:
+			http.Error(w, errcode.Text(err), http.StatusServiceUnavailable)
+		default:
+			http.Error(w, errcode.Text(err), http.StatusBadRequest)
+		}
+	}
+}
+
+func rowsOf[T any](from *reportrpc.Gatherer, build func(context.Context, request) (report.Result[T], error)) func(*http.Request) ([]T, error) {
+	return func(r *http.Request) ([]T, error) {
+		q := r.URL.Query()
+		result, err := build(r.Context(), request{from: from, query: report.Query{TenantName: q.Get("tenant"), From: q.Get("from"), To: q.Get("to")}})
+		return result.Rows, err
+	}
+}
+
+func (a Routes) tenants(r *http.Request) ([]report.AdminTenant, error) {
+	rows, err := rowsOf(a.From, tenants)(r)
+	all := make([]report.AdminTenant, len(rows))
+	for i, t := range rows {
+		all[i] = report.AdminTenant(t)
+	}
+	return all, err
+}
+
+func (a Routes) change(r *http.Request) ([]report.AdminTenant, error) {
+	changes, malformed := url.ParseQuery(r.URL.RawQuery)
+	q, err := tenant.Request(r.PathValue("name"), tenant.Action(r.PathValue("action")), changes)
+	if err = cmp.Or(malformed, err); err != nil {
+		return nil, errcode.InvalidRequest.Errorf("%v", err)
+	}
+	resp, err := a.ChangeTenant(r.Context(), q)
+	if err != nil {
+		return nil, errcode.RequestTimedOut.Errorf("%s", errcode.Text(err))
+	}
+	if result := resp.Resources[0]; errcode.Code(result.ErrorCode) != errcode.None {
+		return nil, errcode.InvalidRequest.Errorf("%s", *cmp.Or(result.ErrorMessage, new(errcode.Code(result.ErrorCode).Message())))
+	}
+	return a.tenants(r)
+}
+
+func (a Routes) throttles(r *http.Request) ([]report.AdminThrottle, error) {
+	query := r.URL.Query()
+	parameter := func(name string) *string {
+		if !query.Has(name) {
+			return nil
+		}
+		return new(query.Get(name))
+	}
+	all := []report.AdminThrottle{}
+	for _, t := range a.Quotas.Matching("", parameter("user"), parameter("client-id")) {
+		all = append(all, report.AdminThrottle(t))
+	}
+	return all, nil
+}
+
+func (a Routes) history(r *http.Request) (none report.AdminHistory, _ error) {
+	var p clientquota.Proposal
+	if err := json.Unmarshal([]byte(r.URL.Query().Get("proposal")), &p); err != nil {
+		return none, errcode.InvalidRequest.Errorf("proposal: %v", err)
+	}
+	if err := p.Check(); err != nil {
+		return none, err
+	}
+	return report.AdminHistory(a.Quotas.HistoryOf(p, "")), nil
+}

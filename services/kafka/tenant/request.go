@@ -1,0 +1,26 @@
+package tenant
+
+import (
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// ResourceType is the type of the config resource that defines a tenant. It equals metadata.ResourceTenant.
+const ResourceType = 127
+
+// Request returns the request for an action on a tenant. An empty value removes its key. The active controller validates it.
+func Request(name string, action Action, changes map[string][]string) (*kmsg.IncrementalAlterConfigsRequest, error) {
+	if _, ok := changes[ActionKey]; ok {
+		return nil, CheckKeys(map[string]string{ActionKey: ""})
+	}
+	configs := []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: ActionKey, Value: new(string(action))}}
+	for key, values := range changes {
+		if len(values) != 1 {
+			return nil, fmt.Errorf("%q is given %d times, want once", key, len(values))
+		}
+		configs = append(configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Value: &values[0]})
+	}
+	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: ResourceType, ResourceName: name, Configs: configs}
+	return &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{resource}}, nil
+}
