@@ -39,7 +39,9 @@ func (k *tools) runLine(t *testing.T, line string) result {
 	if strings.HasSuffix(args[0], "chancery") {
 		args[0] = testkit.Binary(t)
 	}
-	out, err := exec.CommandContext(t.Context(), args[0], args[1:]...).CombinedOutput()
+	command := exec.CommandContext(t.Context(), args[0], args[1:]...)
+	command.Stdin = strings.NewReader(stdin)
+	out, err := command.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%s: %v\n%s", line, err, out)
 	}

@@ -22,7 +22,7 @@ func TestManualManagesTenants(t *testing.T) {
 	}
 	testkit.StartAll(t, testkit.AllOptions{Properties: properties})
 	run := func(line string) result {
-		if strings.HasPrefix(line, "chancery") {
+		if strings.HasPrefix(line, "chancery tenants") {
 			line += " --admin " + admin
 		}
 		return k.runLine(t, local.Replace(line))
