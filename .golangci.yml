@@ -1,7 +1,7 @@
 version: "2"
 
 run:
-  timeout: 15m
+  timeout: 45m
   build-tags: [browser, deploy, jvm, install, recovery, promtool]
 
 issues:
@@ -37,6 +37,25 @@ linters:
   settings:
     exhaustive:
       default-signifies-exhaustive: true
+      # These are open sets, of which a switch picks a few.
+      ignore-enum-types: 'errcode\.Code$|kmsg\.(Key|ACLOperation)$|protowire\.Number$|reflect\.Kind$|metarecord\.Type$'
+    gosec:
+      excludes:
+        - G104 # errcheck finds unhandled errors.
+        - G115 # Kafka's protocol and formats have fixed-width integers everywhere; sizes are checked where they are decoded.
+        - G118 # It takes a cancel function in a struct for a lost one; govet finds those that are lost.
+        - G404 # math/rand is for jitter and sampling. Secrets come from crypto/rand.
+        - G602 # It misreads loops over slices of equal length.
+        # The operator names the files, programs and addresses that these rules call tainted.
+        - G204
+        - G304
+        - G703
+        - G704
+      config:
+        # Log directories have Kafka's modes. Files with secrets ask for 0600 themselves.
+        G301: "0755"
+        G302: "0644"
+        G306: "0644"
     funlen:
       lines: 100
       statements: -1
@@ -92,14 +111,15 @@ linters:
   exclusions:
     generated: strict
     presets:
-      # Closing what was only read, and printing, have no errors that anybody could act on.
+      # Close, Flush and printing need no check. Where closing a written file can lose data, the code syncs or checks it all the same.
       - std-error-handling
     rules:
       - path: _test\.go
         linters: [funlen, gocognit, bodyclose, errcheck, nilerr]
       - path: _test\.go
         linters: [forbidigo]
-        text: os\.Exit|panic
+        # TestSleepsAreInFakeTime decides about time.Sleep.
+        text: os\.Exit|panic|time\.Sleep
       - path: _test\.go
         linters: [revive]
         text: file-length-limit|unused-parameter
