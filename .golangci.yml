@@ -123,6 +123,10 @@ linters:
       - path: _test\.go
         linters: [revive]
         text: file-length-limit|unused-parameter
+      # An argument that is always the same still tells the reader of a test what a call is about.
+      - path: _test\.go
+        linters: [unparam]
+        text: always receives
       - path: (services/cmd/|services/e2e/bench/).*\.go
         linters: [forbidigo]
       # Error codes have Kafka's names.

@@ -115,7 +115,7 @@ func TestProduceToSeveralNodesIsAnsweredInTheOrderOfTheRequest(t *testing.T) {
 }
 
 // refuse lets a node refuse the first n appends.
-func refuse(n *fake.Node, times int32, code errcode.Code, unknown bool) *atomic.Int32 {
+func refuse(n *fake.Node, times int32, code errcode.Code, unknown bool) {
 	var count atomic.Int32
 	n.Refuse = func(*storage.AppendRequest, *storage.PartitionAppend) storage.PartitionAppendResult {
 		if count.Add(1) > times {
@@ -123,7 +123,6 @@ func refuse(n *fake.Node, times int32, code errcode.Code, unknown bool) *atomic.
 		}
 		return storage.PartitionAppendResult{Error: code, OutcomeUnknown: unknown}
 	}
-	return &count
 }
 
 func TestAChangeOfLeadersIsHiddenFromTheProducer(t *testing.T) {

@@ -59,14 +59,14 @@ func (w *world) Subscribe(p metadata.Publisher) {
 func (w *world) Acknowledge() {}
 
 // commit appends records; the node is told like by a follower, from another goroutine than its own.
-func (w *world) commit(records ...metarecord.Record) int64 {
+func (w *world) commit(records ...metarecord.Record) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	offset := w.image.Offset() + int64(len(records))
 	delta, err := w.image.Apply(offset, 1, records...)
 	if err != nil {
 		w.t.Error(err)
-		return -1
+		return
 	}
 	w.image = delta.Image()
 	if w.publisher != nil {
@@ -77,7 +77,6 @@ func (w *world) commit(records ...metarecord.Record) int64 {
 		}()
 		<-done
 	}
-	return offset
 }
 
 func (w *world) Request(_ context.Context, req kmsg.Request, _ controllerclient.Sender) (kmsg.Response, error) {

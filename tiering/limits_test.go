@@ -18,7 +18,7 @@ func TestLimitsFollowTheCluster(t *testing.T) {
 	const (
 		copying  = "remote.log.manager.copy.max.bytes.per.second"
 		fetching = "remote.log.manager.fetch.max.bytes.per.second"
-		passes   = "remote.log.manager.copier.thread.pool.size"
+		passes   = "remote.log.manager.copier.thread.pool.size" //nolint:gosec // A key, not a password.
 		readers  = "remote.log.reader.threads"
 		indexes  = "remote.log.index.file.cache.total.size.bytes"
 	)

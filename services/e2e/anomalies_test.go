@@ -242,6 +242,7 @@ func (c *serialCheck) consumption(writer string) {
 				}
 				by[r.partition][r.offset] = id
 				last[r.partition] = max(last[r.partition], r.offset)
+			case open, aborted:
 			}
 		}
 	}

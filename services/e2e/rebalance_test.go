@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -161,7 +160,7 @@ func (r *rebalancing) await(what string) {
 }
 
 // is waits until the group is of a type.
-func (r *rebalancing) is(adm *kadm.Client, groupType string) {
+func (r *rebalancing) is(groupType string) {
 	r.t.Helper()
 	ctx, cancel := context.WithTimeout(r.t.Context(), rebalanceTime)
 	defer cancel()
@@ -226,13 +225,13 @@ func TestRebalances(t *testing.T) {
 		r.join(true)
 	}
 	r.await("classic members only")
-	r.is(adm, "classic")
+	r.is("classic")
 	classics := r.some(len(r.members))
 	for range members - members/2 {
 		r.join(false)
 	}
 	r.await("members of the consumer protocol join")
-	r.is(adm, "consumer")
+	r.is("consumer")
 	r.leave(classics...)
 	r.await("the classic members have left")
 	for range members / 2 {

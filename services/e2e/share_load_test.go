@@ -97,7 +97,7 @@ func (l *queueLoad) produce(producing context.Context, cl *kgo.Client) {
 func (l *queueLoad) readDeadLetters(cl *kgo.Client) {
 	for l.ctx.Err() == nil {
 		cl.PollFetches(l.ctx).EachRecord(func(r *kgo.Record) {
-			count, _ := strconv.Atoi(recordHeader(r, "__dlq.errors.delivery.count"))
+			count, _ := strconv.ParseInt(recordHeader(r, "__dlq.errors.delivery.count"), 10, 32)
 			letter := deadLetter{int32(count), strings.Contains(recordHeader(r, "__dlq.errors.message"), "rejected"), l.now()}
 			l.note(r, func(j *queuedJob) { j.letters = append(j.letters, letter) })
 			l.deadLettersRead.Store(r.Offset + 1)

@@ -156,11 +156,11 @@ func (c benchCluster) topic(b *testing.B, cl *kgo.Client, name string) kadm.Topi
 }
 
 // produceCold writes to a topic and waits until all of it is in the store alone, since what is still copied and deleted would count
-// with what comes next, and a consumer would yield to the producer; it returns where the local log begins, and how long the copies took.
-func (c benchCluster) produceCold(b *testing.B, cl *kgo.Client, topic string) (local int64, took time.Duration) {
+// with what comes next, and a consumer would yield to the producer; it returns where the local log begins.
+func (c benchCluster) produceCold(b *testing.B, cl *kgo.Client, topic string) (local int64) {
 	b.Helper()
 	random := rand.NewChaCha8([32]byte{1})
-	began, all := time.Now(), int64(0)
+	all := int64(0)
 	for sent := 0; sent < tierBenchBytes+tierBenchSegmentBytes; {
 		var records []*kgo.Record
 		for range 16 {
@@ -175,9 +175,8 @@ func (c benchCluster) produceCold(b *testing.B, cl *kgo.Client, topic string) (l
 		}
 	}
 	awaitFarEnough(b, cl, topic, latestTiered, tierBenchBytes/tierBenchBatchBytes-1)
-	took = time.Since(began)
 	awaitFarEnough(b, cl, topic, earliestLocal, all)
-	return all, took
+	return all
 }
 
 // awaitFarEnough waits until an offset of a topic's partition 0 is as far as it is to come.
@@ -263,7 +262,7 @@ func BenchmarkTierColdConsumer(b *testing.B) {
 			for i := range b.N {
 				topic := fmt.Sprint("cold-", i)
 				id := c.topic(b, cl, topic)
-				end, _ := c.produceCold(b, cl, topic)
+				end := c.produceCold(b, cl, topic)
 				before, used := store.Stats(), c.cpuSeconds(b)
 				b.StartTimer()
 				read, first, err := readCold(b.Context(), cl, id, end)
@@ -303,7 +302,7 @@ func BenchmarkTierProduce(b *testing.B) {
 			c := start(b, properties)
 			cl := c.client(b, kgo.DisableFetchSessions())
 			cold := c.topic(b, cl, "cold")
-			end, _ := c.produceCold(b, cl, "cold")
+			end := c.produceCold(b, cl, "cold")
 			producer := c.client(b, kgo.ProducerLinger(0))
 			c.topic(b, producer, "hot")
 			write := func(times []time.Duration) ([]time.Duration, time.Duration) {

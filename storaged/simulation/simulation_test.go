@@ -93,8 +93,8 @@ func appendTo(t *testing.T, n *simulation.Node, records int) {
 }
 
 // copyOnce is one fetch of the follower.
-func copyOnce(leader, follower *simulation.Node, spoil func([]byte)) errcode.Code {
-	return copyIn(0, leader, follower, spoil)
+func copyOnce(leader, follower *simulation.Node, spoil func([]byte)) {
+	copyIn(0, leader, follower, spoil)
 }
 
 // copyIn is one fetch of the follower in a leader epoch.

@@ -177,5 +177,5 @@ func privateDir(dir string) error {
 			err = errors.Join(err, os.Chmod(filepath.Join(dir, e.Name()), 0o600))
 		}
 	}
-	return errors.Join(err, os.Chmod(dir, 0o700))
+	return errors.Join(err, os.Chmod(dir, 0o700)) //nolint:gosec // It is a directory.
 }

@@ -177,9 +177,9 @@ func (m *Manager) checkResource(r resourceName) (configdef.Resource, error) {
 		return configdef.GroupResource, nil
 	case metadata.ResourceClientMetrics:
 		return configdef.ClientMetricsResource, nil
-	case metadata.ResourceBrokerLogger:
+	default:
+		return 0, errcode.InvalidRequest.Errorf("Unknown resource type %d", r.kind)
 	}
-	return 0, errcode.InvalidRequest.Errorf("Unknown resource type %d", r.kind)
 }
 
 // checkConfigs reports whether the configs of a resource fit together, and whether the resource exists.
@@ -206,8 +206,9 @@ func (m *Manager) checkConfigs(r resourceName, kind configdef.Resource, after, b
 		return m.checkDeadLetterTopic(r.name, after, before)
 	case configdef.ClientMetricsResource:
 		return configdef.CheckClientMetrics(r.name, after)
+	default:
+		return nil
 	}
-	return nil
 }
 
 // checkMinISRChange keeps min.insync.replicas where eligible leader replicas need it: once for the whole cluster.

@@ -113,9 +113,8 @@ func (c *modern) request() *kmsg.ConsumerGroupHeartbeatRequest {
 	return req
 }
 
-func (c *modern) send(req *kmsg.ConsumerGroupHeartbeatRequest) Ticket {
+func (c *modern) send(req *kmsg.ConsumerGroupHeartbeatRequest) {
 	c.ticket = c.w.Do(&ConsumerHeartbeat{Request: req, ClientID: "client", ClientHost: "/127.0.0.1", Subject: c.subject})
-	return c.ticket
 }
 
 // hear takes in an answer, if there is one, and says what it was.

@@ -207,6 +207,7 @@ func (m *Machine) joinAgain(now time.Time, t Ticket, g *Group, c *Join, protocol
 	case empty:
 		out.Answer(t, joinError(req.MemberID, errcode.UnknownMemberId))
 		return
+	case preparingRebalance:
 	}
 	if unchanged {
 		out.Answer(t, joined(g, mem))
@@ -391,5 +392,6 @@ func (m *Machine) afterRemoval(now time.Time, g *Group, reason string, out *Effe
 		m.prepareRebalance(now, g, reason, out)
 	case preparingRebalance:
 		m.completeIfJoined(now, g, out)
+	case empty:
 	}
 }

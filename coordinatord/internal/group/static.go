@@ -32,6 +32,7 @@ func (m *Machine) replaceStatic(now time.Time, t Ticket, g *Group, old *member, 
 		m.prepareRebalance(now, g, "static member "+id+" is back", out)
 	case preparingRebalance:
 		m.rebalance(now, g, "", out)
+	case empty: // It has no member to replace.
 	}
 }
 

@@ -64,7 +64,7 @@ func commitTopics(c *cluster, topics []namedTopic) string {
 
 func txnCommitTopics(c *cluster, topics []namedTopic) string {
 	c.h.config.VerifyTransactions = func(metadata.Reader) bool { return false }
-	req := txnCommitRequest(3, "g")
+	req := txnCommitRequest("g")
 	req.Topics = nil
 	for _, x := range topics {
 		to := kmsg.TxnOffsetCommitRequestTopic{Topic: x.name}

@@ -21,7 +21,7 @@ func (c *cluster) vouching(answer func(q *transactionclient.Question) errcode.Co
 	return &asked
 }
 
-func txnCommitRequest(version int16, group string) *kmsg.TxnOffsetCommitRequest {
+func txnCommitRequest(group string) *kmsg.TxnOffsetCommitRequest {
 	req := kmsg.NewPtrTxnOffsetCommitRequest()
 	req.TransactionalID, req.Group, req.ProducerID, req.Generation = "tx", group, 7, -1
 	topic := kmsg.TxnOffsetCommitRequestTopic{Topic: "a", TopicID: topicID}
@@ -51,7 +51,7 @@ func TestTxnOffsetCommitVersions(t *testing.T) {
 			return errcode.None
 		})
 		for range 2 {
-			r := send[*kmsg.TxnOffsetCommitResponse](c, version, txnCommitRequest(version, "g"))
+			r := send[*kmsg.TxnOffsetCommitResponse](c, version, txnCommitRequest("g"))
 			unknown := errcode.UnknownTopicOrPartition
 			if version >= 6 {
 				unknown = errcode.UnknownTopicId
@@ -85,17 +85,17 @@ func TestTxnOffsetCommitFailures(t *testing.T) {
 	} {
 		c := newCluster(t)
 		c.vouching(func(*transactionclient.Question) errcode.Code { return x.answer })
-		r := send[*kmsg.TxnOffsetCommitResponse](c, x.version, txnCommitRequest(x.version, "g"))
+		r := send[*kmsg.TxnOffsetCommitResponse](c, x.version, txnCommitRequest("g"))
 		if got := committed(r); got != x.want {
 			t.Errorf("v%d %s: got %s, want %v", x.version, x.answer, got, x.want)
 		}
 	}
 	c := newCluster(t)
 	c.vouching(func(*transactionclient.Question) errcode.Code { return errcode.None })
-	if r := send[*kmsg.TxnOffsetCommitResponse](c, 4, txnCommitRequest(4, "")); committed(r) != errcode.InvalidGroupId {
+	if r := send[*kmsg.TxnOffsetCommitResponse](c, 4, txnCommitRequest("")); committed(r) != errcode.InvalidGroupId {
 		t.Errorf("got %+v, want INVALID_GROUP_ID", r)
 	}
-	bad := txnCommitRequest(4, "g")
+	bad := txnCommitRequest("g")
 	bad.ProducerEpoch = -1
 	if r := send[*kmsg.TxnOffsetCommitResponse](c, 4, bad); committed(r) != errcode.InvalidProducerEpoch {
 		t.Errorf("got %+v, want INVALID_PRODUCER_EPOCH", r)
@@ -121,7 +121,7 @@ func TestMarkerBetweenQuestionAndCommit(t *testing.T) {
 		send[*kmsg.WriteTxnMarkersResponse](c, 2, markersOf(0, 0))
 		return errcode.None
 	})
-	r := send[*kmsg.TxnOffsetCommitResponse](c, 4, txnCommitRequest(4, "g"))
+	r := send[*kmsg.TxnOffsetCommitResponse](c, 4, txnCommitRequest("g"))
 	if got := committed(r); got != errcode.TransactionAbortable || times != 2 {
 		t.Fatalf("got %v, %v, want TransactionAbortable, times 2", got, times)
 	}
@@ -131,11 +131,11 @@ func TestVerificationMayBeOff(t *testing.T) {
 	c := newCluster(t)
 	asked := c.vouching(func(*transactionclient.Question) errcode.Code { return errcode.TransactionAbortable })
 	c.h.config.VerifyTransactions = func(metadata.Reader) bool { return false }
-	if r := send[*kmsg.TxnOffsetCommitResponse](c, 4, txnCommitRequest(4, "g")); committed(r) != errcode.None || *asked != 0 {
+	if r := send[*kmsg.TxnOffsetCommitResponse](c, 4, txnCommitRequest("g")); committed(r) != errcode.None || *asked != 0 {
 		t.Fatalf("got %+v, want the commit to succeed without a verification; there were %d", r, *asked)
 	}
 	// What is added has to be added all the same.
-	if r := send[*kmsg.TxnOffsetCommitResponse](c, 5, txnCommitRequest(5, "h")); committed(r) != errcode.None || *asked != 0 {
+	if r := send[*kmsg.TxnOffsetCommitResponse](c, 5, txnCommitRequest("h")); committed(r) != errcode.None || *asked != 0 {
 		t.Fatalf("the transaction is open already: %+v", r)
 	}
 }
@@ -144,7 +144,7 @@ func TestCommitsOfTenantsAreAlwaysVerified(t *testing.T) {
 	c := newCluster(t)
 	c.vouching(func(*transactionclient.Question) errcode.Code { return errcode.TransactionAbortable })
 	c.h.config.VerifyTransactions = func(metadata.Reader) bool { return false }
-	if got := committed(send[*kmsg.TxnOffsetCommitResponse](c, 4, txnCommitRequest(4, "_t1aaaaa-g"))); got != errcode.TransactionAbortable {
+	if got := committed(send[*kmsg.TxnOffsetCommitResponse](c, 4, txnCommitRequest("_t1aaaaa-g"))); got != errcode.TransactionAbortable {
 		t.Fatalf("got %v, want TransactionAbortable", got)
 	}
 }
@@ -162,7 +162,7 @@ func TestWriteTxnMarkersVersions(t *testing.T) {
 	for version := int16(1); version <= 2; version++ {
 		c := newCluster(t)
 		c.vouching(func(*transactionclient.Question) errcode.Code { return errcode.None })
-		send[*kmsg.TxnOffsetCommitResponse](c, 4, txnCommitRequest(4, "g"))
+		send[*kmsg.TxnOffsetCommitResponse](c, 4, txnCommitRequest("g"))
 		r := send[*kmsg.WriteTxnMarkersResponse](c, version, markersOf(0, 0, 3))
 		p := r.Markers[0].Topics[0].Partitions
 		if r.Markers[0].ProducerID != 7 || p[0].ErrorCode != 0 || errcode.Code(p[1].ErrorCode) != errcode.UnknownTopicOrPartition {

@@ -54,14 +54,13 @@ func newWorld(t *testing.T) *world {
 }
 
 // topic creates a topic whose partitions are led by these nodes.
-func (w *world) topic(name string, leaders ...int32) uuid.UUID {
+func (w *world) topic(name string, leaders ...int32) {
 	id := uuid.Random()
 	records := []metarecord.Record{&metarecord.TopicRecord{Name: name, TopicID: id}}
 	for p, leader := range leaders {
 		records = append(records, &metarecord.PartitionRecord{TopicID: id, PartitionID: int32(p), Replicas: []int32{leader}, ISR: []int32{leader}, Leader: leader})
 	}
 	w.push(records...)
-	return id
 }
 
 func (w *world) push(records ...metarecord.Record) {

@@ -40,7 +40,7 @@ func parse(text string) []grouprecord.Subtopology {
 		s := grouprecord.Subtopology{SubtopologyID: strconv.Itoa(i)}
 		for word := range strings.FieldsSeq(part) {
 			name, count, _ := strings.Cut(word[1:], ":")
-			n, _ := strconv.Atoi(count)
+			n, _ := strconv.ParseInt(count, 10, 32)
 			switch info := (kmsg.TopicInfo{Topic: name, NumPartitions: int32(n)}); word[0] {
 			case '<':
 				s.RepartitionSourceTopics = append(s.RepartitionSourceTopics, info)

@@ -148,7 +148,7 @@ func share(part, whole any) float64 {
 
 // bar is SVG because the content security policy forbids style attributes.
 func bar(part, whole any) template.HTML {
-	return template.HTML(fmt.Sprintf(`<svg class="bar" aria-hidden="true"><rect width="%.1f%%" height="6" rx="3"/></svg>`, 100*share(part, whole)))
+	return template.HTML(fmt.Sprintf(`<svg class="bar" aria-hidden="true"><rect width="%.1f%%" height="6" rx="3"/></svg>`, 100*share(part, whole))) //nolint:gosec // Only a number goes in.
 }
 
 // largest returns the maximum of a field over a slice of structs: the scale of their bars.

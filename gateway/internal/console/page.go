@@ -152,7 +152,7 @@ func (r *request) render(section string, p *page) (string, error) {
 	case principal.Anonymous:
 		v.User = "Anonymous"
 	}
-	v.Body = template.HTML(out.String())
+	v.Body = template.HTML(out.String()) //nolint:gosec // A template has escaped it.
 	out.Reset()
 	err = templates.ExecuteTemplate(&out, frame, v)
 	return out.String(), err

@@ -45,7 +45,7 @@ func exceptC1(c rune, replacement string) string {
 
 // marked is reveal with the escapes highlighted, which tells them from a backslash in the text.
 func marked(text string) template.HTML {
-	return template.HTML(rewrite(text, template.HTMLEscapeString, func(c rune) string { return "<mark>" + escapeOf(c) + "</mark>" }))
+	return template.HTML(rewrite(text, template.HTMLEscapeString, func(c rune) string { return "<mark>" + escapeOf(c) + "</mark>" })) //nolint:gosec // rewrite escapes it.
 }
 
 // markedName also shows spaces at either end, which would make a name look like another, or like none.
@@ -54,7 +54,7 @@ func markedName(name string) template.HTML {
 	rest := strings.TrimLeft(name, " ")
 	core := strings.TrimRight(rest, " ")
 	inner := strings.NewReplacer("\n", `<mark>\n</mark>`, "\t", `<mark>\t</mark>`).Replace(string(marked(core)))
-	return template.HTML(strings.Repeat(space, len(name)-len(rest)) + inner + strings.Repeat(space, len(rest)-len(core)))
+	return template.HTML(strings.Repeat(space, len(name)-len(rest)) + inner + strings.Repeat(space, len(rest)-len(core))) //nolint:gosec // The text is escaped above.
 }
 
 // shorten cuts the middle out of a long name, because similar names differ at their ends.
@@ -69,7 +69,7 @@ func shorten(name string) string {
 // verbatim protects the value of a form field from reveal, so that it is submitted unchanged.
 func verbatim(text string) template.HTML {
 	text = strings.ReplaceAll(text, "\r\n", "\n")
-	return template.HTML(rewrite(text, template.HTMLEscapeString, func(c rune) string { return exceptC1(c, fmt.Sprintf("&#%d;", c)) }))
+	return template.HTML(rewrite(text, template.HTMLEscapeString, func(c rune) string { return exceptC1(c, fmt.Sprintf("&#%d;", c)) })) //nolint:gosec // rewrite escapes it.
 }
 
 // clip cuts a text at a character boundary.
@@ -119,7 +119,7 @@ func highlight(text string, indent bool) template.HTML {
 			fmt.Fprintf(&out, `<span class="json-%s">%s</span>`, class, marked(token))
 		}
 	}
-	return template.HTML(out.String())
+	return template.HTML(out.String()) //nolint:gosec // The text is escaped above.
 }
 
 func trimSpace(text string) string { return strings.TrimLeft(text, " \t\r\n") }

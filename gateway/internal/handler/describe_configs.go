@@ -106,8 +106,9 @@ func describable(kind metadata.ResourceType) bool {
 	switch kind {
 	case metadata.ResourceTopic, metadata.ResourceBroker, metadata.ResourceBrokerLogger, metadata.ResourceGroup, metadata.ResourceClientMetrics:
 		return true
+	default:
+		return false
 	}
-	return false
 }
 
 // nodeConfig is the configuration that topics and groups build on: this gateway's settings, with the dynamic ones of all

@@ -165,10 +165,11 @@ func celValue(d Decoded, raw []byte) any {
 		return d.Text
 	case Hex:
 		return raw
+	default:
+		value, err := unmarshal(d.Text)
+		if err != nil || value == nil {
+			return types.NullValue
+		}
+		return value
 	}
-	value, err := unmarshal(d.Text)
-	if err != nil || value == nil {
-		return types.NullValue
-	}
-	return value
 }

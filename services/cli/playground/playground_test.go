@@ -62,7 +62,7 @@ func fakeService(config string) int {
 				fmt.Println("cannot serve:", err)
 				return 1
 			}
-			go func() { _ = http.Serve(l, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})) }()
+			go func() { _ = http.Serve(l, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})) }() //nolint:gosec // A test is its only client.
 		}
 	}
 	<-terminated

@@ -36,7 +36,7 @@ const (
 )
 
 // tokenIssuer is the issuer and the audience of the OAuth tokens.
-const tokenIssuer = "chancery-playground"
+const tokenIssuer = "chancery-playground" //nolint:gosec // A name, not a credential.
 
 // Secrets are generated at a secure playground's first start.
 type Secrets struct {

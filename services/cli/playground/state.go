@@ -24,7 +24,7 @@ type stateOnDisk struct {
 
 // write replaces the file atomically, so that a reader never sees a partial file.
 func (s stateOnDisk) write(dir string) error {
-	data, err := json.MarshalIndent(s, "", "  ")
+	data, err := json.MarshalIndent(s, "", "  ") //nolint:gosec // Only the owner can read the file.
 	if err != nil {
 		return err
 	}

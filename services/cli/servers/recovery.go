@@ -24,8 +24,9 @@ func recoveryCommands(target app.Target) []*cobra.Command {
 			restoreCommand("Prepare an empty storage node to serve the segments in the object store", "chancery tiering inventory", recovery.Stopped.RestoreStorage)}
 	case app.Tiering:
 		return []*cobra.Command{inventoryCommand()}
+	default:
+		return nil
 	}
-	return nil
 }
 
 // onlineCommand calls the admin port of a controller.

@@ -85,7 +85,7 @@ func startProvider(t *testing.T, token func() string) string {
 		case r.URL.Path == "/.well-known/openid-configuration":
 			json.NewEncoder(w).Encode(properties{"issuer": base, "authorization_endpoint": base + "/authorize", "token_endpoint": base + "/token"})
 		case r.URL.Path == "/authorize":
-			http.Redirect(w, r, r.FormValue("redirect_uri")+"?"+form("state", r.FormValue("state"), "code", r.FormValue("code_challenge")), http.StatusFound)
+			http.Redirect(w, r, r.FormValue("redirect_uri")+"?"+form("state", r.FormValue("state"), "code", r.FormValue("code_challenge")), http.StatusFound) //nolint:gosec // That is what a provider does.
 		case secret == "s3cret" && r.FormValue("code") == base64.RawURLEncoding.EncodeToString(proof[:]):
 			json.NewEncoder(w).Encode(properties{"access_token": token()})
 		default:

@@ -47,7 +47,7 @@ func TestToolsLogIn(t *testing.T) {
 
 	run("scram-256", topicsTool, "--list").failed().says("invalid credentials")
 	run("plain", configsTool, "--alter --entity-type users --entity-name bob --add-config SCRAM-SHA-256=[password=bob-secret]").ok()
-	const tokenRow = `(\S{22})\s+(\S{88})\s+User:alice`
+	const tokenRow = `(\S{22})\s+(\S{88})\s+User:alice` //nolint:gosec // A pattern, not a credential.
 	token := regexp.MustCompile(tokenRow).FindStringSubmatch(
 		run("mutual-tls", tokensTool, "--create --max-life-time-period -1 --renewer-principal User:bob").ok().says(tokenRow).output)
 	logins["token"] = sasl("SCRAM-SHA-256", "scram.Scram", token[1], token[2], true)

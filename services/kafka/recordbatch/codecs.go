@@ -238,6 +238,7 @@ func (s *stream) piece() ([]byte, error) {
 		return s.snappy.next(s.limit - s.given)
 	case LZ4:
 		return s.lz4.next()
+	case None, Gzip, Zstd:
 	}
 	if s.chunk == nil {
 		s.chunk = make([]byte, chunkSize)

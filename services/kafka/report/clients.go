@@ -30,8 +30,9 @@ func (o Order) Compare(a, b Traffic) int {
 		return cmp.Compare(b.RequestsPerSecond, a.RequestsPerSecond)
 	case ByLatency:
 		return cmp.Compare(b.MeanLatencyMs, a.MeanLatencyMs)
+	default:
+		return cmp.Compare(b.BytesInPerSecond+b.BytesOutPerSecond, a.BytesInPerSecond+a.BytesOutPerSecond)
 	}
-	return cmp.Compare(b.BytesInPerSecond+b.BytesOutPerSecond, a.BytesInPerSecond+a.BytesOutPerSecond)
 }
 
 // Identity is who is behind a connection.

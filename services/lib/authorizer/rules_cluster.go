@@ -35,8 +35,9 @@ func (a *Access) config(kind kmsg.ConfigResourceType, name string) error {
 		return a.topic(name).WithMessage()
 	case metadata.ResourceGroup:
 		return a.group(name).WithMessage()
+	default:
+		return a.cluster(a.spec.Needs.Cluster).WithMessage()
 	}
-	return a.cluster(a.spec.Needs.Cluster).WithMessage()
 }
 
 func (a *Access) describeConfigs(q *kmsg.DescribeConfigsRequest) Verdict {

@@ -153,7 +153,7 @@ func (id *Identity) ClientConfig(servers ...Role) *tls.Config {
 		MinVersion:           tls.VersionTLS13,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return id.store.Certificate(), nil },
 		// The built-in check wants a host name and a fixed set of CAs; VerifyConnection replaces it.
-		InsecureSkipVerify: true,
+		InsecureSkipVerify: true, //nolint:gosec // VerifyConnection checks the chain and the role.
 		VerifyConnection: func(s tls.ConnectionState) error {
 			_, err := id.verify(s.PeerCertificates, x509.ExtKeyUsageServerAuth, servers)
 			if err != nil {

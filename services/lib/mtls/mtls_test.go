@@ -51,7 +51,7 @@ func TestHandshake(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{c}}
+		return &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{c}} //nolint:gosec // The server's checks are under test.
 	}
 	gateway := mtlstest.Identity(t, pki, mtls.Gateway, mtls.Require)
 	for _, c := range []struct {
@@ -65,7 +65,7 @@ func TestHandshake(t *testing.T) {
 		{"TLS while allowed", mtls.Allow, gateway.ClientConfig(mtls.Storage), mtls.Gateway, ""},
 		{"plaintext while preferred", mtls.Prefer, nil, "", ""},
 		{"plaintext while required", mtls.Require, nil, "", "does not use TLS"},
-		{"no certificate", mtls.Require, &tls.Config{InsecureSkipVerify: true}, "", "no certificate"},
+		{"no certificate", mtls.Require, &tls.Config{InsecureSkipVerify: true}, "", "no certificate"}, //nolint:gosec // The server's checks are under test.
 		{"wrong role", mtls.Require, holding(pki.Role(mtls.Tiering)), "", "has the role tiering"},
 		{"no role", mtls.Require, holding(pki.Listener()), "", "names 0 roles"},
 		{"client of another CA", mtls.Require, holding(foreign.Role(mtls.Gateway)), "", "unknown authority"},

@@ -124,7 +124,7 @@ func encodeAppend(b []byte, a numberedAppend) []byte {
 		p := &a.req.Partitions[i]
 		var inner int
 		b, inner = openNested(b, 8)
-		b = appendTopicID(b, 1, p.TopicID)
+		b = appendTopicID(b, p.TopicID)
 		b = appendNumber(b, 2, uint64(p.Partition))
 		size := int64(-1)
 		if p.Records != nil {
@@ -303,7 +303,7 @@ func (f *appendResultFrame) encode(b []byte) []byte {
 
 func encodeAppendResult(b []byte, p *storage.PartitionAppendResult) []byte {
 	b, mark := openNested(b, 2)
-	b = appendTopicID(b, 1, p.TopicID)
+	b = appendTopicID(b, p.TopicID)
 	b = appendNumber(b, 2, uint64(p.Partition))
 	b = appendNumber(b, 3, uint64(p.Error))
 	b = appendString(b, 4, p.ErrorMessage)

@@ -52,7 +52,7 @@ func (f *fetchFrame) encode(b []byte) []byte {
 		for i := range x.Forgotten {
 			var mark int
 			b, mark = openNested(b, 14)
-			b = appendTopicID(b, 1, x.Forgotten[i].TopicID)
+			b = appendTopicID(b, x.Forgotten[i].TopicID)
 			b = appendNumber(b, 2, uint64(x.Forgotten[i].Partition))
 			b = closeNested(b, mark)
 		}
@@ -65,7 +65,7 @@ func (f *fetchFrame) encode(b []byte) []byte {
 		p := &r.Partitions[i]
 		var mark int
 		b, mark = openNested(b, 11)
-		b = appendTopicID(b, 1, p.TopicID)
+		b = appendTopicID(b, p.TopicID)
 		b = appendNumber(b, 2, uint64(p.Partition))
 		b = appendZigZag(b, 3, int64(p.CurrentLeaderEpoch))
 		b = appendNumber(b, 4, uint64(p.FetchOffset))
@@ -242,7 +242,7 @@ func (f *fetchResultFrame) encodeHeader(b []byte) []byte {
 
 func encodePartitionPart(b []byte, p *partitionPart) []byte {
 	b, mark := openNested(b, 4)
-	b = appendTopicID(b, 1, p.TopicID)
+	b = appendTopicID(b, p.TopicID)
 	b = appendNumber(b, 2, uint64(p.Partition))
 	b = appendNumber(b, 3, uint64(p.Error))
 	b = appendNumber(b, 4, uint64(p.HighWatermark))

@@ -277,8 +277,11 @@ func appendString(b []byte, field protowire.Number, s string) []byte {
 	return protowire.AppendString(appendTag(b, field, protowire.BytesType), s)
 }
 
-func appendTopicID(b []byte, field protowire.Number, id uuid.UUID) []byte {
-	b = appendTag(b, field, protowire.BytesType)
+// topicIDField is the number of the topic id in every message that has one.
+const topicIDField = 1
+
+func appendTopicID(b []byte, id uuid.UUID) []byte {
+	b = appendTag(b, topicIDField, protowire.BytesType)
 	return append(append(b, byte(len(id))), id[:]...)
 }
 

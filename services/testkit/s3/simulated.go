@@ -2,7 +2,7 @@ package s3
 
 import (
 	"bytes"
-	"crypto/md5"
+	"crypto/md5" //nolint:gosec // S3's ETag is an MD5.
 	"encoding/hex"
 	"encoding/json"
 	"encoding/xml"
@@ -197,7 +197,7 @@ func (s *Simulated) body(r *http.Request) ([]byte, bool) {
 
 func etag(data []byte) string {
 	n := min(len(data), 1<<10) // A tag, not a checksum.
-	sum := md5.Sum(data[:n])
+	sum := md5.Sum(data[:n])   //nolint:gosec // S3's ETag is an MD5.
 	return `"` + hex.EncodeToString(sum[:]) + `"`
 }
 

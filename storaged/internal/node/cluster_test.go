@@ -180,14 +180,14 @@ func (c *cluster) node(id int32) *node.Node {
 }
 
 // commit appends records to the metadata log and gives every node the new image.
-func (c *cluster) commit(records ...metarecord.Record) int64 {
+func (c *cluster) commit(records ...metarecord.Record) {
 	c.publishing.Lock()
 	defer c.publishing.Unlock()
 	offset := c.image.Offset() + int64(len(records))
 	delta, err := c.image.Apply(offset, 1, records...)
 	if err != nil {
 		c.t.Error(err)
-		return -1
+		return
 	}
 	c.image = delta.Image()
 	c.mu.Lock()
@@ -199,7 +199,6 @@ func (c *cluster) commit(records ...metarecord.Record) int64 {
 	for _, n := range nodes {
 		n.Replicas().Publish(c.t.Context(), delta, c.image)
 	}
-	return offset
 }
 
 func (c *cluster) register(id int32) {

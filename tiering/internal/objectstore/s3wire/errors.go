@@ -148,7 +148,7 @@ func (s *Settings) where() string {
 }
 
 // hints maps S3 error codes to remedies.
-var hints = map[string]string{
+var hints = map[string]string{ //nolint:gosec // Advice about credentials, not credentials.
 	"NoSuchBucket":                 "create the bucket, or name another one with rsm.config.bucket",
 	"InvalidBucketName":            "name another bucket with rsm.config.bucket",
 	"InvalidAccessKeyId":           "check rsm.config.access.key, or the source of the credentials",

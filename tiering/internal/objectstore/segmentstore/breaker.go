@@ -76,6 +76,7 @@ func (b *breaker) done(now time.Time, key string, o outcome, err error, random f
 			b.rounds++
 			b.until = now.Add(breakerBackoff.Delay(b.rounds, random))
 		}
+	case unknown:
 	}
 }
 

@@ -300,8 +300,7 @@ func TestAdaptiveConcurrency(t *testing.T) {
 			}
 			return nil
 		}
-		load := func(d time.Duration) (calls int) {
-			before := store.count("get")
+		load := func(d time.Duration) {
 			ctx, cancel := context.WithTimeout(t.Context(), d)
 			defer cancel()
 			var wg sync.WaitGroup
@@ -313,7 +312,6 @@ func TestAdaptiveConcurrency(t *testing.T) {
 				})
 			}
 			wg.Wait()
-			return store.count("get") - before
 		}
 		load(20 * time.Second)
 		peak.Store(0)
