@@ -24,6 +24,8 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/testkit/ports"
+
+	"go.uber.org/goleak"
 )
 
 // envRole makes the test's own binary play a part: a service of the playground, or the playground itself.
@@ -32,7 +34,7 @@ const envRole = "PLAYGROUND_TEST_ROLE"
 func TestMain(m *testing.M) {
 	switch os.Getenv(envRole) {
 	case "":
-		os.Exit(m.Run())
+		goleak.VerifyTestMain(m)
 	case "playground":
 		port, _ := strconv.Atoi(os.Args[2])
 		c := smallCluster(os.Args[1], port)
