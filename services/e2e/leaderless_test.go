@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
@@ -27,8 +28,11 @@ func TestLeaderlessPartitionStallsNoOthers(t *testing.T) {
 	if topics["t"].Partitions[healthy].Leader == 2 {
 		healthy, broken = broken, healthy
 	}
-	producer := newClient(t, p.Bootstrap, foldedView(0), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.ProduceRequestTimeout(time.Hour), kgo.MetadataMinAge(quickMetadata))
+	producer := newClient(t, p.Bootstrap, append(foldedView(0), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.ProduceRequestTimeout(time.Hour), kgo.MetadataMinAge(quickMetadata))...)
+	if shown, err := kadm.NewClient(producer).ListBrokers(ctx); err != nil || len(shown) != 1 {
+		t.Fatalf("got the brokers %v and error %v, want one broker", shown, err)
+	}
 	for i := range 6 {
 		if i == 1 {
 			p.Kill("storage-2")

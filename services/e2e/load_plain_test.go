@@ -32,8 +32,8 @@ func (l *load) startPlain(ctx, workCtx context.Context, bootstrap []string) {
 
 // producePlain writes with acks=all. What fails may be in the log or not, and what the client sends again may be there twice.
 func (l *load) producePlain(ctx context.Context, bootstrap []string, s source) error {
-	cl, err := dialFranz(bootstrap, foldedView(s.producer), kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerLinger(time.Millisecond),
-		kgo.MetadataMinAge(quickMetadata), kgo.ProduceRequestTimeout(5*time.Second), kgo.RequestTimeoutOverhead(5*time.Second), kgo.RecordDeliveryTimeout(recoveryTime))
+	cl, err := dialFranz(bootstrap, append(foldedView(s.producer), kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerLinger(time.Millisecond),
+		kgo.MetadataMinAge(quickMetadata), kgo.ProduceRequestTimeout(5*time.Second), kgo.RequestTimeoutOverhead(5*time.Second), kgo.RecordDeliveryTimeout(recoveryTime))...)
 	if err != nil {
 		return err
 	}

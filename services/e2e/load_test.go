@@ -104,8 +104,8 @@ func startLoad(t *testing.T, p *testkit.Playground, name string, options ...load
 }
 
 func (l *load) produce(ctx context.Context, bootstrap []string, s source) error {
-	cl, err := dialFranz(bootstrap, foldedView(s.producer), kgo.ProducerLinger(time.Millisecond), kgo.RecordDeliveryTimeout(2*recoveryTime),
-		kgo.MetadataMinAge(quickMetadata), kgo.ProduceRequestTimeout(5*time.Second), kgo.RequestTimeoutOverhead(5*time.Second), kgo.WithLogger(clientLog{l.log.With("producer", s.producer)}))
+	cl, err := dialFranz(bootstrap, append(foldedView(s.producer), kgo.ProducerLinger(time.Millisecond), kgo.RecordDeliveryTimeout(2*recoveryTime),
+		kgo.MetadataMinAge(quickMetadata), kgo.ProduceRequestTimeout(5*time.Second), kgo.RequestTimeoutOverhead(5*time.Second), kgo.WithLogger(clientLog{l.log.With("producer", s.producer)}))...)
 	if err != nil {
 		return err
 	}
@@ -142,9 +142,9 @@ func (l *load) produce(ctx context.Context, bootstrap []string, s source) error 
 }
 
 func (l *load) consume(ctx context.Context, bootstrap []string, number int) error {
-	cl, err := dialFranz(bootstrap, foldedView(number), kgo.ConsumerGroup(l.group),
+	cl, err := dialFranz(bootstrap, append(foldedView(number), kgo.ConsumerGroup(l.group),
 		kgo.ConsumeTopics(l.topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
-		kgo.MetadataMinAge(quickMetadata), kgo.AutoCommitInterval(200*time.Millisecond), kgo.HeartbeatInterval(500*time.Millisecond), kgo.WithLogger(clientLog{l.log.With("member", number)}))
+		kgo.MetadataMinAge(quickMetadata), kgo.AutoCommitInterval(200*time.Millisecond), kgo.HeartbeatInterval(500*time.Millisecond), kgo.WithLogger(clientLog{l.log.With("member", number)}))...)
 	if err != nil {
 		return err
 	}

@@ -65,10 +65,13 @@ func TestQuotasMakeNoDuplicates(t *testing.T) {
 	for _, scope := range []string{"broker", "cluster"} {
 		t.Run(scope, func(t *testing.T) {
 			t.Parallel()
-			all := testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{"quota.scope": scope, "quota.window.num": "2"}})
+			p := testkit.StartPlayground(t, testkit.PlaygroundOptions{
+				Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1, NoNodePorts: true,
+				Properties: map[string]string{"quota.scope": scope, "quota.window.num": "2"},
+			})
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			adm := admin(t, []string{all.Bootstrap})
+			adm := admin(t, p.Bootstrap)
 			createTopics(ctx, t, adm, partitions, 1, nil, "t")
 			results, err := adm.AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{{
 				Entity: kadm.ClientQuotaEntity{{Type: "client-id"}}, Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: bytesPerSecond}},
@@ -76,10 +79,11 @@ func TestQuotasMakeNoDuplicates(t *testing.T) {
 			if err != nil || results[0].Err != nil {
 				t.Fatalf("setting the quota: got %v and %+v, want no error", err, results)
 			}
-			transport := &kafka.Transport{ClientID: "importer"}
+			dialer := kafkaGoDialer(p.Bootstrap)
+			transport := &kafka.Transport{ClientID: "importer", TLS: dialer.TLS, SASL: dialer.SASLMechanism}
 			defer transport.CloseIdleConnections()
 			w := &kafka.Writer{
-				Addr: kafka.TCP(all.Bootstrap), Transport: transport, Topic: "t", RequiredAcks: kafka.RequireAll,
+				Addr: kafka.TCP(p.Bootstrap...), Transport: transport, Topic: "t", RequiredAcks: kafka.RequireAll,
 				BatchSize: records / partitions, WriteTimeout: 2 * time.Second,
 			}
 			messages := slices.Repeat([]kafka.Message{{Value: make([]byte, recordBytes)}}, records)
