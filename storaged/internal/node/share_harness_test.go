@@ -34,6 +34,7 @@ type queue struct {
 	state               sharestate.State
 	stateErr, remoteErr error
 	remoteLost          bool
+	remoteDelay         time.Duration
 }
 
 func newQueue(t testing.TB) *queue {
@@ -73,7 +74,12 @@ func (q *queue) Do(_ context.Context, op kmsg.Key, _ string, entries []sharestat
 }
 
 // Read serves one record and, like an older tiering instance, another beyond the limit offset.
-func (q *queue) Read(_ context.Context, req *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
+func (q *queue) Read(ctx context.Context, req *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
+	select {
+	case <-time.After(q.remoteDelay):
+	case <-ctx.Done():
+		return nil, errcode.RequestTimedOut.Err()
+	}
 	q.stateMu.Lock()
 	defer q.stateMu.Unlock()
 	data, beyond := batch("remote").Materialize(), batch("stale").Materialize()

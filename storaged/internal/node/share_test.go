@@ -256,6 +256,16 @@ func TestShareRemoteFailuresCostNoDelivery(t *testing.T) {
 	})
 }
 
+func TestShareRemoteReadOverASlowLink(t *testing.T) {
+	onQueue(t, func(t *testing.T, q *queue) {
+		q.tierFirstRecord(t)
+		q.remoteDelay = 2 * time.Minute
+		q.receives("x", "")
+		pass(q.remoteDelay)
+		q.receives("x", `[{0 0 1}] ["remote"]`)
+	})
+}
+
 func TestShareIdlePartitionsAreUnloaded(t *testing.T) {
 	onQueue(t, func(t *testing.T, q *queue) {
 		q.receives("x", "")

@@ -21,9 +21,9 @@ const (
 	smallChunkBytes  = 64 << 10
 	chunkBudgetBytes = 64 << 20
 	// chunkLifetime is how long a chunk stays after its last use.
-	chunkLifetime = time.Minute
+	chunkLifetime = 30 * time.Second
 	// chunkTimeout is long because a read that is given up starts again from its first byte, which a slow link would never get past.
-	chunkTimeout = 15 * time.Minute
+	chunkTimeout = 5 * time.Minute
 )
 
 // chunk holds the batches of the offsets from startOffset up to endOffset. It is immutable.
