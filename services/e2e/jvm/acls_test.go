@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -74,7 +75,7 @@ func TestACLDecisionsAreThoseOfKafka(t *testing.T) {
 	}
 }
 
-// TestACLCommandsOfTheManual runs kafka-acls.sh as docs/security.md shows it, and the console tools as its user.
+// TestACLCommandsOfTheManual runs the commands of docs/security.md, and checks their effect with Kafka's tools.
 func TestACLCommandsOfTheManual(t *testing.T) {
 	const login = "org.apache.kafka.common.security.plain.PlainLoginModule required "
 	const tool = "org.apache.kafka.tools.AclCommand"
@@ -105,7 +106,11 @@ func TestACLCommandsOfTheManual(t *testing.T) {
 	commands := testkit.ManualCommands(t, "docs/security.md", "Managing ACLs")
 	manual := func(i int) result {
 		line := strings.NewReplacer("localhost:9094", gateway, "admin.properties", config("admin"), "'", "").Replace(commands[i])
-		return k.run(t, "", tool, strings.Fields(line)[1:]...).ok()
+		out, err := exec.CommandContext(t.Context(), testkit.Binary(t), strings.Fields(line)[1:]...).CombinedOutput()
+		if err != nil {
+			t.Fatalf("%s: %v\n%s", line, err, out)
+		}
+		return result{t: t, call: line, output: string(out)}
 	}
 	consume := func(group string) result {
 		return alice("", consoleConsumerTool, "--topic", "shop.orders", "--group", group, "--from-beginning", "--max-messages", "1")
@@ -118,7 +123,9 @@ func TestACLCommandsOfTheManual(t *testing.T) {
 	manual(1)
 	manual(2)
 	consume("billing").ok().says(`^first$`)
-	manual(3).counts(6, `principal=`).says(`host=10\.9\.0\.0/16`)
+	manual(3).counts(6, `User:`)
+	k.run(t, "", tool, "--bootstrap-server", gateway, "--command-config", config("admin"), "--list", "--topic", "shop.orders", "--resource-pattern-type", "match").
+		counts(6, `principal=`).says(`host=10\.9\.0\.0/16`)
 	manual(4)
 	consume("billing").says(`total of 0 messages`)
 	k.run(t, "", tool, "--bootstrap-controller", controller, "--command-config", config("admin"), "--add", "--cluster", "--allow-principal", "User:alice", "--operation", "Describe").ok()
