@@ -32,11 +32,13 @@ func newTransport(node *configdef.Node, env environment) (*transport, error) {
 	if err != nil {
 		return nil, err
 	}
+	store.LogSkipped(env.logger)
 	t := &transport{logger: env.logger, keys: store, trust: store}
 	if name, file := env.lookup("CERTIFICATE"); file != "" && settings.TruststoreLocation == "" {
 		if trust, err := tlsconfig.Open(tlsconfig.Settings{TruststoreLocation: file}); err != nil {
 			env.ignore(name, err.Error())
 		} else {
+			trust.LogSkipped(env.logger)
 			t.trust = trust
 		}
 	}
