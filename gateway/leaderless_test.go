@@ -73,3 +73,24 @@ func TestNoBatchOvertakesOneThatFoundNoLeader(t *testing.T) {
 		})
 	}
 }
+
+func TestAnUnreachableLeaderCostsNoOtherRecordsWithAcksZero(t *testing.T) {
+	t.Parallel()
+	c := fake.NewCluster(1, 2)
+	id := c.AddTopic("a", 1, 2)
+	refuse(c.Node(2), 1<<30, errcode.NetworkException, true)
+	k := dial(t, serve(t, c, nil))
+	healthy, broken := produce(oneBrokerVersion, "a", 0, batchOf(t, 1, 10, -1)), produce(oneBrokerVersion, "a", 1, batchOf(t, 1, 10, -1))
+	healthy.Acks, broken.Acks = 0, 0
+	for _, req := range []kmsg.Request{broken, healthy} {
+		k.write(k.frame(req))
+		ask[*kmsg.MetadataResponse](k, metadataOf(7))
+	}
+	if got := c.Node(1).End(id, 0); got != 1 {
+		t.Errorf("the healthy partition has %d records, want 1", got)
+	}
+	// Now a refresh of its metadata tells the client to hold the records back.
+	c.Lead("a", 1, -1)
+	k.write(k.frame(broken))
+	k.closed()
+}

@@ -436,20 +436,32 @@ func (p *produce) retryLimit(part *producePart, now time.Time) time.Time {
 	if p.failedAt.IsZero() {
 		p.failedAt = now
 	}
-	img, t := p.h.Image(), &p.topics[part.topic]
-	_, partition := partitionOf(img, t.id, t.name, part.partition)
-	holdsOthers := partition != nil && partition.Leader < 0 || p.h.folded(img, p.r)
+	img := p.h.Image()
+	holdsOthers := p.leaderless(img, part) || p.h.folded(img, p.r)
 	if limit := p.failedAt.Add(handoverWait); holdsOthers && limit.Before(p.deadline) {
 		return limit
 	}
 	return p.deadline
 }
 
+// errorOfAcksZero returns the error that closes the connection, which makes the client refresh its metadata. A client with a folded
+// view would learn nothing from that while the partition has a leader, and would lose the records that it has sent to other nodes.
 func (p *produce) errorOfAcksZero() error {
 	for i := range p.parts {
-		if code := p.parts[i].result.Error; code != errcode.None {
+		part := &p.parts[i]
+		code := part.result.Error
+		if code == errcode.None {
+			continue
+		}
+		if img := p.h.Image(); !leadershipLost(code) || p.leaderless(img, part) || !p.h.folded(img, p.r) {
 			return fmt.Errorf("%w: %s", errAcksZero, code.Name())
 		}
 	}
 	return nil
+}
+
+func (p *produce) leaderless(img metadata.Reader, part *producePart) bool {
+	t := &p.topics[part.topic]
+	_, partition := partitionOf(img, t.id, t.name, part.partition)
+	return partition != nil && partition.Leader < 0
 }
