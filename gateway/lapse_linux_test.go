@@ -21,6 +21,7 @@ import (
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/transport"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
@@ -152,7 +153,11 @@ func TestAProduceIsNotRetriedForAClientThatHasGone(t *testing.T) {
 	t.Parallel()
 	c := fake.NewCluster(1, 2)
 	id := c.AddTopic("a", 1)
-	refused := refuse(c.Node(1), 1<<30, errcode.NotLeaderOrFollower, false)
+	var refused atomic.Int32
+	c.Node(1).Refuse = func(*storage.AppendRequest, *storage.PartitionAppend) storage.PartitionAppendResult {
+		refused.Add(1)
+		return storage.PartitionAppendResult{Error: errcode.NotLeaderOrFollower}
+	}
 	g := serveAt(t, newClock().now, c, nil)
 	k := dial(t, g)
 	k.send(produce(9, "a", 0, batchOf(t, 1, 10, -1)))
