@@ -98,6 +98,9 @@ func New(c Config, d Deps) (*Server, error) {
 	if settings.BootstrapUsers, usersErr = bootstrapUsers(settings.Node); usersErr != nil && !errors.Is(usersErr, errNoUsers) {
 		return nil, usersErr
 	}
+	if settings.Takeover, err = takeoverTopics(settings.Node, c.Dir); err != nil {
+		return nil, err
+	}
 	if settings.Backup, err = backup.ReadImage(filepath.Join(c.Dir, backupFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}

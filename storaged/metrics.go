@@ -31,6 +31,10 @@ func collectRequests(to *telemetry.Scrape, n *node.Node) {
 	to.Counter("chancery_storage_isr_expands_total", "Replicas that joined the ISR of a partition led here.", m.ISRExpands.Load())
 	to.Counter("chancery_storage_failed_isr_updates_total", "ISR changes that the controller refused.", m.FailedISRUpdates.Load())
 	to.Counter("chancery_storage_truncations_total", "Logs truncated to match the leader.", m.Truncations.Load())
+	for cause, count := range map[string]int64{"leader": m.TruncatedByLeader.Load(), "disk": m.TruncatedByDisk.Load()} {
+		to.Counter("chancery_storage_truncations_below_high_watermark_total",
+			"Logs that lost committed records, because a new leader lacks them or the disk did at startup.", count, "cause", cause)
+	}
 	to.Counter("chancery_storage_replica_fetch_errors_total", "Failed fetches of followers on this node.", m.ReplicaFetchErrors.Load())
 	for from, count := range map[string]int64{"consumer": m.ConsumerFetches.Load(), "follower": m.FollowerFetches.Load()} {
 		to.Counter("chancery_storage_fetch_requests_total", "Fetches, from consumers or followers.", count, "from", from)

@@ -67,7 +67,7 @@ func New(c Config, d Deps) (*Server, error) {
 	s.epoch.Store(-1)
 	s.replicas = replicaset.New(replicaset.Options{
 		ID: c.NodeID, Static: static, Epoch: s.epoch.Load, Nodes: d.Nodes, Controller: d.Controller, Coordinators: d.Coordinators,
-		DirectoryFailed: func() { s.member.DirectoryFailed() }, Fatal: s.fail, FS: d.Descriptors.FS(vfs.OS{}), Logger: d.Logger,
+		Heartbeat: func() { s.member.Heartbeat() }, Fatal: s.fail, FS: d.Descriptors.FS(vfs.OS{}), Logger: d.Logger,
 	})
 	s.node = node.New(s.replicas, node.Options{
 		ID: c.NodeID, Static: static, LogLevel: d.LogLevel, Logger: d.Logger,
@@ -136,6 +136,7 @@ func (s *Server) membership() registration.Config {
 		OfflineDirs:   s.dirs.Offline,
 		Cordoned:      s.replicas.Cordoned,
 		FullDirs:      s.dirs.Full,
+		Logs:          s.replicas.LogReports,
 		PreviousEpoch: s.dirs.PreviousEpoch(),
 		Applied:       s.node.AppliedOffset,
 		Registered: func(epoch int64) {

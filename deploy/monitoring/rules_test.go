@@ -119,6 +119,8 @@ func scenarios() []scenario {
 		{"small ISR", "WritesRefused", series{"s2 storage_under_min_isr_partitions": "0 1x9"}, 2},
 		{"node away", "NodeFenced UnderReplicated", series{"c1 controller_fenced_broker_count": "1", "s1 storage_under_replicated_partitions": "9"}, 0},
 		{"unclean election", "UncleanElection", series{"c1 controller_unclean_leader_elections_total": "0 0 1x9"}, 2},
+		{"truncated by a leader", "RecordsLost", series{`s2 storage_truncations_below_high_watermark_total cause="leader"`: "0x14 1x9"}, 0},
+		{"truncated before the first scrape", "DiskLostRecords", series{`s2 storage_truncations_below_high_watermark_total cause="disk"`: "_ _ 1x9"}, 3},
 		{"refused appends", "ProduceErrors", series{"s1 storage_failed_produce_partitions_total": "0+60x80"}, 7},
 		{"slow produce", "ProduceSlow", series{`g1 gateway_request_seconds_bucket api="Produce",le="0.01"`: "0+95x80"}, 0},
 		{"queueing", "GatewaySaturated", series{`g1 gateway_request_queue_seconds_bucket api="Produce",le="0.01"`: "0+95x80"}, 0},

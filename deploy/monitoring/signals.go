@@ -182,9 +182,31 @@ func replication() []signal {
 				action:   "`chancery nodes slow-replicas` names the follower. Check its disk and network.",
 				runbooks: []string{"runbooks/lagging-replica.md"},
 			}}},
+		{title: "Replicas truncated by a leader in 10 minutes", unit: "short", legend: "instance",
+			query: truncations("leader"),
+			alerts: []alert{{
+				name: "RecordsLost", severity: critical, pending: "0m", when: "> 0",
+				summary:  "{instance} has dropped committed records, because a new leader lacks them.",
+				action:   "`chancery diagnose` names the partitions and offsets. Tell the owners of the topics.",
+				runbooks: []string{"runbooks/lost-records.md"},
+			}}},
+		{title: "Replicas truncated by a disk in 10 minutes", unit: "short", legend: "instance",
+			query: truncations("disk"),
+			alerts: []alert{{
+				name: "DiskLostRecords", severity: warning, pending: "0m", when: "> 0",
+				summary:  "Committed records were missing from the disk of {instance} when it started.",
+				action:   "`chancery diagnose` names the partitions and offsets. Check that other replicas had them.",
+				runbooks: []string{"runbooks/lost-records.md"},
+			}}},
 		{title: "Leaders", unit: "short", legend: "instance",
 			query: "chancery_storage_leaders"},
 	}
+}
+
+// truncations also counts a series that is new and already above 0, because most truncations happen before the first scrape.
+func truncations(cause string) string {
+	counter := `chancery_storage_truncations_below_high_watermark_total{cause="` + cause + `"}`
+	return "sum by (CLUSTER, instance) ((" + counter + " unless " + counter + " offset 10m) or increase(" + counter + "[10m]))"
 }
 
 func disks() []signal {

@@ -6,6 +6,7 @@ import (
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/heartbeat"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -257,6 +258,16 @@ func (n *Node) OnlineDirectories() []uuid.UUID {
 		}
 	}
 	return out
+}
+
+// LogReports describes the logs that the controller needs to know about.
+func (n *Node) LogReports() (logs []heartbeat.Log) {
+	for _, r := range n.sorted() {
+		if l, ok := r.ReportLog(n.base); ok {
+			logs = append(logs, l)
+		}
+	}
+	return logs
 }
 
 // Misplaced returns the replicas whose directory differs from the controller's record.

@@ -165,7 +165,7 @@ func (c *Copy) open(now time.Time) error {
 	if err := privateDir(c.Dir); err != nil {
 		return err
 	}
-	l, err := list(c.Dir)
+	l, err := tidy(c.Dir)
 	if err != nil {
 		return err
 	}

@@ -50,9 +50,11 @@ func snapshotName(end int64, epoch int32) string {
 type listing struct {
 	segments  []segment
 	snapshots []snapshot
+	// partial are the names of files that a crash has left incomplete.
+	partial []string
 }
 
-// list reads a directory, and removes partial files left by a crash.
+// list reads a directory.
 func list(dir string) (listing, error) {
 	var l listing
 	entries, err := os.ReadDir(dir)
@@ -66,9 +68,7 @@ func list(dir string) (listing, error) {
 		case err != nil:
 			return l, err
 		case strings.HasSuffix(name, partialSuffix):
-			if err := os.Remove(filepath.Join(dir, name)); err != nil {
-				return l, err
-			}
+			l.partial = append(l.partial, name)
 		case strings.HasSuffix(name, segmentSuffix):
 			base, err := strconv.ParseInt(strings.TrimSuffix(name, segmentSuffix), 10, 64)
 			if err == nil && segmentName(base) == name {
@@ -88,9 +88,18 @@ func list(dir string) (listing, error) {
 	return l, nil
 }
 
+// tidy is list for this controller's own directory, from which it removes the partial files.
+func tidy(dir string) (listing, error) {
+	l, err := list(dir)
+	for _, name := range l.partial {
+		err = errors.Join(err, os.Remove(filepath.Join(dir, name)))
+	}
+	return l, err
+}
+
 // clearAll removes all segments and snapshots.
 func clearAll(dir string) error {
-	l, err := list(dir)
+	l, err := tidy(dir)
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/heartbeat"
@@ -176,6 +177,11 @@ func (m *Manager) BrokerHeartbeat(req *kmsg.BrokerHeartbeatRequest) Decision {
 	s.applied = max(s.applied, req.CurrentMetadataOffset)
 	d := Decision{Reply: resp}
 	now, next := m.stateOf(b, s), m.nextState(req, b, s)
+	if d.Records = m.takeLogs(b, s, req); len(d.Records) > 0 {
+		// The node's other changes would be computed from partitions that are now out of date. The next heartbeat repeats them.
+		resp.IsFenced, resp.IsCaughtUp = b.Fenced, req.CurrentMetadataOffset >= s.registered
+		return d
+	}
 	if now == stateUnfenced && !b.InControlledShutdown && !req.WantFence && heartbeat.OffersToWait(req) {
 		if reason := m.reasonToStay(b.ID); reason != "" {
 			next = now
@@ -199,11 +205,27 @@ func (m *Manager) BrokerHeartbeat(req *kmsg.BrokerHeartbeatRequest) Decision {
 	if s.fullDirs = heartbeat.FullDirs(req); len(s.fullDirs) > 0 && len(d.Records) == 0 {
 		d.Records = m.leaveFullDirs(b.ID)
 	}
+	if len(d.Records) == 0 {
+		d.Records = m.resumeElections()
+	}
 	d.Records = append(d.Records, m.directoriesCordoned(b, req)...)
 	resp.IsCaughtUp = req.CurrentMetadataOffset >= s.registered
 	resp.IsFenced = next == stateFenced || next == stateStop
 	resp.ShouldShutdown = next == stateStop
 	return d
+}
+
+// takeLogs stores the logs that a heartbeat reports, and returns the records that must take effect before the node may lead.
+func (m *Manager) takeLogs(b *metadata.Broker, s *session, req *kmsg.BrokerHeartbeatRequest) []metarecord.Record {
+	logs, ok := heartbeat.Logs(req)
+	s.logs, s.omitsLogs = make(map[kafka.TopicIDPartition]heartbeat.Log, len(logs)), !ok
+	for _, l := range logs {
+		s.logs[l.TopicIDPartition] = l
+	}
+	if records := m.passForeignEpochs(b.ID, logs); len(records) > 0 || !b.Fenced {
+		return records
+	}
+	return m.dropLostReplicas(b.ID, logs)
 }
 
 func (m *Manager) stateOf(b *metadata.Broker, s *session) brokerState {

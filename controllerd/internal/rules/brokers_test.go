@@ -501,11 +501,13 @@ func TestProducerIDs(t *testing.T) {
 		req.BrokerID, req.BrokerEpoch = id, epoch
 		return w.apply(w.m.AllocateProducerIDs(req, trusted)).(*kmsg.AllocateProducerIDsResponse)
 	}
-	if r := allocate(1, w.epochs[1], true); r.ErrorCode != 0 || r.ProducerIDStart != 0 || r.ProducerIDLen != 1000 {
-		t.Fatalf("got %+v, want 1000 ids from 0", r)
+	// Logs that are taken over from Kafka have ids from 0 on.
+	const first = 1 << 40
+	if r := allocate(1, w.epochs[1], true); r.ErrorCode != 0 || r.ProducerIDStart != first || r.ProducerIDLen != 1000 {
+		t.Fatalf("got %+v, want 1000 ids from %d", r, first)
 	}
-	if r := allocate(-1, -1, true); r.ErrorCode != 0 || r.ProducerIDStart != 1000 {
-		t.Fatalf("got %+v, want ids from 1000", r)
+	if r := allocate(-1, -1, true); r.ErrorCode != 0 || r.ProducerIDStart != first+1000 {
+		t.Fatalf("got %+v, want ids from %d", r, first+1000)
 	}
 	for _, r := range []*kmsg.AllocateProducerIDsResponse{allocate(1, 0, true), allocate(-1, -1, false)} {
 		if errcode.Code(r.ErrorCode) != errcode.StaleBrokerEpoch {

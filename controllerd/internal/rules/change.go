@@ -18,10 +18,13 @@ const (
 	electPreferred
 	// electUnclean does the same as the zero value, but falls back to a replica outside the ISR; records may be lost.
 	electUnclean
+	// electForced is an unclean election that an operator asks for. It does not wait for replicas that are down.
+	electForced
 )
 
 // change turns the target state set on it into a consistent partition change record, electing a leader as needed.
 type change struct {
+	m         *Manager
 	topicID   uuid.UUID
 	partition int32
 	was       *metadata.Partition
@@ -29,7 +32,6 @@ type change struct {
 	canLead    func(node int32) bool
 	minISR     int
 	elrEnabled bool
-	defaultDir func(node int32) uuid.UUID
 
 	election election
 	// unclean is a node that may have lost acknowledged records, or NoLeader.
@@ -39,27 +41,31 @@ type change struct {
 	removing    []int32
 	adding      []int32
 	elr         []int32
+	lastKnown   []int32
 	recovering  bool
 	directories map[int32]uuid.UUID
+	// mayEmptyISR allows an empty ISR even without the ELR feature, where the last member otherwise stays in it.
+	mayEmptyISR bool
 }
 
 // newChange starts an empty change for a partition.
 func (m *Manager) newChange(t *metadata.Topic, partition int32, canLead func(int32) bool, minISR int) *change {
 	p := t.Partitions[partition]
 	return &change{
+		m:          m,
 		topicID:    t.ID,
 		partition:  partition,
 		was:        p,
 		canLead:    func(node int32) bool { return canLead(node) && m.hasOnlineDirectory(node, directoryOf(p, node)) },
 		minISR:     minISR,
 		elrEnabled: m.elrEnabled(),
-		defaultDir: m.defaultDirectory,
 		unclean:    metadata.NoLeader,
 		isr:        p.ISR,
 		replicas:   p.Replicas,
 		removing:   p.RemovingReplicas,
 		adding:     p.AddingReplicas,
 		elr:        p.ELR,
+		lastKnown:  p.LastKnownELR,
 		recovering: p.RecoveringUnclean,
 	}
 }
@@ -83,7 +89,7 @@ func (c *change) record() *metarecord.PartitionChangeRecord {
 		r.Leader = c.was.Leader
 	}
 	c.setELR(r)
-	if r.ISR == nil && (len(c.isr) > 0 || c.elrEnabled) && !slices.Equal(c.isr, c.was.ISR) {
+	if r.ISR == nil && (len(c.isr) > 0 || c.elrEnabled || c.mayEmptyISR) && !slices.Equal(c.isr, c.was.ISR) {
 		r.ISR = listed(c.isr)
 	}
 	c.setLastKnownELR(r)
@@ -142,12 +148,17 @@ func (c *change) fillELR() {
 }
 
 func (c *change) elect(r *metarecord.PartitionChangeRecord) {
-	leader, unclean := c.electAny()
-	if c.election == electPreferred {
-		leader, unclean = c.electPreferredLeader()
+	leader, unclean := c.electInSync(), false
+	if leader == metadata.NoLeader {
+		leader = c.electOutOfSync()
+		unclean = leader != metadata.NoLeader
 	}
 	if leader == c.was.Leader {
 		return
+	}
+	if unclean {
+		c.m.logger.Warn("electing a leader that is not known to be in sync; records may be lost",
+			"topic", c.m.image.Topic(c.topicID).Name, "partition", c.partition, "leader", leader)
 	}
 	if slices.Contains(c.elr, leader) {
 		c.isr = []int32{leader}
@@ -162,54 +173,23 @@ func (c *change) elect(r *metarecord.PartitionChangeRecord) {
 	}
 }
 
-func (c *change) electPreferredLeader() (leader int32, unclean bool) {
-	if c.isValidLeader(c.replicas[0]) {
-		return c.replicas[0], false
+// electInSync returns a replica that has every acknowledged record and can lead, or NoLeader.
+func (c *change) electInSync() int32 {
+	if c.election == electPreferred && c.isValidLeader(c.replicas[0]) {
+		return c.replicas[0]
 	}
 	if c.isValidLeader(c.was.Leader) {
-		return c.was.Leader, false
+		return c.was.Leader
 	}
-	for _, n := range c.replicas[1:] {
-		if c.isValidLeader(n) {
-			return n, false
-		}
+	if i := slices.IndexFunc(c.replicas, c.isValidLeader); i >= 0 {
+		return c.replicas[i]
 	}
-	if c.canElectLastKnown() {
-		return c.was.LastKnownELR[0], true
-	}
-	return metadata.NoLeader, false
-}
-
-func (c *change) electAny() (leader int32, unclean bool) {
-	if c.isValidLeader(c.was.Leader) {
-		return c.was.Leader, false
-	}
-	for _, n := range c.replicas {
-		if c.isValidLeader(n) {
-			return n, false
-		}
-	}
-	if c.canElectLastKnown() {
-		return c.was.LastKnownELR[0], true
-	}
-	if c.election == electUnclean {
-		for _, n := range c.replicas {
-			if c.canLead(n) {
-				return n, true
-			}
-		}
-	}
-	return metadata.NoLeader, false
+	return metadata.NoLeader
 }
 
 // isValidLeader reports whether a node can lead without losing acknowledged records.
 func (c *change) isValidLeader(node int32) bool {
 	return (slices.Contains(c.isr, node) || len(c.isr) == 0 && slices.Contains(c.elr, node)) && c.canLead(node)
-}
-
-// canElectLastKnown reports whether the last leader, though it may have lost records, is the best there is.
-func (c *change) canElectLastKnown() bool {
-	return c.elrEnabled && len(c.elr) == 0 && len(c.isr) == 0 && len(c.was.LastKnownELR) == 1 && c.canLead(c.was.LastKnownELR[0])
 }
 
 func (c *change) setELR(r *metarecord.PartitionChangeRecord) {
@@ -230,6 +210,8 @@ func (c *change) setLastKnownELR(r *metarecord.PartitionChangeRecord) {
 		r.LastKnownELR = []int32{c.was.Leader}
 	case r.Leader >= 0 && len(c.was.LastKnownELR) > 0:
 		r.LastKnownELR = []int32{}
+	case len(c.lastKnown) < len(c.was.LastKnownELR):
+		r.LastKnownELR = listed(c.lastKnown)
 	}
 }
 
@@ -241,7 +223,7 @@ func (c *change) setAssignment(r *metarecord.PartitionChangeRecord) {
 			dir, ok = directoryOf(c.was, n), true
 		}
 		if !ok {
-			dir = c.defaultDir(n)
+			dir = c.m.defaultDirectory(n)
 		}
 		directories[i] = dir
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
@@ -34,6 +35,8 @@ type Settings struct {
 	BootstrapUsers []*metarecord.UserScramCredentialRecord
 	// Backup, if set, is what an empty log starts with.
 	Backup *metadata.Image
+	// Takeover has the topics that keep the identity they had in another cluster, by name.
+	Takeover map[string]configdef.TakeoverTopic
 	// SingleProcess is set when all members run in the controller's own process.
 	SingleProcess bool
 }
@@ -54,7 +57,6 @@ type Decision struct {
 // In addition to the image it holds the members' sessions, which are not in the log.
 type Manager struct {
 	settings Settings
-	takeover map[string]configdef.TakeoverTopic
 	random   Random
 	newID    func() uuid.UUID
 	logger   Logger
@@ -65,6 +67,7 @@ type Manager struct {
 	next  int64
 
 	sessions  map[memberKey]*session
+	outages   map[kafka.TopicIDPartition]outage
 	tokens    tokenIndex
 	mutations mutationQuotas
 	// similar are the topics by their names with dots as underscores: those two collide in metric names. Only names with
@@ -77,6 +80,8 @@ type Manager struct {
 	haveDefaults  bool
 	// shardsChanged means that shards may have to change owners.
 	shardsChanged bool
+	// electionsWait means that some partition without a leader may get one when nodes report their logs or time out.
+	electionsWait bool
 }
 
 // Random is the source of the choices in replica placement; *rand.Rand implements it.
@@ -93,7 +98,7 @@ type Logger interface {
 
 // New creates a manager without a state; Reset gives it one.
 func New(s Settings, random Random, newID func() uuid.UUID, logger Logger) *Manager {
-	return &Manager{settings: s, random: random, newID: newID, logger: logger, takeover: s.Node.TakeoverTopics()}
+	return &Manager{settings: s, random: random, newID: newID, logger: logger}
 }
 
 // Reset starts from the image at the end of the log. Every unfenced member gets a full session timeout to send its next heartbeat.
@@ -106,6 +111,7 @@ func (m *Manager) Reset(image *metadata.Image, next int64, now time.Time) {
 	}
 	m.haveDefaults = false
 	m.shardsChanged = true
+	m.outages, m.electionsWait = map[kafka.TopicIDPartition]outage{}, true
 	m.resetSessions()
 	m.resetTokens()
 	m.mutations.reset()
@@ -141,6 +147,7 @@ func (m *Manager) Apply(delta *metadata.Delta, next int64) {
 	}
 	m.haveDefaults = m.haveDefaults && sameMap(m.defaultsOf, m.image.Config(metadata.ResourceBroker, ""))
 	m.applySessions(delta)
+	m.forgetOutages()
 	for change := range delta.DelegationTokens() {
 		m.indexToken(cmp.Or(change.New, change.Old).TokenID)
 	}

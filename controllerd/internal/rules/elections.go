@@ -19,11 +19,14 @@ const (
 	electionTypeUnclean   = 1
 )
 
-// removal is why several partitions change together: a node leaves, returns, or has lost its unflushed data.
+// removal is an event on a node that changes many partitions together. Each field is a node's id, or NoLeader for none.
 type removal struct {
-	// gone leaves all ISRs, back may lead again although the image does not say so yet, unclean leaves ISRs and ELRs.
-	// Each is a node or NoLeader.
-	gone, back, unclean int32
+	// gone is out of service, and leaves all ISRs.
+	gone int32
+	// back is being unfenced, and may lead although the image does not say so yet.
+	back int32
+	// unclean may have lost unflushed records, and leaves all ISRs and ELRs.
+	unclean int32
 }
 
 // changes builds the partition changes for a removal. It uses the image from before the record that fences or unfences the node.
@@ -54,7 +57,9 @@ func (c *changes) visit(t *metadata.Topic, partition int32) {
 	if c.config.UncleanLeaderElectionEnable {
 		p.election = electUnclean
 	}
-	p.unclean = c.removal.unclean
+	if p.unclean = c.removal.unclean; p.unclean != metadata.NoLeader {
+		p.noteCrash(p.unclean)
+	}
 	p.isr = without(p.isr, []int32{c.removal.gone, c.removal.unclean})
 	if r := p.record(); r != nil {
 		c.records = append(c.records, r)
@@ -102,9 +107,13 @@ func (m *Manager) ElectLeaders(req *kmsg.ElectLeadersRequest) Decision {
 	if req.ElectionType != electionTypePreferred && req.ElectionType != electionTypeUnclean {
 		return refuseElections(req, resp, errcode.InvalidRequest.Errorf("Unknown election type %d", req.ElectionType))
 	}
+	kind := electPreferred
+	if req.ElectionType == electionTypeUnclean {
+		kind = electForced
+	}
 	d := Decision{Reply: resp}
 	elect := func(topic *kmsg.ElectLeadersResponseTopic, partition int32, all bool) {
-		record, err := m.electLeader(topic.Topic, partition, req.ElectionType == electionTypeUnclean)
+		record, err := m.electLeader(topic.Topic, partition, kind)
 		if all && errcode.Of(err) == errcode.ElectionNotNeeded {
 			return
 		}
@@ -158,7 +167,8 @@ func refuseElections(req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLeadersRespo
 	return Decision{Reply: resp}
 }
 
-func (m *Manager) electLeader(topic string, partition int32, unclean bool) (metarecord.Record, error) {
+func (m *Manager) electLeader(topic string, partition int32, kind election) (metarecord.Record, error) {
+	unclean := kind != electPreferred
 	t := m.image.TopicByName(topic)
 	switch {
 	case t == nil:
@@ -171,10 +181,7 @@ func (m *Manager) electLeader(topic string, partition int32, unclean bool) (meta
 		return nil, errcode.ElectionNotNeeded.Err()
 	}
 	c := m.newChange(t, partition, m.isActive, m.minISR(t, m.topicConfig(t.Name)))
-	c.election = electPreferred
-	if unclean {
-		c.election = electUnclean
-	}
+	c.election = kind
 	r := c.record()
 	switch {
 	case r != nil:
@@ -217,8 +224,7 @@ func (m *Manager) ElectUncleanLeaders() (d Decision, more bool) {
 		if !m.topicConfig(t.Name).UncleanLeaderElectionEnable {
 			return
 		}
-		if r, err := m.electLeader(t.Name, partition, true); err == nil {
-			m.logger.Warn("electing a leader out of sync; records may be lost", "topic", t.Name, "partition", partition)
+		if r, err := m.electLeader(t.Name, partition, electUnclean); err == nil {
 			d.Records = append(d.Records, r)
 		}
 	})

@@ -136,7 +136,9 @@ func (m *Manager) checkAlterPartition(leader int32, t *metadata.Topic, in *kmsg.
 	}
 	for i, n := range isr {
 		b := m.image.Broker(n)
-		if b == nil || b.InControlledShutdown || b.Fenced || epochs[i] != noBrokerEpoch && epochs[i] != b.Epoch {
+		// A replica on a new disk joins once its directory is on record, because that report costs it its place in the ELR.
+		misplaced := !slices.Contains(p.ISR, n) && !m.hasOnlineDirectory(n, directoryOf(p, n))
+		if b == nil || b.InControlledShutdown || b.Fenced || misplaced || epochs[i] != noBrokerEpoch && epochs[i] != b.Epoch {
 			m.logger.Info("refusing an ISR with a node that cannot be in it", "topic", t.Name, "partition", in.Partition, "node", n)
 			return errcode.IneligibleReplica
 		}
@@ -210,6 +212,11 @@ func (m *Manager) assignDirectory(b *metadata.Broker, topic uuid.UUID, partition
 	}
 	c := m.newChange(t, partition, m.isActive, m.minISR(t, m.topicConfig(t.Name)))
 	c.setDirectory(b.ID, dir)
+	if !m.hasOnlineDirectory(b.ID, directoryOf(c.was, b.ID)) && slices.Contains(b.Directories, dir) {
+		// The node has created the replica again, because the directory that held it is gone.
+		c.noteLoss(b.ID)
+		m.electionsWait = true
+	}
 	if r := c.record(); r != nil {
 		return r, errcode.None
 	}
@@ -228,7 +235,7 @@ func (m *Manager) AllocateProducerIDs(req *kmsg.AllocateProducerIDsRequest, trus
 		resp.ErrorCode, _ = fail(err)
 		return Decision{Reply: resp}
 	}
-	first := m.image.NextProducerID()
+	first := m.nextProducerID()
 	if first > 1<<63-1-producerIDBlock {
 		resp.ErrorCode = int16(errcode.UnknownServerError)
 		return Decision{Reply: resp}

@@ -84,7 +84,7 @@ func cancelReassignment(c *change, topic string, unclean bool) error {
 			return errcode.InvalidReplicaAssignment.Errorf("Unable to revert partition assignment for %s:%d because it would require an "+
 				"unclean leader election.", topic, c.partition)
 		}
-		isr = replicas[:1]
+		c.mayEmptyISR = true
 	}
 	if unclean {
 		c.election = electUnclean

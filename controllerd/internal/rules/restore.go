@@ -17,11 +17,16 @@ const (
 	producerIDsPerSecond         = 1 << 20
 )
 
+// epochFloor is a number that grows with the clock, faster than any epoch does.
+func (m *Manager) epochFloor() int32 {
+	return int32(min(max(m.now.Unix()-epochOriginUnix, minEpochFloor), maxEpochFloor))
+}
+
 // RaiseEpochs makes restored metadata safe for partition logs that are newer than the backup. With a lower leader epoch followers
 // cannot fetch, with a lower shard epoch transaction markers are fenced, and with a reused producer id records are dropped as
 // duplicates. The lost values are unknown, so the new ones come from the clock: that also clears an earlier restore of the same backup.
 func (m *Manager) RaiseEpochs() Decision {
-	floor := int32(min(max(m.now.Unix()-epochOriginUnix, minEpochFloor), maxEpochFloor))
+	floor := m.epochFloor()
 	records := []metarecord.Record{&metarecord.ProducerIDsRecord{
 		BrokerID: -1, BrokerEpoch: noBrokerEpoch, NextProducerID: max(m.image.NextProducerID()+1, int64(floor)*producerIDsPerSecond),
 	}}

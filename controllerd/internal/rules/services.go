@@ -231,7 +231,8 @@ func (m *Manager) shardRecords(kind metadata.ShardKind, count int32, owners map[
 		if !ok || owner == now.Owner {
 			continue
 		}
-		records = append(records, &metarecord.ShardRecord{Kind: int8(kind), Shard: shard, Owner: owner, Epoch: now.Epoch + 1})
+		epoch := max(now.Epoch+1, m.minShardEpoch(kind, shard))
+		records = append(records, &metarecord.ShardRecord{Kind: int8(kind), Shard: shard, Owner: owner, Epoch: epoch})
 	}
 	// A topic that was deleted, or recreated with fewer partitions, leaves shards behind.
 	for id, s := range m.image.Shards() {

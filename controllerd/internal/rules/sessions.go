@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/heartbeat"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -25,6 +27,8 @@ func storageNode(id int32) memberKey { return memberKey{storageKind, id} }
 type session struct {
 	// epoch is the session's registration epoch.
 	epoch int64
+	// created is when this controller first saw the registration.
+	created time.Time
 	// lastContact is the time of the last heartbeat; zero if there was none.
 	lastContact time.Time
 	// applied is the offset up to which it has applied the log, -1 while unknown.
@@ -37,6 +41,9 @@ type session struct {
 	wantsShutdown bool
 	// fullDirs are a storage node's log directories that refuse produce.
 	fullDirs []uuid.UUID
+	// logs are those of a storage node's last heartbeat. omitsLogs means that the node never reports any.
+	logs      map[kafka.TopicIDPartition]heartbeat.Log
+	omitsLogs bool
 	// draining means that a service is about to leave.
 	draining bool
 	// connection carried the last heartbeat; nil if unknown. disconnected is when it closed; zero while it is open.
@@ -86,7 +93,7 @@ func (m *Manager) holdsID(key memberKey, epoch int64) bool {
 func (m *Manager) resetSessions() {
 	m.sessions = map[memberKey]*session{}
 	add := func(key memberKey, epoch int64, fenced bool) {
-		s := newSession(epoch)
+		s := m.newSession(epoch)
 		if !fenced {
 			s.lastContact = m.now
 		}
@@ -102,8 +109,8 @@ func (m *Manager) resetSessions() {
 	}
 }
 
-func newSession(epoch int64) *session {
-	return &session{epoch: epoch, applied: -1, registered: epoch, shutdown: -1}
+func (m *Manager) newSession(epoch int64) *session {
+	return &session{epoch: epoch, created: m.now, applied: -1, registered: epoch, shutdown: -1}
 }
 
 func serviceKinds() []metadata.ServiceKind {
@@ -115,7 +122,7 @@ func (m *Manager) applySessions(delta *metadata.Delta) {
 	follow := func(key memberKey, epoch int64, fenced bool) {
 		s := m.sessions[key]
 		if s == nil || s.epoch != epoch {
-			s = newSession(epoch)
+			s = m.newSession(epoch)
 			m.sessions[key] = s
 		}
 		if fenced {

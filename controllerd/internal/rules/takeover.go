@@ -1,20 +1,72 @@
 package rules
 
 import (
+	"math"
+	"slices"
+
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/heartbeat"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// identify returns the id of a new topic. A topic in takeover.topics keeps the id and the leader epoch that it had in its old
-// cluster, because share group state is keyed by the one and fenced by the other.
+// This file keeps the counters of this cluster above those in logs that another cluster wrote.
+
+// maxForeignEpoch leaves room for later elections. Only a damaged file has a higher epoch.
+const maxForeignEpoch = math.MaxInt32 - 1<<24
+
+// nextProducerID starts from the clock, where Kafka starts from 0. Logs may be taken over at any time, and a producer that got the
+// id of one in them would have its records dropped as duplicates. Waiting for the nodes to report their ids would be too late,
+// because gateways hold blocks of ids.
+func (m *Manager) nextProducerID() int64 {
+	if next := m.image.NextProducerID(); next >= minEpochFloor*producerIDsPerSecond {
+		return next
+	}
+	return int64(m.epochFloor()) * producerIDsPerSecond
+}
+
+// minShardEpoch keeps a transaction coordinator from being fenced by Kafka's markers. Their coordinator epoch is a leader epoch of
+// the partition of __transaction_state, and ours is the shard epoch minus one.
+func (m *Manager) minShardEpoch(kind metadata.ShardKind, shard int32) int32 {
+	if kind != internaltopic.TransactionShard {
+		return 0
+	}
+	return m.image.TopicByName(kind.Topic()).Partitions[shard].LeaderEpoch + 1
+}
+
+// passForeignEpochs returns the records that raise leader epochs above those that a node has found in its logs. With a lower one,
+// followers refuse the old records, and Java consumers whose commit has the old epoch ignore the partition's leader.
+func (m *Manager) passForeignEpochs(node int32, logs []heartbeat.Log) (records []metarecord.Record) {
+	for _, l := range logs {
+		p := m.image.Partition(l.TopicID, l.Partition)
+		if p == nil || l.HighestEpoch <= p.LeaderEpoch || l.HighestEpoch > maxForeignEpoch || !slices.Contains(p.Replicas, node) {
+			continue
+		}
+		r := p.Record(l.TopicID, l.Partition)
+		r.LeaderEpoch, r.PartitionEpoch = l.HighestEpoch+1, r.PartitionEpoch+1
+		records = append(records, r)
+		const kind = internaltopic.TransactionShard
+		if shard := m.image.Shard(kind, l.Partition); m.image.Topic(l.TopicID).Name == kind.Topic() && shard.Epoch <= r.LeaderEpoch {
+			records = append(records, &metarecord.ShardRecord{Kind: int8(kind), Shard: l.Partition, Owner: shard.Owner, Epoch: r.LeaderEpoch + 1})
+		}
+	}
+	if len(records) > 0 {
+		m.logger.Info("raising epochs above those in logs from another cluster", "node", node, "changes", len(records))
+	}
+	return records
+}
+
+// identify returns the id of a new topic. A topic that is taken over keeps the id and the leader epoch that it had in its old
+// cluster, because committed offsets and share group state are keyed by the one and checked against the other.
 func (m *Manager) identify(name string, partitions []*metadata.Partition) (uuid.UUID, error) {
-	old, ok := m.takeover[name]
+	old, ok := m.settings.Takeover[name]
 	if !ok {
 		return m.newID(), nil
 	}
 	if other := m.image.Topic(old.ID); other != nil {
-		return uuid.Zero, errcode.InvalidConfig.Errorf("takeover.topics gives topic '%s' the id %s, which topic '%s' has.", name, old.ID, other.Name)
+		return uuid.Zero, errcode.InvalidConfig.Errorf("Topic '%s' is taken over with the id %s, which topic '%s' has.", name, old.ID, other.Name)
 	}
 	for _, p := range partitions {
 		p.LeaderEpoch = old.LeaderEpoch
@@ -22,10 +74,11 @@ func (m *Manager) identify(name string, partitions []*metadata.Partition) (uuid.
 	return old.ID, nil
 }
 
-// checkDeletable keeps ids unique: a topic in takeover.topics would get its id again, and with it leftovers of its data.
+// checkDeletable keeps ids unique: a topic that is being taken over would get its id again, and with it leftovers of its data.
 func (m *Manager) checkDeletable(t *metadata.Topic) error {
-	if m.takeover[t.Name].ID == t.ID {
-		return errcode.TopicDeletionDisabled.Errorf("Topic '%s' cannot be deleted while it is listed in takeover.topics of the controllers.", t.Name)
+	if m.settings.Takeover[t.Name].ID == t.ID {
+		return errcode.TopicDeletionDisabled.Errorf("Topic '%s' cannot be deleted while the controllers take it over; "+
+			"remove takeover.metadata.log.dir and takeover.topics from their configuration.", t.Name)
 	}
 	return nil
 }

@@ -97,6 +97,10 @@ func refusals(ctx context.Context, r request) (report.Result[report.Refusal], er
 	return out, nil
 }
 
+func truncations(ctx context.Context, r request) (report.Result[report.Truncation], error) {
+	return gatherPartitions(ctx, r, mtls.Storage, report.Truncations, acl.Describe), nil
+}
+
 func openTransactions(ctx context.Context, r request) (report.Result[report.OpenTransaction], error) {
 	out := gatherPartitions(ctx, r, mtls.Storage, report.OpenTransactions, acl.Read)
 	slices.SortStableFunc(out.Rows, func(a, b report.OpenTransaction) int { return cmp.Compare(b.AgeSeconds, a.AgeSeconds) })

@@ -22,6 +22,7 @@ func table() []row {
 		serve(report.Throughput, throughput),
 		serve(report.LaggingReplicas, laggingReplicas),
 		serve(report.Refusals, refusals),
+		serve(report.Truncations, truncations),
 		serve(report.OpenTransactions, openTransactions),
 		serve(report.Tiering, tiering),
 		serve(report.SlowReplicas, slowReplicas),

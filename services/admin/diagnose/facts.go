@@ -36,6 +36,7 @@ type facts struct {
 	replicas     []report.ReplicaLag
 	ackWaits     []report.AckWait
 	refusals     []report.Refusal
+	truncations  []report.Truncation
 	loads        []report.PartitionLoad
 	tiers        []report.TierState
 	throttles    []report.Throttle

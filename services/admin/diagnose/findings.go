@@ -25,7 +25,7 @@ type draft struct {
 func judge(f *facts) []Finding {
 	c := &findings{byCause: map[[2]string]*draft{}}
 	for _, rule := range []func(*facts, *findings){
-		checkServices, checkDisks, checkOffline, checkMinISR, checkRefusals, checkReplicas, checkAckWaits,
+		checkServices, checkDisks, checkOffline, checkTruncations, checkMinISR, checkRefusals, checkReplicas, checkAckWaits,
 		checkTransactions, checkGroups, checkTiering, checkThrottles, checkHotPartitions, checkUnanswered,
 	} {
 		rule(f, c)

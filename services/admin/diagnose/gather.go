@@ -169,6 +169,7 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 	g.ackWaits = rows(ctx, g, report.SlowReplicas, q)
 	g.fullDisks = rows(ctx, g, report.FullDisks, q)
 	g.refusals = rows(ctx, g, report.Refusals, q)
+	g.truncations = rows(ctx, g, report.Truncations, q)
 	g.loads = rows(ctx, g, report.HotPartitions, q)
 }
 

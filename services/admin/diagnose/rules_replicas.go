@@ -13,6 +13,8 @@ const (
 	silentSeconds = 15
 	// A follower holds up producers if enough appends wait this long on average, or one waits for pendingAckMs.
 	slowAckMs, slowAckAppends, pendingAckMs = 500, 100, 3000
+	// An older truncation is only information, since nothing that an operator does would clear it.
+	recentTruncationSeconds = 3600
 )
 
 func outOfSync(p *kafkaadmin.Partition) (ids []int32) {
@@ -43,6 +45,26 @@ func checkOffline(f *facts, c *findings) {
 			finding.Next = fmt.Sprintf("Bring back %s. If the data is gone for good, an unclean election restores service but loses records.", nodesText(lost))
 		}
 		c.partition(finding, name, "replicas %s; ISR %s", idsText(p.Replicas), idsText(p.ISR))
+	}
+}
+
+func checkTruncations(f *facts, c *findings) {
+	for _, t := range f.truncations {
+		finding := Finding{
+			Severity: Warning, Check: "truncated", Summary: "truncated below the high watermark", Runbook: "lost-records",
+			Cause: "A replica that lacked committed records became leader, and the others have dropped them too.",
+			Next:  "Tell the owners of the topics which offsets were lost: they are reused for new records.",
+		}
+		if t.Leader < 0 {
+			finding.Cause = "Committed records were missing from a disk when its node started, as after a power loss."
+			finding.Next = "They are copied again if another replica has them. Otherwise tell the owners of the topics."
+		}
+		if t.AgeSeconds > recentTruncationSeconds {
+			finding.Severity, finding.Cause = f.ifAsked(), finding.Cause+" That was over an hour ago."
+		}
+		d := c.add(finding, "replica", "%s:%d: node %d lost offsets %d to %d, %s ago",
+			t.Topic, t.Partition, t.Node, t.EndOffset, t.HighWatermark-1, durationText(t.AgeSeconds))
+		d.Topics = include(d.Topics, t.Topic)
 	}
 }
 

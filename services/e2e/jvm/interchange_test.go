@@ -14,9 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
 )
@@ -61,7 +59,6 @@ func TestInterchange(t *testing.T) {
 		{"written by Kafka", func(t *testing.T) {
 			there.start(t)
 			createInterchanged(t, there.bootstrap)
-			spendProducerIDs(t, there.bootstrap)
 			in.fill(t, there.bootstrap, there.logDir, written(nil))
 			there.stop(t)
 		}},
@@ -158,7 +155,7 @@ func (in *interchange) more(t *testing.T, bootstrap, logDir string) {
 			produceTransaction(t, bootstrap, "writer-of-"+topic, true, record())
 			continue
 		}
-		produceAll(t, bootstrap, record(), kgo.DisableIdempotentWrite()) // for the reason that spendProducerIDs tells
+		produceAll(t, bootstrap, record())
 	}
 	awaitCleaner(t, logDir, in.topics)
 	in.records = readTopics(t, bootstrap, in.topics)
@@ -334,30 +331,6 @@ func dumpInternal(t *testing.T, k *tools, logDirs []string) {
 			files = slices.Concat(files, glob(t, dir, topic.directories, "*.log"), glob(t, dir, topic.directories, "*.checkpoint"))
 		}
 		k.run(t, "", dumpLogTool, "--files", strings.Join(files, ","), topic.decoder).ok().never(complaints...).says(topic.says...)
-	}
-}
-
-// spendProducerIDs uses up the first producer ids of a cluster. Each cluster counts from the same one on, so that in a log that has
-// been moved a transaction of the one would be taken for an old one of the other.
-func spendProducerIDs(t *testing.T, bootstrap string) {
-	t.Helper()
-	const enough = 3000 // more than the blocks of a thousand ids that were given out here
-	ctx, cancel := context.WithTimeout(t.Context(), stateTime)
-	defer cancel()
-	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	for id := int64(0); id < enough; {
-		resp, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(ctx, client)
-		if err == nil {
-			err = kerr.ErrorForCode(resp.ErrorCode)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		id = resp.ProducerID
 	}
 }
 

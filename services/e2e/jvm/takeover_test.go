@@ -3,9 +3,9 @@
 package jvm
 
 import (
-	"encoding/base64"
 	"fmt"
 	"maps"
+	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -50,10 +50,6 @@ func TestGroupTakeover(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var identities []string
-	for name, d := range details {
-		identities = append(identities, fmt.Sprintf("%s:%s:%d", name, base64.RawURLEncoding.EncodeToString(d.ID[:]), d.Partitions[0].LeaderEpoch))
-	}
 	g := &movedGroups{t: t, jobs: details["jobs"].ID}
 	g.connect(there.bootstrap)
 	g.work([]int64{0, 1, 2, 3, 4, 5}, 0, 3)
@@ -61,7 +57,7 @@ func TestGroupTakeover(t *testing.T) {
 	described := g.describe()
 	there.stop(t)
 
-	settings["takeover.topics"] = strings.Join(identities, ",")
+	settings["takeover.metadata.log.dir"] = there.logDir
 	here := testkit.StartAll(t, testkit.AllOptions{Properties: settings})
 	create(here.Bootstrap)
 	here.Stop()
@@ -90,6 +86,57 @@ func TestGroupTakeover(t *testing.T) {
 	g.resume("second", described)
 	g.work([]int64{2, 4}, 2, 4)
 	there.stop(t)
+}
+
+// TestClientsGoOnAfterTakeover has Java groups and producers continue on logs whose epochs are above those of a new cluster. If
+// CHANCERY_TAKEOVER_TESTDATA names a directory, it copies Kafka's files there: that is how services/e2e/testdata/kafka was made.
+func TestClientsGoOnAfterTakeover(t *testing.T) {
+	k := installTools(t)
+	compacted := map[string]string{"cleanup.policy": "compact"}
+	topics := map[string]map[string]string{"orders": {"retention.ms": "-1"}, "__consumer_offsets": compacted, "__transaction_state": compacted}
+	create := func(bootstrap string) {
+		for name, configs := range topics {
+			makeTopic(t, bootstrap, name, 1, 1, configs)
+		}
+	}
+	write := func(t *testing.T, bootstrap, prefix string) {
+		produceAll(t, bootstrap, []*kgo.Record{{Topic: "orders", Value: []byte(prefix + "-idempotent")}})
+		produceTransaction(t, bootstrap, "checkout", true, []*kgo.Record{{Topic: "orders", Value: []byte(prefix + "-transactional")}})
+	}
+	read := func(t *testing.T, bootstrap, protocol, prefix string) {
+		k.run(t, "", consoleConsumerTool, "--bootstrap-server", bootstrap, "--topic", "orders", "--group", protocol, "--from-beginning",
+			"--command-property", "group.protocol="+protocol, "--isolation-level", "read_committed", "--max-messages", "2", "--timeout-ms", "30000").
+			ok().says(`^`+prefix+`-idempotent$`, `^`+prefix+`-transactional$`)
+	}
+	there := newKafka(t, k, "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0")
+	there.start(t)
+	create(there.bootstrap)
+	for range 3 {
+		there.stop(t)
+		there.start(t)
+	}
+	write(t, there.bootstrap, "old")
+	read(t, there.bootstrap, "classic", "old")
+	read(t, there.bootstrap, "consumer", "old")
+	there.stop(t)
+	if dir := os.Getenv("CHANCERY_TAKEOVER_TESTDATA"); dir != "" {
+		if err := os.CopyFS(dir, os.DirFS(there.logDir)); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	for name, settings := range map[string]map[string]string{"with Kafka's ids": {"takeover.metadata.log.dir": there.logDir}, "with new ids": nil} {
+		t.Run(name, func(t *testing.T) {
+			here := testkit.StartAll(t, testkit.AllOptions{Properties: settings})
+			create(here.Bootstrap)
+			here.Stop()
+			movePartitions(t, there.logDir, findLogDirs(t, here.Dir())[0], slices.Collect(maps.Keys(topics)))
+			here.Start()
+			write(t, here.Bootstrap, "new")
+			read(t, here.Bootstrap, "classic", "new")
+			read(t, here.Bootstrap, "consumer", "new")
+		})
+	}
 }
 
 // movedGroups plays the members of share group "queue" and streams group "app" with raw requests.

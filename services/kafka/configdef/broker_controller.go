@@ -88,6 +88,8 @@ var controllerConfigs = table{
 		Doc: "Age of metadata log and snapshots kept."},
 	{Name: "num.partitions", Type: Int, Default: "1", Valid: atLeast(1), Importance: Medium, Mode: ReadOnly,
 		Doc: "Partitions of auto-created topics and of requests with -1."},
+	{Name: "takeover.metadata.log.dir", Type: String, Default: "", Importance: Low, Mode: ReadOnly, Own: true,
+		Doc: "The directory with Apache Kafka's __cluster_metadata-0, or a copy. Controllers create its topics with their ids and leader epochs."},
 	{Name: "takeover.topics", Type: List, Default: "", Valid: validTakeoverTopics, Importance: Low, Mode: ReadOnly, Own: true,
 		Doc: "Topics that controllers create with the identity they had in another cluster, each as NAME:TOPIC_ID:LEADER_EPOCH."},
 }

@@ -16,6 +16,7 @@ import (
 const (
 	turnTag     = 10_100
 	fullDirsTag = 10_101
+	logsTag     = 10_102
 )
 
 // OfferToWait marks a shutdown request as one that the controller may defer.

@@ -13,6 +13,8 @@ const (
 	LaggingReplicas Kind[ReplicaLag] = "lagging-replicas"
 	// Refusals lists the partitions that refused appends in the last minute.
 	Refusals Kind[Refusal] = "refusals"
+	// Truncations lists the replicas that lost committed records within TruncationWindow, and since their node started.
+	Truncations Kind[Truncation] = "truncations"
 	// OpenTransactions lists the transactions that hold back last stable offsets, oldest first. Like DescribeProducers, it needs
 	// Read on the topic.
 	OpenTransactions Kind[OpenTransaction] = "open-transactions"
@@ -130,4 +132,19 @@ type TierState struct {
 	StoreUnavailable bool `json:"store_unavailable,omitempty"`
 	// Failure is the last error. Only the cluster's operators see it.
 	Failure string `json:"failure,omitempty"`
+}
+
+// TruncationWindow is how long a truncation is reported.
+const TruncationWindow = 24 * time.Hour
+
+// Truncation is a replica's last truncation below its high watermark.
+type Truncation struct {
+	TopicPartition
+	Node int32 `json:"node"`
+	// Leader is the node whose log lacks the records, or -1 if they were missing from the replica's disk at startup.
+	Leader int32 `json:"leader"`
+	// The offsets from EndOffset up to but excluding HighWatermark were lost.
+	EndOffset     int64   `json:"end_offset"`
+	HighWatermark int64   `json:"high_watermark"`
+	AgeSeconds    float64 `json:"age_seconds"`
 }

@@ -475,8 +475,27 @@ func (c *checker) electedOutOfSync(w *World, k kafka.TopicIDPartition, t *truth,
 			return
 		}
 	}
+	c.checkNotEmpty(w, k, t, p)
 	w.note("partition %d: node %d is elected out of sync in epoch %d", k.Partition, p.Leader, p.LeaderEpoch)
 	t.elr, t.unclean, t.cut = nil, p.LeaderEpoch, true
+}
+
+// checkNotEmpty fails if a replica that lost its disk is elected over one that kept committed records. Where unclean elections
+// are allowed, only replicas that are in service count.
+func (c *checker) checkNotEmpty(w *World, k kafka.TopicIDPartition, t *truth, p *metadata.Partition) {
+	if !w.nodeOf(p.Leader).isBlank(k) {
+		return
+	}
+	for _, id := range p.Replicas {
+		n, l := w.nodeOf(id), c.copies[id][k]
+		if l == nil || l.doubtful || n.isBlank(k) || w.shape.unclean && (!n.up || l.stale || !isAble(w.quorum.image, p, id)) {
+			continue
+		}
+		if l.compare(t); l.agrees > 0 {
+			w.fail("partition %d: node %d is elected with an empty log, though node %d has %d committed records", k.Partition, p.Leader, id, l.agrees)
+			return
+		}
+	}
 }
 
 // isAble reports whether a replica's node is in service, and its log directory as well.

@@ -31,6 +31,7 @@ func faults() []fault {
 		{"controlled shutdown", 8, (*World).shutDown},
 		{"log directory failure", 5, (*World).breakDisk},
 		{"log directory gone", 3, (*World).wipeDisk},
+		{"outage with a lost disk", 3, (*World).crashAllAndWipe},
 		{"slow disk", 6, (*World).slowDisk},
 		{"clock jump", 5, (*World).jumpClock},
 		{"controller failover", 6, (*World).failOver},
@@ -195,6 +196,25 @@ func (w *World) wipeDisk() bool {
 	w.checker.lost(n)
 	w.format(n, d)
 	w.after(w.between(50*time.Millisecond, 5*time.Second), func() { w.boot(n) })
+	return true
+}
+
+// crashAllAndWipe kills every node, and replaces the log directories of one, or one of them. Another replica still has every
+// committed record, but no replica is eligible once all have returned.
+func (w *World) crashAllAndWipe() bool {
+	victim := w.anyNode()
+	if victim == nil || !w.checker.maySafelyLose(w, victim) {
+		return false
+	}
+	w.note("FAULT: all nodes are killed, and %s loses a disk", victim.name)
+	for _, n := range w.nodes {
+		w.kill(n)
+		w.after(w.between(50*time.Millisecond, 8*time.Second), func() { w.boot(n) })
+	}
+	w.checker.lost(victim)
+	for _, d := range victim.disks[w.draw(len(victim.disks)):] {
+		w.format(victim, d)
+	}
 	return true
 }
 

@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/heartbeat"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -60,6 +61,8 @@ type node struct {
 	checkpoints map[kafka.TopicIDPartition]simulation.Checkpoint
 	// lostData says that the disks lost something that the controller does not know of yet.
 	lostData bool
+	// wiped says that a log directory was replaced at some time.
+	wiped bool
 	// lostIn is the incarnation before the loss: a registration of it that is still on its way tells the controller nothing.
 	lostIn uuid.UUID
 
@@ -110,11 +113,23 @@ func (w *World) newNode(id int32) *node {
 
 // format makes a log directory empty.
 func (w *World) format(n *node, d *disk) {
+	n.wiped = d.memory != nil
 	d.memory = memfs.New(func() time.Time { return w.clock(&n.process) })
-	d.id, d.broken = w.newID(), false
+	if d.broken = false; !n.wiped || !w.o.Wrong.HideLostDisks {
+		d.id = w.newID()
+	}
 	if err := errors.Join(d.memory.MkdirAll(d.path, 0o755), d.memory.SyncDir(d.path)); err != nil {
 		w.fail("format: %w", err)
 	}
+}
+
+// isBlank reports whether a running node has a replica without a single record, after its disks have lost something.
+func (n *node) isBlank(k kafka.TopicIDPartition) bool {
+	if !n.up || !n.wiped {
+		return false
+	}
+	s, ok := n.core.State(k)
+	return ok && !s.Failed && s.LogEnd == 0
 }
 
 func (w *World) newID() uuid.UUID {
@@ -208,6 +223,9 @@ func (w *World) beat(n *node, epoch, previous int64) {
 	req.Version, req.BrokerID, req.BrokerEpoch = 2, n.id, epoch
 	req.CurrentMetadataOffset = n.core.AppliedOffset()
 	req.WantFence, req.WantShutdown = req.CurrentMetadataOffset < epoch, n.leaving
+	if !w.o.Wrong.HideLostDisks {
+		heartbeat.SetLogs(req, n.core.LogReports())
+	}
 	for _, d := range n.core.FailedDirectories() {
 		req.OfflineLogDirs = append(req.OfflineLogDirs, d)
 	}

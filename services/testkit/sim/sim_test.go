@@ -110,6 +110,18 @@ func (r *Report) add(other Report) {
 	}
 }
 
+// TestSeedsThatFoundBugs repeats rare cases. A change to the simulator may give these seeds other faults.
+func TestSeedsThatFoundBugs(t *testing.T) {
+	for seed, what := range map[uint64]string{
+		821:  "a replica on a new disk joins the ISR before its directory is on record",
+		1396: "a follower ends inside a batch that its leader had deleted before a crash",
+	} {
+		if _, err := Run(Options{Seed: seed, Events: eventsPerSeed}); err != nil {
+			t.Errorf("seed %d, where %s: %v", seed, what, err)
+		}
+	}
+}
+
 // TestSeedsRepeat plays seeds twice.
 func TestSeedsRepeat(t *testing.T) {
 	for seed := range uint64(3) {
@@ -129,6 +141,7 @@ func TestBrokenRulesAreNoticed(t *testing.T) {
 		"acknowledge early":              {AcknowledgeEarly: true},
 		"forget the ELR":                 {ForgetELR: true},
 		"claim clean stops":              {ClaimCleanStops: true},
+		"hide lost disks":                {HideLostDisks: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			const seeds, atOnce = 100, 4

@@ -33,6 +33,8 @@ type Wrong struct {
 	ForgetELR bool
 	// ClaimCleanStops has storage nodes say after each crash that they had stopped in order.
 	ClaimCleanStops bool
+	// HideLostDisks gives a new log directory the id of the old one, and has storage nodes report no logs.
+	HideLostDisks bool
 }
 
 // Report is what happened in a run.

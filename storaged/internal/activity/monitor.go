@@ -50,6 +50,7 @@ func (m *Monitor) Sources() *reportrpc.Sources {
 	reportrpc.Provide(s, report.HotPartitions, m.hotPartitions)
 	reportrpc.Provide(s, report.Throughput, m.throughput)
 	reportrpc.Provide(s, report.Refusals, m.refusals)
+	reportrpc.Provide(s, report.Truncations, m.truncations)
 	reportrpc.Provide(s, report.FullDisks, m.fullDisks)
 	reportrpc.Provide(s, report.LaggingReplicas, m.laggingReplicas)
 	reportrpc.Provide(s, report.SlowReplicas, m.slowReplicas)

@@ -145,7 +145,7 @@ func (w *worker) delay(p *part, code errcode.Code) {
 	w.config.Metrics.ReplicaFetchErrors.Add(1)
 	// The usual reason is that one of the two nodes has learned of a new leader first, which resolves itself.
 	log := w.config.Logger.Debug
-	if failures > 5 {
+	if failures > 5 && failures&(failures-1) == 0 { // At each power of two, so that a lasting fault does not flood the log.
 		log = w.config.Logger.Warn
 	}
 	log("cannot replicate a partition", "partition", p.replica.String(), "leader", w.leader, "epoch", p.leaderEpoch, "error", code.Name())

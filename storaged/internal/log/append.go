@@ -76,7 +76,7 @@ func (l *Log) checkCopied(records mem.BufferSlice, leaderEpoch int32) (int, erro
 			return 0, errcode.CorruptMessage.Errorf("batch of format %d from the leader of %s-%d", h.Magic(), l.topic, l.partition)
 		}
 		if h.LeaderEpoch() > leaderEpoch {
-			l.logger.Info("skipping a batch from a newer leader epoch", "batch", h.String(), "epoch", leaderEpoch)
+			l.highestEpoch.Store(max(l.highestEpoch.Load(), h.LeaderEpoch()))
 			return it.Position(), nil
 		}
 		if !it.CheckCRC() {

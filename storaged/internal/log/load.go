@@ -21,6 +21,7 @@ func (l *Log) load(clean, verified bool) error {
 	if err != nil {
 		return err
 	}
+	l.lost.Store(slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == lostMarkerName }))
 	if err := l.findSegments(entries); err != nil {
 		return err
 	}
@@ -72,6 +73,7 @@ func (l *Log) load(clean, verified bool) error {
 			return err
 		}
 	}
+	l.highestEpoch.Store(l.epochs.latest())
 	if fromEnd, fromStart := l.epochs.truncateFromEnd(l.logEnd), l.epochs.truncateFromStart(l.logStart); fromEnd || fromStart || !epochsKnown {
 		if err := l.writeEpochs(); err != nil {
 			return err

@@ -49,7 +49,9 @@ type Options struct {
 	TopicID uuid.UUID
 	// Verified means that the caller has just read TopicID from the directory.
 	Verified bool
-	Config   *configdef.Topic
+	// Lost means that the log is new, and replaces one whose files are gone.
+	Lost   bool
+	Config *configdef.Topic
 	// LogStartOffset and RecoveryPoint are from the checkpoints; 0 when there is none.
 	LogStartOffset int64
 	RecoveryPoint  int64
@@ -136,6 +138,9 @@ type Log struct {
 	// failed is the first write error. After it nothing more is written, since the files may not match the in-memory state.
 	failed atomic.Pointer[error]
 	closed atomic.Bool
+	lost   atomic.Bool
+	// highestEpoch is what HighestEpoch returns.
+	highestEpoch atomic.Int32
 
 	// ioMu serializes truncation and flushing.
 	ioMu sync.Mutex
@@ -184,7 +189,13 @@ func Open(o Options) (*Log, error) {
 	}
 	l.producers.expiration = o.ProducerIDExpiration
 	l.lastFlush = o.Now()
-	err := l.load(o.CleanShutdown, o.Verified)
+	var err error
+	if o.Lost {
+		err = l.markLost()
+	}
+	if err == nil {
+		err = l.load(o.CleanShutdown, o.Verified)
+	}
 	if err == nil {
 		l.recoveryPointFell = o.RecoveryPointLowered
 		l.mu.Lock()
@@ -334,6 +345,10 @@ func (l *Log) LatestEpoch() int32 {
 	defer l.mu.RUnlock()
 	return l.epochs.latest()
 }
+
+// HighestEpoch is the highest leader epoch that was in the files when the log was opened, even without records, or in a batch
+// that it has refused to copy since; -1 for none. It exceeds the partition's epoch if another cluster wrote the log.
+func (l *Log) HighestEpoch() int32 { return l.highestEpoch.Load() }
 
 // EndOffsetForEpoch returns the largest epoch that is not above the given one, and its end; NoDivergence when unknown.
 func (l *Log) EndOffsetForEpoch(epoch int32) storage.EpochEndOffset {

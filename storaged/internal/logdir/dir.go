@@ -25,6 +25,7 @@ type Dir struct {
 	path   string
 	id     uuid.UUID
 	known  bool // whether it has a meta.properties
+	blank  bool // whether it had none when it was opened
 	lock   *os.File
 	clean  bool
 	epoch  int64
@@ -64,6 +65,7 @@ func (d *Dir) open(nodeID int32) (meta, error) {
 		return m, &identityError{fmt.Errorf("log directory %s belongs to node %d, not to node %d", d.path, m.nodeID, nodeID)}
 	}
 	d.known, d.id = known && !m.directory.IsZero(), m.directory
+	d.blank = !known
 	if d.id.IsZero() {
 		d.id = uuid.Random()
 	}

@@ -166,6 +166,11 @@ func (s *Set) PreviousEpoch() int64 {
 	return epoch
 }
 
+// MayHaveLost reports whether a replica that was not found may have existed: a directory is blank, or has a checkpoint for it.
+func (s *Set) MayHaveLost(r kafka.TopicPartition) bool {
+	return slices.ContainsFunc(s.dirs, func(d *Dir) bool { return d.blank || d.highWatermarks[r] > 0 })
+}
+
 // All returns the directories in configuration order, including failed ones.
 func (s *Set) All() []*Dir { return s.dirs }
 

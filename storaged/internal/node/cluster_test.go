@@ -105,12 +105,12 @@ func (c *cluster) start(id int32) *node.Node {
 	}
 	options := replicaset.Options{
 		ID: id, Static: configdef.NewNode(c.props),
-		Epoch:           func() int64 { return c.epoch(id) },
-		Nodes:           func(to int32) (storage.Node, error) { return c.reach(id, to) },
-		Controller:      c,
-		FS:              c.disks[id],
-		OpenLog:         func(o log.Options) (*log.Log, error) { return c.log(id, o) },
-		DirectoryFailed: func() { c.set(func() { c.failed++ }) }, Fatal: func(error) {},
+		Epoch:      func() int64 { return c.epoch(id) },
+		Nodes:      func(to int32) (storage.Node, error) { return c.reach(id, to) },
+		Controller: c,
+		FS:         c.disks[id],
+		OpenLog:    func(o log.Options) (*log.Log, error) { return c.log(id, o) },
+		Heartbeat:  func() { c.set(func() { c.failed++ }) }, Fatal: func(error) {},
 		Logger: quiet(),
 	}
 	if c.coordinator != nil {

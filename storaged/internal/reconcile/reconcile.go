@@ -71,6 +71,16 @@ type NewReplica struct {
 	Role
 	Name   kafka.TopicPartition
 	Config *configdef.Topic
+	// AtStart marks the replicas of the node's first plan.
+	AtStart bool
+}
+
+// IsLost reports whether a replica that is not on disk should have been there. dir is where it is created instead, and
+// evidence means that the log directories themselves show signs of a loss.
+func (r *NewReplica) IsLost(self int32, dir uuid.UUID, evidence bool) bool {
+	p := r.Partition
+	eligible := slices.Contains(p.ISR, self) || slices.Contains(p.ELR, self) || slices.Contains(p.LastKnownELR, self)
+	return r.AtStart && (evidence || eligible || r.Dir != uuid.UnassignedDir && r.Dir != dir)
 }
 
 // Affects reports whether the leader of a partition with these replicas must re-evaluate its ISR.
@@ -176,7 +186,7 @@ func (m *Machine) planTopic(plan *Plan, topic metadata.TopicChange) {
 		if config == nil {
 			config = m.topicConfig(plan, topic.New.Name)
 		}
-		plan.Open = append(plan.Open, NewReplica{role, kafka.TopicPartition{Topic: topic.New.Name, Partition: p.Partition}, config})
+		plan.Open = append(plan.Open, NewReplica{role, kafka.TopicPartition{Topic: topic.New.Name, Partition: p.Partition}, config, plan.First})
 		m.hosted[id]++
 	}
 	if m.hosted[id] == 0 {

@@ -57,6 +57,8 @@ type Config struct {
 	Cordoned    func() []uuid.UUID
 	// FullDirs are those that refuse produce.
 	FullDirs func() []uuid.UUID
+	// Logs describes the logs that the controller needs to know about.
+	Logs func() []heartbeat.Log
 	// PreviousEpoch is that of the last run when it ended cleanly; -1 otherwise.
 	PreviousEpoch int64
 	// Applied is the metadata offset that the node has applied.
@@ -152,14 +154,12 @@ func (m *Member) Nudge() {
 	worth := m.fenced || m.leaving
 	m.mu.Unlock()
 	if worth {
-		m.poke()
+		m.Heartbeat()
 	}
 }
 
-// DirectoryFailed tells the controller at once that a log directory has gone offline.
-func (m *Member) DirectoryFailed() { m.poke() }
-
-func (m *Member) poke() {
+// Heartbeat triggers an immediate heartbeat.
+func (m *Member) Heartbeat() {
 	select {
 	case m.nudge <- struct{}{}:
 	default: // a heartbeat is due already
@@ -169,7 +169,7 @@ func (m *Member) poke() {
 // Leave requests a controlled shutdown and waits until the controller allows it or the context is done.
 func (m *Member) Leave(ctx context.Context) error {
 	m.update(func() { m.leaving, m.turnDeadline = true, time.Now().Add(m.config.TurnTimeout) })
-	m.poke()
+	m.Heartbeat()
 	for {
 		m.mu.Lock()
 		released, changed := m.released || m.epoch < 0, m.changed
@@ -299,6 +299,7 @@ func (m *Member) beat(ctx context.Context) bool {
 		heartbeat.OfferToWait(req)
 	}
 	heartbeat.SetFullDirs(req, m.config.FullDirs())
+	heartbeat.SetLogs(req, m.config.Logs()) // After the offset, so that the node is never unfenced on the logs of an earlier one.
 	req.OfflineLogDirs = sorted(m.config.OfflineDirs())
 	req.CordonedLogDirs = sorted(m.config.Cordoned())
 	sent := time.Now()

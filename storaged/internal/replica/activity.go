@@ -14,6 +14,7 @@ type Activity struct {
 	// The counters hold what happened since the sampler last reset them.
 	BytesIn, RecordsIn, BytesOut, RecordsCopied atomic.Int64
 	LastRefusal                                 atomic.Pointer[Refusal]
+	LastTruncation                              atomic.Pointer[Truncation]
 }
 
 // Refusal is a refused append; immutable.

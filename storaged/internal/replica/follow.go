@@ -47,6 +47,8 @@ func (r *Replica) takeCopied(c *Copied) {
 	err := r.copyIn(c)
 	switch code = errcode.Of(err); {
 	case err == nil:
+	case code == errcode.UnknownLeaderEpoch:
+		// The fetcher backs off, and warns if it lasts.
 	case errors.Is(err, errLeaderFile), code == errcode.CorruptMessage, code == errcode.InvalidRecord:
 		// The local disk is not at fault.
 		r.env.Logger.Warn("cannot append the records fetched from the leader", "partition", r.String(), "error", err)
@@ -68,6 +70,9 @@ func (r *Replica) copyIn(c *Copied) error {
 	}
 	if err := r.appendCopied(c); err != nil {
 		return err
+	}
+	if r.Log().LogEndOffset() < c.FetchOffset {
+		return nil // The log was truncated, and what is left has not been compared with the leader's yet.
 	}
 	if end := r.Log().LogEndOffset(); end != r.machine.LogEnd() || res.HighWatermark > r.machine.HighWatermark() {
 		r.apply(r.machine.Followed(end, res.HighWatermark))
@@ -110,8 +115,16 @@ func (r *Replica) appendCopied(c *Copied) error {
 		}
 		buffers = mem.BufferSlice{mem.SliceBuffer((*data)[:n])}
 	}
+	if it := recordbatch.IterateBuffers(buffers); r.machine.LogStart() < c.FetchOffset && it.Next() && it.Header().BaseOffset() < c.FetchOffset {
+		// The logs differ before the local end, among records that the leader deleted and whose epochs it has forgotten. They
+		// are back because a crash lost its log start offset.
+		return r.cut(storage.EpochEndOffset{Epoch: -1, EndOffset: it.Header().BaseOffset()})
+	}
 	if err := r.appendFrom(buffers, c.LeaderEpoch); err != nil {
 		return fmt.Errorf("append copied records: %w", err)
+	}
+	if r.Log().LogEndOffset() == c.FetchOffset && r.Log().HighestEpoch() > c.LeaderEpoch {
+		return errcode.UnknownLeaderEpoch.Errorf("the records are of leader epoch %d, but the partition is at %d", r.Log().HighestEpoch(), c.LeaderEpoch)
 	}
 	r.Activity.RecordsCopied.Add(r.Log().LogEndOffset() - c.FetchOffset)
 	r.env.Metrics.ReplicationBytesIn.Add(int64(n))
@@ -146,6 +159,7 @@ func (r *Replica) cut(leader storage.EpochEndOffset) error {
 	r.env.Logger.Info("truncating the log to match the leader", "partition", r.String(), "from", r.machine.LogEnd(), "to", to,
 		"leader_epoch", leader.Epoch, "leader_end", leader.EndOffset)
 	r.env.Metrics.Truncations.Add(1)
+	r.noteTruncation(to)
 	if to < r.Log().LogStartOffset() {
 		return r.restartAt(to)
 	}
@@ -192,6 +206,7 @@ func (r *Replica) Rejoin(leaderEpoch int32, start, end int64) (moved bool) {
 			err = r.cut(storage.EpochEndOffset{Epoch: -1, EndOffset: end})
 		case start > own || end < own:
 			r.env.Logger.Info("restarting the log at the leader's log start offset", "partition", r.String(), "own_end", own, "start", start)
+			r.noteTruncation(end)
 			err = r.restartAt(start)
 		}
 		if err != nil {

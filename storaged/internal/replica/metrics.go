@@ -18,6 +18,8 @@ type Metrics struct {
 	FailedISRUpdates                        atomic.Int64
 	WaitingProduces, WaitingDeletes         atomic.Int64
 	Truncations, ReplicaFetchErrors         atomic.Int64
+	// These count the truncations below the high watermark, by cause.
+	TruncatedByLeader, TruncatedByDisk atomic.Int64
 	// AckWaits maps a follower's node id to its *AckWaits.
 	AckWaits sync.Map
 }

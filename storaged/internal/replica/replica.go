@@ -142,6 +142,7 @@ func New(env *Env, o Options) *Replica {
 	r.machine = partition.New(&env.Machine, start, o.HighWatermark, end)
 	if o.Log != nil {
 		o.Log.SetHighWatermark(r.machine.HighWatermark())
+		r.noteShortLog(end, o.HighWatermark)
 	}
 	r.configure(o.Config)
 	r.publish()
@@ -187,6 +188,7 @@ func (r *Replica) Apply(self int32, reg *metadata.Partition, done func()) {
 			out = r.machine.BecomeFollower(reg)
 		}
 		r.apply(out)
+		r.noteInSync(self, reg)
 		if v := r.View(); v.LeaderEpoch != before.LeaderEpoch || v.Role != before.Role {
 			r.forgetTier()
 			r.env.Logger.Debug("replica has a new role", "partition", r.String(), "leader", v.Leader, "epoch", v.LeaderEpoch,

@@ -140,7 +140,9 @@ func (s *Set) openReplica(p placedReplica) *replica.Replica {
 	o := s.logOptions(p.Key, p.Name.Topic, dir, p.Config)
 	o.CleanShutdown, o.Verified = dir.Clean(), p.at.Verified
 	var highWatermark int64
-	if !p.at.New { // Otherwise the checkpoints describe an earlier replica of the same name.
+	if p.at.New { // The checkpoints may describe an earlier replica of the same name.
+		o.Lost = p.IsLost(s.o.ID, dir.ID(), s.dirs.MayHaveLost(p.Name))
+	} else {
 		highWatermark, o.RecoveryPoint, o.LogStartOffset = dir.Checkpointed(p.Name)
 		o.CleanedTo = dir.CleanedTo(p.Name)
 	}

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka/heartbeat"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/partition"
 	"chancery.example/chancery.git/storaged/internal/replica"
@@ -38,7 +39,7 @@ func (s *Set) LogFailed(d *logdir.Dir, err error) {
 		}
 	}
 	s.moves.DirFailed(d)
-	s.o.DirectoryFailed()
+	s.o.Heartbeat()
 	if len(s.dirs.Online()) == 0 {
 		s.o.Fatal(fmt.Errorf("all log directories are offline; the last one failed with: %w", err))
 	}
@@ -69,3 +70,14 @@ func (c *contacts) last(node int32) time.Time {
 
 // FetchFailure returns why a follower's last fetch failed, or "".
 func (s *Set) FetchFailure(r *replica.Replica) string { return s.fetchers.Failure(r.Key()) }
+
+// LogReports describes the logs that the controller needs to know about.
+func (s *Set) LogReports() (logs []heartbeat.Log) {
+	image := s.Applied()
+	for _, r := range s.All() {
+		if l, ok := r.ReportLog(image); ok {
+			logs = append(logs, l)
+		}
+	}
+	return logs
+}

@@ -3,6 +3,7 @@ package replicaset
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -80,5 +81,8 @@ func (s *Set) applyNewest(delta *metadata.Delta) {
 	s.images.applied.Store(image)
 	for _, f := range s.images.listeners {
 		f()
+	}
+	if slices.ContainsFunc(plan.Roles, func(r reconcile.Role) bool { return r.Partition.Leader == metadata.NoLeader }) {
+		s.o.Heartbeat() // An election may be waiting for this node's logs.
 	}
 }

@@ -51,10 +51,10 @@ type Options struct {
 	Coordinators transactionclient.Coordinators
 	// OpenLog opens a replica's log; nil means log.Open.
 	OpenLog func(log.Options) (*log.Log, error)
-	// DirectoryFailed is called when a log directory goes offline, and Fatal when the node cannot continue.
-	DirectoryFailed func()
-	Fatal           func(error)
-	Logger          *slog.Logger
+	// Heartbeat is called when there is news for the controller, and Fatal when the node cannot continue.
+	Heartbeat func()
+	Fatal     func(error)
+	Logger    *slog.Logger
 }
 
 // Set is the replicas of one node. It is safe for concurrent use.

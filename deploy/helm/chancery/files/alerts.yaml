@@ -161,6 +161,24 @@ groups:
           summary: "Followers keep dropping out of the partitions that {{ $labels.instance }} leads."
           description: "`chancery nodes slow-replicas` names the follower. Check its disk and network."
           runbook: "docs/runbooks/lagging-replica.md"
+      - alert: ChanceryRecordsLost
+        expr: "(sum by (namespace, job, instance) ((chancery_storage_truncations_below_high_watermark_total{cause=\"leader\"} unless chancery_storage_truncations_below_high_watermark_total{cause=\"leader\"} offset 10m) or increase(chancery_storage_truncations_below_high_watermark_total{cause=\"leader\"}[10m]))) > 0"
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has dropped committed records, because a new leader lacks them."
+          description: "`chancery diagnose` names the partitions and offsets. Tell the owners of the topics."
+          runbook: "docs/runbooks/lost-records.md"
+      - alert: ChanceryDiskLostRecords
+        expr: "(sum by (namespace, job, instance) ((chancery_storage_truncations_below_high_watermark_total{cause=\"disk\"} unless chancery_storage_truncations_below_high_watermark_total{cause=\"disk\"} offset 10m) or increase(chancery_storage_truncations_below_high_watermark_total{cause=\"disk\"}[10m]))) > 0"
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Committed records were missing from the disk of {{ $labels.instance }} when it started."
+          description: "`chancery diagnose` names the partitions and offsets. Check that other replicas had them."
+          runbook: "docs/runbooks/lost-records.md"
   - name: chancery-disks
     rules:
       - alert: ChanceryDiskLow

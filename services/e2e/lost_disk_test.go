@@ -1,0 +1,94 @@
+package e2e_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
+)
+
+// replicaDir returns the directory of a node's replica of partition 0.
+func (o *operator) replicaDir(node, topic string) string {
+	o.t.Helper()
+	var found string
+	err := filepath.WalkDir(filepath.Join(o.Dir(), node), func(path string, d os.DirEntry, err error) error {
+		if err == nil && d.Name() == topic+"-0" {
+			found = path
+		}
+		return err
+	})
+	if err != nil || found == "" {
+		o.t.Fatalf("%s has no replica of %s: %v", node, topic, err)
+	}
+	return found
+}
+
+// crashInTurn kills nodes 3, 2 and 1, so that 1 is the last leader.
+func (o *operator) crashInTurn(adm *kadm.Client, topic string) {
+	o.t.Helper()
+	o.run("gateway-1", "chancery nodes reassign "+topic+":0=1,2,3 --execute -b gateway:9092")
+	for node := 3; node > 0; node-- {
+		o.Kill(fmt.Sprint("storage-", node))
+		awaitPartitions(o.t, adm, topic, "a smaller ISR", func(d kadm.PartitionDetail) bool { return len(d.ISR) < node || node == 1 })
+	}
+}
+
+// All nodes crash, and the last leader comes back first, without the partition.
+func TestEmptyReplicaIsNotElected(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		properties map[string]string
+		// lost is relative to the partition's directory.
+		lost string
+	}{
+		"one of two log directories": {map[string]string{"min.insync.replicas": "2"}, ".."},
+		"unclean elections":          {map[string]string{"min.insync.replicas": "1", "unclean.leader.election.enable": "true"}, "."},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			o := startOperator(t, testkit.PlaygroundOptions{Controllers: 1, LogDirs: 2, Properties: c.properties})
+			adm := kadm.NewClient(newClient(t, o.Bootstrap))
+			createTopics(t.Context(), t, adm, 1, 3, nil, "kept")
+			fill(t, o.Bootstrap, "kept", 0, 0, 100)
+			o.crashInTurn(adm, "kept")
+			if err := os.RemoveAll(filepath.Join(o.replicaDir("storage-1", "kept"), c.lost)); err != nil {
+				t.Fatal(err)
+			}
+			o.Restart("storage-1")
+			o.Kill("storage-1") // The empty replica is on disk now, and must still not pass for the old one.
+			o.Restart("storage-1")
+			o.startAll()
+			awaitInSync(t, adm, "kept")
+			readFrom(t, o.Bootstrap, "kept", 0, 0, 100)
+		})
+	}
+}
+
+// An operator elects the empty replica, and then the one with the records returns.
+func TestTruncationBelowHighWatermarkIsReported(t *testing.T) {
+	t.Parallel()
+	o := startOperator(t, testkit.PlaygroundOptions{Controllers: 1, Storage: 2, Properties: map[string]string{"min.insync.replicas": "1"}})
+	adm := kadm.NewClient(newClient(t, o.Bootstrap))
+	createTopics(t.Context(), t, adm, 1, 2, nil, "orders")
+	o.destroy("storage-2")
+	fill(t, o.Bootstrap, "orders", 0, 0, 100)
+	o.Stop("storage-1")
+	o.Restart("storage-2")
+	wait.Until(t, "an unclean election", func() error {
+		_, err := o.try("gateway-1", testkit.ManualCommands(t, "docs/runbooks/node-gone.md", "Partitions without a leader")[0])
+		return err
+	})
+	o.Restart("storage-1")
+	o.logs("storage-1", "truncating below the high watermark")
+	awaitProbe(t, o.adminOf("storage-1")+"/metrics", `chancery_storage_truncations_below_high_watermark_total{cause="leader"} 1`)
+	const want = "orders:0: node 1 lost offsets 0 to 99"
+	if got, _ := o.try("gateway-1", testkit.ManualCommands(t, "docs/runbooks/lost-records.md", "Find the records")[0]); !strings.Contains(got, want) {
+		t.Errorf("diagnose says %s, want %q", got, want)
+	}
+}

@@ -1,0 +1,20 @@
+package activity
+
+import (
+	"context"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/report"
+)
+
+func (m *Monitor) truncations(_ context.Context, q report.Query) (out report.Result[report.Truncation]) {
+	for _, r := range m.selected(q) {
+		if t := r.Activity.LastTruncation.Load(); t != nil && time.Since(t.At) < report.TruncationWindow {
+			out.Rows = append(out.Rows, report.Truncation{
+				TopicPartition: nameOf(r), Node: m.id, Leader: t.Leader, EndOffset: t.EndOffset, HighWatermark: t.HighWatermark,
+				AgeSeconds: secondsSince(t.At),
+			})
+		}
+	}
+	return out
+}

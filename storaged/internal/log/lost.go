@@ -1,0 +1,32 @@
+package log
+
+import (
+	"os"
+	"path/filepath"
+)
+
+// lostMarkerName is an empty file in the directory of a log that replaces a lost one. Kafka ignores it.
+const lostMarkerName = "replica-lost"
+
+// markLost runs before the log has any other file, so that a crash cannot leave it looking like an ordinary empty log.
+func (l *Log) markLost() error {
+	if err := l.fs.MkdirAll(l.dir, 0o755); err != nil {
+		return err
+	}
+	f, err := l.fs.OpenFile(filepath.Join(l.dir, lostMarkerName), os.O_CREATE|os.O_WRONLY, 0o644)
+	if err != nil {
+		return err
+	}
+	return f.Close()
+}
+
+// Lost reports whether the log was created with Options.Lost, in this run or an earlier one, and ClearLost has not been called.
+func (l *Log) Lost() bool { return l.lost.Load() }
+
+// ClearLost records that the log is complete again. Writer only.
+func (l *Log) ClearLost() error {
+	if !l.lost.Swap(false) {
+		return nil
+	}
+	return l.fail("remove "+lostMarkerName, removeIfExists(l.fs, filepath.Join(l.dir, lostMarkerName)))
+}

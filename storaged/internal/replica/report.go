@@ -1,0 +1,38 @@
+package replica
+
+import (
+	"slices"
+
+	"chancery.example/chancery.git/services/kafka/heartbeat"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// ReportLog describes the log for the controller, and reports whether the controller needs to know: to choose a leader, to stop
+// trusting a replica that was lost, or to raise the leader epoch above those in the log. It does not wait for the replica's loop.
+func (r *Replica) ReportLog(image metadata.Reader) (heartbeat.Log, bool) {
+	p := image.Partition(r.key.TopicID, r.key.Partition)
+	if p == nil {
+		return heartbeat.Log{}, false
+	}
+	v, l := r.View(), r.Log()
+	out := heartbeat.Log{TopicIDPartition: r.key, LeaderEpoch: v.LeaderEpoch, LastEpoch: -1, HighestEpoch: -1, Offline: v.Failed}
+	if !v.Failed {
+		out.EndOffset, out.HighestEpoch, out.Lost = v.LogEnd, l.HighestEpoch(), l.Lost() && v.LogEnd == 0
+	}
+	if p.Leader != metadata.NoLeader && out.HighestEpoch <= p.LeaderEpoch && (!out.Lost || !slices.Contains(p.ELR, r.env.Machine.Self)) {
+		return out, false
+	}
+	if !v.Failed {
+		out.LastEpoch = l.EpochForOffset(v.LogEnd - 1)
+	}
+	return out, true
+}
+
+// noteInSync removes the mark of a lost log once the replica has everything that its leader has.
+func (r *Replica) noteInSync(self int32, reg *metadata.Partition) {
+	if r.usable() && reg.Leader != metadata.NoLeader && slices.Contains(reg.ISR, self) {
+		if err := r.Log().ClearLost(); err != nil {
+			r.fail(err)
+		}
+	}
+}
