@@ -84,8 +84,8 @@ func availability() []signal {
 			alerts: []alert{{
 				name: "UncleanElection", severity: critical, pending: "0m", when: "> 0",
 				summary:  "A replica outside the ISR became leader, so acknowledged records may be lost.",
-				action:   "Find the partitions in the active controller's log, and tell the owners of their topics.",
-				runbooks: []string{"runbooks/node-gone.md"},
+				action:   "`chancery diagnose` names the partitions that lost committed records. The active controller's log lists the elections.",
+				runbooks: []string{"runbooks/lost-records.md", "runbooks/node-gone.md"},
 			}}},
 	}
 }

@@ -149,26 +149,29 @@ func TestFollowerBeginsInsideABatch(t *testing.T) {
 	}
 }
 
-// TestFollowerEndsInsideABatch: a follower that was truncated to where the leader's log begins, inside a batch, has only records that the leader
-// has deleted. It takes the whole batch all the same.
+// A follower ends inside one of its leader's batches, because it was truncated to where the leader's log began. It takes the whole
+// batch, whether or not the leader still hides the records before that.
 func TestFollowerEndsInsideABatch(t *testing.T) {
-	leader, follower := twoNodes(t)
-	appendTo(t, leader, 5)
-	follower.Take(key, 0, 0, &storage.FetchPartitionResult{
-		Records: storage.Records{Buffers: mem.BufferSlice{mem.SliceBuffer(batchOf(t, 3))}}, Diverging: storage.NoDivergence,
-	})
-	copyOnce(leader, follower, nil)
-	if code := leader.DeleteRecords(key, 3); code != errcode.None {
-		t.Fatalf("got %v, want no error", code.Name())
-	}
-	copyOnce(leader, follower, nil)
-	if s := state(follower); s.Failed || s.LogStart != 3 || s.LogEnd != 5 {
-		t.Fatalf("got %+v; want Failed false, LogStart 3 and LogEnd 5", s)
-	}
-	got, err := follower.Records(key, 3)
-	want, wantErr := leader.Records(key, 3)
-	if err != nil || wantErr != nil || !slices.Equal(got, want) {
-		t.Fatal("the logs are not equal", err, wantErr)
+	for _, start := range []int64{3, 0} {
+		leader, follower := twoNodes(t)
+		appendTo(t, leader, 5)
+		follower.Take(key, 0, 0, &storage.FetchPartitionResult{
+			Records: storage.Records{Buffers: mem.BufferSlice{mem.SliceBuffer(batchOf(t, 3))}}, Diverging: storage.NoDivergence,
+		})
+		leader.Fetch(follower.Position(key, 0, 1<<20)) // This raises the high watermark to 3.
+		if code := leader.DeleteRecords(key, start); code != errcode.None {
+			t.Fatalf("got %v, want no error", code.Name())
+		}
+		copyOnce(leader, follower, nil)
+		copyOnce(leader, follower, nil)
+		if s := state(follower); s.Failed || s.LogStart != start || s.LogEnd != 5 {
+			t.Fatalf("got %+v; want Failed false, LogStart %d and LogEnd 5", s, start)
+		}
+		got, err := follower.Records(key, start)
+		want, wantErr := leader.Records(key, start)
+		if err != nil || wantErr != nil || !slices.Equal(got, want) {
+			t.Fatalf("the follower has %x, %v; want the leader's %x, %v", got, err, want, wantErr)
+		}
 	}
 }
 

@@ -156,7 +156,7 @@ func (c *change) elect(r *metarecord.PartitionChangeRecord) {
 	if leader == c.was.Leader {
 		return
 	}
-	if unclean {
+	if unclean && len(c.replicas) > 1 { // With one replica there was no choice, and every crash would log every partition.
 		c.m.logger.Warn("electing a leader that is not known to be in sync; records may be lost",
 			"topic", c.m.image.Topic(c.topicID).Name, "partition", c.partition, "leader", leader)
 	}

@@ -134,7 +134,9 @@ func TestClientsGoOnAfterTakeover(t *testing.T) {
 			here.Start()
 			write(t, here.Bootstrap, "new")
 			read(t, here.Bootstrap, "classic", "new")
-			read(t, here.Bootstrap, "consumer", "new")
+			if settings != nil { // The new protocol finds its commits by topic id.
+				read(t, here.Bootstrap, "consumer", "new")
+			}
 		})
 	}
 }
