@@ -135,7 +135,7 @@ func (s *Server) membership() registration.Config {
 		},
 		OfflineDirs:   s.dirs.Offline,
 		Cordoned:      s.replicas.Cordoned,
-		FullDirs:      s.dirs.Full,
+		FullDirs:      s.replicas.FullDirs,
 		Logs:          s.replicas.LogReports,
 		PreviousEpoch: s.dirs.PreviousEpoch(),
 		Applied:       s.node.AppliedOffset,
@@ -182,7 +182,7 @@ func (s *Server) Stop(ctx context.Context) error {
 		s.handOver(ctx)
 	}
 	s.member.Stop()
-	opened := s.replicas.Ready() == nil
+	opened := s.replicas.Recovered()
 	s.node.Shares().Close()
 	s.replicas.Stop()
 	mark := s.dirs.MarkAsFound

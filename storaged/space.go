@@ -2,7 +2,6 @@ package storaged
 
 import (
 	"chancery.example/chancery.git/services/lib/telemetry"
-	"chancery.example/chancery.git/storaged/internal/space"
 )
 
 // Full describes the log directories that are short of space; nil if there are none.
@@ -14,7 +13,10 @@ func (s *Server) collectSpace(to *telemetry.Scrape) {
 		to.Gauge("chancery_storage_log_dir_free_bytes", "Free space on a log directory's volume.", u.Free, "log_directory", dir)
 		to.Gauge("chancery_storage_log_dir_total_bytes", "Size of a log directory's volume.", u.Total, "log_directory", dir)
 		to.Gauge("chancery_storage_log_dir_min_free_bytes", "Free space below which produce is refused.", u.Floor, "log_directory", dir)
-		to.Gauge("chancery_storage_log_dir_full", "1 while a log directory refuses produce for lack of space.",
-			telemetry.OneIf(d.Volume().Level() > space.Normal), "log_directory", dir)
+		if u.Inodes > 0 {
+			to.Gauge("chancery_storage_log_dir_free_inodes", "Free inodes on a log directory's volume, if it has a limit.", u.FreeInodes, "log_directory", dir)
+		}
+		to.Gauge("chancery_storage_log_dir_full", "1 while a log directory refuses produce or new replicas for lack of space or inodes.",
+			telemetry.OneIf(s.replicas.IsFull(d)), "log_directory", dir)
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // startOnSmallDisk gives storage-1 a disk of 64 MiB, whose default floor is 16 MiB.
@@ -95,6 +96,80 @@ func TestFullDiskIsFreed(t *testing.T) {
 		c.free()
 		awaitWritable(t, cl, "clicks", "the remedy for "+c.topic)
 	}
+}
+
+// With the default segment size, a topic that fills this disk has only its active segment.
+func TestFullDiskIsFreedWithDefaultSegments(t *testing.T) {
+	t.Parallel()
+	o := startOnSmallDisk(t, testkit.PlaygroundOptions{Storage: 1, Tiering: 1, Properties: tieringOn})
+	cl := newClient(t, o.Bootstrap)
+	createTopics(t.Context(), t, kadm.NewClient(cl), 1, 1, nil, "events", "clicks", "probe")
+	createTopics(t.Context(), t, kadm.NewClient(cl), 1, 1, map[string]*string{"remote.storage.enable": new("true")}, "archive")
+	for _, c := range [][2]string{{"events", "Shorten retention"}, {"clicks", "Delete records"}, {"archive", "Move a tiered topic off the disk"}} {
+		produceUntilFull(t, cl, c[0])
+		o.follow("disk-full", c[1], "storage-1")
+		awaitWritable(t, cl, "probe", c[1])
+	}
+}
+
+// Another program takes every byte while the node is down, so that there is no reserve.
+func TestFullDiskAtStart(t *testing.T) {
+	t.Parallel()
+	o := startOnSmallDisk(t, testkit.PlaygroundOptions{Storage: 1})
+	cl := newClient(t, o.Bootstrap)
+	createTopics(t.Context(), t, kadm.NewClient(cl), 1, 1, nil, "events", "scratch", "clicks", "kept", "probe")
+	fill(t, o.Bootstrap, "kept", 0, 0, 100)
+	for i, c := range [][2]string{{"events", "Shorten retention"}, {"scratch", "Delete a topic"}, {"clicks", "Delete records"}} {
+		filler := filepath.Join(o.dataOf("storage-1"), "filler")
+		produceUntilFull(t, cl, c[0])
+		[]func(string){o.Kill, o.Stop}[i%2]("storage-1")
+		if err := fillUp(filler); err != nil {
+			t.Fatal(err)
+		}
+		o.Restart("storage-1")
+		o.follow("disk-full", c[1], "storage-1")
+		awaitWritable(t, cl, "probe", c[1])
+		if err := os.Remove(filler); err != nil {
+			t.Fatal(err)
+		}
+	}
+	readFrom(t, o.Bootstrap, "kept", 0, 0, 100)
+}
+
+func TestDiskWithoutInodes(t *testing.T) {
+	t.Parallel()
+	o := startOnSmallDisk(t, testkit.PlaygroundOptions{Storage: 1})
+	dir := o.dataOf("storage-1")
+	if out, err := exec.Command("mount", "-o", "remount,nr_inodes=300", dir).CombinedOutput(); err != nil {
+		t.Skipf("this test needs tmpfs: %v: %s", err, out)
+	}
+	cl := newClient(t, o.Bootstrap)
+	adm := kadm.NewClient(cl)
+	createTopics(t.Context(), t, adm, 1, 1, nil, "events")
+	createTopics(t.Context(), t, adm, 150, 1, nil, "scratch")
+	createTopics(t.Context(), t, adm, 1, 1, nil, "late")
+	o.says("storage-1", "offline until there is room")
+	fill(t, o.Bootstrap, "events", 0, 0, 100)
+	o.Kill("storage-1")
+	logDir := filepath.Dir(o.replicaDir("storage-1", "events"))
+	o.Restart("storage-1")
+	readFrom(t, o.Bootstrap, "events", 0, 0, 100)
+	o.run("storage-1", "chancery configs set topic scratch file.delete.delay.ms=0 -b gateway:9092")
+	o.follow("disk-full", "Delete a topic", "storage-1")
+	awaitWritable(t, cl, "late", "deleting the large topic")
+	wait.Until(t, "the deleted topic's files to go", func() error {
+		if left, _ := filepath.Glob(filepath.Join(logDir, "scratch-*")); len(left) > 0 {
+			return fmt.Errorf("%d directories are left", len(left))
+		}
+		return nil
+	})
+
+	// Deleting the active segment takes inodes for its successor first, even if another program has all others.
+	for i := 0; os.WriteFile(filepath.Join(dir, fmt.Sprint("filler-", i)), nil, 0o600) == nil; i++ {
+	}
+	o.says("storage-1", "inodes are free): ")
+	o.follow("disk-full", "Shorten retention", "storage-1")
+	o.logs("storage-1", "segments deleted")
 }
 
 // Another program takes the last byte of one node's disk. With a lag limit of an hour, acks=all would stall if the leaders waited

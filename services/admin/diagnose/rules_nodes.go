@@ -58,11 +58,16 @@ func checkUnanswered(f *facts, c *findings) {
 
 func checkDisks(f *facts, c *findings) {
 	finding := Finding{
-		Runbook: "disk-full", Next: "Grow the volume, shorten the retention of its largest topics, or move replicas away.",
+		Runbook: "disk-full", Next: "Grow the volume, lower retention.ms of its largest topics, delete topics, or move replicas away.",
 		Commands: []string{"chancery nodes log-dirs"},
 	}
 	for _, d := range f.fullDisks {
 		finding.Severity, finding.Check, finding.Summary = Critical, "disk-full", "full"
+		if d.Inodes > 0 && d.FreeBytes > 2*d.MinFreeBytes {
+			finding.Cause = "The volume is short of inodes or over its quota, so new replicas are offline or produce is refused."
+			c.add(finding, "disk", "node %d, %s: %d of %d inodes free", d.Node, plain(d.Path), d.FreeInodes, d.Inodes)
+			continue
+		}
 		finding.Cause = "Free space is below log.dir.min.free.bytes, so produce is refused. It resumes when space is freed."
 		c.add(finding, "disk", "node %d, %s: %s free, floor %s", d.Node, plain(d.Path), bytesText(d.FreeBytes), bytesText(d.MinFreeBytes))
 	}

@@ -4,7 +4,7 @@ package report
 const (
 	// SlowReplicas lists the followers that acks=all has waited for in the last minute, the longest total wait first.
 	SlowReplicas Kind[AckWait] = "slow-replicas"
-	// FullDisks lists the log directories that are below log.dir.min.free.bytes.
+	// FullDisks lists the log directories that are below log.dir.min.free.bytes, or short of inodes.
 	FullDisks Kind[FullDisk] = "full-disks"
 	// Services lists the registered gateways, coordinators and tiering instances.
 	Services Kind[Service] = "services"
@@ -26,6 +26,9 @@ type FullDisk struct {
 	Path         string `json:"path"`
 	FreeBytes    int64  `json:"free_bytes"`
 	MinFreeBytes int64  `json:"min_free_bytes"`
+	// Inodes is 0 if the file system has no limit.
+	Inodes     int64 `json:"inodes,omitempty"`
+	FreeInodes int64 `json:"free_inodes,omitempty"`
 }
 
 // Service is an instance of a service that Kafka does not have.

@@ -6,7 +6,6 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/storaged/internal/space"
 )
 
 func (m *Monitor) refusals(_ context.Context, q report.Query) (out report.Result[report.Refusal]) {
@@ -27,8 +26,8 @@ func (m *Monitor) fullDisks(context.Context, report.Query) (out report.Result[re
 		return out
 	}
 	for _, d := range m.replicas.Dirs() {
-		if u := d.Volume().Usage(); d.Volume().Level() > space.Normal {
-			out.Rows = append(out.Rows, report.FullDisk{Node: m.id, Path: d.Path(), FreeBytes: u.Free, MinFreeBytes: u.Floor})
+		if u := d.Volume().Usage(); m.replicas.IsFull(d) {
+			out.Rows = append(out.Rows, report.FullDisk{Node: m.id, Path: d.Path(), FreeBytes: u.Free, MinFreeBytes: u.Floor, Inodes: u.Inodes, FreeInodes: u.FreeInodes})
 		}
 	}
 	return out

@@ -450,6 +450,17 @@ func (l *Log) rollAt(base int64) error {
 	if err := l.finishSegment(old); err != nil {
 		return l.fail("close a segment", err)
 	}
+	if err := l.startSegment(base, l.snapshotAtRoll); err != nil {
+		return err
+	}
+	if l.rolled != nil {
+		l.rolled()
+	}
+	return nil
+}
+
+// startSegment makes a new segment the active one. snapshot runs before readers can see it.
+func (l *Log) startSegment(base int64, snapshot func() error) error {
 	s, err := l.createSegment(base)
 	if err != nil {
 		return l.fail("create a segment", err)
@@ -457,7 +468,7 @@ func (l *Log) rollAt(base int64) error {
 	l.producers.mu.Lock()
 	l.producers.end = base
 	l.producers.mu.Unlock()
-	if err := l.snapshotAtRoll(); err != nil {
+	if err := snapshot(); err != nil {
 		return l.fail("write a producer snapshot", err)
 	}
 	l.mu.Lock()
@@ -465,9 +476,6 @@ func (l *Log) rollAt(base int64) error {
 	l.recent.clear()
 	l.dirDirty = true
 	l.mu.Unlock()
-	if l.rolled != nil {
-		l.rolled()
-	}
 	return nil
 }
 

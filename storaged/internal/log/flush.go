@@ -167,7 +167,7 @@ func (l *Log) Delete() error {
 	l.dirMu.Lock()
 	defer l.dirMu.Unlock()
 	to := filepath.Join(filepath.Dir(l.dir), deletedDirName(l.topic, l.partition, newDirID()))
-	if err := l.fs.Rename(l.dir, to); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := l.renameForDeletion(l.dir, to); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return errcode.KafkaStorageError.Wrap(fmt.Errorf("delete log: %w", err))
 	}
 	l.later(func() error { return l.fs.RemoveAll(to) })

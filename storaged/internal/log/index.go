@@ -119,7 +119,8 @@ func (l *Log) writeIndexes(s *segment) error {
 // WriteIndexes brings the active segment's index files up to date, for tools that read them. The log does not depend on it, so
 // after a failure the entries just stay in memory. It is safe for concurrent use.
 func (l *Log) WriteIndexes() {
-	if !l.ioMu.TryLock() {
+	// A write that waited for space would keep the segment open, and with it the space that deleting it frees.
+	if l.shortOfSpace() || !l.ioMu.TryLock() {
 		return
 	}
 	defer l.ioMu.Unlock()

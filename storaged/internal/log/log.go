@@ -72,6 +72,8 @@ type Options struct {
 	Now    func() time.Time
 	After  func(d time.Duration, f func())
 	Jitter func(n int64) int64
+	// ShortOfSpace, if set, reports whether a write may have to wait for space. Deletions then free space before they write.
+	ShortOfSpace func() bool
 	// Rolled, if set, is called by the writer after it rolls a new segment, so that another goroutine can flush the previous
 	// one.
 	Rolled func()
@@ -102,6 +104,9 @@ func (o *Options) fill() {
 	if o.After == nil {
 		o.After = func(d time.Duration, f func()) { time.AfterFunc(d, f) }
 	}
+	if o.ShortOfSpace == nil {
+		o.ShortOfSpace = func() bool { return false }
+	}
 	if o.Jitter == nil {
 		o.Jitter = rand.Int64N
 	}
@@ -112,18 +117,19 @@ func (o *Options) fill() {
 
 // Log is one partition's log. See the package's documentation for who may call what.
 type Log struct {
-	dir       string
-	topic     string
-	partition int32
-	topicID   uuid.UUID
-	fs        vfs.FS
-	logger    *slog.Logger
-	codecs    *recordbatch.Codecs
-	pools     *Pools
-	now       func() time.Time
-	after     func(time.Duration, func())
-	jitter    func(int64) int64
-	rolled    func()
+	dir          string
+	topic        string
+	partition    int32
+	topicID      uuid.UUID
+	fs           vfs.FS
+	logger       *slog.Logger
+	codecs       *recordbatch.Codecs
+	pools        *Pools
+	now          func() time.Time
+	after        func(time.Duration, func())
+	jitter       func(int64) int64
+	rolled       func()
+	shortOfSpace func() bool
 	// recoveryPointFell may be nil.
 	recoveryPointFell func()
 
@@ -134,6 +140,8 @@ type Log struct {
 	snapshots []int64
 	// epochsUnwritten means that the checkpoint lacks the latest epoch.
 	epochsUnwritten bool
+	// warnedOfSize means that warnOfSize has logged since the disk became full.
+	warnedOfSize bool
 
 	// failed is the first write error. After it nothing more is written, since the files may not match the in-memory state.
 	failed atomic.Pointer[error]
@@ -184,7 +192,7 @@ func Open(o Options) (*Log, error) {
 	l := &Log{
 		dir: filepath.Join(o.Dir, o.DirName), topic: o.Topic, partition: o.Partition, topicID: o.TopicID,
 		fs: o.FS, logger: o.Logger.With("topic", o.Topic, "partition", o.Partition), codecs: o.Codecs, pools: o.Pools,
-		now: o.Now, after: o.After, jitter: o.Jitter, rolled: o.Rolled, config: o.Config,
+		now: o.Now, after: o.After, jitter: o.Jitter, rolled: o.Rolled, shortOfSpace: o.ShortOfSpace, config: o.Config,
 		logStart: o.LogStartOffset, recoveryPoint: o.RecoveryPoint, cleanedTo: o.CleanedTo, firstUnstable: -1,
 	}
 	l.producers.expiration = o.ProducerIDExpiration

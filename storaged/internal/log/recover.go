@@ -212,7 +212,7 @@ func (r *recovery) finish(f vfs.File) error {
 		index *index
 		data  []byte
 	}{{&s.offsets, r.offsets}, {&s.times, r.times}} {
-		if err := x.index.replace(l.fs, x.data); err != nil {
+		if err := x.index.replace(l.fs, x.data, s == l.active() && l.shortOfSpace()); err != nil {
 			return err
 		}
 	}
@@ -238,20 +238,26 @@ func (r *recovery) writeAborted() error {
 	return vfs.WriteFileAtomically(r.log.fs, path, data, false)
 }
 
-// replace rewrites the whole index. The log's lock is held.
-func (x *index) replace(fsys vfs.FS, data []byte) error {
+// replace rewrites the whole index. With deferTail the last, partial page stays in memory, so that the file needs no more
+// space than it had. The log's lock is held.
+func (x *index) replace(fsys vfs.FS, data []byte, deferTail bool) error {
 	if err := x.open(fsys); err != nil {
 		return err
 	}
 	if err := x.file.Truncate(0); err != nil {
 		return err
 	}
-	if len(data) > 0 {
-		if _, err := x.file.WriteAt(data, 0); err != nil {
+	now := len(data)
+	if deferTail {
+		now -= now % (pageEntries * x.entry)
+	}
+	if now > 0 {
+		if _, err := x.file.WriteAt(data[:now], 0); err != nil {
 			return err
 		}
 	}
 	x.setAll(data)
+	x.written = now / x.entry
 	return nil
 }
 

@@ -269,7 +269,7 @@ func (l *Log) removeFiles(segments []*segment, keepHold bool) error {
 	for _, s := range segments {
 		for _, suffix := range []string{logSuffix, indexSuffix, timeIndexSuffix, txnIndexSuffix} {
 			to := s.path(suffix) + deletedSuffix
-			err := l.fs.Rename(s.path(suffix), to)
+			err := l.renameForDeletion(s.path(suffix), to)
 			if err == nil {
 				paths = append(paths, to)
 			} else if !isNotExist(err) {
@@ -302,16 +302,27 @@ func (l *Log) SetLogStartOffset(offset int64) error {
 		return errcode.OffsetOutOfRange.Errorf("Cannot increment the log start offset to %d of partition %s-%d since it is larger than its end %d",
 			offset, l.topic, l.partition, l.logEnd)
 	}
-	if err := l.moveStart(offset); err != nil {
-		return l.fail("move the log start", err)
+	// Only the leader epochs say where a tiered log starts, so they cannot wait until segments have been deleted.
+	if l.hideBelow(offset) && (l.tiered() || !l.shortOfSpace()) {
+		if err := l.writeEpochs(); err != nil {
+			return l.fail("move the log start", err)
+		}
 	}
-	_, err := l.deleteHidden()
-	return l.fail("delete segments", err)
+	return l.fail("delete segments", l.deleteHidden())
 }
 
 func (l *Log) moveStart(offset int64) error {
+	if l.hideBelow(offset) {
+		return l.writeEpochs()
+	}
+	return nil
+}
+
+// hideBelow advances the log start offset in memory, and reports whether that changed the leader epochs. If the caller does not
+// write them, the next append does, or opening the log cuts them again.
+func (l *Log) hideBelow(offset int64) bool {
 	if offset <= l.logStart {
-		return nil
+		return false
 	}
 	l.producers.mu.Lock()
 	l.producers.committed(offset)
@@ -320,11 +331,9 @@ func (l *Log) moveStart(offset int64) error {
 	l.mu.Lock()
 	l.logStart, l.firstUnstable = offset, unstable
 	changed := l.epochs.truncateFromStart(offset)
+	l.epochsUnwritten = l.epochsUnwritten || changed
 	l.mu.Unlock()
-	if changed {
-		return l.writeEpochs()
-	}
-	return nil
+	return changed
 }
 
 // ApplyRetention deletes segments below the high watermark that breach the time or size limit or precede the log start, and
@@ -334,7 +343,7 @@ func (l *Log) ApplyRetention(now time.Time) (bool, error) {
 		return false, err
 	}
 	before := l.logStart
-	_, err := l.deleteHidden()
+	err := l.deleteHidden()
 	if err == nil && l.config.CleanupDelete {
 		maxMs, maxBytes := l.localRetention()
 		err = l.deleteBySize(maxBytes)
@@ -344,14 +353,30 @@ func (l *Log) ApplyRetention(now time.Time) (bool, error) {
 		if err == nil {
 			err = l.rollExpired(now)
 		}
+		l.warnOfSize(maxBytes)
 	}
 	l.unloadIdle()
 	return l.logStart > before, l.fail("delete segments", err)
 }
 
-func (l *Log) deleteHidden() (int, error) {
+// warnOfSize explains, once each time the disk fills, why a size limit frees nothing.
+func (l *Log) warnOfSize(maxBytes int64) {
+	if !l.shortOfSpace() {
+		l.warnedOfSize = false
+	} else if size := l.Size(); maxBytes >= 0 && size/2 > maxBytes && !l.warnedOfSize {
+		l.warnedOfSize = true
+		l.logger.Warn("the disk is full, and the size limit cannot free this log because it only deletes whole segments; "+
+			"see docs/runbooks/disk-full.md", "bytes", size, "limit_bytes", maxBytes, "segments", len(l.segments))
+	}
+}
+
+// deleteHidden deletes the segments below the log start offset. That includes the active one if all its records were deleted.
+func (l *Log) deleteHidden() error {
 	return l.deleteWhile(func(i int) (bool, error) {
-		return i+1 < len(l.segments) && l.segments[i+1].base <= l.logStart, nil
+		if i+1 < len(l.segments) {
+			return l.segments[i+1].base <= l.logStart, nil
+		}
+		return l.logEnd <= l.logStart, nil
 	})
 }
 
@@ -363,21 +388,20 @@ func (l *Log) deleteBySize(maxBytes int64) error {
 	if excess < 0 {
 		return nil
 	}
-	_, err := l.deleteWhile(func(i int) (bool, error) {
+	return l.deleteWhile(func(i int) (bool, error) {
 		if excess < l.segments[i].size {
 			return false, nil
 		}
 		excess -= l.segments[i].size
 		return true, nil
 	})
-	return err
 }
 
 func (l *Log) deleteByTime(now time.Time, maxMs int64) error {
 	if maxMs < 0 {
 		return nil
 	}
-	_, err := l.deleteWhile(func(i int) (bool, error) {
+	return l.deleteWhile(func(i int) (bool, error) {
 		t, err := l.retentionTime(l.segments[i], now)
 		if errors.Is(err, errIndex) {
 			if err := l.rebuildIndexes(l.segments[i]); err != nil {
@@ -387,12 +411,11 @@ func (l *Log) deleteByTime(now time.Time, maxMs int64) error {
 		}
 		return err == nil && now.UnixMilli()-t > maxMs, err
 	})
-	return err
 }
 
 // deleteWhile deletes segments, oldest first, while a condition holds and they lie below the high watermark. It rolls a new
 // segment before deleting the last one. An empty active segment is kept.
-func (l *Log) deleteWhile(condition func(i int) (bool, error)) (int, error) {
+func (l *Log) deleteWhile(condition func(i int) (bool, error)) error {
 	n := 0
 	for n < len(l.segments) {
 		last := n == len(l.segments)-1
@@ -405,34 +428,56 @@ func (l *Log) deleteWhile(condition func(i int) (bool, error)) (int, error) {
 		}
 		ok, err := condition(n)
 		if err != nil {
-			return 0, err
+			return err
 		}
 		if !ok {
 			break
 		}
 		n++
 	}
-	if n == 0 {
-		return 0, nil
+	if n < len(l.segments) {
+		return l.deleteOldest(n)
 	}
-	if n == len(l.segments) {
+	if !l.shortOfSpace() {
 		if err := l.rollAt(l.logEnd); err != nil {
-			return 0, err
+			return err
 		}
+		return l.deleteOldest(n)
+	}
+	// Each step frees what the next one needs. The price is that a crash before the snapshot forgets the idle producers.
+	if err := l.deleteOldest(n - 1); err != nil {
+		return err
+	}
+	if err := l.startSegment(l.logEnd, func() error { return nil }); err != nil {
+		return err
+	}
+	if err := l.deleteOldest(1); err != nil {
+		return err
+	}
+	return l.takeSnapshot()
+}
+
+// deleteOldest deletes n segments, which must not be all.
+func (l *Log) deleteOldest(n int) error {
+	if n == 0 {
+		return nil
 	}
 	if err := l.finishSnapshot(); err != nil {
-		return 0, err
+		return err
 	}
 	old, next := l.segments[:n], l.segments[n].base
-	// Uploaded records remain part of the log, and the leader epoch checkpoint becomes the only copy of their history.
-	if l.copied() {
-		if err := l.syncPath(epochCheckpointName); err != nil {
-			return 0, err
-		}
-	} else {
-		if err := l.moveStart(next); err != nil {
-			return 0, err
-		}
+	var err error
+	switch {
+	case l.copied():
+		// Uploaded records remain part of the log, and the leader epoch checkpoint becomes the only copy of their history.
+		err = l.syncPath(epochCheckpointName)
+	case l.shortOfSpace() && !l.tiered():
+		l.hideBelow(next)
+	default:
+		err = l.moveStart(next)
+	}
+	if err != nil {
+		return err
 	}
 	l.mu.Lock()
 	l.segments = slices.Clone(l.segments[n:])
@@ -440,9 +485,9 @@ func (l *Log) deleteWhile(condition func(i int) (bool, error)) (int, error) {
 	leave(old)
 	l.logger.Info("segments deleted", "first", old[0].base, "up to", next)
 	if err := l.removeFiles(old, false); err != nil {
-		return n, err
+		return err
 	}
-	return n, l.removeSnapshots(func(o int64) bool { return o < next })
+	return l.removeSnapshots(func(o int64) bool { return o < next })
 }
 
 // unloadIdle closes the files and unloads the indexes of unreferenced inactive segments. It also closes the active segment's

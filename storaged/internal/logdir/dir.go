@@ -17,7 +17,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/space"
 )
 
-// minStartBytes is the free space without which a directory could not even write its checkpoints.
+// minStartBytes is the free space that a new directory needs. One that is in use starts without any, so that it can delete.
 const minStartBytes = 64 << 10
 
 // Dir is one log directory. It is safe for concurrent use.
@@ -69,8 +69,8 @@ func (d *Dir) open(nodeID int32) (meta, error) {
 	if d.id.IsZero() {
 		d.id = uuid.Random()
 	}
-	if total, free, _ := vfs.Space(d.path); total > 0 && free < minStartBytes {
-		return m, fmt.Errorf("the disk is full: %d bytes are free, and starting takes at least %d; grow the volume or delete other files "+
+	if total, free, _ := vfs.Space(d.path); !d.known && total > 0 && free < minStartBytes {
+		return m, fmt.Errorf("the disk is full: %d bytes are free, and a new log directory takes at least %d; grow the volume or delete other files "+
 			"(docs/runbooks/disk-full.md)", free, minStartBytes)
 	}
 	if d.epoch, d.clean, err = takeCleanShutdown(d.path); err != nil {
@@ -142,6 +142,14 @@ func (d *Dir) Checkpointed(r kafka.TopicPartition) (highWatermark, recoveryPoint
 
 // CleanedTo is the offset up to which a replica's log was clean when the directory was opened; 0 when it never was.
 func (d *Dir) CleanedTo(r kafka.TopicPartition) int64 { return d.cleaned[r] }
+
+// KeepCheckpointed copies a replica's entry of a checkpoint, as it was when the directory was opened, for a log that is not open.
+func (d *Dir) KeepCheckpointed(name string, r kafka.TopicPartition, into Offsets) {
+	found := map[string]Offsets{HighWatermarkFile: d.highWatermarks, RecoveryPointFile: d.recoveryPoints, LogStartFile: d.logStarts, CleanerFile: d.cleaned}
+	if offset, ok := found[name][r]; ok {
+		into[r] = offset
+	}
+}
 
 // Write replaces a checkpoint. The caller takes the directory offline when that fails.
 func (d *Dir) Write(fsys vfs.FS, name string, offsets Offsets) error {

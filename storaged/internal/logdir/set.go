@@ -14,7 +14,6 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/storaged/internal/log"
-	"chancery.example/chancery.git/storaged/internal/space"
 )
 
 // Set is the log directories of a node.
@@ -190,17 +189,6 @@ func (s *Set) Offline() []uuid.UUID {
 	var out []uuid.UUID
 	for _, d := range s.dirs {
 		if d.Err() != nil && d.known {
-			out = append(out, d.id)
-		}
-	}
-	return out
-}
-
-// Full returns the ids of the online directories that are short of space.
-func (s *Set) Full() []uuid.UUID {
-	var out []uuid.UUID
-	for _, d := range s.Online() {
-		if d.volume.Level() > space.Normal {
 			out = append(out, d.id)
 		}
 	}

@@ -91,6 +91,8 @@ type Replica struct {
 	leaderThrottled, followerThrottled atomic.Bool
 	// tiered is remote.storage.enable.
 	tiered atomic.Bool
+	// retaining is set while a call of Retain is queued or running.
+	retaining atomic.Bool
 
 	// scratch is set, under the mailbox's mutex, while the loop runs.
 	*scratch
@@ -364,10 +366,11 @@ func (r *Replica) Close(remove bool) error {
 		r.closed = true
 		switch {
 		case r.Log() == nil:
+		case remove && (usable || r.Dir() != nil && r.Dir().Err() == nil):
+			// A log that gave up waiting for space has failed, though its directory has not.
+			err = r.Log().Delete()
 		case !usable:
 			r.Log().Abandon()
-		case remove:
-			err = r.Log().Delete()
 		default:
 			err = r.Log().Close()
 		}
@@ -375,15 +378,23 @@ func (r *Replica) Close(remove bool) error {
 	return err
 }
 
-// Retain applies the topic's retention and expires old verifications.
-func (r *Replica) Retain(now time.Time) {
-	r.Do(func() {
-		if !r.usable() {
-			return
+// Retain applies the topic's retention and expires old verifications. The channel is closed when that is done, or at once if
+// an earlier call is still queued.
+func (r *Replica) Retain(now time.Time) <-chan struct{} {
+	done := make(chan struct{})
+	if r.retaining.Swap(true) {
+		close(done)
+		return done
+	}
+	r.post(event{do: func() {
+		defer close(done)
+		defer r.retaining.Store(false)
+		if r.usable() {
+			r.expireVerifications(now)
+			r.applyRetention(now)
 		}
-		r.expireVerifications(now)
-		r.applyRetention(now)
-	})
+	}})
+	return done
 }
 
 func (r *Replica) applyRetention(now time.Time) {

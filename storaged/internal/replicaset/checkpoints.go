@@ -1,6 +1,7 @@
 package replicaset
 
 import (
+	"errors"
 	"maps"
 	"sync"
 	"sync/atomic"
@@ -8,6 +9,7 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/replica"
+	"chancery.example/chancery.git/storaged/internal/space"
 )
 
 // checkpoints are the offset files at the root of each log directory.
@@ -44,8 +46,11 @@ func (c *checkpoints) init() {
 	}}
 }
 
-// write updates a checkpoint in every log directory where it has changed.
-func (s *Set) write(c *checkpoint) {
+// write updates a checkpoint in every log directory where it has changed, and has space.
+func (s *Set) write(c *checkpoint) { s.writeCheckpoint(c, nil) }
+
+// writeCheckpoint is write, but waits for space in one directory for as long as that directory's disk allows it.
+func (s *Set) writeCheckpoint(c *checkpoint, waitOn *space.FS) {
 	if !s.checkpoints.enabled.Load() {
 		return
 	}
@@ -64,14 +69,26 @@ func (s *Set) write(c *checkpoint) {
 			offsets[kafka.TopicPartition{Topic: r.Topic(), Partition: r.Key().Partition}] = o
 		}
 	}
+	for p := range s.eachWaiting {
+		if offsets := current[p.at.Dir]; offsets != nil && !p.at.New {
+			p.at.Dir.KeepCheckpointed(c.file, p.Name, offsets)
+		}
+	}
 	for d, offsets := range current {
 		var err error
 		if old, ok := c.written[d]; ok && maps.Equal(old, offsets) {
 			err = d.Check() // Lets an idle node notice a directory that has disappeared.
 		} else {
-			err = d.Write(s.diskOf(d), c.file, offsets)
+			disk := waitOn
+			if disk == nil || disk.Volume != d.Volume() {
+				disk = s.diskOf(d)
+				disk.MayWait = func() bool { return false }
+			}
+			err = d.Write(disk, c.file, offsets)
 		}
-		if err != nil {
+		if errors.Is(err, space.ErrNotWaiting) {
+			delete(current, d) // The next call tries again.
+		} else if err != nil {
 			s.LogFailed(d, err)
 		}
 	}

@@ -1,8 +1,9 @@
 package replicaset
 
 import (
+	"errors"
 	"slices"
-	"sync"
+	"sync/atomic"
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -11,6 +12,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/reconcile"
 	"chancery.example/chancery.git/storaged/internal/replica"
+	"chancery.example/chancery.git/storaged/internal/space"
 )
 
 // execute carries out a plan. It returns false if Stop interrupted it.
@@ -29,6 +31,7 @@ func (s *Set) execute(plan *reconcile.Plan) bool {
 			}
 		}
 	}
+	s.updateWaiting(plan)
 	s.open(plan.Open)
 	if !s.Running() {
 		return false
@@ -77,7 +80,7 @@ func (s *Set) remove(keys []kafka.TopicIDPartition) {
 	inParallel(ioParallelism(), gone, func(r *replica.Replica) {
 		s.fetchers.Stop(r.Key())
 		s.moves.Cancel(r.Key())
-		if err := r.Close(true); err != nil {
+		if err := s.closeAndDelete(r); err != nil {
 			s.LogFailed(r.Dir(), err)
 		}
 		if d := r.Dir(); d != nil {
@@ -111,31 +114,53 @@ func (s *Set) open(replicas []reconcile.NewReplica) {
 			onDisk[at.Dir] = append(onDisk[at.Dir], placedReplica{r, at})
 		}
 	}
+	var noRoom atomic.Int64
 	open := func(p placedReplica) {
 		if !s.Running() {
 			return // A shutdown does not wait for the recovery of every log.
 		}
-		r := s.openReplica(p)
-		s.mu.Lock()
-		s.replicas[p.Key] = r
-		s.mu.Unlock()
-		if r.Log() != nil {
-			s.resumeMove(r, p.Key.TopicID)
+		r, err := s.openReplica(p)
+		if err != nil {
+			s.waiting.Store(p.Key, p)
+			noRoom.Add(1)
 		}
+		s.install(r)
 	}
 	inParallel(ioParallelism(), fresh, open)
 	perDir(s, onDisk, open)
 	if s.Running() {
-		s.o.Logger.Info("replicas opened", "count", len(replicas))
+		s.o.Logger.Info("replicas opened", "count", int64(len(replicas))-noRoom.Load())
+	}
+	if noRoom.Load() > 0 {
+		s.o.Logger.Warn("replicas stay offline until their log directory has space and inodes for them", "count", noRoom.Load())
+		s.o.Heartbeat()
+	}
+}
+
+// install puts a replica into the set.
+func (s *Set) install(r *replica.Replica) {
+	s.mu.Lock()
+	s.replicas[r.Key()] = r
+	s.mu.Unlock()
+	if r.Log() != nil {
+		s.openLogs.Add(1)
+		s.resumeMove(r, r.Key().TopicID)
 	}
 }
 
 // openReplica loads or creates a replica's log. If the log directory has failed, the replica exists but is offline.
-func (s *Set) openReplica(p placedReplica) *replica.Replica {
+// So it does with an error, which means that there is no room for the log yet.
+func (s *Set) openReplica(p placedReplica) (*replica.Replica, error) {
 	dir := p.at.Dir
 	options := replica.Options{Key: p.Key, Topic: p.Name.Topic, Config: p.Config, Shards: internaltopic.ShardKindOf(p.Name.Topic), Dir: dir}
 	if dir == nil {
-		return replica.New(s.env, options)
+		return replica.New(s.env, options), nil
+	}
+	if p.at.New {
+		if !dir.Volume().BeginLog(s.openLogs.Load()) {
+			return replica.New(s.env, options), space.ErrNotWaiting
+		}
+		defer dir.Volume().EndLog()
 	}
 	o := s.logOptions(p.Key, p.Name.Topic, dir, p.Config)
 	o.CleanShutdown, o.Verified = dir.Clean(), p.at.Verified
@@ -150,39 +175,53 @@ func (s *Set) openReplica(p placedReplica) *replica.Replica {
 	var r *replica.Replica
 	o.Rolled = func() { s.flushes.Add(r, struct{}{}) }
 	opened, err := s.o.OpenLog(o)
+	if errors.Is(err, space.ErrNotWaiting) {
+		if p.at.New {
+			_ = s.removeFiles(dir, p.Name) // What is left is opened with the next attempt.
+		}
+		return replica.New(s.env, options), err
+	}
 	if err != nil {
 		s.LogFailed(dir, err)
-		return replica.New(s.env, options)
+		return replica.New(s.env, options), nil
 	}
 	options.Log, options.HighWatermark = opened, highWatermark
 	r = replica.New(s.env, options)
-	return r
+	return r, nil
 }
 
 // logOptions are what all logs of a node are opened with.
 func (s *Set) logOptions(k kafka.TopicIDPartition, topic string, dir *logdir.Dir, config *configdef.Topic) log.Options {
+	disk := s.logDiskOf(k, dir)
 	return log.Options{
 		Dir: dir.Path(), Topic: topic, Partition: k.Partition, TopicID: k.TopicID, Config: config,
 		ProducerIDExpiration: s.config.Load().Duration("producer.id.expiration.ms"),
-		Codecs:               s.env.Codecs, Pools: &s.pools, FS: s.diskOf(dir), After: dir.Volume().RemoveAfter, Logger: s.o.Logger,
-		RecoveryPointLowered: func() { s.write(&s.checkpoints.recoveryPoints) },
+		Codecs:               s.env.Codecs, Pools: &s.pools, FS: disk, After: dir.Volume().RemoveAfter, Logger: s.o.Logger,
+		ShortOfSpace:         func() bool { return dir.Volume().Level() > space.Normal },
+		RecoveryPointLowered: func() { s.writeCheckpoint(&s.checkpoints.recoveryPoints, disk) },
 	}
 }
 
-// assignRoles returns when every replica has taken its role.
+// assignRoles returns when every replica has taken its role, or some are waiting for disk space.
 func (s *Set) assignRoles(roles []reconcile.Role) {
-	var done sync.WaitGroup
+	if len(roles) == 0 {
+		return
+	}
+	done := make(chan struct{})
+	var applied atomic.Int64
+	count := func() {
+		if applied.Add(1) == int64(len(roles)) {
+			close(done)
+		}
+	}
 	for _, role := range roles {
 		r := s.Lookup(role.Key)
-		done.Add(1)
-		r.Apply(s.o.ID, role.Partition, done.Done)
+		r.Apply(s.o.ID, role.Partition, count)
 		// A running move reports the directory itself, and the two reports would overwrite each other.
 		if d := r.Dir(); d != nil && d.Err() == nil && d.ID() != role.Dir && s.moves.To(role.Key) == nil {
 			s.link.AssignDir(role.Key, d.ID(), nil)
 		}
 	}
-	done.Wait()
-	if len(roles) > 0 {
-		s.o.Logger.Info("replica roles applied", "changed", len(roles), "metadata_offset", s.Newest().Offset())
-	}
+	s.await(done)
+	s.o.Logger.Info("replica roles applied", "changed", len(roles), "metadata_offset", s.Newest().Offset())
 }

@@ -1,6 +1,7 @@
 package replicaset
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/partition"
 	"chancery.example/chancery.git/storaged/internal/replica"
+	"chancery.example/chancery.git/storaged/internal/space"
 )
 
 var _ replica.Host = (*Set)(nil)
@@ -29,7 +31,7 @@ func (s *Set) PositionMoved(r *replica.Replica) { s.fetchers.Touch(r.Key()) }
 
 // LogFailed implements replica.Host: a log directory that has failed once is not used again.
 func (s *Set) LogFailed(d *logdir.Dir, err error) {
-	if !d.Fail(err) {
+	if errors.Is(err, space.ErrNotWaiting) || !d.Fail(err) { // A replica that is being removed gives up its writes.
 		return
 	}
 	s.o.Logger.Error("log directory is offline", "dir", d.Path(), "error", err)

@@ -90,6 +90,10 @@ type background struct {
 	running     sync.WaitGroup
 	// stalled holds the followers, and postponed the compactions, that wait for disk space. The keys are replicas.
 	stalled, postponed sync.Map
+	// waiting maps the key of each replica that there is no room to open to its placedReplica.
+	waiting sync.Map
+	// openLogs counts the replicas that have a log.
+	openLogs atomic.Int64
 }
 
 // idleWorkers is how many goroutines are kept for the next replica that has work.

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/storaged/internal/log"
 	"chancery.example/chancery.git/storaged/internal/logdir"
@@ -22,14 +24,43 @@ const (
 )
 
 // diskOf returns the file system for writing to a log directory.
-func (s *Set) diskOf(d *logdir.Dir) vfs.FS {
-	return &space.FS{FS: s.o.FS, Volume: d.Volume(), Stop: s.stopping, Disposable: log.IsCleanerOutput}
+func (s *Set) diskOf(d *logdir.Dir) *space.FS {
+	return &space.FS{FS: s.o.FS, Volume: d.Volume(), Stop: s.stopping, Disposable: log.IsCleanerOutput, Doomed: log.IsDoomed}
+}
+
+// logDiskOf is diskOf for a replica's log. Its writes wait for space only while the replica is in service: not while it is being
+// opened, and not once it has been removed.
+func (s *Set) logDiskOf(k kafka.TopicIDPartition, d *logdir.Dir) *space.FS {
+	disk := s.diskOf(d)
+	disk.MayWait = func() bool {
+		r := s.Lookup(k)
+		return r != nil && r.Log() != nil
+	}
+	return disk
+}
+
+// FullDirs returns the online directories that refuse produce, or have replicas that there is no room for.
+func (s *Set) FullDirs() (ids []uuid.UUID) {
+	for _, d := range s.dirs.Online() {
+		if s.IsFull(d) {
+			ids = append(ids, d.ID())
+		}
+	}
+	return ids
+}
+
+// IsFull reports whether a directory refuses produce, or has replicas that there is no room for.
+func (s *Set) IsFull(d *logdir.Dir) bool {
+	return d.Volume().Level() > space.Normal || s.waitingIn(d) > 0
 }
 
 // checkSpace measures the directories. It must not wait for a replica, which may itself be waiting for space.
 func (s *Set) checkSpace() {
 	for _, d := range s.dirs.Online() {
 		d.Volume().Refresh(s.Config().Long("log.dir.min.free.bytes"))
+		if s.waitingIn(d) > 0 {
+			d.Volume().RemoveNow()
+		}
 	}
 	s.stalled.Range(func(key, _ any) bool {
 		if r := key.(*replica.Replica); r.MayReplicate() {
@@ -45,12 +76,12 @@ func (s *Set) ReplicationStalled(r *replica.Replica) { s.stalled.Store(r, nil) }
 
 // retainFull applies retention in the directories that are short of space.
 func (s *Set) retainFull() {
-	if s.dirs.Full() == nil {
+	if s.FullDirs() == nil {
 		return
 	}
 	for _, r := range s.All() {
 		if s.Running() && r.SpaceLevel() > space.Normal {
-			r.Retain(time.Now())
+			s.await(r.Retain(time.Now()))
 		}
 	}
 }
@@ -62,6 +93,15 @@ func (s *Set) Full() error {
 	}
 	var errs []error
 	for _, d := range s.dirs.Online() {
+		u := d.Volume().Usage()
+		if n := s.waitingIn(d); n > 0 {
+			errs = append(errs, fmt.Errorf("log directory %s is full (%d bytes and %d inodes are free): %d replicas are offline until there is "+
+				"room for their files; see docs/runbooks/disk-full.md", d.Path(), u.Free, u.FreeInodes, n))
+		}
+		limit := fmt.Sprint("log.dir.min.free.bytes is ", u.Floor)
+		if u.LacksInodes() {
+			limit = fmt.Sprint(u.FreeInodes, " inodes are free")
+		}
 		var effect string
 		switch d.Volume().Level() {
 		case space.Normal:
@@ -73,8 +113,7 @@ func (s *Set) Full() error {
 		case space.Exhausted:
 			effect = "all appends are refused, including those to internal topics"
 		}
-		errs = append(errs, fmt.Errorf("log directory %s is full (log.dir.min.free.bytes is %d): %s; see docs/runbooks/disk-full.md",
-			d.Path(), d.Volume().Usage().Floor, effect))
+		errs = append(errs, fmt.Errorf("log directory %s is full (%s): %s; see docs/runbooks/disk-full.md", d.Path(), limit, effect))
 	}
 	return errors.Join(errs...)
 }

@@ -43,6 +43,7 @@ func (s *Set) scheduleMaintenance() {
 	s.Schedule(max(time.Millisecond, s.o.Static.Duration("replica.lag.time.max.ms")/2), s.checkISR)
 	s.Schedule(spaceInterval, s.checkSpace)
 	s.Schedule(fullRetentionInterval, s.retainFull)
+	s.Schedule(reopenInterval, s.openWaiting)
 	s.Schedule(waitingInterval, s.checkWaiting)
 	s.Schedule(time.Second, s.writeIndexes)
 	every("replica.high.watermark.checkpoint.interval.ms", func() { s.write(&s.checkpoints.highWatermarks) })
@@ -113,7 +114,7 @@ func (s *Set) retain() {
 			return
 		default:
 		}
-		r.Retain(now)
+		s.await(r.Retain(now))
 	}
 }
 
@@ -122,7 +123,7 @@ func (s *Set) retainTiered() {
 	now := time.Now()
 	for _, r := range s.All() {
 		if r.Tiered() {
-			r.Retain(now)
+			s.await(r.Retain(now))
 		}
 	}
 }

@@ -1,6 +1,8 @@
 package space
 
 import (
+	"errors"
+	"fmt"
 	"os"
 	"syscall"
 	"time"
@@ -11,6 +13,9 @@ import (
 // retryInterval is how often a write that waits for space is repeated.
 const retryInterval = 100 * time.Millisecond
 
+// ErrNotWaiting wraps the lack of space of an operation that FS.MayWait did not let wait. The disk is not at fault.
+var ErrNotWaiting = errors.New("not waiting for disk space")
+
 // FS is a view of a volume on which a lack of space is not an error: the operation is repeated until it succeeds. That is safe
 // because every write names its position. Sync is never repeated, since a failed one may have dropped the data.
 type FS struct {
@@ -18,8 +23,12 @@ type FS struct {
 	Volume *Volume
 	// Stop, once closed, makes operations fail instead of waiting.
 	Stop <-chan struct{}
+	// MayWait, if set, is asked before each wait.
+	MayWait func() bool
 	// Disposable selects files whose writer can start over. They fail with ENOSPC before the volume is completely full.
 	Disposable func(name string) bool
+	// Doomed, if set, selects the names that files get before they are deleted.
+	Doomed func(name string) bool
 }
 
 // retry runs an operation until it no longer fails for lack of space.
@@ -32,6 +41,9 @@ func (s *FS) retry(op func() error) error {
 	if !vfs.IsFull(err) {
 		return err
 	}
+	if s.MayWait != nil && !s.MayWait() {
+		return fmt.Errorf("%w: %w", ErrNotWaiting, err)
+	}
 	v.blocked.Add(1)
 	defer v.blocked.Add(-1)
 	v.measure()
@@ -40,6 +52,9 @@ func (s *FS) retry(op func() error) error {
 		case <-time.After(retryInterval):
 		case <-s.Stop:
 			return err
+		}
+		if s.MayWait != nil && !s.MayWait() {
+			return fmt.Errorf("%w: %w", ErrNotWaiting, err)
 		}
 	}
 	return err
@@ -60,8 +75,11 @@ func (s *FS) MkdirAll(name string, perm os.FileMode) error {
 	return s.retry(func() error { return s.FS.MkdirAll(name, perm) })
 }
 
-// Rename implements vfs.FS.
+// Rename implements vfs.FS. A new name may need a block, so a rename that prepares a deletion fails instead of waiting.
 func (s *FS) Rename(from, to string) error {
+	if s.Doomed != nil && s.Doomed(to) {
+		return s.FS.Rename(from, to)
+	}
 	return s.retry(func() error { return s.FS.Rename(from, to) })
 }
 

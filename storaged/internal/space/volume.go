@@ -6,8 +6,6 @@ package space
 
 import (
 	"cmp"
-	"os"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -39,8 +37,13 @@ const (
 	reserveSteps = 8
 )
 
-// Usage is a measurement of a volume, in bytes.
-type Usage struct{ Total, Free, Floor int64 }
+// Usage is a measurement of a volume.
+type Usage struct {
+	// Total, Free and Floor are in bytes.
+	Total, Free, Floor int64
+	// Inodes is 0 if the file system has no limit.
+	Inodes, FreeInodes int64
+}
 
 func defaultFloor(total int64) int64 {
 	return min(max(total/20, minDefaultFloorBytes), maxDefaultFloorBytes, total/4)
@@ -61,9 +64,9 @@ func (u Usage) level(current Level, reserved int64) Level {
 		return Normal
 	case below(Exhausted, u.reserveBytes()/2-reserved):
 		return Exhausted
-	case below(Critical, u.Floor/2):
+	case below(Critical, u.Floor/2), u.FreeInodes < u.inodeFloor()/4:
 		return Critical
-	case below(Low, u.Floor):
+	case below(Low, u.Floor), u.LacksInodes():
 		return Low
 	}
 	return Normal
@@ -78,12 +81,16 @@ type Volume struct {
 	credit atomic.Int64
 	// blocked counts the writes that wait for space.
 	blocked atomic.Int32
+	// creating counts the logs between BeginLog and EndLog.
+	creating atomic.Int64
 
 	mu           sync.Mutex
 	minFreeBytes int64
 	// reserve is an unlinked file of reserved bytes, so no crash leaves it behind; nil until there is room for it.
 	reserve  vfs.File
 	reserved int64
+	// spareFiles are unlinked files that reserve inodes.
+	spareFiles []vfs.File
 
 	removalsMu sync.Mutex
 	removals   map[*time.Timer]func()
@@ -99,6 +106,9 @@ func New(path string) *Volume {
 // Level is cheap enough to call for each append.
 func (v *Volume) Level() Level { return Level(v.level.Load()) }
 
+// Blocked reports whether writes are waiting for space.
+func (v *Volume) Blocked() bool { return v.blocked.Load() > 0 }
+
 // Usage returns the last measurement.
 func (v *Volume) Usage() Usage { return *v.usage.Load() }
 
@@ -112,7 +122,7 @@ func (v *Volume) Refresh(minFreeBytes int64) {
 	if v.Level() == Normal {
 		v.fillReserve()
 	} else {
-		v.removeNow()
+		v.RemoveNow()
 	}
 }
 
@@ -121,13 +131,14 @@ func (v *Volume) measure() {
 	defer v.mu.Unlock()
 	var u Usage
 	u.Total, u.Free, _ = vfs.Space(v.path) // A directory that cannot be measured fails at its next checkpoint.
+	u.Inodes, u.FreeInodes = inodes(v.path)
 	u.Floor = max(v.minFreeBytes, u.reserveBytes())
 	if v.minFreeBytes < 0 {
 		u.Floor = defaultFloor(u.Total)
 	}
 	level := u.level(v.Level(), v.reserved)
-	if v.blocked.Load() > 0 {
-		level = Exhausted // A quota or a lack of inodes does not show in the free bytes.
+	if v.Blocked() {
+		level = Exhausted // A quota does not show in the free bytes.
 	}
 	v.usage.Store(&u)
 	v.level.Store(int32(level))
@@ -145,18 +156,17 @@ func (v *Volume) wrote(bytes int64) {
 func (v *Volume) fillReserve() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	v.fillInodeReserve()
 	u := v.Usage()
 	want := u.reserveBytes()
 	if v.reserved >= want || u.Free-2*want < u.Floor {
 		return
 	}
 	if v.reserve == nil {
-		name := filepath.Join(v.path, ".reserve")
-		f, err := vfs.OS{}.OpenFile(name, os.O_CREATE|os.O_RDWR, 0o600)
+		f, err := v.unlinkedFile()
 		if err != nil {
 			return
 		}
-		_ = os.Remove(name)
 		v.reserve = f
 	}
 	if v.reserve.Reserve(want) == nil && v.reserve.Truncate(want) == nil {
@@ -168,6 +178,9 @@ func (v *Volume) fillReserve() {
 func (v *Volume) releaseReserve() bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	if v.releaseInode() {
+		return true
+	}
 	if v.reserved == 0 {
 		return false
 	}
@@ -184,6 +197,10 @@ func (v *Volume) Close() {
 		_ = v.reserve.Close()
 		v.reserve, v.reserved = nil, 0
 	}
+	for _, f := range v.spareFiles {
+		_ = f.Close()
+	}
+	v.spareFiles = nil
 }
 
 // RemoveAfter runs a removal of files after a delay, or sooner if space gets short.
@@ -200,7 +217,8 @@ func (v *Volume) RemoveAfter(delay time.Duration, remove func()) {
 	v.removals[timer] = remove
 }
 
-func (v *Volume) removeNow() {
+// RemoveNow runs the delayed removals.
+func (v *Volume) RemoveNow() {
 	v.removalsMu.Lock()
 	due := v.removals
 	v.removals = map[*time.Timer]func(){}

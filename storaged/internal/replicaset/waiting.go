@@ -1,0 +1,134 @@
+package replicaset
+
+import (
+	"errors"
+	"path/filepath"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/storaged/internal/log"
+	"chancery.example/chancery.git/storaged/internal/logdir"
+	"chancery.example/chancery.git/storaged/internal/reconcile"
+	"chancery.example/chancery.git/storaged/internal/replica"
+)
+
+// This file keeps a full disk from holding up the metadata, which may bring the deletion that frees space. A replica that there is
+// no room to open stays offline until there is, and nothing waits for a replica whose write waits for space.
+
+const (
+	// reopenInterval is how often replicas that wait for room are tried again.
+	reopenInterval = time.Second
+	// blockedCheckInterval is how long a replica may take before await checks whether writes are waiting for space.
+	blockedCheckInterval = 100 * time.Millisecond
+)
+
+// waitingReplica returns a replica that is offline for lack of room.
+func (s *Set) waitingReplica(k kafka.TopicIDPartition) (placedReplica, bool) {
+	v, _ := s.waiting.Load(k)
+	p, ok := v.(placedReplica)
+	return p, ok
+}
+
+// eachWaiting yields the replicas that are offline for lack of room.
+func (s *Set) eachWaiting(yield func(placedReplica) bool) {
+	s.waiting.Range(func(_, v any) bool {
+		p, _ := v.(placedReplica)
+		return yield(p)
+	})
+}
+
+// waitingIn counts the replicas of a directory that are offline for lack of room.
+func (s *Set) waitingIn(d *logdir.Dir) (n int) {
+	for p := range s.eachWaiting {
+		if p.at.Dir == d {
+			n++
+		}
+	}
+	return n
+}
+
+// Recovered reports whether every log on disk has been opened, so that none still needs crash recovery.
+func (s *Set) Recovered() bool {
+	for p := range s.eachWaiting {
+		if !p.at.New {
+			return false
+		}
+	}
+	return s.Ready() == nil
+}
+
+// updateWaiting keeps what a waiting replica will be opened with up to date.
+func (s *Set) updateWaiting(plan *reconcile.Plan) {
+	for p := range s.eachWaiting {
+		if config := plan.Configure[p.Key.TopicID]; config != nil {
+			p.Config = config
+			s.waiting.Store(p.Key, p)
+		}
+	}
+}
+
+// openWaiting opens the replicas that there is room for now.
+func (s *Set) openWaiting() {
+	if !s.images.applying.TryLock() {
+		return // Stop holds the lock while it waits for this task.
+	}
+	defer s.images.applying.Unlock()
+	var roles []reconcile.Role
+	stillFull := map[*logdir.Dir]bool{}
+	for p := range s.eachWaiting {
+		if stillFull[p.at.Dir] && p.at.New || p.at.Dir.Err() != nil || !s.Running() {
+			continue
+		}
+		r, err := s.openReplica(p)
+		if err != nil {
+			stillFull[p.at.Dir] = stillFull[p.at.Dir] || p.at.New
+			continue
+		}
+		_ = s.Lookup(p.Key).Close(false) // It has no log.
+		s.install(r)
+		s.waiting.Delete(p.Key)
+		now := s.Applied().Partition(p.Key.TopicID, p.Key.Partition)
+		roles = append(roles, reconcile.Role{Key: p.Key, Partition: now, Dir: reconcile.AssignedDir(now, s.o.ID)})
+	}
+	if len(roles) > 0 {
+		s.o.Logger.Info("opened replicas that were waiting for disk space", "count", len(roles))
+		s.assignRoles(roles)
+		s.o.Heartbeat()
+	}
+}
+
+// removeFiles deletes the directory of a replica that has no open log to do that.
+func (s *Set) removeFiles(d *logdir.Dir, name kafka.TopicPartition) error {
+	return s.o.FS.RemoveAll(filepath.Join(d.Path(), log.DirName(name.Topic, name.Partition)))
+}
+
+// closeAndDelete deletes a replica that is no longer in the set.
+func (s *Set) closeAndDelete(r *replica.Replica) error {
+	err := r.Close(true)
+	if r.Log() != nil {
+		s.openLogs.Add(-1)
+	}
+	if _, waited := s.waiting.LoadAndDelete(r.Key()); waited && r.Dir().Err() == nil {
+		err = errors.Join(err, s.removeFiles(r.Dir(), kafka.TopicPartition{Topic: r.Topic(), Partition: r.Key().Partition}))
+	}
+	return err
+}
+
+// await waits until replicas have done some work, unless writes are waiting for space. A replica that is held up still does the
+// work before anything that is posted to it later.
+func (s *Set) await(done <-chan struct{}) {
+	check := time.NewTicker(blockedCheckInterval)
+	defer check.Stop()
+	for {
+		select {
+		case <-done:
+			return
+		case <-check.C:
+		}
+		for _, d := range s.dirs.Online() {
+			if d.Volume().Blocked() {
+				return
+			}
+		}
+	}
+}
