@@ -18,6 +18,7 @@ import (
 	"chancery.example/chancery.git/services/lib/fdbudget"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/lib/vfs/memfs"
 	"chancery.example/chancery.git/services/lib/vfs/vfstest"
 	"chancery.example/chancery.git/storaged/internal/log"
 )
@@ -59,6 +60,16 @@ type modelProducer struct {
 }
 
 func newWorld(t *rapid.T, dir string) *world {
+	w := configureWorld(t, dir)
+	if rapid.Bool().Draw(t, "one file descriptor") {
+		w.o.FS = fdbudget.New(1, slog.New(slog.DiscardHandler)).FS(vfs.OS{})
+	}
+	w.open()
+	return w
+}
+
+// configureWorld returns a world whose log is not open yet.
+func configureWorld(t *rapid.T, dir string) *world {
 	w := &world{t: t, dir: dir, clock: time.UnixMilli(1_700_000_000_000), producer: map[int64]*modelProducer{},
 		tombstones: map[int64]int64{}, aborted: map[int64]bool{}}
 	w.o = log.Options{
@@ -70,10 +81,6 @@ func newWorld(t *rapid.T, dir string) *world {
 			FlushMessages: 1<<63 - 1, RetentionMs: -1, RetentionBytes: -1, MaxCompactionLagMs: 1<<63 - 1, DeleteRetentionMs: 1000,
 		},
 	}
-	if rapid.Bool().Draw(t, "one file descriptor") {
-		w.o.FS = fdbudget.New(1, slog.New(slog.DiscardHandler)).FS(vfs.OS{})
-	}
-	w.open()
 	return w
 }
 
@@ -488,18 +495,9 @@ func TestCrash(t *testing.T) {
 // TestPowerLoss cuts the power at any time: what was flushed is there afterwards, whatever the cleaner was about to do.
 func TestPowerLoss(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		dir, err := os.MkdirTemp("", "cleaner")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer os.RemoveAll(dir)
-		w := newWorld(t, dir)
-		w.log.Abandon()
-		if err := os.RemoveAll(dir + "/t-0"); err != nil {
-			t.Fatal(err)
-		}
+		w := configureWorld(t, "/d")
 		left := -1
-		disk := vfstest.NewPowerLoss(unsynced{vfs.OS{}})
+		disk := memfs.New(func() time.Time { return w.clock })
 		w.o.FS = vfstest.Faulty{FS: disk, Inject: func(op vfstest.Op, _ string) error {
 			if left < 0 || op == vfstest.OpRead {
 				return nil
@@ -527,9 +525,7 @@ func TestPowerLoss(t *testing.T) {
 		}
 		left = -1
 		w.log.Abandon()
-		if err := disk.Lose(func(what string, n int) int { return rapid.IntRange(0, n).Draw(t, what) }); err != nil {
-			t.Fatal(err)
-		}
+		disk.LosePower(func(n int) int { return rapid.IntRange(0, n-1).Draw(t, "what survives") })
 		// The checkpoints may be as old as can be.
 		w.o.RecoveryPoint, w.o.CleanedTo = rapid.SampledFrom([]int64{0, flushed}).Draw(t, "recovery point"), 0
 		w.open()
