@@ -81,8 +81,8 @@ groups:
           severity: critical
         annotations:
           summary: "A replica outside the ISR became leader, so acknowledged records may be lost."
-          description: "Find the partitions in the active controller's log, and tell the owners of their topics."
-          runbook: "docs/runbooks/node-gone.md"
+          description: "`chancery diagnose` names the partitions that lost committed records. The active controller's log lists the elections."
+          runbook: "docs/runbooks/lost-records.md"
   - name: chancery-clients
     rules:
       - alert: ChanceryProduceErrors
