@@ -11,9 +11,11 @@ const pageHead = `# Alerts and runbooks
 
 <!-- generated from deploy/monitoring by make docs -->
 
-A critical alert means that clients are failing or soon will, and should page. A warning can wait for working hours. An alert fires once
-its condition has held for the time under "for". The expressions are in [alerts.yaml](../deploy/helm/chancery/files/alerts.yaml);
-[monitoring](monitoring.md#alerts-and-dashboard) says how to install them.
+Find the alert that has fired, take its first step, and then follow its runbook.
+
+A critical alert means that clients are failing or soon will, so it should page someone. A warning can wait for working hours. An alert fires
+once its condition has held for the time in the column "for". The expressions are in [alerts.yaml](../deploy/helm/chancery/files/alerts.yaml),
+and [monitoring](monitoring.md#alerts-and-dashboard) says how to install them.
 `
 
 // page returns the index from alerts to runbooks.
