@@ -40,7 +40,7 @@ func newRC2(key []byte) (cipher.Block, error) {
 func (*rc2) BlockSize() int { return 8 }
 
 // Encrypt implements cipher.Block. Stores are never written.
-func (*rc2) Encrypt(_, _ []byte) { panic("RC2 is only for reading") }
+func (*rc2) Encrypt(_, _ []byte) { panic("RC2 is only for reading") } //nolint:forbidigo // No input leads here.
 
 // Decrypt implements cipher.Block.
 func (k *rc2) Decrypt(dst, src []byte) {
