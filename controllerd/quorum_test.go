@@ -1,6 +1,7 @@
 package controllerd_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"chancery.example/chancery.git/controllerd"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // voters are the directories of the voters by their ids, and observers the same of those that would be voters.
@@ -31,20 +33,13 @@ func (c *cluster) voters() (voters, observers map[int32]uuid.UUID) {
 // awaitVoters waits for a state of the quorum.
 func (c *cluster) awaitVoters(what string, condition func(voters, observers map[int32]uuid.UUID) bool) (voters, observers map[int32]uuid.UUID) {
 	c.t.Helper()
-	deadline := time.After(maxWait)
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		voters, observers = c.voters()
-		if condition(voters, observers) {
-			return voters, observers
+	wait.Until(c.t, what, func() error {
+		if voters, observers = c.voters(); !condition(voters, observers) {
+			return fmt.Errorf("voters %v, observers %v", voters, observers)
 		}
-		select {
-		case <-tick.C:
-		case <-deadline:
-			c.t.Fatalf("no %s: voters %v, observers %v", what, voters, observers)
-		}
-	}
+		return nil
+	})
+	return voters, observers
 }
 
 func (c *cluster) addVoter(id int32, directoryID uuid.UUID) errcode.Code {

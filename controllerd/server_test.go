@@ -20,6 +20,7 @@ import (
 	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/services/lib/transport"
 	"chancery.example/chancery.git/services/testkit/ports"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 const maxWait = 30 * time.Second
@@ -244,17 +245,13 @@ func (n *node) await(what string, condition func(*metadata.Image) bool) {
 // awaitWith waits until the node's image is as it should be, and does something repeatedly meanwhile.
 func (n *node) awaitWith(what string, meanwhile func(), condition func(*metadata.Image) bool) {
 	n.c.t.Helper()
-	deadline := time.After(maxWait)
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for !condition(n.follower.Image()) {
-		select {
-		case <-tick.C:
+	wait.For(n.c.t, what, func() bool {
+		met := condition(n.follower.Image())
+		if !met {
 			meanwhile()
-		case <-deadline:
-			n.c.t.Fatalf("timed out waiting for %s", what)
 		}
-	}
+		return met
+	})
 }
 
 func createTopic(c *cluster, name string, partitions int32, factor int16) kmsg.CreateTopicsResponseTopic {
@@ -311,20 +308,12 @@ func (c *cluster) awaitQuorum(what string, condition func(kmsg.DescribeQuorumRes
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	req.Version = 2
 	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
-	deadline := time.After(maxWait)
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		p := request[*kmsg.DescribeQuorumResponse](c, req).Topics[0].Partitions[0]
-		if condition(p) {
-			return
+	wait.Until(c.t, what, func() error {
+		if p := request[*kmsg.DescribeQuorumResponse](c, req).Topics[0].Partitions[0]; !condition(p) {
+			return fmt.Errorf("the quorum is %+v", p)
 		}
-		select {
-		case <-tick.C:
-		case <-deadline:
-			c.t.Fatalf("timed out waiting for %s: %+v", what, p)
-		}
-	}
+		return nil
+	})
 }
 
 func TestSilentNodeIsFenced(t *testing.T) {

@@ -470,7 +470,7 @@ func TestInstanceThatWasAwayCatchesUpBeforeItAnswers(t *testing.T) {
 					found <- f.Topics[0].Partitions[0].Offset
 					return
 				}
-				<-time.After(10 * time.Millisecond)
+				time.Sleep(10 * time.Millisecond)
 			}
 		}()
 		synctest.Wait()

@@ -184,7 +184,7 @@ func TestTransactionMovesWhileItEnds(t *testing.T) {
 		c.node.mu.Lock()
 		c.node.refuseMarkers = false
 		c.node.mu.Unlock()
-		<-time.After(2 * time.Second)
+		time.Sleep(2 * time.Second)
 		if s := two.transactionState(); s != "CompleteCommit" {
 			t.Fatalf("transactionState: got %v, want 'CompleteCommit'", s)
 		}
@@ -204,7 +204,7 @@ func TestTransactionThatTakesTooLong(t *testing.T) {
 		synctest.Wait()
 		p := one.initProducer(5_000)
 		one.addPartition(p)
-		<-time.After(21 * time.Second)
+		time.Sleep(21 * time.Second)
 		synctest.Wait()
 		if s := one.transactionState(); s != "CompleteAbort" {
 			t.Fatalf("transactionState: got %v, want 'CompleteAbort'", s)

@@ -26,6 +26,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/testkit/wait"
 	"chancery.example/chancery.git/storaged"
 )
 
@@ -141,15 +142,7 @@ func start(t *testing.T, w *world, metrics *telemetry.Metrics, dirs ...string) *
 
 func awaitReady(t *testing.T, s *storaged.Server) {
 	t.Helper()
-	ticker := time.NewTicker(5 * time.Millisecond)
-	defer ticker.Stop()
-	for deadline := time.After(20 * time.Second); s.Ready() != nil; {
-		select {
-		case <-ticker.C:
-		case <-deadline:
-			t.Fatalf("Ready() = %v at the deadline, want nil", s.Ready())
-		}
-	}
+	wait.Until(t, "the node to be ready", s.Ready)
 }
 
 func produce(t *testing.T, n storage.Node, topic uuid.UUID, value string) storage.PartitionAppendResult {

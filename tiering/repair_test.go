@@ -139,7 +139,7 @@ func TestLargestDeleteDelayKeepsObjects(t *testing.T) {
 		w.configure("file.delete.delay.ms", "9223372036854775807")
 		w.node.start = 30
 		w.round()
-		<-time.After(24 * time.Hour)
+		time.Sleep(24 * time.Hour)
 		if w.round(); w.objects() != 9 {
 			t.Errorf("%d objects, want all 9", w.objects())
 		}

@@ -298,7 +298,7 @@ func TestCheck(t *testing.T) {
 				t.Errorf("%s: %s, want %s", when, got, want)
 			}
 		}
-		<-time.After(2 * time.Minute)
+		time.Sleep(2 * time.Minute)
 		expect("all is well", "6 objects, 6 segments, map[], 0 repaired", CheckOptions{Repair: true, ForgetMissing: true, OlderThan: ever})
 
 		lost := keeper.SegmentMetadata(&slices.Collect(w.view(tiered).Segments.All())[0])
@@ -371,7 +371,7 @@ func (s *editedStore) AbortStaleUploads(context.Context, time.Time, bool) (int, 
 // shards of others are nobody's business here.
 func TestCheckOfOddObjects(t *testing.T) {
 	copied(t, func(w *world) {
-		<-time.After(2 * time.Minute)
+		time.Sleep(2 * time.Minute)
 		store := &editedStore{InventoryManager: w.s.store.(objectstore.InventoryManager), stale: 3, edit: func(*objectstore.Object) {}}
 		w.s.store = store
 		report, err := w.s.Check(w.t.Context(), CheckOptions{})

@@ -228,7 +228,7 @@ func (w *world) look() {
 
 // round lets all passes become due, and manages each once.
 func (w *world) round() {
-	<-time.After(w.s.settings.interval)
+	time.Sleep(w.s.settings.interval)
 	for range 3 {
 		w.look()
 	}
@@ -422,7 +422,7 @@ func TestFailures(t *testing.T) {
 				t.Fatal("the next attempt did not wait")
 			}
 			last = pause
-			<-time.After(pause)
+			time.Sleep(pause)
 		}
 		w.node.set(func() { w.node.err = nil })
 		w.look()
@@ -453,7 +453,7 @@ func TestChanges(t *testing.T) {
 					w.round()
 					if during {
 						w.node.set(func() { w.node.held = make(chan struct{}) })
-						<-time.After(w.s.settings.interval)
+						time.Sleep(w.s.settings.interval)
 						w.look()
 						tt.do(w)
 						close(w.node.held)

@@ -35,13 +35,14 @@ func TestPackagesWithGoroutinesCheckForLeaks(t *testing.T) {
 	}
 }
 
+// End-to-end tests may let real time pass, to pace a load or to let a token expire.
 func TestSleepsAreInFakeTime(t *testing.T) {
 	fakeTime := map[string]bool{}
 	var sleeps []func()
 	for _, s := range sources(t) {
 		ast.Inspect(s.ast, func(n ast.Node) bool {
 			fakeTime[s.dir] = fakeTime[s.dir] || selector(n) == "synctest.Test"
-			if selector(n) == "time.Sleep" && s.test {
+			if selector(n) == "time.Sleep" && s.test && !within(s.dir, []string{"services/e2e"}) {
 				sleeps = append(sleeps, func() {
 					if !fakeTime[s.dir] {
 						t.Errorf("%s sleeps in real time; wait for a state with services/testkit/wait", s.at(n.Pos()))

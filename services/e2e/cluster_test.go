@@ -7,12 +7,12 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // cluster is what a test runs against.
@@ -97,35 +97,10 @@ func endOffsets(ctx context.Context, t *testing.T, adm *kadm.Client, topics ...s
 	return ends
 }
 
-// pollInterval is how often a test asks a cluster about what no answer announces.
-const pollInterval = 20 * time.Millisecond
-
-// await asks until the answer is yes, and fails the test when ctx ends before.
-func await(ctx context.Context, t testing.TB, what string, met func() (bool, error)) {
-	t.Helper()
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
-	var last error
-	for {
-		ok, err := met()
-		if ok {
-			return
-		}
-		if ctx.Err() == nil || last == nil { // The deadline itself explains nothing.
-			last = cmpErr(err, last)
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatalf("waited in vain for %s; last error: %v", what, last)
-		}
-	}
-}
-
 // awaitMembers waits until a group is stable and n members have partitions.
 func awaitMembers(ctx context.Context, t *testing.T, adm *kadm.Client, group string, n int) {
 	t.Helper()
-	await(ctx, t, fmt.Sprintf("%d members of %s", n, group), func() (bool, error) {
+	wait.Within(ctx, t, fmt.Sprintf("%d members of %s", n, group), func() (bool, error) {
 		described, err := adm.DescribeGroups(ctx, group)
 		if err != nil {
 			return false, err

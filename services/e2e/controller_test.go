@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 func TestFrozenController(t *testing.T) {
@@ -71,7 +72,7 @@ func TestRestoredMetadata(t *testing.T) {
 	p.Restart("controller-1")
 
 	for _, name := range []string{"storage-1", "storage-2", "coordinator-1", "gateway-1"} {
-		await(ctx, t, name+" to exit", func() (bool, error) { return p.HasFailed(name), nil })
+		wait.Within(ctx, t, name+" to exit", func() (bool, error) { return p.HasFailed(name), nil })
 		log, _ := os.ReadFile(filepath.Join(p.Dir(), name, p.Process(name).Service+".log"))
 		if want := "restored from a backup"; !strings.Contains(string(log), want) {
 			t.Errorf("the log of %s lacks %q", name, want)
@@ -129,7 +130,7 @@ func awaitReadyz(t *testing.T, address string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
 	defer cancel()
-	await(ctx, t, address+" to be ready", func() (bool, error) {
+	wait.Within(ctx, t, address+" to be ready", func() (bool, error) {
 		resp, err := http.Get("http://" + address + "/readyz")
 		if err != nil {
 			return false, err

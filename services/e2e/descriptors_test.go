@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // startLimited runs "chancery all" with a file descriptor limit, and returns a function that kills it.
@@ -134,7 +135,7 @@ func TestFileDescriptorLimit(t *testing.T) {
 	for _, c := range flood {
 		c.Close()
 	}
-	await(ctx, t, "a new connection after the flood", func() (bool, error) { return newClient(t, bootstrap).Ping(ctx) == nil, nil })
+	wait.Within(ctx, t, "a new connection after the flood", func() (bool, error) { return newClient(t, bootstrap).Ping(ctx) == nil, nil })
 	kill()
 	startLimited(t, limit, dir, bootstrap[0])
 	client = connect()

@@ -50,7 +50,7 @@ func produceUntilFull(t *testing.T, cl *kgo.Client, topic string) {
 func awaitWritable(t *testing.T, cl *kgo.Client, topic, after string) {
 	t.Helper()
 	begin := time.Now()
-	await(recoveryContext(t), t, "writes after "+after, func() (bool, error) {
+	wait.Within(recoveryContext(t), t, "writes after "+after, func() (bool, error) {
 		err := kerr.ErrorForCode(produceOnce(t, cl, topic, nil).ErrorCode)
 		return err == nil, err
 	})

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // quickFencing lets a cluster notice a lost member sooner than after Kafka's nine seconds, so that tests take less time.
@@ -176,7 +177,7 @@ func awaitDirs(t *testing.T, adm *kadm.Client, node int32, what string, met func
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
 	defer cancel()
-	await(ctx, t, what, func() (bool, error) {
+	wait.Within(ctx, t, what, func() (bool, error) {
 		dirs, err := adm.DescribeBrokerLogDirs(ctx, node, nil)
 		return err == nil && met(dirs), err
 	})
@@ -193,7 +194,7 @@ func TestKilledController(t *testing.T) {
 		p.Kill(name)
 		begin := time.Now()
 		topic := fmt.Sprintf("after-round-%d", round)
-		await(ctx, t, "a topic to be made", func() (bool, error) { return tryCreateTopic(ctx, l.adm, topic) })
+		wait.Within(ctx, t, "a topic to be made", func() (bool, error) { return tryCreateTopic(ctx, l.adm, topic) })
 		t.Logf("round %d: a topic is made %s after the kill of %s", round, time.Since(begin).Round(time.Millisecond), name)
 		l.awaitProgress("the kill of " + name)
 		p.Restart(name)
@@ -222,7 +223,7 @@ func TestKilledCoordinators(t *testing.T) {
 		p.Kill(name)
 		begin := time.Now()
 		for group := range 20 {
-			await(ctx, t, "the offsets of a group", func() (bool, error) {
+			wait.Within(ctx, t, "the offsets of a group", func() (bool, error) {
 				got, err := l.adm.FetchOffsets(ctx, fmt.Sprintf("ledger-%d", group))
 				if err != nil {
 					return false, err
@@ -290,7 +291,7 @@ func awaitPartitions(t *testing.T, adm *kadm.Client, topic, what string, met fun
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
 	defer cancel()
-	await(ctx, t, what, func() (bool, error) {
+	wait.Within(ctx, t, what, func() (bool, error) {
 		topics, err := adm.ListTopics(ctx, topic)
 		if err != nil {
 			return false, err
@@ -309,7 +310,7 @@ func activeController(ctx context.Context, t testing.TB, bootstrap []string) int
 	t.Helper()
 	cl := newClient(t, bootstrap)
 	leader := int32(-1)
-	await(ctx, t, "an active controller", func() (bool, error) {
+	wait.Within(ctx, t, "an active controller", func() (bool, error) {
 		req := kmsg.NewPtrDescribeQuorumRequest()
 		topic := kmsg.NewDescribeQuorumRequestTopic()
 		topic.Topic = "__cluster_metadata"

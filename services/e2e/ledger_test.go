@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // ledger is a topic to which transactions are written that have a record in each of its partitions, with the transaction's name, and
@@ -73,7 +75,7 @@ func (l *ledger) read(ctx context.Context, reader string) error {
 // awaitRead waits until a reader has read everything that is stable.
 func (l *ledger) awaitRead(ctx context.Context, t *testing.T, reader string) {
 	t.Helper()
-	await(ctx, t, "the ledger to be read to its end", func() (bool, error) {
+	wait.Within(ctx, t, "the ledger to be read to its end", func() (bool, error) {
 		ends, err := l.w.adm.ListCommittedOffsets(ctx, "ledger")
 		if err != nil {
 			return false, err

@@ -51,7 +51,7 @@ func TestClientsReauthenticate(t *testing.T) {
 						if err := produce(make([]byte, i%40*500)); err != nil {
 							t.Fatalf("record %d: got %v, want no error", i, err)
 						}
-						<-time.After(50 * time.Millisecond)
+						time.Sleep(50 * time.Millisecond)
 					}
 				})
 			})

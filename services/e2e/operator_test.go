@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // operator runs commands against a playground, from a directory of its own.
@@ -115,7 +116,7 @@ func (o *operator) says(name, want string) {
 func (o *operator) logs(name, want string) {
 	o.t.Helper()
 	path := filepath.Join(o.Dir(), name, o.Process(name).Service+".log")
-	await(recoveryContext(o.t), o.t, path+" to contain "+want, func() (bool, error) {
+	wait.Within(recoveryContext(o.t), o.t, path+" to contain "+want, func() (bool, error) {
 		log, err := os.ReadFile(path)
 		return bytes.Contains(log, []byte(want)), err
 	})
@@ -130,7 +131,7 @@ func recoveryContext(t *testing.T) context.Context {
 // awaitProbe waits until "STATUS BODY" of an admin route contains a text.
 func awaitProbe(t *testing.T, route, want string) {
 	t.Helper()
-	await(recoveryContext(t), t, route+" to say "+want, func() (bool, error) {
+	wait.Within(recoveryContext(t), t, route+" to say "+want, func() (bool, error) {
 		resp, err := http.Get("http://" + route)
 		if err != nil {
 			return false, err

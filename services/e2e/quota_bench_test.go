@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // greedyLoad is clients that share a limit and use all they can get. The name is their client id and topic.
@@ -105,7 +106,7 @@ func BenchmarkClusterLimits(b *testing.B) {
 		for n := 0; l.fetch && n < 25*limit; n += l.batchBytes {
 			check(clients[l.owned].ProduceSync(b.Context(), &kgo.Record{Topic: l.name, Value: make([]byte, l.batchBytes)}).First())
 		}
-		await(b.Context(), b, "the local segments to be deleted", func() (bool, error) {
+		wait.Within(b.Context(), b, "the local segments to be deleted", func() (bool, error) {
 			offsets, err := adm.ListLocalLogStartOffsets(b.Context(), l.name)
 			return configs == nil || offsets[l.name][0].Offset > 20*limit/small, err
 		})

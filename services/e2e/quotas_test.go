@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 func TestQuotaCommandsOfTheManual(t *testing.T) {
@@ -28,7 +29,7 @@ func TestQuotaCommandsOfTheManual(t *testing.T) {
 	producer := newClient(t, []string{all.Bootstrap}, kgo.ClientID("importer"), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	produceAndRun := func(records int, heading, want string) {
 		command := testkit.ManualCommands(t, "docs/quotas.md", heading)[0]
-		await(ctx, t, command+" to print "+want, func() (bool, error) {
+		wait.Within(ctx, t, command+" to print "+want, func() (bool, error) {
 			for range records {
 				if err := producer.ProduceSync(ctx, &kgo.Record{Topic: "orders", Value: make([]byte, 500_000)}).FirstErr(); err != nil {
 					t.Fatal(err)

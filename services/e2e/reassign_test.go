@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // TestReassignedWhileNodesDie moves replicas among five storage nodes, slowly, so that the moves are under way while nodes are killed, and
@@ -121,7 +122,7 @@ func (r *reassigner) try(what string, do func(ctx context.Context) error) {
 	r.t.Helper()
 	ctx, cancel := context.WithTimeout(r.t.Context(), recoveryTime)
 	defer cancel()
-	await(ctx, r.t, what, func() (bool, error) {
+	wait.Within(ctx, r.t, what, func() (bool, error) {
 		once, cancel := context.WithTimeout(ctx, 10*time.Second)
 		defer cancel()
 		err := do(once)

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // rebalanceTime bounds how long a group may take until all partitions have an owner again.
@@ -164,7 +165,7 @@ func (r *rebalancing) is(groupType string) {
 	r.t.Helper()
 	ctx, cancel := context.WithTimeout(r.t.Context(), rebalanceTime)
 	defer cancel()
-	await(ctx, r.t, "a group of type "+groupType, func() (bool, error) {
+	wait.Within(ctx, r.t, "a group of type "+groupType, func() (bool, error) {
 		req := kmsg.NewPtrListGroupsRequest()
 		req.TypesFilter = []string{groupType}
 		for _, shard := range r.anyone().RequestSharded(ctx, req) {

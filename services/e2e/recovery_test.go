@@ -23,6 +23,7 @@ import (
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/s3"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 func TestRecoverControllerDiskLost(t *testing.T) {
@@ -42,7 +43,7 @@ func TestRecoverControllerDiskLost(t *testing.T) {
 	id, _ := base64.RawURLEncoding.DecodeString(string(regexp.MustCompile(`directory.id=(.*)`).FindSubmatch(meta)[1]))
 	remove := &kmsg.RemoveRaftVoterRequest{VoterID: controllerIDs + 1, VoterDirectoryID: [16]byte(id)}
 	resp, err := remove.RequestWith(recoveryContext(t), newClient(t, o.Bootstrap))
-	await(recoveryContext(t), t, "the removed controller to exit", func() (bool, error) { return o.Process("controller-1").PID == 0, fmt.Errorf("%+v, %w", resp, err) })
+	wait.Within(recoveryContext(t), t, "the removed controller to exit", func() (bool, error) { return o.Process("controller-1").PID == 0, fmt.Errorf("%+v, %w", resp, err) })
 	if o.HasFailed("controller-1") {
 		t.Error("the removed controller failed, want exit status 0")
 	}

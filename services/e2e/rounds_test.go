@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 const (
@@ -210,7 +211,7 @@ func (r *rounds) awaitOtherController(than string) {
 	ctx, cancel := context.WithTimeout(r.t.Context(), recoveryTime)
 	defer cancel()
 	topic := fmt.Sprintf("made-without-%s-%d", than, time.Now().UnixNano())
-	await(ctx, r.t, "a topic to be made without "+than, func() (bool, error) { return tryCreateTopic(ctx, r.l.adm, topic) })
+	wait.Within(ctx, r.t, "a topic to be made without "+than, func() (bool, error) { return tryCreateTopic(ctx, r.l.adm, topic) })
 }
 
 // hold lets a fault last.

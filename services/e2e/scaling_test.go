@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 const (
@@ -97,7 +98,7 @@ func (c *crowd) awaitRounds(n int64) {
 		want[i] = c.rounds[i].Load() + n
 	}
 	for i := range want {
-		await(ctx, c.t, fmt.Sprint("client-", i), func() (bool, error) { return c.rounds[i].Load() >= want[i] || c.t.Failed(), nil })
+		wait.Within(ctx, c.t, fmt.Sprint("client-", i), func() (bool, error) { return c.rounds[i].Load() >= want[i] || c.t.Failed(), nil })
 	}
 	if c.t.Failed() {
 		c.t.FailNow()
@@ -109,7 +110,7 @@ func (c *crowd) awaitBalance(gateways []testkit.Process) {
 	const metric = "chancery_gateway_received_bytes_total"
 	ctx, cancel := context.WithTimeout(c.t.Context(), recoveryTime)
 	defer cancel()
-	await(ctx, c.t, "an even load", func() (bool, error) {
+	wait.Within(ctx, c.t, "an even load", func() (bool, error) {
 		loads, mean := make([]float64, len(gateways)), 0.0
 		for i, g := range gateways {
 			loads[i] = -processMetric(c.t, g, metric)
@@ -216,7 +217,7 @@ func TestJoinOutlastsTheConnectionAge(t *testing.T) {
 		InstanceID: new("static"), SessionTimeoutMillis: 30_000, RebalanceTimeoutMillis: 30_000,
 		ProtocolType: "test", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "test"}},
 	}
-	await(ctx, t, "a join that succeeds in one request", func() (bool, error) {
+	wait.Within(ctx, t, "a join that succeeds in one request", func() (bool, error) {
 		join.Group += "g" // Only a new group waits. The first attempts may find no coordinator.
 		resp, err := join.RequestWith(ctx, client.SeedBrokers()[0])
 		if err == nil {

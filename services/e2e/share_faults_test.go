@@ -55,7 +55,7 @@ func TestShareFaults(t *testing.T) {
 		process, began := fmt.Sprintf("%s-%d", f.service, instance), time.Now()
 		f.do(process)
 		if f.name == "paused" || f.name == "cut off" {
-			<-time.After(time.Duration(random.Int64N(int64(longerFault))) + aMoment) // shorter or longer than sessions and locks
+			time.Sleep(time.Duration(random.Int64N(int64(longerFault))) + aMoment) // shorter or longer than sessions and locks
 		} else {
 			l.awaitProgress(process + " was " + f.name)
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // quickShares returns properties with which share groups assign at once and prune their state often.
@@ -37,7 +38,7 @@ func awaitWithin(t *testing.T, what string, met func(context.Context) (bool, err
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
 	defer cancel()
-	await(ctx, t, what, func() (bool, error) { return met(ctx) })
+	wait.Within(ctx, t, what, func() (bool, error) { return met(ctx) })
 }
 
 func shareOptions(group, topic string, more ...kgo.Opt) []kgo.Opt {

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // TestStreamsInternalTopics joins streams groups as a client that may only create topics whose names start with "app-".
@@ -49,7 +50,7 @@ func TestStreamsInternalTopics(t *testing.T) {
 				SubtopologyID: "0", SourceTopics: []string{"input"}, StateChangelogTopics: []kmsg.TopicInfo{tt.changelog},
 			}}},
 		}
-		await(ctx, t, "a response with "+tt.want, func() (bool, error) {
+		wait.Within(ctx, t, "a response with "+tt.want, func() (bool, error) {
 			resp, err := join.RequestWith(ctx, broker)
 			if got := fmt.Sprintf("%+v", resp); !strings.Contains(got, tt.want) {
 				return false, errors.Join(err, fmt.Errorf("got %s", got))

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // subscribeToClientMetrics creates a subscription, through each gateway so that each knows it.
@@ -100,7 +101,7 @@ func testTraces(t *testing.T, c *limitedTenant, collector *testkit.Collector) {
 	req.Header.Set("Accept", "application/openmetrics-text; version=1.0.0")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	await(ctx, t, "an exemplar with the id of the trace", func() (bool, error) {
+	wait.Within(ctx, t, "an exemplar with the id of the trace", func() (bool, error) {
 		resp, err := http.DefaultClient.Do(req)
 		if err != nil {
 			return false, err

@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // limitedTenant is the tenant acme, which has a listener of its own on two gateways.
@@ -72,7 +73,7 @@ func (c *limitedTenant) limit(t testing.TB, key string, value any) {
 func (c *limitedTenant) awaitUsage(ctx context.Context, t testing.TB, key string, least, most int64) {
 	t.Helper()
 	for _, address := range c.admins {
-		await(ctx, t, fmt.Sprintf("a usage of %s from %d to %d", key, least, most), func() (bool, error) {
+		wait.Within(ctx, t, fmt.Sprintf("a usage of %s from %d to %d", key, least, most), func() (bool, error) {
 			type usage struct {
 				Key  string
 				Used int64
@@ -91,7 +92,7 @@ func (c *limitedTenant) awaitUsage(ctx context.Context, t testing.TB, key string
 func (c *limitedTenant) awaitThrottling(ctx context.Context, t *testing.T, key string, value int, work func()) {
 	t.Helper()
 	c.limit(t, key, value)
-	await(ctx, t, "throttling by "+key, func() (bool, error) {
+	wait.Within(ctx, t, "throttling by "+key, func() (bool, error) {
 		work()
 		type status struct {
 			Quota            string
@@ -139,7 +140,7 @@ func TestTenantLimits(t *testing.T) {
 	wantWrite := func(t *testing.T, bootstrap []string, topic string, want error) {
 		t.Helper()
 		cl := newClient(t, bootstrap)
-		await(ctx, t, fmt.Sprintf("the result %v for a write to %s", want, topic), func() (bool, error) {
+		wait.Within(ctx, t, fmt.Sprintf("the result %v for a write to %s", want, topic), func() (bool, error) {
 			if err := cl.ProduceSync(ctx, &kgo.Record{Topic: topic}).FirstErr(); !errors.Is(err, want) {
 				return false, err
 			}
@@ -245,7 +246,7 @@ func TestTenantLimits(t *testing.T) {
 		for column, least := range map[string]float64{
 			"bytes_out": 1e6, "cold_read_bytes": 1e6, "requests": 80, "stored_local_bytes": 4e5, "stored_remote_bytes": 1.5e6,
 		} {
-			await(ctx, t, fmt.Sprintf("%s of at least %.0f", column, least), func() (bool, error) { return c.billed(t, column) >= least, nil })
+			wait.Within(ctx, t, fmt.Sprintf("%s of at least %.0f", column, least), func() (bool, error) { return c.billed(t, column) >= least, nil })
 		}
 	})
 	for _, heading := range []string{"Set limits", "The bill"} {

@@ -24,6 +24,7 @@ import (
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/s3"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // The benchmarks of tiered storage as a client sees it, over HTTP, with a store that is as far away as S3 within a region. The
@@ -182,22 +183,13 @@ func (c benchCluster) produceCold(b *testing.B, cl *kgo.Client, topic string) (l
 // awaitFarEnough waits until an offset of a topic's partition 0 is as far as it is to come.
 func awaitFarEnough(b *testing.B, cl *kgo.Client, topic string, timestamp, least int64) {
 	b.Helper()
-	ctx, cancel := context.WithTimeout(b.Context(), 2*time.Minute)
-	defer cancel()
-	for {
-		is, err := tryOffsetAt(ctx, cl, topic, 0, timestamp)
-		if err != nil {
-			b.Fatal(err)
+	wait.Until(b, fmt.Sprintf("position %d of %s to reach %d", timestamp, topic, least), func() error {
+		is, err := tryOffsetAt(b.Context(), cl, topic, 0, timestamp)
+		if err == nil && is < least {
+			err = fmt.Errorf("it is at %d", is)
 		}
-		if is >= least {
-			return
-		}
-		select {
-		case <-ctx.Done():
-			b.Fatalf("the offset of %s that %d asks for is %d, want %d", topic, timestamp, is, least)
-		case <-time.After(50 * time.Millisecond):
-		}
-	}
+		return err
+	})
 }
 
 // fetchOnce makes one fetch as a consumer with default settings does, and gives the bytes and the offset after the last batch.

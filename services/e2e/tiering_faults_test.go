@@ -16,6 +16,7 @@ import (
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/s3"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // tieredWriter writes to the partitions of a topic until it is told to end, and knows which record is at which offset.
@@ -173,7 +174,7 @@ func (w *tieredWriter) await(n int, what string) {
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(w.t.Context(), 60*time.Second)
 	defer cancel()
-	await(ctx, w.t, what, func() (bool, error) { return w.count() >= n, nil })
+	wait.Within(ctx, w.t, what, func() (bool, error) { return w.count() >= n, nil })
 }
 
 // checkStore has the store's differences from the metadata repaired, which killed instances may have left, and wants none then.
@@ -199,7 +200,7 @@ func checkStore(t *testing.T, p *testkit.Playground) {
 		}
 		return nil
 	}
-	await(ctx, t, "the last copies to finish", func() (bool, error) {
+	wait.Within(ctx, t, "the last copies to finish", func() (bool, error) {
 		err := fsck("--repair", "--older-than", "0s")
 		return err == nil || !strings.Contains(err.Error(), "unfinished"), err
 	})

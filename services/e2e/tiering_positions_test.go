@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // tierTimes are what the times of the records of oneEach are counted from: a while ago, so that a local retention of a second has
@@ -61,7 +62,7 @@ func TestTieredPositions(t *testing.T) {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
-		await(ctx, t, fmt.Sprintf("%s: positions %s", when, positions), func() (bool, error) {
+		wait.Within(ctx, t, fmt.Sprintf("%s: positions %s", when, positions), func() (bool, error) {
 			got := answers(ctx, -1, -2, -3, -4, -5, -6)
 			return got == positions, fmt.Errorf("they are %s", got)
 		})

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // readValues reads a partition from an offset on until it has as many records as wanted, whatever errors come in between, and
@@ -261,7 +262,7 @@ func TestTierOfALostHistory(t *testing.T) {
 	p.Restart(name(follower))
 	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 	defer cancel()
-	await(ctx, t, "the other replica to lead", func() (bool, error) {
+	wait.Within(ctx, t, "the other replica to lead", func() (bool, error) {
 		now, _ := leaderOf(t, adm, topic)
 		return now == follower, nil
 	})
@@ -345,7 +346,7 @@ func TestTierBehindWipedDisks(t *testing.T) {
 			}
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
-		await(ctx, t, "the wiped node to lead", func() (bool, error) {
+		wait.Within(ctx, t, "the wiped node to lead", func() (bool, error) {
 			now, _ := leaderOf(t, adm, topic)
 			return now == wiped, nil
 		})

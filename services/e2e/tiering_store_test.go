@@ -20,6 +20,7 @@ import (
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/s3"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // storeFaults are what one of five requests to the store gets.
@@ -140,7 +141,7 @@ func TestBadObjects(t *testing.T) {
 			}
 		})
 	}
-	await(ctx, t, "the status to name each bad segment", func() (bool, error) {
+	wait.Within(ctx, t, "the status to name each bad segment", func() (bool, error) {
 		out, err := exec.CommandContext(ctx, testkit.Binary(t), "tiering", "status", "--admin", a.Admin).CombinedOutput()
 		for p, f := range faults {
 			if line := regexp.MustCompile(fmt.Sprintf(`bad-%d offsets 0-\d+ cannot be read \(%s\)`, p, f.Name)); !line.Match(out) {

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // tieringOn switches tiered storage on, with passes that come quickly.
@@ -112,7 +113,7 @@ func awaitOffset(t *testing.T, bootstrap []string, topic string, partition int32
 	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 	defer cancel()
 	cl := newClient(t, bootstrap)
-	await(ctx, t, fmt.Sprintf("position %d of %s-%d to be %d", at, topic, partition, least), func() (bool, error) {
+	wait.Within(ctx, t, fmt.Sprintf("position %d of %s-%d to be %d", at, topic, partition, least), func() (bool, error) {
 		offset, err := tryOffsetAt(ctx, cl, topic, partition, at)
 		return offset >= least && err == nil, err
 	})
@@ -236,7 +237,7 @@ func awaitNoObjects(t *testing.T, dir, text string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 	defer cancel()
-	await(ctx, t, "objects to go", func() (bool, error) {
+	wait.Within(ctx, t, "objects to go", func() (bool, error) {
 		left := slices.DeleteFunc(remoteObjects(t, dir), func(path string) bool { return !strings.Contains(path, text) })
 		return len(left) == 0, fmt.Errorf("there are %v", left)
 	})

@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // transactionVersions are the two ways in which clients write transactions: an older client adds partitions by itself and keeps
@@ -388,7 +389,7 @@ func (w *transactions) awaitProgress(after string) {
 			w.explain()
 		}
 	}()
-	await(ctx, w.t, "progress after "+after, func() (bool, error) {
+	wait.Within(ctx, w.t, "progress after "+after, func() (bool, error) {
 		i, s, wr, r := w.counts()
 		if i > inputs+5 && s > sessions+2 && wr > writes+5 && r > relays+2 {
 			return true, nil
@@ -469,7 +470,7 @@ func (w *transactions) drain(ctx context.Context) {
 	var last errgroup.Group
 	last.Go(func() error { return w.again(work, func() error { return w.session(work, 0) }) })
 	inputs := endOffsets(ctx, w.t, w.adm, "input")
-	await(ctx, w.t, "the whole input to be processed", func() (bool, error) {
+	wait.Within(ctx, w.t, "the whole input to be processed", func() (bool, error) {
 		got, err := w.adm.FetchOffsets(ctx, "processors")
 		if err != nil {
 			return false, err
@@ -489,7 +490,7 @@ func (w *transactions) drain(ctx context.Context) {
 // awaitStable waits until no transaction is open in topics: EndTxn is answered before the markers are written.
 func awaitStable(ctx context.Context, t *testing.T, adm *kadm.Client, topics ...string) {
 	t.Helper()
-	await(ctx, t, "all transactions to end", func() (bool, error) {
+	wait.Within(ctx, t, "all transactions to end", func() (bool, error) {
 		stable, err := adm.ListCommittedOffsets(ctx, topics...)
 		if err != nil {
 			return false, err

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 func TestRestartWaitsForReplicas(t *testing.T) {
@@ -35,7 +36,7 @@ func TestRestartWaitsForReplicas(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitProbe(t, o.adminOf("storage-3")+"/readyz/replicas", "200 ok")
-	await(recoveryContext(t), t, "storage-2 to exit", func() (bool, error) { return o.Process("storage-2").PID == 0, nil })
+	wait.Within(recoveryContext(t), t, "storage-2 to exit", func() (bool, error) { return o.Process("storage-2").PID == 0, nil })
 	l.finish(o.Bootstrap)
 }
 

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"chancery.example/chancery.git/services/testkit/pki"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // The account that Logins has for PLAIN and both SCRAM mechanisms.
@@ -67,18 +67,15 @@ func (l *Logins) TLS() *tls.Config {
 // AwaitCertificate waits until the listener at an address presents a certificate.
 func (l *Logins) AwaitCertificate(t testing.TB, address string, want pki.Identity) {
 	t.Helper()
-	for deadline := time.Now().Add(readyTime); ; <-time.After(100 * time.Millisecond) {
+	wait.Until(t, fmt.Sprintf("%s to present certificate %x", address, want.TLS.Leaf.SerialNumber), func() error {
 		c, err := tls.Dial("tcp", address, l.TLS())
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := c.ConnectionState().PeerCertificates[0]
-		_ = c.Close()
-		if got.Equal(want.TLS.Leaf) {
-			return
+		defer c.Close()
+		if got := c.ConnectionState().PeerCertificates[0]; !got.Equal(want.TLS.Leaf) {
+			return fmt.Errorf("it presents %x", got.SerialNumber)
 		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%s presents certificate %x, want %x", address, got.SerialNumber, want.TLS.Leaf.SerialNumber)
-		}
-	}
+		return nil
+	})
 }

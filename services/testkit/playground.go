@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/cli/playground"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 const (
@@ -28,8 +29,6 @@ const (
 	commandTime = time.Minute
 	// readyTime bounds how long a process may take to become ready.
 	readyTime = time.Minute
-	// pollInterval is how often a process is polled for readiness.
-	pollInterval = 20 * time.Millisecond
 )
 
 // PlaygroundOptions is the shape of a playground. Zero values mean three storage nodes, two gateways, three controllers, two
@@ -232,15 +231,7 @@ func (p *Playground) await(what string, met func(context.Context) bool, why func
 	p.t.Helper()
 	ctx, cancel := context.WithTimeout(p.t.Context(), readyTime)
 	defer cancel()
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
-	for !met(ctx) {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			p.t.Fatalf("waited %s for %s: %v", readyTime, what, why())
-		}
-	}
+	wait.Within(ctx, p.t, what, func() (bool, error) { return met(ctx), why() })
 }
 
 func get(ctx context.Context, url string) error {

@@ -64,7 +64,7 @@ func (s *Shell) Replay(path string) {
 		got := s.Run(line[2:])
 		wait := line[0] == '~' && !s.t.Failed() && (want != "" || !update)
 		for began := time.Now(); wait && !pattern.MatchString(got) && time.Since(began) < transcriptTimeout; {
-			<-time.After(50 * time.Millisecond)
+			time.Sleep(50 * time.Millisecond) //nolint:forbidigo // Unlike package wait, this returns the last output when time is up.
 			got = s.Run(line[2:])
 		}
 		if pattern.MatchString(got) {

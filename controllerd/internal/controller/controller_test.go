@@ -26,6 +26,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 const maxWait = 20 * time.Second
@@ -67,20 +68,6 @@ func registration(n int32) func(*rules.Manager) (rules.Decision, error) {
 		return m.RegisterService(&controllerv1.RegisterServiceRequest{
 			Kind: controllerv1.ServiceKind_SERVICE_KIND_GATEWAY, Id: n, IncarnationId: incarnation[:],
 		})
-	}
-}
-
-func eventually(t *testing.T, what string, condition func() bool) {
-	t.Helper()
-	deadline := time.After(maxWait)
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for !condition() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("timed out waiting for: %s", what)
-		}
 	}
 }
 
@@ -127,7 +114,7 @@ func TestEveryAnswerIsTrue(t *testing.T) {
 						break
 					}
 					// What was refused may be tried again.
-					<-time.After(time.Millisecond)
+					time.Sleep(time.Millisecond)
 					_, err = controllers[n%2].Do(ctx, 0, registration(n))
 				}
 				mu.Lock()
@@ -146,13 +133,13 @@ func TestEveryAnswerIsTrue(t *testing.T) {
 				store.Elect(leader)
 			}
 			if pause == 0 {
-				<-time.After(time.Millisecond)
+				time.Sleep(time.Millisecond)
 			}
 		}
 		callers.Wait()
 		store.SetFault(nil)
 		store.Elect(2)
-		eventually(t, "controller 2 is active", controllers[1].IsActive)
+		wait.For(t, "controller 2 is active", controllers[1].IsActive)
 		if _, err := controllers[1].Do(t.Context(), 0, registration(1000)); err != nil {
 			t.Fatalf("round %d: %v", round, err)
 		}
@@ -168,7 +155,7 @@ func TestEveryAnswerIsTrue(t *testing.T) {
 			}
 		}
 		checkLog(t, store)
-		eventually(t, "both controllers see the same", func() bool {
+		wait.For(t, "both controllers see the same", func() bool {
 			return reflect.DeepEqual(dump(controllers[0].Feed.Image()), dump(controllers[1].Feed.Image()))
 		})
 		t.Logf("round %d: %d confirmed, %d refused", round, len(confirmed), len(refused))
@@ -192,7 +179,7 @@ func TestLeaderClaimsAgainAfterAFailedAppend(t *testing.T) {
 		store := memlog.NewStore()
 		c := start(t, store, 1)
 		store.Elect(1)
-		eventually(t, "active", c.IsActive)
+		wait.For(t, "active", c.IsActive)
 		for i, fault := range []memlog.Fault{memlog.LostRequest, memlog.LostAnswer} {
 			var once sync.Once
 			store.SetFault(func() (f memlog.Fault) {
@@ -204,7 +191,7 @@ func TestLeaderClaimsAgainAfterAFailedAppend(t *testing.T) {
 				t.Fatalf("fault %d: got %v; want NOT_CONTROLLER for a lost request, otherwise success", fault, err)
 			}
 			begin := time.Now()
-			eventually(t, "active again", func() bool {
+			wait.For(t, "active again", func() bool {
 				_, err := c.Do(t.Context(), 0, registration(int32(100+i)))
 				return err == nil
 			})
@@ -220,7 +207,7 @@ func TestNothingUnseatsTheController(t *testing.T) {
 	store := memlog.NewStore()
 	c := start(t, store, 1)
 	store.Elect(1)
-	eventually(t, "active", c.IsActive)
+	wait.For(t, "active", c.IsActive)
 	var broken func() (rules.Decision, error)
 	for name, decide := range map[string]func(*rules.Manager) (rules.Decision, error){
 		"a decision that breaks off": func(*rules.Manager) (rules.Decision, error) { return broken() },
@@ -245,7 +232,7 @@ func TestLargeDecisionIsATransaction(t *testing.T) {
 	store := memlog.NewStore()
 	c := start(t, store, 1)
 	store.Elect(1)
-	eventually(t, "active", c.IsActive)
+	wait.For(t, "active", c.IsActive)
 	large := func(atomic bool, kind string) func(*rules.Manager) (rules.Decision, error) {
 		return func(*rules.Manager) (rules.Decision, error) {
 			d := rules.Decision{Atomic: atomic}
@@ -283,7 +270,7 @@ func TestFailoverInATransaction(t *testing.T) {
 	store := memlog.NewStore()
 	first := start(t, store, 1)
 	store.Elect(1)
-	eventually(t, "active", first.IsActive)
+	wait.For(t, "active", first.IsActive)
 	if _, err := first.Do(t.Context(), 0, registration(1)); err != nil {
 		t.Fatal(err)
 	}
@@ -299,7 +286,7 @@ func TestFailoverInATransaction(t *testing.T) {
 	}
 	second := start(t, store, 2)
 	store.Elect(2)
-	eventually(t, "active", second.IsActive)
+	wait.For(t, "active", second.IsActive)
 	if _, err := second.Do(t.Context(), 0, registration(2)); err != nil {
 		t.Fatal(err)
 	}
@@ -313,27 +300,27 @@ func TestRestartFindsEverything(t *testing.T) {
 	store := memlog.NewStore()
 	c := start(t, store, 1)
 	store.Elect(1)
-	eventually(t, "active", c.IsActive)
+	wait.For(t, "active", c.IsActive)
 	for n := range int32(300) {
 		if _, err := c.Do(t.Context(), 0, registration(n)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "a snapshot", func() bool {
+	wait.For(t, "a snapshot", func() bool {
 		_, err := store.Node(1).Snapshot(t.Context())
 		return err == nil && store.Batches()[0].BaseOffset > 0
 	})
 	want := dump(c.Feed.Image())
 	c.stop()
 	again := start(t, store, 1)
-	eventually(t, "the same image", func() bool { return slices.Equal(dump(again.Feed.Image()), want) })
+	wait.For(t, "the same image", func() bool { return slices.Equal(dump(again.Feed.Image()), want) })
 }
 
 func TestConcurrentRequestsShareAppends(t *testing.T) {
 	store := memlog.NewStore()
 	c := start(t, store, 1)
 	store.Elect(1)
-	eventually(t, "active", c.IsActive)
+	wait.For(t, "active", c.IsActive)
 	before := len(store.Batches())
 	var callers sync.WaitGroup
 	var firsts sync.Map

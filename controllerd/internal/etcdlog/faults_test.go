@@ -16,18 +16,8 @@ import (
 
 	"chancery.example/chancery.git/controllerd/internal/metalog"
 	"chancery.example/chancery.git/controllerd/internal/metalog/metalogtest"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
-
-func eventually(t *testing.T, what string, met func() bool) {
-	t.Helper()
-	for deadline := time.After(maxWait); !met(); {
-		select {
-		case <-time.After(10 * time.Millisecond):
-		case <-deadline:
-			t.Fatalf("timed out waiting for %s", what)
-		}
-	}
-}
 
 func claim(t *testing.T, log metalog.Log) metalog.Term {
 	t.Helper()
@@ -102,7 +92,7 @@ func TestExternalIsCompactedAndCured(t *testing.T) {
 	defer closeExternal(t, e)
 	leads(t, e)
 	claim(t, e)
-	eventually(t, "compaction", func() bool {
+	wait.For(t, "compaction", func() bool {
 		_, err := e.client.Get(t.Context(), e.beatKey(), clientv3.WithRev(2))
 		return errors.Is(err, rpctypes.ErrCompacted)
 	})
@@ -111,7 +101,7 @@ func TestExternalIsCompactedAndCured(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "etcd to accept writes again", func() bool {
+	wait.For(t, "etcd to accept writes again", func() bool {
 		_, err := e.client.Put(t.Context(), "other", "user")
 		return err == nil
 	})

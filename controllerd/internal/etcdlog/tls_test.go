@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/mtls/mtlstest"
 	"chancery.example/chancery.git/services/lib/tlsconfig"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 func TestQuorumSwitchesToTLS(t *testing.T) {
@@ -34,7 +35,7 @@ func TestQuorumSwitchesToTLS(t *testing.T) {
 			c.Identity = mtlstest.Identity(t, pki, mtls.Controller, mode)
 			m := startMember(t, c)
 			members[i] = m
-			eventually(t, fmt.Sprintf("member %d to rejoin in mode %s", c.ID, mode), func() bool {
+			wait.For(t, fmt.Sprintf("member %d to rejoin in mode %s", c.ID, mode), func() bool {
 				url := m.etcd.Server.Cluster().Member(m.etcd.Server.MemberID()).PeerURLs[0]
 				return m.InContact() && strings.HasPrefix(url, tlsScheme) == c.Identity.Dials()
 			})

@@ -235,12 +235,12 @@ func TestStandbyWithoutContactGoesSilent(t *testing.T) {
 		if err := f.Await(t.Context(), 0); err != nil {
 			t.Fatal(err)
 		}
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		if n := s.source.opened.Load(); n != 1 {
 			t.Fatalf("%d streams while all was well", n)
 		}
 		s.contact.Store(false)
-		<-time.After(10 * time.Second)
+		time.Sleep(10 * time.Second)
 		if n := s.source.opened.Load(); n < 2 {
 			t.Fatal("the follower stays with a controller that is out of contact")
 		}
@@ -306,7 +306,7 @@ func TestReportersGetNoLog(t *testing.T) {
 		}}
 		synctest.Wait()
 		offer(t, s.feed, configBatch(1, 1, 1))
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		if ack, _ := s.acks.Get(Follower{Kind: controllerv1.ServiceKind_SERVICE_KIND_STORAGE, ID: 7}); ack.Offset != 9 || ack.Epoch != 3 {
 			t.Fatalf("got %+v, want offset 9 of epoch 3", ack)
 		}

@@ -241,7 +241,7 @@ func TestMarkersFollowTheLeader(t *testing.T) {
 				c.away(w)
 				m, done := marker(kafka.TopicPartition{Topic: "t", Partition: 2})
 				w.sender().Send(m)
-				<-time.After(10*time.Second + 3*time.Millisecond)
+				time.Sleep(10*time.Second + 3*time.Millisecond)
 				began := time.Now()
 				r := metarecord.NewPartitionChange(w.image.TopicByName("t").ID, 2)
 				r.Leader = 1
@@ -268,7 +268,7 @@ func TestMarkersOfDeletedTopics(t *testing.T) {
 		m, done = marker(kafka.TopicPartition{Topic: "new", Partition: 0})
 		m.Resumed = true
 		s.Send(m)
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		w.topic("new", 1)
 		<-done
 		if !slices.Contains(w.written, written{destination{id: 1}, 7, true, "new", 0}) {
@@ -300,12 +300,12 @@ func TestRefusedMarkers(t *testing.T) {
 		m, done = marker(kafka.TopicPartition{Topic: "t", Partition: 0})
 		m.Wanted = func() bool { w.mu.Lock(); defer w.mu.Unlock(); return wanted }
 		s.Send(m)
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		w.mu.Lock()
 		wanted = false
 		before := w.requests[destination{id: 1}]
 		w.mu.Unlock()
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if len(done) != 0 || before < 10 || w.requests[destination{id: 1}] > before+1 {
@@ -340,10 +340,10 @@ func TestCloseDropsWhatIsNotWritten(t *testing.T) {
 		s := w.sender()
 		m, done := marker(kafka.TopicPartition{Topic: "t", Partition: 0})
 		s.Send(m)
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		s.Close()
 		s.Send(m)
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		if len(done) != 0 {
 			t.Fatal("it says that the markers are written")
 		}

@@ -160,7 +160,7 @@ func TestColdAnswers(t *testing.T) {
 				began := time.Now()
 				f.readTier(t.Context(), 1000)
 				res, took := &f.results[1], time.Since(began)
-				<-time.After(time.Minute)
+				time.Sleep(time.Minute)
 				synctest.Wait()
 				if res.Error != tt.code || res.Records.Len() != tt.bytes || pool.n != tt.freed || took != tt.took {
 					t.Errorf("got %s, %d bytes, %d buffers freed, after %s; want %+v", res.Error.Name(), res.Records.Len(), pool.n, took, tt)

@@ -370,7 +370,7 @@ func TestRequestsDoNotHoldUpOtherPartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newLookUpCluster(map[string][]int32{"leaderless": {-1}, "unreachable": {3}, "__consumer_offsets": {-1}})
 		c.coordinator = func(int32, *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
-			<-time.After(leaderWait)
+			time.Sleep(leaderWait)
 			return nil, errcode.RequestTimedOut.Err()
 		}
 		for _, x := range []struct {
@@ -468,7 +468,7 @@ func TestProducerIDs(t *testing.T) {
 		c := newLookUpCluster(nil)
 		blocks := int64(0)
 		c.controller = func(e *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
-			<-time.After(time.Millisecond)
+			time.Sleep(time.Millisecond)
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			resp := kmsg.NewPtrAllocateProducerIDsResponse()

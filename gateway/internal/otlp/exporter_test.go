@@ -62,7 +62,7 @@ func TestDelivery(t *testing.T) {
 			for _, item := range c.items {
 				e.Export([]byte(item))
 			}
-			<-time.After(time.Minute)
+			time.Sleep(time.Minute)
 			e.Stop()
 			if got := [3]int64{e.sent.Load(), e.dropped.Load(), e.rejected.Load()}; got != c.counts || !slices.Equal(collector.bodies, c.bodies) {
 				t.Errorf("%s: got %v and %q, want %v and %q", name, got, collector.bodies, c.counts, c.bodies)

@@ -57,7 +57,7 @@ func runManagers(t *testing.T, n int, scope string, perSecond int) (managers []*
 		})
 		go m.Run(t.Context())
 		managers = append(managers, m)
-		<-time.After(37 * time.Millisecond)
+		time.Sleep(37 * time.Millisecond)
 	}
 	return managers, client
 }
@@ -111,7 +111,7 @@ func TestReconnectingWithUnknownCosts(t *testing.T) {
 					}
 				}()
 			}
-			<-time.After(warmUp + measured)
+			time.Sleep(warmUp + measured)
 			total, least := 0.0, 1.0
 			for i := range used {
 				part := float64(used[i].Load()) / measured.Seconds() / perSecond

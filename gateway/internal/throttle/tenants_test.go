@@ -36,7 +36,7 @@ func TestReconnectingStaysWithinLimits(t *testing.T) {
 				connect, _ = tenantWith(t, limit)
 			}
 			began, sent := time.Unix(1e9, 0), 0.0
-			<-time.After(time.Until(began))
+			time.Sleep(time.Until(began))
 			for connect().m.deps.Now = time.Now; time.Since(began) < 30*time.Second && sent < 60_000; sent++ {
 				a, _ := connect().AwaitTurn(t.Context(), Arrival{ProduceBytes: 1})
 				a.Charge(time.Now(), Produced, 1)

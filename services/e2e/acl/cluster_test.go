@@ -18,6 +18,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 const (
@@ -108,12 +109,12 @@ func start(t *testing.T, users map[string][]entry) *cluster {
 	}
 	c.must(superUser, create)
 	for keyType := range int8(3) {
-		c.await("an internal topic", func() bool {
+		wait.For(c.t, "an internal topic", func() bool {
 			find := &kmsg.FindCoordinatorRequest{Version: 6, CoordinatorType: keyType, CoordinatorKeys: []string{"g:AAAAAAAAAAAAAAAAAAAAAg:0"}}
 			return errorsIn(c.ask(api.Broker, superUser, find)) == nil
 		})
 	}
-	c.await("the controller's registration", func() bool {
+	wait.For(c.t, "the controller's registration", func() bool {
 		return len(c.ask(api.Controller, superUser, &kmsg.DescribeClusterRequest{Version: 1, EndpointType: 2}).(*kmsg.DescribeClusterResponse).Brokers) > 0
 	})
 	return c
@@ -130,18 +131,6 @@ func (c *cluster) ok(err error) {
 	c.t.Helper()
 	if err != nil {
 		c.t.Fatal(err)
-	}
-}
-
-func (c *cluster) await(what string, met func() bool) {
-	c.t.Helper()
-	poll, limit := time.Tick(10*time.Millisecond), time.After(timeout)
-	for !met() {
-		select {
-		case <-poll:
-		case <-limit:
-			c.t.Fatalf("timed out waiting for %s", what)
-		}
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 const (
@@ -90,7 +91,7 @@ func (c *cluster) populate(n names) {
 	do(kmsg.StreamsGroupHeartbeat, nil)
 	for _, key := range []kmsg.Key{kmsg.ConsumerGroupHeartbeat, kmsg.ShareGroupHeartbeat} {
 		epoch := int64(0)
-		c.await("an assignment", func() bool {
+		wait.For(c.t, "an assignment", func() bool {
 			resp := do(key, values{"MemberEpoch": epoch})
 			epoch = numbers(reflect.ValueOf(resp), "MemberEpoch")[0]
 			return bytes.Contains(resp.AppendTo(nil), n.topicID[:])

@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 func TestQuotaAndTenantReportsAreConfined(t *testing.T) {
@@ -42,7 +43,7 @@ func TestQuotaAndTenantReportsAreConfined(t *testing.T) {
 	}
 	operator, acme, nobody := c.client(superUser), views["acme"].client(superUser), views["acme"].client("nobody")
 	for _, name := range []string{"throttles", "quota-history", "tenants", "tenant-usage", "bill"} {
-		c.await("both tenants in the operator's "+name, func() bool {
+		wait.For(c.t, "both tenants in the operator's "+name, func() bool {
 			body, err := ask(operator, name, report.Query{})
 			c.ok(err)
 			// The operator's default does not apply in tenants.
@@ -67,7 +68,7 @@ func TestQuotaAndTenantReportsAreConfined(t *testing.T) {
 	if want := []string{"tenant=acme on tenant=acme", `user="nobody" on user=<default>`}; !slices.Equal(got, want) {
 		t.Errorf("a user without rights got %q and %v, want %q", got, err, want)
 	}
-	c.await("a mutation rate", func() bool {
+	wait.For(c.t, "a mutation rate", func() bool {
 		result, err := report.Throttles.Get(t.Context(), acme, report.Query{ClientID: "acme-app"})
 		c.ok(err)
 		return slices.ContainsFunc(result.Rows, func(r report.Throttle) bool { return r.Quota == "controller_mutation_rate" && r.ClusterRate > 0 })

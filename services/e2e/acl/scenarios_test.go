@@ -16,6 +16,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 func request(key kmsg.Key, n names, fields values) kmsg.Request {
@@ -80,7 +81,7 @@ func TestPartialRights(t *testing.T) {
 		c.must("reader", request(kmsg.Metadata, names{topic: "own-1"}, auto), topicDenied)
 		c.must("creator", request(kmsg.Metadata, names{topic: "foreign-1"}, auto), topicDenied)
 		c.must("creator", request(kmsg.Metadata, names{topic: "own-2"}, auto), "UNKNOWN_TOPIC_OR_PARTITION")
-		c.await("the allowed topic", func() bool { return exists("own-2") })
+		wait.For(c.t, "the allowed topic", func() bool { return exists("own-2") })
 		if exists("own-1") || exists("foreign-1") {
 			t.Error("a denied topic exists, want it not created")
 		}
@@ -94,7 +95,7 @@ func TestPartialRights(t *testing.T) {
 			t.Errorf("got %q, want the status %q", got, want)
 		}
 		join("creator")
-		c.await("the allowed topic", func() bool { return exists("own-creator") })
+		wait.For(c.t, "the allowed topic", func() bool { return exists("own-creator") })
 		if exists("own-reader") {
 			t.Error("the denied topic exists, want it not created")
 		}
@@ -143,7 +144,7 @@ func TestPartialRights(t *testing.T) {
 	run("a regular expression matches only visible topics", func(t *testing.T) {
 		var body []byte
 		fields := values{"Group": "own-regex", "SubscribedTopicNames": nil, "SubscribedTopicRegex": ".*"}
-		c.await("an assignment", func() bool {
+		wait.For(c.t, "an assignment", func() bool {
 			resp := c.must("reader", request(kmsg.ConsumerGroupHeartbeat, own, fields)).(*kmsg.ConsumerGroupHeartbeatResponse)
 			fields["MemberEpoch"], body = resp.MemberEpoch, resp.AppendTo(nil)
 			return bytes.Contains(body, own.topicID[:])

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // The names that gateways do not translate: those in regular expressions, in the classic protocol's bytes and in dead letters.
@@ -23,7 +24,7 @@ func TestTenantPatternsMatchItsOwnNames(t *testing.T) {
 		t.Errorf("got transactions %v, want %s", got, n.transaction)
 	}
 	fields := values{"SubscribedTopicNames": nil, "SubscribedTopicRegex": "^same.*", "Group": "regex"}
-	a.await("the tenant's topic to be assigned", func() bool {
+	wait.For(a.t, "the tenant's topic to be assigned", func() bool {
 		resp := a.must(superUser, latest(kmsg.ConsumerGroupHeartbeat).with(fields).request(n))
 		fields["MemberEpoch"] = numbers(reflect.ValueOf(resp), "MemberEpoch")[0]
 		return bytes.Contains(resp.AppendTo(nil), n.topicID[:])
@@ -81,12 +82,12 @@ func TestTenantDeadLettersStayInside(t *testing.T) {
 		a.must(superUser, latest(kmsg.IncrementalAlterConfigs).with(fields).request(dlq))
 	}
 	a.populate(n)
-	a.await("an acquired record", func() bool {
+	wait.For(a.t, "an acquired record", func() bool {
 		fetch := latest(kmsg.ShareFetch).with(values{"MaxWaitMillis": 1000, "MinBytes": 1})
 		return numbers(reflect.ValueOf(a.try(fetch, superUser, n)), "DeliveryCount") != nil
 	})
 	a.must(superUser, latest(kmsg.ShareAcknowledge).with(values{"GroupID": group, "AcknowledgeTypes": 3}).request(n))
-	a.await("a dead letter", func() bool {
+	wait.For(a.t, "a dead letter", func() bool {
 		body := a.must(superUser, latest(kmsg.Fetch).request(dlq)).AppendTo(nil)
 		c.lacks("the dead letter", body, prefix)
 		return bytes.Contains(body, []byte(group)) && bytes.Contains(body, []byte(n.topic))

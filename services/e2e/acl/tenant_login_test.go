@@ -107,7 +107,7 @@ func TestReauthenticationStaysInTheTenant(t *testing.T) {
 	}
 	c.changeTenant("acme/alter?principals=")
 	c.createTenant("globex", "principals=User:"+testkit.User)
-	<-time.After(time.Second) // A sooner re-authentication would be refused anyway.
+	time.Sleep(time.Second) // A sooner re-authentication would be refused anyway.
 	if got := login(); got != nil {
 		t.Errorf("after the user moved to another tenant: got %q, want a closed connection", got)
 	}

@@ -153,7 +153,7 @@ func TestSingleSignOn(t *testing.T) {
 
 	expiry := time.Now().Add(4 * time.Second)
 	signOn(map[string]any{"exp": expiry.Unix()}).want(200)
-	<-time.After(time.Until(expiry))
+	time.Sleep(time.Until(expiry))
 	v.get("/topics").want(200, "Continue to your identity provider")
 	v.header.Set("HX-Request", "true")
 	if got := v.get("/topics").want(401).Header.Get("HX-Refresh"); got != "true" {

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"html"
 	"io"
 	"maps"
@@ -15,12 +16,12 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 const sessionSecret = "0123456789abcdef0123456789abcdef"
@@ -147,12 +148,14 @@ func (v *visitor) copy() *visitor {
 // await reloads a page until it shows a text.
 func (v *visitor) await(path, text string) {
 	v.t.Helper()
-	for deadline := time.Now().Add(time.Minute); ; <-time.After(200 * time.Millisecond) {
-		if got := v.get(path); strings.Contains(got.text, text) || time.Now().After(deadline) {
-			got.want(200, text)
-			return
+	wait.Until(v.t, fmt.Sprintf("%q on %s", text, path), func() error {
+		got := v.get(path)
+		if !strings.Contains(got.text, text) {
+			return fmt.Errorf("the page says %.4000s", got.text)
 		}
-	}
+		got.want(200, text)
+		return nil
+	})
 }
 
 type response struct {

@@ -40,11 +40,11 @@ func TestPictures(t *testing.T) {
 		})
 	}
 	// billing stops a minute before the pictures.
-	<-time.After(*traffic - time.Minute)
+	time.Sleep(*traffic - time.Minute)
 	ends, err := c.admin.ListEndOffsets(t.Context(), "orders")
 	check(t, err)
 	check(t, c.admin.CommitAllOffsets(t.Context(), "billing", ends.Offsets()))
-	<-time.After(time.Minute)
+	time.Sleep(time.Minute)
 	t.Setenv("VICTIM", fmt.Sprint(p.Process("storage-3").PID))
 	runScript(t, "pictures.js", c.url)
 }
@@ -60,6 +60,6 @@ func (c *cluster) trade(topic string, perSecond float64) {
 			r.Topic = topic
 			c.kafka.Produce(c.t.Context(), withHeader(r, "trace-id", fmt.Sprintf("%016x", rand.Uint64())), nil)
 		}
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 	}
 }

@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // container is a process that sees only a read-only root directory and its mounts.
@@ -139,7 +141,7 @@ func (p *process) stop(grace time.Duration) error {
 
 func (p *process) awaitReady(t *testing.T) {
 	t.Helper()
-	await(t, "the ready line", func() error {
+	wait.Until(t, "the ready line", func() error {
 		select {
 		case <-p.exited:
 			t.Fatalf("exited before it was ready: %v; %s", p.err, p.tail())

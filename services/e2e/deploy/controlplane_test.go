@@ -14,6 +14,8 @@ import (
 	"os/exec"
 	"sync"
 	"testing"
+
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 const apiServer = "https://127.0.0.1:6443"
@@ -58,7 +60,7 @@ current-context: test
 		"--service-account-key-file=server.pem", "--service-account-signing-key-file=server.pem", "--service-account-issuer=https://localhost",
 		"--service-cluster-ip-range=10.96.0.0/16", "--endpoint-reconciler-type=none", "--enable-priority-and-fairness=false",
 		"--disable-admission-plugins=TaintNodesByCondition", "--feature-gates=PodTopologyLabelsAdmission=true")
-	await(t, "the API server", func() error { return c.call("GET", "/readyz", nil, nil) })
+	wait.Until(t, "the API server", func() error { return c.call("GET", "/readyz", nil, nil) })
 	launch("kube-scheduler", "--kubeconfig=kubeconfig", "--leader-elect=false", "--secure-port=0")
 	launch("kube-controller-manager", "--kubeconfig=kubeconfig", "--leader-elect=false", "--secure-port=0",
 		"--controllers=deployment,replicaset,statefulset,disruption,horizontalpodautoscaling,garbagecollector,persistentvolume-binder,pvc-protection",

@@ -18,6 +18,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // artifact returns the output of "make dist" for this machine.
@@ -41,7 +43,7 @@ func pullImage(t *testing.T) image {
 	t.Helper()
 	const registry, name = "127.0.0.1:5000", "127.0.0.1:5000/chancery"
 	defer start(t, "registry", exec.Command("crane", "registry", "serve", "--address", registry)).kill()
-	await(t, "the registry", func() error { _, err := get(http.DefaultClient, "http://"+registry+"/v2/"); return err })
+	wait.Until(t, "the registry", func() error { _, err := get(http.DefaultClient, "http://"+registry+"/v2/"); return err })
 	layout, root := t.TempDir(), t.TempDir()
 	run(t, "tar", "-xf", artifact(t, "oci.tar"), "-C", layout)
 	run(t, "crane", "push", layout, name)

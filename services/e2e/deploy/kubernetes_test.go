@@ -21,6 +21,7 @@ import (
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/s3"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // Tags of the test images.
@@ -96,7 +97,7 @@ func testRestart(t *testing.T, r release) {
 		pods := r.podsOf("storage")
 		check(t, evict(pods[0]))
 		contains(t, "a second eviction", fmt.Sprint(evict(pods[1])), "disruption budget")
-		await(t, "the eviction", func() error { return expect(pods[0].process.Load() == nil, "the pod runs") })
+		wait.Until(t, "the eviction", func() error { return expect(pods[0].process.Load() == nil, "the pod runs") })
 		r.awaitRollout()
 	})
 
@@ -123,7 +124,7 @@ func testAutoscaling(t *testing.T, r release) {
 		`--set-json=gateway.autoscaling={"enabled":true,"maxReplicas":4,"scaleDownSeconds":10}`)
 	serveMetrics(t, r.kubelet)
 	awaitGateways := func(want int) {
-		await(t, "the autoscaler", func() error {
+		wait.Until(t, "the autoscaler", func() error {
 			got := len(r.podsOf("gateway"))
 			return expect(got == want, "%d gateways run, want %d", got, want)
 		})
@@ -141,7 +142,7 @@ func testAutoscaling(t *testing.T, r release) {
 			awaitGateways(4)
 			connected := regexp.MustCompile(`(?m)^chancery_gateway_connections\{.*\} [1-9]`)
 			for _, p := range r.podsOf("gateway") {
-				await(t, "clients on "+p.Metadata.Name, func() error {
+				wait.Until(t, "clients on "+p.Metadata.Name, func() error {
 					metrics, err := get(http.DefaultClient, "http://"+p.address("admin")+"/metrics")
 					return cmp.Or(err, expect(connected.MatchString(metrics), "it has no connections"))
 				})
@@ -179,7 +180,7 @@ func testLostVolumes(t *testing.T, r release) {
 	r.awaitRollout()
 	replace := func(name string) (p *pod) {
 		run(t, "kubectl", "delete", "pvc/disk0-"+name, "pod/"+name)
-		await(t, "a new "+name, func() error {
+		wait.Until(t, "a new "+name, func() error {
 			pods := r.running(map[string]string{"statefulset.kubernetes.io/pod-name": name})
 			if len(pods) == 0 {
 				return errors.New("it does not run")
@@ -193,7 +194,7 @@ func testLostVolumes(t *testing.T, r release) {
 		replace("chancery-storage-1")
 		r.awaitRollout()
 		admin := replace("chancery-controller-1").address("admin")
-		await(t, "the controller to report its loss", func() error {
+		wait.Until(t, "the controller to report its loss", func() error {
 			_, err := get(http.DefaultClient, "http://"+admin+"/readyz")
 			return expect(strings.Contains(fmt.Sprint(err), "was a voter"), "got %v", err)
 		})

@@ -20,6 +20,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 const (
@@ -67,7 +69,7 @@ func awaitTiering(t *testing.T, store string, options ...kgo.Opt) {
 	for range 3 {
 		check(t, client.ProduceSync(t.Context(), kgo.SliceRecord(make([]byte, 700<<10))).FirstErr())
 	}
-	await(t, "a segment in the store", func() error {
+	wait.Until(t, "a segment in the store", func() error {
 		found, _ := exec.Command("find", store, "-type", "f", "-size", "+600k").Output()
 		return expect(len(found) > 0, "%s has none", store)
 	})
@@ -142,7 +144,7 @@ func underLoad(t *testing.T, options []kgo.Opt, disturb func()) {
 	})
 	defer stopConsuming()
 	awaitRecords := func(want int) {
-		await(t, "the records", func() error {
+		wait.Until(t, "the records", func() error {
 			mu.Lock()
 			defer mu.Unlock()
 			return expect(min(acked, len(offsets)) >= want, "%d acknowledged and %d read, want %d; errors: %v", acked, len(offsets), want, problems)

@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 func testLockedDown(t *testing.T, r release) {
@@ -62,7 +64,7 @@ func checkLockedDown(t *testing.T, r release, dir, ca string) kgo.Opt {
 			t.Errorf("a client %s created a topic, want it refused", name)
 		}
 	}
-	await(t, "a user without ACLs to be denied", func() error {
+	wait.Until(t, "a user without ACLs to be denied", func() error {
 		err := create(r.clients(config, login("alice", "secret")))
 		return expect(errors.Is(err, kerr.TopicAuthorizationFailed), "got %v", err)
 	})

@@ -88,19 +88,6 @@ func run(t *testing.T, name string, args ...string) string {
 	return out
 }
 
-// await polls until the condition returns nil.
-func await(t *testing.T, what string, condition func() error) {
-	t.Helper()
-	deadline := time.After(patience)
-	for err := condition(); err != nil; err = condition() {
-		select {
-		case <-deadline:
-			t.Fatalf("waiting for %s: %v", what, err)
-		case <-time.After(300 * time.Millisecond):
-		}
-	}
-}
-
 // expect returns an error unless ok.
 func expect(ok bool, format string, args ...any) error {
 	if ok {

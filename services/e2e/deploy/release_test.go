@@ -14,6 +14,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 const chart = repository + "/deploy/helm/chancery"
@@ -52,7 +54,7 @@ func (r release) upgrade(flags ...string) error {
 // awaitRollout waits until exactly the wanted pods run, and are up to date and ready.
 func (r release) awaitRollout() {
 	r.t.Helper()
-	await(r.t, "the rollout", func() (err error) {
+	wait.Until(r.t, "the rollout", func() (err error) {
 		if r.t.Failed() {
 			r.t.FailNow()
 		}

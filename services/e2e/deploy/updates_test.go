@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // TestChartUpdates needs no image: no container runs, and the test reports the pods' readiness itself.
@@ -31,7 +33,7 @@ func testOnePodAtATime(t *testing.T, c *controlPlane) {
 	// awaitAway waits until the StatefulSets have acted on their newest spec, and exactly these pods are not ready.
 	awaitAway := func(want ...string) {
 		t.Helper()
-		await(t, fmt.Sprint(want, " to be away"), func() error {
+		wait.Until(t, fmt.Sprint(want, " to be away"), func() error {
 			for line := range strings.Lines(run(t, "kubectl", "get", "statefulsets", "-o",
 				`jsonpath={range .items[*]}{.metadata.generation} {.status.observedGeneration}{"\n"}{end}`)) {
 				if wanted, observed, _ := strings.Cut(strings.TrimSpace(line), " "); wanted != observed {

@@ -16,6 +16,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 const patience = time.Minute
@@ -112,14 +113,13 @@ func (c *cluster) commit(group, topic string, offset int64) {
 // await polls until the text matches a regular expression, in which a dot also matches a newline.
 func (c *cluster) await(want string, text func() string) {
 	c.t.Helper()
-	pattern, limit := regexp.MustCompile("(?s)"+want), time.After(patience)
-	for got := text(); !pattern.MatchString(got); got = text() {
-		select {
-		case <-time.After(200 * time.Millisecond):
-		case <-limit:
-			c.t.Fatalf("got\n%.4000s\nwant a match for %s", got, want)
-		}
-	}
+	pattern := regexp.MustCompile("(?s)" + want)
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	wait.Within(ctx, c.t, "a match for "+want, func() (bool, error) {
+		got := text()
+		return pattern.MatchString(got), fmt.Errorf("got\n%.4000s", got)
+	})
 }
 
 func (c *cluster) page(address, path string) func() string {

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // Each benchmark does a fixed amount of work, so run them with -benchtime 1x.
@@ -113,15 +115,15 @@ func BenchmarkStart(b *testing.B) {
 			b.ReportMetric(time.Since(began).Seconds(), "ready-s")
 			producer := c.dial()
 			for some := range slices.Chunk(all, len(all)/100) {
-				await(b, "a leader", func() bool { return producer.produce(nil, some[0]) == nil })
+				wait.For(b, "a leader", func() bool { return producer.produce(nil, some[0]) == nil })
 			}
 			b.ReportMetric(time.Since(began).Seconds(), "serving-s")
 			cpu := c.cpuSeconds()
 			b.ReportMetric(cpu, "start-cpu-s")
 			const idle = 5 * time.Second
-			<-time.After(idle / 2)
+			time.Sleep(idle / 2)
 			cpu = c.cpuSeconds()
-			<-time.After(idle)
+			time.Sleep(idle)
 			b.ReportMetric(100*(c.cpuSeconds()-cpu)/idle.Seconds(), "idle-cpu-%")
 			b.ReportMetric(c.residentMiB(), "MiB")
 		})

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 const timeout = 2 * time.Minute
@@ -24,17 +25,6 @@ func ok(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
-	}
-}
-
-func await(t testing.TB, what string, met func() bool) {
-	t.Helper()
-	for poll, limit := time.Tick(10*time.Millisecond), time.After(timeout); !met(); {
-		select {
-		case <-poll:
-		case <-limit:
-			t.Fatalf("timed out waiting for %s", what)
-		}
 	}
 }
 
@@ -75,7 +65,7 @@ func (s *single) start() {
 	s.cmd = exec.Command(testkit.Binary(s.t), "all", "--data", s.dir, "--kafka-listen", s.address, "--set", "admin.listeners="+s.adminAddress)
 	ok(s.t, s.cmd.Start())
 	s.pids = []int{s.cmd.Process.Pid}
-	await(s.t, "the broker to be ready", func() bool {
+	wait.For(s.t, "the broker to be ready", func() bool {
 		resp, err := http.Get("http://" + s.adminAddress + "/readyz")
 		return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK
 	})

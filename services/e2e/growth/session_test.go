@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 func (s *consumer) must(t testing.TB, wait time.Duration) fetched {
@@ -26,7 +27,7 @@ func (s *consumer) must(t testing.TB, wait time.Duration) fetched {
 // drain fetches until a response is empty, which leaves every partition idle.
 func (s *consumer) drain(t testing.TB) {
 	t.Helper()
-	await(t, "an empty response", func() bool { return len(s.must(t, 0)) == 0 })
+	wait.For(t, "an empty response", func() bool { return len(s.must(t, 0)) == 0 })
 }
 
 // Whatever happens to a partition that has been idle must show in the session's next response.
@@ -131,7 +132,7 @@ func TestSessionAcrossLeaderChanges(t *testing.T) {
 				want[to]++
 				c.client.Produce(t.Context(), &kgo.Record{Topic: to.topic, Partition: to.index}, nil)
 			}
-			await(t, "the session to deliver every record", func() bool {
+			wait.For(t, "the session to deliver every record", func() bool {
 				s.must(t, timeout)
 				return maps.Equal(s.offsets, want)
 			})

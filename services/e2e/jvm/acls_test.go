@@ -13,6 +13,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 func drawn[V any](r *rand.Rand, values ...V) V { return values[r.IntN(len(values))] }
@@ -129,5 +130,5 @@ func TestACLCommandsOfTheManual(t *testing.T) {
 	manual(4)
 	consume("billing").says(`total of 0 messages`)
 	k.run(t, "", tool, "--bootstrap-controller", controller, "--command-config", config("admin"), "--add", "--cluster", "--allow-principal", "User:alice", "--operation", "Describe").ok()
-	await(t, "the ACL to reach the gateway", func() bool { return alice("", tool, "--list").exit == 0 })
+	wait.For(t, "the ACL to reach the gateway", func() bool { return alice("", tool, "--list").exit == 0 })
 }

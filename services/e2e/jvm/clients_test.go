@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // quickMembers makes members that were killed leave their groups, and their transactions end, after seconds.
@@ -54,7 +55,7 @@ func TestGroupMigration(t *testing.T) {
 	awaitNoLag(t, p.Bootstrap[0], "readers", "events")
 	members[0].stop(t)
 	// A Java consumer that is closed during a rebalance reports its partitions as lost.
-	await(t, "the last member to take over", func() bool { return members[1].count(`^assigned 6$`) > 0 })
+	wait.For(t, "the last member to take over", func() bool { return members[1].count(`^assigned 6$`) > 0 })
 	members[1].stop(t)
 	seen := map[string]int{}
 	for _, m := range all {
@@ -150,7 +151,7 @@ func awaitAny(t *testing.T, programs []*program, pattern string, n int) {
 		return total
 	}
 	want := count() + n
-	await(t, fmt.Sprintf("%d lines %q", n, pattern), func() bool { return count() >= want })
+	wait.For(t, fmt.Sprintf("%d lines %q", n, pattern), func() bool { return count() >= want })
 }
 
 // awaitNoLag waits until a group has committed the ends of a topic's partitions.
@@ -163,7 +164,7 @@ func awaitNoLag(t *testing.T, bootstrap, group, topic string) {
 			t.Logf("offsets of %s: %v", group, last)
 		}
 	}()
-	await(t, group+" to have read everything", func() bool {
+	wait.For(t, group+" to have read everything", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), stateTime)
 		defer cancel()
 		ends, err := client.ListCommittedOffsets(ctx, topic)

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // TestManualAddsAController runs the manual's file and commands, on a secure playground.
@@ -38,7 +39,7 @@ func TestManualAddsAController(t *testing.T) {
 		t.Fatal(err)
 	}
 	var directoryID []string
-	await(t, "the new controller's meta.properties", func() bool {
+	wait.For(t, "the new controller's meta.properties", func() bool {
 		meta, _ := os.ReadFile(filepath.Join(dir, "meta.properties"))
 		directoryID = regexp.MustCompile(`directory.id=(.*)`).FindStringSubmatch(string(meta))
 		return directoryID != nil

@@ -16,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // TestHangingTransactions: of transactions that no coordinator knows to be open, in which a partition waits for a marker that never comes,
@@ -89,7 +91,7 @@ func (h *hanging) open(ctx context.Context, transactionalID *string) {
 	init := kmsg.NewPtrInitProducerIDRequest()
 	init.TransactionalID, init.TransactionTimeoutMillis = transactionalID, 60_000
 	var producer *kmsg.InitProducerIDResponse
-	await(h.t, "a producer id", func() bool {
+	wait.For(h.t, "a producer id", func() bool {
 		producer, err = init.RequestWith(ctx, client)
 		return err == nil && producer.ErrorCode == 0
 	})
@@ -104,7 +106,7 @@ func (h *hanging) open(ctx context.Context, transactionalID *string) {
 	topic.Topic = "hanging"
 	topic.Partitions = []kmsg.ProduceRequestTopicPartition{{Partition: 0, Records: lateBatch(producer)}}
 	produce.Topics = append(produce.Topics, topic)
-	await(h.t, "a hanging transaction", func() bool {
+	wait.For(h.t, "a hanging transaction", func() bool {
 		answer, err := client.Broker(int(h.leader)).RetriableRequest(ctx, pinned{produce})
 		if err != nil {
 			h.t.Fatal(err)

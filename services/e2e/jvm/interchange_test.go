@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // The topics that go from one program to the other. Those that begin with "kafka-" are written by Apache Kafka, the others here.
@@ -171,7 +172,7 @@ func awaitCleaner(t *testing.T, logDir string, topics []string) {
 		active := filepath.Base(slices.Max(glob(t, logDir, topic+"-0", "*.log")))
 		baseOffset := strings.TrimLeft(strings.TrimSuffix(active, ".log"), "0")
 		cleaned := regexp.MustCompile(`(?m)^` + topic + ` 0 ` + baseOffset + `$`)
-		await(t, "the cleaner to reach offset "+baseOffset+" of "+topic, func() bool {
+		wait.For(t, "the cleaner to reach offset "+baseOffset+" of "+topic, func() bool {
 			data, err := os.ReadFile(filepath.Join(logDir, "cleaner-offset-checkpoint"))
 			return err == nil && cleaned.Match(data)
 		})

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 const (
@@ -143,7 +144,7 @@ func writeJSON(t *testing.T, value any) string {
 func (o *operator) verified(t *testing.T, path, complete string) result {
 	t.Helper()
 	var r result
-	await(t, complete, func() bool {
+	wait.For(t, complete, func() bool {
 		r = o.run(t, reassignTool, "--verify", "--reassignment-json-file", path).ok()
 		return strings.Contains(r.output, complete) && !strings.Contains(r.output, "in progress")
 	})
@@ -257,7 +258,7 @@ func (o *operator) testCordoned(t *testing.T) {
 	}
 	// A node without a directory that takes replicas is not chosen for new ones.
 	cordon("3", "*")
-	await(t, "node 3 to take no replicas", func() bool {
+	wait.For(t, "node 3 to take no replicas", func() bool {
 		return strings.Contains(everywhere().output, "Unable to replicate the partition 3 time(s): The target replication factor of 3 cannot be reached because only 2 broker(s) are registered")
 	})
 	o.run(t, topicsTool, "--create", "--topic", "two", "--replication-factor", "2", "--partitions", "4").ok()
@@ -265,7 +266,7 @@ func (o *operator) testCordoned(t *testing.T) {
 	for _, id := range []string{"1", "3"} {
 		o.run(t, configsTool, "--alter", "--entity-type", "brokers", "--entity-name", id, "--delete-config", "cordoned.log.dirs").ok()
 	}
-	await(t, "nodes to take replicas again", func() bool { return everywhere().exit == 0 })
+	wait.For(t, "nodes to take replicas again", func() bool { return everywhere().exit == 0 })
 }
 
 func (o *operator) testNodeConfigs(t *testing.T) {
@@ -385,7 +386,7 @@ func (o *operator) testLostNode(t *testing.T) {
 	}
 	topics("--at-min-isr-partitions").says(`Topic: pair\s`).never(`Topic: kept`)
 	o.cluster.Kill("storage-1")
-	await(t, "another leader", func() bool {
+	wait.For(t, "another leader", func() bool {
 		return strings.Contains(topics("--topic", "kept").output, "Leader: 2\tReplicas: 1,2,3\tIsr: 2,3")
 	})
 	topics("--under-replicated-partitions").says(`Topic: kept\tPartition: 0`, `Topic: pair`, `Topic: single`)
@@ -394,7 +395,7 @@ func (o *operator) testLostNode(t *testing.T) {
 	topics("--unavailable-partitions").says(`Topic: single\tPartition: 0\tLeader: none\tReplicas: 1\tIsr: (1|$|\t)`).never(`Topic: kept`, `Topic: pair`)
 	o.run(t, leaderElectionTool, "--election-type", "preferred", "--topic", "kept", "--partition", "0").says(`Error completing leader election \(PREFERRED\) for partition: kept-0: org\.apache\.kafka\.common\.errors\.PreferredLeaderNotAvailableException`)
 	o.cluster.Restart("storage-1")
-	await(t, "the node to be in sync", func() bool { return !strings.Contains(topics("--under-replicated-partitions").output, "Topic:") })
+	wait.For(t, "the node to be in sync", func() bool { return !strings.Contains(topics("--under-replicated-partitions").output, "Topic:") })
 	topics("--unavailable-partitions").never(`Topic:`)
 	o.run(t, leaderElectionTool, "--election-type", "preferred", "--topic", "kept", "--partition", "0").ok().says(`Successfully completed leader election \(PREFERRED\) for partitions kept-0`)
 	o.run(t, leaderElectionTool, "--election-type", "preferred", "--topic", "kept", "--partition", "0").ok().says(`Valid replica already elected for partitions kept-0`)
@@ -408,7 +409,7 @@ func (o *operator) testUncleanElection(t *testing.T) {
 	describe := func() string { return o.run(t, topicsTool, "--describe", "--topic", "risky").ok().output }
 	shows := func(text string) {
 		t.Helper()
-		await(t, text, func() bool { return strings.Contains(describe(), text) })
+		wait.For(t, text, func() bool { return strings.Contains(describe(), text) })
 	}
 	unclean := func() result {
 		return o.run(t, leaderElectionTool, "--election-type", "unclean", "--topic", "risky", "--partition", "0")
@@ -422,7 +423,7 @@ func (o *operator) testUncleanElection(t *testing.T) {
 	unclean().failed().says(`EligibleLeadersNotAvailableException`)
 	o.cluster.Restart("storage-3")
 	o.run(t, topicsTool, "--describe", "--topic", "risky").ok().says("Leader: none\tReplicas: 2,3\t")
-	await(t, "an unclean election", func() bool {
+	wait.For(t, "an unclean election", func() bool {
 		return strings.Contains(unclean().output, "Successfully completed leader election (UNCLEAN) for partitions risky-0")
 	})
 	shows("Leader: 3\tReplicas: 2,3\tIsr: 3\t")

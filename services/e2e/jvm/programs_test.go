@@ -15,6 +15,8 @@ import (
 	"slices"
 	"sync"
 	"testing"
+
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // maxLine bounds a line that a program prints.
@@ -107,7 +109,7 @@ func (p *program) count(pattern string) int {
 func (p *program) awaitLine(t *testing.T, pattern string) {
 	t.Helper()
 	match := regexp.MustCompile(pattern)
-	await(t, fmt.Sprintf("%q of %s", pattern, p.name), func() bool { return slices.ContainsFunc(p.output(), match.MatchString) })
+	wait.For(t, fmt.Sprintf("%q of %s", pattern, p.name), func() bool { return slices.ContainsFunc(p.output(), match.MatchString) })
 }
 
 // kill ends the program with SIGKILL.

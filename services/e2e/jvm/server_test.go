@@ -14,13 +14,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 const (
 	// stateTime bounds how long a test waits for a state, on a machine that is busy with other things too.
 	stateTime = 3 * time.Minute
-	// stateInterval is how often it looks.
-	stateInterval = 50 * time.Millisecond
 )
 
 // server is a cluster under test.
@@ -69,25 +68,10 @@ func glob(t *testing.T, elements ...string) []string {
 	return found
 }
 
-// await looks again and again until a state is there.
-func await(t *testing.T, what string, there func() bool) {
-	t.Helper()
-	limit, tick := time.NewTimer(stateTime), time.NewTicker(stateInterval)
-	defer limit.Stop()
-	defer tick.Stop()
-	for !there() {
-		select {
-		case <-tick.C:
-		case <-limit.C:
-			t.Fatalf("waited %s for %s", stateTime, what)
-		}
-	}
-}
-
 // awaitLeaders waits until a cluster serves clients and all its partitions have leaders.
 func awaitLeaders(t *testing.T, bootstrap string) {
 	t.Helper()
-	await(t, bootstrap+" to serve", func() bool {
+	wait.For(t, bootstrap+" to serve", func() bool {
 		client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap))
 		if err != nil {
 			t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // TestShareConsumers runs Java's share consumer in both acknowledgement modes, and then kills a process of each service under it.
@@ -31,7 +32,7 @@ func TestShareConsumers(t *testing.T) {
 		workers[mode] = k.start(t, "Worker", strings.Join(p.Bootstrap, ","), "jobs", mode, mode)
 	}
 	drained := func(when string) {
-		await(t, "both groups to have no lag "+when, func() bool {
+		wait.For(t, "both groups to have no lag "+when, func() bool {
 			// An admin client of franz-go keeps dialing a dead gateway until it loads metadata.
 			if _, err := adm.Metadata(t.Context()); err != nil {
 				return false

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // TestGroupTakeover moves a share group and a streams group from Apache Kafka to Chancery and back.
@@ -171,13 +172,13 @@ func (g *movedGroups) send(req kmsg.Request) kmsg.Response {
 func (g *movedGroups) work(want []int64, accept ...int64) {
 	g.t.Helper()
 	member := fmt.Sprint("worker-", len(want))
-	await(g.t, "a share assignment", func() bool {
+	wait.For(g.t, "a share assignment", func() bool {
 		resp := g.send(&kmsg.ShareGroupHeartbeatRequest{GroupID: "queue", MemberID: member, SubscribedTopicNames: []string{"jobs"}})
 		a := resp.(*kmsg.ShareGroupHeartbeatResponse).Assignment
 		return a != nil && len(a.TopicPartitions) > 0
 	})
 	var got []int64
-	await(g.t, "records of the queue", func() bool {
+	wait.For(g.t, "records of the queue", func() bool {
 		resp := g.send(&kmsg.ShareFetchRequest{
 			GroupID: new("queue"), MemberID: &member, MaxWaitMillis: 1000, MinBytes: 1, MaxBytes: 1 << 20, MaxRecords: 100, BatchSize: 100,
 			Topics: []kmsg.ShareFetchRequestTopic{{TopicID: g.jobs, Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}}},
@@ -229,7 +230,7 @@ func (g *movedGroups) heartbeat(member string, epoch int32) *kmsg.StreamsGroupHe
 }
 
 func (g *movedGroups) join(member string) {
-	await(g.t, "a task for "+member, func() bool { return len(g.heartbeat(member, 0).ActiveTasks) > 0 })
+	wait.For(g.t, "a task for "+member, func() bool { return len(g.heartbeat(member, 0).ActiveTasks) > 0 })
 }
 
 func (g *movedGroups) describe() kmsg.StreamsGroupDescribeResponseGroup {
@@ -244,7 +245,7 @@ func (g *movedGroups) describe() kmsg.StreamsGroupDescribeResponseGroup {
 // resume checks that the streams member goes on without a rebalance.
 func (g *movedGroups) resume(member string, want kmsg.StreamsGroupDescribeResponseGroup) {
 	g.t.Helper()
-	await(g.t, "the coordinator to load", func() bool { return !kerr.IsRetriable(kerr.ErrorForCode(g.describe().ErrorCode)) })
+	wait.For(g.t, "the coordinator to load", func() bool { return !kerr.IsRetriable(kerr.ErrorForCode(g.describe().ErrorCode)) })
 	if resp := g.heartbeat(member, want.Epoch); resp.ErrorCode != 0 || resp.MemberEpoch != want.Epoch {
 		g.t.Fatalf("heartbeat after the move: got %+v, want epoch %d", resp, want.Epoch)
 	}

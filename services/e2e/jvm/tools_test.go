@@ -15,6 +15,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // tools runs main classes of Apache Kafka.
@@ -78,7 +80,7 @@ func (k *tools) run(t *testing.T, stdin, class string, args ...string) result {
 		t.Fatalf("%s: %v", call, err)
 	}
 	var said []string
-	await(t, call, func() bool {
+	wait.For(t, call, func() bool {
 		said = k.runner.output()[results:]
 		select {
 		case <-k.runner.ended:

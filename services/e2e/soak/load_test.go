@@ -95,7 +95,7 @@ func (l *load) producer(s *stream) *kgo.Client {
 func (l *load) produce(until context.Context, client *kgo.Client, s *stream, due time.Duration) error {
 	for burst := int32(0); until.Err() == nil; burst++ {
 		due += burstRecords * time.Second / time.Duration(l.rate)
-		<-time.After(time.Until(l.began.Add(due)))
+		time.Sleep(time.Until(l.began.Add(due)))
 		partition, commit := burst%s.partitions, !s.transactional || burst%7 > 0
 		records := make([]*kgo.Record, burstRecords)
 		for i := range records {

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 const (
@@ -28,17 +29,6 @@ func ok(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
-	}
-}
-
-func await(t *testing.T, what string, met func() bool) {
-	t.Helper()
-	for poll, limit := time.Tick(250*time.Millisecond), time.After(timeout); !met(); {
-		select {
-		case <-poll:
-		case <-limit:
-			t.Fatalf("timed out waiting for %s", what)
-		}
 	}
 }
 
@@ -108,9 +98,9 @@ func TestSoak(t *testing.T) {
 			t.Errorf("tiered: %d records are missing", missing)
 		}
 		end := l.began.Add(time.Duration(i+1) * round)
-		<-time.After(time.Until(end.Add(-round * 2 / 3)))
+		time.Sleep(time.Until(end.Add(-round * 2 / 3)))
 		stall, window := slices.Max(append(l.takeLatencies(), 0)), max(time.Until(end), round/3)
-		<-time.After(window)
+		time.Sleep(window)
 		latencies := l.takeLatencies()
 		if len(latencies) == 0 {
 			t.Fatalf("got no record in %s", window)
@@ -175,7 +165,7 @@ func (l *load) start(streams []*stream) (finish func()) {
 		stop()
 		producers.Wait()
 		for _, s := range streams {
-			await(t, "the last records of "+s.topic, func() bool { return s.consumed.Load() == s.produced.Load() })
+			wait.For(t, "the last records of "+s.topic, func() bool { return s.consumed.Load() == s.produced.Load() })
 			t.Logf("%s: %d records verified", s.topic, s.consumed.Load())
 		}
 	}
@@ -183,7 +173,7 @@ func (l *load) start(streams []*stream) (finish func()) {
 
 // awaitPreferredLeaders brings the cluster back to the same layout after each restart, so that rounds are comparable.
 func (l *load) awaitPreferredLeaders() {
-	await(l.t, "all replicas to be in sync under their preferred leaders", func() bool {
+	wait.For(l.t, "all replicas to be in sync under their preferred leaders", func() bool {
 		metadata, err := l.admin.Metadata(l.t.Context())
 		inSync, preferred := err == nil, true
 		metadata.Topics.EachPartition(func(p kadm.PartitionDetail) {

@@ -154,7 +154,7 @@ func (b *Budget) take() {
 
 func (b *Budget) makeRoom() {
 	if !b.evict() {
-		<-time.After(retryPause)
+		time.Sleep(retryPause) //nolint:forbidigo // No event says when to try again.
 	}
 }
 

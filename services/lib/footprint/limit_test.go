@@ -25,7 +25,7 @@ func TestMemoryLimitIsFollowed(t *testing.T) {
 		}, slog.New(slog.DiscardHandler))
 		for limit, want := range map[uint64]int64{1000 << 20: 900 << 20, 2000 << 20: 1800 << 20, 0: math.MaxInt64} {
 			cgroup.Store(limit)
-			<-time.After(2 * limitInterval)
+			time.Sleep(2 * limitInterval)
 			if got := debug.SetMemoryLimit(-1); got != want {
 				t.Errorf("a cgroup limit of %d: got Go's limit %d, want %d", limit, got, want)
 			}

@@ -261,7 +261,7 @@ func TestLargeLoginsAreLimitedAndDoNotBlockOthers(t *testing.T) {
 		if got := verdict(pipe(s), plainLogin("secret")); got == "closed" || len(consumed) != maxLargeLogins {
 			t.Errorf("got %q beside %d large frames in memory, want a login beside %d", got, len(consumed), maxLargeLogins)
 		}
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		if open := s.Stats()["X"].Open.Load(); open != 1 || len(s.largeLogins) != 0 {
 			t.Errorf("after the timeout: got %d connections and %d large logins, want 1 and 0", open, len(s.largeLogins))
 		}

@@ -92,7 +92,7 @@ func TestRenewal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		pki := mtlstest.Issue(t)
 		id := mtlstest.Identity(t, pki, mtls.Storage, mtls.Require)
-		<-time.After(certs.DefaultValidity + time.Hour)
+		time.Sleep(certs.DefaultValidity + time.Hour)
 		if err := id.Ready(); !strings.Contains(fmt.Sprint(err), "expired") {
 			t.Errorf("got %v, want an expired certificate", err)
 		}
@@ -101,7 +101,7 @@ func TestRenewal(t *testing.T) {
 		if err := pki.Issue(certs.Options{}); err != nil {
 			t.Fatal(err)
 		}
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		if err := id.Ready(); err != nil {
 			t.Errorf("after the renewal: got %v, want ready", err)
 		}
@@ -123,7 +123,7 @@ func TestBadRenewalKeepsTheCertificate(t *testing.T) {
 			if err := os.WriteFile(id.Keystore, file, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			<-time.After(time.Minute)
+			time.Sleep(time.Minute)
 			if id.Ready() != nil || !strings.Contains(fmt.Sprint(id.Warning()), want) {
 				t.Errorf("got the readiness %v and the warning %v, want ready with %q", id.Ready(), id.Warning(), want)
 			}

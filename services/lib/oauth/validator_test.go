@@ -78,7 +78,7 @@ func TestKeyFileIsReloaded(t *testing.T) {
 			valid bool
 		}{{"broken", true}, {`{"keys":[]}`, false}, {strings.Replace(string(provider.JWKS()), "[", `[{"kty":"new"},`, 1), true}} {
 			pki.Write(t, path, []byte(step.file))
-			<-time.After(time.Minute)
+			time.Sleep(time.Minute)
 			if _, _, err := v.Validate(provider.Token("alice", nil), time.Now()); (err == nil) != step.valid {
 				t.Errorf("after %s: got %v, want valid=%v", step.file, err, step.valid)
 			}

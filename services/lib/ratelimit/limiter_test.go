@@ -50,7 +50,7 @@ func TestLargePiecesKeepTheRate(t *testing.T) {
 				t.Fatal(err)
 			}
 			moved += size
-			<-time.After(20 * time.Second)
+			time.Sleep(20 * time.Second)
 		}
 		want := int64(limit * time.Since(began).Seconds())
 		if moved < want*8/10 || moved > want+11*limit+size {
@@ -86,7 +86,7 @@ func TestBurst(t *testing.T) {
 				pass(1000, 0) // what is just at the limit may begin
 				pass(2000, time.Second)
 				pass(500, 2*time.Second)
-				<-time.After(time.Hour)
+				time.Sleep(time.Hour)
 			}
 			pass(tt.burst+1_000_000_000, 0)
 			if got := l.Delay(); got != time.Hour {

@@ -345,7 +345,7 @@ func TestLoadsAreBoundedButDoNotHoldEachOtherUp(t *testing.T) {
 					reading++
 					most = max(most, reading)
 					mu.Unlock()
-					<-time.After(time.Second)
+					time.Sleep(time.Second)
 					mu.Lock()
 					reading--
 					mu.Unlock()

@@ -104,7 +104,7 @@ func listenSamePeer(ctx context.Context, address *net.UnixAddr, id *mtls.Identit
 				return
 			}
 			if err != nil {
-				<-time.After(acceptBackoff)
+				time.Sleep(acceptBackoff) //nolint:forbidigo // No event says when to try again.
 				continue
 			}
 			go func() {

@@ -105,7 +105,7 @@ func (w *world) wantBill(want ...report.BillLine) {
 }
 
 func pass(d time.Duration) {
-	<-time.After(d)
+	time.Sleep(d)
 	synctest.Wait()
 }
 
@@ -228,7 +228,7 @@ func TestProducersSlowDownWhenNearlyFull(t *testing.T) {
 			w.set("max.local.bytes", new("60000000000"))
 			w.start(1, stored)
 			gateway := w.start(2, 0)
-			<-time.After(learningTime)
+			time.Sleep(learningTime)
 			if got := gateway.Of(acme).NearlyFullRate(); got != want {
 				t.Errorf("with %d bytes stored: got a rate of %d, want %d", stored, got, want)
 			}

@@ -92,7 +92,7 @@ func TestWatchKeepsTheLastGoodCertificate(t *testing.T) {
 			broken bool
 		}{{second.PEM[:len(second.PEM)-50], "first", true}, {nil, "first", true}, {first.PEM, "first", false}, {second.PEM, "second", false}} {
 			pki.Write(t, first.File, step.file)
-			<-time.After(PollInterval)
+			time.Sleep(PollInterval)
 			synctest.Wait()
 			if got := store.Certificate().Leaf.Subject.CommonName; got != step.name || (store.Err() != nil) != step.broken {
 				t.Errorf("step %d: got %s and error %v, want %s and broken=%v", i, got, store.Err(), step.name, step.broken)
@@ -150,7 +150,7 @@ func TestExpiredRenewalIsRefusedButTheTrustStoreApplies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		oldCA := pki.New(t)
 		expired := oldCA.Issue("expired")
-		<-time.After(48 * time.Hour)
+		time.Sleep(48 * time.Hour)
 		ca := pki.New(t)
 		current := ca.Issue("current")
 		store := mustOpen(t, Settings{KeystoreLocation: current.File, TruststoreLocation: oldCA.File})

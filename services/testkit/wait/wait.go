@@ -11,12 +11,12 @@ import (
 )
 
 // DefaultLimit is long enough for a cluster of processes on a busy machine.
-const DefaultLimit = 2 * time.Minute
+const DefaultLimit = 3 * time.Minute
 
-// The pause between two checks starts short for tests within a process, and grows for those that ask other processes.
+// The pause between two checks is a quarter of the time waited so far, within these bounds.
 const (
-	firstPause   = time.Millisecond
-	longestPause = 100 * time.Millisecond
+	shortestPause = time.Millisecond
+	longestPause  = 200 * time.Millisecond
 )
 
 var errNotMet = errors.New("the condition was never met")
@@ -35,32 +35,28 @@ func For(t testing.TB, what string, met func() bool) {
 // Until waits until check returns nil. After DefaultLimit it fails the test with the last error, which should say what was seen.
 func Until(t testing.TB, what string, check func() error) {
 	t.Helper()
-	Within(t, DefaultLimit, what, func(context.Context) error { return check() })
-}
-
-// Within is Until with another limit. The check gets a context that ends at the limit.
-func Within(t testing.TB, limit time.Duration, what string, check func(context.Context) error) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), limit) // Not the test's, which has ended when a cleanup waits.
+	ctx, cancel := context.WithTimeout(context.Background(), DefaultLimit) // Not the test's, which has ended when a cleanup waits.
 	defer cancel()
-	UntilDone(ctx, t, what, func() error { return check(ctx) })
+	Within(ctx, t, what, func() (bool, error) {
+		err := check()
+		return err == nil, err
+	})
 }
 
-// UntilDone is Until with the limit of a context.
-func UntilDone(ctx context.Context, t testing.TB, what string, check func() error) {
+// Within waits until met returns true, and fails the test with met's last error when the context ends.
+func Within(ctx context.Context, t testing.TB, what string, met func() (bool, error)) {
 	t.Helper()
-	var last error
-	start := time.Now()
-	for pause := firstPause; ; pause = min(2*pause, longestPause) {
-		err := check()
-		if err == nil {
+	start, last := time.Now(), errNotMet
+	for {
+		ok, err := met()
+		if ok {
 			return
 		}
-		if ctx.Err() == nil || last == nil { // The deadline itself explains nothing.
+		if err != nil && (ctx.Err() == nil || errors.Is(last, errNotMet)) { // The deadline itself explains nothing.
 			last = err
 		}
 		select {
-		case <-time.After(pause):
+		case <-time.After(min(max(time.Since(start)/4, shortestPause), longestPause)):
 		case <-ctx.Done():
 			t.Fatalf("waited %s for %s: %v", time.Since(start).Round(time.Millisecond), what, last)
 			return

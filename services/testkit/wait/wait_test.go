@@ -32,12 +32,14 @@ func TestFailureSaysWhatWasLastSeen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &recorder{TB: t}
 		checks := 0
-		wait.Within(r, time.Second, "a leader", func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		wait.Within(ctx, r, "a leader", func() (bool, error) {
 			if checks++; checks == 1 {
-				return errors.New("the partition is offline")
+				return false, errors.New("the partition is offline")
 			}
 			<-ctx.Done()
-			return ctx.Err()
+			return false, ctx.Err()
 		})
 		if want := "waited 1s for a leader: the partition is offline"; r.failure != want {
 			t.Errorf("got %q, want %q", r.failure, want)

@@ -162,7 +162,7 @@ func TestCleanerCleans(t *testing.T) {
 		if n := len(a.log.Segments()); n != 2 {
 			t.Errorf("a has %d segments, want 2", n)
 		}
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		if len(cleaned) > 0 {
 			t.Error("a clean log was cleaned again")
 		}
@@ -228,7 +228,7 @@ func TestUncleanable(t *testing.T) {
 		if name := <-cleaned; name != "good" {
 			t.Fatalf("got %v, want good", name)
 		}
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		if m := c.Metrics(); m.UncleanablePartitions["/d"] != 1 || m.UncleanableBytes["/d"] == 0 {
 			t.Fatalf("got %+v, want UncleanablePartitions[/d] 1 and UncleanableBytes[/d] other than 0", m)
 		}

@@ -424,7 +424,7 @@ func (c *cluster) everything(id int32, topic uuid.UUID) []string {
 }
 
 // pass lets fake time pass.
-func pass(d time.Duration) { <-time.After(d) }
+func pass(d time.Duration) { time.Sleep(d) }
 
 // eventually waits, in fake time, until a condition holds.
 func eventually(t *testing.T, what string, condition func() bool) {

@@ -68,7 +68,7 @@ func (c *fakeController) set(change func()) {
 }
 
 // pass lets fake time pass.
-func pass(d time.Duration) { <-time.After(d) }
+func pass(d time.Duration) { time.Sleep(d) }
 
 type fixture struct {
 	member     *Member

@@ -16,7 +16,7 @@ func TestATimeoutOfZeroStillWrites(t *testing.T) {
 		op := NewAppendOp(&storage.AppendRequest{Partitions: make([]storage.PartitionAppend, 1)}, func(r *storage.AppendResult) { got = r })
 		op.advance(0, stageQueued)
 		new(Timeouts).Watch(op, time.Now(), 0)
-		<-time.After(time.Millisecond)
+		time.Sleep(time.Millisecond)
 		if !op.advance(0, stageWriting) {
 			t.Fatal("the queued batch timed out, want it written")
 		}
@@ -34,7 +34,7 @@ func TestTimeoutsExpireOnlyUnfinishedAppends(t *testing.T) {
 		var running sync.WaitGroup
 		for i := range 100 {
 			running.Go(func() {
-				<-time.After(time.Duration(i) * 13 * time.Millisecond)
+				time.Sleep(time.Duration(i) * 13 * time.Millisecond)
 				began, takes := time.Now(), time.Duration(i%7*i%11)*350*time.Millisecond
 				results := make(chan errcode.Code, 1)
 				req := &storage.AppendRequest{Partitions: make([]storage.PartitionAppend, 1)}

@@ -42,7 +42,7 @@ func TestPace(t *testing.T) {
 		if p.wait(ctx, 1) == nil {
 			t.Error("it has not waited")
 		}
-		<-time.After(produceRateTTL)
+		time.Sleep(produceRateTTL)
 		if d := p.reserve(time.Now(), 1<<30); d != 0 {
 			t.Errorf("delay %s after the produce rate expired, want 0", d)
 		}

@@ -273,7 +273,7 @@ func TestMember(t *testing.T) {
 		if err := m.Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		<-time.After(time.Second)
+		time.Sleep(time.Second)
 		if m.Ready() == nil || m.Epoch() != 1 {
 			t.Errorf("fenced, but ready: %v, epoch %d", m.Ready(), m.Epoch())
 		}
@@ -286,14 +286,14 @@ func TestMember(t *testing.T) {
 		if err := m.Await(t.Context()); err != nil || m.Ready() != nil {
 			t.Errorf("got %v, %v; want a ready member", err, m.Ready())
 		}
-		<-time.After(20 * time.Second)
+		time.Sleep(20 * time.Second)
 		mu.Lock()
 		if n := len(beats); n < 10 || n > 12 {
 			t.Errorf("got %d heartbeats in 20 s, want 10 to 12", n)
 		}
 		forgotten = true
 		mu.Unlock()
-		<-time.After(3 * time.Second)
+		time.Sleep(3 * time.Second)
 		if m.Ready() != nil || m.Epoch() != 2 {
 			t.Errorf("not back: %v, epoch %d; want ready at epoch 2", m.Ready(), m.Epoch())
 		}
@@ -326,7 +326,7 @@ func TestMemberWaitsForAnEarlierIncarnation(t *testing.T) {
 		if err := m.Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		<-time.After(9 * time.Second)
+		time.Sleep(9 * time.Second)
 		c.set(nil)
 		if err := m.Await(t.Context()); err != nil {
 			t.Error(err)

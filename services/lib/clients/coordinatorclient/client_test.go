@@ -289,7 +289,7 @@ func TestPausedOwner(t *testing.T) {
 			f := newFixture(&fakeImage{offset: 33, owners: []int32{1}, members: []int32{1, 2}})
 			f.instances[1].takes = x.takes
 			go func() {
-				<-time.After(x.moves)
+				time.Sleep(x.moves)
 				f.move(&fakeImage{offset: 34, owners: []int32{2}, members: []int32{1, 2}})
 			}()
 			ctx, cancel := context.WithTimeout(t.Context(), 25*time.Second)

@@ -150,7 +150,7 @@ func TestShardThatEndsByItself(t *testing.T) {
 		f.give(0, 7, 1)
 		f.here()
 		f.fenced.Store(false)
-		<-time.After(2 * time.Second)
+		time.Sleep(2 * time.Second)
 		synctest.Wait()
 		f.here(0)
 		f.set.Drain(t.Context())

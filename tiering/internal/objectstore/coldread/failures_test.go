@@ -41,13 +41,13 @@ func TestFailuresAreRemembered(t *testing.T) {
 				if _, _, err := read(t.Context(), r, coldread.ReadRequest{Segments: h.segments, MaxBytes: 1 << 20}); !errors.Is(err, kind) {
 					t.Fatalf("got %v, want %v", err, kind)
 				}
-				<-time.After(10 * time.Millisecond)
+				time.Sleep(10 * time.Millisecond)
 			}
 			if n, lines := len(f.requests()), strings.Count(log.String(), "topic=t "); n > 30 || lines != 1 || len(r.Failures()) != 1 {
 				t.Errorf("%v: %d requests, %d log lines and failures %v in a minute; want at most 30, one and one", kind, n, lines, r.Failures())
 			}
 			consume(t, r, h, h.segments[1].BaseOffset, 1<<20)
-			<-time.After(10 * time.Second)
+			time.Sleep(10 * time.Second)
 			f.logs[id] = good
 			if consume(t, r, h, 0, 1<<20); len(r.Failures()) != 0 {
 				t.Errorf("failures %v after the object is back, want none", r.Failures())

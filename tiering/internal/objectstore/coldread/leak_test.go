@@ -77,7 +77,7 @@ func TestNoReferenceIsLost(t *testing.T) {
 		"given up": func(t *testing.T, f *fakeManager, r *coldread.Reader, h *history) {
 			var calls atomic.Int64
 			f.onFetch = func(context.Context, *objectstore.SegmentMetadata, int64, int64) error {
-				<-time.After(time.Duration(calls.Add(1)%5) * time.Millisecond)
+				time.Sleep(time.Duration(calls.Add(1)%5) * time.Millisecond)
 				return nil
 			}
 			random := rand.New(rand.NewPCG(1, 2))
@@ -103,7 +103,7 @@ func TestNoReferenceIsLost(t *testing.T) {
 				r := newReader(t, f, func(c *coldread.Config, _ *coldread.Deps) { c.MemoryBytes = 8 << 20 })
 				play(t, f, r, h)
 				synctest.Wait()
-				<-time.After(time.Minute) // what was read ahead has come
+				time.Sleep(time.Minute) // what was read ahead has come
 				if all, kept := r.Out(); all != kept {
 					t.Errorf("%d blocks are out, and %d are kept", all, kept)
 				}

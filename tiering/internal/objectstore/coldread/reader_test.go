@@ -222,7 +222,7 @@ func TestDamage(t *testing.T) {
 						t.Fatalf("got %v, want corrupt or transient", err)
 					}
 					failures++
-					<-time.After(time.Minute) // failures are remembered
+					time.Sleep(time.Minute) // failures are remembered
 					continue
 				}
 				if !bytes.HasPrefix(want, data) {
@@ -325,7 +325,7 @@ func TestGivingUp(t *testing.T) {
 		f := newFake()
 		h := made(t, f)
 		f.onFetch = func(context.Context, *objectstore.SegmentMetadata, int64, int64) error {
-			<-time.After(time.Second)
+			time.Sleep(time.Second)
 			return nil
 		}
 		r := newReader(t, f, nil)
@@ -414,7 +414,7 @@ func TestReadAheadOfASlowReader(t *testing.T) {
 			if ahead := asked - got; ahead > 7<<20 {
 				t.Fatalf("%d bytes were read ahead for a reader of 4 MB/s", ahead)
 			}
-			<-time.After(250 * time.Millisecond)
+			time.Sleep(250 * time.Millisecond)
 		}
 		r.Close()
 	})

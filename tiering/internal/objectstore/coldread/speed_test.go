@@ -29,7 +29,7 @@ func far(f *fakeManager) {
 			d += 200 * time.Millisecond
 		}
 		mu.Unlock()
-		<-time.After(d)
+		time.Sleep(d)
 	}
 	f.onFetch = func(context.Context, *objectstore.SegmentMetadata, int64, int64) error {
 		wait()
@@ -40,7 +40,7 @@ func far(f *fakeManager) {
 		return nil
 	}
 	f.onStream = func(p []byte, _ int64) (int, error) {
-		<-time.After(time.Duration(float64(len(p)) / bytesPerSecond * float64(time.Second)))
+		time.Sleep(time.Duration(float64(len(p)) / bytesPerSecond * float64(time.Second)))
 		return len(p), nil
 	}
 }

@@ -66,12 +66,12 @@ func TestWatch(t *testing.T) {
 			synctest.Wait()
 			failing.Store(true)
 			m.FetchIndexes(t.Context(), s)
-			<-time.After(time.Minute)
+			time.Sleep(time.Minute)
 			if err := m.Unavailable(); (err != nil) != tt.unavailable {
 				t.Errorf("%s: got %v, want unavailable %v", name, err, tt.unavailable)
 			}
 			failing.Store(false)
-			<-time.After(time.Minute)
+			time.Sleep(time.Minute)
 			synctest.Wait()
 			if err := m.Unavailable(); err != nil || strings.Count(log.String(), "\n") != tt.logLines {
 				t.Errorf("%s: after recovery got %v and log %q, want no error and %d lines", name, err, log.String(), tt.logLines)

@@ -211,11 +211,11 @@ func TestUnfinishedUploads(t *testing.T) {
 				return nil
 			}
 		})
-		<-time.After(time.Minute)
+		time.Sleep(time.Minute)
 		if _, err := crash.CopyLogSegmentData(t.Context(), s, d); err == nil {
 			t.Fatal("no crash")
 		}
-		<-time.After(time.Hour)
+		time.Sleep(time.Hour)
 		for _, c := range []struct {
 			age  time.Duration
 			dry  bool
@@ -294,7 +294,7 @@ func TestAdaptiveConcurrency(t *testing.T) {
 			defer inFlight.Add(-1)
 			for p := peak.Load(); n > p && !peak.CompareAndSwap(p, n); p = peak.Load() {
 			}
-			<-time.After(20 * time.Millisecond)
+			time.Sleep(20 * time.Millisecond)
 			if n > limit.Load() {
 				return refused(objectstore.ErrThrottled, "x", nil)
 			}
