@@ -38,17 +38,20 @@ linters:
     exhaustive:
       default-signifies-exhaustive: true
       # These are open sets, of which a switch picks a few.
-      ignore-enum-types: 'errcode\.Code$|kmsg\.(Key|ACLOperation)$|protowire\.Number$|reflect\.Kind$|metarecord\.Type$'
+      ignore-types: 'errcode\.Code$|kmsg\.Key$|protowire\.Number$|reflect\.Kind$|metarecord\.Type$'
     gosec:
       excludes:
         - G104 # errcheck finds unhandled errors.
         - G115 # Kafka's protocol and formats have fixed-width integers everywhere; sizes are checked where they are decoded.
         - G118 # It takes a cancel function in a struct for a lost one; govet finds those that are lost.
+        - G701 # There is no SQL.
+        - G707 # There is no mail.
         - G404 # math/rand is for jitter and sampling. Secrets come from crypto/rand.
         - G602 # It misreads loops over slices of equal length.
         # The operator names the files, programs and addresses that these rules call tainted.
         - G204
         - G304
+        - G702
         - G703
         - G704
       config:

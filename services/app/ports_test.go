@@ -159,7 +159,7 @@ func (s secured) testFiles(t *testing.T) {
 	secret := [][]byte{[]byte(playground.PlainUser), []byte("PRIVATE KEY"), []byte(testkit.LoginFor(s.Bootstrap).Password)}
 	filepath.Walk(s.Dir(), func(path string, info fs.FileInfo, err error) error {
 		if err == nil && !info.IsDir() && info.Mode().Perm() != 0o600 {
-			data, _ := os.ReadFile(path)
+			data, _ := os.ReadFile(path) //nolint:gosec // The test owns the directory.
 			if slices.ContainsFunc(secret, func(s []byte) bool { return bytes.Contains(data, s) }) {
 				t.Errorf("%s holds a secret and has mode %v, want 0600", path, info.Mode())
 			}

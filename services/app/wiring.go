@@ -233,17 +233,30 @@ func buildStorage(p *parts) (lifecycle.Service, error) {
 	if p.inOneProcess() {
 		return p.storage, nil
 	}
-	served := storagerpc.ServerConfig{Pool: p.buffers, Identity: p.identity, Logger: p.logger}
+	served := servedStorage{Server: p.storage, identity: p.identity}
+	served.streams = storagerpc.Register(p.registrar(localStorage), p.storage.Node(), storagerpc.ServerConfig{Pool: p.buffers, Logger: p.logger})
 	if p.node.Bool("fetch.file.passing.enable") {
-		served.Address = transport.JoinAddress(endpoint.Host, endpoint.Port)
+		served.filesAddress = transport.JoinAddress(endpoint.Host, endpoint.Port)
 	}
-	return servedStorage{p.storage, storagerpc.Register(p.registrar(localStorage), p.storage.Node(), served)}, nil
+	return served, nil
 }
 
 // servedStorage is a storage node that others reach over streams, which end after it.
 type servedStorage struct {
 	*storaged.Server
 	streams *storagerpc.Server
+	// filesAddress is empty if the node passes no files.
+	filesAddress string
+	identity     *mtls.Identity
+}
+
+// Start starts the node.
+func (s servedStorage) Start(ctx context.Context) error {
+	err := s.Server.Start(ctx)
+	if err == nil && s.filesAddress != "" {
+		s.streams.PassFiles(s.filesAddress, s.identity)
+	}
+	return err
 }
 
 // Stop stops the node, which answers what it has taken, and then lets go of the streams.

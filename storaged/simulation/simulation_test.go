@@ -98,7 +98,7 @@ func copyOnce(leader, follower *simulation.Node, spoil func([]byte)) {
 }
 
 // copyIn is one fetch of the follower in a leader epoch.
-func copyIn(leaderEpoch int32, leader, follower *simulation.Node, spoil func([]byte)) errcode.Code {
+func copyIn(leaderEpoch int32, leader, follower *simulation.Node, spoil func([]byte)) {
 	req := follower.Position(key, leaderEpoch, 1<<20)
 	res := leader.Fetch(req)
 	if res.Error == errcode.None {
@@ -109,7 +109,6 @@ func copyIn(leaderEpoch int32, leader, follower *simulation.Node, spoil func([]b
 		}
 		follower.Take(key, leaderEpoch, req.Partitions[0].FetchOffset, &res)
 	}
-	return res.Error
 }
 
 func state(n *simulation.Node) simulation.State {

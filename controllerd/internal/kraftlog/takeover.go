@@ -64,7 +64,7 @@ type topicHistory struct {
 
 // readFile replays a snapshot or a segment. A crash may have cut off a segment's last batch.
 func (h *history) readFile(path string, isSnapshot bool) error {
-	data, err := os.ReadFile(path) //nolint:gosec // the operator names the directory
+	data, err := os.ReadFile(path)
 	if err != nil {
 		return err
 	}

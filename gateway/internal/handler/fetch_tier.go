@@ -228,10 +228,10 @@ func mergeAborted(got *storagerpc.TierRead, local []storage.AbortedTransaction) 
 // coldFailed answers a partition that could not be read. A timeout or a missing owner is not an error.
 func (f *fetching) coldFailed(i int, err error) {
 	res := &f.results[i]
-	switch code := errcode.Of(err); {
-	case code == errcode.OffsetOutOfRange:
+	switch code := errcode.Of(err); code {
+	case errcode.OffsetOutOfRange:
 		*res = failedResult(code)
-	case code == errcode.RequestTimedOut:
+	case errcode.RequestTimedOut:
 		f.h.Logger.Debug("a read from the remote tier takes longer", "partition", f.reads[i].Partition, "error", err)
 	default:
 		// The tiering instance logs the cause, once for each segment.

@@ -38,7 +38,7 @@ func New(node *configdef.Node, signal Signal, logger *slog.Logger) (*Exporter, e
 		return nil, nil
 	}
 	env := environment{signal, logger}
-	target := ""
+	var target string
 	if endpoint := node.String("otlp.endpoint"); endpoint != "" {
 		base, err := parseEndpoint(endpoint)
 		if err != nil {

@@ -59,7 +59,7 @@ func (c *conn) readBatch(next head) (*batch, error) {
 		c.reader.skip(sizeLength + size)
 		end += sizeLength + size
 	}
-	return b, nil
+	return b, nil //nolint:nilerr // The next batch reports a malformed request.
 }
 
 // add parses the header of the request at a position in the frame.

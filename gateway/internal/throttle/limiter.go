@@ -28,6 +28,11 @@ type scheduler interface {
 	SetRate(now time.Time, perSecond float64)
 	Charge(now time.Time, f *fairshare.Flow, n float64)
 	Delay(now time.Time, f *fairshare.Flow) time.Duration
+	turnQueue
+}
+
+// turnQueue orders the requests that must wait before they are read.
+type turnQueue interface {
 	Enqueue(now time.Time, f *fairshare.Flow, n float64)
 	Turn(now time.Time, f *fairshare.Flow) time.Duration
 	Admit(now time.Time, f *fairshare.Flow)

@@ -110,7 +110,7 @@ func TestSessionAcrossLeaderChanges(t *testing.T) {
 	install := func(from string) {
 		program, err := os.ReadFile(from)
 		ok(t, err)
-		ok(t, os.WriteFile(binary+".new", program, 0o700))
+		ok(t, os.WriteFile(binary+".new", program, 0o700)) //nolint:gosec // It is a program.
 		ok(t, os.Rename(binary+".new", binary))
 	}
 	install(testkit.Binary(t))

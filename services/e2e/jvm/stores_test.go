@@ -116,7 +116,7 @@ func kafkaOffers(w workshop, settings map[string]string) (offer string, loads bo
 func offered(address string) string {
 	var chain, trusted []string
 	c, err := tls.Dial("tcp", address, &tls.Config{
-		InsecureSkipVerify: true,
+		InsecureSkipVerify: true, //nolint:gosec // The test compares the chain itself.
 		GetClientCertificate: func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			for _, subject := range request.AcceptableCAs {
 				var name pkix.RDNSequence

@@ -165,6 +165,7 @@ func (b *Binding) decides(op Operation) bool {
 		return op == Describe && b.Permission == Allow
 	case AlterConfigs:
 		return op == DescribeConfigs && b.Permission == Allow
+	default:
+		return false
 	}
-	return false
 }

@@ -69,7 +69,7 @@ func Logs(req *kmsg.BrokerHeartbeatRequest) (logs []Log, ok bool) {
 		b = b[size:]
 		return n
 	}
-	small := func() int32 { return int32(number(math.MaxInt32)) } //nolint:gosec // number checks the range
+	small := func() int32 { return int32(number(math.MaxInt32)) }
 	for ok && len(b) >= len(uuid.Zero) {
 		var l Log
 		b = b[copy(l.TopicID[:], b):]

@@ -162,7 +162,7 @@ func TestJAASFileSectionOfTheListenerWins(t *testing.T) {
 }
 
 func TestJAASFileMeansNoMoreThanToJava(t *testing.T) {
-	for text, want := range map[string]string{
+	for text, want := range map[string]string{ //nolint:gosec // Made-up passwords.
 		`KafkaServer { a.PlainLoginModule required user_a="${admin.password}"; };`:                                          "user_a has a ${...}",
 		`KafkaServer { a.PlainLoginModule required user_a="x${env:PASSWORD}"; };`:                                           "user_a has a ${...}",
 		`KafkaServer { a.PlainLoginModule required user_a="x"; }; KafkaServer { a.PlainLoginModule required user_b="x"; };`: "only once",

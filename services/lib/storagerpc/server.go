@@ -30,11 +30,7 @@ type ServerConfig struct {
 	// AppendBudget bounds the bytes of unanswered appends of all clients; nil means 256 MiB. Followers' fetches, on which
 	// appends wait, do not count against it.
 	AppendBudget *ratelimit.Budget
-	// Address is where clients reach the node. Those on the same machine then get records as open files; empty disables this.
-	Address string
-	// Identity authenticates the channel to a peer on this machine; nil without mutual TLS.
-	Identity *mtls.Identity
-	Logger   *slog.Logger
+	Logger       *slog.Logger
 }
 
 // Server serves a node to other processes.
@@ -69,14 +65,17 @@ func Register(r grpc.ServiceRegistrar, node storage.Node, config ServerConfig) *
 		closing: make(chan struct{}),
 	}
 	storagev1.RegisterStorageServer(r, s)
-	if config.Address != "" {
-		ctx, stop := context.WithCancel(context.Background())
-		s.stopFiles = stop
-		if err := s.files.listenFiles(ctx, config.Address, config.Identity); err != nil {
-			s.logger.Info("file passing is unavailable; local clients receive records over gRPC", "error", err)
-		}
-	}
 	return s
+}
+
+// PassFiles gives clients on this machine, which reach the node at an address, records as open files. The identity is nil
+// without mutual TLS.
+func (s *Server) PassFiles(address string, id *mtls.Identity) {
+	ctx, stop := context.WithCancel(context.Background())
+	s.stopFiles = stop
+	if err := s.files.listenFiles(ctx, address, id); err != nil {
+		s.logger.Info("file passing is unavailable; local clients receive records over gRPC", "error", err)
+	}
 }
 
 // Close closes the streams once their accepted requests are answered, so that the gRPC server can stop.

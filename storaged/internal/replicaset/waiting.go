@@ -22,13 +22,6 @@ const (
 	blockedCheckInterval = 100 * time.Millisecond
 )
 
-// waitingReplica returns a replica that is offline for lack of room.
-func (s *Set) waitingReplica(k kafka.TopicIDPartition) (placedReplica, bool) {
-	v, _ := s.waiting.Load(k)
-	p, ok := v.(placedReplica)
-	return p, ok
-}
-
 // eachWaiting yields the replicas that are offline for lack of room.
 func (s *Set) eachWaiting(yield func(placedReplica) bool) {
 	s.waiting.Range(func(_, v any) bool {

@@ -25,7 +25,7 @@ func inodes(path string) (total, free int64) {
 		return 0, 0
 	}
 	const most = 1 << 62
-	return int64(min(uint64(st.Files), most)), int64(min(uint64(st.Ffree), most)) //nolint:gosec,unconvert // bounded; the types differ between systems
+	return int64(min(uint64(st.Files), most)), int64(min(uint64(st.Ffree), most)) //nolint:unconvert // The types differ between systems
 }
 
 // inodeFloor is the number of free inodes below which no log is created. Produce is refused below half of it, so that a topic with
