@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/need"
 )
 
 // clientRunTime bounds one client's run with one compression.
@@ -33,9 +34,7 @@ func TestClients(t *testing.T) {
 		}
 		t.Run("confluent-kafka-go", func(t *testing.T) {
 			cl, err := newConfluent()
-			if err != nil {
-				t.Skip(err)
-			}
+			need.Met(t, "librdkafka", err)
 			testClient(t, c, cl)
 		})
 	})

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/need"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -27,9 +28,7 @@ func startOnSmallDisk(t *testing.T, options testkit.PlaygroundOptions) *operator
 	options.Controllers = 1
 	o := startOperator(t, options)
 	o.Stop("storage-1")
-	if err := mountDisk(t, o.dataOf("storage-1"), 64); err != nil {
-		t.Skip(err)
-	}
+	need.Met(t, "the right to mount a disk", mountDisk(t, o.dataOf("storage-1"), 64))
 	o.Restart("storage-1")
 	return o
 }
@@ -205,9 +204,7 @@ func TestFullDiskUnderLoad(t *testing.T) {
 func TestFullDiskInOneProcess(t *testing.T) {
 	t.Parallel()
 	dir, address, adminPort := t.TempDir(), testkit.FreeAddress(t), testkit.FreeAddress(t)
-	if err := mountDisk(t, dir, 256); err != nil {
-		t.Skip(err)
-	}
+	need.Met(t, "the right to mount a disk", mountDisk(t, dir, 256))
 	args, filler := []string{"all", "--data", dir, "--kafka-listen", address, "--set", "admin.listeners=" + adminPort}, filepath.Join(dir, "filler")
 	fillUp(filler)
 	if out, err := exec.CommandContext(recoveryContext(t), testkit.Binary(t), args...).CombinedOutput(); err == nil || !bytes.Contains(out, []byte("is full")) {

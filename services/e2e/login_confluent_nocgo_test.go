@@ -2,9 +2,13 @@
 
 package e2e_test
 
-import "testing"
+import (
+	"testing"
+
+	"chancery.example/chancery.git/services/testkit/need"
+)
 
 func confluentLogin(t *testing.T, _ credentials) func([]byte) error {
-	t.Skip("librdkafka needs cgo")
+	need.Met(t, "librdkafka", errNoCgo)
 	return nil
 }

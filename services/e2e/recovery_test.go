@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/need"
 	"chancery.example/chancery.git/services/testkit/s3"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
@@ -115,9 +116,7 @@ func TestRecoverControllerDiskFull(t *testing.T) {
 	o := startOperator(t, testkit.PlaygroundOptions{Controllers: 1})
 	dir := o.dataOf("controller-1")
 	o.Stop("controller-1")
-	if err := errors.Join(os.Rename(dir, dir+"-old"), os.Mkdir(dir, 0o700), mountDisk(t, dir, 256)); err != nil {
-		t.Skip(err)
-	}
+	need.Met(t, "the right to mount a disk", errors.Join(os.Rename(dir, dir+"-old"), os.Mkdir(dir, 0o700), mountDisk(t, dir, 256)))
 	os.Remove(dir + "-old/quorum/ballast") // The reserve was sized for the large disk.
 	if err := os.CopyFS(dir, os.DirFS(dir+"-old")); err != nil {
 		t.Fatal(err)
@@ -144,9 +143,7 @@ func TestRecoverControllerDiskFull(t *testing.T) {
 func TestRecoverOneProcessDiskFull(t *testing.T) {
 	t.Parallel()
 	dir, address, adminPort := t.TempDir(), testkit.FreeAddress(t), testkit.FreeAddress(t)
-	if err := mountDisk(t, dir, 256); err != nil {
-		t.Skip(err)
-	}
+	need.Met(t, "the right to mount a disk", mountDisk(t, dir, 256))
 	args := []string{"all", "--data", dir, "--kafka-listen", address, "--set", "admin.listeners=" + adminPort}
 	cmd := startProcess(t, nil, args...)
 	awaitReadyz(t, adminPort)

@@ -14,6 +14,7 @@ import (
 
 	"chancery.example/chancery.git/services/lib/fdbudget"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/testkit/need"
 )
 
 // serveFiles is serve on TCP with a channel for files.
@@ -22,9 +23,7 @@ func serveFiles(t *testing.T, node storage.Node) *fixture {
 	f := serveTCP(t, node)
 	ctx, cancel := context.WithCancel(t.Context())
 	t.Cleanup(cancel)
-	if err := f.rpcServer.files.listenFiles(ctx, f.address, nil); err != nil {
-		t.Skip("this system passes no files between processes:", err)
-	}
+	need.Met(t, "a system that passes files between processes", f.rpcServer.files.listenFiles(ctx, f.address, nil))
 	return f
 }
 
