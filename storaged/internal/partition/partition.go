@@ -157,6 +157,7 @@ func (p *Partition) BecomeLeader(now time.Time, reg *metadata.Partition, minISR 
 	}
 	p.role, p.leader = Leading, p.config.Self
 	p.minISR = minISR
+	joined := !newEpoch && p.pending != nil && slices.Contains(reg.ISR, p.pending.Added)
 	if !wasLeading || newEpoch || reg.PartitionEpoch > p.partitionEpoch {
 		// A registration already seen in a controller response says nothing about later proposals, which may already have been
 		// accepted.
@@ -177,6 +178,10 @@ func (p *Partition) BecomeLeader(now time.Time, reg *metadata.Partition, minISR 
 		out.Recheck = true
 	}
 	p.advance(now, &out)
+	if joined {
+		// The controller's answer will be ignored now, and a follower that waited behind this proposal sends no new position.
+		p.expandISR(&out)
+	}
 	return out
 }
 

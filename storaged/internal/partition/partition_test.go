@@ -349,3 +349,21 @@ func TestKnownRegistrationKeepsTheProposal(t *testing.T) {
 		t.Fatal("the proposal is not sent again")
 	}
 }
+
+// TestSecondFollowerJoinsWhenTheLogOvertakesTheAnswer: a follower of an idle partition reports its position only once. If another
+// proposal is pending then, it must be proposed as soon as that one is accepted, whichever way the leader learns of it.
+func TestSecondFollowerJoinsWhenTheLogOvertakesTheAnswer(t *testing.T) {
+	b := newBench(5)
+	b.lead(1, 1)
+	first := b.fetched(2, 5).AlterPartition
+	b.fetched(3, 5)
+	accepted := &metadata.Partition{Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2}, Leader: 1, LeaderEpoch: 4, PartitionEpoch: 8}
+	second := b.p.BecomeLeader(b.now, accepted, 1).AlterPartition
+	if second == nil || second.Added != 3 || second.PartitionEpoch != 8 {
+		t.Fatalf("AlterPartition = %+v, want one that adds node 3 at partition epoch 8", second)
+	}
+	late := partition.Altered{LeaderEpoch: 4, PartitionEpoch: 8, ISR: []int32{1, 2}}
+	if out := b.p.AlterPartitionDone(b.now, first, late); out != (partition.Effects{}) {
+		t.Fatalf("the late answer has the effects %+v, want none", out)
+	}
+}
