@@ -77,7 +77,7 @@ func (s *Server) join(ctx context.Context, meta metaProperties, endpoints []meta
 		s.fail(err)
 		return
 	}
-	log, err := s.openLog(meta, members) //nolint:contextcheck // The log outlives this call.
+	log, err := s.openLog(meta, members)
 	if err != nil {
 		s.fail(err)
 		return

@@ -190,7 +190,7 @@ func (s *Server) Start(ctx context.Context) error {
 	}
 	joins := s.mustJoin(ctx, &meta)
 	if !joins {
-		if s.log, err = s.openLog(meta, nil); err != nil { //nolint:contextcheck // The log outlives Start.
+		if s.log, err = s.openLog(meta, nil); err != nil {
 			return errors.Join(err, s.lock.Close())
 		}
 	}

@@ -160,7 +160,7 @@ func (g *Gateway) Start(ctx context.Context) error {
 	g.deps.Metrics.Register(g.collect)
 	g.exports.start()
 	endpoints := g.advertise(bound)
-	g.server.Serve() //nolint:contextcheck // what is served outlives the start
+	g.server.Serve()
 	if err := g.console.Start(); err != nil {
 		return errors.Join(err, g.Stop(ctx))
 	}

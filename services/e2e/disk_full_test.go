@@ -140,7 +140,7 @@ func TestDiskWithoutInodes(t *testing.T) {
 	o := startOnSmallDisk(t, testkit.PlaygroundOptions{Storage: 1})
 	dir := o.dataOf("storage-1")
 	if out, err := exec.Command("mount", "-o", "remount,nr_inodes=300", dir).CombinedOutput(); err != nil {
-		t.Skipf("this test needs tmpfs: %v: %s", err, out)
+		need.Met(t, "tmpfs", fmt.Errorf("%w: %s", err, out))
 	}
 	cl := newClient(t, o.Bootstrap)
 	adm := kadm.NewClient(cl)

@@ -73,7 +73,7 @@ func (s *Store) Node(id int32) *Node {
 	defer s.mu.Unlock()
 	n := s.nodes[id]
 	if n == nil {
-		n = &Node{store: s, id: id, contact: true, leadership: make(chan bool, 1), failed: make(chan error, 1), closed: make(chan struct{})}
+		n = &Node{store: s, id: id, leadership: make(chan bool, 1), failed: make(chan error, 1), closed: make(chan struct{})}
 		n.leadership <- false
 		s.nodes[id] = n
 	}
@@ -115,9 +115,8 @@ type Node struct {
 	leadership chan bool
 	failed     chan error
 	closed     chan struct{}
-	// leader and contact are guarded by the store's lock.
-	leader  bool
-	contact bool
+	// leader is guarded by the store's lock.
+	leader bool
 }
 
 var _ metalog.Log = (*Node)(nil)
@@ -129,13 +128,6 @@ func (n *Node) setLeaderLocked(leader bool) {
 	default:
 	}
 	n.leadership <- leader
-}
-
-// SetContact simulates losing or regaining contact with the quorum.
-func (n *Node) SetContact(contact bool) {
-	n.store.mu.Lock()
-	defer n.store.mu.Unlock()
-	n.contact = contact
 }
 
 // ClusterID returns the id that was proposed first.
@@ -151,11 +143,9 @@ func (n *Node) ClusterID(_ context.Context, proposed string) (string, error) {
 // Leadership reports the results of Elect.
 func (n *Node) Leadership() <-chan bool { return n.leadership }
 
-// InContact returns the value set by SetContact.
+// InContact is always true.
 func (n *Node) InContact() bool {
-	n.store.mu.Lock()
-	defer n.store.mu.Unlock()
-	return n.contact
+	return true
 }
 
 // Failed never reports anything.

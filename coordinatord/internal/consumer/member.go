@@ -23,21 +23,6 @@ func (o Owned) Has(topic uuid.UUID, partition int32) bool {
 	return ok
 }
 
-// SamePartitions reports whether the partitions are the same, at whatever epochs.
-func (o Owned) SamePartitions(other Owned) bool {
-	return maps.EqualFunc(o, other, func(a, b map[int32]int32) bool {
-		if len(a) != len(b) {
-			return false
-		}
-		for p := range a {
-			if _, ok := b[p]; !ok {
-				return false
-			}
-		}
-		return true
-	})
-}
-
 // Equal reports whether partitions and epochs are the same.
 func (o Owned) Equal(other Owned) bool {
 	return maps.EqualFunc(o, other, func(a, b map[int32]int32) bool { return maps.Equal(a, b) })

@@ -290,7 +290,7 @@ func (m *Machine) abandon(group anyGroup, reason errcode.Code, out *Effects) {
 	m.alarms.cancel(&g.syncAlarm)
 }
 
-// revive lets a group live on that was not to be replaced after all: members get the time of their sessions again.
+// revive restarts the timers of a group whose replacement was rolled back. Its members get a full session timeout.
 func (m *Machine) revive(now time.Time, group anyGroup, out *Effects) {
 	switch g := group.(type) {
 	case modernGroup:

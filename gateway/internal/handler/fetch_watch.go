@@ -40,7 +40,7 @@ type watchTerms struct {
 
 // nodeSession is the session on one storage node.
 type nodeSession struct {
-	// next goes into the next request. Its epoch is 0 until the node has confirmed the session, which older releases never do.
+	// next goes into the next request. Its epoch is 0 until the node has confirmed the session, which release 0.1 never does.
 	next       storage.FetchSession
 	partitions int
 }

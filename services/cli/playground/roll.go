@@ -27,7 +27,7 @@ type RollOptions struct {
 	// Timeout bounds the restart of each process.
 	Timeout time.Duration
 	// GatewayPause precedes the restart of each gateway. A client that has just refreshed its metadata will not do so again for some
-	// time, 5 s in franz-go, and stalls if a gateway of an older release leaves meanwhile.
+	// time, 5 s in franz-go, and stalls if a gateway of release 0.1 leaves meanwhile.
 	GatewayPause time.Duration
 }
 

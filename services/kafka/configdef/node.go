@@ -115,7 +115,7 @@ func (n *Node) List(name string) []string { return n.value(name, List).List }
 // Duration returns a config in milliseconds as a duration of at most saturate.Forever.
 func (n *Node) Duration(name string) time.Duration { return saturate.Millis(n.Long(name)) }
 
-// LogRetentionMs, LogRollMs, LogRollJitterMs and LogFlushMs are broker configs that have several names for several
+// LogRetentionMs, LogRollMs and LogRollJitterMs are broker configs that have several names for several
 // units, the finest of which wins.
 
 // LogRetentionMs is how long records are kept by default; -1 forever.
@@ -126,9 +126,6 @@ func (n *Node) LogRollMs() int64 { return n.fromSynonyms("segment.ms") }
 
 // LogRollJitterMs is the default random part of that age.
 func (n *Node) LogRollJitterMs() int64 { return n.fromSynonyms("segment.jitter.ms") }
-
-// LogFlushMs is the default time after which a log is flushed.
-func (n *Node) LogFlushMs() int64 { return n.fromSynonyms("flush.ms") }
 
 func (n *Node) fromSynonyms(topicConfig string) int64 {
 	return n.layers.effective(topicTable.get(topicConfig)).Int

@@ -50,7 +50,7 @@ func (w *worker) fetch(ctx context.Context, req *storage.FetchRequest) {
 	// Interrupting the fetch must not cancel the work below, but closing the set must.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), w.config.Timeout)
 	defer cancel()
-	defer context.AfterFunc(w.set.ctx, cancel)() //nolint:contextcheck // two contexts end this: its own and the set's
+	defer context.AfterFunc(w.set.ctx, cancel)()
 	if len(r.lost) > 0 {
 		w.rejoin(ctx, r.lost)
 	}

@@ -117,9 +117,6 @@ func (p *Partition) ISR() []int32 { return p.isr }
 // Replicas are the assigned replicas. The slice is never changed in place.
 func (p *Partition) Replicas() []int32 { return p.replicas }
 
-// IsAdding reports whether a replica is being added by a reassignment.
-func (p *Partition) IsAdding(replica int32) bool { return slices.Contains(p.adding, replica) }
-
 // UnderReplicated reports whether a leader has replicas outside its ISR.
 func (p *Partition) UnderReplicated() bool {
 	return p.role == Leading && len(p.isr) < len(p.replicas)

@@ -134,7 +134,7 @@ func (p *partition) readChunk(offset int64) (chunk, error) {
 		if err != nil {
 			return chunk{}, err
 		}
-		remote.Truncate(limit) // an older tiering instance ignores LimitOffset
+		remote.Truncate(limit) // A tiering instance of release 0.1 ignores LimitOffset
 		read.Records, c.endOffset = remote.Records, remote.EndOffset
 		c.aborted = slices.Concat(remote.AbortedTransactions, read.AbortedTransactions)
 		slices.SortFunc(c.aborted, func(a, b storage.AbortedTransaction) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })

@@ -10,9 +10,6 @@ type Backoff struct {
 	Jitter float64
 }
 
-// JobBackoff is for jobs that go on forever, such as copying: 1 s to 60 s.
-var JobBackoff = Backoff{Base: time.Second, Max: time.Minute, Jitter: 0.5}
-
 // Delay returns the wait after the given number of consecutive failures, counted from 1. random is in [0, 1).
 func (b Backoff) Delay(failures int, random float64) time.Duration {
 	if failures <= 0 {
