@@ -150,21 +150,16 @@ func (c *cluster) stopAll() {
 // active waits until one of the controllers is active.
 func (c *cluster) active() int {
 	c.t.Helper()
-	deadline := time.After(maxWait)
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for {
+	var active int
+	wait.For(c.t, "an active controller", func() bool {
 		for i, s := range c.controllers {
-			if s != nil && s.Active() {
-				return i
+			if active = i; s != nil && s.Active() {
+				return true
 			}
 		}
-		select {
-		case <-tick.C:
-		case <-deadline:
-			c.t.Fatal("no controller is active")
-		}
-	}
+		return false
+	})
+	return active
 }
 
 func request[R kmsg.Response](c *cluster, req kmsg.Request) R {

@@ -10,12 +10,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 func scrape(t *testing.T, all *testkit.All) string {
@@ -120,8 +120,9 @@ func TestNamesAndLabelsAreScraped(t *testing.T) {
 	all := testkit.StartAll(t, testkit.AllOptions{Properties: properties})
 	use(t, logins.Open, map[string]*string{"remote.storage.enable": new("true")})
 	others := "up 1\n" + documentedSeries(t, "chancery_storage_late_transaction_age_seconds",
-		"chancery_storage_log_cleaner_uncleanable_partitions_count", "chancery_cluster_certificate_expiry_timestamp_seconds")
-	for timeout := time.After(time.Minute); ; {
+		"chancery_storage_log_cleaner_uncleanable_partitions_count", "chancery_cluster_certificate_expiry_timestamp_seconds",
+		"chancery_cluster_certificate_reload_failed")
+	wait.Until(t, "all series of the alerts and panels", func() error {
 		var lacks []string
 		text := scrape(t, all) + others
 		for _, s := range allSignals() {
@@ -130,13 +131,9 @@ func TestNamesAndLabelsAreScraped(t *testing.T) {
 				lacks = append(lacks, missing(text, expand(a.when), "")...)
 			}
 		}
-		if lacks == nil {
-			return
+		if lacks != nil {
+			return fmt.Errorf("/metrics lacks:\n%s", strings.Join(lacks, "\n"))
 		}
-		select {
-		case <-time.After(250 * time.Millisecond):
-		case <-timeout:
-			t.Fatalf("/metrics lacks:\n%s", strings.Join(lacks, "\n"))
-		}
-	}
+		return nil
+	})
 }

@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/metalog/metalogtest"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/testkit/ports"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 const maxWait = 30 * time.Second
@@ -152,18 +153,10 @@ func TestAddressOfAVoterChanges(t *testing.T) {
 		config.Voters = []Voter{{ID: 1, Address: address}}
 		m := startMember(t, config)
 		awaitLeader(t, m, true)
-		deadline := time.After(maxWait)
-		for {
+		wait.For(t, "the address "+address, func() bool {
 			members, err := m.Members(t.Context(), 1, uuid.UUID{1})
-			if err == nil && len(members) == 1 && members[0].Address == address {
-				break
-			}
-			select {
-			case <-time.After(10 * time.Millisecond):
-			case <-deadline:
-				t.Fatalf("members %v, %v, want the address %s", members, err, address)
-			}
-		}
+			return err == nil && len(members) == 1 && members[0].Address == address
+		})
 		closeMember(t, m)
 	}
 }
@@ -171,21 +164,12 @@ func TestAddressOfAVoterChanges(t *testing.T) {
 // leaderOf waits until one of the members leads.
 func leaderOf(t *testing.T, members []*Member) int {
 	t.Helper()
-	deadline := time.After(maxWait)
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		for i, m := range members {
-			if m != nil && m.etcd.Server.Leader() == m.etcd.Server.MemberID() {
-				return i
-			}
-		}
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatal("no leader")
-		}
-	}
+	var leader int
+	wait.For(t, "a leader", func() bool {
+		leader = slices.IndexFunc(members, func(m *Member) bool { return m != nil && m.etcd.Server.Leader() == m.etcd.Server.MemberID() })
+		return leader >= 0
+	})
+	return leader
 }
 
 // appendAsLeader has the member that leads claim the log and append n records; what was confirmed must be there. As controllers do, it

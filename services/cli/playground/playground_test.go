@@ -21,9 +21,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"chancery.example/chancery.git/services/testkit/ports"
+	"chancery.example/chancery.git/services/testkit/wait"
 
 	"go.uber.org/goleak"
 )
@@ -243,16 +243,9 @@ func TestKilledSupervisor(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = cmd.Wait()
-	deadline := time.After(10 * time.Second)
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for slices.ContainsFunc(processes, func(p Process) bool { return alive(p.PID) }) {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatal("children outlive their supervisor")
-		}
-	}
+	wait.For(t, "the children to end with their supervisor", func() bool {
+		return !slices.ContainsFunc(processes, func(p Process) bool { return alive(p.PID) })
+	})
 	if _, err := Status(t.Context(), dir); err == nil || !strings.Contains(err.Error(), "does not answer") {
 		t.Errorf("status after the supervisor was killed: %v", err)
 	}
