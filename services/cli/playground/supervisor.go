@@ -70,7 +70,9 @@ func Run(ctx context.Context, c Config, out io.Writer, logger *slog.Logger) erro
 	if c.secrets, err = prepareSecrets(c); err != nil {
 		return err
 	}
-	s, err := newSupervisor(c, logger)
+	spawn := newSpawner()
+	defer close(spawn.ended)
+	s, err := newSupervisor(c, spawn, logger)
 	if err != nil {
 		return err
 	}
@@ -89,9 +91,8 @@ func Run(ctx context.Context, c Config, out io.Writer, logger *slog.Logger) erro
 }
 
 // newSupervisor writes what the processes need; none runs yet.
-func newSupervisor(c Config, logger *slog.Logger) (*supervisor, error) {
+func newSupervisor(c Config, spawn *spawner, logger *slog.Logger) (*supervisor, error) {
 	s := &supervisor{config: c, logger: logger, downAsked: make(chan struct{}), downDone: make(chan struct{})}
-	spawn := newSpawner()
 	for _, p := range plan(c) {
 		child := newChild(p, c.Binary, spawn, s.save)
 		if err := prepare(child); err != nil {
