@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/lib/config"
 )
 
@@ -201,6 +202,9 @@ func (s *session) misspelled(ctx context.Context, r kafkaadmin.Resource, keys []
 	if len(configs) == 0 {
 		return nil
 	}
-	// The settings of a listener are described only once they are set.
-	return unknownKey(configs, slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return strings.HasPrefix(key, "listener.name.") }))
+	// The settings of a listener, and those that only Chancery has, are described only once they are set.
+	return unknownKey(configs, slices.DeleteFunc(slices.Clone(keys), func(key string) bool {
+		d := configdef.Lookup(configdef.BrokerResource, key)
+		return strings.HasPrefix(key, "listener.name.") || r.Kind == kafkaadmin.NodeResource && d != nil && d.Own
+	}))
 }
