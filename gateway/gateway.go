@@ -14,6 +14,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/mem"
@@ -92,9 +93,11 @@ type Gateway struct {
 	server    *server.Server
 	console   *console.Console
 	member    lifecycle.Service
-	acls      *authorizer.Authorizer
-	quotas    *throttle.Manager
-	exports   exports
+	// started is set once Start has opened all ports and set member.
+	started atomic.Bool
+	acls    *authorizer.Authorizer
+	quotas  *throttle.Manager
+	exports exports
 
 	handlers    *handler.Handlers
 	reports     *reportrpc.Gatherer
@@ -165,6 +168,7 @@ func (g *Gateway) Start(ctx context.Context) error {
 		return errors.Join(err, g.Stop(ctx))
 	}
 	if g.deps.NewMember == nil {
+		g.started.Store(true)
 		return nil
 	}
 	g.member = g.deps.NewMember(controllerclient.MemberConfig{
@@ -177,6 +181,7 @@ func (g *Gateway) Start(ctx context.Context) error {
 		return errors.Join(err, g.Stop(ctx))
 	}
 	g.stopReports = g.reports.Start()
+	g.started.Store(true)
 	return nil
 }
 
@@ -246,6 +251,9 @@ func (g *Gateway) Warning() error { return g.listeners.Warning() }
 func (g *Gateway) Ready() error {
 	if g.deps.Image().Offset() < 0 {
 		return errors.New("no metadata yet")
+	}
+	if !g.started.Load() {
+		return errors.New("starting")
 	}
 	if err := g.listeners.Ready(); err != nil || g.member == nil {
 		return err

@@ -32,7 +32,7 @@ func oneEach(t *testing.T, bootstrap []string, topic string, base time.Time, sec
 }
 
 // TestTieredPositions goes through the life of a tiered topic and compares each answer of ListOffsets with what Apache Kafka 4.4
-// gave for the same steps, except that the largest timestamp also covers the remote tier.
+// gave for the same steps, except that the largest timestamp also covers the remote tier, and is never that of a deleted record.
 func TestTieredPositions(t *testing.T) {
 	t.Parallel()
 	properties := map[string]string{"log.retention.check.interval.ms": "200"}
@@ -109,7 +109,7 @@ func TestTieredPositions(t *testing.T) {
 	alter("remote.log.copy.disable", "false")
 	expect("copying is on", "[12 9 11 10 10 11]", "[9 9 9 9 9 9 -1 -1]")
 	deleteUpTo(12)
-	expect("all is deleted", "[12 12 11 12 10 -1]", none)
+	expect("all is deleted", "[12 12 -1 12 10 -1]", none)
 	oneEach(t, b, topic, base, 12, 13, 14)
 	expect("and it goes on", "[15 12 14 12 13 14]", "[12 12 12 12 12 12 -1 -1]")
 	alter("local.retention.ms", "1000")
