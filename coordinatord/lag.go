@@ -67,7 +67,7 @@ func (s *Server) positions(ctx context.Context, image metadata.Reader, q report.
 			continue
 		}
 		reply, err := o.Shard.Do(ctx, &group.ListPositions{
-			IDs: named[number], SelectsGroup: q.Tenant.Owns, SelectsTopic: selectsTopic, OnlyReaders: len(q.Topics) > 0,
+			IDs: named[number], SelectsGroup: q.Tenant.Owns, SelectsTopic: selectsTopic, OnlyReaders: len(q.Topics) > 0 && !q.WholeTopics,
 		})
 		some, _ := reply.([]group.Positions)
 		groups, complete = append(groups, some...), complete && err == nil
@@ -84,6 +84,7 @@ func (s *Server) addShareOffsets(ctx context.Context, image metadata.Reader, gro
 	askers.SetLimit(shareStateAskers)
 	for i := range groups {
 		g := &groups[i]
+		g.ReadUncommitted = len(g.Shared) > 0 && !s.settings.node.ShareGroup(image.Config(metadata.ResourceGroup, g.Group)).ReadCommitted
 		var entries []sharestate.Entry
 		for _, p := range g.Shared {
 			if t := image.Topic(p.TopicID); t != nil && selects(t.Name) {
@@ -93,7 +94,6 @@ func (s *Server) addShareOffsets(ctx context.Context, image metadata.Reader, gro
 		if entries == nil {
 			continue
 		}
-		g.ReadUncommitted = !s.settings.node.ShareGroup(image.Config(metadata.ResourceGroup, g.Group)).ReadCommitted
 		askers.Go(func() error {
 			for _, e := range states.Do(ctx, kmsg.ReadShareGroupStateSummary, g.Group, entries) {
 				if e.Err != nil {

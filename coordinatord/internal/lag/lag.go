@@ -46,7 +46,7 @@ func positionsOf(g *group.Positions, image metadata.Reader, q report.Query) []gr
 		t := image.TopicByName(o.Topic)
 		return o.Offset < 0 && !q.WholeTopics || t == nil || o.Partition < 0 || int(o.Partition) >= len(t.Partitions)
 	})
-	if !q.WholeTopics || len(positions) == 0 {
+	if !q.WholeTopics {
 		return positions
 	}
 	known, topics := map[kafka.TopicPartition]bool{}, slices.Clone(q.Topics)
@@ -101,7 +101,7 @@ func Measure(ctx context.Context, leaders Leaders, image metadata.Reader, groups
 	wg.Wait()
 	nowMs := time.Now().UnixMilli()
 	for _, g := range groups {
-		out.Rows = append(out.Rows, sum(g, partitions, nowMs, q.Partitions))
+		out.Rows = append(out.Rows, sum(g, partitions, nowMs, q))
 	}
 	return out
 }
@@ -123,7 +123,7 @@ func ask(ctx context.Context, leaders Leaders, image metadata.Reader, node int32
 }
 
 // sum adds up partitions to topics. The gateway adds up the topics that its client may see.
-func sum(g group.Positions, partitions map[reader]*partition, nowMs int64, detailed bool) report.GroupLag {
+func sum(g group.Positions, partitions map[reader]*partition, nowMs int64, q report.Query) report.GroupLag {
 	slices.SortFunc(g.Offsets, func(a, b group.Position) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
@@ -132,8 +132,12 @@ func sum(g group.Positions, partitions map[reader]*partition, nowMs int64, detai
 			g.Topics = append(g.Topics, report.TopicLag{Topic: o.Topic, Unsubscribed: o.Unsubscribed})
 		}
 		t, row := &g.Topics[len(g.Topics)-1], partitions[reader{o.TopicPartition, g.ReadUncommitted}].lagAt(o, nowMs)
+		if q.WholeTopics && row.Unknown == 0 && row.End > row.LogStart && o.Offset > row.End+row.Blocked {
+			// The offset is beyond the log. Only a running consumer can reset it, and it decides how much it then reads.
+			row.Records, row.Estimated = 1, true
+		}
 		t.Add(row.Backlog)
-		if detailed {
+		if q.Partitions {
 			t.Partitions = append(t.Partitions, row)
 		}
 	}

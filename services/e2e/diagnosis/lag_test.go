@@ -157,7 +157,10 @@ func TestLag(t *testing.T) {
 			route := "/api/v1/groups/" + topic + "/lag?topic=" + topic
 			c.await(`^200 [^[]*"records":5,.*"partition":1,"committed":-1,`, c.page(all.Admin, route+"&partitions=true"))
 			c.await(`^200 [^[]*"records":8,`, c.page(all.Admin, route+"&topic=never-read"))
+			c.await(`^200 [^[]*"records":3,`, c.page(all.Admin, "/api/v1/groups/"+topic+"/lag?topic=never-read"))
 			c.awaitLag(topic, "0 records, 0h, 0 blocked, 0 expired") // as in Kafka's tools
+			c.commit(topic, "never-read", 100)
+			c.await(`^200 [^[]*"records":1,`, c.page(all.Admin, "/api/v1/groups/"+topic+"/lag?topic=never-read"))
 		},
 		"http": func(c *cluster, topic string) {
 			c.createTopic(topic, 1, 1)
