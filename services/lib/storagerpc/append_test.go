@@ -2,6 +2,7 @@ package storagerpc
 
 import (
 	"encoding/binary"
+	"fmt"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -16,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // heldNode keeps appends until a test answers them.
@@ -52,9 +54,13 @@ func (f *fixture) expectNoLeaks(t *testing.T) {
 	t.Helper()
 	_ = f.client.Close()
 	f.stopServer()
-	if c, s := f.clientPool.Outstanding(), f.serverPool.Outstanding(); c != 0 || s != 0 {
-		t.Errorf("%d buffers of the client's and %d of the server's were not given back", c, s)
-	}
+	// gRPC frees a message when SendMsg returns, which can be after its answer has arrived and the connection has closed.
+	wait.Until(t, "all buffers to be given back", func() error {
+		if c, s := f.clientPool.Outstanding(), f.serverPool.Outstanding(); c != 0 || s != 0 {
+			return fmt.Errorf("%d buffers of the client's and %d of the server's are still in use", c, s)
+		}
+		return nil
+	})
 }
 
 func isQuiet[T any](ch chan T) bool {

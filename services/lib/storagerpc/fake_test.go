@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/transport"
@@ -101,11 +103,27 @@ func serveLimited(t testing.TB, address string, node storage.Node, maxRequestByt
 	if err != nil {
 		t.Fatal(err)
 	}
+	for i, conn := range f.client.conns {
+		rpc := storagev1.NewStorageClient(withoutReplay{conn})
+		f.client.appends.lanes[i].rpc, f.client.fetches[i].rpc = rpc, rpc
+	}
 	t.Cleanup(func() {
 		_ = f.client.Close()
 		f.stopServer()
 	})
 	return f
+}
+
+// withoutReplay opens streams that keep no messages for a retry. gRPC keeps a stream's first messages until the first answer. If that
+// answer overtakes SendMsg, it leaves the message to the garbage collector, and a debug pool would count that as a leak of ours.
+type withoutReplay struct{ grpc.ClientConnInterface }
+
+func (c withoutReplay) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	stream, err := c.ClientConnInterface.NewStream(ctx, desc, method, opts...)
+	if err == nil {
+		stream.Context() // Calling it turns the stream's retries off.
+	}
+	return stream, err
 }
 
 func serveTCP(t testing.TB, node storage.Node) *fixture {
