@@ -175,6 +175,8 @@ func (m *Manager) BrokerHeartbeat(req *kmsg.BrokerHeartbeatRequest) Decision {
 	s := m.sessions[storageNode(b.ID)]
 	s.lastContact, s.wantsShutdown = m.now, req.WantShutdown
 	s.applied = max(s.applied, req.CurrentMetadataOffset)
+	s.fullDirs = heartbeat.FullDirs(req)
+	m.noteDisks(b.ID, s, heartbeat.DisksOf(req))
 	d := Decision{Reply: resp}
 	now, next := m.stateOf(b, s), m.nextState(req, b, s)
 	if d.Records = m.takeLogs(b, s, req); len(d.Records) > 0 {
@@ -202,8 +204,8 @@ func (m *Manager) BrokerHeartbeat(req *kmsg.BrokerHeartbeatRequest) Decision {
 	}
 	d.Records = append(d.Records, m.directoriesOffline(b, req.OfflineLogDirs)...)
 	// Other records of this heartbeat may change the same partitions; the next one is soon enough then.
-	if s.fullDirs = heartbeat.FullDirs(req); len(s.fullDirs) > 0 && len(d.Records) == 0 {
-		d.Records = m.leaveFullDirs(b.ID)
+	if len(d.Records) == 0 {
+		d.Records = m.moveForFitness(b.ID)
 	}
 	if len(d.Records) == 0 {
 		d.Records = m.resumeElections()

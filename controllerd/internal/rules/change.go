@@ -14,7 +14,7 @@ type election int
 const (
 	// The zero value keeps the leader while it can lead, else takes the first replica that can.
 	_ election = iota
-	// electPreferred takes the first replica if it can lead.
+	// electPreferred takes the first replica if it can lead and is fit to.
 	electPreferred
 	// electUnclean does the same as the zero value, but falls back to a replica outside the ISR; records may be lost.
 	electUnclean
@@ -34,6 +34,8 @@ type change struct {
 	elrEnabled bool
 
 	election election
+	// successor is elected if it is a valid leader; NoLeader for none.
+	successor int32
 	// unclean is a node that may have lost acknowledged records, or NoLeader.
 	unclean     int32
 	isr         []int32
@@ -59,6 +61,7 @@ func (m *Manager) newChange(t *metadata.Topic, partition int32, canLead func(int
 		canLead:    func(node int32) bool { return canLead(node) && m.hasOnlineDirectory(node, directoryOf(p, node)) },
 		minISR:     minISR,
 		elrEnabled: m.elrEnabled(),
+		successor:  metadata.NoLeader,
 		unclean:    metadata.NoLeader,
 		isr:        p.ISR,
 		replicas:   p.Replicas,
@@ -175,11 +178,17 @@ func (c *change) elect(r *metarecord.PartitionChangeRecord) {
 
 // electInSync returns a replica that has every acknowledged record and can lead, or NoLeader.
 func (c *change) electInSync() int32 {
-	if c.election == electPreferred && c.isValidLeader(c.replicas[0]) {
+	if c.isValidLeader(c.successor) {
+		return c.successor
+	}
+	if c.election == electPreferred && c.isFitLeader(c.replicas[0]) {
 		return c.replicas[0]
 	}
 	if c.isValidLeader(c.was.Leader) {
 		return c.was.Leader
+	}
+	if i := slices.IndexFunc(c.replicas, c.isFitLeader); i >= 0 {
+		return c.replicas[i]
 	}
 	if i := slices.IndexFunc(c.replicas, c.isValidLeader); i >= 0 {
 		return c.replicas[i]

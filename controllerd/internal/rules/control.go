@@ -68,6 +68,7 @@ type Manager struct {
 
 	sessions  map[memberKey]*session
 	outages   map[kafka.TopicIDPartition]outage
+	handOvers handOvers
 	tokens    tokenIndex
 	mutations mutationQuotas
 	// similar are the topics by their names with dots as underscores: those two collide in metric names. Only names with
@@ -112,6 +113,7 @@ func (m *Manager) Reset(image *metadata.Image, next int64, now time.Time) {
 	m.haveDefaults = false
 	m.shardsChanged = true
 	m.outages, m.electionsWait = map[kafka.TopicIDPartition]outage{}, true
+	m.handOvers = handOvers{}
 	m.resetSessions()
 	m.resetTokens()
 	m.mutations.reset()

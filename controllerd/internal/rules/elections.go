@@ -195,7 +195,7 @@ func (m *Manager) electLeader(topic string, partition int32, kind election) (met
 // BalanceLeaders moves leaders back to the preferred replicas; more reports whether there are more to move.
 func (m *Manager) BalanceLeaders() (d Decision, more bool) {
 	c := m.newChanges(removal{metadata.NoLeader, metadata.NoLeader, metadata.NoLeader})
-	misplaced := func(p *metadata.Partition) bool { return p.Leader != p.Replicas[0] && !m.isFull(p, p.Replicas[0]) }
+	misplaced := func(p *metadata.Partition) bool { return p.Leader != p.Replicas[0] }
 	m.partitionsWhere(misplaced, func(t *metadata.Topic, partition int32) {
 		if len(c.records) >= maxElections {
 			more = true

@@ -15,9 +15,12 @@ func (m *Manager) isFull(p *metadata.Partition, node int32) bool {
 
 // leaveFullDirs moves leadership out of a node's full directories, where the other in-sync replicas can take writes without it.
 func (m *Manager) leaveFullDirs(node int32) (records []metarecord.Record) {
+	if len(m.sessions[storageNode(node)].fullDirs) == 0 {
+		return nil
+	}
 	m.partitionsWhere(func(p *metadata.Partition) bool { return p.Leader == node && m.isFull(p, node) }, func(t *metadata.Topic, partition int32) {
 		p := t.Partitions[partition]
-		roomy := slices.DeleteFunc(slices.Clone(p.ISR), func(id int32) bool { return !m.isActive(id) || m.isFull(p, id) })
+		roomy := slices.DeleteFunc(slices.Clone(p.ISR), func(id int32) bool { return !m.isActive(id) || m.isFull(p, id) || m.hangs(p, id) })
 		if len(roomy) == 0 || len(records) >= maxElections {
 			return
 		}

@@ -137,7 +137,7 @@ func (m *Manager) checkAlterPartition(leader int32, t *metadata.Topic, in *kmsg.
 	for i, n := range isr {
 		b := m.image.Broker(n)
 		// A replica on a new disk joins once its directory is on record, because that report costs it its place in the ELR.
-		misplaced := !slices.Contains(p.ISR, n) && !m.hasOnlineDirectory(n, directoryOf(p, n))
+		misplaced := !slices.Contains(p.ISR, n) && (!m.hasOnlineDirectory(n, directoryOf(p, n)) || m.hangs(p, n))
 		if b == nil || b.InControlledShutdown || b.Fenced || misplaced || epochs[i] != noBrokerEpoch && epochs[i] != b.Epoch {
 			m.logger.Info("refusing an ISR with a node that cannot be in it", "topic", t.Name, "partition", in.Partition, "node", n)
 			return errcode.IneligibleReplica

@@ -41,6 +41,7 @@ type session struct {
 	wantsShutdown bool
 	// fullDirs are a storage node's log directories that refuse produce.
 	fullDirs []uuid.UUID
+	disks    disks
 	// logs are those of a storage node's last heartbeat. omitsLogs means that the node never reports any.
 	logs      map[kafka.TopicIDPartition]heartbeat.Log
 	omitsLogs bool

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
@@ -280,7 +281,7 @@ func assignedFenced(partition int32) error {
 		"are fenced or in controlled shutdown.", partition)
 }
 
-// newPartition returns a partition on some replicas, led by the first of them that is up; nil when none is.
+// newPartition returns a partition on some replicas, led by the first of them that is up and, if possible, fit; nil when none is up.
 func (m *Manager) newPartition(replicas []int32) *metadata.Partition {
 	isr := slices.DeleteFunc(slices.Clone(replicas), func(n int32) bool { return !m.isActive(n) })
 	if len(isr) == 0 {
@@ -290,7 +291,9 @@ func (m *Manager) newPartition(replicas []int32) *metadata.Partition {
 	for i, n := range replicas {
 		directories[i] = m.defaultDirectory(n)
 	}
-	return &metadata.Partition{Replicas: slices.Clone(replicas), ISR: isr, Directories: directories, Leader: isr[0]}
+	p := &metadata.Partition{Replicas: slices.Clone(replicas), ISR: isr, Directories: directories}
+	p.Leader = isr[max(0, slices.IndexFunc(isr, func(n int32) bool { return !m.unfitToLead(kafka.TopicIDPartition{}, p, n) }))]
+	return p
 }
 
 // checkAssignment reports whether a partition can have the replicas that a client chose; factor is how many it must be, or -1.

@@ -38,19 +38,23 @@ func Deferred(resp *kmsg.BrokerHeartbeatResponse) string {
 }
 
 // SetFullDirs reports the log directories that refuse produce for lack of space.
-func SetFullDirs(req *kmsg.BrokerHeartbeatRequest, dirs []uuid.UUID) {
+func SetFullDirs(req *kmsg.BrokerHeartbeatRequest, full []uuid.UUID) { setDirs(req, fullDirsTag, full) }
+
+// FullDirs returns what SetFullDirs has set.
+func FullDirs(req *kmsg.BrokerHeartbeatRequest) []uuid.UUID { return dirs(req, fullDirsTag) }
+
+func setDirs(req *kmsg.BrokerHeartbeatRequest, tag uint32, dirs []uuid.UUID) {
 	var ids []byte
 	for _, d := range dirs {
 		ids = append(ids, d[:]...)
 	}
 	if ids != nil {
-		req.UnknownTags.Set(fullDirsTag, ids)
+		req.UnknownTags.Set(tag, ids)
 	}
 }
 
-// FullDirs returns what SetFullDirs has set.
-func FullDirs(req *kmsg.BrokerHeartbeatRequest) (dirs []uuid.UUID) {
-	for b := range slices.Chunk(value(&req.UnknownTags, fullDirsTag), len(uuid.Zero)) {
+func dirs(req *kmsg.BrokerHeartbeatRequest, tag uint32) (dirs []uuid.UUID) {
+	for b := range slices.Chunk(value(&req.UnknownTags, tag), len(uuid.Zero)) {
 		if id, ok := uuid.FromBytes(b); ok {
 			dirs = append(dirs, id)
 		}
