@@ -295,3 +295,8 @@ func (n *Node) Copy(from *Node) {
 		n.logs[k] = &partitionLog{batches: l.batches, next: l.next}
 	}
 }
+
+// ReadIntact is part of storage.Node. Gateways never call it.
+func (*Node) ReadIntact(context.Context, *storagev1.ReadIntactRequest) (*storagev1.ReadIntactResponse, error) {
+	return nil, errcode.UnsupportedVersion.Err()
+}

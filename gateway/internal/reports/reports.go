@@ -27,6 +27,8 @@ func table() []row {
 		serve(report.Tiering, tiering),
 		serve(report.SlowReplicas, slowReplicas),
 		serve(report.FullDisks, fullDisks),
+		serve(report.HungDisks, hungDisks),
+		serve(report.Damages, damages),
 		serve(report.Services, services),
 		serve(report.Throttles, throttles),
 		serve(report.QuotaHistory, quotaHistory),

@@ -3290,6 +3290,146 @@ func (x *ReadSegmentResponse) GetProducedPerSecond() int64 {
 	return 0
 }
 
+type ReadIntactRequest struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	TopicId     []byte                 `protobuf:"bytes,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	Partition   int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	StartOffset int64                  `protobuf:"varint,3,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`
+	// Batches that begin at or after this offset are left out.
+	EndOffset     int64 `protobuf:"varint,4,opt,name=end_offset,json=endOffset,proto3" json:"end_offset,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadIntactRequest) Reset() {
+	*x = ReadIntactRequest{}
+	mi := &file_storage_v1_storage_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadIntactRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadIntactRequest) ProtoMessage() {}
+
+func (x *ReadIntactRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_v1_storage_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadIntactRequest.ProtoReflect.Descriptor instead.
+func (*ReadIntactRequest) Descriptor() ([]byte, []int) {
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *ReadIntactRequest) GetTopicId() []byte {
+	if x != nil {
+		return x.TopicId
+	}
+	return nil
+}
+
+func (x *ReadIntactRequest) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *ReadIntactRequest) GetStartOffset() int64 {
+	if x != nil {
+		return x.StartOffset
+	}
+	return 0
+}
+
+func (x *ReadIntactRequest) GetEndOffset() int64 {
+	if x != nil {
+		return x.EndOffset
+	}
+	return 0
+}
+
+type ReadIntactResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Whole batches, from the one that holds start_offset. Offsets below next_offset that they lack were compacted.
+	Records    []byte `protobuf:"bytes,1,opt,name=records,proto3" json:"records,omitempty"`
+	NextOffset int64  `protobuf:"varint,2,opt,name=next_offset,json=nextOffset,proto3" json:"next_offset,omitempty"`
+	// Set if the replica lacks the offsets from start_offset up to next_offset, or cannot read them.
+	Missing bool `protobuf:"varint,3,opt,name=missing,proto3" json:"missing,omitempty"`
+	// The offset below which the replica's log is compacted; 0 for none.
+	CleanedTo     int64 `protobuf:"varint,4,opt,name=cleaned_to,json=cleanedTo,proto3" json:"cleaned_to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadIntactResponse) Reset() {
+	*x = ReadIntactResponse{}
+	mi := &file_storage_v1_storage_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadIntactResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadIntactResponse) ProtoMessage() {}
+
+func (x *ReadIntactResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_v1_storage_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadIntactResponse.ProtoReflect.Descriptor instead.
+func (*ReadIntactResponse) Descriptor() ([]byte, []int) {
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *ReadIntactResponse) GetRecords() []byte {
+	if x != nil {
+		return x.Records
+	}
+	return nil
+}
+
+func (x *ReadIntactResponse) GetNextOffset() int64 {
+	if x != nil {
+		return x.NextOffset
+	}
+	return 0
+}
+
+func (x *ReadIntactResponse) GetMissing() bool {
+	if x != nil {
+		return x.Missing
+	}
+	return false
+}
+
+func (x *ReadIntactResponse) GetCleanedTo() int64 {
+	if x != nil {
+		return x.CleanedTo
+	}
+	return 0
+}
+
 // The share session that acquires or acknowledges records. Group and member are the client's bytes, which need not be UTF-8.
 type ShareSession struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -3305,7 +3445,7 @@ type ShareSession struct {
 
 func (x *ShareSession) Reset() {
 	*x = ShareSession{}
-	mi := &file_storage_v1_storage_proto_msgTypes[42]
+	mi := &file_storage_v1_storage_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3317,7 +3457,7 @@ func (x *ShareSession) String() string {
 func (*ShareSession) ProtoMessage() {}
 
 func (x *ShareSession) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[42]
+	mi := &file_storage_v1_storage_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3330,7 +3470,7 @@ func (x *ShareSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareSession.ProtoReflect.Descriptor instead.
 func (*ShareSession) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{42}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ShareSession) GetGroup() []byte {
@@ -3376,7 +3516,7 @@ type ShareFetch struct {
 
 func (x *ShareFetch) Reset() {
 	*x = ShareFetch{}
-	mi := &file_storage_v1_storage_proto_msgTypes[43]
+	mi := &file_storage_v1_storage_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3388,7 +3528,7 @@ func (x *ShareFetch) String() string {
 func (*ShareFetch) ProtoMessage() {}
 
 func (x *ShareFetch) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[43]
+	mi := &file_storage_v1_storage_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3401,7 +3541,7 @@ func (x *ShareFetch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareFetch.ProtoReflect.Descriptor instead.
 func (*ShareFetch) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{43}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ShareFetch) GetSession() *ShareSession {
@@ -3443,7 +3583,7 @@ type AcquiredRange struct {
 
 func (x *AcquiredRange) Reset() {
 	*x = AcquiredRange{}
-	mi := &file_storage_v1_storage_proto_msgTypes[44]
+	mi := &file_storage_v1_storage_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3455,7 +3595,7 @@ func (x *AcquiredRange) String() string {
 func (*AcquiredRange) ProtoMessage() {}
 
 func (x *AcquiredRange) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[44]
+	mi := &file_storage_v1_storage_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3468,7 +3608,7 @@ func (x *AcquiredRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquiredRange.ProtoReflect.Descriptor instead.
 func (*AcquiredRange) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{44}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *AcquiredRange) GetFirstOffset() int64 {
@@ -3507,7 +3647,7 @@ type ShareAcknowledgeRequest struct {
 
 func (x *ShareAcknowledgeRequest) Reset() {
 	*x = ShareAcknowledgeRequest{}
-	mi := &file_storage_v1_storage_proto_msgTypes[45]
+	mi := &file_storage_v1_storage_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3519,7 +3659,7 @@ func (x *ShareAcknowledgeRequest) String() string {
 func (*ShareAcknowledgeRequest) ProtoMessage() {}
 
 func (x *ShareAcknowledgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[45]
+	mi := &file_storage_v1_storage_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3532,7 +3672,7 @@ func (x *ShareAcknowledgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareAcknowledgeRequest.ProtoReflect.Descriptor instead.
 func (*ShareAcknowledgeRequest) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{45}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ShareAcknowledgeRequest) GetMetadataOffset() int64 {
@@ -3580,7 +3720,7 @@ type ShareAcknowledgePartition struct {
 
 func (x *ShareAcknowledgePartition) Reset() {
 	*x = ShareAcknowledgePartition{}
-	mi := &file_storage_v1_storage_proto_msgTypes[46]
+	mi := &file_storage_v1_storage_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3592,7 +3732,7 @@ func (x *ShareAcknowledgePartition) String() string {
 func (*ShareAcknowledgePartition) ProtoMessage() {}
 
 func (x *ShareAcknowledgePartition) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[46]
+	mi := &file_storage_v1_storage_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3605,7 +3745,7 @@ func (x *ShareAcknowledgePartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareAcknowledgePartition.ProtoReflect.Descriptor instead.
 func (*ShareAcknowledgePartition) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{46}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ShareAcknowledgePartition) GetKey() *PartitionKey {
@@ -3634,7 +3774,7 @@ type AcknowledgementBatch struct {
 
 func (x *AcknowledgementBatch) Reset() {
 	*x = AcknowledgementBatch{}
-	mi := &file_storage_v1_storage_proto_msgTypes[47]
+	mi := &file_storage_v1_storage_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3646,7 +3786,7 @@ func (x *AcknowledgementBatch) String() string {
 func (*AcknowledgementBatch) ProtoMessage() {}
 
 func (x *AcknowledgementBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[47]
+	mi := &file_storage_v1_storage_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3659,7 +3799,7 @@ func (x *AcknowledgementBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgementBatch.ProtoReflect.Descriptor instead.
 func (*AcknowledgementBatch) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{47}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *AcknowledgementBatch) GetFirstOffset() int64 {
@@ -3693,7 +3833,7 @@ type ShareAcknowledgeResponse struct {
 
 func (x *ShareAcknowledgeResponse) Reset() {
 	*x = ShareAcknowledgeResponse{}
-	mi := &file_storage_v1_storage_proto_msgTypes[48]
+	mi := &file_storage_v1_storage_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3705,7 +3845,7 @@ func (x *ShareAcknowledgeResponse) String() string {
 func (*ShareAcknowledgeResponse) ProtoMessage() {}
 
 func (x *ShareAcknowledgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[48]
+	mi := &file_storage_v1_storage_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3718,7 +3858,7 @@ func (x *ShareAcknowledgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareAcknowledgeResponse.ProtoReflect.Descriptor instead.
 func (*ShareAcknowledgeResponse) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{48}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ShareAcknowledgeResponse) GetPartitions() []*ShareAcknowledgeResult {
@@ -3738,7 +3878,7 @@ type ShareAcknowledgeResult struct {
 
 func (x *ShareAcknowledgeResult) Reset() {
 	*x = ShareAcknowledgeResult{}
-	mi := &file_storage_v1_storage_proto_msgTypes[49]
+	mi := &file_storage_v1_storage_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3750,7 +3890,7 @@ func (x *ShareAcknowledgeResult) String() string {
 func (*ShareAcknowledgeResult) ProtoMessage() {}
 
 func (x *ShareAcknowledgeResult) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[49]
+	mi := &file_storage_v1_storage_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3763,7 +3903,7 @@ func (x *ShareAcknowledgeResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareAcknowledgeResult.ProtoReflect.Descriptor instead.
 func (*ShareAcknowledgeResult) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{49}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ShareAcknowledgeResult) GetErrorCode() int32 {
@@ -3790,7 +3930,7 @@ type ShareForgetRequest struct {
 
 func (x *ShareForgetRequest) Reset() {
 	*x = ShareForgetRequest{}
-	mi := &file_storage_v1_storage_proto_msgTypes[50]
+	mi := &file_storage_v1_storage_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3802,7 +3942,7 @@ func (x *ShareForgetRequest) String() string {
 func (*ShareForgetRequest) ProtoMessage() {}
 
 func (x *ShareForgetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[50]
+	mi := &file_storage_v1_storage_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3815,7 +3955,7 @@ func (x *ShareForgetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareForgetRequest.ProtoReflect.Descriptor instead.
 func (*ShareForgetRequest) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{50}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ShareForgetRequest) GetGroup() []byte {
@@ -3840,7 +3980,7 @@ type ShareForgetResponse struct {
 
 func (x *ShareForgetResponse) Reset() {
 	*x = ShareForgetResponse{}
-	mi := &file_storage_v1_storage_proto_msgTypes[51]
+	mi := &file_storage_v1_storage_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3852,7 +3992,7 @@ func (x *ShareForgetResponse) String() string {
 func (*ShareForgetResponse) ProtoMessage() {}
 
 func (x *ShareForgetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[51]
+	mi := &file_storage_v1_storage_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3865,7 +4005,7 @@ func (x *ShareForgetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareForgetResponse.ProtoReflect.Descriptor instead.
 func (*ShareForgetResponse) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{51}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{53}
 }
 
 var File_storage_v1_storage_proto protoreflect.FileDescriptor
@@ -4199,7 +4339,20 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\x13ReadSegmentResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x16\n" +
 	"\x06crc32c\x18\x02 \x01(\aR\x06crc32c\x12.\n" +
-	"\x13produced_per_second\x18\x03 \x01(\x03R\x11producedPerSecond\"k\n" +
+	"\x13produced_per_second\x18\x03 \x01(\x03R\x11producedPerSecond\"\x8e\x01\n" +
+	"\x11ReadIntactRequest\x12\x19\n" +
+	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
+	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12!\n" +
+	"\fstart_offset\x18\x03 \x01(\x03R\vstartOffset\x12\x1d\n" +
+	"\n" +
+	"end_offset\x18\x04 \x01(\x03R\tendOffset\"\x88\x01\n" +
+	"\x12ReadIntactResponse\x12\x18\n" +
+	"\arecords\x18\x01 \x01(\fR\arecords\x12\x1f\n" +
+	"\vnext_offset\x18\x02 \x01(\x03R\n" +
+	"nextOffset\x12\x18\n" +
+	"\amissing\x18\x03 \x01(\bR\amissing\x12\x1d\n" +
+	"\n" +
+	"cleaned_to\x18\x04 \x01(\x03R\tcleanedTo\"k\n" +
 	"\fShareSession\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\fR\x05group\x12\x16\n" +
 	"\x06member\x18\x02 \x01(\fR\x06member\x12\x0e\n" +
@@ -4248,7 +4401,8 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x02 \x03(\v2!.chancery.storage.v1.PartitionKeyR\n" +
 	"partitions\"\x15\n" +
-	"\x13ShareForgetResponse2\xb7\t\n" +
+	"\x13ShareForgetResponse2\x96\n" +
+	"\n" +
 	"\aStorage\x12V\n" +
 	"\x06Append\x12 .chancery.storage.v1.AppendFrame\x1a&.chancery.storage.v1.AppendResultFrame(\x010\x01\x12S\n" +
 	"\x05Fetch\x12\x1f.chancery.storage.v1.FetchFrame\x1a%.chancery.storage.v1.FetchResultFrame(\x010\x01\x12`\n" +
@@ -4260,7 +4414,9 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\n" +
 	"UpdateTier\x12&.chancery.storage.v1.UpdateTierRequest\x1a'.chancery.storage.v1.UpdateTierResponse\x12l\n" +
 	"\x0fDescribeSegment\x12+.chancery.storage.v1.DescribeSegmentRequest\x1a,.chancery.storage.v1.DescribeSegmentResponse\x12`\n" +
-	"\vReadSegment\x12'.chancery.storage.v1.ReadSegmentRequest\x1a(.chancery.storage.v1.ReadSegmentResponse\x12o\n" +
+	"\vReadSegment\x12'.chancery.storage.v1.ReadSegmentRequest\x1a(.chancery.storage.v1.ReadSegmentResponse\x12]\n" +
+	"\n" +
+	"ReadIntact\x12&.chancery.storage.v1.ReadIntactRequest\x1a'.chancery.storage.v1.ReadIntactResponse\x12o\n" +
 	"\x10ShareAcknowledge\x12,.chancery.storage.v1.ShareAcknowledgeRequest\x1a-.chancery.storage.v1.ShareAcknowledgeResponse\x12`\n" +
 	"\vShareForget\x12'.chancery.storage.v1.ShareForgetRequest\x1a(.chancery.storage.v1.ShareForgetResponseB:Z8chancery.example/chancery.git/proto/storage/v1;storagev1b\x06proto3"
 
@@ -4276,7 +4432,7 @@ func file_storage_v1_storage_proto_rawDescGZIP() []byte {
 	return file_storage_v1_storage_proto_rawDescData
 }
 
-var file_storage_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+var file_storage_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
 var file_storage_v1_storage_proto_goTypes = []any{
 	(*AppendFrame)(nil),                         // 0: chancery.storage.v1.AppendFrame
 	(*Append)(nil),                              // 1: chancery.storage.v1.Append
@@ -4320,18 +4476,20 @@ var file_storage_v1_storage_proto_goTypes = []any{
 	(*DescribeSegmentResponse)(nil),             // 39: chancery.storage.v1.DescribeSegmentResponse
 	(*ReadSegmentRequest)(nil),                  // 40: chancery.storage.v1.ReadSegmentRequest
 	(*ReadSegmentResponse)(nil),                 // 41: chancery.storage.v1.ReadSegmentResponse
-	(*ShareSession)(nil),                        // 42: chancery.storage.v1.ShareSession
-	(*ShareFetch)(nil),                          // 43: chancery.storage.v1.ShareFetch
-	(*AcquiredRange)(nil),                       // 44: chancery.storage.v1.AcquiredRange
-	(*ShareAcknowledgeRequest)(nil),             // 45: chancery.storage.v1.ShareAcknowledgeRequest
-	(*ShareAcknowledgePartition)(nil),           // 46: chancery.storage.v1.ShareAcknowledgePartition
-	(*AcknowledgementBatch)(nil),                // 47: chancery.storage.v1.AcknowledgementBatch
-	(*ShareAcknowledgeResponse)(nil),            // 48: chancery.storage.v1.ShareAcknowledgeResponse
-	(*ShareAcknowledgeResult)(nil),              // 49: chancery.storage.v1.ShareAcknowledgeResult
-	(*ShareForgetRequest)(nil),                  // 50: chancery.storage.v1.ShareForgetRequest
-	(*ShareForgetResponse)(nil),                 // 51: chancery.storage.v1.ShareForgetResponse
-	(*v1.Envelope)(nil),                         // 52: chancery.common.v1.Envelope
-	(*v1.EnvelopeReply)(nil),                    // 53: chancery.common.v1.EnvelopeReply
+	(*ReadIntactRequest)(nil),                   // 42: chancery.storage.v1.ReadIntactRequest
+	(*ReadIntactResponse)(nil),                  // 43: chancery.storage.v1.ReadIntactResponse
+	(*ShareSession)(nil),                        // 44: chancery.storage.v1.ShareSession
+	(*ShareFetch)(nil),                          // 45: chancery.storage.v1.ShareFetch
+	(*AcquiredRange)(nil),                       // 46: chancery.storage.v1.AcquiredRange
+	(*ShareAcknowledgeRequest)(nil),             // 47: chancery.storage.v1.ShareAcknowledgeRequest
+	(*ShareAcknowledgePartition)(nil),           // 48: chancery.storage.v1.ShareAcknowledgePartition
+	(*AcknowledgementBatch)(nil),                // 49: chancery.storage.v1.AcknowledgementBatch
+	(*ShareAcknowledgeResponse)(nil),            // 50: chancery.storage.v1.ShareAcknowledgeResponse
+	(*ShareAcknowledgeResult)(nil),              // 51: chancery.storage.v1.ShareAcknowledgeResult
+	(*ShareForgetRequest)(nil),                  // 52: chancery.storage.v1.ShareForgetRequest
+	(*ShareForgetResponse)(nil),                 // 53: chancery.storage.v1.ShareForgetResponse
+	(*v1.Envelope)(nil),                         // 54: chancery.common.v1.Envelope
+	(*v1.EnvelopeReply)(nil),                    // 55: chancery.common.v1.EnvelopeReply
 }
 var file_storage_v1_storage_proto_depIdxs = []int32{
 	1,  // 0: chancery.storage.v1.AppendFrame.appends:type_name -> chancery.storage.v1.Append
@@ -4341,19 +4499,19 @@ var file_storage_v1_storage_proto_depIdxs = []int32{
 	6,  // 4: chancery.storage.v1.AppendPartitionResult.record_errors:type_name -> chancery.storage.v1.RecordError
 	9,  // 5: chancery.storage.v1.FetchFrame.partitions:type_name -> chancery.storage.v1.FetchPartition
 	8,  // 6: chancery.storage.v1.FetchFrame.forgotten:type_name -> chancery.storage.v1.PartitionKey
-	43, // 7: chancery.storage.v1.FetchFrame.share:type_name -> chancery.storage.v1.ShareFetch
+	45, // 7: chancery.storage.v1.FetchFrame.share:type_name -> chancery.storage.v1.ShareFetch
 	11, // 8: chancery.storage.v1.FetchResultFrame.partitions:type_name -> chancery.storage.v1.FetchPartitionResult
 	13, // 9: chancery.storage.v1.FetchPartitionResult.aborted_transactions:type_name -> chancery.storage.v1.AbortedTransaction
 	12, // 10: chancery.storage.v1.FetchPartitionResult.regions:type_name -> chancery.storage.v1.PassedRegion
-	44, // 11: chancery.storage.v1.FetchPartitionResult.acquired:type_name -> chancery.storage.v1.AcquiredRange
+	46, // 11: chancery.storage.v1.FetchPartitionResult.acquired:type_name -> chancery.storage.v1.AcquiredRange
 	15, // 12: chancery.storage.v1.ListOffsetsRequest.partitions:type_name -> chancery.storage.v1.ListOffsetsPartition
 	17, // 13: chancery.storage.v1.ListOffsetsResponse.partitions:type_name -> chancery.storage.v1.ListOffsetsPartitionResult
 	19, // 14: chancery.storage.v1.OffsetForLeaderEpochRequest.partitions:type_name -> chancery.storage.v1.OffsetForLeaderEpochPartition
 	21, // 15: chancery.storage.v1.OffsetForLeaderEpochResponse.partitions:type_name -> chancery.storage.v1.OffsetForLeaderEpochPartitionResult
 	23, // 16: chancery.storage.v1.DeleteRecordsRequest.partitions:type_name -> chancery.storage.v1.DeleteRecordsPartition
 	25, // 17: chancery.storage.v1.DeleteRecordsResponse.partitions:type_name -> chancery.storage.v1.DeleteRecordsPartitionResult
-	52, // 18: chancery.storage.v1.HandleRequest.envelope:type_name -> chancery.common.v1.Envelope
-	53, // 19: chancery.storage.v1.HandleResponse.reply:type_name -> chancery.common.v1.EnvelopeReply
+	54, // 18: chancery.storage.v1.HandleRequest.envelope:type_name -> chancery.common.v1.Envelope
+	55, // 19: chancery.storage.v1.HandleResponse.reply:type_name -> chancery.common.v1.EnvelopeReply
 	30, // 20: chancery.storage.v1.DescribeTierRequest.partitions:type_name -> chancery.storage.v1.DescribeTierPartition
 	32, // 21: chancery.storage.v1.DescribeTierResponse.partitions:type_name -> chancery.storage.v1.TierDescription
 	28, // 22: chancery.storage.v1.TierDescription.epochs:type_name -> chancery.storage.v1.EpochStart
@@ -4361,12 +4519,12 @@ var file_storage_v1_storage_proto_depIdxs = []int32{
 	35, // 24: chancery.storage.v1.UpdateTierRequest.partitions:type_name -> chancery.storage.v1.UpdateTierPartition
 	37, // 25: chancery.storage.v1.UpdateTierResponse.partitions:type_name -> chancery.storage.v1.UpdateTierPartitionResult
 	28, // 26: chancery.storage.v1.DescribeSegmentResponse.epochs:type_name -> chancery.storage.v1.EpochStart
-	42, // 27: chancery.storage.v1.ShareFetch.session:type_name -> chancery.storage.v1.ShareSession
-	42, // 28: chancery.storage.v1.ShareAcknowledgeRequest.session:type_name -> chancery.storage.v1.ShareSession
-	46, // 29: chancery.storage.v1.ShareAcknowledgeRequest.partitions:type_name -> chancery.storage.v1.ShareAcknowledgePartition
+	44, // 27: chancery.storage.v1.ShareFetch.session:type_name -> chancery.storage.v1.ShareSession
+	44, // 28: chancery.storage.v1.ShareAcknowledgeRequest.session:type_name -> chancery.storage.v1.ShareSession
+	48, // 29: chancery.storage.v1.ShareAcknowledgeRequest.partitions:type_name -> chancery.storage.v1.ShareAcknowledgePartition
 	8,  // 30: chancery.storage.v1.ShareAcknowledgePartition.key:type_name -> chancery.storage.v1.PartitionKey
-	47, // 31: chancery.storage.v1.ShareAcknowledgePartition.batches:type_name -> chancery.storage.v1.AcknowledgementBatch
-	49, // 32: chancery.storage.v1.ShareAcknowledgeResponse.partitions:type_name -> chancery.storage.v1.ShareAcknowledgeResult
+	49, // 31: chancery.storage.v1.ShareAcknowledgePartition.batches:type_name -> chancery.storage.v1.AcknowledgementBatch
+	51, // 32: chancery.storage.v1.ShareAcknowledgeResponse.partitions:type_name -> chancery.storage.v1.ShareAcknowledgeResult
 	8,  // 33: chancery.storage.v1.ShareForgetRequest.partitions:type_name -> chancery.storage.v1.PartitionKey
 	0,  // 34: chancery.storage.v1.Storage.Append:input_type -> chancery.storage.v1.AppendFrame
 	7,  // 35: chancery.storage.v1.Storage.Fetch:input_type -> chancery.storage.v1.FetchFrame
@@ -4378,22 +4536,24 @@ var file_storage_v1_storage_proto_depIdxs = []int32{
 	34, // 41: chancery.storage.v1.Storage.UpdateTier:input_type -> chancery.storage.v1.UpdateTierRequest
 	38, // 42: chancery.storage.v1.Storage.DescribeSegment:input_type -> chancery.storage.v1.DescribeSegmentRequest
 	40, // 43: chancery.storage.v1.Storage.ReadSegment:input_type -> chancery.storage.v1.ReadSegmentRequest
-	45, // 44: chancery.storage.v1.Storage.ShareAcknowledge:input_type -> chancery.storage.v1.ShareAcknowledgeRequest
-	50, // 45: chancery.storage.v1.Storage.ShareForget:input_type -> chancery.storage.v1.ShareForgetRequest
-	3,  // 46: chancery.storage.v1.Storage.Append:output_type -> chancery.storage.v1.AppendResultFrame
-	10, // 47: chancery.storage.v1.Storage.Fetch:output_type -> chancery.storage.v1.FetchResultFrame
-	16, // 48: chancery.storage.v1.Storage.ListOffsets:output_type -> chancery.storage.v1.ListOffsetsResponse
-	20, // 49: chancery.storage.v1.Storage.OffsetForLeaderEpoch:output_type -> chancery.storage.v1.OffsetForLeaderEpochResponse
-	24, // 50: chancery.storage.v1.Storage.DeleteRecords:output_type -> chancery.storage.v1.DeleteRecordsResponse
-	27, // 51: chancery.storage.v1.Storage.Handle:output_type -> chancery.storage.v1.HandleResponse
-	31, // 52: chancery.storage.v1.Storage.DescribeTier:output_type -> chancery.storage.v1.DescribeTierResponse
-	36, // 53: chancery.storage.v1.Storage.UpdateTier:output_type -> chancery.storage.v1.UpdateTierResponse
-	39, // 54: chancery.storage.v1.Storage.DescribeSegment:output_type -> chancery.storage.v1.DescribeSegmentResponse
-	41, // 55: chancery.storage.v1.Storage.ReadSegment:output_type -> chancery.storage.v1.ReadSegmentResponse
-	48, // 56: chancery.storage.v1.Storage.ShareAcknowledge:output_type -> chancery.storage.v1.ShareAcknowledgeResponse
-	51, // 57: chancery.storage.v1.Storage.ShareForget:output_type -> chancery.storage.v1.ShareForgetResponse
-	46, // [46:58] is the sub-list for method output_type
-	34, // [34:46] is the sub-list for method input_type
+	42, // 44: chancery.storage.v1.Storage.ReadIntact:input_type -> chancery.storage.v1.ReadIntactRequest
+	47, // 45: chancery.storage.v1.Storage.ShareAcknowledge:input_type -> chancery.storage.v1.ShareAcknowledgeRequest
+	52, // 46: chancery.storage.v1.Storage.ShareForget:input_type -> chancery.storage.v1.ShareForgetRequest
+	3,  // 47: chancery.storage.v1.Storage.Append:output_type -> chancery.storage.v1.AppendResultFrame
+	10, // 48: chancery.storage.v1.Storage.Fetch:output_type -> chancery.storage.v1.FetchResultFrame
+	16, // 49: chancery.storage.v1.Storage.ListOffsets:output_type -> chancery.storage.v1.ListOffsetsResponse
+	20, // 50: chancery.storage.v1.Storage.OffsetForLeaderEpoch:output_type -> chancery.storage.v1.OffsetForLeaderEpochResponse
+	24, // 51: chancery.storage.v1.Storage.DeleteRecords:output_type -> chancery.storage.v1.DeleteRecordsResponse
+	27, // 52: chancery.storage.v1.Storage.Handle:output_type -> chancery.storage.v1.HandleResponse
+	31, // 53: chancery.storage.v1.Storage.DescribeTier:output_type -> chancery.storage.v1.DescribeTierResponse
+	36, // 54: chancery.storage.v1.Storage.UpdateTier:output_type -> chancery.storage.v1.UpdateTierResponse
+	39, // 55: chancery.storage.v1.Storage.DescribeSegment:output_type -> chancery.storage.v1.DescribeSegmentResponse
+	41, // 56: chancery.storage.v1.Storage.ReadSegment:output_type -> chancery.storage.v1.ReadSegmentResponse
+	43, // 57: chancery.storage.v1.Storage.ReadIntact:output_type -> chancery.storage.v1.ReadIntactResponse
+	50, // 58: chancery.storage.v1.Storage.ShareAcknowledge:output_type -> chancery.storage.v1.ShareAcknowledgeResponse
+	53, // 59: chancery.storage.v1.Storage.ShareForget:output_type -> chancery.storage.v1.ShareForgetResponse
+	47, // [47:60] is the sub-list for method output_type
+	34, // [34:47] is the sub-list for method input_type
 	34, // [34:34] is the sub-list for extension type_name
 	34, // [34:34] is the sub-list for extension extendee
 	0,  // [0:34] is the sub-list for field type_name
@@ -4410,7 +4570,7 @@ func file_storage_v1_storage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_storage_v1_storage_proto_rawDesc), len(file_storage_v1_storage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   52,
+			NumMessages:   54,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -31,6 +31,7 @@ const (
 	Storage_UpdateTier_FullMethodName           = "/chancery.storage.v1.Storage/UpdateTier"
 	Storage_DescribeSegment_FullMethodName      = "/chancery.storage.v1.Storage/DescribeSegment"
 	Storage_ReadSegment_FullMethodName          = "/chancery.storage.v1.Storage/ReadSegment"
+	Storage_ReadIntact_FullMethodName           = "/chancery.storage.v1.Storage/ReadIntact"
 	Storage_ShareAcknowledge_FullMethodName     = "/chancery.storage.v1.Storage/ShareAcknowledge"
 	Storage_ShareForget_FullMethodName          = "/chancery.storage.v1.Storage/ShareForget"
 )
@@ -63,6 +64,8 @@ type StorageClient interface {
 	DescribeSegment(ctx context.Context, in *DescribeSegmentRequest, opts ...grpc.CallOption) (*DescribeSegmentResponse, error)
 	// ReadSegment reads a part of the records of a closed segment.
 	ReadSegment(ctx context.Context, in *ReadSegmentRequest, opts ...grpc.CallOption) (*ReadSegmentResponse, error)
+	// ReadIntact reads checked record batches from a replica in any role, for another replica that repairs its log.
+	ReadIntact(ctx context.Context, in *ReadIntactRequest, opts ...grpc.CallOption) (*ReadIntactResponse, error)
 	// ShareAcknowledge applies a share consumer's acknowledgements and returns when they are durable.
 	ShareAcknowledge(ctx context.Context, in *ShareAcknowledgeRequest, opts ...grpc.CallOption) (*ShareAcknowledgeResponse, error)
 	// ShareForget drops what the node holds of share-partitions whose durable state was reset or deleted.
@@ -183,6 +186,16 @@ func (c *storageClient) ReadSegment(ctx context.Context, in *ReadSegmentRequest,
 	return out, nil
 }
 
+func (c *storageClient) ReadIntact(ctx context.Context, in *ReadIntactRequest, opts ...grpc.CallOption) (*ReadIntactResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReadIntactResponse)
+	err := c.cc.Invoke(ctx, Storage_ReadIntact_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *storageClient) ShareAcknowledge(ctx context.Context, in *ShareAcknowledgeRequest, opts ...grpc.CallOption) (*ShareAcknowledgeResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ShareAcknowledgeResponse)
@@ -231,6 +244,8 @@ type StorageServer interface {
 	DescribeSegment(context.Context, *DescribeSegmentRequest) (*DescribeSegmentResponse, error)
 	// ReadSegment reads a part of the records of a closed segment.
 	ReadSegment(context.Context, *ReadSegmentRequest) (*ReadSegmentResponse, error)
+	// ReadIntact reads checked record batches from a replica in any role, for another replica that repairs its log.
+	ReadIntact(context.Context, *ReadIntactRequest) (*ReadIntactResponse, error)
 	// ShareAcknowledge applies a share consumer's acknowledgements and returns when they are durable.
 	ShareAcknowledge(context.Context, *ShareAcknowledgeRequest) (*ShareAcknowledgeResponse, error)
 	// ShareForget drops what the node holds of share-partitions whose durable state was reset or deleted.
@@ -274,6 +289,9 @@ func (UnimplementedStorageServer) DescribeSegment(context.Context, *DescribeSegm
 }
 func (UnimplementedStorageServer) ReadSegment(context.Context, *ReadSegmentRequest) (*ReadSegmentResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReadSegment not implemented")
+}
+func (UnimplementedStorageServer) ReadIntact(context.Context, *ReadIntactRequest) (*ReadIntactResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReadIntact not implemented")
 }
 func (UnimplementedStorageServer) ShareAcknowledge(context.Context, *ShareAcknowledgeRequest) (*ShareAcknowledgeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ShareAcknowledge not implemented")
@@ -460,6 +478,24 @@ func _Storage_ReadSegment_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Storage_ReadIntact_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReadIntactRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServer).ReadIntact(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Storage_ReadIntact_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServer).ReadIntact(ctx, req.(*ReadIntactRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Storage_ShareAcknowledge_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ShareAcknowledgeRequest)
 	if err := dec(in); err != nil {
@@ -534,6 +570,10 @@ var Storage_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReadSegment",
 			Handler:    _Storage_ReadSegment_Handler,
+		},
+		{
+			MethodName: "ReadIntact",
+			Handler:    _Storage_ReadIntact_Handler,
 		},
 		{
 			MethodName: "ShareAcknowledge",

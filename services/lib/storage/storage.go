@@ -23,6 +23,8 @@ type Node interface {
 	// Handle answers client requests addressed to this specific node: DescribeLogDirs, AlterReplicaLogDirs, DescribeConfigs of
 	// its broker resource, DescribeProducers.
 	Handle(ctx context.Context, req *storagev1.HandleRequest) (*storagev1.HandleResponse, error)
+	// ReadIntact reads checked record batches from a replica in any role, for another replica that repairs its log.
+	ReadIntact(ctx context.Context, req *storagev1.ReadIntactRequest) (*storagev1.ReadIntactResponse, error)
 }
 
 // Partitions is the part of a node that serves client requests.

@@ -218,6 +218,11 @@ func (c *Client) ReadSegment(ctx context.Context, req *storagev1.ReadSegmentRequ
 	return c.control.ReadSegment(ctx, req)
 }
 
+// ReadIntact implements storage.Node.
+func (c *Client) ReadIntact(ctx context.Context, req *storagev1.ReadIntactRequest) (*storagev1.ReadIntactResponse, error) {
+	return c.control.ReadIntact(ctx, req)
+}
+
 // failed is the result of an append that the node did not answer.
 func failed(req *storage.AppendRequest, code errcode.Code, outcomeUnknown bool) *storage.AppendResult {
 	result := &storage.AppendResult{Partitions: make([]storage.PartitionAppendResult, len(req.Partitions))}

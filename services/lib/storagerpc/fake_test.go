@@ -166,3 +166,7 @@ func segment(t testing.TB, n int) *os.File {
 	}
 	return f
 }
+
+func (*fakeNode) ReadIntact(context.Context, *storagev1.ReadIntactRequest) (*storagev1.ReadIntactResponse, error) {
+	return &storagev1.ReadIntactResponse{}, nil
+}
