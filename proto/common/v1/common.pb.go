@@ -51,7 +51,9 @@ type Envelope struct {
 	// after the first. They are answered together, and all fail if the call fails.
 	More [][]byte `protobuf:"bytes,10,rep,name=more,proto3" json:"more,omitempty"`
 	// Whether the reply should have a timing.
-	Timed         bool `protobuf:"varint,14,opt,name=timed,proto3" json:"timed,omitempty"`
+	Timed bool `protobuf:"varint,14,opt,name=timed,proto3" json:"timed,omitempty"`
+	// The memory that the sender has set aside for the response (api.Room); 0 if it has not said. Only for repeatable requests.
+	RoomBytes     int64 `protobuf:"varint,20,opt,name=room_bytes,json=roomBytes,proto3" json:"room_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -170,6 +172,13 @@ func (x *Envelope) GetTimed() bool {
 	return false
 }
 
+func (x *Envelope) GetRoomBytes() int64 {
+	if x != nil {
+		return x.RoomBytes
+	}
+	return 0
+}
+
 // The answer to an Envelope.
 type EnvelopeReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -184,10 +193,12 @@ type EnvelopeReply struct {
 	// topics of a streams group.
 	CreateTopics *Envelope `protobuf:"bytes,4,opt,name=create_topics,json=createTopics,proto3" json:"create_topics,omitempty"`
 	// The partitions charged to the client's controller_mutation_rate.
-	Mutations     int64   `protobuf:"varint,5,opt,name=mutations,proto3" json:"mutations,omitempty"`
-	Timing        *Timing `protobuf:"bytes,14,opt,name=timing,proto3" json:"timing,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Mutations int64 `protobuf:"varint,5,opt,name=mutations,proto3" json:"mutations,omitempty"`
+	// If above 0, there is no body: the response needs at least this much room, and the sender may ask again.
+	NeededRoomBytes int64   `protobuf:"varint,20,opt,name=needed_room_bytes,json=neededRoomBytes,proto3" json:"needed_room_bytes,omitempty"`
+	Timing          *Timing `protobuf:"bytes,14,opt,name=timing,proto3" json:"timing,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *EnvelopeReply) Reset() {
@@ -251,6 +262,13 @@ func (x *EnvelopeReply) GetCreateTopics() *Envelope {
 func (x *EnvelopeReply) GetMutations() int64 {
 	if x != nil {
 		return x.Mutations
+	}
+	return 0
+}
+
+func (x *EnvelopeReply) GetNeededRoomBytes() int64 {
+	if x != nil {
+		return x.NeededRoomBytes
 	}
 	return 0
 }
@@ -434,7 +452,7 @@ var File_common_v1_common_proto protoreflect.FileDescriptor
 
 const file_common_v1_common_proto_rawDesc = "" +
 	"\n" +
-	"\x16common/v1/common.proto\x12\x12chancery.common.v1\"\x90\x03\n" +
+	"\x16common/v1/common.proto\x12\x12chancery.common.v1\"\xaf\x03\n" +
 	"\bEnvelope\x12\x17\n" +
 	"\aapi_key\x18\x01 \x01(\x05R\x06apiKey\x12\x1f\n" +
 	"\vapi_version\x18\x02 \x01(\x05R\n" +
@@ -450,16 +468,19 @@ const file_common_v1_common_proto_rawDesc = "" +
 	"\x0fallow_if_no_acl\x18\x0f \x01(\bH\x01R\fallowIfNoAcl\x88\x01\x01\x12\x12\n" +
 	"\x04more\x18\n" +
 	" \x03(\fR\x04more\x12\x14\n" +
-	"\x05timed\x18\x0e \x01(\bR\x05timedB\f\n" +
+	"\x05timed\x18\x0e \x01(\bR\x05timed\x12\x1d\n" +
+	"\n" +
+	"room_bytes\x18\x14 \x01(\x03R\troomBytesB\f\n" +
 	"\n" +
 	"_client_idB\x12\n" +
-	"\x10_allow_if_no_acl\"\xf5\x01\n" +
+	"\x10_allow_if_no_acl\"\xa1\x02\n" +
 	"\rEnvelopeReply\x12\x12\n" +
 	"\x04body\x18\x01 \x01(\fR\x04body\x12'\n" +
 	"\x0fmetadata_offset\x18\x02 \x01(\x03R\x0emetadataOffset\x12\x12\n" +
 	"\x04more\x18\x03 \x03(\fR\x04more\x12A\n" +
 	"\rcreate_topics\x18\x04 \x01(\v2\x1c.chancery.common.v1.EnvelopeR\fcreateTopics\x12\x1c\n" +
-	"\tmutations\x18\x05 \x01(\x03R\tmutations\x122\n" +
+	"\tmutations\x18\x05 \x01(\x03R\tmutations\x12*\n" +
+	"\x11needed_room_bytes\x18\x14 \x01(\x03R\x0fneededRoomBytes\x122\n" +
 	"\x06timing\x18\x0e \x01(\v2\x1a.chancery.common.v1.TimingR\x06timing\"]\n" +
 	"\n" +
 	"KafkaError\x12\x12\n" +

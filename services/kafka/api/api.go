@@ -1,5 +1,5 @@
 // Package api is the table of Kafka's APIs: their names and versions, the listeners they belong on, the rights they need,
-// and whether a request may be retried. It also builds the error response of any request.
+// and whether a request may be retried. It also measures messages, and builds the error response of any request.
 //
 // Services bind handlers to the keys of this table and state none of these facts themselves. The package must never know
 // how a request is handled.

@@ -25,18 +25,26 @@ func NewSlots(size, ownerSize int) *Slots {
 	return &Slots{all: NewSemaphore(size), ownerSize: ownerSize, owners: map[string]*ownerSlots{}}
 }
 
-// Do waits for a slot and holds it while work runs. It fails only if ctx is done first.
-func (s *Slots) Do(ctx context.Context, owner string, work func()) error {
+// Acquire waits for a slot, and returns the function that frees it. It fails only if ctx is done first.
+func (s *Slots) Acquire(ctx context.Context, owner string) (release func(), err error) {
 	own := s.addCallers(owner, 1)
-	defer s.addCallers(owner, -1)
-	if err := own.Acquire(ctx); err != nil {
+	if err = own.Acquire(ctx); err == nil {
+		if err = s.all.Acquire(ctx); err == nil {
+			return func() { s.all.Release(); own.Release(); s.addCallers(owner, -1) }, nil
+		}
+		own.Release()
+	}
+	s.addCallers(owner, -1)
+	return nil, err
+}
+
+// Do holds a slot while work runs.
+func (s *Slots) Do(ctx context.Context, owner string, work func()) error {
+	release, err := s.Acquire(ctx, owner)
+	if err != nil {
 		return err
 	}
-	defer own.Release()
-	if err := s.all.Acquire(ctx); err != nil {
-		return err
-	}
-	defer s.all.Release()
+	defer release()
 	work()
 	return nil
 }

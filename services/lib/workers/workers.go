@@ -1,10 +1,10 @@
 // Package workers runs short tasks on reused goroutines, because growing a new goroutine's stack costs more than such a task.
-// It must never queue a task or limit how many run.
+// Each fans a request's work out, with a bound. The package must never know what a task does.
 package workers
 
 import "sync"
 
-// Pool runs each task on a goroutine of its own. A nil *Pool reuses none.
+// Pool runs each task on a goroutine of its own, and never queues one. A nil *Pool reuses none.
 type Pool struct {
 	mu   sync.Mutex
 	keep int
