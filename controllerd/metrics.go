@@ -34,6 +34,9 @@ func (s *Server) collect(to *telemetry.Scrape) {
 	collectCluster(to, state.Image)
 	s.collectMembers(to, state.Image)
 	s.collectLog(to, state)
+	if s.Active() {
+		s.tenantLimits.Collect(to, state.Image)
+	}
 }
 
 func collectCluster(to *telemetry.Scrape, image *metadata.Image) {

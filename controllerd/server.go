@@ -2,6 +2,7 @@ package controllerd
 
 import (
 	"chancery.example/chancery.git/services/lib/backup"
+	"chancery.example/chancery.git/services/lib/tenantusage"
 	"context"
 	"errors"
 	"fmt"
@@ -50,6 +51,8 @@ const (
 
 // Server is a controller; it is a lifecycle.Service.
 type Server struct {
+	tenantLimits tenantusage.MetadataLimits
+
 	// incarnation identifies this run of the controller in its registration.
 	incarnation uuid.UUID
 
@@ -84,6 +87,7 @@ func New(c Config, d Deps) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{incarnation: uuid.Random(), config: c, deps: d, feed: feed.New(), stopping: make(chan struct{}), failed: make(chan error, 1)}
+	s.tenantLimits.Logger = d.Logger
 	s.restore.noticed = make(chan struct{})
 	acks := feed.NewAcks()
 	s.service = &server.Server{
@@ -156,7 +160,7 @@ func (s *Server) settings() rules.Settings {
 	properties["delete.topic.enable"] = strconv.FormatBool(s.config.DeleteTopicEnable)
 	settings := rules.Settings{
 		Node: configdef.NewNode(properties), SessionTimeout: s.config.SessionTimeout, ControllerID: s.config.NodeID,
-		SingleProcess: s.config.SingleProcess,
+		SingleProcess: s.config.SingleProcess, Refused: s.tenantLimits.Refused,
 	}
 	return settings
 }

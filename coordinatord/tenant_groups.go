@@ -26,7 +26,7 @@ func (g *tenantGroups) retain(id string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.references[id]++; g.references[id] == 1 {
-		g.tally(id).Add(tenantusage.Groups, 1)
+		g.tally(id).Add(tenant.Groups, 1)
 	}
 }
 
@@ -35,7 +35,7 @@ func (g *tenantGroups) release(id string) {
 	defer g.mu.Unlock()
 	if g.references[id]--; g.references[id] == 0 {
 		delete(g.references, id)
-		g.tally(id).Add(tenantusage.Groups, -1)
+		g.tally(id).Add(tenant.Groups, -1)
 	}
 }
 
@@ -56,7 +56,7 @@ func (g *tenantGroups) admit(ctx context.Context, id string, loaded func() error
 	g.mu.Unlock()
 	err := loaded()
 	if err == nil {
-		err = g.tally(id).Acquire(ctx, tenantusage.Groups)
+		err = g.tally(id).Acquire(ctx, tenant.Groups)
 	}
 	g.mu.Lock()
 	close(g.admitting[id])
@@ -65,7 +65,7 @@ func (g *tenantGroups) admit(ctx context.Context, id string, loaded func() error
 	case err != nil && !announced:
 		return err
 	case err == nil && announced:
-		g.tally(id).Add(tenantusage.Groups, -1)
+		g.tally(id).Add(tenant.Groups, -1)
 	}
 	g.references[id]++
 	return nil
@@ -108,7 +108,7 @@ func (s *shardGroups) reset() {
 // limited reports whether a command may create a group under a tenant's max.groups.
 func (g *tenantGroups) limited(command group.Command) bool {
 	t := g.tally(group.MayCreate(command))
-	return t != nil && t.Limit(tenantusage.Groups) > 0
+	return t != nil && t.Limit(tenant.Groups) > 0
 }
 
 // doWithinLimit executes a command unless it would create one group too many.

@@ -10,6 +10,7 @@ import (
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/tenantusage"
 )
@@ -59,7 +60,7 @@ func TestTenantGroups(t *testing.T) {
 		synctest.Wait()
 		admit("never created", serving, errcode.None)
 		groups.release(prefix + "never created")
-		if got := meter.Of(prefix).Totals()[tenantusage.Groups]; got != 0 || len(groups.references) != 0 {
+		if got := meter.Of(prefix).Used(tenant.Groups); got != 0 || len(groups.references) != 0 {
 			t.Errorf("got %d groups and the references %v, want none", got, groups.references)
 		}
 	})

@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/coordinatord"
 	"chancery.example/chancery.git/gateway"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/clients/coordinatorclient"
 	"chancery.example/chancery.git/services/lib/clients/instances"
@@ -24,7 +25,6 @@ import (
 	"chancery.example/chancery.git/services/lib/reportrpc"
 	"chancery.example/chancery.git/services/lib/storagerpc"
 	"chancery.example/chancery.git/services/lib/telemetry"
-	"chancery.example/chancery.git/services/lib/tenantusage"
 	"chancery.example/chancery.git/services/lib/transport"
 	"chancery.example/chancery.git/storaged"
 	"chancery.example/chancery.git/tiering"
@@ -226,7 +226,7 @@ func buildStorage(p *parts) (lifecycle.Service, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.usage.Measure(tenantusage.LocalBytes, p.storage.LogSizes)
+	p.usage.Measure(tenant.LocalBytes, p.storage.LogSizes)
 	p.storage.RegisterReports(p.registrar(localStorage))
 	p.warnings = append(p.warnings, p.storage.Full)
 	p.nodes.AddLocal(p.id, p.storage.Node())
@@ -316,7 +316,7 @@ func buildTiering(p *parts) (lifecycle.Service, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.usage.Measure(tenantusage.RemoteBytes, t.RemoteSizes)
+	p.usage.Measure(tenant.RemoteBytes, t.RemoteSizes)
 	t.Register(p.registrar(localTiering))
 	if p.admin != nil && p.node.Bool("remote.log.storage.system.enable") {
 		t.Offer(p.admin)

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"encoding/csv"
+	"fmt"
 	"io"
+	"math"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -17,17 +19,17 @@ import (
 func (e Env) tenantsUsage() *cobra.Command {
 	var p adminPort
 	return e.buildWith(&p, command{
-		use: "usage [NAME]", short: "Show connections, groups and stored bytes with their limits", examples: []string{"tenants usage acme"}, complete: tenantNames,
+		use: "usage [NAME]", short: "Show each limit with its use", examples: []string{"tenants usage acme"}, complete: tenantNames,
 		run: func(ctx context.Context, s *session, args []string) error {
 			rows, err := tenantRows(ctx, s, &p, report.TenantUsage, report.UsagePath, report.Query{TenantName: cmp.Or(args...)})
 			if p.json && err == nil {
 				return s.printLine(rows)
 			}
-			return list(s, "tenants", rows, err, "TENANT KEY USED LIMIT", func(u report.Usage) row {
+			return list(s, "tenants", rows, err, "TENANT KEY USED LIMIT USE | UNIT DEFAULT", func(u report.Usage) row {
 				if u.Limit == 0 {
-					return row{u.Tenant, u.Key, u.Used, "none"}
+					return row{u.Tenant, u.Key, u.Used, "none", nil, u.Unit, nil}
 				}
-				return row{u.Tenant, u.Key, u.Used, u.Limit}
+				return row{u.Tenant, u.Key, u.Used, u.Limit, fmt.Sprintf("%.0f%%", math.Floor(100*float64(u.Used)/float64(u.Limit))), u.Unit, u.Default}
 			})
 		},
 	})

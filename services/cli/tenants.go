@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -23,7 +24,7 @@ func (e Env) tenants() *cobra.Command {
 		}),
 		e.tenantsConfigure(tenant.Alter, command{
 			use: "alter NAME KEY=VALUE...", short: "Change a tenant; an empty value removes a key", risky: true, complete: tenantNames,
-			examples: []string{"tenants alter acme produce.byte.rate=10485760 max.topics="},
+			examples: []string{"tenants alter acme produce.byte.rate=10MiB max.local.bytes=100GiB", "tenants alter acme max.acls=unlimited max.topics="},
 		}),
 		e.tenantsDelete(), e.tenantsUsage(), e.tenantsBill())
 }
@@ -105,7 +106,8 @@ func (p *adminPort) changeTenant(ctx context.Context, s *session, name string, a
 
 func (e Env) tenantsConfigure(action tenant.Action, spec command) *cobra.Command {
 	var p adminPort
-	spec.long = "The keys are:\n\n  " + strings.Join(tenant.Keys(), "\n  ")
+	spec.long = "A limit is a whole number, a size such as 10MiB, or " + tenant.Unlimited + ". Without a value it has its default. The keys are:\n\n  " +
+		strings.Join(tenant.Keys(), "\n  ")
 	spec.run = func(ctx context.Context, s *session, args []string) error {
 		configs := url.Values{}
 		for _, arg := range args[1:] {
@@ -113,12 +115,29 @@ func (e Env) tenantsConfigure(action tenant.Action, spec command) *cobra.Command
 			if !ok {
 				return usagef("%q is not KEY=VALUE, such as max.topics=100", arg)
 			}
+			value, err := plainTenantValue(key, value)
+			if err != nil {
+				return err
+			}
 			configs.Add(key, value)
 		}
 		all, err := p.changeTenant(ctx, s, args[0], action, configs)
 		return p.printTenant(s, all, err, args[0])
 	}
 	return e.buildWith(&p, spec)
+}
+
+// plainTenantValue turns a size with a unit into the number that is stored, which every release can read.
+func plainTenantValue(key, value string) (string, error) {
+	l, isLimit := tenant.LimitOf(key)
+	if _, err := strconv.ParseInt(value, 10, 64); err == nil || !isLimit || !l.Definition().Unit.IsSize() || value == "" || value == tenant.Unlimited {
+		return value, nil
+	}
+	n, err := parseRate(value)
+	if err != nil || strings.HasSuffix(value, "/s") && !l.Definition().Unit.IsRate() {
+		return "", usagef("%s=%s: want a size such as 1048576, 50MB or 1.5GiB, %s, or no value for the default", key, value, tenant.Unlimited)
+	}
+	return strconv.FormatInt(n, 10), nil
 }
 
 func (e Env) tenantsDelete() *cobra.Command {

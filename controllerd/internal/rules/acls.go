@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // maxACLMatches bounds a DeleteAcls response, which lists an ACL once for every filter that matches it.
@@ -20,7 +21,7 @@ const maxACLMatches = 10 * maxRecordsPerOperation
 func (m *Manager) CreateACLs(req *kmsg.CreateACLsRequest) Decision {
 	resp := &kmsg.CreateACLsResponse{Version: req.Version}
 	d := Decision{Reply: resp, Atomic: true}
-	added := map[acl.Binding]bool{}
+	added, granted := map[acl.Binding]bool{}, grants{}
 	for _, c := range req.Creations {
 		b := acl.Binding{
 			Pattern:   acl.Pattern{Type: c.ResourceType, Name: c.ResourceName, PatternType: c.ResourcePatternType},
@@ -30,8 +31,12 @@ func (m *Manager) CreateACLs(req *kmsg.CreateACLsRequest) Decision {
 		if err := b.Validate(m.image.FeatureLevel(feature.MetadataVersion)); err != nil {
 			result.ErrorCode, result.ErrorMessage = fail(err)
 		} else if !added[b] && !m.image.ACLIndex().Contains(b) {
-			added[b] = true
-			d.Records = append(d.Records, b.Record(m.newID()))
+			record := b.Record(m.newID())
+			if err := m.grant(granted, metadata.ACLCharge(record)); err != nil {
+				result.ErrorCode, result.ErrorMessage = fail(err)
+			} else {
+				added[b], d.Records = true, append(d.Records, record)
+			}
 		}
 		if err := tooMany(d.Records); err != nil {
 			return Decision{Reply: api.ErrorResponse(req, err)}

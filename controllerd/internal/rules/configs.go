@@ -35,7 +35,7 @@ func (m *Manager) IncrementalAlterConfigs(req *kmsg.IncrementalAlterConfigsReque
 	for i := range req.Resources {
 		counts[resourceName{req.Resources[i].ResourceType, req.Resources[i].ResourceName}]++
 	}
-	d := Decision{Reply: resp, Atomic: true}
+	d, granted := Decision{Reply: resp, Atomic: true}, grants{}
 	for i := range req.Resources {
 		r := &req.Resources[i]
 		name := resourceName{r.ResourceType, r.ResourceName}
@@ -43,7 +43,7 @@ func (m *Manager) IncrementalAlterConfigs(req *kmsg.IncrementalAlterConfigsReque
 		for j := range r.Configs {
 			alterations[j] = configdef.Alteration{Name: r.Configs[j].Name, Op: configdef.Op(r.Configs[j].Op), Value: r.Configs[j].Value}
 		}
-		records, err := m.alterConfigs(name, counts[name], alterations, func(kind configdef.Resource, current map[string]string) ([]configdef.Change, error) {
+		records, err := m.alterConfigs(granted, name, counts[name], alterations, func(kind configdef.Resource, current map[string]string) ([]configdef.Change, error) {
 			_, changes, err := configdef.Alter(kind, current, alterations)
 			return changes, err
 		})
@@ -71,7 +71,7 @@ func (m *Manager) AlterConfigs(req *kmsg.AlterConfigsRequest) Decision {
 	for i := range req.Resources {
 		counts[resourceName{req.Resources[i].ResourceType, req.Resources[i].ResourceName}]++
 	}
-	d := Decision{Reply: resp, Atomic: true}
+	d, granted := Decision{Reply: resp, Atomic: true}, grants{}
 	for i := range req.Resources {
 		r := &req.Resources[i]
 		name := resourceName{r.ResourceType, r.ResourceName}
@@ -83,7 +83,7 @@ func (m *Manager) AlterConfigs(req *kmsg.AlterConfigsRequest) Decision {
 				given[r.Configs[j].Name] = *r.Configs[j].Value
 			}
 		}
-		records, err := m.alterConfigs(name, counts[name], alterations, func(kind configdef.Resource, current map[string]string) ([]configdef.Change, error) {
+		records, err := m.alterConfigs(granted, name, counts[name], alterations, func(kind configdef.Resource, current map[string]string) ([]configdef.Change, error) {
 			return configdef.Replace(kind, current, given)
 		})
 		d.Records = append(d.Records, records...)
@@ -111,7 +111,7 @@ func (d *Decision) finishConfigs(m *Manager, validateOnly bool) {
 }
 
 // alterConfigs returns the records for one resource; named is how often the request names it.
-func (m *Manager) alterConfigs(r resourceName, named int, alterations []configdef.Alteration,
+func (m *Manager) alterConfigs(granted grants, r resourceName, named int, alterations []configdef.Alteration,
 	alter func(configdef.Resource, map[string]string) ([]configdef.Change, error)) ([]metarecord.Record, error) {
 	if named > 1 {
 		return nil, errcode.InvalidRequest.Errorf("Each resource must appear at most once.")
@@ -145,6 +145,9 @@ func (m *Manager) alterConfigs(r resourceName, named int, alterations []configde
 		}
 	}
 	if err := m.checkConfigs(r, kind, after, current); err != nil {
+		return nil, err
+	}
+	if err := m.grantConfigs(granted, r, current, after); err != nil {
 		return nil, err
 	}
 	return records, nil

@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -39,6 +40,8 @@ type Settings struct {
 	Takeover map[string]configdef.TakeoverTopic
 	// SingleProcess is set when all members run in the controller's own process.
 	SingleProcess bool
+	// Refused, if set, is told of each refusal at a tenant's limit. Nothing flows back.
+	Refused func(t *tenant.Tenant, l tenant.Limit, used int64)
 }
 
 // Decision is the outcome of a request. Its records are appended to the log and applied; the reply is sent once they and all
@@ -73,8 +76,7 @@ type Manager struct {
 	mutations mutationQuotas
 	// similar are the topics by their names with dots as underscores: those two collide in metric names. Only names with
 	// either are in it.
-	similar     map[string][]string
-	tenantSizes tenantSizes
+	similar map[string][]string
 	// topicDefaults are the resolved configs of a topic that sets none, under defaultsOf, the cluster's dynamic configs.
 	topicDefaults configdef.Topic
 	defaultsOf    map[string]string
@@ -105,10 +107,9 @@ func New(s Settings, random Random, newID func() uuid.UUID, logger Logger) *Mana
 // Reset starts from the image at the end of the log. Every unfenced member gets a full session timeout to send its next heartbeat.
 func (m *Manager) Reset(image *metadata.Image, next int64, now time.Time) {
 	m.image, m.next, m.now = image, next, now
-	m.similar, m.tenantSizes = map[string][]string{}, tenantSizes{}
+	m.similar = map[string][]string{}
 	for t := range image.Topics() {
 		m.noteName(t.Name)
-		m.tenantSizes.count(t, 1)
 	}
 	m.haveDefaults = false
 	m.shardsChanged = true
@@ -133,8 +134,6 @@ func (m *Manager) Apply(delta *metadata.Delta, next int64) {
 	}
 	m.image = delta.Image()
 	for change := range delta.Topics() {
-		m.tenantSizes.count(change.Old, -1)
-		m.tenantSizes.count(change.New, 1)
 		switch {
 		case change.Old == nil:
 			m.noteName(change.New.Name)

@@ -18,7 +18,7 @@ import (
 func (m *Manager) AlterClientQuotas(req *kmsg.AlterClientQuotasRequest, resolved map[string]bool) Decision {
 	resp := &kmsg.AlterClientQuotasResponse{Version: req.Version}
 	var changes [][]metarecord.Record
-	seen := map[string]int{}
+	seen, granted := map[string]int{}, grants{}
 	for _, entry := range req.Entries {
 		parts, identity := distinctParts(entry.Entity)
 		if i, ok := seen[identity]; ok {
@@ -36,7 +36,12 @@ func (m *Manager) AlterClientQuotas(req *kmsg.AlterClientQuotasRequest, resolved
 		if err == nil {
 			records, err = m.quotaRecords(entity, entry.Ops)
 		}
-		result.ErrorCode, result.ErrorMessage = fail(err)
+		if err == nil {
+			err = m.grantQuotas(granted, entity, records)
+		}
+		if result.ErrorCode, result.ErrorMessage = fail(err); err != nil {
+			records = nil
+		}
 		resp.Entries, changes = append(resp.Entries, result), append(changes, records)
 	}
 	records := slices.Concat(changes...)

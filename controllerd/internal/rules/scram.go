@@ -45,9 +45,12 @@ func (m *Manager) AlterUserScramCredentials(req *kmsg.AlterUserSCRAMCredentialsR
 		add(req.Upsertions[i].Name, record, err)
 	}
 	resp := &kmsg.AlterUserSCRAMCredentialsResponse{Version: req.Version}
-	d := Decision{Reply: resp, Atomic: true}
+	d, granted := Decision{Reply: resp, Atomic: true}, grants{}
 	for _, user := range users {
 		c, result := changes[user], kmsg.AlterUserSCRAMCredentialsResponseResult{User: user}
+		if c.err == nil {
+			c.err = m.grantUser(granted, user)
+		}
 		result.ErrorCode, result.ErrorMessage = fail(c.err)
 		resp.Results = append(resp.Results, result)
 		if c.err == nil {

@@ -56,7 +56,7 @@ func (m *Manager) tenantRecords(name string, action tenant.Action, changes map[s
 
 func (m *Manager) newPrefix() tenant.Prefix {
 	for {
-		if p := tenant.NewPrefix(m.random.IntN); m.image.Tenants().Get(p) == nil && m.tenantSizes[p].topics == 0 {
+		if p := tenant.NewPrefix(m.random.IntN); m.image.Tenants().Get(p) == nil && m.image.TenantUsage(p)[tenant.Topics] == 0 {
 			return p
 		}
 	}
@@ -82,7 +82,7 @@ func (m *Manager) configureTenant(name string, changes map[string]string) (recor
 
 // deleteTenant removes all that the metadata has of a tenant. Its groups and transactional ids expire.
 func (m *Manager) deleteTenant(t *tenant.Tenant, withTopics bool) (records []metarecord.Record, _ error) {
-	switch topics := m.tenantSizes[t.Prefix].topics; {
+	switch topics := m.image.TenantUsage(t.Prefix)[tenant.Topics]; {
 	case topics > 0 && !withTopics:
 		return nil, errcode.PolicyViolation.Errorf("tenant %s has %d topic(s); delete them first, or use --delete-topics", t.Name, topics)
 	case topics > 0 && !m.settings.Node.Bool("delete.topic.enable"):

@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/kafka/saturate"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 const (
@@ -99,6 +100,8 @@ func (m *Manager) CreateDelegationToken(req *kmsg.CreateDelegationTokenRequest, 
 		return refuse(errcode.DelegationTokenAuthDisabled)
 	case size > maxTokenPrincipalBytes:
 		return refuse(errcode.InvalidRequest)
+	case m.grant(grants{}, metadata.TokenCharge(t)) != nil:
+		return refuse(errcode.PolicyViolation)
 	}
 	resp.TokenID, resp.HMAC = t.TokenID, m.tokenSecret().HMAC(t.TokenID)
 	resp.IssueTimestamp, resp.ExpiryTimestamp, resp.MaxTimestamp = t.IssueTimestamp, t.ExpirationTimestamp, t.MaxTimestamp

@@ -127,7 +127,7 @@ func (m *Manager) CreatePartitions(req *kmsg.CreatePartitionsRequest) Decision {
 		t.ErrorCode, t.ErrorMessage = fail(err)
 		resp.Topics = append(resp.Topics, t)
 	}
-	counts, granted := map[string]int{}, tenantSizes{}
+	counts, granted := map[string]int{}, grants{}
 	for i := range req.Topics {
 		counts[req.Topics[i].Topic]++
 	}
@@ -153,7 +153,7 @@ func (m *Manager) CreatePartitions(req *kmsg.CreatePartitionsRequest) Decision {
 }
 
 // createPartitions returns the records of a topic's new partitions, at most limit of them.
-func (m *Manager) createPartitions(req *kmsg.CreatePartitionsRequestTopic, granted tenantSizes, limit int) ([]metarecord.Record, error) {
+func (m *Manager) createPartitions(req *kmsg.CreatePartitionsRequestTopic, granted grants, limit int) ([]metarecord.Record, error) {
 	t := m.image.TopicByName(req.Topic)
 	if t == nil {
 		return nil, errcode.UnknownTopicOrPartition.Err()
@@ -201,7 +201,7 @@ func (m *Manager) createPartitions(req *kmsg.CreatePartitionsRequestTopic, grant
 		}
 		records = append(records, p.Record(t.ID, index))
 	}
-	if err := m.growTenant(granted, t.Name, tenantSize{partitions: int64(additional)}); err != nil {
+	if err := m.grantPartitions(granted, t.Name, additional); err != nil {
 		return nil, err
 	}
 	if err := m.chargeMutation(t.Name, additional); err != nil {

@@ -29,7 +29,7 @@ func (m *Manager) CreateTopics(req *kmsg.CreateTopicsRequest) Decision {
 	for i := range req.Topics {
 		counts[req.Topics[i].Topic]++
 	}
-	planned, granted := map[string]string{}, tenantSizes{}
+	planned, granted := map[string]string{}, grants{}
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		if counts[t.Topic] > 1 || t.Topic == clusterMetadata {
@@ -122,7 +122,7 @@ func (m *Manager) defaultReplicationFactor() int16 {
 
 // createTopic returns the result and the records of one new topic. planned holds the names created earlier in this request, by
 // collision key.
-func (m *Manager) createTopic(t *kmsg.CreateTopicsRequestTopic, granted tenantSizes, planned map[string]string) (kmsg.CreateTopicsResponseTopic, []metarecord.Record, error) {
+func (m *Manager) createTopic(t *kmsg.CreateTopicsRequestTopic, granted grants, planned map[string]string) (kmsg.CreateTopicsResponseTopic, []metarecord.Record, error) {
 	result := kmsg.NewCreateTopicsResponseTopic()
 	if err := m.checkNewTopicName(t.Topic); err != nil {
 		return result, nil, err
@@ -143,7 +143,7 @@ func (m *Manager) createTopic(t *kmsg.CreateTopicsRequestTopic, granted tenantSi
 	if err != nil {
 		return result, nil, err
 	}
-	if err := m.growTenant(granted, t.Topic, tenantSize{1, int64(len(partitions))}); err != nil {
+	if err := m.grantTopic(granted, t.Topic, len(partitions), configs); err != nil {
 		return result, nil, err
 	}
 	if err := m.chargeMutation(t.Topic, len(partitions)); err != nil {

@@ -37,10 +37,7 @@ func Resolve(image metadata.Reader, owner tenant.Prefix, expressions map[string]
 			compiled[e] = re
 		}
 	}
-	for t := range image.Topics() {
-		if !owner.Owns(t.Name) {
-			continue
-		}
+	for t := range image.TopicsOf(owner) {
 		denied := func(s acl.Subject) bool {
 			return !image.ACLIndex().Authorize(&s, acl.Describe, acl.Topic, t.Name).Allowed
 		}

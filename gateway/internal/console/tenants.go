@@ -2,18 +2,31 @@ package console
 
 import (
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 const billDays = 30
 
 type tenantRow struct {
 	report.Tenant
-	Usage []report.Usage
+	// Usage is what is in use or has a limit of the operator's; Unused is the rest.
+	Usage, Unused []report.Usage
+}
+
+func newTenantRow(t report.Tenant, usage []report.Usage) tenantRow {
+	row := tenantRow{Tenant: t}
+	for _, u := range usage {
+		if u.Used > 0 || u.Limit > 0 && !u.Default || u.Key == tenant.Topics.Key() {
+			row.Usage = append(row.Usage, u)
+		} else {
+			row.Unused = append(row.Unused, u)
+		}
+	}
+	return row
 }
 
 func tenants(r *request) (*page, error) {
@@ -29,11 +42,7 @@ func tenants(r *request) (*page, error) {
 	}
 	var rows []tenantRow
 	for _, t := range matching(r, listed.Value.Rows, func(t report.Tenant) string { return t.Name }) {
-		counted := func(key string, n int) report.Usage {
-			limit, _ := strconv.ParseInt(t.Configs[key], 10, 64)
-			return report.Usage{Key: key, Used: int64(n), Limit: limit}
-		}
-		rows = append(rows, tenantRow{t, append([]report.Usage{counted("max.topics", t.Topics), counted("max.partitions", t.Partitions)}, used[t.Name]...)})
+		rows = append(rows, newTenantRow(t, used[t.Name]))
 	}
 	data := fields{"Table": paginate(r, rows, nil), "Count": len(listed.Value.Rows), "Usage": usage}
 	if len(rows) == 1 {

@@ -26,7 +26,7 @@ func (h *Handlers) describeTopicPartitions(_ context.Context, r *Request, req *k
 	}
 	all := len(req.Topics) == 0
 	if all {
-		for t := range img.Topics() {
+		for t := range img.TopicsOf(r.Conn.Tenant) {
 			names = append(names, t.Name)
 		}
 	}

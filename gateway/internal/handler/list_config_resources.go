@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -37,7 +38,7 @@ func (h *Handlers) listConfigResources(_ context.Context, r *Request, q *kmsg.Li
 	}
 	img := h.Image()
 	for _, kind := range wanted {
-		for _, name := range resourceNames(img, kind) {
+		for _, name := range resourceNames(img, r.Conn.Tenant, kind) {
 			out := kmsg.NewListConfigResourcesResponseConfigResource()
 			out.Name, out.Type = name, int8(kind)
 			resp.ConfigResources = append(resp.ConfigResources, out)
@@ -47,11 +48,11 @@ func (h *Handlers) listConfigResources(_ context.Context, r *Request, q *kmsg.Li
 }
 
 // resourceNames are the resources of a type: groups and subscriptions are there only when they have configs.
-func resourceNames(img metadata.Reader, kind metadata.ResourceType) []string {
+func resourceNames(img metadata.Reader, owner tenant.Prefix, kind metadata.ResourceType) []string {
 	var names []string
 	switch kind {
 	case metadata.ResourceTopic:
-		for t := range img.Topics() {
+		for t := range img.TopicsOf(owner) {
 			names = append(names, t.Name)
 		}
 	case metadata.ResourceBroker, metadata.ResourceBrokerLogger:

@@ -100,10 +100,8 @@ func (h *Handlers) addTopics(img metadata.Reader, r *Request, resp *kmsg.Metadat
 		resp.Topics = append(resp.Topics, t)
 	}
 	if wanted.all {
-		for t := range img.Topics() {
-			if r.Conn.sees(t) {
-				add(describeTopic(img, t, r.Version))
-			}
+		for t := range img.TopicsOf(r.Conn.Tenant) {
+			add(describeTopic(img, t, r.Version))
 		}
 		return
 	}

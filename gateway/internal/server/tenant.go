@@ -3,8 +3,8 @@ package server
 import (
 	"time"
 
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/tenantusage"
 )
 
 // tenantRefusalDelay slows down clients that reconnect at once.
@@ -16,7 +16,7 @@ func (c *conn) joinTenant() error {
 	if tally == nil {
 		return nil
 	}
-	if err := tally.Acquire(c.waits, tenantusage.Connections); err != nil {
+	if err := tally.Acquire(c.waits, tenant.Connections); err != nil {
 		_ = lifecycle.Sleep(c.waits, tenantRefusalDelay) // A drain only closes it sooner.
 		return err
 	}
@@ -26,6 +26,6 @@ func (c *conn) joinTenant() error {
 
 func (c *conn) leaveTenant() {
 	if c.info.Tally != nil {
-		c.info.Tally.Add(tenantusage.Connections, -1)
+		c.info.Tally.Add(tenant.Connections, -1)
 	}
 }

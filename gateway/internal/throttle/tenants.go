@@ -18,10 +18,10 @@ func tenantLimits(t *tenant.Tenant, nearlyFullRate int64) (limits []Limit) {
 			limits = append(limits, Limit{Key: Key{Quota: key, Tenant: t.Name, Prefix: t.Prefix}, Resource: r, PerSecond: float64(perSecond), Cluster: true})
 		}
 	}
-	add("produce.byte.rate", Produced, t.Limits.ProduceByteRate)
-	add("fetch.byte.rate", Fetched, t.Limits.FetchByteRate)
-	add("cold.read.byte.rate", ColdRead, t.Limits.ColdReadByteRate)
-	add("request.rate", Requests, t.Limits.RequestRate)
+	add("produce.byte.rate", Produced, t.Limits[tenant.ProduceByteRate])
+	add("fetch.byte.rate", Fetched, t.Limits[tenant.FetchByteRate])
+	add("cold.read.byte.rate", ColdRead, t.Limits[tenant.ColdReadByteRate])
+	add("request.rate", Requests, t.Limits[tenant.RequestRate])
 	add("nearly.full.byte.rate", Produced, nearlyFullRate)
 	return limits
 }

@@ -1287,11 +1287,13 @@ func (x *ReportTenantsRequest) GetBatch() *TrafficBatch {
 }
 
 type TenantLevels struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Connections   int64                  `protobuf:"varint,1,opt,name=connections,proto3" json:"connections,omitempty"`
-	Groups        int64                  `protobuf:"varint,2,opt,name=groups,proto3" json:"groups,omitempty"`
-	LocalBytes    int64                  `protobuf:"varint,3,opt,name=local_bytes,json=localBytes,proto3" json:"local_bytes,omitempty"`
-	RemoteBytes   int64                  `protobuf:"varint,4,opt,name=remote_bytes,json=remoteBytes,proto3" json:"remote_bytes,omitempty"`
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Connections int64                  `protobuf:"varint,1,opt,name=connections,proto3" json:"connections,omitempty"`
+	Groups      int64                  `protobuf:"varint,2,opt,name=groups,proto3" json:"groups,omitempty"`
+	LocalBytes  int64                  `protobuf:"varint,3,opt,name=local_bytes,json=localBytes,proto3" json:"local_bytes,omitempty"`
+	RemoteBytes int64                  `protobuf:"varint,4,opt,name=remote_bytes,json=remoteBytes,proto3" json:"remote_bytes,omitempty"`
+	// The other limits, in the order of their table in services/kafka/tenant. Trailing zeros are left out.
+	More          []int64 `protobuf:"varint,5,rep,packed,name=more,proto3" json:"more,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1352,6 +1354,13 @@ func (x *TenantLevels) GetRemoteBytes() int64 {
 		return x.RemoteBytes
 	}
 	return 0
+}
+
+func (x *TenantLevels) GetMore() []int64 {
+	if x != nil {
+		return x.More
+	}
+	return nil
 }
 
 type TrafficBatch struct {
@@ -2052,13 +2061,14 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\x05batch\x18\x05 \x01(\v2$.chancery.controller.v1.TrafficBatchR\x05batch\x1a_\n" +
 	"\vLevelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12:\n" +
-	"\x05value\x18\x02 \x01(\v2$.chancery.controller.v1.TenantLevelsR\x05value:\x028\x01\"\x8c\x01\n" +
+	"\x05value\x18\x02 \x01(\v2$.chancery.controller.v1.TenantLevelsR\x05value:\x028\x01\"\xa0\x01\n" +
 	"\fTenantLevels\x12 \n" +
 	"\vconnections\x18\x01 \x01(\x03R\vconnections\x12\x16\n" +
 	"\x06groups\x18\x02 \x01(\x03R\x06groups\x12\x1f\n" +
 	"\vlocal_bytes\x18\x03 \x01(\x03R\n" +
 	"localBytes\x12!\n" +
-	"\fremote_bytes\x18\x04 \x01(\x03R\vremoteBytes\"\xfd\x01\n" +
+	"\fremote_bytes\x18\x04 \x01(\x03R\vremoteBytes\x12\x12\n" +
+	"\x04more\x18\x05 \x03(\x03R\x04more\"\xfd\x01\n" +
 	"\fTrafficBatch\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x03R\bsequence\x12!\n" +
 	"\ftimestamp_ms\x18\x02 \x01(\x03R\vtimestampMs\x12K\n" +

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // The reports about tenants use TenantName, and need DescribeConfigs on the cluster. A tenant's client sees only its own tenant,
@@ -11,7 +12,7 @@ import (
 const (
 	// Tenants lists the tenants by name.
 	Tenants Kind[Tenant] = "tenants"
-	// TenantUsage lists the connections, groups and stored bytes of each.
+	// TenantUsage lists each limit of each, with its use.
 	TenantUsage Kind[Usage] = "tenant-usage"
 	// Bill lists the traffic and stored bytes by day and tenant. It also uses From and To.
 	Bill Kind[BillLine] = "bill"
@@ -32,6 +33,18 @@ type Usage struct {
 	Key   string `json:"key"`
 	Used  int64  `json:"used"`
 	Limit int64  `json:"limit,omitempty"`
+	// Unit is empty in the report of a release before 0.4.
+	Unit tenant.Unit `json:"unit,omitempty"`
+	// Default means that the operator has not set the limit.
+	Default bool `json:"default,omitempty"`
+}
+
+// NearLimit is the share of a limit from which operators are warned.
+const NearLimit = 0.8
+
+// IsNearLimit reports whether the tenant will soon be refused something, or is already. A rate only slows it down.
+func (u Usage) IsNearLimit() bool {
+	return u.Limit > 0 && !u.Unit.IsRate() && float64(u.Used) >= NearLimit*float64(u.Limit)
 }
 
 // BillLine is what one tenant used on one day. The metadata log stores it in this JSON.

@@ -24,14 +24,10 @@ type Tenant struct {
 	Listeners, ServerNames, Principals []string
 	// SuperUsers are exempt from the tenant's ACLs. They are named as the tenant names them.
 	SuperUsers []string
-	Limits     Limits
-}
-
-// Limits hold for a tenant over the whole cluster. Zero means no limit; rates are per second.
-type Limits struct {
-	ProduceByteRate, FetchByteRate, ColdReadByteRate, RequestRate int64
-	Connections, Topics, Partitions, Groups                       int64
-	LocalBytes, RemoteBytes                                       int64
+	// Limits are those in force, defaults included. Zero means no limit.
+	Limits Amounts
+	// configured are the limits that the operator has set.
+	configured [LimitCount]bool
 }
 
 // The keys that the controller sets when it creates a tenant. They never change.
@@ -55,22 +51,19 @@ const (
 	DeleteWithTopics Action = "delete-with-topics"
 )
 
-// byKey returns the limits by their config keys.
-func (l *Limits) byKey() map[string]*int64 {
-	return map[string]*int64{
-		"produce.byte.rate": &l.ProduceByteRate, "fetch.byte.rate": &l.FetchByteRate, "cold.read.byte.rate": &l.ColdReadByteRate,
-		"request.rate": &l.RequestRate, "max.connections": &l.Connections,
-		"max.topics": &l.Topics, "max.partitions": &l.Partitions, "max.groups": &l.Groups,
-		"max.local.bytes": &l.LocalBytes, "max.remote.bytes": &l.RemoteBytes,
-	}
-}
+// HasDefault reports whether a limit is the default, because the operator has not set it.
+func (t *Tenant) HasDefault(l Limit) bool { return !t.configured[l] }
 
 // PublicConfigs returns the configs that the tenant's own clients may see.
 func (t *Tenant) PublicConfigs() map[string]string {
 	configs := map[string]string{ClusterIDKey: t.ClusterID}
-	for key, limit := range t.Limits.byKey() {
-		if *limit > 0 {
-			configs[key] = strconv.FormatInt(*limit, 10)
+	for l := range LimitCount {
+		switch {
+		case t.HasDefault(l):
+		case t.Limits[l] == 0:
+			configs[l.Key()] = Unlimited
+		default:
+			configs[l.Key()] = strconv.FormatInt(t.Limits[l], 10)
 		}
 	}
 	return configs
@@ -78,7 +71,12 @@ func (t *Tenant) PublicConfigs() map[string]string {
 
 // Keys returns the keys that an operator may set.
 func Keys() []string {
-	return append([]string{"listeners", "server.names", "principals", "super.users"}, slices.Sorted(maps.Keys(new(Limits).byKey()))...)
+	var limits []string
+	for l := range LimitCount {
+		limits = append(limits, l.Key())
+	}
+	slices.Sort(limits)
+	return append([]string{"listeners", "server.names", "principals", "super.users"}, limits...)
 }
 
 // CheckKeys rejects changes to keys that an operator may not set.
@@ -104,7 +102,7 @@ func CheckName(name string) error {
 // Parse builds a tenant from its configs. With an error it still returns what it understood, since a later release may have
 // written more keys.
 func Parse(name string, configs map[string]string) (*Tenant, error) {
-	t := &Tenant{Name: name}
+	t := &Tenant{Name: name, Limits: defaults()}
 	var errs []error
 	for _, key := range slices.Sorted(maps.Keys(configs)) {
 		if err := t.set(key, configs[key]); err != nil {
@@ -132,15 +130,12 @@ func (t *Tenant) set(key, value string) (err error) {
 	case "super.users":
 		t.SuperUsers, err = list(value, ";", isPrincipal, "principals without a tenant's prefix, such as User:admin;User:ops")
 	default:
-		limit, ok := t.Limits.byKey()[key]
+		l, ok := LimitOf(key)
 		if !ok {
 			return errors.New("unknown key")
 		}
-		n, err := strconv.ParseInt(value, 10, 64)
-		if err != nil || n <= 0 {
-			return errors.New("want a whole number above 0, or no value for no limit")
-		}
-		*limit = n
+		t.configured[l] = true
+		t.Limits[l], err = parseLimit(value)
 	}
 	return err
 }

@@ -131,6 +131,8 @@ func (d *Delta) Image() *Image {
 			}
 			n.tenants = n.tenants.With(changed)
 		}
+		d.countHoldings()
+		d.listConfigNames()
 	}
 	return d.next
 }

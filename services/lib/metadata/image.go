@@ -193,6 +193,8 @@ type Reader interface {
 	TopicByName(name string) *Topic
 	// Topics are in no order.
 	Topics() iter.Seq[*Topic]
+	// TopicsOf is Topics for one tenant, without a pass over those of others. The empty prefix owns all.
+	TopicsOf(p tenant.Prefix) iter.Seq[*Topic]
 	// Partition is nil when the topic or the partition does not exist.
 	Partition(id uuid.UUID, partition int32) *Partition
 
@@ -210,6 +212,8 @@ type Reader interface {
 	ACLIndex() *acl.Index
 	// Tenants is nil in a cluster without tenants.
 	Tenants() *tenant.Set
+	// TenantUsage is what a tenant uses of the limits that the controller counts.
+	TenantUsage(p tenant.Prefix) tenant.Amounts
 
 	// Config returns the dynamic configs of a resource; broker "" is the default of all brokers. Nil when there are none.
 	Config(t ResourceType, name string) map[string]string

@@ -71,6 +71,9 @@ type Image struct {
 	aclIndex *acl.Index
 	// tenants are parsed from the configs of ResourceTenant.
 	tenants *tenant.Set
+	// holdings and configNames are derived from the maps above.
+	holdings    shardMap[tenant.Prefix, *holding]
+	configNames map[ResourceType][]string
 
 	// The lists are in the order of their ids.
 	brokers        []*Broker
@@ -97,6 +100,7 @@ func Empty(clusterID string) *Image {
 		scram:     newShardMap[ScramID, *metarecord.UserScramCredentialRecord](seed),
 		tokens:    newShardMap[string, *metarecord.DelegationTokenRecord](seed),
 		quotas:    newShardMap[QuotaEntity, map[string]float64](seed),
+		holdings:  newShardMap[tenant.Prefix, *holding](seed),
 	}
 }
 
@@ -198,18 +202,6 @@ func (i *Image) Shards() iter.Seq2[ShardID, Shard] { return maps.All(i.shards) }
 func (i *Image) Config(t ResourceType, name string) map[string]string {
 	c, _ := i.configs.get(ConfigResource{t, name})
 	return c
-}
-
-// ConfigResources are the names of the resources of a type that have dynamic configs, sorted.
-func (i *Image) ConfigResources(t ResourceType) []string {
-	var names []string
-	for r := range i.configs.all() {
-		if r.Type == t {
-			names = append(names, r.Name)
-		}
-	}
-	slices.Sort(names)
-	return names
 }
 
 // FeatureLevel is the finalized level of a feature, 0 when it is off.

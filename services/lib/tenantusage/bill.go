@@ -88,17 +88,17 @@ func BillTraffic(image metadata.Reader, incarnation string, batch *controllerv1.
 }
 
 // BillStorage returns the records that raise the day's peaks.
-func BillStorage(image metadata.Reader, now time.Time, sustained map[string]Levels) ([]metarecord.Record, error) {
+func BillStorage(image metadata.Reader, now time.Time, sustained map[string]tenant.Amounts) ([]metarecord.Record, error) {
 	records := expire(image)
 	for _, t := range image.Tenants().All() {
 		line, err := readLine(image, dayOf(now), string(t.Prefix))
 		if err != nil {
 			return nil, err
 		}
-		if held := sustained[line.Prefix]; held[LocalBytes] > line.StoredLocalBytes || held[RemoteBytes] > line.StoredRemoteBytes {
+		if held := sustained[line.Prefix]; held[tenant.LocalBytes] > line.StoredLocalBytes || held[tenant.RemoteBytes] > line.StoredRemoteBytes {
 			line.Tenant = t.Name
-			line.StoredLocalBytes = max(line.StoredLocalBytes, held[LocalBytes])
-			line.StoredRemoteBytes = max(line.StoredRemoteBytes, held[RemoteBytes])
+			line.StoredLocalBytes = max(line.StoredLocalBytes, held[tenant.LocalBytes])
+			line.StoredRemoteBytes = max(line.StoredRemoteBytes, held[tenant.RemoteBytes])
 			records = append(records, lineRecord(line))
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -13,11 +14,11 @@ import (
 type Census struct {
 	mu                sync.Mutex
 	reports           map[member]holding
-	totals            map[string]Levels
+	totals            map[string]tenant.Amounts
 	began, lastReport time.Time
 	// lowest are the lowest totals since lowestSince. The bill takes these, so that a shard which two owners report during a
 	// handover is not billed twice.
-	lowest      map[string]Levels
+	lowest      map[string]tenant.Amounts
 	lowestSince time.Time
 }
 
@@ -35,12 +36,12 @@ type holding struct {
 
 // Report takes a process's levels and returns the totals. Once in each bill interval it also returns the levels to bill.
 func (c *Census) Report(now time.Time, image metadata.Reader, req *controllerv1.ReportTenantsRequest) (
-	resp *controllerv1.ReportTenantsResponse, sustained map[string]Levels,
+	resp *controllerv1.ReportTenantsResponse, sustained map[string]tenant.Amounts,
 ) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if now.Sub(c.lastReport) > silenceTime {
-		c.reports, c.totals, c.lowest, c.began = map[member]holding{}, map[string]Levels{}, nil, now
+		c.reports, c.totals, c.lowest, c.began = map[member]holding{}, map[string]tenant.Amounts{}, nil, now
 	}
 	c.lastReport = now
 	from := member{kind: metadata.ServiceKind(req.GetKind()), id: req.GetId()}
@@ -56,9 +57,9 @@ func (c *Census) Report(now time.Time, image metadata.Reader, req *controllerv1.
 	c.reports[from] = holding{req.GetLevels(), now}
 	c.add(c.reports[from], 1)
 
-	resp = &controllerv1.ReportTenantsResponse{Learning: now.Sub(c.began) < learningTime, Totals: map[string]*controllerv1.TenantLevels{}}
+	resp = &controllerv1.ReportTenantsResponse{Learning: now.Sub(c.began) < learningTime, Totals: make(map[string]*controllerv1.TenantLevels, len(c.totals))}
 	for prefix, total := range c.totals {
-		resp.Totals[prefix] = total.proto()
+		resp.Totals[prefix] = protoOf(&total)
 	}
 	for prefix, low := range c.lowest {
 		for l, n := range c.totals[prefix] {
@@ -87,10 +88,8 @@ func (m member) lostShards(image metadata.Reader) bool {
 func (c *Census) add(r holding, sign int64) {
 	for prefix, reported := range r.levels {
 		total := c.totals[prefix]
-		for l, n := range levelsOf(reported) {
-			total[l] += sign * n
-		}
-		if c.totals[prefix] = total; total == (Levels{}) {
+		total.Add(new(amountsOf(reported)), sign)
+		if c.totals[prefix] = total; total == (tenant.Amounts{}) {
 			delete(c.totals, prefix)
 		}
 	}

@@ -31,14 +31,14 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// Sizes lists the bytes that a service stores. A topic may occur many times.
-type Sizes func(add func(topic string, bytes int64))
+// Sizes lists what a service holds of a limit. A topic may occur many times.
+type Sizes func(add func(topic string, n int64))
 
 // Meter holds the tallies of a process and reports them. It is a lifecycle.Service, and sends nothing without tenants.
 type Meter struct {
 	config      Config
 	incarnation string
-	sizes       map[Level]Sizes
+	sizes       map[tenant.Limit]Sizes
 	wake        chan struct{}
 	cancel      context.CancelFunc
 	running     sync.WaitGroup
@@ -50,22 +50,22 @@ type Meter struct {
 	next chan struct{}
 
 	// The rest belongs to the reporting goroutine. batches are not acknowledged yet, oldest first.
-	batches  []*controllerv1.TrafficBatch
-	sequence int64
-	cutAt    time.Time
-	failing  bool
+	batches        []*controllerv1.TrafficBatch
+	sequence       int64
+	cutAt, ratedAt time.Time
+	failing        bool
 }
 
 // NewMeter creates a Meter.
 func NewMeter(c Config) *Meter {
 	return &Meter{
-		config: c, incarnation: uuid.Random().String(), sizes: map[Level]Sizes{}, wake: make(chan struct{}, 1),
-		tallies: map[tenant.Prefix]*Tally{}, next: make(chan struct{}), cutAt: time.Now(),
+		config: c, incarnation: uuid.Random().String(), sizes: map[tenant.Limit]Sizes{}, wake: make(chan struct{}, 1),
+		tallies: map[tenant.Prefix]*Tally{}, next: make(chan struct{}), cutAt: time.Now(), ratedAt: time.Now(),
 	}
 }
 
-// Measure sets the source of a level. It must be called before Start.
-func (m *Meter) Measure(l Level, sizes Sizes) { m.sizes[l] = sizes }
+// Measure sets the source of a limit's use, which replaces what was added since it was last asked. It must be called before Start.
+func (m *Meter) Measure(l tenant.Limit, sizes Sizes) { m.sizes[l] = sizes }
 
 // Of returns a tenant's tally; nil for the empty prefix or a nil Meter.
 func (m *Meter) Of(p tenant.Prefix) *Tally {
@@ -82,7 +82,7 @@ func (m *Meter) Of(p tenant.Prefix) *Tally {
 	defer m.mu.Unlock()
 	if m.tallies[p] == nil {
 		m.tallies[p] = &Tally{meter: m, prefix: p, existedAt: time.Now()}
-		m.tallies[p].observe(m.config.Image().Tenants().Get(p))
+		m.tallies[p].observe(m.config.Image().Tenants().Get(p), time.Now())
 	}
 	return m.tallies[p]
 }
@@ -147,7 +147,7 @@ func (*Meter) Failed() <-chan error { return nil }
 // Ready returns nil.
 func (*Meter) Ready() error { return nil }
 
-// sample measures the stored bytes, and cuts a batch if one is due.
+// sample asks the sources, measures the rates, and cuts a batch if one is due.
 func (m *Meter) sample() {
 	now, tenants := time.Now(), m.config.Image().Tenants()
 	if dayOf(now) != dayOf(m.cutAt) || len(m.batches) == 0 && now.Sub(m.cutAt) >= billInterval(tenants) {
@@ -156,9 +156,15 @@ func (m *Meter) sample() {
 	if tenants == nil {
 		return
 	}
+	if window := now.Sub(m.ratedAt); window >= rateWindow {
+		m.ratedAt = now
+		for _, current := range tenants.All() {
+			m.Of(current.Prefix).measureRates(window)
+		}
+	}
 	for l, sizes := range m.sizes {
 		sums := map[tenant.Prefix]int64{}
-		sizes(func(topic string, bytes int64) { sums[tenant.PrefixOf(topic)] += bytes })
+		sizes(func(topic string, n int64) { sums[tenant.PrefixOf(topic)] += n })
 		for _, current := range tenants.All() {
 			t := m.Of(current.Prefix)
 			t.mu.Lock()
@@ -175,14 +181,12 @@ func (m *Meter) cut(now time.Time) {
 	defer m.mu.Unlock()
 	for p, t := range m.tallies {
 		t.mu.Lock()
-		used := &controllerv1.TenantTraffic{
-			Name: t.name, BytesIn: t.BytesIn.Swap(0), BytesOut: t.BytesOut.Swap(0), ColdReadBytes: t.ColdReadBytes.Swap(0), Requests: t.Requests.Swap(0),
-		}
-		if t.observe(m.config.Image().Tenants().Get(p)); now.Sub(t.existedAt) > tallyRetention {
+		used := t.cutTraffic()
+		if t.observe(m.config.Image().Tenants().Get(p), now); now.Sub(t.existedAt) > tallyRetention {
 			delete(m.tallies, p)
 		}
 		t.mu.Unlock()
-		if used.BytesIn+used.BytesOut+used.ColdReadBytes+used.Requests > 0 {
+		if used != nil {
 			traffic[string(p)] = used
 		}
 	}
@@ -205,17 +209,10 @@ func (m *Meter) report(ctx context.Context) error {
 	req := &controllerv1.ReportTenantsRequest{
 		Kind: m.config.Kind, Id: m.config.ID, Incarnation: m.incarnation, Levels: map[string]*controllerv1.TenantLevels{},
 	}
+	now := time.Now()
 	for _, current := range tenants.All() {
-		t := m.Of(current.Prefix)
-		t.mu.Lock()
-		t.observe(current)
-		claimed := t.own
-		for l, n := range t.wanted {
-			claimed[l] += n
-		}
-		t.mu.Unlock()
-		if claimed != (Levels{}) {
-			req.Levels[string(current.Prefix)] = claimed.proto()
+		if claimed := m.Of(current.Prefix).claim(current, now); claimed != (tenant.Amounts{}) {
+			req.Levels[string(current.Prefix)] = protoOf(&claimed)
 		}
 	}
 	if len(m.batches) > 0 {
@@ -232,7 +229,8 @@ func (m *Meter) report(ctx context.Context) error {
 	}
 	for _, current := range tenants.All() {
 		p := string(current.Prefix)
-		m.Of(current.Prefix).learn(levelsOf(resp.GetTotals()[p]), levelsOf(req.Levels[p]), resp.GetLearning())
+		totals, claimed := amountsOf(resp.GetTotals()[p]), amountsOf(req.Levels[p])
+		m.Of(current.Prefix).learn(current, &totals, &claimed, resp.GetLearning(), now)
 	}
 	return nil
 }

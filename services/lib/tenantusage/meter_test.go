@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -86,7 +87,7 @@ func (w *world) report(_ context.Context, req *controllerv1.ReportTenantsRequest
 // start runs a process that stores the same bytes in both tiers.
 func (w *world) start(id int32, stored int64) *Meter {
 	m := NewMeter(Config{ID: id, Image: func() metadata.Reader { return w.image.Load() }, Report: w.report, Logger: slog.New(slog.DiscardHandler)})
-	for _, l := range []Level{LocalBytes, RemoteBytes} {
+	for _, l := range []tenant.Limit{tenant.LocalBytes, tenant.RemoteBytes} {
 		m.Measure(l, func(add func(string, int64)) { add(acme+"orders", stored); add("orders", 1<<40) })
 	}
 	m.Start(w.t.Context())
@@ -119,7 +120,7 @@ func TestLimitHoldsOverAllProcesses(t *testing.T) {
 			var clients sync.WaitGroup
 			for _, m := range slices.Repeat(meters, 10) {
 				clients.Go(func() {
-					if m.Of(acme).Acquire(t.Context(), Connections) == nil {
+					if m.Of(acme).Acquire(t.Context(), tenant.Connections) == nil {
 						admitted.Add(1)
 					}
 				})
@@ -153,7 +154,7 @@ func TestStoredBytes(t *testing.T) {
 		check := func(when string, after time.Duration, local, remote errcode.Code) {
 			t.Helper()
 			pass(after)
-			if l, r := gateway.CheckStored(LocalBytes), gateway.CheckStored(RemoteBytes); errcode.Of(l) != local || errcode.Of(r) != remote {
+			if l, r := gateway.CheckStored(tenant.LocalBytes), gateway.CheckStored(tenant.RemoteBytes); errcode.Of(l) != local || errcode.Of(r) != remote {
 				t.Errorf("%s: got local %v, remote %v; want %v, %v", when, l, r, local, remote)
 			}
 		}
@@ -203,7 +204,7 @@ func TestOldDaysExpire(t *testing.T) {
 		var want []report.BillLine
 		for range retainedDays + 5 {
 			for range 2 {
-				w.write(BillStorage(w.image.Load(), time.Now(), map[string]Levels{acme: {LocalBytes: 1}}))
+				w.write(BillStorage(w.image.Load(), time.Now(), map[string]Levels{acme: {tenant.LocalBytes: 1}}))
 			}
 			want = append(want, report.BillLine{Day: dayOf(time.Now()), StoredLocalBytes: 1})
 			pass(24 * time.Hour)

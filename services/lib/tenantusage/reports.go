@@ -30,17 +30,14 @@ func selects(q report.Query, name, prefix string) bool {
 // Tenants returns the rows of report.Tenants.
 func Tenants(image metadata.Reader, q report.Query) ([]report.Tenant, error) {
 	tenants, err := selected(image, q)
-	rows, byPrefix := make([]report.Tenant, len(tenants)), map[tenant.Prefix]*report.Tenant{}
+	rows := make([]report.Tenant, len(tenants))
 	for i, t := range tenants {
-		rows[i] = report.Tenant{Name: t.Name, Configs: image.Config(metadata.ResourceTenant, t.Name)}
-		if byPrefix[t.Prefix] = &rows[i]; q.Tenant != "" {
-			rows[i].Configs = t.PublicConfigs()
+		used := image.TenantUsage(t.Prefix)
+		rows[i] = report.Tenant{
+			Name: t.Name, Topics: int(used[tenant.Topics]), Partitions: int(used[tenant.Partitions]), Configs: image.Config(metadata.ResourceTenant, t.Name),
 		}
-	}
-	for t := range image.Topics() {
-		if row := byPrefix[tenant.PrefixOf(t.Name)]; row != nil {
-			row.Topics++
-			row.Partitions += len(t.Partitions)
+		if q.Tenant != "" {
+			rows[i].Configs = t.PublicConfigs()
 		}
 	}
 	return rows, err
@@ -49,10 +46,14 @@ func Tenants(image metadata.Reader, q report.Query) ([]report.Tenant, error) {
 // Usage returns the rows of report.TenantUsage.
 func (m *Meter) Usage(image metadata.Reader, q report.Query) ([]report.Usage, error) {
 	tenants, err := selected(image, q)
-	rows := []report.Usage{}
+	rows := make([]report.Usage, 0, len(tenants)*int(tenant.LimitCount))
 	for _, t := range tenants {
-		for l, used := range m.Of(t.Prefix).Totals() {
-			rows = append(rows, report.Usage{Tenant: t.Name, Key: Level(l).Key(), Used: used, Limit: Level(l).Limit(t)})
+		tally, inMetadata := m.Of(t.Prefix), image.TenantUsage(t.Prefix)
+		for l := range tenant.LimitCount {
+			rows = append(rows, report.Usage{
+				Tenant: t.Name, Key: l.Key(), Used: tally.Used(l) + inMetadata[l], Limit: t.Limits[l], Unit: l.Definition().Unit,
+				Default: t.Limits[l] > 0 && t.HasDefault(l),
+			})
 		}
 	}
 	return rows, err

@@ -9,7 +9,6 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 const (
@@ -17,7 +16,8 @@ const (
 	acquireTimeout = time.Second
 	// handoverTime is how long two tiering instances may report the same shard.
 	handoverTime = 4 * reportInterval
-	logInterval  = time.Minute
+	// unreportedParts says how much a process may admit without telling: one such part of a limit.
+	unreportedParts = 64
 
 	// From nearlyFull of a limit on stored bytes, producers may fill the rest no faster than in fillSeconds.
 	nearlyFull, fillSeconds = 0.9, 60
@@ -25,7 +25,8 @@ const (
 	leastFillRate = 256 << 10
 )
 
-// Tally is one tenant's usage in one process. It is safe for concurrent use.
+// Tally is one tenant's usage in one process. It is safe for concurrent use. Nil stands for no tenant: it counts nothing and has
+// no limits.
 type Tally struct {
 	// The traffic that is in no batch yet.
 	BytesIn, BytesOut, ColdReadBytes, Requests atomic.Int64
@@ -37,48 +38,92 @@ type Tally struct {
 
 	mu   sync.Mutex
 	name string
-	// own is what this process holds, wanted what Acquire is waiting for, others what all other processes hold or want.
-	own, wanted, others Levels
+	// own is what this process holds, and reported what it has last told the controller. wanted is what Acquire is waiting for,
+	// others what all other processes hold or want.
+	own, reported, wanted, others tenant.Amounts
+	// windowCut is the traffic that has gone into batches since the rates were last measured, less what was in none at that time.
+	windowCut [len(rates)]int64
 	// remoteRoomAt is when the remote tier was last seen below its limit.
 	remoteRoomAt time.Time
 	// existedAt is when the tenant was last seen in the image.
 	existedAt time.Time
-	refusals  Levels
-	logs      [levels]ratelimit.Log
+	refusals  refusals
 }
 
 // Limit returns the tenant's current limit; 0 for none.
-func (t *Tally) Limit(l Level) int64 { return l.Limit(t.meter.config.Image().Tenants().Get(t.prefix)) }
-
-// Totals returns what the tenant holds in the whole cluster.
-func (t *Tally) Totals() (totals Levels) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for l := range totals {
-		totals[l] = t.own[l] + t.others[l]
+func (t *Tally) Limit(l tenant.Limit) int64 {
+	if t == nil {
+		return 0
 	}
-	return totals
+	if current := t.meter.config.Image().Tenants().Get(t.prefix); current != nil {
+		return current.Limits[l]
+	}
+	return 0
 }
 
-// Add changes a level regardless of its limit.
-func (t *Tally) Add(l Level, n int64) {
+// Used returns what the tenant holds in the whole cluster, of a limit that processes report.
+func (t *Tally) Used(l tenant.Limit) int64 {
+	if t == nil {
+		return 0
+	}
 	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.used(l)
+}
+
+func (t *Tally) used(l tenant.Limit) int64 { return t.own[l] + t.others[l] }
+
+// Add changes what this process holds, regardless of the limit.
+func (t *Tally) Add(l tenant.Limit, n int64) {
+	if t == nil || n == 0 {
+		return
+	}
+	limit := t.Limit(l)
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	t.own[l] += n
-	t.mu.Unlock()
-	if t.Limit(l) > 0 {
+	// Stored bytes change with every write, and are the only amount that a tenant is expected to keep near its limit.
+	if t.isNews(l, limit) || l != tenant.LocalBytes && isClose(t.used(l), limit) {
 		t.meter.hurry()
 	}
 }
 
-// Acquire adds one to a level, or fails with POLICY_VIOLATION.
+// isNews reports whether so much has changed since the last report that other processes should not wait for the next. It needs t.mu.
+func (t *Tally) isNews(l tenant.Limit, limit int64) bool {
+	change := t.own[l] - t.reported[l]
+	return limit > 0 && max(change, -change) >= limit/unreportedParts
+}
+
+// isClose reports whether what other processes have admitted without telling could fill the rest of a limit.
+func isClose(used, limit int64) bool { return limit > 0 && used >= limit/2 }
+
+// Check fails with POLICY_VIOLATION if n more would exceed a limit. It never waits: it decides by this process's part and the last
+// totals. Nothing is refused that adds nothing, so a tenant above a limit keeps what it has.
+func (t *Tally) Check(l tenant.Limit, n int64) error {
+	if n <= 0 {
+		return nil
+	}
+	limit := t.Limit(l)
+	if limit == 0 {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if n <= limit-t.used(l) {
+		return nil
+	}
+	return t.refuse(l, limit, n)
+}
+
+// Acquire adds one, or fails with POLICY_VIOLATION. Unlike Check it is exact over all processes, and may wait for that.
 //
-// Under a limit it reports its claim before it decides. Of two processes that want the last unit, the later one then sees the
+// Near a limit it reports its claim before it decides. Of two processes that want the last unit, the later one then sees the
 // claim of the earlier one.
-func (t *Tally) Acquire(ctx context.Context, l Level) error {
+func (t *Tally) Acquire(ctx context.Context, l tenant.Limit) error {
 	limit := t.Limit(l)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.own[l] < limit {
+	if t.own[l] < limit && (t.isNews(l, limit) || isClose(t.used(l), limit)) {
 		t.wanted[l]++
 		t.mu.Unlock()
 		select {
@@ -90,25 +135,28 @@ func (t *Tally) Acquire(ctx context.Context, l Level) error {
 		t.wanted[l]--
 		t.meter.hurry() // A refused claim must not keep others out.
 	}
-	if limit > 0 && t.own[l]+t.others[l] >= limit {
-		return t.refuse(l, limit)
+	if limit > 0 && t.used(l) >= limit {
+		return t.refuse(l, limit, 1)
 	}
 	t.own[l]++
 	return nil
 }
 
 // CheckStored fails with POLICY_VIOLATION if the tenant has reached its limit of LocalBytes or RemoteBytes.
-func (t *Tally) CheckStored(l Level) error {
+func (t *Tally) CheckStored(l tenant.Limit) error {
 	limit := t.Limit(l)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if limit == 0 || t.own[l]+t.others[l] < limit || l == RemoteBytes && time.Since(t.remoteRoomAt) < handoverTime {
+	if limit == 0 {
 		return nil
 	}
-	return t.refuse(l, limit)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.used(l) < limit || l == tenant.RemoteBytes && time.Since(t.remoteRoomAt) < handoverTime {
+		return nil
+	}
+	return t.refuse(l, limit, 1)
 }
 
-// NearlyFullRate returns the bytes per second to which producers are slowed near a limit on stored bytes; otherwise 0, also for nil.
+// NearlyFullRate returns the bytes per second to which producers are slowed near a limit on stored bytes; otherwise 0.
 func (t *Tally) NearlyFullRate() int64 {
 	if t == nil {
 		return 0
@@ -117,8 +165,8 @@ func (t *Tally) NearlyFullRate() int64 {
 }
 
 // fillRate needs t.mu. At the limit it is 0, so that refusals come at once.
-func (t *Tally) fillRate(l Level) int64 {
-	limit, used := t.Limit(l), t.own[l]+t.others[l]
+func (t *Tally) fillRate(l tenant.Limit, limit int64) int64 {
+	used := t.used(l)
 	if used >= limit || float64(used) < nearlyFull*float64(limit) {
 		return 0
 	}
@@ -126,35 +174,58 @@ func (t *Tally) fillRate(l Level) int64 {
 }
 
 // refuse needs t.mu.
-func (t *Tally) refuse(l Level, limit int64) error {
-	used := t.own[l] + t.others[l]
-	t.refusals[l]++
-	if _, ok := t.logs[l].Allow(time.Now(), logInterval, 1); ok {
-		t.meter.config.Logger.Warn("a tenant has reached a limit", "tenant", t.name, "key", l.Key(), "limit", limit, "used", used, "refusals", t.refusals[l])
+func (t *Tally) refuse(l tenant.Limit, limit, n int64) error {
+	used := t.used(l)
+	t.refusals.note(t.meter.config.Logger, t.name, l, limit, used)
+	if used < limit {
+		return errcode.PolicyViolation.Errorf("Tenant %s would exceed its %s of %d: it uses %d, and this needs %d more.", t.name, l.Key(), limit, used, n)
 	}
 	return errcode.PolicyViolation.Errorf("Tenant %s has reached its %s of %d: it uses %d.", t.name, l.Key(), limit, used)
 }
 
+// Refused counts and logs a refusal that the caller has decided by itself.
+func (t *Tally) Refused(l tenant.Limit, used int64) {
+	if t == nil {
+		return
+	}
+	limit := t.Limit(l)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.refusals.note(t.meter.config.Logger, t.name, l, limit, used)
+}
+
 // observe notes that the tenant exists, unless it is nil.
-func (t *Tally) observe(current *tenant.Tenant) {
+func (t *Tally) observe(current *tenant.Tenant, now time.Time) {
 	if current != nil {
-		t.name, t.existedAt = current.Name, time.Now()
+		t.name, t.existedAt = current.Name, now
 	}
 }
 
-// learn takes the totals that answered a report. Incomplete totals may only raise what is known.
-func (t *Tally) learn(totals, reported Levels, incomplete bool) {
-	limit := t.Limit(RemoteBytes)
+// claim returns what goes into a report.
+func (t *Tally) claim(current *tenant.Tenant, now time.Time) tenant.Amounts {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if limit == 0 || t.own[RemoteBytes]+t.others[RemoteBytes] < limit {
-		t.remoteRoomAt = time.Now()
+	t.observe(current, now)
+	t.reported = t.own
+	claimed := t.own
+	claimed.Add(&t.wanted, 1)
+	return claimed
+}
+
+// learn takes the totals that answered a report. Incomplete totals may only raise what is known.
+func (t *Tally) learn(current *tenant.Tenant, totals, claimed *tenant.Amounts, incomplete bool, now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	limits := &current.Limits
+	if limit := limits[tenant.RemoteBytes]; limit == 0 || t.used(tenant.RemoteBytes) < limit {
+		t.remoteRoomAt = now
 	}
 	for l := range totals {
-		if n := totals[l] - reported[l]; !incomplete || n > t.others[l] {
+		// A controller of an earlier release returns no total of a limit that it does not know.
+		if n := max(totals[l]-claimed[l], 0); !incomplete || n > t.others[l] {
 			t.others[l] = n
 		}
 	}
-	local, remote := t.fillRate(LocalBytes), t.fillRate(RemoteBytes)
+	local, remote := t.fillRate(tenant.LocalBytes, limits[tenant.LocalBytes]), t.fillRate(tenant.RemoteBytes, limits[tenant.RemoteBytes])
 	t.nearlyFullRate.Store(cmp.Or(min(local, remote), local, remote))
 }

@@ -1,6 +1,6 @@
 // Package tenantusage adds up what each tenant holds and has used over all processes, for its limits and its bill.
 //
-// Each process has a Meter, which reports to the Census of the active controller and gets the totals back. Levels are soft state,
+// Each process has a Meter, which reports to the Census of the active controller and gets the totals back. Amounts are soft state,
 // rebuilt from reports. Traffic goes into the bill, which is in the metadata log. The package must never delay a client for a
 // rate: package fairshare does that.
 package tenantusage
@@ -18,6 +18,8 @@ const (
 	silenceTime = 5 * time.Second
 	// learningTime is how long a new Census may lack the reports of some processes.
 	learningTime = 3 * time.Second
+	// rateWindow is the time over which the use of a rate is averaged.
+	rateWindow = 5 * time.Second
 )
 
 // billInterval grows with the number of tenants, which keeps a gateway to about ten metadata records a second.
@@ -25,38 +27,25 @@ func billInterval(tenants *tenant.Set) time.Duration {
 	return max(2*silenceTime, time.Duration(len(tenants.All()))*100*time.Millisecond)
 }
 
-// Level is something of which a tenant holds an amount.
-type Level int
+// firstUnnamed is the first limit without a field of its own in a report.
+const firstUnnamed = tenant.RemoteBytes + 1
 
-// The levels.
-const (
-	Connections Level = iota
-	Groups
-	LocalBytes
-	RemoteBytes
-	levels
-)
-
-// Key returns the config key of the level's limit.
-func (l Level) Key() string {
-	return [levels]string{"max.connections", "max.groups", "max.local.bytes", "max.remote.bytes"}[l]
-}
-
-// Limit returns a tenant's limit; 0 without one, or for nil.
-func (l Level) Limit(t *tenant.Tenant) int64 {
-	if t == nil {
-		return 0
+func amountsOf(p *controllerv1.TenantLevels) tenant.Amounts {
+	a := tenant.Amounts{
+		tenant.Connections: p.GetConnections(), tenant.Groups: p.GetGroups(),
+		tenant.LocalBytes: p.GetLocalBytes(), tenant.RemoteBytes: p.GetRemoteBytes(),
 	}
-	return Levels{t.Limits.Connections, t.Limits.Groups, t.Limits.LocalBytes, t.Limits.RemoteBytes}[l]
+	copy(a[firstUnnamed:], p.GetMore())
+	return a
 }
 
-// Levels has an amount for each Level.
-type Levels [levels]int64
-
-func levelsOf(p *controllerv1.TenantLevels) Levels {
-	return Levels{p.GetConnections(), p.GetGroups(), p.GetLocalBytes(), p.GetRemoteBytes()}
-}
-
-func (l Levels) proto() *controllerv1.TenantLevels {
-	return &controllerv1.TenantLevels{Connections: l[Connections], Groups: l[Groups], LocalBytes: l[LocalBytes], RemoteBytes: l[RemoteBytes]}
+func protoOf(a *tenant.Amounts) *controllerv1.TenantLevels {
+	more := a[firstUnnamed:]
+	for len(more) > 0 && more[len(more)-1] == 0 {
+		more = more[:len(more)-1]
+	}
+	return &controllerv1.TenantLevels{
+		Connections: a[tenant.Connections], Groups: a[tenant.Groups], LocalBytes: a[tenant.LocalBytes], RemoteBytes: a[tenant.RemoteBytes],
+		More: append([]int64(nil), more...),
+	}
 }

@@ -1,0 +1,40 @@
+package tenantusage
+
+import (
+	"sync/atomic"
+	"time"
+
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/tenant"
+)
+
+// rates are the limits on the counters of Tally.traffic, in its order.
+var rates = [...]tenant.Limit{tenant.ProduceByteRate, tenant.FetchByteRate, tenant.ColdReadByteRate, tenant.RequestRate}
+
+func (t *Tally) traffic() [len(rates)]*atomic.Int64 {
+	return [...]*atomic.Int64{&t.BytesIn, &t.BytesOut, &t.ColdReadBytes, &t.Requests}
+}
+
+// cutTraffic takes the traffic that is in no batch yet; nil if there is none. It needs t.mu.
+func (t *Tally) cutTraffic() *controllerv1.TenantTraffic {
+	var cut [len(rates)]int64
+	for i, counter := range t.traffic() {
+		cut[i] = counter.Swap(0)
+		t.windowCut[i] += cut[i]
+	}
+	if cut == [len(rates)]int64{} {
+		return nil
+	}
+	return &controllerv1.TenantTraffic{Name: t.name, BytesIn: cut[0], BytesOut: cut[1], ColdReadBytes: cut[2], Requests: cut[3]}
+}
+
+// measureRates ends a window of the given length.
+func (t *Tally) measureRates(window time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for i, counter := range t.traffic() {
+		uncut := counter.Load()
+		t.own[rates[i]] = int64(float64(t.windowCut[i]+uncut)/window.Seconds() + 0.5)
+		t.windowCut[i] = -uncut
+	}
+}
