@@ -78,6 +78,8 @@ func (s *Server) collectLog(to *telemetry.Scrape, state feed.State) {
 		observers += telemetry.OneIf(who.Kind == controllerv1.ServiceKind_SERVICE_KIND_STORAGE)
 	}
 	to.Gauge("chancery_controller_active_controller_count", "1 on the active controller, 0 on the others.", telemetry.OneIf(active))
+	to.Gauge("chancery_controller_quorum_contact", "1 while this controller is up to date with the quorum or the external etcd.",
+		telemetry.OneIf(s.inContact()))
 	to.Gauge("chancery_controller_last_applied_record_offset", "Offset of the last record in the image.", state.Image.Offset())
 	to.Gauge("chancery_controller_last_committed_record_offset", "Offset of the last durable record.", state.Next-1)
 	to.Gauge("chancery_controller_last_applied_record_timestamp", "Unix time of the last record, in milliseconds.", state.TimestampMs)

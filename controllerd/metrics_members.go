@@ -1,8 +1,7 @@
 package controllerd
 
 import (
-	"context"
-	"time"
+	"strconv"
 
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/telemetry"
@@ -21,9 +20,12 @@ func (s *Server) collectMembers(to *telemetry.Scrape, image *metadata.Image) {
 		to.Gauge("chancery_controller_registered_instance_count", "Gateways and coordinators that are not fenced, on the active controller.",
 			live, "role", role)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-	defer cancel()
-	if voters, err := s.log.Voters(ctx); err == nil {
-		to.Gauge("chancery_controller_voter_count", "Voters of the quorum, on the active controller.", int64(len(voters)))
+	silences := s.voterSilences()
+	for id, silence := range silences {
+		to.Gauge("chancery_controller_voter_silence_seconds", "Time since a voter last reported, on the active controller.",
+			int64(silence.Seconds()), "voter", strconv.Itoa(int(id)))
+	}
+	if len(silences) > 0 {
+		to.Gauge("chancery_controller_voter_count", "Voters of the quorum, on the active controller.", int64(len(silences)))
 	}
 }

@@ -64,9 +64,10 @@ type Server struct {
 	feed    *feed.Feed
 	// lock keeps other processes out of the directory of the metadata log while this one runs.
 	lock *os.File
-	// listener serves Kafka clients, and uses client to reach the active controller; nil if there is no listener.
+	// listener serves Kafka clients; nil if there is none.
 	listener *listener.Listener
-	client   *controllerclient.Client
+	// client reaches the active controller for the listener, and for processes that cannot.
+	client *controllerclient.Client
 
 	// candidate is set while this controller waits to be admitted to the quorum.
 	candidate         atomic.Pointer[candidate]
@@ -122,7 +123,12 @@ func New(c Config, d Deps) (*Server, error) {
 		BalanceInterval: c.LeaderImbalanceCheckInterval, UncleanInterval: c.UncleanElectionCheckInterval,
 		Logger: d.Logger,
 	})
-	controllerv1.RegisterControllerServer(d.Registrar, s.service)
+	// This controller redirects the client to the active one.
+	s.client, err = controllerclient.New(controllerclient.Config{Targets: []string{c.Address}, Dialer: d.Dialer, Logger: d.Logger})
+	if err != nil {
+		return nil, err
+	}
+	controllerv1.RegisterControllerServer(d.Registrar, server.Relay{Server: s.service, Client: s.client})
 	s.unregisterMetrics = d.Metrics.Register(s.collect)
 	endpoints, err := listener.Endpoints(c.Properties)
 	if err != nil {
@@ -132,11 +138,6 @@ func New(c Config, d Deps) (*Server, error) {
 		return s, nil
 	}
 	acls, err := authorizer.New(c.Properties, d.Logger)
-	if err != nil {
-		return nil, err
-	}
-	// This controller redirects the client to the active one.
-	s.client, err = controllerclient.New(controllerclient.Config{Targets: []string{c.Address}, Dialer: d.Dialer, Logger: d.Logger})
 	if err != nil {
 		return nil, err
 	}
@@ -299,6 +300,7 @@ func (s *Server) run(ctx context.Context, meta metaProperties, endpoints []metad
 	var parts sync.WaitGroup
 	parts.Go(func() { c.Run(ctx) })
 	parts.Go(func() { reporter.Run(ctx) })
+	parts.Go(func() { s.service.HandOverWhenDeaf(ctx, c.Control.DeafAfter()) })
 	parts.Go(func() { s.kafkaLog().Run(ctx) })
 	parts.Go(func() { s.completeRestore(ctx) })
 	parts.Wait()
@@ -395,11 +397,10 @@ func (s *Server) Stop(ctx context.Context) error {
 	s.unregisterMetrics()
 	close(s.stopping)
 	s.cancel()
-	var err error
 	if s.listener != nil {
 		s.listener.Stop()
-		err = s.client.Close()
 	}
+	err := s.client.Close()
 	s.running.Wait()
 	return errors.Join(err, s.closeLog(ctx))
 }
@@ -424,12 +425,12 @@ func (s *Server) Ready() error {
 	return nil
 }
 
-// Warning reports what is wrong with the listener for Kafka's tools, which leaves the controller ready.
+// Warning reports missing voters and what is wrong with the listener for Kafka's tools, which leave the controller ready.
 func (s *Server) Warning() error {
 	if s.listener == nil {
-		return nil
+		return s.missingVoters()
 	}
-	return s.listener.Warning()
+	return errors.Join(s.missingVoters(), s.listener.Warning())
 }
 
 func (s *Server) whyNoContact() error {
@@ -440,7 +441,7 @@ func (s *Server) whyNoContact() error {
 		return errors.New("opening the metadata log")
 	}
 	if member, ok := s.log.(*etcdlog.Member); ok {
-		return errors.Join(errors.New("no contact with a majority of the controllers"), member.Missing())
+		return errors.Join(errors.New("no contact with a majority of the controllers, or with their leader"), member.Missing())
 	}
 	return fmt.Errorf("no contact with the etcd at %s (controller.etcd.endpoints)", strings.Join(s.config.EtcdEndpoints, ","))
 }

@@ -111,6 +111,9 @@ func scenarios() []scenario {
 		{"rolling restart", "", rollingRestart(), 60},
 		{"everything gone", "Down", gone("c1", "c2", "c3", "s1", "s2", "s3", "g1", "k1", "t1"), 0},
 		{"standby gone", "ProcessDown QuorumDegraded", gone("c2"), 0},
+		{"voter cut off", "ControllerCutOff VoterSilent", series{
+			`c1 controller_voter_silence_seconds voter="2"`: "60", "c2 controller_quorum_contact": "0",
+		}, 0},
 		{"controllers gone", "NoActiveController", gone("c1", "c2", "c3"), 7},
 		{"no election", "NoActiveController", series{"c1 controller_active_controller_count": "1 0x9"}, 2},
 		{"no gateway", "ServiceMissing", series{`c1 controller_registered_instance_count role="gateway"`: "1 0x9"}, 3},

@@ -63,6 +63,22 @@ func availability() []signal {
 				action:   "`chancery nodes quorum` shows which. Restart or replace it before another one fails.",
 				runbooks: []string{"runbooks/controller-disk-lost.md"},
 			}}},
+		{title: "Silence of voters", unit: "s", legend: "voter",
+			query: "max by (CLUSTER, voter) (chancery_controller_voter_silence_seconds)",
+			alerts: []alert{{
+				name: "VoterSilent", severity: warning, pending: "10m", when: "> 10",
+				summary:  "The active controller does not hear from voter {voter}, which is down or cut off.",
+				action:   "If it runs, its `/readyz` says whom it cannot reach. Repair the link before another controller fails.",
+				runbooks: []string{"runbooks/controller-disk-lost.md"},
+			}}},
+		{title: "Contact with the quorum", unit: "short", legend: "instance",
+			query: "chancery_controller_quorum_contact",
+			alerts: []alert{{
+				name: "ControllerCutOff", severity: warning, pending: "10m", when: "== 0",
+				summary:  "The controller {instance} runs, but is not up to date with the quorum or the external etcd.",
+				action:   "Its `/readyz` says whom it cannot reach. If it reaches everybody, check its disk.",
+				runbooks: []string{"runbooks/controller-disk-lost.md"},
+			}}},
 		{title: "Registered instances", unit: "short", legend: "role",
 			query: "max by (CLUSTER, role) (chancery_controller_registered_instance_count)",
 			alerts: []alert{{

@@ -18,17 +18,18 @@ import (
 	"chancery.example/chancery.git/services/lib/mtls"
 )
 
-// callers says which services may call each gRPC method under mutual TLS. A method without a row is refused.
+// callers says which services may call each gRPC method under mutual TLS. A method without a row is refused. A standby
+// controller checks the calls that it relays to the active one, which then sees the role of a controller.
 var callers = map[string][]mtls.Role{
 	healthv1.Health_Check_FullMethodName:   mtls.Services(),
 	transportv1.Calls_Carry_FullMethodName: mtls.Services(), // Each carried call is checked by its own row.
 
 	controllerv1.Controller_Handle_FullMethodName:           mtls.Services(),
 	controllerv1.Controller_FollowMetadata_FullMethodName:   mtls.Services(),
-	controllerv1.Controller_ReportTenants_FullMethodName:    {mtls.Gateway, mtls.Storage, mtls.Coordinator, mtls.Tiering},
-	controllerv1.Controller_RegisterService_FullMethodName:  {mtls.Gateway, mtls.Coordinator, mtls.Tiering},
-	controllerv1.Controller_ServiceHeartbeat_FullMethodName: {mtls.Gateway, mtls.Coordinator, mtls.Tiering},
-	controllerv1.Controller_ReportQuotas_FullMethodName:     {mtls.Gateway},
+	controllerv1.Controller_ReportTenants_FullMethodName:    mtls.Services(),
+	controllerv1.Controller_RegisterService_FullMethodName:  {mtls.Gateway, mtls.Coordinator, mtls.Tiering, mtls.Controller},
+	controllerv1.Controller_ServiceHeartbeat_FullMethodName: {mtls.Gateway, mtls.Coordinator, mtls.Tiering, mtls.Controller},
+	controllerv1.Controller_ReportQuotas_FullMethodName:     {mtls.Gateway, mtls.Controller},
 	controllerv1.Controller_JoinQuorum_FullMethodName:       {mtls.Controller},
 	controllerv1.Controller_RaiseEpochs_FullMethodName:      {mtls.Controller},
 
@@ -98,7 +99,8 @@ func authorize(caller mtls.Role, method string, request any) error {
 	case interface {
 		GetKind() controllerv1.ServiceKind
 	}:
-		if r.GetKind() != memberKinds[caller] {
+		relayed := caller == mtls.Controller && method != controllerv1.Controller_FollowMetadata_FullMethodName
+		if r.GetKind() != memberKinds[caller] && !relayed {
 			return fmt.Errorf("the role %s may not act as %s", caller, r.GetKind())
 		}
 	}

@@ -157,6 +157,22 @@ func (closer) Failed() <-chan error { return nil }
 // Ready is nil.
 func (closer) Ready() error { return nil }
 
+// task is a part that runs a function from its start to its stop.
+type task struct {
+	closer
+	run func(context.Context)
+}
+
+// Start runs the function in the background.
+func (t *task) Start(ctx context.Context) error {
+	stop := background(context.WithoutCancel(ctx), t.run)
+	t.closer = func() error {
+		stop()
+		return nil
+	}
+	return nil
+}
+
 // followed is the metadata follower; it has started when the cluster's metadata is here, so that services begin with it.
 type followed struct {
 	*metadata.Follower

@@ -102,6 +102,9 @@ func buildMetadata(p *parts) (lifecycle.Service, error) {
 	}))
 	group := lifecycle.NewGroup(p.logger)
 	group.Add("controller client", closer(p.controllers.Close))
+	if !p.inOneProcess() {
+		group.Add("links to the controllers", &task{run: p.controllers.Watch})
+	}
 	group.Add("follower", followed{p.follower, p.controllers})
 	return group, nil
 }

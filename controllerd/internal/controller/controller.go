@@ -105,6 +105,14 @@ func (c *Controller) spawn(do func(ctx context.Context)) {
 // IsActive reports whether this controller decides.
 func (c *Controller) IsActive() bool { return c.term.Load() != nil }
 
+// ActiveSince returns when the current term began, if this controller is the active one.
+func (c *Controller) ActiveSince() (time.Time, bool) {
+	if t := c.term.Load(); t != nil {
+		return t.began, true
+	}
+	return time.Time{}, false
+}
+
 // Answer is the result of a request.
 type Answer struct {
 	Reply any

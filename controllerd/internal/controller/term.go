@@ -51,8 +51,9 @@ type parkedAnswer struct {
 
 // activeTerm is the state held for the duration of one claim. It belongs to the loop.
 type activeTerm struct {
-	c    *Controller
-	term metalog.Term
+	c     *Controller
+	term  metalog.Term
+	began time.Time
 	// working is the loader behind the manager's image: both durable and pending records.
 	working *metadata.Loader
 	queue   []*piece
@@ -125,7 +126,7 @@ func (c *Controller) claim(ctx context.Context) (*activeTerm, error) {
 	}
 	now := time.Now()
 	t := &activeTerm{
-		c: c, term: term, working: metadata.NewLoader(state.Image), next: state.Next,
+		c: c, term: term, began: now, working: metadata.NewLoader(state.Image), next: state.Next,
 		results: make(chan error, 1), snapshotDone: make(chan error, 1), lastSnapshot: now,
 		nextBalance: now.Add(c.BalanceInterval), nextUnclean: now.Add(c.UncleanInterval),
 	}
@@ -155,6 +156,10 @@ func (t *activeTerm) loop(ctx context.Context) error {
 		case <-timer.C:
 		case <-ctx.Done():
 			return ctx.Err()
+		}
+		// Heartbeats append nothing, so no failed append would end a term that was overtaken.
+		if t.c.Feed.State().Holder.Epoch > t.term.Epoch() {
+			return metalog.ErrFenced
 		}
 		timer.Reset(t.periodic(time.Now()))
 		t.startAppend()
@@ -213,6 +218,7 @@ func (t *activeTerm) decide(decide func(*rules.Manager) (rules.Decision, error))
 		}
 	}()
 	t.c.manager.At(time.Now())
+	t.c.manager.CheckHearing()
 	return decide(t.c.manager)
 }
 

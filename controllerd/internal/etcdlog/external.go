@@ -20,6 +20,7 @@ import (
 
 	"chancery.example/chancery.git/controllerd/internal/metalog"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/tlsconfig"
 )
 
@@ -30,6 +31,8 @@ const (
 	dialTimeout  = 5 * time.Second
 	rewatchPause = 200 * time.Millisecond
 	resignation  = "bye"
+	// reluctance is how long a controller that has handed over lets the others claim first.
+	reluctance = time.Minute
 )
 
 // ExternalConfig describes an external etcd.
@@ -62,8 +65,9 @@ type External struct {
 	seen time.Time
 	// contact is the time of etcd's last response.
 	contact time.Time
-	// own is our claim while we hold it.
-	own *term
+	// own is our claim while we hold it, renewed when we last began a heartbeat that succeeded, and yielded when we last handed over.
+	own              *term
+	renewed, yielded time.Time
 	// claimed is the epoch of the last known claim; released means that its holder has resigned.
 	claimed  int32
 	released bool
@@ -140,6 +144,11 @@ func Connect(c ExternalConfig) (*External, error) {
 	e.leadership <- false
 	e.loops.Go(func() { e.listen(ctx) })
 	e.loops.Go(func() { e.decide(ctx) })
+	e.loops.Go(func() { // The other loops stand still while etcd is silent.
+		for lifecycle.Sleep(ctx, leadershipPoll) == nil {
+			e.updateLeadership(time.Now())
+		}
+	})
 	return e, nil
 }
 
@@ -164,7 +173,7 @@ func (e *External) Claim(ctx context.Context, address string) (metalog.Term, err
 	t := claimed.(*term)
 	e.mu.Lock()
 	e.own, e.claimed, e.released = t, max(e.claimed, t.epoch), false
-	e.seen, e.contact = time.Now(), time.Now()
+	e.seen, e.contact, e.renewed = time.Now(), time.Now(), time.Now()
 	e.mu.Unlock()
 	if err := e.beat(ctx, ""); err != nil {
 		return nil, fmt.Errorf("write the first heartbeat: %w", err)
@@ -180,6 +189,7 @@ func (e *External) beat(ctx context.Context, value string) error {
 	if t == nil {
 		return nil
 	}
+	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, silence)
 	defer cancel()
 	resp, err := e.client.Txn(ctx).If(t.claimed()).Then(clientv3.OpPut(e.beatKey(), value)).Commit()
@@ -189,13 +199,25 @@ func (e *External) beat(ctx context.Context, value string) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.contact = time.Now()
-	if !resp.Succeeded && e.own == t {
+	switch {
+	case e.own != t:
+	case !resp.Succeeded || value == resignation:
 		e.own = nil
+	default:
+		e.renewed = began
 	}
 	return nil
 }
 
-// decide polls etcd, sends heartbeats and updates the leadership.
+// HandOver resigns. This controller claims the log again only if no other does.
+func (e *External) HandOver(ctx context.Context) error {
+	e.mu.Lock()
+	e.yielded = time.Now()
+	e.mu.Unlock()
+	return e.beat(ctx, resignation)
+}
+
+// decide polls etcd and sends heartbeats.
 func (e *External) decide(ctx context.Context) {
 	ticker := time.NewTicker(beatInterval)
 	defer ticker.Stop()
@@ -208,7 +230,6 @@ func (e *External) decide(ctx context.Context) {
 		if err != nil && ctx.Err() == nil {
 			e.logger.Warn("cannot write the active controller's heartbeat to etcd", "error", err)
 		}
-		e.updateLeadership(time.Now())
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
@@ -252,8 +273,11 @@ func (e *External) updateLeadership(now time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	silent := e.claimed == 0 || e.released || now.Sub(e.seen) > silence
-	// Without contact we cannot know that the active controller is silent.
-	leads := e.own != nil || silent && now.Sub(e.contact) < silence
+	if now.Sub(e.yielded) < reluctance {
+		silent = now.Sub(e.seen) > 2*silence
+	}
+	// Without contact we cannot know that the active controller is silent, nor that our own claim still stands.
+	leads := e.own != nil && now.Sub(e.renewed) < silence || silent && now.Sub(e.contact) < silence
 	if leads == e.leads {
 		return
 	}

@@ -45,8 +45,8 @@ const (
 	// bootstrapDefragMegabytes is how much free space in the store's file triggers defragmentation at startup.
 	bootstrapDefragMegabytes = 256
 
-	// handOver bounds how long a closing leader tries to transfer leadership to another voter.
-	handOver = 500 * time.Millisecond
+	// leaveTimeout bounds how long a closing leader tries to transfer leadership to another voter.
+	leaveTimeout = 500 * time.Millisecond
 	// noAddress is the placeholder address of a single voter without a port.
 	noAddress = "127.0.0.1:1"
 	// defragCheck is how often a member checks whether its store's file is nearly at the quota.
@@ -110,10 +110,13 @@ type Member struct {
 	portless   bool
 	quota      int64
 	leadership chan bool
-	failed     chan error
-	stop       <-chan struct{}
-	cancel     context.CancelFunc
-	missing    atomic.Pointer[error]
+	// confirmed is when the quorum last confirmed this member's view, which counts for lease.
+	confirmed atomic.Pointer[time.Time]
+	lease     time.Duration
+	failed    chan error
+	stop      <-chan struct{}
+	cancel    context.CancelFunc
+	missing   atomic.Pointer[error]
 	// removed is set once etcd has logged this member's removal, which it reports in no other way.
 	removed   atomic.Bool
 	closeOnce sync.Once
@@ -159,7 +162,7 @@ func Start(c Config) (*Member, error) {
 	if err := keepReserve(c.Dir, reserveBytes(c), c.Logger); err != nil {
 		c.Logger.Warn("cannot reserve disk space for the metadata quorum", "error", err)
 	}
-	m.quota = config.QuotaBackendBytes
+	m.quota, m.lease = config.QuotaBackendBytes, max(minLease, leaseElections*c.Election)
 	if m.etcd, err = m.startEtcd(config); err != nil {
 		return nil, fmt.Errorf("start the metadata quorum in %s: %w", c.Dir, err)
 	}
@@ -172,6 +175,7 @@ func Start(c Config) (*Member, error) {
 		reclaim: m.makeRoom,
 		fail:    m.fail,
 	}
+	m.confirmed.Store(new(time.Now()))
 	running, cancel := context.WithCancel(context.Background())
 	m.stop, m.cancel = running.Done(), cancel
 	if err := m.servePeers(c, config.AdvertisePeerUrls[0].Host); err != nil {
@@ -179,6 +183,7 @@ func Start(c Config) (*Member, error) {
 	}
 	m.watchers.Go(func() { m.announce(identity{c.ID, c.DirectoryID}, config.AdvertisePeerUrls[0].String()) })
 	m.watchers.Go(m.watchLeader)
+	m.watchers.Go(func() { m.confirm(running) })
 	m.watchers.Go(m.watchSize)
 	m.watchers.Go(m.watchEnd)
 	m.watchers.Go(func() { m.watchVoters(running, c.Identity) })
@@ -276,25 +281,6 @@ func (m *Member) fail(err error) {
 	}
 }
 
-// watchLeader reports whether this member leads.
-func (m *Member) watchLeader() {
-	server := m.etcd.Server
-	for {
-		changed := server.LeaderChangedNotify()
-		leads := server.Leader() == server.MemberID()
-		select {
-		case <-m.leadership:
-		default:
-		}
-		m.leadership <- leads
-		select {
-		case <-changed:
-		case <-m.stop:
-			return
-		}
-	}
-}
-
 // watchEnd reports an unexpected exit of the member.
 func (m *Member) watchEnd() {
 	select {
@@ -346,12 +332,6 @@ func (m *Member) makeRoom(ctx context.Context) error {
 	return m.disarmNoSpace(ctx)
 }
 
-// Leadership reports whether this member leads the quorum: then its controller should be the active one.
-func (m *Member) Leadership() <-chan bool { return m.leadership }
-
-// InContact reports whether this member knows a leader.
-func (m *Member) InContact() bool { return m.etcd.Server.Leader() != 0 }
-
 // Failed reports a failure that the member cannot recover from.
 func (m *Member) Failed() <-chan error { return m.failed }
 
@@ -372,7 +352,7 @@ func (m *Member) close(ctx context.Context) error {
 		defer close(closed)
 		m.watchers.Wait()
 		_ = m.client.Close()
-		m.handOver()
+		m.leave()
 		m.etcd.Server.HardStop()
 		m.etcd.Close()
 	}()
@@ -386,9 +366,9 @@ func (m *Member) close(ctx context.Context) error {
 	}
 }
 
-// handOver transfers leadership if this member leads and another voter accepts in time. None will when all members close
+// leave transfers leadership if this member leads and another voter accepts in time. None will when all members close
 // together.
-func (m *Member) handOver() {
+func (m *Member) leave() {
 	if m.isOnlyVoter() {
 		return
 	}
@@ -397,7 +377,7 @@ func (m *Member) handOver() {
 		defer close(done)
 		_ = m.etcd.Server.TryTransferLeadershipOnShutdown() // On failure, the others elect a leader shortly afterwards.
 	}()
-	t := time.NewTimer(handOver)
+	t := time.NewTimer(leaveTimeout)
 	defer t.Stop()
 	select {
 	case <-done:

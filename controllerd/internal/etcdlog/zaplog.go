@@ -21,6 +21,7 @@ var harmless = map[string]bool{
 	"closed TCP streaming connection with remote peer":                                     true,
 	"prober detected unhealthy status":                                                     true,
 	"failed to reach the peer URL":                                                         true,
+	"waiting for ReadIndex response took too long, retrying":                               true,
 	"failed to get version":                                                                true,
 }
 

@@ -143,6 +143,14 @@ func (n *Node) ClusterID(_ context.Context, proposed string) (string, error) {
 // Leadership reports the results of Elect.
 func (n *Node) Leadership() <-chan bool { return n.leadership }
 
+// HandOver elects the node with the next id, or else the first.
+func (n *Node) HandOver(ctx context.Context) error {
+	voters, err := n.Voters(ctx)
+	own := slices.IndexFunc(voters, func(v metalog.Voter) bool { return v.ID == n.id })
+	n.store.Elect(voters[(own+1)%len(voters)].ID)
+	return err
+}
+
 // InContact is always true.
 func (n *Node) InContact() bool {
 	return true

@@ -102,6 +102,8 @@ type Leader interface {
 	Leadership() <-chan bool
 	// Claim makes this controller the only one that can append, and fences all earlier claims.
 	Claim(ctx context.Context, address string) (Term, error)
+	// HandOver has another controller lead, if one can. Leadership reports the outcome.
+	HandOver(ctx context.Context) error
 }
 
 // Term lasts for one claim. Append and PutSnapshot are each called by one goroutine at a time, but may run concurrently

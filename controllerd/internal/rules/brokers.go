@@ -173,7 +173,8 @@ func (m *Manager) BrokerHeartbeat(req *kmsg.BrokerHeartbeatRequest) Decision {
 		return Decision{Reply: resp}
 	}
 	s := m.sessions[storageNode(b.ID)]
-	s.lastContact, s.wantsShutdown = m.now, req.WantShutdown
+	m.hear(s)
+	s.wantsShutdown = req.WantShutdown
 	s.applied = max(s.applied, req.CurrentMetadataOffset)
 	s.fullDirs = heartbeat.FullDirs(req)
 	m.noteDisks(b.ID, s, heartbeat.DisksOf(req))

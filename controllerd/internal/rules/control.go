@@ -69,6 +69,10 @@ type Manager struct {
 	image *metadata.Image
 	next  int64
 
+	// heard is the time of the last heartbeat of any member. Nobody is fenced before reprieve.
+	heard, reprieve   time.Time
+	heartbeatInterval time.Duration
+
 	sessions  map[memberKey]*session
 	outages   map[kafka.TopicIDPartition]outage
 	handOvers handOvers
@@ -101,7 +105,7 @@ type Logger interface {
 
 // New creates a manager without a state; Reset gives it one.
 func New(s Settings, random Random, newID func() uuid.UUID, logger Logger) *Manager {
-	return &Manager{settings: s, random: random, newID: newID, logger: logger}
+	return &Manager{settings: s, random: random, newID: newID, logger: logger, heartbeatInterval: s.Node.Duration("broker.heartbeat.interval.ms")}
 }
 
 // Reset starts from the image at the end of the log. Every unfenced member gets a full session timeout to send its next heartbeat.

@@ -80,7 +80,7 @@ func (m *Manager) ServiceHeartbeat(req *controllerv1.ServiceHeartbeatRequest) (D
 		return Decision{}, errcode.StaleBrokerEpoch.Errorf("Expected epoch %d, but got epoch %d", service.Epoch, req.GetEpoch())
 	}
 	s := m.sessions[memberKey{kind, service.ID}]
-	s.lastContact = m.now
+	m.hear(s)
 	s.applied = max(s.applied, req.GetAppliedOffset())
 	if req.GetWantShutdown() {
 		return m.releaseService(service, s), nil

@@ -31,6 +31,8 @@ type session struct {
 	created time.Time
 	// lastContact is the time of the last heartbeat; zero if there was none.
 	lastContact time.Time
+	// pace is the time between the last two heartbeats.
+	pace time.Duration
 	// applied is the offset up to which it has applied the log, -1 while unknown.
 	applied int64
 	// registered is the offset of its registration.
@@ -50,26 +52,35 @@ type session struct {
 	// connection carried the last heartbeat; nil if unknown. disconnected is when it closed; zero while it is open.
 	connection   any
 	disconnected time.Time
+	// witnessed is when another member was first heard after that.
+	witnessed time.Time
 }
 
-// reconnectTime is how long a service has to reconnect. A killed process's connection closes long before its session expires.
+// reconnectTime is how late the next heartbeat may be after a service's connection has closed. A killed process's connection closes
+// long before its session expires.
 const reconnectTime = time.Second
 
 // end is when a session expires if the member stays silent.
 func (m *Manager) end(s *session) time.Time {
-	end := s.lastContact.Add(m.settings.SessionTimeout)
-	if !s.disconnected.IsZero() {
-		if early := s.disconnected.Add(reconnectTime); early.Before(end) {
-			return early
-		}
+	if s.disconnected.IsZero() {
+		return s.lastContact.Add(m.settings.SessionTimeout)
 	}
-	return end
+	return m.endAfterClose(s, s.disconnected)
+}
+
+// endAfterClose waits for the next heartbeat, because a member behind a proxy does not learn that the proxy's connection has closed.
+func (m *Manager) endAfterClose(s *session, closed time.Time) time.Time {
+	due := s.lastContact.Add(max(s.pace, m.heartbeatInterval))
+	if early := later(due, closed).Add(reconnectTime); early.Sub(s.lastContact) < m.settings.SessionTimeout {
+		return early
+	}
+	return s.lastContact.Add(m.settings.SessionTimeout)
 }
 
 // Connected records the connection that carried a service's heartbeat.
 func (m *Manager) Connected(kind metadata.ServiceKind, id int32, connection any) {
 	if s := m.sessions[memberKey{kind, id}]; s != nil {
-		s.connection, s.disconnected = connection, time.Time{}
+		s.connection, s.disconnected, s.witnessed = connection, time.Time{}, time.Time{}
 	}
 }
 
@@ -92,7 +103,7 @@ func (m *Manager) holdsID(key memberKey, epoch int64) bool {
 
 // resetSessions creates a session for each registration, as if every unfenced member had just sent a heartbeat.
 func (m *Manager) resetSessions() {
-	m.sessions = map[memberKey]*session{}
+	m.sessions, m.heard, m.reprieve = map[memberKey]*session{}, m.now, time.Time{}
 	add := func(key memberKey, epoch int64, fenced bool) {
 		s := m.newSession(epoch)
 		if !fenced {
@@ -180,7 +191,7 @@ func (m *Manager) NextExpiry() time.Time {
 		if s.lastContact.IsZero() || m.isFenced(key) {
 			continue
 		}
-		if end := m.end(s); next.IsZero() || end.Before(next) {
+		if end := m.fenceAt(s); next.IsZero() || end.Before(next) {
 			next = end
 		}
 	}
@@ -202,7 +213,7 @@ func (m *Manager) FenceSilent() (Decision, bool) {
 	for _, key := range slices.SortedFunc(maps.Keys(m.sessions), compareMembers) {
 		s := m.sessions[key]
 		silent := m.now.Sub(s.lastContact)
-		if s.lastContact.IsZero() || !m.now.After(m.end(s)) {
+		if s.lastContact.IsZero() || !m.now.After(m.fenceAt(s)) {
 			continue
 		}
 		if key.kind == storageKind {

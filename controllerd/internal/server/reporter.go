@@ -23,7 +23,8 @@ import (
 const (
 	reportPause  = 200 * time.Millisecond
 	reportPeriod = 500 * time.Millisecond
-	callTimeout  = 3 * time.Second
+	// callTimeout also bounds the silence of the stream, on which the active controller sends heartbeats.
+	callTimeout = 3 * time.Second
 )
 
 // Dialer opens channels to other controllers.
@@ -52,7 +53,7 @@ func (r *Reporter) Run(ctx context.Context) {
 		}
 		if state.Holder.ID == r.ID {
 			err = r.asActive(ctx, state)
-		} else {
+		} else if r.Server.Log.InContact() {
 			err = r.asStandby(ctx, state.Holder)
 		}
 		if err != nil && ctx.Err() == nil {
@@ -94,6 +95,8 @@ func (r *Reporter) asStandby(ctx context.Context, holder metalog.Holder) error {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	silence := time.AfterFunc(callTimeout, cancel)
+	defer silence.Stop()
 	stream, err := client.FollowMetadata(ctx)
 	if err != nil {
 		return err
@@ -105,6 +108,7 @@ func (r *Reporter) asStandby(ctx context.Context, holder metalog.Holder) error {
 				ended <- err
 				return
 			}
+			silence.Reset(callTimeout)
 		}
 	}()
 	err = r.report(stream, holder.Epoch, ended)
@@ -130,7 +134,8 @@ func (r *Reporter) report(stream ackSender, epoch int32, ended <-chan error) err
 	var version uint64
 	for {
 		state := r.Server.Feed.State()
-		if state.Holder.Epoch != epoch {
+		// Its silence is how the active controller learns that this one has lost the quorum.
+		if state.Holder.Epoch != epoch || !r.Server.Log.InContact() {
 			return nil
 		}
 		updates, next, more := r.Server.Acks.Since(version)

@@ -8,6 +8,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -17,6 +18,7 @@ import (
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/stopwatch"
 	"chancery.example/chancery.git/services/lib/tenantusage"
@@ -42,6 +44,8 @@ type Server struct {
 	// changing is held by a change of the voters.
 	changing sync.Mutex
 	census   tenantusage.Census
+	// heard is when a heartbeat last came straight from a member.
+	heard atomic.Pointer[time.Time]
 }
 
 // Handle answers a request in Kafka's format.
@@ -68,6 +72,8 @@ func (s *Server) dispatch(ctx context.Context, envelope *commonv1.Envelope) (*co
 		return s.alterClientQuotas(ctx, r)
 	case *kmsg.AddRaftVoterRequest, *kmsg.RemoveRaftVoterRequest, *kmsg.UpdateRaftVoterRequest:
 		return s.changeVoters(ctx, r)
+	case *kmsg.BrokerHeartbeatRequest:
+		s.noteHeartbeat(ctx)
 	}
 	return s.metered(ctx, envelope, req, func(m *rules.Manager) (rules.Decision, error) {
 		if h, ok := req.(*kmsg.BrokerHeartbeatRequest); ok && h.WantShutdown {
@@ -125,10 +131,14 @@ func (s *Server) RegisterService(ctx context.Context, req *controllerv1.Register
 
 // ServiceHeartbeat keeps a member alive.
 func (s *Server) ServiceHeartbeat(ctx context.Context, req *controllerv1.ServiceHeartbeatRequest) (*controllerv1.ServiceHeartbeatResponse, error) {
+	s.noteHeartbeat(ctx)
 	kind, id := metadata.ServiceKind(req.GetKind()), req.GetId()
-	connection := transport.OnDisconnect(ctx, fmt.Sprintf("%d-%d", kind, id), func(connection any) {
-		go s.disconnected(context.WithoutCancel(ctx), kind, id, connection)
-	})
+	var connection any
+	if !controllerclient.Forwarded(ctx) { // A standby's connection says nothing about the member.
+		connection = transport.OnDisconnect(ctx, fmt.Sprintf("%d-%d", kind, id), func(connection any) {
+			go s.disconnected(context.WithoutCancel(ctx), kind, id, connection)
+		})
+	}
 	return call[controllerv1.ServiceHeartbeatResponse](ctx, s, func(m *rules.Manager) (rules.Decision, error) {
 		d, err := m.ServiceHeartbeat(req)
 		if err == nil {

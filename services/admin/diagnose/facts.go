@@ -27,6 +27,7 @@ type facts struct {
 	dirs     []kafkaadmin.LogDir
 	moves    []kafkaadmin.Move
 	services []report.Service
+	quorum   []kafkaadmin.QuorumMember
 	// quorumFailure is set if no controller answered.
 	quorumFailure string
 	// unanswered has the probes that timed out, and the processes that a gateway could not ask.

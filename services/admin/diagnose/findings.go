@@ -26,7 +26,7 @@ func judge(f *facts) []Finding {
 	c := &findings{byCause: map[[2]string]*draft{}}
 	for _, rule := range []func(*facts, *findings){
 		checkServices, checkDisks, checkOffline, checkTruncations, checkMinISR, checkRefusals, checkReplicas, checkAckWaits,
-		checkTransactions, checkGroups, checkTiering, checkThrottles, checkHotPartitions, checkUnanswered,
+		checkTransactions, checkGroups, checkTiering, checkThrottles, checkHotPartitions, checkVoters, checkUnanswered,
 	} {
 		rule(f, c)
 	}

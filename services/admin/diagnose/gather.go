@@ -174,12 +174,12 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 }
 
 func (g *gatherer) gatherFromController(ctx context.Context) {
-	probe(ctx, g, "controllers", func(limited context.Context) (any, error) {
-		_, err := g.admin.Quorum(limited)
+	g.quorum = probe(ctx, g, "controllers", func(limited context.Context) ([]kafkaadmin.QuorumMember, error) {
+		quorum, err := g.settledQuorum(limited)
 		if err != nil && ctx.Err() == nil && (limited.Err() != nil && !g.brokerHangs || errors.Is(err, kerr.RequestTimedOut) || errors.Is(err, kerr.NotController)) {
 			g.quorumFailure, err = fmt.Sprintf("DescribeQuorum failed within %s: %s", probeTimeout, plain(err.Error())), nil
 		}
-		return nil, err
+		return quorum, err
 	})
 	if g.quorumFailure == "" && slices.ContainsFunc(g.topics, func(t kafkaadmin.Topic) bool { return t.UnderReplicated > 0 }) {
 		g.moves = probe(ctx, g, "reassignments", g.admin.Reassignments)

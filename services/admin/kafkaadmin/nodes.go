@@ -200,6 +200,8 @@ type QuorumMember struct {
 	EndOffset    *int64     `json:"end_offset"`
 	Lag          *int64     `json:"lag"`
 	LastCaughtUp *time.Time `json:"last_caught_up"`
+	// Silence is the time since the leader last heard from it, by the leader's clock; 0 if unknown.
+	Silence time.Duration `json:"-"`
 }
 
 // Quorum describes the replication of the metadata log.
@@ -218,6 +220,10 @@ func (a *Admin) Quorum(ctx context.Context) ([]QuorumMember, error) {
 		return nil, codeError(resp.ErrorCode, resp.ErrorMessage)
 	}
 	p := resp.Topics[0].Partitions[0]
+	var nowMs int64
+	for _, r := range p.CurrentVoters {
+		nowMs = max(nowMs, r.LastFetchTimestamp) // The leader's own is the present.
+	}
 	var members []QuorumMember
 	for i, r := range slices.Concat(p.CurrentVoters, p.Observers) {
 		m := QuorumMember{ID: r.ReplicaID, Role: "follower", EndOffset: known(r.LogEndOffset), LastCaughtUp: knownTime(r.LastCaughtUpTimestamp)}
@@ -225,6 +231,9 @@ func (a *Admin) Quorum(ctx context.Context) ([]QuorumMember, error) {
 			m.Role = "observer"
 		} else if m.ID == p.LeaderID {
 			m.Role = "leader"
+		}
+		if r.LastFetchTimestamp > 0 {
+			m.Silence = time.Duration(max(0, nowMs-r.LastFetchTimestamp)) * time.Millisecond
 		}
 		if m.EndOffset != nil {
 			m.Lag = new(max(0, p.HighWatermark-r.LogEndOffset))

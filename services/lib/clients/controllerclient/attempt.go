@@ -2,10 +2,12 @@ package controllerclient
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
+	grpcmetadata "google.golang.org/grpc/metadata"
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
@@ -22,14 +24,16 @@ const (
 //
 // A frozen controller keeps its connections open, and gRPC's keepalive takes 15 s to notice. So the attempt is abandoned once the
 // controller fails a probe and another one has taken over; one that is merely slow is waited for. A request that cannot be
-// repeated goes out only after a ping, which leaves it free to go to the successor.
+// repeated goes out only after a ping, which leaves it free to go to the successor. As long as it is free, it also leaves a
+// controller whose link is found broken.
 func (c *Client) attempt(ctx context.Context, address string, conn transport.Conn, repeatable bool,
 	do func(context.Context, controllerv1.ControllerClient) error,
 ) (sent bool, err error) {
 	ctx, abandon := context.WithCancel(ctx)
 	defer abandon()
+	var bound atomic.Bool
 	defer time.AfterFunc(probeInterval, func() {
-		c.awaitTakeover(ctx, address, conn)
+		c.awaitTakeover(ctx, address, conn, func() bool { return !bound.Load() && c.avoids(address) })
 		abandon()
 	}).Stop()
 	brief, cancel := context.WithTimeout(ctx, attemptTimeout)
@@ -40,6 +44,7 @@ func (c *Client) attempt(ctx context.Context, address string, conn transport.Con
 	if err := ping(brief, conn); err != nil {
 		return false, err
 	}
+	bound.Store(true)
 	return true, do(ctx, controllerv1.NewControllerClient(conn))
 }
 
@@ -52,14 +57,15 @@ func ping(ctx context.Context, conn transport.Conn) error {
 	return err
 }
 
-// awaitTakeover returns when the controller at address is unresponsive and another one is active, or when ctx is done.
-func (c *Client) awaitTakeover(ctx context.Context, address string, conn transport.Conn) {
-	for {
+// awaitTakeover returns when the controller at address is unresponsive and another one is active, when giveUp says so, or when
+// ctx is done.
+func (c *Client) awaitTakeover(ctx context.Context, address string, conn transport.Conn, giveUp func() bool) {
+	for !giveUp() {
 		probe, cancel := context.WithTimeout(ctx, probeTimeout)
 		err := ping(probe, conn)
 		cancel()
 		for _, other := range c.targets {
-			if err == nil || other == address {
+			if err == nil || other == address || c.avoids(other) {
 				continue
 			}
 			if active := c.activeAccordingTo(ctx, other); active != "" && active != address {
@@ -75,13 +81,12 @@ func (c *Client) awaitTakeover(ctx context.Context, address string, conn transpo
 
 // activeAccordingTo asks a controller for the active one's address; empty if it does not say.
 func (c *Client) activeAccordingTo(ctx context.Context, address string) string {
-	c.mu.Lock()
-	conn, err := c.connLocked(address)
-	c.mu.Unlock()
+	conn, err := c.conn(address)
 	if err != nil {
 		return ""
 	}
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	// Without the headers, a standby names the active controller instead of relaying to it.
+	ctx, cancel := context.WithTimeout(grpcmetadata.NewOutgoingContext(ctx, nil), probeTimeout)
 	defer cancel()
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	if _, err := controllerv1.NewControllerClient(conn).Handle(ctx, &commonv1.Envelope{ApiKey: int32(req.Key()), Body: req.AppendTo(nil)}); err != nil {

@@ -56,8 +56,12 @@ type Client struct {
 	mu     sync.Mutex
 	conns  map[string]transport.Conn
 	closed bool
-	// active is where the active controller is thought to be; empty when unknown.
+	// active is where calls go: the active controller, or a standby that relays to it. It is empty when unknown.
 	active string
+	// named is the active controller's address as the controllers last gave it.
+	named string
+	// broken has the links that Watch has found broken, by address.
+	broken map[string]BrokenLink
 	// nextTarget is the target to try while the active one is unknown, nextFollow the one to follow next.
 	nextTarget int
 	nextFollow int
@@ -72,7 +76,10 @@ func New(c Config) (*Client, error) {
 	if len(c.Targets) == 0 {
 		return nil, errors.New("no addresses of controllers")
 	}
-	return &Client{dialer: c.Dialer, logger: c.Logger, targets: c.Targets, conns: map[string]transport.Conn{}, failures: map[string]error{}}, nil
+	return &Client{
+		dialer: c.Dialer, logger: c.Logger, targets: c.Targets,
+		conns: map[string]transport.Conn{}, failures: map[string]error{}, broken: map[string]BrokenLink{},
+	}, nil
 }
 
 // Close breaks all connections.
@@ -182,7 +189,9 @@ func (c *Client) SetActive(address string) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.active = address
+	if !c.avoidsLocked(address) {
+		c.active = address
+	}
 }
 
 // call runs do against the active controller until it answers or the time is over.
@@ -199,7 +208,7 @@ func (c *Client) call(ctx context.Context, repeatable bool, do func(context.Cont
 		if err != nil {
 			return err
 		}
-		sent, err := c.attempt(ctx, address, conn, repeatable, do)
+		sent, err := c.attempt(c.withBrokenLinks(ctx), address, conn, repeatable, do)
 		if !c.tryElsewhere(address, err, repeatable || !sent) {
 			return err
 		}
@@ -240,10 +249,11 @@ func (c *Client) tryElsewhere(address string, err error, repeatable bool) bool {
 func (c *Client) forget(address, hint string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.named = cmp.Or(hint, c.named)
 	if c.active != "" && c.active != address {
 		return // someone else has learned better meanwhile
 	}
-	if hint == address {
+	if hint == address || c.avoidsLocked(hint) {
 		hint = ""
 	}
 	c.active = hint
@@ -256,12 +266,21 @@ func (c *Client) forget(address, hint string) {
 func (c *Client) pick() (string, transport.Conn, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.avoidsLocked(c.active) {
+		c.active = ""
+	}
 	address := c.active
 	if address == "" {
-		address = c.targets[c.nextTarget%len(c.targets)]
+		address = c.targetLocked(&c.nextTarget)
 	}
 	cc, err := c.connLocked(address)
 	return address, cc, err
+}
+
+func (c *Client) conn(address string) (transport.Conn, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.connLocked(address)
 }
 
 func (c *Client) connLocked(address string) (transport.Conn, error) {
@@ -282,7 +301,7 @@ func (c *Client) connLocked(address string) (transport.Conn, error) {
 // Open implements metadata.Source. Each call picks the next controller; whether it serves shows at the first Recv.
 func (c *Client) Open(ctx context.Context) (metadata.Stream, error) {
 	c.mu.Lock()
-	address := c.targets[c.nextFollow%len(c.targets)]
+	address := c.targetLocked(&c.nextFollow)
 	c.nextFollow++
 	cc, err := c.connLocked(address)
 	c.mu.Unlock()
@@ -294,10 +313,13 @@ func (c *Client) Open(ctx context.Context) (metadata.Stream, error) {
 		c.observe(address, cmp.Or(context.Cause(ctx), err))
 		return nil, fmt.Errorf("follow metadata of %s: %w", address, err)
 	}
-	return observedStream{stream, func(err error) {
+	return observedStream{stream, func(message *controllerv1.FollowMetadataResponse, err error) {
 		if err != nil {
 			err = cmp.Or(context.Cause(ctx), err)
 		}
+		c.mu.Lock()
+		c.named = cmp.Or(message.GetHeartbeat().GetActiveControllerAddress(), c.named)
+		c.mu.Unlock()
 		c.observe(address, err)
 	}}, nil
 }

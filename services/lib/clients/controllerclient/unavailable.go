@@ -1,6 +1,7 @@
 package controllerclient
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -13,12 +14,16 @@ import (
 func (c *Client) Unavailable() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if len(c.failures) == 0 {
+		return nil
+	}
 	var reasons []string
 	for _, address := range c.targets {
-		if c.failures[address] == nil {
+		err := cmp.Or(c.failures[address], c.broken[address].Err)
+		if err == nil {
 			return nil
 		}
-		reasons = append(reasons, fmt.Sprintf("%s (%v)", address, c.failures[address]))
+		reasons = append(reasons, fmt.Sprintf("%s (%v)", address, err))
 	}
 	return fmt.Errorf("no controller in controller.quorum.bootstrap.servers is available: %s", strings.Join(reasons, ", "))
 }
@@ -36,11 +41,11 @@ func (c *Client) observe(address string, err error) {
 // observedStream reports the outcome of each Recv.
 type observedStream struct {
 	metadata.Stream
-	observe func(error)
+	observe func(*controllerv1.FollowMetadataResponse, error)
 }
 
 func (s observedStream) Recv() (*controllerv1.FollowMetadataResponse, error) {
 	message, err := s.Stream.Recv()
-	s.observe(err)
+	s.observe(message, err)
 	return message, err
 }

@@ -1,0 +1,72 @@
+package etcdlog
+
+import (
+	"testing"
+
+	"chancery.example/chancery.git/services/testkit/wait"
+)
+
+func TestLeaderWithoutPeersStepsDown(t *testing.T) {
+	members, _ := startThree(t)
+	old := members[leaderOf(t, members)]
+	awaitLeader(t, old, true)
+	for _, m := range members {
+		if m != old {
+			m.etcd.Server.CutPeer(old.etcd.Server.MemberID())
+			old.etcd.Server.CutPeer(m.etcd.Server.MemberID())
+		}
+	}
+	awaitLeader(t, old, false)
+}
+
+func TestMemberWhoseStoreHangsLosesContact(t *testing.T) {
+	members, _ := startThree(t)
+	leader, _, _ := appendAsLeader(t, members, 0, 1)
+	hung := members[(leader+1)%len(members)]
+	wait.For(t, "contact", hung.InContact)
+	func() {
+		tx := hung.etcd.Server.Backend().BatchTx()
+		tx.Lock()
+		defer tx.Unlock()
+		claim(t, members[leader])
+		wait.For(t, "the loss of contact", func() bool { return !hung.InContact() })
+	}()
+	wait.For(t, "contact again", hung.InContact)
+}
+
+func TestHandOverGoesRound(t *testing.T) {
+	members, _ := startThree(t)
+	led := map[int]bool{}
+	wait.For(t, "each voter to have led", func() bool {
+		leader := leaderOf(t, members)
+		led[leader] = true
+		if err := members[leader].HandOver(t.Context()); err != nil {
+			t.Log(err)
+		}
+		return len(led) == len(members)
+	})
+}
+
+func TestExternalHandOver(t *testing.T) {
+	address := startEtcd(t)
+	first := connect(t, address, "/x", 1)
+	leads(t, first)
+	claim(t, first)
+	second := connect(t, address, "/x", 2)
+	wait.For(t, "contact", second.InContact)
+	if err := first.HandOver(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	leads(t, second)
+	claim(t, second)
+	wait.For(t, "the first to resign", func() bool { return !first.wantsToLead() })
+
+	_ = second.client.Close() // Nothing reaches etcd from now on.
+	wait.For(t, "the second to resign without etcd", func() bool { return !second.wantsToLead() })
+}
+
+func (e *External) wantsToLead() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.leads
+}

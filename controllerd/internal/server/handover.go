@@ -1,0 +1,81 @@
+package server
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/metadata"
+
+	"chancery.example/chancery.git/controllerd/internal/feed"
+)
+
+const (
+	hearingCheck = 500 * time.Millisecond
+	// freshAck is the age up to which an acknowledgement shows that its sender is there. An idle follower sends one each second.
+	freshAck = 3 * time.Second
+	// A controller that has handed over does not do so again for a while, which doubles until it hears a member.
+	firstHoldOff = time.Minute
+	maxHoldOff   = time.Hour
+)
+
+// noteHeartbeat records that a member has reached this controller by itself.
+func (s *Server) noteHeartbeat(ctx context.Context) {
+	if !controllerclient.Forwarded(ctx) {
+		s.heard.Store(new(time.Now()))
+	}
+}
+
+// HandOverWhenDeaf gives the lead to another controller when no member has reached this one for some time. It runs until the
+// context is done.
+func (s *Server) HandOverWhenDeaf(ctx context.Context, deafAfter time.Duration) {
+	var handedOver time.Time
+	var holdOff time.Duration
+	for logged := false; lifecycle.Sleep(ctx, hearingCheck) == nil; {
+		quietSince, active := s.Controller.ActiveSince()
+		if heard := s.heard.Load(); heard != nil && heard.After(quietSince) {
+			quietSince, holdOff = *heard, 0
+		}
+		image, quiet := s.Feed.Image(), time.Since(quietSince)
+		if !active || quiet < deafAfter || !hasMembers(image) {
+			logged = false
+			continue
+		}
+		logger := s.Controller.Logger.With("silent", quiet.Round(time.Second))
+		if len(image.Controllers()) > 1 && time.Since(handedOver) > holdOff && anotherMayHear(s.Acks.All(), time.Now()) {
+			logger.Warn("no storage node or service reaches this controller; handing over to another")
+			handedOver, holdOff = time.Now(), min(max(2*holdOff, firstHoldOff), maxHoldOff)
+			if err := s.Log.HandOver(ctx); err != nil {
+				logger.Warn("cannot hand over", "error", err)
+			}
+		} else if !logged {
+			logger.Warn("no storage node or service reaches this controller; nobody is fenced until one is heard")
+		}
+		logged = true
+	}
+}
+
+// hasMembers reports whether anybody owes heartbeats.
+func hasMembers(image *metadata.Image) bool {
+	services := slices.Concat(image.Services(metadata.Gateway), image.Services(metadata.Coordinator), image.Services(metadata.Tiering))
+	return slices.ContainsFunc(image.Brokers(), func(b *metadata.Broker) bool { return !b.Fenced }) ||
+		slices.ContainsFunc(services, func(s *metadata.Service) bool { return !s.Fenced })
+}
+
+// anotherMayHear is false if the standbys report, and no member follows them either: a successor would do no better.
+func anotherMayHear(acks map[feed.Follower]feed.Ack, now time.Time) bool {
+	standbysReport := false
+	for who, ack := range acks {
+		switch {
+		case now.Sub(ack.At) > freshAck:
+		case who.Kind == controllerv1.ServiceKind_SERVICE_KIND_CONTROLLER:
+			standbysReport = true
+		default:
+			return true
+		}
+	}
+	return !standbysReport
+}
