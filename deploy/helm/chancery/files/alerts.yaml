@@ -56,6 +56,24 @@ groups:
           summary: "A controller is missing from the quorum."
           description: "`chancery nodes quorum` shows which. Restart or replace it before another one fails."
           runbook: "docs/runbooks/controller-disk-lost.md"
+      - alert: ChanceryVoterSilent
+        expr: "(max by (namespace, job, voter) (chancery_controller_voter_silence_seconds)) > 10"
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The active controller does not hear from voter {{ $labels.voter }}, which is down or cut off."
+          description: "If it runs, its `/readyz` says whom it cannot reach. Repair the link before another controller fails."
+          runbook: "docs/runbooks/controller-disk-lost.md"
+      - alert: ChanceryControllerCutOff
+        expr: "(chancery_controller_quorum_contact) == 0"
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The controller {{ $labels.instance }} runs, but is not up to date with the quorum or the external etcd."
+          description: "Its `/readyz` says whom it cannot reach. If it reaches everybody, check its disk."
+          runbook: "docs/runbooks/controller-disk-lost.md"
       - alert: ChanceryServiceMissing
         expr: "(max by (namespace, job, role) (chancery_controller_registered_instance_count)) == 0"
         for: 2m
