@@ -12,6 +12,7 @@ func (s *Server) collect(to *telemetry.Scrape) {
 	s.node.Shares().Collect(to)
 	s.activity.Collect(to)
 	s.collectSpace(to)
+	s.collectDisks(to)
 	collectRequests(to, s.node)
 	collectReplicas(to, s.node, s.static.Bool("metrics.per.replica.enable"))
 	collectCleaner(to, s.replicas.CleanerMetrics())

@@ -136,6 +136,7 @@ func (s *Server) membership() registration.Config {
 		OfflineDirs:   s.dirs.Offline,
 		Cordoned:      s.replicas.Cordoned,
 		FullDirs:      s.replicas.FullDirs,
+		Disks:         s.replicas.Disks,
 		Logs:          s.replicas.LogReports,
 		PreviousEpoch: s.dirs.PreviousEpoch(),
 		Applied:       s.node.AppliedOffset,

@@ -254,6 +254,14 @@ func disks() []signal {
 				action:   "Free space. Writes resume without a restart.",
 				runbooks: []string{"runbooks/disk-full.md"},
 			}}},
+		{title: "Log directories that hang", unit: "short", legend: "instance log_directory",
+			query: "max_over_time(chancery_storage_log_dir_hung[5m])",
+			alerts: []alert{{
+				name: "DiskHangs", severity: critical, pending: "0m", when: "== 1",
+				summary:  "{log_directory} on {instance} does not answer, or did not in the last 5 minutes.",
+				action:   "`chancery diagnose` says whether other replicas have taken over. Check the device and the kernel's log.",
+				runbooks: []string{"runbooks/disk-hangs.md"},
+			}}},
 		{title: "Free space of controllers", unit: "percentunit", legend: "instance",
 			query: "chancery_controller_metadata_dir_free_bytes / chancery_controller_metadata_dir_total_bytes",
 			alerts: []alert{{

@@ -231,7 +231,7 @@ func buildStorage(p *parts) (lifecycle.Service, error) {
 	}
 	p.usage.Measure(tenant.LocalBytes, p.storage.LogSizes)
 	p.storage.RegisterReports(p.registrar(localStorage))
-	p.warnings = append(p.warnings, p.storage.Full)
+	p.warnings = append(p.warnings, p.storage.Full, p.storage.DiskTrouble)
 	p.nodes.AddLocal(p.id, p.storage.Node())
 	if p.inOneProcess() {
 		return p.storage, nil

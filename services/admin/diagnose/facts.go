@@ -33,6 +33,8 @@ type facts struct {
 	// unanswered has the probes that timed out, and the processes that a gateway could not ask.
 	unanswered []string
 
+	hungDisks    []report.HungDisk
+	damages      []report.Damage
 	fullDisks    []report.FullDisk
 	replicas     []report.ReplicaLag
 	ackWaits     []report.AckWait

@@ -25,7 +25,8 @@ type draft struct {
 func judge(f *facts) []Finding {
 	c := &findings{byCause: map[[2]string]*draft{}}
 	for _, rule := range []func(*facts, *findings){
-		checkServices, checkDisks, checkOffline, checkTruncations, checkMinISR, checkRefusals, checkReplicas, checkAckWaits,
+		checkServices, checkDisks, checkHungDisks, checkDamages,
+		checkOffline, checkTruncations, checkMinISR, checkRefusals, checkReplicas, checkAckWaits,
 		checkTransactions, checkGroups, checkTiering, checkThrottles, checkHotPartitions, checkVoters, checkUnanswered,
 	} {
 		rule(f, c)

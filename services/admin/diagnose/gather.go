@@ -167,6 +167,8 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 	g.tiers = rows(ctx, g, report.Tiering, q)
 	g.replicas = rows(ctx, g, report.LaggingReplicas, q)
 	g.ackWaits = rows(ctx, g, report.SlowReplicas, q)
+	g.hungDisks = rows(ctx, g, report.HungDisks, q)
+	g.damages = rows(ctx, g, report.Damages, q)
 	g.fullDisks = rows(ctx, g, report.FullDisks, q)
 	g.refusals = rows(ctx, g, report.Refusals, q)
 	g.truncations = rows(ctx, g, report.Truncations, q)

@@ -108,6 +108,12 @@ func whyOutOfSync(f *facts, p *kafkaadmin.Partition, id int32, lag *report.Repli
 		out.Runbook = "node-gone"
 	case slices.Contains(p.OfflineReplicas, id):
 		because("A log directory of node %d has failed.", "Repair or replace the disk, and restart the node.")
+	case f.diskHangs(id):
+		because("A disk of node %d hangs, or has just done so.", "Get it to answer; the replicas then catch up.")
+		out.Runbook = "disk-hangs"
+	case f.damaged(topicPartition(p.TopicPartition)):
+		because("Node %d is behind in a partition with a damaged segment.", "See the finding about the damage; the replica then catches up.")
+		out.Runbook = "damaged-records"
 	case f.diskFull(id):
 		because("A disk of node %d is full.", "Free space on it; the replicas then catch up.")
 		out.Runbook = "disk-full"

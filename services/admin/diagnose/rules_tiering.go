@@ -46,6 +46,9 @@ func whyNotTiered(f *facts, t report.TierState, held *transaction, outlook strin
 	out = Finding{Severity: Warning, Check: "not-tiered", Summary: "not tiered", Runbook: "store-away"}
 	proof = fmt.Sprintf("%s (%s) waiting", counted(t.CopyLagSegments, "segment"), bytesText(t.CopyLagBytes))
 	switch {
+	case !t.StoreUnavailable && t.CopyLagSegments > 0 && f.damaged(t.TopicPartition):
+		out.Cause, out.Next = "A damaged segment is not copied.", "See the finding about the damage; copying then resumes."
+		out.Runbook = "damaged-records"
 	case t.StoreUnavailable, t.CopyLagSegments > 0 && t.Failures >= persistentFailures:
 		out.Cause = "Requests to the object store fail. Segments stay on the local disks until they are copied."
 		out.Next = "Restore the store or the access to it; copying then resumes." + outlook

@@ -36,7 +36,7 @@ func (m *Monitor) waitTotals() map[int32]waitTotals {
 func (m *Monitor) stragglers(of []*replica.Replica) (out []replica.Straggler, missing []string) {
 	of = slices.DeleteFunc(of, func(r *replica.Replica) bool {
 		v := r.View()
-		return !v.Leads() || v.HighWatermark == v.LogEnd && len(v.ISR) == len(v.Replicas)
+		return !v.Leads() || r.Disk().Hung || v.HighWatermark == v.LogEnd && len(v.ISR) == len(v.Replicas)
 	})
 	answers := make(chan []replica.Straggler, len(of))
 	for _, r := range of {

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -58,6 +60,8 @@ const minIOBufferBytes = 4 << 10
 type Options struct {
 	// Targets returns all replicas on the node.
 	Targets func() []Target
+	// Attend runs work on a log, and reports whether it finished. It stops waiting if the disk hangs. Nil runs the work directly.
+	Attend func(t Target, work func()) bool
 	// Cleaned is called after each pass to report that the log's clean offset has advanced.
 	Cleaned func(Target)
 	// Failed is called when a log's disk fails.
@@ -91,6 +95,9 @@ type Cleaner struct {
 // New creates a cleaner that does nothing until it is started.
 func New(o Options) *Cleaner {
 	const burst = 300 * time.Millisecond
+	if o.Attend == nil {
+		o.Attend = func(_ Target, work func()) bool { work(); return true }
+	}
 	return &Cleaner{
 		o: o, busy: map[Target]bool{}, uncleanable: map[Target]error{}, lastRun: time.Now(),
 		throttle: ratelimit.NewLimiter(ratelimit.Unlimited, burst),
@@ -151,7 +158,29 @@ func (c *Cleaner) cleanNext(ctx context.Context, thread int, limits Limits, filt
 	if next == nil {
 		return false
 	}
-	defer c.release(next.target)
+	var cleaned bool
+	// A pass that is left behind keeps its log busy, and a filter of its own.
+	own := *filter
+	var started atomic.Bool
+	finished := c.o.Attend(next.target, func() {
+		if !started.Swap(true) {
+			defer c.release(next.target)
+			cleaned = c.cleanOne(ctx, thread, next, limits, &own)
+		}
+	})
+	if !started.Swap(true) {
+		c.release(next.target)
+	}
+	if !finished {
+		*filter = recordbatch.Filter{Codecs: c.o.Codecs}
+		return true
+	}
+	*filter = own
+	return cleaned
+}
+
+// cleanOne runs a pass, and reports whether the thread can go on without a pause.
+func (c *Cleaner) cleanOne(ctx context.Context, thread int, next *candidate, limits Limits, filter *recordbatch.Filter) bool {
 	began := time.Now()
 	stats, end, err := c.clean(ctx, next, limits, filter, began)
 	switch {
@@ -178,25 +207,18 @@ func (c *Cleaner) cleanNext(ctx context.Context, thread int, limits Limits, filt
 // grab chooses the next log and marks it busy.
 func (c *Cleaner) grab(now time.Time) *candidate {
 	targets := c.o.Targets()
+	var candidates []candidate
+	for _, t := range targets {
+		if next, ok := c.measure(t, now); ok {
+			candidates = append(candidates, next)
+		}
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.lastRun = now
 	c.forgetRemoved(targets)
-	var candidates []candidate
-	for _, t := range targets {
-		l := t.Log()
-		if l == nil || !l.Compacted() || c.busy[t] || c.uncleanable[t] != nil {
-			continue
-		}
-		bounds, err := l.CleanBounds(now)
-		if err != nil {
-			// A failed log directory is reported elsewhere; just skip this log from now on.
-			c.uncleanable[t] = err
-			c.o.Logger.Error("cannot determine the cleanable range; marking the log uncleanable", "partition", t, "error", err)
-			continue
-		}
-		candidates = append(candidates, candidate{t, l, bounds})
-	}
+	// Another thread may have taken or even cleaned a log meanwhile.
+	candidates = slices.DeleteFunc(candidates, func(x candidate) bool { return c.busy[x.target] || x.log.CleanedTo() > x.bounds.FirstDirty })
 	next, s := choose(candidates)
 	c.dirtiest = s.dirtiest
 	if next == nil {
@@ -206,6 +228,30 @@ func (c *Cleaner) grab(now time.Time) *candidate {
 	c.busy[next.target] = true
 	found := *next
 	return &found
+}
+
+// measure finds the cleanable range of a log. That may read files, so the lock is not held meanwhile.
+func (c *Cleaner) measure(t Target, now time.Time) (candidate, bool) {
+	l := t.Log()
+	c.mu.Lock()
+	skip := c.busy[t] || c.uncleanable[t] != nil
+	c.mu.Unlock()
+	if skip || l == nil || !l.Compacted() {
+		return candidate{}, false
+	}
+	var bounds log.CleanBounds
+	var err error
+	if !c.o.Attend(t, func() { bounds, err = l.CleanBounds(now) }) {
+		return candidate{}, false
+	}
+	if err != nil {
+		// A failed log directory is reported elsewhere; just skip this log from now on.
+		c.o.Logger.Error("cannot determine the cleanable range; marking the log uncleanable", "partition", t, "error", err)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.uncleanable[t] = err
+	}
+	return candidate{t, l, bounds}, err == nil
 }
 
 // forgetRemoved drops the state of removed replicas.
@@ -251,7 +297,9 @@ func (c *Cleaner) clean(ctx context.Context, next *candidate, limits Limits, fil
 // cleaned records and logs what a pass has done.
 func (c *Cleaner) cleaned(thread int, done *candidate, end int64, stats Stats) {
 	c.mu.Lock()
-	c.last[thread] = stats
+	if thread < len(c.last) { // The pass may have outlived a change of log.cleaner.threads.
+		c.last[thread] = stats
+	}
 	c.mu.Unlock()
 	c.o.Cleaned(done.target)
 	c.o.Logger.Info("log cleaned", "partition", done.target, "from", done.bounds.FirstDirty, "to", end,

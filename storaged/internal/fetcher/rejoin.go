@@ -85,7 +85,9 @@ func (w *worker) startLocally(ctx context.Context, tiered []*part) {
 			w.delay(p, code)
 			continue
 		}
-		p.replica.StartLocally(p.leaderEpoch, d)
+		if !p.replica.StartLocally(p.leaderEpoch, d) {
+			w.delay(p, errcode.KafkaStorageError)
+		}
 	}
 }
 

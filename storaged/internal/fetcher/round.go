@@ -3,20 +3,18 @@ package fetcher
 import (
 	"context"
 	"math/rand/v2"
-	"sync"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/storage"
-	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
 // round dispatches one fetch response to its partitions.
 type round struct {
 	worker *worker
-	taken  sync.WaitGroup
-	// again are the partitions whose next position the leader waits for.
+	writes *writes
+	// again are the partitions whose next position the leader waits for, except those that write first.
 	again, lost, tiered []*part
 }
 
@@ -32,13 +30,13 @@ func (w *worker) fetch(ctx context.Context, req *storage.FetchRequest) {
 	w.lastFailure.Store(nil)
 	w.session.Epoch++
 	defer res.Release()
-	r := round{worker: w}
+	r := round{worker: w, writes: newWrites()}
 	for i, p := range w.match(res) {
 		if p != nil {
 			r.hand(p, &res.Partitions[i])
 		}
 	}
-	r.taken.Wait()
+	r.writes.wait()
 	w.mu.Lock()
 	for _, p := range r.again {
 		w.queue(p)
@@ -76,7 +74,11 @@ func (w *worker) match(res *storage.FetchResult) []*part {
 
 // hand delivers a partition's fetch result.
 func (r *round) hand(p *part, res *storage.FetchPartitionResult) {
-	if res.ExpectsPosition(&p.position) {
+	if p.replica.SitsOut() && p.writing.Load() > 0 {
+		return // Its mailbox would only grow. It sends its position again when it returns.
+	}
+	updates := res.Error == errcode.None && p.replica.HasUpdates(res)
+	if !updates && res.ExpectsPosition(&p.position) {
 		r.again = append(r.again, p)
 	}
 	switch res.Error {
@@ -85,18 +87,11 @@ func (r *round) hand(p *part, res *storage.FetchPartitionResult) {
 			r.worker.config.Quota.Record(time.Now(), res.Records.Len())
 		}
 		p.leaderHigh.Store(res.HighWatermark)
-		if !p.replica.HasUpdates(res) {
+		if !updates {
 			r.worker.settled(p, errcode.None)
 			return
 		}
-		r.taken.Add(1)
-		p.replica.TakeCopied(&replica.Copied{
-			LeaderEpoch: p.leaderEpoch, FetchOffset: p.position.FetchOffset, Result: res,
-			Done: func(code errcode.Code) {
-				r.worker.settled(p, code)
-				r.taken.Done()
-			},
-		})
+		r.write(p, res)
 	case errcode.OffsetOutOfRange:
 		r.lost = append(r.lost, p)
 	case errcode.OffsetMovedToTieredStorage:

@@ -17,6 +17,9 @@ import (
 // minBackoff is the pause after a first failure; it doubles with each further one.
 const minBackoff = 20 * time.Millisecond
 
+// overdueTime is how long after its maximum wait a fetch counts as stuck.
+const overdueTime = 2 * time.Second
+
 // worker fetches for a group of replicas from one leader, one request at a time. It has a goroutine while it has replicas.
 type worker struct {
 	set    *Set
@@ -33,6 +36,8 @@ type worker struct {
 	running   bool
 	// interrupt cancels the in-flight fetch's wait or the current pause; nil when there is neither.
 	interrupt context.CancelFunc
+	// askedAt is when that fetch or pause began.
+	askedAt time.Time
 
 	// session is the fetch session with the leader; epoch 0 restarts it. failures counts consecutive fetches that failed
 	// entirely. Both are owned by run.
@@ -50,6 +55,8 @@ type part struct {
 	position storage.FetchPartition
 	// leaderHigh is the leader's high watermark as of the last response for this partition.
 	leaderHigh atomic.Int64
+	// writing counts the responses that the replica has not applied yet.
+	writing atomic.Int32
 
 	// The worker's mutex guards the fields below. queued is set while the partition is in the due list.
 	sent, queued, removed bool
@@ -95,7 +102,8 @@ func (w *worker) remove(k kafka.TopicIDPartition) {
 	if p.sent {
 		w.forgotten = append(w.forgotten, k)
 	}
-	if len(w.parts) == 0 {
+	// A fetch that is overdue may be waiting for the leader's disk, on behalf of this partition.
+	if len(w.parts) == 0 || time.Since(w.askedAt) > w.config.MaxWait+overdueTime {
 		w.wake()
 	}
 }
@@ -104,7 +112,7 @@ func (w *worker) remove(k kafka.TopicIDPartition) {
 func (w *worker) touch(k kafka.TopicIDPartition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if p := w.parts[k]; p != nil && p.sent {
+	if p := w.parts[k]; p != nil {
 		w.queue(p)
 	}
 }
@@ -205,10 +213,17 @@ func (w *worker) take(interrupt context.CancelFunc) (told []*part, forgotten []k
 		}
 	}
 	now := time.Now()
+	w.askedAt = now
 	wait = max(w.config.MaxWait, w.config.Backoff)
 	kept := w.due[:0]
 	for _, p := range w.due {
 		if p.removed {
+			continue
+		}
+		if p.writing.Load() > 0 && !p.replica.SitsOut() {
+			// Its position is about to change. One that sits out has to tell the leader so, while its disk hangs.
+			wait = min(wait, laggingWritePatience)
+			kept = append(kept, p)
 			continue
 		}
 		if d := max(p.notBefore.Sub(now), w.throttled(p, now)); d > 0 {

@@ -50,17 +50,30 @@ func appendTimeEntry(b []byte, timestamp, offset int64) []byte {
 	return binary.BigEndian.AppendUint32(b, uint32(offset))
 }
 
-// open opens the file for reading and writing, creating it if needed. The caller holds the log's lock.
-func (x *index) open(fsys vfs.FS) error {
-	if x.file != nil {
-		return nil
+// openIndex returns an index's file, and creates it if needed. It does that outside the log's lock, which a disk that hangs would
+// otherwise keep from everybody who asks about the log.
+func (l *Log) openIndex(x *index) (vfs.File, error) {
+	l.mu.RLock()
+	f, path := x.file, x.path
+	l.mu.RUnlock()
+	if f != nil {
+		return f, nil
 	}
-	f, err := fsys.OpenFile(x.path, os.O_CREATE|os.O_RDWR, 0o644)
+	opened, err := l.fs.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o644)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	x.file = f
-	return nil
+	l.mu.Lock()
+	first := x.file == nil
+	if first {
+		x.file = opened
+	}
+	f = x.file
+	l.mu.Unlock()
+	if !first {
+		_ = opened.Close() // Nothing was written to it.
+	}
+	return f, nil
 }
 
 // add records entries in memory. The caller holds the log's lock.
@@ -90,17 +103,15 @@ func (l *Log) writeEntries(x *index, next []byte) error {
 	l.mu.Lock()
 	first := min(x.written, x.n)
 	entries := slices.Concat(x.tail[len(x.tail)-(x.n-first)*x.entry:], next)
+	l.mu.Unlock()
 	if len(entries) == 0 {
-		l.mu.Unlock()
 		return nil
 	}
-	err := x.open(l.fs)
-	file, position := x.file, int64(first*x.entry)
-	l.mu.Unlock()
+	file, err := l.openIndex(x)
 	if err != nil {
 		return err
 	}
-	if _, err := file.WriteAt(entries, position); err != nil {
+	if _, err := file.WriteAt(entries, int64(first*x.entry)); err != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -198,12 +209,15 @@ func (x *index) setAll(data []byte) {
 	x.tail = append([]byte(nil), data[full*page:]...)
 }
 
-// cut keeps only the first n entries, in memory and in the file. The caller holds the log's lock.
-func (x *index) cut(fsys vfs.FS, n int) error {
-	if n < x.n {
-		if err := x.open(fsys); err != nil {
-			return err
+// cutIndex returns an index with only its first n entries. Once readers see it, its file must be trimmed. Writer only.
+func (l *Log) cutIndex(whole *index, n int) (index, error) {
+	if n < whole.n {
+		if _, err := l.openIndex(whole); err != nil {
+			return index{}, err
 		}
+	}
+	x := *whole
+	if n < x.n {
 		page := pageEntries * x.entry
 		full := n / pageEntries
 		tail := make([]byte, n*x.entry-full*page)
@@ -211,16 +225,20 @@ func (x *index) cut(fsys vfs.FS, n int) error {
 			copy(tail, x.tail)
 		} else if len(tail) > 0 {
 			if _, err := x.file.ReadAt(tail, int64(full*page)); err != nil {
-				return err
+				return index{}, err
 			}
 		}
 		x.n, x.sample, x.tail = n, append([]byte(nil), x.sample[:full*x.entry]...), tail
 	}
 	x.written = min(x.written, x.n)
+	return x, nil
+}
+
+// trim cuts the file to the written entries. That matters even if none was dropped: a file that Kafka preallocated ends in zeros.
+func (x *index) trim() error {
 	if x.file == nil {
 		return nil
 	}
-	// Truncate even if no entry is dropped: a file that Kafka preallocated ends in zeros.
 	return x.file.Truncate(int64(x.written * x.entry))
 }
 

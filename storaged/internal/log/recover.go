@@ -206,23 +206,21 @@ func (r *recovery) finish(f vfs.File) error {
 		}
 	}
 	r.addTime()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, x := range []struct {
-		index *index
-		data  []byte
-	}{{&s.offsets, r.offsets}, {&s.times, r.times}} {
-		if err := x.index.replace(l.fs, x.data, s == l.active() && l.shortOfSpace()); err != nil {
-			return err
-		}
+	deferTail := s == l.active() && l.shortOfSpace()
+	if err := errors.Join(l.replaceIndex(&s.offsets, r.offsets, deferTail), l.replaceIndex(&s.times, r.times, deferTail)); err != nil {
+		return err
 	}
+	l.mu.Lock()
 	s.size, s.loaded = r.position, true
 	s.maxTime, s.maxTimeOffset = r.maxTime, r.maxOffset
 	s.sinceEntry = int(r.position - r.lastEntry)
+	if r.producers != nil {
+		s.aborted, s.abortedLoaded = r.aborted, true
+	}
+	l.mu.Unlock()
 	if r.producers == nil {
 		return nil
 	}
-	s.aborted, s.abortedLoaded = r.aborted, true
 	return r.writeAborted()
 }
 
@@ -238,13 +236,14 @@ func (r *recovery) writeAborted() error {
 	return vfs.WriteFileAtomically(r.log.fs, path, data, false)
 }
 
-// replace rewrites the whole index. With deferTail the last, partial page stays in memory, so that the file needs no more
-// space than it had. The log's lock is held.
-func (x *index) replace(fsys vfs.FS, data []byte, deferTail bool) error {
-	if err := x.open(fsys); err != nil {
+// replaceIndex rewrites the whole index. With deferTail the last, partial page stays in memory, so that the file needs no more
+// space than it had.
+func (l *Log) replaceIndex(x *index, data []byte, deferTail bool) error {
+	file, err := l.openIndex(x)
+	if err != nil {
 		return err
 	}
-	if err := x.file.Truncate(0); err != nil {
+	if err := file.Truncate(0); err != nil {
 		return err
 	}
 	now := len(data)
@@ -252,10 +251,12 @@ func (x *index) replace(fsys vfs.FS, data []byte, deferTail bool) error {
 		now -= now % (pageEntries * x.entry)
 	}
 	if now > 0 {
-		if _, err := x.file.WriteAt(data[:now], 0); err != nil {
+		if _, err := file.WriteAt(data[:now], 0); err != nil {
 			return err
 		}
 	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	x.setAll(data)
 	x.written = now / x.entry
 	return nil

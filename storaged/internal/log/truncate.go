@@ -112,6 +112,11 @@ func (l *Log) cutSegment(s *segment, position, end int64, removed []*segment) er
 	if err != nil {
 		return err
 	}
+	cutOffsets, offsetsErr := l.cutIndex(&s.offsets, offsets)
+	cutTimes, timesErr := l.cutIndex(&s.times, times)
+	if err := errors.Join(offsetsErr, timesErr); err != nil {
+		return err
+	}
 	// Notify readers before the file changes, so that they do not mistake the change for disk corruption.
 	l.mu.Lock()
 	l.cuts++
@@ -127,9 +132,9 @@ func (l *Log) cutSegment(s *segment, position, end int64, removed []*segment) er
 	}
 	l.epochs.truncateFromEnd(end)
 	s.aborted = aborted[:kept:kept]
-	err = errors.Join(s.offsets.cut(l.fs, offsets), s.times.cut(l.fs, times))
+	s.offsets, s.times = cutOffsets, cutTimes
 	l.mu.Unlock()
-	if err != nil {
+	if err := errors.Join(cutOffsets.trim(), cutTimes.trim()); err != nil {
 		return err
 	}
 	// Truncated records must not reappear after a power loss, between the retained records and new appends: no check could

@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/storaged/internal/log"
 	"chancery.example/chancery.git/storaged/internal/space"
+	"chancery.example/chancery.git/storaged/internal/stall"
 )
 
 // minStartBytes is the free space that a new directory needs. One that is in use starts without any, so that it can delete.
@@ -30,6 +31,7 @@ type Dir struct {
 	clean  bool
 	epoch  int64
 	volume *space.Volume
+	watch  *stall.Watch
 
 	// failure is the first error that made the directory unusable; nil while it is healthy.
 	failure atomic.Pointer[error]
@@ -41,7 +43,7 @@ type Dir struct {
 
 // openDir locks a directory and reads the files at its root.
 func openDir(path string, nodeID int32) (*Dir, meta, error) {
-	d := &Dir{path: path, epoch: noEpoch, volume: space.New(path)}
+	d := &Dir{path: path, epoch: noEpoch, volume: space.New(path), watch: stall.New()}
 	m, err := d.open(nodeID)
 	if err != nil {
 		d.unlock()
@@ -161,12 +163,16 @@ func (d *Dir) Write(fsys vfs.FS, name string, offsets Offsets) error {
 
 // Check returns an error if the directory has disappeared.
 func (d *Dir) Check() error {
+	defer d.watch.Begin(stall.Read).End()
 	_, err := os.Stat(d.file(metaFile))
 	return err
 }
 
 // Volume tracks the directory's free space.
 func (d *Dir) Volume() *space.Volume { return d.volume }
+
+// Watch tracks whether the directory answers.
+func (d *Dir) Watch() *stall.Watch { return d.watch }
 
 // Found is a replica's directory on disk.
 type Found struct {

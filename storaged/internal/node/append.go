@@ -41,7 +41,21 @@ func (n *Node) Append(req *storage.AppendRequest, done func(*storage.AppendResul
 	}
 	if held || acksAll {
 		n.timeouts.Watch(op, now, timeout)
+	} else {
+		n.timeouts.List(op)
 	}
+}
+
+// redirectStuck sends the producers that wait for a hung disk to the partitions' new leaders.
+func (n *Node) redirectStuck() {
+	image := n.replicas.Newest()
+	n.timeouts.Redirect(func(k kafka.TopicIDPartition) (storage.CurrentLeader, bool) {
+		r, p := n.replicas.Lookup(k), image.Partition(k.TopicID, k.Partition)
+		if r == nil || p == nil || p.Leader == n.o.ID || !r.Disk().Lagging {
+			return storage.NoLeader, false
+		}
+		return storage.CurrentLeader{ID: p.Leader, Epoch: p.LeaderEpoch}, true
+	})
 }
 
 // place routes one partition of an append to its replica, or holds it until the image shows whether there is one.

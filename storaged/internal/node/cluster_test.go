@@ -60,6 +60,8 @@ type cluster struct {
 	more  map[int32][]string
 	racks map[int32]string
 	disks map[int32]vfs.FS
+	// wrapDisks gives logs the node's own view of those, which waits for space and notices hangs.
+	wrapDisks bool
 	// spy, if set, sees the fetches between nodes.
 	spy func(*storage.FetchRequest, *storage.FetchResult)
 	// failed counts the directories that nodes reported.
@@ -75,7 +77,8 @@ func newBenchCluster(b *testing.B, nodes int) *cluster {
 
 func newCluster(t testing.TB, nodes int, props map[string]string) *cluster {
 	c := &cluster{
-		t: t, props: map[string]string{}, nodes: map[int32]*node.Node{}, cut: map[int32]bool{}, epochs: map[int32]int64{},
+		t: t, props: map[string]string{"log.dir.io.timeout.ms": "0", "log.scrub.bytes.per.second": "0"},
+		nodes: map[int32]*node.Node{}, cut: map[int32]bool{}, epochs: map[int32]int64{},
 		logs: map[string]*log.Log{}, dirs: map[int32]string{}, image: metadata.Empty("test-cluster"),
 		more: map[int32][]string{}, racks: map[int32]string{}, disks: map[int32]vfs.FS{},
 		places: map[uuid.UUID]uuid.UUID{},
@@ -161,7 +164,9 @@ func (c *cluster) reach(from, to int32) (storage.Node, error) {
 // log opens a log on disk and remembers it, so that tests can look into it.
 func (c *cluster) log(id int32, o log.Options) (*log.Log, error) {
 	c.mu.Lock()
-	o.FS = c.disks[id]
+	if !c.wrapDisks {
+		o.FS = c.disks[id]
+	}
 	c.mu.Unlock()
 	l, err := log.Open(o)
 	if err != nil {

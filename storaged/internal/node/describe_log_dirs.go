@@ -34,7 +34,7 @@ func (n *Node) describeLogDirs(req *kmsg.DescribeLogDirsRequest) *kmsg.DescribeL
 	for _, d := range n.replicas.Dirs() {
 		out := kmsg.NewDescribeLogDirsResponseDir()
 		out.Dir = d.Path()
-		total, usable, err := vfs.Space(d.Path())
+		total, usable, err := spaceOf(d)
 		if err != nil || d.Err() != nil {
 			out.ErrorCode = int16(errcode.KafkaStorageError)
 			resp.Dirs = append(resp.Dirs, out)
@@ -46,6 +46,15 @@ func (n *Node) describeLogDirs(req *kmsg.DescribeLogDirsRequest) *kmsg.DescribeL
 		resp.Dirs = append(resp.Dirs, out)
 	}
 	return resp
+}
+
+// spaceOf measures a directory, or returns the last measurement if it may not answer.
+func spaceOf(d *logdir.Dir) (total, usable int64, err error) {
+	if d.Watch().State().Lagging {
+		u := d.Volume().Usage()
+		return u.Total, u.Free, nil
+	}
+	return vfs.Space(d.Path())
 }
 
 // held is a replica in a log directory, or the future replica that will replace it.

@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/replica"
 	"chancery.example/chancery.git/storaged/internal/replicaset"
 	"chancery.example/chancery.git/storaged/internal/share"
+	"chancery.example/chancery.git/storaged/internal/stall"
 )
 
 // Options configures a Node.
@@ -65,6 +66,7 @@ func New(replicas *replicaset.Set, o Options) *Node {
 		n.releaseHeld()
 	})
 	replicas.Schedule(time.Second, n.releaseHeld)
+	replicas.Schedule(stall.Tick, n.redirectStuck)
 	replicas.Schedule(sessionIdle/2, n.sessions.expire)
 	replicas.Schedule(consumerSessionIdle/2, n.consumers.expire)
 	return n

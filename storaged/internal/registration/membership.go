@@ -57,6 +57,8 @@ type Config struct {
 	Cordoned    func() []uuid.UUID
 	// FullDirs are those that refuse produce.
 	FullDirs func() []uuid.UUID
+	// Disks, if set, describes what else is wrong with the directories.
+	Disks func() heartbeat.Disks
 	// Logs describes the logs that the controller needs to know about.
 	Logs func() []heartbeat.Log
 	// PreviousEpoch is that of the last run when it ended cleanly; -1 otherwise.
@@ -299,6 +301,9 @@ func (m *Member) beat(ctx context.Context) bool {
 		heartbeat.OfferToWait(req)
 	}
 	heartbeat.SetFullDirs(req, m.config.FullDirs())
+	if m.config.Disks != nil {
+		heartbeat.SetDisks(req, m.config.Disks())
+	}
 	heartbeat.SetLogs(req, m.config.Logs()) // After the offset, so that the node is never unfenced on the logs of an earlier one.
 	req.OfflineLogDirs = sorted(m.config.OfflineDirs())
 	req.CordonedLogDirs = sorted(m.config.Cordoned())

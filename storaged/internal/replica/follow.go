@@ -194,8 +194,9 @@ func (r *Replica) restartAt(offset int64) error {
 //
 // A leader that ends earlier was elected uncleanly, so the excess is truncated. A leader that starts later has deleted what
 // the follower needs next, so the log restarts there.
-func (r *Replica) Rejoin(leaderEpoch int32, start, end int64) (moved bool) {
-	r.Do(func() {
+func (r *Replica) Rejoin(leaderEpoch int32, start, end int64) bool {
+	var moved bool
+	done := r.try(func() {
 		if !r.usable() || !r.machine.FollowsIn(leaderEpoch) {
 			return
 		}
@@ -214,5 +215,5 @@ func (r *Replica) Rejoin(leaderEpoch int32, start, end int64) (moved bool) {
 		}
 		moved = r.machine.LogEnd() != own
 	})
-	return moved
+	return done && moved
 }

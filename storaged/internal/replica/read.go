@@ -78,6 +78,10 @@ func (r *Replica) Read(req *storage.FetchRequest, p *storage.FetchPartition, max
 	if p.FetchOffset >= end || maxBytes <= 0 && !minOne {
 		return res, v
 	}
+	if r.Disk().ReadsHang {
+		// Waiting would hold up the other partitions of the fetch.
+		return FailedFetch(p, errcode.KafkaStorageError, v.CurrentLeader()), v
+	}
 	var err error
 	if req.Isolation == storage.ReadCommitted && !follower {
 		res.Records, res.AbortedTransactions, err = r.Log().ReadCommitted(p.FetchOffset, maxBytes, end, minOne)

@@ -91,6 +91,10 @@ type Replica struct {
 	leaderThrottled, followerThrottled atomic.Bool
 	// tiered is remote.storage.enable.
 	tiered atomic.Bool
+	// minISR is min.insync.replicas.
+	minISR atomic.Int32
+	// sitsOut is set while the replica asks for no records because of its disk.
+	sitsOut atomic.Bool
 	// retaining is set while a call of Retain is queued or running.
 	retaining atomic.Bool
 
@@ -202,6 +206,7 @@ func (r *Replica) Apply(self int32, reg *metadata.Partition, done func()) {
 func (r *Replica) configure(c *configdef.Topic) {
 	r.config = c
 	r.flushMs.Store(c.FlushMs)
+	r.minISR.Store(int32(c.MinInsyncReplicas))
 	r.leaderThrottled.Store(r.throttledBy(c.LeaderThrottledReplicas))
 	r.followerThrottled.Store(r.throttledBy(c.FollowerThrottledReplicas))
 	if r.tiered.Swap(c.RemoteStorageEnable) && !c.RemoteStorageEnable {
@@ -436,13 +441,16 @@ func (r *Replica) Flush() {
 // Readable returns the in-sync replicas that hold an offset, including this one, with their log end offsets.
 func (r *Replica) Readable(offset int64) map[int32]int64 {
 	out := map[int32]int64{}
-	r.Do(func() {
+	answered := r.try(func() {
 		if r.machine.Role() != partition.Leading {
 			return
 		}
 		r.machine.Readable(offset, func(id int32, end int64, _ time.Time) { out[id] = end })
 		out[r.env.Machine.Self] = r.machine.LogEnd()
 	})
+	if !answered {
+		return nil
+	}
 	return out
 }
 

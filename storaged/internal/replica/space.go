@@ -34,6 +34,9 @@ func (r *Replica) MayReplicate() bool {
 // fetchBytes returns how much a follower asks for. Zero tells the leader not to wait for this replica, which still learns of
 // deleted and tiered records.
 func (r *Replica) fetchBytes(limit int32) int32 {
+	if r.SitsOut() {
+		return 0
+	}
 	if r.MayReplicate() {
 		return max(limit, 1)
 	}

@@ -202,9 +202,9 @@ func (r *Replica) Empty() bool {
 }
 
 // StartLocally restarts a follower at the leader's local log start, because the next records it needs are in the remote tier.
-// It blocks until that is done.
-func (r *Replica) StartLocally(leaderEpoch int32, d *storagev1.TierDescription) {
-	r.Do(func() {
+// It reports whether that was done without a long wait for the disk.
+func (r *Replica) StartLocally(leaderEpoch int32, d *storagev1.TierDescription) bool {
+	return r.try(func() {
 		if !r.usable() || !r.machine.FollowsIn(leaderEpoch) || d.GetLocalLogStartOffset() <= r.machine.LogEnd() {
 			return
 		}

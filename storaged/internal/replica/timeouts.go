@@ -15,14 +15,24 @@ type Timeouts struct {
 	// recent holds each append at the index in its slot field.
 	recent   []*AppendOp
 	sweepDue bool
+	// slow holds the unfinished appends that a sweep has taken.
+	slow map[*AppendOp]struct{}
 }
 
 // Watch times out the partitions of an append that have not settled by now+timeout.
 func (t *Timeouts) Watch(op *AppendOp, now time.Time, timeout time.Duration) {
 	if timeout <= minWriteTime {
 		op.startTimer(timeout, minWriteTime-max(timeout, 0))
+		t.List(op)
 		return
 	}
+	t.add(op, now.Add(timeout))
+}
+
+// List makes an append without a timeout known to Redirect.
+func (t *Timeouts) List(op *AppendOp) { t.add(op, time.Time{}) }
+
+func (t *Timeouts) add(op *AppendOp, deadline time.Time) {
 	op.mu.Lock()
 	defer op.mu.Unlock()
 	if op.pending == 0 {
@@ -30,7 +40,7 @@ func (t *Timeouts) Watch(op *AppendOp, now time.Time, timeout time.Duration) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	op.timeouts, op.deadline, op.slot = t, now.Add(timeout), len(t.recent)
+	op.timeouts, op.deadline, op.slot = t, deadline, len(t.recent)
 	t.recent = append(t.recent, op)
 	if !t.sweepDue {
 		t.sweepDue = true
@@ -38,12 +48,13 @@ func (t *Timeouts) Watch(op *AppendOp, now time.Time, timeout time.Duration) {
 	}
 }
 
-// forget drops a finished append, unless a sweep has taken it.
+// forget drops a finished append.
 func (t *Timeouts) forget(op *AppendOp) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	last := len(t.recent) - 1
 	if op.slot > last || t.recent[op.slot] != op {
+		delete(t.slow, op)
 		return
 	}
 	moved := t.recent[last]
@@ -56,8 +67,16 @@ func (t *Timeouts) sweep() {
 	t.mu.Lock()
 	running := t.recent
 	t.recent, t.sweepDue = nil, false
+	if t.slow == nil {
+		t.slow = map[*AppendOp]struct{}{}
+	}
+	for _, op := range running {
+		t.slow[op] = struct{}{}
+	}
 	t.mu.Unlock()
 	for _, op := range running {
-		op.startTimer(time.Until(op.deadline), 0)
+		if !op.deadline.IsZero() {
+			op.startTimer(time.Until(op.deadline), 0)
+		}
 	}
 }

@@ -1,7 +1,6 @@
 package replicaset
 
 import (
-	"errors"
 	"maps"
 	"sync"
 	"sync/atomic"
@@ -25,8 +24,15 @@ type checkpoint struct {
 	// offset returns a replica's entry, or false if it needs none.
 	offset func(*replica.Replica) (int64, bool)
 
-	mu      sync.Mutex
-	written map[*logdir.Dir]logdir.Offsets
+	// files maps each *logdir.Dir to its *checkpointFile. They share no lock, so that one disk cannot hold up another.
+	files sync.Map
+}
+
+// checkpointFile is a checkpoint in one log directory.
+type checkpointFile struct {
+	mu sync.Mutex
+	// written is nil if the contents are not known.
+	written logdir.Offsets
 }
 
 func (c *checkpoints) init() {
@@ -47,50 +53,49 @@ func (c *checkpoints) init() {
 }
 
 // write updates a checkpoint in every log directory where it has changed, and has space.
-func (s *Set) write(c *checkpoint) { s.writeCheckpoint(c, nil) }
+func (s *Set) write(c *checkpoint) {
+	for _, d := range s.dirs.Online() {
+		disk := s.diskOf(d)
+		disk.MayWait = func() bool { return false }
+		onDisk(d, func() { s.writeCheckpoint(c, d, disk) })
+	}
+}
 
-// writeCheckpoint is write, but waits for space in one directory for as long as that directory's disk allows it.
-func (s *Set) writeCheckpoint(c *checkpoint, waitOn *space.FS) {
-	if !s.checkpoints.enabled.Load() {
+// writeCheckpoint updates a checkpoint in one directory, and waits for space for as long as disk allows it.
+func (s *Set) writeCheckpoint(c *checkpoint, d *logdir.Dir, disk *space.FS) {
+	if !s.checkpoints.enabled.Load() || d.Err() != nil {
 		return
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	current := map[*logdir.Dir]logdir.Offsets{}
-	for _, d := range s.dirs.Online() {
-		current[d] = logdir.Offsets{}
-	}
+	entry, _ := c.files.LoadOrStore(d, &checkpointFile{})
+	file, _ := entry.(*checkpointFile)
+	file.mu.Lock()
+	defer file.mu.Unlock()
+	offsets := logdir.Offsets{}
 	for _, r := range s.All() {
-		offsets := current[r.Dir()]
-		if offsets == nil || r.Log() == nil {
+		if r.Dir() != d || r.Log() == nil {
 			continue
 		}
 		if o, ok := c.offset(r); ok {
-			offsets[kafka.TopicPartition{Topic: r.Topic(), Partition: r.Key().Partition}] = o
+			offsets[nameOf(r)] = o
 		}
 	}
 	for p := range s.eachWaiting {
-		if offsets := current[p.at.Dir]; offsets != nil && !p.at.New {
-			p.at.Dir.KeepCheckpointed(c.file, p.Name, offsets)
+		if p.at.Dir == d && !p.at.New {
+			d.KeepCheckpointed(c.file, p.Name, offsets)
 		}
 	}
-	for d, offsets := range current {
-		var err error
-		if old, ok := c.written[d]; ok && maps.Equal(old, offsets) {
-			err = d.Check() // Lets an idle node notice a directory that has disappeared.
-		} else {
-			disk := waitOn
-			if disk == nil || disk.Volume != d.Volume() {
-				disk = s.diskOf(d)
-				disk.MayWait = func() bool { return false }
-			}
-			err = d.Write(disk, c.file, offsets)
-		}
-		if errors.Is(err, space.ErrNotWaiting) {
-			delete(current, d) // The next call tries again.
-		} else if err != nil {
-			s.LogFailed(d, err)
-		}
+	var err error
+	if file.written != nil && maps.Equal(file.written, offsets) {
+		err = d.Check() // Lets an idle node notice a directory that has disappeared.
+	} else {
+		err = d.Write(disk, c.file, offsets)
 	}
-	c.written = current
+	if file.written = offsets; err != nil {
+		file.written = nil // After a lack of space, the next call tries again.
+		s.LogFailed(d, err)
+	}
+}
+
+func nameOf(r *replica.Replica) kafka.TopicPartition {
+	return kafka.TopicPartition{Topic: r.Topic(), Partition: r.Key().Partition}
 }

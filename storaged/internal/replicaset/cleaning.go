@@ -12,12 +12,13 @@ func newCleaner(s *Set) *cleaner.Cleaner {
 		Targets: func() []cleaner.Target {
 			var out []cleaner.Target
 			for _, r := range s.All() {
-				if _, postponed := s.postponed.Load(r); !postponed && r.Log() != nil && !r.View().Failed {
+				if _, postponed := s.postponed.Load(r); !postponed && r.Log() != nil && !r.View().Failed && !r.Disk().Hung {
 					out = append(out, r)
 				}
 			}
 			return out
 		},
+		Attend:  func(t cleaner.Target, work func()) bool { return onDisk(t.(*replica.Replica).Dir(), work) },
 		Cleaned: func(cleaner.Target) { s.write(&s.checkpoints.cleanerOffsets) },
 		Failed:  func(t cleaner.Target, err error) { s.cleaningFailed(t.(*replica.Replica), err) },
 		Codecs:  s.env.Codecs,

@@ -115,6 +115,9 @@ func (s *Set) MoveReplica(topic string, partition int32, path string) error {
 		s.moves.Cancel(r.Key())
 		return nil
 	}
+	if s.anyHangs() {
+		return errcode.KafkaStorageError.Errorf("a log directory hangs: replicas do not move until it answers")
+	}
 	if len(s.dirs.Online()) < len(s.dirs.All()) {
 		// The directory that has failed may hold a copy of the same replica.
 		return errcode.KafkaStorageError.Errorf("a log directory is offline: replicas do not move until it is back")

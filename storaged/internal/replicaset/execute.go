@@ -79,9 +79,16 @@ func (s *Set) remove(keys []kafka.TopicIDPartition) {
 	s.mu.Unlock()
 	inParallel(ioParallelism(), gone, func(r *replica.Replica) {
 		s.fetchers.Stop(r.Key())
-		s.moves.Cancel(r.Key())
-		if err := s.closeAndDelete(r); err != nil {
-			s.LogFailed(r.Dir(), err)
+		_, waited := s.waiting.LoadAndDelete(r.Key())
+		moving := s.moves.To(r.Key()) != nil
+		deleted := s.onFiles(nameOf(r), func() bool { return hangs(r.Dir()) || moving && s.anyHangs() }, func() {
+			s.moves.Cancel(r.Key())
+			if err := s.closeAndDelete(r, waited); err != nil {
+				s.LogFailed(r.Dir(), err)
+			}
+		})
+		if !deleted {
+			s.dirs.Prefer(nameOf(r), r.Dir()) // Two directories must not have a replica of the same name.
 		}
 		if d := r.Dir(); d != nil {
 			s.dirs.Removed(d)
@@ -94,45 +101,53 @@ func (s *Set) remove(keys []kafka.TopicIDPartition) {
 type placedReplica struct {
 	reconcile.NewReplica
 	at logdir.Placement
+	// hung means that the replica waits for its directory to answer, and not for room.
+	hung bool
+}
+
+// options describe the replica without its log.
+func (p *placedReplica) options() replica.Options {
+	return replica.Options{Key: p.Key, Topic: p.Name.Topic, Config: p.Config, Shards: internaltopic.ShardKindOf(p.Name.Topic), Dir: p.at.Dir}
 }
 
 func (s *Set) open(replicas []reconcile.NewReplica) {
 	if len(replicas) == 0 {
 		return
 	}
-	cordoned := s.Cordoned()
+	avoided := s.unavailableDirs()
 	var fresh []placedReplica
-	onDisk := map[*logdir.Dir][]placedReplica{}
+	found := map[*logdir.Dir][]placedReplica{}
 	for _, r := range replicas {
-		at, err := s.dirs.Place(r.Name, r.Key.TopicID, r.Dir, cordoned)
+		at, err := s.dirs.Place(r.Name, r.Key.TopicID, r.Dir, avoided)
 		if err != nil {
 			s.o.Logger.Error("replica is offline", "topic", r.Name.Topic, "partition", r.Name.Partition, "error", err)
 		}
 		if err != nil || at.New {
-			fresh = append(fresh, placedReplica{r, at})
+			fresh = append(fresh, placedReplica{NewReplica: r, at: at})
 		} else {
-			onDisk[at.Dir] = append(onDisk[at.Dir], placedReplica{r, at})
+			found[at.Dir] = append(found[at.Dir], placedReplica{NewReplica: r, at: at})
 		}
 	}
-	var noRoom atomic.Int64
+	var postponed atomic.Int64
 	open := func(p placedReplica) {
 		if !s.Running() {
 			return // A shutdown does not wait for the recovery of every log.
 		}
-		r, err := s.openReplica(p)
+		r, err := s.openUnlessHung(p)
 		if err != nil {
+			p.hung = errors.Is(err, errHung)
 			s.waiting.Store(p.Key, p)
-			noRoom.Add(1)
+			postponed.Add(1)
 		}
 		s.install(r)
 	}
 	inParallel(ioParallelism(), fresh, open)
-	perDir(s, onDisk, open)
+	perDir(s, found, open)
 	if s.Running() {
-		s.o.Logger.Info("replicas opened", "count", int64(len(replicas))-noRoom.Load())
+		s.o.Logger.Info("replicas opened", "count", int64(len(replicas))-postponed.Load())
 	}
-	if noRoom.Load() > 0 {
-		s.o.Logger.Warn("replicas stay offline until their log directory has space and inodes for them", "count", noRoom.Load())
+	if postponed.Load() > 0 {
+		s.o.Logger.Warn("replicas stay offline until their log directory answers, and has space and inodes for them", "count", postponed.Load())
 		s.o.Heartbeat()
 	}
 }
@@ -151,8 +166,7 @@ func (s *Set) install(r *replica.Replica) {
 // openReplica loads or creates a replica's log. If the log directory has failed, the replica exists but is offline.
 // So it does with an error, which means that there is no room for the log yet.
 func (s *Set) openReplica(p placedReplica) (*replica.Replica, error) {
-	dir := p.at.Dir
-	options := replica.Options{Key: p.Key, Topic: p.Name.Topic, Config: p.Config, Shards: internaltopic.ShardKindOf(p.Name.Topic), Dir: dir}
+	dir, options := p.at.Dir, p.options()
 	if dir == nil {
 		return replica.New(s.env, options), nil
 	}
@@ -198,30 +212,42 @@ func (s *Set) logOptions(k kafka.TopicIDPartition, topic string, dir *logdir.Dir
 		ProducerIDExpiration: s.config.Load().Duration("producer.id.expiration.ms"),
 		Codecs:               s.env.Codecs, Pools: &s.pools, FS: disk, After: dir.Volume().RemoveAfter, Logger: s.o.Logger,
 		ShortOfSpace:         func() bool { return dir.Volume().Level() > space.Normal },
-		RecoveryPointLowered: func() { s.writeCheckpoint(&s.checkpoints.recoveryPoints, disk) },
+		RecoveryPointLowered: func() { s.writeCheckpoint(&s.checkpoints.recoveryPoints, dir, disk) },
 	}
 }
 
-// assignRoles returns when every replica has taken its role, or some are waiting for disk space.
+// assignRoles returns when every replica has taken its role, except those that are waiting for disk space or for a disk that lags.
 func (s *Set) assignRoles(roles []reconcile.Role) {
 	if len(roles) == 0 {
 		return
 	}
-	done := make(chan struct{})
-	var applied atomic.Int64
-	count := func() {
-		if applied.Add(1) == int64(len(roles)) {
-			close(done)
-		}
+	type progress struct {
+		left atomic.Int64
+		done chan struct{}
 	}
-	for _, role := range roles {
+	dirs, own := map[*logdir.Dir]*progress{}, make([]*progress, len(roles))
+	for i, role := range roles {
+		d := s.Lookup(role.Key).Dir()
+		if dirs[d] == nil {
+			dirs[d] = &progress{done: make(chan struct{})}
+		}
+		own[i] = dirs[d]
+		own[i].left.Add(1)
+	}
+	for i, role := range roles {
 		r := s.Lookup(role.Key)
-		r.Apply(s.o.ID, role.Partition, count)
+		r.Apply(s.o.ID, role.Partition, func() {
+			if own[i].left.Add(-1) == 0 {
+				close(own[i].done)
+			}
+		})
 		// A running move reports the directory itself, and the two reports would overwrite each other.
 		if d := r.Dir(); d != nil && d.Err() == nil && d.ID() != role.Dir && s.moves.To(role.Key) == nil {
 			s.link.AssignDir(role.Key, d.ID(), nil)
 		}
 	}
-	s.await(done)
+	for d, p := range dirs {
+		s.await(d, p.done)
+	}
 	s.o.Logger.Info("replica roles applied", "changed", len(roles), "metadata_offset", s.Newest().Offset())
 }

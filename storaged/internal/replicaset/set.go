@@ -88,6 +88,7 @@ type background struct {
 	checkpoints checkpoints
 	tasks       []task
 	running     sync.WaitGroup
+	watchdog    watchdog
 	// stalled holds the followers, and postponed the compactions, that wait for disk space. The keys are replicas.
 	stalled, postponed sync.Map
 	// waiting maps the key of each replica that there is no room to open to its placedReplica.
@@ -166,7 +167,7 @@ func New(o Options) *Set {
 		NodeID: o.ID, Epoch: o.Epoch, Controller: o.Controller, Logger: o.Logger,
 		Hosts: func(k kafka.TopicIDPartition) bool { return s.Lookup(k) != nil },
 	})
-	s.flushes = batcher.New(flushRolled)
+	s.flushes = batcher.New(s.flushRolled)
 	s.cleaner = newCleaner(s)
 	s.scheduleMaintenance()
 	return s
@@ -183,6 +184,7 @@ func (noCoordinators) Handle(context.Context, metadata.ShardKind, int32, *common
 // Start takes over the log directories and starts the background work. It must precede Publish.
 func (s *Set) Start(dirs *logdir.Set) {
 	s.dirs = dirs
+	s.startWatchdog()
 	s.checkSpace()
 	s.moves = newMoves(s)
 	for _, t := range s.tasks {
@@ -204,27 +206,44 @@ func (s *Set) Stop() {
 	s.running.Wait()
 	s.cleaner.Stop()
 	s.fetchers.Close()
-	s.moves.Close()
+	awaitUnless(inBackground(s.moves.Close), s.anyHangs)
 	s.verifier.Close()
 	s.flushes.Close()
 	// High watermarks go first: they are what a crash during shutdown would miss most.
 	s.write(&s.checkpoints.highWatermarks)
-	byDir := map[*logdir.Dir][]*replica.Replica{}
-	for _, r := range s.All() {
-		byDir[r.Dir()] = append(byDir[r.Dir()], r)
-	}
-	perDir(s, byDir, func(r *replica.Replica) {
-		if err := r.Close(false); err != nil {
-			s.LogFailed(r.Dir(), err)
-		}
-	})
+	s.closeLogs()
 	s.write(&s.checkpoints.recoveryPoints)
 	s.write(&s.checkpoints.logStarts)
 	s.write(&s.checkpoints.cleanerOffsets)
 	s.env.Workers.Close()
 	for _, d := range s.dirs.All() {
-		d.Volume().Close() // This makes room for the clean shutdown marker.
+		onDisk(d, func() {
+			d.Volume().Close() // This makes room for the clean shutdown marker.
+			s.probe(d)         // Writing that marker must not be the first thing to hang.
+		})
 	}
+	s.stopWatchdog()
+}
+
+// closeLogs closes the logs of all directories at the same time.
+func (s *Set) closeLogs() {
+	threads := s.Config().Int("num.recovery.threads.per.data.dir")
+	var closing sync.WaitGroup
+	for d, replicas := range byDir(s.All()) {
+		closeAll := func() {
+			inParallel(threads, replicas, func(r *replica.Replica) {
+				if err := r.Close(false); err != nil {
+					s.LogFailed(d, err)
+				}
+			})
+		}
+		closing.Go(func() {
+			if !onDisk(d, closeAll) {
+				s.leaveUnclosed(d)
+			}
+		})
+	}
+	closing.Wait()
 }
 
 // Running reports whether Start has been called and Stop has not.

@@ -25,7 +25,7 @@ const (
 
 // diskOf returns the file system for writing to a log directory.
 func (s *Set) diskOf(d *logdir.Dir) *space.FS {
-	return &space.FS{FS: s.o.FS, Volume: d.Volume(), Stop: s.stopping, Disposable: log.IsCleanerOutput, Doomed: log.IsDoomed}
+	return &space.FS{FS: d.Watch().FS(s.o.FS), Volume: d.Volume(), Stop: s.stopping, Disposable: log.IsCleanerOutput, Doomed: log.IsDoomed}
 }
 
 // logDiskOf is diskOf for a replica's log. Its writes wait for space only while the replica is in service: not while it is being
@@ -57,10 +57,12 @@ func (s *Set) IsFull(d *logdir.Dir) bool {
 // checkSpace measures the directories. It must not wait for a replica, which may itself be waiting for space.
 func (s *Set) checkSpace() {
 	for _, d := range s.dirs.Online() {
-		d.Volume().Refresh(s.Config().Long("log.dir.min.free.bytes"))
-		if s.waitingIn(d) > 0 {
-			d.Volume().RemoveNow()
-		}
+		onDisk(d, func() {
+			d.Volume().Refresh(s.Config().Long("log.dir.min.free.bytes"))
+			if s.waitingIn(d) > 0 {
+				d.Volume().RemoveNow()
+			}
+		})
 	}
 	s.stalled.Range(func(key, _ any) bool {
 		if r := key.(*replica.Replica); r.MayReplicate() {
@@ -81,7 +83,7 @@ func (s *Set) retainFull() {
 	}
 	for _, r := range s.All() {
 		if s.Running() && r.SpaceLevel() > space.Normal {
-			s.await(r.Retain(time.Now()))
+			s.retainIn(r, time.Now())
 		}
 	}
 }

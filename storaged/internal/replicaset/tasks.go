@@ -57,14 +57,17 @@ func (s *Set) scheduleMaintenance() {
 }
 
 // flushRolled syncs logs that have rolled a segment, while appends continue in the next one.
-func flushRolled(ctx context.Context, batch map[*replica.Replica]struct{}) error {
+func (s *Set) flushRolled(ctx context.Context, batch map[*replica.Replica]struct{}) (err error) {
 	for r := range batch {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		r.Flush()
+		if !onDisk(r.Dir(), r.Flush) {
+			s.flushes.Retry(r, struct{}{})
+			err = errHung
+		}
 	}
-	return nil
+	return err
 }
 
 // checkISR looks for followers that lag, or that could be back in the ISR.
@@ -98,11 +101,11 @@ func (s *Set) writeIndexes() {
 		}
 	}
 	s.mu.RUnlock()
-	for _, r := range sample {
+	onDisks(sample, func(r *replica.Replica) {
 		if l := r.Log(); l != nil && !r.View().Failed {
 			l.WriteIndexes()
 		}
-	}
+	})
 }
 
 // retain applies retention to every log.
@@ -114,7 +117,13 @@ func (s *Set) retain() {
 			return
 		default:
 		}
-		s.await(r.Retain(now))
+		s.retainIn(r, now)
+	}
+}
+
+func (s *Set) retainIn(r *replica.Replica, now time.Time) {
+	if !r.Disk().Hung {
+		s.await(r.Dir(), r.Retain(now))
 	}
 }
 
@@ -123,7 +132,7 @@ func (s *Set) retainTiered() {
 	now := time.Now()
 	for _, r := range s.All() {
 		if r.Tiered() {
-			s.await(r.Retain(now))
+			s.retainIn(r, now)
 		}
 	}
 }
@@ -131,17 +140,15 @@ func (s *Set) retainTiered() {
 // expireProducers forgets producers that have not written for producer.id.expiration.ms.
 func (s *Set) expireProducers() {
 	now, after := time.Now(), s.config.Load().Duration("producer.id.expiration.ms")
-	for _, r := range s.All() {
+	onDisks(s.All(), func(r *replica.Replica) {
 		if l := r.Log(); l != nil {
 			l.ExpireProducers(now, after)
 		}
-	}
+	})
 }
 
 // flushDue makes logs durable that have not been flushed for flush.ms.
 func (s *Set) flushDue() {
 	now := time.Now()
-	for _, r := range s.All() {
-		r.FlushDue(now)
-	}
+	onDisks(s.All(), func(r *replica.Replica) { r.FlushDue(now) })
 }

@@ -3,6 +3,7 @@ package replicaset
 import (
 	"errors"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka"
@@ -22,7 +23,7 @@ const (
 	blockedCheckInterval = 100 * time.Millisecond
 )
 
-// eachWaiting yields the replicas that are offline for lack of room.
+// eachWaiting yields the replicas that are offline for lack of room, or because their directory hangs.
 func (s *Set) eachWaiting(yield func(placedReplica) bool) {
 	s.waiting.Range(func(_, v any) bool {
 		p, _ := v.(placedReplica)
@@ -33,7 +34,7 @@ func (s *Set) eachWaiting(yield func(placedReplica) bool) {
 // waitingIn counts the replicas of a directory that are offline for lack of room.
 func (s *Set) waitingIn(d *logdir.Dir) (n int) {
 	for p := range s.eachWaiting {
-		if p.at.Dir == d {
+		if p.at.Dir == d && !p.hung {
 			n++
 		}
 	}
@@ -72,8 +73,10 @@ func (s *Set) openWaiting() {
 		if stillFull[p.at.Dir] && p.at.New || p.at.Dir.Err() != nil || !s.Running() {
 			continue
 		}
-		r, err := s.openReplica(p)
+		r, err := s.openUnlessHung(p)
 		if err != nil {
+			p.hung = errors.Is(err, errHung)
+			s.waiting.Store(p.Key, p)
 			stillFull[p.at.Dir] = stillFull[p.at.Dir] || p.at.New
 			continue
 		}
@@ -84,7 +87,7 @@ func (s *Set) openWaiting() {
 		roles = append(roles, reconcile.Role{Key: p.Key, Partition: now, Dir: reconcile.AssignedDir(now, s.o.ID)})
 	}
 	if len(roles) > 0 {
-		s.o.Logger.Info("opened replicas that were waiting for disk space", "count", len(roles))
+		s.o.Logger.Info("opened replicas that were waiting for their disk", "count", len(roles))
 		s.assignRoles(roles)
 		s.o.Heartbeat()
 	}
@@ -95,33 +98,38 @@ func (s *Set) removeFiles(d *logdir.Dir, name kafka.TopicPartition) error {
 	return s.o.FS.RemoveAll(filepath.Join(d.Path(), log.DirName(name.Topic, name.Partition)))
 }
 
-// closeAndDelete deletes a replica that is no longer in the set.
-func (s *Set) closeAndDelete(r *replica.Replica) error {
+// closeAndDelete deletes a replica that is no longer in the set. waited means that its log was never opened.
+func (s *Set) closeAndDelete(r *replica.Replica, waited bool) error {
 	err := r.Close(true)
 	if r.Log() != nil {
 		s.openLogs.Add(-1)
 	}
-	if _, waited := s.waiting.LoadAndDelete(r.Key()); waited && r.Dir().Err() == nil {
-		err = errors.Join(err, s.removeFiles(r.Dir(), kafka.TopicPartition{Topic: r.Topic(), Partition: r.Key().Partition}))
+	if waited && r.Dir().Err() == nil {
+		err = errors.Join(err, s.removeFiles(r.Dir(), nameOf(r)))
 	}
 	return err
 }
 
-// await waits until replicas have done some work, unless writes are waiting for space. A replica that is held up still does the
-// work before anything that is posted to it later.
-func (s *Set) await(done <-chan struct{}) {
+// await waits until the replicas of a directory have done some work, unless its disk lags or writes are waiting for space. A replica
+// that is held up still does the work before anything that is posted to it later.
+func (s *Set) await(d *logdir.Dir, done <-chan struct{}) {
+	began := time.Now()
+	awaitUnless(done, func() bool {
+		blocked := slices.ContainsFunc(s.dirs.Online(), func(d *logdir.Dir) bool { return d.Volume().Blocked() })
+		return time.Since(began) >= blockedCheckInterval && (blocked || d != nil && d.Watch().State().Lagging)
+	})
+}
+
+// awaitUnless reports whether done was closed before giveUp became true.
+func awaitUnless(done <-chan struct{}, giveUp func() bool) bool {
 	check := time.NewTicker(blockedCheckInterval)
 	defer check.Stop()
-	for {
+	for !giveUp() {
 		select {
 		case <-done:
-			return
+			return true
 		case <-check.C:
 		}
-		for _, d := range s.dirs.Online() {
-			if d.Volume().Blocked() {
-				return
-			}
-		}
 	}
+	return false
 }

@@ -235,6 +235,15 @@ groups:
           summary: "{{ $labels.log_directory }} on {{ $labels.instance }} is full, and its partitions refuse writes."
           description: "Free space. Writes resume without a restart."
           runbook: "docs/runbooks/disk-full.md"
+      - alert: ChanceryDiskHangs
+        expr: "(max_over_time(chancery_storage_log_dir_hung[5m])) == 1"
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.log_directory }} on {{ $labels.instance }} does not answer, or did not in the last 5 minutes."
+          description: "`chancery diagnose` says whether other replicas have taken over. Check the device and the kernel's log."
+          runbook: "docs/runbooks/disk-hangs.md"
       - alert: ChanceryControllerDiskLow
         expr: "(chancery_controller_metadata_dir_free_bytes / chancery_controller_metadata_dir_total_bytes) < 0.15"
         for: 10m

@@ -1,0 +1,89 @@
+package diagnose
+
+import (
+	"fmt"
+	"slices"
+
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/report"
+)
+
+func checkHungDisks(f *facts, c *findings) {
+	for _, d := range f.hungDisks {
+		if d.Operation == "" {
+			c.add(Finding{
+				Severity: Warning, Check: "disk-recovering", Summary: "on probation", Runbook: "disk-hangs",
+				Cause: "The log directory has hung and answers again. Its replicas return if that lasts.",
+				Next:  "Wait, and look for the cause in the kernel's log.",
+			}, "disk", "node %d, %s: trusted again in %s", d.Node, plain(d.Path), durationText(d.TrustedInSeconds))
+			continue
+		}
+		finding := Finding{
+			Severity: Warning, Check: "disk-hung", Summary: "not answering", Runbook: "disk-hangs",
+			Cause: "Operations on the log directory hang. Other replicas have taken over.",
+			Next:  "Check the device, its mount and the kernel's log. The replicas return by themselves once it answers.",
+		}
+		if led := f.ledFrom(d.Node, d.Path); len(led) > 0 {
+			finding.Severity, finding.Cause = Critical, "Operations on the log directory hang, and it still holds the leaders of some partitions."
+		}
+		c.add(finding, "disk", "node %d, %s: a %s has been waiting for %s", d.Node, plain(d.Path), plain(d.Operation), durationText(d.Seconds))
+	}
+}
+
+// heldIn returns the partitions that have a replica in a log directory.
+func (f *facts) heldIn(node int32, path string) map[topicPartition]bool {
+	held := map[topicPartition]bool{}
+	for _, d := range f.dirs {
+		for _, r := range d.Replicas {
+			if d.Node == node && d.Path == path {
+				held[topicPartition(r.TopicPartition)] = true
+			}
+		}
+	}
+	return held
+}
+
+// ledFrom returns the partitions whose leader is in a log directory.
+func (f *facts) ledFrom(node int32, path string) (led []topicPartition) {
+	held := f.heldIn(node, path)
+	for name, p := range f.partitions {
+		if p.Leader == node && held[name] {
+			led = append(led, name)
+		}
+	}
+	return led
+}
+
+func (f *facts) diskHangs(node int32) bool {
+	return slices.ContainsFunc(f.hungDisks, func(d report.HungDisk) bool { return d.Node == node })
+}
+
+func checkDamages(f *facts, c *findings) {
+	for _, d := range f.damages {
+		finding := Finding{
+			Severity: Warning, Check: "damaged", Summary: "of offsets being repaired", Runbook: "damaged-records",
+			Cause: "A segment is damaged on disk. Its node is restoring it from another copy.",
+			Next:  "Wait. If the repair keeps failing, remove the reason that it gives. Check the disk.",
+		}
+		if d.NoCopy {
+			loss := configdef.Loss{FirstOffset: d.StartOffset, LastOffset: d.EndOffset - 1}
+			loss.Topic, loss.Partition = d.Topic, d.Partition
+			finding.Severity, finding.Check, finding.Summary = Critical, "damaged-no-copy", "of offsets without an intact copy"
+			finding.Cause = "A segment is damaged on disk, and no replica or remote tier that answers has its records. Readers stop there."
+			finding.Next = "Bring back any replica that is down. Otherwise tell the owners of the topic, and give the offsets up."
+			finding.Commands = []string{fmt.Sprintf("chancery configs set cluster log.accepted.losses+=%s", loss)}
+		}
+		proof := fmt.Sprintf("%s:%d: node %d cannot read offsets %d to %d", d.Topic, d.Partition, d.Node, d.StartOffset, d.EndOffset-1)
+		for _, detail := range []string{d.Reason, d.Failure} {
+			if detail != "" {
+				proof += "; " + plain(detail)
+			}
+		}
+		added := c.add(finding, "range", "%s", proof)
+		added.Topics = include(added.Topics, d.Topic)
+	}
+}
+
+func (f *facts) damaged(p topicPartition) bool {
+	return slices.ContainsFunc(f.damages, func(d report.Damage) bool { return d.TopicPartition == p })
+}

@@ -1,0 +1,21 @@
+package activity
+
+import (
+	"context"
+
+	"chancery.example/chancery.git/services/kafka/report"
+)
+
+func (m *Monitor) hungDisks(context.Context, report.Query) (out report.Result[report.HungDisk]) {
+	if !m.replicas.Running() {
+		return out
+	}
+	for _, d := range m.replicas.Dirs() {
+		if s := d.Watch().State(); s.Hung {
+			out.Rows = append(out.Rows, report.HungDisk{Node: m.id, Path: d.Path(), Operation: s.Op.String(), Seconds: s.Waited.Seconds()})
+		} else if s.Troubled() {
+			out.Rows = append(out.Rows, report.HungDisk{Node: m.id, Path: d.Path(), TrustedInSeconds: s.Probation.Seconds()})
+		}
+	}
+	return out
+}
