@@ -30,12 +30,7 @@ func (h *Handlers) authorize(r *Request) (refusal *wire.Message, err error) {
 		r.Body = q.AppendTo(nil)
 	}
 	if v.Amends() {
-		r.edits = append(r.edits, func(m *wire.Message) error {
-			at := r.responseBodyAt()
-			body, err := v.Amend(r.Key, r.Version, m.B[at:])
-			m.B = append(m.B[:at], body...)
-			return err
-		})
+		r.edits = append(r.edits, func(m *wire.Message) error { return r.editBody(m, v.Amend) })
 	}
 	return nil, nil
 }

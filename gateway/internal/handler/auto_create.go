@@ -12,11 +12,16 @@ import (
 	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // autoCreateGather is how long a topic's creation waits for others that are asked for at the same time. It is well below
 // the pause after which clients ask again, and then find the topic.
 const autoCreateGather = 50 * time.Millisecond
+
+// maxAutoCreations bounds the topics of a tenant that are being created, since that outlives the request and its memory. The
+// others are created when the client asks again.
+const maxAutoCreations = 1000
 
 // topicCreation tracks the topics being auto-created, so that many clients asking for one topic cause one request to the
 // controller.
@@ -24,14 +29,19 @@ type topicCreation struct {
 	mu sync.Mutex
 	// inFlight has a channel for each topic, which is closed when the attempt to create it is over.
 	inFlight map[string]chan struct{}
+	counts   map[tenant.Prefix]int
 }
 
-// begin returns the names that nobody is creating yet, for which the caller must call end, and the channels of all names.
+// begin returns the names that nobody is creating yet, for which the caller must call end, and the channels of those that anybody is.
 func (c *topicCreation) begin(names []string) (mine []string, done []chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, n := range names {
-		if c.inFlight[n] == nil {
+		if owner := tenant.PrefixOf(n); c.inFlight[n] == nil {
+			if c.counts[owner] >= maxAutoCreations && !internaltopic.Is(n) {
+				continue
+			}
+			c.counts[owner]++
 			c.inFlight[n] = make(chan struct{})
 			mine = append(mine, n)
 		}
@@ -46,6 +56,10 @@ func (c *topicCreation) end(names []string) {
 	for _, n := range names {
 		close(c.inFlight[n])
 		delete(c.inFlight, n)
+		owner := tenant.PrefixOf(n)
+		if c.counts[owner]--; c.counts[owner] == 0 {
+			delete(c.counts, owner)
+		}
 	}
 }
 

@@ -2,6 +2,7 @@ package handler
 
 import (
 	"context"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -32,11 +33,13 @@ func on[Q any, PQ request[Q]](f func(*Handlers, context.Context, *Request, PQ) (
 	}
 }
 
-// encode builds the response frame.
+// encode builds the response frame, which stays without a body if there is no memory for it.
 func (h *Handlers) encode(r *Request, resp kmsg.Response) *wire.Message {
 	resp.SetVersion(r.Version)
-	m := h.newMessage(r)
-	m.B = resp.AppendTo(m.B)
+	m, size := h.newMessage(r), api.SizeOf(resp, r.Memory.LimitBytes()).EncodedBytes
+	if r.Memory.Reach(r.ctx, r.builtBytes+size) == nil {
+		m.B = resp.AppendTo(slices.Grow(m.B, int(size)))
+	}
 	return m
 }
 

@@ -14,12 +14,15 @@ import (
 
 // DescribeClientQuotas lists the quotas in the metadata log. kafka-configs.sh calls it before it describes SCRAM users.
 
-func (h *Handlers) describeClientQuotas(_ context.Context, _ *Request, q *kmsg.DescribeClientQuotasRequest) (kmsg.Response, error) {
+func (h *Handlers) describeClientQuotas(_ context.Context, r *Request, q *kmsg.DescribeClientQuotasRequest) (kmsg.Response, error) {
 	if err := checkQuotaFilter(q); err != nil {
 		return api.ErrorResponse(q, err), nil
 	}
 	resp := &kmsg.DescribeClientQuotasResponse{ErrorMessage: new(""), Entries: []kmsg.DescribeClientQuotasResponseEntry{}}
 	for entity, quotas := range h.Image().ClientQuotas() {
+		if t := r.Conn.Tenant; !t.Owns(entity.User.Name) && !t.Owns(entity.ClientID.Name) {
+			continue
+		}
 		parts := quotaParts(entity)
 		maps.DeleteFunc(parts, func(_ string, name metadata.QuotaName) bool { return !name.Set })
 		if !matchesQuotaFilter(q, parts) {

@@ -1,7 +1,6 @@
 package handler
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 
@@ -65,7 +64,7 @@ func (h *Handlers) addReport(ctx context.Context, r *Request, asked []byte, resp
 	var err error
 	queued, cancel := context.WithTimeout(ctx, 2*reportrpc.Timeout)
 	defer cancel()
-	busy := h.reportSlots.Do(queued, cmp.Or(string(r.Conn.Tenant), r.Conn.Principal), func() {
+	busy := h.reportSlots.Do(queued, r.Conn.owner(), func() {
 		body, err = reports.Answer(ctx, h.Reports, reports.Viewer{Principal: r.Conn.Principal, Tenant: r.Conn.Tenant, Access: r.Access}, asked)
 	})
 	if busy != nil {

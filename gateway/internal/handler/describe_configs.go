@@ -33,7 +33,11 @@ func (h *Handlers) describeConfigs(ctx context.Context, r *Request, q *kmsg.Desc
 		x := &q.Resources[i]
 		if metadata.ResourceType(x.ResourceType) != metadata.ResourceTopic || x.ConfigNames != nil ||
 			img.TopicByName(x.ResourceName) == nil || len(img.Config(metadata.ResourceTopic, x.ResourceName)) > 0 {
-			resp.Resources = append(resp.Resources, h.describeResource(ctx, r, img, q, x))
+			out := h.describeResource(ctx, r, img, q, x)
+			if !r.chargeEntry(&out) || ctx.Err() != nil {
+				return nil, ctx.Err()
+			}
+			resp.Resources = append(resp.Resources, out)
 			continue
 		}
 		if plain.Configs == nil {

@@ -172,12 +172,16 @@ func (h *Handlers) fetch(ctx context.Context, r *Request) (*wire.Message, error)
 	if code != errcode.None {
 		return h.fetchResponse(r, nil, fetchsession.Answer{Error: code}), nil
 	}
+	wait, err := r.chargePoll(len(about.Reads), time.Duration(max(q.maxWaitMs, 0))*time.Millisecond)
+	if err != nil {
+		return nil, err
+	}
 	f := &fetching{h: h, r: r, q: q, session: about}
 	f.resumeWatch()
 	if len(f.reads) > 0 && q.replicaID < 0 && !validIsolation(q.isolation) {
 		return f.failAll(errcode.UnknownServerError), nil
 	}
-	f.run(ctx)
+	f.run(ctx, wait)
 	f.failNegativeSizes()
 	answer := about.Finish(h.Now(), f.outcome())
 	return h.fetchResponse(r, f, answer), nil
@@ -221,10 +225,9 @@ func failedResult(code errcode.Code) storage.FetchPartitionResult {
 }
 
 // run reads all partitions, retrying briefly during a leader change.
-func (f *fetching) run(ctx context.Context) {
+func (f *fetching) run(ctx context.Context, wait time.Duration) {
 	began := f.h.Now()
 	defer func() { f.r.Waited += f.h.Now().Sub(began) }()
-	wait := time.Duration(max(f.q.maxWaitMs, 0)) * time.Millisecond
 	f.r.Trace.ExpectWait(wait)
 	retryUntil := began.Add(min(wait, handoverWait))
 	for reopened := false; ; {

@@ -7,6 +7,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/trace"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/workers"
 )
 
 // ask fetches from all nodes, waiting at most wait for the client's minimum of bytes.
@@ -15,7 +16,7 @@ func (f *fetching) ask(ctx context.Context, wait time.Duration) {
 		return
 	}
 	maxBytes := f.r.Conn.Memory.ReserveFetch(min(f.q.maxBytes, f.h.config.FetchMaxBytes))
-	defer f.r.Conn.Memory.ReleaseFetch(maxBytes)
+	defer func() { f.r.Conn.Memory.ReleaseFetch(maxBytes, f.recordBytes()) }()
 	minBytes := min(f.q.minBytes, maxBytes)
 	if f.failed || wait < 0 {
 		wait = 0
@@ -31,6 +32,13 @@ func (f *fetching) ask(ctx context.Context, wait time.Duration) {
 	}
 	f.readTier(ctx, maxBytes)
 	f.holdFailedColdReads(ctx, began.Add(wait))
+}
+
+func (f *fetching) recordBytes() (n int) {
+	for i := range f.results {
+		n += f.results[i].Records.Len()
+	}
+	return n
 }
 
 // askNodes fetches from all nodes; from a single one without starting a goroutine.
@@ -170,21 +178,15 @@ func (f *fetching) askSeveral(ctx context.Context, wait time.Duration, minBytes,
 func (f *fetching) askAll(ctx context.Context, ask func(context.Context, int32) (*storage.FetchResult, error), firstEnds bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	answers := make(chan nodeAnswer, len(f.nodes))
-	for _, node := range f.nodes {
-		go func() {
-			res, err := ask(ctx, node)
-			answers <- nodeAnswer{node, res, err}
-		}()
-	}
 	// Collect all results first: the goroutines read what take writes.
-	got := make([]nodeAnswer, 0, len(f.nodes))
-	for range f.nodes {
-		got = append(got, <-answers)
+	got := make([]nodeAnswer, len(f.nodes))
+	workers.Each(len(got), len(got), func(i int) {
 		if firstEnds {
-			cancel()
+			defer cancel()
 		}
-	}
+		res, err := ask(ctx, f.nodes[i])
+		got[i] = nodeAnswer{f.nodes[i], res, err}
+	})
 	for _, a := range got {
 		f.take(a.node, a.res, a.err)
 	}

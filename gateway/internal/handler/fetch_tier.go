@@ -26,6 +26,9 @@ import (
 // maxWaitWithRecords bounds the wait for a turn of a fetch that has records of other partitions already.
 const maxWaitWithRecords = 50 * time.Millisecond
 
+// maxColdReads bounds the reads that one fetch starts.
+const maxColdReads = 256
+
 // readTier reads the partitions that the nodes have marked.
 func (f *fetching) readTier(ctx context.Context, maxBytes int32) {
 	var cold []int
@@ -55,8 +58,8 @@ func (f *fetching) readTier(ctx context.Context, maxBytes int32) {
 	defer cancel()
 	began := f.h.Now()
 	quota, first := f.r.Quota.AwaitColdRead(waiting, turn), 0
-	if quota < math.MaxInt32 {
-		// The quota may not reach to the last partition, and none must starve.
+	if quota < math.MaxInt32 || len(cold) > maxColdReads {
+		// The quota or the bound may not reach to the last partition, and none must starve.
 		first, turn = rand.IntN(len(cold)), max(0, turn-f.h.Now().Sub(began))
 	}
 	parts := make([]coldPart, len(cold))
@@ -68,7 +71,7 @@ func (f *fetching) readTier(ctx context.Context, maxBytes int32) {
 		if p.read = f.r.Conn.coldReads.resume(f.coldPosition(p.index)); p.read != nil {
 			p.resumed = true
 			quota -= min(p.read.maxBytes, quota)
-		} else if quota > 0 && (share > 0 || n == 0) {
+		} else if quota > 0 && (share > 0 || n == 0) && k < maxColdReads {
 			allowed := min(p.maxBytes, quota)
 			quota -= allowed
 			f.startCold(ctx, p, allowed, turn)
@@ -191,7 +194,7 @@ func (f *fetching) deliverCold(ctx context.Context, parts []coldPart, room int, 
 			f.r.Quota.Charge(f.h.Now(), throttle.ColdRead, int64(res.Records.Len()))
 		}
 	}
-	f.r.Conn.coldReads.keep(later, f.h.config.FetchMaxBytes)
+	f.r.Conn.coldReads.keep(later, f.h.config.FetchMaxBytes, f.r.Conn.Memory)
 }
 
 // readAfterGap answers a partition with the first local records, if there are any, when the remote tier has only an empty batch up

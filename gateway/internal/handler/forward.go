@@ -22,11 +22,19 @@ import (
 // forwardSlack is how much longer than its own timeout a request may take on its way to the controller and back.
 const forwardSlack = 5 * time.Second
 
+// CreateTopics cannot be asked twice, and its response has all configs of each topic, for as many as the controller creates at once.
+const createdTopicBytes, maxCreatedTopics = 2 << 10, 10_000
+
 // toController forwards a request to the active controller.
 func (h *Handlers) toController(ctx context.Context, r *Request) (*wire.Message, error) {
 	q, err := api.Decode(r.Key, r.Version, r.Body)
 	if err != nil {
 		return nil, wire.ErrMalformed
+	}
+	if create, ok := q.(*kmsg.CreateTopicsRequest); ok {
+		if err := r.Memory.Reach(ctx, createdTopicBytes*int64(min(len(create.Topics), maxCreatedTopics))); err != nil {
+			return nil, err
+		}
 	}
 	reply, err := h.forward(ctx, r, q, r.Body)
 	if err != nil {
@@ -47,7 +55,8 @@ func (h *Handlers) forward(ctx context.Context, r *Request, q kmsg.Request, body
 	defer cancel()
 	began := h.Now()
 	defer func() { r.Waited += h.Now().Sub(began) }()
-	reply, err := h.Controller.Handle(ctx, h.envelope(r, body))
+	e := h.envelope(r, body)
+	reply, err := r.call(ctx, e, func() (*commonv1.EnvelopeReply, error) { return h.Controller.Handle(ctx, e) })
 	r.Quota.Charge(h.Now(), throttle.Mutations, reply.GetMutations())
 	r.Trace.Add(began, trace.Call{Service: trace.Controller, Timing: reply.GetTiming(), Err: err})
 	if err != nil {

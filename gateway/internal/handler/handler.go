@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -106,10 +107,18 @@ type Request struct {
 	OverQuota bool
 	// Trace notes the calls to other services; nil if tracing is off.
 	Trace *trace.Trace
+	// Memory is charged for the work on the request's batch; see budget.go.
+	Memory *memory.Work
 	// Response and Err are the outcome. Both are nil if there is no response; an error closes the connection.
 	Response *wire.Message
 	Err      error
 
+	// ctx ends the waits for memory.
+	ctx context.Context
+	// admittedBody is the body as the client sent it, once there is the memory to decode it.
+	admittedBody []byte
+	// builtBytes is what the entries of the response take so far.
+	builtBytes int64
 	// edits are applied to the response, last first.
 	edits []func(*wire.Message) error
 	// timed means that the request counts towards request_percentage.
@@ -141,6 +150,8 @@ const (
 
 func watchedOrder(*Request) Order { return Watched }
 
+type handleFunc = func(h *Handlers, ctx context.Context, r *Request) (*wire.Message, error)
+
 // API is an API with its handler.
 type API struct {
 	*api.Spec
@@ -149,7 +160,7 @@ type API struct {
 	// EndsOnDrain marks long polls, which return early when the gateway shuts down.
 	EndsOnDrain bool
 	// Handle answers a request. A nil message without an error means that there is no response.
-	Handle func(h *Handlers, ctx context.Context, r *Request) (*wire.Message, error)
+	Handle handleFunc
 	// HandleBatch replaces Handle for an API that gains from taking pipelined requests together. It executes them in order.
 	HandleBatch func(h *Handlers, ctx context.Context, rs []*Request, done Done)
 
@@ -254,6 +265,9 @@ type Handlers struct {
 	producerIDs *controllerclient.ProducerIDs
 	produces    producePool
 	reportSlots *ratelimit.Slots
+	scanSlots   *ratelimit.Slots
+	refusals    atomic.Int64
+	refusalLog  ratelimit.Log
 
 	shareSessions sharesession.Cache
 }
@@ -261,6 +275,7 @@ type Handlers struct {
 // New creates the handlers of a gateway.
 func New(config Config, deps Deps) *Handlers {
 	h := &Handlers{config: config, Deps: deps, reportSlots: ratelimit.NewSlots(maxReports, maxReportsPerOwner)}
+	h.scanSlots = ratelimit.NewSlots(maxScans, maxScansPerOwner)
 	handlers := table()
 	if deps.ClientMetrics == nil {
 		delete(handlers, kmsg.GetTelemetrySubscriptions)
@@ -273,7 +288,7 @@ func New(config Config, deps Deps) *Handlers {
 		}
 	}
 	h.producerIDs = controllerclient.NewProducerIDs(deps.Controller.Handle, config.RequestTimeout)
-	h.creating.inFlight = make(map[string]chan struct{})
+	h.creating.inFlight, h.creating.counts = map[string]chan struct{}{}, map[tenant.Prefix]int{}
 	h.byKey = make(map[int16]*API, len(h.apis))
 	for i := range h.apis {
 		h.byKey[h.apis[i].Key] = &h.apis[i]

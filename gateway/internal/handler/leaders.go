@@ -2,8 +2,8 @@ package handler
 
 import (
 	"context"
+	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/trace"
@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/workers"
 )
 
 const (
@@ -100,30 +101,23 @@ func routeCalls(img metadata.Reader, calls []leaderCall) map[int32][]int {
 
 // askLeaders asks the nodes concurrently. Calls that a node did not answer get NotLeaderOrFollower.
 func (h *Handlers) askLeaders(ctx context.Context, t *trace.Trace, calls []leaderCall, routes map[int32][]int, offset int64, ask askLeader) {
-	var wg sync.WaitGroup
-	for id, indexes := range routes {
-		one := func() {
-			node, err := h.Storage(id)
-			if err == nil {
-				called := t.Now()
-				err = ask(ctx, node, offset, indexes)
-				t.Add(called, trace.Call{Service: trace.Storage, Node: id, Err: err})
-			}
-			if err == nil {
-				return
-			}
-			h.Logger.Debug("request to a partition leader failed", "node", id, "error", err)
-			for _, i := range indexes {
-				calls[i].code = errcode.NotLeaderOrFollower
-			}
+	ids := slices.Collect(maps.Keys(routes))
+	workers.Each(len(ids), maxFanOut, func(k int) {
+		id, indexes := ids[k], routes[ids[k]]
+		node, err := h.Storage(id)
+		if err == nil {
+			called := t.Now()
+			err = ask(ctx, node, offset, indexes)
+			t.Add(called, trace.Call{Service: trace.Storage, Node: id, Err: err})
 		}
-		if len(routes) == 1 {
-			one()
+		if err == nil {
 			return
 		}
-		wg.Go(one)
-	}
-	wg.Wait()
+		h.Logger.Debug("request to a partition leader failed", "node", id, "error", err)
+		for _, i := range indexes {
+			calls[i].code = errcode.NotLeaderOrFollower
+		}
+	})
 }
 
 // settleCalls keeps calls with a transient error pending. An unknown topic counts as transient at first, since it may just have

@@ -11,8 +11,8 @@ import (
 // releases of sarama send it whatever ApiVersions says, and by default do not report that their commits fail.
 func Legacy(key, version int16) bool { return key == kmsg.OffsetCommit.Int16() && version == 1 }
 
-// Upgrade rewrites a legacy request in the next version, whose response has the same format. It leaves other requests alone.
-func (r *Request) Upgrade() error {
+// upgrade rewrites a legacy request in the next version, whose response has the same format. It leaves other requests alone.
+func (r *Request) upgrade() error {
 	if !Legacy(r.Key, r.Version) {
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/gateway/internal/trace"
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -46,7 +47,8 @@ func listShards[R kmsg.Response](ctx context.Context, h *Handlers, r *Request, k
 	ctx, cancel := context.WithTimeout(ctx, h.config.RequestTimeout)
 	defer cancel()
 	began := h.Now()
-	replies, err := h.Coordinator.HandleAll(ctx, kind, h.envelope(r, r.Body))
+	e := h.envelope(r, r.Body)
+	replies, err := r.callAll(ctx, e, func() ([]*commonv1.EnvelopeReply, error) { return h.Coordinator.HandleAll(ctx, kind, e) })
 	r.Trace.Add(began, trace.Call{Service: trace.Coordinator, Err: err})
 	r.Waited += h.Now().Sub(began)
 	parts := make([]R, len(replies))

@@ -3,7 +3,6 @@ package handler
 import (
 	"context"
 	"math"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -11,6 +10,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/trace"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/workers"
 )
 
 // maxTimestamp asks ListOffsets for the record with the largest timestamp.
@@ -38,38 +38,35 @@ func (h *Handlers) searchTier(ctx context.Context, r *Request, req *kmsg.ListOff
 	turn, began := h.remoteFetchMaxWait(r)/2, h.Now()
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var wg sync.WaitGroup
-	for _, i := range cold {
+	workers.Each(len(cold), maxFanOut, func(k int) {
+		i := cold[k]
 		res := asked.results[i]
-		wg.Go(func() {
-			q := &tieringv1.FindOffsetRequest{
-				TopicId: res.GetTopicId(), Partition: res.GetPartition(), TimestampMs: asked.requests[i].Timestamp, LeaderEpoch: res.GetCurrentLeaderEpoch(),
-				LogStartOffset: res.GetLogStartOffset(), LocalLogStartOffset: res.GetLocalLogStartOffset(),
+		q := &tieringv1.FindOffsetRequest{
+			TopicId: res.GetTopicId(), Partition: res.GetPartition(), TimestampMs: asked.requests[i].Timestamp, LeaderEpoch: res.GetCurrentLeaderEpoch(),
+			LogStartOffset: res.GetLogStartOffset(), LocalLogStartOffset: res.GetLocalLogStartOffset(),
+		}
+		if q.TimestampMs == maxTimestamp {
+			// Not paced: the segments' metadata answers it, unless the newest record is remote.
+			q.TimestampMs, q.MaxTimestampAtLeastMs = math.MaxInt64, new(res.GetTimestamp())
+		} else {
+			h.awaitTurn(ctx, turn)
+		}
+		called := r.Trace.Now()
+		found, err := h.Tiering.FindOffset(ctx, q)
+		r.Trace.Add(called, trace.Call{Service: trace.Tiering, Topic: asked.calls[i].topic, Partition: q.GetPartition(), Err: err})
+		switch {
+		case err != nil:
+			h.Logger.Debug("cannot search the remote tier", "topic", asked.calls[i].topic, "partition", asked.calls[i].partition, "error", err)
+			code := errcode.Of(err)
+			if ctx.Err() != nil {
+				code = errcode.RequestTimedOut
 			}
-			if q.TimestampMs == maxTimestamp {
-				// Not paced: the segments' metadata answers it, unless the newest record is remote.
-				q.TimestampMs, q.MaxTimestampAtLeastMs = math.MaxInt64, new(res.GetTimestamp())
-			} else {
-				h.awaitTurn(ctx, turn)
-			}
-			called := r.Trace.Now()
-			found, err := h.Tiering.FindOffset(ctx, q)
-			r.Trace.Add(called, trace.Call{Service: trace.Tiering, Topic: asked.calls[i].topic, Partition: q.GetPartition(), Err: err})
-			switch {
-			case err != nil:
-				h.Logger.Debug("cannot search the remote tier", "topic", asked.calls[i].topic, "partition", asked.calls[i].partition, "error", err)
-				code := errcode.Of(err)
-				if ctx.Err() != nil {
-					code = errcode.RequestTimedOut
-				}
-				asked.calls[i].answer(code)
-			case found.GetFound():
-				res.Offset, res.Timestamp, res.LeaderEpoch = found.GetOffset(), found.GetTimestampMs(), found.GetLeaderEpoch()
-				asked.calls[i].answer(errcode.None)
-			}
-		})
-	}
-	wg.Wait()
+			asked.calls[i].answer(code)
+		case found.GetFound():
+			res.Offset, res.Timestamp, res.LeaderEpoch = found.GetOffset(), found.GetTimestampMs(), found.GetLeaderEpoch()
+			asked.calls[i].answer(errcode.None)
+		}
+	})
 	r.Waited += h.Now().Sub(began)
 }
 

@@ -2,6 +2,7 @@ package handler
 
 import (
 	"context"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -46,7 +47,9 @@ func (h *Handlers) metadata(ctx context.Context, r *Request, req *kmsg.MetadataR
 		resp.Topics = append(resp.Topics, unknown)
 	}
 	operations := r.Version >= 8 && req.IncludeTopicAuthorizedOperations
-	h.addTopics(img, r, resp, wanted, operations)
+	if !addTopics(img, r, resp, wanted, operations) {
+		return nil, nil
+	}
 	if !wanted.all && (r.Version < 4 || req.AllowAutoTopicCreation) && h.config.AutoCreateTopics {
 		r.Access.DenyAutoCreation(resp)
 		h.createUnknown(ctx, r, resp)
@@ -92,32 +95,37 @@ func wantedOf(req *kmsg.MetadataRequest) (wantedTopics, errcode.Code) {
 	return w, errcode.None
 }
 
-func (h *Handlers) addTopics(img metadata.Reader, r *Request, resp *kmsg.MetadataResponse, wanted wantedTopics, operations bool) {
-	add := func(t kmsg.MetadataResponseTopic) {
+// addTopics reports whether there was the memory for all.
+func addTopics(img metadata.Reader, r *Request, resp *kmsg.MetadataResponse, wanted wantedTopics, operations bool) bool {
+	add := func(t kmsg.MetadataResponseTopic) bool {
 		if operations {
 			t.AuthorizedOperations = acl.TopicOperations
 		}
 		resp.Topics = append(resp.Topics, t)
+		return r.chargeEntry(&resp.Topics[len(resp.Topics)-1])
 	}
 	if wanted.all {
 		for t := range img.TopicsOf(r.Conn.Tenant) {
-			add(describeTopic(img, t, r.Version))
+			if !add(describeTopic(img, t, r.Version)) {
+				return false
+			}
 		}
-		return
+		return true
 	}
-	for _, name := range wanted.names {
-		if t := img.TopicByName(name); t != nil {
-			add(describeTopic(img, t, r.Version))
-			continue
-		}
-		unknown := kmsg.NewMetadataResponseTopic()
-		unknown.Topic, unknown.IsInternal = &name, internaltopic.Is(name)
-		unknown.ErrorCode = int16(errcode.UnknownTopicOrPartition)
-		if kafka.CheckTopicName(name) != nil {
-			unknown.ErrorCode = int16(errcode.InvalidTopicException)
-		}
-		add(unknown)
+	return !slices.ContainsFunc(wanted.names, func(name string) bool { return !add(describeNamed(img, name, r.Version)) })
+}
+
+func describeNamed(img metadata.Reader, name string, version int16) kmsg.MetadataResponseTopic {
+	if t := img.TopicByName(name); t != nil {
+		return describeTopic(img, t, version)
 	}
+	unknown := kmsg.NewMetadataResponseTopic()
+	unknown.Topic, unknown.IsInternal = &name, internaltopic.Is(name)
+	unknown.ErrorCode = int16(errcode.UnknownTopicOrPartition)
+	if kafka.CheckTopicName(name) != nil {
+		unknown.ErrorCode = int16(errcode.InvalidTopicException)
+	}
+	return unknown
 }
 
 func describeTopic(img metadata.Reader, t *metadata.Topic, version int16) kmsg.MetadataResponseTopic {

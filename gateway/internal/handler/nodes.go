@@ -3,13 +3,14 @@ package handler
 import (
 	"context"
 	"fmt"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/gateway/internal/trace"
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/workers"
 )
 
 // callNode sends a Kafka request to one storage node and reads its response into resp. It may be called concurrently for one r.
@@ -23,13 +24,16 @@ func (h *Handlers) callNode(ctx context.Context, r *Request, id int32, q kmsg.Re
 	e := h.envelope(r, q.AppendTo(nil))
 	e.ApiKey, e.ApiVersion = int32(q.Key()), int32(q.GetVersion())
 	called := r.Trace.Now()
-	reply, err := node.Handle(ctx, &storagev1.HandleRequest{Envelope: e})
+	reply, err := r.call(ctx, e, func() (*commonv1.EnvelopeReply, error) {
+		got, err := node.Handle(ctx, &storagev1.HandleRequest{Envelope: e})
+		return got.GetReply(), err
+	})
 	r.Trace.Add(called, trace.Call{Service: trace.Storage, Node: id, Err: err})
 	if err != nil {
 		return fmt.Errorf("node %d: %w", id, err)
 	}
 	resp.SetVersion(q.GetVersion())
-	if err := resp.ReadFrom(reply.GetReply().GetBody()); err != nil {
+	if err := resp.ReadFrom(reply.GetBody()); err != nil {
 		return fmt.Errorf("%s response of node %d: %w", kmsg.NameForKey(q.Key()), id, err)
 	}
 	return nil
@@ -54,17 +58,13 @@ func (h *Handlers) askAddressed(ctx context.Context, r *Request, q kmsg.Request)
 	nodes := addressedNodes(h.Image(), r)
 	out := make([]nodeResponse, len(nodes))
 	began := h.Now()
-	var wg sync.WaitGroup
-	for i, id := range nodes {
-		wg.Go(func() {
-			resp := q.ResponseKind()
-			out[i] = nodeResponse{node: id, err: h.callNode(ctx, r, id, q, resp)}
-			if out[i].err == nil {
-				out[i].resp = resp
-			}
-		})
-	}
-	wg.Wait()
+	workers.Each(len(nodes), maxFanOut, func(i int) {
+		resp := q.ResponseKind()
+		out[i] = nodeResponse{node: nodes[i], err: h.callNode(ctx, r, nodes[i], q, resp)}
+		if out[i].err == nil {
+			out[i].resp = resp
+		}
+	})
 	r.Waited += h.Now().Sub(began)
 	return out
 }

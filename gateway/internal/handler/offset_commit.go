@@ -2,13 +2,13 @@ package handler
 
 import (
 	"context"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/workers"
 )
 
 // offsetCommits serves OffsetCommit (8). The commits of one shard go to its owner in one call, which costs little more than one commit.
@@ -30,36 +30,29 @@ func (h *Handlers) offsetCommits(ctx context.Context, rs []*Request, done Done) 
 	}
 	answers := make([]*wire.Message, len(rs))
 	began := h.Now()
-	parts := h.splitGroups(ctx, rs[0], groups)
-	var wg sync.WaitGroup
-	for i := 1; i < len(parts); i++ {
-		wg.Go(func() { h.commitPart(ctx, rs, &parts[i], answers) })
-	}
-	if len(parts) > 0 {
-		h.commitPart(ctx, rs, &parts[0], answers)
-	}
-	wg.Wait()
+	parts := h.splitByShard(ctx, rs[0], metadata.GroupShard, groups)
+	workers.Each(len(parts), maxFanOut, func(i int) { h.commitPart(ctx, rs, &parts[i], answers) })
 	waited := h.Now().Sub(began)
-	codes := groupCodes(len(rs), parts)
+	codes := itemCodes(len(rs), parts)
 	for i, r := range rs {
 		r.Waited += waited
 		if answers[i] == nil {
 			answers[i] = h.encode(r, api.ErrorResponse(&queries[i], codes[i].Err()))
 		}
-		r.answer(answers[i], nil)
+		h.answer(r, answers[i], nil)
 	}
 	done(rs)
 }
 
 // commitPart has the owner of one shard execute its part of the requests.
-func (h *Handlers) commitPart(ctx context.Context, rs []*Request, p *groupPart, answers []*wire.Message) {
-	first := rs[p.groups[0]]
+func (h *Handlers) commitPart(ctx context.Context, rs []*Request, p *shardPart, answers []*wire.Message) {
+	first := rs[p.items[0]]
 	e := h.envelope(first, first.Body)
-	for _, i := range p.groups[1:] {
+	for _, i := range p.items[1:] {
 		e.More = append(e.More, rs[i].Body)
 	}
 	reply, err := h.askOwner(ctx, first, metadata.GroupShard, p.shard, e)
-	for k, i := range p.groups {
+	for k, i := range p.items {
 		body := reply.GetBody()
 		switch {
 		case err != nil:

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // OffsetFetch (9): the committed offsets of groups.
@@ -29,9 +30,9 @@ func (h *Handlers) offsetFetchSeveral(ctx context.Context, r *Request, req *kmsg
 	for i := range req.Groups {
 		names[i] = req.Groups[i].Group
 	}
-	parts := h.splitGroups(ctx, r, names)
+	parts := h.splitByShard(ctx, r, metadata.GroupShard, names)
 	answers := make([]*kmsg.OffsetFetchResponseGroup, len(names))
-	h.askGroups(ctx, r, parts, func(groups []int) []byte {
+	h.askShards(ctx, r, parts, func(groups []int) []byte {
 		if len(parts) == 1 {
 			return r.Body
 		}
@@ -41,19 +42,19 @@ func (h *Handlers) offsetFetchSeveral(ctx context.Context, r *Request, req *kmsg
 			part.Groups[k] = req.Groups[i]
 		}
 		return part.AppendTo(nil)
-	}, func(p *groupPart, reply []byte) error {
+	}, func(p *shardPart, reply []byte) error {
 		resp := kmsg.NewPtrOffsetFetchResponse()
 		resp.SetVersion(r.Version)
-		if err := resp.ReadFrom(reply); err != nil || len(resp.Groups) != len(p.groups) {
-			return fmt.Errorf("answer to OffsetFetch with %d groups, not %d: %w", len(resp.Groups), len(p.groups), err)
+		if err := resp.ReadFrom(reply); err != nil || len(resp.Groups) != len(p.items) {
+			return fmt.Errorf("answer to OffsetFetch with %d groups, not %d: %w", len(resp.Groups), len(p.items), err)
 		}
-		for k, i := range p.groups {
+		for k, i := range p.items {
 			answers[i] = &resp.Groups[k]
 		}
 		return nil
 	})
 	resp := kmsg.NewPtrOffsetFetchResponse()
-	codes := groupCodes(len(names), parts)
+	codes := itemCodes(len(names), parts)
 	for i, name := range names {
 		if answers[i] != nil {
 			resp.Groups = append(resp.Groups, *answers[i])

@@ -146,9 +146,9 @@ func (ps produces) finish() {
 	for _, p := range ps {
 		p.r.Waited = waited
 		if p.acks == storage.AcksNone {
-			p.r.answer(nil, p.errorOfAcksZero())
+			h.answer(p.r, nil, p.errorOfAcksZero())
 		} else {
-			p.r.answer(p.response(), nil)
+			h.answer(p.r, p.response(), nil)
 		}
 		first.requests = append(first.requests, p.r)
 	}

@@ -1,6 +1,7 @@
 package handler
 
 import (
+	"bytes"
 	"encoding/binary"
 	"time"
 
@@ -81,10 +82,6 @@ func (a *API) ChargeResponse(r *Request, m *wire.Message, worked time.Duration, 
 
 // raiseThrottleTime edits an encoded response in place, if its version has a throttle time.
 func raiseThrottleTime(spec *api.Spec, version int16, body []byte, ms int32) {
-	if key := kmsg.Key(spec.Key); key == kmsg.Fetch || key == kmsg.ShareFetch {
-		binary.BigEndian.PutUint32(body, uint32(ms)) // These bodies lack their records, so they cannot be decoded.
-		return
-	}
 	resp, ok := kmsg.ResponseForKey(spec.Key).(interface {
 		kmsg.Response
 		kmsg.ThrottleResponse
@@ -93,7 +90,14 @@ func raiseThrottleTime(spec *api.Spec, version int16, body []byte, ms int32) {
 	if !ok {
 		return
 	}
-	if resp.SetVersion(version); resp.ReadFrom(body) != nil {
+	resp.SetVersion(version)
+	resp.SetThrottle(-1)
+	if bytes.HasPrefix(resp.AppendTo(nil), []byte{0xff, 0xff, 0xff, 0xff}) {
+		// Most responses begin with it. Decoding a large one would take memory, and those of fetches lack their records.
+		binary.BigEndian.PutUint32(body, max(binary.BigEndian.Uint32(body), uint32(ms)))
+		return
+	}
+	if resp.ReadFrom(body) != nil {
 		return
 	}
 	current, _ := resp.Throttle()

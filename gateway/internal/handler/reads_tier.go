@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -34,7 +35,11 @@ type coldRead struct {
 	committedEnd int64
 	// drop cancels the read, and releases a result that nobody has taken.
 	drop   context.CancelFunc
+	ctx    context.Context
 	expiry *time.Timer
+	// keptBytes is charged to memory while the read is kept.
+	keptBytes int64
+	memory    *memory.Account
 
 	// The fields below are set before finished. A read that got no turn has neither a result nor an error.
 	finished atomic.Bool
@@ -57,6 +62,7 @@ type coldReads struct {
 // start runs a read in the background, until it is dropped or the connection's context ends.
 func (c *coldReads) start(ctx context.Context, r *coldRead, read func(context.Context) (*storagerpc.TierRead, error)) {
 	ctx, r.drop = context.WithCancel(ctx)
+	r.ctx = ctx
 	go func() {
 		got, err := read(ctx)
 		if ctx.Err() == nil {
@@ -111,8 +117,9 @@ func (c *coldReads) resume(partition kafka.TopicIDPartition, position coldPositi
 	return r
 }
 
-// keep stores the reads that a fetch did not deliver. If the connection's other reads ask for more than maxBytes, they are dropped.
-func (c *coldReads) keep(reads []*coldRead, maxBytes int32) {
+// keep stores the reads that a fetch did not deliver. If the connection's other reads ask for more than maxBytes, they are dropped,
+// and so is a read for which the account has no room.
+func (c *coldReads) keep(reads []*coldRead, maxBytes int32, account *memory.Account) {
 	if len(reads) == 0 {
 		return
 	}
@@ -133,11 +140,20 @@ func (c *coldReads) keep(reads []*coldRead, maxBytes int32) {
 			c.removeLocked(other)
 			other.drop()
 		}
+		r.keptBytes, r.memory = int64(r.maxBytes), account
+		if r.finished.Load() {
+			r.keptBytes = int64(r.bytes)
+		}
+		if r.ctx.Err() != nil || !account.Keep(r.keptBytes) {
+			r.drop()
+			continue
+		}
 		c.kept[r.partition], r.expiry = r, time.AfterFunc(coldReadLifetime, r.drop)
 	}
 }
 
 func (c *coldReads) removeLocked(r *coldRead) {
 	r.expiry.Stop()
+	r.memory.ReleaseKept(r.keptBytes)
 	delete(c.kept, r.partition)
 }

@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clients/coordinatorclient"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/workers"
 )
 
 // rebalanceWait bounds requests that wait for a group's other members. The coordinator ends the wait by the group's own
@@ -69,7 +70,7 @@ func (h *Handlers) askOwner(ctx context.Context, r *Request, kind metadata.Shard
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	called := r.Trace.Now()
-	reply, err := h.Coordinator.Handle(ctx, kind, shard, e)
+	reply, err := r.call(ctx, e, func() (*commonv1.EnvelopeReply, error) { return h.Coordinator.Handle(ctx, kind, shard, e) })
 	r.Trace.Add(called, trace.Call{Service: trace.Coordinator, Topic: kind.Topic(), Partition: shard, Timing: reply.GetTiming(), Err: err})
 	if err != nil {
 		h.Logger.Debug("request to a coordinator failed", "api", r.Key, "shard", shard, "error", err)
@@ -120,65 +121,63 @@ func toShard[Q any, PQ request[Q]](kind metadata.ShardKind, place func(id string
 	}
 }
 
-// groupPart is the part of a request that is for the groups of one shard.
-type groupPart struct {
+// shardPart is the part of a request that is for the groups or transactional ids of one shard.
+type shardPart struct {
+	kind  metadata.ShardKind
 	shard int32
-	// groups are indexes into the request's list.
-	groups []int
+	// items are indexes into the request's list.
+	items []int
 	// err is set when the shard gave no response.
 	err error
 }
 
-// splitGroups sorts groups by their shards; nil without the internal topic.
-func (h *Handlers) splitGroups(ctx context.Context, r *Request, groups []string) []groupPart {
-	if len(groups) == 0 {
+// splitByShard sorts groups or transactional ids by their shards; nil without the internal topic.
+func (h *Handlers) splitByShard(ctx context.Context, r *Request, kind metadata.ShardKind, ids []string) []shardPart {
+	if len(ids) == 0 {
 		return nil
 	}
-	topic := h.shardTopic(ctx, r, metadata.GroupShard)
+	topic, place := h.shardTopic(ctx, r, kind), hash.GroupPartition
 	if topic == nil {
 		return nil
 	}
-	var parts []groupPart
+	if kind == metadata.TransactionShard {
+		place = hash.TransactionPartition
+	}
+	var parts []shardPart
 	at := make(map[int32]int)
-	for i, g := range groups {
-		shard := hash.GroupPartition(g, len(topic.Partitions))
+	for i, id := range ids {
+		shard := place(id, len(topic.Partitions))
 		k, known := at[shard]
 		if !known {
 			k = len(parts)
 			at[shard] = k
-			parts = append(parts, groupPart{shard: shard})
+			parts = append(parts, shardPart{kind: kind, shard: shard})
 		}
-		parts[k].groups = append(parts[k].groups, i)
+		parts[k].items = append(parts[k].items, i)
 	}
 	return parts
 }
 
-// askGroups sends each shard its part of a request about several groups, concurrently. The function body makes the part of the
-// request, take reads the response; take is called by one goroutine at a time. The groups of parts with an error have no
-// response.
-func (h *Handlers) askGroups(ctx context.Context, r *Request, parts []groupPart, body func(groups []int) []byte, take func(p *groupPart, reply []byte) error) {
+// askShards sends each shard its part of a request, concurrently. The function body makes the part of the request, take reads the
+// response; take is called by one goroutine at a time. The items of parts with an error have no response.
+func (h *Handlers) askShards(ctx context.Context, r *Request, parts []shardPart, body func(items []int) []byte, take func(p *shardPart, reply []byte) error) {
 	began := h.Now()
-	var wg sync.WaitGroup
 	var taking sync.Mutex
-	for i := range parts {
+	workers.Each(len(parts), maxFanOut, func(i int) {
 		p := &parts[i]
-		b := body(p.groups)
-		wg.Go(func() {
-			reply, err := h.askShardOf(ctx, r, metadata.GroupShard, p.shard, b)
-			if err == nil {
-				taking.Lock()
-				defer taking.Unlock()
-				err = take(p, reply)
-			}
-			p.err = err
-		})
-	}
-	wg.Wait()
+		reply, err := h.askShardOf(ctx, r, p.kind, p.shard, body(p.items))
+		if err == nil {
+			taking.Lock()
+			defer taking.Unlock()
+			err = take(p, reply)
+		}
+		p.err = err
+	})
 	r.Waited += h.Now().Sub(began)
 }
 
-// groupCodes returns the error code for each of n groups, to be used if the group has no response.
-func groupCodes(n int, parts []groupPart) []errcode.Code {
+// itemCodes returns the error code for each of n items, to be used if the item has no response.
+func itemCodes(n int, parts []shardPart) []errcode.Code {
 	codes := make([]errcode.Code, n)
 	for i := range codes {
 		codes[i] = errcode.CoordinatorNotAvailable
@@ -188,7 +187,7 @@ func groupCodes(n int, parts []groupPart) []errcode.Code {
 		if p.err != nil {
 			code = coordinatorCode(p.err)
 		}
-		for _, i := range p.groups {
+		for _, i := range p.items {
 			codes[i] = code
 		}
 	}

@@ -2,7 +2,8 @@ package handler
 
 import (
 	"context"
-	"sync"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -13,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/workers"
 )
 
 const (
@@ -103,15 +105,8 @@ func (s *shareRequest) acknowledge(ctx context.Context) {
 		}
 	}
 	began := s.h.Now()
-	var wg sync.WaitGroup
-	for leader, acks := range byLeader {
-		if len(byLeader) == 1 {
-			s.acknowledgeAt(ctx, leader, acks)
-		} else {
-			wg.Go(func() { s.acknowledgeAt(ctx, leader, acks) })
-		}
-	}
-	wg.Wait()
+	leaders := slices.Collect(maps.Keys(byLeader))
+	workers.Each(len(leaders), maxFanOut, func(i int) { s.acknowledgeAt(ctx, leaders[i], byLeader[leaders[i]]) })
 	s.h.releaseShareSession(ctx, s.ref)
 	s.r.Waited += s.h.Now().Sub(began)
 }
@@ -151,12 +146,10 @@ func (h *Handlers) sendShareAcknowledge(ctx context.Context, t *trace.Trace, id 
 
 // releaseShareSession releases the locks of a session if it is closed.
 func (h *Handlers) releaseShareSession(ctx context.Context, ref sharesession.Ref) {
-	var wg sync.WaitGroup
-	for _, node := range ref.Release {
+	workers.Each(len(ref.Release), maxFanOut, func(i int) {
 		req := &storagev1.ShareAcknowledgeRequest{Session: h.lockOwner(ref), CloseSession: true}
-		wg.Go(func() { h.sendShareAcknowledge(ctx, nil, node, req, shareReleaseTimeout) })
-	}
-	wg.Wait()
+		h.sendShareAcknowledge(ctx, nil, ref.Release[i], req, shareReleaseTimeout)
+	})
 }
 
 // Disconnected ends the share sessions of a connection whose requests have all ended.

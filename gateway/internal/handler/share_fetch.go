@@ -3,7 +3,6 @@ package handler
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -18,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/workers"
 )
 
 const (
@@ -79,7 +79,11 @@ func (h *Handlers) shareFetch(ctx context.Context, r *Request) (*wire.Message, e
 	f.acknowledge(ctx)
 	if len(f.partitions) > 0 && !q.IsRenewAck {
 		began := h.Now()
-		f.fetch(ctx, deadline)
+		longest, err := r.chargePoll(len(f.partitions), deadline.Sub(began))
+		if err != nil {
+			return nil, err
+		}
+		f.fetch(ctx, began.Add(longest))
 		r.Waited += h.Now().Sub(began)
 	}
 	return f.response(), nil
@@ -133,7 +137,7 @@ func (f *shareFetching) fetch(ctx context.Context, deadline time.Time) {
 	f.r.OverQuota = allowed == 0
 	f.routePartitions()
 	room := f.r.Conn.Memory.ReserveFetch(max(1, min(f.q.MaxBytes, h.config.FetchMaxBytes)))
-	defer f.r.Conn.Memory.ReleaseFetch(room)
+	defer func() { f.r.Conn.Memory.ReleaseFetch(room, f.bytes) }()
 	f.maxBytes = int(min(allowed, room))
 	granted := 0
 	if f.ref.Cold && allowed > 0 {
@@ -213,14 +217,10 @@ func (f *shareFetching) awaitAny(ctx context.Context, wait time.Duration) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	results := make([]*storage.FetchResult, len(f.nodes))
-	var wg sync.WaitGroup
-	for i, n := range f.nodes {
-		wg.Go(func() {
-			results[i] = f.ask(ctx, n, 0, wait)
-			cancel()
-		})
-	}
-	wg.Wait()
+	workers.Each(len(f.nodes), len(f.nodes), func(i int) {
+		defer cancel()
+		results[i] = f.ask(ctx, f.nodes[i], 0, wait)
+	})
 	for i, n := range f.nodes {
 		f.take(n, results[i])
 	}

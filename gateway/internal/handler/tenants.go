@@ -51,9 +51,7 @@ func (h *Handlers) translate(a *API, r *Request) (refusal *wire.Message, err err
 		if key == kmsg.ShareFetch && binary.BigEndian.Uint16(m.B[at+throttleBytes:]) == 0 {
 			return nil // Without a top-level error it has no names, and its records are not in m.B.
 		}
-		body, err := x.Response(r.Key, r.Version, m.B[at:])
-		m.B = append(m.B[:at], body...)
-		return err
+		return r.editBody(m, x.Response)
 	})
 	return nil, nil
 }

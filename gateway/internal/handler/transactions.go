@@ -2,8 +2,7 @@ package handler
 
 import (
 	"context"
-	"regexp"
-	"sync"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -11,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/hash"
+	"chancery.example/chancery.git/services/kafka/pattern"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -29,39 +29,48 @@ func (h *Handlers) addPartitionsToTxn(ctx context.Context, r *Request) (*wire.Me
 
 func addPartitionsID(q *kmsg.AddPartitionsToTxnRequest) string { return q.TransactionalID }
 
-// addPartitionsToTxns asks for each transaction by itself: clients do not send several.
+// addPartitionsToTxns sends each shard its transactions.
 func (h *Handlers) addPartitionsToTxns(ctx context.Context, r *Request, q *kmsg.AddPartitionsToTxnRequest) (kmsg.Response, error) {
-	resp := kmsg.NewPtrAddPartitionsToTxnResponse()
-	resp.Transactions = make([]kmsg.AddPartitionsToTxnResponseTransaction, len(q.Transactions))
-	began := h.Now()
-	var wg sync.WaitGroup
-	for i := range q.Transactions {
-		wg.Go(func() { resp.Transactions[i] = h.addToTransaction(ctx, r, q.Version, &q.Transactions[i]) })
+	ids := make([]string, len(q.Transactions))
+	for i := range ids {
+		ids[i] = q.Transactions[i].TransactionalID
 	}
-	wg.Wait()
-	r.Waited += h.Now().Sub(began)
+	parts := h.splitByShard(ctx, r, metadata.TransactionShard, ids)
+	answers := make([]*kmsg.AddPartitionsToTxnResponseTransaction, len(ids))
+	h.askShards(ctx, r, parts, func(items []int) []byte {
+		part := kmsg.AddPartitionsToTxnRequest{Version: q.Version}
+		for _, i := range items {
+			part.Transactions = append(part.Transactions, q.Transactions[i])
+		}
+		return part.AppendTo(nil)
+	}, func(p *shardPart, reply []byte) error {
+		got := kmsg.AddPartitionsToTxnResponse{Version: q.Version}
+		if err := got.ReadFrom(reply); err != nil || len(got.Transactions) != len(p.items) {
+			return fmt.Errorf("answer to AddPartitionsToTxn with %d transactions, not %d: %w", len(got.Transactions), len(p.items), err)
+		}
+		for k, i := range p.items {
+			answers[i] = &got.Transactions[k]
+		}
+		return nil
+	})
+	resp := kmsg.NewPtrAddPartitionsToTxnResponse()
+	for i, code := range itemCodes(len(ids), parts) {
+		if answers[i] == nil {
+			answers[i] = new(failedTransaction(&q.Transactions[i], code))
+		}
+		resp.Transactions = append(resp.Transactions, *answers[i])
+	}
 	return resp, nil
 }
 
-func (h *Handlers) addToTransaction(ctx context.Context, r *Request, version int16, t *kmsg.AddPartitionsToTxnRequestTransaction) kmsg.AddPartitionsToTxnResponseTransaction {
-	part := kmsg.NewPtrAddPartitionsToTxnRequest()
-	part.Version = version
-	part.Transactions = []kmsg.AddPartitionsToTxnRequestTransaction{*t}
-	reply, err := h.askShard(ctx, r, metadata.TransactionShard, transactionPlace(t.TransactionalID), part.AppendTo(nil))
-	if err == nil {
-		answer := kmsg.NewPtrAddPartitionsToTxnResponse()
-		answer.Version = version
-		if err = answer.ReadFrom(reply); err == nil && len(answer.Transactions) == 1 {
-			return answer.Transactions[0]
-		}
-	}
+func failedTransaction(t *kmsg.AddPartitionsToTxnRequestTransaction, code errcode.Code) kmsg.AddPartitionsToTxnResponseTransaction {
 	out := kmsg.NewAddPartitionsToTxnResponseTransaction()
 	out.TransactionalID = t.TransactionalID
 	for _, topic := range t.Topics {
 		o := kmsg.NewAddPartitionsToTxnResponseTransactionTopic()
 		o.Topic = topic.Topic
 		for _, p := range topic.Partitions {
-			o.Partitions = append(o.Partitions, kmsg.AddPartitionsToTxnResponseTransactionTopicPartition{Partition: p, ErrorCode: int16(coordinatorCode(err))})
+			o.Partitions = append(o.Partitions, kmsg.AddPartitionsToTxnResponseTransactionTopicPartition{Partition: p, ErrorCode: int16(code)})
 		}
 		out.Topics = append(out.Topics, o)
 	}
@@ -89,32 +98,12 @@ func txnOffsetCommitGroup(q *kmsg.TxnOffsetCommitRequest) string { return q.Grou
 
 // DescribeTransactions (65): each id is described by the coordinator that has it.
 func (h *Handlers) describeTransactions(ctx context.Context, r *Request, q *kmsg.DescribeTransactionsRequest) (kmsg.Response, error) {
-	resp := kmsg.NewPtrDescribeTransactionsResponse()
-	resp.TransactionStates = make([]kmsg.DescribeTransactionsResponseTransactionState, len(q.TransactionalIDs))
-	began := h.Now()
-	var wg sync.WaitGroup
-	for i, id := range q.TransactionalIDs {
-		wg.Go(func() { resp.TransactionStates[i] = h.describeTransaction(ctx, r, id) })
-	}
-	wg.Wait()
-	r.Waited += h.Now().Sub(began)
-	return resp, nil
-}
-
-func (h *Handlers) describeTransaction(ctx context.Context, r *Request, id string) kmsg.DescribeTransactionsResponseTransactionState {
-	out := kmsg.NewDescribeTransactionsResponseTransactionState()
-	out.TransactionalID = id
-	part := kmsg.NewPtrDescribeTransactionsRequest()
-	part.TransactionalIDs = []string{id}
-	reply, err := h.askShard(ctx, r, metadata.TransactionShard, transactionPlace(id), part.AppendTo(nil))
-	if err == nil {
-		answer := kmsg.NewPtrDescribeTransactionsResponse()
-		if err = answer.ReadFrom(reply); err == nil && len(answer.TransactionStates) == 1 {
-			return answer.TransactionStates[0]
-		}
-	}
-	out.ErrorCode = int16(coordinatorCode(err))
-	return out
+	return perID(ctx, h, r, metadata.TransactionShard, q,
+		func(q *kmsg.DescribeTransactionsRequest) *[]string { return &q.TransactionalIDs }, plainID,
+		func(s *kmsg.DescribeTransactionsResponse) *[]kmsg.DescribeTransactionsResponseTransactionState {
+			return &s.TransactionStates
+		},
+		func(t *kmsg.DescribeTransactionsResponseTransactionState) string { return t.TransactionalID })
 }
 
 // ListTransactions (66): the transactions of a node, or of the cluster where the client has not said which node it means.
@@ -124,7 +113,7 @@ func (h *Handlers) describeTransaction(ctx context.Context, r *Request, id strin
 func (h *Handlers) listTransactions(ctx context.Context, r *Request, q *kmsg.ListTransactionsRequest) (kmsg.Response, error) {
 	resp := kmsg.NewPtrListTransactionsResponse()
 	if p := q.TransactionalIDPattern; p != nil && *p != "" {
-		if _, err := regexp.Compile(*p); err != nil {
+		if err := pattern.Check(*p); err != nil {
 			return api.ErrorResponse(q, errcode.InvalidRegularExpression.Wrap(err)), nil
 		}
 	}

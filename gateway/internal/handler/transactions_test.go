@@ -13,6 +13,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/hash"
 )
 
+// lostID is on another shard than the ids "x" and "y".
+const lostID = "lost-id"
+
 // txnShards is the number of shards of transactions in these tests.
 const txnShards = 10
 
@@ -94,7 +97,7 @@ func TestSeveralTransactionsAreTakenApart(t *testing.T) {
 		if len(q.Transactions) != 1 || shard != hash.TransactionPartition(q.Transactions[0].TransactionalID, txnShards) {
 			t.Errorf("shard %d: got %+v, want one transaction of this shard", shard, q)
 		}
-		if q.Transactions[0].TransactionalID == "lost" {
+		if q.Transactions[0].TransactionalID == lostID {
 			return nil, errcode.NetworkException.Err()
 		}
 		x := kmsg.AddPartitionsToTxnResponseTransaction{TransactionalID: q.Transactions[0].TransactionalID}
@@ -102,7 +105,7 @@ func TestSeveralTransactionsAreTakenApart(t *testing.T) {
 		return reply(&kmsg.AddPartitionsToTxnResponse{Transactions: []kmsg.AddPartitionsToTxnResponseTransaction{x}}, e.GetApiVersion())
 	}
 	req := kmsg.NewPtrAddPartitionsToTxnRequest()
-	for _, id := range []string{"x", "lost", "y"} {
+	for _, id := range []string{"x", lostID, "y"} {
 		req.Transactions = append(req.Transactions, kmsg.AddPartitionsToTxnRequestTransaction{
 			TransactionalID: id, Topics: []kmsg.AddPartitionsToTxnRequestTransactionTopic{{Topic: "a", Partitions: []int32{0}}},
 		})
@@ -123,15 +126,15 @@ func TestDescribeTransactions(t *testing.T) {
 		if shard != hash.TransactionPartition(q.TransactionalIDs[0], txnShards) {
 			t.Errorf("shard %d: got %+v, want a transactional id of this shard", shard, q)
 		}
-		if q.TransactionalIDs[0] == "lost" {
+		if q.TransactionalIDs[0] == lostID {
 			return nil, errcode.NetworkException.Err()
 		}
 		return reply(&kmsg.DescribeTransactionsResponse{TransactionStates: []kmsg.DescribeTransactionsResponseTransactionState{
 			{TransactionalID: q.TransactionalIDs[0], State: "Ongoing"},
 		}}, 0)
 	}
-	r := c.ask(t, &kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{"x", "lost"}}, 0).(*kmsg.DescribeTransactionsResponse)
-	if r.TransactionStates[0].State != "Ongoing" || errcode.Code(r.TransactionStates[1].ErrorCode) != errcode.CoordinatorNotAvailable || r.TransactionStates[1].TransactionalID != "lost" {
+	r := c.ask(t, &kmsg.DescribeTransactionsRequest{TransactionalIDs: []string{"x", lostID}}, 0).(*kmsg.DescribeTransactionsResponse)
+	if r.TransactionStates[0].State != "Ongoing" || errcode.Code(r.TransactionStates[1].ErrorCode) != errcode.CoordinatorNotAvailable || r.TransactionStates[1].TransactionalID != lostID {
 		t.Fatalf("got %+v, want Ongoing, then COORDINATOR_NOT_AVAILABLE", r)
 	}
 }

@@ -2,14 +2,15 @@ package handler
 
 import (
 	"context"
+	"maps"
 	"slices"
-	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/workers"
 )
 
 // WriteTxnMarkers (27): ends transactions in partitions, whatever their coordinator says. Operators use it against transactions
@@ -57,11 +58,8 @@ func (h *Handlers) writeTxnMarkers(ctx context.Context, r *Request, q *kmsg.Writ
 		}
 	}
 	began := h.Now()
-	var wg sync.WaitGroup
-	for target, part := range parts {
-		wg.Go(func() { h.writeMarkersAt(ctx, r, target, part) })
-	}
-	wg.Wait()
+	targets := slices.Collect(maps.Keys(parts))
+	workers.Each(len(targets), maxFanOut, func(i int) { h.writeMarkersAt(ctx, r, targets[i], parts[targets[i]]) })
 	r.Waited += h.Now().Sub(began)
 	// As with Apache Kafka, nothing is said about markers that were for no partition.
 	for i := range resp.Markers {

@@ -1,7 +1,8 @@
 // Package memory divides a gateway's memory for requests and responses in flight among its clients.
 //
 // Bytes are charged at three levels: the connection, its owner, and the gateway. Requests wait for their bytes before they are
-// read. The size of a response is not known in advance, so it is charged afterwards and limits what the connection may start next.
+// read (requests.go), and for what serving them takes before it is built (work.go). Fetches shrink to the room that is left for
+// records (responses.go).
 // The package only counts: it must never touch a socket or a buffer.
 package memory
 
@@ -17,6 +18,8 @@ const (
 	tenantDivisor     = 4
 	clientDivisor     = 2
 	connectionDivisor = 16
+	// The reserve for tenants, and one tenant's part of it.
+	reserveDivisor, tenantReserveDivisor = 8, 256
 )
 
 // Owner identifies the connections that share a limit: those of a tenant or, outside tenants, of one principal on one host.
@@ -29,13 +32,17 @@ type Owner struct {
 type level struct {
 	limitBytes int64
 	lanes      [laneCount]*queue
-	unsent     atomic.Int64
+	// reserve lets a tenant's small requests in while other owners fill the gateway's lanes.
+	reserve *queue
+	// unsent is responses and kept records; fetching is what large fetches in flight may return.
+	unsent, fetching atomic.Int64
+	workLevel
 	// accounts counts an owner's connections; the pool's mutex guards it.
 	accounts int
 }
 
-func newLevel(limitBytes int64) *level {
-	return &level{limitBytes: limitBytes, lanes: [laneCount]*queue{
+func newLevel(limitBytes, reserveBytes int64) *level {
+	return &level{limitBytes: limitBytes, reserve: newQueue(reserveBytes), lanes: [laneCount]*queue{
 		otherLane: newQueue(limitBytes / 4), produceLane: newQueue(limitBytes / 8 * 3), largeLane: newQueue(limitBytes / 8 * 3),
 	}}
 }
@@ -45,22 +52,28 @@ type Pool struct {
 	gateway  *level
 	requests atomic.Int64
 	waiting  atomic.Int64
+	// fetches makes a look at the free memory and the charge one step.
+	fetches sync.Mutex
 
-	mu     sync.Mutex
-	owners map[Owner]*level
+	mu        sync.Mutex
+	owners    map[Owner]*level
+	workBytes int64
+	waiters   []*workWaiter
 }
 
 // NewPool creates a pool with limitBytes for requests, and as much again for responses.
 func NewPool(limitBytes int64) *Pool {
-	return &Pool{gateway: newLevel(limitBytes), owners: make(map[Owner]*level)}
+	return &Pool{gateway: newLevel(limitBytes, limitBytes/reserveDivisor), owners: make(map[Owner]*level)}
 }
 
 // Stats is the current use of a pool.
-type Stats struct{ RequestBytes, ResponseBytes, WaitingConnections int64 }
+type Stats struct{ RequestBytes, WorkBytes, ResponseBytes, WaitingConnections int64 }
 
 // Stats returns the current use.
 func (p *Pool) Stats() Stats {
-	return Stats{RequestBytes: p.requests.Load(), ResponseBytes: p.gateway.unsent.Load(), WaitingConnections: p.waiting.Load()}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return Stats{RequestBytes: p.requests.Load(), WorkBytes: p.workBytes, ResponseBytes: p.gateway.unsent.Load(), WaitingConnections: p.waiting.Load()}
 }
 
 // Account is the memory of a connection. It is safe for concurrent use.
@@ -72,6 +85,10 @@ type Account struct {
 	// lane is that of the latest request.
 	lane             atomic.Int32
 	unsent, reserved atomic.Int64
+	// fetched is the size of the latest fetch's records.
+	fetched atomic.Int64
+	// The pool's mutex guards these.
+	workBytes, encodedBytes int64
 }
 
 // Open creates the account of a new connection.
@@ -84,7 +101,7 @@ func (p *Pool) Open(key Owner) *Account {
 	defer p.mu.Unlock()
 	owner := p.owners[key]
 	if owner == nil {
-		owner = newLevel(limitBytes)
+		owner = newLevel(limitBytes, p.gateway.limitBytes/tenantReserveDivisor)
 		p.owners[key] = owner
 	}
 	owner.accounts++

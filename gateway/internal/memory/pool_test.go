@@ -77,6 +77,7 @@ func TestUnreadResponsesShrinkOnlyTheOwnersFetches(t *testing.T) {
 	for range 30 {
 		a := p.Open(Owner{Tenant: "slow"})
 		last = a.ReserveFetch(50 * mib)
+		a.ReleaseFetch(last, int(last))
 		a.AddUnsent(int64(last))
 	}
 	if last != minResponseBytes || !first.BlocksResponses() {

@@ -19,7 +19,7 @@ const (
 const (
 	// largeBytes is the cost above which a request is large: twice what producers send at most by default.
 	largeBytes = 2 << 20
-	// decodedFactor estimates how much a request grows when it is decoded. Produce requests do not grow.
+	// decodedFactor makes requests other than Produce count for more, which bounds how many of them wait for work memory.
 	decodedFactor = 8
 )
 
@@ -44,6 +44,8 @@ type Lease struct {
 	lane  int32
 	cost  int64
 	taken [3]int64
+	// inReserve means that it holds the reserves of its tenant and of the gateway instead of the gateway's lane.
+	inReserve bool
 }
 
 // queues lists the narrowest level first, so that a client over its own limit takes no place in the gateway's queue.
@@ -63,6 +65,15 @@ func (a *Account) Acquire(ctx context.Context, r Request) (Lease, error) {
 		l.lane = largeLane
 	}
 	for i, q := range a.queues(l.lane) {
+		if q == a.pool.gateway.lanes[l.lane] && l.lane != largeLane && a.key.Tenant != "" {
+			if taken, ok := q.TryAcquire(cost); ok {
+				l.taken[i] = taken
+				break
+			}
+			if l.inReserve = a.takeReserve(cost); l.inReserve {
+				break
+			}
+		}
 		taken, err := a.take(ctx, q, cost)
 		if err != nil {
 			a.Release(l)
@@ -74,6 +85,21 @@ func (a *Account) Acquire(ctx context.Context, r Request) (Lease, error) {
 	a.pool.requests.Add(cost)
 	a.lane.Store(l.lane)
 	return l, nil
+}
+
+// takeReserve takes bytes from the reserves of the tenant and of the gateway, if both have them.
+func (a *Account) takeReserve(bytes int64) bool {
+	if bytes > a.pool.gateway.limitBytes/tenantReserveDivisor {
+		return false
+	}
+	if _, ok := a.owner.reserve.TryAcquire(bytes); !ok {
+		return false
+	}
+	_, ok := a.pool.gateway.reserve.TryAcquire(bytes)
+	if !ok {
+		a.owner.reserve.Release(bytes)
+	}
+	return ok
 }
 
 // take takes bytes from a queue, and counts the connection as waiting if it has to.
@@ -94,6 +120,10 @@ func (a *Account) Release(l Lease) {
 		return
 	}
 	a.pool.requests.Add(-l.cost)
+	if l.inReserve {
+		a.owner.reserve.Release(l.cost)
+		a.pool.gateway.reserve.Release(l.cost)
+	}
 	for i, q := range a.queues(l.lane) {
 		q.Release(l.taken[i])
 	}

@@ -3,6 +3,13 @@ package memory
 // minResponseBytes is what a connection may always have unsent, and a fetch may always return.
 const minResponseBytes = 64 << 10
 
+const (
+	// smallFetchBytes is the part of a fetch that counts only once it is there, because most long polls return next to nothing.
+	smallFetchBytes = 1 << 20
+	// fetchGrowth is how much more than its last fetch a connection may ask for while many fetches are in flight.
+	fetchGrowth = 4
+)
+
 func (l *level) freeBytes() int64 { return l.limitBytes - l.unsent.Load() }
 
 func (l *level) scarce() bool { return l.freeBytes() < l.limitBytes/4 }
@@ -25,27 +32,64 @@ func (a *Account) Backlogged() bool {
 
 // BlocksResponses reports whether the connection holds response memory that is running out.
 func (a *Account) BlocksResponses() bool {
-	return a.unsent.Load() > minResponseBytes && (a.owner.scarce() || a.pool.gateway.scarce())
+	return a.unsent.Load() > minResponseBytes && (a.owner.scarce() || a.pool.gateway.scarce() || a.blocksWork())
 }
 
-// ReserveFetch returns how many of the wanted bytes a fetch may return; pass the result to ReleaseFetch afterwards. The
-// reservation limits only this connection's other fetches, because most long polls return next to nothing. A nil account has no limit.
+// ReserveFetch returns how many of the wanted bytes a fetch may return; pass the result to ReleaseFetch afterwards. A nil account has
+// no limit.
 func (a *Account) ReserveFetch(wanted int32) int32 {
 	if a == nil || wanted <= 0 {
 		return wanted
 	}
-	for {
-		reserved := a.reserved.Load()
-		granted := min(int64(wanted), max(a.allowance()-a.unsent.Load()-reserved, minResponseBytes))
-		if a.reserved.CompareAndSwap(reserved, reserved+granted) {
-			return int32(granted)
+	a.pool.fetches.Lock()
+	defer a.pool.fetches.Unlock()
+	granted := min(int64(wanted), max(a.allowance()-a.unsent.Load()-a.reserved.Load(), minResponseBytes))
+	for _, l := range [...]*level{a.owner, a.pool.gateway} {
+		// Idle consumers can hold half of the memory. The rest is for those that have shown that they fill their fetches.
+		if fetching := l.fetching.Load(); fetching > l.limitBytes/2 {
+			granted = min(granted, max(smallFetchBytes, min(fetchGrowth*a.fetched.Load(), (l.freeBytes()-fetching)/4)))
 		}
+	}
+	a.addFetching(granted, 1)
+	return int32(granted)
+}
+
+// ReleaseFetch ends the reservation of a fetch that has found so many bytes of records.
+func (a *Account) ReleaseFetch(granted int32, fetchedBytes int) {
+	if a != nil && granted > 0 {
+		a.fetched.Store(int64(fetchedBytes))
+		a.addFetching(int64(granted), -1)
 	}
 }
 
-// ReleaseFetch ends a reservation.
-func (a *Account) ReleaseFetch(granted int32) {
-	if a != nil && granted > 0 {
-		a.reserved.Add(-int64(granted))
+func (a *Account) addFetching(granted, sign int64) {
+	a.reserved.Add(sign * granted)
+	if large := granted - smallFetchBytes; large > 0 {
+		a.owner.fetching.Add(sign * large)
+		a.pool.gateway.fetching.Add(sign * large)
+	}
+}
+
+// Keep charges records that are held for a later fetch, unless they would take more than half of what is free. Since the client
+// cannot read them yet, they do not make the connection backlogged.
+func (a *Account) Keep(bytes int64) bool {
+	if a == nil {
+		return true
+	}
+	a.pool.fetches.Lock()
+	defer a.pool.fetches.Unlock()
+	if bytes > min(a.owner.freeBytes(), a.pool.gateway.freeBytes())/2 {
+		return false
+	}
+	a.owner.unsent.Add(bytes)
+	a.pool.gateway.unsent.Add(bytes)
+	return true
+}
+
+// ReleaseKept reverses Keep.
+func (a *Account) ReleaseKept(bytes int64) {
+	if a != nil {
+		a.owner.unsent.Add(-bytes)
+		a.pool.gateway.unsent.Add(-bytes)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/handler"
+	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/gateway/internal/wire"
 )
 
@@ -20,6 +21,7 @@ type batch struct {
 	conn      *conn
 	frame     frame
 	exchanges []exchange
+	work      memory.Work
 	// unanswered counts down to the release of the frame.
 	unanswered atomic.Int32
 }
@@ -36,7 +38,7 @@ func (c *conn) readBatch(next head) (*batch, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &batch{conn: c, frame: f, exchanges: make([]exchange, 0, f.count)}
+	b := &batch{conn: c, frame: f, exchanges: make([]exchange, 0, f.count), work: memory.Work{Account: c.info.Memory}}
 	if c.lapsed() {
 		b.release()
 		return nil, errClientGone
@@ -80,9 +82,7 @@ func (b *batch) add(at, size int, arrived time.Time) error {
 	r := handler.Request{
 		Key: key, Version: version, CorrelationID: header.CorrelationID, ClientID: header.ClientID, Conn: &c.info, Arrived: arrived,
 		Index: len(b.exchanges), Body: data[header.Size:], Frame: b.frame.buffer, BodyAt: at + header.Size, SizeBytes: size,
-	}
-	if err := r.Upgrade(); err != nil {
-		return err
+		Memory: &b.work,
 	}
 	r.Trace = c.s.deps.Tracer.Begin()
 	b.exchanges = append(b.exchanges, exchange{req: r, api: api, batch: b})
@@ -143,6 +143,7 @@ func (b *batch) answer(requests []*handler.Request) {
 	if len(ended) == 0 {
 		return
 	}
+	b.conn.seal(ended)
 	if b.unanswered.Add(-int32(len(ended))) == 0 {
 		b.release()
 	}
@@ -158,13 +159,16 @@ func (b *batch) abort(err error) {
 		}
 	}
 	if len(ended) > 0 {
+		b.conn.seal(ended)
+		b.work.Release()
 		b.conn.info.Memory.Release(b.frame.lease)
 		b.conn.end(ended)
 	}
 }
 
-// release returns the memory of the frame.
+// release returns the memory of the frame and of the work on it.
 func (b *batch) release() {
+	b.work.Release()
 	b.conn.info.Memory.Release(b.frame.lease)
 	if b.frame.buffer != nil {
 		b.frame.buffer.Free()

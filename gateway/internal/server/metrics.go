@@ -87,6 +87,9 @@ func (s *Server) Collect(to *telemetry.Scrape) {
 	to.Gauge("chancery_gateway_requests_in_flight", "Requests started and not yet answered.", m.inFlight.Load())
 	used := s.memory.Stats()
 	to.Gauge("chancery_gateway_request_memory_bytes", "Memory charged to requests that are being read or handled.", used.RequestBytes)
+	to.Gauge("chancery_gateway_work_memory_bytes", "Memory charged for decoding requests and building their responses.", used.WorkBytes)
+	to.Counter("chancery_gateway_requests_refused_for_memory_total", "Requests that needed too much memory, or waited too long for it.",
+		s.deps.Handlers.Refusals())
 	to.Gauge("chancery_gateway_response_memory_bytes", "Memory held by responses that are not sent yet.", used.ResponseBytes)
 	to.Gauge("chancery_gateway_connections_waiting_for_memory", "Connections whose next request is waiting for memory.", used.WaitingConnections)
 	to.Counter("chancery_gateway_stalled_connections_closed_total", "Stalled connections closed to free memory for others.", m.stalled.Load())

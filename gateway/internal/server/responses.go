@@ -17,8 +17,8 @@ const (
 	gatherFrom = 2
 )
 
-// end marks requests as done, which publishes the responses stored in them.
-func (c *conn) end(xs []*exchange) {
+// seal finishes and charges the responses of requests that have ended.
+func (c *conn) seal(xs []*exchange) {
 	now := c.s.deps.Now()
 	var bytes int64
 	for _, x := range xs {
@@ -26,10 +26,15 @@ func (c *conn) end(xs []*exchange) {
 		x.api.ChargeResponse(&x.req, x.message, x.worked(), now)
 		if x.message != nil {
 			x.message.Seal()
+			c.info.Memory.AddEncoded(int64(len(x.message.B)))
 			bytes += x.message.MemoryBytes()
 		}
 	}
 	c.info.Memory.AddUnsent(bytes)
+}
+
+// end marks requests as done, which publishes the responses stored in them.
+func (c *conn) end(xs []*exchange) {
 	c.mu.Lock()
 	for _, x := range xs {
 		x.done = true
@@ -119,6 +124,7 @@ func (c *conn) noteSent(xs []*exchange) {
 	for _, x := range xs {
 		if x.message != nil {
 			bytes += x.message.MemoryBytes()
+			c.info.Memory.AddEncoded(-int64(len(x.message.B)))
 			x.message.Release()
 		}
 		if x.req.Trace != nil {
