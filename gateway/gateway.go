@@ -30,6 +30,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/wire"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/authorizer"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/lifecycle"
@@ -116,6 +117,9 @@ func New(config Config, deps Deps) (*Gateway, error) {
 		deps.Now = time.Now
 	}
 	g := &Gateway{config: config, settings: s, deps: deps, own: make(map[string]routing.Address), sessions: fetchsession.NewCache(s.sessions, s.sessionEviction), pacer: pacer.New(s.node, deps.Now)}
+	if g.sessions.Usage = deps.Usage; deps.Usage != nil {
+		deps.Usage.Measure(tenant.FetchSessions, func(add func(string, int64)) { g.sessions.InUse(deps.Now(), add) })
+	}
 	if g.acls, err = authorizer.New(config.Properties, deps.Logger); err != nil {
 		return nil, err
 	}

@@ -6,11 +6,20 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/fairshare"
+	"chancery.example/chancery.git/services/lib/tenantusage"
 )
+
+// maxWeight bounds the memory of all sessions, in partitions with short names.
+const maxWeight = 1 << 20
 
 // Cache holds the sessions of a gateway, up to a limit. Its mutex guards the map, the order of use and the fields of
 // sessions that say so; it is never taken while a session's own is held.
 type Cache struct {
+	// Usage has the tenants' limits; it may be nil. It is set before the cache is used.
+	Usage *tenantusage.Meter
+
 	limit int
 	// evictAfter is how long a session must be unused before any other may take its place, and how old it must be before
 	// a larger one may.
@@ -22,6 +31,8 @@ type Cache struct {
 	order      session
 	partitions int
 	evictions  int64
+	// slots and weights divide the sessions and their memory among tenants.
+	slots, weights fairshare.Pool
 }
 
 // NewCache creates a cache for at most limit sessions; with none, every fetch is without a session. A session keeps its place
@@ -54,13 +65,17 @@ func (c *Cache) Begin(now time.Time, owner string, id, epoch int32, usesIDs bool
 	if s == nil || s.owner != owner {
 		return nil, errcode.FetchSessionIdNotFound
 	}
+	s.longestName = max(s.longestName, longestName(wanted))
 	f, code := s.begin(epoch, usesIDs, wanted, forgotten)
 	switch {
 	case code != errcode.None:
 		return nil, code
 	case f.session == nil:
-		c.unlink(s)
+		c.end(s)
 		f.Reads = unique(wanted)
+	case !c.weights.Fits(s.tenant, weight(f.Size, s.longestName)-s.weight, maxWeight):
+		c.end(s) // The client's next fetch is a full one.
+		return nil, errcode.FetchSessionIdNotFound
 	default:
 		c.touch(s, now, f.Size)
 	}
@@ -101,11 +116,19 @@ func (s *session) begin(epoch int32, usesIDs bool, wanted []Read, forgotten []Ke
 func (c *Cache) open(now time.Time, owner string, usesIDs bool, reads []Read, outcomes []Outcome) int32 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.sessions) >= c.limit && !c.evict(now, len(reads)) {
+	prefix, longest := tenant.PrefixOfPrincipal(owner), longestName(reads)
+	if weight(len(reads), longest) > maxWeight || c.Usage.Of(prefix).Check(tenant.FetchSessions, 1) != nil {
 		return NoSession
 	}
+	for !c.slots.Fits(prefix, 1, c.limit) || !c.weights.Fits(prefix, weight(len(reads), longest), maxWeight) {
+		if !c.evict(now, prefix, len(reads)) {
+			return NoSession
+		}
+	}
+	c.slots.Add(prefix, 1)
+	c.Usage.Of(prefix).Add(tenant.FetchSessions, 1)
 	s := newSession(c.newID(), usesIDs, now, len(reads))
-	s.owner = owner
+	s.owner, s.tenant, s.longestName = owner, prefix, longest
 	for i, r := range reads {
 		s.add(&entry{read: r, highWatermark: outcomes[i].HighWatermark, logStartOffset: outcomes[i].LogStartOffset})
 	}
@@ -114,9 +137,9 @@ func (c *Cache) open(now time.Time, owner string, usesIDs bool, reads []Read, ou
 	return s.id
 }
 
-// evict removes the least recently used session if it has been idle long enough, or else the smallest session that is old enough
-// and smaller than size.
-func (c *Cache) evict(now time.Time, size int) bool {
+// evict removes the least recently used session if it has been idle long enough, or else the tenant's own smallest session that
+// is old enough and smaller than size.
+func (c *Cache) evict(now time.Time, own tenant.Prefix, size int) bool {
 	victim := c.order.newer
 	if victim == &c.order {
 		return false
@@ -124,7 +147,7 @@ func (c *Cache) evict(now time.Time, size int) bool {
 	if now.Sub(victim.lastUsed) <= c.evictAfter {
 		victim = nil
 		for _, s := range c.sessions {
-			if now.Sub(s.created) > c.evictAfter && (victim == nil || s.size < victim.size || s.size == victim.size && s.id < victim.id) {
+			if s.tenant == own && now.Sub(s.created) > c.evictAfter && (victim == nil || s.size < victim.size || s.size == victim.size && s.id < victim.id) {
 				victim = s
 			}
 		}
@@ -141,7 +164,15 @@ func (c *Cache) remove(owner string, id int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if s := c.sessions[id]; s != nil && s.owner == owner {
-		c.unlink(s)
+		c.end(s)
+	}
+}
+
+// end removes a session that is in use. Its tenant may open the next one before InUse is asked again.
+func (c *Cache) end(s *session) {
+	c.unlink(s)
+	if tally := c.Usage.Of(s.tenant); tally.Used(tenant.FetchSessions) > 0 {
+		tally.Add(tenant.FetchSessions, -1)
 	}
 }
 
@@ -149,6 +180,8 @@ func (c *Cache) unlink(s *session) {
 	delete(c.sessions, s.id)
 	s.older.newer, s.newer.older = s.newer, s.older
 	c.partitions -= s.size
+	c.slots.Add(s.tenant, -1)
+	c.weights.Add(s.tenant, -s.weight)
 }
 
 // touch makes s the session used last.
@@ -160,7 +193,28 @@ func (c *Cache) touch(s *session, now time.Time, size int) {
 	s.older.newer, c.order.older = s, s
 	s.lastUsed = now
 	c.partitions += size - s.size
-	s.size = size
+	w := weight(size, s.longestName)
+	c.weights.Add(s.tenant, w-s.weight)
+	s.size, s.weight = size, w
+}
+
+// weight counts a partition several times if names take more memory than the rest of it.
+func weight(partitions, longestName int) int { return partitions * (1 + longestName/128) }
+
+func longestName(reads []Read) (bytes int) {
+	for i := range reads {
+		bytes = max(bytes, len(reads[i].Topic))
+	}
+	return bytes
+}
+
+// InUse lists the sessions by tenant. Those that any other may evict do not count: clients abandon sessions without a word.
+func (c *Cache) InUse(now time.Time, add func(prefix string, n int64)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for s := c.order.older; s != &c.order && now.Sub(s.lastUsed) <= c.evictAfter; s = s.older {
+		add(string(s.tenant), 1)
+	}
 }
 
 // newID returns a random id, so that a client that comes from another gateway does not meet a session by chance.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -71,13 +72,14 @@ type entry struct {
 type session struct {
 	id       int32
 	owner    string
+	tenant   tenant.Prefix
 	usesIDs  bool
 	created  time.Time
 	lastUsed time.Time
 	// older and newer link the sessions by their last use; size is what the cache knows of the number of partitions. The
 	// cache guards these and lastUsed.
-	older, newer *session
-	size         int
+	older, newer              *session
+	size, weight, longestName int
 
 	mu      sync.Mutex
 	epoch   int32

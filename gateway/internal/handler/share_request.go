@@ -50,7 +50,7 @@ func (h *Handlers) newShareRequest(r *Request, group, member *string, epoch int3
 	}
 	return &shareRequest{h: h, r: r, image: image, renewing: renewing, session: sharesession.Request{
 		Member: sharesession.Member{Group: *group, ID: *member}, Conn: &r.Conn.shares, Node: node, Epoch: epoch, Now: r.Arrived,
-		OtherGateways: len(image.Services(metadata.Gateway)) > 1,
+		OtherGateways: len(image.Services(metadata.Gateway)) > 1, Tenant: r.Conn.Tenant, Tally: r.Conn.Tally,
 	}}, nil
 }
 

@@ -16,6 +16,9 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/fairshare"
+	"chancery.example/chancery.git/services/lib/tenantusage"
 )
 
 // The epochs that open and close a session.
@@ -50,6 +53,9 @@ type Request struct {
 	Acknowledged int64
 	// OtherGateways says that the client's other connections may end elsewhere.
 	OtherGateways bool
+	// Tenant and Tally are those of the client.
+	Tenant tenant.Prefix
+	Tally  *tenantusage.Tally
 }
 
 // Partition is a partition of a session.
@@ -74,6 +80,8 @@ type Ref struct {
 }
 
 type session struct {
+	tenant tenant.Prefix
+	tally  *tenantusage.Tally
 	member Member
 	id     uint64
 	node   int32
@@ -97,14 +105,14 @@ type session struct {
 type Cache struct {
 	mu                   sync.Mutex
 	members              map[Member][]*session
-	sessions, partitions int
+	sessions, partitions fairshare.Pool
 }
 
 // Size returns the number of sessions and of their partitions.
 func (c *Cache) Size() (sessions, partitions int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.sessions, c.partitions
+	return c.sessions.Total(), c.partitions.Total()
 }
 
 func (c *Cache) find(q *Request) *session {
@@ -122,9 +130,15 @@ func (c *Cache) Fetch(q *Request, added, forgotten []kafka.TopicIDPartition, max
 	defer c.mu.Unlock()
 	q.Conn.fetched = true
 	s := c.find(q)
+	if q.Epoch == InitialEpoch && s == nil {
+		if !c.sessions.Fits(q.Tenant, 1, maxSessions) {
+			return Ref{}, nil, errcode.ShareSessionLimitReached.Err()
+		}
+		if err := q.Tally.Check(tenant.ShareSessions, 1); err != nil {
+			return Ref{}, nil, errcode.ShareSessionLimitReached.Errorf("%s", errcode.Text(err))
+		}
+	}
 	switch {
-	case q.Epoch == InitialEpoch && s == nil && c.sessions >= maxSessions:
-		return Ref{}, nil, errcode.ShareSessionLimitReached.Err()
 	case q.Epoch == InitialEpoch:
 		s = c.open(q, s)
 	case s == nil:
@@ -135,7 +149,7 @@ func (c *Cache) Fetch(q *Request, added, forgotten []kafka.TopicIDPartition, max
 		return Ref{}, nil, errcode.InvalidShareSessionEpoch.Err()
 	}
 	if !c.update(s, added, forgotten) {
-		return Ref{}, nil, errcode.ShareSessionLimitReached.Errorf("A gateway's share sessions hold at most %d partitions.", maxPartitions)
+		return Ref{}, nil, errcode.ShareSessionLimitReached.Errorf("A gateway's share sessions hold at most %d partitions, and a tenant's half as many.", maxPartitions)
 	}
 	s.lastFetch = q.Now
 	first := s.turn % max(1, len(s.partitions))
@@ -197,15 +211,16 @@ func (c *Cache) Disconnect(conn *Conn) []Ref {
 // open keeps the id, and with it the locks, of a session that is opened again.
 func (c *Cache) open(q *Request, s *session) *session {
 	if s == nil {
-		s = &session{member: q.Member, id: rand.Uint64() | 1}
+		s = &session{tenant: q.Tenant, tally: q.Tally, member: q.Member, id: rand.Uint64() | 1}
 		if c.members == nil {
 			c.members = map[Member][]*session{}
 		}
 		c.members[q.Member] = append(c.members[q.Member], s)
-		c.sessions++
+		c.sessions.Add(s.tenant, 1)
+		s.tally.Add(tenant.ShareSessions, 1)
 	} else {
 		delete(s.conn.sessions, s)
-		c.partitions -= len(s.partitions)
+		c.partitions.Add(s.tenant, -len(s.partitions))
 	}
 	if q.Conn.sessions == nil {
 		q.Conn.sessions = map[*session]bool{}
@@ -220,8 +235,9 @@ func (c *Cache) close(s *session) Ref {
 	if len(c.members[s.member]) == 0 {
 		delete(c.members, s.member)
 	}
-	c.sessions--
-	c.partitions -= len(s.partitions)
+	c.sessions.Add(s.tenant, -1)
+	s.tally.Add(tenant.ShareSessions, -1)
+	c.partitions.Add(s.tenant, -len(s.partitions))
 	delete(s.conn.sessions, s)
 	s.conn = nil
 	return s.ref()
@@ -233,12 +249,12 @@ func (c *Cache) update(s *session, added, forgotten []kafka.TopicIDPartition) bo
 		if _, ok := s.index[key]; ok {
 			continue
 		}
-		if c.partitions >= maxPartitions {
+		if !c.partitions.Fits(s.tenant, 1, maxPartitions) {
 			return false
 		}
 		s.index[key] = len(s.partitions)
 		s.partitions = append(s.partitions, Partition{TopicIDPartition: key, Leader: s.node, Report: true})
-		c.partitions++
+		c.partitions.Add(s.tenant, 1)
 	}
 	for _, key := range forgotten {
 		if i, ok := s.index[key]; ok {
@@ -246,7 +262,7 @@ func (c *Cache) update(s *session, added, forgotten []kafka.TopicIDPartition) bo
 			s.partitions[i], s.index[last.TopicIDPartition] = last, i
 			s.partitions = s.partitions[:len(s.partitions)-1]
 			delete(s.index, key)
-			c.partitions--
+			c.partitions.Add(s.tenant, -1)
 		}
 	}
 	return true
