@@ -3,7 +3,6 @@ package backlog
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
 
 	"chancery.example/chancery.git/services/kafka/recordbatch"
@@ -103,15 +102,15 @@ func (c *count) addBatch(batch []byte, codecs *recordbatch.Codecs) error {
 	case !hasGaps(h) && !hasHorizon && h.MaxTimestamp()-h.BaseTimestamp() <= toleranceMs:
 		c.records, c.firstMs = h.NextOffset()-max(c.next, h.BaseOffset()), min(h.BaseTimestamp(), h.MaxTimestamp())
 	default:
-		records := codecs.Records(batch, math.MaxInt32-8) // The leader has checked the size.
-		for records.Next() {
-			if r := records.Record(); r.Offset >= c.next {
+		err := codecs.Stamps(batch, func(offset, timestampMs int64) bool {
+			if offset >= c.next {
 				if c.records++; c.records == 1 {
-					c.firstMs = r.Timestamp
+					c.firstMs = timestampMs
 				}
 			}
-		}
-		if err := records.Err(); err != nil {
+			return true
+		})
+		if err != nil {
 			c.records = 0
 			return err
 		}

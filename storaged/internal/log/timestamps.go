@@ -208,8 +208,8 @@ func (v *segmentView) firstWithTime(timestamp, start int64) (TimestampOffset, bo
 		if h.MaxTimestamp() < timestamp || h.LastOffset() < start {
 			continue
 		}
-		t, found, err := v.searchBatch(scan.position, h.Size(), func(r *recordbatch.Record) bool {
-			return r.Timestamp >= timestamp && r.Offset >= start
+		t, found, err := v.searchBatch(scan.position, h.Size(), func(offset, ms int64) bool {
+			return ms >= timestamp && offset >= start
 		})
 		if err != nil || found {
 			return t, found, err
@@ -236,26 +236,24 @@ func (v *segmentView) recordWithTime(offset, timestamp int64) (TimestampOffset, 
 			return TimestampOffset{}, false, err
 		}
 		if h.MaxTimestamp() == timestamp {
-			return v.searchBatch(scan.position, h.Size(), func(r *recordbatch.Record) bool { return r.Timestamp == timestamp })
+			return v.searchBatch(scan.position, h.Size(), func(_, ms int64) bool { return ms == timestamp })
 		}
 	}
 }
 
 // searchBatch looks for a record in the batch at a position.
-func (v *segmentView) searchBatch(position int64, size int, match func(*recordbatch.Record) bool) (TimestampOffset, bool, error) {
+func (v *segmentView) searchBatch(position int64, size int, match func(offset, timestamp int64) bool) (TimestampOffset, bool, error) {
 	batch := make([]byte, size)
 	if err := readFull(v.file, batch, position); err != nil {
 		return TimestampOffset{}, false, err
 	}
-	records := v.log.codecs.Records(batch, v.log.maxDecompressed())
-	for records.Next() {
-		if r := records.Record(); match(r) {
-			return TimestampOffset{Timestamp: r.Timestamp, Offset: r.Offset, LeaderEpoch: recordbatch.Header(batch).LeaderEpoch()}, true, nil
+	var found TimestampOffset
+	ok := false
+	err := v.log.codecs.Stamps(batch, func(offset, timestamp int64) bool {
+		if ok = match(offset, timestamp); ok {
+			found = TimestampOffset{Timestamp: timestamp, Offset: offset, LeaderEpoch: recordbatch.Header(batch).LeaderEpoch()}
 		}
-	}
-	return TimestampOffset{}, false, records.Err()
+		return !ok
+	})
+	return found, ok, err
 }
-
-// maxDecompressed bounds the decompressed size of a batch. The leader already checked it against the topic's config at append
-// time, so only the format's limit applies here.
-func (l *Log) maxDecompressed() int { return 1<<31 - 9 }

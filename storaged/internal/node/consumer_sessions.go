@@ -7,6 +7,8 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/fairshare"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
@@ -26,11 +28,12 @@ type consumerSessions struct {
 	mu   sync.Mutex
 	byID map[uint64]*consumerSession
 	// partitions is the sum of what all sessions have reserved, including those in use.
-	partitions int
+	partitions fairshare.Pool
 }
 
 type consumerSession struct {
 	id       uint64
+	owner    tenant.Prefix
 	epoch    int32
 	used     time.Time
 	reserved int
@@ -53,8 +56,18 @@ type watchedPartition struct {
 	queued bool
 }
 
+// owner is the tenant of the first partition that the node has.
+func (f *fetch) owner() tenant.Prefix {
+	for _, t := range f.targets {
+		if t.replica != nil {
+			return tenant.PrefixOf(t.replica.Topic())
+		}
+	}
+	return ""
+}
+
 // take finds or opens a request's session. It returns nil if there is no room for a new one.
-func (s *consumerSessions) take(req *storage.FetchRequest) (*consumerSession, error) {
+func (s *consumerSessions) take(req *storage.FetchRequest, owner tenant.Prefix) (*consumerSession, error) {
 	id, epoch := req.Session.ID, req.Session.Epoch
 	s.mu.Lock()
 	x := s.byID[id]
@@ -68,7 +81,7 @@ func (s *consumerSessions) take(req *storage.FetchRequest) (*consumerSession, er
 	if epoch != 0 {
 		return nil, errcode.FetchSessionIdNotFound.Err()
 	}
-	x = &consumerSession{id: id, wake: make(chan struct{}, 1)}
+	x = &consumerSession{id: id, owner: owner, wake: make(chan struct{}, 1)}
 	if !s.reserve(x, len(req.Partitions)) {
 		return nil, nil
 	}
@@ -76,14 +89,14 @@ func (s *consumerSessions) take(req *storage.FetchRequest) (*consumerSession, er
 	return x, nil
 }
 
-// reserve changes a session's share of maxWatchedPartitions, unless that would exceed it.
+// reserve changes a session's share of maxWatchedPartitions, unless its tenant may have no more.
 func (s *consumerSessions) reserve(x *consumerSession, more int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.partitions+more > maxWatchedPartitions {
+	if !s.partitions.Fits(x.owner, more, maxWatchedPartitions) {
 		return false
 	}
-	s.partitions += more
+	s.partitions.Add(x.owner, more)
 	x.reserved += more
 	return true
 }

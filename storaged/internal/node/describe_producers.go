@@ -3,19 +3,24 @@ package node
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
 // DescribeProducers (61), version 0: the producers known to a partition's leader.
 
-func (n *Node) describeProducers(req *kmsg.DescribeProducersRequest) *kmsg.DescribeProducersResponse {
+func (n *Node) describeProducers(req *kmsg.DescribeProducersRequest, room *api.Room) *kmsg.DescribeProducersResponse {
 	resp := kmsg.NewPtrDescribeProducersResponse()
 	for _, t := range req.Topics {
 		out := kmsg.NewDescribeProducersResponseTopic()
 		out.Topic = t.Topic
 		for _, id := range t.Partitions {
-			out.Partitions = append(out.Partitions, n.describePartitionProducers(t.Topic, id))
+			p := n.describePartitionProducers(t.Topic, id)
+			if !room.Take(&p) {
+				return resp
+			}
+			out.Partitions = append(out.Partitions, p)
 		}
 		resp.Topics = append(resp.Topics, out)
 	}

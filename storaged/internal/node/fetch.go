@@ -59,7 +59,7 @@ func (n *Node) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.F
 	}
 	if req.Session != nil {
 		var err error
-		if f.session, err = n.consumers.take(req); err != nil {
+		if f.session, err = n.consumers.take(req, f.owner()); err != nil {
 			return nil, err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
@@ -28,13 +29,14 @@ func (n *Node) Handle(ctx context.Context, req *storagev1.HandleRequest) (*stora
 	}
 	n.await(ctx, env.GetMetadataOffset(), defaultTimeout)
 	var resp kmsg.Response
+	room := &api.Room{LimitBytes: env.GetRoomBytes()}
 	switch r := body.(type) {
 	case *kmsg.DescribeLogDirsRequest:
 		resp = n.describeLogDirs(r)
 	case *kmsg.AlterReplicaLogDirsRequest:
 		resp = n.alterReplicaLogDirs(r)
 	case *kmsg.DescribeProducersRequest:
-		resp = n.describeProducers(r)
+		resp = n.describeProducers(r, room)
 	case *kmsg.WriteTxnMarkersRequest:
 		resp = n.writeTxnMarkers(ctx, r)
 	case *kmsg.DescribeConfigsRequest:
@@ -45,5 +47,9 @@ func (n *Node) Handle(ctx context.Context, req *storagev1.HandleRequest) (*stora
 		return nil, errcode.UnsupportedVersion.Errorf("a storage node does not answer request %d", key)
 	}
 	resp.SetVersion(version)
-	return &storagev1.HandleResponse{Reply: &commonv1.EnvelopeReply{Body: resp.AppendTo(nil)}}, nil
+	encoded, needed, err := room.Encode(resp)
+	if err != nil {
+		return nil, err
+	}
+	return &storagev1.HandleResponse{Reply: &commonv1.EnvelopeReply{Body: encoded, NeededRoomBytes: needed}}, nil
 }

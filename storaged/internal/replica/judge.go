@@ -160,13 +160,20 @@ func (r *Replica) admitWriter(req *storage.AppendRequest) error {
 	return nil
 }
 
+// maxCompactedBatchBytes bounds a batch of a compacted topic once it is decompressed, because the cleaner holds it whole.
+const maxCompactedBatchBytes = 64 << 20
+
 // makeRules derives the batch validation rules from the topic's configs.
 func (r *Replica) makeRules() {
 	c := r.config
+	decompressedBytes := c.MaxDecompressedMessageBytes
+	if c.CleanupCompact {
+		decompressedBytes = min(decompressedBytes, maxCompactedBatchBytes)
+	}
 	rules := recordbatch.Rules{
 		Topic: r.topic, Partition: r.key.Partition,
 		MaxMessageBytes:      c.MaxMessageBytes,
-		MaxDecompressedBytes: c.MaxDecompressedMessageBytes,
+		MaxDecompressedBytes: decompressedBytes,
 		SegmentBytes:         c.SegmentBytes,
 		Compacted:            c.CleanupCompact,
 		TimestampBeforeMaxMs: c.MessageTimestampBeforeMaxMs,

@@ -46,9 +46,6 @@ func (r *Reader) AbortedTransactions(ctx context.Context, segments []Segment, fr
 	return list, false, nil
 }
 
-// maxBatchBytes limits the decompressed size of a batch. The leader has validated it, so this is the format's own limit.
-const maxBatchBytes = math.MaxInt32 - 8
-
 // OffsetForTimestamp finds the first record, from minOffset on, whose timestamp is at least timestampMs.
 func (r *Reader) OffsetForTimestamp(ctx context.Context, segments []Segment, timestampMs, minOffset int64) (TimestampOffset, bool, error) {
 	q := timeSearch{atLeastMs: timestampMs, minOffset: minOffset}
@@ -151,13 +148,13 @@ func (w *walk) searchBatch(ctx context.Context, size int, q *timeSearch) error {
 	}
 	batch := parts.Materialize()
 	parts.Free()
-	records := w.r.codecs.Records(batch, maxBatchBytes)
-	for records.Next() {
-		if record := records.Record(); q.wants(record.Timestamp, record.Offset) && record.Offset <= w.segment().LastOffset {
-			q.found, q.ok = TimestampOffset{record.Offset, record.Timestamp, recordbatch.Header(batch).LeaderEpoch()}, true
+	err = w.r.codecs.Stamps(batch, func(offset, timestampMs int64) bool {
+		if q.wants(timestampMs, offset) && offset <= w.segment().LastOffset {
+			q.found, q.ok = TimestampOffset{offset, timestampMs, recordbatch.Header(batch).LeaderEpoch()}, true
 		}
-	}
-	if err := records.Err(); err != nil {
+		return true
+	})
+	if err != nil {
 		return w.r.malformed(w.segment(), fmt.Errorf("%w: %w", objectstore.ErrCorrupt, err))
 	}
 	return nil
