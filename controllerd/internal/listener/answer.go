@@ -64,7 +64,11 @@ func (l *Listener) execute(ctx context.Context, c client, h header, req kmsg.Req
 		}
 		if resp != nil {
 			resp.SetVersion(h.version)
-			return resp.AppendTo(nil), nil
+			reply, needed, err := (&api.Room{LimitBytes: roomFor(a.Spec)}).Encode(resp)
+			if needed > 0 {
+				return l.refuse(c, h, body, describeRoomBytes)
+			}
+			return reply, err
 		}
 	}
 	reply, err := l.forward(ctx, c, h, req, body)
@@ -85,8 +89,11 @@ func (l *Listener) forward(ctx context.Context, c client, h header, req kmsg.Req
 	defer cancel()
 	reply, err := l.Handle(ctx, &commonv1.Envelope{
 		ApiKey: int32(h.key), ApiVersion: int32(h.version), ClientId: h.clientID, Principal: c.principal, ClientHost: c.host,
-		Listener: c.listener, Body: body, Trusted: l.access(c, h).ActsAsCluster(),
+		Listener: c.listener, Body: body, Trusted: l.access(c, h).ActsAsCluster(), RoomBytes: roomFor(l.apis[h.key].Spec),
 	})
+	if reply.GetNeededRoomBytes() > 0 {
+		return l.refuse(c, h, body, describeRoomBytes)
+	}
 	return reply.GetBody(), err
 }
 
@@ -147,7 +154,7 @@ func (l *Listener) describeCluster(c client, req kmsg.Request) (kmsg.Response, e
 // describeConfigs describes this controller's configs, and the dynamic configs of other resources.
 func (l *Listener) describeConfigs(req *kmsg.DescribeConfigsRequest) kmsg.Response {
 	resp := kmsg.NewPtrDescribeConfigsResponse()
-	image := l.State().Image
+	image, room := l.State().Image, api.Room{LimitBytes: describeRoomBytes}
 	for i := range req.Resources {
 		r := &req.Resources[i]
 		out := kmsg.NewDescribeConfigsResponseResource()
@@ -158,7 +165,9 @@ func (l *Listener) describeConfigs(req *kmsg.DescribeConfigsRequest) kmsg.Respon
 			out.ErrorCode = int16(errcode.Of(err))
 		}
 		out.ErrorMessage, out.Configs = &text, configdef.Response(req, entries)
-		resp.Resources = append(resp.Resources, out)
+		if resp.Resources = append(resp.Resources, out); !room.Take(&out) {
+			break // The response is too large already, and will be refused.
+		}
 	}
 	return resp
 }

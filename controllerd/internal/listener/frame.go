@@ -24,36 +24,45 @@ type header struct {
 	clientID      *string
 }
 
-// parse reads a request. A version that is not served is an error, except for ApiVersions, which then gives no request.
-func (l *Listener) parse(frame []byte) (header, kmsg.Request, []byte, error) {
+// parseHeader returns the header and body of a request. A version that is not served is an error, except for ApiVersions.
+func (l *Listener) parseHeader(frame []byte) (header, []byte, error) {
 	b := kbin.Reader{Src: frame}
 	h := header{key: b.Int16(), version: b.Int16(), correlationID: b.Int32()}
-	a := l.apis[h.key]
-	if b.Ok() && a == nil {
-		return h, nil, nil, fmt.Errorf("API %d is not served on this listener", h.key)
-	}
-	if b.Ok() && !a.Serves(h.version) {
-		if kmsg.Key(h.key) == kmsg.ApiVersions {
-			return h, nil, nil, nil
+	switch a := l.apis[h.key]; {
+	case !b.Ok():
+		return h, nil, errMalformed
+	case a == nil:
+		return h, nil, fmt.Errorf("API %d is not served on this listener", h.key)
+	case a.Serves(h.version):
+		if h.clientID = b.NullableString(); a.Flexible(h.version) {
+			for n := b.Uvarint(); n > 0 && b.Ok(); n-- {
+				b.Uvarint()
+				b.Span(int(b.Uvarint()))
+			}
 		}
-		return h, nil, nil, fmt.Errorf("%s has no version %d", kmsg.NameForKey(h.key), h.version)
+	case kmsg.Key(h.key) == kmsg.ApiVersions:
+		return h, nil, nil
+	default:
+		return h, nil, fmt.Errorf("%s has no version %d", kmsg.NameForKey(h.key), h.version)
 	}
-	h.clientID = b.NullableString()
 	if !b.Ok() {
-		return h, nil, nil, errMalformed
+		return h, nil, errMalformed
+	}
+	return h, b.Src, nil
+}
+
+// parse reads a request. ApiVersions in a version that is not served gives none.
+func (l *Listener) parse(frame []byte) (header, kmsg.Request, []byte, error) {
+	h, body, err := l.parseHeader(frame)
+	if err != nil || !l.apis[h.key].Serves(h.version) {
+		return h, nil, nil, err
 	}
 	req := kmsg.RequestForKey(h.key)
 	req.SetVersion(h.version)
-	if req.IsFlexible() {
-		kmsg.SkipTags(&b)
-	}
-	if !b.Ok() {
-		return h, nil, nil, errMalformed
-	}
-	if err := req.ReadFrom(b.Src); err != nil {
+	if err := req.ReadFrom(body); err != nil {
 		return h, nil, nil, fmt.Errorf("%s: %w: %w", kmsg.NameForKey(h.key), errMalformed, err)
 	}
-	return h, req, b.Src, nil
+	return h, req, body, nil
 }
 
 // response returns the header of a response.

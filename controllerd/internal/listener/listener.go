@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/lib/authorizer"
 	"chancery.example/chancery.git/services/lib/listener"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
@@ -56,6 +57,9 @@ type Listener struct {
 	server *listener.Server
 	cancel context.CancelFunc
 
+	frames, work *ratelimit.Budget
+	refusals     ratelimit.Log
+
 	maxRequestBytes int
 	idleTimeout     time.Duration
 }
@@ -78,6 +82,7 @@ func New(c Config) (*Listener, error) {
 	}
 	l := &Listener{
 		Config: c, apis: map[int16]*route{}, server: server, cancel: func() {},
+		frames: ratelimit.NewBudget(budgetBytes), work: ratelimit.NewBudget(budgetBytes),
 		maxRequestBytes: node.Int("socket.request.max.bytes"), idleTimeout: node.Duration("connections.max.idle.ms"),
 	}
 	for key, r := range table() {
@@ -132,12 +137,17 @@ func (c conn) Serve() {
 	}
 }
 
-func (c conn) serveRequest(r io.Reader) error {
+func (c conn) serveRequest(r *bufio.Reader) error {
 	var idleDeadline time.Time
 	if c.l.idleTimeout > 0 {
 		idleDeadline = time.Now().Add(c.l.idleTimeout)
 	}
 	if err := c.Socket.SetDeadline(idleDeadline); err != nil {
+		return err
+	}
+	var held lease
+	defer c.l.release(&held)
+	if err := c.chargeFrame(r, &held); err != nil {
 		return err
 	}
 	frame, err := listener.ReadFrame(r, minHeaderBytes, c.l.maxRequestBytes)
@@ -150,7 +160,7 @@ func (c conn) serveRequest(r io.Reader) error {
 	case reauthenticate:
 		return c.Reauthenticate(frame, r)
 	}
-	response, err := c.l.respond(c.ctx, c.client(), frame)
+	response, err := c.l.respondWithin(c.ctx, c.client(), frame, &held)
 	if err != nil {
 		return err
 	}

@@ -1,21 +1,13 @@
 package rules
 
 import (
-	"slices"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
-	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
-	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
-
-// maxACLMatches bounds a DeleteAcls response, which lists an ACL once for every filter that matches it.
-const maxACLMatches = 10 * maxRecordsPerOperation
 
 // CreateACLs adds the valid ACLs of a request together. Creating an existing ACL succeeds without a record.
 func (m *Manager) CreateACLs(req *kmsg.CreateACLsRequest) Decision {
@@ -45,54 +37,6 @@ func (m *Manager) CreateACLs(req *kmsg.CreateACLsRequest) Decision {
 	}
 	if len(d.Records) > 0 {
 		m.logger.Info("creating ACLs", "count", len(d.Records))
-	}
-	return d
-}
-
-// DeleteACLs removes the ACLs that match any filter of a request, together.
-func (m *Manager) DeleteACLs(req *kmsg.DeleteACLsRequest, client tenant.Prefix) Decision {
-	reject := func(format string, limit int) Decision {
-		return Decision{Reply: api.ErrorResponse(req, errcode.InvalidRequest.Errorf(format, limit))}
-	}
-	if len(req.Filters) > maxRecordsPerOperation {
-		return reject("Cannot apply more than %d filters in a single delete operation.", maxRecordsPerOperation)
-	}
-	records := slices.Collect(m.image.ACLs())
-	bindings, removed := make([]acl.Binding, len(records)), make([]bool, len(records))
-	for i, r := range records {
-		bindings[i] = acl.FromRecord(r)
-	}
-	resp := &kmsg.DeleteACLsResponse{Version: req.Version, Results: make([]kmsg.DeleteACLsResponseResult, len(req.Filters))}
-	d := Decision{Reply: resp, Atomic: true}
-	matches := 0
-	for k := range req.Filters {
-		filter, result := (*acl.Filter)(&req.Filters[k]), &resp.Results[k]
-		if result.ErrorCode, result.ErrorMessage = fail(filter.Validate()); result.ErrorCode != 0 {
-			continue
-		}
-		for i := range bindings {
-			b := &bindings[i]
-			if !filter.Matches(b) || !filter.Reaches(client, b) {
-				continue
-			}
-			result.MatchingACLs = append(result.MatchingACLs, kmsg.DeleteACLsResponseResultMatchingACL{
-				ResourceType: b.Type, ResourceName: b.Name, ResourcePatternType: b.PatternType,
-				Principal: b.Principal, Host: b.Host, Operation: b.Operation, PermissionType: b.Permission,
-			})
-			if !removed[i] {
-				removed[i] = true
-				d.Records = append(d.Records, &metarecord.RemoveAccessControlEntryRecord{ID: records[i].ID})
-			}
-		}
-		switch matches += len(result.MatchingACLs); {
-		case len(d.Records) > maxRecordsPerOperation:
-			return reject("Cannot remove more than %d acls in a single delete operation.", maxRecordsPerOperation)
-		case matches > maxACLMatches:
-			return reject("The filters of a single delete operation may have at most %d matches in all.", maxACLMatches)
-		}
-	}
-	if len(d.Records) > 0 {
-		m.logger.Info("deleting ACLs", "count", len(d.Records))
 	}
 	return d
 }

@@ -574,7 +574,7 @@ func TestReassignment(t *testing.T) {
 		return errcode.Code(w.apply(w.m.AlterPartitionReassignments(req)).(*kmsg.AlterPartitionAssignmentsResponse).Topics[0].Partitions[0].ErrorCode)
 	}
 	list := func() []kmsg.ListPartitionReassignmentsResponseTopic {
-		return w.m.ListPartitionReassignments(kmsg.NewPtrListPartitionReassignmentsRequest()).Reply.(*kmsg.ListPartitionReassignmentsResponse).Topics
+		return w.m.ListPartitionReassignments(kmsg.NewPtrListPartitionReassignmentsRequest(), "").Reply.(*kmsg.ListPartitionReassignmentsResponse).Topics
 	}
 	for name, c := range map[string]struct {
 		got, want errcode.Code

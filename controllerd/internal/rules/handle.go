@@ -32,7 +32,7 @@ func (m *Manager) Handle(req kmsg.Request, principal string, trusted bool) (Deci
 	case *kmsg.AlterPartitionAssignmentsRequest:
 		return m.AlterPartitionReassignments(r), true
 	case *kmsg.ListPartitionReassignmentsRequest:
-		return m.ListPartitionReassignments(r), true
+		return m.ListPartitionReassignments(r, tenant.PrefixOfPrincipal(principal)), true
 	case *kmsg.AlterUserSCRAMCredentialsRequest:
 		return m.AlterUserScramCredentials(r), true
 	case *kmsg.CreateDelegationTokenRequest:

@@ -7,6 +7,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -116,7 +117,7 @@ func settledReplicas(p *metadata.Partition) []int32 {
 }
 
 // ListPartitionReassignments lists the running reassignments.
-func (m *Manager) ListPartitionReassignments(req *kmsg.ListPartitionReassignmentsRequest) Decision {
+func (m *Manager) ListPartitionReassignments(req *kmsg.ListPartitionReassignmentsRequest, client tenant.Prefix) Decision {
 	resp := kmsg.NewPtrListPartitionReassignmentsResponse()
 	resp.Version = req.Version
 	list := func(t *metadata.Topic, wanted func(int32) bool) {
@@ -136,14 +137,27 @@ func (m *Manager) ListPartitionReassignments(req *kmsg.ListPartitionReassignment
 		}
 	}
 	if req.Topics == nil {
-		for t := range m.image.Topics() {
+		for t := range m.image.TopicsOf(client) {
 			list(t, func(int32) bool { return true })
 		}
 	}
-	for i := range req.Topics {
-		if t := m.image.TopicByName(req.Topics[i].Topic); t != nil {
-			list(t, func(p int32) bool { return slices.Contains(req.Topics[i].Partitions, p) })
+	// Each topic is gone through once, however often it is named.
+	var named []*metadata.Topic
+	wanted := map[*metadata.Topic]map[int32]bool{}
+	for _, asked := range req.Topics {
+		t := m.image.TopicByName(asked.Topic)
+		if t == nil {
+			continue
 		}
+		if wanted[t] == nil {
+			named, wanted[t] = append(named, t), map[int32]bool{}
+		}
+		for _, p := range asked.Partitions {
+			wanted[t][p] = true
+		}
+	}
+	for _, t := range named {
+		list(t, func(p int32) bool { return wanted[t][p] })
 	}
 	return Decision{Reply: resp}
 }

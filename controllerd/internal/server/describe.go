@@ -33,6 +33,7 @@ func (s *Server) describeQuorum(ctx context.Context, req *kmsg.DescribeQuorumReq
 	resp := kmsg.NewPtrDescribeQuorumResponse()
 	resp.Version = req.Version
 	resp.ErrorMessage = kmsg.StringPtr("") // Kafka's text for "no error", in version 2.
+	var described *kmsg.DescribeQuorumResponseTopicPartition
 	for i := range req.Topics {
 		topic := kmsg.NewDescribeQuorumResponseTopic()
 		topic.Topic = req.Topics[i].Topic
@@ -42,11 +43,13 @@ func (s *Server) describeQuorum(ctx context.Context, req *kmsg.DescribeQuorumReq
 			if topic.Topic != clusterMetadata || p.Partition != 0 {
 				p.ErrorCode = int16(errcode.UnknownTopicOrPartition)
 				p.ErrorMessage = kmsg.StringPtr(errcode.UnknownTopicOrPartition.Message())
+			} else if described != nil {
+				p = *described
 			} else if err := s.describeLog(ctx, &p, state); err != nil {
 				p.ErrorCode = int16(errcode.UnknownServerError)
 				p.ErrorMessage = kmsg.StringPtr(errcode.UnknownServerError.Message())
 			} else {
-				resp.Nodes = controllerNodes(state.Image, p.CurrentVoters)
+				described, resp.Nodes = &p, controllerNodes(state.Image, p.CurrentVoters)
 			}
 			topic.Partitions = append(topic.Partitions, p)
 		}

@@ -60,7 +60,7 @@ func (s *Server) ReportQuotas(ctx context.Context, req *controllerv1.ReportQuota
 }
 
 // alterClientQuotas resolves host names first, which must not block the controller's loop.
-func (s *Server) alterClientQuotas(ctx context.Context, req *kmsg.AlterClientQuotasRequest) (*commonv1.EnvelopeReply, error) {
+func (s *Server) alterClientQuotas(ctx context.Context, e *commonv1.Envelope, req *kmsg.AlterClientQuotasRequest) (*commonv1.EnvelopeReply, error) {
 	lookups, cancel := context.WithTimeout(ctx, clientquota.LookupTimeout)
 	defer cancel()
 	resolved, image := map[string]bool{}, s.Feed.State().Image
@@ -75,11 +75,11 @@ func (s *Server) alterClientQuotas(ctx context.Context, req *kmsg.AlterClientQuo
 			resolved[*e.Name] = known || err == nil
 		}
 	}
-	answer, err := s.Controller.Do(ctx, 0, func(m *rules.Manager) (rules.Decision, error) { return m.AlterClientQuotas(req, resolved), nil })
+	answer, err := s.inTurn(ctx, e, 0, func(m *rules.Manager) (rules.Decision, error) { return m.AlterClientQuotas(req, resolved), nil })
 	if err != nil {
 		return nil, err
 	}
-	return reply(answer.Reply, answer.Offset)
+	return reply(e, answer.Reply, answer.Offset)
 }
 
 type decider = func(*rules.Manager) (rules.Decision, error)
@@ -87,7 +87,7 @@ type decider = func(*rules.Manager) (rules.Decision, error)
 // metered answers a request under the sender's mutation quota. The services' own requests come through no listener and have none.
 func (s *Server) metered(ctx context.Context, e *commonv1.Envelope, req kmsg.Request, decide decider) (*commonv1.EnvelopeReply, error) {
 	var mutations int64
-	answer, err := s.Controller.Do(ctx, maxWait(req), func(m *rules.Manager) (rules.Decision, error) {
+	answer, err := s.inTurn(ctx, e, maxWait(req), func(m *rules.Manager) (rules.Decision, error) {
 		if e.GetListener() == "" {
 			return decide(m)
 		}
@@ -98,7 +98,7 @@ func (s *Server) metered(ctx context.Context, e *commonv1.Envelope, req kmsg.Req
 	if err != nil {
 		return nil, err
 	}
-	out, err := reply(answer.Reply, answer.Offset)
+	out, err := reply(e, answer.Reply, answer.Offset)
 	if err == nil {
 		out.Mutations = mutations
 	}

@@ -124,12 +124,12 @@ func (s *Server) changeVoters(ctx context.Context, req kmsg.Request) (*commonv1.
 		resp := kmsg.NewPtrAddRaftVoterResponse()
 		resp.Version = r.Version
 		resp.ErrorCode, resp.ErrorMessage = codeOf(s.addVoter(ctx, r))
-		return reply(resp, 0)
+		return reply(nil, resp, 0)
 	case *kmsg.RemoveRaftVoterRequest:
 		resp := kmsg.NewPtrRemoveRaftVoterResponse()
 		resp.Version = r.Version
 		resp.ErrorCode, resp.ErrorMessage = codeOf(s.removeVoter(ctx, r))
-		return reply(resp, 0)
+		return reply(nil, resp, 0)
 	case *kmsg.UpdateRaftVoterRequest:
 		resp := kmsg.NewPtrUpdateRaftVoterResponse()
 		resp.Version = r.Version
@@ -139,7 +139,7 @@ func (s *Server) changeVoters(ctx context.Context, req kmsg.Request) (*commonv1.
 		if e, ok := controllerEndpoint(state.Image, state.Holder.ID); ok {
 			resp.CurrentLeader.Host, resp.CurrentLeader.Port = e.Host, int32(e.Port)
 		}
-		return reply(resp, 0)
+		return reply(nil, resp, 0)
 	}
 	return nil, errcode.UnsupportedVersion.Errorf("a controller does not answer %s", kmsg.NameForKey(req.Key()))
 }

@@ -41,6 +41,7 @@ type Server struct {
 
 	joiners   joiners
 	allocator allocator
+	turns     turns
 	// changing is held by a change of the voters.
 	changing sync.Mutex
 	census   tenantusage.Census
@@ -65,11 +66,11 @@ func (s *Server) dispatch(ctx context.Context, envelope *commonv1.Envelope) (*co
 	}
 	switch r := req.(type) {
 	case *kmsg.DescribeQuorumRequest:
-		return s.describe(ctx, func(state feed.State) kmsg.Response { return s.describeQuorum(ctx, r, state) })
+		return s.describe(ctx, envelope, func(state feed.State) kmsg.Response { return s.describeQuorum(ctx, r, state) })
 	case *kmsg.DescribeClusterRequest:
-		return s.describe(ctx, func(state feed.State) kmsg.Response { return DescribeCluster(r, state) })
+		return s.describe(ctx, envelope, func(state feed.State) kmsg.Response { return DescribeCluster(r, state) })
 	case *kmsg.AlterClientQuotasRequest:
-		return s.alterClientQuotas(ctx, r)
+		return s.alterClientQuotas(ctx, envelope, r)
 	case *kmsg.AddRaftVoterRequest, *kmsg.RemoveRaftVoterRequest, *kmsg.UpdateRaftVoterRequest:
 		return s.changeVoters(ctx, r)
 	case *kmsg.BrokerHeartbeatRequest:
@@ -96,12 +97,16 @@ func (s *Server) noteApplied(m *rules.Manager) {
 	}
 }
 
-func reply(response any, offset int64) (*commonv1.EnvelopeReply, error) {
+func reply(e *commonv1.Envelope, response any, offset int64) (*commonv1.EnvelopeReply, error) {
 	r, ok := response.(kmsg.Response)
 	if !ok {
 		return nil, errcode.UnknownServerError.Wrap(fmt.Errorf("no response but %T", response))
 	}
-	return &commonv1.EnvelopeReply{Body: r.AppendTo(nil), MetadataOffset: max(offset, 0)}, nil
+	body, needed, err := (&api.Room{LimitBytes: e.GetRoomBytes()}).Encode(r)
+	if err != nil {
+		return nil, err
+	}
+	return &commonv1.EnvelopeReply{Body: body, NeededRoomBytes: needed, MetadataOffset: max(offset, 0)}, nil
 }
 
 // maxWait is how long the sender of a request wants to wait for new partitions.
@@ -117,11 +122,11 @@ func maxWait(req kmsg.Request) time.Duration {
 }
 
 // describe answers from what is durable, in the active controller only.
-func (s *Server) describe(ctx context.Context, response func(feed.State) kmsg.Response) (*commonv1.EnvelopeReply, error) {
+func (s *Server) describe(ctx context.Context, e *commonv1.Envelope, response func(feed.State) kmsg.Response) (*commonv1.EnvelopeReply, error) {
 	if err := s.mustBeActive(ctx); err != nil {
 		return nil, err
 	}
-	return reply(response(s.Feed.State()), 0)
+	return reply(e, response(s.Feed.State()), 0)
 }
 
 // RegisterService makes a gateway, coordinator or tiering instance a member.
