@@ -28,12 +28,14 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/clients/sharestateclient"
 	"chancery.example/chancery.git/services/lib/clients/transactionclient"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/reportrpc"
 	"chancery.example/chancery.git/services/lib/statemachine"
 	"chancery.example/chancery.git/services/lib/statemachine/shards"
@@ -74,6 +76,7 @@ type Server struct {
 	shareStates  *shareStateShards
 	// background tracks the shards' background work.
 	background         sync.WaitGroup
+	matching           *ratelimit.Slots
 	transactions       *transactionShards
 	transactionHandler *handler.Transactions
 	markers            *marker.Sender
@@ -99,6 +102,7 @@ func New(config Config, deps Deps) (*Server, error) {
 		settings: set,
 		deps:     deps,
 		codecs:   recordbatch.NewCodecs(),
+		matching: ratelimit.NewSlots(maxMatches, 1),
 		slots:    make(chan struct{}, max(1, set.loadConcurrency)),
 	}
 	s.tenantGroups = tenantGroups{meter: deps.Usage, references: map[string]int{}, admitting: map[string]chan struct{}{}}
@@ -300,8 +304,8 @@ func (s *Server) newGroupShard(spec shards.Spec) *shard {
 	var made *shard
 	counted := &shardGroups{all: &s.tenantGroups, done: func() <-chan struct{} { return made.Done() }}
 	config.OnGroup = counted.update
-	config.Background = func(work func() group.Command) {
-		s.background.Go(func() { made.Tell(work()) })
+	config.Background = func(owner tenant.Prefix, work func(context.Context) group.Command) {
+		s.background.Go(func() { s.matchInTurn(made, owner, work) })
 	}
 	made = statemachine.NewShard(statemachine.Config[group.Command, *group.Record, group.Reply]{
 		Name: name,

@@ -7,6 +7,7 @@ import (
 	"chancery.example/chancery.git/coordinatord/internal/assignor"
 	"chancery.example/chancery.git/coordinatord/internal/membership"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -120,13 +121,38 @@ func (g *Group) AssignedSince(memberID string, topicID uuid.UUID, p kafka.TopicP
 	return since, ok
 }
 
+// Assignments are computed in the shard's loop, at a cost for each pair of a member and a topic that it subscribes to. The cost is
+// lower if all members subscribe to the same topics.
+const maxSubscriptions, maxEqualSubscriptions = 2_000_000, 10_000_000
+
+// CheckSize refuses a group whose assignment would take too long to compute.
+func (g *Group) CheckSize() error {
+	n, limit := 0, maxSubscriptions
+	for _, m := range g.Members {
+		if n += len(m.Topics); g.Resolved[m.Regex] != nil {
+			n += len(g.Resolved[m.Regex].Topics)
+		}
+	}
+	if g.Counts.Homogeneous() {
+		limit = maxEqualSubscriptions
+	}
+	if n > limit {
+		return errcode.GroupMaxSizeReached.Errorf("The group's members subscribe to %d topics, counted for each member; the limit is %d.", n, limit)
+	}
+	return nil
+}
+
 // Assign computes a target assignment.
 func (g *Group) Assign(image metadata.Reader, assign assignor.Assignor) (map[string]assignor.Partitions, error) {
 	spec := assignor.Group{Homogeneous: g.Counts.Homogeneous(), PartitionCount: map[uuid.UUID]int{}}
+	var names []string
+	var topics map[uuid.UUID]struct{}
 	for _, m := range g.AssignmentOrder() {
-		topics := membership.IDs(image, g.TopicsOf(m))
-		for id := range topics {
-			spec.PartitionCount[id] = len(image.Topic(id).Partitions)
+		if own := g.TopicsOf(m); topics == nil || !slices.Equal(own, names) {
+			names, topics = own, membership.IDs(image, own)
+			for id := range topics {
+				spec.PartitionCount[id] = len(image.Topic(id).Partitions)
+			}
 		}
 		spec.Members = append(spec.Members, assignor.Member{ID: m.ID, InstanceID: m.InstanceID, Topics: topics, Target: g.Target[m.ID]})
 	}

@@ -167,7 +167,7 @@ func image(t *testing.T, racks bool) *metadata.Image {
 }
 
 func TestResolve(t *testing.T) {
-	got := Resolve(image(t, false), "", map[string][]acl.Subject{"orders": nil, "orders.*": nil, "ORDERS": nil, "(?i)ORDERS": nil, "a|orders-.*": nil, "(": nil}, 5)
+	got := Resolve(t.Context(), image(t, false), "", map[string][]acl.Subject{"orders": nil, "orders.*": nil, "ORDERS": nil, "(?i)ORDERS": nil, "a|orders-.*": nil, "(": nil}, 5)
 	for expression, want := range map[string][]string{
 		"orders": {"orders"}, "orders.*": {"orders", "orders-dead"}, "ORDERS": nil, "(?i)ORDERS": {"orders"}, "a|orders-.*": {"orders-dead"}, "(": nil,
 	} {

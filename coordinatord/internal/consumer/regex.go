@@ -1,20 +1,22 @@
 package consumer
 
 import (
+	"context"
 	"errors"
-	"regexp"
+	"maps"
 	"regexp/syntax"
 	"slices"
 
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/pattern"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // CheckRegex validates a subscription's regular expression.
 func CheckRegex(expression string) error {
-	_, err := regexp.Compile(expression)
+	err := pattern.Check(expression)
 	if err == nil {
 		return nil
 	}
@@ -27,28 +29,37 @@ func CheckRegex(expression string) error {
 }
 
 // Resolve finds for each expression the topics whose whole name matches and that all of its subjects may describe. An invalid
-// expression matches nothing. The group of a tenant matches only that tenant's topics, by the names that it knows.
-func Resolve(image metadata.Reader, owner tenant.Prefix, expressions map[string][]acl.Subject, nowMs int64) map[string]*Regex {
+// expression matches nothing. The group of a tenant matches only that tenant's topics, by the names that it knows. The shortest
+// expressions come first, and those that are not finished when ctx ends are left out.
+func Resolve(ctx context.Context, image metadata.Reader, owner tenant.Prefix, expressions map[string][]acl.Subject, nowMs int64) map[string]*Regex {
 	resolved := make(map[string]*Regex, len(expressions))
-	compiled := make(map[string]*regexp.Regexp, len(expressions))
-	for e := range expressions {
-		resolved[e] = &Regex{Version: image.Offset(), TimestampMs: nowMs}
-		if re, err := regexp.Compile(`\A(?:` + e + `)\z`); err == nil {
-			compiled[e] = re
+	for _, e := range slices.SortedFunc(maps.Keys(expressions), func(a, b string) int { return len(a) - len(b) }) {
+		topics := matchingTopics(ctx, image, owner, e, expressions[e])
+		if ctx.Err() != nil {
+			break
 		}
+		resolved[e] = &Regex{Topics: topics, Version: image.Offset(), TimestampMs: nowMs}
+	}
+	return resolved
+}
+
+func matchingTopics(ctx context.Context, image metadata.Reader, owner tenant.Prefix, expression string, subjects []acl.Subject) (topics []string) {
+	p, err := pattern.Whole(expression)
+	if err != nil {
+		return nil
 	}
 	for t := range image.TopicsOf(owner) {
+		matched, err := p.Match(ctx, owner.Cut(t.Name))
+		if err != nil {
+			return nil
+		}
 		denied := func(s acl.Subject) bool {
 			return !image.ACLIndex().Authorize(&s, acl.Describe, acl.Topic, t.Name).Allowed
 		}
-		for e, re := range compiled {
-			if re.MatchString(owner.Cut(t.Name)) && !slices.ContainsFunc(expressions[e], denied) {
-				resolved[e].Topics = append(resolved[e].Topics, t.Name)
-			}
+		if matched && !slices.ContainsFunc(subjects, denied) {
+			topics = append(topics, t.Name)
 		}
 	}
-	for _, r := range resolved {
-		slices.Sort(r.Topics)
-	}
-	return resolved
+	slices.Sort(topics)
+	return topics
 }

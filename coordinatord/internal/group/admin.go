@@ -1,7 +1,6 @@
 package group
 
 import (
-	"slices"
 	"strings"
 	"time"
 
@@ -11,21 +10,36 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
+// Filter is a set of names in lower case. It is built outside the shard's loop, since a client chooses its size.
+type Filter map[string]bool
+
+// TypeFilter returns the filter for some types of groups.
+func TypeFilter(names ...string) Filter { return newFilter(names, strings.ToLower) }
+
+// StateFilter returns the filter for some states, which Kafka also trims.
+func StateFilter(names ...string) Filter {
+	return newFilter(names, func(name string) string { return strings.ToLower(strings.TrimSpace(name)) })
+}
+
+func newFilter(names []string, normalize func(string) string) Filter {
+	f := Filter{}
+	for _, name := range names {
+		f[normalize(name)] = true
+	}
+	return f
+}
+
+func (f Filter) passes(name string) bool { return len(f) == 0 || f[strings.ToLower(name)] }
+
 func (m *Machine) listGroups(c *ListGroups) []ListedGroup {
 	var list []ListedGroup
-	for _, s := range m.groups {
-		g := s.durable
-		if g == nil {
+	for id, s := range m.groups {
+		if !c.Tenant.Owns(id) || s.durable == nil || !c.Types.passes(s.durable.typeName()) {
 			continue
 		}
-		if len(c.Types) > 0 && !slices.ContainsFunc(c.Types, func(t string) bool { return strings.EqualFold(t, g.typeName()) }) {
-			continue
+		if g, state := s.durable, s.durable.State(); c.States.passes(state) {
+			list = append(list, ListedGroup{ID: id, ProtocolType: g.protocolTypeName(), State: state, Type: g.typeName()})
 		}
-		state := g.State()
-		if len(c.States) > 0 && !slices.ContainsFunc(c.States, func(s string) bool { return strings.EqualFold(strings.TrimSpace(s), state) }) {
-			continue
-		}
-		list = append(list, ListedGroup{ID: g.groupID(), ProtocolType: g.protocolTypeName(), State: state, Type: g.typeName()})
 	}
 	return list
 }

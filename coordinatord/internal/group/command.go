@@ -6,6 +6,7 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -33,6 +34,8 @@ type ConsumerHeartbeat struct {
 	Image                metadata.Reader
 	// Subject is nil for a client that ACLs do not apply to.
 	Subject *acl.Subject
+	// InvalidRegex is the result of consumer.CheckRegex, which is too slow for the shard's loop.
+	InvalidRegex error
 }
 
 // DescribeConsumerGroups asks for consumer groups, answered with []kmsg.ConsumerGroupDescribeResponseGroup in the order
@@ -172,11 +175,10 @@ type FetchedOffset struct {
 	Metadata    string
 }
 
-// ListGroups asks for the groups of the shard, answered with []ListedGroup. Empty filters let everything pass; they do
-// not mind upper and lower case.
+// ListGroups asks for the groups of the shard, answered with []ListedGroup. Empty filters let everything pass.
 type ListGroups struct {
-	States []string
-	Types  []string
+	Tenant        tenant.Prefix
+	States, Types Filter
 }
 
 // ListedGroup is a group in a list.

@@ -1,8 +1,10 @@
 package group
 
 import (
+	"context"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/statemachine"
 )
@@ -32,8 +34,8 @@ type Config struct {
 	NewID   func() string
 	// Image is the metadata that the machine begins with.
 	Image metadata.Reader
-	// Background runs slow work on another goroutine and submits the resulting command to the machine.
-	Background func(work func() Command)
+	// Background runs a tenant's slow work on another goroutine, for a limited time, and submits the resulting command to the machine.
+	Background func(owner tenant.Prefix, work func(context.Context) Command)
 	// OnGroup, if set, is called when a group appears or disappears, also during loading.
 	OnGroup func(id string, exists bool)
 	// Consumer is the settings of consumer groups.

@@ -75,7 +75,7 @@ func (m *Machine) classicStep(now time.Time, g *consumerGroup, join *Join, out *
 // rejoin runs the steps of a heartbeat for a JoinGroup and finishes the change. With downgrade, the member replaces the last
 // one that used the consumer protocol, and the group becomes a classic group.
 func (g *consumerGroup) rejoin(c *change, before, mem *consumer.Member, reported consumer.Reported, downgrade bool, out *Effects) (*consumer.Member, error) {
-	resubscribed, assignorName, err := g.subscribe(c, before, mem)
+	resubscribed, assignorName, err := g.subscribe(c, before, mem, nil)
 	if err != nil {
 		return nil, err
 	}

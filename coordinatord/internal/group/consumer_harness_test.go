@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/coordinatord/internal/assignor"
+	"chancery.example/chancery.git/coordinatord/internal/consumer"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -114,7 +115,11 @@ func (c *modern) request() *kmsg.ConsumerGroupHeartbeatRequest {
 }
 
 func (c *modern) send(req *kmsg.ConsumerGroupHeartbeatRequest) {
-	c.ticket = c.w.Do(&ConsumerHeartbeat{Request: req, ClientID: "client", ClientHost: "/127.0.0.1", Subject: c.subject})
+	hb := &ConsumerHeartbeat{Request: req, ClientID: "client", ClientHost: "/127.0.0.1", Subject: c.subject}
+	if req.SubscribedTopicRegex != nil {
+		hb.InvalidRegex = consumer.CheckRegex(*req.SubscribedTopicRegex)
+	}
+	c.ticket = c.w.Do(hb)
 }
 
 // hear takes in an answer, if there is one, and says what it was.

@@ -20,6 +20,7 @@ type consumerGroup struct {
 	softState
 	// resolving is set while regular expressions are being matched in the background.
 	resolving bool
+	restUntil time.Time
 	rights    regexRights
 }
 
@@ -57,7 +58,7 @@ func (m *Machine) consumerHeartbeat(now time.Time, hb *ConsumerHeartbeat, out *E
 	if mem.Regex != "" {
 		c.then = append(c.then, func(*Effects) { g.rights.note(mem.ID, hb.Subject, mem.Regex != before.Regex) })
 	}
-	resubscribed, assignorName, err := g.subscribe(c, before, mem)
+	resubscribed, assignorName, err := g.subscribe(c, before, mem, hb.InvalidRegex)
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +84,7 @@ func (m *Machine) consumerHeartbeat(now time.Time, hb *ConsumerHeartbeat, out *E
 
 // subscribe stores a member's metadata and bumps the group epoch if needed. It returns whether the member's subscription
 // changed, and the assignor that the group now prefers.
-func (g *consumerGroup) subscribe(c *change, before, mem *consumer.Member) (resubscribed bool, assignorName string, err error) {
+func (g *consumerGroup) subscribe(c *change, before, mem *consumer.Member, invalidRegex error) (resubscribed bool, assignorName string, err error) {
 	fallback := c.m.config.Consumer.Assignors[0]
 	oldAssignor := g.Counts.PreferredAssignor(g.Counts, fallback)
 	assignorName = oldAssignor
@@ -92,7 +93,7 @@ func (g *consumerGroup) subscribe(c *change, before, mem *consumer.Member) (resu
 		c.write(g.MetadataRecord(mem))
 		assignorName = g.Counts.PreferredAssignor(votes, fallback)
 	}
-	regex, err := g.updateRegex(c, before.Regex, mem.Regex)
+	regex, err := g.updateRegex(c, before.Regex, mem.Regex, invalidRegex)
 	if err != nil {
 		return false, "", err
 	}
@@ -107,6 +108,9 @@ func (g *consumerGroup) subscribe(c *change, before, mem *consumer.Member) (resu
 func (g *consumerGroup) assign(c *change, assignorName string) error {
 	if !c.assignmentDue() {
 		return nil
+	}
+	if err := g.CheckSize(); err != nil {
+		return err
 	}
 	target, err := g.Assign(c.m.image, assignor.ByName(assignorName))
 	if err != nil {

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"time"
@@ -11,6 +12,9 @@ import (
 
 // regexRefreshMinInterval is the shortest time between two matches of a group's regular expressions.
 const regexRefreshMinInterval = 10 * time.Second
+
+// unfinishedRegexPause is how long a group rests after its expressions have used up the time for a match.
+const unfinishedRegexPause = time.Minute
 
 // regexChange is what a heartbeat means for the member's regular expression.
 type regexChange int8
@@ -27,23 +31,25 @@ const (
 type regexResolved struct {
 	group    *consumerGroup
 	resolved map[string]*consumer.Regex
+	// unfinished counts the expressions for which time ran out. They keep their topics.
+	unfinished int
 }
 
 // updateRegex follows up on a member's stored expression, and schedules matching of the group's expressions when that is due.
-func (g *consumerGroup) updateRegex(c *change, before, after string) (regexChange, error) {
+func (g *consumerGroup) updateRegex(c *change, before, after string, invalid error) (regexChange, error) {
 	result, refresh := regexChanged, false
 	switch {
 	case before == after:
 		result = regexSame
 	case after != "" && g.Counts.Regexes[after] == 1:
-		if err := consumer.CheckRegex(after); err != nil {
-			return result, err
+		if invalid != nil {
+			return result, invalid
 		}
 		refresh = true
 	case after == "" || g.Resolved[after] != nil:
 		result = regexResolvedAlready
 	}
-	if len(g.Counts.Regexes) > 0 && !g.resolving && g.regexDue(c, refresh) {
+	if len(g.Counts.Regexes) > 0 && !g.resolving && !c.now.Before(g.restUntil) && g.regexDue(c, refresh) {
 		c.then = append(c.then, func(*Effects) { c.m.resolve(c.now, g) })
 	}
 	if before != "" && g.Counts.Regexes[before] == 0 {
@@ -71,8 +77,10 @@ func (m *Machine) resolve(now time.Time, g *consumerGroup) {
 	g.resolving = true
 	image := m.image
 	expressions := g.subscribers(image.ACLIndex())
-	m.config.Background(func() Command {
-		return &regexResolved{group: g, resolved: consumer.Resolve(image, tenantOf(image, g.ID), expressions, now.UnixMilli())}
+	owner := tenantOf(image, g.ID)
+	m.config.Background(owner, func(ctx context.Context) Command {
+		resolved := consumer.Resolve(ctx, image, owner, expressions, now.UnixMilli())
+		return &regexResolved{group: g, resolved: resolved, unfinished: len(expressions) - len(resolved)}
 	})
 }
 
@@ -84,6 +92,10 @@ func (m *Machine) storeResolved(now time.Time, result *regexResolved, out *Effec
 		return
 	}
 	c := m.begin(now, g)
+	if result.unfinished > 0 {
+		g.rights.stale, g.restUntil = true, now.Add(unfinishedRegexPause)
+		c.log("regular expressions take too long to match; their members get no new topics", "expressions", result.unfinished)
+	}
 	changed := false
 	for _, expression := range slices.Sorted(maps.Keys(result.resolved)) {
 		if g.Counts.Regexes[expression] == 0 {

@@ -307,7 +307,7 @@ func TestListsTellTypes(t *testing.T) {
 		{[]string{"assigning", "reconciling"}, nil, nil},
 	} {
 		var got []string
-		for _, g := range reply[[]ListedGroup](w, w.Do(&ListGroups{States: tt.states, Types: tt.types})) {
+		for _, g := range reply[[]ListedGroup](w, w.Do(&ListGroups{States: StateFilter(tt.states...), Types: TypeFilter(tt.types...)})) {
 			got = append(got, g.ID)
 		}
 		slices.Sort(got)

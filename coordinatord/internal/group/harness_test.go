@@ -1,6 +1,7 @@
 package group
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"testing"
@@ -10,6 +11,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/statemachine/machinetest"
@@ -53,8 +55,10 @@ func newWorld(t *testing.T) *world {
 			w.ids++
 			return fmt.Sprintf("id%d", w.ids)
 		},
-		Image:      metadata.Empty("c"),
-		Background: func(work func() Command) { w.background = append(w.background, work) },
+		Image: metadata.Empty("c"),
+		Background: func(_ tenant.Prefix, work func(context.Context) Command) {
+			w.background = append(w.background, func() Command { return work(context.Background()) })
+		},
 		Consumer: ConsumerConfig{
 			MaxSize: 1 << 30, Assignors: []string{"uniform", "range"}, Upgrade: true, Downgrade: true, RegexRefreshInterval: 10 * time.Minute,
 		},

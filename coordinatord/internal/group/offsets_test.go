@@ -216,14 +216,14 @@ func TestListGroups(t *testing.T) {
 		want []string
 	}{
 		{ListGroups{}, []string{"g", "simple"}},
-		{ListGroups{States: []string{" sTABLE "}}, []string{"g"}},
-		{ListGroups{States: []string{"Empty"}}, []string{"simple"}},
-		{ListGroups{States: []string{"Empty", "Stable"}}, []string{"g", "simple"}},
-		{ListGroups{States: []string{"Dead"}}, nil},
-		{ListGroups{States: []string{""}}, nil},
-		{ListGroups{Types: []string{"Classic"}}, []string{"g", "simple"}},
-		{ListGroups{Types: []string{"consumer"}}, nil},
-		{ListGroups{Types: []string{"nosuch"}}, nil},
+		{ListGroups{States: StateFilter(" sTABLE ")}, []string{"g"}},
+		{ListGroups{States: StateFilter("Empty")}, []string{"simple"}},
+		{ListGroups{States: StateFilter("Empty", "Stable")}, []string{"g", "simple"}},
+		{ListGroups{States: StateFilter("Dead")}, nil},
+		{ListGroups{States: StateFilter("")}, nil},
+		{ListGroups{Types: TypeFilter("Classic")}, []string{"g", "simple"}},
+		{ListGroups{Types: TypeFilter("consumer")}, nil},
+		{ListGroups{Types: TypeFilter("nosuch")}, nil},
 	} {
 		var ids []string
 		for _, g := range reply[[]ListedGroup](w, w.Do(&tt.c)) {

@@ -102,6 +102,9 @@ func (m *Machine) streamsHeartbeat(now time.Time, hb *StreamsHeartbeat, out *Eff
 	if err := g.configured.CheckTasks(before, reported); err != nil {
 		return nil, err
 	}
+	if err := g.configured.CheckMembers(len(g.Members) + 1); err != nil && g.Members[before.ID] == nil {
+		return nil, err
+	}
 
 	// 4. Store the member's metadata, and bump the group epoch if an input of the assignor changed. A static member may
 	// return with another host or client id without causing a rebalance.

@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/coordinatord/internal/group"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 const (
@@ -58,7 +59,9 @@ func (h *Handler) describeGroups(ctx context.Context, c call, req *kmsg.Describe
 //
 //	v3 flexible   v4 states   v5 types
 func (h *Handler) listGroups(ctx context.Context, c call, req *kmsg.ListGroupsRequest) (kmsg.Response, error) {
-	command := &group.ListGroups{States: req.StatesFilter, Types: req.TypesFilter}
+	command := &group.ListGroups{
+		Tenant: tenant.PrefixOfPrincipal(c.envelope.GetPrincipal()), States: group.StateFilter(req.StatesFilter...), Types: group.TypeFilter(req.TypesFilter...),
+	}
 	r := kmsg.NewPtrListGroupsResponse()
 	var replies []group.Reply
 	var err error

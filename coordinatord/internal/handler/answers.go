@@ -1,8 +1,6 @@
 package handler
 
 import (
-	"slices"
-
 	"chancery.example/chancery.git/coordinatord/internal/group"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -10,7 +8,16 @@ import (
 
 // answers collects the error codes of a request's partitions in Kafka's order. If some are refused before the shard is asked,
 // they come first and each topic appears once; otherwise topics appear as requested. Topics without partitions are omitted.
-type answers struct{ refused, asked []topicCodes }
+type answers struct {
+	refused, asked []topicCodes
+	// places indexes refused.
+	places map[topicKey]int
+}
+
+type topicKey struct {
+	name string
+	id   uuid.UUID
+}
 
 type topicCodes struct {
 	topic      string
@@ -25,9 +32,13 @@ type partitionCode struct {
 
 // of returns the place of a topic among the refused ones.
 func (a *answers) of(topic string, id uuid.UUID) *topicCodes {
-	i := slices.IndexFunc(a.refused, func(t topicCodes) bool { return t.topic == topic && t.id == id })
-	if i < 0 {
+	i, known := a.places[topicKey{topic, id}]
+	if !known {
+		if a.places == nil {
+			a.places = map[topicKey]int{}
+		}
 		i = len(a.refused)
+		a.places[topicKey{topic, id}] = i
 		a.refused = append(a.refused, topicCodes{topic: topic, id: id})
 	}
 	return &a.refused[i]

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/coordinatord/internal/consumer"
 	"chancery.example/chancery.git/coordinatord/internal/group"
 	"chancery.example/chancery.git/coordinatord/internal/membership"
 	"chancery.example/chancery.git/services/kafka/acl"
@@ -26,8 +27,13 @@ func (h *Handler) consumerGroupHeartbeat(ctx context.Context, c call, image meta
 	if e := c.envelope; e.AllowIfNoAcl != nil {
 		subject = new(acl.NewSubject(e.GetPrincipal(), e.GetClientHost(), e.GetAllowIfNoAcl()))
 	}
+	var invalidRegex error
+	if req.SubscribedTopicRegex != nil {
+		invalidRegex = consumer.CheckRegex(*req.SubscribedTopicRegex)
+	}
 	return decide[kmsg.Response](ctx, h, c, &group.ConsumerHeartbeat{
-		Subject: subject, Request: req, ClientID: c.envelope.GetClientId(), ClientHost: c.envelope.GetClientHost(), Image: image,
+		InvalidRegex: invalidRegex,
+		Subject:      subject, Request: req, ClientID: c.envelope.GetClientId(), ClientHost: c.envelope.GetClientHost(), Image: image,
 	})
 }
 

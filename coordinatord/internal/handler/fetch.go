@@ -54,6 +54,9 @@ func (h *Handler) offsetFetch(ctx context.Context, c call, req *kmsg.OffsetFetch
 		if err != nil {
 			return nil, err
 		}
+		if !c.room.Take(&answer) {
+			break
+		}
 		r.Groups = append(r.Groups, answer)
 	}
 	return r, nil

@@ -22,6 +22,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/sharestate"
 	"chancery.example/chancery.git/services/lib/clients/transactionclient"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/statemachine"
 )
 
@@ -69,6 +70,7 @@ type Handler struct {
 	shards Shards
 	images Images
 	apis   map[kmsg.Key]handleFunc
+	scans  *ratelimit.Slots
 }
 
 // handleFunc answers one API. Its versions come from package api.
@@ -80,11 +82,13 @@ type call struct {
 	envelope *commonv1.Envelope
 	// reply collects what goes back beside the response.
 	reply *commonv1.EnvelopeReply
+	// room bounds the response.
+	room *api.Room
 }
 
 // New creates a handler.
 func New(config Config, shards Shards, images Images) *Handler {
-	h := &Handler{config: config, shards: shards, images: images}
+	h := &Handler{config: config, shards: shards, images: images, scans: ratelimit.NewSlots(maxScans, maxScansPerOwner)}
 	h.apis = map[kmsg.Key]handleFunc{
 		kmsg.OffsetCommit:   typed(h.offsetCommit),
 		kmsg.OffsetFetch:    typed(h.offsetFetch),
@@ -139,14 +143,19 @@ func (h *Handler) Handle(ctx context.Context, shard int32, e *commonv1.Envelope)
 	if err := read(req, version, e.GetBody()); err != nil {
 		return nil, err
 	}
-	reply := &commonv1.EnvelopeReply{}
-	resp, err := handle(ctx, call{shard: shard, envelope: e, reply: reply}, req)
+	endTurn, err := h.awaitTurn(ctx, e, req)
+	if err != nil {
+		return nil, err
+	}
+	defer endTurn()
+	reply, room := &commonv1.EnvelopeReply{}, &api.Room{LimitBytes: e.GetRoomBytes()}
+	resp, err := handle(ctx, call{shard: shard, envelope: e, reply: reply, room: room}, req)
 	if err != nil {
 		return nil, err
 	}
 	resp.SetVersion(version)
-	reply.Body = resp.AppendTo(nil)
-	return reply, nil
+	reply.Body, reply.NeededRoomBytes, err = room.Encode(resp)
+	return reply, err
 }
 
 // read decodes a request.

@@ -62,7 +62,11 @@ func (h *Handler) describeShareGroupOffsets(ctx context.Context, c call, image m
 				}
 			}
 		}
-		resp.Groups = append(resp.Groups, h.shareOffsetsOf(ctx, image, g))
+		offsets := h.shareOffsetsOf(ctx, image, g)
+		if !c.room.Take(&offsets) {
+			break
+		}
+		resp.Groups = append(resp.Groups, offsets)
 	}
 	return resp, nil
 }

@@ -3,8 +3,6 @@ package handler
 import (
 	"context"
 	"fmt"
-	"regexp"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -15,8 +13,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/workers"
 )
 
 // TransactionShards executes commands on the transaction shards of this instance, as Shards does on those of groups.
@@ -54,9 +53,12 @@ const (
 	bumping int16 = 2
 )
 
+// maxConcurrentAdds bounds the transactions of one request that wait for the log together.
+const maxConcurrentAdds = 128
+
 // NewTransactions creates a handler.
 func NewTransactions(config TransactionConfig, shards TransactionShards, images Images) *Transactions {
-	h := &Transactions{config: config, shards: shards, Handler: Handler{images: images}}
+	h := &Transactions{config: config, shards: shards, Handler: Handler{images: images, scans: ratelimit.NewSlots(maxScans, maxScansPerOwner)}}
 	h.apis = map[kmsg.Key]handleFunc{
 		kmsg.InitProducerID:       typed(h.initProducerID),
 		kmsg.AddPartitionsToTxn:   typed(h.addPartitions),
@@ -157,11 +159,7 @@ func (h *Transactions) addPartitions(ctx context.Context, c call, req *kmsg.AddP
 	}
 	answers := make([]kmsg.AddPartitionsToTxnResponseTransaction, len(list))
 	errs := make([]error, len(list))
-	var wg sync.WaitGroup
-	for i := range list {
-		wg.Go(func() { answers[i], errs[i] = h.addToTransaction(ctx, c, req.Version, &list[i]) })
-	}
-	wg.Wait()
+	workers.Each(len(list), maxConcurrentAdds, func(i int) { answers[i], errs[i] = h.addToTransaction(ctx, c, req.Version, &list[i]) })
 	for _, err := range errs {
 		if err != nil {
 			return nil, err
@@ -379,6 +377,9 @@ func (h *Transactions) describeTransactions(ctx context.Context, c call, req *km
 		if out.ErrorCode = int16(code); code == errcode.None {
 			describeTransaction(t, &out)
 		}
+		if !c.room.Take(&out) {
+			break
+		}
 		r.TransactionStates = append(r.TransactionStates, out)
 	}
 	return r, nil
@@ -395,47 +396,4 @@ func describeTransaction(t *txn.Transaction, out *kmsg.DescribeTransactionsRespo
 		}
 		out.Topics[n-1].Partitions = append(out.Topics[n-1].Partitions, p.Partition)
 	}
-}
-
-// ListTransactions. Version 1 filters by duration, 2 by a pattern of the id.
-func (h *Transactions) listTransactions(ctx context.Context, c call, req *kmsg.ListTransactionsRequest) (kmsg.Response, error) {
-	r := kmsg.NewPtrListTransactionsResponse()
-	command := &txn.List{ProducerIDs: req.ProducerIDFilters, LongerThanMs: -1, ByState: len(req.StateFilters) > 0}
-	command.Tenant = tenant.PrefixOfPrincipal(c.envelope.GetPrincipal())
-	for _, s := range req.StateFilters {
-		if txn.KnownState(s) {
-			command.States = append(command.States, s)
-		} else {
-			r.UnknownStateFilters = append(r.UnknownStateFilters, s)
-		}
-	}
-	if req.Version >= 1 {
-		command.LongerThanMs = req.DurationFilterMillis
-	}
-	if p := req.TransactionalIDPattern; req.Version >= 2 && p != nil && *p != "" {
-		pattern, bad := regexp.Compile("^(?:" + *p + ")$")
-		if bad != nil {
-			r.ErrorCode = int16(errcode.InvalidRegularExpression)
-			r.UnknownStateFilters = nil
-			return r, nil //nolint:nilerr // the response says it
-		}
-		command.Pattern = pattern
-	}
-	replies, err := h.shards.DoAllTransactions(ctx, c.envelope.GetMetadataOffset(), command)
-	if err != nil {
-		if elsewhere(ctx, err) {
-			return nil, err
-		}
-		r.ErrorCode = int16(errcode.Of(err))
-		return r, nil
-	}
-	for _, reply := range replies {
-		list, _ := reply.([]txn.Listed)
-		for _, t := range list {
-			r.TransactionStates = append(r.TransactionStates, kmsg.ListTransactionsResponseTransactionState{
-				TransactionalID: t.ID, ProducerID: t.ProducerID, TransactionState: t.State,
-			})
-		}
-	}
-	return r, nil
 }

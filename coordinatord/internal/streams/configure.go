@@ -15,6 +15,9 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
+// Tasks are assigned in the shard's loop, and a small topology can name the same large topic many times.
+const maxTasks, maxTaskInputs, maxPlacements = 100_000, 1_000_000, 20_000_000
+
 // Status is a condition that a heartbeat response reports without failing.
 type Status = kmsg.StreamsGroupHeartbeatResponseStatus
 
@@ -44,7 +47,8 @@ type Configured struct {
 	// Partitions holds the required partition count of each internal topic.
 	Partitions map[string]int32
 	// tasks is the number of tasks of each subtopology.
-	tasks map[string]int32
+	tasks     map[string]int32
+	taskCount int
 }
 
 // Configure derives internal topics and tasks. An error means that the topology itself is invalid.
@@ -91,8 +95,26 @@ func (t *Topology) Configure(image metadata.Reader) (*Configured, error) {
 	}
 
 	// 4. Compare the internal topics with those that exist.
-	c.Missing, c.Problem = c.checkInternalTopics(image)
+	if c.Missing, c.Problem = c.checkInternalTopics(image); c.Problem != nil {
+		return c, nil
+	}
+	inputs := 0
+	for id, n := range c.tasks {
+		c.taskCount, inputs = c.taskCount+int(n), inputs+int(n)*len(t.sources[id])
+	}
+	if c.taskCount > maxTasks || inputs > maxTaskInputs {
+		return nil, errcode.StreamsInvalidTopology.Errorf("The topology has %d tasks that read %d partitions in all; the limits are %d and %d.",
+			c.taskCount, inputs, maxTasks, maxTaskInputs)
+	}
 	return c, nil
+}
+
+// CheckMembers refuses a group of so many members if the assignor, which compares them all for each task, would take too long.
+func (c *Configured) CheckMembers(members int) error {
+	if members*c.taskCount > maxPlacements {
+		return errcode.GroupMaxSizeReached.Errorf("A group with %d tasks can have at most %d members.", c.taskCount, maxPlacements/c.taskCount)
+	}
+	return nil
 }
 
 // count returns the partitions that a topic has, or will be created with.

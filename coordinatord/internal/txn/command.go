@@ -1,8 +1,6 @@
 package txn
 
 import (
-	"regexp"
-
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -95,14 +93,13 @@ type MarkersWritten struct {
 // List asks for transactions, answered with []Listed. Empty filters let everything pass.
 type List struct {
 	// ByState means that States filters, even if none of them is known.
-	ByState     bool
-	States      []string
+	ByState bool
+	States  []string
+	// ProducerIDs are sorted.
 	ProducerIDs []int64
 	// LongerThanMs leaves out the transactions that have run for no longer; negative for none.
 	LongerThanMs int64
-	// Pattern must match the whole id; nil for none.
-	Pattern *regexp.Regexp
-	// Tenant limits the list to the ids of one tenant, and Pattern to their part after the prefix.
+	// Tenant limits the list to the ids of one tenant.
 	Tenant tenant.Prefix
 }
 

@@ -3,7 +3,6 @@ package txn
 import (
 	"maps"
 	"reflect"
-	"regexp"
 	"slices"
 	"testing"
 	"time"
@@ -312,7 +311,6 @@ func TestList(t *testing.T) {
 		{List{LongerThanMs: -1, ProducerIDs: []int64{1001, 1003}}, []string{"a", "b"}},
 		{List{LongerThanMs: 4999, ByState: true, States: []string{"Ongoing"}}, []string{"ab", "b"}},
 		{List{LongerThanMs: 5000, ByState: true, States: []string{"Ongoing"}}, nil},
-		{List{LongerThanMs: -1, Pattern: regexp.MustCompile("^(?:a.*)$")}, []string{"a", "ab"}},
 	} {
 		var ids []string
 		for _, l := range reply[[]Listed](w, w.Do(&x.c)) {

@@ -1,6 +1,7 @@
 package clientmetrics
 
 import (
+	"context"
 	"fmt"
 	"slices"
 
@@ -27,9 +28,12 @@ const (
 )
 
 // forward exports a push with the labels, which are pairs of name and value.
-func (r *Receiver) forward(q *kmsg.PushTelemetryRequest, labels []string) error {
-	r.decoding <- struct{}{}
-	defer func() { <-r.decoding }()
+func (r *Receiver) forward(q *kmsg.PushTelemetryRequest, owner string, labels []string) error {
+	release, err := r.decoding.Acquire(context.Background(), owner)
+	if err != nil {
+		return err
+	}
+	defer release()
 	payload, err := r.codecs.Decompress(nil, recordbatch.Compression(q.CompressionType), q.Metrics, maxPayloadBytes)
 	if errcode.Of(err) == errcode.InvalidRecord {
 		return fmt.Errorf("more than %d bytes once decompressed; subscribe to fewer metrics", maxPayloadBytes)

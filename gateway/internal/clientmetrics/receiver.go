@@ -18,13 +18,14 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
 const (
 	// maxInstances bounds the client instances remembered for a connection. Without a proxy there is one.
 	maxInstances = 16
-	// maxDecoding bounds the pushes that are decompressed and decoded at a time.
+	// maxDecoding bounds the pushes that are decompressed and decoded at a time, of which a tenant or principal has one.
 	maxDecoding = 2
 )
 
@@ -43,14 +44,14 @@ type Receiver struct {
 	config        Config
 	subscriptions subscriptions
 	codecs        *recordbatch.Codecs
-	decoding      chan struct{}
+	decoding      *ratelimit.Slots
 	pushes        telemetry.Vec[errcode.Code, atomic.Int64]
 	unreadable    atomic.Int64
 }
 
 // New returns a receiver.
 func New(c Config) *Receiver {
-	return &Receiver{config: c, codecs: recordbatch.NewCodecs(), decoding: make(chan struct{}, maxDecoding)}
+	return &Receiver{config: c, codecs: recordbatch.NewCodecs(), decoding: ratelimit.NewSlots(maxDecoding, 1)}
 }
 
 // Conn is the state of one connection, whose requests must not overlap. Kafka also forgets an instance when it disconnects.
@@ -117,7 +118,7 @@ func (r *Receiver) Push(now time.Time, img metadata.Reader, conn *Conn, c Client
 		"cluster_id", img.ClusterID(), "gateway_id", strconv.Itoa(int(r.config.GatewayID)),
 		// Prometheus tells senders apart by these alone: they become the labels job and instance.
 		"service.namespace", c.TenantName, "service.name", cmp.Or(c.ID, "kafka-client"), "service.instance.id", uuid.UUID(q.ClientInstanceID).String())
-	if err := r.forward(q, labels); err != nil {
+	if err := r.forward(q, cmp.Or(string(c.Tenant), c.Principal), labels); err != nil {
 		// Log the 1st, 2nd, 4th, ... so that clients cannot flood the log.
 		if n := r.unreadable.Add(1); n&(n-1) == 0 {
 			r.config.Logger.Warn("dropping unreadable client metrics", "client_id", c.ID, "client", c.Address, "error", err, "so_far", n)

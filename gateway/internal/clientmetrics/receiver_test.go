@@ -121,7 +121,7 @@ func TestClientsCannotChooseTheirLabels(t *testing.T) {
 		if codec != recordbatch.None {
 			q.Metrics, _ = r.codecs.Compress(nil, codec, 1, sent)
 		}
-		if err := r.forward(q, []string{"principal", "User:alice", "tenant", ""}); err != nil || !bytes.Equal(got, want) {
+		if err := r.forward(q, "", []string{"principal", "User:alice", "tenant", ""}); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("%s: got %.80q, %v, want %.80q", codec, got, err, want)
 		}
 	}
@@ -138,7 +138,7 @@ func TestPayloadLimits(t *testing.T) {
 	} {
 		q := &kmsg.PushTelemetryRequest{CompressionType: int8(recordbatch.Zstd)}
 		q.Metrics, _ = r.codecs.Compress(nil, recordbatch.Zstd, 1, sent)
-		if err := r.forward(q, nil); err == nil || !bytes.Contains([]byte(err.Error()), []byte(want)) {
+		if err := r.forward(q, "", nil); err == nil || !bytes.Contains([]byte(err.Error()), []byte(want)) {
 			t.Errorf("got %v, want an error about %q", err, want)
 		}
 	}

@@ -2,16 +2,18 @@ package clientmetrics
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"hash/crc32"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/pattern"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -19,6 +21,9 @@ import (
 
 // longestIntervalMs is the default of interval.ms. As in Kafka, a subscription can only shorten it.
 const longestIntervalMs = 300_000
+
+// matchTimeout bounds the matching for one request. The subscriptions that come later do not match; the operator's come first.
+const matchTimeout = time.Second
 
 // Client is what the gateway knows about the sender of a request.
 type Client struct {
@@ -42,13 +47,19 @@ type subscription struct {
 	configs    map[string]string
 	metrics    []string
 	intervalMs int32
-	match      map[string]*regexp.Regexp
+	match      map[string]*pattern.Pattern
 }
 
 func parseSubscription(configs map[string]string) *subscription {
-	s := &subscription{configs: configs, intervalMs: longestIntervalMs}
-	var err error
-	if s.match, err = configdef.MatchPatterns(configdef.SplitList(configs["match"])); err != nil {
+	s := &subscription{configs: configs, intervalMs: longestIntervalMs, match: map[string]*pattern.Pattern{}}
+	expressions, err := configdef.MatchPatterns(configdef.SplitList(configs["match"]))
+	for parameter, expression := range expressions {
+		if err == nil {
+			s.match[parameter], err = pattern.Whole(expression)
+		}
+	}
+	if err != nil {
+		s.match = nil
 		return s // Metadata taken over from Kafka may have a pattern that only Java accepts. It then asks for nothing.
 	}
 	s.metrics = configdef.SplitList(configs["metrics"])
@@ -58,10 +69,12 @@ func parseSubscription(configs map[string]string) *subscription {
 	return s
 }
 
-func (s *subscription) matches(selectors []string) bool {
+func (s *subscription) matches(ctx context.Context, selectors []string) bool {
 	for pair := range slices.Chunk(selectors, 2) {
-		if pattern := s.match[pair[0]]; pattern != nil && !pattern.MatchString(pair[1]) {
-			return false
+		if p := s.match[pair[0]]; p != nil {
+			if matched, err := p.Match(ctx, pair[1]); !matched || err != nil {
+				return false
+			}
 		}
 	}
 	return true
@@ -104,8 +117,11 @@ type wanted struct {
 
 func (s *subscriptions) of(img metadata.Reader, c Client, instance uuid.UUID) wanted {
 	w, seen, selectors := wanted{intervalMs: longestIntervalMs}, map[string]bool{}, c.selectors(instance)
-	for _, sub := range s.visibleTo(img, c.Tenant) {
-		if !sub.matches(selectors) {
+	visible := s.visibleTo(img, c.Tenant)
+	ctx, cancel := context.WithTimeout(context.Background(), matchTimeout)
+	defer cancel()
+	for _, sub := range visible {
+		if !sub.matches(ctx, selectors) {
 			continue
 		}
 		w.intervalMs = min(w.intervalMs, sub.intervalMs)

@@ -60,7 +60,8 @@ func NewFilter(expression, text string) (*Filter, error) {
 	if t := ast.OutputType(); !t.IsAssignableType(cel.BoolType) {
 		return nil, fmt.Errorf("the filter is of type %s: want a condition, such as record.value.amount > 100", t)
 	}
-	f.program, err = env.Program(ast, cel.EvalOptions(cel.OptOptimize), cel.CostLimit(maxFilterCost), cel.InterruptCheckFrequency(100))
+	f.program, err = env.Program(ast, cel.EvalOptions(cel.OptOptimize), cel.CostLimit(maxFilterCost), cel.InterruptCheckFrequency(100),
+		cel.CustomDecoratorV2(boundMatches))
 	if err != nil {
 		return nil, fmt.Errorf("filter: %w", err)
 	}
@@ -125,6 +126,8 @@ func (a *activation) ResolveName(name string) (any, bool) {
 
 func (a *activation) resolve(name string) any {
 	switch r := a.record; name {
+	case contextName:
+		return a.ctx
 	case "record.key":
 		return celValue(r.DecodedKey(a.ctx), r.Key)
 	case "record.value":

@@ -1,14 +1,15 @@
 package configdef
 
 import (
+	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/pattern"
 )
 
 // CheckTopic validates the configs of a topic on this node. Existing are those that it had before, nil for
@@ -227,9 +228,15 @@ func CheckClientMetrics(subscription string, configs map[string]string) error {
 	return err
 }
 
+// maxMatchEntries is well above the number of things to match, for each of which only the last entry counts.
+const maxMatchEntries = 32
+
 // MatchPatterns reads the entries of a client metrics subscription's match: what is matched, and by which expression.
-func MatchPatterns(entries []string) (map[string]*regexp.Regexp, error) {
-	patterns := make(map[string]*regexp.Regexp, len(entries))
+func MatchPatterns(entries []string) (map[string]string, error) {
+	if len(entries) > maxMatchEntries {
+		return nil, errcode.InvalidConfig.Errorf("match has %d patterns, want at most %d", len(entries), maxMatchEntries)
+	}
+	patterns := make(map[string]string, len(entries))
 	for _, entry := range entries {
 		illegal := errcode.InvalidConfig.Errorf("Illegal client matching pattern: %s", entry)
 		parameter, expression, ok := strings.Cut(entry, "=")
@@ -237,11 +244,12 @@ func MatchPatterns(entries []string) (map[string]*regexp.Regexp, error) {
 		if !ok || expression == "" || strings.Contains(expression, "=") || !slices.Contains(matchParameters, parameter) {
 			return nil, illegal
 		}
-		re, err := regexp.Compile("^(?:" + strings.TrimSpace(expression) + ")$")
-		if err != nil {
+		patterns[parameter] = strings.TrimSpace(expression)
+		if err := pattern.Check(patterns[parameter]); errors.Is(err, pattern.ErrTooCostly) {
+			return nil, errcode.InvalidConfig.Errorf("The pattern for %s is %v", parameter, err)
+		} else if err != nil {
 			return nil, illegal
 		}
-		patterns[parameter] = re
 	}
 	return patterns, nil
 }
