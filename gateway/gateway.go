@@ -136,7 +136,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 		return nil, err
 	}
 	s.handler.GatewayID = config.NodeID
-	g.reports = &reportrpc.Gatherer{Client: deps.Reports, GatewayID: config.NodeID, Image: deps.Image, Await: deps.Await, Usage: deps.Usage}
+	g.reports = &reportrpc.Gatherer{Client: deps.Reports, GatewayID: config.NodeID, Image: deps.Image, Await: deps.Await, Node: s.node, Usage: deps.Usage}
 	g.handlers = handler.New(s.handler, handler.Deps{
 		Authorizer: g.acls, Reports: g.reports, CheckStores: g.listeners.CheckConfigs, ClientMetrics: g.exports.clientMetrics,
 		Image: deps.Image, Await: deps.Await, Storage: deps.Storage, Controller: deps.Controller, Coordinator: deps.Coordinator, Tiering: deps.Tiering, Pacer: g.pacer,

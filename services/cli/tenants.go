@@ -154,9 +154,14 @@ func (e Env) tenantsDelete() *cobra.Command {
 			if withTopics {
 				action = tenant.DeleteWithTopics
 			}
-			if _, err := p.changeTenant(ctx, s, args[0], action, nil); err != nil {
+			before, err := tenantRows(ctx, s, &p, report.Tenants, report.TenantsPath, report.Query{})
+			if err == nil {
+				_, err = p.changeTenant(ctx, s, args[0], action, nil)
+			}
+			if err != nil {
 				return err
 			}
+			s.warn(freedPrincipals(before, args[0]))
 			if p.json {
 				return s.printLine(outcome{args[0], "deleted"})
 			}

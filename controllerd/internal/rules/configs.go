@@ -147,6 +147,9 @@ func (m *Manager) alterConfigs(granted grants, r resourceName, named int, altera
 	if err := m.checkConfigs(r, kind, after, current); err != nil {
 		return nil, err
 	}
+	if err := m.checkConfigChange(r, current, after); err != nil {
+		return nil, err
+	}
 	if err := m.grantConfigs(granted, r, current, after); err != nil {
 		return nil, err
 	}

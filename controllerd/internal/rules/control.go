@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -85,6 +86,9 @@ type Manager struct {
 	topicDefaults configdef.Topic
 	defaultsOf    map[string]string
 	haveDefaults  bool
+	policies      topicpolicy.Cache
+	// asker is the tenant of the client whose request is being decided; empty for the operator and for services.
+	asker tenant.Prefix
 	// shardsChanged means that shards may have to change owners.
 	shardsChanged bool
 	// electionsWait means that some partition without a leader may get one when nodes report their logs or time out.
@@ -115,7 +119,7 @@ func (m *Manager) Reset(image *metadata.Image, next int64, now time.Time) {
 	for t := range image.Topics() {
 		m.noteName(t.Name)
 	}
-	m.haveDefaults = false
+	m.haveDefaults, m.policies = false, topicpolicy.Cache{}
 	m.shardsChanged = true
 	m.outages, m.electionsWait = map[kafka.TopicIDPartition]outage{}, true
 	m.handOvers = handOvers{}

@@ -9,6 +9,7 @@ import (
 // Handle decides on a request in Kafka's format. Trusted says that a service of the cluster asks. False means that
 // controllers do not answer such requests.
 func (m *Manager) Handle(req kmsg.Request, principal string, trusted bool) (Decision, bool) {
+	m.asker = tenant.PrefixOfPrincipal(principal)
 	switch r := req.(type) {
 	case *kmsg.CreateTopicsRequest:
 		return m.CreateTopics(r), true
@@ -19,6 +20,9 @@ func (m *Manager) Handle(req kmsg.Request, principal string, trusted bool) (Deci
 	case *kmsg.IncrementalAlterConfigsRequest:
 		if trusted && principal == "" && isTenantChange(r) { // A client always has a principal.
 			return m.changeTenant(r), true
+		}
+		if trusted && principal == "" && isPolicyChange(r) {
+			return m.changePolicy(r), true
 		}
 		return m.IncrementalAlterConfigs(r), true
 	case *kmsg.AlterConfigsRequest:

@@ -8,6 +8,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/topicpolicy"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -54,8 +55,8 @@ func (m *Manager) reassign(topic string, in *kmsg.AlterPartitionAssignmentsReque
 	var err error
 	if in.Replicas == nil {
 		err = cancelReassignment(c, topic, config.UncleanLeaderElectionEnable)
-	} else {
-		err = m.beginReassignment(c, in.Replicas, allowFactor)
+	} else if err = m.beginReassignment(c, in.Replicas, allowFactor); err == nil {
+		err = m.checkTopicChange(t, in.Partition, func(t *topicpolicy.Topic) { t.Replicas = len(in.Replicas) })
 	}
 	if err != nil {
 		return nil, err

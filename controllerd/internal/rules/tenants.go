@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/topicpolicy"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -43,7 +44,11 @@ func (m *Manager) tenantRecords(name string, action tenant.Action, changes map[s
 		return nil, errcode.DuplicateResource.Errorf("tenant %s exists already", name)
 	case action == tenant.Create:
 		changes[tenant.PrefixKey], changes[tenant.ClusterIDKey] = string(m.newPrefix()), m.newID().String()
-		return m.configureTenant(name, changes)
+		records, err := m.configureTenant(name, changes)
+		if err != nil {
+			return nil, err
+		}
+		return append(records, newTenantRules(tenant.Prefix(changes[tenant.PrefixKey]))...), nil
 	case t == nil:
 		return nil, errcode.ResourceNotFound.Errorf("there is no tenant %s", name)
 	case action == tenant.Alter:
@@ -98,6 +103,9 @@ func (m *Manager) deleteTenant(t *tenant.Tenant, withTopics bool) (records []met
 			records = append(records, undo)
 		}
 	}
+	if len(t.Principals) > 0 {
+		m.logger.Warn("the principals of a deleted tenant can log in elsewhere; revoke their credentials", "tenant", t.Name, "principals", t.Principals)
+	}
 	return records, nil
 }
 
@@ -109,7 +117,8 @@ func tenantRemoval(t *tenant.Tenant, r metarecord.Record) (undo metarecord.Recor
 	case *metarecord.ConfigRecord:
 		kind := metadata.ResourceType(r.ResourceType)
 		prefixed := kind == metadata.ResourceGroup || kind == metadata.ResourceClientMetrics
-		own = prefixed && t.Prefix.Owns(r.ResourceName) || kind == metadata.ResourceTenant && r.ResourceName == t.Name
+		own = prefixed && t.Prefix.Owns(r.ResourceName) || kind == metadata.ResourceTenant && r.ResourceName == t.Name ||
+			kind == metadata.ResourcePolicy && r.ResourceName == topicpolicy.Resource(t.Prefix)
 		return &metarecord.ConfigRecord{ResourceType: r.ResourceType, ResourceName: r.ResourceName, Name: r.Name}, own
 	case *metarecord.AccessControlEntryRecord:
 		return &metarecord.RemoveAccessControlEntryRecord{ID: r.ID}, tenant.PrefixOfPrincipal(r.Principal) == t.Prefix

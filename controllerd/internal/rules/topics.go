@@ -7,6 +7,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -175,6 +176,9 @@ func (m *Manager) createPartitions(req *kmsg.CreatePartitionsRequestTopic, grant
 			"were specified.", additional, len(req.Assignment))
 	}
 	factor := int16(len(t.Partitions[0].Replicas))
+	if err := m.checkTopicChange(t, 0, func(t *topicpolicy.Topic) { t.Partitions, t.Replicas = int(req.Count), int(factor) }); err != nil {
+		return nil, err
+	}
 	var placer *placer
 	if req.Assignment == nil {
 		placer = m.newPlacer()

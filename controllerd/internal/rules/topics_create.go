@@ -139,6 +139,9 @@ func (m *Manager) createTopic(t *kmsg.CreateTopicsRequestTopic, granted grants, 
 	if err != nil {
 		return result, nil, err
 	}
+	if err := m.checkPolicies(t.Topic, nil, m.policyTopic(t.Topic, len(partitions), len(partitions[0].Replicas), configs)); err != nil {
+		return result, nil, err
+	}
 	id, err := m.identify(t.Topic, partitions)
 	if err != nil {
 		return result, nil, err

@@ -47,6 +47,7 @@ func tenants(r *request) (*page, error) {
 	data := fields{"Table": paginate(r, rows, nil), "Count": len(listed.Value.Rows), "Usage": usage}
 	if len(rows) == 1 {
 		bill := loadReport(&wg, r, report.Bill, report.Query{TenantName: rows[0].Name, From: r.now.UTC().AddDate(0, 0, -billDays).Format(time.DateOnly)})
+		data["Rules"] = loadReport(&wg, r, report.TopicRules, report.Query{TenantName: rows[0].Name})
 		wg.Wait()
 		slices.Reverse(bill.Value.Rows)
 		data["Bill"] = bill

@@ -150,8 +150,16 @@ func retention(configs []kafkaadmin.Config) []string {
 	return words
 }
 
+// topicRules returns the rules for the user's new topics; none if the user may not see them, since a refusal explains itself.
+func (r *request) topicRules() []report.TopicRule {
+	var wg sync.WaitGroup
+	rules := loadReport(&wg, r, report.TopicRules, report.Query{})
+	wg.Wait()
+	return slices.DeleteFunc(rules.Value.Rows, func(rule report.TopicRule) bool { return rule.Tenant != "" && r.tenant == "" })
+}
+
 func createTopic(r *request) (*page, error) {
-	return r.submit(&page{Template: "new-topic", Title: "New topic"}, func() (*page, error) {
+	return r.submit(&page{Template: "new-topic", Title: "New topic", Data: fields{"Rules": r.topicRules()}}, func() (*page, error) {
 		partitions, partitionsErr := integer("Partitions", r.FormValue("partitions"), 1, math.MaxInt32)
 		replicas, replicasErr := integer("Replicas", r.FormValue("replicas"), 1, math.MaxInt16)
 		configs, err := pairs("Settings", r.multiline("configs"))

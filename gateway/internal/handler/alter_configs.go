@@ -100,7 +100,7 @@ func checkResource(img metadata.Reader, r altered, loggers bool) error {
 			_, err := nodeOfResource(img, r.name)
 			return err
 		}
-	case metadata.ResourceTenant, metadata.ResourceBill: // Kafka has no such resources.
+	case metadata.ResourceTenant, metadata.ResourcePolicy, metadata.ResourceBill: // Kafka has no such resources.
 	}
 	return errcode.InvalidRequest.Errorf("Unknown resource type %d", int8(r.kind))
 }
@@ -159,7 +159,7 @@ func (h *Handlers) alterConfigs(ctx context.Context, r *Request, q *kmsg.AlterCo
 }
 
 func (h *Handlers) incrementalAlterConfigs(ctx context.Context, r *Request, q *kmsg.IncrementalAlterConfigsRequest) (kmsg.Response, error) {
-	if len(q.Resources) == 1 && metadata.ResourceType(q.Resources[0].ResourceType) == metadata.ResourceTenant {
+	if len(q.Resources) == 1 && changesTenants(metadata.ResourceType(q.Resources[0].ResourceType)) {
 		return h.changeTenant(ctx, r, q)
 	}
 	resources := make([]altered, len(q.Resources))

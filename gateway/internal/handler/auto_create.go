@@ -1,6 +1,7 @@
 package handler
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -125,7 +126,7 @@ func (h *Handlers) createNow(ctx context.Context, r *Request, names []string) {
 	}
 	for _, t := range resp.Topics {
 		if code := errcode.Code(t.ErrorCode); code != errcode.None && code != errcode.TopicAlreadyExists {
-			h.Logger.Warn("cannot auto-create a topic", "topic", t.Topic, "code", code.Name())
+			h.Logger.Warn("cannot auto-create a topic", "topic", t.Topic, "code", code.Name(), "reason", *cmp.Or(t.ErrorMessage, new(code.Message())))
 		}
 	}
 	h.awaitReply(ctx, reply)

@@ -13,14 +13,20 @@ import (
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/mtls"
 )
 
-// changeTenant forwards a change to a tenant; see tenant.ActionKey. Since it can appoint super users, it needs the right to change
-// ACLs as well as configs.
+// changesTenants reports whether a resource holds a tenant or topic policies, which bind tenants and take the same way.
+func changesTenants(kind metadata.ResourceType) bool {
+	return kind == metadata.ResourceTenant || kind == metadata.ResourcePolicy
+}
+
+// changeTenant forwards a change to a tenant or a policy; see tenant.ActionKey and topicpolicy.Request. Since it can appoint super
+// users, it needs the right to change ACLs as well as configs.
 func (h *Handlers) changeTenant(ctx context.Context, r *Request, q *kmsg.IncrementalAlterConfigsRequest) (kmsg.Response, error) {
 	if r.Conn.Tenant != "" || r.Access.Denies(acl.Alter, acl.Cluster, acl.ClusterName) {
-		return api.ErrorResponse(q, errcode.ClusterAuthorizationFailed.Errorf("Changing a tenant needs Alter and AlterConfigs permission on the cluster.")), nil
+		return api.ErrorResponse(q, errcode.ClusterAuthorizationFailed.Errorf("Changing a tenant or a policy needs Alter and AlterConfigs permission on the cluster.")), nil
 	}
 	if err := h.checkWithoutACLs(r); err != nil {
 		return api.ErrorResponse(q, err), nil
@@ -29,9 +35,9 @@ func (h *Handlers) changeTenant(ctx context.Context, r *Request, q *kmsg.Increme
 		return c.Op != kmsg.IncrementalAlterConfigOpSet
 	}
 	if q.ValidateOnly || slices.ContainsFunc(q.Resources[0].Configs, notSet) {
-		return api.ErrorResponse(q, errcode.InvalidRequest.Errorf("A change to a tenant supports only SET, without validate_only.")), nil
+		return api.ErrorResponse(q, errcode.InvalidRequest.Errorf("A change to a tenant or a policy supports only SET, without validate_only.")), nil
 	}
-	h.Logger.Info("a client is changing a tenant", "tenant", q.Resources[0].ResourceName, "principal", r.Conn.Principal, "host", r.Conn.Host)
+	h.Logger.Info("a client is changing a tenant or a policy", "tenant", q.Resources[0].ResourceName, "principal", r.Conn.Principal, "host", r.Conn.Host)
 	resp, err := h.ChangeTenant(ctx, q)
 	if err != nil {
 		return api.ErrorResponse(q, err), nil
@@ -60,7 +66,7 @@ func (h *Handlers) ChangeTenant(ctx context.Context, q *kmsg.IncrementalAlterCon
 
 // checkWithoutACLs applies the admin port's rule for callers without a certificate, unless there is an authorizer to decide.
 func (h *Handlers) checkWithoutACLs(r *Request) error {
-	const refusal = "The cluster has no authorizer, so changing a tenant needs %s."
+	const refusal = "The cluster has no authorizer, so changing a tenant or a policy needs %s."
 	address, _ := netip.ParseAddr(strings.TrimPrefix(r.Conn.Host, "/")) // The zero address is not loopback.
 	switch node := h.config.Node; {
 	case h.Authorizer != nil:

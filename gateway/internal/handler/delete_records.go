@@ -8,9 +8,11 @@ import (
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
@@ -34,6 +36,8 @@ func (h *Handlers) deleteRecords(ctx context.Context, r *Request, req *kmsg.Dele
 			call := leaderCall{topic: t.Topic, partition: p.Partition, pending: true}
 			if _, known := partitionOf(img, uuid.Zero, t.Topic, p.Partition); known != nil && internaltopic.Is(t.Topic) {
 				call.answer(errcode.InvalidTopicException)
+			} else if known != nil && configdef.IsProtected(img.Config(metadata.ResourceTopic, t.Topic)) {
+				call.answer(errcode.PolicyViolation)
 			}
 			calls = append(calls, call)
 			offsets = append(offsets, p.Offset)

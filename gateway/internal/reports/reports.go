@@ -35,6 +35,8 @@ func table() []row {
 		serve(report.Tenants, tenants),
 		serve(report.TenantUsage, tenantUsage),
 		serve(report.Bill, bill),
+		serve(report.TopicRules, topicRules),
+		serve(report.Violations, violations),
 	}
 }
 

@@ -32,6 +32,9 @@ func (a Routes) Offer(admin *telemetry.Admin) {
 	admin.Handle("GET "+report.UsagePath, telemetry.Observe, asJSON(rowsOf(a.From, tenantUsage)))
 	admin.Handle("GET "+report.BillPath, telemetry.Observe, asJSON(rowsOf(a.From, bill)))
 	admin.Handle("POST "+report.TenantsPath+"/{name}/{action}", telemetry.Operate, asJSON(a.change))
+	admin.Handle("GET "+report.RulesPath, telemetry.Observe, asJSON(policyRows(a, topicRules)))
+	admin.Handle("GET "+report.ViolationsPath, telemetry.Inspect, asJSON(policyRows(a, violations)))
+	admin.Handle("POST "+report.RulesPath, telemetry.Operate, asJSON(a.changeRule))
 	admin.Handle("GET "+report.ThrottlesPath, telemetry.Observe, asJSON(a.throttles))
 	admin.Handle("GET "+report.HistoryPath, telemetry.Inspect, asJSON(a.history))
 }
@@ -73,14 +76,22 @@ func (a Routes) change(r *http.Request) ([]report.AdminTenant, error) {
 	if err = cmp.Or(malformed, err); err != nil {
 		return nil, errcode.InvalidRequest.Errorf("%v", err)
 	}
-	resp, err := a.ChangeTenant(r.Context(), q)
-	if err != nil {
-		return nil, errcode.RequestTimedOut.Errorf("%s", errcode.Text(err))
-	}
-	if result := resp.Resources[0]; errcode.Code(result.ErrorCode) != errcode.None {
-		return nil, errcode.InvalidRequest.Errorf("%s", *cmp.Or(result.ErrorMessage, new(errcode.Code(result.ErrorCode).Message())))
+	if err := a.forward(r.Context(), q); err != nil {
+		return nil, err
 	}
 	return a.tenants(r)
+}
+
+// forward has the controller change a tenant or a policy.
+func (a Routes) forward(ctx context.Context, q *kmsg.IncrementalAlterConfigsRequest) error {
+	resp, err := a.ChangeTenant(ctx, q)
+	if err != nil {
+		return errcode.RequestTimedOut.Errorf("%s", errcode.Text(err))
+	}
+	if result := resp.Resources[0]; errcode.Code(result.ErrorCode) != errcode.None {
+		return errcode.InvalidRequest.Errorf("%s", *cmp.Or(result.ErrorMessage, new(errcode.Code(result.ErrorCode).Message())))
+	}
+	return nil
 }
 
 func (a Routes) throttles(r *http.Request) ([]report.AdminThrottle, error) {

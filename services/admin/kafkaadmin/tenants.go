@@ -9,12 +9,22 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/topicpolicy"
 )
 
 // ChangeTenant sends a request from tenant.Request, and returns the tenants after the change. It needs Chancery.
 func (a *Admin) ChangeTenant(ctx context.Context, change *kmsg.IncrementalAlterConfigsRequest) ([]report.Tenant, error) {
+	return changeAndReport(ctx, a, change, report.Tenants, report.Query{})
+}
+
+// ChangePolicy sends a topicpolicy.Request, and returns the rules that apply to the tenant after the change. It needs Chancery.
+func (a *Admin) ChangePolicy(ctx context.Context, tenant, subject, rule string) ([]report.TopicRule, error) {
+	return changeAndReport(ctx, a, topicpolicy.Request(tenant, subject, rule), report.TopicRules, report.Query{TenantName: tenant})
+}
+
+func changeAndReport[T any](ctx context.Context, a *Admin, change *kmsg.IncrementalAlterConfigsRequest, kind report.Kind[T], q report.Query) ([]T, error) {
 	// A cluster that has no such report would only complain of a resource type.
-	if _, err := report.Tenants.Get(ctx, a.client, report.Query{Limit: 1}); err != nil {
+	if _, err := kind.Get(ctx, a.client, report.Query{Limit: 1}); err != nil {
 		return nil, err
 	}
 	cluster, err := kmsg.NewPtrDescribeClusterRequest().RequestWith(ctx, a.client)
@@ -31,6 +41,6 @@ func (a *Admin) ChangeTenant(ctx context.Context, change *kmsg.IncrementalAlterC
 			return nil, errors.New(*cmp.Or(r.ErrorMessage, new(code.Message())))
 		}
 	}
-	result, err := report.Tenants.Get(ctx, gateway, report.Query{})
+	result, err := kind.Get(ctx, gateway, q)
 	return result.Rows, err
 }

@@ -232,7 +232,11 @@ func (a *Admin) Trim(ctx context.Context, plan []Trim) error {
 	results, err := a.kadm.DeleteRecords(ctx, offsets)
 	errs := []error{err}
 	for _, r := range results.Sorted() {
-		errs = append(errs, TopicPartition{r.Topic, r.Partition}.wrap(withMessage(r.Err, "")))
+		message := ""
+		if errors.Is(r.Err, kerr.PolicyViolation) { // The response has no room for a reason.
+			message = "records cannot be deleted from a topic whose cleanup.policy lacks delete, or that has deletion.protection.enable=true"
+		}
+		errs = append(errs, TopicPartition{r.Topic, r.Partition}.wrap(withMessage(r.Err, message)))
 	}
 	return errors.Join(errs...)
 }

@@ -203,7 +203,7 @@ func (l Layers) Effective() []Entry {
 	var entries []Entry
 	for i := range topicTable {
 		d := &topicTable[i]
-		if _, set := l.Resource[d.Name]; d.Internal && !set {
+		if _, set := l.Resource[d.Name]; (d.Internal || d.Own) && !set {
 			continue
 		}
 		e := Entry{Name: d.Name, Source: Default, Sensitive: d.Sensitive(), Type: d.Type, Value: d.Format(d.DefaultValue())}

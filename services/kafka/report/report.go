@@ -14,6 +14,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/topicpolicy"
 )
 
 // Tag is the number of the tagged field, far above those that Kafka assigns.
@@ -42,6 +43,8 @@ type Query struct {
 	By          Order     `json:"by,omitempty"`
 	Proposal    *Proposal `json:"proposal,omitempty"`
 	TenantName  string    `json:"tenant_name,omitempty"`
+	// Rule is a proposed rule for topics.
+	Rule *topicpolicy.Rule `json:"rule,omitempty"`
 	// From and To are the first and the last day, as YYYY-MM-DD in UTC.
 	From string `json:"from,omitempty"`
 	To   string `json:"to,omitempty"`

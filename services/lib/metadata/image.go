@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -28,6 +29,8 @@ const (
 	ResourceGroup         ResourceType = 32
 	// ResourceTenant is our own: its configs define a tenant.
 	ResourceTenant ResourceType = 127
+	// ResourcePolicy is our own: its configs are rules for topics.
+	ResourcePolicy ResourceType = topicpolicy.ResourceType
 	// ResourceBill is our own: its configs are one day of the tenants' bill.
 	ResourceBill ResourceType = 126
 )

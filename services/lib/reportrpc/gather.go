@@ -10,6 +10,7 @@ import (
 	"time"
 
 	reportv1 "chancery.example/chancery.git/proto/report/v1"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -27,6 +28,8 @@ type Gatherer struct {
 	Image     func() metadata.Reader
 	Await     func(ctx context.Context, offset int64) error
 	Own       Sources
+	// Node has the gateway's settings, with the defaults of topics.
+	Node *configdef.Node
 	// Usage already has the tenants' totals over the cluster.
 	Usage *tenantusage.Meter
 }

@@ -176,7 +176,10 @@ func (m *Manager) missingTopic(ctx context.Context, name string) error {
 	}}
 	resp, err := m.config.Controller.Request(ctx, req, controllerclient.Sender{Trusted: true})
 	if created, ok := resp.(*kmsg.CreateTopicsResponse); err == nil && ok && len(created.Topics) == 1 {
-		err = errcode.Code(created.Topics[0].ErrorCode).Err()
+		t := created.Topics[0]
+		if err = errcode.Code(t.ErrorCode).Err(); err != nil && t.ErrorMessage != nil {
+			err = errcode.Code(t.ErrorCode).Errorf("%s", *t.ErrorMessage)
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("create topic %q: %w", name, err)

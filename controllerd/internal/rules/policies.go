@@ -1,0 +1,158 @@
+package rules
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/topicpolicy"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+func isPolicyChange(req *kmsg.IncrementalAlterConfigsRequest) bool {
+	return len(req.Resources) == 1 && metadata.ResourceType(req.Resources[0].ResourceType) == metadata.ResourcePolicy
+}
+
+// changePolicy sets or removes rules; see topicpolicy.Request.
+func (m *Manager) changePolicy(req *kmsg.IncrementalAlterConfigsRequest) Decision {
+	records, err := m.policyRecords(&req.Resources[0])
+	return Decision{Records: records, Atomic: true, Reply: api.ErrorResponse(req, err)}
+}
+
+func (m *Manager) policyRecords(r *kmsg.IncrementalAlterConfigsRequestResource) ([]metarecord.Record, error) {
+	scope, whose := tenant.Prefix(""), "the cluster"
+	if r.ResourceName != "" {
+		t := m.image.Tenants().Named(r.ResourceName)
+		if t == nil {
+			return nil, errcode.ResourceNotFound.Errorf("there is no tenant %.100q", r.ResourceName)
+		}
+		scope, whose = t.Prefix, "tenant "+t.Name
+	}
+	if len(r.Configs) != 1 {
+		return nil, errcode.InvalidRequest.Errorf("the request changes %d rules, want 1", len(r.Configs))
+	}
+	subject, text := r.Configs[0].Name, *cmp.Or(r.Configs[0].Value, new(""))
+	record := ruleRecord(scope, subject, nil)
+	if text != "" {
+		rule, err := topicpolicy.Decode(text)
+		if err != nil {
+			return nil, errcode.InvalidConfig.Errorf("%v", err)
+		}
+		record = ruleRecord(scope, rule.Subject, new(rule.Encode()))
+	} else if m.image.Config(metadata.ResourcePolicy, record.ResourceName)[subject] == "" {
+		return nil, errcode.ResourceNotFound.Errorf("%s has no rule for %.100q", whose, subject)
+	}
+	m.logger.Info("changing a topic policy", "of", whose, "subject", record.Name, "rule", *cmp.Or(record.Value, new("none")))
+	return []metarecord.Record{record}, nil
+}
+
+func ruleRecord(scope tenant.Prefix, subject string, rule *string) *metarecord.ConfigRecord {
+	return &metarecord.ConfigRecord{ResourceType: int8(metadata.ResourcePolicy), ResourceName: topicpolicy.Resource(scope), Name: subject, Value: rule}
+}
+
+// newTenantRules returns the records of the rules that a tenant starts with.
+func newTenantRules(p tenant.Prefix) (records []metarecord.Record) {
+	for _, rule := range topicpolicy.ForNewTenants() {
+		records = append(records, ruleRecord(p, rule.Subject, new(rule.Encode())))
+	}
+	return records
+}
+
+func (m *Manager) rulesOf(scope tenant.Prefix) []*topicpolicy.Compiled {
+	return m.policies.Rules(m.image.Config(metadata.ResourcePolicy, topicpolicy.Resource(scope)))
+}
+
+// checkPolicies refuses a change of a topic that breaks a rule. Before is nil for a new topic.
+func (m *Manager) checkPolicies(name string, before *topicpolicy.Topic, after topicpolicy.Topic) error {
+	for _, scope := range topicpolicy.Scopes(name) {
+		for _, rule := range m.rulesOf(scope) {
+			// The operator's tools throttle a reassignment with configs of the topic.
+			if scope != "" && m.asker == "" && strings.HasSuffix(rule.Subject, ".replication.throttled.replicas") {
+				continue
+			}
+			if err := rule.Check(before, after); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (m *Manager) policyTopic(name string, partitions, replicas int, configs map[string]string) topicpolicy.Topic {
+	return topicpolicy.Topic{Name: tenant.PrefixOf(name).Cut(name), Partitions: partitions, Replicas: replicas, Configs: m.node().Layers(configs)}
+}
+
+// checkTopicChange is checkPolicies for an existing topic, with the replicas of one of its partitions.
+func (m *Manager) checkTopicChange(t *metadata.Topic, partition int32, change func(*topicpolicy.Topic)) error {
+	before := m.policyTopic(t.Name, len(t.Partitions), len(settledReplicas(t.Partitions[partition])), m.image.Config(metadata.ResourceTopic, t.Name))
+	after := before
+	change(&after)
+	return m.checkPolicies(t.Name, &before, after)
+}
+
+// checkConfigChange applies the policies and the protection from deletion to new configs of a resource that exists.
+func (m *Manager) checkConfigChange(r resourceName, before, after map[string]string) error {
+	if metadata.ResourceType(r.kind) == metadata.ResourceBroker {
+		return m.checkNewDefaults(r.name, before, after)
+	}
+	if metadata.ResourceType(r.kind) != metadata.ResourceTopic {
+		return nil
+	}
+	tiered := func(configs map[string]string) bool {
+		return m.node().Layers(configs).TopicValue("remote.storage.enable").Bool
+	}
+	if configdef.IsProtected(before) && tiered(before) && !tiered(after) {
+		return protected(r.name, "turning off tiered storage would delete its remote records")
+	}
+	return m.checkTopicChange(m.image.TopicByName(r.name), 0, func(t *topicpolicy.Topic) { t.Configs.Resource = after })
+}
+
+// checkNewDefaults refuses configs of one or all nodes that would make a topic break a rule through a default.
+func (m *Manager) checkNewDefaults(node string, before, after map[string]string) error {
+	layers := func(configs map[string]string) configdef.Layers {
+		if node == "" {
+			return m.settings.Node.WithDynamic(configs, nil).Layers(nil)
+		}
+		return m.settings.Node.WithDynamic(m.image.Config(metadata.ResourceBroker, ""), configs).Layers(nil)
+	}
+	was, is := layers(before), layers(after)
+	var moved []string
+	for _, d := range configdef.All(configdef.TopicResource) {
+		if old, next := d.Format(was.TopicValue(d.Name)), d.Format(is.TopicValue(d.Name)); old != nil && next != nil && *old != *next {
+			moved = append(moved, d.Name)
+		}
+	}
+	if moved == nil {
+		return nil
+	}
+	affected := map[tenant.Prefix][]*topicpolicy.Compiled{}
+	for t := range m.image.Topics() {
+		for _, scope := range topicpolicy.Scopes(t.Name) {
+			if _, known := affected[scope]; !known {
+				affected[scope] = slices.DeleteFunc(m.rulesOf(scope), func(r *topicpolicy.Compiled) bool {
+					return r.OrDefault || !slices.Contains(moved, r.Subject)
+				})
+			}
+			for _, rule := range affected[scope] {
+				own := m.image.Config(metadata.ResourceTopic, t.Name)
+				was.Resource, is.Resource = own, own
+				if err := rule.Check(&topicpolicy.Topic{Configs: was}, topicpolicy.Topic{Name: t.Name, Configs: is}); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+func protected(topic, consequence string) error {
+	return errcode.PolicyViolation.Errorf("Topic '%s' is protected from deletion, and %s. Set its %s to false first.",
+		topic, consequence, configdef.DeletionProtection)
+}

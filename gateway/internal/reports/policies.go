@@ -1,0 +1,138 @@
+package reports
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/topicpolicy"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// policy is the rules of a tenant, or of the cluster if the name is empty.
+type policy struct {
+	tenant string
+	rules  []*topicpolicy.Compiled
+}
+
+// policies returns those that a query selects by their scope, and the prefix of the topics that it selects.
+func policies(r request, image metadata.Reader) (map[tenant.Prefix]policy, tenant.Prefix, error) {
+	if err := r.needCluster(acl.DescribeConfigs); err != nil {
+		return nil, "", err
+	}
+	selected := r.Tenant
+	if name := r.query.TenantName; name != "" {
+		t := image.Tenants().Named(name)
+		if t == nil || !r.Tenant.Owns(string(t.Prefix)) {
+			return nil, "", errcode.ResourceNotFound.Errorf("there is no tenant %.100q", name)
+		}
+		selected = t.Prefix
+	}
+	if r.query.Rule != nil {
+		rule, err := topicpolicy.Compile(*r.query.Rule)
+		if err != nil {
+			return nil, "", errcode.InvalidRequest.Errorf("%v", err)
+		}
+		return map[tenant.Prefix]policy{selected: {r.query.TenantName, []*topicpolicy.Compiled{rule}}}, selected, r.needOperator()
+	}
+	all, cache := map[tenant.Prefix]policy{}, topicpolicy.Cache{}
+	for _, t := range append([]*tenant.Tenant{{}}, image.Tenants().All()...) {
+		if t.Prefix == "" || selected.Owns(string(t.Prefix)) {
+			all[t.Prefix] = policy{t.Name, cache.Rules(image.Config(metadata.ResourcePolicy, topicpolicy.Resource(t.Prefix)))}
+		}
+	}
+	return all, selected, nil
+}
+
+func topicRules(_ context.Context, r request) (out report.Result[report.TopicRule], _ error) {
+	all, _, err := policies(r, r.from.Image())
+	if err != nil {
+		return out, err
+	}
+	for _, p := range all {
+		for _, rule := range p.rules {
+			out.Rows = append(out.Rows, report.TopicRule{Tenant: p.tenant, Rule: rule.Rule})
+		}
+	}
+	slices.SortStableFunc(out.Rows, func(a, b report.TopicRule) int { return cmp.Compare(a.Tenant, b.Tenant) })
+	return out, nil
+}
+
+func violations(ctx context.Context, r request) (out report.Result[report.Violation], _ error) {
+	image := r.from.Image()
+	all, selected, err := policies(r, image)
+	if err != nil {
+		return out, err
+	}
+	node, topics := r.from.Node.WithDynamic(image.Config(metadata.ResourceBroker, ""), nil), image.Topics()
+	if selected != "" {
+		topics = image.TopicsOf(selected)
+	}
+	for t := range topics {
+		if ctx.Err() != nil {
+			return report.Result[report.Violation]{}, errcode.RequestTimedOut.Wrap(ctx.Err())
+		}
+		shown := t.Name
+		if !r.reveal(acl.DescribeConfigs, acl.Topic, &shown) {
+			continue
+		}
+		topic := topicpolicy.Topic{
+			Name: tenant.PrefixOf(t.Name).Cut(t.Name), Partitions: len(t.Partitions), Configs: node.Layers(image.Config(metadata.ResourceTopic, t.Name)),
+		}
+		for _, scope := range topicpolicy.Scopes(t.Name) {
+			for _, rule := range all[scope].rules {
+				if value, broken := breaks(rule, topic, t.Partitions); broken {
+					out.Rows = append(out.Rows, report.Violation{Topic: shown, Value: value, Rule: report.TopicRule{Tenant: all[scope].tenant, Rule: rule.Rule}})
+				}
+			}
+		}
+	}
+	slices.SortStableFunc(out.Rows, func(a, b report.Violation) int { return cmp.Compare(a.Topic, b.Topic) })
+	return out, nil
+}
+
+// breaks looks at each partition for a rule on replicas, since reassignments can make them differ.
+func breaks(rule *topicpolicy.Compiled, topic topicpolicy.Topic, partitions []*metadata.Partition) (value string, broken bool) {
+	if rule.Subject != topicpolicy.Replicas {
+		return rule.Broken(topic)
+	}
+	for _, p := range partitions {
+		topic.Replicas = len(p.Replicas) - len(p.RemovingReplicas)
+		if value, broken = rule.Broken(topic); broken {
+			break
+		}
+	}
+	return value, broken
+}
+
+// policyRows answers a GET with a report's rows.
+func policyRows[T any](a Routes, build func(context.Context, request) (report.Result[T], error)) func(*http.Request) ([]T, error) {
+	return func(r *http.Request) ([]T, error) {
+		q := report.Query{TenantName: r.URL.Query().Get("tenant")}
+		if text := r.URL.Query().Get("rule"); text != "" && r.Method == http.MethodGet {
+			rule, err := topicpolicy.Decode(text)
+			if err != nil {
+				return nil, errcode.InvalidRequest.Errorf("%v", err)
+			}
+			q.Rule = &rule.Rule
+		}
+		result, err := build(r.Context(), request{from: a.From, query: q})
+		return append([]T{}, result.Rows...), err
+	}
+}
+
+func (a Routes) changeRule(r *http.Request) ([]report.TopicRule, error) {
+	q := r.URL.Query()
+	if !q.Has("rule") { // A parameter that cannot be parsed must not pass for a removal.
+		return nil, errcode.InvalidRequest.Errorf("the parameter rule is missing; leave it empty to remove a rule")
+	}
+	if err := a.forward(r.Context(), topicpolicy.Request(q.Get("tenant"), q.Get("subject"), q.Get("rule"))); err != nil {
+		return nil, err
+	}
+	return policyRows(a, topicRules)(r)
+}

@@ -1,0 +1,33 @@
+package configdef
+
+import "strings"
+
+// DeletionProtection is the topic config that refuses the deletion of a topic and its records.
+const DeletionProtection = "deletion.protection.enable"
+
+// IsProtected reports whether a topic's own configs protect it from deletion.
+func IsProtected(configs map[string]string) bool {
+	return strings.EqualFold(trim(configs[DeletionProtection]), "true")
+}
+
+// TopicValue returns the value of a topic config that takes effect. Where a value stands for another config's, such as -2 in
+// local.retention.ms, it returns that one.
+func (l Layers) TopicValue(name string) Value {
+	d := topicTable.get(name)
+	if d == nil {
+		panic("configdef: there is no topic config " + name)
+	}
+	v := l.effective(d)
+	if whole, ok := strings.CutPrefix(name, "local."); ok && v.Int == -2 {
+		return l.TopicValue(whole)
+	}
+	if unit, ok := strings.CutPrefix(name, "remote.copy.lag."); ok && v.Int == -1 {
+		return l.TopicValue("local.retention." + unit)
+	}
+	if name == "segment.bytes" {
+		if override := l.TopicValue("internal.segment.bytes"); !override.Null {
+			return override
+		}
+	}
+	return v
+}

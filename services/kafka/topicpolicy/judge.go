@@ -1,0 +1,114 @@
+package topicpolicy
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+)
+
+// Topic is what rules see of a topic.
+type Topic struct {
+	// Name lacks the tenant's prefix.
+	Name                 string
+	Partitions, Replicas int
+	// Configs has the topic's own and the defaults behind them.
+	Configs configdef.Layers
+}
+
+// value is a topic's effective value of a subject.
+type value struct {
+	number number
+	// entries has the value as text, or the entries of a list.
+	entries []string
+}
+
+func (v value) equals(o value) bool { return slices.Equal(v.entries, o.entries) }
+
+// entries returns an empty list as one empty entry, so that it has to be allowed too: an empty cleanup.policy keeps everything.
+func entries(d *configdef.Def, v configdef.Value) []string {
+	if len(v.List) > 0 {
+		return slices.Sorted(slices.Values(v.List))
+	}
+	if text := d.Format(v); text != nil {
+		return []string{*text}
+	}
+	return []string{""}
+}
+
+func numeric(n number) value { return value{n, []string{n.String()}} }
+
+func (c *Compiled) valueOf(t Topic) value {
+	switch c.Subject {
+	case Name:
+		return value{entries: []string{t.Name}}
+	case Partitions:
+		return numeric(number{long: int64(t.Partitions)})
+	case Replicas:
+		return numeric(number{long: int64(t.Replicas)})
+	}
+	v := t.Configs.TopicValue(c.Subject)
+	switch {
+	case !c.isNumeric():
+		return value{entries: entries(c.config, v)}
+	case v.Int < 0 && negativeIsForever(c.Subject):
+		return numeric(number{long: forever})
+	}
+	return numeric(number{v.Int, v.Double})
+}
+
+func (c *Compiled) tooLow(v value) bool  { return c.min != nil && v.number.compare(*c.min) < 0 }
+func (c *Compiled) tooHigh(v value) bool { return c.max != nil && v.number.compare(*c.max) > 0 }
+
+// strays reports whether a value has an entry that is neither allowed nor among some others.
+func (c *Compiled) strays(v value, others []string) bool {
+	return c.allowed != nil && slices.ContainsFunc(v.entries, func(e string) bool {
+		return !slices.Contains(c.allowed, e) && !slices.Contains(others, e)
+	})
+}
+
+// Broken reports whether a topic breaks the rule, and its value of the subject.
+func (c *Compiled) Broken(t Topic) (text string, broken bool) {
+	v := c.valueOf(t)
+	text = strings.Join(v.entries, ",")
+	switch {
+	case c.Forbidden:
+		text, broken = t.Configs.Resource[c.Subject]
+		return text, broken
+	case c.pattern != nil:
+		return text, !c.pattern.MatchString(t.Name)
+	case !c.tooLow(v) && !c.tooHigh(v) && !c.strays(v, nil):
+		return text, false
+	}
+	t.Configs.Resource = nil
+	return text, !c.OrDefault || !v.equals(c.valueOf(t))
+}
+
+// Check refuses a topic that breaks the rule, unless it did so before and the change takes it no further away. Before is nil for
+// a new topic.
+func (c *Compiled) Check(before *Topic, after Topic) error {
+	text, broken := c.Broken(after)
+	if !broken || before != nil && c.noWorse(*before, after, text) {
+		return nil
+	}
+	if c.Message != "" {
+		return errcode.PolicyViolation.Errorf("%s", c.Message)
+	}
+	want := "the policy requires " + c.Demand()
+	if c.Forbidden {
+		want = "the policy forbids setting it"
+	}
+	return errcode.PolicyViolation.Errorf("Topic '%s' would have %s; %s.", after.Name, fmt.Sprintf("%s=%.100s", c.Subject, text), want)
+}
+
+func (c *Compiled) noWorse(before, after Topic, text string) bool {
+	if c.Forbidden {
+		old, wasSet := c.Broken(before)
+		return wasSet && old == text
+	}
+	was, is := c.valueOf(before), c.valueOf(after)
+	change := is.number.compare(was.number)
+	return (!c.tooLow(is) || change >= 0) && (!c.tooHigh(is) || change <= 0) && !c.strays(is, was.entries)
+}
