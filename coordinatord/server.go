@@ -16,6 +16,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"chancery.example/chancery.git/coordinatord/internal/budget"
 	"chancery.example/chancery.git/coordinatord/internal/group"
 	"chancery.example/chancery.git/coordinatord/internal/handler"
 	"chancery.example/chancery.git/coordinatord/internal/marker"
@@ -280,10 +281,11 @@ func (s *Server) forgetTopics(delta *metadata.Delta) {
 		name string
 		id   uuid.UUID
 	}
-	gone := map[topic]bool{}
+	gone, tenants := map[topic]bool{}, map[tenant.Prefix]bool{}
 	for c := range delta.Topics() {
 		if c.New == nil {
 			s.gone.add(c.Old.ID)
+			tenants[tenant.PrefixOf(c.Old.Name)] = true
 			gone[topic{c.Old.Name, c.Old.ID}] = true
 			gone[topic{c.Old.Name, uuid.Zero}] = true
 		}
@@ -292,7 +294,7 @@ func (s *Server) forgetTopics(delta *metadata.Delta) {
 		return
 	}
 	s.shareStates.Tell(sharestore.TopicsDeleted{})
-	s.groups.Tell(&group.TopicsGone{Gone: func(name string, id uuid.UUID) bool { return gone[topic{name, id}] }})
+	s.groups.Tell(&group.TopicsGone{Gone: func(name string, id uuid.UUID) bool { return gone[topic{name, id}] }, Tenants: tenants})
 }
 
 // newGroupShard creates a shard of groups with its log.
@@ -303,7 +305,8 @@ func (s *Server) newGroupShard(spec shards.Spec) *shard {
 	config.Logger = s.deps.Logger.With(slog.String("shard", name))
 	var made *shard
 	counted := &shardGroups{all: &s.tenantGroups, done: func() <-chan struct{} { return made.Done() }}
-	config.OnGroup = counted.update
+	accounts := s.newShardAccounts(spec, counted.done)
+	config.OnGroup, config.Budget = counted.update, budget.Book{Accounts: accounts}
 	config.Background = func(owner tenant.Prefix, work func(context.Context) group.Command) {
 		s.background.Go(func() { s.matchInTurn(made, owner, work) })
 	}
@@ -311,6 +314,7 @@ func (s *Server) newGroupShard(spec shards.Spec) *shard {
 		Name: name,
 		New: func() statemachine.Machine[group.Command, *group.Record, group.Reply] {
 			counted.reset()
+			accounts.reset()
 			c := config
 			c.Image = s.image.Load()
 			c.Settings = settingsOfGroups(s.settings.node)

@@ -54,11 +54,7 @@ func (s *Server) DoEach(ctx context.Context, number int32, metadataOffset int64,
 	if !slices.ContainsFunc(commands, s.tenantGroups.limited) {
 		return s.groups.DoEach(ctx, number, commands)
 	}
-	replies, errs := make([]group.Reply, len(commands)), make([]error, len(commands))
-	for i, command := range commands {
-		replies[i], errs[i] = s.doWithinLimit(ctx, number, command)
-	}
-	return replies, errs
+	return s.doEachWithinLimit(ctx, number, commands)
 }
 
 func (s *Server) catchUp(ctx context.Context, metadataOffset int64) error {

@@ -111,18 +111,44 @@ func (g *tenantGroups) limited(command group.Command) bool {
 	return t != nil && t.Limit(tenant.Groups) > 0
 }
 
+// admitGroup fails if a command would create one group too many. Otherwise release must follow the command.
+func (s *Server) admitGroup(ctx context.Context, number int32, command group.Command) (release func(), _ error) {
+	if !s.tenantGroups.limited(command) {
+		return func() {}, nil
+	}
+	id := group.MayCreate(command)
+	err := s.tenantGroups.admit(ctx, id, func() error {
+		_, err := s.groups.Do(ctx, number, &group.DescribeGroups{})
+		return err
+	})
+	return func() { s.tenantGroups.release(id) }, err
+}
+
 // doWithinLimit executes a command unless it would create one group too many.
 func (s *Server) doWithinLimit(ctx context.Context, number int32, command group.Command) (group.Reply, error) {
-	if s.tenantGroups.limited(command) {
-		id := group.MayCreate(command)
-		err := s.tenantGroups.admit(ctx, id, func() error {
-			_, err := s.groups.Do(ctx, number, &group.DescribeGroups{})
-			return err
-		})
-		if err != nil {
-			return nil, err
-		}
-		defer s.tenantGroups.release(id)
+	release, err := s.admitGroup(ctx, number, command)
+	if err != nil {
+		return nil, err
 	}
+	defer release()
 	return s.groups.Do(ctx, number, command)
+}
+
+// doEachWithinLimit is doWithinLimit for commands that follow one another. Those that are admitted share their appends.
+func (s *Server) doEachWithinLimit(ctx context.Context, number int32, commands []group.Command) ([]group.Reply, []error) {
+	replies, errs := make([]group.Reply, len(commands)), make([]error, len(commands))
+	var admitted []group.Command
+	var places []int
+	for i, command := range commands {
+		var release func()
+		if release, errs[i] = s.admitGroup(ctx, number, command); errs[i] == nil {
+			defer release()
+			admitted, places = append(admitted, command), append(places, i)
+		}
+	}
+	done, failed := s.groups.DoEach(ctx, number, admitted)
+	for n, i := range places {
+		replies[i], errs[i] = done[n], failed[n]
+	}
+	return replies, errs
 }

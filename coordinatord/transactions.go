@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/coordinatord/internal/budget"
 	"chancery.example/chancery.git/coordinatord/internal/marker"
 	"chancery.example/chancery.git/coordinatord/internal/txn"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
@@ -31,7 +32,8 @@ func (s *Server) newTransactionShard(spec shards.Spec) *transactionShard {
 	logger := s.deps.Logger.With(slog.String("shard", name))
 	host := &transactionHost{server: s, epoch: spec.Epoch}
 	config := s.settings.transactions
-	config.Host, config.Logger = host, logger
+	accounts := s.newShardAccounts(spec, func() <-chan struct{} { return host.shard.Done() })
+	config.Host, config.Logger, config.Budget = host, logger, budget.Book{Accounts: accounts}
 	config.Version = func() int16 { return s.image.Load().FeatureLevel(feature.TransactionVersion) }
 	config.MaxBatchBytes = maxBatchBytes(spec.Image, internaltopic.TransactionState)
 	host.shard = statemachine.NewShard(statemachine.Config[txn.Command, *txn.Record, txn.Reply]{
@@ -39,6 +41,7 @@ func (s *Server) newTransactionShard(spec shards.Spec) *transactionShard {
 		New: func() statemachine.Machine[txn.Command, *txn.Record, txn.Reply] {
 			// What an earlier machine of this shard has sent is not its business any more: the new one sends it again.
 			host.life.Add(1)
+			accounts.reset()
 			return txn.New(config)
 		},
 		Codec: txn.Codec{Skipped: func(reason string) {

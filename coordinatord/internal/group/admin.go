@@ -8,6 +8,7 @@ import (
 
 	"chancery.example/chancery.git/coordinatord/internal/offsets"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // Filter is a set of names in lower case. It is built outside the shard's loop, since a client chooses its size.
@@ -117,12 +118,17 @@ func (m *Machine) deleteGroup(now time.Time, g anyGroup, out *Effects) {
 	}
 }
 
+func (c *TopicsGone) concerns(group string) bool {
+	p := tenant.PrefixOf(group)
+	return c.Tenants == nil || c.Tenants[""] || p == "" || c.Tenants[p]
+}
+
 // topicsGone deletes the offsets of deleted topics, including those in open transactions, whose commit would restore them.
 func (m *Machine) topicsGone(now time.Time, c *TopicsGone, out *Effects) {
 	out.Split()
 	m.dropShareTopics(now, c, out)
 	gone := func(topic string, v *offsets.Value) bool { return c.Gone(topic, v.TopicID) }
-	for id, k := range m.offsets.Having(gone) {
+	for id, k := range m.offsets.Having(c.concerns, gone) {
 		if g := m.find(id); g != nil {
 			out.Append(offsetTombstone(g, k))
 		}

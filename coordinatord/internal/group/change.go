@@ -54,7 +54,7 @@ func open[G modernGroup](m *Machine, now time.Time, groupType, id string, joinin
 func (c *change) write(entries ...*grouprecord.Entry) {
 	for _, e := range entries {
 		c.records = append(c.records, &Record{kind: modernRecord, groupID: e.Group, producerID: noProducer, entry: e, group: c.group})
-		c.undo = append(c.undo, c.group.Apply(e))
+		c.undo = append(c.undo, c.m.applyEntry(c.group, e))
 	}
 }
 

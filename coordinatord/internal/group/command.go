@@ -218,6 +218,8 @@ type DeleteOffsets struct {
 type TopicsGone struct {
 	// Gone reports whether a topic was deleted. The id is zero for offsets written by older brokers.
 	Gone func(topic string, id uuid.UUID) bool
+	// Tenants, unless nil, are those whose topics they were. The groups of other tenants are not searched.
+	Tenants map[tenant.Prefix]bool
 }
 
 // Count asks how much there is, answered with Counts.

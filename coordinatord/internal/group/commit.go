@@ -48,14 +48,15 @@ func (m *Machine) commitOffsets(now time.Time, c *CommitOffsets, out *Effects) C
 func (m *Machine) appendOffsets(now time.Time, c *CommitOffsets, like Record, expireMs int64, out *Effects) []errcode.Code {
 	codes := make([]errcode.Code, len(c.Offsets))
 	records := make([]Record, len(c.Offsets))
-	values := make([]offsets.Value, len(c.Offsets))
+	var grown commitGrowth
 	for i := range c.Offsets {
 		o := &c.Offsets[i]
 		if m.metadataTooLarge(o.Metadata) {
 			codes[i] = errcode.OffsetMetadataTooLarge
 			continue
 		}
-		values[i] = offsets.Value{RecordOffset: -1, Offset: grouprecord.Offset{
+		// Each value is allocated alone: one that is not replaced must not keep the others of its commit alive.
+		value := &offsets.Value{RecordOffset: -1, Offset: grouprecord.Offset{
 			Offset:            o.Offset,
 			LeaderEpoch:       o.LeaderEpoch,
 			Metadata:          o.Metadata,
@@ -64,7 +65,11 @@ func (m *Machine) appendOffsets(now time.Time, c *CommitOffsets, like Record, ex
 			TopicID:           o.TopicID,
 		}}
 		records[i] = like
-		records[i].key, records[i].offset = o.Key, &values[i]
+		records[i].key, records[i].offset = o.Key, value
+		if err := m.checkOffset(&records[i], &grown); err != nil {
+			codes[i] = errcode.Of(err)
+			continue
+		}
 		out.Append(&records[i])
 	}
 	return codes

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"chancery.example/chancery.git/coordinatord/internal/budget"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/statemachine"
@@ -38,6 +39,8 @@ type Config struct {
 	Background func(owner tenant.Prefix, work func(context.Context) Command)
 	// OnGroup, if set, is called when a group appears or disappears, also during loading.
 	OnGroup func(id string, exists bool)
+	// Budget counts and limits what tenants keep.
+	Budget budget.Book
 	// Consumer is the settings of consumer groups.
 	Consumer ConsumerConfig
 	// ShareMaxSize and StreamsMaxSize limit the members of a share and a streams group.

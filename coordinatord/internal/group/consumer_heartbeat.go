@@ -93,6 +93,9 @@ func (g *consumerGroup) subscribe(c *change, before, mem *consumer.Member, inval
 		c.write(g.MetadataRecord(mem))
 		assignorName = g.Counts.PreferredAssignor(votes, fallback)
 	}
+	if err := c.checkMember(mem.ID); err != nil {
+		return false, "", err
+	}
 	regex, err := g.updateRegex(c, before.Regex, mem.Regex, invalidRegex)
 	if err != nil {
 		return false, "", err

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"bytes"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -83,6 +84,14 @@ func (m *Machine) join(now time.Time, t Ticket, c *Join, out *Effects) {
 		g = m.create(now, req.Group)
 	}
 	protocols := protocolsOf(req)
+	if err := m.checkJoin(g, c, protocols); err != nil {
+		if m.forgetPending(g, req.MemberID) {
+			m.completeIfJoined(now, g, out)
+		}
+		out.Answer(t, joinError(req.MemberID, errcode.Of(err)))
+		return
+	}
+	m.touch(g.id)
 	switch {
 	case !m.accepts(g, req.MemberID):
 		if mem := g.members[req.MemberID]; mem != nil {
@@ -103,14 +112,14 @@ func (m *Machine) join(now time.Time, t Ticket, c *Join, out *Effects) {
 	}
 }
 
-// protocolsOf returns a request's protocols without duplicates.
+// protocolsOf returns a request's protocols without duplicates. It copies their metadata, which would keep the whole request alive.
 func protocolsOf(req *kmsg.JoinGroupRequest) []protocol {
 	protocols := make([]protocol, 0, len(req.Protocols))
 	named := make(map[string]bool, len(req.Protocols))
 	for _, p := range req.Protocols {
 		if !named[p.Name] {
 			named[p.Name] = true
-			protocols = append(protocols, protocol{name: p.Name, metadata: p.Metadata})
+			protocols = append(protocols, protocol{name: p.Name, metadata: bytes.Clone(p.Metadata)})
 		}
 	}
 	return protocols
@@ -170,6 +179,7 @@ func (m *Machine) forgetPending(g *Group, id string) bool {
 	}
 	m.alarms.cancel(a)
 	delete(g.pendingJoin, id)
+	m.touch(g.id)
 	return true
 }
 
@@ -373,6 +383,7 @@ func (m *Machine) remove(g *Group, mem *member, out *Effects) {
 	m.answerSync(mem, syncError(errcode.UnknownMemberId), out)
 	m.alarms.cancel(&mem.session)
 	g.drop(mem)
+	m.touch(g.id)
 }
 
 // expireSession handles a session timeout. A member with a parked request counts as alive, except during its first join.

@@ -30,6 +30,10 @@ type Machine struct {
 	image       metadata.Reader
 	topicsSince int64
 	hashes      *membership.Hashes
+
+	// charged is what the groups of tenants count as, and touched the groups for which that may be outdated.
+	charged map[string]charge
+	touched map[string]struct{}
 }
 
 // slot is a group by both views: the newest one, by which commands are decided, and the durable one, which clients
@@ -39,8 +43,8 @@ type slot struct{ newest, durable anyGroup }
 // New creates an empty machine.
 func New(c Config) *Machine {
 	m := &Machine{
-		config: c, groups: map[string]*slot{}, offsets: offsets.NewTable(), image: c.Image, topicsSince: c.Image.Offset(), hashes: membership.NewHashes(),
-		producers: map[int64]*producer{},
+		config: c, groups: map[string]*slot{}, offsets: offsets.NewTable(c.Budget), image: c.Image, topicsSince: c.Image.Offset(),
+		hashes: membership.NewHashes(), producers: map[int64]*producer{}, charged: map[string]charge{}, touched: map[string]struct{}{},
 	}
 	m.expiry.fire = m.expire
 	return m
@@ -48,6 +52,7 @@ func New(c Config) *Machine {
 
 // Decide executes a command.
 func (m *Machine) Decide(now time.Time, t Ticket, c Command, out *Effects) {
+	defer m.settleCharges()
 	switch c := c.(type) {
 	case *CommitOffsets:
 		out.Answer(t, m.commitOffsets(now, c, out))
@@ -137,6 +142,10 @@ func (m *Machine) see(image metadata.Reader) {
 
 // Apply changes the newest view.
 func (m *Machine) Apply(r *Record) {
+	defer m.settleCharges()
+	if r.kind != offsetRecord {
+		m.touch(r.groupID)
+	}
 	switch r.kind {
 	case offsetRecord:
 		m.applyOffset(r)
@@ -179,6 +188,7 @@ func (m *Machine) ensureGroup(r *Record) {
 	if s.newest != nil {
 		return
 	}
+	m.touch(r.groupID)
 	if s.newest = r.group; s.newest == nil {
 		s.newest = newGroup(r.groupID, r.offset.CommitTimestampMs)
 	}
@@ -186,6 +196,7 @@ func (m *Machine) ensureGroup(r *Record) {
 
 // Commit changes the durable view.
 func (m *Machine) Commit(now time.Time, offset int64, r *Record, out *Effects) {
+	defer m.settleCharges()
 	switch r.kind {
 	case transactionRecord:
 		m.offsets.Settle(r.ending, r.marker.Type == recordbatch.Commit)
@@ -235,6 +246,7 @@ func (m *Machine) groupOf(r *Record, s *slot) anyGroup {
 
 // Rollback reverts the records that were applied but not committed.
 func (m *Machine) Rollback(now time.Time, records []*Record, reasons []errcode.Code, out *Effects) {
+	defer m.settleCharges()
 	// Newest first, so that one change after the other is undone.
 	for _, r := range slices.Backward(records) {
 		if r.undo != nil {
@@ -243,6 +255,7 @@ func (m *Machine) Rollback(now time.Time, records []*Record, reasons []errcode.C
 		}
 	}
 	for i, r := range records {
+		m.touch(r.groupID)
 		if r.kind == offsetRecord && r.producerID == noProducer {
 			m.offsets.Revert(r.groupID, r.key)
 		}
@@ -330,6 +343,7 @@ func (m *Machine) Due() time.Time { return m.alarms.next() }
 
 // Tick fires the alarms that are due, up to one that has records written: the next one must see what they change.
 func (m *Machine) Tick(now time.Time, out *Effects) {
+	defer m.settleCharges()
 	for len(out.Records()) == 0 {
 		a := m.alarms.pop(now)
 		if a == nil {

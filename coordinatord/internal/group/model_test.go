@@ -11,6 +11,7 @@ import (
 
 	"chancery.example/chancery.git/coordinatord/internal/offsets"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -21,7 +22,7 @@ func TestModel(t *testing.T) {
 		w := newWorld(t)
 		w.m.config.MaxSize = rapid.IntRange(1, 5).Draw(rt, "max size")
 		w.m.config.InitialRebalanceDelay = rapid.SampledFrom([]time.Duration{3 * time.Second, 0}).Draw(rt, "initial delay")
-		p := &play{rt: rt, w: w}
+		p := &play{rt: rt, w: w, accounts: w.account(tenant.Amounts{})}
 		for range rapid.IntRange(1, 60).Draw(rt, "steps") {
 			p.step()
 			p.check()
@@ -38,12 +39,13 @@ func TestModel(t *testing.T) {
 
 // play is a number of clients that know what they were told.
 type play struct {
-	rt      *rapid.T
-	w       *world
-	clients []*client
+	rt       *rapid.T
+	w        *world
+	clients  []*client
+	accounts *accounts
 }
 
-var playGroups = []string{"g", "h"}
+var playGroups = []string{"g", tenantGroup}
 
 func (p *play) step() {
 	w := p.w
@@ -123,6 +125,9 @@ func (p *play) clientStep() {
 
 // check looks at everything that must always hold.
 func (p *play) check() {
+	if got, want := p.accounts.used, p.w.recount(); got != want {
+		p.rt.Fatalf("the tenant is charged %v, want %v", got, want)
+	}
 	settled := len(p.w.Pending) == 0
 	for id, s := range p.w.m.groups {
 		if settled && s.newest == nil && s.durable == nil {

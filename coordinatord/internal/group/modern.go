@@ -50,7 +50,8 @@ type softState struct {
 	roster membership.Roster
 	alarms map[string]*memberAlarms
 	// hashed is the image for which the group's metadata hash is known to be current.
-	hashed metadata.Reader
+	hashed  metadata.Reader
+	weights weights
 }
 
 func newSoftState(r membership.Roster) softState {
@@ -136,7 +137,7 @@ func (m *Machine) applyModern(r *Record) {
 		}
 		r.group = g
 	}
-	r.undo = g.Apply(e)
+	r.undo = m.applyEntry(g, e)
 	place(&s.newest, g, e)
 }
 

@@ -52,6 +52,7 @@ func (m *Machine) forgetMember(g modernGroup, id string) {
 	}
 	if s, ok := g.(*streamsGroup); ok {
 		s.forget(id)
+		m.touch(s.ID)
 	}
 }
 

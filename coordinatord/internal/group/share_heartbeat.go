@@ -80,7 +80,11 @@ func (m *Machine) shareHeartbeat(now time.Time, hb *ShareHeartbeat, out *Effects
 	if g.MetadataChanged(mem) {
 		c.write(g.MetadataRecord(mem))
 	}
-	c.bumpEpoch(!slices.Equal(before.Topics, mem.Topics) || g.TargetEpoch >= g.Epoch && g.HasUnassigned(m.image))
+	if err := c.checkMember(mem.ID); err != nil {
+		return nil, err
+	}
+	resubscribed := !slices.Equal(before.Topics, mem.Topics)
+	c.bumpEpoch(resubscribed || g.TargetEpoch >= g.Epoch && g.HasUnassigned(m.image))
 
 	// 4. Compute a new target assignment if one is due.
 	if c.assignmentDue() {
@@ -94,8 +98,13 @@ func (m *Machine) shareHeartbeat(now time.Time, hb *ShareHeartbeat, out *Effects
 		c.writeCurrent(g.CurrentRecord(mem))
 	}
 
-	// 6. Start initializing subscribed partitions that have no state yet.
-	reply := &ShareHeartbeatReply{Response: resp, Operation: g.initializeSubscribed(c)}
+	// 6. Start initializing subscribed partitions that have no state yet. If the tenant has no room for them, only a member that asks
+	// for another topic is refused. The others go on with the partitions that have state.
+	operation, err := g.initializeSubscribed(c)
+	if err != nil && resubscribed && g.lacksTopic(m.image, mem.Topics) {
+		return nil, err
+	}
+	reply := &ShareHeartbeatReply{Response: resp, Operation: operation}
 	c.finishHeartbeat(&mem.Base, claim.Joining, out)
 
 	// 7. Send the assignment if it changed, or if the member may have missed it.

@@ -100,9 +100,9 @@ func (g *shareGroup) start(c *change, key kmsg.Key, intent sharegroup.Partitions
 }
 
 // initialize starts creating or resetting state. The group epoch is the state epoch, which fences older writers.
-func (g *shareGroup) initialize(c *change, entries []sharestate.Entry) *ShareOperation {
+func (g *shareGroup) initialize(c *change, entries []sharestate.Entry) (*ShareOperation, error) {
 	if len(entries) == 0 {
-		return nil
+		return nil, nil
 	}
 	intent := maps.Clone(g.Partitions)
 	for id, partitions := range partitionsOf(entries) {
@@ -110,15 +110,26 @@ func (g *shareGroup) initialize(c *change, entries []sharestate.Entry) *ShareOpe
 			intent.BeginInitializing(topic, partitions)
 		}
 	}
+	if err := c.m.checkSharePartitions(g.ID, intent.Count()-g.Partitions.Count()); err != nil {
+		return nil, err
+	}
 	for i := range entries {
 		entries[i].StateEpoch = g.Epoch
 	}
-	return g.start(c, kmsg.InitializeShareGroupState, intent, entries)
+	return g.start(c, kmsg.InitializeShareGroupState, intent, entries), nil
 }
 
-func (g *shareGroup) initializeSubscribed(c *change) *ShareOperation {
+// lacksTopic reports whether one of the topics exists, and the group has no state for it.
+func (g *shareGroup) lacksTopic(image metadata.Reader, topics []string) bool {
+	return slices.ContainsFunc(topics, func(name string) bool {
+		t := image.TopicByName(name)
+		return t != nil && len(g.Partitions[t.ID].Initialized) == 0
+	})
+}
+
+func (g *shareGroup) initializeSubscribed(c *change) (*ShareOperation, error) {
 	if g.busy(c.now) {
-		return nil
+		return nil, nil
 	}
 	var entries []sharestate.Entry
 	for _, name := range g.Topics() {
@@ -168,7 +179,11 @@ func (m *Machine) alterShareOffsets(now time.Time, alter *AlterShareOffsets, out
 	// Without a new epoch, writes from before the reset would not be fenced.
 	c.bumpEpoch(true)
 	c.write(g.TargetEpochRecord(0))
-	op := g.initialize(c, slices.Clone(alter.Entries))
+	op, err := g.initialize(c, slices.Clone(alter.Entries))
+	if err != nil {
+		c.discard()
+		return nil, err
+	}
 	c.finish(out)
 	return op, nil
 }
@@ -248,9 +263,9 @@ func (m *Machine) listSharePartitions(c *ListSharePartitions) assignor.Partition
 
 // dropShareTopics removes deleted topics from all share groups.
 func (m *Machine) dropShareTopics(now time.Time, c *TopicsGone, out *Effects) {
-	for _, s := range m.groups {
+	for id, s := range m.groups {
 		g, ok := s.newest.(*shareGroup)
-		if !ok {
+		if !ok || !c.concerns(id) {
 			continue
 		}
 		next := maps.Clone(g.Partitions)

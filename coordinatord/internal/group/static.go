@@ -41,6 +41,7 @@ func (m *Machine) substitute(g *Group, old *member, id string, out *Effects) *me
 	m.answerJoin(g, old, joinError(old.id, errcode.FencedInstanceId), out)
 	m.answerSync(old, syncError(errcode.FencedInstanceId), out)
 	m.alarms.cancel(&old.session)
+	m.touch(g.id)
 	mem := &member{
 		id:                 id,
 		instanceID:         old.instanceID,

@@ -131,6 +131,12 @@ func (m *Machine) updateTopologyDescription(now time.Time, req *kmsg.StreamsGrou
 		return nil, errcode.StreamsTopologyDescriptionUpdateFailed.Errorf(
 			"The topology and its description take %d bytes, but max.message.bytes of %s is %d.", size, internaltopic.ConsumerOffsets, m.config.MaxBatchBytes)
 	}
-	m.write(now, g, out, g.TopologyRecord(t))
+	c := m.begin(now, g)
+	defer c.discard()
+	c.write(g.TopologyRecord(t))
+	if err := m.checkGrowth(g.ID, 0, chargeOf(g).bytes-m.charged[g.ID].bytes); err != nil {
+		return nil, errcode.StreamsTopologyDescriptionUpdateFailed.Errorf("%s", errcode.Text(err))
+	}
+	c.finish(out)
 	return kmsg.NewPtrStreamsGroupTopologyDescriptionUpdateResponse(), nil
 }

@@ -2,6 +2,7 @@ package group
 
 import (
 	"cmp"
+	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -46,6 +47,8 @@ func newStreamsGroup(id string) *streamsGroup {
 func (g *streamsGroup) forget(id string) {
 	delete(g.taskOffsets, id)
 	delete(g.taskEndOffsets, id)
+	g.weights.set(weightKey{taskOffsetsType, id}, 0)
+	g.weights.set(weightKey{taskEndOffsetsType, id}, 0)
 	if g.endpointEpoch > 0 {
 		g.endpointEpoch++ // the others must stop sending it queries
 	}
@@ -95,7 +98,7 @@ func (m *Machine) streamsHeartbeat(now time.Time, hb *StreamsHeartbeat, out *Eff
 		return nil, err
 	}
 
-	// 3. Store the first member's topology, and match it against the topics. Nothing is refused after this step.
+	// 3. Store the first member's topology, and match it against the topics.
 	if err := g.configure(c, req.Topology); err != nil {
 		return nil, err
 	}
@@ -114,7 +117,10 @@ func (m *Machine) streamsHeartbeat(now time.Time, hb *StreamsHeartbeat, out *Eff
 		rebalance = mem.InstanceID == nil || g.Members[mem.ID] == nil || !before.SamePlacement(mem)
 		c.write(g.MetadataRecord(mem))
 	}
-	g.noteReports(req)
+	if err := c.checkMember(mem.ID); err != nil {
+		return nil, err
+	}
+	g.noteReports(m, req) // Nothing is refused from here on.
 	g.bumpEpoch(c, rebalance)
 
 	// 5. Compute a new target assignment if one is due.
@@ -160,11 +166,11 @@ func (g *streamsGroup) configure(c *change, sent *kmsg.StreamsGroupHeartbeatRequ
 	return nil
 }
 
-func (g *streamsGroup) noteReports(req *kmsg.StreamsGroupHeartbeatRequest) {
-	if req.TaskOffsets != nil {
+func (g *streamsGroup) noteReports(m *Machine, req *kmsg.StreamsGroupHeartbeatRequest) {
+	if req.TaskOffsets != nil && m.mayKeepTaskOffsets(g, weightKey{taskOffsetsType, req.MemberID}, req.TaskOffsets) {
 		g.taskOffsets[req.MemberID] = req.TaskOffsets
 	}
-	if req.TaskEndOffsets != nil {
+	if req.TaskEndOffsets != nil && m.mayKeepTaskOffsets(g, weightKey{taskEndOffsetsType, req.MemberID}, req.TaskEndOffsets) {
 		g.taskEndOffsets[req.MemberID] = req.TaskEndOffsets
 	}
 	if req.ShutdownApplication && g.shutdownBy == "" {
@@ -231,7 +237,7 @@ func (m *Machine) streamsLeave(now time.Time, req *kmsg.StreamsGroupHeartbeatReq
 	}
 	// A member that failed may have been fenced already; its request still counts.
 	if req.ShutdownApplication && !g.isEmpty() {
-		g.shutdownBy = cmp.Or(g.shutdownBy, req.MemberID)
+		g.shutdownBy = cmp.Or(g.shutdownBy, fmt.Sprintf("%.256s", req.MemberID)) // No limit counts the id of one who is no member.
 	}
 	mem, err := g.Find(req.MemberID, req.InstanceID)
 	if err != nil {

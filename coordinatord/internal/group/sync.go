@@ -1,6 +1,7 @@
 package group
 
 import (
+	"bytes"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -70,7 +71,7 @@ func (m *Machine) sync(now time.Time, t Ticket, c *Sync, out *Effects) {
 	m.answerSync(mem, syncError(errcode.RebalanceInProgress), out)
 	mem.sync = t
 	if g.leader == mem.id && g.assigning != g.generation {
-		m.storeAssignment(g, req, out)
+		m.storeAssignment(now, g, req, out)
 	}
 }
 
@@ -85,10 +86,15 @@ func (m *Machine) forgetPendingSync(g *Group, mem *member) {
 }
 
 // storeAssignment writes the leader's assignment. Members get it only once it is durable.
-func (m *Machine) storeAssignment(g *Group, req *kmsg.SyncGroupRequest, out *Effects) {
+func (m *Machine) storeAssignment(now time.Time, g *Group, req *kmsg.SyncGroupRequest, out *Effects) {
 	assignments := make(map[string][]byte, len(req.GroupAssignment))
 	for _, a := range req.GroupAssignment {
-		assignments[a.MemberID] = a.MemberAssignment
+		assignments[a.MemberID] = bytes.Clone(a.MemberAssignment) // or it would keep the whole request alive
+	}
+	if err := m.checkAssignments(g, assignments); err != nil {
+		m.propagate(now, g, nil, errcode.Of(err), out)
+		m.rebalance(now, g, "the tenant has no room for the assignment", out)
+		return
 	}
 	missing := 0
 	for _, mem := range g.order {
@@ -107,6 +113,7 @@ func (m *Machine) storeAssignment(g *Group, req *kmsg.SyncGroupRequest, out *Eff
 
 // propagate stores the members' assignments, or an error, and answers their parked SyncGroup requests.
 func (m *Machine) propagate(now time.Time, g *Group, assignments map[string][]byte, code errcode.Code, out *Effects) {
+	m.touch(g.id)
 	for _, mem := range g.order {
 		mem.assignment = assignments[mem.id]
 		resp := syncError(code)

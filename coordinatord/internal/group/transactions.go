@@ -19,6 +19,10 @@ const (
 // nothing about the next transaction.
 type Guard uint64
 
+// firstGuard is the guard of every producer that the shard does not know. It needs no entry, so ids that a client invents leave
+// nothing behind. A marker makes the producer known, which invalidates it like any other.
+const firstGuard Guard = math.MaxUint64
+
 // producer is a producer that commits offsets in transactions.
 type producer struct {
 	epoch            int16
@@ -43,7 +47,10 @@ func (m *Machine) producerOf(id int64) *producer {
 // commitInTransaction commits offsets in a transaction. As for any partition, the first write needs the word of the transaction's
 // coordinator that the partition is in the transaction.
 func (m *Machine) commitInTransaction(now time.Time, c *CommitInTransaction, out *Effects) TxnCommitReply {
-	p := m.producerOf(c.ProducerID)
+	p := m.producers[c.ProducerID]
+	if p == nil {
+		p = &producer{epoch: recordbatch.NoProducerEpoch, guard: firstGuard}
+	}
 	if c.ProducerEpoch < p.epoch {
 		return TxnCommitReply{CommitReply: CommitReply{Code: errcode.InvalidProducerEpoch}}
 	}

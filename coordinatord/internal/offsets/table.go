@@ -7,6 +7,7 @@ package offsets
 import (
 	"iter"
 
+	"chancery.example/chancery.git/coordinatord/internal/budget"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
 )
@@ -33,6 +34,7 @@ type groupOffsets map[string]topicOffsets
 
 // Table is the offsets of all groups of a shard. It belongs to one goroutine.
 type Table struct {
+	budget budget.Book
 	groups map[string]groupOffsets
 	// durable counts the durable values.
 	durable int
@@ -51,9 +53,10 @@ type pendingKey struct {
 	key   kafka.TopicPartition
 }
 
-// NewTable creates an empty table.
-func NewTable() *Table {
+// NewTable creates an empty table, which charges tenants for their newest and their pending offsets.
+func NewTable(b budget.Book) *Table {
 	return &Table{
+		budget:  b,
 		groups:  map[string]groupOffsets{},
 		pending: map[int64]map[pendingKey]*Value{},
 		endings: map[*Ending]bool{},
@@ -105,7 +108,7 @@ func (t *Table) tidy(group string, k kafka.TopicPartition, e *entry) {
 // Set changes the newest value; nil deletes it. Commit or Revert follows.
 func (t *Table) Set(group string, k kafka.TopicPartition, v *Value) {
 	e := t.findOrMake(group, k)
-	e.newest = v
+	t.setNewest(group, k, e, v)
 	e.underWay++
 }
 
@@ -133,7 +136,7 @@ func (t *Table) makeDurable(e *entry, v *Value) {
 // Revert undoes Set: the durable value becomes the newest again.
 func (t *Table) Revert(group string, k kafka.TopicPartition) {
 	if e := t.find(group, k); e != nil {
-		e.newest = e.durable
+		t.setNewest(group, k, e, e.durable)
 		e.underWay = max(e.underWay-1, 0)
 		t.tidy(group, k, e)
 	}

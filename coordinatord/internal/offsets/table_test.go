@@ -5,6 +5,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"chancery.example/chancery.git/coordinatord/internal/budget"
 	"chancery.example/chancery.git/services/kafka"
 )
 
@@ -15,7 +16,7 @@ func TestTable(t *testing.T) {
 			group string
 			Key   kafka.TopicPartition
 		}
-		table := NewTable()
+		table := NewTable(budget.Book{})
 		newest, durable := map[key]*Value{}, map[key]*Value{}
 		type change struct {
 			key

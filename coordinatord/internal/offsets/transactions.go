@@ -18,8 +18,14 @@ func (t *Table) AddPending(producerID int64, group string, k kafka.TopicPartitio
 	if before == nil {
 		t.open[key]++
 	}
+	t.charge(group, k, before, v)
 	offsets[key] = v
 	return before
+}
+
+// Pending returns the offset that the open transaction of a producer has for a partition; nil for none.
+func (t *Table) Pending(producerID int64, group string, k kafka.TopicPartition) *Value {
+	return t.pending[producerID][pendingKey{group, k}]
 }
 
 // RestorePending undoes an AddPending that returned before. Later additions must have been undone first.
@@ -30,6 +36,7 @@ func (t *Table) RestorePending(producerID int64, group string, k kafka.TopicPart
 		return
 	}
 	if before != nil {
+		t.charge(group, k, offsets[key], before)
 		offsets[key] = before
 		return
 	}
@@ -37,7 +44,7 @@ func (t *Table) RestorePending(producerID int64, group string, k kafka.TopicPart
 }
 
 func (t *Table) forgetPending(producerID int64, key pendingKey) {
-	t.close(key)
+	t.close(key, t.pending[producerID][key])
 	if delete(t.pending[producerID], key); len(t.pending[producerID]) == 0 {
 		delete(t.pending, producerID)
 	}
@@ -58,7 +65,7 @@ func (t *Table) DropPending(group string, k kafka.TopicPartition) {
 	for e := range t.endings {
 		if v := e.offsets[key]; v != nil && v.RecordOffset >= 0 {
 			delete(e.offsets, key)
-			t.close(key)
+			t.close(key, v)
 		}
 	}
 }
@@ -90,7 +97,7 @@ func (t *Table) CancelEnd(e *Ending) {
 func (t *Table) Settle(e *Ending, commit bool) {
 	delete(t.endings, e)
 	for key, v := range e.offsets {
-		t.close(key)
+		t.close(key, v)
 		if !commit {
 			continue
 		}
@@ -100,13 +107,14 @@ func (t *Table) Settle(e *Ending, commit bool) {
 		}
 		// A commit or a deletion that is in progress comes after the marker in the log.
 		if e.underWay == 0 {
-			e.newest = v
+			t.setNewest(key.group, key.key, e, v)
 		}
 		t.makeDurable(e, v)
 	}
 }
 
-func (t *Table) close(key pendingKey) {
+func (t *Table) close(key pendingKey, v *Value) {
+	t.charge(key.group, key.key, v, nil)
 	if t.open[key]--; t.open[key] == 0 {
 		delete(t.open, key)
 	}
@@ -136,8 +144,9 @@ func (t *Table) AllOpen(group string) iter.Seq[kafka.TopicPartition] {
 	}
 }
 
-// Having iterates over the groups and partitions whose newest or pending offset satisfies a predicate, each once.
-func (t *Table) Having(holds func(topic string, v *Value) bool) iter.Seq2[string, kafka.TopicPartition] {
+// Having iterates over the groups and partitions whose newest or pending offset satisfies a predicate, each once. It
+// searches the newest offsets of the selected groups only.
+func (t *Table) Having(in func(group string) bool, holds func(topic string, v *Value) bool) iter.Seq2[string, kafka.TopicPartition] {
 	found := map[pendingKey]struct{}{}
 	look := func(offsets map[pendingKey]*Value) {
 		for key, v := range offsets {
@@ -147,6 +156,9 @@ func (t *Table) Having(holds func(topic string, v *Value) bool) iter.Seq2[string
 		}
 	}
 	for group := range t.groups {
+		if !in(group) {
+			continue
+		}
 		for k, v := range t.AllNewest(group) {
 			if holds(k.Topic, v) {
 				found[pendingKey{group, k}] = struct{}{}

@@ -34,6 +34,14 @@ func (p Partitions) FinishInitializing(topic uuid.UUID, partitions []int32) {
 	}
 }
 
+// Count returns how many partitions have state or are about to.
+func (p Partitions) Count() (n int64) {
+	for _, t := range p {
+		n += int64(len(t.Initialized) + len(without(t.Initializing, t.Initialized)))
+	}
+	return n
+}
+
 // Uninitialized returns the partitions of a topic that have no confirmed state.
 func (p Partitions) Uninitialized(topic *metadata.Topic) []int32 {
 	var missing []int32

@@ -14,6 +14,9 @@ var noProducer = Producer{ID: recordbatch.NoProducerID, Epoch: recordbatch.NoPro
 func (m *Machine) init(now time.Time, c *Init, out *Effects) InitReply {
 	t := m.newest(c.ID)
 	if t == nil {
+		if err := m.checkNewID(c.ID); err != nil {
+			return failedInit(errcode.Of(err))
+		}
 		if c.NewProducerID == recordbatch.NoProducerID {
 			return InitReply{NeedsID: true}
 		}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/coordinatord/internal/budget"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/statemachine"
 )
@@ -43,7 +44,9 @@ type Config struct {
 	Expiration, ExpireInterval time.Duration
 	// MaxBatchBytes is the largest record batch that the log takes.
 	MaxBatchBytes int
-	Logger        statemachine.Logger
+	// Budget counts and limits what tenants keep.
+	Budget budget.Book
+	Logger statemachine.Logger
 }
 
 // Machine is the transactions of one shard.
@@ -179,7 +182,7 @@ func (m *Machine) Apply(r *Record) {
 		s = &slot{}
 		m.ids[r.id] = s
 	}
-	s.newest = r.state
+	m.setNewest(s, r.state)
 }
 
 // Commit changes the durable view, and has done what the new state asks for.
@@ -226,7 +229,7 @@ func (m *Machine) Rollback(now time.Time, records []*Record, _ []errcode.Code, _
 		if s == nil {
 			continue
 		}
-		s.newest = s.durable
+		m.setNewest(s, s.durable)
 		if s.newest == nil {
 			delete(m.ids, r.id)
 		}

@@ -32,6 +32,9 @@ func (m *Machine) add(now time.Time, c *Add, out *Effects) errcode.Code {
 	if next.bytes() > m.config.MaxBatchBytes {
 		return errcode.UnknownServerError
 	}
+	if err := m.checkAdded(t, next, c.Partitions); err != nil {
+		return errcode.Of(err)
+	}
 	m.write(next, out)
 	return errcode.None
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
@@ -44,12 +45,17 @@ func billRecord(day, key string, value *string) metarecord.Record {
 	return &metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceBill), ResourceName: day, Name: key, Value: value}
 }
 
-// Bill returns all lines, sorted by day and tenant.
-func Bill(image metadata.Reader) ([]report.BillLine, error) {
+// readBill returns the lines of the tenants that a query selects, on all days, sorted by day and tenant. It decodes only those: a
+// thousand tenants have 100,000 lines.
+func readBill(image metadata.Reader, q report.Query) ([]report.BillLine, error) {
+	var named string
+	if q.TenantName != "" {
+		named = `"tenant":` + strconv.Quote(q.TenantName)
+	}
 	lines := []report.BillLine{}
 	for _, day := range image.ConfigResources(metadata.ResourceBill) {
-		for key := range image.Config(metadata.ResourceBill, day) {
-			if tenant.PrefixOf(key) == "" {
+		for key, text := range image.Config(metadata.ResourceBill, day) {
+			if tenant.PrefixOf(key) == "" || !q.Tenant.Owns(key) || !strings.Contains(text, named) {
 				continue
 			}
 			line, err := readLine(image, day, key)

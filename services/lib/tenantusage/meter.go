@@ -14,12 +14,15 @@ import (
 )
 
 const (
-	// reportSpacing bounds the reports that a flood of connections can cause.
-	reportSpacing = 20 * time.Millisecond
 	reportTimeout = 2 * time.Second
 	// tallyRetention is how long a deleted tenant's tally outlives it.
 	tallyRetention = time.Hour
 )
+
+// reportSpacing bounds the reports that a flood of connections can cause. A report has all tenants, so it grows with their number.
+func reportSpacing(tenants *tenant.Set) time.Duration {
+	return min(max(20*time.Millisecond, time.Duration(len(tenants.All()))*100*time.Microsecond), reportInterval/2)
+}
 
 // Config is what a Meter needs.
 type Config struct {
@@ -122,7 +125,7 @@ func (m *Meter) Start(ctx context.Context) error {
 				m.config.Logger.Warn("cannot report the tenants' usage to the active controller; keeping the last totals", "error", err)
 			}
 			m.failing = err != nil
-			_ = lifecycle.Sleep(ctx, reportSpacing) // The select sees a cancellation.
+			_ = lifecycle.Sleep(ctx, reportSpacing(m.config.Image().Tenants())) // The select sees a cancellation.
 		}
 	})
 	return nil

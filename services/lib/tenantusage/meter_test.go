@@ -100,7 +100,7 @@ func (w *world) wantBill(want ...report.BillLine) {
 	for i := range want {
 		want[i].Tenant, want[i].Prefix = "acme", acme
 	}
-	if got, err := Bill(w.image.Load()); err != nil || !slices.Equal(got, want) {
+	if got, err := readBill(w.image.Load(), report.Query{}); err != nil || !slices.Equal(got, want) {
 		w.t.Errorf("bill: got %+v, %v; want %+v", got, err, want)
 	}
 }
@@ -204,7 +204,7 @@ func TestOldDaysExpire(t *testing.T) {
 		var want []report.BillLine
 		for range retainedDays + 5 {
 			for range 2 {
-				w.write(BillStorage(w.image.Load(), time.Now(), map[string]Levels{acme: {tenant.LocalBytes: 1}}))
+				w.write(BillStorage(w.image.Load(), time.Now(), map[string]tenant.Amounts{acme: {tenant.LocalBytes: 1}}))
 			}
 			want = append(want, report.BillLine{Day: dayOf(time.Now()), StoredLocalBytes: 1})
 			pass(24 * time.Hour)
@@ -235,4 +235,65 @@ func TestProducersSlowDownWhenNearlyFull(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestClaimsFarFromALimitDoNotWait(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.set("max.connections", new("6400"))
+		meters := []*Meter{w.start(1, 0), w.start(2, 0), w.start(3, 0)}
+		pass(2 * learningTime)
+		calls := w.calls.Load()
+		for range 50 {
+			meters[0].Of(acme).Acquire(t.Context(), tenant.Connections)
+		}
+		if got := w.calls.Load() - calls; got != 0 {
+			t.Errorf("got %d reports for 50 of 6400 connections, want none", got)
+		}
+		var admitted atomic.Int64
+		var clients sync.WaitGroup
+		for _, m := range slices.Repeat(meters, 3000) {
+			clients.Go(func() {
+				if m.Of(acme).Acquire(t.Context(), tenant.Connections) == nil {
+					admitted.Add(1)
+				}
+			})
+		}
+		if clients.Wait(); admitted.Load() > 6350 {
+			t.Errorf("admitted %d more, want at most 6350", admitted.Load())
+		}
+	})
+}
+
+func TestEveryLimitIsAddedUp(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		first, second := w.start(1, 0).Of(acme), w.start(2, 0).Of(acme)
+		first.Add(tenant.TransactionPartitions, 7)
+		second.Add(tenant.TransactionPartitions, 1)
+		for range 30 { // across two batches of the bill
+			first.BytesIn.Add(1000)
+			pass(time.Second)
+		}
+		if held, rate := second.Used(tenant.TransactionPartitions), second.Used(tenant.ProduceByteRate); held != 8 || rate < 800 || rate > 1200 {
+			t.Errorf("got %d partitions and %d bytes a second, want 8 and about 1000", held, rate)
+		}
+	})
+}
+
+func TestControllerOfAnEarlierRelease(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.set("max.offsets", new("10"))
+		m := w.start(1, 0)
+		m.config.Report = func(ctx context.Context, req *controllerv1.ReportTenantsRequest) (*controllerv1.ReportTenantsResponse, error) {
+			resp, err := w.report(ctx, req)
+			for _, total := range resp.GetTotals() {
+				total.More = nil
+			}
+			return resp, err
+		}
+		m.Of(acme).Add(tenant.Offsets, 10)
+		pass(2 * learningTime)
+		if err := m.Of(acme).Check(tenant.Offsets, 1); errcode.Of(err) != errcode.PolicyViolation {
+			t.Errorf("got %v, want the limit to hold for the process's own part", err)
+		}
+	})
 }

@@ -13,7 +13,7 @@ import (
 // selected returns the tenants of a query. To a tenant's client, the others do not exist.
 func selected(image metadata.Reader, q report.Query) (all []*tenant.Tenant, err error) {
 	for _, t := range image.Tenants().All() {
-		if selects(q, t.Name, string(t.Prefix)) {
+		if q.Tenant.Owns(string(t.Prefix)) && (q.TenantName == "" || q.TenantName == t.Name) {
 			all = append(all, t)
 		}
 	}
@@ -21,10 +21,6 @@ func selected(image metadata.Reader, q report.Query) (all []*tenant.Tenant, err 
 		return nil, errcode.ResourceNotFound.Errorf("there is no tenant %.100q", q.TenantName)
 	}
 	return all, nil
-}
-
-func selects(q report.Query, name, prefix string) bool {
-	return q.Tenant.Owns(prefix) && (q.TenantName == "" || q.TenantName == name)
 }
 
 // Tenants returns the rows of report.Tenants.
@@ -61,11 +57,10 @@ func (m *Meter) Usage(image metadata.Reader, q report.Query) ([]report.Usage, er
 
 // BillFor returns the rows of report.Bill.
 func BillFor(image metadata.Reader, q report.Query) ([]report.BillLine, error) {
-	lines, err := Bill(image)
+	lines, err := readBill(image, q)
 	if err := cmp.Or(q.CheckDays(), err); err != nil {
 		return nil, err
 	}
-	lines = slices.DeleteFunc(lines, func(l report.BillLine) bool { return !selects(q, l.Tenant, l.Prefix) })
 	if _, err := selected(image, q); err != nil && len(lines) == 0 {
 		return nil, errcode.ResourceNotFound.Errorf("%s, and none in the bill", errcode.Text(err))
 	}
