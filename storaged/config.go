@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/lib/tenantusage"
 	"chancery.example/chancery.git/storaged/internal/share"
 )
 
@@ -81,6 +82,8 @@ type Deps struct {
 	Metrics      *telemetry.Metrics
 	// Descriptors is the budget that open segments and indexes count against; nil means no limit.
 	Descriptors *fdbudget.Budget
+	// Usage counts and limits what tenants store; nil counts nothing.
+	Usage *tenantusage.Meter
 	// Tiering serves share groups that read below the local log.
 	Tiering share.Tiering
 	// LogLevel is the level of Logger, which the broker-logger resource shows and alters; nil when it cannot be changed.

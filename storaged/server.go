@@ -13,6 +13,7 @@ import (
 	reportv1 "chancery.example/chancery.git/proto/report/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/heartbeat"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clients/sharestateclient"
 	"chancery.example/chancery.git/services/lib/lifecycle"
@@ -21,6 +22,7 @@ import (
 	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/storaged/internal/activity"
 	"chancery.example/chancery.git/storaged/internal/backlog"
+	"chancery.example/chancery.git/storaged/internal/footprint"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/node"
 	"chancery.example/chancery.git/storaged/internal/registration"
@@ -38,10 +40,11 @@ type Server struct {
 	// inSyncAt is when InSync last found every replica in its ISR.
 	inSyncAt atomic.Pointer[time.Time]
 
-	replicas *replicaset.Set
-	node     *node.Node
-	activity *activity.Monitor
-	backlogs *backlog.Server
+	replicas  *replicaset.Set
+	node      *node.Node
+	activity  *activity.Monitor
+	backlogs  *backlog.Server
+	footprint *footprint.Ledger
 
 	// The following are made by Start.
 	dirs              *logdir.Set
@@ -65,9 +68,10 @@ func New(c Config, d Deps) (*Server, error) {
 	}
 	s := &Server{config: c, deps: d, static: static, failed: make(chan error, 1)}
 	s.epoch.Store(-1)
+	s.footprint = footprint.New(d.Descriptors.FS(vfs.OS{}), func(p tenant.Prefix, bytes int64) { d.Usage.Of(p).Add(tenant.LocalBytes, bytes) })
 	s.replicas = replicaset.New(replicaset.Options{
 		ID: c.NodeID, Static: static, Epoch: s.epoch.Load, Nodes: d.Nodes, Controller: d.Controller, Coordinators: d.Coordinators,
-		Heartbeat: func() { s.member.Heartbeat() }, Fatal: s.fail, FS: d.Descriptors.FS(vfs.OS{}), Logger: d.Logger,
+		Heartbeat: func() { s.member.Heartbeat() }, Fatal: s.fail, FS: s.footprint.FS(), Usage: d.Usage, Logger: d.Logger,
 	})
 	s.node = node.New(s.replicas, node.Options{
 		ID: c.NodeID, Static: static, LogLevel: d.LogLevel, Logger: d.Logger,
@@ -90,14 +94,8 @@ func (s *Server) RegisterReports(r grpc.ServiceRegistrar) {
 	reportv1.RegisterBacklogsServer(r, s.backlogs)
 }
 
-// LogSizes lists the size of each replica.
-func (s *Server) LogSizes(add func(topic string, bytes int64)) {
-	for _, r := range s.replicas.All() {
-		if log := r.Log(); log != nil {
-			add(r.Topic(), log.Size())
-		}
-	}
-}
+// CountProducers lists how many producers each partition knows that this node leads.
+func (s *Server) CountProducers(add func(topic string, n int64)) { s.replicas.CountProducers(add) }
 
 // BrokerEpoch is the node's epoch; -1 while it is not registered.
 func (s *Server) BrokerEpoch() int64 { return s.epoch.Load() }
@@ -111,6 +109,13 @@ func (s *Server) Start(ctx context.Context) error {
 	}
 	s.dirs = dirs
 	s.member = registration.New(s.membership(), s.deps.Controller)
+	for _, d := range dirs.Online() {
+		s.replicas.Schedule(footprint.Interval, func() {
+			if d.Err() == nil {
+				s.footprint.Measure(d.Path())
+			}
+		})
+	}
 	s.replicas.Start(dirs)
 	s.unregisterMetrics = s.deps.Metrics.Register(s.collect)
 	s.deps.Metadata.Subscribe(s.replicas)

@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/lib/tenantusage"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/coldread"
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentstore"
@@ -51,7 +52,9 @@ type Deps struct {
 	Metadata   Metadata
 	Controller *controllerclient.Client
 	// Nodes returns the storage nodes by id.
-	Nodes   func(id int32) (storage.Node, error)
+	Nodes func(id int32) (storage.Node, error)
+	// Usage has the tenants' limits and what they use; nil has none.
+	Usage   *tenantusage.Meter
 	Metrics *telemetry.Metrics
 	Logger  *slog.Logger
 }

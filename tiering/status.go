@@ -57,11 +57,11 @@ func (s *Server) storeFailure() string {
 	return ""
 }
 
-// RemoteSizes lists the size of each partition's finished remote segments.
+// RemoteSizes lists the size of each partition's remote segments, including those that wait for deletion.
 func (s *Server) RemoteSizes(add func(topic string, bytes int64)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, t := range s.tasks {
-		add(t.topic, t.lag.RemoteBytes)
+		add(t.topic, t.lag.SizeBytes)
 	}
 }

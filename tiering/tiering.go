@@ -23,6 +23,7 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/lifecycle"
@@ -97,7 +98,8 @@ func New(config Config, deps Deps) (*Server, error) {
 		}
 		s.env = &keeper.Env{
 			BrokerID: config.NodeID, Copying: s.settings.limits.copying,
-			Metrics: &keeper.Metrics{}, Now: time.Now, NewID: uuid.Random, MaxCustom: s.settings.maxCustom, Logger: deps.Logger,
+			ShortOfRoom: func(topic string) bool { return deps.Usage.Of(tenant.PrefixOf(topic)).IsHalfFull(tenant.RemoteBytes) },
+			Metrics:     &keeper.Metrics{}, Now: time.Now, NewID: uuid.Random, MaxCustom: s.settings.maxCustom, Logger: deps.Logger,
 		}
 	}
 	s.member = controllerclient.NewMember(deps.Controller, controllerclient.MemberConfig{

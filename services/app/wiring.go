@@ -223,13 +223,14 @@ func buildStorage(p *parts) (lifecycle.Service, error) {
 		Coordinators: p.coordinators,
 		Metrics:      p.metrics,
 		Descriptors:  p.fds,
+		Usage:        p.usage,
 		LogLevel:     p.logLevel,
 		Logger:       p.logger,
 	})
 	if err != nil {
 		return nil, err
 	}
-	p.usage.Measure(tenant.LocalBytes, p.storage.LogSizes)
+	p.usage.Measure(tenant.ProducerIDs, p.storage.CountProducers)
 	p.storage.RegisterReports(p.registrar(localStorage))
 	p.warnings = append(p.warnings, p.storage.Full, p.storage.DiskTrouble)
 	p.nodes.AddLocal(p.id, p.storage.Node())
@@ -314,7 +315,7 @@ func buildTiering(p *parts) (lifecycle.Service, error) {
 		Version:    p.version,
 		Properties: p.settings.Map(),
 	}, tiering.Deps{
-		Metadata: p.follower, Controller: p.controllers, Nodes: p.nodes.Node, Metrics: p.metrics, Logger: p.logger,
+		Metadata: p.follower, Controller: p.controllers, Nodes: p.nodes.Node, Usage: p.usage, Metrics: p.metrics, Logger: p.logger,
 	})
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"math"
@@ -259,7 +260,7 @@ func (a *appender) mustRoll(h recordbatch.Header) (bool, error) {
 	if a.position == 0 {
 		return false, nil
 	}
-	if a.position+int64(h.Size()) > int64(min(c.SegmentBytes, maxSegmentBytes)) {
+	if a.position+int64(h.Size()) > a.log.rollBytes() {
 		return true, nil
 	}
 	if s.offsets.n+len(a.offsets)/offsetEntryBytes >= c.SegmentIndexBytes/offsetEntryBytes ||
@@ -268,6 +269,15 @@ func (a *appender) mustRoll(h recordbatch.Header) (bool, error) {
 	}
 	waited, err := a.log.segmentSpanMs(s, h.MaxTimestamp())
 	return waited > maxSegmentMs(c)-s.jitterMs, err
+}
+
+// rollBytes is the size that a segment with more than one batch does not exceed.
+func (l *Log) rollBytes() int64 {
+	bytes := int64(min(l.config.SegmentBytes, maxSegmentBytes))
+	if l.segmentLimit != nil {
+		return min(bytes, cmp.Or(l.segmentLimit(), bytes))
+	}
+	return bytes
 }
 
 // maxSegmentMs is how much time a segment may cover: segment.ms, or less where records must be compacted earlier, since the

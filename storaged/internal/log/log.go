@@ -74,6 +74,8 @@ type Options struct {
 	Jitter func(n int64) int64
 	// ShortOfSpace, if set, reports whether a write may have to wait for space. Deletions then free space before they write.
 	ShortOfSpace func() bool
+	// MaxSegmentBytes, if set, returns a size at which segments roll whatever segment.bytes is; 0 for none.
+	MaxSegmentBytes func() int64
 	// Rolled, if set, is called by the writer after it rolls a new segment, so that another goroutine can flush the previous
 	// one.
 	Rolled func()
@@ -130,7 +132,8 @@ type Log struct {
 	jitter       func(int64) int64
 	rolled       func()
 	shortOfSpace func() bool
-	// recoveryPointFell may be nil.
+	// recoveryPointFell and segmentLimit may be nil.
+	segmentLimit      func() int64
 	recoveryPointFell func()
 
 	// The fields up to mu are owned by the writer. It changes config under the lock, because the cleaner reads it.
@@ -196,7 +199,7 @@ func Open(o Options) (*Log, error) {
 		logStart: o.LogStartOffset, recoveryPoint: o.RecoveryPoint, cleanedTo: o.CleanedTo, firstUnstable: -1,
 	}
 	l.producers.expiration = o.ProducerIDExpiration
-	l.lastFlush = o.Now()
+	l.lastFlush, l.segmentLimit = o.Now(), o.MaxSegmentBytes
 	var err error
 	if o.Lost {
 		err = l.markLost()

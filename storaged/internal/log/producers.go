@@ -122,6 +122,8 @@ type producers struct {
 	byID map[int64]*producer
 	// all has the same producers in the order of their allocation, in which a snapshot reads them much faster than from the map.
 	all []*producer
+	// count is the length of all, for readers that must not wait for the lock, which is held during IO.
+	count atomic.Int64
 	// pending are copies of producers with the batches that were checked and are about to be appended.
 	pending map[int64]*producer
 	// spare is a former entry of pending, for reuse.
@@ -147,6 +149,7 @@ func (s *producers) get(id int64) *producer {
 			s.byID = make(map[int64]*producer)
 		}
 		s.byID[id], s.all = p, append(s.all, p)
+		s.count.Add(1)
 	} else {
 		s.due.Load().preserve(p)
 	}
@@ -344,11 +347,13 @@ func (s *producers) expire(now time.Time, after time.Duration) {
 		}
 		return expired
 	})
+	s.count.Store(int64(len(s.all)))
 }
 
 // reset clears the state and sets its end offset.
 func (s *producers) reset(end int64) {
 	s.byID, s.all, s.pending, s.ongoing, s.unreplicated = nil, nil, nil, nil, nil
+	s.count.Store(0)
 	s.end = end
 }
 
@@ -429,6 +434,9 @@ func (l *Log) ActiveProducers() []Producer {
 	sort.Slice(out, func(i, j int) bool { return out[i].ID < out[j].ID })
 	return out
 }
+
+// ProducerCount returns how many producers the log knows. It never waits.
+func (l *Log) ProducerCount() int64 { return l.producers.count.Load() }
 
 // ExpireProducers forgets producers that have been idle for the given duration (producer.id.expiration.ms). Any goroutine may
 // call it.

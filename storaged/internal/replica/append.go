@@ -82,6 +82,7 @@ func (r *Replica) appendAll(events []event) {
 		}
 	}
 	r.write(now)
+	r.releaseReserved()
 }
 
 // spareBatch returns the zeroed slot after the staged batches, so that judging allocates nothing.
@@ -253,6 +254,8 @@ func (r *Replica) refuse(a appendEvent, err error) {
 		text = e.Text
 	} else if errors.Is(err, errDiskFull) {
 		text = errDiskFull.Error()
+	} else if code == errcode.PolicyViolation {
+		text = errcode.Text(err)
 	}
 	a.op.settle(a.index, func(p *storage.PartitionAppendResult) {
 		p.Error, p.Leader = code, leader

@@ -76,6 +76,9 @@ func (r *Replica) judge(a appendEvent, next int64, batch *recordbatch.Batch) ver
 			return v
 		}
 	}
+	if invalid == nil && fromClient && r.tally != nil {
+		invalid = r.admitForTenant(h, part.Records.Len())
+	}
 	if invalid != nil || !h.HasProducerID() {
 		return writeUnless(invalid)
 	}

@@ -14,8 +14,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/saturate"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/tenantusage"
 	"chancery.example/chancery.git/services/lib/transport"
 	"chancery.example/chancery.git/services/lib/workers"
 	"chancery.example/chancery.git/storaged/internal/log"
@@ -53,6 +55,8 @@ type Env struct {
 	Image   func() metadata.Reader
 	Metrics *Metrics
 	Logger  *slog.Logger
+	// Usage has the tenants' limits and what they use; nil has none.
+	Usage *tenantusage.Meter
 	// Workers run the loops of replicas; nil starts a goroutine for each.
 	Workers *workers.Pool
 	// Now is the node's clock; nil means the system clock.
@@ -80,6 +84,8 @@ type Replica struct {
 	home  atomic.Pointer[home]
 	// shards is the kind of shards whose state the topic holds; 0 for ordinary topics.
 	shards metadata.ShardKind
+	// tally is nil unless the topic is a tenant's.
+	tally *tenantusage.Tally
 
 	view    atomic.Pointer[View]
 	waiters waitList
@@ -109,6 +115,8 @@ type Replica struct {
 	closed  bool
 	acks    []waitingAck
 	deletes []waitingDelete
+	// reservedBytes is what the tenant has been charged for batches that are not written yet.
+	reservedBytes int64
 	// untieredAt is a metadata offset by which tiering was last turned off.
 	untieredAt int64
 	// verifications holds the pending transaction verifications, by producer id.
@@ -139,7 +147,7 @@ type Options struct {
 // New creates a replica without a role.
 func New(env *Env, o Options) *Replica {
 	r := &Replica{key: o.Key, topic: o.Topic, env: env, shards: o.Shards, failed: o.Log == nil, verified: noneVerified}
-	r.box.loop = r.loop
+	r.box.loop, r.tally = r.loop, env.Usage.Of(tenant.PrefixOf(o.Topic))
 	r.home.Store(&home{o.Dir, o.Log})
 	var start, end int64
 	if o.Log != nil {

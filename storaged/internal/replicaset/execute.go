@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -210,7 +211,9 @@ func (s *Set) logOptions(k kafka.TopicIDPartition, topic string, dir *logdir.Dir
 	return log.Options{
 		Dir: dir.Path(), Topic: topic, Partition: k.Partition, TopicID: k.TopicID, Config: config,
 		ProducerIDExpiration: s.config.Load().Duration("producer.id.expiration.ms"),
-		Codecs:               s.env.Codecs, Pools: &s.pools, FS: disk, After: dir.Volume().RemoveAfter, Logger: s.o.Logger,
+		Codecs:               s.env.Codecs, Pools: &s.pools, FS: disk, Logger: s.o.Logger,
+		After:                func(delay time.Duration, remove func()) { dir.Volume().RemoveAfter(topic, delay, remove) },
+		MaxSegmentBytes:      s.segmentLimitOf(topic),
 		ShortOfSpace:         func() bool { return dir.Volume().Level() > space.Normal },
 		RecoveryPointLowered: func() { s.writeCheckpoint(&s.checkpoints.recoveryPoints, dir, disk) },
 	}

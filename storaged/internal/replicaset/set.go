@@ -23,6 +23,7 @@ import (
 	"chancery.example/chancery.git/services/lib/clients/transactionclient"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/tenantusage"
 	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/services/lib/workers"
 	"chancery.example/chancery.git/storaged/internal/batcher"
@@ -49,6 +50,8 @@ type Options struct {
 	FS vfs.FS
 	// Coordinators verify transactions. If nil, appends that need verification are rejected.
 	Coordinators transactionclient.Coordinators
+	// Usage has the tenants' limits and what they use; nil has none.
+	Usage *tenantusage.Meter
 	// OpenLog opens a replica's log; nil means log.Open.
 	OpenLog func(log.Options) (*log.Log, error)
 	// Heartbeat is called when there is news for the controller, and Fatal when the node cannot continue.
@@ -129,7 +132,7 @@ func New(o Options) *Set {
 			Ask:    s.verifier.Ask,
 			Verify: func() bool { return s.config.Load().Bool("transaction.partition.verification.enable") },
 		},
-		Host: s,
+		Host: s, Usage: o.Usage,
 		Machine: partition.Config{
 			Self:              o.ID,
 			ReplicaLagTimeMax: o.Static.Duration("replica.lag.time.max.ms"),

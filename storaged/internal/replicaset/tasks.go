@@ -43,6 +43,8 @@ func (s *Set) scheduleMaintenance() {
 	s.Schedule(max(time.Millisecond, s.o.Static.Duration("replica.lag.time.max.ms")/2), s.checkISR)
 	s.Schedule(spaceInterval, s.checkSpace)
 	s.Schedule(fullRetentionInterval, s.retainFull)
+	s.Schedule(spaceInterval, s.removeForTenants)
+	s.Schedule(tenantRetentionInterval, s.retainForTenants)
 	s.Schedule(reopenInterval, s.openWaiting)
 	s.Schedule(waitingInterval, s.checkWaiting)
 	s.Schedule(time.Second, s.writeIndexes)

@@ -62,7 +62,7 @@ func TestWritesWaitForSpace(t *testing.T) {
 		if err := write("scratch"); !vfs.IsFull(err) {
 			t.Fatalf("a disposable file got %v, want ENOSPC", err)
 		}
-		v.RemoveAfter(time.Hour, func() { full.Store(false) })
+		v.RemoveAfter("owner", time.Hour, func() { full.Store(false) })
 		time.AfterFunc(time.Second, func() { v.Refresh(0) })
 		begin := time.Now()
 		if err := write("kept"); err != nil || time.Since(begin) > time.Minute {

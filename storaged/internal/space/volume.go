@@ -93,12 +93,18 @@ type Volume struct {
 	spareFiles []vfs.File
 
 	removalsMu sync.Mutex
-	removals   map[*time.Timer]func()
+	removals   map[*time.Timer]removal
+}
+
+// removal is a delayed removal of files.
+type removal struct {
+	owner string
+	run   func()
 }
 
 // New returns the volume of a directory. It is Normal until the first Refresh.
 func New(path string) *Volume {
-	v := &Volume{path: path, minFreeBytes: -1, removals: map[*time.Timer]func(){}}
+	v := &Volume{path: path, minFreeBytes: -1, removals: map[*time.Timer]removal{}}
 	v.usage.Store(&Usage{})
 	return v
 }
@@ -203,8 +209,8 @@ func (v *Volume) Close() {
 	v.spareFiles = nil
 }
 
-// RemoveAfter runs a removal of files after a delay, or sooner if space gets short.
-func (v *Volume) RemoveAfter(delay time.Duration, remove func()) {
+// RemoveAfter runs a removal of an owner's files after a delay, or sooner if space gets short.
+func (v *Volume) RemoveAfter(owner string, delay time.Duration, remove func()) {
 	v.removalsMu.Lock()
 	defer v.removalsMu.Unlock()
 	var timer *time.Timer
@@ -214,19 +220,27 @@ func (v *Volume) RemoveAfter(delay time.Duration, remove func()) {
 		v.removalsMu.Unlock()
 		remove()
 	})
-	v.removals[timer] = remove
+	v.removals[timer] = removal{owner, remove}
 }
 
 // RemoveNow runs the delayed removals.
 func (v *Volume) RemoveNow() {
+	v.RemoveNowOf(func(string) bool { return true })
+	v.measure()
+}
+
+// RemoveNowOf runs the delayed removals of some owners.
+func (v *Volume) RemoveNowOf(selected func(owner string) bool) {
+	var due []func()
 	v.removalsMu.Lock()
-	due := v.removals
-	v.removals = map[*time.Timer]func(){}
-	v.removalsMu.Unlock()
-	for timer, remove := range due {
-		if timer.Stop() {
-			remove()
+	for timer, r := range v.removals {
+		if selected(r.owner) && timer.Stop() {
+			delete(v.removals, timer)
+			due = append(due, r.run)
 		}
 	}
-	v.measure()
+	v.removalsMu.Unlock()
+	for _, run := range due {
+		run()
+	}
 }

@@ -40,12 +40,14 @@ func (p *Pass) abandon(ctx context.Context) error {
 // deleteStarted deletes the segments marked for deletion, once readers have had file.delete.delay.ms to finish.
 func (p *Pass) deleteStarted(ctx context.Context, lag *Lag) error {
 	lag.CountRemote(p.view)
-	now := p.Env.Now()
+	now, hurry := p.Env.Now(), p.Env.ShortOfRoom != nil && p.Env.ShortOfRoom(p.Topic)
 	var due []remotestate.Entry
 	for e := range p.view.Segments.InState(remotelog.DeleteStarted) {
 		grace := saturate.Millis(p.Config.FileDeleteDelayMs)
 		if e.CustomMetadata == nil {
 			grace = min(grace, maxUnfinishedGrace)
+		} else if hurry {
+			grace = 0
 		}
 		if now.Sub(time.UnixMilli(e.EventTimestampMs)) >= grace {
 			due = append(due, e)

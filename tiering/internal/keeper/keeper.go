@@ -43,6 +43,8 @@ type Env struct {
 	Pace Pace
 	// MaxCustom is the largest custom metadata of a segment, remote.log.metadata.custom.metadata.max.bytes.
 	MaxCustom int
+	// ShortOfRoom, if set, reports whether a topic's tenant will soon need the space of segments that wait for deletion.
+	ShortOfRoom func(topic string) bool
 	// Forget is notified of segments that nobody reads any more.
 	Forget  func(segments ...*objectstore.SegmentMetadata)
 	Metrics *Metrics

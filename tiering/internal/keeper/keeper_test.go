@@ -310,6 +310,19 @@ func TestPass(t *testing.T) {
 	}
 }
 
+func TestTenantShortOfRoomDoesNotWaitForDeletions(t *testing.T) {
+	w := newWorld(t)
+	w.leader.grow(37)
+	w.mustRun()
+	w.config.RetentionMs, w.config.FileDeleteDelayMs = w.now.UnixMilli()-1000-20, 1<<40
+	w.mustRun()
+	w.env.ShortOfRoom = func(string) bool { return true }
+	w.mustRun()
+	if got := fmt.Sprint(w.checkBucket()); got != "[20-29]" {
+		t.Errorf("got %v, want [20-29]", got)
+	}
+}
+
 // TestCrashes breaks passes off at every step, and lets the next owner go on: in the end the store has exactly what the
 // metadata says, and that is what an undisturbed owner has.
 func TestCrashes(t *testing.T) {

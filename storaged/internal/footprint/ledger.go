@@ -1,0 +1,202 @@
+// Package footprint knows how much disk each tenant's replicas hold: every block of every file in their directories, whatever it is
+// for and whether or not it waits for deletion.
+//
+// It sees writes as a layer of the file system, and counts them at once. After any other change it measures the directory again,
+// in the background. It must never know the format of a log, nor delay a write.
+package footprint
+
+import (
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"sync"
+	"syscall"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/vfs"
+)
+
+// Interval is how often Measure should be called.
+const Interval = 250 * time.Millisecond
+
+const (
+	// blockBytes is what a new file counts until it is measured.
+	blockBytes = 4096
+	// statBlockBytes is the unit in which the kernel reports a file's blocks.
+	statBlockBytes = 512
+	// leastUnmeasuredBytes and an eighth of a directory may be written before it is measured again. Writes overstate the growth if
+	// they land in blocks that a file has already.
+	leastUnmeasuredBytes = 256 << 10
+	// restFactor is how many times as long as it took to measure a directory passes before it is measured again.
+	restFactor = 20
+)
+
+// Ledger has the directories of tenants' replicas. It is safe for concurrent use.
+type Ledger struct {
+	fs  vfs.FS
+	add func(p tenant.Prefix, bytes int64)
+
+	mu   sync.Mutex
+	dirs map[string]*dir
+	// stale holds the directories that have to be measured, by the log directory that they are in.
+	stale map[string]map[*dir]struct{}
+}
+
+// dir is the directory of one replica.
+type dir struct {
+	path   string
+	tenant tenant.Prefix
+	// restUntil belongs to the goroutine that measures.
+	restUntil time.Time
+
+	mu sync.Mutex
+	// The tenant is charged measured, and what was written since.
+	measured, written int64
+	gone              bool
+}
+
+// New returns a ledger of a file system, which tells add how the bytes of a tenant change.
+func New(fsys vfs.FS, add func(p tenant.Prefix, bytes int64)) *Ledger {
+	return &Ledger{fs: fsys, add: add, dirs: map[string]*dir{}, stale: map[string]map[*dir]struct{}{}}
+}
+
+// replicaDirOf returns the directory of a tenant's replica that a name is, or is in; empty if there is none.
+func replicaDirOf(name string) string {
+	for range 2 {
+		if tenant.PrefixOf(filepath.Base(name)) != "" {
+			return name
+		}
+		name = filepath.Dir(name)
+	}
+	return ""
+}
+
+// find returns the directory of a name, or nil if it is no tenant's. One that is new or changed will be measured.
+func (l *Ledger) find(name string, changed bool) *dir {
+	path := replicaDirOf(name)
+	if path == "" {
+		return nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	d := l.dirs[path]
+	if d == nil {
+		d, changed = &dir{path: path, tenant: tenant.PrefixOf(filepath.Base(path))}, true
+		l.dirs[path] = d
+	}
+	if changed {
+		l.markStale(d)
+	}
+	return d
+}
+
+// markStale needs l.mu.
+func (l *Ledger) markStale(d *dir) {
+	logDir := filepath.Dir(d.path)
+	if l.stale[logDir] == nil {
+		l.stale[logDir] = map[*dir]struct{}{}
+	}
+	l.stale[logDir][d] = struct{}{}
+}
+
+// wrote charges bytes at once, so that a limit holds between two measurements.
+func (l *Ledger) wrote(d *dir, bytes int64) {
+	d.mu.Lock()
+	if d.gone {
+		d.mu.Unlock()
+		return
+	}
+	threshold := max(leastUnmeasuredBytes, d.measured/8)
+	due := d.written <= threshold && d.written+bytes > threshold
+	d.written += bytes
+	d.mu.Unlock()
+	l.add(d.tenant, bytes)
+	if due {
+		l.find(d.path, true)
+	}
+}
+
+// Measure measures the changed directories in a log directory. Each log directory has its own caller, so that a disk that hangs
+// does not hold up the others.
+func (l *Ledger) Measure(logDir string) {
+	l.mu.Lock()
+	stale := l.stale[logDir]
+	delete(l.stale, logDir)
+	l.mu.Unlock()
+	for d := range stale {
+		if began := time.Now(); began.After(d.restUntil) && l.measure(d) {
+			d.restUntil = time.Now().Add(restFactor * time.Since(began))
+			continue
+		}
+		l.mu.Lock()
+		l.markStale(d)
+		l.mu.Unlock()
+	}
+}
+
+// measure reports whether it is done with a directory. One that cannot be read keeps its charge.
+func (l *Ledger) measure(d *dir) bool {
+	d.mu.Lock()
+	written, gone := d.written, d.gone
+	d.mu.Unlock()
+	if gone {
+		return true
+	}
+	bytes, err := l.sizeOf(d.path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	gone = err != nil && l.forget(d)
+	d.mu.Lock()
+	if gone {
+		written = d.written
+	}
+	change := bytes - d.measured - written
+	d.measured, d.written, d.gone = bytes, d.written-written, gone
+	// What was written meanwhile may now count twice.
+	done := d.written <= leastUnmeasuredBytes
+	d.mu.Unlock()
+	l.add(d.tenant, change)
+	return done
+}
+
+// forget drops a directory that does not exist, unless one of that name has been made since it was looked for.
+func (l *Ledger) forget(d *dir) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if _, again := l.stale[filepath.Dir(d.path)][d]; again {
+		return false
+	}
+	delete(l.dirs, d.path)
+	return true
+}
+
+func (l *Ledger) sizeOf(path string) (int64, error) {
+	info, err := l.fs.Stat(path)
+	if err != nil {
+		return 0, err
+	}
+	entries, err := l.fs.ReadDir(path)
+	if err != nil {
+		return 0, err
+	}
+	bytes := blocksOf(info)
+	for _, e := range entries {
+		switch info, err := e.Info(); {
+		case err == nil:
+			bytes += blocksOf(info)
+		case !errors.Is(err, fs.ErrNotExist):
+			return 0, err
+		}
+	}
+	return bytes, nil
+}
+
+// blocksOf is never less than the file's size: some file systems report blocks only once they have written them.
+func blocksOf(info fs.FileInfo) int64 {
+	if stat, ok := info.Sys().(*syscall.Stat_t); ok {
+		return max(info.Size(), stat.Blocks*statBlockBytes)
+	}
+	return info.Size()
+}

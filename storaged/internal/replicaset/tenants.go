@@ -1,0 +1,71 @@
+package replicaset
+
+import (
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/tenant"
+)
+
+const (
+	// tenantRetentionInterval replaces log.retention.check.interval.ms for a tenant that is nearly full.
+	tenantRetentionInterval = 5 * time.Second
+	// Space is freed in whole segments, so a tenant's are at most this part of its max.local.bytes, or else leastTenantSegmentBytes.
+	tenantSegmentParts      = 16
+	leastTenantSegmentBytes = 1 << 20
+)
+
+// segmentLimitOf returns log.Options.MaxSegmentBytes for a topic.
+func (s *Set) segmentLimitOf(topic string) func() int64 {
+	tally := s.o.Usage.Of(tenant.PrefixOf(topic))
+	if tally == nil {
+		return nil
+	}
+	return func() int64 {
+		if limit := tally.Limit(tenant.LocalBytes); limit > 0 {
+			return max(limit/tenantSegmentParts, leastTenantSegmentBytes)
+		}
+		return 0
+	}
+}
+
+// removeForTenants ends file.delete.delay.ms early for tenants that will need the space, and for deleted ones, whom nobody bills.
+func (s *Set) removeForTenants() {
+	tenants := s.Newest().Tenants()
+	for _, d := range s.dirs.Online() {
+		d.Volume().RemoveNowOf(func(topic string) bool {
+			p := tenant.PrefixOf(topic)
+			return p != "" && (tenants.Get(p) == nil || s.o.Usage.Of(p).IsHalfFull(tenant.LocalBytes))
+		})
+	}
+}
+
+// retainForTenants applies retention for the tenants that are nearly full, so that lowering it helps at once.
+func (s *Set) retainForTenants() {
+	full := map[tenant.Prefix]bool{}
+	for _, t := range s.Newest().Tenants().All() {
+		if limit := t.Limits[tenant.LocalBytes]; limit > 0 && s.o.Usage.Of(t.Prefix).Used(tenant.LocalBytes) >= limit-limit/10 {
+			full[t.Prefix] = true
+		}
+	}
+	if len(full) == 0 {
+		return
+	}
+	for _, r := range s.All() {
+		if s.Running() && full[tenant.PrefixOf(r.Topic())] {
+			s.await(r.Dir(), r.Retain(time.Now()))
+		}
+	}
+}
+
+// CountProducers lists how many producers each partition knows that this node leads.
+func (s *Set) CountProducers(add func(topic string, n int64)) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for _, r := range s.replicas {
+		if l := r.Log(); l != nil && r.View().Leads() {
+			if n := l.ProducerCount(); n > 0 {
+				add(r.Topic(), n)
+			}
+		}
+	}
+}
