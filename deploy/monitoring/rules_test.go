@@ -127,6 +127,13 @@ func scenarios() []scenario {
 		{"refused appends", "ProduceErrors", series{"s1 storage_failed_produce_partitions_total": "0+60x80"}, 7},
 		{"slow produce", "ProduceSlow", series{`g1 gateway_request_seconds_bucket api="Produce",le="0.01"`: "0+95x80"}, 0},
 		{"queueing", "GatewaySaturated", series{`g1 gateway_request_queue_seconds_bucket api="Produce",le="0.01"`: "0+95x80"}, 0},
+		{"tenant nearly full", "TenantNearLimit", series{
+			`s1 tenant_usage tenant="acme",limit="max.local.bytes"`: "45", `s1 tenant_limit tenant="acme",limit="max.local.bytes"`: "100",
+			`s2 tenant_usage tenant="acme",limit="max.local.bytes"`: "45", `s2 tenant_limit tenant="acme",limit="max.local.bytes"`: "100",
+		}, 7},
+		{"tenant at its rate", "", series{
+			`g1 tenant_usage tenant="acme",limit="request.rate"`: "100", `g1 tenant_limit tenant="acme",limit="request.rate"`: "100",
+		}, 0},
 		{"group stopped", "GroupFallingBehind", series{lag: "0+60x80"}, 27},
 		{"group catching up", "", series{lag: "9000-60x80"}, 0},
 		{"shards do not load", "GroupsNotServed", series{`k1 coordinator_shards state="loading"`: "3"}, 3},

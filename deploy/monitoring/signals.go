@@ -143,6 +143,14 @@ func clients() []signal {
 			query: "sum by (instance) (chancery_gateway_connections)"},
 		{title: "Throttled connections", unit: "short", legend: "instance",
 			query: "sum by (instance) (chancery_gateway_throttled_connections)"},
+		{title: "Use of tenants' limits", unit: "percentunit", legend: "tenant limit",
+			query: `sum by (CLUSTER, tenant, limit) (chancery_tenant_usage{limit=~"max.*"}) / max by (CLUSTER, tenant, limit) (chancery_tenant_limit) > 0.5`,
+			alerts: []alert{{
+				name: "TenantNearLimit", severity: warning, pending: "5m", when: ">= 0.8",
+				summary:  "Tenant {tenant} uses 80% or more of its {limit}.",
+				action:   "`chancery tenants usage` shows its limits. Have it delete what it does not need, or raise the limit.",
+				runbooks: []string{"runbooks/tenant-limit.md"},
+			}}},
 		{title: "Heaviest clients", unit: "Bps", legend: "principal client_id",
 			query: "topk(10, sum by (principal, client_id) (chancery_gateway_top_client_bytes_per_second))"},
 	}

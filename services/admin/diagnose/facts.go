@@ -43,6 +43,7 @@ type facts struct {
 	loads        []report.PartitionLoad
 	tiers        []report.TierState
 	throttles    []report.Throttle
+	tenantUsage  []report.Usage
 	transactions []transaction
 	// groups have partitions only if they are suspect.
 	groups []report.GroupLag

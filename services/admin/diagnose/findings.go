@@ -28,6 +28,7 @@ func judge(f *facts) []Finding {
 		checkServices, checkDisks, checkHungDisks, checkDamages,
 		checkOffline, checkTruncations, checkMinISR, checkRefusals, checkReplicas, checkAckWaits,
 		checkTransactions, checkGroups, checkTiering, checkThrottles, checkHotPartitions, checkVoters, checkUnanswered,
+		checkTenantLimits,
 	} {
 		rule(f, c)
 	}

@@ -164,6 +164,7 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 	q := report.Query{Topics: g.scope}
 	g.services = rows(ctx, g, report.Services, q)
 	g.throttles = rows(ctx, g, report.Throttles, q)
+	g.tenantUsage = rows(ctx, g, report.TenantUsage, report.Query{})
 	g.tiers = rows(ctx, g, report.Tiering, q)
 	g.replicas = rows(ctx, g, report.LaggingReplicas, q)
 	g.ackWaits = rows(ctx, g, report.SlowReplicas, q)

@@ -98,6 +98,13 @@ func TestRules(t *testing.T) {
 		`info .*in one partition.*orders:2 .*`: func() {
 			g.Topics[0].Seconds, g.Topics[0].Partitions = 900, []report.PartitionLag{2: {Partition: 2, Backlog: report.Backlog{Records: 990}}}
 		},
+		`warning 1 tenant near max.acls.*acme: 80 of 100.*usage acme.*\nwarning 1 tenant at max.local.bytes.*globex: 2 KiB of 1 KiB.*`: func() {
+			f.tenantUsage = []report.Usage{
+				{Tenant: "acme", Key: "max.acls", Used: 80, Limit: 100}, {Tenant: "acme", Key: "max.users", Used: 79, Limit: 100},
+				{Tenant: "acme", Key: "request.rate", Used: 9, Limit: 9, Unit: "count/s"}, {Tenant: "acme", Key: "max.connections", Used: 9},
+				{Tenant: "globex", Key: "max.local.bytes", Used: 2048, Limit: 1024, Unit: "bytes"},
+			}
+		},
 		`info .*7 offsets deleted unread.*`: func() { g.Topics[0].Expired = 7 },
 		`critical .*--start-offset 42 --topic orders.*\nwarning 1 group standing still.*producer 7.*`: func() { open(true, 0) },
 		`critical .*cannot write the markers.*`:                                                       func() { open(false, 60_000) },

@@ -52,6 +52,8 @@ type single struct {
 	*cluster
 	dir, adminAddress string
 	cmd               *exec.Cmd
+	// flags are further arguments.
+	flags []string
 }
 
 func startSingle(t testing.TB) *single {
@@ -63,6 +65,7 @@ func startSingle(t testing.TB) *single {
 
 func (s *single) start() {
 	s.cmd = exec.Command(testkit.Binary(s.t), "all", "--data", s.dir, "--kafka-listen", s.address, "--set", "admin.listeners="+s.adminAddress)
+	s.cmd.Args = append(s.cmd.Args, s.flags...)
 	ok(s.t, s.cmd.Start())
 	s.pids = []int{s.cmd.Process.Pid}
 	wait.For(s.t, "the broker to be ready", func() bool {
@@ -92,11 +95,16 @@ type partition struct {
 }
 
 // create creates topics named t0, t1 and so on.
-func (c *cluster) create(topics, partitions int, replicas int16) (all []partition) {
+func (c *cluster) create(topics, partitions int, replicas int16) []partition {
+	return c.createUnder("", topics, partitions, replicas)
+}
+
+// createUnder is create with a prefix for the names.
+func (c *cluster) createUnder(prefix string, topics, partitions int, replicas int16) (all []partition) {
 	for next := 0; next < topics; {
 		var names []string
 		for ; next < topics && len(names)*partitions < 2000; next++ {
-			names = append(names, fmt.Sprint("t", next))
+			names = append(names, fmt.Sprint(prefix, "t", next))
 		}
 		created, err := c.admin.CreateTopics(c.t.Context(), int32(partitions), replicas, nil, names...)
 		ok(c.t, err)

@@ -1,0 +1,197 @@
+package tenantlimits
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"io/fs"
+	"maps"
+	"net/http"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
+)
+
+// cluster has the tenant acme, and a client of it.
+type cluster struct {
+	*testkit.All
+	t               *testing.T
+	address, prefix string
+	client          *kgo.Client
+	admin           *kadm.Client
+}
+
+func start(t *testing.T, more map[string]string, limits string) *cluster {
+	t.Parallel()
+	operator, c := testkit.FreeAddress(t), &cluster{t: t, address: testkit.FreeAddress(t)}
+	properties := map[string]string{
+		"listeners": "PLAINTEXT://" + operator + ",ACME://" + c.address, "tenant.listener.names": "ACME",
+		"listener.security.protocol.map":       "PLAINTEXT:PLAINTEXT,ACME:PLAINTEXT",
+		"offsets.topic.num.partitions":         "2",
+		"transaction.state.log.num.partitions": "2", "share.coordinator.state.topic.num.partitions": "1",
+	}
+	maps.Copy(properties, more)
+	c.All = testkit.StartAll(t, testkit.AllOptions{Properties: properties})
+	var created struct{ Configs map[string]string }
+	c.ok(json.Unmarshal(c.run("tenants create acme listeners=ACME --json "+limits), &created))
+	c.prefix, c.client = created.Configs["prefix"], c.connect()
+	c.admin = kadm.NewClient(c.client)
+	return c
+}
+
+func (c *cluster) ok(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+func (c *cluster) connect(opts ...kgo.Opt) *kgo.Client {
+	byName := kversion.Stable() // The requests of these tests have no topic ids.
+	byName.SetMaxKeyVersion(int16(kmsg.Produce), 12)
+	byName.SetMaxKeyVersion(int16(kmsg.OffsetCommit), 9)
+	byName.SetMaxKeyVersion(int16(kmsg.AddPartitionsToTxn), 3)
+	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(c.address), kgo.MaxVersions(byName), kgo.MetadataMinAge(50*time.Millisecond))...)
+	c.ok(err)
+	c.t.Cleanup(client.Close)
+	return client
+}
+
+func (c *cluster) command(line string) *exec.Cmd {
+	return exec.Command(testkit.Binary(c.t), strings.Fields(line)...)
+}
+
+func (c *cluster) run(command string) []byte {
+	c.t.Helper()
+	out, err := c.command(command + " --admin " + c.Admin).CombinedOutput()
+	if err != nil {
+		c.t.Fatalf("chancery %s: %v\n%s", command, err, out)
+	}
+	return out
+}
+
+func (c *cluster) metrics() string {
+	resp, err := http.Get("http://" + c.Admin + "/metrics")
+	c.ok(err)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	c.ok(err)
+	return string(text)
+}
+
+func (c *cluster) usage(key string) report.Usage {
+	var rows []report.Usage
+	c.ok(json.Unmarshal(c.run("tenants usage acme --json"), &rows))
+	for _, u := range rows {
+		if u.Key == key {
+			return u
+		}
+	}
+	c.t.Fatalf("got the usage %v, want one of %s", rows, key)
+	return report.Usage{}
+}
+
+func (c *cluster) awaitUsed(key string, least, most int64) {
+	c.t.Helper()
+	wait.Until(c.t, "the use of "+key, func() error {
+		if got := c.usage(key).Used; got < least || got > most {
+			return fmt.Errorf("got %d, want %d to %d", got, least, most)
+		}
+		return nil
+	})
+}
+
+// ask returns the first error in a response, with its message. It repeats a request while the error is retriable.
+func (c *cluster) ask(req kmsg.Request) (err error) {
+	c.t.Helper()
+	wait.For(c.t, "an answer", func() bool {
+		resp, failed := c.client.SeedBrokers()[0].Request(c.t.Context(), req)
+		c.ok(failed)
+		err = firstError(reflect.ValueOf(resp))
+		return !kerr.IsRetriable(err)
+	})
+	return err
+}
+
+func firstError(v reflect.Value) error {
+	switch v = reflect.Indirect(v); {
+	case v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Struct:
+		for i := range v.Len() {
+			if err := firstError(v.Index(i)); err != nil {
+				return err
+			}
+		}
+	case v.Kind() == reflect.Struct:
+		if code := v.FieldByName("ErrorCode"); code.IsValid() && code.Int() != 0 {
+			var message string
+			if m := v.FieldByName("ErrorMessage"); m.IsValid() && !m.IsNil() {
+				message = m.Elem().String()
+			}
+			return fmt.Errorf("%w %s", kerr.ErrorForCode(int16(code.Int())), message)
+		}
+		for i := range v.NumField() {
+			if err := firstError(v.Field(i)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// topic creates a topic of one partition. The configs are KEY=VALUE.
+func (c *cluster) topic(name string, configs ...string) {
+	c.t.Helper()
+	given := map[string]*string{}
+	for _, config := range configs {
+		key, value, _ := strings.Cut(config, "=")
+		given[key] = &value
+	}
+	_, err := c.admin.CreateTopic(c.t.Context(), 1, 1, given, name)
+	c.ok(err)
+}
+
+// produce returns a request with one record; edit may change its batch.
+func produce(topic string, valueBytes int, edit func(*kmsg.RecordBatch)) *kmsg.ProduceRequest {
+	body := (&kmsg.Record{Value: make([]byte, valueBytes)}).AppendTo(nil)[1:]
+	now := time.Now().UnixMilli()
+	b := kmsg.RecordBatch{
+		Magic: 2, FirstTimestamp: now, MaxTimestamp: now, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1, NumRecords: 1,
+		Records: append(binary.AppendVarint(nil, int64(len(body))), body...),
+	}
+	if edit != nil {
+		edit(&b)
+	}
+	out := b.AppendTo(nil)
+	binary.BigEndian.PutUint32(out[8:], uint32(len(out)-12))
+	binary.BigEndian.PutUint32(out[17:], crc32.Checksum(out[21:], crc32.MakeTable(crc32.Castagnoli)))
+	return &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 30_000, Topics: []kmsg.ProduceRequestTopic{
+		{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: out}}},
+	}}
+}
+
+// onDisk is what du says of the tenant's directories.
+func (c *cluster) onDisk() (bytes int64) {
+	filepath.Walk(c.Dir(), func(path string, info fs.FileInfo, err error) error {
+		if err == nil && strings.Contains(path, c.prefix) {
+			bytes += max(info.Size(), 512*info.Sys().(*syscall.Stat_t).Blocks)
+		}
+		return nil
+	})
+	return bytes
+}
