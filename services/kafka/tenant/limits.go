@@ -113,7 +113,7 @@ var definitions = [LimitCount]Definition{
 	Quotas:                {"max.quotas", 10_000, Count, Controller},
 	GroupConfigs:          {"max.group.configs", 10_000, Count, Controller},
 	MetricsSubscriptions:  {"max.metrics.subscriptions", 100, Count, Controller},
-	MetadataBytes:         {"max.metadata.bytes", 8 * mib, Bytes, Controller},
+	MetadataBytes:         {"max.metadata.bytes", 4 * mib, Bytes, Controller},
 }
 
 // Definition returns the limit's row of the table.
