@@ -18,6 +18,9 @@ const lockFile = ".lock"
 // metaFile identifies a directory's owner, in Kafka's format.
 const metaFile = "meta.properties"
 
+// ifDamaged ends an error that a mix-up of directories would explain as well as damage.
+const ifDamaged = "; if the file is damaged, see docs/runbooks/controller-disk-lost.md"
+
 // metaProperties identifies the owner of a metadata log directory.
 type metaProperties struct {
 	clusterID   string
@@ -47,18 +50,18 @@ func loadMetaProperties(dir string, nodeID int32) (metaProperties, error) {
 		switch key {
 		case "version":
 			if value != "1" {
-				return m, fmt.Errorf("%s: version %s is not known, want 1", path, value)
+				return m, fmt.Errorf("%s: version %q is not known, want 1%s", path, value, ifDamaged)
 			}
 		case "cluster.id":
 			m.clusterID = value
 		case "node.id":
 			id, err := strconv.ParseInt(value, 10, 32)
 			if err != nil || int32(id) != nodeID {
-				return m, fmt.Errorf("%s belongs to node %s, but node.id is %d", dir, value, nodeID)
+				return m, fmt.Errorf("%s belongs to node %s, but node.id is %d%s", dir, value, nodeID, ifDamaged)
 			}
 		case "directory.id":
 			if m.directoryID, err = uuid.Parse(value); err != nil {
-				return m, fmt.Errorf("%s: directory.id: %w", path, err)
+				return m, fmt.Errorf("%s: directory.id: %w%s", path, err, ifDamaged)
 			}
 		}
 	}

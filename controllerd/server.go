@@ -276,7 +276,7 @@ func (s *Server) openLog(meta metaProperties, join []metalog.Member) (metalog.Lo
 		joinAddress, voters = c.peerAddress(), nil
 	}
 	return etcdlog.Start(etcdlog.Config{
-		ID: c.NodeID, Dir: filepath.Join(c.Dir, quorumDir), Token: token, Address: c.Address, DirectoryID: meta.directoryID,
+		ID: c.NodeID, Dir: filepath.Join(c.Dir, quorumDir), Token: token, ClusterID: meta.clusterID, Address: c.Address, DirectoryID: meta.directoryID,
 		Voters: voters, Join: join, JoinAddress: joinAddress, ListenAddress: c.QuorumAddress, Identity: s.deps.Identity, ReserveBytes: c.ReserveBytes,
 		Election: c.ElectionTimeout, UnsafeNoFsync: c.UnsafeNoFsync, WALSegmentBytes: c.WALSegmentBytes, Logger: s.deps.Logger,
 	})
@@ -293,6 +293,9 @@ func (s *Server) run(ctx context.Context, meta metaProperties, endpoints []metad
 	}
 	c := s.service.Controller
 	c.ClusterID, c.Log = id, s.log
+	if len(s.config.EtcdEndpoints) == 0 {
+		c.Corrupt = func(err error) { s.fail(etcdlog.Damaged(s.config.Dir, err)) }
+	}
 	reporter := &server.Reporter{
 		ID: s.config.NodeID, Address: s.config.Address, Incarnation: s.incarnation, Listeners: endpoints,
 		Server: s.service, Dialer: s.deps.Dialer, Logger: s.deps.Logger,
@@ -382,7 +385,7 @@ func (s *Server) awaitReady(ctx context.Context) error {
 			if needsOthers {
 				return nil
 			}
-			return fmt.Errorf("the metadata quorum in %s did not start; are its files complete? %w", s.config.Dir, s.Ready())
+			return fmt.Errorf("the metadata quorum in %s did not start; if its files are damaged, see docs/runbooks/controller-disk-lost.md: %w", s.config.Dir, s.Ready())
 		case err := <-s.failed:
 			return err
 		case <-ctx.Done():

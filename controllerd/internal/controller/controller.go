@@ -49,6 +49,8 @@ type Options struct {
 	Control   rules.Settings
 	// MayBootstrap, if set, is asked before a cluster is created. After a refusal the caller must stop the controller.
 	MayBootstrap func() bool
+	// Corrupt, if set, is called instead of retrying when this controller's copy of the log is corrupt. The caller must stop it.
+	Corrupt func(error)
 
 	SnapshotBytes    int64
 	SnapshotInterval time.Duration
@@ -192,6 +194,10 @@ func (c *Controller) follow(ctx context.Context) {
 	for ctx.Err() == nil {
 		err := c.followOnce(ctx)
 		if ctx.Err() != nil || errors.Is(err, metalog.ErrClosed) {
+			return
+		}
+		if errors.Is(err, metalog.ErrCorrupt) && c.Corrupt != nil {
+			c.Corrupt(err)
 			return
 		}
 		c.Logger.Warn("cannot follow the metadata log; retrying", "error", err)

@@ -46,7 +46,8 @@ const (
 	bootstrapDefragMegabytes = 256
 
 	// leaveTimeout bounds how long a closing leader tries to transfer leadership to another voter.
-	leaveTimeout = 500 * time.Millisecond
+	leaveTimeout   = 500 * time.Millisecond
+	embeddedPrefix = "/chancery/"
 	// noAddress is the placeholder address of a single voter without a port.
 	noAddress = "127.0.0.1:1"
 	// defragCheck is how often a member checks whether its store's file is nearly at the quota.
@@ -67,6 +68,8 @@ type Config struct {
 	Dir string
 	// Token is shared by all members and unique to the cluster.
 	Token string
+	// ClusterID, if known, must be the one in the files.
+	ClusterID string
 	// Address is where other services reach this controller. etcd gets it as its client address: it serves no clients
 	// there, but a member with one notices when it has lost its disk, and stays out instead of voting twice.
 	Address string
@@ -159,6 +162,9 @@ func Start(c Config) (*Member, error) {
 	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("directory of the metadata quorum: %w", err)
 	}
+	if err := checkFiles(c.Dir, c.ClusterID); err != nil {
+		return nil, err
+	}
 	if err := keepReserve(c.Dir, reserveBytes(c), c.Logger); err != nil {
 		c.Logger.Warn("cannot reserve disk space for the metadata quorum", "error", err)
 	}
@@ -168,7 +174,7 @@ func Start(c Config) (*Member, error) {
 	}
 	m.store = store{
 		client:  v3client.New(m.etcd.Server),
-		prefix:  "/chancery/",
+		prefix:  embeddedPrefix,
 		id:      c.ID,
 		read:    serializable(),
 		compact: true,
@@ -274,6 +280,8 @@ func memberName(id int32) string { return fmt.Sprintf("controller-%d", id) }
 func (m *Member) fail(err error) {
 	if strings.Contains(err.Error(), syscall.ENOSPC.Error()) { // etcd's fatal errors arrive as text.
 		err = fmt.Errorf("the disk of metadata.log.dir is full; free space and start the controller again (docs/runbooks/disk-full.md): %w", err)
+	} else if !errors.Is(err, lifecycle.ErrRetired) {
+		err = fmt.Errorf("%w; if the controller's files are damaged, see docs/runbooks/controller-disk-lost.md", err)
 	}
 	select {
 	case m.failed <- err:
