@@ -71,6 +71,7 @@ type Node struct {
 	completed []func()
 	removals  []func()
 	rolled    []kafka.TopicIDPartition
+	syncs     []*replica.Replica
 }
 
 // hosted is a replica and where it is.
@@ -113,11 +114,12 @@ func New(o Options) *Node {
 			Broker:    func(id int32) (partition.BrokerState, bool) { return reconcile.BrokerState(n.newest, id) },
 			SelfEpoch: func() int64 { return n.epoch },
 		},
-		Codecs:  recordbatch.NewCodecs(),
-		Image:   func() metadata.Reader { return n.newest },
-		Metrics: &replica.Metrics{},
-		Logger:  o.Logger,
-		Now:     o.Now,
+		Codecs:    recordbatch.NewCodecs(),
+		Image:     func() metadata.Reader { return n.newest },
+		Metrics:   &replica.Metrics{},
+		Logger:    o.Logger,
+		Now:       o.Now,
+		StartSync: func(r *replica.Replica) { n.syncs = append(n.syncs, r) },
 	}
 	return n
 }

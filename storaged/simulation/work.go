@@ -182,6 +182,18 @@ func (n *Node) TakeRolled() []kafka.TopicIDPartition {
 	return out
 }
 
+// TakeSyncs returns the syncs that leaders have started since the last call, each to be run once.
+func (n *Node) TakeSyncs() (syncs []func()) {
+	for _, r := range n.syncs {
+		syncs = append(syncs, func() {
+			r.Sync()
+			n.settle(&hosted{Replica: r})
+		})
+	}
+	n.syncs = nil
+	return syncs
+}
+
 // Altered delivers an accepted ISR proposal.
 func (n *Node) Altered(p Proposal, leaderEpoch, partitionEpoch int32, isr []int32) {
 	if r := n.replicas[p.Key]; r != nil {

@@ -30,7 +30,7 @@ func serveFloor(ctx context.Context, dir string) error {
 		go func() {
 			defer c.Close()
 			var disk *os.PathError
-			if err := serveFloorConn(c, &floorLog{dir: dir}); errors.As(err, &disk) {
+			if err := serveFloorConn(c, &floorLog{dir: dir, retained: topicPartitions / 2 * retainedBytes / segmentBytes}); errors.As(err, &disk) {
 				fmt.Fprintln(os.Stderr, "floor:", err)
 			}
 		}()
@@ -86,10 +86,11 @@ func floorResponse(request []byte) ([]byte, error) {
 	return frame, nil
 }
 
-// floorLog appends to segment files, and keeps as much as one of two connections does in a bounded topic.
+// floorLog appends to segment files, and retains as many closed ones as its part of a bounded topic.
 type floorLog struct {
 	dir       string
 	segments  []*os.File
+	retained  int
 	roomBytes int
 }
 
@@ -99,7 +100,7 @@ func (l *floorLog) Write(p []byte) (int, error) {
 		if err != nil {
 			return 0, err
 		}
-		l.trim(topicPartitions / 2 * retainedBytes / segmentBytes)
+		l.trim(l.retained)
 		l.segments, l.roomBytes = append(l.segments, f), segmentBytes
 	}
 	l.roomBytes -= len(p)

@@ -86,12 +86,17 @@ type produceLoad struct {
 	// codec compresses the batch; storedAs, if set, is the topic's compression.type.
 	codec    kgo.CompressionCodec
 	storedAs string
+	// synced sets flush.messages=1.
+	synced bool
 	// requestsPerSecond paces the load, and latency then counts from when a request was due. 0 sends at full speed.
 	requestsPerSecond int
 }
 
 func (l produceLoad) prepare(ctx context.Context, bootstrap []string) error {
 	configs := boundedTopic()
+	if l.synced {
+		configs["flush.messages"] = new("1")
+	}
 	if l.storedAs != "" {
 		configs["compression.type"] = &l.storedAs
 	}

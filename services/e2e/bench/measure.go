@@ -13,7 +13,7 @@ func measureInTurns(ctx context.Context, o options, clusters []*cluster, w work)
 	var rows []row
 	for round := range o.rounds {
 		for _, c := range clusters {
-			if !w.basic && (c.shape == "floor" || c.shape == "replicated") {
+			if !w.basic && (c.shape == "floor" || c.shape == "replicated" && w.bare == nil) {
 				continue
 			}
 			turn := o
@@ -26,6 +26,12 @@ func measureInTurns(ctx context.Context, o options, clusters []*cluster, w work)
 			}
 			fmt.Fprintf(os.Stderr, "measured %s in %s: %.0f MB/s, %.0f requests/s, %.2f cores\n", w.name, c.shape, got[0].mbPerSec, got[0].reqPerSec, got[0].cpuCores)
 			rows = append(rows, got...)
+			if w.bare != nil {
+				if got, err = measureBare(ctx, o, c, w); err != nil {
+					return nil, fmt.Errorf("%s on bare files: %w", w.name, err)
+				}
+				rows = append(rows, got...)
+			}
 		}
 	}
 	return medians(rows), nil

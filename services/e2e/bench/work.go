@@ -24,6 +24,8 @@ type work struct {
 	run     load
 	// basic work also runs on the floor, without prepare, and on the replicated cluster.
 	basic bool
+	// bare, if set, returns the same work on plain files in a folder. Such work also runs on the replicated cluster.
+	bare func(dir string, replicas int) load
 }
 
 // topicPartitions is the number of partitions of each topic that is loaded.
@@ -52,7 +54,7 @@ func works() []work {
 		{name: "40 transactions a second over 10 partitions", run: ten.at(40, 2, false)},
 		{name: "40 transactions a second over 10 partitions, version 1", run: ten.at(40, 2, true)},
 		{name: "end to end at 10 MB/s, 1 KiB records", run: endToEndLoad{topic: "bench-latency", bytesPerSecond: 10 << 20, recordBytes: 1 << 10}.run},
-	}, compressionWorks(bulk), fanOutWorks(), mixedWorks(bulk, small, ten), queueWorks())
+	}, compressionWorks(bulk), fanOutWorks(), mixedWorks(bulk, small, ten), queueWorks(), durableWorks(bulk, small))
 }
 
 // compressionWorks count produced bytes before compression, and fetched bytes as stored.

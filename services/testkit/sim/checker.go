@@ -30,6 +30,8 @@ type copied struct {
 	// doubtful says that the disk has lost something since the replica was last in the ISR: what was cut off may be back, even
 	// below the high watermark that was checkpointed, until it is cut off again.
 	doubtful bool
+	// promised is how many committed records the log must have when it is opened after a power loss.
+	promised int64
 }
 
 // truth is what is known of a partition from outside.
@@ -164,6 +166,7 @@ func (c *checker) lookAt(w *World, n *node, k kafka.TopicIDPartition, s *simulat
 		c.cutTo(w, k, t, l)
 	}
 	l.compare(t)
+	l.checkPromise(w, n, k)
 	if t.cut || s.LeaderEpoch < t.unclean || (t.unclean >= 0 || l.doubtful) && !s.Leads {
 		// Before it has cut its log, a follower shows what an election out of sync has given up.
 		return
@@ -185,7 +188,7 @@ func (c *checker) lookAt(w *World, n *node, k kafka.TopicIDPartition, s *simulat
 // update brings the copy of a log to what the log holds.
 func (c *checker) update(w *World, n *node, k kafka.TopicIDPartition, l *copied, s *simulation.State) bool {
 	if l.stale {
-		*l = copied{doubtful: l.doubtful}
+		*l = copied{doubtful: l.doubtful, promised: l.promised}
 	}
 	l.start = s.LogStart
 	end := int64(len(l.records))
@@ -239,6 +242,9 @@ func (l *copied) compare(t *truth) {
 func (c *checker) cutTo(w *World, k kafka.TopicIDPartition, t *truth, l *copied) {
 	l.compare(t)
 	w.note("partition %d goes on with %d of %d committed records", k.Partition, l.agrees, len(t.committed))
+	if w.o.Durable && l.agrees < int64(len(t.committed)) {
+		w.fail("partition %d has lost committed records despite flush.messages=1", k.Partition)
+	}
 	w.report.Unclean++
 	for _, b := range c.batches {
 		if b.key == k && b.acknowledged >= l.agrees {

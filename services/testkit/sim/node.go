@@ -358,6 +358,9 @@ func (w *World) use(n *node, do func()) {
 		n.proposals[p.Key] = p
 		w.propose(n)
 	}
+	for _, sync := range n.core.TakeSyncs() {
+		w.later(&n.process, w.between(0, 100*time.Millisecond), func() { w.use(n, sync) })
+	}
 	for _, k := range n.core.TakeRolled() {
 		w.later(&n.process, w.between(0, 500*time.Millisecond), func() { w.use(n, func() { n.core.Flush(k) }) })
 	}

@@ -32,6 +32,7 @@ func Run(o Options) (Report, error) {
 	if w.chance(20) {
 		w.shape.minISR = 1
 	}
+	w.shape.unclean = w.shape.unclean && !o.Durable
 	w.note("seed %d: %+v", o.Seed, w.shape)
 	w.build()
 	w.until(startTime, "the cluster has started", w.begin)
@@ -91,6 +92,9 @@ func (w *World) createTopic() {
 		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
 	}
 	set("min.insync.replicas", strconv.Itoa(w.shape.minISR))
+	if w.o.Durable && !w.o.Wrong.NeverSync {
+		set("flush.messages", "1")
+	}
 	set("unclean.leader.election.enable", strconv.FormatBool(w.shape.unclean))
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version, req.Topics = 7, append(req.Topics, t)
@@ -165,6 +169,9 @@ func (w *World) begin() string {
 		w.consume(c)
 	}
 	all, total := faults(), 0
+	if w.o.Durable {
+		all = durableFaults()
+	}
 	for _, f := range all {
 		total += f.weight
 	}

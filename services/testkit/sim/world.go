@@ -15,6 +15,8 @@ type Options struct {
 	Seed uint64
 	// Events is how many events happen before the faults end.
 	Events int
+	// Durable gives the topic flush.messages=1, and lets any nodes lose their power at any time.
+	Durable bool
 	// Wrong are the rules that are broken on purpose.
 	Wrong Wrong
 	// Trace, if set, takes a line about everything that happens.
@@ -23,6 +25,8 @@ type Options struct {
 
 // Wrong lists bugs to inject, to prove that the checks catch them.
 type Wrong struct {
+	// NeverSync leaves flush.messages unset in a durable run.
+	NeverSync bool
 	// TruncateToHighWatermark has followers cut their logs to the high watermark when they begin to follow.
 	TruncateToHighWatermark bool
 	// SkipEpochs has followers fetch without leader epochs, and take what they asked for in another one.

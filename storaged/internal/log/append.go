@@ -15,7 +15,7 @@ import (
 )
 
 // Append writes batches that are stamped with the leader epoch and consecutive offsets from the log end, in as few writes as
-// segments allow. Writer only; the bytes are not retained.
+// segments allow. Writer only; the bytes are not retained. It never syncs: see CommitLimit.
 //
 // On success, readers see all batches. After KafkaStorageError the state on disk is unknown and every write fails until the
 // log is reopened.
@@ -64,7 +64,10 @@ func (l *Log) AppendAsFollowerOf(records mem.BufferSlice, leaderEpoch int32) err
 			return err
 		}
 	}
-	return a.flush()
+	if err := a.flush(); err != nil {
+		return err
+	}
+	return l.SyncIfDue() // A follower's next fetch acknowledges these records.
 }
 
 // checkCopied validates a leader's response and returns how many of its bytes may be appended.
@@ -416,12 +419,8 @@ func (a *appender) flush() error {
 		l.recent.add(b)
 	}
 	s.aborted = append(s.aborted, aborted...)
-	unflushed := l.logEnd - l.recoveryPoint
 	l.mu.Unlock()
 	a.clear()
-	if unflushed >= l.config.FlushMessages {
-		return l.Flush()
-	}
 	return nil
 }
 

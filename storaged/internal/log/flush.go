@@ -23,10 +23,19 @@ func (l *Log) Flush() error {
 	return l.flushLocked()
 }
 
-func (l *Log) flushLocked() error {
-	l.mu.RLock()
+func (l *Log) flushLocked() error { return l.makeDurable(true) }
+
+// makeDurable syncs the records and the names of their files. If whole is set, it also syncs all that recovery would rebuild, and
+// advances the recovery point.
+func (l *Log) makeDurable(whole bool) error {
+	l.mu.Lock()
 	end, point, cuts := l.logEnd, l.recoveryPoint, l.cuts
+	if !whole {
+		point = l.syncedLocked()
+	}
+	// The writer may set them again meanwhile. After a failure nothing is written any more.
 	epochsDirty, metadataDirty, dirDirty := l.epochsDirty, l.metadataDirty, l.dirDirty
+	l.epochsDirty, l.metadataDirty, l.dirDirty = false, false, false
 	var segments []*segment
 	if end > point {
 		for _, s := range l.segments[max(0, l.segmentAt(point)):] {
@@ -34,17 +43,19 @@ func (l *Log) flushLocked() error {
 			segments = append(segments, s)
 		}
 	}
-	l.mu.RUnlock()
+	l.mu.Unlock()
 	defer func() {
 		for _, s := range segments {
 			s.release()
 		}
 	}()
-	if err := l.finishSnapshot(); err != nil {
-		return l.fail("write a producer snapshot", err)
+	if whole {
+		if err := l.finishSnapshot(); err != nil {
+			return l.fail("write a producer snapshot", err)
+		}
 	}
 	for _, s := range segments {
-		err := l.syncSegment(s)
+		err := l.syncSegment(s, whole)
 		if s.leaving.Load() && errors.Is(err, os.ErrNotExist) {
 			continue // already deleted by retention, so no need to sync it
 		}
@@ -52,44 +63,46 @@ func (l *Log) flushLocked() error {
 			return l.fail("flush", err)
 		}
 	}
-	if epochsDirty {
-		if err := l.syncPath(epochCheckpointName); err != nil {
-			return l.fail("flush", err)
-		}
-	}
-	if metadataDirty {
-		if err := l.syncPath(partitionMetadataName); err != nil {
-			return l.fail("flush", err)
-		}
-	}
-	if epochsDirty || metadataDirty || dirDirty {
-		if err := l.fs.SyncDir(l.dir); err != nil {
-			return l.fail("flush", err)
-		}
+	if err := l.syncNames(epochsDirty, metadataDirty, dirDirty); err != nil {
+		return l.fail("flush", err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.cuts == cuts {
-		l.recoveryPoint = max(l.recoveryPoint, end)
-		if epochsDirty {
-			l.epochsDirty = false
-		}
-		if dirDirty {
-			l.dirDirty = false
+	l.synced = syncMark{end, cuts}
+	if whole {
+		l.lastFlush = l.now()
+		if l.cuts == cuts {
+			l.recoveryPoint = max(l.recoveryPoint, end)
 		}
 	}
-	l.metadataDirty = l.metadataDirty && !metadataDirty
-	l.lastFlush = l.now()
 	return nil
 }
 
-// syncSegment makes a segment's files durable.
-func (l *Log) syncSegment(s *segment) error {
+// syncNames syncs the small files that have changed, and the directories that lead to them and to the segments.
+func (l *Log) syncNames(epochs, metadata, dir bool) error {
+	if epochs {
+		if err := l.syncPath(epochCheckpointName); err != nil {
+			return err
+		}
+	}
+	if metadata { // It is written when the log's directory is new, whose own name must last too.
+		if err := errors.Join(l.syncPath(partitionMetadataName), l.fs.SyncDir(filepath.Dir(l.dir))); err != nil {
+			return err
+		}
+	}
+	if epochs || metadata || dir {
+		return l.fs.SyncDir(l.dir)
+	}
+	return nil
+}
+
+// syncSegment makes a segment's records durable, and if asked its indexes.
+func (l *Log) syncSegment(s *segment, indexes bool) error {
 	f, err := l.openWriter(s)
 	if err != nil {
 		return err
 	}
-	if err := f.Sync(); err != nil {
+	if err := f.Sync(); err != nil || !indexes {
 		return err
 	}
 	if err := l.writeIndexes(s); err != nil {

@@ -167,6 +167,7 @@ type Log struct {
 	highWatermark int64
 	firstUnstable int64
 	recoveryPoint int64
+	synced        syncMark
 	// remoteEnd is the offset after the last record that the remote tier has; 0 for none.
 	remoteEnd int64
 	lastFlush time.Time
@@ -206,6 +207,9 @@ func Open(o Options) (*Log, error) {
 	}
 	if err == nil {
 		err = l.load(o.CleanShutdown, o.Verified)
+	}
+	if err == nil {
+		err = l.SyncIfDue() // What a crashed process had written is about to count as this replica's.
 	}
 	if err == nil {
 		l.recoveryPointFell = o.RecoveryPointLowered

@@ -477,15 +477,21 @@ func TestWriteErrorsStick(t *testing.T) {
 	}
 }
 
-func TestFlushMovesTheRecoveryPoint(t *testing.T) {
+func TestSyncAndFlush(t *testing.T) {
 	f := newFixture(t, t.TempDir(), func(o *Options) { o.Config.FlushMessages = 10 })
 	f.append(1, spec{records: 9})
-	if f.RecoveryPoint() != 0 {
-		t.Fatalf("got RecoveryPoint %v, want 0", f.RecoveryPoint())
+	if got := f.CommitLimit(); got != NoCommitLimit {
+		t.Fatalf("got the commit limit %d after 9 records, want none", got)
 	}
 	f.append(1, spec{records: 1})
-	if f.RecoveryPoint() != 10 {
-		t.Fatalf("got RecoveryPoint %v, want 10", f.RecoveryPoint())
+	if got := f.CommitLimit(); got != 0 {
+		t.Fatalf("got the commit limit %d after 10 records, want 0", got)
+	}
+	if err := f.Sync(); err != nil || f.CommitLimit() != NoCommitLimit || f.RecoveryPoint() != 0 {
+		t.Fatalf("got error %v, commit limit %d, RecoveryPoint %d; want no error, no limit and 0", err, f.CommitLimit(), f.RecoveryPoint())
+	}
+	if err := f.Flush(); err != nil || f.RecoveryPoint() != 10 {
+		t.Fatalf("got error %v, RecoveryPoint %v; want 10 and no error", err, f.RecoveryPoint())
 	}
 	if err := f.TruncateTo(4); err != nil || f.RecoveryPoint() != 0 {
 		t.Fatalf("got error %v, RecoveryPoint %v; want RecoveryPoint 0 and no error", err, f.RecoveryPoint())

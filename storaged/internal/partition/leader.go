@@ -95,6 +95,16 @@ func (p *Partition) Appended(now time.Time, logEnd int64) Effects {
 	return out
 }
 
+// LimitCommits sets the offset that the high watermark may not pass.
+func (p *Partition) LimitCommits(now time.Time, limit int64) Effects {
+	var out Effects
+	raised := limit > p.commitLimit
+	if p.commitLimit = limit; raised {
+		p.advance(now, &out)
+	}
+	return out
+}
+
 // SetMinISR applies a new min.insync.replicas.
 func (p *Partition) SetMinISR(now time.Time, minISR int) Effects {
 	p.minISR = minISR
@@ -183,7 +193,7 @@ func (p *Partition) advance(now time.Time, out *Effects) {
 	if p.role != Leading || p.UnderMinISR() {
 		return
 	}
-	end := p.logEnd
+	end := min(p.logEnd, p.commitLimit)
 	for i := range p.followers {
 		f := &p.followers[i]
 		if f.logEnd >= end {

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -70,6 +71,8 @@ type Partition struct {
 	logStart      int64
 	highWatermark int64
 	logEnd        int64
+	// commitLimit holds a leader's high watermark back until its own disk has the records.
+	commitLimit int64
 }
 
 // New returns the state machine of a replica whose log is open. The checkpointed high watermark is clamped to the log's
@@ -84,6 +87,7 @@ func New(config *Config, logStart, highWatermark, logEnd int64) *Partition {
 		highWatermark:  min(max(highWatermark, logStart), logEnd),
 		logEnd:         logEnd,
 		minISR:         1,
+		commitLimit:    math.MaxInt64,
 	}
 }
 

@@ -134,7 +134,7 @@ func (r *Replica) answerDuplicate(now time.Time, a appendEvent, dup log.Duplicat
 	case a.op.req.Acks == storage.AcksAll && dup.LastOffset >= r.machine.HighWatermark():
 		r.await(waitingAck{a, dup.LastOffset + 1, res, now})
 	default:
-		a.settle(res)
+		r.settleWhenSynced(waitingAck{a, dup.LastOffset + 1, res, now})
 	}
 }
 
@@ -163,10 +163,11 @@ func (r *Replica) write(now time.Time) {
 			r.await(waitingAck{s.appendEvent, r.batches[i].Header().NextOffset(), s.result, now})
 		}
 	}
+	r.limitCommits(now)
 	r.apply(r.machine.Appended(now, end))
-	for _, s := range r.staged {
+	for i, s := range r.staged {
 		if s.op.req.Acks != storage.AcksAll {
-			s.settle(s.result)
+			r.settleWhenSynced(waitingAck{s.appendEvent, r.batches[i].Header().NextOffset(), s.result, now})
 		} else {
 			s.op.replicating(s.index)
 		}
@@ -213,11 +214,11 @@ func (r *Replica) acknowledge() {
 // failWaiting fails the waiting appends: their batches are in the log, but the next leader may truncate them.
 func (r *Replica) failWaiting(code errcode.Code) {
 	leader := r.View().CurrentLeader()
+	fail := func(p *storage.PartitionAppendResult) { p.Error, p.OutcomeUnknown, p.Leader = code, true, leader }
 	for _, w := range r.acks {
-		w.op.settle(w.index, func(p *storage.PartitionAppendResult) {
-			p.Error, p.OutcomeUnknown, p.Leader = code, true, leader
-		})
+		w.op.settle(w.index, fail)
 	}
+	r.failUnsynced(fail)
 	r.dropAcks(len(r.acks))
 	r.failVerifications(code)
 	r.failDeletes(code)

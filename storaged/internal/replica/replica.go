@@ -59,6 +59,8 @@ type Env struct {
 	Usage *tenantusage.Meter
 	// Workers run the loops of replicas; nil starts a goroutine for each.
 	Workers *workers.Pool
+	// StartSync, if set, arranges a call of the replica's Sync in place of Workers.
+	StartSync func(*Replica)
 	// Now is the node's clock; nil means the system clock.
 	Now func() time.Time
 
@@ -117,6 +119,7 @@ type Replica struct {
 	deletes []waitingDelete
 	// reservedBytes is what the tenant has been charged for batches that are not written yet.
 	reservedBytes int64
+	sync          syncState
 	// untieredAt is a metadata offset by which tiering was last turned off.
 	untieredAt int64
 	// verifications holds the pending transaction verifications, by producer id.
@@ -196,10 +199,14 @@ func (r *Replica) Apply(self int32, reg *metadata.Partition, done func()) {
 		before := *r.View()
 		var out partition.Effects
 		now := r.env.now()
-		if reg.Leader == self {
+		switch {
+		case reg.Leader == self:
+			r.limitCommits(now)
 			out = r.machine.BecomeLeader(now, reg, r.config.MinInsyncReplicas)
-		} else {
+		case r.syncBeforeFollowing():
 			out = r.machine.BecomeFollower(reg)
+		default:
+			return
 		}
 		r.apply(out)
 		r.noteInSync(self, reg)
@@ -249,6 +256,7 @@ func (r *Replica) Configure(c *configdef.Topic) {
 				r.startMoved()
 			}
 			now := r.env.now()
+			r.limitCommits(now)
 			r.apply(r.machine.SetMinISR(now, c.MinInsyncReplicas))
 		}
 	}})
