@@ -63,6 +63,8 @@ type Deps struct {
 	Controller  Controller
 	Coordinator Coordinator
 	Tiering     Tiering
+	// Links is nil if all services run in this process.
+	Links Links
 	// Reports reaches the other services for their parts of reports.
 	Reports *reportrpc.Client
 	// Allocator is needed for limits over all gateways.
@@ -88,6 +90,7 @@ type Gateway struct {
 	settings  *settings
 	deps      Deps
 	own       map[string]routing.Address
+	addresses *routing.Addresses
 	sessions  *fetchsession.Cache
 	pacer     *pacer.Pacer
 	listeners *listener.Server
@@ -103,6 +106,9 @@ type Gateway struct {
 	handlers    *handler.Handlers
 	reports     *reportrpc.Gatherer
 	stopReports func()
+	// withdrawn is set by watchLinks, which stopWatching ends.
+	withdrawn    atomic.Pointer[error]
+	stopWatching func()
 }
 
 var _ lifecycle.Service = (*Gateway)(nil)
@@ -136,11 +142,15 @@ func New(config Config, deps Deps) (*Gateway, error) {
 		return nil, err
 	}
 	s.handler.GatewayID = config.NodeID
+	g.addresses = routing.NewAddresses(g.own)
 	g.reports = &reportrpc.Gatherer{Client: deps.Reports, GatewayID: config.NodeID, Image: deps.Image, Await: deps.Await, Node: s.node, Usage: deps.Usage}
+	if deps.Links != nil {
+		g.reports.Reaches = deps.Links.Reaches
+	}
 	g.handlers = handler.New(s.handler, handler.Deps{
 		Authorizer: g.acls, Reports: g.reports, CheckStores: g.listeners.CheckConfigs, ClientMetrics: g.exports.clientMetrics,
 		Image: deps.Image, Await: deps.Await, Storage: deps.Storage, Controller: deps.Controller, Coordinator: deps.Coordinator, Tiering: deps.Tiering, Pacer: g.pacer,
-		Addresses: routing.NewAddresses(g.own), Sessions: g.sessions, Messages: new(wire.Pool), Now: deps.Now, Logger: deps.Logger,
+		Addresses: g.addresses, Sessions: g.sessions, Messages: new(wire.Pool), Now: deps.Now, Logger: deps.Logger,
 	})
 	g.quotas = throttle.New(config.NodeID, s.node, throttle.Deps{Image: deps.Image, Allocator: deps.Allocator, Usage: deps.Usage, Now: deps.Now, Logger: deps.Logger})
 	g.server = server.New(s.server, server.Deps{Tracer: g.exports.tracer, Quotas: g.quotas, Listeners: g.listeners, Handlers: g.handlers, Buffers: deps.Buffers, Now: deps.Now, Logger: deps.Logger})
@@ -185,6 +195,7 @@ func (g *Gateway) Start(ctx context.Context) error {
 		return errors.Join(err, g.Stop(ctx))
 	}
 	g.stopReports = g.reports.Start()
+	g.stopWatching = g.startWatching(ctx)
 	g.started.Store(true)
 	return nil
 }
@@ -219,6 +230,7 @@ func (g *Gateway) Stop(ctx context.Context) error {
 	defer g.console.Stop(ctx)
 	var left error
 	if g.member != nil {
+		g.stopWatching()
 		left = g.member.Stop(ctx)
 		if !g.settings.node.IsSet("shutdown.delay.ms") && g.unregistered(ctx) {
 			g.server.HandOver(ctx, g.hasSuccessor)
@@ -242,7 +254,9 @@ func (g *Gateway) unregistered(ctx context.Context) bool {
 
 // hasSuccessor reports whether clients have another gateway to go to.
 func (g *Gateway) hasSuccessor() bool {
-	return slices.ContainsFunc(g.deps.Image().Services(metadata.Gateway), func(s *metadata.Service) bool { return !s.Fenced })
+	return slices.ContainsFunc(g.deps.Image().Services(metadata.Gateway), func(s *metadata.Service) bool {
+		return !s.Fenced && s.ID != g.config.NodeID
+	})
 }
 
 // Failed reports a broken listener.
@@ -251,7 +265,7 @@ func (g *Gateway) Failed() <-chan error { return g.listeners.Failed() }
 // Warning reports certificates and OAuth keys that cannot be renewed.
 func (g *Gateway) Warning() error { return g.listeners.Warning() }
 
-// Ready is nil while the gateway is registered, has metadata, and has the keys to check OAuth tokens.
+// Ready is nil while the gateway is registered, has metadata and the keys to check OAuth tokens, and has not withdrawn.
 func (g *Gateway) Ready() error {
 	if g.deps.Image().Offset() < 0 {
 		return errors.New("no metadata yet")
@@ -259,7 +273,7 @@ func (g *Gateway) Ready() error {
 	if !g.started.Load() {
 		return errors.New("starting")
 	}
-	if err := g.listeners.Ready(); err != nil || g.member == nil {
+	if err := errors.Join(g.listeners.Ready(), g.withdrawal()); err != nil || g.member == nil {
 		return err
 	}
 	return g.member.Ready()

@@ -51,6 +51,8 @@ type Server struct {
 	reads             reads
 	unregisterMetrics func()
 
+	// monitor is the store, once it is open, if it knows its own state.
+	monitor atomic.Pointer[objectstore.Monitor]
 	// image is the newest image that has been published here; it may be ahead of Deps.Metadata.Image.
 	image atomic.Pointer[metadata.Image]
 
@@ -146,6 +148,7 @@ func (s *Server) Start(ctx context.Context) error {
 		s.loops.Go(func() { s.schedule(loopCtx) })
 		s.loops.Go(func() { s.sweep(loopCtx) })
 		if monitor, ok := s.store.(objectstore.Monitor); ok {
+			s.monitor.Store(&monitor)
 			s.loops.Go(func() { monitor.Watch(loopCtx) })
 		}
 	} else {
@@ -185,6 +188,14 @@ func (s *Server) Stop(ctx context.Context) error {
 // closeBoth closes a store and joins its error to another.
 func closeBoth(store objectstore.RemoteStorageManager, err error) error {
 	return errors.Join(err, store.Close())
+}
+
+// StoreUnavailable returns why the object store cannot be used, or nil.
+func (s *Server) StoreUnavailable() error {
+	if monitor := s.monitor.Load(); monitor != nil {
+		return (*monitor).Unavailable()
+	}
+	return nil
 }
 
 // Failed is nil: an instance continues trying to be a member.

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/controllerd/internal/rules"
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -86,6 +87,19 @@ func (c *Controller) Bootstrap(now time.Time) (Decided, error) {
 func (c *Controller) FenceSilent(now time.Time) (Decided, error) {
 	c.manager.At(now)
 	d, _ := c.manager.FenceSilent()
+	return c.accept(d)
+}
+
+// ReportLinks notes which nodes a node cannot reach.
+func (c *Controller) ReportLinks(now time.Time, req *controllerv1.ReportLinksRequest) {
+	c.manager.At(now)
+	c.manager.ReportLinks(req)
+}
+
+// CheckLinks rates the reported links, or moves work away from the broken ones.
+func (c *Controller) CheckLinks(now time.Time) (Decided, error) {
+	c.manager.At(now)
+	d, _ := c.manager.CheckLinks()
 	return c.accept(d)
 }
 

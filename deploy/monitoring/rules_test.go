@@ -117,6 +117,7 @@ func scenarios() []scenario {
 		{"controllers gone", "NoActiveController", gone("c1", "c2", "c3"), 7},
 		{"no election", "NoActiveController", series{"c1 controller_active_controller_count": "1 0x9"}, 2},
 		{"no gateway", "ServiceMissing", series{`c1 controller_registered_instance_count role="gateway"`: "1 0x9"}, 3},
+		{"broken link", "LinkDown", series{`g1 link_down from="gateway_7",to="node_1"`: "1"}, 3},
 		{"no leader", "PartitionsOffline", series{"c1 controller_offline_partitions_count": "0 1x9"}, 2},
 		{"standby with old metadata", "", series{"c2 controller_offline_partitions_count": "1"}, 0},
 		{"small ISR", "WritesRefused", series{"s2 storage_under_min_isr_partitions": "0 1x9"}, 2},

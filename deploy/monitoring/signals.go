@@ -87,6 +87,14 @@ func availability() []signal {
 				action:   "Start an instance. If one runs, its `/readyz` says what it waits for.",
 				runbooks: []string{"operations.md#health"},
 			}}},
+		{title: "Broken links", unit: "short", legend: "from",
+			query: "max by (CLUSTER, from, to) (chancery_link_down)",
+			alerts: []alert{{
+				name: "LinkDown", severity: warning, pending: "2m", when: "> 0",
+				summary:  "{from} cannot reach {to}.",
+				action:   "`chancery nodes reachability` shows all broken links. Check the network between the two.",
+				runbooks: []string{"runbooks/broken-link.md"},
+			}}},
 		{title: "Fenced storage nodes", unit: "short",
 			query: "max by (CLUSTER) (chancery_controller_fenced_broker_count and chancery_controller_active_controller_count == 1)",
 			alerts: []alert{{

@@ -27,6 +27,7 @@ var callers = map[string][]mtls.Role{
 	controllerv1.Controller_Handle_FullMethodName:           mtls.Services(),
 	controllerv1.Controller_FollowMetadata_FullMethodName:   mtls.Services(),
 	controllerv1.Controller_ReportTenants_FullMethodName:    mtls.Services(),
+	controllerv1.Controller_ReportLinks_FullMethodName:      mtls.Services(),
 	controllerv1.Controller_RegisterService_FullMethodName:  {mtls.Gateway, mtls.Coordinator, mtls.Tiering, mtls.Controller},
 	controllerv1.Controller_ServiceHeartbeat_FullMethodName: {mtls.Gateway, mtls.Coordinator, mtls.Tiering, mtls.Controller},
 	controllerv1.Controller_ReportQuotas_FullMethodName:     {mtls.Gateway, mtls.Controller},
@@ -50,6 +51,7 @@ var callers = map[string][]mtls.Role{
 	storagev1.Storage_ShareForget_FullMethodName:          {mtls.Coordinator},
 
 	reportv1.Reports_Get_FullMethodName:      {mtls.Gateway},
+	reportv1.Probes_Probe_FullMethodName:     {mtls.Gateway, mtls.Storage, mtls.Coordinator, mtls.Tiering},
 	reportv1.Relay_Attach_FullMethodName:     {mtls.Gateway},
 	reportv1.Relay_Forward_FullMethodName:    {mtls.Gateway},
 	reportv1.Backlogs_Measure_FullMethodName: {mtls.Coordinator},

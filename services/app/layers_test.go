@@ -57,7 +57,7 @@ var layers = []layer{
 	{[]string{"docs"}, []string{"services/kafka", "services/testkit"}, "the manual is checked against the tables and the binary"},
 	{[]string{"deploy/monitoring"}, []string{"services/testkit"}, "alerts see a cluster from outside"},
 	{leaves, leaves, "servers for tests, and their ports, know nothing of ours"},
-	{[]string{"services/testkit/sim"}, append([]string{"services/testkit/sim", "services/kafka", "services/lib/metadata", "services/lib/storage", "services/lib/vfs"}, simulations...),
+	{[]string{"services/testkit/sim"}, append([]string{"services/testkit/sim", "proto/controller", "services/kafka", "services/lib/metadata", "services/lib/storage", "services/lib/vfs"}, simulations...),
 		"the simulator plays services and has none"},
 	{[]string{"services/testkit"}, []string{"services/testkit", "services/app", "services/cli/playground", "services/lib/config"}, "test clusters are put together by app"},
 	{[]string{"services/cli/playground"}, []string{"services/lib/mtls"}, "a playground knows its children as an operator does"},

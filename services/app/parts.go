@@ -19,6 +19,7 @@ import (
 	"chancery.example/chancery.git/services/lib/config"
 	"chancery.example/chancery.git/services/lib/fdbudget"
 	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/linkwatch"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/reportrpc"
@@ -26,6 +27,7 @@ import (
 	"chancery.example/chancery.git/services/lib/tenantusage"
 	"chancery.example/chancery.git/services/lib/transport"
 	"chancery.example/chancery.git/storaged"
+	"chancery.example/chancery.git/tiering"
 )
 
 // The names of the channels inside a process.
@@ -70,7 +72,9 @@ type parts struct {
 	tiers        *tieringclient.Client
 	reports      *reportrpc.Client
 	usage        *tenantusage.Meter
+	links        *linkwatch.Watcher
 	storage      *storaged.Server
+	tiering      *tiering.Server
 	gateway      *gateway.Gateway
 }
 

@@ -51,10 +51,11 @@ func components() []component {
 		{name: "metadata", needs: []string{"admin"}, build: buildMetadata},
 		{name: "clients", needs: []string{"metadata"}, build: buildClients},
 		{name: "tenant usage", needs: []string{"metadata"}, build: buildTenantUsage},
-		{name: "storaged", needs: []string{"grpc", "clients", "tenant usage"}, build: buildStorage},
-		{name: "coordinatord", needs: []string{"grpc", "clients", "tenant usage"}, build: buildCoordinator},
-		{name: "tiering", needs: []string{"grpc", "clients", "tenant usage"}, build: buildTiering},
-		{name: "gateway", needs: []string{"clients", "tenant usage"}, build: buildGateway},
+		{name: "links", needs: []string{"metadata"}, build: buildLinks},
+		{name: "storaged", needs: []string{"grpc", "clients", "tenant usage", "links"}, build: buildStorage},
+		{name: "coordinatord", needs: []string{"grpc", "clients", "tenant usage", "links"}, build: buildCoordinator},
+		{name: "tiering", needs: []string{"grpc", "clients", "tenant usage", "links"}, build: buildTiering},
+		{name: "gateway", needs: []string{"clients", "tenant usage", "links"}, build: buildGateway},
 	}
 }
 

@@ -130,6 +130,7 @@ func (p *parts) memberEpoch() int64 {
 func buildClients(p *parts) (lifecycle.Service, error) {
 	images := images{p.follower}
 	p.nodes = storageclient.New(storageclient.Config{
+		Self:  metadata.Member{Kind: metadata.ServiceKind(p.memberKind()), ID: p.id},
 		Image: images.Image,
 		Connect: func(address string) (storageclient.RemoteNode, error) {
 			return storagerpc.NewClient(address, storagerpc.ClientConfig{
@@ -320,6 +321,7 @@ func buildTiering(p *parts) (lifecycle.Service, error) {
 	if err != nil {
 		return nil, err
 	}
+	p.tiering = t
 	p.usage.Measure(tenant.RemoteBytes, t.RemoteSizes)
 	t.Register(p.registrar(localTiering))
 	if p.admin != nil && p.node.Bool("remote.log.storage.system.enable") {
@@ -339,7 +341,12 @@ func grpcEndpoint(address string) (metadata.Endpoint, error) {
 
 func buildGateway(p *parts) (lifecycle.Service, error) {
 	images := images{p.follower}
+	var links gateway.Links
+	if p.links != nil {
+		links = p.links
+	}
 	g, err := gateway.New(gateway.Config{NodeID: p.id, Properties: p.settings.Map(), Version: p.version}, gateway.Deps{
+		Links:       links,
 		Image:       images.Image,
 		Await:       images.Await,
 		Storage:     p.nodes.Node,

@@ -93,7 +93,24 @@ func (e Env) nodesServices() *cobra.Command {
 		use: "services", short: "List Chancery's gateways, coordinators and tiering instances", examples: []string{"nodes services"},
 		run: func(ctx context.Context, s *session, _ []string) error {
 			rows, err := reportRows(ctx, s, report.Services, report.Query{})
-			return list(s, "services", rows, err, "ID STATE VERSION RACK KIND", func(r report.Service) row { return row{r.ID, liveness(r.Fenced), r.Version, r.Rack, r.Kind} })
+			return list(s, "services", rows, err, "ID STATE VERSION RACK KIND", func(r report.Service) row {
+				state := liveness(r.Fenced)
+				if r.Avoided {
+					state = "avoided"
+				}
+				return row{r.ID, state, r.Version, r.Rack, r.Kind}
+			})
+		},
+	})
+}
+
+func (e Env) nodesReachability() *cobra.Command {
+	return e.build(command{
+		use: "reachability", short: "Show which of Chancery's processes cannot reach each other", examples: []string{"nodes reachability"},
+		long: "AVOIDED is the end whose work others do meanwhile. A link on probation works again, but is not relied on yet.",
+		run: func(ctx context.Context, s *session, _ []string) error {
+			rows, err := reportRows(ctx, s, report.Reachability, report.Query{})
+			return list(s, "broken links", rows, err, "FROM TO STATE AVOIDED", func(l report.Link) row { return row{l.From, l.To, l.State, l.Avoided} })
 		},
 	})
 }

@@ -111,7 +111,7 @@ func New(o Options) *Node {
 		Host: (*host)(n),
 		Machine: partition.Config{
 			Self: o.ID, ReplicaLagTimeMax: o.Static.Duration("replica.lag.time.max.ms"),
-			Broker:    func(id int32) (partition.BrokerState, bool) { return reconcile.BrokerState(n.newest, id) },
+			Broker:    func(id int32) (partition.BrokerState, bool) { return reconcile.BrokerState(n.newest, o.ID, id) },
 			SelfEpoch: func() int64 { return n.epoch },
 		},
 		Codecs:    recordbatch.NewCodecs(),

@@ -18,6 +18,8 @@ const (
 	leaderWait = 5 * time.Second
 	// snapshotTimeout bounds one attempt to store a snapshot.
 	snapshotTimeout = time.Minute
+	// linkCheckInterval is the least time between two ratings of the reported links.
+	linkCheckInterval = 500 * time.Millisecond
 	// maxFencesAtOnce is how many members are fenced before yielding to other work.
 	maxFencesAtOnce = 100
 )
@@ -72,6 +74,7 @@ func (t *activeTerm) scheduled(now time.Time) {
 			return d, nil
 		})
 	}
+	due(&t.nextLinkCheck, linkCheckInterval, (*rules.Manager).CheckLinks)
 	due(&t.nextBalance, t.c.BalanceInterval, (*rules.Manager).BalanceLeaders)
 	due(&t.nextUnclean, t.c.UncleanInterval, (*rules.Manager).ElectUncleanLeaders)
 	due(&t.nextTokenSweep, t.c.TokenSweepInterval, (*rules.Manager).RemoveExpiredTokens)

@@ -70,6 +70,7 @@ type activeTerm struct {
 	snapshotDone   chan error
 	lastSnapshot   time.Time
 	nextBalance    time.Time
+	nextLinkCheck  time.Time
 	nextUnclean    time.Time
 	nextTokenSweep time.Time
 	nextSweep      time.Time

@@ -77,6 +77,7 @@ type Manager struct {
 	sessions  map[memberKey]*session
 	outages   map[kafka.TopicIDPartition]outage
 	handOvers handOvers
+	links     map[metadata.Link]*linkHistory
 	tokens    tokenIndex
 	mutations mutationQuotas
 	// similar are the topics by their names with dots as underscores: those two collide in metric names. Only names with
@@ -124,6 +125,7 @@ func (m *Manager) Reset(image *metadata.Image, next int64, now time.Time) {
 	m.outages, m.electionsWait = map[kafka.TopicIDPartition]outage{}, true
 	m.handOvers = handOvers{}
 	m.resetSessions()
+	m.resetLinks()
 	m.resetTokens()
 	m.mutations.reset()
 }

@@ -13,8 +13,8 @@ import (
 )
 
 // forgottenAfter is the number of session timeouts after which a fenced service is unregistered: most never return under the same
-// id.
-const forgottenAfter = 10
+// id. Until then it is reported as missing, unless a new instance takes its place.
+const forgottenAfter = 100
 
 // RegisterService registers a gateway, coordinator or tiering instance.
 func (m *Manager) RegisterService(req *controllerv1.RegisterServiceRequest) (Decision, error) {
@@ -85,6 +85,10 @@ func (m *Manager) ServiceHeartbeat(req *controllerv1.ServiceHeartbeatRequest) (D
 	if req.GetWantShutdown() {
 		return m.releaseService(service, s), nil
 	}
+	if kind == metadata.Gateway && m.image.Links().Avoided[metadata.Member{Kind: kind, ID: service.ID}] {
+		// It stays fenced, which it knows from its image. In the response that would make it ask again at once.
+		return Decision{Reply: &controllerv1.ServiceHeartbeatResponse{}}, nil
+	}
 	d := Decision{Reply: &controllerv1.ServiceHeartbeatResponse{Fenced: service.Fenced}}
 	if service.Fenced && req.GetAppliedOffset() >= s.registered {
 		m.logger.Info("unfencing a service", "kind", kind, "id", service.ID)
@@ -119,27 +123,42 @@ func (m *Manager) fenceService(key memberKey, s *session, silent time.Duration) 
 		m.logger.Warn("fencing a service that missed its heartbeats", "kind", key.kind, "id", key.id, "silent", silent)
 		fence := &metarecord.ServiceChangeRecord{Kind: int8(key.kind), ID: key.id, Epoch: service.Epoch, Fenced: true}
 		return append([]metarecord.Record{fence}, m.moveShards(key.kind, key.id)...)
-	case silent > forgottenAfter*m.settings.SessionTimeout:
+	case silent > forgottenAfter*m.settings.SessionTimeout || m.hasReplacement(service, s):
 		return []metarecord.Record{&metarecord.UnregisterServiceRecord{Kind: int8(key.kind), ID: key.id, Epoch: service.Epoch}}
 	}
 	return nil
 }
 
-// liveOwners returns the instances of a kind that can own shards.
-func (m *Manager) liveOwners(kind metadata.ServiceKind) []int32 {
-	var live []int32
+// hasReplacement reports whether an instance has been started in the place of a silent one. A gateway's must have its addresses.
+func (m *Manager) hasReplacement(silent *metadata.Service, s *session) bool {
+	return slices.ContainsFunc(m.image.Services(silent.Kind), func(other *metadata.Service) bool {
+		newer := m.sessions[memberKey{other.Kind, other.ID}].created.After(s.lastContact)
+		return newer && !other.Fenced && (silent.Kind != metadata.Gateway || slices.Equal(other.Endpoints, silent.Endpoints))
+	})
+}
+
+// liveOwners returns the instances of a kind that can own shards, without one that is leaving. Those with broken links count only
+// if there are no others.
+func (m *Manager) liveOwners(kind metadata.ServiceKind, leaving int32) []int32 {
+	var live, avoided []int32
 	for _, c := range m.image.Services(kind) {
-		if s := m.sessions[memberKey{c.Kind, c.ID}]; !c.Fenced && (s == nil || !s.draining) {
+		switch s := m.sessions[memberKey{c.Kind, c.ID}]; {
+		case c.Fenced || c.ID == leaving || s != nil && s.draining:
+		case m.image.Links().Avoided[metadata.Member{Kind: kind, ID: c.ID}]:
+			avoided = append(avoided, c.ID)
+		default:
 			live = append(live, c.ID)
 		}
+	}
+	if len(live) == 0 {
+		return avoided
 	}
 	return live
 }
 
 // moveShards returns the records that reassign the shards of a departing instance.
 func (m *Manager) moveShards(kind metadata.ServiceKind, id int32) []metarecord.Record {
-	live := slices.DeleteFunc(m.liveOwners(kind), func(c int32) bool { return c == id })
-	return m.assignShards(kind, live)
+	return m.assignShards(kind, m.liveOwners(kind, id))
 }
 
 // ShardsChanged reports whether members or topics have changed since AssignShards, so that it has work.
@@ -150,7 +169,7 @@ func (m *Manager) AssignShards() Decision {
 	m.shardsChanged = false
 	var records []metarecord.Record
 	for _, kind := range []metadata.ServiceKind{metadata.Coordinator, metadata.Tiering} {
-		records = append(records, m.assignShards(kind, m.liveOwners(kind))...)
+		records = append(records, m.assignShards(kind, m.liveOwners(kind, -1))...)
 	}
 	return Decision{Records: records}
 }

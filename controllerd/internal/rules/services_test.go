@@ -57,7 +57,7 @@ func TestServiceLife(t *testing.T) {
 		t.Fatal("it cannot come back")
 	}
 	w.silence()
-	w.advance(2 * time.Minute)
+	w.advance(15 * time.Minute)
 	w.silence()
 	if w.m.Image().Service(metadata.Gateway, 1) != nil {
 		t.Fatal("it is never forgotten")

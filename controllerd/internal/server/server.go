@@ -153,6 +153,11 @@ func (s *Server) ServiceHeartbeat(ctx context.Context, req *controllerv1.Service
 	})
 }
 
+// ReportLinks notes which members a member cannot reach.
+func (s *Server) ReportLinks(ctx context.Context, req *controllerv1.ReportLinksRequest) (*controllerv1.ReportLinksResponse, error) {
+	return call[controllerv1.ReportLinksResponse](ctx, s, func(m *rules.Manager) (rules.Decision, error) { return m.ReportLinks(req), nil })
+}
+
 // disconnectedTimeout bounds the wait for the event loop after a disconnect.
 const disconnectedTimeout = time.Second
 

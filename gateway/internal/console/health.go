@@ -65,7 +65,7 @@ func listServices(ctx context.Context, admin *kafkaadmin.Admin) (services []serv
 				continue
 			}
 			s.Instances = append(s.Instances, instance)
-			if !instance.Fenced {
+			if !instance.Fenced && !instance.Avoided {
 				s.Running++
 			}
 		}

@@ -43,6 +43,7 @@ func nodes(r *request) (*page, error) {
 		}),
 		"Lagging":  loadReport(&wg, r, report.LaggingReplicas, report.Query{Limit: topRows}),
 		"Services": loadReport(&wg, r, report.Services, report.Query{}),
+		"Links":    loadReport(&wg, r, report.Reachability, report.Query{}),
 		"May":      r.clusterRights(),
 	}}, nil
 }

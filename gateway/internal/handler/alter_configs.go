@@ -100,7 +100,7 @@ func checkResource(img metadata.Reader, r altered, loggers bool) error {
 			_, err := nodeOfResource(img, r.name)
 			return err
 		}
-	case metadata.ResourceTenant, metadata.ResourcePolicy, metadata.ResourceBill: // Kafka has no such resources.
+	case metadata.ResourceTenant, metadata.ResourcePolicy, metadata.ResourceBill, metadata.ResourceLinks: // Kafka has no such resources.
 	}
 	return errcode.InvalidRequest.Errorf("Unknown resource type %d", int8(r.kind))
 }

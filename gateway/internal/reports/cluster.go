@@ -69,11 +69,33 @@ func services(_ context.Context, r request) (out report.Result[report.Service], 
 	for _, kind := range []metadata.ServiceKind{metadata.Gateway, metadata.Coordinator, metadata.Tiering} {
 		for _, s := range r.from.Image().Services(kind) {
 			row := report.Service{Kind: kind.String(), ID: s.ID, Version: s.Version, Fenced: s.Fenced}
+			row.Avoided = r.from.Image().Links().Avoided[metadata.Member{Kind: kind, ID: s.ID}]
 			if s.Rack != nil {
 				row.Rack = *s.Rack
 			}
 			out.Rows = append(out.Rows, row)
 		}
+	}
+	return out, nil
+}
+
+func reachability(_ context.Context, r request) (report.Result[report.Link], error) {
+	out := report.Result[report.Link]{Rows: []report.Link{}}
+	if err := r.needOperator(); err != nil {
+		return out, err
+	}
+	links := r.from.Image().Links()
+	for _, l := range links.Sorted() {
+		row := report.Link{From: l.Caller.String(), To: l.Callee.String(), State: report.LinkDown}
+		if links.States[l] == metadata.LinkOnProbation {
+			row.State = report.LinkOnProbation
+		}
+		for _, end := range []metadata.Member{l.Caller, l.Callee} {
+			if links.Avoided[end] {
+				row.Avoided = end.String()
+			}
+		}
+		out.Rows = append(out.Rows, row)
 	}
 	return out, nil
 }

@@ -30,6 +30,7 @@ func table() []row {
 		serve(report.HungDisks, hungDisks),
 		serve(report.Damages, damages),
 		serve(report.Services, services),
+		serve(report.Reachability, reachability),
 		serve(report.Throttles, throttles),
 		serve(report.QuotaHistory, quotaHistory),
 		serve(report.Tenants, tenants),

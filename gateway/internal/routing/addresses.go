@@ -6,6 +6,7 @@ package routing
 import (
 	"cmp"
 	"strconv"
+	"sync/atomic"
 
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -43,10 +44,21 @@ type Address struct {
 // the gateways, and changes little when a gateway joins or leaves.
 type Addresses struct {
 	own map[string]Address
+	// omitted is this gateway's id while it has withdrawn.
+	omitted atomic.Pointer[int32]
 }
 
 // NewAddresses takes this gateway's advertised addresses by listener name. They are used while no gateway is registered.
 func NewAddresses(own map[string]Address) *Addresses { return &Addresses{own: own} }
+
+// Omit leaves this gateway out, or stops doing so. A gateway that is cut off has an image in which it is not fenced yet.
+func (a *Addresses) Omit(ownID int32, omit bool) {
+	if omit {
+		a.omitted.Store(&ownID)
+	} else {
+		a.omitted.Store(nil)
+	}
+}
 
 // candidate is a live gateway.
 type candidate struct {
@@ -63,7 +75,10 @@ func NodeEndpoint(listener string, node int32) string {
 
 // Nodes returns the storage nodes ordered by id, including fenced ones if asked.
 func (a *Addresses) Nodes(img metadata.Reader, listener string, client Client, includeFenced bool) []Node {
-	candidates := a.candidates(img, listener, client)
+	return assign(img, a.candidates(img, listener, client), listener, client, includeFenced)
+}
+
+func assign(img metadata.Reader, candidates []candidate, listener string, client Client, includeFenced bool) []Node {
 	brokers := img.Brokers()
 	nodes := make([]Node, 0, len(brokers))
 	base := hashString(hashString(fnvOffset, client.ID), client.Host)
@@ -87,9 +102,10 @@ func (a *Addresses) Nodes(img metadata.Reader, listener string, client Client, i
 func (a *Addresses) candidates(img metadata.Reader, listener string, client Client) []candidate {
 	services := img.Services(metadata.Gateway)
 	out := make([]candidate, 0, len(services)+1)
+	omitted := a.omitted.Load()
 	for _, s := range services {
-		if e, ok := s.Endpoint(listener); ok && !s.Fenced {
-			out = append(out, candidate{service: s, address: Address{Host: cmp.Or(client.ServerName, e.Host), Port: int32(e.Port)}})
+		if c, ok := candidateOf(s, listener, client); ok && !s.Fenced && (omitted == nil || *omitted != s.ID) {
+			out = append(out, c)
 		}
 	}
 	if len(out) == 0 {
@@ -99,6 +115,11 @@ func (a *Addresses) candidates(img metadata.Reader, listener string, client Clie
 		}
 	}
 	return out
+}
+
+func candidateOf(gateway *metadata.Service, listener string, client Client) (candidate, bool) {
+	e, ok := gateway.Endpoint(listener)
+	return candidate{service: gateway, address: Address{Host: cmp.Or(client.ServerName, e.Host), Port: int32(e.Port)}}, ok
 }
 
 // addressFor is the gateway's own address for a node where it has one, otherwise that of the listener.

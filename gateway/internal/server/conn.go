@@ -117,6 +117,9 @@ func (c *conn) Serve() {
 		return
 	}
 	defer c.s.serving.Done()
+	if c.s.withdrawn.Load() {
+		c.evict()
+	}
 	c.openMeter()
 	defer c.s.traffic.Close(&c.meter.Meter)
 	err := c.joinTenant()

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/memory"
@@ -38,6 +39,8 @@ type Server struct {
 	cancel   context.CancelFunc
 	sweeping sync.WaitGroup
 	serving  sync.WaitGroup
+	// withdrawn means that clients are sent away; see Withdraw.
+	withdrawn atomic.Bool
 
 	mu sync.Mutex
 	// conns are the authenticated connections.

@@ -1557,6 +1557,172 @@ func (x *ReportTenantsResponse) GetTotals() map[string]*TenantLevels {
 	return nil
 }
 
+type ReportLinksRequest struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Kind        ServiceKind            `protobuf:"varint,1,opt,name=kind,proto3,enum=chancery.controller.v1.ServiceKind" json:"kind,omitempty"`
+	Id          int32                  `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`
+	Unreachable []*Peer                `protobuf:"bytes,3,rep,name=unreachable,proto3" json:"unreachable,omitempty"`
+	// Set by a tiering instance that cannot use the object store.
+	StoreUnavailable bool `protobuf:"varint,4,opt,name=store_unavailable,json=storeUnavailable,proto3" json:"store_unavailable,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *ReportLinksRequest) Reset() {
+	*x = ReportLinksRequest{}
+	mi := &file_controller_v1_controller_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportLinksRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportLinksRequest) ProtoMessage() {}
+
+func (x *ReportLinksRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_v1_controller_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportLinksRequest.ProtoReflect.Descriptor instead.
+func (*ReportLinksRequest) Descriptor() ([]byte, []int) {
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *ReportLinksRequest) GetKind() ServiceKind {
+	if x != nil {
+		return x.Kind
+	}
+	return ServiceKind_SERVICE_KIND_UNSPECIFIED
+}
+
+func (x *ReportLinksRequest) GetId() int32 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *ReportLinksRequest) GetUnreachable() []*Peer {
+	if x != nil {
+		return x.Unreachable
+	}
+	return nil
+}
+
+func (x *ReportLinksRequest) GetStoreUnavailable() bool {
+	if x != nil {
+		return x.StoreUnavailable
+	}
+	return false
+}
+
+// Peer is one registration of a member.
+type Peer struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          ServiceKind            `protobuf:"varint,1,opt,name=kind,proto3,enum=chancery.controller.v1.ServiceKind" json:"kind,omitempty"`
+	Id            int32                  `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`
+	Epoch         int64                  `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Peer) Reset() {
+	*x = Peer{}
+	mi := &file_controller_v1_controller_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Peer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Peer) ProtoMessage() {}
+
+func (x *Peer) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_v1_controller_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Peer.ProtoReflect.Descriptor instead.
+func (*Peer) Descriptor() ([]byte, []int) {
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *Peer) GetKind() ServiceKind {
+	if x != nil {
+		return x.Kind
+	}
+	return ServiceKind_SERVICE_KIND_UNSPECIFIED
+}
+
+func (x *Peer) GetId() int32 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Peer) GetEpoch() int64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+type ReportLinksResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportLinksResponse) Reset() {
+	*x = ReportLinksResponse{}
+	mi := &file_controller_v1_controller_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportLinksResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportLinksResponse) ProtoMessage() {}
+
+func (x *ReportLinksResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_v1_controller_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportLinksResponse.ProtoReflect.Descriptor instead.
+func (*ReportLinksResponse) Descriptor() ([]byte, []int) {
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{23}
+}
+
 type RaiseEpochsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1565,7 +1731,7 @@ type RaiseEpochsRequest struct {
 
 func (x *RaiseEpochsRequest) Reset() {
 	*x = RaiseEpochsRequest{}
-	mi := &file_controller_v1_controller_proto_msgTypes[21]
+	mi := &file_controller_v1_controller_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1577,7 +1743,7 @@ func (x *RaiseEpochsRequest) String() string {
 func (*RaiseEpochsRequest) ProtoMessage() {}
 
 func (x *RaiseEpochsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[21]
+	mi := &file_controller_v1_controller_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1590,7 +1756,7 @@ func (x *RaiseEpochsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseEpochsRequest.ProtoReflect.Descriptor instead.
 func (*RaiseEpochsRequest) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{21}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{24}
 }
 
 type RaiseEpochsResponse struct {
@@ -1601,7 +1767,7 @@ type RaiseEpochsResponse struct {
 
 func (x *RaiseEpochsResponse) Reset() {
 	*x = RaiseEpochsResponse{}
-	mi := &file_controller_v1_controller_proto_msgTypes[22]
+	mi := &file_controller_v1_controller_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1613,7 +1779,7 @@ func (x *RaiseEpochsResponse) String() string {
 func (*RaiseEpochsResponse) ProtoMessage() {}
 
 func (x *RaiseEpochsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[22]
+	mi := &file_controller_v1_controller_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1626,7 +1792,7 @@ func (x *RaiseEpochsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseEpochsResponse.ProtoReflect.Descriptor instead.
 func (*RaiseEpochsResponse) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{22}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{25}
 }
 
 type ReportQuotasRequest struct {
@@ -1642,7 +1808,7 @@ type ReportQuotasRequest struct {
 
 func (x *ReportQuotasRequest) Reset() {
 	*x = ReportQuotasRequest{}
-	mi := &file_controller_v1_controller_proto_msgTypes[23]
+	mi := &file_controller_v1_controller_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1654,7 +1820,7 @@ func (x *ReportQuotasRequest) String() string {
 func (*ReportQuotasRequest) ProtoMessage() {}
 
 func (x *ReportQuotasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[23]
+	mi := &file_controller_v1_controller_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1667,7 +1833,7 @@ func (x *ReportQuotasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportQuotasRequest.ProtoReflect.Descriptor instead.
 func (*ReportQuotasRequest) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{23}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ReportQuotasRequest) GetGatewayId() int32 {
@@ -1718,7 +1884,7 @@ type QuotaUsage struct {
 
 func (x *QuotaUsage) Reset() {
 	*x = QuotaUsage{}
-	mi := &file_controller_v1_controller_proto_msgTypes[24]
+	mi := &file_controller_v1_controller_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1730,7 +1896,7 @@ func (x *QuotaUsage) String() string {
 func (*QuotaUsage) ProtoMessage() {}
 
 func (x *QuotaUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[24]
+	mi := &file_controller_v1_controller_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1743,7 +1909,7 @@ func (x *QuotaUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaUsage.ProtoReflect.Descriptor instead.
 func (*QuotaUsage) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{24}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *QuotaUsage) GetId() uint64 {
@@ -1842,7 +2008,7 @@ type ReportQuotasResponse struct {
 
 func (x *ReportQuotasResponse) Reset() {
 	*x = ReportQuotasResponse{}
-	mi := &file_controller_v1_controller_proto_msgTypes[25]
+	mi := &file_controller_v1_controller_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1854,7 +2020,7 @@ func (x *ReportQuotasResponse) String() string {
 func (*ReportQuotasResponse) ProtoMessage() {}
 
 func (x *ReportQuotasResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[25]
+	mi := &file_controller_v1_controller_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1867,7 +2033,7 @@ func (x *ReportQuotasResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportQuotasResponse.ProtoReflect.Descriptor instead.
 func (*ReportQuotasResponse) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{25}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReportQuotasResponse) GetLearning() bool {
@@ -1901,7 +2067,7 @@ type QuotaGrant struct {
 
 func (x *QuotaGrant) Reset() {
 	*x = QuotaGrant{}
-	mi := &file_controller_v1_controller_proto_msgTypes[26]
+	mi := &file_controller_v1_controller_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1913,7 +2079,7 @@ func (x *QuotaGrant) String() string {
 func (*QuotaGrant) ProtoMessage() {}
 
 func (x *QuotaGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[26]
+	mi := &file_controller_v1_controller_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1926,7 +2092,7 @@ func (x *QuotaGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaGrant.ProtoReflect.Descriptor instead.
 func (*QuotaGrant) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{26}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *QuotaGrant) GetId() uint64 {
@@ -2087,7 +2253,17 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\x06totals\x18\x02 \x03(\v29.chancery.controller.v1.ReportTenantsResponse.TotalsEntryR\x06totals\x1a_\n" +
 	"\vTotalsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12:\n" +
-	"\x05value\x18\x02 \x01(\v2$.chancery.controller.v1.TenantLevelsR\x05value:\x028\x01\"\x14\n" +
+	"\x05value\x18\x02 \x01(\v2$.chancery.controller.v1.TenantLevelsR\x05value:\x028\x01\"\xca\x01\n" +
+	"\x12ReportLinksRequest\x127\n" +
+	"\x04kind\x18\x01 \x01(\x0e2#.chancery.controller.v1.ServiceKindR\x04kind\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\x05R\x02id\x12>\n" +
+	"\vunreachable\x18\x03 \x03(\v2\x1c.chancery.controller.v1.PeerR\vunreachable\x12+\n" +
+	"\x11store_unavailable\x18\x04 \x01(\bR\x10storeUnavailable\"e\n" +
+	"\x04Peer\x127\n" +
+	"\x04kind\x18\x01 \x01(\x0e2#.chancery.controller.v1.ServiceKindR\x04kind\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\x05R\x02id\x12\x14\n" +
+	"\x05epoch\x18\x03 \x01(\x03R\x05epoch\"\x15\n" +
+	"\x13ReportLinksResponse\"\x14\n" +
 	"\x12RaiseEpochsRequest\"\x15\n" +
 	"\x13RaiseEpochsResponse\"\x8b\x01\n" +
 	"\x13ReportQuotasRequest\x12\x1d\n" +
@@ -2128,7 +2304,7 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\x18SERVICE_KIND_COORDINATOR\x10\x02\x12\x18\n" +
 	"\x14SERVICE_KIND_TIERING\x10\x03\x12\x18\n" +
 	"\x14SERVICE_KIND_STORAGE\x10\x04\x12\x1b\n" +
-	"\x17SERVICE_KIND_CONTROLLER\x10\x052\xdd\x06\n" +
+	"\x17SERVICE_KIND_CONTROLLER\x10\x052\xc5\a\n" +
 	"\n" +
 	"Controller\x12I\n" +
 	"\x06Handle\x12\x1c.chancery.common.v1.Envelope\x1a!.chancery.common.v1.EnvelopeReply\x12r\n" +
@@ -2139,7 +2315,8 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"JoinQuorum\x12).chancery.controller.v1.JoinQuorumRequest\x1a*.chancery.controller.v1.JoinQuorumResponse\x12i\n" +
 	"\fReportQuotas\x12+.chancery.controller.v1.ReportQuotasRequest\x1a,.chancery.controller.v1.ReportQuotasResponse\x12f\n" +
 	"\vRaiseEpochs\x12*.chancery.controller.v1.RaiseEpochsRequest\x1a+.chancery.controller.v1.RaiseEpochsResponse\x12l\n" +
-	"\rReportTenants\x12,.chancery.controller.v1.ReportTenantsRequest\x1a-.chancery.controller.v1.ReportTenantsResponseB@Z>chancery.example/chancery.git/proto/controller/v1;controllerv1b\x06proto3"
+	"\rReportTenants\x12,.chancery.controller.v1.ReportTenantsRequest\x1a-.chancery.controller.v1.ReportTenantsResponse\x12f\n" +
+	"\vReportLinks\x12*.chancery.controller.v1.ReportLinksRequest\x1a+.chancery.controller.v1.ReportLinksResponseB@Z>chancery.example/chancery.git/proto/controller/v1;controllerv1b\x06proto3"
 
 var (
 	file_controller_v1_controller_proto_rawDescOnce sync.Once
@@ -2154,7 +2331,7 @@ func file_controller_v1_controller_proto_rawDescGZIP() []byte {
 }
 
 var file_controller_v1_controller_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_controller_v1_controller_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_controller_v1_controller_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_controller_v1_controller_proto_goTypes = []any{
 	(ServiceKind)(0),                 // 0: chancery.controller.v1.ServiceKind
 	(*Endpoint)(nil),                 // 1: chancery.controller.v1.Endpoint
@@ -2178,17 +2355,20 @@ var file_controller_v1_controller_proto_goTypes = []any{
 	(*TrafficBatch)(nil),             // 19: chancery.controller.v1.TrafficBatch
 	(*TenantTraffic)(nil),            // 20: chancery.controller.v1.TenantTraffic
 	(*ReportTenantsResponse)(nil),    // 21: chancery.controller.v1.ReportTenantsResponse
-	(*RaiseEpochsRequest)(nil),       // 22: chancery.controller.v1.RaiseEpochsRequest
-	(*RaiseEpochsResponse)(nil),      // 23: chancery.controller.v1.RaiseEpochsResponse
-	(*ReportQuotasRequest)(nil),      // 24: chancery.controller.v1.ReportQuotasRequest
-	(*QuotaUsage)(nil),               // 25: chancery.controller.v1.QuotaUsage
-	(*ReportQuotasResponse)(nil),     // 26: chancery.controller.v1.ReportQuotasResponse
-	(*QuotaGrant)(nil),               // 27: chancery.controller.v1.QuotaGrant
-	nil,                              // 28: chancery.controller.v1.ReportTenantsRequest.LevelsEntry
-	nil,                              // 29: chancery.controller.v1.TrafficBatch.TrafficEntry
-	nil,                              // 30: chancery.controller.v1.ReportTenantsResponse.TotalsEntry
-	(*v1.Envelope)(nil),              // 31: chancery.common.v1.Envelope
-	(*v1.EnvelopeReply)(nil),         // 32: chancery.common.v1.EnvelopeReply
+	(*ReportLinksRequest)(nil),       // 22: chancery.controller.v1.ReportLinksRequest
+	(*Peer)(nil),                     // 23: chancery.controller.v1.Peer
+	(*ReportLinksResponse)(nil),      // 24: chancery.controller.v1.ReportLinksResponse
+	(*RaiseEpochsRequest)(nil),       // 25: chancery.controller.v1.RaiseEpochsRequest
+	(*RaiseEpochsResponse)(nil),      // 26: chancery.controller.v1.RaiseEpochsResponse
+	(*ReportQuotasRequest)(nil),      // 27: chancery.controller.v1.ReportQuotasRequest
+	(*QuotaUsage)(nil),               // 28: chancery.controller.v1.QuotaUsage
+	(*ReportQuotasResponse)(nil),     // 29: chancery.controller.v1.ReportQuotasResponse
+	(*QuotaGrant)(nil),               // 30: chancery.controller.v1.QuotaGrant
+	nil,                              // 31: chancery.controller.v1.ReportTenantsRequest.LevelsEntry
+	nil,                              // 32: chancery.controller.v1.TrafficBatch.TrafficEntry
+	nil,                              // 33: chancery.controller.v1.ReportTenantsResponse.TotalsEntry
+	(*v1.Envelope)(nil),              // 34: chancery.common.v1.Envelope
+	(*v1.EnvelopeReply)(nil),         // 35: chancery.common.v1.EnvelopeReply
 }
 var file_controller_v1_controller_proto_depIdxs = []int32{
 	0,  // 0: chancery.controller.v1.RegisterServiceRequest.kind:type_name -> chancery.controller.v1.ServiceKind
@@ -2204,36 +2384,41 @@ var file_controller_v1_controller_proto_depIdxs = []int32{
 	13, // 10: chancery.controller.v1.FollowMetadataResponse.heartbeat:type_name -> chancery.controller.v1.Heartbeat
 	16, // 11: chancery.controller.v1.JoinQuorumResponse.members:type_name -> chancery.controller.v1.QuorumMember
 	0,  // 12: chancery.controller.v1.ReportTenantsRequest.kind:type_name -> chancery.controller.v1.ServiceKind
-	28, // 13: chancery.controller.v1.ReportTenantsRequest.levels:type_name -> chancery.controller.v1.ReportTenantsRequest.LevelsEntry
+	31, // 13: chancery.controller.v1.ReportTenantsRequest.levels:type_name -> chancery.controller.v1.ReportTenantsRequest.LevelsEntry
 	19, // 14: chancery.controller.v1.ReportTenantsRequest.batch:type_name -> chancery.controller.v1.TrafficBatch
-	29, // 15: chancery.controller.v1.TrafficBatch.traffic:type_name -> chancery.controller.v1.TrafficBatch.TrafficEntry
-	30, // 16: chancery.controller.v1.ReportTenantsResponse.totals:type_name -> chancery.controller.v1.ReportTenantsResponse.TotalsEntry
-	25, // 17: chancery.controller.v1.ReportQuotasRequest.usage:type_name -> chancery.controller.v1.QuotaUsage
-	27, // 18: chancery.controller.v1.ReportQuotasResponse.grants:type_name -> chancery.controller.v1.QuotaGrant
-	18, // 19: chancery.controller.v1.ReportTenantsRequest.LevelsEntry.value:type_name -> chancery.controller.v1.TenantLevels
-	20, // 20: chancery.controller.v1.TrafficBatch.TrafficEntry.value:type_name -> chancery.controller.v1.TenantTraffic
-	18, // 21: chancery.controller.v1.ReportTenantsResponse.TotalsEntry.value:type_name -> chancery.controller.v1.TenantLevels
-	31, // 22: chancery.controller.v1.Controller.Handle:input_type -> chancery.common.v1.Envelope
-	2,  // 23: chancery.controller.v1.Controller.RegisterService:input_type -> chancery.controller.v1.RegisterServiceRequest
-	4,  // 24: chancery.controller.v1.Controller.ServiceHeartbeat:input_type -> chancery.controller.v1.ServiceHeartbeatRequest
-	6,  // 25: chancery.controller.v1.Controller.FollowMetadata:input_type -> chancery.controller.v1.FollowMetadataRequest
-	14, // 26: chancery.controller.v1.Controller.JoinQuorum:input_type -> chancery.controller.v1.JoinQuorumRequest
-	24, // 27: chancery.controller.v1.Controller.ReportQuotas:input_type -> chancery.controller.v1.ReportQuotasRequest
-	22, // 28: chancery.controller.v1.Controller.RaiseEpochs:input_type -> chancery.controller.v1.RaiseEpochsRequest
-	17, // 29: chancery.controller.v1.Controller.ReportTenants:input_type -> chancery.controller.v1.ReportTenantsRequest
-	32, // 30: chancery.controller.v1.Controller.Handle:output_type -> chancery.common.v1.EnvelopeReply
-	3,  // 31: chancery.controller.v1.Controller.RegisterService:output_type -> chancery.controller.v1.RegisterServiceResponse
-	5,  // 32: chancery.controller.v1.Controller.ServiceHeartbeat:output_type -> chancery.controller.v1.ServiceHeartbeatResponse
-	8,  // 33: chancery.controller.v1.Controller.FollowMetadata:output_type -> chancery.controller.v1.FollowMetadataResponse
-	15, // 34: chancery.controller.v1.Controller.JoinQuorum:output_type -> chancery.controller.v1.JoinQuorumResponse
-	26, // 35: chancery.controller.v1.Controller.ReportQuotas:output_type -> chancery.controller.v1.ReportQuotasResponse
-	23, // 36: chancery.controller.v1.Controller.RaiseEpochs:output_type -> chancery.controller.v1.RaiseEpochsResponse
-	21, // 37: chancery.controller.v1.Controller.ReportTenants:output_type -> chancery.controller.v1.ReportTenantsResponse
-	30, // [30:38] is the sub-list for method output_type
-	22, // [22:30] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	32, // 15: chancery.controller.v1.TrafficBatch.traffic:type_name -> chancery.controller.v1.TrafficBatch.TrafficEntry
+	33, // 16: chancery.controller.v1.ReportTenantsResponse.totals:type_name -> chancery.controller.v1.ReportTenantsResponse.TotalsEntry
+	0,  // 17: chancery.controller.v1.ReportLinksRequest.kind:type_name -> chancery.controller.v1.ServiceKind
+	23, // 18: chancery.controller.v1.ReportLinksRequest.unreachable:type_name -> chancery.controller.v1.Peer
+	0,  // 19: chancery.controller.v1.Peer.kind:type_name -> chancery.controller.v1.ServiceKind
+	28, // 20: chancery.controller.v1.ReportQuotasRequest.usage:type_name -> chancery.controller.v1.QuotaUsage
+	30, // 21: chancery.controller.v1.ReportQuotasResponse.grants:type_name -> chancery.controller.v1.QuotaGrant
+	18, // 22: chancery.controller.v1.ReportTenantsRequest.LevelsEntry.value:type_name -> chancery.controller.v1.TenantLevels
+	20, // 23: chancery.controller.v1.TrafficBatch.TrafficEntry.value:type_name -> chancery.controller.v1.TenantTraffic
+	18, // 24: chancery.controller.v1.ReportTenantsResponse.TotalsEntry.value:type_name -> chancery.controller.v1.TenantLevels
+	34, // 25: chancery.controller.v1.Controller.Handle:input_type -> chancery.common.v1.Envelope
+	2,  // 26: chancery.controller.v1.Controller.RegisterService:input_type -> chancery.controller.v1.RegisterServiceRequest
+	4,  // 27: chancery.controller.v1.Controller.ServiceHeartbeat:input_type -> chancery.controller.v1.ServiceHeartbeatRequest
+	6,  // 28: chancery.controller.v1.Controller.FollowMetadata:input_type -> chancery.controller.v1.FollowMetadataRequest
+	14, // 29: chancery.controller.v1.Controller.JoinQuorum:input_type -> chancery.controller.v1.JoinQuorumRequest
+	27, // 30: chancery.controller.v1.Controller.ReportQuotas:input_type -> chancery.controller.v1.ReportQuotasRequest
+	25, // 31: chancery.controller.v1.Controller.RaiseEpochs:input_type -> chancery.controller.v1.RaiseEpochsRequest
+	17, // 32: chancery.controller.v1.Controller.ReportTenants:input_type -> chancery.controller.v1.ReportTenantsRequest
+	22, // 33: chancery.controller.v1.Controller.ReportLinks:input_type -> chancery.controller.v1.ReportLinksRequest
+	35, // 34: chancery.controller.v1.Controller.Handle:output_type -> chancery.common.v1.EnvelopeReply
+	3,  // 35: chancery.controller.v1.Controller.RegisterService:output_type -> chancery.controller.v1.RegisterServiceResponse
+	5,  // 36: chancery.controller.v1.Controller.ServiceHeartbeat:output_type -> chancery.controller.v1.ServiceHeartbeatResponse
+	8,  // 37: chancery.controller.v1.Controller.FollowMetadata:output_type -> chancery.controller.v1.FollowMetadataResponse
+	15, // 38: chancery.controller.v1.Controller.JoinQuorum:output_type -> chancery.controller.v1.JoinQuorumResponse
+	29, // 39: chancery.controller.v1.Controller.ReportQuotas:output_type -> chancery.controller.v1.ReportQuotasResponse
+	26, // 40: chancery.controller.v1.Controller.RaiseEpochs:output_type -> chancery.controller.v1.RaiseEpochsResponse
+	21, // 41: chancery.controller.v1.Controller.ReportTenants:output_type -> chancery.controller.v1.ReportTenantsResponse
+	24, // 42: chancery.controller.v1.Controller.ReportLinks:output_type -> chancery.controller.v1.ReportLinksResponse
+	34, // [34:43] is the sub-list for method output_type
+	25, // [25:34] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_controller_v1_controller_proto_init() }
@@ -2248,14 +2433,14 @@ func file_controller_v1_controller_proto_init() {
 		(*FollowMetadataResponse_Batch)(nil),
 		(*FollowMetadataResponse_Heartbeat)(nil),
 	}
-	file_controller_v1_controller_proto_msgTypes[26].OneofWrappers = []any{}
+	file_controller_v1_controller_proto_msgTypes[29].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_controller_v1_controller_proto_rawDesc), len(file_controller_v1_controller_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   30,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

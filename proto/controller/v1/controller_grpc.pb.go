@@ -30,6 +30,7 @@ const (
 	Controller_ReportQuotas_FullMethodName     = "/chancery.controller.v1.Controller/ReportQuotas"
 	Controller_RaiseEpochs_FullMethodName      = "/chancery.controller.v1.Controller/RaiseEpochs"
 	Controller_ReportTenants_FullMethodName    = "/chancery.controller.v1.Controller/ReportTenants"
+	Controller_ReportLinks_FullMethodName      = "/chancery.controller.v1.Controller/ReportLinks"
 )
 
 // ControllerClient is the client API for Controller service.
@@ -59,6 +60,9 @@ type ControllerClient interface {
 	RaiseEpochs(ctx context.Context, in *RaiseEpochsRequest, opts ...grpc.CallOption) (*RaiseEpochsResponse, error)
 	// ReportTenants exchanges a process's part of the tenants' usage for the totals. Repeating it is harmless.
 	ReportTenants(ctx context.Context, in *ReportTenantsRequest, opts ...grpc.CallOption) (*ReportTenantsResponse, error)
+	// ReportLinks says which members the caller cannot reach, and replaces its earlier report. It is sent when that changes, and
+	// repeated every few seconds while there is any.
+	ReportLinks(ctx context.Context, in *ReportLinksRequest, opts ...grpc.CallOption) (*ReportLinksResponse, error)
 }
 
 type controllerClient struct {
@@ -152,6 +156,16 @@ func (c *controllerClient) ReportTenants(ctx context.Context, in *ReportTenantsR
 	return out, nil
 }
 
+func (c *controllerClient) ReportLinks(ctx context.Context, in *ReportLinksRequest, opts ...grpc.CallOption) (*ReportLinksResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReportLinksResponse)
+	err := c.cc.Invoke(ctx, Controller_ReportLinks_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ControllerServer is the server API for Controller service.
 // All implementations must embed UnimplementedControllerServer
 // for forward compatibility.
@@ -179,6 +193,9 @@ type ControllerServer interface {
 	RaiseEpochs(context.Context, *RaiseEpochsRequest) (*RaiseEpochsResponse, error)
 	// ReportTenants exchanges a process's part of the tenants' usage for the totals. Repeating it is harmless.
 	ReportTenants(context.Context, *ReportTenantsRequest) (*ReportTenantsResponse, error)
+	// ReportLinks says which members the caller cannot reach, and replaces its earlier report. It is sent when that changes, and
+	// repeated every few seconds while there is any.
+	ReportLinks(context.Context, *ReportLinksRequest) (*ReportLinksResponse, error)
 	mustEmbedUnimplementedControllerServer()
 }
 
@@ -212,6 +229,9 @@ func (UnimplementedControllerServer) RaiseEpochs(context.Context, *RaiseEpochsRe
 }
 func (UnimplementedControllerServer) ReportTenants(context.Context, *ReportTenantsRequest) (*ReportTenantsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReportTenants not implemented")
+}
+func (UnimplementedControllerServer) ReportLinks(context.Context, *ReportLinksRequest) (*ReportLinksResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReportLinks not implemented")
 }
 func (UnimplementedControllerServer) mustEmbedUnimplementedControllerServer() {}
 func (UnimplementedControllerServer) testEmbeddedByValue()                    {}
@@ -367,6 +387,24 @@ func _Controller_ReportTenants_Handler(srv interface{}, ctx context.Context, dec
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Controller_ReportLinks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReportLinksRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ControllerServer).ReportLinks(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Controller_ReportLinks_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ControllerServer).ReportLinks(ctx, req.(*ReportLinksRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Controller_ServiceDesc is the grpc.ServiceDesc for Controller service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -401,6 +439,10 @@ var Controller_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReportTenants",
 			Handler:    _Controller_ReportTenants_Handler,
+		},
+		{
+			MethodName: "ReportLinks",
+			Handler:    _Controller_ReportLinks_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

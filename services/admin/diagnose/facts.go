@@ -28,6 +28,7 @@ type facts struct {
 	moves    []kafkaadmin.Move
 	services []report.Service
 	quorum   []kafkaadmin.QuorumMember
+	links    []report.Link
 	// quorumFailure is set if no controller answered.
 	quorumFailure string
 	// unanswered has the probes that timed out, and the processes that a gateway could not ask.

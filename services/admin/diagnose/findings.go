@@ -25,7 +25,7 @@ type draft struct {
 func judge(f *facts) []Finding {
 	c := &findings{byCause: map[[2]string]*draft{}}
 	for _, rule := range []func(*facts, *findings){
-		checkServices, checkDisks, checkHungDisks, checkDamages,
+		checkServices, checkLinks, checkMissing, checkDisks, checkHungDisks, checkDamages,
 		checkOffline, checkTruncations, checkMinISR, checkRefusals, checkReplicas, checkAckWaits,
 		checkTransactions, checkGroups, checkTiering, checkThrottles, checkHotPartitions, checkVoters, checkUnanswered,
 		checkTenantLimits,

@@ -29,10 +29,11 @@ func checkServices(f *facts, c *findings) {
 		}, "", "no unfenced coordinator is registered")
 	}
 	for _, n := range f.nodes {
-		if !n.Fenced && len(f.dirs) > 0 && !slices.ContainsFunc(f.dirs, func(d kafkaadmin.LogDir) bool { return d.Node == n.ID }) {
+		if !n.Fenced && !f.isCalledInVain(n.ID) && len(f.dirs) > 0 &&
+			!slices.ContainsFunc(f.dirs, func(d kafkaadmin.LogDir) bool { return d.Node == n.ID }) {
 			c.add(Finding{
 				Severity: Warning, Check: "node-unreachable", Summary: "not answering", Runbook: "node-gone",
-				Cause: "The process has just died, hangs or is cut off, and the controller has not fenced it yet.",
+				Cause: "The process has just died, hangs or is out of the gateway's reach, and the controller does not know it yet.",
 				Next:  "Check the process and its network. Its partitions get new leaders after broker.session.timeout.ms.",
 			}, "node", "node %d did not answer DescribeLogDirs, but others did", n.ID)
 		}
@@ -43,7 +44,7 @@ func checkServices(f *facts, c *findings) {
 // another rule has found explains the silence.
 func checkUnanswered(f *facts, c *findings) {
 	if slices.ContainsFunc(c.all, func(d *draft) bool {
-		return slices.Contains([]string{"no-controller", "no-coordinator", "node-unreachable"}, d.Check)
+		return slices.Contains([]string{"no-controller", "no-coordinator", "node-unreachable", "link-down"}, d.Check)
 	}) {
 		return
 	}

@@ -117,6 +117,12 @@ func whyOutOfSync(f *facts, p *kafkaadmin.Partition, id int32, lag *report.Repli
 	case f.diskFull(id):
 		because("A disk of node %d is full.", "Free space on it; the replicas then catch up.")
 		out.Runbook = "disk-full"
+	case f.replicationLink(id, p.Leader) == report.LinkDown:
+		because("Node %d cannot reach the leader.", "Repair the link; the replicas then catch up.")
+		out.Runbook = "broken-link"
+	case f.replicationLink(id, p.Leader) == report.LinkOnProbation:
+		because("The link from node %d to the leader has only just recovered.", "Wait until its probation has ended.")
+		out.Runbook = "broken-link"
 	case known && lag.Failure != "":
 		because("Node %d cannot fetch from the leader.", "Check that it can reach the leader's advertised.grpc.listeners, and read its log.")
 		detail += "; " + plain(lag.Failure)

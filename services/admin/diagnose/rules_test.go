@@ -21,7 +21,7 @@ func busy() *facts {
 		nodes:     []kafkaadmin.Node{{ID: 1}, {ID: 2}, {ID: 3}, {ID: 4, Fenced: true}},
 		topics:    []kafkaadmin.Topic{{Name: "orders"}},
 		configs:   map[string][]kafkaadmin.Config{"orders": {{Name: "min.insync.replicas", Value: new("2")}}},
-		services:  []report.Service{{Kind: "coordinator", Fenced: true}, {Kind: "coordinator"}, {Kind: "tiering instance"}},
+		services:  []report.Service{{Kind: "gateway", Fenced: true, Avoided: true}, {Kind: "coordinator"}, {Kind: "tiering instance"}},
 		ackWaits:  []report.AckWait{{Leader: 1, Follower: 2, Appends: 3, MeanWaitMs: 900, PendingMs: 40}},
 		loads:     []report.PartitionLoad{{TopicPartition: orders0, Leader: 1, Rates: report.Rates{BytesInPerSecond: 1 << 30}, TopicShare: 0.4}},
 		tiers:     []report.TierState{{TopicPartition: orders0, CopyLagSegments: 2, Failures: 1, Reason: "being copied"}},
@@ -82,9 +82,18 @@ func TestRules(t *testing.T) {
 			behind(report.ReplicaLag{Throttled: true})
 			f.moves = []kafkaadmin.Move{{TopicPartition: p.TopicPartition, From: []int32{1, 2}, To: []int32{1, 3}}}
 		},
-		`warning .*Node 2 is in the ISR.*8s.*`:                                   func() { f.ackWaits[0].PendingMs = 8000 },
-		`warning 1 node not answering.*node 3.*`:                                 func() { f.dirs, f.unanswered = f.dirs[:2], []string{"node 3"} },
-		`warning .*does not answer.*coordinator 1.*`:                             func() { f.unanswered = []string{"coordinator 1 " + report.TimedOut} },
+		`warning .*Node 2 is in the ISR.*8s.*`:       func() { f.ackWaits[0].PendingMs = 8000 },
+		`warning 1 node not answering.*node 3.*`:     func() { f.dirs, f.unanswered = f.dirs[:2], []string{"node 3"} },
+		`warning .*does not answer.*coordinator 1.*`: func() { f.unanswered = []string{"coordinator 1 " + report.TimedOut} },
+		`warning 1 link down.*work of gateway 7.*gateway 7 cannot reach node 3.*`: func() {
+			f.dirs, f.unanswered = f.dirs[:2], []string{"node 3"}
+			f.links = []report.Link{{From: "gateway 7", To: "node 3", State: report.LinkDown, Avoided: "gateway 7"}}
+		},
+		`warning 1 link down.*\nwarning .*Node 3 cannot reach the leader.*`: func() {
+			p.ISR, f.links = p.ISR[:2], []report.Link{{From: "node 3", To: "node 1", State: report.LinkDown}}
+		},
+		`info 1 link working again.*`:                                            func() { f.links = []report.Link{{From: "node 3", To: "node 1", State: report.LinkOnProbation}} },
+		`warning 1 instance missing.*gateway 0 is fenced.*`:                      func() { f.services[0].Avoided = false },
 		`warning 1 disk nearly full.*1 GiB.*`:                                    func() { f.dirs[0].FreeBytes = new(int64(1 << 30)) },
 		`critical 1 disk full.*\ncritical .*leader, node 1.*`:                    func() { f.fullDisks = []report.FullDisk{{Node: 1}} },
 		`warning .*larger than the topic allows.*`:                               func() { f.refusals[1].Count = 10 },

@@ -8,6 +8,8 @@ const (
 	FullDisks Kind[FullDisk] = "full-disks"
 	// Services lists the registered gateways, coordinators and tiering instances.
 	Services Kind[Service] = "services"
+	// Reachability lists the links between processes that are broken, or have been a moment ago.
+	Reachability Kind[Link] = "reachability"
 )
 
 // AckWait covers the appends on one leader for which one follower was the last to confirm.
@@ -39,4 +41,24 @@ type Service struct {
 	Version string `json:"version"`
 	Rack    string `json:"rack,omitempty"`
 	Fenced  bool   `json:"fenced"`
+	// Avoided means that it runs, but gets no work because of broken links. Such a gateway is also fenced.
+	Avoided bool `json:"avoided,omitempty"`
 }
+
+// Link is the way from one process to another that it calls. They have names such as "gateway 7" and "node 1".
+type Link struct {
+	From  string `json:"from"`
+	To    string `json:"to"`
+	State string `json:"state"`
+	// Avoided is the end that gets no work because of the link, if any.
+	Avoided string `json:"avoided,omitempty"`
+}
+
+// The states of a Link.
+const (
+	LinkDown        = "down"
+	LinkOnProbation = "probation"
+)
+
+// ObjectStore is the far end of a tiering instance's link to the store.
+const ObjectStore = "the object store"

@@ -187,6 +187,12 @@ func (l *Local) Dial(o Origin, user string) (net.Conn, error) {
 	return localSocket{near}, nil
 }
 
+// IsLocal reports whether the connection is from Local.Dial.
+func (c *Conn) IsLocal() bool {
+	_, local := c.Socket.(localSocket)
+	return local
+}
+
 // localSocket makes a net.Pipe behave like a socket: clients retry after net.ErrClosed, and an empty write does not wait for a reader.
 type localSocket struct{ net.Conn }
 

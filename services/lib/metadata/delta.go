@@ -133,6 +133,10 @@ func (d *Delta) Image() *Image {
 		}
 		d.countHoldings()
 		d.listConfigNames()
+		_, linksTouched := d.touchedConfigs[ConfigResource{Type: ResourceLinks}]
+		if linksTouched || !slices.Equal(n.brokers, d.base.brokers) || !slices.Equal(n.services, d.base.services) {
+			n.links = parseLinks(n)
+		}
 	}
 	return d.next
 }

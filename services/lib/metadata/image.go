@@ -33,6 +33,8 @@ const (
 	ResourcePolicy ResourceType = topicpolicy.ResourceType
 	// ResourceBill is our own: its configs are one day of the tenants' bill.
 	ResourceBill ResourceType = 126
+	// ResourceLinks is our own: its configs are the broken links between members.
+	ResourceLinks ResourceType = 120
 )
 
 // ServiceKind is the kind of a member that Kafka does not know; the numbers are those of proto/controller/v1.
@@ -54,6 +56,10 @@ func (k ServiceKind) String() string {
 		return "coordinator"
 	case Tiering:
 		return "tiering instance"
+	case Storage:
+		return "node"
+	case ObjectStore:
+		return "the object store"
 	}
 	return fmt.Sprintf("service of kind %d", int8(k))
 }
@@ -209,6 +215,7 @@ type Reader interface {
 	Services(kind ServiceKind) []*Service
 	Controllers() []*Controller
 	Shard(kind ShardKind, shard int32) Shard
+	Links() Links
 
 	// ACLs are in no order; ACLIndex has them indexed for authorization.
 	ACLs() iter.Seq[*metarecord.AccessControlEntryRecord]

@@ -74,6 +74,8 @@ type Image struct {
 	// holdings and configNames are derived from the maps above.
 	holdings    shardMap[tenant.Prefix, *holding]
 	configNames map[ResourceType][]string
+	// links are parsed from the configs of ResourceLinks.
+	links Links
 
 	// The lists are in the order of their ids.
 	brokers        []*Broker

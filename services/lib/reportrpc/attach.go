@@ -2,6 +2,7 @@ package reportrpc
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,7 +15,7 @@ const reattachAfter = time.Second
 
 // relayOf returns the coordinator through which gateways reach each other, or the zero value if none is needed or available.
 func relayOf(image metadata.Reader) instance {
-	coordinators := live(image, mtls.Coordinator)
+	coordinators := slices.DeleteFunc(live(image, mtls.Coordinator), func(i instance) bool { return image.Links().Avoided[i.member()] })
 	if len(coordinators) == 0 || len(image.Services(metadata.Gateway)) < 2 {
 		return instance{}
 	}

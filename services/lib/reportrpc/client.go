@@ -3,7 +3,6 @@ package reportrpc
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"sync"
 
@@ -29,15 +28,14 @@ type instance struct {
 }
 
 var serviceKinds = map[mtls.Role]metadata.ServiceKind{
-	mtls.Gateway: metadata.Gateway, mtls.Coordinator: metadata.Coordinator, mtls.Tiering: metadata.Tiering,
+	mtls.Gateway: metadata.Gateway, mtls.Coordinator: metadata.Coordinator, mtls.Tiering: metadata.Tiering, mtls.Storage: metadata.Storage,
 }
 
-func (i instance) String() string {
-	if i.role == mtls.Storage {
-		return fmt.Sprintf("node %d", i.id)
-	}
-	return fmt.Sprintf("%s %d", serviceKinds[i.role], i.id)
+func (i instance) member() metadata.Member {
+	return metadata.Member{Kind: serviceKinds[i.role], ID: i.id}
 }
+
+func (i instance) String() string { return i.member().String() }
 
 // live lists the unfenced instances of a service by id.
 func live(image metadata.Reader, role mtls.Role) (out []instance) {

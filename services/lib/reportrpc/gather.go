@@ -30,6 +30,8 @@ type Gatherer struct {
 	Own       Sources
 	// Node has the gateway's settings, with the defaults of topics.
 	Node *configdef.Node
+	// Reaches, if set, spares reports the wait for a member that is known not to answer.
+	Reaches func(metadata.Member) bool
 	// Usage already has the tenants' totals over the cluster.
 	Usage *tenantusage.Meter
 }
@@ -86,6 +88,9 @@ func (g *Gatherer) ask(ctx context.Context, to instance, q *reportv1.Question) (
 		if to = relayOf(g.Image()); to == (instance{}) {
 			return nil, errcode.CoordinatorNotAvailable.Err()
 		}
+	}
+	if g.Reaches != nil && !g.Reaches(to.member()) {
+		return nil, errcode.NetworkException.Err()
 	}
 	conn, err := g.Client.channel(to)
 	if err != nil {

@@ -28,6 +28,7 @@ func faults() []fault {
 		{"pause", 10, (*World).pauseNode},
 		{"partition", 14, (*World).isolate},
 		{"one-way partition", 6, (*World).isolateOneWay},
+		{"partial partition", 4, (*World).severNodes},
 		{"controlled shutdown", 8, (*World).shutDown},
 		{"log directory failure", 5, (*World).breakDisk},
 		{"log directory gone", 3, (*World).wipeDisk},
@@ -372,6 +373,7 @@ func (w *World) heal() {
 	w.note("everything is healed")
 	w.healed = true
 	clear(w.cut)
+	clear(w.severed)
 	for _, p := range w.processes {
 		p.heldUntil, p.skew = 0, 0
 	}

@@ -68,7 +68,7 @@ func (w *World) within(p *process, incarnation int, do func()) {
 // the other one is not there to take it.
 func (w *World) send(from, to *process, do, lost func()) {
 	link := [2]int{from.index, to.index}
-	if w.cut[link] || !w.healed && w.draw(1000) < 3 {
+	if w.cut[link] || w.severed[link] || !w.healed && w.draw(1000) < 3 {
 		return
 	}
 	latency := w.between(200*time.Microsecond, 4*time.Millisecond)
@@ -82,7 +82,7 @@ func (w *World) send(from, to *process, do, lost func()) {
 	w.lastArrival[link] = max(arrival, w.lastArrival[link])
 	incarnation := to.incarnation
 	w.after(arrival-w.now, func() {
-		if w.cut[link] {
+		if w.cut[link] || w.severed[link] {
 			return
 		}
 		if !to.up || to.incarnation != incarnation {

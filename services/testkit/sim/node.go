@@ -169,6 +169,7 @@ func (w *World) boot(n *node) {
 	w.register(n, previous)
 	w.follow(n)
 	w.maintain(n)
+	w.watchLinks(n, map[int32]int{}, false)
 }
 
 // logger traces what the node says, if anybody wants to know.

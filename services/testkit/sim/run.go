@@ -25,7 +25,7 @@ const (
 func Run(o Options) (Report, error) {
 	w := &World{
 		o: o, random: rand.New(rand.NewPCG(o.Seed, 0x5eed)), cut: map[[2]int]bool{}, lastArrival: map[[2]int]time.Duration{},
-		checker: newChecker(), digest: newDigest(),
+		severed: map[[2]int]bool{}, checker: newChecker(), digest: newDigest(),
 	}
 	w.report.Faults = map[string]int{}
 	w.shape = shape{nodes: 3 + w.draw(3), partitions: 1 + w.draw(3), minISR: 2, unclean: w.chance(25)}
@@ -43,6 +43,9 @@ func Run(o Options) (Report, error) {
 	if w.failure == nil {
 		w.heal()
 		w.until(settleTime, "everything has come together", w.together)
+	}
+	if w.failure == nil && w.chance(15) {
+		w.surviveBrokenLinks()
 	}
 	if w.failure == nil {
 		w.checker.finish(w)

@@ -69,8 +69,10 @@ type World struct {
 	// failure is the first thing that must not be.
 	failure error
 
-	processes   []*process
-	cut         map[[2]int]bool
+	processes []*process
+	cut       map[[2]int]bool
+	// severed are cuts that outlast the mending of the others.
+	severed     map[[2]int]bool
 	lastArrival map[[2]int]time.Duration
 
 	quorum      quorum

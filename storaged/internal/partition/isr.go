@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // inMaximalISR reports whether a replica is in the ISR or on its way into it.
@@ -13,10 +14,11 @@ func (p *Partition) inMaximalISR(id int32) bool {
 }
 
 // mayJoin reports whether the controller would accept a follower into the ISR: its node is registered, unfenced, not shutting
-// down, and the same incarnation as the one that fetched.
+// down, and the same incarnation as the one that fetched. One whose link is on probation joins only if writes depend on it.
 func (p *Partition) mayJoin(f *follower) bool {
 	b, ok := p.config.Broker(f.id)
-	return ok && !b.Fenced && !b.ShuttingDown && f.known && (f.epoch == -1 || f.epoch == b.Epoch)
+	linked := b.Link == metadata.LinkUp || b.Link == metadata.LinkOnProbation && p.UnderMinISR()
+	return ok && linked && !b.Fenced && !b.ShuttingDown && f.known && (f.epoch == -1 || f.epoch == b.Epoch)
 }
 
 // maybeExpandISR proposes adding a follower to the ISR once it has every record that may be committed: those below the high

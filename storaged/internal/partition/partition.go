@@ -31,6 +31,8 @@ type BrokerState struct {
 	Epoch        int64
 	Fenced       bool
 	ShuttingDown bool
+	// Link is the state of the link on which the node fetches from this one.
+	Link metadata.LinkState
 }
 
 // Config is shared by the state machines of a node.

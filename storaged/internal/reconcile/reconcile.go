@@ -50,7 +50,7 @@ type Plan struct {
 	Open []NewReplica
 	// Roles lists the replicas whose leader, ISR or assignment has changed, including those in Open.
 	Roles []Role
-	// Brokers lists the nodes that were fenced, unfenced, restarted or unregistered. See Affects.
+	// Brokers lists the nodes that were fenced, unfenced, restarted or unregistered, or whose link to this one has changed. See Affects.
 	Brokers []int32
 	// First marks the node's first plan: replicas on disk that it does not open are strays.
 	First bool
@@ -114,10 +114,21 @@ func (m *Machine) Next(image *metadata.Image, delta *metadata.Delta, brokerEpoch
 	for b := range delta.Brokers() {
 		plan.Brokers = append(plan.Brokers, cmp.Or(b.New, b.Old).ID)
 	}
+	plan.Brokers = append(plan.Brokers, m.relinked(delta.Base().Links(), image.Links())...)
 	slices.SortFunc(plan.Remove, compare)
 	slices.SortFunc(plan.Open, func(a, b NewReplica) int { return compare(a.Key, b.Key) })
 	slices.SortFunc(plan.Roles, func(a, b Role) int { return compare(a.Key, b.Key) })
 	return plan
+}
+
+// relinked returns the nodes whose link to this one has changed its state.
+func (m *Machine) relinked(before, after metadata.Links) (nodes []int32) {
+	for _, b := range m.image.Brokers() {
+		if before.Replication(b.ID, m.self) != after.Replication(b.ID, m.self) {
+			nodes = append(nodes, b.ID)
+		}
+	}
+	return nodes
 }
 
 func compare(a, b kafka.TopicIDPartition) int {
@@ -208,10 +219,10 @@ func AssignedDir(p *metadata.Partition, node int32) uuid.UUID {
 }
 
 // BrokerState returns what a partition leader needs to know about a node, or false if the node is not registered.
-func BrokerState(image *metadata.Image, id int32) (partition.BrokerState, bool) {
+func BrokerState(image *metadata.Image, self, id int32) (partition.BrokerState, bool) {
 	b := image.Broker(id)
 	if b == nil {
 		return partition.BrokerState{}, false
 	}
-	return partition.BrokerState{Epoch: b.Epoch, Fenced: b.Fenced, ShuttingDown: b.InControlledShutdown}, true
+	return partition.BrokerState{Epoch: b.Epoch, Fenced: b.Fenced, ShuttingDown: b.InControlledShutdown, Link: image.Links().Replication(id, self)}, true
 }

@@ -136,7 +136,7 @@ func New(o Options) *Set {
 		Machine: partition.Config{
 			Self:              o.ID,
 			ReplicaLagTimeMax: o.Static.Duration("replica.lag.time.max.ms"),
-			Broker:            func(id int32) (partition.BrokerState, bool) { return reconcile.BrokerState(s.Newest(), id) },
+			Broker:            func(id int32) (partition.BrokerState, bool) { return reconcile.BrokerState(s.Newest(), o.ID, id) },
 			LastContact:       s.contacts.last,
 			SelfEpoch:         o.Epoch,
 		},

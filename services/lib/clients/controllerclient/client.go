@@ -130,6 +130,14 @@ func (c *Client) ReportQuotas(ctx context.Context, req *controllerv1.ReportQuota
 	return resp, err
 }
 
+// ReportLinks tells the active controller which members this one cannot reach.
+func (c *Client) ReportLinks(ctx context.Context, req *controllerv1.ReportLinksRequest) error {
+	return c.call(ctx, true, func(ctx context.Context, cc controllerv1.ControllerClient) error {
+		_, err := cc.ReportLinks(ctx, req)
+		return err
+	})
+}
+
 // JoinQuorum asks the active controller to let a controller be a voter.
 func (c *Client) JoinQuorum(ctx context.Context, req *controllerv1.JoinQuorumRequest) (*controllerv1.JoinQuorumResponse, error) {
 	var resp *controllerv1.JoinQuorumResponse

@@ -2,8 +2,8 @@
 // client.
 //
 // It owns those clients, and replaces or closes one when its node restarts, moves or is unregistered. Requests to a node are
-// aborted when it is fenced, since it may never respond and its partitions have new leaders. It must never choose a node: the
-// metadata image names the leaders.
+// aborted when it is fenced or the link to it is down, since it may never respond and its partitions have new leaders. It must
+// never choose a node: the metadata image names the leaders.
 package storageclient
 
 import (
@@ -26,6 +26,8 @@ type RemoteNode interface {
 
 // Config configures a Pool.
 type Config struct {
+	// Self is the member that calls.
+	Self metadata.Member
 	// Image returns the newest metadata image.
 	Image func() metadata.Reader
 	// Connect creates a client for a node's address; it does not wait for a connection.
@@ -47,8 +49,8 @@ type remote struct {
 	node    RemoteNode
 	address endpoint
 	epoch   int64
-	// fenced records whether the node was fenced when last checked.
-	fenced bool
+	// lost records whether the node was fenced, or the link to it down, when last checked.
+	lost bool
 }
 
 type endpoint struct {
@@ -76,7 +78,7 @@ func (p *Pool) Node(id int32) (storage.Node, error) {
 	if local != nil {
 		return local, nil
 	}
-	at, err := locate(p.config.Image(), id)
+	at, err := p.locate(p.config.Image(), id)
 	if err != nil {
 		return nil, err
 	}
@@ -87,7 +89,7 @@ func (p *Pool) Node(id int32) (storage.Node, error) {
 }
 
 // locate returns a node's address and state without creating a client.
-func locate(image metadata.Reader, id int32) (remote, error) {
+func (p *Pool) locate(image metadata.Reader, id int32) (remote, error) {
 	broker := image.Broker(id)
 	if broker == nil {
 		return remote{}, errcode.BrokerNotAvailable.Wrap(fmt.Errorf("storage node %d is not registered", id))
@@ -96,7 +98,8 @@ func locate(image metadata.Reader, id int32) (remote, error) {
 	if !ok {
 		return remote{}, errcode.BrokerNotAvailable.Wrap(fmt.Errorf("storage node %d has no endpoint for other services", id))
 	}
-	return remote{address: endpoint{at.Host, at.Port}, epoch: broker.Epoch, fenced: broker.Fenced}, nil
+	down := image.Links().States[metadata.Link{Caller: p.config.Self, Callee: metadata.StorageNode(id)}] == metadata.LinkDown
+	return remote{address: endpoint{at.Host, at.Port}, epoch: broker.Epoch, lost: broker.Fenced || down}, nil
 }
 
 // replace connects to an incarnation of a node, unless another caller already has.
@@ -122,7 +125,7 @@ func (p *Pool) replace(id int32, at remote) (storage.Node, error) {
 	return node, nil
 }
 
-// Update closes the clients of nodes that were unregistered, have moved or restarted, or were just fenced.
+// Update closes the clients of nodes that were unregistered, have moved or restarted, or were just lost.
 func (p *Pool) Update(image metadata.Reader) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -130,13 +133,13 @@ func (p *Pool) Update(image metadata.Reader) {
 		if r.epoch > image.Offset() {
 			continue // this client was created from a newer image: an epoch is the offset of its registration
 		}
-		at, err := locate(image, id)
-		if err != nil || at.address != r.address || at.epoch != r.epoch || at.fenced && !r.fenced {
+		at, err := p.locate(image, id)
+		if err != nil || at.address != r.address || at.epoch != r.epoch || at.lost && !r.lost {
 			delete(p.remote, id)
 			closeLater(r.node)
 			continue
 		}
-		r.fenced = at.fenced
+		r.lost = at.lost
 		p.remote[id] = r
 	}
 }

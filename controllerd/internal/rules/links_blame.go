@@ -1,0 +1,79 @@
+package rules
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// avoidFirst orders the kinds by what it costs to do without a member. Clients do not notice a shard's move. A gateway's clients
+// must reconnect. Leaderships come last, because not every partition has another replica.
+var avoidFirst = []metadata.ServiceKind{metadata.Tiering, metadata.Coordinator, metadata.Gateway, metadata.Storage}
+
+// blame chooses the members to avoid, so that no broken link joins two that have work. It repeatedly takes the member that is cut
+// off from the most others. A member is taken only if another of its kind is better off, so nobody is taken for a trouble that
+// all share, and never the last of a kind. Links between storage nodes matter only to single partitions, and are left out.
+func (m *Manager) blame(links map[metadata.Link]metadata.LinkState, before map[metadata.Member]bool) map[metadata.Member]bool {
+	cutFrom := map[metadata.Member]map[metadata.Member]bool{}
+	for link := range links {
+		if link.Caller.Kind == metadata.Storage && link.Callee.Kind == metadata.Storage {
+			continue
+		}
+		for _, ends := range [][2]metadata.Member{{link.Caller, link.Callee}, {link.Callee, link.Caller}} {
+			if cutFrom[ends[0]] == nil {
+				cutFrom[ends[0]] = map[metadata.Member]bool{}
+			}
+			cutFrom[ends[0]][ends[1]] = true
+		}
+	}
+	avoided := map[metadata.Member]bool{}
+	sooner := func(a, b metadata.Member) int {
+		return cmp.Or(
+			len(cutFrom[b])-len(cutFrom[a]),
+			slices.Index(avoidFirst, a.Kind)-slices.Index(avoidFirst, b.Kind),
+			oneIf(before[b])-oneIf(before[a]),
+			a.Compare(b))
+	}
+	for {
+		candidates := slices.SortedFunc(maps.Keys(cutFrom), sooner)
+		i := slices.IndexFunc(candidates, func(c metadata.Member) bool {
+			return m.hasStandIn(c, func(other metadata.Member) bool {
+				// Two coordinators that miss only each other are equally well off, and either can do without the other.
+				better := len(cutFrom[other]) < len(cutFrom[c]) || len(cutFrom[other]) == 1 && cutFrom[other][c]
+				return better && !avoided[other] && m.isRunning(other)
+			})
+		})
+		if i < 0 {
+			return avoided
+		}
+		taken := candidates[i]
+		avoided[taken] = true
+		for other := range cutFrom[taken] {
+			if delete(cutFrom[other], taken); len(cutFrom[other]) == 0 {
+				delete(cutFrom, other)
+			}
+		}
+		delete(cutFrom, taken)
+	}
+}
+
+func oneIf(yes bool) int {
+	if yes {
+		return 1
+	}
+	return 0
+}
+
+// hasStandIn reports whether other members that pass a test could do a member's work.
+func (m *Manager) hasStandIn(member metadata.Member, fit func(metadata.Member) bool) bool {
+	fitService := func(s *metadata.Service) bool { return fit(metadata.Member{Kind: s.Kind, ID: s.ID}) }
+	if member.Kind == metadata.Storage {
+		return slices.ContainsFunc(m.image.Brokers(), func(b *metadata.Broker) bool { return fit(metadata.StorageNode(b.ID)) })
+	}
+	if member.Kind == metadata.Gateway && !metadata.HasStandIn(m.image, m.image.Service(member.Kind, member.ID), fitService) {
+		return false
+	}
+	return slices.ContainsFunc(m.image.Services(member.Kind), fitService)
+}

@@ -1,0 +1,76 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+const (
+	withdrawalCheckInterval = 250 * time.Millisecond
+	// replacedChecks is for how many checks a gateway must have been replaced before it withdraws. Gateways that all lose the
+	// controllers are fenced within a heartbeat interval of each other, and must all stay.
+	replacedChecks = 12
+)
+
+// Links is what a gateway knows about its links to other processes; *linkwatch.Watcher is one.
+type Links interface {
+	Reaches(metadata.Member) bool
+	Isolated() bool
+	Replaced() bool
+}
+
+var (
+	errAvoided  = errors.New("other gateways serve the clients, because this one has broken links")
+	errIsolated = errors.New("neither a controller nor a storage node can be reached")
+	errReplaced = errors.New("other gateways serve the clients, because the controller does not hear from this one")
+)
+
+// startWatching runs watchLinks until stop is called.
+func (g *Gateway) startWatching(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	var watching sync.WaitGroup
+	if g.deps.Links != nil {
+		watching.Go(func() { g.watchLinks(ctx) })
+	}
+	return func() {
+		cancel()
+		watching.Wait()
+	}
+}
+
+// watchLinks sends the clients to other gateways while this one cannot serve them.
+func (g *Gateway) watchLinks(ctx context.Context) {
+	self := metadata.Member{Kind: metadata.Gateway, ID: g.config.NodeID}
+	for replaced := 0; lifecycle.Sleep(ctx, withdrawalCheckInterval) == nil; {
+		image := g.deps.Image()
+		if replaced++; !metadata.IsReplaced(image, self.ID) && !g.deps.Links.Replaced() {
+			replaced = 0
+		}
+		var reason error
+		switch {
+		case image.Links().Avoided[self]:
+			reason = errAvoided
+		case g.deps.Links.Isolated():
+			reason = errIsolated
+		case replaced >= replacedChecks:
+			reason = errReplaced
+		}
+		g.withdrawn.Store(&reason)
+		leave := reason != nil && g.hasSuccessor()
+		g.addresses.Omit(self.ID, leave)
+		g.server.Withdraw(leave)
+	}
+}
+
+// withdrawal returns why the gateway wants no clients, or nil.
+func (g *Gateway) withdrawal() error {
+	if reason := g.withdrawn.Load(); reason != nil {
+		return *reason
+	}
+	return nil
+}

@@ -1,0 +1,63 @@
+package diagnose
+
+import (
+	"fmt"
+	"slices"
+
+	"chancery.example/chancery.git/services/kafka/report"
+)
+
+// checkLinks reports who cannot reach whom, with one finding for each member that is avoided.
+func checkLinks(f *facts, c *findings) {
+	for _, l := range f.links {
+		finding := Finding{
+			Severity: Warning, Check: "link-down", Summary: "down", Runbook: "broken-link",
+			Cause:    "Both ends run and reach the controller, but calls between them get no answer.",
+			Next:     "Check the network, firewalls and certificates between them, and the advertised.grpc.listeners of the one that is called.",
+			Commands: []string{"chancery nodes reachability"},
+		}
+		proof := "%s cannot reach %s"
+		switch {
+		case l.State == report.LinkOnProbation:
+			finding.Severity, finding.Check, finding.Summary, proof = Info, "link-recovered", "working again", "%s reaches %s again"
+			finding.Cause, finding.Next = "A link must work for a while before it is relied on.", "Wait. That takes longer each time that it fails."
+		case l.To == report.ObjectStore:
+			finding.Cause, finding.Runbook = "A tiering instance cannot use the object store.", "store-away"
+			finding.Next = "The instance's log has the store's answer, if there was one."
+		}
+		if l.Avoided != "" {
+			finding.Cause += fmt.Sprintf(" Others do the work of %s meanwhile.", plain(l.Avoided))
+		}
+		c.add(finding, "link", proof, plain(l.From), plain(l.To))
+	}
+}
+
+// checkMissing reports the instances that the controller no longer hears from. Those of a kind that has none left are reported as that.
+func checkMissing(f *facts, c *findings) {
+	for _, s := range f.services {
+		if s.Fenced && !s.Avoided && (s.Kind != "coordinator" || !f.lacks(s.Kind)) {
+			c.add(Finding{
+				Severity: Warning, Check: "service-missing", Summary: "missing", Runbook: "broken-link",
+				Cause:    "The controller gets no heartbeats from the process: it has died, hangs, or cannot reach the controller.",
+				Next:     "If it runs, its /readyz says what it cannot reach. Otherwise start it, or another instance in its place.",
+				Commands: []string{"chancery nodes services"},
+			}, "instance", "%s %d is fenced", plain(s.Kind), s.ID)
+		}
+	}
+}
+
+// isCalledInVain reports whether a node is known to be running, but out of somebody's reach.
+func (f *facts) isCalledInVain(node int32) bool {
+	return slices.ContainsFunc(f.links, func(l report.Link) bool { return l.To == nodeName(node) && l.State == report.LinkDown })
+}
+
+// replicationLink returns the state of the link on which a follower fetches, or "" if it is up.
+func (f *facts) replicationLink(follower, leader int32) string {
+	from, to := nodeName(follower), nodeName(leader)
+	if i := slices.IndexFunc(f.links, func(l report.Link) bool { return l.From == from && l.To == to }); i >= 0 {
+		return f.links[i].State
+	}
+	return ""
+}
+
+func nodeName(id int32) string { return fmt.Sprint("node ", id) }

@@ -1,0 +1,252 @@
+// Package linkwatch finds out which of the processes that this one calls it can reach, and tells the controller.
+//
+// It owns the probes, their connections and the answers to other processes' probes. It must never move work or refuse a call:
+// the controller decides that from the reports of all.
+package linkwatch
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/lib/transport"
+)
+
+const (
+	// minProbeInterval is the time between two probes of a peer, unless heartbeats are rarer than usual.
+	minProbeInterval = time.Second
+	// repeatInterval is how often a report is repeated, and how long one may take.
+	repeatInterval = 2 * time.Second
+)
+
+// callees are the kinds of members that each kind calls.
+var callees = map[metadata.ServiceKind][]metadata.ServiceKind{
+	metadata.Gateway:     {metadata.Storage, metadata.Coordinator, metadata.Tiering},
+	metadata.Storage:     {metadata.Storage, metadata.Coordinator, metadata.Tiering},
+	metadata.Coordinator: {metadata.Storage, metadata.Coordinator},
+	metadata.Tiering:     {metadata.Storage},
+}
+
+// Config configures a Watcher.
+type Config struct {
+	Self  metadata.Member
+	Image func() metadata.Reader
+	// Dial creates a channel to a member of a kind without connecting.
+	Dial   func(kind metadata.ServiceKind, address string) (transport.Conn, error)
+	Report func(context.Context, *controllerv1.ReportLinksRequest) error
+	// StoreUnavailable says why a tiering instance cannot use the object store. It is nil for other members.
+	StoreUnavailable func() error
+	// HeartbeatInterval is broker.heartbeat.interval.ms.
+	HeartbeatInterval time.Duration
+}
+
+// Watcher is a lifecycle.Service, and always ready.
+type Watcher struct {
+	config  Config
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+	// changed wakes the reporter.
+	changed chan struct{}
+
+	mu    sync.Mutex
+	peers map[registration]*peer
+	// unheard means that no controller has answered the last report.
+	unheard bool
+}
+
+// registration is one incarnation of a member.
+type registration struct {
+	metadata.Member
+	epoch   int64
+	address string
+}
+
+// New creates a watcher; Start begins to probe.
+func New(c Config) *Watcher {
+	return &Watcher{config: c, changed: make(chan struct{}, 1), peers: map[registration]*peer{}}
+}
+
+// Start begins to probe and report.
+func (w *Watcher) Start(ctx context.Context) error {
+	ctx, w.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	interval := max(minProbeInterval, w.config.HeartbeatInterval/2)
+	w.running.Go(func() {
+		for lifecycle.Sleep(ctx, interval) == nil {
+			w.probeAll(ctx, interval)
+		}
+	})
+	w.running.Go(func() { w.report(ctx) })
+	return nil
+}
+
+// Stop ends the probes and closes their connections.
+func (w *Watcher) Stop(context.Context) error {
+	w.cancel()
+	w.running.Wait()
+	for _, p := range w.peers {
+		p.adopt(nil)
+	}
+	return nil
+}
+
+// Failed is nil.
+func (w *Watcher) Failed() <-chan error { return nil }
+
+// Ready is nil.
+func (w *Watcher) Ready() error { return nil }
+
+// registrations lists the unfenced members that this one calls.
+func (w *Watcher) registrations(image metadata.Reader) map[registration]bool {
+	out := map[registration]bool{}
+	add := func(m metadata.Member, epoch int64, fenced bool, endpoint func(string) (metadata.Endpoint, bool)) {
+		if e, ok := endpoint(metadata.GRPCEndpoint); ok && !fenced && m != w.config.Self {
+			out[registration{m, epoch, transport.JoinAddress(e.Host, e.Port)}] = true
+		}
+	}
+	for _, b := range image.Brokers() {
+		add(metadata.StorageNode(b.ID), b.Epoch, b.Fenced || b.InControlledShutdown, b.Endpoint)
+	}
+	for _, kind := range callees[w.config.Self.Kind] {
+		for _, s := range image.Services(kind) {
+			add(metadata.Member{Kind: kind, ID: s.ID}, s.Epoch, s.Fenced, s.Endpoint)
+		}
+	}
+	return out
+}
+
+func (w *Watcher) wake() {
+	select {
+	case w.changed <- struct{}{}:
+	default:
+	}
+}
+
+// unreachable lists the peers that do not answer, in order.
+func (w *Watcher) unreachable() (out []registration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for r, p := range w.peers {
+		if p.unreachable() {
+			out = append(out, r)
+		}
+	}
+	slices.SortFunc(out, func(a, b registration) int { return a.Compare(b.Member) })
+	return out
+}
+
+// report tells the controller of each change, and repeats itself while anything is broken. A healthy member sends nothing.
+func (w *Watcher) report(ctx context.Context) {
+	repeat := time.NewTicker(repeatInterval)
+	defer repeat.Stop()
+	for owed := false; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-w.changed:
+		case <-repeat.C:
+		}
+		req := &controllerv1.ReportLinksRequest{
+			Kind: controllerv1.ServiceKind(w.config.Self.Kind), Id: w.config.Self.ID, StoreUnavailable: w.storeUnavailable(),
+		}
+		for _, r := range w.unreachable() {
+			req.Unreachable = append(req.Unreachable, &controllerv1.Peer{Kind: controllerv1.ServiceKind(r.Kind), Id: r.ID, Epoch: r.epoch})
+		}
+		broken := len(req.GetUnreachable()) > 0 || req.GetStoreUnavailable()
+		if !broken && !owed {
+			continue
+		}
+		limited, cancel := context.WithTimeout(ctx, repeatInterval)
+		err := w.config.Report(limited, req)
+		unheard := err != nil && limited.Err() != nil
+		cancel()
+		owed = broken || unheard
+		w.mu.Lock()
+		w.unheard = unheard
+		w.mu.Unlock()
+	}
+}
+
+func (w *Watcher) storeUnavailable() bool {
+	return w.config.StoreUnavailable != nil && w.config.StoreUnavailable() != nil
+}
+
+// Reaches reports whether a member answers, or is not watched.
+func (w *Watcher) Reaches(m metadata.Member) bool {
+	return !slices.ContainsFunc(w.unreachable(), func(r registration) bool { return r.Member == m })
+}
+
+// Isolated reports whether neither a storage node nor a controller answers.
+func (w *Watcher) Isolated() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	nodes := 0
+	for r, p := range w.peers {
+		if r.Kind != metadata.Storage {
+			continue
+		}
+		if nodes++; !p.unreachable() {
+			return false
+		}
+	}
+	return nodes > 0 && w.unheard
+}
+
+// Replaced reports whether a peer with newer metadata says that others have taken this gateway's place.
+func (w *Watcher) Replaced() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.ContainsFunc(slices.Collect(maps.Values(w.peers)), func(p *peer) bool { return p.replaced && !p.unreachable() })
+}
+
+// down lists the broken links of which this member is an end: its own findings, and the controller's about its callers.
+func (w *Watcher) down() (links []metadata.Link) {
+	self := w.config.Self
+	for _, r := range w.unreachable() {
+		links = append(links, metadata.Link{Caller: self, Callee: r.Member})
+	}
+	if w.storeUnavailable() {
+		links = append(links, metadata.Link{Caller: self, Callee: metadata.Member{Kind: metadata.ObjectStore}})
+	}
+	known := w.config.Image().Links()
+	for _, link := range known.Sorted() {
+		if link.Callee == self && known.States[link] == metadata.LinkDown {
+			links = append(links, link)
+		}
+	}
+	return links
+}
+
+// Warning names the broken links from and to this member.
+func (w *Watcher) Warning() error {
+	var texts []string
+	for _, link := range w.down() {
+		texts = append(texts, fmt.Sprintf("%s cannot reach %s", link.Caller, link.Callee))
+	}
+	if self := w.config.Self; w.config.Image().Links().Avoided[self] {
+		texts = append(texts, fmt.Sprintf("%s gets no work until its links have worked for a while", self))
+	}
+	if len(texts) == 0 {
+		return nil
+	}
+	return errors.New(strings.Join(texts, "; "))
+}
+
+// Collect adds the watcher's metrics to a scrape.
+func (w *Watcher) Collect(to *telemetry.Scrape) {
+	down := w.down()
+	to.Gauge("chancery_links_down", "Broken links from or to this process.", int64(len(down)))
+	for _, link := range down {
+		to.Gauge("chancery_link_down", "1 for each broken link from or to this process.", 1, "from", link.Caller.String(), "to", link.Callee.String())
+	}
+	to.Gauge("chancery_avoided", "1 while the controller gives this process no work because of broken links.",
+		telemetry.OneIf(w.config.Image().Links().Avoided[w.config.Self]))
+}

@@ -1,0 +1,172 @@
+package metadata
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"chancery.example/chancery.git/services/kafka/metarecord"
+)
+
+// The kinds of members that do not register as services.
+const (
+	// Storage is the kind of storage nodes.
+	Storage ServiceKind = 4
+	// ObjectStore is the far end of a tiering instance's link to the store. Its id is 0.
+	ObjectStore ServiceKind = 6
+)
+
+// Member is one end of a link.
+type Member struct {
+	Kind ServiceKind
+	ID   int32
+}
+
+// StorageNode returns a storage node as a member.
+func StorageNode(id int32) Member { return Member{Storage, id} }
+
+// String names the member for people.
+func (m Member) String() string {
+	if m.Kind == ObjectStore {
+		return m.Kind.String()
+	}
+	return fmt.Sprintf("%s %d", m.Kind, m.ID)
+}
+
+// Compare orders members by kind and id.
+func (m Member) Compare(o Member) int {
+	return cmp.Or(cmp.Compare(m.Kind, o.Kind), cmp.Compare(m.ID, o.ID))
+}
+
+// EpochOf returns the epoch of a member's registration, or false if it has none.
+func EpochOf(image Reader, m Member) (int64, bool) {
+	if m.Kind == Storage {
+		if b := image.Broker(m.ID); b != nil {
+			return b.Epoch, true
+		}
+	} else if s := image.Service(m.Kind, m.ID); s != nil {
+		return s.Epoch, true
+	}
+	return 0, m.Kind == ObjectStore
+}
+
+// Link is the way from a member to one that it calls. The way back is another link.
+type Link struct{ Caller, Callee Member }
+
+// Compare orders links by caller and callee.
+func (l Link) Compare(o Link) int {
+	return cmp.Or(l.Caller.Compare(o.Caller), l.Callee.Compare(o.Callee))
+}
+
+// LinkState is how the controller rates a link.
+type LinkState int8
+
+// The states of a link.
+const (
+	LinkUp LinkState = iota
+	// LinkDown means that both ends run, but the caller gets no answer.
+	LinkDown
+	// LinkOnProbation means that the link works again, but has not for long enough to be relied on.
+	LinkOnProbation
+)
+
+// Links are the links that are not up, and the members that get no work because of them. In an image they are immutable.
+type Links struct {
+	States  map[Link]LinkState
+	Avoided map[Member]bool
+}
+
+// Sorted returns the links that are not up.
+func (l Links) Sorted() []Link { return slices.SortedFunc(maps.Keys(l.States), Link.Compare) }
+
+// Replication returns the state of the link on which a follower fetches from a leader.
+func (l Links) Replication(follower, leader int32) LinkState {
+	return l.States[Link{StorageNode(follower), StorageNode(leader)}]
+}
+
+// Links returns the links that the controller knows to be broken.
+func (i *Image) Links() Links { return i.links }
+
+// Links are stored as the configs of ResourceLinks, which releases that do not know them keep and ignore. Each entry names the
+// epochs of its members, so it lapses when one of them restarts, even under a controller of such a release.
+const (
+	linkKeyFormat    = "link %d:%d@%d %d:%d@%d"
+	avoidedKeyFormat = "avoid %d:%d@%d"
+)
+
+var linkValues = map[LinkState]string{LinkDown: "down", LinkOnProbation: "probation"}
+
+// LinkRecords returns the records that replace the links of an image.
+func LinkRecords(image Reader, links Links) (records []metarecord.Record) {
+	epoch := func(m Member) int64 {
+		e, _ := EpochOf(image, m)
+		return e
+	}
+	wanted := map[string]string{}
+	for l, state := range links.States {
+		from, to := l.Caller, l.Callee
+		wanted[fmt.Sprintf(linkKeyFormat, from.Kind, from.ID, epoch(from), to.Kind, to.ID, epoch(to))] = linkValues[state]
+	}
+	for m := range links.Avoided {
+		wanted[fmt.Sprintf(avoidedKeyFormat, m.Kind, m.ID, epoch(m))] = "true"
+	}
+	stored := image.Config(ResourceLinks, "")
+	for _, key := range slices.Sorted(maps.Keys(stored)) {
+		if _, kept := wanted[key]; !kept {
+			records = append(records, &metarecord.ConfigRecord{ResourceType: int8(ResourceLinks), Name: key})
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(wanted)) {
+		if value := wanted[key]; value != stored[key] {
+			records = append(records, &metarecord.ConfigRecord{ResourceType: int8(ResourceLinks), Name: key, Value: &value})
+		}
+	}
+	return records
+}
+
+// parseLinks skips entries that it does not understand, and those about members that have restarted or gone.
+func parseLinks(image *Image) Links {
+	stored := image.Config(ResourceLinks, "")
+	if len(stored) == 0 {
+		return Links{}
+	}
+	current := func(m Member, epoch int64) bool {
+		now, registered := EpochOf(image, m)
+		return registered && now == epoch
+	}
+	links := Links{States: map[Link]LinkState{}, Avoided: map[Member]bool{}}
+	for key, value := range stored {
+		var from, to Member
+		var fromEpoch, toEpoch int64
+		if _, err := fmt.Sscanf(key, avoidedKeyFormat, &from.Kind, &from.ID, &fromEpoch); err == nil && current(from, fromEpoch) {
+			links.Avoided[from] = true
+		}
+		_, err := fmt.Sscanf(key, linkKeyFormat, &from.Kind, &from.ID, &fromEpoch, &to.Kind, &to.ID, &toEpoch)
+		for state, text := range linkValues {
+			if err == nil && value == text && current(from, fromEpoch) && current(to, toEpoch) {
+				links.States[Link{from, to}] = state
+			}
+		}
+	}
+	return links
+}
+
+// HasStandIn reports whether each listener of a gateway is also offered by another one that passes a test.
+func HasStandIn(image Reader, gateway *Service, serves func(*Service) bool) bool {
+	return !slices.ContainsFunc(gateway.Endpoints, func(e Endpoint) bool {
+		return !slices.ContainsFunc(image.Services(Gateway), func(other *Service) bool {
+			_, offers := other.Endpoint(e.Name)
+			return offers && other.ID != gateway.ID && serves(other)
+		})
+	})
+}
+
+// IsReplaced reports whether a gateway is fenced or unregistered while others can take its clients.
+func IsReplaced(image Reader, gatewayID int32) bool {
+	unfenced := func(s *Service) bool { return !s.Fenced }
+	if gateway := image.Service(Gateway, gatewayID); gateway != nil {
+		return gateway.Fenced && HasStandIn(image, gateway, unfenced)
+	}
+	return slices.ContainsFunc(image.Services(Gateway), unfenced)
+}
