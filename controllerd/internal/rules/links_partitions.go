@@ -3,6 +3,7 @@ package rules
 import (
 	"slices"
 
+	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -29,34 +30,34 @@ func (m *Manager) isBadlyLinked(p *metadata.Partition, node int32) bool {
 // leaveBrokenLinks gives each partition its best linked leader, and takes followers that cannot reach it out of the ISR if enough
 // are left. Otherwise acks=all would wait for them for replica.lag.time.max.ms.
 func (m *Manager) leaveBrokenLinks() (d Decision, more bool) {
-	links := m.image.Links()
-	if len(links.States) == 0 {
+	if len(m.image.Links().States) == 0 {
 		return d, false
 	}
-	cutOff := func(p *metadata.Partition, leader int32) []int32 {
-		return slices.DeleteFunc(slices.Clone(p.ISR), func(id int32) bool { return links.Replication(id, leader) != metadata.LinkDown })
-	}
 	m.partitionsWhere(func(p *metadata.Partition) bool {
-		return p.Leader != metadata.NoLeader && m.linkTrouble(p, p.Leader) > 0
+		return !leaderless(p) && m.linkTrouble(p, p.Leader) > 0
 	}, func(t *metadata.Topic, partition int32) {
-		if more = more || len(d.Records) >= maxElections; more {
-			return
-		}
-		p := t.Partitions[partition]
-		c := m.newChange(t, partition, func(id int32) bool { return m.isActive(id) && !m.isBadlyLinked(p, id) }, m.minISR(t, m.topicConfig(t.Name)))
-		leader := c.electInSync()
-		if leader == metadata.NoLeader {
-			return
-		}
-		if rest := without(p.ISR, cutOff(p, leader)); len(rest) >= c.minISR {
-			c.isr = rest
-		}
-		if r := c.record(); r != nil {
-			d.Records = append(d.Records, r)
+		if more = more || len(d.Records) >= maxElections; !more {
+			d.Records = appendRecord(d.Records, m.activeChange(t, partition).leaveBrokenLinks())
 		}
 	})
 	if len(d.Records) > 0 {
 		m.logger.Warn("changing leaders and in-sync replicas because of broken links", "partitions", len(d.Records))
 	}
 	return d, more
+}
+
+func (c *change) leaveBrokenLinks() metarecord.Record {
+	leader := c.was.Leader
+	if i := slices.IndexFunc(c.replicas, c.isFitLeader); i >= 0 && c.m.isBadlyLinked(c.was, leader) {
+		leader = c.replicas[i]
+	}
+	links := c.m.image.Links()
+	linked := slices.DeleteFunc(slices.Clone(c.isr), func(id int32) bool { return links.Replication(id, leader) == metadata.LinkDown })
+	if len(linked) >= c.minISR {
+		c.isr = linked
+	}
+	if leader == c.was.Leader {
+		return c.electOnly(leader)
+	}
+	return c.handTo(leader)
 }

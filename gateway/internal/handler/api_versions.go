@@ -18,7 +18,8 @@ import (
 //
 // Version 3 tells the client's software, 4 allows feature levels of zero in the response, 5 says which cluster and node the
 // client expects (KIP-1242). A version that is not served is answered in version 0 with UNSUPPORTED_VERSION and the versions of
-// this API. Unlike a broker of Kafka, a gateway is any node of its cluster: each one that is live is right.
+// this API. Unlike a broker of Kafka, a gateway is any node of its cluster: each one that is live is right, unless the
+// gateway has withdrawn.
 
 // apiVersions is a Handle of its own, since it answers versions that cannot be decoded.
 func (h *Handlers) apiVersions(_ context.Context, r *Request) (*wire.Message, error) {
@@ -53,7 +54,7 @@ func (h *Handlers) apiVersionsFor(r *Request, req *kmsg.ApiVersionsRequest) kmsg
 	img := h.Image()
 	if req.Version >= 5 && req.ClusterID != nil {
 		node := img.Broker(req.NodeID)
-		if !r.Conn.inCluster(img, *req.ClusterID) || node == nil || node.Fenced {
+		if !r.Conn.inCluster(img, *req.ClusterID) || node == nil || node.Fenced || h.withdrawn(r) {
 			resp.ErrorCode = int16(errcode.RebootstrapRequired)
 			return resp
 		}

@@ -41,6 +41,8 @@ const UnknownNode int32 = -1
 
 // Conn is the state of a client connection. Only requests that run alone on the connection may change it.
 type Conn struct {
+	// Local means that the console has opened it.
+	Local bool
 	// Listener is the name of the listener that the client came in on.
 	Listener string
 	// Host is the client's address as Kafka shows it: "/127.0.0.1".

@@ -21,6 +21,10 @@ import (
 // timeouts; this only keeps a lost request from living forever.
 const rebalanceWait = time.Hour
 
+// withdrawnWait bounds a request at a gateway that has withdrawn. Only an error makes some clients look for their coordinator again,
+// so it must come before the connection is aborted.
+const withdrawnWait = time.Second
+
 // shardTopicWait bounds how long a request waits for the internal topic that it needs.
 const shardTopicWait = time.Second
 
@@ -59,6 +63,9 @@ func (h *Handlers) askOwner(ctx context.Context, r *Request, kind metadata.Shard
 	if a := h.byKey[r.Key]; a != nil && a.EndsOnDrain {
 		timeout = rebalanceWait
 		r.Trace.ExpectWait(rebalanceWait)
+	}
+	if h.withdrawn(r) {
+		timeout = withdrawnWait
 	}
 	if img := h.Image(); h.folded(img, r) {
 		// The connection also carries the client's partitions, which must not wait for a shard that cannot answer.

@@ -22,6 +22,9 @@ func (h *Handlers) view(img metadata.Reader, r *Request) routing.View {
 	return h.Addresses.View(img, r.Conn.Listener, h.client(r))
 }
 
+// withdrawn reports whether the sender of a request should go to another gateway.
+func (h *Handlers) withdrawn(r *Request) bool { return h.Addresses.Withdrawn() && !r.Conn.Local }
+
 // folded reports whether the sender of a request reaches several nodes through its one connection.
 func (h *Handlers) folded(img metadata.Reader, r *Request) bool {
 	return h.client(r).KeysByAddress && h.view(img, r).Folded

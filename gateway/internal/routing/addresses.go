@@ -60,6 +60,15 @@ func (a *Addresses) Omit(ownID int32, omit bool) {
 	}
 }
 
+// Withdrawn reports whether this gateway is left out.
+func (a *Addresses) Withdrawn() bool { return a.omitted.Load() != nil }
+
+// serves reports whether clients may be sent to a gateway.
+func (a *Addresses) serves(gateway *metadata.Service) bool {
+	omitted := a.omitted.Load()
+	return !gateway.Fenced && (omitted == nil || *omitted != gateway.ID)
+}
+
 // candidate is a live gateway.
 type candidate struct {
 	service *metadata.Service // nil for this gateway while it is not registered
@@ -102,9 +111,8 @@ func assign(img metadata.Reader, candidates []candidate, listener string, client
 func (a *Addresses) candidates(img metadata.Reader, listener string, client Client) []candidate {
 	services := img.Services(metadata.Gateway)
 	out := make([]candidate, 0, len(services)+1)
-	omitted := a.omitted.Load()
 	for _, s := range services {
-		if c, ok := candidateOf(s, listener, client); ok && !s.Fenced && (omitted == nil || *omitted != s.ID) {
+		if c, ok := candidateOf(s, listener, client); ok && a.serves(s) {
 			out = append(out, c)
 		}
 	}

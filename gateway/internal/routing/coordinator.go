@@ -15,7 +15,7 @@ func (a *Addresses) Coordinator(img metadata.Reader, listener string, client Cli
 	live, safe := a.candidates(img, listener, client), view.Nodes
 	for _, s := range img.Services(metadata.Gateway) {
 		lost, offered := candidateOf(s, listener, client)
-		if view.Folded || !offered || !s.Fenced || slices.ContainsFunc(live, func(c candidate) bool { return c.address == lost.address }) {
+		if view.Folded || !offered || a.serves(s) || slices.ContainsFunc(live, func(c candidate) bool { return c.address == lost.address }) {
 			continue
 		}
 		for _, n := range assign(img, append(slices.Clone(live), lost), listener, client, false) {

@@ -77,7 +77,7 @@ type conn struct {
 }
 
 func newConn(s *Server, client *listener.Conn) *conn {
-	return &conn{s: s, client: client, info: handler.Conn{Listener: client.Listener, NodeID: s.config.EndpointNodes[client.Endpoint]}}
+	return &conn{s: s, client: client, info: handler.Conn{Listener: client.Listener, Local: client.IsLocal(), NodeID: s.config.EndpointNodes[client.Endpoint]}}
 }
 
 // open prepares an authenticated connection for requests.

@@ -21,7 +21,7 @@ func (s *Server) Withdraw(on bool) {
 
 // evict retires a connection, and aborts it after a grace. The console keeps its connections, so that it can show what is wrong.
 func (c *conn) evict() {
-	if c.client.IsLocal() {
+	if c.info.Local {
 		return
 	}
 	c.retire()
