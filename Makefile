@@ -15,7 +15,7 @@ STATIC  := CGO_ENABLED=$(or $(CGO_ENABLED),0)
 PARALLEL ?= 4
 GOFILES  = $(shell git ls-files '*.go' | grep -v '\.pb\.go$$')
 
-.PHONY: build install run test check fmt lint lint-js layers generated platforms race race-faults test-scaling long docs proto sim faults soak bench test-jvm fuzz s3-server clean
+.PHONY: build install run test check fmt lint lint-js layers generated platforms race race-faults test-scaling test-links long docs proto sim faults soak bench test-jvm fuzz s3-server clean
 
 build: ## the binary
 	$(STATIC) go build -o $(BINARY) ./services/cmd/chancery
@@ -65,6 +65,9 @@ race-faults: ## one round of each fault, on processes that are built with the ra
 test-scaling: ## gateways that come and go under load; needs the machine to itself
 	CHANCERY_E2E_ROUNDS=1 go test -count=1 -run '^TestGatewaysScale$$' ./services/e2e
 
+test-links: ## broken links between processes in network namespaces; needs root, iproute2 and the machine to itself
+	go test -tags links -count=1 -short -parallel 4 ./services/e2e/links
+
 long: ## the client and fault tests with more records and rounds, at full speed; go install
 	CHANCERY_E2E_ROUNDS=5 CHANCERY_E2E_RATE=1000000 CHANCERY_E2E_RECORDS=100000 \
 		go test -count=1 -tags install -parallel 2 -timeout 30m -run '^Test(Install|MutualTLSRollout|Clients$$|Killed|Stopped|Paused|EverythingRestarts)' ./services/e2e
@@ -91,6 +94,7 @@ sim: ## simulated clusters with faults, from many seeds
 ROUNDS ?= 100
 faults: ## rounds of faults on real processes under load; the table is in services/e2e/FAULTS.md
 	CHANCERY_E2E_ROUNDS=$(ROUNDS) go test -count=1 -v -timeout 180m -run '^Test(Share)?Faults$$' ./services/e2e
+	go test -tags links -count=1 -v -parallel 3 -timeout 90m ./services/e2e/links
 
 DURATION ?= 60m
 soak: build ## an hour of mixed load with rolling restarts; the end must look like the beginning

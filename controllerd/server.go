@@ -452,5 +452,8 @@ func (s *Server) whyNoContact() error {
 // Active reports whether this controller is the one that decides.
 func (s *Server) Active() bool { return s.service.Controller.IsActive() }
 
+// Image returns the metadata that this controller knows to be durable.
+func (s *Server) Image() metadata.Reader { return s.feed.Image() }
+
 // ClusterID returns the id of the cluster, empty until it is known.
 func (s *Server) ClusterID() string { return s.feed.Image().ClusterID() }

@@ -1,11 +1,13 @@
 package app
 
 import (
+	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/linkwatch"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/transport"
+	"slices"
 )
 
 var calleeRoles = map[metadata.ServiceKind]mtls.Role{
@@ -24,6 +26,7 @@ func buildLinks(p *parts) (lifecycle.Service, error) {
 			return p.dialer.To(calleeRoles[kind]).Dial(address)
 		},
 		Report:            p.controllers.ReportLinks,
+		LostController:    p.lostController,
 		HeartbeatInterval: p.node.Duration("broker.heartbeat.interval.ms"),
 	}
 	if p.target == Tiering {
@@ -31,7 +34,18 @@ func buildLinks(p *parts) (lifecycle.Service, error) {
 	}
 	p.links = linkwatch.New(c)
 	p.links.Register(registrars(p.registrars))
-	p.metrics.Register(p.links.Collect)
-	p.warnings = append(p.warnings, p.links.Warning)
+	p.showLinks(p.links)
 	return p.links, nil
+}
+
+func (p *parts) lostController() (int32, bool) {
+	active := p.follower.ActiveController()
+	lost := slices.ContainsFunc(p.controllers.Unreachable(), func(l controllerclient.BrokenLink) bool { return l.Address == active.Address })
+	return active.ID, lost && p.controllers.Unavailable() == nil
+}
+
+// showLinks names the process's broken links in its metrics, its /readyz and its log.
+func (p *parts) showLinks(w *linkwatch.Watcher) {
+	p.metrics.Register(w.Collect)
+	p.warnings = append(p.warnings, w.Warning)
 }

@@ -19,6 +19,7 @@ import (
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 	"chancery.example/chancery.git/services/lib/fdbudget"
 	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/linkwatch"
 	"chancery.example/chancery.git/services/lib/listener"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/mtls"
@@ -178,6 +179,9 @@ func buildController(p *parts) (lifecycle.Service, error) {
 		server.OfferRoutes(p.admin)
 	}
 	p.warnings = append(p.warnings, server.Warning)
+	if !p.inOneProcess() {
+		p.showLinks(linkwatch.New(linkwatch.Config{Self: metadata.Member{Kind: metadata.Voter, ID: p.id}, Image: server.Image}))
+	}
 	return server, nil
 }
 

@@ -73,12 +73,14 @@ func (m *Manager) isRunning(member metadata.Member) bool {
 	switch {
 	case member.Kind == metadata.ObjectStore:
 		return true
+	case member.Kind == metadata.Voter:
+		return member.ID == m.settings.ControllerID // Of the others it is not known here.
 	case s == nil || s.draining:
 		return false
 	case member.Kind == metadata.Storage:
 		return m.isActive(member.ID)
-	case m.image.Links().Avoided[member] && member.Kind == metadata.Gateway:
-		return m.now.Sub(s.lastContact) <= m.settings.SessionTimeout
+	case member.Kind == metadata.Gateway:
+		return m.holdsID(memberKey{member.Kind, member.ID}, s.epoch)
 	}
 	return !m.isFenced(memberKey{member.Kind, member.ID})
 }

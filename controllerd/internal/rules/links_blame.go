@@ -14,11 +14,12 @@ var avoidFirst = []metadata.ServiceKind{metadata.Tiering, metadata.Coordinator, 
 
 // blame chooses the members to avoid, so that no broken link joins two that have work. It repeatedly takes the member that is cut
 // off from the most others. A member is taken only if another of its kind is better off, so nobody is taken for a trouble that
-// all share, and never the last of a kind. Links between storage nodes matter only to single partitions, and are left out.
+// all share, and never the last of a kind. Links between storage nodes matter only to single partitions, and the standbys make up for
+// one to the active controller, so both are left out.
 func (m *Manager) blame(links map[metadata.Link]metadata.LinkState, before map[metadata.Member]bool) map[metadata.Member]bool {
 	cutFrom := map[metadata.Member]map[metadata.Member]bool{}
 	for link := range links {
-		if link.Caller.Kind == metadata.Storage && link.Callee.Kind == metadata.Storage {
+		if link.Caller.Kind == metadata.Storage && link.Callee.Kind == metadata.Storage || link.Callee.Kind == metadata.Voter {
 			continue
 		}
 		for _, ends := range [][2]metadata.Member{{link.Caller, link.Callee}, {link.Callee, link.Caller}} {
@@ -28,10 +29,11 @@ func (m *Manager) blame(links map[metadata.Link]metadata.LinkState, before map[m
 			cutFrom[ends[0]][ends[1]] = true
 		}
 	}
-	avoided := map[metadata.Member]bool{}
+	avoided, ofKind := map[metadata.Member]bool{}, map[metadata.ServiceKind]int{}
 	sooner := func(a, b metadata.Member) int {
 		return cmp.Or(
 			len(cutFrom[b])-len(cutFrom[a]),
+			ofKind[a.Kind]-ofKind[b.Kind], // When two zones lose each other, this takes one zone, and not the gateways of both.
 			slices.Index(avoidFirst, a.Kind)-slices.Index(avoidFirst, b.Kind),
 			oneIf(before[b])-oneIf(before[a]),
 			a.Compare(b))
@@ -50,6 +52,7 @@ func (m *Manager) blame(links map[metadata.Link]metadata.LinkState, before map[m
 		}
 		taken := candidates[i]
 		avoided[taken] = true
+		ofKind[taken.Kind]++
 		for other := range cutFrom[taken] {
 			if delete(cutFrom[other], taken); len(cutFrom[other]) == 0 {
 				delete(cutFrom, other)

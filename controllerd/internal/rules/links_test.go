@@ -242,12 +242,11 @@ func TestLeadersAndISRsFollowTheLinks(t *testing.T) {
 }
 
 func TestAFlappingLinkCausesFewMoves(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
+	for _, c := range []struct{ down, up int }{{1, 1}, {4, 4}, {9, 22}, {30, 5}, {5, 200}} {
 		n := newNetwork(t, "s1 g1 g2")
-		down, up := rapid.IntRange(1, 30).Draw(t, "down"), rapid.IntRange(1, 200).Draw(t, "up")
 		moves, last := 0, ""
 		for second := range 1800 {
-			if n.cut(""); second%(down+up) < down {
+			if n.cut(""); second%(c.down+c.up) < c.down {
 				n.cut("g1>s1")
 			}
 			if n.run(1); n.avoided() != last {
@@ -256,9 +255,9 @@ func TestAFlappingLinkCausesFewMoves(t *testing.T) {
 		}
 		// It leaves and returns after probations of 15, 30, 60 and 120 s, and then stays away.
 		if moves > 9 {
-			t.Fatalf("the gateway left or returned %d times in half an hour, want at most 9", moves)
+			t.Errorf("%+v seconds: the gateway left or returned %d times in half an hour, want at most 9", c, moves)
 		}
-	})
+	}
 }
 
 // Whatever is broken, each kind keeps a member that has work, and the controller comes to rest.

@@ -131,8 +131,12 @@ func (m *Manager) fenceService(key memberKey, s *session, silent time.Duration) 
 
 // hasReplacement reports whether an instance has been started in the place of a silent one. A gateway's must have its addresses.
 func (m *Manager) hasReplacement(silent *metadata.Service, s *session) bool {
+	lost := s.disconnected
+	if lost.IsZero() {
+		lost = s.lastContact.Add(m.settings.Node.Duration("broker.heartbeat.interval.ms"))
+	}
 	return slices.ContainsFunc(m.image.Services(silent.Kind), func(other *metadata.Service) bool {
-		newer := m.sessions[memberKey{other.Kind, other.ID}].created.After(s.lastContact)
+		newer := m.sessions[memberKey{other.Kind, other.ID}].created.After(lost)
 		return newer && !other.Fenced && (silent.Kind != metadata.Gateway || slices.Equal(other.Endpoints, silent.Endpoints))
 	})
 }

@@ -62,3 +62,8 @@ func (r Relay) ReportQuotas(ctx context.Context, req *controllerv1.ReportQuotasR
 func (r Relay) ReportTenants(ctx context.Context, req *controllerv1.ReportTenantsRequest) (*controllerv1.ReportTenantsResponse, error) {
 	return relay(ctx, r, req, true, r.Server.ReportTenants, controllerClient.ReportTenants)
 }
+
+// ReportLinks answers or relays.
+func (r Relay) ReportLinks(ctx context.Context, req *controllerv1.ReportLinksRequest) (*controllerv1.ReportLinksResponse, error) {
+	return relay(ctx, r, req, true, r.Server.ReportLinks, controllerClient.ReportLinks)
+}

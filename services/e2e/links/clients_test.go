@@ -21,6 +21,8 @@ import (
 const (
 	liveTopic, ledgerTopic, coldTopic = "live", "ledger", "cold"
 	partitions                        = 3
+	// warmUpTime lets the internal topics settle, and each process send a heartbeat after the last has started.
+	warmUpTime = 3 * time.Second
 	// workInterval is the pause of each client between two operations.
 	workInterval = 250 * time.Millisecond
 )
@@ -64,7 +66,7 @@ func startClients(t *testing.T, bootstrap []string, tiered bool) *clients {
 			c.consume(fmt.Sprint("cold-reader-", i), coldTopic, i)
 		}
 	}
-	c.awaitServed(time.Now())
+	c.awaitServed(time.Now().Add(warmUpTime))
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	clear(c.longest)

@@ -145,8 +145,8 @@ func (c *cluster) start(h *host, properties []string) {
 	c.background(cmd)
 	c.t.Cleanup(func() {
 		if c.t.Failed() {
-			lines := slices.DeleteFunc(strings.Split(c.log(h), "\n"), func(line string) bool { return strings.Contains(line, "level=INFO") })
-			c.t.Logf("warnings of %s:\n%s", h.name, strings.Join(lines[:min(len(lines), 20)], "\n"))
+			lines := slices.DeleteFunc(strings.Split(c.log(h), "\n"), func(line string) bool { return !strings.Contains(line, "level=WARN") })
+			c.t.Logf("warnings of %s:\n%s", h.name, strings.Join(lines[:min(len(lines), 12)], "\n"))
 		}
 	})
 }

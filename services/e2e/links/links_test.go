@@ -76,10 +76,10 @@ func cuts() []cut {
 		{name: "coordinator-coordinator", a: coordinator, b: nth("coordinatord", 1), finding: "link-down"},
 		{name: "gateway-tiering", a: gateway, b: tiering, finding: "link-down", tiered: true},
 		{name: "tiering-node", a: tiering, b: node, finding: "link-down", tiered: true},
-		{name: "gateway-controller", a: gateway, b: activeController},
-		{name: "node-controller", a: node, b: activeController},
-		{name: "coordinator-controller", a: coordinator, b: activeController},
-		{name: "tiering-controller", a: tiering, b: activeController, tiered: true},
+		{name: "gateway-controller", a: gateway, b: activeController, finding: "link-down"},
+		{name: "node-controller", a: node, b: activeController, finding: "link-down"},
+		{name: "coordinator-controller", a: coordinator, b: activeController, finding: "link-down"},
+		{name: "tiering-controller", a: tiering, b: activeController, finding: "link-down", tiered: true},
 		{name: "gateway-standby", a: gateway, b: standbyController},
 		{name: "node-standby", a: node, b: standbyController},
 		{name: "controller-standby", a: activeController, b: standbyController},
@@ -106,7 +106,7 @@ func TestLinks(t *testing.T) {
 	number := 0
 	for i, fault := range cuts() {
 		for j, direction := range []string{"forth", "back", "both"} {
-			if testing.Short() && (!fault.short || j != i%2) || fault.balanced && direction != "forth" {
+			if testing.Short() && (!fault.short || j != 2-i%3) || fault.balanced && direction != "forth" {
 				continue
 			}
 			number++

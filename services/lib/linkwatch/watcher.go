@@ -45,11 +45,13 @@ type Config struct {
 	Report func(context.Context, *controllerv1.ReportLinksRequest) error
 	// StoreUnavailable says why a tiering instance cannot use the object store. It is nil for other members.
 	StoreUnavailable func() error
+	// LostController returns the active controller's id if only a standby reaches it for this member. It may be nil.
+	LostController func() (id int32, lost bool)
 	// HeartbeatInterval is broker.heartbeat.interval.ms.
 	HeartbeatInterval time.Duration
 }
 
-// Watcher is a lifecycle.Service, and always ready.
+// Watcher is a lifecycle.Service, and always ready. A controller calls nobody, and uses only Warning and Collect.
 type Watcher struct {
 	config  Config
 	cancel  context.CancelFunc
@@ -132,6 +134,11 @@ func (w *Watcher) wake() {
 
 // unreachable lists the peers that do not answer, in order.
 func (w *Watcher) unreachable() (out []registration) {
+	if w.config.LostController != nil {
+		if id, lost := w.config.LostController(); lost {
+			out = append(out, registration{Member: metadata.Member{Kind: metadata.Voter, ID: id}})
+		}
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for r, p := range w.peers {

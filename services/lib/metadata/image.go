@@ -58,6 +58,8 @@ func (k ServiceKind) String() string {
 		return "tiering instance"
 	case Storage:
 		return "node"
+	case Voter:
+		return "controller"
 	case ObjectStore:
 		return "the object store"
 	}

@@ -13,6 +13,8 @@ import (
 const (
 	// Storage is the kind of storage nodes.
 	Storage ServiceKind = 4
+	// Voter is the kind of controllers.
+	Voter ServiceKind = 5
 	// ObjectStore is the far end of a tiering instance's link to the store. Its id is 0.
 	ObjectStore ServiceKind = 6
 )
@@ -39,7 +41,7 @@ func (m Member) Compare(o Member) int {
 	return cmp.Or(cmp.Compare(m.Kind, o.Kind), cmp.Compare(m.ID, o.ID))
 }
 
-// EpochOf returns the epoch of a member's registration, or false if it has none.
+// EpochOf returns the epoch of a member's registration, or false if it has none. That of a controller or the store is 0.
 func EpochOf(image Reader, m Member) (int64, bool) {
 	if m.Kind == Storage {
 		if b := image.Broker(m.ID); b != nil {
@@ -48,7 +50,7 @@ func EpochOf(image Reader, m Member) (int64, bool) {
 	} else if s := image.Service(m.Kind, m.ID); s != nil {
 		return s.Epoch, true
 	}
-	return 0, m.Kind == ObjectStore
+	return 0, m.Kind == ObjectStore || m.Kind == Voter
 }
 
 // Link is the way from a member to one that it calls. The way back is another link.

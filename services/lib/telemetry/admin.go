@@ -144,17 +144,16 @@ func (a *Admin) Ready() error {
 }
 
 func (a *Admin) readyz(w http.ResponseWriter, _ *http.Request) {
+	status, text := http.StatusOK, "ok"
 	if err := a.config.Ready(); err != nil {
-		writeText(w, http.StatusServiceUnavailable, err.Error())
-		return
+		status, text = http.StatusServiceUnavailable, err.Error()
 	}
-	text := "ok"
 	if a.config.Warning != nil {
-		if err := a.config.Warning(); err != nil {
+		if err := a.config.Warning(); err != nil && !strings.Contains(text, err.Error()) {
 			text += "\nwarning: " + err.Error()
 		}
 	}
-	writeText(w, http.StatusOK, text)
+	writeText(w, status, text)
 }
 
 // commandLine is pprof.Cmdline without the values of --set, which may be secrets.
