@@ -88,7 +88,7 @@ func (m *Manager) isRunning(member metadata.Member) bool {
 // isQuiet reports whether a member has missed a heartbeat.
 func (m *Manager) isQuiet(member metadata.Member) bool {
 	s := m.sessionOf(member)
-	return s != nil && m.now.Sub(s.lastContact) > max(minHeartbeatGap, 2*m.settings.Node.Duration("broker.heartbeat.interval.ms"))
+	return s != nil && m.now.Sub(s.lastContact) > max(minHeartbeatGap, 2*m.heartbeatInterval)
 }
 
 // ReportLinks notes which members a member cannot reach. CheckLinks acts on it.

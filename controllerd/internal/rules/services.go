@@ -133,7 +133,7 @@ func (m *Manager) fenceService(key memberKey, s *session, silent time.Duration) 
 func (m *Manager) hasReplacement(silent *metadata.Service, s *session) bool {
 	lost := s.disconnected
 	if lost.IsZero() {
-		lost = s.lastContact.Add(m.settings.Node.Duration("broker.heartbeat.interval.ms"))
+		lost = s.lastContact.Add(m.heartbeatInterval)
 	}
 	return slices.ContainsFunc(m.image.Services(silent.Kind), func(other *metadata.Service) bool {
 		newer := m.sessions[memberKey{other.Kind, other.ID}].created.After(lost)

@@ -83,6 +83,15 @@ groups:
           summary: "No {{ $labels.role }} is registered: clients need a gateway, groups and transactions a coordinator."
           description: "Start an instance. If one runs, its `/readyz` says what it waits for."
           runbook: "docs/operations.md#health"
+      - alert: ChanceryLinkDown
+        expr: "(max by (namespace, job, from, to) (chancery_link_down)) > 0"
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.from }} cannot reach {{ $labels.to }}."
+          description: "`chancery nodes reachability` shows all broken links. Check the network between the two."
+          runbook: "docs/runbooks/broken-link.md"
       - alert: ChanceryNodeFenced
         expr: "(max by (namespace, job) (chancery_controller_fenced_broker_count and chancery_controller_active_controller_count == 1)) > 0"
         for: 10m
