@@ -120,8 +120,8 @@ pictures: $(TOOLS)/browser ## the screenshots of docs/tour.md; needs the same
 $(TOOLS)/browser:
 	npm install --prefix $@ --ignore-scripts playwright-core@1.66.1 axe-core@4.14.1 upng-js@2.1.0 || { rm -rf $@; exit 1; }
 
-# The git revisions of releases 0.1 and 0.2.
-RELEASES ?= 0981161 c3ba726
+# The git revisions of releases 0.1, 0.2 and 0.3.
+RELEASES ?= 0981161 c3ba726 e65c55a
 .PHONY: test-upgrade test-recovery
 test-upgrade: $(RELEASES:%=$(TOOLS)/chancery-%) ## a rolling upgrade from each release and back, under load
 	for released in $^; do CHANCERY_RELEASED_BINARY=$$released go test -count=1 -run '^TestUpgrade' ./services/e2e || exit 1; done
