@@ -98,7 +98,7 @@ func (s *session) scan(ctx context.Context, q browse.Query, out *recordWriter) e
 	bar := s.progress()
 	var deleted, offsets int64
 	warnDeleted := func(p browse.Progress) {
-		if p.Deleted > deleted {
+		if p.Deleted > deleted && q.Follow {
 			s.say("warning: %s had been deleted before they could be read", count(p.Deleted-deleted, "offset"))
 			deleted = p.Deleted
 		}
@@ -126,6 +126,9 @@ func (s *session) scan(ctx context.Context, q browse.Query, out *recordWriter) e
 	}
 	if p.FilterFailures > 0 {
 		s.say("warning: the filter could not be applied to %d of %s: %v", p.FilterFailures, count(p.Scanned, "record"), p.FilterError)
+	}
+	if p.Deleted > 0 && !q.Follow {
+		return fmt.Errorf("only a part of the range was read: %s had been deleted", count(p.Deleted, "offset"))
 	}
 	if p.Unstable > 0 && len(p.Rest) == 0 {
 		s.say("warning: an open transaction holds back %s; --uncommitted shows them", count(p.Unstable, "offset"))

@@ -84,6 +84,8 @@ type scan struct {
 	stuckSince map[int32]time.Time
 	// begun has the partitions in which the scan has reached From.
 	begun map[int32]bool
+	// aligned has the partitions in which the next offset follows a whole batch.
+	aligned map[int32]bool
 	// busy is set if the last round advanced.
 	busy bool
 }
@@ -93,6 +95,7 @@ type scan struct {
 func Scan(ctx context.Context, client *kgo.Client, q Query, emit func(*Record) error) (Progress, error) {
 	s := &scan{Query: q, admin: kafkaadmin.New(client), isolation: kafkaadmin.ReadCommitted, emit: emit, stuckSince: map[int32]time.Time{}}
 	s.Patience, s.begun = cmp.Or(q.Patience, 30*time.Second), map[int32]bool{}
+	s.aligned = map[int32]bool{}
 	if q.Uncommitted {
 		s.isolation = kafkaadmin.ReadUncommitted
 	}
@@ -263,7 +266,11 @@ func (s *scan) consume(ctx context.Context, f *kafkaadmin.Fetched, span *Span) e
 	if f.Err != nil || damaged == nil && next == span.Next && !s.Follow {
 		return s.stuck(f, span)
 	}
+	if s.aligned[f.Partition] && f.Straddles() {
+		return fmt.Errorf("partition %q: the log is damaged: two batches have offset %d", f.Name(), span.Next-1)
+	}
 	delete(s.stuckSince, f.Partition)
+	s.aligned[f.Partition] = s.aligned[f.Partition] || next > span.Next
 	for _, r := range records {
 		if r.Offset < span.End && !r.Attrs.IsControl() && !s.early(r) {
 			span.Next = r.Offset
@@ -340,6 +347,6 @@ func (s *scan) skipDeleted(ctx context.Context, f *kafkaadmin.Fetched, span *Spa
 		return cmp.Or(context.Cause(ctx), err, fmt.Errorf("offset %d: %w", span.Next, f.Err))
 	}
 	s.Deleted += start - span.Next
-	span.Next = start
+	span.Next, s.aligned[f.Partition] = start, false
 	return nil
 }

@@ -1,8 +1,10 @@
 package kafkaadmin
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"sync"
@@ -110,12 +112,40 @@ func (f *Fetched) Records() (records []*kgo.Record, next int64, err error) {
 	if f.isolation == ReadCommitted {
 		o.IsolationLevel = kgo.ReadCommitted()
 	}
-	p, next := kgo.ProcessFetchPartition(o, &f.response, &budgetedDecompressor{inner: f.decompressor}, nil)
+	response := f.response
+	var disorder error
+	response.RecordBatches, disorder = f.inOrder()
+	p, next := kgo.ProcessFetchPartition(o, &response, &budgetedDecompressor{inner: f.decompressor}, nil)
 	if next > f.offset && errors.Is(p.Err, kerr.RecordListTooLarge) {
 		p.Err = nil
 	}
 	repairTimestamps(p.Records, f.response.RecordBatches)
-	return p.Records, next, f.wrap(p.Err)
+	return p.Records, next, f.wrap(cmp.Or(p.Err, disorder))
+}
+
+// inOrder returns the batches before the first one whose offsets cannot be right. No checksum covers a batch's base offset, and a
+// client that believes a wrong one skips records without an error.
+func (f *Fetched) inOrder() ([]byte, error) {
+	batches, next, previous := f.response.RecordBatches, int64(0), 0
+	for it := recordbatch.Iterate(batches); it.Next() && it.Header().Magic() == recordbatch.Magic; {
+		switch h := it.Header(); {
+		case h.BaseOffset() < next: // Either of the two may be the wrong one.
+			return batches[:previous], fmt.Errorf("the log is damaged: a batch at offset %d follows one that ends at %d", h.BaseOffset(), next-1)
+		// Kafka may return records beyond the high watermark that it reports, but not after a gap.
+		case h.BaseOffset() >= f.response.HighWatermark && h.BaseOffset() > max(next, f.offset):
+			return batches[:it.Position()], fmt.Errorf("the log is damaged: a read from offset %d of %d returns a batch at offset %d",
+				f.offset, f.response.HighWatermark, h.BaseOffset())
+		default:
+			next, previous = h.NextOffset(), it.Position()
+		}
+	}
+	return batches, nil
+}
+
+// Straddles reports whether the first batch has records and begins before the offset that was asked for.
+func (f *Fetched) Straddles() bool {
+	it := recordbatch.Iterate(f.response.RecordBatches)
+	return it.Next() && it.Header().Magic() == recordbatch.Magic && it.Header().BaseOffset() < f.offset && it.Header().Count() > 0
 }
 
 // MaxTimestampMs is the last timestamp, in the year 2262, that the client can hold in its 64 bits of nanoseconds.

@@ -10,6 +10,7 @@ import (
 func TestTimestampsInTheWrongUnitAreShownAsTheyAre(t *testing.T) {
 	for _, want := range []int64{-1, 1772375400000, MaxTimestampMs + 1, 1772375400000_000, 1772375400000_000_000, math.MaxInt64} {
 		var f Fetched
+		f.response.HighWatermark = 1
 		f.response.RecordBatches = recordbatch.MarkerBatch(1, 0, recordbatch.EndTxnMarker{}, want)
 		records, _, err := f.Records()
 		if err != nil || len(records) != 1 {
@@ -17,6 +18,34 @@ func TestTimestampsInTheWrongUnitAreShownAsTheyAre(t *testing.T) {
 		}
 		if got := records[0].Timestamp.UnixMilli(); got != want {
 			t.Errorf("got timestamp %d, want %d", got, want)
+		}
+	}
+}
+
+func TestWrongBaseOffsetsAreAnError(t *testing.T) {
+	for _, c := range []struct {
+		offsets []int64
+		// records is how many are returned.
+		records int
+		damaged bool
+	}{
+		{[]int64{4, 5, 6}, 3, false},
+		{[]int64{4, 7, 9}, 3, false},
+		{[]int64{4, 261, 6}, 1, true},
+		{[]int64{4, 5, 262}, 2, true},
+		{[]int64{4, 7, 6}, 1, true},
+		{[]int64{4, 5, 2}, 1, true},
+		{[]int64{9, 10, 11}, 3, false},
+	} {
+		f := Fetched{offset: 4}
+		f.response.HighWatermark = 10
+		for _, offset := range c.offsets {
+			batch := recordbatch.MarkerBatch(1, 0, recordbatch.EndTxnMarker{}, 0)
+			recordbatch.Header(batch).SetBaseOffset(offset)
+			f.response.RecordBatches = append(f.response.RecordBatches, batch...)
+		}
+		if records, _, err := f.Records(); len(records) != c.records || (err != nil) != c.damaged {
+			t.Errorf("batches at %v: got %d records and %v, want %d and an error: %v", c.offsets, len(records), err, c.records, c.damaged)
 		}
 	}
 }
