@@ -84,7 +84,7 @@ type Deps struct {
 	Descriptors *fdbudget.Budget
 	// Usage counts and limits what tenants store; nil counts nothing.
 	Usage *tenantusage.Meter
-	// Tiering serves share groups that read below the local log.
+	// Tiering serves share groups that read below the local log, and repairs of damaged segments.
 	Tiering share.Tiering
 	// LogLevel is the level of Logger, which the broker-logger resource shows and alters; nil when it cannot be changed.
 	LogLevel *slog.LevelVar

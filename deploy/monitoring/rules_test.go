@@ -145,6 +145,8 @@ func scenarios() []scenario {
 		{"disk low", "DiskLow", series{free: "140"}, 0},
 		{"disk full", "DiskAlmostFull DiskFull", series{free: "10", "s1 storage_log_dir_full": "1"}, 3},
 		{"disk hangs", "DiskHangs", series{"s1 storage_log_dir_hung": "0 1 0x9"}, 3},
+		{"segment repaired", "DiskDamagesRecords", series{`s1 storage_repaired_segments_total damage="records"`: "0 0 1x9"}, 4},
+		{"damage everywhere", "DamageWithoutCopy", series{`s1 storage_damaged_ranges state="no_copy"`: "1"}, 3},
 		{"controller's disk", "ControllerDiskLow", series{"c3 controller_metadata_dir_free_bytes": "100"}, 0},
 		{"disk failed", "LogDirectoryFailed", series{"s3 storage_offline_replicas": "12"}, 2},
 		{"uncleanable", "CompactionStuck", series{"s1 storage_log_cleaner_uncleanable_partitions_count": "1"}, 0},

@@ -278,6 +278,23 @@ func disks() []signal {
 				action:   "`chancery diagnose` says whether other replicas have taken over. Check the device and the kernel's log.",
 				runbooks: []string{"runbooks/disk-hangs.md"},
 			}}},
+		{title: "Damaged ranges without a copy", unit: "short", legend: "instance log_directory",
+			query: `chancery_storage_damaged_ranges{state="no_copy"}`,
+			alerts: []alert{{
+				name: "DamageWithoutCopy", severity: critical, pending: "1m", when: "> 0",
+				summary:  "Records in {log_directory} on {instance} are damaged, and no intact copy was found.",
+				action:   "`chancery diagnose` names the offsets. Bring back a replica that has them, or give them up.",
+				runbooks: []string{"runbooks/damaged-records.md"},
+			}}},
+		{title: "Segments repaired in an hour, or being repaired", unit: "short", legend: "instance log_directory",
+			query: `sum by (CLUSTER, instance, log_directory) (increase(chancery_storage_repaired_segments_total{damage="records"}[1h])` +
+				` or chancery_storage_damaged_ranges{state="repairing"})`,
+			alerts: []alert{{
+				name: "DiskDamagesRecords", severity: warning, pending: "0m", when: "> 0",
+				summary:  "A segment in {log_directory} on {instance} was found damaged.",
+				action:   "`chancery diagnose` says whether the repair is over. Check the disk, and replace it if that happens again.",
+				runbooks: []string{"runbooks/damaged-records.md"},
+			}}},
 		{title: "Free space of controllers", unit: "percentunit", legend: "instance",
 			query: "chancery_controller_metadata_dir_free_bytes / chancery_controller_metadata_dir_total_bytes",
 			alerts: []alert{{

@@ -19,3 +19,16 @@ func (m *Monitor) hungDisks(context.Context, report.Query) (out report.Result[re
 	}
 	return out
 }
+
+func (m *Monitor) damages(_ context.Context, q report.Query) (out report.Result[report.Damage]) {
+	selects := q.Selects(q.Topics)
+	for _, f := range m.replicas.Damage() {
+		if selects(f.Replica.Topic()) {
+			out.Rows = append(out.Rows, report.Damage{
+				TopicPartition: nameOf(f.Replica), Node: m.id, StartOffset: f.StartOffset, EndOffset: f.EndOffset,
+				NoCopy: f.NoCopy, Reason: f.Reason, Failure: f.Failure,
+			})
+		}
+	}
+	return out
+}

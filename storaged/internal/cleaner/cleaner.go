@@ -81,9 +81,10 @@ type Cleaner struct {
 	threads sync.WaitGroup
 
 	mu sync.Mutex
-	// busy are the logs that are being cleaned, uncleanable those that could not be, with the reason.
+	// busy are the logs that are being cleaned, uncleanable those that could not be, with their number of rewrites at the time.
+	// The next rewrite, such as a repair, gives them another chance.
 	busy        map[Target]bool
-	uncleanable map[Target]error
+	uncleanable map[Target]uint64
 	// dirtiest and lastRun come from the last scan of all logs, delay from the last scan that found a log to clean.
 	dirtiest float64
 	lastRun  time.Time
@@ -99,7 +100,7 @@ func New(o Options) *Cleaner {
 		o.Attend = func(_ Target, work func()) bool { work(); return true }
 	}
 	return &Cleaner{
-		o: o, busy: map[Target]bool{}, uncleanable: map[Target]error{}, lastRun: time.Now(),
+		o: o, busy: map[Target]bool{}, uncleanable: map[Target]uint64{}, lastRun: time.Now(),
 		throttle: ratelimit.NewLimiter(ratelimit.Unlimited, burst),
 	}
 }
@@ -181,7 +182,7 @@ func (c *Cleaner) cleanNext(ctx context.Context, thread int, limits Limits, filt
 
 // cleanOne runs a pass, and reports whether the thread can go on without a pause.
 func (c *Cleaner) cleanOne(ctx context.Context, thread int, next *candidate, limits Limits, filter *recordbatch.Filter) bool {
-	began := time.Now()
+	began, rewrites := time.Now(), next.log.Rewrites()
 	stats, end, err := c.clean(ctx, next, limits, filter, began)
 	switch {
 	case err == nil:
@@ -197,7 +198,7 @@ func (c *Cleaner) cleanOne(ctx context.Context, thread int, next *candidate, lim
 	default:
 		c.o.Logger.Error("compaction failed; marking the log uncleanable", "partition", next.target, "error", err)
 		c.mu.Lock()
-		c.uncleanable[next.target] = err
+		c.uncleanable[next.target] = rewrites
 		c.mu.Unlock()
 		return false
 	}
@@ -233,10 +234,18 @@ func (c *Cleaner) grab(now time.Time) *candidate {
 // measure finds the cleanable range of a log. That may read files, so the lock is not held meanwhile.
 func (c *Cleaner) measure(t Target, now time.Time) (candidate, bool) {
 	l := t.Log()
+	if l == nil || !l.Compacted() {
+		return candidate{}, false
+	}
+	rewrites := l.Rewrites()
 	c.mu.Lock()
-	skip := c.busy[t] || c.uncleanable[t] != nil
+	if c.uncleanable[t] != rewrites {
+		delete(c.uncleanable, t)
+	}
+	_, uncleanable := c.uncleanable[t]
+	skip := c.busy[t] || uncleanable
 	c.mu.Unlock()
-	if skip || l == nil || !l.Compacted() {
+	if skip {
 		return candidate{}, false
 	}
 	var bounds log.CleanBounds
@@ -249,7 +258,7 @@ func (c *Cleaner) measure(t Target, now time.Time) (candidate, bool) {
 		c.o.Logger.Error("cannot determine the cleanable range; marking the log uncleanable", "partition", t, "error", err)
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.uncleanable[t] = err
+		c.uncleanable[t] = rewrites
 	}
 	return candidate{t, l, bounds}, err == nil
 }

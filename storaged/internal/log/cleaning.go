@@ -173,21 +173,32 @@ func (l *Log) BeginCleaning(b CleanBounds) (*Cleaning, error) {
 			return nil, err
 		}
 	}
-	c := &Cleaning{log: l, config: b.Config}
-	l.mu.RLock()
-	c.cuts = l.cuts
-	c.all = l.segments
-	for i, s := range l.segments[:len(l.segments)-1] {
-		if s.base < b.FirstUncleanable {
-			s.retain()
-			c.sources = append(c.sources, CleanSource{Base: s.base, End: l.segments[i+1].base, SizeBytes: s.size, segment: s})
-		}
+	c, err := l.beginRewrite(b.Config, func(s *segment) bool { return s.base < b.FirstUncleanable })
+	if err != nil {
+		return nil, err
 	}
-	l.mu.RUnlock()
 	for i := range c.sources {
 		if err := c.describe(&c.sources[i]); err != nil {
 			c.Close()
 			return nil, err
+		}
+	}
+	return c, nil
+}
+
+// beginRewrite retains the closed segments that are selected.
+func (l *Log) beginRewrite(config *configdef.Topic, selected func(*segment) bool) (*Cleaning, error) {
+	c := &Cleaning{log: l, config: config}
+	if !l.rewriting.CompareAndSwap(nil, c) {
+		return nil, fmt.Errorf("%w: its segments are being rewritten already", ErrCleaningAborted)
+	}
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	c.cuts, c.all = l.cuts, l.segments
+	for i, s := range l.segments[:len(l.segments)-1] {
+		if selected(s) {
+			s.retain()
+			c.sources = append(c.sources, CleanSource{Base: s.base, End: l.segments[i+1].base, SizeBytes: s.size, segment: s})
 		}
 	}
 	return c, nil
@@ -244,6 +255,7 @@ func (c *Cleaning) Close() {
 	}
 	c.sources = nil
 	c.Discard()
+	c.log.rewriting.CompareAndSwap(c, nil)
 }
 
 // Discard removes the segments created since the last Replace.
@@ -258,20 +270,24 @@ func (c *Cleaning) Discard() {
 
 // readError classifies a failed read of a source: it is a disk error unless the log changed under the cleaner.
 func (c *Cleaning) readError(s *CleanSource, err error) error {
-	if c.Alive() != nil || isNotExist(err) {
-		return ErrCleaningAborted // a missing file means that retention deleted the segment
+	if c.Alive() != nil || s.segment.leaving.Load() {
+		return ErrCleaningAborted
 	}
-	if errcode.Of(err) != errcode.UnknownServerError || errors.Is(err, errBatch) {
+	if errors.Is(err, ErrDamaged) || errors.Is(err, errIndex) || errcode.Of(err) == errcode.CorruptMessage || c.log.isFileFault(err) {
+		c.log.suspected(s.Base)
+		return fmt.Errorf("%w %d: %w", ErrDamaged, s.Base, err)
+	}
+	if errcode.Of(err) != errcode.UnknownServerError {
 		return fmt.Errorf("segment %d: %w", s.Base, err)
 	}
 	return errcode.KafkaStorageError.Wrap(fmt.Errorf("clean segment %d of %s: %w", s.Base, c.log.dir, err))
 }
 
-// CleanReader reads the batches of a source.
+// CleanReader reads the batches of a source. It checks them, because the cleaner would give damaged ones a new checksum.
 type CleanReader struct {
 	cleaning *Cleaning
 	source   *CleanSource
-	batches  batchReader
+	batches  *walker
 }
 
 // Read begins at the batch that holds an offset, or at the start of the segment. bufferBytes is how much is read at once.
@@ -287,7 +303,10 @@ func (c *Cleaning) Read(source int, from int64, bufferBytes int) (*CleanReader, 
 			return nil, err
 		}
 	}
-	return &CleanReader{cleaning: c, source: s, batches: batchReader{file: f, at: position, end: s.SizeBytes, bufferBytes: bufferBytes}}, nil
+	v := segmentView{log: c.log, segment: s.segment, size: s.SizeBytes, end: s.End}
+	w := v.walk(f, position)
+	w.ahead = bufferBytes
+	return &CleanReader{cleaning: c, source: s, batches: w}, nil
 }
 
 // positionOf returns the position of an index entry before an offset.
@@ -311,7 +330,7 @@ func (c *Cleaning) positionOf(s *CleanSource, offset int64) (int64, error) {
 
 // Next returns the next batch, valid until the next call; nil at the end.
 func (r *CleanReader) Next() ([]byte, error) {
-	b, err := r.batches.next()
+	b, err := r.batches.step(0)
 	if err != nil {
 		return nil, r.cleaning.readError(r.source, err)
 	}
@@ -333,7 +352,7 @@ func (c *Cleaning) Aborted(from, to int64) ([]AbortedTxn, error) {
 	for _, s := range c.all[max(0, indexOfSegment(c.all, from)):] {
 		list, err := c.log.abortedOf(s)
 		if err != nil {
-			return nil, c.readError(&CleanSource{Base: s.base}, err)
+			return nil, c.readError(&CleanSource{Base: s.base, segment: s}, err)
 		}
 		for _, t := range list {
 			if t.last >= from && t.first < to {

@@ -7,8 +7,6 @@ import (
 	"os"
 
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
@@ -63,12 +61,8 @@ type ClosedSegment struct {
 	Epochs []kafka.EpochStart
 }
 
-var (
-	// ErrNoSegment means that there is no closed segment with that base offset.
-	ErrNoSegment = errors.New("no such closed segment")
-	// ErrIndex means that a segment's indexes do not match its records: RepairIndexes rebuilds them.
-	ErrIndex = errIndex
-)
+// ErrNoSegment means that there is no closed segment with that base offset.
+var ErrNoSegment = errors.New("no such closed segment")
 
 // closedAt returns a reference to a closed segment.
 func (l *Log) closedAt(base int64) (segmentView, error) {
@@ -88,7 +82,7 @@ func (l *Log) closedAt(base int64) (segmentView, error) {
 	return segmentView{}, fmt.Errorf("%w: %d in %s", ErrNoSegment, base, l.dir)
 }
 
-// DescribeClosed checks every batch of a closed segment and that its indexes point at them. It is safe for concurrent use.
+// DescribeClosed checks a closed segment and its indexes, so that no damage is uploaded. It is safe for concurrent use.
 func (l *Log) DescribeClosed(base int64) (*ClosedSegment, error) {
 	v, err := l.closedAt(base)
 	if err != nil {
@@ -104,14 +98,27 @@ func (l *Log) DescribeClosed(base int64) (*ClosedSegment, error) {
 
 func (v *segmentView) describe() (*ClosedSegment, error) {
 	l, s := v.log, v.segment
-	if err := l.loadIndexes(s); err != nil {
+	out := &ClosedSegment{TierSegment: TierSegment{BaseOffset: s.base, EndOffset: v.end, SizeBytes: v.size, MaxTimestampMs: -1}}
+	var err error
+	if out.ProducerSnapshot, err = l.ProducersAt(v.end); err != nil {
 		return nil, err
 	}
-	file, err := l.open(s)
-	if err != nil {
+	var sums storage.Checksummer
+	verdict, err := v.check(func(int) error { return nil }, func(batch header) {
+		_, _ = sums.Write(batch) // never fails
+		out.MaxTimestampMs = max(out.MaxTimestampMs, batch.MaxTimestamp())
+		if n := len(out.Epochs); n == 0 || batch.LeaderEpoch() > out.Epochs[n-1].Epoch {
+			out.Epochs = append(out.Epochs, kafka.EpochStart{Epoch: batch.LeaderEpoch(), StartOffset: batch.BaseOffset()})
+		}
+	})
+	switch {
+	case err != nil:
 		return nil, err
+	case len(verdict.Damage) > 0:
+		return nil, v.readError(&verdict.Damage[0])
+	case verdict.IndexFault != "":
+		return nil, v.readError(fmt.Errorf("%w: %s", errIndex, verdict.IndexFault))
 	}
-	out := &ClosedSegment{TierSegment: TierSegment{BaseOffset: s.base, EndOffset: v.end, SizeBytes: v.size}}
 	for _, f := range []struct {
 		suffix string
 		into   *[]byte
@@ -120,81 +127,11 @@ func (v *segmentView) describe() (*ClosedSegment, error) {
 			return nil, err
 		}
 	}
-	if out.ProducerSnapshot, err = l.ProducersAt(v.end); err != nil {
-		return nil, err
-	}
-	if _, err := parseAbortedTxns(out.TransactionIndex, s.base); err != nil {
-		return nil, err
-	}
-	check := indexCheck{base: s.base, offsets: out.OffsetIndex, times: out.TimeIndex}
-	read := batchReader{file: file, end: v.size}
-	position := int64(0)
-	var sums storage.Checksummer
-	out.MaxTimestampMs = -1
-	for {
-		batch, err := read.next()
-		if err == nil && batch == nil {
-			break
-		}
-		if err == nil && !recordbatch.CheckCRC(batch) {
-			err = fmt.Errorf("%w at %d: checksum", errBatch, position)
-		}
-		if err != nil {
-			return nil, errcode.CorruptMessage.Wrap(fmt.Errorf("segment %d of %s: %w", s.base, l.dir, err))
-		}
-		h := header(batch)
-		_, _ = sums.Write(batch) // never fails
-		out.MaxTimestampMs = max(out.MaxTimestampMs, h.MaxTimestamp())
-		check.batch(h, position)
-		if n := len(out.Epochs); n == 0 || h.LeaderEpoch() > out.Epochs[n-1].Epoch {
-			out.Epochs = append(out.Epochs, kafka.EpochStart{Epoch: h.LeaderEpoch(), StartOffset: h.BaseOffset()})
-		}
-		position += int64(len(batch))
-	}
-	if err := check.done(v.end); err != nil {
-		return nil, fmt.Errorf("segment %d of %s: %w", s.base, l.dir, err)
-	}
 	out.BlockCRCs, out.CRC32C = sums.Sums()
 	if len(out.Epochs) > 0 {
 		out.Epochs[0].StartOffset = s.base
 	}
 	return out, nil
-}
-
-// indexCheck walks the indexes along with the batches.
-type indexCheck struct {
-	base           int64
-	offsets, times []byte
-	wrong          string
-}
-
-// batch checks the offset index entry that points at a batch, if there is one.
-func (c *indexCheck) batch(h header, position int64) {
-	if len(c.offsets) < offsetEntryBytes || c.wrong != "" {
-		return
-	}
-	switch at := entryPosition(c.offsets); {
-	case at == position:
-		if c.base+entryOffset(c.offsets) < h.BaseOffset() {
-			c.wrong = fmt.Sprintf("an entry of the offset index has offset %d at %d, where %d begins", c.base+entryOffset(c.offsets), position, h.BaseOffset())
-		}
-		c.offsets = c.offsets[offsetEntryBytes:]
-	case at < position:
-		c.wrong = fmt.Sprintf("an entry of the offset index points at %d, where no batch begins", at)
-	}
-}
-
-func (c *indexCheck) done(end int64) error {
-	if c.wrong == "" && len(c.offsets) > 0 {
-		c.wrong = "the offset index points beyond the segment"
-	}
-	if n := len(c.times); c.wrong == "" && n >= timeEntryBytes && c.base+entryTimeOffset(c.times[n-timeEntryBytes:]) >= end {
-		c.wrong = "the time index points beyond the segment"
-	}
-	if c.wrong != "" {
-		return fmt.Errorf("%w: %s", errIndex, c.wrong)
-	}
-	return nil
 }
 
 // ReadClosed reads bytes of a closed segment's records. It is safe for concurrent use.
@@ -208,29 +145,16 @@ func (l *Log) ReadClosed(base, position int64, p []byte) error {
 		return fmt.Errorf("%w: %d bytes at %d of %d in %s: %w", ErrNoSegment, len(p), position, v.size, l.dir, io.ErrUnexpectedEOF)
 	}
 	file, err := l.open(v.segment)
-	if err != nil {
-		return err
+	if err == nil {
+		err = readFull(file, p, position)
 	}
-	if err := readFull(file, p, position); err != nil {
+	if err != nil {
 		return v.readError(err)
 	}
 	if v.moved() {
 		return fmt.Errorf("%w: %s was truncated or deleted", ErrNoSegment, l.dir)
 	}
 	return nil
-}
-
-// RepairIndexes rebuilds a segment's indexes from its records. Writer only.
-func (l *Log) RepairIndexes(base int64) error {
-	if err := l.writable(); err != nil {
-		return err
-	}
-	i := l.segmentAt(base)
-	if i < 0 || l.segments[i].base != base {
-		return nil
-	}
-	l.logger.Warn("rebuilding the indexes of a segment", "segment", base)
-	return l.rebuildIndexes(l.segments[i])
 }
 
 // ProducersAt returns the producer snapshot at an offset; empty when there is none. It is safe for concurrent use.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,7 +18,7 @@ func isNotExist(err error) bool { return errors.Is(err, os.ErrNotExist) }
 
 // load opens or creates the files and runs recovery where needed.
 func (l *Log) load(clean, verified bool) error {
-	entries, err := l.prepareDir(verified)
+	entries, err := l.prepareDir(clean, verified)
 	if err != nil {
 		return err
 	}
@@ -85,7 +86,7 @@ func (l *Log) load(clean, verified bool) error {
 }
 
 // prepareDir creates or checks the directory, unless it has been verified, and returns its files after any cleanup.
-func (l *Log) prepareDir(verified bool) ([]os.DirEntry, error) {
+func (l *Log) prepareDir(clean, verified bool) ([]os.DirEntry, error) {
 	if !verified {
 		if err := l.fs.MkdirAll(l.dir, 0o755); err != nil {
 			return nil, err
@@ -95,11 +96,19 @@ func (l *Log) prepareDir(verified bool) ([]os.DirEntry, error) {
 		}
 	}
 	entries, err := l.fs.ReadDir(l.dir)
+	if err != nil {
+		return nil, err
+	}
+	durable := l.recoveryPoint
+	if clean {
+		durable = math.MaxInt64
+	}
+	marked, err := l.markMissingSegments(entries, durable)
 	if err == nil {
 		err = l.cleanUp(entries)
 	}
-	// Only a swap changes the files that make up the log.
-	if err == nil && slices.ContainsFunc(entries, func(e os.DirEntry) bool { return strings.HasSuffix(e.Name(), swapSuffix) }) {
+	// Nothing else changes the files that make up the log.
+	if err == nil && (marked || slices.ContainsFunc(entries, isSwap)) {
 		return l.fs.ReadDir(l.dir)
 	}
 	return entries, err

@@ -76,6 +76,10 @@ type Options struct {
 	ShortOfSpace func() bool
 	// MaxSegmentBytes, if set, returns a size at which segments roll whatever segment.bytes is; 0 for none.
 	MaxSegmentBytes func() int64
+	// CheckReads makes Read check the batches that it returns, unless they are new; see Age.
+	CheckReads bool
+	// Suspected, if set, is called from any goroutine that runs into damage, with the base offset of a segment to Check.
+	Suspected func(baseOffset int64)
 	// Rolled, if set, is called by the writer after it rolls a new segment, so that another goroutine can flush the previous
 	// one.
 	Rolled func()
@@ -109,6 +113,9 @@ func (o *Options) fill() {
 	if o.ShortOfSpace == nil {
 		o.ShortOfSpace = func() bool { return false }
 	}
+	if o.Suspected == nil {
+		o.Suspected = func(int64) {}
+	}
 	if o.Jitter == nil {
 		o.Jitter = rand.Int64N
 	}
@@ -132,6 +139,8 @@ type Log struct {
 	jitter       func(int64) int64
 	rolled       func()
 	shortOfSpace func() bool
+	suspected    func(int64)
+	checkReads   bool
 	// recoveryPointFell and segmentLimit may be nil.
 	segmentLimit      func() int64
 	recoveryPointFell func()
@@ -152,6 +161,11 @@ type Log struct {
 	lost   atomic.Bool
 	// highestEpoch is what HighestEpoch returns.
 	highestEpoch atomic.Int32
+
+	// aging is the log end offset at the last call of Age, and aged that at the call before.
+	aged, aging atomic.Int64
+	// rewriting is the compaction or restore in progress. Two would write to the same files.
+	rewriting atomic.Pointer[Cleaning]
 
 	// ioMu serializes truncation and flushing.
 	ioMu sync.Mutex
@@ -199,6 +213,7 @@ func Open(o Options) (*Log, error) {
 		now: o.Now, after: o.After, jitter: o.Jitter, rolled: o.Rolled, shortOfSpace: o.ShortOfSpace, config: o.Config,
 		logStart: o.LogStartOffset, recoveryPoint: o.RecoveryPoint, cleanedTo: o.CleanedTo, firstUnstable: -1,
 	}
+	l.suspected, l.checkReads = o.Suspected, o.CheckReads
 	l.producers.expiration = o.ProducerIDExpiration
 	l.lastFlush, l.segmentLimit = o.Now(), o.MaxSegmentBytes
 	var err error
@@ -213,6 +228,8 @@ func Open(o Options) (*Log, error) {
 	}
 	if err == nil {
 		l.recoveryPointFell = o.RecoveryPointLowered
+		l.aged.Store(l.logEnd)
+		l.aging.Store(l.logEnd)
 		l.mu.Lock()
 		for _, s := range l.segments {
 			s.closeFiles()
@@ -340,8 +357,8 @@ func (l *Log) RecoveryPoint() int64 {
 	return l.recoveryPoint
 }
 
-// changesNow returns the number of truncations and cleaner swaps so far.
-func (l *Log) changesNow() uint64 {
+// Rewrites returns the number of truncations, compactions and repairs since the log was opened.
+func (l *Log) Rewrites() uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.changes

@@ -24,6 +24,7 @@ const (
 type Pools struct {
 	pages     sync.Pool // *[]byte, a page of the time index, the larger one; also for scans
 	appenders sync.Pool // *appender
+	walks     sync.Pool // *[]byte
 	copies    copyPool
 }
 

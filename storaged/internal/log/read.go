@@ -21,18 +21,30 @@ const readRetries = 10
 //
 // It is safe for concurrent use. The caller must release the records.
 func (l *Log) Read(offset int64, maxBytes int, limit int64, minOne bool) (storage.Records, error) {
+	return l.readRetrying(readRequest{offset: offset, maxBytes: maxBytes, limit: limit, minOne: minOne})
+}
+
+// readRequest holds the arguments of Read. check makes it check the batches, whatever their age.
+type readRequest struct {
+	offset, limit int64
+	maxBytes      int
+	minOne, check bool
+}
+
+func (l *Log) readRetrying(req readRequest) (storage.Records, error) {
 	for range readRetries {
-		r, err := l.read(offset, maxBytes, limit, minOne)
+		r, err := l.read(req)
 		if errors.Is(err, errMoved) {
 			l.awaitNames()
 			continue
 		}
 		return r, err
 	}
-	return storage.Records{}, errcode.UnknownServerError.Wrap(fmt.Errorf("read %s at %d: %w", l.dir, offset, errMoved))
+	return storage.Records{}, errcode.UnknownServerError.Wrap(fmt.Errorf("read %s at %d: %w", l.dir, req.offset, errMoved))
 }
 
-func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (storage.Records, error) {
+func (l *Log) read(req readRequest) (storage.Records, error) {
+	offset := req.offset
 	l.mu.RLock()
 	if offset < l.logStart || offset > l.logEnd {
 		start, end := l.logStart, l.logEnd
@@ -45,11 +57,11 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (storag
 		l.mu.RUnlock()
 		return storage.Records{}, errcode.OffsetMovedToTieredStorage.Errorf("The offset %d is in the remote tier; the local log begins at %d.", offset, start)
 	}
-	limit = min(limit, l.logEnd)
+	req.limit = min(req.limit, l.logEnd)
 	v, ok := l.viewOf(offset)
 	l.mu.RUnlock()
-	for ok && offset < limit {
-		r, found, err := v.read(offset, maxBytes, limit, minOne)
+	for ok && req.offset < req.limit {
+		r, found, err := v.read(req)
 		v.close()
 		if err != nil {
 			return storage.Records{}, v.readError(err)
@@ -62,9 +74,9 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (storag
 			return r, nil
 		}
 		// The cleaner removed everything at or after the offset in this segment. Continue in the next one.
-		offset = v.end
+		req.offset = v.end
 		l.mu.RLock()
-		v, ok = l.viewOf(offset)
+		v, ok = l.viewOf(req.offset)
 		l.mu.RUnlock()
 	}
 	if ok {
@@ -134,8 +146,9 @@ func (v *segmentView) prepare() error {
 		return nil
 	}
 	err := v.log.loadIndexes(v.segment)
-	if errors.Is(err, errIndex) {
+	if errors.Is(err, errIndex) || err != nil && v.log.isFileFault(err) {
 		// A corrupt index on an old segment only costs a scan from the segment's start.
+		v.suspect()
 		v.log.logger.Warn("ignoring a corrupt index", "segment", v.segment.base, "error", err)
 		v.offsets = index{entry: offsetEntryBytes}
 		v.loaded = true
@@ -164,37 +177,35 @@ func (v *segmentView) moved() bool {
 	return v.log.changes != v.changes || v.segment.leaving.Load() || v.log.closed.Load()
 }
 
-// readError distinguishes a file that was truncated during the read from a corrupt one.
-func (v *segmentView) readError(err error) error {
-	if v.moved() {
-		return errMoved
+// span returns the first batch of a read, and the position at which the read ends. The batch has size 0 if there is none.
+func (v *segmentView) span(r readRequest) (first recentBatch, end int64, err error) {
+	if l := v.log; r.check || l.checkReads && (!v.active || r.offset < l.aged.Load()) {
+		return v.checkedSpan(r)
 	}
-	if errcode.Of(err) != errcode.UnknownServerError {
-		return err
+	if first, err = v.find(r.offset); err != nil || first.size == 0 {
+		return first, 0, err
 	}
-	return errcode.KafkaStorageError.Wrap(fmt.Errorf("read segment %d of %s: %w", v.segment.base, v.log.dir, err))
-}
-
-// read returns the batches of this segment; false when there is none at or after the offset.
-func (v *segmentView) read(offset int64, maxBytes int, limit int64, minOne bool) (storage.Records, bool, error) {
-	first, err := v.find(offset)
-	if err != nil || first.size == 0 {
-		return storage.Records{}, false, err
-	}
-	end := v.size
-	if limit < v.end {
-		last, err := v.find(limit)
+	end = v.size
+	if r.limit < v.end {
+		last, err := v.find(r.limit)
 		if err != nil {
-			return storage.Records{}, false, err
+			return first, 0, err
 		}
 		if last.size != 0 {
 			end = last.position
 		}
 	}
-	if end-first.position > int64(maxBytes) {
-		if end, err = v.cut(first, max(maxBytes, 0), minOne); err != nil {
-			return storage.Records{}, false, err
-		}
+	if end-first.position > int64(r.maxBytes) {
+		end, err = v.cut(first, max(r.maxBytes, 0), r.minOne)
+	}
+	return first, end, err
+}
+
+// read returns the batches of this segment; false when there is none at or after the offset.
+func (v *segmentView) read(r readRequest) (storage.Records, bool, error) {
+	first, end, err := v.span(r)
+	if err != nil || first.size == 0 {
+		return storage.Records{}, false, err
 	}
 	if end <= first.position {
 		return storage.Records{}, true, nil
@@ -207,7 +218,7 @@ func (v *segmentView) read(offset int64, maxBytes int, limit int64, minOne bool)
 		return storage.Records{}, false, err
 	}
 	if pinned == nil {
-		records, err := v.copyOut(first, int(end-first.position), minOne)
+		records, err := v.copyOut(first, int(end-first.position), r.minOne)
 		return records, true, err
 	}
 	v.segment.retain()
@@ -393,6 +404,10 @@ func (l *Log) AbortedTransactions(from, to int64) ([]storage.AbortedTransaction,
 		if l.closed.Load() {
 			return nil, errNotHere
 		}
+		if errors.Is(err, errIndex) || err != nil && l.isFileFault(err) {
+			l.suspected(s.base)
+			err = fmt.Errorf("%w: %w", ErrDamaged, err)
+		}
 		if err != nil {
 			return nil, errcode.KafkaStorageError.Wrap(fmt.Errorf("transaction index of segment %d of %s: %w", s.base, l.dir, err))
 		}
@@ -433,7 +448,7 @@ func (l *Log) abortedOf(s *segment) ([]abortedTxn, error) {
 func (l *Log) ReadCommitted(offset int64, maxBytes int, limit int64, minOne bool) (storage.Records, []storage.AbortedTransaction, error) {
 	for range readRetries {
 		// The cleaner drops an aborted transaction together with its records, so both must be read on the same side of a swap.
-		before := l.changesNow()
+		before := l.Rewrites()
 		r, err := l.Read(offset, maxBytes, limit, minOne)
 		if err != nil {
 			return r, nil, err
@@ -441,7 +456,7 @@ func (l *Log) ReadCommitted(offset int64, maxBytes int, limit int64, minOne bool
 		aborted, err := l.AbortedTransactions(offset, limit)
 		l.awaitNames() // A swap renames the indexes before it counts as a change.
 		// Retention takes a segment's aborted transactions with it, while the records that were read stay valid.
-		if l.changesNow() == before && offset >= l.LocalLogStartOffset() {
+		if l.Rewrites() == before && offset >= l.LocalLogStartOffset() {
 			return r, aborted, err
 		}
 		r.Release()

@@ -1,7 +1,6 @@
 package log
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -327,8 +326,6 @@ type batchReader struct {
 	file vfs.File
 	at   int64 // file position of the byte after buf
 	end  int64
-	// bufferBytes is how much is read at once, recoverBuffer if 0.
-	bufferBytes int
 
 	buf  []byte
 	rest []byte // the unconsumed part of buf
@@ -366,7 +363,7 @@ func (b *batchReader) want(n int) error {
 		return nil
 	}
 	left := len(b.rest) + int(b.end-b.at)
-	if size := max(n, min(cmp.Or(b.bufferBytes, recoverBuffer), left)); cap(b.buf) < size {
+	if size := max(n, min(recoverBuffer, left)); cap(b.buf) < size {
 		old := b.rest
 		b.buf = make([]byte, size)
 		b.rest = b.buf[:copy(b.buf, old)]

@@ -29,6 +29,8 @@ type segment struct {
 
 	// leaving is set when the files are being removed or replaced by another segment's: they must no longer be opened by name.
 	leaving atomic.Bool
+	// sparse is set once the batches have shown that they are compacted.
+	sparse atomic.Bool
 	// refs counts the users of the files: the log and each outstanding region. The last release closes them.
 	refs atomic.Int32
 

@@ -234,12 +234,10 @@ func TestDescribeClosed(t *testing.T) {
 	if err := os.WriteFile(index, broken, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := f.DescribeClosed(first.BaseOffset); !errors.Is(err, ErrIndex) {
-		t.Fatalf("got %v, want %v", err, ErrIndex)
+	if _, err := f.DescribeClosed(first.BaseOffset); !errors.Is(err, ErrDamaged) {
+		t.Fatalf("got %v, want %v", err, ErrDamaged)
 	}
-	if err := f.RepairIndexes(first.BaseOffset); err != nil {
-		t.Fatal(err)
-	}
+	f.restore(first.BaseOffset, log)
 	if got, err = f.DescribeClosed(first.BaseOffset); err != nil || !bytes.Equal(got.OffsetIndex, want) {
 		t.Fatalf("got %v, %v, %v, want both indexes equal", err, got.OffsetIndex, want)
 	}

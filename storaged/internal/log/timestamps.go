@@ -91,12 +91,12 @@ func (l *Log) OffsetOfMaxTimestamp() (TimestampOffset, bool, error) {
 func (l *Log) retryTimes(f func() (TimestampOffset, bool, error)) (TimestampOffset, bool, error) {
 	for range readRetries {
 		// A missing segment was either deleted or replaced. Only a replacement requires another search.
-		before := l.changesNow()
+		before := l.Rewrites()
 		t, found, err := f()
 		if l.closed.Load() {
 			return TimestampOffset{}, false, errNotHere
 		}
-		if !errors.Is(err, errMoved) && l.changesNow() == before {
+		if !errors.Is(err, errMoved) && l.Rewrites() == before {
 			return t, found, err
 		}
 		l.awaitNames()

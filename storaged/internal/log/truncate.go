@@ -409,13 +409,31 @@ func (l *Log) deleteByTime(now time.Time, maxMs int64) error {
 	return l.deleteWhile(func(i int) (bool, error) {
 		t, err := l.retentionTime(l.segments[i], now)
 		if errors.Is(err, errIndex) {
-			if err := l.rebuildIndexes(l.segments[i]); err != nil {
-				return false, err
-			}
-			t, err = l.retentionTime(l.segments[i], now)
+			// The records may be what is damaged, and rebuilding the indexes here would hide that.
+			l.suspected(l.segments[i].base)
+			t, err = l.timeWithoutIndex(l.segments[i])
 		}
 		return err == nil && now.UnixMilli()-t > maxMs, err
 	})
+}
+
+// timeWithoutIndex returns the largest timestamp in a segment's headers. If that cannot be read, it is the time of the last write.
+func (l *Log) timeWithoutIndex(s *segment) (int64, error) {
+	largest := int64(-1)
+	err := l.eachHeader(s, 0, func(h header, _ int64) error {
+		largest = max(largest, newestIn(h))
+		return nil
+	})
+	if err == nil && largest >= 0 {
+		return largest, nil
+	}
+	info, err := l.fs.Stat(s.path(logSuffix))
+	if isNotExist(err) {
+		return s.created.UnixMilli(), nil
+	} else if err != nil {
+		return 0, err
+	}
+	return info.ModTime().UnixMilli(), nil
 }
 
 // deleteWhile deletes segments, oldest first, while a condition holds and they lie below the high watermark. It rolls a new

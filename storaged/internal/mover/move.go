@@ -123,8 +123,11 @@ func (m *move) ask() {
 	})
 }
 
-// failed ends a move whose directory has failed.
+// failed ends a move whose directory has failed. One that has met a damaged segment waits for its repair.
 func (m *move) failed(err error) next {
+	if errors.Is(err, log.ErrDamaged) {
+		return next{pause: pollInterval}
+	}
 	d := m.to
 	if errors.Is(err, errSource) {
 		d = m.from

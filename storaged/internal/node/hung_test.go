@@ -119,10 +119,12 @@ func TestHungFollowerHoldsUpNobody(t *testing.T) {
 		h.awaitHung(t)
 		shrink := metarecord.NewPartitionChange(h.stuck, 0)
 		shrink.ISR = []int32{2}
+		h.set(func() { h.refuse = errcode.IneligibleReplica }) // As the controller does while the disk hangs.
 		h.commit(shrink)
 		if r := <-waiting; r.Error != errcode.None {
 			t.Errorf("got %s, want an acknowledgement before replica.lag.time.max.ms", r.Error.Name())
 		}
+		h.set(func() { h.refuse = errcode.None })
 		h.answer()
 		eventually(t, "the replica is back in the ISR", func() bool { return sameSet(h.partition(h.stuck).ISR, 1, 2) })
 	})

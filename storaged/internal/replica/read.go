@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/internal/log"
 	"chancery.example/chancery.git/storaged/internal/partition"
 )
 
@@ -127,8 +128,12 @@ func (r *Replica) readFailed(p *storage.FetchPartition, v *View, err error) stor
 	return FailedFetch(p, r.readError(err), v.CurrentLeader())
 }
 
-// readError maps a log error to a code. A disk that does not return what was written takes the log directory offline.
+// readError maps a log error to a code. A disk that fails as a whole takes the log directory offline.
 func (r *Replica) readError(err error) errcode.Code {
+	if errors.Is(err, log.ErrDamaged) {
+		// Clients retry this code, by when the segment is repaired or another replica leads. The scrubber logs the damage.
+		return errcode.KafkaStorageError
+	}
 	code := errcode.Of(err)
 	switch code {
 	case errcode.UnknownServerError:

@@ -172,6 +172,11 @@ func (r *Replica) Key() kafka.TopicIDPartition { return r.key }
 // Topic is the topic's name.
 func (r *Replica) Topic() string { return r.topic }
 
+// Name is the partition's name.
+func (r *Replica) Name() kafka.TopicPartition {
+	return kafka.TopicPartition{Topic: r.topic, Partition: r.key.Partition}
+}
+
 // Shards returns the kind of coordinator shards that the topic stores, or 0 for an ordinary topic.
 func (r *Replica) Shards() metadata.ShardKind { return r.shards }
 

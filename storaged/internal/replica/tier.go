@@ -158,22 +158,12 @@ func (r *Replica) admitTier(q *storagev1.UpdateTierPartition, metadataOffset int
 	return errcode.None
 }
 
-// DescribeSegment checks a closed segment and returns its indexes and checksums. Corrupt indexes are rebuilt first.
+// DescribeSegment checks a closed segment and returns its indexes and checksums.
 func (r *Replica) DescribeSegment(q *storagev1.DescribeSegmentRequest) (*storagev1.DescribeSegmentResponse, errcode.Code) {
 	if code := r.View().Check(q.GetLeaderEpoch(), !q.GetAnyReplica()); code != errcode.None {
 		return nil, code
 	}
 	s, err := r.Log().DescribeClosed(q.GetBaseOffset())
-	if errors.Is(err, log.ErrIndex) {
-		r.Do(func() {
-			if r.usable() {
-				err = r.Log().RepairIndexes(q.GetBaseOffset())
-			}
-		})
-		if err == nil {
-			s, err = r.Log().DescribeClosed(q.GetBaseOffset())
-		}
-	}
 	if err != nil {
 		return nil, r.tierFailed(err)
 	}

@@ -5,7 +5,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/replica"
 	"chancery.example/chancery.git/storaged/internal/space"
@@ -76,7 +75,7 @@ func (s *Set) writeCheckpoint(c *checkpoint, d *logdir.Dir, disk *space.FS) {
 			continue
 		}
 		if o, ok := c.offset(r); ok {
-			offsets[nameOf(r)] = o
+			offsets[r.Name()] = o
 		}
 	}
 	for p := range s.eachWaiting {
@@ -94,8 +93,4 @@ func (s *Set) writeCheckpoint(c *checkpoint, d *logdir.Dir, disk *space.FS) {
 		file.written = nil // After a lack of space, the next call tries again.
 		s.LogFailed(d, err)
 	}
-}
-
-func nameOf(r *replica.Replica) kafka.TopicPartition {
-	return kafka.TopicPartition{Topic: r.Topic(), Partition: r.Key().Partition}
 }

@@ -4,6 +4,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/storaged/internal/cleaner"
 	"chancery.example/chancery.git/storaged/internal/replica"
+	"slices"
 )
 
 // newCleaner creates the cleaner of the node's logs. It is started with the other tasks.
@@ -11,8 +12,9 @@ func newCleaner(s *Set) *cleaner.Cleaner {
 	return cleaner.New(cleaner.Options{
 		Targets: func() []cleaner.Target {
 			var out []cleaner.Target
+			damaged := s.damagedReplicas()
 			for _, r := range s.All() {
-				if _, postponed := s.postponed.Load(r); !postponed && r.Log() != nil && !r.View().Failed && !r.Disk().Hung {
+				if _, postponed := s.postponed.Load(r); !postponed && r.Log() != nil && !r.View().Failed && !r.Disk().Hung && !slices.Contains(damaged, r) {
 					out = append(out, r)
 				}
 			}

@@ -82,14 +82,14 @@ func (s *Set) remove(keys []kafka.TopicIDPartition) {
 		s.fetchers.Stop(r.Key())
 		_, waited := s.waiting.LoadAndDelete(r.Key())
 		moving := s.moves.To(r.Key()) != nil
-		deleted := s.onFiles(nameOf(r), func() bool { return hangs(r.Dir()) || moving && s.anyHangs() }, func() {
+		deleted := s.onFiles(r.Name(), func() bool { return hangs(r.Dir()) || moving && s.anyHangs() }, func() {
 			s.moves.Cancel(r.Key())
 			if err := s.closeAndDelete(r, waited); err != nil {
 				s.LogFailed(r.Dir(), err)
 			}
 		})
 		if !deleted {
-			s.dirs.Prefer(nameOf(r), r.Dir()) // Two directories must not have a replica of the same name.
+			s.dirs.Prefer(r.Name(), r.Dir()) // Two directories must not have a replica of the same name.
 		}
 		if d := r.Dir(); d != nil {
 			s.dirs.Removed(d)
@@ -214,6 +214,8 @@ func (s *Set) logOptions(k kafka.TopicIDPartition, topic string, dir *logdir.Dir
 		Codecs:               s.env.Codecs, Pools: &s.pools, FS: disk, Logger: s.o.Logger,
 		After:                func(delay time.Duration, remove func()) { dir.Volume().RemoveAfter(topic, delay, remove) },
 		MaxSegmentBytes:      s.segmentLimitOf(topic),
+		CheckReads:           s.o.Static.Bool("log.read.check.enable"),
+		Suspected:            func(baseOffset int64) { s.suspect(k, dir, baseOffset) },
 		ShortOfSpace:         func() bool { return dir.Volume().Level() > space.Normal },
 		RecoveryPointLowered: func() { s.writeCheckpoint(&s.checkpoints.recoveryPoints, dir, disk) },
 	}

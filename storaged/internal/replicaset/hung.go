@@ -96,7 +96,7 @@ func (s *Set) checkDisks() {
 	s.watchdog.troubled = troubled
 }
 
-// Disks describes the log directories that hang or have hung, for the controller.
+// Disks describes the log directories that hang or have hung, and the damaged replicas, for the controller.
 func (s *Set) Disks() (out heartbeat.Disks) {
 	for _, d := range s.dirs.Online() {
 		if state := d.Watch().State(); state.Hung {
@@ -104,6 +104,9 @@ func (s *Set) Disks() (out heartbeat.Disks) {
 		} else if state.Troubled() {
 			out.Recovering = append(out.Recovering, d.ID())
 		}
+	}
+	for _, r := range s.damagedReplicas() {
+		out.Damaged = append(out.Damaged, r.Key())
 	}
 	return out
 }

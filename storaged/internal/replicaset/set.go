@@ -48,6 +48,8 @@ type Options struct {
 	Controller controllerlink.Controller
 	// FS holds the logs; nil means the operating system's file system.
 	FS vfs.FS
+	// Tiering, if set, is where damaged segments of tiered topics may be restored from.
+	Tiering Tiering
 	// Coordinators verify transactions. If nil, appends that need verification are rejected.
 	Coordinators transactionclient.Coordinators
 	// Usage has the tenants' limits and what they use; nil has none.
@@ -91,6 +93,7 @@ type background struct {
 	checkpoints checkpoints
 	tasks       []task
 	running     sync.WaitGroup
+	scrubbers   scrubbers
 	watchdog    watchdog
 	// stalled holds the followers, and postponed the compactions, that wait for disk space. The keys are replicas.
 	stalled, postponed sync.Map
@@ -190,6 +193,7 @@ func (s *Set) Start(dirs *logdir.Set) {
 	s.startWatchdog()
 	s.checkSpace()
 	s.moves = newMoves(s)
+	s.startScrubbers()
 	for _, t := range s.tasks {
 		s.running.Go(func() { t.repeat(s.stopping) })
 	}
@@ -207,6 +211,7 @@ func (s *Set) Stop() {
 	s.images.applying.Lock()
 	defer s.images.applying.Unlock()
 	s.running.Wait()
+	s.stopScrubbers()
 	s.cleaner.Stop()
 	s.fetchers.Close()
 	awaitUnless(inBackground(s.moves.Close), s.anyHangs)

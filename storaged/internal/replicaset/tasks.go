@@ -48,6 +48,7 @@ func (s *Set) scheduleMaintenance() {
 	s.Schedule(reopenInterval, s.openWaiting)
 	s.Schedule(waitingInterval, s.checkWaiting)
 	s.Schedule(time.Second, s.writeIndexes)
+	s.Schedule(time.Second, s.age)
 	every("replica.high.watermark.checkpoint.interval.ms", func() { s.write(&s.checkpoints.highWatermarks) })
 	every("log.flush.offset.checkpoint.interval.ms", func() { s.write(&s.checkpoints.recoveryPoints) })
 	every("log.flush.offset.checkpoint.interval.ms", func() { s.write(&s.checkpoints.cleanerOffsets) })

@@ -105,7 +105,7 @@ func (s *Set) closeAndDelete(r *replica.Replica, waited bool) error {
 		s.openLogs.Add(-1)
 	}
 	if waited && r.Dir().Err() == nil {
-		err = errors.Join(err, s.removeFiles(r.Dir(), nameOf(r)))
+		err = errors.Join(err, s.removeFiles(r.Dir(), r.Name()))
 	}
 	return err
 }

@@ -1,0 +1,77 @@
+package e2e
+
+import (
+	"encoding/binary"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
+)
+
+// damageBatch changes the last byte of the batch that begins at an offset, in a node's first segment of a topic.
+func (o *operator) damageBatch(node, topic string, offset, next int64) {
+	o.t.Helper()
+	name := filepath.Join(o.replicaDir(node, topic), "00000000000000000000.log")
+	data, err := os.ReadFile(name)
+	if err != nil {
+		o.t.Fatal(err)
+	}
+	for at := 0; at < len(data); {
+		base, size := int64(binary.BigEndian.Uint64(data[at:])), 12+int(binary.BigEndian.Uint32(data[at+8:]))
+		if at += size; offset <= base && base < next {
+			data[at-1] ^= 1
+		}
+	}
+	if err := os.WriteFile(name, data, 0o644); err != nil {
+		o.t.Fatal(err)
+	}
+}
+
+// Offsets 20 to 29 are damaged on the leader alone, and 40 to 49 on both replicas.
+func TestDamagedRecordsRunbook(t *testing.T) {
+	t.Parallel()
+	const page = "docs/runbooks/damaged-records.md"
+	o := startOperator(t, testkit.PlaygroundOptions{Controllers: 1, Storage: 2, Coordinators: 1, Gateways: 1, NoNodePorts: true,
+		Properties: map[string]string{"min.insync.replicas": "1"}})
+	adm := kadm.NewClient(newClient(t, o.Bootstrap))
+	createTopics(t.Context(), t, adm, 1, 2, nil, "orders")
+	for from := int64(0); from < 60; from += 10 {
+		fill(t, o.Bootstrap, "orders", 0, from, from+10)
+	}
+	for _, node := range []string{"storage-1", "storage-2"} {
+		o.Stop(node)
+		o.damageBatch(node, "orders", 40, 50)
+		if node == "storage-1" {
+			o.damageBatch(node, "orders", 20, 30)
+		}
+		o.Restart(node)
+		awaitInSync(t, adm, "orders")
+	}
+	if got, err := o.try("gateway-1", "chancery consume orders -o name --timeout 3s -b gateway:9092"); err == nil {
+		t.Fatalf("consume succeeds with %q, want a failure at the damage", got)
+	}
+	giveUp := testkit.ManualCommands(t, page, "Give the offsets up")
+	wait.Until(t, "a finding with the lost offsets", func() error {
+		got, _ := o.try("gateway-1", testkit.ManualCommands(t, page, "Find the offsets")[0])
+		if want := "log.accepted.losses+=orders:0:40-49"; !strings.Contains(got, want) {
+			return fmt.Errorf("diagnose says %s, want %q", got, want)
+		}
+		return nil
+	})
+	awaitProbe(t, o.adminOf("storage-1")+"/readyz", "no intact copy")
+	o.run("gateway-1", giveUp[0])
+	for _, node := range []string{"storage-1", "storage-2"} {
+		awaitProbe(t, o.adminOf(node)+"/metrics", `damage="records",log_directory="`+filepath.Dir(o.replicaDir(node, "orders"))+`"} 1`)
+	}
+	o.run("gateway-1", giveUp[1])
+	got, err := o.try("gateway-1", "chancery consume orders -o name -b gateway:9092")
+	if err != nil || strings.Count(got, "orders:0@") != 50 || strings.Contains(got, "@45") {
+		t.Errorf("got %s, %v, want all offsets but 40 to 49", got, err)
+	}
+}

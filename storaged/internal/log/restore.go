@@ -1,0 +1,308 @@
+package log
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Restore writes closed segments anew from batches that come from anywhere, and swaps them in as the cleaner does. The new segments
+// begin where the old ones did. It belongs to one goroutine, except that the log's writer calls Commit while that goroutine waits.
+type Restore struct {
+	cleaning *Cleaning
+	epochs   epochs
+	// source is the index of the old segment that current replaces. next is the offset after what has been written.
+	source  int
+	current *CleanedSegment
+	next    int64
+	// listed are the entries of the old transaction indexes, which may be wrong.
+	listed       []abortedTxn
+	transactions *transactions
+}
+
+// RollPast closes the segment at a base offset if it is the active one, so that it can be restored. Writer only.
+func (l *Log) RollPast(base int64) error {
+	if l.active().base != base {
+		return nil
+	}
+	return l.Roll()
+}
+
+// BeginRestore prepares to replace the closed segments from the one at a base offset through the one that holds another offset. The
+// caller must Close the result. It returns ErrCleaningAborted while the log is being compacted. It is safe for concurrent use.
+func (l *Log) BeginRestore(base, through int64) (*Restore, error) {
+	if err := l.writable(); err != nil {
+		return nil, err
+	}
+	c, err := l.beginRewrite(l.Config(), func(s *segment) bool { return base <= s.base && s.base <= through })
+	if err != nil {
+		return nil, err
+	}
+	if len(c.sources) == 0 || c.sources[0].Base != base {
+		c.Close()
+		return nil, fmt.Errorf("%w: %d in %s", ErrNoSegment, base, l.dir)
+	}
+	r := &Restore{cleaning: c, epochs: l.Epochs(), next: base}
+	for i := range c.sources {
+		s := &c.sources[i]
+		s.Modified = s.segment.created
+		if info, err := l.fs.Stat(s.segment.path(logSuffix)); err == nil {
+			s.Modified = info.ModTime()
+		}
+		entries, _ := l.abortedOf(s.segment) // Only a hint.
+		r.listed = append(r.listed, entries...)
+	}
+	if r.transactions, err = c.transactionsBefore(c.sources[0].segment); err == nil {
+		r.current, err = c.NewSegment(base, recoverBuffer)
+	}
+	if err != nil {
+		c.Close()
+		return nil, err
+	}
+	return r, nil
+}
+
+// transactionsBefore returns the state before a segment. Without a snapshot to trust, it reads the headers of all earlier batches.
+func (c *Cleaning) transactionsBefore(s *segment) (*transactions, error) {
+	l := c.log
+	if t := l.transactionsAt(s); t.exact {
+		return t, nil
+	}
+	t := l.transactionsAt(c.all[0])
+	for _, earlier := range c.all[:slices.Index(c.all, s)] {
+		v, ok := l.viewOfSegment(earlier)
+		if !ok {
+			continue
+		}
+		err := v.follow(t)
+		if v.close(); err != nil {
+			return nil, err
+		}
+	}
+	return t, nil
+}
+
+func (v *segmentView) follow(t *transactions) error {
+	file, err := v.log.open(v.segment)
+	if err != nil {
+		if err = v.missingFile(err); errors.Is(err, ErrDamaged) {
+			t.forget()
+			return nil
+		}
+		return err
+	}
+	w := v.walk(file, 0)
+	defer w.close()
+	for {
+		switch batch, err := w.step(math.MaxInt64); {
+		case errors.Is(err, ErrDamaged):
+			t.forget()
+		case batch == nil:
+			return err
+		default:
+			t.take(batch)
+		}
+	}
+}
+
+// EndOffset is where the last segment ends.
+func (r *Restore) EndOffset() int64 { return r.cleaning.sources[len(r.cleaning.sources)-1].End }
+
+// VerifyCopy returns an error unless batches from elsewhere are intact, in order, and of this log's history. It is safe for
+// concurrent use.
+func (l *Log) VerifyCopy(records []byte) error {
+	l.mu.RLock()
+	history, compacted := l.epochs, l.mayHaveGaps(l.segments[0])
+	l.mu.RUnlock()
+	it, next := recordbatch.Iterate(records), int64(0)
+	for it.Next() {
+		h := it.Header()
+		switch {
+		case h.Magic() != recordbatch.Magic || !it.CheckCRC() || h.BaseOffset() < next || h.LastOffsetDelta() < 0:
+			return fmt.Errorf("its batch at offset %d is damaged too", h.BaseOffset())
+		case !history.allow(h, compacted):
+			return fmt.Errorf("its batch at offset %d is of leader epoch %d, not of %d", h.BaseOffset(), h.LeaderEpoch(), history.forOffset(h.LastOffset()))
+		}
+		next = h.NextOffset()
+	}
+	if it.Position() < len(records) {
+		return fmt.Errorf("its records end in a part of a batch, after offset %d", next-1)
+	}
+	return nil
+}
+
+// Append adds whole batches. It leaves out those that it has already, and those beyond the last segment.
+func (r *Restore) Append(records []byte) error {
+	for it := recordbatch.Iterate(records); it.Next(); {
+		var err error
+		switch h := it.Header(); {
+		case h.NextOffset() <= r.next || h.BaseOffset() >= r.EndOffset():
+		case isFiller(h): // Another replica's may reach across the ends of our segments.
+			err = r.GiveUp(max(h.BaseOffset(), r.next), min(h.NextOffset(), r.EndOffset()))
+		default:
+			err = r.append(it.Bytes())
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *Restore) append(batch header) error {
+	if err := r.reach(batch.BaseOffset()); err != nil {
+		return err
+	}
+	if end := r.cleaning.sources[r.source].End; batch.NextOffset() > end {
+		return fmt.Errorf("the batch of offsets %d to %d reaches beyond its segment, which ends at %d", batch.BaseOffset(), batch.LastOffset(), end)
+	}
+	if !r.current.Fits(len(batch), batch.LastOffset()) {
+		if err := r.roll(r.next); err != nil {
+			return err
+		}
+	}
+	if end, isMarker := r.transactions.take(batch); isMarker {
+		if old := r.listedFrom(end.last); len(old) > 0 && old[0].last == end.last && end.fits(old[0]) {
+			r.current.aborted = append(r.current.aborted, old[0]) // It may know of records that are not local.
+		} else if end.needsEntry() {
+			r.current.aborted = append(r.current.aborted, end.abortedTxn)
+		}
+	}
+	r.next = batch.NextOffset()
+	return r.current.Append(batch)
+}
+
+// listedFrom drops the old entries before an offset, and returns the rest.
+func (r *Restore) listedFrom(offset int64) []abortedTxn {
+	for len(r.listed) > 0 && r.listed[0].last < offset {
+		r.listed = r.listed[1:]
+	}
+	return r.listed
+}
+
+// reach moves on to the segment that holds an offset.
+func (r *Restore) reach(offset int64) error {
+	for sources := r.cleaning.sources; r.source+1 < len(sources) && offset >= sources[r.source].End; r.source++ {
+		if err := r.closeGap(); err != nil {
+			return err
+		}
+		if err := r.roll(sources[r.source].End); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// closeGap fills the current segment up to its end, unless the topic is compacted. The gap would look like damage.
+func (r *Restore) closeGap() error {
+	if end := r.cleaning.sources[r.source].End; !r.cleaning.config.CleanupCompact && r.next < end {
+		return r.fill(r.next, end)
+	}
+	return nil
+}
+
+func (r *Restore) roll(base int64) (err error) {
+	if err := r.current.Finish(r.cleaning.sources[r.source].Modified); err != nil {
+		return err
+	}
+	r.next = base
+	r.current, err = r.cleaning.NewSegment(base, recoverBuffer)
+	return err
+}
+
+// GiveUp adds empty batches for the offsets from one up to but excluding another. Abort markers among them are written again from
+// the transaction index, so that the records of their transactions stay hidden.
+func (r *Restore) GiveUp(from, to int64) error {
+	for _, t := range r.listedFrom(from) {
+		if t.last < from || t.last >= to {
+			break
+		}
+		marker := r.cleaning.log.abortMarker(t.producerID, r.current.maxTime)
+		marker.SetBaseOffset(t.last)
+		marker.SetLeaderEpoch(r.epochs.forOffset(t.last))
+		if err := r.fill(from, t.last); err != nil {
+			return err
+		}
+		if err := r.append(marker); err != nil {
+			return err
+		}
+		from = t.last + 1
+	}
+	return r.fill(from, to)
+}
+
+func (l *Log) abortMarker(producerID, timestamp int64) header {
+	var epoch int16
+	l.producers.mu.Lock()
+	if p := l.producers.byID[producerID]; p != nil {
+		epoch = p.epoch
+	}
+	l.producers.mu.Unlock()
+	return recordbatch.MarkerBatch(producerID, epoch, recordbatch.EndTxnMarker{Type: recordbatch.Abort}, max(timestamp, 0))
+}
+
+// fill adds empty batches, each within one segment and one leader epoch.
+func (r *Restore) fill(from, to int64) error {
+	for from < to {
+		if err := r.reach(from); err != nil {
+			return err
+		}
+		end := min(to, r.cleaning.sources[r.source].End, from+math.MaxInt32)
+		if i := slices.IndexFunc(r.epochs, func(e kafka.EpochStart) bool { return e.StartOffset > from }); i >= 0 {
+			end = min(end, r.epochs[i].StartOffset)
+		}
+		if err := r.append(filler(from, end, r.epochs.forOffset(from))); err != nil {
+			return err
+		}
+		from = end
+	}
+	return nil
+}
+
+// filler returns a batch without records for the offsets from one up to another. Clients know such batches from compacted logs.
+func filler(from, to int64, leaderEpoch int32) header {
+	const lengthEnd = 12 // A batch's length counts the bytes after that field.
+	batch := (&kmsg.RecordBatch{
+		FirstOffset: from, Length: recordbatch.HeaderSize - lengthEnd, PartitionLeaderEpoch: leaderEpoch, Magic: recordbatch.Magic,
+		LastOffsetDelta: int32(to - from - 1), FirstTimestamp: recordbatch.NoTimestamp, MaxTimestamp: recordbatch.NoTimestamp,
+		ProducerID: recordbatch.NoProducerID, ProducerEpoch: recordbatch.NoProducerEpoch, FirstSequence: recordbatch.NoSequence,
+	}).AppendTo(nil)
+	binary.BigEndian.PutUint32(batch[magicAt+1:], recordbatch.ComputeCRC(batch))
+	return batch
+}
+
+// isFiller reports whether a batch only stands for offsets without records.
+func isFiller(h header) bool { return h.Count() == 0 && !h.HasProducerID() }
+
+// Finish makes the new segments durable.
+func (r *Restore) Finish() error {
+	if err := r.reach(r.EndOffset()); err != nil {
+		return err
+	}
+	if err := r.closeGap(); err != nil {
+		return err
+	}
+	return r.current.Finish(r.cleaning.sources[r.source].Modified)
+}
+
+// Commit swaps the finished segments in. cleanedTo is the offset up to which all that was appended is compacted. Writer only.
+func (r *Restore) Commit(cleanedTo int64) error {
+	c := r.cleaning
+	if err := c.Replace(0, len(c.sources)); err != nil {
+		return err
+	}
+	if c.config.CleanupCompact {
+		c.SetCleanedTo(min(cleanedTo, c.log.CleanedTo()))
+	}
+	return nil
+}
+
+// Close removes what has not been committed.
+func (r *Restore) Close() { r.cleaning.Close() }

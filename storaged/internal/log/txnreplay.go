@@ -1,0 +1,109 @@
+package log
+
+import (
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+)
+
+// transactions follows the transactions in stored batches, to check or rebuild a transaction index.
+type transactions struct {
+	// open has the first offset of each producer's open transaction, and ended the offset of its last marker.
+	open, ended map[int64]int64
+	// exact means that no open transaction is unknown, and none began earlier than open says.
+	exact bool
+	// next is the offset after the last batch.
+	next int64
+}
+
+// transactionsAt returns the state before a segment, as far as its producer snapshot tells. That of a compacted log may list
+// transactions of which nothing is left.
+func (l *Log) transactionsAt(s *segment) *transactions {
+	t := &transactions{open: map[int64]int64{}, ended: map[int64]int64{}, next: s.base}
+	l.mu.RLock()
+	compacted := l.mayHaveGaps(s)
+	l.mu.RUnlock()
+	if compacted {
+		return t
+	}
+	data, _ := l.fs.ReadFile(segmentPath(l.dir, s.base, snapshotSuffix)) // No data is no valid snapshot.
+	list, err := parseSnapshot(data)
+	for _, p := range list {
+		if p.txnStart >= 0 {
+			t.open[p.id] = p.txnStart
+		}
+	}
+	t.exact = err == nil || s.base == 0
+	return t
+}
+
+// txnEnd is a marker, with what the batches before it say about its transaction. first is -1 if none of them belongs to it.
+type txnEnd struct {
+	abortedTxn
+	committed, exact bool
+	// previous is the offset of the producer's marker before this one, or -1.
+	previous int64
+}
+
+// needsEntry reports whether readers must be told to skip the transaction.
+func (e *txnEnd) needsEntry() bool { return !e.committed && e.first >= 0 }
+
+// fits reports whether an entry of the index makes readers skip just the right records.
+func (e *txnEnd) fits(entry abortedTxn) bool {
+	first := entry.first > e.previous && entry.first <= e.last
+	if e.first >= 0 {
+		first = entry.first == e.first || first && !e.exact && entry.first < e.first
+	}
+	return !e.committed && entry.producerID == e.producerID && first && entry.lastStable <= e.lastStable
+}
+
+// forget is for offsets whose records are lost, and may have begun or ended any transaction.
+func (t *transactions) forget() {
+	clear(t.open)
+	t.exact = false
+}
+
+// take follows a batch, and returns the end of a transaction if it is a marker. A marker without its record counts as committed.
+func (t *transactions) take(batch header) (end txnEnd, isMarker bool) {
+	if t.exact && batch.BaseOffset() > t.next {
+		t.forget()
+	}
+	t.next = batch.NextOffset()
+	id := batch.ProducerID()
+	first, open := t.open[id]
+	switch {
+	case isFiller(batch):
+		t.forget()
+		return end, false
+	case !batch.IsControl():
+		if batch.IsTransactional() && !open && (batch.Count() > 0 || t.exact) {
+			t.open[id] = batch.BaseOffset()
+		}
+		return end, false
+	case !open:
+		first = -1
+	}
+	offset := batch.BaseOffset()
+	end = txnEnd{abortedTxn: abortedTxn{id, first, offset, offset + 1}, committed: !isAbort(batch), exact: t.exact, previous: -1}
+	if previous, ok := t.ended[id]; ok {
+		end.previous = previous
+	}
+	delete(t.open, id)
+	t.ended[id] = offset
+	if !end.committed {
+		for _, other := range t.open {
+			end.lastStable = min(end.lastStable, other)
+		}
+	}
+	return end, true
+}
+
+func isAbort(batch header) bool {
+	if len(batch) < batch.Size() || batch.Count() == 0 {
+		return false
+	}
+	records := recordbatch.RecordsOf(batch)
+	if !records.Next() {
+		return false
+	}
+	kind, err := recordbatch.ControlTypeOf(records.Record().Key)
+	return err == nil && kind == recordbatch.Abort
+}

@@ -1,0 +1,348 @@
+package log
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"os"
+	"sort"
+	"syscall"
+
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/vfs"
+)
+
+// A batch's checksum leaves out its base offset, length, leader epoch and format. The walker checks those against the batch's
+// neighbours, the bounds of its segment and the leader epochs.
+
+const (
+	// readAheadBytes is how much more than a batch is read with it, and how much is searched at a time after damage.
+	readAheadBytes = 64 << 10
+	// largeBatchBytes is the size from which a batch's length needs a second witness before memory is spent on it.
+	largeBatchBytes = 4 << 20
+	// magicAt is where a batch has its format.
+	magicAt = 16
+)
+
+// ErrDamaged marks an error as the fault of one segment's files, and not of the whole disk.
+var ErrDamaged = errors.New("damaged segment")
+
+// Damage is a part of a segment that cannot be read. It is an ErrDamaged.
+type Damage struct {
+	// The offsets from StartOffset up to but excluding EndOffset are affected. There are none if the part holds only garbage.
+	StartOffset, EndOffset int64
+	// Reason names the file and what is wrong with it.
+	Reason string
+}
+
+func (d *Damage) Error() string {
+	return fmt.Sprintf("offsets %d to %d cannot be read: %s", d.StartOffset, d.EndOffset-1, d.Reason)
+}
+
+func (d *Damage) Unwrap() error { return ErrDamaged }
+
+// isFileFault reports whether a read failed because of one file, while the rest of the disk works.
+func (l *Log) isFileFault(err error) bool {
+	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) {
+		return true
+	}
+	if !isNotExist(err) && !errors.Is(err, syscall.EIO) && !errors.Is(err, syscall.EBADMSG) {
+		return false
+	}
+	_, err = l.fs.ReadDir(l.dir)
+	return err == nil
+}
+
+// batchHeader is a copy of a header.
+type batchHeader [recordbatch.HeaderSize]byte
+
+// walker reads the batches of a segment in order, and finds its way past damage.
+type walker struct {
+	log     *Log
+	segment *segment
+	file    vfs.File
+	// size and end are the segment's, in bytes and as an offset.
+	size, end int64
+	active    bool
+	epochs    epochs
+	// compacted means that the cleaner may have left gaps in the segment.
+	compacted bool
+
+	// position is where the next batch begins, and next the lowest offset that it may have.
+	position, next int64
+	// last is the header of the batch before it, if follows is set.
+	last    batchHeader
+	follows bool
+	// sure means that the walk began at the start and has met no damage, so that a gap is not an offset that has changed.
+	sure    bool
+	maxTime int64
+
+	// buf holds the bytes of the file from bufAt on.
+	buf   *[]byte
+	bufAt int64
+	// ahead is how much more than a batch is read with it.
+	ahead int
+}
+
+// walk starts a walker at the beginning of a batch. The caller must close it.
+func (v *segmentView) walk(file vfs.File, position int64) *walker {
+	l, s := v.log, v.segment
+	w := &walker{log: l, segment: s, file: file, size: v.size, end: v.end, active: v.active, position: position, next: s.base, maxTime: -1}
+	w.ahead, w.sure = readAheadBytes, position == 0
+	l.mu.RLock()
+	w.epochs, w.compacted = l.epochs, l.mayHaveGaps(s)
+	l.mu.RUnlock()
+	if w.buf, _ = l.pools.walks.Get().(*[]byte); w.buf == nil {
+		w.buf = new([]byte)
+	}
+	*w.buf = (*w.buf)[:0]
+	return w
+}
+
+// mayHaveGaps reports whether a segment may have been compacted. The lock is held.
+func (l *Log) mayHaveGaps(s *segment) bool {
+	return l.config.CleanupCompact || s.base < l.cleanedTo || s.sparse.Load()
+}
+
+func (w *walker) close() {
+	if cap(*w.buf) <= largeBatchBytes {
+		w.log.pools.walks.Put(w.buf)
+	}
+}
+
+// bytes returns n bytes of the file, valid until the next call, and reads some more if it has to read.
+func (w *walker) bytes(position int64, n, ahead int) ([]byte, error) {
+	if at := position - w.bufAt; at >= 0 && at+int64(n) <= int64(len(*w.buf)) {
+		return (*w.buf)[at:][:n], nil
+	}
+	want := max(n, int(min(int64(n+ahead), w.size-position)))
+	if cap(*w.buf) < want {
+		*w.buf = make([]byte, want)
+	}
+	*w.buf, w.bufAt = (*w.buf)[:want], position
+	err := readFull(w.file, *w.buf, position)
+	if err != nil && want > n {
+		*w.buf = (*w.buf)[:n]
+		err = readFull(w.file, *w.buf, position) // The fault may lie in what was read ahead.
+	}
+	if err != nil {
+		*w.buf = (*w.buf)[:0]
+		return nil, err
+	}
+	return (*w.buf)[:n], nil
+}
+
+// peek returns what looks like a header at a position, without disturbing what bytes has returned.
+func (w *walker) peek(position int64) (h batchHeader, ok bool) {
+	if at := position - w.bufAt; at >= 0 && at+int64(len(h)) <= int64(len(*w.buf)) {
+		copy(h[:], (*w.buf)[at:])
+		return h, w.frames(h[:], position)
+	}
+	b := make([]byte, len(h))
+	if position+int64(len(h)) > w.size || readFull(w.file, b, position) != nil {
+		return h, false
+	}
+	return batchHeader(b), w.frames(b, position)
+}
+
+// frames reports whether a header at a position has the right format, and a length that fits.
+func (w *walker) frames(h header, position int64) bool {
+	return h.Magic() == recordbatch.Magic && h.Size() >= recordbatch.HeaderSize && int64(h.Size()) <= w.size-position
+}
+
+// step returns the next batch, valid until the next call, or nil at the end. Of one that ends before the offset from, it may return
+// only the header. After a *Damage the walk can go on.
+func (w *walker) step(from int64) ([]byte, error) {
+	if w.position >= w.size {
+		return nil, w.finish()
+	}
+	batch, flaw, err := w.judge(w.position, from)
+	if err != nil {
+		return nil, err
+	}
+	if flaw != "" {
+		return nil, w.skip(flaw)
+	}
+	h := header(batch)
+	if w.sure && w.follows && h.BaseOffset() > w.next || h.Count() > 0 && h.Count() <= h.LastOffsetDelta() && len(batch) == h.Size() {
+		// This proves compaction even after it was turned off and the cleaner's checkpoint has been lost.
+		w.segment.sparse.Store(true)
+		w.compacted = true
+	}
+	w.position, w.next, w.last, w.follows = w.position+int64(h.Size()), h.NextOffset(), batchHeader(batch), true
+	w.maxTime = max(w.maxTime, newestIn(h))
+	return batch, nil
+}
+
+// judge returns the batch at a position, or what is wrong with it.
+func (w *walker) judge(position, from int64) (batch []byte, flaw string, err error) {
+	if w.size-position < recordbatch.HeaderSize {
+		return nil, "too few bytes for a batch", nil
+	}
+	if batch, err = w.bytes(position, recordbatch.HeaderSize, scanBytes); err != nil {
+		return w.unreadable(err)
+	}
+	h := header(batch)
+	if flaw := w.judgeHeader(h, position); flaw != "" {
+		return nil, flaw, nil
+	}
+	if h.LastOffset() < from {
+		// A batch that only seems to end before the offset would leave a gap behind it.
+		if after, ok := w.peek(position + int64(h.Size())); ok && header(after[:]).BaseOffset() == h.NextOffset() {
+			return batch, "", nil
+		}
+	}
+	if batch, err = w.bytes(position, h.Size(), w.ahead); err != nil {
+		return w.unreadable(err)
+	}
+	if !recordbatch.CheckCRC(batch) {
+		return nil, "wrong checksum", nil
+	}
+	return batch, "", nil
+}
+
+func (w *walker) unreadable(err error) ([]byte, string, error) {
+	switch {
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return nil, "the file is cut short", nil
+	case w.log.isFileFault(err):
+		return nil, err.Error(), nil
+	}
+	return nil, "", err
+}
+
+func (w *walker) judgeHeader(h header, position int64) (flaw string) {
+	if !w.frames(h, position) {
+		return fmt.Sprintf("format %d and length %d", h.Magic(), h.Size())
+	}
+	if h.BaseOffset() < w.next || h.BaseOffset() >= w.end || h.LastOffsetDelta() < 0 || h.NextOffset() > w.end {
+		return fmt.Sprintf("offsets %d to %d where %d is next", h.BaseOffset(), h.LastOffset(), w.next)
+	}
+	epochFits := w.epochs.allow(h, w.compacted)
+	if h.BaseOffset() == w.next && epochFits && h.Size() < largeBatchBytes {
+		return ""
+	}
+	behind := position + int64(h.Size())
+	peeked, ok := w.peek(behind)
+	after := header(peeked[:])
+	// A neighbour that contradicts the checkpoint in the same way shows that the checkpoint is what is wrong.
+	agrees := func(other header) bool {
+		return other.LeaderEpoch() == h.LeaderEpoch() && !w.epochs.allow(other, w.compacted)
+	}
+	switch {
+	case !ok && behind < w.size && h.Size() >= largeBatchBytes && !w.checksOut(h, position):
+		return fmt.Sprintf("length %d", h.Size())
+	case ok && after.BaseOffset() > w.next+int64(h.LastOffsetDelta()) && after.BaseOffset() < h.NextOffset():
+		return fmt.Sprintf("offsets %d to %d where %d follows", h.BaseOffset(), h.LastOffset(), after.BaseOffset())
+	case !epochFits && (!ok || !agrees(after)) && (!w.follows || !agrees(w.last[:])):
+		return fmt.Sprintf("leader epoch %d instead of %d", h.LeaderEpoch(), w.epochs.forOffset(h.LastOffset()))
+	}
+	return ""
+}
+
+// checksOut verifies a batch's checksum without holding the batch in memory.
+func (w *walker) checksOut(h header, position int64) bool {
+	const covered = magicAt + 5
+	sum := crc32.New(castagnoli)
+	_, err := io.Copy(sum, io.NewSectionReader(w.file, position+covered, int64(h.Size()-covered)))
+	return err == nil && sum.Sum32() == h.CRC()
+}
+
+// allow reports whether a batch has the epoch of its offsets. In a compacted log the next epoch may have begun earlier than the
+// first batch of it that this replica has copied.
+func (e epochs) allow(h header, compacted bool) bool {
+	epoch := e.forOffset(h.LastOffset())
+	if epoch < 0 || h.LeaderEpoch() == epoch {
+		return true
+	}
+	next := sort.Search(len(e), func(i int) bool { return e[i].Epoch > epoch })
+	return compacted && next < len(e) && epoch < h.LeaderEpoch() && h.LeaderEpoch() <= e[next].Epoch
+}
+
+// skip moves on to the next intact batch, and returns the damage before it.
+func (w *walker) skip(flaw string) error {
+	d := &Damage{StartOffset: w.next, EndOffset: w.end, Reason: fmt.Sprintf("%s at byte %d: %s", w.segment.path(logSuffix), w.position, flaw)}
+	w.follows, w.sure = false, false
+	position, offset, err := w.search(w.position + 1)
+	if err != nil {
+		return err
+	}
+	w.position, w.next, d.EndOffset = position, offset, offset
+	return d
+}
+
+// search returns the position and offset of the first intact batch from a position on, or else the ends of the segment.
+func (w *walker) search(from int64) (position, offset int64, err error) {
+	chunk := make([]byte, readAheadBytes+recordbatch.HeaderSize)
+	// A bad sector takes seconds to fail, so the steps over them grow.
+	for stride := int64(scanBytes); w.size-from >= recordbatch.HeaderSize; {
+		n, readErr := w.file.ReadAt(chunk[:min(int64(len(chunk)), w.size-from)], from)
+		if position, offset, err = w.searchChunk(chunk[:n], from); position >= 0 || err != nil {
+			return position, offset, err
+		}
+		switch {
+		case errors.Is(readErr, io.EOF):
+			return w.size, w.end, nil
+		case readErr == nil:
+			from += readAheadBytes
+		case w.log.isFileFault(readErr):
+			from, stride = from+int64(n)+stride, min(2*stride, largeBatchBytes)
+		default:
+			return 0, 0, readErr
+		}
+	}
+	return w.size, w.end, nil
+}
+
+// searchChunk is search within some bytes of the file. The position is -1 if no intact batch begins there.
+func (w *walker) searchChunk(chunk []byte, at int64) (position, offset int64, err error) {
+	for i := 0; len(chunk)-i >= recordbatch.HeaderSize; i++ {
+		distance := bytes.IndexByte(chunk[i+magicAt:], byte(recordbatch.Magic))
+		if i += distance; distance < 0 || len(chunk)-i < recordbatch.HeaderSize {
+			break
+		}
+		if h := header(chunk[i:]); h.BaseOffset() >= w.next && h.BaseOffset() < w.end && w.frames(h, at+int64(i)) {
+			if _, flaw, err := w.judge(at+int64(i), 0); flaw == "" {
+				return at + int64(i), h.BaseOffset(), err
+			}
+		}
+	}
+	return -1, 0, nil
+}
+
+// finish returns the damage at the end of a segment whose last records are gone.
+func (w *walker) finish() error {
+	if w.active || w.next >= w.end || w.compacted && !w.indexesReachFurther() {
+		return nil
+	}
+	d := &Damage{StartOffset: w.next, EndOffset: w.end, Reason: fmt.Sprintf("%s ends early, at byte %d", w.segment.path(logSuffix), w.size)}
+	w.next = w.end
+	return d
+}
+
+// indexesReachFurther reports whether an index knows of records behind the last batch. Both fields of an entry have to say so,
+// because one alone may be damaged itself.
+func (w *walker) indexesReachFurther() bool {
+	behind := func(relative int64) bool { return w.next <= w.segment.base+relative && w.segment.base+relative < w.end }
+	if e := w.lastEntry(indexSuffix, offsetEntryBytes); e != nil && behind(entryOffset(e)) && entryPosition(e) >= w.size {
+		return true
+	}
+	e := w.lastEntry(timeIndexSuffix, timeEntryBytes)
+	return e != nil && behind(entryTimeOffset(e)) && entryTime(e) > w.maxTime
+}
+
+// lastEntry returns the last entry of an index file; nil if there is none or it cannot be read.
+func (w *walker) lastEntry(suffix string, entryBytes int64) []byte {
+	f, err := w.log.fs.OpenFile(w.segment.path(suffix), os.O_RDONLY, 0)
+	if err != nil {
+		return nil
+	}
+	defer func() { _ = f.Close() }() // read-only
+	e := make([]byte, entryBytes)
+	if size, err := f.Size(); err != nil || size < entryBytes || size%entryBytes != 0 || readFull(f, e, size-entryBytes) != nil {
+		return nil
+	}
+	return e
+}

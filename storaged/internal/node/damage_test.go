@@ -1,0 +1,256 @@
+package node_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/internal/logdir"
+	"chancery.example/chancery.git/storaged/internal/replica"
+	"chancery.example/chancery.git/storaged/internal/scrub"
+)
+
+// rottingCluster has the topic "a" on nodes 1 and 2, with one record in each batch.
+type rottingCluster struct {
+	*cluster
+	t       *testing.T
+	id      uuid.UUID
+	written []string
+}
+
+// newRottingCluster writes 12 records. Node 1 starts a segment after every fourth, and node 2 after every fifth.
+func newRottingCluster(t *testing.T, props map[string]string) *rottingCluster {
+	c := &rottingCluster{cluster: newCluster(t, 2, props), t: t}
+	c.id = c.topic("a", 1, 1, 2)
+	for i := 1; i <= 12; i++ {
+		c.write(fmt.Sprint("record ", i))
+		for node, every := range map[int32]int{1: 4, 2: 5} {
+			if i%every == 0 && i < 12 {
+				c.roll(node)
+			}
+		}
+	}
+	pass(3 * time.Second)
+	return c
+}
+
+func (c *rottingCluster) replica(node int32) *replica.Replica {
+	return c.node(node).Replicas().Lookup(kafka.TopicIDPartition{TopicID: c.id})
+}
+
+func (c *rottingCluster) write(value string) {
+	if r := produce(c.node(1), appendRequest(c.id, storage.AcksAll, batch(value))); r.Error != errcode.None {
+		c.t.Fatalf("got %+v, want no error", r)
+	}
+	c.written = append(c.written, value)
+}
+
+func (c *rottingCluster) roll(node int32) {
+	if r := c.replica(node); r.Write(r.Log().Roll) != nil {
+		c.t.Fatalf("node %d cannot roll", node)
+	}
+}
+
+// flip changes a bit in one byte of the batch at an offset.
+func (c *rottingCluster) flip(node int32, offset int64, at int) {
+	files, _ := filepath.Glob(filepath.Join(c.dirs[node], "a-0", "*.log"))
+	for _, name := range files {
+		data, _ := os.ReadFile(name)
+		for it := recordbatch.Iterate(data); it.Next(); {
+			if it.Header().BaseOffset() == offset {
+				if data[it.Position()+at] ^= 1; os.WriteFile(name, data, 0o644) == nil {
+					return
+				}
+			}
+		}
+	}
+	c.t.Fatalf("cannot change offset %d on node %d", offset, node)
+}
+
+// read returns the values that a node's log gives from an offset on, up to the first error.
+func (c *rottingCluster) read(node int32, from int64) (got []string) {
+	for l := c.replica(node).Log(); from < l.LogEndOffset(); {
+		chunk, err := scrub.ReadChunk(l, from, l.LogEndOffset())
+		if err != nil || chunk.Missing {
+			break
+		}
+		got = append(got, values(c.t, storage.FetchPartitionResult{Records: storage.Records{Buffers: buffersOf(chunk.Records)}})...)
+		from = chunk.NextOffset
+	}
+	return got
+}
+
+func (c *rottingCluster) await(node int32, want []string) {
+	c.t.Helper()
+	eventually(c.t, fmt.Sprintf("node %d has %.20q", node, want), func() bool {
+		return slices.Equal(c.read(node, 0), want) && c.node(node).Replicas().Damaged() == nil
+	})
+}
+
+func (c *rottingCluster) repairs(node int32) int64 {
+	set := c.node(node).Replicas()
+	return set.Scrubber(set.Dirs()[0]).Metrics.RepairedSegments.Load()
+}
+
+func (c *rottingCluster) configure(resource metadata.ResourceType, name, key, value string) {
+	c.commit(&metarecord.ConfigRecord{ResourceType: int8(resource), ResourceName: name, Name: key, Value: &value})
+}
+
+// The bytes of a batch that tests change.
+const baseOffsetByte, lengthByte, epochByte, magicByte, recordByte = 6, 11, 15, 16, 70
+
+func TestReplicasRepairEachOther(t *testing.T) {
+	for _, at := range []int{baseOffsetByte, lengthByte, epochByte, magicByte, recordByte} {
+		t.Run(fmt.Sprint("byte ", at), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newRottingCluster(t, map[string]string{"log.scrub.bytes.per.second": "1000000"})
+				// Neighbours in segments that overlap, and one in the active segment.
+				c.flip(1, 10, at)
+				c.flip(1, 4, at)
+				c.flip(2, 3, at)
+				c.flip(2, 5, at)
+				eventually(t, "the scrubbers have repaired all", func() bool { return c.repairs(1) == 2 && c.repairs(2) == 2 })
+				c.write("later")
+				c.await(1, c.written)
+				c.await(2, c.written)
+			})
+		})
+	}
+}
+
+func TestReadersSetOffTheRepair(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newRottingCluster(t, nil)
+		c.flip(1, 1, baseOffsetByte)
+		if got := values(t, fetch(t, c.node(1), fetchRequest(c.id, 0))); !slices.Equal(got, c.written[:1]) {
+			t.Fatalf("got %q, want only the record before the damage", got)
+		}
+		fetch(t, c.node(1), fetchRequest(c.id, 1))
+		eventually(t, "the repair", func() bool { return c.repairs(1) == 1 })
+
+		// A new replica must neither copy the damage nor stay stuck at it.
+		c.flip(1, 6, epochByte)
+		c.dirs[3] = t.TempDir()
+		c.start(3)
+		defer c.stop(3)
+		change := metarecord.NewPartitionChange(c.id, 0)
+		change.Replicas = []int32{1, 2, 3}
+		c.commit(change)
+		c.await(3, c.written)
+		if got := c.replica(3).Log().Epochs(); len(got) != 1 {
+			t.Errorf("got epochs %v, want one", got)
+		}
+	})
+}
+
+func TestOffsetsWithoutACopyWaitForTheOperator(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newRottingCluster(t, nil)
+		c.flip(1, 5, recordByte)
+		c.flip(1, 6, recordByte)
+		c.flip(2, 6, recordByte)
+		c.flip(2, 7, recordByte)
+		if got := fetch(t, c.node(1), fetchRequest(c.id, 5)); got.Error != errcode.KafkaStorageError {
+			t.Fatalf("got %s, want KAFKA_STORAGE_ERROR", got.Error.Name())
+		}
+		reported := func(node int32) func() bool {
+			return func() bool {
+				found := c.node(node).Replicas().Damage()
+				return len(found) == 1 && found[0].NoCopy && found[0].Range == scrub.Range{StartOffset: 6, EndOffset: 7}
+			}
+		}
+		eventually(t, "node 1 names offset 6", reported(1))
+		eventually(t, "node 2 names offset 6", reported(2))
+		c.stop(2)
+		c.start(2)
+		eventually(t, "node 2 remembers it", reported(2))
+		c.configure(metadata.ResourceBroker, "", "log.accepted.losses", "a:0:5-5,b:0:6-6,a:1:6-6")
+		if pass(time.Minute); !reported(1)() {
+			t.Fatalf("got %+v, want no change for other offsets", c.node(1).Replicas().Damage())
+		}
+		c.configure(metadata.ResourceBroker, "", "log.accepted.losses", "a:0:6-6")
+		want := slices.Delete(slices.Clone(c.written), 6, 7)
+		c.await(1, want)
+		c.await(2, want)
+	})
+}
+
+// The leader has compacted a key away with its tombstone, and the follower has both. The value must not come back alone.
+func TestRepairOfACompactedLogBringsNothingBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &rottingCluster{cluster: newCluster(t, 2, map[string]string{"log.cleaner.backoff.ms": "100"}), t: t}
+		c.commit(&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceBroker), ResourceName: "2", Name: "log.cleaner.threads", Value: new("0")})
+		for key, value := range map[string]string{"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0", "delete.retention.ms": "1"} {
+			c.configure(metadata.ResourceTopic, "a", key, value)
+		}
+		c.configure(metadata.ResourceTopic, "a", "segment.bytes", "1048576")
+		c.id = c.topic("a", 1, 1, 2)
+		large := strings.Repeat("x", 600_000) // Two of them keep the cleaner from merging segments.
+		for i, r := range [][2]string{{"gone", "old"}, {"a", large}, {"b", large}, {"gone", ""}, {"c", "1"}, {"d", "2"}, {"e", "3"}} {
+			b := recordbatch.NewBuilder(nil, recordbatch.NewOptions())
+			var value []byte
+			if r[1] != "" {
+				value = []byte(r[1])
+			}
+			b.Append(time.Now().UnixMilli(), []byte(r[0]), value)
+			data, _ := b.Build()
+			produce(c.node(1), appendRequest(c.id, storage.AcksAll, buffersOf(data)))
+			if i >= 3 {
+				c.roll(1)
+				c.roll(2)
+				pass(time.Second)
+			}
+		}
+		c.await(1, []string{large, large, "1", "2", "3"})
+		c.flip(1, 1, recordByte)
+		c.read(1, 0)
+		eventually(t, "the repair", func() bool { return c.repairs(1) == 1 })
+		if got := c.read(1, 0); slices.Contains(got, "old") && !slices.Contains(got, "") {
+			t.Fatal("the deleted value is back without its tombstone")
+		}
+		eventually(t, "the cleaner goes on", func() bool { return !slices.Contains(c.read(1, 0), "old") })
+	})
+}
+
+func TestScrubberGoesOnWhereItStopped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		// At this rate each segment takes about a minute.
+		c := newRottingCluster(t, map[string]string{"log.scrub.bytes.per.second": "4000"})
+		for range 3 {
+			c.write(strings.Repeat("x", 300_000))
+			c.roll(2)
+		}
+		cursor := func() int64 {
+			offsets, _ := logdir.ReadOffsets(filepath.Join(c.dirs[2], "scrub-checkpoint"))
+			return offsets[kafka.TopicPartition{Topic: "a"}]
+		}
+		pass(80 * time.Second)
+		c.stop(2)
+		if got := cursor(); got < 10 {
+			t.Fatalf("got the cursor at offset %d, want it behind the small segments", got)
+		}
+		c.flip(2, 0, recordByte)
+		c.flip(2, 14, recordByte)
+		c.start(2)
+		for range 600 {
+			if pass(time.Second); c.repairs(2) > 0 {
+				break
+			}
+		}
+		if got := c.read(2, 13); c.repairs(2) != 1 || len(got) != 2 {
+			t.Errorf("got %d repairs and %d records from offset 13, want the last segment repaired first", c.repairs(2), len(got))
+		}
+	})
+}
