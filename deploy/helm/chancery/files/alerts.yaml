@@ -253,6 +253,24 @@ groups:
           summary: "{{ $labels.log_directory }} on {{ $labels.instance }} does not answer, or did not in the last 5 minutes."
           description: "`chancery diagnose` says whether other replicas have taken over. Check the device and the kernel's log."
           runbook: "docs/runbooks/disk-hangs.md"
+      - alert: ChanceryDamageWithoutCopy
+        expr: "(chancery_storage_damaged_ranges{state=\"no_copy\"}) > 0"
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Records in {{ $labels.log_directory }} on {{ $labels.instance }} are damaged, and no intact copy was found."
+          description: "`chancery diagnose` names the offsets. Bring back a replica that has them, or give them up."
+          runbook: "docs/runbooks/damaged-records.md"
+      - alert: ChanceryDiskDamagesRecords
+        expr: "(sum by (namespace, job, instance, log_directory) (increase(chancery_storage_repaired_segments_total{damage=\"records\"}[1h]) or chancery_storage_damaged_ranges{state=\"repairing\"})) > 0"
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A segment in {{ $labels.log_directory }} on {{ $labels.instance }} was found damaged."
+          description: "`chancery diagnose` says whether the repair is over. Check the disk, and replace it if that happens again."
+          runbook: "docs/runbooks/damaged-records.md"
       - alert: ChanceryControllerDiskLow
         expr: "(chancery_controller_metadata_dir_free_bytes / chancery_controller_metadata_dir_total_bytes) < 0.15"
         for: 10m
