@@ -139,6 +139,15 @@ groups:
           summary: "Produce requests queue at gateway {{ $labels.instance }}."
           description: "Add gateways if this one is short of CPU. `chancery clients list` shows the heaviest clients."
           runbook: "docs/deploy.md#scale-gateways"
+      - alert: ChanceryTenantNearLimit
+        expr: "(sum by (namespace, job, tenant, limit) (chancery_tenant_usage{limit=~\"max.*\"}) / max by (namespace, job, tenant, limit) (chancery_tenant_limit) > 0.5) >= 0.8"
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Tenant {{ $labels.tenant }} uses 80% or more of its {{ $labels.limit }}."
+          description: "`chancery tenants usage` shows its limits. Have it delete what it does not need, or raise the limit."
+          runbook: "docs/runbooks/tenant-limit.md"
   - name: chancery-groups-and-transactions
     rules:
       - alert: ChanceryGroupFallingBehind
