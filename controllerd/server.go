@@ -92,7 +92,7 @@ func New(c Config, d Deps) (*Server, error) {
 	s.restore.noticed = make(chan struct{})
 	acks := feed.NewAcks()
 	s.service = &server.Server{
-		Feed: s.feed, Acks: acks,
+		Feed: s.feed, Acks: acks, ExternalLog: len(c.EtcdEndpoints) > 0,
 		Follow: &feed.Server{
 			Feed: s.feed, Acks: acks, InContact: s.inContact, EndOffset: s.endOffset, Stopping: s.stopping, SingleProcess: c.SingleProcess,
 			OnRestore: s.noticeRestore,
@@ -293,7 +293,7 @@ func (s *Server) run(ctx context.Context, meta metaProperties, endpoints []metad
 	}
 	c := s.service.Controller
 	c.ClusterID, c.Log = id, s.log
-	if len(s.config.EtcdEndpoints) == 0 {
+	if !s.service.ExternalLog {
 		c.Corrupt = func(err error) { s.fail(etcdlog.Damaged(s.config.Dir, err)) }
 	}
 	reporter := &server.Reporter{

@@ -24,7 +24,7 @@ func (s *Server) voterSilences() map[int32]time.Duration {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	voters, err := s.log.Voters(ctx)
+	voters, err := s.service.Voters(ctx)
 	if err != nil {
 		return nil
 	}

@@ -72,6 +72,8 @@ type External struct {
 	claimed  int32
 	released bool
 	leads    bool
+	// claiming keeps the lead while our claim is under way: the watch reports it before it is complete.
+	claiming bool
 	// revision is etcd's revision at the last poll, beatRevision that of the last heartbeat seen by a poll.
 	revision, beatRevision int64
 }
@@ -166,19 +168,33 @@ func skipLeaderless(ctx context.Context, method string, req, reply any, cc *grpc
 
 // Claim makes this controller the active one, and begins its heartbeats.
 func (e *External) Claim(ctx context.Context, address string) (metalog.Term, error) {
-	claimed, err := e.store.Claim(ctx, address)
-	if err != nil {
+	e.mu.Lock()
+	e.claiming = true
+	e.mu.Unlock()
+	t, err := e.store.Claim(ctx, address)
+	if err = e.endClaim(t, err); err != nil {
+		e.updateLeadership(time.Now()) // Before the controller decides whether to try again.
 		return nil, err
 	}
-	t := claimed.(*term)
-	e.mu.Lock()
-	e.own, e.claimed, e.released = t, max(e.claimed, t.epoch), false
-	e.seen, e.contact, e.renewed = time.Now(), time.Now(), time.Now()
-	e.mu.Unlock()
 	if err := e.beat(ctx, ""); err != nil {
 		return nil, fmt.Errorf("write the first heartbeat: %w", err)
 	}
 	return t, nil
+}
+
+// endClaim records the outcome of a claim, which a rival's may have overtaken already.
+func (e *External) endClaim(claimed metalog.Term, err error) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.claiming = false; err != nil {
+		return err
+	}
+	if claimed.Epoch() < e.claimed {
+		return metalog.ErrFenced
+	}
+	e.own, e.claimed, e.released = claimed.(*term), claimed.Epoch(), false
+	e.seen, e.contact, e.renewed = time.Now(), time.Now(), time.Now()
+	return nil
 }
 
 // beat writes a heartbeat, unless the claim is not ours any more.
@@ -278,7 +294,7 @@ func (e *External) updateLeadership(now time.Time) {
 	}
 	// Without contact we cannot know that the active controller is silent, nor that our own claim still stands.
 	leads := e.own != nil && now.Sub(e.renewed) < silence || silent && now.Sub(e.contact) < silence
-	if leads == e.leads {
+	if leads == e.leads || e.claiming {
 		return
 	}
 	e.leads = leads

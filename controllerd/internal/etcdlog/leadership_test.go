@@ -3,6 +3,7 @@ package etcdlog
 import (
 	"testing"
 
+	"chancery.example/chancery.git/controllerd/internal/metalog/metalogtest"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -69,4 +70,23 @@ func (e *External) wantsToLead() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.leads
+}
+
+// The watch reports a claim before the claimant has found the end of the log.
+func TestExternalClaimantKeepsTheLead(t *testing.T) {
+	address := startEtcd(t)
+	first := connect(t, address, "/x", 1)
+	term := claim(t, first)
+	for i := range int64(100) {
+		if err := term.Append(t.Context(), metalogtest.Batch(term, i, 1)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	closeExternal(t, first)
+	second := connect(t, address, "/x", 2)
+	leads(t, second)
+	claim(t, second)
+	if len(second.Leadership()) > 0 {
+		t.Error("got a change of the leadership during its own claim, which would cancel that; want none")
+	}
 }

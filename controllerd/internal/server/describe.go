@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/lib/transport"
 
 	"chancery.example/chancery.git/controllerd/internal/feed"
+	"chancery.example/chancery.git/controllerd/internal/metalog"
 )
 
 const (
@@ -59,7 +60,7 @@ func (s *Server) describeQuorum(ctx context.Context, req *kmsg.DescribeQuorumReq
 }
 
 func (s *Server) describeLog(ctx context.Context, p *kmsg.DescribeQuorumResponseTopicPartition, state feed.State) error {
-	voters, err := s.Log.Voters(ctx)
+	voters, err := s.Voters(ctx)
 	if err != nil {
 		return err
 	}
@@ -99,6 +100,21 @@ func (s *Server) describeLog(ctx context.Context, p *kmsg.DescribeQuorumResponse
 		return int(a.ReplicaID) - int(b.ReplicaID)
 	})
 	return nil
+}
+
+// Voters returns the controllers that can become the active one. An external etcd does not know them, so then they are those that
+// have registered.
+func (s *Server) Voters(ctx context.Context) ([]metalog.Voter, error) {
+	voters, err := s.Log.Voters(ctx)
+	if err != nil || !s.ExternalLog {
+		return voters, err
+	}
+	for _, c := range s.Feed.Image().Controllers() {
+		if !slices.ContainsFunc(voters, func(v metalog.Voter) bool { return v.ID == c.ID }) {
+			voters = append(voters, metalog.Voter{ID: c.ID})
+		}
+	}
+	return voters, nil
 }
 
 func replicaState(id int32, ack feed.Ack) kmsg.DescribeQuorumResponseTopicPartitionReplicaState {

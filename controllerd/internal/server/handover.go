@@ -32,12 +32,16 @@ func (s *Server) noteHeartbeat(ctx context.Context) {
 // HandOverWhenDeaf gives the lead to another controller when no member has reached this one for some time. It runs until the
 // context is done.
 func (s *Server) HandOverWhenDeaf(ctx context.Context, deafAfter time.Duration) {
-	var handedOver time.Time
+	var handedOver, noUseAt time.Time
 	var holdOff time.Duration
 	for logged := false; lifecycle.Sleep(ctx, hearingCheck) == nil; {
 		quietSince, active := s.Controller.ActiveSince()
 		if heard := s.heard.Load(); heard != nil && heard.After(quietSince) {
 			quietSince, holdOff = *heard, 0
+		}
+		// After an outage of everything, members follow again a little before their next heartbeat.
+		if active && time.Since(quietSince) > freshAck && !anotherMayHear(s.Acks.All(), time.Now()) {
+			noUseAt = time.Now()
 		}
 		image, quiet := s.Feed.Image(), time.Since(quietSince)
 		if !active || quiet < deafAfter || !hasMembers(image) {
@@ -45,7 +49,7 @@ func (s *Server) HandOverWhenDeaf(ctx context.Context, deafAfter time.Duration) 
 			continue
 		}
 		logger := s.Controller.Logger.With("silent", quiet.Round(time.Second))
-		if len(image.Controllers()) > 1 && time.Since(handedOver) > holdOff && anotherMayHear(s.Acks.All(), time.Now()) {
+		if len(image.Controllers()) > 1 && time.Since(handedOver) > holdOff && time.Since(noUseAt) > deafAfter {
 			logger.Warn("no storage node or service reaches this controller; handing over to another")
 			handedOver, holdOff = time.Now(), min(max(2*holdOff, firstHoldOff), maxHoldOff)
 			if err := s.Log.HandOver(ctx); err != nil {

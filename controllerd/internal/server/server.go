@@ -38,6 +38,8 @@ type Server struct {
 	Acks       *feed.Acks
 	Follow     *feed.Server
 	Log        metalog.Log
+	// ExternalLog is set if the log is in an external etcd.
+	ExternalLog bool
 
 	joiners   joiners
 	allocator allocator

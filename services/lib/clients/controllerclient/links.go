@@ -2,6 +2,8 @@ package controllerclient
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -100,10 +102,14 @@ func (c *Client) checkLink(ctx context.Context, address string) error {
 func answers(ctx context.Context, conn transport.Conn, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	if _, err := healthv1.NewHealthClient(conn).Check(ctx, &healthv1.HealthCheckRequest{}); !transport.Answered(err) {
+	switch _, err := healthv1.NewHealthClient(conn).Check(ctx, &healthv1.HealthCheckRequest{}); {
+	case err == nil || transport.Answered(err):
+		return nil
+	case errors.Is(err, context.DeadlineExceeded):
+		return fmt.Errorf("no answer within %s", timeout)
+	default:
 		return err
 	}
-	return nil
 }
 
 func (c *Client) noteLink(address string, err error) {
