@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -137,4 +138,20 @@ func TestDefaultsBoundLargeEntries(t *testing.T) {
 	if !strings.Contains(string(out), "max.metadata.bytes") || !strings.Contains(string(out), "acme") {
 		t.Errorf("got the diagnosis\n%s\nwant one that names the tenant and max.metadata.bytes", out)
 	}
+}
+
+func TestPartitionsOfOpenTransactions(t *testing.T) {
+	c := start(t, nil, "max.transaction.partitions=1")
+	c.topic("orders")
+	c.topic("payments")
+	producer, err := kgo.NewClient(kgo.SeedBrokers(c.address), kgo.TransactionalID("checkout"))
+	c.ok(err)
+	defer producer.Close()
+	c.ok(producer.BeginTransaction())
+	c.ok(producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
+	if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "payments"}).FirstErr(); !errors.Is(err, kerr.PolicyViolation) {
+		t.Errorf("a second partition: got %v, want POLICY_VIOLATION", err)
+	}
+	c.ok(producer.EndTransaction(t.Context(), kgo.TryAbort))
+	c.awaitUsed("max.transaction.partitions", 0, 0)
 }
