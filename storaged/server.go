@@ -110,13 +110,7 @@ func (s *Server) Start(ctx context.Context) error {
 	}
 	s.dirs = dirs
 	s.member = registration.New(s.membership(), s.deps.Controller)
-	for _, d := range dirs.Online() {
-		s.replicas.Schedule(footprint.Interval, func() {
-			if d.Err() == nil {
-				s.footprint.Measure(d.Path())
-			}
-		})
-	}
+	s.replicas.ScheduleOnDisks(dirs.Online(), footprint.Interval, s.footprint.Measure)
 	s.replicas.Start(dirs)
 	s.unregisterMetrics = s.deps.Metrics.Register(s.collect)
 	s.deps.Metadata.Subscribe(s.replicas)

@@ -69,7 +69,8 @@ func TestTopicConfigsCountAsMetadataBytes(t *testing.T) {
 	}
 	w.mustCreate(newTopic(p.Add("small"), 1, 1))
 	req := &kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: p.Add("small"), Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: key, Value: &long}},
+		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: p.Add("small"),
+		Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: key, Value: &long}},
 	}}}
 	if got := w.apply(w.m.AlterConfigs(req)).(*kmsg.AlterConfigsResponse).Resources[0]; errcode.Code(got.ErrorCode) != errcode.PolicyViolation {
 		t.Errorf("a large config for an existing topic: got %+v, want POLICY_VIOLATION", got)

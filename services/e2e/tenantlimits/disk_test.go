@@ -170,7 +170,8 @@ func TestFullTenantWritesNoMarkers(t *testing.T) {
 	c.ok(err)
 	c.fill(func(int) kmsg.Request { return produce("orders", 500_000, nil) })
 	add := &kmsg.AddPartitionsToTxnRequest{
-		TransactionalID: "checkout", ProducerID: id, ProducerEpoch: epoch, Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "orders", Partitions: []int32{0}}},
+		TransactionalID: "checkout", ProducerID: id, ProducerEpoch: epoch,
+		Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "orders", Partitions: []int32{0}}},
 	}
 	if err := c.ask(add); !errors.Is(err, kerr.PolicyViolation) {
 		t.Errorf("got %v, want POLICY_VIOLATION", err)

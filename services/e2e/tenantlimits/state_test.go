@@ -88,7 +88,8 @@ func TestEachLimitRefusesOnlyGrowth(t *testing.T) {
 		}
 		c.ok(c.ask(keep(kept)))
 		c.run(fmt.Sprintf("tenants alter acme %s=1", key))
-		if err := c.ask(keep(next)); !errors.Is(err, kerr.PolicyViolation) || l.Definition().CountedBy != tenant.Coordinators && !strings.Contains(err.Error(), key) {
+		hasMessage := l.Definition().CountedBy != tenant.Coordinators
+		if err := c.ask(keep(next)); !errors.Is(err, kerr.PolicyViolation) || hasMessage && !strings.Contains(err.Error(), key) {
 			t.Errorf("one more at %s: got %v, want POLICY_VIOLATION that names the limit", key, err)
 		}
 		if err := c.ask(keep(kept)); err != nil {
@@ -107,7 +108,9 @@ func TestEachLimitRefusesOnlyGrowth(t *testing.T) {
 	}
 
 	before := map[string]int64{}
-	for _, l := range []tenant.Limit{tenant.ACLs, tenant.MetadataBytes, tenant.TransactionalIDs, tenant.Offsets, tenant.OffsetBytes, tenant.ProducerIDs} {
+	for _, l := range []tenant.Limit{
+		tenant.ACLs, tenant.MetadataBytes, tenant.TransactionalIDs, tenant.Offsets, tenant.OffsetBytes, tenant.ProducerIDs,
+	} {
 		before[l.Key()] = c.usage(l.Key()).Used
 	}
 	c.Stop()

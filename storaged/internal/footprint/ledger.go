@@ -29,7 +29,7 @@ const (
 	// they land in blocks that a file has already.
 	leastUnmeasuredBytes = 256 << 10
 	// restFactor is how many times as long as it took to measure a directory passes before it is measured again.
-	restFactor = 20
+	restFactor, maxRest = 20, 10 * time.Second
 )
 
 // Ledger has the directories of tenants' replicas. It is safe for concurrent use.
@@ -47,7 +47,8 @@ type Ledger struct {
 type dir struct {
 	path   string
 	tenant tenant.Prefix
-	// restUntil belongs to the goroutine that measures.
+	// measuring guards restUntil. A measurement that hung with its disk may still be running when the next begins.
+	measuring sync.Mutex
 	restUntil time.Time
 
 	mu sync.Mutex
@@ -125,14 +126,27 @@ func (l *Ledger) Measure(logDir string) {
 	delete(l.stale, logDir)
 	l.mu.Unlock()
 	for d := range stale {
-		if began := time.Now(); began.After(d.restUntil) && l.measure(d) {
-			d.restUntil = time.Now().Add(restFactor * time.Since(began))
-			continue
+		if !l.measureIfRested(d) {
+			l.mu.Lock()
+			l.markStale(d)
+			l.mu.Unlock()
 		}
-		l.mu.Lock()
-		l.markStale(d)
-		l.mu.Unlock()
 	}
+}
+
+// measureIfRested keeps a directory of very many files, which changes all the time, from taking the caller's whole time.
+func (l *Ledger) measureIfRested(d *dir) bool {
+	if !d.measuring.TryLock() {
+		return false
+	}
+	defer d.measuring.Unlock()
+	began := time.Now()
+	if began.Before(d.restUntil) {
+		return false
+	}
+	done := l.measure(d)
+	d.restUntil = time.Now().Add(min(restFactor*time.Since(began), maxRest))
+	return done
 }
 
 // measure reports whether it is done with a directory. One that cannot be read keeps its charge.

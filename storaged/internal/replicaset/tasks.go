@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
@@ -21,6 +22,17 @@ type task struct {
 func (s *Set) Schedule(interval time.Duration, run func()) {
 	if interval > 0 {
 		s.tasks = append(s.tasks, task{interval, run})
+	}
+}
+
+// ScheduleOnDisks is Schedule for each of some log directories alone. It leaves out those that have failed or hang.
+func (s *Set) ScheduleOnDisks(dirs []*logdir.Dir, interval time.Duration, run func(path string)) {
+	for _, d := range dirs {
+		s.Schedule(interval, func() {
+			if d.Err() == nil {
+				onDisk(d, func() { run(d.Path()) })
+			}
+		})
 	}
 }
 

@@ -31,11 +31,12 @@ func (s *Set) segmentLimitOf(topic string) func() int64 {
 // removeForTenants ends file.delete.delay.ms early for tenants that will need the space, and for deleted ones, whom nobody bills.
 func (s *Set) removeForTenants() {
 	tenants := s.Newest().Tenants()
+	hurried := func(topic string) bool {
+		p := tenant.PrefixOf(topic)
+		return p != "" && (tenants.Get(p) == nil || s.o.Usage.Of(p).IsHalfFull(tenant.LocalBytes))
+	}
 	for _, d := range s.dirs.Online() {
-		d.Volume().RemoveNowOf(func(topic string) bool {
-			p := tenant.PrefixOf(topic)
-			return p != "" && (tenants.Get(p) == nil || s.o.Usage.Of(p).IsHalfFull(tenant.LocalBytes))
-		})
+		onDisk(d, func() { d.Volume().RemoveNowOf(hurried) })
 	}
 }
 

@@ -103,7 +103,8 @@ type group struct {
 	id          string
 	settings    atomic.Pointer[configdef.ShareGroup]
 	remoteReads tieringclient.Window
-	// partitions is guarded by the manager's mutex.
+	// source and partitions are guarded by the manager's mutex.
+	source     settingsSource
 	partitions map[kafka.TopicIDPartition]*partition
 }
 
@@ -132,13 +133,27 @@ func (m *Manager) Close() {
 
 func (m *Manager) now() time.Duration { return time.Since(m.origin) }
 
-func (m *Manager) settingsOf(groupID string) *configdef.ShareGroup {
-	image := m.config.Image()
-	s := m.config.Node().ShareGroup(image.Config(metadata.ResourceGroup, groupID))
-	if image.FeatureLevel(feature.ShareVersion) < sharestate.DeadLetterLevel {
+// settingsSource is what a group's settings are derived from.
+type settingsSource struct {
+	node         *configdef.Node
+	configs      map[string]string
+	shareVersion int16
+}
+
+// updateSettings reports whether a group's settings have changed. Every change of the metadata leads here for every group, so it
+// parses nothing that is as it was. It needs m.mu.
+func (m *Manager) updateSettings(g *group) bool {
+	image, old := m.config.Image(), g.source
+	g.source = settingsSource{m.config.Node(), image.Config(metadata.ResourceGroup, g.id), image.FeatureLevel(feature.ShareVersion)}
+	if old.node == g.source.node && old.shareVersion == g.source.shareVersion && maps.Equal(old.configs, g.source.configs) {
+		return false
+	}
+	s := g.source.node.ShareGroup(g.source.configs)
+	if g.source.shareVersion < sharestate.DeadLetterLevel {
 		s.DeadLetterTopic = ""
 	}
-	return &s
+	before := g.settings.Swap(&s)
+	return before == nil || *before != s
 }
 
 // ImageApplied follows changed group configs, and releases the locks of sessions whose gateway is gone.
@@ -160,7 +175,7 @@ func (m *Manager) ImageApplied() {
 	m.gateways = live
 	var affected []*partition
 	for _, g := range m.groups {
-		if s := m.settingsOf(g.id); *s != *g.settings.Swap(s) || len(gone) > 0 {
+		if m.updateSettings(g) || len(gone) > 0 {
 			affected = slices.AppendSeq(affected, maps.Values(g.partitions))
 		}
 	}
@@ -234,7 +249,7 @@ func (m *Manager) open(groupID string, key kafka.TopicIDPartition, metadataOffse
 	g := m.groups[groupID]
 	if g == nil {
 		g = &group{id: groupID, partitions: map[kafka.TopicIDPartition]*partition{}}
-		g.settings.Store(m.settingsOf(groupID))
+		m.updateSettings(g)
 		m.groups[groupID] = g
 	}
 	if g.partitions[key] == nil {
