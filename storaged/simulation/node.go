@@ -19,6 +19,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/partition"
 	"chancery.example/chancery.git/storaged/internal/reconcile"
 	"chancery.example/chancery.git/storaged/internal/replica"
+	"chancery.example/chancery.git/storaged/internal/stall"
 )
 
 // Checkpoint is what a node remembers of a replica beside the log.
@@ -63,6 +64,7 @@ type Node struct {
 	base     *metadata.Image
 	replicas map[kafka.TopicIDPartition]*hosted
 	failed   []bool
+	disks    []diskState
 
 	// What follows collects what the replicas ask for until it is taken.
 	proposals []Proposal
@@ -82,6 +84,11 @@ type hosted struct {
 	dir int
 	// from is whom it copies from; nil when it copies from nobody.
 	from *partition.FetchFrom
+	// queued are the events that wait behind a write to a hung disk.
+	queued []func()
+	// suspects are the segments in which reads have met damage, and verdict is the damage that awaits repair.
+	suspects []int64
+	verdict  *log.Verdict
 }
 
 // Proposal is an ISR that a leader asks the controller for.
@@ -105,6 +112,7 @@ func New(o Options) *Node {
 	n := &Node{o: o, epoch: -1, newest: empty, base: empty, pools: &log.Pools{}, replicas: map[kafka.TopicIDPartition]*hosted{}, failed: make([]bool, len(o.Directories))}
 	for i, d := range o.Directories {
 		n.failed[i] = d.Failed
+		n.disks = append(n.disks, diskState{watch: stall.New()})
 	}
 	n.planner = reconcile.New(o.ID, o.Static)
 	n.env = &replica.Env{
@@ -162,8 +170,7 @@ func (n *Node) applyNewest() {
 	}
 	for _, role := range plan.Roles {
 		r := n.replicas[role.Key]
-		r.Apply(n.o.ID, role.Partition, func() {})
-		n.settle(r)
+		n.post(r, false, func() { r.Apply(n.o.ID, role.Partition, func() {}) })
 	}
 	for _, r := range n.sorted() {
 		if v := r.View(); v.Leads() && plan.Affects(v.Replicas) {
@@ -180,6 +187,7 @@ func (n *Node) withSmallSegments(config configdef.Topic) *configdef.Topic {
 }
 
 func (n *Node) remove(r *hosted) {
+	r.queued = nil // Their senders time out.
 	delete(n.replicas, r.key)
 	if err := r.Close(true); err != nil {
 		n.broken = true
@@ -212,6 +220,8 @@ func (n *Node) open(r reconcile.NewReplica) *hosted {
 		// The records of a simulation have timestamps by which nothing must expire.
 		ProducerIDExpiration: math.MaxInt64,
 		Rolled:               func() { n.rolled = append(n.rolled, k) },
+		CheckReads:           true,
+		Suspected:            func(baseOffset int64) { n.suspect(k, baseOffset) },
 		RecoveryPointLowered: n.recoveryPointFell,
 	})
 	if err != nil {

@@ -60,8 +60,7 @@ func (n *Node) Append(k kafka.TopicIDPartition, acks int16, batch []byte, done f
 		n.complete()
 		return
 	}
-	r.Append(op, 0)
-	n.settle(r)
+	n.post(r, true, func() { r.Append(op, 0) })
 }
 
 // Fetch answers a fetch of one partition. The records are copied out.
@@ -72,7 +71,7 @@ func (n *Node) Fetch(req *storage.FetchRequest) storage.FetchPartitionResult {
 		return replica.FailedFetch(p, errcode.NotLeaderOrFollower, storage.NoLeader)
 	}
 	at := n.o.Now()
-	res, view := r.Read(req, p, int(p.MaxBytes), true)
+	res, view := r.Read(req, p, int(p.MaxBytes), p.MaxBytes > 0)
 	if res.Records.Len() > 0 {
 		data, err := res.Records.ReadAll()
 		res.Records.Release()
@@ -82,8 +81,7 @@ func (n *Node) Fetch(req *storage.FetchRequest) storage.FetchPartitionResult {
 		res.Records = storage.Records{Buffers: mem.BufferSlice{mem.SliceBuffer(data)}}
 	}
 	if req.ReplicaID >= 0 && res.Error == errcode.None && res.Diverging == storage.NoDivergence {
-		r.Report(req, p, view, at)
-		n.settle(r)
+		n.post(r, false, func() { r.Report(req, p, view, at) })
 	}
 	return res
 }
@@ -108,11 +106,12 @@ func (n *Node) Position(k kafka.TopicIDPartition, leaderEpoch, maxBytes int32) *
 // Take delivers a fetch response to a follower.
 func (n *Node) Take(k kafka.TopicIDPartition, leaderEpoch int32, fetchOffset int64, res *storage.FetchPartitionResult) {
 	r := n.replicas[k]
-	if r == nil || !r.HasUpdates(res) {
+	if r == nil || !r.HasUpdates(res) || len(r.queued) > 0 {
 		return
 	}
-	r.TakeCopied(&replica.Copied{LeaderEpoch: leaderEpoch, FetchOffset: fetchOffset, Result: res, Done: func(errcode.Code) {}})
-	n.settle(r)
+	n.post(r, res.Records.Len() > 0, func() {
+		r.TakeCopied(&replica.Copied{LeaderEpoch: leaderEpoch, FetchOffset: fetchOffset, Result: res, Done: func(errcode.Code) {}})
+	})
 }
 
 // The positions of ListOffsets that a simulation asks for.
@@ -213,7 +212,7 @@ func (n *Node) AlterFailed(p Proposal, code errcode.Code) {
 // Tick looks for followers that lag.
 func (n *Node) Tick() {
 	for _, r := range n.sorted() {
-		if r.View().Leads() {
+		if r.View().Leads() && len(r.queued) == 0 {
 			r.Tick()
 			n.settle(r)
 		}
@@ -222,7 +221,7 @@ func (n *Node) Tick() {
 
 // Flush makes a log durable.
 func (n *Node) Flush(k kafka.TopicIDPartition) {
-	if r := n.replicas[k]; r != nil && r.dir >= 0 {
+	if r := n.replicas[k]; r != nil && r.dir >= 0 && !n.hangs(r) {
 		r.Flush()
 		n.settle(r)
 	}

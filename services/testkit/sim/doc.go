@@ -7,7 +7,8 @@
 //   - an epoch has one leader;
 //   - logs are equal below the high watermark, and nobody shows a reader what is not committed;
 //   - a consumer never goes back, and never sees two records at one offset;
-//   - no batch is in a log twice, and an idempotent producer's batches are there in their order and without gaps.
+//   - no batch is in a log twice, and an idempotent producer's batches are there in their order and without gaps;
+//   - the scrubber finds damage only where a bit has flipped, and a disk's trouble moves a leader at most away and back.
 //
 // In the end all faults are healed, and everything must converge: leaders, full ISRs, equal logs, and producers and
 // consumers that have done their work.

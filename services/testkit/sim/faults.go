@@ -409,6 +409,9 @@ func (w *World) together() string {
 		if missing := w.missing(k); missing != "" {
 			return fmt.Sprintf("partition %d: %s", k.Partition, missing)
 		}
+		if missing := w.disksMissing(k); missing != "" {
+			return fmt.Sprintf("partition %d: %s", k.Partition, missing)
+		}
 	}
 	for _, p := range w.producers {
 		if len(p.queue) > 0 {

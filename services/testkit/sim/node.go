@@ -169,6 +169,7 @@ func (w *World) boot(n *node) {
 	w.register(n, previous)
 	w.follow(n)
 	w.maintain(n)
+	w.watchDisks(n)
 	w.watchLinks(n, map[int32]int{}, false)
 }
 
@@ -226,6 +227,9 @@ func (w *World) beat(n *node, epoch, previous int64) {
 	req.WantFence, req.WantShutdown = req.CurrentMetadataOffset < epoch, n.leaving
 	if !w.o.Wrong.HideLostDisks {
 		heartbeat.SetLogs(req, n.core.LogReports())
+	}
+	if !w.o.Wrong.HideDiskTrouble {
+		heartbeat.SetDisks(req, n.core.Disks())
 	}
 	for _, d := range n.core.FailedDirectories() {
 		req.OfflineLogDirs = append(req.OfflineLogDirs, d)

@@ -43,6 +43,7 @@ func Run(o Options) (Report, error) {
 	if w.failure == nil {
 		w.heal()
 		w.until(settleTime, "everything has come together", w.together)
+		w.checkDiskMoves()
 	}
 	if w.failure == nil && w.chance(15) {
 		w.surviveBrokenLinks()
@@ -171,7 +172,7 @@ func (w *World) begin() string {
 		w.refresh(c.client)
 		w.consume(c)
 	}
-	all, total := faults(), 0
+	all, total := w.faultsOfSeed(faults()), 0
 	if w.o.Durable {
 		all = durableFaults()
 	}

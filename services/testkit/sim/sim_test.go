@@ -93,6 +93,7 @@ func TestSeeds(t *testing.T) {
 	t.Logf("%d seeds in %s (%.0f/s): %d events, %s, %d leaders, %d records committed, %d acknowledged, %d elections out of sync", count,
 		took.Round(time.Millisecond), float64(count)/took.Seconds(), total.Events, total.Time.Round(time.Second), total.Leaders,
 		total.Committed, total.Acknowledged, total.Unclean)
+	t.Logf("repaired segments: %d", total.Repaired)
 	for _, name := range slices.Sorted(maps.Keys(total.Faults)) {
 		t.Logf("%s: %d", name, total.Faults[name])
 	}
@@ -105,6 +106,7 @@ func (r *Report) add(other Report) {
 	r.Acknowledged += other.Acknowledged
 	r.Unclean += other.Unclean
 	r.Leaders += other.Leaders
+	r.Repaired += other.Repaired
 	for name, n := range other.Faults {
 		r.Faults[name] += n
 	}
@@ -142,6 +144,7 @@ func TestBrokenRulesAreNoticed(t *testing.T) {
 		"forget the ELR":                 {ForgetELR: true},
 		"claim clean stops":              {ClaimCleanStops: true},
 		"hide lost disks":                {HideLostDisks: true},
+		"hide hung disks":                {HideDiskTrouble: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			const seeds, atOnce = 100, 4

@@ -39,6 +39,8 @@ type Wrong struct {
 	ClaimCleanStops bool
 	// HideLostDisks gives a new log directory the id of the old one, and has storage nodes report no logs.
 	HideLostDisks bool
+	// HideDiskTrouble has storage nodes report no hung disks or damaged replicas.
+	HideDiskTrouble bool
 }
 
 // Report is what happened in a run.
@@ -52,6 +54,8 @@ type Report struct {
 	Committed, Acknowledged, Unclean int
 	// Leaders is how many leader epochs there were.
 	Leaders int
+	// Repaired counts the segments that were restored.
+	Repaired int
 }
 
 // epochStart is when every simulated clock begins.
@@ -83,6 +87,7 @@ type World struct {
 	admin       *client
 	shape       shape
 	checker     checker
+	disks       diskFaults
 	// healed says that no more faults happen.
 	healed bool
 }
