@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -74,4 +75,33 @@ func TestDamagedRecordsRunbook(t *testing.T) {
 	if err != nil || strings.Count(got, "orders:0@") != 50 || strings.Contains(got, "@45") {
 		t.Errorf("got %s, %v, want all offsets but 40 to 49", got, err)
 	}
+}
+
+// The only replica loses most of a segment, and has a flipped bit in the next.
+func TestDamagedSegmentsAreRestoredFromTheRemoteTier(t *testing.T) {
+	t.Parallel()
+	a := testkit.StartAll(t, testkit.AllOptions{Properties: tieringOn})
+	b := []string{a.Bootstrap}
+	tieredTopic(t, b, "kept", 1, 1, map[string]*string{"local.retention.ms": set("86400000")})
+	fill(t, b, "kept", 0, 0, 2500)
+	awaitOffset(t, b, "kept", 0, latestTiered, 1900)
+	var segments []string
+	err := filepath.WalkDir(a.Dir(), func(path string, _ os.DirEntry, err error) error {
+		if filepath.Base(filepath.Dir(path)) == "kept-0" && filepath.Ext(path) == ".log" {
+			segments = append(segments, path)
+		}
+		return err
+	})
+	if err != nil || len(segments) < 3 {
+		t.Fatalf("got segments %v, %v, want at least three", segments, err)
+	}
+	data, err := os.ReadFile(segments[1])
+	if err != nil {
+		t.Fatal(err)
+	}
+	data[len(data)/2] ^= 1
+	if err := errors.Join(os.Truncate(segments[0], 1000), os.WriteFile(segments[1], data, 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	readFrom(t, b, "kept", 0, 0, 2500)
 }

@@ -70,7 +70,7 @@ func (p *pass) run(b log.CleanBounds) (int64, error) {
 		return 0, err
 	}
 	end := p.latest + 1
-	p.txns = newTransactions()
+	p.txns = newTransactions(p.cleaning.Unlisted)
 	sources := p.cleaning.Sources()
 	for first := 0; first < len(sources) && sources[first].Base < end; {
 		count := groupFrom(sources[first:], end, b.Config.SegmentBytes, b.Config.SegmentIndexBytes)
@@ -124,7 +124,7 @@ func (p *pass) buildMap(b log.CleanBounds) error {
 // readKeys builds the offset map, starting at an offset.
 func (p *pass) readKeys(from int64) error {
 	sources := p.cleaning.Sources()
-	txns := newTransactions()
+	txns := newTransactions(p.cleaning.Unlisted)
 	if len(sources) > 0 {
 		aborted, err := p.cleaning.Aborted(from, sources[len(sources)-1].End)
 		if err != nil {

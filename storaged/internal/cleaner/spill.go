@@ -97,7 +97,7 @@ func (s *spill) readKeys() error {
 	if err != nil {
 		return err
 	}
-	txns := newTransactions()
+	txns := newTransactions(p.cleaning.Unlisted)
 	txns.expect(aborted)
 	for i := range sources {
 		if full, err := s.readKeysOf(i, txns); err != nil || full {

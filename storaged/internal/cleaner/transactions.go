@@ -12,9 +12,12 @@ import (
 type transactions struct {
 	// coming are aborted transactions whose first record has not been reached, sorted by first offset.
 	coming []log.AbortedTxn
-	// aborted holds the open transactions that end in an abort, committed the producers whose open transaction does not.
+	// aborted holds the open transactions that end in an abort, committed the producers whose open transaction does not,
+	// with whether it has records.
 	aborted   map[int64]*abortedTxn
 	committed map[int64]bool
+	// unlisted returns the error for an abort marker whose records were taken for committed, because the index lacks it.
+	unlisted func(offset int64) error
 }
 
 type abortedTxn struct {
@@ -23,8 +26,8 @@ type abortedTxn struct {
 	seen bool
 }
 
-func newTransactions() *transactions {
-	return &transactions{aborted: map[int64]*abortedTxn{}, committed: map[int64]bool{}}
+func newTransactions(unlisted func(offset int64) error) *transactions {
+	return &transactions{aborted: map[int64]*abortedTxn{}, committed: map[int64]bool{}, unlisted: unlisted}
 }
 
 // expect registers aborted transactions. One that spans several segments is passed once for each.
@@ -55,7 +58,7 @@ func (t *transactions) data(h recordbatch.Header) bool {
 		a.seen = true
 		return true
 	}
-	t.committed[h.ProducerID()] = true
+	t.committed[h.ProducerID()] = t.committed[h.ProducerID()] || h.Count() > 0
 	return false
 }
 
@@ -80,12 +83,15 @@ func (t *transactions) marker(batch []byte) (superfluous bool, kept *log.Aborted
 	case recordbatch.Abort:
 		a := t.aborted[id]
 		delete(t.aborted, id)
+		if a == nil && t.committed[id] {
+			return false, nil, t.unlisted(h.BaseOffset())
+		}
 		if a != nil && a.seen {
 			return false, &a.AbortedTxn, nil
 		}
 		return true, nil, nil
 	case recordbatch.Commit:
-		seen := t.committed[id]
+		_, seen := t.committed[id]
 		delete(t.committed, id)
 		return !seen, nil, nil
 	default:

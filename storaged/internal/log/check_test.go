@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/vfs/memfs"
 	"chancery.example/chancery.git/services/lib/vfs/vfstest"
@@ -104,6 +105,9 @@ func (r *rotting) edit(suffix string, change func([]byte) []byte) {
 func (r *rotting) wantIntact(when string) {
 	r.t.Helper()
 	for _, s := range r.Segments() {
+		if s.BaseOffset == r.LogEndOffset() {
+			continue // The active segment is empty.
+		}
 		if v, err := r.Check(s.BaseOffset, unpaced); err != nil || !v.Intact() {
 			r.t.Fatalf("%s: segment %d: got %+v, %v, want it intact", when, s.BaseOffset, v, err)
 		}
@@ -298,4 +302,102 @@ func FuzzCheck(f *testing.F) {
 			next = d.EndOffset
 		}
 	})
+}
+
+func TestDamagedLastBatchDoesNotMoveTheLogEnd(t *testing.T) {
+	for _, at := range []int{5, 7, 10, magicAt} {
+		r := newRotting(t)
+		end := r.LogEndOffset()
+		r.base = r.Segments()[3].BaseOffset
+		r.edit(logSuffix, func(b []byte) []byte {
+			last := 0
+			for it := recordbatch.Iterate(b); it.Next(); {
+				last = it.Position()
+			}
+			b[last+at] ^= 1
+			return b
+		})
+		r.reopen(false)
+		if r.Age(); r.LogEndOffset() != end || !slices.Equal(r.suspected, []int64{r.base}) {
+			t.Fatalf("byte %d: got the end %d and suspects %v, want %d and %d", at, r.LogEndOffset(), r.suspected, end, r.base)
+		}
+		if err := r.RollPast(r.base); err != nil {
+			t.Fatal(err)
+		}
+		r.restore(r.base, r.intact)
+		r.wantIntact(fmt.Sprint("byte ", at))
+	}
+}
+
+func TestDamageDoesNotMakeRetentionDeleteOrFail(t *testing.T) {
+	for suffix, change := range map[string]func([]byte) []byte{
+		timeIndexSuffix: func([]byte) []byte { return make([]byte, timeEntryBytes) },
+		logSuffix:       func(b []byte) []byte { return b[:100] },
+	} {
+		r := newRotting(t)
+		r.base, r.o.Config.RetentionMs = 0, 3_600_000
+		r.edit(suffix, change)
+		if err := r.disk.Chtimes(segmentPath(r.dir, 0, logSuffix), r.clock); err != nil {
+			t.Fatal(err)
+		}
+		r.reopen(false)
+		r.SetHighWatermark(r.LogEndOffset())
+		if moved, err := r.ApplyRetention(r.clock); moved || err != nil || !slices.Contains(r.suspected, 0) {
+			t.Errorf("%s: got moved %v, %v and suspects %v, want only a suspicion of segment 0", suffix, moved, err, r.suspected)
+		}
+	}
+}
+
+func TestKafkasLogsAreIntact(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS("testdata/kafka-4.4")); err != nil {
+		t.Fatal(err)
+	}
+	entries, _ := os.ReadDir(dir)
+	checked := 0
+	for _, e := range entries {
+		topic, partition, ok := ParseDirName(e.Name())
+		if !ok || !e.IsDir() {
+			continue
+		}
+		f := newFixture(t, dir, func(o *Options) {
+			o.Topic, o.Partition, o.TopicID, o.CleanShutdown, o.Config.CleanupCompact = topic, partition, uuid.Zero, true, topic == "compacted"
+		})
+		if err := f.Roll(); err != nil {
+			t.Fatal(err)
+		}
+		for _, s := range f.Segments()[:len(f.Segments())-1] {
+			if v, err := f.Check(s.BaseOffset, unpaced); err != nil || !v.Intact() {
+				t.Errorf("%s: got %+v, %v, want it intact", e.Name(), v, err)
+			}
+			checked++
+		}
+		f.Abandon()
+	}
+	if checked < 4 {
+		t.Errorf("checked %d segments, want at least 4", checked)
+	}
+}
+
+// BenchmarkCheckedRead shows what log.read.check.enable costs a reader of old records that are in the page cache.
+func BenchmarkCheckedRead(b *testing.B) {
+	for _, batchBytes := range []int{200, 16 << 10, 512 << 10} {
+		b.Run(fmt.Sprint(batchBytes, "-byte batches"), func(b *testing.B) {
+			f := newFixture(b, b.TempDir(), func(o *Options) { o.CheckReads, o.Config.SegmentBytes = true, 1<<30 })
+			defer f.Abandon()
+			for f.Size() < 8<<20 {
+				f.append(0, spec{bytes: batchBytes})
+			}
+			f.Age()
+			f.Age()
+			for i := int64(0); b.Loop(); i++ {
+				records, err := f.Read(i%4*f.LogEndOffset()/8, 1<<20, f.LogEndOffset(), true)
+				if err != nil {
+					b.Fatal(err)
+				}
+				b.SetBytes(int64(records.Len()))
+				records.Release()
+			}
+		})
+	}
 }

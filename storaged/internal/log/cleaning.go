@@ -283,6 +283,12 @@ func (c *Cleaning) readError(s *CleanSource, err error) error {
 	return errcode.KafkaStorageError.Wrap(fmt.Errorf("clean segment %d of %s: %w", s.Base, c.log.dir, err))
 }
 
+// Unlisted returns the error for an abort marker that the transaction index lacks, and has its segment checked.
+func (c *Cleaning) Unlisted(offset int64) error {
+	s := c.all[max(0, indexOfSegment(c.all, offset))]
+	return c.readError(&CleanSource{Base: s.base, segment: s}, fmt.Errorf("%w: the transaction that is aborted at offset %d is missing", errIndex, offset))
+}
+
 // CleanReader reads the batches of a source. It checks them, because the cleaner would give damaged ones a new checksum.
 type CleanReader struct {
 	cleaning *Cleaning

@@ -51,7 +51,7 @@ func (l *Log) load(clean, verified bool) error {
 			return err
 		}
 	}
-	if err := l.openActive(entries); err != nil {
+	if err := l.openActive(entries, clean); err != nil {
 		return err
 	}
 	if l.logEnd < l.logStart {
@@ -309,7 +309,7 @@ func (l *Log) recoveryStart(recoveryPoint int64) (int64, error) {
 }
 
 // openActive loads the last segment's indexes and finds the log's end.
-func (l *Log) openActive(entries []os.DirEntry) error {
+func (l *Log) openActive(entries []os.DirEntry, clean bool) error {
 	s := l.active()
 	if !s.loaded {
 		err := l.loadIndexes(s)
@@ -330,6 +330,9 @@ func (l *Log) openActive(entries []os.DirEntry) error {
 	}
 	s.abortedLoaded = true
 	err := l.findEnd(s)
+	if clean && l.endBeyondDamage(s, errcode.Of(err) == errcode.CorruptMessage) {
+		return nil
+	}
 	if errcode.Of(err) == errcode.CorruptMessage || errors.Is(err, io.ErrUnexpectedEOF) {
 		l.logger.Warn("partial batch after a clean shutdown; recovering the log", "error", err)
 		if err := l.recoverFrom(s.base); err != nil {

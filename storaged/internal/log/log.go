@@ -164,6 +164,8 @@ type Log struct {
 
 	// aging is the log end offset at the last call of Age, and aged that at the call before.
 	aged, aging atomic.Int64
+	// doubted are the segments that were seen to be damaged when the log was opened. The first call of Age reports them.
+	doubted []int64
 	// rewriting is the compaction or restore in progress. Two would write to the same files.
 	rewriting atomic.Pointer[Cleaning]
 

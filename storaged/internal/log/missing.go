@@ -32,9 +32,38 @@ func (l *Log) markMissingSegments(entries []os.DirEntry, durable int64) (found b
 		if err := writeSynced(l.fs, segmentPath(l.dir, base, logSuffix), nil); err != nil {
 			return false, err
 		}
-		found = true
+		found, l.doubted = true, append(l.doubted, base)
 	}
 	return found, nil
+}
+
+// endBeyondDamage takes the end of a cleanly closed log from its last producer snapshot, if the last batches are damaged, and reports
+// whether it did. The records can then be restored. Cutting them off would make the followers drop theirs too, if this replica leads.
+// cutOff means that the search for the end has stopped early.
+func (l *Log) endBeyondDamage(s *segment, cutOff bool) bool {
+	if len(l.snapshots) == 0 {
+		return false
+	}
+	end := l.snapshots[len(l.snapshots)-1]
+	if end <= s.base || end == l.logEnd {
+		return false
+	}
+	if cutOff && end < l.logEnd || !cutOff && !l.endsOutOfOrder(s, end) {
+		return false
+	}
+	l.logger.Warn("the last batches of the log are damaged", "end", end, "end_of_batches", l.logEnd)
+	l.logEnd, l.doubted = end, append(l.doubted, s.base)
+	return true
+}
+
+// endsOutOfOrder reports whether a segment's last batch would end at an offset if it followed the one before it.
+func (l *Log) endsOutOfOrder(s *segment, end int64) bool {
+	next, wouldEnd := s.base, int64(-1)
+	err := l.eachHeader(s, 0, func(h header, _ int64) error {
+		next, wouldEnd = h.NextOffset(), next+h.NextOffset()-h.BaseOffset()
+		return nil
+	})
+	return err == nil && wouldEnd == end
 }
 
 func isSwap(e os.DirEntry) bool { return strings.HasSuffix(e.Name(), swapSuffix) }

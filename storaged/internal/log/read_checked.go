@@ -10,8 +10,14 @@ import (
 )
 
 // Age must be called about once a second. Reads are checked from the second call after their records were written, which spares
-// followers and consumers that keep up. It is safe for concurrent use.
-func (l *Log) Age() { l.aged.Store(l.aging.Swap(l.LogEndOffset())) }
+// followers and consumers that keep up. One goroutine at a time may call it.
+func (l *Log) Age() {
+	l.aged.Store(l.aging.Swap(l.LogEndOffset()))
+	for _, base := range l.doubted {
+		l.suspected(base)
+	}
+	l.doubted = nil
+}
 
 // ReadIntact is Read up to the log end, but always checks the batches. If the first is damaged, the error has a *Damage.
 func (l *Log) ReadIntact(offset int64, maxBytes int, limit int64) (storage.Records, error) {

@@ -408,13 +408,32 @@ func (l *Log) deleteByTime(now time.Time, maxMs int64) error {
 	}
 	return l.deleteWhile(func(i int) (bool, error) {
 		t, err := l.retentionTime(l.segments[i], now)
-		if errors.Is(err, errIndex) {
+		if errors.Is(err, errIndex) || err == nil && now.UnixMilli()-t > maxMs && !l.confirmsMaxTime(l.segments[i]) {
 			// The records may be what is damaged, and rebuilding the indexes here would hide that.
 			l.suspected(l.segments[i].base)
 			t, err = l.timeWithoutIndex(l.segments[i])
 		}
 		return err == nil && now.UnixMilli()-t > maxMs, err
 	})
+}
+
+// confirmsMaxTime reports whether the batch that the time index names has the segment's largest timestamp. A damaged index must not
+// expire a segment, because the followers would delete theirs too.
+func (l *Log) confirmsMaxTime(s *segment) bool {
+	v, ok := l.viewOfSegment(s)
+	if !ok {
+		return false
+	}
+	defer v.close()
+	if s.maxTime < 0 || v.active {
+		return true
+	}
+	b, err := v.find(s.maxTimeOffset)
+	if err != nil || b.size == 0 {
+		return false
+	}
+	h, err := l.headerAt(s, b.position)
+	return err == nil && h.MaxTimestamp() == s.maxTime
 }
 
 // timeWithoutIndex returns the largest timestamp in a segment's headers. If that cannot be read, it is the time of the last write.

@@ -1,0 +1,28 @@
+package cleaner
+
+import (
+	"errors"
+	"testing"
+
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/storaged/internal/log"
+)
+
+// Without its entry, an aborted value would replace a committed one.
+func TestAbortThatTheIndexLacksStopsThePass(t *testing.T) {
+	o := recordbatch.NewOptions()
+	o.ProducerID, o.ProducerEpoch, o.BaseSequence, o.Transactional = 7, 0, 0, true
+	b := recordbatch.NewBuilder(nil, o)
+	b.Append(1, []byte("k"), []byte("v"))
+	data, _ := b.Build()
+	marker := recordbatch.MarkerBatch(7, 0, recordbatch.EndTxnMarker{Type: recordbatch.Abort}, 1)
+	recordbatch.Header(marker).SetBaseOffset(1)
+	for want, index := range map[error][]log.AbortedTxn{log.ErrDamaged: nil, nil: {{ProducerID: 7, LastOffset: 1}}} {
+		txns := newTransactions(func(int64) error { return log.ErrDamaged })
+		txns.expect(index)
+		txns.data(data)
+		if _, _, err := txns.marker(marker); !errors.Is(err, want) {
+			t.Errorf("with the index %v: got %v, want %v", index, err, want)
+		}
+	}
+}
