@@ -71,6 +71,7 @@ test-links: ## broken links between processes in network namespaces; needs root,
 long: ## the client and fault tests with more records and rounds, at full speed; go install
 	CHANCERY_E2E_ROUNDS=5 CHANCERY_E2E_RATE=1000000 CHANCERY_E2E_RECORDS=100000 \
 		go test -count=1 -tags install -parallel 2 -timeout 30m -run '^Test(Install|MutualTLSRollout|Clients$$|Killed|Stopped|Paused|EverythingRestarts)' ./services/e2e
+	CHANCERY_E2E_WIDEST=1 go test -count=1 -timeout 60m -run '^TestTheWidest' ./services/e2e/wide
 
 platforms: ## code and tests must compile for macOS on arm64; the linters have the other checks of vet
 	GOOS=darwin GOARCH=arm64 go vet -gcflags='all=-N -l' -buildtag ./...

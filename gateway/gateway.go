@@ -8,9 +8,11 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
+	"math"
 	"net"
 	"slices"
 	"strconv"
@@ -80,6 +82,8 @@ type Deps struct {
 	Logger  *slog.Logger
 	// Listen opens sockets; nil means TCP.
 	Listen func(address string) (net.Listener, error)
+	// MaxSockets is how many connections Listen admits; 0 means any number.
+	MaxSockets int
 	// Now is the clock; nil means the system's.
 	Now func() time.Time
 }
@@ -153,12 +157,19 @@ func New(config Config, deps Deps) (*Gateway, error) {
 		Addresses: g.addresses, Sessions: g.sessions, Messages: new(wire.Pool), Now: deps.Now, Logger: deps.Logger,
 	})
 	g.quotas = throttle.New(config.NodeID, s.node, throttle.Deps{Image: deps.Image, Allocator: deps.Allocator, Usage: deps.Usage, Now: deps.Now, Logger: deps.Logger})
+	s.server.MaxConnections = g.maxConnections
 	g.server = server.New(s.server, server.Deps{Tracer: g.exports.tracer, Quotas: g.quotas, Listeners: g.listeners, Handlers: g.handlers, Buffers: deps.Buffers, Now: deps.Now, Logger: deps.Logger})
 	g.server.Traffic().Provide(&g.reports.Own, config.NodeID)
 	reportrpc.Provide(&g.reports.Own, report.Throttles, g.quotas.Throttles)
 	reportrpc.Provide(&g.reports.Own, report.QuotaHistory, g.quotas.History)
 	reportrpc.Provide(&g.reports.Own, console.SignOuts, g.console.SignOuts)
 	return g, nil
+}
+
+// maxConnections is the gateway's max.connections, or less if it has not so many file descriptors.
+func (g *Gateway) maxConnections() int {
+	n := g.settings.node.WithDynamic(g.deps.Image().Config(metadata.ResourceBroker, ""), nil).Int("max.connections")
+	return min(cmp.Or(n, math.MaxInt32), cmp.Or(g.deps.MaxSockets, math.MaxInt32))
 }
 
 // Offer adds the gateway's routes to an admin port.

@@ -49,7 +49,7 @@ var layers = []layer{
 	{[]string{"services/kafka"}, []string{"services/kafka"}, "Kafka's formats and rules stand for themselves"},
 	{[]string{"services/cmd"}, []string{"services/cli"}, "main is thin"},
 	{[]string{"services/admin"}, []string{"services/kafka"}, "clients of Kafka's protocol work against any Kafka"},
-	{[]string{"services/e2e/acl", "services/e2e/jvm"}, []string{"services/testkit", "services/kafka/api", "services/kafka/acl", "services/kafka/errcode", "services/kafka/report",
+	{[]string{"services/e2e/acl", "services/e2e/jvm", "services/e2e/wide"}, []string{"services/testkit", "services/kafka/api", "services/kafka/acl", "services/kafka/errcode", "services/kafka/report",
 		"services/kafka/configdef", "services/lib/tlsconfig", "services/lib/oauth"},
 		"tests generated from the API table, or compared with Kafka's authorizer and stores, see nothing else inside"},
 	{[]string{"services/e2e/diagnosis"}, []string{"services/testkit", "services/kafka", "services/admin/diagnose"}, "reports are tested through their clients"},

@@ -363,7 +363,7 @@ func buildGateway(p *parts) (lifecycle.Service, error) {
 		NewMember: func(c controllerclient.MemberConfig) lifecycle.Service {
 			return controllerclient.NewMember(p.controllers, c)
 		},
-		Listen:  p.fds.ListenFunc(fdbudget.Client),
+		Listen: p.fds.ListenFunc(fdbudget.Client), MaxSockets: p.fds.Available(fdbudget.Client),
 		Buffers: p.buffers,
 		Metrics: p.metrics,
 		Logger:  p.logger,

@@ -54,7 +54,7 @@ const (
 )
 
 // maxConcurrentAdds bounds the transactions of one request that wait for the log together.
-const maxConcurrentAdds = 128
+const maxConcurrentAdds = 32
 
 // NewTransactions creates a handler.
 func NewTransactions(config TransactionConfig, shards TransactionShards, images Images) *Transactions {

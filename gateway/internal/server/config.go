@@ -20,6 +20,8 @@ type Config struct {
 	MaxRequestBytes int32
 	// MaxQueuedBytes bounds the bytes of all requests that have been read and not answered (queued.max.request.bytes).
 	MaxQueuedBytes int64
+	// MaxConnections returns how many connections the gateway can have.
+	MaxConnections func() int
 	// MaxInFlight bounds the requests of one connection that run concurrently.
 	MaxInFlight int
 	// IdleTimeout closes connections without traffic (connections.max.idle.ms); 0 or less means never.

@@ -12,8 +12,10 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/gateway/internal/traffic"
+	"chancery.example/chancery.git/services/lib/fairshare"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/listener"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/workers"
 )
 
@@ -46,6 +48,9 @@ type Server struct {
 	// conns are the authenticated connections.
 	conns    map[*conn]struct{}
 	draining bool
+	// shares divides the connections among tenants.
+	shares   fairshare.Pool
+	shareLog ratelimit.Log
 }
 
 // New creates a server.
