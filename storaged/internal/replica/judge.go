@@ -66,7 +66,7 @@ func (r *Replica) judge(a appendEvent, next int64, batch *recordbatch.Batch) ver
 	if fromClient {
 		r.rules.Origin = recordbatch.FromClient
 	}
-	invalid := r.env.Codecs.Validate(part.Records, &r.rules, batch)
+	invalid := r.validate(part.Records, batch)
 	h := batch.Header()
 	transactional := fromClient && h.Magic() == recordbatch.Magic && h.HasProducerID() && h.IsTransactional()
 	h.SetBaseOffset(next)

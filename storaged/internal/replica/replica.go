@@ -64,7 +64,9 @@ type Env struct {
 	// Now is the node's clock; nil means the system clock.
 	Now func() time.Time
 
-	scratches sync.Pool
+	scratches          sync.Pool
+	decompressions     *ratelimit.Slots
+	decompressionsOnce sync.Once
 	// copies lends the buffers in which followers copy from files.
 	copies transport.Pool
 }
