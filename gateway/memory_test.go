@@ -1,6 +1,8 @@
 package gateway_test
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -55,5 +57,20 @@ func TestAClientThatDoesNotReadGetsNoMoreWorkDone(t *testing.T) {
 	}
 	for range fetches + 1 {
 		slow.recv()
+	}
+}
+
+func TestMetadataFor100000PartitionsFitsASmallBudget(t *testing.T) {
+	t.Parallel()
+	c := fake.NewCluster(1)
+	for i := range 10 {
+		c.AddTopic(fmt.Sprint("topic-", i), slices.Repeat([]int32{1}, 10_000)...)
+	}
+	partitions := 0
+	for _, topic := range ask[*kmsg.MetadataResponse](dial(t, serve(t, c, smallMemory)), &kmsg.MetadataRequest{Version: 12}).Topics {
+		partitions += len(topic.Partitions)
+	}
+	if partitions != 100_000 {
+		t.Errorf("got %d partitions, want 100000", partitions)
 	}
 }

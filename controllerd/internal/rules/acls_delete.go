@@ -31,6 +31,20 @@ type aclCandidates struct {
 	byName, byPrincipal, byHost map[string][]*deletable
 }
 
+func newACLCandidates() *aclCandidates {
+	return &aclCandidates{byName: map[string][]*deletable{}, byPrincipal: map[string][]*deletable{}, byHost: map[string][]*deletable{}}
+}
+
+func (c *aclCandidates) add(d *deletable) {
+	c.all = append(c.all, d)
+	c.byPrincipal[d.Principal], c.byHost[d.Host] = append(c.byPrincipal[d.Principal], d), append(c.byHost[d.Host], d)
+	if d.PatternType == acl.Prefixed || d.Name == acl.Wildcard {
+		c.covering = append(c.covering, d)
+	}
+	c.byName[d.Name] = append(c.byName[d.Name], d)
+}
+
+// aclCandidates indexes the ACLs that a client's filters can reach.
 func (m *Manager) aclCandidates(filters []kmsg.DeleteACLsRequestFilter, client tenant.Prefix) *aclCandidates {
 	named := map[string]bool{}
 	for _, f := range filters {
@@ -38,18 +52,12 @@ func (m *Manager) aclCandidates(filters []kmsg.DeleteACLsRequestFilter, client t
 			named[*f.Principal] = true
 		}
 	}
-	c := &aclCandidates{byName: map[string][]*deletable{}, byPrincipal: map[string][]*deletable{}, byHost: map[string][]*deletable{}}
+	c := newACLCandidates()
 	for r := range m.image.ACLs() {
 		if tenant.PrefixOfPrincipal(r.Principal) != client && !named[r.Principal] {
 			continue
 		}
-		d := &deletable{Binding: acl.FromRecord(r), id: r.ID}
-		c.all = append(c.all, d)
-		c.byPrincipal[d.Principal], c.byHost[d.Host] = append(c.byPrincipal[d.Principal], d), append(c.byHost[d.Host], d)
-		if d.PatternType == acl.Prefixed || d.Name == acl.Wildcard {
-			c.covering = append(c.covering, d)
-		}
-		c.byName[d.Name] = append(c.byName[d.Name], d)
+		c.add(&deletable{Binding: acl.FromRecord(r), id: r.ID})
 	}
 	return c
 }

@@ -28,8 +28,8 @@ const (
 	maxScans, maxScansPerOwner = 8, 2
 	// polledPartitionBytes is what a fetch builds for one partition, here and in the call to its node.
 	polledPartitionBytes = 640
-	// maxWidePoll bounds a long poll for which other requests may be waiting.
-	maxWidePoll = 50 * time.Millisecond
+	// These bound the waits of a request for which others may be waiting: for records, and for the other members of its group.
+	maxWidePoll, maxWideRebalanceWait = 50 * time.Millisecond, 5 * time.Second
 	// refusalLogBurst refusals are logged at once, and then one each second.
 	refusalLogBurst = 10
 )

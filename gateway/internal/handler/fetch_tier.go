@@ -180,6 +180,8 @@ func (f *fetching) deliverCold(ctx context.Context, parts []coldPart, room int, 
 		room, leads = room-size, leads && size == 0
 		res, got := &f.results[p.index], p.read.result.Swap(nil)
 		switch p.read.drop(); {
+		case p.read.fault != "":
+			panic(p.read.fault)
 		case p.read.err != nil:
 			f.coldFailed(p.index, p.read.err)
 		case got == nil:

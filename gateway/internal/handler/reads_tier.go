@@ -2,6 +2,8 @@ package handler
 
 import (
 	"context"
+	"fmt"
+	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -46,6 +48,8 @@ type coldRead struct {
 	result   atomic.Pointer[storagerpc.TierRead]
 	bytes    int
 	err      error
+	// fault is a panic of the read, which continues in the fetch that would deliver it.
+	fault string
 }
 
 // coldReads holds a connection's reads from the remote tier between its fetches, one for each partition. A read belongs either to
@@ -64,7 +68,7 @@ func (c *coldReads) start(ctx context.Context, r *coldRead, read func(context.Co
 	ctx, r.drop = context.WithCancel(ctx)
 	r.ctx = ctx
 	go func() {
-		got, err := read(ctx)
+		got, err := r.guard(ctx, read)
 		if ctx.Err() == nil {
 			r.err = err
 		}
@@ -90,6 +94,15 @@ func (c *coldReads) start(ctx context.Context, r *coldRead, read func(context.Co
 			unused.Records.Release()
 		}
 	}()
+}
+
+func (r *coldRead) guard(ctx context.Context, read func(context.Context) (*storagerpc.TierRead, error)) (*storagerpc.TierRead, error) {
+	defer func() {
+		if p := recover(); p != nil {
+			r.fault = fmt.Sprintf("%v\n%s", p, debug.Stack())
+		}
+	}()
+	return read(ctx)
 }
 
 // nextProgress returns a channel that is closed when the next read finishes.

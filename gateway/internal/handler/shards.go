@@ -63,6 +63,9 @@ func (h *Handlers) askOwner(ctx context.Context, r *Request, kind metadata.Shard
 	if a := h.byKey[r.Key]; a != nil && a.EndsOnDrain {
 		timeout = rebalanceWait
 		r.Trace.ExpectWait(rebalanceWait)
+		if r.Memory.Wide() {
+			timeout = maxWideRebalanceWait
+		}
 	}
 	if h.withdrawn(r) {
 		timeout = withdrawnWait

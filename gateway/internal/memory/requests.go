@@ -65,8 +65,11 @@ func (a *Account) Acquire(ctx context.Context, r Request) (Lease, error) {
 		l.lane = largeLane
 	}
 	for i, q := range a.queues(l.lane) {
-		if q == a.pool.gateway.lanes[l.lane] && l.lane != largeLane && a.key.Tenant != "" {
-			if taken, ok := q.TryAcquire(cost); ok {
+		bytes := cost
+		if q == a.pool.gateway.lanes[l.lane] && a.key.Tenant != "" {
+			// A request that exceeds the tenant's lane runs alone there. It must not also take the gateway's from the others.
+			bytes = min(cost, 2*l.taken[i-1])
+			if taken, ok := q.TryAcquire(bytes); ok {
 				l.taken[i] = taken
 				break
 			}
@@ -74,7 +77,7 @@ func (a *Account) Acquire(ctx context.Context, r Request) (Lease, error) {
 				break
 			}
 		}
-		taken, err := a.take(ctx, q, cost)
+		taken, err := a.take(ctx, q, bytes)
 		if err != nil {
 			a.Release(l)
 			return Lease{}, err

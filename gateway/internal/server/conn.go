@@ -46,6 +46,8 @@ type conn struct {
 	active atomic.Int64
 	// used is set by the first request other than ApiVersions, retiring by retire, rebalancing during JoinGroup and SyncGroup.
 	used, retiring, rebalancing atomic.Bool
+	// counted means that the connection counts towards its tenant's limits.
+	counted atomic.Bool
 	// expires is when the connection is too old, 0 for never; the server's mutex guards it.
 	expires time.Duration
 	// clientID is that of the last request; the reading goroutine owns it.

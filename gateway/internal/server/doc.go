@@ -16,7 +16,8 @@
 // # Limits
 //
 // A frame that is larger than socket.request.max.bytes, smaller than a header, or of an unknown API or version closes the
-// connection, after the earlier responses. Request bytes are charged to the memory budget before they are read.
+// connection, after the earlier responses. Request bytes are charged to the memory budget before they are read, and the handlers
+// charge their work to the batch.
 // connections.max.idle.ms closes a connection without traffic, even one that is waiting for a response.
 // A connection over a quota is muted between two frames, where it holds none of the budget and does not count as idle.
 // Requests that have waited are dropped if their client has closed the connection meanwhile (lapse.go).

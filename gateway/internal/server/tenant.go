@@ -19,6 +19,9 @@ func (c *conn) joinTenant() error {
 	if tally == nil {
 		return nil
 	}
+	if limit := tally.Limit(tenant.Connections); limit > 0 && tally.Used(tenant.Connections) >= limit {
+		c.s.discountClosed(c.info.Tenant)
+	}
 	err := c.s.takeShare(c.info.Tenant)
 	if err == nil {
 		if err = tally.Acquire(c.waits, tenant.Connections); err != nil {
@@ -30,13 +33,24 @@ func (c *conn) joinTenant() error {
 		return err
 	}
 	c.info.Tally = tally
+	c.counted.Store(true)
 	return nil
 }
 
 func (c *conn) leaveTenant() {
-	if c.info.Tally != nil {
+	if c.counted.Swap(false) {
 		c.info.Tally.Add(tenant.Connections, -1)
 		c.s.returnShare(c.info.Tenant)
+	}
+}
+
+// discountClosed stops counting a tenant's connections that their clients have closed during a wait, in which nobody reads them.
+// Their requests are left to lapse.go.
+func (s *Server) discountClosed(owner tenant.Prefix) {
+	for _, c := range s.connections() {
+		if c.counted.Load() && c.info.Tenant == owner && c.clientGone() {
+			c.leaveTenant()
+		}
 	}
 }
 

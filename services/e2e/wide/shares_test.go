@@ -101,3 +101,21 @@ func TestCostlyRequestsAreRefused(t *testing.T) {
 		t.Errorf("an ordinary pattern: got %+v, want only payments", got)
 	}
 }
+
+func TestAClosedConnectionStopsCountingAtOnce(t *testing.T) {
+	t.Parallel()
+	s := start(t)
+	first := s.dial(s.acme)
+	first.populate(1)
+	s.changeTenant("acme/alter?max.connections=2")
+	poll := build(kmsg.Fetch).(*kmsg.FetchRequest)
+	poll.MinBytes, poll.MaxWaitMillis = 1, 60_000
+	for i := range 3 {
+		c := s.dial(s.acme)
+		if _, err := c.try(build(kmsg.Metadata)); err != nil {
+			t.Fatalf("connection %d: got %v, want it served", i, err)
+		}
+		_, err := c.Write(frame(poll))
+		s.ok(errors.Join(err, c.Close()))
+	}
+}

@@ -1,0 +1,140 @@
+package memory
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/tenant"
+)
+
+func workOf(p *Pool, name string) *Work {
+	return &Work{Account: p.Open(Owner{Tenant: tenant.Prefix(name)})}
+}
+
+// Requests that grow in steps never wait for each other forever, and stay within the budget together.
+func TestGrowingWorkEndsWithinTheBudget(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := NewPool(poolBytes)
+		var all sync.WaitGroup
+		for i := range 300 {
+			random, w := rand.New(rand.NewPCG(1, uint64(i))), workOf(p, strconv.Itoa(i%6))
+			all.Go(func() {
+				defer w.Release()
+				for range 4 {
+					if err := w.Add(t.Context(), random.Int64N(30*mib)); err != nil {
+						t.Errorf("got %v, want the memory", err)
+					}
+					if got, most := p.Stats().WorkBytes, int64(poolBytes/2+maxWide*minWorkLimitBytes*9/8); got > most {
+						t.Errorf("work holds %d MiB, want at most %d", got/mib, most/mib)
+					}
+					time.Sleep(time.Millisecond)
+				}
+			})
+		}
+		if all.Wait(); p.Stats() != (Stats{}) || p.gateway.workLevel.sharedBytes != 0 || p.gateway.wide != 0 {
+			t.Errorf("afterwards: %+v and %+v, want an empty pool", p.Stats(), p.gateway.workLevel)
+		}
+	})
+}
+
+func TestWorkIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := NewPool(poolBytes)
+		huge := workOf(p, "a")
+		if err := huge.Add(t.Context(), 129*mib); !errors.Is(err, ErrTooLarge) || !errors.Is(huge.Reach(t.Context(), 1), ErrTooLarge) {
+			t.Errorf("129 MiB: got %v, want ErrTooLarge for good", err)
+		}
+		unread := workOf(p, "a").Account
+		unread.AddEncoded(100 * mib)
+		unread.AddUnsent(100 * mib)
+		if err := workOf(p, "a").Add(t.Context(), mib); !errors.Is(err, ErrBusy) {
+			t.Errorf("beside the tenant's unread response: got %v, want ErrBusy", err)
+		}
+		if err := errors.Join(workOf(p, "a").Add(t.Context(), ownWorkBytes), workOf(p, "b").Add(t.Context(), 100*mib)); err != nil {
+			t.Errorf("its small request, and another tenant's wide one: got %v, want the memory", err)
+		}
+	})
+}
+
+func TestTenantsTakeTurnsToBeWide(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := NewPool(poolBytes)
+		order := make(chan string, 21)
+		var all sync.WaitGroup
+		for _, name := range append(slices.Repeat([]string{"a", "b"}, 10), "late") {
+			all.Go(func() {
+				w := workOf(p, name)
+				defer w.Release()
+				if w.Add(t.Context(), 100*mib) == nil {
+					order <- name
+					time.Sleep(time.Second)
+				}
+			})
+			synctest.Wait()
+		}
+		all.Wait()
+		if first := []string{<-order, <-order, <-order, <-order}; !slices.Contains(first, "late") {
+			t.Errorf("the first wide requests were those of %v, want the late tenant among them", first)
+		}
+	})
+}
+
+func TestATenantHasAReserveInFullLanes(t *testing.T) {
+	p := NewPool(poolBytes)
+	impatient, cancel := context.WithCancel(t.Context())
+	cancel()
+	for i := range 8 {
+		a := p.Open(Owner{Tenant: tenant.Prefix(strconv.Itoa(i))})
+		for err := error(nil); err == nil; {
+			_, err = a.Acquire(impatient, Request{Bytes: 32 << 10})
+		}
+	}
+	a := p.Open(Owner{Tenant: "other"})
+	for range 100 {
+		l, err := a.Acquire(impatient, Request{Bytes: 32 << 10})
+		if err != nil {
+			t.Fatal("another tenant's request has to wait, want it admitted")
+		}
+		a.Release(l)
+	}
+}
+
+func TestFetchesInFlightAndKeptRecordsCount(t *testing.T) {
+	const connections, tenantBytes = 100, poolBytes / tenantDivisor
+	p := NewPool(poolBytes)
+	var granted, kept int64
+	for range connections {
+		a := p.Open(Owner{Tenant: "a"})
+		a.ReleaseFetch(a.ReserveFetch(50*mib), 50*mib)
+		granted += int64(a.ReserveFetch(50 * mib))
+	}
+	if most := int64(tenantBytes + connections*smallFetchBytes); granted > most {
+		t.Errorf("concurrent fetches may return %d MiB, want at most %d", granted/mib, most/mib)
+	}
+	for range connections {
+		if p.Open(Owner{Tenant: "b"}).Keep(10 * mib) {
+			kept += 10 * mib
+		}
+	}
+	if kept == 0 || kept > tenantBytes || p.Stats().ResponseBytes != kept {
+		t.Errorf("%d MiB are kept and %d charged, want the same, up to %d", kept/mib, p.Stats().ResponseBytes/mib, tenantBytes/mib)
+	}
+}
+
+func TestATenantsHugeRequestLeavesRoomForAnothers(t *testing.T) {
+	p := NewPool(256 * mib)
+	impatient, cancel := context.WithCancel(t.Context())
+	cancel()
+	for _, owner := range []tenant.Prefix{"slow", "other"} {
+		if _, err := p.Open(Owner{Tenant: owner}).Acquire(impatient, Request{Bytes: 100 * mib, Produce: true}); err != nil {
+			t.Errorf("the request of %s has to wait, want it admitted", owner)
+		}
+	}
+}
