@@ -1,7 +1,6 @@
 package rules
 
 import (
-	"slices"
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -237,6 +236,7 @@ func (m *Manager) clearELR(records []metarecord.Record) []metarecord.Record {
 		return nil
 	}
 	var cleared []metarecord.Record
+	seen := map[string]bool{}
 	for _, r := range records {
 		c, ok := r.(*metarecord.ConfigRecord)
 		if !ok || c.Name != minInsyncReplicas {
@@ -246,8 +246,8 @@ func (m *Manager) clearELR(records []metarecord.Record) []metarecord.Record {
 		if c.ResourceType == int8(metadata.ResourceTopic) {
 			clearing.TopicName = c.ResourceName
 		}
-		if !slices.ContainsFunc(cleared, func(r metarecord.Record) bool { return *r.(*metarecord.ClearElrRecord) == *clearing }) {
-			cleared = append(cleared, clearing)
+		if !seen[clearing.TopicName] {
+			seen[clearing.TopicName], cleared = true, append(cleared, clearing)
 		}
 	}
 	return cleared

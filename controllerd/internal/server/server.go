@@ -66,6 +66,9 @@ func (s *Server) dispatch(ctx context.Context, envelope *commonv1.Envelope) (*co
 	if err != nil {
 		return nil, err
 	}
+	if err := rules.CheckWidth(req); err != nil {
+		return reply(envelope, api.ErrorResponse(req, err), 0)
+	}
 	switch r := req.(type) {
 	case *kmsg.DescribeQuorumRequest:
 		return s.describe(ctx, envelope, func(state feed.State) kmsg.Response { return s.describeQuorum(ctx, r, state) })

@@ -18,6 +18,9 @@ import (
 //
 // Each marker goes to the leaders of its partitions, and for the offsets topic to the owners of the shards.
 
+// maxMarkersPerCall bounds the markers that a node or shard writes at a time for one request: each costs it kilobytes.
+const maxMarkersPerCall = 256
+
 // markerTarget is who writes a marker: a storage node, or the owner of a group shard.
 type markerTarget struct {
 	group bool
@@ -26,7 +29,7 @@ type markerTarget struct {
 
 // markerPart is what one of them writes, and where its responses belong.
 type markerPart struct {
-	request kmsg.WriteTxnMarkersRequest
+	markers []kmsg.WriteTxnMarkersRequestMarker
 	places  []*int16
 }
 
@@ -51,7 +54,7 @@ func (h *Handlers) writeTxnMarkers(ctx context.Context, r *Request, q *kmsg.Writ
 					continue
 				}
 				if parts[target] == nil {
-					parts[target] = &markerPart{request: kmsg.WriteTxnMarkersRequest{Version: q.Version}}
+					parts[target] = &markerPart{}
 				}
 				parts[target].add(m, t.Topic, p, &place.ErrorCode)
 			}
@@ -89,22 +92,29 @@ func markerTargetOf(img metadata.Reader, topic string, partition int32) (markerT
 func (p *markerPart) add(m *kmsg.WriteTxnMarkersRequestMarker, topic string, partition int32, place *int16) {
 	one := *m
 	one.Topics = []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: topic, Partitions: []int32{partition}}}
-	p.request.Markers = append(p.request.Markers, one)
+	p.markers = append(p.markers, one)
 	p.places = append(p.places, place)
 }
 
 func (h *Handlers) writeMarkersAt(ctx context.Context, r *Request, target markerTarget, part *markerPart) {
 	ctx, cancel := context.WithTimeout(ctx, h.config.RequestTimeout)
 	defer cancel()
-	answer, err := h.askForMarkers(ctx, r, target, &part.request)
-	for i, place := range part.places {
-		switch {
-		case err != nil:
-			*place = int16(errcode.NotLeaderOrFollower)
-		case i < len(answer.Markers) && len(answer.Markers[i].Topics) == 1 && len(answer.Markers[i].Topics[0].Partitions) == 1:
-			*place = answer.Markers[i].Topics[0].Partitions[0].ErrorCode
-		default:
-			*place = int16(errcode.UnknownServerError)
+	var err error
+	for from := 0; from < len(part.places); from += maxMarkersPerCall {
+		to := min(from+maxMarkersPerCall, len(part.places))
+		var answer *kmsg.WriteTxnMarkersResponse
+		if err == nil {
+			answer, err = h.askForMarkers(ctx, r, target, &kmsg.WriteTxnMarkersRequest{Version: r.Version, Markers: part.markers[from:to]})
+		}
+		for i, place := range part.places[from:to] {
+			switch {
+			case err != nil:
+				*place = int16(errcode.NotLeaderOrFollower)
+			case i < len(answer.Markers) && len(answer.Markers[i].Topics) == 1 && len(answer.Markers[i].Topics[0].Partitions) == 1:
+				*place = answer.Markers[i].Topics[0].Partitions[0].ErrorCode
+			default:
+				*place = int16(errcode.UnknownServerError)
+			}
 		}
 	}
 	if err != nil {

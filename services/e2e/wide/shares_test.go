@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
@@ -75,11 +76,13 @@ func TestCostlyRequestsAreRefused(t *testing.T) {
 		topology.Subtopologies = append(topology.Subtopologies, subtopology)
 	}
 	none := []kmsg.TaskIDs{}
+	resources := builder{spec: api.Lookup(kmsg.AlterConfigs), version: 2, path: ".Resources", shape: distinct}
 	for want, requests := range map[errcode.Code][]kmsg.Request{
 		errcode.InvalidRegularExpression: {
 			&kmsg.ListTransactionsRequest{Version: 2, DurationFilterMillis: -1, TransactionalIDPattern: &costly},
 			&kmsg.ConsumerGroupHeartbeatRequest{Version: 1, Group: "regex", MemberID: "m", SubscribedTopicRegex: &costly, Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{}},
 		},
+		errcode.PolicyViolation: {resources.request(10_001)},
 		errcode.InvalidConfig: {&kmsg.IncrementalAlterConfigsRequest{Version: 1, Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
 			ResourceType: kmsg.ConfigResourceTypeClientMetrics, ResourceName: "all",
 			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "match", Value: new("client_id=" + costly)}},

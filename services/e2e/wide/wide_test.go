@@ -137,7 +137,9 @@ func TestManyConnectionsOfATenantAtOnce(t *testing.T) {
 			})
 		}
 		for range 2 {
-			s.dial(s.globex).must(describe)
+			if resp, err := s.dial(s.globex).try(describe); err != nil || errorIn(resp) != errcode.None {
+				t.Errorf("the other tenant's large request: got %v and %v, want it served", errorIn(resp), err)
+			}
 		}
 		close(read)
 		readers.Wait()

@@ -117,14 +117,10 @@ func (a Alteration) apply(r Resource, current map[string]string) (*string, error
 		old = d.Default
 	}
 	parts := slices.DeleteFunc(strings.Split(old, ","), func(s string) bool { return s == "" })
-	for _, part := range strings.Split(*a.Value, ",") {
-		at := slices.Index(parts, part)
-		switch {
-		case a.Op == OpAppend && at < 0:
-			parts = append(parts, part)
-		case a.Op == OpSubtract && at >= 0:
-			parts = slices.Delete(parts, at, at+1)
-		}
+	if given := strings.Split(*a.Value, ","); a.Op == OpAppend {
+		parts = appendMissing(parts, given)
+	} else {
+		parts = subtract(parts, given)
 	}
 	value := strings.Join(parts, ",")
 	return &value, nil
@@ -159,3 +155,30 @@ func NullValues(names ...string) error {
 
 // bracketed writes names as Java writes a collection.
 func bracketed(names []string) string { return fmt.Sprintf("[%s]", strings.Join(names, ", ")) }
+
+func occurrences(list []string) map[string]int {
+	counts := make(map[string]int, len(list))
+	for _, s := range list {
+		counts[s]++
+	}
+	return counts
+}
+
+func appendMissing(list, more []string) []string {
+	counts := occurrences(list)
+	for _, s := range more {
+		if counts[s]++; counts[s] == 1 {
+			list = append(list, s)
+		}
+	}
+	return list
+}
+
+// subtract removes the first occurrence of each item, as often as it is given.
+func subtract(list, given []string) []string {
+	counts := occurrences(given)
+	return slices.DeleteFunc(list, func(s string) bool {
+		counts[s]--
+		return counts[s] >= 0
+	})
+}

@@ -236,6 +236,9 @@ func MatchPatterns(entries []string) (map[string]string, error) {
 	if len(entries) > maxMatchEntries {
 		return nil, errcode.InvalidConfig.Errorf("match has %d patterns, want at most %d", len(entries), maxMatchEntries)
 	}
+	if err := pattern.CheckParsing(strings.Join(entries, ",")); err != nil {
+		return nil, errcode.InvalidConfig.Errorf("The patterns are %v", err)
+	}
 	patterns := make(map[string]string, len(entries))
 	for _, entry := range entries {
 		illegal := errcode.InvalidConfig.Errorf("Illegal client matching pattern: %s", entry)

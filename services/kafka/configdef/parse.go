@@ -2,7 +2,6 @@ package configdef
 
 import (
 	"math"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -34,9 +33,10 @@ func (d *Def) Parse(text string) (Value, error) {
 
 func unique(list []string) []string {
 	var out []string
+	seen := make(map[string]bool, len(list))
 	for _, s := range list {
-		if !slices.Contains(out, s) {
-			out = append(out, s)
+		if !seen[s] {
+			seen[s], out = true, append(out, s)
 		}
 	}
 	return out

@@ -31,13 +31,21 @@ var (
 	wideRange   = regexp.MustCompile(`-(?:\\x\{|[^\x00-\x{7ff}])`)
 )
 
-// Check reports whether an expression is valid and affordable. It does not compile it.
-func Check(expression string) error {
+// CheckParsing refuses an expression, or several that are joined, that would take long even to parse.
+func CheckParsing(expression string) error {
 	if strings.Count(expression, `\p`)+strings.Count(expression, `\P`) > maxUnicodeClasses {
 		return fmt.Errorf("%w: want at most %d Unicode classes", ErrTooCostly, maxUnicodeClasses)
 	}
 	if ignoresCase.MatchString(expression) && len(wideRange.FindAllStringIndex(expression, maxFoldedRanges+1)) > maxFoldedRanges {
 		return fmt.Errorf("%w: want at most %d ranges of Unicode characters if case is ignored", ErrTooCostly, maxFoldedRanges)
+	}
+	return nil
+}
+
+// Check reports whether an expression is valid and affordable. It does not compile it.
+func Check(expression string) error {
+	if err := CheckParsing(expression); err != nil {
+		return err
 	}
 	tree, err := syntax.Parse(expression, syntax.Perl)
 	if err != nil {
