@@ -23,88 +23,31 @@ func (l *Log) Flush() error {
 	return l.flushLocked()
 }
 
-func (l *Log) flushLocked() error { return l.makeDurable(true) }
-
-// makeDurable syncs the records and the names of their files. If whole is set, it also syncs all that recovery would rebuild, and
-// advances the recovery point.
-func (l *Log) makeDurable(whole bool) error {
-	l.mu.Lock()
-	end, point, cuts := l.logEnd, l.recoveryPoint, l.cuts
-	if !whole {
-		point = l.syncedLocked()
+func (l *Log) flushLocked() error {
+	l.mu.RLock()
+	end, cuts, segments := l.logEnd, l.cuts, l.retainFromLocked(l.recoveryPoint)
+	l.mu.RUnlock()
+	defer releaseAll(segments)
+	if err := l.finishSnapshot(); err != nil {
+		return l.fail("write a producer snapshot", err)
 	}
-	// The writer may set them again meanwhile. After a failure nothing is written any more.
-	epochsDirty, metadataDirty, dirDirty := l.epochsDirty, l.metadataDirty, l.dirDirty
-	l.epochsDirty, l.metadataDirty, l.dirDirty = false, false, false
-	var segments []*segment
-	if end > point {
-		for _, s := range l.segments[max(0, l.segmentAt(point)):] {
-			s.retain()
-			segments = append(segments, s)
-		}
-	}
-	l.mu.Unlock()
-	defer func() {
-		for _, s := range segments {
-			s.release()
-		}
-	}()
-	if whole {
-		if err := l.finishSnapshot(); err != nil {
-			return l.fail("write a producer snapshot", err)
-		}
-	}
-	for _, s := range segments {
-		err := l.syncSegment(s, whole)
-		if s.leaving.Load() && errors.Is(err, os.ErrNotExist) {
-			continue // already deleted by retention, so no need to sync it
-		}
-		if err != nil {
-			return l.fail("flush", err)
-		}
-	}
-	if err := l.syncNames(epochsDirty, metadataDirty, dirDirty); err != nil {
+	if err := syncEach(segments, l.syncIndexes); err != nil {
 		return l.fail("flush", err)
+	}
+	if err := l.Sync(); err != nil {
+		return err
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.synced = syncMark{end, cuts}
-	if whole {
-		l.lastFlush = l.now()
-		if l.cuts == cuts {
-			l.recoveryPoint = max(l.recoveryPoint, end)
-		}
+	if l.cuts == cuts {
+		l.recoveryPoint = max(l.recoveryPoint, end)
 	}
+	l.lastFlush = l.now()
 	return nil
 }
 
-// syncNames syncs the small files that have changed, and the directories that lead to them and to the segments.
-func (l *Log) syncNames(epochs, metadata, dir bool) error {
-	if epochs {
-		if err := l.syncPath(epochCheckpointName); err != nil {
-			return err
-		}
-	}
-	if metadata { // It is written when the log's directory is new, whose own name must last too.
-		if err := errors.Join(l.syncPath(partitionMetadataName), l.fs.SyncDir(filepath.Dir(l.dir))); err != nil {
-			return err
-		}
-	}
-	if epochs || metadata || dir {
-		return l.fs.SyncDir(l.dir)
-	}
-	return nil
-}
-
-// syncSegment makes a segment's records durable, and if asked its indexes.
-func (l *Log) syncSegment(s *segment, indexes bool) error {
-	f, err := l.openWriter(s)
-	if err != nil {
-		return err
-	}
-	if err := f.Sync(); err != nil || !indexes {
-		return err
-	}
+// syncIndexes makes a segment's indexes durable.
+func (l *Log) syncIndexes(s *segment) error {
 	if err := l.writeIndexes(s); err != nil {
 		return err
 	}
@@ -174,8 +117,7 @@ func (l *Log) shut() {
 // Delete closes the log and renames its directory, as Kafka does. The files are removed after file.delete.delay.ms. Writer
 // only.
 func (l *Log) Delete() error {
-	l.ioMu.Lock()
-	defer l.ioMu.Unlock()
+	defer l.excludeSyncs()()
 	l.shut()
 	l.dirMu.Lock()
 	defer l.dirMu.Unlock()

@@ -171,6 +171,8 @@ type Log struct {
 
 	// ioMu serializes truncation and flushing.
 	ioMu sync.Mutex
+	// syncMu does the same for Sync, which must not wait while a flush syncs indexes. Acquire it after ioMu.
+	syncMu sync.Mutex
 	// dirMu keeps Delete from renaming the directory while the cleaner changes a file in it, or a snapshot is written.
 	dirMu sync.Mutex
 

@@ -1,17 +1,101 @@
 package log
 
-import "math"
+import (
+	"errors"
+	"math"
+	"os"
+	"path/filepath"
+)
 
 // Sync makes the records durable, which is what flush.messages asks for. Unlike Flush it leaves the indexes and the recovery point
 // alone: recovery rebuilds the indexes from there on anyway, and they would cost three more syncs. It is safe for concurrent use;
 // concurrent appends are not covered.
 func (l *Log) Sync() error {
-	l.ioMu.Lock()
-	defer l.ioMu.Unlock()
+	l.syncMu.Lock()
+	defer l.syncMu.Unlock()
 	if err := l.writable(); err != nil {
 		return err
 	}
-	return l.makeDurable(false)
+	l.mu.Lock()
+	mark, segments := syncMark{l.logEnd, l.cuts}, l.retainFromLocked(l.syncedLocked())
+	// The writer may set them again meanwhile. After a failure nothing is written any more.
+	epochsDirty, metadataDirty, dirDirty := l.epochsDirty, l.metadataDirty, l.dirDirty
+	l.epochsDirty, l.metadataDirty, l.dirDirty = false, false, false
+	l.mu.Unlock()
+	defer releaseAll(segments)
+	err := syncEach(segments, func(s *segment) error {
+		f, err := l.openWriter(s)
+		if err != nil {
+			return err
+		}
+		return f.Sync()
+	})
+	if err == nil {
+		err = l.syncNames(epochsDirty, metadataDirty, dirDirty)
+	}
+	if err != nil {
+		return l.fail("flush", err)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.synced = mark
+	return nil
+}
+
+// retainFromLocked retains the segments that have records from an offset on.
+func (l *Log) retainFromLocked(offset int64) []*segment {
+	if offset >= l.logEnd {
+		return nil
+	}
+	segments := l.segments[max(0, l.segmentAt(offset)):]
+	for _, s := range segments {
+		s.retain()
+	}
+	return segments
+}
+
+func releaseAll(segments []*segment) {
+	for _, s := range segments {
+		s.release()
+	}
+}
+
+// syncEach skips the segments that retention has deleted meanwhile.
+func syncEach(segments []*segment, sync func(*segment) error) error {
+	for _, s := range segments {
+		if err := sync(s); err != nil && (!s.leaving.Load() || !errors.Is(err, os.ErrNotExist)) {
+			return err
+		}
+	}
+	return nil
+}
+
+// syncNames syncs the small files that have changed, and the directories that lead to them and to the segments.
+func (l *Log) syncNames(epochs, metadata, dir bool) error {
+	if epochs {
+		if err := l.syncPath(epochCheckpointName); err != nil {
+			return err
+		}
+	}
+	if metadata { // It is written when the log's directory is new, whose own name must last too.
+		if err := errors.Join(l.syncPath(partitionMetadataName), l.fs.SyncDir(filepath.Dir(l.dir))); err != nil {
+			return err
+		}
+	}
+	if epochs || metadata || dir {
+		return l.fs.SyncDir(l.dir)
+	}
+	return nil
+}
+
+// excludeSyncs waits for a running flush or sync, and keeps out the next until the result is called.
+func (l *Log) excludeSyncs() (resume func()) {
+	l.ioMu.Lock()
+	l.syncMu.Lock()
+	return func() {
+		l.syncMu.Unlock()
+		l.ioMu.Unlock()
+	}
 }
 
 // SyncIfDue syncs if flush.messages demands it. Writer only.

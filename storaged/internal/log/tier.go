@@ -162,8 +162,7 @@ func (l *Log) StartLocallyAt(at LocalStart) error {
 			at.epochs.assign(e.Epoch, e.StartOffset)
 		}
 	}
-	l.ioMu.Lock()
-	defer l.ioMu.Unlock()
+	defer l.excludeSyncs()()
 	return l.fail("start behind the remote tier", l.startLocally(at, list))
 }
 

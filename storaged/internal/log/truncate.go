@@ -35,8 +35,7 @@ func (l *Log) TruncateTo(offset int64) error {
 	if offset < l.segments[0].base {
 		return l.truncateBelowLocal(offset)
 	}
-	l.ioMu.Lock()
-	defer l.ioMu.Unlock()
+	defer l.excludeSyncs()()
 	return l.fail("truncate", l.truncate(offset))
 }
 
@@ -213,8 +212,7 @@ func (l *Log) TruncateFullyAndStartAt(offset int64) error {
 	if err := l.writable(); err != nil {
 		return err
 	}
-	l.ioMu.Lock()
-	defer l.ioMu.Unlock()
+	defer l.excludeSyncs()()
 	return l.fail("truncate", l.startAt(offset, nil))
 }
 
