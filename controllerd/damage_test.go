@@ -51,7 +51,8 @@ func TestDamagedFolder(t *testing.T) {
 			case err != nil && strings.Contains(err.Error(), "docs/runbooks/controller-disk-lost.md"):
 				refused++
 			case err != nil || gotID != clusterID || gotTopics != topics:
-				t.Errorf("%s, %s: got cluster %s, %d topics and %v; want %s and %d, or the runbook", pattern, how, gotID, gotTopics, err, clusterID, topics)
+				t.Errorf("%s, %s: got cluster %s, %d topics and %v; want %s and %d, or the runbook",
+					pattern, how, gotID, gotTopics, err, clusterID, topics)
 			}
 			_ = os.RemoveAll(config.Dir) // Or else at the end of the test.
 		}
@@ -83,7 +84,8 @@ func damage(t *testing.T, name string, seed uint64) (how string) {
 }
 
 func startOn(ctx context.Context, c *cluster, config controllerd.Config) (clusterID string, topics int, err error) {
-	s, err := controllerd.New(config, controllerd.Deps{Registrar: c.local.Channel("controller-1"), Dialer: c.dialer, Logger: slog.New(slog.DiscardHandler)})
+	deps := controllerd.Deps{Registrar: c.local.Channel("controller-1"), Dialer: c.dialer, Logger: slog.New(slog.DiscardHandler)}
+	s, err := controllerd.New(config, deps)
 	if err == nil {
 		err = s.Start(ctx)
 	}

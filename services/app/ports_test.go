@@ -105,7 +105,8 @@ func (s secured) testCalls(t *testing.T) {
 		{"controller-1", handle, trusted(kmsg.CreateACLs), []mtls.Role{mtls.Gateway, mtls.Controller}},
 		{"controller-1", controllerv1.Controller_JoinQuorum_FullMethodName, &emptypb.Empty{}, []mtls.Role{mtls.Controller}},
 		{"controller-1", controllerv1.Controller_RegisterService_FullMethodName,
-			&controllerv1.RegisterServiceRequest{Kind: controllerv1.ServiceKind_SERVICE_KIND_COORDINATOR}, []mtls.Role{mtls.Coordinator}},
+			&controllerv1.RegisterServiceRequest{Kind: controllerv1.ServiceKind_SERVICE_KIND_COORDINATOR},
+			[]mtls.Role{mtls.Coordinator, mtls.Controller}}, // A standby relays it.
 		{"coordinator-1", coordinatorv1.Coordinator_Handle_FullMethodName,
 			&coordinatorv1.HandleRequest{Envelope: trusted(kmsg.OffsetCommit)}, []mtls.Role{mtls.Gateway}},
 		{"storage-1", storagev1.Storage_UpdateTier_FullMethodName, &emptypb.Empty{}, []mtls.Role{mtls.Tiering}},

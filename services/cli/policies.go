@@ -16,7 +16,8 @@ import (
 )
 
 func (e Env) policies() *cobra.Command {
-	c := noun("policies", "Set rules for the topics of the cluster or of a tenant", e.policiesList(), e.policiesSet(), e.policiesRemove(), e.policiesCheck())
+	c := noun("policies", "Set rules for the topics of the cluster or of a tenant",
+		e.policiesList(), e.policiesSet(), e.policiesRemove(), e.policiesCheck())
 	c.Aliases = []string{"policy"}
 	return c
 }
@@ -47,7 +48,7 @@ func (e Env) buildPolicy(p *policyScope, tenantHelp string, spec command) *cobra
 	return e.buildWith(&p.adminPort, spec)
 }
 
-func policyRows[T any](ctx context.Context, s *session, p *policyScope, kind report.Kind[T], path string, rule *topicpolicy.Rule) (rows []T, err error) {
+func policyRows[T any](ctx context.Context, s *session, p *policyScope, kind report.Kind[T], path string, rule *topicpolicy.Rule) ([]T, error) {
 	if !p.used() {
 		return reportRows(ctx, s, kind, report.Query{TenantName: p.tenant, Rule: rule})
 	}
@@ -55,7 +56,8 @@ func policyRows[T any](ctx context.Context, s *session, p *policyScope, kind rep
 	if rule != nil {
 		q.Set("rule", rule.Encode())
 	}
-	err = p.Ask(ctx, http.MethodGet, p.addresses[0], path, q, &rows)
+	var rows []T
+	err := p.Ask(ctx, http.MethodGet, p.addresses[0], path, q, &rows)
 	return rows, err
 }
 
@@ -64,7 +66,8 @@ func (p *policyScope) change(ctx context.Context, s *session, subject, rule stri
 	if !p.used() {
 		return s.admin.ChangePolicy(ctx, p.tenant, subject, rule)
 	}
-	err = p.Ask(ctx, http.MethodPost, p.addresses[0], report.RulesPath, url.Values{"tenant": {p.tenant}, "subject": {subject}, "rule": {rule}}, &rules)
+	q := url.Values{"tenant": {p.tenant}, "subject": {subject}, "rule": {rule}}
+	err = p.Ask(ctx, http.MethodPost, p.addresses[0], report.RulesPath, q, &rules)
 	return rules, err
 }
 
@@ -132,7 +135,8 @@ func (e Env) policiesSet() *cobra.Command {
 				return err
 			}
 			rules, err := p.change(ctx, s, rule.Subject, rule.Encode())
-			return p.printRules(s, slices.DeleteFunc(rules, func(r report.TopicRule) bool { return r.Subject != rule.Subject || r.Tenant != p.tenant }), err)
+			other := func(r report.TopicRule) bool { return r.Subject != rule.Subject || r.Tenant != p.tenant }
+			return p.printRules(s, slices.DeleteFunc(rules, other), err)
 		},
 	})
 }
@@ -140,7 +144,8 @@ func (e Env) policiesSet() *cobra.Command {
 func (e Env) policiesRemove() *cobra.Command {
 	var p policyScope
 	return e.buildPolicy(&p, "remove it from the tenant `NAME` instead of the cluster", command{
-		use: "remove SUBJECT", short: "Remove the rule for a subject", risky: true, examples: []string{"policies remove flush.messages --tenant acme"},
+		use: "remove SUBJECT", short: "Remove the rule for a subject", risky: true,
+		examples: []string{"policies remove flush.messages --tenant acme"},
 		run: func(ctx context.Context, s *session, args []string) error {
 			if _, err := p.change(ctx, s, args[0], ""); err != nil {
 				return err

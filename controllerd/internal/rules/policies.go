@@ -54,7 +54,7 @@ func (m *Manager) policyRecords(r *kmsg.IncrementalAlterConfigsRequestResource) 
 }
 
 func ruleRecord(scope tenant.Prefix, subject string, rule *string) *metarecord.ConfigRecord {
-	return &metarecord.ConfigRecord{ResourceType: int8(metadata.ResourcePolicy), ResourceName: topicpolicy.Resource(scope), Name: subject, Value: rule}
+	return &metarecord.ConfigRecord{ResourceType: topicpolicy.ResourceType, ResourceName: topicpolicy.Resource(scope), Name: subject, Value: rule}
 }
 
 // newTenantRules returns the records of the rules that a tenant starts with.

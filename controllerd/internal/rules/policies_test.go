@@ -83,7 +83,9 @@ func TestPoliciesCoverEveryWay(t *testing.T) {
 		{"default counts", operator, create(newTopic("a", -1, -1)), refused},
 		{"assignment", operator, create(assigned("a", []int32{1, 2})), refused},
 		{"name", operator, create(newTopic("A", 1, 3)), refused},
-		{"validate only", operator, &kmsg.CreateTopicsRequest{ValidateOnly: true, Topics: []kmsg.CreateTopicsRequestTopic{newTopic("a", 5, 3)}}, refused},
+		{"validate only", operator, &kmsg.CreateTopicsRequest{
+			ValidateOnly: true, Topics: []kmsg.CreateTopicsRequestTopic{newTopic("a", 5, 3)},
+		}, refused},
 		{"internal topic", gateway, create(newTopic("__consumer_offsets", 50, 1)), ok},
 		{"good topic", operator, create(newTopic("a", 1, 3)), ok},
 		{"grow", operator, grow("a", 4), ok},
@@ -100,7 +102,8 @@ func TestPoliciesCoverEveryWay(t *testing.T) {
 		{"tenant, its own rule", user, create(newTopic(acme.Add("a"), 1, 3)), refused},
 		{"tenant, good topic", user, create(newTopic(acme.Add("a"), 1, 3, "min.insync.replicas", "2", "remote.storage.enable", "true")), ok},
 		{"tenant, a first rule", user, set(acme.Add("a"), "preallocate", "true"), refused},
-		{"delete a config", user, incremental(kmsg.ConfigResourceTypeTopic, acme.Add("a"), alteration("min.insync.replicas", kmsg.IncrementalAlterConfigOpDelete, "")), refused},
+		{"delete a config", user, incremental(kmsg.ConfigResourceTypeTopic, acme.Add("a"),
+			alteration("min.insync.replicas", kmsg.IncrementalAlterConfigOpDelete, "")), refused},
 		{"replace all configs", user, &kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{{
 			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: acme.Add("a"),
 			Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: "remote.storage.enable", Value: new("true")}},

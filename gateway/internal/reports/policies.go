@@ -82,12 +82,14 @@ func violations(ctx context.Context, r request) (out report.Result[report.Violat
 			continue
 		}
 		topic := topicpolicy.Topic{
-			Name: tenant.PrefixOf(t.Name).Cut(t.Name), Partitions: len(t.Partitions), Configs: node.Layers(image.Config(metadata.ResourceTopic, t.Name)),
+			Name: tenant.PrefixOf(t.Name).Cut(t.Name), Partitions: len(t.Partitions),
+			Configs: node.Layers(image.Config(metadata.ResourceTopic, t.Name)),
 		}
 		for _, scope := range topicpolicy.Scopes(t.Name) {
 			for _, rule := range all[scope].rules {
 				if value, broken := breaks(rule, topic, t.Partitions); broken {
-					out.Rows = append(out.Rows, report.Violation{Topic: shown, Value: value, Rule: report.TopicRule{Tenant: all[scope].tenant, Rule: rule.Rule}})
+					of := report.TopicRule{Tenant: all[scope].tenant, Rule: rule.Rule}
+					out.Rows = append(out.Rows, report.Violation{Topic: shown, Value: value, Rule: of})
 				}
 			}
 		}

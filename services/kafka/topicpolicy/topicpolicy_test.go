@@ -82,8 +82,10 @@ func TestCheck(t *testing.T) {
 
 func TestInvalidRules(t *testing.T) {
 	for _, r := range []Rule{
-		{Subject: "retention"}, {Subject: "retention.ms"}, {Subject: Name}, {Subject: Name, Pattern: "a)|(b"}, {Subject: Name, Pattern: "a", Min: "1"},
-		{Subject: Replicas, Forbidden: true}, {Subject: Replicas, Max: "-1"}, {Subject: Replicas, Min: "3", Max: "2"}, {Subject: Replicas, Pattern: "3"},
+		{Subject: "retention"}, {Subject: "retention.ms"}, {Subject: Name}, {Subject: Name, Pattern: "a)|(b"},
+		{Subject: Name, Pattern: "a", Min: "1"},
+		{Subject: Replicas, Forbidden: true}, {Subject: Replicas, Max: "-1"}, {Subject: Replicas, Min: "3", Max: "2"},
+		{Subject: Replicas, Pattern: "3"},
 		{Subject: "retention.ms", Max: "30d"}, {Subject: "retention.ms", Min: "-1", Max: "5"}, {Subject: "retention.ms", Allowed: []string{""}},
 		{Subject: "preallocate", Min: "1"}, {Subject: "cleanup.policy", Allowed: []string{"erase"}}, {Subject: "flush.ms", Forbidden: true, Min: "1"},
 		{Subject: "min.cleanable.dirty.ratio", Min: "NaN"}, {Subject: Replicas, Min: "1", Message: strings.Repeat("x", maxTextBytes+1)},

@@ -72,9 +72,11 @@ func TestReplicasSyncTogetherBeforeTheAnswer(t *testing.T) {
 			eventually(t, "both replicas sync", func() bool { return len(disks[1].begun()) == 1 && len(disks[2].begun()) == 1 })
 			close(disks[3-slowest].permits)
 			synctest.Wait()
-			all, leader, read := len(answers[storage.AcksAll]), len(answers[storage.AcksLeader]), values(t, fetch(t, c.node(1), fetchRequest(topic, 0)))
+			all, leader := len(answers[storage.AcksAll]), len(answers[storage.AcksLeader])
+			read := values(t, fetch(t, c.node(1), fetchRequest(topic, 0)))
 			if want := int(slowest) - 1; all != 0 || leader != want || len(read) != 1 {
-				t.Errorf("while node %d syncs: got %d answers to acks=all, %d to acks=1 and the records %v; want 0, %d and the first", slowest, all, leader, read, want)
+				t.Errorf("while node %d syncs: got %d answers to acks=all, %d to acks=1 and the records %v; want 0, %d and the first",
+					slowest, all, leader, read, want)
 			}
 			close(disks[slowest].permits)
 			for _, acks := range []int16{storage.AcksAll, storage.AcksAll, storage.AcksLeader, storage.AcksAll} {

@@ -121,7 +121,8 @@ func (c *Client) noteLink(address string, err error) {
 		c.logger.Info("a controller can be reached again", "address", address, "after", time.Since(link.Since).Round(time.Second))
 	case err != nil && !was:
 		c.broken[address] = BrokenLink{Address: address, Since: time.Now(), Err: err}
-		c.logger.Warn("cannot reach a controller; calls go through any other that answers", "address", address, "active", address == c.named, "error", err)
+		c.logger.Warn("cannot reach a controller; calls go through any other that answers",
+			"address", address, "active", address == c.named, "error", err)
 	}
 }
 
