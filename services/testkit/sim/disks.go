@@ -32,10 +32,21 @@ const (
 )
 
 func (w *World) mix() mix {
-	if w.o.Durable {
+	if w.o.Wrong.HideDiskTrouble {
+		return disksOnly
+	}
+	if w.o.Durable || w.o.Wrong != (Wrong{}) {
 		return allFaults
 	}
 	return [...]mix{allFaults, allFaults, allFaults, withoutRestarts, allFaults, allFaults, allFaults, disksOnly}[w.o.Seed%8]
+}
+
+// events is how many happen before the faults end. Disks take many seconds to be judged, and their faults come one at a time.
+func (w *World) events() int {
+	if w.mix() == disksOnly {
+		return 6 * w.o.Events
+	}
+	return w.o.Events
 }
 
 // diskFaults is what the disk faults of a run have done.
@@ -56,6 +67,7 @@ func (w *World) faultsOfSeed(others []fault) []fault {
 		ends := []string{"kill", "power loss", "controlled shutdown", "log directory failure", "log directory gone", "outage with a lost disk"}
 		return append(append(slices.DeleteFunc(others, func(f fault) bool { return slices.Contains(ends, f.name) }), hangs...), flips)
 	case disksOnly:
+		flips.weight = 6
 		return append(hangs, flips)
 	case allFaults:
 	}
@@ -71,7 +83,7 @@ func (w *World) diskFaultMayBegin() bool {
 }
 
 func (w *World) hangDisk() bool {
-	return w.hangRepeatedly(1, w.between(500*time.Millisecond, 12*time.Second))
+	return w.hangRepeatedly(1, w.between(500*time.Millisecond, 14*time.Second))
 }
 
 func (w *World) flapDisk() bool { return w.hangRepeatedly(4, 6*time.Second) }

@@ -36,7 +36,7 @@ func Run(o Options) (Report, error) {
 	w.note("seed %d: %+v", o.Seed, w.shape)
 	w.build()
 	w.until(startTime, "the cluster has started", w.begin)
-	limit := w.report.Events + o.Events
+	limit := w.report.Events + w.events()
 	for w.failure == nil && w.report.Events < limit {
 		w.step()
 	}
