@@ -229,3 +229,19 @@ func (w *World) checkDiskMoves() {
 		w.fail("%d faults of disks have led to %d leaders, want at most %d", faults, w.report.Leaders, most)
 	}
 }
+
+// awaitLeadersAtRest waits until no leadership is still to return from an earlier trouble. A leader that is cut off just after its
+// election has heard of no follower, and shrinks its ISR within the simulator's short lag time.
+func (w *World) awaitLeadersAtRest() {
+	const longestProbation = 5 * time.Minute
+	troubled := w.now
+	w.until(longestProbation+settleTime, "no link or disk is on probation", func() string {
+		if len(w.quorum.image.Links().States) > 0 || slices.ContainsFunc(w.nodes, func(n *node) bool { return n.up && len(n.core.Disks().Recovering) > 0 }) {
+			troubled = w.now
+		}
+		if w.now < troubled+4*heartbeatInterval {
+			return "leaderships may still return"
+		}
+		return w.together()
+	})
+}
