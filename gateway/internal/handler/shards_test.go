@@ -43,6 +43,8 @@ func topicIDOf(name string) uuid.UUID {
 	return id
 }
 
+func (*lookUpImage) Config(metadata.ResourceType, string) map[string]string { return nil }
+
 func (i *lookUpImage) Tenants() *tenant.Set { return nil }
 
 func (i *lookUpImage) Offset() int64 { return i.offset }

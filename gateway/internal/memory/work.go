@@ -78,12 +78,14 @@ func (w *Work) need(ctx context.Context, more, atLeast int64) error {
 	defer w.mu.Unlock()
 	w.neededBytes = max(w.neededBytes+more, atLeast)
 	switch {
-	case w.err != nil, w.neededBytes <= max(w.heldBytes, trivialBytes):
+	case w.err != nil:
 	case w.neededBytes > w.LimitBytes():
+		// Callers stop counting once they are above the limit, so the least excess may stand for any amount.
 		w.err = ErrTooLarge
+	case w.neededBytes <= max(w.heldBytes, trivialBytes):
 	default:
 		// The surplus spares a response that is charged entry by entry most trips to the pool.
-		w.err = w.Account.pool.hold(ctx, w, w.neededBytes+w.heldBytes/8)
+		w.err = w.Account.pool.hold(ctx, w, min(w.neededBytes+w.heldBytes/8, w.LimitBytes()))
 	}
 	return w.err
 }

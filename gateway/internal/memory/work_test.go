@@ -31,7 +31,7 @@ func TestGrowingWorkEndsWithinTheBudget(t *testing.T) {
 					if err := w.Add(t.Context(), random.Int64N(30*mib)); err != nil {
 						t.Errorf("got %v, want the memory", err)
 					}
-					if got, most := p.Stats().WorkBytes, int64(poolBytes/2+maxWide*minWorkLimitBytes*9/8); got > most {
+					if got, most := p.Stats().WorkBytes, int64(poolBytes/2+maxWide*minWorkLimitBytes); got > most {
 						t.Errorf("work holds %d MiB, want at most %d", got/mib, most/mib)
 					}
 					time.Sleep(time.Millisecond)
@@ -51,6 +51,13 @@ func TestWorkIsRefused(t *testing.T) {
 		if err := huge.Add(t.Context(), 129*mib); !errors.Is(err, ErrTooLarge) || !errors.Is(huge.Reach(t.Context(), 1), ErrTooLarge) {
 			t.Errorf("129 MiB: got %v, want ErrTooLarge for good", err)
 		}
+		grown := workOf(p, "b")
+		for _, bytes := range []int64{110 * mib, 120 * mib, 128*mib + 1} {
+			if err := grown.Reach(t.Context(), bytes); (err != nil) != (bytes > grown.LimitBytes()) {
+				t.Errorf("growing to %d bytes: got %v, want a refusal only above %d", bytes, err, grown.LimitBytes())
+			}
+		}
+		grown.Release()
 		unread := workOf(p, "a").Account
 		unread.AddEncoded(100 * mib)
 		unread.AddUnsent(100 * mib)
