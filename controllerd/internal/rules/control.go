@@ -20,6 +20,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 // maxRecordsPerOperation is how many records one request of a client may lead to.
@@ -80,6 +81,8 @@ type Manager struct {
 	links     map[metadata.Link]*linkHistory
 	tokens    tokenIndex
 	mutations mutationQuotas
+	// writes has what tenants have lately written to the metadata.
+	writes ratelimit.Buckets[tenant.Prefix]
 	// similar are the topics by their names with dots as underscores: those two collide in metric names. Only names with
 	// either are in it.
 	similar map[string][]string

@@ -9,6 +9,11 @@ import (
 // Handle decides on a request in Kafka's format. Trusted says that a service of the cluster asks. False means that
 // controllers do not answer such requests.
 func (m *Manager) Handle(req kmsg.Request, principal string, trusted bool) (Decision, bool) {
+	d, known := m.decide(req, principal, trusted)
+	return m.limitWrites(req, d), known
+}
+
+func (m *Manager) decide(req kmsg.Request, principal string, trusted bool) (Decision, bool) {
 	m.asker = tenant.PrefixOfPrincipal(principal)
 	switch r := req.(type) {
 	case *kmsg.CreateTopicsRequest:

@@ -51,7 +51,7 @@ func (m *Manager) AlterClientQuotas(req *kmsg.AlterClientQuotasRequest, resolved
 	if req.ValidateOnly {
 		records = nil
 	}
-	return Decision{Reply: resp, Records: records, Atomic: true}
+	return m.limitWrites(req, Decision{Reply: resp, Records: records, Atomic: true})
 }
 
 // distinctParts sorts an entity by type. As in Kafka, the last name of a repeated type counts.

@@ -28,9 +28,7 @@ func (m *Manager) grant(granted grants, c metadata.Charge) error {
 	used.Add(granted[t.Prefix], 1)
 	for l, n := range c.Positive() {
 		if limit := t.Limits[l]; limit > 0 && used[l]+n > limit {
-			if m.settings.Refused != nil {
-				m.settings.Refused(t, l, used[l])
-			}
+			m.refused(t, l, used[l])
 			return errcode.PolicyViolation.Errorf("Tenant %s would have %d %s; its %s is %d.", t.Name, used[l]+n, nounOf(l), l.Key(), limit)
 		}
 	}
@@ -39,6 +37,12 @@ func (m *Manager) grant(granted grants, c metadata.Charge) error {
 		granted[t.Prefix][l] += n
 	}
 	return nil
+}
+
+func (m *Manager) refused(t *tenant.Tenant, l tenant.Limit, used int64) {
+	if m.settings.Refused != nil {
+		m.settings.Refused(t, l, used)
+	}
 }
 
 func nounOf(l tenant.Limit) string {

@@ -76,3 +76,26 @@ func TestTopicConfigsCountAsMetadataBytes(t *testing.T) {
 		t.Errorf("a large config for an existing topic: got %+v, want POLICY_VIOLATION", got)
 	}
 }
+
+func TestRewritingLargeEntriesIsLimited(t *testing.T) {
+	w := newWorld(t, nil)
+	p, timeoutMs := w.limitedTenant(map[string]string{"max.metadata.bytes": "100000"}), 50_000
+	rewrite := func(group string) errcode.Code {
+		timeoutMs++
+		d, _ := w.m.Handle(&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+			ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: p.Add(group),
+			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "consumer.session.timeout.ms", Value: new(fmt.Sprint(timeoutMs))}},
+		}}}, "User:a", false)
+		return errcode.Code(w.apply(d).(*kmsg.IncrementalAlterConfigsResponse).Resources[0].ErrorCode)
+	}
+	long, accepted := strings.Repeat("x", 30_000), 0
+	for accepted < 100 && rewrite(long) == errcode.None {
+		accepted++
+	}
+	if small := rewrite("short"); accepted != 7 || small != errcode.None {
+		t.Errorf("got %d large writes and %s for a small one, want 7 and NONE", accepted, small.Name())
+	}
+	if w.advance(rewriteTime); rewrite(long) != errcode.None {
+		t.Errorf("a large write is still refused after %s", rewriteTime)
+	}
+}

@@ -48,6 +48,9 @@ func (b Book) CheckMarkers(id string) error {
 	return b.Accounts.CheckMarkers(tenant.PrefixOf(id))
 }
 
+// indexEntryBytes is what a name in a list takes in addition, because groups index the topics that members subscribe to.
+const indexEntryBytes = 64
+
 // Weigh returns the bytes of memory behind a decoded message: what its pointers, slices and strings refer to. The encoded size
 // would not do, since a list of short names takes ten times as much once it is decoded.
 func Weigh(message any) int64 { return weigh(reflect.ValueOf(message)) }
@@ -65,6 +68,9 @@ func weigh(v reflect.Value) (bytes int64) {
 	case kind == reflect.Slice:
 		element := v.Type().Elem()
 		bytes = int64(v.Len()) * int64(element.Size()) //nolint:gosec // the size of an element
+		if element.Kind() == reflect.String {
+			bytes += int64(v.Len()) * indexEntryBytes
+		}
 		for i := 0; element.Kind() > reflect.Array && i < v.Len(); i++ {
 			bytes += weigh(v.Index(i))
 		}
