@@ -104,7 +104,8 @@ func (s *Server) BrokerEpoch() int64 { return s.epoch.Load() }
 // Start opens the log directories and starts registering and following the metadata. Replicas open once the metadata lists
 // them; Ready reports when the node serves.
 func (s *Server) Start(ctx context.Context) error {
-	dirs, err := logdir.Open(s.config.LogDirs, s.config.NodeID, s.config.ClusterID, s.deps.Logger)
+	hung := logdir.FindHung(vfs.OS{}, s.config.LogDirs, s.static.Duration("log.dir.io.timeout.ms"))
+	dirs, err := logdir.Open(s.config.LogDirs, s.config.NodeID, s.config.ClusterID, s.deps.Logger, hung...)
 	if err != nil {
 		return fmt.Errorf("storage node %d: %w", s.config.NodeID, err)
 	}

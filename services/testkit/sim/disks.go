@@ -79,7 +79,11 @@ func (w *World) diskFaultMayBegin() bool {
 	if w.mix() != disksOnly {
 		return true
 	}
-	return w.disks.hanging == 0 && len(w.disks.rotten) == 0 && !slices.ContainsFunc(w.nodes, func(n *node) bool { return len(n.core.Disks().Recovering) > 0 })
+	return w.disks.hanging == 0 && len(w.disks.rotten) == 0 && !w.diskOnProbation()
+}
+
+func (w *World) diskOnProbation() bool {
+	return slices.ContainsFunc(w.nodes, func(n *node) bool { return n.up && len(n.core.Disks().Recovering) > 0 })
 }
 
 func (w *World) hangDisk() bool {
@@ -236,7 +240,7 @@ func (w *World) awaitLeadersAtRest() {
 	const longestProbation = 5 * time.Minute
 	troubled := w.now
 	w.until(longestProbation+settleTime, "no link or disk is on probation", func() string {
-		if len(w.quorum.image.Links().States) > 0 || slices.ContainsFunc(w.nodes, func(n *node) bool { return n.up && len(n.core.Disks().Recovering) > 0 }) {
+		if len(w.quorum.image.Links().States) > 0 || w.diskOnProbation() {
 			troubled = w.now
 		}
 		if w.now < troubled+4*heartbeatInterval {

@@ -286,7 +286,8 @@ func (c *Cleaning) readError(s *CleanSource, err error) error {
 // Unlisted returns the error for an abort marker that the transaction index lacks, and has its segment checked.
 func (c *Cleaning) Unlisted(offset int64) error {
 	s := c.all[max(0, indexOfSegment(c.all, offset))]
-	return c.readError(&CleanSource{Base: s.base, segment: s}, fmt.Errorf("%w: the transaction that is aborted at offset %d is missing", errIndex, offset))
+	err := fmt.Errorf("%w: the transaction that is aborted at offset %d is missing", errIndex, offset)
+	return c.readError(&CleanSource{Base: s.base, segment: s}, err)
 }
 
 // CleanReader reads the batches of a source. It checks them, because the cleaner would give damaged ones a new checksum.

@@ -19,7 +19,7 @@ func (l *Log) Age() {
 	l.doubted = nil
 }
 
-// ReadIntact is Read up to the log end, but always checks the batches. If the first is damaged, the error has a *Damage.
+// ReadIntact is Read with minOne, but always checks the batches. If the first is damaged, the error has a *Damage.
 func (l *Log) ReadIntact(offset int64, maxBytes int, limit int64) (storage.Records, error) {
 	return l.readRetrying(readRequest{offset: offset, maxBytes: maxBytes, limit: limit, minOne: true, check: true})
 }

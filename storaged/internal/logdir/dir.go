@@ -41,9 +41,13 @@ type Dir struct {
 	highWatermarks, recoveryPoints, logStarts, cleaned Offsets
 }
 
+func newDir(path string) *Dir {
+	return &Dir{path: path, epoch: noEpoch, volume: space.New(path), watch: stall.New()}
+}
+
 // openDir locks a directory and reads the files at its root.
 func openDir(path string, nodeID int32) (*Dir, meta, error) {
-	d := &Dir{path: path, epoch: noEpoch, volume: space.New(path), watch: stall.New()}
+	d := newDir(path)
 	m, err := d.open(nodeID)
 	if err != nil {
 		d.unlock()

@@ -38,8 +38,8 @@ type foundIn struct {
 }
 
 // Open locks and reads the directories. An unusable one is marked offline. It fails if none is left, or if one belongs to
-// another node, cluster or process.
-func Open(paths []string, nodeID int32, clusterID string, logger *slog.Logger) (*Set, error) {
+// another node, cluster or process. Those among the paths that are hung are offline without being touched.
+func Open(paths []string, nodeID int32, clusterID string, logger *slog.Logger, hung ...string) (*Set, error) {
 	s := &Set{nodeID: nodeID, clusterID: clusterID, logger: logger,
 		found: map[kafka.TopicPartition]foundIn{}, futures: map[kafka.TopicPartition]foundIn{}, preferred: map[kafka.TopicPartition]*Dir{}}
 	for _, path := range paths {
@@ -48,6 +48,11 @@ func Open(paths []string, nodeID int32, clusterID string, logger *slog.Logger) (
 			return nil, errors.Join(err, s.Close())
 		}
 		if slices.ContainsFunc(s.dirs, func(d *Dir) bool { return d.path == absolute }) {
+			continue
+		}
+		if slices.Contains(hung, path) {
+			s.dirs = append(s.dirs, newDir(absolute))
+			s.fail(s.dirs[len(s.dirs)-1], errHungAtStart)
 			continue
 		}
 		d, m, err := openDir(absolute, nodeID)
