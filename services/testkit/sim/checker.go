@@ -208,6 +208,12 @@ func (c *checker) update(w *World, n *node, k kafka.TopicIDPartition, l *copied,
 	for int64(len(l.records)) < from {
 		l.records = append(l.records, record{})
 	}
+	// A repair leaves out deleted records, and a crash may then move the log start back before them.
+	if it := recordbatch.Iterate(data); it.Next() && it.Header().BaseOffset() <= c.truth(k).deleted {
+		for int64(len(l.records)) < it.Header().BaseOffset() {
+			l.records = append(l.records, record{})
+		}
+	}
 	l.records = appendRecords(l.records, data)
 	if int64(len(l.records)) != s.LogEnd {
 		w.fail("%s partition %d: the log ends at %d, its batches at %d", n.name, k.Partition, s.LogEnd, len(l.records))
