@@ -38,6 +38,7 @@ type server struct {
 	admin, operator, controller, acme, globex string
 	log                                       string
 	web                                       *http.Client
+	process                                   *os.Process
 }
 
 func start(t *testing.T, settings ...string) *server {
@@ -64,6 +65,7 @@ func start(t *testing.T, settings ...string) *server {
 	// With little garbage, the heap shows what requests hold.
 	cmd.Stdout, cmd.Stderr, cmd.Env = log, log, append(os.Environ(), "GOMEMLIMIT=900MiB", "GOGC=50")
 	s.ok(cmd.Start())
+	s.process = cmd.Process
 	t.Cleanup(func() {
 		s.web.CloseIdleConnections()
 		cmd.Process.Kill()
@@ -150,6 +152,9 @@ func (s *server) watch(other *conn, work func()) (peak use, longest time.Duratio
 	}
 	repeat(func() error {
 		u, err := s.use()
+		if u.residentBytes > maxResidentBytes {
+			s.process.Kill() // as the kernel would, and to spare the machine
+		}
 		peak = use{max(peak.heapBytes, u.heapBytes), max(peak.residentBytes, u.residentBytes), max(peak.goroutines, u.goroutines)}
 		return err
 	})
