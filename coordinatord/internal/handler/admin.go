@@ -60,7 +60,8 @@ func (h *Handler) describeGroups(ctx context.Context, c call, req *kmsg.Describe
 //	v3 flexible   v4 states   v5 types
 func (h *Handler) listGroups(ctx context.Context, c call, req *kmsg.ListGroupsRequest) (kmsg.Response, error) {
 	command := &group.ListGroups{
-		Tenant: tenant.PrefixOfPrincipal(c.envelope.GetPrincipal()), States: group.StateFilter(req.StatesFilter...), Types: group.TypeFilter(req.TypesFilter...),
+		Tenant: tenant.PrefixOfPrincipal(c.envelope.GetPrincipal()),
+		States: group.StateFilter(req.StatesFilter...), Types: group.TypeFilter(req.TypesFilter...),
 	}
 	r := kmsg.NewPtrListGroupsResponse()
 	var replies []group.Reply

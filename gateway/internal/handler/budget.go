@@ -91,7 +91,9 @@ func (r *Request) call(ctx context.Context, e *commonv1.Envelope, send func() (*
 }
 
 // callAll is call for an envelope that goes to several instances.
-func (r *Request) callAll(ctx context.Context, e *commonv1.Envelope, send func() ([]*commonv1.EnvelopeReply, error)) ([]*commonv1.EnvelopeReply, error) {
+func (r *Request) callAll(
+	ctx context.Context, e *commonv1.Envelope, send func() ([]*commonv1.EnvelopeReply, error),
+) ([]*commonv1.EnvelopeReply, error) {
 	spec, room := api.Lookup(e.GetApiKey()), int64(smallReplyBytes+replyFactor*len(e.GetBody()))
 	for {
 		if err := r.Memory.Err(); err != nil {

@@ -14,13 +14,13 @@ func TestKeptColdReadsAreCharged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const mib = 1 << 20
 		pool := memory.NewPool(64 * mib)
-		tier := &fakeTier{answer: func(ctx context.Context, _ *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
+		late := func(ctx context.Context, _ *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()
-		}}
+		}
 		ctx, disconnect := context.WithCancel(t.Context())
 		for range 20 {
-			f := tierFetch(tier, 0, 4*mib, -1)
+			f := tierFetch(&fakeTier{answer: late}, 0, 4*mib, -1)
 			f.r.Conn.Memory = pool.Open(memory.Owner{Tenant: "a"})
 			f.readTier(ctx, 4*mib)
 		}

@@ -170,7 +170,9 @@ func (h *Handlers) splitByShard(ctx context.Context, r *Request, kind metadata.S
 
 // askShards sends each shard its part of a request, concurrently. The function body makes the part of the request, take reads the
 // response; take is called by one goroutine at a time. The items of parts with an error have no response.
-func (h *Handlers) askShards(ctx context.Context, r *Request, parts []shardPart, body func(items []int) []byte, take func(p *shardPart, reply []byte) error) {
+func (h *Handlers) askShards(
+	ctx context.Context, r *Request, parts []shardPart, body func(items []int) []byte, take func(p *shardPart, reply []byte) error,
+) {
 	began := h.Now()
 	var taking sync.Mutex
 	workers.Each(len(parts), maxFanOut, func(i int) {

@@ -32,12 +32,15 @@ func (c *conn) opensFetchSession(int) bool {
 
 func TestEachTenantHasAShareOfThePools(t *testing.T) {
 	t.Parallel()
-	s := start(t, "group.share.max.share.sessions=200", "group.share.max.size=100", "max.incremental.fetch.session.cache.slots=200", "max.connections=40")
+	s := start(t, "group.share.max.share.sessions=200", "group.share.max.size=100",
+		"max.incremental.fetch.session.cache.slots=200", "max.connections=40")
 	acme, globex := s.dial(s.acme), s.dial(s.globex)
 	acme.populate(1)
 	globex.populate(1)
 	s.changeTenant("globex/alter?max.share.sessions=3&max.fetch.sessions=3")
-	for key, opens := range map[string]func(*conn, int) bool{"max.share.sessions": (*conn).opensShareSession, "max.fetch.sessions": (*conn).opensFetchSession} {
+	for key, opens := range map[string]func(*conn, int) bool{
+		"max.share.sessions": (*conn).opensShareSession, "max.fetch.sessions": (*conn).opensFetchSession,
+	} {
 		if got := count(300, func(i int) bool { return opens(acme, i) }); got != 100 {
 			t.Errorf("%s: the first tenant got %d of 200, want half", key, got)
 		}
@@ -80,7 +83,8 @@ func TestCostlyRequestsAreRefused(t *testing.T) {
 	for want, requests := range map[errcode.Code][]kmsg.Request{
 		errcode.InvalidRegularExpression: {
 			&kmsg.ListTransactionsRequest{Version: 2, DurationFilterMillis: -1, TransactionalIDPattern: &costly},
-			&kmsg.ConsumerGroupHeartbeatRequest{Version: 1, Group: "regex", MemberID: "m", SubscribedTopicRegex: &costly, Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{}},
+			&kmsg.ConsumerGroupHeartbeatRequest{Version: 1, Group: "regex", MemberID: "m", SubscribedTopicRegex: &costly,
+				Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{}},
 		},
 		errcode.PolicyViolation: {resources.request(10_001)},
 		errcode.InvalidConfig: {&kmsg.IncrementalAlterConfigsRequest{Version: 1, Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
