@@ -187,9 +187,9 @@ func (h *linkHistory) advance(now time.Time, broken, settled bool) {
 
 func (m *Manager) logLinks(before, after metadata.Links) {
 	for _, link := range after.Sorted() {
-		switch state := after.States[link]; {
-		case state == before.States[link]:
-		case state == metadata.LinkDown:
+		switch after.States[link] {
+		case before.States[link]:
+		case metadata.LinkDown:
 			m.logger.Warn("a link is down", "from", link.Caller.String(), "to", link.Callee.String())
 		default:
 			m.logger.Info("a link works again", "from", link.Caller.String(), "to", link.Callee.String(), "probation", m.links[link].probation)

@@ -60,14 +60,14 @@ func weigh(v reflect.Value) (bytes int64) {
 	case kind == reflect.String:
 		return int64(v.Len())
 	case kind == reflect.Pointer && !v.IsNil():
-		return int64(v.Type().Elem().Size()) + weigh(v.Elem()) //nolint:gosec // the size of a struct
+		return int64(v.Type().Elem().Size()) + weigh(v.Elem())
 	case kind == reflect.Struct:
 		for i := range v.NumField() {
 			bytes += weigh(v.Field(i))
 		}
 	case kind == reflect.Slice:
 		element := v.Type().Elem()
-		bytes = int64(v.Len()) * int64(element.Size()) //nolint:gosec // the size of an element
+		bytes = int64(v.Len()) * int64(element.Size())
 		if element.Kind() == reflect.String {
 			bytes += int64(v.Len()) * indexEntryBytes
 		}
@@ -76,7 +76,7 @@ func weigh(v reflect.Value) (bytes int64) {
 		}
 	case kind == reflect.Map:
 		for entry := v.MapRange(); entry.Next(); {
-			bytes += int64(v.Type().Key().Size()+v.Type().Elem().Size()) + weigh(entry.Key()) + weigh(entry.Value()) //nolint:gosec // as above
+			bytes += int64(v.Type().Key().Size()+v.Type().Elem().Size()) + weigh(entry.Key()) + weigh(entry.Value())
 		}
 	}
 	return bytes

@@ -188,7 +188,7 @@ func (c *clients) awaitServed(after time.Time) {
 		var stuck []error
 		for name, at := range c.last {
 			if !at.After(after) {
-				stuck = append(stuck, fmt.Errorf("%s (%v)", name, c.lastErr[name]))
+				stuck = append(stuck, fmt.Errorf("%s (%s)", name, fmt.Sprint(c.lastErr[name])))
 			}
 		}
 		return len(stuck) == 0, errors.Join(stuck...)

@@ -69,10 +69,12 @@ func ConfigCharge(r ConfigResource, configs map[string]string) (c Charge) {
 	for key, value := range configs {
 		c.Amounts[tenant.MetadataBytes] += int64(len(r.Name) + len(key) + len(value))
 	}
-	if r.Type == ResourceGroup {
+	switch r.Type {
+	case ResourceGroup:
 		c.Amounts[tenant.GroupConfigs] = 1
-	} else if r.Type == ResourceClientMetrics {
+	case ResourceClientMetrics:
 		c.Amounts[tenant.MetricsSubscriptions] = 1
+	default:
 	}
 	return c
 }

@@ -31,6 +31,6 @@ func Each(n, limit int, task func(i int)) {
 	}
 	wg.Wait()
 	if p := fault.Load(); p != nil {
-		panic(*p)
+		panic(*p) //nolint:forbidigo // a task has panicked, and only the caller can recover
 	}
 }
