@@ -91,7 +91,11 @@ func documentedSeries(t *testing.T, names ...string) (text string) {
 func missing(text, query, legend string) (lacks []string) {
 	var matched string
 	for _, m := range selector.FindAllStringSubmatch(query, -1) {
-		line := regexp.MustCompile(`\n` + m[1] + `\b.*` + regexp.QuoteMeta(m[2]) + `.*`).FindString(text)
+		matcher := regexp.QuoteMeta(m[2])
+		if name, pattern, ok := strings.Cut(m[2], "=~"); ok {
+			matcher = name + "=" + pattern
+		}
+		line := regexp.MustCompile(`\n` + m[1] + `\b.*` + matcher + `.*`).FindString(text)
 		if matched += line; line == "" {
 			lacks = append(lacks, m[0])
 		}
@@ -122,6 +126,7 @@ func TestNamesAndLabelsAreScraped(t *testing.T) {
 	others := "up 1\n" + documentedSeries(t, "chancery_storage_late_transaction_age_seconds",
 		"chancery_storage_log_cleaner_uncleanable_partitions_count", "chancery_cluster_certificate_expiry_timestamp_seconds",
 		"chancery_cluster_certificate_reload_failed")
+	createTenant(t, all)
 	wait.Until(t, "all series of the alerts and panels", func() error {
 		var lacks []string
 		text := scrape(t, all) + others
@@ -136,4 +141,14 @@ func TestNamesAndLabelsAreScraped(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+func createTenant(t *testing.T, all *testkit.All) {
+	resp, err := http.Post("http://"+all.Admin+"/tenants/acme/create", "", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if resp.Body.Close(); resp.StatusCode != http.StatusOK {
+		t.Fatalf("create a tenant: got %s, want 200", resp.Status)
+	}
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/testkit"
 )
 
@@ -67,12 +66,16 @@ func (s *single) createTenant(number int) string {
 	if number == 0 {
 		settings += "&listeners=OWN"
 	}
-	resp, err := http.Post("http://"+s.adminAddress+report.TenantsPath+"/"+name+"/create?"+settings, "", nil)
+	resp, err := http.Post("http://"+s.adminAddress+"/tenants/"+name+"/create?"+settings, "", nil)
 	ok(s.t, err)
 	defer resp.Body.Close()
-	var all []report.AdminTenant
+	type tenant struct {
+		Name    string
+		Configs map[string]string
+	}
+	var all []tenant
 	ok(s.t, json.NewDecoder(resp.Body).Decode(&all))
-	return all[slices.IndexFunc(all, func(t report.AdminTenant) bool { return t.Name == name })].Configs["prefix"]
+	return all[slices.IndexFunc(all, func(t tenant) bool { return t.Name == name })].Configs["prefix"]
 }
 
 // reportLatency spreads its requests over several seconds, so that they meet the cluster's periodic work.

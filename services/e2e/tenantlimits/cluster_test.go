@@ -23,7 +23,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
@@ -95,8 +94,14 @@ func (c *cluster) metrics() string {
 	return string(text)
 }
 
-func (c *cluster) usage(key string) report.Usage {
-	var rows []report.Usage
+type usage struct {
+	Key         string
+	Used, Limit int64
+	Default     bool
+}
+
+func (c *cluster) usage(key string) usage {
+	var rows []usage
 	c.ok(json.Unmarshal(c.run("tenants usage acme --json"), &rows))
 	for _, u := range rows {
 		if u.Key == key {
@@ -104,7 +109,7 @@ func (c *cluster) usage(key string) report.Usage {
 		}
 	}
 	c.t.Fatalf("got the usage %v, want one of %s", rows, key)
-	return report.Usage{}
+	return usage{}
 }
 
 func (c *cluster) awaitUsed(key string, least, most int64) {

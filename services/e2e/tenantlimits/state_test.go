@@ -9,8 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 func configure(kind kmsg.ConfigResourceType, name, key, value string) kmsg.Request {
@@ -41,35 +39,35 @@ func joinConsumer(member string) kmsg.Request {
 }
 
 // keepers have the cluster keep one entry for each name, and nothing more when they are repeated.
-func keepers() map[tenant.Limit]func(name string) kmsg.Request {
-	return map[tenant.Limit]func(string) kmsg.Request{
-		tenant.ACLs: func(name string) kmsg.Request {
+func keepers() map[string]func(name string) kmsg.Request {
+	return map[string]func(string) kmsg.Request{
+		"max.acls": func(name string) kmsg.Request {
 			return &kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{{
 				ResourceType: kmsg.ACLResourceTypeGroup, ResourceName: name, ResourcePatternType: kmsg.ACLResourcePatternTypeLiteral,
 				Principal: "User:*", Host: "*", Operation: kmsg.ACLOperationAll, PermissionType: kmsg.ACLPermissionTypeAllow,
 			}}}
 		},
-		tenant.Users: func(name string) kmsg.Request {
+		"max.users": func(name string) kmsg.Request {
 			return &kmsg.AlterUserSCRAMCredentialsRequest{Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{
 				{Name: name, Mechanism: 1, Iterations: 4096, Salt: []byte("salt"), SaltedPassword: make([]byte, 32)},
 			}}
 		},
-		tenant.Quotas: func(name string) kmsg.Request {
+		"max.quotas": func(name string) kmsg.Request {
 			return &kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{{
 				Entity: []kmsg.AlterClientQuotasRequestEntryEntity{{Type: "client-id", Name: &name}},
 				Ops:    []kmsg.AlterClientQuotasRequestEntryOp{{Key: "producer_byte_rate", Value: 1e9}},
 			}}}
 		},
-		tenant.MetricsSubscriptions: func(name string) kmsg.Request {
+		"max.metrics.subscriptions": func(name string) kmsg.Request {
 			return configure(kmsg.ConfigResourceTypeClientMetrics, name, "interval.ms", "60000")
 		},
-		tenant.ProducerIDs: func(name string) kmsg.Request {
+		"max.producer.ids": func(name string) kmsg.Request {
 			return produce("orders", 1, func(b *kmsg.RecordBatch) { b.ProducerID, b.ProducerEpoch, b.FirstSequence = int64(name[0]), 0, 0 })
 		},
-		tenant.GroupConfigs: groupConfig, tenant.MetadataBytes: groupConfig,
-		tenant.TransactionalIDs: initProducer, tenant.TransactionalIDBytes: initProducer,
-		tenant.Groups: commit, tenant.Offsets: commit, tenant.OffsetBytes: commit,
-		tenant.GroupMembers: joinConsumer, tenant.GroupBytes: joinConsumer,
+		"max.group.configs": groupConfig, "max.metadata.bytes": groupConfig,
+		"max.transactional.ids": initProducer, "max.transactional.id.bytes": initProducer,
+		"max.groups": commit, "max.offsets": commit, "max.offset.bytes": commit,
+		"max.group.members": joinConsumer, "max.group.bytes": joinConsumer,
 	}
 }
 
@@ -80,22 +78,23 @@ func TestEachLimitRefusesOnlyGrowth(t *testing.T) {
 	}, "")
 	c.topic("orders")
 	first := 'A'
-	for l, keep := range keepers() {
-		key, kept, next := l.Key(), string(first), string(first+1)
+	for key, keep := range keepers() {
+		kept, next := string(first), string(first+1)
 		first += 2
-		if u := c.usage(key); u.Limit != l.Definition().Default || u.Limit == 0 || !u.Default {
+		if u := c.usage(key); u.Limit == 0 || !u.Default {
 			t.Errorf("got %+v, want a default", u)
 		}
 		c.ok(c.ask(keep(kept)))
 		c.run(fmt.Sprintf("tenants alter acme %s=1", key))
-		hasMessage := l.Definition().CountedBy != tenant.Coordinators
+		req := kmsg.Key(keep(next).Key())
+		hasMessage := req != kmsg.InitProducerID && req != kmsg.OffsetCommit
 		if err := c.ask(keep(next)); !errors.Is(err, kerr.PolicyViolation) || hasMessage && !strings.Contains(err.Error(), key) {
 			t.Errorf("one more at %s: got %v, want POLICY_VIOLATION that names the limit", key, err)
 		}
 		if err := c.ask(keep(kept)); err != nil {
 			t.Errorf("an existing one at %s: %v", key, err)
 		}
-		if u := c.usage(key); u.Used < 1 || !u.IsNearLimit() || u.Default {
+		if u := c.usage(key); u.Used < 1 || u.Limit != 1 || u.Default {
 			t.Errorf("got %+v, want a limit that is reached", u)
 		}
 		if want := fmt.Sprintf(`chancery_tenant_refusals_total{limit=%q,tenant="acme"} 1`, key); !strings.Contains(c.metrics(), want) {
@@ -108,10 +107,10 @@ func TestEachLimitRefusesOnlyGrowth(t *testing.T) {
 	}
 
 	before := map[string]int64{}
-	for _, l := range []tenant.Limit{
-		tenant.ACLs, tenant.MetadataBytes, tenant.TransactionalIDs, tenant.Offsets, tenant.OffsetBytes, tenant.ProducerIDs,
+	for _, key := range []string{
+		"max.acls", "max.metadata.bytes", "max.transactional.ids", "max.offsets", "max.offset.bytes", "max.producer.ids",
 	} {
-		before[l.Key()] = c.usage(l.Key()).Used
+		before[key] = c.usage(key).Used
 	}
 	c.Stop()
 	c.Start()
@@ -124,13 +123,13 @@ func TestDefaultsBoundLargeEntries(t *testing.T) {
 	c := start(t, nil, "")
 	c.topic("orders")
 	long := strings.Repeat("x", 30_000)
-	for l, keep := range map[tenant.Limit]func(string) kmsg.Request{tenant.TransactionalIDBytes: initProducer, tenant.MetadataBytes: groupConfig} {
+	for key, keep := range map[string]func(string) kmsg.Request{"max.transactional.id.bytes": initProducer, "max.metadata.bytes": groupConfig} {
 		var err error
-		for i := 0; err == nil && int64(i*len(long)) <= l.Definition().Default; i++ {
+		for i, limit := 0, c.usage(key).Limit; err == nil && int64(i*len(long)) <= limit; i++ {
 			err = c.ask(keep(fmt.Sprint(i, long)))
 		}
 		if !errors.Is(err, kerr.PolicyViolation) {
-			t.Errorf("beyond the default of %s: got %v, want POLICY_VIOLATION", l.Key(), err)
+			t.Errorf("beyond the default of %s: got %v, want POLICY_VIOLATION", key, err)
 		}
 	}
 	c.run("tenants alter acme max.metadata.bytes=1MiB")
