@@ -42,11 +42,11 @@ func (m *Manager) CreateTopics(req *kmsg.CreateTopicsRequest) Decision {
 		}
 		resp.Topics = append(resp.Topics, result)
 		d.Records = append(d.Records, records...)
+		if err := tooMany(d.Records); err != nil {
+			return m.refuseTopics(req, resp, err)
+		}
 	}
 	resp.Topics = append(resp.Topics, refusedNames(req, counts)...)
-	if err := tooMany(d.Records); err != nil {
-		return m.refuseTopics(req, resp, err)
-	}
 	d.Reply, d.Atomic = resp, true
 	if req.ValidateOnly {
 		d.Records = nil

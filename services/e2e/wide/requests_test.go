@@ -89,6 +89,7 @@ func (b builder) fill(v reflect.Value, path, name string, entries, index int) {
 		for i := range v.NumField() {
 			b.fill(v.Field(i), path+"."+t.Field(i).Name, t.Field(i).Name, entries, index)
 		}
+	case name == "InstanceID": // A static member could join only once.
 	case t.Kind() == reflect.Pointer:
 		v.Set(reflect.New(t.Elem()))
 		b.fill(v.Elem(), path, name, entries, index)

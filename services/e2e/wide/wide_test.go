@@ -65,10 +65,10 @@ func TestTheWidestRequestOfEveryAPI(t *testing.T) {
 		if spec.On&api.Controller != 0 {
 			addresses = append(addresses, s.controller)
 		}
-		for _, address := range addresses {
+		for i, address := range addresses {
 			b := builder{spec: spec, version: spec.Max, topicID: ids[address]}
 			if only := os.Getenv(widestEnv); len(only) <= 1 || slices.Contains(strings.Split(only, ","), spec.Name) {
-				s.sendAllShapes(address, b, other)
+				s.sendAllShapes(address, b, other, i == 0)
 			}
 		}
 	}
@@ -77,7 +77,8 @@ func TestTheWidestRequestOfEveryAPI(t *testing.T) {
 	}
 }
 
-func (s *server) sendAllShapes(address string, b builder, other *conn) {
+// sendAllShapes widens each array in each way, and with tooWide also sends a request that must be refused.
+func (s *server) sendAllShapes(address string, b builder, other *conn, tooWide bool) {
 	costBytes, paths := int64(limitBytes/128), b.paths()
 	if os.Getenv(widestEnv) != "" {
 		costBytes = limitBytes * 9 / 10
@@ -96,6 +97,9 @@ func (s *server) sendAllShapes(address string, b builder, other *conn) {
 					longestTook, slowest = time.Since(began), fmt.Sprintf("%s, %d, %s: %s", b.path, n, b.shape, code.Name())
 				}
 			}
+		}
+		if !tooWide {
+			return
 		}
 		b.path, b.shape = paths[0], repeated
 		// Arrays of single bytes and tagged arrays have no entries that count, and decode to no more than their size.
