@@ -125,7 +125,7 @@ func TestNamesAndLabelsAreScraped(t *testing.T) {
 	use(t, logins.Open, map[string]*string{"remote.storage.enable": new("true")})
 	others := "up 1\n" + documentedSeries(t, "chancery_storage_late_transaction_age_seconds",
 		"chancery_storage_log_cleaner_uncleanable_partitions_count", "chancery_cluster_certificate_expiry_timestamp_seconds",
-		"chancery_cluster_certificate_reload_failed")
+		"chancery_cluster_certificate_reload_failed", "chancery_link_down")
 	createTenant(t, all)
 	wait.Until(t, "all series of the alerts and panels", func() error {
 		var lacks []string

@@ -87,7 +87,7 @@ func availability() []signal {
 				action:   "Start an instance. If one runs, its `/readyz` says what it waits for.",
 				runbooks: []string{"operations.md#health"},
 			}}},
-		{title: "Broken links", unit: "short", legend: "from",
+		{title: "Broken links", unit: "short", legend: "from to",
 			query: "max by (CLUSTER, from, to) (chancery_link_down)",
 			alerts: []alert{{
 				name: "LinkDown", severity: warning, pending: "2m", when: "> 0",
