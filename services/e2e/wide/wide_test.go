@@ -54,7 +54,10 @@ func TestTheWidestRequestOfEveryAPI(t *testing.T) {
 	other := s.dial(s.globex)
 	other.populate(1)
 	ids := map[string][16]byte{s.acme: s.dial(s.acme).populate(100), s.operator: s.dial(s.operator).populate(100)}
-	for spec := range api.On(api.Broker | api.Controller) {
+	// The ACLs that are created stay: they would deny later requests, and count towards their heap.
+	last := api.Lookup(kmsg.CreateACLs)
+	specs := slices.DeleteFunc(slices.Collect(api.On(api.Broker|api.Controller)), func(s *api.Spec) bool { return s == last })
+	for _, spec := range append(specs, last) {
 		var addresses []string
 		if spec.On&api.Broker != 0 {
 			addresses = append(addresses, s.acme)
