@@ -113,7 +113,9 @@ func (e Env) configsGet() *cobra.Command {
 				return list(s, "configs are set; --all shows the defaults", kafkaadmin.Changed(configs), nil, configHeader, configRow)
 			}
 			if r.Kind != kafkaadmin.ClusterResource { // which lists only what is set
-				err = unknownKey(configs, slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return strings.ContainsAny(key, "*?") }))
+				err = unknownKey(configs, slices.DeleteFunc(slices.Clone(keys), func(key string) bool {
+					return strings.ContainsAny(key, "*?") || isOwnConfig(r, key)
+				}))
 			}
 			return list(s, "such configs are set", matching(configs, keys, configName), err, configHeader, configRow)
 		},
@@ -204,7 +206,18 @@ func (s *session) misspelled(ctx context.Context, r kafkaadmin.Resource, keys []
 	}
 	// The settings of a listener, and those that only Chancery has, are described only once they are set.
 	return unknownKey(configs, slices.DeleteFunc(slices.Clone(keys), func(key string) bool {
-		d := configdef.Lookup(configdef.BrokerResource, key)
-		return strings.HasPrefix(key, "listener.name.") || r.Kind == kafkaadmin.NodeResource && d != nil && d.Own
+		return strings.HasPrefix(key, "listener.name.") || isOwnConfig(r, key)
 	}))
+}
+
+// isOwnConfig reports whether a key is one that only Chancery has.
+func isOwnConfig(r kafkaadmin.Resource, key string) bool {
+	var d *configdef.Def
+	switch r.Kind {
+	case kafkaadmin.NodeResource:
+		d = configdef.Lookup(configdef.BrokerResource, key)
+	case kafkaadmin.TopicResource:
+		d = configdef.Lookup(configdef.TopicResource, key)
+	}
+	return d != nil && d.Own
 }
