@@ -71,6 +71,10 @@ func checkDamages(f *facts, c *findings) {
 			finding.Severity, finding.Check, finding.Summary = Critical, "damaged-no-copy", "of offsets without an intact copy"
 			finding.Cause = "A segment is damaged on disk, and no replica or remote tier that answers has its records. Readers stop there."
 			finding.Next = "Bring back any replica that is down. Otherwise tell the owners of the topic, and give the offsets up."
+			if d.Failure != "" {
+				finding.Cause = "A segment is damaged on disk, and the copies that may still have its records have not answered."
+				finding.Next = "Bring those copies back, or finish the upgrade if they run release 0.3. Give the offsets up only if they are gone for good."
+			}
 			finding.Commands = []string{fmt.Sprintf("chancery configs set cluster log.accepted.losses+=%s", loss)}
 		}
 		proof := fmt.Sprintf("%s:%d: node %d cannot read offsets %d to %d", d.Topic, d.Partition, d.Node, d.StartOffset, d.EndOffset-1)

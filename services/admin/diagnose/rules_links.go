@@ -35,7 +35,10 @@ func checkLinks(f *facts, c *findings) {
 // checkMissing reports the instances that the controller no longer hears from. Those of a kind that has none left are reported as that.
 func checkMissing(f *facts, c *findings) {
 	for _, s := range f.services {
-		if s.Fenced && !s.Avoided && (s.Kind != "coordinator" || !f.lacks(s.Kind)) {
+		// The list of services may come from a gateway of 0.3, which does not know who is avoided.
+		name := fmt.Sprint(s.Kind, " ", s.ID)
+		avoided := s.Avoided || slices.ContainsFunc(f.links, func(l report.Link) bool { return l.Avoided == name })
+		if s.Fenced && !avoided && (s.Kind != "coordinator" || !f.lacks(s.Kind)) {
 			c.add(Finding{
 				Severity: Warning, Check: "service-missing", Summary: "missing", Runbook: "broken-link",
 				Cause:    "The controller gets no heartbeats from the process: it has died, hangs, or cannot reach the controller.",

@@ -89,6 +89,13 @@ func TestRules(t *testing.T) {
 			f.dirs, f.unanswered = f.dirs[:2], []string{"node 3"}
 			f.links = []report.Link{{From: "gateway 7", To: "node 3", State: report.LinkDown, Avoided: "gateway 7"}}
 		},
+		`critical 1 range .*node 2: UNSUPPORTED_VERSION.*finish the upgrade.*only if they are gone for good.*`: func() {
+			f.damages = []report.Damage{{Node: 1, EndOffset: 9, NoCopy: true, Failure: "node 2: UNSUPPORTED_VERSION"}}
+		},
+		`warning 1 link down.*work of gateway 0.*`: func() {
+			f.services[0].Avoided = false // as a gateway of 0.3 reports it
+			f.links = []report.Link{{From: "gateway 0", To: "node 3", State: report.LinkDown, Avoided: "gateway 0"}}
+		},
 		`warning 1 link down.*\nwarning .*Node 3 cannot reach the leader.*`: func() {
 			p.ISR, f.links = p.ISR[:2], []report.Link{{From: "node 3", To: "node 1", State: report.LinkDown}}
 		},
