@@ -55,9 +55,10 @@ func New(o Options) *Controller {
 }
 
 // Activate starts a term from the image at the end of the log.
-func (c *Controller) Activate(now time.Time, image *metadata.Image, epoch int32) {
+func (c *Controller) Activate(now time.Time, image *metadata.Image, epoch int32) (Decided, error) {
 	c.working, c.epoch = metadata.NewLoader(image), epoch
 	c.manager.Reset(image, c.working.NextOffset(), now)
+	return c.accept(c.manager.BeginTerm(epoch))
 }
 
 // Decided holds the records to append at an offset, and the answer to send afterwards.

@@ -82,6 +82,7 @@ func (c *Controller) runTerm(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	t.run(nil, func(m *rules.Manager) (rules.Decision, error) { return m.BeginTerm(t.term.Epoch()), nil })
 	if c.manager.Image().FeatureLevel(feature.MetadataVersion) == 0 {
 		if c.MayBootstrap != nil && !c.MayBootstrap() {
 			<-ctx.Done()

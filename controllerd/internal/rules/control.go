@@ -70,6 +70,8 @@ type Manager struct {
 	// image is the state after all records decided so far, next the offset of the next record.
 	image *metadata.Image
 	next  int64
+	// epoch is the controller epoch in which the records will be written.
+	epoch int32
 
 	// heard is the time of the last heartbeat of any member. Nobody is fenced before reprieve.
 	heard, reprieve   time.Time

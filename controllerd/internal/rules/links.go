@@ -57,6 +57,12 @@ func (m *Manager) resetLinks() {
 	}
 }
 
+// BeginTerm must be the first decision of a controller epoch, or the links that the last controller knew lapse.
+func (m *Manager) BeginTerm(epoch int32) Decision {
+	m.epoch = epoch
+	return Decision{Records: metadata.LinkRecords(m.image, m.image.Links(), epoch)}
+}
+
 func (m *Manager) sessionOf(member metadata.Member) *session {
 	return m.sessions[memberKey{member.Kind, member.ID}]
 }
@@ -128,7 +134,7 @@ func (m *Manager) CheckLinks() (d Decision, more bool) {
 	known := m.image.Links()
 	next := metadata.Links{States: m.rateLinks()}
 	next.Avoided = m.blame(next.States, known.Avoided)
-	if d.Records = metadata.LinkRecords(m.image, next); len(d.Records) == 0 {
+	if d.Records = metadata.LinkRecords(m.image, next, m.epoch); len(d.Records) == 0 {
 		return m.leaveBrokenLinks()
 	}
 	m.logLinks(known, next)

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -177,6 +178,34 @@ func TestAvoidedMembersLoseTheirWorkAndGetItBack(t *testing.T) {
 	if got, want := state(), "fenced false, shards map[1:2 2:2]"; got != want {
 		t.Fatalf("after the repair: got %s, want %s", got, want)
 	}
+}
+
+func TestLinksLapseUnderAControllerThatDoesNotKnowThem(t *testing.T) {
+	n := newNetwork(t, twoOfEach)
+	n.cut("g1>s1 s2>s3")
+	n.run(3)
+	anyRecord := Decision{Records: []metarecord.Record{&metarecord.NoOpRecord{}}}
+	failOver := func() {
+		n.epoch++
+		n.m.Reset(n.m.Image(), n.loader.NextOffset(), n.now)
+		n.apply(n.m.BeginTerm(n.epoch))
+	}
+	failOver()
+	n.apply(anyRecord)
+	n.wantAvoided("after a failover", "g1")
+
+	n.epoch++
+	n.apply(anyRecord)
+	if got := n.m.Image().Links(); len(got.States)+len(got.Avoided) > 0 {
+		t.Errorf("under an old controller the links are %v, want none: nobody would ever remove them", got)
+	}
+
+	failOver()
+	if got := n.m.Image().Config(metadata.ResourceLinks, ""); len(got) > 0 {
+		t.Errorf("under a new controller the metadata has %v, want nothing", got)
+	}
+	n.run(3)
+	n.wantAvoided("after new reports", "g1")
 }
 
 func TestAnAvoidedMemberReturnsWhenItIsTheLast(t *testing.T) {

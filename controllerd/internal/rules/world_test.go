@@ -31,6 +31,7 @@ type tester interface {
 
 // world is a manager with the log it would have.
 type world struct {
+	epoch  int32
 	t      tester
 	m      *Manager
 	loader *metadata.Loader
@@ -53,6 +54,8 @@ func newWorld(t tester, properties map[string]string) *world {
 	image := metadata.Empty(testClusterID)
 	w.loader = metadata.NewLoader(image)
 	w.m.Reset(image, 0, w.now)
+	w.epoch = 1
+	w.apply(w.m.BeginTerm(w.epoch))
 	w.apply(w.m.Bootstrap())
 	return w
 }
@@ -68,7 +71,7 @@ func (w *world) apply(d Decision) any {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	if err := w.loader.Add(w.loader.NextOffset(), 1, records); err != nil {
+	if err := w.loader.Add(w.loader.NextOffset(), w.epoch, records); err != nil {
 		w.t.Fatal(err)
 	}
 	w.m.Apply(w.loader.Take(), w.loader.NextOffset())

@@ -134,7 +134,7 @@ func (d *Delta) Image() *Image {
 		d.countHoldings()
 		d.listConfigNames()
 		_, linksTouched := d.touchedConfigs[ConfigResource{Type: ResourceLinks}]
-		if linksTouched || !slices.Equal(n.brokers, d.base.brokers) || !slices.Equal(n.services, d.base.services) {
+		if linksTouched || n.epoch != d.base.epoch || !slices.Equal(n.brokers, d.base.brokers) || !slices.Equal(n.services, d.base.services) {
 			n.links = parseLinks(n)
 		}
 	}

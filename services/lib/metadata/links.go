@@ -91,16 +91,18 @@ func (l Links) Replication(follower, leader int32) LinkState {
 func (i *Image) Links() Links { return i.links }
 
 // Links are stored as the configs of ResourceLinks, which releases that do not know them keep and ignore. Each entry names the
-// epochs of its members, so it lapses when one of them restarts, even under a controller of such a release.
+// epochs of its members, so it lapses when one of them restarts. One more entry names the controller epoch, and each controller
+// renews it with its first record. So all entries lapse under a controller of such a release, which would never remove them.
 const (
+	controllerKey    = "controller epoch"
 	linkKeyFormat    = "link %d:%d@%d %d:%d@%d"
 	avoidedKeyFormat = "avoid %d:%d@%d"
 )
 
 var linkValues = map[LinkState]string{LinkDown: "down", LinkOnProbation: "probation"}
 
-// LinkRecords returns the records that replace the links of an image.
-func LinkRecords(image Reader, links Links) (records []metarecord.Record) {
+// LinkRecords returns the records that replace the links of an image, for as long as a controller epoch lasts.
+func LinkRecords(image Reader, links Links, controllerEpoch int32) (records []metarecord.Record) {
 	epoch := func(m Member) int64 {
 		e, _ := EpochOf(image, m)
 		return e
@@ -112,6 +114,9 @@ func LinkRecords(image Reader, links Links) (records []metarecord.Record) {
 	}
 	for m := range links.Avoided {
 		wanted[fmt.Sprintf(avoidedKeyFormat, m.Kind, m.ID, epoch(m))] = "true"
+	}
+	if len(wanted) > 0 {
+		wanted[controllerKey] = fmt.Sprint(controllerEpoch)
 	}
 	stored := image.Config(ResourceLinks, "")
 	for _, key := range slices.Sorted(maps.Keys(stored)) {
@@ -130,7 +135,7 @@ func LinkRecords(image Reader, links Links) (records []metarecord.Record) {
 // parseLinks skips entries that it does not understand, and those about members that have restarted or gone.
 func parseLinks(image *Image) Links {
 	stored := image.Config(ResourceLinks, "")
-	if len(stored) == 0 {
+	if stored[controllerKey] != fmt.Sprint(image.Epoch()) {
 		return Links{}
 	}
 	current := func(m Member, epoch int64) bool {

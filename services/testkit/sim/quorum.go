@@ -73,7 +73,8 @@ func forgetELR(records []metarecord.Record) {
 func (w *World) claim(c *controller) {
 	w.quorum.epoch++
 	c.active, c.epoch, c.pending, c.appending = true, w.quorum.epoch, nil, false
-	c.core.Activate(w.clock(&c.process), w.quorum.image, c.epoch)
+	first, err := c.core.Activate(w.clock(&c.process), w.quorum.image, c.epoch)
+	w.submit(c, first, err, func(bool) {})
 	w.stamp(3, int64(c.id), int64(c.epoch))
 	w.note("%s is active in epoch %d", c.name, c.epoch)
 	if c.core.Image().FeatureLevel(feature.MetadataVersion) == 0 {
