@@ -48,12 +48,14 @@ func (g *Gateway) watchLinks(ctx context.Context) {
 	self := metadata.Member{Kind: metadata.Gateway, ID: g.config.NodeID}
 	for replaced := 0; lifecycle.Sleep(ctx, withdrawalCheckInterval) == nil; {
 		image := g.deps.Image()
-		if replaced++; !metadata.IsReplaced(image, self.ID) && !g.deps.Links.Replaced() {
+		// An avoided gateway is fenced too, until its first heartbeat afterwards.
+		avoided := image.Links().Avoided[self]
+		if replaced++; avoided || !metadata.IsReplaced(image, self.ID) && !g.deps.Links.Replaced() {
 			replaced = 0
 		}
 		var reason error
 		switch {
-		case image.Links().Avoided[self]:
+		case avoided:
 			reason = errAvoided
 		case g.deps.Links.Isolated():
 			reason = errIsolated

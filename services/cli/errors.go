@@ -86,6 +86,8 @@ func (s *session) nextStep(err error) string {
 		return "See the topic's message.timestamp.before.max.ms and message.timestamp.after.max.ms."
 	case is(kerr.PolicyViolation) && s.cmd.Name() == "trim":
 		return "Only a topic whose cleanup.policy includes delete can be trimmed, and only while it is not protected from deletion."
+	case is(kerr.PolicyViolation) && s.cmd.Name() == "produce": // The client drops the broker's message.
+		return "A tenant may have reached a limit: see 'chancery tenants usage'."
 	case is(syscall.EPIPE) && s.cmd.Name() == "consume":
 		return "Records that the pipe had taken may be committed unread: use --limit instead of head."
 	case is(kerr.SecurityDisabled):

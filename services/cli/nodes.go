@@ -98,9 +98,12 @@ func (e Env) nodesLogDirs() *cobra.Command {
 
 func logDirRow(d kafkaadmin.LogDir) row {
 	state, used, free, total := "online", "", orUnknown(d.FreeBytes), orUnknown(d.TotalBytes)
-	if d.Error != "" {
+	switch {
+	case d.Error != "":
 		state = "offline"
-	} else if d.Cordoned {
+	case d.Hung:
+		state = "hung"
+	case d.Cordoned:
 		state = "cordoned"
 	}
 	if total > 0 && free >= 0 {

@@ -161,11 +161,11 @@ func (e Env) policiesRemove() *cobra.Command {
 func (e Env) policiesCheck() *cobra.Command {
 	var p policyScope
 	return e.buildPolicy(&p, "only the topics of the tenant `NAME`", command{
-		use: "check", short: "List the topics that break a rule, and fail if there are any", examples: []string{"policies check"},
+		use: "check", short: "List the topics that break a rule; the exit code is 3 if there are any", examples: []string{"policies check"},
 		run: func(ctx context.Context, s *session, _ []string) error {
 			n, err := p.printViolations(ctx, s, nil)
 			if err == nil && n > 0 {
-				return fmt.Errorf("%d violation(s) of topic policies", n)
+				return fmt.Errorf("%w %s of topic policies", ErrFound, count(n, "violation"))
 			}
 			return err
 		},

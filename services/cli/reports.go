@@ -93,12 +93,12 @@ func (e Env) nodesServices() *cobra.Command {
 		use: "services", short: "List Chancery's gateways, coordinators and tiering instances", examples: []string{"nodes services"},
 		run: func(ctx context.Context, s *session, _ []string) error {
 			rows, err := reportRows(ctx, s, report.Services, report.Query{})
-			return list(s, "services", rows, err, "ID STATE VERSION RACK KIND", func(r report.Service) row {
+			return list(s, "services", rows, err, "ID STATE VERSION RACK KIND | ADDRESS", func(r report.Service) row {
 				state := liveness(r.Fenced)
 				if r.Avoided {
 					state = "avoided"
 				}
-				return row{r.ID, state, r.Version, r.Rack, r.Kind}
+				return row{r.ID, state, r.Version, r.Rack, r.Kind, r.Address}
 			})
 		},
 	})

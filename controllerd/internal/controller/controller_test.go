@@ -139,10 +139,11 @@ func TestEveryAnswerIsTrue(t *testing.T) {
 		callers.Wait()
 		store.SetFault(nil)
 		store.Elect(2)
-		wait.For(t, "controller 2 is active", controllers[1].IsActive)
-		if _, err := controllers[1].Do(t.Context(), 0, registration(1000)); err != nil {
-			t.Fatalf("round %d: %v", round, err)
-		}
+		// It may still count as active in a term that it has lost, so only a write shows that it is.
+		wait.Until(t, "controller 2 writes", func() error {
+			_, err := controllers[1].Do(t.Context(), 0, registration(1000))
+			return err
+		})
 		image := controllers[1].Feed.Image()
 		for n := range confirmed {
 			if image.Service(metadata.Gateway, n) == nil {

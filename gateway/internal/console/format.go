@@ -123,7 +123,7 @@ func gloss(key, value string) string {
 
 // label turns the key of a tenant's limit into a heading.
 func label(key string) string {
-	return capitalize(strings.ReplaceAll(strings.TrimPrefix(key, "max."), ".", " "))
+	return capitalize(strings.NewReplacer(".", " ", "acls", "ACLs").Replace(strings.TrimPrefix(key, "max.")))
 }
 
 // tone returns the CSS class for the state of a group or a transaction.

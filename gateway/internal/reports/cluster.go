@@ -3,7 +3,9 @@ package reports
 import (
 	"cmp"
 	"context"
+	"net"
 	"slices"
+	"strconv"
 
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/report"
@@ -72,6 +74,9 @@ func services(_ context.Context, r request) (out report.Result[report.Service], 
 			row.Avoided = r.from.Image().Links().Avoided[metadata.Member{Kind: kind, ID: s.ID}]
 			if s.Rack != nil {
 				row.Rack = *s.Rack
+			}
+			if len(s.Endpoints) > 0 {
+				row.Address = net.JoinHostPort(s.Endpoints[0].Host, strconv.Itoa(int(s.Endpoints[0].Port)))
 			}
 			out.Rows = append(out.Rows, row)
 		}

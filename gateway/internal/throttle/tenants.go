@@ -22,7 +22,7 @@ func tenantLimits(t *tenant.Tenant, nearlyFullRate int64) (limits []Limit) {
 	add("fetch.byte.rate", Fetched, t.Limits[tenant.FetchByteRate])
 	add("cold.read.byte.rate", ColdRead, t.Limits[tenant.ColdReadByteRate])
 	add("request.rate", Requests, t.Limits[tenant.RequestRate])
-	add("nearly.full.byte.rate", Produced, nearlyFullRate)
+	add(tenant.NearlyFullQuota, Produced, nearlyFullRate)
 	return limits
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 const (
@@ -93,6 +94,10 @@ func checkThrottles(f *facts, c *findings) {
 		}
 		if strings.HasPrefix(t.Entity, "tenant=") {
 			finding.Commands = nil
+		}
+		if t.Quota == tenant.NearlyFullQuota {
+			finding.Cause = fmt.Sprintf("They are slowed down because %s has nearly reached a limit on its stored bytes.", plain(t.Entity))
+			finding.Next = "Delete some of the tenant's records, or raise the limit that 'chancery tenants usage' shows."
 		}
 		if f.narrowed() {
 			finding.Severity = Info // Quotas apply to clients, which may have nothing to do with the topic or group.

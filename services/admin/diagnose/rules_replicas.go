@@ -111,9 +111,6 @@ func whyOutOfSync(f *facts, p *kafkaadmin.Partition, id int32, lag *report.Repli
 	case f.diskHangs(id):
 		because("A disk of node %d hangs, or has just done so.", "Get it to answer; the replicas then catch up.")
 		out.Runbook = "disk-hangs"
-	case f.damaged(topicPartition(p.TopicPartition)):
-		because("Node %d is behind in a partition with a damaged segment.", "See the finding about the damage; the replica then catches up.")
-		out.Runbook = "damaged-records"
 	case f.diskFull(id):
 		because("A disk of node %d is full.", "Free space on it; the replicas then catch up.")
 		out.Runbook = "disk-full"
@@ -123,6 +120,9 @@ func whyOutOfSync(f *facts, p *kafkaadmin.Partition, id int32, lag *report.Repli
 	case f.replicationLink(id, p.Leader) == report.LinkOnProbation:
 		because("The link from node %d to the leader has only just recovered.", "Wait until its probation has ended.")
 		out.Runbook = "broken-link"
+	case f.damaged(topicPartition(p.TopicPartition)):
+		because("Node %d is behind in a partition with a damaged segment.", "See the finding about the damage; the replica then catches up.")
+		out.Runbook = "damaged-records"
 	case known && lag.Failure != "":
 		because("Node %d cannot fetch from the leader.", "Check that it can reach the leader's advertised.grpc.listeners, and read its log.")
 		detail += "; " + plain(lag.Failure)

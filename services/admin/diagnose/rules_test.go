@@ -99,6 +99,13 @@ func TestRules(t *testing.T) {
 		`warning 1 link down.*\nwarning .*Node 3 cannot reach the leader.*`: func() {
 			p.ISR, f.links = p.ISR[:2], []report.Link{{From: "node 3", To: "node 1", State: report.LinkDown}}
 		},
+		`warning 1 link down.*\nwarning 1 range.*\nwarning .*Node 3 cannot reach the leader.*\nwarning .*not tiered.*`: func() {
+			p.ISR, f.links = p.ISR[:2], []report.Link{{From: "node 3", To: "node 1", State: report.LinkDown}}
+			f.damages = []report.Damage{{TopicPartition: topicPartition(p.TopicPartition), Node: 2, EndOffset: 1}}
+		},
+		`warning .*tenant=acme has nearly reached a limit on its stored bytes.*`: func() {
+			f.throttles[0] = report.Throttle{Quota: "nearly.full.byte.rate", Entity: "tenant=acme", LastThrottled: f.now}
+		},
 		`info 1 link working again.*`:                                            func() { f.links = []report.Link{{From: "node 3", To: "node 1", State: report.LinkOnProbation}} },
 		`warning 1 instance missing.*gateway 0 is fenced.*`:                      func() { f.services[0].Avoided = false },
 		`warning 1 disk nearly full.*1 GiB.*`:                                    func() { f.dirs[0].FreeBytes = new(int64(1 << 30)) },

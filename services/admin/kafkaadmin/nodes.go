@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/report"
 )
 
 // Cluster is a cluster's identity and its registered nodes.
@@ -99,6 +101,8 @@ type LogDir struct {
 	// Error says why the directory is offline.
 	Error    string `json:"error"`
 	Cordoned bool   `json:"cordoned"`
+	// Hung means that an operation on it does not return. Only Chancery tells, and only to operators.
+	Hung bool `json:"hung,omitempty"`
 	// TotalBytes and FreeBytes describe the volume; SizeBytes is the sum of the replicas.
 	TotalBytes   *int64    `json:"total_bytes"`
 	FreeBytes    *int64    `json:"free_bytes"`
@@ -119,7 +123,17 @@ type Replica struct {
 }
 
 // LogDirs returns the directories of the live nodes.
-func (a *Admin) LogDirs(ctx context.Context) ([]LogDir, error) { return a.logDirs(ctx, nil) }
+func (a *Admin) LogDirs(ctx context.Context) ([]LogDir, error) {
+	var disks report.Result[report.HungDisk]
+	var asking sync.WaitGroup
+	asking.Go(func() { disks, _ = report.HungDisks.Get(ctx, a.client, report.Query{}) })
+	dirs, err := a.logDirs(ctx, nil)
+	asking.Wait()
+	for i, d := range dirs {
+		dirs[i].Hung = slices.ContainsFunc(disks.Rows, func(h report.HungDisk) bool { return h.Node == d.Node && h.Path == d.Path && h.Operation != "" })
+	}
+	return dirs, err
+}
 
 // logDirs asks only the live nodes; the client would wait for each node that has a replica.
 func (a *Admin) logDirs(ctx context.Context, only kadm.TopicsSet) ([]LogDir, error) {

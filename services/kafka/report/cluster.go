@@ -43,6 +43,8 @@ type Service struct {
 	Fenced  bool   `json:"fenced"`
 	// Avoided means that it runs, but gets no work because of broken links. Such a gateway is also fenced.
 	Avoided bool `json:"avoided,omitempty"`
+	// Address is the first one that it advertises. Gateways behind a load balancer all have the same.
+	Address string `json:"address,omitempty"`
 }
 
 // Link is the way from one process to another that it calls. They have names such as "gateway 7" and "node 1".

@@ -169,3 +169,6 @@ func parseLimit(value string) (int64, error) {
 	}
 	return n, nil
 }
+
+// NearlyFullQuota names the rate to which a tenant's producers are slowed down near a limit on stored bytes. Nobody can set it.
+const NearlyFullQuota = "nearly.full.byte.rate"
