@@ -120,7 +120,7 @@ func TestTenantCommandsByBothWays(t *testing.T) {
 			{"alter acme max.topics= --json", 0, `^{"Name":"acme","Topics":0,"Partitions":0,"Configs":{"cluster.id":"[\w-]+","max.groups":"7","prefix":"_t\w+-"}}\n$`},
 			{"describe acme -o json", 0, `^{\s+"name": "acme",\s+"topics": 0,\s+"partitions": 0,\s+"configs": {`},
 			{"list -o name", 0, `^acme\n$`},
-			{"usage acme", 0, `acme +max.groups +0 +7\n`},
+			{"usage acme", 0, `acme +max.groups +0 +7 +0%\n`},
 			{"usage acne", 1, `there is no tenant "acne"`},
 			{"bill acme --csv", 0, `^day,tenant,`},
 			{"bill --from yesterday", 2, `want YYYY-MM-DD`},
