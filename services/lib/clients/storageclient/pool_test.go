@@ -16,9 +16,11 @@ type fakeImage struct {
 	metadata.Reader
 	offset  int64
 	brokers map[int32]*metadata.Broker
+	links   metadata.Links
 }
 
 func (i *fakeImage) Offset() int64                    { return i.offset }
+func (i *fakeImage) Links() metadata.Links            { return i.links }
 func (i *fakeImage) Broker(id int32) *metadata.Broker { return i.brokers[id] }
 
 func broker(epoch int64, port uint16) *metadata.Broker {
@@ -141,6 +143,21 @@ func TestFencedNodesAreGivenUp(t *testing.T) {
 		next(16, true)
 		if f.remotes[1].closed != 1 {
 			t.Fatal("a node is not given up when it is fenced for the second time")
+		}
+	})
+}
+
+func TestOnlyItsOwnBrokenLinkEndsRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(&fakeImage{offset: 10, brokers: map[int32]*metadata.Broker{1: broker(5, 9)}})
+		f.node(t, 1)
+		for want, caller := range []metadata.Member{metadata.StorageNode(2), f.pool.config.Self} {
+			f.image.links.States = map[metadata.Link]metadata.LinkState{{Caller: caller, Callee: metadata.StorageNode(1)}: metadata.LinkDown}
+			f.pool.Update(f.image)
+			synctest.Wait()
+			if got := f.remotes[0].closed; got != want {
+				t.Errorf("the link from %v is down: closed %d times, want %d", caller, got, want)
+			}
 		}
 	})
 }
