@@ -37,7 +37,7 @@ func collectScrubber(to *telemetry.Scrape, s *scrub.Scrubber, dir string) {
 	m := &s.Metrics
 	to.Counter("chancery_storage_scrubbed_bytes_total", "Bytes that the scrubber has checked.", m.CheckedBytes.Load(), "log_directory", dir)
 	for damage, count := range map[string]int64{"records": m.RepairedSegments.Load(), "index": m.RebuiltIndexes.Load()} {
-		to.Counter("chancery_storage_repaired_segments_total", "Segments that were written anew, by what was damaged.",
+		to.Counter("chancery_storage_repaired_segments_total", "Segments that were rewritten, by what was damaged.",
 			count, "log_directory", dir, "damage", damage)
 	}
 	to.Counter("chancery_storage_lost_offsets_total", "Damaged offsets that were given up under log.accepted.losses.",

@@ -42,7 +42,7 @@ type Settings struct {
 	Takeover map[string]configdef.TakeoverTopic
 	// SingleProcess is set when all members run in the controller's own process.
 	SingleProcess bool
-	// Refused, if set, is told of each refusal at a tenant's limit. Nothing flows back.
+	// Refused, if set, is called for each refusal at a tenant's limit.
 	Refused func(t *tenant.Tenant, l tenant.Limit, used int64)
 }
 

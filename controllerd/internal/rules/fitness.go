@@ -47,7 +47,7 @@ func (m *Manager) handOver(t *metadata.Topic, partition int32) metarecord.Record
 	return c.handTo(c.replicas[i])
 }
 
-// handTo returns the record of a change that gives the leadership to another valid leader, until the present one is fit again.
+// handTo returns the record of a change that gives the leadership to another valid leader, until the current one is fit again.
 func (c *change) handTo(successor int32) metarecord.Record {
 	owed := handOver{from: c.was.Leader, leaderEpoch: c.was.LeaderEpoch + 1}
 	if earlier, ok := c.m.handOvers[c.key()]; ok && earlier.leaderEpoch == c.was.LeaderEpoch {

@@ -236,7 +236,7 @@ func (a *Admin) Quorum(ctx context.Context) ([]QuorumMember, error) {
 	p := resp.Topics[0].Partitions[0]
 	var nowMs int64
 	for _, r := range p.CurrentVoters {
-		nowMs = max(nowMs, r.LastFetchTimestamp) // The leader's own is the present.
+		nowMs = max(nowMs, r.LastFetchTimestamp) // The leader reports the current time as its own.
 	}
 	var members []QuorumMember
 	for i, r := range slices.Concat(p.CurrentVoters, p.Observers) {

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Restore writes closed segments anew from batches that come from anywhere, and swaps them in as the cleaner does. The new segments
+// Restore rewrites closed segments from batches that come from anywhere, and swaps them in as the cleaner does. The new segments
 // begin where the old ones did. It belongs to one goroutine, except that the log's writer calls Commit while that goroutine waits.
 type Restore struct {
 	cleaning *Cleaning

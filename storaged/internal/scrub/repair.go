@@ -101,7 +101,7 @@ func (e *NoCopyError) Error() string {
 	return fmt.Sprintf("no copy has offsets %d to %d", e.Lost[0].StartOffset, e.Lost[0].EndOffset-1)
 }
 
-// Repair writes the segment of a verdict anew, with the damaged parts from the first copies that have them. It changes nothing and
+// Repair rewrites the segment of a verdict, with the damaged parts from the first copies that have them. It changes nothing and
 // returns a *NoCopyError if some offsets are in none, unless they are among the accepted losses. It returns those that it gave up.
 func Repair(ctx context.Context, r *replica.Replica, verdict *log.Verdict, copies []Copy, accepted []configdef.Loss) (lost []Range, err error) {
 	l := r.Log()
