@@ -2,6 +2,7 @@ package rules
 
 import (
 	"slices"
+	"time"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/metarecord"
@@ -22,13 +23,18 @@ func (m *Manager) epochFloor() int32 {
 	return int32(min(max(m.now.Unix()-epochOriginUnix, minEpochFloor), maxEpochFloor))
 }
 
+// producerIDFloor grows with the clock, faster than ids are allocated. It counts parts of a second too, because a restore can take less.
+func (m *Manager) producerIDFloor() int64 {
+	return int64(m.epochFloor())*producerIDsPerSecond + int64(m.now.Nanosecond())*producerIDsPerSecond/int64(time.Second)
+}
+
 // RaiseEpochs makes restored metadata safe for partition logs that are newer than the backup. With a lower leader epoch followers
 // cannot fetch, with a lower shard epoch transaction markers are fenced, and with a reused producer id records are dropped as
 // duplicates. The lost values are unknown, so the new ones come from the clock: that also clears an earlier restore of the same backup.
 func (m *Manager) RaiseEpochs() Decision {
 	floor := m.epochFloor()
 	records := []metarecord.Record{&metarecord.ProducerIDsRecord{
-		BrokerID: -1, BrokerEpoch: noBrokerEpoch, NextProducerID: max(m.image.NextProducerID()+1, int64(floor)*producerIDsPerSecond),
+		BrokerID: -1, BrokerEpoch: noBrokerEpoch, NextProducerID: max(m.image.NextProducerID()+1, m.producerIDFloor()),
 	}}
 	for record := range m.image.Records() {
 		switch r := record.(type) {

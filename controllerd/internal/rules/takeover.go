@@ -25,7 +25,7 @@ func (m *Manager) nextProducerID() int64 {
 	if next := m.image.NextProducerID(); next >= minEpochFloor*producerIDsPerSecond {
 		return next
 	}
-	return int64(m.epochFloor()) * producerIDsPerSecond
+	return m.producerIDFloor()
 }
 
 // minShardEpoch keeps a transaction coordinator from being fenced by Kafka's markers. Their coordinator epoch is a leader epoch of
