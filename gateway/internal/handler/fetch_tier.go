@@ -181,7 +181,7 @@ func (f *fetching) deliverCold(ctx context.Context, parts []coldPart, room int, 
 		res, got := &f.results[p.index], p.read.result.Swap(nil)
 		switch p.read.drop(); {
 		case p.read.fault != "":
-			panic(p.read.fault)
+			panic(p.read.fault) //nolint:forbidigo // the read has panicked, and here that costs one connection
 		case p.read.err != nil:
 			f.coldFailed(p.index, p.read.err)
 		case got == nil:

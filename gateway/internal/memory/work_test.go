@@ -38,7 +38,7 @@ func TestGrowingWorkEndsWithinTheBudget(t *testing.T) {
 				}
 			})
 		}
-		if all.Wait(); p.Stats() != (Stats{}) || p.gateway.workLevel.sharedBytes != 0 || p.gateway.wide != 0 {
+		if all.Wait(); p.Stats() != (Stats{}) || p.gateway.sharedBytes != 0 || p.gateway.wide != 0 {
 			t.Errorf("afterwards: %+v and %+v, want an empty pool", p.Stats(), p.gateway.workLevel)
 		}
 	})

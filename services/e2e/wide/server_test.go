@@ -164,7 +164,7 @@ func (s *server) watch(other *conn, work func()) (peak use, longest time.Duratio
 		} {
 			began := time.Now()
 			if resp, err := other.try(q); err != nil || errorIn(resp) != errcode.None {
-				return fmt.Errorf("the other tenant's %s: got %v and %v, want it served", kmsg.NameForKey(q.Key()), errorIn(resp), err)
+				return fmt.Errorf("the other tenant's %s: got %s, want it served", kmsg.NameForKey(q.Key()), fmt.Sprint(errorIn(resp), " and ", err))
 			}
 			longest = max(longest, time.Since(began))
 		}
