@@ -35,6 +35,7 @@ const (
 	// Storage nodes register with Kafka's BrokerRegistration; the kind is here for FollowMetadata.
 	ServiceKind_SERVICE_KIND_STORAGE    ServiceKind = 4
 	ServiceKind_SERVICE_KIND_CONTROLLER ServiceKind = 5
+	ServiceKind_SERVICE_KIND_MIRRORING  ServiceKind = 7
 )
 
 // Enum value maps for ServiceKind.
@@ -46,6 +47,7 @@ var (
 		3: "SERVICE_KIND_TIERING",
 		4: "SERVICE_KIND_STORAGE",
 		5: "SERVICE_KIND_CONTROLLER",
+		7: "SERVICE_KIND_MIRRORING",
 	}
 	ServiceKind_value = map[string]int32{
 		"SERVICE_KIND_UNSPECIFIED": 0,
@@ -54,6 +56,7 @@ var (
 		"SERVICE_KIND_TIERING":     3,
 		"SERVICE_KIND_STORAGE":     4,
 		"SERVICE_KIND_CONTROLLER":  5,
+		"SERVICE_KIND_MIRRORING":   7,
 	}
 )
 
@@ -2659,14 +2662,15 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\fsteady_share\x18\x04 \x01(\x02R\vsteadyShare\x12\x1d\n" +
 	"\abacklog\x18\x05 \x01(\x02H\x00R\abacklog\x88\x01\x01B\n" +
 	"\n" +
-	"\b_backlog*\xb4\x01\n" +
+	"\b_backlog*\xd6\x01\n" +
 	"\vServiceKind\x12\x1c\n" +
 	"\x18SERVICE_KIND_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14SERVICE_KIND_GATEWAY\x10\x01\x12\x1c\n" +
 	"\x18SERVICE_KIND_COORDINATOR\x10\x02\x12\x18\n" +
 	"\x14SERVICE_KIND_TIERING\x10\x03\x12\x18\n" +
 	"\x14SERVICE_KIND_STORAGE\x10\x04\x12\x1b\n" +
-	"\x17SERVICE_KIND_CONTROLLER\x10\x052\xaa\b\n" +
+	"\x17SERVICE_KIND_CONTROLLER\x10\x05\x12\x1a\n" +
+	"\x16SERVICE_KIND_MIRRORING\x10\a\"\x04\b\x06\x10\x062\xaa\b\n" +
 	"\n" +
 	"Controller\x12I\n" +
 	"\x06Handle\x12\x1c.chancery.common.v1.Envelope\x1a!.chancery.common.v1.EnvelopeReply\x12r\n" +

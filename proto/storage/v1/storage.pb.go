@@ -4074,6 +4074,486 @@ func (*ShareForgetResponse) Descriptor() ([]byte, []int) {
 	return file_storage_v1_storage_proto_rawDescGZIP(), []int{53}
 }
 
+type MirrorPartition struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	TopicId       []byte                 `protobuf:"bytes,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	Partition     int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MirrorPartition) Reset() {
+	*x = MirrorPartition{}
+	mi := &file_storage_v1_storage_proto_msgTypes[54]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MirrorPartition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MirrorPartition) ProtoMessage() {}
+
+func (x *MirrorPartition) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_v1_storage_proto_msgTypes[54]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MirrorPartition.ProtoReflect.Descriptor instead.
+func (*MirrorPartition) Descriptor() ([]byte, []int) {
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{54}
+}
+
+func (x *MirrorPartition) GetTopicId() []byte {
+	if x != nil {
+		return x.TopicId
+	}
+	return nil
+}
+
+func (x *MirrorPartition) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+type DescribeMirrorRequest struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	MetadataOffset int64                  `protobuf:"varint,1,opt,name=metadata_offset,json=metadataOffset,proto3" json:"metadata_offset,omitempty"`
+	Partitions     []*MirrorPartition     `protobuf:"bytes,2,rep,name=partitions,proto3" json:"partitions,omitempty"`
+	// Asks for the epochs of the results.
+	WithEpochs    bool `protobuf:"varint,3,opt,name=with_epochs,json=withEpochs,proto3" json:"with_epochs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DescribeMirrorRequest) Reset() {
+	*x = DescribeMirrorRequest{}
+	mi := &file_storage_v1_storage_proto_msgTypes[55]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DescribeMirrorRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DescribeMirrorRequest) ProtoMessage() {}
+
+func (x *DescribeMirrorRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_v1_storage_proto_msgTypes[55]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DescribeMirrorRequest.ProtoReflect.Descriptor instead.
+func (*DescribeMirrorRequest) Descriptor() ([]byte, []int) {
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{55}
+}
+
+func (x *DescribeMirrorRequest) GetMetadataOffset() int64 {
+	if x != nil {
+		return x.MetadataOffset
+	}
+	return 0
+}
+
+func (x *DescribeMirrorRequest) GetPartitions() []*MirrorPartition {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+func (x *DescribeMirrorRequest) GetWithEpochs() bool {
+	if x != nil {
+		return x.WithEpochs
+	}
+	return false
+}
+
+// Partitions are in the order of the request.
+type DescribeMirrorResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Partitions    []*MirrorLog           `protobuf:"bytes,1,rep,name=partitions,proto3" json:"partitions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DescribeMirrorResponse) Reset() {
+	*x = DescribeMirrorResponse{}
+	mi := &file_storage_v1_storage_proto_msgTypes[56]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DescribeMirrorResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DescribeMirrorResponse) ProtoMessage() {}
+
+func (x *DescribeMirrorResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_v1_storage_proto_msgTypes[56]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DescribeMirrorResponse.ProtoReflect.Descriptor instead.
+func (*DescribeMirrorResponse) Descriptor() ([]byte, []int) {
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{56}
+}
+
+func (x *DescribeMirrorResponse) GetPartitions() []*MirrorLog {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+// A leader's log, after any cut that the metadata asks for.
+type MirrorLog struct {
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	ErrorCode        int32                  `protobuf:"varint,1,opt,name=error_code,json=errorCode,proto3" json:"error_code,omitempty"`
+	StartOffset      int64                  `protobuf:"varint,2,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`
+	EndOffset        int64                  `protobuf:"varint,3,opt,name=end_offset,json=endOffset,proto3" json:"end_offset,omitempty"`
+	HighWatermark    int64                  `protobuf:"varint,4,opt,name=high_watermark,json=highWatermark,proto3" json:"high_watermark,omitempty"`
+	LastStableOffset int64                  `protobuf:"varint,5,opt,name=last_stable_offset,json=lastStableOffset,proto3" json:"last_stable_offset,omitempty"`
+	// The leader epoch of the last batch; -1 for none.
+	LastEpoch int32 `protobuf:"varint,6,opt,name=last_epoch,json=lastEpoch,proto3" json:"last_epoch,omitempty"`
+	// In rising order.
+	Epochs        []*EpochStart `protobuf:"bytes,7,rep,name=epochs,proto3" json:"epochs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MirrorLog) Reset() {
+	*x = MirrorLog{}
+	mi := &file_storage_v1_storage_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MirrorLog) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MirrorLog) ProtoMessage() {}
+
+func (x *MirrorLog) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_v1_storage_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MirrorLog.ProtoReflect.Descriptor instead.
+func (*MirrorLog) Descriptor() ([]byte, []int) {
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{57}
+}
+
+func (x *MirrorLog) GetErrorCode() int32 {
+	if x != nil {
+		return x.ErrorCode
+	}
+	return 0
+}
+
+func (x *MirrorLog) GetStartOffset() int64 {
+	if x != nil {
+		return x.StartOffset
+	}
+	return 0
+}
+
+func (x *MirrorLog) GetEndOffset() int64 {
+	if x != nil {
+		return x.EndOffset
+	}
+	return 0
+}
+
+func (x *MirrorLog) GetHighWatermark() int64 {
+	if x != nil {
+		return x.HighWatermark
+	}
+	return 0
+}
+
+func (x *MirrorLog) GetLastStableOffset() int64 {
+	if x != nil {
+		return x.LastStableOffset
+	}
+	return 0
+}
+
+func (x *MirrorLog) GetLastEpoch() int32 {
+	if x != nil {
+		return x.LastEpoch
+	}
+	return 0
+}
+
+func (x *MirrorLog) GetEpochs() []*EpochStart {
+	if x != nil {
+		return x.Epochs
+	}
+	return nil
+}
+
+type EndMirrorRequest struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	MetadataOffset int64                  `protobuf:"varint,1,opt,name=metadata_offset,json=metadataOffset,proto3" json:"metadata_offset,omitempty"`
+	TimeoutMs      int32                  `protobuf:"varint,2,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
+	Partitions     []*MirrorPartition     `protobuf:"bytes,3,rep,name=partitions,proto3" json:"partitions,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *EndMirrorRequest) Reset() {
+	*x = EndMirrorRequest{}
+	mi := &file_storage_v1_storage_proto_msgTypes[58]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndMirrorRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndMirrorRequest) ProtoMessage() {}
+
+func (x *EndMirrorRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_v1_storage_proto_msgTypes[58]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndMirrorRequest.ProtoReflect.Descriptor instead.
+func (*EndMirrorRequest) Descriptor() ([]byte, []int) {
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{58}
+}
+
+func (x *EndMirrorRequest) GetMetadataOffset() int64 {
+	if x != nil {
+		return x.MetadataOffset
+	}
+	return 0
+}
+
+func (x *EndMirrorRequest) GetTimeoutMs() int32 {
+	if x != nil {
+		return x.TimeoutMs
+	}
+	return 0
+}
+
+func (x *EndMirrorRequest) GetPartitions() []*MirrorPartition {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+// Partitions are in the order of the request.
+type EndMirrorResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Partitions    []*MirrorEnd           `protobuf:"bytes,1,rep,name=partitions,proto3" json:"partitions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndMirrorResponse) Reset() {
+	*x = EndMirrorResponse{}
+	mi := &file_storage_v1_storage_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndMirrorResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndMirrorResponse) ProtoMessage() {}
+
+func (x *EndMirrorResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_v1_storage_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndMirrorResponse.ProtoReflect.Descriptor instead.
+func (*EndMirrorResponse) Descriptor() ([]byte, []int) {
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *EndMirrorResponse) GetPartitions() []*MirrorEnd {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+// It is the same however often, and of whichever leader, it is asked.
+type MirrorEnd struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	ErrorCode int32                  `protobuf:"varint,1,opt,name=error_code,json=errorCode,proto3" json:"error_code,omitempty"`
+	// The offset after the last mirrored record, and that record's leader epoch; -1 for an empty log.
+	Offset        int64                `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
+	Epoch         int32                `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Aborted       []*MirrorTransaction `protobuf:"bytes,4,rep,name=aborted,proto3" json:"aborted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MirrorEnd) Reset() {
+	*x = MirrorEnd{}
+	mi := &file_storage_v1_storage_proto_msgTypes[60]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MirrorEnd) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MirrorEnd) ProtoMessage() {}
+
+func (x *MirrorEnd) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_v1_storage_proto_msgTypes[60]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MirrorEnd.ProtoReflect.Descriptor instead.
+func (*MirrorEnd) Descriptor() ([]byte, []int) {
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{60}
+}
+
+func (x *MirrorEnd) GetErrorCode() int32 {
+	if x != nil {
+		return x.ErrorCode
+	}
+	return 0
+}
+
+func (x *MirrorEnd) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *MirrorEnd) GetEpoch() int32 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *MirrorEnd) GetAborted() []*MirrorTransaction {
+	if x != nil {
+		return x.Aborted
+	}
+	return nil
+}
+
+type MirrorTransaction struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ProducerId    int64                  `protobuf:"varint,1,opt,name=producer_id,json=producerId,proto3" json:"producer_id,omitempty"`
+	FirstOffset   int64                  `protobuf:"varint,2,opt,name=first_offset,json=firstOffset,proto3" json:"first_offset,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MirrorTransaction) Reset() {
+	*x = MirrorTransaction{}
+	mi := &file_storage_v1_storage_proto_msgTypes[61]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MirrorTransaction) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MirrorTransaction) ProtoMessage() {}
+
+func (x *MirrorTransaction) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_v1_storage_proto_msgTypes[61]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MirrorTransaction.ProtoReflect.Descriptor instead.
+func (*MirrorTransaction) Descriptor() ([]byte, []int) {
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{61}
+}
+
+func (x *MirrorTransaction) GetProducerId() int64 {
+	if x != nil {
+		return x.ProducerId
+	}
+	return 0
+}
+
+func (x *MirrorTransaction) GetFirstOffset() int64 {
+	if x != nil {
+		return x.FirstOffset
+	}
+	return 0
+}
+
 var File_storage_v1_storage_proto protoreflect.FileDescriptor
 
 const file_storage_v1_storage_proto_rawDesc = "" +
@@ -4476,7 +4956,53 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x02 \x03(\v2!.chancery.storage.v1.PartitionKeyR\n" +
 	"partitions\"\x15\n" +
-	"\x13ShareForgetResponse2\x96\n" +
+	"\x13ShareForgetResponse\"J\n" +
+	"\x0fMirrorPartition\x12\x19\n" +
+	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
+	"\tpartition\x18\x02 \x01(\x05R\tpartition\"\xa7\x01\n" +
+	"\x15DescribeMirrorRequest\x12'\n" +
+	"\x0fmetadata_offset\x18\x01 \x01(\x03R\x0emetadataOffset\x12D\n" +
+	"\n" +
+	"partitions\x18\x02 \x03(\v2$.chancery.storage.v1.MirrorPartitionR\n" +
+	"partitions\x12\x1f\n" +
+	"\vwith_epochs\x18\x03 \x01(\bR\n" +
+	"withEpochs\"X\n" +
+	"\x16DescribeMirrorResponse\x12>\n" +
+	"\n" +
+	"partitions\x18\x01 \x03(\v2\x1e.chancery.storage.v1.MirrorLogR\n" +
+	"partitions\"\x99\x02\n" +
+	"\tMirrorLog\x12\x1d\n" +
+	"\n" +
+	"error_code\x18\x01 \x01(\x05R\terrorCode\x12!\n" +
+	"\fstart_offset\x18\x02 \x01(\x03R\vstartOffset\x12\x1d\n" +
+	"\n" +
+	"end_offset\x18\x03 \x01(\x03R\tendOffset\x12%\n" +
+	"\x0ehigh_watermark\x18\x04 \x01(\x03R\rhighWatermark\x12,\n" +
+	"\x12last_stable_offset\x18\x05 \x01(\x03R\x10lastStableOffset\x12\x1d\n" +
+	"\n" +
+	"last_epoch\x18\x06 \x01(\x05R\tlastEpoch\x127\n" +
+	"\x06epochs\x18\a \x03(\v2\x1f.chancery.storage.v1.EpochStartR\x06epochs\"\xa0\x01\n" +
+	"\x10EndMirrorRequest\x12'\n" +
+	"\x0fmetadata_offset\x18\x01 \x01(\x03R\x0emetadataOffset\x12\x1d\n" +
+	"\n" +
+	"timeout_ms\x18\x02 \x01(\x05R\ttimeoutMs\x12D\n" +
+	"\n" +
+	"partitions\x18\x03 \x03(\v2$.chancery.storage.v1.MirrorPartitionR\n" +
+	"partitions\"S\n" +
+	"\x11EndMirrorResponse\x12>\n" +
+	"\n" +
+	"partitions\x18\x01 \x03(\v2\x1e.chancery.storage.v1.MirrorEndR\n" +
+	"partitions\"\x9a\x01\n" +
+	"\tMirrorEnd\x12\x1d\n" +
+	"\n" +
+	"error_code\x18\x01 \x01(\x05R\terrorCode\x12\x16\n" +
+	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x14\n" +
+	"\x05epoch\x18\x03 \x01(\x05R\x05epoch\x12@\n" +
+	"\aaborted\x18\x04 \x03(\v2&.chancery.storage.v1.MirrorTransactionR\aaborted\"W\n" +
+	"\x11MirrorTransaction\x12\x1f\n" +
+	"\vproducer_id\x18\x01 \x01(\x03R\n" +
+	"producerId\x12!\n" +
+	"\ffirst_offset\x18\x02 \x01(\x03R\vfirstOffset2\x96\n" +
 	"\n" +
 	"\aStorage\x12V\n" +
 	"\x06Append\x12 .chancery.storage.v1.AppendFrame\x1a&.chancery.storage.v1.AppendResultFrame(\x010\x01\x12S\n" +
@@ -4507,7 +5033,7 @@ func file_storage_v1_storage_proto_rawDescGZIP() []byte {
 	return file_storage_v1_storage_proto_rawDescData
 }
 
-var file_storage_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
+var file_storage_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
 var file_storage_v1_storage_proto_goTypes = []any{
 	(*AppendFrame)(nil),                         // 0: chancery.storage.v1.AppendFrame
 	(*Append)(nil),                              // 1: chancery.storage.v1.Append
@@ -4563,8 +5089,16 @@ var file_storage_v1_storage_proto_goTypes = []any{
 	(*ShareAcknowledgeResult)(nil),              // 51: chancery.storage.v1.ShareAcknowledgeResult
 	(*ShareForgetRequest)(nil),                  // 52: chancery.storage.v1.ShareForgetRequest
 	(*ShareForgetResponse)(nil),                 // 53: chancery.storage.v1.ShareForgetResponse
-	(*v1.Envelope)(nil),                         // 54: chancery.common.v1.Envelope
-	(*v1.EnvelopeReply)(nil),                    // 55: chancery.common.v1.EnvelopeReply
+	(*MirrorPartition)(nil),                     // 54: chancery.storage.v1.MirrorPartition
+	(*DescribeMirrorRequest)(nil),               // 55: chancery.storage.v1.DescribeMirrorRequest
+	(*DescribeMirrorResponse)(nil),              // 56: chancery.storage.v1.DescribeMirrorResponse
+	(*MirrorLog)(nil),                           // 57: chancery.storage.v1.MirrorLog
+	(*EndMirrorRequest)(nil),                    // 58: chancery.storage.v1.EndMirrorRequest
+	(*EndMirrorResponse)(nil),                   // 59: chancery.storage.v1.EndMirrorResponse
+	(*MirrorEnd)(nil),                           // 60: chancery.storage.v1.MirrorEnd
+	(*MirrorTransaction)(nil),                   // 61: chancery.storage.v1.MirrorTransaction
+	(*v1.Envelope)(nil),                         // 62: chancery.common.v1.Envelope
+	(*v1.EnvelopeReply)(nil),                    // 63: chancery.common.v1.EnvelopeReply
 }
 var file_storage_v1_storage_proto_depIdxs = []int32{
 	1,  // 0: chancery.storage.v1.AppendFrame.appends:type_name -> chancery.storage.v1.Append
@@ -4585,8 +5119,8 @@ var file_storage_v1_storage_proto_depIdxs = []int32{
 	21, // 15: chancery.storage.v1.OffsetForLeaderEpochResponse.partitions:type_name -> chancery.storage.v1.OffsetForLeaderEpochPartitionResult
 	23, // 16: chancery.storage.v1.DeleteRecordsRequest.partitions:type_name -> chancery.storage.v1.DeleteRecordsPartition
 	25, // 17: chancery.storage.v1.DeleteRecordsResponse.partitions:type_name -> chancery.storage.v1.DeleteRecordsPartitionResult
-	54, // 18: chancery.storage.v1.HandleRequest.envelope:type_name -> chancery.common.v1.Envelope
-	55, // 19: chancery.storage.v1.HandleResponse.reply:type_name -> chancery.common.v1.EnvelopeReply
+	62, // 18: chancery.storage.v1.HandleRequest.envelope:type_name -> chancery.common.v1.Envelope
+	63, // 19: chancery.storage.v1.HandleResponse.reply:type_name -> chancery.common.v1.EnvelopeReply
 	30, // 20: chancery.storage.v1.DescribeTierRequest.partitions:type_name -> chancery.storage.v1.DescribeTierPartition
 	32, // 21: chancery.storage.v1.DescribeTierResponse.partitions:type_name -> chancery.storage.v1.TierDescription
 	28, // 22: chancery.storage.v1.TierDescription.epochs:type_name -> chancery.storage.v1.EpochStart
@@ -4601,37 +5135,43 @@ var file_storage_v1_storage_proto_depIdxs = []int32{
 	49, // 31: chancery.storage.v1.ShareAcknowledgePartition.batches:type_name -> chancery.storage.v1.AcknowledgementBatch
 	51, // 32: chancery.storage.v1.ShareAcknowledgeResponse.partitions:type_name -> chancery.storage.v1.ShareAcknowledgeResult
 	8,  // 33: chancery.storage.v1.ShareForgetRequest.partitions:type_name -> chancery.storage.v1.PartitionKey
-	0,  // 34: chancery.storage.v1.Storage.Append:input_type -> chancery.storage.v1.AppendFrame
-	7,  // 35: chancery.storage.v1.Storage.Fetch:input_type -> chancery.storage.v1.FetchFrame
-	14, // 36: chancery.storage.v1.Storage.ListOffsets:input_type -> chancery.storage.v1.ListOffsetsRequest
-	18, // 37: chancery.storage.v1.Storage.OffsetForLeaderEpoch:input_type -> chancery.storage.v1.OffsetForLeaderEpochRequest
-	22, // 38: chancery.storage.v1.Storage.DeleteRecords:input_type -> chancery.storage.v1.DeleteRecordsRequest
-	26, // 39: chancery.storage.v1.Storage.Handle:input_type -> chancery.storage.v1.HandleRequest
-	29, // 40: chancery.storage.v1.Storage.DescribeTier:input_type -> chancery.storage.v1.DescribeTierRequest
-	34, // 41: chancery.storage.v1.Storage.UpdateTier:input_type -> chancery.storage.v1.UpdateTierRequest
-	38, // 42: chancery.storage.v1.Storage.DescribeSegment:input_type -> chancery.storage.v1.DescribeSegmentRequest
-	40, // 43: chancery.storage.v1.Storage.ReadSegment:input_type -> chancery.storage.v1.ReadSegmentRequest
-	42, // 44: chancery.storage.v1.Storage.ReadIntact:input_type -> chancery.storage.v1.ReadIntactRequest
-	47, // 45: chancery.storage.v1.Storage.ShareAcknowledge:input_type -> chancery.storage.v1.ShareAcknowledgeRequest
-	52, // 46: chancery.storage.v1.Storage.ShareForget:input_type -> chancery.storage.v1.ShareForgetRequest
-	3,  // 47: chancery.storage.v1.Storage.Append:output_type -> chancery.storage.v1.AppendResultFrame
-	10, // 48: chancery.storage.v1.Storage.Fetch:output_type -> chancery.storage.v1.FetchResultFrame
-	16, // 49: chancery.storage.v1.Storage.ListOffsets:output_type -> chancery.storage.v1.ListOffsetsResponse
-	20, // 50: chancery.storage.v1.Storage.OffsetForLeaderEpoch:output_type -> chancery.storage.v1.OffsetForLeaderEpochResponse
-	24, // 51: chancery.storage.v1.Storage.DeleteRecords:output_type -> chancery.storage.v1.DeleteRecordsResponse
-	27, // 52: chancery.storage.v1.Storage.Handle:output_type -> chancery.storage.v1.HandleResponse
-	31, // 53: chancery.storage.v1.Storage.DescribeTier:output_type -> chancery.storage.v1.DescribeTierResponse
-	36, // 54: chancery.storage.v1.Storage.UpdateTier:output_type -> chancery.storage.v1.UpdateTierResponse
-	39, // 55: chancery.storage.v1.Storage.DescribeSegment:output_type -> chancery.storage.v1.DescribeSegmentResponse
-	41, // 56: chancery.storage.v1.Storage.ReadSegment:output_type -> chancery.storage.v1.ReadSegmentResponse
-	43, // 57: chancery.storage.v1.Storage.ReadIntact:output_type -> chancery.storage.v1.ReadIntactResponse
-	50, // 58: chancery.storage.v1.Storage.ShareAcknowledge:output_type -> chancery.storage.v1.ShareAcknowledgeResponse
-	53, // 59: chancery.storage.v1.Storage.ShareForget:output_type -> chancery.storage.v1.ShareForgetResponse
-	47, // [47:60] is the sub-list for method output_type
-	34, // [34:47] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	54, // 34: chancery.storage.v1.DescribeMirrorRequest.partitions:type_name -> chancery.storage.v1.MirrorPartition
+	57, // 35: chancery.storage.v1.DescribeMirrorResponse.partitions:type_name -> chancery.storage.v1.MirrorLog
+	28, // 36: chancery.storage.v1.MirrorLog.epochs:type_name -> chancery.storage.v1.EpochStart
+	54, // 37: chancery.storage.v1.EndMirrorRequest.partitions:type_name -> chancery.storage.v1.MirrorPartition
+	60, // 38: chancery.storage.v1.EndMirrorResponse.partitions:type_name -> chancery.storage.v1.MirrorEnd
+	61, // 39: chancery.storage.v1.MirrorEnd.aborted:type_name -> chancery.storage.v1.MirrorTransaction
+	0,  // 40: chancery.storage.v1.Storage.Append:input_type -> chancery.storage.v1.AppendFrame
+	7,  // 41: chancery.storage.v1.Storage.Fetch:input_type -> chancery.storage.v1.FetchFrame
+	14, // 42: chancery.storage.v1.Storage.ListOffsets:input_type -> chancery.storage.v1.ListOffsetsRequest
+	18, // 43: chancery.storage.v1.Storage.OffsetForLeaderEpoch:input_type -> chancery.storage.v1.OffsetForLeaderEpochRequest
+	22, // 44: chancery.storage.v1.Storage.DeleteRecords:input_type -> chancery.storage.v1.DeleteRecordsRequest
+	26, // 45: chancery.storage.v1.Storage.Handle:input_type -> chancery.storage.v1.HandleRequest
+	29, // 46: chancery.storage.v1.Storage.DescribeTier:input_type -> chancery.storage.v1.DescribeTierRequest
+	34, // 47: chancery.storage.v1.Storage.UpdateTier:input_type -> chancery.storage.v1.UpdateTierRequest
+	38, // 48: chancery.storage.v1.Storage.DescribeSegment:input_type -> chancery.storage.v1.DescribeSegmentRequest
+	40, // 49: chancery.storage.v1.Storage.ReadSegment:input_type -> chancery.storage.v1.ReadSegmentRequest
+	42, // 50: chancery.storage.v1.Storage.ReadIntact:input_type -> chancery.storage.v1.ReadIntactRequest
+	47, // 51: chancery.storage.v1.Storage.ShareAcknowledge:input_type -> chancery.storage.v1.ShareAcknowledgeRequest
+	52, // 52: chancery.storage.v1.Storage.ShareForget:input_type -> chancery.storage.v1.ShareForgetRequest
+	3,  // 53: chancery.storage.v1.Storage.Append:output_type -> chancery.storage.v1.AppendResultFrame
+	10, // 54: chancery.storage.v1.Storage.Fetch:output_type -> chancery.storage.v1.FetchResultFrame
+	16, // 55: chancery.storage.v1.Storage.ListOffsets:output_type -> chancery.storage.v1.ListOffsetsResponse
+	20, // 56: chancery.storage.v1.Storage.OffsetForLeaderEpoch:output_type -> chancery.storage.v1.OffsetForLeaderEpochResponse
+	24, // 57: chancery.storage.v1.Storage.DeleteRecords:output_type -> chancery.storage.v1.DeleteRecordsResponse
+	27, // 58: chancery.storage.v1.Storage.Handle:output_type -> chancery.storage.v1.HandleResponse
+	31, // 59: chancery.storage.v1.Storage.DescribeTier:output_type -> chancery.storage.v1.DescribeTierResponse
+	36, // 60: chancery.storage.v1.Storage.UpdateTier:output_type -> chancery.storage.v1.UpdateTierResponse
+	39, // 61: chancery.storage.v1.Storage.DescribeSegment:output_type -> chancery.storage.v1.DescribeSegmentResponse
+	41, // 62: chancery.storage.v1.Storage.ReadSegment:output_type -> chancery.storage.v1.ReadSegmentResponse
+	43, // 63: chancery.storage.v1.Storage.ReadIntact:output_type -> chancery.storage.v1.ReadIntactResponse
+	50, // 64: chancery.storage.v1.Storage.ShareAcknowledge:output_type -> chancery.storage.v1.ShareAcknowledgeResponse
+	53, // 65: chancery.storage.v1.Storage.ShareForget:output_type -> chancery.storage.v1.ShareForgetResponse
+	53, // [53:66] is the sub-list for method output_type
+	40, // [40:53] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_storage_v1_storage_proto_init() }
@@ -4645,7 +5185,7 @@ func file_storage_v1_storage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_storage_v1_storage_proto_rawDesc), len(file_storage_v1_storage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   54,
+			NumMessages:   62,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

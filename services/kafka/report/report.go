@@ -14,6 +14,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/topicpolicy"
 )
@@ -48,6 +49,10 @@ type Query struct {
 	Rule *topicpolicy.Rule `json:"rule,omitempty"`
 	// Preview is a proposed request to the balancer.
 	Preview *balance.Preview `json:"preview,omitempty"`
+	// Link is the name of a link to another cluster, and ProposedLink one that does not exist yet.
+	Link         string       `json:"link,omitempty"`
+	ProposedLink *mirror.Link `json:"proposed_link,omitempty"`
+	Positions    []Position   `json:"positions,omitempty"`
 	// From and To are the first and the last day, as YYYY-MM-DD in UTC.
 	From string `json:"from,omitempty"`
 	To   string `json:"to,omitempty"`

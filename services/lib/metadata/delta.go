@@ -133,6 +133,7 @@ func (d *Delta) Image() *Image {
 		}
 		d.countHoldings()
 		d.listConfigNames()
+		d.parseMirrors()
 		_, linksTouched := d.touchedConfigs[ConfigResource{Type: ResourceLinks}]
 		if linksTouched || n.epoch != d.base.epoch || !slices.Equal(n.brokers, d.base.brokers) || !slices.Equal(n.services, d.base.services) {
 			n.links = parseLinks(n)

@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -36,6 +37,8 @@ const (
 	ResourceBill ResourceType = 126
 	// ResourceBalancer is our own: its configs are the balancer's marks on nodes, topics and moves.
 	ResourceBalancer ResourceType = balance.ResourceType
+	// ResourceMirror is our own: its configs are the links to other clusters, and the states of mirror topics.
+	ResourceMirror ResourceType = mirror.ResourceType
 	// ResourceLinks is our own: its configs are the broken links between members.
 	ResourceLinks ResourceType = 120
 )
@@ -48,6 +51,7 @@ const (
 	Gateway     ServiceKind = 1
 	Coordinator ServiceKind = 2
 	Tiering     ServiceKind = 3
+	Mirroring   ServiceKind = 7
 )
 
 // String names the kind for people.
@@ -59,6 +63,8 @@ func (k ServiceKind) String() string {
 		return "coordinator"
 	case Tiering:
 		return "tiering instance"
+	case Mirroring:
+		return "mirroring instance"
 	case Storage:
 		return "node"
 	case Voter:
@@ -221,6 +227,8 @@ type Reader interface {
 	Controllers() []*Controller
 	Shard(kind ShardKind, shard int32) Shard
 	Links() Links
+	// Mirrors is nil in a cluster without links to other clusters and without fenced topics.
+	Mirrors() *Mirrors
 
 	// ACLs are in no order; ACLIndex has them indexed for authorization.
 	ACLs() iter.Seq[*metarecord.AccessControlEntryRecord]

@@ -76,6 +76,8 @@ type Image struct {
 	configNames map[ResourceType][]string
 	// links are parsed from the configs of ResourceLinks.
 	links Links
+	// mirrors are parsed from the configs of ResourceMirror.
+	mirrors *Mirrors
 
 	// The lists are in the order of their ids.
 	brokers        []*Broker

@@ -64,6 +64,14 @@ type Tier interface {
 	ReadSegment(ctx context.Context, req *storagev1.ReadSegmentRequest) (*storagev1.ReadSegmentResponse, error)
 }
 
+// Mirror is the part of a node that the mirroring service uses, beside mirrored appends.
+type Mirror interface {
+	// DescribeMirror describes the logs of partitions that the node leads, of any topic.
+	DescribeMirror(ctx context.Context, req *storagev1.DescribeMirrorRequest) (*storagev1.DescribeMirrorResponse, error)
+	// EndMirror aborts the open transactions of sealed partitions, and answers when the in-sync replicas have the whole log.
+	EndMirror(ctx context.Context, req *storagev1.EndMirrorRequest) (*storagev1.EndMirrorResponse, error)
+}
+
 // Acks values of a produce request.
 const (
 	AcksNone   int16 = 0
@@ -94,6 +102,10 @@ type AppendRequest struct {
 	// given there, and otherwise refuses with OffsetOutOfRange and OutcomeUnknown false. It is for a partition's sole writer, a
 	// coordinator: an append with an unknown outcome can then never land after a later one.
 	CheckEndOffset bool
+	// Mirrored marks the batches of a source cluster, for partitions that mirror.Topic.Copies; others refuse it with
+	// PolicyViolation. It needs CheckEndOffset. A partition has any number of whole batches, which keep their offsets, leader
+	// epochs and timestamps. Offsets must rise and epochs not fall, and an epoch at or above the leader's gets FencedLeaderEpoch.
+	Mirrored bool
 	// Timed asks for the Times of the results.
 	Timed bool
 	// APIVersion is the version of the Produce request, which affects some responses (zstd before 7, transactions from 11).
@@ -117,6 +129,10 @@ type PartitionAppend struct {
 	Reference *Reference
 	// EndOffset is the log end offset that this append requires, with CheckEndOffset.
 	EndOffset int64
+	// SkipTo moves the end of a mirror's log to this offset after any records, if it is below. An empty log then starts there.
+	SkipTo int64
+	// StartOffset moves the start of a mirror's log up to this offset, at most to the high watermark.
+	StartOffset int64
 }
 
 // AppendResult answers an AppendRequest; Partitions is in the order of the request.

@@ -1,0 +1,101 @@
+package mirror
+
+import (
+	"encoding/json"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// Action is what a Change asks for. Repeating one that has taken effect succeeds and changes nothing.
+type Action string
+
+// The actions on a link. They need Alter on the cluster, and are refused to tenants.
+const (
+	// CreateLink and AlterLink take Change.Link. A link's tenant cannot change.
+	CreateLink Action = "create-link"
+	AlterLink  Action = "alter-link"
+	// DeleteLink is refused while the link has topics whose mirror has not ended.
+	DeleteLink Action = "delete-link"
+)
+
+// The actions on a topic. They need Alter on the topic.
+const (
+	Pause Action = "pause"
+	// Resume also takes back a promotion that has not reached Sealed.
+	Resume Action = "resume"
+	// Promote takes Change.Fence.
+	Promote Action = "promote"
+	// FailOver takes the partitions' SourceEndOffset.
+	FailOver Action = "failover"
+	// Resync clears the stops of the listed partitions, and takes their CutOffset and StartOffset. With Recreate it deletes the
+	// topic instead, and the link then mirrors it again.
+	Resync Action = "resync"
+	// Fence makes an ordinary topic Fenced, and Unfence takes that back.
+	Fence   Action = "fence"
+	Unfence Action = "unfence"
+	// Reverse makes a fenced topic a mirror of the link Change.LinkName, and takes SourceID and the partitions' CutOffset. It
+	// needs the rights of a link's actions.
+	Reverse Action = "reverse"
+)
+
+// The actions of mirroring instances, which are refused to clients.
+const (
+	// Identify records Change.Link.SourceClusterID, if there is none.
+	Identify Action = "identify"
+	// Follow creates or updates a mirror topic of the link Change.LinkName. It takes SourceID, PartitionCount, Configs, and the
+	// partitions' SourceEpoch and StartOffset. The start counts only for a partition that it creates.
+	Follow Action = "follow"
+	// RaiseEpochs takes the partitions' SourceEpoch.
+	RaiseEpochs Action = "raise-epochs"
+	// StopPartitions takes the partitions' Stop.
+	StopPartitions Action = "stop"
+	// ConfirmCut clears the CutOffset of the listed partitions, whose leaders have truncated.
+	ConfirmCut Action = "confirm-cut"
+	// Seal ends the copying of a promotion. It takes the partitions' SourceEpoch.
+	Seal Action = "seal"
+	// Finish opens a sealed topic for writes. It takes the End of every partition.
+	Finish Action = "finish"
+)
+
+// Change is a request to the active controller.
+type Change struct {
+	Action   Action `json:"action"`
+	Link     *Link  `json:"link,omitempty"`
+	LinkName string `json:"link_name,omitempty"`
+	// Topic travels as the name of the config resource, so that a gateway gives it the prefix of the client's tenant.
+	Topic string `json:"-"`
+	// TopicID, if set, makes the change fail for another topic of that name.
+	TopicID        string            `json:"topic_id,omitempty"`
+	SourceID       string            `json:"source_id,omitempty"`
+	PartitionCount int32             `json:"partition_count,omitempty"`
+	Configs        map[string]string `json:"configs,omitempty"`
+	Fence          bool              `json:"fence,omitempty"`
+	Recreate       bool              `json:"recreate,omitempty"`
+	Partitions     []PartitionChange `json:"partitions,omitempty"`
+}
+
+// PartitionChange is one partition's part of a Change. The action says which fields count.
+type PartitionChange struct {
+	Number int32 `json:"partition"`
+	// SourceEpoch is the highest leader epoch that was seen at the source.
+	SourceEpoch int32 `json:"source_epoch,omitempty"`
+	Partition
+}
+
+// ChangeKey is the only key of a resource in a request. It has the JSON of the Change.
+const ChangeKey = "change"
+
+// Request returns the request for changes, each of which succeeds or fails by itself. The response has them in the same order. A
+// topic or a link may appear only once.
+func Request(validateOnly bool, changes ...Change) *kmsg.IncrementalAlterConfigsRequest {
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	req.ValidateOnly = validateOnly
+	for _, c := range changes {
+		text, _ := json.Marshal(c) // It holds only strings and integers.
+		req.Resources = append(req.Resources, kmsg.IncrementalAlterConfigsRequestResource{
+			ResourceType: ResourceType, ResourceName: c.Topic,
+			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: ChangeKey, Value: new(string(text))}},
+		})
+	}
+	return req
+}

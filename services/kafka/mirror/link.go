@@ -1,0 +1,52 @@
+// Package mirror defines links to other clusters, the topics that mirror theirs, and the changes that can be asked of both.
+//
+// It owns their JSON, to which fields may only be added, and how they are stored in the metadata. It must never hold a credential,
+// or decide whether a change is allowed: the active controller does.
+package mirror
+
+import (
+	"chancery.example/chancery.git/services/kafka/tenant"
+)
+
+// Link names a source cluster, and says what is mirrored from it. It is immutable once it is in an image.
+type Link struct {
+	Name string `json:"name"`
+	// Source has bootstrap servers as host:port.
+	Source []string `json:"source"`
+	// Credentials names the file NAME.properties in the directory of the mirroring instances. Without it the link neither
+	// encrypts nor logs in.
+	Credentials string `json:"credentials,omitempty"`
+	// Tenant is the name of the tenant that the link leads into.
+	Tenant string `json:"tenant,omitempty"`
+	// Topics and Groups select by the source's names.
+	Topics Selection `json:"topics"`
+	Groups Selection `json:"groups"`
+	// StartMs is where a new mirror topic begins: Earliest, Latest or a time. Partitions that are added later begin at their start.
+	StartMs int64 `json:"start_ms"`
+	// ACLs selects the principals, as "User:alice", whose ACLs follow. Quotas selects by the names of users and client ids.
+	ACLs   Selection `json:"acls,omitzero"`
+	Quotas Selection `json:"quotas,omitzero"`
+	// BytesPerSec limits the copying over all instances; 0 for no limit.
+	BytesPerSec int64 `json:"bytes_per_sec,omitempty"`
+	// ReplicationFactor is that of new mirror topics; 0 for this cluster's default.
+	ReplicationFactor int16 `json:"replication_factor,omitempty"`
+	// Configs are set on new mirror topics as local overrides, such as remote.storage.enable.
+	Configs map[string]string `json:"configs,omitempty"`
+
+	// Prefix is the tenant's, and is set by the controller.
+	Prefix tenant.Prefix `json:"prefix,omitempty"`
+	// SourceClusterID is recorded at the first contact. The link stops if another cluster answers.
+	SourceClusterID string `json:"source_cluster_id,omitempty"`
+}
+
+// The values of Link.StartMs that are no times, as in ListOffsets.
+const (
+	Earliest int64 = -2
+	Latest   int64 = -1
+)
+
+// Selection has regular expressions that must match a whole name. It selects what matches one of Include and none of Exclude.
+type Selection struct {
+	Include []string `json:"include,omitempty"`
+	Exclude []string `json:"exclude,omitempty"`
+}

@@ -1,0 +1,125 @@
+package mirror
+
+// State is how far a topic is on its way from a mirror to an ordinary topic.
+type State string
+
+// The states. A promotion passes Promoting, Sealed and Promoted; a failover Sealed and FailedOver.
+const (
+	Mirroring State = "mirroring"
+	Paused    State = "paused"
+	// Promoting still copies, and makes producers and the followed groups wait.
+	Promoting State = "promoting"
+	// Sealed copies no more, and clients still wait. The leaders have new epochs, and abort the open transactions.
+	Sealed State = "sealed"
+	// Promoted and FailedOver are ordinary topics that remember where their mirror ended.
+	Promoted   State = "promoted"
+	FailedOver State = "failed-over"
+	// Fenced is an ordinary topic whose producers wait, because another cluster takes it over.
+	Fenced State = "fenced"
+)
+
+// The distances between a mirror partition's leader epoch and its source's. Clients keep the source's epoch across a cutover, and
+// ignore metadata with a lower one.
+const (
+	// EpochLead is how far the epoch is raised above the source's.
+	EpochLead = 1000
+	// MinEpochLead is the distance at which it is raised again.
+	MinEpochLead = 100
+)
+
+// Topic is what the metadata knows of a topic that is or was a mirror, or is fenced. It is immutable once it is in an image.
+// Its methods accept nil, which stands for any other topic.
+type Topic struct {
+	State State `json:"state"`
+	// SinceMs is when the state began.
+	SinceMs int64 `json:"since_ms"`
+	// Link is empty for a fenced topic that was never a mirror. A link that is deleted leaves only topics whose mirror has ended.
+	Link string `json:"link,omitempty"`
+	// SourceID is the topic's id at the source; empty before Kafka 2.8. The topic's name there is the local one without the prefix.
+	SourceID string `json:"source_id,omitempty"`
+	// Fence asks a promotion to deny writes with an ACL at a source that is not Chancery.
+	Fence bool `json:"fence,omitempty"`
+	// Failover says which state follows Sealed.
+	Failover bool `json:"failover,omitempty"`
+	// Followed has the configs that were last copied from the source. A local value that differs is an override, and stays.
+	Followed map[string]string `json:"followed,omitempty"`
+	// Partitions has only those with something to remember. They are stored apart, one in each record.
+	Partitions map[int32]Partition `json:"-"`
+}
+
+// IsMirror reports whether the log has only the source's batches, and so no leader epoch of this cluster.
+func (t *Topic) IsMirror() bool {
+	return t != nil && (t.State == Mirroring || t.State == Paused || t.State == Promoting)
+}
+
+// Copies reports whether a partition takes mirrored appends.
+func (t *Topic) Copies(partition int32) bool {
+	return t.IsMirror() && t.State != Paused && t.Partitions[partition].Stop == nil && t.Partitions[partition].CutOffset == nil
+}
+
+// RefusesClients reports whether clients' writes get POLICY_VIOLATION.
+func (t *Topic) RefusesClients() bool { return t != nil && (t.State == Mirroring || t.State == Paused) }
+
+// HoldsClients reports whether producers get a retriable error.
+func (t *Topic) HoldsClients() bool {
+	return t != nil && (t.State == Promoting || t.State == Sealed || t.State == Fenced)
+}
+
+// Partition is what the metadata knows of one partition of a Topic.
+type Partition struct {
+	// StartOffset is where copying goes on if the log ends below it: the link's start, or the end of a gap that was accepted.
+	StartOffset int64 `json:"start_offset,omitempty"`
+	Stop        *Stop `json:"stop,omitempty"`
+	// CutOffset asks the leader to drop the records from this offset on. It is then the only in-sync replica, in a new epoch.
+	CutOffset *int64 `json:"cut_offset,omitempty"`
+	// SealEpoch is the first leader epoch after the mirror. Every mirrored batch has a lower one.
+	SealEpoch int32 `json:"seal_epoch,omitempty"`
+	// SourceEndOffset is the last end of the source's log that was known at a failover.
+	SourceEndOffset *int64 `json:"source_end_offset,omitempty"`
+	End             *End   `json:"end,omitempty"`
+}
+
+// Reason is why a partition cannot go on.
+type Reason string
+
+// The reasons.
+const (
+	// Diverged means that the source no longer has records that were copied, as after an unclean election.
+	Diverged Reason = "diverged"
+	// Recreated and Deleted are about the source's topic.
+	Recreated Reason = "recreated"
+	Deleted   Reason = "deleted"
+	// Overtaken means that the source's retention removed records before they were copied.
+	Overtaken Reason = "overtaken"
+	// Compacted means that the source may have removed tombstones or markers before they were copied.
+	Compacted Reason = "compacted"
+	// Unreadable means that the source sent a batch that cannot be stored.
+	Unreadable Reason = "unreadable"
+)
+
+// Stop says why a partition is stopped until an operator resyncs it.
+type Stop struct {
+	Reason Reason `json:"reason"`
+	// Detail is a sentence with the offsets.
+	Detail  string `json:"detail"`
+	SinceMs int64  `json:"since_ms"`
+}
+
+// End is where a partition's mirror ended.
+type End struct {
+	// Offset follows the last mirrored record, whose leader epoch is Epoch; -1 for an empty log.
+	Offset int64 `json:"offset"`
+	Epoch  int32 `json:"epoch"`
+	// Aborted has the first MaxAborted transactions that were open; AbortedCount counts all.
+	Aborted      []Transaction `json:"aborted,omitempty"`
+	AbortedCount int           `json:"aborted_count,omitempty"`
+}
+
+// MaxAborted keeps an End small enough for a metadata record.
+const MaxAborted = 100
+
+// Transaction is a producer's transaction in one partition.
+type Transaction struct {
+	ProducerID  int64 `json:"producer_id"`
+	FirstOffset int64 `json:"first_offset"`
+}

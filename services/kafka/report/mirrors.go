@@ -1,0 +1,149 @@
+package report
+
+import "chancery.example/chancery.git/services/kafka/mirror"
+
+// Links has a row for each link to another cluster, or for the one named by Query.Link. It needs Describe on the cluster, and is
+// refused to tenants.
+const Links Kind[MirrorLink] = "links"
+
+// MirrorLink is a link, and what its mirroring instance last saw.
+type MirrorLink struct {
+	mirror.Link
+	// Instance follows the link's topics, configs and groups; -1 if none has answered.
+	Instance int32 `json:"instance"`
+	// ContactMs is when the source last answered; 0 for never. Error says why it does not.
+	ContactMs int64  `json:"contact_ms"`
+	Error     string `json:"error,omitempty"`
+	// SourceIsChancery says whether a promotion can fence the source without an ACL.
+	SourceIsChancery bool `json:"source_is_chancery"`
+	// OffsetsMs is when the group offsets that were last committed here were read at the source; 0 for never.
+	OffsetsMs      int64 `json:"offsets_ms"`
+	GroupsFollowed int   `json:"groups_followed"`
+	// Skipped has what is selected but does not follow.
+	Skipped []Skipped `json:"skipped,omitempty"`
+	// UsersWithoutLogin have ACLs or quotas that follow, and no password here.
+	UsersWithoutLogin []string `json:"users_without_login,omitempty"`
+	// Endings has the topics whose promotion or failover waits for something, or whose source has grown since.
+	Endings []Ending `json:"endings,omitempty"`
+}
+
+// Skipped is something that a link leaves out.
+type Skipped struct {
+	// Kind is "topic", "config", "group", "acl" or "quota".
+	Kind   string `json:"kind"`
+	Name   string `json:"name"`
+	Reason string `json:"reason"`
+}
+
+// Ending is the progress of a topic whose mirror ends.
+type Ending struct {
+	Topic string `json:"topic"`
+	// WaitsFor completes the sentence "It waits for ...".
+	WaitsFor string `json:"waits_for,omitempty"`
+	// SourceGrewBy counts the offsets that the source has written after the promotion.
+	SourceGrewBy int64 `json:"source_grew_by,omitempty"`
+}
+
+// LinkPreview has a row for each topic that the link Query.ProposedLink would select. It needs the right to create the link. A
+// source that cannot be used is an error in Missing.
+const LinkPreview Kind[SourceTopic] = "link-preview"
+
+// SourceTopic is a topic at a link's source.
+type SourceTopic struct {
+	Topic      string `json:"topic"`
+	Partitions int32  `json:"partitions"`
+	// Records is the sum of the differences between end and start offsets.
+	Records int64 `json:"records"`
+	// Skipped says why it would not be mirrored.
+	Skipped string `json:"skipped,omitempty"`
+}
+
+// Mirrors has a row for each topic with a mirror.State that the client may describe. It uses Query.Topics and Query.Link.
+const Mirrors Kind[Mirror] = "mirrors"
+
+// Mirror is a topic that is or was a mirror, or is fenced.
+type Mirror struct {
+	Name    string `json:"topic"`
+	TopicID string `json:"topic_id"`
+	mirror.Topic
+	// WaitsFor and SourceGrewBy are those of the link's Ending.
+	WaitsFor     string `json:"waits_for,omitempty"`
+	SourceGrewBy int64  `json:"source_grew_by,omitempty"`
+	// Copies has every partition, in order.
+	Copies []Copy `json:"partitions"`
+}
+
+// Copy is the progress of one partition of a mirror. Figures that no instance knows are -1.
+type Copy struct {
+	Number int32 `json:"partition"`
+	mirror.Partition
+	Instance int32 `json:"instance"`
+	// EndOffset is the end of what is copied and replicated. SourceEnd is the source's high watermark at ContactMs.
+	EndOffset int64 `json:"end_offset"`
+	SourceEnd int64 `json:"source_end"`
+	ContactMs int64 `json:"contact_ms"`
+	// LagMs is how old the newest moment is up to which everything at the source is known to be copied.
+	LagMs int64 `json:"lag_ms"`
+	// CatchUpMs estimates when the lag is gone; -1 while it does not shrink.
+	CatchUpMs   int64   `json:"catch_up_ms"`
+	BytesPerSec float64 `json:"bytes_per_sec"`
+	// Restamped and Converted count the batches that got a leader epoch, and those that came in message format 0 or 1.
+	Restamped int64 `json:"restamped,omitempty"`
+	Converted int64 `json:"converted,omitempty"`
+	// Error is a failure that is being retried.
+	Error string `json:"error,omitempty"`
+}
+
+// LagRecords returns the offsets that are not copied yet; -1 if unknown.
+func (c *Copy) LagRecords() int64 {
+	if c.EndOffset < 0 || c.SourceEnd < 0 {
+		return -1
+	}
+	return max(c.SourceEnd-c.EndOffset, 0)
+}
+
+// MirrorComparisons has a row for each partition of the one topic in Query.Topics. It compares the local log with the source of
+// the topic's link, and needs Describe on the topic. With Query.Link it compares any topic with that link's source, and needs the
+// rights of Links too.
+const MirrorComparisons Kind[Comparison] = "mirror-comparisons"
+
+// Comparison says what a partition and its source have in common.
+type Comparison struct {
+	Partition   int32  `json:"partition"`
+	SourceID    string `json:"source_id,omitempty"`
+	StartOffset int64  `json:"start_offset"`
+	EndOffset   int64  `json:"end_offset"`
+	SourceStart int64  `json:"source_start"`
+	SourceEnd   int64  `json:"source_end"`
+	// CommonOffset is where the logs part; EndOffset if the source has everything that is here.
+	CommonOffset int64 `json:"common_offset"`
+	// Unrelated says why the source's topic is not a continuation of this one.
+	Unrelated string `json:"unrelated,omitempty"`
+	// Error says why the logs could not be compared.
+	Error string `json:"error,omitempty"`
+}
+
+// MirrorChecks compares the batches of the one topic in Query.Topics with its source, for as long as a report may take. It has a
+// row for each of Query.Positions, and needs Read on the topic.
+const MirrorChecks Kind[Check] = "mirror-checks"
+
+// Position is a range of offsets in a partition.
+type Position struct {
+	Partition int32 `json:"partition"`
+	Offset    int64 `json:"offset"`
+	// EndOffset is -1 for the end of what was mirrored.
+	EndOffset int64 `json:"end_offset"`
+}
+
+// Check is the result of comparing a part of a partition. Its Position is what is left, and is done when Offset reaches EndOffset.
+type Check struct {
+	Position
+	// Batches and Bytes were equal.
+	Batches int64 `json:"batches"`
+	Bytes   int64 `json:"bytes"`
+	// Uncompared counts the offsets that retention or compaction has removed on one side.
+	Uncompared int64 `json:"uncompared,omitempty"`
+	// Difference describes the first one, at Offset. Error says why the check could not go on.
+	Difference string `json:"difference,omitempty"`
+	Error      string `json:"error,omitempty"`
+}
