@@ -73,8 +73,9 @@ func New(c Config, d Deps) (*Server, error) {
 	s := &Server{config: c, deps: d, static: static, failed: make(chan error, 1)}
 	s.epoch.Store(-1)
 	s.footprint = footprint.New(d.Descriptors.FS(vfs.OS{}), func(p tenant.Prefix, bytes int64) { d.Usage.Of(p).Add(tenant.LocalBytes, bytes) })
+	s.config.Endpoints = metadata.Announce(c.Endpoints, metadata.MirrorEndpoint)
 	if d.Relay != nil {
-		s.config.Endpoints = metadata.WithRelayEndpoint(c.Endpoints)
+		s.config.Endpoints = metadata.Announce(s.config.Endpoints, metadata.RelayEndpoint)
 		s.resolver = &resolver.Resolver{
 			Relay: d.Relay, Zone: c.Rack, Timeout: static.Duration("relay.timeout.ms"),
 			Image: func() metadata.Reader { return d.Metadata.Image() }, Logger: d.Logger,

@@ -23,7 +23,7 @@ func (s *Server) announced() []metadata.Endpoint {
 	if !s.relays() {
 		return s.config.Endpoints
 	}
-	return metadata.WithRelayEndpoint(s.config.Endpoints)
+	return metadata.Announce(s.config.Endpoints, metadata.RelayEndpoint)
 }
 
 // openRelay starts the relay. It has a client of its own for the store, so that it never waits for copies or remote reads.

@@ -307,3 +307,13 @@ func (n *Node) Copy(from *Node) {
 func (*Node) ReadIntact(context.Context, *storagev1.ReadIntactRequest) (*storagev1.ReadIntactResponse, error) {
 	return nil, errcode.UnsupportedVersion.Err()
 }
+
+// DescribeMirror is part of storage.Node. Gateways never call it.
+func (*Node) DescribeMirror(context.Context, *storagev1.DescribeMirrorRequest) (*storagev1.DescribeMirrorResponse, error) {
+	return nil, errcode.UnsupportedVersion.Err()
+}
+
+// EndMirror is part of storage.Node. Gateways never call it.
+func (*Node) EndMirror(context.Context, *storagev1.EndMirrorRequest) (*storagev1.EndMirrorResponse, error) {
+	return nil, errcode.UnsupportedVersion.Err()
+}

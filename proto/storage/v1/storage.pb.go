@@ -82,10 +82,11 @@ func (x *AppendFrame) GetPayload() []byte {
 type Append struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Chosen by the sender, unique on the stream.
-	Id             uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Acks           int32  `protobuf:"zigzag32,2,opt,name=acks,proto3" json:"acks,omitempty"`
-	TimeoutMs      int32  `protobuf:"varint,3,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
-	MetadataOffset int64  `protobuf:"varint,4,opt,name=metadata_offset,json=metadataOffset,proto3" json:"metadata_offset,omitempty"`
+	Id uint64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// As in Produce, or 2 for a mirrored append, which waits for the in-sync replicas. Releases before 0.6 refuse that value.
+	Acks           int32 `protobuf:"zigzag32,2,opt,name=acks,proto3" json:"acks,omitempty"`
+	TimeoutMs      int32 `protobuf:"varint,3,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
+	MetadataOffset int64 `protobuf:"varint,4,opt,name=metadata_offset,json=metadataOffset,proto3" json:"metadata_offset,omitempty"`
 	// Shard epoch of a coordinator; -1 for clients.
 	WriterEpoch     int32              `protobuf:"zigzag32,5,opt,name=writer_epoch,json=writerEpoch,proto3" json:"writer_epoch,omitempty"`
 	ApiVersion      int32              `protobuf:"varint,6,opt,name=api_version,json=apiVersion,proto3" json:"api_version,omitempty"`
@@ -95,6 +96,8 @@ type Append struct {
 	CheckEndOffset bool `protobuf:"varint,9,opt,name=check_end_offset,json=checkEndOffset,proto3" json:"check_end_offset,omitempty"`
 	// Whether the results should have times.
 	Timed bool `protobuf:"varint,11,opt,name=timed,proto3" json:"timed,omitempty"`
+	// Whether the batches are a source cluster's, and keep their offsets and leader epochs.
+	Mirrored bool `protobuf:"varint,12,opt,name=mirrored,proto3" json:"mirrored,omitempty"`
 	// Once the node has refused an append of a chain as unresolved, it refuses all later ones; 0 for none.
 	Chain         uint64 `protobuf:"varint,21,opt,name=chain,proto3" json:"chain,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -201,6 +204,13 @@ func (x *Append) GetTimed() bool {
 	return false
 }
 
+func (x *Append) GetMirrored() bool {
+	if x != nil {
+		return x.Mirrored
+	}
+	return false
+}
+
 func (x *Append) GetChain() uint64 {
 	if x != nil {
 		return x.Chain
@@ -216,6 +226,9 @@ type AppendPartition struct {
 	// that knows no references ends the stream at -2.
 	Size      int32 `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`
 	EndOffset int64 `protobuf:"varint,4,opt,name=end_offset,json=endOffset,proto3" json:"end_offset,omitempty"`
+	// In a mirrored append, the offsets that the log's end and its start are moved up to.
+	SkipTo      int64 `protobuf:"varint,5,opt,name=skip_to,json=skipTo,proto3" json:"skip_to,omitempty"`
+	StartOffset int64 `protobuf:"varint,6,opt,name=start_offset,json=startOffset,proto3" json:"start_offset,omitempty"`
 	// Where the batch is in the relay: the object's 24 bytes (see chancery.tiering.v1.Relay), then position, length and CRC-32C
 	// with 4 bytes each, big-endian.
 	Reference     []byte `protobuf:"bytes,21,opt,name=reference,proto3" json:"reference,omitempty"`
@@ -277,6 +290,20 @@ func (x *AppendPartition) GetSize() int32 {
 func (x *AppendPartition) GetEndOffset() int64 {
 	if x != nil {
 		return x.EndOffset
+	}
+	return 0
+}
+
+func (x *AppendPartition) GetSkipTo() int64 {
+	if x != nil {
+		return x.SkipTo
+	}
+	return 0
+}
+
+func (x *AppendPartition) GetStartOffset() int64 {
+	if x != nil {
+		return x.StartOffset
 	}
 	return 0
 }
@@ -4561,7 +4588,7 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\x18storage/v1/storage.proto\x12\x13chancery.storage.v1\x1a\x16common/v1/common.proto\"^\n" +
 	"\vAppendFrame\x125\n" +
 	"\aappends\x18\x01 \x03(\v2\x1b.chancery.storage.v1.AppendR\aappends\x12\x18\n" +
-	"\apayload\x18\x0f \x01(\fR\apayload\"\x85\x03\n" +
+	"\apayload\x18\x0f \x01(\fR\apayload\"\xa1\x03\n" +
 	"\x06Append\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04acks\x18\x02 \x01(\x11R\x04acks\x12\x1d\n" +
@@ -4576,15 +4603,18 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"partitions\x18\b \x03(\v2$.chancery.storage.v1.AppendPartitionR\n" +
 	"partitions\x12(\n" +
 	"\x10check_end_offset\x18\t \x01(\bR\x0echeckEndOffset\x12\x14\n" +
-	"\x05timed\x18\v \x01(\bR\x05timed\x12\x14\n" +
+	"\x05timed\x18\v \x01(\bR\x05timed\x12\x1a\n" +
+	"\bmirrored\x18\f \x01(\bR\bmirrored\x12\x14\n" +
 	"\x05chain\x18\x15 \x01(\x04R\x05chainJ\x04\b\n" +
-	"\x10\v\"\x9b\x01\n" +
+	"\x10\v\"\xd7\x01\n" +
 	"\x0fAppendPartition\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x12\n" +
 	"\x04size\x18\x03 \x01(\x05R\x04size\x12\x1d\n" +
 	"\n" +
-	"end_offset\x18\x04 \x01(\x03R\tendOffset\x12\x1c\n" +
+	"end_offset\x18\x04 \x01(\x03R\tendOffset\x12\x17\n" +
+	"\askip_to\x18\x05 \x01(\x03R\x06skipTo\x12!\n" +
+	"\fstart_offset\x18\x06 \x01(\x03R\vstartOffset\x12\x1c\n" +
 	"\treference\x18\x15 \x01(\fR\treference\"P\n" +
 	"\x11AppendResultFrame\x12;\n" +
 	"\aresults\x18\x01 \x03(\v2!.chancery.storage.v1.AppendResultR\aresults\"j\n" +
@@ -5002,8 +5032,7 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\x11MirrorTransaction\x12\x1f\n" +
 	"\vproducer_id\x18\x01 \x01(\x03R\n" +
 	"producerId\x12!\n" +
-	"\ffirst_offset\x18\x02 \x01(\x03R\vfirstOffset2\x96\n" +
-	"\n" +
+	"\ffirst_offset\x18\x02 \x01(\x03R\vfirstOffset2\xdd\v\n" +
 	"\aStorage\x12V\n" +
 	"\x06Append\x12 .chancery.storage.v1.AppendFrame\x1a&.chancery.storage.v1.AppendResultFrame(\x010\x01\x12S\n" +
 	"\x05Fetch\x12\x1f.chancery.storage.v1.FetchFrame\x1a%.chancery.storage.v1.FetchResultFrame(\x010\x01\x12`\n" +
@@ -5019,7 +5048,9 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\n" +
 	"ReadIntact\x12&.chancery.storage.v1.ReadIntactRequest\x1a'.chancery.storage.v1.ReadIntactResponse\x12o\n" +
 	"\x10ShareAcknowledge\x12,.chancery.storage.v1.ShareAcknowledgeRequest\x1a-.chancery.storage.v1.ShareAcknowledgeResponse\x12`\n" +
-	"\vShareForget\x12'.chancery.storage.v1.ShareForgetRequest\x1a(.chancery.storage.v1.ShareForgetResponseB:Z8chancery.example/chancery.git/proto/storage/v1;storagev1b\x06proto3"
+	"\vShareForget\x12'.chancery.storage.v1.ShareForgetRequest\x1a(.chancery.storage.v1.ShareForgetResponse\x12i\n" +
+	"\x0eDescribeMirror\x12*.chancery.storage.v1.DescribeMirrorRequest\x1a+.chancery.storage.v1.DescribeMirrorResponse\x12Z\n" +
+	"\tEndMirror\x12%.chancery.storage.v1.EndMirrorRequest\x1a&.chancery.storage.v1.EndMirrorResponseB:Z8chancery.example/chancery.git/proto/storage/v1;storagev1b\x06proto3"
 
 var (
 	file_storage_v1_storage_proto_rawDescOnce sync.Once
@@ -5154,21 +5185,25 @@ var file_storage_v1_storage_proto_depIdxs = []int32{
 	42, // 50: chancery.storage.v1.Storage.ReadIntact:input_type -> chancery.storage.v1.ReadIntactRequest
 	47, // 51: chancery.storage.v1.Storage.ShareAcknowledge:input_type -> chancery.storage.v1.ShareAcknowledgeRequest
 	52, // 52: chancery.storage.v1.Storage.ShareForget:input_type -> chancery.storage.v1.ShareForgetRequest
-	3,  // 53: chancery.storage.v1.Storage.Append:output_type -> chancery.storage.v1.AppendResultFrame
-	10, // 54: chancery.storage.v1.Storage.Fetch:output_type -> chancery.storage.v1.FetchResultFrame
-	16, // 55: chancery.storage.v1.Storage.ListOffsets:output_type -> chancery.storage.v1.ListOffsetsResponse
-	20, // 56: chancery.storage.v1.Storage.OffsetForLeaderEpoch:output_type -> chancery.storage.v1.OffsetForLeaderEpochResponse
-	24, // 57: chancery.storage.v1.Storage.DeleteRecords:output_type -> chancery.storage.v1.DeleteRecordsResponse
-	27, // 58: chancery.storage.v1.Storage.Handle:output_type -> chancery.storage.v1.HandleResponse
-	31, // 59: chancery.storage.v1.Storage.DescribeTier:output_type -> chancery.storage.v1.DescribeTierResponse
-	36, // 60: chancery.storage.v1.Storage.UpdateTier:output_type -> chancery.storage.v1.UpdateTierResponse
-	39, // 61: chancery.storage.v1.Storage.DescribeSegment:output_type -> chancery.storage.v1.DescribeSegmentResponse
-	41, // 62: chancery.storage.v1.Storage.ReadSegment:output_type -> chancery.storage.v1.ReadSegmentResponse
-	43, // 63: chancery.storage.v1.Storage.ReadIntact:output_type -> chancery.storage.v1.ReadIntactResponse
-	50, // 64: chancery.storage.v1.Storage.ShareAcknowledge:output_type -> chancery.storage.v1.ShareAcknowledgeResponse
-	53, // 65: chancery.storage.v1.Storage.ShareForget:output_type -> chancery.storage.v1.ShareForgetResponse
-	53, // [53:66] is the sub-list for method output_type
-	40, // [40:53] is the sub-list for method input_type
+	55, // 53: chancery.storage.v1.Storage.DescribeMirror:input_type -> chancery.storage.v1.DescribeMirrorRequest
+	58, // 54: chancery.storage.v1.Storage.EndMirror:input_type -> chancery.storage.v1.EndMirrorRequest
+	3,  // 55: chancery.storage.v1.Storage.Append:output_type -> chancery.storage.v1.AppendResultFrame
+	10, // 56: chancery.storage.v1.Storage.Fetch:output_type -> chancery.storage.v1.FetchResultFrame
+	16, // 57: chancery.storage.v1.Storage.ListOffsets:output_type -> chancery.storage.v1.ListOffsetsResponse
+	20, // 58: chancery.storage.v1.Storage.OffsetForLeaderEpoch:output_type -> chancery.storage.v1.OffsetForLeaderEpochResponse
+	24, // 59: chancery.storage.v1.Storage.DeleteRecords:output_type -> chancery.storage.v1.DeleteRecordsResponse
+	27, // 60: chancery.storage.v1.Storage.Handle:output_type -> chancery.storage.v1.HandleResponse
+	31, // 61: chancery.storage.v1.Storage.DescribeTier:output_type -> chancery.storage.v1.DescribeTierResponse
+	36, // 62: chancery.storage.v1.Storage.UpdateTier:output_type -> chancery.storage.v1.UpdateTierResponse
+	39, // 63: chancery.storage.v1.Storage.DescribeSegment:output_type -> chancery.storage.v1.DescribeSegmentResponse
+	41, // 64: chancery.storage.v1.Storage.ReadSegment:output_type -> chancery.storage.v1.ReadSegmentResponse
+	43, // 65: chancery.storage.v1.Storage.ReadIntact:output_type -> chancery.storage.v1.ReadIntactResponse
+	50, // 66: chancery.storage.v1.Storage.ShareAcknowledge:output_type -> chancery.storage.v1.ShareAcknowledgeResponse
+	53, // 67: chancery.storage.v1.Storage.ShareForget:output_type -> chancery.storage.v1.ShareForgetResponse
+	56, // 68: chancery.storage.v1.Storage.DescribeMirror:output_type -> chancery.storage.v1.DescribeMirrorResponse
+	59, // 69: chancery.storage.v1.Storage.EndMirror:output_type -> chancery.storage.v1.EndMirrorResponse
+	55, // [55:70] is the sub-list for method output_type
+	40, // [40:55] is the sub-list for method input_type
 	40, // [40:40] is the sub-list for extension type_name
 	40, // [40:40] is the sub-list for extension extendee
 	0,  // [0:40] is the sub-list for field type_name

@@ -34,6 +34,8 @@ const (
 	Storage_ReadIntact_FullMethodName           = "/chancery.storage.v1.Storage/ReadIntact"
 	Storage_ShareAcknowledge_FullMethodName     = "/chancery.storage.v1.Storage/ShareAcknowledge"
 	Storage_ShareForget_FullMethodName          = "/chancery.storage.v1.Storage/ShareForget"
+	Storage_DescribeMirror_FullMethodName       = "/chancery.storage.v1.Storage/DescribeMirror"
+	Storage_EndMirror_FullMethodName            = "/chancery.storage.v1.Storage/EndMirror"
 )
 
 // StorageClient is the client API for Storage service.
@@ -70,6 +72,10 @@ type StorageClient interface {
 	ShareAcknowledge(ctx context.Context, in *ShareAcknowledgeRequest, opts ...grpc.CallOption) (*ShareAcknowledgeResponse, error)
 	// ShareForget drops what the node holds of share-partitions whose durable state was reset or deleted.
 	ShareForget(ctx context.Context, in *ShareForgetRequest, opts ...grpc.CallOption) (*ShareForgetResponse, error)
+	// DescribeMirror describes the logs of partitions that the node leads, of any topic.
+	DescribeMirror(ctx context.Context, in *DescribeMirrorRequest, opts ...grpc.CallOption) (*DescribeMirrorResponse, error)
+	// EndMirror aborts the open transactions of sealed partitions, and answers when the in-sync replicas have the whole log.
+	EndMirror(ctx context.Context, in *EndMirrorRequest, opts ...grpc.CallOption) (*EndMirrorResponse, error)
 }
 
 type storageClient struct {
@@ -216,6 +222,26 @@ func (c *storageClient) ShareForget(ctx context.Context, in *ShareForgetRequest,
 	return out, nil
 }
 
+func (c *storageClient) DescribeMirror(ctx context.Context, in *DescribeMirrorRequest, opts ...grpc.CallOption) (*DescribeMirrorResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DescribeMirrorResponse)
+	err := c.cc.Invoke(ctx, Storage_DescribeMirror_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *storageClient) EndMirror(ctx context.Context, in *EndMirrorRequest, opts ...grpc.CallOption) (*EndMirrorResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(EndMirrorResponse)
+	err := c.cc.Invoke(ctx, Storage_EndMirror_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // StorageServer is the server API for Storage service.
 // All implementations must embed UnimplementedStorageServer
 // for forward compatibility.
@@ -250,6 +276,10 @@ type StorageServer interface {
 	ShareAcknowledge(context.Context, *ShareAcknowledgeRequest) (*ShareAcknowledgeResponse, error)
 	// ShareForget drops what the node holds of share-partitions whose durable state was reset or deleted.
 	ShareForget(context.Context, *ShareForgetRequest) (*ShareForgetResponse, error)
+	// DescribeMirror describes the logs of partitions that the node leads, of any topic.
+	DescribeMirror(context.Context, *DescribeMirrorRequest) (*DescribeMirrorResponse, error)
+	// EndMirror aborts the open transactions of sealed partitions, and answers when the in-sync replicas have the whole log.
+	EndMirror(context.Context, *EndMirrorRequest) (*EndMirrorResponse, error)
 	mustEmbedUnimplementedStorageServer()
 }
 
@@ -298,6 +328,12 @@ func (UnimplementedStorageServer) ShareAcknowledge(context.Context, *ShareAcknow
 }
 func (UnimplementedStorageServer) ShareForget(context.Context, *ShareForgetRequest) (*ShareForgetResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ShareForget not implemented")
+}
+func (UnimplementedStorageServer) DescribeMirror(context.Context, *DescribeMirrorRequest) (*DescribeMirrorResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DescribeMirror not implemented")
+}
+func (UnimplementedStorageServer) EndMirror(context.Context, *EndMirrorRequest) (*EndMirrorResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method EndMirror not implemented")
 }
 func (UnimplementedStorageServer) mustEmbedUnimplementedStorageServer() {}
 func (UnimplementedStorageServer) testEmbeddedByValue()                 {}
@@ -532,6 +568,42 @@ func _Storage_ShareForget_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Storage_DescribeMirror_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DescribeMirrorRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServer).DescribeMirror(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Storage_DescribeMirror_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServer).DescribeMirror(ctx, req.(*DescribeMirrorRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Storage_EndMirror_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(EndMirrorRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServer).EndMirror(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Storage_EndMirror_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServer).EndMirror(ctx, req.(*EndMirrorRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Storage_ServiceDesc is the grpc.ServiceDesc for Storage service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -582,6 +654,14 @@ var Storage_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ShareForget",
 			Handler:    _Storage_ShareForget_Handler,
+		},
+		{
+			MethodName: "DescribeMirror",
+			Handler:    _Storage_DescribeMirror_Handler,
+		},
+		{
+			MethodName: "EndMirror",
+			Handler:    _Storage_EndMirror_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

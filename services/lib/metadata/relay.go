@@ -6,10 +6,10 @@ import "slices"
 // tiering instance that it serves the relay. It has the address of GRPCEndpoint. Controllers of every release store endpoints.
 const RelayEndpoint = "RELAY"
 
-// WithRelayEndpoint returns a member's endpoints with RelayEndpoint added.
-func WithRelayEndpoint(endpoints []Endpoint) []Endpoint {
+// Announce returns a member's endpoints with one added that names a capability, such as RelayEndpoint.
+func Announce(endpoints []Endpoint, name string) []Endpoint {
 	e, _ := findEndpoint(endpoints, GRPCEndpoint)
-	e.Name = RelayEndpoint
+	e.Name = name
 	return append(slices.Clip(endpoints), e)
 }
 

@@ -19,6 +19,7 @@ type Node interface {
 	Partitions
 	Tier
 	Shares
+	Mirror
 
 	// Handle answers client requests addressed to this specific node: DescribeLogDirs, AlterReplicaLogDirs, DescribeConfigs of
 	// its broker resource, DescribeProducers.
@@ -103,7 +104,7 @@ type AppendRequest struct {
 	// coordinator: an append with an unknown outcome can then never land after a later one.
 	CheckEndOffset bool
 	// Mirrored marks the batches of a source cluster, for partitions that mirror.Topic.Copies; others refuse it with
-	// PolicyViolation. It needs CheckEndOffset. A partition has any number of whole batches, which keep their offsets, leader
+	// PolicyViolation. It needs CheckEndOffset and AcksAll. A partition has any number of whole batches, which keep their offsets, leader
 	// epochs and timestamps. Offsets must rise and epochs not fall, and an epoch at or above the leader's gets FencedLeaderEpoch.
 	Mirrored bool
 	// Timed asks for the Times of the results.

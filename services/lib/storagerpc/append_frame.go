@@ -21,6 +21,10 @@ const smallBatchBytes = 256
 // The sizes of a partition without records.
 const nullSize, referenceOnlySize = -1, -2
 
+// mirroredAcks takes the place of a mirrored append's acks. A node that knows no mirrors refuses the value, where it would ignore the
+// new field and take the batches for a client's.
+const mirroredAcks = 2
+
 // relayField is the number of the relay's field in each message of the data path.
 const relayField = 21
 
@@ -126,10 +130,17 @@ func releaseRecords(req *storage.AppendRequest) {
 	}
 }
 
+func acksOnWire(req *storage.AppendRequest) int16 {
+	if req.Mirrored {
+		return mirroredAcks
+	}
+	return req.Acks
+}
+
 func encodeAppend(b []byte, a numberedAppend) []byte {
 	b, mark := openNested(b, 1)
 	b = appendNumber(b, 1, a.id)
-	b = appendZigZag(b, 2, int64(a.req.Acks))
+	b = appendZigZag(b, 2, int64(acksOnWire(a.req)))
 	b = appendNumber(b, 3, uint64(a.req.TimeoutMs))
 	b = appendNumber(b, 4, uint64(a.req.MetadataOffset))
 	b = appendZigZag(b, 5, int64(a.req.WriterEpoch))
@@ -149,6 +160,8 @@ func encodeAppend(b []byte, a numberedAppend) []byte {
 		}
 		b = appendNumber(b, 3, uint64(size))
 		b = appendNumber(b, 4, uint64(p.EndOffset))
+		b = appendNumber(b, 5, uint64(p.SkipTo))
+		b = appendNumber(b, 6, uint64(p.StartOffset))
 		if p.Reference != nil {
 			var reference int
 			b, reference = openNested(b, relayField)
@@ -158,6 +171,7 @@ func encodeAppend(b []byte, a numberedAppend) []byte {
 	}
 	b = appendBool(b, 9, a.req.CheckEndOffset)
 	b = appendBool(b, 11, a.req.Timed)
+	b = appendBool(b, 12, a.req.Mirrored)
 	b = appendNumber(b, relayField, a.req.Chain)
 	return closeNested(b, mark)
 }
@@ -216,6 +230,9 @@ func (f *appendFrame) bytes(field protowire.Number, b []byte) error {
 	f.decoder.numberedAppend = numberedAppend{req: req}
 	f.decoder.sizes = f.sizes
 	err := decodeNested(b, &f.decoder)
+	if req.Mirrored {
+		req.Acks = storage.AcksAll
+	}
 	f.sizes = f.decoder.sizes
 	f.appends = append(f.appends, f.decoder.numberedAppend)
 	return err
@@ -246,6 +263,8 @@ func (d *appendDecoder) number(field protowire.Number, v uint64) error {
 		d.req.CheckEndOffset = v != 0
 	case 11:
 		d.req.Timed = v != 0
+	case 12:
+		d.req.Mirrored = v != 0
 	case relayField:
 		d.req.Chain = v
 	}
@@ -283,6 +302,10 @@ func (d *appendPartitionDecoder) number(field protowire.Number, v uint64) error 
 		d.size = int32(v)
 	case 4:
 		d.EndOffset = int64(v)
+	case 5:
+		d.SkipTo = int64(v)
+	case 6:
+		d.StartOffset = int64(v)
 	}
 	return nil
 }

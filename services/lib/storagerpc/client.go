@@ -223,6 +223,16 @@ func (c *Client) ReadIntact(ctx context.Context, req *storagev1.ReadIntactReques
 	return c.control.ReadIntact(ctx, req)
 }
 
+// DescribeMirror implements storage.Node.
+func (c *Client) DescribeMirror(ctx context.Context, req *storagev1.DescribeMirrorRequest) (*storagev1.DescribeMirrorResponse, error) {
+	return c.control.DescribeMirror(ctx, req)
+}
+
+// EndMirror implements storage.Node.
+func (c *Client) EndMirror(ctx context.Context, req *storagev1.EndMirrorRequest) (*storagev1.EndMirrorResponse, error) {
+	return c.control.EndMirror(ctx, req)
+}
+
 // failed is the result of an append that the node did not answer.
 func failed(req *storage.AppendRequest, code errcode.Code, outcomeUnknown bool) *storage.AppendResult {
 	result := &storage.AppendResult{Partitions: make([]storage.PartitionAppendResult, len(req.Partitions))}

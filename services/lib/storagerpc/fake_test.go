@@ -19,6 +19,7 @@ import (
 
 // fakeNode is a storage node whose behaviour a test sets.
 type fakeNode struct {
+	storage.Mirror
 	storage.Tier
 	storage.Shares
 	onAppend func(*storage.AppendRequest, func(*storage.AppendResult))

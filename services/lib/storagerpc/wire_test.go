@@ -57,10 +57,14 @@ func drawAppend(t *rapid.T) numberedAppend {
 		Chain:           rapid.Uint64().Draw(t, "chain"),
 	}
 	for range rapid.IntRange(0, 5).Draw(t, "partitions") {
-		req.Partitions = append(req.Partitions, storage.PartitionAppend{TopicID: drawID(t), Partition: rapid.Int32().Draw(t, "partition"), Records: drawRecords(t), EndOffset: rapid.Int64().Draw(t, "end")})
+		req.Partitions = append(req.Partitions, storage.PartitionAppend{TopicID: drawID(t), Partition: rapid.Int32().Draw(t, "partition"), Records: drawRecords(t), EndOffset: rapid.Int64().Draw(t, "end"),
+			SkipTo: rapid.Int64().Draw(t, "skip"), StartOffset: rapid.Int64().Draw(t, "start")})
 		if rapid.Bool().Draw(t, "relayed") {
 			req.Partitions[len(req.Partitions)-1].Reference = new(drawReference(t))
 		}
+	}
+	if req.Mirrored = rapid.Bool().Draw(t, "mirrored"); req.Mirrored {
+		req.Acks = storage.AcksAll
 	}
 	return numberedAppend{id: rapid.Uint64().Draw(t, "id"), req: req}
 }
@@ -83,8 +87,12 @@ func toProtoAppends(appends []numberedAppend) *storagev1.AppendFrame {
 			if part.Reference != nil {
 				reference = part.Reference.Append(nil)
 			}
-			p.Partitions = append(p.Partitions, &storagev1.AppendPartition{TopicId: bytes.Clone(part.TopicID[:]), Partition: part.Partition, Size: size, EndOffset: part.EndOffset, Reference: reference})
+			p.Partitions = append(p.Partitions, &storagev1.AppendPartition{TopicId: bytes.Clone(part.TopicID[:]), Partition: part.Partition, Size: size, EndOffset: part.EndOffset, Reference: reference,
+				SkipTo: part.SkipTo, StartOffset: part.StartOffset})
 			frame.Payload = append(frame.Payload, part.Records.Materialize()...)
+		}
+		if p.Mirrored = a.req.Mirrored; p.GetMirrored() {
+			p.Acks = 2 // Every release refuses it.
 		}
 		frame.Appends = append(frame.Appends, p)
 	}
