@@ -54,7 +54,7 @@ func (e Env) contextsList() *cobra.Command {
 				p, err := c.Load()
 				if err == nil {
 					l.SecurityProtocol = p.Protocol()
-					l.BootstrapServers, err = p.Servers()
+					l.BootstrapServers, err = connect.Target{Properties: p}.Servers()
 				}
 				s.warn(err)
 				return l
@@ -109,7 +109,7 @@ func (e Env) contextsSet() *cobra.Command {
 		}
 		p, err := c.Load()
 		if err == nil {
-			_, err = p.Options()
+			_, err = connect.Target{Properties: p}.Options()
 		}
 		return err
 	})

@@ -116,7 +116,7 @@ func (c Context) Load() (Properties, error) {
 	if c.CommandConfig != "" && len(p) == 0 { // a failed export must not select the default cluster
 		return nil, fmt.Errorf("%s has no settings", c.CommandConfig)
 	}
-	return p, p.checkTypos()
+	return p, checkTypos(p)
 }
 
 // Target is the cluster that a command talks to.
@@ -133,13 +133,13 @@ func Resolve(flags Context, name string, getenv func(string) string) (Target, er
 	if err != nil {
 		return Target{}, err
 	}
-	if server := getenv("CHANCERY_BOOTSTRAP_SERVER"); name == "" && given.bootstrap() == "" && server != "" {
+	if server := getenv("CHANCERY_BOOTSTRAP_SERVER"); name == "" && bootstrap(given) == "" && server != "" {
 		given[bootstrapKey] = server
 	}
-	if err := given.checkServerKey(); err != nil && name == "" {
+	if err := checkServerKey(given); err != nil && name == "" {
 		return Target{}, err
 	}
-	if name == "" && given.bootstrap() != "" {
+	if name == "" && bootstrap(given) != "" {
 		return Target{Properties: given}, nil
 	}
 	contexts, err := LoadContexts(getenv)
@@ -157,7 +157,7 @@ func Resolve(flags Context, name string, getenv func(string) string) (Target, er
 	if err != nil {
 		return Target{}, fmt.Errorf("context %q: %w", name, err)
 	}
-	server := cmp.Or(given.bootstrap(), p.bootstrap())
+	server := cmp.Or(bootstrap(given), bootstrap(p))
 	maps.Copy(p, given)
 	p[bootstrapKey] = server
 	return Target{p, name, c.Protected}, nil

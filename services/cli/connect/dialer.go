@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/lib/clientconfig"
 )
 
 // DialTimeout bounds a connection's setup.
@@ -61,27 +62,11 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 		return nil, cmp.Or(c.verdict(), err)
 	}
 	c.whenGivenUp(func() { c.Conn.Close() })
-	conn, err := d.secure(ctx, c, address)
+	conn, err := clientconfig.Secure(ctx, c, address, d.tls)
 	if err != nil {
 		return nil, cmp.Or(c.verdict(), err)
 	}
 	return conn, nil
-}
-
-// secure adds TLS, if it is configured. It closes the connection if that fails.
-func (d *dialer) secure(ctx context.Context, conn net.Conn, address string) (net.Conn, error) {
-	if d.tls == nil {
-		return conn, nil
-	}
-	config := d.tls.Clone()
-	host, _, _ := net.SplitHostPort(address) // it has been dialled
-	config.ServerName = cmp.Or(config.ServerName, host)
-	secured := tls.Client(conn, config)
-	if err := secured.HandshakeContext(ctx); err != nil {
-		conn.Close()
-		return nil, err
-	}
-	return secured, nil
 }
 
 func (d *dialer) watch(c *watchedConn, address string) {
@@ -133,7 +118,7 @@ func (d *dialer) greet(ctx context.Context, address string) (string, error) {
 		return "", err
 	}
 	context.AfterFunc(ctx, func() { raw.Close() })
-	conn, err := d.secure(ctx, raw, address)
+	conn, err := clientconfig.Secure(ctx, raw, address, d.tls)
 	if err != nil {
 		return "", err
 	}

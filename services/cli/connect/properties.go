@@ -15,45 +15,24 @@ import (
 
 	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/kafka/spelling"
+	"chancery.example/chancery.git/services/lib/clientconfig"
 )
 
-// Properties are a client's settings by Kafka's names. Keys that only matter to applications are ignored.
-type Properties map[string]string
+// Properties are a client's settings by Kafka's names.
+type Properties = clientconfig.Properties
 
 const (
 	bootstrapKey = "bootstrap.servers"
-	protocolKey  = "security.protocol"
 	// DefaultServer is where `chancery all` listens.
 	DefaultServer = "localhost:9092"
 )
 
-// Get returns the first of the keys that has a value, without the surrounding blanks that Kafka ignores too.
-func (p Properties) Get(keys ...string) string {
-	for _, key := range keys {
-		if value := strings.TrimSpace(p[key]); value != "" {
-			return value
-		}
-	}
-	return ""
-}
-
-// below returns the properties that start with a prefix, without it.
-func (p Properties) below(prefix string) Properties {
-	sub := Properties{}
-	for key, value := range p {
-		if rest, ok := strings.CutPrefix(key, prefix); ok {
-			sub[rest] = value
-		}
-	}
-	return sub
-}
-
-func (p Properties) bootstrap() string { return p.Get(bootstrapKey, "metadata.broker.list") }
+func bootstrap(p Properties) string { return p.Get(bootstrapKey, "metadata.broker.list") }
 
 // Servers returns the bootstrap servers as host:port.
-func (p Properties) Servers() ([]string, error) {
+func (t Target) Servers() ([]string, error) {
 	var servers []string
-	for _, server := range strings.Fields(strings.ReplaceAll(cmp.Or(p.bootstrap(), DefaultServer), ",", " ")) {
+	for _, server := range strings.Fields(strings.ReplaceAll(cmp.Or(bootstrap(t.Properties), DefaultServer), ",", " ")) {
 		if _, rest, ok := strings.Cut(server, "://"); ok {
 			server = rest
 		}
@@ -67,42 +46,30 @@ func (p Properties) Servers() ([]string, error) {
 		servers = append(servers, net.JoinHostPort(cmp.Or(host, "localhost"), port))
 	}
 	if len(servers) == 0 {
-		return nil, fmt.Errorf("%s is %q: want HOST:PORT", bootstrapKey, p.bootstrap())
+		return nil, fmt.Errorf("%s is %q: want HOST:PORT", bootstrapKey, bootstrap(t.Properties))
 	}
 	slices.Sort(servers)
 	return slices.Compact(servers), nil
 }
 
-// Protocol returns the security protocol.
-func (p Properties) Protocol() string {
-	return strings.ToUpper(cmp.Or(p.Get(protocolKey), "PLAINTEXT"))
-}
-
 // Options returns the client options for addresses, TLS and login.
-func (p Properties) Options() ([]kgo.Opt, error) {
-	servers, err := p.Servers()
+func (t Target) Options() ([]kgo.Opt, error) {
+	servers, err := t.Servers()
 	if err != nil {
 		return nil, err
 	}
-	const protocols = "PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"
-	protocol := p.Protocol()
-	if !slices.Contains([]string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, protocol) {
-		return nil, fmt.Errorf("%s is %.40q: want %s", protocolKey, p.Get(protocolKey), protocols)
-	}
-	// A guess could send a password in the clear.
-	if p.Get(protocolKey) == "" && p.Get("sasl.jaas.config", "sasl.username", "sasl.oauthbearer.token.endpoint.url",
-		"ssl.truststore.location", "ssl.truststore.certificates", "ssl.keystore.location", "ssl.ca.location") != "" {
-		return nil, fmt.Errorf("there are sasl or ssl settings, but no %s: want %s", protocolKey, protocols)
+	if err := t.CheckProtocol(); err != nil {
+		return nil, err
 	}
 	d := &dialer{seeds: servers, givenUp: map[string]int{}}
-	options := []kgo.Opt{kgo.SeedBrokers(servers...), kgo.Dialer(d.dial), kgo.ClientID(cmp.Or(p.Get("client.id"), "chancery-cli"))}
-	if strings.HasSuffix(protocol, "SSL") {
-		if d.tls, err = p.tls(); err != nil {
+	options := []kgo.Opt{kgo.SeedBrokers(servers...), kgo.Dialer(d.dial), kgo.ClientID(cmp.Or(t.Get("client.id"), "chancery-cli"))}
+	if t.Encrypts() {
+		if d.tls, err = t.TLS(); err != nil {
 			return nil, err
 		}
 	}
-	if strings.HasPrefix(protocol, "SASL") {
-		mechanism, err := p.sasl()
+	if t.LogsIn() {
+		mechanism, err := t.Login()
 		if err != nil {
 			return nil, err
 		}
@@ -112,25 +79,25 @@ func (p Properties) Options() ([]kgo.Opt, error) {
 }
 
 // Registry returns the schema registry at address, or else the one of the properties; nil if there is none.
-func (p Properties) Registry(address string) (*browse.Registry, error) {
-	own := p.below("schema.registry.")
+func (t Target) Registry(address string) (*browse.Registry, error) {
+	own := t.Below("schema.registry.")
 	address, _, _ = strings.Cut(cmp.Or(address, own.Get("url")), ",")
 	if address == "" {
 		return nil, nil
 	}
-	c, err := own.tls()
+	c, err := own.TLS()
 	if err != nil {
 		return nil, fmt.Errorf("schema registry: %w", err)
 	}
 	return browse.NewRegistry(browse.RegistryConfig{
-		URL: address, UserInfo: p.Get("schema.registry.basic.auth.user.info", "basic.auth.user.info"), BearerToken: p.Get("bearer.auth.token"), TLS: c,
+		URL: address, UserInfo: t.Get("schema.registry.basic.auth.user.info", "basic.auth.user.info"), BearerToken: t.Get("bearer.auth.token"), TLS: c,
 	})
 }
 
 // checkTypos refuses a key that is nearly one that selects the cluster or its protection, if that one is missing.
-func (p Properties) checkTypos() error {
+func checkTypos(p Properties) error {
 	for _, key := range slices.Sorted(maps.Keys(p)) {
-		if near := spelling.Nearest(strings.ToLower(key), []string{bootstrapKey, protocolKey}); near != "" && near != key && p.Get(near) == "" {
+		if near := spelling.Nearest(strings.ToLower(key), []string{bootstrapKey, clientconfig.ProtocolKey}); near != "" && near != key && p.Get(near) == "" {
 			return fmt.Errorf("unknown key %+q, did you mean %s?", key, near)
 		}
 	}
@@ -138,8 +105,8 @@ func (p Properties) checkTypos() error {
 }
 
 // checkServerKey refuses properties that try to name a cluster and do not, since their login would go to the default one.
-func (p Properties) checkServerKey() error {
-	if p.bootstrap() != "" {
+func checkServerKey(p Properties) error {
+	if bootstrap(p) != "" {
 		return nil
 	}
 	for _, key := range slices.Sorted(maps.Keys(p)) {

@@ -3,6 +3,7 @@ package tieringclient
 import (
 	"hash/fnv"
 
+	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -25,7 +26,7 @@ func inZone(image metadata.Reader, caller metadata.Member, zone string, key uint
 		if s.Zone() != zone || !fits(s) || !usable(image, caller, s) {
 			continue
 		}
-		if score := rendezvous(key, s.ID); !ok || score > best {
+		if score := hash.Rendezvous(key, s.ID); !ok || score > best {
 			id, ok, best = s.ID, true, score
 		}
 	}
@@ -45,12 +46,4 @@ func PartitionKey(topicID uuid.UUID, partition int32) uint64 {
 	h := fnv.New64a()
 	h.Write(topicID[:])
 	return h.Sum64() + uint64(uint32(partition))
-}
-
-// rendezvous scores an instance for a key, with the finalizer of SplitMix64.
-func rendezvous(key uint64, id int32) uint64 {
-	h := key + 0x9e3779b97f4a7c15*uint64(uint32(id)+1)
-	h = (h ^ h>>30) * 0xbf58476d1ce4e5b9
-	h = (h ^ h>>27) * 0x94d049bb133111eb
-	return h ^ h>>31
 }

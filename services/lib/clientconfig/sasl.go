@@ -1,4 +1,4 @@
-package connect
+package clientconfig
 
 import (
 	"cmp"
@@ -13,7 +13,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/jaas"
 )
 
-func (p Properties) sasl() (sasl.Mechanism, error) {
+// Login returns the SASL mechanism with its credentials, whatever the protocol is.
+func (p Properties) Login() (sasl.Mechanism, error) {
 	var module jaas.Entry
 	if text := p.Get("sasl.jaas.config"); text != "" {
 		var err error
@@ -33,8 +34,10 @@ func (p Properties) sasl() (sasl.Mechanism, error) {
 		mechanism = auth.AsSha512Mechanism()
 	case "OAUTHBEARER":
 		return p.oauth(module.Options)
+	case "AWS_MSK_IAM":
+		return mskLogin(module.Options)
 	default:
-		return nil, fmt.Errorf("sasl.mechanism is %.40q: want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER", name)
+		return nil, fmt.Errorf("sasl.mechanism is %.40q: want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM", name)
 	}
 	if user == "" || password == "" {
 		return nil, errors.New(`no user or no password: set sasl.username and sasl.password, or both in sasl.jaas.config, whose continued lines must end in \`)

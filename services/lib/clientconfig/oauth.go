@@ -1,4 +1,4 @@
-package connect
+package clientconfig
 
 import (
 	"cmp"
@@ -36,16 +36,16 @@ type tokenSource struct {
 
 // oauth knows the names that Kafka, librdkafka and Strimzi give to the same settings.
 func (p Properties) oauth(module Properties) (sasl.Mechanism, error) {
-	own := p.below("sasl.oauthbearer.")
+	own := p.Below("sasl.oauthbearer.")
 	endpoint, err := url.Parse(cmp.Or(own.Get("token.endpoint.url"), module.Get("oauth.token.endpoint.uri")))
 	if err != nil || endpoint.Scheme == "" {
 		return nil, errors.New("sasl.oauthbearer.token.endpoint.url: want the https:// URL of the token endpoint, or the file:// URL of a token")
 	}
 	trust := module
-	if strimzi := module.below("oauth."); len(strimzi) > 0 {
+	if strimzi := module.Below("oauth."); len(strimzi) > 0 {
 		trust = strimzi
 	}
-	c, err := trust.tls()
+	c, err := trust.TLS()
 	if err != nil {
 		return nil, fmt.Errorf("sasl.jaas.config: %w", err)
 	}
@@ -62,7 +62,7 @@ func (p Properties) oauth(module Properties) (sasl.Mechanism, error) {
 	if strings.EqualFold(own.Get("header.urlencode"), "true") {
 		source.id, source.secret = url.QueryEscape(source.id), url.QueryEscape(source.secret)
 	}
-	extensions := module.below("extension_")
+	extensions := module.Below("extension_")
 	for pair := range strings.SplitSeq(own.Get("extensions"), ",") {
 		if key, value, ok := strings.Cut(strings.TrimSpace(pair), "="); ok {
 			extensions[key] = value

@@ -1,17 +1,20 @@
-package connect
+package clientconfig
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"net"
 	"os"
 	"strings"
 
 	"chancery.example/chancery.git/services/lib/tlsconfig"
 )
 
-func (p Properties) tls() (*tls.Config, error) {
+// TLS reads the stores and certificates that the ssl settings name, whatever the protocol is.
+func (p Properties) TLS() (*tls.Config, error) {
 	s := tlsconfig.SettingsOf(func(key string) string { return p.Get(key) })
 	for name, pem := range map[string]*string{"ssl.ca": &s.TrustedCertificates, "ssl.certificate": &s.CertificateChain, "ssl.key": &s.Key} {
 		*pem = cmp.Or(*pem, p.Get(name+".pem"))
@@ -44,4 +47,20 @@ func (p Properties) tls() (*tls.Config, error) {
 		}
 	}
 	return c, nil
+}
+
+// Secure adds TLS to a connection to address, unless config is nil. It closes the connection if that fails.
+func Secure(ctx context.Context, conn net.Conn, address string, config *tls.Config) (net.Conn, error) {
+	if config == nil {
+		return conn, nil
+	}
+	config = config.Clone()
+	host, _, _ := net.SplitHostPort(address) // it has been dialled
+	config.ServerName = cmp.Or(config.ServerName, host)
+	secured := tls.Client(conn, config)
+	if err := secured.HandshakeContext(ctx); err != nil {
+		conn.Close()
+		return nil, err
+	}
+	return secured, nil
 }

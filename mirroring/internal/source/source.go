@@ -1,0 +1,61 @@
+// Package source connects to the cluster that a link names, and says which instance works on a link or a partition.
+//
+// It owns the files with the links' credentials. Its errors must never quote them, because they go into logs and reports.
+package source
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/mirror"
+)
+
+const dialTimeout = 10 * time.Second
+
+// Open returns a client of a link's source, which connects when it is used. Dir is the value of mirroring.credentials.dir. The
+// options override the defaults.
+//
+// Each new connection reads the link's file again. Only whether it logs in at all is fixed for a client: once that changes, its
+// connections fail with ErrReopen.
+func Open(dir string, link *mirror.Link, options ...kgo.Opt) (*kgo.Client, error) {
+	c := &credentials{dir: dir, name: link.Credentials}
+	p, err := c.read()
+	if err != nil {
+		return nil, err
+	}
+	c.logsIn = p.LogsIn()
+	if _, err := c.load(); err != nil {
+		return nil, err
+	}
+	all := []kgo.Opt{kgo.SeedBrokers(link.Source...), kgo.Dialer(c.dial), kgo.ClientID(ClientID(link)), kgo.DisableClientMetrics()}
+	if c.logsIn {
+		all = append(all, kgo.SASL(c))
+	}
+	return kgo.NewClient(append(all, options...)...)
+}
+
+// ClientID is what a link calls itself at its source, where a quota can name it.
+func ClientID(link *mirror.Link) string { return "chancery-mirror-" + link.Name }
+
+// ErrOtherCluster means that the link's address leads to another cluster than at first.
+var ErrOtherCluster = errors.New("another cluster answers at the link's address")
+
+// Metadata sends a request, and fails with ErrOtherCluster unless the link's source has answered. A link without a SourceClusterID
+// accepts any cluster. Nothing may be copied for it before mirror.Identify has recorded the ClusterID of the response.
+func Metadata(ctx context.Context, client kmsg.Requestor, link *mirror.Link, req *kmsg.MetadataRequest) (*kmsg.MetadataResponse, error) {
+	resp, err := req.RequestWith(ctx, client)
+	switch {
+	case err != nil:
+		return nil, err
+	case resp.ClusterID == nil || *resp.ClusterID == "":
+		return nil, errors.New("the source has no cluster id; want Apache Kafka 2.1 or later")
+	case link.SourceClusterID != "" && *resp.ClusterID != link.SourceClusterID:
+		return nil, fmt.Errorf("%w: its id is %.60q, want %s", ErrOtherCluster, *resp.ClusterID, link.SourceClusterID)
+	}
+	return resp, nil
+}
