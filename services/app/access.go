@@ -28,18 +28,18 @@ var callers = map[string][]mtls.Role{
 	controllerv1.Controller_FollowMetadata_FullMethodName:   mtls.Services(),
 	controllerv1.Controller_ReportTenants_FullMethodName:    mtls.Services(),
 	controllerv1.Controller_ReportLinks_FullMethodName:      mtls.Services(),
-	controllerv1.Controller_RegisterService_FullMethodName:  {mtls.Gateway, mtls.Coordinator, mtls.Tiering, mtls.Controller},
-	controllerv1.Controller_ServiceHeartbeat_FullMethodName: {mtls.Gateway, mtls.Coordinator, mtls.Tiering, mtls.Controller},
+	controllerv1.Controller_RegisterService_FullMethodName:  {mtls.Gateway, mtls.Coordinator, mtls.Tiering, mtls.Mirroring, mtls.Controller},
+	controllerv1.Controller_ServiceHeartbeat_FullMethodName: {mtls.Gateway, mtls.Coordinator, mtls.Tiering, mtls.Mirroring, mtls.Controller},
 	controllerv1.Controller_ReportQuotas_FullMethodName:     {mtls.Gateway, mtls.Controller},
 	controllerv1.Controller_ReportLoad_FullMethodName:       {mtls.Storage, mtls.Controller},
 	controllerv1.Controller_JoinQuorum_FullMethodName:       {mtls.Controller},
 	controllerv1.Controller_RaiseEpochs_FullMethodName:      {mtls.Controller},
 
-	coordinatorv1.Coordinator_Handle_FullMethodName: {mtls.Gateway, mtls.Storage, mtls.Coordinator},
+	coordinatorv1.Coordinator_Handle_FullMethodName: {mtls.Gateway, mtls.Storage, mtls.Coordinator, mtls.Mirroring},
 
-	storagev1.Storage_Append_FullMethodName:               {mtls.Gateway, mtls.Storage, mtls.Coordinator, mtls.Tiering},
-	storagev1.Storage_Fetch_FullMethodName:                {mtls.Gateway, mtls.Storage, mtls.Coordinator, mtls.Tiering},
-	storagev1.Storage_ListOffsets_FullMethodName:          {mtls.Gateway, mtls.Storage, mtls.Coordinator, mtls.Tiering},
+	storagev1.Storage_Append_FullMethodName:               {mtls.Gateway, mtls.Storage, mtls.Coordinator, mtls.Tiering, mtls.Mirroring},
+	storagev1.Storage_Fetch_FullMethodName:                {mtls.Gateway, mtls.Storage, mtls.Coordinator, mtls.Tiering, mtls.Mirroring},
+	storagev1.Storage_ListOffsets_FullMethodName:          {mtls.Gateway, mtls.Storage, mtls.Coordinator, mtls.Tiering, mtls.Mirroring},
 	storagev1.Storage_OffsetForLeaderEpoch_FullMethodName: {mtls.Gateway, mtls.Storage},
 	storagev1.Storage_DeleteRecords_FullMethodName:        {mtls.Gateway, mtls.Coordinator},
 	storagev1.Storage_Handle_FullMethodName:               {mtls.Gateway, mtls.Coordinator},
@@ -52,7 +52,7 @@ var callers = map[string][]mtls.Role{
 	storagev1.Storage_ShareForget_FullMethodName:          {mtls.Coordinator},
 
 	reportv1.Reports_Get_FullMethodName:      {mtls.Gateway},
-	reportv1.Probes_Probe_FullMethodName:     {mtls.Gateway, mtls.Storage, mtls.Coordinator, mtls.Tiering},
+	reportv1.Probes_Probe_FullMethodName:     {mtls.Gateway, mtls.Storage, mtls.Coordinator, mtls.Tiering, mtls.Mirroring},
 	reportv1.Relay_Attach_FullMethodName:     {mtls.Gateway},
 	reportv1.Relay_Forward_FullMethodName:    {mtls.Gateway},
 	reportv1.Backlogs_Measure_FullMethodName: {mtls.Coordinator},
@@ -81,7 +81,8 @@ var ownRequests = map[mtls.Role][]kmsg.Key{
 		kmsg.DescribeQuorum, kmsg.AllocateProducerIDs, kmsg.AddPartitionsToTxn, kmsg.WriteTxnMarkers,
 		kmsg.InitializeShareGroupState, kmsg.DeleteShareGroupState, kmsg.ReadShareGroupStateSummary,
 	},
-	mtls.Tiering: {kmsg.DescribeQuorum, kmsg.AllocateProducerIDs, kmsg.CreateTopics},
+	mtls.Tiering:   {kmsg.DescribeQuorum, kmsg.AllocateProducerIDs, kmsg.CreateTopics},
+	mtls.Mirroring: {kmsg.DescribeQuorum, kmsg.AllocateProducerIDs, kmsg.IncrementalAlterConfigs},
 }
 
 // memberKinds are what each service registers and follows the metadata as.
@@ -90,6 +91,7 @@ var memberKinds = map[mtls.Role]controllerv1.ServiceKind{
 	mtls.Storage:     controllerv1.ServiceKind_SERVICE_KIND_STORAGE,
 	mtls.Coordinator: controllerv1.ServiceKind_SERVICE_KIND_COORDINATOR,
 	mtls.Tiering:     controllerv1.ServiceKind_SERVICE_KIND_TIERING,
+	mtls.Mirroring:   controllerv1.ServiceKind_SERVICE_KIND_MIRRORING,
 	mtls.Gateway:     controllerv1.ServiceKind_SERVICE_KIND_GATEWAY,
 }
 

@@ -16,7 +16,9 @@ const (
 )
 
 // stateless reports whether a target keeps nothing under its id, so that each start may have a new one.
-func (t Target) stateless() bool { return t == Gateway || t == Coordinatord || t == Tiering }
+func (t Target) stateless() bool {
+	return t == Gateway || t == Coordinatord || t == Tiering || t == Mirroring
+}
 
 // assignNodeID sets a missing node.id to one from the controller, for which it waits until ctx is done. No service can be built
 // without the id, so only the admin port runs meanwhile, to answer probes.

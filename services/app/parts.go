@@ -37,6 +37,7 @@ const (
 	localStorage     = "storaged"
 	localCoordinator = "coordinatord"
 	localTiering     = "tiering"
+	localMirroring   = "mirroring"
 )
 
 // parts is what the components of one process hand to each other. A component may use what those that it needs have put

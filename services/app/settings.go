@@ -23,6 +23,7 @@ var needed = map[Target]map[string]string{
 	Controllerd:  {"grpc.listeners": grpcHint, "metadata.log.dir": "a directory"},
 	Coordinatord: {"controller.quorum.bootstrap.servers": bootstrapHint, "grpc.listeners": grpcHint},
 	Tiering:      {"controller.quorum.bootstrap.servers": bootstrapHint, "grpc.listeners": grpcHint},
+	Mirroring:    {"controller.quorum.bootstrap.servers": bootstrapHint, "grpc.listeners": grpcHint},
 }
 
 const (

@@ -19,16 +19,18 @@ const (
 	Controllerd  Target = "controllerd"
 	Coordinatord Target = "coordinatord"
 	Tiering      Target = "tiering"
+	Mirroring    Target = "mirroring"
 )
 
 // targets are the components that each target is about; what they need comes by itself.
 var targets = map[Target][]string{
-	All:          {"controllerd", "storaged", "coordinatord", "tiering", "gateway"},
+	All:          {"controllerd", "storaged", "coordinatord", "tiering", "mirroring", "gateway"},
 	Gateway:      {"gateway"},
 	Storaged:     {"storaged"},
 	Controllerd:  {"controllerd"},
 	Coordinatord: {"coordinatord"},
 	Tiering:      {"tiering"},
+	Mirroring:    {"mirroring"},
 }
 
 // component is a part of a process.
@@ -55,6 +57,7 @@ func components() []component {
 		{name: "storaged", needs: []string{"grpc", "clients", "tenant usage", "links"}, build: buildStorage},
 		{name: "coordinatord", needs: []string{"grpc", "clients", "tenant usage", "links"}, build: buildCoordinator},
 		{name: "tiering", needs: []string{"grpc", "clients", "tenant usage", "links"}, build: buildTiering},
+		{name: "mirroring", needs: []string{"grpc", "clients", "tenant usage", "links"}, build: buildMirroring},
 		{name: "gateway", needs: []string{"clients", "tenant usage", "links"}, build: buildGateway},
 	}
 }

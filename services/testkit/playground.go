@@ -34,9 +34,9 @@ const (
 )
 
 // PlaygroundOptions is the shape of a playground. Zero values mean three storage nodes, two gateways, three controllers, two
-// coordinators; no tiering.
+// coordinators; no tiering and no mirroring.
 type PlaygroundOptions struct {
-	Storage, Gateways, Controllers, Coordinators, Tiering int
+	Storage, Gateways, Controllers, Coordinators, Tiering, Mirroring int
 	// LogDirs is how many log directories each storage node has; 0 means one.
 	LogDirs int
 	// Zones spreads each service's processes over the zones a, b, c and so on. Each zone then has a gateway, unless Gateways is set.
@@ -68,12 +68,13 @@ func StartPlayground(t testing.TB, o PlaygroundOptions) *Playground {
 	t.Helper()
 	shape := playground.Config{
 		Storage: cmp.Or(o.Storage, 3), Gateways: cmp.Or(o.Gateways, o.Zones, 2), Controllers: cmp.Or(o.Controllers, 3),
-		Coordinators: cmp.Or(o.Coordinators, 2), Tiering: o.Tiering, Zones: o.Zones, Secure: o.Secure || os.Getenv(SecureEnv) != "",
+		Coordinators: cmp.Or(o.Coordinators, 2), Tiering: o.Tiering, Mirroring: o.Mirroring, Zones: o.Zones,
+		Secure: o.Secure || os.Getenv(SecureEnv) != "",
 	}
 	p := &Playground{t: t, dir: t.TempDir()}
 	args := []string{"playground",
 		"--storage", strconv.Itoa(shape.Storage), "--gateways", strconv.Itoa(shape.Gateways), "--controllers", strconv.Itoa(shape.Controllers),
-		"--coordinators", strconv.Itoa(shape.Coordinators), "--tiering", strconv.Itoa(shape.Tiering),
+		"--coordinators", strconv.Itoa(shape.Coordinators), "--tiering", strconv.Itoa(shape.Tiering), "--mirroring", strconv.Itoa(shape.Mirroring),
 		"--log-dirs", strconv.Itoa(cmp.Or(o.LogDirs, 1)), "--zones", strconv.Itoa(shape.Zones), "--data", p.dir,
 		"--base-port", strconv.Itoa(FreePorts(t, shape.Ports()+maxAddedNodes*playground.PortsPerAddedNode))}
 	if shape.Secure {

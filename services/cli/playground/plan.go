@@ -15,7 +15,7 @@ import (
 // Config is the shape of a cluster.
 type Config struct {
 	// The number of processes of each service.
-	Storage, Gateways, Controllers, Coordinators, Tiering int
+	Storage, Gateways, Controllers, Coordinators, Tiering, Mirroring int
 	// LogDirs is how many log directories each storage node has; 0 means one.
 	LogDirs int
 	// Zones is the number of zones over which each service's processes are spread; 0 means that they have no broker.rack.
@@ -43,7 +43,7 @@ func (c Config) Validate() error {
 		value, min int
 	}{
 		{"--storage", c.Storage, 1}, {"--gateways", c.Gateways, 1}, {"--controllers", c.Controllers, 1},
-		{"--coordinators", c.Coordinators, 1}, {"--tiering", c.Tiering, 0}, {"--log-dirs", c.LogDirs, 0},
+		{"--coordinators", c.Coordinators, 1}, {"--tiering", c.Tiering, 0}, {"--mirroring", c.Mirroring, 0}, {"--log-dirs", c.LogDirs, 0},
 	} {
 		if n.value < n.min {
 			return fmt.Errorf("%s %d: must be at least %d", n.flag, n.value, n.min)
@@ -68,7 +68,7 @@ func (c Config) Validate() error {
 func (c Config) Ports() int {
 	// Each process has an address for other services and one for administrators; gateways have a Kafka listener instead
 	// of the former and a listener for each storage node, and controllers two more: for their quorum and for clients.
-	ports := 2*(c.Storage+c.Gateways+c.Coordinators+c.Tiering) + 4*c.Controllers + c.Storage*c.Gateways
+	ports := 2*(c.Storage+c.Gateways+c.Coordinators+c.Tiering+c.Mirroring) + 4*c.Controllers + c.Storage*c.Gateways
 	if c.Secure {
 		ports += c.Gateways
 	}
@@ -84,6 +84,7 @@ const (
 	serviceStorage     = "storaged"
 	serviceCoordinator = "coordinatord"
 	serviceTiering     = "tiering"
+	serviceMirroring   = "mirroring"
 	serviceGateway     = "gateway"
 )
 
@@ -113,109 +114,118 @@ type processPlan struct {
 	properties map[string]string
 }
 
+// layout hands out the cluster's ports. They go in an order that keeps those of a shape the same from release to release.
+type layout struct {
+	Config
+	usedPorts int
+}
+
+func (l *layout) nextAddress() string {
+	l.usedPorts++
+	return net.JoinHostPort("127.0.0.1", strconv.Itoa(l.BasePort+l.usedPorts-1))
+}
+
+// listen gives each process an address, and puts it into a property.
+func (l *layout) listen(plans []processPlan, address, property, scheme string) {
+	for _, p := range plans {
+		p.addresses[address] = l.nextAddress()
+		p.properties[property] = scheme + p.addresses[address]
+	}
+}
+
+func (l *layout) one(service, prefix string, number, idBase int, zone string) processPlan {
+	name := fmt.Sprintf("%s-%d", prefix, number)
+	p := processPlan{name: name, service: service, id: idBase + number, zone: zone, dir: filepath.Join(l.Dir, name),
+		addresses: map[string]string{}, properties: map[string]string{"node.id": strconv.Itoa(idBase + number)}}
+	if zone != "" {
+		p.properties["broker.rack"] = zone
+	}
+	if service == serviceStorage {
+		p.properties["log.dirs"] = logDirs(p.dir, l.LogDirs)
+	}
+	return p
+}
+
+func (l *layout) several(service, prefix string, n, idBase int) []processPlan {
+	plans := make([]processPlan, n)
+	for i := range plans {
+		plans[i] = l.one(service, prefix, i+1, idBase, l.zoneOf(i+1))
+	}
+	return plans
+}
+
+// serve gives each process its address for other services, and its admin port.
+func (l *layout) serve(plans ...processPlan) {
+	l.listen(plans, addressGRPC, "grpc.listeners", "")
+	l.listen(plans, addressAdmin, "admin.listeners", "")
+}
+
+// addListeners gives a gateway its further ports. Most clients do not name the target node in node-specific requests, so the port
+// identifies it.
+func (l *layout) addListeners(gateway processPlan, storage []processPlan) {
+	var ports []string
+	for _, node := range storage {
+		_, port, _ := net.SplitHostPort(l.nextAddress())
+		ports = append(ports, node.properties["node.id"]+":"+port)
+	}
+	gateway.properties["node.ports"] = strings.Join(ports, ",")
+	if l.Secure {
+		gateway.addresses[addressKafkaMTLS] = l.nextAddress()
+	}
+	if l.Zones > 0 {
+		gateway.addresses[AddressKafkaZone] = l.nextAddress()
+	}
+}
+
 // plan lays out the cluster. A graceful shutdown stops the processes in reverse order.
 func plan(c Config, r resized) []processPlan {
-	port := c.BasePort
-	next := func() string {
-		port++
-		return net.JoinHostPort("127.0.0.1", strconv.Itoa(port-1))
-	}
-	one := func(service, prefix string, number, idBase int, zone string) processPlan {
-		name := fmt.Sprintf("%s-%d", prefix, number)
-		p := processPlan{name: name, service: service, id: idBase + number, zone: zone, dir: filepath.Join(c.Dir, name),
-			addresses: map[string]string{}, properties: map[string]string{"node.id": strconv.Itoa(idBase + number)}}
-		if zone != "" {
-			p.properties["broker.rack"] = zone
-		}
-		if service == serviceStorage {
-			p.properties["log.dirs"] = logDirs(p.dir, c.LogDirs)
-		}
-		return p
-	}
-	build := func(service, prefix string, n, idBase int) []processPlan {
-		plans := make([]processPlan, n)
-		for i := range plans {
-			plans[i] = one(service, prefix, i+1, idBase, c.zoneOf(i+1))
-		}
-		return plans
-	}
-	gateways := build(serviceGateway, "gateway", c.Gateways, 0)
-	for _, p := range gateways {
-		p.addresses[addressKafka] = next()
-		p.properties["listeners"] = "PLAINTEXT://" + p.addresses[addressKafka]
-	}
+	l := layout{Config: c}
+	gateways := l.several(serviceGateway, "gateway", c.Gateways, 0)
+	l.listen(gateways, addressKafka, "listeners", "PLAINTEXT://")
 	if _, ok := c.Properties["console.listeners"]; !ok {
 		gateways[0].properties["console.listeners"] = "auto"
 	}
-	controllers := build(serviceController, "controller", c.Controllers, controllerIDBase)
+	controllers := l.several(serviceController, "controller", c.Controllers, controllerIDBase)
 	for _, p := range controllers {
-		p.addresses[addressQuorum] = next()
+		p.addresses[addressQuorum] = l.nextAddress()
 		p.properties["metadata.log.dir"] = filepath.Join(p.dir, "data")
 	}
-	storage := build(serviceStorage, "storage", c.Storage, 0)
-	coordinators := build(serviceCoordinator, "coordinator", c.Coordinators, 0)
-	tiering := build(serviceTiering, "tiering", c.Tiering, 0)
-
-	var all []processPlan
-	for _, group := range [][]processPlan{controllers, storage, coordinators, tiering} {
-		for _, p := range group {
-			p.addresses[addressGRPC] = next()
-			p.properties["grpc.listeners"] = p.addresses[addressGRPC]
-		}
-		all = append(all, group...)
-	}
-	all = append(all, gateways...)
-	for _, p := range controllers {
-		p.addresses[addressController] = next()
-		p.properties["listeners"] = "CONTROLLER://" + p.addresses[addressController]
-	}
-	for _, p := range all {
-		p.addresses[addressAdmin] = next()
-		p.properties["admin.listeners"] = p.addresses[addressAdmin]
-	}
-	// Most clients do not name the target node in node-specific requests, so the port identifies it.
+	storage := l.several(serviceStorage, "storage", c.Storage, 0)
+	stateless := append(l.several(serviceCoordinator, "coordinator", c.Coordinators, 0), l.several(serviceTiering, "tiering", c.Tiering, 0)...)
+	l.listen(slices.Concat(controllers, storage, stateless), addressGRPC, "grpc.listeners", "")
+	l.listen(controllers, addressController, "listeners", "CONTROLLER://")
+	l.listen(slices.Concat(controllers, storage, stateless, gateways), addressAdmin, "admin.listeners", "")
 	for _, p := range gateways {
-		var ports []string
-		for _, node := range storage {
-			_, port, _ := net.SplitHostPort(next())
-			ports = append(ports, node.properties["node.id"]+":"+port)
-		}
-		p.properties["node.ports"] = strings.Join(ports, ",")
-		if c.Secure {
-			p.addresses[addressKafkaMTLS] = next()
-		}
-		if c.Zones > 0 {
-			p.addresses[AddressKafkaZone] = next()
-		}
+		l.addListeners(p, storage)
 	}
-	var added []processPlan
+	mirroring := l.several(serviceMirroring, "mirroring", c.Mirroring, 0)
+	l.serve(mirroring...)
 	for _, node := range r.Added {
-		p := one(serviceStorage, "storage", node.ID, 0, node.Zone)
-		p.addresses[addressGRPC], p.addresses[addressAdmin] = next(), next()
-		p.properties["grpc.listeners"], p.properties["admin.listeners"] = p.addresses[addressGRPC], p.addresses[addressAdmin]
+		p := l.one(serviceStorage, "storage", node.ID, 0, node.Zone)
+		l.serve(p)
 		if node.ID > c.Storage {
-			added = append(added, p)
+			storage = append(storage, p)
 		}
 	}
-	all = slices.Insert(all, c.Controllers+c.Storage, added...)
-	all = slices.DeleteFunc(all, func(p processPlan) bool { return p.service == serviceStorage && slices.Contains(r.Removed, p.id) })
+	storage = slices.DeleteFunc(storage, func(p processPlan) bool { return slices.Contains(r.Removed, p.id) })
 
-	common := sharedProperties(c, controllers)
+	all, common := slices.Concat(controllers, storage, stateless, mirroring, gateways), sharedProperties(c, controllers)
 	for i := range all {
-		p := &all[i]
-		merged := maps.Clone(c.Properties)
-		if merged == nil {
-			merged = map[string]string{}
-		}
-		maps.Copy(p.properties, secureProperties(c, p))
-		addZoneListener(c, p)
-		for _, layer := range []map[string]string{common, p.properties, c.Overrides} {
-			maps.Copy(merged, layer)
-		}
-		defaultStore(merged, c.Dir)
-		p.properties = merged
+		completeProperties(c, &all[i], common)
 	}
 	return all
+}
+
+// completeProperties lays a process's own properties between the user's.
+func completeProperties(c Config, p *processPlan, common map[string]string) {
+	maps.Copy(p.properties, secureProperties(c, p))
+	addZoneListener(c, p)
+	merged := map[string]string{}
+	for _, layer := range []map[string]string{c.Properties, common, p.properties, c.Overrides} {
+		maps.Copy(merged, layer)
+	}
+	defaultStore(merged, c.Dir)
+	p.properties = merged
 }
 
 func logDirs(dir string, n int) string {

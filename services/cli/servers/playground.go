@@ -25,10 +25,10 @@ func playgroundCommand() *cobra.Command {
 	var flags settingFlags
 	var shape playground.Config
 	c := &cobra.Command{
-		Use:   "playground [--storage N] [--gateways N] [--controllers N] [--coordinators N] [--tiering N] [--log-dirs N] [--zones N] [--secure] --data DIR --base-port N [--config FILE] [--set key=value ...]",
+		Use:   "playground [--storage N] [--gateways N] [--controllers N] [--coordinators N] [--tiering N] [--mirroring N] [--log-dirs N] [--zones N] [--secure] --data DIR --base-port N [--config FILE] [--set key=value ...]",
 		Short: "Run a cluster of real processes on this machine",
 		Long: "Run a cluster of real processes on this machine, in the foreground. The processes are called controller-1, storage-1, gateway-1,\n" +
-			"coordinator-1, tiering-1 and so on, and can be killed, stopped, paused and started again by name.",
+			"coordinator-1, tiering-1, mirroring-1 and so on, and can be killed, stopped, paused and started again by name.",
 		Args: cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if shape.LogDirs < 1 {
@@ -38,6 +38,9 @@ func playgroundCommand() *cobra.Command {
 				if !c.Flags().Changed(flag) {
 					*n = max(*n, shape.Zones)
 				}
+			}
+			if shape.Binary != "" && !c.Flags().Changed("mirroring") {
+				shape.Mirroring = 0 // Releases before 0.6 do not have the service.
 			}
 			if err := shape.Validate(); err != nil {
 				return err
@@ -55,6 +58,7 @@ func playgroundCommand() *cobra.Command {
 	f.IntVar(&shape.Controllers, "controllers", 3, "number of controllers; must be odd")
 	f.IntVar(&shape.Coordinators, "coordinators", 2, "number of coordinators")
 	f.IntVar(&shape.Tiering, "tiering", 1, "number of tiering instances")
+	f.IntVar(&shape.Mirroring, "mirroring", 1, "number of mirroring instances; with --binary there are none by default")
 	f.IntVar(&shape.LogDirs, "log-dirs", 1, "number of log directories of each storage node")
 	f.IntVar(&shape.Zones, "zones", 0, "spread the processes over this many zones, called a, b, c; by default each gets a gateway and a tiering instance")
 	f.StringVar(&shape.Dir, "data", "playground", "`DIR` for everything that the processes write")

@@ -30,6 +30,7 @@ var services = []service{
 	{app.Controllerd, "Run a controller, which keeps the cluster's metadata"},
 	{app.Coordinatord, "Run a coordinator, which manages groups and transactions"},
 	{app.Tiering, "Run a tiering instance, which copies segments to the object store and reads them back"},
+	{app.Mirroring, "Run a mirroring instance, which copies topics from other clusters"},
 }
 
 // Commands returns the commands that run a cluster or one of its services.

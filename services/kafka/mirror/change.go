@@ -2,8 +2,11 @@ package mirror
 
 import (
 	"encoding/json"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // Action is what a Change asks for. Repeating one that has taken effect succeeds and changes nothing.
@@ -98,4 +101,23 @@ func Request(validateOnly bool, changes ...Change) *kmsg.IncrementalAlterConfigs
 		})
 	}
 	return req
+}
+
+// Refusals returns the errcode error, or nil, for each change of a request.
+func Refusals(req *kmsg.IncrementalAlterConfigsRequest, resp kmsg.Response) ([]error, error) {
+	answer, ok := resp.(*kmsg.IncrementalAlterConfigsResponse)
+	if !ok || len(answer.Resources) != len(req.Resources) {
+		return nil, fmt.Errorf("the answer does not have a result for each of %d changes", len(req.Resources))
+	}
+	refusals := make([]error, len(answer.Resources))
+	for i, r := range answer.Resources {
+		switch code := errcode.Code(r.ErrorCode); {
+		case code == errcode.None:
+		case r.ErrorMessage == nil:
+			refusals[i] = code.WithMessage()
+		default:
+			refusals[i] = code.Errorf("%s", *r.ErrorMessage)
+		}
+	}
+	return refusals, nil
 }

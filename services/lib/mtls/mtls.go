@@ -30,6 +30,7 @@ const (
 	Storage     Role = "storaged"
 	Coordinator Role = "coordinatord"
 	Tiering     Role = "tiering"
+	Mirroring   Role = "mirroring"
 	Gateway     Role = "gateway"
 	Admin       Role = "admin"
 	Monitor     Role = "monitor"
@@ -39,7 +40,7 @@ const (
 const Domain = ".chancery"
 
 // Services returns the roles of the cluster's own processes.
-func Services() []Role { return []Role{Controller, Storage, Coordinator, Tiering, Gateway} }
+func Services() []Role { return []Role{Controller, Storage, Coordinator, Tiering, Mirroring, Gateway} }
 
 // Roles returns all roles.
 func Roles() []Role { return append(Services(), Admin, Monitor) }

@@ -29,6 +29,7 @@ type instance struct {
 
 var serviceKinds = map[mtls.Role]metadata.ServiceKind{
 	mtls.Gateway: metadata.Gateway, mtls.Coordinator: metadata.Coordinator, mtls.Tiering: metadata.Tiering, mtls.Storage: metadata.Storage,
+	mtls.Mirroring: metadata.Mirroring,
 }
 
 func (i instance) member() metadata.Member {
@@ -100,7 +101,7 @@ func (c *Client) Update(image metadata.Reader) {
 		return
 	}
 	keep := map[instance]bool{}
-	for _, role := range []mtls.Role{mtls.Storage, mtls.Coordinator, mtls.Tiering} {
+	for _, role := range []mtls.Role{mtls.Storage, mtls.Coordinator, mtls.Tiering, mtls.Mirroring} {
 		for _, i := range live(image, role) {
 			keep[i] = true
 		}

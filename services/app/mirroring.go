@@ -1,0 +1,22 @@
+package app
+
+import (
+	"chancery.example/chancery.git/mirroring"
+	"chancery.example/chancery.git/services/lib/lifecycle"
+)
+
+func buildMirroring(p *parts) (lifecycle.Service, error) {
+	endpoint, err := grpcEndpoint(p.address(localMirroring))
+	if err != nil {
+		return nil, err
+	}
+	m, err := mirroring.New(mirroring.Config{NodeID: p.id, Endpoint: endpoint, Version: p.version, Properties: p.settings.Map()}, mirroring.Deps{
+		Metadata: p.follower, Controller: p.controllers, Coordinators: p.coordinators, Nodes: p.nodes.Node,
+		CrossZone: p.crossZone, Usage: p.usage, Metrics: p.metrics, Logger: p.logger,
+	})
+	if err != nil {
+		return nil, err
+	}
+	m.Register(p.registrar(localMirroring))
+	return m, nil
+}

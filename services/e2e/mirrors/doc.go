@@ -1,0 +1,2 @@
+// Package mirrors tests links between clusters of real processes, with real clients.
+package mirrors
