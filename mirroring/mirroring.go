@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 
 	"chancery.example/chancery.git/mirroring/internal/local"
+	"chancery.example/chancery.git/mirroring/internal/syncer"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	reportv1 "chancery.example/chancery.git/proto/report/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -82,6 +83,7 @@ func New(config Config, deps Deps) (*Server, error) {
 		Coordinators: deps.Coordinators, Nodes: deps.Nodes, Usage: deps.Usage, Logger: deps.Logger,
 	}
 	s := &Server{deps: deps}
+	s.parts = append(s.parts, syncer.New(cluster))
 	s.member = controllerclient.NewMember(deps.Controller, controllerclient.MemberConfig{
 		Kind:              controllerv1.ServiceKind_SERVICE_KIND_MIRRORING,
 		ID:                config.NodeID,

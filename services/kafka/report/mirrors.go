@@ -29,11 +29,21 @@ type MirrorLink struct {
 
 // Skipped is something that a link leaves out.
 type Skipped struct {
-	// Kind is "topic", "config", "group", "acl" or "quota".
+	// Kind is one of the constants below.
 	Kind   string `json:"kind"`
 	Name   string `json:"name"`
 	Reason string `json:"reason"`
 }
+
+// The kinds of what is skipped. SkippedOffsets names a partition whose group offsets do not follow, or hold up those of others.
+const (
+	SkippedTopic   = "topic"
+	SkippedConfig  = "config"
+	SkippedGroup   = "group"
+	SkippedOffsets = "offsets"
+	SkippedACL     = "acl"
+	SkippedQuota   = "quota"
+)
 
 // Ending is the progress of a topic whose mirror ends.
 type Ending struct {

@@ -1,0 +1,43 @@
+package syncer
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"chancery.example/chancery.git/mirroring/internal/local"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/tenant"
+)
+
+// home is this cluster as one link sees it. Its methods take and return the source's names.
+type home struct {
+	*local.Cluster
+	prefix tenant.Prefix
+}
+
+// change asks the controller for changes. It returns the refusal of each, or nil, and an error if an outcome is unknown.
+func (h home) change(ctx context.Context, changes []mirror.Change) (refusals []error, err error) {
+	for some := range slices.Chunk(changes, itemsPerRequest) {
+		ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+		more, err := h.Change(ctx, some...)
+		cancel()
+		if err != nil {
+			return nil, fmt.Errorf("asking the controller for %s: %w", some[0].Action, err)
+		}
+		refusals = append(refusals, more...)
+	}
+	return refusals, nil
+}
+
+// changeAll is change for a caller to which a refusal is a failure.
+func (h home) changeAll(ctx context.Context, changes ...mirror.Change) error {
+	refusals, err := h.change(ctx, changes)
+	for i, refused := range refusals {
+		if refused != nil {
+			return fmt.Errorf("the controller refuses %s for %s: %w", changes[i].Action, cmp.Or(changes[i].Topic, changes[i].LinkName), refused)
+		}
+	}
+	return err
+}

@@ -1,0 +1,170 @@
+package syncer
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"sync"
+	"time"
+
+	"chancery.example/chancery.git/mirroring/internal/plan"
+	"chancery.example/chancery.git/mirroring/internal/source"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// worker serves one link.
+type worker struct {
+	settings
+	home   home
+	logger *slog.Logger
+	// first is the link as it was at the worker's start.
+	first  *mirror.Link
+	cancel context.CancelFunc
+	status status
+	wake   signal
+	// notified belongs to the caller of notify.
+	notified *metadata.Mirrors
+
+	// The other fields belong to the goroutine that runs follow.
+	remote remote
+	// link and mirrors are those of the last look at the metadata.
+	link                   *mirror.Link
+	mirrors                plan.Mirrors
+	nextRound, nextConfigs time.Time
+	failingSince           time.Time
+	// suspects are the topics that the source's brokers have called deleted or recreated, and since when.
+	suspects map[string]time.Time
+}
+
+func startWorker(ctx context.Context, s *Syncer, link *mirror.Link, running *sync.WaitGroup) *worker {
+	w := &worker{
+		settings: s.settings, home: home{s.cluster, link.Prefix}, logger: s.cluster.Logger.With("link", link.Name), first: link,
+		wake: make(signal, 1),
+	}
+	ctx, w.cancel = context.WithCancel(ctx)
+	running.Go(func() { w.follow(ctx) })
+	return w
+}
+
+func (w *worker) notify(image *metadata.Image) {
+	if image.Mirrors() != w.notified {
+		w.notified = image.Mirrors()
+		w.wake.send()
+	}
+}
+
+// follow does all work that needs the source.
+func (w *worker) follow(ctx context.Context) {
+	defer w.disconnect()
+	for pause := time.Duration(0); w.wake.wait(ctx, pause); {
+		pause = w.step(ctx)
+	}
+}
+
+// look reads the metadata, and reports whether the link still exists. A change of the link or its topics makes a round due.
+func (w *worker) look() bool {
+	image := w.home.Metadata.Image()
+	link := image.Mirrors().Link(w.first.Name)
+	if link == nil {
+		return false
+	}
+	mirrors := plan.MirrorsOf(image, link)
+	if link != w.link {
+		w.nextRound, w.nextConfigs = time.Time{}, time.Time{}
+	} else if !maps.EqualFunc(mirrors, w.mirrors, func(a, b plan.Mirror) bool { return a.Topic == b.Topic }) {
+		w.nextRound = time.Time{}
+	}
+	w.link, w.mirrors = link, mirrors
+	return true
+}
+
+// step does what is due, and returns the pause until the next step.
+func (w *worker) step(ctx context.Context) time.Duration {
+	if !w.look() {
+		return w.interval
+	}
+	if !time.Now().Before(w.nextRound) {
+		w.nextRound = time.Now().Add(w.interval)
+		w.conclude(ctx, w.round(ctx))
+	}
+	return time.Until(w.nextRound)
+}
+
+// conclude records how a round went. After a failure the next one comes early.
+func (w *worker) conclude(ctx context.Context, err error) {
+	if ctx.Err() != nil {
+		return
+	}
+	if w.status.setError(err) {
+		if err != nil {
+			w.logger.Warn("cannot follow the link's source", "error", err)
+		} else {
+			w.logger.Info("following the link's source again")
+		}
+	}
+	if err == nil {
+		w.failingSince = time.Time{}
+		return
+	}
+	if w.failingSince.IsZero() {
+		w.failingSince = time.Now()
+	}
+	w.nextRound = time.Now().Add(min(4*pollAfter(w.failingSince, w.interval), w.interval))
+	// A new client starts from the bootstrap servers, and sees a login that was turned on or off.
+	if errors.Is(err, source.ErrReopen) || errors.Is(err, source.ErrOtherCluster) {
+		w.disconnect()
+	}
+}
+
+func (w *worker) connect() (err error) {
+	if w.remote.Client == nil {
+		w.remote, err = openRemote(w.credentialsDir, w.link)
+	}
+	return err
+}
+
+func (w *worker) disconnect() {
+	if w.remote.Client != nil {
+		w.remote.Close()
+		w.remote = remote{}
+	}
+}
+
+// round brings everything up to date once.
+func (w *worker) round(ctx context.Context) error {
+	topics, err := w.contact(ctx, nil)
+	if err != nil {
+		return err
+	}
+	withConfigs := !time.Now().Before(w.nextConfigs)
+	err = errors.Join(w.followTopics(ctx, topics, withConfigs), w.stopLost(ctx, topics))
+	if withConfigs && err == nil {
+		w.nextConfigs = time.Now().Add(w.configsInterval)
+	}
+	return err
+}
+
+// contact reads the source's topics, all of them for nil. It fails unless the cluster is the link's source.
+func (w *worker) contact(ctx context.Context, names []string) (sourceTopics, error) {
+	var topics sourceTopics
+	var clusterID string
+	err := w.connect()
+	if err == nil {
+		topics, clusterID, err = describeTopics(ctx, w.remote, w.link, names)
+	}
+	w.status.setReachable(err == nil)
+	if err != nil || w.link.SourceClusterID != "" {
+		return topics, err
+	}
+	link := *w.link
+	link.SourceClusterID = clusterID
+	if err := w.home.changeAll(ctx, mirror.Change{Action: mirror.Identify, LinkName: link.Name, Link: &link}); err != nil {
+		return nil, err
+	}
+	if !w.look() || w.link.SourceClusterID != clusterID {
+		return nil, source.ErrOtherCluster
+	}
+	return topics, nil
+}
