@@ -106,6 +106,9 @@ func (m *Manager) checkRegistration(req *kmsg.BrokerRegistrationRequest, old *me
 	if err := m.checkLogDirs(req); err != nil {
 		return err
 	}
+	if err := m.checkKnowsMirrors(req); err != nil {
+		return err
+	}
 	return m.checkRegistrationFeatures(req)
 }
 

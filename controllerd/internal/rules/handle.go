@@ -3,6 +3,7 @@ package rules
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
@@ -28,6 +29,9 @@ func (m *Manager) decide(req kmsg.Request, principal string, trusted bool) (Deci
 		}
 		if trusted && principal == "" && isPolicyChange(r) {
 			return m.changePolicy(r), true
+		}
+		if trusted && principal == "" && mirror.IsChange(r) {
+			return m.changeMirrors(r), true
 		}
 		return m.IncrementalAlterConfigs(r), true
 	case *kmsg.AlterConfigsRequest:

@@ -10,7 +10,7 @@ import (
 
 // avoidFirst orders the kinds by what it costs to do without a member. Clients do not notice a shard's move. A gateway's clients
 // must reconnect. Leaderships come last, because not every partition has another replica.
-var avoidFirst = []metadata.ServiceKind{metadata.Tiering, metadata.Coordinator, metadata.Gateway, metadata.Storage}
+var avoidFirst = []metadata.ServiceKind{metadata.Mirroring, metadata.Tiering, metadata.Coordinator, metadata.Gateway, metadata.Storage}
 
 // blame chooses the members to avoid, so that no broken link joins two that have work. It repeatedly takes the member that is cut
 // off from the most others. A member is taken only if another of its kind is better off, so nobody is taken for a trouble that

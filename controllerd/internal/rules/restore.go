@@ -34,7 +34,7 @@ func (m *Manager) producerIDFloor() int64 {
 func (m *Manager) RaiseEpochs() Decision {
 	floor := m.epochFloor()
 	records := []metarecord.Record{&metarecord.ProducerIDsRecord{
-		BrokerID: -1, BrokerEpoch: noBrokerEpoch, NextProducerID: max(m.image.NextProducerID()+1, m.producerIDFloor()),
+		BrokerID: -1, BrokerEpoch: noBrokerEpoch, NextProducerID: m.restoredProducerID(),
 	}}
 	for record := range m.image.Records() {
 		switch r := record.(type) {

@@ -16,10 +16,10 @@ import (
 // id. Until then it is reported as missing, unless a new instance takes its place.
 const forgottenAfter = 100
 
-// RegisterService registers a gateway, coordinator or tiering instance.
+// RegisterService registers an instance of a stateless service.
 func (m *Manager) RegisterService(req *controllerv1.RegisterServiceRequest) (Decision, error) {
 	kind := metadata.ServiceKind(req.GetKind())
-	if !slices.Contains(serviceKinds(), kind) {
+	if !slices.Contains(metadata.ServiceKinds(), kind) {
 		return Decision{}, errcode.InvalidRequest.Errorf("no service of kind %d can register", req.GetKind())
 	}
 	incarnation, ok := uuid.FromBytes(req.GetIncarnationId())

@@ -114,7 +114,7 @@ func (m *Manager) resetSessions() {
 	for _, b := range m.image.Brokers() {
 		add(storageNode(b.ID), b.Epoch, b.Fenced)
 	}
-	for _, kind := range serviceKinds() {
+	for _, kind := range metadata.ServiceKinds() {
 		for _, s := range m.image.Services(kind) {
 			add(memberKey{kind, s.ID}, s.Epoch, s.Fenced)
 		}
@@ -123,10 +123,6 @@ func (m *Manager) resetSessions() {
 
 func (m *Manager) newSession(epoch int64) *session {
 	return &session{epoch: epoch, created: m.now, applied: -1, registered: epoch, shutdown: -1}
-}
-
-func serviceKinds() []metadata.ServiceKind {
-	return []metadata.ServiceKind{metadata.Gateway, metadata.Coordinator, metadata.Tiering}
 }
 
 // applySessions keeps the sessions in step with registrations and fencing.

@@ -18,16 +18,6 @@ import (
 // maxForeignEpoch leaves room for later elections. Only a damaged file has a higher epoch.
 const maxForeignEpoch = math.MaxInt32 - 1<<24
 
-// nextProducerID starts from the clock, where Kafka starts from 0. Logs may be taken over at any time, and a producer that got the
-// id of one in them would have its records dropped as duplicates. Waiting for the nodes to report their ids would be too late,
-// because gateways hold blocks of ids.
-func (m *Manager) nextProducerID() int64 {
-	if next := m.image.NextProducerID(); next >= minEpochFloor*producerIDsPerSecond {
-		return next
-	}
-	return m.producerIDFloor()
-}
-
 // minShardEpoch keeps a transaction coordinator from being fenced by Kafka's markers. Their coordinator epoch is a leader epoch of
 // the partition of __transaction_state, and ours is the shard epoch minus one.
 func (m *Manager) minShardEpoch(kind metadata.ShardKind, shard int32) int32 {
@@ -64,7 +54,7 @@ func (m *Manager) passForeignEpochs(node int32, logs []heartbeat.Log) (records [
 func (m *Manager) identify(name string, partitions []*metadata.Partition) (uuid.UUID, error) {
 	old, ok := m.settings.Takeover[name]
 	if !ok {
-		return m.newID(), nil
+		return m.newTopicID(), nil
 	}
 	if other := m.image.Topic(old.ID); other != nil {
 		return uuid.Zero, errcode.InvalidConfig.Errorf("Topic '%s' is taken over with the id %s, which topic '%s' has.", name, old.ID, other.Name)

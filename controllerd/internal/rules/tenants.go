@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/topicpolicy"
+	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -93,11 +94,18 @@ func (m *Manager) deleteTenant(t *tenant.Tenant, withTopics bool) (records []met
 	case topics > 0 && !m.settings.Node.Bool("delete.topic.enable"):
 		return nil, errcode.TopicDeletionDisabled.Errorf("tenant %s has %d topic(s), and delete.topic.enable is false", t.Name, topics)
 	}
+	for _, link := range m.image.Mirrors().Links() {
+		if link.Prefix == t.Prefix {
+			return nil, errcode.PolicyViolation.Errorf("link %s leads into tenant %s; delete the link first", link.Name, t.Name)
+		}
+	}
+	var deleted []uuid.UUID
 	for r := range m.image.Records() {
 		if topic, ok := r.(*metarecord.TopicRecord); ok && t.Prefix.Owns(topic.Name) {
 			if err := m.checkDeletable(m.image.Topic(topic.TopicID)); err != nil {
 				return nil, err
 			}
+			deleted = append(deleted, topic.TopicID)
 		}
 		if undo, own := tenantRemoval(t, r); own {
 			records = append(records, undo)
@@ -106,7 +114,7 @@ func (m *Manager) deleteTenant(t *tenant.Tenant, withTopics bool) (records []met
 	if len(t.Principals) > 0 {
 		m.logger.Warn("the principals of a deleted tenant can log in elsewhere; revoke their credentials", "tenant", t.Name, "principals", t.Principals)
 	}
-	return records, nil
+	return append(records, m.retire(deleted)...), nil
 }
 
 // tenantRemoval returns the record that undoes a record of a snapshot, and whether that one is the tenant's.

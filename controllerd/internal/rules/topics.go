@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -46,9 +47,10 @@ func (m *Manager) DeleteTopics(req *kmsg.DeleteTopicsRequest) Decision {
 		return Decision{Reply: resp}
 	}
 	d := Decision{Reply: resp, Atomic: true}
+	var deleted []uuid.UUID
 	for _, t := range m.resolveDeletions(wanted, add) {
 		name := t.Name
-		err := m.checkDeletable(t)
+		err := cmp.Or(m.checkDeletable(t), m.checkNotMirroredAgain(t))
 		if err == nil {
 			err = m.chargeMutation(name, len(t.Partitions))
 		}
@@ -56,6 +58,7 @@ func (m *Manager) DeleteTopics(req *kmsg.DeleteTopicsRequest) Decision {
 			continue
 		}
 		d.Records = append(d.Records, &metarecord.RemoveTopicRecord{TopicID: t.ID})
+		deleted = append(deleted, t.ID)
 		m.logger.Info("deleting a topic", "topic", t.Name, "id", t.ID.String(), "partitions", len(t.Partitions))
 	}
 	if err := tooMany(d.Records); err != nil {
@@ -65,6 +68,7 @@ func (m *Manager) DeleteTopics(req *kmsg.DeleteTopicsRequest) Decision {
 		}
 		return Decision{Reply: resp}
 	}
+	d.Records = append(d.Records, m.retire(deleted)...)
 	return d
 }
 
@@ -141,6 +145,10 @@ func (m *Manager) CreatePartitions(req *kmsg.CreatePartitionsRequest) Decision {
 			counts[t.Topic] = -1
 		}
 		if counts[t.Topic] < 0 {
+			continue
+		}
+		if err := m.checkNotMirror(t.Topic); err != nil {
+			add(t.Topic, err)
 			continue
 		}
 		records, err := m.createPartitions(t, granted, maxRecordsPerOperation-len(d.Records))

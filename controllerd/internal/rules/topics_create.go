@@ -37,7 +37,7 @@ func (m *Manager) CreateTopics(req *kmsg.CreateTopicsRequest) Decision {
 		if counts[t.Topic] > 1 || t.Topic == clusterMetadata {
 			continue
 		}
-		result, records, err := m.createTopic(t, granted, planned)
+		result, records, err := m.createTopic(t, granted, planned, m.identify)
 		if err != nil {
 			resp.Topics = append(resp.Topics, failedTopic(t.Topic, err))
 			continue
@@ -127,8 +127,9 @@ func (m *Manager) defaultReplicationFactor() int16 {
 }
 
 // createTopic returns the result and the records of one new topic. planned holds the names created earlier in this request, by
-// collision key.
-func (m *Manager) createTopic(t *kmsg.CreateTopicsRequestTopic, granted grants, planned map[string]string) (kmsg.CreateTopicsResponseTopic, []metarecord.Record, error) {
+// collision key. identify returns the topic's id, and may set the partitions' leader epochs.
+func (m *Manager) createTopic(t *kmsg.CreateTopicsRequestTopic, granted grants, planned map[string]string,
+	identify func(string, []*metadata.Partition) (uuid.UUID, error)) (kmsg.CreateTopicsResponseTopic, []metarecord.Record, error) {
 	result := kmsg.NewCreateTopicsResponseTopic()
 	if err := m.checkNewTopicName(t.Topic); err != nil {
 		return result, nil, err
@@ -148,7 +149,7 @@ func (m *Manager) createTopic(t *kmsg.CreateTopicsRequestTopic, granted grants, 
 	if err := m.checkPolicies(t.Topic, nil, m.policyTopic(t.Topic, len(partitions), len(partitions[0].Replicas), configs)); err != nil {
 		return result, nil, err
 	}
-	id, err := m.identify(t.Topic, partitions)
+	id, err := identify(t.Topic, partitions)
 	if err != nil {
 		return result, nil, err
 	}

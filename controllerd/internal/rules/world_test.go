@@ -46,7 +46,7 @@ func newWorld(t tester, properties map[string]string) *world {
 	w := &world{t: t, now: time.UnixMilli(1_700_000_000_000), epochs: map[int32]int64{}, dirs: map[int32][16]byte{}}
 	newID := func() uuid.UUID {
 		w.nextID++
-		return uuid.UUID{0: 7, 15: w.nextID}
+		return uuid.UUID{0: 7, 1: w.nextID}
 	}
 	settings := Settings{Node: configdef.NewNode(properties), SessionTimeout: 9 * time.Second, ControllerID: 1}
 	settings.Takeover = settings.Node.TakeoverTopics()

@@ -64,7 +64,10 @@ func (s *Server) HandOverWhenDeaf(ctx context.Context, deafAfter time.Duration) 
 
 // hasMembers reports whether anybody owes heartbeats.
 func hasMembers(image *metadata.Image) bool {
-	services := slices.Concat(image.Services(metadata.Gateway), image.Services(metadata.Coordinator), image.Services(metadata.Tiering))
+	var services []*metadata.Service
+	for _, kind := range metadata.ServiceKinds() {
+		services = append(services, image.Services(kind)...)
+	}
 	return slices.ContainsFunc(image.Brokers(), func(b *metadata.Broker) bool { return !b.Fenced }) ||
 		slices.ContainsFunc(services, func(s *metadata.Service) bool { return !s.Fenced })
 }

@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -101,7 +102,8 @@ func checkResource(img metadata.Reader, r altered, loggers bool) error {
 			_, err := nodeOfResource(img, r.name)
 			return err
 		}
-	case metadata.ResourceTenant, metadata.ResourcePolicy, metadata.ResourceBill, metadata.ResourceLinks, metadata.ResourceBalancer: // Kafka has no such resources.
+	case metadata.ResourceTenant, metadata.ResourcePolicy, metadata.ResourceBill, metadata.ResourceLinks, metadata.ResourceBalancer,
+		metadata.ResourceMirror: // Kafka has no such resources.
 	}
 	return errcode.InvalidRequest.Errorf("Unknown resource type %d", int8(r.kind))
 }
@@ -162,6 +164,9 @@ func (h *Handlers) alterConfigs(ctx context.Context, r *Request, q *kmsg.AlterCo
 func (h *Handlers) incrementalAlterConfigs(ctx context.Context, r *Request, q *kmsg.IncrementalAlterConfigsRequest) (kmsg.Response, error) {
 	if len(q.Resources) == 1 && changesTenants(metadata.ResourceType(q.Resources[0].ResourceType)) {
 		return h.changeTenant(ctx, r, q)
+	}
+	if mirror.IsChange(q) {
+		return h.changeMirrors(ctx, r, q), nil
 	}
 	if balance.IsChange(q) {
 		return h.changeBalancer(ctx, r, q)

@@ -45,8 +45,9 @@ func (h *Handlers) changeTenant(ctx context.Context, r *Request, q *kmsg.Increme
 	return resp, nil
 }
 
-// ChangeOwnResource has the active controller change a tenant, a policy or the balancer's state, and waits until this gateway's image
-// shows it. The caller has checked the client's rights: controllers accept this change only from a gateway itself.
+// ChangeOwnResource has the active controller change a tenant, a policy, a mirror or the balancer's state, and waits until this
+// gateway's image shows it.
+// The caller has checked the client's rights: controllers accept this change only from a gateway itself.
 func (h *Handlers) ChangeOwnResource(ctx context.Context, q *kmsg.IncrementalAlterConfigsRequest) (*kmsg.IncrementalAlterConfigsResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, h.config.RequestTimeout)
 	defer cancel()
@@ -67,13 +68,17 @@ func (h *Handlers) ChangeOwnResource(ctx context.Context, q *kmsg.IncrementalAlt
 // checkWithoutACLs applies the admin port's rule for callers without a certificate, unless there is an authorizer to decide.
 func (h *Handlers) checkWithoutACLs(r *Request) error {
 	const refusal = "The cluster has no authorizer, so changing a tenant or a policy needs %s."
-	address, _ := netip.ParseAddr(strings.TrimPrefix(r.Conn.Host, "/")) // The zero address is not loopback.
 	switch node := h.config.Node; {
 	case h.Authorizer != nil:
 	case node.String("cluster.ssl.keystore.location") != "" && mtls.Mode(node.String("cluster.ssl.mode")) == mtls.Require:
 		return errcode.ClusterAuthorizationFailed.Errorf(refusal, "the admin port and an admin certificate")
-	case !address.IsLoopback() || r.Conn.SourcePort == 0:
+	case !isLoopback(r):
 		return errcode.ClusterAuthorizationFailed.Errorf(refusal, "a loopback connection: run the command on a gateway's host, with --admin")
 	}
 	return nil
+}
+
+func isLoopback(r *Request) bool {
+	address, _ := netip.ParseAddr(strings.TrimPrefix(r.Conn.Host, "/")) // The zero address is not loopback.
+	return address.IsLoopback() && r.Conn.SourcePort != 0
 }

@@ -68,7 +68,7 @@ func services(_ context.Context, r request) (out report.Result[report.Service], 
 	if err := r.needOperator(); err != nil {
 		return out, err
 	}
-	for _, kind := range []metadata.ServiceKind{metadata.Gateway, metadata.Coordinator, metadata.Tiering} {
+	for _, kind := range metadata.ServiceKinds() {
 		for _, s := range r.from.Image().Services(kind) {
 			row := report.Service{Kind: kind.String(), ID: s.ID, Version: s.Version, Fenced: s.Fenced}
 			row.Avoided = r.from.Image().Links().Avoided[metadata.Member{Kind: kind, ID: s.ID}]

@@ -30,14 +30,15 @@ const (
 	Promote Action = "promote"
 	// FailOver takes the partitions' SourceEndOffset.
 	FailOver Action = "failover"
-	// Resync clears the stops of the listed partitions, and takes their CutOffset and StartOffset. With Recreate it deletes the
-	// topic instead, and the link then mirrors it again.
+	// Resync clears the stops of the listed partitions, and takes their CutOffset and StartOffset. It leaves partitions alone that
+	// are not stopped. With Recreate it deletes the topic instead, and the link then mirrors it again. To drop records it also needs
+	// Delete on the topic.
 	Resync Action = "resync"
 	// Fence makes an ordinary topic Fenced, and Unfence takes that back.
 	Fence   Action = "fence"
 	Unfence Action = "unfence"
-	// Reverse makes a fenced topic a mirror of the link Change.LinkName, and takes SourceID and the partitions' CutOffset. It
-	// needs the rights of a link's actions.
+	// Reverse makes a fenced topic a mirror of the link Change.LinkName, and takes SourceID and the partitions' CutOffset and
+	// SourceEpoch. It needs the rights of a link's actions.
 	Reverse Action = "reverse"
 )
 
@@ -58,6 +59,8 @@ const (
 	Seal Action = "seal"
 	// Finish opens a sealed topic for writes. It takes the End of every partition.
 	Finish Action = "finish"
+	// Remember sets Change.Configs in the CreatedResource of the link Change.LinkName. An empty value removes a key.
+	Remember Action = "remember"
 )
 
 // Change is a request to the active controller.
@@ -92,7 +95,7 @@ const ChangeKey = "change"
 // topic or a link may appear only once.
 func Request(validateOnly bool, changes ...Change) *kmsg.IncrementalAlterConfigsRequest {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	req.ValidateOnly = validateOnly
+	req.Version, req.ValidateOnly = 1, validateOnly // Version 0 limits a value to 32 KiB.
 	for _, c := range changes {
 		text, _ := json.Marshal(c) // It holds only strings and integers.
 		req.Resources = append(req.Resources, kmsg.IncrementalAlterConfigsRequestResource{

@@ -29,6 +29,12 @@ const (
 // TopicResource returns the name of a topic's resource.
 func TopicResource(id uuid.UUID) string { return TopicPrefix + id.String() }
 
+// CreatedResource returns the name of the resource that lists the ACLs and quotas which a link has created.
+func CreatedResource(link string) string { return "created:" + link }
+
+// UsedIDsResource has a key for each deleted topic whose id a mirror must not take, with the time of the deletion.
+const UsedIDsResource = "used-ids"
+
 // PartitionKey returns the key of a partition in its topic's resource.
 func PartitionKey(partition int32) string { return PartitionPrefix + strconv.Itoa(int(partition)) }
 
@@ -60,4 +66,10 @@ func ParseTopic(configs map[string]string) *Topic {
 		t.Partitions[int32(n)] = p
 	}
 	return t
+}
+
+// Encode returns the stored form of a value.
+func Encode[T *Link | *Topic | Partition](value T) string {
+	text, _ := json.Marshal(value) // They hold only strings and integers.
+	return string(text)
 }

@@ -1,5 +1,7 @@
 package mirror
 
+import "slices"
+
 // State is how far a topic is on its way from a mirror to an ordinary topic.
 type State string
 
@@ -43,6 +45,8 @@ type Topic struct {
 	Failover bool `json:"failover,omitempty"`
 	// Followed has the configs that were last copied from the source. A local value that differs is an override, and stays.
 	Followed map[string]string `json:"followed,omitempty"`
+	// Overridden has the configs that were found to be overrides. They remain so if the source comes to have the same value.
+	Overridden []string `json:"overridden,omitempty"`
 	// Partitions has only those with something to remember. They are stored apart, one in each record.
 	Partitions map[int32]Partition `json:"-"`
 }
@@ -50,6 +54,16 @@ type Topic struct {
 // IsMirror reports whether the log has only the source's batches, and so no leader epoch of this cluster.
 func (t *Topic) IsMirror() bool {
 	return t != nil && (t.State == Mirroring || t.State == Paused || t.State == Promoting)
+}
+
+// Overrides reports whether a config is set here and does not follow the source. local has the topic's own configs.
+func (t *Topic) Overrides(key string, local map[string]string) bool {
+	value, set := local[key]
+	if t == nil || !set {
+		return set
+	}
+	followed, ok := t.Followed[key]
+	return !ok || value != followed || slices.Contains(t.Overridden, key)
 }
 
 // Copies reports whether a partition takes mirrored appends.

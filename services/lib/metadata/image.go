@@ -54,6 +54,9 @@ const (
 	Mirroring   ServiceKind = 7
 )
 
+// ServiceKinds lists those kinds.
+func ServiceKinds() []ServiceKind { return []ServiceKind{Gateway, Coordinator, Tiering, Mirroring} }
+
 // String names the kind for people.
 func (k ServiceKind) String() string {
 	switch k {
@@ -159,7 +162,7 @@ type VersionRange struct{ Min, Max int16 }
 // Endpoint finds an endpoint by name.
 func (b *Broker) Endpoint(name string) (Endpoint, bool) { return findEndpoint(b.Endpoints, name) }
 
-// Service is the registration of a gateway, coordinator or tiering instance; immutable.
+// Service is the registration of an instance of a stateless service; immutable.
 type Service struct {
 	Kind          ServiceKind
 	ID            int32

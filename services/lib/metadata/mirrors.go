@@ -14,6 +14,9 @@ import (
 // accept clients' writes to them.
 const MirrorEndpoint = "MIRROR"
 
+// MinRandomProducerID is below the producer ids of a cluster that counts from a random base, and above those of any other.
+const MinRandomProducerID = 1 << 51
+
 // Mirrors are the links to other clusters and the states of their topics. They are immutable, and nil in a cluster without any.
 // Images share them until they change, and also each link and topic that has not changed.
 type Mirrors struct {

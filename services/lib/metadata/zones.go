@@ -12,7 +12,7 @@ func Zones(image Reader) (zones []string) {
 	for _, b := range image.Brokers() {
 		add(b.Zone())
 	}
-	for _, kind := range []ServiceKind{Gateway, Coordinator, Tiering} {
+	for _, kind := range ServiceKinds() {
 		for _, s := range image.Services(kind) {
 			add(s.Zone())
 		}

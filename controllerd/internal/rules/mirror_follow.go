@@ -1,0 +1,206 @@
+package rules
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// maxFollowedBytes keeps a topic's state within mirror.MaxValueBytes, even if JSON must escape every byte.
+const maxFollowedBytes = 4096
+
+// follow creates a mirror topic, or brings its partitions, epochs and configs up to the source's.
+func (m *Manager) follow(q *mirrorRequest, c *mirror.Change) ([]metarecord.Record, error) {
+	link, err := m.linkOfTopic(q, c)
+	if err != nil {
+		return nil, err
+	}
+	size := 0
+	for key, value := range c.Configs {
+		size += len(key) + len(value)
+	}
+	if size > maxFollowedBytes {
+		return nil, errcode.InvalidRequest.Errorf("The source's configs have %d bytes, want at most %d.", size, maxFollowedBytes)
+	}
+	t := m.image.TopicByName(c.Topic)
+	if t == nil {
+		return m.createMirror(q, link, c)
+	}
+	switch state := m.image.Mirrors().Topic(t.ID); {
+	case state == nil || state.Link == "":
+		return nil, errcode.TopicAlreadyExists.Errorf("Topic '%s' exists here and is not a mirror.", c.Topic)
+	case !state.IsMirror():
+		return nil, errcode.TopicAlreadyExists.Errorf("The mirror of topic '%s' has ended; it is %s.", c.Topic, state.State)
+	case state.Link != link.Name:
+		return nil, errcode.TopicAlreadyExists.Errorf("Topic '%s' is a mirror of link %s.", c.Topic, state.Link)
+	case c.TopicID != "" && c.TopicID != t.ID.String():
+		return nil, otherTopic(t, c.TopicID)
+	case state.SourceID != "" && c.SourceID != "" && state.SourceID != c.SourceID:
+		return nil, errcode.InconsistentTopicId.Errorf("Topic '%s' mirrors the source's topic %s, which was replaced by %s.", c.Topic, state.SourceID, c.SourceID)
+	}
+	return m.updateMirror(q, m.editMirror(t), c)
+}
+
+// linkOfTopic returns the link of a change that makes a topic a mirror, if the topic can be one of that link's.
+func (m *Manager) linkOfTopic(q *mirrorRequest, c *mirror.Change) (*mirror.Link, error) {
+	link, err := m.mirrorLink(c.LinkName)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := uuid.Parse(c.SourceID); err != nil && c.SourceID != "" {
+		return nil, errcode.InvalidRequest.Errorf("%.40q is not a topic id.", c.SourceID)
+	}
+	switch name := link.Prefix.Cut(c.Topic); {
+	case slices.Contains(q.links[link.Name], mirror.DeleteLink):
+		return nil, errcode.InvalidRequest.Errorf("The same request deletes link %s.", link.Name)
+	case !link.Prefix.Owns(c.Topic):
+		return nil, errcode.InvalidTopicException.Errorf("Topic '%s' is outside tenant %s, into which link %s leads.", c.Topic, link.Tenant, link.Name)
+	case tenant.PrefixOf(name) != "": // A link from the cluster to itself would otherwise mirror its own mirrors without end.
+		return nil, errcode.InvalidTopicException.Errorf("Topic '%s' is named like a tenant's. Mirror it with a link that logs in to that tenant.", name)
+	case isInternalTopic(name):
+		return nil, errcode.InvalidTopicException.Errorf("Topic '%s' is internal, and cannot be mirrored.", name)
+	}
+	return link, nil
+}
+
+func isInternalTopic(name string) bool {
+	return isShardTopic(name) || name == internaltopic.ClusterMetadata
+}
+
+func (m *Manager) createMirror(q *mirrorRequest, link *mirror.Link, c *mirror.Change) ([]metarecord.Record, error) {
+	if c.PartitionCount < 1 || c.PartitionCount > maxPartitionsPerRequest {
+		return nil, errcode.InvalidPartitions.Errorf("A new mirror can have 1 to %d partitions, not %d.", maxPartitionsPerRequest, c.PartitionCount)
+	}
+	if err := cmp.Or(checkListedPartitions(c, int(c.PartitionCount)), m.checkNodesKnowMirrors()); err != nil {
+		return nil, err
+	}
+	// The source's configs come first. If the link's tiering does not go with compaction, the topic must stay compacted.
+	valid := func(configs map[string]string) error { return m.node().CheckTopic(configs, nil) }
+	followed := withAccepted(nil, c.Configs, valid)
+	configs := withAccepted(followed, link.Configs, valid)
+	state := &mirror.Topic{
+		State: mirror.Mirroring, SinceMs: m.now.UnixMilli(), Link: link.Name, SourceID: c.SourceID, Followed: followed,
+		Partitions: map[int32]mirror.Partition{},
+	}
+	topic := kmsg.CreateTopicsRequestTopic{Topic: c.Topic, NumPartitions: c.PartitionCount, ReplicationFactor: cmp.Or(link.ReplicationFactor, -1)}
+	for _, key := range slices.Sorted(maps.Keys(configs)) {
+		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: new(configs[key])})
+		if value, ok := link.Configs[key]; ok && value == configs[key] {
+			state.Overridden = append(state.Overridden, key)
+		}
+	}
+	result, records, err := m.createTopic(&topic, q.granted, q.planned, func(string, []*metadata.Partition) (uuid.UUID, error) {
+		return m.mirrorTopicID(q, link, c.SourceID), nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	q.ids[result.TopicID] = true
+	startPartitions(records, state, c)
+	return append(records, m.storeMirrorState(result.TopicID, state)...), nil
+}
+
+// mirrorTopicID keeps the source's id if it can, so that running clients need no restart at the cutover.
+func (m *Manager) mirrorTopicID(q *mirrorRequest, link *mirror.Link, sourceID string) uuid.UUID {
+	id, err := uuid.Parse(sourceID)
+	reserved := [15]byte(id[:15]) == [15]byte{}
+	if err != nil || reserved || q.ids[id] || m.hasUsedTopicID(id) || link.SourceClusterID == m.image.ClusterID() {
+		return m.newTopicID()
+	}
+	return id
+}
+
+// startPartitions gives the new partitions among records their leader epochs, and notes their start offsets.
+func startPartitions(records []metarecord.Record, state *mirror.Topic, c *mirror.Change) {
+	listed := listedPartitions(c)
+	for _, record := range records {
+		if r, ok := record.(*metarecord.PartitionRecord); ok {
+			r.LeaderEpoch = max(listed[r.PartitionID].SourceEpoch, 0) + mirror.EpochLead
+			state.Partitions[r.PartitionID] = mirror.Partition{StartOffset: listed[r.PartitionID].StartOffset}
+		}
+	}
+}
+
+func (m *Manager) updateMirror(q *mirrorRequest, e *mirrorEdit, c *mirror.Change) ([]metarecord.Record, error) {
+	have := len(e.topic.Partitions)
+	if err := checkListedPartitions(c, max(have, int(c.PartitionCount))); err != nil {
+		return nil, err
+	}
+	if int(c.PartitionCount) > have {
+		added, err := m.createPartitions(&kmsg.CreatePartitionsRequestTopic{Topic: c.Topic, Count: c.PartitionCount}, q.granted, maxPartitionsPerRequest)
+		if err != nil {
+			return nil, err
+		}
+		startPartitions(added, &e.state, c)
+		e.records = added
+	}
+	e.state.SourceID = cmp.Or(e.state.SourceID, c.SourceID)
+	e.raiseEpochs(c)
+	if len(c.Configs) > 0 {
+		m.followConfigs(q, e, c.Configs)
+	}
+	return e.finish(), nil
+}
+
+// followConfigs copies the source's configs, except those that are overridden here or that this cluster rejects.
+func (m *Manager) followConfigs(q *mirrorRequest, e *mirrorEdit, source map[string]string) {
+	resource := resourceName{kmsg.ConfigResourceTypeTopic, e.topic.Name}
+	local := m.image.Config(metadata.ResourceTopic, e.topic.Name)
+	wanted, followed := map[string]string{}, map[string]string{}
+	var overridden []string
+	for _, key := range slices.Sorted(maps.Keys(source)) {
+		if e.state.Overrides(key, local) {
+			overridden, followed[key] = append(overridden, key), source[key]
+		} else {
+			wanted[key] = source[key]
+		}
+	}
+	after := withAccepted(local, wanted, func(after map[string]string) error {
+		return cmp.Or(m.node().CheckTopic(after, local), m.checkConfigChange(resource, local, after))
+	})
+	if m.grantConfigs(q.granted, resource, local, after) != nil {
+		after = local
+	}
+	var records []metarecord.Record
+	for _, key := range slices.Sorted(maps.Keys(wanted)) {
+		value, set := after[key]
+		if !set {
+			continue
+		}
+		followed[key] = value
+		if old, had := local[key]; !had || old != value {
+			records = append(records, &metarecord.ConfigRecord{ResourceType: int8(resource.kind), ResourceName: resource.name, Name: key, Value: &value})
+		}
+	}
+	e.state.Followed, e.state.Overridden = followed, overridden
+	e.records = slices.Concat(e.records, records, m.clearELR(records))
+}
+
+// withAccepted returns base with as many of the changes as check accepts. They are tried together first, since some are valid only so.
+func withAccepted(base, changes map[string]string, check func(map[string]string) error) map[string]string {
+	with := func(configs, more map[string]string) map[string]string {
+		merged := make(map[string]string, len(configs)+len(more))
+		maps.Copy(merged, configs)
+		maps.Copy(merged, more)
+		return merged
+	}
+	if all := with(base, changes); maps.Equal(all, base) || check(all) == nil {
+		return all
+	}
+	for _, key := range slices.Sorted(maps.Keys(changes)) {
+		if next := with(base, map[string]string{key: changes[key]}); check(next) == nil {
+			base = next
+		}
+	}
+	return base
+}

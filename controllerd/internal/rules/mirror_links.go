@@ -1,0 +1,168 @@
+package rules
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+const (
+	maxMirrorLinks    = 256
+	maxClusterIDBytes = 255
+	// These limit the list of ACLs and quotas that one link has created.
+	maxCreatedEntries    = 100_000
+	maxCreatedEntryBytes = 8192
+)
+
+func (m *Manager) mirrorLink(name string) (*mirror.Link, error) {
+	if link := m.image.Mirrors().Link(name); link != nil {
+		return link, nil
+	}
+	return nil, errcode.ResourceNotFound.Errorf("There is no link %.100q.", name)
+}
+
+func (m *Manager) storeLink(link *mirror.Link) []metarecord.Record {
+	return m.storeMirrorValue(mirror.LinkPrefix+link.Name, mirror.ValueKey, mirror.Encode(link))
+}
+
+// completeLink checks a link that a client proposes, and sets the fields that are not the client's. old is nil for a new link.
+func (m *Manager) completeLink(link, old *mirror.Link) error {
+	link.Prefix, link.SourceClusterID = "", ""
+	if err := link.Check(); err != nil {
+		return err
+	}
+	if old != nil {
+		link.SourceClusterID = old.SourceClusterID
+	}
+	if link.Tenant != "" {
+		t := m.image.Tenants().Named(link.Tenant)
+		if t == nil {
+			return errcode.ResourceNotFound.Errorf("There is no tenant %.100q.", link.Tenant)
+		}
+		link.Prefix = t.Prefix
+	}
+	if nodes := len(m.image.Brokers()); int(link.ReplicationFactor) > nodes {
+		return errcode.InvalidReplicationFactor.Errorf("The link asks for %d replicas, but the cluster has %d storage node(s).", link.ReplicationFactor, nodes)
+	}
+	return m.node().CheckTopic(link.Configs, nil)
+}
+
+func (m *Manager) createLink(q *mirrorRequest, link mirror.Link) ([]metarecord.Record, error) {
+	old := m.image.Mirrors().Link(link.Name)
+	if err := m.completeLink(&link, old); err != nil {
+		return nil, err
+	}
+	switch {
+	case old != nil && mirror.Encode(old) == mirror.Encode(&link):
+		return nil, nil
+	case old != nil:
+		return nil, errcode.DuplicateResource.Errorf("Link %s exists already, with other settings. Alter it, or choose another name.", link.Name)
+	case len(m.image.Mirrors().Links())+q.newLinks >= maxMirrorLinks:
+		return nil, errcode.PolicyViolation.Errorf("A cluster can have at most %d links.", maxMirrorLinks)
+	}
+	if err := m.checkNodesKnowMirrors(); err != nil {
+		return nil, err
+	}
+	q.newLinks++
+	return append(m.storeLink(&link), m.leaveSharedProducerIDs()...), nil
+}
+
+func (m *Manager) alterLink(link mirror.Link) ([]metarecord.Record, error) {
+	old, err := m.mirrorLink(link.Name)
+	if err != nil {
+		return nil, err
+	}
+	if link.Tenant != old.Tenant {
+		return nil, errcode.InvalidConfig.Errorf("The tenant of link %s cannot change. Create another link.", link.Name)
+	}
+	if err := m.completeLink(&link, old); err != nil {
+		return nil, err
+	}
+	return m.storeLink(&link), nil
+}
+
+// deleteLink leaves the ACLs and quotas that the link has created, since the promoted topics' clients need them.
+func (m *Manager) deleteLink(name string) ([]metarecord.Record, error) {
+	var mirrors []string
+	var gone []uuid.UUID
+	for id, state := range m.image.Mirrors().Topics() {
+		switch t := m.image.Topic(id); {
+		case state.Link != name:
+		case t == nil: // A controller of an older release has deleted it.
+			gone = append(gone, id)
+		case isReadOnly(state):
+			mirrors = append(mirrors, t.Name)
+		}
+	}
+	if len(mirrors) > 0 {
+		return nil, errcode.PolicyViolation.Errorf("Link %s has %d mirror topic(s), such as '%s'. Promote them or fail over; or exclude them "+
+			"from the link and delete them.", name, len(mirrors), slices.Min(mirrors))
+	}
+	slices.SortFunc(gone, func(a, b uuid.UUID) int { return slices.Compare(a[:], b[:]) })
+	return slices.Concat(m.removeMirrorResource(mirror.LinkPrefix+name), m.removeMirrorResource(mirror.CreatedResource(name)), m.retire(gone)), nil
+}
+
+func (m *Manager) identifySource(name, clusterID string) ([]metarecord.Record, error) {
+	old, err := m.mirrorLink(name)
+	switch {
+	case err != nil:
+		return nil, err
+	case clusterID == "" || len(clusterID) > maxClusterIDBytes:
+		return nil, errcode.InvalidRequest.Errorf("The source's cluster id has %d bytes, want 1 to %d.", len(clusterID), maxClusterIDBytes)
+	case old.SourceClusterID != "" && old.SourceClusterID != clusterID:
+		return nil, errcode.InconsistentClusterId.Errorf("Link %s mirrors the cluster %s, not %s.", name, old.SourceClusterID, clusterID)
+	}
+	link := *old
+	link.SourceClusterID = clusterID
+	return m.storeLink(&link), nil
+}
+
+func (m *Manager) rememberCreated(name string, entries map[string]string) (records []metarecord.Record, _ error) {
+	if _, err := m.mirrorLink(name); err != nil {
+		return nil, err
+	}
+	resource := mirror.CreatedResource(name)
+	stored := m.image.Config(metadata.ResourceMirror, resource)
+	count := len(stored)
+	for _, key := range slices.Sorted(maps.Keys(entries)) {
+		value := entries[key]
+		if size := len(key) + len(value); size > maxCreatedEntryBytes {
+			return nil, errcode.InvalidRequest.Errorf("The entry %.100q has %d bytes, want at most %d.", key, size, maxCreatedEntryBytes)
+		}
+		count += oneIf(value != "") - oneIf(stored[key] != "")
+		records = append(records, m.storeMirrorValue(resource, key, value)...)
+	}
+	if count > maxCreatedEntries {
+		return nil, errcode.PolicyViolation.Errorf("Link %s would have created %d ACLs and quotas; the limit is %d.", name, count, maxCreatedEntries)
+	}
+	return records, nil
+}
+
+// checkNotMirroredAgain refuses to delete a topic that would be back within seconds.
+func (m *Manager) checkNotMirroredAgain(t *metadata.Topic) error {
+	state := m.image.Mirrors().Topic(t.ID)
+	if state == nil {
+		return nil
+	}
+	link := m.image.Mirrors().Link(state.Link)
+	if link == nil || !link.Prefix.Owns(t.Name) {
+		return nil
+	}
+	for _, p := range state.Partitions {
+		if p.Stop != nil && p.Stop.Reason == mirror.Deleted {
+			return nil
+		}
+	}
+	matcher, _ := link.Topics.Compile() // It was checked before it was stored.
+	if selected, _ := matcher.Selects(context.Background(), link.Prefix.Cut(t.Name)); !selected {
+		return nil
+	}
+	return errcode.PolicyViolation.Errorf("Link %s would mirror topic '%s' again. Exclude the topic from the link, or delete the link, first.",
+		link.Name, t.Name)
+}

@@ -1,0 +1,384 @@
+package rules
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+const (
+	maxStopReasonBytes = 64
+	maxStopDetailBytes = 1024
+	// maxFollowedValueBytes leaves out lists of throttled replicas, which never follow.
+	maxFollowedValueBytes = 64
+)
+
+// mirrorEdit is a change of one topic's mirror state in the making.
+type mirrorEdit struct {
+	m     *Manager
+	topic *metadata.Topic
+	// state is a copy. Its State is empty for an ordinary topic.
+	state   mirror.Topic
+	records []metarecord.Record
+}
+
+func (m *Manager) editMirror(t *metadata.Topic) *mirrorEdit {
+	e := &mirrorEdit{m: m, topic: t}
+	partitions := map[int32]mirror.Partition{}
+	if state := m.image.Mirrors().Topic(t.ID); state != nil {
+		e.state = *state
+		maps.Copy(partitions, state.Partitions)
+	}
+	e.state.Partitions = partitions
+	return e
+}
+
+func (e *mirrorEdit) finish() []metarecord.Record {
+	if e.state.State == "" {
+		return e.m.removeMirrorResource(mirror.TopicResource(e.topic.ID))
+	}
+	return append(e.records, e.m.storeMirrorState(e.topic.ID, &e.state)...)
+}
+
+func (e *mirrorEdit) is(states ...mirror.State) bool { return slices.Contains(states, e.state.State) }
+
+func (e *mirrorEdit) enter(state mirror.State) {
+	if e.state.State != state {
+		e.state.State, e.state.SinceMs = state, e.m.now.UnixMilli()
+	}
+}
+
+// ended returns the state that follows Sealed.
+func (e *mirrorEdit) ended() mirror.State {
+	if e.state.Failover {
+		return mirror.FailedOver
+	}
+	return mirror.Promoted
+}
+
+func (e *mirrorEdit) refuse(action mirror.Action, wants string) error {
+	return errcode.PolicyViolation.Errorf("Topic '%s' is %s, and %s is only for %s.", e.topic.Name, cmp.Or(e.state.State, "not a mirror"), action, wants)
+}
+
+func otherTopic(t *metadata.Topic, wantedID string) error {
+	return errcode.InconsistentTopicId.Errorf("Topic '%s' has the id %s, not %.40s: it was deleted and created again.", t.Name, t.ID, wantedID)
+}
+
+func checkListedPartitions(c *mirror.Change, count int) error {
+	for _, p := range c.Partitions {
+		if int(p.Number) >= count {
+			return errcode.UnknownTopicOrPartition.Errorf("Topic '%s' has no partition %d.", c.Topic, p.Number)
+		}
+	}
+	return nil
+}
+
+func listedPartitions(c *mirror.Change) map[int32]mirror.PartitionChange {
+	listed := make(map[int32]mirror.PartitionChange, len(c.Partitions))
+	for _, p := range c.Partitions {
+		listed[p.Number] = p
+	}
+	return listed
+}
+
+// changeMirrorTopic decides on an action on a topic that exists.
+func (m *Manager) changeMirrorTopic(q *mirrorRequest, c *mirror.Change) ([]metarecord.Record, error) {
+	t, recreate := m.image.TopicByName(c.Topic), c.Action == mirror.Resync && c.Recreate
+	if id, err := uuid.Parse(c.TopicID); recreate && err == nil && m.image.Topic(id) == nil {
+		return nil, nil // It was deleted by an earlier attempt.
+	}
+	switch {
+	case t == nil:
+		return nil, errcode.UnknownTopicOrPartition.Errorf("The topic '%s' does not exist.", c.Topic)
+	case c.TopicID != "" && c.TopicID != t.ID.String():
+		return nil, otherTopic(t, c.TopicID)
+	}
+	if err := checkListedPartitions(c, len(t.Partitions)); err != nil {
+		return nil, err
+	}
+	e := m.editMirror(t)
+	if recreate {
+		return e.recreate(q)
+	}
+	if err := e.apply(q, c); err != nil {
+		return nil, err
+	}
+	return e.finish(), nil
+}
+
+func (e *mirrorEdit) apply(q *mirrorRequest, c *mirror.Change) error {
+	switch c.Action {
+	case mirror.Promote:
+		return e.promote(c)
+	case mirror.Seal, mirror.FailOver:
+		return e.seal(c)
+	case mirror.Finish:
+		return e.open(c)
+	case mirror.Fence:
+		return e.fence()
+	case mirror.Unfence:
+		e.unfence()
+		return nil
+	case mirror.Reverse:
+		return e.reverse(q, c)
+	case mirror.ConfirmCut:
+		e.confirmCuts(c)
+		return nil
+	default:
+		return e.applyToMirror(c)
+	}
+}
+
+// applyToMirror has the actions after which a mirror is still one.
+func (e *mirrorEdit) applyToMirror(c *mirror.Change) error {
+	if !e.state.IsMirror() {
+		return e.refuse(c.Action, "a mirror that has not ended")
+	}
+	switch c.Action {
+	case mirror.Pause:
+		if e.is(mirror.Promoting) {
+			return errcode.PolicyViolation.Errorf("Topic '%s' is being promoted. Resume it first, which takes the promotion back.", e.topic.Name)
+		}
+		e.enter(mirror.Paused)
+	case mirror.Resume:
+		e.enter(mirror.Mirroring)
+		e.state.Fence = false
+	case mirror.RaiseEpochs:
+		e.raiseEpochs(c)
+	case mirror.StopPartitions:
+		return e.stop(c)
+	case mirror.Resync:
+		return e.resync(c)
+	default:
+		return errcode.InvalidRequest.Errorf("The action %s is not for a topic.", c.Action)
+	}
+	return nil
+}
+
+func isCloseToSource(epoch, source int32) bool { return epoch <= source+mirror.MinEpochLead }
+
+// nextEpoch starts a new leader epoch above the source's. It takes a whole record, since a change can add only one.
+func (e *mirrorEdit) nextEpoch(partition, sourceEpoch int32) *metarecord.PartitionRecord {
+	r := e.topic.Partitions[partition].Record(e.topic.ID, partition)
+	r.PartitionEpoch++
+	if isCloseToSource(r.LeaderEpoch, sourceEpoch) {
+		r.LeaderEpoch = sourceEpoch + mirror.EpochLead
+	} else {
+		r.LeaderEpoch++
+	}
+	e.records = append(e.records, r)
+	return r
+}
+
+func (e *mirrorEdit) raiseEpochs(c *mirror.Change) {
+	for _, p := range c.Partitions {
+		if old := e.m.image.Partition(e.topic.ID, p.Number); old != nil && isCloseToSource(old.LeaderEpoch, p.SourceEpoch) {
+			e.nextEpoch(p.Number, p.SourceEpoch)
+		}
+	}
+}
+
+// stop keeps a partition's first stop, which has the cause.
+func (e *mirrorEdit) stop(c *mirror.Change) error {
+	for _, p := range c.Partitions {
+		if p.Stop == nil || p.Stop.Reason == "" || len(p.Stop.Reason) > maxStopReasonBytes {
+			return errcode.InvalidRequest.Errorf("The stop of partition %d needs a reason of 1 to %d bytes.", p.Number, maxStopReasonBytes)
+		}
+		state := e.state.Partitions[p.Number]
+		// What happens to the whole topic replaces it, because that decides what the operator can do.
+		if state.Stop == nil || state.Stop.Reason != p.Stop.Reason && (p.Stop.Reason == mirror.Deleted || p.Stop.Reason == mirror.Recreated) {
+			detail := strings.ToValidUTF8(p.Stop.Detail[:min(len(p.Stop.Detail), maxStopDetailBytes)], "")
+			state.Stop = &mirror.Stop{Reason: p.Stop.Reason, Detail: detail, SinceMs: e.m.now.UnixMilli()}
+			e.state.Partitions[p.Number] = state
+		}
+	}
+	return nil
+}
+
+func (e *mirrorEdit) resync(c *mirror.Change) error {
+	for _, p := range c.Partitions {
+		state := e.state.Partitions[p.Number]
+		if state.Stop == nil {
+			continue
+		}
+		state.Stop = nil
+		if p.CutOffset != nil {
+			if err := e.cut(p); err != nil {
+				return err
+			}
+			state.CutOffset = new(min(*p.CutOffset, *cmp.Or(state.CutOffset, p.CutOffset)))
+			state.StartOffset = min(state.StartOffset, *state.CutOffset)
+		}
+		state.StartOffset = cmp.Or(p.StartOffset, state.StartOffset)
+		e.state.Partitions[p.Number] = state
+	}
+	return nil
+}
+
+// cut leaves the leader as the only replica that can be elected: the others have records that it is about to drop.
+func (e *mirrorEdit) cut(p mirror.PartitionChange) error {
+	leader := e.topic.Partitions[p.Number].Leader
+	if leader == metadata.NoLeader {
+		return errcode.LeaderNotAvailable.Errorf("Partition %d of topic '%s' has no leader that could drop its records.", p.Number, e.topic.Name)
+	}
+	r := e.nextEpoch(p.Number, p.SourceEpoch)
+	r.ISR, r.EligibleLeaderReplicas, r.LastKnownELR = []int32{leader}, nil, nil
+	return nil
+}
+
+// confirmCuts ignores the confirmation of another cut than the one that is pending.
+func (e *mirrorEdit) confirmCuts(c *mirror.Change) {
+	for _, p := range c.Partitions {
+		if state := e.state.Partitions[p.Number]; state.CutOffset != nil && *cmp.Or(p.CutOffset, state.CutOffset) == *state.CutOffset {
+			state.CutOffset = nil
+			e.state.Partitions[p.Number] = state
+		}
+	}
+}
+
+func (e *mirrorEdit) recreate(q *mirrorRequest) ([]metarecord.Record, error) {
+	if !e.is(mirror.Mirroring, mirror.Paused) {
+		return nil, e.refuse(mirror.Resync, "a mirror that is not ending")
+	}
+	if !e.m.settings.Node.Bool("delete.topic.enable") {
+		return nil, errcode.TopicDeletionDisabled.Errorf("Topic '%s' cannot be recreated, because delete.topic.enable is false.", e.topic.Name)
+	}
+	if err := e.m.checkDeletable(e.topic); err != nil {
+		return nil, err
+	}
+	q.deleted = append(q.deleted, e.topic.ID)
+	return []metarecord.Record{&metarecord.RemoveTopicRecord{TopicID: e.topic.ID}}, nil
+}
+
+// checkNotStopped refuses a promotion that could never have all of the source's records.
+func (e *mirrorEdit) checkNotStopped() error {
+	for _, number := range slices.Sorted(maps.Keys(e.state.Partitions)) {
+		if stop := e.state.Partitions[number].Stop; stop != nil {
+			return errcode.PolicyViolation.Errorf("Partition %d of topic '%s' is stopped (%s). Resync it first, or fail over.", number, e.topic.Name, stop.Reason)
+		}
+	}
+	return nil
+}
+
+func (e *mirrorEdit) promote(c *mirror.Change) error {
+	switch {
+	case e.is(mirror.Sealed, mirror.Promoted) && !e.state.Failover:
+		return nil
+	case !e.state.IsMirror():
+		return e.refuse(c.Action, "a mirror that has not ended")
+	}
+	e.enter(mirror.Promoting)
+	e.state.Fence = e.state.Fence || c.Fence
+	return e.checkNotStopped()
+}
+
+// seal ends the copying, for a promotion or a failover.
+func (e *mirrorEdit) seal(c *mirror.Change) error {
+	failover := c.Action == mirror.FailOver
+	switch {
+	case e.is(mirror.Sealed, mirror.Promoted, mirror.FailedOver):
+		return nil
+	case !e.state.IsMirror():
+		return e.refuse(c.Action, "a mirror")
+	case !failover && !e.is(mirror.Promoting):
+		return e.refuse(c.Action, "a mirror that is being promoted")
+	}
+	if err := e.checkNotStopped(); err != nil && !failover {
+		return err
+	}
+	listed := listedPartitions(c)
+	for number := range int32(len(e.topic.Partitions)) {
+		state := e.state.Partitions[number]
+		if failover {
+			state.SourceEndOffset = listed[number].SourceEndOffset
+		} else if state.CutOffset != nil {
+			return errcode.PolicyViolation.Errorf("Partition %d of topic '%s' has yet to drop the records from offset %d.", number, e.topic.Name, *state.CutOffset)
+		}
+		state.SealEpoch = e.nextEpoch(number, listed[number].SourceEpoch).LeaderEpoch
+		e.state.Partitions[number] = state
+	}
+	e.enter(mirror.Sealed)
+	e.state.Failover = failover
+	return nil
+}
+
+// open makes a sealed topic writable.
+func (e *mirrorEdit) open(c *mirror.Change) error {
+	if e.is(mirror.Promoted, mirror.FailedOver) {
+		return nil
+	}
+	if !e.is(mirror.Sealed) {
+		return e.refuse(c.Action, "a sealed mirror")
+	}
+	listed := listedPartitions(c)
+	for number := range int32(len(e.topic.Partitions)) {
+		end, state := listed[number].End, e.state.Partitions[number]
+		if end == nil {
+			return errcode.InvalidRequest.Errorf("The end of partition %d of topic '%s' is missing.", number, e.topic.Name)
+		}
+		end.AbortedCount = max(end.AbortedCount, len(end.Aborted))
+		end.Aborted = end.Aborted[:min(len(end.Aborted), mirror.MaxAborted)]
+		e.state.Partitions[number] = mirror.Partition{SealEpoch: state.SealEpoch, SourceEndOffset: state.SourceEndOffset, End: end}
+	}
+	e.enter(e.ended())
+	return nil
+}
+
+// fence keeps what a former mirror remembers, since the other cluster compares its log with those ends.
+func (e *mirrorEdit) fence() error {
+	switch name := e.topic.Name; {
+	case isReadOnly(&e.state):
+		return errcode.PolicyViolation.Errorf("Topic '%s' is itself a mirror, of link %s, and cannot be fenced.", name, e.state.Link)
+	case isInternalTopic(name):
+		return errcode.InvalidTopicException.Errorf("Topic '%s' is internal, and cannot be fenced.", name)
+	}
+	e.enter(mirror.Fenced)
+	return e.m.checkNodesKnowMirrors()
+}
+
+func (e *mirrorEdit) unfence() {
+	switch {
+	case !e.is(mirror.Fenced):
+	case e.state.Link == "":
+		e.state.State = ""
+	default:
+		e.enter(e.ended())
+	}
+}
+
+func (e *mirrorEdit) reverse(q *mirrorRequest, c *mirror.Change) error {
+	link, err := e.m.linkOfTopic(q, c)
+	switch {
+	case err != nil:
+		return err
+	case e.state.IsMirror() && e.state.Link == link.Name:
+		return nil
+	case !e.is(mirror.Fenced):
+		return e.refuse(c.Action, "a fenced topic")
+	}
+	if e.state.Link == "" {
+		// The other cluster took its configs from this topic, so they are no overrides.
+		e.state.Followed = maps.Clone(e.m.image.Config(metadata.ResourceTopic, e.topic.Name))
+		maps.DeleteFunc(e.state.Followed, func(key, value string) bool { return len(value) > maxFollowedValueBytes || link.Configs[key] == value })
+	}
+	listed := listedPartitions(c)
+	for number := range int32(len(e.topic.Partitions)) {
+		p := listed[number]
+		if p.CutOffset == nil {
+			e.nextEpoch(number, p.SourceEpoch)
+		} else if err := e.cut(p); err != nil {
+			return err
+		}
+		e.state.Partitions[number] = mirror.Partition{CutOffset: p.CutOffset}
+	}
+	e.enter(mirror.Mirroring)
+	e.state.Link, e.state.SourceID, e.state.Fence, e.state.Failover = link.Name, c.SourceID, false, false
+	return nil
+}

@@ -1,0 +1,184 @@
+package rules
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// maxMirrorRecords is the number of records after which the remaining changes of a request are refused. It is above the limit of
+// other requests, because a failover writes two records for each partition.
+const maxMirrorRecords = 10 * maxRecordsPerOperation
+
+// mirrorRequest is what the earlier changes of a request have claimed. All of them are decided on the same image.
+type mirrorRequest struct {
+	granted grants
+	// planned has the names of new topics by collision key, and ids their ids.
+	planned map[string]string
+	ids     map[uuid.UUID]bool
+	deleted []uuid.UUID
+	// topics counts the changes that name each topic. links has the actions on each link.
+	topics   map[string]int
+	links    map[string][]mirror.Action
+	newLinks int
+}
+
+// changeMirrors decides on a mirror.Request.
+func (m *Manager) changeMirrors(req *kmsg.IncrementalAlterConfigsRequest) Decision {
+	q := &mirrorRequest{
+		granted: grants{}, planned: map[string]string{}, ids: map[uuid.UUID]bool{}, topics: map[string]int{}, links: map[string][]mirror.Action{},
+	}
+	changes, errs := make([]mirror.Change, len(req.Resources)), make([]error, len(req.Resources))
+	for i := range req.Resources {
+		changes[i], errs[i] = mirror.ParseChange(&req.Resources[i])
+		switch c := &changes[i]; {
+		case errs[i] != nil:
+		case c.Action.NamesTopic():
+			q.topics[c.Topic]++
+		default:
+			q.links[c.LinkName] = append(q.links[c.LinkName], c.Action)
+		}
+	}
+	resp := &kmsg.IncrementalAlterConfigsResponse{Version: req.Version}
+	d := Decision{Reply: resp, Atomic: true}
+	for i, r := range req.Resources {
+		c, err := &changes[i], errs[i]
+		if err == nil && len(d.Records) >= maxMirrorRecords {
+			err = errcode.PolicyViolation.Errorf("The request changes too many partitions. Send this change in another one.")
+		}
+		var records []metarecord.Record
+		if err == nil {
+			records, err = m.mirrorRecords(q, c)
+		}
+		if err == nil && len(records) > 0 && !req.ValidateOnly {
+			m.logger.Info("changing a link or a mirror", "action", c.Action, "link", c.LinkName, "topic", c.Topic)
+			d.Records = append(d.Records, records...)
+		}
+		out := kmsg.IncrementalAlterConfigsResponseResource{ResourceType: r.ResourceType, ResourceName: r.ResourceName}
+		out.ErrorCode, out.ErrorMessage = fail(err)
+		resp.Resources = append(resp.Resources, out)
+	}
+	if !req.ValidateOnly {
+		d.Records = append(d.Records, m.retire(q.deleted)...)
+	}
+	return d
+}
+
+func (m *Manager) mirrorRecords(q *mirrorRequest, c *mirror.Change) ([]metarecord.Record, error) {
+	if c.Action.NamesTopic() && q.topics[c.Topic] > 1 || !c.Action.NamesTopic() && len(q.links[c.LinkName]) > 1 {
+		return nil, errcode.InvalidRequest.Errorf("Each link and each topic must appear at most once.")
+	}
+	for _, p := range c.Partitions {
+		if p.SourceEpoch > maxForeignEpoch-mirror.EpochLead {
+			return nil, errcode.InvalidRequest.Errorf("Partition %d has the leader epoch %d at the source; the highest that can be mirrored is %d.",
+				p.Number, p.SourceEpoch, maxForeignEpoch-mirror.EpochLead)
+		}
+	}
+	switch c.Action {
+	case mirror.CreateLink:
+		return m.createLink(q, *c.Link)
+	case mirror.AlterLink:
+		return m.alterLink(*c.Link)
+	case mirror.DeleteLink:
+		return m.deleteLink(c.LinkName)
+	case mirror.Identify:
+		return m.identifySource(c.LinkName, c.Link.SourceClusterID)
+	case mirror.Remember:
+		return m.rememberCreated(c.LinkName, c.Configs)
+	case mirror.Follow:
+		return m.follow(q, c)
+	default:
+		return m.changeMirrorTopic(q, c)
+	}
+}
+
+func mirrorRecord(resource, key string, value *string) metarecord.Record {
+	return &metarecord.ConfigRecord{ResourceType: mirror.ResourceType, ResourceName: resource, Name: key, Value: value}
+}
+
+// storeMirrorValue returns the record that sets a key, or removes it for an empty value; none if that changes nothing.
+func (m *Manager) storeMirrorValue(resource, key, value string) []metarecord.Record {
+	switch {
+	case m.image.Config(metadata.ResourceMirror, resource)[key] == value:
+		return nil
+	case value == "":
+		return []metarecord.Record{mirrorRecord(resource, key, nil)}
+	}
+	return []metarecord.Record{mirrorRecord(resource, key, &value)}
+}
+
+func (m *Manager) removeMirrorResource(resource string) (records []metarecord.Record) {
+	for _, key := range slices.Sorted(maps.Keys(m.image.Config(metadata.ResourceMirror, resource))) {
+		records = append(records, mirrorRecord(resource, key, nil))
+	}
+	return records
+}
+
+// storeMirrorState returns the records for what differs from a topic's stored state.
+func (m *Manager) storeMirrorState(id uuid.UUID, state *mirror.Topic) []metarecord.Record {
+	resource := mirror.TopicResource(id)
+	records := m.storeMirrorValue(resource, mirror.ValueKey, mirror.Encode(state))
+	for _, number := range slices.Sorted(maps.Keys(state.Partitions)) {
+		var value string
+		if p := state.Partitions[number]; p != (mirror.Partition{}) {
+			value = mirror.Encode(p)
+		}
+		records = append(records, m.storeMirrorValue(resource, mirror.PartitionKey(number), value)...)
+	}
+	return records
+}
+
+// isReadOnly reports whether a topic's mirror has begun and not ended.
+func isReadOnly(state *mirror.Topic) bool {
+	return state.IsMirror() || state != nil && state.State == mirror.Sealed
+}
+
+// checkNotMirror refuses a client's new partitions, which the source would not have.
+func (m *Manager) checkNotMirror(name string) error {
+	t := m.image.TopicByName(name)
+	if t == nil {
+		return nil
+	}
+	switch state := m.image.Mirrors().Topic(t.ID); {
+	case isReadOnly(state):
+		return errcode.PolicyViolation.Errorf("Topic '%s' is a mirror of link %s. Add partitions at the source, or promote it first.", name, state.Link)
+	case state != nil && state.State == mirror.Fenced:
+		return errcode.PolicyViolation.Errorf("Topic '%s' is fenced, because another cluster takes it over. Add partitions there.", name)
+	}
+	return nil
+}
+
+// checkNodesKnowMirrors refuses the first step towards a read-only topic while a node would accept writes to it.
+func (m *Manager) checkNodesKnowMirrors() error {
+	for _, b := range m.image.Brokers() {
+		if _, ok := b.Endpoint(metadata.MirrorEndpoint); !ok {
+			return errcode.UnsupportedVersion.Errorf("Storage node %d runs a release without mirroring, and would accept writes to a mirror. "+
+				"Upgrade it, or unregister it if it is gone.", b.ID)
+		}
+	}
+	return nil
+}
+
+// checkKnowsMirrors keeps such a node out while there are links or read-only topics.
+func (m *Manager) checkKnowsMirrors(req *kmsg.BrokerRegistrationRequest) error {
+	if slices.ContainsFunc(req.Listeners, func(l kmsg.BrokerRegistrationRequestListener) bool { return l.Name == metadata.MirrorEndpoint }) {
+		return nil
+	}
+	const refusal = "The node runs a release without mirroring, and the cluster has %s. Upgrade the node, or %s."
+	if links := m.image.Mirrors().Links(); len(links) > 0 {
+		return errcode.UnsupportedVersion.Errorf(refusal, "the link "+links[0].Name, "end the mirrors and delete the links")
+	}
+	for id, state := range m.image.Mirrors().Topics() {
+		if state.HoldsClients() && m.image.Topic(id) != nil {
+			return errcode.UnsupportedVersion.Errorf(refusal, "fenced topics", "unfence or delete them")
+		}
+	}
+	return nil
+}

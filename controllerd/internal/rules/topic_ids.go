@@ -1,0 +1,57 @@
+package rules
+
+import (
+	"cmp"
+	"encoding/binary"
+	"hash/crc32"
+	"maps"
+	"slices"
+	"strconv"
+
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// A mirror must not take an id that a topic of this cluster has had, because leftovers on disks and in the object store go by id.
+// The ids that the cluster generates end in a checksum of its cluster id, so it recognizes them without a list. It lists only the
+// others when they are deleted: those of mirrors, of topics that were taken over, and of topics from older releases.
+
+const (
+	idChecksumAt = 12
+	// maxUsedIDs bounds that list. The oldest are forgotten, whose leftovers have had the longest time to be removed.
+	maxUsedIDs = 10_000
+)
+
+func (m *Manager) newTopicID() uuid.UUID { return m.withChecksum(m.newID()) }
+
+func (m *Manager) withChecksum(id uuid.UUID) uuid.UUID {
+	binary.BigEndian.PutUint32(id[idChecksumAt:], crc32.ChecksumIEEE(append([]byte(m.image.ClusterID()), id[:idChecksumAt]...)))
+	return id
+}
+
+func (m *Manager) hasUsedTopicID(id uuid.UUID) bool {
+	_, listed := m.image.Config(metadata.ResourceMirror, mirror.UsedIDsResource)[id.String()]
+	return listed || id == m.withChecksum(id) || m.image.Topic(id) != nil || m.image.Mirrors().Topic(id) != nil
+}
+
+// retire returns the records that go with the deletion of topics: they remove their mirror states, and remember their ids.
+func (m *Manager) retire(ids []uuid.UUID) (records []metarecord.Record) {
+	added := 0
+	for _, id := range ids {
+		records = append(records, m.removeMirrorResource(mirror.TopicResource(id))...)
+		if id != m.withChecksum(id) {
+			records = append(records, mirrorRecord(mirror.UsedIDsResource, id.String(), new(strconv.FormatInt(m.now.UnixMilli(), 10))))
+			added++
+		}
+	}
+	used := m.image.Config(metadata.ResourceMirror, mirror.UsedIDsResource)
+	if excess := min(len(used)+added-maxUsedIDs, len(used)); excess > 0 {
+		oldest := slices.SortedFunc(maps.Keys(used), func(a, b string) int { return cmp.Or(cmp.Compare(used[a], used[b]), cmp.Compare(a, b)) })
+		for _, id := range oldest[:excess] {
+			records = append(records, mirrorRecord(mirror.UsedIDsResource, id, nil))
+		}
+	}
+	return records
+}

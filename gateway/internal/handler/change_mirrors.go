@@ -1,0 +1,87 @@
+package handler
+
+import (
+	"context"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/mirror"
+)
+
+// changeMirrors forwards the mirror.Changes that the client may ask for. The response has the order of the request.
+func (h *Handlers) changeMirrors(ctx context.Context, r *Request, q *kmsg.IncrementalAlterConfigsRequest) kmsg.Response {
+	errs := make([]error, len(q.Resources))
+	allowed := mirror.Request(q.ValidateOnly)
+	var places []int
+	for i := range q.Resources {
+		c, err := mirror.ParseChange(&q.Resources[i])
+		if err == nil {
+			err = h.authorizeMirrorChange(r, &c)
+		}
+		if errs[i] = err; err != nil {
+			continue
+		}
+		allowed.Resources, places = append(allowed.Resources, q.Resources[i]), append(places, i)
+		if !q.ValidateOnly {
+			h.Logger.Info("a client is changing a link or a mirror", "action", c.Action, "link", c.LinkName, "topic", c.Topic,
+				"principal", r.Conn.Principal, "host", r.Conn.Host)
+		}
+	}
+	for i, err := range h.forwardMirrorChanges(ctx, allowed) {
+		errs[places[i]] = err
+	}
+	resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
+	for i, x := range q.Resources {
+		out := kmsg.IncrementalAlterConfigsResponseResource{ResourceType: x.ResourceType, ResourceName: x.ResourceName}
+		if errs[i] != nil {
+			out.ErrorCode, out.ErrorMessage = int16(errcode.Of(errs[i])), new(errcode.Text(errs[i]))
+		}
+		resp.Resources = append(resp.Resources, out)
+	}
+	return resp
+}
+
+func (h *Handlers) forwardMirrorChanges(ctx context.Context, q *kmsg.IncrementalAlterConfigsRequest) []error {
+	if len(q.Resources) == 0 {
+		return nil
+	}
+	resp, err := h.ChangeOwnResource(ctx, q)
+	if err != nil {
+		return slices.Repeat([]error{err}, len(q.Resources))
+	}
+	return mirror.Errors(resp)
+}
+
+func (h *Handlers) authorizeMirrorChange(r *Request, c *mirror.Change) error {
+	switch c.Action.Scope() {
+	case mirror.OfLink:
+		return h.authorizeLink(r, c.Link)
+	case mirror.OfTopic:
+		cuts := slices.ContainsFunc(c.Partitions, func(p mirror.PartitionChange) bool { return p.CutOffset != nil })
+		switch {
+		case r.Access.Denies(acl.Alter, acl.Topic, c.Topic):
+			return errcode.TopicAuthorizationFailed.Errorf("The action %s needs Alter permission on the topic.", c.Action)
+		case c.Action == mirror.Resync && (c.Recreate || cuts) && r.Access.Denies(acl.Delete, acl.Topic, c.Topic):
+			return errcode.TopicAuthorizationFailed.Errorf("A resync that drops records needs Delete permission on the topic.")
+		}
+		return nil
+	default:
+		return errcode.ClusterAuthorizationFailed.Errorf("Only mirroring instances may ask for the action %s.", c.Action)
+	}
+}
+
+// authorizeLink decides whether the client may change links. The link is the one that it proposes, or nil.
+func (h *Handlers) authorizeLink(r *Request, link *mirror.Link) error {
+	if r.Conn.Tenant != "" || r.Access.Denies(acl.Alter, acl.Cluster, acl.ClusterName) {
+		return errcode.ClusterAuthorizationFailed.Errorf("Changing a link needs Alter permission on the cluster, and is not for tenants.")
+	}
+	// Anybody could otherwise have the stored password sent to an address of their own.
+	if link != nil && link.Credentials != "" && h.Authorizer == nil && !isLoopback(r) {
+		return errcode.ClusterAuthorizationFailed.Errorf("The cluster has no authorizer, so a link with credentials needs a loopback " +
+			"connection: run the command on a gateway's host.")
+	}
+	return nil
+}

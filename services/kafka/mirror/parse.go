@@ -1,0 +1,101 @@
+package mirror
+
+import (
+	"encoding/json"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+)
+
+// Scope says what an action is about, and so who may ask for it.
+type Scope int
+
+// The scopes.
+const (
+	Unknown Scope = iota
+	// OfLink needs the operator's rights, OfTopic rights on the topic.
+	OfLink
+	OfTopic
+	// OfInstance is only for mirroring instances.
+	OfInstance
+)
+
+// Scope returns the action's scope.
+func (a Action) Scope() Scope {
+	switch a {
+	case CreateLink, AlterLink, DeleteLink, Reverse:
+		return OfLink
+	case Pause, Resume, Promote, FailOver, Resync, Fence, Unfence:
+		return OfTopic
+	case Identify, Follow, RaiseEpochs, StopPartitions, ConfirmCut, Seal, Finish, Remember:
+		return OfInstance
+	default:
+		return Unknown
+	}
+}
+
+// NamesTopic reports whether the action takes Change.Topic. The others change a link.
+func (a Action) NamesTopic() bool {
+	return !slices.Contains([]Action{CreateLink, AlterLink, DeleteLink, Identify, Remember}, a)
+}
+
+// IsChange reports whether a request has only changes of links and mirrors.
+func IsChange(req *kmsg.IncrementalAlterConfigsRequest) bool {
+	other := func(r kmsg.IncrementalAlterConfigsRequestResource) bool { return r.ResourceType != ResourceType }
+	return len(req.Resources) > 0 && !slices.ContainsFunc(req.Resources, other)
+}
+
+// ParseChange decodes one resource of a Request and checks its form. LinkName is then set if Link is.
+func ParseChange(r *kmsg.IncrementalAlterConfigsRequestResource) (Change, error) {
+	var c Change
+	if len(r.Configs) != 1 || r.Configs[0].Name != ChangeKey || r.Configs[0].Op != kmsg.IncrementalAlterConfigOpSet || r.Configs[0].Value == nil {
+		return c, errcode.InvalidRequest.Errorf("A change of a link or a mirror must set the one config %q.", ChangeKey)
+	}
+	if err := json.Unmarshal([]byte(*r.Configs[0].Value), &c); err != nil {
+		return Change{}, errcode.InvalidRequest.Errorf("The change is malformed: %.200s.", err.Error())
+	}
+	c.Topic = r.ResourceName
+	if c.Link != nil && c.Link.Name != "" {
+		c.LinkName = c.Link.Name
+	}
+	switch {
+	case c.Action.Scope() == Unknown:
+		return Change{}, errcode.InvalidRequest.Errorf("There is no action %.40q on links or mirrors.", c.Action)
+	case c.Action.NamesTopic() && c.Topic == "":
+		return Change{}, errcode.InvalidRequest.Errorf("The action %s needs the name of a topic.", c.Action)
+	case c.Link == nil && (c.Action == CreateLink || c.Action == AlterLink || c.Action == Identify):
+		return Change{}, errcode.InvalidRequest.Errorf("The action %s needs a link.", c.Action)
+	}
+	return c, checkPartitions(c.Partitions)
+}
+
+func checkPartitions(partitions []PartitionChange) error {
+	seen := make(map[int32]bool, len(partitions))
+	for _, p := range partitions {
+		switch {
+		case p.Number < 0 || seen[p.Number]:
+			return errcode.InvalidRequest.Errorf("Partition %d is negative or is listed twice.", p.Number)
+		case p.StartOffset < 0 || p.CutOffset != nil && *p.CutOffset < 0:
+			return errcode.InvalidRequest.Errorf("Partition %d has a negative offset.", p.Number)
+		}
+		seen[p.Number] = true
+	}
+	return nil
+}
+
+// Errors returns the outcome of each change of a Request: nil, or an errcode error.
+func Errors(resp *kmsg.IncrementalAlterConfigsResponse) []error {
+	errs := make([]error, len(resp.Resources))
+	for i, r := range resp.Resources {
+		switch code := errcode.Code(r.ErrorCode); {
+		case code == errcode.None:
+		case r.ErrorMessage == nil:
+			errs[i] = code.WithMessage()
+		default:
+			errs[i] = code.Errorf("%s", *r.ErrorMessage)
+		}
+	}
+	return errs
+}
