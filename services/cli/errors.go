@@ -87,7 +87,7 @@ func (s *session) nextStep(err error) string {
 	case is(kerr.PolicyViolation) && s.cmd.Name() == "trim":
 		return "Only a topic whose cleanup.policy includes delete can be trimmed, and only while it is not protected from deletion."
 	case is(kerr.PolicyViolation) && s.cmd.Name() == "produce": // The client drops the broker's message.
-		return "A tenant may have reached a limit: see 'chancery tenants usage'."
+		return "The topic may be a mirror, or a tenant may have reached a limit: see 'chancery mirrors list' and 'chancery tenants usage'."
 	case is(syscall.EPIPE) && s.cmd.Name() == "consume":
 		return "Records that the pipe had taken may be committed unread: use --limit instead of head."
 	case is(kerr.SecurityDisabled):
@@ -98,6 +98,8 @@ func (s *session) nextStep(err error) string {
 		return "Run 'chancery diagnose' to find out why."
 	case is(report.ErrUnsupported) && s.cmd.Parent().Name() == "balancer":
 		return "The cluster has no balancer: that needs Chancery 0.5 or later, on its gateways and controllers."
+	case is(report.ErrUnsupported) && (s.cmd.Parent().Name() == "links" || s.cmd.Parent().Name() == "mirrors"):
+		return "Run this command on the destination, which must be Chancery 0.6 or later."
 	case is(report.ErrUnsupported):
 		return "Kafka's protocol has no such figures: this command needs a current Chancery."
 	case is(context.DeadlineExceeded):

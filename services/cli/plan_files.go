@@ -18,6 +18,14 @@ import (
 
 // saveState writes a new file in the user's state directory.
 func (s *session) saveState(kind string, value any) (path string, err error) {
+	if path, err = s.newStatePath(kind, ".json"); err != nil {
+		return "", err
+	}
+	return path, saveJSON(path, value)
+}
+
+// newStatePath returns an unused name in the user's state directory, which it creates.
+func (s *session) newStatePath(kind, extension string) (string, error) {
 	base, home := s.Getenv("XDG_STATE_HOME"), s.Getenv("HOME")
 	if base+home == "" {
 		return "", errors.New("neither HOME nor XDG_STATE_HOME is set")
@@ -26,8 +34,7 @@ func (s *session) saveState(kind string, value any) (path string, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", err
 	}
-	path = filepath.Join(dir, kind+time.Now().Format("-20060102-150405.000000")+".json")
-	return path, saveJSON(path, value)
+	return filepath.Join(dir, kind+time.Now().Format("-20060102-150405.000000")+extension), nil
 }
 
 // saveJSON never replaces other contents: running a command twice would lose the way back.

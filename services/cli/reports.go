@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -23,7 +22,7 @@ func reportRows[T any](ctx context.Context, s *session, kind report.Kind[T], q r
 		}
 	}
 	result, err := kind.Get(ctx, s.client, q)
-	s.warn(errors.Join(mapped(result.Missing, errors.New)...))
+	s.warnMissing(result.Missing)
 	if result.Omitted > 0 {
 		s.say("The first %d of %d %s; --limit 0 shows all.", len(result.Rows), len(result.Rows)+result.Omitted, strings.ReplaceAll(string(kind), "-", " "))
 	}

@@ -27,11 +27,10 @@ func changeAndReport[T any](ctx context.Context, a *Admin, change *kmsg.Incremen
 	if _, err := kind.Get(ctx, a.client, report.Query{Limit: 1}); err != nil {
 		return nil, err
 	}
-	cluster, err := kmsg.NewPtrDescribeClusterRequest().RequestWith(ctx, a.client)
-	if err != nil || len(cluster.Brokers) == 0 {
-		return nil, cmp.Or(err, errors.New("the cluster has no live node; use a gateway's admin port (--admin)"))
+	gateway, err := a.oneGateway(ctx) // Another one might not show the change yet.
+	if err != nil {
+		return nil, err
 	}
-	gateway := a.client.Broker(int(cluster.Brokers[0].NodeID)) // Another one might not show the change yet.
 	resp, err := change.RequestWith(ctx, gateway)
 	if err != nil {
 		return nil, err
@@ -43,4 +42,13 @@ func changeAndReport[T any](ctx context.Context, a *Admin, change *kmsg.Incremen
 	}
 	result, err := kind.Get(ctx, gateway, q)
 	return result.Rows, err
+}
+
+// oneGateway returns a connection over which requests go as they are.
+func (a *Admin) oneGateway(ctx context.Context) (kmsg.Requestor, error) {
+	cluster, err := kmsg.NewPtrDescribeClusterRequest().RequestWith(ctx, a.client)
+	if err != nil || len(cluster.Brokers) == 0 {
+		return nil, cmp.Or(err, errors.New("the cluster has no live node; use a gateway's admin port (--admin)"))
+	}
+	return a.client.Broker(int(cluster.Brokers[0].NodeID)), nil
 }

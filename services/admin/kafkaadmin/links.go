@@ -1,0 +1,54 @@
+package kafkaadmin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/report"
+)
+
+// Links returns the links to other clusters, and a sentence for each mirroring instance that did not answer.
+func (a *Admin) Links(ctx context.Context) (links []report.MirrorLink, missing []string, err error) {
+	result, err := report.Links.Get(ctx, a.client, report.Query{})
+	return result.Rows, result.Missing, err
+}
+
+// Link returns one link.
+func (a *Admin) Link(ctx context.Context, name string) (link report.MirrorLink, missing []string, err error) {
+	links, missing, err := a.Links(ctx)
+	if err != nil {
+		return link, nil, err
+	}
+	i := slices.IndexFunc(links, func(l report.MirrorLink) bool { return l.Name == name })
+	if i < 0 {
+		return link, nil, &Error{kerr.ResourceNotFound, fmt.Sprintf("there is no link %q", name)}
+	}
+	return links[i], missing, nil
+}
+
+// PreviewLink has a mirroring instance connect to a link's source, and returns the topics that the link selects there.
+func (a *Admin) PreviewLink(ctx context.Context, link mirror.Link) ([]report.SourceTopic, error) {
+	result, err := report.LinkPreview.Get(ctx, a.client, report.Query{ProposedLink: &link})
+	return whole(result, err)
+}
+
+// ChangeLink creates, alters or deletes a link.
+func (a *Admin) ChangeLink(ctx context.Context, action mirror.Action, link mirror.Link, validateOnly bool) error {
+	change := mirror.Change{Action: action, Link: &link, LinkName: link.Name}
+	_, err := changeAndReport(ctx, a, mirror.Request(validateOnly, change), report.Links, report.Query{Limit: 1})
+	return err
+}
+
+// whole turns the missing parts of a report into an error.
+func whole[T any](result report.Result[T], err error) ([]T, error) {
+	errs := []error{err}
+	for _, sentence := range result.Missing {
+		errs = append(errs, errors.New(sentence))
+	}
+	return result.Rows, errors.Join(errs...)
+}

@@ -1,0 +1,168 @@
+package kafkaadmin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/report"
+)
+
+// Mirror is a topic that is or was a mirror, or is fenced, with the totals of its partitions. The figures of lag are nil unless
+// they are known for every partition of a topic that is still a mirror.
+type Mirror struct {
+	report.Mirror
+	LagRecords     *int64   `json:"lag_records"`
+	LagSeconds     *float64 `json:"lag_seconds"`
+	CatchUpSeconds *float64 `json:"catch_up_seconds"`
+	BytesPerSec    float64  `json:"bytes_per_sec"`
+	Stopped        int      `json:"stopped_partitions"`
+}
+
+// CaughtUpLag is the lag up to which a mirror counts as caught up. Under steady writes the lag in records is never 0.
+const CaughtUpLag = 2 * time.Second
+
+// SummarizeMirror adds up a topic's partitions.
+func SummarizeMirror(row report.Mirror) Mirror {
+	m := Mirror{Mirror: row}
+	if !row.IsMirror() {
+		return m
+	}
+	m.LagRecords, m.LagSeconds, m.CatchUpSeconds = new(int64), new(float64), new(float64)
+	longest := func(seconds *float64, ms int64) *float64 {
+		if seconds == nil || ms < 0 {
+			return nil
+		}
+		return new(max(*seconds, float64(ms)/1000))
+	}
+	for _, c := range row.Copies {
+		m.LagRecords, m.LagSeconds = sum(m.LagRecords, known(c.LagRecords())), longest(m.LagSeconds, c.LagMs)
+		if c.LagRecords() != 0 {
+			m.CatchUpSeconds = longest(m.CatchUpSeconds, c.CatchUpMs)
+		}
+		m.BytesPerSec += max(c.BytesPerSec, 0)
+		if c.Stop != nil {
+			m.Stopped++
+		}
+	}
+	return m
+}
+
+// CaughtUp reports whether the mirror is at most CaughtUpLag behind its source.
+func (m *Mirror) CaughtUp() bool {
+	return m.Stopped == 0 && m.LagSeconds != nil && *m.LagSeconds <= CaughtUpLag.Seconds()
+}
+
+// Status is the topic's state, or what is wrong with it.
+func (m *Mirror) Status() string {
+	switch {
+	case m.Stopped > 0:
+		return "stopped"
+	case m.State == mirror.Mirroring && slices.ContainsFunc(m.Copies, func(c report.Copy) bool { return c.Error != "" }):
+		return "retrying"
+	case m.State == mirror.Mirroring && !m.CaughtUp():
+		return "catching-up"
+	}
+	return string(m.State)
+}
+
+// Problem says why a partition does not advance; empty if it does.
+func Problem(c *report.Copy) string {
+	if c.Stop != nil {
+		return string(c.Stop.Reason) + ": " + c.Stop.Detail
+	}
+	return c.Error
+}
+
+// Mirrors returns the topics of a link, or of all for "", and a sentence for each mirroring instance that did not answer.
+func (a *Admin) Mirrors(ctx context.Context, link string, topics ...string) (mirrors []Mirror, missing []string, err error) {
+	result, err := report.Mirrors.Get(ctx, a.client, report.Query{Link: link, Topics: topics})
+	for _, row := range result.Rows {
+		mirrors = append(mirrors, SummarizeMirror(row))
+	}
+	slices.SortFunc(mirrors, func(a, b Mirror) int { return cmp.Compare(a.Name, b.Name) })
+	return mirrors, result.Missing, err
+}
+
+// ChangeMirrors asks for changes of topics, and returns the topics whose change was accepted. The error is about the others.
+func (a *Admin) ChangeMirrors(ctx context.Context, validateOnly bool, changes ...mirror.Change) (accepted []string, err error) {
+	if len(changes) == 0 {
+		return nil, nil
+	}
+	req := mirror.Request(validateOnly, changes...)
+	gateway, err := a.oneGateway(ctx) // The client would split the request, and lose its order.
+	if err != nil {
+		return nil, err
+	}
+	resp, err := req.RequestWith(ctx, gateway)
+	if err != nil {
+		return nil, err
+	}
+	errs, err := mirror.Refusals(req, resp)
+	for i, refusal := range errs {
+		if errs[i] = about("topic", changes[i].Topic, refusal); refusal == nil {
+			accepted = append(accepted, changes[i].Topic)
+		}
+	}
+	return accepted, errors.Join(append(errs, err)...)
+}
+
+// Change returns a change of this very topic, and not of another that takes its name.
+func (m *Mirror) Change(action mirror.Action) mirror.Change {
+	return mirror.Change{Action: action, Topic: m.Name, TopicID: m.TopicID}
+}
+
+// Resumption returns the change that lets a paused mirror go on, or takes back a promotion or a fence.
+func (m *Mirror) Resumption() mirror.Change {
+	if m.State == mirror.Fenced {
+		return m.Change(mirror.Unfence)
+	}
+	return m.Change(mirror.Resume)
+}
+
+// Failover returns the change for a failover. It keeps what is known of the source's ends, which only the instances' memory has.
+func (m *Mirror) Failover() mirror.Change {
+	change := m.Change(mirror.FailOver)
+	for _, c := range m.Copies {
+		if c.SourceEnd >= 0 {
+			change.Partitions = append(change.Partitions, mirror.PartitionChange{Number: c.Number, Partition: mirror.Partition{SourceEndOffset: &c.SourceEnd}})
+		}
+	}
+	return change
+}
+
+// Ended reports whether the topic is an ordinary one again.
+func (m *Mirror) Ended() bool { return m.State == mirror.Promoted || m.State == mirror.FailedOver }
+
+// Loss is what a failover leaves behind in one partition.
+type Loss struct {
+	TopicPartition
+	// EndOffset is where the mirror ends.
+	EndOffset *int64 `json:"end_offset"`
+	// NotCopied counts the offsets up to the source's last known end. The source may have taken more before it failed.
+	NotCopied *int64 `json:"not_copied"`
+	// Aborted lists the first of the transactions that were open.
+	Aborted      []mirror.Transaction `json:"aborted"`
+	AbortedCount int                  `json:"aborted_count"`
+}
+
+// Losses returns what a failover has left behind in each partition, or would now.
+func (m *Mirror) Losses() []Loss {
+	losses := make([]Loss, len(m.Copies))
+	for i, c := range m.Copies {
+		l := Loss{TopicPartition: TopicPartition{Topic: m.Name, Partition: c.Number}, EndOffset: known(c.EndOffset), NotCopied: known(c.LagRecords())}
+		if c.End != nil {
+			l.EndOffset, l.NotCopied, l.Aborted, l.AbortedCount = &c.End.Offset, nil, c.End.Aborted, c.End.AbortedCount
+			if m.State == mirror.Promoted {
+				l.NotCopied = new(int64)
+			} else if c.SourceEndOffset != nil {
+				l.NotCopied = new(max(*c.SourceEndOffset-c.End.Offset, 0))
+			}
+		}
+		losses[i] = l
+	}
+	return losses
+}

@@ -1,0 +1,317 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/units"
+)
+
+func (e Env) links() *cobra.Command {
+	return noun("links", "Connect this cluster to another Kafka, whose topics it mirrors",
+		e.linksList(), e.linksDescribe(), e.linksCreate(), e.linksAlter(), e.linksDelete())
+}
+
+func linkNames(ctx context.Context, s *session, _ []string) []string {
+	links, _, _ := s.admin.Links(ctx)
+	return mapped(links, func(l report.MirrorLink) string { return l.Name })
+}
+
+func (s *session) warnMissing(sentences []string) {
+	s.warn(errors.Join(mapped(sentences, errors.New)...))
+}
+
+// ageOf formats the time since Unix milliseconds, of which 0 or less means never.
+func ageOf(ms int64) string {
+	if ms <= 0 {
+		return ""
+	}
+	return since(new(time.UnixMilli(ms)))
+}
+
+func linkStatus(l *report.MirrorLink) string {
+	switch {
+	case l.Instance < 0:
+		return "no-instance"
+	case l.Error != "":
+		return "failing"
+	case l.ContactMs == 0:
+		return "connecting"
+	}
+	return "connected"
+}
+
+func selectionText(s mirror.Selection) string {
+	text := strings.Join(s.Include, " ")
+	if text != "" && len(s.Exclude) > 0 {
+		text += ", except " + strings.Join(s.Exclude, " ")
+	}
+	return text
+}
+
+func (e Env) linksList() *cobra.Command {
+	return e.build(command{
+		use: "list", short: "List the links", examples: []string{"links list"},
+		run: func(ctx context.Context, s *session, _ []string) error {
+			links, missing, err := s.admin.Links(ctx)
+			s.warnMissing(missing)
+			return list(s, "links", links, err, "LINK STATUS SOURCE TOPICS TENANT | CREDENTIALS LAST-CONTACT ERROR", func(l report.MirrorLink) row {
+				return row{l.Name, linkStatus(&l), l.Source, selectionText(l.Topics), l.Tenant, l.Credentials, ageOf(l.ContactMs), l.Error}
+			})
+		},
+	})
+}
+
+func (e Env) linksDescribe() *cobra.Command {
+	return e.build(command{
+		use: "describe LINK", short: "Show a link's settings, its topics, and what it leaves out", complete: linkNames,
+		long:     "OFFSETS-AGE is how long ago the group offsets that this cluster has were read at the source.",
+		examples: []string{"links describe old"},
+		run: func(ctx context.Context, s *session, args []string) error {
+			l, missing, err := s.admin.Link(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			s.warnMissing(missing)
+			mirrors, _, err := s.admin.Mirrors(ctx, l.Name)
+			if err != nil {
+				return err
+			}
+			rate := ""
+			if l.BytesPerSec > 0 {
+				rate = perSecond(float64(l.BytesPerSec))
+			}
+			configs := mapped(slices.Sorted(maps.Keys(l.Configs)), func(key string) string { return key + "=" + units.Readable(key, l.Configs[key]) })
+			summary := fields("LINK STATUS ERROR SOURCE SOURCE-CLUSTER CREDENTIALS TENANT TOPICS GROUPS ACLS QUOTAS CONFIGS RATE LAST-CONTACT "+
+				"GROUPS-FOLLOWED OFFSETS-AGE USERS-WITHOUT-LOGIN", row{
+				l.Name, linkStatus(&l), l.Error, l.Source, l.SourceClusterID, l.Credentials, l.Tenant, selectionText(l.Topics), selectionText(l.Groups),
+				selectionText(l.ACLs), selectionText(l.Quotas), configs, rate, ageOf(l.ContactMs), l.GroupsFollowed, ageOf(l.OffsetsMs), l.UsersWithoutLogin,
+			})
+			skipped := tableOf(l.Skipped, "LEFT-OUT NAME REASON", func(k report.Skipped) row { return row{k.Kind, k.Name, k.Reason} })
+			return s.print(struct {
+				report.MirrorLink
+				Mirrors []kafkaadmin.Mirror `json:"mirrors"`
+			}{l, mirrors}, summary, mirrorTable(mirrors), skipped)
+		},
+	})
+}
+
+// linkFlags are the settings of a link, as changes to those that it has.
+type linkFlags struct {
+	changes           []func(*mirror.Link)
+	dryRun, unchecked bool
+}
+
+// parsed adds a flag whose value is checked at once, and applied later.
+func (l *linkFlags) parsed(f *pflag.FlagSet, name, short, usage string, parse func(text string) (func(*mirror.Link), error)) {
+	f.FuncP(name, short, usage, func(text string) error {
+		change, err := parse(text)
+		l.changes = append(l.changes, change)
+		return err
+	})
+}
+
+// expressions adds a repeatable flag that replaces a list. An empty value leaves the list empty.
+func (l *linkFlags) expressions(f *pflag.FlagSet, name, usage string, list func(*mirror.Link) *[]string) {
+	var given []string
+	l.parsed(f, name, "", usage+"; repeatable", func(text string) (func(*mirror.Link), error) {
+		if text != "" {
+			given = append(given, text)
+		}
+		_, err := mirror.Selection{Include: []string{text}}.Compile()
+		return func(link *mirror.Link) { *list(link) = given }, err
+	})
+}
+
+func (l *linkFlags) add(f *pflag.FlagSet) {
+	l.parsed(f, "source", "", "`HOST:PORT,...` of the other cluster", func(text string) (func(*mirror.Link), error) {
+		return func(link *mirror.Link) { link.Source = mapped(strings.Split(text, ","), strings.TrimSpace) }, nil
+	})
+	l.parsed(f, "credentials", "", "connect with the client properties in `NAME`.properties, in mirroring.credentials.dir", func(text string) (func(*mirror.Link), error) {
+		return func(link *mirror.Link) { link.Credentials = text }, nil
+	})
+	l.expressions(f, "topics", "mirror the topics that a `REGEXP` matches", func(k *mirror.Link) *[]string { return &k.Topics.Include })
+	l.expressions(f, "exclude-topics", "except those that a `REGEXP` matches", func(k *mirror.Link) *[]string { return &k.Topics.Exclude })
+	l.expressions(f, "groups", "copy the offsets of the groups that a `REGEXP` matches, '' for none (default: all)", func(k *mirror.Link) *[]string { return &k.Groups.Include })
+	l.expressions(f, "exclude-groups", "except those that a `REGEXP` matches", func(k *mirror.Link) *[]string { return &k.Groups.Exclude })
+	l.expressions(f, "acls", "copy the ACLs of the principals that a `REGEXP` matches, such as 'User:.*'", func(k *mirror.Link) *[]string { return &k.ACLs.Include })
+	l.expressions(f, "quotas", "copy the quotas of the users and client ids that a `REGEXP` matches", func(k *mirror.Link) *[]string { return &k.Quotas.Include })
+	l.parsed(f, "from", "", "where new mirrors begin: start, end or a `TIME`, such as -7d (default start)", parseLinkStart)
+	l.parsed(f, "rate", "", "copy at most `BYTES` a second, such as 50MB; 0 for no limit", func(text string) (_ func(*mirror.Link), err error) {
+		var rate int64
+		if text != "0" {
+			rate, err = parseRate(text)
+		}
+		return func(link *mirror.Link) { link.BytesPerSec = rate }, err
+	})
+	l.parsed(f, "replication-factor", "r", "`N` replicas for new mirrors (default: the cluster's default.replication.factor)", func(text string) (func(*mirror.Link), error) {
+		n, err := strconv.ParseUint(text, 10, 15)
+		if err != nil {
+			err = errors.New("want a number of replicas")
+		}
+		return func(link *mirror.Link) { link.ReplicationFactor = int16(n) }, err
+	})
+	l.parsed(f, "config", "c", "a config of new mirrors as `KEY=VALUE`, in place of the source's; repeatable", parseLinkConfig)
+	f.BoolVar(&l.dryRun, "dry-run", false, "only connect to the source, and list the topics that the link selects")
+	f.BoolVar(&l.unchecked, "unchecked", false, "do not connect to the source first")
+}
+
+func parseLinkStart(text string) (func(*mirror.Link), error) {
+	position, err := kafkaadmin.ParsePosition(text, time.Now())
+	at, isTime := position.Time()
+	start := at.UnixMilli()
+	switch {
+	case isTime:
+	case position == kafkaadmin.AtOffset(0):
+		start = mirror.Earliest
+	case position == kafkaadmin.BeforeEnd(0):
+		start = mirror.Latest
+	default:
+		err = errors.New("want start, end, a time ago (-7d), a date (2026-03-01) or Unix milliseconds (@1772375400000)")
+	}
+	return func(link *mirror.Link) { link.StartMs = start }, err
+}
+
+// parseLinkConfig takes an empty value for the removal of the key.
+func parseLinkConfig(text string) (func(*mirror.Link), error) {
+	key, value, ok := strings.Cut(text, "=")
+	if !ok || key == "" {
+		return nil, errors.New("want KEY=VALUE")
+	}
+	if value == "" {
+		return func(link *mirror.Link) { delete(link.Configs, key) }, nil
+	}
+	value, err := units.Plain(key, value)
+	return func(link *mirror.Link) {
+		if link.Configs == nil {
+			link.Configs = map[string]string{}
+		}
+		link.Configs[key] = value
+	}, err
+}
+
+// linkOutcome is the output of a link's creation or change.
+type linkOutcome struct {
+	outcome
+	Topics []report.SourceTopic `json:"topics"`
+}
+
+// apply has the controller check the link before the source is dialled, and stores it only if the source answers.
+func (l *linkFlags) apply(ctx context.Context, s *session, action mirror.Action, link mirror.Link, status string) error {
+	for _, change := range l.changes {
+		change(&link)
+	}
+	if err := s.admin.ChangeLink(ctx, action, link, true); err != nil {
+		return err
+	}
+	out := linkOutcome{outcome: outcome{link.Name, "valid"}}
+	if !l.unchecked {
+		var err error
+		if out.Topics, err = s.admin.PreviewLink(ctx, link); err != nil {
+			return errors.Join(err, errors.New("nothing was changed; --unchecked stores a link whose source is away"))
+		}
+		if len(out.Topics) == 0 {
+			s.say("warning: no topic at the source matches %s; it is a regular expression for the whole name", selectionText(link.Topics))
+		}
+	}
+	if !l.dryRun {
+		if err := s.admin.ChangeLink(ctx, action, link, false); err != nil {
+			return err
+		}
+		out.Status = status
+		defer s.note("To follow the copying: %s", s.suggest("chancery mirrors list --link "+shellWord(link.Name)))
+	}
+	return s.print(out, table{header: "LINK STATUS", rows: []row{{out.Name, out.Status}}},
+		tableOf(out.Topics, "TOPIC PARTITIONS RECORDS LEFT-OUT", func(t report.SourceTopic) row { return row{t.Topic, t.Partitions, t.Records, t.Skipped} }))
+}
+
+func (e Env) linksCreate() *cobra.Command {
+	var flags linkFlags
+	link := mirror.Link{StartMs: mirror.Earliest, Groups: mirror.Selection{Include: []string{".*"}}}
+	return e.build(command{
+		use: "create LINK --source HOST:PORT --topics REGEXP", short: "Start to mirror the topics of another cluster", risky: true,
+		long: "The source is Apache Kafka 2.1 or later, or Chancery, and is only read. A REGEXP must match a whole name. Topics that match\n" +
+			"later are mirrored too. The mirrors have the source's offsets, and are read-only until they are promoted.",
+		examples: []string{
+			"links create old --source kafka1:9092 --topics 'orders.*' --dry-run",
+			"links create old --source kafka1:9093 --credentials old --topics '.*' --acls 'User:.*' --tenant acme",
+			"links create archive --source kafka1:9092 --topics events -c remote.storage.enable=true -c retention.ms=365d",
+		},
+		flags: func(f *pflag.FlagSet) {
+			flags.add(f)
+			f.StringVar(&link.Tenant, "tenant", "", "put the topics, groups and ACLs into the tenant `NAME`")
+		},
+		run: func(ctx context.Context, s *session, args []string) error {
+			if err := s.require("source", "topics"); err != nil {
+				return err
+			}
+			if s.cmd.Flags().Changed("tenant") && link.Tenant == "" { // An unset shell variable must not select the whole cluster.
+				return usagef("--tenant is empty")
+			}
+			link.Name = args[0]
+			return flags.apply(ctx, s, mirror.CreateLink, link, "created")
+		},
+	})
+}
+
+func (e Env) linksAlter() *cobra.Command {
+	var flags linkFlags
+	return e.build(command{
+		use: "alter LINK", short: "Change a link's settings", risky: true, complete: linkNames, flags: flags.add,
+		long:     "A flag replaces its whole list, and -c KEY= removes a config. Topics that are mirrored already stay so, with their configs.",
+		examples: []string{"links alter old --rate 20MB", "links alter old --topics 'orders.*' --topics payments"},
+		run: func(ctx context.Context, s *session, args []string) error {
+			if len(flags.changes) == 0 {
+				return usagef("nothing to change: want a flag such as --topics or --rate")
+			}
+			old, _, err := s.admin.Link(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			return flags.apply(ctx, s, mirror.AlterLink, old.Link, "altered")
+		},
+	})
+}
+
+func (e Env) linksDelete() *cobra.Command {
+	var dryRun, ifExists bool
+	return e.build(command{
+		use: "delete LINK", short: "Delete a link", destructive: true, complete: linkNames,
+		long: "No record is deleted. The link's mirrors must have been promoted, failed over or deleted. To give a mirror up, first take it\n" +
+			"out of the link with 'links alter --exclude-topics', and then delete the topic.",
+		examples: []string{"links delete old"},
+		flags: func(f *pflag.FlagSet) {
+			f.BoolVar(&ifExists, "if-exists", false, "succeed if there is no such link")
+			f.BoolVar(&dryRun, "dry-run", false, "only let the cluster check the request")
+		},
+		run: func(ctx context.Context, s *session, args []string) error {
+			l, _, err := s.admin.Link(ctx, args[0])
+			if ifExists && errors.Is(err, kerr.ResourceNotFound) {
+				return s.done("LINK", "absent", nil, args[0])
+			}
+			if err == nil {
+				err = s.admin.ChangeLink(ctx, mirror.DeleteLink, l.Link, dryRun)
+			}
+			switch {
+			case err != nil:
+				return fmt.Errorf("link %q was not deleted: %w", args[0], err)
+			case dryRun:
+				return s.done("LINK", "valid", nil, l.Name)
+			}
+			return s.done("LINK", "deleted", nil, l.Name)
+		},
+	})
+}

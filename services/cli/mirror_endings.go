@@ -1,0 +1,174 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/mirror"
+)
+
+// ending is a promotion or a failover.
+type ending struct {
+	mirrorScope
+	execute, noWait bool
+}
+
+func (n *ending) flags(f *pflag.FlagSet) {
+	f.BoolVar(&n.noWait, "no-wait", false, "return once it has begun; the cluster finishes it")
+	executeFlag(f, &n.execute)
+}
+
+// run checks all topics before it changes any, since an application needs all of its topics in one cluster. It returns them as they
+// are afterwards. Those whose end has begun get no change, so that a repeated command only waits.
+func (n *ending) run(ctx context.Context, s *session, mirrors []kafkaadmin.Mirror, change func(*kafkaadmin.Mirror) mirror.Change) ([]kafkaadmin.Mirror, error) {
+	open := slices.DeleteFunc(slices.Clone(mirrors), func(m kafkaadmin.Mirror) bool { return m.Ended() || m.State == mirror.Sealed })
+	if _, err := s.changeMirrors(ctx, true, open, change); err != nil || !n.execute {
+		return mirrors, err
+	}
+	if _, err := s.changeMirrors(ctx, false, open, change); err != nil {
+		return nil, err
+	}
+	n.topics = mapped(mirrors, mirrorName)
+	began, said := time.Now(), map[string]bool{}
+	return n.await(ctx, s, func(now []kafkaadmin.Mirror) (pending string, _ error) {
+		if len(now) < len(mirrors) {
+			return "", errors.New("one of the topics has been deleted")
+		}
+		for _, m := range now {
+			switch {
+			case m.Ended() || m.State == mirror.Fenced || n.noWait && m.HoldsClients():
+			case m.RefusesClients() && time.Since(began) > s.timeout: // Before that, the gateway may only be behind.
+				return "", fmt.Errorf("topic %q is %s again: somebody has taken the promotion back", m.Name, m.State)
+			case m.WaitsFor == "":
+				pending = cmp.Or(pending, fmt.Sprintf("topic %q is %s", m.Name, m.State))
+			default:
+				pending = fmt.Sprintf("topic %q waits for %s", m.Name, m.WaitsFor)
+				// A terminal shows that all the time. A log gets it once, if it lasts.
+				if !isTerminal(s.cmd.ErrOrStderr()) && !said[m.Name] && time.Since(began) > slowEnding {
+					said[m.Name] = true
+					s.say("%s", pending)
+				}
+			}
+		}
+		return pending, nil
+	})
+}
+
+// slowEnding is longer than an ending takes if nothing holds it up.
+const slowEnding = 10 * time.Second
+
+// findMirrors leaves out the fenced topics that a link or a pattern stands for.
+func (n *ending) findMirrors(ctx context.Context, s *session) ([]kafkaadmin.Mirror, error) {
+	mirrors, err := n.find(ctx, s)
+	mirrors = slices.DeleteFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.State == mirror.Fenced && !slices.Contains(n.topics, m.Name) })
+	if err == nil && len(mirrors) == 0 {
+		err = errors.New("these topics are fenced, and no mirrors: run this command on the cluster that mirrors them")
+	}
+	return mirrors, err
+}
+
+func (e Env) mirrorsPromote() *cobra.Command {
+	var n ending
+	var fence bool
+	return e.buildMirror(&n.mirrorScope, true, command{
+		use: "promote [TOPIC...]", short: "Make mirrors writable without losing a record, after a preview", destructive: true,
+		long: "From now on producers and the followed groups wait in this cluster, so switch the clients' address. The topics open when the\n" +
+			"source's offsets stand still, its transactions have ended, and everything is copied. A Chancery source is made read-only.\n" +
+			"Elsewhere the writers must move or stop, or --fence denies them with an ACL, which super users ignore.\n" +
+			"It begins only when the mirrors have caught up. 'mirrors resume' takes it back while it waits. " + patternHelp,
+		examples: []string{"mirrors promote --link old", "mirrors promote --link old --execute", "mirrors promote orders --fence --no-wait --execute"},
+		flags: func(f *pflag.FlagSet) {
+			f.BoolVar(&fence, "fence", false, "deny writes to the topics at the source with an ACL")
+			n.flags(f)
+		},
+		run: func(ctx context.Context, s *session, _ []string) error {
+			mirrors, err := n.findMirrors(ctx, s)
+			if err != nil {
+				return err
+			}
+			if err := n.checkLag(ctx, s, mirrors); err != nil {
+				return err
+			}
+			mirrors, err = n.run(ctx, s, mirrors, func(m *kafkaadmin.Mirror) mirror.Change {
+				change := m.Change(mirror.Promote)
+				change.Fence = fence
+				return change
+			})
+			if err != nil {
+				return err
+			}
+			defer s.previewNote(n.execute)
+			defer s.noteTrouble(mirrors)
+			return s.print(mirrors, mirrorTable(mirrors))
+		},
+	})
+}
+
+// checkLag keeps the writers from waiting for as long as a mirror needs to catch up.
+func (n *ending) checkLag(ctx context.Context, s *session, mirrors []kafkaadmin.Mirror) error {
+	pending, err := untilCaughtUp(mirrors)
+	if pending == "" {
+		return err
+	}
+	if !n.execute {
+		s.say("warning: %s; the promotion would begin only when it has caught up", pending)
+		return nil
+	}
+	began := time.Now()
+	_, err = n.await(ctx, s, func(mirrors []kafkaadmin.Mirror) (string, error) {
+		pending, err := untilCaughtUp(mirrors)
+		if pending != "" && time.Since(began) > s.timeout {
+			err = fmt.Errorf("nothing was changed, because %s: wait with 'chancery mirrors list --wait', or fail over if the source is gone", pending)
+		}
+		return pending, err
+	})
+	return err
+}
+
+func (e Env) mirrorsFailover() *cobra.Command {
+	var n ending
+	return e.buildMirror(&n.mirrorScope, true, command{
+		use: "failover [TOPIC...]", short: "Make mirrors writable without their source, after a preview", destructive: true,
+		long: "What is not copied yet stays behind, and open transactions are aborted. NOT-COPIED counts the offsets up to the source's last\n" +
+			"known end; it may have taken more before it failed. Run it again to see the result once more. " + patternHelp,
+		examples: []string{"mirrors failover --link primary", "mirrors failover --link primary --execute"}, flags: n.flags,
+		run: func(ctx context.Context, s *session, _ []string) error {
+			mirrors, err := n.findMirrors(ctx, s)
+			if err != nil {
+				return err
+			}
+			var lagSeconds float64
+			for _, m := range mirrors {
+				lagSeconds = max(lagSeconds, *cmp.Or(m.LagSeconds, new(float64)))
+			}
+			if mirrors, err = n.run(ctx, s, mirrors, (*kafkaadmin.Mirror).Failover); err != nil {
+				return err
+			}
+			defer s.previewNote(n.execute)
+			if lagSeconds > 0 {
+				defer s.note("What the source had until %s ago is here. Later writes may be missing even where NOT-COPIED is 0.", estimate(lagSeconds))
+			}
+			losses := slices.Concat(mapped(mirrors, func(m kafkaadmin.Mirror) []kafkaadmin.Loss { return m.Losses() })...)
+			aborted := table{header: "PARTITION ABORTED-PRODUCER FIRST-OFFSET"}
+			for _, l := range losses {
+				for _, t := range l.Aborted {
+					aborted.rows = append(aborted.rows, row{l.Name(), t.ProducerID, t.FirstOffset})
+				}
+			}
+			return s.print(losses, tableOf(losses, "PARTITION END NOT-COPIED ABORTED-TRANSACTIONS", func(l kafkaadmin.Loss) row {
+				if !n.execute && l.AbortedCount == 0 {
+					return row{l.Name(), l.EndOffset, l.NotCopied, nil}
+				}
+				return row{l.Name(), l.EndOffset, l.NotCopied, l.AbortedCount}
+			}), aborted)
+		},
+	})
+}

@@ -1,0 +1,222 @@
+package cli
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"chancery.example/chancery.git/services/admin/browse"
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/mirror"
+)
+
+// repairing is a resync or a reversal, which may drop records.
+type repairing struct {
+	save             string
+	discard, execute bool
+}
+
+func (r *repairing) flags(f *pflag.FlagSet) {
+	f.StringVar(&r.save, "save", "", "first write the dropped records to the new `FILE`, for 'chancery produce' (default: a file in ~/.local/state/chancery)")
+	f.BoolVar(&r.discard, "discard", false, "do not save the dropped records")
+	executeFlag(f, &r.execute)
+}
+
+func (r *repairing) run(ctx context.Context, s *session, plans []kafkaadmin.RepairPlan) error {
+	repairs := slices.Concat(mapped(plans, func(p kafkaadmin.RepairPlan) []kafkaadmin.Repair { return p.Repairs })...)
+	change := func(validateOnly bool) error {
+		ctx, cancel := s.step(ctx)
+		defer cancel()
+		_, err := s.admin.ChangeMirrors(ctx, validateOnly, mapped(plans, func(p kafkaadmin.RepairPlan) mirror.Change { return p.Change })...)
+		return err
+	}
+	if r.execute {
+		if err := change(true); err != nil {
+			return err
+		}
+		if err := r.saveDropped(ctx, s, plans); err != nil {
+			return fmt.Errorf("no record was dropped, because they could not be saved: %w", err)
+		}
+		if err := change(false); err != nil {
+			return err
+		}
+	}
+	if len(repairs) > 0 {
+		defer s.previewNote(r.execute)
+	}
+	return list(s, "changes", repairs, nil, "PARTITION REMEDY DROPPED FROM-OFFSET SKIPPED TO-COPY", func(p kafkaadmin.Repair) row {
+		if p.DropFrom >= p.DropTo {
+			return row{p.Name(), p.Remedy, 0, nil, p.Skipped, p.ToCopy}
+		}
+		return row{p.Name(), p.Remedy, p.DropTo - p.DropFrom, p.DropFrom, p.Skipped, p.ToCopy}
+	})
+}
+
+func droppedSpans(p *kafkaadmin.RepairPlan) (spans browse.Cursor) {
+	for _, r := range p.Repairs {
+		if r.DropFrom < r.DropTo {
+			spans = append(spans, browse.Span{Partition: r.Partition, Next: r.DropFrom, End: r.DropTo})
+		}
+	}
+	return spans
+}
+
+// saveDropped never replaces a file, which may be the only copy of what an earlier run has dropped.
+func (r *repairing) saveDropped(ctx context.Context, s *session, plans []kafkaadmin.RepairPlan) (err error) {
+	if r.discard || !slices.ContainsFunc(plans, func(p kafkaadmin.RepairPlan) bool { return len(droppedSpans(&p)) > 0 }) {
+		return nil
+	}
+	path := r.save
+	if path == "" {
+		if path, err = s.newStatePath("dropped-records", ".jsonl"); err != nil {
+			return err
+		}
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if errors.Is(err, os.ErrExist) {
+		return fmt.Errorf("%s exists: save to another file", path)
+	} else if err != nil {
+		return err
+	}
+	out := &recordWriter{out: bufio.NewWriter(f), format: formatJSON}
+	for i := 0; i < len(plans) && err == nil; i++ {
+		err = s.writeSpans(ctx, out, plans[i].Change.Topic, droppedSpans(&plans[i]))
+	}
+	if err = errors.Join(err, out.flush(), f.Sync(), f.Close()); err != nil {
+		return errors.Join(err, os.Remove(path))
+	}
+	s.say("Saved %s to %s.", count(out.written, "record"), path)
+	return nil
+}
+
+// writeSpans reads past open transactions, since committed records can lie behind them. It leaves out the aborted ones.
+func (s *session) writeSpans(ctx context.Context, out *recordWriter, topic string, spans browse.Cursor) error {
+	if len(spans) == 0 {
+		return nil
+	}
+	_, err := browse.Scan(ctx, s.client, browse.Query{Topic: topic, Resume: spans, Uncommitted: true, Patience: s.timeout}, func(r *browse.Record) error {
+		if r.Transaction == browse.Aborted {
+			return nil
+		}
+		return out.write(ctx, r, 0)
+	})
+	return err
+}
+
+func (e Env) mirrorsResync() *cobra.Command {
+	var scope mirrorScope
+	var r repairing
+	var recreate bool
+	return e.buildMirror(&scope, true, command{
+		use: "resync [TOPIC...]", short: "Bring stopped partitions back in line with their source, after a preview", destructive: true,
+		long: "truncate drops the records that the source no longer has. skip keeps all records, and goes on after the gap that the source's\n" +
+			"retention has left. recreate deletes the topic, which is then mirrored again under a new id. " + patternHelp,
+		examples: []string{"mirrors resync orders", "mirrors resync orders --save dropped.jsonl --execute"},
+		flags: func(f *pflag.FlagSet) {
+			f.BoolVar(&recreate, "recreate", false, "delete the topics and mirror them again, even if less would do")
+			r.flags(f)
+		},
+		run: func(ctx context.Context, s *session, _ []string) error {
+			if err := s.exclusive("save", "discard"); err != nil {
+				return err
+			}
+			mirrors, err := scope.find(ctx, s)
+			if err != nil {
+				return err
+			}
+			var plans []kafkaadmin.RepairPlan
+			for _, m := range mirrors {
+				if !m.IsMirror() || m.Stopped == 0 && !recreate {
+					continue
+				}
+				step, cancel := s.step(ctx)
+				plan, err := s.admin.PlanResync(step, &m, recreate)
+				if cancel(); err != nil {
+					return err
+				}
+				plans = append(plans, plan)
+			}
+			return r.run(ctx, s, plans)
+		},
+	})
+}
+
+func (e Env) mirrorsReverse() *cobra.Command {
+	var link string
+	var r repairing
+	return e.build(command{
+		use: "reverse TOPIC... --link LINK", short: "Turn topics into mirrors of the cluster that has taken them over, after a preview",
+		long: "Run it on the old primary, with a link to the new one. The topics stop taking writes, and the records that never reached the\n" +
+			"new primary are saved and dropped. Only what it has written since is then copied. " + patternHelp,
+		examples:    []string{"mirrors reverse orders --link standby", "mirrors reverse '*' --link standby --save surplus.jsonl --execute"},
+		destructive: true, unbounded: true, complete: topicNames,
+		flags: func(f *pflag.FlagSet) {
+			f.StringVar(&link, "link", "", "the link `NAME` to the new primary")
+			r.flags(f)
+		},
+		run: func(ctx context.Context, s *session, args []string) error {
+			if err := cmp.Or(s.require("link"), s.exclusive("save", "discard")); err != nil {
+				return err
+			}
+			topics, err := s.topicsToReverse(ctx, link, args)
+			if err != nil {
+				return err
+			}
+			plans, err := s.planReversals(ctx, link, topics)
+			if err != nil {
+				return err
+			}
+			if !r.execute {
+				return r.run(ctx, s, plans)
+			}
+			// What was planned while producers could still write only shows that all topics can be reversed.
+			step, cancel := s.step(ctx)
+			defer cancel()
+			fences := mapped(topics, func(topic string) mirror.Change { return mirror.Change{Action: mirror.Fence, Topic: topic} })
+			if _, err = s.admin.ChangeMirrors(step, false, fences...); err == nil {
+				plans, err = s.planReversals(ctx, link, topics)
+			}
+			if err == nil {
+				err = r.run(ctx, s, plans)
+			}
+			if err != nil {
+				return errors.Join(err, errors.New("the topics may be fenced: run this command again, or let them take writes with 'chancery mirrors resume'"))
+			}
+			return nil
+		},
+	})
+}
+
+// topicsToReverse leaves out the link's mirrors, so that the command can be repeated.
+func (s *session) topicsToReverse(ctx context.Context, link string, args []string) ([]string, error) {
+	ctx, cancel := s.step(ctx)
+	defer cancel()
+	if _, _, err := s.admin.Link(ctx, link); err != nil {
+		return nil, err
+	}
+	f, err := s.findTopics(ctx, args...)
+	if err != nil {
+		return nil, err
+	}
+	mirrors, _, err := s.admin.Mirrors(ctx, link)
+	reversed := map[string]bool{}
+	for _, m := range mirrors {
+		reversed[m.Name] = m.IsMirror()
+	}
+	return slices.DeleteFunc(f.names, func(topic string) bool { return reversed[topic] }), err
+}
+
+func (s *session) planReversals(ctx context.Context, link string, topics []string) ([]kafkaadmin.RepairPlan, error) {
+	return forEach(ctx, found{names: topics}, func(topic string) (kafkaadmin.RepairPlan, error) {
+		ctx, cancel := s.step(ctx)
+		defer cancel()
+		return s.admin.PlanReverse(ctx, topic, link)
+	})
+}

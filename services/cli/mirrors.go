@@ -1,0 +1,315 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/report"
+)
+
+func (e Env) mirrors() *cobra.Command {
+	return noun("mirrors", "Watch, repair and promote the topics that follow another cluster",
+		e.mirrorsList(), e.mirrorsVerify(), e.mirrorsPause(), e.mirrorsResume(), e.mirrorsResync(), e.mirrorsPromote(), e.mirrorsFailover(), e.mirrorsReverse())
+}
+
+func mirrorName(m kafkaadmin.Mirror) string { return m.Name }
+
+func mirrorNames(ctx context.Context, s *session, _ []string) []string {
+	mirrors, _, _ := s.admin.Mirrors(ctx, "")
+	return mapped(mirrors, mirrorName)
+}
+
+// mirrorScope is the topics that a command is about: those named, of one link or of all.
+type mirrorScope struct {
+	link   string
+	topics []string
+}
+
+// buildMirror adds --link to a command. One that changes topics wants them named, or the link.
+func (e Env) buildMirror(scope *mirrorScope, changes bool, spec command) *cobra.Command {
+	flags, run := spec.flags, spec.run
+	spec.complete, spec.unbounded = mirrorNames, true
+	spec.flags = func(f *pflag.FlagSet) {
+		f.StringVar(&scope.link, "link", "", "the topics of the link `NAME`")
+		flags(f)
+	}
+	spec.run = func(ctx context.Context, s *session, args []string) error {
+		if s.cmd.Flags().Changed("link") && scope.link == "" { // An unset shell variable must not select all links.
+			return usagef("--link is empty")
+		}
+		if changes && len(args) == 0 && scope.link == "" {
+			return usagef("want topics, '*' for all, or --link NAME")
+		}
+		scope.topics = args
+		return run(ctx, s, args)
+	}
+	return e.build(spec)
+}
+
+// read returns the topics as they are now, whether or not each name stands for any.
+func (m *mirrorScope) read(ctx context.Context, s *session) (mirrors []kafkaadmin.Mirror, missing []string, err error) {
+	ctx, cancel := s.step(ctx)
+	defer cancel()
+	mirrors, missing, err = s.admin.Mirrors(ctx, m.link)
+	return matching(mirrors, m.topics, mirrorName), missing, err
+}
+
+// find is read for the start of a command: a name that stands for no mirror is an error.
+func (m *mirrorScope) find(ctx context.Context, s *session) ([]kafkaadmin.Mirror, error) {
+	mirrors, missing, err := m.read(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	s.warnMissing(missing)
+	for _, name := range m.topics {
+		if matches := kafkaadmin.Wildcards([]string{name}); !slices.ContainsFunc(mirrors, func(m kafkaadmin.Mirror) bool { return matches(m.Name) }) {
+			return nil, fmt.Errorf("no mirror matches %q: see 'chancery mirrors list', and 'chancery links describe' for what a link leaves out", name)
+		}
+	}
+	if len(mirrors) == 0 && m.link != "" {
+		return nil, fmt.Errorf("link %q has no mirrors, or does not exist: see 'chancery links list'", m.link)
+	}
+	return mirrors, nil
+}
+
+// mirrorPoll is short, because clients wait while a mirror ends.
+const mirrorPoll = 200 * time.Millisecond
+
+// await reads the topics until pending has nothing more to say of them. It outlasts a gateway's or a controller's restart.
+func (m *mirrorScope) await(ctx context.Context, s *session, pending func([]kafkaadmin.Mirror) (string, error)) ([]kafkaadmin.Mirror, error) {
+	bar, answered := s.progress(), time.Now()
+	defer bar.clear()
+	var last string
+	for {
+		began := time.Now()
+		mirrors, _, err := m.read(ctx, s)
+		if err == nil {
+			answered = time.Now()
+			if last, err = pending(mirrors); last == "" || err != nil {
+				return mirrors, err
+			}
+			bar.update(time.Now(), -1, last)
+		} else if errors.Is(err, report.ErrUnsupported) || time.Since(answered) > s.timeout {
+			return nil, err
+		}
+		// The report of a large link takes long, and must not keep the cluster busy.
+		if err := kafkaadmin.Pause(ctx, max(mirrorPoll, 2*time.Since(began))); err != nil {
+			return nil, errors.Join(err, errors.New(cmp.Or(last, "there was no answer")))
+		}
+	}
+}
+
+// untilCaughtUp is for await. It fails for a mirror that will not catch up by itself.
+func untilCaughtUp(mirrors []kafkaadmin.Mirror) (string, error) {
+	for _, m := range mirrors {
+		switch {
+		case m.Stopped > 0:
+			return "", fmt.Errorf("topic %q has stopped: see 'chancery mirrors list --partitions', and then 'chancery mirrors resync'", m.Name)
+		case m.State == mirror.Paused:
+			return "", fmt.Errorf("topic %q is paused: see 'chancery mirrors resume'", m.Name)
+		case m.State != mirror.Mirroring || m.CaughtUp():
+		case m.LagRecords == nil:
+			return fmt.Sprintf("the lag of topic %q is not known", m.Name), nil
+		case m.CatchUpSeconds != nil && *m.CatchUpSeconds > 0:
+			return fmt.Sprintf("topic %q is %s behind, about %s to go", m.Name, count(*m.LagRecords, "record"), estimate(*m.CatchUpSeconds)), nil
+		default:
+			return fmt.Sprintf("topic %q is %s and %s behind", m.Name, count(*m.LagRecords, "record"), cmp.Or(secondsText(m.LagSeconds), "an unknown time")), nil
+		}
+	}
+	return "", nil
+}
+
+func secondsText(seconds *float64) string { return age(*cmp.Or(seconds, new(-1.0))) }
+
+func mirrorTable(mirrors []kafkaadmin.Mirror) table {
+	return tableOf(mirrors, "TOPIC LINK STATUS PARTITIONS LAG LAG-TIME TIME-LEFT | RATE SINCE", func(m kafkaadmin.Mirror) row {
+		left := ""
+		if m.CatchUpSeconds != nil && !m.CaughtUp() {
+			left = estimate(*m.CatchUpSeconds)
+		}
+		return row{m.Name, m.Link, m.Status(), len(m.Copies), m.LagRecords, secondsText(m.LagSeconds), left, perSecond(m.BytesPerSec), ageOf(m.SinceMs)}
+	})
+}
+
+func copyTable(mirrors []kafkaadmin.Mirror) table {
+	t := table{header: "PARTITION END SOURCE-END LAG LAG-TIME PROBLEM | INSTANCE RATE RESTAMPED CONVERTED"}
+	known := func(n int64) any {
+		if n < 0 {
+			return nil
+		}
+		return n
+	}
+	for _, m := range mirrors {
+		for _, c := range m.Copies {
+			if c.End != nil {
+				c.EndOffset = c.End.Offset
+			}
+			t.rows = append(t.rows, row{
+				kafkaadmin.TopicPartition{Topic: m.Name, Partition: c.Number}.Name(), known(c.EndOffset), known(c.SourceEnd), known(c.LagRecords()),
+				age(float64(c.LagMs) / 1000), kafkaadmin.Problem(&c), known(int64(c.Instance)), perSecond(max(c.BytesPerSec, 0)), c.Restamped, c.Converted,
+			})
+		}
+	}
+	return t
+}
+
+// noteTrouble says for each topic the first thing that keeps it from advancing.
+func (s *session) noteTrouble(mirrors []kafkaadmin.Mirror) {
+	for _, m := range mirrors {
+		if i := slices.IndexFunc(m.Copies, func(c report.Copy) bool { return kafkaadmin.Problem(&c) != "" }); i >= 0 && m.IsMirror() {
+			s.note("%s:%d: %s", m.Name, m.Copies[i].Number, kafkaadmin.Problem(&m.Copies[i]))
+		} else if m.WaitsFor != "" {
+			s.note("%s waits for %s.", m.Name, m.WaitsFor)
+		} else if m.SourceGrewBy > 0 {
+			s.note("%s: the source has taken %s since the promotion, which are not here.", m.Name, count(m.SourceGrewBy, "offset"))
+		}
+	}
+}
+
+func (e Env) mirrorsList() *cobra.Command {
+	var scope mirrorScope
+	var partitions, wait bool
+	return e.buildMirror(&scope, false, command{
+		use: "list [TOPIC...]", short: "Show the mirrors, and how far they are behind",
+		long: "LAG counts offsets. LAG-TIME is how long ago the mirror last had everything that the source had; TIME-LEFT estimates when\n" +
+			"it will have caught up. Topics whose mirror has ended stay in the list. " + patternHelp,
+		examples: []string{"mirrors list", "mirrors list 'orders.*' --partitions", "mirrors list --link old --wait"},
+		flags: func(f *pflag.FlagSet) {
+			f.BoolVarP(&partitions, "partitions", "p", false, "show each partition")
+			f.BoolVar(&wait, "wait", false, "first wait until the mirrors exist, and are at most "+kafkaadmin.CaughtUpLag.String()+" behind")
+		},
+		run: func(ctx context.Context, s *session, _ []string) error {
+			if wait {
+				began := time.Now()
+				if _, err := scope.await(ctx, s, func(mirrors []kafkaadmin.Mirror) (string, error) {
+					if len(mirrors) < max(len(scope.topics), 1) && time.Since(began) < s.timeout {
+						return "there is no such mirror yet", nil
+					}
+					return untilCaughtUp(mirrors)
+				}); err != nil {
+					return err
+				}
+			}
+			mirrors, err := scope.find(ctx, s)
+			switch {
+			case err != nil:
+				return err
+			case len(mirrors) == 0:
+				s.note("No mirrors.")
+			case partitions:
+				return s.print(mirrors, copyTable(mirrors))
+			}
+			defer s.noteTrouble(mirrors)
+			return s.print(mirrors, mirrorTable(mirrors))
+		},
+	})
+}
+
+// verified is the result of verify for one partition.
+type verified struct {
+	Topic string `json:"topic"`
+	report.Check
+}
+
+func (v *verified) result() string {
+	switch {
+	case v.Difference != "":
+		return fmt.Sprintf("differs at offset %d: %s", v.Offset, v.Difference)
+	case v.Error != "":
+		return "not finished: " + v.Error
+	case v.Batches == 0 && v.Uncompared > 0:
+		return "nothing in common"
+	}
+	return "equal"
+}
+
+func (e Env) mirrorsVerify() *cobra.Command {
+	var scope mirrorScope
+	return e.buildMirror(&scope, false, command{
+		use: "verify [TOPIC...]", short: "Compare every batch of mirrors with the source's; the exit code is 3 if one differs",
+		long: "It reads both logs whole, up to the end of what is mirrored. NOT-COMPARED counts the offsets that retention or compaction\n" +
+			"has removed on one side. " + patternHelp,
+		examples: []string{"mirrors verify orders", "mirrors verify --link old"}, flags: func(*pflag.FlagSet) {},
+		run: func(ctx context.Context, s *session, _ []string) error {
+			mirrors, err := scope.find(ctx, s)
+			if mirrors = slices.DeleteFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.Link == "" }); err == nil && len(mirrors) == 0 {
+				err = errors.New("there is no mirror to verify: see 'chancery mirrors list'")
+			}
+			var results []verified
+			errs, differences, bar := []error{err}, 0, s.progress()
+			for _, m := range mirrors {
+				checks, err := s.admin.VerifyMirror(ctx, &m, func(left int64) {
+					bar.update(time.Now(), left, fmt.Sprintf("%s: %s left", m.Name, count(left, "offset")))
+				})
+				errs = append(errs, err)
+				for _, c := range checks {
+					if results = append(results, verified{m.Name, c}); c.Difference != "" {
+						differences++
+					} else if c.Error != "" {
+						errs = append(errs, fmt.Errorf("%s:%d was not compared to its end: %s", m.Name, c.Partition, c.Error))
+					}
+				}
+			}
+			if bar.clear(); differences > 0 {
+				errs = append(errs, fmt.Errorf("%w differences in %s", ErrFound, count(differences, "partition")))
+			}
+			return list(s, "partitions", results, errors.Join(errs...), "PARTITION BATCHES SIZE NOT-COMPARED RESULT", func(v verified) row {
+				return row{kafkaadmin.TopicPartition{Topic: v.Topic, Partition: v.Partition}.Name(), v.Batches, size(v.Bytes), v.Uncompared, v.result()}
+			})
+		},
+	})
+}
+
+// changeMirrors asks for one change of each topic, and returns the topics for which it was accepted.
+func (s *session) changeMirrors(ctx context.Context, validateOnly bool, mirrors []kafkaadmin.Mirror, change func(*kafkaadmin.Mirror) mirror.Change) ([]string, error) {
+	ctx, cancel := s.step(ctx)
+	defer cancel()
+	return s.admin.ChangeMirrors(ctx, validateOnly, mapped(mirrors, func(m kafkaadmin.Mirror) mirror.Change { return change(&m) })...)
+}
+
+// switchCommand is a change that takes effect at once, and that another one takes back.
+func (e Env) switchCommand(spec command, status string, change func(*kafkaadmin.Mirror) mirror.Change) *cobra.Command {
+	var scope mirrorScope
+	var dryRun bool
+	spec.risky = true
+	spec.flags = func(f *pflag.FlagSet) { f.BoolVar(&dryRun, "dry-run", false, "only let the cluster check the request") }
+	spec.run = func(ctx context.Context, s *session, args []string) error {
+		mirrors, err := scope.find(ctx, s)
+		if err != nil {
+			return err
+		}
+		// A link or a pattern stands for the topics that are still mirrors.
+		mirrors = slices.DeleteFunc(mirrors, func(m kafkaadmin.Mirror) bool { return !m.IsMirror() && !slices.Contains(args, m.Name) })
+		changed, err := s.changeMirrors(ctx, dryRun, mirrors, change)
+		if dryRun {
+			return s.done("TOPIC", "valid", err, changed...)
+		}
+		return s.done("TOPIC", status, err, changed...)
+	}
+	return e.buildMirror(&scope, true, spec)
+}
+
+func (e Env) mirrorsPause() *cobra.Command {
+	return e.switchCommand(command{
+		use: "pause [TOPIC...]", short: "Stop copying for a while", examples: []string{"mirrors pause orders", "mirrors pause --link old"},
+		long: "The topics stay readable. Resume before the source's retention removes what is not copied yet. " + patternHelp,
+	}, "paused", func(m *kafkaadmin.Mirror) mirror.Change { return m.Change(mirror.Pause) })
+}
+
+func (e Env) mirrorsResume() *cobra.Command {
+	return e.switchCommand(command{
+		use: "resume [TOPIC...]", short: "Go on copying, or take back a promotion that is still waiting",
+		long: "Run on the source of a promotion, it lets the fenced topics that you name take writes again. If the promotion has ended,\n" +
+			"both clusters then take writes, and their logs part. " + patternHelp,
+		examples: []string{"mirrors resume orders", "mirrors resume --link old"},
+	}, "resumed", (*kafkaadmin.Mirror).Resumption)
+}
