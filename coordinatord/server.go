@@ -261,6 +261,7 @@ func (s *Server) publish(ctx context.Context, delta *metadata.Delta, image *meta
 	s.groups.Follow(ctx, delta, image)
 	s.transactions.Follow(ctx, delta, image)
 	s.shareStates.Follow(ctx, delta, image)
+	s.producerIDs.Follow(image)
 	s.forgetTopics(delta)
 	s.tellImage(delta, image)
 }

@@ -502,9 +502,10 @@ func TestProducerIDs(t *testing.T) {
 		return w.apply(w.m.AllocateProducerIDs(req, trusted)).(*kmsg.AllocateProducerIDsResponse)
 	}
 	// Logs that are taken over from Kafka have ids from 0 on.
-	const first = 1 << 40
-	if r := allocate(1, w.epochs[1], true); r.ErrorCode != 0 || r.ProducerIDStart != first || r.ProducerIDLen != 1000 {
-		t.Fatalf("got %+v, want 1000 ids from %d", r, first)
+	r := allocate(1, w.epochs[1], true)
+	first := r.ProducerIDStart
+	if r.ErrorCode != 0 || first < 1<<51 || first >= 1<<53 || r.ProducerIDLen != 1000 {
+		t.Fatalf("got %+v, want 1000 ids between 2^51 and 2^53", r)
 	}
 	if r := allocate(-1, -1, true); r.ErrorCode != 0 || r.ProducerIDStart != first+1000 {
 		t.Fatalf("got %+v, want ids from %d", r, first+1000)

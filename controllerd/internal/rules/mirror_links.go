@@ -96,7 +96,7 @@ func (m *Manager) deleteLink(name string) ([]metarecord.Record, error) {
 		case state.Link != name:
 		case t == nil: // A controller of an older release has deleted it.
 			gone = append(gone, id)
-		case isReadOnly(state):
+		case state.IsReadOnly():
 			mirrors = append(mirrors, t.Name)
 		}
 	}

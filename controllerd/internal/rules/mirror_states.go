@@ -297,7 +297,7 @@ func (e *mirrorEdit) seal(c *mirror.Change) error {
 	for number := range int32(len(e.topic.Partitions)) {
 		state := e.state.Partitions[number]
 		if failover {
-			state.SourceEndOffset = listed[number].SourceEndOffset
+			state.SourceEndOffset, state.CutOffset = listed[number].SourceEndOffset, nil
 		} else if state.CutOffset != nil {
 			return errcode.PolicyViolation.Errorf("Partition %d of topic '%s' has yet to drop the records from offset %d.", number, e.topic.Name, *state.CutOffset)
 		}
@@ -334,7 +334,7 @@ func (e *mirrorEdit) open(c *mirror.Change) error {
 // fence keeps what a former mirror remembers, since the other cluster compares its log with those ends.
 func (e *mirrorEdit) fence() error {
 	switch name := e.topic.Name; {
-	case isReadOnly(&e.state):
+	case e.state.IsReadOnly():
 		return errcode.PolicyViolation.Errorf("Topic '%s' is itself a mirror, of link %s, and cannot be fenced.", name, e.state.Link)
 	case isInternalTopic(name):
 		return errcode.InvalidTopicException.Errorf("Topic '%s' is internal, and cannot be fenced.", name)

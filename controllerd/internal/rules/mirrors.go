@@ -135,11 +135,6 @@ func (m *Manager) storeMirrorState(id uuid.UUID, state *mirror.Topic) []metareco
 	return records
 }
 
-// isReadOnly reports whether a topic's mirror has begun and not ended.
-func isReadOnly(state *mirror.Topic) bool {
-	return state.IsMirror() || state != nil && state.State == mirror.Sealed
-}
-
 // checkNotMirror refuses a client's new partitions, which the source would not have.
 func (m *Manager) checkNotMirror(name string) error {
 	t := m.image.TopicByName(name)
@@ -147,7 +142,7 @@ func (m *Manager) checkNotMirror(name string) error {
 		return nil
 	}
 	switch state := m.image.Mirrors().Topic(t.ID); {
-	case isReadOnly(state):
+	case state.IsReadOnly():
 		return errcode.PolicyViolation.Errorf("Topic '%s' is a mirror of link %s. Add partitions at the source, or promote it first.", name, state.Link)
 	case state != nil && state.State == mirror.Fenced:
 		return errcode.PolicyViolation.Errorf("Topic '%s' is fenced, because another cluster takes it over. Add partitions there.", name)

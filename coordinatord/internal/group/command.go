@@ -92,6 +92,10 @@ type CommitOffsets struct {
 	// RetentionMs is how long to keep these offsets; -1 uses offsets.retention.minutes.
 	RetentionMs int64
 	Offsets     []OffsetToCommit
+	// Mirrored is set if the mirroring service commits.
+	Mirrored bool
+	// Image is as in Join.
+	Image metadata.Reader
 }
 
 // OffsetToCommit is one offset of a CommitOffsets.
@@ -150,6 +154,9 @@ type FetchOffsets struct {
 	// Partitions is ignored if All is set.
 	Partitions []PartitionToFetch
 	All        bool
+	// Mirrored and Image are as in CommitOffsets.
+	Mirrored bool
+	Image    metadata.Reader
 }
 
 // PartitionToFetch is a partition by name; TopicID is zero when the client knows none.

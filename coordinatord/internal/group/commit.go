@@ -20,6 +20,13 @@ const (
 const commitGroupNotFound = 9
 
 func (m *Machine) commitOffsets(now time.Time, c *CommitOffsets, out *Effects) CommitReply {
+	switch code, accepted := m.checkMirroredCommit(now, c); {
+	case code != errcode.None:
+		return CommitReply{Code: code}
+	case accepted:
+		anonymous := *c
+		anonymous.Generation, c = -1, &anonymous
+	}
 	g := m.find(c.Group)
 	if g == nil {
 		if c.Generation >= 0 {
@@ -53,6 +60,9 @@ func (m *Machine) appendOffsets(now time.Time, c *CommitOffsets, like Record, ex
 		o := &c.Offsets[i]
 		if m.metadataTooLarge(o.Metadata) {
 			codes[i] = errcode.OffsetMetadataTooLarge
+			continue
+		}
+		if codes[i] = m.checkMirroredOffset(now, c, o); codes[i] != errcode.None {
 			continue
 		}
 		// Each value is allocated alone: one that is not replaced must not keep the others of its commit alive.
@@ -131,6 +141,10 @@ func (m *Machine) metadataTooLarge(s string) bool {
 }
 
 func (m *Machine) fetchOffsets(t Ticket, c *FetchOffsets, out *Effects) {
+	if m.holdsFetch(c) {
+		out.AnswerNow(t, FetchReply{Code: errcode.CoordinatorLoadInProgress})
+		return
+	}
 	if g, ok := m.find(c.Group).(committingGroup); ok {
 		if code := validateFetch(g, c); code != errcode.None {
 			out.Answer(t, FetchReply{Code: code})

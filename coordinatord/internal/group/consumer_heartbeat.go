@@ -26,6 +26,9 @@ type consumerGroup struct {
 
 // consumerHeartbeat answers a ConsumerGroupHeartbeat.
 func (m *Machine) consumerHeartbeat(now time.Time, hb *ConsumerHeartbeat, out *Effects) (*kmsg.ConsumerGroupHeartbeatResponse, error) {
+	if err := m.checkCutover(hb.Request.Group, hb.Request.MemberEpoch, consumerInterest(hb.Request)); err != nil {
+		return nil, err
+	}
 	req := hb.Request
 	if req.MemberEpoch < membership.JoinEpoch {
 		return m.consumerLeave(now, req, out)

@@ -63,6 +63,10 @@ func (m *Machine) await(g *Group, mem *member, t Ticket, out *Effects) {
 func (m *Machine) join(now time.Time, t Ticket, c *Join, out *Effects) {
 	req := c.Request
 	m.see(c.Image)
+	if m.holdsJoin(req) {
+		out.AnswerNow(t, joinError(req.MemberID, errcode.CoordinatorLoadInProgress))
+		return
+	}
 	old := m.find(req.Group)
 	if consumers, ok := old.(*consumerGroup); ok && !old.isEmpty() {
 		m.joinConsumer(now, t, consumers, c, out)

@@ -30,6 +30,7 @@ type Machine struct {
 	image       metadata.Reader
 	topicsSince int64
 	hashes      *membership.Hashes
+	links       []linkMatcher
 
 	// charged is what the groups of tenants count as, and touched the groups for which that may be outdated.
 	charged map[string]charge
@@ -55,12 +56,15 @@ func (m *Machine) Decide(now time.Time, t Ticket, c Command, out *Effects) {
 	defer m.settleCharges()
 	switch c := c.(type) {
 	case *CommitOffsets:
+		m.see(c.Image)
 		out.Answer(t, m.commitOffsets(now, c, out))
 	case *CommitInTransaction:
+		m.see(c.Image)
 		out.Answer(t, m.commitInTransaction(now, c, out))
 	case *EndTransaction:
 		out.Answer(t, m.endTransaction(c, out))
 	case *FetchOffsets:
+		m.see(c.Image)
 		m.fetchOffsets(t, c, out)
 	case *Heartbeat:
 		out.Answer(t, m.heartbeat(now, c))

@@ -47,6 +47,9 @@ func (*ShareHeartbeat) command()      {}
 func (*DescribeShareGroups) command() {}
 
 func (m *Machine) shareHeartbeat(now time.Time, hb *ShareHeartbeat, out *Effects) (*ShareHeartbeatReply, error) {
+	if err := m.checkCutover(hb.Request.GroupID, hb.Request.MemberEpoch, interest{topics: hb.Request.SubscribedTopicNames}); err != nil {
+		return nil, err
+	}
 	req := hb.Request
 	resp := kmsg.NewPtrShareGroupHeartbeatResponse()
 	resp.MemberID, resp.MemberEpoch = &req.MemberID, req.MemberEpoch

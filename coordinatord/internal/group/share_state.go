@@ -43,6 +43,8 @@ type AlterShareOffsets struct {
 	// Entries name distinct partitions and their StartOffset.
 	Entries []sharestate.Entry
 	Image   metadata.Reader
+	// Mirrored is set if the mirroring service asks.
+	Mirrored bool
 }
 
 // DeleteShareOffsets deletes an empty share group's state for some or all topics. It is answered with *ShareOperation, nil if
@@ -169,6 +171,9 @@ func (g *shareGroup) checkIdle(now time.Time) error {
 }
 
 func (m *Machine) alterShareOffsets(now time.Time, alter *AlterShareOffsets, out *Effects) (*ShareOperation, error) {
+	if err := m.checkMirroredShareOffsets(alter); err != nil {
+		return nil, err
+	}
 	c, g, err := open[*shareGroup](m, now, grouprecord.ShareGroup, alter.Group, true, out)
 	if err != nil {
 		return nil, err

@@ -73,6 +73,9 @@ type StreamsHeartbeatReply struct {
 func (*StreamsHeartbeat) command() {}
 
 func (m *Machine) streamsHeartbeat(now time.Time, hb *StreamsHeartbeat, out *Effects) (*StreamsHeartbeatReply, error) {
+	if err := m.checkCutover(hb.Request.Group, hb.Request.MemberEpoch, streamsInterest(hb.Request)); err != nil {
+		return nil, err
+	}
 	req := hb.Request
 	if req.MemberEpoch < membership.JoinEpoch {
 		return m.streamsLeave(now, req, out)

@@ -68,6 +68,9 @@ func (m *Machine) commitInTransaction(now time.Time, c *CommitInTransaction, out
 
 // commitTransactional checks who commits and has the offsets written.
 func (m *Machine) commitTransactional(now time.Time, c *CommitInTransaction, out *Effects) CommitReply {
+	if m.holdsTransactional(&c.CommitOffsets) {
+		return CommitReply{Code: errcode.CoordinatorLoadInProgress}
+	}
 	g := m.find(c.Group)
 	if g == nil {
 		if c.Generation >= 0 {

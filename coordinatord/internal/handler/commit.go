@@ -136,7 +136,7 @@ func (h *Handler) prepareCommit(ctx context.Context, c call, req *kmsg.OffsetCom
 	}
 	p := preparedCommit{command: &group.CommitOffsets{
 		Group: req.Group, MemberID: req.MemberID, InstanceID: req.InstanceID, Generation: req.Generation,
-		APIVersion: req.Version, RetentionMs: req.RetentionTimeMillis,
+		APIVersion: req.Version, RetentionMs: req.RetentionTimeMillis, Mirrored: c.fromMirroring(), Image: image,
 	}}
 	for i := range req.Topics {
 		p.addTopic(image, req.Version, &req.Topics[i])

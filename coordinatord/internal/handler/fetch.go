@@ -91,6 +91,7 @@ func (h *Handler) fetchGroup(ctx context.Context, c call, req *kmsg.OffsetFetchR
 	}
 	command := &group.FetchOffsets{
 		Group: g.Group, RequireStable: req.RequireStable, All: g.Topics == nil, MemberID: g.MemberID, MemberEpoch: g.MemberEpoch,
+		Mirrored: c.fromMirroring(), Image: image,
 	}
 	for i := range g.Topics {
 		t := &g.Topics[i]

@@ -86,6 +86,9 @@ type call struct {
 	room *api.Room
 }
 
+// fromMirroring reports whether the request is a service's own. Of those, only the mirroring service's are about offsets.
+func (c call) fromMirroring() bool { return c.envelope.GetTrusted() && c.envelope.GetPrincipal() == "" }
+
 // New creates a handler.
 func New(config Config, shards Shards, images Images) *Handler {
 	h := &Handler{config: config, shards: shards, images: images, scans: ratelimit.NewSlots(maxScans, maxScansPerOwner)}

@@ -118,7 +118,7 @@ func (h *Handler) alterShareGroupOffsets(ctx context.Context, c call, image meta
 		return nil, errcode.InvalidGroupId.Errorf("The group id must not be empty.")
 	}
 	entries, failures := h.checkStartOffsets(ctx, image, req)
-	op, err := decide[*group.ShareOperation](ctx, h, c, &group.AlterShareOffsets{Group: req.GroupID, Entries: entries, Image: image})
+	op, err := decide[*group.ShareOperation](ctx, h, c, &group.AlterShareOffsets{Group: req.GroupID, Entries: entries, Image: image, Mirrored: c.fromMirroring()})
 	if err != nil {
 		return nil, err
 	}

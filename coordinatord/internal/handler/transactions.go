@@ -3,6 +3,7 @@ package handler
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -12,6 +13,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/ratelimit"
@@ -206,6 +208,7 @@ func (h *Transactions) addToTransaction(ctx context.Context, c call, version int
 				codes[i] = errcode.UnknownTopicOrPartition
 			}
 		}
+	case refuseMirrors(image, partitions, codes):
 	case t.TransactionalID == "":
 		fill(codes, errcode.InvalidRequest)
 	case t.VerifyOnly:
@@ -241,6 +244,23 @@ func (h *Transactions) addToTransaction(ctx context.Context, c call, version int
 		answer.Topics = append(answer.Topics, out)
 	}
 	return answer, nil
+}
+
+// refuseMirrors reports whether some of the partitions are mirrors, which take no markers, and if so sets all codes.
+func refuseMirrors(image metadata.Reader, partitions []kafka.TopicPartition, codes []errcode.Code) bool {
+	stateOf := func(p kafka.TopicPartition) *mirror.Topic { return image.Mirrors().Topic(topicIDOf(image, p.Topic)) }
+	if image.Mirrors() == nil || !slices.ContainsFunc(partitions, func(p kafka.TopicPartition) bool { return stateOf(p).IsReadOnly() }) {
+		return false
+	}
+	fill(codes, errcode.CoordinatorLoadInProgress) // The producer waits for a mirror that is ending.
+	if slices.ContainsFunc(partitions, func(p kafka.TopicPartition) bool { return stateOf(p).RefusesClients() }) {
+		for i, p := range partitions {
+			if codes[i] = errcode.OperationNotAttempted; stateOf(p).RefusesClients() {
+				codes[i] = errcode.PolicyViolation
+			}
+		}
+	}
+	return true
 }
 
 // distinct names every topic and partition once, and no topic without partitions, as Apache Kafka answers to verifications.

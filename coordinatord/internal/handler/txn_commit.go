@@ -49,7 +49,7 @@ func (h *Handler) txnOffsetCommit(ctx context.Context, c call, req *kmsg.TxnOffs
 	}
 	command := &group.CommitInTransaction{ProducerID: req.ProducerID, ProducerEpoch: req.ProducerEpoch}
 	command.Group, command.MemberID, command.InstanceID, command.Generation = req.Group, req.MemberID, req.InstanceID, req.Generation
-	command.APIVersion, command.RetentionMs = req.Version, -1
+	command.APIVersion, command.RetentionMs, command.Image = req.Version, -1, image
 	var all answers
 	for i := range req.Topics {
 		addTxnCommits(image, req.Version, &req.Topics[i], command, &all)

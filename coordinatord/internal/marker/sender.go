@@ -182,6 +182,9 @@ func (s *Sender) find(image metadata.Reader, p part) (destination, whereabouts) 
 		}
 		return destination{}, gone
 	}
+	if image.Mirrors().Topic(topic.ID).IsMirror() {
+		return destination{}, gone // The topic became a mirror during the transaction, whose records are now the source's to decide.
+	}
 	if p.partition.Topic == internaltopic.ConsumerOffsets {
 		return destination{group: true, id: p.partition.Partition}, there
 	}

@@ -58,7 +58,7 @@ func (h *Handlers) forwardMirrorChanges(ctx context.Context, q *kmsg.Incremental
 func (h *Handlers) authorizeMirrorChange(r *Request, c *mirror.Change) error {
 	switch c.Action.Scope() {
 	case mirror.OfLink:
-		return h.authorizeLink(r, c.Link)
+		return h.viewer(r).MayChangeLink(c.Link)
 	case mirror.OfTopic:
 		cuts := slices.ContainsFunc(c.Partitions, func(p mirror.PartitionChange) bool { return p.CutOffset != nil })
 		switch {
@@ -71,17 +71,4 @@ func (h *Handlers) authorizeMirrorChange(r *Request, c *mirror.Change) error {
 	default:
 		return errcode.ClusterAuthorizationFailed.Errorf("Only mirroring instances may ask for the action %s.", c.Action)
 	}
-}
-
-// authorizeLink decides whether the client may change links. The link is the one that it proposes, or nil.
-func (h *Handlers) authorizeLink(r *Request, link *mirror.Link) error {
-	if r.Conn.Tenant != "" || r.Access.Denies(acl.Alter, acl.Cluster, acl.ClusterName) {
-		return errcode.ClusterAuthorizationFailed.Errorf("Changing a link needs Alter permission on the cluster, and is not for tenants.")
-	}
-	// Anybody could otherwise have the stored password sent to an address of their own.
-	if link != nil && link.Credentials != "" && h.Authorizer == nil && !isLoopback(r) {
-		return errcode.ClusterAuthorizationFailed.Errorf("The cluster has no authorizer, so a link with credentials needs a loopback " +
-			"connection: run the command on a gateway's host.")
-	}
-	return nil
 }

@@ -65,7 +65,7 @@ func (h *Handlers) addReport(ctx context.Context, r *Request, asked []byte, resp
 	queued, cancel := context.WithTimeout(ctx, 2*reportrpc.Timeout)
 	defer cancel()
 	busy := h.reportSlots.Do(queued, r.Conn.owner(), func() {
-		body, err = reports.Answer(ctx, h.Reports, reports.Viewer{Principal: r.Conn.Principal, Tenant: r.Conn.Tenant, Access: r.Access}, asked)
+		body, err = reports.Answer(ctx, h.Reports, h.viewer(r), asked)
 	})
 	if busy != nil {
 		err = errcode.RequestTimedOut.Errorf("Too many reports are in progress; a gateway runs %d at a time for one user or tenant.", maxReportsPerOwner)
@@ -75,4 +75,8 @@ func (h *Handlers) addReport(ctx context.Context, r *Request, asked []byte, resp
 	} else if body != nil {
 		resp.UnknownTags.Set(report.Tag, body)
 	}
+}
+
+func (h *Handlers) viewer(r *Request) reports.Viewer {
+	return reports.Viewer{Principal: r.Conn.Principal, Tenant: r.Conn.Tenant, Access: r.Access, Anybody: h.Authorizer == nil && !isLoopback(r)}
 }

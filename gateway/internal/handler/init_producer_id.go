@@ -25,6 +25,7 @@ func (h *Handlers) initProducerID(ctx context.Context, r *Request, req *kmsg.Ini
 	if req.TransactionalID != nil {
 		return h.initTransactional(ctx, r, *req.TransactionalID, resp)
 	}
+	h.producerIDs.Follow(h.Image())
 	id, err := h.producerIDs.Next(ctx)
 	if err != nil {
 		h.Logger.Warn("cannot allocate producer ids", "error", err)

@@ -43,6 +43,11 @@ func table() []row {
 		serve(report.TopicRules, topicRules),
 		serve(report.Violations, violations),
 		serve(report.Balancer, balancer),
+		serve(report.Links, mirrorLinks),
+		serve(report.LinkPreview, linkPreview),
+		serve(report.Mirrors, mirrors),
+		serve(report.MirrorComparisons, mirrorComparisons),
+		serve(report.MirrorChecks, mirrorChecks),
 	}
 }
 

@@ -3,6 +3,7 @@ package reports
 import (
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/authorizer"
@@ -13,6 +14,8 @@ type Viewer struct {
 	Principal string
 	Tenant    tenant.Prefix
 	Access    *authorizer.Access
+	// Anybody is set for a client from another host in a cluster without an authorizer.
+	Anybody bool
 }
 
 // stored translates a query to stored names, and confines it to the tenant.
@@ -54,9 +57,26 @@ func (v Viewer) needOperator() error {
 	return v.needCluster(acl.Describe)
 }
 
+// MayChangeLink decides whether the client may change links, or preview one. The link is the one that it proposes, or nil.
+func (v Viewer) MayChangeLink(link *mirror.Link) error {
+	if v.Tenant != "" || v.Access.Denies(acl.Alter, acl.Cluster, acl.ClusterName) {
+		return errcode.ClusterAuthorizationFailed.Errorf("Changing a link needs Alter permission on the cluster, and is not for tenants.")
+	}
+	// Anybody could otherwise have the stored password sent to an address of their own.
+	if link != nil && link.Credentials != "" && v.Anybody {
+		return errcode.ClusterAuthorizationFailed.Errorf("The cluster has no authorizer, so a link with credentials needs a loopback " +
+			"connection: run the command on a gateway's host.")
+	}
+	return nil
+}
+
+func (v Viewer) isOperator() bool {
+	return v.Tenant == "" && v.Access.Allows(acl.Describe, acl.Cluster, acl.ClusterName)
+}
+
 // redact clears an internal error, which may name addresses, paths and buckets, unless the client is an operator.
 func (v Viewer) redact(text *string) {
-	if *text != "" && (v.Tenant != "" || !v.Access.Allows(acl.Describe, acl.Cluster, acl.ClusterName)) {
+	if *text != "" && !v.isOperator() {
 		*text = ""
 	}
 }

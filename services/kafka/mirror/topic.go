@@ -56,6 +56,9 @@ func (t *Topic) IsMirror() bool {
 	return t != nil && (t.State == Mirroring || t.State == Paused || t.State == Promoting)
 }
 
+// IsReadOnly reports whether the topic's mirror has begun and has not ended.
+func (t *Topic) IsReadOnly() bool { return t.IsMirror() || t != nil && t.State == Sealed }
+
 // Overrides reports whether a config is set here and does not follow the source. local has the topic's own configs.
 func (t *Topic) Overrides(key string, local map[string]string) bool {
 	value, set := local[key]

@@ -6,6 +6,9 @@ import "chancery.example/chancery.git/services/kafka/mirror"
 // refused to tenants.
 const Links Kind[MirrorLink] = "links"
 
+// NoMirroringInstance is in Result.Missing of Links and Mirrors while nothing can be copied.
+const NoMirroringInstance = "no mirroring instance is running"
+
 // MirrorLink is a link, and what its mirroring instance last saw.
 type MirrorLink struct {
 	mirror.Link
@@ -48,7 +51,7 @@ const (
 // Ending is the progress of a topic whose mirror ends.
 type Ending struct {
 	Topic string `json:"topic"`
-	// WaitsFor completes the sentence "It waits for ...".
+	// WaitsFor completes the sentence "It waits for ...". What follows a colon is shown only to the operator.
 	WaitsFor string `json:"waits_for,omitempty"`
 	// SourceGrewBy counts the offsets that the source has written after the promotion.
 	SourceGrewBy int64 `json:"source_grew_by,omitempty"`

@@ -34,6 +34,7 @@ var callees = map[metadata.ServiceKind][]metadata.ServiceKind{
 	metadata.Storage:     {metadata.Storage, metadata.Coordinator, metadata.Tiering},
 	metadata.Coordinator: {metadata.Storage, metadata.Coordinator},
 	metadata.Tiering:     {metadata.Storage},
+	metadata.Mirroring:   {metadata.Storage, metadata.Coordinator},
 }
 
 // Config configures a Watcher.

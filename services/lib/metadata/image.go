@@ -252,6 +252,7 @@ type Reader interface {
 	NextProducerID() int64
 
 	ScramCredential(user string, mechanism int8) *metarecord.UserScramCredentialRecord
+	HasScramUser(name string) bool
 	ScramCredentials() iter.Seq2[ScramID, *metarecord.UserScramCredentialRecord]
 	ClientQuota(e QuotaEntity) map[string]float64
 	SameClientQuotas(other Reader) bool

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -68,6 +69,30 @@ func Gather[T any](ctx context.Context, g *Gatherer, from mtls.Role, kind report
 	slices.Sort(out.Missing)
 	out.Missing = slices.Compact(out.Missing)
 	return out
+}
+
+// AskOne asks one unfenced instance of a service, and the next if that one is unreachable. Found is false if there is none.
+func AskOne[T any](ctx context.Context, g *Gatherer, from mtls.Role, kind report.Kind[T], q report.Query) (out report.Result[T], found bool) {
+	ctx, cancel := context.WithTimeout(ctx, Timeout)
+	defer cancel()
+	request, _ := json.Marshal(report.Request{Name: string(kind), Query: q}) // It holds only strings and integers.
+	instances := live(g.Image(), from)
+	rand.Shuffle(len(instances), func(i, j int) { instances[i], instances[j] = instances[j], instances[i] })
+	out.Rows = []T{}
+	for _, to := range instances {
+		var part report.Result[T]
+		answer, err := g.ask(ctx, to, &reportv1.Question{Request: request})
+		if err == nil {
+			err = json.Unmarshal(answer.GetResult(), &part)
+		}
+		if err == nil {
+			return part, true
+		}
+		if out.Missing = append(out.Missing, fmt.Sprintf("%s %s", to, Explain(err))); ctx.Err() != nil {
+			break
+		}
+	}
+	return out, len(instances) > 0
 }
 
 // Explain completes a sentence about an instance whose call failed. It leaves out addresses, which are not for every client.

@@ -10,6 +10,7 @@ import (
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // ProducerIDs hands out producer ids, each once in the life of the cluster. They come in blocks from the controller, which
@@ -33,6 +34,15 @@ func NewProducerIDs(handle func(ctx context.Context, e *commonv1.Envelope) (*com
 		defer cancel()
 		return allocateProducerIDs(ctx, handle)
 	}}
+}
+
+// Follow drops the rest of a block from before the cluster moved to a random base, as it does with its first link.
+func (b *ProducerIDs) Follow(image metadata.Reader) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.end <= metadata.MinRandomProducerID && image.NextProducerID() >= metadata.MinRandomProducerID {
+		b.nextID = b.end
+	}
 }
 
 // Next returns one id. When none is left, one caller gets a new block, and the others wait for it.

@@ -1,0 +1,216 @@
+package group
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/coordinatord/internal/membership"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/tenant"
+)
+
+// This file has what groups do when a mirror ends. They are decided here, with the membership, so that no member can join between
+// the check and the mirroring service's commit.
+
+const (
+	// fenceGrace is how long after the fence consumers can still commit the last records of a topic, so that they need not read
+	// them again in the other cluster.
+	fenceGrace = 2 * time.Second
+	// cutoverGrace is how long after a promotion the members of the source's group can commit here before they rejoin.
+	cutoverGrace = 5 * time.Minute
+)
+
+// linkMatcher is the compiled Groups of one version of a link.
+type linkMatcher struct {
+	link    *mirror.Link
+	matcher mirror.Matcher
+}
+
+// follows reports whether a link, which may be nil, copies a group's offsets.
+func (m *Machine) follows(link *mirror.Link, group string) bool {
+	if link == nil || link.Prefix != tenant.PrefixOf(group) {
+		return false
+	}
+	i := slices.IndexFunc(m.links, func(l linkMatcher) bool { return l.link == link })
+	if i < 0 {
+		matcher, _ := link.Groups.Compile() // The controller has checked it.
+		m.links = slices.DeleteFunc(m.links, func(l linkMatcher) bool { return m.image.Mirrors().Link(l.link.Name) != l.link })
+		i, m.links = len(m.links), append(m.links, linkMatcher{link, matcher})
+	}
+	selected, _ := m.links[i].matcher.Selects(context.Background(), link.Prefix.Cut(group))
+	return selected
+}
+
+func (m *Machine) mirrorOf(topic string) *mirror.Topic {
+	if m.image.Mirrors() == nil {
+		return nil
+	}
+	if t := m.image.TopicByName(topic); t != nil {
+		return m.image.Mirrors().Topic(t.ID)
+	}
+	return nil
+}
+
+// mayBeFollowed is false for a group with members here, which a link leaves alone, and in a cluster without links.
+func (m *Machine) mayBeFollowed(group string) bool {
+	if m.image.Mirrors() == nil {
+		return false
+	}
+	g := m.find(group)
+	return g == nil || g.isEmpty()
+}
+
+// awaitsOffsets reports whether a group's last offsets in a topic are yet to come from the source.
+func (m *Machine) awaitsOffsets(group string, state *mirror.Topic) bool {
+	return state != nil && (state.State == mirror.Promoting || state.State == mirror.Sealed) && m.follows(m.image.Mirrors().Link(state.Link), group)
+}
+
+// interest is what a request shows of the topics that a group reads.
+type interest struct {
+	topics []string
+	// pattern means that it may read any topic.
+	pattern bool
+}
+
+// mustWait reports whether a group would start from stale offsets. The topics in which it has offsets count too: once it has a
+// member, none of them can be brought up to date.
+func (m *Machine) mustWait(group string, i interest) bool {
+	if slices.ContainsFunc(i.topics, func(topic string) bool { return m.awaitsOffsets(group, m.mirrorOf(topic)) }) {
+		return true
+	}
+	if i.pattern {
+		for _, state := range m.image.Mirrors().Topics() {
+			if m.awaitsOffsets(group, state) {
+				return true
+			}
+		}
+	}
+	if g, ok := m.find(group).(*shareGroup); ok {
+		for id := range g.Partitions {
+			if m.awaitsOffsets(group, m.image.Mirrors().Topic(id)) {
+				return true
+			}
+		}
+	}
+	for key := range m.offsets.AllNewest(group) {
+		if m.awaitsOffsets(group, m.mirrorOf(key.Topic)) {
+			return true
+		}
+	}
+	return false
+}
+
+func (m *Machine) holdsJoin(req *kmsg.JoinGroupRequest) bool {
+	if !m.mayBeFollowed(req.Group) {
+		return false
+	}
+	var i interest
+	if req.ProtocolType == consumerProtocolType && len(req.Protocols) > 0 {
+		if subscription, err := readSubscription(tenant.PrefixOf(req.Group), req.Protocols[0].Metadata); err == nil {
+			i.topics = subscription.Topics
+		}
+	}
+	return m.mustWait(req.Group, i)
+}
+
+func (m *Machine) holdsFetch(c *FetchOffsets) bool {
+	if c.Mirrored || !m.mayBeFollowed(c.Group) {
+		return false
+	}
+	if c.All {
+		return m.mustWait(c.Group, interest{})
+	}
+	return slices.ContainsFunc(c.Partitions, func(p PartitionToFetch) bool { return m.awaitsOffsets(c.Group, m.mirrorOf(p.Key.Topic)) })
+}
+
+// checkCutover makes the heartbeat of a modern group wait for a promotion. Afterwards it tells a member of the source's group to
+// join, where an unknown group would be a fatal error for its client.
+func (m *Machine) checkCutover(group string, epoch int32, i interest) error {
+	switch {
+	case epoch < membership.JoinEpoch || !m.mayBeFollowed(group):
+	case m.mustWait(group, i):
+		return errcode.CoordinatorLoadInProgress.Errorf("Group %s waits for its offsets, because the mirror of one of its topics is ending.", group)
+	case epoch > membership.JoinEpoch && m.hasFollowingLink(group):
+		return errcode.UnknownMemberId.Errorf("Group %s has no members in this cluster. Join it again.", group)
+	}
+	return nil
+}
+
+func (m *Machine) hasFollowingLink(group string) bool {
+	return slices.ContainsFunc(m.image.Mirrors().Links(), func(link *mirror.Link) bool { return m.follows(link, group) })
+}
+
+func consumerInterest(req *kmsg.ConsumerGroupHeartbeatRequest) interest {
+	return interest{topics: req.SubscribedTopicNames, pattern: req.SubscribedTopicRegex != nil && *req.SubscribedTopicRegex != ""}
+}
+
+func streamsInterest(req *kmsg.StreamsGroupHeartbeatRequest) (i interest) {
+	if req.Topology != nil {
+		for _, s := range req.Topology.Subtopologies {
+			i.topics, i.pattern = append(i.topics, s.SourceTopics...), i.pattern || len(s.SourceTopicRegex) > 0
+		}
+	}
+	return i
+}
+
+// checkMirroredCommit returns the code for a whole commit that must wait, or that comes from a member of the source's group.
+// Accepted is true if it can be written without being a member's.
+func (m *Machine) checkMirroredCommit(now time.Time, c *CommitOffsets) (code errcode.Code, accepted bool) {
+	if c.Mirrored || !m.mayBeFollowed(c.Group) {
+		return errcode.None, false
+	}
+	// Such a member has read the same records at the same offsets, so its progress is worth keeping. After a failover it may be
+	// beyond the end of the log.
+	carriesOn := c.Generation >= 0 && !isShareGroup(m.find(c.Group))
+	for _, o := range c.Offsets {
+		state, old := m.mirrorOf(o.Key.Topic), m.offsets.Newest(c.Group, o.Key)
+		if m.awaitsOffsets(c.Group, state) {
+			return errcode.CoordinatorLoadInProgress, false
+		}
+		carriesOn = carriesOn && state != nil && state.State == mirror.Promoted && now.Sub(time.UnixMilli(state.SinceMs)) < cutoverGrace &&
+			(old == nil || old.Offset.Offset <= o.Offset) && m.follows(m.image.Mirrors().Link(state.Link), c.Group)
+	}
+	if !carriesOn && c.Generation >= 0 && m.find(c.Group) == nil && m.hasFollowingLink(c.Group) {
+		return errcode.UnknownMemberId, false
+	}
+	return errcode.None, carriesOn
+}
+
+// checkMirroredOffset refuses the mirroring service's offset after the mirror has ended, and a client's that would move in a
+// fenced topic: the other cluster's promotion waits until they stand still.
+func (m *Machine) checkMirroredOffset(now time.Time, c *CommitOffsets, o *OffsetToCommit) errcode.Code {
+	switch state := m.mirrorOf(o.Key.Topic); {
+	case state == nil:
+	case c.Mirrored && !state.IsReadOnly():
+		return errcode.PolicyViolation
+	case state.State == mirror.Fenced && now.Sub(time.UnixMilli(state.SinceMs)) >= fenceGrace:
+		if old := m.offsets.Newest(c.Group, o.Key); old == nil || old.Offset.Offset != o.Offset {
+			return errcode.CoordinatorLoadInProgress
+		}
+	}
+	return errcode.None
+}
+
+// holdsTransactional has no grace for a fenced topic. An offset that the other cluster missed would repeat a committed transaction.
+func (m *Machine) holdsTransactional(c *CommitOffsets) bool {
+	return slices.ContainsFunc(c.Offsets, func(o OffsetToCommit) bool {
+		state := m.mirrorOf(o.Key.Topic)
+		return state != nil && state.State == mirror.Fenced || m.mayBeFollowed(c.Group) && m.awaitsOffsets(c.Group, state)
+	})
+}
+
+func (m *Machine) checkMirroredShareOffsets(c *AlterShareOffsets) error {
+	for _, e := range c.Entries {
+		switch state := m.image.Mirrors().Topic(e.TopicID); {
+		case c.Mirrored && state != nil && !state.IsReadOnly():
+			return errcode.PolicyViolation.Errorf("The mirror of the topic with the id %s has ended.", e.TopicID)
+		case !c.Mirrored && m.mayBeFollowed(c.Group) && m.awaitsOffsets(c.Group, state):
+			return errcode.CoordinatorLoadInProgress.Errorf("Group %s waits for its offsets, because the mirror of one of its topics is ending.", c.Group)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,220 @@
+package reports
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/mtls"
+	"chancery.example/chancery.git/services/lib/reportrpc"
+	"chancery.example/chancery.git/services/lib/workers"
+)
+
+// hiddenError replaces a mirroring instance's error, which may have the source's address, for a client that is not the operator.
+const hiddenError = "an error that only the operator of the cluster can see"
+
+func (v Viewer) hide(text *string) {
+	if *text != "" && !v.isOperator() {
+		*text = hiddenError
+	}
+}
+
+// fromInstances gathers the mirroring instances' parts of a report.
+func fromInstances[T any](ctx context.Context, r request, kind report.Kind[T], q report.Query) report.Result[T] {
+	if !slices.ContainsFunc(r.from.Image().Services(metadata.Mirroring), func(s *metadata.Service) bool { return !s.Fenced }) {
+		return report.Result[T]{Missing: []string{report.NoMirroringInstance}}
+	}
+	q.Limit = 0
+	return reportrpc.Gather(ctx, r.from, mtls.Mirroring, kind, q)
+}
+
+func mirrorLinks(ctx context.Context, r request) (report.Result[report.MirrorLink], error) {
+	out, image := report.Result[report.MirrorLink]{Rows: []report.MirrorLink{}}, r.from.Image()
+	if err := r.needOperator(); err != nil {
+		return out, err
+	}
+	links := slices.DeleteFunc(image.Mirrors().Links(), func(l *mirror.Link) bool { return cmp.Or(r.query.Link, l.Name) != l.Name })
+	if len(links) == 0 {
+		return out, nil
+	}
+	parts := fromInstances(ctx, r, report.Links, r.query)
+	out.Missing = parts.Missing
+	for _, link := range links {
+		row := report.MirrorLink{Instance: -1}
+		for _, part := range parts.Rows { // Two instances answer while a link moves between them.
+			if part.Name == link.Name && part.ContactMs >= row.ContactMs {
+				row = part
+			}
+		}
+		row.Link = *link
+		// Instances get no credentials with the metadata, so they list every user.
+		row.UsersWithoutLogin = slices.DeleteFunc(row.UsersWithoutLogin, func(user string) bool { return image.HasScramUser(link.Prefix.Add(user)) })
+		out.Rows = append(out.Rows, row)
+	}
+	return out, nil
+}
+
+func mirrors(ctx context.Context, r request) (report.Result[report.Mirror], error) {
+	out := report.Result[report.Mirror]{Rows: mirrorsInImage(r)}
+	if slices.ContainsFunc(out.Rows, func(m report.Mirror) bool { return r.from.Image().Mirrors().Link(m.Link) != nil }) {
+		var copies report.Result[report.Mirror]
+		var links report.Result[report.MirrorLink]
+		ask := []func(){
+			func() { copies = fromInstances(ctx, r, report.Mirrors, r.query) },
+			func() { links = fromInstances(ctx, r, report.Links, report.Query{Link: r.query.Link}) },
+		}
+		workers.Each(len(ask), len(ask), func(i int) { ask[i]() })
+		addProgress(out.Rows, copies.Rows, links.Rows)
+		out.Missing = slices.Compact(slices.Sorted(slices.Values(slices.Concat(copies.Missing, links.Missing))))
+	}
+	for i := range out.Rows {
+		m := &out.Rows[i]
+		m.Name = r.Tenant.Cut(m.Name)
+		if m.WaitsFor != "" && !r.isOperator() {
+			m.WaitsFor, _, _ = strings.Cut(m.WaitsFor, ": ") // An error may follow.
+		}
+		for j := range m.Copies {
+			r.hide(&m.Copies[j].Error)
+		}
+	}
+	return out, nil
+}
+
+// mirrorsInImage returns a row for each topic that the client may see, under its stored name and without progress.
+func mirrorsInImage(r request) []report.Mirror {
+	image, selects, rows := r.from.Image(), r.query.Selects(r.query.Topics), []report.Mirror{}
+	for id, state := range image.Mirrors().Topics() {
+		t := image.Topic(id)
+		if t == nil || !selects(t.Name) || cmp.Or(r.query.Link, state.Link) != state.Link || !r.Access.Allows(acl.Describe, acl.Topic, t.Name) {
+			continue
+		}
+		row := report.Mirror{Name: t.Name, TopicID: id.String(), Topic: *state}
+		for n := range int32(len(t.Partitions)) {
+			row.Copies = append(row.Copies, report.Copy{
+				Number: n, Partition: state.Partitions[n], Instance: -1, EndOffset: -1, SourceEnd: -1, LagMs: -1, CatchUpMs: -1,
+			})
+		}
+		rows = append(rows, row)
+	}
+	slices.SortFunc(rows, func(a, b report.Mirror) int { return cmp.Compare(a.Name, b.Name) })
+	return rows
+}
+
+// addProgress completes rows with the instances' parts. Of two that copy one partition, the one with the later contact counts.
+func addProgress(rows, parts []report.Mirror, links []report.MirrorLink) {
+	byName := make(map[string]*report.Mirror, len(rows))
+	for i := range rows {
+		byName[rows[i].Name] = &rows[i]
+	}
+	for _, part := range parts {
+		row := byName[part.Name]
+		for _, c := range part.Copies {
+			if row != nil && c.Number >= 0 && int(c.Number) < len(row.Copies) && c.ContactMs >= row.Copies[c.Number].ContactMs {
+				c.Partition = row.Copies[c.Number].Partition
+				row.Copies[c.Number] = c
+			}
+		}
+	}
+	for _, link := range links {
+		for _, e := range link.Endings {
+			if row := byName[e.Topic]; row != nil && row.Link == link.Name {
+				row.WaitsFor, row.SourceGrewBy = e.WaitsFor, e.SourceGrewBy
+			}
+		}
+	}
+}
+
+func linkPreview(ctx context.Context, r request) (out report.Result[report.SourceTopic], _ error) {
+	link := r.query.ProposedLink
+	if err := r.MayChangeLink(link); err != nil {
+		return out, err
+	}
+	if link == nil {
+		return out, errcode.InvalidRequest.Errorf("This report needs a proposed link.")
+	}
+	link.Prefix, link.SourceClusterID = "", ""
+	if err := link.Check(); err != nil {
+		return out, err
+	}
+	if link.Tenant != "" {
+		t := r.from.Image().Tenants().Named(link.Tenant)
+		if t == nil {
+			return out, errcode.ResourceNotFound.Errorf("There is no tenant %.100q.", link.Tenant)
+		}
+		link.Prefix = t.Prefix
+	}
+	return fromOneInstance(ctx, r, report.LinkPreview)
+}
+
+func mirrorComparisons(ctx context.Context, r request) (out report.Result[report.Comparison], err error) {
+	if err := checkCompared(r, acl.Describe); err != nil {
+		return out, err
+	}
+	out, err = fromOneInstance(ctx, r, report.MirrorComparisons)
+	for i := range out.Rows {
+		r.hide(&out.Rows[i].Error)
+		out.Rows[i].Unrelated = r.Tenant.CutFromText(out.Rows[i].Unrelated)
+	}
+	return out, err
+}
+
+func mirrorChecks(ctx context.Context, r request) (out report.Result[report.Check], err error) {
+	if err := checkCompared(r, acl.Read); err != nil {
+		return out, err
+	}
+	out, err = fromOneInstance(ctx, r, report.MirrorChecks)
+	for i := range out.Rows {
+		r.hide(&out.Rows[i].Error)
+	}
+	return out, err
+}
+
+// checkCompared checks the query of a report that compares one topic with a source.
+func checkCompared(r request, right acl.Operation) error {
+	if len(r.query.Topics) != 1 {
+		return errcode.InvalidRequest.Errorf("This report is about one topic, but the query names %d.", len(r.query.Topics))
+	}
+	image, name := r.from.Image(), r.query.Topics[0]
+	if r.Access.Denies(right, acl.Topic, name) {
+		return errcode.TopicAuthorizationFailed.Errorf("This report needs %s permission on the topic.", right)
+	}
+	t := image.TopicByName(name)
+	if t == nil {
+		return errcode.UnknownTopicOrPartition.Errorf("The topic '%s' does not exist.", r.Tenant.Cut(name))
+	}
+	link := r.query.Link
+	if link != "" {
+		if err := r.needOperator(); err != nil {
+			return err
+		}
+	} else if state := image.Mirrors().Topic(t.ID); state != nil {
+		link = state.Link
+	}
+	switch l := image.Mirrors().Link(link); {
+	case link == "":
+		return errcode.InvalidRequest.Errorf("Topic '%s' is not a mirror.", r.Tenant.Cut(name))
+	case l == nil:
+		return errcode.ResourceNotFound.Errorf("There is no link %.100q.", link)
+	case l.Prefix != tenant.PrefixOf(name): // The name may have been given to a link into another tenant since.
+		return errcode.InvalidRequest.Errorf("Link %s does not lead to topic '%s'.", link, r.Tenant.Cut(name))
+	}
+	return nil
+}
+
+func fromOneInstance[T any](ctx context.Context, r request, kind report.Kind[T]) (report.Result[T], error) {
+	out, found := reportrpc.AskOne(ctx, r.from, mtls.Mirroring, kind, r.query)
+	if !found {
+		return out, errcode.BrokerNotAvailable.Errorf("The source cannot be asked, because %s. Start one with `chancery mirroring`.", report.NoMirroringInstance)
+	}
+	for i := range out.Missing {
+		r.hide(&out.Missing[i])
+	}
+	return out, nil
+}
