@@ -48,6 +48,8 @@ var callers = map[string][]mtls.Role{
 	storagev1.Storage_DescribeSegment_FullMethodName:      {mtls.Tiering},
 	storagev1.Storage_ReadSegment_FullMethodName:          {mtls.Tiering},
 	storagev1.Storage_ReadIntact_FullMethodName:           {mtls.Storage},
+	storagev1.Storage_DescribeMirror_FullMethodName:       {mtls.Mirroring},
+	storagev1.Storage_EndMirror_FullMethodName:            {mtls.Mirroring},
 	storagev1.Storage_ShareAcknowledge_FullMethodName:     {mtls.Gateway},
 	storagev1.Storage_ShareForget_FullMethodName:          {mtls.Coordinator},
 

@@ -170,7 +170,7 @@ func (n *Node) applyNewest() {
 	}
 	for _, role := range plan.Roles {
 		r := n.replicas[role.Key]
-		n.post(r, false, func() { r.Apply(n.o.ID, role.Partition, func() {}) })
+		n.post(r, false, func() { r.Apply(n.o.ID, role.Partition, role.Mirror, func() {}) })
 	}
 	for _, r := range n.sorted() {
 		if v := r.View(); v.Leads() && plan.Affects(v.Replicas) {

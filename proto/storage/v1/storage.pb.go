@@ -873,7 +873,9 @@ type FetchPartition struct {
 	LogStartOffset     int64                  `protobuf:"zigzag64,6,opt,name=log_start_offset,json=logStartOffset,proto3" json:"log_start_offset,omitempty"`
 	MaxBytes           int32                  `protobuf:"varint,7,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
 	// Set by a follower that consumers read from: a new high watermark ends the wait of its session. Releases before 0.5 ignore it.
-	HasConsumers  bool `protobuf:"varint,8,opt,name=has_consumers,json=hasConsumers,proto3" json:"has_consumers,omitempty"`
+	HasConsumers bool `protobuf:"varint,8,opt,name=has_consumers,json=hasConsumers,proto3" json:"has_consumers,omitempty"`
+	// Set by a mirror's follower. It begins at 1 and grows with each divergence that the follower has applied.
+	Truncations   uint32 `protobuf:"varint,9,opt,name=truncations,proto3" json:"truncations,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -962,6 +964,13 @@ func (x *FetchPartition) GetHasConsumers() bool {
 		return x.HasConsumers
 	}
 	return false
+}
+
+func (x *FetchPartition) GetTruncations() uint32 {
+	if x != nil {
+		return x.Truncations
+	}
+	return 0
 }
 
 // A part of the answer to one fetch: partitions in the order of the request, about 1 MiB of records in each frame.
@@ -4676,7 +4685,7 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\x05share\x18\x1e \x01(\v2\x1f.chancery.storage.v1.ShareFetchR\x05share\"G\n" +
 	"\fPartitionKey\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
-	"\tpartition\x18\x02 \x01(\x05R\tpartition\"\xb8\x02\n" +
+	"\tpartition\x18\x02 \x01(\x05R\tpartition\"\xda\x02\n" +
 	"\x0eFetchPartition\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x120\n" +
@@ -4685,7 +4694,8 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\x12last_fetched_epoch\x18\x05 \x01(\x11R\x10lastFetchedEpoch\x12(\n" +
 	"\x10log_start_offset\x18\x06 \x01(\x12R\x0elogStartOffset\x12\x1b\n" +
 	"\tmax_bytes\x18\a \x01(\x05R\bmaxBytes\x12#\n" +
-	"\rhas_consumers\x18\b \x01(\bR\fhasConsumers\"\xd9\x01\n" +
+	"\rhas_consumers\x18\b \x01(\bR\fhasConsumers\x12 \n" +
+	"\vtruncations\x18\t \x01(\rR\vtruncations\"\xd9\x01\n" +
 	"\x10FetchResultFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\x12\x1d\n" +

@@ -248,6 +248,8 @@ type FetchPartition struct {
 	MaxBytes       int32
 	// HasConsumers is set by a follower that consumers read from. In a session, a new high watermark then ends the wait.
 	HasConsumers bool
+	// Truncations is set by a mirror's follower. It begins at 1 and grows with each Diverging that the follower has applied.
+	Truncations uint32
 }
 
 // FetchResult answers a FetchRequest; Partitions is in the order of the request.

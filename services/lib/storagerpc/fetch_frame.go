@@ -74,6 +74,7 @@ func (f *fetchFrame) encode(b []byte) []byte {
 		b = appendZigZag(b, 6, p.LogStartOffset)
 		b = appendNumber(b, 7, uint64(p.MaxBytes))
 		b = appendBool(b, 8, p.HasConsumers)
+		b = appendNumber(b, 9, uint64(p.Truncations))
 		b = closeNested(b, mark)
 	}
 	return b
@@ -186,6 +187,8 @@ func (d *fetchPartitionDecoder) number(field protowire.Number, v uint64) error {
 		d.MaxBytes = int32(v)
 	case 8:
 		d.HasConsumers = protowire.DecodeBool(v)
+	case 9:
+		d.Truncations = uint32(v)
 	}
 	return nil
 }

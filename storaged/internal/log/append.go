@@ -53,14 +53,7 @@ func (l *Log) AppendAsFollowerOf(records mem.BufferSlice, leaderEpoch int32) err
 	defer a.done()
 	from := bufferRange{buffers: records}
 	for it := recordbatch.IterateBuffers(records); it.Next() && it.Position() < end; {
-		h := it.Header()
-		if err := a.prepare(h); err != nil {
-			return err
-		}
-		for p := range from.take(it.Position(), h.Size()) {
-			a.put(p)
-		}
-		if err := a.note(h, records, it.Position()+recordbatch.HeaderSize); err != nil {
+		if err := a.addCopied(it.Header(), &from, records, it.Position()); err != nil {
 			return err
 		}
 	}
@@ -218,6 +211,17 @@ func (a *appender) add(b *recordbatch.Batch) error {
 		}
 	}
 	return a.note(h, b.Body, b.Skip)
+}
+
+// addCopied adds the batch at a position of records, unchanged. from ranges over the same records.
+func (a *appender) addCopied(h recordbatch.Header, from *bufferRange, records mem.BufferSlice, position int) error {
+	if err := a.prepare(h); err != nil {
+		return err
+	}
+	for p := range from.take(position, h.Size()) {
+		a.put(p)
+	}
+	return a.note(h, records, position+recordbatch.HeaderSize)
 }
 
 // put adds bytes to the write. Bytes that directly follow the previous ones in memory are merged into one buffer.

@@ -34,6 +34,13 @@ type Producer struct {
 	TxnStart int64
 }
 
+// LastWrite is a producer's state with the place of its last batch.
+type LastWrite struct {
+	Producer
+	// LastOffset is that of the last batch in the producer's epoch; -1 for none.
+	LastOffset int64
+}
+
 // batchInfo is a batch that a producer wrote.
 type batchInfo struct {
 	lastSequence int32
@@ -68,6 +75,13 @@ func (p *producer) lastSequence() int32 {
 		return recordbatch.NoSequence
 	}
 	return p.batches[p.n-1].lastSequence
+}
+
+func (p *producer) describe() Producer {
+	return Producer{
+		ID: p.id, Epoch: p.epoch, LastSequence: p.lastSequence(), LastTimestampMs: p.lastTimestamp,
+		CoordinatorEpoch: p.coordinatorEpoch, TxnStart: p.txnStart,
+	}
 }
 
 func (p *producer) setEpoch(epoch int16) {
@@ -425,10 +439,7 @@ func (l *Log) ActiveProducers() []Producer {
 	l.producers.mu.Lock()
 	out := slices.Grow([]Producer(nil), len(l.producers.all))
 	for _, p := range l.producers.all {
-		out = append(out, Producer{
-			ID: p.id, Epoch: p.epoch, LastSequence: p.lastSequence(), LastTimestampMs: p.lastTimestamp,
-			CoordinatorEpoch: p.coordinatorEpoch, TxnStart: p.txnStart,
-		})
+		out = append(out, p.describe())
 	}
 	l.producers.mu.Unlock()
 	sort.Slice(out, func(i, j int) bool { return out[i].ID < out[j].ID })

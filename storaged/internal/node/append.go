@@ -33,7 +33,9 @@ func (n *Node) Append(req *storage.AppendRequest, done func(*storage.AppendResul
 			bytes += req.Partitions[i].RecordBytes()
 		}
 		n.produced.add(now, bytes)
-		done = n.sampled(now, done)
+		if !req.Mirrored {
+			done = n.sampled(now, done)
+		}
 	}
 	// The replicas own the request as soon as the last of them has received its partition.
 	acksAll, timeout := req.Acks == storage.AcksAll, time.Duration(req.TimeoutMs)*time.Millisecond
@@ -127,7 +129,7 @@ func (n *Node) routeAppend(req *storage.AppendRequest, k kafka.TopicIDPartition)
 		return nil, toHold
 	case r == nil:
 		return nil, toRefusal
-	case behind && (!r.View().Leads() || n.writerAhead(req, r)):
+	case behind && (!r.View().Leads() || n.writerAhead(req, r) || req.Mirrored || r.View().Mirror.RefusesClients()):
 		return nil, toHold
 	}
 	return r, toReplica

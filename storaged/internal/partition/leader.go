@@ -23,6 +23,8 @@ type follower struct {
 	caughtUp time.Time
 	// stalled means that its disk is full, so it is given no time to catch up.
 	stalled bool
+	// compared means that it has fetched in this leader epoch, so that its log has nothing that the leader's lacks.
+	compared bool
 }
 
 // reset prepares a follower for a new leader epoch. One outside the ISR is not given credit for having been caught up, so
@@ -32,7 +34,7 @@ func (f *follower) reset(now time.Time, leaderEnd int64, newLeader, inSync bool)
 	if inSync {
 		credit = now
 	}
-	f.caughtUp = credit
+	f.caughtUp, f.compared = credit, false
 	if newLeader {
 		*f = follower{id: f.id, logStart: UnknownOffset, logEnd: UnknownOffset, leaderEndThen: UnknownOffset, caughtUp: credit}
 		return
@@ -149,6 +151,7 @@ func (p *Partition) FollowerFetched(now time.Time, fetch FollowerFetch) Effects 
 	if f == nil || p.role != Leading || fetch.LeaderEpoch != p.leaderEpoch || p.staleEpoch(fetch.Replica, fetch.BrokerEpoch) {
 		return out
 	}
+	f.compared = true
 	lowBefore := p.LowWatermark()
 	endBefore := f.logEnd
 	switch {

@@ -63,6 +63,7 @@ type Partition struct {
 	// it may lack committed records of earlier epochs.
 	epochStart int64
 	minISR     int
+	mirror     bool
 
 	replicas  []int32
 	isr       []int32
@@ -177,7 +178,9 @@ func (p *Partition) BecomeLeader(now time.Time, reg *metadata.Partition, minISR 
 		p.leaderEpoch, p.epochStart = reg.LeaderEpoch, p.logEnd
 		// Followers may have records of epochs that this log has never seen. They can find their truncation point only if the
 		// new epoch and its start are known before the first fetch.
-		out.AssignEpoch = &kafka.EpochStart{Epoch: p.leaderEpoch, StartOffset: p.epochStart}
+		if !p.mirror {
+			out.AssignEpoch = &kafka.EpochStart{Epoch: p.leaderEpoch, StartOffset: p.epochStart}
+		}
 		for i := range p.followers {
 			p.followers[i].reset(now, p.logEnd, !wasLeading, slices.Contains(p.isr, p.followers[i].id))
 		}

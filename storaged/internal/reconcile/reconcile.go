@@ -15,6 +15,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/storaged/internal/partition"
@@ -48,7 +49,7 @@ type Plan struct {
 	Configure map[uuid.UUID]*configdef.Topic
 	// Open lists the replicas to load from disk or create.
 	Open []NewReplica
-	// Roles lists the replicas whose leader, ISR or assignment has changed, including those in Open.
+	// Roles lists the replicas whose leader, ISR, assignment or state as a mirror has changed, including those in Open.
 	Roles []Role
 	// Brokers lists the nodes that were fenced, unfenced, restarted or unregistered, or whose link to this one has changed. See Affects.
 	Brokers []int32
@@ -64,6 +65,14 @@ type Role struct {
 	Partition *metadata.Partition
 	// Dir is the log directory that the controller has on record, or uuid.UnassignedDir.
 	Dir uuid.UUID
+	// Mirror is nil unless the topic is or was a mirror, or is fenced.
+	Mirror *mirror.Topic
+}
+
+// RoleIn returns the role of a node's replica in an image.
+func RoleIn(image *metadata.Image, k kafka.TopicIDPartition, node int32) Role {
+	p := image.Partition(k.TopicID, k.Partition)
+	return Role{Key: k, Partition: p, Dir: AssignedDir(p, node), Mirror: image.Mirrors().Topic(k.TopicID)}
 }
 
 // NewReplica is a replica that is not open yet.
@@ -111,6 +120,7 @@ func (m *Machine) Next(image *metadata.Image, delta *metadata.Delta, brokerEpoch
 	for topic := range delta.Topics() {
 		m.planTopic(plan, topic)
 	}
+	m.planMirrors(plan, delta.Base().Mirrors())
 	for b := range delta.Brokers() {
 		plan.Brokers = append(plan.Brokers, cmp.Or(b.New, b.Old).ID)
 	}
@@ -118,7 +128,26 @@ func (m *Machine) Next(image *metadata.Image, delta *metadata.Delta, brokerEpoch
 	slices.SortFunc(plan.Remove, compare)
 	slices.SortFunc(plan.Open, func(a, b NewReplica) int { return compare(a.Key, b.Key) })
 	slices.SortFunc(plan.Roles, func(a, b Role) int { return compare(a.Key, b.Key) })
+	plan.Roles = slices.Compact(plan.Roles)
 	return plan
+}
+
+// planMirrors adds the roles in the topics whose state as a mirror has changed.
+func (m *Machine) planMirrors(plan *Plan, before *metadata.Mirrors) {
+	after := m.image.Mirrors()
+	if before == after {
+		return
+	}
+	for id := range m.hosted {
+		if before.Topic(id) == after.Topic(id) {
+			continue
+		}
+		for i, p := range m.image.Topic(id).Partitions {
+			if m.hosts(p) {
+				plan.Roles = append(plan.Roles, RoleIn(m.image, kafka.TopicIDPartition{TopicID: id, Partition: int32(i)}, m.self))
+			}
+		}
+	}
 }
 
 // relinked returns the nodes whose link to this one has changed its state.
@@ -189,7 +218,7 @@ func (m *Machine) planTopic(plan *Plan, topic metadata.TopicChange) {
 			}
 			continue
 		}
-		role := Role{Key: key, Partition: p.New, Dir: AssignedDir(p.New, m.self)}
+		role := RoleIn(m.image, key, m.self)
 		plan.Roles = append(plan.Roles, role)
 		if m.hosts(p.Old) {
 			continue

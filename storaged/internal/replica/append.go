@@ -60,8 +60,8 @@ func (r *Replica) appendAll(events []event) {
 	r.rules.NowMs = now.UnixMilli()
 	for i := range events {
 		a := events[i].append
-		// A marker is judged against the log itself, so nothing may be staged before it.
-		if a.op.marker != nil || len(r.staged) >= maxWriteBatches || r.stagedBytes >= maxWriteBytes {
+		// Markers and mirrored batches are judged against the log itself, so nothing may be staged before them.
+		if a.op.marker != nil || a.op.req.Mirrored || len(r.staged) >= maxWriteBatches || r.stagedBytes >= maxWriteBytes {
 			r.write(now)
 		}
 		if !a.op.advance(a.index, stageWriting) {
@@ -69,6 +69,13 @@ func (r *Replica) appendAll(events []event) {
 			continue
 		}
 		r.env.Metrics.ProducePartitions.Add(1)
+		if a.op.req.Mirrored {
+			r.appendMirrored(now, a)
+			continue
+		}
+		if r.mirror != nil {
+			r.handOverProducerID(now, a)
+		}
 		batch := r.spareBatch()
 		switch v := r.judge(a, r.nextOffset(), batch); v.action {
 		case actionWrite:
@@ -108,14 +115,18 @@ func (r *Replica) stage(now time.Time, a appendEvent, batch *recordbatch.Batch) 
 	r.batches = append(r.batches, *batch)
 	r.staged = append(r.staged, stagedAppend{a, appendResult{h.BaseOffset(), batch.LogAppendTimeMs, r.machine.LogStart()}})
 	r.stagedBytes += h.Size()
-	r.env.Metrics.BytesIn.Add(int64(h.Size()))
-	r.env.Metrics.MessagesIn.Add(int64(h.Count()))
-	r.Activity.BytesIn.Add(int64(h.Size()))
-	r.Activity.RecordsIn.Add(int64(h.Count()))
+	r.countIn(int64(h.Size()), int64(h.Count()))
 	if a.op.marker != nil {
 		r.markerStaged(h.ProducerID())
 		r.write(now)
 	}
+}
+
+func (r *Replica) countIn(bytes, records int64) {
+	r.env.Metrics.BytesIn.Add(bytes)
+	r.env.Metrics.MessagesIn.Add(records)
+	r.Activity.BytesIn.Add(bytes)
+	r.Activity.RecordsIn.Add(records)
 }
 
 // answerDuplicate acknowledges a retried batch once its original is as durable as the retry asks for.
@@ -250,15 +261,7 @@ func (r *Replica) refuse(a appendEvent, err error) {
 	if code == errcode.NotLeaderOrFollower {
 		leader = r.View().CurrentLeader()
 	}
-	// As in Apache Kafka, a message is included only with per-record errors. A full disk has no code of its own.
-	text := ""
-	if e := (*errcode.Error)(nil); invalid != nil && len(invalid.Records) > 0 && errors.As(err, &e) {
-		text = e.Text
-	} else if errors.Is(err, errDiskFull) {
-		text = errDiskFull.Error()
-	} else if code == errcode.PolicyViolation {
-		text = errcode.Text(err)
-	}
+	text := refusalText(err, invalid, a.op.req.Mirrored)
 	a.op.settle(a.index, func(p *storage.PartitionAppendResult) {
 		p.Error, p.Leader = code, leader
 		p.ErrorMessage = text
@@ -276,6 +279,23 @@ func (r *Replica) refuse(a appendEvent, err error) {
 			p.LogStartOffset = r.machine.LogStart()
 		}
 	})
+}
+
+// refusalText returns the message of a refusal. As in Apache Kafka, clients get one only with per-record errors, and for the
+// reasons that have no code of their own.
+func refusalText(err error, invalid *recordbatch.ValidationError, mirrored bool) string {
+	if e := (*errcode.Error)(nil); invalid != nil && len(invalid.Records) > 0 && errors.As(err, &e) {
+		return e.Text
+	}
+	for _, reason := range []error{errDiskFull, errPromoting, errFenced} {
+		if errors.Is(err, reason) {
+			return reason.Error()
+		}
+	}
+	if mirrored || errcode.Of(err) == errcode.PolicyViolation {
+		return errcode.Text(err)
+	}
+	return ""
 }
 
 // refusedByLog reports whether a code means that the log rejected an otherwise valid batch because of its producer's state.

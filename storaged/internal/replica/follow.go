@@ -160,10 +160,20 @@ func (r *Replica) cut(leader storage.EpochEndOffset) error {
 		"leader_epoch", leader.Epoch, "leader_end", leader.EndOffset)
 	r.env.Metrics.Truncations.Add(1)
 	r.noteTruncation(to)
+	r.truncations++
+	return r.truncateTo(to)
+}
+
+// truncateTo drops the records from an offset on.
+func (r *Replica) truncateTo(to int64) error {
 	if to < r.Log().LogStartOffset() {
 		return r.restartAt(to)
 	}
-	if err := r.Log().TruncateTo(to); err != nil {
+	err := r.Log().TruncateTo(to)
+	if err == nil && r.mirror != nil {
+		err = r.Log().TrimGap()
+	}
+	if err != nil {
 		return fmt.Errorf("truncate to %d: %w", to, err)
 	}
 	if l := r.Log(); len(l.Epochs()) == 0 && l.LogStartOffset() < l.LogEndOffset() {

@@ -56,8 +56,10 @@ func (r *Replica) judge(a appendEvent, next int64, batch *recordbatch.Batch) ver
 	}
 
 	// 2. A delayed conditional append must not land after what its writer has appended or read since.
-	if req.CheckEndOffset && part.EndOffset != next {
-		return writeUnless(errcode.OffsetOutOfRange.Errorf("the log of %s ends at %d, not at %d", r.String(), next, part.EndOffset))
+	if req.CheckEndOffset {
+		if err := r.checkEndOffset(part, next); err != nil {
+			return writeUnless(err)
+		}
 	}
 
 	// 3. The batch must be valid. Kafka verifies a transaction first, so that verdict takes precedence.
@@ -92,9 +94,18 @@ func (r *Replica) judge(a appendEvent, next int64, batch *recordbatch.Batch) ver
 	}
 	original, err := r.Log().CheckProducer(h, recordbatch.FromClient)
 	if original.Found {
-		return verdict{action: actionDuplicate, original: original}
+		if err = r.checkDuplicate(h, original); err == nil {
+			return verdict{action: actionDuplicate, original: original}
+		}
 	}
 	return writeUnless(err)
+}
+
+func (r *Replica) checkEndOffset(part *storage.PartitionAppend, end int64) error {
+	if part.EndOffset != end {
+		return errcode.OffsetOutOfRange.Errorf("the log of %s ends at %d, not at %d", r.String(), end, part.EndOffset)
+	}
+	return nil
 }
 
 // judgeTransaction decides whether a client's transactional batch needs verification. actionWrite means no objection.
@@ -123,6 +134,9 @@ func (r *Replica) admit(op *AppendOp) error {
 	req := op.req
 	if r.failed {
 		return errcode.KafkaStorageError.Err()
+	}
+	if err := r.admitByState(op); err != nil && r.View().Leads() {
+		return err
 	}
 	if !r.mayAppend(op) && r.View().Leads() {
 		return errcode.KafkaStorageError.Wrap(errDiskFull)

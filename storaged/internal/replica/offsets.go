@@ -66,7 +66,7 @@ func (r *Replica) FindOffset(req *storagev1.ListOffsetsRequest, q *storagev1.Lis
 		if lagging {
 			return noOffset(errcode.OffsetNotAvailable)
 		}
-		return Offset{Timestamp: -1, Offset: end, LeaderEpoch: v.LeaderEpoch}
+		return Offset{Timestamp: -1, Offset: end, LeaderEpoch: r.epochAtEnd(v, end)}
 	case earliest:
 		return r.positionAt(v.LogStart)
 	case earliestLocal:
@@ -90,6 +90,14 @@ func (r *Replica) FindOffset(req *storagev1.ListOffsetsRequest, q *storagev1.Lis
 		out.SearchTier = out.LocalStart > out.LogStart && replica == clientReplicaID
 		return out
 	}
+}
+
+// epochAtEnd returns the epoch that a consumer keeps with the latest offset. A mirror's own epoch is in no log's history.
+func (r *Replica) epochAtEnd(v *View, end int64) int32 {
+	if v.Mirror.IsMirror() {
+		return r.Log().EpochForOffset(end - 1)
+	}
+	return v.LeaderEpoch
 }
 
 // addRemoteRange adds the offsets that a finished search of the local log may not have seen. They come from the log, not from the
@@ -156,8 +164,9 @@ func (r *Replica) logEnd(q *storagev1.ListOffsetsPartition) Offset {
 
 // EpochEnd answers OffsetForLeaderEpoch.
 func (r *Replica) EpochEnd(currentLeaderEpoch, epoch int32) (storage.EpochEndOffset, errcode.Code) {
-	if code := r.View().Check(currentLeaderEpoch, true); code != errcode.None {
+	v := r.View()
+	if code := v.Check(currentLeaderEpoch, true); code != errcode.None {
 		return storage.NoDivergence, code
 	}
-	return r.Log().EndOffsetForEpoch(epoch), errcode.None
+	return r.Log().EndOffsetAsLeader(epoch, v.LeaderEpoch), errcode.None
 }

@@ -63,7 +63,12 @@ func (r *Replica) Read(req *storage.FetchRequest, p *storage.FetchPartition, max
 		HighWatermark: v.HighWatermark, LastStableOffset: v.LastStable, LogStartOffset: v.LogStart,
 		PreferredReadReplica: -1, Diverging: storage.NoDivergence, Leader: storage.NoLeader, RemoteEndOffset: v.RemoteEnd,
 	}
-	if code := r.checkDivergence(p, v, &res); code != errcode.None {
+	if follower && v.Mirror.IsMirror() {
+		code = r.compareWithMirror(req, p, v, &res)
+	} else {
+		code = r.checkDivergence(p, v, &res)
+	}
+	if code != errcode.None {
 		return FailedFetch(p, code, v.CurrentLeader()), v
 	}
 	if res.Diverging.Epoch >= 0 {
@@ -88,22 +93,31 @@ func (r *Replica) Read(req *storage.FetchRequest, p *storage.FetchPartition, max
 		// Waiting would hold up the other partitions of the fetch.
 		return FailedFetch(p, errcode.KafkaStorageError, v.CurrentLeader()), v
 	}
+	return r.readLocal(req, p, v, res, end, maxBytes, minOne), v
+}
+
+// readLocal adds the records below end to a result.
+func (r *Replica) readLocal(req *storage.FetchRequest, p *storage.FetchPartition, v *View, res storage.FetchPartitionResult, end int64, maxBytes int, minOne bool) storage.FetchPartitionResult {
 	var err error
-	if req.Isolation == storage.ReadCommitted && !follower {
+	if req.Isolation == storage.ReadCommitted && req.ReplicaID < 0 {
 		res.Records, res.AbortedTransactions, err = r.Log().ReadCommitted(p.FetchOffset, maxBytes, end, minOne)
 		res.AbortedTransactions = abortedIn(&res, p.FetchOffset, end)
 	} else {
 		res.Records, err = r.Log().Read(p.FetchOffset, maxBytes, end, minOne)
 	}
+	if err == nil && req.ReplicaID >= 0 && v.Mirror.IsMirror() && r.View().LeaderEpoch != v.LeaderEpoch {
+		// The records may be those of the next leader, which the follower cannot tell from a source's epochs.
+		err = errcode.FencedLeaderEpoch.Err()
+	}
 	if err != nil {
 		res.Records.Release()
 		res.Records = storage.Records{}
 		if errcode.Of(err) == errcode.OffsetMovedToTieredStorage {
-			return r.movedToTier(req, p, v, &res), v // deleted locally since the view was taken
+			return r.movedToTier(req, p, v, &res) // deleted locally since the view was taken
 		}
-		return r.readFailed(p, v, err), v
+		return r.readFailed(p, v, err)
 	}
-	return res, v
+	return res
 }
 
 // abortedIn keeps the aborted transactions that overlap the returned records, sorted by first offset as some clients need.
@@ -199,6 +213,9 @@ func (r *Replica) checkDivergence(p *storage.FetchPartition, v *View, res *stora
 		return errcode.None // the usual case: the newest epoch ends where the log does
 	}
 	end := r.Log().EndOffsetForEpoch(p.LastFetchedEpoch)
+	if v.Leads() {
+		end = r.Log().EndOffsetAsLeader(p.LastFetchedEpoch, v.LeaderEpoch)
+	}
 	if end.Epoch < 0 || end.EndOffset < 0 || p.FetchOffset < v.LogStart {
 		return errcode.OffsetOutOfRange
 	}
@@ -211,11 +228,15 @@ func (r *Replica) checkDivergence(p *storage.FetchPartition, v *View, res *stora
 // Position returns a follower's next fetch position.
 func (r *Replica) Position(leaderEpoch int32, maxBytes int32) storage.FetchPartition {
 	v := r.View()
-	return storage.FetchPartition{
+	p := storage.FetchPartition{
 		TopicID: r.key.TopicID, Partition: r.key.Partition,
 		CurrentLeaderEpoch: leaderEpoch, FetchOffset: v.LogEnd, LastFetchedEpoch: v.LastEpoch,
 		LogStartOffset: v.LogStart, MaxBytes: r.fetchBytes(maxBytes), HasConsumers: r.announceConsumers(),
 	}
+	if v.Mirror.IsMirror() {
+		p.Truncations = v.truncations
+	}
+	return p
 }
 
 // Report records a follower's fetch against the view that served it.

@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -103,6 +104,8 @@ type Replica struct {
 	box      mailbox
 	reports  fetchReports
 	relayed  relayedBatches
+	// comparisons is used only by a mirror's leader.
+	comparisons comparisons
 	// flushMs is flush.ms, in milliseconds as in the config.
 	flushMs atomic.Int64
 	// leaderThrottled and followerThrottled are set if the topic's configs subject this partition to the replication quotas.
@@ -125,8 +128,12 @@ type Replica struct {
 	rules   recordbatch.Rules
 	failed  bool
 	closed  bool
-	acks    []waitingAck
-	deletes []waitingDelete
+	// mirror is nil unless the topic is or was a mirror, or is fenced.
+	mirror *mirror.Topic
+	// truncations is what a follower sends as storage.FetchPartition.Truncations.
+	truncations uint32
+	acks        []waitingAck
+	deletes     []waitingDelete
 	// reservedBytes is what the tenant has been charged for batches that are not written yet.
 	reservedBytes int64
 	sync          syncState
@@ -159,7 +166,7 @@ type Options struct {
 
 // New creates a replica without a role.
 func New(env *Env, o Options) *Replica {
-	r := &Replica{key: o.Key, topic: o.Topic, env: env, shards: o.Shards, failed: o.Log == nil, verified: noneVerified}
+	r := &Replica{key: o.Key, topic: o.Topic, env: env, shards: o.Shards, failed: o.Log == nil, verified: noneVerified, truncations: 1}
 	r.box.loop, r.tally = r.loop, env.Usage.Of(tenant.PrefixOf(o.Topic))
 	r.home.Store(&home{o.Dir, o.Log})
 	var start, end int64
@@ -204,14 +211,17 @@ func (r *Replica) Producers() []log.Producer { return r.Log().ActiveProducers() 
 
 func (r *Replica) String() string { return fmt.Sprintf("%s-%d", r.topic, r.key.Partition) }
 
-// Apply applies a partition registration, and calls done once the replica has its role.
-func (r *Replica) Apply(self int32, reg *metadata.Partition, done func()) {
+// Apply applies a partition registration with its topic's state as a mirror, and calls done once the replica has its role.
+func (r *Replica) Apply(self int32, reg *metadata.Partition, state *mirror.Topic, done func()) {
 	r.post(event{do: func() {
 		defer done()
 		if r.closed || r.failed {
 			return
 		}
 		before := *r.View()
+		if !r.setMirror(state, reg) {
+			return
+		}
 		var out partition.Effects
 		now := r.env.now()
 		switch {
@@ -225,6 +235,7 @@ func (r *Replica) Apply(self int32, reg *metadata.Partition, done func()) {
 		}
 		r.apply(out)
 		r.noteInSync(self, reg)
+		r.abortMirrored(now)
 		if v := r.View(); v.LeaderEpoch != before.LeaderEpoch || v.Role != before.Role {
 			r.forgetTier()
 			r.env.Logger.Debug("replica has a new role", "partition", r.String(), "leader", v.Leader, "epoch", v.LeaderEpoch,

@@ -16,13 +16,8 @@ func (r *Replica) admitForTenant(h recordbatch.Header, receivedBytes int) error 
 		}
 		newProducer = s.Epoch == recordbatch.NoProducerEpoch
 	}
-	if err := r.tally.CheckStored(tenant.LocalBytes); err != nil {
+	if err := r.checkTenantStorage(); err != nil {
 		return err
-	}
-	if r.config.RemoteStorageEnable {
-		if err := r.tally.CheckStored(tenant.RemoteBytes); err != nil {
-			return err
-		}
 	}
 	if h.Size() > receivedBytes {
 		// No rate bounds this size, so it must fit. Until it is written, the room is kept from other partitions.
@@ -40,6 +35,14 @@ func (r *Replica) admitForTenant(h recordbatch.Header, receivedBytes int) error 
 		r.tally.Add(tenant.ProducerIDs, 1) // until the node counts its producers again
 	}
 	return nil
+}
+
+// checkTenantStorage returns an error if the tenant has filled a tier that the topic uses.
+func (r *Replica) checkTenantStorage() error {
+	if err := r.tally.CheckStored(tenant.LocalBytes); err != nil || !r.config.RemoteStorageEnable {
+		return err
+	}
+	return r.tally.CheckStored(tenant.RemoteBytes)
 }
 
 // releaseReserved follows a write, whose bytes count by themselves.

@@ -3,6 +3,7 @@ package replica
 import (
 	"slices"
 
+	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/partition"
 )
@@ -40,6 +41,10 @@ type status struct {
 	LastEpoch int32
 	// Failed means that the log cannot be used.
 	Failed bool
+	// Mirror is nil unless the topic is or was a mirror, or is fenced.
+	Mirror *mirror.Topic
+
+	truncations uint32
 
 	UnderReplicated, UnderMinISR, AtMinISR bool
 }
@@ -99,6 +104,8 @@ func (r *Replica) publish() {
 		LogStart:        m.LogStart(),
 		LastEpoch:       -1,
 		Failed:          r.failed,
+		Mirror:          r.mirror,
+		truncations:     r.truncations,
 		UnderReplicated: m.UnderReplicated(),
 		UnderMinISR:     m.UnderMinISR(),
 		AtMinISR:        m.AtMinISR(),

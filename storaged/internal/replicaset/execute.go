@@ -251,7 +251,7 @@ func (s *Set) assignRoles(roles []reconcile.Role) {
 	for i, role := range roles {
 		r := s.Lookup(role.Key)
 		s.charge(r, role.Partition)
-		r.Apply(s.o.ID, role.Partition, func() {
+		r.Apply(s.o.ID, role.Partition, role.Mirror, func() {
 			if own[i].left.Add(-1) == 0 {
 				close(own[i].done)
 			}

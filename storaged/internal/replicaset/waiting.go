@@ -83,8 +83,7 @@ func (s *Set) openWaiting() {
 		_ = s.Lookup(p.Key).Close(false) // It has no log.
 		s.install(r)
 		s.waiting.Delete(p.Key)
-		now := s.Applied().Partition(p.Key.TopicID, p.Key.Partition)
-		roles = append(roles, reconcile.Role{Key: p.Key, Partition: now, Dir: reconcile.AssignedDir(now, s.o.ID)})
+		roles = append(roles, reconcile.RoleIn(s.Applied(), p.Key, s.o.ID))
 	}
 	if len(roles) > 0 {
 		s.o.Logger.Info("opened replicas that were waiting for their disk", "count", len(roles))

@@ -1,0 +1,246 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/internal/log"
+	"chancery.example/chancery.git/storaged/internal/space"
+)
+
+// These are also the messages that producers get.
+var (
+	errPromoting = errors.New("the topic is a mirror that is being promoted; writes are accepted as soon as that is done")
+	errFenced    = errors.New("the topic is fenced, because another cluster takes it over; send writes to that cluster")
+)
+
+// mirrored returns what the metadata says about this partition as a mirror.
+func (r *Replica) mirrored() mirror.Partition {
+	if r.mirror == nil {
+		return mirror.Partition{}
+	}
+	return r.mirror.Partitions[r.key.Partition]
+}
+
+// setMirror takes the topic's state before a registration is applied, and reports whether the log is still usable.
+func (r *Replica) setMirror(state *mirror.Topic, reg *metadata.Partition) bool {
+	begins := state.IsMirror() && !r.mirror.IsMirror() && r.machine.LeaderEpoch() >= 0
+	r.mirror = state
+	r.machine.SetMirror(state.IsMirror())
+	var err error
+	if begins {
+		err = r.Log().TruncateTo(r.machine.LogEnd()) // It drops an epoch in which this replica led and wrote nothing.
+	}
+	cut := r.mirrored().CutOffset
+	if err == nil && cut != nil && reg.Leader == r.env.Machine.Self && reg.PartitionEpoch >= r.machine.PartitionEpoch() && *cut < r.mirrorEnd() {
+		r.env.Logger.Warn("dropping the end of a mirror, as the operator has asked", "partition", r.String(), "from", r.machine.LogEnd(), "to", *cut)
+		// What is known of followers, waiting appends and readers is about the old log.
+		r.apply(r.machine.GoOffline(errcode.NotLeaderOrFollower))
+		err = r.truncateTo(max(0, *cut))
+	}
+	if err != nil {
+		r.fail(err)
+	}
+	return !r.failed
+}
+
+// mirrorEnd returns the offset after the last mirrored record.
+func (r *Replica) mirrorEnd() int64 {
+	m := r.mirrored()
+	if r.mirror.IsMirror() {
+		return r.machine.LogEnd()
+	}
+	if m.SealEpoch == 0 {
+		return 0
+	}
+	end := r.Log().EndOffsetAsLeader(m.SealEpoch-1, m.SealEpoch).EndOffset
+	if m.End != nil && end <= r.machine.LogStart() {
+		return min(end, m.End.Offset) // The mirrored records have been deleted, and their epochs with them.
+	}
+	return end
+}
+
+// admitByState refuses a write that the topic's state does not allow.
+func (r *Replica) admitByState(op *AppendOp) error {
+	switch state := r.mirror; {
+	case op.req.Mirrored && !state.Copies(r.key.Partition):
+		return errcode.PolicyViolation.Errorf("%s is not a mirror that is being copied", r)
+	case op.req.Mirrored:
+		return nil
+	case state.RefusesClients(), state.IsMirror() && op.marker != nil:
+		return r.errReadOnly()
+	case !state.HoldsClients():
+		return nil
+	case state.State != mirror.Fenced:
+		return errcode.NotEnoughReplicas.Wrap(errPromoting)
+	case op.marker == nil: // The open transactions must be able to end.
+		return errcode.NotEnoughReplicas.Wrap(errFenced)
+	}
+	return nil
+}
+
+func (r *Replica) errReadOnly() error {
+	return errcode.PolicyViolation.Errorf("The topic is a read-only mirror of the link '%s'. Write to the source, or promote the mirror.", r.mirror.Link)
+}
+
+// appendMirrored writes one partition of a mirrored append. Nothing may be staged.
+func (r *Replica) appendMirrored(now time.Time, a appendEvent) {
+	part, before := &a.op.req.Partitions[a.index], r.machine.LogEnd()
+	if err := r.admitMirrored(a.op, part); err != nil {
+		r.refuse(a, err)
+		return
+	}
+	a.op.decided(a.index)
+	result, bytes, start := appendResult{baseOffset: before, logAppendTimeMs: -1}, int64(part.Records.Len()), part.StartOffset
+	if it := recordbatch.IterateBuffers(part.Records); it.Next() {
+		result.baseOffset = it.Header().BaseOffset()
+	}
+	records, err := r.Log().AppendMirrored(&log.Mirrored{
+		Records: part.Records, LeaderEpoch: r.machine.LeaderEpoch(), SkipTo: part.SkipTo, StartOffset: start, LostBelow: r.mirrored().StartOffset,
+	})
+	if code := errcode.Of(err); code == errcode.CorruptMessage || code == errcode.InvalidRecord || code == errcode.FencedLeaderEpoch {
+		r.refuse(a, err)
+		return
+	}
+	a.op.free(a.index)
+	if err == nil {
+		r.countIn(bytes, records)
+		if restart := r.Log().LogStartOffset(); restart > before {
+			r.machine.Restarted(restart, restart)
+			r.Log().SetRemoteEndOffset(0)
+		}
+		r.limitCommits(now)
+		r.apply(r.machine.Appended(now, r.Log().LogEndOffset()))
+		err = r.followStart(min(start, r.machine.HighWatermark()))
+	}
+	if err != nil {
+		a.op.settle(a.index, func(p *storage.PartitionAppendResult) { p.Error, p.OutcomeUnknown = errcode.KafkaStorageError, true })
+		r.fail(fmt.Errorf("append mirrored records: %w", err))
+		return
+	}
+	result.logStart = r.machine.LogStart()
+	r.await(waitingAck{a, r.machine.LogEnd(), result, now})
+	r.acknowledge()
+	a.op.replicating(a.index)
+}
+
+func (r *Replica) admitMirrored(op *AppendOp, part *storage.PartitionAppend) error {
+	if !op.req.CheckEndOffset || op.req.Acks != storage.AcksAll {
+		return errcode.InvalidRequest.Errorf("a mirrored append must check the end offset, and wait for all in-sync replicas")
+	}
+	if err := r.admit(op); err != nil {
+		return err
+	}
+	if err := r.checkEndOffset(part, r.machine.LogEnd()); err != nil || r.tally == nil || part.Records.Len() == 0 {
+		return err
+	}
+	return r.checkTenantStorage()
+}
+
+// abortMirrored aborts the transactions that a mirror has left open, which no coordinator here knows. Every new leader does so,
+// because an unclean election may have lost the markers.
+func (r *Replica) abortMirrored(now time.Time) {
+	if r.mirror.IsMirror() || r.mirrored().SealEpoch == 0 || !r.usable() || !r.View().Leads() || r.SpaceLevel() == space.Exhausted {
+		return
+	}
+	open := r.mirroredTransactions()
+	if len(open) > 0 {
+		r.env.Logger.Info("aborting the transactions that the mirror has left open", "partition", r.String(), "count", len(open))
+		r.appendAborts(now, open)
+	}
+}
+
+func (r *Replica) mirroredTransactions() []log.Producer {
+	open, end := r.Log().OpenTransactions(), r.mirrorEnd()
+	for i := range open {
+		if open[i].TxnStart >= end {
+			return open[:i]
+		}
+	}
+	return open
+}
+
+// appendAborts writes an abort marker for each producer. Nothing may be staged.
+func (r *Replica) appendAborts(now time.Time, producers []log.Producer) {
+	batches := make([]recordbatch.Batch, len(producers))
+	for i := range producers {
+		batches[i] = recordbatch.BatchOf(producers[i].AbortMarker(r.machine.LogEnd()+int64(i), r.machine.LeaderEpoch(), now.UnixMilli()))
+	}
+	if err := r.Log().Append(batches); err != nil {
+		r.fail(fmt.Errorf("append abort markers: %w", err))
+		return
+	}
+	r.limitCommits(now)
+	r.apply(r.machine.Appended(now, r.Log().LogEndOffset()))
+}
+
+// DescribeMirror answers one partition of DescribeMirror. It runs in the loop, so that the end and its epoch belong together.
+func (r *Replica) DescribeMirror(withEpochs bool) *storagev1.MirrorLog {
+	var out *storagev1.MirrorLog
+	answered := r.try(func() {
+		v := r.View()
+		if code := v.Check(-1, true); code != errcode.None {
+			out = &storagev1.MirrorLog{ErrorCode: int32(code), LastEpoch: -1}
+			return
+		}
+		out = &storagev1.MirrorLog{
+			StartOffset: v.LogStart, EndOffset: v.LogEnd, HighWatermark: v.HighWatermark, LastStableOffset: v.LastStable,
+			LastEpoch: r.Log().EpochForOffset(v.LogEnd - 1),
+		}
+		if v.Mirror.IsMirror() {
+			out.LastEpoch = v.LastEpoch // It outlasts the retention of the last batch.
+		}
+		if withEpochs {
+			out.Epochs = protoEpochs(r.Log().Epochs())
+		}
+	})
+	if !answered {
+		return &storagev1.MirrorLog{ErrorCode: int32(errcode.KafkaStorageError), LastEpoch: -1}
+	}
+	return out
+}
+
+// EndMirror answers one partition of EndMirror without waiting. It has RequestTimedOut while another leader might answer otherwise.
+func (r *Replica) EndMirror() *storagev1.MirrorEnd {
+	var out *storagev1.MirrorEnd
+	if !r.try(func() { out = r.endMirror() }) {
+		return FailedMirrorEnd(errcode.KafkaStorageError)
+	}
+	return out
+}
+
+// FailedMirrorEnd is the answer of EndMirror for an error.
+func FailedMirrorEnd(code errcode.Code) *storagev1.MirrorEnd {
+	return &storagev1.MirrorEnd{ErrorCode: int32(code), Offset: -1, Epoch: -1}
+}
+
+func (r *Replica) endMirror() *storagev1.MirrorEnd {
+	r.abortMirrored(r.env.now())
+	if code := r.View().Check(-1, true); code != errcode.None {
+		return FailedMirrorEnd(code)
+	}
+	if r.mirror.IsMirror() || r.mirrored().SealEpoch == 0 {
+		return FailedMirrorEnd(errcode.PolicyViolation)
+	}
+	end := r.mirrorEnd()
+	// The last stable offset passes a transaction when its marker is committed.
+	if len(r.mirroredTransactions()) > 0 || r.View().LastStable < end || !r.machine.Settled(end) {
+		return FailedMirrorEnd(errcode.RequestTimedOut)
+	}
+	aborted, err := r.Log().AbortedTransactions(end, end)
+	if err != nil {
+		return FailedMirrorEnd(r.readError(err))
+	}
+	out := &storagev1.MirrorEnd{Offset: end, Epoch: r.Log().EpochForOffset(end - 1)}
+	for _, t := range aborted {
+		out.Aborted = append(out.Aborted, &storagev1.MirrorTransaction{ProducerId: t.ProducerID, FirstOffset: t.FirstOffset})
+	}
+	return out
+}

@@ -1,0 +1,62 @@
+package replica
+
+import (
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/storaged/internal/log"
+)
+
+// The state of the source's producers outlasts a mirror, so that their retries are recognized here. A producer of this cluster may
+// have one of their ids, though. This file keeps it from being taken for the other.
+
+// repeatsMirrored reports whether a batch with the sequence numbers of a mirrored one also has its records.
+func (r *Replica) repeatsMirrored(h recordbatch.Header, original log.Duplicate) bool {
+	stored, err := r.Log().HeaderOf(original.LastOffset)
+	if err != nil || stored == nil {
+		return h.MaxTimestamp() == original.TimestampMs
+	}
+	rewritten := stored.TimestampType() == recordbatch.LogAppendTime || stored.Compression() != h.Compression()
+	return stored.CRC() == h.CRC() || rewritten && stored.BaseTimestamp() == h.BaseTimestamp()
+}
+
+// checkDuplicate refuses a batch that only looks like a mirrored one.
+func (r *Replica) checkDuplicate(h recordbatch.Header, original log.Duplicate) error {
+	if end := r.mirrored().End; end == nil || original.LastOffset >= end.Offset || r.repeatsMirrored(h, original) {
+		return nil
+	}
+	return errcode.OutOfOrderSequenceNumber.Errorf("producer %d of the mirror's source has written other records with sequence %d",
+		h.ProducerID(), h.BaseSequence())
+}
+
+// handOverProducerID resets the mirrored state of an id under which another producer starts. It writes abort markers, which end no
+// transaction, but set the producer's epoch and coordinator epoch in every release that replays them.
+func (r *Replica) handOverProducerID(now time.Time, a appendEvent) {
+	end := r.mirrored().End
+	it := recordbatch.IterateBuffers(a.op.req.Partitions[a.index].Records)
+	if end == nil || a.op.marker != nil || !it.Next() {
+		return
+	}
+	h := it.Header()
+	if h.Magic() != recordbatch.Magic || !h.HasProducerID() || h.BaseSequence() != 0 || h.ProducerEpoch() < 0 {
+		return
+	}
+	r.write(now) // The producer's state must include its staged batches.
+	p, known := r.Log().LastWriteOf(h.ProducerID())
+	inherited := p.LastOffset < end.Offset && (p.LastOffset >= 0 || p.LastTimestampMs < r.mirror.SinceMs)
+	if !known || !inherited || p.TxnStart >= 0 || r.admit(a.op) != nil || !it.CheckCRC() {
+		return
+	}
+	reset := log.Producer{ID: p.ID, Epoch: h.ProducerEpoch()}
+	switch {
+	case p.Epoch == reset.Epoch && p.LastOffset >= 0:
+		original := r.Log().ProducerStatus(h).Duplicate
+		if !original.Found || !r.repeatsMirrored(h, original) {
+			// Only a change of the epoch forgets the sequence numbers.
+			r.appendAborts(now, []log.Producer{{ID: p.ID, Epoch: reset.Epoch ^ 1}, reset})
+		}
+	case p.Epoch > reset.Epoch, h.IsTransactional() && p.CoordinatorEpoch > 0:
+		r.appendAborts(now, []log.Producer{reset})
+	}
+}
