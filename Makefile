@@ -129,11 +129,11 @@ pictures: $(TOOLS)/browser ## the screenshots of docs/tour.md; needs the same
 $(TOOLS)/browser:
 	npm install --prefix $@ --ignore-scripts playwright-core@1.66.1 axe-core@4.14.1 upng-js@2.1.0 || { rm -rf $@; exit 1; }
 
-# The git revisions of releases 0.1 to 0.4.
-RELEASES ?= 0981161 c3ba726 e65c55a 5d119d9
+# The git revisions of releases 0.1 to 0.5.
+RELEASES ?= 0981161 c3ba726 e65c55a 5d119d9 9bfbf55
 .PHONY: test-upgrade test-recovery
-test-upgrade: $(RELEASES:%=$(TOOLS)/chancery-%) ## a rolling upgrade from each release and back, under load
-	for released in $^; do CHANCERY_RELEASED_BINARY=$$released go test -count=1 -run '^TestUpgrade' ./services/e2e || exit 1; done
+test-upgrade: $(RELEASES:%=$(TOOLS)/chancery-%) ## a rolling upgrade from each release and back, under load; two releases at a time
+	printf 'CHANCERY_RELEASED_BINARY=%s\n' $^ | xargs -P 2 -I RELEASE env RELEASE go test -count=1 -run '^TestUpgrade' ./services/e2e
 
 $(TOOLS)/chancery-%:
 	@old=$$(mktemp -d) && trap 'rm -rf $$old' EXIT && git archive -o $$old/source.tar $* && tar -xf $$old/source.tar -C $$old && \

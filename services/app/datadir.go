@@ -12,9 +12,10 @@ import (
 
 // The folders of the directory in which `chancery all` keeps what no setting gives a place.
 const (
-	logsFolder     = "data"
-	metadataFolder = "metadata"
-	remoteFolder   = "remote"
+	logsFolder        = "data"
+	metadataFolder    = "metadata"
+	remoteFolder      = "remote"
+	credentialsFolder = "credentials"
 )
 
 // dataDir returns that directory. With log directories in the settings and no --data, a new cluster uses the first of them, as Kafka

@@ -78,6 +78,7 @@ func CompleteAll(s *config.Settings, f AllFlags) error {
 	} {
 		s.SetDefault(key, "1", allDefault)
 	}
+	s.SetDefault("mirroring.credentials.dir", filepath.Join(dir, credentialsFolder), allDefault)
 	completeStore(s, dir)
 	if _, ok := s.Get("admin.listeners"); !ok {
 		s.Set("admin.listeners", freeAdminAddress(), allDefault)

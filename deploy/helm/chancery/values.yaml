@@ -173,3 +173,14 @@ tiering:
     requests: {cpu: 500m, memory: 1Gi}
   # rsm.config.bucket and the store's other settings.
   config: {}
+
+mirroring:
+  # Needed only for links to other clusters.
+  enabled: false
+  replicas: 2
+  # A Secret with a key NAME.properties for each link's --credentials, and the files that those name. Only these pods get it, in
+  # /etc/chancery/credentials.
+  credentialsSecret: ""
+  resources:
+    requests: {cpu: 500m, memory: 512Mi}
+  config: {}

@@ -225,6 +225,9 @@ func completeProperties(c Config, p *processPlan, common map[string]string) {
 		maps.Copy(merged, layer)
 	}
 	defaultStore(merged, c.Dir)
+	if key := "mirroring.credentials.dir"; p.service == serviceMirroring {
+		merged[key] = cmp.Or(merged[key], filepath.Join(c.Dir, "credentials"))
+	}
 	p.properties = merged
 }
 

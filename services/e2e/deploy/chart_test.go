@@ -27,6 +27,7 @@ func TestChartRefusesMistakes(t *testing.T) {
 		"--set=gateway.external.enabled=true,gateway.external.host=kafka.example": "allowAnonymous",
 		values("large") + " --set=gateway.replicas=31":                            "maxReplicas",
 		values("large") + " " + values("locked-down"):                             "tiering.egress",
+		values("locked-down") + " --set=mirroring.enabled=true":                   "mirroring.egress",
 	} {
 		out, err := exec.Command("helm", append([]string{"template", chart}, strings.Fields(flags)...)...).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), want) {

@@ -31,6 +31,8 @@ metadata:
 {{- define "chancery.services" -}}
 {{- $commands := dict "controller" "controllerd" "storage" "storaged" "coordinator" "coordinatord" "gateway" "gateway" -}}
 {{- if .Values.tiering.enabled }}{{ $_ := set $commands "tiering" "tiering" }}{{ end -}}
+{{- /* The section is missing after --reuse-values from a chart without it. */ -}}
+{{- if (.Values.mirroring).enabled }}{{ $_ := set $commands "mirroring" "mirroring" }}{{ end -}}
 {{- $services := dict -}}
 {{- range $name, $command := $commands -}}
   {{- $s := dict "name" $name "command" $command "fullName" (printf "%s-%s" (include "chancery.name" $) $name) -}}

@@ -106,6 +106,9 @@ spec:
         {{- if $s.cacheGiB }}
         - {name: cache, mountPath: /var/lib/chancery/cache}
         {{- end }}
+        {{- if $s.credentialsSecret }}
+        - {name: credentials, mountPath: /etc/chancery/credentials, readOnly: true}
+        {{- end }}
         {{- with $s.volumeMounts }}{{ toYaml . | nindent 8 }}{{ end }}
   volumes:
     - name: config
@@ -122,6 +125,10 @@ spec:
     {{- if $s.cacheGiB }}
     - name: cache
       emptyDir: {sizeLimit: {{ add1 $s.cacheGiB }}Gi}
+    {{- end }}
+    {{- with $s.credentialsSecret }}
+    - name: credentials
+      secret: {secretName: {{ quote . }}, defaultMode: 288} # 0440
     {{- end }}
     {{- with $s.volumes }}{{ toYaml . | nindent 4 }}{{ end }}
 {{- end }}

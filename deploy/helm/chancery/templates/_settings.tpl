@@ -53,7 +53,7 @@ controller.quorum.bootstrap.servers: {{ join "," $servers }}
 {{- end }}
 
 {{- /* These register their address, so no DNS cache delays a restarted pod. */}}
-{{- if has $s.name (list "storage" "coordinator" "tiering") }}
+{{- if has $s.name (list "storage" "coordinator" "tiering" "mirroring") }}
 grpc.listeners: "{{ $bind }}:9090"
 advertised.grpc.listeners: "{{ $ip }}:9090"
 {{- end }}
@@ -65,6 +65,9 @@ log.dirs: {{ range $i, $disk := $s.disks }}{{ if $i }},{{ end }}/var/lib/chancer
 
 {{- if eq $s.name "tiering" }}
 remote.log.storage.manager.class.name: s3
+{{- end }}
+{{- if $s.credentialsSecret }}
+mirroring.credentials.dir: /etc/chancery/credentials
 {{- end }}
 {{- if $s.cacheGiB }}
 rsm.config.cache.disk.path: /var/lib/chancery/cache

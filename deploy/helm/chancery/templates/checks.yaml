@@ -44,6 +44,13 @@
     {{- end }}
   {{- end }}
 {{- end }}
+{{- with $services.mirroring }}
+  {{- if not .replicas }}
+    {{- fail "mirroring.replicas is missing, as after --reuse-values from an older chart; use --reset-then-reuse-values" }}
+  {{- else if and $v.networkPolicy.enabled $v.networkPolicy.restrictEgress (not .egress) }}
+    {{- fail "networkPolicy.restrictEgress would block the links' sources; allow them in mirroring.egress, such as [{ports: [{port: 9093}]}]" }}
+  {{- end }}
+{{- end }}
 
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $services.controller.fullName }}
   {{- if and .spec.replicas (ne (int .spec.replicas) (int $v.controller.replicas)) }}

@@ -8,6 +8,10 @@
   {{- /* Gateways check their advertised addresses, and run the commands of kubectl exec. */}}
   {{- $resize := list (dict "podSelector" (dict "matchLabels" (include "chancery.resizeSelector" $ | fromYaml))) }}
   {{- $clients := concat $siblings $resize ($policy.clients | default list) }}
+  {{- /* A link can lead from the cluster to itself. */}}
+  {{- with (include "chancery.services" $ | fromJson).mirroring }}
+    {{- $clients = append $clients (dict "podSelector" (dict "matchLabels" .selector)) }}
+  {{- end }}
   {{- $_ := merge $peersByPort (dict "9092" $clients "9094" $clients "9680" $policy.console) }}
 {{- else }}
   {{- $_ := set $peersByPort "9090" $release }}
@@ -37,6 +41,9 @@ spec:
     {{- if eq $s.name "gateway" }}
     - ports: [{port: 9092}, {port: 9094}]
       to: {{ toJson $siblings }}
+    {{- else if eq $s.name "mirroring" }}
+    - ports: [{port: 9092}]
+      to: {{ toJson $release }}
     {{- end }}
     - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
     {{- with $s.egress }}{{ toYaml . | nindent 4 }}{{ end }}

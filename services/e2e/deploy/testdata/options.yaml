@@ -28,3 +28,7 @@ tiering:
   serviceAccountAnnotations: {role: segments}
   envFrom: [{secretRef: {name: store}}]
   egress: [{ports: [{port: 443}]}]
+mirroring:
+  enabled: true
+  credentialsSecret: sources
+  egress: [{ports: [{port: 9093}]}]
