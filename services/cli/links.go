@@ -42,26 +42,6 @@ func ageOf(ms int64) string {
 	return since(new(time.UnixMilli(ms)))
 }
 
-func linkStatus(l *report.MirrorLink) string {
-	switch {
-	case l.Instance < 0:
-		return "no-instance"
-	case l.Error != "":
-		return "failing"
-	case l.ContactMs == 0:
-		return "connecting"
-	}
-	return "connected"
-}
-
-func selectionText(s mirror.Selection) string {
-	text := strings.Join(s.Include, " ")
-	if text != "" && len(s.Exclude) > 0 {
-		text += ", except " + strings.Join(s.Exclude, " ")
-	}
-	return text
-}
-
 func (e Env) linksList() *cobra.Command {
 	return e.build(command{
 		use: "list", short: "List the links", examples: []string{"links list"},
@@ -69,7 +49,7 @@ func (e Env) linksList() *cobra.Command {
 			links, missing, err := s.admin.Links(ctx)
 			s.warnMissing(missing)
 			return list(s, "links", links, err, "LINK STATUS SOURCE TOPICS TENANT | CREDENTIALS LAST-CONTACT ERROR", func(l report.MirrorLink) row {
-				return row{l.Name, linkStatus(&l), l.Source, selectionText(l.Topics), l.Tenant, l.Credentials, ageOf(l.ContactMs), l.Error}
+				return row{l.Name, l.Status(), l.Source, l.Topics, l.Tenant, l.Credentials, ageOf(l.ContactMs), l.Error}
 			})
 		},
 	})
@@ -97,8 +77,8 @@ func (e Env) linksDescribe() *cobra.Command {
 			configs := mapped(slices.Sorted(maps.Keys(l.Configs)), func(key string) string { return key + "=" + units.Readable(key, l.Configs[key]) })
 			summary := fields("LINK STATUS ERROR SOURCE SOURCE-CLUSTER CREDENTIALS TENANT TOPICS GROUPS ACLS QUOTAS CONFIGS RATE LAST-CONTACT "+
 				"GROUPS-FOLLOWED OFFSETS-AGE USERS-WITHOUT-LOGIN", row{
-				l.Name, linkStatus(&l), l.Error, l.Source, l.SourceClusterID, l.Credentials, l.Tenant, selectionText(l.Topics), selectionText(l.Groups),
-				selectionText(l.ACLs), selectionText(l.Quotas), configs, rate, ageOf(l.ContactMs), l.GroupsFollowed, ageOf(l.OffsetsMs), l.UsersWithoutLogin,
+				l.Name, l.Status(), l.Error, l.Source, l.SourceClusterID, l.Credentials, l.Tenant, l.Topics, l.Groups,
+				l.ACLs, l.Quotas, configs, rate, ageOf(l.ContactMs), l.GroupsFollowed, ageOf(l.OffsetsMs), l.UsersWithoutLogin,
 			})
 			skipped := tableOf(l.Skipped, "LEFT-OUT NAME REASON", func(k report.Skipped) row { return row{k.Kind, k.Name, k.Reason} })
 			return s.print(struct {
@@ -224,7 +204,7 @@ func (l *linkFlags) apply(ctx context.Context, s *session, action mirror.Action,
 			return errors.Join(err, errors.New("nothing was changed; --unchecked stores a link whose source is away"))
 		}
 		if len(out.Topics) == 0 {
-			s.say("warning: no topic at the source matches %s; it is a regular expression for the whole name", selectionText(link.Topics))
+			s.say("warning: no topic at the source matches %s; it is a regular expression for the whole name", link.Topics)
 		}
 	}
 	if !l.dryRun {

@@ -155,7 +155,7 @@ func copyTable(mirrors []kafkaadmin.Mirror) table {
 			}
 			t.rows = append(t.rows, row{
 				kafkaadmin.TopicPartition{Topic: m.Name, Partition: c.Number}.Name(), known(c.EndOffset), known(c.SourceEnd), known(c.LagRecords()),
-				age(float64(c.LagMs) / 1000), kafkaadmin.Problem(&c), known(int64(c.Instance)), perSecond(max(c.BytesPerSec, 0)), c.Restamped, c.Converted,
+				age(float64(c.LagMs) / 1000), c.Problem(), known(int64(c.Instance)), perSecond(max(c.BytesPerSec, 0)), c.Restamped, c.Converted,
 			})
 		}
 	}
@@ -165,8 +165,8 @@ func copyTable(mirrors []kafkaadmin.Mirror) table {
 // noteTrouble says for each topic the first thing that keeps it from advancing.
 func (s *session) noteTrouble(mirrors []kafkaadmin.Mirror) {
 	for _, m := range mirrors {
-		if i := slices.IndexFunc(m.Copies, func(c report.Copy) bool { return kafkaadmin.Problem(&c) != "" }); i >= 0 && m.IsMirror() {
-			s.note("%s:%d: %s", m.Name, m.Copies[i].Number, kafkaadmin.Problem(&m.Copies[i]))
+		if i := slices.IndexFunc(m.Copies, func(c report.Copy) bool { return c.Problem() != "" }); i >= 0 && m.IsMirror() {
+			s.note("%s:%d: %s", m.Name, m.Copies[i].Number, m.Copies[i].Problem())
 		} else if m.WaitsFor != "" {
 			s.note("%s waits for %s.", m.Name, m.WaitsFor)
 		} else if m.SourceGrewBy > 0 {

@@ -26,11 +26,12 @@ func templateFuncs() template.FuncMap {
 		"name":     func(s string) template.HTML { return markedName(clip(s, 300)) },
 		"list":     func(items ...any) []any { return items },
 		"since":    func(t time.Time) string { return formatSeconds(max(0, time.Since(t).Seconds())) },
+		"sinceMs":  func(ms int64) string { return formatSeconds(max(0, time.Since(time.UnixMilli(ms)).Seconds())) },
 		"bar":      bar, "largest": largest, "series": series, "tone": tone, "gloss": gloss, "join": strings.Join,
 		"limit": formatLimit, "number": number, "valueOf": valueOf, "has": slices.Contains[[]int32], "lower": strings.ToLower,
 		"shorten": shorten, "clip": clip, "trimPrefix": strings.TrimPrefix, "label": label,
 		"manualPath": manualPath, "manualTitle": manualTitle, "ruleParam": ruleParam,
-		"explain": explain, "denied": deniedOn, "verbatim": verbatim, "topicPath": topicPath, "groupPath": groupPath,
+		"explain": explain, "denied": deniedOn, "verbatim": verbatim, "topicPath": topicPath, "groupPath": groupPath, "mirrorPath": mirrorPath,
 	}
 }
 

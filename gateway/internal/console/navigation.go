@@ -21,6 +21,7 @@ func (r *request) sections() []section {
 		{"", "groups", "Groups", "/groups", "g"},
 		{"", "transactions", "Transactions", "/transactions", "x"},
 		{"", "tiering", "Tiering", "/tiering", "i"},
+		{"", "mirrors", "Mirrors", "/mirrors", "m"},
 		{"", "zones", "Zones", "/zones", "z"},
 		{"Clients", "connections", "Connections", "/connections", "c"},
 		{"", "quotas", "Quotas", "/quotas", "q"},

@@ -3,6 +3,8 @@ package console
 import (
 	"net/http"
 	"strings"
+
+	"chancery.example/chancery.git/services/kafka/mirror"
 )
 
 const contentPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; font-src 'self'; img-src 'self' data:; connect-src 'self'; " +
@@ -61,6 +63,10 @@ func routes() []route {
 		{post, "/balance/pause", "balance", changes, pauseBalancer},
 		{post, "/balance/resume", "balance", changes, resumeBalancer},
 		{get, "/tiering", "tiering", reads, tiering},
+		{get, "/mirrors", "mirrors", reads, mirrors},
+		{get, "/mirrors/{topic}", "mirrors", reads, mirrorPartitions},
+		{post, "/mirrors/{topic}/pause", "mirrors", changes, changeMirror(mirror.Pause, "The mirror is paused.")},
+		{post, "/mirrors/{topic}/resume", "mirrors", changes, changeMirror(mirror.Resume, "The mirror has resumed.")},
 		{get, "/zones", "zones", reads, zones},
 		{get, "/settings", "settings", reads, clusterSettings},
 		{form, "/settings/edit", "", changes, editSetting},

@@ -48,6 +48,8 @@ type facts struct {
 	throttles    []report.Throttle
 	tenantUsage  []report.Usage
 	transactions []transaction
+	mirrors      []kafkaadmin.Mirror
+	mirrorLinks  []report.MirrorLink
 	// groups have partitions only if they are suspect.
 	groups []report.GroupLag
 }

@@ -29,7 +29,7 @@ func judge(f *facts) []Finding {
 		checkServices, checkLinks, checkMissing, checkDisks, checkHungDisks, checkDamages,
 		checkOffline, checkTruncations, checkMinISR, checkRefusals, checkReplicas, checkAckWaits,
 		checkTransactions, checkGroups, checkTiering, checkThrottles, checkHotPartitions, checkVoters, checkUnanswered,
-		checkTenantLimits, checkZones, checkRacks, checkBalancer,
+		checkTenantLimits, checkZones, checkRacks, checkBalancer, checkMirrorLinks, checkMirrors,
 	} {
 		rule(f, c)
 	}

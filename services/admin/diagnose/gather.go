@@ -115,13 +115,17 @@ func rows[T any](ctx context.Context, g *gatherer, kind report.Kind[T], q report
 	default:
 		result.Missing = []string{err.Error()}
 	}
-	for _, text := range result.Missing {
+	g.addMissing(result.Missing)
+	return result.Rows
+}
+
+func (g *gatherer) addMissing(sentences []string) {
+	for _, text := range sentences {
 		g.unchecked = append(g.unchecked, plain(text))
 		if strings.HasSuffix(text, report.TimedOut) || strings.HasSuffix(text, report.Unreachable) {
 			g.unanswered = append(g.unanswered, plain(text))
 		}
 	}
-	return result.Rows
 }
 
 // narrow keeps the named topics, and those on which the named groups depend.
@@ -183,6 +187,7 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 	g.refusals = rows(ctx, g, report.Refusals, q)
 	g.truncations = rows(ctx, g, report.Truncations, q)
 	g.loads = rows(ctx, g, report.HotPartitions, q)
+	g.gatherMirrors(ctx)
 	if len(g.storageZones()) > 0 {
 		g.zoneFlows = rows(ctx, g, report.CrossZone, q)
 	}

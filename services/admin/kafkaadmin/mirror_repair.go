@@ -3,7 +3,6 @@ package kafkaadmin
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -44,10 +43,17 @@ type RepairPlan struct {
 	Repairs []Repair
 }
 
+// compareMirror returns a row for every partition, in order.
 func (a *Admin) compareMirror(ctx context.Context, topic, link string) ([]report.Comparison, error) {
+	topics, err := a.Topics(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
 	rows, err := whole(report.MirrorComparisons.Get(ctx, a.client, report.Query{Topics: []string{topic}, Link: link}))
-	if err == nil && len(rows) == 0 {
-		err = errors.New("no partition was compared with the source")
+	slices.SortFunc(rows, func(a, b report.Comparison) int { return cmp.Compare(a.Partition, b.Partition) })
+	rows = slices.CompactFunc(rows, func(a, b report.Comparison) bool { return a.Partition == b.Partition })
+	if want := len(topics[0].Partitions); err == nil && len(rows) < want {
+		err = fmt.Errorf("only %d of %d partitions were compared with the source; try again", len(rows), want)
 	}
 	return rows, about("topic", topic, err)
 }

@@ -69,14 +69,6 @@ func (m *Mirror) Status() string {
 	return string(m.State)
 }
 
-// Problem says why a partition does not advance; empty if it does.
-func Problem(c *report.Copy) string {
-	if c.Stop != nil {
-		return string(c.Stop.Reason) + ": " + c.Stop.Detail
-	}
-	return c.Error
-}
-
 // Mirrors returns the topics of a link, or of all for "", and a sentence for each mirroring instance that did not answer.
 func (a *Admin) Mirrors(ctx context.Context, link string, topics ...string) (mirrors []Mirror, missing []string, err error) {
 	result, err := report.Mirrors.Get(ctx, a.client, report.Query{Link: link, Topics: topics})

@@ -3,9 +3,19 @@ package mirror
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"chancery.example/chancery.git/services/kafka/pattern"
 )
+
+// String is for people, and empty if nothing is selected.
+func (s Selection) String() string {
+	text := strings.Join(s.Include, " ")
+	if text != "" && len(s.Exclude) > 0 {
+		text += ", except " + strings.Join(s.Exclude, " ")
+	}
+	return text
+}
 
 // Matcher is a compiled Selection. It is safe for concurrent use.
 type Matcher struct{ include, exclude []*pattern.Pattern }

@@ -30,6 +30,19 @@ type MirrorLink struct {
 	Endings []Ending `json:"endings,omitempty"`
 }
 
+// Status is one word for the link's contact with its source.
+func (l MirrorLink) Status() string {
+	switch {
+	case l.Instance < 0:
+		return "no-instance"
+	case l.Error != "":
+		return "failing"
+	case l.ContactMs == 0:
+		return "connecting"
+	}
+	return "connected"
+}
+
 // Skipped is something that a link leaves out.
 type Skipped struct {
 	// Kind is one of the constants below.
@@ -113,6 +126,14 @@ func (c *Copy) LagRecords() int64 {
 		return -1
 	}
 	return max(c.SourceEnd-c.EndOffset, 0)
+}
+
+// Problem says why the partition does not advance; empty if it does.
+func (c *Copy) Problem() string {
+	if c.Stop != nil {
+		return string(c.Stop.Reason) + ": " + c.Stop.Detail
+	}
+	return c.Error
 }
 
 // MirrorComparisons has a row for each partition of the one topic in Query.Topics. It compares the local log with the source of

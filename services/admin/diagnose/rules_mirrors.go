@@ -1,0 +1,151 @@
+package diagnose
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/report"
+)
+
+const (
+	mirrorRunbook = "mirror-stopped"
+	// slowEndingSeconds is far longer than a promotion takes, and shorter than producers wait by default.
+	slowEndingSeconds = 30
+)
+
+// gatherMirrors asks for the links only where the services are known, which needs the same rights.
+func (g *gatherer) gatherMirrors(ctx context.Context) {
+	supported := true
+	g.mirrors = probe(ctx, g, "mirrors", func(ctx context.Context) ([]kafkaadmin.Mirror, error) {
+		mirrors, missing, err := g.admin.Mirrors(ctx, "", g.scope...)
+		if supported = !errors.Is(err, report.ErrUnsupported); !supported {
+			return nil, nil
+		}
+		g.addMissing(missing)
+		return mirrors, err
+	})
+	if supported && len(g.services) > 0 {
+		g.mirrorLinks = rows(ctx, g, report.Links, report.Query{})
+	}
+}
+
+func (f *facts) secondsSince(ms int64) float64 {
+	return max(f.now.Sub(time.UnixMilli(ms)).Seconds(), 0)
+}
+
+func checkMirrorLinks(f *facts, c *findings) {
+	for _, l := range f.mirrorLinks {
+		mirrors := func(m kafkaadmin.Mirror) bool { return m.Link == l.Name && !m.Ended() && m.State != mirror.Fenced }
+		finding := Finding{Severity: Warning, Runbook: mirrorRunbook, Commands: command("links describe", l.Name)}
+		if !slices.ContainsFunc(f.mirrors, mirrors) {
+			if f.narrowed() {
+				continue
+			}
+			// After a migration or a failover, the source is expected to go.
+			if slices.ContainsFunc(f.mirrors, func(m kafkaadmin.Mirror) bool { return m.Link == l.Name }) {
+				finding.Severity = Info
+			}
+		}
+		switch {
+		case f.lacks("mirroring instance"):
+			finding.Check, finding.Summary, finding.Cause = "no-mirroring", "not served", "No mirroring instance is running."
+			finding.Next = "Start a mirroring process; it needs no data of its own."
+			c.add(finding, "link", "%s has no instance", plain(l.Name))
+		case l.Error != "":
+			finding.Check, finding.Summary, finding.Cause = "source-unreachable", "without contact to the source", plain(l.Error)
+			finding.Next = "Check the source, the network and the credentials. If the source is gone for good, fail over, and delete the link."
+			contact := "has not answered this instance yet"
+			if l.ContactMs > 0 {
+				contact = "last answered " + durationText(f.secondsSince(l.ContactMs)) + " ago"
+			}
+			c.add(finding, "link", "%s: the source %s", plain(l.Name), contact)
+		default:
+			finding.Severity, finding.Check, finding.Summary = Info, "mirror-left-out", "left out by a link"
+			finding.Cause, finding.Next = "A link selects them, but cannot mirror them.", "Remove the obstacle, or exclude them from the link."
+			for _, s := range l.Skipped {
+				if s.Kind == "topic" && !f.narrowed() {
+					c.add(finding, "topic", "%s: %s", plain(s.Name), plain(s.Reason))
+				}
+			}
+		}
+	}
+}
+
+func checkMirrors(f *facts, c *findings) {
+	for _, m := range f.mirrors {
+		topic := func(finding Finding, format string, args ...any) {
+			finding.Runbook = mirrorRunbook
+			d := c.add(finding, "topic", "%s: "+format, append([]any{m.Name}, args...)...)
+			d.Topics = include(d.Topics, m.Name)
+		}
+		seconds := f.secondsSince(m.SinceMs)
+		switch {
+		case m.SourceGrewBy > 0:
+			topic(Finding{
+				Severity: Critical, Check: "source-grew", Summary: "still written at the old cluster",
+				Cause: "A producer has not moved, and what it has written since the promotion is not here.",
+				Next:  "Move or stop it, and then copy its records with 'chancery topics copy'.",
+			}, "%s since the promotion", counted(m.SourceGrewBy, "offset"))
+		case m.State == mirror.Fenced:
+			topic(Finding{
+				Severity: f.ifAsked(), Check: "topic-fenced", Summary: "fenced", Cause: "Another cluster has taken over, so producers wait here.",
+				Next: "Move the clients there. Then delete the topic, or make it a mirror with 'chancery mirrors reverse'.",
+			}, "for %s", durationText(seconds))
+		case m.HoldsClients() && seconds >= slowEndingSeconds:
+			topic(Finding{
+				Severity: Critical, Check: "promotion-waits", Summary: "not open for writes yet", Commands: command("mirrors list", m.Name),
+				Cause: "Producers and groups wait until the mirror has ended.",
+				Next:  "Provide what it waits for. 'chancery mirrors resume' takes a promotion back, and 'chancery mirrors failover' forces it.",
+			}, "for %s it waits for %s", durationText(seconds), plain(cmp.Or(m.WaitsFor, "a mirroring instance")))
+		case m.Stopped > 0:
+			checkStops(&m, c)
+		case m.State == mirror.Paused:
+			topic(Finding{
+				Severity: f.ifAsked(), Check: "mirror-paused", Summary: "paused", Commands: command("mirrors resume", m.Name),
+				Cause: "An operator has paused the mirror.", Next: "Resume it before the source's retention removes what is not copied.",
+			}, "for %s", durationText(seconds))
+		case m.State == mirror.Mirroring && m.LagSeconds != nil && f.tooLong(*m.LagSeconds):
+			finding, proof := mirrorBehind(&m)
+			topic(finding, "%s", proof)
+		}
+	}
+}
+
+func checkStops(m *kafkaadmin.Mirror, c *findings) {
+	for _, p := range m.Copies {
+		if p.Stop == nil {
+			continue
+		}
+		c.partition(Finding{
+			Severity: Warning, Check: "mirror-stopped", Summary: "no longer mirrored", Runbook: mirrorRunbook,
+			Cause: fmt.Sprintf("The mirror cannot follow its source (%s). Its records are kept.", plain(string(p.Stop.Reason))),
+			Next:  "Look at what a resync would drop, and then add --execute.", Commands: command("mirrors resync", m.Name),
+		}, topicPartition{Topic: m.Name, Partition: p.Number}, "%s", plain(p.Stop.Detail))
+	}
+}
+
+func mirrorBehind(m *kafkaadmin.Mirror) (finding Finding, proof string) {
+	finding = Finding{
+		Severity: Warning, Check: "mirror-behind", Summary: "behind the source", Commands: command("mirrors list --partitions", m.Name),
+		Cause: "The mirror does not catch up.", Next: "Check the link's rate, the source's quotas and the network, or add mirroring instances.",
+	}
+	proof = durationText(*m.LagSeconds) + " behind"
+	if m.LagRecords != nil {
+		proof = counted(*m.LagRecords, "record") + " and " + proof
+	}
+	if i := slices.IndexFunc(m.Copies, func(c report.Copy) bool { return c.Error != "" }); i >= 0 {
+		finding.Cause, finding.Next = "Copying fails, and is retried.", "Remove the cause of the error."
+		return finding, proof + "; " + plain(m.Copies[i].Error)
+	}
+	if m.CatchUpSeconds != nil && *m.CatchUpSeconds > 0 {
+		finding.Severity, finding.Cause, finding.Next = Info, "The mirror is catching up.", "Wait."
+		proof += ", about " + durationText(*m.CatchUpSeconds) + " to go"
+	}
+	return finding, proof
+}
