@@ -83,8 +83,11 @@ var ownRequests = map[mtls.Role][]kmsg.Key{
 		kmsg.DescribeQuorum, kmsg.AllocateProducerIDs, kmsg.AddPartitionsToTxn, kmsg.WriteTxnMarkers,
 		kmsg.InitializeShareGroupState, kmsg.DeleteShareGroupState, kmsg.ReadShareGroupStateSummary,
 	},
-	mtls.Tiering:   {kmsg.DescribeQuorum, kmsg.AllocateProducerIDs, kmsg.CreateTopics},
-	mtls.Mirroring: {kmsg.DescribeQuorum, kmsg.AllocateProducerIDs, kmsg.IncrementalAlterConfigs},
+	mtls.Tiering: {kmsg.DescribeQuorum, kmsg.AllocateProducerIDs, kmsg.CreateTopics},
+	mtls.Mirroring: {
+		kmsg.DescribeQuorum, kmsg.AllocateProducerIDs, kmsg.IncrementalAlterConfigs, kmsg.CreateTopics, kmsg.CreateACLs, kmsg.DeleteACLs,
+		kmsg.AlterClientQuotas, kmsg.ListGroups, kmsg.OffsetFetch, kmsg.OffsetCommit, kmsg.DescribeShareGroupOffsets, kmsg.AlterShareGroupOffsets,
+	},
 }
 
 // memberKinds are what each service registers and follows the metadata as.

@@ -103,6 +103,7 @@ var pure = []string{
 	"coordinatord/internal/sharestore",
 	"tiering/internal/remotestate",
 	"storaged/internal/reconcile",
+	"mirroring/internal/plan",
 }
 
 // impure are the imports that a pure package does without.

@@ -34,6 +34,7 @@ type Controller interface {
 // Coordinators take a request to the owner of a shard.
 type Coordinators interface {
 	Handle(ctx context.Context, kind metadata.ShardKind, shard int32, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error)
+	HandleAll(ctx context.Context, kind metadata.ShardKind, e *commonv1.Envelope) ([]*commonv1.EnvelopeReply, error)
 }
 
 // Cluster is what the parts of an instance share. It is safe for concurrent use.

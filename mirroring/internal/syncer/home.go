@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"chancery.example/chancery.git/mirroring/internal/local"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -40,4 +42,30 @@ func (h home) changeAll(ctx context.Context, changes ...mirror.Change) error {
 		}
 	}
 	return err
+}
+
+// remember changes the list of what a link has made. An empty value removes its key.
+func (h home) remember(ctx context.Context, link *mirror.Link, entries map[string]string) error {
+	for keys := range slices.Chunk(sortedKeys(entries), itemsPerRequest) {
+		c := mirror.Change{Action: mirror.Remember, LinkName: link.Name, Configs: map[string]string{}}
+		for _, key := range keys {
+			c.Configs[key] = entries[key]
+		}
+		if err := h.changeAll(ctx, c); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// askController sends a request, which has its version set.
+func askController[R kmsg.Response](ctx context.Context, h home, req kmsg.Request) (resp R, err error) {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	answer, err := h.AskController(ctx, req)
+	if err != nil {
+		return resp, fmt.Errorf("asking the controller for %s: %w", kmsg.NameForKey(req.Key()), err)
+	}
+	resp, _ = answer.(R)
+	return resp, nil
 }

@@ -1,11 +1,14 @@
 package syncer
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/mirroring/internal/plan"
+	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
 )
 
@@ -15,6 +18,14 @@ const maxSkipped = 1000
 // reasons says, by name, why things are left out.
 type reasons map[string]string
 
+// all gives one reason to several names.
+func (r reasons) all(names []string, reason string) reasons {
+	for _, name := range names {
+		r[name] = reason
+	}
+	return r
+}
+
 // status is what a worker last saw, for reports and metrics. It is safe for concurrent use.
 type status struct {
 	mu sync.Mutex
@@ -22,7 +33,24 @@ type status struct {
 	row report.MirrorLink
 	// tried is false until the first attempt to reach the source has ended.
 	tried, reachable bool
+	started          time.Time
 	skipped          map[string]reasons
+	// waits has what the topics in each state wait for, and growth how far the source has grown since a promotion.
+	waits  map[mirror.State]reasons
+	growth map[string]int64
+}
+
+func (s *status) setWaits(state mirror.State, waitsFor reasons) {
+	s.update(func(*report.MirrorLink) {
+		if s.waits == nil {
+			s.waits = map[mirror.State]reasons{}
+		}
+		s.waits[state] = waitsFor
+	})
+}
+
+func (s *status) setGrowth(growth map[string]int64) {
+	s.update(func(*report.MirrorLink) { s.growth = growth })
 }
 
 func (s *status) update(change func(row *report.MirrorLink)) {
@@ -69,7 +97,8 @@ func (s *status) skipMore(kind string, skipped reasons) {
 	})
 }
 
-func (s *status) report() report.MirrorLink {
+// report returns the link's row. Its endings have the local names of the topics.
+func (s *status) report(mirrors plan.Mirrors) report.MirrorLink {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	row := s.row
@@ -80,6 +109,22 @@ func (s *status) report() report.MirrorLink {
 		}
 		if more := len(names) - maxSkipped; more > 0 {
 			row.Skipped = append(row.Skipped, report.Skipped{Kind: kind, Name: fmt.Sprintf("(%d more)", more), Reason: "not listed"})
+		}
+	}
+	for _, name := range mirrors.Names() {
+		m := mirrors[name]
+		ending := report.Ending{Topic: m.Local.Name}
+		switch m.State {
+		case mirror.Promoting:
+			ending.WaitsFor = cmp.Or(s.waits[m.State][name], "the source to answer")
+		case mirror.Sealed:
+			ending.WaitsFor = cmp.Or(s.waits[m.State][name], "its leaders to end the open transactions and replicate the log")
+		case mirror.Promoted:
+			ending.SourceGrewBy = s.growth[name]
+		default:
+		}
+		if ending.WaitsFor != "" || ending.SourceGrewBy > 0 {
+			row.Endings = append(row.Endings, ending)
 		}
 	}
 	return row

@@ -27,6 +27,9 @@ const (
 type settings struct {
 	credentialsDir            string
 	interval, configsInterval time.Duration
+	offsetsMaxWait            time.Duration
+	// quiet and abortAfter are those of plan.Promotions. watch is how long a source is watched after a promotion.
+	quiet, abortAfter, watch time.Duration
 }
 
 // Syncer serves the links that this instance owns.
@@ -45,6 +48,10 @@ func New(cluster *local.Cluster) *Syncer {
 		credentialsDir:  node.String("mirroring.credentials.dir"),
 		interval:        node.Duration("mirroring.sync.interval.ms"),
 		configsInterval: node.Duration("mirroring.configs.interval.ms"),
+		offsetsMaxWait:  node.Duration("mirroring.offsets.max.wait.ms"),
+		quiet:           node.Duration("mirroring.promotion.quiet.ms"),
+		abortAfter:      node.Duration("mirroring.promotion.abort.ms"),
+		watch:           node.Duration("mirroring.promotion.watch.ms"),
 	}}
 }
 

@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/mirroring/internal/plan"
 	"chancery.example/chancery.git/mirroring/internal/source"
 	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -23,7 +24,9 @@ type worker struct {
 	first  *mirror.Link
 	cancel context.CancelFunc
 	status status
-	wake   signal
+	// wake is for the goroutine that runs follow, and wakeEnd for the one that runs end.
+	wake, wakeEnd signal
+	cuts          cuts
 	// notified belongs to the caller of notify.
 	notified *metadata.Mirrors
 
@@ -35,23 +38,38 @@ type worker struct {
 	nextRound, nextConfigs time.Time
 	failingSince           time.Time
 	// suspects are the topics that the source's brokers have called deleted or recreated, and since when.
-	suspects map[string]time.Time
+	suspects   map[string]time.Time
+	groups     groupState
+	nextCommit time.Time
+	promotions plan.Promotions
+	// fences has the promotions whose fence is settled.
+	fences    map[promotion]plan.Fence
+	nextAbort time.Time
+	abortErr  error
 }
 
 func startWorker(ctx context.Context, s *Syncer, link *mirror.Link, running *sync.WaitGroup) *worker {
 	w := &worker{
 		settings: s.settings, home: home{s.cluster, link.Prefix}, logger: s.cluster.Logger.With("link", link.Name), first: link,
-		wake: make(signal, 1),
+		wake: make(signal, 1), wakeEnd: make(signal, 1),
+		promotions: plan.Promotions{Quiet: s.settings.quiet, AbortAfter: s.settings.abortAfter},
+		groups:     groupState{transactional: map[plan.Group]bool{}, handled: plan.GroupOffsets{}},
 	}
+	w.groups.plain.MaxWait = w.offsetsMaxWait
+	w.groups.strict.MaxWait, w.groups.strict.Strict = w.offsetsMaxWait, true
+	w.status.started = time.Now()
 	ctx, w.cancel = context.WithCancel(ctx)
 	running.Go(func() { w.follow(ctx) })
+	running.Go(func() { w.end(ctx) })
 	return w
 }
 
 func (w *worker) notify(image *metadata.Image) {
 	if image.Mirrors() != w.notified {
 		w.notified = image.Mirrors()
+		w.cuts.add(cutsOf(plan.MirrorsOf(image, w.first)))
 		w.wake.send()
+		w.wakeEnd.send()
 	}
 }
 
@@ -76,6 +94,11 @@ func (w *worker) look() bool {
 	} else if !maps.EqualFunc(mirrors, w.mirrors, func(a, b plan.Mirror) bool { return a.Topic == b.Topic }) {
 		w.nextRound = time.Time{}
 	}
+	for name, m := range mirrors.In(mirror.Promoting) {
+		if earlier := w.mirrors[name]; earlier.Local == nil || earlier.State != m.State {
+			w.nextConfigs = time.Time{} // They follow one last time.
+		}
+	}
 	w.link, w.mirrors = link, mirrors
 	return true
 }
@@ -85,11 +108,27 @@ func (w *worker) step(ctx context.Context) time.Duration {
 	if !w.look() {
 		return w.interval
 	}
+	var waitsFor reasons
+	promoting := w.mirrors.In(mirror.Promoting)
+	if len(promoting) > 0 {
+		waitsFor = w.promote(ctx, promoting)
+	}
+	w.status.setWaits(mirror.Promoting, waitsFor)
 	if !time.Now().Before(w.nextRound) {
 		w.nextRound = time.Now().Add(w.interval)
 		w.conclude(ctx, w.round(ctx))
 	}
-	return time.Until(w.nextRound)
+	if !w.nextCommit.IsZero() && !time.Now().Before(w.nextCommit) {
+		w.nextCommit = w.commitReadings(ctx)
+	}
+	pause := time.Until(w.nextRound)
+	if !w.nextCommit.IsZero() {
+		pause = min(pause, time.Until(w.nextCommit))
+	}
+	for _, m := range promoting {
+		pause = min(pause, pollAfter(time.UnixMilli(m.SinceMs), maxPromotionPoll))
+	}
+	return pause
 }
 
 // conclude records how a round went. After a failure the next one comes early.
@@ -132,19 +171,44 @@ func (w *worker) disconnect() {
 	}
 }
 
-// round brings everything up to date once.
+// round brings everything up to date once. The groups are read first, so that the topics and ends that are read afterwards have
+// all that their applications had written.
 func (w *worker) round(ctx context.Context) error {
+	forgetErr := w.forgetFences(ctx)
+	if _, err := w.contact(ctx, []string{}); err != nil {
+		return err
+	}
+	unfenceErr := w.unfence(ctx)
+	readAt, groups := time.Now(), newGroupView(nil)
+	var groupsErr error
+	if len(w.mirrors.Running()) > 0 {
+		groups, groupsErr = w.remote.groups(ctx, w.link)
+	}
 	topics, err := w.contact(ctx, nil)
 	if err != nil {
 		return err
 	}
-	withConfigs := !time.Now().Before(w.nextConfigs)
-	err = errors.Join(w.followTopics(ctx, topics, withConfigs), w.stopLost(ctx, topics))
-	if withConfigs && err == nil {
+	withConfigs, hadMirrors := !time.Now().Before(w.nextConfigs), len(w.mirrors.Running()) > 0
+	if withConfigs {
 		w.nextConfigs = time.Now().Add(w.configsInterval)
 	}
-	return err
+	topicsErr := w.followTopics(ctx, topics, withConfigs)
+	var endsErr, accessErr error
+	if hadMirrors || len(w.mirrors.Running()) == 0 {
+		endsErr = w.addReading(ctx, readAt, groups, topics, groupsErr == nil && topicsErr == nil, withConfigs)
+		w.nextCommit = time.Now()
+	}
+	if withConfigs {
+		accessErr = w.followAccess(ctx)
+		if _, isChancery, err := w.remote.states(ctx, []string{noTopic}); err == nil {
+			w.status.update(func(row *report.MirrorLink) { row.SourceIsChancery = isChancery })
+		}
+	}
+	return errors.Join(forgetErr, unfenceErr, groupsErr, topicsErr, endsErr, accessErr, w.stopLost(ctx, topics), w.watchPromoted(ctx, topics))
 }
+
+// noTopic is a name that no topic can have.
+const noTopic = "."
 
 // contact reads the source's topics, all of them for nil. It fails unless the cluster is the link's source.
 func (w *worker) contact(ctx context.Context, names []string) (sourceTopics, error) {

@@ -1,0 +1,212 @@
+package plan
+
+import (
+	"fmt"
+	"maps"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/mirror"
+)
+
+// Fence is how far the source's writes to a topic are stopped.
+type Fence struct {
+	// Holds is false at a source where only the operator can stop the writers.
+	Holds bool
+	// Problem says why a fence that is wanted is not in place.
+	Problem string
+}
+
+// Observation is one look at the topics that are being promoted. Its parts are read in the order of the fields.
+type Observation struct {
+	Began time.Time
+	// Fences were in place before it began.
+	Fences  map[string]Fence
+	Offsets GroupOffsets
+	// Unstable names a group with offsets in an open transaction, by topic.
+	Unstable map[string]string
+	// GroupsProblem says why Offsets may lack some, and EndsProblem why Ends and Stable may.
+	GroupsProblem, EndsProblem string
+	Topics                     map[string]SourceTopic
+	// Ends and Stable are the source's high watermarks and last stable offsets.
+	Ends, Stable map[kafka.TopicPartition]int64
+	// Copied has the high watermarks here.
+	Copied map[kafka.TopicPartition]int64
+	Ended  time.Time
+}
+
+// Promotions decides when topics may be sealed.
+type Promotions struct {
+	// Quiet is how long a fenced source must stand still. One without a fence must do so twice as long.
+	Quiet time.Duration
+	// AbortAfter is how long a transaction may stay open at a fenced source that stands still; negative for ever.
+	AbortAfter time.Duration
+
+	topics map[string]*progress
+}
+
+type progress struct {
+	sinceMs int64
+	ends    map[kafka.TopicPartition]int64
+	offsets GroupOffsets
+	// endsSince and offsetsSince are when those were first seen, readySince when nothing was left to wait for.
+	endsSince, offsetsSince, readySince time.Time
+}
+
+// Verdict is what to do after an observation.
+type Verdict struct {
+	// Seal has the topics that may be sealed, once Final is committed.
+	Seal  Mirrors
+	Final GroupOffsets
+	// WaitsFor has all other topics.
+	WaitsFor map[string]string
+	// Abort has partitions whose open transactions should be aborted at the source. Aborting them only here would lose records if
+	// their producer then committed there.
+	Abort []kafka.TopicPartition
+}
+
+// togetherQuiets is how many times Quiet a topic that is ready waits for the others.
+const togetherQuiets = 3
+
+// Observe takes in an observation of the mirrors that are being promoted.
+func (ps *Promotions) Observe(promoting Mirrors, o *Observation) Verdict {
+	v := Verdict{Seal: Mirrors{}, WaitsFor: map[string]string{}}
+	offsets := map[string]GroupOffsets{}
+	for name := range promoting {
+		offsets[name] = GroupOffsets{}
+	}
+	for g, positions := range o.Offsets {
+		for p, c := range positions {
+			if offsets[p.Topic] != nil {
+				offsets[p.Topic].Set(g, p, c)
+			}
+		}
+	}
+	earlier, overdue, straggler := ps.topics, false, ""
+	ps.topics = map[string]*progress{}
+	for _, name := range promoting.Names() {
+		m, p := promoting[name], earlier[name]
+		waitsFor := obstacle(name, m, o)
+		if p == nil || p.sinceMs != m.SinceMs || waitsFor != "" {
+			p = &progress{sinceMs: m.SinceMs}
+		}
+		if ps.topics[name] = p; waitsFor == "" {
+			waitsFor = ps.advance(name, p, offsets[name], o, &v)
+		}
+		if waitsFor != "" {
+			v.WaitsFor[name], p.readySince, straggler = waitsFor, time.Time{}, name
+			continue
+		}
+		if p.readySince.IsZero() {
+			p.readySince = o.Ended
+		}
+		v.Seal[name], overdue = m, overdue || o.Ended.Sub(p.readySince) >= togetherQuiets*ps.Quiet
+	}
+	if straggler != "" && !overdue {
+		for name := range v.Seal {
+			v.WaitsFor[name] = "the topic " + straggler + ", which is promoted at the same time"
+		}
+		clear(v.Seal)
+	}
+	v.Final = o.Offsets.Within(o.Ends).Where(func(_ Group, p kafka.TopicPartition) bool { return v.Seal[p.Topic].Local != nil })
+	return v
+}
+
+// obstacle says why it is not known whether a topic's source stands still.
+func obstacle(name string, m Mirror, o *Observation) string {
+	t, listed := o.Topics[name]
+	switch {
+	case o.Fences[name].Problem != "":
+		return "the source to be fenced: " + o.Fences[name].Problem
+	case !listed || !m.Matches(t):
+		return "the source's topic, which is gone or may not be described; fail over to do without it"
+	case len(t.Epochs) > len(m.Local.Partitions):
+		return "the source's new partitions to be created here"
+	case o.GroupsProblem != "":
+		return "the source's group offsets: " + o.GroupsProblem
+	}
+	for _, p := range PartitionsOf(name, 0, len(t.Epochs)) {
+		_, hasEnd := o.Ends[p]
+		_, hasStable := o.Stable[p]
+		switch state := m.Partitions[p.Partition]; {
+		case state.Stop != nil:
+			return fmt.Sprintf("a resync of partition %d, which is stopped (%s)", p.Partition, state.Stop.Reason)
+		case state.CutOffset != nil:
+			return fmt.Sprintf("partition %d to be truncated", p.Partition)
+		case !hasEnd || !hasStable:
+			return fmt.Sprintf("the end of partition %d at the source: %s", p.Partition, o.EndsProblem)
+		}
+	}
+	return ""
+}
+
+// advance notes what has moved, and says what the topic waits for.
+func (ps *Promotions) advance(name string, p *progress, offsets GroupOffsets, o *Observation, v *Verdict) string {
+	partitions, fenced := PartitionsOf(name, 0, len(o.Topics[name].Epochs)), o.Fences[name].Holds
+	ends := make(map[kafka.TopicPartition]int64, len(partitions))
+	var open []kafka.TopicPartition
+	for _, key := range partitions {
+		if ends[key] = o.Ends[key]; o.Stable[key] < o.Ends[key] {
+			open = append(open, key)
+		}
+	}
+	if p.ends == nil || !maps.Equal(ends, p.ends) {
+		p.ends, p.endsSince = ends, o.Ended
+	}
+	if p.offsets == nil || !maps.EqualFunc(offsets, p.offsets, maps.Equal) {
+		p.offsets, p.offsetsSince = offsets, o.Ended
+	}
+	quiet, still := ps.Quiet, o.Began.Sub(p.endsSince)
+	if !fenced {
+		quiet *= 2
+	} else if ps.AbortAfter >= 0 && still >= ps.AbortAfter {
+		v.Abort = append(v.Abort, open...)
+	}
+	switch {
+	case still < quiet && fenced:
+		return "the source's last writes"
+	case still < quiet:
+		return "the source's producers to stop or move"
+	case len(open) > 0:
+		return fmt.Sprintf("the transaction that is open at the source since offset %d of partition %d to end or time out",
+			o.Stable[open[0]], open[0].Partition)
+	}
+	for _, key := range partitions {
+		switch copied, known := o.Copied[key]; {
+		case !known:
+			return fmt.Sprintf("the leader of partition %d to answer", key.Partition)
+		case copied < ends[key]:
+			return fmt.Sprintf("%d offsets of partition %d to be copied and replicated", ends[key]-copied, key.Partition)
+		case copied > ends[key]:
+			return fmt.Sprintf("partition %d, which ends at %d here but at %d at the source", key.Partition, copied, ends[key])
+		}
+	}
+	switch {
+	case o.Unstable[name] != "":
+		return "the transaction with offsets of the group " + o.Unstable[name] + " to end or time out at the source"
+	case o.Began.Sub(p.offsetsSince) < ps.Quiet:
+		return "the source's consumers to reach the end, stop or move"
+	}
+	return ""
+}
+
+// Seal returns the change that ends the copying of a topic.
+func (m Mirror) Seal(t SourceTopic) mirror.Change {
+	c := m.Change(mirror.Seal)
+	for p, epoch := range t.Epochs {
+		c.Partitions = append(c.Partitions, mirror.PartitionChange{Number: int32(p), SourceEpoch: max(epoch, 0)})
+	}
+	return c
+}
+
+// Growth returns how many offsets the source has written to a topic since its mirror ended.
+func (m Mirror) Growth(name string, ends map[kafka.TopicPartition]int64, partitions int) (offsets int64) {
+	for _, p := range PartitionsOf(name, 0, partitions) {
+		var mirrored int64
+		if end := m.Partitions[p.Partition].End; end != nil {
+			mirrored = max(end.Offset, 0)
+		}
+		offsets += max(ends[p]-mirrored, 0)
+	}
+	return offsets
+}

@@ -1,0 +1,138 @@
+package plan
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/mirror"
+)
+
+// UnknownEnd stands for an end offset that could not be read. No log reaches it.
+const UnknownEnd = math.MaxInt64
+
+// Reading has groups' offsets, and the ends of all mirrored partitions as they were read afterwards. Whatever the groups'
+// applications had written when they committed is below those ends.
+type Reading struct {
+	At      time.Time
+	Offsets GroupOffsets
+	Ends    map[kafka.TopicPartition]int64
+}
+
+// Trail holds readings back until the last stable offsets here have reached their ends.
+type Trail struct {
+	// MaxWait is how long a partition may be behind before the others stop waiting for it.
+	MaxWait time.Duration
+	// Strict waits for lagging, paused and stopped partitions too. It is for groups that commit in transactions.
+	Strict bool
+
+	// pending has the oldest reading and the newest. The oldest is never replaced, or a partition that is always a little behind
+	// would never reach one.
+	pending []Reading
+	// behind has the oldest end that a partition has not reached.
+	behind map[kafka.TopicPartition]mark
+}
+
+type mark struct {
+	end int64
+	at  time.Time
+	// lagging stays set until the partition reaches a mark in time.
+	lagging bool
+}
+
+// Add adds a reading, which is newer than all before.
+func (t *Trail) Add(r Reading) {
+	r.Ends = maps.Clone(r.Ends)
+	t.pending = append(t.pending[:min(len(t.pending), 1)], r)
+	for p, end := range t.pending[0].Ends {
+		if later, ok := r.Ends[p]; !ok {
+			delete(t.pending[0].Ends, p)
+		} else if end == UnknownEnd {
+			t.pending[0].Ends[p] = later
+		}
+	}
+	marks := make(map[kafka.TopicPartition]mark, len(r.Ends))
+	for p, end := range r.Ends {
+		m, ok := t.behind[p]
+		if !ok || m.at.IsZero() {
+			m.end, m.at = end, r.At
+		}
+		m.end = min(m.end, end)
+		marks[p] = m
+	}
+	t.behind = marks
+}
+
+// Since returns when the oldest reading that waits was made, and whether there is one.
+func (t *Trail) Since() (time.Time, bool) {
+	if len(t.pending) == 0 {
+		return time.Time{}, false
+	}
+	return t.pending[0].At, true
+}
+
+// Take returns the newest reading that may be committed, or nil, without the offsets that are left out. It also says why
+// partitions are left out or waited for beyond MaxWait. The mirrors must be at least as new as the last stable offsets.
+func (t *Trail) Take(now time.Time, mirrors Mirrors, stable map[kafka.TopicPartition]int64) (*Reading, map[kafka.TopicPartition]string) {
+	troubles := map[kafka.TopicPartition]string{}
+	for p, m := range t.behind {
+		// A failover aborts transactions that the source may have committed. That moves the last stable offset, but not over the
+		// output that the offsets stand for.
+		if !mirrors[p.Topic].IsMirror() {
+			t.pending, t.behind = nil, nil
+			return nil, nil
+		}
+		if !m.at.IsZero() {
+			late := now.Sub(m.at) > t.MaxWait
+			if reached(stable, p, m.end) {
+				m = mark{lagging: late}
+			} else {
+				m.lagging = m.lagging || late
+			}
+			t.behind[p] = m
+		}
+		if trouble := trouble(mirrors[p.Topic], p.Partition, m.lagging); trouble != "" {
+			troubles[p] = trouble
+		}
+	}
+	for i, r := range slices.Backward(t.pending) {
+		if t.waitsFor(r, stable, troubles) {
+			continue
+		}
+		r.Offsets = r.Offsets.Within(r.Ends).Where(func(_ Group, p kafka.TopicPartition) bool {
+			return mirrors[p.Topic].Partitions[p.Partition].Stop == nil && reached(stable, p, r.Ends[p])
+		})
+		t.pending = slices.Delete(t.pending, 0, i+1)
+		return &r, troubles
+	}
+	return nil, troubles
+}
+
+func (t *Trail) waitsFor(r Reading, stable map[kafka.TopicPartition]int64, troubles map[kafka.TopicPartition]string) bool {
+	for p, end := range r.Ends {
+		if !reached(stable, p, end) && (t.Strict || troubles[p] == "") {
+			return true
+		}
+	}
+	return false
+}
+
+func reached(stable map[kafka.TopicPartition]int64, p kafka.TopicPartition, end int64) bool {
+	offset, known := stable[p]
+	return known && offset >= end
+}
+
+func trouble(m Mirror, partition int32, lagging bool) string {
+	switch stop := m.Partitions[partition].Stop; {
+	case stop != nil:
+		return fmt.Sprintf("it is stopped (%s)", stop.Reason)
+	case m.State == mirror.Paused:
+		return "it is paused"
+	case lagging:
+		return "it is still catching up, or has a long transaction"
+	}
+	return ""
+}

@@ -1,0 +1,130 @@
+package syncer
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"time"
+
+	"chancery.example/chancery.git/mirroring/internal/plan"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/mirror"
+)
+
+// cuts are the offsets at which logs were truncated, until no group is beyond them. It is safe for concurrent use.
+type cuts struct {
+	mu sync.Mutex
+	at offsets
+}
+
+func (c *cuts) add(more offsets) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.at == nil {
+		c.at = offsets{}
+	}
+	for p, offset := range more {
+		if earlier, ok := c.at[p]; !ok || offset < earlier {
+			c.at[p] = offset
+		}
+	}
+}
+
+func (c *cuts) take() offsets {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	taken := c.at
+	c.at = nil
+	return taken
+}
+
+func cutsOf(mirrors plan.Mirrors) offsets {
+	found := offsets{}
+	for name, m := range mirrors {
+		for n, p := range m.Partitions {
+			if p.CutOffset != nil {
+				found[kafka.TopicPartition{Topic: name, Partition: n}] = *p.CutOffset
+			}
+		}
+	}
+	return found
+}
+
+// end opens sealed topics for writes. It has a goroutine of its own and never calls the source, so a failover waits for nothing there.
+func (w *worker) end(ctx context.Context) {
+	var since time.Time
+	for pause := time.Hour; w.wakeEnd.wait(ctx, pause); {
+		mirrors := plan.MirrorsOf(w.home.Metadata.Image(), w.first)
+		waitsFor := w.finish(ctx, mirrors.In(mirror.Sealed))
+		w.status.setWaits(mirror.Sealed, waitsFor)
+		if clamped := w.clampToCuts(ctx, mirrors); clamped && len(waitsFor) == 0 {
+			since, pause = time.Time{}, time.Hour
+			continue
+		}
+		if since.IsZero() {
+			since = time.Now()
+		}
+		pause = pollAfter(since, time.Second)
+	}
+}
+
+// clampToCuts keeps groups from skipping the records that replace truncated ones. It reports whether nothing is left to do.
+func (w *worker) clampToCuts(ctx context.Context, mirrors plan.Mirrors) bool {
+	at := w.cuts.take()
+	maps.DeleteFunc(at, func(p kafka.TopicPartition, _ int64) bool { return !mirrors[p.Topic].IsMirror() })
+	if len(at) == 0 || w.home.clamp(ctx, at) == nil {
+		return true
+	}
+	w.cuts.add(at)
+	return false
+}
+
+// finish takes sealed topics as far as it can, and returns what the others wait for.
+func (w *worker) finish(ctx context.Context, sealed plan.Mirrors) reasons {
+	waitsFor := reasons{}
+	if len(sealed) == 0 {
+		return waitsFor
+	}
+	ends, failures := w.home.endMirrors(ctx, sealed)
+	for name, err := range failures {
+		waitsFor[name] = "its leaders to end the open transactions and replicate the log: " + err.Error()
+		delete(sealed, name)
+	}
+	names, limits := sealed.Names(), offsets{}
+	changes := make([]mirror.Change, len(names))
+	for i, name := range names {
+		changes[i] = sealed[name].Change(mirror.Finish)
+		for _, p := range plan.PartitionsOf(name, 0, len(sealed[name].Local.Partitions)) {
+			end := endOf(ends[p])
+			changes[i].Partitions = append(changes[i].Partitions, mirror.PartitionChange{Number: p.Partition, Partition: mirror.Partition{End: end}})
+			limits[p] = max(end.Offset, 0)
+		}
+	}
+	if len(names) == 0 {
+		return waitsFor
+	}
+	if err := w.home.clamp(ctx, limits); err != nil {
+		return waitsFor.all(names, "the group offsets here to be checked against the log's end: "+err.Error())
+	}
+	refusals, err := w.home.change(ctx, changes)
+	if err != nil {
+		return waitsFor.all(names, "the controller: "+err.Error())
+	}
+	for i, name := range names {
+		if refusals[i] != nil {
+			waitsFor[name] = "the controller: " + refusals[i].Error()
+		} else {
+			w.logger.Info("a mirror has ended", "topic", changes[i].Topic, "failover", sealed[name].Failover)
+		}
+	}
+	return waitsFor
+}
+
+func endOf(e *storagev1.MirrorEnd) *mirror.End {
+	end := &mirror.End{Offset: e.GetOffset(), Epoch: e.GetEpoch(), AbortedCount: len(e.GetAborted())}
+	for _, t := range e.GetAborted()[:min(end.AbortedCount, mirror.MaxAborted)] {
+		end.Aborted = append(end.Aborted, mirror.Transaction{ProducerID: t.GetProducerId(), FirstOffset: t.GetFirstOffset()})
+	}
+	return end
+}
