@@ -17,9 +17,6 @@ import (
 // the check and the mirroring service's commit.
 
 const (
-	// fenceGrace is how long after the fence consumers can still commit the last records of a topic, so that they need not read
-	// them again in the other cluster.
-	fenceGrace = 2 * time.Second
 	// cutoverGrace is how long after a promotion the members of the source's group can commit here before they rejoin.
 	cutoverGrace = 5 * time.Minute
 )
@@ -187,7 +184,7 @@ func (m *Machine) checkMirroredOffset(now time.Time, c *CommitOffsets, o *Offset
 	case state == nil:
 	case c.Mirrored && !state.IsReadOnly():
 		return errcode.PolicyViolation
-	case state.State == mirror.Fenced && now.Sub(time.UnixMilli(state.SinceMs)) >= fenceGrace:
+	case state.State == mirror.Fenced && now.Sub(time.UnixMilli(state.SinceMs)) >= mirror.FenceGrace:
 		if old := m.offsets.Newest(c.Group, o.Key); old == nil || old.Offset.Offset != o.Offset {
 			return errcode.CoordinatorLoadInProgress
 		}

@@ -13,6 +13,8 @@ import (
 type Fence struct {
 	// Holds is false at a source where only the operator can stop the writers.
 	Holds bool
+	// Grace is how long the source still accepts commits.
+	Grace time.Duration
 	// Problem says why a fence that is wanted is not in place.
 	Problem string
 }
@@ -49,6 +51,8 @@ type progress struct {
 	sinceMs int64
 	ends    map[kafka.TopicPartition]int64
 	offsets GroupOffsets
+	// fencedSince is a time at which any fence was in place.
+	fencedSince time.Time
 	// endsSince and offsetsSince are when those were first seen, readySince when nothing was left to wait for.
 	endsSince, offsetsSince, readySince time.Time
 }
@@ -88,7 +92,7 @@ func (ps *Promotions) Observe(promoting Mirrors, o *Observation) Verdict {
 		m, p := promoting[name], earlier[name]
 		waitsFor := obstacle(name, m, o)
 		if p == nil || p.sinceMs != m.SinceMs || waitsFor != "" {
-			p = &progress{sinceMs: m.SinceMs}
+			p = &progress{sinceMs: m.SinceMs, fencedSince: o.Began}
 		}
 		if ps.topics[name] = p; waitsFor == "" {
 			waitsFor = ps.advance(name, p, offsets[name], o, &v)
@@ -184,10 +188,14 @@ func (ps *Promotions) advance(name string, p *progress, offsets GroupOffsets, o 
 	switch {
 	case o.Unstable[name] != "":
 		return "the transaction with offsets of the group " + o.Unstable[name] + " to end or time out at the source"
-	case o.Began.Sub(p.offsetsSince) < ps.Quiet:
+	case o.Began.Sub(p.offsetsSince) < ps.Quiet, o.Began.Sub(p.fencedSince) < o.Fences[name].Grace && anyBehind(offsets, ends):
 		return "the source's consumers to reach the end, stop or move"
 	}
 	return ""
+}
+
+func anyBehind(offsets GroupOffsets, ends map[kafka.TopicPartition]int64) bool {
+	return len(offsets.Where(func(g Group, p kafka.TopicPartition) bool { return offsets[g][p].Offset < ends[p] })) > 0
 }
 
 // Seal returns the change that ends the copying of a topic.

@@ -195,7 +195,9 @@ func Configs(effective map[string]string) (configs, invalid map[string]string) {
 
 // Follow returns the change that creates a mirror or brings it up to date, and whether it is needed. The mirror is zero for a new
 // topic. Starts has the start of each partition that does not exist here.
-func Follow(link *mirror.Link, m Mirror, t SourceTopic, configs map[string]string, starts map[kafka.TopicPartition]int64) (mirror.Change, bool) {
+func Follow(
+	image metadata.Reader, link *mirror.Link, m Mirror, t SourceTopic, configs map[string]string, starts map[kafka.TopicPartition]int64,
+) (mirror.Change, bool) {
 	c, existing := mirror.Change{Action: mirror.Follow, LinkName: link.Name, Topic: link.Prefix.Add(t.Name)}, 0
 	c.SourceID = t.ID
 	if m.Local != nil {
@@ -214,5 +216,14 @@ func Follow(link *mirror.Link, m Mirror, t SourceTopic, configs map[string]strin
 		}
 		c.Partitions = append(c.Partitions, change)
 	}
-	return c, m.Local == nil || len(c.Partitions) > 0 || c.SourceID != m.SourceID || !maps.Equal(configs, m.Followed)
+	if m.Local == nil || len(c.Partitions) > 0 || c.SourceID != m.SourceID || !maps.Equal(configs, m.Followed) {
+		return c, true
+	}
+	local := image.Config(metadata.ResourceTopic, c.Topic)
+	for name := range configs {
+		if _, set := local[name]; !set { // An override was removed.
+			return c, true
+		}
+	}
+	return c, false
 }

@@ -199,7 +199,7 @@ func (r remote) quotas(ctx context.Context) (map[plan.Quota]float64, error) {
 	for _, e := range resp.Entries {
 		var parts []metarecord.QuotaEntity
 		for _, part := range e.Entity {
-			parts = append(parts, metarecord.QuotaEntity{EntityType: part.Type, EntityName: part.Name})
+			parts = append(parts, metarecord.QuotaEntity{Type: part.Type, Name: part.Name})
 		}
 		entity, err := metadata.QuotaEntityOf(parts)
 		if err != nil {
@@ -250,7 +250,7 @@ func (w *worker) alterQuotas(ctx context.Context, p *plan.QuotaPlan, quotas []pl
 		value, set := p.Set[q]
 		entry := kmsg.AlterClientQuotasRequestEntry{Ops: []kmsg.AlterClientQuotasRequestEntryOp{{Key: q.Key, Value: value, Remove: !set}}}
 		for _, part := range q.Entity.Parts() {
-			entry.Entity = append(entry.Entity, kmsg.AlterClientQuotasRequestEntryEntity{Type: part.EntityType, Name: part.EntityName})
+			entry.Entity = append(entry.Entity, kmsg.AlterClientQuotasRequestEntryEntity{Type: part.Type, Name: part.Name})
 		}
 		req.Entries = append(req.Entries, entry)
 	}

@@ -65,6 +65,13 @@ func (w *worker) fence(ctx context.Context, promoting plan.Mirrors) map[string]p
 	return fences
 }
 
+func holding(kind string) plan.Fence {
+	if kind == byState {
+		return plan.Fence{Holds: true, Grace: mirror.FenceGrace}
+	}
+	return plan.Fence{Holds: true}
+}
+
 func refuseFences(fences map[string]plan.Fence, names []string, err error) {
 	for _, name := range names {
 		fences[name] = plan.Fence{Problem: err.Error()}
@@ -91,7 +98,7 @@ func (w *worker) setFences(ctx context.Context, fences map[string]plan.Fence, na
 			continue
 		}
 		for i, name := range some {
-			if fences[name] = (plan.Fence{Holds: true}); refusals[i] != nil {
+			if fences[name] = holding(kind); refusals[i] != nil {
 				fences[name] = plan.Fence{Problem: refusals[i].Error()}
 			}
 		}
@@ -105,7 +112,7 @@ func (w *worker) fenceByState(ctx context.Context, fences map[string]plan.Fence,
 		case state.HoldsClients() && state.State != mirror.Fenced:
 			fences[name] = plan.Fence{Problem: "its own mirror is being promoted"}
 		case state.HoldsClients():
-			fences[name] = plan.Fence{Holds: true}
+			fences[name] = holding(byState)
 		default:
 			return false
 		}
@@ -139,7 +146,7 @@ func (w *worker) fenceByACL(ctx context.Context, fences map[string]plan.Fence, n
 	names = slices.DeleteFunc(names, func(name string) bool {
 		switch {
 		case slices.Contains(existing, plan.FenceACL(name)):
-			fences[name] = plan.Fence{Holds: true}
+			fences[name] = holding(byACL)
 		case !slices.ContainsFunc(existing, func(b acl.Binding) bool { return b.Covers(name) }):
 			fences[name] = plan.Fence{Problem: "the topic has no ACL there, so with allow.everyone.if.no.acl.found the first one would lock " +
 				"out its consumers and this link; allow them with an ACL, or resume and promote without a fence"}

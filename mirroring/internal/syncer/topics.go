@@ -87,7 +87,7 @@ func (w *worker) followTopics(ctx context.Context, topics sourceTopics, withConf
 			skipped[name] = skippedConfigs[name]
 			delete(skippedConfigs, name)
 		}
-		if change, needed := plan.Follow(w.link, m, topics[name], configs[name], starts); needed && skipped[name] == "" {
+		if change, needed := plan.Follow(image, w.link, m, topics[name], configs[name], starts); needed && skipped[name] == "" {
 			changes = append(changes, change)
 		}
 	}
@@ -98,11 +98,27 @@ func (w *worker) followTopics(ctx context.Context, topics sourceTopics, withConf
 		}
 	}
 	w.status.skip(report.SkippedTopic, skipped)
+	w.look()
+	if err == nil {
+		w.noteRejected(configs, skipped, skippedConfigs)
+	}
 	if withConfigs {
 		w.status.skip(report.SkippedConfig, skippedConfigs)
+	} else {
+		w.status.skipMore(report.SkippedConfig, skippedConfigs)
 	}
-	w.look()
 	return errors.Join(err, startErr)
+}
+
+// noteRejected adds the configs that the controller has left out of a change which it accepted.
+func (w *worker) noteRejected(configs map[string]map[string]string, skippedTopics, skipped reasons) {
+	for name, m := range w.mirrors.Running() {
+		for config, value := range configs[name] {
+			if have, ok := m.Followed[config]; skippedTopics[name] == "" && (!ok || have != value) {
+				skipped[name+" "+config] = "a policy or the topic's other configs do not allow " + value
+			}
+		}
+	}
 }
 
 // intact returns the running mirrors whose topics the source still has.

@@ -1,6 +1,9 @@
 package mirror
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // State is how far a topic is on its way from a mirror to an ordinary topic.
 type State string
@@ -28,6 +31,10 @@ const (
 	// MinEpochLead is the distance at which it is raised again.
 	MinEpochLead = 100
 )
+
+// FenceGrace is how long consumers can still commit the last records of a topic that is Fenced, so that they need not read them
+// again from the other cluster.
+const FenceGrace = 2 * time.Second
 
 // Topic is what the metadata knows of a topic that is or was a mirror, or is fenced. It is immutable once it is in an image.
 // Its methods accept nil, which stands for any other topic.
