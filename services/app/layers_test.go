@@ -52,6 +52,7 @@ var layers = []layer{
 	{[]string{"services/e2e/acl", "services/e2e/jvm"}, []string{"services/testkit", "services/kafka/api", "services/kafka/acl", "services/kafka/errcode", "services/kafka/report",
 		"services/kafka/configdef", "services/lib/tlsconfig", "services/lib/oauth"},
 		"tests generated from the API table, or compared with Kafka's authorizer and stores, see nothing else inside"},
+	{[]string{"services/e2e/mirrors"}, []string{"services/testkit", "services/kafka"}, "links are tested through their commands and reports"},
 	{[]string{"services/e2e/wide"}, []string{"services/testkit", "services/kafka"}, "wide requests are generated from the API table"},
 	{[]string{"services/e2e/diagnosis"}, []string{"services/testkit", "services/kafka", "services/admin/diagnose"}, "reports are tested through their clients"},
 	{[]string{"services/e2e/console"}, []string{"services/e2e", "services/testkit", "services/admin/browse"}, "exports are read as the commands read them"},
