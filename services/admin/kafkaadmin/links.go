@@ -33,8 +33,11 @@ func (a *Admin) Link(ctx context.Context, name string) (link report.MirrorLink, 
 
 // PreviewLink has a mirroring instance connect to a link's source, and returns the topics that the link selects there.
 func (a *Admin) PreviewLink(ctx context.Context, link mirror.Link) ([]report.SourceTopic, error) {
-	result, err := report.LinkPreview.Get(ctx, a.client, report.Query{ProposedLink: &link})
-	return whole(result, err)
+	gateway, err := a.oneGateway(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return whole(report.LinkPreview.Get(ctx, gateway, report.Query{ProposedLink: &link}))
 }
 
 // ChangeLink creates, alters or deletes a link.

@@ -44,11 +44,13 @@ func changeAndReport[T any](ctx context.Context, a *Admin, change *kmsg.Incremen
 	return result.Rows, err
 }
 
-// oneGateway returns a connection over which requests go as they are.
-func (a *Admin) oneGateway(ctx context.Context) (kmsg.Requestor, error) {
-	cluster, err := kmsg.NewPtrDescribeClusterRequest().RequestWith(ctx, a.client)
-	if err != nil || len(cluster.Brokers) == 0 {
-		return nil, cmp.Or(err, errors.New("the cluster has no live node; use a gateway's admin port (--admin)"))
+// oneGateway returns a connection over which requests go as they are. It leads to a bootstrap server, since some changes are
+// accepted only from a gateway's own host, and an advertised address may lead elsewhere.
+func (a *Admin) oneGateway(ctx context.Context) (_ kmsg.Requestor, err error) {
+	for _, seed := range a.client.SeedBrokers() {
+		if _, err = seed.Request(ctx, kmsg.NewPtrApiVersionsRequest()); err == nil {
+			return seed, nil
+		}
 	}
-	return a.client.Broker(int(cluster.Brokers[0].NodeID)), nil
+	return nil, err
 }
