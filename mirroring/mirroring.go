@@ -13,6 +13,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"chancery.example/chancery.git/mirroring/internal/copier"
 	"chancery.example/chancery.git/mirroring/internal/local"
 	"chancery.example/chancery.git/mirroring/internal/syncer"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
@@ -44,7 +45,8 @@ type Deps struct {
 	Controller   *controllerclient.Client
 	Coordinators local.Coordinators
 	// Nodes returns the storage nodes by id.
-	Nodes func(id int32) (storage.Node, error)
+	Nodes   func(id int32) (storage.Node, error)
+	Tiering local.Tiering
 	// CrossZone has the process's bytes between zones, for the report.
 	CrossZone *crosszone.Meter
 	// Usage has the tenants' limits and what they use; nil has none.
@@ -80,10 +82,10 @@ func New(config Config, deps Deps) (*Server, error) {
 	}
 	cluster := &local.Cluster{
 		ID: config.NodeID, Node: configdef.NewNode(config.Properties), Metadata: deps.Metadata, Controller: deps.Controller,
-		Coordinators: deps.Coordinators, Nodes: deps.Nodes, Usage: deps.Usage, Logger: deps.Logger,
+		Coordinators: deps.Coordinators, Nodes: deps.Nodes, Tiering: deps.Tiering, Usage: deps.Usage, Logger: deps.Logger,
 	}
 	s := &Server{deps: deps}
-	s.parts = append(s.parts, syncer.New(cluster))
+	s.parts = append(s.parts, syncer.New(cluster), copier.New(cluster))
 	s.member = controllerclient.NewMember(deps.Controller, controllerclient.MemberConfig{
 		Kind:              controllerv1.ServiceKind_SERVICE_KIND_MIRRORING,
 		ID:                config.NodeID,

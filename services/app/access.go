@@ -63,7 +63,7 @@ var callers = map[string][]mtls.Role{
 	tieringv1.Relay_Load_FullMethodName:    {mtls.Tiering},
 	tieringv1.Relay_Resolve_FullMethodName: {mtls.Storage},
 
-	tieringv1.Tiering_Read_FullMethodName:       {mtls.Gateway, mtls.Storage},
+	tieringv1.Tiering_Read_FullMethodName:       {mtls.Gateway, mtls.Storage, mtls.Mirroring},
 	tieringv1.Tiering_FindOffset_FullMethodName: {mtls.Gateway, mtls.Storage},
 	tieringv1.Peers_Locate_FullMethodName:       {mtls.Tiering},
 	tieringv1.Peers_FindAborted_FullMethodName:  {mtls.Tiering},

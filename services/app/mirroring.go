@@ -11,7 +11,7 @@ func buildMirroring(p *parts) (lifecycle.Service, error) {
 		return nil, err
 	}
 	m, err := mirroring.New(mirroring.Config{NodeID: p.id, Endpoint: endpoint, Version: p.version, Properties: p.settings.Map()}, mirroring.Deps{
-		Metadata: p.follower, Controller: p.controllers, Coordinators: p.coordinators, Nodes: p.nodes.Node,
+		Metadata: p.follower, Controller: p.controllers, Coordinators: p.coordinators, Nodes: p.nodes.Node, Tiering: p.tiers,
 		CrossZone: p.crossZone, Usage: p.usage, Metrics: p.metrics, Logger: p.logger,
 	})
 	if err != nil {

@@ -46,6 +46,7 @@ type Cluster struct {
 	Controller   Controller
 	Coordinators Coordinators
 	Nodes        func(id int32) (storage.Node, error)
+	Tiering      Tiering
 	// Usage has the tenants' limits and bills; nil has none.
 	Usage  *tenantusage.Meter
 	Logger *slog.Logger

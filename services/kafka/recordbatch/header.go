@@ -54,7 +54,7 @@ const (
 	minRecordOverhead = 14
 )
 
-// Magic is the only message format that this package reads and writes.
+// Magic is the message format that this package reads and writes. Only Upgrade reads the older ones.
 const Magic int8 = 2
 
 // The values that stand for "none" in a header.

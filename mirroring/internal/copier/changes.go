@@ -1,0 +1,110 @@
+package copier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/mirror"
+)
+
+// changes are what the link's partitions ask of the controller. One request is under way at a time.
+type changes struct {
+	waiting []partitionChange
+	busy    bool
+}
+
+type partitionChange struct {
+	claim
+	action mirror.Action
+	change mirror.PartitionChange
+}
+
+func (l *link) change(p *partition, action mirror.Action) {
+	p.busy = true
+	c := mirror.PartitionChange{Number: p.number}
+	switch action {
+	case mirror.ConfirmCut:
+		c.CutOffset = p.state.CutOffset
+	case mirror.StopPartitions:
+		c.Stop = p.stop
+	default:
+		c.SourceEpoch = p.sourceEpoch
+	}
+	l.changes.waiting = append(l.changes.waiting, partitionChange{claim{p, p.generation}, action, c})
+}
+
+// maxChanges keeps a request within the controller's limits.
+const maxChanges = 2000
+
+// sendChanges sends those with the action of the oldest, since a request may name a topic only once.
+func (l *link) sendChanges() {
+	if l.changes.busy || len(l.changes.waiting) == 0 {
+		return
+	}
+	var (
+		sent, later   []partitionChange
+		request, cuts []mirror.Change
+	)
+	index, cutIndex := map[*topic]int{}, map[*topic]int{}
+	for _, c := range l.changes.waiting {
+		switch {
+		case !c.isCurrent():
+		case len(sent) > 0 && c.action != sent[0].action || len(sent) == maxChanges:
+			later = append(later, c)
+		default:
+			sent, request = append(sent, c), add(request, index, c.topic, c.action, c.change)
+			if c.action != mirror.StopPartitions {
+				continue
+			}
+			l.logger.Warn("a partition stops", "topic", c.topic.here.Name, "partition", c.number, "reason", c.stop.Reason, "detail", c.stop.Detail, "cut", c.cutAt >= 0)
+			if c.cutAt >= 0 {
+				cuts = add(cuts, cutIndex, c.topic, mirror.Resync, mirror.PartitionChange{Number: c.number, Partition: mirror.Partition{CutOffset: new(c.cutAt)}})
+			}
+		}
+	}
+	if l.changes.waiting, l.changes.busy = later, len(sent) > 0; len(sent) == 0 {
+		return
+	}
+	l.start(func(ctx context.Context) func() {
+		refusals, err := l.cluster.Change(ctx, request...)
+		if err == nil && len(cuts) > 0 {
+			l.cut(ctx, cuts)
+		}
+		return func() {
+			l.changes.busy = false
+			for _, c := range sent {
+				if !c.isCurrent() {
+					continue // The image with the change has come first.
+				}
+				failure := err
+				if failure == nil {
+					failure = refusals[index[c.topic]]
+				}
+				if c.busy = false; failure != nil {
+					l.fail(c.partition, fmt.Errorf("the change %s: %w", c.action, failure))
+				} else {
+					c.retryAt = l.now.Add(time.Second) // The image ends this pause.
+				}
+			}
+		}
+	})
+}
+
+// cut resyncs partitions that have just been stopped. If that fails they stay stopped, for an operator.
+func (l *link) cut(ctx context.Context, cuts []mirror.Change) {
+	refusals, err := l.cluster.Change(ctx, cuts...)
+	if err = errors.Join(append(refusals, err)...); err != nil {
+		l.logger.Warn("diverged partitions could not be cut", "error", err)
+	}
+}
+
+func add(request []mirror.Change, index map[*topic]int, t *topic, action mirror.Action, p mirror.PartitionChange) []mirror.Change {
+	if _, ok := index[t]; !ok {
+		index[t] = len(request)
+		request = append(request, mirror.Change{Action: action, Topic: t.here.Name, TopicID: t.here.ID.String(), LinkName: t.state.Link})
+	}
+	request[index[t]].Partitions = append(request[index[t]].Partitions, p)
+	return request
+}

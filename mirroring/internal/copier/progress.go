@@ -1,0 +1,171 @@
+package copier
+
+import (
+	"math"
+	"time"
+)
+
+const (
+	// maxMarks bounds the ends that are remembered for a partition that is behind.
+	maxMarks = 32
+	// rateWindow is the time over which rates are averaged.
+	rateWindow = 5 * time.Second
+)
+
+// progress measures how far a partition is behind.
+type progress struct {
+	// sourceEnd is the source's high watermark at contactAt; -1 if unknown.
+	sourceEnd int64
+	contactAt time.Time
+	// inSession says that each answer of the partition's broker confirms sourceEnd.
+	inSession bool
+	// marks are ends of the source that are not copied yet, oldest first.
+	marks []mark
+	// copiedEnd is the local end, and everything that the source had at copiedAsOf is below it.
+	copiedEnd  int64
+	copiedAsOf time.Time
+	// safeSince is the earliest time at which a tombstone that is not copied yet can have been compacted for the first time.
+	safeSince time.Time
+
+	bytesRate, copyRate, sourceRate rate
+	restamped, converted            int64
+}
+
+type mark struct {
+	end int64
+	at  time.Time
+}
+
+// observe notes the source's end.
+func (p *progress) observe(now time.Time, end int64) {
+	if p.sourceEnd >= 0 && end > p.sourceEnd {
+		// What was written during a long silence did not come at the present rate.
+		p.sourceRate.add(now, float64(end-p.sourceEnd)*min(1, rateWindow.Seconds()/max(now.Sub(p.contactAt).Seconds(), 1e-9)))
+	}
+	p.sourceEnd, p.contactAt = end, now
+	for len(p.marks) > 0 && p.marks[len(p.marks)-1].end >= end {
+		p.marks = p.marks[:len(p.marks)-1]
+	}
+	if len(p.marks) == maxMarks {
+		p.thin()
+	}
+	p.marks = append(p.marks, mark{end, now})
+	p.reach()
+}
+
+// thin drops the mark whose neighbours are closest, so that the rest cover the whole time evenly.
+func (p *progress) thin() {
+	drop := 1
+	for i := 2; i < len(p.marks)-1; i++ {
+		if p.marks[i+1].at.Sub(p.marks[i-1].at) < p.marks[drop+1].at.Sub(p.marks[drop-1].at) {
+			drop = i
+		}
+	}
+	p.marks = append(p.marks[:drop], p.marks[drop+1:]...)
+}
+
+// copied notes the local end, and the timestamp of the batch before it or -1.
+func (p *progress) copied(now time.Time, end, bytes, timestampMs int64) {
+	if bytes > 0 {
+		p.bytesRate.add(now, float64(bytes))
+		p.copyRate.add(now, float64(end-p.copiedEnd))
+	}
+	p.copiedEnd = end
+	p.reach()
+	// Until an end has been reached, the records' own times are all that is known.
+	if at := time.UnixMilli(timestampMs); timestampMs >= 0 && len(p.marks) > 0 && at.Before(p.marks[0].at) {
+		p.advanceTo(at)
+	}
+}
+
+func (p *progress) reach() {
+	n := 0
+	for ; n < len(p.marks) && p.marks[n].end <= p.copiedEnd; n++ {
+		p.advanceTo(p.marks[n].at)
+		p.safeSince = later(p.safeSince, p.marks[n].at)
+	}
+	p.marks = append(p.marks[:0], p.marks[n:]...)
+}
+
+func (p *progress) advanceTo(at time.Time) {
+	if p.copiedAsOf = later(p.copiedAsOf, at); !p.safeSince.IsZero() {
+		p.safeSince = later(p.safeSince, at)
+	}
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+// contact returns when the source's end was last known.
+func (p *partition) contact() time.Time {
+	if p.inSession {
+		return later(p.contactAt, p.broker.answeredAt)
+	}
+	return p.contactAt
+}
+
+// confirm takes the answers in which the partition was left out because it had not changed.
+func (p *partition) confirm() {
+	if at := p.contact(); at.After(p.contactAt) {
+		p.observe(at, p.sourceEnd)
+	}
+}
+
+// lagMs returns report.Copy.LagMs. A partition that has everything has none while its poll is on time.
+func (p *partition) lagMs(now time.Time) int64 {
+	switch {
+	case p.end < 0 || p.sourceEnd < 0:
+		return -1
+	case p.end >= p.sourceEnd && p.inSession && now.Sub(p.contactAt) < 2*idleWait:
+		return 0
+	case p.copiedAsOf.IsZero():
+		return -1
+	}
+	return max(now.Sub(p.copiedAsOf).Milliseconds(), 0)
+}
+
+// catchUpMs returns report.Copy.CatchUpMs.
+func (p *partition) catchUpMs(now time.Time) int64 {
+	if p.end < 0 || p.sourceEnd < 0 {
+		return -1
+	}
+	if p.end >= p.sourceEnd || p.inSession && now.Sub(p.copiedAsOf) < 2*idleWait {
+		return 0
+	}
+	gain := p.copyRate.perSecond(now) - p.sourceRate.perSecond(now)
+	ms := float64(p.sourceEnd-p.end) / gain * 1000
+	if !p.copies || gain <= 0 || ms > float64(365*24*time.Hour/time.Millisecond) {
+		return -1
+	}
+	return int64(math.Ceil(ms))
+}
+
+// rate is an exponential average.
+type rate struct {
+	sum       float64
+	first, at time.Time
+}
+
+func (r *rate) add(now time.Time, n float64) {
+	if r.sum = r.decayed(now); r.sum < 1e-3 {
+		r.first = now
+	}
+	r.sum, r.at = r.sum+n, now
+}
+
+func (r *rate) decayed(now time.Time) float64 {
+	if r.sum == 0 {
+		return 0
+	}
+	return r.sum * math.Exp(-max(now.Sub(r.at).Seconds(), 0)/rateWindow.Seconds())
+}
+
+// perSecond allows for an average that is younger than its window.
+func (r *rate) perSecond(now time.Time) float64 {
+	age := max(now.Sub(r.first).Seconds(), 1)
+	return r.decayed(now) / (rateWindow.Seconds() * (1 - math.Exp(-age/rateWindow.Seconds())))
+}

@@ -1,0 +1,173 @@
+package source
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/uuid"
+)
+
+// Partition is a partition at its leader in a source, for questions outside a fetch session.
+type Partition struct {
+	Leader kmsg.Requestor
+	Topic  string
+	// TopicID is zero if the source has none.
+	TopicID     uuid.UUID
+	Number      int32
+	LeaderEpoch int32
+}
+
+// The positions of ListOffsets.
+const (
+	latest        = -1
+	earliest      = -2
+	earliestLocal = -4
+)
+
+// FirstFetchWithIDs is the version from which Fetch names topics only by id.
+const FirstFetchWithIDs = 13
+
+// fetchByName is a Fetch of a version that names topics.
+type fetchByName struct{ *kmsg.FetchRequest }
+
+func (fetchByName) MaxVersion() int16 { return FirstFetchWithIDs - 1 }
+
+// Fetch sends a request. With byName, it uses no version that needs topic ids.
+func Fetch(ctx context.Context, broker kmsg.Requestor, req *kmsg.FetchRequest, byName bool) (*kmsg.FetchResponse, error) {
+	var sent kmsg.Request = req
+	if byName {
+		sent = fetchByName{req}
+	}
+	resp, err := broker.Request(ctx, sent)
+	fetched, _ := resp.(*kmsg.FetchResponse)
+	return fetched, err
+}
+
+// Refusal describes an error code that a source has answered with; nil for none.
+func Refusal(code int16) error {
+	if code == 0 {
+		return nil
+	}
+	return errcode.Code(code).Errorf("the source answers %s", errcode.Code(code).Name())
+}
+
+var errLeftOut = errors.New("the source has left the partition out of its answer")
+
+// Bounds returns the log's start and its high watermark.
+func (p *Partition) Bounds(ctx context.Context) (start, end int64, err error) {
+	if start, _, err = p.offset(ctx, earliest); err == nil {
+		end, _, err = p.offset(ctx, latest)
+	}
+	return start, end, err
+}
+
+func (p *Partition) offset(ctx context.Context, position int64) (offset int64, version int16, err error) {
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: p.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{
+		{Partition: p.Number, CurrentLeaderEpoch: p.LeaderEpoch, Timestamp: position, MaxNumOffsets: 1},
+	}}}
+	resp, err := req.RequestWith(ctx, p.Leader)
+	if err != nil {
+		return 0, 0, err
+	}
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return 0, 0, errLeftOut
+	}
+	answer := resp.Topics[0].Partitions[0]
+	return answer.Offset, resp.Version, Refusal(answer.ErrorCode)
+}
+
+// EpochEnd returns the highest epoch of the log that is not above the given one, and where it ends. The end is -1 if the source
+// cannot tell. Unlike the high watermark, it does not lag after an election.
+func (p *Partition) EpochEnd(ctx context.Context, epoch int32) (found int32, end int64, err error) {
+	req := kmsg.NewPtrOffsetForLeaderEpochRequest()
+	req.ReplicaID = -1
+	req.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{{Topic: p.Topic, Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{
+		{Partition: p.Number, CurrentLeaderEpoch: p.LeaderEpoch, LeaderEpoch: epoch},
+	}}}
+	resp, err := req.RequestWith(ctx, p.Leader)
+	if err != nil {
+		return 0, 0, err
+	}
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return 0, 0, errLeftOut
+	}
+	answer := resp.Topics[0].Partitions[0]
+	if errcode.Code(answer.ErrorCode) == errcode.ClusterAuthorizationFailed { // Before Kafka 2.3 only brokers may ask.
+		return -1, -1, nil
+	}
+	return answer.LeaderEpoch, answer.EndOffset, Refusal(answer.ErrorCode)
+}
+
+// Chunk is what a log has from an offset on.
+type Chunk struct {
+	// Batches may end with a part of one. If there are none, the log has no record from the offset to End.
+	Batches    []byte
+	Start, End int64
+}
+
+// emptyReadsOfGap is how many fetches in a row must be empty before offsets count as a gap.
+const emptyReadsOfGap = 3
+
+// Read returns at least one batch, if the log has any from the offset on.
+//
+// An empty answer below the high watermark may also mean a throttle or a slow remote tier. Taking that for a gap would lose
+// records, so Read asks until it is sure or the context ends.
+func (p *Partition) Read(ctx context.Context, offset int64, maxBytes int32) (Chunk, error) {
+	for empty := 0; ; {
+		chunk, throttled, err := p.fetch(ctx, offset, maxBytes)
+		if it := recordbatch.Iterate(chunk.Batches); err != nil || it.Next() || it.Err() != nil {
+			return chunk, err
+		}
+		if len(chunk.Batches) > 0 {
+			return Chunk{}, fmt.Errorf("the source sends only a part of the batch at offset %d", offset)
+		}
+		if chunk.End <= offset {
+			return chunk, nil
+		}
+		if empty++; throttled {
+			empty = 0
+		}
+		if empty >= emptyReadsOfGap {
+			localStart, version, err := p.offset(ctx, earliestLocal)
+			if version > 0 && version < 8 { // Such a broker has no remote tier.
+				return chunk, nil
+			}
+			if err != nil || localStart <= offset {
+				return chunk, err
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return Chunk{}, fmt.Errorf("the source sends nothing for offset %d, although it ends at %d: %w", offset, chunk.End, ctx.Err())
+		case <-time.After(50 * time.Millisecond):
+		}
+	}
+}
+
+func (p *Partition) fetch(ctx context.Context, offset int64, maxBytes int32) (chunk Chunk, throttled bool, err error) {
+	read := kmsg.NewFetchRequestTopicPartition()
+	read.Partition, read.CurrentLeaderEpoch, read.FetchOffset, read.PartitionMaxBytes = p.Number, p.LeaderEpoch, offset, maxBytes
+	req := kmsg.NewPtrFetchRequest()
+	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = 100, 1, maxBytes
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: p.Topic, TopicID: p.TopicID, Partitions: []kmsg.FetchRequestTopicPartition{read}}}
+	resp, err := Fetch(ctx, p.Leader, req, p.TopicID.IsZero())
+	switch {
+	case err != nil:
+		return chunk, false, err
+	case resp.ErrorCode != 0:
+		return chunk, false, Refusal(resp.ErrorCode)
+	case resp.ThrottleMillis > 0 && len(resp.Topics) == 0:
+		return Chunk{End: offset + 1}, true, nil
+	case len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1:
+		return chunk, false, errLeftOut
+	}
+	answer := &resp.Topics[0].Partitions[0]
+	return Chunk{answer.RecordBatches, answer.LogStartOffset, answer.HighWatermark}, resp.ThrottleMillis > 0, Refusal(answer.ErrorCode)
+}
