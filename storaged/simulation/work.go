@@ -20,6 +20,7 @@ type State struct {
 	Leads, Follows, Failed              bool
 	Leader, LeaderEpoch, PartitionEpoch int32
 	LogStart, HighWatermark, LogEnd     int64
+	LastStable                          int64
 	ISR                                 []int32
 }
 
@@ -33,7 +34,7 @@ func (n *Node) State(k kafka.TopicIDPartition) (State, bool) {
 	return State{
 		Leads: v.Leads(), Follows: v.Role == partition.Following, Failed: v.Failed,
 		Leader: v.Leader, LeaderEpoch: v.LeaderEpoch, PartitionEpoch: v.PartitionEpoch,
-		LogStart: v.LogStart, HighWatermark: v.HighWatermark, LogEnd: v.LogEnd, ISR: v.ISR,
+		LogStart: v.LogStart, HighWatermark: v.HighWatermark, LogEnd: v.LogEnd, LastStable: v.LastStable, ISR: v.ISR,
 	}, true
 }
 
@@ -49,10 +50,15 @@ func (n *Node) Keys() []kafka.TopicIDPartition {
 // Append writes a batch as a client would; done may be called much later, out of any other method. The reference is nil
 // unless the relay has the batch too.
 func (n *Node) Append(k kafka.TopicIDPartition, acks int16, batch []byte, reference *storage.Reference, done func(storage.PartitionAppendResult)) {
-	op := replica.NewAppendOp(&storage.AppendRequest{
+	n.append(&storage.AppendRequest{
 		Acks: acks, WriterEpoch: storage.NoWriterEpoch, APIVersion: 12,
 		Partitions: []storage.PartitionAppend{{TopicID: k.TopicID, Partition: k.Partition, Records: mem.BufferSlice{mem.SliceBuffer(batch)}, Reference: reference}},
-	}, func(res *storage.AppendResult) {
+	}, done)
+}
+
+func (n *Node) append(req *storage.AppendRequest, done func(storage.PartitionAppendResult)) {
+	k := kafka.TopicIDPartition{TopicID: req.Partitions[0].TopicID, Partition: req.Partitions[0].Partition}
+	op := replica.NewAppendOp(req, func(res *storage.AppendResult) {
 		n.completed = append(n.completed, func() { done(res.Partitions[0]) })
 	})
 	r := n.replicas[k]

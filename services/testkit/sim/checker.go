@@ -54,6 +54,8 @@ type truth struct {
 	// what it has decides what was committed.
 	unclean int32
 	cut     bool
+	// kept is the offset of the cut that began that epoch, if an operator has asked for one.
+	kept int64
 }
 
 // checker knows what must hold.
@@ -214,7 +216,7 @@ func (c *checker) update(w *World, n *node, k kafka.TopicIDPartition, l *copied,
 			l.records = append(l.records, record{})
 		}
 	}
-	l.records = appendRecords(l.records, data)
+	l.records = appendRecords(l.records, data, w.o.Mirror)
 	if int64(len(l.records)) != s.LogEnd {
 		w.fail("%s partition %d: the log ends at %d, its batches at %d", n.name, k.Partition, s.LogEnd, len(l.records))
 		return false
@@ -224,12 +226,15 @@ func (c *checker) update(w *World, n *node, k kafka.TopicIDPartition, l *copied,
 }
 
 // appendRecords adds the records of batches behind those that are there.
-func appendRecords(records []record, data []byte) []record {
+func appendRecords(records []record, data []byte, gaps bool) []record {
 	for it := recordbatch.Iterate(data); it.Next(); {
 		h := it.Header()
-		for i := range h.Count() {
+		for gaps && int64(len(records)) < h.BaseOffset() {
+			records = append(records, record{})
+		}
+		for i, r := range recordsOf(h) {
 			if offset := h.BaseOffset() + int64(i); offset == int64(len(records)) {
-				records = append(records, record{h.BaseTimestamp(), i, h.LeaderEpoch()})
+				records = append(records, r)
 			}
 		}
 	}
@@ -250,6 +255,9 @@ func (c *checker) cutTo(w *World, k kafka.TopicIDPartition, t *truth, l *copied)
 	w.note("partition %d goes on with %d of %d committed records", k.Partition, l.agrees, len(t.committed))
 	if w.o.Durable && l.agrees < int64(len(t.committed)) {
 		w.fail("partition %d has lost committed records despite flush.messages=1", k.Partition)
+	}
+	if t.hasRecords(l.agrees, t.kept) {
+		w.fail("partition %d was to be cut at %d, but has only %d of its records", k.Partition, t.kept, l.agrees)
 	}
 	w.report.Unclean++
 	for _, b := range c.batches {
@@ -286,7 +294,7 @@ func (c *checker) commit(w *World, n *node, k kafka.TopicIDPartition, t *truth, 
 			continue
 		}
 		w.report.Committed++
-		if r.index == 0 {
+		if r.index == 0 && (r.batch > 0 || !w.o.Mirror) {
 			c.commitBatch(w, k, t, r.batch, offset)
 		}
 	}
@@ -300,6 +308,7 @@ func (c *checker) commitBatch(w *World, k kafka.TopicIDPartition, t *truth, id, 
 		w.fail("partition %d offset %d: nobody has written batch %d there", k.Partition, offset, id)
 		return
 	}
+	c.checkOrigin(w, b, offset)
 	if t.forgotten(b) {
 		t.seen[id], t.rewritten[b.pid] = offset, true
 		return
@@ -334,11 +343,11 @@ func (c *checker) holders(w *World, k kafka.TopicIDPartition, t *truth) {
 			l.doubtful = false
 			l.compare(t)
 		}
-		if l == nil || l.agrees < int64(len(t.committed)) {
-			has := int64(0)
-			if l != nil {
-				has = l.agrees
-			}
+		has := int64(0)
+		if l != nil {
+			has = l.agrees
+		}
+		if t.lacks(w, has) {
 			w.fail("partition %d: node %d has %d of %d committed records, and may be elected: ISR %v, ELR %v", k.Partition, id, has, len(t.committed), p.ISR, p.ELR)
 			return
 		}
@@ -393,20 +402,20 @@ func (c *checker) consumed(w *World, consumer *consumer, data []byte, epoch int3
 	t := c.truth(consumer.key)
 	for it := recordbatch.Iterate(data); it.Next(); {
 		h := it.Header()
-		for i := range h.Count() {
+		for i, r := range recordsOf(h) {
 			offset := h.BaseOffset() + int64(i)
 			if offset < consumer.position {
 				continue
 			}
-			if offset > consumer.position {
+			if offset > consumer.position && (!w.o.Mirror || !t.cut && epoch >= t.unclean && t.hasRecords(consumer.position, offset)) {
 				w.fail("%s: offset %d comes after %d", consumer.name, offset, consumer.position-1)
 				return
 			}
-			consumer.position++
+			consumer.position = offset + 1
 			if t.cut || epoch < t.unclean || offset < t.deleted {
 				continue
 			}
-			if offset >= int64(len(t.committed)) || t.committed[offset].batch != h.BaseTimestamp() || t.committed[offset].index != i {
+			if offset >= int64(len(t.committed)) || t.committed[offset].batch != r.batch || t.committed[offset].index != r.index {
 				w.fail("%s reads record %d of batch %d at offset %d, which was not committed there", consumer.name, i, h.BaseTimestamp(), offset)
 				return
 			}
@@ -432,7 +441,13 @@ func (c *checker) metadataChanged(w *World, before *metadata.Image, b metadataBa
 		w.note("partition %d: leader %d epoch %d, ISR %v, ELR %v, last known %v, replicas %v", i, p.Leader, p.LeaderEpoch, p.ISR, p.ELR, p.LastKnownELR, p.Replicas)
 		eligible := slices.DeleteFunc(slices.Concat(old.ISR, t.elr), func(id int32) bool { return slices.Contains(restarted, id) })
 		// A reassignment may end with the leadership of one that has just joined the ISR, and has everything.
-		if p.LeaderEpoch > old.LeaderEpoch && p.Leader >= 0 && !slices.Contains(eligible, p.Leader) && p.RecoveringUnclean {
+		if offset, ok := isCut(before, after, k); ok {
+			w.report.Cuts++
+			if !t.cut { // Otherwise an election out of sync is still to decide what was committed.
+				t.kept = offset
+			}
+			t.elr, t.unclean, t.cut, t.kept = nil, p.LeaderEpoch, true, min(t.kept, offset)
+		} else if p.LeaderEpoch > old.LeaderEpoch && p.Leader >= 0 && !slices.Contains(eligible, p.Leader) && p.RecoveringUnclean {
 			c.electedOutOfSync(w, k, t, p, eligible)
 		} else {
 			t.elr = nextELR(w, p, eligible)
@@ -489,7 +504,7 @@ func (c *checker) electedOutOfSync(w *World, k kafka.TopicIDPartition, t *truth,
 	}
 	c.checkNotEmpty(w, k, t, p)
 	w.note("partition %d: node %d is elected out of sync in epoch %d", k.Partition, p.Leader, p.LeaderEpoch)
-	t.elr, t.unclean, t.cut = nil, p.LeaderEpoch, true
+	t.elr, t.unclean, t.cut, t.kept = nil, p.LeaderEpoch, true, 0
 }
 
 // checkNotEmpty fails if a replica that lost its disk is elected over one that kept committed records. Where unclean elections

@@ -80,6 +80,8 @@ type batch struct {
 	acknowledged int64
 	// forgiven says that its loss is allowed: a leader acknowledged it that an election out of sync has overtaken.
 	forgiven bool
+	// origin is set if it is a batch of a mirror's source.
+	origin *origin
 }
 
 func (w *World) newProducer(k kafka.TopicIDPartition, acks int16, idempotent bool) *producer {
@@ -196,7 +198,7 @@ func (w *World) sentBatch(p *producer, b *batch, res *storage.PartitionAppendRes
 		p.drop(b)
 	case res.Error == errcode.OutOfOrderSequenceNumber && len(p.queue) > 0 && p.queue[0] == b && !w.isOld(p.key, leaderEpoch):
 		w.outOfOrder(p, b, leaderEpoch)
-	case !isRetriable(res.Error):
+	case !isRetriable(res.Error) && (!w.o.Mirror || res.Error != errcode.PolicyViolation):
 		w.fail("%s: batch %d was refused with %s", p.name, b.id, res.Error.Name())
 	default:
 		p.waiting = true
@@ -263,6 +265,10 @@ func (b *batch) encode() []byte {
 	if b.pid >= 0 {
 		o.ProducerID, o.ProducerEpoch, o.BaseSequence = b.pid, 0, b.sequence
 	}
+	return b.encodeWith(o)
+}
+
+func (b *batch) encodeWith(o recordbatch.BatchOptions) []byte {
 	builder := recordbatch.NewBuilder(nil, o)
 	for i := range b.count {
 		builder.Append(b.id, nil, fmt.Appendf(nil, "record %d of batch %d", i, b.id))
@@ -371,11 +377,16 @@ func (w *World) outOfRange(c *consumer, start int64, epoch int32) {
 	switch {
 	case start > c.position:
 		c.position = start
-	case w.checker.mayHaveLost(c.key):
+	case w.checker.mayHaveLost(c.key), w.skipped(c):
 		c.position, c.latest = max(start, 0), 0
 	case start >= 0:
 		w.fail("%s: offset %d is out of range for the leader of epoch %d, whose log starts at %d", c.name, c.position, epoch, start)
 	}
+}
+
+// skipped reports whether a consumer has only seen an empty mirror skip ahead, which a leader does without its followers.
+func (w *World) skipped(c *consumer) bool {
+	return w.o.Mirror && max(c.position, c.latest) <= w.checker.truth(c.key).deleted
 }
 
 // askLatest asks for the end of what can be read, which must never go back.
@@ -385,7 +396,7 @@ func (w *World) askLatest(c *consumer, to *node, epoch int32, again func()) {
 		answer(func() {
 			if code == errcode.None {
 				if end < c.latest || end < c.position {
-					if w.checker.mayHaveLost(c.key) {
+					if w.checker.mayHaveLost(c.key) || w.skipped(c) {
 						c.latest, c.position = 0, min(c.position, end)
 					} else {
 						w.fail("%s: the leader of epoch %d ends at %d for consumers, after it ended at %d and was read up to %d",

@@ -357,7 +357,7 @@ func (w *World) deleteRecords() bool {
 	}
 	w.use(to, func() {
 		s, ok := to.core.State(k)
-		if !ok || !s.Leads || s.HighWatermark <= s.LogStart {
+		if !ok || !s.Leads || s.HighWatermark <= s.LogStart || to.image.Mirrors().Topic(k.TopicID).IsReadOnly() {
 			return
 		}
 		offset := s.LogStart + 1 + int64(w.draw(int(s.HighWatermark-s.LogStart)))
@@ -415,6 +415,9 @@ func (w *World) together() string {
 		if missing := w.disksMissing(k); missing != "" {
 			return fmt.Sprintf("partition %d: %s", k.Partition, missing)
 		}
+	}
+	if missing := w.mirrorMissing(); missing != "" {
+		return missing
 	}
 	for _, p := range w.producers {
 		if len(p.queue) > 0 {

@@ -196,6 +196,9 @@ func (w *World) register(n *node, previous int64) {
 	req := kmsg.NewPtrBrokerRegistrationRequest()
 	req.Version, req.BrokerID, req.ClusterID, req.IncarnationID = 4, n.id, clusterID, n.incarnation
 	req.PreviousBrokerEpoch = previous
+	if w.o.Mirror {
+		req.Listeners = append(req.Listeners, kmsg.BrokerRegistrationRequestListener{Name: metadata.MirrorEndpoint})
+	}
 	if w.o.Balancer {
 		req.Rack = new(rackOf(n.id))
 	}
@@ -499,6 +502,9 @@ func (w *World) copyOnce(n *node, k kafka.TopicIDPartition, round int) {
 	req := n.core.Position(k, epoch, int32(100+w.draw(2000)))
 	if w.o.Wrong.SkipEpochs {
 		req.Partitions[0].CurrentLeaderEpoch, req.Partitions[0].LastFetchedEpoch = -1, -1
+	}
+	if w.o.Wrong.HideTruncations {
+		req.Partitions[0].Truncations = 0
 	}
 	req.TakesReferences = w.o.Relay && w.now >= n.bytesUntil
 	at := req.Partitions[0].FetchOffset

@@ -108,6 +108,14 @@ func (w *World) createTopic() {
 		set("flush.messages", "1")
 	}
 	set("unclean.leader.election.enable", strconv.FormatBool(w.shape.unclean))
+	if w.o.Mirror {
+		configs := map[string]string{}
+		for _, c := range t.Configs {
+			configs[c.Name] = *c.Value
+		}
+		w.createMirror(configs)
+		return
+	}
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version, req.Topics = 7, append(req.Topics, t)
 	w.request(&w.admin.process, &w.admin.controller, req, func(resp kmsg.Response) {
@@ -179,6 +187,9 @@ func (w *World) begin() string {
 		w.start(&c.process)
 		w.refresh(c.client)
 		w.consume(c)
+	}
+	if w.o.Mirror {
+		w.beginMirroring()
 	}
 	all, total := w.faultsOfSeed(faults()), 0
 	if w.o.Durable {

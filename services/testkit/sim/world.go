@@ -23,6 +23,8 @@ type Options struct {
 	FollowerReads bool
 	// Balancer runs the balancer, and lets nodes join, leave, die and fill.
 	Balancer bool
+	// Mirror makes the topic a mirror of a modelled source, which ends in a failover or a promotion.
+	Mirror bool
 	// Wrong are the rules that are broken on purpose.
 	Wrong Wrong
 	// Trace, if set, takes a line about everything that happens.
@@ -47,6 +49,8 @@ type Wrong struct {
 	HideLostDisks bool
 	// HideDiskTrouble has storage nodes report no hung disks or damaged replicas.
 	HideDiskTrouble bool
+	// HideTruncations has a mirror's followers not count their truncations.
+	HideTruncations bool
 }
 
 // Report is what happened in a run.
@@ -66,6 +70,8 @@ type Report struct {
 	Relayed, Unresolved int
 	// FollowerReads counts the fetches that followers answered with records, and FollowerRefusals those with an error.
 	FollowerReads, FollowerRefusals int
+	// Mirrored counts the batches that were copied, Cuts the resyncs that dropped records, and Aborted the transactions that were left open.
+	Mirrored, Cuts, Aborted int
 }
 
 // epochStart is when every simulated clock begins.
@@ -99,6 +105,7 @@ type World struct {
 	checker     checker
 	disks       diskFaults
 	relay       relay
+	mirroring   mirroring
 	// healed says that no more faults happen.
 	healed bool
 }

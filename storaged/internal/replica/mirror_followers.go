@@ -23,8 +23,8 @@ type comparison struct {
 	// diverging answers the fetches up to this value of Truncations.
 	diverging   storage.EpochEndOffset
 	truncations uint32
-	// aligned means that a position of the follower was at the edge of a batch. All later ones are then.
-	aligned bool
+	// matched means that the follower's log was a part of this one. All that it has appended since is too.
+	matched bool
 }
 
 // compareWithMirror is checkDivergence for a follower of a mirror.
@@ -35,43 +35,26 @@ func (r *Replica) compareWithMirror(req *storage.FetchRequest, p *storage.FetchP
 	if c.leaderEpoch > v.LeaderEpoch || c.brokerEpoch > req.ReplicaEpoch && c.leaderEpoch == v.LeaderEpoch {
 		return errcode.NotLeaderOrFollower
 	}
-	if c.leaderEpoch != v.LeaderEpoch || c.brokerEpoch != req.ReplicaEpoch {
-		c = comparison{leaderEpoch: v.LeaderEpoch, brokerEpoch: req.ReplicaEpoch}
+	if sameEpoch := c.leaderEpoch == v.LeaderEpoch; !sameEpoch || c.brokerEpoch != req.ReplicaEpoch {
+		c = comparison{leaderEpoch: v.LeaderEpoch, brokerEpoch: req.ReplicaEpoch, matched: sameEpoch && c.matched}
 	}
 	if p.Truncations > 0 && p.Truncations <= c.truncations {
 		res.Diverging = c.diverging
 		return errcode.None
 	}
 	code := r.checkDivergence(p, v, res)
-	if code == errcode.None && res.Diverging == storage.NoDivergence && !c.aligned {
-		code = r.checkAligned(p, v, res)
-		c.aligned = code == errcode.None && res.Diverging == storage.NoDivergence
+	if code == errcode.None && res.Diverging == storage.NoDivergence && !c.matched {
+		// What an earlier leader copied beyond this one's start may differ: the source may have compacted or deleted it since.
+		if c.matched = p.FetchOffset <= v.EpochStart || p.LastFetchedEpoch < 0; !c.matched {
+			res.Diverging = storage.EpochEndOffset{Epoch: p.LastFetchedEpoch, EndOffset: v.EpochStart}
+		}
 	}
 	if res.Diverging != storage.NoDivergence {
-		c.diverging, c.truncations, c.aligned = res.Diverging, p.Truncations, false
+		c.diverging, c.truncations = res.Diverging, p.Truncations
 	}
 	if r.comparisons.byFollower == nil {
 		r.comparisons.byFollower = map[int32]comparison{}
 	}
 	r.comparisons.byFollower[req.ReplicaID] = c
 	return code
-}
-
-// checkAligned makes a follower diverge whose log ends inside an uncommitted batch. Two leaders may have copied the same offsets in
-// different batches, before and after the source's compaction.
-func (r *Replica) checkAligned(p *storage.FetchPartition, v *View, res *storage.FetchPartitionResult) errcode.Code {
-	if p.LastFetchedEpoch < 0 || p.LogStartOffset >= p.FetchOffset || p.FetchOffset <= v.HighWatermark || p.FetchOffset >= v.LogEnd {
-		return errcode.None
-	}
-	if r.Disk().ReadsHang {
-		return errcode.KafkaStorageError
-	}
-	h, err := r.Log().HeaderOf(p.FetchOffset)
-	if err != nil {
-		return r.readError(err)
-	}
-	if h != nil && h.BaseOffset() < p.FetchOffset {
-		res.Diverging = storage.EpochEndOffset{Epoch: p.LastFetchedEpoch, EndOffset: h.BaseOffset()}
-	}
-	return errcode.None
 }

@@ -23,7 +23,7 @@ func (r *Replica) repeatsMirrored(h recordbatch.Header, original log.Duplicate) 
 
 // checkDuplicate refuses a batch that only looks like a mirrored one.
 func (r *Replica) checkDuplicate(h recordbatch.Header, original log.Duplicate) error {
-	if end := r.mirrored().End; end == nil || original.LastOffset >= end.Offset || r.repeatsMirrored(h, original) {
+	if original.LastOffset >= r.mirrorEnd() || r.repeatsMirrored(h, original) {
 		return nil
 	}
 	return errcode.OutOfOrderSequenceNumber.Errorf("producer %d of the mirror's source has written other records with sequence %d",
@@ -33,9 +33,8 @@ func (r *Replica) checkDuplicate(h recordbatch.Header, original log.Duplicate) e
 // handOverProducerID resets the mirrored state of an id under which another producer starts. It writes abort markers, which end no
 // transaction, but set the producer's epoch and coordinator epoch in every release that replays them.
 func (r *Replica) handOverProducerID(now time.Time, a appendEvent) {
-	end := r.mirrored().End
 	it := recordbatch.IterateBuffers(a.op.req.Partitions[a.index].Records)
-	if end == nil || a.op.marker != nil || !it.Next() {
+	if r.mirrored().SealEpoch == 0 || a.op.marker != nil || !it.Next() {
 		return
 	}
 	h := it.Header()
@@ -44,7 +43,7 @@ func (r *Replica) handOverProducerID(now time.Time, a appendEvent) {
 	}
 	r.write(now) // The producer's state must include its staged batches.
 	p, known := r.Log().LastWriteOf(h.ProducerID())
-	inherited := p.LastOffset < end.Offset && (p.LastOffset >= 0 || p.LastTimestampMs < r.mirror.SinceMs)
+	inherited := p.LastOffset < r.mirrorEnd() && (p.LastOffset >= 0 || p.LastTimestampMs < r.mirror.SinceMs)
 	if !known || !inherited || p.TxnStart >= 0 || r.admit(a.op) != nil || !it.CheckCRC() {
 		return
 	}

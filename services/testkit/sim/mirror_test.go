@@ -1,0 +1,24 @@
+package sim
+
+import "testing"
+
+// TestMirror plays the seeds of TestSeeds with a mirror topic, up to its promotion or failover and the clients' writes after it.
+func TestMirror(t *testing.T) {
+	first, count := number(t, "CHANCERY_SIM_SEED", 1), number(t, "CHANCERY_SIM_SEEDS", 24)
+	o := Options{Events: 2 * eventsPerSeed, Mirror: true}
+	if count == 1 {
+		o.Trace = traceFile(t)
+	}
+	var total Report
+	for i, p := range play(first, count, o) {
+		if p.err != nil {
+			t.Errorf("seed %d: %v", first+uint64(i), p.err)
+		}
+		total.Mirrored, total.Cuts = total.Mirrored+p.report.Mirrored, total.Cuts+p.report.Cuts
+		total.Aborted, total.Acknowledged = total.Aborted+p.report.Aborted, total.Acknowledged+p.report.Acknowledged
+	}
+	t.Logf("%d batches copied, %d cuts, %d transactions aborted, %d records of clients", total.Mirrored, total.Cuts, total.Aborted, total.Acknowledged)
+	if count > 10 && min(total.Mirrored, total.Cuts, total.Aborted, total.Acknowledged) == 0 {
+		t.Error("want all of them to have happened")
+	}
+}
