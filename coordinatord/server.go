@@ -262,6 +262,7 @@ func (s *Server) publish(ctx context.Context, delta *metadata.Delta, image *meta
 	s.transactions.Follow(ctx, delta, image)
 	s.shareStates.Follow(ctx, delta, image)
 	s.producerIDs.Follow(image)
+	s.noteFences(delta, image)
 	s.forgetTopics(delta)
 	s.tellImage(delta, image)
 }

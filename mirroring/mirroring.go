@@ -19,6 +19,7 @@ import (
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	reportv1 "chancery.example/chancery.git/proto/report/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/crosszone"
 	"chancery.example/chancery.git/services/lib/lifecycle"
@@ -140,4 +141,11 @@ func (s *Server) Stop(ctx context.Context) error {
 func (s *Server) Failed() <-chan error { return nil }
 
 // Ready returns nil while the instance is a member and has loaded the metadata. A source that is away does not change that.
-func (s *Server) Ready() error { return errors.Join(s.deps.Metadata.Ready(), s.member.Ready()) }
+func (s *Server) Ready() error {
+	err := s.member.Ready()
+	if errcode.Of(err) == errcode.InvalidRequest {
+		// The active controller is of a release without mirroring. A rolling upgrade that waited for this process would never reach it.
+		err = nil
+	}
+	return errors.Join(s.deps.Metadata.Ready(), err)
+}

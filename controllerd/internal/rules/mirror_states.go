@@ -376,7 +376,7 @@ func (e *mirrorEdit) reverse(q *mirrorRequest, c *mirror.Change) error {
 		} else if err := e.cut(p); err != nil {
 			return err
 		}
-		e.state.Partitions[number] = mirror.Partition{CutOffset: p.CutOffset}
+		e.state.Partitions[number] = mirror.Partition{CutOffset: p.CutOffset, StartOffset: p.StartOffset}
 	}
 	e.enter(mirror.Mirroring)
 	e.state.Link, e.state.SourceID, e.state.Fence, e.state.Failover = link.Name, c.SourceID, false, false

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -76,8 +77,8 @@ func (m *Manager) ServiceHeartbeat(req *controllerv1.ServiceHeartbeatRequest) (D
 	if service == nil {
 		return Decision{}, errcode.BrokerIdNotRegistered.Errorf("no instance of this kind is registered with id %d", req.GetId())
 	}
-	if service.Epoch != req.GetEpoch() {
-		return Decision{}, errcode.StaleBrokerEpoch.Errorf("Expected epoch %d, but got epoch %d", service.Epoch, req.GetEpoch())
+	if epoch := *cmp.Or(req.MirroringEpoch, &req.Epoch); service.Epoch != epoch {
+		return Decision{}, errcode.StaleBrokerEpoch.Errorf("Expected epoch %d, but got epoch %d", service.Epoch, epoch)
 	}
 	s := m.sessions[memberKey{kind, service.ID}]
 	m.hear(s)

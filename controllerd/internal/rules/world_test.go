@@ -39,6 +39,8 @@ type world struct {
 	nextID byte
 	epochs map[int32]int64
 	dirs   map[int32][16]byte
+	// olderNodes makes nodes register as those of a release without mirroring.
+	olderNodes bool
 }
 
 func newWorld(t tester, properties map[string]string) *world {
@@ -104,6 +106,9 @@ func (w *world) registration(id int32, rack string) *kmsg.BrokerRegistrationRequ
 		w.dirs[id] = uuid.Random()
 	}
 	req.LogDirs = [][16]byte{w.dirs[id]}
+	if !w.olderNodes {
+		req.Listeners = []kmsg.BrokerRegistrationRequestListener{{Name: metadata.MirrorEndpoint}}
+	}
 	for _, f := range feature.Bootstrap() {
 		e := kmsg.NewBrokerRegistrationRequestFeature()
 		e.Name, e.MinSupportedVersion, e.MaxSupportedVersion = f.Name, f.Min, f.Max

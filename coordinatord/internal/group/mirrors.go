@@ -16,10 +16,8 @@ import (
 // This file has what groups do when a mirror ends. They are decided here, with the membership, so that no member can join between
 // the check and the mirroring service's commit.
 
-const (
-	// cutoverGrace is how long after a promotion the members of the source's group can commit here before they rejoin.
-	cutoverGrace = 5 * time.Minute
-)
+// cutoverGrace is how long after a promotion the members of the source's group can commit here before they rejoin.
+const cutoverGrace = 5 * time.Minute
 
 // linkMatcher is the compiled Groups of one version of a link.
 type linkMatcher struct {
@@ -184,7 +182,7 @@ func (m *Machine) checkMirroredOffset(now time.Time, c *CommitOffsets, o *Offset
 	case state == nil:
 	case c.Mirrored && !state.IsReadOnly():
 		return errcode.PolicyViolation
-	case state.State == mirror.Fenced && now.Sub(time.UnixMilli(state.SinceMs)) >= mirror.FenceGrace:
+	case state.StandsStill(now):
 		if old := m.offsets.Newest(c.Group, o.Key); old == nil || old.Offset.Offset != o.Offset {
 			return errcode.CoordinatorLoadInProgress
 		}

@@ -246,13 +246,14 @@ func (h *Transactions) addToTransaction(ctx context.Context, c call, version int
 	return answer, nil
 }
 
-// refuseMirrors reports whether some of the partitions are mirrors, which take no markers, and if so sets all codes.
+// refuseMirrors reports whether some of the partitions are mirrors or are fenced, and if so sets all codes.
 func refuseMirrors(image metadata.Reader, partitions []kafka.TopicPartition, codes []errcode.Code) bool {
 	stateOf := func(p kafka.TopicPartition) *mirror.Topic { return image.Mirrors().Topic(topicIDOf(image, p.Topic)) }
-	if image.Mirrors() == nil || !slices.ContainsFunc(partitions, func(p kafka.TopicPartition) bool { return stateOf(p).IsReadOnly() }) {
+	closed := func(p kafka.TopicPartition) bool { return stateOf(p).RefusesClients() || stateOf(p).HoldsClients() }
+	if image.Mirrors() == nil || !slices.ContainsFunc(partitions, closed) {
 		return false
 	}
-	fill(codes, errcode.CoordinatorLoadInProgress) // The producer waits for a mirror that is ending.
+	fill(codes, errcode.CoordinatorLoadInProgress) // The producer waits for the cutover.
 	if slices.ContainsFunc(partitions, func(p kafka.TopicPartition) bool { return stateOf(p).RefusesClients() }) {
 		for i, p := range partitions {
 			if codes[i] = errcode.OperationNotAttempted; stateOf(p).RefusesClients() {

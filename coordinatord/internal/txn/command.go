@@ -1,6 +1,8 @@
 package txn
 
 import (
+	"time"
+
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -84,6 +86,9 @@ type Abandon struct {
 	NewProducerID int64
 }
 
+// LookForOverdue has the shard look for transactions to abort at a time. It is answered with nil.
+type LookForOverdue struct{ At time.Time }
+
 // MarkersWritten means that all markers of a transaction are where they belong. It is answered with nil.
 type MarkersWritten struct {
 	ID       string
@@ -123,6 +128,7 @@ func (*Init) command()           {}
 func (*Add) command()            {}
 func (*Verify) command()         {}
 func (*End) command()            {}
+func (*LookForOverdue) command() {}
 func (*Abandon) command()        {}
 func (*MarkersWritten) command() {}
 func (*List) command()           {}

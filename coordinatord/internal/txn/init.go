@@ -96,7 +96,7 @@ func (m *Machine) abandon(now time.Time, c *Abandon, out *Effects) EndReply {
 	if t == nil || t.State != Ongoing || t.ProducerID != c.Producer.ID || t.Epoch != c.Producer.Epoch {
 		return EndReply{Code: errcode.ConcurrentTransactions, Producer: noProducer}
 	}
-	if t.StartMs+int64(t.TimeoutMs) >= now.UnixMilli() {
+	if !m.isOverdue(t, now) {
 		return EndReply{Code: errcode.ConcurrentTransactions, Producer: noProducer} // another one has begun
 	}
 	return m.fence(now, t, c.NewProducerID, out)

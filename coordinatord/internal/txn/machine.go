@@ -38,6 +38,8 @@ type Config struct {
 	Host Host
 	// Version is transaction.version, the level of the feature.
 	Version func() int16
+	// StandsStill, if set, reports whether a topic is fenced for another cluster, whose promotion waits for its transactions to end.
+	StandsStill func(topic string, now time.Time) bool
 	// AbortInterval is how often transactions are looked for whose time is over.
 	AbortInterval time.Duration
 	// Expiration is how long a transactional id is kept after its last use, ExpireInterval how often such ids are looked for.
@@ -63,6 +65,8 @@ type Machine struct {
 	ended []string
 
 	abortDue, expireDue, parkDue, completionDue, resumeDue time.Time
+	// lookAgain is the latest time that a LookForOverdue has named.
+	lookAgain time.Time
 }
 
 // slot is a transactional id by both views: the newest one, by which commands are decided, and the durable one, which
@@ -92,6 +96,9 @@ func (m *Machine) Decide(now time.Time, t Ticket, c Command, out *Effects) {
 		m.decideOrPark(now, t, c.ID, c, out)
 	case *Verify:
 		out.Answer(t, m.verify(c))
+	case *LookForOverdue:
+		m.lookForOverdue(c.At)
+		out.AnswerNow(t, nil)
 	case *Abandon:
 		out.Answer(t, m.abandon(now, c, out))
 	case *MarkersWritten:

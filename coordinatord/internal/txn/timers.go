@@ -31,6 +31,9 @@ func (m *Machine) Tick(now time.Time, out *Effects) {
 	}
 	if isDue(m.abortDue, now) {
 		m.abortDue = now.Add(m.config.AbortInterval)
+		if m.lookAgain.After(now) {
+			m.lookForOverdue(m.lookAgain)
+		}
 		m.abortTimedOut(now)
 	}
 	if isDue(m.expireDue, now) {
@@ -91,12 +94,38 @@ func (m *Machine) completeAgain(now time.Time, out *Effects) {
 	}
 }
 
+// isOverdue reports whether an ongoing transaction must be aborted. One in a fenced topic cannot write the rest of its records.
+func (m *Machine) isOverdue(t *Transaction, now time.Time) bool {
+	switch {
+	case t.TimeoutMs == noTimeout:
+		return false
+	case t.StartMs+int64(t.TimeoutMs) < now.UnixMilli():
+		return true
+	}
+	for p := range t.Partitions {
+		if m.config.StandsStill != nil && m.config.StandsStill(p.Topic, now) {
+			return true
+		}
+	}
+	return false
+}
+
+// lookForOverdue brings the next look forward. If one is due sooner, it makes sure of another.
+func (m *Machine) lookForOverdue(at time.Time) {
+	if at.After(m.lookAgain) {
+		m.lookAgain = at
+	}
+	if at.Before(m.abortDue) {
+		m.abortDue = at
+	}
+}
+
 // abortTimedOut looks for transactions whose time is over.
 func (m *Machine) abortTimedOut(now time.Time) {
 	var list []Abandon
 	for id, s := range m.ids {
 		t := s.newest
-		if t == nil || t != s.durable || t.State != Ongoing || t.TimeoutMs == noTimeout || t.StartMs+int64(t.TimeoutMs) >= now.UnixMilli() {
+		if t == nil || t != s.durable || t.State != Ongoing || !m.isOverdue(t, now) {
 			continue
 		}
 		list = append(list, Abandon{ID: id, Producer: Producer{t.ProducerID, t.Epoch}, NewProducerID: recordbatch.NoProducerID})

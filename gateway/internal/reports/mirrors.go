@@ -150,14 +150,20 @@ func linkPreview(ctx context.Context, r request) (out report.Result[report.Sourc
 		}
 		link.Prefix = t.Prefix
 	}
-	return fromOneInstance(ctx, r, report.LinkPreview)
+	out, found := reportrpc.AskOne(ctx, r.from, mtls.Mirroring, report.LinkPreview, r.query)
+	if !found {
+		return out, noInstance()
+	}
+	return out, nil
 }
 
 func mirrorComparisons(ctx context.Context, r request) (out report.Result[report.Comparison], err error) {
 	if err := checkCompared(r, acl.Describe); err != nil {
 		return out, err
 	}
-	out, err = fromOneInstance(ctx, r, report.MirrorComparisons)
+	out, err = fromCopiers(ctx, r, report.MirrorComparisons)
+	slices.SortStableFunc(out.Rows, func(a, b report.Comparison) int { return cmp.Compare(a.Partition, b.Partition) })
+	out.Rows = slices.CompactFunc(out.Rows, func(a, b report.Comparison) bool { return a.Partition == b.Partition })
 	for i := range out.Rows {
 		r.hide(&out.Rows[i].Error)
 		out.Rows[i].Unrelated = r.Tenant.CutFromText(out.Rows[i].Unrelated)
@@ -169,7 +175,9 @@ func mirrorChecks(ctx context.Context, r request) (out report.Result[report.Chec
 	if err := checkCompared(r, acl.Read); err != nil {
 		return out, err
 	}
-	out, err = fromOneInstance(ctx, r, report.MirrorChecks)
+	out, err = fromCopiers(ctx, r, report.MirrorChecks)
+	slices.SortStableFunc(out.Rows, func(a, b report.Check) int { return cmp.Compare(a.Partition, b.Partition) })
+	out.Rows = slices.CompactFunc(out.Rows, func(a, b report.Check) bool { return a.Partition == b.Partition })
 	for i := range out.Rows {
 		r.hide(&out.Rows[i].Error)
 	}
@@ -208,13 +216,18 @@ func checkCompared(r request, right acl.Operation) error {
 	return nil
 }
 
-func fromOneInstance[T any](ctx context.Context, r request, kind report.Kind[T]) (report.Result[T], error) {
-	out, found := reportrpc.AskOne(ctx, r.from, mtls.Mirroring, kind, r.query)
-	if !found {
-		return out, errcode.BrokerNotAvailable.Errorf("The source cannot be asked, because %s. Start one with `chancery mirroring`.", report.NoMirroringInstance)
+// fromCopiers gathers a report in which each instance compares the partitions that it copies.
+func fromCopiers[T any](ctx context.Context, r request, kind report.Kind[T]) (report.Result[T], error) {
+	out := fromInstances(ctx, r, kind, r.query)
+	if slices.Contains(out.Missing, report.NoMirroringInstance) {
+		return out, noInstance()
 	}
 	for i := range out.Missing {
 		r.hide(&out.Missing[i])
 	}
 	return out, nil
+}
+
+func noInstance() error {
+	return errcode.BrokerNotAvailable.Errorf("The source cannot be asked, because %s. Start one with `chancery mirroring`.", report.NoMirroringInstance)
 }

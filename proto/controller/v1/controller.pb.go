@@ -305,8 +305,11 @@ type ServiceHeartbeatRequest struct {
 	WantShutdown bool `protobuf:"varint,4,opt,name=want_shutdown,json=wantShutdown,proto3" json:"want_shutdown,omitempty"`
 	// The last metadata offset that the member has applied.
 	AppliedOffset int64 `protobuf:"varint,5,opt,name=applied_offset,json=appliedOffset,proto3" json:"applied_offset,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// A mirroring instance sends its epoch here, and -1 above. Controllers before release 0.6 replay its registration but keep no
+	// session for it, and would crash on a heartbeat that they took for valid.
+	MirroringEpoch *int64 `protobuf:"varint,6,opt,name=mirroring_epoch,json=mirroringEpoch,proto3,oneof" json:"mirroring_epoch,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ServiceHeartbeatRequest) Reset() {
@@ -370,6 +373,13 @@ func (x *ServiceHeartbeatRequest) GetWantShutdown() bool {
 func (x *ServiceHeartbeatRequest) GetAppliedOffset() int64 {
 	if x != nil {
 		return x.AppliedOffset
+	}
+	return 0
+}
+
+func (x *ServiceHeartbeatRequest) GetMirroringEpoch() int64 {
+	if x != nil && x.MirroringEpoch != nil {
+		return *x.MirroringEpoch
 	}
 	return 0
 }
@@ -2484,13 +2494,15 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\tendpoints\x18\x06 \x03(\v2 .chancery.controller.v1.EndpointR\tendpoints\x12\x18\n" +
 	"\aversion\x18\a \x01(\tR\aversion\"/\n" +
 	"\x17RegisterServiceResponse\x12\x14\n" +
-	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\"\xc4\x01\n" +
+	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\"\x86\x02\n" +
 	"\x17ServiceHeartbeatRequest\x127\n" +
 	"\x04kind\x18\x01 \x01(\x0e2#.chancery.controller.v1.ServiceKindR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x05R\x02id\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x03R\x05epoch\x12#\n" +
 	"\rwant_shutdown\x18\x04 \x01(\bR\fwantShutdown\x12%\n" +
-	"\x0eapplied_offset\x18\x05 \x01(\x03R\rappliedOffset\"[\n" +
+	"\x0eapplied_offset\x18\x05 \x01(\x03R\rappliedOffset\x12,\n" +
+	"\x0fmirroring_epoch\x18\x06 \x01(\x03H\x00R\x0emirroringEpoch\x88\x01\x01B\x12\n" +
+	"\x10_mirroring_epoch\"[\n" +
 	"\x18ServiceHeartbeatResponse\x12\x16\n" +
 	"\x06fenced\x18\x01 \x01(\bR\x06fenced\x12'\n" +
 	"\x0fshould_shutdown\x18\x02 \x01(\bR\x0eshouldShutdown\"\x91\x03\n" +
@@ -2806,6 +2818,7 @@ func file_controller_v1_controller_proto_init() {
 	if File_controller_v1_controller_proto != nil {
 		return
 	}
+	file_controller_v1_controller_proto_msgTypes[3].OneofWrappers = []any{}
 	file_controller_v1_controller_proto_msgTypes[7].OneofWrappers = []any{
 		(*FollowMetadataResponse_SnapshotBegin)(nil),
 		(*FollowMetadataResponse_SnapshotChunk)(nil),

@@ -37,8 +37,8 @@ const (
 	// Fence makes an ordinary topic Fenced, and Unfence takes that back.
 	Fence   Action = "fence"
 	Unfence Action = "unfence"
-	// Reverse makes a fenced topic a mirror of the link Change.LinkName, and takes SourceID and the partitions' CutOffset and
-	// SourceEpoch. It needs the rights of a link's actions.
+	// Reverse makes a fenced topic a mirror of the link Change.LinkName, and takes SourceID and the partitions' CutOffset,
+	// StartOffset and SourceEpoch. It needs the rights of a link's actions.
 	Reverse Action = "reverse"
 )
 

@@ -89,6 +89,11 @@ func (t *Topic) HoldsClients() bool {
 	return t != nil && (t.State == Promoting || t.State == Sealed || t.State == Fenced)
 }
 
+// StandsStill reports whether a topic is fenced, and the grace is over.
+func (t *Topic) StandsStill(now time.Time) bool {
+	return t != nil && t.State == Fenced && now.Sub(time.UnixMilli(t.SinceMs)) >= FenceGrace
+}
+
 // Partition is what the metadata knows of one partition of a Topic.
 type Partition struct {
 	// StartOffset is where copying goes on if the log ends below it: the link's start, or the end of a gap that was accepted.

@@ -256,6 +256,9 @@ func (m *Member) beat(ctx context.Context) time.Duration {
 		WantShutdown:  m.wantShutdown,
 		AppliedOffset: m.config.AppliedOffset(),
 	}
+	if req.Kind == controllerv1.ServiceKind_SERVICE_KIND_MIRRORING {
+		req.Epoch, req.MirroringEpoch = -1, new(m.epoch)
+	}
 	m.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, max(m.config.HeartbeatInterval, attemptTimeout))
 	defer cancel()
