@@ -95,7 +95,7 @@ func (m *Manager) createMirror(q *mirrorRequest, link *mirror.Link, c *mirror.Ch
 	topic := kmsg.CreateTopicsRequestTopic{Topic: c.Topic, NumPartitions: c.PartitionCount, ReplicationFactor: cmp.Or(link.ReplicationFactor, -1)}
 	for _, key := range slices.Sorted(maps.Keys(configs)) {
 		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: new(configs[key])})
-		if value, ok := link.Configs[key]; ok && value == configs[key] {
+		if value, ok := link.Configs[key]; ok && value == configs[key] && followed[key] != "" {
 			state.Overridden = append(state.Overridden, key)
 		}
 	}
