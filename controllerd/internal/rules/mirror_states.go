@@ -149,7 +149,7 @@ func (e *mirrorEdit) applyToMirror(c *mirror.Change) error {
 		e.enter(mirror.Paused)
 	case mirror.Resume:
 		e.enter(mirror.Mirroring)
-		e.state.Fence = false
+		e.state.Fence, e.state.Hold = false, false
 	case mirror.RaiseEpochs:
 		e.raiseEpochs(c)
 	case mirror.StopPartitions:
@@ -276,6 +276,9 @@ func (e *mirrorEdit) promote(c *mirror.Change) error {
 	}
 	e.enter(mirror.Promoting)
 	e.state.Fence = e.state.Fence || c.Fence
+	if e.state.Hold != c.Hold {
+		e.state.Hold, e.state.SinceMs = c.Hold, e.m.now.UnixMilli()
+	}
 	return e.checkNotStopped()
 }
 
@@ -289,6 +292,8 @@ func (e *mirrorEdit) seal(c *mirror.Change) error {
 		return e.refuse(c.Action, "a mirror")
 	case !failover && !e.is(mirror.Promoting):
 		return e.refuse(c.Action, "a mirror that is being promoted")
+	case !failover && e.state.Hold:
+		return errcode.PolicyViolation.Errorf("The promotion of topic '%s' is held. Promote it again to release it.", e.topic.Name)
 	}
 	if err := e.checkNotStopped(); err != nil && !failover {
 		return err
@@ -305,7 +310,7 @@ func (e *mirrorEdit) seal(c *mirror.Change) error {
 		e.state.Partitions[number] = state
 	}
 	e.enter(mirror.Sealed)
-	e.state.Failover = failover
+	e.state.Failover, e.state.Hold = failover, false
 	return nil
 }
 

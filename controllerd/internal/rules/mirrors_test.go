@@ -131,6 +131,8 @@ func TestEveryActionInEveryMirrorState(t *testing.T) {
 		"paused":       {[]mirror.Change{promoted[0], actions[0]}, []mirror.State{pa, m, pr, refused, se, refused, refused, pa, pa, pa}},
 		"stopped":      {[]mirror.Change{promoted[0], stopped(mirror.Diverged)}, []mirror.State{pa, m, refused, refused, se, refused, refused, m, m, m}},
 		"promoting":    {promoted[:2], []mirror.State{refused, m, pr, se, se, refused, refused, pr, pr, pr}},
+		"held":         {[]mirror.Change{promoted[0], {Action: mirror.Promote, Topic: "t", Hold: true}}, []mirror.State{refused, m, pr, refused, se, refused, refused, pr, pr, pr}},
+		"released":     {[]mirror.Change{promoted[0], {Action: mirror.Promote, Topic: "t", Hold: true}, promoted[1]}, []mirror.State{refused, m, pr, se, se, refused, refused, pr, pr, pr}},
 		"sealed":       {promoted[:3], []mirror.State{refused, refused, se, se, se, done, refused, se, refused, refused}},
 		"failing over": {failedOver[:2], []mirror.State{refused, refused, refused, se, se, fo, refused, se, refused, refused}},
 		"promoted":     {promoted, []mirror.State{refused, refused, done, done, done, done, fe, done, refused, refused}},

@@ -26,7 +26,7 @@ const (
 	Pause Action = "pause"
 	// Resume also takes back a promotion that has not reached Sealed.
 	Resume Action = "resume"
-	// Promote takes Change.Fence.
+	// Promote takes Change.Fence and Change.Hold. Repeating it without Hold releases a held promotion.
 	Promote Action = "promote"
 	// FailOver takes the partitions' SourceEndOffset.
 	FailOver Action = "failover"
@@ -76,6 +76,7 @@ type Change struct {
 	PartitionCount int32             `json:"partition_count,omitempty"`
 	Configs        map[string]string `json:"configs,omitempty"`
 	Fence          bool              `json:"fence,omitempty"`
+	Hold           bool              `json:"hold,omitempty"`
 	Recreate       bool              `json:"recreate,omitempty"`
 	Partitions     []PartitionChange `json:"partitions,omitempty"`
 }

@@ -48,6 +48,8 @@ type Topic struct {
 	SourceID string `json:"source_id,omitempty"`
 	// Fence asks a promotion to deny writes with an ACL at a source that is not Chancery.
 	Fence bool `json:"fence,omitempty"`
+	// Hold keeps a promotion in Promoting, without fencing the source, while the operator moves the clients.
+	Hold bool `json:"hold,omitempty"`
 	// Failover says which state follows Sealed.
 	Failover bool `json:"failover,omitempty"`
 	// Followed has the configs that were last copied from the source. A local value that differs is an override, and stays.
