@@ -1,0 +1,6 @@
+//go:build !cgo
+
+package mirrors
+
+// families lacks librdkafka, which is C.
+func families() []family { return []family{franz} }

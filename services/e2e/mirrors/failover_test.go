@@ -1,0 +1,215 @@
+package mirrors
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/testkit"
+)
+
+func beginTransaction(t *testing.T, address, id string) *kgo.Client {
+	t.Helper()
+	client := newClient(t, address, kgo.TransactionalID(id), kgo.TransactionTimeout(10*time.Minute))
+	must(t, client.BeginTransaction())
+	return client
+}
+
+// readCommitted returns the values of a topic up to its end, which no open transaction may keep it from reaching.
+func (c *cluster) readCommitted(topic string) (values []string) {
+	c.t.Helper()
+	ends, err := c.endOffsets(topic)
+	must(c.t, err)
+	next, err := byPartition(c.admin.ListStartOffsets(limited(c.t), topic))
+	must(c.t, err)
+	reader := newClient(c.t, c.address, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
+	defer reader.Close()
+	for ctx := limited(c.t); !slices.Equal(next, ends); {
+		fetches := reader.PollFetches(ctx)
+		if err := fetches.Err0(); err != nil {
+			c.t.Fatalf("reading %s at %v, up to %v: %v", topic, next, ends, err)
+		}
+		for r := range fetches.RecordsAll() {
+			if next[r.Partition] = r.Offset + 1; !r.Attrs.IsControl() {
+				values = append(values, string(r.Value))
+			}
+		}
+	}
+	return values
+}
+
+func (c *cluster) wantValues(topic string, want ...string) {
+	c.t.Helper()
+	if got := c.readCommitted(topic); !slices.Equal(got, want) {
+		c.t.Errorf("%s has %v, want %v", topic, got, want)
+	}
+}
+
+// copyOnce is an exactly-once application that copies from in to out. It returns after it has committed the last value.
+func copyOnce(t *testing.T, address, last string) {
+	t.Helper()
+	session, err := kgo.NewGroupTransactSession(kgo.SeedBrokers(address), kgo.TransactionalID("copier"), kgo.ConsumerGroup("copier"),
+		kgo.ConsumeTopics("in"), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.DefaultProduceTopic("out"), kgo.FetchMaxWait(100*time.Millisecond))
+	must(t, err)
+	defer session.Close()
+	for ctx, done := limited(t), false; !done; {
+		fetches := session.PollFetches(ctx)
+		must(t, fetches.Err0())
+		must(t, session.Begin())
+		for r := range fetches.RecordsAll() {
+			must(t, session.ProduceSync(ctx, &kgo.Record{Value: r.Value}).FirstErr())
+			done = done || string(r.Value) == last
+		}
+		if committed, err := session.End(ctx, kgo.TryCommit); !committed {
+			t.Fatalf("the transaction was not committed: %v", err)
+		}
+	}
+}
+
+var small = testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1}
+
+func TestFailoverSkipsNoInputAndLeavesNoTransactionOpen(t *testing.T) {
+	t.Parallel()
+	source, target := startProcesses(t, small), startOne(t, map[string]string{"mirroring.offsets.max.wait.ms": "0"})
+	for _, topic := range []string{"in", "out", "open"} {
+		source.createTopic(topic, 1)
+	}
+	source.write("in", 0, "1", "2")
+	copyOnce(t, source.address, "2")
+	target.run("links create primary --source %s --topics '.*'", source.address)
+	target.awaitCommitted("copier", "in", 2)
+
+	// The input arrives, and the output does not.
+	target.run("mirrors pause out")
+	source.write("in", 0, "3", "4")
+	copyOnce(t, source.address, "4")
+	source.commitOffset("copier", "in", 4, "")
+	source.write("open", 0, "plain")
+	writeWith(t, beginTransaction(t, source.address, "never-ends"), "open", 0, "lost")
+	target.awaitCopy(source, "in", "open")
+	target.awaitSkipped("primary", report.SkippedOffsets, "out-0", "wait for it")
+	target.awaitRounds("primary")
+	target.commitOffset("local", "in", 99, "")
+
+	// A source that is silent is worse than one that refuses connections.
+	source.playground.Pause("gateway-1")
+	defer source.playground.Resume("gateway-1")
+	out := target.run("mirrors failover --link primary --execute")
+	end := target.awaitState("open", mirror.FailedOver).Copies[0].End
+	if end.Offset != 2 || end.AbortedCount != 1 || end.Aborted[0].FirstOffset != 1 {
+		t.Errorf("the mirror has ended with %+v, want the offset 2 and the transaction from 1; the command said:\n%s", end, out)
+	}
+	target.wantValues("open", "plain")
+	target.wantValues("out", "1", "2")
+	if got := target.committed("local", "in").At; got != 4 {
+		t.Errorf("a local group is at %d, want it moved back to the end, 4", got)
+	}
+	target.write("in", 0, "5")
+	copyOnce(t, target.address, "5")
+	target.wantValues("out", "1", "2", "3", "4", "5")
+}
+
+func TestFailoverReportsWhatWasNotCopied(t *testing.T) {
+	t.Parallel()
+	source, target := startOne(t, nil), startOne(t, nil)
+	source.createTopic("orders", 1)
+	for i := range 40 {
+		value := make([]byte, 200_000)
+		rand.Read(value)
+		must(t, source.client.ProduceSync(limited(t), &kgo.Record{Topic: "orders", Key: fmt.Append(nil, i), Value: value}).FirstErr())
+	}
+	source.commitOffset("billing", "orders", 40, "")
+	target.run("links create primary --source %s --topics orders --rate 100KB", source.address)
+	target.awaitMirror("orders", "to lag", func(m report.Mirror) bool { return m.Copies[0].SourceEnd == 40 && m.Copies[0].EndOffset > 0 })
+	source.all.Stop()
+	var losses []struct {
+		EndOffset int64 `json:"end_offset"`
+		NotCopied int64 `json:"not_copied"`
+	}
+	must(t, json.Unmarshal([]byte(target.run("mirrors failover orders --execute -o json 2>/dev/null")), &losses))
+	if have := int64(len(target.readCommitted("orders"))); len(losses) != 1 || have == 40 || losses[0].EndOffset != have || losses[0].NotCopied != 40-have {
+		t.Errorf("%d of 40 records are here, and the command reports %+v", have, losses)
+	}
+	if got := target.committed("billing", "orders").At; got != -1 {
+		t.Errorf("the group is at %d, want no offset before its data", got)
+	}
+}
+
+func TestFailBackTwice(t *testing.T) {
+	t.Parallel()
+	a, b := startOne(t, nil), startOne(t, nil)
+	a.createTopic("orders", 1)
+	a.write("orders", 0, "first")
+	b.run("links create a --source %s --topics orders", a.address)
+	want := []string{"first"}
+	for round := range 2 {
+		b.awaitCopy(a, "orders")
+		b.run("mirrors failover orders --execute")
+		surplus, during, after := fmt.Sprint("surplus-", round), fmt.Sprint("during-", round), fmt.Sprint("after-", round)
+		writeWith(t, newClient(t, a.address), "orders", 0, surplus, surplus, surplus)
+		a.commitOffset("billing", "orders", int64(len(want)), "")
+		a.commitOffset("only-at-a", "orders", int64(len(want)+1), "")
+		writeWith(t, newClient(t, b.address), "orders", 0, during, during)
+		want = append(want, during, during)
+		b.commitOffset("billing", "orders", int64(len(want)), "")
+
+		a.run("links create b --source %s --topics orders --groups billing", b.address)
+		a.run("mirrors reverse orders --link b --save %s --execute", surplus)
+		if saved, err := os.ReadFile(filepath.Join(a.shell.Dir, surplus)); strings.Count(string(saved), "\n") != 3 {
+			t.Errorf("the saved records are %q (%v), want three", saved, err)
+		}
+		a.awaitCommitted("only-at-a", "orders", int64(len(want)-2))
+		a.run("mirrors promote orders --execute")
+		a.awaitCommitted("billing", "orders", int64(len(want)))
+		writeWith(t, newClient(t, a.address), "orders", 0, after)
+		want = append(want, after)
+		a.wantValues("orders", want...)
+
+		b.run("mirrors reverse orders --link a --execute")
+		b.awaitCopy(a, "orders")
+		b.wantValues("orders", want...)
+		a.awaitRounds("b")
+		if grown := a.awaitState("orders", mirror.Promoted).SourceGrewBy; grown != 0 {
+			t.Errorf("the source has grown by %d, want nothing counted for a source that mirrors this cluster", grown)
+		}
+	}
+}
+
+func TestAChainOfThreeClusters(t *testing.T) {
+	t.Parallel()
+	a, b, c := startOne(t, nil), startOne(t, nil), startOne(t, nil)
+	a.createTopic("orders", 1)
+	a.write("orders", 0, "a1", "a2")
+	a.commitOffset("billing", "orders", 1, "kept")
+	b.run("links create up --source %s --topics orders", a.address)
+	c.run("links create up --source %s --topics orders", b.address)
+	c.awaitCommitted("billing", "orders", 1)
+
+	b.run("mirrors promote orders --execute")
+	b.write("orders", 0, "b")
+	b.commitOffset("billing", "orders", 3, "kept")
+	c.run("mirrors promote orders --execute")
+	c.write("orders", 0, "c")
+	c.wantValues("orders", "a1", "a2", "b", "c")
+	if got := c.committed("billing", "orders"); got.At != 3 || got.Metadata != "kept" {
+		t.Errorf("the group is at %+v, want 3", got)
+	}
+
+	// The first cluster closes the circle.
+	a.run("links create around --source %s --topics orders", c.address)
+	a.run("mirrors reverse orders --link around --execute")
+	a.awaitCopy(c, "orders")
+	a.run("mirrors promote orders --execute")
+	writeWith(t, newClient(t, a.address), "orders", 0, "a3")
+	a.wantValues("orders", "a1", "a2", "b", "c", "a3")
+}

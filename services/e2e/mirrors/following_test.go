@@ -1,0 +1,322 @@
+package mirrors
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
+)
+
+// awaitValue waits until something has a value.
+func awaitValue[T comparable](t *testing.T, what string, want T, get func() T) {
+	t.Helper()
+	wait.Until(t, what, func() error {
+		if got := get(); got != want {
+			return fmt.Errorf("got %v, want %v", got, want)
+		}
+		return nil
+	})
+}
+
+func (c *cluster) configOf(topic, key string) string {
+	described, _ := c.admin.DescribeTopicConfigs(limited(c.t), topic)
+	for _, d := range described {
+		for _, config := range d.Configs {
+			if config.Key == key {
+				return config.MaybeValue()
+			}
+		}
+	}
+	return ""
+}
+
+func (c *cluster) commitOffset(group, topic string, offset int64, metadata string) {
+	c.t.Helper()
+	var offsets kadm.Offsets
+	offsets.Add(kadm.Offset{Topic: topic, At: offset, LeaderEpoch: 0, Metadata: metadata})
+	must(c.t, c.admin.CommitAllOffsets(limited(c.t), group, offsets))
+}
+
+// committed returns a group's offset in partition 0, or -1.
+func (c *cluster) committed(group, topic string) kadm.Offset {
+	offsets, _ := c.admin.FetchOffsets(limited(c.t), group)
+	if o, ok := offsets.Lookup(topic, 0); ok {
+		return o.Offset
+	}
+	return kadm.Offset{At: -1}
+}
+
+func (c *cluster) awaitCommitted(group, topic string, want int64) {
+	c.t.Helper()
+	awaitValue(c.t, "the offset of "+group, want, func() int64 { return c.committed(group, topic).At })
+}
+
+func (c *cluster) awaitSkipped(link, kind, name, reason string) {
+	c.t.Helper()
+	c.awaitLink(link, "to skip "+name, func(l report.MirrorLink) bool {
+		return slices.ContainsFunc(l.Skipped, func(s report.Skipped) bool {
+			return s.Kind == kind && strings.Contains(s.Name, name) && strings.Contains(s.Reason, reason)
+		})
+	})
+}
+
+// awaitRounds waits until a link has read its source at least twice more.
+func (c *cluster) awaitRounds(link string) {
+	c.t.Helper()
+	after := time.Now().Add(500 * time.Millisecond).UnixMilli()
+	c.awaitLink(link, "to go on", func(l report.MirrorLink) bool { return l.ContactMs > after })
+}
+
+func TestTopicsAndConfigsFollow(t *testing.T) {
+	t.Parallel()
+	source, target := startOne(t, map[string]string{"log.retention.hours": "1000"}), startOne(t, nil)
+	for _, name := range []string{"kept", "deleted", "recreated", "taken"} {
+		source.createTopic(name, 1, "cleanup.policy=compact")
+		source.write(name, 0, "a", "b")
+	}
+	source.commitOffset("g", "kept", 1, "")
+	target.createTopic("taken", 1)
+	target.run("links create dead --source %s --topics '.*' --unchecked", testkit.FreeAddress(t))
+	preview := strings.Join(strings.Fields(target.run("links create old --source %s --topics '.*'", source.address)), " ")
+	if !strings.Contains(preview, "kept 1 2") || !strings.Contains(preview, "exists here") || strings.Contains(preview, "__consumer") {
+		t.Errorf("the preview is %q, want kept with 2 records, taken left out, and no internal topic", preview)
+	}
+	target.awaitCopy(source, "kept", "deleted", "recreated")
+	target.awaitSkipped("old", report.SkippedTopic, "taken", "exists here")
+	target.awaitLink("old", "to know its source", func(l report.MirrorLink) bool { return l.SourceIsChancery && l.SourceClusterID != "" })
+	target.awaitLink("dead", "to say what fails", func(l report.MirrorLink) bool { return l.Error != "" && l.ContactMs == 0 })
+	if got := target.configOf("kept", "cleanup.policy") + " " + target.configOf("kept", "retention.ms"); got != "compact 3600000000" {
+		t.Errorf("the mirror has %q, want the source's own config and its default", got)
+	}
+
+	alter := func(c *cluster, op kadm.IncrementalOp, key, value string) {
+		_, err := c.admin.AlterTopicConfigs(limited(t), []kadm.AlterConfig{{Op: op, Name: key, Value: &value}}, "kept")
+		must(t, err)
+	}
+	alter(target, kadm.SetConfig, "retention.ms", "7777777777")
+	alter(source, kadm.SetConfig, "retention.ms", "5555555555")
+	alter(source, kadm.SetConfig, "max.message.bytes", "5000")
+	_, err := source.admin.UpdatePartitions(limited(t), 3, "kept")
+	must(t, err)
+	source.createTopic("later", 2)
+	writeWith(t, newClient(t, source.address), "kept", 2, "c")
+	target.awaitCopy(source, "kept", "later")
+	awaitValue(t, "a changed config", "5000", func() string { return target.configOf("kept", "max.message.bytes") })
+	if got := target.configOf("kept", "retention.ms"); got != "7777777777" {
+		t.Errorf("retention.ms is %s, want the override", got)
+	}
+	alter(target, kadm.DeleteConfig, "retention.ms", "")
+	awaitValue(t, "the source's value again", "5555555555", func() string { return target.configOf("kept", "retention.ms") })
+
+	_, err = source.admin.DeleteTopics(limited(t), "deleted", "recreated")
+	must(t, err)
+	source.createTopic("recreated", 1)
+	for topic, reason := range map[string]mirror.Reason{"deleted": mirror.Deleted, "recreated": mirror.Recreated} {
+		target.awaitMirror(topic, "to stop", func(m report.Mirror) bool { return m.Copies[0].Stop != nil && m.Copies[0].Stop.Reason == reason })
+		if ends, _ := target.endOffsets(topic); !slices.Equal(ends, []int64{2}) {
+			t.Errorf("%s ends at %v, want its records kept", topic, ends)
+		}
+	}
+	source.commitOffset("g", "kept", 2, "")
+	target.awaitCommitted("g", "kept", 2)
+}
+
+func TestMirrorsBeginWhereTheLinkSays(t *testing.T) {
+	t.Parallel()
+	source, target := startOne(t, nil), startOne(t, nil)
+	began := time.Now().Add(-time.Hour)
+	for _, topic := range []string{"time", "future", "end"} {
+		source.createTopic(topic, 1)
+		var records []*kgo.Record
+		for i := range 6 {
+			records = append(records, &kgo.Record{Topic: topic, Value: fmt.Append(nil, i), Timestamp: began.Add(time.Duration(i) * time.Minute)})
+		}
+		must(t, source.client.ProduceSync(limited(t), records...).FirstErr())
+	}
+	open := beginTransaction(t, source.address, "open")
+	writeWith(t, open, "end", 0, "before")
+	target.run("links create a --source %s --topics time --from @%d", source.address, began.Add(150*time.Second).UnixMilli())
+	target.run("links create b --source %s --topics future --from @%d", source.address, began.Add(30*time.Minute).UnixMilli())
+	target.run("links create c --source %s --topics end --from end", source.address)
+	target.awaitCopy(source, "time", "future", "end")
+	writeWith(t, open, "end", 0, "after")
+	must(t, open.EndTransaction(limited(t), kgo.TryCommit))
+	for topic, want := range map[string][]string{"time": {"3", "4", "5", "last"}, "future": {"last"}, "end": {"before", "after", "last"}} {
+		source.write(topic, 0, "last")
+		target.awaitCopy(source, topic)
+		wait.Until(t, topic+" to begin at the link's start", func() error {
+			if got := target.readCommitted(topic); !slices.Equal(got, want) {
+				return fmt.Errorf("it has %v, want %v", got, want)
+			}
+			return nil
+		})
+	}
+}
+
+func TestGroupOffsetsFollow(t *testing.T) {
+	t.Parallel()
+	source, target := startOne(t, nil), startOne(t, nil)
+	source.createTopic("orders", 1)
+	source.write("orders", 0, "a", "b", "c", "d")
+	source.commitOffset("billing", "orders", 2, "checkpoint 7")
+	source.commitOffset("private", "orders", 2, "")
+	source.commitOffset("beyond", "orders", 1000, "")
+	source.commitOffset("moved", "orders", 1, "")
+	_, err := (&kmsg.AlterShareGroupOffsetsRequest{GroupID: "queue", Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{
+		Topic: "orders", Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: 3}},
+	}}}).RequestWith(limited(t), source.client)
+	must(t, err)
+	target.run("links create old --source %s --topics orders --groups 'billing|beyond|moved|queue'", source.address)
+	target.awaitCommitted("billing", "orders", 2)
+	if got := target.committed("billing", "orders"); got.Metadata != "checkpoint 7" || got.LeaderEpoch != -1 {
+		t.Errorf("got %+v, want the metadata, and no leader epoch", got)
+	}
+	target.awaitCommitted("beyond", "orders", 4)
+	awaitValue(t, "the share group's start offset", 3, func() int64 {
+		resp, err := (&kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: "queue"}}}).
+			RequestWith(limited(t), target.client)
+		if err != nil || len(resp.Groups[0].Topics) == 0 {
+			return -1
+		}
+		return resp.Groups[0].Topics[0].Partitions[0].StartOffset
+	})
+	source.commitOffset("billing", "orders", 1, "")
+	target.awaitCommitted("billing", "orders", 1)
+
+	target.awaitCommitted("moved", "orders", 1)
+	member := newClient(t, target.address, kgo.ConsumerGroup("moved"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit())
+	for read := 0; read < 3; {
+		fetches := member.PollFetches(limited(t))
+		must(t, fetches.Err0())
+		read += fetches.NumRecords()
+	}
+	must(t, member.CommitUncommittedOffsets(limited(t)))
+	source.commitOffset("moved", "orders", 2, "")
+	target.awaitSkipped("old", report.SkippedGroup, "moved", "members")
+	member.Close()
+	target.awaitRounds("old")
+	if moved, private := target.committed("moved", "orders").At, target.committed("private", "orders").At; moved != 4 || private != -1 {
+		t.Errorf("the group that has moved is at %d, want 4; the one that is not selected at %d, want -1", moved, private)
+	}
+
+	before, err := target.endOffsets("__consumer_offsets")
+	must(t, err)
+	target.awaitRounds("old")
+	if after, _ := target.endOffsets("__consumer_offsets"); !slices.Equal(after, before) {
+		t.Errorf("__consumer_offsets has grown from %v to %v while nothing changed", before, after)
+	}
+	target.run("mirrors promote orders --execute")
+	target.commitOffset("billing", "orders", 0, "")
+	target.awaitRounds("old")
+	if got := target.committed("billing", "orders").At; got != 0 {
+		t.Errorf("the offset is %d after the promotion, want it left at 0", got)
+	}
+}
+
+func (c *cluster) aclNames() string {
+	resp, err := (&kmsg.DescribeACLsRequest{
+		ResourceType: kmsg.ACLResourceTypeAny, ResourcePatternType: kmsg.ACLResourcePatternTypeAny, Operation: kmsg.ACLOperationAny,
+		PermissionType: kmsg.ACLPermissionTypeAny,
+	}).RequestWith(limited(c.t), c.client)
+	must(c.t, err)
+	var names []string
+	for _, r := range resp.Resources {
+		for _, a := range r.ACLs {
+			names = append(names, a.Principal+"/"+r.ResourceName)
+		}
+	}
+	return strings.Join(slices.Sorted(slices.Values(names)), " ")
+}
+
+func (c *cluster) quotaValues() string {
+	described, err := c.admin.DescribeClientQuotas(limited(c.t), false, nil)
+	must(c.t, err)
+	values := map[string]bool{}
+	for _, q := range described {
+		for _, v := range q.Values {
+			values[fmt.Sprintf("%s=%.0f", q.Entity, v.Value)] = true
+		}
+	}
+	return strings.Join(slices.Sorted(maps.Keys(values)), " ")
+}
+
+func (c *cluster) setQuota(user *string, value float64) {
+	_, err := c.admin.AlterClientQuotas(limited(c.t), []kadm.AlterClientQuotaEntry{{
+		Entity: kadm.ClientQuotaEntity{{Type: "user", Name: user}},
+		Ops:    []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: value, Remove: value == 0}},
+	}})
+	must(c.t, err)
+}
+
+func TestALinkToItselfMovesTopicsAndRightsIntoATenant(t *testing.T) {
+	t.Parallel()
+	operator, own := testkit.FreeAddress(t), testkit.FreeAddress(t)
+	testkit.StartAll(t, testkit.AllOptions{Properties: quick(map[string]string{
+		"listeners": "PLAINTEXT://" + operator + ",ACME://" + own, "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,ACME:PLAINTEXT",
+		"tenant.listener.names": "ACME", "super.users": "User:ANONYMOUS",
+		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+	})})
+	c := connectTo(t, operator)
+	c.run("tenants create acme listeners=ACME super.users=User:ANONYMOUS max.topics=1")
+	acme := connectTo(t, own)
+	read := func(principal, topic string) *kadm.ACLBuilder {
+		return kadm.NewACLs().Allow(principal).AllowHosts("*").Topics(topic).ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead)
+	}
+	allow := func(at *cluster, principal, topic string) {
+		_, err := at.admin.CreateACLs(limited(t), read(principal, topic))
+		must(t, err)
+	}
+	c.createTopic("orders", 1)
+	c.createTopic("surplus", 1)
+	c.write("orders", 0, "a", "b")
+	c.commitOffset("billing", "orders", 1, "")
+	for _, at := range []*cluster{c, acme} {
+		allow(at, "User:bob", "orders")
+	}
+	allow(c, "User:alice", "orders")
+	allow(c, "User:*", "*")
+	allow(c, "User:root", "*")
+	c.setQuota(new("alice"), 2e6)
+	c.setQuota(nil, 3e6)
+
+	c.run(`links create self --source %s --topics '.*' --tenant acme --acls 'User:(alice|bob|\*)' --quotas '.*'`, operator)
+	acme.awaitCopy(c, "orders")
+	acme.awaitCommitted("billing", "orders", 1)
+	c.awaitSkipped("self", report.SkippedTopic, "surplus", "max.topics")
+	awaitValue(t, "the tenant's ACLs", "User:*/* User:alice/orders User:bob/orders", acme.aclNames)
+	awaitValue(t, "the tenant's quotas", "{user=<default>}=3000000 {user=alice}=2000000", acme.quotaValues)
+	link := c.awaitLink("self", "to name the users", func(l report.MirrorLink) bool { return slices.Equal(l.UsersWithoutLogin, []string{"alice", "bob"}) })
+	if len(link.Skipped) != 1 {
+		t.Errorf("the link skips %+v, want it not even to select its own mirror", link.Skipped)
+	}
+
+	for _, user := range []string{"User:alice", "User:bob"} {
+		_, err := c.admin.DeleteACLs(limited(t), read(user, "orders"))
+		must(t, err)
+	}
+	c.setQuota(new("alice"), 0)
+	c.setQuota(nil, 4e6)
+	awaitValue(t, "the removal of only the link's ACL", "User:*/* User:bob/orders", acme.aclNames)
+	awaitValue(t, "the changed quotas", "{user=<default>}=4000000", acme.quotaValues)
+
+	acme.run("mirrors promote orders --execute")
+	acme.write("orders", 0, "c")
+	c.awaitState("orders", mirror.Fenced)
+	_, err := c.admin.DeleteACLs(limited(t), read("User:*", "*"))
+	must(t, err)
+	c.awaitRounds("self")
+	if got := acme.aclNames(); got != "User:*/* User:bob/orders" {
+		t.Errorf("the ACLs are %s after the promotion, want them left alone", got)
+	}
+}
