@@ -17,6 +17,9 @@ import (
 const (
 	storageTool = "kafka.tools.StorageTool"
 	kafkaServer = "kafka.Kafka"
+
+	oneNodeProperties = "log.cleaner.backoff.ms=100\noffsets.topic.replication.factor=1\ntransaction.state.log.replication.factor=1\n" +
+		"transaction.state.log.min.isr=1\n"
 )
 
 // kafka is an Apache Kafka of one node.
@@ -34,9 +37,7 @@ func newKafka(t *testing.T, k *tools, properties ...string) *kafka {
 	clients, controllers := testkit.FreeAddress(t), testkit.FreeAddress(t)
 	s := &kafka{tools: k, config: filepath.Join(dir, "server.properties"), logDir: filepath.Join(dir, "data"), bootstrap: clients}
 	text := fmt.Sprintf("process.roles=broker,controller\nnode.id=1\ncontroller.quorum.voters=1@%s\nlisteners=PLAINTEXT://%s,CONTROLLER://%s\n"+
-		"controller.listener.names=CONTROLLER\nlog.dirs=%s\nlog.cleaner.backoff.ms=100\n"+
-		"offsets.topic.replication.factor=1\ntransaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\n",
-		controllers, clients, controllers, s.logDir)
+		"controller.listener.names=CONTROLLER\nlog.dirs=%s\n%s", controllers, clients, controllers, s.logDir, oneNodeProperties)
 	if err := os.WriteFile(s.config, []byte(text+strings.Join(properties, "\n")), 0o644); err != nil {
 		t.Fatal(err)
 	}
