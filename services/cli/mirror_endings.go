@@ -18,7 +18,7 @@ import (
 // ending is a promotion or a failover.
 type ending struct {
 	mirrorScope
-	execute, noWait bool
+	execute, noWait, hold bool
 }
 
 func (n *ending) flags(f *pflag.FlagSet) {
@@ -44,7 +44,7 @@ func (n *ending) run(ctx context.Context, s *session, mirrors []kafkaadmin.Mirro
 		}
 		for _, m := range now {
 			switch {
-			case m.Ended() || m.State == mirror.Fenced || n.noWait && m.HoldsClients():
+			case m.Ended() || m.State == mirror.Fenced || (n.noWait || n.hold) && m.HoldsClients():
 			case m.RefusesClients() && time.Since(began) > s.timeout: // Before that, the gateway may only be behind.
 				return "", fmt.Errorf("topic %q is %s again: somebody has taken the promotion back", m.Name, m.State)
 			case m.WaitsFor == "":
@@ -80,13 +80,14 @@ func (e Env) mirrorsPromote() *cobra.Command {
 	var fence bool
 	return e.buildMirror(&n.mirrorScope, true, command{
 		use: "promote [TOPIC...]", short: "Make mirrors writable without losing a record, after a preview", destructive: true,
-		long: "From now on producers and the followed groups wait in this cluster, so switch the clients' address. The topics open when the\n" +
-			"source's offsets stand still, its transactions have ended, and everything is copied. A Chancery source is made read-only.\n" +
-			"Elsewhere the writers must move or stop, or --fence denies them with an ACL, which super users ignore.\n" +
+		long: "Producers and the followed groups wait in this cluster until the source's offsets stand still, its transactions have ended,\n" +
+			"and everything is copied. A Chancery source is made read-only. Elsewhere the writers must move or stop, or --fence denies\n" +
+			"them with an ACL, which super users ignore. With running clients, use --hold first, move them, and then finish.\n" +
 			"It begins only when the mirrors have caught up. 'mirrors resume' takes it back while it waits. " + patternHelp,
-		examples: []string{"mirrors promote --link old", "mirrors promote --link old --execute", "mirrors promote orders --fence --no-wait --execute"},
+		examples: []string{"mirrors promote --link old", "mirrors promote --link old --hold --execute", "mirrors promote orders --fence --execute"},
 		flags: func(f *pflag.FlagSet) {
 			f.BoolVar(&fence, "fence", false, "deny writes to the topics at the source with an ACL")
+			f.BoolVar(&n.hold, "hold", false, "only make clients wait here, so that you can move them; run it again without --hold to finish")
 			n.flags(f)
 		},
 		run: func(ctx context.Context, s *session, _ []string) error {
@@ -99,7 +100,7 @@ func (e Env) mirrorsPromote() *cobra.Command {
 			}
 			mirrors, err = n.run(ctx, s, mirrors, func(m *kafkaadmin.Mirror) mirror.Change {
 				change := m.Change(mirror.Promote)
-				change.Fence = fence
+				change.Fence, change.Hold = fence, n.hold
 				return change
 			})
 			if err != nil {

@@ -97,6 +97,11 @@ func checkMirrors(f *facts, c *findings) {
 				Severity: f.ifAsked(), Check: "topic-fenced", Summary: "fenced", Cause: "Another cluster has taken over, so producers wait here.",
 				Next: "Move the clients there. Then delete the topic, or make it a mirror with 'chancery mirrors reverse'.",
 			}, "for %s", durationText(seconds))
+		case m.State == mirror.Promoting && m.Hold:
+			topic(Finding{
+				Severity: Warning, Check: "promotion-waits", Summary: "held in a promotion", Cause: "Producers and groups that have moved here wait.",
+				Next: "Finish it by promoting without --hold, or take it back with 'chancery mirrors resume'.",
+			}, "for %s", durationText(seconds))
 		case m.HoldsClients() && seconds >= slowEndingSeconds:
 			topic(Finding{
 				Severity: Critical, Check: "promotion-waits", Summary: "not open for writes yet", Commands: command("mirrors list", m.Name),
