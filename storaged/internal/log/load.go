@@ -75,7 +75,7 @@ func (l *Log) load(clean, verified bool) error {
 		}
 	}
 	l.highestEpoch.Store(l.epochs.latest())
-	if fromEnd, fromStart := l.epochs.truncateFromEnd(l.logEnd), l.epochs.truncateFromStart(l.logStart); fromEnd || fromStart || !epochsKnown {
+	if fromEnd, fromStart := l.epochs.truncateFromEnd(l.logEnd), l.epochs.truncateFromStart(l.logStart); fromEnd || fromStart || !epochsKnown || l.epochsUnwritten {
 		if err := l.writeEpochs(); vfs.IsFull(err) {
 			l.epochsUnwritten = true // The log must open, so that it can be deleted from.
 		} else if err != nil {

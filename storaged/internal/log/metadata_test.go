@@ -77,3 +77,17 @@ func TestRecoveryPointFallsFirst(t *testing.T) {
 		})
 	}
 }
+
+// TestRecoveredEpochsAreWritten: a power loss may keep the records of an epoch and lose its entry. Later starts do not read them again.
+func TestRecoveredEpochsAreWritten(t *testing.T) {
+	f := newFixture(t, t.TempDir(), nil)
+	f.append(4, spec{records: 2})
+	stale := readFile(t, f, epochCheckpointName)
+	f.append(5, spec{records: 2})
+	write(t, f.dir+"/"+epochCheckpointName, stale)
+	f.reopen(true)
+	f.reopen(false)
+	if got := f.EpochForOffset(2); got != 5 {
+		t.Fatalf("offset 2 has epoch %d, want 5", got)
+	}
+}

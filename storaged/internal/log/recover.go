@@ -181,7 +181,7 @@ func (r *recovery) addTime() {
 // follow applies a batch to the leader epochs and the producer state.
 func (r *recovery) follow(h header, batch []byte) error {
 	if h.LeaderEpoch() > r.log.epochs.latest() {
-		r.log.epochs.assign(h.LeaderEpoch(), h.BaseOffset())
+		r.log.assignEpoch(h.LeaderEpoch(), h.BaseOffset())
 	}
 	if h.HasProducerID() {
 		t, aborted, err := r.log.applyBatch(h, mem.BufferSlice{mem.SliceBuffer(batch)})
