@@ -90,7 +90,7 @@ test-alerts: ## every alert rule, and a rolling restart; needs Prometheus's prom
 
 SEEDS ?= 1000
 sim: ## simulated clusters with faults, from many seeds
-	CHANCERY_SIM_SEEDS=$(SEEDS) go test -count=1 -v -timeout 60m -run '^Test(Seeds|Balancer|FollowerReads|Relay)$$' ./services/testkit/sim
+	CHANCERY_SIM_SEEDS=$(SEEDS) go test -count=1 -v -timeout 60m -run '^Test(Seeds|Balancer|FollowerReads|Relay|Mirror)$$' ./services/testkit/sim
 
 ROUNDS ?= 100
 faults: ## rounds of faults on real processes under load; the table is in services/e2e/FAULTS.md

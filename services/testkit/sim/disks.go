@@ -225,6 +225,9 @@ func (w *World) disksMissing(k kafka.TopicIDPartition) string {
 
 // checkDiskMoves fails if disks alone have moved leaders more often than away and back.
 func (w *World) checkDiskMoves() {
+	if w.o.Mirror {
+		return // Its epochs also change while the leader stays.
+	}
 	faults := 0
 	for _, count := range w.report.Faults {
 		faults += count

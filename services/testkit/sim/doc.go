@@ -8,7 +8,8 @@
 //   - logs are equal below the high watermark, and nobody shows a reader what is not committed;
 //   - a consumer never goes back, and never sees two records at one offset;
 //   - no batch is in a log twice, and an idempotent producer's batches are there in their order and without gaps;
-//   - the scrubber finds damage only where a bit has flipped, and a disk's trouble moves a leader at most away and back.
+//   - the scrubber finds damage only where a bit has flipped, and a disk's trouble moves a leader at most away and back;
+//   - a mirror has its source's records at their offsets, ends at one offset whoever is asked, and leaves no transaction open.
 //
 // In the end all faults are healed, and everything must converge: leaders, full ISRs, equal logs, and producers and
 // consumers that have done their work. With the balancer, every partition must also have its replicas and racks on the nodes that

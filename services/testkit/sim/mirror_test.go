@@ -22,3 +22,15 @@ func TestMirror(t *testing.T) {
 		t.Error("want all of them to have happened")
 	}
 }
+
+// TestMirrorNeedsTheSourcesEpochs: the checks must notice followers that do not compare them.
+func TestMirrorNeedsTheSourcesEpochs(t *testing.T) {
+	const seeds = 100
+	for seed := range uint64(seeds) {
+		if _, err := Run(Options{Seed: seed, Events: 2 * eventsPerSeed, Mirror: true, Wrong: Wrong{SkipEpochs: true}}); err != nil {
+			t.Logf("seed %d: %v", seed, err)
+			return
+		}
+	}
+	t.Errorf("%d seeds have noticed nothing", seeds)
+}

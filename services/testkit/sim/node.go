@@ -503,9 +503,6 @@ func (w *World) copyOnce(n *node, k kafka.TopicIDPartition, round int) {
 	if w.o.Wrong.SkipEpochs {
 		req.Partitions[0].CurrentLeaderEpoch, req.Partitions[0].LastFetchedEpoch = -1, -1
 	}
-	if w.o.Wrong.HideTruncations {
-		req.Partitions[0].Truncations = 0
-	}
 	req.TakesReferences = w.o.Relay && w.now >= n.bytesUntil
 	at := req.Partitions[0].FetchOffset
 	w.call(&n.process, &leader.process, requestTimeout, func(answer func(func())) {

@@ -49,8 +49,6 @@ type Wrong struct {
 	HideLostDisks bool
 	// HideDiskTrouble has storage nodes report no hung disks or damaged replicas.
 	HideDiskTrouble bool
-	// HideTruncations has a mirror's followers not count their truncations.
-	HideTruncations bool
 }
 
 // Report is what happened in a run.

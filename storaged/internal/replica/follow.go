@@ -171,7 +171,8 @@ func (r *Replica) truncateTo(to int64) error {
 	}
 	err := r.Log().TruncateTo(to)
 	if err == nil && r.mirror != nil {
-		err = r.Log().TrimGap()
+		// The next batches may have lower epochs than the dropped ones. Recovery could not correct a history that still had those.
+		err = errors.Join(r.Log().TrimGap(), r.Log().Sync())
 	}
 	if err != nil {
 		return fmt.Errorf("truncate to %d: %w", to, err)
