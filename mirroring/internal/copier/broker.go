@@ -103,10 +103,15 @@ func (b *broker) touch(p *partition) {
 }
 
 // fetchBytes is the size of one fetch. A quarter of the link's memory is for fetches in flight.
-func (l *link) fetchBytes() int32 {
+func (l *link) fetchBytes(b *broker) int32 {
 	n := l.memoryBytes / 4 / int64(max(len(l.brokers), len(l.leaders), 1))
 	if l.bytesPerSec > 0 {
-		n = min(n, l.bytesPerSec/4/int64(max(len(l.brokers), 1)))
+		// Brokers take turns, so that the sizes of their fetches divide the rate.
+		all := 1
+		for _, other := range l.brokers {
+			all += len(other.partitions)
+		}
+		n = min(n, l.bytesPerSec/2/int64(all)*int64(len(b.partitions)))
 	}
 	return int32(min(max(n, minFetchBytes), maxFetchBytes))
 }
@@ -140,7 +145,7 @@ func (l *link) fetch(b *broker) {
 		}
 		return p.isFetched()
 	}
-	maxBytes := l.fetchBytes()
+	maxBytes := l.fetchBytes(b)
 	partitionBytes := min(max(maxBytes/int32(max(len(b.partitions), 1)), minPartitionBytes), maxPartitionBytes, maxBytes)
 	req := b.session.request(l.routing.byName, partitionBytes, wanted, func(p *partition) { p.movedAt, p.movedAfter = l.now, b.count })
 	if req == nil {

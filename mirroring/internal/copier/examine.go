@@ -69,7 +69,7 @@ func (l *link) startExaminations(b *broker) {
 			at.TopicID = [16]byte{}
 		}
 		pair, doubt, offset, routeEpoch := compare.NewPair(l.cluster, l.codecs, l.image, c.topic.here, at), c.doubt, c.next, c.routeEpoch
-		maxBytes := max(l.fetchBytes()/maxExaminations, 1)
+		maxBytes := max(l.fetchBytes(b)/maxExaminations, 1)
 		l.start(func(ctx context.Context) func() {
 			var (
 				finding compare.Finding

@@ -138,7 +138,7 @@ func (p *partition) catchUpMs(now time.Time) int64 {
 	}
 	gain := p.copyRate.perSecond(now) - p.sourceRate.perSecond(now)
 	ms := float64(p.sourceEnd-p.end) / gain * 1000
-	if !p.copies || gain <= 0 || ms > float64(365*24*time.Hour/time.Millisecond) {
+	if !p.copies || p.err != nil || gain <= 0 || ms > float64(365*24*time.Hour/time.Millisecond) {
 		return -1
 	}
 	return int64(math.Ceil(ms))
