@@ -228,7 +228,8 @@ func TestSourceOutrunsTheMirror(t *testing.T) {
 
 	source.deleteBelow("archive", 2)
 	source.deleteBelow("follows", 2)
-	source.write("overtaken", 0, "d", "e", "f")
+	source.write("overtaken", 0, "d", "e")
+	source.write("overtaken", 0, "f")
 	source.deleteBelow("overtaken", 5)
 	source.writeLarge("compacted", 1)
 	_, err = source.admin.DeleteTopic(limited(t), "recreated")
