@@ -67,6 +67,11 @@ func (all Mirrors) In(state mirror.State) Mirrors {
 	return all.Where(func(m Mirror) bool { return m.State == state })
 }
 
+// Released returns those whose promotion the operator does not hold.
+func (all Mirrors) Released() Mirrors {
+	return all.Where(func(m Mirror) bool { return m.State == mirror.Promoting && !m.Hold })
+}
+
 // Running returns those whose mirror has not ended.
 func (all Mirrors) Running() Mirrors { return all.Where(Mirror.IsMirror) }
 

@@ -20,13 +20,16 @@ type Reading struct {
 	At      time.Time
 	Offsets GroupOffsets
 	Ends    map[kafka.TopicPartition]int64
+	// NoTransactions has partitions that were found afterwards to have no transactional producer.
+	NoTransactions map[kafka.TopicPartition]bool
 }
 
 // Trail holds readings back until the last stable offsets here have reached their ends.
 type Trail struct {
 	// MaxWait is how long a partition may be behind before the others stop waiting for it.
 	MaxWait time.Duration
-	// Strict waits for lagging, paused and stopped partitions too. It is for groups that commit in transactions.
+	// Strict is for groups that commit in transactions. It waits for lagging, paused and stopped partitions too, unless a reading
+	// knows that they have no transactions.
 	Strict bool
 
 	// pending has the oldest reading and the newest. The oldest is never replaced, or a partition that is always a little behind
@@ -95,6 +98,9 @@ func (t *Trail) Take(now time.Time, mirrors Mirrors, stable map[kafka.TopicParti
 			t.behind[p] = m
 		}
 		if trouble := trouble(mirrors[p.Topic], p.Partition, m.lagging); trouble != "" {
+			if n := len(t.pending); n > 0 && t.insists(t.pending[n-1], p) && !reached(stable, p, t.pending[n-1].Ends[p]) {
+				trouble += "; groups that commit in transactions wait for it"
+			}
 			troubles[p] = trouble
 		}
 	}
@@ -111,9 +117,14 @@ func (t *Trail) Take(now time.Time, mirrors Mirrors, stable map[kafka.TopicParti
 	return nil, troubles
 }
 
+// insists reports whether a reading waits for a partition that is in trouble.
+func (t *Trail) insists(r Reading, p kafka.TopicPartition) bool {
+	return t.Strict && !r.NoTransactions[p]
+}
+
 func (t *Trail) waitsFor(r Reading, stable map[kafka.TopicPartition]int64, troubles map[kafka.TopicPartition]string) bool {
 	for p, end := range r.Ends {
-		if !reached(stable, p, end) && (t.Strict || troubles[p] == "") {
+		if !reached(stable, p, end) && (troubles[p] == "" || t.insists(r, p)) {
 			return true
 		}
 	}

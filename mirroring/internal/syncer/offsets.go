@@ -21,9 +21,10 @@ import (
 // groupState is what a worker has in memory about group offsets. Losing it costs only a wait.
 type groupState struct {
 	// strict is for the groups that may commit in transactions, and plain for the others.
-	plain, strict trail
-	transactional map[plan.Group]bool
-	handled       plan.GroupOffsets
+	plain, strict    trail
+	transactional    map[plan.Group]bool
+	withTransactions map[kafka.TopicPartition]bool
+	handled          plan.GroupOffsets
 	// unread are the groups that the source did not give in the last round.
 	unread reasons
 }
@@ -33,8 +34,9 @@ type trail struct {
 	// committed is when the last reading that was committed whole was made.
 	committed time.Time
 	// groups counts those in that reading. refused and troubles are those of the last attempt.
-	groups            int
-	refused, troubles reasons
+	groups   int
+	refused  reasons
+	troubles map[kafka.TopicPartition]string
 }
 
 // addReading reads the source's ends, which completes a reading of its groups at a time. Complete says that all groups were listed
@@ -81,9 +83,29 @@ func (w *worker) addReading(ctx context.Context, at time.Time, v *groupView, top
 		}
 	}
 	if g.plain.Add(plain); complete {
+		strict.NoTransactions = w.withoutTransactions(ctx, slices.Collect(maps.Keys(g.strict.troubles)))
 		g.strict.Add(strict)
 	}
 	return err
+}
+
+// withoutTransactions returns those of the partitions in trouble that the source knows to have no transactional producer. The source
+// forgets idle producers, so one that was seen is remembered for as long as the trouble lasts.
+func (w *worker) withoutTransactions(ctx context.Context, troubled []kafka.TopicPartition) map[kafka.TopicPartition]bool {
+	earlier, without := w.groups.withTransactions, map[kafka.TopicPartition]bool{}
+	w.groups.withTransactions = map[kafka.TopicPartition]bool{}
+	if len(troubled) == 0 {
+		return without
+	}
+	found, _ := w.remote.producers(ctx, troubled)
+	for _, p := range troubled {
+		producers, known := found[p]
+		w.groups.withTransactions[p] = earlier[p] || slices.ContainsFunc(producers, func(producer activeProducer) bool {
+			return producer.CoordinatorEpoch >= 0 || producer.CurrentTxnStartOffset >= 0
+		})
+		without[p] = known && !w.groups.withTransactions[p]
+	}
+	return without
 }
 
 // readEnds returns the source's end of every partition to which an application can write.
@@ -112,12 +134,7 @@ func (w *worker) commitReadings(ctx context.Context) (next time.Time) {
 	w.look()
 	for _, t := range []*trail{&g.plain, &g.strict} {
 		reading, troubles := t.Take(time.Now(), w.mirrors, stable)
-		t.troubles = reasons{}
-		for p, why := range troubles {
-			if t.troubles[p.String()] = why; t.Strict {
-				t.troubles[p.String()] += "; groups that commit in transactions wait for it"
-			}
-		}
+		t.troubles = troubles
 		if reading != nil {
 			failures := w.commit(ctx, reading.Offsets)
 			t.groups, t.refused = len(reading.Offsets)-len(failures), reasons{}
@@ -134,7 +151,13 @@ func (w *worker) commitReadings(ctx context.Context) (next time.Time) {
 			}
 		}
 	}
-	w.status.skip(report.SkippedOffsets, merged(g.plain.troubles, g.strict.troubles))
+	troubles := reasons{}
+	for _, t := range []*trail{&g.plain, &g.strict} {
+		for p, why := range t.troubles {
+			troubles[p.String()] = why
+		}
+	}
+	w.status.skip(report.SkippedOffsets, troubles)
 	w.status.skip(report.SkippedGroup, merged(g.plain.refused, g.strict.refused, g.unread))
 	w.status.update(func(row *report.MirrorLink) {
 		row.GroupsFollowed = g.plain.groups + g.strict.groups

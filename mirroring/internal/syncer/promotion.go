@@ -85,7 +85,7 @@ func (w *worker) observe(ctx context.Context, promoting plan.Mirrors) (*plan.Obs
 	if o.Topics, err = w.contact(ctx, promoting.Names()); err != nil {
 		return nil, err
 	}
-	partitions := w.intact(o.Topics).In(mirror.Promoting).Partitions()
+	partitions := w.intact(o.Topics).Released().Partitions()
 	var endsErr, stableErr error
 	o.Ends, endsErr = w.remote.listOffsets(ctx, partitions, mirror.Latest, storage.ReadUncommitted)
 	o.Stable, stableErr = w.remote.listOffsets(ctx, partitions, mirror.Latest, storage.ReadCommitted)

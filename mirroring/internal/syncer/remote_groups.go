@@ -174,20 +174,22 @@ func (r remote) fetchOffsets(ctx context.Context, v *groupView, groups []plan.Gr
 	}
 }
 
+type activeProducer = kmsg.DescribeProducersResponseTopicPartitionActiveProducer
+
 // producers returns the producers that the source remembers in partitions. Kafka answers from 2.8 on.
-func (r remote) producers(ctx context.Context, partitions []kafka.TopicPartition) (
-	map[kafka.TopicPartition][]kmsg.DescribeProducersResponseTopicPartitionActiveProducer, error,
-) {
+func (r remote) producers(ctx context.Context, partitions []kafka.TopicPartition) (map[kafka.TopicPartition][]activeProducer, error) {
 	req := kmsg.NewPtrDescribeProducersRequest()
 	for topic, numbers := range byTopic(partitions) {
 		req.Topics = append(req.Topics, kmsg.DescribeProducersRequestTopic{Topic: topic, Partitions: numbers})
 	}
 	answers, err := askEach[*kmsg.DescribeProducersResponse](ctx, r, req)
-	found := map[kafka.TopicPartition][]kmsg.DescribeProducersResponseTopicPartitionActiveProducer{}
+	found := map[kafka.TopicPartition][]activeProducer{}
 	for _, resp := range answers {
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
-				found[kafka.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = p.ActiveProducers
+				if p.ErrorCode == 0 {
+					found[kafka.TopicPartition{Topic: t.Topic, Partition: p.Partition}] = p.ActiveProducers
+				}
 				err = cmp.Or(err, refusal(p.ErrorCode, p.ErrorMessage))
 			}
 		}

@@ -116,7 +116,9 @@ func (s *status) report(mirrors plan.Mirrors) report.MirrorLink {
 		ending := report.Ending{Topic: m.Local.Name}
 		switch m.State {
 		case mirror.Promoting:
-			ending.WaitsFor = cmp.Or(s.waits[m.State][name], "the source to answer")
+			if ending.WaitsFor = cmp.Or(s.waits[m.State][name], "the source to answer"); m.Hold {
+				ending.WaitsFor = "the operator, who holds the promotion"
+			}
 		case mirror.Sealed:
 			ending.WaitsFor = cmp.Or(s.waits[m.State][name], "its leaders to end the open transactions and replicate the log")
 		case mirror.Promoted:

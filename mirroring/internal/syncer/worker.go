@@ -94,8 +94,8 @@ func (w *worker) look() bool {
 	} else if !maps.EqualFunc(mirrors, w.mirrors, func(a, b plan.Mirror) bool { return a.Topic == b.Topic }) {
 		w.nextRound = time.Time{}
 	}
-	for name, m := range mirrors.In(mirror.Promoting) {
-		if earlier := w.mirrors[name]; earlier.Local == nil || earlier.State != m.State {
+	for name, m := range mirrors.Released() {
+		if earlier := w.mirrors[name]; earlier.Local == nil || earlier.SinceMs != m.SinceMs {
 			w.nextConfigs = time.Time{} // They follow one last time.
 		}
 	}
@@ -109,7 +109,7 @@ func (w *worker) step(ctx context.Context) time.Duration {
 		return w.interval
 	}
 	var waitsFor reasons
-	promoting := w.mirrors.In(mirror.Promoting)
+	promoting := w.mirrors.Released()
 	if len(promoting) > 0 {
 		waitsFor = w.promote(ctx, promoting)
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
@@ -238,13 +238,17 @@ func TestCutoverUnderLoad(t *testing.T) {
 	awaitMore("to read from the source", 500)
 	restarted.stop()
 
-	target.run("mirrors promote %s --no-wait --execute", cutoverTopic)
+	target.run("mirrors promote %s --hold --execute", cutoverTopic)
 	f.switchTo(targetBackend)
 	// These start while their offsets may still be on the way.
 	for _, f := range families() {
 		consume(running, f, "restarted", f.name+"-restarted")
 	}
-	target.awaitState(cutoverTopic, mirror.Promoted)
+	target.awaitWaitsFor(cutoverTopic, "the operator")
+	if result, err := report.Mirrors.Get(limited(t), source.client, report.Query{}); err != nil || len(result.Rows) > 0 {
+		t.Errorf("the source has %+v (%v), want no fence while the promotion is held", result.Rows, err)
+	}
+	target.run("mirrors promote %s --execute", cutoverTopic)
 	awaitMore("to read what is written here", len(sent.sorted())+200)
 	producers.stop()
 

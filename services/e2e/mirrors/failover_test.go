@@ -89,12 +89,18 @@ func TestFailoverSkipsNoInputAndLeavesNoTransactionOpen(t *testing.T) {
 	target.run("links create primary --source %s --topics '.*'", source.address)
 	target.awaitCommitted("copier", "in", 2)
 
+	// A topic without transactions cannot have the application's output.
+	target.run("mirrors pause open")
+	source.write("open", 0, "plain")
+	source.write("in", 0, "2b")
+	copyOnce(t, source.address, "2b")
+	target.awaitCommitted("copier", "in", 3)
+	target.run("mirrors resume open")
+
 	// The input arrives, and the output does not.
 	target.run("mirrors pause out")
 	source.write("in", 0, "3", "4")
 	copyOnce(t, source.address, "4")
-	source.commitOffset("copier", "in", 4, "")
-	source.write("open", 0, "plain")
 	writeWith(t, beginTransaction(t, source.address, "never-ends"), "open", 0, "lost")
 	target.awaitCopy(source, "in", "open")
 	target.awaitSkipped("primary", report.SkippedOffsets, "out-0", "wait for it")
@@ -110,13 +116,13 @@ func TestFailoverSkipsNoInputAndLeavesNoTransactionOpen(t *testing.T) {
 		t.Errorf("the mirror has ended with %+v, want the offset 2 and the transaction from 1; the command said:\n%s", end, out)
 	}
 	target.wantValues("open", "plain")
-	target.wantValues("out", "1", "2")
-	if got := target.committed("local", "in").At; got != 4 {
-		t.Errorf("a local group is at %d, want it moved back to the end, 4", got)
+	target.wantValues("out", "1", "2", "2b")
+	if got := target.committed("local", "in").At; got != 5 {
+		t.Errorf("a local group is at %d, want it moved back to the end, 5", got)
 	}
 	target.write("in", 0, "5")
 	copyOnce(t, target.address, "5")
-	target.wantValues("out", "1", "2", "3", "4", "5")
+	target.wantValues("out", "1", "2", "2b", "3", "4", "5")
 }
 
 func TestFailoverReportsWhatWasNotCopied(t *testing.T) {

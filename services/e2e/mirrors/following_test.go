@@ -132,6 +132,45 @@ func TestTopicsAndConfigsFollow(t *testing.T) {
 	target.awaitCommitted("g", "kept", 2)
 }
 
+func TestATopicThatTheLinkMayNotDescribeIsNotDeleted(t *testing.T) {
+	t.Parallel()
+	source, target := startOne(t, map[string]string{
+		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found": "true",
+	}), startOne(t, nil)
+	source.createTopic("orders", 1)
+	source.write("orders", 0, "a")
+	target.run("links create old --source %s --topics '.*'", source.address)
+	target.awaitCopy(source, "orders")
+
+	source.run("acls add --principal alice --consumer --topic orders --group billing")
+	source.run("acls add --principal ANONYMOUS --topic blind --operation create,read")
+	source.createTopic("blind", 1)
+	target.awaitSkipped("old", report.SkippedTopic, "orders", "TOPIC_AUTHORIZATION_FAILED")
+	target.awaitSkipped("old", report.SkippedTopic, "blind", "its configs cannot be read")
+	target.awaitRounds("old")
+	source.run("acls add --principal ANONYMOUS --topic orders --topic blind --operation all")
+	source.write("orders", 0, "b")
+	target.awaitCopy(source, "orders", "blind")
+}
+
+func TestALinkStopsAtAnotherCluster(t *testing.T) {
+	t.Parallel()
+	source, other, target := startOne(t, nil), startOne(t, nil), startOne(t, nil)
+	source.createTopic("orders", 1)
+	other.createTopic("orders", 1)
+	other.createTopic("foreign", 1)
+	target.run("links create old --source %s --topics '.*'", source.address)
+	target.awaitCopy(source, "orders")
+	target.run("links alter old --source %s --unchecked", other.address)
+	target.awaitLink("old", "to refuse the cluster", func(l report.MirrorLink) bool { return strings.Contains(l.Error, "another cluster") })
+	target.run("mirrors promote orders --no-wait --execute")
+	target.awaitWaitsFor("orders", "another cluster")
+	other.write("orders", 0, "not fenced")
+	if _, err := target.endOffsets("foreign"); err == nil {
+		t.Error("a topic of the other cluster is mirrored")
+	}
+}
+
 func TestMirrorsBeginWhereTheLinkSays(t *testing.T) {
 	t.Parallel()
 	source, target := startOne(t, nil), startOne(t, nil)

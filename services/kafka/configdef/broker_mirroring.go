@@ -9,7 +9,7 @@ var mirroringConfigs = table{
 	{Name: "mirroring.memory.bytes", Type: Long, Default: "268435456", Valid: atLeast(16 << 20), Importance: Low, Mode: ReadOnly, Own: true,
 		Doc: "Memory of a mirroring instance for records between their fetch and their append, divided evenly among its links."},
 	{Name: "mirroring.offsets.max.wait.ms", Type: Long, Default: "60000", Valid: atLeast(0), Importance: Low, Mode: ReadOnly, Own: true,
-		Doc: "How long group offsets wait for a partition that is behind. It is then left out, except for groups that commit in transactions."},
+		Doc: "How long group offsets wait for a partition that is behind. It is then left out, unless both it and the group use transactions."},
 	{Name: "mirroring.promotion.abort.ms", Type: Long, Default: "1500", Valid: atLeast(-1), Importance: Low, Mode: ReadOnly, Own: true,
 		Doc: "How long a transaction may stay open at a fenced source that stands still before a promotion aborts it there; -1 = never."},
 	{Name: "mirroring.promotion.quiet.ms", Type: Long, Default: "1000", Valid: between(1, 3600000), Importance: Low, Mode: ReadOnly, Own: true,
