@@ -15,6 +15,8 @@ type origin struct {
 	offset int64
 	// transaction is the id of its producer if that is transactional, and otherwise -1.
 	transaction int64
+	// compacted says that the source has removed it since.
+	compacted bool
 }
 
 // recordsOf returns what a batch has at each of its offsets. A marker has its producer's id, negated, as its batch.
@@ -97,7 +99,7 @@ func (w *World) uncopied() string {
 				own = t.committed[offset]
 			}
 			// An accepted gap ends in markers of the mirror's own.
-			if own != theirs && (theirs != record{} || own.batch > 0) || t.cut {
+			if own != theirs && (theirs != record{} || own.batch > 0 && !w.checker.batches[own.batch].origin.compacted) || t.cut {
 				return fmt.Sprintf("offset %d of partition %d has %v, and at the source %v", offset, s.key.Partition, own, theirs)
 			}
 		}

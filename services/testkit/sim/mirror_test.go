@@ -5,7 +5,7 @@ import "testing"
 // TestMirror plays the seeds of TestSeeds with a mirror topic, up to its promotion or failover and the clients' writes after it.
 func TestMirror(t *testing.T) {
 	first, count := number(t, "CHANCERY_SIM_SEED", 1), number(t, "CHANCERY_SIM_SEEDS", 24)
-	o := Options{Events: 2 * eventsPerSeed, Mirror: true}
+	o := Options{Events: 2 * eventsPerSeed, Mirror: true, FollowerReads: true}
 	if count == 1 {
 		o.Trace = traceFile(t)
 	}

@@ -56,7 +56,7 @@ func (w *World) createMirror(configs map[string]string) {
 // beginMirroring starts the sources, and two instances that both copy every partition.
 func (w *World) beginMirroring() {
 	m := &w.mirroring
-	m.truncations, m.followsStart, m.ends = pick(w, []int{0, 0, 12}), w.chance(50), map[int32]*storagev1.MirrorEnd{}
+	m.truncations, m.followsStart, m.ends = pick(w, []int{0, 12}), w.chance(50), map[int32]*storagev1.MirrorEnd{}
 	if w.chance(60) {
 		m.failoverAt = w.report.Events + w.events()/2 + w.draw(w.events()/3)
 	}

@@ -53,7 +53,7 @@ func Run(o Options) (Report, error) {
 		w.until(settleTime, "everything has come together", w.together)
 		w.checkDiskMoves()
 	}
-	if w.failure == nil && !o.Balancer && w.chance(15) {
+	if w.failure == nil && !o.Balancer && !o.Mirror && w.chance(15) {
 		w.surviveBrokenLinks()
 	}
 	if w.failure == nil {

@@ -53,7 +53,9 @@ func (w *World) grow(s *source) {
 			w.truncateSource(s)
 		case at < 70 && len(s.batches) > 0:
 			s.start = max(s.start, pick(w, s.batches).base)
-		case at < 170:
+		case at < 110:
+			w.compactSource(s)
+		case at < 190:
 			s.end += int64(1 + w.draw(5))
 		default:
 			w.produceAtSource(s)
@@ -80,6 +82,15 @@ func (w *World) truncateSource(s *source) {
 	w.note("FAULT: the source of partition %d loses its records from offset %d", s.key.Partition, s.batches[kept].base)
 	w.electAtSource(s, s.batches[kept].base)
 	s.batches = s.batches[:kept]
+}
+
+// compactSource removes one of the last batches, which some replicas of the mirror may have already.
+func (w *World) compactSource(s *source) {
+	if i := len(s.batches) - 1 - w.draw(8); i >= 0 && !recordbatch.Header(s.batches[i].bytes).IsTransactional() {
+		w.note("the source of partition %d compacts offset %d", s.key.Partition, s.batches[i].base)
+		w.checker.batches[recordbatch.Header(s.batches[i].bytes).BaseTimestamp()].origin.compacted = true
+		s.batches = slices.Delete(s.batches, i, i+1)
+	}
 }
 
 // produceAtSource adds a batch or a marker. The producers with even ids are transactional.

@@ -82,6 +82,7 @@ func (m *mirrored) log(node int32) *log.Log { return m.node(node).Replicas().All
 
 func (m *mirrored) send(p storage.PartitionAppend) storage.PartitionAppendResult {
 	p.TopicID = m.topic
+	pass(time.Second) // The followers must have found their leader.
 	req := appendRequest(m.topic, storage.AcksAll, nil)
 	req.Mirrored, req.CheckEndOffset, req.Partitions[0] = true, true, p
 	return produce(m.node(m.partition(m.topic).Leader), req)
@@ -369,13 +370,35 @@ func TestRepeatedFetchConfirmsNothingThatWasDropped(t *testing.T) {
 			t.Fatalf("got %v and %v, want a divergence at 2, and then none", first, second)
 		}
 		go m.send(storage.PartitionAppend{EndOffset: 2, Records: buffersOf(at(2, 3))})
-		synctest.Wait()
+		pass(2 * time.Second)
 		if position(4, 1); m.describe().GetHighWatermark() != 2 {
 			t.Fatalf("after the repeated fetch: got %v, want the high watermark 2", m.describe())
 		}
 		if position(4, 2); m.describe().GetHighWatermark() != 4 {
 			t.Fatalf("after the follower has copied: got %v, want the high watermark 4", m.describe())
 		}
+	})
+}
+
+// TestReplicaThatMissedLeadersDropsItsTail: the source has compacted the batch that only the first leader had copied.
+func TestReplicaThatMissedLeadersDropsItsTail(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMirror(t, 1, 2)
+		m.copy(storage.PartitionAppend{}, at(0, 3))
+		m.set(func() { m.cut[2] = true })
+		go m.send(storage.PartitionAppend{EndOffset: 2, Records: buffersOf(at(2, 3))})
+		pass(2 * time.Second)
+		m.stop(1)
+		m.elect(m.topic, 2, 1, 2)
+		if r := m.send(storage.PartitionAppend{EndOffset: 2, Records: buffersOf(at(4, 3))}); r.Error != errcode.NotEnoughReplicas || r.OutcomeUnknown {
+			t.Fatalf("while node 1 can be elected: got %+v, want NOT_ENOUGH_REPLICAS", r)
+		}
+		m.elect(m.topic, 2, 2)
+		m.copy(storage.PartitionAppend{}, at(4, 3))
+		m.commit(m.newEpoch(1))
+		m.set(func() { m.cut[2] = false })
+		m.start(1)
+		m.expect("from 0: 0-1@3, 4-5@3")
 	})
 }
 
@@ -419,9 +442,8 @@ func TestEndMirrorWaitsForAFollowerWithMoreRecords(t *testing.T) {
 		m := newMirror(t, 1, 2)
 		m.copy(storage.PartitionAppend{}, at(0, 3))
 		m.set(func() { m.cut[2] = true })
-		pass(time.Second)
 		go m.send(storage.PartitionAppend{EndOffset: 2, Records: buffersOf(at(2, 3))})
-		synctest.Wait()
+		pass(2 * time.Second)
 		m.elect(m.topic, 2, 1, 2)
 		m.seal()
 		if end := m.end(); errcode.Code(end.GetErrorCode()) != errcode.RequestTimedOut {

@@ -45,6 +45,10 @@ func (r *Replica) setMirror(state *mirror.Topic, reg *metadata.Partition) bool {
 		r.apply(r.machine.GoOffline(errcode.NotLeaderOrFollower))
 		err = r.truncateTo(max(0, *cut))
 	}
+	if err == nil && r.machine.DistrustsTail(reg) && r.machine.HighWatermark() < r.mirrorEnd() {
+		r.apply(r.machine.GoOffline(errcode.NotLeaderOrFollower))
+		err = r.truncateTo(r.machine.HighWatermark())
+	}
 	if err != nil {
 		r.fail(err)
 	}
@@ -137,6 +141,10 @@ func (r *Replica) admitMirrored(op *AppendOp, part *storage.PartitionAppend) err
 	}
 	if err := r.admit(op); err != nil {
 		return err
+	}
+	if !r.machine.Settled() {
+		// The follower could keep other batches at these offsets through the next election. Nothing can be committed without it anyway.
+		return errcode.NotEnoughReplicas.Errorf("an in-sync follower of %s has not fetched from its new leader yet", r)
 	}
 	if err := r.checkEndOffset(part, r.machine.LogEnd()); err != nil || r.tally == nil || part.Records.Len() == 0 {
 		return err
@@ -231,7 +239,7 @@ func (r *Replica) endMirror() *storagev1.MirrorEnd {
 	}
 	end := r.mirrorEnd()
 	// The last stable offset passes a transaction when its marker is committed.
-	if len(r.mirroredTransactions()) > 0 || r.View().LastStable < end || !r.machine.Settled(end) {
+	if len(r.mirroredTransactions()) > 0 || r.View().LastStable < end || !r.machine.Settled() {
 		return FailedMirrorEnd(errcode.RequestTimedOut)
 	}
 	aborted, err := r.Log().AbortedTransactions(end, end)
