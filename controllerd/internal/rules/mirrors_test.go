@@ -65,10 +65,14 @@ func linked(t *testing.T, properties map[string]string, edits ...func(*mirror.Li
 // mirror sends changes in one request, after checking that a preview of it has the same outcome and no records.
 func (w *world) mirror(changes ...mirror.Change) []error {
 	w.t.Helper()
+	req := mirror.Request(false, changes...)
 	preview, _ := w.m.Handle(mirror.Request(true, changes...), "", true)
-	d, _ := w.m.Handle(mirror.Request(false, changes...), "", true)
-	errs := mirror.Errors(w.apply(d).(*kmsg.IncrementalAlterConfigsResponse))
-	if previewed := mirror.Errors(preview.Reply.(*kmsg.IncrementalAlterConfigsResponse)); len(preview.Records) > 0 || fmt.Sprint(previewed) != fmt.Sprint(errs) {
+	d, _ := w.m.Handle(req, "", true)
+	errs, err := mirror.Refusals(req, w.apply(d).(kmsg.Response))
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	if previewed, _ := mirror.Refusals(req, preview.Reply.(kmsg.Response)); len(preview.Records) > 0 || fmt.Sprint(previewed) != fmt.Sprint(errs) {
 		w.t.Fatalf("the preview has %d records and the outcome %v, want none and %v", len(preview.Records), previewed, errs)
 	}
 	if err := w.check(); err != nil {

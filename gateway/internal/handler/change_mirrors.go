@@ -48,11 +48,15 @@ func (h *Handlers) forwardMirrorChanges(ctx context.Context, q *kmsg.Incremental
 	if len(q.Resources) == 0 {
 		return nil
 	}
+	var refusals []error
 	resp, err := h.ChangeOwnResource(ctx, q)
+	if err == nil {
+		refusals, err = mirror.Refusals(q, resp)
+	}
 	if err != nil {
 		return slices.Repeat([]error{err}, len(q.Resources))
 	}
-	return mirror.Errors(resp)
+	return refusals
 }
 
 func (h *Handlers) authorizeMirrorChange(r *Request, c *mirror.Change) error {

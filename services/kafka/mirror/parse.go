@@ -84,18 +84,3 @@ func checkPartitions(partitions []PartitionChange) error {
 	}
 	return nil
 }
-
-// Errors returns the outcome of each change of a Request: nil, or an errcode error.
-func Errors(resp *kmsg.IncrementalAlterConfigsResponse) []error {
-	errs := make([]error, len(resp.Resources))
-	for i, r := range resp.Resources {
-		switch code := errcode.Code(r.ErrorCode); {
-		case code == errcode.None:
-		case r.ErrorMessage == nil:
-			errs[i] = code.WithMessage()
-		default:
-			errs[i] = code.Errorf("%s", *r.ErrorMessage)
-		}
-	}
-	return errs
-}

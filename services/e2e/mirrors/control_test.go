@@ -1,0 +1,291 @@
+package mirrors
+
+import (
+	"archive/zip"
+	"bytes"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
+)
+
+// wantChange sends one change through a client, and checks the code of the answer.
+func wantChange(t *testing.T, client kmsg.Requestor, change mirror.Change, want errcode.Code) {
+	t.Helper()
+	req := mirror.Request(false, change)
+	resp, err := client.Request(limited(t), req)
+	must(t, err)
+	refusals, err := mirror.Refusals(req, resp)
+	must(t, err)
+	if errcode.Of(refusals[0]) != want {
+		t.Errorf("%s of %q: got %v, want %s", change.Action, change.Topic, refusals[0], want.Name())
+	}
+}
+
+// wantReport asks for a report, and checks the code of the answer.
+func wantReport[T any](t *testing.T, client *kgo.Client, kind report.Kind[T], q report.Query, want errcode.Code) []T {
+	t.Helper()
+	result, err := kind.Get(limited(t), client, q)
+	if errcode.Of(err) != want {
+		t.Errorf("%s with %+v: got %v, want %s", kind, q, err, want.Name())
+	}
+	return result.Rows
+}
+
+func (c *cluster) prefixOf(tenant string) string {
+	c.t.Helper()
+	return wantReport(c.t, c.client, report.Tenants, report.Query{TenantName: tenant}, errcode.None)[0].Configs["prefix"]
+}
+
+func readValues(t *testing.T, client *kgo.Client, count int) (values []string) {
+	t.Helper()
+	for ctx := limited(t); len(values) < count; {
+		fetches := client.PollFetches(ctx)
+		must(t, fetches.Err0())
+		fetches.EachRecord(func(r *kgo.Record) { values = append(values, string(r.Value)) })
+	}
+	return values
+}
+
+func TestATenantManagesOnlyItsOwnMirrors(t *testing.T) {
+	t.Parallel()
+	operator, inside := testkit.FreeAddress(t), testkit.FreeAddress(t)
+	testkit.StartAll(t, testkit.AllOptions{Properties: quick(map[string]string{
+		"listeners": "PLAINTEXT://" + operator + ",ACME://" + inside,
+		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,ACME:PLAINTEXT", "tenant.listener.names": "ACME",
+	})})
+	source, c := startOne(t, nil), connectTo(t, operator)
+	c.run("tenants create acme listeners=ACME")
+	acme, prefix := connectTo(t, inside), c.prefixOf("acme")
+	for _, topic := range []string{"orders", "outside", "spare"} {
+		source.createTopic(topic, 1)
+		source.write(topic, 0, "a", "b")
+	}
+	c.run("links create in --source %s --topics 'orders|spare' --tenant acme", source.address)
+	c.run("links create out --source %s --topics outside", source.address)
+	c.awaitCopy(source, "outside")
+	acme.awaitCopy(source, "orders", "spare")
+
+	link := &mirror.Link{Name: "mine", Source: []string{source.address}}
+	for _, action := range []mirror.Action{mirror.CreateLink, mirror.AlterLink, mirror.DeleteLink, mirror.Reverse, mirror.Follow, mirror.Finish} {
+		wantChange(t, acme.client, mirror.Change{Action: action, Link: link, Topic: "orders"}, errcode.ClusterAuthorizationFailed)
+	}
+	wantChange(t, acme.client, mirror.Change{Action: mirror.Pause, Topic: "outside"}, errcode.UnknownTopicOrPartition)
+	outsideID := c.awaitState("outside", mirror.Mirroring).TopicID
+	wantChange(t, acme.client, mirror.Change{Action: mirror.Resync, Recreate: true, Topic: "orders", TopicID: outsideID}, errcode.InconsistentTopicId)
+	wantReport(t, acme.client, report.Links, report.Query{}, errcode.ClusterAuthorizationFailed)
+	wantReport(t, acme.client, report.LinkPreview, report.Query{ProposedLink: link}, errcode.ClusterAuthorizationFailed)
+	wantReport(t, acme.client, report.MirrorComparisons, report.Query{Topics: []string{"orders"}, Link: "out"}, errcode.ClusterAuthorizationFailed)
+	if rows := wantReport(t, acme.client, report.Mirrors, report.Query{}, errcode.None); len(rows) != 2 || rows[0].Name != "orders" {
+		t.Errorf("got %+v, want the tenant's two mirrors", rows)
+	}
+	if out := c.shell.Run("chancery tenants delete acme --delete-topics"); !strings.Contains(out, "link in") {
+		t.Errorf("deleting the tenant: got %s, want a refusal that names the link", out)
+	}
+
+	acme.run("mirrors verify orders")
+	acme.run("mirrors pause orders")
+	c.awaitState(prefix+"orders", mirror.Paused)
+	acme.run("mirrors resume orders")
+	acme.run("mirrors promote orders --execute")
+	acme.write("orders", 0, "c")
+
+	source.all.Stop()
+	row := acme.awaitMirror("spare", "to have an error", func(m report.Mirror) bool { return m.Copies[0].Error != "" })
+	seen := fmt.Sprint(row) + acme.shell.Run("chancery mirrors verify spare") + acme.run("mirrors failover spare --execute")
+	if strings.Contains(seen, source.address) || strings.Contains(seen, prefix) {
+		t.Errorf("the tenant sees the source's address or its own prefix: %s", seen)
+	}
+	acme.write("spare", 0, "c")
+}
+
+// The cluster has TLS, logins, ACLs and mutual TLS, and moves one of its own topics into a tenant.
+func TestALinkWithCredentialsInASecureCluster(t *testing.T) {
+	t.Parallel()
+	const password = "password-of-the-link"
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{
+		Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1, Mirroring: 1, Secure: true, NoNodePorts: true, Properties: quick(nil),
+	})
+	login := testkit.LoginFor(p.Bootstrap)
+	properties := func(user, password string) []byte {
+		return fmt.Appendf(nil, "security.protocol=SASL_SSL\nsasl.mechanism=SCRAM-SHA-512\nsasl.username=%s\nsasl.password=%s\nssl.ca.location=%s\n",
+			user, password, login.CAFile)
+	}
+	connect := func(user, password string) *kgo.Client {
+		return newClient(t, p.Bootstrap[0], kgo.DialTLSConfig(login.TLS), kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism()))
+	}
+	c := &cluster{t: t, address: p.Bootstrap[0], shell: testkit.NewShell(t, p.Bootstrap[0]), client: connect(login.User, login.Password)}
+	c.admin = kadm.NewClient(c.client)
+	must(t, os.WriteFile(filepath.Join(c.shell.Dir, "admin.properties"), properties(login.User, login.Password), 0o600))
+	run := func(format string, args ...any) { t.Helper(); c.run(format+" --command-config admin.properties", args...) }
+	credentials := filepath.Join(p.Dir(), "credentials", "self.properties")
+	must(t, os.MkdirAll(filepath.Dir(credentials), 0o700))
+	must(t, os.WriteFile(credentials, properties("link", password), 0o600))
+	_, err := c.admin.AlterUserSCRAMs(limited(t), nil, []kadm.UpsertSCRAM{
+		{User: "link", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: password},
+		{User: "owner", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: "another"},
+	})
+	must(t, err)
+	c.createTopic("orders", 1)
+	c.write("orders", 0, "a", "b")
+	run("tenants create acme")
+	run("acls add --principal link --topic orders --group '*' --operation read,describe")
+	run("acls add --principal link --topic orders --operation describe-configs")
+	run("links create self --source %s --credentials self --topics orders --tenant acme", c.address)
+	stored := c.prefixOf("acme") + "orders"
+	row := c.awaitMirror(stored, "to be copied", func(m report.Mirror) bool { return m.Copies[0].EndOffset == 2 })
+	if row.TopicID == row.SourceID {
+		t.Errorf("got %+v, want a new topic id", row)
+	}
+
+	owner, query := connect("owner", "another"), report.Query{Topics: []string{stored}}
+	pause := mirror.Change{Action: mirror.Pause, Topic: stored}
+	wantChange(t, owner, pause, errcode.TopicAuthorizationFailed)
+	if rows := wantReport(t, owner, report.Mirrors, report.Query{}, errcode.None); len(rows) > 0 {
+		t.Errorf("got %+v without any right, want no rows", rows)
+	}
+	run("acls add --principal owner --topic %s --operation alter", stored)
+	wantChange(t, owner, pause, errcode.None)
+	wantChange(t, owner, mirror.Change{Action: mirror.Resync, Recreate: true, Topic: stored}, errcode.TopicAuthorizationFailed)
+	wantChange(t, owner, mirror.Change{Action: mirror.DeleteLink, LinkName: "self"}, errcode.ClusterAuthorizationFailed)
+	wantReport(t, owner, report.Links, report.Query{}, errcode.ClusterAuthorizationFailed)
+	wantReport(t, owner, report.MirrorComparisons, query, errcode.None)
+	wantReport(t, owner, report.MirrorChecks, query, errcode.TopicAuthorizationFailed)
+	wantChange(t, c.client, mirror.Change{Action: mirror.Seal, Topic: stored}, errcode.ClusterAuthorizationFailed)
+
+	pki := filepath.Dir(login.CAFile)
+	tls := fmt.Sprintf("--keystore %s/admin.pem --truststore %s", pki, login.CAFile)
+	c.run("controllerd backup --to backup --admin %s %s", p.Process("controller-1").Addresses["admin"], tls)
+	run("bundle bundle.zip --scrape-interval 10ms --admin %s %s --config %s", p.Process("mirroring-1").Addresses["admin"], tls, credentials)
+	run("links describe self -o json > report")
+	p.Stop("mirroring-1")
+	wait.Until(t, "the instance to leave", func() error {
+		result, err := report.Mirrors.Get(limited(t), c.client, query)
+		if err != nil || len(result.Rows) != 1 || !slices.Contains(result.Missing, report.NoMirroringInstance) {
+			return fmt.Errorf("got %+v (%w)", result, err)
+		}
+		return nil
+	})
+	wantReport(t, c.client, report.MirrorComparisons, query, errcode.BrokerNotAvailable)
+	for _, dir := range []string{c.shell.Dir, p.Dir()} {
+		if got := slices.DeleteFunc(filesWith(t, dir, password), func(path string) bool { return path == credentials }); len(got) > 0 {
+			t.Errorf("the link's password is in %v", got)
+		}
+		if len(filesWith(t, dir, `"credentials":"self"`)) == 0 {
+			t.Errorf("no file under %s has the link, so the search shows nothing", dir)
+		}
+	}
+}
+
+// filesWith returns the files under a directory that have a text, also within a zip file.
+func filesWith(t *testing.T, dir, text string) (paths []string) {
+	t.Helper()
+	must(t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || !entry.Type().IsRegular() {
+			return nil
+		}
+		data, _ := os.ReadFile(path) //nolint:gosec // The directory is the test's own, and a running process may remove a file.
+		if archive, err := zip.NewReader(bytes.NewReader(data), int64(len(data))); err == nil {
+			for _, file := range archive.File {
+				member, err := file.Open()
+				must(t, err)
+				unpacked, err := io.ReadAll(member)
+				must(t, err)
+				data = append(data, unpacked...)
+			}
+		}
+		if bytes.Contains(data, []byte(text)) {
+			paths = append(paths, path)
+		}
+		return nil
+	}))
+	return paths
+}
+
+func TestEveryKindOfGroupReadsAMirrorAndNoProducerWrites(t *testing.T) {
+	t.Parallel()
+	source, c := startOne(t, nil), startOne(t, nil)
+	source.createTopic("t", 1)
+	source.write("t", 0, "a", "b")
+	c.run("links create old --source %s --topics t", source.address)
+	c.awaitCopy(source, "t")
+	c.run("configs set group shared share.auto.offset.reset=earliest")
+	for _, group := range []kgo.Opt{kgo.ConsumerGroup("classic"), kgo.ShareGroup("shared")} {
+		if got := readValues(t, newClient(t, c.address, group, kgo.ConsumeTopics("t")), 2); !slices.Equal(got, []string{"a", "b"}) {
+			t.Errorf("got %v, want the source's records", got)
+		}
+	}
+	err := c.client.ProduceSync(limited(t), &kgo.Record{Topic: "t"}).FirstErr()
+	if err == nil || !strings.Contains(err.Error(), errcode.PolicyViolation.Name()) {
+		t.Errorf("a produce: got %v, want POLICY_VIOLATION", err)
+	}
+
+	id, epoch, err := newClient(t, c.address, kgo.TransactionalID("tx")).ProducerID(limited(t))
+	must(t, err)
+	add := &kmsg.AddPartitionsToTxnRequest{
+		TransactionalID: "tx", ProducerID: id, ProducerEpoch: epoch, Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "t", Partitions: []int32{0}}},
+	}
+	resp, err := add.RequestWith(limited(t), c.client)
+	must(t, err)
+	if got := errcode.Code(resp.Topics[0].Partitions[0].ErrorCode); got != errcode.PolicyViolation {
+		t.Errorf("AddPartitionsToTxn: got %s, want POLICY_VIOLATION", got.Name())
+	}
+}
+
+func TestAnOpenTransactionAtTheSourceDoesNotHoldAPromotion(t *testing.T) {
+	t.Parallel()
+	source, c := startOne(t, nil), startOne(t, nil)
+	source.createTopic("t", 1)
+	producer := newClient(t, source.address, kgo.TransactionalID("tx"), kgo.TransactionTimeout(15*time.Minute))
+	must(t, producer.BeginTransaction())
+	writeWith(t, producer, "t", 0, "open")
+	c.run("links create old --source %s --topics t", source.address)
+	c.awaitCopy(source, "t")
+	c.run("mirrors promote t --execute")
+	c.write("t", 0, "new")
+	if got := readValues(t, newClient(t, c.address, kgo.ConsumeTopics("t"), kgo.FetchIsolationLevel(kgo.ReadCommitted())), 1); got[0] != "new" {
+		t.Errorf("got %v, want only the new record", got)
+	}
+}
+
+func TestAControllerOfTheLastReleaseOutlivesAMirroringInstance(t *testing.T) {
+	released := os.Getenv("CHANCERY_RELEASED_BINARY")
+	if released == "" {
+		t.Skip("run make test-upgrade, or set CHANCERY_RELEASED_BINARY to a build of the last release")
+	}
+	t.Parallel()
+	source, c := startOne(t, nil), startProcesses(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1})
+	source.createTopic("t", 1)
+	c.run("links create old --source %s --topics t", source.address)
+	c.awaitState("t", mirror.Mirroring)
+	c.run("playground roll controller-1 --data %s --binary %s", c.playground.Dir(), released)
+	wait.Until(t, "the instance's heartbeat to be refused", func() error {
+		if c.playground.HasFailed("controller-1") {
+			t.Fatal("the controller has crashed")
+		}
+		if len(filesWith(t, c.playground.Dir(), "no service of kind 7")) == 0 {
+			return fs.ErrNotExist
+		}
+		return nil
+	})
+	c.createTopic("ordinary", 1)
+	c.run("playground roll controller-1 --data %s --binary %s", c.playground.Dir(), testkit.Binary(t))
+	source.write("t", 0, "a")
+	c.awaitCopy(source, "t")
+}
