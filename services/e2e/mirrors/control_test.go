@@ -21,6 +21,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/backup"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
@@ -172,6 +173,9 @@ func TestALinkWithCredentialsInASecureCluster(t *testing.T) {
 	pki := filepath.Dir(login.CAFile)
 	tls := fmt.Sprintf("--keystore %s/admin.pem --truststore %s", pki, login.CAFile)
 	c.run("controllerd backup --to backup --admin %s %s", p.Process("controller-1").Addresses["admin"], tls)
+	var saved backup.Metadata
+	must(t, backup.Read(filepath.Join(c.shell.Dir, "backup"), &saved))
+	must(t, os.WriteFile(filepath.Join(c.shell.Dir, "records"), slices.Concat(saved.Records...), 0o600))
 	run("bundle bundle.zip --scrape-interval 10ms --admin %s %s --config %s", p.Process("mirroring-1").Addresses["admin"], tls, credentials)
 	run("links describe self -o json > report")
 	p.Stop("mirroring-1")
@@ -264,7 +268,7 @@ func TestAnOpenTransactionAtTheSourceDoesNotHoldAPromotion(t *testing.T) {
 	}
 }
 
-func TestAControllerOfTheLastReleaseOutlivesAMirroringInstance(t *testing.T) {
+func TestUpgradeOfAControllerIsTakenBackWhileMirroring(t *testing.T) {
 	released := os.Getenv("CHANCERY_RELEASED_BINARY")
 	if released == "" {
 		t.Skip("run make test-upgrade, or set CHANCERY_RELEASED_BINARY to a build of the last release")
@@ -274,6 +278,11 @@ func TestAControllerOfTheLastReleaseOutlivesAMirroringInstance(t *testing.T) {
 	source.createTopic("t", 1)
 	c.run("links create old --source %s --topics t", source.address)
 	c.awaitState("t", mirror.Mirroring)
+	for key := range quick(nil) {
+		if strings.HasPrefix(key, "mirroring.") {
+			c.playground.UnsetProperty(c.playground.Process("controller-1"), key)
+		}
+	}
 	c.run("playground roll controller-1 --data %s --binary %s", c.playground.Dir(), released)
 	wait.Until(t, "the instance's heartbeat to be refused", func() error {
 		if c.playground.HasFailed("controller-1") {
