@@ -15,7 +15,7 @@ STATIC  := CGO_ENABLED=$(or $(CGO_ENABLED),0)
 PARALLEL ?= 4
 GOFILES  = $(shell git ls-files '*.go' | grep -v '\.pb\.go$$')
 
-.PHONY: build install run test check fmt lint lint-js layers generated platforms race race-faults test-scaling test-links long docs proto sim faults soak bench bench-zones test-jvm fuzz s3-server clean
+.PHONY: build install run test check fmt lint lint-js layers generated platforms race race-faults test-scaling test-links long docs proto sim faults soak bench bench-zones bench-mirroring test-jvm fuzz s3-server clean
 
 build: ## the binary
 	$(STATIC) go build -o $(BINARY) ./services/cmd/chancery
@@ -104,10 +104,18 @@ soak: build ## an hour of mixed load with rolling restarts; the end must look li
 BENCH ?=
 bench: build $(TOOLS)/kafka ## throughput, latency, CPU and memory beside a warm Apache Kafka; needs a JDK and Maven
 	go run ./services/e2e/bench --binary $(BINARY) --kafka-jars $(TOOLS)/kafka $(BENCH)
-	$(MAKE) bench-zones
+	$(MAKE) bench-zones bench-mirroring
 
 bench-zones: build ## the bytes that cross between three zones, and what they cost; needs Linux and iproute2
 	CHANCERY_BINARY=$(CURDIR)/$(BINARY) go test -run '^$$' -bench . -benchtime 1x ./services/e2e/crossings
+
+bench-mirroring: build $(TOOLS)/kafka $(TOOLS)/mirror-maker ## links from Apache Kafka beside MirrorMaker 2; needs a JDK and Maven
+	for shape in all split; do echo $$shape; go run ./services/e2e/bench --binary $(BINARY) --kafka-jars $(TOOLS)/kafka \
+		--mirror-maker-jars $(TOOLS)/mirror-maker --only $$shape --rounds 5 --set log.segment.delete.delay.ms=0 || exit 1; done
+
+$(TOOLS)/mirror-maker: services/e2e/jvm/earlier/pom.xml
+	rm -rf $@ && mvn -q -B -f $< -Dartifact=connect-mirror -Drelease=4.3.1 dependency:copy-dependencies -DoutputDirectory=$@ \
+		-DincludeScope=runtime || { rm -rf $@; exit 1; }
 
 $(TOOLS)/kafka: services/e2e/jvm/pom.xml
 	rm -rf $@ && mvn -q -B -f $< dependency:copy-dependencies -DoutputDirectory=$@ -DincludeScope=runtime || { rm -rf $@; exit 1; }

@@ -12,12 +12,17 @@ func (s *Server) collectMembers(to *telemetry.Scrape, image *metadata.Image) {
 	if !s.Active() {
 		return
 	}
-	for role, kind := range map[string]metadata.ServiceKind{"gateway": metadata.Gateway, "coordinatord": metadata.Coordinator} {
+	needed := map[string]metadata.ServiceKind{"gateway": metadata.Gateway, "coordinatord": metadata.Coordinator}
+	if len(image.Mirrors().Links()) > 0 {
+		needed["mirroring"] = metadata.Mirroring
+	}
+	for role, kind := range needed {
 		var live int64
 		for _, instance := range image.Services(kind) {
 			live += telemetry.OneIf(!instance.Fenced)
 		}
-		to.Gauge("chancery_controller_registered_instance_count", "Gateways and coordinators that are not fenced, on the active controller.",
+		to.Gauge("chancery_controller_registered_instance_count",
+			"Gateways, coordinators and, while there are links, mirroring instances that are not fenced, on the active controller.",
 			live, "role", role)
 	}
 	silences := s.voterSilences()

@@ -11,6 +11,7 @@ func sections() []section {
 		{"Disks", disks()},
 		{"Tiered storage", tiering()},
 		{"Zones", zones()},
+		{"Mirroring", mirroring()},
 		{"Processes", processes()},
 	}
 }
@@ -85,7 +86,7 @@ func availability() []signal {
 			query: "max by (CLUSTER, role) (chancery_controller_registered_instance_count)",
 			alerts: []alert{{
 				name: "ServiceMissing", severity: critical, pending: "2m", when: "== 0",
-				summary:  "No {role} is registered: clients need a gateway, groups and transactions a coordinator.",
+				summary:  "No {role} is registered: clients need a gateway, groups and transactions a coordinator, and links a mirroring instance.",
 				action:   "Start an instance. If one runs, its `/readyz` says what it waits for.",
 				runbooks: []string{"operations.md#health"},
 			}}},

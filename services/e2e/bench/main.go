@@ -9,6 +9,7 @@
 //	bench --kafka-jars DIR                          starts and measures Apache Kafka too
 //	bench --bootstrap host:port --pids 12,34        measures a cluster that is already there
 //	bench --beside host:port --beside-pids 56       measures another broker too
+//	bench --mirror-maker-jars DIR --kafka-jars DIR  measures mirroring instead
 package main
 
 import (
@@ -41,6 +42,8 @@ type options struct {
 	warmUp      time.Duration
 	rounds      int
 	kafkaJars   string
+	// mirrorMakerJars selects the measurement of mirroring.
+	mirrorMakerJars string
 	// firstWarmUp is for brokers other than Chancery, since a JVM compiles the code of each kind of work while it does it.
 	firstWarmUp time.Duration
 }
@@ -61,6 +64,7 @@ func main() {
 	flag.DurationVar(&o.warmUp, "warm-up", 2*time.Second, "time before it that does not count")
 	flag.IntVar(&o.rounds, "rounds", 3, "how often each shape does each kind of work, in turns; the table has the medians")
 	flag.StringVar(&o.kafkaJars, "kafka-jars", "", "also start and measure Apache Kafka, from the jars in this folder")
+	flag.StringVar(&o.mirrorMakerJars, "mirror-maker-jars", "", "measure only links from Apache Kafka, beside MirrorMaker 2 from the jars in this folder")
 	flag.DurationVar(&o.firstWarmUp, "jvm-warm-up", 45*time.Second, "time that does not count in the first round of each work, for Apache Kafka and --beside")
 	flag.Parse()
 
@@ -84,6 +88,9 @@ func run(ctx context.Context, o options) (err error) {
 		return err
 	}
 	defer os.RemoveAll(dir)
+	if o.mirrorMakerJars != "" {
+		return measureMirroring(ctx, o, dir)
+	}
 	clusters, err := startClusters(ctx, o, dir)
 	defer func() {
 		for _, c := range clusters {

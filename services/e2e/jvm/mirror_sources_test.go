@@ -175,6 +175,17 @@ func (m *mirrored) awaitEqual(topic string) {
 	}
 }
 
+// checkConverted compares with what was written, because franz-go cannot read the source's lz4 in format 0.
+func (m *mirrored) checkConverted(topic string) {
+	var want []readRecord
+	for i, r := range slices.Repeat(numbered(topic, 50, 100), 4) {
+		want = append(want, readRecord{int64(i), string(r.Key), string(r.Value), false})
+	}
+	if got := m.read(m.destination, topic, kgo.ReadUncommitted()); !slices.Equal(got, want) {
+		m.t.Errorf("%s has %d records, which are not the %d that were written", topic, len(got), len(want))
+	}
+}
+
 func TestMirrorApacheKafka(t *testing.T) {
 	for _, s := range sourceKafkas() {
 		t.Run(s.release, func(t *testing.T) {
@@ -193,7 +204,11 @@ func TestMirrorApacheKafka(t *testing.T) {
 			m.run("chancery links create old --topics '.*' --source " + m.source).says(`^codecs +1 +250 +-$`).never("__")
 			m.run("chancery mirrors list --wait " + strings.Join(m.topics, " "))
 			for _, topic := range m.topics {
-				m.awaitEqual(topic)
+				if strings.HasPrefix(topic, "format-") {
+					m.checkConverted(topic)
+				} else {
+					m.awaitEqual(topic)
+				}
 			}
 			m.run("chancery mirrors verify").counts(len(m.topics), ` equal$`)
 			m.run("chancery configs get topic codecs retention.ms -o json").says(`"123456789"`)

@@ -1,0 +1,43 @@
+package main
+
+func mirroring() []signal {
+	runbooks := []string{"runbooks/mirror-stopped.md"}
+	return []signal{
+		{title: "Mirrored", unit: "Bps", legend: "link",
+			query: "sum by (CLUSTER, link) (rate(chancery_mirroring_bytes_total[5m]))"},
+		{title: "Mirrors' lag in records", unit: "short", legend: "link",
+			query: "sum by (CLUSTER, link) (chancery_mirroring_lag_records)"},
+		{title: "Mirrors' lag in time", unit: "s", legend: "link",
+			query: "max by (CLUSTER, link) (chancery_mirroring_lag_seconds)",
+			alerts: []alert{{
+				name: "MirrorBehind", severity: warning, pending: "10m", when: "> 300",
+				summary:  "The mirrors of link {link} are more than five minutes behind their source.",
+				action:   "`chancery mirrors list` shows whether they catch up. A failover now would lose that much.",
+				runbooks: runbooks,
+			}}},
+		{title: "Stopped mirror partitions", unit: "short", legend: "link reason",
+			query: "sum by (CLUSTER, link, reason) (chancery_mirroring_stopped_partitions)",
+			alerts: []alert{{
+				name: "MirrorStopped", severity: warning, pending: "1m", when: "> 0",
+				summary:  "Partitions of link {link} cannot follow their source: {reason}.",
+				action:   "`chancery mirrors resync` shows what it takes to go on. Their records are kept until then.",
+				runbooks: runbooks,
+			}}},
+		{title: "Sources that answer", unit: "short", legend: "link",
+			query: "max by (CLUSTER, link) (chancery_mirroring_source_reachable)",
+			alerts: []alert{{
+				name: "MirrorSourceUnreachable", severity: warning, pending: "5m", when: "== 0",
+				summary:  "The source of link {link} does not answer.",
+				action:   "`chancery links describe` has the error. Delete a link whose source is gone for good.",
+				runbooks: runbooks,
+			}}},
+		{title: "Written at a source after its promotion", unit: "short", legend: "link",
+			query: "sum by (CLUSTER, link) (chancery_mirroring_source_grew_offsets)",
+			alerts: []alert{{
+				name: "MirrorSourceGrew", severity: critical, pending: "1m", when: "> 0",
+				summary:  "The source of link {link} has taken records since the promotion, which this cluster lacks.",
+				action:   "Move the producer that has stayed behind, and copy its records. `chancery mirrors list` names the topics.",
+				runbooks: runbooks,
+			}}},
+	}
+}
