@@ -80,7 +80,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "No {{ $labels.role }} is registered: clients need a gateway, groups and transactions a coordinator."
+          summary: "No {{ $labels.role }} is registered: clients need a gateway, groups and transactions a coordinator, and links a mirroring instance."
           description: "Start an instance. If one runs, its `/readyz` says what it waits for."
           runbook: "docs/operations.md#health"
       - alert: ChanceryLinkDown
@@ -374,6 +374,44 @@ groups:
           summary: "Records of relayed topics cross zones directly, and are billed, because the object store fails or is slow."
           description: "The log of a tiering instance has the error. No record is at risk."
           runbook: "docs/relay.md#when-something-fails"
+  - name: chancery-mirroring
+    rules:
+      - alert: ChanceryMirrorBehind
+        expr: "(max by (namespace, job, link) (chancery_mirroring_lag_seconds)) > 300"
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The mirrors of link {{ $labels.link }} are more than five minutes behind their source."
+          description: "`chancery mirrors list` shows whether they catch up. A failover now would lose that much."
+          runbook: "docs/runbooks/mirror-stopped.md"
+      - alert: ChanceryMirrorStopped
+        expr: "(sum by (namespace, job, link, reason) (chancery_mirroring_stopped_partitions)) > 0"
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Partitions of link {{ $labels.link }} cannot follow their source: {{ $labels.reason }}."
+          description: "`chancery mirrors resync` shows what it takes to go on. Their records are kept until then."
+          runbook: "docs/runbooks/mirror-stopped.md"
+      - alert: ChanceryMirrorSourceUnreachable
+        expr: "(max by (namespace, job, link) (chancery_mirroring_source_reachable)) == 0"
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The source of link {{ $labels.link }} does not answer."
+          description: "`chancery links describe` has the error. Delete a link whose source is gone for good."
+          runbook: "docs/runbooks/mirror-stopped.md"
+      - alert: ChanceryMirrorSourceGrew
+        expr: "(sum by (namespace, job, link) (chancery_mirroring_source_grew_offsets)) > 0"
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The source of link {{ $labels.link }} has taken records since the promotion, which this cluster lacks."
+          description: "Move the producer that has stayed behind, and copy its records. `chancery mirrors list` names the topics."
+          runbook: "docs/runbooks/mirror-stopped.md"
   - name: chancery-processes
     rules:
       - alert: ChanceryCertificateExpiring
