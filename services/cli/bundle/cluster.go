@@ -78,7 +78,7 @@ func (c *collector) cluster(ctx context.Context) {
 	for _, name := range []string{
 		string(report.Services), string(report.Clients), string(report.HotPartitions), string(report.Throughput), string(report.SlowReplicas),
 		string(report.LaggingReplicas), string(report.Refusals), string(report.OpenTransactions), string(report.Tiering), string(report.Throttles),
-		string(report.Reachability),
+		string(report.Reachability), string(report.Links), string(report.Mirrors),
 	} {
 		part(ctx, c, name, func(ctx context.Context) (any, error) {
 			result, err := report.Kind[json.RawMessage](name).Get(ctx, a.Client(), report.Query{Limit: maxReportRows})

@@ -12,6 +12,7 @@ for (const colorScheme of ["light", "dark"]) {
       ["queue", "groups/workers?tab=queue", "Offset rejected by client."], ["group", "groups/billing", "Oldest unread record"],
       ["topics", "topics", "B remote"], ["settings", "topics/orders/settings", "In milliseconds."], ["acl", "acls/edit", "Operations"],
       ["users", "users", "SCRAM-SHA-256"], ["runbook", "runbooks/stuck-group", "A group stands still"],
+      ["mirrors", "mirrors", "Link old"], ["mirror", "mirrors/payments", "Mirrored up to"],
     ]) {
       await page.goto("/kafka/" + path);
       await shows(page, text);

@@ -16,5 +16,6 @@ func TestBrowserBelowAPath(t *testing.T) {
 	c.commit("billing", "orders", 1)
 	c.tier("archive")
 	c.workQueue()
+	c.mirror()
 	runScript(t, "manage.test.js", c.url)
 }

@@ -1,0 +1,74 @@
+package kafkaadmin
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"testing"
+
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/report"
+)
+
+func TestSummarizeMirror(t *testing.T) {
+	level := report.Copy{EndOffset: 5, SourceEnd: 5, CatchUpMs: -1}
+	behind := report.Copy{EndOffset: 1, SourceEnd: 9, LagMs: 4000, CatchUpMs: 7000}
+	unknown := report.Copy{EndOffset: -1, SourceEnd: -1, LagMs: -1, CatchUpMs: -1}
+	// The source has been silent, so more may be missing than the offsets show.
+	silent := report.Copy{EndOffset: 5, SourceEnd: 5, LagMs: 9000}
+	for _, c := range []struct {
+		copies []report.Copy
+		want   string
+	}{
+		{[]report.Copy{level, level}, "mirroring 0 0 0"},
+		{[]report.Copy{level, behind, behind}, "catching-up 16 4 7"},
+		{[]report.Copy{behind, unknown, level}, "catching-up -1 -1 -1"},
+		{[]report.Copy{silent}, "catching-up 0 9 0"},
+	} {
+		m := SummarizeMirror(report.Mirror{Topic: mirror.Topic{State: mirror.Mirroring}, Copies: c.copies})
+		got := fmt.Sprint(m.Status(), " ", *cmp.Or(m.LagRecords, new(int64(-1))), *cmp.Or(m.LagSeconds, new(-1.0)), *cmp.Or(m.CatchUpSeconds, new(-1.0)))
+		if got != c.want {
+			t.Errorf("%+v: got %q, want %q", c.copies, got, c.want)
+		}
+	}
+}
+
+func TestPlanResync(t *testing.T) {
+	compared := func(common, sourceStart int64) report.Comparison {
+		return report.Comparison{StartOffset: 2, EndOffset: 10, CommonOffset: common, SourceStart: sourceStart, SourceEnd: 30}
+	}
+	for _, c := range []struct {
+		reason     mirror.Reason
+		comparison report.Comparison
+		recreate   bool
+		// want has each repair's partition, remedy, dropped range, skipped and copied offsets, and then the first change's cut and start.
+		want string
+	}{
+		{mirror.Diverged, compared(6, 0), false, "0 truncate 6-10 0 24; cut 6, start 0"},
+		{mirror.Diverged, compared(6, 8), false, "0 truncate 6-10 2 22; cut 6, start 8"},
+		{mirror.Overtaken, compared(10, 20), false, "0 skip 10-10 10 10; cut -1, start 20"},
+		{mirror.Unreadable, compared(10, 0), false, "0 continue 10-10 0 20; cut -1, start 0"},
+		{mirror.Compacted, compared(10, 0), false, "0 recreate 2-10 0 30; 1 recreate 2-10 0 30"},
+		{mirror.Overtaken, compared(10, 20), true, "0 recreate 2-10 0 10; 1 recreate 2-10 0 30"},
+		{mirror.Diverged, report.Comparison{EndOffset: 10, Unrelated: "other"}, false, "0 recreate 0-10 0 0; 1 recreate 2-10 0 30"},
+		{mirror.Deleted, report.Comparison{Error: "gone"}, false, "partition 0 cannot be compared with the source: gone"},
+	} {
+		m := Mirror{Mirror: report.Mirror{Copies: []report.Copy{{Partition: mirror.Partition{Stop: &mirror.Stop{Reason: c.reason}}}, {Number: 1}}}}
+		running := compared(10, 0)
+		running.Partition = 1
+		plan, err := planResync(&m, []report.Comparison{c.comparison, running}, c.recreate)
+		var got []string
+		for _, r := range plan.Repairs {
+			got = append(got, fmt.Sprintf("%d %s %d-%d %d %d", r.Partition, r.Remedy, r.DropFrom, r.DropTo, r.Skipped, r.ToCopy))
+		}
+		for _, p := range plan.Change.Partitions {
+			got = append(got, fmt.Sprintf("cut %d, start %d", *cmp.Or(p.CutOffset, new(int64(-1))), p.StartOffset))
+		}
+		if err != nil {
+			got = append(got, err.Error())
+		}
+		if strings.Join(got, "; ") != c.want || plan.Change.Recreate != strings.Contains(c.want, "recreate") {
+			t.Errorf("%s: got %q, recreating %v; want %q", c.reason, got, plan.Change.Recreate, c.want)
+		}
+	}
+}
