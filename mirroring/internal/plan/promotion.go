@@ -13,8 +13,8 @@ import (
 type Fence struct {
 	// Holds is false at a source where only the operator can stop the writers.
 	Holds bool
-	// Grace is how long the source still accepts commits.
-	Grace time.Duration
+	// ByState is set at a Chancery, which accepts commits for mirror.FenceGrace and then aborts the open transactions itself.
+	ByState bool
 	// Problem says why a fence that is wanted is not in place.
 	Problem string
 }
@@ -41,7 +41,7 @@ type Observation struct {
 type Promotions struct {
 	// Quiet is how long a fenced source must stand still. One without a fence must do so twice as long.
 	Quiet time.Duration
-	// AbortAfter is how long a transaction may stay open at a fenced source that stands still; negative for ever.
+	// AbortAfter is how long a transaction may stay open at a source that an ACL fences and that stands still; negative for ever.
 	AbortAfter time.Duration
 
 	topics map[string]*progress
@@ -146,7 +146,7 @@ func obstacle(name string, m Mirror, o *Observation) string {
 
 // advance notes what has moved, and says what the topic waits for.
 func (ps *Promotions) advance(name string, p *progress, offsets GroupOffsets, o *Observation, v *Verdict) string {
-	partitions, fenced := PartitionsOf(name, 0, len(o.Topics[name].Epochs)), o.Fences[name].Holds
+	partitions, fence := PartitionsOf(name, 0, len(o.Topics[name].Epochs)), o.Fences[name]
 	ends := make(map[kafka.TopicPartition]int64, len(partitions))
 	var open []kafka.TopicPartition
 	for _, key := range partitions {
@@ -161,13 +161,13 @@ func (ps *Promotions) advance(name string, p *progress, offsets GroupOffsets, o 
 		p.offsets, p.offsetsSince = offsets, o.Ended
 	}
 	quiet, still := ps.Quiet, o.Began.Sub(p.endsSince)
-	if !fenced {
+	if !fence.Holds {
 		quiet *= 2
-	} else if ps.AbortAfter >= 0 && still >= ps.AbortAfter {
+	} else if !fence.ByState && ps.AbortAfter >= 0 && still >= ps.AbortAfter {
 		v.Abort = append(v.Abort, open...)
 	}
 	switch {
-	case still < quiet && fenced:
+	case still < quiet && fence.Holds:
 		return "the source's last writes"
 	case still < quiet:
 		return "the source's producers to stop or move"
@@ -188,7 +188,7 @@ func (ps *Promotions) advance(name string, p *progress, offsets GroupOffsets, o 
 	switch {
 	case o.Unstable[name] != "":
 		return "the transaction with offsets of the group " + o.Unstable[name] + " to end or time out at the source"
-	case o.Began.Sub(p.offsetsSince) < ps.Quiet, o.Began.Sub(p.fencedSince) < o.Fences[name].Grace && anyBehind(offsets, ends):
+	case o.Began.Sub(p.offsetsSince) < ps.Quiet, fence.ByState && o.Began.Sub(p.fencedSince) < mirror.FenceGrace && anyBehind(offsets, ends):
 		return "the source's consumers to reach the end, stop or move"
 	}
 	return ""

@@ -19,7 +19,7 @@ func still(now float64) *Observation {
 		Topics: map[string]SourceTopic{}, Ends: offsets{}, Stable: offsets{}, Copied: offsets{},
 	}
 	for _, p := range []kafka.TopicPartition{in, out} {
-		o.Fences[p.Topic], o.Topics[p.Topic] = Fence{Holds: true, Grace: 2 * time.Second}, SourceTopic{Epochs: []int32{0}}
+		o.Fences[p.Topic], o.Topics[p.Topic] = Fence{Holds: true, ByState: true}, SourceTopic{Epochs: []int32{0}}
 		o.Ends[p], o.Stable[p], o.Copied[p] = 10, 10, 10
 	}
 	return o
@@ -35,7 +35,7 @@ func promoting(names ...string) Mirrors {
 
 func TestWhatAPromotionWaitsFor(t *testing.T) {
 	unfenced := func(o *Observation) { o.Fences["in"] = Fence{} }
-	open := func(o *Observation) { o.Stable[in] = 4 }
+	open := func(o *Observation) { o.Stable[in], o.Fences["in"] = 4, Fence{Holds: true} }
 	for _, c := range []struct {
 		name string
 		// first changes the first observation, last the second, and both each.
@@ -59,6 +59,7 @@ func TestWhatAPromotionWaitsFor(t *testing.T) {
 		{name: "groups unknown", last: func(o *Observation) { o.GroupsProblem = "loading" }, after: 9, want: "loading"},
 		{name: "young transaction", both: open, after: 1, want: "offset 4"},
 		{name: "old transaction", both: open, after: 1.5, want: "offset 4", abort: true},
+		{name: "transaction at a Chancery", both: func(o *Observation) { o.Stable[in] = 4 }, after: 99, want: "offset 4"},
 		{name: "transaction without a fence", both: func(o *Observation) { open(o); unfenced(o) }, after: 99, want: "offset 4"},
 		{name: "not copied", both: func(o *Observation) { o.Copied[in] = 7 }, after: 9, want: "3 offsets"},
 		{name: "more here", both: func(o *Observation) { o.Copied[in] = 12 }, after: 9, want: "ends at 12"},

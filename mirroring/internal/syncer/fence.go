@@ -65,12 +65,7 @@ func (w *worker) fence(ctx context.Context, promoting plan.Mirrors) map[string]p
 	return fences
 }
 
-func holding(kind string) plan.Fence {
-	if kind == byState {
-		return plan.Fence{Holds: true, Grace: mirror.FenceGrace}
-	}
-	return plan.Fence{Holds: true}
-}
+func holding(kind string) plan.Fence { return plan.Fence{Holds: true, ByState: kind == byState} }
 
 func refuseFences(fences map[string]plan.Fence, names []string, err error) {
 	for _, name := range names {

@@ -34,7 +34,7 @@ func (w *worker) promote(ctx context.Context, promoting plan.Mirrors) reasons {
 	}
 	if w.abortErr != nil {
 		for name := range byTopic(v.Abort) {
-			waitsFor[name] += " (the link cannot abort it: " + w.abortErr.Error() + ")"
+			waitsFor[name] += ", as the link cannot abort it: " + w.abortErr.Error()
 		}
 	}
 	failures := w.commit(ctx, v.Final)

@@ -22,16 +22,18 @@ import (
 type front struct {
 	listener net.Listener
 	running  sync.WaitGroup
+	// forward carries what clients send.
+	forward func(to io.Writer, from io.Reader) (int64, error)
 
 	mu      sync.Mutex
 	backend string
 	conns   []net.Conn
 }
 
-func startFront(t *testing.T) *front {
+func startFront(t *testing.T, forward func(io.Writer, io.Reader) (int64, error)) *front {
 	listener, err := net.Listen("tcp", testkit.FreeAddress(t))
 	must(t, err)
-	f := &front{listener: listener}
+	f := &front{listener: listener, forward: forward}
 	f.running.Go(func() {
 		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
 			f.carry(client)
@@ -54,12 +56,14 @@ func (f *front) carry(client net.Conn) {
 		return
 	}
 	f.conns = append(f.conns, client, server)
-	for _, ends := range [][2]net.Conn{{client, server}, {server, client}} {
-		f.running.Go(func() {
-			io.Copy(ends[0], ends[1])
-			ends[0].Close()
-		})
-	}
+	f.running.Go(func() {
+		defer server.Close()
+		f.forward(server, client)
+	})
+	f.running.Go(func() {
+		defer client.Close()
+		io.Copy(client, server)
+	})
 }
 
 func (f *front) switchTo(backend string) {
@@ -188,7 +192,7 @@ func (c *crew) load(f family, address string, sent *tally) {
 	values := make(chan string)
 	c.start(f.name+" producer", func(context.Context) error {
 		err := f.produce(address, values)
-		for range values { //nolint:revive // the pacer must not block
+		for range values { // The pacer must not block.
 		}
 		return err
 	})
@@ -206,7 +210,7 @@ func (c *crew) load(f family, address string, sent *tally) {
 
 func TestCutoverUnderLoad(t *testing.T) {
 	t.Parallel()
-	f := startFront(t)
+	f := startFront(t, io.Copy)
 	address := f.listener.Addr().String()
 	source, sourceBackend := startBehind(t, f)
 	target, targetBackend := startBehind(t, f)

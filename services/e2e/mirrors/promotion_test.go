@@ -1,12 +1,15 @@
 package mirrors
 
 import (
+	"bytes"
+	"encoding/binary"
 	"io"
 	"net/http"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
@@ -59,13 +62,84 @@ func TestPromotionAbortsTheTransactionOfAProducerThatHasMoved(t *testing.T) {
 	target.awaitMirror("orders", "to notice the source's writes", func(m report.Mirror) bool { return m.SourceGrewBy == 2 })
 }
 
-// An open transaction holds the promotion in each state for as long as the test needs.
+// withoutReports forwards requests with another tag in place of that of reports. A Chancery then answers as Apache Kafka does.
+func withoutReports(to io.Writer, from io.Reader) (int64, error) {
+	for {
+		frame := make([]byte, 4)
+		if _, err := io.ReadFull(from, frame); err != nil {
+			return 0, err
+		}
+		frame = append(frame, make([]byte, binary.BigEndian.Uint32(frame))...)
+		if _, err := io.ReadFull(from, frame[4:]); err != nil {
+			return 0, err
+		}
+		if kmsg.Key(binary.BigEndian.Uint16(frame[4:])) == kmsg.DescribeCluster {
+			frame = bytes.Replace(frame, binary.AppendUvarint(nil, report.Tag), binary.AppendUvarint(nil, report.Tag+1), 1)
+		}
+		if _, err := to.Write(frame); err != nil {
+			return 0, err
+		}
+	}
+}
+
+func TestPromotionFromASourceThatIsNotChancery(t *testing.T) {
+	t.Parallel()
+	f, backend := startFront(t, withoutReports), testkit.FreeAddress(t)
+	f.switchTo(backend)
+	const authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+	testkit.StartAll(t, testkit.AllOptions{Properties: quick(map[string]string{
+		"listeners": "PLAINTEXT://" + backend, "advertised.listeners": "PLAINTEXT://" + f.listener.Addr().String(),
+		"authorizer.class.name": authorizer, "allow.everyone.if.no.acl.found": "true",
+	})})
+	source := connectTo(t, f.listener.Addr().String())
+	target := startOne(t, map[string]string{"authorizer.class.name": authorizer, "super.users": "User:ANONYMOUS"})
+	source.createTopic("fenced", 1)
+	source.createTopic("unfenced", 1)
+	moved, slow := beginTransaction(t, source.address, "moved"), beginTransaction(t, source.address, "slow")
+	writeWith(t, moved, "fenced", 0, "open")
+	writeWith(t, slow, "unfenced", 0, "open")
+	target.run("links create old --source %s --topics '.*' --acls '.*'", source.address)
+	target.awaitCopy(source, "fenced", "unfenced")
+
+	target.run("mirrors promote fenced --fence --no-wait --execute")
+	target.awaitWaitsFor("fenced", "the topic has no ACL")
+	source.run("acls add --principal 'User:*' --topic fenced --operation all")
+	target.awaitState("fenced", mirror.Promoted)
+	if moved.EndTransaction(limited(t), kgo.TryCommit) == nil {
+		t.Error("the source has committed a transaction that the mirror does not have")
+	}
+	target.write("fenced", 0, "b")
+	target.wantValues("fenced", "b")
+	if there, here := source.aclNames(), target.aclNames(); there != "User:*/fenced User:*/fenced" || here != "User:*/fenced" {
+		t.Errorf("the ACLs are %q at the source and %q here, want the fence only at the source", there, here)
+	}
+
+	// The link may not abort this transaction, which holds the promotion.
+	source.run("acls add --principal 'User:*' --topic unfenced --operation all")
+	source.run("acls add --principal ANONYMOUS --transactional-id slow --operation describe")
+	target.run("mirrors promote unfenced --fence --no-wait --execute")
+	target.awaitWaitsFor("unfenced", "the link cannot abort it")
+	target.run("mirrors resume unfenced")
+	awaitValue(t, "the fence to be taken back", 1, func() int { return strings.Count(source.aclNames(), "/unfenced") })
+
+	source.run("acls add --principal ANONYMOUS --transactional-id slow --operation write")
+	target.run("mirrors promote unfenced --no-wait --execute")
+	target.awaitWaitsFor("unfenced", "the transaction that is open")
+	must(t, slow.EndTransaction(limited(t), kgo.TryCommit))
+	target.awaitState("unfenced", mirror.Promoted)
+	target.wantValues("unfenced", "open")
+}
+
 func TestEndingsSurviveCrashes(t *testing.T) {
 	t.Parallel()
+	// At first no promotion can end.
+	const quiet = "mirroring.promotion.quiet.ms"
 	source := startOne(t, nil)
 	target := startProcesses(t, testkit.PlaygroundOptions{
 		Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1, Mirroring: 2,
-		Properties: map[string]string{"mirroring.promotion.abort.ms": "-1", "broker.session.timeout.ms": "3000", "broker.heartbeat.interval.ms": "300"},
+		Properties: map[string]string{
+			quiet: "3600000", "mirroring.offsets.max.wait.ms": "0", "broker.session.timeout.ms": "3000", "broker.heartbeat.interval.ms": "300",
+		},
 	})
 	crash := func() {
 		t.Helper()
@@ -80,39 +154,44 @@ func TestEndingsSurviveCrashes(t *testing.T) {
 			target.playground.AwaitReady(name)
 		}
 	}
-	source.createTopic("promoted", 1)
-	source.createTopic("failed", 1)
-	open := beginTransaction(t, source.address, "open")
-	writeWith(t, open, "promoted", 0, "a")
-	writeWith(t, open, "failed", 0, "a")
+	for _, topic := range []string{"promoted", "interrupted", "failed"} {
+		source.createTopic(topic, 1)
+		source.write(topic, 0, "a")
+	}
+	writeWith(t, beginTransaction(t, source.address, "open"), "failed", 0, "open")
 	target.run("links create old --source %s --topics '.*'", source.address)
-	target.awaitCopy(source, "promoted", "failed")
+	target.awaitCopy(source, "promoted", "interrupted", "failed")
 
-	// The instance that takes the fence back is not the one that has set it.
-	target.run("mirrors promote promoted --no-wait --execute")
-	target.awaitWaitsFor("promoted", "the transaction that is open")
+	// The process that takes the fence back is not the one that has set it.
+	target.run("mirrors promote promoted interrupted --no-wait --execute")
 	source.awaitState("promoted", mirror.Fenced)
 	crash()
 	target.run("mirrors resume promoted")
 	source.write("promoted", 0, "b")
-	source.commitOffset("billing", "promoted", 2, "")
+	source.commitOffset("billing", "promoted", 1, "")
+	target.awaitCommitted("billing", "promoted", 1)
 
 	// Without its coordinator, a failover stays sealed.
-	target.commitOffset("local", "failed", 1, "")
-	target.run("mirrors promote promoted --no-wait --execute")
+	target.run("mirrors promote promoted --hold --execute")
 	target.playground.Kill("coordinator-1")
 	target.run("mirrors failover failed --no-wait --execute")
 	target.awaitState("failed", mirror.Sealed)
+	for _, name := range []string{"mirroring-1", "mirroring-2"} {
+		target.playground.SetProperty(target.playground.Process(name), quiet, "200")
+	}
 	crash()
 	target.playground.Restart("coordinator-1")
 	target.awaitState("failed", mirror.FailedOver)
 	target.write("failed", 0, "c")
-	target.wantValues("failed", "c")
+	target.wantValues("failed", "a", "c")
+	target.awaitState("interrupted", mirror.Promoted)
+	target.wantValues("interrupted", "a")
 
 	// The link's owner hangs, and wakes up after the other instance has finished.
 	paused := target.ownerOf("old")
 	target.playground.Pause(paused)
-	must(t, open.EndTransaction(limited(t), kgo.TryCommit))
+	source.commitOffset("billing", "promoted", 2, "")
+	target.run("mirrors promote promoted --execute")
 	target.awaitState("promoted", mirror.Promoted)
 	target.awaitCommitted("billing", "promoted", 2)
 	target.write("promoted", 0, "c")

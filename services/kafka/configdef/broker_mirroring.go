@@ -11,7 +11,7 @@ var mirroringConfigs = table{
 	{Name: "mirroring.offsets.max.wait.ms", Type: Long, Default: "60000", Valid: atLeast(0), Importance: Low, Mode: ReadOnly, Own: true,
 		Doc: "How long group offsets wait for a partition that is behind. It is then left out, unless both it and the group use transactions."},
 	{Name: "mirroring.promotion.abort.ms", Type: Long, Default: "1500", Valid: atLeast(-1), Importance: Low, Mode: ReadOnly, Own: true,
-		Doc: "How long a transaction may stay open at a fenced source that stands still before a promotion aborts it there; -1 = never."},
+		Doc: "How long a transaction may stay open at a source that is fenced with an ACL and stands still, before a promotion aborts it there; -1 = never."},
 	{Name: "mirroring.promotion.quiet.ms", Type: Long, Default: "1000", Valid: between(1, 3600000), Importance: Low, Mode: ReadOnly, Own: true,
 		Doc: "How long a source's end offsets and group offsets must stand still before a promotion ends. Without a fence, the end offsets must do so twice as long."},
 	{Name: "mirroring.promotion.watch.ms", Type: Long, Default: "86400000", Valid: atLeast(0), Importance: Low, Mode: ReadOnly, Own: true,
