@@ -302,7 +302,7 @@ func (e *mirrorEdit) seal(c *mirror.Change) error {
 	for number := range int32(len(e.topic.Partitions)) {
 		state := e.state.Partitions[number]
 		if failover {
-			state.SourceEndOffset, state.CutOffset = listed[number].SourceEndOffset, nil
+			state.SourceEndOffset = listed[number].SourceEndOffset
 		} else if state.CutOffset != nil {
 			return errcode.PolicyViolation.Errorf("Partition %d of topic '%s' has yet to drop the records from offset %d.", number, e.topic.Name, *state.CutOffset)
 		}

@@ -885,3 +885,5 @@ func TestSeveralCommitsAreTakenApart(t *testing.T) {
 		t.Errorf("with a malformed first one: %d answers, %v", len(messages), err)
 	}
 }
+
+func (*lookUpImage) NextProducerID() int64 { return 0 }

@@ -15,13 +15,20 @@ type Instances []int32
 // NoOwner is the owner while there is no instance.
 const NoOwner int32 = -1
 
-// Live returns the instances that are not fenced.
+// Live returns the instances that are not fenced. Those that cannot reach a node or a coordinator count only if there are no others.
 func Live(image metadata.Reader) Instances {
-	var live Instances
+	var live, avoided Instances
 	for _, s := range image.Services(metadata.Mirroring) {
-		if !s.Fenced {
+		switch {
+		case s.Fenced:
+		case image.Links().Avoided[metadata.Member{Kind: s.Kind, ID: s.ID}]:
+			avoided = append(avoided, s.ID)
+		default:
 			live = append(live, s.ID)
 		}
+	}
+	if len(live) == 0 {
+		return avoided
 	}
 	return live
 }

@@ -3,6 +3,7 @@ package mirrors
 import (
 	"archive/zip"
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"io"
 	"io/fs"
@@ -21,7 +22,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/backup"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
@@ -173,9 +173,11 @@ func TestALinkWithCredentialsInASecureCluster(t *testing.T) {
 	pki := filepath.Dir(login.CAFile)
 	tls := fmt.Sprintf("--keystore %s/admin.pem --truststore %s", pki, login.CAFile)
 	c.run("controllerd backup --to backup --admin %s %s", p.Process("controller-1").Addresses["admin"], tls)
-	var saved backup.Metadata
-	must(t, backup.Read(filepath.Join(c.shell.Dir, "backup"), &saved))
-	must(t, os.WriteFile(filepath.Join(c.shell.Dir, "records"), slices.Concat(saved.Records...), 0o600))
+	var saved struct{ Content struct{ Records [][]byte } }
+	encoded, err := os.ReadFile(filepath.Join(c.shell.Dir, "backup"))
+	must(t, err)
+	must(t, json.Unmarshal(encoded, &saved))
+	must(t, os.WriteFile(filepath.Join(c.shell.Dir, "records"), slices.Concat(saved.Content.Records...), 0o600))
 	run("bundle bundle.zip --scrape-interval 10ms --admin %s %s --config %s", p.Process("mirroring-1").Addresses["admin"], tls, credentials)
 	run("links describe self -o json > report")
 	p.Stop("mirroring-1")
