@@ -19,6 +19,9 @@ func FitMemory(t Target, s *config.Settings, limitBytes uint64) {
 		// Unsent responses may take as much again.
 		fit("queued.max.request.bytes", 4, node.Long("socket.request.max.bytes"), 512*mib)
 	}
+	if t == Mirroring || t == All {
+		fit("mirroring.memory.bytes", 4, 16*mib, 256*mib)
+	}
 	if (t == Tiering || t == All) && node.Bool("remote.log.storage.system.enable") {
 		prefix := node.String("remote.log.storage.manager.impl.prefix")
 		fit(prefix+"cache.memory.bytes", 4, 8*mib, 256*mib)

@@ -19,6 +19,7 @@ func TestBuffersFitTheMemoryLimit(t *testing.T) {
 		{Gateway, 128, tiered, queue, "104857600"},
 		{Gateway, 512, queue + "=999999999", queue, "999999999"},
 		{Tiering, 256, tiered, cache, "67108864"},
+		{Mirroring, 256, "node.id=1", "mirroring.memory.bytes", "67108864"},
 		{All, 256, "node.id=1", cache, ""},
 	} {
 		s, err := config.Load("", []string{c.set})

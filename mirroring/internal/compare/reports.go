@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/mirroring/internal/local"
 	"chancery.example/chancery.git/mirroring/internal/source"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/report"
@@ -70,6 +71,7 @@ type topic struct {
 	*reports
 	image *metadata.Image
 	query report.Query
+	began time.Time
 	here  *metadata.Topic
 	// state is empty for a topic that has none.
 	state mirror.Topic
@@ -85,7 +87,7 @@ type topic struct {
 func answer[T any](ctx context.Context, r *reports, q report.Query, rows func(*topic, context.Context) []T) (result report.Result[T]) {
 	ctx, cancel := context.WithTimeout(ctx, reportTime)
 	defer cancel()
-	t := &topic{reports: r, image: r.cluster.Metadata.Image(), query: q, brokers: map[int32]*source.Broker{}}
+	t := &topic{reports: r, image: r.cluster.Metadata.Image(), query: q, began: time.Now(), brokers: map[int32]*source.Broker{}}
 	if len(q.Topics) == 1 && q.Tenant.Owns(q.Topics[0]) {
 		t.here = t.image.TopicByName(q.Topics[0])
 	}
@@ -144,6 +146,9 @@ func (t *topic) connect(ctx context.Context) error {
 		}
 		t.brokers[b.NodeID] = broker
 	}
+	if errcode.Code(t.there.ErrorCode) == errcode.UnknownTopicOrPartition {
+		return errors.New("the source has no such topic, so this may be the last copy: fail over to keep it, or delete it")
+	}
 	return source.Refusal(t.there.ErrorCode)
 }
 
@@ -176,6 +181,9 @@ func (t *topic) owns(partition int32) bool {
 	return source.Live(t.image).PartitionOwner(t.here.ID, partition) == t.cluster.ID
 }
 
+// hasTime reports whether another partition may begin. One that begins late would only time out, and is left for the next report.
+func (t *topic) hasTime() bool { return time.Since(t.began) < reportTime/2 }
+
 func each[T any](rows []T, fill func(row *T)) {
 	var group errgroup.Group
 	group.SetLimit(concurrentPartitions)
@@ -194,12 +202,10 @@ func (t *topic) checks(ctx context.Context) (rows []report.Check) {
 			rows = append(rows, report.Check{Position: at})
 		}
 	}
-	// Partitions that begin late would only time out. They stay as they are, for the next report.
-	lastStart := time.Now().Add(reportTime / 2)
 	each(rows, func(row *report.Check) {
 		if pair, err := t.pair(row.Partition); err != nil {
 			row.Error = err.Error()
-		} else if time.Now().Before(lastStart) {
+		} else if t.hasTime() {
 			*row = pair.Verify(ctx, row.Position)
 		}
 	})
@@ -207,8 +213,12 @@ func (t *topic) checks(ctx context.Context) (rows []report.Check) {
 }
 
 func (t *topic) comparisons(ctx context.Context) (rows []report.Comparison) {
+	asked := map[int32]bool{}
+	for _, at := range t.query.Positions {
+		asked[at.Partition] = true
+	}
 	for number := range int32(len(t.here.Partitions)) {
-		if t.owns(number) {
+		if t.owns(number) && (len(asked) == 0 || asked[number]) {
 			rows = append(rows, report.Comparison{
 				Partition: number, SourceID: t.sourceID(), StartOffset: -1, EndOffset: -1, SourceStart: -1, SourceEnd: -1, CommonOffset: -1,
 			})
@@ -219,7 +229,9 @@ func (t *topic) comparisons(ctx context.Context) (rows []report.Comparison) {
 		past, t.err = t.sourcePast(ctx)
 	}
 	each(rows, func(row *report.Comparison) {
-		if err := t.compare(ctx, row, &past); err != nil {
+		if t.err == nil && !t.hasTime() {
+			row.Error = report.NotCompared
+		} else if err := t.compare(ctx, row, &past); err != nil {
 			row.Error = err.Error()
 		}
 	})
@@ -244,14 +256,24 @@ func (t *topic) sourcePast(ctx context.Context) (past report.Mirror, err error) 
 // firstMetadataOfChancery is a version that every release has. Brokers without it may not know the request that carries reports.
 const firstMetadataOfChancery = 12
 
-func (t *topic) compare(ctx context.Context, row *report.Comparison, past *report.Mirror) error {
-	id, own := t.sourceID(), t.here.ID.String()
-	if t.state.IsMirror() && t.state.SourceID != "" && id != "" && id != t.state.SourceID {
-		row.Unrelated = fmt.Sprintf("the source's topic has the id %s, but this one was copied from %s", id, t.state.SourceID)
-	} else if !t.state.IsMirror() && id != "" && id != own && id != t.state.SourceID && past.SourceID != own {
-		row.Unrelated = fmt.Sprintf("the source's topic has the id %s, and was not copied from this one, %s", id, own)
+// unrelated says why the topic cannot follow the source's, whatever their records are.
+func (t *topic) unrelated(past *report.Mirror) string {
+	switch id, own := t.sourceID(), t.here.ID.String(); {
+	case id == "":
+	case t.state.IsMirror():
+		if t.state.SourceID != "" && id != t.state.SourceID {
+			return fmt.Sprintf("the source's topic has the id %s, but this one was copied from %s", id, t.state.SourceID)
+		}
+	case id != own && id != t.state.SourceID && past.SourceID != own:
+		return fmt.Sprintf("the source's topic has the id %s, and was not copied from this one, %s", id, own)
+	case past.IsReadOnly() || past.State == mirror.Fenced:
+		return fmt.Sprintf("the source's topic is %s and takes no writes, so that no copy would; promote it or fail it over first", past.State)
 	}
-	if row.Unrelated != "" {
+	return ""
+}
+
+func (t *topic) compare(ctx context.Context, row *report.Comparison, past *report.Mirror) error {
+	if row.Unrelated = t.unrelated(past); row.Unrelated != "" {
 		log, err := local.Partition{Cluster: t.cluster, TopicID: t.here.ID, Number: row.Partition}.Describe(ctx)
 		if err == nil {
 			row.StartOffset, row.EndOffset, row.CommonOffset = log.GetStartOffset(), log.GetEndOffset(), log.GetStartOffset()

@@ -37,6 +37,7 @@ type broker struct {
 	closed       bool
 
 	fetching bool
+	sentAt   time.Time
 	// count is the number of fetches that were answered. The one numbered lastRoomy had room for more.
 	count, lastRoomy int64
 	// answeredAt is when the source last told the ends of all partitions in the session.
@@ -159,7 +160,7 @@ func (l *link) fetch(b *broker) {
 	if req.SessionEpoch == 0 && b.count == 0 {
 		req.MaxWaitMillis = 0 // The ends are wanted at once.
 	}
-	b.fetching = true
+	b.fetching, b.sentAt = true, l.now
 	byName := l.routing.byName
 	// There is no deadline, because a throttle may take any time. The client gives up a connection that is silent.
 	l.jobs.Go(func() {
@@ -267,10 +268,15 @@ func (l *link) isStalled(p *partition) bool {
 
 // watchEnds keeps the lag known of the partitions that are paused, stopped or held back. A failover reports it as the loss.
 func (l *link) watchEnds(b *broker) {
-	if b.askingEnds || l.now.Sub(b.endsAt) < endsInterval {
+	if l.now.Sub(b.endsAt) < endsInterval {
 		return
 	}
-	b.endsAt = l.now
+	if b.endsAt = l.now; b.fetching && l.now.Sub(b.sentAt) >= endsInterval {
+		l.reroute(b) // A broker that hangs tells nobody of its successors.
+	}
+	if b.askingEnds {
+		return
+	}
 	req, asked, index := kmsg.NewPtrListOffsetsRequest(), map[sourceKey]*partition{}, map[*topic]int{}
 	for p := range b.partitions {
 		if l.now.Sub(p.contact()) < endsInterval {
@@ -309,11 +315,15 @@ func (l *link) watchEnds(b *broker) {
 	})
 }
 
-// questionFailed has the leaders looked up again, and replaces connections that cannot recover.
-func (l *link) questionFailed(b *broker, err error) {
+func (l *link) reroute(b *broker) {
 	for p := range b.partitions {
 		l.routing.want(p.topic)
 	}
+}
+
+// questionFailed has the leaders looked up again, and replaces connections that cannot recover.
+func (l *link) questionFailed(b *broker, err error) {
+	l.reroute(b)
 	if errors.Is(err, source.ErrReopen) && !b.closed {
 		l.closeBroker(b)
 	}

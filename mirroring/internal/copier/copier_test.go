@@ -145,6 +145,21 @@ func TestOneFaultDelaysNothingElse(t *testing.T) {
 	}
 }
 
+func TestLeaderMovesAwayFromAHungBroker(t *testing.T) {
+	inBothEras(t, 1, twoBatches, func(w *world) {
+		w.wantCopied(time.Second)
+		w.do(func() { w.source.hangs[0] = true })
+		time.Sleep(time.Second)
+		w.do(func() {
+			l := w.source.logs[0]
+			l.leader = 1
+			l.elect(1)
+			l.write("e")
+		})
+		w.wantCopied(4 * time.Second)
+	})
+}
+
 func TestRateIsDividedAndFair(t *testing.T) {
 	const rate = 1 << 20
 	inWorld(t, 12, func(w *world) {

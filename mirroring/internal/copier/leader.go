@@ -182,7 +182,7 @@ func (l *link) take(p *partition, chunk source.Chunk, from *response) {
 		got.runs = [][]byte{slices.Concat(got.runs...)}
 	}
 	p.position, p.sourceEpoch, p.lastFetchBytes = got.position, max(p.sourceEpoch, got.maxEpoch), got.bytes
-	p.movedAt, p.movedAfter = l.now, p.broker.count
+	p.movedAt, p.movedAfter, p.shortSince = l.now, p.broker.count, time.Time{}
 	p.restamped, p.converted = p.restamped+got.restamped, p.converted+got.converted
 	p.topic.restamped, p.topic.converted = p.topic.restamped+got.restamped, p.topic.converted+got.converted
 	queued := piece{runs: got.runs, bytes: got.bytes, end: got.tail, timestampMs: got.timestampMs, from: from, to: p.leader}

@@ -1,6 +1,7 @@
 package copier
 
 import (
+	"slices"
 	"strconv"
 	"time"
 
@@ -25,7 +26,8 @@ type topic struct {
 	// cutsUnasked says that a divergence is cut off without an operator.
 	cutsUnasked, tiered bool
 	// noRoom is the error of a tenant at its storage limit.
-	noRoom error
+	noRoom        error
+	roomCheckedAt time.Time
 	// partitions has nil for those of other instances.
 	partitions []*partition
 
@@ -239,9 +241,12 @@ func (c claim) isCurrent() bool { return c.generation == c.of }
 // checkRoom holds a topic back while its tenant is at a storage limit.
 func (l *link) checkRoom(t *topic) {
 	tally := l.cluster.Usage.Of(l.settings.Prefix)
-	if tally == nil {
+	// A refusal is counted, so a topic without lag does not ask.
+	if tally == nil || l.now.Sub(t.roomCheckedAt) < time.Second ||
+		t.noRoom == nil && !slices.ContainsFunc(t.partitions, func(p *partition) bool { return p != nil && p.copies && p.end < p.sourceEnd }) {
 		return
 	}
+	t.roomCheckedAt = l.now
 	err := tally.CheckStored(tenant.LocalBytes)
 	if err == nil && t.tiered {
 		err = tally.CheckStored(tenant.RemoteBytes)

@@ -23,15 +23,19 @@ type Broker struct {
 	dialled, checked atomic.Int64
 }
 
-// OpenBroker connects when it is used. The options are those of Open.
-func OpenBroker(dir string, link *mirror.Link, address string, options ...kgo.Opt) (b *Broker, err error) {
+// OpenBroker connects when it is used.
+func OpenBroker(dir string, link *mirror.Link, address string) (b *Broker, err error) {
 	b = &Broker{link: link}
-	b.client, err = Open(dir, link, append([]kgo.Opt{kgo.SeedBrokers(address), kgo.WithHooks(b), kgo.BrokerMaxReadBytes(maxResponseBytes)}, options...)...)
+	b.client, err = Open(dir, link, kgo.SeedBrokers(address), kgo.WithHooks(b), kgo.BrokerMaxReadBytes(maxResponseBytes), kgo.RequestTimeoutOverhead(responseTimeout))
 	return b, err
 }
 
-// maxResponseBytes leaves room for a batch of any size that a producer can send.
-const maxResponseBytes = 1 << 30
+const (
+	// maxResponseBytes leaves room for a batch of any size that a producer can send.
+	maxResponseBytes = 1 << 30
+	// responseTimeout covers the reading of a whole fetch over a slow network.
+	responseTimeout = 30 * time.Second
+)
 
 // Address returns where a broker of a Metadata response is dialled.
 func Address(b kmsg.MetadataResponseBroker) string {

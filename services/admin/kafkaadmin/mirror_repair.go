@@ -43,6 +43,9 @@ type RepairPlan struct {
 	Repairs []Repair
 }
 
+// comparisonsAtOnce keeps a request small.
+const comparisonsAtOnce = 1000
+
 // compareMirror returns a row for every partition, in order.
 func (a *Admin) compareMirror(ctx context.Context, topic, link string) ([]report.Comparison, error) {
 	topics, err := a.Topics(ctx, topic)
@@ -54,6 +57,26 @@ func (a *Admin) compareMirror(ctx context.Context, topic, link string) ([]report
 	rows = slices.CompactFunc(rows, func(a, b report.Comparison) bool { return a.Partition == b.Partition })
 	if want := len(topics[0].Partitions); err == nil && len(rows) < want {
 		err = fmt.Errorf("only %d of %d partitions were compared with the source; try again", len(rows), want)
+	}
+	// A report is too short for many partitions of a distant source.
+	for left := len(rows); err == nil; {
+		q := report.Query{Topics: []string{topic}, Link: link}
+		for _, row := range rows {
+			if row.Error == report.NotCompared {
+				q.Positions = append(q.Positions, report.Position{Partition: row.Partition})
+			}
+		}
+		if len(q.Positions) == 0 || len(q.Positions) >= left {
+			break
+		}
+		var more []report.Comparison
+		left, q.Positions = len(q.Positions), q.Positions[:min(len(q.Positions), comparisonsAtOnce)]
+		more, err = whole(report.MirrorComparisons.Get(ctx, a.client, q))
+		for _, row := range more {
+			if row.Partition >= 0 && int(row.Partition) < len(rows) {
+				rows[row.Partition] = row
+			}
+		}
 	}
 	return rows, about("topic", topic, err)
 }

@@ -73,7 +73,7 @@ func (c *cluster) check(topic string) (total report.Check) {
 			c.t.Fatalf("the check of %s: %+v, %v", topic, result, err)
 		}
 		row := result.Rows[0]
-		row.Batches, row.Uncompared = row.Batches+total.Batches, row.Uncompared+total.Uncompared
+		row.Batches, row.Bytes, row.Uncompared = row.Batches+total.Batches, row.Bytes+total.Bytes, row.Uncompared+total.Uncompared
 		total = row
 	}
 	return total
@@ -309,4 +309,68 @@ func TestSourceElectsAnUncleanLeader(t *testing.T) {
 	here.wantSameRecords(source, "asks")
 	here.wantSameRecords(source, "cuts")
 	chained.wantSameRecords(source, "cuts")
+}
+
+// refuses runs a command that must fail with a text.
+func (c *cluster) refuses(line, want string) {
+	c.t.Helper()
+	if out := c.shell.Run("chancery " + line); !exitStatus.MatchString(out) || !strings.Contains(out, want) {
+		c.t.Errorf("%s: got\n%s\nwant a failure with %q", line, out, want)
+	}
+}
+
+func TestRepairsLeaveAWritableOrLastCopyAlone(t *testing.T) {
+	t.Parallel()
+	source, here := startOne(t, nil), startOne(t, nil)
+	for _, topic := range []string{"orders", "deleted"} {
+		source.createTopic(topic, 1)
+		source.write(topic, 0, "a")
+	}
+	here.run("links create old --source %s --topics '.*'", source.address)
+	here.awaitCopy(source, "orders", "deleted")
+
+	source.run("links create back --source %s --topics orders", here.address)
+	source.refuses("mirrors reverse orders --link back --discard --execute", "fail it over first")
+	source.write("orders", 0, "b")
+	here.awaitCopy(source, "orders")
+
+	_, err := source.admin.DeleteTopic(limited(t), "deleted")
+	must(t, err)
+	here.awaitStop("deleted", mirror.Deleted, "")
+	here.refuses("mirrors resync deleted --discard --execute", "fail over to keep it")
+	here.refuses("mirrors resync deleted --recreate --discard --execute", "fail over to keep it")
+	if got := here.readUpTo("deleted", 1, kgo.ReadUncommitted()); len(got) != 1 {
+		t.Errorf("the last copy has %q", got)
+	}
+}
+
+func TestMirrorIsBilledAndWaitsAtTheTenantsLimit(t *testing.T) {
+	t.Parallel()
+	source, here := startOne(t, nil), startOne(t, nil)
+	source.createTopic("orders", 1)
+	source.writeLarge("orders", 2)
+	here.run("tenants create acme max.local.bytes=1048576")
+	here.run("links create in --source %s --topics orders --tenant acme", source.address)
+	topic := here.prefixOf("acme") + "orders"
+	wait.For(t, "the tenant's limit", func() bool {
+		source.write("orders", 0, "more")
+		rows, err := report.Mirrors.Get(limited(t), here.client, report.Query{Topics: []string{topic}})
+		return err == nil && len(rows.Rows) == 1 && strings.Contains(rows.Rows[0].Copies[0].Error, "max.local.bytes")
+	})
+	here.run("tenants alter acme max.local.bytes=104857600")
+	ends, err := source.endOffsets("orders")
+	must(t, err)
+	here.awaitMirror(topic, "to catch up", func(m report.Mirror) bool { return m.Copies[0].EndOffset == ends[0] })
+	copied := here.check(topic).Bytes
+	wait.Until(t, "the bill", func() error {
+		bill, err := report.Bill.Get(limited(t), here.client, report.Query{TenantName: "acme"})
+		var in int64
+		for _, line := range bill.Rows {
+			in += line.BytesIn
+		}
+		if err != nil || in != copied {
+			return fmt.Errorf("got %d bytes in (%w), want %d", in, err, copied)
+		}
+		return nil
+	})
 }

@@ -138,7 +138,7 @@ func (c *Copy) Problem() string {
 
 // MirrorComparisons has a row for each partition of the one topic in Query.Topics. It compares the local log with the source of
 // the topic's link, and needs Describe on the topic. With Query.Link it compares any topic with that link's source, and needs the
-// rights of Links too.
+// rights of Links too. With Query.Positions it compares only those partitions.
 const MirrorComparisons Kind[Comparison] = "mirror-comparisons"
 
 // Comparison says what a partition and its source have in common.
@@ -156,6 +156,9 @@ type Comparison struct {
 	// Error says why the logs could not be compared.
 	Error string `json:"error,omitempty"`
 }
+
+// NotCompared is the Error of a partition for which the report had no time left.
+const NotCompared = "there was no time left to compare it"
 
 // MirrorChecks compares the batches of the one topic in Query.Topics with its source, for as long as a report may take. It has a
 // row for each of Query.Positions, and needs Read on the topic.
