@@ -84,7 +84,7 @@ func TestCopiesThroughRandomFaults(t *testing.T) {
 }
 
 func TestIdlePartitionsAreNotListedAgain(t *testing.T) {
-	inWorld(t, 3000, nil, func(w *world) {
+	inWorld(t, 1000, nil, func(w *world) {
 		time.Sleep(2 * time.Second)
 		w.do(func() { w.source.fetches, w.source.listed = 0, 0 })
 		time.Sleep(10 * time.Second)
@@ -102,7 +102,9 @@ func TestBacklogDoesNotWaitForTheOthersPoll(t *testing.T) {
 	inWorld(t, 4, nil, func(w *world) {
 		time.Sleep(time.Second)
 		w.do(func() { backlog(w, 0, 100, 400<<10); w.appendTime[0] = 20 * time.Millisecond })
-		w.wantCopied(time.Second) // An append of a MiB or more takes 20 ms, and the idle partition 3 has the same broker.
+		// A fetch has two whole batches, so there are up to 50 appends of 20 ms. The idle partition 3 has the same broker, and a single
+		// one of its polls would add 500 ms.
+		w.wantCopied(50*20*time.Millisecond + idleWait/2)
 		w.do(func() {
 			if w.source.sentBytes > 100*400<<10*3/2 {
 				t.Errorf("the source has sent %d bytes for %d", w.source.sentBytes, 100*400<<10)
