@@ -34,3 +34,15 @@ func TestMirrorNeedsTheSourcesEpochs(t *testing.T) {
 	}
 	t.Errorf("%d seeds have noticed nothing", seeds)
 }
+
+// TestMirrorSeedsThatFoundBugs repeats rare cases. A change to the simulator may give these seeds other faults.
+func TestMirrorSeedsThatFoundBugs(t *testing.T) {
+	for seed, what := range map[uint64]string{
+		83:  "a replica misses a leader epoch, in which the source compacts its last records",
+		379: "a follower truncates, and joins the ISR by its position in the leader's previous epoch",
+	} {
+		if _, err := Run(Options{Seed: seed, Events: 2 * eventsPerSeed, Mirror: true, FollowerReads: true}); err != nil {
+			t.Errorf("seed %d, where %s: %v", seed, what, err)
+		}
+	}
+}

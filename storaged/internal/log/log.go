@@ -368,6 +368,13 @@ func (l *Log) Rewrites() uint64 {
 	return l.changes
 }
 
+// Truncations returns the number of truncations since the log was opened, and the high watermark.
+func (l *Log) Truncations() (count uint64, highWatermark int64) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.cuts, l.highWatermark
+}
+
 // LastFlush is when Flush last made everything durable, or when the log was opened.
 func (l *Log) LastFlush() time.Time {
 	l.mu.RLock()

@@ -49,6 +49,9 @@ type move struct {
 	future   *log.Log
 	// unflushed is how many bytes were copied since the last flush.
 	unflushed int
+	// truncations and committed are those of the source log before the last copy.
+	truncations uint64
+	committed   int64
 
 	// The set's mutex guards the fields below.
 	stage stage
@@ -87,6 +90,9 @@ func (m *move) turn(cancelled bool) next {
 	account := m.set.config.Copies.To(m.replica.Key(), catchup.OtherDirectory)
 	if wait := account.Wait(time.Now(), m.future.LogEndOffset(), source.LogEndOffset()); wait > 0 {
 		return next{pause: wait}
+	}
+	if err := m.dropMirroredTail(source); err != nil {
+		return m.failed(err)
 	}
 	n, err := m.copy(source)
 	account.Copied(time.Now(), n)
@@ -151,6 +157,17 @@ func (m *move) abort() {
 	}
 	m.set.config.Assign(m.replica.Key(), m.from.ID(), func() {})
 	m.set.config.Logger.Info("replica move aborted", "partition", m.replica.String(), "to", m.to.Path())
+}
+
+// dropMirroredTail drops what was copied uncommitted from a mirror that has been truncated since. Its leader epochs would not show
+// that it now has other batches at those offsets.
+func (m *move) dropMirroredTail(source *log.Log) error {
+	truncations, committed := m.truncations, m.committed
+	m.truncations, m.committed = source.Truncations()
+	if m.replica.View().Mirror == nil || truncations == m.truncations || committed >= m.future.LogEndOffset() {
+		return nil
+	}
+	return errors.Join(m.future.TruncateTo(committed), m.future.TrimGap())
 }
 
 // copy copies one chunk from the source log and returns its size in bytes.
@@ -261,6 +278,9 @@ func (m *move) finish() next {
 	}
 	var err error
 	swapped := m.replica.Move(func(source *log.Log) (replica.Home, bool) {
+		if err = m.dropMirroredTail(source); err != nil {
+			return replica.Home{}, false
+		}
 		for range finishReads {
 			if _, err = m.copy(source); err != nil {
 				return replica.Home{}, false

@@ -531,3 +531,37 @@ func TestMirrorMovesToAnotherDirectory(t *testing.T) {
 		m.expect("from 4: empty 4-4@3, 5-6@3, 10-11@3, empty 12-19@4, 20-21@4, empty 22-29@4, 30-31@4")
 	})
 }
+
+// TestMoveOfAMirrorFollowsATruncation: the batch that takes the place of the copied one has the same epoch.
+func TestMoveOfAMirrorFollowsATruncation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 0, nil)
+		n, dirs := twoDirs(t, c, nil)
+		c.dirs[2] = t.TempDir()
+		c.start(2)
+		defer c.stop(2)
+		m := asMirror(t, c, c.topic("a", 1, 1, 2))
+		m.copy(storage.PartitionAppend{}, at(0, 3))
+		c.set(func() { c.cut[2], c.refuseAssign = true, errcode.NotController })
+		go m.send(storage.PartitionAppend{EndOffset: 2, Records: buffersOf(at(2, 3))})
+		_, there := where(t, n, "a", dirs)
+		if code := move(t, n, "a", there); code != errcode.None {
+			t.Fatal(code.Name())
+		}
+		pass(2050 * time.Millisecond)
+		if got := described(t, n, "a")[there]; got != "future" || m.log(1).LogEndOffset() != 4 || m.describe().GetHighWatermark() != 2 {
+			t.Fatalf("the copy is %q and the log %v, want a move in progress with an uncommitted batch", got, m.describe())
+		}
+		// Both happen between two turns of the move.
+		r := n.Replicas().All()[0]
+		r.Write(func() error {
+			m.log(1).TruncateTo(2)
+			return m.log(1).AppendAsFollower(buffersOf(at(3, 3)))
+		})
+		c.set(func() { c.refuseAssign = errcode.None })
+		eventually(t, "the move", func() bool { return strings.HasPrefix(m.log(1).Dir(), there) || c.failures() > 0 })
+		if got, want := m.shape(1), "from 0: 0-1@3, 3-4@3"; got != want || c.failures() > 0 {
+			t.Fatalf("got %s and %d failed directories, want %s", got, c.failures(), want)
+		}
+	})
+}

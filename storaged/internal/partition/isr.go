@@ -27,7 +27,8 @@ func (p *Partition) maybeExpandISR(f *follower, out *Effects) {
 	if p.pending != nil || slices.Contains(p.isr, f.id) {
 		return
 	}
-	if f.stalled || f.logEnd < p.highWatermark || f.logEnd < p.epochStart || !p.mayJoin(f) {
+	// A position from an earlier epoch is not enough: a mirror's follower may have truncated since.
+	if f.stalled || !f.compared || f.logEnd < p.highWatermark || f.logEnd < p.epochStart || !p.mayJoin(f) {
 		return
 	}
 	p.propose(append(slices.Clone(p.isr), f.id), f.id, out)
