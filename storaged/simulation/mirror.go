@@ -8,6 +8,14 @@ import (
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
+// The answers of a node about a mirror.
+type (
+	// MirrorLog answers DescribeMirror.
+	MirrorLog = storagev1.MirrorLog
+	// MirrorEnd answers EndMirror.
+	MirrorEnd = storagev1.MirrorEnd
+)
+
 // AppendMirrored writes a source's batches; done may be called much later, out of any other method.
 func (n *Node) AppendMirrored(p storage.PartitionAppend, done func(storage.PartitionAppendResult)) {
 	n.append(&storage.AppendRequest{

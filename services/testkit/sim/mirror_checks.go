@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"slices"
 
-	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/storaged/simulation"
 )
 
 // origin is where the source has written a batch.
@@ -108,7 +108,7 @@ func (w *World) uncopied() string {
 }
 
 // checkEnd judges an answer of EndMirror.
-func (w *World) checkEnd(n *node, k kafka.TopicIDPartition, end *storagev1.MirrorEnd) {
+func (w *World) checkEnd(n *node, k kafka.TopicIDPartition, end *simulation.MirrorEnd) {
 	t, first := w.checker.truth(k), w.mirroring.ends[k.Partition]
 	if s, _ := n.core.State(k); t.cut || s.LeaderEpoch < t.unclean {
 		return

@@ -7,11 +7,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"google.golang.org/grpc/mem"
 
-	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/simulation"
 )
 
 const linkName = "link"
@@ -26,7 +26,7 @@ type mirroring struct {
 	// failoverAt is the number of events after which the operator fails over; 0 for a promotion when all is healed.
 	failoverAt int
 	// ends are the first answers of EndMirror.
-	ends map[int32]*storagev1.MirrorEnd
+	ends map[int32]*simulation.MirrorEnd
 }
 
 // change asks the controller once. Whoever wants it asks again until the metadata shows it.
@@ -56,7 +56,7 @@ func (w *World) createMirror(configs map[string]string) {
 // beginMirroring starts the sources, and two instances that both copy every partition.
 func (w *World) beginMirroring() {
 	m := &w.mirroring
-	m.truncations, m.followsStart, m.ends = pick(w, []int{0, 12}), w.chance(50), map[int32]*storagev1.MirrorEnd{}
+	m.truncations, m.followsStart, m.ends = pick(w, []int{0, 12}), w.chance(50), map[int32]*simulation.MirrorEnd{}
 	if w.chance(60) {
 		m.failoverAt = w.report.Events + w.events()/2 + w.draw(w.events()/3)
 	}
@@ -109,7 +109,7 @@ func (w *World) copySource(c *client, s *source) {
 }
 
 // repair stops a partition that cannot go on, and resyncs it as an operator would. It reports whether there was anything to do.
-func (w *World) repair(c *client, s *source, state mirror.Partition, log *storagev1.MirrorLog) bool {
+func (w *World) repair(c *client, s *source, state mirror.Partition, log *simulation.MirrorLog) bool {
 	p := mirror.PartitionChange{Number: s.key.Partition, SourceEpoch: s.epoch()}
 	action, common := mirror.Resync, s.commonEnd(log)
 	switch {
@@ -133,7 +133,7 @@ func (w *World) repair(c *client, s *source, state mirror.Partition, log *storag
 	return true
 }
 
-func (w *World) appendFromSource(c *client, s *source, to *node, log *storagev1.MirrorLog, from int64, again func()) {
+func (w *World) appendFromSource(c *client, s *source, to *node, log *simulation.MirrorLog, from int64, again func()) {
 	from = max(from, s.start)
 	records, next := s.read(from, 1+w.draw(8))
 	p := storage.PartitionAppend{TopicID: s.key.TopicID, Partition: s.key.Partition, EndOffset: log.GetEndOffset()}
@@ -205,7 +205,7 @@ func (w *World) endMirror(c *client) {
 func (w *World) askEnd(c *client, k kafka.TopicIDPartition) {
 	if to, _ := w.leader(c, k); to != nil {
 		w.send(&c.process, &to.process, func() {
-			var end *storagev1.MirrorEnd
+			var end *simulation.MirrorEnd
 			if w.use(to, func() { end = to.core.EndMirror(k) }); to.up && errcode.Code(end.GetErrorCode()) == errcode.None {
 				w.checkEnd(to, k, end)
 			}

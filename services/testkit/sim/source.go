@@ -4,10 +4,10 @@ import (
 	"slices"
 	"time"
 
-	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/storaged/simulation"
 )
 
 // sourceProducers is how many producers write to the source. They have the ids of this cluster's first producers.
@@ -129,7 +129,7 @@ func (s *source) read(from int64, count int) (records []byte, next int64) {
 }
 
 // commonEnd returns the offset up to which a mirror's log has the source's history.
-func (s *source) commonEnd(log *storagev1.MirrorLog) int64 {
+func (s *source) commonEnd(log *simulation.MirrorLog) int64 {
 	end := log.GetEndOffset()
 	for _, own := range slices.Backward(log.GetEpochs()) {
 		i := slices.IndexFunc(s.epochs, func(e kafka.EpochStart) bool { return e.Epoch == own.GetEpoch() })
