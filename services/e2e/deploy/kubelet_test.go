@@ -181,6 +181,13 @@ func (k *kubelet) prepare(p *pod) (container, error) {
 		for _, item := range v.DownwardAPI.Items {
 			err = errors.Join(err, writeFile(dir+"/"+item.Path, p.field(item.FieldRef), 0o644))
 		}
+		if name := v.Secret.SecretName; name != "" {
+			var secret struct{ Data map[string][]byte }
+			err = errors.Join(err, k.call("GET", "/api/v1/namespaces/"+k.namespace+"/secrets/"+name, nil, &secret))
+			for key, value := range secret.Data {
+				err = errors.Join(err, writeFile(dir+"/"+key, string(value), v.Secret.DefaultMode))
+			}
+		}
 		for _, source := range v.Projected.Sources {
 			for _, item := range source.Secret.Items {
 				value, missing := k.secret(k.namespace, source.Secret.Name, item.Key)

@@ -51,6 +51,7 @@ func TestKubernetes(t *testing.T) {
 	}{
 		{"values", testValues}, {"restart", testRestart}, {"upgrade", testUpgrade}, {"autoscaling", testAutoscaling}, {"resize", testResize},
 		{"lost-volumes", testLostVolumes}, {"large", testLarge}, {"locked-down", testLockedDown}, {"own-certificates", testOwnCertificates},
+		{"mirroring", testMirroring},
 	} {
 		t.Run(s.name, func(t *testing.T) { s.test(t, newRelease(t, c, s.name, images)) })
 	}

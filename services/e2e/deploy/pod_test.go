@@ -28,6 +28,10 @@ type volume struct {
 			FieldRef fieldRef
 		}
 	}
+	Secret struct {
+		SecretName  string
+		DefaultMode os.FileMode
+	}
 	Projected struct {
 		DefaultMode os.FileMode
 		Sources     []struct {
