@@ -141,7 +141,7 @@ $(TOOLS)/browser:
 RELEASES ?= 0981161 c3ba726 e65c55a 5d119d9 9bfbf55
 .PHONY: test-upgrade test-recovery
 test-upgrade: $(RELEASES:%=$(TOOLS)/chancery-%) ## a rolling upgrade from each release and back, under load; two releases at a time
-	printf 'CHANCERY_RELEASED_BINARY=%s\n' $^ | xargs -P 2 -I RELEASE env RELEASE go test -count=1 -run '^TestUpgrade' ./services/e2e
+	printf 'CHANCERY_RELEASED_BINARY=%s\n' $^ | xargs -P 2 -I RELEASE env RELEASE go test -count=1 -run '^TestUpgrade' ./services/e2e ./services/e2e/mirrors
 
 $(TOOLS)/chancery-%:
 	@old=$$(mktemp -d) && trap 'rm -rf $$old' EXIT && git archive -o $$old/source.tar $* && tar -xf $$old/source.tar -C $$old && \
