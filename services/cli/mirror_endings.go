@@ -19,6 +19,8 @@ import (
 type ending struct {
 	mirrorScope
 	execute, noWait, hold bool
+	// missing is set by findMirrors, and says what the link leaves out.
+	missing string
 }
 
 func (n *ending) flags(f *pflag.FlagSet) {
@@ -29,6 +31,9 @@ func (n *ending) flags(f *pflag.FlagSet) {
 // run checks all topics before it changes any, since an application needs all of its topics in one cluster. It returns them as they
 // are afterwards. Those whose end has begun get no change, so that a repeated command only waits.
 func (n *ending) run(ctx context.Context, s *session, mirrors []kafkaadmin.Mirror, change func(*kafkaadmin.Mirror) mirror.Change) ([]kafkaadmin.Mirror, error) {
+	if n.missing != "" {
+		s.say("warning: %s", n.missing)
+	}
 	open := slices.DeleteFunc(slices.Clone(mirrors), func(m kafkaadmin.Mirror) bool { return m.Ended() || m.State == mirror.Sealed })
 	if _, err := s.changeMirrors(ctx, true, open, change); err != nil || !n.execute {
 		return mirrors, err
@@ -68,6 +73,9 @@ const slowEnding = 10 * time.Second
 // findMirrors leaves out the fenced topics that a link or a pattern stands for.
 func (n *ending) findMirrors(ctx context.Context, s *session) ([]kafkaadmin.Mirror, error) {
 	mirrors, err := n.find(ctx, s)
+	if err == nil {
+		n.missing = n.leftOut(ctx, s, mirrors)
+	}
 	mirrors = slices.DeleteFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.State == mirror.Fenced && !slices.Contains(n.topics, m.Name) })
 	if err == nil && len(mirrors) == 0 {
 		err = errors.New("these topics are fenced, and no mirrors: run this command on the cluster that mirrors them")
@@ -94,6 +102,9 @@ func (e Env) mirrorsPromote() *cobra.Command {
 			mirrors, err := n.findMirrors(ctx, s)
 			if err != nil {
 				return err
+			}
+			if n.execute && n.missing != "" && slices.ContainsFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.RefusesClients() }) {
+				return fmt.Errorf("nothing was changed, because %s\nSee 'chancery links describe', or name '*' to promote the others", n.missing)
 			}
 			if err := n.checkLag(ctx, s, mirrors); err != nil {
 				return err

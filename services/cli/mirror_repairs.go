@@ -116,8 +116,9 @@ func (e Env) mirrorsResync() *cobra.Command {
 	var recreate bool
 	return e.buildMirror(&scope, true, command{
 		use: "resync [TOPIC...]", short: "Bring stopped partitions back in line with their source, after a preview", destructive: true,
-		long: "truncate drops the records that the source no longer has. skip keeps all records, and goes on after the gap that the source's\n" +
-			"retention has left. recreate deletes the topic, which is then mirrored again under a new id. " + patternHelp,
+		long: "truncate drops the records that the source no longer has. skip goes on after the gap that the source's retention has left,\n" +
+			"and drops the records before it unless the topic has a retention of its own.\n" +
+			"recreate deletes the topic, which is then mirrored again under a new id. " + patternHelp,
 		examples: []string{"mirrors resync orders", "mirrors resync orders --save dropped.jsonl --execute"},
 		flags: func(f *pflag.FlagSet) {
 			f.BoolVar(&recreate, "recreate", false, "delete the topics and mirror them again, even if less would do")

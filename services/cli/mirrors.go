@@ -81,6 +81,31 @@ func (m *mirrorScope) find(ctx context.Context, s *session) ([]kafkaadmin.Mirror
 	return mirrors, nil
 }
 
+// leftOut returns a sentence if the command is about a whole link, and that link selects topics which are not among its mirrors.
+func (m *mirrorScope) leftOut(ctx context.Context, s *session, mirrors []kafkaadmin.Mirror) string {
+	if m.link == "" || len(m.topics) > 0 {
+		return ""
+	}
+	ctx, cancel := s.step(ctx)
+	defer cancel()
+	link, _, _ := s.admin.Link(ctx, m.link) // Tenants may not see links, and a failover must not depend on the answer.
+	mirrored := map[string]bool{}
+	for _, m := range mirrors {
+		mirrored[m.Name] = true
+	}
+	missing := slices.DeleteFunc(link.Skipped, func(k report.Skipped) bool { return k.Kind != report.SkippedTopic || mirrored[link.Prefix.Add(k.Name)] })
+	if len(missing) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("link %q selects %s that it does not mirror, such as %q: %s", m.link, count(len(missing), "topic"), missing[0].Name, missing[0].Reason)
+}
+
+func (m *mirrorScope) warnLeftOut(ctx context.Context, s *session, mirrors []kafkaadmin.Mirror) {
+	if sentence := m.leftOut(ctx, s, mirrors); sentence != "" {
+		s.say("warning: %s", sentence)
+	}
+}
+
 // mirrorPoll is short, because clients wait while a mirror ends.
 const mirrorPoll = 200 * time.Millisecond
 
@@ -200,9 +225,10 @@ func (e Env) mirrorsList() *cobra.Command {
 				}
 			}
 			mirrors, err := scope.find(ctx, s)
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
+			}
+			switch scope.warnLeftOut(ctx, s, mirrors); {
 			case len(mirrors) == 0:
 				s.note("No mirrors.")
 			case partitions:
@@ -244,6 +270,7 @@ func (e Env) mirrorsVerify() *cobra.Command {
 			if mirrors = slices.DeleteFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.Link == "" }); err == nil && len(mirrors) == 0 {
 				err = errors.New("there is no mirror to verify: see 'chancery mirrors list'")
 			}
+			scope.warnLeftOut(ctx, s, mirrors)
 			var results []verified
 			errs, differences, bar := []error{err}, 0, s.progress()
 			for _, m := range mirrors {

@@ -90,7 +90,7 @@ func (m *Manager) createMirror(q *mirrorRequest, link *mirror.Link, c *mirror.Ch
 	configs := withAccepted(followed, link.Configs, valid)
 	state := &mirror.Topic{
 		State: mirror.Mirroring, SinceMs: m.now.UnixMilli(), Link: link.Name, SourceID: c.SourceID, Followed: followed,
-		Partitions: map[int32]mirror.Partition{},
+		BeganMs: m.now.UnixMilli(), Partitions: map[int32]mirror.Partition{},
 	}
 	topic := kmsg.CreateTopicsRequestTopic{Topic: c.Topic, NumPartitions: c.PartitionCount, ReplicationFactor: cmp.Or(link.ReplicationFactor, -1)}
 	for _, key := range slices.Sorted(maps.Keys(configs)) {

@@ -33,12 +33,15 @@ func (m *Manager) storeLink(link *mirror.Link) []metarecord.Record {
 
 // completeLink checks a link that a client proposes, and sets the fields that are not the client's. old is nil for a new link.
 func (m *Manager) completeLink(link, old *mirror.Link) error {
-	link.Prefix, link.SourceClusterID = "", ""
+	link.Prefix, link.SourceClusterID, link.StartSetMs = "", "", m.now.UnixMilli()
 	if err := link.Check(); err != nil {
 		return err
 	}
 	if old != nil {
 		link.SourceClusterID = old.SourceClusterID
+		if link.StartMs == old.StartMs {
+			link.StartSetMs = old.StartSetMs
+		}
 	}
 	if link.Tenant != "" {
 		t := m.image.Tenants().Named(link.Tenant)
@@ -150,8 +153,7 @@ func (m *Manager) checkNotMirroredAgain(t *metadata.Topic) error {
 	if state == nil {
 		return nil
 	}
-	link := m.image.Mirrors().Link(state.Link)
-	if link == nil || !link.Prefix.Owns(t.Name) {
+	if !m.linkSelects(state.Link, t.Name) {
 		return nil
 	}
 	for _, p := range state.Partitions {
@@ -159,10 +161,16 @@ func (m *Manager) checkNotMirroredAgain(t *metadata.Topic) error {
 			return nil
 		}
 	}
-	matcher, _ := link.Topics.Compile() // It was checked before it was stored.
-	if selected, _ := matcher.Selects(context.Background(), link.Prefix.Cut(t.Name)); !selected {
-		return nil
-	}
 	return errcode.PolicyViolation.Errorf("Link %s would mirror topic '%s' again. Exclude the topic from the link, or delete the link, first.",
-		link.Name, t.Name)
+		state.Link, t.Name)
+}
+
+func (m *Manager) linkSelects(name, topic string) bool {
+	link := m.image.Mirrors().Link(name)
+	if link == nil || !link.Prefix.Owns(topic) {
+		return false
+	}
+	matcher, _ := link.Topics.Compile() // It was checked before it was stored.
+	selected, _ := matcher.Selects(context.Background(), link.Prefix.Cut(topic))
+	return selected
 }

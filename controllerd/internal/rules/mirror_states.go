@@ -247,6 +247,10 @@ func (e *mirrorEdit) recreate(q *mirrorRequest) ([]metarecord.Record, error) {
 	if !e.is(mirror.Mirroring, mirror.Paused) {
 		return nil, e.refuse(mirror.Resync, "a mirror that is not ending")
 	}
+	if !e.m.linkSelects(e.state.Link, e.topic.Name) {
+		return nil, errcode.PolicyViolation.Errorf("Link %s no longer selects topic '%s', and would not mirror it again. Select it first, or delete it.",
+			e.state.Link, e.topic.Name)
+	}
 	if !e.m.settings.Node.Bool("delete.topic.enable") {
 		return nil, errcode.TopicDeletionDisabled.Errorf("Topic '%s' cannot be recreated, because delete.topic.enable is false.", e.topic.Name)
 	}
@@ -384,6 +388,7 @@ func (e *mirrorEdit) reverse(q *mirrorRequest, c *mirror.Change) error {
 		e.state.Partitions[number] = mirror.Partition{CutOffset: p.CutOffset, StartOffset: p.StartOffset}
 	}
 	e.enter(mirror.Mirroring)
+	e.state.BeganMs = e.state.SinceMs
 	e.state.Link, e.state.SourceID, e.state.Fence, e.state.Failover = link.Name, c.SourceID, false, false
 	return nil
 }

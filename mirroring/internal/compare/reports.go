@@ -166,7 +166,7 @@ func (t *topic) pair(number int32) (*Pair, error) {
 	}
 	i := slices.IndexFunc(t.there.Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Partition == number })
 	if i < 0 {
-		return nil, errors.New("the source has no such partition")
+		return nil, errors.New("the source has no such partition: add partitions there until it has as many as this topic")
 	}
 	p := &t.there.Partitions[i]
 	if t.brokers[p.Leader] == nil {
@@ -287,6 +287,8 @@ func (t *topic) compare(ctx context.Context, row *report.Comparison, past *repor
 	promotedAt := int64(-1)
 	if n := int(row.Partition); n < len(past.Copies) && past.Copies[n].End != nil {
 		promotedAt = past.Copies[n].End.Offset
+	} else if past.Link != "" {
+		promotedAt = 0 // The source has added the partition after its mirror had ended.
 	}
 	f, err := pair.Common(ctx, promotedAt)
 	if err != nil {
@@ -294,5 +296,7 @@ func (t *topic) compare(ctx context.Context, row *report.Comparison, past *repor
 	}
 	row.StartOffset, row.EndOffset, row.SourceStart, row.SourceEnd = f.Start, f.End, f.SourceStart, f.SourceEnd
 	row.CommonOffset, row.Unrelated = f.Common, f.Mismatch
+	// The configs of a topic that was never a mirror count as the source's once it is reversed.
+	row.KeepsOlder = t.state.Link != "" && !t.state.FollowsStart(t.cluster.TopicConfigs(t.image, t.here.Name).Resource)
 	return nil
 }

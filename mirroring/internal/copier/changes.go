@@ -25,8 +25,6 @@ func (l *link) change(p *partition, action mirror.Action) {
 	p.busy = true
 	c := mirror.PartitionChange{Number: p.number}
 	switch action {
-	case mirror.ConfirmCut:
-		c.CutOffset = p.state.CutOffset
 	case mirror.StopPartitions:
 		c.Stop = p.stop
 	default:

@@ -380,6 +380,7 @@ func TestCompactionWhileBehind(t *testing.T) {
 					l.write("e")
 				})
 				if c.restarts {
+					w.edit(func() { w.state.SinceMs = time.Now().UnixMilli() }) // It was paused, and is resumed only now.
 					w.restart()
 				}
 				if c.stops {

@@ -107,10 +107,7 @@ func (l *link) followTopic(here *metadata.Topic, state *mirror.Topic) *topic {
 	t.here, t.state = here, state
 	t.partitions = append(t.partitions, make([]*partition, len(here.Partitions)-len(t.partitions))...)
 	configs := l.cluster.TopicConfigs(l.image, here.Name)
-	t.followsStart = true
-	for _, key := range []string{"retention.ms", "retention.bytes", "cleanup.policy"} {
-		t.followsStart = t.followsStart && !state.Overrides(key, configs.Resource)
-	}
+	t.followsStart = state.FollowsStart(configs.Resource)
 	t.cutsUnasked, t.tiered = configs.TopicValue("unclean.leader.election.enable").Bool, configs.TopicValue("remote.storage.enable").Bool
 	if t.tombstoneLife = -1; compare.SourceCompacts(state) {
 		ms, err := strconv.ParseInt(state.Followed["delete.retention.ms"], 10, 64)
@@ -213,8 +210,6 @@ func (l *link) advance(p *partition) {
 	case !p.described:
 		p.busy = true
 		p.leader.undescribed = append(p.leader.undescribed, claim{p, p.generation})
-	case p.state.CutOffset != nil && p.end <= *p.state.CutOffset:
-		l.change(p, mirror.ConfirmCut)
 	case p.stop != nil && settled:
 		l.change(p, mirror.StopPartitions)
 	case p.sourceEpoch >= 0 && int64(p.sourceEpoch)+mirror.MinEpochLead > int64(p.registration.LeaderEpoch) && p.copies:

@@ -2,6 +2,7 @@ package copier
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -84,6 +85,8 @@ func (l *link) obstacle(p *partition) error {
 		return nil
 	case p.leader == nil:
 		return local.ErrNoLeader
+	case p.state.CutOffset != nil && p.described:
+		return errors.New("the log is cut, and the offsets of this cluster's groups are not checked against that yet")
 	case p.topic.noRoom != nil:
 		return p.topic.noRoom
 	case p.broker == nil && l.routing.err != nil:

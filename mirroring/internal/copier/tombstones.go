@@ -21,10 +21,10 @@ func (l *link) suspectTombstones(p *partition) {
 }
 
 // learnTombstones takes the timestamp of the last local batch. What follows it was written later. Copying began no earlier than
-// the topic's state, however old the records are.
+// the mirror, however old the records are.
 func (p *partition) learnTombstones(now time.Time, lastTimestampMs int64) {
 	if p.tombstonesUnknown() && !p.isEmpty() {
-		p.safeSince = time.UnixMilli(min(max(lastTimestampMs, p.topic.state.SinceMs), now.UnixMilli()))
+		p.safeSince = time.UnixMilli(min(max(lastTimestampMs, p.topic.state.BeganMs), now.UnixMilli()))
 	}
 }
 

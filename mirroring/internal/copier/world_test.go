@@ -65,7 +65,7 @@ func inWorld(t *testing.T, partitions int, setup, test func(w *world)) {
 			t: t, changed: make(chan struct{}), appendTime: [2]time.Duration{time.Millisecond, time.Millisecond}, configs: map[string]string{},
 			source:  fakeSource{id: uuid.UUID{7}, down: map[int32]bool{}, hangs: map[int32]bool{}, sessions: map[int32]*fakeSession{}},
 			link:    mirror.Link{Name: "l", SourceClusterID: "source"},
-			state:   mirror.Topic{State: mirror.Mirroring, Link: "l", SinceMs: time.Now().UnixMilli(), Partitions: map[int32]mirror.Partition{}},
+			state:   mirror.Topic{State: mirror.Mirroring, Link: "l", SinceMs: time.Now().UnixMilli(), BeganMs: time.Now().UnixMilli(), Partitions: map[int32]mirror.Partition{}},
 			copiers: map[int32]*Copier{}, stops: map[int32]func(){},
 		}
 		for n := range int32(partitions) {
@@ -212,11 +212,18 @@ func (w *world) Handle(_ context.Context, e *commonv1.Envelope) (*commonv1.Envel
 				w.epochs[change.Number]++
 				w.logs[change.Number].cut(*change.CutOffset)
 			default:
-				p.CutOffset = nil
+				panic("the copier must not ask for " + c.Action)
 			}
 			w.state.Partitions[change.Number] = p
 		}
 	})
+	if c.Action == mirror.Resync {
+		w.edit(func() { // The link's instance confirms the cuts.
+			for _, change := range c.Partitions {
+				delete(w.state.Partitions, change.Number)
+			}
+		})
+	}
 	resp := kmsg.IncrementalAlterConfigsResponse{Version: req.Version, Resources: []kmsg.IncrementalAlterConfigsResponseResource{{ResourceName: topicName}}}
 	return &commonv1.EnvelopeReply{Body: resp.AppendTo(nil)}, nil
 }

@@ -3,7 +3,7 @@ package syncer
 import (
 	"context"
 	"maps"
-	"sync"
+	"slices"
 	"time"
 
 	"chancery.example/chancery.git/mirroring/internal/plan"
@@ -12,45 +12,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/mirror"
 )
 
-// cuts are the offsets at which logs were truncated, until no group is beyond them. It is safe for concurrent use.
-type cuts struct {
-	mu sync.Mutex
-	at offsets
-}
-
-func (c *cuts) add(more offsets) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.at == nil {
-		c.at = offsets{}
-	}
-	for p, offset := range more {
-		if earlier, ok := c.at[p]; !ok || offset < earlier {
-			c.at[p] = offset
-		}
-	}
-}
-
-func (c *cuts) take() offsets {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	taken := c.at
-	c.at = nil
-	return taken
-}
-
-func cutsOf(mirrors plan.Mirrors) offsets {
-	found := offsets{}
-	for name, m := range mirrors {
-		for n, p := range m.Partitions {
-			if p.CutOffset != nil {
-				found[kafka.TopicPartition{Topic: name, Partition: n}] = *p.CutOffset
-			}
-		}
-	}
-	return found
-}
-
 // end opens sealed topics for writes. It has a goroutine of its own and never calls the source, so a failover waits for nothing there.
 func (w *worker) end(ctx context.Context) {
 	var since time.Time
@@ -58,7 +19,7 @@ func (w *worker) end(ctx context.Context) {
 		mirrors := plan.MirrorsOf(w.home.Metadata.Image(), w.first)
 		waitsFor := w.finish(ctx, mirrors.In(mirror.Sealed))
 		w.status.setWaits(mirror.Sealed, waitsFor)
-		if clamped := w.clampToCuts(ctx, mirrors); clamped && len(waitsFor) == 0 {
+		if confirmed := w.confirmCuts(ctx, mirrors.Running()); confirmed && len(waitsFor) == 0 {
 			since, pause = time.Time{}, time.Hour
 			continue
 		}
@@ -69,15 +30,38 @@ func (w *worker) end(ctx context.Context) {
 	}
 }
 
-// clampToCuts keeps groups from skipping the records that replace truncated ones. It reports whether nothing is left to do.
-func (w *worker) clampToCuts(ctx context.Context, mirrors plan.Mirrors) bool {
-	at := w.cuts.take()
-	maps.DeleteFunc(at, func(p kafka.TopicPartition, _ int64) bool { return !mirrors[p.Topic].IsMirror() })
-	if len(at) == 0 || w.home.clamp(ctx, at) == nil {
+// confirmCuts lets truncated partitions copy again, once no group is beyond the cut: it would skip the records that replace the
+// dropped ones. It reports whether nothing is left to do.
+func (w *worker) confirmCuts(ctx context.Context, mirrors plan.Mirrors) bool {
+	cuts, cut := offsets{}, plan.Mirrors{}
+	for name, m := range mirrors {
+		for n, p := range m.Partitions {
+			if p.CutOffset != nil {
+				cuts[kafka.TopicPartition{Topic: name, Partition: n}], cut[name] = *p.CutOffset, m
+			}
+		}
+	}
+	pending := len(cuts)
+	if pending == 0 {
 		return true
 	}
-	w.cuts.add(at)
-	return false
+	ends := w.home.logs(ctx, cut, (*storagev1.MirrorLog).GetEndOffset)
+	maps.DeleteFunc(cuts, func(p kafka.TopicPartition, at int64) bool {
+		end, known := ends[p]
+		return !known || end > at
+	})
+	if len(cuts) == 0 || w.home.clamp(ctx, cuts) != nil {
+		return false
+	}
+	var changes []mirror.Change
+	for name, numbers := range byTopic(slices.Collect(maps.Keys(cuts))) {
+		c := cut[name].Change(mirror.ConfirmCut)
+		for _, n := range numbers {
+			c.Partitions = append(c.Partitions, mirror.PartitionChange{Number: n, Partition: mirror.Partition{CutOffset: cut[name].Partitions[n].CutOffset}})
+		}
+		changes = append(changes, c)
+	}
+	return w.home.changeAll(ctx, changes...) == nil && len(cuts) == pending
 }
 
 // finish takes sealed topics as far as it can, and returns what the others wait for.

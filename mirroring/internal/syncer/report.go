@@ -76,7 +76,7 @@ func (s *Syncer) previewLink(ctx context.Context, link mirror.Link) (rows []repo
 		partitions = append(partitions, plan.PartitionsOf(name, 0, len(topics[name].Epochs))...)
 	}
 	_, unreadable := r.configs(ctx, names)
-	starts, startErr := r.starts(ctx, partitions, link.StartMs)
+	starts, startErr := r.starts(ctx, partitions, link.Start())
 	ends, endErr := r.listOffsets(ctx, partitions, mirror.Latest, storage.ReadUncommitted)
 	own := plan.MirrorsOf(image, &link)
 	for _, name := range names {

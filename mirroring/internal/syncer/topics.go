@@ -66,7 +66,7 @@ func (w *worker) followTopics(ctx context.Context, topics sourceTopics, withConf
 	for _, name := range existing {
 		added = append(added, plan.PartitionsOf(name, len(w.mirrors[name].Local.Partitions), len(topics[name].Epochs))...)
 	}
-	starts, firstErr := w.remote.starts(ctx, first, w.link.StartMs)
+	starts, firstErr := w.remote.starts(ctx, first, w.link.Start())
 	addedStarts, addedErr := w.remote.starts(ctx, added, mirror.Earliest)
 	maps.Copy(starts, addedStarts)
 	startErr := cmp.Or(firstErr, addedErr)

@@ -26,7 +26,6 @@ type worker struct {
 	status status
 	// wake is for the goroutine that runs follow, and wakeEnd for the one that runs end.
 	wake, wakeEnd signal
-	cuts          cuts
 	// notified belongs to the caller of notify.
 	notified *metadata.Mirrors
 
@@ -67,7 +66,6 @@ func startWorker(ctx context.Context, s *Syncer, link *mirror.Link, running *syn
 func (w *worker) notify(image *metadata.Image) {
 	if image.Mirrors() != w.notified {
 		w.notified = image.Mirrors()
-		w.cuts.add(cutsOf(plan.MirrorsOf(image, w.first)))
 		w.wake.send()
 		w.wakeEnd.send()
 	}

@@ -19,7 +19,7 @@ const (
 	Continue Remedy = "continue"
 	// Truncate drops the records that the source does not have.
 	Truncate Remedy = "truncate"
-	// Skip keeps the local records, and goes on after a gap.
+	// Skip goes on after a gap. The records before it are dropped if the log's start follows the source's.
 	Skip Remedy = "skip"
 	// Recreate deletes the topic, which the link then mirrors from its start.
 	Recreate Remedy = "recreate"
@@ -131,6 +131,9 @@ func (p *RepairPlan) align(c report.Comparison) {
 	change := mirror.PartitionChange{Number: c.Partition}
 	if repair.Skipped > 0 {
 		repair.Remedy, change.StartOffset = Skip, next
+		if !c.KeepsOlder {
+			repair.DropFrom = min(c.StartOffset, c.CommonOffset)
+		}
 	}
 	if c.CommonOffset < c.EndOffset {
 		repair.Remedy = Truncate

@@ -45,8 +45,9 @@ func TestPlanResync(t *testing.T) {
 		want string
 	}{
 		{mirror.Diverged, compared(6, 0), false, "0 truncate 6-10 0 24; cut 6, start 0"},
-		{mirror.Diverged, compared(6, 8), false, "0 truncate 6-10 2 22; cut 6, start 8"},
-		{mirror.Overtaken, compared(10, 20), false, "0 skip 10-10 10 10; cut -1, start 20"},
+		{mirror.Diverged, compared(6, 8), false, "0 truncate 2-10 2 22; cut 6, start 8"},
+		{mirror.Overtaken, compared(10, 20), false, "0 skip 2-10 10 10; cut -1, start 20"},
+		{mirror.Overtaken, report.Comparison{EndOffset: 4, CommonOffset: 4, SourceStart: 6, KeepsOlder: true}, false, "0 skip 4-4 2 0; cut -1, start 6"},
 		{mirror.Unreadable, compared(10, 0), false, "0 continue 10-10 0 20; cut -1, start 0"},
 		{mirror.Compacted, compared(10, 0), false, "0 recreate 2-10 0 30; 1 recreate 2-10 0 30"},
 		{mirror.Overtaken, compared(10, 20), true, "0 recreate 2-10 0 10; 1 recreate 2-10 0 30"},

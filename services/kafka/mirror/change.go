@@ -53,7 +53,7 @@ const (
 	RaiseEpochs Action = "raise-epochs"
 	// StopPartitions takes the partitions' Stop.
 	StopPartitions Action = "stop"
-	// ConfirmCut clears the CutOffset of the listed partitions, whose leaders have truncated.
+	// ConfirmCut clears the CutOffset of the listed partitions, whose leaders have truncated and whose groups are not beyond it.
 	ConfirmCut Action = "confirm-cut"
 	// Seal ends the copying of a promotion. It takes the partitions' SourceEpoch.
 	Seal Action = "seal"

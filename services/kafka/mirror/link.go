@@ -35,6 +35,8 @@ type Link struct {
 
 	// Prefix is the tenant's, and is set by the controller.
 	Prefix tenant.Prefix `json:"prefix,omitempty"`
+	// StartSetMs is when StartMs got its value, and is set by the controller.
+	StartSetMs int64 `json:"start_set_ms,omitempty"`
 	// SourceClusterID is recorded at the first contact. The link stops if another cluster answers.
 	SourceClusterID string `json:"source_cluster_id,omitempty"`
 }
@@ -44,6 +46,15 @@ const (
 	Earliest int64 = -2
 	Latest   int64 = -1
 )
+
+// Start returns Earliest, or the time at which new mirror topics begin. Latest means the end at the time when it was asked for, or a
+// topic that is found later would lose its first records.
+func (l *Link) Start() int64 {
+	if l.StartMs == Latest && l.StartSetMs > 0 {
+		return l.StartSetMs
+	}
+	return l.StartMs
+}
 
 // Selection has regular expressions that must match a whole name. It selects what matches one of Include and none of Exclude.
 type Selection struct {

@@ -42,6 +42,8 @@ type Topic struct {
 	State State `json:"state"`
 	// SinceMs is when the state began.
 	SinceMs int64 `json:"since_ms"`
+	// BeganMs is when the topic last became a mirror.
+	BeganMs int64 `json:"began_ms,omitempty"`
 	// Link is empty for a fenced topic that was never a mirror. A link that is deleted leaves only topics whose mirror has ended.
 	Link string `json:"link,omitempty"`
 	// SourceID is the topic's id at the source; empty before Kafka 2.8. The topic's name there is the local one without the prefix.
@@ -76,6 +78,11 @@ func (t *Topic) Overrides(key string, local map[string]string) bool {
 	}
 	followed, ok := t.Followed[key]
 	return !ok || value != followed || slices.Contains(t.Overridden, key)
+}
+
+// FollowsStart reports whether the log's start moves with the source's. local has the topic's own configs.
+func (t *Topic) FollowsStart(local map[string]string) bool {
+	return !slices.ContainsFunc([]string{"retention.ms", "retention.bytes", "cleanup.policy"}, func(key string) bool { return t.Overrides(key, local) })
 }
 
 // Copies reports whether a partition takes mirrored appends.

@@ -151,6 +151,8 @@ type Comparison struct {
 	SourceEnd   int64  `json:"source_end"`
 	// CommonOffset is where the logs part; EndOffset if the source has everything that is here.
 	CommonOffset int64 `json:"common_offset"`
+	// KeepsOlder says that the records below SourceStart stay when copying goes on, because the topic has its own retention.
+	KeepsOlder bool `json:"keeps_older,omitempty"`
 	// Unrelated says why the source's topic is not a continuation of this one.
 	Unrelated string `json:"unrelated,omitempty"`
 	// Error says why the logs could not be compared.

@@ -1,0 +1,123 @@
+package mirrors
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/report"
+)
+
+func (c *cluster) wantSaved(file string, want int) {
+	c.t.Helper()
+	if saved, err := os.ReadFile(filepath.Join(c.shell.Dir, file)); strings.Count(string(saved), "\n") != want {
+		c.t.Errorf("the saved records are %q (%v), want %d", saved, err, want)
+	}
+}
+
+func TestResyncSavesWhatTheSourcesStartRemoves(t *testing.T) {
+	t.Parallel()
+	source, here := startOne(t, nil), startOne(t, nil)
+	source.createTopic("orders", 1)
+	source.write("orders", 0, "a", "b", "c")
+	here.run("links create old --source %s --topics orders", source.address)
+	here.awaitCopy(source, "orders")
+	here.run("mirrors pause orders")
+	source.write("orders", 0, "d", "e")
+	source.write("orders", 0, "f")
+	source.deleteBelow("orders", 5)
+	here.run("mirrors resume orders")
+	here.awaitStop("orders", mirror.Overtaken, "the offsets 3 to 4")
+	here.run("mirrors resync orders --save dropped --execute")
+	here.awaitStart("orders", 5)
+	here.wantSaved("dropped", 3)
+}
+
+func TestALinkFromTheEndMissesNothingOfLaterTopics(t *testing.T) {
+	t.Parallel()
+	source, here := startOne(t, nil), startOne(t, nil)
+	source.createTopic("early", 1)
+	source.write("early", 0, "old")
+	here.run("links create old --source %s --topics early --from end", source.address)
+	here.awaitCopy(source, "early")
+	source.write("early", 0, "new")
+	source.createTopic("late", 1)
+	source.write("late", 0, "first")
+	here.run("links alter old --topics early --topics late") // as if the link found the topic only now
+	here.awaitCopy(source, "early", "late")
+	here.wantValues("late", "first")
+
+	here.run("mirrors resync early --recreate --discard --execute")
+	here.awaitMirror("early", "to be mirrored again", func(m report.Mirror) bool { return m.TopicID != m.SourceID })
+	here.awaitCopy(source, "early")
+	here.wantValues("early", "new")
+}
+
+func TestALinkIsNotPromotedInPart(t *testing.T) {
+	t.Parallel()
+	source, here := startOne(t, nil), startOne(t, nil)
+	for _, topic := range []string{"orders", "taken", "excluded"} {
+		source.createTopic(topic, 1)
+	}
+	here.createTopic("taken", 1)
+	here.run("links create old --source %s --topics '.*'", source.address)
+	here.awaitSkipped("old", report.SkippedTopic, "taken", "exists here")
+	here.awaitCopy(source, "orders", "excluded")
+	here.refuses("mirrors promote --link old --execute", `"taken"`)
+	for _, command := range []string{"list --wait", "verify", "promote", "failover"} {
+		if out := here.run("mirrors %s --link old", command); !strings.Contains(out, `"taken"`) {
+			t.Errorf("%s does not name the topic that is left out:\n%s", command, out)
+		}
+	}
+	here.run("links alter old --exclude-topics excluded")
+	here.refuses("mirrors resync excluded --recreate --discard --execute", "no longer selects")
+	here.run("mirrors promote '*' --link old --execute")
+}
+
+func TestReversalWithPartitionsThatWereAddedOnBothSides(t *testing.T) {
+	t.Parallel()
+	a, b := startOne(t, nil), startOne(t, nil)
+	a.createTopic("orders", 1)
+	a.write("orders", 0, "first")
+	b.run("links create a --source %s --topics orders", a.address)
+	b.awaitCopy(a, "orders")
+	b.run("mirrors failover orders --execute")
+	a.run("topics add-partitions orders --total 2")
+	a.run("produce orders:1 surplus")
+	a.run("links create b --source %s --topics orders", b.address)
+	a.refuses("mirrors reverse orders --link b", "add partitions there")
+	b.run("topics add-partitions orders --total 3")
+	b.run("produce orders:1 x y")
+	a.run("mirrors reverse orders --link b --save surplus --execute")
+	a.wantSaved("surplus", 1)
+	a.awaitCopy(b, "orders")
+	a.run("mirrors verify orders")
+}
+
+func TestGroupsAreMovedBackToACutThoughTheInstanceDies(t *testing.T) {
+	t.Parallel()
+	a, b := startProcesses(t, small), startOne(t, nil)
+	a.createTopic("orders", 1)
+	a.write("orders", 0, "first")
+	b.run("links create a --source %s --topics orders", a.address)
+	b.awaitCopy(a, "orders")
+	b.run("mirrors failover orders --execute")
+	a.write("orders", 0, "surplus", "surplus")
+	a.commitOffset("only-at-a", "orders", 3, "")
+	b.write("orders", 0, "x", "y", "z")
+	a.run("links create b --source %s --topics orders", b.address)
+
+	a.playground.Stop("coordinator-1")
+	a.run("mirrors reverse orders --link b --discard --execute")
+	a.awaitMirror("orders", "to be cut", func(m report.Mirror) bool { return m.Copies[0].EndOffset == 1 || m.Copies[0].EndOffset == 4 })
+	a.awaitRounds("b")
+	a.playground.Stop("mirroring-1")
+	a.playground.Start("coordinator-1")
+	a.playground.Start("mirroring-1")
+	a.awaitCopy(b, "orders")
+	if got := a.committed("only-at-a", "orders").At; got != 1 {
+		t.Errorf("the group is at %d, want it moved back to the cut, 1", got)
+	}
+}
