@@ -169,6 +169,9 @@ func (e Env) mirrorsFailover() *cobra.Command {
 				defer s.note("What the source had until %s ago is here. Later writes may be missing even where NOT-COPIED is 0.", estimate(lagSeconds))
 			}
 			losses := slices.Concat(mapped(mirrors, func(m kafkaadmin.Mirror) []kafkaadmin.Loss { return m.Losses() })...)
+			if slices.ContainsFunc(losses, func(l kafkaadmin.Loss) bool { return l.NotCopied == nil || *l.NotCopied > 0 }) {
+				defer s.note("If a mirror has never caught up, groups may have no offsets here. They skip records unless they have auto.offset.reset=earliest.")
+			}
 			aborted := table{header: "PARTITION ABORTED-PRODUCER FIRST-OFFSET"}
 			for _, l := range losses {
 				for _, t := range l.Aborted {
