@@ -3,6 +3,7 @@ package mirror
 import (
 	"encoding/json"
 	"fmt"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -89,20 +90,27 @@ type PartitionChange struct {
 	Partition
 }
 
-// ChangeKey is the only key of a resource in a request. It has the JSON of the Change.
+// ChangeKey is the only key of a resource in a request. It has the JSON of the Change. Kafka's strings end at MaxValueBytes, which a
+// few hundred partitions reach, so the key is repeated with each further piece.
 const ChangeKey = "change"
 
 // Request returns the request for changes, each of which succeeds or fails by itself. The response has them in the same order. A
 // topic or a link may appear only once.
 func Request(validateOnly bool, changes ...Change) *kmsg.IncrementalAlterConfigsRequest {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	req.Version, req.ValidateOnly = 1, validateOnly // Version 0 limits a value to 32 KiB.
+	req.Version, req.ValidateOnly = 1, validateOnly
 	for _, c := range changes {
 		text, _ := json.Marshal(c) // It holds only strings and integers.
-		req.Resources = append(req.Resources, kmsg.IncrementalAlterConfigsRequestResource{
-			ResourceType: ResourceType, ResourceName: c.Topic,
-			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: ChangeKey, Value: new(string(text))}},
-		})
+		r := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: ResourceType, ResourceName: c.Topic}
+		for len(text) > 0 {
+			n := min(len(text), MaxValueBytes)
+			for n < len(text) && !utf8.RuneStart(text[n]) {
+				n--
+			}
+			r.Configs = append(r.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: ChangeKey, Value: new(string(text[:n]))})
+			text = text[n:]
+		}
+		req.Resources = append(req.Resources, r)
 	}
 	return req
 }

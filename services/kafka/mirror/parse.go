@@ -50,10 +50,14 @@ func IsChange(req *kmsg.IncrementalAlterConfigsRequest) bool {
 // ParseChange decodes one resource of a Request and checks its form. LinkName is then set if Link is.
 func ParseChange(r *kmsg.IncrementalAlterConfigsRequestResource) (Change, error) {
 	var c Change
-	if len(r.Configs) != 1 || r.Configs[0].Name != ChangeKey || r.Configs[0].Op != kmsg.IncrementalAlterConfigOpSet || r.Configs[0].Value == nil {
-		return c, errcode.InvalidRequest.Errorf("A change of a link or a mirror must set the one config %q.", ChangeKey)
+	var text []byte
+	for _, piece := range r.Configs {
+		if piece.Name != ChangeKey || piece.Op != kmsg.IncrementalAlterConfigOpSet || piece.Value == nil {
+			return c, errcode.InvalidRequest.Errorf("A change of a link or a mirror must set the one config %q.", ChangeKey)
+		}
+		text = append(text, *piece.Value...)
 	}
-	if err := json.Unmarshal([]byte(*r.Configs[0].Value), &c); err != nil {
+	if err := json.Unmarshal(text, &c); err != nil {
 		return Change{}, errcode.InvalidRequest.Errorf("The change is malformed: %.200s.", err.Error())
 	}
 	c.Topic = r.ResourceName

@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -81,4 +82,20 @@ func FuzzParseChange(f *testing.F) {
 			t.Fatalf("got %+v and %v, want %+v again", again, err, c)
 		}
 	})
+}
+
+func TestALargeChangeFitsKafkasStrings(t *testing.T) {
+	want := Change{Action: StopPartitions, Topic: "orders"}
+	for n := range int32(2000) {
+		want.Partitions = append(want.Partitions, PartitionChange{Number: n, Partition: Partition{Stop: &Stop{Detail: strings.Repeat("€", 40)}}})
+	}
+	resource := Request(false, want).Resources[0]
+	for _, c := range resource.Configs {
+		if len(*c.Value) > MaxValueBytes || !utf8.ValidString(*c.Value) {
+			t.Errorf("a value has %d bytes, want at most %d of UTF-8", len(*c.Value), MaxValueBytes)
+		}
+	}
+	if got, err := ParseChange(&resource); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %d partitions (%v), want the change with %d", len(got.Partitions), err, len(want.Partitions))
+	}
 }
