@@ -20,16 +20,13 @@ const (
 const commitGroupNotFound = 9
 
 func (m *Machine) commitOffsets(now time.Time, c *CommitOffsets, out *Effects) CommitReply {
-	switch code, accepted := m.checkMirroredCommit(now, c); {
-	case code != errcode.None:
+	code, accepted := m.checkMirroredCommit(now, c)
+	if code != errcode.None {
 		return CommitReply{Code: code}
-	case accepted:
-		anonymous := *c
-		anonymous.Generation, c = -1, &anonymous
 	}
 	g := m.find(c.Group)
 	if g == nil {
-		if c.Generation >= 0 {
+		if c.Generation >= 0 && !accepted {
 			if c.APIVersion >= commitGroupNotFound {
 				return CommitReply{Code: errcode.GroupIdNotFound}
 			}
@@ -38,8 +35,10 @@ func (m *Machine) commitOffsets(now time.Time, c *CommitOffsets, out *Effects) C
 		// A commit from a non-member creates a simple group, which only holds offsets.
 		g = m.create(now, c.Group)
 	}
-	if code := m.validateCommitTo(now, g, c); code != errcode.None {
-		return CommitReply{Code: code}
+	if !accepted {
+		if code := m.validateCommitTo(now, g, c); code != errcode.None {
+			return CommitReply{Code: code}
+		}
 	}
 	if batchOverhead+commitBytes(c) > m.config.MaxBatchBytes {
 		return CommitReply{Code: errcode.UnknownServerError}

@@ -26,6 +26,9 @@ type consumerGroup struct {
 
 // consumerHeartbeat answers a ConsumerGroupHeartbeat.
 func (m *Machine) consumerHeartbeat(now time.Time, hb *ConsumerHeartbeat, out *Effects) (*kmsg.ConsumerGroupHeartbeatResponse, error) {
+	if resp, err := m.handOver(now, hb.Request); resp != nil || err != nil {
+		return resp, err
+	}
 	if err := m.checkCutover(hb.Request.Group, hb.Request.MemberEpoch, consumerInterest(hb.Request)); err != nil {
 		return nil, err
 	}

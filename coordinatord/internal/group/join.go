@@ -293,7 +293,7 @@ func (m *Machine) prepareRebalance(now time.Time, g *Group, reason string, out *
 	m.config.Logger.Info("group rebalances", "group", g.id, "reason", reason,
 		"generation", int(g.generation), "members", len(g.members))
 	if initial {
-		delay := m.config.InitialRebalanceDelay
+		delay := max(m.config.InitialRebalanceDelay, min(m.handoverLeft(now, g.id), g.rebalanceTimeout()))
 		m.delayInitial(now, g, delay, max(g.rebalanceTimeout()-delay, 0))
 		return
 	}

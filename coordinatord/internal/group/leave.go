@@ -7,8 +7,8 @@ import (
 )
 
 func (m *Machine) heartbeat(now time.Time, c *Heartbeat) errcode.Code {
-	if m.mayBeFollowed(c.Group) && m.mustWait(c.Group, interest{}) {
-		return errcode.None // A member of the source's group keeps its partitions until it can commit here.
+	if code, ok := m.heartbeatOfSource(now, c); ok {
+		return code
 	}
 	if consumers, ok := m.find(c.Group).(*consumerGroup); ok {
 		return m.heartbeatConsumer(now, consumers, c)

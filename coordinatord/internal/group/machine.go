@@ -39,7 +39,11 @@ type Machine struct {
 
 // slot is a group by both views: the newest one, by which commands are decided, and the durable one, which clients
 // read. They differ while the group's creation, conversion or deletion is in progress. Only the newest one has alarms.
-type slot struct{ newest, durable anyGroup }
+type slot struct {
+	newest, durable anyGroup
+	// arriving is set once a member of the group in a link's source has sent a request here. It is not in the log.
+	arriving bool
+}
 
 // New creates an empty machine.
 func New(c Config) *Machine {

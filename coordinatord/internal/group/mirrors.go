@@ -16,9 +16,6 @@ import (
 // This file has what groups do when a mirror ends. They are decided here, with the membership, so that no member can join between
 // the check and the mirroring service's commit.
 
-// cutoverGrace is how long after a promotion the members of the source's group can commit here before they rejoin.
-const cutoverGrace = 5 * time.Minute
-
 // linkMatcher is the compiled Groups of one version of a link.
 type linkMatcher struct {
 	link    *mirror.Link
@@ -128,11 +125,15 @@ func (m *Machine) checkCutover(group string, epoch int32, i interest) error {
 	switch {
 	case epoch < membership.JoinEpoch || !m.mayBeFollowed(group):
 	case m.mustWait(group, i):
-		return errcode.CoordinatorLoadInProgress.Errorf("Group %s waits for its offsets, because the mirror of one of its topics is ending.", group)
+		return errAwaitsOffsets(group)
 	case epoch > membership.JoinEpoch && m.hasFollowingLink(group):
 		return errcode.UnknownMemberId.Errorf("Group %s has no members in this cluster. Join it again.", group)
 	}
 	return nil
+}
+
+func errAwaitsOffsets(group string) error {
+	return errcode.CoordinatorLoadInProgress.Errorf("Group %s waits for its offsets, because the mirror of one of its topics is ending.", group)
 }
 
 func (m *Machine) hasFollowingLink(group string) bool {
@@ -155,8 +156,11 @@ func streamsInterest(req *kmsg.StreamsGroupHeartbeatRequest) (i interest) {
 // checkMirroredCommit returns the code for a whole commit that must wait, or that comes from a member of the source's group.
 // Accepted is true if it can be written without being a member's.
 func (m *Machine) checkMirroredCommit(now time.Time, c *CommitOffsets) (code errcode.Code, accepted bool) {
-	if c.Mirrored || !m.mayBeFollowed(c.Group) {
+	if c.Mirrored || !m.mayBeFollowed(c.Group) && (c.Generation < 0 || !m.mayBeOfSource(c.Group, c.MemberID)) {
 		return errcode.None, false
+	}
+	if c.Generation >= 0 {
+		m.noteArrival(c.Group)
 	}
 	// Such a member has read the same records at the same offsets, so its progress is worth keeping. After a failover it may be
 	// beyond the end of the log.
@@ -166,8 +170,7 @@ func (m *Machine) checkMirroredCommit(now time.Time, c *CommitOffsets) (code err
 		if m.awaitsOffsets(c.Group, state) {
 			return errcode.CoordinatorLoadInProgress, false
 		}
-		carriesOn = carriesOn && state != nil && state.State == mirror.Promoted && now.Sub(time.UnixMilli(state.SinceMs)) < cutoverGrace &&
-			(old == nil || old.Offset.Offset <= o.Offset) && m.follows(m.image.Mirrors().Link(state.Link), c.Group)
+		carriesOn = carriesOn && m.sincePromotion(now, c.Group, state) < cutoverGrace && (old == nil || old.Offset.Offset <= o.Offset)
 	}
 	if !carriesOn && c.Generation >= 0 && m.find(c.Group) == nil && m.hasFollowingLink(c.Group) {
 		return errcode.UnknownMemberId, false
@@ -204,7 +207,7 @@ func (m *Machine) checkMirroredShareOffsets(c *AlterShareOffsets) error {
 		case c.Mirrored && state != nil && !state.IsReadOnly():
 			return errcode.PolicyViolation.Errorf("The mirror of the topic with the id %s has ended.", e.TopicID)
 		case !c.Mirrored && m.mayBeFollowed(c.Group) && m.awaitsOffsets(c.Group, state):
-			return errcode.CoordinatorLoadInProgress.Errorf("Group %s waits for its offsets, because the mirror of one of its topics is ending.", c.Group)
+			return errAwaitsOffsets(c.Group)
 		}
 	}
 	return nil

@@ -82,6 +82,8 @@ func TestFollowedGroupsWaitForAPromotion(t *testing.T) {
 		c.code("a join of a group with offsets there", c.joinFor("app", "b"), wait)
 		c.code("a join by pattern", c.beatFor("app-new", 0, new("a.*")), wait)
 		c.code("the heartbeat of the source's member", c.beatFor("app", 7, nil), wait)
+		c.code("one that comes before the group's offsets", c.beatFor("app-new", 7, nil), wait)
+		c.code("a classic one that does", send[*kmsg.HeartbeatResponse](c, 3, heartbeatRequest("app-new", "m", 7)).ErrorCode, errcode.None)
 		c.code("its classic heartbeat", send[*kmsg.HeartbeatResponse](c, 3, heartbeatRequest("app", "m", 7)).ErrorCode, errcode.None)
 
 		c.code("a fetch of a group with members", send[*kmsg.OffsetFetchResponse](c, 7, fetchRequest("app-local", place{topic: "a"})).ErrorCode, errcode.None)
@@ -93,6 +95,7 @@ func TestFollowedGroupsWaitForAPromotion(t *testing.T) {
 		if got := fetched(c, 7, send[*kmsg.OffsetFetchResponse](c, 7, fetchRequest("app", place{topic: "a"}))).Offset; got != 5 {
 			t.Errorf("got the offset %d, want 5", got)
 		}
+		c.now = c.now.Add(time.Minute) // The members of the source's group have had their time.
 		c.code("a join afterwards", c.joinFor("app", "a"), errcode.None)
 	}
 }
@@ -109,6 +112,45 @@ func TestMembersOfTheSourcesGroupCarryOn(t *testing.T) {
 	c.code("a commit much later", c.commitAs("User:a", "app-3", 7, "a", 10), errcode.UnknownMemberId)
 	c.enter(mirror.FailedOver)
 	c.code("a commit after a failover", c.commitAs("User:a", "app-3", 7, "a", 10), errcode.UnknownMemberId)
+}
+
+func TestMembersOfTheSourcesGroupCommitBeforeAnyGetsPartitions(t *testing.T) {
+	arrive := func() *cluster {
+		c := newCluster(t)
+		c.enter(mirror.Sealed)
+		c.code("the service's commit", c.commitAs("", "app", -1, "a", 5), errcode.None)
+		c.enter(mirror.Promoted)
+		return c
+	}
+	join := func(c *cluster) int16 {
+		req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
+		req.Group, req.MemberID, req.RebalanceTimeoutMillis = "app", "m", 1000
+		req.Topics, req.SubscribedTopicNames = []kmsg.ConsumerGroupHeartbeatRequestTopic{}, []string{"a"}
+		return send[*kmsg.ConsumerGroupHeartbeatResponse](c, 1, req).ErrorCode
+	}
+	classicBeat := func(c *cluster) int16 {
+		return send[*kmsg.HeartbeatResponse](c, 3, heartbeatRequest("app", "of-the-source", 7)).ErrorCode
+	}
+	c := arrive()
+	c.code("a classic heartbeat", classicBeat(c), errcode.RebalanceInProgress)
+	c.now = c.now.Add(time.Hour)
+	c.code("one much later", classicBeat(c), errcode.UnknownMemberId)
+
+	c = arrive()
+	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
+	req.Group, req.MemberID, req.MemberEpoch, req.RebalanceTimeoutMillis = "app", "m", 7, -1
+	if resp := send[*kmsg.ConsumerGroupHeartbeatResponse](c, 1, req); resp.ErrorCode != 0 || resp.MemberEpoch != 7 || resp.Assignment == nil || len(resp.Assignment.Topics) > 0 {
+		t.Errorf("got %+v, want the same epoch and an empty assignment", resp)
+	}
+	c.code("a heartbeat without partitions", c.beatFor("app", 7, nil), errcode.UnknownMemberId)
+	c.code("the first join", join(c), wait)
+	c.code("the commit of a slower member", c.commitAs("User:a", "app", 7, "a", 9), errcode.None)
+	c.now = c.now.Add(10 * time.Second)
+	c.code("a join after the handover", join(c), errcode.None)
+	c.code("a commit after the handover", c.commitAs("User:a", "app", 7, "a", 10), errcode.UnknownMemberId)
+
+	c = arrive()
+	c.code("a join of a group that was not running", join(c), errcode.None)
 }
 
 func TestOffsetsInAFencedTopicComeToAStandstill(t *testing.T) {

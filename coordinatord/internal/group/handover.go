@@ -1,0 +1,109 @@
+package group
+
+import (
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/coordinatord/internal/membership"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/mirror"
+)
+
+// This file moves the running members of a source's group here after a promotion. A client that is told that it is unknown drops
+// its partitions without a commit. So each is first asked to give them up, and none is assigned until all have had time for that.
+
+const (
+	// cutoverGrace is how long after a promotion the members of the source's group can commit here before they rejoin.
+	cutoverGrace = 5 * time.Minute
+	// handoverTime is how long after a promotion the first assignment waits for them: twice the longest default heartbeat interval.
+	handoverTime = 10 * time.Second
+	// handoverHeartbeat is their heartbeat interval meanwhile.
+	handoverHeartbeat = time.Second
+)
+
+// sincePromotion is at most cutoverGrace, which it also is for a topic that was not promoted or whose link does not follow the group.
+func (m *Machine) sincePromotion(now time.Time, group string, state *mirror.Topic) time.Duration {
+	if state == nil || state.State != mirror.Promoted || !m.follows(m.image.Mirrors().Link(state.Link), group) {
+		return cutoverGrace
+	}
+	return min(max(now.Sub(time.UnixMilli(state.SinceMs)), 0), cutoverGrace)
+}
+
+// sinceLastPromotion looks at the topics in which a group has offsets.
+func (m *Machine) sinceLastPromotion(now time.Time, group string) time.Duration {
+	since := cutoverGrace
+	for key := range m.offsets.AllNewest(group) {
+		since = min(since, m.sincePromotion(now, group, m.mirrorOf(key.Topic)))
+	}
+	return since
+}
+
+// mayBeOfSource reports whether a member is unknown to a group in which nobody has partitions yet.
+func (m *Machine) mayBeOfSource(group, member string) bool {
+	if g, ok := m.find(group).(*Group); ok && g.state == preparingRebalance && g.previous == empty {
+		return m.image.Mirrors() != nil && g.members[member] == nil
+	}
+	return m.mayBeFollowed(group)
+}
+
+// memberMustWait is mustWait for a heartbeat, which need not name the topics. Until a group's first offsets have come, it may read any.
+func (m *Machine) memberMustWait(group string, i interest) bool {
+	i.pattern = i.pattern || m.find(group) == nil
+	return m.mustWait(group, i)
+}
+
+func (m *Machine) noteArrival(group string) {
+	if s := m.groups[group]; s != nil {
+		s.arriving = true
+	}
+}
+
+// handoverLeft is how much longer a group's first assignment must wait. A group whose members were all restarted does not wait.
+func (m *Machine) handoverLeft(now time.Time, group string) time.Duration {
+	if s := m.groups[group]; s == nil || !s.arriving {
+		return 0
+	}
+	return max(handoverTime-m.sinceLastPromotion(now, group), 0)
+}
+
+// heartbeatOfSource answers a classic member of the source's group. It keeps its partitions until it can commit here.
+func (m *Machine) heartbeatOfSource(now time.Time, c *Heartbeat) (code errcode.Code, ok bool) {
+	if !m.mayBeOfSource(c.Group, c.MemberID) {
+		return errcode.None, false
+	}
+	m.noteArrival(c.Group)
+	if m.mayBeFollowed(c.Group) && m.memberMustWait(c.Group, interest{}) {
+		return errcode.None, true
+	}
+	return errcode.RebalanceInProgress, m.sinceLastPromotion(now, c.Group) < cutoverGrace
+}
+
+// handOver sends a member of the source's consumer group an empty assignment until it reports that it has no partitions, and makes
+// joins wait for the other members. It returns nothing for any other heartbeat.
+func (m *Machine) handOver(now time.Time, req *kmsg.ConsumerGroupHeartbeatRequest) (*kmsg.ConsumerGroupHeartbeatResponse, error) {
+	if req.MemberEpoch < membership.JoinEpoch || !m.mayBeFollowed(req.Group) {
+		return nil, nil
+	}
+	if req.MemberEpoch == membership.JoinEpoch {
+		if m.handoverLeft(now, req.Group) > 0 {
+			return nil, errcode.CoordinatorLoadInProgress.Errorf("Group %s waits for its members from the source of a mirror to commit.", req.Group)
+		}
+		return nil, nil
+	}
+	m.noteArrival(req.Group)
+	if m.memberMustWait(req.Group, consumerInterest(req)) {
+		return nil, errAwaitsOffsets(req.Group)
+	}
+	released := req.Topics != nil
+	for _, t := range req.Topics {
+		released = released && len(t.Partitions) == 0
+	}
+	if released || m.sinceLastPromotion(now, req.Group) >= cutoverGrace {
+		return nil, nil
+	}
+	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
+	resp.MemberID, resp.MemberEpoch, resp.HeartbeatIntervalMillis = &req.MemberID, req.MemberEpoch, int32(handoverHeartbeat.Milliseconds())
+	resp.Assignment = &kmsg.ConsumerGroupHeartbeatResponseAssignment{Topics: []kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic{}}
+	return resp, nil
+}
