@@ -61,7 +61,7 @@ func (m *Machine) appendOffsets(now time.Time, c *CommitOffsets, like Record, ex
 			codes[i] = errcode.OffsetMetadataTooLarge
 			continue
 		}
-		if codes[i] = m.checkMirroredOffset(now, c, o); codes[i] != errcode.None {
+		if codes[i] = m.checkMirroredOffset(now, c, o); codes[i] != errcode.None || m.isOvertaken(c, o) {
 			continue
 		}
 		// Each value is allocated alone: one that is not replaced must not keep the others of its commit alive.

@@ -59,6 +59,15 @@ func (m *Machine) noteArrival(group string) {
 	}
 }
 
+// isOvertaken reports whether the mirroring service's offset is older than one that a member has committed here during a promotion.
+func (m *Machine) isOvertaken(c *CommitOffsets, o *OffsetToCommit) bool {
+	if !c.Mirrored {
+		return false
+	}
+	s, state, old := m.groups[c.Group], m.mirrorOf(o.Key.Topic), m.offsets.Newest(c.Group, o.Key)
+	return s != nil && s.arriving && state != nil && state.State == mirror.Promoting && old != nil && old.Offset.Offset > o.Offset
+}
+
 // handoverLeft is how much longer a group's first assignment must wait. A group whose members were all restarted does not wait.
 func (m *Machine) handoverLeft(now time.Time, group string) time.Duration {
 	if s := m.groups[group]; s == nil || !s.arriving {

@@ -163,14 +163,18 @@ func (m *Machine) checkMirroredCommit(now time.Time, c *CommitOffsets) (code err
 		m.noteArrival(c.Group)
 	}
 	// Such a member has read the same records at the same offsets, so its progress is worth keeping. After a failover it may be
-	// beyond the end of the log.
-	carriesOn := c.Generation >= 0 && !isShareGroup(m.find(c.Group))
+	// beyond the end of the log. It cannot wait for the promotion: a Java group's leader rejoins as soon as it notices the new
+	// cluster, and tries its last commit only once.
+	carriesOn, waits := c.Generation >= 0 && !isShareGroup(m.find(c.Group)), false
 	for _, o := range c.Offsets {
 		state, old := m.mirrorOf(o.Key.Topic), m.offsets.Newest(c.Group, o.Key)
-		if m.awaitsOffsets(c.Group, state) {
-			return errcode.CoordinatorLoadInProgress, false
-		}
-		carriesOn = carriesOn && m.sincePromotion(now, c.Group, state) < cutoverGrace && (old == nil || old.Offset.Offset <= o.Offset)
+		awaited := m.awaitsOffsets(c.Group, state)
+		waits = waits || awaited
+		carriesOn = carriesOn && (old == nil || old.Offset.Offset <= o.Offset) &&
+			(awaited && state.State == mirror.Promoting || m.sincePromotion(now, c.Group, state) < cutoverGrace)
+	}
+	if waits && !carriesOn {
+		return errcode.CoordinatorLoadInProgress, false
 	}
 	if !carriesOn && c.Generation >= 0 && m.find(c.Group) == nil && m.hasFollowingLink(c.Group) {
 		return errcode.UnknownMemberId, false

@@ -153,6 +153,29 @@ func TestMembersOfTheSourcesGroupCommitBeforeAnyGetsPartitions(t *testing.T) {
 	c.code("a join of a group that was not running", join(c), errcode.None)
 }
 
+func TestAMembersCommitDuringAPromotionIsKept(t *testing.T) {
+	c := newCluster(t)
+	wantOffset := func(want int64) {
+		t.Helper()
+		if got := fetched(c, 7, send[*kmsg.OffsetFetchResponse](c, 7, fetchRequest("app", place{topic: "a"}))).Offset; got != want {
+			t.Errorf("got the offset %d, want %d", got, want)
+		}
+	}
+	c.enter(mirror.Promoting)
+	c.code("the service's commit", c.commitAs("", "app", -1, "a", 5), errcode.None)
+	c.code("a member's commit", c.commitAs("User:a", "app", 7, "a", 9), errcode.None)
+	c.code("one that goes back", c.commitAs("User:a", "app", 7, "a", 8), wait)
+	c.code("the service's last commit", c.commitAs("", "app", -1, "a", 6), errcode.None)
+	c.enter(mirror.Promoted)
+	wantOffset(9)
+
+	c.enter(mirror.Sealed)
+	c.code("a member's commit during a failover", c.commitAs("User:a", "app", 7, "a", 10), wait)
+	c.code("the service's move to the log's end", c.commitAs("", "app", -1, "a", 7), errcode.None)
+	c.enter(mirror.FailedOver)
+	wantOffset(7)
+}
+
 func TestOffsetsInAFencedTopicComeToAStandstill(t *testing.T) {
 	c := newCluster(t)
 	c.enter(mirror.Fenced)
