@@ -45,6 +45,21 @@ func newKafka(t *testing.T, k *tools, properties ...string) *kafka {
 	return s
 }
 
+// addListener adds the listener SECOND.
+func (s *kafka) addListener(t *testing.T, protocol, address, advertised string) {
+	t.Helper()
+	text, err := os.ReadFile(s.config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	changed := strings.Replace(string(text), "\nlisteners=", "\nlisteners=SECOND://"+address+",", 1) +
+		"\nadvertised.listeners=PLAINTEXT://" + s.bootstrap + ",SECOND://" + advertised +
+		"\nlistener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SECOND:" + protocol + "\n"
+	if err := os.WriteFile(s.config, []byte(changed), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // start returns when the broker serves clients and all its partitions have leaders.
 func (s *kafka) start(t *testing.T) {
 	t.Helper()
@@ -54,6 +69,15 @@ func (s *kafka) start(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitLeaders(t, s.bootstrap)
+}
+
+// kill ends it with SIGKILL.
+func (s *kafka) kill(t *testing.T) {
+	t.Helper()
+	if err := s.process.Process.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	_ = s.process.Wait() // It was killed.
 }
 
 // stop ends it cleanly.

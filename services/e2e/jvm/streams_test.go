@@ -52,7 +52,7 @@ func testWordCount(t *testing.T, protocol string) {
 	bootstrap := strings.Join(p.Bootstrap, ",")
 	dirs := []string{filepath.Join(t.TempDir(), "first"), filepath.Join(t.TempDir(), "second")}
 	run := func(instance int) *program {
-		return k.start(t, "WordCount", bootstrap, "word-count", dirs[instance], protocol)
+		return k.start(t, "WordCount", bootstrap, "word-count", dirs[instance], protocol, "3")
 	}
 
 	writer := writeLines(t, p.Bootstrap)

@@ -68,7 +68,7 @@ func TestATenantManagesOnlyItsOwnMirrors(t *testing.T) {
 	t.Parallel()
 	operator, inside := testkit.FreeAddress(t), testkit.FreeAddress(t)
 	testkit.StartAll(t, testkit.AllOptions{Properties: quick(map[string]string{
-		"listeners": "PLAINTEXT://" + operator + ",ACME://" + inside,
+		"listeners":                      "PLAINTEXT://" + operator + ",ACME://" + inside,
 		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,ACME:PLAINTEXT", "tenant.listener.names": "ACME",
 	})})
 	source, c := startOne(t, nil), connectTo(t, operator)
@@ -134,7 +134,10 @@ func TestALinkWithCredentialsInASecureCluster(t *testing.T) {
 	c := &cluster{t: t, address: p.Bootstrap[0], shell: testkit.NewShell(t, p.Bootstrap[0]), client: connect(login.User, login.Password)}
 	c.admin = kadm.NewClient(c.client)
 	must(t, os.WriteFile(filepath.Join(c.shell.Dir, "admin.properties"), properties(login.User, login.Password), 0o600))
-	run := func(format string, args ...any) { t.Helper(); c.run(format+" --command-config admin.properties", args...) }
+	run := func(format string, args ...any) {
+		t.Helper()
+		c.run(format+" --command-config admin.properties", args...)
+	}
 	credentials := filepath.Join(p.Dir(), "credentials", "self.properties")
 	must(t, os.MkdirAll(filepath.Dir(credentials), 0o700))
 	must(t, os.WriteFile(credentials, properties("link", password), 0o600))

@@ -61,7 +61,9 @@ func (c *cluster) wantSameRecords(source *cluster, topic string) (uncommitted, c
 		return len(want)
 	}
 	return count(kgo.ReadUncommitted(), func(c *cluster) ([]int64, error) { return c.endOffsets(topic) }),
-		count(kgo.ReadCommitted(), func(c *cluster) ([]int64, error) { return byPartition(c.admin.ListCommittedOffsets(limited(c.t), topic)) })
+		count(kgo.ReadCommitted(), func(c *cluster) ([]int64, error) {
+			return byPartition(c.admin.ListCommittedOffsets(limited(c.t), topic))
+		})
 }
 
 // check verifies partition 0.

@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/cutover"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -84,14 +85,14 @@ func withoutReports(to io.Writer, from io.Reader) (int64, error) {
 
 func TestPromotionFromASourceThatIsNotChancery(t *testing.T) {
 	t.Parallel()
-	f, backend := startFront(t, withoutReports), testkit.FreeAddress(t)
-	f.switchTo(backend)
+	f, backend := cutover.StartFront(t, withoutReports), testkit.FreeAddress(t)
+	f.SwitchTo(backend)
 	const authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 	testkit.StartAll(t, testkit.AllOptions{Properties: quick(map[string]string{
-		"listeners": "PLAINTEXT://" + backend, "advertised.listeners": "PLAINTEXT://" + f.listener.Addr().String(),
+		"listeners": "PLAINTEXT://" + backend, "advertised.listeners": "PLAINTEXT://" + f.Address(),
 		"authorizer.class.name": authorizer, "allow.everyone.if.no.acl.found": "true",
 	})})
-	source := connectTo(t, f.listener.Addr().String())
+	source := connectTo(t, f.Address())
 	target := startOne(t, map[string]string{"authorizer.class.name": authorizer, "super.users": "User:ANONYMOUS"})
 	source.createTopic("fenced", 1)
 	source.createTopic("unfenced", 1)

@@ -19,7 +19,7 @@ import org.apache.kafka.streams.state.KeyValueStore;
 /**
  * Counts the words of the topic "lines" exactly once, and writes each new count to the topic "counts".
  *
- * Arguments: bootstrap servers, application id, state directory, group protocol. It exits at the end of its standard input.
+ * Arguments: bootstrap servers, application id, state directory, group protocol, replication factor. It exits at the end of its standard input.
  */
 public final class WordCount {
     public static void main(String[] args) throws Exception {
@@ -29,7 +29,7 @@ public final class WordCount {
         config.put(StreamsConfig.STATE_DIR_CONFIG, args[2]);
         config.put(StreamsConfig.PROCESSING_GUARANTEE_CONFIG, StreamsConfig.EXACTLY_ONCE_V2);
         config.put(StreamsConfig.GROUP_PROTOCOL_CONFIG, args[3]);
-        config.put(StreamsConfig.REPLICATION_FACTOR_CONFIG, 3);
+        config.put(StreamsConfig.REPLICATION_FACTOR_CONFIG, args[4]);
         config.put(StreamsConfig.COMMIT_INTERVAL_MS_CONFIG, 200);
         // Without a cache each word gives a count of its own, so that a gap or a repetition can be seen.
         config.put(StreamsConfig.STATESTORE_CACHE_MAX_BYTES_CONFIG, 0);
