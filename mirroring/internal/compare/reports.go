@@ -278,6 +278,12 @@ func (t *topic) compare(ctx context.Context, row *report.Comparison, past *repor
 		if err == nil {
 			row.StartOffset, row.EndOffset, row.CommonOffset = log.GetStartOffset(), log.GetEndOffset(), log.GetStartOffset()
 		}
+		// The bounds only say how much there is to copy. The source's topic may not even have this partition.
+		if pair, pairErr := t.pair(row.Partition); pairErr == nil {
+			if start, end, boundsErr := pair.Source.Bounds(ctx); boundsErr == nil {
+				row.SourceStart, row.SourceEnd = start, end
+			}
+		}
 		return err
 	}
 	pair, err := t.pair(row.Partition)

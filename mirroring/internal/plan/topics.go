@@ -127,6 +127,9 @@ func Eligible(link *mirror.Link, t SourceTopic) bool {
 
 // Obstacle says why a selected topic that is not the link's cannot become a mirror; it is empty if it can.
 func Obstacle(image metadata.Reader, link *mirror.Link, t SourceTopic) string {
+	if tenant.PrefixOf(t.Name) != "" {
+		return "it is a tenant's, and needs a link that logs in to that tenant"
+	}
 	local := image.TopicByName(link.Prefix.Add(t.Name))
 	if local != nil {
 		if state := image.Mirrors().Topic(local.ID); state.IsMirror() {

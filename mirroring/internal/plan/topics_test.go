@@ -106,3 +106,11 @@ func TestFollow(t *testing.T) {
 		}
 	}
 }
+
+func TestATenantsTopicIsLeftOutOfAnOperatorsLink(t *testing.T) {
+	for name, leftOut := range map[string]bool{"orders": false, prefix + "orders": true} {
+		if got := Obstacle(imageOf(t), &mirror.Link{Name: "old"}, SourceTopic{Name: name}); (got != "") != leftOut {
+			t.Errorf("%s: got the obstacle %q, want one: %v", name, got, leftOut)
+		}
+	}
+}

@@ -134,6 +134,9 @@ func (w *worker) fenceByACL(ctx context.Context, fences map[string]plan.Fence, n
 		return
 	}
 	existing, err := w.remote.acls(ctx, acl.Topic)
+	if errcode.Of(err) == errcode.SecurityDisabled {
+		err = errors.New("it has no authorizer, and so no ACLs; resume and promote without a fence")
+	}
 	if err != nil {
 		refuseFences(fences, names, err)
 		return

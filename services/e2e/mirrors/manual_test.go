@@ -91,7 +91,7 @@ func TestThePagesOnMirroring(t *testing.T) {
 	target.awaitMirror("orders", "to stop", func(m report.Mirror) bool { return m.Copies[0].Stop != nil })
 	wantOutput(t, target.follow(runbook, "Find the cause", addresses), `^orders:0 .* (recreated|deleted): `)
 	wantOutput(t, target.shell.Run("chancery diagnose"), "1 partition no longer mirrored", "chancery mirrors resync orders")
-	wantOutput(t, target.follow(runbook, "Resync", addresses), `^orders:0 +recreate +1 +0 `)
+	wantOutput(t, target.follow(runbook, "Resync", addresses), `^orders:0 +recreate +1 +0 +0 +1$`)
 	wantOutput(t, target.follow(runbook, "Check", addresses), ` equal$`)
 	target.awaitState("orders", mirror.Mirroring)
 	target.wantValues("orders", "new")
