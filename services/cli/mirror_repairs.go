@@ -17,6 +17,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/mirror"
 )
 
+const repairColumns = "DROPPED counts the offsets that are removed here, beginning at FROM-OFFSET. SKIPPED counts those that neither side has,\n" +
+	"and TO-COPY those that the source has beyond them. "
+
 // repairing is a resync or a reversal, which may drop records.
 type repairing struct {
 	save             string
@@ -118,7 +121,7 @@ func (e Env) mirrorsResync() *cobra.Command {
 		use: "resync [TOPIC...]", short: "Bring stopped partitions back in line with their source, after a preview", destructive: true,
 		long: "truncate drops the records that the source no longer has. skip goes on after the gap that the source's retention has left,\n" +
 			"and drops the records before it unless the topic has a retention of its own.\n" +
-			"recreate deletes the topic, which is then mirrored again under a new id. " + patternHelp,
+			"recreate deletes the topic, which is then mirrored again under a new id.\n" + repairColumns + patternHelp,
 		examples: []string{"mirrors resync orders", "mirrors resync orders --save dropped.jsonl --execute"},
 		flags: func(f *pflag.FlagSet) {
 			f.BoolVar(&recreate, "recreate", false, "delete the topics and mirror them again, even if less would do")
@@ -155,7 +158,7 @@ func (e Env) mirrorsReverse() *cobra.Command {
 	return e.build(command{
 		use: "reverse TOPIC... --link LINK", short: "Turn topics into mirrors of the cluster that has taken them over, after a preview",
 		long: "Run it on the old primary, with a link to the new one. The topics stop taking writes, and the records that never reached the\n" +
-			"new primary are saved and dropped. Only what it has written since is then copied. " + patternHelp,
+			"new primary are saved and dropped. Only what it has written since is then copied.\n" + repairColumns + patternHelp,
 		examples:    []string{"mirrors reverse orders --link standby", "mirrors reverse '*' --link standby --save surplus.jsonl --execute"},
 		destructive: true, unbounded: true, complete: topicNames,
 		flags: func(f *pflag.FlagSet) {

@@ -138,7 +138,7 @@ func untilCaughtUp(mirrors []kafkaadmin.Mirror) (string, error) {
 	for _, m := range mirrors {
 		switch {
 		case m.Stopped > 0:
-			return "", fmt.Errorf("topic %q has stopped: see 'chancery mirrors list --partitions', and then 'chancery mirrors resync'", m.Name)
+			return "", fmt.Errorf("topic %q has stopped: 'chancery diagnose' says why, and what to do", m.Name)
 		case m.State == mirror.Paused:
 			return "", fmt.Errorf("topic %q is paused: see 'chancery mirrors resume'", m.Name)
 		case m.State != mirror.Mirroring || m.CaughtUp():

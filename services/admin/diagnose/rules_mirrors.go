@@ -59,7 +59,7 @@ func checkMirrorLinks(f *facts, c *findings) {
 			c.add(finding, "link", "%s has no instance", plain(l.Name))
 		case l.Error != "":
 			finding.Check, finding.Summary, finding.Cause = "source-unreachable", "without contact to the source", plain(l.Error)
-			finding.Next = "Check the source, the network and the credentials. If the source is gone for good, fail over, and delete the link."
+			finding.Next = "Check the source, the network and the credentials. If the source is lost, fail over. Delete the link only if it will not come back."
 			contact := "has not answered this instance yet"
 			if l.ContactMs > 0 {
 				contact = "last answered " + durationText(f.secondsSince(l.ContactMs)) + " ago"
@@ -127,11 +127,16 @@ func checkStops(m *kafkaadmin.Mirror, c *findings) {
 		if p.Stop == nil {
 			continue
 		}
-		c.partition(Finding{
+		finding := Finding{
 			Severity: Warning, Check: "mirror-stopped", Summary: "no longer mirrored", Runbook: mirrorRunbook,
 			Cause: fmt.Sprintf("The mirror cannot follow its source (%s). Its records are kept.", plain(string(p.Stop.Reason))),
 			Next:  "Look at what a resync would drop, and then add --execute.", Commands: command("mirrors resync", m.Name),
-		}, topicPartition{Topic: m.Name, Partition: p.Number}, "%s", plain(p.Stop.Detail))
+		}
+		if p.Stop.Reason == mirror.Deleted {
+			finding.Next = "Fail over to keep the topic, which may be the last copy, or delete it."
+			finding.Commands = command("mirrors failover", m.Name)
+		}
+		c.partition(finding, topicPartition{Topic: m.Name, Partition: p.Number}, "%s", plain(p.Stop.Detail))
 	}
 }
 

@@ -55,3 +55,16 @@ func TestMirrorFindings(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAMirrorWithASourceIsToBeResynced(t *testing.T) {
+	for reason, want := range map[mirror.Reason]string{mirror.Recreated: "mirrors resync", mirror.Deleted: "mirrors failover"} {
+		var stopped report.Copy
+		stopped.Stop = &mirror.Stop{Reason: reason}
+		got := judge(&facts{mirrors: []kafkaadmin.Mirror{kafkaadmin.SummarizeMirror(report.Mirror{
+			Name: "t", Topic: mirror.Topic{State: mirror.Mirroring, Link: "old"}, Copies: []report.Copy{stopped},
+		})}})
+		if len(got) != 1 || !strings.Contains(fmt.Sprint(got[0].Commands), want) {
+			t.Errorf("%s: got %+v, want one finding that suggests %q", reason, got, want)
+		}
+	}
+}

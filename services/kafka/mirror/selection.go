@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -35,6 +36,9 @@ func compile(expressions []string) ([]*pattern.Pattern, error) {
 		err := pattern.Check(expression)
 		if err == nil {
 			patterns[i], err = pattern.Whole(expression)
+		}
+		if err != nil && strings.HasPrefix(expression, "*") {
+			err = errors.New("write .* for any text")
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%.100q is not a usable regular expression: %w", expression, err)
