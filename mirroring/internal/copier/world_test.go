@@ -95,7 +95,7 @@ func (w *world) startInstance(id int32) {
 		Nodes: func(id int32) (storage.Node, error) { return fakeNode{w: w, id: id}, nil }, Logger: slog.New(slog.DiscardHandler),
 	})
 	c.open = func(_ *mirror.Link, address string) (connection, error) {
-		id, err := strconv.Atoi(strings.TrimSuffix(address, ":1"))
+		id, err := strconv.ParseInt(strings.TrimSuffix(address, ":1"), 10, 32)
 		if err != nil {
 			id = -1
 		}

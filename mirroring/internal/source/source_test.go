@@ -55,6 +55,7 @@ func TestCredentialsNeedAFileInTheDirectory(t *testing.T) {
 type server struct {
 	address          string
 	clusterID, login atomic.Value
+	starting         atomic.Bool
 }
 
 func startServer(t *testing.T) *server {
@@ -91,11 +92,30 @@ func (s *server) serve(conn net.Conn) {
 			s.login.Store(string(frame))
 		case *kmsg.MetadataResponse:
 			resp.ClusterID = new(s.clusterID.Load().(string))
+			if !s.starting.Load() {
+				resp.Brokers = []kmsg.MetadataResponseBroker{{Host: "127.0.0.1", Port: int32(conn.LocalAddr().(*net.TCPAddr).Port)}}
+			}
 		case *kmsg.DescribeGroupsResponse:
 			return
 		}
 		body := resp.AppendTo(frame[4:8:8])
 		conn.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(body))), body...))
+	}
+}
+
+func TestABrokerWithoutMetadataIsNotBelieved(t *testing.T) {
+	s := startServer(t)
+	link := &mirror.Link{Source: []string{s.address}}
+	client, err := Open("", link)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	for _, starting := range []bool{true, false} {
+		s.starting.Store(starting)
+		if _, err := Metadata(t.Context(), client, link, MetadataRequest("orders")); (err != nil) != starting {
+			t.Errorf("starting is %v, and the error is %v", starting, err)
+		}
 	}
 }
 
