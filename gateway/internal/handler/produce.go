@@ -387,6 +387,8 @@ func (p *produce) route(img metadata.Reader, part *producePart) {
 		p.r.Conn.produces.turnedAway(p, part)
 	case overtaken != errcode.None:
 		p.fail(part, overtaken)
+	case p.awaitsPromotion(img, topic):
+		p.deferUntilPromoted(part)
 	case partition.Leader < 0:
 		p.refuse(part, errcode.NotLeaderOrFollower)
 		part.result.Leader = storage.CurrentLeader{ID: -1, Epoch: partition.LeaderEpoch}
@@ -438,7 +440,7 @@ func (p *produce) shouldRetry() bool {
 			continue
 		}
 		part.state = partDone
-		if leadershipLost(part.result.Error) {
+		if leadershipLost(part.result.Error) || part.result.Error == errcode.NotEnoughReplicas {
 			p.r.Conn.produces.turnedAway(p, part)
 		}
 	}
@@ -452,6 +454,9 @@ func (p *produce) retryLimit(part *producePart, now time.Time) time.Time {
 	}
 	if part.result.Unresolved {
 		return p.deadline
+	}
+	if part.result.Error == errcode.NotEnoughReplicas { // A leader's own refusal is never pending.
+		return p.promotionLimit()
 	}
 	if p.failedAt.IsZero() {
 		p.failedAt = now

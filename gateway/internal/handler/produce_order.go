@@ -24,6 +24,8 @@ const maxProduceRetry = 100 * time.Millisecond
 type produceOrder struct {
 	// sequence numbers the requests as they are read.
 	sequence atomic.Uint64
+	// promotionEnd is when the connection's last wait for a promotion ends (produce_promotion.go).
+	promotionEnd atomic.Pointer[time.Time]
 
 	mu sync.Mutex
 	// running counts the first attempts in flight. All of them went to the leaders that routedBy names.
