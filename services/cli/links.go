@@ -93,6 +93,8 @@ func (e Env) linksDescribe() *cobra.Command {
 type linkFlags struct {
 	changes           []func(*mirror.Link)
 	dryRun, unchecked bool
+	// startsAgo means that --from is relative to the present.
+	startsAgo bool
 }
 
 // parsed adds a flag whose value is checked at once, and applied later.
@@ -129,7 +131,7 @@ func (l *linkFlags) add(f *pflag.FlagSet) {
 	l.expressions(f, "exclude-groups", "except those that a `REGEXP` matches", func(k *mirror.Link) *[]string { return &k.Groups.Exclude })
 	l.expressions(f, "acls", "copy the ACLs of the principals that a `REGEXP` matches, such as 'User:.*'", func(k *mirror.Link) *[]string { return &k.ACLs.Include })
 	l.expressions(f, "quotas", "copy the quotas of the users and client ids that a `REGEXP` matches", func(k *mirror.Link) *[]string { return &k.Quotas.Include })
-	l.parsed(f, "from", "", "where new mirrors begin: start, end or a `TIME`, such as -7d (default start)", parseLinkStart)
+	l.parsed(f, "from", "", "where new mirrors begin: start, end or a `TIME`, such as -7d (default start)", l.parseStart)
 	l.parsed(f, "rate", "", "copy at most `BYTES` a second, such as 50MB; 0 for no limit", func(text string) (_ func(*mirror.Link), err error) {
 		var rate int64
 		if text != "0" {
@@ -149,10 +151,11 @@ func (l *linkFlags) add(f *pflag.FlagSet) {
 	f.BoolVar(&l.unchecked, "unchecked", false, "do not connect to the source first")
 }
 
-func parseLinkStart(text string) (func(*mirror.Link), error) {
+func (l *linkFlags) parseStart(text string) (func(*mirror.Link), error) {
 	position, err := kafkaadmin.ParsePosition(text, time.Now())
 	at, isTime := position.Time()
 	start := at.UnixMilli()
+	l.startsAgo = isTime && strings.HasPrefix(text, "-")
 	switch {
 	case isTime:
 	case position == kafkaadmin.AtOffset(0):
@@ -242,6 +245,12 @@ func (e Env) linksCreate() *cobra.Command {
 				return usagef("--tenant is empty")
 			}
 			link.Name = args[0]
+			if flags.startsAgo { // A repeated command must not fail because time has passed.
+				if old, _, err := s.admin.Link(ctx, link.Name); err == nil && old.StartMs > 0 {
+					s.say("warning: the link exists, and keeps its start at %s", time.UnixMilli(old.StartMs).UTC().Format(time.RFC3339))
+					flags.changes = append(flags.changes, func(k *mirror.Link) { k.StartMs = old.StartMs })
+				}
+			}
 			return flags.apply(ctx, s, mirror.CreateLink, link, "created")
 		},
 	})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/mirror"
@@ -79,6 +80,19 @@ func (m *mirrorScope) find(ctx context.Context, s *session) ([]kafkaadmin.Mirror
 		return nil, fmt.Errorf("link %q has no mirrors, or does not exist: see 'chancery links list'", m.link)
 	}
 	return mirrors, nil
+}
+
+// checkLink fails only for a link that is known not to exist. Tenants may not see links.
+func (m *mirrorScope) checkLink(ctx context.Context, s *session) error {
+	if m.link == "" {
+		return nil
+	}
+	ctx, cancel := s.step(ctx)
+	defer cancel()
+	if _, _, err := s.admin.Link(ctx, m.link); errors.Is(err, kerr.ResourceNotFound) {
+		return err
+	}
+	return nil
 }
 
 // leftOut returns a sentence if the command is about a whole link, and that link selects topics which are not among its mirrors.
@@ -214,6 +228,9 @@ func (e Env) mirrorsList() *cobra.Command {
 		},
 		run: func(ctx context.Context, s *session, _ []string) error {
 			if wait {
+				if err := scope.checkLink(ctx, s); err != nil {
+					return err
+				}
 				began := time.Now()
 				if _, err := scope.await(ctx, s, func(mirrors []kafkaadmin.Mirror) (string, error) {
 					if len(mirrors) < max(len(scope.topics), 1) && time.Since(began) < s.timeout {

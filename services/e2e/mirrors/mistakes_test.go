@@ -121,3 +121,12 @@ func TestGroupsAreMovedBackToACutThoughTheInstanceDies(t *testing.T) {
 		t.Errorf("the group is at %d, want it moved back to the cut, 1", got)
 	}
 }
+
+func TestALinkFromATimeAgoCanBeCreatedTwice(t *testing.T) {
+	t.Parallel()
+	source, here := startOne(t, nil), startOne(t, nil)
+	source.createTopic("orders", 1)
+	here.run("links create old --source %s --topics orders --from -1h", source.address)
+	wantOutput(t, here.run("links create old --source %s --topics orders --from -1h", source.address), "keeps its start")
+	here.refuses("mirrors list --link odl --wait", `no link "odl"`)
+}

@@ -133,12 +133,12 @@ func TestPromotionFromASourceThatIsNotChancery(t *testing.T) {
 
 func TestAFenceAtASourceWithoutACLsNamesTheWayOut(t *testing.T) {
 	t.Parallel()
-	f, backend := startFront(t, withoutReports), testkit.FreeAddress(t)
-	f.switchTo(backend)
+	f, backend := cutover.StartFront(t, withoutReports), testkit.FreeAddress(t)
+	f.SwitchTo(backend)
 	testkit.StartAll(t, testkit.AllOptions{Properties: quick(map[string]string{
-		"listeners": "PLAINTEXT://" + backend, "advertised.listeners": "PLAINTEXT://" + f.listener.Addr().String(),
+		"listeners": "PLAINTEXT://" + backend, "advertised.listeners": "PLAINTEXT://" + f.Address(),
 	})})
-	source, target := connectTo(t, f.listener.Addr().String()), startOne(t, nil)
+	source, target := connectTo(t, f.Address()), startOne(t, nil)
 	source.createTopic("orders", 1)
 	source.write("orders", 0, "a")
 	target.run("links create old --source %s --topics orders", source.address)
