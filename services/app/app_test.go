@@ -76,7 +76,7 @@ func TestUnknownTarget(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err = app.New(options("broker", settings))
-	if err == nil || err.Error() != `no target "broker"; there are all, controllerd, coordinatord, gateway, storaged, tiering` {
+	if err == nil || err.Error() != `no target "broker"; there are all, controllerd, coordinatord, gateway, mirroring, storaged, tiering` {
 		t.Fatalf("got %v, want an error that lists the targets", err)
 	}
 }
@@ -87,7 +87,7 @@ func TestExamples(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	targets := []app.Target{app.Gateway, app.Storaged, app.Controllerd, app.Coordinatord, app.Tiering}
+	targets := []app.Target{app.Gateway, app.Storaged, app.Controllerd, app.Coordinatord, app.Tiering, app.Mirroring}
 	if len(examples) != len(targets) {
 		t.Errorf("got %d examples for %d services, want one each", len(examples), len(targets))
 	}

@@ -102,15 +102,15 @@ func (s secured) testCalls(t *testing.T) {
 	}{
 		{"controller-1", handle, trusted(kmsg.BrokerRegistration), []mtls.Role{mtls.Storage, mtls.Controller}},
 		{"controller-1", handle, trusted(kmsg.ControllerRegistration), []mtls.Role{mtls.Controller}},
-		{"controller-1", handle, trusted(kmsg.CreateACLs), []mtls.Role{mtls.Gateway, mtls.Controller}},
+		{"controller-1", handle, trusted(kmsg.CreateACLs), []mtls.Role{mtls.Gateway, mtls.Mirroring, mtls.Controller}},
 		{"controller-1", controllerv1.Controller_JoinQuorum_FullMethodName, &emptypb.Empty{}, []mtls.Role{mtls.Controller}},
 		{"controller-1", controllerv1.Controller_RegisterService_FullMethodName,
 			&controllerv1.RegisterServiceRequest{Kind: controllerv1.ServiceKind_SERVICE_KIND_COORDINATOR},
 			[]mtls.Role{mtls.Coordinator, mtls.Controller}}, // A standby relays it.
 		{"coordinator-1", coordinatorv1.Coordinator_Handle_FullMethodName,
-			&coordinatorv1.HandleRequest{Envelope: trusted(kmsg.OffsetCommit)}, []mtls.Role{mtls.Gateway}},
+			&coordinatorv1.HandleRequest{Envelope: trusted(kmsg.OffsetCommit)}, []mtls.Role{mtls.Gateway, mtls.Mirroring}},
 		{"storage-1", storagev1.Storage_UpdateTier_FullMethodName, &emptypb.Empty{}, []mtls.Role{mtls.Tiering}},
-		{"tiering-1", tieringv1.Tiering_Read_FullMethodName, &emptypb.Empty{}, []mtls.Role{mtls.Gateway, mtls.Storage}},
+		{"tiering-1", tieringv1.Tiering_Read_FullMethodName, &emptypb.Empty{}, []mtls.Role{mtls.Gateway, mtls.Storage, mtls.Mirroring}},
 	} {
 		for _, role := range mtls.Services() {
 			plain := s.dial(t, role, c.process)
