@@ -111,7 +111,7 @@ bench-zones: build ## the bytes that cross between three zones, and what they co
 
 bench-mirroring: build $(TOOLS)/kafka $(TOOLS)/mirror-maker ## links from Apache Kafka beside MirrorMaker 2; needs a JDK and Maven
 	for shape in all split; do echo $$shape; go run ./services/e2e/bench --binary $(BINARY) --kafka-jars $(TOOLS)/kafka \
-		--mirror-maker-jars $(TOOLS)/mirror-maker --only $$shape --rounds 5 --set log.segment.delete.delay.ms=0 || exit 1; done
+		--mirror-maker-jars $(TOOLS)/mirror-maker --only $$shape --rounds 5 || exit 1; done
 
 $(TOOLS)/mirror-maker: services/e2e/jvm/earlier/pom.xml
 	rm -rf $@ && mvn -q -B -f $< -Dartifact=connect-mirror -Drelease=4.3.1 dependency:copy-dependencies -DoutputDirectory=$@ \

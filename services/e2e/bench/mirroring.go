@@ -61,6 +61,8 @@ type mirroring struct {
 
 // measureMirroring copies a topic's history with a link and with MirrorMaker 2 in turns. The first round only warms the JVMs up.
 func measureMirroring(ctx context.Context, o options, dir string) (err error) {
+	// Topics are deleted instead of trimmed, and frequent checks of retention would be most of the idle partitions' cost.
+	o.settings = append([]string{"log.segment.delete.delay.ms=0", "log.retention.check.interval.ms=300000"}, o.settings...)
 	clusters, err := startClusters(ctx, o, dir)
 	defer func() {
 		for _, c := range clusters {
