@@ -446,6 +446,22 @@ func (l *Log) ActiveProducers() []Producer {
 	return out
 }
 
+// CopyRecentBatches takes the producers' remembered batches from a log with the same records, which may be closed. A log that was
+// opened from a snapshot knows only the last of each, and would not recognize a retry of the others. Writer only.
+func (l *Log) CopyRecentBatches(from *Log) {
+	from.producers.mu.Lock()
+	defer from.producers.mu.Unlock()
+	s := &l.producers
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, theirs := range from.producers.all {
+		if ours := s.byID[theirs.id]; ours != nil && ours.epoch == theirs.epoch && ours.lastSequence() == theirs.lastSequence() {
+			ours = s.get(theirs.id)
+			ours.batches, ours.n = theirs.batches, theirs.n
+		}
+	}
+}
+
 // ProducerCount returns how many producers the log knows. It never waits.
 func (l *Log) ProducerCount() int64 { return l.producers.count.Load() }
 

@@ -347,5 +347,6 @@ func (m *move) swap(source *log.Log) (replica.Home, error) {
 	if err := opened.CopyEpochs(source); err != nil {
 		return replica.Home{Dir: m.to}, err
 	}
+	opened.CopyRecentBatches(source)
 	return replica.Home{Dir: m.to, Log: opened}, nil
 }

@@ -150,6 +150,29 @@ func TestReplicaMovesToAnotherDirectory(t *testing.T) {
 	})
 }
 
+func TestMovedReplicaKnowsRetriedBatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 0, nil)
+		n, dirs := twoDirs(t, c, nil)
+		topic := c.topic("a", 1, 1)
+		sendFive := func() {
+			t.Helper()
+			for i := range int32(5) {
+				if r := produce(n, appendRequest(topic, storage.AcksAll, producerBatch(7, i, "v"))); r.Error != errcode.None || r.BaseOffset != int64(i) {
+					t.Fatalf("got %+v, want BaseOffset %v and no error", r, i)
+				}
+			}
+		}
+		sendFive()
+		from, to := where(t, n, "a", dirs)
+		if code := move(t, n, "a", to); code != errcode.None {
+			t.Fatalf("got %v, want no error", code)
+		}
+		eventually(t, "the replica has moved", func() bool { return described(t, n, "a")[from] == "" })
+		sendFive()
+	})
+}
+
 // TestTieredReplicaMovesToAnotherDirectory keeps what is remote where it was: the log begins there, the local part does not.
 func TestTieredReplicaMovesToAnotherDirectory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
