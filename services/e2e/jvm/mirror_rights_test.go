@@ -21,7 +21,7 @@ import (
 
 // TestMirrorWithTheDocumentedRights gives the link's user the rights in the table of docs/mirroring.md, and no others.
 func TestMirrorWithTheDocumentedRights(t *testing.T) {
-	const password = "not-in-any-output"
+	const password = "not-in-any-output" //nolint:gosec // Only the test's own broker accepts it.
 	secured := testkit.FreeAddress(t)
 	source := newKafka(t, installTools(t), "offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=2",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS", "sasl.enabled.mechanisms=SCRAM-SHA-512",

@@ -113,7 +113,7 @@ func (c *Clients) produce(f Family) {
 	c.pauses[f.Name] = p
 	c.producers.start(f.Name+" producer", func(context.Context) error {
 		err := f.Produce(c.address, values, p.end)
-		for range values { //nolint:revive // The pacer must not block.
+		for range values { // The pacer must not block.
 		}
 		return err
 	})
