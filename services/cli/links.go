@@ -93,7 +93,7 @@ func (e Env) linksDescribe() *cobra.Command {
 type linkFlags struct {
 	changes           []func(*mirror.Link)
 	dryRun, unchecked bool
-	// startsAgo means that --from is relative to the present.
+	// startsAgo means that --from is relative to the current time.
 	startsAgo bool
 }
 

@@ -39,7 +39,7 @@ type mark struct {
 // observe notes the source's end.
 func (p *progress) observe(now time.Time, end int64) {
 	if p.sourceEnd >= 0 && end > p.sourceEnd {
-		// What was written during a long silence did not come at the present rate.
+		// What was written during a long silence did not come at the current rate.
 		p.sourceRate.add(now, float64(end-p.sourceEnd)*min(1, rateWindow.Seconds()/max(now.Sub(p.contactAt).Seconds(), 1e-9)))
 	}
 	p.sourceEnd, p.contactAt = end, now

@@ -12,7 +12,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// routingInterval is how often all leaders are looked up. Errors of fetches tell of changes sooner, except for a paused partition
+// routingInterval is how often all leaders are looked up. Fetch errors reveal changes sooner, except for a paused partition
 // and for sources that fence no request.
 const routingInterval = 30 * time.Second
 
