@@ -56,6 +56,8 @@ type server struct {
 	address          string
 	clusterID, login atomic.Value
 	starting         atomic.Bool
+	// dropped is signalled when the client has closed its end of that connection too.
+	dropped chan struct{}
 }
 
 func startServer(t *testing.T) *server {
@@ -63,7 +65,7 @@ func startServer(t *testing.T) *server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &server{address: listener.Addr().String()}
+	s := &server{address: listener.Addr().String(), dropped: make(chan struct{}, 1)}
 	s.clusterID.Store("first")
 	var running sync.WaitGroup
 	t.Cleanup(func() { listener.Close(); running.Wait() })
@@ -96,6 +98,9 @@ func (s *server) serve(conn net.Conn) {
 				resp.Brokers = []kmsg.MetadataResponseBroker{{Host: "127.0.0.1", Port: int32(conn.LocalAddr().(*net.TCPAddr).Port)}}
 			}
 		case *kmsg.DescribeGroupsResponse:
+			conn.(*net.TCPConn).CloseWrite()
+			io.Copy(io.Discard, conn)
+			s.dropped <- struct{}{}
 			return
 		}
 		body := resp.AppendTo(frame[4:8:8])
@@ -130,6 +135,7 @@ func TestEachConnectionRereadsTheFileAndChecksTheCluster(t *testing.T) {
 	defer b.Close()
 	reconnect := func() error {
 		b.Request(t.Context(), kmsg.NewPtrDescribeGroupsRequest())
+		<-s.dropped // The client reports the failure before it gives the connection up.
 		_, err := b.Request(t.Context(), kmsg.NewPtrApiVersionsRequest())
 		return err
 	}
