@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	generator "chancery.example/chancery.git/services/admin/load"
 )
 
@@ -19,8 +17,8 @@ type clientLoad struct {
 	groups int
 }
 
-func (l clientLoad) on(bootstrap []string) generator.Load {
-	return generator.Load{Client: []kgo.Opt{kgo.SeedBrokers(bootstrap...)}, Topic: l.topic, RecordBytes: l.recordBytes, BytesPerSecond: int64(l.bytesPerSecond)}
+func (l clientLoad) on(to target) generator.Load {
+	return generator.Load{Client: to.options(), Topic: l.topic, RecordBytes: l.recordBytes, BytesPerSecond: int64(l.bytesPerSecond)}
 }
 
 // record counts a record as a request.
@@ -29,20 +27,20 @@ func (t *tally) record(bytes int, latency time.Duration) {
 	t.request(latency)
 }
 
-func (l clientLoad) produce(ctx context.Context, bootstrap []string, t *tally) error {
-	if err := ensureTopic(ctx, bootstrap, l.topic, boundedTopic()); err != nil {
+func (l clientLoad) produce(ctx context.Context, to target, t *tally) error {
+	if err := ensureTopic(ctx, to, l.topic, boundedTopic()); err != nil {
 		return err
 	}
-	return l.on(bootstrap).Produce(ctx, t.record)
+	return l.on(to).Produce(ctx, t.record)
 }
 
-func (l clientLoad) endToEnd(ctx context.Context, bootstrap []string, t *tally) error {
-	if err := ensureTopic(ctx, bootstrap, l.topic, nil); err != nil {
+func (l clientLoad) endToEnd(ctx context.Context, to target, t *tally) error {
+	if err := ensureTopic(ctx, to, l.topic, nil); err != nil {
 		return err
 	}
 	groups := make([]string, l.groups)
 	for i := range groups {
 		groups[i] = fmt.Sprintf("bench-%d-%d", time.Now().UnixNano(), i)
 	}
-	return l.on(bootstrap).EndToEnd(ctx, groups, t.record)
+	return l.on(to).EndToEnd(ctx, groups, t.record)
 }

@@ -2,75 +2,43 @@ package main
 
 import (
 	"bufio"
-	"bytes"
 	"context"
-	"encoding/json"
+	"crypto/tls"
+	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
+)
 
-	"chancery.example/chancery.git/services/testkit/ports"
+const (
+	loopback     = "127.0.0.1"
+	startTimeout = 2 * time.Minute
+	stopTimeout  = 30 * time.Second
 )
 
 // cluster is what is measured: where clients go, and the processes whose use counts.
 type cluster struct {
-	shape     string
-	bootstrap []string
-	pids      []int
-	// server is the process to end after the measurement; nil for a cluster that was given.
-	server *exec.Cmd
-}
+	shape
+	target
+	pids []int
+	// admins are the admin addresses of Chancery's processes by name. adminTLS is nil for an open cluster.
+	admins   map[string]string
+	adminTLS *tls.Config
 
-// usage is what processes have used: CPU time since their start, resident memory now.
-type usage struct {
-	cpuSeconds float64
-	rssMiB     float64
-	// privateMiB leaves out the binary's pages, which all processes share.
-	privateMiB float64
-}
-
-// clockTicksPerSecond is the unit of the times in /proc, which is fixed for programs.
-const clockTicksPerSecond = 100
-
-func (c *cluster) usage() usage {
-	var u usage
-	for _, pid := range c.pids {
-		dir := filepath.Join("/proc", strconv.Itoa(pid))
-		if stat, err := os.ReadFile(filepath.Join(dir, "stat")); err == nil {
-			// The fields after the name in brackets, which may hold spaces: state is the first.
-			f := strings.Fields(string(stat[bytes.LastIndexByte(stat, ')')+1:]))
-			for _, i := range []int{11, 12} {
-				ticks, _ := strconv.ParseFloat(f[i], 64)
-				u.cpuSeconds += ticks / clockTicksPerSecond
-			}
-		}
-		if status, err := os.ReadFile(filepath.Join(dir, "status")); err == nil {
-			for line := range strings.Lines(string(status)) {
-				var name string
-				var kib float64
-				_, _ = fmt.Sscan(line, &name, &kib) // Lines without a number are of no interest.
-				switch name {
-				case "VmRSS:":
-					u.rssMiB += kib / 1024
-				case "RssAnon:":
-					u.privateMiB += kib / 1024
-				}
-			}
-		}
-	}
-	return u
+	// What stop ends and removes; a cluster that was given has none of it.
+	servers   []*exec.Cmd
+	stopStore func()
+	dir       string
 }
 
 // givenCluster is one that runs already, with comma-separated addresses and process ids.
-func givenCluster(shape, bootstrap, pids string) (*cluster, error) {
-	c := &cluster{shape: shape, bootstrap: strings.Split(bootstrap, ",")}
+func givenCluster(s shape, bootstrap, pids string) (*cluster, error) {
+	c := &cluster{shape: s, target: target{bootstrap: strings.Split(bootstrap, ",")}}
 	for s := range strings.SplitSeq(pids, ",") {
 		if s = strings.TrimSpace(s); s == "" {
 			continue
@@ -84,77 +52,38 @@ func givenCluster(shape, bootstrap, pids string) (*cluster, error) {
 	return c, nil
 }
 
-const (
-	// allShapes are the clusters that the program can start from the binary.
-	allShapes   = "floor,all,split,replicated"
-	kafkaShape  = "kafka"
-	besideShape = "beside"
+// spawn starts a process of the cluster.
+func (c *cluster) spawn(server *exec.Cmd) error {
+	if err := server.Start(); err != nil {
+		return err
+	}
+	c.servers, c.pids = append(c.servers, server), append(c.pids, server.Process.Pid)
+	return nil
+}
 
-	startTimeout = time.Minute
-)
-
-// benchSettings make retention keep up with the load, in Chancery and Apache Kafka alike.
-var benchSettings = []string{"log.retention.check.interval.ms=300", "log.initial.task.delay.ms=0", "group.initial.rebalance.delay.ms=0"}
-
-// splitPorts is more than the largest playground needs.
-const splitPorts = 40
-
-// startCluster starts the binary in a shape and waits until it says where Kafka clients go.
-func startCluster(ctx context.Context, o options, shape, dir string) (*cluster, error) {
-	port, err := ports.FreeRun(splitPorts)
+// spawnAndWait starts a process, and returns the Kafka addresses that it prints when it is ready.
+func (c *cluster) spawnAndWait(ctx context.Context, binary string, args ...string) ([]string, error) {
+	server := exec.CommandContext(ctx, binary, args...)
+	server.Cancel = func() error { return server.Process.Signal(syscall.SIGTERM) }
+	server.Stderr = os.Stderr
+	out, err := server.StdoutPipe()
 	if err != nil {
 		return nil, err
 	}
-	c := &cluster{shape: shape}
-	binary, args := o.binary, []string{"--data", dir}
-	// Processes on separate hosts cannot pass files, so these must not either.
-	for _, s := range slices.Concat(benchSettings, []string{"fetch.file.passing.enable=false"}, o.settings) {
-		args = append(args, "--set", s)
-	}
-	playground := []string{"playground", "--gateways", "1", "--controllers", "1", "--coordinators", "1", "--tiering", "0", "--base-port", strconv.Itoa(port)}
-	switch shape {
-	case "floor":
-		if binary, err = os.Executable(); err != nil {
-			return nil, err
-		}
-		args = []string{"--serve-floor", dir}
-	case "all":
-		args = append([]string{"all", "--kafka-listen", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)), "--set", "admin.listeners=127.0.0.1:0"}, args...)
-	case "split":
-		args = slices.Concat(playground, []string{"--storage", "1"}, args)
-	case "replicated":
-		args = slices.Concat(playground, []string{"--storage", "3", "--set", "default.replication.factor=3", "--set", "min.insync.replicas=2"}, args)
-	default:
-		return nil, fmt.Errorf("unknown shape %q; want one of %s", shape, allShapes)
-	}
-	c.server = exec.CommandContext(ctx, binary, args...)
-	c.server.Cancel = func() error { return c.server.Process.Signal(syscall.SIGTERM) }
-	c.server.Stderr = os.Stderr
-	out, err := c.server.StdoutPipe()
-	if err != nil {
+	if err := c.spawn(server); err != nil {
 		return nil, err
 	}
-	if err := c.server.Start(); err != nil {
-		return nil, err
-	}
-	lines := bufio.NewScanner(out)
-	for lines.Scan() {
-		if c.bootstrap = addressesIn(lines.Text()); len(c.bootstrap) > 0 {
-			break
+	defer time.AfterFunc(startTimeout, func() { _ = server.Cancel() }).Stop()
+	for lines := bufio.NewScanner(out); lines.Scan(); {
+		if addresses := addressesIn(lines.Text()); len(addresses) > 0 {
+			go func() {
+				for lines.Scan() { // Drained, so that the server never blocks on its output.
+				}
+			}()
+			return addresses, nil
 		}
 	}
-	if len(c.bootstrap) == 0 {
-		return nil, fmt.Errorf("%s %s ended before it was ready: %w", binary, strings.Join(args, " "), c.server.Wait())
-	}
-	go func() {
-		for lines.Scan() { // Drained, so that the server never blocks on its output.
-		}
-	}()
-	c.pids = []int{c.server.Process.Pid}
-	if args[0] == "playground" {
-		c.pids, err = playgroundPids(ctx, binary, dir)
-	}
-	return c, err
+	return nil, fmt.Errorf("%s ended before it was ready", server)
 }
 
 // addressesIn finds the Kafka addresses in the line that a server prints when it is ready: what follows "Kafka on".
@@ -167,41 +96,27 @@ func addressesIn(line string) []string {
 	return strings.Split(strings.TrimRight(list, ",;."), ",")
 }
 
-func playgroundPids(ctx context.Context, binary, dir string) ([]int, error) {
-	out, err := exec.CommandContext(ctx, binary, "playground", "status", "--json", "--data", dir).Output()
-	if err != nil {
-		return nil, fmt.Errorf("playground status: %w", err)
+// stop ends the servers, the last one first, and removes their data.
+func (c *cluster) stop() (err error) {
+	for _, server := range slices.Backward(c.servers) {
+		if failure := stopServer(server); failure != nil {
+			err = errors.Join(err, fmt.Errorf("stop %s: %w", c.name, failure))
+		}
 	}
-	var processes []struct {
-		Pid int `json:"pid"`
+	if c.stopStore != nil {
+		c.stopStore()
 	}
-	if err := json.Unmarshal(out, &processes); err != nil {
-		return nil, fmt.Errorf("playground status: %w", err)
-	}
-	var pids []int
-	for _, p := range processes {
-		pids = append(pids, p.Pid)
-	}
-	return pids, nil
+	return errors.Join(err, os.RemoveAll(c.dir))
 }
 
-// stop ends the server and waits for it.
-func (c *cluster) stop() error {
-	if c.server == nil {
+func stopServer(server *exec.Cmd) error {
+	if err := server.Process.Signal(syscall.SIGTERM); err != nil {
+		return err
+	}
+	kill := time.AfterFunc(stopTimeout, func() { _ = server.Process.Kill() })
+	err := server.Wait()
+	if !kill.Stop() || server.ProcessState.ExitCode() == 128+int(syscall.SIGTERM) { // The latter is a JVM's orderly end.
 		return nil
 	}
-	if err := c.server.Process.Signal(syscall.SIGTERM); err != nil {
-		return err
-	}
-	ended := make(chan error, 1)
-	go func() { ended <- c.server.Wait() }()
-	select {
-	case err := <-ended:
-		if c.server.ProcessState.ExitCode() == 128+int(syscall.SIGTERM) { // A JVM's orderly end.
-			return nil
-		}
-		return err
-	case <-time.After(30 * time.Second):
-		return c.server.Process.Kill()
-	}
+	return err
 }

@@ -25,21 +25,25 @@ type commitLoad struct {
 	shards int
 }
 
-func (l commitLoad) run(ctx context.Context, bootstrap []string, t *tally) error {
-	if err := ensureTopic(ctx, bootstrap, l.topic, nil); err != nil {
+func (l commitLoad) run(ctx context.Context, to target, t *tally) error {
+	if err := ensureTopic(ctx, to, l.topic, nil); err != nil {
 		return err
 	}
-	if err := ensureGroups(ctx, bootstrap); err != nil {
-		return err
+	groups := make([]string, l.connections)
+	for i := range groups {
+		groups[i] = groupOfShard(i, i%l.shards)
+	}
+	coordinators, err := findCoordinators(ctx, to, groups)
+	if err != nil {
+		return ended(ctx, err)
 	}
 	g, ctx := errgroup.WithContext(ctx)
-	for i := range l.connections {
-		c, err := dial(ctx, bootstrap[i%len(bootstrap)])
+	for i, group := range groups {
+		c, err := to.dial(ctx, hostPort(coordinators[group].Host, int(coordinators[group].Port)))
 		if err != nil {
-			return err
+			return ended(ctx, err)
 		}
-		context.AfterFunc(ctx, func() { c.Close() })
-		request := l.request(groupOfShard(i, i%l.shards), int32(i%topicPartitions))
+		request := l.request(group, int32(i%topicPartitions))
 		answer, err := firstAnswer(c, request)
 		if err != nil {
 			return ended(ctx, err)
@@ -51,15 +55,18 @@ func (l commitLoad) run(ctx context.Context, bootstrap []string, t *tally) error
 	return g.Wait()
 }
 
-// ensureGroups has the cluster make its internal topic, which looking for a coordinator does.
-func ensureGroups(ctx context.Context, bootstrap []string) error {
-	cl, err := kgo.NewClient(kgo.SeedBrokers(bootstrap...))
+// findCoordinators also has the cluster make its internal topic.
+func findCoordinators(ctx context.Context, to target, groups []string) (found kadm.FindCoordinatorResponses, err error) {
+	cl, err := kgo.NewClient(to.options()...)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer cl.Close()
-	_ = kadm.NewClient(cl).FindGroupCoordinators(ctx, "bench")
-	return nil
+	err = await(ctx, "the groups' coordinators", func(ctx context.Context) error {
+		found = kadm.NewClient(cl).FindGroupCoordinators(ctx, groups...)
+		return found.Error()
+	})
+	return found, err
 }
 
 const commitVersion = 8
@@ -154,16 +161,15 @@ func (l commitLoad) send(ctx context.Context, c *conn, request []byte, sent chan
 
 // receive compares answers with the first one, which costs less than decoding them.
 func (l commitLoad) receive(c *conn, expected []byte, sent <-chan time.Time, t *tally) error {
-	const correlationSize = 4
 	for correlation := uint32(1); ; correlation++ {
 		f, err := c.readFrame()
 		if err != nil {
 			return err
 		}
-		if len(f) < correlationSize || binary.BigEndian.Uint32(f) != correlation {
+		if len(f) < correlationBytes || binary.BigEndian.Uint32(f) != correlation {
 			return fmt.Errorf("answer %x where that to request %d was due", f, correlation)
 		}
-		if !bytes.Equal(f[correlationSize:], expected[correlationSize:]) {
+		if !bytes.Equal(f[correlationBytes:], expected[correlationBytes:]) {
 			t.failed(commitError(f))
 		}
 		t.request(time.Since(<-sent))

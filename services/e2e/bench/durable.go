@@ -24,7 +24,7 @@ func durableWorks(bulk, small produceLoad) []work {
 func (l produceLoad) bare(dir string, replicas int) load {
 	batch := buildBatch(l.batchBytes, l.recordBytes)
 	inFlight := l.connections * l.inFlight * l.partitionsPerRequest
-	return func(ctx context.Context, _ []string, t *tally) error {
+	return func(ctx context.Context, _ target, t *tally) error {
 		g, ctx := errgroup.WithContext(ctx)
 		for p := range topicPartitions {
 			var window []byte
@@ -68,14 +68,10 @@ func writeAndSync(ctx context.Context, dir string, replicas int, window []byte, 
 
 // measureBare measures the bare counterpart of a work, with as many files as the cluster has.
 func measureBare(ctx context.Context, o options, c *cluster, w work) ([]row, error) {
-	replicas := 1
-	if c.shape == "replicated" {
-		replicas = 3
-	}
-	dir, err := dataDir(o.dataDir)
+	dir, err := dataDir(o)
 	if err != nil {
 		return nil, err
 	}
-	rows, err := measure(ctx, o, &cluster{shape: "bare, as " + c.shape, pids: []int{os.Getpid()}}, work{name: w.name, run: w.bare(dir, replicas)})
+	rows, err := measure(ctx, o, &cluster{shape: shape{name: "bare, as " + c.name}, pids: []int{os.Getpid()}}, work{name: w.name, run: w.bare(dir, max(c.nodes, 1))}, 0)
 	return rows, errors.Join(err, os.RemoveAll(dir))
 }

@@ -13,6 +13,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+func (c *cluster) startFloor(ctx context.Context) error {
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	c.floorNodes = c.nodes
+	c.bootstrap, err = c.spawnAndWait(ctx, self, "--serve-floor", c.dir)
+	return err
+}
+
 // serveFloor is the least that a broker can do for this program's produce requests: read each, append it to a file, and answer. It
 // validates, indexes and routes nothing, so its figures are what the machine and the client cost.
 func serveFloor(ctx context.Context, dir string) error {
@@ -39,7 +49,7 @@ func serveFloor(ctx context.Context, dir string) error {
 
 func serveFloorConn(c net.Conn, log *floorLog) error {
 	defer log.trim(0)
-	in := conn{Conn: c, in: bufio.NewReaderSize(c, 8<<10)}
+	in := newConn(c, 8<<10)
 	responses, records := bufio.NewWriter(c), bufio.NewWriter(log)
 	var response []byte
 	for {

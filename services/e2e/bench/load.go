@@ -1,11 +1,8 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"encoding/binary"
-	"io"
-	"net"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -14,65 +11,12 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// conn is a connection that speaks frames.
-type conn struct {
-	net.Conn
-	in  *bufio.Reader
-	buf []byte
-}
-
-func dial(ctx context.Context, addr string) (*conn, error) {
-	var d net.Dialer
-	c, err := d.DialContext(ctx, "tcp", addr)
-	if err != nil {
-		return nil, err
-	}
-	return &conn{Conn: c, in: bufio.NewReaderSize(c, 64<<10)}, nil
-}
-
-const (
-	clientID       = "bench"
-	produceVersion = 9
-)
-
-func frame(req kmsg.Request, correlation int32) []byte {
-	return kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)).AppendRequest(nil, req, correlation)
-}
-
-// readFrame gives the next answer without its length; it is valid until the next call.
-func (c *conn) readFrame() ([]byte, error) {
-	var size [4]byte
-	if _, err := io.ReadFull(c.in, size[:]); err != nil {
-		return nil, err
-	}
-	n := int(binary.BigEndian.Uint32(size[:]))
-	if cap(c.buf) < n {
-		c.buf = make([]byte, n)
-	}
-	_, err := io.ReadFull(c.in, c.buf[:n])
-	return c.buf[:n], err
-}
-
-// flexibleResponseHeader is the correlation id and an empty tag buffer.
-const flexibleResponseHeader = 5
-
 // ended tells whether an error only means that the measurement is over.
 func ended(ctx context.Context, err error) error {
 	if ctx.Err() == nil {
 		return err
 	}
 	return nil
-}
-
-// share gives the i-th of n connections its part of the topic's partitions.
-func share(i, n int) []int32 {
-	var mine []int32
-	for p := int32(0); p < topicPartitions; p++ {
-		if int(p)%n == i {
-			mine = append(mine, p)
-		}
-	}
-	return mine
 }
 
 // produceLoad sends the same batch over and over, several requests in flight on each connection.
@@ -90,7 +34,7 @@ type produceLoad struct {
 	requestsPerSecond int
 }
 
-func (l produceLoad) prepare(ctx context.Context, bootstrap []string) error {
+func (l produceLoad) prepare(ctx context.Context, to target) error {
 	configs := boundedTopic()
 	if l.synced {
 		configs["flush.messages"] = new("1")
@@ -98,28 +42,32 @@ func (l produceLoad) prepare(ctx context.Context, bootstrap []string) error {
 	if l.storedAs != "" {
 		configs["compression.type"] = &l.storedAs
 	}
-	return ensureTopic(ctx, bootstrap, l.topic, configs)
+	return ensureTopic(ctx, to, l.topic, configs)
 }
 
 func (l produceLoad) readBack() fetchLoad {
 	return fetchLoad{topic: l.topic, connections: l.connections, partitionsPerRequest: l.partitionsPerRequest}
 }
 
-func (l produceLoad) run(ctx context.Context, bootstrap []string, t *tally) error {
+func (l produceLoad) run(ctx context.Context, to target, t *tally) error {
 	plain := buildBatch(l.batchBytes, l.recordBytes)
 	batch, err := compress(plain, l.codec)
 	if err != nil {
 		return err
 	}
+	routes, err := to.routes(ctx, l.topic, l.connections)
+	if err != nil {
+		return err
+	}
+	l.connections = len(routes)
 	g, ctx := errgroup.WithContext(ctx)
-	for i := range l.connections {
-		c, err := dial(ctx, bootstrap[i%len(bootstrap)])
+	for _, r := range routes {
+		c, err := to.dial(ctx, r.address)
 		if err != nil {
 			return err
 		}
-		context.AfterFunc(ctx, func() { c.Close() })
 		sent := make(chan time.Time, l.inFlight)
-		g.Go(func() error { return l.send(ctx, c, batch, share(i, l.connections), sent) })
+		g.Go(func() error { return l.send(ctx, c, batch, r.partitions, sent) })
 		g.Go(func() error { return l.receive(ctx, c, len(plain), sent, t) })
 	}
 	return g.Wait()
@@ -133,7 +81,7 @@ func (l produceLoad) send(ctx context.Context, c *conn, batch []byte, partitions
 		req.Version, req.Acks, req.TimeoutMillis = produceVersion, -1, 30000
 		topic := kmsg.NewProduceRequestTopic()
 		topic.Topic = l.topic
-		for range l.partitionsPerRequest {
+		for range min(l.partitionsPerRequest, len(partitions)) {
 			p := kmsg.NewProduceRequestTopicPartition()
 			p.Partition, p.Records = partitions[next%len(partitions)], batch
 			next++
@@ -172,6 +120,9 @@ func (l produceLoad) receive(ctx context.Context, c *conn, batchBytes int, sent 
 		if err := resp.ReadFrom(f[flexibleResponseHeader:]); err != nil {
 			return err
 		}
+		if resp.ThrottleMillis > 0 {
+			t.failed(kerr.ThrottlingQuotaExceeded.Code)
+		}
 		for _, topic := range resp.Topics {
 			for _, p := range topic.Partitions {
 				if p.ErrorCode != 0 {
@@ -191,15 +142,18 @@ type fetchLoad struct {
 	connections, partitionsPerRequest int
 }
 
-func (l fetchLoad) run(ctx context.Context, bootstrap []string, t *tally) error {
+func (l fetchLoad) run(ctx context.Context, to target, t *tally) error {
+	routes, err := to.routes(ctx, l.topic, l.connections)
+	if err != nil {
+		return err
+	}
 	g, ctx := errgroup.WithContext(ctx)
-	for i := range l.connections {
-		c, err := dial(ctx, bootstrap[i%len(bootstrap)])
+	for _, r := range routes {
+		c, err := to.dial(ctx, r.address)
 		if err != nil {
 			return err
 		}
-		context.AfterFunc(ctx, func() { c.Close() })
-		g.Go(func() error { return ended(ctx, l.read(c, share(i, l.connections), t)) })
+		g.Go(func() error { return ended(ctx, l.read(c, r.partitions, t)) })
 	}
 	return g.Wait()
 }
@@ -211,7 +165,7 @@ func (l fetchLoad) read(c *conn, partitions []int32, t *tally) error {
 		req.Version, req.ReplicaID, req.MaxWaitMillis, req.MinBytes, req.MaxBytes = 12, -1, 500, 1, 50<<20
 		topic := kmsg.NewFetchRequestTopic()
 		topic.Topic = l.topic
-		for j := range l.partitionsPerRequest {
+		for j := range min(l.partitionsPerRequest, len(partitions)) {
 			p := kmsg.NewFetchRequestTopicPartition()
 			p.Partition = partitions[(int(correlation)*l.partitionsPerRequest+j)%len(partitions)]
 			p.CurrentLeaderEpoch, p.FetchOffset, p.PartitionMaxBytes = -1, offsets[p.Partition], 1<<20
@@ -243,7 +197,8 @@ func (l fetchLoad) read(c *conn, partitions []int32, t *tally) error {
 					continue
 				}
 				t.bytes.Add(int64(len(p.RecordBatches)))
-				if offsets[p.Partition] = nextOffset(p.RecordBatches); offsets[p.Partition] >= p.HighWatermark {
+				offsets[p.Partition] = max(offsets[p.Partition], nextOffset(p.RecordBatches)) // A response may be empty.
+				if offsets[p.Partition] >= p.HighWatermark {
 					offsets[p.Partition] = p.LogStartOffset
 				}
 			}

@@ -19,7 +19,6 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"syscall"
@@ -29,6 +28,8 @@ import (
 // options are the flags of a run.
 type options struct {
 	binary      string
+	release     string
+	profileDir  string
 	dataDir     string
 	bootstrap   string
 	pids        string
@@ -56,7 +57,9 @@ func main() {
 	flag.StringVar(&o.pids, "pids", "", "with --bootstrap: process ids whose CPU and memory count, comma-separated")
 	flag.StringVar(&o.beside, "beside", "", "also measure the cluster at these addresses, to compare")
 	flag.StringVar(&o.besidePids, "beside-pids", "", "process ids of that cluster")
-	flag.StringVar(&o.only, "only", allShapes, "the shapes to measure, comma-separated")
+	flag.StringVar(&o.only, "only", defaultShapes, "the shapes to measure, comma-separated, of: "+shapeNames())
+	flag.StringVar(&o.release, "release", "", "the binary of an earlier release, for shapes such as split"+releaseSuffix)
+	flag.StringVar(&o.profileDir, "profile", "", "save a CPU profile of each Chancery process during each measured time in this folder")
 	flag.TextVar(o.work, "work", o.work, "measure only the work whose name matches this regular expression")
 	flag.Func("set", "a broker setting as key=value; repeatable", func(s string) error { o.settings = append(o.settings, s); return nil })
 	flag.StringVar(&o.floorDir, "serve-floor", "", "be the floor's server, with its files in this folder")
@@ -83,7 +86,7 @@ func run(ctx context.Context, o options) (err error) {
 	if o.rounds < 1 {
 		return fmt.Errorf("--rounds %d: want at least 1", o.rounds)
 	}
-	dir, err := dataDir(o.dataDir)
+	dir, err := dataDir(o)
 	if err != nil {
 		return err
 	}
@@ -122,27 +125,41 @@ func startClusters(ctx context.Context, o options, dir string) (clusters []*clus
 			clusters = append(clusters, c)
 		}
 	}
+	start := func(name string) {
+		if s, failure := shapeNamed(name); failure != nil {
+			add(nil, failure)
+		} else {
+			add(s.start(ctx, o, dir, benchSettings))
+		}
+	}
 	if o.bootstrap != "" {
-		add(givenCluster("given", o.bootstrap, o.pids))
+		add(givenCluster(shape{name: "given"}, o.bootstrap, o.pids))
 	} else {
-		for shape := range strings.SplitSeq(o.only, ",") {
-			add(startCluster(ctx, o, shape, filepath.Join(dir, shape)))
+		for name := range strings.SplitSeq(o.only, ",") {
+			start(name)
 		}
 	}
 	if o.kafkaJars != "" {
-		add(startKafka(ctx, o, filepath.Join(dir, kafkaShape)))
+		start(kafkaShape)
 	}
 	if o.beside != "" {
-		add(givenCluster(besideShape, o.beside, o.besidePids))
+		add(givenCluster(shape{name: "beside", program: otherProgram}, o.beside, o.besidePids))
 	}
 	return clusters, err
 }
 
-// dataDir makes a folder for the servers. A memory file system takes the disk out of the figures.
-func dataDir(base string) (string, error) {
+// benchSettings make retention keep up with the load, in Chancery and Apache Kafka alike.
+var benchSettings = []string{"log.retention.check.interval.ms=300", "log.initial.task.delay.ms=0", "group.initial.rebalance.delay.ms=0"}
+
+// dataDir makes a folder for the servers. A memory file system takes the disk out of the figures, which the production shapes must not.
+func dataDir(o options) (string, error) {
+	base := o.dataDir
 	if base == "" {
-		if st, err := os.Stat("/dev/shm"); err == nil && st.IsDir() {
-			base = "/dev/shm"
+		if base = "/dev/shm"; strings.Contains(o.only, productionShape) {
+			base = "/var/tmp"
+		}
+		if _, err := os.Stat(base); err != nil {
+			base = ""
 		}
 	}
 	return os.MkdirTemp(base, "chancery-bench-")

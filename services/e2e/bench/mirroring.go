@@ -72,7 +72,7 @@ func measureMirroring(ctx context.Context, o options, dir string) (err error) {
 	if err != nil {
 		return err
 	}
-	if len(clusters) != 2 || clusters[1].shape != kafkaShape {
+	if len(clusters) != 2 || clusters[1].name != kafkaShape {
 		return errors.New("--mirror-maker-jars needs --kafka-jars, and one shape in --only")
 	}
 	m := &mirroring{options: o, source: clusters[1], target: clusters[0], figures: map[string][]float64{}}
@@ -115,12 +115,11 @@ func (m *mirroring) catchUps(ctx context.Context, dir string) error {
 	if err := os.WriteFile(file, fmt.Appendf(nil, mirrorMakerProperties, m.source.bootstrap[0], m.target.bootstrap[0]), 0o600); err != nil {
 		return err
 	}
-	maker := &cluster{server: exec.CommandContext(ctx, "java", "-Xms1g", "-Xmx1g", "-cp", filepath.Join(m.mirrorMakerJars, "*"),
-		"org.apache.kafka.connect.mirror.MirrorMaker", file, "--clusters", "new")}
-	if err := maker.server.Start(); err != nil {
+	maker := &cluster{shape: shape{name: "MirrorMaker 2"}}
+	if err := maker.spawn(exec.CommandContext(ctx, "java", "-Xms1g", "-Xmx1g", "-cp", filepath.Join(m.mirrorMakerJars, "*"),
+		"org.apache.kafka.connect.mirror.MirrorMaker", file, "--clusters", "new")); err != nil {
 		return err
 	}
-	maker.pids = []int{maker.server.Process.Pid}
 	var err error
 	for round := 0; round <= m.rounds && err == nil; round++ {
 		if err = m.catchUp(ctx, round, maker); round == 0 {
@@ -142,7 +141,7 @@ func ignore(int, time.Duration) {}
 // catchUp is one round. MirrorMaker 2 is stopped with a signal except in its own turn.
 func (m *mirroring) catchUp(ctx context.Context, round int, maker *cluster) error {
 	copied, linked := fmt.Sprint("mm2-", round), fmt.Sprint("link-", round)
-	if err := maker.server.Process.Signal(syscall.SIGSTOP); err != nil {
+	if err := maker.servers[0].Process.Signal(syscall.SIGSTOP); err != nil {
 		return err
 	}
 	for _, topic := range []string{copied, linked} {
@@ -161,7 +160,7 @@ func (m *mirroring) catchUp(ctx context.Context, round int, maker *cluster) erro
 		return err
 	}
 	linkRate, linkCPU, err := m.watch(ctx, linked, m.target)
-	if err = errors.Join(err, maker.server.Process.Signal(syscall.SIGCONT)); err != nil {
+	if err = errors.Join(err, maker.servers[0].Process.Signal(syscall.SIGCONT)); err != nil {
 		return err
 	}
 	makerRate, makerCPU, err := m.watch(ctx, copied, &cluster{pids: slices.Concat(m.target.pids, maker.pids)})

@@ -76,8 +76,8 @@ func (l *queueLoad) batch() []byte {
 }
 
 // prepare creates and fills the topic, and has the coordinators' topics created.
-func (l *queueLoad) prepare(ctx context.Context, bootstrap []string) error {
-	cl, err := kgo.NewClient(kgo.SeedBrokers(bootstrap...))
+func (l *queueLoad) prepare(ctx context.Context, to target) error {
+	cl, err := kgo.NewClient(to.options()...)
 	if err != nil {
 		return err
 	}
@@ -129,15 +129,15 @@ func (l *queueLoad) newGroup(ctx context.Context, adm *kadm.Client, partitions [
 	return group, errors.Join(err, results.Error())
 }
 
-func (l *queueLoad) run(ctx context.Context, bootstrap []string, t *tally) error {
-	cl, err := kgo.NewClient(kgo.SeedBrokers(bootstrap...))
+func (l *queueLoad) run(ctx context.Context, to target, t *tally) error {
+	cl, err := kgo.NewClient(to.options()...)
 	if err != nil {
 		return err
 	}
 	defer cl.Close()
 	g, ctx := errgroup.WithContext(ctx)
 	if l.bytesPerSecond > 0 {
-		live := clientLoad{topic: l.topic, bytesPerSecond: l.bytesPerSecond, recordBytes: queueRecordBytes}.on(bootstrap)
+		live := clientLoad{topic: l.topic, bytesPerSecond: l.bytesPerSecond, recordBytes: queueRecordBytes}.on(to)
 		live.Client = append(live.Client, kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 		g.Go(func() error { return live.Produce(ctx, func(int, time.Duration) {}) })
 	}
@@ -148,7 +148,7 @@ func (l *queueLoad) run(ctx context.Context, bootstrap []string, t *tally) error
 		}
 		g.Go(func() error {
 			for {
-				if err := c.drain(ctx, kadm.NewClient(cl), bootstrap[i%len(bootstrap)]); err != nil {
+				if err := c.drain(ctx, kadm.NewClient(cl), to, to.bootstrap[i%len(to.bootstrap)]); err != nil {
 					return ended(ctx, err)
 				}
 			}
@@ -168,14 +168,12 @@ type queueConsumer struct {
 }
 
 // drain reads the consumer's partitions once.
-func (c *queueConsumer) drain(ctx context.Context, adm *kadm.Client, address string) (err error) {
-	if c.conn, err = dial(ctx, address); err != nil {
-		return err
-	}
+func (c *queueConsumer) drain(ctx context.Context, adm *kadm.Client, to target, address string) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	closeConn := c.conn.Close
-	context.AfterFunc(ctx, func() { _ = closeConn() })
+	if c.conn, err = to.dial(ctx, address); err != nil {
+		return err
+	}
 	if c.mode == plainFetch {
 		return c.drainWithFetch()
 	}

@@ -28,30 +28,30 @@ const (
 )
 
 // at is the load at a rate.
-func (l transactionLoad) at(perSecond, producers int, versionOne bool) func(context.Context, []string, *tally) error {
+func (l transactionLoad) at(perSecond, producers int, versionOne bool) load {
 	l.perSecond, l.producers, l.versionOne = perSecond, producers, versionOne
 	return l.run
 }
 
 // run measures transactions from the moment each was due until it is committed, so that one that has to wait for the one before,
 // or that is told to come again later, is not forgiven. Without a rate that is from when it begins.
-func (l transactionLoad) run(ctx context.Context, bootstrap []string, t *tally) error {
-	if err := ensureTopic(ctx, bootstrap, l.topic, nil); err != nil {
+func (l transactionLoad) run(ctx context.Context, to target, t *tally) error {
+	if err := ensureTopic(ctx, to, l.topic, nil); err != nil {
 		return err
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	begin := time.Now()
 	for n := range max(l.producers, 1) {
-		g.Go(func() error { return ended(ctx, l.produce(ctx, bootstrap, n, begin, t)) })
+		g.Go(func() error { return ended(ctx, l.produce(ctx, to, n, begin, t)) })
 	}
 	return g.Wait()
 }
 
-func (l transactionLoad) produce(ctx context.Context, bootstrap []string, n int, begin time.Time, t *tally) error {
-	opts := []kgo.Opt{
-		kgo.SeedBrokers(bootstrap...), kgo.DefaultProduceTopic(l.topic), kgo.TransactionalID(fmt.Sprintf("bench-%d", n)),
+func (l transactionLoad) produce(ctx context.Context, to target, n int, begin time.Time, t *tally) error {
+	opts := to.options(
+		kgo.DefaultProduceTopic(l.topic), kgo.TransactionalID(fmt.Sprintf("bench-%d", n)),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
-	}
+	)
 	if l.versionOne {
 		opts = append(opts, kgo.MaxVersions(kversion.V3_9_0()))
 	}

@@ -14,13 +14,13 @@ import (
 )
 
 // load runs against a cluster until ctx ends.
-type load = func(ctx context.Context, bootstrap []string, t *tally) error
+type load = func(ctx context.Context, to target, t *tally) error
 
 // work is one row of the table.
 type work struct {
 	name string
 	// prepare, if set, runs before the warm-up.
-	prepare func(ctx context.Context, bootstrap []string) error
+	prepare func(ctx context.Context, to target) error
 	run     load
 	// basic work also runs on the floor, without prepare, and on the replicated cluster.
 	basic bool
@@ -92,17 +92,17 @@ func mixedWorks(bulk, small produceLoad, transactions transactionLoad) []work {
 		{name: "transactions at 20/s", run: transactions.at(20, 1, false)},
 		{name: "a group at 1 MB/s", run: clientLoad{topic: "bench-mixed", bytesPerSecond: 1 << 20, recordBytes: 1 << 10, groups: 1}.endToEnd},
 	}
-	prepare := func(ctx context.Context, bootstrap []string) error {
-		return errors.Join(bulk.prepare(ctx, bootstrap), small.prepare(ctx, bootstrap))
+	prepare := func(ctx context.Context, to target) error {
+		return errors.Join(bulk.prepare(ctx, to), small.prepare(ctx, to))
 	}
 	var all []work
 	for _, kind := range kinds {
 		all = append(all, work{name: "mixed, alone: " + kind.name, prepare: prepare, run: kind.run})
 	}
-	return append(all, work{name: "mixed, together", prepare: prepare, run: func(ctx context.Context, bootstrap []string, t *tally) error {
+	return append(all, work{name: "mixed, together", prepare: prepare, run: func(ctx context.Context, to target, t *tally) error {
 		g, ctx := errgroup.WithContext(ctx)
 		for _, kind := range kinds {
-			g.Go(func() error { return kind.run(ctx, bootstrap, &tally{whole: t, name: kind.name}) })
+			g.Go(func() error { return kind.run(ctx, to, &tally{whole: t, name: kind.name}) })
 		}
 		return g.Wait()
 	}})
@@ -115,8 +115,8 @@ func boundedTopic() map[string]*string {
 }
 
 // ensureTopic creates a topic with the cluster's default replication factor, unless it exists.
-func ensureTopic(ctx context.Context, bootstrap []string, topic string, configs map[string]*string) error {
-	cl, err := kgo.NewClient(kgo.SeedBrokers(bootstrap...))
+func ensureTopic(ctx context.Context, to target, topic string, configs map[string]*string) error {
+	cl, err := kgo.NewClient(to.options()...)
 	if err != nil {
 		return err
 	}

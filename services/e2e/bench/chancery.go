@@ -1,0 +1,115 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+
+	"chancery.example/chancery.git/services/cli/playground"
+	"chancery.example/chancery.git/services/lib/mtls"
+	"chancery.example/chancery.git/services/testkit/ports"
+)
+
+const (
+	// playgroundPorts is more than the largest playground needs.
+	playgroundPorts = 40
+	// noFilePassing is set because processes on separate hosts cannot pass files.
+	noFilePassing = "fetch.file.passing.enable=false"
+	// tenantListener is the listener of a secure playground that takes logins.
+	tenantListener = "SASL_SSL"
+)
+
+func (c *cluster) startChancery(ctx context.Context, o options, settings []string) error {
+	port, err := ports.FreeRun(playgroundPorts)
+	if err != nil {
+		return err
+	}
+	binary := o.binary
+	if c.released {
+		binary = o.release
+	}
+	if c.program == playgroundProgram {
+		if knowsSetting(ctx, binary, noFilePassing) {
+			settings = append([]string{noFilePassing}, settings...)
+		} else {
+			fmt.Fprintf(os.Stderr, "%s cannot turn file passing off, so its fetches cost less than between hosts\n", c.name)
+		}
+		return c.startPlayground(ctx, binary, port, slices.Concat(settings, o.settings))
+	}
+	c.admins = map[string]string{"all": hostPort(loopback, port+1)}
+	args := []string{"all", "--data", c.dir, "--kafka-listen", hostPort(loopback, port), "--set", "admin.listeners=" + c.admins["all"]}
+	c.bootstrap, err = c.spawnAndWait(ctx, binary, slices.Concat(args, setFlags(settings), setFlags(o.settings))...)
+	return err
+}
+
+// knowsSetting starts a service with one more key that no release has. It ends at once, and names each key that it does not know.
+func knowsSetting(ctx context.Context, binary, setting string) bool {
+	key, _, _ := strings.Cut(setting, "=")
+	out, _ := exec.CommandContext(ctx, binary, "storaged", "--set", setting, "--set", "no.such.key=").CombinedOutput()
+	return !strings.Contains(string(out), "unknown key "+key)
+}
+
+func setFlags(settings []string) (flags []string) {
+	for _, s := range settings {
+		flags = append(flags, "--set", s)
+	}
+	return flags
+}
+
+func (c *cluster) startPlayground(ctx context.Context, binary string, port int, settings []string) (err error) {
+	args := []string{"playground", "--data", c.dir, "--base-port", strconv.Itoa(port), "--storage", strconv.Itoa(c.nodes),
+		"--gateways", "1", "--controllers", "1", "--coordinators", "1"}
+	args = append(args, "--tiering", "0")
+	if c.secure {
+		args = append(args, "--secure", "--set", "tenant.listener.names="+tenantListener)
+	}
+	if c.bootstrap, err = c.spawnAndWait(ctx, binary, append(args, setFlags(settings)...)...); err != nil {
+		return err
+	}
+	var processes []playground.Process
+	out, err := exec.CommandContext(ctx, binary, "playground", "status", "--json", "--data", c.dir).Output()
+	if err == nil {
+		err = json.Unmarshal(out, &processes)
+	}
+	if err != nil {
+		return fmt.Errorf("playground status: %w", err)
+	}
+	c.pids, c.admins = nil, map[string]string{} // The supervisor does not count.
+	for _, p := range processes {
+		c.pids, c.admins[p.Name] = append(c.pids, p.PID), p.Addresses["admin"]
+	}
+	if c.secure {
+		return c.createTenant(ctx, binary)
+	}
+	return nil
+}
+
+// createTenant makes the load's user the super user of a tenant, and waits until it is served as such.
+func (c *cluster) createTenant(ctx context.Context, binary string) error {
+	secrets, err := playground.ReadSecrets(c.dir)
+	if err != nil {
+		return err
+	}
+	pki := playground.Certificates(c.dir)
+	if c.adminTLS, err = tlsConfig(pki, pki.Role(mtls.Admin)); err != nil {
+		return err
+	}
+	args := []string{"tenants", "create", "bench", "listeners=" + tenantListener, "principals=User:" + user, "super.users=User:" + user,
+		"--admin", c.admins["gateway-1"], "--keystore", pki.Role(mtls.Admin), "--truststore", pki.CA()}
+	if c.quota {
+		args = append(args, fmt.Sprint("produce.byte.rate=", quotaBytesPerSecond), fmt.Sprint("fetch.byte.rate=", quotaBytesPerSecond),
+			fmt.Sprint("request.rate=", quotaRequestsPerSecond))
+	}
+	if out, err := exec.CommandContext(ctx, binary, args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("create the tenant: %w: %s", err, out)
+	}
+	if err := c.logInWith(pki, secrets.Passwords[user]); err != nil {
+		return err
+	}
+	return awaitBrokers(ctx, c.target, c.nodes)
+}

@@ -1,0 +1,119 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// route is one connection of a load of raw frames: a leader's address, and partitions that it leads.
+type route struct {
+	address    string
+	partitions []int32
+}
+
+// spread gives every leader the same number of connections, as few as make the wanted total, and deals its partitions out to them.
+func spread(leaders []route, connections int) []route {
+	var routes []route
+	for _, leader := range leaders {
+		own := make([]route, min((connections+len(leaders)-1)/len(leaders), len(leader.partitions)))
+		for i, p := range leader.partitions {
+			r := &own[i%len(own)]
+			r.address, r.partitions = leader.address, append(r.partitions, p)
+		}
+		routes = append(routes, own...)
+	}
+	return routes
+}
+
+// routes waits until all partitions of a topic have leaders, and spreads connections over those.
+func (to target) routes(ctx context.Context, topic string, connections int) ([]route, error) {
+	if to.floorNodes > 0 {
+		leaders := make([]route, to.floorNodes)
+		for p := range topicPartitions {
+			r := &leaders[p%len(leaders)]
+			r.address, r.partitions = to.bootstrap[0], append(r.partitions, int32(p))
+		}
+		return spread(leaders, connections), nil
+	}
+	cl, err := kgo.NewClient(to.options()...)
+	if err != nil {
+		return nil, err
+	}
+	defer cl.Close()
+	var leaders []route
+	err = await(ctx, "the leaders of "+topic, func(ctx context.Context) error {
+		req := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}}
+		resp, err := req.RequestWith(ctx, cl)
+		if err == nil {
+			leaders, err = leadersIn(resp)
+		}
+		return err
+	})
+	return spread(leaders, connections), err
+}
+
+func leadersIn(resp *kmsg.MetadataResponse) ([]route, error) {
+	addresses, led := map[int32]string{}, map[int32][]int32{}
+	for _, b := range resp.Brokers {
+		addresses[b.NodeID] = hostPort(b.Host, int(b.Port))
+	}
+	for _, topic := range resp.Topics {
+		if err := kerr.ErrorForCode(topic.ErrorCode); err != nil {
+			return nil, err
+		}
+		for _, p := range topic.Partitions {
+			if addresses[p.Leader] == "" {
+				return nil, fmt.Errorf("partition %d has no leader", p.Partition)
+			}
+			led[p.Leader] = append(led[p.Leader], p.Partition)
+		}
+	}
+	var leaders []route
+	for _, id := range slices.Sorted(maps.Keys(led)) {
+		slices.Sort(led[id])
+		leaders = append(leaders, route{addresses[id], led[id]})
+	}
+	return leaders, nil
+}
+
+// awaitBrokers waits until a client of the target is told of a number of brokers.
+func awaitBrokers(ctx context.Context, to target, brokers int) error {
+	cl, err := kgo.NewClient(to.options()...)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	return await(ctx, "the brokers behind "+to.bootstrap[0], func(ctx context.Context) error {
+		resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, cl)
+		if err == nil && len(resp.Brokers) < brokers {
+			err = fmt.Errorf("%d of %d are there", len(resp.Brokers), brokers)
+		}
+		return err
+	})
+}
+
+func hostPort(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
+
+// await repeats an attempt until it succeeds, for at most startTimeout.
+func await(ctx context.Context, what string, attempt func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	for {
+		err := attempt(ctx)
+		if err == nil {
+			return nil
+		}
+		if pause(ctx, 100*time.Millisecond, nil) != nil {
+			return fmt.Errorf("wait for %s: %w", what, err)
+		}
+	}
+}

@@ -1,0 +1,117 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+)
+
+// program is what the processes of a shape run.
+type program int
+
+const (
+	playgroundProgram program = iota
+	allProgram
+	floorProgram
+	kafkaProgram
+	// otherProgram is a broker that was started by hand, and may run in a JVM.
+	otherProgram
+)
+
+// shape is a kind of cluster.
+type shape struct {
+	name    string
+	program program
+	// nodes is how many nodes store records, and how many replicas a partition has.
+	nodes int
+	// secure means TLS on every hop, and a login. With Chancery, the user is a tenant's.
+	secure bool
+	// quota gives the user and the tenant quotas that the load does not reach.
+	quota bool
+	// tiered adds a tiering instance and a simulated store.
+	tiered bool
+	// released runs the binary of --release.
+	released bool
+}
+
+// The names of shapes.
+const (
+	floorShape           = "floor"
+	allShape             = "all"
+	splitShape           = "split"
+	replicatedShape      = "replicated"
+	productionShape      = "production"
+	noQuotaShape         = "production-no-quota"
+	tieredShape          = "production-tiered"
+	productionFloorShape = "production-floor"
+	kafkaShape           = "kafka"
+	productionKafkaShape = "production-kafka"
+	// releaseSuffix after the name of one of Chancery's shapes selects the earlier release.
+	releaseSuffix = "@release"
+
+	defaultShapes = "floor,all,split,replicated"
+)
+
+func shapes() []shape {
+	return []shape{
+		{name: floorShape, program: floorProgram, nodes: 1},
+		{name: allShape, program: allProgram, nodes: 1},
+		{name: splitShape, nodes: 1},
+		{name: replicatedShape, nodes: 3},
+		{name: productionShape, nodes: 3, secure: true, quota: true},
+		{name: noQuotaShape, nodes: 3, secure: true},
+		{name: kafkaShape, program: kafkaProgram, nodes: 1},
+	}
+}
+
+func (s shape) isChancery() bool { return s.program == playgroundProgram || s.program == allProgram }
+
+func shapeNames() string {
+	var names []string
+	for _, s := range shapes() {
+		names = append(names, s.name)
+	}
+	return strings.Join(names, ", ")
+}
+
+func shapeNamed(name string) (shape, error) {
+	base, released := strings.CutSuffix(name, releaseSuffix)
+	all := shapes()
+	i := slices.IndexFunc(all, func(s shape) bool { return s.name == base })
+	if i < 0 || released && !all[i].isChancery() {
+		return shape{}, fmt.Errorf("unknown shape %q; want one of %s", name, shapeNames())
+	}
+	all[i].name, all[i].released = name, released
+	return all[i], nil
+}
+
+// start starts a cluster of the shape in a new folder below parent, and waits until it is ready for a load. Settings go to Chancery and
+// Apache Kafka alike.
+func (s shape) start(ctx context.Context, o options, parent string, settings []string) (*cluster, error) {
+	dir, err := os.MkdirTemp(parent, "cluster-")
+	if err != nil {
+		return nil, err
+	}
+	c := &cluster{shape: s, dir: dir}
+	if s.nodes > 1 {
+		settings = append([]string{fmt.Sprint("default.replication.factor=", s.nodes), "min.insync.replicas=2"}, settings...)
+	}
+	switch s.program {
+	case floorProgram:
+		err = c.startFloor(ctx)
+	case kafkaProgram:
+		err = c.startKafka(ctx, o, settings)
+	default:
+		err = c.startChancery(ctx, o, settings)
+	}
+	if err == nil && s.quota {
+		err = setUserQuota(ctx, c.target)
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("start %s: %w", s.name, err), c.stop())
+	}
+	return c, nil
+}

@@ -1,0 +1,72 @@
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl"
+)
+
+// target is how a load reaches a cluster.
+type target struct {
+	bootstrap []string
+	// tls and login are nil for an open cluster.
+	tls   *tls.Config
+	login sasl.Mechanism
+	// floorNodes is set for a floor, which answers only Produce: partition p is led by node p modulo this number.
+	floorNodes int
+}
+
+// options returns a client's options for the target, followed by more.
+func (to target) options(more ...kgo.Opt) []kgo.Opt {
+	opts := []kgo.Opt{kgo.SeedBrokers(to.bootstrap...)}
+	if to.tls != nil {
+		opts = append(opts, kgo.DialTLSConfig(to.tls))
+	}
+	if to.login != nil {
+		opts = append(opts, kgo.SASL(to.login))
+	}
+	return append(opts, more...)
+}
+
+// dial opens a connection for raw frames to one of the target's addresses, and logs in. The connection closes when ctx ends.
+func (to target) dial(ctx context.Context, address string) (*conn, error) {
+	dial := new(net.Dialer).DialContext
+	if to.tls != nil {
+		dial = (&tls.Dialer{Config: to.tls}).DialContext
+	}
+	socket, err := dial(ctx, "tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(ctx, func() { socket.Close() })
+	c := newConn(socket, 64<<10)
+	if to.login != nil {
+		if err := logIn(ctx, c, to.login, address); err != nil {
+			return nil, fmt.Errorf("log in at %s: %w", address, err)
+		}
+	}
+	return c, nil
+}
+
+func logIn(ctx context.Context, c *conn, login sasl.Mechanism, address string) error {
+	var handshake kmsg.SASLHandshakeResponse
+	if err := c.exchange(&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: login.Name()}, &handshake); err != nil || handshake.ErrorCode != 0 {
+		return errors.Join(err, kerr.ErrorForCode(handshake.ErrorCode))
+	}
+	session, message, err := login.Authenticate(ctx, address)
+	for done := false; !done && err == nil; {
+		var resp kmsg.SASLAuthenticateResponse
+		if err := c.exchange(&kmsg.SASLAuthenticateRequest{Version: 1, SASLAuthBytes: message}, &resp); err != nil || resp.ErrorCode != 0 {
+			return errors.Join(err, kerr.ErrorForCode(resp.ErrorCode))
+		}
+		done, message, err = session.Challenge(resp.SASLAuthBytes)
+	}
+	return err
+}
