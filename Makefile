@@ -15,7 +15,7 @@ STATIC  := CGO_ENABLED=$(or $(CGO_ENABLED),0)
 PARALLEL ?= 4
 GOFILES  = $(shell git ls-files '*.go' | grep -v '\.pb\.go$$')
 
-.PHONY: build install run test check fmt lint lint-js layers generated platforms race race-faults test-scaling test-links long docs proto sim faults soak bench bench-zones bench-mirroring test-jvm fuzz s3-server clean
+.PHONY: build install run test check fmt lint lint-js layers generated platforms race race-faults test-scaling test-links long docs proto sim faults soak bench bench-works bench-zones bench-mirroring test-jvm fuzz s3-server clean
 
 build: ## the binary
 	$(STATIC) go build -o $(BINARY) ./services/cmd/chancery
@@ -102,9 +102,13 @@ soak: build ## an hour of mixed load with rolling restarts; the end must look li
 	CHANCERY_BINARY=$(CURDIR)/$(BINARY) CHANCERY_SOAK_DURATION=$(DURATION) go test -count=1 -v -timeout 0 ./services/e2e/soak
 
 BENCH ?=
-bench: build $(TOOLS)/kafka ## throughput, latency, CPU and memory beside a warm Apache Kafka; needs a JDK and Maven
+# The release that the benchmark compares with: 0.2.
+BENCH_RELEASE ?= c3ba726
+bench: build $(TOOLS)/kafka $(TOOLS)/chancery-$(BENCH_RELEASE) ## the production shape beside its floor, a warm Apache Kafka and an earlier release; needs a JDK and Maven
+	go run ./services/e2e/bench --headline --binary $(BINARY) --kafka-jars $(TOOLS)/kafka --release $(TOOLS)/chancery-$(BENCH_RELEASE) $(BENCH)
+
+bench-works: build $(TOOLS)/kafka ## every kind of work, without TLS and in memory, beside a warm Apache Kafka; needs a JDK and Maven
 	go run ./services/e2e/bench --binary $(BINARY) --kafka-jars $(TOOLS)/kafka $(BENCH)
-	$(MAKE) bench-zones bench-mirroring
 
 bench-zones: build ## the bytes that cross between three zones, and what they cost; needs Linux and iproute2
 	CHANCERY_BINARY=$(CURDIR)/$(BINARY) go test -run '^$$' -bench . -benchtime 1x ./services/e2e/crossings

@@ -22,6 +22,7 @@ const (
 	noFilePassing = "fetch.file.passing.enable=false"
 	// tenantListener is the listener of a secure playground that takes logins.
 	tenantListener = "SASL_SSL"
+	tenant         = "bench"
 )
 
 func (c *cluster) startChancery(ctx context.Context, o options, settings []string) error {
@@ -64,7 +65,11 @@ func setFlags(settings []string) (flags []string) {
 func (c *cluster) startPlayground(ctx context.Context, binary string, port int, settings []string) (err error) {
 	args := []string{"playground", "--data", c.dir, "--base-port", strconv.Itoa(port), "--storage", strconv.Itoa(c.nodes),
 		"--gateways", "1", "--controllers", "1", "--coordinators", "1"}
-	args = append(args, "--tiering", "0")
+	tiering := "0"
+	if c.tiered {
+		tiering, settings = "1", append(c.startStore(), settings...)
+	}
+	args = append(args, "--tiering", tiering)
 	if c.secure {
 		args = append(args, "--secure", "--set", "tenant.listener.names="+tenantListener)
 	}
@@ -95,18 +100,29 @@ func (c *cluster) createTenant(ctx context.Context, binary string) error {
 	if err != nil {
 		return err
 	}
-	pki := playground.Certificates(c.dir)
+	pki := certificatesIn(c.dir)
 	if c.adminTLS, err = tlsConfig(pki, pki.Role(mtls.Admin)); err != nil {
 		return err
 	}
-	args := []string{"tenants", "create", "bench", "listeners=" + tenantListener, "principals=User:" + user, "super.users=User:" + user,
-		"--admin", c.admins["gateway-1"], "--keystore", pki.Role(mtls.Admin), "--truststore", pki.CA()}
+	command := func(args ...string) error {
+		out, err := exec.CommandContext(ctx, binary, slices.Concat(args,
+			[]string{"--admin", c.admins["gateway-1"], "--keystore", pki.Role(mtls.Admin), "--truststore", pki.CA()})...).CombinedOutput()
+		if err != nil {
+			return fmt.Errorf("chancery %s: %w: %s", strings.Join(args, " "), err, out)
+		}
+		return nil
+	}
+	args := []string{"tenants", "create", tenant, "listeners=" + tenantListener, "principals=User:" + user, "super.users=User:" + user}
 	if c.quota {
 		args = append(args, fmt.Sprint("produce.byte.rate=", quotaBytesPerSecond), fmt.Sprint("fetch.byte.rate=", quotaBytesPerSecond),
 			fmt.Sprint("request.rate=", quotaRequestsPerSecond))
 	}
-	if out, err := exec.CommandContext(ctx, binary, args...).CombinedOutput(); err != nil {
-		return fmt.Errorf("create the tenant: %w: %s", err, out)
+	if err := command(args...); err != nil {
+		return err
+	}
+	// A new tenant may not sync every record, which some loads do. Early releases have no such rules.
+	if err := command("policies", "remove", "flush.messages", "--tenant", tenant); err != nil && !c.released {
+		return err
 	}
 	if err := c.logInWith(pki, secrets.Passwords[user]); err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 )
@@ -107,6 +108,27 @@ func (c *cluster) stop() (err error) {
 		c.stopStore()
 	}
 	return errors.Join(err, os.RemoveAll(c.dir))
+}
+
+// startAll returns the clusters that have started, also if others have not.
+func startAll(ctx context.Context, o options, shapes []shape, dir string, settings []string) (clusters []*cluster, err error) {
+	for _, s := range shapes {
+		c, failure := s.start(ctx, o, dir, settings)
+		if err = errors.Join(err, failure); failure == nil {
+			clusters = append(clusters, c)
+		}
+	}
+	return clusters, err
+}
+
+func stopAll(clusters []*cluster) error {
+	failures := make([]error, len(clusters))
+	var stops sync.WaitGroup
+	for i, c := range clusters {
+		stops.Go(func() { failures[i] = c.stop() })
+	}
+	stops.Wait()
+	return errors.Join(failures...)
 }
 
 func stopServer(server *exec.Cmd) error {

@@ -12,6 +12,8 @@ import (
 const (
 	clientID       = "bench"
 	produceVersion = 9
+	// requestHeaderBytes has the key, the version, the correlation id, the client id and an empty tag buffer.
+	requestHeaderBytes = 8 + 2 + len(clientID) + 1
 	// flexibleResponseHeader is the correlation id and an empty tag buffer.
 	flexibleResponseHeader = 5
 	correlationBytes       = 4

@@ -67,11 +67,11 @@ func writeAndSync(ctx context.Context, dir string, replicas int, window []byte, 
 }
 
 // measureBare measures the bare counterpart of a work, with as many files as the cluster has.
-func measureBare(ctx context.Context, o options, c *cluster, w work) ([]row, error) {
+func measureBare(ctx context.Context, o options, c *cluster, w work, round int) ([]row, error) {
 	dir, err := dataDir(o)
 	if err != nil {
 		return nil, err
 	}
-	rows, err := measure(ctx, o, &cluster{shape: shape{name: "bare, as " + c.name}, pids: []int{os.Getpid()}}, work{name: w.name, run: w.bare(dir, max(c.nodes, 1))}, 0)
+	rows, err := measure(ctx, o, &cluster{shape: shape{name: "bare, as " + c.name}, pids: []int{os.Getpid()}}, work{name: w.name, run: w.bare(dir, max(c.nodes, 1))}, round)
 	return rows, errors.Join(err, os.RemoveAll(dir))
 }

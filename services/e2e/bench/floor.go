@@ -18,29 +18,44 @@ func (c *cluster) startFloor(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.floorNodes = c.nodes
+	if c.floorNodes = c.nodes; c.secure {
+		return c.startProductionFloor(ctx, self)
+	}
 	c.bootstrap, err = c.spawnAndWait(ctx, self, "--serve-floor", c.dir)
 	return err
 }
 
+// announceFloor prints the line that spawnAndWait looks for.
+func announceFloor(address string) { fmt.Println("the floor is ready: Kafka on", address) }
+
 // serveFloor is the least that a broker can do for this program's produce requests: read each, append it to a file, and answer. It
 // validates, indexes and routes nothing, so its figures are what the machine and the client cost.
 func serveFloor(ctx context.Context, dir string) error {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := net.Listen("tcp", hostPort(loopback, 0))
 	if err := errors.Join(err, os.MkdirAll(dir, 0o700)); err != nil {
 		return err
 	}
+	announceFloor(l.Addr().String())
+	return acceptAll(ctx, l, func(_ context.Context, c net.Conn) error {
+		return serveFloorConn(c, &floorLog{dir: dir, retained: topicPartitions / 2 * retainedBytes / segmentBytes})
+	})
+}
+
+// acceptAll serves each connection until ctx ends. A connection's context ends with it. Errors of the network are how a load ends, so only
+// others are printed.
+func acceptAll(ctx context.Context, l net.Listener, serve func(context.Context, net.Conn) error) error {
 	context.AfterFunc(ctx, func() { l.Close() })
-	fmt.Println("the floor is ready: Kafka on", l.Addr())
 	for {
 		c, err := l.Accept()
 		if err != nil {
 			return ended(ctx, err)
 		}
 		go func() {
-			defer c.Close()
-			var disk *os.PathError
-			if err := serveFloorConn(c, &floorLog{dir: dir, retained: topicPartitions / 2 * retainedBytes / segmentBytes}); errors.As(err, &disk) {
+			ctx, cancel := context.WithCancel(ctx)
+			defer cancel()
+			context.AfterFunc(ctx, func() { c.Close() })
+			err := serve(ctx, c)
+			if _, disk := errors.AsType[*os.PathError](err); disk || errors.Is(err, errBadRequest) {
 				fmt.Fprintln(os.Stderr, "floor:", err)
 			}
 		}()
@@ -75,12 +90,11 @@ func serveFloorConn(c net.Conn, log *floorLog) error {
 
 // floorResponse builds the frame that acknowledges a connection's requests, which all have the same shape.
 func floorResponse(request []byte) ([]byte, error) {
-	const headerBytes = 8 + 2 + len(clientID) + 1
 	req := kmsg.ProduceRequest{Version: produceVersion}
-	if len(request) < headerBytes {
+	if len(request) < requestHeaderBytes {
 		return nil, io.ErrUnexpectedEOF
 	}
-	if err := req.ReadFrom(request[headerBytes:]); err != nil {
+	if err := req.ReadFrom(request[requestHeaderBytes:]); err != nil {
 		return nil, err
 	}
 	resp := kmsg.ProduceResponse{Version: produceVersion}
@@ -94,32 +108,4 @@ func floorResponse(request []byte) ([]byte, error) {
 	frame := resp.AppendTo(make([]byte, 4+flexibleResponseHeader))
 	binary.BigEndian.PutUint32(frame, uint32(len(frame)-4))
 	return frame, nil
-}
-
-// floorLog appends to segment files, and retains as many closed ones as its part of a bounded topic.
-type floorLog struct {
-	dir       string
-	segments  []*os.File
-	retained  int
-	roomBytes int
-}
-
-func (l *floorLog) Write(p []byte) (int, error) {
-	if l.roomBytes < len(p) {
-		f, err := os.CreateTemp(l.dir, "segment")
-		if err != nil {
-			return 0, err
-		}
-		l.trim(l.retained)
-		l.segments, l.roomBytes = append(l.segments, f), segmentBytes
-	}
-	l.roomBytes -= len(p)
-	return l.segments[len(l.segments)-1].Write(p)
-}
-
-func (l *floorLog) trim(keep int) {
-	for ; len(l.segments) > keep; l.segments = l.segments[1:] {
-		l.segments[0].Close()
-		os.Remove(l.segments[0].Name())
-	}
 }

@@ -2,51 +2,104 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 
+	"golang.org/x/sync/errgroup"
+
+	"chancery.example/chancery.git/services/lib/mtls/certs"
 	"chancery.example/chancery.git/services/testkit/ports"
 )
 
-// kafkaProperties are those of one node that is broker and controller, with its two ports and its directory to be filled in.
-const kafkaProperties = `process.roles=broker,controller
-node.id=1
-listeners=PLAINTEXT://127.0.0.1:%d,CONTROLLER://127.0.0.1:%[2]d
-controller.listener.names=CONTROLLER
-controller.quorum.voters=1@127.0.0.1:%[2]d
-log.dirs=%s
-offsets.topic.replication.factor=1
-transaction.state.log.replication.factor=1
-transaction.state.log.min.isr=1
-share.coordinator.state.topic.replication.factor=1
-share.coordinator.state.topic.min.isr=1
-`
+// kafkaPorts is how many ports a node has: for clients, for other brokers and for its controller.
+const kafkaPorts = 3
 
-// startKafka starts Apache Kafka with the heap and the collector of its own start script, and waits until it answers.
-func (c *cluster) startKafka(ctx context.Context, o options, settings []string) error {
-	port, err := ports.FreeRun(2)
-	if err != nil {
-		return err
+// kafkaSecurity is what a secure playground has: TLS and SCRAM for clients, mutual TLS between nodes, an authorizer, and the cipher that Go
+// chooses. Its arguments are the key store, the trust store and the user.
+const kafkaSecurity = `listener.security.protocol.map=CLIENT:SASL_SSL,BROKER:SSL,CONTROLLER:SSL
+ssl.keystore.type=PEM
+ssl.keystore.location=%s
+ssl.truststore.type=PEM
+ssl.truststore.location=%s
+ssl.cipher.suites=TLS_AES_128_GCM_SHA256
+ssl.client.auth=required
+ssl.principal.mapping.rules=RULE:^.*$/node/
+sasl.enabled.mechanisms=SCRAM-SHA-512
+listener.name.client.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;
+authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+super.users=User:node;User:%s`
+
+const kafkaWithoutSecurity = "listener.security.protocol.map=CLIENT:PLAINTEXT,BROKER:PLAINTEXT,CONTROLLER:PLAINTEXT"
+
+// kafkaProperties are those of a node, counted from 0. The first is also the only controller, as the playgrounds have one.
+func kafkaProperties(node, nodes, firstPort int, dir string) []string {
+	address := func(node, listener int) string { return hostPort(loopback, firstPort+node*kafkaPorts+listener) }
+	roles, listeners := "broker", "CLIENT://"+address(node, 0)+",BROKER://"+address(node, 1)
+	if node == 0 {
+		roles, listeners = roles+",controller", listeners+",CONTROLLER://"+address(node, 2)
 	}
-	file := filepath.Join(c.dir, "server.properties")
-	if err := os.WriteFile(file, []byte(fmt.Sprintf(kafkaProperties, port, port+1, filepath.Join(c.dir, "data"))+strings.Join(settings, "\n")), 0o600); err != nil {
+	return []string{
+		"process.roles=" + roles, fmt.Sprint("node.id=", node+1), "listeners=" + listeners, "log.dirs=" + dir,
+		"inter.broker.listener.name=BROKER", "controller.listener.names=CONTROLLER", "controller.quorum.voters=1@" + address(0, 2),
+		fmt.Sprint("offsets.topic.replication.factor=", nodes),
+		fmt.Sprint("transaction.state.log.replication.factor=", nodes), fmt.Sprint("transaction.state.log.min.isr=", min(nodes, 2)),
+		fmt.Sprint("share.coordinator.state.topic.replication.factor=", nodes), fmt.Sprint("share.coordinator.state.topic.min.isr=", min(nodes, 2)),
+	}
+}
+
+// startKafka starts Apache Kafka with the heap and the collector of its own start script, and waits until all brokers are known.
+func (c *cluster) startKafka(ctx context.Context, o options, settings []string) error {
+	port, err := ports.FreeRun(c.nodes * kafkaPorts)
+	if err != nil {
 		return err
 	}
 	java := func(args ...string) *exec.Cmd {
 		jvm := []string{"-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35", "-cp", filepath.Join(o.kafkaJars, "*")}
 		return exec.CommandContext(ctx, "java", append(jvm, args...)...)
 	}
-	if out, err := java("kafka.tools.StorageTool", "format", "--cluster-id", "YmVuY2gtYXBhY2hlLWthZg", "--config", file).CombinedOutput(); err != nil {
-		return fmt.Errorf("format Apache Kafka's directory: %w: %s", err, out)
+	security, format := kafkaWithoutSecurity, []string{"kafka.tools.StorageTool", "format", "--cluster-id", "YmVuY2gtYXBhY2hlLWthZg"}
+	if c.secure {
+		pki, password := certificatesIn(c.dir), rand.Text()
+		if err := pki.Issue(certs.Options{}); err != nil {
+			return err
+		}
+		if err := c.logInWith(pki, password); err != nil {
+			return err
+		}
+		security = fmt.Sprintf(kafkaSecurity, pki.Listener(), pki.CA(), user)
+		format = append(format, "--add-scram", fmt.Sprintf("SCRAM-SHA-512=[name=%s,password=%s]", user, password))
 	}
-	c.bootstrap = []string{hostPort(loopback, port)}
-	server := java("kafka.Kafka", file)
-	server.Stderr = os.Stderr
-	if err := c.spawn(server); err != nil {
+	var formats errgroup.Group
+	files := make([]string, c.nodes)
+	for node := range files {
+		dir := filepath.Join(c.dir, fmt.Sprint("node-", node+1))
+		files[node] = dir + ".properties"
+		properties := slices.Concat(kafkaProperties(node, c.nodes, port, dir), []string{security}, settings)
+		formats.Go(func() error {
+			if err := os.WriteFile(files[node], []byte(strings.Join(properties, "\n")), 0o600); err != nil {
+				return err
+			}
+			if out, err := java(slices.Concat(format, []string{"--config", files[node]})...).CombinedOutput(); err != nil {
+				return fmt.Errorf("format %s: %w: %s", dir, err, out)
+			}
+			return nil
+		})
+	}
+	if err := formats.Wait(); err != nil {
 		return err
+	}
+	for node, file := range files {
+		server := java("kafka.Kafka", file)
+		server.Stderr = os.Stderr
+		if err := c.spawn(server); err != nil {
+			return err
+		}
+		c.bootstrap = append(c.bootstrap, hostPort(loopback, port+node*kafkaPorts))
 	}
 	return awaitBrokers(ctx, c.target, c.nodes)
 }

@@ -1,11 +1,12 @@
-// Command bench measures a Chancery cluster as its users would load it and prints a table: throughput, latency, CPU
-// seconds per GiB and resident memory, in one process, split into services and replicated, beside the floor of the machine and
-// Apache Kafka.
+// Command bench measures a Chancery cluster as its users would load it and prints tables: throughput, latency, CPU and resident memory,
+// from one process to three replicas with TLS and quotas, beside a floor of the same shape, Apache Kafka and an earlier release.
 //
 // It owns the load and the figures; it must never judge them: speed is compared by people, side by side, not by tests.
 // The load costs little itself: prebuilt batches, raw frames, requests pipelined on each connection.
 //
-//	bench --binary bin/chancery                     starts and measures each shape
+//	bench --headline                                measures the works that matter most, each in its own shapes, and gives their ratios
+//	bench --only all,production                     measures every work in these shapes
+//	bench --release FILE                            starts and measures an earlier release too
 //	bench --kafka-jars DIR                          starts and measures Apache Kafka too
 //	bench --bootstrap host:port --pids 12,34        measures a cluster that is already there
 //	bench --beside host:port --beside-pids 56       measures another broker too
@@ -13,6 +14,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -20,6 +22,7 @@ import (
 	"os"
 	"os/signal"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -27,48 +30,54 @@ import (
 
 // options are the flags of a run.
 type options struct {
-	binary      string
-	release     string
-	profileDir  string
-	dataDir     string
-	bootstrap   string
-	pids        string
-	beside      string
-	besidePids  string
-	only        string
-	work        *regexp.Regexp
-	settings    []string
-	floorDir    string
-	measureTime time.Duration
-	warmUp      time.Duration
-	rounds      int
-	kafkaJars   string
+	binary     string
+	release    string
+	profileDir string
+	dataDir    string
+	bootstrap  string
+	pids       string
+	beside     string
+	besidePids string
+	only       string
+	work       *regexp.Regexp
+	settings   []string
+	headline   bool
+	// The floor's processes are this program again.
+	floorPort, floorProcess int
+	floorDir                string
+	measureTime             time.Duration
+	warmUp                  time.Duration
+	rounds                  int
+	kafkaJars               string
 	// mirrorMakerJars selects the measurement of mirroring.
 	mirrorMakerJars string
-	// firstWarmUp is for brokers other than Chancery, since a JVM compiles the code of each kind of work while it does it.
+	// firstWarmUp is the least for brokers other than Chancery, since a JVM compiles the code of each kind of work while it does it.
 	firstWarmUp time.Duration
 }
 
 func main() {
 	o := options{work: regexp.MustCompile("")}
 	flag.StringVar(&o.binary, "binary", "bin/chancery", "the binary to start and measure")
-	flag.StringVar(&o.dataDir, "data", "", "where the servers keep their data (default: a new folder on a memory file system where there is one)")
+	flag.StringVar(&o.dataDir, "data", "", "where the servers keep their data (default: a new folder in /var/tmp for the headline and the production shapes, and otherwise in /dev/shm)")
 	flag.StringVar(&o.bootstrap, "bootstrap", "", "measure the cluster at these addresses instead of starting one")
 	flag.StringVar(&o.pids, "pids", "", "with --bootstrap: process ids whose CPU and memory count, comma-separated")
 	flag.StringVar(&o.beside, "beside", "", "also measure the cluster at these addresses, to compare")
 	flag.StringVar(&o.besidePids, "beside-pids", "", "process ids of that cluster")
-	flag.StringVar(&o.only, "only", defaultShapes, "the shapes to measure, comma-separated, of: "+shapeNames())
-	flag.StringVar(&o.release, "release", "", "the binary of an earlier release, for shapes such as split"+releaseSuffix)
+	flag.StringVar(&o.only, "only", "", "the shapes to measure, comma-separated, of "+shapeNames()+"; NAME"+releaseSuffix+" runs --release (default "+defaultShapes+", or all of the headline's)")
+	flag.BoolVar(&o.headline, "headline", false, "measure the headline instead of every work; --only and --work select from it")
+	flag.StringVar(&o.release, "release", "", "also start and measure this binary of an earlier release, in the same shapes")
 	flag.StringVar(&o.profileDir, "profile", "", "save a CPU profile of each Chancery process during each measured time in this folder")
 	flag.TextVar(o.work, "work", o.work, "measure only the work whose name matches this regular expression")
 	flag.Func("set", "a broker setting as key=value; repeatable", func(s string) error { o.settings = append(o.settings, s); return nil })
 	flag.StringVar(&o.floorDir, "serve-floor", "", "be the floor's server, with its files in this folder")
+	flag.IntVar(&o.floorPort, "floor-port", 0, "with --serve-floor: be a process of the production floor, whose ports begin here")
+	flag.IntVar(&o.floorProcess, "floor-process", 0, "with --floor-port: which process to be")
 	flag.DurationVar(&o.measureTime, "time", 8*time.Second, "measured time of each kind of work")
 	flag.DurationVar(&o.warmUp, "warm-up", 2*time.Second, "time before it that does not count")
-	flag.IntVar(&o.rounds, "rounds", 3, "how often each shape does each kind of work, in turns; the table has the medians")
+	flag.IntVar(&o.rounds, "rounds", 5, "how often each shape does each kind of work, in turns; the table has the medians and ranges")
 	flag.StringVar(&o.kafkaJars, "kafka-jars", "", "also start and measure Apache Kafka, from the jars in this folder")
 	flag.StringVar(&o.mirrorMakerJars, "mirror-maker-jars", "", "measure only links from Apache Kafka, beside MirrorMaker 2 from the jars in this folder")
-	flag.DurationVar(&o.firstWarmUp, "jvm-warm-up", 45*time.Second, "time that does not count in the first round of each work, for Apache Kafka and --beside")
+	flag.DurationVar(&o.firstWarmUp, "jvm-warm-up", 45*time.Second, fmt.Sprintf("the least warm-up in the first round of each work, for Apache Kafka and --beside; it lasts while the CPU per request falls, up to %d times as long", maxWarmUpFactor))
 	flag.Parse()
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -79,12 +88,16 @@ func main() {
 	}
 }
 
-func run(ctx context.Context, o options) (err error) {
-	if o.floorDir != "" {
+func run(ctx context.Context, o options) error {
+	switch {
+	case o.floorDir != "" && o.floorPort != 0:
+		return serveProductionFloor(ctx, o.floorDir, o.floorPort, o.floorProcess, announceFloor)
+	case o.floorDir != "":
 		return serveFloor(ctx, o.floorDir)
-	}
-	if o.rounds < 1 {
+	case o.rounds < 1:
 		return fmt.Errorf("--rounds %d: want at least 1", o.rounds)
+	case o.headline && o.bootstrap+o.beside+o.mirrorMakerJars != "":
+		return errors.New("--headline starts its own clusters; leave out --bootstrap, --beside and --mirror-maker-jars")
 	}
 	dir, err := dataDir(o)
 	if err != nil {
@@ -94,68 +107,81 @@ func run(ctx context.Context, o options) (err error) {
 	if o.mirrorMakerJars != "" {
 		return measureMirroring(ctx, o, dir)
 	}
-	clusters, err := startClusters(ctx, o, dir)
-	defer func() {
-		for _, c := range clusters {
-			err = errors.Join(err, c.stop())
-		}
-	}()
-	if err != nil {
-		return err
-	}
 	var rows []row
-	defer func() { printTable(rows) }()
-	for _, w := range works() {
-		if !o.work.MatchString(w.name) {
-			continue
-		}
-		got, err := measureInTurns(ctx, o, clusters, w)
-		if err != nil {
-			return err
-		}
-		rows = append(rows, got...)
+	if o.headline {
+		rows, err = measureHeadline(ctx, o, dir)
+	} else {
+		rows, err = measureAll(ctx, o, dir)
 	}
-	return nil
+	if len(rows) == 0 && err == nil {
+		return errors.New("--work and --only select nothing")
+	}
+	printTables(os.Stdout, rows)
+	printRatios(os.Stdout, headlineRatios(), rows)
+	return err
 }
 
-// startClusters returns all that is measured. After an error it returns what it has started so far.
-func startClusters(ctx context.Context, o options, dir string) (clusters []*cluster, err error) {
-	add := func(c *cluster, failure error) {
-		if err = errors.Join(err, failure); c != nil {
+// measureAll measures every selected work on the same clusters. After an error it goes on with the rest.
+func measureAll(ctx context.Context, o options, dir string) (rows []row, err error) {
+	clusters, err := startChosen(ctx, o, dir)
+	for _, w := range works() {
+		if o.work.MatchString(w.name) {
+			suited := slices.DeleteFunc(slices.Clone(clusters), func(c *cluster) bool { return !w.runsOn(c.shape) })
+			got, failure := measureInTurns(ctx, o, suited, w)
+			rows, err = append(rows, got...), errors.Join(err, failure)
+		}
+	}
+	return rows, errors.Join(err, ctx.Err(), stopAll(clusters))
+}
+
+// chosenShapes are those of --only. --release and --kafka-jars add theirs, unless --only names some of them.
+func chosenShapes(o options) (chosen []shape, err error) {
+	if o.bootstrap == "" {
+		if chosen, err = shapesNamed(cmp.Or(o.only, defaultShapes)); err != nil {
+			return nil, err
+		}
+	}
+	if o.release != "" && !strings.Contains(o.only, releaseSuffix) {
+		for _, s := range chosen {
+			if s.isChancery() {
+				chosen = append(chosen, s.inRelease())
+			}
+		}
+	}
+	if o.kafkaJars != "" && !slices.ContainsFunc(chosen, shape.mayBeJVM) {
+		kafka, err := shapeNamed(kafkaShape)
+		return append(chosen, kafka), err
+	}
+	return chosen, nil
+}
+
+// startChosen returns the clusters that the flags name, also if some have not started.
+func startChosen(ctx context.Context, o options, dir string) (clusters []*cluster, err error) {
+	chosen, err := chosenShapes(o)
+	if err != nil {
+		return nil, err
+	}
+	given := func(s shape, bootstrap, pids string) {
+		if bootstrap == "" {
+			return
+		}
+		c, failure := givenCluster(s, bootstrap, pids)
+		if err = errors.Join(err, failure); failure == nil {
 			clusters = append(clusters, c)
 		}
 	}
-	start := func(name string) {
-		if s, failure := shapeNamed(name); failure != nil {
-			add(nil, failure)
-		} else {
-			add(s.start(ctx, o, dir, benchSettings))
-		}
-	}
-	if o.bootstrap != "" {
-		add(givenCluster(shape{name: "given"}, o.bootstrap, o.pids))
-	} else {
-		for name := range strings.SplitSeq(o.only, ",") {
-			start(name)
-		}
-	}
-	if o.kafkaJars != "" {
-		start(kafkaShape)
-	}
-	if o.beside != "" {
-		add(givenCluster(shape{name: "beside", program: otherProgram}, o.beside, o.besidePids))
-	}
+	given(shape{name: "given"}, o.bootstrap, o.pids)
+	started, failure := startAll(ctx, o, chosen, dir, saturatingSettings())
+	clusters, err = append(clusters, started...), errors.Join(err, failure)
+	given(shape{name: "beside", program: otherProgram}, o.beside, o.besidePids)
 	return clusters, err
 }
-
-// benchSettings make retention keep up with the load, in Chancery and Apache Kafka alike.
-var benchSettings = []string{"log.retention.check.interval.ms=300", "log.initial.task.delay.ms=0", "group.initial.rebalance.delay.ms=0"}
 
 // dataDir makes a folder for the servers. A memory file system takes the disk out of the figures, which the production shapes must not.
 func dataDir(o options) (string, error) {
 	base := o.dataDir
 	if base == "" {
-		if base = "/dev/shm"; strings.Contains(o.only, productionShape) {
+		if base = "/dev/shm"; o.headline || strings.Contains(o.only, productionShape) {
 			base = "/var/tmp"
 		}
 		if _, err := os.Stat(base); err != nil {

@@ -5,62 +5,120 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"runtime"
+	"slices"
 	"time"
 )
 
-// measureInTurns lets the clusters do a work one after the other, round by round, so that a machine whose speed changes favours none.
-func measureInTurns(ctx context.Context, o options, clusters []*cluster, w work) ([]row, error) {
-	var rows []row
+const (
+	prepareTimeout = 5 * time.Minute
+	// maxFailedTurns is after how many failures of a work a cluster is left out of its later rounds.
+	maxFailedTurns = 2
+)
+
+// measureInTurns lets the clusters do each work one after the other, round by round, so that a machine whose speed changes favours none.
+// A turn that fails costs only its own figures.
+func measureInTurns(ctx context.Context, o options, clusters []*cluster, works ...work) (rows []row, err error) {
+	failures := map[[2]string]int{}
 	for round := range o.rounds {
-		for _, c := range clusters {
-			if !w.basic && (c.program == floorProgram || c.name == replicatedShape && w.bare == nil) {
-				continue
-			}
-			turn := o
-			if round == 0 && (c.program == kafkaProgram || c.program == otherProgram) {
-				turn.warmUp = max(o.warmUp, o.firstWarmUp)
-			}
-			got, err := measure(ctx, turn, c, w, round)
-			if err != nil {
-				return nil, fmt.Errorf("%s in %s: %w", w.name, c.name, err)
-			}
-			fmt.Fprintf(os.Stderr, "measured %s in %s: %.0f MB/s, %.0f requests/s, %.2f cores\n", w.name, c.name, got[0].mbPerSec, got[0].reqPerSec, got[0].cpuCores)
-			rows = append(rows, got...)
-			if w.bare != nil {
-				if got, err = measureBare(ctx, o, c, w); err != nil {
-					return nil, fmt.Errorf("%s on bare files: %w", w.name, err)
+		for _, w := range works {
+			for _, c := range clusters {
+				pair := [2]string{w.name, c.name}
+				if failures[pair] == maxFailedTurns {
+					continue
 				}
-				rows = append(rows, got...)
+				got, failure := takeTurn(ctx, o, c, w, round)
+				if rows = append(rows, got...); ctx.Err() != nil {
+					return rows, err
+				}
+				if failure != nil {
+					failure = fmt.Errorf("%s in %s, round %d: %w", w.name, c.name, round+1, failure)
+					fmt.Fprintln(os.Stderr, "failed:", failure)
+					err = errors.Join(err, failure)
+					failures[pair]++
+				}
 			}
 		}
 	}
-	return medians(rows), nil
+	return rows, err
+}
+
+func takeTurn(ctx context.Context, o options, c *cluster, w work, round int) ([]row, error) {
+	rows, err := measure(ctx, o, c, w, round)
+	if err != nil {
+		return nil, err
+	}
+	f := rows[0].figures
+	fmt.Fprintf(os.Stderr, "measured %s in %s, round %d: %s MB/s, %s requests/s, %s cores\n", w.name, c.name, round+1,
+		digits(f[mbPerSecond]), digits(f[requestsPerSecond]), digits(f[cores]))
+	if w.bare == nil {
+		return rows, nil
+	}
+	bare, err := measureBare(ctx, o, c, w, round)
+	if err != nil {
+		return rows, fmt.Errorf("on bare files: %w", err)
+	}
+	return append(rows, bare...), nil
+}
+
+// reading is what has been counted and used up to a moment.
+type reading struct {
+	at              time.Time
+	bytes, requests int64
+	usage
+	// clientCPUSeconds is this program's, unless it is the one that is measured.
+	clientCPUSeconds float64
+}
+
+func read(c *cluster, t *tally) reading {
+	r := reading{at: time.Now(), bytes: t.bytes.Load(), requests: t.requests.Load(), usage: c.usage()}
+	if !slices.Contains(c.pids, os.Getpid()) {
+		r.clientCPUSeconds, _ = cpuSeconds(os.Getpid()) // Without the clock there are no figures of CPU at all.
+	}
+	return r
+}
+
+// since gives the figures of the time between two readings, apart from latencies.
+func (r reading) since(before reading) figures {
+	f, seconds, cpu := noFigures(), r.at.Sub(before.at).Seconds(), r.cpuSeconds-before.cpuSeconds
+	bytes, requests := float64(r.bytes-before.bytes), float64(r.requests-before.requests)
+	f[mbPerSecond], f[requestsPerSecond] = bytes/seconds/(1<<20), requests/seconds
+	f[cores], f[rssMiB], f[privateMiB] = cpu/seconds, r.rssMiB, r.privateMiB
+	f[busyShare] = (cpu + r.clientCPUSeconds - before.clientCPUSeconds) / seconds / float64(runtime.NumCPU())
+	if requests > 0 {
+		f[cpuPerRequest] = cpu * 1e6 / requests
+	}
+	if bytes > 0 {
+		f[cpuPerGiB] = cpu / (bytes / (1 << 30))
+	}
+	return f
 }
 
 // measure runs one kind of work: warm-up, then the time that counts. It gives a row for the work, and one for each of its steps.
 func measure(ctx context.Context, o options, c *cluster, w work, round int) ([]row, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
 	if w.prepare != nil && c.program != floorProgram {
+		ctx, cancel := context.WithTimeout(ctx, prepareTimeout)
+		defer cancel()
 		if err := w.prepare(ctx, c.target); err != nil {
 			return nil, fmt.Errorf("prepare: %w", err)
 		}
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	var t tally
 	done := make(chan error, 1)
 	go func() { done <- w.run(ctx, c.target, &t) }()
 
-	if err := pause(ctx, o.warmUp, done); err != nil {
+	if err := warmUp(ctx, o, c, w, round, &t, done); err != nil {
 		return nil, err
 	}
 	profiled := c.profile(ctx, o.profileDir, w.name, round, o.measureTime)
 	t.counting.Store(true)
-	bytes0, requests0, usage0, start := t.bytes.Load(), t.requests.Load(), c.usage(), time.Now()
+	before := read(c, &t)
 	if err := pause(ctx, o.measureTime, done); err != nil {
 		return nil, err
 	}
-	elapsed := time.Since(start).Seconds()
-	bytes, requests, used := t.bytes.Load()-bytes0, t.requests.Load()-requests0, c.usage()
+	f := read(c, &t).since(before)
 	t.counting.Store(false)
 	if err := errors.Join(profiled(), c.alive()); err != nil {
 		return nil, err
@@ -70,21 +128,17 @@ func measure(ctx context.Context, o options, c *cluster, w work, round int) ([]r
 		return nil, err
 	}
 	if n := t.failures.Load(); n > 0 {
-		return nil, fmt.Errorf("%d partitions answered with an error, the first %s", n, t.firstFailure())
+		return nil, fmt.Errorf("%d answers had an error, the first %s", n, t.firstFailure())
 	}
-	r := row{shape: c.name, work: w.name, mbPerSec: float64(bytes) / elapsed / (1 << 20), reqPerSec: float64(requests) / elapsed, memory: used}
-	r.p50, r.p99 = t.quantile(0.50), t.quantile(0.99)
-	cpu := used.cpuSeconds - usage0.cpuSeconds
-	r.cpuCores = cpu / elapsed
-	if requests > 0 {
-		r.cpuPerReq = cpu * 1e6 / float64(requests)
+	if f[requestsPerSecond] == 0 && !w.silent {
+		return nil, fmt.Errorf("no request was answered in %s", o.measureTime)
 	}
-	if bytes > 0 {
-		r.cpuPerGiB = cpu / (float64(bytes) / (1 << 30))
-	}
-	rows := []row{r}
+	f[p50], f[p99] = t.quantile(0.50), t.quantile(0.99)
+	rows := []row{{cell{work: w.name, shape: c.name}, round, f}}
 	for _, name := range t.stepNames() {
-		rows = append(rows, row{shape: c.name, work: "  of which " + name, p50: t.stepQuantile(name, 0.50), p99: t.stepQuantile(name, 0.99)})
+		step := noFigures()
+		step[p50], step[p99] = t.stepQuantile(name, 0.50), t.stepQuantile(name, 0.99)
+		rows = append(rows, row{cell{w.name, c.name, name}, round, step})
 	}
 	return rows, nil
 }
@@ -97,7 +151,7 @@ func pause(ctx context.Context, d time.Duration, done <-chan error) error {
 	case <-timer.C:
 		return nil
 	case err := <-done:
-		return fmt.Errorf("the load ended early: %w", err)
+		return errors.Join(errors.New("the load ended early"), err)
 	case <-ctx.Done():
 		return ctx.Err()
 	}

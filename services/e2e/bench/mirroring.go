@@ -63,12 +63,8 @@ type mirroring struct {
 func measureMirroring(ctx context.Context, o options, dir string) (err error) {
 	// Topics are deleted instead of trimmed, and frequent checks of retention would be most of the idle partitions' cost.
 	o.settings = append([]string{"log.segment.delete.delay.ms=0", "log.retention.check.interval.ms=300000"}, o.settings...)
-	clusters, err := startClusters(ctx, o, dir)
-	defer func() {
-		for _, c := range clusters {
-			err = errors.Join(err, c.stop())
-		}
-	}()
+	clusters, err := startChosen(ctx, o, dir)
+	defer func() { err = errors.Join(err, stopAll(clusters)) }()
 	if err != nil {
 		return err
 	}

@@ -26,6 +26,9 @@ const (
 	quotaRequestPercentage = 1_000_000
 )
 
+// certificatesIn is where a cluster of any program has its certificates.
+func certificatesIn(dir string) certs.Dir { return playground.Certificates(dir) }
+
 // tlsConfig trusts a folder's authority, as a client and as a server. It presents the key store, if one is named.
 func tlsConfig(pki certs.Dir, keyStore string) (*tls.Config, error) {
 	ca, err := os.ReadFile(pki.CA())

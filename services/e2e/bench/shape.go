@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 )
 
 // program is what the processes of a shape run.
@@ -63,11 +64,28 @@ func shapes() []shape {
 		{name: replicatedShape, nodes: 3},
 		{name: productionShape, nodes: 3, secure: true, quota: true},
 		{name: noQuotaShape, nodes: 3, secure: true},
+		{name: tieredShape, nodes: 3, secure: true, quota: true, tiered: true},
+		{name: productionFloorShape, program: floorProgram, nodes: floorReplicas, secure: true},
 		{name: kafkaShape, program: kafkaProgram, nodes: 1},
+		{name: productionKafkaShape, program: kafkaProgram, nodes: 3, secure: true, quota: true},
 	}
 }
 
 func (s shape) isChancery() bool { return s.program == playgroundProgram || s.program == allProgram }
+
+// mayBeJVM reports whether the processes may still compile their code while they do a work.
+func (s shape) mayBeJVM() bool { return s.program == kafkaProgram || s.program == otherProgram }
+
+// lacks names the flag without which the shape cannot start, if it is not given.
+func (s shape) lacks(o options) string {
+	switch {
+	case s.released && o.release == "":
+		return "--release"
+	case s.program == kafkaProgram && o.kafkaJars == "":
+		return "--kafka-jars"
+	}
+	return ""
+}
 
 func shapeNames() string {
 	var names []string
@@ -77,6 +95,24 @@ func shapeNames() string {
 	return strings.Join(names, ", ")
 }
 
+// shapesNamed looks up a comma-separated list.
+func shapesNamed(names string) (found []shape, err error) {
+	for name := range strings.SplitSeq(names, ",") {
+		s, err := shapeNamed(name)
+		if err != nil {
+			return nil, err
+		}
+		found = append(found, s)
+	}
+	return found, nil
+}
+
+// inRelease is the same shape with the binary of --release.
+func (s shape) inRelease() shape {
+	s.name, s.released = s.name+releaseSuffix, true
+	return s
+}
+
 func shapeNamed(name string) (shape, error) {
 	base, released := strings.CutSuffix(name, releaseSuffix)
 	all := shapes()
@@ -84,13 +120,28 @@ func shapeNamed(name string) (shape, error) {
 	if i < 0 || released && !all[i].isChancery() {
 		return shape{}, fmt.Errorf("unknown shape %q; want one of %s", name, shapeNames())
 	}
-	all[i].name, all[i].released = name, released
+	if released {
+		return all[i].inRelease(), nil
+	}
 	return all[i], nil
+}
+
+// pacedSettings leave a cluster as it is by default, but let a new group begin at once.
+func pacedSettings() []string { return []string{"group.initial.rebalance.delay.ms=0"} }
+
+// saturatingSettings also make retention keep up with a load at full speed.
+func saturatingSettings() []string { return checkingRetention(300 * time.Millisecond) }
+
+func checkingRetention(every time.Duration) []string {
+	return append(pacedSettings(), fmt.Sprint("log.retention.check.interval.ms=", every.Milliseconds()), "log.initial.task.delay.ms=0")
 }
 
 // start starts a cluster of the shape in a new folder below parent, and waits until it is ready for a load. Settings go to Chancery and
 // Apache Kafka alike.
 func (s shape) start(ctx context.Context, o options, parent string, settings []string) (*cluster, error) {
+	if flag := s.lacks(o); flag != "" {
+		return nil, fmt.Errorf("the shape %s needs %s", s.name, flag)
+	}
 	dir, err := os.MkdirTemp(parent, "cluster-")
 	if err != nil {
 		return nil, err

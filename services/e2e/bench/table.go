@@ -1,65 +1,94 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
-	"os"
+	"io"
 	"slices"
+	"strings"
 	"text/tabwriter"
-	"time"
 )
 
-// row is one line of the table.
-type row struct {
-	shape, work string
-	mbPerSec    float64
-	reqPerSec   float64
-	p50, p99    time.Duration
-	cpuCores    float64
-	cpuPerGiB   float64
-	// cpuPerReq is in microseconds.
-	cpuPerReq float64
-	memory    usage
+// column is a figure as the tables show it.
+type column struct {
+	figure figure
+	title  string
+	// ranged adds the range of the rounds to their median.
+	ranged bool
 }
 
-// medians turns the rows of all rounds into one for each shape and work, in the order of the first round.
-func medians(rows []row) []row {
-	type key struct{ shape, work string }
-	var order []key
-	rounds := map[key][]row{}
+func columns() []column {
+	return []column{
+		{mbPerSecond, "MB/s", true}, {requestsPerSecond, "requests/s", true}, {p50, "p50 ms", true}, {p99, "p99 ms", true}, {cores, "cores", true},
+		{cpuPerGiB, "CPU s/GiB", true}, {cpuPerRequest, "CPU µs/request", true}, {rssMiB, "RSS MiB", false}, {privateMiB, "private MiB", false},
+	}
+}
+
+const saturatedNote = "saturated"
+
+// printTables prints a table for each work, in the order of the first round.
+func printTables(out io.Writer, rows []row) {
+	var works []string
+	cells := map[string][]cell{}
 	for _, r := range rows {
-		k := key{r.shape, r.work}
-		if rounds[k] == nil {
-			order = append(order, k)
+		if cells[r.work] == nil {
+			works = append(works, r.work)
 		}
-		rounds[k] = append(rounds[k], r)
+		if !slices.Contains(cells[r.work], r.cell) {
+			cells[r.work] = append(cells[r.work], r.cell)
+		}
 	}
-	var out []row
-	for _, k := range order {
-		of := func(figure func(row) float64) float64 { return median(rounds[k], figure) }
-		out = append(out, row{
-			shape: k.shape, work: k.work,
-			mbPerSec: of(func(r row) float64 { return r.mbPerSec }), reqPerSec: of(func(r row) float64 { return r.reqPerSec }),
-			p50: median(rounds[k], func(r row) time.Duration { return r.p50 }), p99: median(rounds[k], func(r row) time.Duration { return r.p99 }),
-			cpuCores: of(func(r row) float64 { return r.cpuCores }), cpuPerGiB: of(func(r row) float64 { return r.cpuPerGiB }),
-			cpuPerReq: of(func(r row) float64 { return r.cpuPerReq }),
-			memory:    usage{rssMiB: of(func(r row) float64 { return r.memory.rssMiB }), privateMiB: of(func(r row) float64 { return r.memory.privateMiB })},
-		})
+	for _, work := range works {
+		fmt.Fprintf(out, "\n%s\n", work)
+		printTable(out, rows, cells[work])
 	}
-	return out
 }
 
-func median[T cmp.Ordered](rows []row, figure func(row) T) T {
-	sorted := slices.SortedFunc(slices.Values(rows), func(a, b row) int { return cmp.Compare(figure(a), figure(b)) })
-	return figure(sorted[len(sorted)/2])
+// printTable leaves out the columns that have only zeros or nothing.
+func printTable(out io.Writer, rows []row, cells []cell) {
+	shown := slices.DeleteFunc(columns(), func(col column) bool {
+		return !slices.ContainsFunc(cells, func(c cell) bool { return summaryOf(rows, c, col.figure).most > 0 })
+	})
+	tw := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	defer tw.Flush()
+	line := []string{"shape"}
+	for _, col := range shown {
+		line = append(line, col.title)
+	}
+	fmt.Fprintf(tw, "\t%s\trounds\t\n", strings.Join(line, "\t"))
+	for _, c := range cells {
+		name, note, rounds := c.shape, "", 0
+		if c.step != "" {
+			name = "  of which " + c.step
+		} else if isSaturated(rows, c) {
+			note = saturatedNote
+		}
+		line = []string{name}
+		for _, col := range shown {
+			s := summaryOf(rows, c, col.figure)
+			if rounds = max(rounds, s.rounds); !col.ranged {
+				s.rounds = min(s.rounds, 1)
+			}
+			line = append(line, s.String())
+		}
+		fmt.Fprintf(tw, "\t%s\t%d\t%s\n", strings.Join(line, "\t"), rounds, note)
+	}
 }
 
-func printTable(rows []row) {
-	tw := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', tabwriter.AlignRight)
-	fmt.Fprintln(tw, "shape\twork\tMB/s\trequests/s\tp50 ms\tp99 ms\tcores\tCPU s/GiB\tCPU µs/request\tRSS MiB\tprivate MiB\t")
-	for _, r := range rows {
-		fmt.Fprintf(tw, "%s\t%s\t%.1f\t%.0f\t%.2f\t%.2f\t%.2f\t%.2f\t%.1f\t%.0f\t%.0f\t\n", r.shape, r.work, r.mbPerSec, r.reqPerSec,
-			float64(r.p50.Microseconds())/1000, float64(r.p99.Microseconds())/1000, r.cpuCores, r.cpuPerGiB, r.cpuPerReq, r.memory.rssMiB, r.memory.privateMiB)
+// printRatios prints those ratios for which both sides were measured.
+func printRatios(out io.Writer, ratios []ratio, rows []row) {
+	tw := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	defer tw.Flush()
+	heading := "\nratios, computed round by round\n\twhat\tmedian (range)\trounds\t\n"
+	for _, r := range ratios {
+		s := r.summary(rows)
+		if s.rounds == 0 {
+			continue
+		}
+		note := ""
+		if isSaturated(rows, r.of) || isSaturated(rows, r.to) {
+			note = saturatedNote
+		}
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%d\t%s\n", heading, r.name, s, s.rounds, note)
+		heading = ""
 	}
-	tw.Flush()
 }

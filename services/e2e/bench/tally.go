@@ -2,6 +2,7 @@ package main
 
 import (
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -12,7 +13,7 @@ import (
 
 // tally is what a load counts. Latencies are kept while counting is on.
 type tally struct {
-	// whole is set for one load of a mix, which reports its latencies there as the step of this name.
+	// whole is set for one load of a mix, which adds its requests there, and its latencies as the step of this name.
 	whole *tally
 	name  string
 
@@ -27,7 +28,9 @@ type tally struct {
 }
 
 func (t *tally) request(latency time.Duration) {
-	t.requests.Add(1)
+	if t.requests.Add(1); t.whole != nil {
+		t.whole.requests.Add(1)
+	}
 	t.latency(latency)
 }
 
@@ -75,8 +78,8 @@ func (t *tally) firstFailure() string {
 	return "none"
 }
 
-// quantile of the requests' latencies. It sorts in place; it is for the end of a run.
-func (t *tally) quantile(q float64) time.Duration {
+// quantile of the requests' latencies, in milliseconds. It sorts in place; it is for the end of a run.
+func (t *tally) quantile(q float64) float64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return quantile(t.latencies, q)
@@ -90,16 +93,16 @@ func (t *tally) stepNames() []string {
 }
 
 // stepQuantile is quantile for a part.
-func (t *tally) stepQuantile(name string, q float64) time.Duration {
+func (t *tally) stepQuantile(name string, q float64) float64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return quantile(t.steps[name], q)
 }
 
-func quantile(latencies []time.Duration, q float64) time.Duration {
+func quantile(latencies []time.Duration, q float64) float64 {
 	if len(latencies) == 0 {
-		return 0
+		return math.NaN()
 	}
 	slices.Sort(latencies)
-	return latencies[int(q*float64(len(latencies)-1))]
+	return latencies[int(q*float64(len(latencies)-1))].Seconds() * 1000
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -22,6 +23,10 @@ type work struct {
 	// prepare, if set, runs before the warm-up.
 	prepare func(ctx context.Context, to target) error
 	run     load
+	// warmUp is the least that the work needs, whatever --warm-up says.
+	warmUp time.Duration
+	// silent work makes no requests.
+	silent bool
 	// basic work also runs on the floor, without prepare, and on the replicated cluster.
 	basic bool
 	// bare, if set, returns the same work on plain files in a folder. Such work also runs on the replicated cluster.
@@ -38,14 +43,28 @@ const (
 	retainedBytes = 32 << 20
 )
 
+// runsOn reports whether the work is measured in a shape when all works are.
+func (w work) runsOn(s shape) bool {
+	return w.basic || s.program != floorProgram && (s.name != replicatedShape && s.name != replicatedShape+releaseSuffix || w.bare != nil)
+}
+
+// The names of the works that the headline has too.
+const (
+	bulkWork      = "produce acks=all, 64 KiB batches"
+	smallWork     = "produce acks=all, one 100 B record a request"
+	fanOutWork    = "fan-out of 1 MB/s, groups: 100"
+	wideFetchWork = "queue of 100 partitions, Fetch"
+	wideShareWork = "queue of 100 partitions, ShareFetch with acknowledgements"
+)
+
 // works are measured in this order: a fetch reads what the produce before it wrote.
 func works() []work {
 	bulk := produceLoad{topic: "bench-bulk", connections: 2, inFlight: 8, batchBytes: 64 << 10, recordBytes: 1 << 10, partitionsPerRequest: 4}
 	small := produceLoad{topic: "bench-small", connections: 2, inFlight: 32, batchBytes: 100, recordBytes: 100, partitionsPerRequest: 1}
 	ten := transactionLoad{topic: "bench-transactions", partitions: 10}
 	return slices.Concat([]work{
-		{name: "produce acks=all, 64 KiB batches", prepare: bulk.prepare, run: bulk.run, basic: true},
-		{name: "produce acks=all, one 100 B record a request", prepare: small.prepare, run: small.run, basic: true},
+		{name: bulkWork, prepare: bulk.prepare, run: bulk.run, basic: true},
+		{name: smallWork, prepare: small.prepare, run: small.run, basic: true},
 		{name: "fetch from the page cache", run: bulk.readBack().run},
 		{name: "commit of one offset, one shard", run: commitLoad{topic: "bench-bulk", connections: 32, inFlight: 16, shards: 1}.run},
 		{name: "commit of one offset, all shards", run: commitLoad{topic: "bench-bulk", connections: 64, inFlight: 16, shards: offsetsPartitions}.run},
@@ -74,11 +93,14 @@ func compressionWorks(l produceLoad) []work {
 	return append(all, work{name: "compression: produce lz4, stored as zstd", prepare: l.prepare, run: l.run})
 }
 
+// joinTime is how long 100 groups may take to begin reading.
+const joinTime = 2 * time.Second
+
 func fanOutWorks() []work {
 	var all []work
 	for _, groups := range []int{1, 10, 100} {
 		l := clientLoad{topic: fmt.Sprintf("bench-groups-%d", groups), bytesPerSecond: 1 << 20, recordBytes: 16 << 10, groups: groups}
-		all = append(all, work{name: fmt.Sprintf("fan-out of 1 MB/s, groups: %d", groups), run: l.endToEnd})
+		all = append(all, work{name: fmt.Sprintf("fan-out of 1 MB/s, groups: %d", groups), run: l.endToEnd, warmUp: joinTime})
 	}
 	return all
 }
@@ -116,12 +138,16 @@ func boundedTopic() map[string]*string {
 
 // ensureTopic creates a topic with the cluster's default replication factor, unless it exists.
 func ensureTopic(ctx context.Context, to target, topic string, configs map[string]*string) error {
+	return ensurePartitions(ctx, to, topic, topicPartitions, configs)
+}
+
+func ensurePartitions(ctx context.Context, to target, topic string, partitions int32, configs map[string]*string) error {
 	cl, err := kgo.NewClient(to.options()...)
 	if err != nil {
 		return err
 	}
 	defer cl.Close()
-	_, err = kadm.NewClient(cl).CreateTopic(ctx, topicPartitions, -1, configs, topic)
+	_, err = kadm.NewClient(cl).CreateTopic(ctx, partitions, -1, configs, topic)
 	if errors.Is(err, kerr.TopicAlreadyExists) {
 		return nil
 	}

@@ -1,0 +1,102 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/errgroup"
+
+	"chancery.example/chancery.git/services/testkit/s3"
+)
+
+const (
+	backfillAloneWork  = "backfill from the store, alone"
+	producerAloneWork  = "backfill's producer of 500 records a second, alone"
+	backfillBesideWork = "backfill from the store, beside the producer"
+	producerStep       = "the producer"
+
+	coldTopic        = "bench-cold"
+	coldSegmentBytes = 64 << 20
+	coldBytes        = 5 * coldSegmentBytes
+	coldRecordBytes  = 16 << 10
+	// coldCacheBytes is far less than the history, so that what is read again comes from the store again.
+	coldCacheBytes = 64 << 20
+)
+
+// startStore starts a store with the delays of S3 within a region, and returns the settings for it. It is part of this program, so its CPU
+// counts as the client's.
+func (c *cluster) startStore() []string {
+	store, stop := s3.OpenSimulated(s3.FarStore)
+	c.stopStore = stop
+	return []string{
+		"remote.log.storage.system.enable=true", "remote.log.storage.manager.class.name=s3", "remote.log.manager.task.interval.ms=2000",
+		"rsm.config.endpoint=" + store.Endpoint, "rsm.config.bucket=bucket", "rsm.config.region=" + s3.Region,
+		"rsm.config.access.key=a", "rsm.config.secret.key=b", fmt.Sprint("rsm.config.cache.memory.bytes=", coldCacheBytes),
+	}
+}
+
+// backfillWorks read one partition from the store again and again, 1 MiB at a time as a consumer does by default.
+func backfillWorks() []work {
+	backfill := fetchLoad{topic: coldTopic, connections: 1, partitionsPerRequest: 1}
+	producer := clientLoad{topic: "bench-hot", bytesPerSecond: 500 << 10, recordBytes: 1 << 10}
+	// The producer is there first, as it is in a cluster that is in use.
+	const headStart = time.Second
+	both := func(ctx context.Context, to target, t *tally) error {
+		g, ctx := errgroup.WithContext(ctx)
+		g.Go(func() error { return producer.produce(ctx, to, &tally{whole: t, name: producerStep}) })
+		g.Go(func() error {
+			if err := pause(ctx, headStart, nil); err != nil {
+				return err
+			}
+			return backfill.run(ctx, to, t)
+		})
+		return g.Wait()
+	}
+	return []work{
+		{name: backfillAloneWork, prepare: prepareHistory, run: backfill.run},
+		{name: producerAloneWork, prepare: prepareHistory, run: producer.produce},
+		{name: backfillBesideWork, prepare: prepareHistory, run: both, warmUp: 3 * headStart},
+	}
+}
+
+// prepareHistory fills the topic once, and waits until only the store has its records.
+func prepareHistory(ctx context.Context, to target) error {
+	err := ensurePartitions(ctx, to, coldTopic, 1, map[string]*string{
+		"remote.storage.enable": new("true"), "local.retention.ms": new("1000"), "segment.bytes": new(strconv.Itoa(coldSegmentBytes)),
+		"file.delete.delay.ms": new("0"),
+	})
+	if err != nil {
+		return err
+	}
+	admin, err := kadm.NewOptClient(to.options(kgo.MetadataMinAge(100 * time.Millisecond))...)
+	if err != nil {
+		return err
+	}
+	defer admin.Close()
+	awaitOffset := func(what string, list func(context.Context, ...string) (kadm.ListedOffsets, error), least int64) (offset int64, _ error) {
+		err := await(ctx, what, func(ctx context.Context) error {
+			listed, err := list(ctx, coldTopic)
+			found, ok := listed.Lookup(coldTopic, 0)
+			if offset = found.Offset; err == nil && (!ok || offset < least) {
+				err = fmt.Errorf("it is at %d, want %d", offset, least)
+			}
+			return errors.Join(err, found.Err)
+		})
+		return offset, err
+	}
+	end, err := awaitOffset("the history's end", admin.ListEndOffsets, 0)
+	if err == nil && end == 0 {
+		fill := clientLoad{topic: coldTopic, recordBytes: coldRecordBytes}.on(to)
+		fill.MaxBytes = coldBytes
+		err = fill.Produce(ctx, ignore)
+	}
+	if err == nil {
+		_, err = awaitOffset("the start of the history's local log", admin.ListLocalLogStartOffsets, coldBytes/coldRecordBytes)
+	}
+	return err
+}

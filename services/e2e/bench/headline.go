@@ -1,0 +1,84 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	pacedWork = "end to end at 2,000 records a second, 1 KiB each"
+	idleWork  = "idle"
+
+	releasedProduction = productionShape + releaseSuffix
+)
+
+// trial is works that are compared with each other, and their shapes. Its clusters are new, and no others run beside them.
+type trial struct {
+	works    []work
+	shapes   []string
+	settings []string
+}
+
+func headline() []trial {
+	named := func(names ...string) []work {
+		return slices.DeleteFunc(works(), func(w work) bool { return !slices.Contains(names, w.name) })
+	}
+	paced := clientLoad{topic: "bench-paced", bytesPerSecond: 2000 << 10, recordBytes: 1 << 10}
+	oneNode := []string{splitShape, splitShape + releaseSuffix, kafkaShape}
+	threeNodes := []string{productionShape, releasedProduction, productionKafkaShape}
+	return []trial{
+		{named(bulkWork), append([]string{floorShape, allShape, allShape + releaseSuffix}, oneNode...), saturatingSettings()},
+		{named(bulkWork), append([]string{productionFloorShape}, threeNodes...), saturatingSettings()},
+		{named(smallWork), append([]string{productionFloorShape, noQuotaShape}, threeNodes...), saturatingSettings()},
+		{[]work{{name: pacedWork, run: paced.endToEnd}}, threeNodes, pacedSettings()},
+		// Apache Kafka comes without a plugin for a store. Only a check of retention removes the local copies of the history.
+		{backfillWorks(), []string{tieredShape, tieredShape + releaseSuffix}, checkingRetention(5 * time.Second)},
+		{named(fanOutWork), oneNode, pacedSettings()},
+		{named(wideFetchWork, wideShareWork), oneNode, pacedSettings()},
+		{[]work{idle()}, []string{productionShape, releasedProduction}, pacedSettings()},
+	}
+}
+
+// idle leaves a cluster with one topic and the coordinators' own alone.
+func idle() work {
+	return work{
+		name: idleWork, silent: true, warmUp: 2 * time.Second,
+		prepare: func(ctx context.Context, to target) error {
+			_, err := findCoordinators(ctx, to, []string{"bench-idle"})
+			return errors.Join(err, ensureTopic(ctx, to, "bench-idle", nil))
+		},
+		run: func(ctx context.Context, _ target, _ *tally) error { <-ctx.Done(); return nil },
+	}
+}
+
+// selected returns the trial's works and shapes that the flags ask for and allow.
+func (t trial) selected(o options) ([]work, []shape, error) {
+	shapes, err := shapesNamed(strings.Join(t.shapes, ","))
+	shapes = slices.DeleteFunc(shapes, func(s shape) bool {
+		if o.only == "" {
+			return s.lacks(o) != ""
+		}
+		return !slices.Contains(strings.Split(o.only, ","), s.name)
+	})
+	return slices.DeleteFunc(slices.Clone(t.works), func(w work) bool { return !o.work.MatchString(w.name) }), shapes, err
+}
+
+// measureHeadline runs one trial after the other. After an error it goes on with the rest.
+func measureHeadline(ctx context.Context, o options, dir string) (rows []row, err error) {
+	if _, err := shapesNamed(o.only); err != nil && o.only != "" {
+		return nil, err
+	}
+	for _, t := range headline() {
+		works, shapes, failure := t.selected(o)
+		if err = errors.Join(err, failure); len(works) == 0 || ctx.Err() != nil {
+			continue
+		}
+		clusters, notStarted := startAll(ctx, o, shapes, dir, t.settings)
+		got, failure := measureInTurns(ctx, o, clusters, works...)
+		rows, err = append(rows, got...), errors.Join(err, notStarted, failure, stopAll(clusters))
+	}
+	return rows, errors.Join(err, ctx.Err())
+}

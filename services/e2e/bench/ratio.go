@@ -1,0 +1,61 @@
+package main
+
+// ratio compares a figure of two cells.
+type ratio struct {
+	name   string
+	figure figure
+	of, to cell
+	// difference subtracts instead.
+	difference bool
+}
+
+// summary compares the two within each round that has both, since a machine's speed changes between rounds.
+func (r ratio) summary(rows []row) summary {
+	var values []float64
+	bases := byRound(rows, r.to, r.figure)
+	for round, value := range byRound(rows, r.of, r.figure) {
+		if base, ok := bases[round]; ok && r.difference {
+			values = append(values, value-base)
+		} else if base > 0 {
+			values = append(values, value/base)
+		}
+	}
+	return summarize(values)
+}
+
+func headlineRatios() []ratio {
+	var all []ratio
+	between := func(name string, f figure, of, to cell) {
+		all = append(all, ratio{name: name, figure: f, of: of, to: to})
+	}
+	shapes := func(name string, f figure, work, of, to string) {
+		between(name+": "+of+" / "+to, f, cell{work: work, shape: of}, cell{work: work, shape: to})
+	}
+	shapes("bulk, CPU", cpuPerGiB, bulkWork, allShape, kafkaShape)
+	shapes("bulk, CPU", cpuPerGiB, bulkWork, splitShape, kafkaShape)
+	shapes("bulk, CPU", cpuPerGiB, bulkWork, allShape, allShape+releaseSuffix)
+	shapes("bulk, CPU", cpuPerGiB, bulkWork, splitShape, splitShape+releaseSuffix)
+	for _, base := range []string{productionFloorShape, productionKafkaShape, releasedProduction} {
+		shapes("bulk, CPU", cpuPerGiB, bulkWork, productionShape, base)
+	}
+	for _, base := range []string{productionFloorShape, noQuotaShape, productionKafkaShape, releasedProduction} {
+		shapes("small requests, CPU", cpuPerRequest, smallWork, productionShape, base)
+	}
+	for _, base := range []string{releasedProduction, productionKafkaShape} {
+		shapes("2,000 records a second, CPU", cpuPerRequest, pacedWork, productionShape, base)
+		shapes("2,000 records a second, p99", p99, pacedWork, productionShape, base)
+	}
+	for _, s := range []string{tieredShape, tieredShape + releaseSuffix} {
+		beside, alone := cell{backfillBesideWork, s, producerStep}, cell{work: producerAloneWork, shape: s}
+		between("backfill, MB/s in "+s+": beside the producer / alone", mbPerSecond, cell{work: backfillBesideWork, shape: s}, cell{work: backfillAloneWork, shape: s})
+		between("producer, p99 in "+s+": beside the backfill / alone", p99, beside, alone)
+		all = append(all, ratio{"producer, p99 in " + s + ": ms more beside the backfill", p99, beside, alone, true})
+	}
+	shapes("100 groups, p99", p99, fanOutWork, splitShape, splitShape+releaseSuffix)
+	shapes("100 groups, p99", p99, fanOutWork, splitShape, kafkaShape)
+	for _, s := range []string{splitShape, splitShape + releaseSuffix, kafkaShape} {
+		between("100 partitions, CPU in "+s+": ShareFetch with acknowledgements / Fetch", cpuPerRequest, cell{work: wideShareWork, shape: s}, cell{work: wideFetchWork, shape: s})
+	}
+	shapes("idle, CPU", cores, idleWork, productionShape, releasedProduction)
+	return all
+}
