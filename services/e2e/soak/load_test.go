@@ -2,10 +2,12 @@ package soak
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -14,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/testkit"
 )
 
 const (
@@ -26,12 +30,22 @@ const (
 	aborted = -1
 )
 
+// route is the way that a stream's records take. Each has its own latency, so they are measured apart.
+type route string
+
+const (
+	direct        route = "direct"
+	transactional route = "transactional"
+	relayed       route = "relayed"
+	mirrored      route = "mirrored"
+)
+
 // stream is a topic with one producer and one consumer group. The records of each partition are numbered from 0.
 type stream struct {
-	topic         string
-	partitions    int32
-	configs       map[string]*string
-	transactional bool
+	topic      string
+	route      route
+	partitions int32
+	configs    map[string]*string
 
 	produced, consumed atomic.Int64
 	// next is each partition's next sequence number. It belongs to the producer while that runs.
@@ -43,24 +57,35 @@ type load struct {
 	t         *testing.T
 	bootstrap []string
 	admin     *kadm.Client
-	began     time.Time
-	rate      int
+	// source is the address of the cluster to which mirrored streams are written.
+	source string
+	shell  *testkit.Shell
+	began  time.Time
+	rate   int
 
 	mu sync.Mutex
 	// latencies are those of the records consumed since takeLatencies, counted from when each was due.
-	latencies []time.Duration
+	latencies map[route][]time.Duration
 }
 
 func (l *load) client(opts ...kgo.Opt) *kgo.Client {
-	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(l.bootstrap...), kgo.MetadataMinAge(250*time.Millisecond))...)
+	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(l.bootstrap...), kgo.MetadataMinAge(250 * time.Millisecond)}, opts...)...)
 	ok(l.t, err)
 	return client
 }
 
-func (l *load) takeLatencies() (taken []time.Duration) {
+// run runs a command of chancery, which must succeed.
+func (l *load) run(args string) {
+	l.t.Helper()
+	if out := l.shell.Run("chancery " + args + " && echo succeeded"); !strings.HasSuffix(out, "succeeded\n") {
+		l.t.Fatalf("chancery %s:\n%s", args, out)
+	}
+}
+
+func (l *load) takeLatencies() (taken map[route][]time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	taken, l.latencies = l.latencies, nil
+	taken, l.latencies = l.latencies, map[route][]time.Duration{}
 	return taken
 }
 
@@ -85,18 +110,22 @@ func parse(r *kgo.Record) (sequence int64, due time.Duration, err error) {
 
 func (l *load) producer(s *stream) *kgo.Client {
 	opts := []kgo.Opt{kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression())}
-	if s.transactional {
+	if s.route == transactional {
 		opts = append(opts, kgo.TransactionalID(s.topic))
+	}
+	if s.route == mirrored {
+		opts = append(opts, kgo.SeedBrokers(l.source))
 	}
 	return l.client(opts...)
 }
 
 // produce sends bursts on a fixed schedule, and catches up after a stall. Every seventh transaction is aborted.
 func (l *load) produce(until context.Context, client *kgo.Client, s *stream, due time.Duration) error {
-	for burst := int32(0); until.Err() == nil; burst++ {
+	var failed atomic.Pointer[error]
+	for burst := int32(0); until.Err() == nil && failed.Load() == nil; burst++ {
 		due += burstRecords * time.Second / time.Duration(l.rate)
 		time.Sleep(time.Until(l.began.Add(due)))
-		partition, commit := burst%s.partitions, !s.transactional || burst%7 > 0
+		partition, commit := burst%s.partitions, s.route != transactional || burst%7 > 0
 		records := make([]*kgo.Record, burstRecords)
 		for i := range records {
 			sequence := int64(aborted)
@@ -107,23 +136,35 @@ func (l *load) produce(until context.Context, client *kgo.Client, s *stream, due
 			}
 			records[i] = newRecord(s.topic, partition, sequence, due)
 		}
-		if s.transactional {
+		if s.route == relayed { // A request takes longer than the time between two bursts.
+			for _, r := range records {
+				client.Produce(l.t.Context(), r, func(_ *kgo.Record, err error) {
+					if err != nil {
+						failed.CompareAndSwap(nil, &err)
+					}
+				})
+			}
+			continue
+		}
+		if s.route == transactional {
 			if err := client.BeginTransaction(); err != nil {
 				return err
 			}
 		}
 		err := client.ProduceSync(l.t.Context(), records...).FirstErr()
-		if err == nil && s.transactional {
+		if err == nil && s.route == transactional {
 			err = client.EndTransaction(l.t.Context(), kgo.TransactionEndTry(commit))
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return nil
+	flushed := client.Flush(l.t.Context())
+	return *cmp.Or(failed.Load(), &flushed)
 }
 
-// consume expects each committed record once and in order. After a rebalance the group may read offsets again.
+// consume expects each committed record once and in order. Without transactions a record's number is its offset, so a mirror must
+// have the offsets of its source. After a rebalance the group may read offsets again.
 func (l *load) consume(ctx context.Context, client *kgo.Client, s *stream) error {
 	next, offsets := make([]int64, s.partitions), make([]int64, s.partitions)
 	for {
@@ -146,13 +187,13 @@ func (l *load) consume(ctx context.Context, client *kgo.Client, s *stream) error
 			if err != nil {
 				return err
 			}
-			if sequence != next[r.Partition] {
+			if sequence != next[r.Partition] || s.route != transactional && sequence != r.Offset {
 				return fmt.Errorf("partition %d at offset %d: got record %d, want %d", r.Partition, r.Offset, sequence, next[r.Partition])
 			}
 			next[r.Partition], offsets[r.Partition] = sequence+1, r.Offset+1
 			s.consumed.Add(1)
 			l.mu.Lock()
-			l.latencies = append(l.latencies, now-due)
+			l.latencies[s.route] = append(l.latencies[s.route], now-due)
 			l.mu.Unlock()
 		}
 	}

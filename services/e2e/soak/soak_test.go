@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strconv"
@@ -20,9 +21,13 @@ import (
 
 const (
 	timeout = 2 * time.Minute
-	// minRounds leave room to restart each process once before the measurement, and once in each of the compared quarters.
-	minRounds   = 28
-	minDuration = 7 * time.Minute
+	// A round takes a minute, or less if the run would otherwise have too few rounds for the comparison.
+	minRound, maxRound = 15 * time.Second, time.Minute
+	// restarts is the number of processes that are restarted in turn, and minDuration leaves room to restart each.
+	restarts    = 11
+	minDuration = 3 * time.Minute
+	// comparedRounds leave room to restart each process once before the measurement, and once in each of the compared quarters.
+	comparedRounds = 4 * restarts
 )
 
 func ok(t *testing.T, err error) {
@@ -43,26 +48,24 @@ func TestSoak(t *testing.T) {
 	if duration < minDuration || rate < burstRecords {
 		t.Fatalf("got a duration of %s and a rate of %d, want at least %s and %d", duration, rate, minDuration, burstRecords)
 	}
-	rounds := max(minRounds, int(duration/time.Minute))
-	round := duration / time.Duration(rounds)
-	ms := func(d time.Duration) *string { return new(fmt.Sprint(d.Milliseconds())) }
-	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Tiering: 2, Properties: map[string]string{
-		"remote.log.storage.system.enable": "true", "remote.log.storage.manager.class.name": "dir", "rsm.config.dir.path": t.TempDir(),
-		"rsm.config.cache.memory.bytes": "16777216", "rlmm.config.remote.log.metadata.topic.num.partitions": "4",
-		"remote.log.manager.task.interval.ms": *ms(round / 6), "log.retention.check.interval.ms": *ms(round / 6),
-		"log.cleaner.backoff.ms": *ms(round / 6), "log.segment.delete.delay.ms": *ms(round / 6), "log.roll.ms": *ms(round),
-		"offsets.topic.num.partitions": "4", "transaction.state.log.num.partitions": "4",
-	}})
-	retained := &stream{topic: "retained", partitions: 48, configs: map[string]*string{"retention.ms": ms(3 * round)}}
-	compacted := &stream{topic: "compacted", partitions: 3, configs: map[string]*string{
-		"cleanup.policy": new("compact"), "min.compaction.lag.ms": ms(2 * round), "min.cleanable.dirty.ratio": new("0.1"),
+	round := min(max(duration/comparedRounds, minRound), maxRound)
+	rounds := int(duration / round)
+	p, source := startClusters(t, round)
+	kept := map[string]*string{"retention.ms": new(ms(3 * round))}
+	retained := &stream{topic: "retained", route: direct, partitions: 48, configs: kept}
+	compacted := &stream{topic: "compacted", route: direct, partitions: 3, configs: map[string]*string{
+		"cleanup.policy": new("compact"), "min.compaction.lag.ms": new(ms(2 * round)), "min.cleanable.dirty.ratio": new("0.1"),
 	}}
-	tiered := &stream{topic: "tiered", partitions: 3, configs: map[string]*string{
-		"remote.storage.enable": new("true"), "local.retention.ms": ms(round / 2), "retention.ms": ms(4 * round),
+	tiered := &stream{topic: "tiered", route: direct, partitions: 3, configs: map[string]*string{
+		"remote.storage.enable": new("true"), "local.retention.ms": new(ms(round / 2)), "retention.ms": new(ms(4 * round)),
 	}}
-	streams := []*stream{retained, compacted, tiered, {topic: "transactions", partitions: 3, configs: retained.configs, transactional: true}}
+	relay := &stream{topic: "relayed", route: relayed, partitions: 3, configs: map[string]*string{
+		"relay.enable": new("true"), "retention.ms": kept["retention.ms"],
+	}}
+	mirror := &stream{topic: "mirrored", route: mirrored, partitions: 6, configs: kept}
+	streams := []*stream{retained, compacted, tiered, {topic: "transactions", route: transactional, partitions: 3, configs: kept}, relay, mirror}
 
-	l := &load{t: t, bootstrap: p.Bootstrap, rate: rate}
+	l := &load{t: t, bootstrap: p.Bootstrap, source: source.Bootstrap, shell: testkit.NewShell(t, p.Bootstrap[0]), rate: rate}
 	l.admin = kadm.NewClient(l.client())
 	t.Cleanup(func() { l.admin.Close() })
 	finish := l.start(streams)
@@ -76,12 +79,16 @@ func TestSoak(t *testing.T) {
 		}
 		spared[process.Service] = true
 	}
+	if len(restarted) != restarts {
+		t.Fatalf("got %v to restart, want %d processes", restarted, restarts)
+	}
 	t.Logf("%d rounds of %s at %d records/s on each of %d topics, restarting %v in turn", rounds, round, rate, len(streams), restarted)
 
 	var samples []sample
-	var coldBytes float64
+	done := newWork()
 	for i := 0; i < rounds && !t.Failed(); i++ {
-		name := restarted[i%len(restarted)]
+		l.unbalance(i, streams)
+		name := restarted[i%restarts]
 		if i%4 == 3 {
 			p.Kill(name)
 		} else {
@@ -99,50 +106,75 @@ func TestSoak(t *testing.T) {
 		}
 		end := l.began.Add(time.Duration(i+1) * round)
 		time.Sleep(time.Until(end.Add(-round * 2 / 3)))
-		stall, window := slices.Max(append(l.takeLatencies(), 0)), max(time.Until(end), round/3)
+		stall, window := slices.Max(append(slices.Concat(slices.Collect(maps.Values(l.takeLatencies()))...), 0)), max(time.Until(end), round/3)
 		time.Sleep(window)
-		latencies := l.takeLatencies()
-		if len(latencies) == 0 {
-			t.Fatalf("got no record in %s", window)
-		}
-		slices.Sort(latencies)
-		perSecond, p99 := float64(len(latencies))/window.Seconds(), 1000*latencies[len(latencies)*99/100].Seconds()
-		s := sample{{"clients", "ms per 1000 records", 1.05, 0}: 1e6 / perSecond, {"clients", "p99 ms", 1.5, 5}: p99}
+		s := sample{}
+		clients := s.addClients(t, l.takeLatencies(), window)
 		for _, process := range p.Processes() {
 			metrics := scrape(t, process)
 			s.addUsage(t, process.Name, metrics)
-			coldBytes += metrics["remote_fetch_bytes_total"]
+			done.add(process, metrics, i >= rounds/2)
 		}
 		samples = append(samples, s)
-		t.Logf("round %2d: %-13s longest delay %5.2f s; then %.0f records/s, p99 %.1f ms, %.0f MiB, %.0f files, %.0f goroutines",
-			i+1, name, stall.Seconds(), perSecond, p99, s.total("resident MiB"), s.total("open files"), s.total("goroutines"))
+		t.Logf("round %2d: %-13s longest delay %5.2f s; then %s%.0f MiB, %.0f files, %.0f goroutines",
+			i+1, name, stall.Seconds(), clients, s.total("resident MiB"), s.total("open files"), s.total("goroutines"))
 	}
 	if t.Failed() {
 		return
 	}
 	finish()
-	// Logs and caches fill, and a process connects to more storage nodes when it first stands in for another.
-	warmUp := max(rounds/6, len(restarted))
-	compare(t, samples[warmUp:][:rounds/4], samples[rounds-rounds/4:])
-	starts, err := l.admin.ListStartOffsets(t.Context(), retained.topic, tiered.topic)
+	done.check(t)
+	if rounds >= comparedRounds {
+		// Logs and caches fill, and a process connects to more storage nodes when it first stands in for another.
+		warmUp := max(rounds/6, restarts)
+		compare(t, samples[warmUp:][:rounds/4], samples[rounds-rounds/4:])
+	} else {
+		t.Logf("the end is not compared with the beginning, which takes a run of %s", comparedRounds*minRound)
+	}
+	starts, err := l.admin.ListStartOffsets(t.Context(), retained.topic, tiered.topic, relay.topic, mirror.topic)
 	ok(t, err)
 	starts.Each(func(o kadm.ListedOffset) {
 		if o.Offset <= 0 {
 			t.Errorf("%s-%d: got the log start offset %d, want retention to have moved it", o.Topic, o.Partition, o.Offset)
 		}
 	})
-	if first, missing := l.replay(compacted, 0); first+missing == 0 || coldBytes == 0 {
-		t.Errorf("got %d compacted records and %.0f bytes from the remote tier, want some of both", first+missing, coldBytes)
+	if first, missing := l.replay(compacted, 0); first+missing == 0 {
+		t.Error("got no compacted record, want some")
 	}
+}
+
+func ms(d time.Duration) string { return fmt.Sprint(d.Milliseconds()) }
+
+// startClusters starts the cluster under test in three zones, and in the test's own process the source of its mirror.
+func startClusters(t *testing.T, round time.Duration) (*testkit.Playground, *testkit.All) {
+	often := ms(round / 6)
+	properties := map[string]string{
+		"log.retention.check.interval.ms": often, "log.cleaner.backoff.ms": often, "log.segment.delete.delay.ms": often, "log.roll.ms": ms(round),
+		"offsets.topic.num.partitions": "4", "transaction.state.log.num.partitions": "4",
+	}
+	source := testkit.StartAll(t, testkit.AllOptions{Properties: maps.Clone(properties)})
+	maps.Copy(properties, map[string]string{
+		"remote.log.storage.system.enable": "true", "remote.log.storage.manager.class.name": "dir", "rsm.config.dir.path": t.TempDir(),
+		"rsm.config.cache.memory.bytes": "16777216", "rlmm.config.remote.log.metadata.topic.num.partitions": "4",
+		"remote.log.manager.task.interval.ms": often,
+
+		"relay.min.object.bytes": "0", "relay.retention.ms": ms(round),
+
+		// Moves end within a round, and how full the machine's disk is does not matter.
+		"balancer.mode": "full", "balancer.interval.ms": "500", "balancer.join.delay.ms": "2000", "balancer.cooldown.ms": often,
+		"balancer.move.min.bytes.per.second": "16777216",
+		"balancer.disk.high.percent":         "100", "balancer.disk.low.percent": "100", "balancer.disk.forecast.ms": "0",
+	})
+	return testkit.StartPlayground(t, testkit.PlaygroundOptions{Zones: 3, Storage: drainedNode, Tiering: 3, Mirroring: 2, Properties: properties}), source
 }
 
 // start runs the streams. finish stops the producers and waits until all their records have been consumed.
 func (l *load) start(streams []*stream) (finish func()) {
 	t := l.t
 	for _, s := range streams {
-		_, err := l.admin.CreateTopic(t.Context(), s.partitions, 3, s.configs, s.topic)
-		ok(t, err)
+		l.create(s)
 	}
+	l.takeLatencies()
 	producing, stop := context.WithCancel(t.Context())
 	var producers, consumers sync.WaitGroup
 	t.Cleanup(func() { stop(); producers.Wait(); consumers.Wait() })
@@ -171,7 +203,25 @@ func (l *load) start(streams []*stream) (finish func()) {
 	}
 }
 
-// awaitPreferredLeaders brings the cluster back to the same layout after each restart, so that rounds are comparable.
+// create makes a stream's topic. A mirrored one is made at the source, and comes here through a link.
+func (l *load) create(s *stream) {
+	if s.route != mirrored {
+		_, err := l.admin.CreateTopic(l.t.Context(), s.partitions, 3, s.configs, s.topic)
+		ok(l.t, err)
+		return
+	}
+	source := kadm.NewClient(l.client(kgo.SeedBrokers(l.source)))
+	defer source.Close()
+	_, err := source.CreateTopic(l.t.Context(), s.partitions, 1, s.configs, s.topic)
+	ok(l.t, err)
+	l.run(fmt.Sprintf("links create %s --source %s --topics %[1]s -r 3", s.topic, l.source))
+	wait.For(l.t, "the mirror "+s.topic, func() bool {
+		topics, err := l.admin.ListTopics(l.t.Context())
+		return err == nil && topics.Has(s.topic)
+	})
+}
+
+// awaitPreferredLeaders waits for restarted replicas and running moves, and restores the leaders, so that rounds are comparable.
 func (l *load) awaitPreferredLeaders() {
 	wait.For(l.t, "all replicas to be in sync under their preferred leaders", func() bool {
 		metadata, err := l.admin.Metadata(l.t.Context())

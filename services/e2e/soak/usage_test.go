@@ -1,6 +1,7 @@
 package soak
 
 import (
+	"fmt"
 	"io"
 	"maps"
 	"net/http"
@@ -8,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"chancery.example/chancery.git/services/testkit"
 )
@@ -21,7 +23,7 @@ type figure struct {
 // sample is the figures of one round.
 type sample map[figure]float64
 
-// scrape returns a process's metrics, each summed over its labels.
+// scrape returns a process's metrics, each series by itself and each name summed over its labels.
 func scrape(t *testing.T, p testkit.Process) map[string]float64 {
 	resp, err := (&http.Client{Timeout: timeout}).Get("http://" + p.Addresses["admin"] + "/metrics")
 	ok(t, err)
@@ -32,9 +34,25 @@ func scrape(t *testing.T, p testkit.Process) map[string]float64 {
 	for line := range strings.SplitSeq(string(body), "\n") {
 		if value, err := strconv.ParseFloat(line[strings.LastIndexByte(line, ' ')+1:], 64); err == nil {
 			metrics[line[:strings.IndexAny(line, "{ ")]] += value
+			metrics[line[:strings.LastIndexByte(line, ' ')]] = value
 		}
 	}
 	return metrics
+}
+
+// addClients adds the rate and the p99 of the records that each route has delivered in a window.
+func (s sample) addClients(t *testing.T, latencies map[route][]time.Duration, window time.Duration) (summary string) {
+	for _, r := range []route{direct, transactional, relayed, mirrored} {
+		all := latencies[r]
+		if len(all) == 0 {
+			t.Fatalf("got no %s record in %s", r, window)
+		}
+		slices.Sort(all)
+		perSecond, p99 := float64(len(all))/window.Seconds(), 1000*all[len(all)*99/100].Seconds()
+		s[figure{string(r), "ms per 1000 records", 1.05, 0}], s[figure{string(r), "p99 ms", 1.5, 5}] = 1e6/perSecond, p99
+		summary += fmt.Sprintf("%s %.0f/s, p99 %.1f ms; ", r, perSecond, p99)
+	}
+	return summary
 }
 
 func (s sample) addUsage(t *testing.T, process string, metrics map[string]float64) {
