@@ -278,13 +278,19 @@ func BenchmarkTierColdConsumer(b *testing.B) {
 	}
 }
 
-// tierBenchTurns is how often writing alone and beside a consumer take turns: the times of one turn differ by more than what is
-// measured, as others use the machine, too.
-const tierBenchTurns = 10
+const (
+	// tierBenchTurns is how often writing alone, reading alone and both together take turns: the times of one turn differ by more than
+	// what is measured, as others use the machine, too.
+	tierBenchTurns = 3
+	// tierBenchRampTime lets the pacer's rate rise from its floor, as it does once in a backfill of minutes.
+	tierBenchRampTime = 5 * time.Second
+	// tierBenchTurnTime is one cycle of the pacer, so that a turn includes one of its pauses.
+	tierBenchTurnTime = 11 * time.Second
+)
 
 // BenchmarkTierProduce writes small records one by one: alone and beside a consumer that reads another topic from the store, in
 // turns, and while segments of another topic are copied to the store. The p99 of the latter two by the first is what those cost
-// who write.
+// who write, and read-share is what is left of the consumer's rate alone.
 func BenchmarkTierProduce(b *testing.B) {
 	for shape, start := range benchShapes {
 		b.Run(shape, func(b *testing.B) {
@@ -296,42 +302,51 @@ func BenchmarkTierProduce(b *testing.B) {
 			cold := c.topic(b, cl, "cold")
 			end := c.produceCold(b, cl, "cold")
 			producer := c.client(b, kgo.ProducerLinger(0))
-			c.topic(b, producer, "hot")
-			write := func(times []time.Duration) ([]time.Duration, time.Duration) {
-				began := time.Now()
-				for range 2000 {
+			if _, err := kadm.NewClient(producer).CreateTopic(b.Context(), 1, 1, nil, "hot"); err != nil { // Not tiered, or its copies would count.
+				b.Fatal(err)
+			}
+			write := func(times []time.Duration, d time.Duration) []time.Duration {
+				for start := time.Now(); time.Since(start) < d; {
 					began := time.Now()
 					if err := producer.ProduceSync(b.Context(), &kgo.Record{Topic: "hot", Value: make([]byte, 1024)}).FirstErr(); err != nil {
 						b.Fatal(err)
 					}
 					times = append(times, time.Since(began))
 				}
-				return times, time.Since(began)
+				return times
 			}
-			write(nil)
+			// readFor starts a consumer, and returns the function that waits for its rate in MB/s.
+			readFor := func(d time.Duration) (rate func() float64) {
+				read := make(chan int64, 1)
+				go func() {
+					ctx, cancel := context.WithTimeout(b.Context(), d)
+					defer cancel()
+					read <- readOn(ctx, b, cl, cold, end)
+				}()
+				return func() float64 { return float64(<-read) / d.Seconds() / 1e6 }
+			}
+			write(nil, time.Second)
 			var alone, beside, copying []time.Duration
-			var reading, copied time.Duration
-			var read, bytesCopied int64
+			var readAlone, readBeside, bytesCopied float64
+			const copyTime = time.Second
 			for i := range b.N {
 				for range tierBenchTurns {
-					alone, _ = write(alone)
-					ctx, cancel := context.WithCancel(b.Context())
-					ended := make(chan int64, 1)
-					go func() { ended <- readOn(ctx, b, cl, cold, end) }()
-					var took time.Duration
-					beside, took = write(beside)
-					reading += took
-					cancel()
-					read += <-ended
+					readFor(2 * time.Second)() // The pacer's limit outlasts the producer by that long.
+					readAlone += readFor(3 * time.Second)()
+					alone = write(alone, 3*time.Second)
+					rate := readFor(tierBenchRampTime)
+					write(nil, tierBenchRampTime)
+					rate()
+					rate = readFor(tierBenchTurnTime)
+					beside = write(beside, tierBenchTurnTime)
+					readBeside += rate()
 				}
 				bulk := fmt.Sprint("bulk-", i)
 				c.uncopied(b, cl, bulk)
 				before := store.Stats().BytesIn
 				tier(b, cl, bulk)
-				var took time.Duration
-				copying, took = write(copying)
-				copied += took
-				bytesCopied += store.Stats().BytesIn - before
+				copying = write(copying, copyTime)
+				bytesCopied += float64(store.Stats().BytesIn - before)
 				awaitFarEnough(b, cl, bulk, latestTiered, tierBenchBytes/tierBenchBatchBytes-1)
 			}
 			p99 := func(times []time.Duration) float64 {
@@ -341,10 +356,12 @@ func BenchmarkTierProduce(b *testing.B) {
 			b.ReportMetric(p99(alone), "p99-ms-alone")
 			b.ReportMetric(p99(beside), "p99-ms-beside-reader")
 			b.ReportMetric(p99(beside)/p99(alone), "reader-ratio")
-			b.ReportMetric(float64(read)/reading.Seconds()/1e6, "read-MB/s")
+			b.ReportMetric(readAlone/float64(b.N*tierBenchTurns), "read-MB/s-alone")
+			b.ReportMetric(readBeside/float64(b.N*tierBenchTurns), "read-MB/s")
+			b.ReportMetric(readBeside/readAlone, "read-share")
 			b.ReportMetric(p99(copying), "p99-ms-beside-copy")
 			b.ReportMetric(p99(copying)/p99(alone), "copy-ratio")
-			b.ReportMetric(float64(bytesCopied)/copied.Seconds()/1e6, "copied-MB/s")
+			b.ReportMetric(bytesCopied/float64(b.N)/copyTime.Seconds()/1e6, "copied-MB/s")
 		})
 	}
 }
@@ -354,7 +371,7 @@ func readOn(ctx context.Context, b *testing.B, cl *kgo.Client, topic kadm.TopicI
 	for {
 		read, _, err := readCold(ctx, cl, topic, end)
 		total += read
-		if ctx.Err() != nil {
+		if deadline, _ := ctx.Deadline(); ctx.Err() != nil || !time.Now().Before(deadline) {
 			return total
 		}
 		if err != nil {

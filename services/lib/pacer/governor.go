@@ -25,6 +25,8 @@ const (
 	// A good round raises the rate by growthPerRound for each good round since the last cut. That streak starts at initialStreak.
 	growthPerRound           = 1.0 / 16
 	initialStreak, maxStreak = 4, 8
+	// With an allowance, a good round multiplies the rate by startGrowth until the first cut.
+	startGrowth = 2
 	// A bad round multiplies the rate by minCutFactor at worst.
 	minCutFactor = 0.5
 
@@ -46,9 +48,12 @@ type Governor struct {
 	// floor is the minimum of bytesPerSecond, for all cold readers together; 0 turns pacing off.
 	floor, bytesPerSecond float64
 	// shared is set by Shared.
-	shared bool
-	streak int
-	bucket ratelimit.Bucket
+	shared    bool
+	allowance allowance
+	streak    int
+	// starting is set while the rate grows by startGrowth.
+	starting bool
+	bucket   ratelimit.Bucket
 	// lastColdRead is in the future while a granted read waits for its turn.
 	lastProduce, lastColdRead time.Time
 	pausedUntil, nextPause    time.Time
@@ -59,13 +64,14 @@ type Governor struct {
 
 // round counts the produce requests that ran beside cold reads since the rate was last adjusted.
 type round struct {
-	began                    time.Time
-	requests, slow, verySlow int
-	// The thresholds are the baseline's quantiles when the round began, and baselineSamples its size.
-	slowThreshold, verySlowThreshold time.Duration
-	baselineSamples                  int
+	began                          time.Time
+	requests, slow, verySlow, late int
+	// The thresholds are the baseline's quantiles when the round began and the allowance's limit. baselineSamples is the baseline's size.
+	slowThreshold, verySlowThreshold, lateThreshold time.Duration
+	baselineSamples                                 int
 	// readWaited is set if the rate has held up a read. Otherwise there is no reason to raise it.
 	readWaited bool
+	readBytes  int
 }
 
 // limited reports whether there are producers to yield to.
@@ -102,16 +108,19 @@ func (g *Governor) Produced(now time.Time, latency time.Duration) {
 	if latency > r.verySlowThreshold {
 		r.verySlow++
 	}
+	if latency > r.lateThreshold {
+		r.late++
+	}
 	if age := now.Sub(r.began); age >= maxRoundTime || age >= minRoundTime && r.requests >= roundRequests {
-		g.adjustRate()
+		g.adjustRate(now)
 		g.startRound(now)
 	}
 }
 
 // reset starts again from the floor.
 func (g *Governor) reset(now time.Time) {
-	g.bytesPerSecond, g.streak = g.floor, initialStreak
-	g.nextPause = now.Add(pauseInterval)
+	g.bytesPerSecond, g.streak, g.starting = g.floor, initialStreak, !g.allowance.isZero()
+	g.allowance.spare, g.nextPause = 0, now.Add(pauseInterval)
 	if g.baseline.count() < minBaselineSamples {
 		g.nextPause = now.Add(earlyPauseAfter)
 	}
@@ -123,19 +132,34 @@ func (g *Governor) startRound(now time.Time) {
 		began: now, baselineSamples: g.baseline.count(),
 		slowThreshold: g.baseline.quantile(slowQuantile), verySlowThreshold: g.baseline.quantile(verySlowQuantile),
 	}
+	g.round.lateThreshold = g.allowance.limit(g.round.verySlowThreshold)
 }
 
-func (g *Governor) adjustRate() {
+func (g *Governor) adjustRate(now time.Time) {
 	r := &g.round
 	if r.baselineSamples < minBaselineSamples {
 		return
 	}
-	switch worst := max(r.excess(r.slow, slowQuantile), r.excess(r.verySlow, verySlowQuantile)); {
-	case worst > 1:
-		g.bytesPerSecond, g.streak = max(g.floor, g.bytesPerSecond*max(minCutFactor, 1/worst)), 0
-	case worst == 0 && r.readWaited:
+	worst := max(r.excess(r.slow, slowQuantile), r.excess(r.verySlow, verySlowQuantile))
+	if !g.allowance.isZero() {
+		g.adjustToAllowance(now, worst)
+		return
+	}
+	g.adjustBy(worst)
+}
+
+// adjustBy cuts the rate for an excess above 1, and raises it for one of 0.
+func (g *Governor) adjustBy(excess float64) {
+	switch {
+	case excess > 1:
+		g.bytesPerSecond, g.streak, g.starting = max(g.floor, g.bytesPerSecond*max(minCutFactor, 1/excess)), 0, false
+	case excess == 0 && g.round.readWaited:
 		g.streak = min(maxStreak, g.streak+1)
-		g.bytesPerSecond = min(max(maxBytesPerSecond, g.floor), g.bytesPerSecond*(1+float64(g.streak)*growthPerRound))
+		growth := 1 + float64(g.streak)*growthPerRound
+		if g.starting {
+			growth = startGrowth
+		}
+		g.bytesPerSecond = min(max(maxBytesPerSecond, g.floor), g.bytesPerSecond*growth)
 	}
 }
 
@@ -185,6 +209,7 @@ func (g *Governor) Reserve(now time.Time, bytes int, maxWait time.Duration) (gra
 
 // Settle corrects a grant by the bytes that were really read. They may be fewer, or more if the first batch is large.
 func (g *Governor) Settle(now time.Time, granted, read int) {
+	g.round.readBytes += read
 	if g.limited(now) {
 		g.bucket.Take(now, int64(read-granted))
 	}

@@ -80,6 +80,8 @@ type simulated struct {
 	// times as long.
 	base time.Duration
 	harm float64
+	// delay, if set, returns what cold reads at a rate add to a request.
+	delay func(random *rand.Rand, rate float64) time.Duration
 	// perSecond are produce requests.
 	perSecond int
 	cold      bool
@@ -96,11 +98,14 @@ func (s *simulated) run(d time.Duration) (rate float64) {
 	produced := 0.0
 	for end := s.now.Add(d); s.now.Before(end); s.now = s.now.Add(10 * time.Millisecond) {
 		bytes := 0
-		for s.cold && !s.readAt.After(s.now) && bytes < 5<<20 { // half a gigabyte a second is all it can take
-			granted, wait := s.g.Reserve(s.now, 1<<20, 250*time.Millisecond)
-			s.readAt = s.now.Add(wait)
+		if s.readAt.Before(s.now) {
+			s.readAt = s.now
+		}
+		for s.cold && s.readAt.Before(s.now.Add(10*time.Millisecond)) {
+			granted, wait := s.g.Reserve(s.readAt, 1<<20, 250*time.Millisecond)
+			s.g.Settle(s.readAt, granted, granted)
+			s.readAt = s.readAt.Add(wait + 2*time.Millisecond) // half a gigabyte a second is all it can take
 			bytes += granted
-			s.g.Settle(s.now, granted, granted)
 		}
 		s.passed += bytes
 		s.recently = append(s.recently, bytes)
@@ -113,6 +118,9 @@ func (s *simulated) run(d time.Duration) (rate float64) {
 			took := time.Duration(float64(s.base) * math.Exp(s.random.NormFloat64()/3))
 			if s.random.Float64() < s.harm*float64(sum)*10 {
 				took *= 4
+			}
+			if s.delay != nil {
+				took += s.delay(s.random, float64(sum)*10)
 			}
 			s.took = append(s.took, took)
 			s.g.Produced(s.now, took)
@@ -141,7 +149,7 @@ func TestRoomForBoth(t *testing.T) {
 			t.Errorf("%d requests a second: the first second brought %.0f MB", perSecond, first/1e6)
 		}
 		s.run(5 * time.Minute)
-		if rate := s.run(30 * time.Second); rate < 150e6 { // the simulation's steps permit 200
+		if rate := s.run(30 * time.Second); rate < 400e6 {
 			t.Errorf("%d requests a second: %.0f MB/s after 5 minutes", perSecond, rate/1e6)
 		}
 	}
@@ -187,6 +195,7 @@ func TestNobodyStarves(t *testing.T) {
 		s := newSimulated()
 		s.random = rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))
 		s.cold = true
+		s.g.allowance.added = time.Duration(rapid.IntRange(0, 3).Draw(t, "allowed ms")) * time.Millisecond
 		for range rapid.IntRange(1, 10).Draw(t, "phases") {
 			s.perSecond = rapid.IntRange(0, 3000).Draw(t, "requests")
 			s.harm = rapid.Float64Range(0, 1e-6).Draw(t, "harm")

@@ -33,6 +33,7 @@ func New(node *configdef.Node, now func() time.Time) *Pacer {
 	p := &Pacer{now: now}
 	if node.Bool("remote.fetch.pacing.enable") {
 		p.governor.floor = float64(node.Long("remote.fetch.pacing.min.bytes.per.second"))
+		p.governor.allowance = allowance{added: node.Duration("remote.fetch.pacing.latency.added.ms"), ratio: node.Double("remote.fetch.pacing.latency.ratio")}
 	}
 	return p
 }
