@@ -48,6 +48,8 @@ type fakeNode struct {
 type fakeLog struct {
 	run []byte
 	end int64
+	// appends counts the batches.
+	appends int
 }
 
 func (n *fakeNode) log(p int32) *fakeLog {
@@ -85,6 +87,7 @@ func (n *fakeNode) append(req *storage.AppendRequest, p *storage.PartitionAppend
 		h := recordbatch.Header(batch)
 		h.SetBaseOffset(l.end)
 		r.BaseOffset = l.end
+		l.appends++
 		l.run, l.end = append(l.run, batch...), h.NextOffset()
 	}
 	return r

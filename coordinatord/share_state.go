@@ -13,6 +13,7 @@ import (
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/sharestate"
@@ -61,7 +62,7 @@ func (s *Server) newShareStateShard(spec shards.Spec) *statemachine.Shard[shares
 	})
 }
 
-// handleShareState serves the five share state APIs for the partitions of one shard.
+// handleShareState serves the five share state APIs for the partitions of one shard, or with -1 for those of any shards.
 func (s *Server) handleShareState(ctx context.Context, shard int32, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
 	req, err := api.Decode(e.GetApiKey(), e.GetApiVersion(), e.GetBody())
 	if err != nil {
@@ -75,14 +76,10 @@ func (s *Server) handleShareState(ctx context.Context, shard int32, e *commonv1.
 	if err := s.catchUp(ctx, e.GetMetadataOffset()); err != nil {
 		return nil, err
 	}
-	commands := make([]sharestore.Command, len(entries))
-	for i := range entries {
-		commands[i] = &sharestore.Request{Op: op, Key: sharestate.Key{Group: group, TopicIDPartition: entries[i].TopicIDPartition}, State: entries[i].State}
-	}
-	replies, errs := s.shareStates.DoEach(ctx, shard, commands)
+	replies, errs := s.doShareState(ctx, shard, op, group, entries)
 	var superseded []*sharestate.Entry
 	for i, reply := range replies {
-		if errs[i] != nil && (ctx.Err() != nil || errcode.Of(errs[i]) == errcode.NotCoordinator) {
+		if errs[i] != nil && (ctx.Err() != nil || shard >= 0 && errcode.Of(errs[i]) == errcode.NotCoordinator) {
 			return nil, errs[i] // every one of these APIs may be repeated at the next owner
 		}
 		entries[i].State, entries[i].Err = reply.State, errors.Join(errs[i], reply.Err)
@@ -94,6 +91,23 @@ func (s *Server) handleShareState(ctx context.Context, shard int32, e *commonv1.
 	resp := sharestate.NewResponse(op, entries)
 	resp.SetVersion(req.GetVersion())
 	return &commonv1.EnvelopeReply{Body: resp.AppendTo(nil)}, nil
+}
+
+func (s *Server) doShareState(ctx context.Context, shard int32, op kmsg.Key, group string, entries []sharestate.Entry) ([]sharestore.Reply, []error) {
+	requests, commands := make([]sharestore.Request, len(entries)), make([]sharestore.Command, len(entries))
+	for i := range entries {
+		requests[i] = sharestore.Request{Op: op, Key: sharestate.Key{Group: group, TopicIDPartition: entries[i].TopicIDPartition}, State: entries[i].State}
+		commands[i] = &requests[i]
+	}
+	topic := s.image.Load().TopicByName(internaltopic.ShareGroupState)
+	if shard >= 0 || topic == nil {
+		return s.shareStates.DoEach(ctx, shard, commands)
+	}
+	numbers := make([]int32, len(entries))
+	for i := range entries {
+		numbers[i] = hash.SharePartition(group, entries[i].TopicID, entries[i].Partition, len(topic.Partitions))
+	}
+	return s.shareStates.DoAcross(ctx, numbers, commands)
 }
 
 // forgetAtLeaders makes a reset or deletion take effect before it is answered. Entries whose leader cannot be reached fail with a

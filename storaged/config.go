@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/clients/sharestateclient"
 	"chancery.example/chancery.git/services/lib/crosszone"
 	"chancery.example/chancery.git/services/lib/fdbudget"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -69,9 +69,7 @@ type Controller interface {
 }
 
 // Coordinators takes requests to the owners of coordinator shards; *coordinatorclient.Client is one.
-type Coordinators interface {
-	Handle(ctx context.Context, kind metadata.ShardKind, shard int32, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error)
-}
+type Coordinators = sharestateclient.Owners
 
 // Relay resolves references; *tieringclient.Relay is one.
 type Relay = resolver.Relay

@@ -89,7 +89,7 @@ func New(c Config, d Deps) (*Server, error) {
 	s.node = node.New(s.replicas, node.Options{
 		ID: c.NodeID, Static: static, Resolver: s.resolver, LogLevel: d.LogLevel, Logger: d.Logger,
 		Share: share.Services{
-			States:  sharestateclient.Client{Image: func() metadata.Reader { return d.Metadata.Image() }, Coordinators: d.Coordinators},
+			States:  sharestateclient.NewWriter(func() metadata.Reader { return d.Metadata.Image() }, d.Coordinators),
 			Tiering: d.Tiering, Controller: d.Controller, Nodes: d.Nodes,
 		},
 	})

@@ -88,6 +88,7 @@ type HandleRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kind  ShardKind              `protobuf:"varint,1,opt,name=kind,proto3,enum=chancery.coordinator.v1.ShardKind" json:"kind,omitempty"`
 	// The partition of the internal topic; -1 when the request is for every shard that the instance owns (ListGroups).
+	// A share state request with -1 may name partitions of any shards, and each gets its own error. Before 0.6 it is refused.
 	Shard         int32        `protobuf:"varint,2,opt,name=shard,proto3" json:"shard,omitempty"`
 	Envelope      *v1.Envelope `protobuf:"bytes,3,opt,name=envelope,proto3" json:"envelope,omitempty"`
 	unknownFields protoimpl.UnknownFields

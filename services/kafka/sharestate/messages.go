@@ -1,6 +1,8 @@
 package sharestate
 
 import (
+	"slices"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka"
@@ -187,8 +189,12 @@ type (
 func nest[T ~wireTopic[P], P any](entries []Entry, convert func(*Entry) P) []T {
 	var topics []T
 	for i := 0; i < len(entries); {
-		t := wireTopic[P]{TopicID: entries[i].TopicID}
-		for ; i < len(entries) && entries[i].TopicID == t.TopicID; i++ {
+		end := i + 1
+		for end < len(entries) && entries[end].TopicID == entries[i].TopicID {
+			end++
+		}
+		t := wireTopic[P]{TopicID: entries[i].TopicID, Partitions: make([]P, 0, end-i)}
+		for ; i < end; i++ {
 			t.Partitions = append(t.Partitions, convert(&entries[i]))
 		}
 		topics = append(topics, T(t))
@@ -200,6 +206,7 @@ func flatten[T ~wireTopic[P], P any](topics []T, convert func(*P) (int32, State,
 	var entries []Entry
 	for _, topic := range topics {
 		t := wireTopic[P](topic)
+		entries = slices.Grow(entries, len(t.Partitions))
 		for i := range t.Partitions {
 			partition, state, err := convert(&t.Partitions[i])
 			entries = append(entries, Entry{kafka.TopicIDPartition{TopicID: t.TopicID, Partition: partition}, state, err})

@@ -173,12 +173,7 @@ func (s *Shard[C, R, A]) Do(ctx context.Context, command C) (A, error) {
 	if err := s.submit(request[C, A]{command: command, caller: caller, watch: watch}); err != nil {
 		return none, err
 	}
-	select {
-	case o := <-caller:
-		return o.reply, o.err
-	case <-ctx.Done():
-		return none, ctx.Err()
-	}
+	return Call[A]{caller}.Wait(ctx)
 }
 
 // DoEach executes commands in order, with no others in between, and returns a reply or an error for each, as Do does.
@@ -186,29 +181,41 @@ func (s *Shard[C, R, A]) DoEach(ctx context.Context, commands []C) (replies []A,
 	watch := stopwatch.From(ctx)
 	watch.Lap("prepare")
 	defer watch.Lap("commit")
+	calls := s.Begin(commands, watch)
 	replies, errs = make([]A, len(commands)), make([]error, len(commands))
-	requests := make([]request[C, A], len(commands))
+	for i, call := range calls {
+		replies[i], errs[i] = call.Wait(ctx)
+	}
+	return replies, errs
+}
+
+// Call is a command that has been submitted.
+type Call[A any] struct{ outcome chan outcome[A] }
+
+// Wait returns what Do would. It may be called once.
+func (c Call[A]) Wait(ctx context.Context) (reply A, err error) {
+	select {
+	case o := <-c.outcome:
+		return o.reply, o.err
+	case <-ctx.Done():
+		return reply, ctx.Err()
+	}
+}
+
+// Begin is DoEach without the wait, so that one goroutine can keep several shards busy. The watch may be nil.
+func (s *Shard[C, R, A]) Begin(commands []C, watch *stopwatch.Watch) []Call[A] {
+	calls, requests := make([]Call[A], len(commands)), make([]request[C, A], len(commands))
 	for i, c := range commands {
-		requests[i] = request[C, A]{command: c, caller: make(chan outcome[A], 1)}
+		calls[i].outcome = make(chan outcome[A], 1)
+		requests[i] = request[C, A]{command: c, caller: calls[i].outcome}
 	}
 	if len(requests) > 0 {
 		requests[0].watch = watch
 	}
 	if err := s.submit(requests...); err != nil {
-		for i := range errs {
-			errs[i] = err
-		}
-		return replies, errs
+		s.refuse(requests, err)
 	}
-	for i := range requests {
-		select {
-		case o := <-requests[i].caller:
-			replies[i], errs[i] = o.reply, o.err
-		case <-ctx.Done():
-			errs[i] = ctx.Err()
-		}
-	}
-	return replies, errs
+	return calls
 }
 
 // Tell submits a command without waiting for its reply. It reports whether the shard is serving.

@@ -35,6 +35,10 @@ type queue struct {
 	stateErr, remoteErr error
 	remoteLost          bool
 	remoteDelay         time.Duration
+	// gathered has the size of each TryWrite, and singleWrites counts the writes through Do. tryWrite, if set, answers TryWrite.
+	gathered     []int
+	singleWrites int
+	tryWrite     func(ctx context.Context, entries []sharestate.Entry) []bool
 }
 
 func newQueue(t testing.TB) *queue {
@@ -60,6 +64,26 @@ func onQueue(t *testing.T, test func(t *testing.T, q *queue)) {
 func (q *queue) Do(_ context.Context, op kmsg.Key, _ string, entries []sharestate.Entry) []sharestate.Entry {
 	q.stateMu.Lock()
 	defer q.stateMu.Unlock()
+	if op == kmsg.WriteShareGroupState {
+		q.singleWrites++
+	}
+	return q.applyLocked(op, entries)
+}
+
+func (q *queue) TryWrite(ctx context.Context, _ string, entries []sharestate.Entry) (written []bool) {
+	q.locked(func() { q.gathered = append(q.gathered, len(entries)) })
+	if q.tryWrite != nil {
+		return q.tryWrite(ctx, entries)
+	}
+	q.stateMu.Lock()
+	defer q.stateMu.Unlock()
+	for i := range entries {
+		written = append(written, q.applyLocked(kmsg.WriteShareGroupState, entries[i:])[0].Err == nil)
+	}
+	return written
+}
+
+func (q *queue) applyLocked(op kmsg.Key, entries []sharestate.Entry) []sharestate.Entry {
 	switch change := entries[0].State; {
 	case q.stateErr != nil:
 	case op == kmsg.ReadShareGroupState:

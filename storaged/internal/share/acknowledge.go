@@ -18,12 +18,14 @@ var errNotDurable = errcode.RequestTimedOut.Errorf("The share coordinator has no
 func (m *Manager) Acknowledge(ctx context.Context, req *storagev1.ShareAcknowledgeRequest) *storagev1.ShareAcknowledgeResponse {
 	groupID, member := string(req.GetSession().GetGroup()), string(req.GetSession().GetMember())
 	outcomes := make([]chan error, len(req.GetPartitions()))
+	writes := &gathering{manager: m, group: groupID}
 	for i, q := range req.GetPartitions() {
 		outcomes[i] = make(chan error, 1)
-		if err := m.acknowledge(groupID, member, q, req.GetRenewing(), outcomes[i]); err != nil {
+		if err := m.acknowledge(writes, member, q, req.GetRenewing(), outcomes[i]); err != nil {
 			outcomes[i] <- err
 		}
 	}
+	writes.send()
 	if req.GetCloseSession() {
 		for _, p := range m.partitionsOf(groupID) {
 			p.release(func(o *sharewindow.Owner) bool { return o.Session == req.GetSession().GetId() && o.Member == member })
@@ -51,7 +53,7 @@ func (m *Manager) Acknowledge(ctx context.Context, req *storagev1.ShareAcknowled
 }
 
 // acknowledge either returns an error or sends the outcome, now or later.
-func (m *Manager) acknowledge(groupID, member string, q *storagev1.ShareAcknowledgePartition, renewing bool, outcome chan error) error {
+func (m *Manager) acknowledge(writes *gathering, member string, q *storagev1.ShareAcknowledgePartition, renewing bool, outcome chan error) error {
 	acks := make([]sharewindow.Ack, len(q.GetBatches()))
 	for i, b := range q.GetBatches() {
 		acks[i] = sharewindow.Ack{FirstOffset: b.GetFirstOffset(), LastOffset: b.GetLastOffset(), Types: b.GetTypes()}
@@ -63,11 +65,13 @@ func (m *Manager) acknowledge(groupID, member string, q *storagev1.ShareAcknowle
 	if _, err := m.leader(key); err != nil {
 		return err
 	}
-	p := m.lookup(groupID, key)
+	p := m.lookup(writes.group, key)
 	if p == nil {
 		return errNotLoaded
 	}
-	return p.change(func(w *sharewindow.Window) error {
+	writes.lock(p)
+	defer p.mu.Unlock()
+	return p.changeLocked(func(w *sharewindow.Window) error {
 		counts, err := w.Acknowledge(m.now(), member, acks)
 		if err != nil {
 			return err
@@ -81,6 +85,10 @@ func (m *Manager) acknowledge(groupID, member string, q *storagev1.ShareAcknowle
 			outcome <- nil // nothing to store
 		} else {
 			p.acknowledgers = append(p.acknowledgers, outcome)
+		}
+		if w.Summary().Unsaved && !p.writing {
+			p.writing = true
+			writes.addLocked(p)
 		}
 		return nil
 	})

@@ -44,9 +44,10 @@ const (
 	callTimeout = 30 * time.Second
 )
 
-// States is the share coordinator; sharestateclient.Client implements it.
+// States is the share coordinator; sharestateclient.Writer implements it.
 type States interface {
 	Do(ctx context.Context, op kmsg.Key, group string, entries []sharestate.Entry) []sharestate.Entry
+	TryWrite(ctx context.Context, group string, entries []sharestate.Entry) (written []bool)
 }
 
 // Tiering reads the remote tier; *tieringclient.Client implements it.

@@ -20,7 +20,7 @@ type partition struct {
 	group   *group
 	replica *replica.Replica
 	logger  *slog.Logger
-	// leaderEpoch is the epoch that the state is read and written with. It belongs to load, and then to writeState.
+	// leaderEpoch is the epoch that the state is read and written with. It belongs to load, and then to whoever has set writing.
 	leaderEpoch int32
 	ctx         context.Context
 	cancel      context.CancelFunc
@@ -91,6 +91,10 @@ var errNotLoaded = errcode.InvalidRecordState.Errorf("The records are not acquir
 func (p *partition) change(f func(w *sharewindow.Window) error) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	return p.changeLocked(f)
+}
+
+func (p *partition) changeLocked(f func(w *sharewindow.Window) error) error {
 	switch {
 	case p.closed != nil:
 		return p.closed

@@ -162,9 +162,7 @@ func (p *partition) writeState() {
 		p.mu.Lock()
 		if err == nil {
 			attempt = 0
-			p.window.Written()
-			p.reconcileLocked()
-			p.answerLocked(covered, nil)
+			p.writtenLocked(covered)
 			continue
 		}
 		metrics.failedWrites.Add(1)
@@ -173,6 +171,17 @@ func (p *partition) writeState() {
 			break
 		}
 	}
+	p.endWritingLocked()
+}
+
+// writtenLocked notes that a write is durable, and answers the acknowledgers that it covered.
+func (p *partition) writtenLocked(covered int) {
+	p.window.Written()
+	p.reconcileLocked()
+	p.answerLocked(covered, nil)
+}
+
+func (p *partition) endWritingLocked() {
 	p.writing = false
 	p.answerLocked(len(p.acknowledgers), p.closed)
 	if p.closed != nil {

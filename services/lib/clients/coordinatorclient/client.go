@@ -154,6 +154,14 @@ func (c *Client) HandleAll(ctx context.Context, kind metadata.ShardKind, envelop
 	return replies, nil
 }
 
+// HandleAt sends a request for several shards to the instance that owns them, once. It does not follow shards that move.
+func (c *Client) HandleAt(ctx context.Context, kind metadata.ShardKind, owner int32, envelope *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
+	image := c.config.Image()
+	envelope.MetadataOffset = image.Offset()
+	resp, err := c.attempt(ctx, image, owner, &coordinatorv1.HandleRequest{Kind: coordinatorv1.ShardKind(kind), Shard: -1, Envelope: envelope})
+	return resp.GetReply(), err
+}
+
 // Owners returns the instances that own shards of a kind, by id.
 func Owners(image metadata.Reader, kind metadata.ShardKind) []int32 {
 	topic := image.TopicByName(kind.Topic())

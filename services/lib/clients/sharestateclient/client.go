@@ -55,11 +55,7 @@ func (c Client) Do(ctx context.Context, op kmsg.Key, group string, entries []sha
 	var wg sync.WaitGroup
 	for shard, indexes := range byShard {
 		wg.Go(func() {
-			part := make([]sharestate.Entry, len(indexes))
-			for k, i := range indexes {
-				part[k] = entries[i]
-			}
-			for k, result := range c.ask(ctx, shard, op, group, part) {
+			for k, result := range c.ask(ctx, shard, op, group, pick(entries, indexes)) {
 				results[indexes[k]] = result
 			}
 		})
@@ -68,22 +64,35 @@ func (c Client) Do(ctx context.Context, op kmsg.Key, group string, entries []sha
 	return results
 }
 
+func pick(entries []sharestate.Entry, indexes []int) []sharestate.Entry {
+	part := make([]sharestate.Entry, len(indexes))
+	for k, i := range indexes {
+		part[k] = entries[i]
+	}
+	return part
+}
+
 func (c Client) ask(ctx context.Context, shard int32, op kmsg.Key, group string, entries []sharestate.Entry) []sharestate.Entry {
+	return exchange(op, group, entries, func(e *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
+		return c.Coordinators.Handle(ctx, metadata.ShareShard, shard, e)
+	})
+}
+
+// exchange makes one call, and returns one result for each entry.
+func exchange(op kmsg.Key, group string, entries []sharestate.Entry, call func(*commonv1.Envelope) (*commonv1.EnvelopeReply, error)) []sharestate.Entry {
 	req := sharestate.NewRequest(op, group, entries)
 	req.SetVersion(api.Lookup(op).Max)
-	reply, err := c.Coordinators.Handle(ctx, metadata.ShareShard, shard, &commonv1.Envelope{
-		ApiKey: int32(op), ApiVersion: int32(req.GetVersion()), Body: req.AppendTo(nil), Trusted: true,
-	})
+	reply, err := call(&commonv1.Envelope{ApiKey: int32(op), ApiVersion: int32(req.GetVersion()), Body: req.AppendTo(nil), Trusted: true})
 	if err != nil {
 		return sharestate.Failed(entries, errcode.CoordinatorNotAvailable.Wrap(err))
 	}
 	resp := req.ResponseKind()
 	if err := resp.ReadFrom(reply.GetBody()); err != nil {
-		return sharestate.Failed(entries, fmt.Errorf("decode the %s response of shard %d: %w", op.Name(), shard, err))
+		return sharestate.Failed(entries, fmt.Errorf("decode the share coordinator's %s response: %w", op.Name(), err))
 	}
 	results := sharestate.ParseResponse(resp)
 	if len(results) != len(entries) {
-		return sharestate.Failed(entries, fmt.Errorf("%s: shard %d returned %d partitions, want %d", op.Name(), shard, len(results), len(entries)))
+		return sharestate.Failed(entries, fmt.Errorf("%s: the share coordinator returned %d partitions, want %d", op.Name(), len(results), len(entries)))
 	}
 	return results
 }

@@ -5,10 +5,12 @@
 package shards
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -241,6 +243,40 @@ func (s *Set[C, R, A]) DoEach(ctx context.Context, number int32, commands []C) (
 		errs[i] = notHere(number)
 	}
 	return make([]A, len(commands)), errs
+}
+
+// DoAcross executes each command on the shard whose number has the same index. The shards work at the same time, and each gets
+// its commands in order and together.
+func (s *Set[C, R, A]) DoAcross(ctx context.Context, numbers []int32, commands []C) ([]A, []error) {
+	order := make([]int, len(commands))
+	for i := range order {
+		order[i] = i
+	}
+	slices.SortFunc(order, func(a, b int) int { return cmp.Or(cmp.Compare(numbers[a], numbers[b]), cmp.Compare(a, b)) })
+	replies, errs, calls := make([]A, len(commands)), make([]error, len(commands)), make([]statemachine.Call[A], len(commands))
+	var own []C
+	for len(order) > 0 {
+		number := numbers[order[0]]
+		for own = own[:0]; len(own) < len(order) && numbers[order[len(own)]] == number; {
+			own = append(own, commands[order[len(own)]])
+		}
+		if o := s.Find(number); o != nil {
+			for k, call := range o.Shard.Begin(own, nil) {
+				calls[order[k]] = call
+			}
+		} else {
+			for _, i := range order[:len(own)] {
+				errs[i] = notHere(number)
+			}
+		}
+		order = order[len(own):]
+	}
+	for i, call := range calls {
+		if errs[i] == nil {
+			replies[i], errs[i] = call.Wait(ctx)
+		}
+	}
+	return replies, errs
 }
 
 // notHere is the answer to a command for a shard that is not ours.
