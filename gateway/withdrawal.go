@@ -46,7 +46,7 @@ func (g *Gateway) startWatching(ctx context.Context) (stop func()) {
 // watchLinks sends the clients to other gateways while this one cannot serve them.
 func (g *Gateway) watchLinks(ctx context.Context) {
 	self := metadata.Member{Kind: metadata.Gateway, ID: g.config.NodeID}
-	for replaced := 0; lifecycle.Sleep(ctx, withdrawalCheckInterval) == nil; {
+	for replaced := 0; lifecycle.Tick(ctx, withdrawalCheckInterval) == nil; {
 		image := g.deps.Image()
 		// An avoided gateway is fenced too, until its first heartbeat afterwards.
 		avoided := image.Links().Avoided[self]

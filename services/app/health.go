@@ -48,7 +48,7 @@ func (p *parts) warning() error {
 func (p *parts) logProblems(ctx context.Context) {
 	var logged string
 	var loggedAt time.Time
-	for lifecycle.Sleep(ctx, problemInterval) == nil {
+	for lifecycle.Tick(ctx, problemInterval) == nil {
 		message, err := "not ready", p.ready()
 		if err == nil {
 			message, err = "ready, with a warning", p.warning()

@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/metalog"
 	"chancery.example/chancery.git/controllerd/internal/rules"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 const (
@@ -33,7 +34,7 @@ func (t *activeTerm) periodic(now time.Time) time.Duration {
 	expiry := c.manager.NextExpiry()
 	if !expiry.IsZero() && !expiry.After(now) || !now.Before(t.nextSweep) {
 		t.sweep()
-		t.nextSweep = now.Add(tick)
+		t.nextSweep = now.Add(lifecycle.UntilTick(now, tick))
 		expiry = c.manager.NextExpiry()
 	}
 	t.scheduled(now)

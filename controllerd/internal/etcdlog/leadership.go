@@ -16,6 +16,8 @@ import (
 const (
 	// leadershipPoll is how often a controller looks whether it has lost the lead, which no event of etcd reports.
 	leadershipPoll = 100 * time.Millisecond
+	// companyPoll is how often a member that leads alone looks whether another has been added, which needs heartbeats.
+	companyPoll = 250 * time.Millisecond
 	// confirmInterval is how often a member has the quorum confirm its view.
 	confirmInterval = 500 * time.Millisecond
 	// minLease and leaseElections say how long a confirmation counts: the longer of the two.
@@ -34,7 +36,7 @@ func (m *Member) InContact() bool {
 
 // confirm renews the lease with linearizable reads, which need a majority and everything that it has committed.
 func (m *Member) confirm(ctx context.Context) {
-	for lifecycle.Sleep(ctx, confirmInterval) == nil {
+	for lifecycle.Tick(ctx, confirmInterval) == nil {
 		began := time.Now()
 		if m.isOnlyVoter() {
 			m.confirmed.Store(&began)
@@ -51,24 +53,30 @@ func (m *Member) confirm(ctx context.Context) {
 	}
 }
 
-// watchLeader reports whether this member leads.
+// watchLeader reports whether this member leads, and slows Raft's ticks while it leads alone.
 func (m *Member) watchLeader() {
 	server := m.etcd.Server
-	var poll <-chan time.Time
-	if !m.portless {
-		ticker := time.NewTicker(leadershipPoll)
-		defer ticker.Stop()
-		poll = ticker.C
-	}
+	clock := newRaftClock(server)
 	changed := server.LeaderChangedNotify()
 	for led, news := false, true; ; {
-		if leads := server.Leader() == server.MemberID() && m.InContact(); leads != led || news {
+		elected := server.Leader() == server.MemberID()
+		if leads := elected && m.InContact(); leads != led || news {
 			select {
 			case <-m.leadership:
 			default:
 			}
 			m.leadership <- leads
 			led, news = leads, false
+		}
+		alone := elected && len(server.Cluster().Members()) == 1
+		clock.rest(alone)
+		var poll <-chan time.Time
+		switch {
+		case m.portless || !elected:
+		case alone:
+			poll = time.After(lifecycle.UntilTick(time.Now(), companyPoll))
+		default:
+			poll = time.After(lifecycle.UntilTick(time.Now(), leadershipPoll))
 		}
 		select {
 		case <-changed:

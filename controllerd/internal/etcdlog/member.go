@@ -32,8 +32,11 @@ const (
 	defaultElection = 500 * time.Millisecond
 	// aloneElection is the same for one voter, which waits for nobody: it only delays startup. Forcing a campaign with
 	// MsgTimeoutNow instead makes Raft panic if it arrives while etcd replays and compacts its log.
-	aloneElection    = 50 * time.Millisecond
-	ticksPerElection = 10
+	aloneElection = 25 * time.Millisecond
+	// ticksPerElection is the least that etcd allows. Each tick is a heartbeat to every member, which is most of an idle quorum's work.
+	ticksPerElection = 5
+	// storeCommitInterval is how often etcd commits its store's file. Writes are durable before that, in the WAL.
+	storeCommitInterval = time.Second
 
 	// quotaBytes is the size at which etcd rejects writes. Snapshots keep the log hundreds of times smaller.
 	quotaBytes = 8 << 30
@@ -261,6 +264,7 @@ func embedConfig(c Config, logger *zap.Logger) (*embed.Config, error) {
 	}
 	e.SnapshotCatchUpEntries = catchUpEntries
 	e.SnapshotCount = snapshotCount
+	e.BackendBatchInterval = storeCommitInterval
 	e.MaxWalFiles = maxWALFiles
 	e.AutoCompactionRetention = "0"
 	e.BootstrapDefragThresholdMegabytes = bootstrapDefragMegabytes

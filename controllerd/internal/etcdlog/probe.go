@@ -85,7 +85,7 @@ func (m *Member) Missing() error {
 
 // watchVoters keeps Missing up to date.
 func (m *Member) watchVoters(ctx context.Context, id *mtls.Identity) {
-	for lifecycle.Sleep(ctx, probeTimeout) == nil {
+	for lifecycle.Tick(ctx, probeTimeout) == nil {
 		if m.InContact() {
 			m.missing.Store(nil)
 			continue

@@ -57,7 +57,7 @@ func reserveBytes(c Config) int64 {
 // allocated ahead by etcd, and the database here. Other files get space from the reserve, a step at a time.
 func (m *Member) watchDisk(ctx context.Context, c Config) {
 	path, want := filepath.Join(c.Dir, reserveFile), reserveBytes(c)
-	for allocatedFor := int64(-1); ctx.Err() == nil; _ = lifecycle.Sleep(ctx, diskInterval) {
+	for allocatedFor := int64(-1); ctx.Err() == nil; _ = lifecycle.Tick(ctx, diskInterval) {
 		var held int64
 		if info, err := os.Stat(path); err == nil {
 			held = info.Size()

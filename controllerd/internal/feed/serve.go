@@ -11,6 +11,7 @@ import (
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 // heartbeatInterval is how often followers get a heartbeat.
@@ -143,8 +144,8 @@ func (f *follower) send(ctx context.Context, lastEpoch int32) error {
 			return err
 		}
 	}
-	ticker := time.NewTicker(heartbeatInterval)
-	defer ticker.Stop()
+	beat := time.NewTimer(lifecycle.UntilTick(time.Now(), heartbeatInterval))
+	defer beat.Stop()
 	var announced int32 = -1
 	for {
 		if f.acksOnly {
@@ -171,7 +172,8 @@ func (f *follower) send(ctx context.Context, lastEpoch int32) error {
 		}
 		select {
 		case <-state.Changed:
-		case <-ticker.C:
+		case <-beat.C:
+			beat.Reset(lifecycle.UntilTick(time.Now(), heartbeatInterval))
 			if f.server.InContact() {
 				if err := f.heartbeat(state); err != nil {
 					return err

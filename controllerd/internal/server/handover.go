@@ -34,7 +34,7 @@ func (s *Server) noteHeartbeat(ctx context.Context) {
 func (s *Server) HandOverWhenDeaf(ctx context.Context, deafAfter time.Duration) {
 	var handedOver, noUseAt time.Time
 	var holdOff time.Duration
-	for logged := false; lifecycle.Sleep(ctx, hearingCheck) == nil; {
+	for logged := false; lifecycle.Tick(ctx, hearingCheck) == nil; {
 		quietSince, active := s.Controller.ActiveSince()
 		if heard := s.heard.Load(); heard != nil && heard.After(quietSince) {
 			quietSince, holdOff = *heard, 0

@@ -18,6 +18,7 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/feed"
 	"chancery.example/chancery.git/controllerd/internal/metalog"
 	"chancery.example/chancery.git/controllerd/internal/rules"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 const (
@@ -129,8 +130,6 @@ func (r *Reporter) report(stream ackSender, epoch int32, ended <-chan error) err
 	if err != nil {
 		return err
 	}
-	ticker := time.NewTicker(reportPeriod)
-	defer ticker.Stop()
 	var version uint64
 	for {
 		state := r.Server.Feed.State()
@@ -149,7 +148,7 @@ func (r *Reporter) report(stream ackSender, epoch int32, ended <-chan error) err
 			return err
 		case <-more:
 		case <-state.Changed:
-		case <-ticker.C:
+		case <-time.After(lifecycle.UntilTick(time.Now(), reportPeriod)):
 		}
 	}
 }

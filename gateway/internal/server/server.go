@@ -143,7 +143,7 @@ func (s *Server) sweep() {
 			interval = min(interval, max(d/4, time.Millisecond))
 		}
 	}
-	for lifecycle.Sleep(s.ctx, interval) == nil {
+	for lifecycle.Tick(s.ctx, interval) == nil {
 		s.traffic.Tick()
 		s.closeStalled(s.since())
 		s.closeAbandoned(s.since())

@@ -114,6 +114,9 @@ type Deps struct {
 
 // Manager holds the limiters of a gateway. It is safe for concurrent use.
 type Manager struct {
+	// pacedAdded wakes the reporter, which rests while there is no paced limiter.
+	pacedAdded chan struct{}
+
 	deps         Deps
 	gatewayID    int32
 	clusterScope bool
@@ -144,6 +147,7 @@ func New(gatewayID int32, node *configdef.Node, deps Deps) *Manager {
 		window: saturate.Duration(seconds, time.Second), span: saturate.Duration(seconds*max(1, node.Long("quota.window.num")-1), time.Second),
 		history:  history{clients: map[Identity]*usage{}, began: deps.Now(), sampledAt: deps.Now()},
 		limiters: map[Key]*limiter{}, paced: map[*limiter]struct{}{}, logs: ratelimit.Bucket{Burst: time.Second},
+		pacedAdded: make(chan struct{}, 1),
 	}
 	m.logs.SetRate(deps.Now(), logPerSecond)
 	return m
@@ -154,12 +158,28 @@ func (m *Manager) Run(ctx context.Context) {
 	var reporting sync.WaitGroup
 	defer reporting.Wait()
 	reporting.Go(func() {
-		for lifecycle.Sleep(ctx, fairshare.ReportInterval) == nil {
+		for m.awaitPaced(ctx) && lifecycle.Sleep(ctx, fairshare.ReportInterval) == nil {
 			m.report(ctx)
 		}
 	})
-	for lifecycle.Sleep(ctx, sampleInterval) == nil {
+	for lifecycle.Tick(ctx, sampleInterval) == nil {
 		m.sample(m.deps.Now())
+	}
+}
+
+// awaitPaced waits until there is a limit to report on, and returns false if ctx is done first.
+func (m *Manager) awaitPaced(ctx context.Context) bool {
+	m.mu.Lock()
+	some := len(m.paced) > 0
+	m.mu.Unlock()
+	if some {
+		return true
+	}
+	select {
+	case <-m.pacedAdded:
+		return true
+	case <-ctx.Done():
+		return false
 	}
 }
 
@@ -186,6 +206,10 @@ func (m *Manager) attach(now time.Time, limit Limit) *flow {
 		m.limiters[limit.Key] = l
 		if l.pace != nil {
 			m.paced[l] = struct{}{}
+			select {
+			case m.pacedAdded <- struct{}{}:
+			default:
+			}
 			m.applyGrant(l, m.liveGateways())
 		}
 	}

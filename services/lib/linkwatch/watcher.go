@@ -83,7 +83,7 @@ func (w *Watcher) Start(ctx context.Context) error {
 	ctx, w.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	interval := max(minProbeInterval, w.config.HeartbeatInterval/2)
 	w.running.Go(func() {
-		for lifecycle.Sleep(ctx, interval) == nil {
+		for lifecycle.Tick(ctx, interval) == nil {
 			w.probeAll(ctx, interval)
 		}
 	})
@@ -153,7 +153,7 @@ func (w *Watcher) unreachable() (out []registration) {
 
 // report tells the controller of each change, and repeats itself while anything is broken. A healthy member sends nothing.
 func (w *Watcher) report(ctx context.Context) {
-	repeat := time.NewTicker(repeatInterval)
+	repeat := time.NewTimer(lifecycle.UntilTick(time.Now(), repeatInterval))
 	defer repeat.Stop()
 	for owed := false; ; {
 		select {
@@ -161,6 +161,7 @@ func (w *Watcher) report(ctx context.Context) {
 			return
 		case <-w.changed:
 		case <-repeat.C:
+			repeat.Reset(lifecycle.UntilTick(time.Now(), repeatInterval))
 		}
 		req := &controllerv1.ReportLinksRequest{
 			Kind: controllerv1.ServiceKind(w.config.Self.Kind), Id: w.config.Self.ID, StoreUnavailable: w.storeUnavailable(),

@@ -141,7 +141,7 @@ func (s *Server) Serve(newHandler func(*Conn) Handler) {
 	}
 	if slices.ContainsFunc(s.config.Endpoints, func(e Endpoint) bool { return e.Protocol != Plaintext }) {
 		s.running.Go(func() {
-			for lifecycle.Sleep(s.ctx, tlsconfig.PollInterval) == nil {
+			for lifecycle.Tick(s.ctx, tlsconfig.PollInterval) == nil {
 				s.Reload()
 				s.accounts.prune()
 			}

@@ -21,6 +21,9 @@ const (
 
 // reportSpacing bounds the reports that a flood of connections can cause. A report has all tenants, so it grows with their number.
 func reportSpacing(tenants *tenant.Set) time.Duration {
+	if len(tenants.All()) == 0 {
+		return 0
+	}
 	return min(max(20*time.Millisecond, time.Duration(len(tenants.All()))*100*time.Microsecond), reportInterval/2)
 }
 
@@ -110,13 +113,14 @@ func (m *Meter) refresh() <-chan struct{} {
 func (m *Meter) Start(ctx context.Context) error {
 	ctx, m.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	m.running.Go(func() {
-		ticker := time.NewTicker(reportInterval)
-		defer ticker.Stop()
+		regular := time.NewTimer(lifecycle.UntilTick(time.Now(), reportInterval))
+		defer regular.Stop()
 		for {
 			select {
 			case <-ctx.Done():
 				return
-			case <-ticker.C:
+			case <-regular.C:
+				regular.Reset(lifecycle.UntilTick(time.Now(), reportInterval))
 				m.sample()
 			case <-m.wake:
 			}

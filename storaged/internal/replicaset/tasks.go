@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
@@ -37,11 +38,12 @@ func (s *Set) ScheduleOnDisks(dirs []*logdir.Dir, interval time.Duration, run fu
 }
 
 func (t task) repeat(stop <-chan struct{}) {
-	ticker := time.NewTicker(t.interval)
-	defer ticker.Stop()
+	timer := time.NewTimer(lifecycle.UntilTick(time.Now(), t.interval))
+	defer timer.Stop()
 	for {
 		select {
-		case <-ticker.C:
+		case <-timer.C:
+			timer.Reset(lifecycle.UntilTick(time.Now(), t.interval))
 			t.run()
 		case <-stop:
 			return

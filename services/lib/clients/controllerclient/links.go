@@ -11,6 +11,7 @@ import (
 
 	healthv1 "google.golang.org/grpc/health/grpc_health_v1"
 
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/transport"
 )
 
@@ -49,7 +50,7 @@ func (c *Client) Watch(ctx context.Context) {
 	defer checks.Wait()
 	// Each link has its own pace, or a silent one would delay the news of the others.
 	var busy sync.Map
-	for sleep(ctx, linkInterval) {
+	for lifecycle.Tick(ctx, linkInterval) == nil {
 		for _, address := range c.watched() {
 			if _, running := busy.LoadOrStore(address, true); running {
 				continue
