@@ -109,7 +109,8 @@ func measure(ctx context.Context, o options, c *cluster, w work, round int) ([]r
 	done := make(chan error, 1)
 	go func() { done <- w.run(ctx, c.target, &t) }()
 
-	if err := warmUp(ctx, o, c, w, round, &t, done); err != nil {
+	cold, err := warmUp(ctx, o, c, w, round, &t, done)
+	if err != nil {
 		return nil, err
 	}
 	profiled := c.profile(ctx, o.profileDir, w.name, round, o.measureTime)
@@ -134,11 +135,11 @@ func measure(ctx context.Context, o options, c *cluster, w work, round int) ([]r
 		return nil, fmt.Errorf("no request was answered in %s", o.measureTime)
 	}
 	f[p50], f[p99] = t.quantile(0.50), t.quantile(0.99)
-	rows := []row{{cell{work: w.name, shape: c.name}, round, f}}
+	rows := []row{{cell{work: w.name, shape: c.name}, round, f, cold}}
 	for _, name := range t.stepNames() {
 		step := noFigures()
 		step[p50], step[p99] = t.stepQuantile(name, 0.50), t.stepQuantile(name, 0.99)
-		rows = append(rows, row{cell{w.name, c.name, name}, round, step})
+		rows = append(rows, row{cell{w.name, c.name, name}, round, step, cold})
 	}
 	return rows, nil
 }

@@ -10,7 +10,7 @@ import (
 // rowsOf returns a row for each round, with one figure and the share of the machine that was busy.
 func rowsOf(c cell, f figure, busy float64, values ...float64) (rows []row) {
 	for round, v := range values {
-		r := row{c, round, noFigures()}
+		r := row{cell: c, round: round, figures: noFigures()}
 		r.figures[f], r.figures[busyShare] = v, busy
 		rows = append(rows, r)
 	}
@@ -39,14 +39,15 @@ func TestRatiosAreComputedRoundByRound(t *testing.T) {
 	}
 }
 
-func TestTablesHaveRangesAndMarkSaturation(t *testing.T) {
+func TestTablesHaveRangesAndCaveats(t *testing.T) {
 	a, b := cell{work: "w", shape: "a"}, cell{work: "w", shape: "b"}
 	rows := slices.Concat(rowsOf(a, cores, 0.95, 1.5, 1.25, 1.75), rowsOf(b, cores, 0.5, 0.5, 0.25))
+	rows[3].cold = true
 	var out strings.Builder
 	printTables(&out, rows)
 	printRatios(&out, []ratio{{name: "a/b", figure: cores, of: a, to: b}, {name: "unmeasured", figure: p99, of: a, to: b}}, rows)
-	want := "w shape cores rounds a 1.50 (1.25 to 1.75) 3 saturated b 0.375 (0.250 to 0.500) 2 " +
-		"ratios, computed round by round what median (range) rounds a/b 4.00 (3.00 to 5.00) 2 saturated"
+	want := "w shape cores rounds a 1.50 (1.25 to 1.75) 3 saturated b 0.375 (0.250 to 0.500) 2 not warm; raise --jvm-warm-up " +
+		"ratios, computed round by round what median (range) rounds a/b 4.00 (3.00 to 5.00) 2 saturated, not warm; raise --jvm-warm-up"
 	if got := strings.Join(strings.Fields(out.String()), " "); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}

@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // figure is one kind of number in a row.
@@ -46,6 +47,8 @@ type row struct {
 	cell
 	round   int
 	figures figures
+	// cold is set when the warm-up of a JVM reached its limit while the cost still fell.
+	cold bool
 }
 
 // byRound returns a figure of a cell for the rounds that have it.
@@ -82,9 +85,18 @@ func summaryOf(rows []row, c cell, f figure) summary {
 // clusters that wait for their turn take part of the rest.
 const saturatedShare = 0.85
 
-func isSaturated(rows []row, c cell) bool {
-	c.step = ""
-	return summaryOf(rows, c, busyShare).median >= saturatedShare
+// caveats says why the figures of some cells, or a ratio of them, need care.
+func caveats(rows []row, cells ...cell) string {
+	var notes []string
+	if slices.ContainsFunc(cells, func(c cell) bool {
+		return summaryOf(rows, cell{c.work, c.shape, ""}, busyShare).median >= saturatedShare
+	}) {
+		notes = append(notes, "saturated")
+	}
+	if slices.ContainsFunc(rows, func(r row) bool { return r.cold && slices.Contains(cells, r.cell) }) {
+		notes = append(notes, "not warm; raise --jvm-warm-up")
+	}
+	return strings.Join(notes, ", ")
 }
 
 func (s summary) String() string {

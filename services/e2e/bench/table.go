@@ -23,8 +23,6 @@ func columns() []column {
 	}
 }
 
-const saturatedNote = "saturated"
-
 // printTables prints a table for each work, in the order of the first round.
 func printTables(out io.Writer, rows []row) {
 	var works []string
@@ -56,11 +54,9 @@ func printTable(out io.Writer, rows []row, cells []cell) {
 	}
 	fmt.Fprintf(tw, "\t%s\trounds\t\n", strings.Join(line, "\t"))
 	for _, c := range cells {
-		name, note, rounds := c.shape, "", 0
+		name, rounds := c.shape, 0
 		if c.step != "" {
 			name = "  of which " + c.step
-		} else if isSaturated(rows, c) {
-			note = saturatedNote
 		}
 		line = []string{name}
 		for _, col := range shown {
@@ -70,7 +66,7 @@ func printTable(out io.Writer, rows []row, cells []cell) {
 			}
 			line = append(line, s.String())
 		}
-		fmt.Fprintf(tw, "\t%s\t%d\t%s\n", strings.Join(line, "\t"), rounds, note)
+		fmt.Fprintf(tw, "\t%s\t%d\t%s\n", strings.Join(line, "\t"), rounds, caveats(rows, c))
 	}
 }
 
@@ -84,11 +80,7 @@ func printRatios(out io.Writer, ratios []ratio, rows []row) {
 		if s.rounds == 0 {
 			continue
 		}
-		note := ""
-		if isSaturated(rows, r.of) || isSaturated(rows, r.to) {
-			note = saturatedNote
-		}
-		fmt.Fprintf(tw, "%s\t%s\t%s\t%d\t%s\n", heading, r.name, s, s.rounds, note)
+		fmt.Fprintf(tw, "%s\t%s\t%s\t%d\t%s\n", heading, r.name, s, s.rounds, caveats(rows, r.of, r.to))
 		heading = ""
 	}
 }

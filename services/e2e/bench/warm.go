@@ -17,40 +17,41 @@ const (
 	stillFalling = 0.97
 )
 
-// isWarm reports whether the cost of a unit of work has stopped falling, given that of each window so far.
+// isWarm reports whether the cost of a unit of work has stopped falling, given that of each window so far. One window without a gain may be
+// chance, so it takes two.
 func isWarm(costs []float64) bool {
-	last := len(costs) - 1
-	return len(costs) >= warmUpWindows && costs[last] >= stillFalling*slices.Min(costs[:last]) && !math.IsInf(costs[last], 0)
+	if len(costs) < warmUpWindows {
+		return false
+	}
+	earlier, latest := costs[:len(costs)-2], costs[len(costs)-2:]
+	return slices.Min(latest) >= stillFalling*slices.Min(earlier) && !math.IsInf(slices.Max(latest), 0)
 }
 
-// warmUp lets a running load go on until it may be measured. Its time counts from the first answer, after all connecting and logging in.
-func warmUp(ctx context.Context, o options, c *cluster, w work, round int, t *tally, done <-chan error) error {
+// warmUp lets a running load go on until it may be measured, and reports whether a JVM was still not warm at the limit. Its time counts
+// from the first answer, after connecting and logging in.
+func warmUp(ctx context.Context, o options, c *cluster, w work, round int, t *tally, done <-chan error) (cold bool, err error) {
 	for began := time.Now(); t.requests.Load() == 0 && !w.silent; {
 		if time.Since(began) > startTimeout {
-			return fmt.Errorf("no request was answered in %s", startTimeout)
+			return false, fmt.Errorf("no request was answered in %s", startTimeout)
 		}
 		if err := pause(ctx, 10*time.Millisecond, done); err != nil {
-			return err
+			return false, err
 		}
 	}
 	if round == 0 && c.mayBeJVM() {
-		if err := warmJVM(ctx, o.firstWarmUp, c, t, done); err != nil {
-			return err
+		if cold, err = warmJVM(ctx, o.firstWarmUp, c, t, done); err != nil {
+			return false, err
 		}
 	}
-	return pause(ctx, max(o.warmUp, w.warmUp), done)
+	return cold, pause(ctx, max(o.warmUp, w.warmUp), done)
 }
 
 // warmJVM lets a running load go on until the cluster is warm, for at least the given time.
-func warmJVM(ctx context.Context, least time.Duration, c *cluster, t *tally, done <-chan error) error {
+func warmJVM(ctx context.Context, least time.Duration, c *cluster, t *tally, done <-chan error) (cold bool, err error) {
 	var costs []float64
-	for before := read(c, t); !isWarm(costs); {
-		if len(costs) == maxWarmUpFactor*warmUpWindows {
-			fmt.Fprintf(os.Stderr, "%s was still getting cheaper when its warm-up reached the limit; raise --jvm-warm-up\n", c.name)
-			break
-		}
+	for before := read(c, t); !isWarm(costs) && len(costs) < maxWarmUpFactor*warmUpWindows; {
 		if err := pause(ctx, least/warmUpWindows, done); err != nil {
-			return err
+			return false, err
 		}
 		now := read(c, t)
 		cost := now.since(before)[cpuPerRequest]
@@ -60,5 +61,5 @@ func warmJVM(ctx context.Context, least time.Duration, c *cluster, t *tally, don
 		costs, before = append(costs, cost), now
 	}
 	fmt.Fprintf(os.Stderr, "warmed %s up for %s; CPU µs for a request went %.0f\n", c.name, least/warmUpWindows*time.Duration(len(costs)), costs)
-	return nil
+	return !isWarm(costs), nil
 }
