@@ -60,6 +60,8 @@ func (m *Member) watchLeader() {
 	changed := server.LeaderChangedNotify()
 	for led, news := false, true; ; {
 		elected := server.Leader() == server.MemberID()
+		alone := elected && len(server.Cluster().Members()) == 1
+		clock.rest(alone)
 		if leads := elected && m.InContact(); leads != led || news {
 			select {
 			case <-m.leadership:
@@ -68,8 +70,6 @@ func (m *Member) watchLeader() {
 			m.leadership <- leads
 			led, news = leads, false
 		}
-		alone := elected && len(server.Cluster().Members()) == 1
-		clock.rest(alone)
 		var poll <-chan time.Time
 		switch {
 		case m.portless || !elected:

@@ -29,8 +29,7 @@ func TestOnlyMemberTicksOnlyWithOthers(t *testing.T) {
 		<-reference.C
 		ticks[lastTick(m)] = true
 	}
-	// The last tick before the election, and those that came before the member saw its outcome.
-	if len(ticks) > 10 {
+	if len(ticks) > 2 { // the last one before the election, and one that was under way
 		t.Errorf("got %d ticks in the time of 30, want none after the election", len(ticks))
 	}
 
