@@ -91,7 +91,7 @@ func (c *conn) open() {
 	c.identify()
 	c.info.Gone = c.clientGone
 	c.reader = newFrameReader(c.client.Stream)
-	c.reader.chunks, c.reader.buffers = &s.chunks, s.deps.Buffers
+	c.reader.chunks, c.reader.buffers, c.reader.arrived = &s.chunks, s.deps.Buffers, c.client.ReadArrived
 	c.info.Memory = s.memory.Open(memory.Owner{Tenant: c.info.Tenant, Principal: c.info.Principal, Host: c.info.Host})
 	c.reader.max, c.reader.memory = s.config.MaxRequestBytes, c.info.Memory
 	c.reader.received = func(n int) {

@@ -76,6 +76,8 @@ type frameReader struct {
 	large    bool
 	// first is what a TLS connection waits with, so that it holds no chunk while idle.
 	first [sizeLength]byte
+	// arrived, if set, reads the TLS records that have come together with the last, so that their requests can form a batch.
+	arrived func(p []byte) int
 	// ready is the function that raw calls, made once; p, n and err are its argument and results.
 	ready func(fd uintptr) bool
 	p     []byte
@@ -308,16 +310,25 @@ func (r *frameReader) readChunk() (int, error) {
 		limit = peekSize
 	}
 	if r.raw == nil {
-		if r.chunk == nil {
-			n, err := r.count(r.nc.Read(r.first[:]))
-			r.chunk = r.chunks.get()
-			copy(*r.chunk, r.first[:n])
-			return n, err
-		}
-		return r.count(r.nc.Read((*r.chunk)[r.to:limit]))
+		return r.readStream(limit)
 	}
 	r.p = nil
 	return r.readRaw(limit)
+}
+
+// readStream is readChunk for a connection that is no socket.
+func (r *frameReader) readStream(limit int) (n int, err error) {
+	if r.chunk == nil {
+		n, err = r.nc.Read(r.first[:])
+		r.chunk = r.chunks.get()
+		copy(*r.chunk, r.first[:n])
+	} else {
+		n, err = r.nc.Read((*r.chunk)[r.to:limit])
+	}
+	if n > 0 && r.arrived != nil {
+		n += r.arrived((*r.chunk)[r.to+n : limit])
+	}
+	return r.count(n, err)
 }
 
 // readRaw waits for the socket and reads from it: into p, or into the chunk up to limit when p is nil.

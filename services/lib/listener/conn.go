@@ -78,6 +78,14 @@ func (c *Conn) WriteAll(pieces [][]byte) (err error) {
 	return err
 }
 
+// ReadArrived follows a read of Stream, and adds what had arrived with it but was not returned. It never waits.
+func (c *Conn) ReadArrived(p []byte) int {
+	if c.tls == nil {
+		return 0
+	}
+	return c.records.readArrived(c.tls, p)
+}
+
 // WriteFrame writes a frame with its length prefix.
 func (c *Conn) WriteFrame(frame []byte) error {
 	_, err := c.Stream.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(frame))), frame...))

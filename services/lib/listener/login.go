@@ -103,7 +103,7 @@ func (l *login) establish(proxied bool, h Handler) error {
 	}
 	frames := io.Reader(l)
 	if l.listener.tls != nil {
-		l.records = &tlsSocket{Conn: l.Socket, buffers: &l.server.buffers, login: l}
+		l.records = newTLSSocket(l.Socket, &l.server.buffers, l)
 		defer func() { l.records.login = nil }()
 		if err := l.handshake(); err != nil {
 			return err

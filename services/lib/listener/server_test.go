@@ -284,10 +284,10 @@ func TestTLSSocketPassesOnOneRecordAtATime(t *testing.T) {
 			records = append(records, append([]byte{23, 3, 3, byte(n >> 8), byte(n)}, bytes.Repeat([]byte{byte(i)}, n)...))
 		}
 		size := func() int { return rapid.IntRange(1, batchBytes).Draw(t, "read") }
-		s := tlsSocket{Conn: fragments{r: bytes.NewReader(bytes.Join(records, nil)), size: size}, buffers: new(tlsBuffers)}
+		s := newTLSSocket(fragments{r: bytes.NewReader(bytes.Join(records, nil)), size: size}, new(tlsBuffers), nil)
 		for i, want := range records {
 			got := make([]byte, 2*maxRecordBytes)
-			if n, err := io.ReadAtLeast(&s, got, len(want)); !bytes.Equal(got[:n], want) {
+			if n, err := io.ReadAtLeast(s, got, len(want)); !bytes.Equal(got[:n], want) {
 				t.Fatalf("record %d: got %d bytes and %v, want exactly its %d bytes", i, n, err, len(want))
 			}
 		}

@@ -20,9 +20,11 @@ type Conn struct {
 	onReadable, onWritable func(fd uintptr) bool
 
 	into      []byte
+	lender    Lender
 	readBytes int
 	readErr   error
 
+	one       [1][]byte
 	unwritten [][]byte
 	writeErr  error
 }
@@ -44,22 +46,46 @@ func Of(conn net.Conn) *Conn {
 
 // Read implements io.Reader.
 func (c *Conn) Read(p []byte) (int, error) {
+	if len(p) == 0 {
+		return 0, nil
+	}
 	c.into = p
+	return c.read()
+}
+
+// Lender has the memory for a read, so that a connection that waits holds none.
+type Lender interface {
+	// Lend returns where to read to, which is not empty. Reclaim follows if nothing has arrived.
+	Lend() []byte
+	Reclaim()
+}
+
+// ReadLent is Read into what the lender has lent last.
+func (c *Conn) ReadLent(l Lender) (int, error) {
+	c.lender = l
+	return c.read()
+}
+
+func (c *Conn) read() (int, error) {
 	err := c.raw.Read(c.onReadable)
-	c.into = nil
+	c.into, c.lender = nil, nil
 	switch {
 	case err != nil:
 		return 0, err
 	case c.readErr != nil:
 		return 0, os.NewSyscallError("read", c.readErr)
-	case c.readBytes == 0 && len(p) > 0:
+	case c.readBytes == 0:
 		return 0, io.EOF
 	}
 	return c.readBytes, nil
 }
 
 func (c *Conn) tryRead(fd uintptr) bool {
-	c.readBytes, c.readErr = ReadNow(fd, c.into)
+	if c.lender == nil {
+		c.readBytes, c.readErr = ReadNow(fd, c.into)
+	} else if c.readBytes, c.readErr = ReadNow(fd, c.lender.Lend()); c.readBytes == 0 {
+		c.lender.Reclaim()
+	}
 	return !errors.Is(c.readErr, syscall.EAGAIN)
 }
 
@@ -70,6 +96,16 @@ func ReadNow(fd uintptr, p []byte) (int, error) {
 			return max(n, 0), err
 		}
 	}
+}
+
+// Write implements io.Writer. After an error it does not know how much was written.
+func (c *Conn) Write(p []byte) (int, error) {
+	c.one[0] = p
+	err := c.WriteAll(c.one[:])
+	if c.one[0] = nil; err != nil {
+		return 0, err
+	}
+	return len(p), nil
 }
 
 // WriteAll writes all pieces. It may modify the slice.

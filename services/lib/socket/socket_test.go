@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"testing"
 	"time"
 )
@@ -56,5 +57,62 @@ func TestErrors(t *testing.T) {
 	}
 	if pipe, _ := net.Pipe(); Of(pipe) != nil {
 		t.Error("got a socket for an in-memory pipe, want nil")
+	}
+}
+
+func TestDirectConnectionsCarryBytesAndKeepDeadlines(t *testing.T) {
+	client, server := connect(t)
+	want := bytes.Repeat([]byte("0123456789"), 1<<20)
+	written := make(chan error, 1)
+	go func() {
+		_, err := io.Copy(Direct(client), bytes.NewReader(want))
+		written <- errors.Join(err, client.Close())
+	}()
+	got, err := io.ReadAll(Direct(server))
+	if err := errors.Join(err, <-written); err != nil || !bytes.Equal(got, want) {
+		t.Errorf("got %d bytes, %v; want the %d that were written", len(got), err, len(want))
+	}
+	conn := Direct(server)
+	_ = conn.SetWriteDeadline(time.Unix(1, 0))
+	if _, err := conn.Write(want); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("write after the deadline: got %v, want a timeout", err)
+	}
+	if pipe, _ := net.Pipe(); Direct(pipe) != pipe {
+		t.Error("an in-memory pipe was wrapped, want it unchanged")
+	}
+}
+
+// writeLog records the size of each write.
+type writeLog struct {
+	net.Conn
+	sizes []int
+	err   error
+}
+
+func (w *writeLog) Write(p []byte) (int, error) {
+	w.sizes = append(w.sizes, len(p))
+	return len(p), w.err
+}
+
+func TestAGathererSendsRecordsTogether(t *testing.T) {
+	const record = 16 << 10
+	log := &writeLog{}
+	g := Gatherer{Conn: log, Buffers: new(GatherBuffers)}
+	records := func() error {
+		for range gatherBytes/record + 2 {
+			if _, err := g.Write(make([]byte, record)); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	err := g.Together(records)
+	_, _ = g.Write(make([]byte, 5))
+	if want := []int{gatherBytes, 2 * record, 5}; err != nil || !slices.Equal(log.sizes, want) {
+		t.Errorf("got writes of %v and %v, want %v", log.sizes, err, want)
+	}
+	log.err = io.ErrClosedPipe
+	if err := g.Together(func() error { _, err := g.Write([]byte{1}); return err }); !errors.Is(err, log.err) {
+		t.Errorf("got %v, want the connection's error", err)
 	}
 }
