@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 
 	"google.golang.org/grpc/mem"
+
+	"chancery.example/chancery.git/services/lib/socket"
 )
 
 const (
@@ -24,6 +26,7 @@ const MinBufferBytes = 1 << minPoolShift
 // A Pool is a mem.BufferPool, so gRPC itself and mem.NewBuffer can use it.
 type Pool struct {
 	classes     [poolClasses]sync.Pool
+	ciphertext  socket.GatherBuffers
 	debug       bool
 	outstanding atomic.Int64
 }

@@ -20,16 +20,16 @@ func (d *Dialer) To(server mtls.Role) *Dialer {
 
 func (d *Dialer) credentials() credentials.TransportCredentials {
 	if !d.options.Identity.Dials() {
-		return insecure.NewCredentials()
+		return socketCredentials{insecure.NewCredentials(), nil}
 	}
-	return credentials.NewTLS(d.options.Identity.ClientConfig(d.server))
+	return socketCredentials{credentials.NewTLS(d.options.Identity.ClientConfig(d.server)), &d.options.Pool.ciphertext}
 }
 
 func (o Options) serverCredentials() credentials.TransportCredentials {
 	if o.Identity == nil {
 		return insecure.NewCredentials()
 	}
-	return roleCredentials{credentials.NewTLS(nil), o.Identity}
+	return socketCredentials{roleCredentials{credentials.NewTLS(nil), o.Identity}, &o.Pool.ciphertext}
 }
 
 // roleCredentials replaces the server handshake of gRPC's TLS by one that knows roles and modes.

@@ -15,6 +15,7 @@ import (
 
 	transportv1 "chancery.example/chancery.git/proto/transport/v1"
 	"chancery.example/chancery.git/services/lib/fdbudget"
+	"chancery.example/chancery.git/services/lib/socket"
 )
 
 // Server listens on an address and serves the services registered on it, plus gRPC's health service. It is a lifecycle.Service;
@@ -143,7 +144,7 @@ func removeStaleSocket(path string) error {
 	return os.Remove(path)
 }
 
-// growingListener gives accepted unix sockets large buffers, and watches connections for disconnects.
+// growingListener gives accepted unix sockets large buffers, makes connections direct, and watches them for disconnects.
 type growingListener struct{ net.Listener }
 
 func (l growingListener) Accept() (net.Conn, error) {
@@ -156,5 +157,5 @@ func (l growingListener) Accept() (net.Conn, error) {
 		// The listener itself is fine; the peer of this connection sees it closed and tries again.
 		return l.Accept()
 	}
-	return watched(conn), nil
+	return watched(socket.Direct(conn)), nil
 }
