@@ -258,27 +258,35 @@ func (x *index) last() ([]byte, error) {
 // search returns the slot and a copy of the last entry whose field is at or below target, or -1 if there is none. It reads the
 // file at most once. buf is a scratch page.
 func (x *index) search(target int64, field func([]byte) int64, buf []byte) (slot int, entry [timeEntryBytes]byte, err error) {
-	find := func(entries []byte) int {
-		return sort.Search(len(entries)/x.entry, func(i int) bool { return field(entries[i*x.entry:]) > target }) - 1
+	first, entries, err := x.upTo(target, field, buf)
+	if len(entries) == 0 {
+		return -1, entry, err
 	}
-	if i := find(x.tail); i >= 0 {
-		copy(entry[:], x.tail[i*x.entry:(i+1)*x.entry])
-		return x.n - len(x.tail)/x.entry + i, entry, nil
+	copy(entry[:], entries[len(entries)-x.entry:])
+	return first + len(entries)/x.entry - 1, entry, nil
+}
+
+// upTo is search, but returns the entries of the page up to the one that it finds, and the slot of their first.
+func (x *index) upTo(target int64, field func([]byte) int64, buf []byte) (first int, entries []byte, err error) {
+	count := func(entries []byte) int {
+		return sort.Search(len(entries)/x.entry, func(i int) bool { return field(entries[i*x.entry:]) > target })
 	}
-	page := find(x.sample)
+	if n := count(x.tail); n > 0 {
+		return x.n - len(x.tail)/x.entry, x.tail[:n*x.entry], nil
+	}
+	page := count(x.sample) - 1
 	if page < 0 {
-		return -1, entry, nil
+		return 0, nil, nil
 	}
 	buf = buf[:pageEntries*x.entry]
 	if _, err := x.file.ReadAt(buf, int64(page*pageEntries*x.entry)); err != nil {
-		return 0, entry, err
+		return 0, nil, err
 	}
-	i := find(buf)
-	if i < 0 {
-		return 0, entry, fmt.Errorf("%w: %s has changed since it was loaded", errIndex, x.path)
+	n := count(buf)
+	if n == 0 {
+		return 0, nil, fmt.Errorf("%w: %s has changed since it was loaded", errIndex, x.path)
 	}
-	copy(entry[:], buf[i*x.entry:(i+1)*x.entry])
-	return page*pageEntries + i, entry, nil
+	return page * pageEntries, buf[:n*x.entry], nil
 }
 
 func (x *index) close() error {

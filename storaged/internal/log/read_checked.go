@@ -44,17 +44,22 @@ func (v *segmentView) checkedSpan(r readRequest) (first recentBatch, end int64, 
 	if err := v.prepare(); err != nil {
 		return first, 0, v.missingFile(err)
 	}
-	position := v.startBefore(r.offset)
-	first, end, err = v.walkSpan(r, position)
-	if r.check && position > 0 && errors.Is(err, ErrDamaged) {
-		return v.walkSpan(r, 0) // A repair must not take records for lost because the index is wrong.
+	a := v.approach(r.offset)
+	first, end, err = v.walkSpan(r, a)
+	if r.check && a.from > 0 && errors.Is(err, ErrDamaged) {
+		return v.walkSpan(r, approach{}) // A repair must not take records for lost because the index is wrong.
 	}
 	return first, end, err
 }
 
-func (v *segmentView) walkSpan(r readRequest, position int64) (first recentBatch, end int64, err error) {
-	w := v.walk(v.file, position)
+func (v *segmentView) walkSpan(r readRequest, a approach) (first recentBatch, end int64, err error) {
+	w := v.walk(v.file, a.from)
 	defer w.close()
+	w.ahead = min(w.ahead, max(r.maxBytes, 0)) + recordbatch.HeaderSize
+	if a.from > 0 && !w.leadsTo(r.offset, a) {
+		v.suspect()
+		return v.walkSpan(r, approach{})
+	}
 	for {
 		if first.size > 0 {
 			if h, ok := w.peek(end); ok && !r.takes(h[:], end-first.position) {
@@ -94,28 +99,42 @@ func (r *readRequest) takes(h header, bytes int64) bool {
 	return h.LastOffset() < r.limit && (bytes+int64(h.Size()) <= int64(r.maxBytes) || bytes == 0 && r.minOne)
 }
 
-// startBefore returns the position of a batch before the one that holds an offset, so that the latter can be compared with its
-// predecessor; the start of the segment if the index does not lead to one.
-func (v *segmentView) startBefore(offset int64) int64 {
+// approach is the way to a batch: from is where an earlier batch begins, so that the batch can be compared with its predecessor, and
+// near is the last index entry before the batch. The zero value is the start of the segment.
+type approach struct{ from, near int64 }
+
+// approach looks an offset up in the index. It returns the start of the segment if the index does not lead to an earlier batch.
+func (v *segmentView) approach(offset int64) approach {
 	page := v.log.pools.page()
 	defer v.log.pools.freePage(page)
-	position, err := v.seek(offset-v.segment.base, entryOffset, *page)
-	if err == nil && position > 0 {
-		position, err = v.seek(position-1, entryPosition, *page)
+	_, entries, err := v.offsets.upTo(offset-v.segment.base, entryOffset, *page)
+	var a approach
+	if n := len(entries); n > 0 {
+		if a.near = entryPosition(entries[n-offsetEntryBytes:]); a.near == 0 || a.near >= v.size {
+			return approach{}
+		}
+		if a.from = a.near; n > offsetEntryBytes {
+			a.from = entryPosition(entries[n-2*offsetEntryBytes:])
+		}
+		if a.near > 0 && a.from >= a.near {
+			a.from, err = v.seek(a.near-1, entryPosition, *page) // The entry before is on another page.
+		}
 	}
-	if err == nil && position == 0 {
-		return 0
-	}
-	h := header((*page)[:len(batchHeader{})])
-	if err != nil || position < 0 || readFull(v.file, h, position) != nil {
+	if err != nil || a.from < 0 || a.near < 0 {
 		v.suspect()
-		return 0
+		return approach{}
 	}
-	if h.Magic() == recordbatch.Magic && h.BaseOffset() > offset {
-		v.suspect()
-		return 0
+	return a
+}
+
+// leadsTo reports whether a walk that begins at a.from comes to an offset. Where batches are small, it reads all of the way at once.
+func (w *walker) leadsTo(offset int64, a approach) bool {
+	ahead := scanBytes
+	if way := a.near - a.from; way > 0 && way <= 2*scanBytes {
+		ahead += int(way) + min(w.ahead, scanBytes)
 	}
-	return position
+	b, err := w.bytes(a.from, recordbatch.HeaderSize, ahead)
+	return err == nil && (header(b).Magic() != recordbatch.Magic || header(b).BaseOffset() <= offset)
 }
 
 // readError distinguishes a file that was truncated during the read from a damaged one, and that from a disk that has failed.

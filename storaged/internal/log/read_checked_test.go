@@ -1,0 +1,62 @@
+package log
+
+import (
+	"os"
+	"testing"
+
+	"chancery.example/chancery.git/services/lib/vfs"
+)
+
+// readCounter counts the reads of all its files.
+type readCounter struct {
+	vfs.FS
+	calls, bytes int
+}
+
+type countedFile struct {
+	vfs.File
+	counter *readCounter
+}
+
+func (c *readCounter) OpenFile(name string, flag int, perm os.FileMode) (vfs.File, error) {
+	f, err := c.FS.OpenFile(name, flag, perm)
+	if err != nil {
+		return nil, err
+	}
+	return countedFile{f, c}, nil
+}
+
+func (f countedFile) ReadAt(p []byte, at int64) (int, error) {
+	f.counter.calls++
+	f.counter.bytes += len(p)
+	return f.File.ReadAt(p, at)
+}
+
+func TestASmallCheckedReadReadsLittle(t *testing.T) {
+	counter := &readCounter{}
+	f := newFixture(t, t.TempDir(), func(o *Options) {
+		counter.FS, o.FS = o.FS, counter
+		o.CheckReads, o.Config.SegmentBytes, o.Config.IndexIntervalBytes = true, 1<<30, 4096
+	})
+	defer f.Abandon()
+	for f.Size() < 6<<20 { // more than two pages of the index
+		f.append(0, spec{records: 1, bytes: 1000})
+	}
+	f.Age()
+	f.Age()
+	counter.calls, counter.bytes = 0, 0
+	reads := int(f.LogEndOffset())
+	for offset := range f.LogEndOffset() {
+		records, err := f.Read(offset, 2<<10, f.LogEndOffset(), true)
+		if err != nil {
+			t.Fatal(err)
+		}
+		b, err := records.ReadAll()
+		if records.Release(); err != nil || header(b).BaseOffset() != offset {
+			t.Fatalf("got %v and %v, want the batch at %d", header(b), err, offset)
+		}
+	}
+	if calls, bytes := float64(counter.calls)/float64(reads), counter.bytes/reads; calls > 2.5 || bytes > 20<<10 {
+		t.Errorf("a read of 2 KiB took %.1f calls for %d bytes, want one for the index and one for the batches, within 20 KiB", calls, bytes)
+	}
+}
