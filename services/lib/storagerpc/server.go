@@ -20,8 +20,8 @@ import (
 // defaultAppendBudget bounds the record batches that wait in a node to be written or acknowledged.
 const defaultAppendBudget = 256 << 20
 
-// idleFetchWorkers is how many goroutines are kept for the next fetches.
-const idleFetchWorkers = 16
+// idleFetchWorkers is how many goroutines are kept for the next fetches. One append ends the waits of all groups that read it.
+const idleFetchWorkers = 128
 
 // ServerConfig configures a Server.
 type ServerConfig struct {

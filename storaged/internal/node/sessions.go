@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -248,6 +249,9 @@ func (x *session) collect(ctx context.Context, req *storage.FetchRequest, at tim
 		}
 		select {
 		case <-x.wake:
+			if x.node.replicas.Env().HasQueuedAppends() {
+				runtime.Gosched() // The other partitions of a produce request then share this round.
+			}
 		case <-timer.C:
 			over = true
 		case <-ctx.Done():

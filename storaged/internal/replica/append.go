@@ -51,8 +51,12 @@ func (r *Replica) Append(op *AppendOp, index int) {
 		op.free(index)
 		return
 	}
+	r.env.queuedAppends.Add(1)
 	r.post(event{append: appendEvent{op, index}})
 }
+
+// HasQueuedAppends reports whether any replica is about to write.
+func (e *Env) HasQueuedAppends() bool { return e.queuedAppends.Load() > 0 }
 
 // appendAll validates appends in order and writes the accepted ones together.
 func (r *Replica) appendAll(events []event) {

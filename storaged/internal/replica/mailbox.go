@@ -101,6 +101,7 @@ func (r *Replica) handle(events []event) {
 			for end < len(events) && events[end].append.op != nil {
 				end++
 			}
+			r.env.queuedAppends.Add(int64(i - end))
 			r.appendAll(events[i:end])
 			i = end
 			continue

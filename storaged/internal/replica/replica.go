@@ -74,6 +74,8 @@ type Env struct {
 	decompressionsOnce sync.Once
 	// relayed counts the references that all leaders remember.
 	relayed atomic.Int64
+	// queuedAppends counts the appends in all mailboxes.
+	queuedAppends atomic.Int64
 	// copies lends the buffers in which followers copy from files.
 	copies transport.Pool
 }
