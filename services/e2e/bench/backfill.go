@@ -32,7 +32,7 @@ const (
 // counts as the client's.
 func (c *cluster) startStore() []string {
 	store, stop := s3.OpenSimulated(s3.FarStore)
-	c.stopStore = stop
+	c.cleanUps = append(c.cleanUps, stop)
 	return []string{
 		"remote.log.storage.system.enable=true", "remote.log.storage.manager.class.name=s3", "remote.log.manager.task.interval.ms=2000",
 		"rsm.config.endpoint=" + store.Endpoint, "rsm.config.bucket=bucket", "rsm.config.region=" + s3.Region,

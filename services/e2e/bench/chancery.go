@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"os"
 	"os/exec"
 	"slices"
 	"strconv"
@@ -35,10 +34,10 @@ func (c *cluster) startChancery(ctx context.Context, o options, settings []strin
 		binary = o.release
 	}
 	if c.program == playgroundProgram {
-		if knowsSetting(ctx, binary, noFilePassing) {
+		if !c.released {
 			settings = append([]string{noFilePassing}, settings...)
-		} else {
-			fmt.Fprintf(os.Stderr, "%s cannot turn file passing off, so its fetches cost less than between hosts\n", c.name)
+		} else if err := c.blockShortcuts(port); err != nil {
+			return err
 		}
 		return c.startPlayground(ctx, binary, port, slices.Concat(settings, o.settings))
 	}
@@ -46,13 +45,6 @@ func (c *cluster) startChancery(ctx context.Context, o options, settings []strin
 	args := []string{"all", "--data", c.dir, "--kafka-listen", hostPort(loopback, port), "--set", "admin.listeners=" + c.admins["all"]}
 	c.bootstrap, err = c.spawnAndWait(ctx, binary, slices.Concat(args, setFlags(settings), setFlags(o.settings))...)
 	return err
-}
-
-// knowsSetting starts a service with one more key that no release has. It ends at once, and names each key that it does not know.
-func knowsSetting(ctx context.Context, binary, setting string) bool {
-	key, _, _ := strings.Cut(setting, "=")
-	out, _ := exec.CommandContext(ctx, binary, "storaged", "--set", setting, "--set", "no.such.key=").CombinedOutput()
-	return !strings.Contains(string(out), "unknown key "+key)
 }
 
 func setFlags(settings []string) (flags []string) {
@@ -70,6 +62,9 @@ func (c *cluster) startPlayground(ctx context.Context, binary string, port int, 
 		tiering, settings = "1", append(c.startStore(), settings...)
 	}
 	args = append(args, "--tiering", tiering)
+	if !c.released {
+		args = append(args, "--mirroring", "0") // No work has a link, and release 0.2 has no such process.
+	}
 	if c.secure {
 		args = append(args, "--secure", "--set", "tenant.listener.names="+tenantListener)
 	}

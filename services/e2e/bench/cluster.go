@@ -32,9 +32,9 @@ type cluster struct {
 	adminTLS *tls.Config
 
 	// What stop ends and removes; a cluster that was given has none of it.
-	servers   []*exec.Cmd
-	stopStore func()
-	dir       string
+	servers  []*exec.Cmd
+	cleanUps []func()
+	dir      string
 }
 
 // givenCluster is one that runs already, with comma-separated addresses and process ids.
@@ -104,8 +104,8 @@ func (c *cluster) stop() (err error) {
 			err = errors.Join(err, fmt.Errorf("stop %s: %w", c.name, failure))
 		}
 	}
-	if c.stopStore != nil {
-		c.stopStore()
+	for _, cleanUp := range c.cleanUps {
+		cleanUp()
 	}
 	return errors.Join(err, os.RemoveAll(c.dir))
 }

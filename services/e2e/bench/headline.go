@@ -38,7 +38,7 @@ func headline() []trial {
 		{backfillWorks(), []string{tieredShape, tieredShape + releaseSuffix}, checkingRetention(5 * time.Second)},
 		{named(fanOutWork), oneNode, pacedSettings()},
 		{named(wideFetchWork, wideShareWork), oneNode, pacedSettings()},
-		{[]work{idle()}, []string{productionShape, releasedProduction}, pacedSettings()},
+		{[]work{idle()}, []string{allShape, allShape + releaseSuffix, productionShape, releasedProduction}, pacedSettings()},
 	}
 }
 

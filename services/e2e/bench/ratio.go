@@ -56,6 +56,7 @@ func headlineRatios() []ratio {
 	for _, s := range []string{splitShape, splitShape + releaseSuffix, kafkaShape} {
 		between("100 partitions, CPU in "+s+": ShareFetch with acknowledgements / Fetch", cpuPerRequest, cell{work: wideShareWork, shape: s}, cell{work: wideFetchWork, shape: s})
 	}
+	shapes("idle, CPU", cores, idleWork, allShape, allShape+releaseSuffix)
 	shapes("idle, CPU", cores, idleWork, productionShape, releasedProduction)
 	return all
 }
