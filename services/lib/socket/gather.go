@@ -8,7 +8,7 @@ import (
 )
 
 // gatherBytes is the most that a Gatherer sends in one system call.
-const gatherBytes = 272 << 10
+const gatherBytes = 128 << 10
 
 // GatherBuffers are shared by Gatherers, each of which holds one only while it writes. The zero value is ready to use.
 type GatherBuffers struct{ pool sync.Pool }

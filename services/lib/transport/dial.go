@@ -19,13 +19,12 @@ import (
 
 const (
 	// The windows bound what one stream and one connection have in flight; they are static, because gRPC's own estimate
-	// starts too small for record batches. 1 MiB for a connection is 1 GB/s at 1 ms.
-	tcpStreamWindow  = 512 << 10
-	tcpConnWindow    = 1 << 20
-	unixStreamWindow = 1 << 20
-	unixConnWindow   = 4 << 20
-	tcpBuffer        = 64 << 10
-	unixBuffer       = 128 << 10
+	// starts too small for record batches. 1 MiB for a stream is 1 GB/s at 1 ms.
+	streamWindowBytes = 1 << 20
+	connWindowBytes   = 2 << 20
+	readBufferBytes   = 64 << 10
+	// writeBufferBytes fits into two of the kernel's largest TCP segments. A multiple of 64 KiB would need one more for a few bytes.
+	writeBufferBytes = 120 << 10
 	unixSocketBuffer = 2 << 20
 
 	// messageSlack is how far a message may exceed the largest client request that it carries.
@@ -112,7 +111,7 @@ func (d *Dialer) Dial(address string) (Conn, error) {
 		return nil, err
 	}
 	marking := callMarks{watched: true}
-	return grpc.NewClient(passthroughTo+address, append(d.dialOptions(address, marking), grpc.WithStatsHandler(sentWatcher{}))...)
+	return grpc.NewClient(passthroughTo+address, append(d.dialOptions(marking), grpc.WithStatsHandler(sentWatcher{}))...)
 }
 
 // DialData is Dial for record batches: it does not track calls, which would cost allocations for each message, so Unsent is
@@ -121,20 +120,19 @@ func (d *Dialer) DialData(address string) (*grpc.ClientConn, error) {
 	if _, _, err := splitAddress(address); err != nil {
 		return nil, err
 	}
-	return grpc.NewClient(passthroughTo+address, d.dialOptions(address, callMarks{})...)
+	return grpc.NewClient(passthroughTo+address, d.dialOptions(callMarks{})...)
 }
 
-func (d *Dialer) dialOptions(address string, marks callMarks) []grpc.DialOption {
+func (d *Dialer) dialOptions(marks callMarks) []grpc.DialOption {
 	o := d.options
 	maxBytes := o.maxMessageBytes()
-	streamWindow, connWindow, buffer := windows(address)
 	return []grpc.DialOption{
 		grpc.WithTransportCredentials(d.credentials()),
 		grpc.WithContextDialer(dialNet),
-		grpc.WithInitialWindowSize(streamWindow),
-		grpc.WithInitialConnWindowSize(connWindow),
-		grpc.WithReadBufferSize(buffer),
-		grpc.WithWriteBufferSize(buffer),
+		grpc.WithInitialWindowSize(streamWindowBytes),
+		grpc.WithInitialConnWindowSize(connWindowBytes),
+		grpc.WithReadBufferSize(readBufferBytes),
+		grpc.WithWriteBufferSize(writeBufferBytes),
 		grpc.WithDisableRetry(),
 		grpc.WithDisableServiceConfig(),
 		grpc.WithDefaultCallOptions(
@@ -152,16 +150,15 @@ func (d *Dialer) dialOptions(address string, marks callMarks) []grpc.DialOption 
 	}
 }
 
-// serverOptions returns the matching options for a server that listens on an address.
-func (o Options) serverOptions(address string) []grpc.ServerOption {
+// serverOptions returns the matching options for a server.
+func (o Options) serverOptions() []grpc.ServerOption {
 	maxBytes := o.maxMessageBytes()
-	streamWindow, connWindow, buffer := windows(address)
 	return []grpc.ServerOption{
 		grpc.Creds(o.serverCredentials()),
-		grpc.InitialWindowSize(streamWindow),
-		grpc.InitialConnWindowSize(connWindow),
-		grpc.ReadBufferSize(buffer),
-		grpc.WriteBufferSize(buffer),
+		grpc.InitialWindowSize(streamWindowBytes),
+		grpc.InitialConnWindowSize(connWindowBytes),
+		grpc.ReadBufferSize(readBufferBytes),
+		grpc.WriteBufferSize(writeBufferBytes),
 		grpc.MaxRecvMsgSize(maxBytes),
 		grpc.MaxSendMsgSize(maxBytes),
 		grpc.ForceServerCodecV2(NewCodec(o.Pool)),
@@ -171,13 +168,6 @@ func (o Options) serverOptions(address string) []grpc.ServerOption {
 		grpc.StreamInterceptor(o.streamServer),
 		experimental.BufferPool(o.Pool),
 	}
-}
-
-func windows(address string) (stream, conn int32, buffer int) {
-	if strings.HasPrefix(address, unixScheme) {
-		return unixStreamWindow, unixConnWindow, unixBuffer
-	}
-	return tcpStreamWindow, tcpConnWindow, tcpBuffer
 }
 
 // splitAddress returns the network and the address that package net wants.

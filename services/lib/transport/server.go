@@ -40,7 +40,7 @@ func NewServer(address string, o Options, logger *slog.Logger) (*Server, error) 
 	s := &Server{
 		address: address,
 		logger:  logger,
-		grpc:    grpc.NewServer(o.withDefaults().serverOptions(address)...),
+		grpc:    grpc.NewServer(o.withDefaults().serverOptions()...),
 		fds:     o.Descriptors,
 		health:  health.NewServer(),
 		calls:   newCallServer(o),
