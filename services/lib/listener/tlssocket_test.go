@@ -35,13 +35,14 @@ func (h *holding) Write(p []byte) (int, error) {
 }
 
 func TestRecordsThatArriveTogetherAreReadTogether(t *testing.T) {
-	s := mustServer(t, SSL, "ssl.keystore.type=PEM", "ssl.keystore.location="+pki.New(t).Issue("server").File)
+	ca := pki.New(t)
+	s := mustServer(t, SSL, "ssl.keystore.location="+ca.Issue("server").File)
 	if _, err := s.Listen(); err != nil {
 		t.Fatal(err)
 	}
 	s.Serve(func(c *Conn) Handler { return echo{whoAmI{c}} })
 	socket := &holding{Conn: dial(t, s)}
-	client := tls.Client(socket, &tls.Config{InsecureSkipVerify: true})
+	client := tls.Client(socket, &tls.Config{RootCAs: ca.Pool, ServerName: "localhost"})
 	expect := func(frames ...string) {
 		t.Helper()
 		for _, want := range frames {
