@@ -2,6 +2,7 @@ package dirstore_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -315,5 +316,20 @@ func TestPutChecks(t *testing.T) {
 	}
 	if _, err := s.Head(t.Context(), "a/b"); !errors.Is(err, objectstore.ErrNotFound) {
 		t.Errorf("it was stored: %v", err)
+	}
+}
+
+func TestAStoreThatIsMarkedDuringTheCheckCountsAsMounted(t *testing.T) {
+	root := t.TempDir()
+	put := func(config dirstore.Config, key string) error {
+		store, err := dirstore.Open(config)
+		if err != nil {
+			return err
+		}
+		return store.Put(t.Context(), blob.PutObject{Key: key, Body: bytes.NewReader(nil)})
+	}
+	overtaken := func(context.Context) (bool, error) { return true, put(dirstore.Config{Root: root}, "first") }
+	if err := put(dirstore.Config{Root: root, HasSegments: overtaken}, "second"); err != nil {
+		t.Errorf("got %v, want the write to succeed beside the store's first", err)
 	}
 }

@@ -29,12 +29,12 @@ func (s *Store) checkMounted(ctx context.Context, op, key string) error {
 	_, err := os.Stat(mark)
 	if errors.Is(err, fs.ErrNotExist) {
 		if s.marked.Load() {
-			return s.notMounted(op, key)
+			return s.requireMark(op, key)
 		}
 		if !s.hasClusterFolder() {
 			switch used, err := s.hasSegments(ctx); {
 			case used:
-				return s.notMounted(op, key)
+				return s.requireMark(op, key)
 			case op != opPut:
 				return nil
 			case err != nil:
@@ -64,7 +64,11 @@ func (s *Store) hasSegments(ctx context.Context) (bool, error) {
 	return s.config.HasSegments(ctx)
 }
 
-func (s *Store) notMounted(op, key string) error {
+// requireMark looks for the mark once more, because the store's first write may have created it since it was found missing.
+func (s *Store) requireMark(op, key string) error {
+	if _, err := os.Stat(filepath.Join(s.root, unfinished)); err == nil {
+		return nil
+	}
 	return &objectstore.Error{Kind: objectstore.ErrTransient, Op: op, Key: key, Err: fmt.Errorf(
 		"%s does not hold the store: mount its file system; if the store is lost for good, create the folder %s to start with an empty one",
 		s.root, filepath.Join(s.root, unfinished))}
