@@ -26,6 +26,8 @@ const (
 	coldRecordBytes  = 16 << 10
 	// coldCacheBytes is far less than the history, so that what is read again comes from the store again.
 	coldCacheBytes = 64 << 20
+	// pacerCycle includes the one second in which a gateway stops its remote reads.
+	pacerCycle = 11 * time.Second
 )
 
 // startStore starts a store with the delays of S3 within a region, and returns the settings for it. It is part of this program, so its CPU
@@ -60,7 +62,7 @@ func backfillWorks() []work {
 	return []work{
 		{name: backfillAloneWork, prepare: prepareHistory, run: backfill.run},
 		{name: producerAloneWork, prepare: prepareHistory, run: producer.produce},
-		{name: backfillBesideWork, prepare: prepareHistory, run: both, warmUp: 3 * headStart},
+		{name: backfillBesideWork, prepare: prepareHistory, run: both, warmUp: 3 * headStart, leastTime: pacerCycle},
 	}
 }
 

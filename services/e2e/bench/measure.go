@@ -113,6 +113,7 @@ func measure(ctx context.Context, o options, c *cluster, w work, round int) ([]r
 	if err != nil {
 		return nil, err
 	}
+	o.measureTime = max(o.measureTime, w.leastTime)
 	profiled := c.profile(ctx, o.profileDir, w.name, round, o.measureTime)
 	t.counting.Store(true)
 	before := read(c, &t)

@@ -25,6 +25,8 @@ type work struct {
 	run     load
 	// warmUp is the least that the work needs, whatever --warm-up says.
 	warmUp time.Duration
+	// leastTime is how long it is measured even if --time is shorter.
+	leastTime time.Duration
 	// silent work makes no requests.
 	silent bool
 	// basic work also runs on the floor, without prepare, and on the replicated cluster.
