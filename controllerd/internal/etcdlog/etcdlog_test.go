@@ -370,3 +370,19 @@ func TestBrokenFilesAreReported(t *testing.T) {
 		t.Fatal("the start hangs")
 	}
 }
+
+// A lone voter answers reads before it has committed what a crash left in its WAL. Only an entry of its own comes after all that.
+func TestTheEndOfTheLogIsReadBehindARaftEntry(t *testing.T) {
+	m := startMember(t, Config{ID: 1, Dir: filepath.Join(t.TempDir(), "quorum")})
+	awaitLeader(t, m, true)
+	const calls = 20 // more than the entries that etcd makes of its own while it starts
+	before := m.etcd.Server.CommittedIndex()
+	for range calls {
+		if _, err := m.EndOffset(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := m.etcd.Server.CommittedIndex() - before; got < calls {
+		t.Errorf("%d calls committed %d entries, want one each", calls, got)
+	}
+}

@@ -35,8 +35,6 @@ const (
 	aloneElection = 25 * time.Millisecond
 	// ticksPerElection is the least that etcd allows. Each tick is a heartbeat to every member, which is most of an idle quorum's work.
 	ticksPerElection = 5
-	// storeCommitInterval is how often etcd commits its store's file. Writes are durable before that, in the WAL.
-	storeCommitInterval = time.Second
 
 	// quotaBytes is the size at which etcd rejects writes. Snapshots keep the log hundreds of times smaller.
 	quotaBytes = 8 << 30
@@ -264,7 +262,6 @@ func embedConfig(c Config, logger *zap.Logger) (*embed.Config, error) {
 	}
 	e.SnapshotCatchUpEntries = catchUpEntries
 	e.SnapshotCount = snapshotCount
-	e.BackendBatchInterval = storeCommitInterval
 	e.MaxWalFiles = maxWALFiles
 	e.AutoCompactionRetention = "0"
 	e.BootstrapDefragThresholdMegabytes = bootstrapDefragMegabytes

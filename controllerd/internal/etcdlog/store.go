@@ -124,8 +124,9 @@ func (s *store) tail(ctx context.Context) (base, end int64, err error) {
 
 // EndOffset implements metalog.Reader.
 func (s *store) EndOffset(ctx context.Context) (int64, error) {
-	// After one linearizable read, local reads see everything that was committed before.
-	if _, err := s.client.Get(ctx, s.activeKey()); err != nil {
+	// After one write, local reads see everything that was committed before. A linearizable read is not enough: a lone voter answers it
+	// before it has committed again what a crash left in its WAL. The key never exists, so nothing changes.
+	if _, err := s.client.Delete(ctx, s.key("ctl/barrier")); err != nil {
 		return 0, fmt.Errorf("find the end of the metadata log: %w", err)
 	}
 	_, end, err := s.tail(ctx)
