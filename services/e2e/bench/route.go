@@ -85,7 +85,7 @@ func leadersIn(resp *kmsg.MetadataResponse) ([]route, error) {
 	return leaders, nil
 }
 
-// awaitBrokers waits until a client of the target is told of a number of brokers.
+// awaitBrokers waits until the metadata of the target lists a number of brokers.
 func awaitBrokers(ctx context.Context, to target, brokers int) error {
 	cl, err := kgo.NewClient(to.options()...)
 	if err != nil {
