@@ -1,9 +1,12 @@
 package gateway_test
 
 import (
+	"bytes"
 	"context"
+	"crypto/tls"
 	"io"
 	"log/slog"
+	"net"
 	"slices"
 	"strconv"
 	"sync"
@@ -17,6 +20,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/transport"
+	"chancery.example/chancery.git/services/testkit/pki"
 )
 
 // commitCoordinator answers commits with their topics, and keeps the first call until it is released.
@@ -61,6 +65,15 @@ func (c *commitCoordinator) HandleAll(context.Context, metadata.ShardKind, *comm
 	return nil, nil
 }
 
+func (c *commitCoordinator) expectCalls(t *testing.T, want [][]string) {
+	t.Helper()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !slices.EqualFunc(c.calls, want, slices.Equal[[]string]) {
+		t.Errorf("calls with %v, want %v", c.calls, want)
+	}
+}
+
 func numberedCommit(n int, version int16) *kmsg.OffsetCommitRequest {
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.Version, req.Group = version, strconv.Itoa(n)
@@ -68,14 +81,12 @@ func numberedCommit(n int, version int16) *kmsg.OffsetCommitRequest {
 	return req
 }
 
-// TestPipelinedCommitsShareACall: what a client has sent while its first commit was being executed goes to the coordinator in
-// one call, in its order, up to the next request of another kind; each is answered by itself, in order, and one that is
-// malformed closes the connection behind the responses of those before it.
-func TestPipelinedCommitsShareACall(t *testing.T) {
+// serveCommits runs a gateway in front of a commitCoordinator.
+func serveCommits(t *testing.T, properties map[string]string) (*gateway.Gateway, *commitCoordinator) {
 	c := fake.NewCluster(1)
 	c.AddTopic("__consumer_offsets", 1)
 	coordinator := &commitCoordinator{began: make(chan struct{}), release: make(chan struct{})}
-	g, err := gateway.New(gateway.Config{NodeID: 1, Properties: map[string]string{"listeners": "PLAINTEXT://127.0.0.1:0"}, Version: "test"}, gateway.Deps{
+	g, err := gateway.New(gateway.Config{NodeID: 1, Properties: properties, Version: "test"}, gateway.Deps{
 		Image: func() metadata.Reader { return c.Image() }, Await: c.Await, Storage: c.Storage, Controller: c, Coordinator: coordinator,
 		Buffers: transport.NewDebugPool(), Logger: slog.New(slog.NewTextHandler(io.Discard, nil)),
 	})
@@ -85,11 +96,19 @@ func TestPipelinedCommitsShareACall(t *testing.T) {
 	if err := g.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	defer func() {
+	t.Cleanup(func() {
 		if err := g.Stop(context.WithoutCancel(t.Context())); err != nil {
 			t.Error(err)
 		}
-	}()
+	})
+	return g, coordinator
+}
+
+// TestPipelinedCommitsShareACall: what a client has sent while its first commit was being executed goes to the coordinator in
+// one call, in its order, up to the next request of another kind; each is answered by itself, in order, and one that is
+// malformed closes the connection behind the responses of those before it.
+func TestPipelinedCommitsShareACall(t *testing.T) {
+	g, coordinator := serveCommits(t, map[string]string{"listeners": "PLAINTEXT://127.0.0.1:0"})
 	k := dial(t, g)
 	k.send(numberedCommit(0, 8))
 	<-coordinator.began
@@ -115,12 +134,42 @@ func TestPipelinedCommitsShareACall(t *testing.T) {
 		}
 	}
 	k.closed()
-	coordinator.mu.Lock()
-	defer coordinator.mu.Unlock()
-	want := [][]string{{"0"}, {"1", "2", "3"}, {"4", "5"}, {"6"}}
-	if !slices.EqualFunc(coordinator.calls, want, slices.Equal[[]string]) {
-		t.Errorf("calls with %v, want %v", coordinator.calls, want)
+	coordinator.expectCalls(t, [][]string{{"0"}, {"1", "2", "3"}, {"4", "5"}, {"6"}})
+}
+
+// corked sends what is written only when it is about to read.
+type corked struct {
+	net.Conn
+	held bytes.Buffer
+}
+
+func (c *corked) Write(p []byte) (int, error) { return c.held.Write(p) }
+
+func (c *corked) Read(p []byte) (int, error) {
+	if _, err := c.held.WriteTo(c.Conn); err != nil {
+		return 0, err
 	}
+	return c.Conn.Read(p)
+}
+
+// Clients put each request into a TLS record of its own, and crypto/tls returns one record for each read.
+func TestRequestsInSeparateTLSRecordsShareACall(t *testing.T) {
+	ca := pki.New(t)
+	g, coordinator := serveCommits(t, map[string]string{
+		"listeners": "PLAINTEXT://127.0.0.1:0", "listener.security.protocol.map": "PLAINTEXT:SSL", "ssl.keystore.location": ca.Issue("server").File,
+	})
+	close(coordinator.release)
+	k := dial(t, g)
+	k.nc = tls.Client(&corked{Conn: k.nc}, &tls.Config{RootCAs: ca.Pool, ServerName: "localhost"})
+	k.send(metadataOf(9))
+	k.recv()
+	for n := range 3 {
+		k.send(numberedCommit(n, 8))
+	}
+	for range 3 {
+		k.recv()
+	}
+	coordinator.expectCalls(t, [][]string{{"0", "1", "2"}})
 }
 
 func TestPipelinedCommitsBeforeTheOffsetsTopicExists(t *testing.T) {

@@ -74,12 +74,19 @@ func TestAllowance(t *testing.T) {
 	}
 }
 
-// With an allowance, the rate takes seconds to get from the floor to hundreds of MB/s.
-func TestStartsQuickly(t *testing.T) {
+// startColdReads lets a governor with an allowance of 2 ms learn the baseline first.
+func startColdReads() *simulated {
 	s := newSimulated()
-	s.g.allowance, s.delay = allowance{added: 2 * time.Millisecond}, delays(0.5, time.Millisecond)
+	s.g.allowance = allowance{added: 2 * time.Millisecond}
 	s.run(5 * time.Second)
 	s.cold = true
+	return s
+}
+
+// With an allowance, the rate takes seconds to get from the floor to hundreds of MB/s.
+func TestStartsQuickly(t *testing.T) {
+	s := startColdReads()
+	s.delay = delays(0.5, time.Millisecond)
 	s.run(3100 * time.Millisecond)
 	if limit := s.g.Limit(s.now); limit != 64*floor {
 		t.Errorf("after six rounds: got a limit of %.0f, want %d", limit, 64*floor)
@@ -88,10 +95,7 @@ func TestStartsQuickly(t *testing.T) {
 
 // A limit far above the reader's rate comes down at once when the reads begin to do harm.
 func TestCutsFromTheUsedRate(t *testing.T) {
-	s := newSimulated()
-	s.g.allowance = allowance{added: 2 * time.Millisecond}
-	s.run(5 * time.Second)
-	s.cold = true
+	s := startColdReads()
 	s.run(5 * time.Second)
 	s.g.bytesPerSecond, s.delay = maxBytesPerSecond, saturates(100e6)
 	s.run(1500 * time.Millisecond)
@@ -102,10 +106,7 @@ func TestCutsFromTheUsedRate(t *testing.T) {
 
 // After a time in which producers were slow for another reason, the rate returns as quickly as it started.
 func TestRecoversFromOtherDelays(t *testing.T) {
-	s := newSimulated()
-	s.g.allowance = allowance{added: 2 * time.Millisecond}
-	s.run(5 * time.Second)
-	s.cold = true
+	s := startColdReads()
 	s.run(12 * time.Second)
 	s.base *= 10
 	s.run(6 * time.Second)
