@@ -52,6 +52,13 @@ type stream struct {
 	next []int64
 }
 
+func topicsOf(streams []*stream) (topics []string) {
+	for _, s := range streams {
+		topics = append(topics, s.topic)
+	}
+	return topics
+}
+
 // load runs the streams.
 type load struct {
 	t         *testing.T

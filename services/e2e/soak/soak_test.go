@@ -70,18 +70,7 @@ func TestSoak(t *testing.T) {
 	t.Cleanup(func() { l.admin.Close() })
 	finish := l.start(streams)
 
-	// The first process of each service is never restarted, so that its leaks add up.
-	var restarted []string
-	spared := map[string]bool{}
-	for _, process := range p.Processes() {
-		if spared[process.Service] {
-			restarted = append(restarted, process.Name)
-		}
-		spared[process.Service] = true
-	}
-	if len(restarted) != restarts {
-		t.Fatalf("got %v to restart, want %d processes", restarted, restarts)
-	}
+	restarted := toRestart(t, p)
 	t.Logf("%d rounds of %s at %d records/s on each of %d topics, restarting %v in turn", rounds, round, rate, len(streams), restarted)
 
 	var samples []sample
@@ -131,16 +120,35 @@ func TestSoak(t *testing.T) {
 	} else {
 		t.Logf("the end is not compared with the beginning, which takes a run of %s", comparedRounds*minRound)
 	}
-	starts, err := l.admin.ListStartOffsets(t.Context(), retained.topic, tiered.topic, relay.topic, mirror.topic)
-	ok(t, err)
-	starts.Each(func(o kadm.ListedOffset) {
-		if o.Offset <= 0 {
-			t.Errorf("%s-%d: got the log start offset %d, want retention to have moved it", o.Topic, o.Partition, o.Offset)
-		}
-	})
+	l.checkRetention(retained, tiered, relay, mirror)
 	if first, missing := l.replay(compacted, 0); first+missing == 0 {
 		t.Error("got no compacted record, want some")
 	}
+}
+
+// toRestart names all processes but the first of each service, whose leaks then add up.
+func toRestart(t *testing.T, p *testkit.Playground) (names []string) {
+	spared := map[string]bool{}
+	for _, process := range p.Processes() {
+		if spared[process.Service] {
+			names = append(names, process.Name)
+		}
+		spared[process.Service] = true
+	}
+	if len(names) != restarts {
+		t.Fatalf("got %v to restart, want %d processes", names, restarts)
+	}
+	return names
+}
+
+func (l *load) checkRetention(streams ...*stream) {
+	starts, err := l.admin.ListStartOffsets(l.t.Context(), topicsOf(streams)...)
+	ok(l.t, err)
+	starts.Each(func(o kadm.ListedOffset) {
+		if o.Offset <= 0 {
+			l.t.Errorf("%s-%d: got the log start offset %d, want retention to have moved it", o.Topic, o.Partition, o.Offset)
+		}
+	})
 }
 
 func ms(d time.Duration) string { return fmt.Sprint(d.Milliseconds()) }

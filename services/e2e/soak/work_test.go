@@ -32,12 +32,8 @@ func (l *load) unbalance(round int, streams []*stream) {
 }
 
 func (l *load) awaitDrainedNode(what string, streams []*stream, met func(replicas int) bool) {
-	var topics []string
-	for _, s := range streams {
-		topics = append(topics, s.topic)
-	}
 	wait.Until(l.t, fmt.Sprintf("node %d %s", drainedNode, what), func() error {
-		metadata, err := l.admin.Metadata(l.t.Context(), topics...)
+		metadata, err := l.admin.Metadata(l.t.Context(), topicsOf(streams)...)
 		if err != nil {
 			return err
 		}
