@@ -93,6 +93,9 @@ func (a *Account) AwaitTurn(ctx context.Context, r Arrival) (*Account, Turn) {
 		}
 		began := a.m.deps.Now()
 		f.started.Store(true)
+		if f.resource == Fetched {
+			f.lastCost.Store(cost) // A refused fetch has no response, so the next one needs the same guess.
+		}
 		f.mu.Lock()
 		f.scheduler.Enqueue(began, &f.place, float64(cost))
 		f.mu.Unlock()
