@@ -39,7 +39,7 @@ func (c *cluster) startChancery(ctx context.Context, o options, settings []strin
 		} else if err := c.blockShortcuts(port); err != nil {
 			return err
 		}
-		return c.startPlayground(ctx, binary, port, slices.Concat(settings, o.settings))
+		return c.startPlayground(ctx, o, binary, port, slices.Concat(settings, o.settings))
 	}
 	c.admins = map[string]string{"all": hostPort(loopback, port+1)}
 	args := []string{"all", "--data", c.dir, "--kafka-listen", hostPort(loopback, port), "--set", "admin.listeners=" + c.admins["all"]}
@@ -54,7 +54,7 @@ func setFlags(settings []string) (flags []string) {
 	return flags
 }
 
-func (c *cluster) startPlayground(ctx context.Context, binary string, port int, settings []string) (err error) {
+func (c *cluster) startPlayground(ctx context.Context, o options, binary string, port int, settings []string) (err error) {
 	args := []string{"playground", "--data", c.dir, "--base-port", strconv.Itoa(port), "--storage", strconv.Itoa(c.nodes),
 		"--gateways", "1", "--controllers", "1", "--coordinators", "1"}
 	tiering := "0"
@@ -62,8 +62,8 @@ func (c *cluster) startPlayground(ctx context.Context, binary string, port int, 
 		tiering, settings = "1", append(c.startStore(), settings...)
 	}
 	args = append(args, "--tiering", tiering)
-	if !c.released {
-		args = append(args, "--mirroring", "0") // No work has a link, and release 0.2 has no such process.
+	if !c.released && o.mirrorMakerJars == "" {
+		args = append(args, "--mirroring", "0") // Other works have no link, and release 0.2 has no such process.
 	}
 	if c.secure {
 		args = append(args, "--secure", "--set", "tenant.listener.names="+tenantListener)
