@@ -14,14 +14,12 @@ import (
 	"chancery.example/chancery.git/services/kafka/metarecord"
 )
 
-// newManager allows each user to produce and to fetch 1,000 bytes per second, in a cluster of two gateways.
+// newManager allows each user to produce 1,000 bytes per second, in a cluster of two gateways.
 func newManager(scope string) (m *Manager, now *time.Time, log *strings.Builder) {
 	c := fake.NewCluster(1)
 	c.AddGateway(1, "")
 	c.AddGateway(2, "")
-	for _, key := range []string{"producer_byte_rate", "consumer_byte_rate"} {
-		c.Apply(&metarecord.ClientQuotaRecord{Entity: []metarecord.QuotaEntity{{Type: "user"}}, Key: key, Value: 1000})
-	}
+	c.Apply(&metarecord.ClientQuotaRecord{Entity: []metarecord.QuotaEntity{{Type: "user"}}, Key: "producer_byte_rate", Value: 1000})
 	now, log = new(time.Unix(1e9, 0)), new(strings.Builder)
 	return New(1, configdef.NewNode(map[string]string{"quota.scope": scope}),
 		Deps{Image: c.Image, Now: func() time.Time { return *now }, Logger: slog.New(slog.NewTextHandler(log, nil))}), now, log

@@ -19,14 +19,15 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// runManagers runs gateways with a real allocator. The client's limits on request time and cold reads are both perSecond.
+// runManagers runs gateways with a real allocator. The client's limits on request time, fetches and cold reads are all perSecond.
 func runManagers(t *testing.T, n int, scope string, perSecond int) (managers []*Manager, client Identity) {
 	client = Identity{Tenant: "_t4k3x9q-", User: "_t4k3x9q-u"}
-	delta, err := metadata.Empty("cluster").Apply(1, 2,
+	delta, err := metadata.Empty("cluster").Apply(1, 3,
 		tenantConfig("prefix", string(client.Tenant)), tenantConfig("cold.read.byte.rate", fmt.Sprint(perSecond)),
 		&metarecord.ClientQuotaRecord{
 			Entity: []metarecord.QuotaEntity{{Type: "user", Name: &client.User}}, Key: "request_percentage", Value: float64(perSecond) / RequestTime.unit(),
-		})
+		},
+		&metarecord.ClientQuotaRecord{Entity: []metarecord.QuotaEntity{{Type: "user", Name: &client.User}}, Key: "consumer_byte_rate", Value: float64(perSecond)})
 	if err != nil {
 		t.Fatal(err)
 	}

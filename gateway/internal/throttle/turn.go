@@ -40,7 +40,7 @@ const (
 	AtOnce Turn = iota
 	// AfterWait means that it may run now.
 	AfterWait
-	// Refused means that it must not run. The connection is throttled until its turn would have come.
+	// Refused means that it must not run. The connection is throttled until about when its turn would have come.
 	Refused
 )
 
@@ -146,6 +146,9 @@ func (f *flow) giveUp(now time.Time, wait time.Duration, r Arrival, interrupted 
 		return false
 	}
 	f.scheduler.Withdraw(now, &f.place)
+	if f.resource == Fetched {
+		wait -= defaultTurnWait / 2 // The next fetch must be in the queue by its turn, or a rival takes that each time.
+	}
 	f.until = now.Add(wait)
 	f.owes.Store(true)
 	return refused
