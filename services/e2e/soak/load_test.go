@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -208,14 +209,14 @@ func (l *load) consume(ctx context.Context, client *kgo.Client, s *stream) error
 
 // replay reads a partition of a stream without transactions with a new client, from its start to its current end. It returns
 // the first offset and how many are missing after it.
-func (l *load) replay(s *stream, partition int32) (first, missing int64) {
+func (l *load) replay(s *stream, partition int32, opts ...kgo.Opt) (first, missing int64) {
 	ctx, cancel := context.WithTimeout(l.t.Context(), timeout)
 	defer cancel()
 	ends, err := l.admin.ListEndOffsets(ctx, s.topic)
 	ok(l.t, errors.Join(err, ends.Error()))
 	end := ends[s.topic][partition].Offset
 	for {
-		first, missing, err = l.read(ctx, s, partition, end)
+		first, missing, err = l.read(ctx, s, partition, end, opts)
 		if !errors.Is(err, kerr.OffsetOutOfRange) { // Otherwise retention has overtaken the reader.
 			ok(l.t, err)
 			return first, missing
@@ -223,9 +224,22 @@ func (l *load) replay(s *stream, partition int32) (first, missing int64) {
 	}
 }
 
-func (l *load) read(ctx context.Context, s *stream, partition int32, end int64) (first, missing int64, err error) {
+// replayInEachZone replays a partition through each gateway. Remote records are read and cached in the gateway's zone, so a tiering
+// instance's memory would otherwise depend on where the leaders happen to be, and rounds would not be comparable.
+func (l *load) replayInEachZone(s *stream, partition int32) {
+	for _, gateway := range l.bootstrap {
+		dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, network, gateway)
+		}
+		if _, missing := l.replay(s, partition, kgo.Dialer(dial)); missing > 0 {
+			l.t.Errorf("%s through %s: %d records are missing", s.topic, gateway, missing)
+		}
+	}
+}
+
+func (l *load) read(ctx context.Context, s *stream, partition int32, end int64, opts []kgo.Opt) (first, missing int64, err error) {
 	start := kgo.NoResetOffset().AtStart()
-	client := l.client(kgo.ConsumeResetOffset(start), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{s.topic: {partition: start}}))
+	client := l.client(append(opts, kgo.ConsumeResetOffset(start), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{s.topic: {partition: start}}))...)
 	defer client.Close()
 	var next, run int64
 	for first = -1; next < end; {
