@@ -7,7 +7,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -224,15 +223,12 @@ func (l *load) replay(s *stream, partition int32, opts ...kgo.Opt) (first, missi
 	}
 }
 
-// replayInEachZone replays a partition through each gateway. Remote records are read and cached in the gateway's zone, so a tiering
-// instance's memory would otherwise depend on where the leaders happen to be, and rounds would not be comparable.
-func (l *load) replayInEachZone(s *stream, partition int32) {
-	for _, gateway := range l.bootstrap {
-		dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, network, gateway)
-		}
-		if _, missing := l.replay(s, partition, kgo.Dialer(dial)); missing > 0 {
-			l.t.Errorf("%s through %s: %d records are missing", s.topic, gateway, missing)
+// replayInEachZone replays a partition as a client of each zone. Remote records are read and cached in the gateway's zone, so a
+// tiering instance's memory would otherwise depend on where the leaders happen to be, and rounds would not be comparable.
+func (l *load) replayInEachZone(p *testkit.Playground, s *stream, partition int32) {
+	for _, zone := range []string{"a", "b", "c"} {
+		if _, missing := l.replay(s, partition, kgo.SeedBrokers(p.ZoneBootstrap(zone)...)); missing > 0 {
+			l.t.Errorf("%s in zone %s: %d records are missing", s.topic, zone, missing)
 		}
 	}
 }

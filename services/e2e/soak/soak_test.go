@@ -90,7 +90,7 @@ func TestSoak(t *testing.T) {
 		l.awaitPreferredLeaders()
 		l.churn(fmt.Sprint("churn-", i))
 		l.replay(compacted, int32(i)%compacted.partitions)
-		l.replayInEachZone(tiered, int32(i)%tiered.partitions)
+		l.replayInEachZone(p, tiered, int32(i)%tiered.partitions)
 		end := l.began.Add(time.Duration(i+1) * round)
 		time.Sleep(time.Until(end.Add(-round * 2 / 3)))
 		stall, window := slices.Max(append(slices.Concat(slices.Collect(maps.Values(l.takeLatencies()))...), 0)), max(time.Until(end), round/3)
