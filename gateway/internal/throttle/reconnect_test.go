@@ -22,12 +22,13 @@ import (
 // runManagers runs gateways with a real allocator. The client's limits on request time, fetches and cold reads are all perSecond.
 func runManagers(t *testing.T, n int, scope string, perSecond int) (managers []*Manager, client Identity) {
 	client = Identity{Tenant: "_t4k3x9q-", User: "_t4k3x9q-u"}
+	quota := func(key string, value float64) *metarecord.ClientQuotaRecord {
+		return &metarecord.ClientQuotaRecord{Entity: []metarecord.QuotaEntity{{Type: "user", Name: &client.User}}, Key: key, Value: value}
+	}
 	delta, err := metadata.Empty("cluster").Apply(1, 3,
 		tenantConfig("prefix", string(client.Tenant)), tenantConfig("cold.read.byte.rate", fmt.Sprint(perSecond)),
-		&metarecord.ClientQuotaRecord{
-			Entity: []metarecord.QuotaEntity{{Type: "user", Name: &client.User}}, Key: "request_percentage", Value: float64(perSecond) / RequestTime.unit(),
-		},
-		&metarecord.ClientQuotaRecord{Entity: []metarecord.QuotaEntity{{Type: "user", Name: &client.User}}, Key: "consumer_byte_rate", Value: float64(perSecond)})
+		quota("request_percentage", float64(perSecond)/RequestTime.unit()),
+		quota("consumer_byte_rate", float64(perSecond)), quota("producer_byte_rate", float64(perSecond)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -39,6 +40,7 @@ func runManagers(t *testing.T, n int, scope string, perSecond int) (managers []*
 			usage = append(usage, fairshare.Usage{
 				ID: u.Id, Total: u.Total, Recent: float64(u.Recent), Unpaid: float64(u.Unpaid), Active: u.Active, Saturated: u.Saturated,
 				Rate: float64(u.Rate), UnsaturatedRate: float64(u.UnsaturatedRate), TurnRate: float64(u.TurnRate), Owed: float64(u.Owed),
+				Next: float64(u.Next), NextDue: float64(u.NextDueSeconds),
 			})
 		}
 		mu.Lock()

@@ -1,6 +1,7 @@
 package throttle
 
 import (
+	"fmt"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -9,6 +10,8 @@ import (
 
 	"chancery.example/chancery.git/services/lib/lifecycle"
 )
+
+const roundTrip = 5 * time.Millisecond
 
 // Consumers that start together under a limit over all gateways wait longer than a fetch may, so most are refused at first. They
 // must then neither all read large batches at once, nor be refused for ever.
@@ -58,7 +61,6 @@ func TestConsumersWhoseFirstFetchIsRefused(t *testing.T) {
 
 // consume does what a connection does for a consumer that gets one batch with each fetch.
 func consume(t *testing.T, m *Manager, who Identity, batchBytes int64, used *atomic.Int64) {
-	const roundTrip = 5 * time.Millisecond
 	var a *Account
 	for lifecycle.Sleep(t.Context(), roundTrip) == nil {
 		turn := AtOnce
@@ -68,6 +70,53 @@ func consume(t *testing.T, m *Manager, who Identity, batchBytes int64, used *ato
 		if a.FetchBytes() > 0 && turn != Refused {
 			a.Charge(time.Now(), Fetched, batchBytes)
 			used.Add(batchBytes)
+		}
+		for muted := true; muted; {
+			muted = a.Pause(t.Context(), All)
+		}
+	}
+}
+
+// A refused request leaves the queue, so rivals whose batches are worth more than a producer may wait take some of its turns. They
+// must not take all.
+func TestRefusedProducerGetsItsTurn(t *testing.T) {
+	const perSecond, rivalSeconds = 100_000, 30
+	for _, c := range []struct{ gateways, rivals int }{{1, 1}, {1, 4}, {3, 4}} {
+		t.Run(fmt.Sprintf("%d gateways, %d rivals", c.gateways, c.rivals), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				managers, who := runManagers(t, c.gateways, "cluster", perSecond)
+				var rivals, late answers
+				for i := range c.rivals {
+					go produce(t, managers[i%c.gateways], who, Arrival{ProduceBytes: rivalSeconds * perSecond, Timeout: 30 * time.Second}, &rivals)
+				}
+				time.Sleep(5 * time.Second)
+				go produce(t, managers[c.gateways-1], who, Arrival{ProduceBytes: perSecond, Timeout: 10 * time.Second}, &late)
+				threeBatchesEach := 3 * time.Duration(c.rivals) * rivalSeconds * time.Second
+				time.Sleep(threeBatchesEach)
+				if refused, stored := late.refused.Load(), late.stored.Load(); refused == 0 || stored == 0 {
+					t.Errorf("got %d requests refused and %d stored in %s, want some of each", refused, stored, threeBatchesEach)
+				}
+			})
+		})
+	}
+}
+
+// answers counts what has become of Produce requests.
+type answers struct{ stored, refused atomic.Int64 }
+
+// produce does what a connection does for a producer that always has a request to send.
+func produce(t *testing.T, m *Manager, who Identity, r Arrival, got *answers) {
+	var a *Account
+	for lifecycle.Sleep(t.Context(), roundTrip) == nil {
+		turn := AtOnce
+		if a = m.Bind(a, who); a.TakesTurns(r) {
+			a, turn = a.AwaitTurn(t.Context(), r)
+		}
+		if turn == Refused {
+			got.refused.Add(1)
+		} else {
+			a.Charge(time.Now(), Produced, int64(r.ProduceBytes))
+			got.stored.Add(1)
 		}
 		for muted := true; muted; {
 			muted = a.Pause(t.Context(), All)
