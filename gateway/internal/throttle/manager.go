@@ -114,7 +114,7 @@ type Deps struct {
 
 // Manager holds the limiters of a gateway. It is safe for concurrent use.
 type Manager struct {
-	// pacedAdded wakes the reporter, which rests while there is no paced limiter.
+	// pacedAdded wakes the reporter, which rests while it has no reason to report.
 	pacedAdded chan struct{}
 
 	deps         Deps
@@ -158,7 +158,7 @@ func (m *Manager) Run(ctx context.Context) {
 	var reporting sync.WaitGroup
 	defer reporting.Wait()
 	reporting.Go(func() {
-		for m.awaitPaced(ctx) && lifecycle.Sleep(ctx, fairshare.ReportInterval) == nil {
+		for m.awaitReports(ctx) && lifecycle.Sleep(ctx, fairshare.ReportInterval) == nil {
 			m.report(ctx)
 		}
 	})
@@ -167,19 +167,21 @@ func (m *Manager) Run(ctx context.Context) {
 	}
 }
 
-// awaitPaced waits until there is a limit to report on, and returns false if ctx is done first.
-func (m *Manager) awaitPaced(ctx context.Context) bool {
-	m.mu.Lock()
-	some := len(m.paced) > 0
-	m.mu.Unlock()
-	if some {
-		return true
-	}
-	select {
-	case <-m.pacedAdded:
-		return true
-	case <-ctx.Done():
-		return false
+// awaitReports waits until there is a reason to report, and returns false if ctx is done first.
+func (m *Manager) awaitReports(ctx context.Context) bool {
+	for {
+		m.mu.Lock()
+		paced := len(m.paced) > 0
+		m.mu.Unlock()
+		if paced || m.expectsMoves() {
+			return true
+		}
+		select {
+		case <-m.pacedAdded:
+		case <-time.After(lifecycle.UntilTick(time.Now(), sampleInterval)): // The first tenant may have been created.
+		case <-ctx.Done():
+			return false
+		}
 	}
 }
 

@@ -12,11 +12,14 @@ import (
 // reportTimeout leaves the controller client enough time to notice a frozen controller.
 const reportTimeout = 2 * time.Second
 
-// report exchanges one message with the allocator. Under quota.scope=cluster or with tenants it does so without traffic too, to have the shares
-// at hand when clients move here.
+// expectsMoves reports whether clients with a cluster-wide limit may move here. The gateway then reports without traffic too, to have
+// their shares at hand.
+func (m *Manager) expectsMoves() bool { return m.clusterScope || m.deps.Image().Tenants() != nil }
+
+// report exchanges one message with the allocator.
 func (m *Manager) report(ctx context.Context) {
 	req := m.usage(m.deps.Now())
-	if !m.clusterScope && len(req.Usage) == 0 && m.deps.Image().Tenants() == nil {
+	if len(req.Usage) == 0 && !m.expectsMoves() {
 		return
 	}
 	call, cancel := context.WithTimeout(ctx, reportTimeout)
