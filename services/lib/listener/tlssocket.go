@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"crypto/tls"
 	"encoding/binary"
+	"errors"
 	"io"
 	"net"
 	"os"
@@ -44,6 +45,8 @@ type tlsSocket struct {
 	recordLeft int
 	// onlyArrived makes Read fail instead of turning to the socket.
 	onlyArrived bool
+	// failed is the error that readArrived has met. It ends all reading.
+	failed error
 }
 
 func newTLSSocket(conn net.Conn, buffers *tlsBuffers, login io.Reader) *tlsSocket {
@@ -54,6 +57,9 @@ func newTLSSocket(conn net.Conn, buffers *tlsBuffers, login io.Reader) *tlsSocke
 }
 
 func (s *tlsSocket) Read(p []byte) (int, error) {
+	if s.failed != nil {
+		return 0, s.failed
+	}
 	for len(s.unread) == 0 || s.recordLeft == 0 && len(s.unread) < recordHeaderBytes {
 		if s.onlyArrived {
 			return 0, os.ErrDeadlineExceeded // crypto/tls can go on after a timeout, also in the middle of a record.
@@ -108,13 +114,16 @@ func (s *tlsSocket) Reclaim() {
 }
 
 // readArrived decrypts what has been read from the socket already. crypto/tls returns one record at a time, and clients send each small
-// request in its own. An error is left to the next read, since crypto/tls repeats it.
+// request in its own. An error is kept for the next read: crypto/tls does not repeat that of an unexpected handshake message.
 func (s *tlsSocket) readArrived(conn *tls.Conn, p []byte) (total int) {
 	s.onlyArrived = true
 	defer func() { s.onlyArrived = false }()
 	for total < len(p) {
 		n, err := conn.Read(p[total:])
 		if total += n; err != nil {
+			if !errors.Is(err, os.ErrDeadlineExceeded) {
+				s.failed = err
+			}
 			break
 		}
 	}
