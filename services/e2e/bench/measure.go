@@ -49,8 +49,8 @@ func takeTurn(ctx context.Context, o options, c *cluster, w work, round int) ([]
 		return nil, err
 	}
 	f := rows[0].figures
-	fmt.Fprintf(os.Stderr, "measured %s in %s, round %d: %s MB/s, %s requests/s, %s cores\n", w.name, c.name, round+1,
-		digits(f[mbPerSecond]), digits(f[requestsPerSecond]), digits(f[cores]))
+	fmt.Fprintf(os.Stderr, "measured %s in %s, round %d: %s MiB/s, %s requests/s, %s cores\n", w.name, c.name, round+1,
+		digits(f[mibPerSecond]), digits(f[requestsPerSecond]), digits(f[cores]))
 	if w.bare == nil {
 		return rows, nil
 	}
@@ -82,7 +82,7 @@ func read(c *cluster, t *tally) reading {
 func (r reading) since(before reading) figures {
 	f, seconds, cpu := noFigures(), r.at.Sub(before.at).Seconds(), r.cpuSeconds-before.cpuSeconds
 	bytes, requests := float64(r.bytes-before.bytes), float64(r.requests-before.requests)
-	f[mbPerSecond], f[requestsPerSecond] = bytes/seconds/(1<<20), requests/seconds
+	f[mibPerSecond], f[requestsPerSecond] = bytes/seconds/(1<<20), requests/seconds
 	f[cores], f[rssMiB], f[privateMiB] = cpu/seconds, r.rssMiB, r.privateMiB
 	f[busyShare] = (cpu + r.clientCPUSeconds - before.clientCPUSeconds) / seconds / float64(runtime.NumCPU())
 	if requests > 0 {

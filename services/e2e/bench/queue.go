@@ -59,7 +59,7 @@ func queueWorks() []work {
 	return []work{
 		ten.work("queue of 10 consumers, a request to acknowledge each record", ackEach),
 		ten.work("queue of 10 consumers, each record acknowledged with the next fetch", ackWithFetch),
-		live.work("queue of 10 consumers, produce to delivery at 2 MB/s", ackWithFetch),
+		live.work("queue of 10 consumers, produce to delivery at 2 MiB/s", ackWithFetch),
 		wide.work("queue of 100 partitions, Fetch", plainFetch),
 		wide.work("queue of 100 partitions, ShareFetch", ackNever),
 		wide.work("queue of 100 partitions, ShareFetch with acknowledgements", ackWithFetch),

@@ -47,7 +47,7 @@ func headlineRatios() []ratio {
 	}
 	for _, s := range []string{tieredShape, tieredShape + releaseSuffix} {
 		beside, alone := cell{backfillBesideWork, s, producerStep}, cell{work: producerAloneWork, shape: s}
-		between("backfill, MB/s in "+s+": beside the producer / alone", mbPerSecond, cell{work: backfillBesideWork, shape: s}, cell{work: backfillAloneWork, shape: s})
+		between("backfill, MiB/s in "+s+": beside the producer / alone", mibPerSecond, cell{work: backfillBesideWork, shape: s}, cell{work: backfillAloneWork, shape: s})
 		between("producer, p99 in "+s+": beside the backfill / alone", p99, beside, alone)
 		all = append(all, ratio{"producer, p99 in " + s + ": ms more beside the backfill", p99, beside, alone, true})
 	}

@@ -12,7 +12,7 @@ import (
 type figure int
 
 const (
-	mbPerSecond figure = iota
+	mibPerSecond figure = iota
 	requestsPerSecond
 	// Latencies are in milliseconds.
 	p50

@@ -54,7 +54,7 @@ func (w work) runsOn(s shape) bool {
 const (
 	bulkWork      = "produce acks=all, 64 KiB batches"
 	smallWork     = "produce acks=all, one 100 B record a request"
-	fanOutWork    = "fan-out of 1 MB/s, groups: 100"
+	fanOutWork    = "fan-out of 1 MiB/s, groups: 100"
 	wideFetchWork = "queue of 100 partitions, Fetch"
 	wideShareWork = "queue of 100 partitions, ShareFetch with acknowledgements"
 )
@@ -75,7 +75,7 @@ func works() []work {
 		{name: "40 transactions a second over 10 partitions", run: ten.at(40, 2, false)},
 		{name: "40 transactions a second over 10 partitions, version 1", run: ten.at(40, 2, true)},
 		{name: "produce through a client, 1 KiB records", run: clientLoad{topic: "bench-client", recordBytes: 1 << 10}.produce},
-		{name: "end to end at 10 MB/s, 1 KiB records", run: clientLoad{topic: "bench-latency", bytesPerSecond: 10 << 20, recordBytes: 1 << 10}.endToEnd},
+		{name: "end to end at 10 MiB/s, 1 KiB records", run: clientLoad{topic: "bench-latency", bytesPerSecond: 10 << 20, recordBytes: 1 << 10}.endToEnd},
 	}, compressionWorks(bulk), fanOutWorks(), mixedWorks(bulk, small, ten), queueWorks(), durableWorks(bulk, small))
 }
 
@@ -102,7 +102,7 @@ func fanOutWorks() []work {
 	var all []work
 	for _, groups := range []int{1, 10, 100} {
 		l := clientLoad{topic: fmt.Sprintf("bench-groups-%d", groups), bytesPerSecond: 1 << 20, recordBytes: 16 << 10, groups: groups}
-		all = append(all, work{name: fmt.Sprintf("fan-out of 1 MB/s, groups: %d", groups), run: l.endToEnd, warmUp: joinTime})
+		all = append(all, work{name: fmt.Sprintf("fan-out of 1 MiB/s, groups: %d", groups), run: l.endToEnd, warmUp: joinTime})
 	}
 	return all
 }
@@ -111,10 +111,10 @@ func fanOutWorks() []work {
 func mixedWorks(bulk, small produceLoad, transactions transactionLoad) []work {
 	bulk.requestsPerSecond, small.requestsPerSecond = 100, 1000
 	kinds := []work{
-		{name: "bulk at 25 MB/s", run: bulk.run},
+		{name: "bulk at 25 MiB/s", run: bulk.run},
 		{name: "1,000 small requests/s", run: small.run},
 		{name: "transactions at 20/s", run: transactions.at(20, 1, false)},
-		{name: "a group at 1 MB/s", run: clientLoad{topic: "bench-mixed", bytesPerSecond: 1 << 20, recordBytes: 1 << 10, groups: 1}.endToEnd},
+		{name: "a group at 1 MiB/s", run: clientLoad{topic: "bench-mixed", bytesPerSecond: 1 << 20, recordBytes: 1 << 10, groups: 1}.endToEnd},
 	}
 	prepare := func(ctx context.Context, to target) error {
 		return errors.Join(bulk.prepare(ctx, to), small.prepare(ctx, to))
