@@ -120,6 +120,19 @@ func (a *Admin) findGroup(ctx context.Context, name string) (Group, error) {
 	return Group{}, noGroup(name)
 }
 
+// atCoordinator sends a change again if the group's coordinator was loading or had moved. The client does that by itself for
+// most requests, but not for OffsetDelete, AlterShareGroupOffsets and DeleteShareGroupOffsets. It does for DescribeGroups, so
+// that request finds the coordinator and waits for it, within the client's own limits.
+func atCoordinator[R any](ctx context.Context, a *Admin, group string, change func() (R, error)) (R, error) {
+	results, err := change()
+	if errors.Is(err, kerr.CoordinatorLoadInProgress) || errors.Is(err, kerr.CoordinatorNotAvailable) || errors.Is(err, kerr.NotCoordinator) {
+		if _, waitErr := a.kadm.DescribeGroups(ctx, group); waitErr == nil {
+			return change()
+		}
+	}
+	return results, err
+}
+
 func noGroup(name string) error {
 	return &Error{kerr.GroupIDNotFound, fmt.Sprintf("there is no group %q", name)}
 }

@@ -192,7 +192,9 @@ func (a *Admin) ApplyReset(ctx context.Context, plan ResetPlan) error {
 		return nil
 	}
 	if plan.Type == ShareGroup {
-		results, err := a.kadm.AlterShareGroupOffsets(ctx, plan.Group, offsets)
+		results, err := atCoordinator(ctx, a, plan.Group, func() (kadm.AlterShareGroupOffsetsResponses, error) {
+			return a.kadm.AlterShareGroupOffsets(ctx, plan.Group, offsets)
+		})
 		return a.groupError(ctx, plan.Group, cmp.Or(err, partitionErrors(results)))
 	}
 	results, err := a.kadm.CommitOffsets(ctx, plan.Group, offsets)
@@ -250,12 +252,12 @@ func (a *Admin) DeleteOffsets(ctx context.Context, group string, selections ...S
 		}
 	}
 	set := setOf(selected)
-	var results kadm.DeleteOffsetsResponses
-	if g.Type == ShareGroup {
-		results, err = a.deleteShareOffsets(ctx, group, set, committed)
-	} else {
-		results, err = a.kadm.DeleteOffsets(ctx, group, set)
-	}
+	results, err := atCoordinator(ctx, a, group, func() (kadm.DeleteOffsetsResponses, error) {
+		if g.Type == ShareGroup {
+			return a.deleteShareOffsets(ctx, group, set, committed)
+		}
+		return a.kadm.DeleteOffsets(ctx, group, set)
+	})
 	deleted := slices.DeleteFunc(selected, func(tp TopicPartition) bool { return err != nil || results[tp.Topic][tp.Partition] != nil })
 	return slices.Compact(sortByPartition(deleted)), a.groupError(ctx, group, cmp.Or(err, partitionErrors(results)))
 }
