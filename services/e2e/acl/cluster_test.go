@@ -114,10 +114,18 @@ func start(t *testing.T, users map[string][]entry) *cluster {
 			return errorsIn(c.ask(api.Broker, superUser, find)) == nil
 		})
 	}
+	c.awaitCoordinators()
 	wait.For(c.t, "the controller's registration", func() bool {
 		return len(c.ask(api.Controller, superUser, &kmsg.DescribeClusterRequest{Version: 1, EndpointType: 2}).(*kmsg.DescribeClusterResponse).Brokers) > 0
 	})
 	return c
+}
+
+// awaitCoordinators waits until all shards have loaded. FindCoordinator succeeds earlier, as soon as a shard has an owner.
+func (c *cluster) awaitCoordinators() {
+	for _, list := range []kmsg.Request{new(kmsg.ListGroupsRequest), new(kmsg.ListTransactionsRequest)} {
+		wait.For(c.t, "the coordinators to load", func() bool { return errorsIn(c.ask(api.Broker, superUser, list)) == nil })
+	}
 }
 
 func (c *cluster) client(user string, opts ...kgo.Opt) *kgo.Client {

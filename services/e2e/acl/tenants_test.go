@@ -283,6 +283,7 @@ func TestTenantLimitsAndDeletion(t *testing.T) {
 	c.Start()
 	clear(a.conns)
 	clear(c.conns)
+	c.awaitCoordinators()
 	a.must(superUser, create("third"), "POLICY_VIOLATION")
 	a.must(superUser, latest(kmsg.CreatePartitions).with(values{"Count": 3}).request(n), "POLICY_VIOLATION")
 	a.must(superUser, latest(kmsg.CreatePartitions).request(n))

@@ -89,8 +89,9 @@ func (l *queueLoad) prepare(ctx context.Context, to target) error {
 	var ends kadm.ListedOffsets
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Millisecond) {
 		_, groupErr := l.newGroup(ctx, adm, []int32{0})
+		_, loadErr := adm.ListGroups(ctx) // Later groups land on other shards, which may still be loading.
 		ends, err = adm.ListEndOffsets(ctx, l.topic)
-		if err = errors.Join(groupErr, err, ends.Error()); err == nil {
+		if err = errors.Join(groupErr, loadErr, err, ends.Error()); err == nil {
 			break
 		} else if ctx.Err() != nil || time.Now().After(deadline) {
 			return err

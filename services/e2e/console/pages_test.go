@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
@@ -140,10 +139,7 @@ func TestShareGroup(t *testing.T) {
 	t.Parallel()
 	c := start(t, properties{"share.coordinator.state.topic.num.partitions": "1"})
 	c.topic("t", 1, kgo.StringRecord("a"), kgo.StringRecord("b"))
-	var offsets kadm.Offsets
-	offsets.AddOffset("t", 0, 0, -1)
-	_, err := c.admin.AlterShareGroupOffsets(t.Context(), "queue", offsets)
-	check(t, err)
+	testkit.StartShareGroupAt(t, c.kafka, "queue", "t", 0)
 	v := visit(t, c.url, nil)
 	v.get("/groups").want(200, "queue Empty share")
 	v.get("/groups/queue").want(200, "t / 0 nobody 0 2", "Reset offsets")

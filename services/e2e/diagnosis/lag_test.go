@@ -34,11 +34,8 @@ func (c *cluster) lagAt(topic string, offset int64, want string) {
 
 // startQueueAt sets where the share group that is named after a topic starts in partition 0.
 func (c *cluster) startQueueAt(topic string, offset int64) {
-	req := kmsg.AlterShareGroupOffsetsRequest{GroupID: topic, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
-		{Topic: topic, Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: offset}}},
-	}}
-	_, err := req.RequestWith(c.t.Context(), c.client)
-	c.ok(err)
+	c.t.Helper()
+	testkit.StartShareGroupAt(c.t, c.client, topic, topic, offset)
 }
 
 func (c *cluster) produceTo(topic string, partition int32, records int) {

@@ -212,10 +212,7 @@ func TestGroupOffsetsFollow(t *testing.T) {
 	source.commitOffset("private", "orders", 2, "")
 	source.commitOffset("beyond", "orders", 1000, "")
 	source.commitOffset("moved", "orders", 1, "")
-	_, err := (&kmsg.AlterShareGroupOffsetsRequest{GroupID: "queue", Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{
-		Topic: "orders", Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: 3}},
-	}}}).RequestWith(limited(t), source.client)
-	must(t, err)
+	testkit.StartShareGroupAt(t, source.client, "queue", "orders", 3)
 	target.run("links create old --source %s --topics orders --groups 'billing|beyond|moved|queue'", source.address)
 	target.awaitCommitted("billing", "orders", 2)
 	if got := target.committed("billing", "orders"); got.Metadata != "checkpoint 7" || got.LeaderEpoch != -1 {
