@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -27,11 +28,14 @@ func TestQuotaCommandsOfTheManual(t *testing.T) {
 	adm := admin(t, []string{all.Bootstrap})
 	createTopics(ctx, t, adm, 1, 1, nil, "orders")
 	producer := newClient(t, []string{all.Bootstrap}, kgo.ClientID("importer"), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	produce := func(ctx context.Context, bytes int) error {
+		return producer.ProduceSync(ctx, &kgo.Record{Topic: "orders", Value: make([]byte, bytes)}).FirstErr()
+	}
 	produceAndRun := func(records int, heading, want string) {
 		command := testkit.ManualCommands(t, "docs/quotas.md", heading)[0]
 		wait.Within(ctx, t, command+" to print "+want, func() (bool, error) {
 			for range records {
-				if err := producer.ProduceSync(ctx, &kgo.Record{Topic: "orders", Value: make([]byte, 500_000)}).FirstErr(); err != nil {
+				if err := produce(ctx, 500_000); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -54,8 +58,21 @@ func TestQuotaCommandsOfTheManual(t *testing.T) {
 	if err != nil || results[0].Err != nil {
 		t.Fatalf("setting the quota: got %v and %+v, want no error", err, results)
 	}
-	// The cluster rate has been to the allocator and back.
-	produceAndRun(1, "Why am I throttled?", `client-id="importer" +producer_byte_rate +client-id=<default> +1048576 +[1-9]\d+ +[1-9]\d+ +\d+ +\d+ ms`)
+	// The cluster rate has been to the allocator and back. It is that of the last report alone, so the client must go on writing
+	// while the commands run.
+	writing, stop := context.WithCancel(ctx)
+	var writer sync.WaitGroup
+	defer writer.Wait()
+	defer stop()
+	writer.Go(func() {
+		for writing.Err() == nil {
+			if err := produce(writing, 50_000); err != nil && writing.Err() == nil {
+				t.Error(err)
+				return
+			}
+		}
+	})
+	produceAndRun(0, "Why am I throttled?", `client-id="importer" +producer_byte_rate +client-id=<default> +1048576 +[1-9]\d+ +[1-9]\d+ +\d+ +\d+ ms`)
 }
 
 // TestQuotasMakeNoDuplicates: kafka-go opens a connection for each partition, ignores throttle times, and sends a batch again when
