@@ -1,21 +1,25 @@
 package testkit
 
 import (
+	"errors"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
 
-// StartShareGroupAt sets a share group's start offset in partition 0 of a topic. Unlike a bare AlterShareGroupOffsets request, it
-// waits for a coordinator that is still loading.
+// StartShareGroupAt sets a share group's start offset in partition 0 of a topic.
 func StartShareGroupAt(t testing.TB, client *kgo.Client, group, topic string, offset int64) {
 	t.Helper()
-	plan := kafkaadmin.ResetPlan{Group: group, Type: kafkaadmin.ShareGroup, Changes: []kafkaadmin.OffsetChange{
-		{TopicPartition: kafkaadmin.TopicPartition{Topic: topic}, New: &offset},
-	}}
-	if err := kafkaadmin.New(client).ApplyReset(t.Context(), plan); err != nil {
-		t.Fatal(err)
+	adm := kadm.NewClient(client)
+	// The client waits for a loading coordinator when it describes a group, but not when it sets a share group's offsets.
+	if _, err := adm.DescribeGroups(t.Context(), group); err != nil {
+		t.Fatalf("wait for the coordinator of %s: %v", group, err)
+	}
+	var offsets kadm.Offsets
+	offsets.AddOffset(topic, 0, offset, -1)
+	results, err := adm.AlterShareGroupOffsets(t.Context(), group, offsets)
+	if err = errors.Join(err, results.Error()); err != nil {
+		t.Fatalf("start share group %s at offset %d of %s: %v", group, offset, topic, err)
 	}
 }
