@@ -95,8 +95,13 @@ func underImportedNames(files map[string]string) map[string]string {
 
 // protoText checks the nesting first: the compiler recurses without a limit, and a stack overflow ends the process.
 func protoText(name, text string) (protocompile.SearchResult, error) {
-	depth := 0
-	for _, token := range protoToken.FindAllString(text, -1) {
+	for rest, depth := text, 0; ; {
+		at := protoToken.FindStringIndex(rest) // One at a time, so that a refusal does not wait for the rest of the file.
+		if at == nil {
+			return protocompile.SearchResult{Source: strings.NewReader(text)}, nil
+		}
+		token := rest[at[0]:at[1]]
+		rest = rest[at[1]:]
 		switch token {
 		case "{", "<", "[":
 			if depth++; depth > maxNesting {
@@ -106,7 +111,6 @@ func protoText(name, text string) (protocompile.SearchResult, error) {
 			depth = max(0, depth-1)
 		}
 	}
-	return protocompile.SearchResult{Source: strings.NewReader(text)}, nil
 }
 
 func compile(ctx context.Context, find protocompile.ResolverFunc, names ...string) (linker.Files, error) {
