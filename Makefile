@@ -54,8 +54,11 @@ generated: $(TOOLS)/buf-$(BUF_VERSION) $(TOOLS)/protoc-gen-go $(TOOLS)/protoc-ge
 		cmp -s $$fresh/$$f $$f || { echo "$$f is not up to date, run make proto"; exit 1; }; \
 	done
 
-race: s3-server ## all but the end-to-end tests under the race detector, in random order
-	go test -race -shuffle=on -parallel $(PARALLEL) -timeout 30m $$(go list ./... | grep -v /services/e2e)
+# The simulator, the balancer and the checks of the manual run in one goroutine, and would only take minutes longer.
+# The detector need not wait at exit, because the tests check that no goroutine is left.
+NOT_RACED := /services/e2e|/services/testkit/sim$$|/controllerd/internal/balancer$$|/docs$$
+race: s3-server ## the tests under the race detector, in random order; not the end-to-end ones
+	GORACE=atexit_sleep_ms=0 go test -race -shuffle=on -parallel $(PARALLEL) -timeout 30m $$(go list ./... | grep -Ev '$(NOT_RACED)')
 
 race-faults: ## one round of each fault, on processes that are built with the race detector
 	@dir=$$(mktemp -d) && trap 'rm -rf $$dir' EXIT && go build -race -o $$dir/chancery ./services/cmd/chancery && \
