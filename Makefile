@@ -54,11 +54,17 @@ generated: $(TOOLS)/buf-$(BUF_VERSION) $(TOOLS)/protoc-gen-go $(TOOLS)/protoc-ge
 		cmp -s $$fresh/$$f $$f || { echo "$$f is not up to date, run make proto"; exit 1; }; \
 	done
 
-# The simulator, the balancer and the checks of the manual run in one goroutine, and would only take minutes longer.
-# The detector need not wait at exit, because the tests check that no goroutine is left.
-NOT_RACED := /services/e2e|/services/testkit/sim$$|/controllerd/internal/balancer$$|/docs$$
-race: s3-server ## the tests under the race detector, in random order; not the end-to-end ones
-	GORACE=atexit_sleep_ms=0 go test -race -shuffle=on -parallel $(PARALLEL) -timeout 30m $$(go list ./... | grep -Ev '$(NOT_RACED)')
+race: race-waiting race-computing ## all but the end-to-end tests under the race detector, in random order
+
+# These packages compute for minutes and depend on no real clock, so .ci/run gives them the CPU that other tests leave idle.
+COMPUTING := /(services/testkit/sim|controllerd/internal/balancer|docs)$$
+RACE      := go test -race -shuffle=on -parallel $(PARALLEL)
+.PHONY: race-waiting race-computing
+race-waiting: s3-server
+	$(RACE) -timeout 30m $$(go list ./... | grep -Ev '/services/e2e|$(COMPUTING)')
+
+race-computing:
+	$(RACE) -timeout 45m $$(go list ./... | grep -E '$(COMPUTING)')
 
 race-faults: ## one round of each fault, on processes that are built with the race detector
 	@dir=$$(mktemp -d) && trap 'rm -rf $$dir' EXIT && go build -race -o $$dir/chancery ./services/cmd/chancery && \
