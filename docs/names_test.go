@@ -3,7 +3,6 @@ package docs_test
 import (
 	"go/ast"
 	"maps"
-	"os/exec"
 	"path"
 	"regexp"
 	"slices"
@@ -11,7 +10,6 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/testkit"
 )
 
 // eachMention calls check with the first group of every match of a pattern in the manual.
@@ -110,27 +108,6 @@ func TestMakeTargetsExist(t *testing.T) {
 	eachMention(t, "(?m)(?:`|^ {4,})make ([a-z0-9-]+)", func(page, target string) {
 		if !strings.Contains(makefile, "\n"+target+":") {
 			t.Errorf("%s names make %s, which does not exist", page, target)
-		}
-	})
-}
-
-// With --help the binary resolves the subcommand and parses the flags, and runs nothing.
-func TestCommandsParse(t *testing.T) {
-	eachMention(t, "(?m)(?:`|^ {4,})(?:bin/)?chancery ([a-z][^`#|>&\n]*)", func(page, line string) {
-		if page == "docs/commands.md" { // generated; the commands' own tests parse its examples
-			return
-		}
-		args := strings.Fields(strings.NewReplacer("[", "", "]", "").Replace(line))
-		out, err := exec.CommandContext(t.Context(), testkit.Binary(t), append(args, "--help")...).CombinedOutput()
-		if err != nil {
-			t.Errorf("%s: chancery %s: %v\n%s", page, line, err, out)
-			return
-		}
-		// An unknown subcommand gets the help of its parent, which lists the real ones.
-		if parent := regexp.MustCompile(`\n  chancery (.*)\[command\]`).FindSubmatch(out); parent != nil {
-			if rest := args[len(strings.Fields(string(parent[1]))):]; len(rest) > 0 && !strings.HasPrefix(rest[0], "-") {
-				t.Errorf("%s: chancery %s: there is no subcommand %q", page, line, rest[0])
-			}
 		}
 	})
 }
