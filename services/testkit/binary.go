@@ -3,6 +3,7 @@ package testkit
 import (
 	"crypto/sha256"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -49,12 +50,15 @@ func moduleRoot() (string, error) {
 // later must come from the same sources. Go's build cache makes rebuilds cheap, and a final rename keeps a running test's
 // binary intact.
 func build() (string, error) {
-	if path := os.Getenv(BinaryEnv); path != "" {
-		return filepath.Abs(path)
-	}
 	root, err := moduleRoot()
 	if err != nil {
 		return "", err
+	}
+	if err := dependOnModule(root); err != nil {
+		return "", err
+	}
+	if path := os.Getenv(BinaryEnv); path != "" {
+		return filepath.Abs(path)
 	}
 	dir := filepath.Join(os.TempDir(), fmt.Sprintf("chancery-testkit-%d", os.Getuid()), fmt.Sprintf("%x", sha256.Sum256([]byte(root)))[:16])
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -68,4 +72,15 @@ func build() (string, error) {
 	}
 	path := filepath.Join(dir, "chancery")
 	return path, os.Rename(building, path)
+}
+
+// dependOnModule keeps a test of the binary from passing from Go's cache after a change. The cache knows nothing of a build in another
+// process, but it does compare the directories that a test has listed.
+func dependOnModule(root string) error {
+	return filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.IsDir() && path != root && (strings.HasPrefix(entry.Name(), ".") || path == filepath.Join(root, "data")) {
+			return fs.SkipDir
+		}
+		return err
+	})
 }
