@@ -51,6 +51,7 @@ func TestExternalStore(t *testing.T) {
 }
 
 func TestStoresThatLackAFeature(t *testing.T) {
+	t.Parallel()
 	server := s3.Start(t, false)
 	server.CreateBucket(t, "segments")
 	for _, dialect := range s3.Dialects() {
@@ -105,6 +106,7 @@ func TestRedirectsAreExplained(t *testing.T) {
 }
 
 func TestVersionedBucket(t *testing.T) {
+	t.Parallel()
 	for _, client := range []string{"s3", "minio"} {
 		for setting, want := range map[string]struct{ left, warnings int }{"false": {2, 1}, "true": {0, 0}} {
 			var versions atomic.Int64

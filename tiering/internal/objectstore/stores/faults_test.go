@@ -64,6 +64,7 @@ func applies(f s3.Fault, op string) bool {
 // Under every fault, what was copied is read back byte for byte: nothing wrong, nothing lost. Copies and reads are tried
 // again as their jobs do.
 func TestFaults(t *testing.T) {
+	t.Parallel()
 	server := s3.Start(t, false)
 	for _, client := range []string{"s3", "minio"} {
 		bucket := "faults-" + client
@@ -174,6 +175,7 @@ func persist(t *testing.T, do func() error) {
 
 // While a store is unavailable, requests fail at once; when it is back, they work again.
 func TestOutage(t *testing.T) {
+	t.Parallel()
 	server := s3.Start(t, false)
 	server.CreateBucket(t, "outage")
 	proxy := s3.NewProxy(t, server.Endpoint)
@@ -212,6 +214,7 @@ func TestOutage(t *testing.T) {
 
 // A bit that flips on the store's disk, and an object that is cut there, give errors and never other records.
 func TestDamageOnDisk(t *testing.T) {
+	t.Parallel()
 	server := s3.Start(t, false)
 	server.CreateBucket(t, "damage")
 	m := open(t, "s3", map[string]string{
@@ -270,6 +273,7 @@ func TestDamageOnDisk(t *testing.T) {
 // A copy in parts, or a deletion, that is cut off at any step leaves nothing that a deletion with the same metadata and the
 // end of stale uploads do not remove.
 func TestCrashAtEachStep(t *testing.T) {
+	t.Parallel()
 	server := s3.Start(t, false)
 	for _, client := range []string{"s3", "minio"} {
 		bucket := "crash-" + client
@@ -344,6 +348,7 @@ func TestCrashAtEachStep(t *testing.T) {
 // A bucket that is not there is no object that is not there: what is read is not taken for expired, nor what is deleted for
 // gone.
 func TestBucketAway(t *testing.T) {
+	t.Parallel()
 	server := s3.Start(t, false)
 	for _, client := range []string{"s3", "minio"} {
 		t.Run(client, func(t *testing.T) {
@@ -377,6 +382,7 @@ func TestBucketAway(t *testing.T) {
 
 // Credentials that have expired are read again from their file, without a restart.
 func TestRenewedCredentials(t *testing.T) {
+	t.Parallel()
 	server := s3.Start(t, false)
 	server.CreateBucket(t, "renewed")
 	for _, client := range []string{"s3", "minio"} {

@@ -36,6 +36,7 @@ func expectNoVerdict(t *testing.T, m objectstore.InventoryManager, s *objectstor
 }
 
 func TestAnswersOfAProxyAreNoVerdict(t *testing.T) {
+	t.Parallel()
 	store := s3.NewSimulated(t, s3.Latency{})
 	for name, fault := range map[string]s3.Fault{
 		"plain 404":  {Status: 404, Page: "404 page not found"},
@@ -89,6 +90,7 @@ func TestAnswersOfACredentialProviderAreNoVerdict(t *testing.T) {
 }
 
 func TestPassingRefusalsTurnNoFeatureOff(t *testing.T) {
+	t.Parallel()
 	store := s3.NewSimulated(t, s3.Latency{})
 	for name, refuses := range map[string]func(request int64) bool{
 		"two in a row":    func(n int64) bool { return n <= 2 },
@@ -122,6 +124,7 @@ func TestPassingRefusalsTurnNoFeatureOff(t *testing.T) {
 }
 
 func TestPassingRefusalKeepsBatchDeletion(t *testing.T) {
+	t.Parallel()
 	proxy := s3.NewProxy(t, s3.NewSimulated(t, s3.Latency{}).Endpoint)
 	var log strings.Builder
 	m := openLogging(t, "s3", bucketAt(proxy.Endpoint), &log).(objectstore.Inventory)

@@ -49,6 +49,7 @@ func openLogging(t *testing.T, name string, settings map[string]string, log io.W
 // Each store does what every store must do: with both clients, over HTTP and TLS, in one request and in parts, with and
 // without the newer headers.
 func TestContract(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name     string
 		tls      bool
@@ -82,6 +83,7 @@ func TestContract(t *testing.T) {
 
 // The store in memory, which benchmarks use, is one too.
 func TestSimulatedStore(t *testing.T) {
+	t.Parallel()
 	server := s3.NewSimulated(t, s3.Latency{})
 	settings := map[string]string{
 		"bucket": "bucket", "endpoint": server.Endpoint, "region": s3.Region, "access.key": "a", "secret.key": "b",
