@@ -62,54 +62,6 @@ func TestStoppedGateways(t *testing.T) {
 	l.finish(p.Bootstrap)
 }
 
-// TestKilledStorage kills one storage node of three after the other: nothing that was acknowledged is lost.
-func TestKilledStorage(t *testing.T) {
-	t.Parallel()
-	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{NoNodePorts: true, Properties: quickFencing})
-	l := startLoad(t, p, "killed-storage")
-	for round := range roundsOfFaults(t) {
-		name := fmt.Sprintf("storage-%d", round%3+1)
-		p.Kill(name)
-		l.awaitProgress("the kill of " + name)
-		p.Restart(name)
-		awaitInSync(t, l.adm, l.topic)
-	}
-	l.finish(p.Bootstrap)
-}
-
-// TestStoppedStorage stops storage nodes in order: leaders move before the node goes.
-func TestStoppedStorage(t *testing.T) {
-	t.Parallel()
-	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{NoNodePorts: true, Properties: quickFencing})
-	l := startLoad(t, p, "stopped-storage")
-	for round := range roundsOfFaults(t) {
-		name := fmt.Sprintf("storage-%d", round%3+1)
-		p.Stop(name)
-		l.awaitProgress("the stop of " + name)
-		p.Restart(name)
-		awaitInSync(t, l.adm, l.topic)
-	}
-	l.finish(p.Bootstrap)
-}
-
-// TestPausedStorage pauses a storage node until it has lost its leaderships, and then lets it go on as if it still had
-// them.
-func TestPausedStorage(t *testing.T) {
-	t.Parallel()
-	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Properties: quickFencing})
-	l := startLoad(t, p, "paused-storage")
-	for round := range roundsOfFaults(t) {
-		id := int32(round%3 + 1)
-		name := fmt.Sprintf("storage-%d", id)
-		p.Pause(name)
-		awaitNoLeader(t, l.adm, l.topic, id)
-		l.awaitProgress("the pause of " + name)
-		p.Resume(name)
-		awaitInSync(t, l.adm, l.topic)
-	}
-	l.finish(p.Bootstrap)
-}
-
 // TestLostDisks takes one of a storage node's two disks away: leaders on it move, the node goes on with the other, and everything is
 // there when the disk comes back. Meanwhile the replicas of another node move from disk to disk.
 func TestLostDisks(t *testing.T) {

@@ -2,6 +2,7 @@ package testkit
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"log/slog"
 	"os"
@@ -93,6 +94,25 @@ func showLogFiles(t testing.TB, dir string) {
 		}
 		for _, path := range paths {
 			t.Logf("log %s:\n%s", filepath.Base(filepath.Dir(path)), fileTail(path))
+		}
+	})
+}
+
+// keepLogFiles copies the log files under a directory to another when the test has failed.
+func keepLogFiles(t testing.TB, dir, to string) {
+	t.Cleanup(func() {
+		if !t.Failed() {
+			return
+		}
+		paths, err := filepath.Glob(filepath.Join(dir, "*", "*.log"))
+		err = errors.Join(err, os.RemoveAll(to), os.MkdirAll(to, 0o755))
+		for _, path := range paths {
+			data, readErr := os.ReadFile(path)
+			err = errors.Join(err, readErr, os.WriteFile(filepath.Join(to, filepath.Base(filepath.Dir(path))+".log"), data, 0o644))
+		}
+		t.Logf("the logs are in %s", to)
+		if err != nil {
+			t.Error(err)
 		}
 	})
 }

@@ -49,6 +49,8 @@ type PlaygroundOptions struct {
 	Secure bool
 	// Binary is the program that the services run; empty means the one under test.
 	Binary string
+	// KeepLogsIn is a directory that gets the processes' logs if the test fails. Without it their tails are printed.
+	KeepLogsIn string
 }
 
 // Process is the status of one process of a playground.
@@ -97,7 +99,11 @@ func StartPlayground(t testing.TB, o PlaygroundOptions) *Playground {
 	if err := p.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	showLogFiles(t, p.dir)
+	if o.KeepLogsIn == "" {
+		showLogFiles(t, p.dir)
+	} else {
+		keepLogFiles(t, p.dir, o.KeepLogsIn)
+	}
 	t.Cleanup(p.end)
 	if p.Bootstrap, err = readyLine(out); err != nil {
 		_ = p.cmd.Wait() // It fills stderr.
@@ -159,6 +165,14 @@ func (p *Playground) Dir() string { return p.dir }
 
 // Kill kills a process with SIGKILL.
 func (p *Playground) Kill(name string) { p.command(playground.Kill, name) }
+
+// KillIfRunning kills a process that may exit by itself at any moment.
+func (p *Playground) KillIfRunning(name string) {
+	p.t.Helper()
+	if err := playground.Command(p.t.Context(), p.dir, playground.Kill, name); err != nil && !p.HasFailed(name) {
+		p.t.Fatal(err)
+	}
+}
 
 // Stop sends SIGTERM to a process and waits for it to exit.
 func (p *Playground) Stop(name string) { p.command(playground.Stop, name) }

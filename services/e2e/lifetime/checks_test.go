@@ -1,0 +1,187 @@
+package lifetime
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/testkit"
+)
+
+// check heals the faults, does what the runbooks ask of an operator, and compares the clusters with the model.
+func (l *life) check() {
+	if l.primary.lacksANode() && slices.ContainsFunc(l.primary.Processes(), func(p testkit.Process) bool { return p.State == "killed" }) {
+		l.await(ruleReport, "diagnose to report the dead node", func() error { return l.primary.run("diagnose").want(exitFound) })
+	}
+	for _, s := range l.sites() {
+		s.heal()
+	}
+	l.checkLosses()
+	for _, s := range l.sites() {
+		s.awaitInSync()
+	}
+	if l.link != nil && l.link.switched {
+		l.reverse()
+	}
+	for _, t := range l.allTopics() {
+		l.writeAll(t, t.id, record{key: tickKey, outcome: committed})
+	}
+	l.checkSites()
+	for _, t := range l.allTopics() {
+		for _, kind := range slices.Sorted(maps.Keys(t.readers)) {
+			l.catchUp(t, t.readers[kind], t.id)
+		}
+		// Every node has caught up with the configs, since each has led.
+		t.allowRemovals()
+		t.policies = []policy{t.policy()}
+	}
+	for _, s := range l.sites() {
+		l.await(ruleLeftOver, "the disks of "+s.name+" to hold only their replicas", s.leftOverReplicas)
+		l.await(ruleReport, "fsck to find the store of "+s.name+" in order", func() error {
+			if s.fsck("--verify").code == 0 {
+				return nil
+			}
+			// A crash may leave an upload behind, for the daily sweep.
+			if l.faulted {
+				s.sweepNow()
+			}
+			return s.fsck("--verify").want(0)
+		})
+		l.await(ruleLeftOver, "the store of "+s.name+" to hold only what is needed", s.leftOverObjects)
+		l.await(ruleReport, "diagnose to find "+s.name+" healthy", s.diagnosedHealthy)
+	}
+	l.copyDestroyed = false
+}
+
+// checkLosses sees that each loss is reported. It then repairs what has another copy, and deletes the ruined topics.
+func (l *life) checkLosses() {
+	s := l.primary
+	for _, t := range l.allTopics() {
+		t.allowRemovals()
+		if t.lostObject != "" {
+			l.await(ruleReport, "fsck to report the lost object of "+t.name, func() error {
+				if r := s.fsck(); t.lacksObject() {
+					return r.want(exitFound)
+				}
+				return nil
+			})
+		} else if t.ruined {
+			l.await(ruleReport, "diagnose to report the lost replica of "+t.name, func() error {
+				return s.run("diagnose", "--topic", s.stored(t)).want(exitFound)
+			})
+		}
+		if t.ruined {
+			l.delete(t)
+			l.create(t.name, t.traits)
+		} else if t.lostObject != "" {
+			l.await(ruleLost, "the repair of the lost object of "+t.name, func() error { return s.sweepNow().want(0) })
+			t.lostObject = ""
+		}
+	}
+}
+
+// checkSites reads everything in both sites. They must agree on the values of a compacted topic, which the model leaves partly open.
+func (l *life) checkSites() {
+	primary := l.checkSite(l.primary, viewpoint{site: l.primary.name})
+	if l.link == nil {
+		return
+	}
+	l.awaitMirrors()
+	standby := l.checkSite(l.standby, viewpoint{site: l.standby.name, archive: l.link.has(archive)})
+	for _, t := range l.allTopics() {
+		for number, p := range t.partitions {
+			for _, s := range standby[p] {
+				p.find(s.id).mirrored = true
+			}
+			if got, want := p.values(standby[p]), p.values(primary[p]); !t.shrunk && !l.link.has(fromEnd) && !maps.Equal(got, want) {
+				l.fail(ruleKeyReturns, "the keys of %s-%d end with the records %v in the standby, and with %v in the primary", t.name, number, got, want)
+			}
+		}
+	}
+	l.await(ruleReport, "verify to find the mirrors equal", func() error { return l.standby.run("mirrors", "verify", "--link", l.primary.name).want(0) })
+}
+
+// checkSite reads each partition through every zone, with each replica as the leader. It returns the last read of each.
+func (l *life) checkSite(s *site, v viewpoint) map[*partition][]sighting {
+	last := map[*partition][]sighting{}
+	s.withoutBalancer(func() {
+		placed := s.metadata()
+		for turn := range 3 {
+			var leaders kadm.AlterPartitionAssignmentsReq
+			for _, t := range l.allTopics() {
+				for _, p := range placed[s.stored(t)].Partitions {
+					// The last turn restores the order.
+					leaders.Assign(s.stored(t), p.Partition, rotated(p.Replicas, turn+1))
+				}
+			}
+			if leaders == nil {
+				return
+			}
+			s.assign(leaders)
+			for _, t := range l.allTopics() {
+				for number, p := range t.partitions {
+					for _, zone := range zones {
+						last[p] = scan{s, zone, t, placed[s.stored(t)].TopicID, int32(number), kgo.ReadCommitted(), p.stableEnd()}.read()
+						t.allowRemovals()
+						if wrong := p.judge(last[p], v); wrong != nil {
+							l.fail(wrong.rule, "%s-%d in zone %s of %s, on the nodes %v: %s", t.name, number, zone, s.name, leaders[s.stored(t)][int32(number)], wrong.detail)
+						}
+					}
+				}
+			}
+		}
+	})
+	return last
+}
+
+// leftOverReplicas returns an error for a directory that belongs to no replica of its node.
+func (s *site) leftOverReplicas() error {
+	assigned := map[string]bool{}
+	for name, t := range s.metadata() {
+		for _, p := range t.Partitions {
+			for _, node := range p.Replicas {
+				assigned[fmt.Sprint(node, "/", name, "-", p.Partition)] = true
+			}
+		}
+	}
+	for _, node := range s.nodes() {
+		entries, err := os.ReadDir(s.disk(node))
+		if err != nil {
+			return err
+		}
+		for _, e := range entries {
+			if e.IsDir() && !assigned[fmt.Sprint(node, "/", e.Name())] {
+				return fmt.Errorf("%s has %s", nodeName(node), e.Name())
+			}
+		}
+	}
+	return nil
+}
+
+// aftermath are the findings that tell of the last minutes, and so rightly outlast a fault.
+var aftermath = []string{"link-recovered", "slow-replica", "produce-refused", "disk-recovering"}
+
+func (s *site) diagnosedHealthy() error {
+	r := s.run("diagnose", "-o", "json")
+	var diagnosis struct {
+		Findings []struct{ Severity, Check, Summary, Cause string }
+	}
+	if err := json.Unmarshal([]byte(r.out), &diagnosis); err != nil {
+		return r.want(0)
+	}
+	code := 0
+	for _, f := range diagnosis.Findings {
+		if f.Severity == "info" {
+			continue
+		}
+		if code = exitFound; !s.l.faulted || !slices.Contains(aftermath, f.Check) {
+			return fmt.Errorf("it finds %+v", f)
+		}
+	}
+	return r.want(code)
+}

@@ -1,0 +1,217 @@
+package lifetime
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"chancery.example/chancery.git/services/testkit/wait"
+)
+
+var (
+	firstSeed    = flag.Uint64("seed", 1, "the first seed")
+	seedCount    = flag.Uint64("seeds", 0, "how many seeds to play")
+	duration     = flag.Duration("for", 0, "start new seeds for this long")
+	atOnce       = flag.Int("at-once", 2, "how many lives to play at the same time")
+	noExclusions = flag.Bool("no-exclusions", false, "also draw the combinations with known faults")
+	stepsFile    = flag.String("steps", "", "play the steps in this file")
+	shortening   = flag.Bool("shorten", false, "with -steps: remove steps for as long as the same rule is broken")
+	failuresDir  = flag.String("failures", filepath.Join(os.TempDir(), "chancery-lifetime"), "where the steps and logs of failed lives go")
+)
+
+// patience is how long anything may take that needs no command.
+const patience = 60 * time.Second
+
+// TestLifetime plays seeds. Without flags it plays none: see make lifetime.
+func TestLifetime(t *testing.T) {
+	if *stepsFile != "" {
+		replay(t, *stepsFile)
+		return
+	}
+	if *seedCount == 0 && *duration == 0 {
+		t.Skip("run make lifetime")
+	}
+	excluded := exclusions()
+	if *noExclusions {
+		excluded = nil
+	}
+	var started atomic.Uint64
+	var players sync.WaitGroup
+	began := time.Now()
+	for range *atOnce {
+		players.Go(func() {
+			for n := started.Add(1); n <= *seedCount || time.Since(began) < *duration; n = started.Add(1) {
+				seed := *firstSeed + n - 1
+				play(t, fmt.Sprint("seed-", seed), draw(seed, excluded))
+			}
+		})
+	}
+	players.Wait()
+}
+
+func replay(t *testing.T, path string) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, err := parsePlan(string(text))
+	if err != nil {
+		t.Fatalf("%s: %v", path, err)
+	}
+	played, broken := play(t, "steps", p)
+	if !*shortening || broken == "" {
+		return
+	}
+	shortest := shorten(played, func(p plan) bool {
+		_, rule := play(t, "shorter", p)
+		return rule == broken
+	})
+	path = strings.TrimSuffix(path, ".txt") + "-short.txt"
+	t.Errorf("%s after these %d steps, which are in %s:\n%v", broken, len(shortest), path, shortest)
+	if err := os.WriteFile(path, []byte(shortest.String()), 0o644); err != nil {
+		t.Error(err)
+	}
+}
+
+// play plays a life as a subtest. If it fails, it returns the steps up to there and the broken rule.
+func play(t *testing.T, name string, p plan) (played plan, broken string) {
+	passed := t.Run(name, func(t *testing.T) {
+		dir := filepath.Join(*failuresDir, filepath.Base(t.Name()))
+		l := &life{t: t, logs: dir, topics: map[string]*topic{}}
+		t.Cleanup(func() {
+			if broken = l.broken; t.Failed() {
+				if played[len(played)-1][0] != "check" {
+					played = append(played, step{"check"})
+				}
+				path := filepath.Join(dir, "steps.txt")
+				err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(path, []byte(played.String()), 0o644))
+				t.Logf("the steps were:\n%vrepeat them with: make lifetime STEPS=%s, and add SHORTEN=1 to shorten them", played, path)
+				if err != nil {
+					t.Error(err)
+				}
+			}
+		})
+		for _, s := range p {
+			played = append(played, s)
+			l.step(s)
+		}
+	})
+	if !passed && broken == "" {
+		broken = ruleStuck
+	}
+	return played, broken
+}
+
+// life is a primary cluster, perhaps a standby, and the model of their topics.
+type life struct {
+	t *testing.T
+	// logs is where the processes' logs go if the life fails, and broken is the rule that it has broken.
+	logs, broken string
+	traits       []string
+	// random makes the records of a step. Each step has its own, so that leaving one out does not change the others.
+	random *rand.Rand
+
+	primary, standby *site
+	link             *link
+	topics           map[string]*topic
+	// ids numbers the records, topics and transactions.
+	ids int
+	// copyDestroyed is set from a fault that destroys one copy of something until the next check. A second one could take the last.
+	copyDestroyed bool
+	// faulted is set after the first fault.
+	faulted bool
+}
+
+func (l *life) step(s step) {
+	switch s[0] {
+	case "cluster":
+		l.traits = s[1:]
+		if l.primary = startSite(l, "east"); l.has(mirrored) {
+			l.standby = startSite(l, "west")
+		}
+	case "create":
+		l.create(s[1], s[2:])
+	case "link":
+		l.createLink(s[1:])
+	case "check":
+		l.check()
+	default:
+		a, _ := findAction(s[0])
+		n, _ := strconv.Atoi(s[2])
+		if t := l.topics[s[1]]; t != nil && !t.ruined {
+			l.random = rand.New(rand.NewPCG(uint64(n), 1))
+			l.faulted = l.faulted || a.class == fault
+			a.run(l, t, n)
+		}
+	}
+}
+
+func (l *life) has(trait string) bool { return slices.Contains(l.traits, trait) }
+
+func (l *life) nextID() int {
+	l.ids++
+	return l.ids
+}
+
+func (l *life) sites() []*site {
+	if l.standby == nil {
+		return []*site{l.primary}
+	}
+	return []*site{l.primary, l.standby}
+}
+
+// allTopics returns the topics in the order of their names.
+func (l *life) allTopics() (topics []*topic) {
+	for _, name := range slices.Sorted(maps.Keys(l.topics)) {
+		topics = append(topics, l.topics[name])
+	}
+	return topics
+}
+
+func (l *life) fail(rule, format string, args ...any) {
+	l.t.Helper()
+	l.broken = rule
+	l.t.Fatalf("%s: %s", rule, fmt.Sprintf(format, args...))
+}
+
+// must fails the life if something that a healthy cluster does has not worked.
+func (l *life) must(what string, err error) {
+	l.t.Helper()
+	var v *violation
+	if errors.As(err, &v) {
+		l.fail(v.rule, "%s: %s", what, v.detail)
+	} else if err != nil {
+		l.fail(ruleStuck, "%s: %v", what, err)
+	}
+}
+
+// context bounds one request or command.
+func (l *life) context() context.Context {
+	ctx, cancel := context.WithTimeout(l.t.Context(), patience)
+	l.t.Cleanup(cancel)
+	return ctx
+}
+
+// await waits until check returns nil. The rule is broken if that does not happen.
+func (l *life) await(rule, what string, check func() error) {
+	l.t.Helper()
+	l.broken = rule
+	wait.Within(l.context(), l.t, fmt.Sprintf("%s (%s)", what, rule), func() (bool, error) {
+		l.failIfAProcessExited()
+		err := check()
+		return err == nil, err
+	})
+	l.broken = ""
+}

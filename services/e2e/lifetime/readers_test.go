@@ -1,0 +1,190 @@
+package lifetime
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+func (p *partition) sight(got *kgo.Record) sighting {
+	s := sighting{id: -1, offset: got.Offset}
+	if len(got.Headers) == 1 {
+		s.id, _ = strconv.Atoi(string(got.Headers[0].Value))
+	}
+	if r := p.find(s.id); r != nil {
+		s.intact = string(got.Key) == r.key && bytes.Equal(got.Value, r.value())
+	}
+	return s
+}
+
+// scan reads one partition from its start through one zone's gateway. It sends its own fetches, because a consumer does not say
+// when it has reached the end of a log whose last records are gone.
+type scan struct {
+	site      *site
+	zone      string
+	topic     *topic
+	topicID   [16]byte
+	partition int32
+	isolation kgo.IsolationLevel
+	// atLeast is the offset that the log must reach.
+	atLeast int64
+}
+
+func (s scan) read() (read []sighting) {
+	l, position, began := s.site.l, int64(0), time.Now()
+	l.await(ruleStuck, fmt.Sprintf("%s-%d to be read to offset %d in zone %s of %s", s.topic.name, s.partition, s.atLeast, s.zone, s.site.name), func() error {
+		for {
+			// Whoever takes longer than delete.retention.ms may miss tombstones and markers, as in Kafka.
+			if compacts := slices.ContainsFunc(s.topic.policies, func(p policy) bool { return p.compact }); compacts && time.Since(began) > deleteRetention {
+				read, position, began = nil, 0, time.Now()
+			}
+			fetched, next, err := s.fetch(position)
+			if errors.Is(err, kerr.OffsetOutOfRange) {
+				if next, err = s.start(); err == nil && next > position {
+					read, position = nil, next
+					continue
+				}
+			}
+			if err != nil {
+				return fmt.Errorf("at offset %d: %w", position, err)
+			}
+			for _, r := range fetched.Records {
+				read = append(read, s.topic.partitions[s.partition].sight(r))
+			}
+			end := fetched.LastStableOffset
+			if s.isolation == kgo.ReadUncommitted() {
+				end = fetched.HighWatermark
+			}
+			if next >= max(end, s.atLeast) {
+				return nil
+			}
+			if next <= position {
+				return fmt.Errorf("it stands at offset %d; the last stable offset is %d, and the high watermark %d", position, fetched.LastStableOffset, fetched.HighWatermark)
+			}
+			position = next
+		}
+	})
+	return read
+}
+
+func (s scan) fetch(offset int64) (fetched kgo.FetchPartition, next int64, err error) {
+	p := kmsg.NewFetchRequestTopicPartition()
+	p.Partition, p.FetchOffset, p.PartitionMaxBytes = s.partition, offset, 1<<20
+	req := kmsg.NewPtrFetchRequest()
+	req.MaxWaitMillis, req.MinBytes, req.SessionEpoch = 200, 1, -1
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: s.topic.name, TopicID: s.topicID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+	if s.isolation == kgo.ReadCommitted() {
+		req.IsolationLevel = 1
+	}
+	resp, err := req.RequestWith(s.site.l.context(), s.site.gateways[s.zone].SeedBrokers()[0])
+	if err != nil {
+		return fetched, offset, err
+	}
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return fetched, offset, fmt.Errorf("got %d topics and the error code %d", len(resp.Topics), resp.ErrorCode)
+	}
+	options := kgo.ProcessFetchPartitionOpts{Offset: offset, IsolationLevel: s.isolation, Topic: s.topic.name, Partition: s.partition}
+	fetched, next = kgo.ProcessFetchPartition(options, &resp.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
+	return fetched, next, fetched.Err
+}
+
+func (s scan) start() (int64, error) {
+	listed, err := kadm.NewClient(s.site.gateways[s.zone]).ListStartOffsets(s.site.l.context(), s.topic.name)
+	start, _ := listed.Lookup(s.topic.name, s.partition)
+	return start.Offset, errors.Join(err, start.Err)
+}
+
+type readerKind string
+
+const (
+	classicGroup  readerKind = "classic"
+	consumerGroup readerKind = "consumer"
+	queue         readerKind = "queue"
+)
+
+// reader is a group that comes and goes. Each time it reads all that it is owed, and commits.
+type reader struct {
+	kind  readerKind
+	group string
+	seen  map[*record]bool
+	// finished has the records that it must not get again. A failover empties it.
+	finished map[*record]bool
+}
+
+func reading(kind readerKind) func(*life, *topic, int) {
+	return func(l *life, t *topic, n int) {
+		s := l.primary
+		if !s.serves(t) || t.tieredAt[s.name] && !s.readsStore() || t.lostObject != "" {
+			return
+		}
+		if t.readers[kind] == nil {
+			r := &reader{kind: kind, group: fmt.Sprint(kind, "-", t.id), seen: map[*record]bool{}, finished: map[*record]bool{}}
+			if t.readers[kind] = r; kind == queue {
+				s.mustRun("configs", "set", "group", s.prefix+r.group, "share.auto.offset.reset=earliest", "share.isolation.level=read_committed")
+			}
+		}
+		l.catchUp(t, t.readers[kind], n)
+	}
+}
+
+func (r *reader) options(t *topic) []kgo.Opt {
+	options := []kgo.Opt{kgo.ConsumeTopics(t.name), kgo.FetchMaxWait(100 * time.Millisecond)}
+	if r.kind == queue {
+		return append(options, kgo.ShareGroup(r.group))
+	}
+	if r.kind == consumerGroup {
+		options = append(options, kgo.Balancers(kgo.StickyBalancer()), kgo.ServerSideBalancer())
+	}
+	return append(options, kgo.ConsumerGroup(r.group), kgo.DisableAutoCommit(), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+}
+
+func (l *life) catchUp(t *topic, r *reader, n int) {
+	consumer := l.primary.application(n, r.options(t)...)
+	defer consumer.Close()
+	var got []*record
+	l.await(ruleSkipped, fmt.Sprintf("group %s to get its records of %s", r.group, t.name), func() error {
+		ctx, cancel := context.WithTimeout(l.t.Context(), 200*time.Millisecond)
+		defer cancel()
+		fetches := consumer.PollFetches(ctx)
+		for _, message := range fetches.Records() {
+			p := t.partitions[message.Partition]
+			known, wrong := p.identify(p.sight(message))
+			if wrong != nil {
+				l.fail(wrong.rule, "group %s in %s-%d: %s", r.group, t.name, message.Partition, wrong.detail)
+			}
+			if r.finished[known] && !known.mayRepeat {
+				l.fail(ruleSkipped, "group %s gets %v of %s-%d again after committing it", r.group, known, t.name, message.Partition)
+			}
+			if r.seen[known], got = true, append(got, known); r.kind == queue {
+				message.Ack(kgo.AckAccept)
+			}
+		}
+		t.allowRemovals()
+		for number, p := range t.partitions {
+			owed := p.owed(viewpoint{site: l.primary.name})
+			if i := slices.IndexFunc(owed, func(owed *record) bool { return !r.seen[owed] }); i >= 0 {
+				return errors.Join(fmt.Errorf("it lacks %v of partition %d", owed[i], number), fetches.Err())
+			}
+		}
+		return nil
+	})
+	if r.kind == queue {
+		// A queue may deliver a record again, if a leader changes before it is acknowledged.
+		l.must("acknowledge records", consumer.FlushAcks(l.context()))
+		return
+	}
+	l.must("commit offsets", consumer.CommitUncommittedOffsets(l.context()))
+	for _, known := range got {
+		r.finished[known] = true
+	}
+}

@@ -1,0 +1,104 @@
+package lifetime
+
+// class is a group of actions, of which a seed picks a few.
+type class int
+
+const (
+	// frame actions are part of every life.
+	frame class = iota
+	client
+	operation
+	fault
+)
+
+// action is one thing that can happen in a life. Its step names a topic and a number, which picks a replica, a zone or a variant.
+// An action does nothing if it does not fit the moment, so any selection of a life's steps is a life too.
+type action struct {
+	name  string
+	class class
+	// needs is the trait that a life must have for the action to be picked, and gives is one that the action may bring about.
+	needs, gives string
+	run          func(l *life, t *topic, n int)
+}
+
+// The traits of a life's clusters and topics.
+const (
+	spareNode = "spare-node"
+	quorum    = "quorum"
+	inTenant  = "tenant"
+	acksOne   = "acks-one"
+	// mirrored lives have a standby. Its link may begin at the end, be an archive, or leave the number of replicas to the cluster.
+	mirrored        = "mirrored"
+	fromEnd         = "from-end"
+	archive         = "archive"
+	defaultReplicas = "default-replicas"
+
+	compacted  = "compacted"
+	tiered     = "tiered"
+	remoteOnly = "remote-only"
+	relayed    = "relayed"
+	oneReplica = "one-replica"
+	expiring   = "expiring"
+	sizeBound  = "size-bound"
+)
+
+// actions is the table of everything that a life is made of. A new feature adds a row.
+func actions() []action {
+	return []action{
+		{name: "write", class: frame, run: (*life).write},
+		{name: "age", class: frame, run: (*life).age},
+
+		{name: "write-old", class: client, run: (*life).writeOld},
+		{name: "tombstones", class: client, run: (*life).writeTombstones},
+		{name: "commit", class: client, run: (*life).commit},
+		{name: "abort", class: client, run: (*life).abort},
+		{name: "long-transaction", class: client, run: (*life).longTransaction},
+		{name: "classic-group", class: client, run: reading(classicGroup)},
+		{name: "consumer-group", class: client, run: reading(consumerGroup)},
+		{name: "queue", class: client, run: reading(queue)},
+
+		{name: "switch-compaction", class: operation, gives: compacted, run: (*life).switchCompaction},
+		{name: "switch-retention", class: operation, gives: expiring, run: (*life).switchRetention},
+		{name: "switch-size-bound", class: operation, gives: sizeBound, run: (*life).switchSizeBound},
+		{name: "switch-tiering", class: operation, needs: tiered, run: (*life).switchTiering},
+		{name: "switch-harmless", class: operation, gives: relayed, run: (*life).switchHarmless},
+		{name: "trim", class: operation, run: (*life).trim},
+		{name: "add-partition", class: operation, run: (*life).addPartition},
+		{name: "recreate", class: operation, run: (*life).recreate},
+		{name: "elect", class: operation, run: (*life).elect},
+		{name: "reassign", class: operation, needs: spareNode, run: (*life).reassign},
+		{name: "drain", class: operation, needs: spareNode, run: (*life).drain},
+		{name: "replace-node", class: operation, run: (*life).replaceNode},
+		{name: "sweep", class: operation, needs: tiered, run: (*life).sweep},
+		{name: "drill", class: operation, needs: tiered, run: (*life).drill},
+		{name: "misuse-internal", class: operation, run: (*life).misuseInternal},
+		{name: "promote", class: operation, needs: mirrored, run: (*life).promote},
+		{name: "failover", class: operation, needs: mirrored, run: (*life).failover},
+
+		{name: "stop-node", class: fault, run: absence((*site).stopNode)},
+		{name: "kill-node", class: fault, run: absence((*site).killNode)},
+		{name: "pause-node", class: fault, run: absence((*site).pauseNode)},
+		{name: "fail-disk", class: fault, run: absence((*site).failDisk)},
+		{name: "lose-disk", class: fault, run: (*life).loseDisk},
+		{name: "damage-segment", class: fault, run: damaging(".log")},
+		{name: "damage-index", class: fault, run: damaging(".index", ".timeindex", ".txnindex")},
+		{name: "damage-snapshot", class: fault, run: damaging(".snapshot")},
+		{name: "damage-checkpoint", class: fault, run: damaging("leader-epoch-checkpoint", "partition.metadata", "-offset-checkpoint")},
+		{name: "crash-service", class: fault, run: (*life).crashService},
+		{name: "outage", class: fault, run: (*life).outage},
+		{name: "tiering-away", class: fault, needs: tiered, run: (*life).tieringAway},
+		{name: "store-away", class: fault, needs: tiered, run: (*life).storeAway},
+		{name: "lose-object", class: fault, needs: tiered, run: (*life).loseObject},
+		{name: "cut-link", class: fault, needs: mirrored, run: (*life).cutLink},
+	}
+}
+
+// exclusion is a combination of traits and actions with a known fault. No seed picks all of them.
+type exclusion struct {
+	fault string
+	of    []string
+}
+
+func exclusions() []exclusion {
+	return []exclusion{}
+}

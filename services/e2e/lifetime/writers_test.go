@@ -1,0 +1,196 @@
+package lifetime
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+const (
+	keys            = 40
+	recordsPerWrite = 12
+	// tickKey is written to let time pass, so that the other keys keep their values.
+	tickKey = "tick"
+	// agingTime is longer than every retention and timeout of a life.
+	agingTime = 5 * time.Second
+)
+
+func (r *record) value() []byte {
+	if r.tombstone {
+		return nil
+	}
+	return fmt.Appendf(nil, "%-100d", r.id)
+}
+
+// idHeader identifies tombstones too.
+const idHeader = "id"
+
+func (l *life) producer(n int, options ...kgo.Opt) *kgo.Client {
+	return l.primary.application(n, append(options, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.UnknownTopicRetries(-1),
+		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProduceRequestTimeout(10*time.Second), kgo.AllowIdempotentProduceCancellation())...)
+}
+
+// send writes copies of records to each partition, and adds them to the model. It may run beside a step that leaves the model alone.
+func (l *life) send(ctx context.Context, producer *kgo.Client, t *topic, templates ...record) error {
+	sent := map[*kgo.Record]*record{}
+	var batch []*kgo.Record
+	for number, p := range t.partitions {
+		for _, r := range templates {
+			if r.id = l.nextID(); r.timestamp.IsZero() {
+				r.timestamp = time.Now()
+			}
+			r.timestamp = r.timestamp.Truncate(time.Millisecond)
+			message := &kgo.Record{
+				Topic: t.name, Partition: int32(number), Key: []byte(r.key), Value: r.value(), Timestamp: r.timestamp,
+				Headers: []kgo.RecordHeader{{Key: idHeader, Value: []byte(strconv.Itoa(r.id))}},
+			}
+			sent[message], batch, p.records = &r, append(batch, message), append(p.records, &r)
+		}
+	}
+	for _, acknowledged := range producer.ProduceSync(ctx, batch...) {
+		if acknowledged.Err != nil {
+			return fmt.Errorf("write to %s-%d: %w", t.name, acknowledged.Record.Partition, acknowledged.Err)
+		}
+		sent[acknowledged.Record].offset = acknowledged.Record.Offset
+	}
+	return nil
+}
+
+// withKeys returns copies of a record with random keys.
+func (l *life) withKeys(r record) (records []record) {
+	for range recordsPerWrite {
+		r.key = fmt.Sprint("k", l.random.IntN(keys))
+		records = append(records, r)
+	}
+	return records
+}
+
+// writeAll writes with a new idempotent producer, if the topic has its nodes.
+func (l *life) writeAll(t *topic, n int, records ...record) {
+	if l.primary.serves(t) {
+		producer := l.producer(n)
+		defer producer.Close()
+		l.must("an idempotent producer", l.send(l.context(), producer, t, records...))
+	}
+}
+
+func (l *life) write(t *topic, n int) { l.writeAll(t, n, l.withKeys(record{outcome: committed})...) }
+
+func (l *life) writeOld(t *topic, n int) {
+	l.writeAll(t, n, l.withKeys(record{outcome: committed, timestamp: time.Now().Add(-30 * 24 * time.Hour)})...)
+}
+
+func (l *life) writeTombstones(t *topic, n int) {
+	l.writeAll(t, n, l.withKeys(record{outcome: committed, tombstone: true})...)
+}
+
+// age lets time pass. It writes a little to all topics, so that segments roll, and are compacted and copied.
+func (l *life) age(_ *topic, n int) {
+	topics := slices.DeleteFunc(l.allTopics(), func(t *topic) bool { return t.ruined || !l.primary.serves(t) })
+	producer := l.producer(n)
+	defer producer.Close()
+	tick := time.NewTicker(450 * time.Millisecond)
+	defer tick.Stop()
+	for began := time.Now(); time.Since(began) < agingTime; <-tick.C {
+		for _, t := range topics {
+			l.must("an idempotent producer", l.send(l.context(), producer, t, record{key: tickKey, outcome: committed}))
+		}
+	}
+}
+
+// whileWriting writes to a topic without a pause during an event. A planned event must not even lose what has acks=1.
+func (l *life) whileWriting(t *topic, n int, planned bool, event func()) {
+	if !l.primary.serves(t) {
+		event()
+		return
+	}
+	template, options := record{key: tickKey, outcome: committed}, []kgo.Opt(nil)
+	if planned && l.has(acksOne) {
+		template.mayRepeat, options = true, []kgo.Opt{kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck())}
+	}
+	producer := l.producer(n, options...)
+	defer producer.Close()
+	ctx, over, ended := l.context(), make(chan struct{}), make(chan error, 1)
+	l.must("a producer", l.send(ctx, producer, t, template))
+	go func() {
+		tick := time.NewTicker(3 * time.Millisecond)
+		defer tick.Stop()
+		for {
+			select {
+			case <-over:
+				ended <- nil
+				return
+			case <-tick.C:
+			}
+			if err := l.send(ctx, producer, t, template); err != nil {
+				ended <- err
+				return
+			}
+		}
+	}()
+	func() {
+		defer close(over)
+		event()
+	}()
+	l.must("a producer beside the step", <-ended)
+	// Once this is acknowledged, all replicas in sync have the records before it.
+	l.writeAll(t, n, record{key: tickKey, outcome: committed})
+}
+
+// transaction is open. A topic has at most one, so its records are those whose outcome is open.
+type transaction struct{ producer *kgo.Client }
+
+func (l *life) writeInTransaction(t *topic, n int) {
+	if t.transaction == nil {
+		producer := l.producer(n, kgo.TransactionalID(fmt.Sprint("transaction-", l.nextID())), kgo.TransactionTimeout(10*time.Minute))
+		l.must("begin a transaction", producer.BeginTransaction())
+		t.transaction = &transaction{producer}
+	}
+	l.must("a transaction", l.send(l.context(), t.transaction.producer, t, l.withKeys(record{outcome: open, transactional: true})...))
+}
+
+func (l *life) endTransaction(t *topic, o outcome) {
+	l.must("end a transaction", t.transaction.producer.EndTransaction(l.context(), o == committed))
+	t.transactionEnded(o)
+}
+
+func (t *topic) transactionEnded(o outcome) {
+	t.transaction.producer.Close()
+	t.transaction = nil
+	for _, p := range t.partitions {
+		for _, r := range p.records {
+			if r.outcome == open {
+				r.outcome = o
+			}
+		}
+	}
+}
+
+func (l *life) commit(t *topic, n int) { l.transact(t, n, committed) }
+
+func (l *life) abort(t *topic, n int) { l.transact(t, n, aborted) }
+
+// transact writes a transaction, or ends the long one that is open.
+func (l *life) transact(t *topic, n int, o outcome) {
+	if l.primary.serves(t) {
+		l.writeInTransaction(t, n)
+		l.endTransaction(t, o)
+	}
+}
+
+// longTransaction leaves a transaction open, or ends the one that is.
+func (l *life) longTransaction(t *topic, n int) {
+	switch {
+	case !l.primary.serves(t):
+	case t.transaction == nil:
+		l.writeInTransaction(t, n)
+	case n%3 == 0:
+		l.endTransaction(t, committed)
+	default:
+		l.endTransaction(t, aborted)
+	}
+}
