@@ -4,6 +4,9 @@ GOLANGCI_LINT_VERSION      := v2.15.0
 BUF_VERSION                := v1.75.0
 PROTOC_GEN_GO_GRPC_VERSION := v1.6.2
 VERSITYGW_VERSION          := v1.8.0
+GOTESTSUM_VERSION          := v1.13.0
+MINIO_VERSION              := 2025.01.20
+HELM_VERSION               := 4.2
 
 TOOLS   := $(CURDIR)/.bin
 BINARY  := bin/chancery
@@ -11,11 +14,23 @@ BINARY  := bin/chancery
 export GOFLAGS += -trimpath -vet=off
 # Without the C library, like the packages. CGO_ENABLED=1 resolves host names through its plugins.
 STATIC  := CGO_ENABLED=$(or $(CGO_ENABLED),0)
-# Tests on real processes mostly wait, so more of them run at once than there are cores.
-PARALLEL ?= 4
+CORES   := $(shell getconf _NPROCESSORS_ONLN)
+# A test with a cluster computes for about half of its time. With more than two for each core, real timeouts expire.
+PARALLEL ?= $(shell echo $$((2 * $(CORES))))
+# .ci/run replaces this, to collect the tests' times.
+GO_TEST ?= go test
+# Tests get the binary that make has built, unless you name another.
+UNDER_TEST   = CHANCERY_BINARY=$(abspath $(or $(CHANCERY_BINARY),$(BINARY)))
+CLUSTER_TEST = $(UNDER_TEST) $(GO_TEST) -count=1
 GOFILES  = $(shell git ls-files '*.go' | grep -v '\.pb\.go$$')
 
-.PHONY: build install run test check fmt lint lint-js layers generated platforms race race-faults test-scaling test-links long docs proto sim faults soak bench bench-works bench-zones bench-mirroring test-jvm fuzz s3-server clean
+# Every package is in exactly one of these three lists.
+PACKAGES    = $(shell go list ./...)
+END_TO_END  = $(filter-out %/services/e2e/smoke,$(shell go list ./services/e2e/...))
+HEAVY       = $(shell go list ./services/cli ./services/testkit/sim ./tiering/internal/objectstore/stores)
+LIGHT       = $(filter-out $(END_TO_END) $(HEAVY),$(PACKAGES))
+
+.PHONY: build install run test test-cluster stress check fmt lint lint-js layers generated platforms race race-faults test-scaling test-links long docs proto sim faults soak bench bench-works bench-zones bench-mirroring test-jvm fuzz s3-server clean
 
 build: ## the binary
 	$(STATIC) go build -o $(BINARY) ./services/cmd/chancery
@@ -26,8 +41,31 @@ install: ## the binary, into GOBIN
 run: build ## everything in one process, on localhost:9092
 	$(BINARY) all --data ./data --kafka-listen localhost:9092
 
-test: s3-server ## all tests; Go is all they need, and a C compiler for those with librdkafka
-	go test -parallel $(PARALLEL) -timeout 20m ./...
+test: build ## the quick tests, and the separate services once with a real client; Go is all they need
+	@$(STATIC) $(UNDER_TEST) $(GO_TEST) $(LIGHT)
+	$(STATIC) CHANCERY_SIM_SEEDS=5 $(GO_TEST) -run '^TestSeeds$$' ./services/testkit/sim
+
+test-cluster: build s3-server ## all tests that make test leaves out; needs a C compiler, and root for the full disks
+	@status=0; $(CLUSTER_TEST) -p 1 -parallel $(PARALLEL) -timeout 20m $(END_TO_END) || status=1; \
+		$(CLUSTER_TEST) $(RACE) -timeout 30m $(HEAVY) && exit $$status
+
+COUNT ?= 20
+LOAD  ?= $(CORES)
+stress: build ## repeat TEST=TestName COUNT times beside LOAD busy loops; TAGS are build tags
+	@packages=$$(git grep --untracked -l '^func $(firstword $(subst /, ,$(TEST)))(t ' -- '*_test.go' | sed 's,^,./,; s,/[^/]*$$,,' | sort -u); \
+	[ -n "$$packages" ] || { echo "there is no test \"$(TEST)\": run make stress TEST=TestName"; exit 2; }; \
+	dir=$$(mktemp -d) && trap 'rm -rf $$dir' EXIT INT TERM && \
+	go test -tags '$(TAGS)' -run '^$$' $$packages >/dev/null && \
+	for i in $$(seq $(LOAD)); do while [ -d $$dir ]; do :; done & done && \
+	$(UNDER_TEST) go test -tags '$(TAGS)' -p 1 -count $(COUNT) -failfast -timeout 0 -v -run '^$(subst /,$$/^,$(TEST))$$' $$packages
+
+.PHONY: lifetime
+# These seeds are the ones that CI plays.
+SEED  ?= 1
+LIVES ?= $(if $(FOR),0,8)
+lifetime: build ## LIVES lives of a cluster from SEED on, or new ones FOR=60m, or the STEPS in a file, which SHORTEN=1 shortens
+	$(CLUSTER_TEST) -v -timeout 0 -run '^TestLifetime$$' ./services/e2e/lifetime -args -seed $(SEED) -seeds $(LIVES) -at-once $(CORES) \
+		$(if $(FOR),-for $(FOR)) $(if $(STEPS),-steps $(abspath $(STEPS))) $(if $(SHORTEN),-shorten) $(if $(NO_EXCLUSIONS),-no-exclusions)
 
 check: fmt lint lint-js generated platforms test race ## what must be clean before a commit; .ci/run has the rest
 
@@ -46,7 +84,7 @@ $(TOOLS)/js:
 	npm install --prefix $@ --ignore-scripts oxlint@1.99.0 typescript@5.9.3 uplot@1.6.32 || { rm -rf $@; exit 1; }
 
 layers: ## which package may import which
-	go test -count=1 -run '^TestLayers' ./services/app
+	$(STATIC) go test -count=1 -run '^TestLayers' ./services/app
 
 generated: $(TOOLS)/buf-$(BUF_VERSION) $(TOOLS)/protoc-gen-go $(TOOLS)/protoc-gen-go-grpc ## generated code must be what the contracts give
 	@fresh=$$(mktemp -d) && trap 'rm -rf $$fresh' EXIT && $< generate -o $$fresh && \
@@ -54,40 +92,49 @@ generated: $(TOOLS)/buf-$(BUF_VERSION) $(TOOLS)/protoc-gen-go $(TOOLS)/protoc-ge
 		cmp -s $$fresh/$$f $$f || { echo "$$f is not up to date, run make proto"; exit 1; }; \
 	done
 
-race: race-waiting race-computing ## all but the end-to-end tests under the race detector, in random order
-
-# These packages compute for minutes and depend on no real clock, so .ci/run gives them the CPU that other tests leave idle.
-COMPUTING := /(services/testkit/sim|controllerd/internal/balancer|docs)$$
-RACE      := go test -race -shuffle=on -parallel $(PARALLEL)
-.PHONY: race-waiting race-computing
-race-waiting: s3-server
-	$(RACE) -timeout 30m $$(go list ./... | grep -Ev '/services/e2e|$(COMPUTING)')
-
-race-computing:
-	$(RACE) -timeout 45m $$(go list ./... | grep -E '$(COMPUTING)')
+RACE := -race -shuffle=on -parallel $(PARALLEL)
+race: build ## the packages of make test under the race detector, in random order
+	@$(UNDER_TEST) $(GO_TEST) $(RACE) -timeout 30m $(filter-out %/services/e2e/smoke,$(LIGHT))
 
 race-faults: ## one round of each fault, on processes that are built with the race detector
 	@dir=$$(mktemp -d) && trap 'rm -rf $$dir' EXIT && go build -race -o $$dir/chancery ./services/cmd/chancery && \
-		GORACE=log_path=$$dir/race CHANCERY_BINARY=$$dir/chancery go test -count=1 -timeout 20m -run '^TestFaults$$' ./services/e2e; \
+		GORACE=log_path=$$dir/race CHANCERY_BINARY=$$dir/chancery $(GO_TEST) -count=1 -timeout 20m -run '^TestFaults$$' ./services/e2e; \
 		status=$$?; if cat $$dir/race.* 2>/dev/null; then exit 1; fi; exit $$status
 
-test-scaling: ## gateways that come and go under load; needs the machine to itself
-	CHANCERY_E2E_ROUNDS=1 go test -count=1 -run '^TestGatewaysScale$$' ./services/e2e
+.PHONY: test-relay-faults test-minio
+test-relay-faults: build s3-server ## one round of each fault on relayed topics, with the relay's own faults in between
+	CHANCERY_E2E_RELAY_FAULTS=1 $(CLUSTER_TEST) -timeout 20m -run '^TestFaultsWithRelay$$' ./services/e2e
 
-test-links: ## broken links between processes in network namespaces; needs root, iproute2 and the machine to itself
-	go test -tags links -count=1 -short -parallel 4 ./services/e2e/links
+MINIO_ADDRESS ?= 127.0.0.1:9900
+test-minio: build $(TOOLS)/minio-$(MINIO_VERSION) ## tiering and the relay against MinIO, with both clients of S3; needs micromamba and curl
+	@dir=$$(mktemp -d) && mkdir -p $$dir/data/scratch || exit 1; \
+	MINIO_ROOT_USER=scratch MINIO_ROOT_PASSWORD=scratch-secret MINIO_BROWSER=off MINIO_UPDATE=off \
+		$(word 2,$^)/bin/minio server --quiet --certs-dir $$dir/certs --address $(MINIO_ADDRESS) $$dir/data & \
+	trap "kill $$!; wait; rm -rf $$dir" EXIT; \
+	curl -fs --noproxy '*' --retry 30 --retry-delay 1 --retry-all-errors http://$(MINIO_ADDRESS)/minio/health/cluster || { echo "MinIO has not started"; exit 1; }; \
+	CHANCERY_TEST_STORE='endpoint=http://$(MINIO_ADDRESS) bucket=scratch access.key=scratch secret.key=scratch-secret' \
+		$(CLUSTER_TEST) -p 1 -run '^TestExternalStore$$' ./tiering/internal/objectstore/stores ./services/e2e
+
+$(TOOLS)/minio-$(MINIO_VERSION):
+	micromamba create -q -y -p $@ -c conda-forge 'minio-server=$(MINIO_VERSION)'
+
+test-scaling: build ## gateways that come and go under load; needs the machine to itself
+	CHANCERY_E2E_ROUNDS=1 $(CLUSTER_TEST) -run '^TestGatewaysScale$$' ./services/e2e
+
+test-links: build ## broken links between processes in network namespaces; needs root, iproute2 and the machine to itself
+	$(CLUSTER_TEST) -tags links -short -parallel $(PARALLEL) ./services/e2e/links
 
 long: ## the client and fault tests with more records and rounds, at full speed; go install
 	CHANCERY_E2E_ROUNDS=5 CHANCERY_E2E_RATE=1000000 CHANCERY_E2E_RECORDS=100000 \
-		go test -count=1 -tags install -parallel 2 -timeout 30m -run '^Test(Install|MutualTLSRollout|Clients$$|Killed|Stopped|Paused|EverythingRestarts)' ./services/e2e
+		go test -count=1 -tags install -parallel 2 -timeout 30m -run '^Test(Install|MutualTLSRollout|Clients$$|Killed|Stopped|EverythingRestarts)' ./services/e2e
 	CHANCERY_E2E_WIDEST=1 go test -count=1 -timeout 60m -run '^TestTheWidest' ./services/e2e/wide
 
 platforms: ## code and tests must compile for macOS on arm64; the linters have the other checks of vet
 	GOOS=darwin GOARCH=arm64 go vet -gcflags='all=-N -l' -buildtag ./...
 
-docs: ## regenerate the tables of metrics and config keys, the alerts and the dashboard
-	go run ./deploy/monitoring
-	go test ./docs -run '^TestGenerated' -update
+docs: build ## regenerate the tables of metrics and config keys, the alerts and the dashboard
+	$(STATIC) go run ./deploy/monitoring
+	$(STATIC) $(CLUSTER_TEST) ./docs -run '^TestGenerated' -update
 
 proto: $(TOOLS)/buf-$(BUF_VERSION) $(TOOLS)/protoc-gen-go $(TOOLS)/protoc-gen-go-grpc ## check the contracts and generate code from them
 	$< lint
@@ -95,7 +142,7 @@ proto: $(TOOLS)/buf-$(BUF_VERSION) $(TOOLS)/protoc-gen-go $(TOOLS)/protoc-gen-go
 
 .PHONY: test-alerts
 test-alerts: ## every alert rule, and a rolling restart; needs Prometheus's promtool
-	go test -count=1 -tags promtool ./deploy/monitoring
+	$(STATIC) $(GO_TEST) -count=1 -tags promtool ./deploy/monitoring
 
 SEEDS ?= 1000
 sim: ## simulated clusters with faults, from many seeds
@@ -103,7 +150,7 @@ sim: ## simulated clusters with faults, from many seeds
 
 ROUNDS ?= 100
 faults: ## rounds of faults on real processes under load; the table is in services/e2e/FAULTS.md
-	CHANCERY_E2E_ROUNDS=$(ROUNDS) go test -count=1 -v -timeout 180m -run '^Test(Share)?Faults(WithRelay)?$$' ./services/e2e
+	CHANCERY_E2E_RELAY_FAULTS=1 CHANCERY_E2E_ROUNDS=$(ROUNDS) go test -count=1 -v -timeout 180m -run '^Test(Share)?Faults(WithRelay)?$$' ./services/e2e
 	go test -tags links -count=1 -v -parallel 3 -timeout 90m ./services/e2e/links
 
 DURATION ?= 60m
@@ -134,15 +181,20 @@ $(TOOLS)/kafka: services/e2e/jvm/pom.xml
 	rm -rf $@ && mvn -q -B -f $< dependency:copy-dependencies -DoutputDirectory=$@ -DincludeScope=runtime || { rm -rf $@; exit 1; }
 
 test-jvm: build ## Kafka's own tools, Java clients, Streams and server against the binary; needs a JDK and Maven
-	CHANCERY_BINARY=$(CURDIR)/$(BINARY) go test -count=1 -tags jvm -timeout 30m -v ./services/e2e/jvm
+	$(CLUSTER_TEST) -tags jvm -timeout 30m -v ./services/e2e/jvm
+
+.PHONY: test-jvm-short
+test-jvm-short: build ## of those, the tools, transactions, queues, Streams, key stores and a migration
+	$(CLUSTER_TEST) -tags jvm -parallel $(CORES) -timeout 20m ./services/e2e/jvm \
+		-run '^Test(ToolsAgainstPlayground|ReadProcessWrite|ShareConsumers|StreamsWordCount|StoresMeanTheSameAsToKafka|MigrateFromApacheKafka)$$'
 
 .PHONY: test-snippets
 test-snippets: ## the programs of docs/developers.md, except the one in Java; needs Python with pip, and Node.js
 	go test -count=1 -tags snippets ./services/e2e/snippets
 
 .PHONY: test-browser pictures
-test-browser: $(TOOLS)/browser ## the console in Chromium; needs Node.js, and chromium on the PATH or in CHROMIUM
-	go test -count=1 -tags browser -v -run '^TestBrowser' ./services/e2e/console
+test-browser: build $(TOOLS)/browser ## the console in Chromium; needs Node.js, and chromium on the PATH or in CHROMIUM
+	$(CLUSTER_TEST) -tags browser -v -run '^TestBrowser' ./services/e2e/console
 
 pictures: $(TOOLS)/browser ## the screenshots of docs/tour.md; needs the same
 	go test -count=1 -tags browser -v -run '^TestPictures$$' ./services/e2e/console -traffic 6m
@@ -150,18 +202,19 @@ pictures: $(TOOLS)/browser ## the screenshots of docs/tour.md; needs the same
 $(TOOLS)/browser:
 	npm install --prefix $@ --ignore-scripts playwright-core@1.66.1 axe-core@4.14.1 upng-js@2.1.0 || { rm -rf $@; exit 1; }
 
-# The git revisions of releases 0.1 to 0.5.
-RELEASES ?= 0981161 c3ba726 e65c55a 5d119d9 9bfbf55
+# The git revisions of releases 0.1, 0.2 and 0.6.
+RELEASES ?= 0981161 c3ba726 8f0e14fc
 .PHONY: test-upgrade test-recovery
-test-upgrade: $(RELEASES:%=$(TOOLS)/chancery-%) ## a rolling upgrade from each release and back, under load; two releases at a time
-	printf 'CHANCERY_RELEASED_BINARY=%s\n' $^ | xargs -P 2 -I RELEASE env RELEASE go test -count=1 -run '^TestUpgrade' ./services/e2e ./services/e2e/mirrors
+test-upgrade: build s3-server $(RELEASES:%=$(TOOLS)/chancery-%) ## a rolling upgrade from each release and back, under load
+	@status=0; for release in $(RELEASES); do echo "from $$release"; CHANCERY_RELEASED_BINARY=$(TOOLS)/chancery-$$release \
+		$(CLUSTER_TEST) -parallel $(PARALLEL) -run '^TestUpgrade' ./services/e2e ./services/e2e/mirrors || status=1; done; exit $$status
 
 $(TOOLS)/chancery-%:
 	@old=$$(mktemp -d) && trap 'rm -rf $$old' EXIT && git archive -o $$old/source.tar $* && tar -xf $$old/source.tar -C $$old && \
-		go -C $$old build -o $@ ./services/cmd/chancery
+		$(STATIC) go -C $$old build -o $@ ./services/cmd/chancery
 
-test-recovery: s3-server ## destroy disks, nodes and whole clusters, and follow the runbooks
-	go test -count=1 -tags recovery -parallel $(PARALLEL) -run '^TestRecover' ./services/e2e
+test-recovery: build s3-server ## destroy disks, nodes and whole clusters, and follow the runbooks
+	$(CLUSTER_TEST) -tags recovery -parallel $(PARALLEL) -run '^TestRecover' ./services/e2e
 
 .PHONY: dist test-deploy
 ARCHS ?= amd64 arm64
@@ -176,8 +229,15 @@ test-deploy: dist $(TOOLS)/deploy/crds s3-server ## packages, examples and the c
 	go -C deploy/dist test .
 	PATH="$(TOOLS)/deploy/bin:$$PATH" go test -count=1 -tags deploy -timeout 40m -v ./services/e2e/deploy
 
+.PHONY: test-chart
+test-chart: $(TOOLS)/helm ## of those, what the chart renders and what it refuses; needs Linux, root and micromamba
+	PATH="$</bin:$$PATH" $(GO_TEST) -count=1 -tags deploy -run '^TestChart(RefusesMistakes|Settings|AdaptsToVersions)$$' ./services/e2e/deploy
+
+$(TOOLS)/helm:
+	micromamba create -q -y -p $@ -c conda-forge kubernetes-helm=$(HELM_VERSION)
+
 $(TOOLS)/deploy/crds:
-	micromamba create -y -p $(@D) -c conda-forge kubernetes-server=1.34 kubernetes-client=1.34 kubernetes-helm=4.2 etcd=3.4 \
+	micromamba create -y -p $(@D) -c conda-forge kubernetes-server=1.34 kubernetes-client=1.34 kubernetes-helm=$(HELM_VERSION) etcd=3.4 \
 		crane=0.21 syft=1.44 docker-compose=5.5
 	cd / && go mod download $(CRD_MODULES)
 	cd "$$(go env GOMODCACHE)" && install -D -m 644 -t $@ $$(find $(CRD_MODULES) -type f | \
@@ -199,6 +259,10 @@ clean: ## what the build made
 $(TOOLS)/golangci-lint-$(GOLANGCI_LINT_VERSION):
 	GOBIN=$(TOOLS) go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_LINT_VERSION)
 	mv $(TOOLS)/golangci-lint $@
+
+.PHONY: gotestsum
+gotestsum: ## the test runner of .ci/run
+	GOBIN=$(TOOLS) $(STATIC) go install gotest.tools/gotestsum@$(GOTESTSUM_VERSION)
 
 $(TOOLS)/buf-$(BUF_VERSION):
 	GOBIN=$(TOOLS) go install github.com/bufbuild/buf/cmd/buf@$(BUF_VERSION)

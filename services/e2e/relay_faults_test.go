@@ -146,8 +146,8 @@ func TestRelayFaults(t *testing.T) {
 
 // TestFaultsWithRelay is TestFaults on relayed topics, with the relay's own faults in between, and the other client of S3.
 func TestFaultsWithRelay(t *testing.T) {
-	if os.Getenv("CHANCERY_E2E_ROUNDS") == "" {
-		t.Skip("run make faults, or set CHANCERY_E2E_ROUNDS")
+	if os.Getenv("CHANCERY_E2E_RELAY_FAULTS") == "" {
+		t.Skip("run make test-relay-faults")
 	}
 	t.Parallel()
 	properties := relayedByDefault()

@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -283,22 +284,27 @@ func TestUpgradeOfAControllerIsTakenBackWhileMirroring(t *testing.T) {
 	source.createTopic("t", 1)
 	c.run("links create old --source %s --topics t", source.address)
 	c.awaitState("t", mirror.Mirroring)
+	knowsMirrors := exec.CommandContext(t.Context(), released, "links", "list", "--help").Run() == nil
 	for key := range quick(nil) {
-		if strings.HasPrefix(key, "mirroring.") {
+		if strings.HasPrefix(key, "mirroring.") && !knowsMirrors {
 			c.playground.UnsetProperty(c.playground.Process("controller-1"), key)
 		}
 	}
 	c.run("playground roll controller-1 --data %s --binary %s", c.playground.Dir(), released)
-	wait.Until(t, "the instance's heartbeat to be refused", func() error {
+	wait.Until(t, "a controller without mirroring to refuse the instance's heartbeat", func() error {
 		if c.playground.HasFailed("controller-1") {
 			t.Fatal("the controller has crashed")
 		}
-		if len(filesWith(t, c.playground.Dir(), "no service of kind 7")) == 0 {
+		if !knowsMirrors && len(filesWith(t, c.playground.Dir(), "no service of kind 7")) == 0 {
 			return fs.ErrNotExist
 		}
 		return nil
 	})
 	c.createTopic("ordinary", 1)
+	if knowsMirrors {
+		source.write("t", 0, "under the released controller")
+		c.awaitCopy(source, "t")
+	}
 	c.run("playground roll controller-1 --data %s --binary %s", c.playground.Dir(), testkit.Binary(t))
 	source.write("t", 0, "a")
 	c.awaitCopy(source, "t")

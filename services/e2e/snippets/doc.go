@@ -1,5 +1,5 @@
 // Package snippets runs the programs of docs/developers.md as they stand on the page.
 //
-// The one in Go runs in make test. Those in Python and JavaScript install their clients, and are built with the tag snippets
+// The one in Go runs in make test-cluster. Those in Python and JavaScript install their clients, and are built with the tag snippets
 // (make test-snippets). The one in Java is run by the package jvm.
 package snippets
