@@ -3,7 +3,9 @@ package rules
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -92,7 +94,9 @@ func (m *Manager) createMirror(q *mirrorRequest, link *mirror.Link, c *mirror.Ch
 		State: mirror.Mirroring, SinceMs: m.now.UnixMilli(), Link: link.Name, SourceID: c.SourceID, Followed: followed,
 		BeganMs: m.now.UnixMilli(), Partitions: map[int32]mirror.Partition{},
 	}
-	topic := kmsg.CreateTopicsRequestTopic{Topic: c.Topic, NumPartitions: c.PartitionCount, ReplicationFactor: cmp.Or(link.ReplicationFactor, -1)}
+	replicas := cmp.Or(int(link.ReplicationFactor), m.mirrorReplicas(c, configs))
+	configs = m.withMinISR(c, replicas, configs)
+	topic := kmsg.CreateTopicsRequestTopic{Topic: c.Topic, NumPartitions: c.PartitionCount, ReplicationFactor: int16(replicas)}
 	for _, key := range slices.Sorted(maps.Keys(configs)) {
 		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: new(configs[key])})
 		if value, ok := link.Configs[key]; ok && value == configs[key] && followed[key] != "" {
@@ -108,6 +112,36 @@ func (m *Manager) createMirror(q *mirrorRequest, link *mirror.Link, c *mirror.Ch
 	q.ids[result.TopicID] = true
 	startPartitions(records, state, c)
 	return append(records, m.storeMirrorState(result.TopicID, state)...), nil
+}
+
+// mirrorReplicas returns as many of the source's replicas as the nodes and policies allow, and at least the default.
+func (m *Manager) mirrorReplicas(c *mirror.Change, configs map[string]string) int {
+	least := int(m.defaultReplicationFactor())
+	for n := min(c.SourceReplicas, math.MaxInt16); n > least; n-- {
+		fits := m.newPlacer(int16(n)).check(int16(n)) == nil
+		if fits && m.allowsMirror(c, n, m.withMinISR(c, n, configs)) {
+			return n
+		}
+	}
+	return least
+}
+
+// withMinISR adds the source's min.insync.replicas, unless the link sets one, the default is as high, or a policy is against it.
+func (m *Manager) withMinISR(c *mirror.Change, replicas int, configs map[string]string) map[string]string {
+	minISR := mirror.MinISR(c.SourceMinISR, c.SourceReplicas, replicas)
+	if _, set := configs[mirror.MinISRConfig]; set || minISR <= int(m.node().Int(mirror.MinISRConfig)) {
+		return configs
+	}
+	safer := map[string]string{mirror.MinISRConfig: strconv.Itoa(minISR)}
+	maps.Copy(safer, configs)
+	if !m.allowsMirror(c, replicas, safer) {
+		return configs
+	}
+	return safer
+}
+
+func (m *Manager) allowsMirror(c *mirror.Change, replicas int, configs map[string]string) bool {
+	return m.checkPolicies(c.Topic, nil, m.policyTopic(c.Topic, int(c.PartitionCount), replicas, configs)) == nil
 }
 
 // mirrorTopicID keeps the source's id if it can, so that running clients need no restart at the cutover.

@@ -450,3 +450,31 @@ func TestAMirroringInstanceIsAMember(t *testing.T) {
 		t.Error("a silent instance is not fenced")
 	}
 }
+
+func TestAMirrorKeepsItsSourcesReplicas(t *testing.T) {
+	for _, c := range []struct {
+		byDefault, policy string
+		ofLink            int16
+		replicas, minISR  int
+		want              string
+	}{
+		{"1", "", 0, 3, 2, "3 2"},
+		{"1", "", 0, 5, 3, "3 2"},
+		{"1", "2", 0, 3, 2, "2 "},
+		{"1", "", 1, 3, 2, "1 "},
+		{"2", "", 0, 1, 1, "2 "},
+		{"2", "", 0, 0, 0, "2 "}, // An older instance does not tell.
+	} {
+		w := linked(t, map[string]string{"default.replication.factor": c.byDefault}, func(l *mirror.Link) { l.ReplicationFactor = c.ofLink })
+		if rule := (topicpolicy.Rule{Subject: topicpolicy.Replicas, Max: c.policy}); c.policy != "" {
+			w.apply(Decision{Records: []metarecord.Record{ruleRecord("", rule.Subject, new(rule.Encode()))}})
+		}
+		change := following("t", 1)
+		change.SourceReplicas, change.SourceMinISR = c.replicas, c.minISR
+		w.mustMirror(change)
+		minISR := w.m.image.Config(metadata.ResourceTopic, "t")[mirror.MinISRConfig]
+		if got := fmt.Sprint(len(w.m.image.TopicByName("t").Partitions[0].Replicas), " ", minISR); got != c.want {
+			t.Errorf("%+v: got replicas and min.insync.replicas %q", c, got)
+		}
+	}
+}

@@ -29,6 +29,8 @@ type SourceTopic struct {
 	Code errcode.Code
 	// Epochs has each partition's leader epoch.
 	Epochs []int32
+	// Replicas is the fewest that a partition has, since one that is moving has more. MinISR is 0 until the configs are read.
+	Replicas, MinISR int
 }
 
 // Mirror is a local topic that is or was a link's mirror.
@@ -201,6 +203,15 @@ func Configs(effective map[string]string) (configs, invalid map[string]string) {
 	return configs, invalid
 }
 
+// Shortfall says that a mirror has fewer replicas than its source, unless the link asks for that. Otherwise it is empty.
+func (m Mirror) Shortfall(link *mirror.Link, t SourceTopic) string {
+	replicas := len(m.Local.Partitions[0].Replicas)
+	if link.ReplicationFactor != 0 || replicas >= t.Replicas {
+		return ""
+	}
+	return fmt.Sprintf("the source has %d and the mirror %d; 'chancery topics set-replicas' adds more", t.Replicas, replicas)
+}
+
 // Follow returns the change that creates a mirror or brings it up to date, and whether it is needed. The mirror is zero for a new
 // topic. Starts has the start of each partition that does not exist here.
 func Follow(
@@ -213,6 +224,8 @@ func Follow(
 		if c.SourceID = m.SourceID; c.SourceID == "" {
 			c.SourceID = t.ID
 		}
+	} else {
+		c.SourceReplicas, c.SourceMinISR = t.Replicas, t.MinISR
 	}
 	c.PartitionCount, c.Configs = int32(len(t.Epochs)), configs
 	for p, epoch := range t.Epochs {

@@ -94,7 +94,10 @@ func describeTopics(ctx context.Context, broker kmsg.Requestor, link *mirror.Lin
 		if topic.Code == errcode.None && len(t.Partitions) == 0 {
 			topic.Code = errcode.LeaderNotAvailable
 		}
-		for _, p := range t.Partitions {
+		for i, p := range t.Partitions {
+			if i == 0 || len(p.Replicas) < topic.Replicas {
+				topic.Replicas = len(p.Replicas)
+			}
 			if p.Partition >= 0 && int(p.Partition) < len(topic.Epochs) {
 				topic.Epochs[p.Partition] = p.LeaderEpoch
 			}
@@ -107,7 +110,7 @@ func describeTopics(ctx context.Context, broker kmsg.Requestor, link *mirror.Lin
 // configs returns the effective configs of topics, and why each of the others has none.
 func (r remote) configs(ctx context.Context, names []string) (configs map[string]map[string]string, failures map[string]error) {
 	configs, failures = map[string]map[string]string{}, map[string]error{}
-	wanted := append(slices.Clone(plan.FollowedConfigs), plan.OldTimestampLimit)
+	wanted := append(slices.Clone(plan.FollowedConfigs), plan.OldTimestampLimit, mirror.MinISRConfig)
 	var err error
 	for some := range slices.Chunk(names, itemsPerRequest) {
 		req := kmsg.NewPtrDescribeConfigsRequest()

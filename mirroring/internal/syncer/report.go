@@ -80,7 +80,7 @@ func (s *Syncer) previewLink(ctx context.Context, link mirror.Link) (rows []repo
 	ends, endErr := r.listOffsets(ctx, partitions, mirror.Latest, storage.ReadUncommitted)
 	own := plan.MirrorsOf(image, &link)
 	for _, name := range names {
-		row := report.SourceTopic{Topic: name, Partitions: int32(len(topics[name].Epochs))}
+		row := report.SourceTopic{Topic: name, Partitions: int32(len(topics[name].Epochs)), Replicas: topics[name].Replicas}
 		if own[name].Local == nil {
 			row.Skipped = plan.Obstacle(image, &link, topics[name])
 		}

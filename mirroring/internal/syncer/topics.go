@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"chancery.example/chancery.git/mirroring/internal/plan"
@@ -58,7 +59,7 @@ func (w *worker) followTopics(ctx context.Context, topics sourceTopics, withConf
 	if withConfigs {
 		described = slices.Concat(fresh, existing)
 	}
-	configs, skippedConfigs := w.readConfigs(ctx, described)
+	configs, minISRs, skippedConfigs := w.readConfigs(ctx, described)
 	var first, added []kafka.TopicPartition
 	for _, name := range fresh {
 		first = append(first, plan.PartitionsOf(name, 0, len(topics[name].Epochs))...)
@@ -87,7 +88,9 @@ func (w *worker) followTopics(ctx context.Context, topics sourceTopics, withConf
 			skipped[name] = skippedConfigs[name]
 			delete(skippedConfigs, name)
 		}
-		if change, needed := plan.Follow(image, w.link, m, topics[name], configs[name], starts); needed && skipped[name] == "" {
+		source := topics[name]
+		source.MinISR = minISRs[name]
+		if change, needed := plan.Follow(image, w.link, m, source, configs[name], starts); needed && skipped[name] == "" {
 			changes = append(changes, change)
 		}
 	}
@@ -101,6 +104,11 @@ func (w *worker) followTopics(ctx context.Context, topics sourceTopics, withConf
 	w.look()
 	if err == nil {
 		w.noteRejected(configs, skipped, skippedConfigs)
+	}
+	for name, m := range w.intact(topics) {
+		if why := m.Shortfall(w.link, topics[name]); why != "" {
+			skippedConfigs[name+" replicas"] = why
+		}
 	}
 	if withConfigs {
 		w.status.skip(report.SkippedConfig, skippedConfigs)
@@ -129,21 +137,22 @@ func (w *worker) intact(topics sourceTopics) plan.Mirrors {
 	})
 }
 
-// readConfigs returns the configs that follow, and why topics or single configs are left out.
-func (w *worker) readConfigs(ctx context.Context, names []string) (map[string]map[string]string, reasons) {
+// readConfigs returns the configs that follow, each topic's min.insync.replicas, and why topics or single configs are left out.
+func (w *worker) readConfigs(ctx context.Context, names []string) (map[string]map[string]string, map[string]int, reasons) {
 	configs, failures := w.remote.configs(ctx, names)
-	skipped := reasons{}
+	minISRs, skipped := map[string]int{}, reasons{}
 	for name, err := range failures {
 		skipped[name] = "its configs cannot be read: " + err.Error()
 	}
 	for name, effective := range configs {
+		minISRs[name], _ = strconv.Atoi(effective[mirror.MinISRConfig]) // A source that does not tell demands none.
 		var invalid map[string]string
 		configs[name], invalid = plan.Configs(effective)
 		for config, why := range invalid {
 			skipped[name+" "+config] = why
 		}
 	}
-	return configs, skipped
+	return configs, minISRs, skipped
 }
 
 // starts returns where new partitions begin. Those that begin at the end do so before the transactions that are open.

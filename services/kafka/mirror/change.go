@@ -80,6 +80,9 @@ type Change struct {
 	Hold           bool              `json:"hold,omitempty"`
 	Recreate       bool              `json:"recreate,omitempty"`
 	Partitions     []PartitionChange `json:"partitions,omitempty"`
+	// SourceReplicas and SourceMinISR count for a topic that Follow creates. They are 0 if the instance does not tell.
+	SourceReplicas int `json:"source_replicas,omitempty"`
+	SourceMinISR   int `json:"source_min_isr,omitempty"`
 }
 
 // PartitionChange is one partition's part of a Change. The action says which fields count.

@@ -46,7 +46,7 @@ func (l *Link) check() error {
 	case l.BytesPerSec < 0:
 		return fmt.Errorf("its rate is %d bytes a second; want 0 for no limit, or more", l.BytesPerSec)
 	case l.ReplicationFactor < 0:
-		return fmt.Errorf("its replication factor is %d; want 0 for the cluster's default, or more", l.ReplicationFactor)
+		return fmt.Errorf("its replication factor is %d; want 0 for the source's, or more", l.ReplicationFactor)
 	case size > MaxValueBytes:
 		return fmt.Errorf("it takes %d bytes; want at most %d, so use patterns in place of long lists", size, MaxValueBytes)
 	}

@@ -28,7 +28,7 @@ type Link struct {
 	Quotas Selection `json:"quotas,omitzero"`
 	// BytesPerSec limits the copying over all instances; 0 for no limit.
 	BytesPerSec int64 `json:"bytes_per_sec,omitempty"`
-	// ReplicationFactor is that of new mirror topics; 0 for this cluster's default.
+	// ReplicationFactor is that of new mirror topics; 0 for the source's as far as this cluster allows, and at least its default.
 	ReplicationFactor int16 `json:"replication_factor,omitempty"`
 	// Configs are set on new mirror topics as local overrides, such as remote.storage.enable.
 	Configs map[string]string `json:"configs,omitempty"`

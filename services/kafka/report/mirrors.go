@@ -78,6 +78,8 @@ const LinkPreview Kind[SourceTopic] = "link-preview"
 type SourceTopic struct {
 	Topic      string `json:"topic"`
 	Partitions int32  `json:"partitions"`
+	// Replicas is 0 in the report of a release before 0.7.
+	Replicas int `json:"replicas,omitempty"`
 	// Records is the sum of the differences between end and start offsets.
 	Records int64 `json:"records"`
 	// Skipped says why it would not be mirrored.
