@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/manifest"
 	"chancery.example/chancery.git/services/lib/config"
 )
@@ -49,7 +50,7 @@ func (e Env) apply() *cobra.Command {
 	var a applyFlags
 	return e.build(command{
 		use: "apply -f PATH", short: "Make topics, configs, ACLs, quotas, users and tenants match YAML files, after a preview", long: applyHelp,
-		examples: []string{"apply -f kafka/", "apply -f kafka/ --prune --execute", "apply -f kafka/ --check"}, unbounded: true, destructive: true,
+		examples: []string{"apply -f kafka/", "apply -f kafka/ --prune --execute", "apply -f kafka/ --check"}, unbounded: true, asksItself: true,
 		flags: func(f *pflag.FlagSet) {
 			f.StringArrayVarP(&a.paths, "file", "f", nil, "a file, a directory of .yaml and .yml files, or - for standard input; repeatable `PATH`")
 			f.BoolVar(&a.Prune, "prune", false, "also remove what the files manage and do not declare")
@@ -78,12 +79,24 @@ func (a *applyFlags) run(ctx context.Context, s *session, _ []string) error {
 		readSecret = s.readSecret
 	}
 	target := manifest.Target{Admin: s.admin, Timeout: s.timeout}
-	changes, err := target.Plan(ctx, m, a.Options)
+	changes, others, err := target.Plan(ctx, m, a.Options)
+	if err == nil {
+		err = a.heed(s, target.Guard(ctx, m, changes), others)
+	}
 	if err == nil {
 		err = target.Check(ctx, changes, readSecret)
 	}
 	if err != nil {
 		return errors.Join(err, errors.New("nothing was changed"))
+	}
+	s.showCost(ctx, func(ctx context.Context) (kafkaadmin.Cost, error) {
+		cost, err := target.Cost(ctx, changes)
+		return cost, onlyForCost(err)
+	})
+	if a.execute {
+		if err := s.confirm(ctx); err != nil {
+			return err
+		}
 	}
 	planned := withStatus(changes, manifest.Planned)
 	if a.execute && planned > 0 {
@@ -96,6 +109,23 @@ func (a *applyFlags) run(ctx context.Context, s *session, _ []string) error {
 		}
 	}
 	return errors.Join(err, a.report(s, changes, planned))
+}
+
+// heed shows what stands against a plan. With --check nothing is changed, and the exit code says only whether something differs.
+func (a *applyFlags) heed(s *session, v manifest.Verdict, othersACLs []string) error {
+	for _, warning := range v.Warnings {
+		s.warn(warning)
+	}
+	if a.Prune {
+		for _, name := range othersACLs {
+			s.say("Not pruned, because the files do not manage its resource: acl %s", name)
+		}
+	}
+	if a.check {
+		s.warn(v.Refusal)
+		return nil
+	}
+	return v.Refusal
 }
 
 func withStatus(changes []manifest.Change, status manifest.Status) (n int) {
@@ -156,6 +186,7 @@ func describeSetting(c manifest.Change, s manifest.Setting) string {
 
 // readManifests reads files, and those in and below directories. Hidden entries are skipped, since they hold git's and editors' copies.
 func (s *session) readManifests(ctx context.Context, paths []string) (files []manifest.File, err error) {
+	var skipped []manifest.File
 	left := int64(manifest.MaxBytes)
 	read := func(path string) error {
 		in, err := s.openInput(ctx, path)
@@ -191,7 +222,12 @@ func (s *session) readManifests(ctx context.Context, paths []string) (files []ma
 				return fmt.Errorf("%s: %w", root, err)
 			case hidden && entry.IsDir():
 				return fs.SkipDir
-			case hidden || entry.IsDir() || !slices.Contains([]string{".yaml", ".yml"}, strings.ToLower(filepath.Ext(name))):
+			case hidden:
+				return nil
+			case entry.IsDir() || !slices.Contains([]string{".yaml", ".yml"}, strings.ToLower(filepath.Ext(name))):
+				if why := mayHideFiles(filepath.Join(root, name), entry, paths); why != "" {
+					skipped = append(skipped, manifest.File{Name: filepath.Join(root, name), Skipped: why})
+				}
 				return nil
 			}
 			return read(filepath.Join(root, name))
@@ -204,7 +240,32 @@ func (s *session) readManifests(ctx context.Context, paths []string) (files []ma
 	if err == nil && !slices.ContainsFunc(files, func(f manifest.File) bool { return len(bytes.TrimSpace(f.Data)) > 0 }) {
 		err = fmt.Errorf("there is nothing to apply in %s: every file is empty", strings.Join(paths, ", "))
 	}
-	return files, err
+	return append(files, skipped...), err
+}
+
+// mayHideFiles says why an entry of a directory looks as if files are missing behind it. Roots are the paths that are read.
+func mayHideFiles(path string, entry fs.DirEntry, roots []string) string {
+	if entry.IsDir() {
+		if entries, err := os.ReadDir(path); err == nil && len(entries) == 0 {
+			return "the directory is empty, like a submodule that is not checked out; fill it, or remove it"
+		}
+		return ""
+	}
+	if entry.Type()&fs.ModeSymlink == 0 {
+		return ""
+	}
+	target, err := os.Stat(path)
+	if err != nil {
+		return "the symbolic link leads nowhere; repair it, or remove it"
+	}
+	isRead := slices.ContainsFunc(roots, func(root string) bool {
+		info, err := os.Stat(root)
+		return err == nil && os.SameFile(info, target)
+	})
+	if target.IsDir() && !isRead {
+		return "a symbolic link to a directory is not followed; name it with another -f, or remove it"
+	}
+	return ""
 }
 
 const maxSecretBytes = 1 << 20

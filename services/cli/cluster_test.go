@@ -88,6 +88,8 @@ func TestUserWithFewRights(t *testing.T) {
 	expect(t, shell, "chancery topics create t && chancery acls add --topic t --operation read,write --principal "+testkit.User, "WRITE")
 	expect(t, shell, "chancery produce t --create hello"+login, "t:0")
 
+	expect(t, shell, "chancery topics delete 't*'"+login, `"t" loses 1 record (an unknown size on disk); its groups are unknown`)
+
 	producer, err := kgo.NewClient(kgo.SeedBrokers(l.Open), kgo.TransactionalID("hidden"), kgo.TransactionTimeout(10*time.Minute))
 	check(t, err)
 	defer producer.Close()
@@ -134,6 +136,21 @@ func TestMoves(t *testing.T) {
 	shell := testkit.NewShell(t, p.Bootstrap[0])
 	shell.Env = append(shell.Env, "PLAYGROUND="+p.Dir())
 	shell.Replay("testdata/moves.txt")
+}
+
+func TestACopyKeepsItsReplicas(t *testing.T) {
+	t.Parallel()
+	defaults := map[string]string{"default.replication.factor": "1", "min.insync.replicas": "1"}
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 3, Gateways: 1, Controllers: 1, Coordinators: 1, Properties: defaults})
+	shell := testkit.NewShell(t, p.Bootstrap[0])
+	expect(t, shell, "chancery topics create a -r 3 -c min.insync.replicas=2", "created")
+	expect(t, shell, "chancery topics copy a b --create --execute", "Nothing to copy")
+	expect(t, shell, "chancery topics list b -o json", `"replication_factor": 3`)
+	expect(t, shell, "chancery configs get topic b min.insync.replicas -o json", `"value": "2"`)
+	small := testkit.StartAll(t, testkit.AllOptions{}).Bootstrap
+	expect(t, shell, "chancery topics copy a --create --to-bootstrap-server "+small, "gets 1 replica instead of the source's 3")
+	expect(t, shell, "chancery links create l --topics a --source "+p.Bootstrap[0]+" -b "+small, "1 mirror will have fewer replicas")
+	expect(t, shell, "until chancery links describe l -b "+small+" | grep 'a replicas'; do :; done", "the source has 3 and the mirror 1")
 }
 
 func TestScanResumesWithoutGapsOrRepeats(t *testing.T) {

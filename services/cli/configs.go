@@ -210,27 +210,34 @@ func (e Env) configsDelete() *cobra.Command {
 	})
 }
 
-func (e Env) alterConfigs(spec command, status string, parse func(string) (kafkaadmin.ConfigChange, bool)) *cobra.Command {
+func (e Env) alterConfigs(spec command, status string, parse changeParser) *cobra.Command {
 	var dryRun bool
 	spec.complete, spec.patterns, spec.destructive = completeConfigs, true, true // a shorter retention deletes records
 	spec.flags = func(f *pflag.FlagSet) { f.BoolVar(&dryRun, "dry-run", false, "only let the cluster check the change") }
+	spec.cost = func(ctx context.Context, s *session, args []string) (kafkaadmin.Cost, error) {
+		r, changes, err := s.parseChanges(args, parse)
+		if err != nil {
+			return kafkaadmin.Cost{}, err
+		}
+		f, err := s.findResources(ctx, r)
+		if err != nil {
+			return kafkaadmin.Cost{}, err
+		}
+		var alterations []kafkaadmin.Alteration
+		for _, r.Name = range f.names {
+			for _, c := range changes {
+				alterations = append(alterations, kafkaadmin.Alteration{Resource: r, ConfigChange: c})
+			}
+		}
+		losses, err := s.admin.ConfigLosses(ctx, nil, alterations)
+		return s.admin.Cost(ctx, losses...), onlyForCost(err)
+	}
 	spec.run = func(ctx context.Context, s *session, args []string) error {
-		r, rest, err := parseResource(args)
+		r, changes, err := s.parseChanges(args, parse)
 		if err != nil {
 			return err
 		}
-		if len(rest) == 0 {
-			return usagef("no configs after %s %q: want %s", r.Kind, r.Name, s.cmd.UseLine())
-		}
-		var changes []kafkaadmin.ConfigChange
-		var keys []string
-		for _, arg := range rest {
-			c, ok := parse(arg)
-			if !ok || c.Name == "" {
-				return usagef("unexpected argument %q: want %s", arg, s.cmd.UseLine())
-			}
-			changes, keys = append(changes, c), append(keys, c.Name)
-		}
+		keys := mapped(changes, func(c kafkaadmin.ConfigChange) string { return c.Name })
 		f, err := s.findResources(ctx, r)
 		if err != nil {
 			return err
@@ -249,6 +256,27 @@ func (e Env) alterConfigs(spec command, status string, parse func(string) (kafka
 		return s.done("CONFIG", unlessDryRun(dryRun, status), nil, keys...)
 	}
 	return e.build(spec)
+}
+
+// changeParser reads one argument, and reports whether it has the right form.
+type changeParser func(arg string) (kafkaadmin.ConfigChange, bool)
+
+func (s *session) parseChanges(args []string, parse changeParser) (r kafkaadmin.Resource, changes []kafkaadmin.ConfigChange, err error) {
+	r, rest, err := parseResource(args)
+	if err != nil {
+		return r, nil, err
+	}
+	if len(rest) == 0 {
+		return r, nil, usagef("no configs after %s %q: want %s", r.Kind, r.Name, s.cmd.UseLine())
+	}
+	for _, arg := range rest {
+		c, ok := parse(arg)
+		if !ok || c.Name == "" {
+			return r, nil, usagef("unexpected argument %q: want %s", arg, s.cmd.UseLine())
+		}
+		changes = append(changes, c)
+	}
+	return r, changes, nil
 }
 
 // misspelled looks for typos, because brokers accept any key for a node, and the deletion of any key.

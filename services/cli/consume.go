@@ -56,7 +56,7 @@ func (e Env) consume() *cobra.Command {
 			"consume orders -o json > saved.jsonl", "consume 'orders.*' --grep 7f3a", "consume jobs --queue workers -n 1 --ack release",
 		},
 		formats:   []string{formatTable, formatWide, formatJSON, formatYAML, formatName, formatValue, formatRaw},
-		unbounded: true, complete: topicNames,
+		unbounded: true, asksItself: true, complete: topicNames,
 		flags: func(f *pflag.FlagSet) {
 			positionFlag(f, &q.From, "from", "the `POSITION` of the first record (default start)")
 			positionFlag(f, &q.To, "to", "stop before this `POSITION` (default end)")
@@ -223,6 +223,9 @@ func (s *session) scan(ctx context.Context, q browse.Query, out *recordWriter) (
 
 // asMember checks the topics, and runs a member of a group on them.
 func (s *session) asMember(ctx context.Context, selections []kafkaadmin.Selection, run func(topics []string) error) error {
+	if err := s.confirmRisk(ctx); err != nil { // A member moves its group's offsets.
+		return err
+	}
 	if slices.ContainsFunc(selections, func(s kafkaadmin.Selection) bool { return len(s.Partitions) > 0 }) {
 		return usagef("with --group or --queue, the group chooses the partitions")
 	}

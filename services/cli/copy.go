@@ -75,7 +75,7 @@ func (e Env) topicsCopy() *cobra.Command {
 			"topics copy orders orders-v2 --execute", "topics copy orders --to-context staging --create --from -1h --filter 'record.value.amount > 100'",
 			"topics copy dlq.jobs --dead-letters --execute",
 		},
-		unbounded: true, complete: topicNames,
+		unbounded: true, asksItself: true, complete: topicNames,
 		flags: func(f *pflag.FlagSet) {
 			f.StringVar(&c.from, "from", "", "the `POSITION` of the first record (default start)")
 			positionFlag(f, &c.request.Query.To, "to", "stop before this `POSITION` (default end)")
@@ -86,7 +86,7 @@ func (e Env) topicsCopy() *cobra.Command {
 			f.StringVar(&c.toContext, "to-context", "", "write to the cluster of the context `NAME`")
 			f.StringVar(&c.to.BootstrapServers, "to-bootstrap-server", "", "write to the cluster at `HOST:PORT,...`")
 			f.StringVar(&c.to.CommandConfig, "to-command-config", "", "the client properties `FILE` for that cluster")
-			f.BoolVar(&c.request.Create, "create", false, "create a missing target with the source's partitions, cleanup and retention")
+			f.BoolVar(&c.request.Create, "create", false, "create a missing target with the source's partitions, replicas, cleanup and retention")
 			c.add(f)
 			f.BoolVar(&c.request.Again, "again", false, "copy from the beginning, even what an earlier run has copied")
 			executeFlag(f, &c.execute)
@@ -148,7 +148,7 @@ func (c *copyFlags) run(ctx context.Context, s *session, args []string) error {
 	defer cancel()
 	target := s
 	if c.otherCluster(s) {
-		target = &session{Env: s.Env, cmd: s.cmd, flags: c.to, contextName: c.toContext, timeout: s.timeout}
+		target = &session{Env: s.Env, cmd: s.cmd, flags: c.to, contextName: c.toContext, confirmed: s.confirmed, timeout: s.timeout}
 		// The environment names the source, and must not stand in for a target that lacks an address.
 		target.Getenv = func(name string) string {
 			return map[bool]string{true: s.Getenv(name)}[name != "CHANCERY_BOOTSTRAP_SERVER"]
@@ -157,6 +157,11 @@ func (c *copyFlags) run(ctx context.Context, s *session, args []string) error {
 			return fmt.Errorf("the target cluster: %w", err)
 		}
 		defer target.client.Close()
+	}
+	if c.execute {
+		if err := target.confirm(ctx); err != nil {
+			return err
+		}
 	}
 	c.request.Source, c.request.Target = s.client, target.client
 	plan, copied, err := c.planAndCopy(ctx, s)
@@ -239,6 +244,9 @@ func warnAboutCopy(s *session, plan *replay.Plan) {
 	if plan.Resumed && len(plan.Targets) > 0 {
 		s.note("This continues an earlier run, whose progress is in the group %s.", plan.ID)
 	}
+	if plan.Creates {
+		warnAboutReplicas(s, *plan.SourceReplication, *plan.TargetReplication)
+	}
 	if plan.UnknownHash {
 		s.say("warning: the source's keys were placed by an unknown rule, so its producers may put them elsewhere in the target")
 	}
@@ -255,5 +263,18 @@ func warnAboutCopy(s *session, plan *replay.Plan) {
 		if t.Unchecked {
 			s.say("warning: without the right to describe the configs of %q, its retention and limits are not checked", t.Topic)
 		}
+	}
+}
+
+func warnAboutReplicas(s *session, source, target replay.Replication) {
+	switch {
+	case target.Replicas == 0:
+		s.say("warning: the source has %s, and how many the new topic gets is unknown", count(source.Replicas, "replica"))
+	case target.Replicas < source.Replicas:
+		const text = "warning: the new topic gets %s instead of the source's %d, because its cluster allows no more"
+		s.say(text, count(target.Replicas, "replica"), source.Replicas)
+	}
+	if source.MinISR > max(1, target.MinISR) {
+		s.say("warning: the new topic does not get the source's min.insync.replicas=%d", source.MinISR)
 	}
 }

@@ -119,6 +119,13 @@ func (e Env) groupsDelete() *cobra.Command {
 	return e.build(command{
 		use: "delete GROUP...", short: "Delete groups that have no members, with their offsets", destructive: true, patterns: true, complete: groupNames,
 		examples: []string{"groups delete billing", "groups delete 'test-*' --execute"},
+		cost: func(ctx context.Context, s *session, args []string) (kafkaadmin.Cost, error) {
+			f, err := s.findGroups(ctx, args...)
+			if err != nil {
+				return kafkaadmin.Cost{}, err
+			}
+			return s.admin.OffsetsCost(ctx, f.names), nil
+		},
 		run: func(ctx context.Context, s *session, args []string) error {
 			f, err := s.findGroups(ctx, args...)
 			if err != nil {
@@ -137,18 +144,20 @@ func (e Env) groupsDeleteOffsets() *cobra.Command {
 	return e.build(command{
 		use: "delete-offsets GROUP TOPIC[:PARTITIONS]...", short: "Delete a group's offsets in topics that it no longer reads",
 		examples: []string{"groups delete-offsets billing old-orders"}, destructive: true, patterns: true, complete: firstThen(groupNames, topicNames),
+		cost: func(ctx context.Context, s *session, args []string) (kafkaadmin.Cost, error) {
+			selections, err := s.committedIn(ctx, args[0], args[1:])
+			if err != nil {
+				return kafkaadmin.Cost{}, err
+			}
+			return s.admin.OffsetsCost(ctx, args[:1], selections...), nil
+		},
 		run: func(ctx context.Context, s *session, args []string) error {
-			selections, err := parseSelections(args[1:])
+			selections, err := s.committedIn(ctx, args[0], args[1:])
 			if err != nil {
 				return err
 			}
-			if slices.ContainsFunc(args[1:], isPattern) {
-				if selections, err = s.committedIn(ctx, args[0], selections); err != nil {
-					return err
-				}
-				if !s.executePatterns {
-					return s.preview("OFFSET-IN", "to delete", found{names: mapped(selections, func(s kafkaadmin.Selection) string { return s.Topic })})
-				}
+			if slices.ContainsFunc(args[1:], isPattern) && !s.executePatterns {
+				return s.preview("OFFSET-IN", "to delete", found{names: mapped(selections, func(s kafkaadmin.Selection) string { return s.Topic })})
 			}
 			deleted, err := s.admin.DeleteOffsets(ctx, args[0], selections...)
 			return s.done("OFFSET-IN", "deleted", err, mapped(deleted, kafkaadmin.TopicPartition.Name)...)
@@ -156,8 +165,12 @@ func (e Env) groupsDeleteOffsets() *cobra.Command {
 	})
 }
 
-// committedIn matches patterns with the topics in which a group has offsets.
-func (s *session) committedIn(ctx context.Context, group string, selections []kafkaadmin.Selection) ([]kafkaadmin.Selection, error) {
+// committedIn reads selections, and matches their patterns with the topics in which a group has offsets.
+func (s *session) committedIn(ctx context.Context, group string, args []string) ([]kafkaadmin.Selection, error) {
+	selections, err := parseSelections(args)
+	if err != nil || !slices.ContainsFunc(args, isPattern) {
+		return selections, err
+	}
 	g, err := s.admin.Group(ctx, group)
 	if err != nil {
 		return nil, err

@@ -139,7 +139,8 @@ func (l *linkFlags) add(f *pflag.FlagSet) {
 		}
 		return func(link *mirror.Link) { link.BytesPerSec = rate }, err
 	})
-	l.parsed(f, "replication-factor", "r", "`N` replicas for new mirrors (default: the cluster's default.replication.factor)", func(text string) (func(*mirror.Link), error) {
+	const replicasHelp = "`N` replicas for new mirrors (default: the source's, as far as the nodes allow)"
+	l.parsed(f, "replication-factor", "r", replicasHelp, func(text string) (func(*mirror.Link), error) {
 		n, err := strconv.ParseUint(text, 10, 15)
 		if err != nil {
 			err = errors.New("want a number of replicas")
@@ -209,6 +210,7 @@ func (l *linkFlags) apply(ctx context.Context, s *session, action mirror.Action,
 		if len(out.Topics) == 0 {
 			s.say("warning: no topic at the source matches %s; it is a regular expression for the whole name", link.Topics)
 		}
+		warnOfFewerReplicas(ctx, s, link, out.Topics)
 	}
 	if !l.dryRun {
 		if err := s.admin.ChangeLink(ctx, action, link, false); err != nil {
@@ -219,6 +221,19 @@ func (l *linkFlags) apply(ctx context.Context, s *session, action mirror.Action,
 	}
 	return s.print(out, table{header: "LINK STATUS", rows: []row{{out.Name, out.Status}}},
 		tableOf(out.Topics, "TOPIC PARTITIONS RECORDS LEFT-OUT", func(t report.SourceTopic) row { return row{t.Topic, t.Partitions, t.Records, t.Skipped} }))
+}
+
+func warnOfFewerReplicas(ctx context.Context, s *session, link mirror.Link, topics []report.SourceTopic) {
+	cluster, err := s.admin.Cluster(ctx)
+	if err != nil || link.ReplicationFactor != 0 { // 'links describe' tells later.
+		return
+	}
+	nodes := len(cluster.Nodes)
+	fewer := slices.DeleteFunc(slices.Clone(topics), func(t report.SourceTopic) bool { return t.Skipped != "" || t.Replicas <= nodes })
+	if len(fewer) > 0 {
+		const text = "warning: with %s here, %s will have fewer replicas than at the source, where %q has %d"
+		s.say(text, count(nodes, "node"), count(len(fewer), "mirror"), fewer[0].Topic, fewer[0].Replicas)
+	}
 }
 
 func (e Env) linksCreate() *cobra.Command {

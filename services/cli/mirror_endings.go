@@ -168,8 +168,8 @@ func (e Env) mirrorsFailover() *cobra.Command {
 			if lagSeconds > 0 {
 				defer s.note("What the source had until %s ago is here. Later writes may be missing even where NOT-COPIED is 0.", estimate(lagSeconds))
 			}
-			losses := slices.Concat(mapped(mirrors, func(m kafkaadmin.Mirror) []kafkaadmin.Loss { return m.Losses() })...)
-			if slices.ContainsFunc(losses, func(l kafkaadmin.Loss) bool { return l.NotCopied == nil || *l.NotCopied > 0 }) {
+			losses := slices.Concat(mapped(mirrors, func(m kafkaadmin.Mirror) []kafkaadmin.FailoverLoss { return m.Losses() })...)
+			if slices.ContainsFunc(losses, func(l kafkaadmin.FailoverLoss) bool { return l.NotCopied == nil || *l.NotCopied > 0 }) {
 				defer s.note("If a mirror has never caught up, groups may have no offsets here. They skip records unless they have auto.offset.reset=earliest.")
 			}
 			aborted := table{header: "PARTITION ABORTED-PRODUCER FIRST-OFFSET"}
@@ -178,7 +178,7 @@ func (e Env) mirrorsFailover() *cobra.Command {
 					aborted.rows = append(aborted.rows, row{l.Name(), t.ProducerID, t.FirstOffset})
 				}
 			}
-			return s.print(losses, tableOf(losses, "PARTITION END NOT-COPIED ABORTED-TRANSACTIONS", func(l kafkaadmin.Loss) row {
+			return s.print(losses, tableOf(losses, "PARTITION END NOT-COPIED ABORTED-TRANSACTIONS", func(l kafkaadmin.FailoverLoss) row {
 				if !n.execute && l.AbortedCount == 0 {
 					return row{l.Name(), l.EndOffset, l.NotCopied, nil}
 				}

@@ -40,6 +40,9 @@ func (r *repairing) run(ctx context.Context, s *session, plans []kafkaadmin.Repa
 		_, err := s.admin.ChangeMirrors(ctx, validateOnly, mapped(plans, func(p kafkaadmin.RepairPlan) mirror.Change { return p.Change })...)
 		return err
 	}
+	s.showCost(ctx, func(ctx context.Context) (kafkaadmin.Cost, error) {
+		return s.admin.Cost(ctx, kafkaadmin.RepairLosses(repairs)...), nil
+	})
 	if r.execute {
 		if err := change(true); err != nil {
 			return err

@@ -122,6 +122,18 @@ func (e Env) nodesElectLeaders() *cobra.Command {
 		flags: func(f *pflag.FlagSet) {
 			f.BoolVar(&unclean, "unclean", false, "instead let any live replica lead an offline partition; the records that it lacks are lost")
 		},
+		cost: func(ctx context.Context, s *session, args []string) (kafkaadmin.Cost, error) {
+			if !unclean {
+				return kafkaadmin.Cost{}, nil
+			}
+			selections, err := s.selections(ctx, args)
+			if err != nil {
+				return kafkaadmin.Cost{}, err
+			}
+			partitions, err := s.admin.Partitions(ctx, selections...)
+			offline := slices.DeleteFunc(partitions, func(p kafkaadmin.Partition) bool { return p.Leader >= 0 })
+			return s.admin.Cost(ctx, kafkaadmin.AbandonLosses(offline, kafkaadmin.UncleanCause)...), err
+		},
 		run: func(ctx context.Context, s *session, args []string) error {
 			selections, err := s.selections(ctx, args)
 			if err != nil {
@@ -139,6 +151,18 @@ func (e Env) nodesUnregister() *cobra.Command {
 		use: "unregister NODE", short: "Remove a node that is drained and stopped",
 		examples: []string{"nodes unregister 4"}, destructive: true, complete: nodeIDs,
 		flags: func(f *pflag.FlagSet) { f.BoolVar(&force, "force", false, "even if it is live or has replicas") },
+		cost: func(ctx context.Context, s *session, args []string) (kafkaadmin.Cost, error) {
+			ids, err := parseNodes(args)
+			if err != nil || !force {
+				return kafkaadmin.Cost{}, err
+			}
+			partitions, err := s.admin.Partitions(ctx)
+			stranded := slices.DeleteFunc(partitions, func(p kafkaadmin.Partition) bool {
+				othersInSync := slices.ContainsFunc(p.ISR, func(id int32) bool { return !slices.Contains(ids, id) })
+				return othersInSync || !slices.ContainsFunc(p.Replicas, func(id int32) bool { return slices.Contains(ids, id) })
+			})
+			return s.admin.Cost(ctx, kafkaadmin.AbandonLosses(stranded, "no other node has a replica that is in sync")...), err
+		},
 		run: func(ctx context.Context, s *session, args []string) error {
 			nodes, err := s.admin.Nodes(ctx)
 			if err != nil {

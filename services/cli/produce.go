@@ -52,7 +52,7 @@ func (e Env) produce() *cobra.Command {
 			"produce prices -k apple --tombstone", "produce images --input raw < logo.png",
 			"produce orders --repartition < saved.jsonl", `produce orders --value-schema orders-value '{"amount": 120}'`,
 		},
-		unbounded: true, complete: firstThen(topicNames, nil),
+		unbounded: true, risky: true, complete: firstThen(topicNames, nil),
 		flags: func(f *pflag.FlagSet) {
 			f.FuncP("key", "k", "the `KEY` of all records", func(key string) error { p.key = []byte(key); return nil })
 			f.StringVar(&p.keySeparator, "key-separator", "", "split each line into key and value at the first `TEXT`, such as : or '\\t'")
@@ -95,6 +95,11 @@ func (p *produceFlags) run(ctx context.Context, s *session, args []string) error
 	if p.keySeparator = unescapeFlag(p.keySeparator); len(values) > 0 && p.input == inputAuto {
 		p.input = inputLines
 	}
+	if p.tombstone {
+		if err := s.confirm(ctx); err != nil {
+			return err
+		}
+	}
 	if err := p.schemas.load(ctx, s, target.Topic); err != nil {
 		return err
 	}
@@ -123,6 +128,11 @@ func (p *produceFlags) run(ctx context.Context, s *session, args []string) error
 		r, err := p.record(piece)
 		if err != nil {
 			return fmt.Errorf("line %d: %w", line, err)
+		}
+		if r != nil && r.Key != nil && r.Value == nil {
+			if err := s.confirm(ctx); err != nil {
+				return fmt.Errorf("line %d is a tombstone, and %w", line, err)
+			}
 		}
 		if r != nil {
 			err = ahead.add(line, r)

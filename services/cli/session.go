@@ -33,6 +33,10 @@ type command struct {
 	unbounded bool
 	// destructive commands ask first in a protected context; risky ones do so only at a terminal.
 	destructive, risky bool
+	// asksItself commands call session.confirm or confirmRisk, because only their run can tell when.
+	asksItself bool
+	// cost finds out what run would destroy. It is shown first, so also before a prompt.
+	cost func(ctx context.Context, s *session, args []string) (kafkaadmin.Cost, error)
 	// patterns commands change what is named at once, and what a pattern matches only with --execute.
 	patterns bool
 	// local commands have no connection flags and no client.
@@ -72,7 +76,7 @@ func (e Env) build(spec command) *cobra.Command {
 	if spec.patterns {
 		f.BoolVar(&s.executePatterns, "execute", false, "change what a pattern with * or ? matches, instead of showing a preview")
 	}
-	if spec.destructive || spec.risky {
+	if spec.destructive || spec.risky || spec.asksItself {
 		f.StringVar(&s.confirmed, "confirm", "", "the `NAME` of a protected context, in place of the prompt")
 	}
 	formats := spec.formats
@@ -123,11 +127,11 @@ func (s *session) execute(ctx context.Context, spec command, args []string) erro
 		return s.explain(err)
 	}
 	defer s.client.Close()
-	asks := spec.destructive || spec.risky && (s.confirmed != "" || isTerminal(s.cmd.InOrStdin()))
-	if asks && s.executes(spec) {
-		if err := s.confirm(ctx); err != nil {
-			return err
-		}
+	if spec.cost != nil {
+		s.showCost(ctx, func(ctx context.Context) (kafkaadmin.Cost, error) { return spec.cost(ctx, s, args) })
+	}
+	if err := s.ask(ctx, spec); err != nil {
+		return err
 	}
 	if spec.unbounded {
 		return s.explain(spec.run(ctx, s, args))
@@ -199,7 +203,25 @@ func (s *session) executes(spec command) bool {
 	return !dryRun
 }
 
-// confirm asks for the name of a protected context.
+func (s *session) ask(ctx context.Context, spec command) error {
+	switch {
+	case spec.destructive && s.executes(spec):
+		return s.confirm(ctx)
+	case spec.risky && s.executes(spec):
+		return s.confirmRisk(ctx)
+	}
+	return nil
+}
+
+// confirmRisk is confirm for a change that destroys nothing, which a script may make without --confirm.
+func (s *session) confirmRisk(ctx context.Context) error {
+	if s.confirmed == "" && !isTerminal(s.cmd.InOrStdin()) {
+		return nil
+	}
+	return s.confirm(ctx)
+}
+
+// confirm asks for the name of a protected context, once.
 func (s *session) confirm(ctx context.Context) error {
 	name, answer := s.target.Context, s.confirmed
 	switch {
@@ -215,6 +237,7 @@ func (s *session) confirm(ctx context.Context) error {
 	if answer = strings.TrimSpace(answer); answer != name {
 		return fmt.Errorf("nothing was changed: the context is %q, not %q", name, answer)
 	}
+	s.confirmed = answer
 	return nil
 }
 

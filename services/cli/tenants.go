@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
@@ -20,7 +21,8 @@ import (
 func (e Env) tenants() *cobra.Command {
 	return noun("tenants", "Manage tenants, and show their usage and bills", e.tenantsList(), e.tenantsDescribe(),
 		e.tenantsConfigure(tenant.Create, command{
-			use: "create NAME [KEY=VALUE...]", short: "Create a tenant", examples: []string{"tenants create acme listeners=ACME max.topics=100"},
+			use: "create NAME [KEY=VALUE...]", short: "Create a tenant", risky: true,
+			examples: []string{"tenants create acme listeners=ACME max.topics=100"},
 		}),
 		e.tenantsConfigure(tenant.Alter, command{
 			use: "alter NAME KEY=VALUE...", short: "Change a tenant; an empty value removes a key", risky: true, complete: tenantNames,
@@ -140,11 +142,22 @@ func plainTenantValue(key, value string) (string, error) {
 	return strconv.FormatInt(n, 10), nil
 }
 
+func (p *adminPort) showTenantCost(ctx context.Context, s *session, t report.Tenant) {
+	if p.used() { // The session's Kafka client may lead to another cluster.
+		s.say("The cost at %s: %s, with records and groups that are unknown to the admin port.", p.addresses[0], count(t.Topics, "topic"))
+		return
+	}
+	s.showCost(ctx, func(ctx context.Context) (kafkaadmin.Cost, error) {
+		cost, err := s.admin.TenantCost(ctx, t)
+		return cost, onlyForCost(err)
+	})
+}
+
 func (e Env) tenantsDelete() *cobra.Command {
 	var p adminPort
 	var withTopics bool
 	return e.buildWith(&p, command{
-		use: "delete NAME", short: "Delete a tenant with its users, tokens, ACLs and quotas", destructive: true, complete: tenantNames,
+		use: "delete NAME", short: "Delete a tenant with its users, tokens, ACLs and quotas", asksItself: true, complete: tenantNames,
 		examples: []string{"tenants delete acme --delete-topics"},
 		flags: func(f *pflag.FlagSet) {
 			f.BoolVar(&withTopics, "delete-topics", false, "also delete its topics and all their records")
@@ -155,10 +168,19 @@ func (e Env) tenantsDelete() *cobra.Command {
 				action = tenant.DeleteWithTopics
 			}
 			before, err := tenantRows(ctx, s, &p, report.Tenants, report.TenantsPath, report.Query{})
-			if err == nil {
-				_, err = p.changeTenant(ctx, s, args[0], action, nil)
-			}
 			if err != nil {
+				return err
+			}
+			ctx = s.cmd.Context() // Neither the cost nor the prompt counts towards --timeout.
+			if i := slices.IndexFunc(before, func(t report.Tenant) bool { return t.Name == args[0] }); i >= 0 {
+				p.showTenantCost(ctx, s, before[i])
+			}
+			if err := s.confirm(ctx); err != nil {
+				return err
+			}
+			ctx, cancel := s.step(ctx)
+			defer cancel()
+			if _, err := p.changeTenant(ctx, s, args[0], action, nil); err != nil {
 				return err
 			}
 			s.warn(freedPrincipals(before, args[0]))

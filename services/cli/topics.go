@@ -148,7 +148,7 @@ func (t describedTopic) tables() []table {
 func (e Env) topicsCreate() *cobra.Command {
 	spec := kafkaadmin.TopicSpec{Configs: map[string]string{}}
 	return e.build(command{
-		use: "create TOPIC...", short: "Create topics",
+		use: "create TOPIC...", short: "Create topics", risky: true,
 		examples: []string{"topics create orders -p 6", "topics create prices -r 3 -c cleanup.policy=compact --if-not-exists"},
 		flags: func(f *pflag.FlagSet) {
 			f.Int32VarP(&spec.Partitions, "partitions", "p", 0, "`N` partitions (default: the cluster's num.partitions)")
@@ -177,14 +177,24 @@ func unlessDryRun(dryRun bool, status string) string {
 }
 
 func (e Env) topicsDelete() *cobra.Command {
-	var ifExists bool
+	var ifExists, internal bool
 	return e.build(command{
 		use: "delete TOPIC...", short: "Delete topics with all their records", destructive: true, patterns: true, complete: topicNames,
 		examples: []string{"topics delete orders", "topics delete 'test-*' --execute"},
-		flags:    func(f *pflag.FlagSet) { f.BoolVar(&ifExists, "if-exists", false, "skip topics that do not exist") },
+		flags: func(f *pflag.FlagSet) {
+			f.BoolVar(&ifExists, "if-exists", false, "skip topics that do not exist")
+			internalFlag(f, &internal)
+		},
+		cost: func(ctx context.Context, s *session, args []string) (kafkaadmin.Cost, error) {
+			f, unmatched, err := expand(args, "topic", kerr.UnknownTopicOrPartition, s.ordinaryTopics(ctx))
+			if err != nil || unmatched != nil && !ifExists {
+				return kafkaadmin.Cost{}, err
+			}
+			return s.admin.Cost(ctx, kafkaadmin.Deletions(f.names...)...), nil
+		},
 		run: func(ctx context.Context, s *session, args []string) error {
 			f, unmatched, err := expand(args, "topic", kerr.UnknownTopicOrPartition, s.ordinaryTopics(ctx))
-			switch {
+			switch err = cmp.Or(err, checkInternal(internal, f.names)); {
 			case err != nil:
 				return err
 			case unmatched != nil && !ifExists:
@@ -235,24 +245,35 @@ type change[T any] struct {
 
 func (e Env) topicsTrim() *cobra.Command {
 	var before kafkaadmin.Position
-	var execute bool
+	var execute, internal bool
+	planTrim := func(ctx context.Context, s *session, args []string) ([]kafkaadmin.Trim, error) {
+		if err := s.require("before"); err != nil {
+			return nil, err
+		}
+		selections, err := s.selections(ctx, args)
+		if err != nil {
+			return nil, err
+		}
+		return s.admin.PlanTrim(ctx, before, selections...)
+	}
 	return e.build(command{
 		use: "trim TOPIC[:PARTITIONS]... --before POSITION", short: "Delete the oldest records of topics, after a preview", long: patternHelp + "\n\n" + positionHelp,
 		examples:    []string{"topics trim orders --before -7d", "topics trim orders:0,1 --before 1200 --execute"},
 		destructive: true, complete: topicNames,
 		flags: func(f *pflag.FlagSet) {
 			positionFlag(f, &before, "before", "the `POSITION` of the first record to keep")
+			internalFlag(f, &internal)
 			executeFlag(f, &execute)
 		},
+		cost: func(ctx context.Context, s *session, args []string) (kafkaadmin.Cost, error) {
+			plan, err := planTrim(ctx, s, args)
+			return s.admin.Cost(ctx, kafkaadmin.TrimLosses(plan)...), err
+		},
 		run: func(ctx context.Context, s *session, args []string) error {
-			if err := s.require("before"); err != nil {
-				return err
+			plan, err := planTrim(ctx, s, args)
+			if err == nil && execute {
+				err = checkInternal(internal, mapped(plan, func(t kafkaadmin.Trim) string { return t.Topic }))
 			}
-			selections, err := s.selections(ctx, args)
-			if err != nil {
-				return err
-			}
-			plan, err := s.admin.PlanTrim(ctx, before, selections...)
 			if err == nil && execute {
 				err = s.admin.Trim(ctx, plan)
 			}

@@ -71,5 +71,6 @@ func ReplayCommands(t *testing.T, bootstrap string) *Shell {
 	replay("members")
 	replay("copy")
 	replay("bulk")
+	replay("costs")
 	return shell
 }

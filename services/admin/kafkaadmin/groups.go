@@ -76,6 +76,10 @@ func (a *Admin) Groups(ctx context.Context) ([]Group, error) {
 // Inspect fills in the members, offsets and lag of listed groups, with a few requests for all of them. With Apache Kafka
 // it leaves LagSeconds unknown, which would cost a fetch for each.
 func (a *Admin) Inspect(ctx context.Context, groups []Group) error {
+	return errors.Join(a.addMembersAndOffsets(ctx, groups), a.addLag(ctx, groups, false))
+}
+
+func (a *Admin) addMembersAndOffsets(ctx context.Context, groups []Group) error {
 	names := map[string][]string{}
 	for _, g := range groups {
 		names[g.Type] = append(names[g.Type], g.Name)
@@ -89,7 +93,7 @@ func (a *Admin) Inspect(ctx context.Context, groups []Group) error {
 			groups[i] = described
 		}
 	}
-	return errors.Join(append(d.errs, a.addOffsets(ctx, groups), a.addLag(ctx, groups, false))...)
+	return errors.Join(append(d.errs, a.addOffsets(ctx, groups))...)
 }
 
 // Group describes a group of any type, with its lag in records and seconds.

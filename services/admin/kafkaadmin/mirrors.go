@@ -129,8 +129,8 @@ func (m *Mirror) Failover() mirror.Change {
 // Ended reports whether the topic is an ordinary one again.
 func (m *Mirror) Ended() bool { return m.State == mirror.Promoted || m.State == mirror.FailedOver }
 
-// Loss is what a failover leaves behind in one partition.
-type Loss struct {
+// FailoverLoss is what a failover leaves behind in one partition.
+type FailoverLoss struct {
 	TopicPartition
 	// EndOffset is where the mirror ends.
 	EndOffset *int64 `json:"end_offset"`
@@ -142,10 +142,10 @@ type Loss struct {
 }
 
 // Losses returns what a failover has left behind in each partition, or would now.
-func (m *Mirror) Losses() []Loss {
-	losses := make([]Loss, len(m.Copies))
+func (m *Mirror) Losses() []FailoverLoss {
+	losses := make([]FailoverLoss, len(m.Copies))
 	for i, c := range m.Copies {
-		l := Loss{TopicPartition: TopicPartition{Topic: m.Name, Partition: c.Number}, EndOffset: known(c.EndOffset), NotCopied: known(c.LagRecords())}
+		l := FailoverLoss{TopicPartition: TopicPartition{m.Name, c.Number}, EndOffset: known(c.EndOffset), NotCopied: known(c.LagRecords())}
 		if c.End != nil {
 			l.EndOffset, l.NotCopied, l.Aborted, l.AbortedCount = &c.End.Offset, nil, c.End.Aborted, c.End.AbortedCount
 			if m.State == mirror.Promoted {

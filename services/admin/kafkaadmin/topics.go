@@ -277,6 +277,16 @@ func (a *Admin) awaitTopic(ctx context.Context, name string) {
 	}
 }
 
+// CheckOrdinary fails for a topic in which the cluster keeps its own state. It goes by the name, which is the same in every Kafka.
+func CheckOrdinary(topics ...string) error {
+	for _, name := range topics {
+		if internaltopic.ShardKindOf(name) != internaltopic.NoShard {
+			return fmt.Errorf("topic %q is internal, and the state that the cluster keeps in it would be lost", name)
+		}
+	}
+	return nil
+}
+
 // DeleteTopics deletes topics.
 func (a *Admin) DeleteTopics(ctx context.Context, names ...string) (deleted []string, err error) {
 	results, err := a.kadm.DeleteTopics(ctx, distinct(names)...)

@@ -69,7 +69,7 @@ func (t Target) Apply(ctx context.Context, changes []Change, readSecret ReadSecr
 // Await waits until the cluster shows the changes, which Apache Kafka's brokers do a moment after their controller has made them.
 func (t Target) Await(ctx context.Context, m *Manifest, prune bool) error {
 	for began := time.Now(); ; {
-		changes, err := t.Plan(ctx, m, Options{Prune: prune})
+		changes, _, err := t.Plan(ctx, m, Options{Prune: prune})
 		i := slices.IndexFunc(changes, func(c Change) bool { return c.Status == Planned })
 		if err == nil && i >= 0 {
 			err = changes[i].resource.at.errorf("the cluster accepted the changes, but %s still differs", changes[i].resource)

@@ -55,15 +55,15 @@ const (
 	replicasKey   = "replicas"
 )
 
-// Place is a line of a file. It is zero for what was read from the cluster.
+// Place is a line of a file. Line is 0 for the whole file. It is zero for what was read from the cluster.
 type Place struct {
 	File string
 	Line int
 }
 
 func (p Place) String() string {
-	if p.File == "" {
-		return ""
+	if p.File == "" || p.Line == 0 {
+		return p.File
 	}
 	return fmt.Sprintf("%s:%d", p.File, p.Line)
 }
@@ -144,6 +144,7 @@ type Manifest struct {
 	declared resources
 	// manages has the patterns of names that belong to the files. What matches and is not declared can be pruned.
 	manages map[Kind][]string
+	doubts  []doubt
 }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

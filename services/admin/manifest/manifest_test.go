@@ -3,6 +3,7 @@ package manifest
 import (
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
 	"testing"
 
@@ -15,7 +16,7 @@ import (
 func parse(texts ...string) (*Manifest, error) {
 	var files []File
 	for i, text := range texts {
-		files = append(files, File{fmt.Sprintf("%c.yaml", 'a'+i), []byte(text)})
+		files = append(files, File{Name: fmt.Sprintf("%c.yaml", 'a'+i), Data: []byte(text)})
 	}
 	return Parse(files)
 }
@@ -166,6 +167,41 @@ func TestPatternsLeaveOutTheQuotasOfTenants(t *testing.T) {
 	} {
 		if got := all.has(&resource{id: id{Quota, c.entity.String()}, entity: c.entity}); got != c.want {
 			t.Errorf("%s: selected is %v, want %v", c.entity, got, c.want)
+		}
+	}
+}
+
+func TestEveryCutThatCanBeToldIsDoubted(t *testing.T) {
+	const whole = "# Orders\nmanages: {topics: [a*]}\ntopics:\n  a1:\n    partitions: 12\n    configs:\n      retention.ms: 600\n" +
+		"---\ntopics:\n  a2: {}\n"
+	// These end with a whole entry.
+	plausible := []string{"[a*]}\n", "partitions: 12\n", "600\n", "{}\n"}
+	for n := range len(whole) + 1 {
+		cut := whole[:n]
+		m, err := parse(cut)
+		want := !slices.ContainsFunc(plausible, func(end string) bool { return strings.HasSuffix(cut, end) })
+		if got := err != nil || len(m.doubts) > 0; got != want {
+			t.Errorf("%q: doubted is %v, want %v", cut, got, want)
+		}
+	}
+	for _, text := range []string{"{}", "{\n\"topics\": {\"a\": null}\n}", "manages: {topics: a}", "topics:\r\n  a: {}\r\n"} {
+		if m, err := parse(text); err != nil || len(m.doubts) > 0 {
+			t.Errorf("%q: got %+v, %v; want no doubt", text, m, err)
+		}
+	}
+}
+
+func TestRulesOnOtherTeamsResourcesStay(t *testing.T) {
+	m, _ := parse("manages: {topics: [shop.*, exact], groups: shop-*, acls: shop}",
+		"acls: [{principal: shop, topic: shared, operations: read}]")
+	for rule, want := range map[string]bool{
+		"topic: shop.a": false, "topic: shop., pattern: prefixed": false, "topic: exact": false, "group: shop-a": false, "cluster: true": false,
+		"topic: shared": false, "topic: shared, permission: deny": true, "topic: pay.a": true, "topic: '*'": true, "group: pay-a": true,
+		"topic: shop, pattern: prefixed": true, "topic: exact, pattern: prefixed": true,
+	} {
+		live, _ := parse("acls: [{principal: shop, operations: describe, " + rule + "}]")
+		if got := len(m.leaveOthersACLs(live.declared)) > 0; got != want {
+			t.Errorf("%s: left alone is %v, want %v", rule, got, want)
 		}
 	}
 }

@@ -20,6 +20,8 @@ import (
 type File struct {
 	Name string
 	Data []byte
+	// Skipped says why something that may hold files was not read, and what to do about it.
+	Skipped string
 }
 
 // managesKey is the section that lists what the files may delete.
@@ -28,6 +30,8 @@ const managesKey = "manages"
 type parser struct {
 	reader
 	Manifest
+	// bare is the latest resource that has only a name.
+	bare *resource
 }
 
 // Parse reads files that belong together. The error lists their mistakes, each with its file and line.
@@ -41,9 +45,11 @@ func Parse(files []File) (*Manifest, error) {
 	p := &parser{Manifest: Manifest{declared: resources{}, manages: map[Kind][]string{}}}
 	for _, f := range files {
 		p.file = f.Name
-		for _, document := range p.documents(f.Data) {
+		documents := p.documents(f.Data)
+		for _, document := range documents {
 			p.document(document)
 		}
+		p.checkEnd(f, documents)
 	}
 	if len(p.errs) > 0 {
 		return nil, errors.Join(p.errs...)
@@ -61,6 +67,7 @@ func sections(kinds []Kind) (names []string) {
 func (p *parser) document(n *yaml.Node) {
 	for e := range p.entries(n, "the file") {
 		i := slices.Index(sections(Kinds()), e.name)
+		p.checkValue(e)
 		switch {
 		case strings.HasPrefix(e.name, "x-"): // a place for anchors
 		case e.name == managesKey:
@@ -97,7 +104,11 @@ func (p *parser) section(kind Kind, section entry) {
 		}
 	default:
 		for e := range p.entries(section.value, section.name) {
-			p.named(p.declare(kind, e.name, e.key), e)
+			r := p.declare(kind, e.name, e.key)
+			p.named(r, e)
+			if isOmitted(e.value) {
+				p.bare = r
+			}
 		}
 	}
 }
@@ -142,6 +153,7 @@ func (p *parser) topic(r *resource, e entry) {
 		switch {
 		case f.name == partitionsKey, f.name == replicasKey, f.name == "configs":
 			fields[f.name] = f.value
+			p.checkValue(f)
 		case strings.HasPrefix(strings.ToLower(f.name), "replication"):
 			p.fail(f.key, "%s: unknown key %.100q, did you mean %s?", r, f.name, replicasKey)
 		case definition(Topic, f.name) != nil:

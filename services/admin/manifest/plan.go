@@ -82,8 +82,9 @@ type Options struct {
 	UpdateSecrets bool
 }
 
-// Plan returns what differs, in the order in which it would be changed. The error lists what cannot be changed.
-func (t Target) Plan(ctx context.Context, m *Manifest, o Options) ([]Change, error) {
+// Plan returns what differs, in the order in which it would be changed. The error lists what cannot be changed. Others
+// names the ACLs that are left to other teams, although the files manage their principals.
+func (t Target) Plan(ctx context.Context, m *Manifest, o Options) (changes []Change, others []string, err error) {
 	live := resources{}
 	for _, kind := range Kinds() {
 		s := selection{names: map[string]bool{}}
@@ -95,11 +96,13 @@ func (t Target) Plan(ctx context.Context, m *Manifest, o Options) ([]Change, err
 		}
 		if len(s.names) > 0 || s.matches != nil {
 			if err := t.read(ctx, live, kind, s); err != nil {
-				return nil, err
+				return nil, nil, err
 			}
 		}
 	}
-	return diff(m.declared, live, o)
+	others = m.leaveOthersACLs(live)
+	changes, err = diff(m.declared, live, o)
+	return changes, others, err
 }
 
 // matcher tests the owners of resources. As in ACLs themselves, the pattern of a principal may leave out "User:".

@@ -89,7 +89,7 @@ func (p *Plan) create(ctx context.Context) error {
 	}
 	ctx, cancel := p.step(ctx)
 	defer cancel()
-	_, err := kafkaadmin.New(p.request.Target).CreateTopics(ctx, kafkaadmin.TopicSpec{Partitions: int32(p.sourceWidth), Configs: p.configs}, p.request.Topic)
+	_, err := kafkaadmin.New(p.request.Target).CreateTopics(ctx, p.spec, p.request.Topic)
 	return err
 }
 

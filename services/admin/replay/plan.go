@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -15,6 +16,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/mirror"
 )
 
 // Request says what to copy.
@@ -25,7 +27,7 @@ type Request struct {
 	Query browse.Query
 	// Topic is where they go. If it is empty they are dead letters, and each goes back to where it came from.
 	Topic string
-	// Create makes a missing Topic like the source, with the target's replication factor.
+	// Create makes a missing Topic like the source.
 	Create bool
 	// Placement is Keep, Java for any placement by key, or empty to keep partitions only if both topics have equally many.
 	Placement Placement
@@ -44,6 +46,9 @@ type Plan struct {
 	// Creates says that the target does not exist yet.
 	Creates   bool      `json:"creates"`
 	Placement Placement `json:"placement"`
+	// SourceReplication and TargetReplication are set with Creates.
+	SourceReplication *Replication `json:"source_replication,omitempty"`
+	TargetReplication *Replication `json:"target_replication,omitempty"`
 	// UnknownHash means that no known producer would have put the source's keys where they are.
 	UnknownHash bool `json:"unknown_hash"`
 	// Scanned counts the records in the range. Unstable counts the offsets behind an open transaction, which are left out, and
@@ -60,7 +65,7 @@ type Plan struct {
 
 	request      Request
 	sourceWidth  int
-	configs      map[string]string
+	spec         kafkaadmin.TopicSpec
 	destinations map[string]*Destination
 	origins      origins
 	// saved is the bookmark that the plan rests on; rest is what it copies.
@@ -121,7 +126,7 @@ func (p *Plan) prepare(ctx context.Context) error {
 	p.sourceWidth = len(all)
 	p.ID = fmt.Sprintf("chancery-copy-%.8x", sha256.Sum256(fmt.Appendf(nil, "%q", []any{cluster.ID, r.Query.Topic, all[0].TopicID, r.Topic, r.Name})))
 	if r.Topic != "" {
-		if err := p.findTarget(ctx, cluster.ID); err != nil {
+		if err := p.findTarget(ctx, cluster.ID, all); err != nil {
 			return err
 		}
 	}
@@ -138,7 +143,7 @@ func (p *Plan) prepare(ctx context.Context) error {
 	return p.findOffsets(ctx, source, selected)
 }
 
-func (p *Plan) findTarget(ctx context.Context, sourceCluster string) error {
+func (p *Plan) findTarget(ctx context.Context, sourceCluster string, source []kafkaadmin.Partition) error {
 	r, target := p.request, kafkaadmin.New(p.request.Target)
 	cluster, err := target.Cluster(ctx)
 	if err != nil {
@@ -149,19 +154,34 @@ func (p *Plan) findTarget(ctx context.Context, sourceCluster string) error {
 	}
 	d, err := Describe(ctx, target, r.Topic)
 	if r.Create && errors.Is(err, kerr.UnknownTopicOrPartition) {
-		p.Creates = true
-		p.configs, err = p.meaningfulConfigs(ctx)
-		d = NewDestination(r.Topic, p.sourceWidth, p.configs)
+		err = p.planCreation(ctx, source, len(cluster.Nodes))
+		d = NewDestination(r.Topic, p.sourceWidth, p.spec.Configs)
 	}
 	p.destinations[r.Topic] = d
 	return err
+}
+
+func (p *Plan) planCreation(ctx context.Context, source []kafkaadmin.Partition, nodes int) error {
+	configs, err := p.meaningfulConfigs(ctx)
+	if err != nil {
+		return err
+	}
+	minISR, _ := strconv.Atoi(configs[mirror.MinISRConfig]) // A source that does not tell demands none.
+	delete(configs, mirror.MinISRConfig)
+	// A partition that is moving has more replicas.
+	settled := slices.MinFunc(source, func(a, b kafkaadmin.Partition) int { return cmp.Compare(len(a.Replicas), len(b.Replicas)) })
+	p.Creates, p.SourceReplication = true, &Replication{len(settled.Replicas), minISR}
+	p.spec = kafkaadmin.TopicSpec{Partitions: int32(p.sourceWidth), Configs: configs}
+	p.planReplication(ctx, nodes)
+	return nil
 }
 
 // meaningfulConfigs are the source's values of the configs that decide which records a topic takes and keeps.
 func (p *Plan) meaningfulConfigs(ctx context.Context) (map[string]string, error) {
 	topic := p.request.Query.Topic
 	described, err := kafkaadmin.New(p.request.Source).ConfigsOf(ctx, kafkaadmin.TopicResource, []string{topic},
-		"cleanup.policy", "retention.ms", "retention.bytes", "max.message.bytes", "delete.retention.ms", "min.compaction.lag.ms")
+		"cleanup.policy", "retention.ms", "retention.bytes", "max.message.bytes", "delete.retention.ms", "min.compaction.lag.ms",
+		mirror.MinISRConfig)
 	configs := map[string]string{}
 	for _, c := range described[topic] {
 		if c.Value != nil {

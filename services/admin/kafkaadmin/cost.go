@@ -1,0 +1,228 @@
+package kafkaadmin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
+)
+
+// Cost is what a change destroys, as far as the cluster tells in time. Finding it out never fails: what is nil is unknown.
+type Cost struct {
+	clusterID string
+	topics    []topicCost
+	groups    []groupCost
+	// allGroups means that no group is hidden from the user, or missing from an answer.
+	allGroups bool
+}
+
+// topicCost counts offsets as records, like Topic.Records.
+type topicCost struct {
+	Loss
+	records, localBytes, remoteBytes *int64
+	// partly means that some records stay, so that the bytes are an estimate.
+	partly, tiered bool
+	readers        []reader
+}
+
+// reader is a group with the number of the lost records that it has not read.
+type reader struct {
+	group  string
+	unread *int64
+}
+
+// groupCost is a group that loses offsets. Its Offsets and Lag cover only those.
+type groupCost struct {
+	Group
+	known bool
+}
+
+// Destroys reports whether records go, or may go.
+func (c Cost) Destroys() bool {
+	return slices.ContainsFunc(c.topics, func(t topicCost) bool { return t.records == nil || *t.records > 0 })
+}
+
+// Cost measures losses of records. Topics that do not exist cost nothing.
+func (a *Admin) Cost(ctx context.Context, losses ...Loss) (c Cost) {
+	if len(losses) == 0 {
+		return c
+	}
+	ctx, cancel := context.WithTimeout(ctx, detailTimeout)
+	defer cancel()
+	var names []string
+	for _, l := range losses {
+		names = append(names, l.Topic)
+	}
+	var groups []Group
+	var configs map[string][]Config
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		groups = c.listGroups(ctx, a)
+		err := a.addMembersAndOffsets(ctx, groups)
+		c.allGroups = c.allGroups && err == nil
+	})
+	wg.Go(func() { configs, _ = a.ConfigsOf(ctx, TopicResource, distinct(names), tieringKey) })
+	topics, refused, err := a.metadata(ctx, names)
+	var found map[int64]Offsets
+	partitions := byTopic(partitionsOf(topics))
+	wg.Go(func() { found = a.lookUp(ctx, losses, partitions) })
+	a.Measure(ctx, topics)
+	wg.Wait()
+	allAnswered := err == nil && !slices.ContainsFunc(refused, func(err error) bool { return !errors.Is(err, kerr.UnknownTopicOrPartition) })
+	measured, positions := byTopic(partitionsOf(topics)), positionsByTopic(groups)
+	for _, l := range losses {
+		selected, err := l.Of(measured[l.Topic])
+		if l.onlyOffline {
+			selected = slices.DeleteFunc(slices.Clone(selected), func(p Partition) bool { return p.Leader >= 0 })
+		}
+		if len(selected) > 0 && err == nil {
+			t := weigh(l, selected, found, positions[l.Topic])
+			t.tiered = slices.ContainsFunc(configs[l.Topic], func(c Config) bool { return deref(c.Value) == "true" })
+			c.topics = append(c.topics, t)
+		} else if !allAnswered && measured[l.Topic] == nil {
+			c.topics = append(c.topics, topicCost{Loss: l})
+		}
+	}
+	return c
+}
+
+// listGroups also notes the cluster's id, and whether the list is whole. Without Describe on the cluster, brokers leave groups out
+// without an error.
+func (c *Cost) listGroups(ctx context.Context, a *Admin) []Group {
+	req := kmsg.NewPtrDescribeClusterRequest()
+	req.IncludeClusterAuthorizedOperations = true
+	if resp, err := req.RequestWith(ctx, a.client); err == nil {
+		c.clusterID, c.allGroups = resp.ClusterID, resp.ClusterAuthorizedOperations&(1<<kmsg.ACLOperationDescribe) != 0
+	}
+	groups, err := a.Groups(ctx)
+	c.allGroups = c.allGroups && err == nil
+	return groups
+}
+
+// lookUp asks once for each timestamp that losses name.
+func (a *Admin) lookUp(ctx context.Context, losses []Loss, partitions map[string][]Partition) map[int64]Offsets {
+	asked, found := map[int64][]Partition{}, map[int64]Offsets{}
+	for _, l := range losses {
+		for _, timestamp := range l.before {
+			asked[timestamp] = append(asked[timestamp], partitions[l.Topic]...)
+		}
+	}
+	for timestamp, some := range asked {
+		found[timestamp], _ = a.listOffsets(ctx, some, timestamp, ReadUncommitted)
+	}
+	return found
+}
+
+// positions has the offsets of each group in one topic, by partition. A partition that is only assigned has nil.
+type positions map[string]map[int32]*int64
+
+func positionsByTopic(groups []Group) map[string]positions {
+	all := map[string]positions{}
+	for _, g := range groups {
+		for _, o := range g.Offsets {
+			if all[o.Topic] == nil {
+				all[o.Topic] = positions{}
+			}
+			if all[o.Topic][g.Name] == nil {
+				all[o.Topic][g.Name] = map[int32]*int64{}
+			}
+			all[o.Topic][g.Name][o.Partition] = o.Committed
+		}
+	}
+	return all
+}
+
+// weigh sums a loss over measured partitions. A group that has committed nothing in a partition has read nothing of it.
+func weigh(l Loss, partitions []Partition, found map[int64]Offsets, groups positions) topicCost {
+	t := topicCost{Loss: l, records: new(int64), localBytes: new(int64), remoteBytes: new(int64)}
+	for _, name := range sortedKeys(groups) {
+		t.readers = append(t.readers, reader{name, new(int64)})
+	}
+	for _, p := range partitions {
+		lost, ok := l.spanIn(p, found)
+		if !ok {
+			for i := range t.readers {
+				t.readers[i].unread = nil
+			}
+			return topicCost{Loss: l, readers: t.readers}
+		}
+		share := 1.0
+		if all := *p.EndOffset - *p.StartOffset; lost.to-lost.from < all {
+			share, t.partly = float64(lost.to-lost.from)/float64(all), true
+		}
+		*t.records += lost.to - lost.from
+		t.localBytes = sum(t.localBytes, scaled(p.SizeBytes, share))
+		t.remoteBytes = sum(t.remoteBytes, scaled(p.RemoteBytes, share))
+		for _, r := range t.readers {
+			*r.unread += max(0, lost.to-max(lost.from, deref(groups[r.group][p.Partition])))
+		}
+	}
+	slices.SortStableFunc(t.readers, func(a, b reader) int { return cmp.Compare(*b.unread, *a.unread) })
+	return t
+}
+
+func scaled(n *int64, share float64) *int64 {
+	if n == nil {
+		return nil
+	}
+	return new(int64(float64(*n) * share))
+}
+
+// OffsetsCost measures the deletion of groups' offsets: those in the selected partitions, or all.
+func (a *Admin) OffsetsCost(ctx context.Context, names []string, selections ...Selection) (c Cost) {
+	ctx, cancel := context.WithTimeout(ctx, detailTimeout)
+	defer cancel()
+	groups := slices.DeleteFunc(c.listGroups(ctx, a), func(g Group) bool { return !slices.Contains(names, g.Name) })
+	err := a.Inspect(ctx, groups)
+	for _, name := range names {
+		i := slices.IndexFunc(groups, func(g Group) bool { return g.Name == name })
+		if i < 0 && c.allGroups {
+			continue
+		}
+		lost := groupCost{Group{GroupSummary: GroupSummary{Name: name}}, i >= 0 && (err == nil || len(groups[i].Offsets) > 0)}
+		if lost.known {
+			lost.setOffsets(slices.DeleteFunc(groups[i].Offsets, func(o GroupOffset) bool {
+				return o.Committed == nil || len(selections) > 0 && !slices.ContainsFunc(selections, o.selectedBy)
+			}))
+			lost.sumLag()
+		}
+		c.groups = append(c.groups, lost)
+	}
+	return c
+}
+
+func (tp TopicPartition) selectedBy(s Selection) bool {
+	return s.Topic == tp.Topic && (len(s.Partitions) == 0 || slices.Contains(s.Partitions, tp.Partition))
+}
+
+// TenantCost measures the deletion of a tenant with its topics and groups. With an error, some of them are missing.
+func (a *Admin) TenantCost(ctx context.Context, owner report.Tenant) (Cost, error) {
+	owns := tenant.Prefix(owner.Configs[tenant.PrefixKey]).Owns
+	topics, topicsErr := a.Topics(ctx)
+	groups, groupsErr := a.Groups(ctx)
+	var losses []Loss
+	for _, t := range topics {
+		if owns(t.Name) {
+			losses = append(losses, Deletions(t.Name)...)
+		}
+	}
+	if len(losses) < owner.Topics {
+		topicsErr = errors.Join(topicsErr, errors.New("some of the tenant's topics are hidden from the user"))
+	}
+	var names []string
+	for _, g := range groups {
+		if owns(g.Name) {
+			names = append(names, g.Name)
+		}
+	}
+	c, offsets := a.Cost(ctx, losses...), a.OffsetsCost(ctx, names)
+	c.clusterID, c.groups = cmp.Or(c.clusterID, offsets.clusterID), offsets.groups
+	return c, errors.Join(topicsErr, groupsErr)
+}

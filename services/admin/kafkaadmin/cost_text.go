@@ -1,0 +1,106 @@
+package kafkaadmin
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+)
+
+// maxListed bounds the groups or topics that one line names.
+const maxListed = 10
+
+// Heading names the cluster.
+func (c Cost) Heading() string {
+	return "The cost in cluster " + cmp.Or(c.clusterID, "(id unknown)")
+}
+
+// Lines has a line for each topic and group that loses something. Names are quoted, so they cannot pose as other text.
+func (c Cost) Lines() (lines []string) {
+	for _, t := range c.topics {
+		lines = append(lines, fmt.Sprintf("topic %q loses %s; %s", t.Topic, t.amount(), t.audience(c.allGroups)))
+	}
+	for _, g := range c.groups {
+		lines = append(lines, fmt.Sprintf("group %q loses %s", g.Name, g.amount()))
+	}
+	return lines
+}
+
+func (t topicCost) amount() string {
+	text := counted(t.records, "record")
+	if deref(t.records) > 0 {
+		text += " (" + t.bytes() + ")"
+		if t.Cause != "" { // Retention and compaction work on whole segments, and in their own time.
+			text = "up to " + text
+		}
+	}
+	if t.Cause != "" {
+		text += " for now, because " + t.Cause
+	}
+	return text
+}
+
+func (t topicCost) bytes() string {
+	size := func(n *int64) string {
+		switch {
+		case n == nil:
+			return "an unknown size"
+		case t.partly:
+			return "about " + humanize.IBytes(uint64(*n))
+		}
+		return humanize.IBytes(uint64(*n))
+	}
+	if t.tiered || t.remoteBytes != nil {
+		return size(t.localBytes) + " on disk, " + size(t.remoteBytes) + " in the remote tier"
+	}
+	return size(t.localBytes) + " on disk"
+}
+
+func (t topicCost) audience(allGroups bool) string {
+	var groups []string
+	for _, r := range t.readers {
+		unread := "unknown"
+		if r.unread != nil {
+			unread = fmt.Sprint(*r.unread)
+		}
+		groups = append(groups, fmt.Sprintf("%q (unread: %s)", r.group, unread))
+	}
+	switch {
+	case len(groups) > 0 && allGroups:
+		return "it is read by " + abridged(groups)
+	case len(groups) > 0:
+		return "it is read by " + abridged(groups) + ", and other groups are unknown"
+	case allGroups && t.records != nil:
+		return "no group reads it"
+	}
+	return "its groups are unknown"
+}
+
+func (g groupCost) amount() string {
+	switch {
+	case !g.known:
+		return "an unknown number of offsets"
+	case len(g.Offsets) == 0:
+		return "no offsets in the topics that you may see"
+	}
+	offsets := counted(new(int64(len(g.Offsets))), "offset")
+	return fmt.Sprintf("%s in %s, with %s unread", offsets, abridged(g.Topics), counted(g.Lag, "record"))
+}
+
+func counted(n *int64, what string) string {
+	switch {
+	case n == nil:
+		return "an unknown number of " + what + "s"
+	case *n == 1:
+		return "1 " + what
+	}
+	return fmt.Sprintf("%d %ss", *n, what)
+}
+
+func abridged(items []string) string {
+	if len(items) > maxListed {
+		return fmt.Sprintf("%s and %d more", strings.Join(items[:maxListed], ", "), len(items)-maxListed)
+	}
+	return strings.Join(items, ", ")
+}

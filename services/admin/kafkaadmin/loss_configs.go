@@ -1,0 +1,238 @@
+package kafkaadmin
+
+import (
+	"context"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/saturate"
+	"chancery.example/chancery.git/services/kafka/units"
+)
+
+const (
+	policyKey  = "cleanup.policy"
+	tieringKey = "remote.storage.enable"
+	uncleanKey = "unclean.leader.election.enable"
+
+	// earliestLocalTimestamp makes ListOffsets return the first offset on the leader's disk.
+	earliestLocalTimestamp = -4
+)
+
+// keepingKeys are the topic configs that decide which records stay.
+var keepingKeys = []string{
+	policyKey, "retention.ms", "retention.bytes", "min.compaction.lag.ms", "delete.retention.ms", tieringKey, uncleanKey,
+}
+
+// Alteration is a change of one config of a resource.
+type Alteration struct {
+	Resource Resource
+	ConfigChange
+}
+
+// keepingKey returns the one of keepingKeys that the alteration sets or gives a default, or nothing.
+func (c Alteration) keepingKey() string {
+	for _, key := range keepingKeys {
+		switch c.Resource.Kind {
+		case TopicResource:
+			if c.Name == key {
+				return key
+			}
+		case NodeResource, ClusterResource:
+			if synonyms := configdef.Lookup(configdef.TopicResource, key).Synonyms; len(synonyms) > 0 && synonyms[0].Name == c.Name {
+				return key
+			}
+		}
+	}
+	return ""
+}
+
+// Concerns reports whether the alteration has a say in which records a topic keeps.
+func (c Alteration) Concerns(topic string) bool {
+	return (c.Resource.Kind != TopicResource || c.Resource.Name == topic) && c.keepingKey() != ""
+}
+
+// ConfigLosses returns the losses that alterations cause, once those in given are made. A topic whose configs cannot be read has a
+// loss of unknown size. The error means that the topics which inherit a changed default could not be listed.
+func (a *Admin) ConfigLosses(ctx context.Context, given, alterations []Alteration) (losses []Loss, err error) {
+	var names []string
+	inherited := false
+	for _, c := range alterations {
+		switch {
+		case c.keepingKey() == "":
+		case c.Resource.Kind == TopicResource:
+			names = append(names, c.Resource.Name)
+		default:
+			inherited = true
+		}
+	}
+	if inherited {
+		var topics []Topic
+		topics, _, err = a.metadata(ctx, nil)
+		for _, t := range topics {
+			names = append(names, t.Name)
+		}
+	}
+	described, now := a.describeLayers(ctx, distinct(names)), time.Now()
+	for _, name := range distinct(names) {
+		l := Loss{Cause: "its configs cannot be read", unknown: true}
+		if configs, answered := described[name]; answered {
+			before := configs.alter(name, given)
+			l = configLoss(before, configs.alter(name, alterations), now)
+		}
+		if l.Topic = name; l.Cause != "" {
+			losses = append(losses, l)
+		}
+	}
+	return losses, err
+}
+
+// layers has a topic's values of keepingKeys, by key and then by the source that sets them. It is nil if the topic does not exist.
+type layers map[string]map[string]string
+
+func (a *Admin) describeLayers(ctx context.Context, topics []string) map[string]layers {
+	all := map[string]layers{}
+	for chunk := range slices.Chunk(topics, maxChangesPerRequest/2) { // A tenant may not ask for more at once.
+		req := kmsg.NewPtrDescribeConfigsRequest()
+		req.IncludeSynonyms = true
+		for _, name := range chunk {
+			r := kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name, ConfigNames: keepingKeys}
+			req.Resources = append(req.Resources, r)
+		}
+		// A topic without an answer stays out of the result.
+		_ = sharded(ctx, a, req, func(_ int32, resp *kmsg.DescribeConfigsResponse) {
+			for _, r := range resp.Resources {
+				switch r.ErrorCode {
+				case 0:
+					all[r.ResourceName] = layersOf(r.Configs)
+				case kerr.UnknownTopicOrPartition.Code, kerr.InvalidTopicException.Code:
+					all[r.ResourceName] = nil
+				}
+			}
+		})
+	}
+	return all
+}
+
+func layersOf(configs []kmsg.DescribeConfigsResponseResourceConfig) layers {
+	l := layers{}
+	for _, key := range keepingKeys {
+		l[key] = map[string]string{DefaultSource: configdef.Lookup(configdef.TopicResource, key).Default}
+	}
+	for _, c := range configs {
+		if l[c.Name] == nil {
+			continue
+		}
+		for _, s := range slices.Backward(c.ConfigSynonyms) { // Within a source, the first one wins.
+			if s.Value != nil {
+				l[c.Name][sourceName(s.Source)] = inMilliseconds(s.Name, *s.Value)
+			}
+		}
+		l[c.Name][sourceName(c.Source)] = deref(c.Value)
+	}
+	return l
+}
+
+// inMilliseconds converts the value of a synonym such as log.retention.hours, and leaves others as they are.
+func inMilliseconds(name, value string) string {
+	unit := map[string]time.Duration{"hours": time.Hour, "minutes": time.Minute}[name[strings.LastIndex(name, ".")+1:]]
+	n, err := strconv.ParseInt(value, 10, 64)
+	if unit == 0 || err != nil {
+		return value
+	}
+	return strconv.FormatInt(saturate.Mul(n, unit.Milliseconds()), 10)
+}
+
+// alter makes those alterations that concern a topic, and returns the values that then apply to it.
+func (l layers) alter(topic string, alterations []Alteration) map[string]string {
+	for _, c := range alterations {
+		if !c.Concerns(topic) {
+			continue
+		}
+		sources := l[c.keepingKey()]
+		value, err := units.Plain(c.Name, c.Value)
+		if sources == nil || err != nil {
+			continue
+		}
+		old, items := configdef.SplitList(effective(sources)), configdef.SplitList(value)
+		switch c.Op {
+		case kmsg.IncrementalAlterConfigOpDelete:
+			delete(sources, c.Resource.Kind)
+		case kmsg.IncrementalAlterConfigOpAppend:
+			sources[c.Resource.Kind] = strings.Join(append(old, items...), ",")
+		case kmsg.IncrementalAlterConfigOpSubtract:
+			sources[c.Resource.Kind] = strings.Join(slices.DeleteFunc(old, func(item string) bool { return slices.Contains(items, item) }), ",")
+		default:
+			sources[c.Resource.Kind] = strings.TrimSpace(value)
+		}
+	}
+	values := map[string]string{}
+	for key, sources := range l {
+		values[key] = effective(sources)
+	}
+	return values
+}
+
+func effective(sources map[string]string) string {
+	for _, source := range []string{TopicResource, NodeResource, ClusterResource, "file"} {
+		if value, ok := sources[source]; ok {
+			return value
+		}
+	}
+	return sources[DefaultSource]
+}
+
+// configLoss compares a topic's configs. The result has no Cause if the new ones keep all that the old ones keep.
+func configLoss(before, after map[string]string, now time.Time) (l Loss) {
+	var causes []string
+	falls := func(policy, key string) (int64, bool) {
+		from, to := keepingLimit(before, policy, key), keepingLimit(after, policy, key)
+		if to < from {
+			causes = append(causes, key+" becomes "+units.Readable(key, after[key]))
+		}
+		return to, to < from
+	}
+	if ms, lower := falls("delete", "retention.ms"); lower {
+		l.before = append(l.before, max(0, now.UnixMilli()-ms))
+	}
+	if bytes, lower := falls("delete", "retention.bytes"); lower {
+		l.keepBytes = &bytes
+	}
+	if hasPolicy(after, "compact") && !hasPolicy(before, "compact") {
+		l.all, causes = true, append(causes, "compaction keeps only the last record of each key")
+	} else {
+		_, recordsSooner := falls("compact", "min.compaction.lag.ms")
+		_, tombstonesSooner := falls("compact", "delete.retention.ms")
+		l.all = recordsSooner || tombstonesSooner
+	}
+	if strings.EqualFold(before[tieringKey], "true") && strings.EqualFold(after[tieringKey], "false") {
+		l.before, causes = append(l.before, earliestLocalTimestamp), append(causes, "its remote tier is deleted")
+	}
+	if len(causes) == 0 && strings.EqualFold(before[uncleanKey], "false") && strings.EqualFold(after[uncleanKey], "true") {
+		l.unknown, l.onlyOffline, causes = true, true, append(causes, UncleanCause)
+	}
+	l.Cause = strings.Join(causes, " and ")
+	return l
+}
+
+// UncleanCause is the Cause of an unclean election.
+const UncleanCause = "a replica that is out of sync may become the leader"
+
+func hasPolicy(configs map[string]string, policy string) bool {
+	return slices.Contains(configdef.SplitList(configs[policyKey]), policy)
+}
+
+// keepingLimit returns the largest number if a limit is off, or belongs to a cleanup policy that the topic lacks.
+func keepingLimit(configs map[string]string, policy, key string) int64 {
+	n, err := strconv.ParseInt(configs[key], 10, 64)
+	if err != nil || n < 0 || !hasPolicy(configs, policy) {
+		return math.MaxInt64
+	}
+	return n
+}

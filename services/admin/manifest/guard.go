@@ -1,0 +1,127 @@
+package manifest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/configdef"
+)
+
+// doubt is a sign that a part of the files is missing by accident. People also write such files on purpose, so a doubt stops only
+// a plan that destroys something which the missing part may have kept.
+type doubt struct {
+	at   Place
+	text string
+	// about, if set, is a resource without settings. That is usual, unless the cluster has settings for it.
+	about id
+}
+
+// Verdict is what stands against a plan.
+type Verdict struct {
+	// Refusal lists why the plan must not be carried out.
+	Refusal  error
+	Warnings []error
+}
+
+// Guard keeps what the files do not say from destroying records, or from lifting a protection.
+func (t Target) Guard(ctx context.Context, m *Manifest, changes []Change) (v Verdict) {
+	var refusals []error
+	removes := slices.ContainsFunc(changes, func(c Change) bool { return c.Status == Planned && c.Action.Removes() })
+	for _, d := range m.doubts {
+		unsets := func(c Change) bool { return c.Status == Planned && c.Action == Unset && c.resource.id == d.about }
+		switch {
+		case d.about != id{} && !slices.ContainsFunc(changes, unsets):
+		case removes || t.losesBy(ctx, changes, d.at):
+			refusals = append(refusals, d.at.errorf("%s", d.text))
+		default:
+			v.Warnings = append(v.Warnings, d.at.errorf("%s", d.text))
+		}
+	}
+	for _, c := range changes {
+		lifts := func(s Setting) bool { return s.Key == configdef.DeletionProtection && s.To == nil && *s.From == "true" }
+		if c.Status == Planned && c.Action == Unset && slices.ContainsFunc(c.Settings, lifts) {
+			const text = "%s has %s=true, which its file leaves out: write it there, as true to keep the protection or as false to lift it"
+			refusals = append(refusals, c.resource.at.errorf(text, c.resource, configdef.DeletionProtection))
+		}
+		if c.Kind == ACL && c.Action == Create && m.leavesToOthers(c.resource) {
+			const text = "%s is outside what these files manage, so files that manage its principal may prune it"
+			v.Warnings = append(v.Warnings, c.resource.at.errorf(text, c.resource))
+		}
+	}
+	v.Refusal = errors.Join(append(refusals, t.checkUnsets(ctx, m, changes))...)
+	return v
+}
+
+// losesBy reports whether the value in one line of a file makes a topic lose records.
+func (t Target) losesBy(ctx context.Context, changes []Change, line Place) bool {
+	there := func(c Change, s Setting) bool { return c.resource.settings[s.Key].at == line }
+	losses, err := t.configLosses(ctx, nil, alterations(changes, there))
+	return len(losses) > 0 || err != nil
+}
+
+// checkUnsets refuses to return a config to a default that keeps fewer records.
+func (t Target) checkUnsets(ctx context.Context, m *Manifest, changes []Change) error {
+	sets := alterations(changes, func(c Change, _ Setting) bool { return c.Action == Update })
+	unsets := alterations(changes, func(c Change, _ Setting) bool { return c.Action == Unset })
+	losses, err := t.configLosses(ctx, sets, unsets)
+	errs := []error{err}
+	for _, l := range losses {
+		var at Place
+		if r := m.declared[id{Topic, l.Topic}]; r != nil {
+			at = r.at
+		}
+		var keys []string
+		for _, c := range unsets {
+			if c.Concerns(l.Topic) {
+				keys = append(keys, c.Name)
+			}
+		}
+		const text = "the files leave out %s, so topic %q may lose records: %s; write the value that you want"
+		errs = append(errs, at.errorf(text, strings.Join(keys, ", "), l.Topic, l.Cause))
+	}
+	return errors.Join(errs...)
+}
+
+// Cost measures the records that the planned changes destroy.
+func (t Target) Cost(ctx context.Context, changes []Change) (kafkaadmin.Cost, error) {
+	losses, err := t.configLosses(ctx, nil, alterations(changes, func(Change, Setting) bool { return true }))
+	for _, c := range changes {
+		if c.Status == Planned && c.Kind == Topic && c.Action == Delete {
+			losses = append(losses, kafkaadmin.Deletions(c.Name)...)
+		}
+	}
+	return t.Admin.Cost(ctx, losses...), err
+}
+
+func (t Target) configLosses(ctx context.Context, given, altered []kafkaadmin.Alteration) ([]kafkaadmin.Loss, error) {
+	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
+	defer cancel()
+	losses, err := t.Admin.ConfigLosses(ctx, given, altered)
+	if err != nil {
+		return losses, fmt.Errorf("find the topics that inherit a changed default: %w", err)
+	}
+	return losses, nil
+}
+
+// alterations returns the chosen ones of the settings that are planned for existing resources.
+func alterations(changes []Change, chosen func(Change, Setting) bool) (all []kafkaadmin.Alteration) {
+	for _, c := range changes {
+		for _, s := range c.Settings {
+			if c.Status != Planned || c.Action != Update && c.Action != Unset || !chosen(c, s) {
+				continue
+			}
+			change := kafkaadmin.ConfigChange{Name: s.Key, Value: s.value}
+			if s.To == nil {
+				change.Op = kmsg.IncrementalAlterConfigOpDelete
+			}
+			all = append(all, kafkaadmin.Alteration{Resource: kafkaadmin.Resource{Kind: string(c.Kind), Name: c.Name}, ConfigChange: change})
+		}
+	}
+	return all
+}
