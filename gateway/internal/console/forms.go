@@ -25,9 +25,22 @@ func (r *request) submit(form *page, change func() (*page, error)) (*page, error
 // confirmation describes a change that cannot be undone. The user has to type word.
 type confirmation struct{ verb, subject, consequence, word, back string }
 
+func (c confirmation) form() *page {
+	data := fields{"Verb": c.verb, "Consequence": c.consequence, "Word": c.word, "Back": c.back}
+	return &page{Template: "confirm", Title: c.verb + " " + clip(c.subject, 300), Data: data}
+}
+
+// confirmCost is confirm for a change that destroys records or offsets. The cost is measured only if the form is shown.
+func (r *request) confirmCost(c confirmation, cost func() kafkaadmin.Cost, change func() (*page, error)) (*page, error) {
+	p, err := r.confirm(c, change)
+	if err == nil && p.Template == "confirm" {
+		p.Data["Cost"] = cost()
+	}
+	return p, err
+}
+
 func (r *request) confirm(c confirmation, change func() (*page, error)) (*page, error) {
-	form := &page{Template: "confirm", Title: c.verb + " " + clip(c.subject, 300), Data: fields{"Verb": c.verb, "Consequence": c.consequence, "Word": c.word, "Back": c.back}}
-	return r.submit(form, func() (*page, error) {
+	return r.submit(c.form(), func() (*page, error) {
 		if strings.TrimSpace(r.PostFormValue("confirm")) != c.word {
 			return nil, badInput("Nothing was changed. Type %s to confirm.", c.word)
 		}

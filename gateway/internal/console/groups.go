@@ -60,7 +60,8 @@ func group(r *request) (*page, error) {
 func deleteGroup(r *request) (*page, error) {
 	name := groupName(r.PathValue("group"))
 	const consequence = "This deletes the group's offsets. Consumers that return start where their auto.offset.reset says."
-	return r.confirm(confirmation{"Delete group", name, consequence, "delete", groupPath(name)}, func() (*page, error) {
+	cost := func() kafkaadmin.Cost { return r.admin.OffsetsCost(r.Context(), []string{name}) }
+	return r.confirmCost(confirmation{"Delete group", name, consequence, "delete", groupPath(name)}, cost, func() (*page, error) {
 		_, err := r.admin.DeleteGroups(r.Context(), name)
 		return r.done(err, "/groups", "Deleted group %s.", name)
 	})

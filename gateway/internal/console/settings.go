@@ -132,7 +132,28 @@ func editSetting(r *request) (*page, error) {
 		if r.PostForm.Has("unset") {
 			change.Op, verb = kmsg.IncrementalAlterConfigOpDelete, "Unset"
 		}
+		if ask := r.askAboutLoss(kafkaadmin.Alteration{Resource: owner, ConfigChange: change}, verb, back); ask != nil {
+			return ask, nil
+		}
 		// The value may be a password, so it stays out of the log.
 		return r.done(r.admin.AlterConfigs(r.Context(), owner, false, change), back, "%s %s for %s.", verb, key, subject)
 	})
+}
+
+// askAboutLoss returns the form that confirms a setting which destroys records, or nil if it destroys none or is confirmed.
+func (r *request) askAboutLoss(change kafkaadmin.Alteration, verb, back string) *page {
+	const consequence = "With this change the cluster permanently deletes records that it has kept so far."
+	c := confirmation{verb, change.Name, consequence, "delete", back}
+	if strings.TrimSpace(r.PostFormValue("confirm")) == c.word {
+		return nil
+	}
+	losses, err := r.admin.ConfigLosses(r.Context(), nil, []kafkaadmin.Alteration{change})
+	cost := r.admin.Cost(r.Context(), losses...)
+	if err == nil && !cost.Destroys() {
+		return nil
+	}
+	form := c.form()
+	form.Data["Cost"], form.Data["Change"], form.Problem = cost, change, err
+	form.Data["Unset"] = change.Op == kmsg.IncrementalAlterConfigOpDelete
+	return form
 }

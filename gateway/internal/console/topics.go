@@ -195,10 +195,19 @@ func growTopic(r *request, t *kafkaadmin.Topic, form *page) (*page, error) {
 	})
 }
 
+// destroyTopic confirms a change that takes all records of a topic.
+func (r *request) destroyTopic(verb, name, consequence string, change func() (*page, error)) (*page, error) {
+	if err := kafkaadmin.CheckOrdinary(name); err != nil {
+		return nil, badInput("Nothing was changed: %v. Only the command line can do that, with --internal.", err)
+	}
+	cost := func() kafkaadmin.Cost { return r.admin.Cost(r.Context(), kafkaadmin.Deletions(name)...) }
+	return r.confirmCost(confirmation{verb, name, consequence, name, topicPath(name)}, cost, change)
+}
+
 func emptyTopic(r *request) (*page, error) {
 	name := r.PathValue("topic")
 	const consequence = "This permanently deletes all records. The topic, its settings and the offsets of groups remain."
-	return r.confirm(confirmation{"Empty topic", name, consequence, name, topicPath(name)}, func() (*page, error) {
+	return r.destroyTopic("Empty topic", name, consequence, func() (*page, error) {
 		plan, err := r.admin.PlanTrim(r.Context(), kafkaadmin.BeforeEnd(0), kafkaadmin.Selection{Topic: name})
 		if err == nil {
 			err = r.admin.Trim(r.Context(), plan)
@@ -210,7 +219,7 @@ func emptyTopic(r *request) (*page, error) {
 func deleteTopic(r *request) (*page, error) {
 	name := r.PathValue("topic")
 	const consequence = "This permanently deletes the topic, its records in every tier, and the offsets that groups have for it."
-	return r.confirm(confirmation{"Delete topic", name, consequence, name, topicPath(name)}, func() (*page, error) {
+	return r.destroyTopic("Delete topic", name, consequence, func() (*page, error) {
 		_, err := r.admin.DeleteTopics(r.Context(), name)
 		return r.done(err, "/topics", "Deleted topic %s.", name)
 	})
