@@ -52,6 +52,12 @@ func TestTranscripts(t *testing.T) {
 	testkit.ReplayCommands(t, all.Bootstrap).Replay("testdata/reports.txt")
 }
 
+func TestCostsAndGuards(t *testing.T) {
+	t.Parallel()
+	all := testkit.StartAll(t, testkit.AllOptions{Properties: testkit.CommandProperties()})
+	testkit.NewShell(t, all.Bootstrap).Replay("testdata/costs.txt")
+}
+
 func TestEdgeCases(t *testing.T) {
 	t.Parallel()
 	all := testkit.StartAll(t, testkit.AllOptions{Properties: testkit.CommandProperties()})

@@ -71,6 +71,5 @@ func ReplayCommands(t *testing.T, bootstrap string) *Shell {
 	replay("members")
 	replay("copy")
 	replay("bulk")
-	replay("costs")
 	return shell
 }

@@ -19,6 +19,7 @@ func TestCommandsAgainstKafka(t *testing.T) {
 	reference := newKafka(t, k, properties...)
 	reference.start(t)
 	shell := testkit.ReplayCommands(t, reference.bootstrap)
+	shell.Replay(testkit.Root(t) + "/services/cli/testdata/costs.txt")
 
 	newHanging(t, k, reference.bootstrap)
 	for _, step := range [][2]string{
