@@ -311,6 +311,11 @@ func TestWhatAPassDoes(t *testing.T) {
 			w.configure("remote.log.delete.on.disable", "true")
 			w.configure("remote.storage.enable", "false")
 		}, "[]", 0},
+		"not tiered any more, while a replica fetches what it had skipped": {func(w *world) {
+			w.node.local = 20
+			w.configure("remote.log.delete.on.disable", "true")
+			w.configure("remote.storage.enable", "false")
+		}, twoSegments, 6},
 		"to be deleted if it were not tiered": {func(w *world) { w.configure("remote.log.delete.on.disable", "true") }, twoSegments, 6},
 		"a deletion that was broken off": {func(w *world) {
 			w.write(&remotelog.PartitionDelete{Topic: "tiered", Partition: tiered, State: remotelog.PartitionMarked})

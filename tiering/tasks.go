@@ -281,8 +281,10 @@ func (s *Server) pass(ctx context.Context, j job, image *metadata.Image, lag *ke
 		return err
 	}
 	switch {
-	case topic == nil || !config.RemoteStorageEnable && config.RemoteLogDeleteOnDisable || view != nil && view.Deleting:
+	case topic == nil || view != nil && view.Deleting:
 		return p.Remove(ctx, lag)
+	case !config.RemoteStorageEnable && config.RemoteLogDeleteOnDisable:
+		return s.removeUntiered(ctx, p, image, view, lag)
 	case !config.RemoteStorageEnable:
 		*lag = keeper.Lag{}
 		if view != nil {
