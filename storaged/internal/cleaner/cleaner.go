@@ -313,7 +313,8 @@ func (c *Cleaner) cleaned(thread int, done *candidate, end int64, stats Stats) {
 	c.o.Cleaned(done.target)
 	c.o.Logger.Info("log cleaned", "partition", done.target, "from", done.bounds.FirstDirty, "to", end,
 		"bytes_before", stats.BytesRead, "bytes_after", stats.BytesWritten, "messages_before", stats.MessagesRead,
-		"messages_after", stats.MessagesWritten, "duration", stats.Time, "buffer_utilization", stats.BufferUtilization)
+		"messages_after", stats.MessagesWritten, "duration", stats.Time, "buffer_utilization", stats.BufferUtilization,
+		"purged_below", done.log.LastPurge().Below)
 	if stats.SpillError != nil {
 		c.o.Logger.Warn("cannot spill keys to disk; compaction needs more passes", "partition", done.target, "error", stats.SpillError)
 	}

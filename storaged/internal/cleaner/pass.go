@@ -57,6 +57,8 @@ type pass struct {
 
 	unchecked int64
 	txns      *transactions
+	// purgeLimit is the offset from which tombstones and markers stay, for the replicas that are catching up.
+	purgeLimit int64
 	// out is the output segment, created at the first retained batch.
 	out     *log.CleanedSegment
 	outputs int
@@ -197,6 +199,7 @@ func (p *pass) rewrite(first, count int) error {
 		return err
 	}
 	p.outputs, p.changed = 1, count > 1
+	p.purgeLimit = p.cleaning.PurgeLimit()
 	last := p.cleaning.LastRecords()
 	for i := range sources {
 		aborted, err := p.cleaning.Aborted(sources[i].Base, sources[i].End)
@@ -275,7 +278,7 @@ func (p *pass) filterBatch(batch []byte, last map[int64]log.LastRecord) (recordb
 	h := recordbatch.Header(batch)
 	how := recordbatch.Filtering{DeleteHorizonMs: p.deleteHorizonMs(), KeepEmpty: p.keepsHeader(h, last)}
 	horizon, hasHorizon := h.DeleteHorizon()
-	over := hasHorizon && horizon >= 0 && horizon <= p.nowMs
+	over := hasHorizon && horizon >= 0 && horizon <= p.nowMs && h.LastOffset() < p.purgeLimit
 	var kept *log.AbortedTxn
 	if h.IsControl() {
 		var err error
@@ -283,6 +286,9 @@ func (p *pass) filterBatch(batch []byte, last map[int64]log.LastRecord) (recordb
 			return recordbatch.Filtered{}, nil, err
 		}
 		drop := how.Marker && over
+		if drop && h.Count() > 0 {
+			p.cleaning.Purged(h.LastOffset())
+		}
 		how.Keep = func(*recordbatch.Record) bool { return !drop }
 	} else if p.txns.data(h) {
 		how.Keep = func(*recordbatch.Record) bool { return false }
@@ -329,6 +335,7 @@ func (p *pass) keepsRecord(h recordbatch.Header, r *recordbatch.Record, horizonO
 		return false
 	}
 	if r.Value == nil && horizonOver {
+		p.cleaning.Purged(r.Offset)
 		return false
 	}
 	if p.keys == nil {

@@ -62,26 +62,7 @@ func (w *worker) skipRemoteIfAdded(p *part) {
 	if w.config.copyOf(p.replica.Key()) == nil || !p.replica.Tiered() || !p.replica.Empty() {
 		return
 	}
-	p.skipping.Store(true)
-	w.set.done.Go(func() {
-		defer p.skipping.Store(false)
-		if d := w.awaitUpload(w.set.ctx, p); d != nil && skips(d) && w.tierAnswers(p, d) {
-			p.replica.StartLocally(p.leaderEpoch, d)
-		}
-	})
-}
-
-// skips reports whether a replica that starts as described leaves records out.
-func skips(d *storagev1.TierDescription) bool {
-	return d.GetLocalLogStartOffset() > d.GetLogStartOffset()
-}
-
-func (w *worker) tierAnswers(p *part, d *storagev1.TierDescription) bool {
-	err := w.config.ProbeTier(w.set.ctx, p.replica.Key(), d)
-	if err != nil && w.set.ctx.Err() == nil {
-		w.config.Logger.Warn("copying the leader's whole log, because the remote tier cannot be read", "partition", p.replica.String(), "error", err)
-	}
-	return err == nil
+	w.whileSkipping(p, func() { w.skipRemote(p, w.awaitUpload(w.set.ctx, p)) })
 }
 
 // awaitUpload describes the leader's log once little of it is left to upload, or the wait is over. It returns nil if the leader
@@ -99,7 +80,7 @@ func (w *worker) awaitUpload(ctx context.Context, p *part) *storagev1.TierDescri
 			case target >= 0:
 			case !worth || !uploadsAtOnce(p.replica.Log().Config()):
 				return d
-			case skips(d) && !w.tierAnswers(p, d):
+			case skips(d) && !w.tierHas(p, d):
 				return nil
 			default:
 				roll, patience = true, min(maxUploadWait, uploadPatience+time.Duration(rest/slowUploadBytes)*time.Second)

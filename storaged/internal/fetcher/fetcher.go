@@ -55,7 +55,7 @@ type Config struct {
 	Resolver *resolver.Resolver
 	// Copies paces the replicas that the balancer adds.
 	Copies *catchup.Set
-	// ProbeTier fails unless the remote tier has the record before the local start of a description.
+	// ProbeTier fails unless the remote tier has what could be lost by skipping to the local start of a description.
 	ProbeTier func(context.Context, kafka.TopicIDPartition, *storagev1.TierDescription) error
 	Metrics   *replica.Metrics
 	Logger    *slog.Logger

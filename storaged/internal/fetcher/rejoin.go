@@ -2,7 +2,6 @@ package fetcher
 
 import (
 	"context"
-	"math"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -49,44 +48,6 @@ func (w *worker) rejoin(ctx context.Context, lost []*part) {
 		if !p.replica.Rejoin(p.leaderEpoch, start.GetOffset(), end.GetOffset()) {
 			// The leader rejected an offset within its range; the cause may be transient.
 			w.delay(p, errcode.OffsetOutOfRange)
-		}
-	}
-}
-
-// startLocally restarts replicas at the leader's local log start. The leader supplies all the state they need about the
-// earlier, remote records.
-func (w *worker) startLocally(ctx context.Context, tiered []*part) {
-	c := w.config
-	node, err := c.Nodes(w.leader)
-	if err != nil {
-		w.delayAll(tiered)
-		return
-	}
-	ask := &storagev1.DescribeTierRequest{MetadataOffset: c.MetadataOffset()}
-	for _, p := range tiered {
-		k := p.replica.Key()
-		q := &storagev1.DescribeTierPartition{
-			TopicId: k.TopicID[:], Partition: k.Partition, CurrentLeaderEpoch: p.leaderEpoch, FromOffset: math.MaxInt64, WithProducers: true,
-		}
-		if c.BehindRemote() && p.replica.Empty() {
-			// A new replica need not copy what the remote tier has, so it asks for all segments.
-			q.BehindRemote, q.FromOffset = true, 0
-		}
-		ask.Partitions = append(ask.Partitions, q)
-	}
-	resp, err := node.DescribeTier(ctx, ask)
-	if err != nil || len(resp.GetPartitions()) != len(tiered) {
-		w.delayAll(tiered)
-		return
-	}
-	for i, p := range tiered {
-		d := resp.GetPartitions()[i]
-		if code := errcode.Code(d.GetErrorCode()); code != errcode.None {
-			w.delay(p, code)
-			continue
-		}
-		if !p.replica.StartLocally(p.leaderEpoch, d) {
-			w.delay(p, errcode.KafkaStorageError)
 		}
 	}
 }

@@ -63,6 +63,9 @@ func (l *Log) AppendAsFollowerOf(records mem.BufferSlice, leaderEpoch int32) err
 	return l.SyncIfDue() // A follower's next fetch acknowledges these records.
 }
 
+// maxCopiedOffset is beyond any real offset, and keeps those from a damaged header from overflowing.
+const maxCopiedOffset = math.MaxInt64 / 4 * 3
+
 // checkCopied validates a leader's response and returns how many of its bytes may be appended.
 func (l *Log) checkCopied(records mem.BufferSlice, leaderEpoch int32) (int, error) {
 	it := recordbatch.IterateBuffers(records)
@@ -79,8 +82,11 @@ func (l *Log) checkCopied(records mem.BufferSlice, leaderEpoch int32) (int, erro
 		if !it.CheckCRC() {
 			return 0, errcode.CorruptMessage.Errorf("Record is corrupt (stored crc = %d) in topic partition %s-%d.", h.CRC(), l.topic, l.partition)
 		}
-		if h.BaseOffset() < next || h.LastOffsetDelta() < 0 {
+		if h.BaseOffset() < next || h.BaseOffset() > maxCopiedOffset || h.LastOffsetDelta() < 0 {
 			return 0, errcode.InvalidRecord.Wrap(fmt.Errorf("batch at offset %d where %s-%d ends at %d", h.BaseOffset(), l.topic, l.partition, next))
+		}
+		if err := checkContents(h, records, it.Position()); err != nil {
+			return 0, err
 		}
 		next = h.NextOffset()
 	}

@@ -234,13 +234,21 @@ func (c *Cleaning) Replace(first, count int) error {
 	for i, w := range c.written {
 		fresh[i] = w.segment(old[count-1])
 	}
+	purge := l.LastPurge()
+	if c.purgedBelow > 0 {
+		var err error
+		if purge, err = l.preparePurge(c.purgedBelow); err != nil {
+			return err
+		}
+	}
 	l.names.Lock()
 	defer l.names.Unlock()
 	if err := c.swap(old); err != nil {
 		return l.fail("replace segments by cleaned ones", err)
 	}
-	c.written = nil
+	c.written, c.purgedBelow = nil, 0
 	l.mu.Lock()
+	l.purge.Store(purge)
 	l.changes++
 	l.dirDirty = true
 	l.segments = slices.Concat(l.segments[:at], fresh, l.segments[at+count:])

@@ -147,6 +147,8 @@ type Cleaning struct {
 	config *configdef.Topic
 	// written holds the new segments that have not been swapped in yet.
 	written []*CleanedSegment
+	// purgedBelow is the offset after the last tombstone or marker that they leave out; 0 for none.
+	purgedBelow int64
 }
 
 // CleanSource is a closed segment as the cleaner sees it.

@@ -156,15 +156,3 @@ func (l *Log) ReadClosed(base, position int64, p []byte) error {
 	}
 	return nil
 }
-
-// ProducersAt returns the producer snapshot at an offset; empty when there is none. It is safe for concurrent use.
-func (l *Log) ProducersAt(offset int64) ([]byte, error) {
-	if err := l.finishSnapshot(); err != nil {
-		return nil, err
-	}
-	data, err := l.fs.ReadFile(segmentPath(l.dir, offset, snapshotSuffix))
-	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil
-	}
-	return data, err
-}

@@ -22,7 +22,11 @@ func (l *Log) load(clean, verified bool) error {
 	if err != nil {
 		return err
 	}
-	l.lost.Store(slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == lostMarkerName }))
+	has := func(name string) bool {
+		return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == name })
+	}
+	l.lost.Store(has(lostMarkerName))
+	l.historyMarked = has(historyMarkerName)
 	if err := l.findSegments(entries); err != nil {
 		return err
 	}
@@ -61,7 +65,11 @@ func (l *Log) load(clean, verified bool) error {
 		}
 	}
 	l.logStart = l.loadedStart(epochsKnown)
+	l.historyInDoubt = l.copied() && l.logStart < l.segments[0].base
 	l.recoveryPoint = min(l.recoveryPoint, l.logEnd)
+	if err := l.loadPurge(has(purgedName)); err != nil {
+		return err
+	}
 	if l.cleanedTo > l.logEnd {
 		l.logger.Warn("the cleaner checkpoint is past the log end; resetting it", "cleaned", l.cleanedTo, "end", l.logEnd)
 		l.cleanedTo = 0
@@ -138,6 +146,7 @@ func (l *Log) cleanUp(entries []os.DirEntry) (err error) {
 			swaps = append(swaps, name)
 		case strings.HasSuffix(name, cleanedSuffix):
 			leastCleaned = min(leastCleaned, base)
+			l.logger.Info("removing the output of an interrupted compaction or repair", "file", name)
 			err = errors.Join(err, removeIfExists(l.fs, filepath.Join(l.dir, name)))
 		case strings.HasSuffix(name, deletedSuffix), strings.HasSuffix(name, ".tmp"):
 			err = errors.Join(err, removeIfExists(l.fs, filepath.Join(l.dir, name)))
@@ -146,6 +155,7 @@ func (l *Log) cleanUp(entries []os.DirEntry) (err error) {
 	if err != nil || len(swaps) == 0 {
 		return err
 	}
+	l.logger.Info("finishing an interrupted replacement of segments", "files", len(swaps))
 	return l.finishSwap(swaps, leastCleaned, entries)
 }
 
@@ -286,7 +296,7 @@ func (l *Log) rebuildEpochs() error {
 			return err
 		}
 	}
-	if l.tiered() && len(l.epochs) > 0 {
+	if l.reachesBack() && len(l.epochs) > 0 {
 		l.epochs[0].StartOffset = min(l.epochs[0].StartOffset, l.logStart)
 	}
 	return nil
@@ -386,11 +396,6 @@ func (l *Log) loadProducers(clean bool) error {
 	})
 	if err != nil {
 		return err
-	}
-	if clean && len(l.snapshots) == 0 {
-		// A log that was closed without a snapshot had no producers.
-		l.producers.reset(l.logEnd)
-		return nil
 	}
 	if !clean && l.producers.end == l.logEnd {
 		l.firstUnstable = l.producers.firstUnstable()

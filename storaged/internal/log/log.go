@@ -154,6 +154,9 @@ type Log struct {
 	epochsUnwritten bool
 	// warnedOfSize means that warnOfSize has logged since the disk became full.
 	warnedOfSize bool
+	// historyMarked means that the directory has the history's marker. historyInDoubt means that the log was opened with a history,
+	// which an older release may have skipped without a marker.
+	historyMarked, historyInDoubt bool
 
 	// failed is the first write error. After it nothing more is written, since the files may not match the in-memory state.
 	failed atomic.Pointer[error]
@@ -168,6 +171,8 @@ type Log struct {
 	doubted []int64
 	// rewriting is the compaction or restore in progress. Two would write to the same files.
 	rewriting atomic.Pointer[Cleaning]
+	purge     atomic.Pointer[Purge]
+	copiers   copiers
 
 	// ioMu serializes truncation and flushing.
 	ioMu sync.Mutex

@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"google.golang.org/grpc/mem"
 )
 
 // Restore rewrites closed segments from batches that come from anywhere, and swaps them in as the cleaner does. The new segments
@@ -127,6 +128,8 @@ func (l *Log) VerifyCopy(records []byte) error {
 		switch {
 		case h.Magic() != recordbatch.Magic || !it.CheckCRC() || h.BaseOffset() < next || h.LastOffsetDelta() < 0:
 			return fmt.Errorf("its batch at offset %d is damaged too", h.BaseOffset())
+		case checkContents(h, mem.BufferSlice{mem.SliceBuffer(it.Bytes())}, 0) != nil:
+			return fmt.Errorf("its batch at offset %d has a valid checksum, but neither records nor a marker", h.BaseOffset())
 		case !history.allow(h, compacted):
 			return fmt.Errorf("its batch at offset %d is of leader epoch %d, not of %d", h.BaseOffset(), h.LeaderEpoch(), history.forOffset(h.LastOffset()))
 		}
@@ -295,6 +298,9 @@ func (r *Restore) Finish() error {
 // Commit swaps the finished segments in. cleanedTo is the offset up to which all that was appended is compacted. Writer only.
 func (r *Restore) Commit(cleanedTo int64) error {
 	c := r.cleaning
+	if c.config.CleanupCompact {
+		c.Purged(r.EndOffset() - 1) // The copies may have purged more than this log.
+	}
 	if err := c.Replace(0, len(c.sources)); err != nil {
 		return err
 	}

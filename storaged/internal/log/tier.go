@@ -1,6 +1,7 @@
 package log
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -22,7 +23,7 @@ func (l *Log) copied() bool { return l.tiered() && !l.config.RemoteLogCopyDisabl
 // loadedStart returns the start offset of a log loaded from disk. A tiered log's first leader epoch begins there and, unlike
 // the log start offset checkpoint, is written on every change.
 func (l *Log) loadedStart(epochsKnown bool) int64 {
-	if !l.tiered() {
+	if !l.reachesBack() {
 		return max(l.logStart, l.segments[0].base)
 	}
 	if epochsKnown {
@@ -81,6 +82,8 @@ func (l *Log) DropRemote() (bool, error) {
 	if err := l.writable(); err != nil {
 		return false, err
 	}
+	l.logger.Info("giving up the records that local retention has deleted, because the topic is no longer tiered",
+		"from", l.logStart, "to", l.segments[0].base)
 	return true, l.fail("move the log start", l.moveStart(l.segments[0].base))
 }
 
@@ -139,7 +142,7 @@ func (l *Log) rollExpired(now time.Time) error {
 // records below the offset.
 func (l *Log) truncateBelowLocal(offset int64) error {
 	start, history := l.logStart, l.epochs
-	if !l.tiered() || offset < start {
+	if !l.reachesBack() || offset < start {
 		return l.TruncateFullyAndStartAt(offset)
 	}
 	history.truncateFromEnd(offset)
@@ -182,6 +185,11 @@ func (l *Log) StartLocallyAt(at LocalStart) error {
 func (l *Log) startLocally(at LocalStart, list []*producer) error {
 	start := min(at.LogStart, at.LocalStart)
 	at.epochs.truncateFromStart(start)
+	if start < at.LocalStart {
+		if err := l.markHistory(); err != nil {
+			return err
+		}
+	}
 	if err := l.startAt(at.LocalStart, at.epochs); err != nil {
 		return err
 	}
@@ -195,7 +203,15 @@ func (l *Log) startLocally(at LocalStart, list []*producer) error {
 	l.mu.Lock()
 	l.logStart, l.firstUnstable = start, unstable
 	l.mu.Unlock()
-	return l.takeSnapshot()
+	if err := l.takeSnapshot(); err != nil {
+		return err
+	}
+	return l.syncSnapshot(at.LocalStart)
+}
+
+// syncSnapshot makes the snapshot at the local log's start durable, since no local records could rebuild it.
+func (l *Log) syncSnapshot(offset int64) error {
+	return errors.Join(syncFile(l.fs, segmentPath(l.dir, offset, snapshotSuffix)), l.fs.SyncDir(l.dir))
 }
 
 // Epochs returns the leader epochs from the log start offset on.

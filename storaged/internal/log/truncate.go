@@ -306,7 +306,7 @@ func (l *Log) SetLogStartOffset(offset int64) error {
 			offset, l.topic, l.partition, l.logEnd)
 	}
 	// Only the leader epochs say where a tiered log starts, so they cannot wait until segments have been deleted.
-	if l.hideBelow(offset) && (l.tiered() || !l.shortOfSpace()) {
+	if l.hideBelow(offset) && (l.reachesBack() || !l.shortOfSpace()) {
 		if err := l.writeEpochs(); err != nil {
 			return l.fail("move the log start", err)
 		}
@@ -375,7 +375,12 @@ func (l *Log) warnOfSize(maxBytes int64) {
 
 // deleteHidden deletes the segments below the log start offset. That includes the active one if all its records were deleted.
 func (l *Log) deleteHidden() error {
-	return l.deleteWhile(func(i int) (bool, error) {
+	if l.logStart >= l.segments[0].base {
+		if err := l.unmarkHistory(); err != nil {
+			return err
+		}
+	}
+	return l.deleteWhile("they are below the log start offset", func(i int) (bool, error) {
 		if i+1 < len(l.segments) {
 			return l.segments[i+1].base <= l.logStart, nil
 		}
@@ -391,7 +396,7 @@ func (l *Log) deleteBySize(maxBytes int64) error {
 	if excess < 0 {
 		return nil
 	}
-	return l.deleteWhile(func(i int) (bool, error) {
+	return l.deleteWhile(fmt.Sprintf("the rest has the %d bytes that retention keeps", maxBytes), func(i int) (bool, error) {
 		if excess < l.segments[i].size {
 			return false, nil
 		}
@@ -404,7 +409,7 @@ func (l *Log) deleteByTime(now time.Time, maxMs int64) error {
 	if maxMs < 0 {
 		return nil
 	}
-	return l.deleteWhile(func(i int) (bool, error) {
+	return l.deleteWhile(fmt.Sprintf("they are older than the retention of %d ms", maxMs), func(i int) (bool, error) {
 		t, err := l.retentionTime(l.segments[i], now)
 		if errors.Is(err, errIndex) || err == nil && now.UnixMilli()-t > maxMs && !l.confirmsMaxTime(l.segments[i]) {
 			// The records may be what is damaged, and rebuilding the indexes here would hide that.
@@ -455,7 +460,7 @@ func (l *Log) timeWithoutIndex(s *segment) (int64, error) {
 
 // deleteWhile deletes segments, oldest first, while a condition holds and they lie below the high watermark. It rolls a new
 // segment before deleting the last one. An empty active segment is kept.
-func (l *Log) deleteWhile(condition func(i int) (bool, error)) error {
+func (l *Log) deleteWhile(reason string, condition func(i int) (bool, error)) error {
 	n := 0
 	for n < len(l.segments) {
 		last := n == len(l.segments)-1
@@ -476,29 +481,29 @@ func (l *Log) deleteWhile(condition func(i int) (bool, error)) error {
 		n++
 	}
 	if n < len(l.segments) {
-		return l.deleteOldest(n)
+		return l.deleteOldest(n, reason)
 	}
 	if !l.shortOfSpace() {
 		if err := l.rollAt(l.logEnd); err != nil {
 			return err
 		}
-		return l.deleteOldest(n)
+		return l.deleteOldest(n, reason)
 	}
 	// Each step frees what the next one needs. The price is that a crash before the snapshot forgets the idle producers.
-	if err := l.deleteOldest(n - 1); err != nil {
+	if err := l.deleteOldest(n-1, reason); err != nil {
 		return err
 	}
 	if err := l.startSegment(l.logEnd, func() error { return nil }); err != nil {
 		return err
 	}
-	if err := l.deleteOldest(1); err != nil {
+	if err := l.deleteOldest(1, reason); err != nil {
 		return err
 	}
 	return l.takeSnapshot()
 }
 
 // deleteOldest deletes n segments, which must not be all.
-func (l *Log) deleteOldest(n int) error {
+func (l *Log) deleteOldest(n int, reason string) error {
 	if n == 0 {
 		return nil
 	}
@@ -510,8 +515,8 @@ func (l *Log) deleteOldest(n int) error {
 	switch {
 	case l.copied():
 		// Uploaded records remain part of the log, and the leader epoch checkpoint becomes the only copy of their history.
-		err = l.syncPath(epochCheckpointName)
-	case l.shortOfSpace() && !l.tiered():
+		err = errors.Join(l.syncPath(epochCheckpointName), l.syncSnapshot(next))
+	case l.shortOfSpace() && !l.reachesBack():
 		l.hideBelow(next)
 	default:
 		err = l.moveStart(next)
@@ -523,8 +528,8 @@ func (l *Log) deleteOldest(n int) error {
 	l.segments = slices.Clone(l.segments[n:])
 	l.mu.Unlock()
 	leave(old)
-	l.logger.Info("segments deleted", "first", old[0].base, "up to", next)
-	if err := l.removeFiles(old, false); err != nil {
+	l.logger.Info("segments deleted", "first", old[0].base, "up to", next, "reason", reason, "kept_remotely", l.copied())
+	if err := errors.Join(l.removeFiles(old, false), l.unmarkHistory()); err != nil {
 		return err
 	}
 	return l.removeSnapshots(func(o int64) bool { return o < next })

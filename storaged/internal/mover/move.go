@@ -140,18 +140,22 @@ func (m *move) failed(err error) next {
 	if errors.Is(err, log.ErrDamaged) {
 		return next{pause: pollInterval}
 	}
-	d := m.to
-	if errors.Is(err, errSource) {
-		d = m.from
-	}
 	m.set.config.Logger.Error("replica move failed", "partition", m.replica.String(), "to", m.to.Path(), "error", err)
-	m.set.config.DirFailed(d, err)
+	switch code := errcode.Of(err); {
+	case errors.Is(err, errSource):
+		m.set.config.DirFailed(m.from, err)
+	case code != errcode.CorruptMessage && code != errcode.InvalidRecord: // Those are about the source's bytes.
+		m.set.config.DirFailed(m.to, err)
+	}
 	m.abort()
 	return next{over: true}
 }
 
 // abort removes the copy and reverts the assignment sent to the controller, whether by this move or by one before a restart.
 func (m *move) abort() {
+	if source := m.replica.Log(); source != nil {
+		source.ReleaseCopier(catchup.OtherDirectory)
+	}
 	if err := m.future.Delete(); err != nil && m.to.Err() == nil {
 		m.set.config.DirFailed(m.to, err)
 	}
@@ -180,7 +184,13 @@ func (m *move) copy(source *log.Log) (int, error) {
 	}
 	from, end := m.future.LogEndOffset(), source.LogEndOffset()
 	if from >= end {
+		source.ReleaseCopier(catchup.OtherDirectory)
 		return 0, nil
+	}
+	state := source.LastPurge()
+	blank := from == m.future.LocalLogStartOffset() && (m.future.LatestEpoch() < 0 || m.future.LogStartOffset() < from)
+	if !source.AdmitCopier(log.Copier{ID: catchup.OtherDirectory, End: from, Blank: blank}, state) {
+		return 0, m.restart(source, "the source has compacted away tombstones or transaction markers that it lacks")
 	}
 	records, err := source.Read(from, chunkBytes, end, true)
 	if code := errcode.Of(err); code == errcode.OffsetOutOfRange || code == errcode.OffsetMovedToTieredStorage {
@@ -191,7 +201,7 @@ func (m *move) copy(source *log.Log) (int, error) {
 	}
 	defer records.Release()
 	n := records.Len()
-	if n == 0 {
+	if n == 0 || source.LastPurge() != state {
 		return 0, nil
 	}
 	pool := mem.DefaultBufferPool()
@@ -227,14 +237,14 @@ func (m *move) append(records mem.BufferSlice, from int64) error {
 // align truncates the copy where it diverges from the source log, and matches the source's log start offset.
 func (m *move) align(source *log.Log) error {
 	start := source.LocalLogStartOffset()
-	if m.future.LogEndOffset() < start {
-		return m.restart(source, start)
+	if m.future.LogEndOffset() < start || m.future.LocalLogStartOffset() > start {
+		return m.restart(source, "it does not have the source's first local record")
 	}
 	if epoch := m.future.LatestEpoch(); epoch >= 0 {
 		theirs := source.EndOffsetForEpoch(epoch)
 		switch {
 		case theirs.Epoch < 0:
-			return m.restart(source, start)
+			return m.restart(source, "its leader epochs differ from the source's")
 		case theirs.Epoch < epoch || theirs.EndOffset < m.future.LogEndOffset():
 			own := m.future.EndOffsetForEpoch(theirs.Epoch)
 			to := min(theirs.EndOffset, own.EndOffset)
@@ -242,7 +252,7 @@ func (m *move) align(source *log.Log) error {
 				to = own.EndOffset
 			}
 			if own.Epoch < 0 || to < max(start, m.future.LocalLogStartOffset()) {
-				return m.restart(source, start)
+				return m.restart(source, "its leader epochs differ from the source's")
 			}
 			if err := m.future.TruncateTo(to); err != nil {
 				return err
@@ -257,13 +267,17 @@ func (m *move) align(source *log.Log) error {
 
 // restart empties the copy and restarts it at the source log's start. Records that are only in the remote tier are not copied;
 // their producer state comes from the snapshot at the start of the first local segment.
-func (m *move) restart(source *log.Log, start int64) error {
-	logStart := source.LogStartOffset()
+func (m *move) restart(source *log.Log, reason string) error {
+	logStart, start := source.LogStartOffset(), source.LocalLogStartOffset()
+	m.set.config.Logger.Info("starting the copy of a replica move afresh", "copy", m.name, "start", start, "reason", reason)
 	if logStart == start {
 		return m.future.TruncateFullyAndStartAt(start)
 	}
 	at := log.LocalStart{LogStart: logStart, LocalStart: start, Epochs: source.Epochs()}
 	snapshot, err := source.ProducersAt(start)
+	if errors.Is(err, log.ErrNoSegment) {
+		return m.restart(source, "retention has moved the source's start")
+	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", errSource, err)
 	}
@@ -314,7 +328,7 @@ func (m *move) finish() next {
 // with a non-empty home means that the replica has lost its log.
 func (m *move) swap(source *log.Log) (replica.Home, error) {
 	c := &m.set.config
-	if err := m.future.CopyEpochs(source); err != nil {
+	if err := errors.Join(m.future.CopyEpochs(source), m.future.InheritPurge(source.LastPurge().Below)); err != nil {
 		return replica.Home{}, err
 	}
 	if err := m.future.Close(); err != nil {

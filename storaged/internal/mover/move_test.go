@@ -2,6 +2,7 @@ package mover
 
 import (
 	"errors"
+	"log/slog"
 	"testing"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -41,7 +42,7 @@ func TestRetentionDuringACopyIsNotADiskFailure(t *testing.T) {
 	}
 	source.SetHighWatermark(1)
 	armed = true
-	m := &move{future: open(vfs.OS{})}
+	m := &move{set: &Set{config: Config{Logger: slog.New(slog.DiscardHandler)}}, future: open(vfs.OS{})}
 	for range 2 {
 		if _, err := m.copy(source); err != nil {
 			t.Fatalf("copy: %v, want no error", err)

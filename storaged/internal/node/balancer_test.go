@@ -88,6 +88,10 @@ func (s store) Read(context.Context, *tieringv1.ReadRequest) (*storagerpc.TierRe
 	return &storagerpc.TierRead{Records: storage.Records{Buffers: batch("remote")}}, nil
 }
 
+func (store) FindOffset(context.Context, *tieringv1.FindOffsetRequest) (*tieringv1.FindOffsetResponse, error) {
+	return &tieringv1.FindOffsetResponse{}, nil
+}
+
 func TestAddedReplicaSkipsTheRemotePart(t *testing.T) {
 	// The log has a remote segment of 10 records, and an active one with the rest.
 	for name, test := range map[string]struct {
@@ -102,13 +106,7 @@ func TestAddedReplicaSkipsTheRemotePart(t *testing.T) {
 		"the store is away":        {rest: 9, away: true, start: 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			c := newCluster(t, 0, nil)
-			c.tiering = store{test.away}
-			for id := range int32(2) {
-				c.dirs[id+1] = t.TempDir()
-				c.start(id + 1)
-				t.Cleanup(func() { c.stop(id + 1) })
-			}
+			c := newTieredCluster(t, 2, nil, store{test.away})
 			topic := tieredTopic(c, 1)
 			for key, value := range map[string]string{"local.retention.ms": "3600000", "internal.segment.bytes": "1048576"} {
 				c.commit(&metarecord.ConfigRecord{ResourceType: 2, ResourceName: "tiered", Name: key, Value: &value})

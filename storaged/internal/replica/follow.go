@@ -49,17 +49,24 @@ func (r *Replica) takeCopied(c *Copied) {
 	case err == nil:
 	case code == errcode.UnknownLeaderEpoch:
 		// The fetcher backs off, and warns if it lasts.
-	case errors.Is(err, errLeaderFile), code == errcode.CorruptMessage, code == errcode.InvalidRecord:
-		// The local disk is not at fault.
-		r.env.Logger.Warn("cannot append the records fetched from the leader", "partition", r.String(), "error", err)
-	default:
+	case code == errcode.KafkaStorageError && !errors.Is(err, errLeaderFile):
 		r.fail(err)
+	default:
+		// The log gives that code to every failure of its own disk, so the fault is in what the leader has sent.
+		r.env.Logger.Warn("cannot append the records fetched from the leader", "partition", r.String(), "error", err)
 	}
 }
 
 func (r *Replica) copyIn(c *Copied) error {
 	res := c.Result
-	if res.Diverging != storage.NoDivergence {
+	switch {
+	case res.Diverging == storage.NoDivergence:
+	case res.Diverging.EndOffset < 0 || res.LogStartOffset < 0:
+		return errcode.InvalidRecord.Errorf("the logs diverge at offset %d and start at %d; neither can be negative",
+			res.Diverging.EndOffset, res.LogStartOffset)
+	case res.Diverging == startOver:
+		return r.startAgain(res.LogStartOffset)
+	default:
 		return r.cut(res.Diverging)
 	}
 	// All local records may precede the leader's log start, within the incoming batch. The log is then effectively empty.
@@ -120,6 +127,9 @@ func (r *Replica) appendCopied(c *Copied) error {
 		// are back because a crash lost its log start offset.
 		return r.cut(storage.EpochEndOffset{Epoch: -1, EndOffset: it.Header().BaseOffset()})
 	}
+	if err := r.inheritPurge(r.Log().CompactedEnd(buffers), c.Result.HighWatermark); err != nil {
+		return err
+	}
 	if err := r.appendFrom(buffers, c.LeaderEpoch); err != nil {
 		return fmt.Errorf("append copied records: %w", err)
 	}
@@ -161,6 +171,10 @@ func (r *Replica) cut(leader storage.EpochEndOffset) error {
 	r.env.Metrics.Truncations.Add(1)
 	r.noteTruncation(to)
 	r.truncations++
+	if l := r.Log(); l.LogStartOffset() < to && to < l.LocalLogStartOffset() {
+		// The producer state at that offset is not known here. The leader has the records or a snapshot to start from.
+		return r.restartAt(l.LogStartOffset())
+	}
 	return r.truncateTo(to)
 }
 
@@ -180,6 +194,8 @@ func (r *Replica) truncateTo(to int64) error {
 	if l := r.Log(); len(l.Epochs()) == 0 && l.LogStartOffset() < l.LogEndOffset() {
 		// The remaining records had been deleted, and reappeared because a crash lost the new log start offset. Without their
 		// epochs they cannot be compared with the leader's.
+		r.env.Logger.Info("emptying the log, because its records have no leader epochs",
+			"partition", r.String(), "start", l.LogStartOffset())
 		return r.restartAt(l.LogStartOffset())
 	}
 	r.Log().SetRemoteEndOffset(0)
@@ -208,7 +224,7 @@ func (r *Replica) restartAt(offset int64) error {
 func (r *Replica) Rejoin(leaderEpoch int32, start, end int64) bool {
 	var moved bool
 	done := r.try(func() {
-		if !r.usable() || !r.machine.FollowsIn(leaderEpoch) {
+		if !r.usable() || !r.machine.FollowsIn(leaderEpoch) || start < 0 || end < start {
 			return
 		}
 		var err error

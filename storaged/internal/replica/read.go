@@ -80,20 +80,30 @@ func (r *Replica) Read(req *storage.FetchRequest, p *storage.FetchPartition, max
 	if p.FetchOffset < v.LocalStart {
 		return r.movedToTier(req, p, v, &res), v
 	}
+	if follower {
+		return r.readForFollower(req, p, v, res, maxBytes, minOne), v
+	}
+	return r.readRecords(req, p, v, res, maxBytes, minOne), v
+}
+
+// readRecords adds the records at an offset of the local log to a result, or references to them.
+func (r *Replica) readRecords(
+	req *storage.FetchRequest, p *storage.FetchPartition, v *View, res storage.FetchPartitionResult, maxBytes int, minOne bool,
+) storage.FetchPartitionResult {
 	end := v.End(BoundOf(req))
 	if p.FetchOffset >= end || maxBytes <= 0 && !minOne {
-		return res, v
+		return res
 	}
-	if follower && req.TakesReferences {
+	if req.ReplicaID >= 0 && req.TakesReferences {
 		if res.Relayed, end = r.relayed.read(v, p.FetchOffset, maxBytes, minOne); end == p.FetchOffset {
-			return res, v
+			return res
 		}
 	}
 	if r.Disk().ReadsHang {
 		// Waiting would hold up the other partitions of the fetch.
-		return FailedFetch(p, errcode.KafkaStorageError, v.CurrentLeader()), v
+		return FailedFetch(p, errcode.KafkaStorageError, v.CurrentLeader())
 	}
-	return r.readLocal(req, p, v, res, end, maxBytes, minOne), v
+	return r.readLocal(req, p, v, res, end, maxBytes, minOne)
 }
 
 // readLocal adds the records below end to a result.

@@ -66,6 +66,8 @@ type Env struct {
 	Workers *workers.Pool
 	// StartSync, if set, arranges a call of the replica's Sync in place of Workers.
 	StartSync func(*Replica)
+	// Damaged, if set, reports whether a replica's log is waiting for a repair.
+	Damaged func(*Replica) bool
 	// Now is the node's clock; nil means the system clock.
 	Now func() time.Time
 
@@ -114,6 +116,8 @@ type Replica struct {
 	leaderThrottled, followerThrottled atomic.Bool
 	// tiered is remote.storage.enable.
 	tiered atomic.Bool
+	// tieredConfig is the last config with that setting; nil for none.
+	tieredConfig atomic.Pointer[configdef.Topic]
 	// minISR is min.insync.replicas.
 	minISR atomic.Int32
 	// sitsOut is set while the replica asks for no records because of its disk.
@@ -252,6 +256,9 @@ func (r *Replica) configure(c *configdef.Topic) {
 	r.minISR.Store(int32(c.MinInsyncReplicas))
 	r.leaderThrottled.Store(r.throttledBy(c.LeaderThrottledReplicas))
 	r.followerThrottled.Store(r.throttledBy(c.FollowerThrottledReplicas))
+	if c.RemoteStorageEnable {
+		r.tieredConfig.Store(c)
+	}
 	if r.tiered.Swap(c.RemoteStorageEnable) && !c.RemoteStorageEnable {
 		r.untieredAt = r.env.Image().Offset()
 	}
@@ -272,16 +279,9 @@ func (r *Replica) Configure(c *configdef.Topic) {
 		r.configure(c)
 		if r.usable() {
 			r.Log().SetConfig(c)
-			if !c.RemoteStorageEnable {
-				// The remote records may now be deleted. If tiering is re-enabled, the remote end offset must be reported
-				// again.
-				r.forgetTier()
-			}
-			if moved, err := r.Log().DropRemote(); err != nil {
+			if err := r.leaveTier(); err != nil {
 				r.fail(fmt.Errorf("leave the remote tier: %w", err))
 				return
-			} else if moved {
-				r.startMoved()
 			}
 			now := r.env.now()
 			r.limitCommits(now)

@@ -211,15 +211,20 @@ func (r *Replica) Empty() bool {
 }
 
 // StartLocally restarts a follower at the leader's local log start, because the next records it needs are in the remote tier.
-// It reports whether that was done without a long wait for the disk.
-func (r *Replica) StartLocally(leaderEpoch int32, d *storagev1.TierDescription) bool {
-	return r.try(func() {
-		if !r.usable() || !r.machine.FollowsIn(leaderEpoch) || d.GetLocalLogStartOffset() <= r.machine.LogEnd() {
+// It refuses a description that it cannot trust, and does not wait long for the disk.
+func (r *Replica) StartLocally(leaderEpoch int32, d *storagev1.TierDescription) errcode.Code {
+	at := log.LocalStart{LogStart: d.GetLogStartOffset(), LocalStart: d.GetLocalLogStartOffset(), Producers: d.GetProducerSnapshot()}
+	for _, e := range d.GetEpochs() {
+		at.Epochs = append(at.Epochs, kafka.EpochStart{Epoch: e.GetEpoch(), StartOffset: e.GetStartOffset()})
+	}
+	if err := at.Check(leaderEpoch); err != nil {
+		r.env.Logger.Warn("not skipping the remote part of the log, because the leader's account of it is damaged",
+			"partition", r.String(), "error", err)
+		return errcode.CorruptMessage
+	}
+	done := r.try(func() {
+		if !r.usable() || !r.machine.FollowsIn(leaderEpoch) || at.LocalStart <= r.machine.LogEnd() {
 			return
-		}
-		at := log.LocalStart{LogStart: d.GetLogStartOffset(), LocalStart: d.GetLocalLogStartOffset(), Producers: d.GetProducerSnapshot()}
-		for _, e := range d.GetEpochs() {
-			at.Epochs = append(at.Epochs, kafka.EpochStart{Epoch: e.GetEpoch(), StartOffset: e.GetStartOffset()})
 		}
 		r.env.Logger.Info("restarting the log at the leader's local log start offset", "partition", r.String(), "own_end", r.machine.LogEnd(),
 			"start", at.LogStart, "local_start", at.LocalStart)
@@ -231,4 +236,8 @@ func (r *Replica) StartLocally(leaderEpoch int32, d *storagev1.TierDescription) 
 		r.Log().SetHighWatermark(r.machine.HighWatermark())
 		r.apply(out)
 	})
+	if !done {
+		return errcode.KafkaStorageError
+	}
+	return errcode.None
 }

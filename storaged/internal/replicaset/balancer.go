@@ -1,13 +1,9 @@
 package replicaset
 
 import (
-	"context"
-	"errors"
 	"slices"
 	"time"
 
-	storagev1 "chancery.example/chancery.git/proto/storage/v1"
-	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -18,11 +14,8 @@ import (
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
-const (
-	// dirMoveInterval is how often the moves between directories are compared with the balancer's marks.
-	dirMoveInterval  = 500 * time.Millisecond
-	tierProbeTimeout = 10 * time.Second
-)
+// dirMoveInterval is how often the moves between directories are compared with the balancer's marks.
+const dirMoveInterval = 500 * time.Millisecond
 
 // Copies returns the accounts of the balancer's moves.
 func (s *Set) Copies() *catchup.Set { return s.copies }
@@ -57,33 +50,6 @@ func (s *Set) charge(r *replica.Replica, p *metadata.Partition) {
 	if l := r.Log(); l != nil {
 		s.o.Charge(l.Dir(), !slices.Contains(p.AddingReplicas, s.o.ID))
 	}
-}
-
-// probeTier reads the last record that a replica would skip, which shows that the remote tier answers and has the leader's history.
-func (s *Set) probeTier(ctx context.Context, k kafka.TopicIDPartition, d *storagev1.TierDescription) error {
-	if s.o.Tiering == nil {
-		return errors.New("this node knows no tiering service")
-	}
-	ctx, cancel := context.WithTimeout(ctx, tierProbeTimeout)
-	defer cancel()
-	req := &tieringv1.ReadRequest{
-		TopicId: k.TopicID[:], Partition: k.Partition, MetadataOffset: s.Newest().Offset(), LeaderEpoch: d.GetLeaderEpoch(), Epoch: -1,
-		FetchOffset: d.GetLocalLogStartOffset() - 1, LimitOffset: d.GetLocalLogStartOffset(), MaxBytes: 1, MinOne: true,
-	}
-	for _, e := range d.GetEpochs() {
-		if e.GetStartOffset() <= req.GetFetchOffset() {
-			req.Epoch = e.GetEpoch()
-		}
-	}
-	read, err := s.o.Tiering.Read(ctx, req)
-	if err != nil {
-		return err
-	}
-	defer read.Records.Release()
-	if read.Records.Len() == 0 {
-		return errors.New("it lacks the records before the new replica's start")
-	}
-	return nil
 }
 
 // dirMoves follows the marks that ask this node to move a replica to another of its directories. One task owns it: starting and

@@ -22,11 +22,13 @@ const (
 	// peerTimeout and tierTimeout bound one read of a repair.
 	peerTimeout, tierTimeout = 10 * time.Second, time.Minute
 	tierChunkBytes           = 1 << 20
+	tierName                 = "the remote tier"
 )
 
 // Tiering reads the remote tier.
 type Tiering interface {
 	Read(ctx context.Context, req *tieringv1.ReadRequest) (*storagerpc.TierRead, error)
+	FindOffset(ctx context.Context, req *tieringv1.FindOffsetRequest) (*tieringv1.FindOffsetResponse, error)
 }
 
 // scrubbers has one scrubber for each directory. It does not change after Start.
@@ -121,7 +123,9 @@ func (s *Set) copiesOf(r *replica.Replica) (copies []scrub.Copy) {
 		listed := []int32{s.o.ID}
 		for _, id := range slices.Concat([]int32{p.Leader}, p.ISR, p.Replicas) {
 			if slices.Contains(p.Replicas, id) && !slices.Contains(listed, id) {
-				listed, copies = append(listed, id), append(copies, s.peerCopy(id, r.Key()))
+				peer := s.peerCopy(id, r.Key())
+				peer.Behind = !slices.Contains(p.ISR, id)
+				listed, copies = append(listed, id), append(copies, peer)
 			}
 		}
 	}
@@ -145,25 +149,33 @@ func (s *Set) peerCopy(id int32, k kafka.TopicIDPartition) scrub.Copy {
 }
 
 func (s *Set) tierCopy(r *replica.Replica) scrub.Copy {
-	return scrub.Copy{Name: "the remote tier", Read: func(ctx context.Context, start, end int64) (scrub.Chunk, error) {
-		ctx, cancel := context.WithTimeout(ctx, tierTimeout)
-		defer cancel()
-		k, v := r.Key(), r.View()
-		read, err := s.o.Tiering.Read(ctx, &tieringv1.ReadRequest{
-			TopicId: k.TopicID[:], Partition: k.Partition, MetadataOffset: s.Newest().Offset(), FetchOffset: start, LimitOffset: end,
-			Epoch: r.Log().EpochForOffset(start), LeaderEpoch: v.LeaderEpoch, MaxBytes: tierChunkBytes, MinOne: true,
-		})
-		if err == nil {
-			defer read.Records.Release()
-			read.Truncate(end)
+	return scrub.Copy{Name: tierName, Read: func(ctx context.Context, start, end int64) (scrub.Chunk, error) {
+		chunk, err := s.readTier(ctx, r, start, end)
+		if chunk.Missing && start >= r.View().RemoteEnd {
+			err = nil // Nothing says that it should have them.
 		}
-		if err != nil || read.Records.Len() == 0 {
-			if start >= v.RemoteEnd {
-				err = nil // Nothing says that it should have them.
-			}
-			return scrub.Chunk{Missing: true, NextOffset: end}, err
-		}
-		records, err := read.Records.ReadAll()
-		return scrub.Chunk{Records: records, NextOffset: read.EndOffset}, err
+		return chunk, err
 	}}
+}
+
+func (s *Set) readTier(ctx context.Context, r *replica.Replica, start, end int64) (scrub.Chunk, error) {
+	if s.o.Tiering == nil {
+		return scrub.Chunk{}, errNoTiering
+	}
+	ctx, cancel := context.WithTimeout(ctx, tierTimeout)
+	defer cancel()
+	k := r.Key()
+	read, err := s.o.Tiering.Read(ctx, &tieringv1.ReadRequest{
+		TopicId: k.TopicID[:], Partition: k.Partition, MetadataOffset: s.Newest().Offset(), FetchOffset: start, LimitOffset: end,
+		Epoch: r.Log().EpochForOffset(start), LeaderEpoch: r.View().LeaderEpoch, MaxBytes: tierChunkBytes, MinOne: true,
+	})
+	if err == nil {
+		defer read.Records.Release()
+		read.Truncate(end)
+	}
+	if err != nil || read.Records.Len() == 0 {
+		return scrub.Chunk{Missing: true, NextOffset: end}, err
+	}
+	records, err := read.Records.ReadAll()
+	return scrub.Chunk{Records: records, NextOffset: read.EndOffset}, err
 }

@@ -12,6 +12,7 @@ package replicaset
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -101,7 +102,9 @@ type background struct {
 	tasks       []task
 	running     sync.WaitGroup
 	scrubbers   scrubbers
-	watchdog    watchdog
+	// probing has a token for each probe of the remote tier that is in flight.
+	probing  chan struct{}
+	watchdog watchdog
 	// stalled holds the followers, and postponed the compactions, that wait for disk space. The keys are replicas.
 	stalled, postponed sync.Map
 	// waiting maps the key of each replica that there is no room to open to its placedReplica.
@@ -128,6 +131,7 @@ func New(o Options) *Set {
 		o.Coordinators = noCoordinators{}
 	}
 	s := &Set{o: o, replicas: map[kafka.TopicIDPartition]*replica.Replica{}, stopping: make(chan struct{})}
+	s.probing = make(chan struct{}, tierProbes)
 	s.images.init(reconcile.New(o.ID, o.Static))
 	s.checkpoints.init()
 	s.config.Store(o.Static)
@@ -147,6 +151,7 @@ func New(o Options) *Set {
 			Verify: func() bool { return s.config.Load().Bool("transaction.partition.verification.enable") },
 		},
 		Host: s, Usage: o.Usage,
+		Damaged: func(r *replica.Replica) bool { return slices.Contains(s.damagedReplicas(), r) },
 		Machine: partition.Config{
 			Self:              o.ID,
 			ReplicaLagTimeMax: o.Static.Duration("replica.lag.time.max.ms"),

@@ -27,6 +27,8 @@ const ownName = "this node"
 type Copy struct {
 	// Name is like "node 2".
 	Name string
+	// Behind marks a replica that is out of sync, and so may have records whose tombstones are gone elsewhere.
+	Behind bool
 	// Read returns the first of the offsets from start up to but excluding end.
 	Read func(ctx context.Context, start, end int64) (Chunk, error)
 }
@@ -125,7 +127,9 @@ func Repair(ctx context.Context, r *replica.Replica, verdict *log.Verdict, copie
 		// Replicas compact at their own pace. A piece of one in the log of another could bring back a record whose tombstone or abort
 		// marker is gone there, so all that either has compacted comes from the same copy, as far as that is intact.
 		base, through = l.Segments()[0].BaseOffset, max(through, l.CleanedTo()-1, x.othersCleanedTo-1)
-		x.copies = append(slices.Clone(copies), own)
+		inSync := slices.DeleteFunc(slices.Clone(copies), func(c Copy) bool { return c.Behind })
+		behind := slices.DeleteFunc(slices.Clone(copies), func(c Copy) bool { return !c.Behind })
+		x.copies = slices.Concat(inSync, []Copy{own}, behind)
 	}
 	restore, err := l.BeginRestore(base, through)
 	if err != nil {

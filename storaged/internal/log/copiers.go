@@ -1,0 +1,101 @@
+package log
+
+import (
+	"maps"
+	"math"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// copierPatience is how long purges wait for a copier that has stopped reading.
+const copierPatience = 5 * time.Minute
+
+// Copier is a follower, or a move to another directory, at one of its reads.
+type Copier struct {
+	ID int32
+	// Term rises whenever the copier may have turned to another log, and again when it turns back: it is a follower's leader epoch.
+	Term int32
+	// End is where the copy ends. Blank means that it has neither records nor any state from earlier ones.
+	End   int64
+	Blank bool
+	// Stalled means that it takes no records, so that waiting for it is of no use.
+	Stalled bool
+}
+
+// copiers are those that are behind. Nothing of them is durable: whoever is forgotten starts again, if it must.
+type copiers struct {
+	mu   sync.Mutex
+	byID map[int32]progress
+	// count lets followers that keep up avoid the lock.
+	count atomic.Int32
+}
+
+type progress struct {
+	Copier
+	seen time.Time
+	// began is the state in which the copy was blank; nil if that is not known.
+	began *Purge
+}
+
+// AdmitCopier reports whether a copy may go on reading in the given state, or may have records whose tombstones or markers are gone.
+// The cleaner then keeps what the copier needs. It is safe for concurrent use.
+func (l *Log) AdmitCopier(c Copier, state *Purge) bool {
+	safeFrom := min(state.Below, l.LogEndOffset())
+	all := &l.copiers
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	p := all.byID[c.ID]
+	switch {
+	case c.Blank:
+		p.began = state
+	case c.Term != p.Term && c.Term != p.Term+1:
+		p.began = nil
+	}
+	if c.End < safeFrom && p.began != state {
+		return false
+	}
+	if !c.Stalled {
+		p.seen = l.now()
+	}
+	if all.byID == nil {
+		all.byID = map[int32]progress{}
+	}
+	p.Copier = c
+	all.byID[c.ID] = p
+	all.count.Store(int32(len(all.byID)))
+	return true
+}
+
+// ReleaseCopier forgets a copier that has caught up or ended. It is safe for concurrent use.
+func (l *Log) ReleaseCopier(id int32) {
+	all := &l.copiers
+	if all.count.Load() == 0 {
+		return
+	}
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	delete(all.byID, id)
+	all.count.Store(int32(len(all.byID)))
+}
+
+// PurgeLimit returns the offset below which tombstones and markers may be dropped without making a live copier start again.
+func (c *Cleaning) PurgeLimit() int64 {
+	l := c.log
+	if l.LogStartOffset() < l.LocalLogStartOffset() {
+		return 0 // The log is about to get earlier records.
+	}
+	l.copiers.mu.Lock()
+	defer l.copiers.mu.Unlock()
+	limit := int64(math.MaxInt64)
+	for p := range maps.Values(l.copiers.byID) {
+		switch {
+		case l.now().Sub(p.seen) > copierPatience:
+		case p.End < l.LastPurge().Below:
+			return 0 // Any purge would end the state that it depends on.
+		default:
+			limit = min(limit, p.End)
+		}
+	}
+	return limit
+}

@@ -1,0 +1,69 @@
+package replica
+
+import (
+	"math"
+	"slices"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/internal/log"
+)
+
+// startOver is the divergence with which a leader tells a follower to drop its whole log. No log has this epoch, so a follower of
+// release 0.6 truncates to offset 0, which comes to the same.
+var startOver = storage.EpochEndOffset{Epoch: math.MaxInt32, EndOffset: 0}
+
+// readForFollower serves a follower, unless it may have records whose tombstones or markers this log has dropped.
+func (r *Replica) readForFollower(
+	req *storage.FetchRequest, p *storage.FetchPartition, v *View, res storage.FetchPartitionResult, maxBytes int, minOne bool,
+) storage.FetchPartitionResult {
+	l := r.Log()
+	state := l.LastPurge()
+	copier := log.Copier{
+		ID: req.ReplicaID, Term: v.LeaderEpoch, End: p.FetchOffset, Stalled: p.MaxBytes == 0,
+		Blank: p.LastFetchedEpoch < 0 && p.FetchOffset <= p.LogStartOffset,
+	}
+	switch {
+	case r.Tiered() || v.LogStart < v.LocalStart:
+		// Such a log purges nothing, and its followers are never blank at its local start.
+	case p.FetchOffset >= v.HighWatermark && (p.FetchOffset >= state.Below || r.electable(req.ReplicaID, v)):
+		l.ReleaseCopier(req.ReplicaID)
+	case l.AdmitCopier(copier, state):
+	case slices.Contains(v.ISR, req.ReplicaID) || r.env.Damaged != nil && r.env.Damaged(r):
+		// It keeps its records while it could be elected, or a repair of this log could need them.
+		return FailedFetch(p, errcode.OffsetNotAvailable, v.CurrentLeader())
+	default:
+		res.Diverging = startOver
+		return res
+	}
+	res = r.readRecords(req, p, v, res, maxBytes, minOne)
+	if now := r.Log().LastPurge(); now != state && p.FetchOffset < now.Below {
+		res.Records.Release()
+		return FailedFetch(p, errcode.OffsetNotAvailable, v.CurrentLeader())
+	}
+	return res
+}
+
+// electable reports whether the controller counts on a replica to have all committed records.
+func (r *Replica) electable(id int32, v *View) bool {
+	p := r.env.Image().Partition(r.key.TopicID, r.key.Partition)
+	return slices.Contains(v.ISR, id) || p != nil && slices.Contains(p.ELR, id)
+}
+
+// startAgain empties a follower's log at its leader's request.
+func (r *Replica) startAgain(leaderStart int64) error {
+	r.env.Logger.Warn("copying the log again, because the leader has dropped tombstones or transaction markers that it lacks",
+		"partition", r.String(), "leader", r.machine.Leader(), "own_end", r.machine.LogEnd())
+	r.truncations++
+	return r.restartAt(leaderStart)
+}
+
+// inheritPurge must precede the append of a leader's batches. Whatever they lack may have been a tombstone, which other replicas
+// will ask this one for if it leads.
+func (r *Replica) inheritPurge(compactedEnd, leaderHighWatermark int64) error {
+	if compactedEnd <= r.Log().LastPurge().Below {
+		return nil
+	}
+	// The high watermark covers the following fetches too, which saves a sync for each.
+	return r.Log().InheritPurge(max(compactedEnd, leaderHighWatermark))
+}
