@@ -157,7 +157,7 @@ func (g peers) Upload(ctx context.Context, req *tieringv1.UploadRequest) (*tieri
 		return nil, err
 	}
 	defer s.settings.limits.uploads.Release()
-	custom, err := s.env.Upload(ctx, node, keeper.Upload{
+	custom, err := s.env.Upload(ctx, keeper.Node{ID: req.GetLeader(), Tier: node}, keeper.Upload{
 		Segment: segment, LeaderEpoch: req.GetLeaderEpoch(), Description: req.GetDescription(), Epochs: keeper.Epochs(req.GetEpochs()),
 	})
 	return &tieringv1.UploadResponse{CustomMetadata: custom}, err

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
@@ -25,10 +24,10 @@ func (s *Server) repair(ctx context.Context, shard ownedShard, e remotestate.Ent
 	if p.Node, err = s.leaderOf(image, e.Partition); err != nil {
 		return "", err
 	}
-	var nodes []storage.Tier
+	var nodes []keeper.Node
 	for _, id := range image.Partition(e.Partition.TopicID, e.Partition.Partition).Replicas {
 		if node, err := s.deps.Nodes(id); err == nil {
-			nodes = append(nodes, node)
+			nodes = append(nodes, keeper.Node{ID: id, Tier: node})
 		}
 	}
 	if err := p.Restore(ctx, e, nodes); !mayForget || !errors.Is(err, keeper.ErrNoReplica) {

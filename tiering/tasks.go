@@ -12,7 +12,6 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
@@ -304,16 +303,16 @@ func (s *Server) pass(ctx context.Context, j job, image *metadata.Image, lag *ke
 }
 
 // leaderOf returns the node that leads a partition.
-func (s *Server) leaderOf(image *metadata.Image, p kafka.TopicIDPartition) (storage.Node, error) {
+func (s *Server) leaderOf(image *metadata.Image, p kafka.TopicIDPartition) (keeper.Node, error) {
 	at := image.Partition(p.TopicID, p.Partition)
 	if at == nil || at.Leader == metadata.NoLeader {
-		return nil, fmt.Errorf("%w: there is none for %s-%d", keeper.ErrLeader, p.TopicID, p.Partition)
+		return keeper.Node{}, fmt.Errorf("%w: there is none for %s-%d", keeper.ErrLeader, p.TopicID, p.Partition)
 	}
 	node, err := s.deps.Nodes(at.Leader)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", keeper.ErrLeader, err)
+		return keeper.Node{}, fmt.Errorf("%w: %w", keeper.ErrLeader, err)
 	}
-	return node, nil
+	return keeper.Node{ID: at.Leader, Tier: node}, nil
 }
 
 var _ keeper.Metadata = ownedShard{}

@@ -19,7 +19,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/ratelimit"
-	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
@@ -63,7 +62,7 @@ type Pass struct {
 	// Shard and ShardEpoch identify the owner to the leader.
 	Shard, ShardEpoch int32
 	// Node is the leader's node, and MetadataOffset the offset it must catch up to before rejecting a request.
-	Node           storage.Tier
+	Node           Node
 	MetadataOffset int64
 	// Uploader, if set, copies from the leader in place of this instance. After its first failure the pass goes on without it.
 	Uploader Uploader

@@ -122,7 +122,7 @@ func nameOf(r remotelog.Record) string {
 
 func (w *world) pass() *Pass {
 	config := w.config
-	return &Pass{Env: w.env, Metadata: w, Partition: partition, Topic: "topic", Config: &config, Shard: 5, ShardEpoch: 6, Node: w.leader}
+	return &Pass{Env: w.env, Metadata: w, Partition: partition, Topic: "topic", Config: &config, Shard: 5, ShardEpoch: 6, Node: Node{Tier: w.leader}}
 }
 
 func (w *world) run() error {

@@ -18,36 +18,50 @@ const (
 	produceRateTTL = 2 * time.Second
 )
 
-// Pace makes an instance's copies yield to producers on the nodes they read from: all copies together run at minPace, or as fast
-// as it takes to catch up. The zero value is unlimited. It is safe for concurrent use.
+// Pace makes an instance's copies yield to producers on the nodes they read from: the copies from each node together run at
+// minPace, or as fast as it takes to catch up with that node. The zero value is unlimited. It is safe for concurrent use.
 type Pace struct {
-	mu         sync.Mutex
+	mu    sync.Mutex
+	nodes map[int32]*nodePace
+}
+
+type nodePace struct {
 	observedAt time.Time
 	bucket     ratelimit.Bucket
 }
 
-// observe records a node's produce rate. An idle node says nothing about the others.
-func (p *Pace) observe(now time.Time, bytesPerSecond int64) {
+// observe records a node's produce rate.
+func (p *Pace) observe(now time.Time, node int32, bytesPerSecond int64) {
+	if bytesPerSecond <= 0 {
+		return
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if bytesPerSecond > 0 {
-		p.observedAt = now
-		p.bucket.SetRate(now, max(minPace, catchUpFactor*float64(bytesPerSecond)))
+	if p.nodes == nil {
+		p.nodes = map[int32]*nodePace{}
 	}
+	if p.nodes[node] == nil {
+		p.nodes[node] = &nodePace{}
+	}
+	n := p.nodes[node]
+	n.observedAt = now
+	n.bucket.SetRate(now, max(minPace, catchUpFactor*float64(bytesPerSecond)))
 }
 
-// reserve returns how long bytes have to wait.
-func (p *Pace) reserve(now time.Time, bytes int64) time.Duration {
+// reserve returns how long bytes from a node have to wait.
+func (p *Pace) reserve(now time.Time, node int32, bytes int64) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if now.Sub(p.observedAt) > produceRateTTL {
-		p.bucket.SetRate(now, ratelimit.Unlimited)
+	n := p.nodes[node]
+	if n == nil || now.Sub(n.observedAt) > produceRateTTL {
+		delete(p.nodes, node)
+		return 0
 	}
-	delay := p.bucket.Delay(now)
-	p.bucket.Take(now, bytes)
+	delay := n.bucket.Delay(now)
+	n.bucket.Take(now, bytes)
 	return delay
 }
 
-func (p *Pace) wait(ctx context.Context, bytes int64) error {
-	return lifecycle.Sleep(ctx, p.reserve(time.Now(), bytes))
+func (p *Pace) wait(ctx context.Context, node int32, bytes int64) error {
+	return lifecycle.Sleep(ctx, p.reserve(time.Now(), node, bytes))
 }

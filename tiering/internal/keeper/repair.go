@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
@@ -45,7 +44,7 @@ func (p *Pass) reconcileGaps(ctx context.Context, lag *Lag) error {
 
 // Restore replaces a missing or damaged remote segment with a new copy from the first of the nodes that still has its records.
 // No other pass over the partition may be running.
-func (p *Pass) Restore(ctx context.Context, e remotestate.Entry, nodes []storage.Tier) error {
+func (p *Pass) Restore(ctx context.Context, e remotestate.Entry, nodes []Node) error {
 	if err := p.load(ctx); err != nil {
 		return err
 	}

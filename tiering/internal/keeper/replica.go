@@ -11,10 +11,16 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
+// Node is a storage node.
+type Node struct {
+	ID int32
+	storage.Tier
+}
+
 // replica is what a pass knows of one replica's log: the leader's, except in a repair.
 type replica struct {
 	pass *Pass
-	node storage.Tier
+	node Node
 	// anyRole lets the node answer as a follower.
 	anyRole bool
 	// epoch is the leader's epoch; a different leader rejects the subsequent requests.
@@ -78,7 +84,7 @@ func (p *Pass) Leader() (remotestate.Log, int32, bool) {
 }
 
 // Describe asks a partition's leader to describe only its log.
-func Describe(ctx context.Context, node storage.Tier, metadataOffset int64, of kafka.TopicIDPartition) (remotestate.Log, int32, error) {
+func Describe(ctx context.Context, node Node, metadataOffset int64, of kafka.TopicIDPartition) (remotestate.Log, int32, error) {
 	p := &Pass{Partition: of, Topic: of.TopicID.String(), MetadataOffset: metadataOffset}
 	l := replica{pass: p, node: node}
 	err := l.describe(ctx, beyondAll)

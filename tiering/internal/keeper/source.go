@@ -106,7 +106,7 @@ func (s *source) fetch(at int64) ([]byte, error) {
 	p := s.from.pass
 	id := p.Partition.TopicID
 	length := min(sourceChunk, s.size-at)
-	if err := p.Env.Pace.wait(s.ctx, length); err != nil {
+	if err := p.Env.Pace.wait(s.ctx, s.from.node.ID, length); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, maxChunkTimeout)
@@ -125,7 +125,7 @@ func (s *source) fetch(at int64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.Env.Pace.observe(time.Now(), resp.GetProducedPerSecond())
+	p.Env.Pace.observe(time.Now(), s.from.node.ID, resp.GetProducedPerSecond())
 	if int64(len(resp.GetData())) != length || crc32.Checksum(resp.GetData(), castagnoli) != resp.GetCrc32C() {
 		return nil, fmt.Errorf("%d bytes at %d of segment %d were damaged in transit", length, at, s.base)
 	}

@@ -9,7 +9,6 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/remotelog"
-	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
@@ -30,7 +29,7 @@ type Uploader func(ctx context.Context, u Upload) (custom []byte, err error)
 var errUploader = errors.New("the upload from the leader's zone failed")
 
 // Upload copies a segment for the owner of its shard, and returns the segment's custom metadata.
-func (e *Env) Upload(ctx context.Context, leader storage.Tier, u Upload) ([]byte, error) {
+func (e *Env) Upload(ctx context.Context, leader Node, u Upload) ([]byte, error) {
 	p := &Pass{Env: e, Partition: kafka.TopicIDPartition{TopicID: u.Segment.TopicID, Partition: u.Segment.Partition}}
 	p.leader = replica{pass: p, node: leader, epoch: u.LeaderEpoch}
 	return p.upload(ctx, &p.leader, u)
