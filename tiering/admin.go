@@ -19,8 +19,16 @@ func (s *Server) Offer(a *telemetry.Admin) {
 		q := r.URL.Query()
 		s.check(w, r, CheckOptions{
 			Repair: q.Get("repair") == "true", ForgetMissing: q.Get("forget-missing") == "true", ForgetDamaged: q.Get("forget-damaged") == "true",
-			Verify: q.Get("verify") == "true", Former: q["former-prefix"],
+			Verify: q.Get("verify") == "true", Former: q["former-prefix"], ForgetOrphans: q.Get("forget-orphans") == "true",
 		})
+	})
+	a.Handle("POST "+tieringclient.TakeOverPath, telemetry.Operate, func(w http.ResponseWriter, r *http.Request) {
+		report, err := s.TakeOver(r.Context())
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+			return
+		}
+		writeJSON(w, report)
 	})
 }
 

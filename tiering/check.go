@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -23,12 +22,14 @@ import (
 
 // CheckOptions control what Check does in addition to comparing.
 type CheckOptions struct {
-	// Repair deletes objects unknown to the metadata and aborts incomplete uploads, in both cases only if they are older than
-	// OlderThan. It also restores missing and damaged segments from replicas.
+	// Repair adopts orphans that a partition lacks, and restores missing and damaged segments from replicas. It deletes orphans that
+	// are known to be needless and aborts incomplete uploads, in both cases only if they are older than OlderThan.
 	Repair    bool
 	OlderThan time.Duration
 	// ForgetMissing and ForgetDamaged give up such segments if no replica has their records.
 	ForgetMissing, ForgetDamaged bool
+	// ForgetOrphans deletes the orphans that Repair keeps, if they are older than OlderThan.
+	ForgetOrphans bool
 	// Former lists previous values of rsm.config.prefix. Objects under them are compared too.
 	Former []string
 	// Verify reads every segment and compares it with its checksums. Those that a consumer found corrupt are always read.
@@ -43,15 +44,14 @@ func (s *Server) Check(ctx context.Context, o CheckOptions) (*tieringclient.Chec
 		return nil, errors.New("this instance has no store that can be listed")
 	}
 	began := time.Now()
-	c := &check{server: s, inventory: inventory, options: o, began: began, shards: s.serving(), found: map[string]found{}}
+	c := &check{server: s, inventory: inventory, options: o, began: began, shards: s.serving(), found: map[string]objectstore.Object{}}
+	c.unsound = map[kafka.TopicIDPartition]bool{}
 	c.suspect = map[uuid.UUID]bool{}
 	for _, f := range s.reader.Failures() {
 		c.suspect[f.Segment.ID] = errors.Is(f.Err, objectstore.ErrCorrupt)
 	}
 	c.report.Shards = len(c.shards)
-	if topic := s.image.Load().TopicByName(internaltopic.RemoteLogMetadata); topic != nil {
-		c.report.ShardsInAll = len(topic.Partitions)
-	}
+	c.report.ShardsInAll = shardCount(s.image.Load())
 	if err := c.list(ctx); err != nil {
 		return nil, fmt.Errorf("list the store: %w", err)
 	}
@@ -61,9 +61,9 @@ func (s *Server) Check(ctx context.Context, o CheckOptions) (*tieringclient.Chec
 		c.report.RelayObjects, c.report.RelayOverdue, err = r.Count(ctx)
 		c.failed(err)
 	}
-	stale, err := inventory.AbortStaleUploads(ctx, began.Add(-o.OlderThan), !o.Repair)
+	stale, err := c.staleUploads(ctx)
 	c.failed(err)
-	c.report.StaleUploads = stale
+	c.report.StaleUploads, c.report.NotOwner = stale, s.whyNotOwner()
 	slices.SortFunc(c.report.Differences, func(a, b tieringclient.Difference) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Key, b.Key))
 	})
@@ -78,17 +78,12 @@ type check struct {
 	began     time.Time
 	shards    map[int32]ownedShard
 	// found holds the segment objects of these shards, by key.
-	found  map[string]found
+	found  map[string]objectstore.Object
 	report tieringclient.CheckReport
 	// suspect are the segments that a read has found corrupt.
 	suspect map[uuid.UUID]bool
-}
-
-// found is a listed object.
-type found struct {
-	objectstore.Object
-	// former is the prefix that the listing was of; nil for the current one.
-	former *string
+	// unsound are the partitions with a segment that is missing or damaged, or could not be checked.
+	unsound map[kafka.TopicIDPartition]bool
 }
 
 // list collects the objects in the store.
@@ -99,7 +94,7 @@ func (c *check) list(ctx context.Context) error {
 	}
 	for _, former := range prefixes {
 		scope := objectstore.Scope{Partition: objectstore.AllPartitions, Former: former}
-		if err := c.inventory.ListObjects(ctx, scope, func(o objectstore.Object) error { return c.visit(found{o, former}) }); err != nil {
+		if err := c.inventory.ListObjects(ctx, scope, c.visit); err != nil {
 			return err
 		}
 	}
@@ -113,7 +108,7 @@ func (c *check) failed(err error) {
 }
 
 // visit records one listed object.
-func (c *check) visit(o found) error {
+func (c *check) visit(o objectstore.Object) error {
 	if o.Segment == nil {
 		c.report.Differences = append(c.report.Differences, tieringclient.Difference{Kind: "foreign", Key: o.Key, Bytes: o.SizeBytes})
 		return nil
@@ -133,6 +128,9 @@ func (c *check) compare(ctx context.Context) {
 		views, err := owned.list(ctx)
 		c.failed(err)
 		for _, v := range views {
+			if number, _ := shardOf(c.server.image.Load(), v.Partition); number != owned.Number {
+				continue // The topic has got more partitions, and another shard has adopted these segments.
+			}
 			for e := range v.Segments.All() {
 				known[e.ID] = true
 				c.report.Segments++
@@ -140,9 +138,9 @@ func (c *check) compare(ctx context.Context) {
 			}
 		}
 	}
-	for key, o := range c.found {
+	for _, o := range c.found {
 		if !known[o.Segment.ID] {
-			c.orphan(ctx, key, o)
+			c.orphan(ctx, o)
 		}
 	}
 }
@@ -153,6 +151,7 @@ func (c *check) segment(ctx context.Context, owned ownedShard, e *remotestate.En
 	key, err := c.inventory.ObjectKey(m)
 	if err != nil {
 		c.failed(fmt.Errorf("segment %s of %s: %w", e.ID, e.Topic, err))
+		c.unsound[e.Partition] = true
 		return
 	}
 	object, there := c.found[key]
@@ -174,6 +173,9 @@ func (c *check) segment(ctx context.Context, owned ownedShard, e *remotestate.En
 		d.Kind, d.Detail, err = c.inspect(ctx, m, there && !short)
 		if there && d.Kind == "missing" {
 			d.Kind, err = "", fmt.Errorf("the store lists %s, but cannot find it", key)
+		}
+		if err != nil || d.Kind != "" {
+			c.unsound[e.Partition] = true
 		}
 		if err != nil && c.unchanged(ctx, owned, e) {
 			c.failed(fmt.Errorf("check segment %s of %s: %w", e.ID, e.Topic, err))
@@ -256,47 +258,6 @@ func (c *check) isGone(ctx context.Context, m *objectstore.SegmentMetadata) (boo
 		return true, nil
 	}
 	return false, err
-}
-
-// isListed rechecks that an object exists: it may have been deleted since the listing, along with its metadata.
-func (c *check) isListed(ctx context.Context, key string, p kafka.TopicIDPartition, former *string) (there bool, err error) {
-	err = c.inventory.ListObjects(ctx, objectstore.Scope{TopicID: p.TopicID, Partition: p.Partition, Former: former}, func(o objectstore.Object) error {
-		there = there || o.Key == key
-		return nil
-	})
-	return there, err
-}
-
-// orphan handles an object that belongs to no segment. A copy may have started since the metadata was read.
-func (c *check) orphan(ctx context.Context, key string, o found) {
-	p := kafka.TopicIDPartition{TopicID: o.Segment.TopicID, Partition: o.Segment.Partition}
-	number, _ := shardOf(c.server.image.Load(), p)
-	view, err := c.shards[number].View(ctx, p)
-	if err != nil {
-		c.failed(err)
-		return
-	}
-	if view != nil {
-		if _, known := view.Segments.Find(o.Segment.ID); known {
-			return
-		}
-	}
-	if there, err := c.isListed(ctx, key, p, o.former); err != nil || !there {
-		c.failed(err)
-		return
-	}
-	d := tieringclient.Difference{Kind: "orphan", TopicID: p.TopicID.String(), Partition: p.Partition, Segment: o.Segment.ID.String(), Key: key, Bytes: o.SizeBytes}
-	if topic := c.server.image.Load().Topic(p.TopicID); topic != nil {
-		d.Topic = topic.Name
-	}
-	if c.options.Repair && c.began.Sub(o.LastModified) >= c.options.OlderThan {
-		errs := c.inventory.DeleteObjects(ctx, []string{key})
-		if len(errs) > 0 {
-			c.failed(errs[0])
-		}
-		d.Repaired = len(errs) == 0 || errs[0] == nil
-	}
-	c.report.Differences = append(c.report.Differences, d)
 }
 
 const (

@@ -36,7 +36,7 @@ func TestMissingSegments(t *testing.T) {
 		"store away":           {objectstore.ErrTransient, "", true},
 	} {
 		store := oneSegment{err: x.answer}
-		c := &check{server: &Server{store: store}, inventory: store, began: time.Now(), found: map[string]found{}}
+		c := &check{server: &Server{store: store}, inventory: store, began: time.Now(), found: map[string]objectstore.Object{}}
 		kind, _, err := c.inspect(t.Context(), &objectstore.SegmentMetadata{SizeBytes: 10}, false)
 		if kind != x.kind || (err != nil) != x.fails {
 			t.Errorf("%s: got %q, error %v; want %q, error %v", name, kind, err, x.kind, x.fails)
@@ -64,7 +64,8 @@ func TestDeletedObjectsAreNoOrphans(t *testing.T) {
 	store := listing{objects: map[int32][]objectstore.Object{1: {{Key: "a"}, {Key: "left"}}, 2: {{Key: "gone"}}}}
 	c := &check{inventory: store}
 	for key, want := range map[string]bool{"left": true, "gone": false} {
-		if there, err := c.isListed(t.Context(), key, kafka.TopicIDPartition{Partition: 1}, nil); there != want || err != nil {
+		there, err := c.isListed(t.Context(), objectstore.Object{Key: key}, kafka.TopicIDPartition{Partition: 1})
+		if there != want || err != nil {
 			t.Errorf("%s: got %t, %v, want %v", key, there, err, want)
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore/coldread"
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
+	"chancery.example/chancery.git/tiering/internal/owner"
 )
 
 // Config identifies this instance. Kafka's broker configs are passed in Properties.
@@ -120,10 +121,19 @@ func (s *Server) open(ctx context.Context) error {
 		return fmt.Errorf("cold reads: %w", closeBoth(store, err))
 	}
 	reader.SetIndexBytes(s.settings.limits.indexBytes.Load())
+	inventory, ok := store.(objectstore.Inventory)
+	if !ok {
+		return closeBoth(store, errors.Join(errors.New("this store cannot be listed"), reader.Close()))
+	}
+	bare, err := stores.Stores().OpenBare(ctx, s.settings.node.String(stores.ClassNameConfig), config, s.hasSegments)
+	if err != nil {
+		return closeBoth(store, errors.Join(err, reader.Close()))
+	}
 	s.store, s.reader = store, reader
-	s.env.Store, s.env.Forget = store, reader.Forget
-	if err := s.openRelay(ctx, config); err != nil {
-		return errors.Join(err, s.closeStore())
+	s.env.Store, s.env.Inventory, s.env.Forget = store, inventory, reader.Forget
+	s.claims = owner.Claims{Store: bare, ClusterID: config.Store.ClusterID, Prefix: config.Store.Prefix}
+	if s.relays() {
+		s.openRelay(config)
 	}
 	s.opened.Store(true)
 	return nil

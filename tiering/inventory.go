@@ -18,18 +18,28 @@ import (
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/lib/backup"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
 // inventoryReaders is how many objects are read at a time.
 const inventoryReaders = 16
 
+// Shortfall is what an inventory cannot restore.
+type Shortfall struct {
+	// Skipped counts objects, by reason.
+	Skipped map[string]int
+	// Gaps name the offsets between a partition's first and last segment that no object holds.
+	Gaps []string
+}
+
 // TakeInventory rebuilds the tiered partitions of an image, and their __remote_log_metadata, from the objects in the store. It
-// needs no running cluster and changes no object. skipped counts, by reason, the objects that cannot be restored.
+// needs no running cluster and changes no object.
 func TakeInventory(ctx context.Context, properties map[string]string, image *metadata.Image, formerPrefixes []string, logger *slog.Logger,
-) (found *backup.Inventory, skipped map[string]int, err error) {
+) (*backup.Inventory, *Shortfall, error) {
 	if image.TopicByName(internaltopic.RemoteLogMetadata) == nil {
 		return nil, nil, errors.New("the backup is of a cluster without tiered storage")
 	}
@@ -48,7 +58,10 @@ func TakeInventory(ctx context.Context, properties map[string]string, image *met
 		return nil, nil, errors.New("this store cannot be listed")
 	}
 
-	scan := &storeScan{store: store, image: image, node: node, logs: map[kafka.TopicIDPartition]*backup.Log{}, skipped: map[string]int{}}
+	scan := &storeScan{
+		store: store, image: image, node: node, skipped: map[string]int{},
+		logs: map[kafka.TopicIDPartition]*backup.Log{}, segments: map[kafka.TopicIDPartition][]remotestate.Entry{},
+	}
 	prefixes := append([]string{config.Store.Prefix}, formerPrefixes...)
 	slices.Sort(prefixes)
 	for _, prefix := range slices.Compact(prefixes) {
@@ -56,7 +69,7 @@ func TakeInventory(ctx context.Context, properties map[string]string, image *met
 		readers.SetLimit(inventoryReaders)
 		err := store.ListObjects(ctx, objectstore.Scope{Partition: objectstore.AllPartitions, Former: &prefix}, func(o objectstore.Object) error {
 			if o.Segment != nil {
-				readers.Go(func() error { return scan.visit(ctx, prefix, o) })
+				readers.Go(func() error { return scan.visit(ctx, o) })
 			}
 			return ctx.Err()
 		})
@@ -67,7 +80,8 @@ func TakeInventory(ctx context.Context, properties map[string]string, image *met
 	if len(scan.logs)+len(scan.skipped) == 0 {
 		return nil, nil, fmt.Errorf("the store has no segments of cluster %s; check the bucket and rsm.config.prefix", image.ClusterID())
 	}
-	return scan.inventory(), scan.skipped, nil
+	inventory := scan.inventory()
+	return inventory, &Shortfall{Skipped: scan.skipped, Gaps: scan.gaps(inventory)}, nil
 }
 
 // storeScan collects the objects of a store.
@@ -76,9 +90,10 @@ type storeScan struct {
 	image *metadata.Image
 	node  *configdef.Node
 
-	mu      sync.Mutex
-	logs    map[kafka.TopicIDPartition]*backup.Log
-	skipped map[string]int
+	mu       sync.Mutex
+	logs     map[kafka.TopicIDPartition]*backup.Log
+	segments map[kafka.TopicIDPartition][]remotestate.Entry
+	skipped  map[string]int
 }
 
 func (c *storeScan) skip(format string, args ...any) {
@@ -87,7 +102,7 @@ func (c *storeScan) skip(format string, args ...any) {
 	c.skipped[fmt.Sprintf(format, args...)]++
 }
 
-func (c *storeScan) visit(ctx context.Context, prefix string, o objectstore.Object) error {
+func (c *storeScan) visit(ctx context.Context, o objectstore.Object) error {
 	id, partition := o.Segment.TopicID, o.Segment.Partition
 	if c.image.Partition(id, partition) == nil {
 		c.skip("the backup has no partition %d of topic id %s", partition, id)
@@ -98,7 +113,7 @@ func (c *storeScan) visit(ctx context.Context, prefix string, o objectstore.Obje
 		c.skip("topic %s is not tiered in the backup", topic.Name)
 		return nil
 	}
-	switch s, x, err := c.store.Describe(ctx, prefix, o); {
+	switch s, x, err := c.store.Describe(ctx, o); {
 	case errors.Is(err, objectstore.ErrCorrupt):
 		c.skip("%s: %v", o.Key, err)
 	case err != nil:
@@ -132,16 +147,25 @@ func (c *storeScan) add(t *metadata.Topic, s *objectstore.SegmentMetadata, x *ob
 		l.End, l.Epochs, l.Producers = s.EndOffset+1, x.LeaderEpochs, slices.Clone(x.ProducerSnapshot)
 	}
 
-	key := kafka.TopicIDPartition{TopicID: t.ID, Partition: s.Partition}
-	number, _ := shardOf(c.image, key)
+	segment := keeper.RecordOf(t.Name, s, copied.UnixMilli())
+	c.segments[segment.Partition] = append(c.segments[segment.Partition], remotestate.Entry{Segment: segment, State: segment.State})
+	number, _ := shardOf(c.image, segment.Partition)
 	shard := c.logOf(c.image.TopicByName(internaltopic.RemoteLogMetadata), number)
-	shard.Values = append(shard.Values, remotelog.Append(nil, &remotelog.Segment{
-		Topic: t.Name, Partition: key, ID: s.ID, StartOffset: s.BaseOffset, EndOffset: s.EndOffset, MaxTimestampMs: s.MaxTimestampMs,
-		EventTimestampMs: copied.UnixMilli(), LeaderEpochs: s.LeaderEpochs, SizeBytes: int32(s.SizeBytes), TxnIndexEmpty: s.TxnIndexEmpty,
-		State: remotelog.CopyStarted,
-	}), remotelog.Append(nil, &remotelog.SegmentUpdate{
-		Topic: t.Name, Partition: key, ID: s.ID, EventTimestampMs: copied.UnixMilli(), CustomMetadata: s.Custom, State: remotelog.CopyFinished,
-	}))
+	shard.Values = append(shard.Values, remotelog.Append(nil, segment))
+}
+
+// gaps finds what the restored partitions would lack, by the rules that their passes will follow.
+func (c *storeScan) gaps(inventory *backup.Inventory) []string {
+	var gaps []string
+	for _, l := range inventory.Logs {
+		log := &remotestate.Log{Epochs: l.Epochs, Start: l.Start, LocalStart: l.End, End: l.End}
+		segments := remotestate.SegmentsOf(c.segments[kafka.TopicIDPartition{TopicID: l.TopicID, Partition: l.Partition}])
+		line := remotestate.LineageOf(segments, log)
+		for _, g := range line.Lacks(log) {
+			gaps = append(gaps, fmt.Sprintf("%s-%d offsets %d-%d", l.Topic, l.Partition, g.Start, g.End-1))
+		}
+	}
+	return gaps
 }
 
 func (c *storeScan) inventory() *backup.Inventory {

@@ -20,6 +20,8 @@ func (s *Server) collect(to *telemetry.Scrape) {
 	for state, n := range map[string]int64{"serving": serving, "loading": max(0, int64(len(s.shards.All()))-serving)} {
 		to.Gauge("chancery_tiering_shards", "Shards of this instance, serving or loading.", n, "state", state)
 	}
+	to.Gauge("chancery_tiering_unowned_shards", "Shards that delete nothing, because this cluster does not own the object store.",
+		int64(len(s.notOwner())))
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for topic, c := range s.env.Metrics.Keep(s.wantedTopics()) {
@@ -51,7 +53,7 @@ func (s *Server) collect(to *telemetry.Scrape) {
 				n, "topic", t.topic, "partition", partition, "reason", reason)
 		}
 		if t.lag.LostOffsets > 0 {
-			to.Gauge("chancery_tiering_lost_offsets", "Offsets that consumers skip because their remote segments were given up.",
+			to.Gauge("chancery_tiering_lost_offsets", "Offsets that consumers skip because no remote segment has them.",
 				t.lag.LostOffsets, "topic", t.topic, "partition", partition)
 		}
 		to.Gauge("remote_copy_lag_bytes", "Bytes of closed segments that are not remote yet.",

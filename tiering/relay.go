@@ -3,12 +3,12 @@ package tiering
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storagerpc"
-	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
 	"chancery.example/chancery.git/tiering/internal/relay"
 )
@@ -26,30 +26,29 @@ func (s *Server) announced() []metadata.Endpoint {
 	return metadata.Announce(s.config.Endpoints, metadata.RelayEndpoint)
 }
 
-// openRelay starts the relay. It has a client of its own for the store, so that it never waits for copies or remote reads.
-func (s *Server) openRelay(ctx context.Context, config *stores.Config) error {
+// openRelay starts the relay.
+func (s *Server) openRelay(config *stores.Config) {
 	node := s.settings.node
-	inventory, ok := s.store.(objectstore.Inventory)
-	if !s.relays() || !ok {
-		return nil
-	}
-	store, err := stores.Stores().OpenBare(ctx, node.String(stores.ClassNameConfig), config, s.hasSegments)
-	if err != nil {
-		return fmt.Errorf("relay: %w", err)
-	}
 	r := relay.New(relay.Config{
 		ID: s.config.NodeID, Zone: s.config.Rack, Prefix: relay.Prefix(config.Store.Prefix, config.Store.ClusterID),
 		Linger: node.Duration("relay.linger.ms"), Timeout: node.Duration("relay.timeout.ms"), MinObjectBytes: node.Int("relay.min.object.bytes"),
 		MemoryBytes: node.Long("relay.memory.bytes"), Retention: node.Duration("relay.retention.ms"),
-	}, relay.Deps{Store: store, Delete: inventory.DeleteObjects, LoadIn: s.deps.LoadIn, Logger: s.deps.Logger})
+	}, relay.Deps{Store: s.claims.Store, Delete: s.deleteRelayObjects, LoadIn: s.deps.LoadIn, Logger: s.deps.Logger})
 	unregister := s.deps.Metrics.Register(r.Collect)
 	s.relay.Store(r)
-	s.closeRelay = func() error {
+	s.closeRelay = func() {
 		unregister()
 		r.Close()
-		return store.Close()
 	}
-	return nil
+}
+
+// deleteRelayObjects leaves them to the store's owner, whose relay.retention.ms may be longer.
+func (s *Server) deleteRelayObjects(ctx context.Context, keys []string) []error {
+	if problem := s.whyNotOwner(); problem != "" {
+		return slices.Repeat([]error{fmt.Errorf("this cluster does not own the store: %s", problem)}, len(keys))
+	}
+	s.deps.Logger.Debug("deleting relay objects that are older than relay.retention.ms", "objects", len(keys))
+	return s.env.Inventory.DeleteObjects(ctx, keys)
 }
 
 // relayService serves the relay, which is registered before it is started.

@@ -334,7 +334,9 @@ func TestCheck(t *testing.T) {
 func (w *world) copy(s *objectstore.SegmentMetadata) {
 	w.t.Helper()
 	data := w.node.data(s.BaseOffset)
-	if _, err := w.s.store.CopyLogSegmentData(w.t.Context(), s, &objectstore.SegmentData{Log: readerAt(data)}); err != nil {
+	if _, err := w.s.store.CopyLogSegmentData(w.t.Context(), s, &objectstore.SegmentData{
+		Log: readerAt(data), Indexes: objectstore.Indexes{LeaderEpochs: s.LeaderEpochs},
+	}); err != nil {
 		w.t.Fatal(err)
 	}
 }
@@ -421,7 +423,7 @@ func TestOrphansAreLookedAtTwice(t *testing.T) {
 			"an object that is gone by now":   {Key: "no such key", Segment: gone},
 		} {
 			c := &check{server: w.s, inventory: inventory, options: CheckOptions{Repair: true, OlderThan: ever}, began: time.Now(), shards: w.s.serving()}
-			c.orphan(w.t.Context(), o.Key, found{Object: o})
+			c.orphan(w.t.Context(), o)
 			if len(c.report.Differences) != 0 || len(c.report.Errors) != 0 || w.objects() != 6 {
 				t.Errorf("%s: got %+v, want no differences, and all 6 objects kept", name, c.report)
 			}

@@ -150,39 +150,48 @@ var (
 // run plays a test with an instance that has both shards, and the topic "tiered" of three partitions. Properties are pairs.
 func run(t *testing.T, play func(w *world), properties ...string) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{t: t, image: metadata.Empty("c"), node: &fakeNode{epochs: []*storagev1.EpochStart{{}}}}
-		config := Config{NodeID: 1, ClusterID: "c", Properties: map[string]string{
-			"remote.log.storage.system.enable": "true", "remote.log.storage.manager.class.name": "dir", "log.segment.delete.delay.ms": "0", "log.retention.ms": "-1",
-			"rsm.config.dir.path": filepath.Join(t.TempDir(), "store"),
-		}}
-		for i := 0; i < len(properties); i += 2 {
-			config.Properties[properties[i]] = properties[i+1]
-		}
-		var err error
-		w.s, err = New(config, Deps{
-			Metadata: w, Nodes: func(int32) (storage.Node, error) { return w.node, nil }, Logger: slog.New(slog.DiscardHandler),
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := w.s.open(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		w.s.shards = shards.New(shards.Config[remotestate.Command, remotelog.Record, remotestate.Reply]{
-			NodeID: 1, Kind: metadata.RemoteLogShard, Image: w.s.image.Load, Build: memoryShard,
-		})
-		w.topic(internaltopic.RemoteLogMetadata, uuid.UUID{1}, 2)
-		w.push(&metarecord.ShardRecord{Kind: int8(metadata.RemoteLogShard), Shard: 0, Owner: 1, Epoch: 5},
-			&metarecord.ShardRecord{Kind: int8(metadata.RemoteLogShard), Shard: 1, Owner: 1, Epoch: 5})
-		w.topic("tiered", tieredID, 3)
-		w.configure("remote.storage.enable", "true")
+		w := newWorld(t, properties...)
 		play(w)
-		w.s.shards.Drain(t.Context())
-		w.passes.Wait()
-		if err := w.s.closeStore(); err != nil {
-			t.Error(err)
-		}
+		w.stop()
 	})
+}
+
+func newWorld(t *testing.T, properties ...string) *world {
+	w := &world{t: t, image: metadata.Empty("c"), node: &fakeNode{epochs: []*storagev1.EpochStart{{}}}}
+	config := Config{NodeID: 1, ClusterID: "c", Properties: map[string]string{
+		"remote.log.storage.system.enable": "true", "remote.log.storage.manager.class.name": "dir", "log.segment.delete.delay.ms": "0", "log.retention.ms": "-1",
+		"rsm.config.dir.path": filepath.Join(t.TempDir(), "store"),
+	}}
+	for i := 0; i < len(properties); i += 2 {
+		config.Properties[properties[i]] = properties[i+1]
+	}
+	var err error
+	w.s, err = New(config, Deps{
+		Metadata: w, Nodes: func(int32) (storage.Node, error) { return w.node, nil }, Logger: slog.New(slog.DiscardHandler),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := w.s.open(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	w.s.shards = shards.New(shards.Config[remotestate.Command, remotelog.Record, remotestate.Reply]{
+		NodeID: 1, Kind: metadata.RemoteLogShard, Image: w.s.image.Load, Build: memoryShard,
+	})
+	w.topic(internaltopic.RemoteLogMetadata, uuid.UUID{1}, 2)
+	w.push(&metarecord.ShardRecord{Kind: int8(metadata.RemoteLogShard), Shard: 0, Owner: 1, Epoch: 5},
+		&metarecord.ShardRecord{Kind: int8(metadata.RemoteLogShard), Shard: 1, Owner: 1, Epoch: 5})
+	w.topic("tiered", tieredID, 3)
+	w.configure("remote.storage.enable", "true")
+	return w
+}
+
+func (w *world) stop() {
+	w.s.shards.Drain(w.t.Context())
+	w.passes.Wait()
+	if err := w.s.closeStore(); err != nil {
+		w.t.Error(err)
+	}
 }
 
 func memoryShard(spec shards.Spec) *shard {

@@ -3,6 +3,7 @@ package tiering
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka"
@@ -13,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/statemachine"
 	"chancery.example/chancery.git/services/lib/statemachine/shards"
+	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
@@ -143,11 +145,18 @@ func (s *Server) newShard(spec shards.Spec) *shard {
 
 // shardOf returns the number of the shard that keeps a partition's records; false while the topic does not exist.
 func shardOf(image *metadata.Image, p kafka.TopicIDPartition) (int32, bool) {
-	topic := image.TopicByName(internaltopic.RemoteLogMetadata)
-	if topic == nil || len(topic.Partitions) == 0 {
+	count := shardCount(image)
+	if count == 0 {
 		return -1, false
 	}
-	return hash.RemoteLogMetadataPartition(p.TopicID, p.Partition, len(topic.Partitions)), true
+	return hash.RemoteLogMetadataPartition(p.TopicID, p.Partition, count), true
+}
+
+func shardCount(image *metadata.Image) int {
+	if topic := image.TopicByName(internaltopic.RemoteLogMetadata); topic != nil {
+		return len(topic.Partitions)
+	}
+	return 0
 }
 
 // find returns the owned shard of a partition.
@@ -183,4 +192,35 @@ func (o ownedShard) list(ctx context.Context) ([]*remotestate.View, error) {
 	}
 	views, _ := reply.([]*remotestate.View)
 	return views, nil
+}
+
+// removed reports whether the shard has deleted all of a partition's segments.
+func (o ownedShard) removed(ctx context.Context, p kafka.TopicIDPartition) (bool, error) {
+	reply, err := o.Shard.Do(ctx, remotestate.Removed{Partition: p})
+	removed, _ := reply.(bool)
+	return removed, err
+}
+
+// Claim implements owner.Shard.
+func (o ownedShard) Claim(ctx context.Context) (remotelog.Claim, error) {
+	reply, err := o.Shard.Do(ctx, remotestate.LastClaim{})
+	claim, _ := reply.(remotelog.Claim)
+	return claim, err
+}
+
+// Prefixes implements owner.Shard.
+func (o ownedShard) Prefixes(ctx context.Context) ([]string, error) {
+	views, err := o.list(ctx)
+	var prefixes []string
+	for _, v := range views {
+		for e := range v.Segments.All() {
+			if e.CustomMetadata == nil {
+				continue
+			}
+			if custom, err := segmentobject.DecodeCustom(e.CustomMetadata); err == nil && !slices.Contains(prefixes, custom.Prefix) {
+				prefixes = append(prefixes, custom.Prefix)
+			}
+		}
+	}
+	return prefixes, err
 }

@@ -18,11 +18,13 @@ func (s *Server) Status() []tieringclient.PartitionStatus {
 		return out // the store may not be open yet
 	}
 	unreadable, storeFailure := s.unreadable(), s.storeFailure()
+	image, notOwner := s.image.Load(), s.notOwner()
 	for p, t := range s.tasks {
+		number, _ := shardOf(image, p)
 		out = append(out, tieringclient.PartitionStatus{
 			Topic: t.topic, Partition: p.Partition, RemoteSegments: t.lag.RemoteSegments, RemoteBytes: t.lag.RemoteBytes, CopyLagSegments: t.lag.CopySegments,
 			CopyLagBytes: t.lag.CopyBytes, Reason: t.lag.Reason, Failure: t.lag.Failure, DeleteLagSegments: t.lag.DeleteSegments, Failures: t.failures,
-			Unreadable: unreadable[p], LostOffsets: t.lag.LostOffsets, StoreFailure: storeFailure,
+			Unreadable: unreadable[p], LostOffsets: t.lag.LostOffsets, StoreFailure: storeFailure, NotOwner: notOwner[number],
 		})
 	}
 	slices.SortFunc(out, func(a, b tieringclient.PartitionStatus) int {

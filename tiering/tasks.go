@@ -260,8 +260,8 @@ func (s *Server) runPass(j job, image *metadata.Image) {
 
 func (s *Server) newPass(j job, image *metadata.Image) *keeper.Pass {
 	return &keeper.Pass{
-		Env: s.env, Metadata: j.shard, Partition: j.partition, Topic: j.topic, Config: s.topicConfig(image, j.topic),
-		Shard: j.shard.Number, ShardEpoch: j.shard.Epoch, MetadataOffset: image.Offset(),
+		Env: s.env, Metadata: j.shard, Owner: s.guardOf(j.shard), Partition: j.partition, Topic: j.topic,
+		Config: s.topicConfig(image, j.topic), Shard: j.shard.Number, ShardEpoch: j.shard.Epoch, MetadataOffset: image.Offset(),
 		Outdated: func() bool { return s.outdated(j.task) },
 		Report: func(lag keeper.Lag) {
 			s.mu.Lock()
@@ -274,17 +274,16 @@ func (s *Server) newPass(j job, image *metadata.Image) *keeper.Pass {
 // pass makes one pass over a partition.
 func (s *Server) pass(ctx context.Context, j job, image *metadata.Image, lag *keeper.Lag) error {
 	p := s.newPass(j, image)
-	topic, config := image.Topic(j.partition.TopicID), p.Config
 	view, err := j.shard.View(ctx, j.partition)
 	if err != nil {
 		return err
 	}
 	switch {
-	case topic == nil || view != nil && view.Deleting:
+	case image.Topic(j.partition.TopicID) == nil || view != nil && view.Deleting:
 		return p.Remove(ctx, lag)
-	case !config.RemoteStorageEnable && config.RemoteLogDeleteOnDisable:
+	case unwanted(image, p):
 		return s.removeUntiered(ctx, p, image, view, lag)
-	case !config.RemoteStorageEnable:
+	case !p.Config.RemoteStorageEnable:
 		*lag = keeper.Lag{}
 		if view != nil {
 			lag.CountRemote(view)
@@ -300,6 +299,11 @@ func (s *Server) pass(ctx context.Context, j job, image *metadata.Image, lag *ke
 		s.reads.learn(j.partition, log, epoch)
 	}
 	return err
+}
+
+// unwanted reports whether a partition's topic is gone, or has had tiering switched off with the wish to delete.
+func unwanted(image *metadata.Image, p *keeper.Pass) bool {
+	return image.Topic(p.Partition.TopicID) == nil || !p.Config.RemoteStorageEnable && p.Config.RemoteLogDeleteOnDisable
 }
 
 // leaderOf returns the node that leads a partition.

@@ -34,6 +34,7 @@ import (
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/coldread"
+	"chancery.example/chancery.git/tiering/internal/owner"
 	"chancery.example/chancery.git/tiering/internal/relay"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
@@ -56,7 +57,7 @@ type Server struct {
 
 	// relay and closeRelay are set by Start if the instance relays.
 	relay      atomic.Pointer[relay.Relay]
-	closeRelay func() error
+	closeRelay func()
 
 	// monitor is the store, once it is open, if it knows its own state.
 	monitor atomic.Pointer[objectstore.Monitor]
@@ -64,6 +65,11 @@ type Server struct {
 	image atomic.Pointer[metadata.Image]
 
 	shards *shardSet
+
+	// claims is set with store. Its client also serves the relay, so that neither waits for copies or remote reads.
+	claims   owner.Claims
+	guardsMu sync.Mutex
+	guards   map[ownedShard]*owner.Guard
 
 	mu    sync.Mutex
 	tasks map[kafka.TopicIDPartition]*task
@@ -97,7 +103,7 @@ func New(config Config, deps Deps) (*Server, error) {
 	}
 	s := &Server{
 		config: config, settings: newSettings(config), deps: deps, codecs: recordbatch.NewCodecs(), slots: make(chan struct{}, loadSlots),
-		tasks: map[kafka.TopicIDPartition]*task{}, kick: make(chan struct{}, 1),
+		tasks: map[kafka.TopicIDPartition]*task{}, guards: map[ownedShard]*owner.Guard{}, kick: make(chan struct{}, 1),
 	}
 	s.image.Store(deps.Metadata.Image())
 	s.shards = shards.New(shards.Config[remotestate.Command, remotelog.Record, remotestate.Reply]{
@@ -158,6 +164,7 @@ func (s *Server) Start(ctx context.Context) error {
 		s.loops.Go(func() { s.ensureTopic(loopCtx) })
 		s.loops.Go(func() { s.schedule(loopCtx) })
 		s.loops.Go(func() { s.sweep(loopCtx) })
+		s.loops.Go(func() { s.tendClaims(loopCtx) })
 		s.loops.Go(func() { s.borrowed.expire(loopCtx, s.reader.Forget) })
 		if monitor, ok := s.store.(objectstore.Monitor); ok {
 			s.monitor.Store(&monitor)
@@ -180,15 +187,15 @@ func (s *Server) closeStore() error {
 		return nil
 	}
 	s.opened.Store(false)
-	var err error
 	if s.closeRelay != nil {
-		err = s.closeRelay()
+		s.closeRelay()
 	}
-	return closeBoth(s.store, errors.Join(err, s.reader.Close()))
+	return closeBoth(s.store, errors.Join(s.claims.Store.Close(), s.reader.Close()))
 }
 
 // Stop lets the controller give the shards to other instances, cancels running work, and deregisters.
 func (s *Server) Stop(ctx context.Context) error {
+	s.renewBeforeStop(ctx)
 	leaveCtx, cancel := context.WithTimeout(ctx, handOverTimeout)
 	if s.member.Leave(leaveCtx) == nil {
 		s.shards.AwaitEmpty(leaveCtx)

@@ -166,6 +166,9 @@ func TestRules(t *testing.T) {
 		`critical .*--start-offset 42 --topic orders.*\nwarning 1 group standing still.*producer 7.*`: func() { open(true, 0) },
 		`critical .*cannot write the markers.*`:                                                       func() { open(false, 60_000) },
 		`info .*terminate checkout.*`:                                                                 func() { open(false, 900_000) },
+		`warning 1 partition in an object store that this cluster does not own.*take-over.*`: func() {
+			f.tiers[0].NotOwner = "it was restored"
+		},
 		`warning 1 partition not tiered.*node 2 is full in about 1m0s.*`: func() {
 			f.tiers[0].StoreUnavailable, f.dirs[1].Replicas = true, []kafkaadmin.Replica{{TopicPartition: p.TopicPartition}}
 		},

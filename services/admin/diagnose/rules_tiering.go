@@ -46,6 +46,10 @@ func whyNotTiered(f *facts, t report.TierState, held *transaction, outlook strin
 	out = Finding{Severity: Warning, Check: "not-tiered", Summary: "not tiered", Runbook: "store-away"}
 	proof = fmt.Sprintf("%s (%s) waiting", counted(t.CopyLagSegments, "segment"), bytesText(t.CopyLagBytes))
 	switch {
+	case t.NotOwner != "":
+		out.Check, out.Summary, out.Runbook = "store-not-owned", "in an object store that this cluster does not own", "restore-cluster"
+		out.Cause = "This cluster is a copy, was restored, or was replaced: " + plain(t.NotOwner) + "."
+		out.Next = "In a drill, do nothing. If this cluster is to own the store, run `chancery tiering take-over`." + outlook
 	case !t.StoreUnavailable && t.CopyLagSegments > 0 && f.damaged(t.TopicPartition):
 		out.Cause, out.Next = "A damaged segment is not copied.", "See the finding about the damage; copying then resumes."
 		out.Runbook = "damaged-records"

@@ -74,7 +74,7 @@ type InventoryOptions struct {
 	// Backup is the file to read, and To the one to write.
 	Backup, To     string
 	FormerPrefixes []string
-	// Partial accepts objects that cannot be restored.
+	// Partial accepts gaps, and objects that cannot be restored.
 	Partial bool
 }
 
@@ -87,7 +87,7 @@ func (s Stopped) TakeInventory(ctx context.Context, o InventoryOptions) error {
 	if _, err := os.Stat(o.To); err == nil {
 		return fmt.Errorf("%s already exists; choose another file", o.To)
 	}
-	inventory, skipped, err := tiering.TakeInventory(ctx, s.Settings.Map(), image, o.FormerPrefixes, s.Logger)
+	inventory, short, err := tiering.TakeInventory(ctx, s.Settings.Map(), image, o.FormerPrefixes, s.Logger)
 	if err != nil {
 		return err
 	}
@@ -99,11 +99,18 @@ func (s Stopped) TakeInventory(ctx context.Context, o InventoryOptions) error {
 		}
 	}
 	_ = table.Flush()
-	for _, reason := range slices.Sorted(maps.Keys(skipped)) {
-		fmt.Fprintf(s.Out, "Skipped %d objects: %s\n", skipped[reason], reason)
+	for _, reason := range slices.Sorted(maps.Keys(short.Skipped)) {
+		fmt.Fprintf(s.Out, "Skipped %d objects: %s\n", short.Skipped[reason], reason)
 	}
-	if len(skipped) > 0 && !o.Partial {
-		return errors.New("the restored cluster would delete the skipped objects as orphans; use a newer backup, or copy them elsewhere and pass --partial")
+	for _, gap := range short.Gaps {
+		fmt.Fprintf(s.Out, "Missing: %s\n", gap)
+	}
+	if len(short.Skipped) > 0 && !o.Partial {
+		return errors.New("the restored cluster would lack the skipped objects; use a newer backup, or pass --partial to go on without them")
+	}
+	if len(short.Gaps) > 0 && !o.Partial {
+		return errors.New("consumers would skip the missing offsets; put their objects back, name their prefix with --former-prefix, " +
+			"or pass --partial to go on without them")
 	}
 	return backup.Write(o.To, inventory)
 }

@@ -105,6 +105,6 @@ func inventoryCommand() *cobra.Command {
 	requiredFile(c, &o.Backup, "backup", "`FILE` written by 'chancery controllerd backup'")
 	requiredFile(c, &o.To, "to", "`FILE` to write")
 	c.Flags().StringArrayVar(&o.FormerPrefixes, "former-prefix", nil, "also list objects below an earlier `PREFIX` (rsm.config.prefix); repeatable")
-	c.Flags().BoolVar(&o.Partial, "partial", false, "leave out objects that are damaged or unknown to the backup")
+	c.Flags().BoolVar(&o.Partial, "partial", false, "accept gaps, and leave out objects that are damaged or unknown to the backup")
 	return c
 }

@@ -73,7 +73,7 @@ func serviceCommand(s service, version string) *cobra.Command {
 	flags.add(c)
 	c.AddCommand(recoveryCommands(s.target)...)
 	if s.target == app.Tiering {
-		c.AddCommand(tieringStatusCommand(), tieringCheckCommand())
+		c.AddCommand(tieringStatusCommand(), tieringCheckCommand(), tieringTakeOverCommand())
 	}
 	return c
 }

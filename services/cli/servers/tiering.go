@@ -40,19 +40,22 @@ func tieringCheckCommand() *cobra.Command {
 	var instances tieringadmin.Instances
 	var o tieringadmin.CheckOptions
 	c := &cobra.Command{
-		Use:   "fsck [--admin HOST:PORT,...] [--repair] [--forget-missing] [--forget-damaged] [--older-than 24h] [--verify] [--former-prefix PREFIX ...] [--json]",
+		Use: "fsck [--admin HOST:PORT,...] [--repair] [--forget-missing] [--forget-damaged] [--forget-orphans] " +
+			"[--older-than 24h] [--verify] [--former-prefix PREFIX ...] [--json]",
 		Short: "Compare the object store with the metadata, and repair differences",
 		Long: "Compare the object store with the metadata. Each tiering instance answers for the partitions that it manages, so name all of them.\n" +
 			"Without --repair or --forget-* nothing is changed; with them it has to run on the instances' own machines,\n" +
 			"or with an admin certificate (--keystore).\n\n" +
 			"What it finds:\n" +
-			"  orphan      an object that the metadata does not know; --repair deletes it\n" +
+			"  orphan      an object that the metadata does not know; --repair adopts it if its partition lacks its offsets,\n" +
+			"              deletes it if its records are deleted or in other segments, and otherwise keeps it\n" +
 			"  missing     a segment without its object; --repair restores it from a replica, --forget-missing gives it up\n" +
 			"  short       an object smaller than its segment; treated as damaged\n" +
 			"  damaged     an object with wrong checksums (--verify); --repair restores it from a replica, --forget-damaged gives it up\n" +
 			"  unfinished  a copy that nobody finishes; the next pass over the partition deletes it\n" +
 			"  undeleted   a segment that the store keeps refusing to delete; see 'chancery tiering status'\n" +
 			"  foreign     an object that is not a segment; it is left alone, and does not count\n\n" +
+			"A cluster that does not own the store deletes nothing, and that counts as a difference.\n" +
 			"The relay's objects are only counted: nothing refers to them, and tiering instances delete them after relay.retention.ms.\n" +
 			"Objects below an earlier rsm.config.prefix are only looked at with --former-prefix.\n\n" +
 			"Exit code: 0 when nothing is left to be repaired, 3 when there are differences, 1 when not everything could be compared or done, 2 for a wrong command line.",
@@ -62,11 +65,31 @@ func tieringCheckCommand() *cobra.Command {
 		},
 	}
 	instanceFlags(c, &instances)
-	c.Flags().BoolVar(&o.Repair, "repair", false, "delete orphans, abort unfinished uploads, and restore missing and damaged segments from replicas")
+	c.Flags().BoolVar(&o.Repair, "repair", false,
+		"adopt or delete orphans, abort unfinished uploads, and restore missing and damaged segments from replicas")
 	c.Flags().BoolVar(&o.ForgetMissing, "forget-missing", false, "give up missing segments that no replica has: consumers skip their offsets")
 	c.Flags().BoolVar(&o.ForgetDamaged, "forget-damaged", false, "give up and delete damaged segments that no replica has: consumers skip their offsets")
+	c.Flags().BoolVar(&o.ForgetOrphans, "forget-orphans", false, "delete the orphans that --repair keeps, which may hold the only copy")
 	c.Flags().DurationVar(&o.OlderThan, "older-than", 24*time.Hour, "only delete what is older")
 	c.Flags().BoolVar(&o.Verify, "verify", false, "read every segment and compare it with its checksums (within remote.log.manager.fetch.max.bytes.per.second)")
 	c.Flags().StringArrayVar(&o.FormerPrefixes, "former-prefix", nil, "also compare objects below a `PREFIX` that rsm.config.prefix was once (\"\" for none); repeatable")
+	return c
+}
+
+func tieringTakeOverCommand() *cobra.Command {
+	var instances tieringadmin.Instances
+	c := &cobra.Command{
+		Use:   "take-over [--admin HOST:PORT,...] [--json]",
+		Short: "Make a restored cluster the owner of its objects in the store",
+		Long: "Make this cluster the owner of its objects in the store, so that it copies and deletes segments again.\n" +
+			"Any other cluster with the same cluster id stops doing so, and loses the records that this one deletes.\n" +
+			"Never run it in a drill. Name all tiering instances. It has to run on their own machines,\n" +
+			"or with an admin certificate (--keystore).",
+		Args: cli.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			return cli.Failed(tieringadmin.TakeOver(c.Context(), c.OutOrStdout(), instances))
+		},
+	}
+	instanceFlags(c, &instances)
 	return c
 }

@@ -72,6 +72,10 @@ func printStatus(out io.Writer, all []tieringclient.PartitionStatus) error {
 			printed[p.StoreFailure] = true
 			fmt.Fprintf(out, "the object store is unavailable: %s\n", p.StoreFailure)
 		}
+		if !printed[p.NotOwner] {
+			printed[p.NotOwner] = true
+			fmt.Fprintln(out, notOwner(p.NotOwner))
+		}
 		for _, u := range p.Unreadable {
 			fmt.Fprintf(out, "%s-%d offsets %d-%d cannot be read (%s): %s\n", p.Topic, p.Partition, u.StartOffset, u.EndOffset, u.Reason, u.Failure)
 		}
@@ -85,14 +89,20 @@ func printStatus(out io.Writer, all []tieringclient.PartitionStatus) error {
 	return nil
 }
 
+func notOwner(reason string) string {
+	return "this cluster does not own the object store: " + reason + "; if it is to replace the owner, run 'chancery tiering take-over'"
+}
+
 func table(out io.Writer) *tabwriter.Writer { return tabwriter.NewWriter(out, 0, 0, 2, ' ', 0) }
 
 // CheckOptions say what Check looks at and changes.
 type CheckOptions struct {
-	// Repair deletes what the metadata does not know when it is older than OlderThan, and restores segments from replicas.
+	// Repair adopts orphans, deletes needless ones that are older than OlderThan, and restores segments from replicas.
 	// ForgetMissing and ForgetDamaged give up segments that cannot be restored.
 	Repair, ForgetMissing, ForgetDamaged bool
 	OlderThan                            time.Duration
+	// ForgetOrphans deletes the orphans that Repair keeps.
+	ForgetOrphans bool
 	// Verify reads every segment, FormerPrefixes are those that rsm.config.prefix had once.
 	Verify         bool
 	FormerPrefixes []string
@@ -103,12 +113,13 @@ var ErrDifferences = errors.New("differences are left")
 
 func (o *CheckOptions) query() (method string, q url.Values) {
 	q = url.Values{"older-than": {o.OlderThan.String()}, "former-prefix": o.FormerPrefixes, "verify": {strconv.FormatBool(o.Verify)}}
-	if !o.Repair && !o.ForgetMissing && !o.ForgetDamaged {
+	if !o.Repair && !o.ForgetMissing && !o.ForgetDamaged && !o.ForgetOrphans {
 		return http.MethodGet, q
 	}
 	q.Set("repair", strconv.FormatBool(o.Repair))
 	q.Set("forget-missing", strconv.FormatBool(o.ForgetMissing))
 	q.Set("forget-damaged", strconv.FormatBool(o.ForgetDamaged))
+	q.Set("forget-orphans", strconv.FormatBool(o.ForgetOrphans))
 	return http.MethodPost, q
 }
 
@@ -149,6 +160,9 @@ func summary(reports []tieringclient.CheckReport) (left int, err error) {
 	for _, r := range reports {
 		failures += len(r.Errors)
 		shards, all = shards+r.Shards, max(all, r.ShardsInAll)
+		if r.NotOwner != "" {
+			left++
+		}
 		for _, d := range r.Differences {
 			if !d.Repaired && d.Kind != "foreign" {
 				left++
@@ -190,6 +204,10 @@ func printReports(out io.Writer, reports []tieringclient.CheckReport) error {
 		_, err := fmt.Fprintf(out, "%s: %d of %d shards, %d segments, %d objects, %d differences, %d stale uploads\n",
 			r.Instance, r.Shards, r.ShardsInAll, r.Segments, r.Objects, len(r.Differences), r.StaleUploads)
 		errs = append(errs, err)
+		if r.NotOwner != "" {
+			_, err := fmt.Fprintf(out, "%s: %s\n", r.Instance, notOwner(r.NotOwner))
+			errs = append(errs, err)
+		}
 		if r.RelayObjects > 0 {
 			_, err := fmt.Fprintf(out, "%s: the cluster has %d relay objects, of which %d are overdue for deletion\n", r.Instance, r.RelayObjects, r.RelayOverdue)
 			errs = append(errs, err)

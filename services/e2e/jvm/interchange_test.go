@@ -288,7 +288,11 @@ func useGroupAndTier(t *testing.T, bootstrap string) {
 		if err := fetches.Err(); err != nil {
 			t.Fatalf("wait for the remote tier, %d records so far: %v", seen, err)
 		}
-		seen += fetches.NumRecords()
+		for _, r := range fetches.Records() {
+			if bytes.Contains(r.Value, []byte("tiered")) { // Claims name no topic.
+				seen++
+			}
+		}
 	}
 }
 

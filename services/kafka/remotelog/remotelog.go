@@ -117,6 +117,32 @@ type PartitionDelete struct {
 	BrokerID         int32
 	EventTimestampMs int64
 	State            DeleteState
+	// Claim is set in a record that only carries a claim.
+	Claim Claim
+}
+
+// Claim is Chancery's own: a step in the sequence by which a shard shows that the objects in the store are its cluster's.
+type Claim struct {
+	// Number is above 0.
+	Number int64
+	// Token is random for each holder of the shard, so that two clusters never make the same claim.
+	Token      uuid.UUID
+	ShardEpoch int32
+}
+
+// Record returns the record of a claim. It is a tagged field of the finished deletion of a partition that does not exist, which means
+// nothing to Kafka's tools and to releases without claims. They would refuse a new type of record.
+func (c Claim) Record(nowMs int64) *PartitionDelete {
+	return &PartitionDelete{EventTimestampMs: nowMs, State: PartitionFinished, Claim: c}
+}
+
+// claimTag is far from the tags that Kafka assigns.
+const claimTag = 10_000
+
+func (c *Claim) fields(codec *fieldcodec.Codec) {
+	codec.Int64(&c.Number)
+	codec.UUID(&c.Token)
+	codec.Int32(&c.ShardEpoch)
 }
 
 // Of is the partition.
@@ -162,5 +188,5 @@ func (d *PartitionDelete) fields(c *fieldcodec.Codec) {
 	c.Int32(&d.BrokerID)
 	c.Int64(&d.EventTimestampMs)
 	c.Int8((*int8)(&d.State))
-	c.Tags()
+	c.Tags(fieldcodec.Tagged{Tag: claimTag, Present: d.Claim.Number > 0, Walk: d.Claim.fields})
 }

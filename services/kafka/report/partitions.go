@@ -134,6 +134,8 @@ type TierState struct {
 	StoreUnavailable bool `json:"store_unavailable,omitempty"`
 	// Failure is the last error. Only the cluster's operators see it.
 	Failure string `json:"failure,omitempty"`
+	// NotOwner is why the cluster does not own the partition's objects; empty if it does.
+	NotOwner string `json:"not_owner,omitempty"`
 }
 
 // TruncationWindow is how long a truncation is reported.

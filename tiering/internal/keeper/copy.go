@@ -55,6 +55,13 @@ func (p *Pass) copyAll(ctx context.Context, lag *Lag) error {
 		return nil
 	}
 	due := Candidates(p.leader.segments, p.line.End, p.leader.lastStable, p.Config, p.Env.Now().UnixMilli())
+	switch standing, err := p.Owner.Standing(ctx); {
+	case err != nil:
+		return err
+	case !standing.MayCopy():
+		p.note(lag, "this cluster does not own the store")
+		return nil
+	}
 	p.note(lag, p.waitReason(due))
 	for _, s := range due {
 		if p.Outdated != nil && p.Outdated() {
@@ -163,7 +170,7 @@ func (p *Pass) copySegment(ctx context.Context, from *replica, s Local) error {
 		err = fmt.Errorf("the store returned %d bytes of custom metadata, remote.log.metadata.custom.metadata.max.bytes allows %d", len(custom), p.Env.MaxCustom)
 	}
 	if err != nil {
-		left := p.discard(ctx, remotestate.Entry{Segment: segment})
+		left := p.discard(ctx, segment, err)
 		if left != nil || !errors.Is(err, errUploader) {
 			return copyError(err, left)
 		}
@@ -176,7 +183,7 @@ func (p *Pass) copySegment(ctx context.Context, from *replica, s Local) error {
 	}
 	p.Env.Metrics.Of(p.Topic).CopyBytes.Add(d.GetSizeBytes())
 	p.Env.Metrics.Of(p.Topic).Copies.Add(1)
-	p.Env.Logger.Info("copied a segment to the remote tier", "partition", p.name(), "segment", segment.ID, "offsets", fmt.Sprintf("%d-%d", segment.StartOffset, segment.EndOffset),
+	p.Env.Logger.Info("copied a segment to the remote tier", "partition", p.name(), "segment", segment.ID, "offsets", offsetsOf(segment),
 		"bytes", d.GetSizeBytes())
 	return nil
 }
@@ -205,15 +212,16 @@ func copyError(failed, left error) error {
 	return errors.Join(failed, left)
 }
 
-// discard removes a segment from the metadata and the store, without a grace period.
-func (p *Pass) discard(ctx context.Context, e remotestate.Entry) error {
+// discard removes a copy that has just failed, without a grace period. It needs no claim, because no other cluster knows the object.
+func (p *Pass) discard(ctx context.Context, s *remotelog.Segment, failure error) error {
 	if err := ctx.Err(); err != nil {
 		return err // the next pass finds what is left
 	}
-	if err := p.update(ctx, e.ID, remotelog.DeleteStarted, nil); err != nil {
+	if err := p.update(ctx, s.ID, remotelog.DeleteStarted, nil); err != nil {
 		return err
 	}
-	return p.deleteNow(ctx, []remotestate.Entry{e})
+	p.Env.Logger.Info("deleting what a failed copy has left", "partition", p.name(), "segment", s.ID, "error", failure)
+	return p.deleteNow(ctx, []remotestate.Entry{{Segment: s}})
 }
 
 // markLeaderError marks refusals that mean that the leader, or its log, is another one now.

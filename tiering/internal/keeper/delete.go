@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/owner"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
@@ -53,6 +54,21 @@ func (p *Pass) deleteStarted(ctx context.Context, lag *Lag) error {
 			due = append(due, e)
 		}
 	}
+	return p.deleteOrPostpone(ctx, due)
+}
+
+// deleteOrPostpone deletes marked segments if the store is this cluster's. Otherwise they stay marked for a later pass.
+func (p *Pass) deleteOrPostpone(ctx context.Context, due []remotestate.Entry) error {
+	if len(due) == 0 {
+		return nil
+	}
+	switch err := p.Owner.MayDelete(ctx); {
+	case errors.Is(err, owner.ErrRefused):
+		return nil
+	case err != nil:
+		p.Env.Metrics.Of(p.Topic).DeleteErrors.Add(int64(len(due)))
+		return err
+	}
 	return p.deleteNow(ctx, due)
 }
 
@@ -89,15 +105,21 @@ func (p *Pass) deleteNow(ctx context.Context, due []remotestate.Entry) error {
 func (p *Pass) Remove(ctx context.Context, lag *Lag) error {
 	*lag = Lag{}
 	err := p.remove(ctx)
-	if err != nil && p.reload(ctx) == nil {
+	if p.reload(ctx) == nil {
 		lag.CountRemote(p.view)
+	}
+	if err != nil {
 		lag.Failure = oneLine(err)
 	}
 	return err
 }
 
 func (p *Pass) remove(ctx context.Context) error {
-	var err error
+	// A cluster that is not the owner marks nothing either: its metadata may be older than the topic.
+	standing, err := p.Owner.Standing(ctx)
+	if err != nil || !standing.Owns() {
+		return err
+	}
 	if p.view, err = p.Metadata.View(ctx, p.Partition); err != nil || p.view == nil {
 		return err
 	}
@@ -117,10 +139,22 @@ func (p *Pass) remove(ctx context.Context) error {
 			}
 		}
 	}
-	if err := p.deleteNow(ctx, slices.Collect(p.view.Segments.All())); err != nil {
+	segments := slices.Collect(p.view.Segments.All())
+	if err := p.deleteOrPostpone(ctx, segments); err != nil {
 		return err
 	}
-	p.Env.Logger.Info("deleted all remote segments of a partition", "partition", p.name(), "topic_id", p.Partition.TopicID, "segments", p.view.Segments.Len())
+	if err := p.reload(ctx); err != nil || p.view.Segments.Len() > 0 {
+		return err
+	}
+	p.Env.Logger.Info("deleted all remote segments of a partition", "partition", p.name(), "topic_id", p.Partition.TopicID,
+		"segments", len(segments), "reason", "the topic was deleted, or tiering was switched off with remote.log.delete.on.disable")
+	return p.mark(ctx, remotelog.PartitionFinished)
+}
+
+// Release drops a partition's segments from the metadata, and leaves their objects in the store.
+func (p *Pass) Release(ctx context.Context) error {
+	p.Env.Logger.Warn("the metadata has no such tiered partition; its objects are kept as orphans",
+		"partition", p.name(), "topic_id", p.Partition.TopicID)
 	return p.mark(ctx, remotelog.PartitionFinished)
 }
 

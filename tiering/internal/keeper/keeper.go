@@ -31,9 +31,17 @@ type Metadata interface {
 	Write(ctx context.Context, r remotelog.Record) error
 }
 
+// Owner knows whether the shard's objects are this cluster's; *owner.Guard implements it.
+type Owner interface {
+	Standing(ctx context.Context) (remotestate.Standing, error)
+	// MayDelete asks the store anew. It refuses with owner.ErrRefused.
+	MayDelete(ctx context.Context, morePrefixes ...string) error
+}
+
 // Env is what all passes share.
 type Env struct {
-	Store objectstore.RemoteStorageManager
+	Store     objectstore.RemoteStorageManager
+	Inventory objectstore.Inventory
 	// BrokerID is written into records.
 	BrokerID int32
 	// Copying bounds the bytes copied per second.
@@ -56,6 +64,7 @@ type Env struct {
 type Pass struct {
 	Env       *Env
 	Metadata  Metadata
+	Owner     Owner
 	Partition kafka.TopicIDPartition
 	Topic     string
 	Config    *configdef.Topic
@@ -89,13 +98,16 @@ func (p *Pass) Run(ctx context.Context, lag *Lag) error {
 	if err := p.load(ctx); err != nil {
 		return err
 	}
-	// 2. Mark copies that were never finished for deletion.
-	if err := p.abandon(ctx); err != nil {
-		return err
-	}
-	// 3. Account for segments that are lost.
-	if err := p.reconcileGaps(ctx, lag); err != nil {
-		return err
+	// 2. Adopt objects that the metadata has lost. Until that has succeeded nothing is given up, but copies go on.
+	searchErr := p.adoptLost(ctx, lag)
+	// 3. Mark copies that were never finished for deletion, and account for segments that are lost.
+	if searchErr == nil {
+		if err := p.abandon(ctx); err != nil {
+			return err
+		}
+		if err := p.reconcileGaps(ctx, lag); err != nil {
+			return err
+		}
 	}
 	// 4. Copy the segments that are due. A failing store does not hold up retention.
 	copyErr := p.copyAll(ctx, lag)
@@ -108,13 +120,16 @@ func (p *Pass) Run(ctx context.Context, lag *Lag) error {
 	// 5. Tell the leader what is remote, which lets local retention delete it.
 	err := p.updateLeader(ctx, -1)
 	// 6. Apply retention: advance the log start offset, then mark segments for deletion.
-	if err == nil {
+	if err == nil && searchErr == nil {
 		err = p.expire(ctx, lag)
 	}
 	// 7. Delete the objects of marked segments.
-	err = errors.Join(copyErr, err, p.deleteStarted(ctx, lag))
+	err = errors.Join(searchErr, copyErr, err, p.deleteStarted(ctx, lag))
 	if p.reload(ctx) == nil {
 		lag.CountRemote(p.view)
+	}
+	if searchErr != nil {
+		lag.Failure = oneLine(searchErr)
 	}
 	return err
 }
@@ -190,6 +205,7 @@ func (p *Pass) expire(ctx context.Context, lag *Lag) error {
 	limits := remotestate.Limits{Ms: p.Config.RetentionMs, Bytes: p.Config.RetentionBytes}
 	gone := remotestate.Expire(&p.line, &p.leader.log, limits, localBytes, p.Env.Now().UnixMilli())
 	lag.CountRemote(p.view)
+	oldStart := p.leader.log.Start
 	if gone.LogStart > p.leader.log.Start {
 		if err := p.updateLeader(ctx, gone.LogStart); err != nil {
 			return err
@@ -203,7 +219,12 @@ func (p *Pass) expire(ctx context.Context, lag *Lag) error {
 			return err
 		}
 		p.Env.Metrics.Of(p.Topic).Expired.Add(1)
-		p.Env.Logger.Info("remote segment has expired", "partition", p.name(), "segment", e.ID, "offsets", fmt.Sprintf("%d-%d", e.StartOffset, e.EndOffset))
+		reason := fmt.Sprintf("retention.ms=%d, retention.bytes=%d", limits.Ms, limits.Bytes)
+		if e.EndOffset < oldStart {
+			reason = fmt.Sprintf("the log starts at %d", oldStart)
+		}
+		p.Env.Logger.Info("remote segment has expired",
+			"partition", p.name(), "segment", e.ID, "offsets", offsetsOf(e.Segment), "reason", reason)
 	}
 	if len(gone.Segments) == 0 {
 		return nil
@@ -213,6 +234,8 @@ func (p *Pass) expire(ctx context.Context, lag *Lag) error {
 
 // name identifies the partition in logs and errors.
 func (p *Pass) name() string { return fmt.Sprintf("%s-%d", p.Topic, p.Partition.Partition) }
+
+func offsetsOf(s *remotelog.Segment) string { return fmt.Sprintf("%d-%d", s.StartOffset, s.EndOffset) }
 
 // update writes the next state of a segment.
 func (p *Pass) update(ctx context.Context, id uuid.UUID, state remotelog.SegmentState, custom []byte) error {

@@ -74,11 +74,19 @@ func newWorld(t *testing.T) *world {
 	w.leader = &fakeLeader{world: w, epoch: 4, epochs: []*storagev1.EpochStart{{Epoch: 2}, {Epoch: 4, StartOffset: 25}}}
 	w.config = configdef.Topic{RemoteStorageEnable: true, RetentionMs: -1, RetentionBytes: -1}
 	w.env = &Env{
-		Store: store, BrokerID: 1, Copying: ratelimit.NewLimiter(ratelimit.Unlimited, 10*time.Second), Forget: func(...*objectstore.SegmentMetadata) {}, MaxCustom: 128,
+		Store: store, Inventory: w.store, BrokerID: 1, Copying: ratelimit.NewLimiter(ratelimit.Unlimited, 10*time.Second), Forget: func(...*objectstore.SegmentMetadata) {}, MaxCustom: 128,
 		Metrics: &Metrics{}, Now: func() time.Time { return w.now }, NewID: uuid.Random, Logger: slog.New(slog.DiscardHandler),
 	}
 	return w
 }
+
+// soleOwner is the Owner of a store that no other cluster uses.
+type soleOwner struct{}
+
+func (soleOwner) Standing(context.Context) (remotestate.Standing, error) {
+	return remotestate.Claimed, nil
+}
+func (soleOwner) MayDelete(context.Context, ...string) error { return nil }
 
 // View implements Metadata.
 func (w *world) View(_ context.Context, p kafka.TopicIDPartition) (*remotestate.View, error) {
@@ -122,7 +130,7 @@ func nameOf(r remotelog.Record) string {
 
 func (w *world) pass() *Pass {
 	config := w.config
-	return &Pass{Env: w.env, Metadata: w, Partition: partition, Topic: "topic", Config: &config, Shard: 5, ShardEpoch: 6, Node: Node{Tier: w.leader}}
+	return &Pass{Env: w.env, Metadata: w, Owner: soleOwner{}, Partition: partition, Topic: "topic", Config: &config, Shard: 5, ShardEpoch: 6, Node: Node{Tier: w.leader}}
 }
 
 func (w *world) run() error {

@@ -28,6 +28,19 @@ type Lag struct {
 	KnownSegments, SizeBytes int64
 	// LostOffsets counts the offsets in the log that neither tier has; the last such gap ends at LostBelow.
 	LostOffsets, LostBelow int64
+	// searched are the gaps that the store is known not to fill.
+	searched extent
+}
+
+// extent sums up gaps: how many offsets they have, and where the last one ends.
+type extent struct{ offsets, below int64 }
+
+func extentOf(gaps []remotestate.Gap) (e extent) {
+	for _, g := range gaps {
+		e.offsets += g.End - g.Start
+		e.below = g.End
+	}
+	return e
 }
 
 func (l *Lag) note(segments []Local, remoteEnd int64, reason string) {

@@ -7,44 +7,41 @@ import (
 	"slices"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
 // ErrNoReplica means that no reachable replica has a remote segment's records on its disk.
 var ErrNoReplica = errors.New("no reachable replica has these records")
 
-// reconcileGaps moves the log start offset past a gap at the start of the log, and publishes the other gaps, which readers then skip.
+// reconcileGaps publishes the gaps that a search of the store has left, which readers then skip. It never moves the log start offset:
+// an object that turns up later can still be adopted.
 func (p *Pass) reconcileGaps(ctx context.Context, lag *Lag) error {
 	gaps := p.line.Gaps(p.view, &p.leader.log)
-	if len(gaps) == 0 && p.remoteEnd() >= p.leader.remoteEnd {
-		lag.LostOffsets, lag.LostBelow = 0, 0
-		return nil
+	if len(gaps) > 0 || p.remoteEnd() < p.leader.remoteEnd {
+		// Sent even if nothing changes: the leader refuses a former owner of the shard, to whom its successor's copies look like a gap.
+		if err := p.sendUpdate(ctx, -1); err != nil {
+			return err
+		}
 	}
-	oldStart, logStart := p.leader.log.Start, int64(-1)
-	if len(gaps) > 0 && gaps[0].Start == oldStart {
-		logStart, gaps = gaps[0].End, gaps[1:]
+	lost := extentOf(gaps)
+	if lost.offsets > lag.LostOffsets {
+		p.Env.Logger.Warn("neither the metadata nor the store has these offsets; consumers skip them",
+			"partition", p.name(), "gaps", fmt.Sprintf("%+v", gaps))
 	}
-	// Sent even if nothing changes: the leader refuses a former owner of the shard, to whom its successor's copies look like a gap.
-	if err := p.sendUpdate(ctx, logStart); err != nil {
-		return err
-	}
-	if logStart >= 0 {
-		p.Env.Logger.Warn("the first remote segments are lost; advanced the log start offset", "partition", p.name(), "from", oldStart, "to", logStart)
-	}
-	known := lag.LostOffsets
-	lag.LostOffsets, lag.LostBelow = 0, 0
-	for _, g := range gaps {
-		lag.LostOffsets, lag.LostBelow = lag.LostOffsets+g.End-g.Start, g.End
-	}
-	if lag.LostOffsets > known {
-		p.Env.Logger.Warn("remote segments are lost; consumers skip their offsets", "partition", p.name(), "gaps", fmt.Sprintf("%+v", gaps))
-	}
-	return p.reload(ctx)
+	lag.LostOffsets, lag.LostBelow = lost.offsets, lost.below
+	return nil
 }
 
 // Restore replaces a missing or damaged remote segment with a new copy from the first of the nodes that still has its records.
 // No other pass over the partition may be running.
 func (p *Pass) Restore(ctx context.Context, e remotestate.Entry, nodes []Node) error {
+	switch standing, err := p.Owner.Standing(ctx); {
+	case err != nil:
+		return err
+	case !standing.MayCopy():
+		return fmt.Errorf("this cluster does not own the store: %s", standing.Problem())
+	}
 	if err := p.load(ctx); err != nil {
 		return err
 	}
@@ -52,8 +49,7 @@ func (p *Pass) Restore(ctx context.Context, e remotestate.Entry, nodes []Node) e
 	for _, node := range nodes {
 		err := p.restoreFrom(ctx, &replica{pass: p, node: node, anyRole: true}, e)
 		if err == nil {
-			p.Env.Logger.Info("restored a remote segment from a replica", "partition", p.name(), "segment", e.ID)
-			return p.discard(ctx, e)
+			return p.giveUp(ctx, e, "it was copied again from a replica")
 		}
 		if !errors.Is(err, ErrNoReplica) && errcode.Of(err) != errcode.CorruptMessage {
 			failure = err
@@ -88,13 +84,38 @@ func (p *Pass) restoreFrom(ctx context.Context, from *replica, e remotestate.Ent
 	return nil
 }
 
-// Forget gives up a remote segment, so that readers continue after it. No other pass over the partition may be running.
+// Forget gives up a remote segment on request, so that readers continue after it. If the log begins with it, and no other object
+// holds its offsets, the log start offset moves past it. No other pass over the partition may be running.
 func (p *Pass) Forget(ctx context.Context, e remotestate.Entry, lag *Lag) error {
-	if err := p.discard(ctx, e); err != nil || !p.Config.RemoteStorageEnable {
+	if err := p.giveUp(ctx, e, "fsck was told to forget it"); err != nil || !p.Config.RemoteStorageEnable {
 		return err
 	}
 	if err := p.load(ctx); err != nil {
 		return err
 	}
+	if err := p.adoptLost(ctx, lag); err != nil {
+		return err
+	}
+	start := p.leader.log.Start
+	if gaps := p.line.Gaps(p.view, &p.leader.log); len(gaps) > 0 && gaps[0].Start == start && e.StartOffset <= start {
+		if err := p.updateLeader(ctx, min(gaps[0].End, e.EndOffset+1)); err != nil {
+			return err
+		}
+		p.Env.Logger.Warn("advanced the log start offset past a segment that was given up",
+			"partition", p.name(), "from", start, "to", p.leader.log.Start)
+		if err := p.reload(ctx); err != nil {
+			return err
+		}
+	}
 	return p.reconcileGaps(ctx, lag)
+}
+
+// giveUp removes a missing or damaged segment, without a grace period.
+func (p *Pass) giveUp(ctx context.Context, e remotestate.Entry, reason string) error {
+	if err := p.update(ctx, e.ID, remotelog.DeleteStarted, nil); err != nil {
+		return err
+	}
+	p.Env.Logger.Warn("gave up a missing or damaged remote segment",
+		"partition", p.name(), "segment", e.ID, "offsets", offsetsOf(e.Segment), "reason", reason)
+	return p.deleteOrPostpone(ctx, []remotestate.Entry{e})
 }

@@ -14,7 +14,9 @@ func TestAnotherInstanceUploads(t *testing.T) {
 		// calls is how often the other instance is asked, and records how many the shard gets for three segments.
 		calls, records int
 	}{
-		"it succeeds": {func(ctx context.Context, w *world, u Upload) ([]byte, error) { return w.env.Upload(ctx, Node{Tier: w.leader}, u) }, 3, 6},
+		"it succeeds": {func(ctx context.Context, w *world, u Upload) ([]byte, error) {
+			return w.env.Upload(ctx, Node{Tier: w.leader}, u)
+		}, 3, 6},
 		"it is older": {func(context.Context, *world, Upload) ([]byte, error) { return nil, errcode.UnsupportedVersion.Err() }, 1, 6},
 		"its answer is lost": {func(ctx context.Context, w *world, u Upload) ([]byte, error) {
 			w.env.Upload(ctx, Node{Tier: w.leader}, u)

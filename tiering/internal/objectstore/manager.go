@@ -40,6 +40,8 @@ type Inventory interface {
 	// AbortStaleUploads aborts incomplete uploads under the current prefix that started before the given time; they cost money and
 	// appear in no object listing. It returns how many there were; with dryRun it only counts.
 	AbortStaleUploads(ctx context.Context, begunBefore time.Time, dryRun bool) (int, error)
+	// Describe rebuilds the metadata of a segment from its listed object alone. A damaged object gives ErrCorrupt.
+	Describe(ctx context.Context, o Object) (*SegmentMetadata, *Indexes, error)
 	// ObjectKey is the key of a segment's object.
 	ObjectKey(segment *SegmentMetadata) (string, error)
 }
@@ -71,7 +73,9 @@ type Scope struct {
 
 // Object is one object in the store.
 type Object struct {
-	Key          string
+	Key string
+	// Prefix is the value of rsm.config.prefix that the key begins with.
+	Prefix       string
 	SizeBytes    int64
 	LastModified time.Time
 	// Segment is parsed from the key: topic id, partition, base offset, the last leader epoch and the segment's id. It is nil

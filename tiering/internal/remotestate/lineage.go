@@ -77,9 +77,14 @@ func (l *Lineage) RemoteEnd() int64 {
 // Gap is a range of offsets, from Start up to but excluding End, that neither tier has.
 type Gap struct{ Start, End int64 }
 
-// Gaps returns the ranges before the local log that no remote segment covers, in order. A range with a segment outside the
-// leader's history is no gap: the leader may have lost its epochs, and another replica may still be able to serve it.
+// Gaps is Lacks without the ranges that have a segment outside the leader's history: the leader may have lost its epochs, and
+// another replica may still be able to serve it.
 func (l *Lineage) Gaps(v *View, log *Log) []Gap {
+	return slices.DeleteFunc(l.Lacks(log), func(g Gap) bool { return v.Segments.Overlaps(g.Start, g.End) })
+}
+
+// Lacks returns the ranges before the local log that no span covers, in order.
+func (l *Lineage) Lacks(log *Log) []Gap {
 	var gaps []Gap
 	next := log.Start
 	for _, r := range l.runs {
@@ -91,7 +96,7 @@ func (l *Lineage) Gaps(v *View, log *Log) []Gap {
 	if log.LocalStart > next {
 		gaps = append(gaps, Gap{next, log.LocalStart})
 	}
-	return slices.DeleteFunc(gaps, func(g Gap) bool { return v.Segments.Overlaps(g.Start, g.End) })
+	return gaps
 }
 
 // LineageOf finds the remote part of a log among all segments of its partition. Its cost grows with the number of

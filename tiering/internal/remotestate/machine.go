@@ -18,7 +18,7 @@ import (
 	"chancery.example/chancery.git/services/lib/statemachine"
 )
 
-// Command is a request to a shard: Write, Get or List.
+// Command is a request to a shard: Write, Get, List, LastClaim or Removed.
 type Command interface{ command() }
 
 // Write writes a record if it is a valid state transition. The reply is nil once it is durable.
@@ -30,11 +30,19 @@ type Get struct{ Partition kafka.TopicIDPartition }
 // List asks for all partitions: the answer is a []*View.
 type List struct{}
 
-func (Write) command() {}
-func (Get) command()   {}
-func (List) command()  {}
+// LastClaim asks for the last durable claim: the answer is a remotelog.Claim.
+type LastClaim struct{}
 
-// Reply is an answer: a *View, []*View or nil.
+// Removed asks whether the shard has deleted all of a partition's segments, and has had none since: the answer is a bool.
+type Removed struct{ Partition kafka.TopicIDPartition }
+
+func (LastClaim) command() {}
+func (Removed) command()   {}
+func (Write) command()     {}
+func (Get) command()       {}
+func (List) command()      {}
+
+// Reply is the answer that a command names.
 type Reply any
 
 // Entry is a segment in its latest state. It is immutable.
@@ -59,6 +67,9 @@ type View struct {
 // Machine is the state of a shard. It is a statemachine.Machine.
 type Machine struct {
 	partitions map[kafka.TopicIDPartition]*partition
+	// removed is the evidence on which objects that turn up after their partition's deletion are deleted too.
+	removed map[kafka.TopicIDPartition]bool
+	claim   remotelog.Claim
 }
 
 type partition struct {
@@ -74,7 +85,9 @@ type partition struct {
 }
 
 // New creates an empty machine.
-func New() *Machine { return &Machine{partitions: map[kafka.TopicIDPartition]*partition{}} }
+func New() *Machine {
+	return &Machine{partitions: map[kafka.TopicIDPartition]*partition{}, removed: map[kafka.TopicIDPartition]bool{}}
+}
 
 var _ statemachine.Machine[Command, remotelog.Record, Reply] = (*Machine)(nil)
 
@@ -102,6 +115,10 @@ func (m *Machine) Decide(_ time.Time, t statemachine.Ticket, command Command, ou
 			}
 		}
 		out.AnswerNow(t, views)
+	case LastClaim:
+		out.AnswerNow(t, m.claim)
+	case Removed:
+		out.AnswerNow(t, m.removed[c.Partition])
 	}
 }
 
@@ -113,8 +130,10 @@ func (m *Machine) mayFollow(r remotelog.Record) bool {
 	}
 	switch r := r.(type) {
 	case *remotelog.Segment:
-		_, known := p.stateOf(r.ID)
-		return !known && !p.isDeleting() && r.State == remotelog.CopyStarted
+		state, known := p.stateOf(r.ID)
+		begins := !known && r.State == remotelog.CopyStarted
+		adopts := (!known || state == remotelog.CopyStarted) && r.State == remotelog.CopyFinished && r.CustomMetadata != nil
+		return !p.isDeleting() && (begins || adopts)
 	case *remotelog.SegmentUpdate:
 		state, known := p.stateOf(r.ID)
 		return known && r.State.MayFollow(state)
@@ -174,6 +193,7 @@ func (m *Machine) Commit(_ time.Time, _ int64, r remotelog.Record, _ *statemachi
 	}
 	switch r := r.(type) {
 	case *remotelog.Segment:
+		delete(m.removed, r.Partition)
 		p.topic = r.Topic
 		p.noteChange(r.ID)
 		p.segments[r.ID] = Entry{Segment: r, State: r.State, EventTimestampMs: r.EventTimestampMs, CustomMetadata: r.CustomMetadata}
@@ -182,6 +202,12 @@ func (m *Machine) Commit(_ time.Time, _ int64, r remotelog.Record, _ *statemachi
 		p.noteChange(r.ID)
 		p.update(r)
 	case *remotelog.PartitionDelete:
+		if r.Claim.Number > 0 {
+			m.claim = r.Claim
+		}
+		if r.State == remotelog.PartitionStarted {
+			m.removed[r.Partition] = true
+		}
 		p.view, p.changed = nil, nil
 		p.topic, p.deleting, p.deleted = r.Topic, r.State != remotelog.PartitionFinished, r.State
 		if r.State == remotelog.PartitionFinished {

@@ -2,8 +2,9 @@ package tieringclient
 
 // The paths of the admin port that the command line asks.
 const (
-	StatusPath = "/tiering/status"
-	CheckPath  = "/tiering/check"
+	StatusPath   = "/tiering/status"
+	CheckPath    = "/tiering/check"
+	TakeOverPath = "/tiering/take-over"
 )
 
 // Difference is something that is in the store or in the metadata, but not in both, or not alike.
@@ -21,7 +22,7 @@ type Difference struct {
 	Bytes     int64
 	// Detail is more about it, for people.
 	Detail string
-	// Repaired says that it is gone.
+	// Repaired says that the difference is gone.
 	Repaired bool
 }
 
@@ -39,8 +40,17 @@ type CheckReport struct {
 	// been deleted long ago.
 	RelayObjects, RelayOverdue int `json:",omitempty"`
 	Differences                []Difference
+	// NotOwner is why this cluster does not own the store; empty if it does.
+	NotOwner string `json:",omitempty"`
 	// Errors are parts of the work that could not be done.
 	Errors []string
+}
+
+// TakeOverReport counts the shards whose objects an instance has claimed, and those that there are.
+type TakeOverReport struct {
+	// Instance is the admin port that was asked.
+	Instance            string
+	Shards, ShardsInAll int
 }
 
 // PartitionStatus is how the remote tier of a partition is.
@@ -56,10 +66,12 @@ type PartitionStatus struct {
 	Failures          int
 	// Unreadable are the segments whose last read failed.
 	Unreadable []UnreadableSegment `json:",omitempty"`
-	// LostOffsets counts the offsets that consumers skip because their segments were given up.
+	// LostOffsets counts the offsets that consumers skip because no remote segment has them.
 	LostOffsets int64 `json:",omitempty"`
 	// StoreFailure is why the partition's tiering instance cannot use the object store at all.
 	StoreFailure string `json:",omitempty"`
+	// NotOwner is why this cluster does not own the partition's objects; empty if it does.
+	NotOwner string `json:",omitempty"`
 }
 
 // UnreadableSegment is a remote segment that could not be read.

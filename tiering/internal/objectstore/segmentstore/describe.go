@@ -11,8 +11,8 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
 )
 
-// Describe rebuilds the metadata of a segment from its object alone, which was listed under a prefix. It makes three small reads.
-func (m *Manager) Describe(ctx context.Context, prefix string, o objectstore.Object) (*objectstore.SegmentMetadata, *objectstore.Indexes, error) {
+// Describe rebuilds the metadata of a segment from its object alone. It makes three small reads.
+func (m *Manager) Describe(ctx context.Context, o objectstore.Object) (*objectstore.SegmentMetadata, *objectstore.Indexes, error) {
 	var footer [segmentobject.FooterBytes]byte
 	if o.SizeBytes < segmentobject.FooterBytes {
 		return nil, nil, fmt.Errorf("%w: the object has only %d bytes", objectstore.ErrCorrupt, o.SizeBytes)
@@ -23,7 +23,7 @@ func (m *Manager) Describe(ctx context.Context, prefix string, o objectstore.Obj
 		return nil, nil, err
 	}
 	s := *o.Segment
-	custom, err := segmentobject.Locate(prefix, &s, o.SizeBytes, footer)
+	custom, err := segmentobject.Locate(o.Prefix, &s, o.SizeBytes, footer)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -213,7 +213,7 @@ func (m *Manager) ListObjects(ctx context.Context, scope objectstore.Scope, visi
 			return err
 		}
 		for _, info := range page.Objects {
-			o := objectstore.Object{Key: info.Key, SizeBytes: info.Bytes, LastModified: info.LastModified}
+			o := objectstore.Object{Key: info.Key, Prefix: keys, SizeBytes: info.Bytes, LastModified: info.LastModified}
 			if s, ok := segmentobject.ParseKey(keys, m.config.ClusterID, info.Key); ok {
 				o.Segment = s
 			}

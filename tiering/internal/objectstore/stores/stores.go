@@ -70,7 +70,8 @@ func (t Table) Open(ctx context.Context, name string, config *Config, deps segme
 	return m, nil
 }
 
-// OpenBare opens the store of a name for objects that live for minutes. They get the default storage class, because the others
+// OpenBare opens the store of a name for objects that live for minutes, such as the relay's and claims.
+// They get the default storage class, because the others
 // bill weeks. It repeats none of the warnings of Open.
 func (t Table) OpenBare(ctx context.Context, name string, config *Config, hasSegments func(context.Context) (bool, error)) (blob.Store, error) {
 	bare := *config

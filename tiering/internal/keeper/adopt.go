@@ -1,0 +1,107 @@
+package keeper
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
+)
+
+// adoptLost searches the store for the offsets that neither the metadata nor the leader has, and adopts the objects that hold them.
+// It searches once for the same gaps, so that a partition with a real loss costs no requests.
+func (p *Pass) adoptLost(ctx context.Context, lag *Lag) error {
+	lacking := extentOf(p.line.Lacks(&p.leader.log))
+	if lacking.offsets == 0 || lacking == lag.searched {
+		lag.searched = lacking
+		return nil
+	}
+	objects, err := p.listUnrecorded(ctx)
+	if err != nil {
+		return fmt.Errorf("search the store for %d offsets that %s lacks: %w", lacking.offsets, p.name(), err)
+	}
+	var failure error
+	for _, o := range objects {
+		if o.Segment.BaseOffset < lacking.below {
+			failure = cmp.Or(failure, p.adoptIfLacking(ctx, o))
+		}
+	}
+	if failure == nil {
+		lag.searched = extentOf(p.line.Lacks(&p.leader.log))
+	}
+	return failure
+}
+
+// listUnrecorded returns the partition's objects whose copy the metadata does not know to have ended, by base offset.
+func (p *Pass) listUnrecorded(ctx context.Context) ([]objectstore.Object, error) {
+	recorded := map[uuid.UUID]bool{}
+	for e := range p.view.Segments.All() {
+		recorded[e.ID] = e.State != remotelog.CopyStarted
+	}
+	var objects []objectstore.Object
+	scope := objectstore.Scope{TopicID: p.Partition.TopicID, Partition: p.Partition.Partition}
+	err := p.Env.Inventory.ListObjects(ctx, scope, func(o objectstore.Object) error {
+		if !recorded[o.Segment.ID] {
+			objects = append(objects, o)
+		}
+		return nil
+	})
+	slices.SortFunc(objects, func(a, b objectstore.Object) int { return cmp.Compare(a.Segment.BaseOffset, b.Segment.BaseOffset) })
+	return objects, err
+}
+
+func (p *Pass) adoptIfLacking(ctx context.Context, o objectstore.Object) error {
+	verdict, segment, err := p.judge(ctx, o)
+	if err != nil || verdict.Fate != remotestate.Adopt {
+		return err
+	}
+	if err := p.Adopt(ctx, segment); err != nil {
+		return err
+	}
+	return p.reload(ctx)
+}
+
+// JudgeOrphan compares an object that the metadata does not know with the leader's log. It changes nothing.
+func (p *Pass) JudgeOrphan(ctx context.Context, o objectstore.Object) (remotestate.Verdict, *remotelog.Segment, error) {
+	if err := p.load(ctx); err != nil {
+		return remotestate.Verdict{}, nil, err
+	}
+	return p.judge(ctx, o)
+}
+
+func (p *Pass) judge(ctx context.Context, o objectstore.Object) (remotestate.Verdict, *remotelog.Segment, error) {
+	m, _, err := p.Env.Inventory.Describe(ctx, o)
+	if errors.Is(err, objectstore.ErrCorrupt) {
+		return p.line.JudgeDamagedOrphan(o.Segment.BaseOffset, &p.leader.log), nil, nil
+	}
+	if err != nil {
+		return remotestate.Verdict{}, nil, fmt.Errorf("read %s: %w", o.Key, err)
+	}
+	segment := RecordOf(p.Topic, m, o.LastModified.UnixMilli())
+	return p.line.JudgeOrphan(segment, &p.leader.log), segment, nil
+}
+
+// Adopt records a segment that was found in the store. It takes one record, because a pass deletes copies that are only started.
+func (p *Pass) Adopt(ctx context.Context, s *remotelog.Segment) error {
+	if err := p.Metadata.Write(ctx, s); err != nil {
+		return err
+	}
+	p.Env.Logger.Warn("adopted a remote segment that the metadata had lost", "partition", p.name(), "segment", s.ID, "offsets", offsetsOf(s))
+	return nil
+}
+
+// RecordOf returns the record of a finished copy that was described from its object.
+func RecordOf(topic string, m *objectstore.SegmentMetadata, copiedMs int64) *remotelog.Segment {
+	return &remotelog.Segment{
+		Topic: topic, Partition: kafka.TopicIDPartition{TopicID: m.TopicID, Partition: m.Partition}, ID: m.ID,
+		StartOffset: m.BaseOffset, EndOffset: m.EndOffset, MaxTimestampMs: m.MaxTimestampMs, EventTimestampMs: copiedMs,
+		LeaderEpochs: m.LeaderEpochs, SizeBytes: int32(m.SizeBytes), TxnIndexEmpty: m.TxnIndexEmpty,
+		CustomMetadata: m.Custom, State: remotelog.CopyFinished,
+	}
+}

@@ -1,0 +1,292 @@
+// Package owner keeps a copy of a cluster from deleting the original's objects.
+//
+// It owns a shard's claim: a number that the shard's holder keeps raising, first in the shard's log and then in the store. A copy's log
+// stops at its snapshot, so the store soon has a number that the copy has no record of. It must never delete an object, nor replace
+// another cluster's claim unless it is told to.
+package owner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/kafka/saturate"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
+)
+
+const (
+	// A holder records a new claim every renewIntervals, and stores it settleIntervals later. By then the storage nodes have usually
+	// written the record to disk, so that a power failure does not look like a snapshot.
+	renewIntervals  = 10
+	settleIntervals = 2
+	// A new holder's claim stays tentative for longer than that, so that an original that still runs gets ahead of a copy.
+	waitIntervals = 15
+	// takeOverSteps put a take-over ahead of claims that the former owner has recorded, but has failed to store.
+	takeOverSteps = 1000
+)
+
+// ErrRefused means that the shard may not change the store. It is a state, not a failure.
+var ErrRefused = errors.New("the store is left as it is")
+
+// Shard is the log in which claims are recorded.
+type Shard interface {
+	// Claim returns the last durable claim; the zero claim if there is none.
+	Claim(ctx context.Context) (remotelog.Claim, error)
+	// Prefixes returns the prefixes that the shard's segments are under.
+	Prefixes(ctx context.Context) ([]string, error)
+	// Write returns when the record is durable. It fails for a former holder of the shard.
+	Write(ctx context.Context, r remotelog.Record) error
+}
+
+// Config is what a Guard needs.
+type Config struct {
+	Claims        Claims
+	Shard         Shard
+	Number, Epoch int32
+	// Interval is remote.log.manager.task.interval.ms.
+	Interval time.Duration
+	Logger   *slog.Logger
+}
+
+// Guard has one shard's claim, for as long as this instance holds the shard. It is safe for concurrent use.
+type Guard struct {
+	config Config
+	token  uuid.UUID
+	// standing is nil before the first look.
+	standing atomic.Pointer[remotestate.Standing]
+
+	// turn guards what follows, and is held during requests, so that claims are written in order.
+	turn *semaphore.Weighted
+	// incumbent is set once the store has had a claim of this guard, and held once that was a firm one.
+	incumbent, held bool
+	// unstored is the claim that was recorded last, until the store has it.
+	unstored *remotelog.Claim
+	// due is when the next claim is to be recorded or stored, or another cluster's to be looked at again.
+	due time.Time
+	// prefixes are all that the shard has objects under: a copy with a prefix of its own still has segments under the original's.
+	prefixes []string
+}
+
+// New creates the guard of a shard that has been loaded.
+func New(config Config) *Guard {
+	return &Guard{config: config, token: uuid.Random(), turn: semaphore.NewWeighted(1)}
+}
+
+func (g *Guard) postpone(intervals int64) {
+	g.due = time.Now().Add(saturate.Millis(saturate.Mul(intervals, g.config.Interval.Milliseconds())))
+}
+
+// Problem says why the store is not this cluster's, as far as is known; it is empty otherwise.
+func (g *Guard) Problem() string {
+	if s := g.standing.Load(); s != nil {
+		return s.Problem()
+	}
+	return ""
+}
+
+// inTurn runs a step when no other is running.
+func (g *Guard) inTurn(ctx context.Context, step func() error) error {
+	if err := g.turn.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer g.turn.Release(1)
+	return step()
+}
+
+// Standing returns what the last look found. If the store has never answered, it goes by the shard's log alone.
+func (g *Guard) Standing(ctx context.Context) (remotestate.Standing, error) {
+	if s := g.standing.Load(); s != nil {
+		return *s, nil
+	}
+	err := g.inTurn(ctx, func() error {
+		if g.standing.Load() != nil {
+			return nil
+		}
+		return g.tend(ctx)
+	})
+	if s := g.standing.Load(); s != nil {
+		return *s, nil
+	}
+	return remotestate.Superseded, err
+}
+
+// Tend looks at the claim and renews it, as far as that is due. It is to be called once in each interval.
+func (g *Guard) Tend(ctx context.Context) error {
+	return g.inTurn(ctx, func() error { return g.tend(ctx) })
+}
+
+// Renew raises the claim ahead of time. Before a stop, that outdates all snapshots of the running cluster.
+func (g *Guard) Renew(ctx context.Context) error {
+	return g.inTurn(ctx, func() error {
+		if !g.incumbent {
+			return nil
+		}
+		recorded, err := g.look(ctx, g.prefixes)
+		switch {
+		case err != nil || !g.incumbent:
+			return err
+		case g.held:
+			return g.claimNow(ctx, remotestate.FirmAfter(recorded.Number, 1))
+		}
+		return g.claimNow(ctx, recorded.Number+1)
+	})
+}
+
+// MayDelete returns nil if this guard holds the claim, and the store has no other cluster's now, not even under morePrefixes.
+func (g *Guard) MayDelete(ctx context.Context, morePrefixes ...string) error {
+	return g.inTurn(ctx, func() error {
+		if err := g.tend(ctx); err != nil {
+			return err
+		}
+		if g.held {
+			if _, err := g.look(ctx, union(g.prefixes, morePrefixes...)); err != nil {
+				return err
+			}
+		}
+		if problem := g.Problem(); problem != "" {
+			return fmt.Errorf("%w: this cluster does not own it: %s", ErrRefused, problem)
+		}
+		if !g.held {
+			return fmt.Errorf("%w: shard %d deletes nothing for %d times remote.log.manager.task.interval.ms after it is loaded",
+				ErrRefused, g.config.Number, waitIntervals+settleIntervals)
+		}
+		return nil
+	})
+}
+
+// TakeOver replaces whatever claim the store has, even a damaged one.
+func (g *Guard) TakeOver(ctx context.Context) error {
+	return g.inTurn(ctx, func() error {
+		if err := g.findPrefixes(ctx); err != nil {
+			return err
+		}
+		recorded, err := g.config.Shard.Claim(ctx)
+		if err != nil {
+			return err
+		}
+		number := recorded.Number
+		for _, prefix := range g.prefixes {
+			stored, err := g.config.Claims.read(ctx, prefix, g.config.Number)
+			if err != nil && !errors.Is(err, objectstore.ErrCorrupt) {
+				return err
+			}
+			number = max(number, stored.Number)
+		}
+		return g.claimNow(ctx, remotestate.FirmAfter(number, takeOverSteps))
+	})
+}
+
+func union(prefixes []string, more ...string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(prefixes, more))))
+}
+
+func (g *Guard) findPrefixes(ctx context.Context) error {
+	prefixes, err := g.config.Shard.Prefixes(ctx)
+	if err == nil {
+		g.prefixes = union(prefixes, g.config.Claims.Prefix)
+	}
+	return err
+}
+
+// tend takes the step that is due. A new holder's first claim is due at once: of two clusters that start from the same
+// disks, the first is taken for the original.
+func (g *Guard) tend(ctx context.Context) error {
+	if time.Now().Before(g.due) {
+		return nil
+	}
+	if err := g.findPrefixes(ctx); err != nil {
+		return err
+	}
+	recorded, err := g.look(ctx, g.prefixes)
+	if err != nil {
+		return err
+	}
+	switch standing := *g.standing.Load(); {
+	case !standing.Owns():
+		g.postpone(waitIntervals)
+	case standing == remotestate.Unclaimed:
+		return g.claimNow(ctx, remotestate.FirmAfter(0, 1))
+	case g.unstored != nil:
+		return g.store(ctx)
+	case !g.incumbent:
+		return g.claimNow(ctx, recorded.Number+1)
+	default:
+		if err := g.record(ctx, remotestate.FirmAfter(recorded.Number, 1)); err != nil {
+			return err
+		}
+		g.postpone(settleIntervals)
+	}
+	return nil
+}
+
+// look updates the standing, and returns the last recorded claim.
+func (g *Guard) look(ctx context.Context, prefixes []string) (remotelog.Claim, error) {
+	recorded, err := g.config.Shard.Claim(ctx)
+	if err != nil {
+		return recorded, err
+	}
+	var stored []remotelog.Claim
+	for _, prefix := range prefixes {
+		claim, err := g.config.Claims.read(ctx, prefix, g.config.Number)
+		if err != nil {
+			g.standing.CompareAndSwap(nil, new(remotestate.StandingOf(recorded, g.config.Epoch, g.incumbent, stored)))
+			return recorded, fmt.Errorf("read the claim %s: %w", g.config.Claims.key(prefix, g.config.Number), err)
+		}
+		if claim.Number > 0 {
+			stored = append(stored, claim)
+		}
+	}
+	standing := remotestate.StandingOf(recorded, g.config.Epoch, g.incumbent, stored)
+	if !standing.Owns() && standing.Problem() != g.Problem() {
+		g.config.Logger.Error("this cluster does not own the object store; if it is to replace the owner, run 'chancery tiering take-over'",
+			"shard", g.config.Number, "reason", standing.Problem())
+	}
+	if !standing.Owns() {
+		g.incumbent, g.held, g.unstored = false, false, nil
+	}
+	g.standing.Store(&standing)
+	return recorded, nil
+}
+
+// claimNow records a claim and then stores it. In this order a crash never leaves the store ahead of the log.
+func (g *Guard) claimNow(ctx context.Context, number int64) error {
+	g.due = time.Now() // The next Tend makes up for a failure.
+	if err := g.record(ctx, number); err != nil {
+		return err
+	}
+	return g.store(ctx)
+}
+
+func (g *Guard) record(ctx context.Context, number int64) error {
+	claim := remotelog.Claim{Number: number, Token: g.token, ShardEpoch: g.config.Epoch}
+	if err := g.config.Shard.Write(ctx, claim.Record(time.Now().UnixMilli())); err != nil {
+		return fmt.Errorf("record the claim of shard %d: %w", g.config.Number, err)
+	}
+	g.unstored = &claim
+	return nil
+}
+
+func (g *Guard) store(ctx context.Context) error {
+	for _, prefix := range g.prefixes {
+		if err := g.config.Claims.write(ctx, prefix, g.config.Number, *g.unstored); err != nil {
+			return fmt.Errorf("store the claim of shard %d: %w", g.config.Number, err)
+		}
+	}
+	g.incumbent, g.held, g.unstored = true, remotestate.IsFirm(*g.unstored), nil
+	g.standing.Store(new(remotestate.Claimed))
+	if g.held {
+		g.postpone(renewIntervals - settleIntervals)
+	} else {
+		g.postpone(waitIntervals)
+	}
+	return nil
+}

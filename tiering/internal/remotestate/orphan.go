@@ -1,0 +1,56 @@
+package remotestate
+
+import (
+	"slices"
+
+	"chancery.example/chancery.git/services/kafka/remotelog"
+)
+
+// Fate is what becomes of an orphan, which is an object that the metadata does not know.
+type Fate int
+
+// The fates. Keep is the one that needs no evidence.
+const (
+	Keep Fate = iota
+	Adopt
+	Delete
+)
+
+// Verdict is an orphan's fate, with the reason for people.
+type Verdict struct {
+	Fate   Fate
+	Reason string
+}
+
+// JudgeOrphan decides about an intact orphan of the log's partition.
+func (l *Lineage) JudgeOrphan(s *remotelog.Segment, log *Log) Verdict {
+	held := log.holdsUntil(s)
+	fills := func(g Gap) bool { return max(g.Start, s.StartOffset) <= min(g.End-1, held) }
+	switch {
+	case s.EndOffset < log.Start:
+		return Verdict{Delete, "its offsets are below the log start offset"}
+	case slices.ContainsFunc(l.Lacks(log), fills):
+		return Verdict{Adopt, "it holds offsets that the partition lacks"}
+	case !log.Holds(s):
+		return Verdict{Keep, "it holds records that are not in the partition's history"}
+	case s.EndOffset >= l.End:
+		return Verdict{Keep, "no other remote segment holds all its records yet"}
+	}
+	return Verdict{Delete, "other remote segments hold its records"}
+}
+
+// JudgeDamagedOrphan decides about an orphan of which only the first offset is known.
+func (l *Lineage) JudgeDamagedOrphan(startOffset int64, log *Log) Verdict {
+	if startOffset >= l.End || slices.ContainsFunc(l.Lacks(log), func(g Gap) bool { return g.End > startOffset }) {
+		return Verdict{Keep, "it is damaged, and may hold offsets that no remote segment has"}
+	}
+	return Verdict{Delete, "it is damaged, and the partition lacks nothing from its first offset on"}
+}
+
+// JudgeUntieredOrphan decides about an orphan whose partition is unknown or not tiered, by the answer to Removed.
+func JudgeUntieredOrphan(removed bool) Verdict {
+	if removed {
+		return Verdict{Delete, "this cluster has deleted the partition's remote segments"}
+	}
+	return Verdict{Keep, "this cluster has no such tiered partition, and no record of deleting it"}
+}

@@ -1,0 +1,136 @@
+package tiering
+
+import (
+	"context"
+	"errors"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/owner"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
+)
+
+// orphan handles an object that belongs to no segment. A copy may have started since the metadata was read.
+func (c *check) orphan(ctx context.Context, o objectstore.Object) {
+	p := kafka.TopicIDPartition{TopicID: o.Segment.TopicID, Partition: o.Segment.Partition}
+	image := c.server.image.Load()
+	number, _ := shardOf(image, p)
+	shard := c.shards[number]
+	view, err := shard.View(ctx, p)
+	if err != nil {
+		c.failed(err)
+		return
+	}
+	if view != nil {
+		if _, known := view.Segments.Find(o.Segment.ID); known {
+			return
+		}
+	}
+	if there, err := c.isListed(ctx, o, p); err != nil || !there {
+		c.failed(err)
+		return
+	}
+	d := tieringclient.Difference{
+		Kind: "orphan", TopicID: p.TopicID.String(), Partition: p.Partition, Segment: o.Segment.ID.String(), Key: o.Key, Bytes: o.SizeBytes,
+	}
+	if topic := image.Topic(p.TopicID); topic != nil {
+		d.Topic = topic.Name
+	}
+	c.failed(c.settle(ctx, job{partition: p, topic: d.Topic, shard: shard}, o, &d))
+	c.report.Differences = append(c.report.Differences, d)
+}
+
+// isListed rechecks that an object exists: it may have been deleted since the listing, along with its metadata.
+func (c *check) isListed(ctx context.Context, o objectstore.Object, p kafka.TopicIDPartition) (there bool, err error) {
+	scope := objectstore.Scope{TopicID: p.TopicID, Partition: p.Partition, Former: &o.Prefix}
+	err = c.inventory.ListObjects(ctx, scope, func(listed objectstore.Object) error {
+		there = there || listed.Key == o.Key
+		return nil
+	})
+	return there, err
+}
+
+// settle adopts or deletes an orphan, as far as the evidence and the options allow.
+func (c *check) settle(ctx context.Context, j job, o objectstore.Object, d *tieringclient.Difference) error {
+	verdict, segment, err := c.judge(ctx, j, o)
+	if err != nil {
+		return err
+	}
+	d.Detail = verdict.Reason
+	switch {
+	case verdict.Fate == remotestate.Adopt && c.options.Repair:
+		if err := c.server.newPass(j, c.server.image.Load()).Adopt(ctx, segment); err != nil {
+			return err
+		}
+		d.Repaired, d.Detail = true, d.Detail+"; adopted"
+	case verdict.Fate == remotestate.Keep && c.options.ForgetOrphans:
+		d.Detail += "; --forget-orphans gives it up"
+		return c.deleteOrphan(ctx, j.shard, o, d)
+	case verdict.Fate == remotestate.Keep:
+		d.Detail += "; it is kept"
+	case verdict.Fate == remotestate.Delete && c.options.Repair:
+		return c.deleteOrphan(ctx, j.shard, o, d)
+	}
+	return nil
+}
+
+// judge finds the evidence about an orphan. The segment is set if it is to be adopted.
+func (c *check) judge(ctx context.Context, j job, o objectstore.Object) (remotestate.Verdict, *remotelog.Segment, error) {
+	image := c.server.image.Load()
+	pass := c.server.newPass(j, image)
+	if image.Partition(j.partition.TopicID, j.partition.Partition) == nil || !pass.Config.RemoteStorageEnable {
+		removed, err := j.shard.removed(ctx, j.partition)
+		return remotestate.JudgeUntieredOrphan(removed), nil, err
+	}
+	var err error
+	if pass.Node, err = c.server.leaderOf(image, j.partition); err != nil {
+		return remotestate.Verdict{}, nil, err
+	}
+	verdict, segment, err := pass.JudgeOrphan(ctx, o)
+	if verdict.Fate == remotestate.Delete && c.unsound[j.partition] {
+		verdict = remotestate.Verdict{Reason: "it may hold the records of a segment that is missing or damaged"}
+	}
+	return verdict, segment, err
+}
+
+func (c *check) deleteOrphan(ctx context.Context, shard ownedShard, o objectstore.Object, d *tieringclient.Difference) error {
+	if c.began.Sub(o.LastModified) < c.options.OlderThan {
+		return nil
+	}
+	err := c.server.guardOf(shard).MayDelete(ctx, o.Prefix)
+	if errors.Is(err, owner.ErrRefused) {
+		d.Detail += "; " + err.Error()
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(c.inventory.DeleteObjects(ctx, []string{o.Key})...); err != nil {
+		return err
+	}
+	c.server.deps.Logger.Info("deleted an orphan", "key", o.Key, "reason", d.Detail)
+	d.Repaired = true
+	return nil
+}
+
+// staleUploads counts the incomplete uploads that are old enough, and aborts them in a repair. They belong to no shard, so all of
+// this instance's must be allowed to delete.
+func (c *check) staleUploads(ctx context.Context) (int, error) {
+	before := c.began.Add(-c.options.OlderThan)
+	stale, err := c.inventory.AbortStaleUploads(ctx, before, true)
+	if err != nil || stale == 0 || !c.options.Repair || len(c.shards) == 0 {
+		return stale, err
+	}
+	for _, shard := range c.shards {
+		switch err := c.server.guardOf(shard).MayDelete(ctx); {
+		case errors.Is(err, owner.ErrRefused):
+			return stale, nil
+		case err != nil:
+			return stale, err
+		}
+	}
+	c.server.deps.Logger.Info("aborting uploads that nobody has completed", "uploads", stale, "begun_before", before)
+	return c.inventory.AbortStaleUploads(ctx, before, false)
+}

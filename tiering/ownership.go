@@ -1,0 +1,152 @@
+package tiering
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/tiering/internal/owner"
+)
+
+const (
+	// claimsAtOnce is how many shards' claims are read or written at a time.
+	claimsAtOnce = 16
+	// lastRenewalTimeout bounds the renewal before a stop, when the storage nodes may be gone already.
+	lastRenewalTimeout = 2 * time.Second
+)
+
+// guardOf returns the guard of a loaded shard.
+func (s *Server) guardOf(o ownedShard) *owner.Guard {
+	s.guardsMu.Lock()
+	defer s.guardsMu.Unlock()
+	if s.guards[o] == nil {
+		maps.DeleteFunc(s.guards, func(old ownedShard, _ *owner.Guard) bool { return old.Context().Err() != nil })
+		s.guards[o] = owner.New(owner.Config{
+			Claims: s.claims, Shard: o, Number: o.Number, Epoch: o.Epoch, Interval: s.settings.interval, Logger: s.deps.Logger,
+		})
+	}
+	return s.guards[o]
+}
+
+// notOwner returns, by shard, why this cluster does not own the store.
+func (s *Server) notOwner() map[int32]string {
+	s.guardsMu.Lock()
+	defer s.guardsMu.Unlock()
+	problems := map[int32]string{}
+	for o, guard := range s.guards {
+		if problem := guard.Problem(); problem != "" && o.Context().Err() == nil {
+			problems[o.Number] = problem
+		}
+	}
+	return problems
+}
+
+// whyNotOwner is one of those reasons; empty if there is none.
+func (s *Server) whyNotOwner() string {
+	if problems := s.notOwner(); len(problems) > 0 {
+		return slices.Min(slices.Collect(maps.Values(problems)))
+	}
+	return ""
+}
+
+// eachGuard calls a method of the guards of all loaded shards, and returns the first error.
+func (s *Server) eachGuard(ctx context.Context, call func(*owner.Guard, context.Context) error) error {
+	var calls errgroup.Group
+	calls.SetLimit(claimsAtOnce)
+	for _, o := range s.serving() {
+		calls.Go(func() error { return call(s.guardOf(o), ctx) })
+	}
+	return calls.Wait()
+}
+
+// tendClaims keeps the claims of all shards fresh, even of empty ones, which a copy of the cluster could otherwise take. It rests
+// while the cluster does not use the store.
+func (s *Server) tendClaims(ctx context.Context) {
+	for failing := false; lifecycle.Tick(ctx, s.settings.interval) == nil; {
+		if !s.usesStore() {
+			continue
+		}
+		err := s.eachGuard(ctx, (*owner.Guard).Tend)
+		if err != nil && !failing && ctx.Err() == nil {
+			s.deps.Logger.Warn("cannot renew the claim to the object store; nothing is deleted there meanwhile", "error", err)
+		}
+		failing = err != nil
+	}
+}
+
+func (s *Server) usesStore() bool {
+	image := s.image.Load()
+	tiered := func(name string) bool { return s.topicConfig(image, name).RemoteStorageEnable }
+	if slices.ContainsFunc(image.ConfigResources(metadata.ResourceTopic), tiered) {
+		return true
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.tasks) > 0
+}
+
+// renewBeforeStop lets the store show that this cluster has outlived its snapshots.
+func (s *Server) renewBeforeStop(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, lastRenewalTimeout)
+	defer cancel()
+	if err := s.eachGuard(ctx, (*owner.Guard).Renew); err != nil {
+		s.deps.Logger.Info("stopping without a last renewal of the claim to the object store", "error", err)
+	}
+}
+
+// TakeOver makes this cluster the owner of the objects of this instance's shards.
+func (s *Server) TakeOver(ctx context.Context) (*tieringclient.TakeOverReport, error) {
+	if !s.opened.Load() {
+		return nil, errors.New("this instance has no object store, or is starting or stopping")
+	}
+	report := &tieringclient.TakeOverReport{ShardsInAll: shardCount(s.image.Load())}
+	for number, o := range s.serving() {
+		if err := s.takeOverShard(ctx, o); err != nil {
+			return nil, fmt.Errorf("take over shard %d of %s: %w", number, internaltopic.RemoteLogMetadata, err)
+		}
+		report.Shards++
+	}
+	s.deps.Logger.Warn("took over the object store on request", "shards", report.Shards)
+	return report, nil
+}
+
+func (s *Server) takeOverShard(ctx context.Context, o ownedShard) error {
+	guard := s.guardOf(o)
+	standing, err := guard.Standing(ctx)
+	if err == nil && !standing.Owns() {
+		err = s.releaseUnwanted(ctx, o)
+	}
+	if err != nil {
+		return err
+	}
+	return guard.TakeOver(ctx)
+}
+
+// releaseUnwanted turns the segments that passes would remove into orphans, which are kept. Restored metadata lacks the topics that
+// were created after its backup, and that is no evidence that they were deleted.
+func (s *Server) releaseUnwanted(ctx context.Context, o ownedShard) error {
+	views, err := o.list(ctx)
+	if err != nil {
+		return err
+	}
+	image := s.image.Load()
+	for _, v := range views {
+		p := s.newPass(job{partition: v.Partition, topic: v.Topic, shard: o}, image)
+		if v.Deleting || !unwanted(image, p) {
+			continue
+		}
+		if err := p.Release(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}

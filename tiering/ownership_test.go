@@ -1,0 +1,201 @@
+package tiering
+
+import (
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/tiering/internal/keeper"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/owner"
+)
+
+var repairAll = CheckOptions{Repair: true, OlderThan: ever}
+
+// clone starts a cluster with copies of the logs and the same store. The original renews its claims afterwards.
+func (w *world) clone() *world {
+	c := newWorld(w.t, "rsm.config.dir.path", w.s.config.Properties["rsm.config.dir.path"])
+	c.node.local, c.node.end = w.node.local, w.node.end
+	for number, o := range w.s.serving() {
+		claim, _ := o.Claim(w.t.Context())
+		c.s.serving()[number].Write(w.t.Context(), claim.Record(0))
+		views, _ := o.list(w.t.Context())
+		for _, v := range views {
+			for e := range v.Segments.All() {
+				finished := *e.Segment
+				finished.State, finished.CustomMetadata = e.State, e.CustomMetadata
+				c.write(&finished)
+			}
+		}
+	}
+	w.s.renewBeforeStop(w.t.Context())
+	return c
+}
+
+// rounds runs long enough for any wait for a claim to end.
+func (w *world) rounds() {
+	for range 20 {
+		w.s.eachGuard(w.t.Context(), (*owner.Guard).Tend)
+		w.round()
+	}
+}
+
+// loseMetadata makes the first partition's shard forget its segments.
+func (w *world) loseMetadata() {
+	w.write(&remotelog.PartitionDelete{Topic: "tiered", Partition: tiered, State: remotelog.PartitionFinished})
+}
+
+func TestACloneChangesNoObject(t *testing.T) {
+	for name, do := range map[string]func(c *world){
+		"copies":         func(c *world) { c.node.end = 95 },
+		"retention":      func(c *world) { c.configure("retention.ms", "1") },
+		"DeleteRecords":  func(c *world) { c.node.start = 30 },
+		"topic deletion": func(c *world) { c.push(&metarecord.RemoveTopicRecord{TopicID: tieredID}) },
+		"tiering off": func(c *world) {
+			c.node.local = 0
+			c.configure("remote.log.delete.on.disable", "true")
+			c.configure("remote.storage.enable", "false")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			threeRemote(t, func(w *world) {
+				c := w.clone()
+				defer c.stop()
+				w.node.end = 55
+				w.round()
+				do(c)
+				c.rounds()
+				report, err := c.s.Check(w.t.Context(), CheckOptions{Repair: true, ForgetOrphans: true, OlderThan: ever})
+				if err != nil || report.NotOwner == "" || c.s.Status()[0].NotOwner == "" || w.objects() != 15 {
+					t.Fatalf("got %+v, %v and %d objects; want a cluster that is not the owner, and 15", report, err, w.objects())
+				}
+				if errs := c.s.deleteRelayObjects(w.t.Context(), []string{"relay/c/old"}); errs == nil {
+					t.Error("the clone deletes relay objects, want a refusal")
+				}
+				w.node.end, w.node.start = 75, 10
+				if w.round(); w.objects() != 18 {
+					t.Errorf("%d objects after the original has copied 6 and expired 3, want 18", w.objects())
+				}
+			})
+		})
+	}
+}
+
+func TestATakeOverKeepsTopicsThatTheMetadataLacks(t *testing.T) {
+	threeRemote(t, func(w *world) {
+		c := w.clone()
+		defer c.stop()
+		c.push(&metarecord.RemoveTopicRecord{TopicID: tieredID})
+		if report, err := c.s.TakeOver(w.t.Context()); err != nil || report.Shards != 2 {
+			t.Fatalf("got %+v, %v; want 2 shards", report, err)
+		}
+		c.rounds()
+		c.expectCheck(repairAll, "9 objects, 0 segments, map[orphan:9], 0 repaired")
+		w.configure("retention.ms", "1")
+		if w.round(); w.objects() != 9 {
+			t.Errorf("the former owner has left %d objects, want 9", w.objects())
+		}
+		c.expectCheck(CheckOptions{ForgetOrphans: true, OlderThan: ever}, "map[orphan:9], 9 repaired")
+	})
+}
+
+func TestLostMetadataIsAdoptedAgain(t *testing.T) {
+	for name, again := range map[string]func(w *world){
+		"by a pass": (*world).round,
+		"by fsck":   func(w *world) { w.expectCheck(repairAll, "map[orphan:3], 3 repaired") },
+		"although the copy seems unfinished": func(w *world) {
+			w.s.env.Inventory.ListObjects(w.t.Context(), objectstore.Scope{TopicID: tieredID}, func(o objectstore.Object) error {
+				s := keeper.RecordOf("tiered", o.Segment, 0)
+				s.State = remotelog.CopyStarted
+				w.write(s)
+				return nil
+			})
+			w.round()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			threeRemote(t, func(w *world) {
+				w.loseMetadata()
+				again(w)
+				w.expectCheck(repairAll, "9 objects, 9 segments, map[], 0 repaired")
+				for _, offset := range []int64{0, 15, 29} {
+					w.expectRead("an adopted segment", offset, errcode.None, at(offset))
+				}
+			})
+		})
+	}
+}
+
+func TestAGapDoesNotMoveTheLogStart(t *testing.T) {
+	threeRemote(t, func(w *world) {
+		first := keeper.SegmentMetadata(&slices.Collect(w.view(tiered).Segments.All())[0])
+		w.deleteObject(0)
+		w.loseMetadata()
+		w.round()
+		if got := w.s.Status()[0]; w.node.start != 0 || got.LostOffsets != 10 {
+			t.Fatalf("log start %d, status %+v; want 0, and 10 lost offsets", w.node.start, got)
+		}
+		w.expectRead("in the gap", 10, errcode.None, at(3))
+		first.Custom = nil
+		w.copy(first)
+		w.expectCheck(repairAll, "map[orphan:1], 1 repaired")
+		w.expectRead("when the object is back", 3, errcode.None, at(3))
+	})
+}
+
+func TestOrphansGoOnlyOnEvidence(t *testing.T) {
+	for name, tt := range map[string]struct {
+		base    int64
+		before  func(w *world, s *objectstore.SegmentMetadata)
+		deleted bool
+	}{
+		"a duplicate":                  {10, func(*world, *objectstore.SegmentMetadata) {}, true},
+		"below the log start":          {0, func(w *world, _ *objectstore.SegmentMetadata) { w.node.start = 10 }, true},
+		"beyond the log end":           {40, func(*world, *objectstore.SegmentMetadata) {}, false},
+		"not copied otherwise":         {30, func(w *world, _ *objectstore.SegmentMetadata) { w.node.end = 45 }, false},
+		"the twin of a missing object": {10, func(w *world, _ *objectstore.SegmentMetadata) { w.deleteObject(10) }, false},
+		"of an unknown topic":          {10, func(_ *world, s *objectstore.SegmentMetadata) { s.TopicID = uuid.UUID{99} }, false},
+		"of another history": {10, func(w *world, _ *objectstore.SegmentMetadata) {
+			w.node.epochs = []*storagev1.EpochStart{{}, {Epoch: 1, StartOffset: 15}}
+		}, false},
+		"of a deleted topic": {10, func(w *world, _ *objectstore.SegmentMetadata) {
+			w.push(&metarecord.RemoveTopicRecord{TopicID: tieredID})
+			w.round()
+		}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			threeRemote(t, func(w *world) {
+				s := keeper.SegmentMetadata(&slices.Collect(w.view(tiered).Segments.All())[0])
+				s.ID, s.Custom, s.BaseOffset, s.SizeBytes = uuid.UUID{5}, nil, tt.base, int64(len(w.node.data(tt.base)))
+				tt.before(w, s)
+				w.copy(s)
+				before := w.objects()
+				if got := w.differences(repairAll); !strings.Contains(got, "orphan:1") || w.objects() < before != tt.deleted {
+					t.Errorf("%s, and %d objects left; want an orphan that is deleted: %v", got, w.objects(), tt.deleted)
+				}
+			})
+		})
+	}
+}
+
+func TestInventoryNamesGaps(t *testing.T) {
+	threeRemote(t, func(w *world) {
+		expect := func(want string) {
+			t.Helper()
+			_, short, err := TakeInventory(w.t.Context(), w.s.config.Properties, w.image, nil, slog.New(slog.DiscardHandler))
+			if err != nil || fmt.Sprint(short.Gaps) != want {
+				t.Errorf("got %+v, %v; want the gaps %s", short, err, want)
+			}
+		}
+		expect("[]")
+		w.deleteObject(10)
+		expect("[tiered-0 offsets 10-19]")
+	})
+}
