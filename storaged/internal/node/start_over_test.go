@@ -24,6 +24,8 @@ import (
 type compactedTopic struct {
 	*cluster
 	id uuid.UUID
+	// mirror, if set, takes the records as a source's.
+	mirror *mirrored
 }
 
 func compact(c *cluster, id uuid.UUID) compactedTopic {
@@ -31,7 +33,7 @@ func compact(c *cluster, id uuid.UUID) compactedTopic {
 		"cleanup.policy": "compact", "segment.ms": "300", "min.cleanable.dirty.ratio": "0", "delete.retention.ms": "2000",
 	})
 	c.commit(&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceBroker), Name: "log.cleaner.backoff.ms", Value: new("200")})
-	return compactedTopic{c, id}
+	return compactedTopic{cluster: c, id: id}
 }
 
 func (c *cluster) setTopic(name string, configs map[string]string) {
@@ -68,6 +70,12 @@ func (c compactedTopic) put(key string, value []byte) {
 	b := recordbatch.NewBuilder(nil, recordbatch.NewOptions())
 	b.Append(time.Now().UnixMilli(), []byte(key), value)
 	data, _ := b.Build() // only codecs fail, and there is none
+	if c.mirror != nil {
+		recordbatch.Header(data).SetBaseOffset(c.mirror.describe().GetEndOffset())
+		recordbatch.Header(data).SetLeaderEpoch(3)
+		c.mirror.copy(storage.PartitionAppend{}, data)
+		return
+	}
 	if r := produce(c.node(c.partition(c.id).Leader), appendRequest(c.id, storage.AcksAll, buffersOf(data))); r.Error != errcode.None {
 		c.t.Fatalf("got %v, want no error", r.Error)
 	}
@@ -151,6 +159,25 @@ func TestAbsentReplicaMissesNoTombstoneOrMarker(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAbsentFollowerOfAMirrorMissesNoTombstone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMirror(t, 1, 2)
+		c := compact(m.cluster, m.topic)
+		c.mirror = m
+		c.put("erased", []byte("value"))
+		c.stop(2)
+		c.fence(2, true)
+		c.elect(c.id, 1, 1)
+		c.put("erased", nil)
+		c.churn(10 * time.Second)
+		c.start(2)
+		c.awaitISR(t, c.id, 1, 2)
+		if got, want := c.keys(2), map[string]bool{"tick": true}; !maps.Equal(got, want) {
+			t.Errorf("the follower has %v, want %v", got, want)
+		}
+	})
 }
 
 // fill writes a key that is about to be deleted, 30 values of a size, and a tombstone that expires.
