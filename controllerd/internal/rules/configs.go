@@ -136,6 +136,9 @@ func (m *Manager) alterConfigs(granted grants, r resourceName, named int, altera
 		if err := m.checkMinISRChange(r, c); err != nil {
 			return nil, err
 		}
+		if c, err = guardInternalConfig(r, current, c); err != nil {
+			return nil, err
+		}
 		records[i] = &metarecord.ConfigRecord{ResourceType: int8(r.kind), ResourceName: r.name, Name: c.Name, Value: c.Value}
 		if c.Value == nil {
 			delete(after, c.Name)

@@ -60,7 +60,8 @@ func (m *Manager) resetLinks() {
 // BeginTerm must be the first decision of a controller epoch, or the links that the last controller knew lapse.
 func (m *Manager) BeginTerm(epoch int32) Decision {
 	m.epoch = epoch
-	return Decision{Records: metadata.LinkRecords(m.image, m.image.Links(), epoch)}
+	links := metadata.LinkRecords(m.image, m.image.Links(), epoch)
+	return Decision{Records: append(links, repairInternalConfigs(m.image, m.logger)...)}
 }
 
 func (m *Manager) sessionOf(member metadata.Member) *session {

@@ -106,7 +106,7 @@ func (m *Manager) checkConfigChange(r resourceName, before, after map[string]str
 		return nil
 	}
 	tiered := func(configs map[string]string) bool {
-		return m.node().Layers(configs).TopicValue("remote.storage.enable").Bool
+		return m.node().Layers(configs).TopicValue(remoteStorageEnable).Bool
 	}
 	if configdef.IsProtected(before) && tiered(before) && !tiered(after) {
 		return protected(r.name, "turning off tiered storage would delete its remote records")

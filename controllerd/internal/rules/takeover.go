@@ -68,12 +68,13 @@ func (m *Manager) identify(name string, partitions []*metadata.Partition) (uuid.
 // checkDeletable refuses to delete a protected topic. It also keeps ids unique: a topic that is being taken over would get its id
 // again, and with it leftovers of its data.
 func (m *Manager) checkDeletable(t *metadata.Topic) error {
-	if configdef.IsProtected(m.image.Config(metadata.ResourceTopic, t.Name)) {
+	configs := m.image.Config(metadata.ResourceTopic, t.Name)
+	if configdef.IsProtected(configs) {
 		return protected(t.Name, "was not deleted")
 	}
 	if m.settings.Takeover[t.Name].ID == t.ID {
 		return errcode.TopicDeletionDisabled.Errorf("Topic '%s' cannot be deleted while the controllers take it over; "+
 			"remove takeover.metadata.log.dir and takeover.topics from their configuration.", t.Name)
 	}
-	return nil
+	return checkInternalDeletion(t.Name, configs)
 }

@@ -180,6 +180,9 @@ func (m *Manager) createPartitions(req *kmsg.CreatePartitionsRequestTopic, grant
 		return nil, errcode.InvalidPartitions.Errorf("The topic %s currently has %d partition(s); %d would not be an increase.",
 			req.Topic, have, req.Count)
 	}
+	if err := checkInternalGrowth(t.Name); err != nil {
+		return nil, err
+	}
 	additional := int(req.Count) - have
 	if additional > limit {
 		return nil, errcode.PolicyViolation.Errorf("Unable to perform excessively large batch operation.")

@@ -195,6 +195,7 @@ func (m *Manager) creationConfigs(t *kmsg.CreateTopicsRequestTopic) (map[string]
 	if len(nulls) > 0 {
 		return nil, configdef.NullValues(nulls...)
 	}
+	configs = newInternalConfigs(t.Topic, configs)
 	if len(configs) == 0 {
 		return nil, nil
 	}

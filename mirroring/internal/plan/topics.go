@@ -123,7 +123,7 @@ func Visible(link *mirror.Link, name string) bool {
 
 // Eligible reports whether a link may select a topic.
 func Eligible(link *mirror.Link, t SourceTopic) bool {
-	internal := t.Internal || internaltopic.Is(t.Name) || t.Name == internaltopic.RemoteLogMetadata || t.Name == internaltopic.ClusterMetadata
+	internal := t.Internal || internaltopic.Is(t.Name) || t.Name == internaltopic.ClusterMetadata
 	return !internal && Visible(link, t.Name)
 }
 

@@ -97,5 +97,5 @@ var tieringConfigs = table{
 	{Name: "rlmm.config.remote.log.metadata.topic.replication.factor", Type: Short, Default: "3", Valid: atLeast(1), Importance: Low, Mode: ReadOnly, Own: true,
 		Doc: "Replication factor of the remote log metadata topic."},
 	{Name: "rlmm.config.remote.log.metadata.topic.retention.ms", Type: Long, Default: "-1", Valid: atLeast(-1), Importance: Low, Mode: ReadOnly, Own: true,
-		Doc: "Retention of the remote log metadata topic; -1 = forever."},
+		Doc: "No effect: the remote log metadata topic is kept forever."},
 }

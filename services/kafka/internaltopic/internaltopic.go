@@ -35,34 +35,40 @@ const (
 
 type row struct {
 	name string
-	// flagged topics are marked as internal in Metadata responses. Kafka does not mark __remote_log_metadata.
-	flagged bool
 	// prefix starts the node settings that size the topic: num.partitions, replication.factor and those in derived.
 	prefix string
 	// fixed maps topic configs to values, derived maps them to the node settings that hold their values.
 	fixed, derived map[string]string
+	// required are the configs without which the log would lose state that is still in use.
+	required map[string]string
 }
+
+var (
+	compacted = map[string]string{"cleanup.policy": "compact"}
+	// keptWhole is for logs that only their owner may shorten.
+	keptWhole = map[string]string{"cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"}
+)
 
 var table = [...]row{
 	GroupShard: {
-		name: ConsumerOffsets, flagged: true, prefix: "offsets.topic.",
-		fixed:   map[string]string{"cleanup.policy": "compact", "compression.type": "producer"},
+		name: ConsumerOffsets, prefix: "offsets.topic.", required: compacted,
+		fixed:   map[string]string{"compression.type": "producer"},
 		derived: map[string]string{"segment.bytes": "segment.bytes"},
 	},
 	TransactionShard: {
-		name: TransactionState, flagged: true, prefix: "transaction.state.log.",
-		fixed:   map[string]string{"cleanup.policy": "compact", "compression.type": "uncompressed", "unclean.leader.election.enable": "false"},
+		name: TransactionState, prefix: "transaction.state.log.", required: compacted,
+		fixed:   map[string]string{"compression.type": "uncompressed", "unclean.leader.election.enable": "false"},
 		derived: map[string]string{"segment.bytes": "segment.bytes", "min.insync.replicas": "min.isr"},
 	},
 	ShareShard: {
-		name: ShareGroupState, flagged: true, prefix: "share.coordinator.state.topic.",
-		fixed:   map[string]string{"cleanup.policy": "delete", "compression.type": "producer", "retention.ms": "-1"},
+		name: ShareGroupState, prefix: "share.coordinator.state.topic.", required: keptWhole,
+		fixed:   map[string]string{"compression.type": "producer"},
 		derived: map[string]string{"segment.bytes": "segment.bytes", "min.insync.replicas": "min.isr"},
 	},
 	RemoteLogShard: {
-		name: RemoteLogMetadata, prefix: "rlmm.config.remote.log.metadata.topic.",
-		fixed:   map[string]string{"cleanup.policy": "delete", "remote.storage.enable": "false"},
-		derived: map[string]string{"retention.ms": "retention.ms", "min.insync.replicas": "min.isr"},
+		name: RemoteLogMetadata, prefix: "rlmm.config.remote.log.metadata.topic.", required: keptWhole,
+		fixed:   map[string]string{"remote.storage.enable": "false"},
+		derived: map[string]string{"min.insync.replicas": "min.isr"},
 	},
 }
 
@@ -93,8 +99,22 @@ func (k ShardKind) Topic() string {
 	return table[k].name
 }
 
-// Is reports whether clients see the topic as internal.
-func Is(name string) bool { return table[ShardKindOf(name)].flagged }
+// Is reports whether a topic is internal.
+func Is(name string) bool { return ShardKindOf(name) != NoShard }
+
+// Required returns the configs that a topic must have, whatever is stored or is the default. The map must not be changed.
+func Required(name string) map[string]string { return table[ShardKindOf(name)].required }
+
+// WithRequired returns a topic's configs with the required ones in place of any other values. It does not change its argument.
+func WithRequired(name string, configs map[string]string) map[string]string {
+	if !Is(name) {
+		return configs
+	}
+	merged := map[string]string{}
+	maps.Copy(merged, configs)
+	maps.Copy(merged, Required(name))
+	return merged
+}
 
 // Spec describes how an internal topic is created.
 type Spec struct {
@@ -115,7 +135,7 @@ func For(name string, n *configdef.Node) (Spec, bool) {
 		Name:              name,
 		Partitions:        int32(n.Int(r.prefix + "num.partitions")),
 		ReplicationFactor: int16(n.Int(r.prefix + "replication.factor")),
-		Configs:           maps.Clone(r.fixed),
+		Configs:           WithRequired(name, r.fixed),
 	}
 	for config, setting := range r.derived {
 		s.Configs[config] = strconv.FormatInt(n.Long(r.prefix+setting), 10)

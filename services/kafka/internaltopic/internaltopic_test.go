@@ -19,7 +19,7 @@ func TestFor(t *testing.T) {
 		{ConsumerOffsets, 50, 1, "segment.bytes", "104857600", true},
 		{TransactionState, 50, 3, "min.insync.replicas", "2", true},
 		{ShareGroupState, 4, 3, "retention.ms", "-1", true},
-		{RemoteLogMetadata, 50, 3, "remote.storage.enable", "false", false},
+		{RemoteLogMetadata, 50, 3, "remote.storage.enable", "false", true},
 	} {
 		s, ok := For(c.name, n)
 		if !ok || s.Name != c.name || s.Partitions != c.partitions || s.ReplicationFactor != c.replication || s.Configs[c.config] != c.want {
