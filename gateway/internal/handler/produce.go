@@ -362,7 +362,7 @@ func (p *produce) routePending(img metadata.Reader) {
 func (p *produce) route(img metadata.Reader, part *producePart) {
 	t := &p.topics[part.topic]
 	topic, partition := partitionOf(img, t.id, t.name, part.partition)
-	ids, full := p.r.Version >= 13, p.r.Conn.checkRoom(img, topic)
+	ids, full := p.r.Version >= 13, p.checkRoomEarly(img, topic, partition, part)
 	overtaken := p.r.Conn.produces.checkOvertaking(p, part)
 	switch {
 	case ids && (!p.r.Conn.sees(topic) || t.id.IsZero()):

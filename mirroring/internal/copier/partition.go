@@ -7,7 +7,6 @@ import (
 
 	"chancery.example/chancery.git/mirroring/internal/compare"
 	"chancery.example/chancery.git/services/kafka/mirror"
-	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -242,10 +241,7 @@ func (l *link) checkRoom(t *topic) {
 		return
 	}
 	t.roomCheckedAt = l.now
-	err := tally.CheckStored(tenant.LocalBytes)
-	if err == nil && t.tiered {
-		err = tally.CheckStored(tenant.RemoteBytes)
-	}
+	err := tally.CheckRoom(t.tiered)
 	changed := (err == nil) != (t.noRoom == nil)
 	t.noRoom = err
 	for _, p := range t.partitions {

@@ -92,6 +92,21 @@ func TestFullTenantFreesSpace(t *testing.T) {
 	c.awaitRoom("probe")
 }
 
+func TestRetryOfAStoredBatchIsAnsweredAtTheLimit(t *testing.T) {
+	c := startOnDisk(t, nil)
+	c.topic("orders")
+	numbered := func(sequence int32) kmsg.Request {
+		return produce("orders", 1, func(b *kmsg.RecordBatch) { b.ProducerID, b.ProducerEpoch, b.FirstSequence = 7, 0, sequence })
+	}
+	c.ok(c.ask(numbered(0)))
+	c.fill(func(int) kmsg.Request { return produce("orders", 500_000, nil) })
+	c.awaitUsed("max.local.bytes", c.onDisk(), c.onDisk())
+	c.ok(c.ask(numbered(0)))
+	if err := c.ask(numbered(1)); !errors.Is(err, kerr.PolicyViolation) {
+		t.Errorf("got %v for a new batch, want POLICY_VIOLATION", err)
+	}
+}
+
 func TestFilesThatWaitForDeletionCount(t *testing.T) {
 	c := start(t, map[string]string{"log.segment.delete.delay.ms": "604800000"}, "")
 	c.topic("orders")

@@ -162,6 +162,14 @@ func (t *Tally) CheckStored(l tenant.Limit) error {
 	return t.refuse(l, limit, 1)
 }
 
+// CheckRoom is CheckStored for each tier that a topic uses.
+func (t *Tally) CheckRoom(tiered bool) error {
+	if err := t.CheckStored(tenant.LocalBytes); err != nil || !tiered {
+		return err
+	}
+	return t.CheckStored(tenant.RemoteBytes)
+}
+
 // NearlyFullRate returns the bytes per second to which producers are slowed near a limit on stored bytes; otherwise 0.
 func (t *Tally) NearlyFullRate() int64 {
 	if t == nil {

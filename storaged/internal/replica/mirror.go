@@ -149,7 +149,7 @@ func (r *Replica) admitMirrored(op *AppendOp, part *storage.PartitionAppend) err
 	if err := r.checkEndOffset(part, r.machine.LogEnd()); err != nil || r.tally == nil || part.Records.Len() == 0 {
 		return err
 	}
-	return r.checkTenantStorage()
+	return r.tally.CheckRoom(r.config.RemoteStorageEnable)
 }
 
 // abortMirrored aborts the transactions that a mirror has left open, which no coordinator here knows. Every new leader does so,

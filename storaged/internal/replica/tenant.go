@@ -16,7 +16,7 @@ func (r *Replica) admitForTenant(h recordbatch.Header, receivedBytes int) error 
 		}
 		newProducer = s.Epoch == recordbatch.NoProducerEpoch
 	}
-	if err := r.checkTenantStorage(); err != nil {
+	if err := r.tally.CheckRoom(r.config.RemoteStorageEnable); err != nil {
 		return err
 	}
 	if h.Size() > receivedBytes {
@@ -35,14 +35,6 @@ func (r *Replica) admitForTenant(h recordbatch.Header, receivedBytes int) error 
 		r.tally.Add(tenant.ProducerIDs, 1) // until the node counts its producers again
 	}
 	return nil
-}
-
-// checkTenantStorage returns an error if the tenant has filled a tier that the topic uses.
-func (r *Replica) checkTenantStorage() error {
-	if err := r.tally.CheckStored(tenant.LocalBytes); err != nil || !r.config.RemoteStorageEnable {
-		return err
-	}
-	return r.tally.CheckStored(tenant.RemoteBytes)
 }
 
 // releaseReserved follows a write, whose bytes count by themselves.
