@@ -38,6 +38,9 @@ func (s *Server) newShareStateShard(spec shards.Spec) *statemachine.Shard[shares
 		ColdSnapshotInterval: node.Duration("share.coordinator.cold.partition.snapshot.interval.ms"),
 		PruneInterval:        node.Duration("share.coordinator.state.topic.prune.interval.ms"),
 		Image:                func() metadata.Reader { return s.image.Load() },
+		Dropped: func(partitions int) {
+			s.deps.Logger.Info("deleting the share state of topics that no longer exist", "shard", log.String(), "partitions", partitions)
+		},
 		Prune: func(offset int64) {
 			s.background.Go(func() {
 				if err := log.Prune(s.life, offset); err != nil && s.life.Err() == nil {

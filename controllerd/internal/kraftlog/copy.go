@@ -204,6 +204,7 @@ func (c *Copy) openSegments() error {
 		case i < len(c.segments)-1 && found.bytes < s.bytes:
 			return c.giveUp("a closed segment is broken")
 		case found.bytes < s.bytes:
+			c.Logger.Info("cutting an unfinished write off the Kafka-format copy of the metadata log", "file", path, "at", found.bytes)
 			if err := os.Truncate(path, found.bytes); err != nil {
 				return err
 			}

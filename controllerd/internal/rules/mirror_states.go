@@ -257,6 +257,7 @@ func (e *mirrorEdit) recreate(q *mirrorRequest) ([]metarecord.Record, error) {
 	if err := e.m.checkDeletable(e.topic); err != nil {
 		return nil, err
 	}
+	e.m.logger.Info("deleting a mirror, which a request asks to copy again", "topic", e.topic.Name, "id", e.topic.ID.String())
 	q.deleted = append(q.deleted, e.topic.ID)
 	return []metarecord.Record{&metarecord.RemoveTopicRecord{TopicID: e.topic.ID}}, nil
 }

@@ -94,6 +94,7 @@ func (m *Machine) deleteGroups(now time.Time, c *DeleteGroups, out *Effects) []e
 		case hasShareState(g):
 			codes[i] = ShareStateRemains
 		default:
+			m.config.Logger.Info("deleting a group and its offsets at a client's request", "group", id)
 			for k := range m.offsets.AllNewest(id) {
 				out.Append(offsetTombstone(g, k))
 			}
@@ -126,11 +127,15 @@ func (c *TopicsGone) concerns(group string) bool {
 // topicsGone deletes the offsets of deleted topics, including those in open transactions, whose commit would restore them.
 func (m *Machine) topicsGone(now time.Time, c *TopicsGone, out *Effects) {
 	out.Split()
+	before := len(out.Records())
 	m.dropShareTopics(now, c, out)
 	gone := func(topic string, v *offsets.Value) bool { return c.Gone(topic, v.TopicID) }
 	for id, k := range m.offsets.Having(c.concerns, gone) {
 		if g := m.find(id); g != nil {
 			out.Append(offsetTombstone(g, k))
 		}
+	}
+	if n := len(out.Records()) - before; n > 0 {
+		m.config.Logger.Info("deleting the offsets of topics that no longer exist", "records", n)
 	}
 }

@@ -26,6 +26,8 @@ type Config struct {
 	Image func() metadata.Reader
 	// Prune asks for the log below an offset to be deleted. It must not block; a failed attempt is repeated after PruneInterval.
 	Prune func(offset int64)
+	// Dropped, if set, is told how many share-partitions lose their state because their topics no longer exist.
+	Dropped func(partitions int)
 }
 
 // Record is a record of the shard's log.
@@ -191,10 +193,15 @@ func (m *Machine) snapshotCold(now time.Time, out *effects) {
 func (m *Machine) dropDeletedTopics(out *effects) {
 	image := m.config.Image()
 	out.Split()
+	dropped := 0
 	for key := range m.latest {
 		if image.Topic(key.TopicID) == nil {
 			out.Append(tombstone(key))
+			dropped++
 		}
+	}
+	if dropped > 0 && m.config.Dropped != nil {
+		m.config.Dropped(dropped)
 	}
 }
 

@@ -80,6 +80,7 @@ func (s *Set) resumeMove(r *replica.Replica, topicID uuid.UUID) {
 		return
 	}
 	if dir == r.Dir() {
+		s.o.Logger.Info("deleting a future replica", "partition", r.String(), "reason", "the replica is in that log directory already")
 		if err := s.o.FS.RemoveAll(filepath.Join(dir.Path(), name)); err != nil {
 			s.LogFailed(dir, err)
 		}
