@@ -74,6 +74,7 @@ func New(c Config, d Deps) (*Server, error) {
 	s.epoch.Store(-1)
 	s.footprint = footprint.New(d.Descriptors.FS(vfs.OS{}), func(p tenant.Prefix, bytes int64) { d.Usage.Of(p).Add(tenant.LocalBytes, bytes) })
 	s.config.Endpoints = metadata.Announce(c.Endpoints, metadata.MirrorEndpoint)
+	s.config.Endpoints = metadata.Announce(s.config.Endpoints, metadata.HandoverEndpoint)
 	if d.Relay != nil {
 		s.config.Endpoints = metadata.Announce(s.config.Endpoints, metadata.RelayEndpoint)
 		s.resolver = &resolver.Resolver{
@@ -157,6 +158,7 @@ func (s *Server) membership() registration.Config {
 		FullDirs:      s.replicas.FullDirs,
 		Disks:         s.replicas.Disks,
 		Logs:          s.replicas.LogReports,
+		Heeded:        s.replicas.HeededNotices,
 		PreviousEpoch: s.dirs.PreviousEpoch(),
 		Applied:       s.node.AppliedOffset,
 		Registered: func(epoch int64) {
@@ -221,6 +223,7 @@ func (s *Server) handOver(ctx context.Context) {
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/4*3)
 		defer cancel()
 	}
+	s.replicas.PrepareToLeave(ctx)
 	if err := s.member.Leave(ctx); err != nil {
 		s.deps.Logger.Warn("controlled shutdown did not complete; stopping anyway", "error", err)
 	}

@@ -107,6 +107,12 @@ func (c *Controller) CheckLinks(now time.Time) (Decided, error) {
 	return c.accept(d)
 }
 
+// FollowUp advances handovers, and puts removed replicas on record.
+func (c *Controller) FollowUp(now time.Time) (Decided, error) {
+	c.manager.At(now)
+	return c.accept(c.manager.FollowUp())
+}
+
 // Balance moves leaders to the preferred replicas.
 func (c *Controller) Balance(now time.Time) (Decided, error) {
 	c.manager.At(now)

@@ -172,6 +172,10 @@ func (n *Node) applyNewest() {
 		r := n.replicas[role.Key]
 		n.post(r, false, func() { r.Apply(n.o.ID, role.Partition, role.Mirror, func() {}) })
 	}
+	for _, notice := range plan.Notices {
+		r := n.replicas[notice.Key]
+		n.post(r, false, func() { r.Heed(notice.Stamp, func() {}) })
+	}
 	for _, r := range n.sorted() {
 		if v := r.View(); v.Leads() && plan.Affects(v.Replicas) {
 			r.BrokersChanged()

@@ -278,6 +278,16 @@ func (n *Node) OnlineDirectories() []uuid.UUID {
 	return out
 }
 
+// HeededNotices returns the offsets of the notices that the replicas have heeded last.
+func (n *Node) HeededNotices() (offsets []int64) {
+	for _, r := range n.sorted() {
+		if offset := r.Heeded(); offset != 0 {
+			offsets = append(offsets, offset)
+		}
+	}
+	return offsets
+}
+
 // LogReports describes the logs that the controller needs to know about.
 func (n *Node) LogReports() (logs []heartbeat.Log) {
 	for _, r := range n.sorted() {

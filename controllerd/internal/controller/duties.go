@@ -38,6 +38,9 @@ func (t *activeTerm) periodic(now time.Time) time.Duration {
 		expiry = c.manager.NextExpiry()
 	}
 	t.scheduled(now)
+	if c.manager.FollowUpIsDue(now) {
+		t.run(nil, func(m *rules.Manager) (rules.Decision, error) { return m.FollowUp(), nil })
+	}
 	next := t.nextSweep
 	if !expiry.IsZero() && expiry.Before(next) {
 		next = expiry

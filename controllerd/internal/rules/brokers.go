@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -186,6 +187,7 @@ func (m *Manager) BrokerHeartbeat(req *kmsg.BrokerHeartbeatRequest) Decision {
 	s.applied = max(s.applied, req.CurrentMetadataOffset)
 	s.fullDirs = heartbeat.FullDirs(req)
 	m.noteDisks(b.ID, s, heartbeat.DisksOf(req))
+	m.notices.heed(heartbeat.Heeded(req))
 	d := Decision{Reply: resp}
 	now, next := m.stateOf(b, s), m.nextState(req, b, s)
 	if d.Records = m.takeLogs(b, s, req); len(d.Records) > 0 {
@@ -220,6 +222,7 @@ func (m *Manager) BrokerHeartbeat(req *kmsg.BrokerHeartbeatRequest) Decision {
 		d.Records = m.resumeElections()
 	}
 	d.Records = append(d.Records, m.directoriesCordoned(b, req)...)
+	d.Records = append(d.Records, forgetRemovals(m.image, b.ID, req.CurrentMetadataOffset)...)
 	resp.IsCaughtUp = req.CurrentMetadataOffset >= s.registered
 	resp.IsFenced = next == stateFenced || next == stateStop
 	resp.ShouldShutdown = next == stateStop
@@ -353,6 +356,7 @@ func (m *Manager) UnregisterBroker(req *kmsg.UnregisterBrokerRequest) Decision {
 	}
 	c := m.newChanges(removal{gone: b.ID, back: metadata.NoLeader, unclean: metadata.NoLeader})
 	m.partitionsWhere(inISROrELR(b.ID), c.visit)
+	c.records = append(c.records, forgetRemovals(m.image, b.ID, math.MaxInt64)...)
 	return Decision{
 		Records: append(c.records, &metarecord.UnregisterBrokerRecord{BrokerID: b.ID, BrokerEpoch: b.Epoch}),
 		Reply:   resp,

@@ -211,7 +211,7 @@ func TestUncleanElection(t *testing.T) {
 		req.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: "b", Partitions: []int32{0}}}
 		return errcode.Code(w.apply(w.m.ElectLeaders(req)).(*kmsg.ElectLeadersResponse).Topics[0].Partitions[0].ErrorCode)
 	}
-	if code := elect(electionTypePreferred); code != errcode.PreferredLeaderNotAvailable {
+	if code := elect(ElectionTypePreferred); code != errcode.PreferredLeaderNotAvailable {
 		t.Fatalf("ElectLeaders returned %s, want PREFERRED_LEADER_NOT_AVAILABLE", code.Name())
 	}
 	if code := elect(electionTypeUnclean); code != 0 {

@@ -48,6 +48,8 @@ type change struct {
 	directories map[int32]uuid.UUID
 	// mayEmptyISR allows an empty ISR even without the ELR feature, where the last member otherwise stays in it.
 	mayEmptyISR bool
+	// noticeServed allows a fit leader to be replaced. Otherwise it stays for now, and awaitsNotice is set.
+	noticeServed, awaitsNotice bool
 }
 
 // newChange starts an empty change for a partition.
@@ -129,6 +131,10 @@ func (c *change) completeReassignment() {
 	if len(c.adding) < len(c.removing) && !containsAll(isr, replicas) {
 		return
 	}
+	if slices.Contains(c.removing, c.was.Leader) && c.needsNotice() {
+		c.giveNotice(metadata.NoLeader)
+		return
+	}
 	c.isr, c.replicas, c.removing, c.adding = isr, replicas, nil, nil
 }
 
@@ -157,6 +163,10 @@ func (c *change) elect(r *metarecord.PartitionChangeRecord) {
 		unclean = leader != metadata.NoLeader
 	}
 	if leader == c.was.Leader {
+		return
+	}
+	if c.needsNotice() {
+		c.giveNotice(leader)
 		return
 	}
 	if unclean && len(c.replicas) > 1 { // With one replica there was no choice, and every crash would log every partition.

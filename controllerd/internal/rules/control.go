@@ -80,6 +80,8 @@ type Manager struct {
 	sessions  map[memberKey]*session
 	outages   map[kafka.TopicIDPartition]outage
 	handOvers handOvers
+	notices   notices
+	removals  removals
 	links     map[metadata.Link]*linkHistory
 	tokens    tokenIndex
 	mutations mutationQuotas
@@ -136,6 +138,7 @@ func (m *Manager) Reset(image *metadata.Image, next int64, now time.Time) {
 	m.shardsChanged = true
 	m.outages, m.electionsWait = map[kafka.TopicIDPartition]outage{}, true
 	m.handOvers = handOvers{}
+	m.notices, m.removals = resumeNotices(image, now), nil
 	m.resetSessions()
 	m.resetLinks()
 	m.resetTokens()
@@ -166,6 +169,7 @@ func (m *Manager) Apply(delta *metadata.Delta, next int64) {
 			m.countHeld(p.Old, -1)
 			m.countHeld(p.New, 1)
 		}
+		m.removals.note(change)
 		m.shardsChanged = m.shardsChanged || isShardTopic(change.Name())
 	}
 	for range delta.Services() {
@@ -178,6 +182,18 @@ func (m *Manager) Apply(delta *metadata.Delta, next int64) {
 	for change := range delta.DelegationTokens() {
 		m.indexToken(cmp.Or(change.New, change.Old).TokenID)
 	}
+}
+
+// FollowUpIsDue reports whether FollowUp has anything to do.
+func (m *Manager) FollowUpIsDue(now time.Time) bool {
+	return len(m.removals) > 0 || len(m.notices.due(m.image, now)) > 0
+}
+
+// FollowUp does what earlier decisions have left to do: it advances handovers, and puts removed replicas on record.
+func (m *Manager) FollowUp() Decision {
+	records := m.advanceNotices()
+	removed := m.removals.store(m.image, m.next+int64(len(records)))
+	return Decision{Records: append(records, removed...)}
 }
 
 // fail is the code and the message of a response for an error.

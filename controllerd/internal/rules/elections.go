@@ -15,7 +15,8 @@ const (
 	// maxElections limits the elections in one periodic check; the rest follow immediately afterwards.
 	maxElections = 1000
 
-	electionTypePreferred = 0
+	// ElectionTypePreferred is the kind of ElectLeaders that may replace a working leader.
+	ElectionTypePreferred = 0
 	electionTypeUnclean   = 1
 )
 
@@ -104,7 +105,7 @@ func (m *Manager) ElectLeaders(req *kmsg.ElectLeadersRequest) Decision {
 	if req.TimeoutMillis <= 0 {
 		return refuseElections(req, resp, errcode.RequestTimedOut.Errorf("The timeout is %d ms; an election needs a positive one.", req.TimeoutMillis))
 	}
-	if req.ElectionType != electionTypePreferred && req.ElectionType != electionTypeUnclean {
+	if req.ElectionType != ElectionTypePreferred && req.ElectionType != electionTypeUnclean {
 		return refuseElections(req, resp, errcode.InvalidRequest.Errorf("Unknown election type %d", req.ElectionType))
 	}
 	kind := electPreferred
@@ -186,6 +187,8 @@ func (m *Manager) electLeader(topic string, partition int32, kind election) (met
 	switch {
 	case r != nil:
 		return r, nil
+	case c.awaitsNotice:
+		return nil, nil
 	case unclean:
 		return nil, errcode.EligibleLeadersNotAvailable.Err()
 	}
@@ -197,7 +200,7 @@ func (m *Manager) BalanceLeaders() (d Decision, more bool) {
 	c := m.newChanges(removal{metadata.NoLeader, metadata.NoLeader, metadata.NoLeader})
 	misplaced := func(p *metadata.Partition) bool { return p.Leader != p.Replicas[0] }
 	m.partitionsWhere(misplaced, func(t *metadata.Topic, partition int32) {
-		if len(c.records) >= maxElections {
+		if len(c.records)+len(m.notices) >= maxElections {
 			more = true
 			return
 		}

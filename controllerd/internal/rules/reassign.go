@@ -92,6 +92,11 @@ func cancelReassignment(c *change, topic string, unclean bool) error {
 	if unclean {
 		c.election = electUnclean
 	}
+	if leader := []int32{c.was.Leader}; !slices.Contains(replicas, c.was.Leader) && containsAll(isr, replicas) && c.needsNotice() {
+		// A new replica leads already. It is removed as in any reassignment, once it has handed over.
+		c.replicas, c.isr, c.removing, c.adding = slices.Concat(replicas, leader), slices.Concat(isr, leader), leader, nil
+		return nil
+	}
 	c.replicas, c.isr, c.removing, c.adding = replicas, isr, nil, nil
 	return nil
 }

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -46,6 +47,10 @@ func (m *Manager) RaiseEpochs() Decision {
 			records = append(records, r)
 		}
 	}
+	for _, b := range m.image.Brokers() {
+		// A replica that the backup has as removed may have been given back since, and be the only copy now.
+		records = append(records, forgetRemovals(m.image, b.ID, math.MaxInt64)...)
+	}
 	m.logger.Warn("the metadata was restored from a backup; raising leader epochs, shard epochs and producer ids", "epoch", floor)
 	return Decision{Records: records, Atomic: true, Reply: &controllerv1.RaiseEpochsResponse{}}
 }
@@ -58,6 +63,10 @@ func restored(backup *metadata.Image) Decision {
 		switch r := record.(type) {
 		case *metarecord.RegisterControllerRecord, *metarecord.RegisterServiceRecord:
 			continue
+		case *metarecord.ConfigRecord:
+			if r.ResourceType == int8(metadata.ResourceRemovals) {
+				continue // A node may register before RaiseEpochs has dropped them.
+			}
 		case *metarecord.PartitionRecord:
 			r.Directories = slices.Repeat([]uuid.UUID{uuid.UnassignedDir}, len(r.Replicas))
 		case *metarecord.ShardRecord:

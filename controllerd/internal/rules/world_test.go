@@ -41,6 +41,8 @@ type world struct {
 	dirs   map[int32][16]byte
 	// olderNodes makes nodes register as those of a release without mirroring.
 	olderNodes bool
+	// heedingNodes makes nodes announce that they heed notices.
+	heedingNodes bool
 }
 
 func newWorld(t tester, properties map[string]string) *world {
@@ -108,6 +110,9 @@ func (w *world) registration(id int32, rack string) *kmsg.BrokerRegistrationRequ
 	req.LogDirs = [][16]byte{w.dirs[id]}
 	if !w.olderNodes {
 		req.Listeners = []kmsg.BrokerRegistrationRequestListener{{Name: metadata.MirrorEndpoint}}
+	}
+	if w.heedingNodes {
+		req.Listeners = append(req.Listeners, kmsg.BrokerRegistrationRequestListener{Name: metadata.HandoverEndpoint})
 	}
 	for _, f := range feature.Bootstrap() {
 		e := kmsg.NewBrokerRegistrationRequestFeature()

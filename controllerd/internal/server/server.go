@@ -84,6 +84,10 @@ func (s *Server) dispatch(ctx context.Context, envelope *commonv1.Envelope) (*co
 			return s.balancerReport(ctx, envelope, r)
 		}
 		return s.describe(ctx, envelope, func(state feed.State) kmsg.Response { return DescribeCluster(r, state) })
+	case *kmsg.ElectLeadersRequest:
+		if r.ElectionType == rules.ElectionTypePreferred {
+			return s.electPreferred(ctx, envelope, r)
+		}
 	case *kmsg.AlterClientQuotasRequest:
 		return s.alterClientQuotas(ctx, envelope, r)
 	case *kmsg.AddRaftVoterRequest, *kmsg.RemoveRaftVoterRequest, *kmsg.UpdateRaftVoterRequest:

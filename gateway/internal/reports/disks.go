@@ -24,3 +24,10 @@ func damages(ctx context.Context, r request) (report.Result[report.Damage], erro
 	}
 	return out, nil
 }
+
+func strays(ctx context.Context, r request) (out report.Result[report.Stray], _ error) {
+	if err := r.needOperator(); err != nil {
+		return out, err
+	}
+	return reportrpc.Gather(ctx, r.from, mtls.Storage, report.Strays, r.query), nil
+}

@@ -32,6 +32,7 @@ func table() []row {
 		serve(report.SlowReplicas, slowReplicas),
 		serve(report.FullDisks, fullDisks),
 		serve(report.HungDisks, hungDisks),
+		serve(report.Strays, strays),
 		serve(report.Damages, damages),
 		serve(report.Services, services),
 		serve(report.Reachability, reachability),

@@ -36,6 +36,7 @@ type facts struct {
 	unanswered []string
 
 	hungDisks    []report.HungDisk
+	strays       []report.Stray
 	damages      []report.Damage
 	fullDisks    []report.FullDisk
 	replicas     []report.ReplicaLag

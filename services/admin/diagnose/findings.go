@@ -26,7 +26,7 @@ type draft struct {
 func judge(f *facts) []Finding {
 	c := &findings{byCause: map[[2]string]*draft{}}
 	for _, rule := range []func(*facts, *findings){
-		checkServices, checkLinks, checkMissing, checkDisks, checkHungDisks, checkDamages,
+		checkServices, checkLinks, checkMissing, checkDisks, checkHungDisks, checkDamages, checkStrays,
 		checkOffline, checkTruncations, checkMinISR, checkRefusals, checkReplicas, checkAckWaits,
 		checkTransactions, checkGroups, checkTiering, checkThrottles, checkHotPartitions, checkVoters, checkUnanswered,
 		checkTenantLimits, checkZones, checkRacks, checkBalancer, checkMirrorLinks, checkMirrors,

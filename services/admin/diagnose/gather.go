@@ -182,6 +182,7 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 	g.replicas = rows(ctx, g, report.LaggingReplicas, q)
 	g.ackWaits = rows(ctx, g, report.SlowReplicas, q)
 	g.hungDisks = rows(ctx, g, report.HungDisks, q)
+	g.strays = rows(ctx, g, report.Strays, q)
 	g.damages = rows(ctx, g, report.Damages, q)
 	g.fullDisks = rows(ctx, g, report.FullDisks, q)
 	g.refusals = rows(ctx, g, report.Refusals, q)

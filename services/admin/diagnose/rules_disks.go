@@ -91,3 +91,13 @@ func checkDamages(f *facts, c *findings) {
 func (f *facts) damaged(p topicPartition) bool {
 	return slices.ContainsFunc(f.damages, func(d report.Damage) bool { return d.TopicPartition == p })
 }
+
+func checkStrays(f *facts, c *findings) {
+	for _, s := range f.strays {
+		c.add(Finding{
+			Severity: Warning, Check: "stray-replicas", Summary: "kept on disk without a use", Runbook: "stray-replicas",
+			Cause: "A node has replicas that the metadata does not assign to it. It keeps them, because they may be the last copy of records.",
+			Next:  "If the topic was deleted, or its partition has all its records, delete the directory. The node can keep running.",
+		}, "replica", "node %d, %s: %s; %s", s.Node, plain(s.Path), bytesText(s.Bytes), plain(s.Reason))
+	}
+}

@@ -62,6 +62,7 @@ func TestReportsShowOnlyWhatTheClientMaySee(t *testing.T) {
 		{a, superUser, "clients", `"user":"` + superUser + `",`, `"principal":"User:` + superUser},
 		{a, superUser, "slow-replicas", "", denied},
 		{a, superUser, "full-disks", "", denied},
+		{a, superUser, "strays", "", denied},
 		{a, superUser, "services", "", denied},
 	} {
 		got, what := x.in.report(x.user, x.name, x.query), fmt.Sprintf("%s {%s} as %s", x.name, x.query, x.user)

@@ -6,7 +6,18 @@ const (
 	HungDisks Kind[HungDisk] = "hung-disks"
 	// Damages lists the offsets that replicas cannot read. It uses Topics. A client sees the topics that it may describe.
 	Damages Kind[Damage] = "damages"
+	// Strays lists the replicas on disk that are not assigned to their nodes. It needs Describe on the cluster, and is refused to tenants.
+	Strays Kind[Stray] = "strays"
 )
+
+// Stray is the directory of a replica that its node keeps, because it has no proof that the records may go.
+type Stray struct {
+	Node  int32  `json:"node"`
+	Path  string `json:"path"`
+	Bytes int64  `json:"bytes"`
+	// Reason says why it is kept.
+	Reason string `json:"reason"`
+}
 
 // HungDisk is a log directory on which an operation has not returned within log.dir.io.timeout.ms.
 type HungDisk struct {

@@ -41,6 +41,10 @@ const (
 	ResourceMirror ResourceType = mirror.ResourceType
 	// ResourceLinks is our own: its configs are the broken links between members.
 	ResourceLinks ResourceType = 120
+	// ResourceNotices is our own: its configs name the leaders that are about to be replaced.
+	ResourceNotices ResourceType = 111
+	// ResourceRemovals is our own: its configs are the replicas that a storage node has yet to delete.
+	ResourceRemovals ResourceType = 110
 )
 
 // ServiceKind is the kind of a member that Kafka does not know; the numbers are those of proto/controller/v1.

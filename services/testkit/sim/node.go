@@ -199,6 +199,7 @@ func (w *World) register(n *node, previous int64) {
 	if w.o.Mirror {
 		req.Listeners = append(req.Listeners, kmsg.BrokerRegistrationRequestListener{Name: metadata.MirrorEndpoint})
 	}
+	req.Listeners = append(req.Listeners, kmsg.BrokerRegistrationRequestListener{Name: metadata.HandoverEndpoint})
 	if w.o.Balancer {
 		req.Rack = new(rackOf(n.id))
 	}
@@ -239,6 +240,7 @@ func (w *World) beat(n *node, epoch, previous int64) {
 	if !w.o.Wrong.HideLostDisks {
 		heartbeat.SetLogs(req, n.core.LogReports())
 	}
+	heartbeat.SetHeeded(req, n.core.HeededNotices())
 	if !w.o.Wrong.HideDiskTrouble {
 		heartbeat.SetDisks(req, n.core.Disks())
 	}

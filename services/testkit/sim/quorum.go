@@ -110,6 +110,8 @@ func (w *World) periodic(c *controller, epoch int32, round int) {
 	}
 	d, err := c.core.CheckLinks(now)
 	w.submit(c, d, err, func(bool) {})
+	d, err = c.core.FollowUp(now)
+	w.submit(c, d, err, func(bool) {})
 	if round%30 == 29 {
 		d, err := c.core.Balance(now)
 		w.submit(c, d, err, func(bool) {})

@@ -32,3 +32,7 @@ func (m *Monitor) damages(_ context.Context, q report.Query) (out report.Result[
 	}
 	return out
 }
+
+func (m *Monitor) strays(context.Context, report.Query) report.Result[report.Stray] {
+	return report.Result[report.Stray]{Rows: m.replicas.Strays()}
+}

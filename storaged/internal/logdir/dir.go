@@ -186,16 +186,13 @@ type Found struct {
 	Path    string
 }
 
-// straySuffix marks directories that hold stray replicas.
-const straySuffix = "-stray"
-
 // metadataDir is the metadata log's directory, which a controller may keep beside the partitions.
 const metadataDir = "__cluster_metadata-0"
 
-// listing is the contents of a log directory: replicas, future replicas, and directories awaiting deletion.
+// listing is the contents of a log directory: replicas, future replicas, strays, and directories awaiting deletion.
 type listing struct {
 	replicas, futures []Found
-	deleted           []string
+	strays, deleted   []string
 }
 
 // list finds what is on disk.
@@ -207,7 +204,10 @@ func (d *Dir) list() (out listing, err error) {
 	for _, e := range entries {
 		name := e.Name()
 		switch {
-		case !e.IsDir() || strings.HasSuffix(name, straySuffix) || name == metadataDir:
+		case !e.IsDir() || name == metadataDir:
+			continue
+		case strings.HasSuffix(name, straySuffix):
+			out.strays = append(out.strays, d.file(name))
 			continue
 		case log.IsDeletedDir(name):
 			out.deleted = append(out.deleted, d.file(name))

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 
 	"chancery.example/chancery.git/services/kafka"
@@ -28,6 +27,8 @@ type Set struct {
 	// found are the replicas on disk that have not been claimed yet, futures those that were being copied to another
 	// directory.
 	found, futures map[kafka.TopicPartition]foundIn
+	// strays are the replicas that were set aside, in this run or an earlier one.
+	strays []Stray
 	// preferred holds the requested directories of replicas that do not exist yet.
 	preferred map[kafka.TopicPartition]*Dir
 }
@@ -35,6 +36,8 @@ type Set struct {
 type foundIn struct {
 	Found
 	dir *Dir
+	// isCopy is set for a future replica whose original is on disk too.
+	isCopy bool
 }
 
 // Open locks and reads the directories. An unusable one is marked offline. It fails if none is left, or if one belongs to
@@ -74,6 +77,10 @@ func Open(paths []string, nodeID int32, clusterID string, logger *slog.Logger, h
 	if len(s.Online()) == 0 {
 		return nil, errors.Join(errors.New("no log directory can be used"), s.failures(), s.Close())
 	}
+	for r, future := range s.futures {
+		_, future.isCopy = s.found[r]
+		s.futures[r] = future
+	}
 	return s, nil
 }
 
@@ -98,10 +105,17 @@ func (s *Set) find(d *Dir) error {
 	for _, f := range list.futures {
 		if _, ok := s.futures[f.Replica]; ok {
 			// A replica moves to only one directory at a time, and there is no way to tell which of the two copies is current.
+			s.logger.Info("deleting a future replica", "dir", f.Path, "reason", "the replica has another one")
 			list.deleted = append(list.deleted, f.Path)
 			continue
 		}
 		s.futures[f.Replica] = foundIn{Found: f, dir: d}
+	}
+	for _, path := range list.strays {
+		s.strays = append(s.strays, earlierStray(d, path))
+	}
+	if len(list.deleted) > 0 {
+		s.logger.Info("finishing the deletion of replicas from before the start", "dir", d.path, "count", len(list.deleted))
 	}
 	for _, path := range list.deleted {
 		if err := os.RemoveAll(path); err != nil {
@@ -232,6 +246,7 @@ func (s *Set) Place(r kafka.TopicPartition, topic, assigned uuid.UUID, cordoned 
 			return Placement{Dir: f.dir, Verified: f.TopicID == topic}, nil
 		}
 		// A topic of this name was deleted and recreated while this node was down.
+		f.dir.replicas.Add(-1)
 		if err := s.markStray(f); err != nil {
 			return Placement{}, err
 		}
@@ -333,38 +348,6 @@ func (s *Set) Moved(from, to *Dir) {
 
 // Removed records a replica's deletion.
 func (s *Set) Removed(d *Dir) { d.replicas.Add(-1) }
-
-// Strays renames the replicas on disk that the metadata does not assign to this node, so that an operator can inspect them.
-// Unclaimed future replicas are deleted.
-func (s *Set) Strays() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for r, f := range s.found {
-		delete(s.found, r)
-		if f.dir.Err() != nil {
-			continue
-		}
-		if err := s.markStray(f); err != nil {
-			s.fail(f.dir, err)
-		}
-	}
-	for r, f := range s.futures {
-		delete(s.futures, r)
-		if f.dir.Err() != nil {
-			continue
-		}
-		if err := os.RemoveAll(f.Path); err != nil {
-			s.fail(f.dir, err)
-		}
-	}
-}
-
-func (s *Set) markStray(f foundIn) error {
-	name := fmt.Sprintf("%s-%d.%s%s", f.Replica.Topic, f.Replica.Partition, strings.ReplaceAll(uuid.Random().String(), "-", "_"), straySuffix)
-	s.logger.Warn("renaming a stray replica that is not assigned to this node", "from", f.Path, "to", name, "topic_id", f.TopicID)
-	f.dir.replicas.Add(-1)
-	return os.Rename(f.Path, filepath.Join(f.dir.path, name))
-}
 
 // MarkClean writes the clean shutdown marker in every online directory. The logs must be flushed and closed.
 func (s *Set) MarkClean(brokerEpoch int64) error {

@@ -61,6 +61,8 @@ type cluster struct {
 	more  map[int32][]string
 	racks map[int32]string
 	disks map[int32]vfs.FS
+	// opened are the log directories of each node's last start.
+	opened map[int32]*logdir.Set
 	// wrapDisks gives logs the node's own view of those, which waits for space and notices hangs.
 	wrapDisks bool
 	// spy, if set, sees the fetches between nodes.
@@ -87,7 +89,7 @@ func newCluster(t testing.TB, nodes int, props map[string]string) *cluster {
 		nodes: map[int32]*node.Node{}, cut: map[int32]bool{}, epochs: map[int32]int64{},
 		logs: map[string]*log.Log{}, dirs: map[int32]string{}, image: metadata.Empty("test-cluster"),
 		more: map[int32][]string{}, racks: map[int32]string{}, disks: map[int32]vfs.FS{},
-		places: map[uuid.UUID]uuid.UUID{},
+		places: map[uuid.UUID]uuid.UUID{}, opened: map[int32]*logdir.Set{},
 	}
 	for k, v := range props {
 		c.props[k] = v
@@ -136,7 +138,7 @@ func (c *cluster) start(id int32) *node.Node {
 	n = node.New(replicaset.New(options), node.Options{ID: id, Resolver: options.Resolver, Static: options.Static, Share: c.shares, Logger: quiet()})
 	n.Replicas().Start(dirs)
 	c.mu.Lock()
-	c.nodes[id] = n
+	c.nodes[id], c.opened[id] = n, dirs
 	c.mu.Unlock()
 	c.t.Cleanup(func() { _ = dirs.Close() })
 	c.register(id)
@@ -152,6 +154,13 @@ func (c *cluster) stop(id int32) {
 		return
 	}
 	n.Replicas().Stop()
+}
+
+// halt stops a node so that it can start again on the same directories.
+func (c *cluster) halt(id int32) {
+	c.stop(id)
+	_ = c.opened[id].Close()
+	c.set(func() { delete(c.epochs, id) })
 }
 
 func (c *cluster) epoch(id int32) int64 {

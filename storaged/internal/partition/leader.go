@@ -213,6 +213,21 @@ func (p *Partition) advance(now time.Time, out *Effects) {
 	out.HighWatermarkMoved = true
 }
 
+// CopiedTo is the offset below which every replica that could succeed this leader has the records, or UnknownOffset. Unlike the high
+// watermark, it also advances below min.insync.replicas.
+func (p *Partition) CopiedTo() int64 {
+	if p.role != Leading {
+		return UnknownOffset
+	}
+	end := p.logEnd
+	for i := range p.followers {
+		if f := &p.followers[i]; p.inMaximalISR(f.id) {
+			end = min(end, f.logEnd)
+		}
+	}
+	return end
+}
+
 // LowWatermark is the smallest log start of the live replicas: what DeleteRecords waits for. Only a leader knows it.
 func (p *Partition) LowWatermark() int64 {
 	low := p.logStart

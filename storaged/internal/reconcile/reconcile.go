@@ -15,6 +15,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -51,6 +52,8 @@ type Plan struct {
 	Open []NewReplica
 	// Roles lists the replicas whose leader, ISR, assignment or state as a mirror has changed, including those in Open.
 	Roles []Role
+	// Notices lists the replicas whose notice has begun or ended.
+	Notices []Notice
 	// Brokers lists the nodes that were fenced, unfenced, restarted or unregistered, or whose link to this one has changed. See Affects.
 	Brokers []int32
 	// First marks the node's first plan: replicas on disk that it does not open are strays.
@@ -67,6 +70,12 @@ type Role struct {
 	Dir uuid.UUID
 	// Mirror is nil unless the topic is or was a mirror, or is fenced.
 	Mirror *mirror.Topic
+}
+
+// Notice tells a leader that it is about to be replaced, or with the zero Stamp that this no longer holds.
+type Notice struct {
+	Key   kafka.TopicIDPartition
+	Stamp metadata.Stamp
 }
 
 // RoleIn returns the role of a node's replica in an image.
@@ -121,6 +130,7 @@ func (m *Machine) Next(image *metadata.Image, delta *metadata.Delta, brokerEpoch
 		m.planTopic(plan, topic)
 	}
 	m.planMirrors(plan, delta.Base().Mirrors())
+	m.planNotices(plan, delta.Base())
 	for b := range delta.Brokers() {
 		plan.Brokers = append(plan.Brokers, cmp.Or(b.New, b.Old).ID)
 	}
@@ -148,6 +158,22 @@ func (m *Machine) planMirrors(plan *Plan, before *metadata.Mirrors) {
 			}
 		}
 	}
+}
+
+func (m *Machine) planNotices(plan *Plan, base *metadata.Image) {
+	before, after := metadata.Notices(base), metadata.Notices(m.image)
+	for k, stamp := range after {
+		p := m.image.Partition(k.TopicID, k.Partition)
+		if stamp != before[k] && p != nil && p.Leader == m.self {
+			plan.Notices = append(plan.Notices, Notice{k, stamp})
+		}
+	}
+	for k := range before {
+		if _, lasts := after[k]; !lasts && m.hosts(m.image.Partition(k.TopicID, k.Partition)) {
+			plan.Notices = append(plan.Notices, Notice{Key: k})
+		}
+	}
+	slices.SortFunc(plan.Notices, func(a, b Notice) int { return compare(a.Key, b.Key) })
 }
 
 // relinked returns the nodes whose link to this one has changed its state.
@@ -192,7 +218,8 @@ func (m *Machine) planConfigs(plan *Plan, delta *metadata.Delta) {
 }
 
 func (m *Machine) topicConfig(plan *Plan, topic string) *configdef.Topic {
-	overrides := m.image.Config(metadata.ResourceTopic, topic)
+	// A controller of an older release accepts any config of an internal topic.
+	overrides := internaltopic.WithRequired(topic, m.image.Config(metadata.ResourceTopic, topic))
 	if len(overrides) == 0 && m.defaults != nil {
 		return m.defaults
 	}

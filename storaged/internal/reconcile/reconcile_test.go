@@ -88,3 +88,20 @@ func TestPlans(t *testing.T) {
 		}
 	}
 }
+
+func TestInternalTopicsIgnoreHarmfulConfigs(t *testing.T) {
+	const name = "__remote_log_metadata"
+	id := uuid.Random()
+	delta, err := metadata.Empty("c").Apply(3, 1,
+		&metarecord.TopicRecord{Name: name, TopicID: id},
+		&metarecord.PartitionRecord{TopicID: id, Replicas: []int32{1}, ISR: []int32{1}, Leader: 1},
+		&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceTopic), ResourceName: name, Name: "retention.ms", Value: new("1")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	static := configdef.NewNode(map[string]string{"log.retention.bytes": "1", "log.cleanup.policy": "compact"})
+	c := New(1, static).Next(delta.Image(), nil, 0).Open[0].Config
+	if c.RetentionMs != -1 || c.RetentionBytes != -1 || c.CleanupCompact {
+		t.Errorf("got a retention of %d ms and %d bytes, and compaction=%t; want none", c.RetentionMs, c.RetentionBytes, c.CleanupCompact)
+	}
+}

@@ -149,7 +149,7 @@ func (r *Replica) answerDuplicate(now time.Time, a appendEvent, dup log.Duplicat
 	case a.op.req.Acks == storage.AcksAll && dup.LastOffset >= r.machine.HighWatermark():
 		r.await(waitingAck{a, dup.LastOffset + 1, res, now})
 	default:
-		r.settleWhenSynced(waitingAck{a, dup.LastOffset + 1, res, now})
+		r.settleAsLeader(waitingAck{a, dup.LastOffset + 1, res, now})
 	}
 }
 
@@ -183,7 +183,7 @@ func (r *Replica) write(now time.Time) {
 	r.apply(r.machine.Appended(now, end))
 	for i, s := range r.staged {
 		if s.op.req.Acks != storage.AcksAll {
-			r.settleWhenSynced(waitingAck{s.appendEvent, r.batches[i].Header().NextOffset(), s.result, now})
+			r.settleAsLeader(waitingAck{s.appendEvent, r.batches[i].Header().NextOffset(), s.result, now})
 		} else {
 			s.op.replicating(s.index)
 		}
@@ -235,6 +235,7 @@ func (r *Replica) failWaiting(code errcode.Code) {
 		w.op.settle(w.index, fail)
 	}
 	r.failUnsynced(fail)
+	r.handover.end(fail)
 	r.dropAcks(len(r.acks))
 	r.failVerifications(code)
 	r.failDeletes(code)

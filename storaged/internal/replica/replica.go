@@ -78,6 +78,8 @@ type Env struct {
 	relayed atomic.Int64
 	// queuedAppends counts the appends in all mailboxes.
 	queuedAppends atomic.Int64
+	// leaving is set once the node shuts down.
+	leaving atomic.Bool
 	// copies lends the buffers in which followers copy from files.
 	copies transport.Pool
 }
@@ -143,6 +145,7 @@ type Replica struct {
 	// reservedBytes is what the tenant has been charged for batches that are not written yet.
 	reservedBytes int64
 	sync          syncState
+	handover      handover
 	// untieredAt is a metadata offset by which tiering was last turned off.
 	untieredAt int64
 	// verifications holds the pending transaction verifications, by producer id.
@@ -350,6 +353,7 @@ func (r *Replica) apply(out partition.Effects) {
 	if out.FailAcks != errcode.None {
 		r.failWaiting(out.FailAcks)
 	}
+	r.advanceHandover()
 	if out.ISRGrowth != 0 {
 		r.noteISR(out.ISRGrowth)
 	}
@@ -545,6 +549,7 @@ func (r *Replica) followerFetched(f partition.FollowerFetch) {
 	before := r.machine.HighWatermark()
 	out := r.machine.FollowerFetched(now, f)
 	if !out.HighWatermarkMoved && out.AlterPartition == nil && !out.LowWatermarkMoved && before == r.machine.HighWatermark() {
+		r.advanceHandover()
 		return
 	}
 	r.chargeWaits(now, f.Replica)

@@ -9,6 +9,7 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/storaged/internal/log"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/reconcile"
@@ -40,6 +41,9 @@ func (s *Set) execute(plan *reconcile.Plan) bool {
 	s.checkpoints.enabled.Store(true)
 	s.trackAdditions()
 	s.assignRoles(plan.Roles)
+	for _, notice := range plan.Notices {
+		s.Lookup(notice.Key).Heed(notice.Stamp, s.o.Heartbeat)
+	}
 	if len(plan.Brokers) > 0 {
 		for _, r := range s.All() {
 			if v := r.View(); v.Leads() && plan.Affects(v.Replicas) {
@@ -48,8 +52,9 @@ func (s *Set) execute(plan *reconcile.Plan) bool {
 		}
 	}
 	if plan.First {
-		s.dirs.Strays()
+		s.strays.add(s.dirs.Strays(), metadata.Removals(s.Newest(), s.o.ID))
 	}
+	s.strays.judge(s.Newest())
 	return true
 }
 
@@ -79,6 +84,7 @@ func (s *Set) remove(keys []kafka.TopicIDPartition) {
 		delete(s.replicas, k)
 	}
 	s.mu.Unlock()
+	s.logRemoval(gone)
 	inParallel(ioParallelism(), gone, func(r *replica.Replica) {
 		s.fetchers.Stop(r.Key())
 		if l := r.Log(); l != nil && s.Newest().Topic(r.Key().TopicID) != nil {
@@ -100,6 +106,23 @@ func (s *Set) remove(keys []kafka.TopicIDPartition) {
 		}
 	})
 	s.o.Logger.Info("replicas removed", "count", len(gone))
+}
+
+// logRemoval says why replicas go, in one line for each topic. They are sorted by topic.
+func (s *Set) logRemoval(gone []*replica.Replica) {
+	var partitions []int32
+	for i, r := range gone {
+		partitions = append(partitions, r.Key().Partition)
+		if i+1 < len(gone) && gone[i+1].Key().TopicID == r.Key().TopicID {
+			continue
+		}
+		reason := "they were moved to other nodes"
+		if s.Newest().Topic(r.Key().TopicID) == nil {
+			reason = "their topic was deleted"
+		}
+		s.o.Logger.Info("deleting replicas", "topic", r.Topic(), "partitions", partitions, "reason", reason)
+		partitions = nil
+	}
 }
 
 // placedReplica is a replica to open and its location, which has no directory if the replica is offline.

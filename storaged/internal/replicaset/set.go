@@ -105,6 +105,7 @@ type background struct {
 	// probing has a token for each probe of the remote tier that is in flight.
 	probing  chan struct{}
 	watchdog watchdog
+	strays   strays
 	// stalled holds the followers, and postponed the compactions, that wait for disk space. The keys are replicas.
 	stalled, postponed sync.Map
 	// waiting maps the key of each replica that there is no room to open to its placedReplica.

@@ -64,6 +64,7 @@ func (s *Set) scheduleMaintenance() {
 	s.Schedule(time.Second, s.writeIndexes)
 	s.Schedule(time.Second, s.age)
 	s.Schedule(time.Second, (&refills{set: s}).run)
+	s.Schedule(time.Second, s.deleteStrays)
 	s.Schedule(dirMoveInterval, (&dirMoves{set: s}).follow)
 	every("replica.high.watermark.checkpoint.interval.ms", func() { s.write(&s.checkpoints.highWatermarks) })
 	every("log.flush.offset.checkpoint.interval.ms", func() { s.write(&s.checkpoints.recoveryPoints) })

@@ -1,0 +1,17 @@
+package log
+
+import (
+	"path/filepath"
+
+	"chancery.example/chancery.git/services/lib/vfs"
+)
+
+// ReadLastEpoch returns the last leader epoch of a log that is not open, or -1 if it has none.
+func ReadLastEpoch(fsys vfs.FS, partitionDir string) (int32, error) {
+	data, err := fsys.ReadFile(filepath.Join(partitionDir, epochCheckpointName))
+	if err != nil {
+		return 0, err
+	}
+	history, err := parseEpochs(data)
+	return history.latest(), err
+}

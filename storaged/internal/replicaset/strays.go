@@ -1,0 +1,89 @@
+package replicaset
+
+import (
+	"errors"
+	"io/fs"
+	"slices"
+	"sync"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/storaged/internal/logdir"
+	"chancery.example/chancery.git/storaged/internal/reconcile"
+)
+
+// strays are the replicas on disk that are not assigned to this node.
+type strays struct {
+	mu  sync.Mutex
+	all []stray
+}
+
+type stray struct {
+	logdir.Stray
+	evidence reconcile.Stray
+	// doomed and reason are the verdict by the last image.
+	doomed bool
+	reason string
+}
+
+func (s *strays) add(found []logdir.Stray, removals metadata.Stamps) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, f := range found {
+		s.all = append(s.all, stray{Stray: f, evidence: reconcile.NewStray(f.Key, f.Fresh, f.LastEpoch, removals)})
+	}
+}
+
+func (s *strays) judge(image *metadata.Image) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i := range s.all {
+		one := &s.all[i]
+		one.doomed, one.reason = one.evidence.Judge(image)
+	}
+}
+
+// list returns the strays that are doomed, or the others, from the directories that work.
+func (s *strays) list(doomed bool) (selected []stray) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, one := range s.all {
+		if one.doomed == doomed && one.Dir.Err() == nil {
+			selected = append(selected, one)
+		}
+	}
+	return selected
+}
+
+func (s *strays) forget(path string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.all = slices.DeleteFunc(s.all, func(one stray) bool { return one.Path == path })
+}
+
+// deleteStrays runs beside the metadata, because a large replica takes long to delete.
+func (s *Set) deleteStrays() {
+	for _, one := range s.strays.list(true) {
+		if !s.Running() {
+			return
+		}
+		onDisk(one.Dir, func() {
+			s.strays.forget(one.Path)
+			s.o.Logger.Info("deleting a stray replica", "dir", one.Path, "reason", one.reason)
+			if err := one.Delete(); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				s.o.Logger.Warn("cannot delete a stray replica; remove it by hand", "dir", one.Path, "error", err)
+			}
+		})
+	}
+}
+
+// Strays describes the strays that the node keeps. It looks at the disks, so that one which an operator has removed is gone at once.
+func (s *Set) Strays() (kept []report.Stray) {
+	for _, one := range s.strays.list(false) {
+		row, exists := report.Stray{Node: s.o.ID, Path: one.Path, Reason: one.reason}, false
+		if onDisk(one.Dir, func() { row.Bytes, exists = one.Size() }) && exists {
+			kept = append(kept, row)
+		}
+	}
+	return kept
+}
