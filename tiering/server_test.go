@@ -151,8 +151,8 @@ var (
 func run(t *testing.T, play func(w *world), properties ...string) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, properties...)
+		defer w.stop()
 		play(w)
-		w.stop()
 	})
 }
 
