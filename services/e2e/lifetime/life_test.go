@@ -28,11 +28,9 @@ var (
 	noExclusions = flag.Bool("no-exclusions", false, "also draw the combinations with known faults")
 	stepsFile    = flag.String("steps", "", "play the steps in this file")
 	shortening   = flag.Bool("shorten", false, "with -steps: remove steps for as long as the same rule is broken")
+	patience     = flag.Duration("patience", time.Minute, "how long anything may take that needs no command")
 	failuresDir  = flag.String("failures", filepath.Join(os.TempDir(), "chancery-lifetime"), "where the steps and logs of failed lives go")
 )
-
-// patience is how long anything may take that needs no command.
-const patience = 60 * time.Second
 
 // TestLifetime plays seeds. Without flags it plays none: see make lifetime.
 func TestLifetime(t *testing.T) {
@@ -199,7 +197,7 @@ func (l *life) must(what string, err error) {
 
 // context bounds one request or command.
 func (l *life) context() context.Context {
-	ctx, cancel := context.WithTimeout(l.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(l.t.Context(), *patience)
 	l.t.Cleanup(cancel)
 	return ctx
 }

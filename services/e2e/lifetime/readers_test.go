@@ -152,6 +152,7 @@ func (l *life) catchUp(t *topic, r *reader, n int) {
 	consumer := l.primary.application(n, r.options(t)...)
 	defer consumer.Close()
 	var got []*record
+	reached := map[int32]int64{}
 	l.await(ruleSkipped, fmt.Sprintf("group %s to get its records of %s", r.group, t.name), func() error {
 		ctx, cancel := context.WithTimeout(l.t.Context(), 200*time.Millisecond)
 		defer cancel()
@@ -165,16 +166,22 @@ func (l *life) catchUp(t *topic, r *reader, n int) {
 			if r.finished[known] && !known.mayRepeat {
 				l.fail(ruleSkipped, "group %s gets %v of %s-%d again after committing it", r.group, known, t.name, message.Partition)
 			}
-			if r.seen[known], got = true, append(got, known); r.kind == queue {
+			r.seen[known], got, reached[message.Partition] = true, append(got, known), message.Offset
+			if r.kind == queue {
 				message.Ack(kgo.AckAccept)
 			}
 		}
 		t.allowRemovals()
 		for number, p := range t.partitions {
 			owed := p.owed(viewpoint{site: l.primary.name})
-			if i := slices.IndexFunc(owed, func(owed *record) bool { return !r.seen[owed] }); i >= 0 {
-				return errors.Join(fmt.Errorf("it lacks %v of partition %d", owed[i], number), fetches.Err())
+			i := slices.IndexFunc(owed, func(owed *record) bool { return !r.seen[owed] })
+			if i < 0 {
+				continue
 			}
+			if r.kind != queue && reached[int32(number)] > owed[i].offset {
+				l.fail(ruleSkipped, "group %s has passed %v of %s-%d without getting it", r.group, owed[i], t.name, number)
+			}
+			return errors.Join(fmt.Errorf("it lacks %v of partition %d", owed[i], number), fetches.Err())
 		}
 		return nil
 	})

@@ -117,9 +117,9 @@ func (s *site) giveZonesToTenant() {
 	for _, config := range []string{"segment.ms", "internal.segment.bytes", "flush.messages", "preallocate"} {
 		s.mustRun("policies", "remove", config, "--tenant", tenant)
 	}
-	var described struct{ Prefix string }
+	var described struct{ Configs map[string]string }
 	s.l.must("describe the tenant", json.Unmarshal([]byte(s.mustRun("tenants", "describe", tenant, "-o", "json")), &described))
-	s.prefix = described.Prefix
+	s.prefix = described.Configs["prefix"]
 }
 
 // createInternalTopics does so while all nodes are there.
@@ -139,7 +139,7 @@ func (s *site) createInternalTopics() {
 
 func (s *site) dial(bootstrap []string, options ...kgo.Opt) *kgo.Client {
 	client, err := kgo.NewClient(append([]kgo.Opt{
-		kgo.SeedBrokers(bootstrap...), kgo.MetadataMinAge(50 * time.Millisecond), kgo.RetryTimeout(patience), kgo.RequestRetries(1000),
+		kgo.SeedBrokers(bootstrap...), kgo.MetadataMinAge(50 * time.Millisecond), kgo.RetryTimeout(*patience), kgo.RequestRetries(1000),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }), kgo.DisableClientMetrics(),
 	}, options...)...)
 	s.l.must("create a client", err)
@@ -189,7 +189,7 @@ func (r result) want(code int) error {
 
 // run runs a command as the operator.
 func (s *site) run(args ...string) result {
-	ctx, cancel := context.WithTimeout(s.l.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(s.l.t.Context(), *patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, testkit.Binary(s.l.t), args...)
 	cmd.Env = []string{"HOME=" + s.Dir(), "CHANCERY_BOOTSTRAP_SERVER=" + strings.Join(s.Bootstrap, ",")}

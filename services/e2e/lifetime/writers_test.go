@@ -31,7 +31,7 @@ const idHeader = "id"
 
 func (l *life) producer(n int, options ...kgo.Opt) *kgo.Client {
 	return l.primary.application(n, append(options, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.UnknownTopicRetries(-1),
-		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProduceRequestTimeout(10*time.Second), kgo.AllowIdempotentProduceCancellation())...)
+		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProduceRequestTimeout(10*time.Second))...)
 }
 
 // send writes copies of records to each partition, and adds them to the model. It may run beside a step that leaves the model alone.
@@ -39,6 +39,9 @@ func (l *life) send(ctx context.Context, producer *kgo.Client, t *topic, templat
 	sent := map[*kgo.Record]*record{}
 	var batch []*kgo.Record
 	for number, p := range t.partitions {
+		if t.transaction != nil && t.transaction.producer == producer && number >= t.transaction.partitions {
+			break
+		}
 		for _, r := range templates {
 			if r.id = l.nextID(); r.timestamp.IsZero() {
 				r.timestamp = time.Now()
@@ -51,6 +54,8 @@ func (l *life) send(ctx context.Context, producer *kgo.Client, t *topic, templat
 			sent[message], batch, p.records = &r, append(batch, message), append(p.records, &r)
 		}
 	}
+	// An idempotent producer does not give up on a batch that it has sent.
+	defer context.AfterFunc(ctx, producer.Close)()
 	for _, acknowledged := range producer.ProduceSync(ctx, batch...) {
 		if acknowledged.Err != nil {
 			return fmt.Errorf("write to %s-%d: %w", t.name, acknowledged.Record.Partition, acknowledged.Err)
@@ -142,13 +147,17 @@ func (l *life) whileWriting(t *topic, n int, planned bool, event func()) {
 }
 
 // transaction is open. A topic has at most one, so its records are those whose outcome is open.
-type transaction struct{ producer *kgo.Client }
+type transaction struct {
+	producer *kgo.Client
+	// partitions is how many the producer knows.
+	partitions int
+}
 
 func (l *life) writeInTransaction(t *topic, n int) {
 	if t.transaction == nil {
 		producer := l.producer(n, kgo.TransactionalID(fmt.Sprint("transaction-", l.nextID())), kgo.TransactionTimeout(10*time.Minute))
 		l.must("begin a transaction", producer.BeginTransaction())
-		t.transaction = &transaction{producer}
+		t.transaction = &transaction{producer, len(t.partitions)}
 	}
 	l.must("a transaction", l.send(l.context(), t.transaction.producer, t, l.withKeys(record{outcome: open, transactional: true})...))
 }
