@@ -101,12 +101,6 @@ type exclusion struct {
 
 func exclusions() []exclusion {
 	return []exclusion{
-		{"a returning node keeps its old replicas", []string{spareNode, "stop-node"}},
-		{"a returning node keeps its old replicas", []string{spareNode, "kill-node"}},
-		{"a returning node keeps its old replicas", []string{spareNode, "pause-node"}},
-		{"a returning node keeps its old replicas", []string{spareNode, "fail-disk"}},
-		{"a copy of the cluster sweeps the original's objects", []string{"drill"}},
-		{"requests destroy the state in internal topics", []string{"misuse-internal"}},
 		{"a damaged checkpoint stops the node, or moves the log's start", []string{"damage-checkpoint"}},
 		{"the loss of the only replica is not reported", []string{oneReplica, "lose-disk"}},
 		{"a reversal drops history that only the old primary has", []string{fromEnd, "failover"}},
