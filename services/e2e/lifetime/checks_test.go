@@ -9,15 +9,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"chancery.example/chancery.git/services/testkit"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // check heals the faults, does what the runbooks ask of an operator, and compares the clusters with the model.
 func (l *life) check() {
-	if l.primary.lacksANode() && slices.ContainsFunc(l.primary.Processes(), func(p testkit.Process) bool { return p.State == "killed" }) {
-		l.await(ruleReport, "diagnose to report the dead node", func() error { return l.primary.run("diagnose").want(exitFound) })
-	}
+	l.checkAbsenceIsReported()
 	for _, s := range l.sites() {
 		s.heal()
 	}
@@ -56,6 +53,25 @@ func (l *life) check() {
 		l.await(ruleReport, "diagnose to find "+s.name+" healthy", s.diagnosedHealthy)
 	}
 	l.copyDestroyed = false
+}
+
+// checkAbsenceIsReported wants a finding for as long as a killed node has replicas that are not rebuilt elsewhere.
+func (l *life) checkAbsenceIsReported() {
+	s := l.primary
+	for _, node := range s.nodes() {
+		if s.Process(nodeName(node)).State != "killed" {
+			continue
+		}
+		l.await(ruleReport, "diagnose to report the dead node", func() error {
+			diagnosis := s.run("diagnose")
+			for _, t := range s.metadata() {
+				if slices.ContainsFunc(t.Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return slices.Contains(p.Replicas, node) }) {
+					return diagnosis.want(exitFound)
+				}
+			}
+			return nil
+		})
+	}
 }
 
 // checkLosses sees that each loss is reported. It then repairs what has another copy, and deletes the ruined topics.
