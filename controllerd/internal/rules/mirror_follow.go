@@ -129,7 +129,7 @@ func (m *Manager) mirrorReplicas(c *mirror.Change, configs map[string]string) in
 // withMinISR adds the source's min.insync.replicas, unless the link sets one, the default is as high, or a policy is against it.
 func (m *Manager) withMinISR(c *mirror.Change, replicas int, configs map[string]string) map[string]string {
 	minISR := mirror.MinISR(c.SourceMinISR, c.SourceReplicas, replicas)
-	if _, set := configs[mirror.MinISRConfig]; set || minISR <= int(m.node().Int(mirror.MinISRConfig)) {
+	if _, set := configs[mirror.MinISRConfig]; set || minISR <= m.node().Int(mirror.MinISRConfig) {
 		return configs
 	}
 	safer := map[string]string{mirror.MinISRConfig: strconv.Itoa(minISR)}
