@@ -23,6 +23,10 @@ type round struct {
 func (w *worker) fetch(ctx context.Context, req *storage.FetchRequest) {
 	res, err := w.ask(ctx, req)
 	if err != nil {
+		if w.session.Epoch == 0 {
+			// The leader may get this request after the next one, and would then replace that session with an outdated one.
+			w.session.ID = newSessionID()
+		}
 		w.session.Epoch = 0
 		w.failed(ctx, err)
 		return

@@ -72,9 +72,11 @@ type part struct {
 func newWorker(s *Set, leader int32) *worker {
 	return &worker{
 		set: s, config: &s.config, leader: leader, parts: map[kafka.TopicIDPartition]*part{},
-		session: storage.FetchSession{ID: rand.Uint64() | 1},
+		session: storage.FetchSession{ID: newSessionID()},
 	}
 }
+
+func newSessionID() uint64 { return rand.Uint64() | 1 }
 
 // add starts fetching for a replica. It interrupts the in-flight fetch; otherwise the new replica would wait until the others
 // have updates.

@@ -67,6 +67,8 @@ type cluster struct {
 	wrapDisks bool
 	// spy, if set, sees the fetches between nodes.
 	spy func(*storage.FetchRequest, *storage.FetchResult)
+	// front, if set, stands between the nodes.
+	front func(storage.Node) storage.Node
 	// failed counts the directories that nodes reported.
 	failed int
 	// coordinator is the model of the transaction coordinators; nil when there are none.
@@ -176,6 +178,9 @@ func (c *cluster) reach(from, to int32) (storage.Node, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if n := c.nodes[to]; n != nil && !c.cut[to] && !c.cut[from] {
+		if c.front != nil {
+			return c.front(n), nil
+		}
 		if c.spy != nil {
 			return spy{n, c.spy}, nil
 		}

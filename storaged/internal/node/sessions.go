@@ -102,6 +102,17 @@ func (s *sessions) take(n *Node, req *storage.FetchRequest, now time.Time) (*ses
 	return x, nil
 }
 
+// abandon drops a session whose first fetch was cancelled. Its follower goes on under another id.
+func (s *sessions) abandon(req *storage.FetchRequest, x *session) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if id := (sessionID{req.ReplicaID, req.Session.ID}); s.byID[id] == x {
+		delete(s.byID, id)
+		close(x.over)
+		go x.drop()
+	}
+}
+
 // expire drops the sessions of followers that have stopped fetching.
 func (s *sessions) expire() {
 	now := time.Now()
@@ -160,6 +171,11 @@ func (n *Node) fetchInSession(ctx context.Context, req *storage.FetchRequest, at
 	if err != nil {
 		return nil, err
 	}
+	defer func() {
+		if req.Session.Epoch == 0 && ctx.Err() != nil {
+			n.sessions.abandon(req, x)
+		}
+	}()
 	select {
 	case <-x.turn:
 	case <-x.over:
