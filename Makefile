@@ -53,19 +53,20 @@ COUNT ?= 20
 LOAD  ?= $(CORES)
 stress: build ## repeat TEST=TestName COUNT times beside LOAD busy loops; TAGS are build tags
 	@packages=$$(git grep --untracked -l '^func $(firstword $(subst /, ,$(TEST)))(t ' -- '*_test.go' | sed 's,^,./,; s,/[^/]*$$,,' | sort -u); \
-	[ -n "$$packages" ] || { echo "there is no test \"$(TEST)\": run make stress TEST=TestName"; exit 2; }; \
+	[ -n '$(TEST)' ] && [ -n "$$packages" ] || { echo "there is no test \"$(TEST)\": run make stress TEST=TestName"; exit 2; }; \
 	dir=$$(mktemp -d) && trap 'rm -rf $$dir' EXIT INT TERM && \
 	go test -tags '$(TAGS)' -run '^$$' $$packages >/dev/null && \
 	for i in $$(seq $(LOAD)); do while [ -d $$dir ]; do :; done & done && \
-	$(UNDER_TEST) go test -tags '$(TAGS)' -p 1 -count $(COUNT) -failfast -timeout 0 -v -run '^$(subst /,$$/^,$(TEST))$$' $$packages
+	$(UNDER_TEST) go test -tags '$(TAGS)' -p 1 -count $(COUNT) -failfast -timeout 0 -v \
+		-run '^$(subst /,$$/^,$(TEST))$$' $$packages >$$dir/output || { cat $$dir/output; exit 1; }; \
+	grep -F -e '--- PASS: $(TEST) (' $$dir/output || { echo "$(TEST) was skipped or did not run; it may need TAGS or a variable"; exit 1; }
 
 .PHONY: lifetime
-# These seeds are the ones that CI plays.
-SEED  ?= 1
-LIVES ?= $(if $(FOR),0,8)
-lifetime: build ## LIVES lives of a cluster from SEED on, or new ones FOR=60m, or the STEPS in a file, which SHORTEN=1 shortens
-	$(CLUSTER_TEST) -v -timeout 0 -run '^TestLifetime$$' ./services/e2e/lifetime -args -seed $(SEED) -seeds $(LIVES) -at-once $(CORES) \
-		$(if $(FOR),-for $(FOR)) $(if $(STEPS),-steps $(abspath $(STEPS))) $(if $(SHORTEN),-shorten) $(if $(NO_EXCLUSIONS),-no-exclusions)
+lifetime: build ## the fixed seeds; or from SEED on, LIVES lives or new ones FOR=60m; or the STEPS in a file, which SHORTEN=1 shortens
+	$(CLUSTER_TEST) -v -timeout 0 -run '^TestLifetime$$' ./services/e2e/lifetime -args -at-once $(CORES) \
+		$(if $(SEED)$(LIVES)$(FOR),-seed $(or $(SEED),1) $(if $(FOR),-for $(FOR),-seeds $(or $(LIVES),1)),-fixed) \
+		$(if $(STEPS),-steps "$$(realpath '$(STEPS)' || echo '$(STEPS)')") \
+		$(if $(filter 1,$(SHORTEN)),-shorten) $(if $(filter 1,$(NO_EXCLUSIONS)),-no-exclusions)
 
 check: fmt lint lint-js generated platforms test race ## what must be clean before a commit; .ci/run has the rest
 

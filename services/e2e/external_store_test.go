@@ -24,7 +24,7 @@ func TestExternalStore(t *testing.T) {
 			t.Parallel()
 			properties := map[string]string{
 				"remote.log.storage.manager.class.name": client, "rsm.config.prefix": rand.Text(), "rsm.config.region": "us-east-1",
-				"relay.min.object.bytes": "0", "relay.linger.ms": "20", "relay.timeout.ms": "15000",
+				"relay.min.object.bytes": "0", "relay.linger.ms": "20", "relay.timeout.ms": "4000",
 				"log.initial.task.delay.ms": "0", "log.retention.check.interval.ms": "500",
 			}
 			maps.Copy(properties, tieringOn)

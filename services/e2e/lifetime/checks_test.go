@@ -195,7 +195,9 @@ func (s *site) diagnosedHealthy() error {
 		if f.Severity == "info" {
 			continue
 		}
-		if code = exitFound; !s.l.faulted || !slices.Contains(aftermath, f.Check) {
+		code = exitFound
+		known := s.l.faulted && slices.Contains(aftermath, f.Check) || s.droppedRecords && f.Check == "truncated"
+		if !known {
 			return fmt.Errorf("it finds %+v", f)
 		}
 	}

@@ -42,6 +42,7 @@ func TestJudgeFindsPlantedFaults(t *testing.T) {
 		"a current value is compacted":       {policy: policy{compact: true}, read: read(0, 3), want: ruleLost},
 		"a tombstone goes before its value":  {policy: policy{compact: true}, read: read(0, 4), want: ruleKeyReturns},
 		"expired":                            {policy: policy{retention: 9 * time.Second}, read: read(3, 4)},
+		"a hole among expired records":       {policy: policy{retention: 9 * time.Second}, read: read(0, 3, 4), want: ruleLost},
 		"expired early":                      {policy: policy{retention: 9 * time.Second}, read: read(4), want: ruleLost},
 		"over the size":                      {policy: policy{retentionBytes: 7 * maxOffsetBytes}, read: read(3, 4)},
 		"within the size":                    {policy: policy{retentionBytes: 7 * maxOffsetBytes}, read: read(4), want: ruleLost},

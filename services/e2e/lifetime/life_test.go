@@ -22,6 +22,7 @@ import (
 
 var (
 	firstSeed    = flag.Uint64("seed", 1, "the first seed")
+	fixed        = flag.Bool("fixed", false, "play the seeds that CI plays")
 	seedCount    = flag.Uint64("seeds", 0, "how many seeds to play")
 	duration     = flag.Duration("for", 0, "start new seeds for this long")
 	atOnce       = flag.Int("at-once", 2, "how many lives to play at the same time")
@@ -38,7 +39,7 @@ func TestLifetime(t *testing.T) {
 		replay(t, *stepsFile)
 		return
 	}
-	if *seedCount == 0 && *duration == 0 {
+	if *seedCount == 0 && *duration == 0 && !*fixed {
 		t.Skip("run make lifetime")
 	}
 	excluded := exclusions()
@@ -50,13 +51,27 @@ func TestLifetime(t *testing.T) {
 	began := time.Now()
 	for range *atOnce {
 		players.Go(func() {
-			for n := started.Add(1); n <= *seedCount || time.Since(began) < *duration; n = started.Add(1) {
-				seed := *firstSeed + n - 1
+			for {
+				seed, ok := nthSeed(started.Add(1)-1, time.Since(began))
+				if !ok {
+					return
+				}
 				play(t, fmt.Sprint("seed-", seed), draw(seed, excluded))
 			}
 		})
 	}
 	players.Wait()
+}
+
+// nthSeed returns the seed of a life by its number, and whether that life is still to be played.
+func nthSeed(n uint64, elapsed time.Duration) (uint64, bool) {
+	if !*fixed {
+		return *firstSeed + n, n < *seedCount || elapsed < *duration
+	}
+	if seeds := fixedSeeds(); n < uint64(len(seeds)) {
+		return seeds[n], true
+	}
+	return 0, false
 }
 
 func replay(t *testing.T, path string) {
@@ -68,7 +83,7 @@ func replay(t *testing.T, path string) {
 	if err != nil {
 		t.Fatalf("%s: %v", path, err)
 	}
-	played, broken := play(t, "steps", p)
+	played, broken := play(t, "replay", p)
 	if !*shortening || broken == "" {
 		return
 	}
@@ -148,11 +163,14 @@ func (l *life) step(s step) {
 	default:
 		a, _ := findAction(s[0])
 		n, _ := strconv.Atoi(s[2])
-		if t := l.topics[s[1]]; t != nil && !t.ruined {
-			l.random = rand.New(rand.NewPCG(uint64(n), 1))
-			l.faulted = l.faulted || a.class == fault
-			a.run(l, t, n)
+		t := l.topics[s[1]]
+		if t == nil || t.ruined || a.needs == mirrored && l.link == nil {
+			l.t.Logf("skipping %v: its topic or link is not there", s)
+			return
 		}
+		l.random = rand.New(rand.NewPCG(uint64(n), 1))
+		l.faulted = l.faulted || a.class == fault
+		a.run(l, t, n)
 	}
 }
 

@@ -182,10 +182,17 @@ func (p *partition) judge(read []sighting, v viewpoint) *violation {
 	if missing := slices.DeleteFunc(slices.Clone(owed), func(r *record) bool { return seen[r] }); len(missing) > 0 {
 		return violated(ruleLost, "%d of %d are missing, from %v to %v", len(missing), len(owed), missing[0], missing[len(missing)-1])
 	}
-	// Whatever removes a record has first removed the earlier ones of its key.
 	stableEnd := p.stableEnd()
 	for _, r := range p.records {
-		if last := newest[r.key]; last != nil && r.outcome == committed && r.offset < stableEnd && r.offset > last.offset {
+		if r.outcome != committed || r.offset >= stableEnd || seen[r] {
+			continue
+		}
+		// Retention and trims remove only the start of a log. An archive has gaps where its source was faster.
+		if len(read) > 0 && r.offset > read[0].offset && !r.compacted && !v.archive {
+			return violated(ruleLost, "%v is missing, although the log still has offset %d", r, read[0].offset)
+		}
+		// Whatever removes a record has first removed the earlier ones of its key.
+		if last := newest[r.key]; last != nil && r.offset > last.offset {
 			return violated(ruleKeyReturns, "the key ends with %v, although %v came after it", last, r)
 		}
 	}

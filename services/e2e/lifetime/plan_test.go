@@ -63,6 +63,7 @@ func (s step) validate(first bool) error {
 		}
 		return nil
 	}
+	_, isAction := findAction(s[0])
 	switch {
 	case first != (s[0] == "cluster"):
 		return fmt.Errorf("want cluster as the first step, and only there")
@@ -72,13 +73,14 @@ func (s step) validate(first bool) error {
 		return traits(s[1:], fromEnd, archive, defaultReplicas)
 	case s[0] == "check":
 		return traits(s[1:])
+	case s[0] != "create" && !isAction:
+		return fmt.Errorf("the table has no action %q", s[0])
 	case len(s) < 2 || !topicName.MatchString(s[1]):
 		return fmt.Errorf("want a topic that matches %s", topicName)
+	case slices.Contains(s, compacted) && slices.Contains(s, tiered):
+		return fmt.Errorf("a topic cannot be both %s and %s", compacted, tiered)
 	case s[0] == "create":
 		return traits(s[2:], compacted, tiered, remoteOnly, relayed, oneReplica, expiring, sizeBound)
-	}
-	if _, ok := findAction(s[0]); !ok {
-		return fmt.Errorf("the table has no action %q", s[0])
 	}
 	if n, err := strconv.Atoi(s[len(s)-1]); err != nil || n < 0 || len(s) != 3 {
 		return fmt.Errorf("want an action, a topic and a number from 0")
@@ -115,8 +117,8 @@ func draw(seed uint64, excluded []exclusion) plan {
 		}
 		p.add(append(link, p.maybe(10, defaultReplicas)...))
 	}
-	p.pickActions(client, 4)
 	p.pickActions(operation, 3)
+	p.pickActions(client, 4)
 	p.pickActions(fault, 2)
 	for range phases {
 		p.phase()
@@ -164,7 +166,7 @@ func (p *planner) pickActions(c class, count int) {
 	var candidates []action
 	for _, a := range actions() {
 		switch {
-		case a.class != c:
+		case a.class != c || a.alone && p.has(mirrored):
 		case a.needs == "":
 			candidates = append(candidates, a)
 		case p.has(a.needs):
@@ -177,6 +179,19 @@ func (p *planner) pickActions(c class, count int) {
 			p.actions[c] = append(p.actions[c], a)
 		}
 	}
+}
+
+// withTrait returns a topic that has a trait, preferably the given one. It returns that one also if none has the trait.
+func (p *planner) withTrait(trait, preferred string) string {
+	found := preferred
+	for _, create := range p.topics {
+		if slices.Contains(create[2:], trait) {
+			if found = create[1]; found == preferred {
+				break
+			}
+		}
+	}
+	return found
 }
 
 // phase is mostly about one topic. Clients work and time passes between its faults and operations.
@@ -203,7 +218,8 @@ func (p *planner) phase() {
 			p.act("age", focus)
 		}
 		if picked := p.actions[c]; len(picked) > 0 {
-			p.act(picked[p.random.IntN(len(picked))].name, topic())
+			a := picked[p.random.IntN(len(picked))]
+			p.act(a.name, p.withTrait(a.needs, topic()))
 		}
 	}
 	p.add(step{"check"})
@@ -262,14 +278,16 @@ func TestExcludedCombinationsAreNotDrawn(t *testing.T) {
 
 func TestMistakesInStepsAreNamed(t *testing.T) {
 	for text, want := range map[string]string{
-		"":                                 "must be check",
-		"cluster\nwrite a 1":               "must be check",
-		"check":                            "want cluster as the first step",
-		"cluster big\ncheck":               `"big" is none of`,
-		"cluster\n\nwirte a 1\ncheck":      `line 3, "wirte a 1": the table has no action`,
-		"cluster\nwrite a -1\ncheck":       "a number from 0",
-		"cluster\ncreate orders\ncheck":    "want a topic that matches",
-		"cluster\ncreate a compact\ncheck": `"compact" is none of`,
+		"":                   "must be check",
+		"cluster\nwrite a 1": "must be check",
+		"check":              "want cluster as the first step",
+		"cluster\nchek":      `the table has no action "chek"`,
+		"cluster\ncreate a compacted tiered\ncheck": "cannot be both",
+		"cluster big\ncheck":                        `"big" is none of`,
+		"cluster\n\nwirte a 1\ncheck":               `line 3, "wirte a 1": the table has no action`,
+		"cluster\nwrite a -1\ncheck":                "a number from 0",
+		"cluster\ncreate orders\ncheck":             "want a topic that matches",
+		"cluster\ncreate a compact\ncheck":          `"compact" is none of`,
 	} {
 		if _, err := parsePlan(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want an error with %q", text, err, want)

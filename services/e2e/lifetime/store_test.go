@@ -74,7 +74,7 @@ func (l *life) loseObject(t *topic, _ int) {
 
 // lacksObject reports whether a topic certainly still needs the object that it has lost.
 func (t *topic) lacksObject() bool {
-	restored, _ := filepath.Glob(t.lostObject + "*")
+	restored, _ := filepath.Glob(t.lostObject + "*.log")
 	return t.lostObject != "" && len(restored) == 0 && !t.shrunk
 }
 
@@ -139,7 +139,8 @@ const relayLifetime = 30 * time.Second
 
 // leftOverObjects returns an error for an object of a topic that is gone or not tiered, or an old one of the relay.
 func (s *site) leftOverObjects() error {
-	for _, object := range s.objects("*", "*") {
+	files, _ := filepath.Glob(filepath.Join(s.store(), "v1", "*", "*", "*", "*", "*"))
+	for _, object := range files {
 		name := filepath.Base(filepath.Dir(filepath.Dir(filepath.Dir(object))))
 		if t := s.l.topics[strings.TrimPrefix(name, s.prefix)]; t == nil || !t.tieredAt[s.name] {
 			return fmt.Errorf("the store has %s", object)

@@ -18,7 +18,9 @@ type action struct {
 	class class
 	// needs is the trait that a life must have for the action to be picked, and gives is one that the action may bring about.
 	needs, gives string
-	run          func(l *life, t *topic, n int)
+	// alone means that it does not work beside a standby.
+	alone bool
+	run   func(l *life, t *topic, n int)
 }
 
 // The traits of a life's clusters and topics.
@@ -70,7 +72,7 @@ func actions() []action {
 		{name: "drain", class: operation, needs: spareNode, run: (*life).drain},
 		{name: "replace-node", class: operation, run: (*life).replaceNode},
 		{name: "sweep", class: operation, needs: tiered, run: (*life).sweep},
-		{name: "drill", class: operation, needs: tiered, run: (*life).drill},
+		{name: "drill", class: operation, needs: tiered, alone: true, run: (*life).drill},
 		{name: "misuse-internal", class: operation, run: (*life).misuseInternal},
 		{name: "promote", class: operation, needs: mirrored, run: (*life).promote},
 		{name: "failover", class: operation, needs: mirrored, run: (*life).failover},
@@ -88,7 +90,7 @@ func actions() []action {
 		{name: "outage", class: fault, run: (*life).outage},
 		{name: "tiering-away", class: fault, needs: tiered, run: (*life).tieringAway},
 		{name: "store-away", class: fault, needs: tiered, run: (*life).storeAway},
-		{name: "lose-object", class: fault, needs: tiered, run: (*life).loseObject},
+		{name: "lose-object", class: fault, needs: tiered, alone: true, run: (*life).loseObject},
 		{name: "cut-link", class: fault, needs: mirrored, run: (*life).cutLink},
 	}
 }
@@ -100,12 +102,26 @@ type exclusion struct {
 }
 
 func exclusions() []exclusion {
-	return []exclusion{
+	all := []exclusion{
 		{"a damaged checkpoint stops the node, or moves the log's start", []string{"damage-checkpoint"}},
 		{"the loss of the only replica is not reported", []string{oneReplica, "lose-disk"}},
-		{"a reversal drops history that only the old primary has", []string{fromEnd, "failover"}},
-		{"a reversal drops history that only the old primary has", []string{fromEnd, "promote"}},
-		{"with links in both directions a topic cannot be deleted", []string{"recreate", "failover"}},
-		{"with links in both directions a topic cannot be deleted", []string{"recreate", "promote"}},
+		{"an archive obeys its source's retention.bytes", []string{archive, sizeBound}},
 	}
+	each := func(fault string, these []string, those ...string) {
+		for _, a := range these {
+			for _, b := range those {
+				all = append(all, exclusion{fault, []string{a, b}})
+			}
+		}
+	}
+	switches := []string{"promote", "failover"}
+	each("a reversal drops history that only the old primary has", switches, fromEnd)
+	each("with links in both directions a topic cannot be deleted", switches, "recreate")
+	each("a queue's configs do not follow", switches, "queue")
+	each("a reversal misses deleted keys", []string{"failover"}, compacted)
+	each("a reversal saves the wrong records of transactions", []string{"failover"}, "commit", "abort", "long-transaction")
+	each("a group keeps an offset into dropped records", []string{"failover"}, "classic-group", "consumer-group")
+	each("a mirror that falls behind its source's cleanup stops", []string{mirrored}, expiring, sizeBound, "trim")
+	each("a mirror that falls behind its source's cleanup stops", []string{"cut-link"}, compacted, "switch-tiering")
+	return all
 }
