@@ -284,7 +284,11 @@ func TestUpgradeOfAControllerIsTakenBackWhileMirroring(t *testing.T) {
 	source.createTopic("t", 1)
 	c.run("links create old --source %s --topics t", source.address)
 	c.awaitState("t", mirror.Mirroring)
-	knowsMirrors := exec.CommandContext(t.Context(), released, "links", "list", "--help").Run() == nil
+	help, err := exec.CommandContext(t.Context(), released, "--help").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	knowsMirrors := strings.Contains(string(help), "\n  links ")
 	for key := range quick(nil) {
 		if strings.HasPrefix(key, "mirroring.") && !knowsMirrors {
 			c.playground.UnsetProperty(c.playground.Process("controller-1"), key)
