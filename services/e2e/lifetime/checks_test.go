@@ -179,7 +179,7 @@ func (s *site) leftOverReplicas() error {
 	return nil
 }
 
-// aftermath are the findings that tell of the last minutes, and so rightly outlast a fault.
+// aftermath are the findings that cover the last minutes, and so rightly outlast a fault.
 var aftermath = []string{"link-recovered", "slow-replica", "produce-refused", "disk-recovering"}
 
 func (s *site) diagnosedHealthy() error {

@@ -34,7 +34,7 @@ type Metadata interface {
 // Owner knows whether the shard's objects are this cluster's; *owner.Guard implements it.
 type Owner interface {
 	Standing(ctx context.Context) (remotestate.Standing, error)
-	// MayDelete asks the store anew. It refuses with owner.ErrRefused.
+	// MayDelete asks the store each time. It refuses with owner.ErrRefused.
 	MayDelete(ctx context.Context, morePrefixes ...string) error
 }
 
