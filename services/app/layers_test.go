@@ -20,7 +20,7 @@ const module = "chancery.example/chancery.git"
 const root = "../.."
 
 // services are the folders that hold a service each.
-var services = []string{"gateway", "storaged", "controllerd", "coordinatord", "tiering", "mirroring"}
+var services = []string{"gateway", "storaged", "controllerd", "coordinatord", "tiering", "services/mirroring"}
 
 // top are the folders above the services: what puts them together, and what tests them whole.
 var top = []string{"services/app", "services/cli", "services/cmd", "services/testkit", "services/e2e", "docs", "deploy/monitoring"}
@@ -76,7 +76,7 @@ var layers = []layer{
 	{[]string{"controllerd"}, shared, "no service imports another, or a client of Kafka's protocol"},
 	{[]string{"coordinatord"}, shared, "no service imports another, or a client of Kafka's protocol"},
 	{[]string{"tiering"}, shared, "no service imports another, or a client of Kafka's protocol"},
-	{[]string{"mirroring"}, shared, "no service imports another, or the commands' clients"},
+	{[]string{"services/mirroring"}, shared, "no service imports another, or the commands' clients"},
 	{[]string{"services/lib"}, []string{"services/kafka", "proto"}, "libraries do not know who uses them"},
 }
 
@@ -106,7 +106,7 @@ var pure = []string{
 	"coordinatord/internal/sharestore",
 	"tiering/internal/remotestate",
 	"storaged/internal/reconcile",
-	"mirroring/internal/plan",
+	"services/mirroring/internal/plan",
 }
 
 // impure are the imports that a pure package does without.

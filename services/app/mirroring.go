@@ -1,8 +1,8 @@
 package app
 
 import (
-	"chancery.example/chancery.git/mirroring"
 	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/mirroring"
 )
 
 func buildMirroring(p *parts) (lifecycle.Service, error) {

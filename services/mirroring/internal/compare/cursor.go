@@ -1,0 +1,83 @@
+// Package compare finds where a local log and its source part, and checks that they have the same batches.
+//
+// It owns what counts as equal. It must never change either log, or call equal what it has not read on both sides.
+package compare
+
+import (
+	"context"
+	"fmt"
+
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/mirroring/internal/source"
+)
+
+// Local is a partition of this cluster; local.Partition implements it.
+type Local interface {
+	Describe(ctx context.Context) (*storagev1.MirrorLog, error)
+	Read(ctx context.Context, offset int64, maxBytes int32) ([]byte, error)
+}
+
+// Source is a partition of a source; *source.Partition implements it.
+type Source interface {
+	Bounds(ctx context.Context) (start, end int64, err error)
+	EpochEnd(ctx context.Context, epoch int32) (found int32, end int64, err error)
+	Read(ctx context.Context, offset int64, maxBytes int32) (source.Chunk, error)
+}
+
+// Pair is a partition and its source.
+type Pair struct {
+	Local  Local
+	Source Source
+	Codecs *recordbatch.Codecs
+	// LocalCompacts and SourceCompacts say that compaction explains a record that this side lacks.
+	LocalCompacts, SourceCompacts bool
+	// SkippedBelow is mirror.Partition.StartOffset: below it, the local log may lack records.
+	SkippedBelow int64
+}
+
+// MaxDecompressedBytes bounds a batch that has to be converted or compared record by record.
+const MaxDecompressedBytes = 256 << 20
+
+// cursor reads a log's batches in order, in format 2.
+type cursor struct {
+	read    func(ctx context.Context, offset int64) ([]byte, error)
+	codecs  *recordbatch.Codecs
+	batches recordbatch.Iterator
+	current []byte
+	ended   bool
+}
+
+func (p *Pair) cursors(maxBytes int32) (here, there *cursor) {
+	here = &cursor{codecs: p.Codecs, read: func(ctx context.Context, offset int64) ([]byte, error) { return p.Local.Read(ctx, offset, maxBytes) }}
+	there = &cursor{codecs: p.Codecs, read: func(ctx context.Context, offset int64) ([]byte, error) {
+		chunk, err := p.Source.Read(ctx, offset, maxBytes)
+		return chunk.Batches, err
+	}}
+	return here, there
+}
+
+// from returns the first batch that ends after an offset, or nil. The offsets of successive calls must not fall.
+func (c *cursor) from(ctx context.Context, offset int64) (batch []byte, err error) {
+	for read := false; !c.ended && (c.current == nil || recordbatch.Header(c.current).NextOffset() <= offset); {
+		switch {
+		case c.batches.Next():
+			if c.current = c.batches.Bytes(); c.batches.Header().Magic() < recordbatch.Magic {
+				c.current, err = c.codecs.Upgrade(c.current, MaxDecompressedBytes)
+			}
+		case c.batches.Err() != nil:
+			err = c.batches.Err()
+		case read:
+			err = fmt.Errorf("a read at offset %d has no batch that reaches it", offset)
+		default:
+			var run []byte
+			run, err = c.read(ctx, offset)
+			c.batches, c.current, c.ended, read = recordbatch.Iterate(run), nil, err == nil && len(run) == 0, true
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return c.current, nil
+}

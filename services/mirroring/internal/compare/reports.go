@@ -1,0 +1,308 @@
+package compare
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
+
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/reportrpc"
+	"chancery.example/chancery.git/services/mirroring/internal/local"
+	"chancery.example/chancery.git/services/mirroring/internal/source"
+)
+
+const (
+	// reportTime leaves a second for the answer's way.
+	reportTime = reportrpc.Timeout - time.Second
+	// concurrentPartitions bounds the memory of one report, and concurrentReports that of all.
+	concurrentPartitions, concurrentReports = 8, 4
+)
+
+// reports answers report.MirrorComparisons and report.MirrorChecks for the partitions that this instance owns.
+type reports struct {
+	cluster *local.Cluster
+	codecs  *recordbatch.Codecs
+	turns   chan struct{}
+}
+
+// Provide adds the reports.
+func Provide(sources *reportrpc.Sources, cluster *local.Cluster, codecs *recordbatch.Codecs) {
+	r := &reports{cluster, codecs, make(chan struct{}, concurrentReports)}
+	reportrpc.Provide(sources, report.MirrorComparisons, func(ctx context.Context, q report.Query) report.Result[report.Comparison] {
+		return answer(ctx, r, q, (*topic).comparisons)
+	})
+	reportrpc.Provide(sources, report.MirrorChecks, func(ctx context.Context, q report.Query) report.Result[report.Check] {
+		return answer(ctx, r, q, (*topic).checks)
+	})
+}
+
+// NewPair returns the pair for a partition of a local topic.
+func NewPair(cluster *local.Cluster, codecs *recordbatch.Codecs, image metadata.Reader, t *metadata.Topic, at *source.Partition) *Pair {
+	p := &Pair{Local: local.Partition{Cluster: cluster, TopicID: t.ID, Number: at.Number}, Source: at, Codecs: codecs}
+	p.LocalCompacts = slices.Contains(cluster.TopicConfigs(image, t.Name).TopicValue("cleanup.policy").List, "compact")
+	p.SourceCompacts = p.LocalCompacts
+	if state := image.Mirrors().Topic(t.ID); state != nil {
+		p.SkippedBelow = state.Partitions[at.Number].StartOffset
+		if _, known := state.Followed["cleanup.policy"]; known {
+			p.SourceCompacts = SourceCompacts(state)
+		}
+	}
+	return p
+}
+
+// SourceCompacts reports whether a mirror's source topic is known to be compacted.
+func SourceCompacts(state *mirror.Topic) bool {
+	return slices.Contains(configdef.SplitList(state.Followed["cleanup.policy"]), "compact")
+}
+
+// topic is a local topic and its source, for the time of one report.
+type topic struct {
+	*reports
+	image *metadata.Image
+	query report.Query
+	began time.Time
+	here  *metadata.Topic
+	// state is empty for a topic that has none.
+	state mirror.Topic
+	link  *mirror.Link
+
+	// err says why the source's topic cannot be read. Otherwise the fields below are set.
+	err      error
+	metadata *kmsg.MetadataResponse
+	there    *kmsg.MetadataResponseTopic
+	brokers  map[int32]*source.Broker
+}
+
+func answer[T any](ctx context.Context, r *reports, q report.Query, rows func(*topic, context.Context) []T) (result report.Result[T]) {
+	ctx, cancel := context.WithTimeout(ctx, reportTime)
+	defer cancel()
+	t := &topic{reports: r, image: r.cluster.Metadata.Image(), query: q, began: time.Now(), brokers: map[int32]*source.Broker{}}
+	if len(q.Topics) == 1 && q.Tenant.Owns(q.Topics[0]) {
+		t.here = t.image.TopicByName(q.Topics[0])
+	}
+	if t.here == nil {
+		result.Missing = []string{fmt.Sprintf("mirroring instance %d wants one topic that exists", r.cluster.ID)}
+		return result
+	}
+	if state := t.image.Mirrors().Topic(t.here.ID); state != nil {
+		t.state = *state
+	}
+	select {
+	case r.turns <- struct{}{}:
+		t.err = t.connect(ctx)
+		defer func() { <-r.turns }()
+	case <-ctx.Done():
+		t.err = fmt.Errorf("mirroring instance %d is busy with other comparisons", r.cluster.ID)
+	}
+	result.Rows = rows(t, ctx)
+	for _, b := range t.brokers {
+		b.Close()
+	}
+	return result
+}
+
+func (t *topic) connect(ctx context.Context) error {
+	name := t.state.Link
+	if t.query.Link != "" {
+		name = t.query.Link
+	}
+	if t.link = t.image.Mirrors().Link(name); t.link == nil {
+		return errors.New("the topic has no link to compare it over")
+	}
+	if !t.link.Prefix.Owns(t.here.Name) {
+		return fmt.Errorf("the link %s leads into another tenant", name)
+	}
+	dir := t.cluster.Node.String("mirroring.credentials.dir")
+	client, err := source.Open(dir, t.link)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	if t.metadata, err = source.Metadata(ctx, client, t.link, source.MetadataRequest(t.link.Prefix.Cut(t.here.Name))); err != nil {
+		return fmt.Errorf("the source does not answer: %w", err)
+	}
+	if len(t.metadata.Topics) != 1 {
+		return errors.New("the source has left the topic out of its answer")
+	}
+	t.there = &t.metadata.Topics[0]
+	for _, b := range t.metadata.Brokers {
+		if t.brokers[b.NodeID] != nil {
+			continue
+		}
+		broker, err := source.OpenBroker(dir, t.link, source.Address(b))
+		if err != nil {
+			return err
+		}
+		t.brokers[b.NodeID] = broker
+	}
+	if errcode.Code(t.there.ErrorCode) == errcode.UnknownTopicOrPartition {
+		return errors.New("the source has no such topic, so this may be the last copy: fail over to keep it, or delete it")
+	}
+	return source.Refusal(t.there.ErrorCode)
+}
+
+// sourceID is empty if the source has no ids.
+func (t *topic) sourceID() string {
+	if t.there == nil || uuid.UUID(t.there.TopicID).IsZero() {
+		return ""
+	}
+	return uuid.UUID(t.there.TopicID).String()
+}
+
+func (t *topic) pair(number int32) (*Pair, error) {
+	if t.err != nil {
+		return nil, t.err
+	}
+	i := slices.IndexFunc(t.there.Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Partition == number })
+	if i < 0 {
+		return nil, errors.New("the source has no such partition: add partitions there until it has as many as this topic")
+	}
+	p := &t.there.Partitions[i]
+	if t.brokers[p.Leader] == nil {
+		return nil, errors.New("the source's partition has no leader")
+	}
+	return NewPair(t.cluster, t.codecs, t.image, t.here, &source.Partition{
+		Leader: t.brokers[p.Leader], Topic: t.link.Prefix.Cut(t.here.Name), TopicID: t.there.TopicID, Number: number, LeaderEpoch: source.LeaderEpoch(t.metadata, p),
+	}), nil
+}
+
+func (t *topic) owns(partition int32) bool {
+	return source.Live(t.image).PartitionOwner(t.here.ID, partition) == t.cluster.ID
+}
+
+// hasTime reports whether another partition may begin. One that begins late would only time out, and is left for the next report.
+func (t *topic) hasTime() bool { return time.Since(t.began) < reportTime/2 }
+
+func each[T any](rows []T, fill func(row *T)) {
+	var group errgroup.Group
+	group.SetLimit(concurrentPartitions)
+	for i := range rows {
+		group.Go(func() error { fill(&rows[i]); return nil })
+	}
+	_ = group.Wait() // The rows have the errors.
+}
+
+func (t *topic) checks(ctx context.Context) (rows []report.Check) {
+	for _, at := range t.query.Positions {
+		if t.owns(at.Partition) {
+			if end := t.state.Partitions[at.Partition].End; end != nil && at.EndOffset < 0 && !t.state.IsMirror() {
+				at.EndOffset = end.Offset
+			}
+			rows = append(rows, report.Check{Position: at})
+		}
+	}
+	each(rows, func(row *report.Check) {
+		if pair, err := t.pair(row.Partition); err != nil {
+			row.Error = err.Error()
+		} else if t.hasTime() {
+			*row = pair.Verify(ctx, row.Position)
+		}
+	})
+	return rows
+}
+
+func (t *topic) comparisons(ctx context.Context) (rows []report.Comparison) {
+	asked := map[int32]bool{}
+	for _, at := range t.query.Positions {
+		asked[at.Partition] = true
+	}
+	for number := range int32(len(t.here.Partitions)) {
+		if t.owns(number) && (len(asked) == 0 || asked[number]) {
+			rows = append(rows, report.Comparison{
+				Partition: number, SourceID: t.sourceID(), StartOffset: -1, EndOffset: -1, SourceStart: -1, SourceEnd: -1, CommonOffset: -1,
+			})
+		}
+	}
+	var past report.Mirror
+	if t.err == nil && !t.state.IsMirror() {
+		past, t.err = t.sourcePast(ctx)
+	}
+	each(rows, func(row *report.Comparison) {
+		if t.err == nil && !t.hasTime() {
+			row.Error = report.NotCompared
+		} else if err := t.compare(ctx, row, &past); err != nil {
+			row.Error = err.Error()
+		}
+	})
+	return rows
+}
+
+// sourcePast returns what a source that is Chancery remembers of its topic's time as a mirror.
+func (t *topic) sourcePast(ctx context.Context) (past report.Mirror, err error) {
+	for _, broker := range t.brokers {
+		var result report.Result[report.Mirror]
+		result, err = report.Mirrors.Get(ctx, broker, report.Query{Topics: []string{t.link.Prefix.Cut(t.here.Name)}})
+		if len(result.Rows) == 1 {
+			return result.Rows[0], nil
+		}
+		if err == nil || errors.Is(err, report.ErrUnsupported) || t.metadata.Version < firstMetadataOfChancery {
+			return past, nil
+		}
+	}
+	return past, err
+}
+
+// firstMetadataOfChancery is a version that every release has. Brokers without it may not know the request that carries reports.
+const firstMetadataOfChancery = 12
+
+// unrelated says why the topic cannot follow the source's, whatever their records are.
+func (t *topic) unrelated(past *report.Mirror) string {
+	switch id, own := t.sourceID(), t.here.ID.String(); {
+	case id == "":
+	case t.state.IsMirror():
+		if t.state.SourceID != "" && id != t.state.SourceID {
+			return fmt.Sprintf("the source's topic has the id %s, but this one was copied from %s", id, t.state.SourceID)
+		}
+	case id != own && id != t.state.SourceID && past.SourceID != own:
+		return fmt.Sprintf("the source's topic has the id %s, and was not copied from this one, %s", id, own)
+	case past.IsReadOnly() || past.State == mirror.Fenced:
+		return fmt.Sprintf("the source's topic is %s and takes no writes, so that no copy would; promote it or fail it over first", past.State)
+	}
+	return ""
+}
+
+func (t *topic) compare(ctx context.Context, row *report.Comparison, past *report.Mirror) error {
+	if row.Unrelated = t.unrelated(past); row.Unrelated != "" {
+		log, err := local.Partition{Cluster: t.cluster, TopicID: t.here.ID, Number: row.Partition}.Describe(ctx)
+		if err == nil {
+			row.StartOffset, row.EndOffset, row.CommonOffset = log.GetStartOffset(), log.GetEndOffset(), log.GetStartOffset()
+		}
+		// The bounds only say how much there is to copy. The source's topic may not even have this partition.
+		if pair, pairErr := t.pair(row.Partition); pairErr == nil {
+			if start, end, boundsErr := pair.Source.Bounds(ctx); boundsErr == nil {
+				row.SourceStart, row.SourceEnd = start, end
+			}
+		}
+		return err
+	}
+	pair, err := t.pair(row.Partition)
+	if err != nil {
+		return err
+	}
+	promotedAt := int64(-1)
+	if n := int(row.Partition); n < len(past.Copies) && past.Copies[n].End != nil {
+		promotedAt = past.Copies[n].End.Offset
+	} else if past.Link != "" {
+		promotedAt = 0 // The source has added the partition after its mirror had ended.
+	}
+	f, err := pair.Common(ctx, promotedAt)
+	if err != nil {
+		return err
+	}
+	row.StartOffset, row.EndOffset, row.SourceStart, row.SourceEnd = f.Start, f.End, f.SourceStart, f.SourceEnd
+	row.CommonOffset, row.Unrelated = f.Common, f.Mismatch
+	// The configs of a topic that was never a mirror count as the source's once it is reversed.
+	row.KeepsOlder = t.state.Link != "" && !t.state.FollowsStart(t.cluster.TopicConfigs(t.image, t.here.Name).Resource)
+	return nil
+}

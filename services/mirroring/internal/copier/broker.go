@@ -1,0 +1,330 @@
+package copier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/mirroring/internal/source"
+)
+
+const (
+	// A fetch waits for records for idleWait. While a partition is outside the session only because it is ahead of its appends,
+	// the wait is as short as that has lasted, so that it need not wait for the others' poll.
+	idleWait, shortestWait = 500 * time.Millisecond, 2 * time.Millisecond
+	// The limits of one fetch, and of one partition in it.
+	minFetchBytes, maxFetchBytes         = 16 << 10, 8 << 20
+	minPartitionBytes, maxPartitionBytes = 1 << 20, 4 << 20
+	// endsInterval is how often the ends of partitions are asked for that are not being fetched.
+	endsInterval = 2 * time.Second
+)
+
+// broker is a leader at the source. It has one fetch in flight.
+type broker struct {
+	id      int32
+	address string
+	// fetches is for the session, and questions for everything that must not wait behind its poll.
+	fetches, questions connection
+	// examinations limits those that run at once.
+	examinations int
+	unexamined   []claim
+	partitions   map[*partition]struct{}
+	session      session
+	closed       bool
+
+	fetching bool
+	sentAt   time.Time
+	// count is the number of fetches that were answered. The one numbered lastRoomy had room for more.
+	count, lastRoomy int64
+	// answeredAt is when the source last told the ends of all partitions in the session.
+	answeredAt time.Time
+	// heldAt is when a partition last left the session for a short time.
+	heldAt time.Time
+
+	askingEnds bool
+	endsAt     time.Time
+}
+
+func (l *link) broker(id int32, address string) (*broker, error) {
+	if b := l.brokers[id]; b != nil {
+		return b, nil
+	}
+	fetches, err := l.open(l.settings, address)
+	if err != nil {
+		return nil, err
+	}
+	questions, err := l.open(l.settings, address)
+	if err != nil {
+		l.jobs.Go(fetches.Close)
+		return nil, err
+	}
+	l.brokers[id] = &broker{id: id, address: address, fetches: fetches, questions: questions, partitions: map[*partition]struct{}{}, session: newSession()}
+	return l.brokers[id], nil
+}
+
+func (l *link) closeBroker(b *broker) {
+	for p := range b.partitions {
+		l.setBroker(p, nil)
+		if p.retryAt.IsZero() {
+			p.retryAt = l.now // It then asks for a leader.
+		}
+	}
+	for _, c := range b.unexamined {
+		if c.isCurrent() {
+			c.busy = false
+		}
+	}
+	b.closed, b.unexamined = true, nil
+	delete(l.brokers, b.id)
+	l.jobs.Go(b.fetches.Close)
+	l.jobs.Go(b.questions.Close)
+}
+
+func (l *link) setBroker(p *partition, b *broker) {
+	if old := p.broker; old != nil && old != b {
+		p.confirm()
+		delete(old.partitions, p)
+		old.touch(p)
+	}
+	if p.broker, p.inSession = b, p.inSession && p.broker == b; b != nil {
+		b.partitions[p] = struct{}{}
+		b.touch(p)
+	}
+}
+
+// touch notes that a partition's place in the session may have changed. The broker may be nil.
+func (b *broker) touch(p *partition) {
+	if b != nil {
+		b.session.touched[p] = struct{}{}
+	}
+}
+
+// fetchBytes is the size of one fetch. A quarter of the link's memory is for fetches in flight.
+func (l *link) fetchBytes(b *broker) int32 {
+	n := l.memoryBytes / 4 / int64(max(len(l.brokers), len(l.leaders), 1))
+	if l.bytesPerSec > 0 {
+		// Brokers take turns, so that the sizes of their fetches divide the rate.
+		all := 1
+		for _, other := range l.brokers {
+			all += len(other.partitions)
+		}
+		n = min(n, l.bytesPerSec/2/int64(all)*int64(len(b.partitions)))
+	}
+	return int32(min(max(n, minFetchBytes), maxFetchBytes))
+}
+
+// mayFetch reports whether the rate and the memory allow another fetch. Otherwise the link is woken when they do.
+func (l *link) mayFetch() bool {
+	if delay := l.rate.Delay(l.now); delay > 0 {
+		l.rateTimer.Reset(delay)
+		return false
+	}
+	for _, leader := range l.leaders {
+		if leader.pinnedBytes < l.leaderBytes() {
+			return true
+		}
+	}
+	return false
+}
+
+func (l *link) fetch(b *broker) {
+	if b.fetching || len(b.session.touched)+len(b.session.reads) == 0 || !l.mayFetch() {
+		return
+	}
+	wanted := func(p *partition) bool {
+		if p.broker != b {
+			return false
+		}
+		l.suspectRecreation(p)
+		if p.inSession && !p.isFetched() {
+			p.confirm()
+			p.inSession, b.heldAt = false, l.now
+		}
+		return p.isFetched()
+	}
+	maxBytes := l.fetchBytes(b)
+	partitionBytes := min(max(maxBytes/int32(max(len(b.partitions), 1)), minPartitionBytes), maxPartitionBytes, maxBytes)
+	req := b.session.request(l.routing.byName, partitionBytes, wanted, func(p *partition) { p.movedAt, p.movedAfter = l.now, b.count })
+	if req == nil {
+		return
+	}
+	wait := idleWait
+	if len(b.session.reads) < len(b.partitions) {
+		wait = min(max(l.now.Sub(b.heldAt), shortestWait), idleWait)
+	}
+	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(wait.Milliseconds()), 1, maxBytes
+	if req.SessionEpoch == 0 && b.count == 0 {
+		req.MaxWaitMillis = 0 // The ends are wanted at once.
+	}
+	b.fetching, b.sentAt = true, l.now
+	byName := l.routing.byName
+	// There is no deadline, because a throttle may take any time. The client gives up a connection that is silent.
+	l.jobs.Go(func() {
+		resp, err := source.Fetch(l.ctx, b.fetches, req, byName)
+		l.post(func() {
+			if b.fetching = false; !b.closed {
+				l.fetched(b, req, resp, err)
+			}
+		})
+	})
+}
+
+func (l *link) fetched(b *broker, req *kmsg.FetchRequest, resp *kmsg.FetchResponse, err error) {
+	if err == nil {
+		err = source.Refusal(resp.ErrorCode)
+	}
+	switch code := errcode.Of(err); {
+	case err == nil && !l.routing.byName && resp.Version < source.FirstFetchWithIDs:
+		l.fetchByName()
+		return
+	case req.SessionEpoch > 0 && (code == errcode.FetchSessionIdNotFound || code == errcode.InvalidFetchSessionEpoch):
+		b.session.id = 0
+		b.session.restart()
+		return
+	case err != nil:
+		for p := range b.partitions {
+			l.fail(p, fmt.Errorf("broker %d of the source: %w", b.id, err))
+		}
+		l.closeBroker(b)
+		return
+	case resp.ThrottleMillis > 0 && len(resp.Topics) == 0 && req.SessionEpoch == 0:
+		return // No session was opened, and nothing was told.
+	}
+	b.session.answered(resp.SessionID)
+	b.count++
+	from := &response{}
+	for i := range resp.Topics {
+		for j := range resp.Topics[i].Partitions {
+			from.bytes += int64(len(resp.Topics[i].Partitions[j].RecordBatches))
+		}
+	}
+	l.rate.Take(l.now, from.bytes)
+	for i := range resp.Topics {
+		t := &resp.Topics[i]
+		for j := range t.Partitions {
+			if r, ok := b.session.reads[sourceKey{t.TopicID, t.Topic, t.Partitions[j].Partition}]; ok && r.broker == b {
+				l.takeAnswer(r, &t.Partitions[j], from)
+			}
+		}
+	}
+	if resp.ThrottleMillis > 0 && len(resp.Topics) == 0 {
+		return
+	}
+	if b.answeredAt = l.now; from.bytes < int64(req.MaxBytes)/2 {
+		b.lastRoomy = b.count
+	}
+	// A partition that was listed and is not in the answer is as the broker last described it.
+	for _, t := range req.Topics {
+		for _, entry := range t.Partitions {
+			key := sourceKey{id: t.TopicID, number: entry.Partition}
+			if l.routing.byName {
+				key = sourceKey{name: t.Topic, number: entry.Partition}
+			}
+			if r := b.session.reads[key]; r.broker == b && r.isCurrent() && r.isFetched() && r.sourceEnd >= 0 && r.offset == r.next {
+				r.inSession = true
+				l.take(r.partition, source.Chunk{Start: r.sourceStart, End: r.sourceEnd}, from)
+				l.advance(r.partition)
+			}
+		}
+	}
+}
+
+// takeAnswer applies what a fetch says about one partition.
+func (l *link) takeAnswer(r read, answer *kmsg.FetchResponseTopicPartition, from *response) {
+	p := r.partition
+	code := errcode.Code(answer.ErrorCode)
+	diverges := code == errcode.None && answer.DivergingEpoch.EndOffset >= 0
+	if code == errcode.None && !diverges {
+		p.confirm()
+		p.observe(l.now, answer.HighWatermark)
+	}
+	if !r.isCurrent() || r.offset != p.next || !p.isFetched() {
+		return
+	}
+	switch {
+	case diverges || code == errcode.OffsetOutOfRange:
+		p.doubt = contradicted
+	case code != errcode.None:
+		l.fail(p, source.Refusal(answer.ErrorCode))
+		l.setBroker(p, nil)
+	default:
+		p.inSession = true
+		l.take(p, source.Chunk{Batches: answer.RecordBatches, Start: answer.LogStartOffset, End: answer.HighWatermark}, from)
+	}
+	l.advance(p)
+}
+
+// isStalled reports whether a partition that is behind has had its turn and got nothing. Its log may end with a gap, or its next
+// batch be too large to come beside others.
+func (l *link) isStalled(p *partition) bool {
+	b := p.broker
+	return p.inSession && p.isFetched() && l.now.Sub(p.movedAt) >= time.Second && l.rate.Delay(l.now) == 0 &&
+		(b.lastRoomy > p.movedAfter+1 || b.count-p.movedAfter > 4*int64(len(b.partitions)))
+}
+
+// watchEnds keeps the lag known of the partitions that are paused, stopped or held back. A failover reports it as the loss.
+func (l *link) watchEnds(b *broker) {
+	if l.now.Sub(b.endsAt) < endsInterval {
+		return
+	}
+	if b.endsAt = l.now; b.fetching && l.now.Sub(b.sentAt) >= endsInterval {
+		l.reroute(b) // A broker that hangs tells nobody of its successors.
+	}
+	if b.askingEnds {
+		return
+	}
+	req, asked, index := kmsg.NewPtrListOffsetsRequest(), map[sourceKey]*partition{}, map[*topic]int{}
+	for p := range b.partitions {
+		if l.now.Sub(p.contact()) < endsInterval {
+			continue
+		}
+		if _, ok := index[p.topic]; !ok {
+			index[p.topic] = len(req.Topics)
+			req.Topics = append(req.Topics, kmsg.ListOffsetsRequestTopic{Topic: p.topic.sourceName})
+		}
+		t := &req.Topics[index[p.topic]]
+		t.Partitions = append(t.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p.number, CurrentLeaderEpoch: p.fenceEpoch, Timestamp: -1, MaxNumOffsets: 1})
+		asked[sourceKey{name: t.Topic, number: p.number}] = p
+	}
+	if b.askingEnds = len(asked) > 0; !b.askingEnds {
+		return
+	}
+	l.start(func(ctx context.Context) func() {
+		resp, err := req.RequestWith(ctx, b.questions)
+		return func() {
+			if b.askingEnds = false; err != nil {
+				l.questionFailed(b, err)
+				return
+			}
+			for _, t := range resp.Topics {
+				for _, answer := range t.Partitions {
+					switch p := asked[sourceKey{name: t.Topic, number: answer.Partition}]; {
+					case p == nil || p.broker != b:
+					case answer.ErrorCode != 0:
+						l.routing.want(p.topic)
+					default:
+						p.observe(l.now, answer.Offset)
+					}
+				}
+			}
+		}
+	})
+}
+
+func (l *link) reroute(b *broker) {
+	for p := range b.partitions {
+		l.routing.want(p.topic)
+	}
+}
+
+// questionFailed has the leaders looked up again, and replaces connections that cannot recover.
+func (l *link) questionFailed(b *broker, err error) {
+	l.reroute(b)
+	if errors.Is(err, source.ErrReopen) && !b.closed {
+		l.closeBroker(b)
+	}
+}

@@ -1,0 +1,168 @@
+package copier
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/mirroring/internal/compare"
+	"chancery.example/chancery.git/services/mirroring/internal/source"
+)
+
+// doubt is why a partition is looked at by itself before it goes on.
+type doubt int8
+
+const (
+	none doubt = iota
+	// unproven is a position that the next fetch would not check.
+	unproven
+	// contradicted is a position that the source has refused.
+	contradicted
+	// unanswered is a position below the source's end for which nothing comes.
+	unanswered
+)
+
+const (
+	// maxExaminations is how many partitions of one broker are examined at once.
+	maxExaminations = 8
+	// unwatchedTime is how long a topic without an id may go unfetched before it could be another one with as many records.
+	unwatchedTime = 10 * time.Second
+	// shortPatience is how long a source's high watermark may stay below the local end, where no epoch tells whether it only lags.
+	shortPatience = 10 * time.Second
+)
+
+// interrupted is called where a partition's source may have changed unseen. A fetch by topic id and with the last epoch finds that
+// by itself.
+func (l *link) interrupted(p *partition) {
+	if p.described && !p.isEmpty() && p.doubt != contradicted && (l.routing.byName || p.topic.state.SourceID == "" || p.fetchEpoch < 0) {
+		p.doubt = unproven
+	}
+}
+
+// suspectRecreation is called before a partition is fetched.
+func (l *link) suspectRecreation(p *partition) {
+	seen := p.provenAt
+	if p.inSession {
+		seen = later(seen, p.broker.answeredAt)
+	}
+	if l.routing.byName && p.isFetched() && !p.isEmpty() && l.now.Sub(seen) > unwatchedTime {
+		p.doubt, p.retryAt = unproven, l.now
+	}
+}
+
+func (l *link) examine(p *partition) {
+	p.busy = true
+	p.broker.unexamined = append(p.broker.unexamined, claim{p, p.generation})
+	l.startExaminations(p.broker)
+}
+
+func (l *link) startExaminations(b *broker) {
+	for ; len(b.unexamined) > 0 && b.examinations < maxExaminations; b.unexamined = b.unexamined[1:] {
+		c := b.unexamined[0]
+		if !c.isCurrent() {
+			continue
+		}
+		b.examinations++
+		at := &source.Partition{Leader: b.questions, Topic: c.topic.sourceName, TopicID: c.topic.sourceID, Number: c.number, LeaderEpoch: c.fenceEpoch}
+		if l.routing.byName {
+			at.TopicID = [16]byte{}
+		}
+		pair, doubt, offset, routeEpoch := compare.NewPair(l.cluster, l.codecs, l.image, c.topic.here, at), c.doubt, c.next, c.routeEpoch
+		maxBytes := max(l.fetchBytes(b)/maxExaminations, 1)
+		l.start(func(ctx context.Context) func() {
+			var (
+				finding compare.Finding
+				chunk   source.Chunk
+				err     error
+			)
+			if doubt == unanswered {
+				chunk, err = at.Read(ctx, offset, maxBytes)
+			} else {
+				finding, err = pair.Common(ctx, -1)
+			}
+			return func() {
+				b.examinations--
+				defer l.startExaminations(b)
+				if !c.isCurrent() {
+					return
+				}
+				switch c.busy = false; {
+				case c.broker != b || c.routeEpoch != routeEpoch || c.doubt != doubt:
+				case err != nil:
+					if doubt == unanswered {
+						c.doubt = none
+					}
+					l.fail(c.partition, err)
+					l.setBroker(c.partition, nil)
+					l.questionFailed(b, err)
+				case doubt == unanswered:
+					l.readAlone(c.partition, chunk)
+				default:
+					l.judge(c.partition, finding)
+				}
+				l.advance(c.partition)
+			}
+		})
+	}
+}
+
+// readAlone takes the answer to a fetch of only this partition.
+func (l *link) readAlone(p *partition, chunk source.Chunk) {
+	p.doubt = none
+	p.observe(l.now, chunk.End)
+	if len(chunk.Batches) == 0 && chunk.End > p.next {
+		if l.mayHaveMissedTombstones(p, p.next) {
+			return
+		}
+		p.next, p.fetchEpoch = chunk.End, -1
+	}
+	l.rate.Take(l.now, int64(len(chunk.Batches)))
+	l.take(p, chunk, &response{bytes: int64(len(chunk.Batches))})
+}
+
+// judge lets a partition go on or stops it, by what its log has in common with the source.
+func (l *link) judge(p *partition, f compare.Finding) {
+	if f.End != p.end {
+		l.reset(p) // Another instance has appended.
+		return
+	}
+	p.observe(l.now, f.SourceEnd)
+	p.provenAt = l.now
+	p.learnTombstones(l.now, f.LastTimestampMs)
+	if f.Common == f.End || f.ByEpochs {
+		p.shortSince = time.Time{}
+	} else if p.shortSince.IsZero() {
+		p.shortSince = l.now
+	}
+	hasID := p.topic.state.SourceID != ""
+	switch {
+	case f.Mismatch != "" && !hasID:
+		p.halt(l.now, mirror.Recreated, "The source's topic was recreated or has lost records: %s. The local log ends at offset %d.", f.Mismatch, f.End)
+	case f.Mismatch != "":
+		p.halt(l.now, mirror.Diverged, "The source has other records than were copied: %s. The local log ends at offset %d.", f.Mismatch, f.End)
+	case f.Common < f.End && !f.ByEpochs && l.now.Sub(p.shortSince) < shortPatience:
+		l.fail(p, fmt.Errorf("the source ends at offset %d, below the local end %d", f.SourceEnd, f.End))
+	case f.Common < f.End && f.Common <= f.Start && !hasID:
+		p.halt(l.now, mirror.Recreated, "The source's topic was recreated or has lost records: it ends at offset %d, and has none of the offsets %d to %d that are here.",
+			f.SourceEnd, f.Start, f.End-1)
+	case f.Common < f.End:
+		p.halt(l.now, mirror.Diverged, "The source no longer has the records that were copied from offset %d on. The local log ends at offset %d, the source's at %d.",
+			f.Common, f.End, f.SourceEnd)
+		if p.topic.cutsUnasked && f.ByEpochs {
+			p.cutAt = f.Common
+		}
+	case f.SourceStart > p.next && p.isEmpty() && p.end <= p.state.StartOffset:
+		// Nothing was copied yet, so the mirror only begins later.
+		p.next, p.floor, p.doubt = f.SourceStart, f.SourceStart, none
+	case f.SourceStart > p.next:
+		p.halt(l.now, mirror.Overtaken, "The source has removed the offsets %d to %d before they were copied.", p.next, f.SourceStart-1)
+	default:
+		if p.doubt == contradicted {
+			l.fail(p, fmt.Errorf("the source refuses offset %d, and has the offsets from %d up to %d", p.next, f.SourceStart, f.SourceEnd))
+		}
+		if p.doubt = none; !f.ByEpochs {
+			p.fetchEpoch = -1
+		}
+	}
+}

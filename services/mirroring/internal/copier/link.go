@@ -1,0 +1,221 @@
+package copier
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/mirroring/internal/source"
+)
+
+const (
+	// tickInterval is how often a link looks for partitions whose pause is over.
+	tickInterval = 100 * time.Millisecond
+	// callTimeout bounds a question to a leader, a source or the controller.
+	callTimeout = 10 * time.Second
+)
+
+// link is the state of one link's copying. Apart from the first fields, only its goroutine uses it.
+type link struct {
+	*Copier
+	ctx    context.Context
+	cancel context.CancelFunc
+	newest atomic.Pointer[metadata.Image]
+	woken  chan struct{}
+	// posted has the results of work in other goroutines.
+	postedMu sync.Mutex
+	posted   []func()
+	jobs     sync.WaitGroup
+
+	logger   *slog.Logger
+	now      time.Time
+	image    *metadata.Image
+	settings *mirror.Link
+	topics   map[uuid.UUID]*topic
+	// memoryBytes and bytesPerSec are this instance's parts for the link. A rate of 0 is no limit.
+	memoryBytes, bytesPerSec int64
+	rate                     ratelimit.Bucket
+	// rateTimer wakes the link when the rate allows a fetch again.
+	rateTimer *time.Timer
+
+	routing routing
+	brokers map[int32]*broker
+	leaders map[int32]*leader
+	changes changes
+}
+
+func newLink(ctx context.Context, c *Copier, settings *mirror.Link) *link {
+	l := &link{
+		Copier: c, woken: make(chan struct{}, 1), logger: c.cluster.Logger.With("link", settings.Name), settings: settings,
+		topics: map[uuid.UUID]*topic{}, brokers: map[int32]*broker{}, leaders: map[int32]*leader{},
+	}
+	l.ctx, l.cancel = context.WithCancel(ctx)
+	l.rateTimer = time.AfterFunc(time.Hour, l.wake)
+	return l
+}
+
+func (l *link) wake() {
+	select {
+	case l.woken <- struct{}{}:
+	default:
+	}
+}
+
+// post has the link's goroutine call f. It never blocks.
+func (l *link) post(f func()) {
+	l.postedMu.Lock()
+	l.posted = append(l.posted, f)
+	l.postedMu.Unlock()
+	l.wake()
+}
+
+// start runs work in another goroutine within callTimeout, and posts what it returns.
+func (l *link) start(work func(ctx context.Context) (then func())) {
+	l.jobs.Go(func() {
+		ctx, cancel := context.WithTimeout(l.ctx, callTimeout)
+		defer cancel()
+		l.post(work(ctx))
+	})
+}
+
+func (l *link) run() {
+	ticker := time.NewTicker(tickInterval)
+	defer ticker.Stop()
+	for {
+		ticked := false
+		select {
+		case <-l.ctx.Done():
+			l.rateTimer.Stop()
+			l.disconnect()
+			l.jobs.Wait()
+			return
+		case <-ticker.C:
+			ticked = true
+		case <-l.woken:
+		}
+		l.step(ticked)
+	}
+}
+
+func (l *link) step(ticked bool) {
+	l.now = time.Now()
+	if image := l.newest.Load(); image != l.image {
+		l.follow(image)
+	}
+	if l.image == nil {
+		return
+	}
+	l.postedMu.Lock()
+	posted := l.posted
+	l.posted = nil
+	l.postedMu.Unlock()
+	for _, f := range posted {
+		f()
+	}
+	if ticked {
+		l.tick()
+	}
+	l.route()
+	for _, leader := range l.leaders {
+		l.describe(leader)
+		l.admit(leader)
+	}
+	for _, b := range l.brokers {
+		l.fetch(b)
+	}
+	l.sendChanges()
+}
+
+func (l *link) tick() {
+	for _, t := range l.topics {
+		l.checkRoom(t)
+		for _, p := range t.partitions {
+			if p == nil {
+				continue
+			}
+			if !p.retryAt.IsZero() && !l.now.Before(p.retryAt) {
+				p.retryAt = time.Time{}
+				l.advance(p)
+			}
+			if p.next < p.sourceEnd && l.isStalled(p) {
+				p.doubt = unanswered
+				l.advance(p)
+			}
+		}
+	}
+	for _, b := range l.brokers {
+		l.watchEnds(b)
+	}
+	l.limitRate()
+}
+
+// follow takes the partitions that an image gives to this instance, and gives up the others.
+func (l *link) follow(image *metadata.Image) {
+	settings := image.Mirrors().Link(l.settings.Name)
+	if !sameSource(settings, l.settings) {
+		l.disconnect()
+	}
+	l.image, l.settings = image, settings
+	for id, t := range l.topics {
+		if state := image.Mirrors().Topic(id); !state.IsMirror() || state.Link != settings.Name || image.Topic(id) == nil {
+			for _, p := range t.partitions {
+				l.release(p)
+			}
+			delete(l.topics, id)
+		}
+	}
+	instances, copied, owned := source.Live(image), int64(0), int64(0)
+	for id, state := range image.Mirrors().Topics() {
+		if !state.IsMirror() || state.Link != settings.Name || image.Topic(id) == nil {
+			continue
+		}
+		t := l.followTopic(image.Topic(id), state)
+		for number := range int32(len(t.partitions)) {
+			mine := instances.PartitionOwner(id, number) == l.cluster.ID
+			if state.Copies(number) {
+				copied++
+			}
+			if state.Copies(number) && mine {
+				owned++
+			}
+			l.followPartition(t, number, mine)
+		}
+	}
+	l.memoryBytes = l.cluster.Node.Long("mirroring.memory.bytes") / int64(len(image.Mirrors().Links()))
+	if l.bytesPerSec = 0; settings.BytesPerSec > 0 && owned > 0 {
+		l.bytesPerSec = max(1, int64(float64(settings.BytesPerSec)*float64(owned)/float64(copied)))
+	}
+	l.limitRate()
+}
+
+// limitRate applies the link's rate, and that of a tenant who is close to its storage limit.
+func (l *link) limitRate() {
+	rate := float64(ratelimit.Unlimited)
+	if l.bytesPerSec > 0 {
+		rate = float64(l.bytesPerSec)
+	}
+	if slowed := l.cluster.Usage.Of(l.settings.Prefix).NearlyFullRate(); slowed > 0 {
+		rate = min(rate, float64(slowed)/float64(max(1, len(source.Live(l.image)))))
+	}
+	l.rate.Burst = tickInterval
+	l.rate.SetRate(l.now, rate)
+}
+
+// disconnect closes all connections to the source.
+func (l *link) disconnect() {
+	for _, b := range l.brokers {
+		l.closeBroker(b)
+	}
+	l.closeRouting()
+}
+
+// backoff is the pause after a number of failures in a row.
+func backoff(failures int) time.Duration {
+	return min(50*time.Millisecond<<min(failures, 10), 5*time.Second)
+}

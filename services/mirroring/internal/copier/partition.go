@@ -1,0 +1,252 @@
+package copier
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/mirroring/internal/compare"
+)
+
+// topic is a mirror topic of a link.
+type topic struct {
+	here  *metadata.Topic
+	state *mirror.Topic
+	// sourceName and sourceID are what it is fetched by. The id is zero until the source has told one.
+	sourceName string
+	sourceID   uuid.UUID
+	// followsStart says that the log's start moves with the source's.
+	followsStart bool
+	// tombstoneLife is the source's delete.retention.ms; negative unless it compacts.
+	tombstoneLife time.Duration
+	// cutsUnasked says that a divergence is cut off without an operator.
+	cutsUnasked, tiered bool
+	// noRoom is the error of a tenant at its storage limit.
+	noRoom        error
+	roomCheckedAt time.Time
+	// partitions has nil for those of other instances.
+	partitions []*partition
+
+	bytes, restamped, converted, errors int64
+	loggedAt                            time.Time
+}
+
+// partition is one that this instance owns, whether or not it is being copied.
+type partition struct {
+	topic  *topic
+	number int32
+	// state and registration are from the newest image.
+	state        mirror.Partition
+	registration *metadata.Partition
+	copies       bool
+
+	// generation grows when the position is given up. Results of earlier generations are ignored.
+	generation int
+	// described says that the position is known. busy says that a description, an examination or a change is under way.
+	described, busy bool
+	position
+	leader      *leader
+	queue       []piece
+	queuedBytes int
+	appending   bool
+	// waitsForRoom is set while the partition is in its leader's line.
+	waitsForRoom bool
+	// lastFetchBytes is how much the last fetch brought.
+	lastFetchBytes int
+
+	// broker is the source's leader, or nil; routeEpoch is its epoch in the metadata, and fenceEpoch that for requests.
+	broker                 *broker
+	routeEpoch, fenceEpoch int32
+	// sourceEpoch is the highest leader epoch that was seen at the source.
+	sourceEpoch int32
+	sourceStart int64
+	doubt       doubt
+	// provenAt is when the source last accepted the position.
+	provenAt time.Time
+	// shortSince is when the source's log was first found shorter than this one, without proof by epochs.
+	shortSince time.Time
+	// stop is sent once the queue is empty; cutAt is then where the log is cut, or negative.
+	stop  *mirror.Stop
+	cutAt int64
+	// checksums has the batches checked here, to find the one that a leader has refused.
+	checksums bool
+	// movedAt and movedAfter are the time and the broker's count of fetches when the position last moved or joined the session.
+	movedAt    time.Time
+	movedAfter int64
+
+	err      error
+	failures int
+	retryAt  time.Time
+	progress
+}
+
+// position is where a partition's copying stands.
+type position struct {
+	// start and end are those of the replicated local log, and tail is its end once the queue is appended.
+	start, end, tail int64
+	// next is the offset to fetch. It is above tail while a gap has not been skipped yet.
+	next int64
+	// floor is where a log that was empty has to start.
+	floor int64
+	// lastEpoch is that of the last batch here. fetchEpoch is the source's own for that batch, or -1 if it cannot be relied on.
+	lastEpoch, fetchEpoch int32
+}
+
+func (p *position) isEmpty() bool { return p.start >= p.tail }
+
+func (l *link) followTopic(here *metadata.Topic, state *mirror.Topic) *topic {
+	t := l.topics[here.ID]
+	if t == nil {
+		t = &topic{sourceName: l.settings.Prefix.Cut(here.Name)}
+		l.topics[here.ID] = t
+	}
+	t.here, t.state = here, state
+	t.partitions = append(t.partitions, make([]*partition, len(here.Partitions)-len(t.partitions))...)
+	configs := l.cluster.TopicConfigs(l.image, here.Name)
+	t.followsStart = state.FollowsStart(configs.Resource)
+	t.cutsUnasked, t.tiered = configs.TopicValue("unclean.leader.election.enable").Bool, configs.TopicValue("remote.storage.enable").Bool
+	if t.tombstoneLife = -1; compare.SourceCompacts(state) {
+		ms, err := strconv.ParseInt(state.Followed["delete.retention.ms"], 10, 64)
+		if err != nil {
+			ms = configs.TopicValue("delete.retention.ms").Int
+		}
+		const century = 100 * 365 * 24 * time.Hour
+		t.tombstoneLife = time.Duration(min(ms, century.Milliseconds())) * time.Millisecond
+	}
+	return t
+}
+
+func (l *link) followPartition(t *topic, number int32, mine bool) {
+	p := t.partitions[number]
+	if !mine {
+		l.release(p)
+		t.partitions[number] = nil
+		return
+	}
+	if p == nil {
+		p = &partition{topic: t, number: number, sourceEpoch: -1, position: position{end: -1}, progress: progress{sourceEnd: -1}}
+		t.partitions[number] = p
+	}
+	state, registration, copies := t.state.Partitions[number], t.here.Partitions[number], t.state.Copies(number)
+	old := p.registration
+	moved := old == nil || old.Leader != registration.Leader || old.LeaderEpoch != registration.LeaderEpoch
+	changed := copies != p.copies || state.StartOffset != p.state.StartOffset || (state.CutOffset == nil) != (p.state.CutOffset == nil)
+	switch {
+	case p.state.Stop != nil && p.state.Stop.Reason == mirror.Compacted && state.Stop == nil:
+		p.safeSince = l.now // The operator has accepted what may be missing.
+	case p.safeSince.IsZero() && state.Stop != nil:
+		p.safeSince = time.UnixMilli(state.Stop.SinceMs)
+	case p.safeSince.IsZero() && t.state.State == mirror.Paused:
+		p.safeSince = time.UnixMilli(t.state.SinceMs)
+	}
+	p.state, p.registration, p.copies = state, registration, copies
+	if moved || changed {
+		l.reset(p)
+		p.err, p.failures, p.retryAt = nil, 0, time.Time{}
+		l.setLeader(p, registration.Leader)
+		l.advance(p)
+	}
+}
+
+// release forgets a partition, which may be nil.
+func (l *link) release(p *partition) {
+	if p != nil {
+		p.copies = false
+		l.reset(p)
+		l.setBroker(p, nil)
+		l.setLeader(p, metadata.NoLeader)
+	}
+}
+
+// reset gives up the position and what was fetched. The local log's end is asked for again.
+func (l *link) reset(p *partition) {
+	p.generation++
+	p.described, p.busy, p.appending, p.waitsForRoom, p.stop, p.doubt = false, false, false, false, nil, none
+	for _, piece := range p.queue {
+		piece.unpin()
+	}
+	p.queue, p.queuedBytes = nil, 0
+	p.broker.touch(p)
+}
+
+// fail pauses a partition.
+func (l *link) fail(p *partition, err error) {
+	p.topic.errors++
+	p.err, p.retryAt = err, l.now.Add(backoff(p.failures))
+	// The first failures are those of any leader change.
+	if p.failures++; p.failures == 7 && p.topic.logsFailure(l.now) {
+		l.logger.Warn("a partition cannot be copied, and is tried again", "topic", p.topic.here.Name, "partition", p.number, "error", err)
+	}
+	p.broker.touch(p)
+}
+
+// logsFailure keeps a topic with many partitions from filling the log.
+func (t *topic) logsFailure(now time.Time) bool {
+	if now.Sub(t.loggedAt) < time.Minute {
+		return false
+	}
+	t.loggedAt = now
+	return true
+}
+
+// advance starts whatever a partition needs next. It is called after each change of its state.
+func (l *link) advance(p *partition) {
+	p.broker.touch(p)
+	if p.described && p.copies && !p.appending {
+		l.append(p)
+	}
+	if !p.retryAt.IsZero() {
+		return
+	}
+	if p.broker == nil && p.leader != nil {
+		l.routing.want(p.topic)
+	}
+	switch settled := !p.appending && len(p.queue) == 0; {
+	case p.busy || p.leader == nil:
+	case !p.described:
+		p.busy = true
+		p.leader.undescribed = append(p.leader.undescribed, claim{p, p.generation})
+	case p.stop != nil && settled:
+		l.change(p, mirror.StopPartitions)
+	case p.sourceEpoch >= 0 && int64(p.sourceEpoch)+mirror.MinEpochLead > int64(p.registration.LeaderEpoch) && p.copies:
+		l.change(p, mirror.RaiseEpochs)
+	case p.doubt != none && p.copies && settled && p.broker != nil && p.topic.noRoom == nil:
+		l.examine(p)
+	}
+}
+
+// isFetched reports whether a partition belongs in its broker's fetch session.
+func (p *partition) isFetched() bool {
+	return p.copies && p.described && !p.busy && p.doubt == none && p.stop == nil && p.retryAt.IsZero() && !p.waitsForRoom &&
+		p.queuedBytes < maxAppendBytes && len(p.queue) < maxQueuedFetches && p.topic.noRoom == nil
+}
+
+// claim names a partition as it was when some work began.
+type claim struct {
+	*partition
+	of int
+}
+
+func (c claim) isCurrent() bool { return c.generation == c.of }
+
+// checkRoom holds a topic back while its tenant is at a storage limit.
+func (l *link) checkRoom(t *topic) {
+	tally := l.cluster.Usage.Of(l.settings.Prefix)
+	// A refusal is counted, so a topic without lag does not ask.
+	if tally == nil || l.now.Sub(t.roomCheckedAt) < time.Second ||
+		t.noRoom == nil && !slices.ContainsFunc(t.partitions, func(p *partition) bool { return p != nil && p.copies && p.end < p.sourceEnd }) {
+		return
+	}
+	t.roomCheckedAt = l.now
+	err := tally.CheckRoom(t.tiered)
+	changed := (err == nil) != (t.noRoom == nil)
+	t.noRoom = err
+	for _, p := range t.partitions {
+		if changed && p != nil {
+			l.advance(p)
+		}
+	}
+}

@@ -1,0 +1,96 @@
+package copier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/reportrpc"
+	"chancery.example/chancery.git/services/mirroring/internal/compare"
+	"chancery.example/chancery.git/services/mirroring/internal/local"
+)
+
+// inspect calls look in the goroutine of each link, one after the other, and returns what it has found. It fails if the context
+// ends first.
+func inspect[T any](ctx context.Context, c *Copier, look func(l *link) []T) (found []T, err error) {
+	for _, l := range c.running() {
+		answer := make(chan []T, 1)
+		l.post(func() { answer <- look(l) })
+		select {
+		case rows := <-answer:
+			found = append(found, rows...)
+		case <-l.ctx.Done():
+		case <-ctx.Done():
+			return found, ctx.Err()
+		}
+	}
+	return found, nil
+}
+
+// Provide adds the reports about mirrors.
+func (c *Copier) Provide(sources *reportrpc.Sources) {
+	reportrpc.Provide(sources, report.Mirrors, c.mirrors)
+	compare.Provide(sources, c.cluster, c.codecs)
+}
+
+// mirrors has the names of the topics, and the copies of this instance's partitions.
+func (c *Copier) mirrors(ctx context.Context, q report.Query) (result report.Result[report.Mirror]) {
+	selects := q.Selects(q.Topics)
+	rows, err := inspect(ctx, c, func(l *link) (rows []report.Mirror) {
+		for _, t := range l.topics {
+			if selects(t.here.Name) && (q.Link == "" || q.Link == l.settings.Name) {
+				if copies := l.copies(t); len(copies) > 0 {
+					rows = append(rows, report.Mirror{Name: t.here.Name, TopicID: t.here.ID.String(), Copies: copies})
+				}
+			}
+		}
+		return rows
+	})
+	if err != nil {
+		result.Missing = []string{fmt.Sprintf("mirroring instance %d %s", c.cluster.ID, report.TimedOut)}
+	}
+	slices.SortFunc(rows, func(a, b report.Mirror) int { return strings.Compare(a.Name, b.Name) })
+	result.Rows = rows
+	return result
+}
+
+func (l *link) copies(t *topic) (copies []report.Copy) {
+	for _, p := range t.partitions {
+		if p == nil {
+			continue
+		}
+		p.confirm()
+		row := report.Copy{
+			Number: p.number, Partition: p.state, Instance: l.cluster.ID, EndOffset: p.end, SourceEnd: p.sourceEnd, LagMs: p.lagMs(l.now),
+			CatchUpMs: p.catchUpMs(l.now), BytesPerSec: p.bytesRate.perSecond(l.now), Restamped: p.restamped, Converted: p.converted,
+		}
+		if !p.contactAt.IsZero() {
+			row.ContactMs = p.contactAt.UnixMilli()
+		}
+		if err := l.obstacle(p); err != nil {
+			row.Error = err.Error()
+		}
+		copies = append(copies, row)
+	}
+	return copies
+}
+
+// obstacle returns what keeps a partition from being copied, other than its state.
+func (l *link) obstacle(p *partition) error {
+	switch {
+	case !p.copies && p.state.CutOffset == nil:
+		return nil
+	case p.leader == nil:
+		return local.ErrNoLeader
+	case p.state.CutOffset != nil && p.described:
+		return errors.New("the log is cut, and the offsets of this cluster's groups are not checked against that yet")
+	case p.topic.noRoom != nil:
+		return p.topic.noRoom
+	case p.broker == nil && l.routing.err != nil:
+		return l.routing.err
+	}
+	return p.err
+}

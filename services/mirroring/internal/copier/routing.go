@@ -1,0 +1,186 @@
+package copier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/mirroring/internal/source"
+)
+
+// routingInterval is how often all leaders are looked up. Fetch errors reveal changes sooner, except for a paused partition
+// and for sources that fence no request.
+const routingInterval = 30 * time.Second
+
+// firstMetadataWithFetchIDs is the version of Metadata that came with Fetch by topic id.
+const firstMetadataWithFetchIDs = 12
+
+// routing finds the source's leaders.
+type routing struct {
+	client connection
+	wanted map[*topic]bool
+	busy   bool
+	// generation grows when the client is closed.
+	generation     int
+	failures       int
+	retryAt, allAt time.Time
+	err            error
+	// byName says that fetches cannot name topic ids.
+	byName bool
+}
+
+func (r *routing) want(t *topic) {
+	if r.wanted == nil {
+		r.wanted = map[*topic]bool{}
+	}
+	r.wanted[t] = true
+}
+
+func (l *link) closeRouting() {
+	if r := &l.routing; r.client != nil {
+		l.jobs.Go(r.client.Close)
+	}
+	l.routing = routing{generation: l.routing.generation + 1, byName: l.routing.byName}
+}
+
+// route asks for the leaders of the topics that need it.
+func (l *link) route() {
+	r := &l.routing
+	if r.busy || l.now.Before(r.retryAt) || l.settings.SourceClusterID == "" {
+		return
+	}
+	if l.now.Sub(r.allAt) >= routingInterval {
+		r.allAt = l.now
+		for _, t := range l.topics {
+			r.want(t)
+		}
+	}
+	if len(r.wanted) == 0 {
+		return
+	}
+	asked, names := map[string]*topic{}, make([]string, 0, len(r.wanted))
+	for t := range r.wanted {
+		asked[t.sourceName], names = t, append(names, t.sourceName)
+	}
+	r.wanted, r.busy = nil, true
+	client, settings, generation := r.client, l.settings, r.generation
+	if client == nil {
+		opened, err := l.open(settings, "")
+		if err != nil {
+			l.routingFailed(err)
+			return
+		}
+		client, r.client = opened, opened
+	}
+	l.start(func(ctx context.Context) func() {
+		resp, err := source.Metadata(ctx, client, settings, source.MetadataRequest(names...))
+		return func() {
+			switch {
+			case r.generation != generation:
+			case err != nil:
+				l.routingFailed(err)
+			default:
+				r.busy, r.failures, r.err, r.retryAt = false, 0, nil, l.now.Add(tickInterval/2)
+				l.routed(resp, asked)
+			}
+		}
+	})
+}
+
+// routingFailed also forgets the brokers that the client has learnt, so that it begins again at the link's addresses.
+func (l *link) routingFailed(err error) {
+	failures := l.routing.failures
+	l.closeRouting()
+	l.routing.failures, l.routing.retryAt = failures+1, l.now.Add(backoff(failures))
+	l.routing.err = fmt.Errorf("the source does not name its leaders: %w", err)
+}
+
+func (l *link) routed(resp *kmsg.MetadataResponse, asked map[string]*topic) {
+	addresses := map[int32]string{}
+	for _, b := range resp.Brokers {
+		addresses[b.NodeID] = source.Address(b)
+	}
+	for id, b := range l.brokers {
+		if b.address != addresses[id] {
+			l.closeBroker(b)
+		}
+	}
+	answers := map[string]*kmsg.MetadataResponseTopic{}
+	for i := range resp.Topics {
+		if there := &resp.Topics[i]; there.Topic != nil {
+			answers[*there.Topic] = there
+			if there.ErrorCode == 0 && (resp.Version < firstMetadataWithFetchIDs || uuid.UUID(there.TopicID).IsZero()) {
+				l.fetchByName()
+			}
+		}
+	}
+	for name, t := range asked {
+		if l.topics[t.here.ID] == t {
+			l.routeTopic(t, resp, answers[name], addresses)
+		}
+	}
+}
+
+// fetchByName is for a source that takes no topic ids. Its partitions are examined after each interruption.
+func (l *link) fetchByName() {
+	if !l.routing.byName {
+		l.routing.byName = true
+		for _, b := range l.brokers {
+			l.closeBroker(b)
+		}
+	}
+}
+
+func (l *link) routeTopic(t *topic, resp *kmsg.MetadataResponse, there *kmsg.MetadataResponseTopic, addresses map[int32]string) {
+	if there == nil {
+		there = &kmsg.MetadataResponseTopic{}
+	}
+	id, err := uuid.UUID(there.TopicID), source.Refusal(there.ErrorCode)
+	if err == nil && t.state.SourceID != "" && !id.IsZero() && id.String() != t.state.SourceID {
+		err = fmt.Errorf("the source's topic has the id %s, want %s", id, t.state.SourceID)
+	}
+	routes := make([]*kmsg.MetadataResponseTopicPartition, len(t.partitions))
+	if err == nil {
+		for _, p := range t.partitions {
+			if p != nil && id != t.sourceID {
+				l.setBroker(p, nil) // The session has it under the old id.
+			}
+		}
+		t.sourceID = id
+		for i := range there.Partitions {
+			if n := there.Partitions[i].Partition; n >= 0 && int(n) < len(routes) {
+				routes[n] = &there.Partitions[i]
+			}
+		}
+	}
+	for number, p := range t.partitions {
+		if p == nil {
+			continue
+		}
+		var b *broker
+		failure, route := err, routes[number]
+		if failure == nil && (route == nil || addresses[route.Leader] == "") {
+			failure = errors.New("the source's partition has no leader")
+		}
+		if failure == nil {
+			b, failure = l.broker(route.Leader, addresses[route.Leader])
+		}
+		if failure != nil {
+			l.setBroker(p, nil)
+			if p.retryAt.IsZero() {
+				l.fail(p, failure)
+			}
+			continue
+		}
+		if b != p.broker || route.LeaderEpoch != p.routeEpoch {
+			l.setBroker(p, b)
+			p.routeEpoch, p.fenceEpoch, p.sourceEpoch = route.LeaderEpoch, source.LeaderEpoch(resp, route), max(p.sourceEpoch, route.LeaderEpoch)
+			l.interrupted(p)
+			l.advance(p)
+		}
+	}
+}

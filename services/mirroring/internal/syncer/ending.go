@@ -1,0 +1,114 @@
+package syncer
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/mirroring/internal/plan"
+)
+
+// end opens sealed topics for writes. It has a goroutine of its own and never calls the source, so a failover waits for nothing there.
+func (w *worker) end(ctx context.Context) {
+	var since time.Time
+	for pause := time.Hour; w.wakeEnd.wait(ctx, pause); {
+		mirrors := plan.MirrorsOf(w.home.Metadata.Image(), w.first)
+		waitsFor := w.finish(ctx, mirrors.In(mirror.Sealed))
+		w.status.setWaits(mirror.Sealed, waitsFor)
+		if confirmed := w.confirmCuts(ctx, mirrors.Running()); confirmed && len(waitsFor) == 0 {
+			since, pause = time.Time{}, time.Hour
+			continue
+		}
+		if since.IsZero() {
+			since = time.Now()
+		}
+		pause = pollAfter(since, time.Second)
+	}
+}
+
+// confirmCuts lets truncated partitions copy again, once no group is beyond the cut: it would skip the records that replace the
+// dropped ones. It reports whether nothing is left to do.
+func (w *worker) confirmCuts(ctx context.Context, mirrors plan.Mirrors) bool {
+	cuts, cut := offsets{}, plan.Mirrors{}
+	for name, m := range mirrors {
+		for n, p := range m.Partitions {
+			if p.CutOffset != nil {
+				cuts[kafka.TopicPartition{Topic: name, Partition: n}], cut[name] = *p.CutOffset, m
+			}
+		}
+	}
+	pending := len(cuts)
+	if pending == 0 {
+		return true
+	}
+	ends := w.home.logs(ctx, cut, (*storagev1.MirrorLog).GetEndOffset)
+	maps.DeleteFunc(cuts, func(p kafka.TopicPartition, at int64) bool {
+		end, known := ends[p]
+		return !known || end > at
+	})
+	if len(cuts) == 0 || w.home.clamp(ctx, cuts) != nil {
+		return false
+	}
+	var changes []mirror.Change
+	for name, numbers := range byTopic(slices.Collect(maps.Keys(cuts))) {
+		c := cut[name].Change(mirror.ConfirmCut)
+		for _, n := range numbers {
+			c.Partitions = append(c.Partitions, mirror.PartitionChange{Number: n, Partition: mirror.Partition{CutOffset: cut[name].Partitions[n].CutOffset}})
+		}
+		changes = append(changes, c)
+	}
+	return w.home.changeAll(ctx, changes...) == nil && len(cuts) == pending
+}
+
+// finish takes sealed topics as far as it can, and returns what the others wait for.
+func (w *worker) finish(ctx context.Context, sealed plan.Mirrors) reasons {
+	waitsFor := reasons{}
+	if len(sealed) == 0 {
+		return waitsFor
+	}
+	ends, failures := w.home.endMirrors(ctx, sealed)
+	for name, err := range failures {
+		waitsFor[name] = "its leaders to end the open transactions and replicate the log: " + err.Error()
+		delete(sealed, name)
+	}
+	names, limits := sealed.Names(), offsets{}
+	changes := make([]mirror.Change, len(names))
+	for i, name := range names {
+		changes[i] = sealed[name].Change(mirror.Finish)
+		for _, p := range plan.PartitionsOf(name, 0, len(sealed[name].Local.Partitions)) {
+			end := endOf(ends[p])
+			changes[i].Partitions = append(changes[i].Partitions, mirror.PartitionChange{Number: p.Partition, Partition: mirror.Partition{End: end}})
+			limits[p] = max(end.Offset, 0)
+		}
+	}
+	if len(names) == 0 {
+		return waitsFor
+	}
+	if err := w.home.clamp(ctx, limits); err != nil {
+		return waitsFor.all(names, "the group offsets here to be checked against the log's end: "+err.Error())
+	}
+	refusals, err := w.home.change(ctx, changes)
+	if err != nil {
+		return waitsFor.all(names, "the controller: "+err.Error())
+	}
+	for i, name := range names {
+		if refusals[i] != nil {
+			waitsFor[name] = "the controller: " + refusals[i].Error()
+		} else {
+			w.logger.Info("a mirror has ended", "topic", changes[i].Topic, "failover", sealed[name].Failover)
+		}
+	}
+	return waitsFor
+}
+
+func endOf(e *storagev1.MirrorEnd) *mirror.End {
+	end := &mirror.End{Offset: e.GetOffset(), Epoch: e.GetEpoch(), AbortedCount: len(e.GetAborted())}
+	for _, t := range e.GetAborted()[:min(end.AbortedCount, mirror.MaxAborted)] {
+		end.Aborted = append(end.Aborted, mirror.Transaction{ProducerID: t.GetProducerId(), FirstOffset: t.GetFirstOffset()})
+	}
+	return end
+}

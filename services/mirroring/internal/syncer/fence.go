@@ -1,0 +1,254 @@
+package syncer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/mirroring/internal/plan"
+)
+
+// A link remembers each fence before it sets it, under fenceKey and the topic's name. It must take back no other: a second cluster
+// may be taking over the same topic.
+const (
+	fenceKey = "fence:"
+	byState  = "state"
+	byACL    = "acl"
+)
+
+// promotion tells the promotions of a topic apart.
+type promotion struct {
+	topic   string
+	sinceMs int64
+	fence   bool
+}
+
+func promotionOf(name string, m plan.Mirror) promotion { return promotion{name, m.SinceMs, m.Fence} }
+
+// fence stops the source's writes to topics, as far as it can and has not done so.
+func (w *worker) fence(ctx context.Context, promoting plan.Mirrors) map[string]plan.Fence {
+	fences, earlier := map[string]plan.Fence{}, w.fences
+	w.fences = map[promotion]plan.Fence{}
+	var open []string
+	for name, m := range promoting {
+		if f, done := earlier[promotionOf(name, m)]; done {
+			fences[name] = f
+		} else {
+			open = append(open, name)
+		}
+	}
+	if len(open) > 0 {
+		states, isChancery, err := w.remote.states(ctx, open)
+		switch {
+		case err != nil:
+			refuseFences(fences, open, err)
+		case isChancery:
+			w.fenceByState(ctx, fences, open, states)
+		default:
+			w.fenceByACL(ctx, fences, slices.DeleteFunc(open, func(name string) bool { return !promoting[name].Fence }))
+		}
+	}
+	for name, m := range promoting {
+		if fences[name].Problem == "" {
+			w.fences[promotionOf(name, m)] = fences[name]
+		}
+	}
+	return fences
+}
+
+func holding(kind string) plan.Fence { return plan.Fence{Holds: true, ByState: kind == byState} }
+
+func refuseFences(fences map[string]plan.Fence, names []string, err error) {
+	for _, name := range names {
+		fences[name] = plan.Fence{Problem: err.Error()}
+	}
+}
+
+// setFences remembers fences, sets them, and notes the outcome.
+func (w *worker) setFences(ctx context.Context, fences map[string]plan.Fence, names []string, kind string, set func([]string) ([]error, error)) {
+	created := plan.Created(w.home.Metadata.Image(), w.link)
+	for some := range slices.Chunk(names, itemsPerRequest) {
+		entries := map[string]string{}
+		for _, name := range some {
+			if created[fenceKey+name] != kind {
+				entries[fenceKey+name] = kind
+			}
+		}
+		var refusals []error
+		err := w.home.remember(ctx, w.link, entries)
+		if err == nil {
+			refusals, err = set(some)
+		}
+		if err != nil {
+			refuseFences(fences, some, err)
+			continue
+		}
+		for i, name := range some {
+			if fences[name] = holding(kind); refusals[i] != nil {
+				fences[name] = plan.Fence{Problem: refusals[i].Error()}
+			}
+		}
+	}
+}
+
+func (w *worker) fenceByState(ctx context.Context, fences map[string]plan.Fence, names []string, states map[string]*mirror.Topic) {
+	names = slices.DeleteFunc(names, func(name string) bool {
+		switch state := states[name]; {
+		case state.RefusesClients(): // In a chain, the writers are further up.
+		case state.HoldsClients() && state.State != mirror.Fenced:
+			fences[name] = plan.Fence{Problem: "its own mirror is being promoted"}
+		case state.HoldsClients():
+			fences[name] = holding(byState)
+		default:
+			return false
+		}
+		return true
+	})
+	w.setFences(ctx, fences, names, byState, func(some []string) ([]error, error) { return w.changeSource(ctx, mirror.Fence, some) })
+}
+
+func (w *worker) changeSource(ctx context.Context, action mirror.Action, names []string) ([]error, error) {
+	changes := make([]mirror.Change, len(names))
+	for i, name := range names {
+		changes[i] = mirror.Change{Action: action, Topic: name, TopicID: w.mirrors[name].SourceID}
+	}
+	req := mirror.Request(false, changes...)
+	resp, err := w.remote.Request(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	return mirror.Refusals(req, resp)
+}
+
+func (w *worker) fenceByACL(ctx context.Context, fences map[string]plan.Fence, names []string) {
+	if len(names) == 0 {
+		return
+	}
+	existing, err := w.remote.acls(ctx, acl.Topic)
+	if errcode.Of(err) == errcode.SecurityDisabled {
+		err = errors.New("it has no authorizer, and so no ACLs; resume and promote without a fence")
+	}
+	if err != nil {
+		refuseFences(fences, names, err)
+		return
+	}
+	names = slices.DeleteFunc(names, func(name string) bool {
+		switch {
+		case slices.Contains(existing, plan.FenceACL(name)):
+			fences[name] = holding(byACL)
+		case !slices.ContainsFunc(existing, func(b acl.Binding) bool { return b.Covers(name) }):
+			fences[name] = plan.Fence{Problem: "the topic has no ACL there, so with allow.everyone.if.no.acl.found the first one would lock " +
+				"out its consumers and this link; allow them with an ACL, or resume and promote without a fence"}
+		default:
+			return false
+		}
+		return true
+	})
+	w.setFences(ctx, fences, names, byACL, func(some []string) ([]error, error) {
+		resp, err := createACLsRequest(fenceACLs(some)).RequestWith(ctx, w.remote)
+		return createRefusals(resp, len(some), err)
+	})
+}
+
+func fenceACLs(names []string) []acl.Binding {
+	bindings := make([]acl.Binding, len(names))
+	for i, name := range names {
+		bindings[i] = plan.FenceACL(name)
+	}
+	return bindings
+}
+
+// forgetFences drops the fences of mirrors that have ended, which stay in place. It needs no source.
+func (w *worker) forgetFences(ctx context.Context) error {
+	entries := map[string]string{}
+	for key := range plan.Created(w.home.Metadata.Image(), w.link) {
+		if name, isFence := strings.CutPrefix(key, fenceKey); isFence && !w.mirrors[name].IsMirror() {
+			entries[key] = ""
+		}
+	}
+	return w.home.remember(ctx, w.link, entries)
+}
+
+// unfence takes back the fences of promotions that were resumed.
+func (w *worker) unfence(ctx context.Context) (failure error) {
+	w.look()
+	byKind := map[string][]string{}
+	for key, kind := range plan.Created(w.home.Metadata.Image(), w.link) {
+		if name, isFence := strings.CutPrefix(key, fenceKey); isFence && w.mirrors[name].RefusesClients() {
+			byKind[kind] = append(byKind[kind], name)
+		}
+	}
+	entries := map[string]string{}
+	for kind, names := range byKind {
+		for some := range slices.Chunk(names, itemsPerRequest) {
+			refusals, err := w.removeFences(ctx, kind, some)
+			failure = cmp.Or(failure, err)
+			for i, refused := range refusals {
+				if refused == nil {
+					entries[fenceKey+some[i]] = ""
+				}
+				failure = cmp.Or(failure, refused)
+			}
+		}
+	}
+	if failure != nil {
+		failure = fmt.Errorf("taking back a fence at the source: %w", failure)
+	}
+	return errors.Join(failure, w.home.remember(ctx, w.link, entries))
+}
+
+// removeFences returns a refusal only for a fence that is still there. One that the link was not allowed to set is not.
+func (w *worker) removeFences(ctx context.Context, kind string, names []string) (refusals []error, err error) {
+	var stands func(name string) bool
+	if kind == byACL {
+		resp, deleteErr := deleteACLsRequest(fenceACLs(names)).RequestWith(ctx, w.remote)
+		if refusals, err = deleteRefusals(resp, len(names), deleteErr); err != nil || errors.Join(refusals...) == nil {
+			return refusals, err
+		}
+		var existing []acl.Binding
+		existing, err = w.remote.acls(ctx, acl.Topic)
+		stands = func(name string) bool { return slices.Contains(existing, plan.FenceACL(name)) }
+	} else {
+		if refusals, err = w.changeSource(ctx, mirror.Unfence, names); err != nil || errors.Join(refusals...) == nil {
+			return refusals, err
+		}
+		var states map[string]*mirror.Topic
+		states, _, err = w.remote.states(ctx, names)
+		stands = func(name string) bool { return states[name] != nil && states[name].State == mirror.Fenced }
+	}
+	for i, name := range names {
+		if err == nil && !stands(name) {
+			refusals[i] = nil
+		}
+	}
+	return refusals, nil
+}
+
+// states returns the mirror states of a source's topics, and whether it is a Chancery that has such states.
+func (r remote) states(ctx context.Context, names []string) (map[string]*mirror.Topic, bool, error) {
+	versions, err := kmsg.NewPtrApiVersionsRequest().RequestWith(ctx, r)
+	if err != nil {
+		return nil, false, err
+	}
+	if !slices.ContainsFunc(versions.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == kmsg.DescribeCluster.Int16() }) {
+		return nil, false, refusal(versions.ErrorCode, nil)
+	}
+	result, err := report.Mirrors.Get(ctx, r, report.Query{Topics: names})
+	if errors.Is(err, report.ErrUnsupported) || errcode.Of(err) == errcode.UnsupportedVersion {
+		return nil, false, nil
+	}
+	states := map[string]*mirror.Topic{}
+	for i, row := range result.Rows {
+		states[row.Name] = &result.Rows[i].Topic
+	}
+	return states, err == nil, err
+}

@@ -1,0 +1,71 @@
+package syncer
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/mirroring/internal/local"
+)
+
+// home is this cluster as one link sees it. Its methods take and return the source's names.
+type home struct {
+	*local.Cluster
+	prefix tenant.Prefix
+}
+
+// change asks the controller for changes. It returns the refusal of each, or nil, and an error if an outcome is unknown.
+func (h home) change(ctx context.Context, changes []mirror.Change) (refusals []error, err error) {
+	for some := range slices.Chunk(changes, itemsPerRequest) {
+		ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+		more, err := h.Change(ctx, some...)
+		cancel()
+		if err != nil {
+			return nil, fmt.Errorf("asking the controller for %s: %w", some[0].Action, err)
+		}
+		refusals = append(refusals, more...)
+	}
+	return refusals, nil
+}
+
+// changeAll is change for a caller to which a refusal is a failure.
+func (h home) changeAll(ctx context.Context, changes ...mirror.Change) error {
+	refusals, err := h.change(ctx, changes)
+	for i, refused := range refusals {
+		if refused != nil {
+			return fmt.Errorf("the controller refuses %s for %s: %w", changes[i].Action, cmp.Or(changes[i].Topic, changes[i].LinkName), refused)
+		}
+	}
+	return err
+}
+
+// remember changes the list of what a link has made. An empty value removes its key.
+func (h home) remember(ctx context.Context, link *mirror.Link, entries map[string]string) error {
+	for keys := range slices.Chunk(sortedKeys(entries), itemsPerRequest) {
+		c := mirror.Change{Action: mirror.Remember, LinkName: link.Name, Configs: map[string]string{}}
+		for _, key := range keys {
+			c.Configs[key] = entries[key]
+		}
+		if err := h.changeAll(ctx, c); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// askController sends a request, which has its version set.
+func askController[R kmsg.Response](ctx context.Context, h home, req kmsg.Request) (resp R, err error) {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	answer, err := h.AskController(ctx, req)
+	if err != nil {
+		return resp, fmt.Errorf("asking the controller for %s: %w", kmsg.NameForKey(req.Key()), err)
+	}
+	resp, _ = answer.(R)
+	return resp, nil
+}

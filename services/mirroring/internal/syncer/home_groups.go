@@ -1,0 +1,225 @@
+package syncer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/hash"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/workers"
+	"chancery.example/chancery.git/services/mirroring/internal/plan"
+)
+
+// The versions of requests to this cluster. Those about offsets are the last that name topics.
+const (
+	offsetFetchVersion  = 9
+	offsetCommitVersion = 9
+	listGroupsVersion   = 5
+	createTopicsVersion = 7
+)
+
+// commitBytes keeps one commit well below the largest batch of __consumer_offsets.
+const commitBytes = 256 << 10
+
+// errMembers is the refusal of a group that is in use here.
+var errMembers = errors.New("it has members here")
+
+// shardOf returns a group's shard. The groups' topic must exist.
+func (h home) shardOf(g plan.Group) int32 {
+	return hash.GroupPartition(h.prefix.Add(g.Name), len(h.Metadata.Image().TopicByName(internaltopic.ConsumerOffsets).Partitions))
+}
+
+func (h home) askCoordinator(ctx context.Context, shard int32, req kmsg.Request) (kmsg.Response, error) {
+	reply, err := h.Coordinators.Handle(ctx, metadata.GroupShard, shard, h.Envelope(req))
+	if err != nil {
+		return nil, err
+	}
+	resp := req.ResponseKind()
+	resp.SetVersion(req.GetVersion())
+	return resp, resp.ReadFrom(reply.GetBody())
+}
+
+// needInternal creates an internal topic, which is otherwise left to the first client that needs it.
+func (h home) needInternal(ctx context.Context, name string) error {
+	if h.Metadata.Image().TopicByName(name) != nil {
+		return nil
+	}
+	spec, _ := internaltopic.For(name, h.Node)
+	t := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: spec.Partitions, ReplicationFactor: spec.ReplicationFactor}
+	for _, key := range sortedKeys(spec.Configs) {
+		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: new(spec.Configs[key])})
+	}
+	resp, err := askController[*kmsg.CreateTopicsResponse](ctx, h, &kmsg.CreateTopicsRequest{
+		Version: createTopicsVersion, Topics: []kmsg.CreateTopicsRequestTopic{t}, TimeoutMillis: int32(stepTimeout.Milliseconds()),
+	})
+	if h.Metadata.Image().TopicByName(name) != nil {
+		return nil
+	}
+	if err == nil && len(resp.Topics) > 0 {
+		err = refusal(resp.Topics[0].ErrorCode, resp.Topics[0].ErrorMessage)
+	}
+	return fmt.Errorf("creating %s: %w", name, orNoAnswer(err))
+}
+
+// listGroups returns the groups that can have offsets in the link's topics.
+func (h home) listGroups(ctx context.Context) (groups []plan.Group, err error) {
+	if h.Metadata.Image().TopicByName(internaltopic.ConsumerOffsets) == nil {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	replies, err := h.Coordinators.HandleAll(ctx, metadata.GroupShard, h.Envelope(&kmsg.ListGroupsRequest{Version: listGroupsVersion}))
+	for _, reply := range replies {
+		resp := kmsg.ListGroupsResponse{Version: listGroupsVersion}
+		err = cmp.Or(err, resp.ReadFrom(reply.GetBody()))
+		err = cmp.Or(err, refusal(resp.ErrorCode, nil))
+		for _, g := range resp.Groups {
+			if h.prefix.Owns(g.Group) {
+				g.Group = h.prefix.Cut(g.Group)
+				groups = append(groups, listedGroup(g))
+			}
+		}
+	}
+	return groups, err
+}
+
+// groups returns the offsets of groups, with one request for many of a shard.
+func (h home) groups(ctx context.Context, groups []plan.Group) *groupView {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	byShard := map[int32][]plan.Group{}
+	for _, g := range groups {
+		byShard[h.shardOf(g)] = append(byShard[h.shardOf(g)], g)
+	}
+	shards, v := slices.Collect(maps.Keys(byShard)), newGroupView(groups)
+	var mu sync.Mutex
+	workers.Each(len(shards), fanOut, func(i int) {
+		for some := range slices.Chunk(byShard[shards[i]], itemsPerRequest) {
+			var fetched, described kmsg.Response
+			var fetchErr, sharedErr error
+			fetch, shared := offsetsRequests(some, h.prefix.Add)
+			if fetch != nil {
+				fetch.Version = offsetFetchVersion
+				fetched, fetchErr = h.askCoordinator(ctx, shards[i], fetch)
+			}
+			if shared != nil {
+				described, sharedErr = h.askCoordinator(ctx, shards[i], shared)
+			}
+			mu.Lock()
+			if resp, ok := fetched.(*kmsg.OffsetFetchResponse); ok && fetchErr == nil {
+				v.addFetched(resp, h.prefix.Cut)
+			}
+			if resp, ok := described.(*kmsg.DescribeShareGroupOffsetsResponse); ok && sharedErr == nil {
+				v.addShared(resp, h.prefix.Cut)
+			}
+			v.unanswered(some, cmp.Or(fetchErr, sharedErr))
+			mu.Unlock()
+		}
+	})
+	return v
+}
+
+// commit writes offsets, and returns the groups for which that failed. It commits as no member, which a coordinator refuses for a
+// group that has any.
+func (h home) commit(ctx context.Context, all plan.GroupOffsets) map[plan.Group]error {
+	ctx, cancel := context.WithTimeout(ctx, 2*stepTimeout)
+	defer cancel()
+	groups := slices.Collect(maps.Keys(all))
+	errs := make([]error, len(groups))
+	workers.Each(len(groups), 4*fanOut, func(i int) {
+		if g := groups[i]; g.Share {
+			errs[i] = h.commitShared(ctx, g, all[g])
+		} else {
+			errs[i] = h.commitGroup(ctx, g, all[g])
+		}
+	})
+	failures := map[plan.Group]error{}
+	for i, err := range errs {
+		if code := errcode.Of(err); code == errcode.UnknownMemberId || code == errcode.NonEmptyGroup {
+			failures[groups[i]] = errMembers
+		} else if err != nil {
+			failures[groups[i]] = err
+		}
+	}
+	return failures
+}
+
+func (h home) commitGroup(ctx context.Context, g plan.Group, positions map[kafka.TopicPartition]plan.Committed) (failure error) {
+	partitions, size := map[string][]kmsg.OffsetCommitRequestTopicPartition{}, 0
+	send := func() {
+		req := kmsg.NewPtrOffsetCommitRequest()
+		req.Version, req.Group, req.Generation = offsetCommitVersion, h.prefix.Add(g.Name), -1
+		for topic, list := range partitions {
+			req.Topics = append(req.Topics, kmsg.OffsetCommitRequestTopic{Topic: h.prefix.Add(topic), Partitions: list})
+		}
+		clear(partitions)
+		size = 0
+		answer, err := h.askCoordinator(ctx, h.shardOf(g), req)
+		failure = cmp.Or(failure, err)
+		if resp, ok := answer.(*kmsg.OffsetCommitResponse); ok {
+			for _, t := range resp.Topics {
+				for _, p := range t.Partitions {
+					failure = cmp.Or(failure, refusal(p.ErrorCode, nil))
+				}
+			}
+		}
+	}
+	for p, c := range positions {
+		partitions[p.Topic] = append(partitions[p.Topic], kmsg.OffsetCommitRequestTopicPartition{
+			Partition: p.Partition, Offset: c.Offset, LeaderEpoch: -1, Metadata: &c.Metadata,
+		})
+		if size += 128 + len(g.Name) + len(p.Topic) + len(c.Metadata); size > commitBytes {
+			send()
+		}
+	}
+	if size > 0 {
+		send()
+	}
+	return failure
+}
+
+func (h home) commitShared(ctx context.Context, g plan.Group, positions map[kafka.TopicPartition]plan.Committed) error {
+	req := kmsg.NewPtrAlterShareGroupOffsetsRequest()
+	req.GroupID = h.prefix.Add(g.Name)
+	for topic, numbers := range byTopic(slices.Collect(maps.Keys(positions))) {
+		t := kmsg.AlterShareGroupOffsetsRequestTopic{Topic: h.prefix.Add(topic)}
+		for _, n := range numbers {
+			t.Partitions = append(t.Partitions, kmsg.AlterShareGroupOffsetsRequestTopicPartition{
+				Partition: n, StartOffset: positions[kafka.TopicPartition{Topic: topic, Partition: n}].Offset,
+			})
+		}
+		req.Topics = append(req.Topics, t)
+	}
+	answer, err := h.askCoordinator(ctx, h.shardOf(g), req)
+	if resp, ok := answer.(*kmsg.AlterShareGroupOffsetsResponse); ok {
+		err = cmp.Or(err, refusal(resp.ErrorCode, resp.ErrorMessage))
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				err = cmp.Or(err, refusal(p.ErrorCode, p.ErrorMessage))
+			}
+		}
+	}
+	return err
+}
+
+// clamp moves every group's offsets that are beyond the given ends back to them. A group with members is left to those.
+func (h home) clamp(ctx context.Context, ends offsets) error {
+	groups, err := h.listGroups(ctx)
+	if err != nil {
+		return err
+	}
+	v := h.groups(ctx, groups)
+	failures := h.commit(ctx, plan.Commits(v.offsets.Within(ends), v.offsets, nil))
+	maps.DeleteFunc(failures, func(_ plan.Group, err error) bool { return errors.Is(err, errMembers) })
+	return cmp.Or(firstFailure(v.failures), firstFailure(failures))
+}

@@ -1,0 +1,201 @@
+package syncer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/mirroring/internal/plan"
+	"chancery.example/chancery.git/services/mirroring/internal/source"
+)
+
+// itemsPerRequest bounds the topics, groups or changes in one request.
+const itemsPerRequest = 200
+
+// remote is the connection to a link's source.
+type remote struct{ *kgo.Client }
+
+func openRemote(credentialsDir string, link *mirror.Link) (remote, error) {
+	// Few retries: the next round is one too, and the other partitions and groups wait meanwhile.
+	client, err := source.Open(credentialsDir, link, kgo.RequestRetries(2), kgo.MetadataMinAge(time.Second),
+		kgo.RetryBackoffFn(func(int) time.Duration { return 2 * fastPoll }))
+	return remote{client}, err
+}
+
+// Request implements kmsg.Requestor, with a limit on the time.
+func (r remote) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	resp, err := r.Client.Request(ctx, req)
+	if err != nil {
+		return nil, fmt.Errorf("%s at the source: %w", kmsg.NameForKey(req.Key()), err)
+	}
+	return resp, nil
+}
+
+// askEach sends each broker its part of a request. It returns the answers that came, and the first failure.
+func askEach[R kmsg.Response](ctx context.Context, r remote, req kmsg.Request) (answers []R, err error) {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+	defer cancel()
+	for _, shard := range r.RequestSharded(ctx, req) {
+		if answer, ok := shard.Resp.(R); ok {
+			answers = append(answers, answer)
+		}
+		if shard.Err != nil && err == nil {
+			err = fmt.Errorf("%s at the source: %w", kmsg.NameForKey(req.Key()), shard.Err)
+		}
+	}
+	return answers, err
+}
+
+// refusal returns the error of a response's fields, or nil.
+func refusal(code int16, message *string) error {
+	if code != 0 && message != nil && *message != "" {
+		return errcode.Code(code).Errorf("%.500s", *message)
+	}
+	return errcode.Code(code).Err()
+}
+
+// sourceTopics has topics by name.
+type sourceTopics map[string]plan.SourceTopic
+
+// describeTopics returns the named topics, or all for nil, and the cluster's id.
+func describeTopics(ctx context.Context, broker kmsg.Requestor, link *mirror.Link, names []string) (sourceTopics, string, error) {
+	req := kmsg.NewPtrMetadataRequest()
+	req.AllowAutoTopicCreation = false
+	if names != nil {
+		req.Topics = make([]kmsg.MetadataRequestTopic, len(names))
+		for i := range names {
+			req.Topics[i].Topic = &names[i]
+		}
+	}
+	resp, err := source.Metadata(ctx, broker, link, req)
+	if err != nil {
+		return nil, "", err
+	}
+	topics := make(sourceTopics, len(resp.Topics))
+	for _, t := range resp.Topics {
+		if t.Topic == nil {
+			continue
+		}
+		topic := plan.SourceTopic{
+			Name: *t.Topic, ID: plan.TopicID(t.TopicID), Internal: t.IsInternal, Code: errcode.Code(t.ErrorCode),
+			Epochs: make([]int32, len(t.Partitions)),
+		}
+		if topic.Code == errcode.None && len(t.Partitions) == 0 {
+			topic.Code = errcode.LeaderNotAvailable
+		}
+		for i, p := range t.Partitions {
+			if i == 0 || len(p.Replicas) < topic.Replicas {
+				topic.Replicas = len(p.Replicas)
+			}
+			if p.Partition >= 0 && int(p.Partition) < len(topic.Epochs) {
+				topic.Epochs[p.Partition] = p.LeaderEpoch
+			}
+		}
+		topics[topic.Name] = topic
+	}
+	return topics, *resp.ClusterID, nil
+}
+
+// configs returns the effective configs of topics, and why each of the others has none.
+func (r remote) configs(ctx context.Context, names []string) (configs map[string]map[string]string, failures map[string]error) {
+	configs, failures = map[string]map[string]string{}, map[string]error{}
+	wanted := append(slices.Clone(plan.FollowedConfigs), plan.OldTimestampLimit, mirror.MinISRConfig)
+	var err error
+	for some := range slices.Chunk(names, itemsPerRequest) {
+		req := kmsg.NewPtrDescribeConfigsRequest()
+		for _, name := range some {
+			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{
+				ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name, ConfigNames: wanted,
+			})
+		}
+		var resp *kmsg.DescribeConfigsResponse
+		if resp, err = req.RequestWith(ctx, r); err != nil {
+			break
+		}
+		for _, t := range resp.Resources {
+			if t.ErrorCode != 0 {
+				failures[t.ResourceName] = refusal(t.ErrorCode, t.ErrorMessage)
+				continue
+			}
+			configs[t.ResourceName] = map[string]string{}
+			for _, c := range t.Configs {
+				if c.Value != nil {
+					configs[t.ResourceName][c.Name] = *c.Value
+				}
+			}
+		}
+	}
+	for _, name := range names {
+		if configs[name] == nil && failures[name] == nil {
+			failures[name] = orNoAnswer(err)
+		}
+	}
+	return configs, failures
+}
+
+var errNoAnswer = errors.New("there was no answer")
+
+func orNoAnswer(err error) error {
+	if err == nil {
+		return errNoAnswer
+	}
+	return err
+}
+
+// offsets has an offset for each of some partitions.
+type offsets = map[kafka.TopicPartition]int64
+
+// listOffsets returns the offsets that it finds for a time, mirror.Earliest or mirror.Latest, and the first failure. The offset is
+// -1 if no record is as late as the time.
+func (r remote) listOffsets(ctx context.Context, partitions []kafka.TopicPartition, atMs int64, isolation int8) (offsets, error) {
+	found := make(offsets, len(partitions))
+	if len(partitions) == 0 {
+		return found, nil
+	}
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.IsolationLevel = isolation
+	for topic, numbers := range byTopic(partitions) {
+		t := kmsg.ListOffsetsRequestTopic{Topic: topic}
+		for _, n := range numbers {
+			p := kmsg.NewListOffsetsRequestTopicPartition()
+			p.Partition, p.Timestamp = n, atMs
+			t.Partitions = append(t.Partitions, p)
+		}
+		req.Topics = append(req.Topics, t)
+	}
+	answers, err := askEach[*kmsg.ListOffsetsResponse](ctx, r, req)
+	for _, resp := range answers {
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				key := kafka.TopicPartition{Topic: t.Topic, Partition: p.Partition}
+				if p.ErrorCode == 0 {
+					found[key] = p.Offset
+				} else if err == nil {
+					err = fmt.Errorf("the offsets of %s at the source: %w", key, refusal(p.ErrorCode, nil))
+				}
+			}
+		}
+	}
+	return found, err
+}
+
+func byTopic(partitions []kafka.TopicPartition) map[string][]int32 {
+	numbers := map[string][]int32{}
+	for _, p := range partitions {
+		numbers[p.Topic] = append(numbers[p.Topic], p.Partition)
+	}
+	return numbers
+}
+
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

@@ -1,0 +1,133 @@
+package syncer
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/mirroring/internal/plan"
+)
+
+// maxSkipped bounds the rows of one kind in a report.
+const maxSkipped = 1000
+
+// reasons says, by name, why things are left out.
+type reasons map[string]string
+
+// all gives one reason to several names.
+func (r reasons) all(names []string, reason string) reasons {
+	for _, name := range names {
+		r[name] = reason
+	}
+	return r
+}
+
+// status is what a worker last saw, for reports and metrics. It is safe for concurrent use.
+type status struct {
+	mu sync.Mutex
+	// row has the fields that need no assembly.
+	row report.MirrorLink
+	// tried is false until the first attempt to reach the source has ended.
+	tried, reachable bool
+	started          time.Time
+	skipped          map[string]reasons
+	// waits has what the topics in each state wait for, and growth how far the source has grown since a promotion.
+	waits  map[mirror.State]reasons
+	growth map[string]int64
+}
+
+func (s *status) setWaits(state mirror.State, waitsFor reasons) {
+	s.update(func(*report.MirrorLink) {
+		if s.waits == nil {
+			s.waits = map[mirror.State]reasons{}
+		}
+		s.waits[state] = waitsFor
+	})
+}
+
+func (s *status) setGrowth(growth map[string]int64) {
+	s.update(func(*report.MirrorLink) { s.growth = growth })
+}
+
+func (s *status) update(change func(row *report.MirrorLink)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	change(&s.row)
+}
+
+func (s *status) setReachable(reachable bool) {
+	s.update(func(row *report.MirrorLink) {
+		if s.tried, s.reachable = true, reachable; reachable {
+			row.ContactMs = time.Now().UnixMilli()
+		}
+	})
+}
+
+// setError reports whether failing has begun or ended.
+func (s *status) setError(err error) (changed bool) {
+	s.update(func(row *report.MirrorLink) {
+		changed = (row.Error == "") != (err == nil)
+		if row.Error = ""; err != nil {
+			row.Error = err.Error()
+		}
+	})
+	return changed
+}
+
+// skip replaces what is left out of one kind, and takes ownership of the map.
+func (s *status) skip(kind string, skipped reasons) {
+	s.update(func(*report.MirrorLink) {
+		if s.skipped == nil {
+			s.skipped = map[string]reasons{}
+		}
+		s.skipped[kind] = skipped
+	})
+}
+
+// skipMore adds to what skip has set.
+func (s *status) skipMore(kind string, skipped reasons) {
+	s.update(func(*report.MirrorLink) {
+		if s.skipped[kind] != nil {
+			maps.Copy(s.skipped[kind], skipped)
+		}
+	})
+}
+
+// report returns the link's row. Its endings have the local names of the topics.
+func (s *status) report(mirrors plan.Mirrors) report.MirrorLink {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	row := s.row
+	for _, kind := range sortedKeys(s.skipped) {
+		names := sortedKeys(s.skipped[kind])
+		for _, name := range names[:min(len(names), maxSkipped)] {
+			row.Skipped = append(row.Skipped, report.Skipped{Kind: kind, Name: name, Reason: s.skipped[kind][name]})
+		}
+		if more := len(names) - maxSkipped; more > 0 {
+			row.Skipped = append(row.Skipped, report.Skipped{Kind: kind, Name: fmt.Sprintf("(%d more)", more), Reason: "not listed"})
+		}
+	}
+	for _, name := range mirrors.Names() {
+		m := mirrors[name]
+		ending := report.Ending{Topic: m.Local.Name}
+		switch m.State {
+		case mirror.Promoting:
+			if ending.WaitsFor = cmp.Or(s.waits[m.State][name], "the source to answer"); m.Hold {
+				ending.WaitsFor = "the operator, who holds the promotion"
+			}
+		case mirror.Sealed:
+			ending.WaitsFor = cmp.Or(s.waits[m.State][name], "its leaders to end the open transactions and replicate the log")
+		case mirror.Promoted:
+			ending.SourceGrewBy = s.growth[name]
+		default:
+		}
+		if ending.WaitsFor != "" || ending.SourceGrewBy > 0 {
+			row.Endings = append(row.Endings, ending)
+		}
+	}
+	return row
+}
