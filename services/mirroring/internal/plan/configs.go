@@ -1,0 +1,36 @@
+package plan
+
+import (
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+)
+
+// FollowedConfigs give the data its meaning. Their effective values are copied, because the defaults of two clusters differ.
+var FollowedConfigs = []string{
+	"cleanup.policy", "compression.type", "delete.retention.ms", "max.compaction.lag.ms", "max.message.bytes",
+	"message.timestamp.after.max.ms", "message.timestamp.before.max.ms", "message.timestamp.type", "min.cleanable.dirty.ratio",
+	"min.compaction.lag.ms", "retention.bytes", "retention.ms", "segment.bytes", "segment.ms",
+}
+
+// OldTimestampLimit is the one limit for both directions that Kafka had before 3.6.
+const OldTimestampLimit = "message.timestamp.difference.max.ms"
+
+// Configs picks what follows from a topic's effective configs. It also returns why each value that is not valid here is left out.
+func Configs(effective map[string]string) (configs, invalid map[string]string) {
+	configs, invalid = map[string]string{}, map[string]string{}
+	for _, name := range FollowedConfigs {
+		value, ok := effective[name]
+		if !ok && (name == "message.timestamp.after.max.ms" || name == "message.timestamp.before.max.ms") {
+			value, ok = effective[OldTimestampLimit]
+		}
+		if !ok {
+			continue
+		}
+		if _, err := configdef.Lookup(configdef.TopicResource, name).Parse(value); err != nil {
+			invalid[name] = errcode.Text(err)
+		} else {
+			configs[name] = value
+		}
+	}
+	return configs, invalid
+}
