@@ -5,6 +5,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/log"
+	"math"
 )
 
 // The special timestamps of ListOffsets.
@@ -167,6 +168,10 @@ func (r *Replica) EpochEnd(currentLeaderEpoch, epoch int32) (storage.EpochEndOff
 	v := r.View()
 	if code := v.Check(currentLeaderEpoch, true); code != errcode.None {
 		return storage.NoDivergence, code
+	}
+	if v.takesSourcesReaders() && epoch >= v.LastEpoch && epoch <= v.LeaderEpoch {
+		// The epoch has no end yet. After an error, Java's consumer would leave its position out of its last commit.
+		return storage.EpochEndOffset{Epoch: epoch, EndOffset: math.MaxInt64}, errcode.None
 	}
 	return r.Log().EndOffsetAsLeader(epoch, v.LeaderEpoch), errcode.None
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/log"
@@ -31,6 +32,12 @@ func (v *View) Check(epoch int32, leaderOnly bool) errcode.Code {
 		return errcode.NotLeaderOrFollower
 	}
 	return errcode.None
+}
+
+// takesSourcesReaders reports whether the log is a mirror that is being promoted. A reader may then be ahead of it, with records that
+// are yet to be copied, and must wait instead of being sent back.
+func (v *View) takesSourcesReaders() bool {
+	return v.Mirror != nil && v.Mirror.State == mirror.Promoting
 }
 
 // FailedFetch is the result of a fetch that reads nothing.
@@ -63,9 +70,12 @@ func (r *Replica) Read(req *storage.FetchRequest, p *storage.FetchPartition, max
 		HighWatermark: v.HighWatermark, LastStableOffset: v.LastStable, LogStartOffset: v.LogStart,
 		PreferredReadReplica: -1, Diverging: storage.NoDivergence, Leader: storage.NoLeader, RemoteEndOffset: v.RemoteEnd,
 	}
-	if follower && v.Mirror.IsMirror() {
+	switch {
+	case follower && v.Mirror.IsMirror():
 		code = r.compareWithMirror(req, p, v, &res)
-	} else {
+	case !follower && p.FetchOffset > v.LogEnd && v.takesSourcesReaders():
+		return res, v
+	default:
 		code = r.checkDivergence(p, v, &res)
 	}
 	if code != errcode.None {

@@ -3,6 +3,7 @@ package share
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -27,6 +28,9 @@ const (
 
 	latestTimestamp = -1
 )
+
+// errMirrorEnds keeps a queue from repeating what its workers have finished at the source. One that is being served here goes on.
+var errMirrorEnds = errors.New("the topic is a mirror that is ending, and the group's start offsets may not be final")
 
 // backOff waits before another attempt, and returns false if the partition ends meanwhile.
 func (p *partition) backOff(attempt int, message string, err error) bool {
@@ -84,6 +88,9 @@ func (p *partition) load() {
 func (p *partition) readState() (sharestate.State, error) {
 	if p.replica.View().Check(p.leaderEpoch, true) != errcode.None {
 		return sharestate.State{}, errNotLeader
+	}
+	if state := p.replica.View().Mirror; state.IsReadOnly() && state.HoldsClients() {
+		return sharestate.State{}, errMirrorEnds
 	}
 	// Only the summary tells which leader wrote the state, and only until this leader has read it.
 	summary, err := p.callCoordinator(kmsg.ReadShareGroupStateSummary, sharestate.State{})
