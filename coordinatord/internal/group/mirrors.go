@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/coordinatord/internal/membership"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/sharestate"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
@@ -153,10 +154,38 @@ func streamsInterest(req *kmsg.StreamsGroupHeartbeatRequest) (i interest) {
 	return i
 }
 
+// pendingCut returns the offset from which a partition is dropping its records, or nil.
+func pendingCut(state *mirror.Topic, partition int32) *int64 {
+	if state == nil {
+		return nil
+	}
+	return state.Partitions[partition].CutOffset
+}
+
+// movesBackToCuts reports whether a commit only takes offsets out of dropped records. That is done to a group with members too: they
+// may have died with the old primary, and the group would skip the records that replace the dropped ones.
+func (m *Machine) movesBackToCuts(c *CommitOffsets) bool {
+	return !isShareGroup(m.find(c.Group)) && !slices.ContainsFunc(c.Offsets, func(o OffsetToCommit) bool {
+		cut, old := pendingCut(m.mirrorOf(o.Key.Topic), o.Key.Partition), m.offsets.Newest(c.Group, o.Key)
+		return cut == nil || old == nil || o.Offset != *cut || old.Offset.Offset < *cut
+	})
+}
+
+// resetsAtCuts is movesBackToCuts for a share group, whose state also has the records that were acknowledged beyond its start.
+func (m *Machine) resetsAtCuts(c *AlterShareOffsets) bool {
+	return c.Mirrored && !slices.ContainsFunc(c.Entries, func(e sharestate.Entry) bool {
+		cut := pendingCut(m.image.Mirrors().Topic(e.TopicID), e.Partition)
+		return cut == nil || e.StartOffset > *cut
+	})
+}
+
 // checkMirroredCommit returns the code for a whole commit that must wait, or that comes from a member of the source's group.
 // Accepted is true if it can be written without being a member's.
 func (m *Machine) checkMirroredCommit(now time.Time, c *CommitOffsets) (code errcode.Code, accepted bool) {
-	if c.Mirrored || !m.mayBeFollowed(c.Group) && (c.Generation < 0 || !m.mayBeOfSource(c.Group, c.MemberID)) {
+	if c.Mirrored {
+		return errcode.None, m.movesBackToCuts(c)
+	}
+	if !m.mayBeFollowed(c.Group) && (c.Generation < 0 || !m.mayBeOfSource(c.Group, c.MemberID)) {
 		return errcode.None, false
 	}
 	if c.Generation >= 0 {
@@ -183,10 +212,13 @@ func (m *Machine) checkMirroredCommit(now time.Time, c *CommitOffsets) (code err
 }
 
 // checkMirroredOffset refuses the mirroring service's offset after the mirror has ended, and a client's that would move in a
-// fenced topic: the other cluster's promotion waits until they stand still.
+// fenced topic: the other cluster's promotion waits until they stand still. Nobody commits into records that are being dropped.
 func (m *Machine) checkMirroredOffset(now time.Time, c *CommitOffsets, o *OffsetToCommit) errcode.Code {
-	switch state := m.mirrorOf(o.Key.Topic); {
+	state := m.mirrorOf(o.Key.Topic)
+	switch cut := pendingCut(state, o.Key.Partition); {
 	case state == nil:
+	case cut != nil && o.Offset > *cut:
+		return errcode.CoordinatorLoadInProgress
 	case c.Mirrored && !state.IsReadOnly():
 		return errcode.PolicyViolation
 	case state.StandsStill(now):

@@ -160,9 +160,9 @@ func partitionsOf(entries []sharestate.Entry) map[uuid.UUID][]int32 {
 }
 
 // checkIdle refuses an administrator's change of a group that is in use.
-func (g *shareGroup) checkIdle(now time.Time) error {
+func (g *shareGroup) checkIdle(now time.Time, despiteMembers bool) error {
 	switch {
-	case !g.isEmpty():
+	case !g.isEmpty() && !despiteMembers:
 		return errcode.NonEmptyGroup.Errorf("The group is not empty.")
 	case g.busy(now):
 		return errcode.CoordinatorLoadInProgress.Errorf("Another change of the offsets of share group %s is in progress.", g.ID)
@@ -178,12 +178,14 @@ func (m *Machine) alterShareOffsets(now time.Time, alter *AlterShareOffsets, out
 	if err != nil {
 		return nil, err
 	}
-	if err := g.checkIdle(now); err != nil || len(alter.Entries) == 0 {
+	if err := g.checkIdle(now, m.resetsAtCuts(alter)); err != nil || len(alter.Entries) == 0 {
 		return nil, err
 	}
 	// Without a new epoch, writes from before the reset would not be fenced.
 	c.bumpEpoch(true)
-	c.write(g.TargetEpochRecord(0))
+	if g.isEmpty() {
+		c.write(g.TargetEpochRecord(0))
+	}
 	op, err := g.initialize(c, slices.Clone(alter.Entries))
 	if err != nil {
 		c.discard()
@@ -198,7 +200,7 @@ func (m *Machine) deleteShareOffsets(now time.Time, del *DeleteShareOffsets, out
 	if err != nil {
 		return nil, err
 	}
-	if err := g.checkIdle(now); err != nil {
+	if err := g.checkIdle(now, false); err != nil {
 		return nil, err
 	}
 	intent := maps.Clone(g.Partitions)

@@ -11,8 +11,11 @@ import (
 	"chancery.example/chancery.git/coordinatord/internal/assignor"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/sharestate"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // equal compares a value by its default format.
@@ -161,6 +164,28 @@ func TestShareResetBumpsTheStateEpoch(t *testing.T) {
 		w.refuses("during another reset", reset, errcode.CoordinatorLoadInProgress)
 		w.complete(op, nil)
 	}
+}
+
+func TestACutResetsAShareGroupWithMembers(t *testing.T) {
+	w := shareWorld(t)
+	reset := &AlterShareOffsets{Group: "g", Mirrored: true, Entries: []sharestate.Entry{{
+		TopicIDPartition: kafka.TopicIDPartition{TopicID: topicOf("t")}, State: sharestate.State{StartOffset: 7},
+	}}}
+	w.refuses("without a cut", reset, errcode.NonEmptyGroup)
+	set := func(key, value string) metarecord.Record {
+		return &metarecord.ConfigRecord{ResourceType: mirror.ResourceType, ResourceName: mirror.TopicResource(topicOf("t")), Name: key, Value: &value}
+	}
+	d := metadata.NewDelta(w.image)
+	if err := d.Apply(w.image.Offset()+1, 1, set(mirror.ValueKey, mirror.Encode(&mirror.Topic{State: mirror.Mirroring, Link: "new"})),
+		set(mirror.PartitionKey(0), mirror.Encode(mirror.Partition{CutOffset: new(int64(7))}))); err != nil {
+		t.Fatal(err)
+	}
+	w.image = d.Image()
+	w.Do(&NewImage{Image: w.image})
+	op := reply[*ShareOperation](w, w.Do(reset))
+	w.equal("operation", entries(op), "[0@7/4]")
+	w.complete(op, nil)
+	w.refuses("by a client", &AlterShareOffsets{Group: "g", Entries: reset.Entries}, errcode.NonEmptyGroup)
 }
 
 func TestShareGroupDeletionResumesAfterACrash(t *testing.T) {

@@ -219,3 +219,32 @@ func TestNoTransactionGetsAPartitionThatTakesNoWrites(t *testing.T) {
 		}
 	}
 }
+
+// cutAt makes the topic "a" a mirror that is dropping the records from an offset on.
+func (c *cluster) cutAt(offset int64) {
+	c.t.Helper()
+	c.enter(mirror.Mirroring)
+	d := metadata.NewDelta(c.image)
+	err := d.Apply(c.image.Offset()+1, 1, &metarecord.ConfigRecord{
+		ResourceType: mirror.ResourceType, ResourceName: mirror.TopicResource(topicID), Name: mirror.PartitionKey(0),
+		Value: new(mirror.Encode(mirror.Partition{CutOffset: &offset})),
+	})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.image = d.Image()
+	c.Do(c.t.Context(), 0, 0, &group.NewImage{Image: c.image})
+}
+
+func TestACutMovesBackAGroupWithMembers(t *testing.T) {
+	c := newCluster(t)
+	c.enter(mirror.Mirroring)
+	c.code("the offset", c.commitAs("User:a", "app", -1, "a", 130), errcode.None)
+	c.code("a member", c.joinFor("app", "a"), errcode.None)
+	c.code("without a cut", c.commitAs("", "app", -1, "a", 100), errcode.UnknownMemberId)
+	c.cutAt(100)
+	c.code("a client", c.commitAs("User:a", "app", -1, "a", 100), errcode.UnknownMemberId)
+	c.code("another offset", c.commitAs("", "app", -1, "a", 90), errcode.UnknownMemberId)
+	c.code("to the cut", c.commitAs("", "app", -1, "a", 100), errcode.None)
+	c.code("beyond the cut", c.commitAs("User:a", "other", -1, "a", 101), wait)
+}

@@ -50,7 +50,7 @@ func (w *worker) confirmCuts(ctx context.Context, mirrors plan.Mirrors) bool {
 		end, known := ends[p]
 		return !known || end > at
 	})
-	if len(cuts) == 0 || w.home.clamp(ctx, cuts) != nil {
+	if len(cuts) == 0 || w.home.clamp(ctx, cuts, true) != nil {
 		return false
 	}
 	var changes []mirror.Change
@@ -88,7 +88,7 @@ func (w *worker) finish(ctx context.Context, sealed plan.Mirrors) reasons {
 	if len(names) == 0 {
 		return waitsFor
 	}
-	if err := w.home.clamp(ctx, limits); err != nil {
+	if err := w.home.clamp(ctx, limits, false); err != nil {
 		return waitsFor.all(names, "the group offsets here to be checked against the log's end: "+err.Error())
 	}
 	refusals, err := w.home.change(ctx, changes)

@@ -212,14 +212,16 @@ func (h home) commitShared(ctx context.Context, g plan.Group, positions map[kafk
 	return err
 }
 
-// clamp moves every group's offsets that are beyond the given ends back to them. A group with members is left to those.
-func (h home) clamp(ctx context.Context, ends offsets) error {
+// clamp moves every group's offsets that are beyond the given ends back to them. After a cut, every share group is reset, since it may
+// have acknowledged dropped records beyond its start. Coordinators do that despite a group's members only after a cut.
+func (h home) clamp(ctx context.Context, ends offsets, cut bool) error {
 	groups, err := h.listGroups(ctx)
 	if err != nil {
 		return err
 	}
 	v := h.groups(ctx, groups)
-	failures := h.commit(ctx, plan.Commits(v.offsets.Within(ends), v.offsets, nil))
+	unchanged := v.offsets.Where(func(g plan.Group, _ kafka.TopicPartition) bool { return !cut || !g.Share })
+	failures := h.commit(ctx, plan.Commits(v.offsets.Within(ends), unchanged, nil))
 	maps.DeleteFunc(failures, func(_ plan.Group, err error) bool { return errors.Is(err, errMembers) })
 	return cmp.Or(firstFailure(v.failures), firstFailure(failures))
 }
