@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/mirror"
@@ -203,6 +204,10 @@ func (e *mirrorEdit) stop(c *mirror.Change) error {
 }
 
 func (e *mirrorEdit) resync(c *mirror.Change) error {
+	configs := e.m.image.Config(metadata.ResourceTopic, e.topic.Name)
+	if configdef.IsProtected(configs) && c.DropsRecords(e.state.FollowsStart(configs)) {
+		return protected(e.topic.Name, "no record was dropped")
+	}
 	for _, p := range c.Partitions {
 		state := e.state.Partitions[p.Number]
 		if state.Stop == nil {

@@ -368,6 +368,18 @@ func TestACutLeavesOnlyTheLeaderElectable(t *testing.T) {
 	w.mustMirror(onTopic(mirror.FailOver))
 }
 
+func TestAResyncDropsNoRecordOfAProtectedTopic(t *testing.T) {
+	w := linked(t, nil)
+	w.mustMirror(following("t", 1), stopped(mirror.Overtaken))
+	w.setTopicConfig("t", "deletion.protection.enable", new("true"))
+	skip := mirror.PartitionChange{Partition: mirror.Partition{StartOffset: 8}}
+	for _, p := range []mirror.PartitionChange{cutAt(3), skip} {
+		w.wantRefusal(onTopic(mirror.Resync, p), errcode.PolicyViolation, "no record was dropped")
+	}
+	w.setTopicConfig("t", "retention.ms", new("-1"))
+	w.mustMirror(onTopic(mirror.Resync, skip)) // An archive keeps what it has.
+}
+
 func TestATopicGoesBackAndForth(t *testing.T) {
 	w := linked(t, nil)
 	w.mustCreate(newTopic("t", 1, 1, "retention.ms", "5"))

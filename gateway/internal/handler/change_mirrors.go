@@ -9,6 +9,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // changeMirrors forwards the mirror.Changes that the client may ask for. The response has the order of the request.
@@ -64,15 +65,24 @@ func (h *Handlers) authorizeMirrorChange(r *Request, c *mirror.Change) error {
 	case mirror.OfLink:
 		return h.viewer(r).MayChangeLink(c.Link)
 	case mirror.OfTopic:
-		cuts := slices.ContainsFunc(c.Partitions, func(p mirror.PartitionChange) bool { return p.CutOffset != nil })
 		switch {
 		case r.Access.Denies(acl.Alter, acl.Topic, c.Topic):
 			return errcode.TopicAuthorizationFailed.Errorf("The action %s needs Alter permission on the topic.", c.Action)
-		case c.Action == mirror.Resync && (c.Recreate || cuts) && r.Access.Denies(acl.Delete, acl.Topic, c.Topic):
+		case c.Action == mirror.Resync && h.dropsRecords(c) && r.Access.Denies(acl.Delete, acl.Topic, c.Topic):
 			return errcode.TopicAuthorizationFailed.Errorf("A resync that drops records needs Delete permission on the topic.")
+		case c.Action == mirror.Fence && r.Access.Denies(acl.Read, acl.Topic, c.Topic) && h.viewer(r).MayChangeLink(nil) != nil:
+			// Whoever may only add partitions must not stop the producers.
+			return errcode.TopicAuthorizationFailed.Errorf("A fence needs Read permission on the topic, or Alter permission on the cluster.")
 		}
 		return nil
 	default:
 		return errcode.ClusterAuthorizationFailed.Errorf("Only mirroring instances may ask for the action %s.", c.Action)
 	}
+}
+
+// dropsRecords takes a topic that this gateway does not know yet for one whose start follows.
+func (h *Handlers) dropsRecords(c *mirror.Change) bool {
+	image := h.Image()
+	t := image.TopicByName(c.Topic)
+	return c.DropsRecords(t == nil || image.Mirrors().Topic(t.ID).FollowsStart(image.Config(metadata.ResourceTopic, t.Name)))
 }

@@ -168,6 +168,9 @@ func TestALinkWithCredentialsInASecureCluster(t *testing.T) {
 	run("acls add --principal owner --topic %s --operation alter", stored)
 	wantChange(t, owner, pause, errcode.None)
 	wantChange(t, owner, mirror.Change{Action: mirror.Resync, Recreate: true, Topic: stored}, errcode.TopicAuthorizationFailed)
+	skip := []mirror.PartitionChange{{Partition: mirror.Partition{StartOffset: 8}}}
+	wantChange(t, owner, mirror.Change{Action: mirror.Resync, Partitions: skip, Topic: stored}, errcode.TopicAuthorizationFailed)
+	wantChange(t, owner, mirror.Change{Action: mirror.Fence, Topic: stored}, errcode.TopicAuthorizationFailed)
 	wantChange(t, owner, mirror.Change{Action: mirror.DeleteLink, LinkName: "self"}, errcode.ClusterAuthorizationFailed)
 	wantReport(t, owner, report.Links, report.Query{}, errcode.ClusterAuthorizationFailed)
 	wantReport(t, owner, report.MirrorComparisons, query, errcode.None)

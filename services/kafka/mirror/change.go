@@ -3,6 +3,7 @@ package mirror
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -33,9 +34,9 @@ const (
 	FailOver Action = "failover"
 	// Resync clears the stops of the listed partitions, and takes their CutOffset and StartOffset. It leaves partitions alone that
 	// are not stopped. With Recreate it deletes the topic instead, and the link then mirrors it again. To drop records it also needs
-	// Delete on the topic.
+	// Delete on the topic, which must not be protected.
 	Resync Action = "resync"
-	// Fence makes an ordinary topic Fenced, and Unfence takes that back.
+	// Fence makes an ordinary topic Fenced, and Unfence takes that back. Fence also needs Read on the topic, or a link's rights.
 	Fence   Action = "fence"
 	Unfence Action = "unfence"
 	// Reverse makes a fenced topic a mirror of the link Change.LinkName, and takes SourceID and the partitions' CutOffset,
@@ -83,6 +84,13 @@ type Change struct {
 	// SourceReplicas and SourceMinISR count for a topic that Follow creates. They are 0 if the instance does not tell.
 	SourceReplicas int `json:"source_replicas,omitempty"`
 	SourceMinISR   int `json:"source_min_isr,omitempty"`
+}
+
+// DropsRecords reports whether a Resync removes records here. Going on after a gap does so if the log's start follows the source's.
+func (c *Change) DropsRecords(followsStart bool) bool {
+	return c.Recreate || slices.ContainsFunc(c.Partitions, func(p PartitionChange) bool {
+		return p.CutOffset != nil || p.StartOffset > 0 && followsStart
+	})
 }
 
 // PartitionChange is one partition's part of a Change. The action says which fields count.
