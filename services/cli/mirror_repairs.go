@@ -1,18 +1,15 @@
 package cli
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/mirror"
 )
@@ -65,57 +62,6 @@ func (r *repairing) run(ctx context.Context, s *session, plans []kafkaadmin.Repa
 	})
 }
 
-func droppedSpans(p *kafkaadmin.RepairPlan) (spans browse.Cursor) {
-	for _, r := range p.Repairs {
-		if r.DropFrom < r.DropTo {
-			spans = append(spans, browse.Span{Partition: r.Partition, Next: r.DropFrom, End: r.DropTo})
-		}
-	}
-	return spans
-}
-
-// saveDropped never replaces a file, which may be the only copy of what an earlier run has dropped.
-func (r *repairing) saveDropped(ctx context.Context, s *session, plans []kafkaadmin.RepairPlan) (err error) {
-	if r.discard || !slices.ContainsFunc(plans, func(p kafkaadmin.RepairPlan) bool { return len(droppedSpans(&p)) > 0 }) {
-		return nil
-	}
-	path := r.save
-	if path == "" {
-		if path, err = s.newStatePath("dropped-records", ".jsonl"); err != nil {
-			return err
-		}
-	}
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if errors.Is(err, os.ErrExist) {
-		return fmt.Errorf("%s exists: save to another file", path)
-	} else if err != nil {
-		return err
-	}
-	out := &recordWriter{out: bufio.NewWriter(f), format: formatJSON}
-	for i := 0; i < len(plans) && err == nil; i++ {
-		err = s.writeSpans(ctx, out, plans[i].Change.Topic, droppedSpans(&plans[i]))
-	}
-	if err = errors.Join(err, out.flush(), f.Sync(), f.Close()); err != nil {
-		return errors.Join(err, os.Remove(path))
-	}
-	s.say("Saved %s to %s.", count(out.written, "record"), path)
-	return nil
-}
-
-// writeSpans reads past open transactions, since committed records can lie behind them. It leaves out the aborted ones.
-func (s *session) writeSpans(ctx context.Context, out *recordWriter, topic string, spans browse.Cursor) error {
-	if len(spans) == 0 {
-		return nil
-	}
-	_, err := browse.Scan(ctx, s.client, browse.Query{Topic: topic, Resume: spans, Uncommitted: true, Patience: s.timeout}, func(r *browse.Record) error {
-		if r.Transaction == browse.Aborted {
-			return nil
-		}
-		return out.write(ctx, r, 0)
-	})
-	return err
-}
-
 func (e Env) mirrorsResync() *cobra.Command {
 	var scope mirrorScope
 	var r repairing
@@ -161,7 +107,8 @@ func (e Env) mirrorsReverse() *cobra.Command {
 	return e.build(command{
 		use: "reverse TOPIC... --link LINK", short: "Turn topics into mirrors of the cluster that has taken them over, after a preview",
 		long: "Run it on the old primary, with a link to the new one. The topics stop taking writes, and the records that never reached the\n" +
-			"new primary are saved and dropped. Only what it has written since is then copied.\n" + repairColumns + patternHelp,
+			"new primary are dropped. The committed ones are saved first, with those of transactions that the failover aborted although they\n" +
+			"were committed here. Only what the new primary has written since is then copied.\n" + repairColumns + patternHelp,
 		examples:    []string{"mirrors reverse orders --link standby", "mirrors reverse '*' --link standby --save surplus.jsonl --execute"},
 		destructive: true, unbounded: true, complete: topicNames,
 		flags: func(f *pflag.FlagSet) {
@@ -184,10 +131,10 @@ func (e Env) mirrorsReverse() *cobra.Command {
 				return r.run(ctx, s, plans)
 			}
 			// What was planned while producers could still write only shows that all topics can be reversed.
-			step, cancel := s.step(ctx)
-			defer cancel()
-			fences := mapped(topics, func(topic string) mirror.Change { return mirror.Change{Action: mirror.Fence, Topic: topic} })
-			if _, err = s.admin.ChangeMirrors(step, false, fences...); err == nil {
+			if err := r.checkReversals(ctx, s, plans); err != nil {
+				return err
+			}
+			if err = r.fence(ctx, s, topics); err == nil {
 				plans, err = s.planReversals(ctx, link, topics)
 			}
 			if err == nil {
@@ -199,6 +146,27 @@ func (e Env) mirrorsReverse() *cobra.Command {
 			return nil
 		},
 	})
+}
+
+// checkReversals finds the mistakes that would otherwise leave the topics fenced.
+func (r *repairing) checkReversals(ctx context.Context, s *session, plans []kafkaadmin.RepairPlan) error {
+	ctx, cancel := s.step(ctx)
+	defer cancel()
+	if err := s.admin.CheckReverse(ctx, plans); err != nil {
+		return err
+	}
+	return r.checkSaving(ctx, s, plans)
+}
+
+// fence stops the writes. The records to save are known only when the open transactions have ended, which the fence brings about.
+func (r *repairing) fence(ctx context.Context, s *session, topics []string) error {
+	ctx, cancel := s.step(ctx)
+	defer cancel()
+	fences := mapped(topics, func(topic string) mirror.Change { return mirror.Change{Action: mirror.Fence, Topic: topic} })
+	if _, err := s.admin.ChangeMirrors(ctx, false, fences...); err != nil || r.discard || len(topics) == 0 {
+		return err
+	}
+	return s.admin.AwaitTransactions(ctx, topics)
 }
 
 // topicsToReverse leaves out the link's mirrors, so that the command can be repeated.

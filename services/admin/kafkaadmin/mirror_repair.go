@@ -3,9 +3,12 @@ package kafkaadmin
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"time"
 
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
 )
@@ -35,6 +38,33 @@ type Repair struct {
 	// Skipped counts the offsets that neither side has any more, and ToCopy those that the source has beyond them.
 	Skipped int64 `json:"skipped"`
 	ToCopy  int64 `json:"to_copy"`
+	// aborted are the transactions that the source's failover has aborted, in the order of their first offsets. allAborted means that
+	// there were no others, which would begin later.
+	aborted    []mirror.Transaction
+	allAborted bool
+}
+
+// LostFrom returns the first offset that Loses can be true for.
+func (r *Repair) LostFrom() int64 {
+	if len(r.aborted) == 0 {
+		return r.DropFrom
+	}
+	return min(r.DropFrom, r.aborted[0].FirstOffset)
+}
+
+// Loses reports whether a record that is committed here will be gone for readers: it is dropped, or its transaction's marker is, and
+// the source has aborted that transaction. It is not sure where the source had too many of those to list them.
+func (r *Repair) Loses(offset, producerID int64, transactional bool) (lost, sure bool) {
+	switch {
+	case offset >= r.DropFrom:
+		return true, true
+	case !transactional || len(r.aborted) == 0:
+		return false, true
+	case slices.ContainsFunc(r.aborted, func(t mirror.Transaction) bool { return t.ProducerID == producerID && t.FirstOffset <= offset }):
+		return true, true
+	}
+	unlisted := !r.allAborted && offset > r.aborted[len(r.aborted)-1].FirstOffset
+	return unlisted, !unlisted
 }
 
 // RepairPlan is a resync or a reversal of one topic.
@@ -128,6 +158,9 @@ func (p *RepairPlan) align(c report.Comparison) {
 		TopicPartition: TopicPartition{Topic: p.Change.Topic, Partition: c.Partition}, Remedy: Continue,
 		DropFrom: c.CommonOffset, DropTo: c.EndOffset, Skipped: next - c.CommonOffset, ToCopy: max(c.SourceEnd-next, 0),
 	}
+	if end := c.SourceEnded; end != nil && c.CommonOffset <= end.Offset { // Otherwise this log has those aborts already.
+		repair.aborted, repair.allAborted = end.Aborted, end.AbortedCount <= len(end.Aborted)
+	}
 	change := mirror.PartitionChange{Number: c.Partition}
 	if repair.Skipped > 0 {
 		repair.Remedy, change.StartOffset = Skip, next
@@ -160,6 +193,46 @@ func (a *Admin) PlanReverse(ctx context.Context, topic, link string) (RepairPlan
 		plan.align(c)
 	}
 	return plan, nil
+}
+
+// CheckReverse finds out, before anything is fenced, whether the user may reverse the topics.
+func (a *Admin) CheckReverse(ctx context.Context, plans []RepairPlan) error {
+	var changes []mirror.Change
+	for _, p := range plans {
+		changes = append(changes, p.Change)
+	}
+	// The controller refuses a topic that is not fenced yet, but only after the gateway has checked the rights.
+	if _, err := a.ChangeMirrors(ctx, true, changes...); errors.Is(err, errcode.ClusterAuthorizationFailed.Err()) {
+		return err
+	}
+	return nil
+}
+
+// AwaitTransactions waits until fenced topics have no open transaction. Until then, nobody knows which of their records are committed.
+func (a *Admin) AwaitTransactions(ctx context.Context, topics []string) error {
+	var selections []Selection
+	for _, topic := range topics {
+		selections = append(selections, Selection{Topic: topic})
+	}
+	for {
+		open, err := a.Partitions(ctx, selections...)
+		if err != nil {
+			return err
+		}
+		ends, endsErr := a.HighWatermarks(ctx, open)
+		stable, stableErr := a.listOffsets(ctx, open, latestTimestamp, ReadCommitted)
+		if err := cmp.Or(endsErr, stableErr); err != nil {
+			return err
+		}
+		open = slices.DeleteFunc(open, func(p Partition) bool { return stable[p.key()] >= ends[p.key()] })
+		if len(open) == 0 {
+			return nil
+		}
+		if deadline, ok := ctx.Deadline(); ok && time.Until(deadline) < time.Second || Pause(ctx, 200*time.Millisecond) != nil {
+			return fmt.Errorf("partition %q still has an open transaction from offset %d, which 'chancery runbook hanging-transaction' helps to end",
+				open[0].Name(), stable[open[0].key()])
+		}
+	}
 }
 
 // VerifyMirror compares the batches of a mirror with its source's, up to what is copied when it begins. It returns the totals of each

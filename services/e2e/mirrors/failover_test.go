@@ -194,6 +194,41 @@ func TestFailBackTwice(t *testing.T) {
 	}
 }
 
+func TestAReversalSavesExactlyTheCommittedRecordsThatWereLost(t *testing.T) {
+	t.Parallel()
+	a, b := startOne(t, nil), startOne(t, nil)
+	a.createTopic("orders", 1, "deletion.protection.enable=true")
+	late, failing, open := beginTransaction(t, a.address, "late"), beginTransaction(t, a.address, "failing"), beginTransaction(t, a.address, "open")
+	writeWith(t, late, "orders", 0, "copied")
+	must(t, late.EndTransaction(limited(t), kgo.TryCommit))
+	must(t, late.BeginTransaction())
+	writeWith(t, late, "orders", 0, "lost-1")
+	writeWith(t, failing, "orders", 0, "aborted")
+	a.write("orders", 0, "plain")
+	b.run("links create a --source %s --topics orders", a.address)
+	b.awaitCopy(a, "orders")
+	b.run("mirrors failover orders --execute")
+	writeWith(t, open, "orders", 0, "unfinished")
+	writeWith(t, late, "orders", 0, "lost-2")
+	must(t, late.EndTransaction(limited(t), kgo.TryCommit))
+	must(t, failing.EndTransaction(limited(t), kgo.TryAbort))
+	a.write("orders", 0, "lost-3")
+
+	a.run("links create b --source %s --topics orders", b.address)
+	must(t, os.WriteFile(filepath.Join(a.shell.Dir, "earlier"), nil, 0o600))
+	for flags, want := range map[string]string{"--discard": "must be saved", "--save earlier": "earlier exists"} {
+		if out := a.shell.Run("chancery mirrors reverse orders --link b --execute " + flags); !strings.Contains(out, want) || strings.Contains(out, "fenced") {
+			t.Errorf("%s: got %s, want %q before anything is fenced", flags, out, want)
+		}
+	}
+	a.run("mirrors reverse orders --link b --save surplus --execute")
+	if got := a.shell.Run(`grep -o '"value":"[^"]*"' surplus | cut -d'"' -f4 | xargs`); got != "lost-1 lost-2 lost-3\n" {
+		t.Errorf("the file has %q, want the three lost records", got)
+	}
+	a.awaitCopy(b, "orders")
+	a.wantValues("orders", "copied", "plain")
+}
+
 func TestAChainOfThreeClusters(t *testing.T) {
 	t.Parallel()
 	a, b, c := startOne(t, nil), startOne(t, nil), startOne(t, nil)

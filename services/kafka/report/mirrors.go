@@ -155,6 +155,8 @@ type Comparison struct {
 	CommonOffset int64 `json:"common_offset"`
 	// KeepsOlder says that the records below SourceStart stay when copying goes on, because the topic has its own retention.
 	KeepsOlder bool `json:"keeps_older,omitempty"`
+	// SourceEnded is how the source's topic ended, if it was a mirror. It names the transactions that a failover has aborted there.
+	SourceEnded *mirror.End `json:"source_ended,omitempty"`
 	// Unrelated says why the source's topic is not a continuation of this one.
 	Unrelated string `json:"unrelated,omitempty"`
 	// Error says why the logs could not be compared.

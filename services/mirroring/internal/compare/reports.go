@@ -292,7 +292,7 @@ func (t *topic) compare(ctx context.Context, row *report.Comparison, past *repor
 	}
 	promotedAt := int64(-1)
 	if n := int(row.Partition); n < len(past.Copies) && past.Copies[n].End != nil {
-		promotedAt = past.Copies[n].End.Offset
+		promotedAt, row.SourceEnded = past.Copies[n].End.Offset, past.Copies[n].End
 	} else if past.Link != "" {
 		promotedAt = 0 // The source has added the partition after its mirror had ended.
 	}

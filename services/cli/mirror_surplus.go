@@ -1,0 +1,126 @@
+package cli
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chancery.example/chancery.git/services/admin/browse"
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/configdef"
+)
+
+// This file saves the records that a resync or a reversal takes from readers.
+
+// lostSpans are the offsets among which those records are.
+func lostSpans(p *kafkaadmin.RepairPlan) (spans browse.Cursor) {
+	for _, r := range p.Repairs {
+		if r.DropFrom < r.DropTo {
+			spans = append(spans, browse.Span{Partition: r.Partition, Next: r.LostFrom(), End: r.DropTo})
+		}
+	}
+	return spans
+}
+
+func withLosses(plans []kafkaadmin.RepairPlan) []kafkaadmin.RepairPlan {
+	return slices.DeleteFunc(slices.Clone(plans), func(p kafkaadmin.RepairPlan) bool { return len(lostSpans(&p)) == 0 })
+}
+
+// checkSaving tries what saveDropped needs: the right to read, and a new file. A protected topic's records are never discarded.
+func (r *repairing) checkSaving(ctx context.Context, s *session, plans []kafkaadmin.RepairPlan) error {
+	plans = withLosses(plans)
+	if r.discard {
+		return s.checkUnprotected(ctx, mapped(plans, func(p kafkaadmin.RepairPlan) string { return p.Change.Topic }))
+	}
+	for _, p := range plans {
+		first := browse.Query{Topic: p.Change.Topic, Resume: lostSpans(&p), Uncommitted: true, MaxRecords: 1}
+		if _, err := browse.Scan(ctx, s.client, first, func(*browse.Record) error { return nil }); err != nil {
+			return fmt.Errorf("the records to save cannot be read: %w", err)
+		}
+	}
+	if len(plans) == 0 || r.save == "" {
+		return nil
+	}
+	f, err := createNew(r.save)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Close(), os.Remove(r.save))
+}
+
+func (s *session) checkUnprotected(ctx context.Context, topics []string) error {
+	configs, err := s.admin.ConfigsOf(ctx, kafkaadmin.TopicResource, topics, configdef.DeletionProtection)
+	for _, topic := range topics {
+		if slices.ContainsFunc(configs[topic], func(c kafkaadmin.Config) bool { return c.Value != nil && *c.Value == "true" }) {
+			return fmt.Errorf("topic %q has %s=true, so its records must be saved: leave out --discard", topic, configdef.DeletionProtection)
+		}
+	}
+	if errors.Is(err, kerr.TopicAuthorizationFailed) {
+		return nil // Whoever may not see a topic's configs could always reverse it.
+	}
+	return err
+}
+
+// createNew never replaces a file, which may be the only copy of what an earlier run has dropped.
+func createNew(path string) (*os.File, error) {
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if errors.Is(err, os.ErrExist) {
+		return nil, fmt.Errorf("%s exists: save to another file", path)
+	}
+	return f, err
+}
+
+func (r *repairing) saveDropped(ctx context.Context, s *session, plans []kafkaadmin.RepairPlan) (err error) {
+	plans = withLosses(plans)
+	if r.discard || len(plans) == 0 {
+		return nil
+	}
+	path := r.save
+	if path == "" {
+		if path, err = s.newStatePath("dropped-records", ".jsonl"); err != nil {
+			return err
+		}
+	}
+	f, err := createNew(path)
+	if err != nil {
+		return err
+	}
+	out := &recordWriter{out: bufio.NewWriter(f), format: formatJSON}
+	for i := 0; i < len(plans) && err == nil; i++ {
+		err = s.writeLost(ctx, out, &plans[i])
+	}
+	if err = errors.Join(err, out.flush(), f.Sync(), f.Close()); err != nil {
+		return errors.Join(err, os.Remove(path))
+	}
+	s.say("Saved %s to %s.", count(out.written, "record"), path)
+	return nil
+}
+
+// writeLost reads past a mirror's open transactions, since committed records can lie behind them. It leaves out the aborted ones.
+func (s *session) writeLost(ctx context.Context, out *recordWriter, plan *kafkaadmin.RepairPlan) error {
+	repairs, doubtful := map[int32]*kafkaadmin.Repair{}, int64(0)
+	for i := range plan.Repairs {
+		repairs[plan.Repairs[i].Partition] = &plan.Repairs[i]
+	}
+	q := browse.Query{Topic: plan.Change.Topic, Resume: lostSpans(plan), Uncommitted: true, Patience: s.timeout}
+	_, err := browse.Scan(ctx, s.client, q, func(r *browse.Record) error {
+		lost, sure := repairs[r.Partition].Loses(r.Offset, r.ProducerID, r.Attrs.IsTransactional())
+		if !lost || r.Transaction == browse.Aborted {
+			return nil
+		}
+		if !sure {
+			doubtful++
+		}
+		return out.write(ctx, r, 0)
+	})
+	if doubtful > 0 {
+		s.warn(fmt.Errorf("topic %q had too many open transactions to list them: the new primary may have up to %d of the saved records",
+			plan.Change.Topic, doubtful))
+	}
+	return err
+}
