@@ -201,8 +201,8 @@ func TestRecordsOutliveTheNode(t *testing.T) {
 	}
 	for file, want := range map[string]string{
 		"meta.properties":                  "cluster.id=cluster-1",
-		"replication-offset-checkpoint":    "0\n1\na 0 2\n",
-		"recovery-point-offset-checkpoint": "0\n1\na 0 2\n",
+		"replication-offset-checkpoint":    "0\n1\na 0 2",
+		"recovery-point-offset-checkpoint": "0\n1\na 0 2",
 		".kafka_cleanshutdown":             `"brokerEpoch":`,
 		"a-0/partition.metadata":           topic.String(),
 	} {

@@ -171,7 +171,7 @@ func awaitCleaner(t *testing.T, logDir string, topics []string) {
 		}
 		active := filepath.Base(slices.Max(glob(t, logDir, topic+"-0", "*.log")))
 		baseOffset := strings.TrimLeft(strings.TrimSuffix(active, ".log"), "0")
-		cleaned := regexp.MustCompile(`(?m)^` + topic + ` 0 ` + baseOffset + `$`)
+		cleaned := regexp.MustCompile(`(?m)^` + topic + ` 0 ` + baseOffset + `\s*$`)
 		wait.For(t, "the cleaner to reach offset "+baseOffset+" of "+topic, func() bool {
 			data, err := os.ReadFile(filepath.Join(logDir, "cleaner-offset-checkpoint"))
 			return err == nil && cleaned.Match(data)

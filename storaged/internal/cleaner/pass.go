@@ -128,11 +128,7 @@ func (p *pass) readKeys(from int64) error {
 	sources := p.cleaning.Sources()
 	txns := newTransactions(p.cleaning.Unlisted)
 	if len(sources) > 0 {
-		aborted, err := p.cleaning.Aborted(from, sources[len(sources)-1].End)
-		if err != nil {
-			return err
-		}
-		txns.expect(aborted)
+		txns.expect(p.cleaning.Aborted(from, sources[len(sources)-1].End))
 	}
 	for i := range sources {
 		if sources[i].End <= from {
@@ -202,11 +198,7 @@ func (p *pass) rewrite(first, count int) error {
 	p.purgeLimit = p.cleaning.PurgeLimit()
 	last := p.cleaning.LastRecords()
 	for i := range sources {
-		aborted, err := p.cleaning.Aborted(sources[i].Base, sources[i].End)
-		if err != nil {
-			return err
-		}
-		p.txns.expect(aborted)
+		p.txns.expect(p.cleaning.Aborted(sources[i].Base, sources[i].End))
 		if err := p.rewriteSource(first+i, last); err != nil {
 			return err
 		}

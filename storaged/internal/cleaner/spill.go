@@ -93,12 +93,8 @@ func (p *pass) spillKeys() error {
 func (s *spill) readKeys() error {
 	p := s.pass
 	sources := p.cleaning.Sources()
-	aborted, err := p.cleaning.Aborted(sources[0].Base, sources[len(sources)-1].End)
-	if err != nil {
-		return err
-	}
 	txns := newTransactions(p.cleaning.Unlisted)
-	txns.expect(aborted)
+	txns.expect(p.cleaning.Aborted(sources[0].Base, sources[len(sources)-1].End))
 	for i := range sources {
 		if full, err := s.readKeysOf(i, txns); err != nil || full {
 			return err

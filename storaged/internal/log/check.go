@@ -13,7 +13,7 @@ type Verdict struct {
 	Active                           bool
 	// Damage lists the parts that cannot be read, in order.
 	Damage []Damage
-	// IndexFault says what is wrong with the indexes of a closed segment whose records are intact; empty for nothing.
+	// IndexFault says what is wrong with the indexes of a segment whose records are intact; empty for nothing.
 	IndexFault string
 	// OffsetsInDoubt means that the fault may be a base offset that has moved within a gap which compaction left.
 	OffsetsInDoubt bool
@@ -59,11 +59,9 @@ func (v *segmentView) check(pace func(bytes int) error, visit func(batch header)
 	defer func() { _ = file.Close() }() // read-only
 	w := v.walk(file, 0)
 	defer w.close()
-	indexes := &indexCheck{}
-	if !v.active { // The index files of the active segment lag behind it.
-		if indexes, err = l.newIndexCheck(s); err != nil {
-			return nil, err
-		}
+	indexes, err := l.newIndexCheck(s, v.active)
+	if err != nil {
+		return nil, err
 	}
 	for {
 		position := w.position
@@ -79,7 +77,7 @@ func (v *segmentView) check(pace func(bytes int) error, visit func(batch header)
 			visit(batch)
 		}
 	}
-	if !v.active && len(verdict.Damage) == 0 {
+	if len(verdict.Damage) == 0 {
 		verdict.IndexFault, verdict.OffsetsInDoubt = indexes.finish(), w.compacted && indexes.offsetsDiffer
 	}
 	return verdict, nil
@@ -97,6 +95,8 @@ func (v *Verdict) note(err error) error {
 // indexCheck walks a segment's indexes along with its batches. It accepts whatever Kafka writes, which may index a group of batches.
 type indexCheck struct {
 	segment *segment
+	// active means that the files may lag behind the batches, or be ahead of them.
+	active bool
 	// offsets, times and aborted are the entries that no batch has matched yet.
 	offsets, times []byte
 	aborted        []abortedTxn
@@ -113,8 +113,9 @@ type indexCheck struct {
 // maxUnindexed is how many offset entries may be missing at the end of an index. Each restart delays one.
 const maxUnindexed = 8
 
-func (l *Log) newIndexCheck(s *segment) (*indexCheck, error) {
+func (l *Log) newIndexCheck(s *segment, active bool) (*indexCheck, error) {
 	c := &indexCheck{segment: s, transactions: l.transactionsAt(s), maxTime: -1, lastTime: -1, interval: int64(l.Config().IndexIntervalBytes)}
+	c.active = active
 	var txns []byte
 	for _, x := range []struct {
 		suffix     string
@@ -123,15 +124,15 @@ func (l *Log) newIndexCheck(s *segment) (*indexCheck, error) {
 	}{{indexSuffix, &c.offsets, offsetEntryBytes}, {timeIndexSuffix, &c.times, timeEntryBytes}, {txnIndexSuffix, &txns, abortedTxnBytes}} {
 		data, err := l.fs.ReadFile(s.path(x.suffix))
 		switch {
-		case isNotExist(err) && x.suffix == txnIndexSuffix:
+		case isNotExist(err) && (active || x.suffix == txnIndexSuffix):
 		case err != nil && !l.isFileFault(err):
 			return nil, err
 		case err != nil:
 			c.fail(x.suffix, "cannot be read: %v", err)
-		case len(data)%x.entryBytes != 0:
+		case len(data)%x.entryBytes != 0 && !active:
 			c.fail(x.suffix, "ends in a part of an entry")
 		default:
-			*x.into = data
+			*x.into = data[:len(data)-len(data)%x.entryBytes]
 		}
 	}
 	var err error
@@ -148,7 +149,7 @@ func (c *indexCheck) fail(suffix, format string, args ...any) {
 }
 
 func (c *indexCheck) batch(batch header, position int64) {
-	if c.segment == nil || c.fault != "" {
+	if c.fault != "" {
 		return
 	}
 	c.checkOffsets(batch, position)
@@ -207,6 +208,7 @@ func (c *indexCheck) checkTransactions(batch header) {
 // finish returns the first fault.
 func (c *indexCheck) finish() string {
 	switch {
+	case c.active:
 	case len(c.offsets) > 0:
 		c.offsetsDiffer = c.offsetsDiffer || c.fault == ""
 		c.fail(indexSuffix, "points beyond the segment")

@@ -67,6 +67,7 @@ func newRotting(t *testing.T) *rotting {
 	r.fixture = newFixture(t, "/disk", func(o *Options) {
 		o.FS = vfstest.Faulty{FS: r.disk, Inject: func(op vfstest.Op, name string) error { return r.inject(op, name) }}
 		o.CheckReads, o.Config.IndexIntervalBytes = true, 150
+		o.TopicID = uuid.UUID([]byte("sixteen bytes id"))
 		o.Suspected = func(base int64) { r.suspected = append(r.suspected, base) }
 	})
 	for i := range int32(28) {
@@ -195,8 +196,8 @@ func TestLostFilesAreFoundAndRestored(t *testing.T) {
 				if r.edit(suffix, change); restart {
 					r.reopen(false)
 				}
-				// Opening a log rebuilds a transaction index that it cannot parse.
-				if !restart || suffix != txnIndexSuffix || name == "missing" || name == "emptied" {
+				// Opening a log rebuilds a transaction index at once.
+				if !restart || suffix != txnIndexSuffix {
 					r.wantFound(when)
 					r.restore(r.base, r.intact)
 				}

@@ -304,6 +304,6 @@ func (s *CleanedSegment) segment(last *segment) *segment {
 	out := newSegment(l.fs, l.dir, s.base, last.created)
 	out.size = s.size
 	out.jitterMs = last.jitterMs
-	out.aborted, out.abortedLoaded = s.aborted, true
+	out.aborted = s.aborted
 	return out
 }

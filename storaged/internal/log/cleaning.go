@@ -356,23 +356,18 @@ type AbortedTxn struct {
 }
 
 // Aborted returns the aborted transactions that overlap an offset range.
-func (c *Cleaning) Aborted(from, to int64) ([]AbortedTxn, error) {
-	var out []AbortedTxn
+func (c *Cleaning) Aborted(from, to int64) (out []AbortedTxn) {
 	for _, s := range c.all[max(0, indexOfSegment(c.all, from)):] {
-		list, err := c.log.abortedOf(s)
-		if err != nil {
-			return nil, c.readError(&CleanSource{Base: s.base, segment: s}, err)
-		}
-		for _, t := range list {
+		for _, t := range c.log.abortedOf(s) {
 			if t.last >= from && t.first < to {
 				out = append(out, AbortedTxn{t.producerID, t.first, t.last, t.lastStable})
 			}
 			if t.lastStable >= to {
-				return out, nil
+				return out
 			}
 		}
 	}
-	return out, nil
+	return out
 }
 
 // LastRecord identifies what the cleaner must retain so that a producer's state can be rebuilt from the log.

@@ -22,6 +22,8 @@
 //	<20 digits>.snapshot   the producers as they were before the offset
 //	leader-epoch-checkpoint, partition.metadata   text
 //
+// The other files are Chancery's own, and are described where their names are defined.
+//
 // Indexes are neither preallocated nor mapped into memory: every 512th entry and the last page are kept, and a lookup reads at
 // most one page. The last page is written when it is full, and at a flush or roll, so an append needs one file and one write.
 // After a crash, recovery rebuilds the indexes of the segments that may lack entries.

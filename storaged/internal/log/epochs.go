@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/internal/textsum"
 )
 
 // epochs is the leader epoch history: each epoch's start offset. Both fields are increasing.
@@ -100,7 +101,10 @@ func (e epochs) encode() []byte {
 	for _, x := range e {
 		fmt.Fprintf(&b, "%d %d\n", x.Epoch, x.StartOffset)
 	}
-	return b.Bytes()
+	if len(e) == 0 {
+		return b.Bytes() // Nothing may follow the number of entries on its line.
+	}
+	return textsum.Add(b.Bytes())
 }
 
 // parseEpochs reads a checkpoint. An empty file is an empty history: Kafka leaves one in a new partition.
@@ -110,6 +114,9 @@ func parseEpochs(data []byte) (epochs, error) {
 	}
 	if data[len(data)-1] != '\n' {
 		return nil, errors.New("the last line is cut off")
+	}
+	if err := textsum.Check(data); err != nil {
+		return nil, err
 	}
 	lines := strings.Split(strings.TrimSuffix(string(data), "\n"), "\n")
 	if lines[0] != "0" {

@@ -37,6 +37,11 @@ func (l *Log) flushLocked() error {
 	if err := l.Sync(); err != nil {
 		return err
 	}
+	if len(segments) > 1 { // The log has rolled.
+		if err := l.writeTxnSums(); err != nil {
+			return l.fail("write "+txnSumsName, err)
+		}
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.cuts == cuts {
@@ -95,7 +100,10 @@ func (l *Log) closeCleanly() error {
 	if err := l.takeSnapshot(); err != nil {
 		return l.fail("write a producer snapshot", err)
 	}
-	return l.flushLocked()
+	if err := l.flushLocked(); err != nil {
+		return err
+	}
+	return l.fail("write "+txnSumsName, l.writeTxnSums())
 }
 
 // Abandon closes the log without writing, as a crash would. It is for a log whose disk has failed.

@@ -103,7 +103,7 @@ func checkTimes(t *testing.T, f *fixture, batches []byte) {
 func compareWithKafka(t *testing.T, dir, topic string) {
 	t.Helper()
 	got, want := files(t, dir), files(t, filepath.Join(kafkaDir, topic+"-0"))
-	if !slices.Equal(got, want) {
+	if got = slices.DeleteFunc(got, func(name string) bool { return name == txnSumsName }); !slices.Equal(got, want) {
 		t.Errorf("files %q, Kafka has %q", got, want)
 	}
 	for _, name := range want {
@@ -112,6 +112,9 @@ func compareWithKafka(t *testing.T, dir, topic string) {
 		}
 		ours, _ := os.ReadFile(filepath.Join(dir, name))
 		theirs, err := os.ReadFile(filepath.Join(kafkaDir, topic+"-0", name))
+		if name == epochCheckpointName { // Its checksum is white space, which Kafka skips.
+			ours, theirs = bytes.TrimSpace(ours), bytes.TrimSpace(theirs)
+		}
 		if err != nil || !bytes.Equal(ours, theirs) {
 			t.Errorf("%s is\n%x, Kafka wrote\n%x %v", name, ours, theirs, err)
 		}

@@ -22,9 +22,11 @@ func (l *Log) load(clean, verified bool) error {
 	if err != nil {
 		return err
 	}
-	has := func(name string) bool {
-		return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == name })
+	names := make(map[string]bool, len(entries))
+	for _, e := range entries {
+		names[e.Name()] = true
 	}
+	has := func(name string) bool { return names[name] }
 	l.lost.Store(has(lostMarkerName))
 	l.historyMarked = has(historyMarkerName)
 	if err := l.findSegments(entries); err != nil {
@@ -39,23 +41,14 @@ func (l *Log) load(clean, verified bool) error {
 			return err
 		}
 	}
-	upTo := l.recoveryPoint
-	if clean {
-		upTo = l.active().base
-	} else {
+	if !clean {
 		// A crashed process's writes, including directory entries, may not be durable yet.
 		l.dirDirty, l.epochsDirty, l.metadataDirty = true, true, true
-	}
-	from, err := l.recoveryStart(upTo)
-	if err != nil {
-		return err
-	}
-	if !clean || from < upTo {
-		if err := l.recoverFrom(from); err != nil {
+		if err := l.recoverFrom(l.recoveryPoint); err != nil {
 			return err
 		}
 	}
-	if err := l.openActive(entries, clean); err != nil {
+	if err := l.openActive(clean); err != nil {
 		return err
 	}
 	if l.logEnd < l.logStart {
@@ -63,6 +56,13 @@ func (l *Log) load(clean, verified bool) error {
 		if err := l.startAt(l.logStart, nil); err != nil {
 			return err
 		}
+	}
+	var remote epochs
+	if !epochsKnown {
+		remote = l.remoteEpochs()
+	}
+	if len(remote) > 0 {
+		l.logStart = max(l.logStart, remote[0].StartOffset)
 	}
 	l.logStart = l.loadedStart(epochsKnown)
 	l.historyInDoubt = l.copied() && l.logStart < l.segments[0].base
@@ -78,7 +78,7 @@ func (l *Log) load(clean, verified bool) error {
 		l.recoveryPoint = l.logEnd
 	}
 	if !epochsKnown {
-		if err := l.rebuildEpochs(); err != nil {
+		if err := l.rebuildEpochs(remote); err != nil {
 			return err
 		}
 	}
@@ -89,6 +89,9 @@ func (l *Log) load(clean, verified bool) error {
 		} else if err != nil {
 			return err
 		}
+	}
+	if err := l.loadTxnIndexes(has); err != nil {
+		return err
 	}
 	return l.loadProducers(clean)
 }
@@ -267,8 +270,8 @@ func (l *Log) loadEpochs() (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	if len(data) == 0 {
-		// Kafka leaves an empty file in a new partition, and a power loss may leave one anywhere.
+	if len(data) <= len("0\n") {
+		// Kafka leaves an empty file in a new partition, and a power loss may leave one anywhere, or only its version.
 		return !slices.ContainsFunc(l.segments, func(s *segment) bool { return s.size > 0 || s.base > 0 }), nil
 	}
 	l.epochs, err = parseEpochs(data)
@@ -281,10 +284,10 @@ func (l *Log) loadEpochs() (bool, error) {
 	return len(l.epochs) > 0 || len(l.segments) <= 1, nil
 }
 
-// rebuildEpochs reads the leader epochs from all batches. The first one is assumed to cover the remote records too, so that the
-// log does not appear to begin at its local start.
-func (l *Log) rebuildEpochs() error {
-	l.epochs = nil
+// rebuildEpochs adds the leader epochs of all batches to those of the remote records. If those are not known, the first one is
+// assumed to cover them too, so that the log does not appear to begin at its local start.
+func (l *Log) rebuildEpochs(remote epochs) error {
+	l.epochs = remote
 	for _, s := range l.segments {
 		err := l.eachHeader(s, 0, func(h header, _ int64) error {
 			if h.LeaderEpoch() > l.epochs.latest() {
@@ -302,24 +305,8 @@ func (l *Log) rebuildEpochs() error {
 	return nil
 }
 
-// recoveryStart is where recovery has to begin: at the recovery point, or at the first segment before it whose transaction
-// index is corrupt, since it can be built only from the records. Kafka checks it at every startup, too.
-func (l *Log) recoveryStart(recoveryPoint int64) (int64, error) {
-	for _, s := range l.segments[:max(0, l.segmentAt(recoveryPoint))] {
-		_, err := loadAbortedTxns(l.fs, s.path(txnIndexSuffix), s.base)
-		if errors.Is(err, errIndex) {
-			l.logger.Warn("corrupt transaction index; recovering the log from that segment", "segment", s.base, "error", err)
-			return s.base, nil
-		}
-		if err != nil {
-			return 0, err
-		}
-	}
-	return recoveryPoint, nil
-}
-
 // openActive loads the last segment's indexes and finds the log's end.
-func (l *Log) openActive(entries []os.DirEntry, clean bool) error {
+func (l *Log) openActive(clean bool) error {
 	s := l.active()
 	if !s.loaded {
 		err := l.loadIndexes(s)
@@ -332,13 +319,6 @@ func (l *Log) openActive(entries []os.DirEntry, clean bool) error {
 			return err
 		}
 	}
-	if slices.ContainsFunc(entries, func(e os.DirEntry) bool { return strings.HasSuffix(e.Name(), txnIndexSuffix) }) {
-		if err := l.loadActiveTxnIndex(); err != nil {
-			return err
-		}
-		s = l.active()
-	}
-	s.abortedLoaded = true
 	err := l.findEnd(s)
 	if clean && l.endBeyondDamage(s, errcode.Of(err) == errcode.CorruptMessage) {
 		return nil
@@ -353,15 +333,6 @@ func (l *Log) openActive(entries []os.DirEntry, clean bool) error {
 	return err
 }
 
-func (l *Log) loadActiveTxnIndex() (err error) {
-	s := l.active()
-	if s.aborted, err = loadAbortedTxns(l.fs, s.path(txnIndexSuffix), s.base); errors.Is(err, errIndex) {
-		l.logger.Warn("rebuilding the transaction index of the active segment", "error", err)
-		return l.recoverFrom(s.base)
-	}
-	return err
-}
-
 // findEnd finds the log end by scanning from the last index entry. A cleanly closed log ends with a complete batch.
 func (l *Log) findEnd(s *segment) error {
 	position := int64(0)
@@ -369,7 +340,7 @@ func (l *Log) findEnd(s *segment) error {
 	if err != nil {
 		return err
 	}
-	if last != nil {
+	if last != nil && s.maxTime >= 0 { // An emptied time index knows nothing of the earlier timestamps.
 		position = entryPosition(last)
 	}
 	l.logEnd = s.base

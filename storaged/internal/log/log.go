@@ -1,15 +1,12 @@
 package log
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -255,57 +252,6 @@ func Open(o Options) (*Log, error) {
 	return nil, errcode.KafkaStorageError.Wrap(fmt.Errorf("open log %s: %w", l.dir, err))
 }
 
-// loadMetadata reads partition.metadata, or writes it.
-func (l *Log) loadMetadata() error {
-	id, err := ReadTopicID(l.fs, l.dir)
-	if err == nil && !id.IsZero() {
-		if !l.topicID.IsZero() && id != l.topicID {
-			return fmt.Errorf("%w: %s has topic id %s, want %s", ErrTopicID, l.dir, id, l.topicID)
-		}
-		l.topicID = id
-		return nil
-	}
-	if err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	if l.topicID.IsZero() {
-		return nil
-	}
-	l.metadataDirty = true
-	return vfs.WriteFileAtomically(l.fs, filepath.Join(l.dir, partitionMetadataName), encodeTopicID(l.topicID), false)
-}
-
-func encodeTopicID(id uuid.UUID) []byte { return []byte("version: 0\ntopic_id: " + id.String()) }
-
-// isTorn reports whether a partition.metadata looks like an unsynced file after a power loss: truncated or zero-filled.
-func isTorn(data []byte) bool {
-	whole := encodeTopicID(uuid.Zero)
-	id := bytes.LastIndexByte(whole, ' ') + 1
-	return bytes.IndexByte(data, 0) >= 0 || len(data) < len(whole) && bytes.HasPrefix(whole[:id], data[:min(id, len(data))])
-}
-
-// ReadTopicID reads a partition directory's partition.metadata. A torn file yields the zero id.
-func ReadTopicID(fsys vfs.FS, partitionDir string) (uuid.UUID, error) {
-	path := filepath.Join(partitionDir, partitionMetadataName)
-	data, err := fsys.ReadFile(path)
-	if err != nil || isTorn(data) {
-		return uuid.Zero, err
-	}
-	for line := range strings.Lines(string(data)) {
-		key, value, _ := strings.Cut(strings.TrimSpace(line), ":")
-		value = strings.TrimSpace(value)
-		switch key {
-		case "version":
-			if value != "0" {
-				return uuid.Zero, fmt.Errorf("%s: version %s, want 0", path, value)
-			}
-		case "topic_id":
-			return uuid.Parse(value)
-		}
-	}
-	return uuid.Zero, fmt.Errorf("%s has no topic_id", path)
-}
-
 // fail records a write error, which all later writes return.
 func (l *Log) fail(doing string, err error) error {
 	if err == nil {
@@ -519,7 +465,10 @@ func (l *Log) writeEpochs() error {
 	// Epochs of local records can be rebuilt from them; epochs of remote records cannot.
 	remote := l.logStart < l.segments[0].base
 	l.mu.Unlock()
-	return vfs.WriteFileAtomically(l.fs, filepath.Join(l.dir, epochCheckpointName), data, remote)
+	if err := vfs.WriteFileAtomically(l.fs, filepath.Join(l.dir, epochCheckpointName), data, remote); err != nil || !remote {
+		return err
+	}
+	return l.copyEpochs()
 }
 
 // active is the segment that is written to. Writer only.

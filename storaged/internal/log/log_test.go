@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/services/lib/vfs/vfstest"
+	"chancery.example/chancery.git/storaged/internal/textsum"
 )
 
 func TestNewLogFiles(t *testing.T) {
@@ -28,7 +29,7 @@ func TestNewLogFiles(t *testing.T) {
 	if got := string(readFile(t, f, "partition.metadata")); got != "version: 0\ntopic_id: "+f.o.TopicID.String() {
 		t.Fatalf("got %v, want %q", got, "version: 0\ntopic_id: "+f.o.TopicID.String())
 	}
-	if got := string(readFile(t, f, "leader-epoch-checkpoint")); got != "0\n1\n3 0\n" {
+	if got := string(readFile(t, f, "leader-epoch-checkpoint")); got != summed("0\n1\n3 0\n") {
 		t.Fatalf("got %v, want %q", got, "0\n1\n3 0\n")
 	}
 	if err := f.Close(); err != nil {
@@ -575,11 +576,13 @@ func TestElectionIsCheckpointedAtTheFirstAppend(t *testing.T) {
 	if err := errors.Join(f.AssignEpochStart(2, 1), f.AssignEpochStart(3, 1)); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := string(readFile(t, f, epochCheckpointName)), "0\n1\n1 0\n"; got != want || f.epochs.latest() != 3 {
+	if got, want := string(readFile(t, f, epochCheckpointName)), summed("0\n1\n1 0\n"); got != want || f.epochs.latest() != 3 {
 		t.Errorf("after the elections: got %q and epoch %d, want %q and 3", got, f.epochs.latest(), want)
 	}
 	f.append(3, spec{})
-	if got, want := string(readFile(t, f, epochCheckpointName)), "0\n2\n1 0\n3 1\n"; got != want {
+	if got, want := string(readFile(t, f, epochCheckpointName)), summed("0\n2\n1 0\n3 1\n"); got != want {
 		t.Errorf("after the append: got %q, want %q", got, want)
 	}
 }
+
+func summed(text string) string { return string(textsum.Add([]byte(text))) }

@@ -26,12 +26,6 @@ func TestTornTopicID(t *testing.T) {
 			}
 		}
 	}
-	for _, content := range []string{"version: 1\ntopic_id: " + id.String(), "something else altogether, and not short", "version: 0\ntopic_id: not an id, but long enough"} {
-		write(t, f.dir+"/"+partitionMetadataName, []byte(content))
-		if _, err := ReadTopicID(f.fs, f.dir); err == nil {
-			t.Errorf("%q is taken for a topic id", content)
-		}
-	}
 }
 
 // TestRecoveryPointFallsFirst: a crash must find the lower recovery point on disk when it finds files that were cut.

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// ProducersAt returns a valid producer snapshot for an offset of the local log. Snapshots are neither synced nor scrubbed, so one
+// ProducersAt returns a valid producer snapshot for an offset of the local log. Snapshots are not synced, so one
 // that is missing or damaged is derived again. It is safe for concurrent use.
 func (l *Log) ProducersAt(offset int64) ([]byte, error) {
 	if err := l.finishSnapshot(); err != nil {

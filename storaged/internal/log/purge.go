@@ -1,6 +1,8 @@
 package log
 
 import (
+	"bytes"
+	"cmp"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -9,6 +11,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/storaged/internal/textsum"
 )
 
 // To purge is to drop a tombstone or a transaction marker. It is the one step of compaction that a copy of the log cannot make up
@@ -22,6 +25,8 @@ type Purge struct {
 	// Below is the offset from which the log has all its tombstones and markers, or newer records of their keys. It never falls.
 	Below int64
 }
+
+func (p *Purge) encode() []byte { return textsum.Add(strconv.AppendInt(nil, p.Below, 10)) }
 
 // LastPurge returns the current state. It changes together with the segments, so a read between two calls with the same result
 // belongs to that state.
@@ -38,7 +43,7 @@ func (l *Log) loadPurge(exists bool) error {
 		return err
 	}
 	below, err := strconv.ParseInt(strings.TrimSpace(string(data)), 10, 64)
-	if err != nil {
+	if err = cmp.Or(err, textsum.Check(data)); err != nil || !bytes.HasSuffix(data, []byte("\n")) {
 		l.logger.Warn("damaged file; assuming that any tombstone may have been dropped", "file", purgedName, "error", err)
 		below = l.logEnd
 	}
@@ -49,8 +54,7 @@ func (l *Log) loadPurge(exists bool) error {
 // preparePurge returns the state after a purge below an offset. It must precede the change of the segments.
 func (l *Log) preparePurge(below int64) (*Purge, error) {
 	next := &Purge{Below: max(below, l.LastPurge().Below)}
-	data := strconv.FormatInt(next.Below, 10) + "\n"
-	return next, l.fail("write "+purgedName, vfs.WriteFileAtomically(l.fs, filepath.Join(l.dir, purgedName), []byte(data), true))
+	return next, l.fail("write "+purgedName, vfs.WriteFileAtomically(l.fs, filepath.Join(l.dir, purgedName), next.encode(), true))
 }
 
 // InheritPurge records that the log is a copy of one that may have purged below an offset. Writer only.

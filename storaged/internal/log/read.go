@@ -400,18 +400,10 @@ func (l *Log) AbortedTransactions(from, to int64) ([]storage.AbortedTransaction,
 	l.mu.RUnlock()
 	var out []storage.AbortedTransaction
 	for _, s := range segments {
-		list, err := l.abortedOf(s)
 		if l.closed.Load() {
 			return nil, errNotHere
 		}
-		if errors.Is(err, errIndex) || err != nil && l.isFileFault(err) {
-			l.suspected(s.base)
-			err = fmt.Errorf("%w: %w", ErrDamaged, err)
-		}
-		if err != nil {
-			return nil, errcode.KafkaStorageError.Wrap(fmt.Errorf("transaction index of segment %d of %s: %w", s.base, l.dir, err))
-		}
-		for _, t := range list {
+		for _, t := range l.abortedOf(s) {
 			if t.last >= from && t.first < to {
 				out = append(out, storage.AbortedTransaction{ProducerID: t.producerID, FirstOffset: t.first})
 			}
@@ -423,25 +415,11 @@ func (l *Log) AbortedTransactions(from, to int64) ([]storage.AbortedTransaction,
 	return out, nil
 }
 
-// abortedOf returns a segment's aborted transactions, loading them on first use. A missing file means that the segment was
-// deleted or has none, so readers must check afterwards that it is still in the log.
-func (l *Log) abortedOf(s *segment) ([]abortedTxn, error) {
+// abortedOf returns a segment's aborted transactions.
+func (l *Log) abortedOf(s *segment) []abortedTxn {
 	l.mu.RLock()
-	list, loaded := s.aborted, s.abortedLoaded
-	l.mu.RUnlock()
-	if loaded {
-		return list, nil
-	}
-	list, err := loadAbortedTxns(l.fs, s.path(txnIndexSuffix), s.base)
-	if err != nil {
-		return nil, err
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if !s.abortedLoaded {
-		s.aborted, s.abortedLoaded = list, true
-	}
-	return s.aborted, nil
+	defer l.mu.RUnlock()
+	return s.aborted
 }
 
 // ReadCommitted is Read, with the aborted transactions that a reader of offsets below limit has to skip.

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"os"
 	"strings"
 	"testing"
 
@@ -9,18 +10,19 @@ import (
 	"chancery.example/chancery.git/services/lib/vfs"
 )
 
-// beforeTxnIndex runs a function once, just before a transaction index is read.
-type beforeTxnIndex struct {
+// afterOpen runs a function once, just after a segment is opened.
+type afterOpen struct {
 	vfs.FS
 	do func()
 }
 
-func (b *beforeTxnIndex) ReadFile(path string) ([]byte, error) {
-	if do := b.do; do != nil && strings.HasSuffix(path, txnIndexSuffix) {
-		b.do = nil
+func (a *afterOpen) OpenFile(path string, flag int, perm os.FileMode) (vfs.File, error) {
+	f, err := a.FS.OpenFile(path, flag, perm)
+	if do := a.do; do != nil && strings.HasSuffix(path, logSuffix) {
+		a.do = nil
 		do()
 	}
-	return b.FS.ReadFile(path)
+	return f, err
 }
 
 // Records that were read just before their segment went away must not pass for committed because its index is gone.
@@ -39,7 +41,7 @@ func TestReadCommittedWhileTheSegmentIsDeleted(t *testing.T) {
 		{"reassignment", func(f *fixture) error { return f.Delete() }, errcode.NotLeaderOrFollower},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			fs := &beforeTxnIndex{}
+			fs := &afterOpen{}
 			f := newFixture(t, t.TempDir(), func(o *Options) {
 				fs.FS, o.FS = o.FS, fs
 				o.Config.RemoteStorageEnable, o.Config.LocalRetentionBytes = true, 0

@@ -214,25 +214,20 @@ func (r *recovery) finish(f vfs.File) error {
 	s.maxTime, s.maxTimeOffset = r.maxTime, r.maxOffset
 	s.sinceEntry = int(r.position - r.lastEntry)
 	if r.producers != nil {
-		s.aborted, s.abortedLoaded = r.aborted, true
+		s.aborted = r.aborted
 	}
 	l.mu.Unlock()
 	if r.producers == nil {
 		return nil
 	}
-	return r.writeAborted()
+	return l.writeAborted(s.path(txnIndexSuffix), r.aborted, false)
 }
 
-func (r *recovery) writeAborted() error {
-	path := r.segment.path(txnIndexSuffix)
-	if len(r.aborted) == 0 {
-		return removeIfExists(r.log.fs, path)
+func (l *Log) writeAborted(path string, list []abortedTxn, sync bool) error {
+	if len(list) == 0 {
+		return removeIfExists(l.fs, path)
 	}
-	var data []byte
-	for _, t := range r.aborted {
-		data = appendAbortedTxn(data, t)
-	}
-	return vfs.WriteFileAtomically(r.log.fs, path, data, false)
+	return vfs.WriteFileAtomically(l.fs, path, encodeAborted(list), sync)
 }
 
 // replaceIndex rewrites the whole index. With deferTail the last, partial page stays in memory, so that the file needs no more

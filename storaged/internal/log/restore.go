@@ -57,10 +57,9 @@ func (l *Log) BeginRestore(base, through int64) (*Restore, error) {
 		if info, err := l.fs.Stat(s.segment.path(logSuffix)); err == nil {
 			s.Modified = info.ModTime()
 		}
-		entries, _ := l.abortedOf(s.segment) // Only a hint.
-		r.listed = append(r.listed, entries...)
+		r.listed = append(r.listed, l.abortedOf(s.segment)...)
 	}
-	if r.transactions, err = c.transactionsBefore(c.sources[0].segment); err == nil {
+	if r.transactions, err = l.transactionsBefore(c.all, c.sources[0].segment); err == nil {
 		r.current, err = c.NewSegment(base, recoverBuffer)
 	}
 	if err != nil {
@@ -71,13 +70,12 @@ func (l *Log) BeginRestore(base, through int64) (*Restore, error) {
 }
 
 // transactionsBefore returns the state before a segment. Without a snapshot to trust, it reads the headers of all earlier batches.
-func (c *Cleaning) transactionsBefore(s *segment) (*transactions, error) {
-	l := c.log
+func (l *Log) transactionsBefore(all []*segment, s *segment) (*transactions, error) {
 	if t := l.transactionsAt(s); t.exact {
 		return t, nil
 	}
-	t := l.transactionsAt(c.all[0])
-	for _, earlier := range c.all[:slices.Index(c.all, s)] {
+	t := l.transactionsAt(all[0])
+	for _, earlier := range all[:slices.Index(all, s)] {
 		v, ok := l.viewOfSegment(earlier)
 		if !ok {
 			continue

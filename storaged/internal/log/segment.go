@@ -48,9 +48,8 @@ type segment struct {
 	// maxTime is the largest timestamp, -1 for none, and maxTimeOffset the last offset of the first batch that has it.
 	maxTime       int64
 	maxTimeOffset int64
-	// aborted is the transaction index, once abortedLoaded.
-	aborted       []abortedTxn
-	abortedLoaded bool
+	// aborted is the transaction index. It is always in memory, so that readers do not depend on the file.
+	aborted []abortedTxn
 
 	// The remaining fields are owned by the writer.
 	created time.Time
@@ -82,7 +81,7 @@ func newSegment(fsys vfs.FS, dir string, base int64, created time.Time) *segment
 // createSegment creates a new, empty segment with its files. Existing files with those names are leftovers and are discarded.
 func (l *Log) createSegment(base int64) (*segment, error) {
 	s := newSegment(l.fs, l.dir, base, l.now())
-	s.loaded, s.abortedLoaded = true, true
+	s.loaded = true
 	s.jitterMs = segmentJitterMs(l.config, l.jitter)
 	if err := removeIfExists(l.fs, s.path(txnIndexSuffix)); err != nil {
 		return nil, err

@@ -230,7 +230,7 @@ func (l *Log) restoreProducers(upTo int64) error {
 			continue
 		}
 		data, err := l.fs.ReadFile(segmentPath(l.dir, offset, snapshotSuffix))
-		if err != nil {
+		if err != nil && !l.isFileFault(err) {
 			return err
 		}
 		list, err := parseSnapshot(data)

@@ -206,7 +206,7 @@ func (l *Log) startLocally(at LocalStart, list []*producer) error {
 	if err := l.takeSnapshot(); err != nil {
 		return err
 	}
-	return l.syncSnapshot(at.LocalStart)
+	return errors.Join(l.syncSnapshot(at.LocalStart), l.copyEpochs())
 }
 
 // syncSnapshot makes the snapshot at the local log's start durable, since no local records could rebuild it.

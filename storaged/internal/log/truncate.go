@@ -99,10 +99,7 @@ func (l *Log) cutSegment(s *segment, position, end int64, removed []*segment) er
 	if err != nil {
 		return err
 	}
-	aborted, err := l.abortedOf(s)
-	if err != nil {
-		return err
-	}
+	aborted := s.aborted
 	kept := slices.IndexFunc(aborted, func(t abortedTxn) bool { return t.last >= end })
 	if kept < 0 {
 		kept = len(aborted)
@@ -515,7 +512,7 @@ func (l *Log) deleteOldest(n int, reason string) error {
 	switch {
 	case l.copied():
 		// Uploaded records remain part of the log, and the leader epoch checkpoint becomes the only copy of their history.
-		err = errors.Join(l.syncPath(epochCheckpointName), l.syncSnapshot(next))
+		err = errors.Join(l.syncPath(epochCheckpointName), l.copyEpochs(), l.syncSnapshot(next))
 	case l.shortOfSpace() && !l.reachesBack():
 		l.hideBelow(next)
 	default:

@@ -12,6 +12,8 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/storaged/internal/stall"
+	"chancery.example/chancery.git/storaged/internal/textsum"
 )
 
 // The names of the offset checkpoints at the root of a log directory.
@@ -28,6 +30,9 @@ const checkpointVersion = "0"
 // Offsets is the contents of an offset checkpoint.
 type Offsets map[kafka.TopicPartition]int64
 
+// errDamaged means that a file can be read, but is not what was written. Its disk may be in order.
+var errDamaged = errors.New("the file is damaged")
+
 // ReadOffsets reads a checkpoint; a missing file counts as empty.
 func ReadOffsets(path string) (Offsets, error) {
 	data, err := os.ReadFile(path)
@@ -39,7 +44,7 @@ func ReadOffsets(path string) (Offsets, error) {
 	}
 	offsets, err := parseOffsets(data)
 	if err != nil {
-		return nil, fmt.Errorf("checkpoint %s: %w", path, err)
+		return nil, fmt.Errorf("checkpoint %s: %w: %w", path, errDamaged, err)
 	}
 	return offsets, nil
 }
@@ -49,6 +54,9 @@ func ReadOffsets(path string) (Offsets, error) {
 func parseOffsets(data []byte) (Offsets, error) {
 	if len(data) == 0 || string(bytes.TrimSpace(data)) == checkpointVersion {
 		return Offsets{}, nil
+	}
+	if err := textsum.Check(data); err != nil {
+		return nil, err
 	}
 	lines := bufio.NewScanner(bytes.NewReader(data))
 	next := func() string {
@@ -94,8 +102,19 @@ func WriteOffsets(fsys vfs.FS, path string, offsets Offsets) error {
 	for r, offset := range offsets {
 		fmt.Fprintf(&b, "%s %d %d\n", r.Topic, r.Partition, offset)
 	}
-	if err := vfs.WriteFileAtomically(fsys, path, b.Bytes(), true); err != nil {
+	data := b.Bytes()
+	if len(offsets) > 0 { // Nothing may follow the number of entries on its line.
+		data = textsum.Add(data)
+	}
+	if err := vfs.WriteFileAtomically(fsys, path, data, true); err != nil {
 		return fmt.Errorf("write checkpoint: %w", err)
 	}
 	return nil
+}
+
+// Intact reports whether a checkpoint that this run has written with some number of entries is still there, and undamaged.
+func (d *Dir) Intact(name string, entries int) bool {
+	defer d.watch.Begin(stall.Read).End()
+	data, _ := os.ReadFile(d.file(name)) // No data is no checkpoint.
+	return textsum.Valid(data) || entries == 0 && string(data) == checkpointVersion+"\n0\n"
 }

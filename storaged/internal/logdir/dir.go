@@ -39,6 +39,11 @@ type Dir struct {
 	replicas atomic.Int64
 
 	highWatermarks, recoveryPoints, logStarts, cleaned Offsets
+	// ignored are the files that were damaged when the directory was opened.
+	ignored []error
+	// clusterID and nodeID are set by Stamp.
+	clusterID string
+	nodeID    int32
 }
 
 func newDir(path string) *Dir {
@@ -64,7 +69,7 @@ func (d *Dir) open(nodeID int32) (meta, error) {
 		return meta{}, err
 	}
 	m, known, err := readMeta(d.path)
-	if err != nil {
+	if err = d.ignoreDamage(err); err != nil {
 		return m, err
 	}
 	if known && m.nodeID != nodeID {
@@ -82,17 +87,23 @@ func (d *Dir) open(nodeID int32) (meta, error) {
 	if d.epoch, d.clean, err = takeCleanShutdown(d.path); err != nil {
 		return m, err
 	}
-	if d.highWatermarks, err = ReadOffsets(d.file(HighWatermarkFile)); err != nil {
-		return m, err
+	for name, into := range map[string]*Offsets{
+		HighWatermarkFile: &d.highWatermarks, RecoveryPointFile: &d.recoveryPoints, LogStartFile: &d.logStarts, CleanerFile: &d.cleaned,
+	} {
+		if *into, err = ReadOffsets(d.file(name)); d.ignoreDamage(err) != nil {
+			return m, err
+		}
 	}
-	if d.recoveryPoints, err = ReadOffsets(d.file(RecoveryPointFile)); err != nil {
-		return m, err
+	return m, nil
+}
+
+// ignoreDamage makes a damaged file count as missing. That costs time, but no records: a wrong offset could delete or hide some.
+func (d *Dir) ignoreDamage(err error) error {
+	if !errors.Is(err, errDamaged) {
+		return err
 	}
-	if d.logStarts, err = ReadOffsets(d.file(LogStartFile)); err != nil {
-		return m, err
-	}
-	d.cleaned, err = ReadOffsets(d.file(CleanerFile))
-	return m, err
+	d.ignored = append(d.ignored, err)
+	return nil
 }
 
 // identityError means that a directory belongs to someone else. This is fatal even if other directories are healthy.

@@ -14,6 +14,8 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/storaged/internal/stall"
+	"chancery.example/chancery.git/storaged/internal/textsum"
 )
 
 const (
@@ -71,6 +73,9 @@ func parseMeta(data []byte) (meta, error) {
 	if err := lines.Err(); err != nil {
 		return m, err
 	}
+	if values["version"] == "" || textsum.Check(data) != nil {
+		return m, errDamaged
+	}
 	id := values["node.id"]
 	switch v := values["version"]; v {
 	case "1":
@@ -93,8 +98,17 @@ func parseMeta(data []byte) (meta, error) {
 }
 
 func writeMeta(dir string, m meta) error {
-	text := fmt.Sprintf("cluster.id=%s\ndirectory.id=%s\nnode.id=%d\nversion=1\n", m.clusterID, m.directory, m.nodeID)
-	return vfs.WriteFileAtomically(vfs.OS{}, filepath.Join(dir, metaFile), []byte(text), true)
+	text := fmt.Sprintf("cluster.id=%s\ndirectory.id=%s\nnode.id=%d\nversion=1\n#\n", m.clusterID, m.directory, m.nodeID)
+	return vfs.WriteFileAtomically(vfs.OS{}, filepath.Join(dir, metaFile), textsum.Add([]byte(text)), true)
+}
+
+// MendIdentity writes meta.properties again if it is damaged, and reports whether it was. A missing one means that the disk is gone.
+func (d *Dir) MendIdentity() (bool, error) {
+	defer d.watch.Begin(stall.Read).End()
+	if _, _, err := readMeta(d.path); !errors.Is(err, errDamaged) {
+		return false, err
+	}
+	return true, writeMeta(d.path, meta{clusterID: d.clusterID, nodeID: d.nodeID, directory: d.id})
 }
 
 // cleanShutdown is the contents of the file that a clean shutdown leaves behind.

@@ -60,6 +60,9 @@ func Open(paths []string, nodeID int32, clusterID string, logger *slog.Logger, h
 		}
 		d, m, err := openDir(absolute, nodeID)
 		s.dirs = append(s.dirs, d)
+		for _, damage := range d.ignored {
+			logger.Warn("ignoring a damaged file; it will be written again", "error", damage)
+		}
 		if err == nil {
 			err = s.agree(absolute, m)
 		}
@@ -156,7 +159,7 @@ func (s *Set) Stamp(clusterID string) error {
 	}
 	s.clusterID = clusterID
 	for _, d := range s.Online() {
-		if d.known {
+		if d.clusterID, d.nodeID = clusterID, s.nodeID; d.known {
 			continue
 		}
 		if err := writeMeta(d.path, meta{clusterID: clusterID, nodeID: s.nodeID, directory: d.id}); err != nil {
@@ -242,7 +245,7 @@ func (s *Set) Place(r kafka.TopicPartition, topic, assigned uuid.UUID, cordoned 
 			}
 			return Placement{}, fmt.Errorf("%w: %w", ErrOffline, err)
 		}
-		if f.TopicID.IsZero() || f.TopicID == topic {
+		if log.MayBeTopic(f.TopicID, topic) {
 			return Placement{Dir: f.dir, Verified: f.TopicID == topic}, nil
 		}
 		// A topic of this name was deleted and recreated while this node was down.

@@ -43,7 +43,8 @@ func (c *checkpoints) init() {
 	}}
 	c.logStarts = checkpoint{file: logdir.LogStartFile, offset: func(r *replica.Replica) (int64, bool) {
 		start, segments := r.Log().LogStartOffset(), r.Log().Segments()
-		return start, len(segments) == 0 || start != segments[0].BaseOffset
+		// A tiered log's first segment does not tell its start, should the leader epochs be damaged.
+		return start, len(segments) == 0 || start != segments[0].BaseOffset || r.Tiered() && start > 0
 	}}
 	c.cleanerOffsets = checkpoint{file: logdir.CleanerFile, offset: func(r *replica.Replica) (int64, bool) {
 		offset := r.Log().CleanedTo()
@@ -84,7 +85,7 @@ func (s *Set) writeCheckpoint(c *checkpoint, d *logdir.Dir, disk *space.FS) {
 		}
 	}
 	var err error
-	if file.written != nil && maps.Equal(file.written, offsets) {
+	if file.written != nil && maps.Equal(file.written, offsets) && d.Intact(c.file, len(offsets)) {
 		err = d.Check() // Lets an idle node notice a directory that has disappeared.
 	} else {
 		err = d.Write(disk, c.file, offsets)

@@ -84,13 +84,16 @@ func (p *pass) run(ctx context.Context) error {
 	if err := p.pay(ctx); err != nil {
 		return err
 	}
+	if mended, err := p.o.Dir.MendIdentity(); mended || err != nil {
+		p.o.Logger.Warn("meta.properties is damaged; writing it again", "dir", p.o.Dir.Path(), "error", err)
+	}
 	for _, r := range slices.SortedFunc(slices.Values(p.o.Replicas()), compareReplicas) {
 		order := compareNames(r.Name(), p.at)
 		if order > 0 {
 			p.at, p.offset = r.Name(), 0
 		}
 		if order >= 0 {
-			if err := p.checkLog(ctx, r); err != nil {
+			if err := cmp.Or(p.checkLog(ctx, r), p.mend(ctx, r)); err != nil {
 				return err
 			}
 		}
@@ -125,6 +128,22 @@ func (p *pass) checkLog(ctx context.Context, r *replica.Replica) error {
 		if p.offset = max(verdict.EndOffset, p.offset+1); time.Since(p.storedAt) >= cursorInterval {
 			p.storeCursor()
 		}
+	}
+	return nil
+}
+
+// mend repairs the files of a log that are neither segments nor indexes.
+func (p *pass) mend(ctx context.Context, r *replica.Replica) error {
+	p.unpaid += segmentCostBytes
+	if err := p.pay(ctx); err != nil || !p.inService(r) {
+		return err
+	}
+	mended, err := r.Log().Mend(r.Write)
+	if len(mended) > 0 {
+		p.o.Logger.Info("rewrote files that were damaged, missing or without a checksum", "partition", r.String(), "files", mended)
+	}
+	if err != nil && !errors.Is(err, log.ErrClosed) {
+		p.o.Logger.Warn("cannot repair the files beside a log's segments", "partition", r.String(), "error", err)
 	}
 	return nil
 }

@@ -1,4 +1,5 @@
-// Package scrub finds damaged segments and restores them from other replicas or the remote tier.
+// Package scrub finds damaged segments and restores them from other replicas or the remote tier. It has the other files of
+// a log written again from memory.
 //
 // It owns the pace of the search, the list of known damage, and the choice of where records come from. It must never judge bytes
 // (package log does), nor give up an offset that no operator has named.

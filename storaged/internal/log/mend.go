@@ -1,0 +1,108 @@
+package log
+
+import (
+	"bytes"
+	"errors"
+	"path/filepath"
+	"slices"
+
+	"chancery.example/chancery.git/services/lib/vfs"
+)
+
+// sideFile is a file that is neither a segment nor an index. While the log is open, its memory is the truth about these.
+type sideFile struct {
+	name string
+	// want is the right contents, unless the file is the producer snapshot at an offset, which has a checksum of its own.
+	want     []byte
+	snapshot int64
+}
+
+const noSnapshot = -1
+
+// sideFiles lists those that must exist. Writer only.
+func (l *Log) sideFiles() (files []sideFile) {
+	add := func(exists bool, name string, want []byte) {
+		if exists {
+			files = append(files, sideFile{name, want, noSnapshot})
+		}
+	}
+	add(!l.topicID.IsZero(), partitionMetadataName, encodeTopicID(l.topicID))
+	// An epoch without records is written before the next append.
+	written := slices.Clone(l.epochs)
+	if l.epochsUnwritten {
+		written.truncateFromEnd(l.logEnd)
+	}
+	add(len(written) > 0, epochCheckpointName, written.encode())
+	add(len(written) > 0 && l.logStart < l.segments[0].base, epochCopyName, written.encode())
+	add(l.LastPurge().Below > 0, purgedName, l.LastPurge().encode())
+	add(l.historyMarked, historyMarkerName, nil)
+	add(l.Lost(), lostMarkerName, nil)
+	for _, offset := range l.snapshots {
+		if due := l.producers.due.Load(); due == nil || due.offset != offset {
+			files = append(files, sideFile{name: filepath.Base(segmentPath(l.dir, offset, snapshotSuffix)), snapshot: offset})
+		}
+	}
+	return files
+}
+
+func (l *Log) isIntact(f sideFile) bool {
+	if f.snapshot == noSnapshot {
+		return l.holds(f.name, f.want)
+	}
+	data, _ := l.fs.ReadFile(filepath.Join(l.dir, f.name)) // No data is no valid snapshot.
+	_, err := parseSnapshot(data)
+	return err == nil
+}
+
+func (l *Log) holds(name string, want []byte) bool {
+	data, err := l.fs.ReadFile(filepath.Join(l.dir, name))
+	return err == nil && bytes.Equal(data, want)
+}
+
+// Mend rewrites the files beside the segments and indexes that are damaged, missing or without a checksum, and returns their names.
+// asWriter must run a function as the log's writer, which thus waits only for files that are wrong. It is safe for concurrent use.
+func (l *Log) Mend(asWriter func(func() error) error) (mended []string, err error) {
+	if l.shortOfSpace() {
+		return nil, nil
+	}
+	var files []sideFile
+	err = asWriter(func() error {
+		files = l.sideFiles()
+		return l.writable()
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, suspect := range slices.DeleteFunc(files, l.isIntact) {
+		err := asWriter(func() error {
+			now := l.sideFiles()
+			i := slices.IndexFunc(now, func(f sideFile) bool { return f.name == suspect.name })
+			if err := l.writable(); err != nil || i < 0 || l.isIntact(now[i]) {
+				return err
+			}
+			mended = append(mended, suspect.name)
+			return l.fail("rewrite "+suspect.name, l.rewrite(now[i]))
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	l.ioMu.Lock()
+	defer l.ioMu.Unlock()
+	if err := l.writable(); err != nil {
+		return mended, err
+	}
+	return mended, l.writeTxnSums()
+}
+
+func (l *Log) rewrite(f sideFile) (err error) {
+	if f.snapshot != noSnapshot {
+		if f.want, err = l.ProducersAt(f.snapshot); errors.Is(err, ErrNoSegment) {
+			l.logger.Warn("removing a damaged producer snapshot from before the log's start", "offset", f.snapshot)
+			return l.removeSnapshots(func(o int64) bool { return o == f.snapshot })
+		} else if err != nil {
+			return err
+		}
+	}
+	return vfs.WriteFileAtomically(l.fs, filepath.Join(l.dir, f.name), f.want, true)
+}

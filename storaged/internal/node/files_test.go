@@ -1,0 +1,64 @@
+package node_test
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestANodeSurvivesAndRepairsDamagedFiles(t *testing.T) {
+	// after flips the lowest bit of the byte that follows a text.
+	after := func(text string) func([]byte) []byte {
+		return func(b []byte) []byte { b[bytes.Index(b, []byte(text))+len(text)] ^= 1; return b }
+	}
+	for name, test := range map[string]struct {
+		file   string
+		change func([]byte) []byte
+	}{
+		"a later log start":        {"log-start-offset-checkpoint", after("a 0 ")},
+		"a wrong high watermark":   {"replication-offset-checkpoint", after("a 0 ")},
+		"no version":               {"recovery-point-offset-checkpoint", after("")},
+		"a later first epoch":      {"a-0/leader-epoch-checkpoint", after("0\n1\n0 ")},
+		"a damaged word":           {"a-0/partition.metadata", after("topic_")},
+		"the id of another topic":  {"a-0/partition.metadata", func(b []byte) []byte { b[30], b[31] = 'A', b[30]; return b }},
+		"an emptied snapshot file": {"a-0/00000000000000000004.snapshot", func([]byte) []byte { return nil }},
+	} {
+		for when, restart := range map[string]bool{"while it runs": false, "at its start": true} {
+			t.Run(name+" "+when, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					c := newRottingCluster(t, map[string]string{"log.scrub.bytes.per.second": "1000000"})
+					for node := range int32(2) {
+						r := c.replica(node + 1)
+						if err := r.Write(func() error { return r.Log().SetLogStartOffset(2) }); err != nil {
+							t.Fatal(err)
+						}
+					}
+					pass(61 * time.Second)
+					if restart {
+						c.stop(1)
+					}
+					path := filepath.Join(c.dirs[1], test.file)
+					whole, err := os.ReadFile(path)
+					damaged := test.change(bytes.Clone(whole))
+					if err != nil || os.WriteFile(path, damaged, 0o644) != nil {
+						t.Fatalf("cannot damage %s: %v", path, err)
+					}
+					if restart {
+						c.start(1)
+						c.elect(c.id, 1, 1, 2)
+					}
+					pass(2 * time.Minute)
+					if now, err := os.ReadFile(path); err != nil || bytes.Equal(now, damaged) {
+						t.Errorf("the file has %q, %v; want it like %q", now, err, whole)
+					}
+					if got := c.read(1, 2); len(got) != 10 || c.failures() > 0 {
+						t.Errorf("got %q and %d failed disks, want the last 10 records and none", got, c.failures())
+					}
+				})
+			})
+		}
+	}
+}
