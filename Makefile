@@ -186,7 +186,7 @@ test-jvm: build ## Kafka's own tools, Java clients, Streams and server against t
 
 .PHONY: test-jvm-short
 test-jvm-short: build ## of those, the tools, transactions, queues, Streams, key stores and a migration
-	$(CLUSTER_TEST) -tags jvm -parallel $(CORES) -timeout 20m ./services/e2e/jvm \
+	$(CLUSTER_TEST) -tags jvm -parallel $(CORES) -timeout 20m ./services/e2e/jvm -skip '^TestStreamsWordCount$$/^classic$$' \
 		-run '^Test(ToolsAgainstPlayground|ReadProcessWrite|ShareConsumers|StreamsWordCount|StoresMeanTheSameAsToKafka|MigrateFromApacheKafka)$$'
 
 .PHONY: test-snippets

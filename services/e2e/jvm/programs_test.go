@@ -4,6 +4,7 @@ package jvm
 
 import (
 	"bufio"
+	"bytes"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -19,8 +20,8 @@ import (
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
-// maxLine bounds a line that a program prints.
-const maxLine = 16 << 20
+// maxLine bounds a line that a program prints, and maxLogBytes what a failed test shows of a program's log.
+const maxLine, maxLogBytes = 16 << 20, 4 << 10
 
 // program is a running Java program of the folder programs.
 type program struct {
@@ -60,7 +61,8 @@ func (k *tools) start(t *testing.T, class string, args ...string) *program {
 	var out io.Reader
 	p.stdin, errs[0] = p.cmd.StdinPipe()
 	out, errs[1] = p.cmd.StdoutPipe()
-	p.cmd.Stderr = os.Stderr
+	var logged bytes.Buffer // It is shown only after a failure, whose message it would otherwise bury.
+	p.cmd.Stderr = &logged
 	errs[2] = p.cmd.Start()
 	if err := errors.Join(errs[:]...); err != nil {
 		t.Fatal(err)
@@ -82,6 +84,7 @@ func (k *tools) start(t *testing.T, class string, args ...string) *program {
 		if t.Failed() {
 			all := p.output()
 			t.Logf("%s has said, at last: %q", p.name, all[max(0, len(all)-40):])
+			t.Logf("and has logged, at last:\n%s", logged.Bytes()[max(0, logged.Len()-maxLogBytes):])
 		}
 	})
 	return p

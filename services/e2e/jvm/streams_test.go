@@ -13,8 +13,10 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 const (
@@ -73,12 +75,15 @@ func testWordCount(t *testing.T, protocol string) {
 	counts.awaitMore(t, 500)
 	p.Restart("coordinator-1")
 
+	// Beside another instance it might get only tasks without state, so it starts alone.
+	first.kill(t)
 	second.kill(t)
 	if err := os.RemoveAll(dirs[1]); err != nil {
 		t.Fatal(err)
 	}
 	second = run(1)
 	second.awaitLine(t, `^restored word-count-words-seen-changelog-\d+ [1-9]`)
+	first = run(0)
 	counts.awaitMore(t, 500)
 
 	p.Kill("coordinator-2")
@@ -88,8 +93,12 @@ func testWordCount(t *testing.T, protocol string) {
 		p.Restart(name)
 	}
 	if protocol == "streams" {
+		awaitTwoWorkingMembers(t, counts.client)
 		k.run(t, "", configsTool, "--bootstrap-server", bootstrap, "--alter", "--group", "word-count", "--add-config", "streams.num.standby.replicas=1").ok()
-		second.awaitLine(t, `^standby STARTED`)
+		wait.For(t, "a standby task", func() bool { return first.count(`^standby STARTED`)+second.count(`^standby STARTED`) > 0 })
+		if second.count(`^standby STARTED`) == 0 {
+			first, second, dirs[0], dirs[1] = second, first, dirs[1], dirs[0]
+		}
 		k.run(t, "", streamsGroupsTool, "--bootstrap-server", bootstrap, "--describe", "--group", "word-count", "--members").ok().says(`STANDBY`)
 		k.run(t, "", streamsGroupsTool, "--bootstrap-server", bootstrap, "--describe", "--group", "word-count", "--topology").ok().says(`words-seen`)
 		first.kill(t)
@@ -114,6 +123,21 @@ func testWordCount(t *testing.T, protocol string) {
 		t.Errorf("%d words were counted, and %d written", len(counts.last), len(written))
 	}
 	t.Logf("%d words", total)
+}
+
+// awaitTwoWorkingMembers waits until the killed instances have left the group, which would otherwise move standby tasks about.
+func awaitTwoWorkingMembers(t *testing.T, client *kgo.Client) {
+	t.Helper()
+	wait.Until(t, "a stable group of two instances", func() error {
+		resp, err := (&kmsg.StreamsGroupDescribeRequest{Groups: []string{"word-count"}}).RequestWith(t.Context(), client)
+		if err != nil {
+			return err
+		}
+		if g := resp.Groups[0]; g.State != "Stable" || len(g.Members) != 2 || g.Members[0].ProcessID == g.Members[1].ProcessID {
+			return fmt.Errorf("the group is %q with %d members, and the error code %d", g.State, len(g.Members), g.ErrorCode)
+		}
+		return nil
+	})
 }
 
 // lineWriter writes lines until it is told to stop.
