@@ -196,7 +196,11 @@ func TestApiVersions(t *testing.T) {
 		if got := ask[*kmsg.ApiVersionsResponse](k, req); got.ErrorCode != int16(x.want) || x.want != 0 && len(got.ApiKeys) != 0 {
 			t.Errorf("%+v: got %s, want %s", x, errcode.Code(got.ErrorCode).Name(), x.want.Name())
 		}
-		ask[*kmsg.MetadataResponse](k, metadataOf(12))
+		if x.want == errcode.RebootstrapRequired {
+			k.closed()
+		} else {
+			ask[*kmsg.MetadataResponse](k, metadataOf(12))
+		}
 	}
 }
 

@@ -55,7 +55,8 @@ func (h *Handlers) apiVersionsFor(r *Request, req *kmsg.ApiVersionsRequest) kmsg
 	if req.Version >= 5 && req.ClusterID != nil {
 		node := img.Broker(req.NodeID)
 		if !r.Conn.inCluster(img, *req.ClusterID) || node == nil || node.Fenced || h.withdrawn(r) {
-			resp.ErrorCode = int16(errcode.RebootstrapRequired)
+			// Java's client does not close the connection to its group's coordinator after this answer, and never uses it again.
+			resp.ErrorCode, r.Farewell = int16(errcode.RebootstrapRequired), errcode.RebootstrapRequired.Err()
 			return resp
 		}
 		r.Conn.NodeID = req.NodeID
