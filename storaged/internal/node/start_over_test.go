@@ -119,6 +119,9 @@ func TestAbsentReplicaMissesNoTombstoneOrMarker(t *testing.T) {
 			c.start(1)
 			c.elect(c.id, 1, 1)
 		},
+		"a topic that has become tiered": func(_ *testing.T, c compactedTopic) {
+			c.setTopic("a", map[string]string{"cleanup.policy": "delete", "remote.storage.enable": "true"})
+		},
 		"a leader that never had them": func(t *testing.T, c compactedTopic) {
 			c.assign(c.id, 1, 2, 3, 4)
 			c.awaitISR(t, c.id, 1, 2, 4)

@@ -35,6 +35,11 @@ func TestAReturningNodeDeletesOnlyWhatIsOnRecord(t *testing.T) {
 			move(c, topic, 1)
 			c.commit(removal(topic, 0, 1))
 		}},
+		"moved and then deleted": {away: func(c *cluster, topic uuid.UUID) {
+			move(c, topic, 1)
+			c.commit(removal(topic, 0, 1))
+			remove(c, topic)
+		}},
 		"deleted and created again": {away: func(c *cluster, topic uuid.UUID) {
 			name := c.image.Topic(topic).Name
 			remove(c, topic)

@@ -11,7 +11,7 @@ type Stray struct {
 	key kafka.TopicIDPartition
 	// moved and deleted are the proofs that the cluster has removed it. They outlast the controller's records of that.
 	moved, deleted bool
-	// known means that its topic was in an image of this run.
+	// known means that this metadata has had its topic: it was in an image of this run, or a move of it is on record.
 	known bool
 }
 
@@ -20,7 +20,7 @@ type Stray struct {
 func NewStray(k kafka.TopicIDPartition, fresh bool, lastEpoch int32, removals metadata.Stamps) Stray {
 	_, deleted := removals[kafka.TopicIDPartition{TopicID: k.TopicID, Partition: metadata.WholeTopic}]
 	removal, moved := removals[k]
-	return Stray{key: k, deleted: deleted, moved: moved && fresh && lastEpoch < removal.LeaderEpoch}
+	return Stray{key: k, deleted: deleted, known: moved, moved: moved && fresh && lastEpoch < removal.LeaderEpoch}
 }
 
 // Judge says whether the stray may be deleted, and why or why not. It must see every image that the node applies.

@@ -24,8 +24,6 @@ func (r *Replica) readForFollower(
 		Blank: p.LastFetchedEpoch < 0 && p.FetchOffset <= p.LogStartOffset,
 	}
 	switch {
-	case r.Tiered() || v.LogStart < v.LocalStart:
-		// Such a log purges nothing, and its followers are never blank at its local start.
 	case p.FetchOffset >= v.HighWatermark && (p.FetchOffset >= state.Below || r.electable(req.ReplicaID, v)):
 		l.ReleaseCopier(req.ReplicaID)
 	case l.AdmitCopier(copier, state):

@@ -20,6 +20,8 @@ func (r *Replica) Tiered() bool { return r.tiered.Load() }
 // restarts at the local log start.
 func (r *Replica) movedToTier(req *storage.FetchRequest, p *storage.FetchPartition, v *View, res *storage.FetchPartitionResult) storage.FetchPartitionResult {
 	if req.ReplicaID >= 0 {
+		// It drops its log, so it has nothing whose tombstone this log may have purged before it became tiered.
+		r.Log().AdmitCopier(log.Copier{ID: req.ReplicaID, Term: v.LeaderEpoch, End: p.FetchOffset, Blank: true}, r.Log().LastPurge())
 		return FailedFetch(p, errcode.OffsetMovedToTieredStorage, v.CurrentLeader())
 	}
 	res.Tiered, res.TieredEpoch, res.LocalLogStart = true, r.Log().EpochForOffset(p.FetchOffset), r.Log().LocalLogStartOffset()
