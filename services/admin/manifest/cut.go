@@ -3,16 +3,17 @@ package manifest
 import (
 	"bytes"
 	"fmt"
+	"slices"
 
 	"go.yaml.in/yaml/v3"
 )
 
 // isOmitted reports whether nothing stands in the place of a value, not even null.
-func isOmitted(n *yaml.Node) bool { return n.Tag == "!!null" && n.Value == "" }
+func isOmitted(n *yaml.Node) bool { return isNull(n) && n.Value == "" }
 
-// checkValue doubts a key that exists only to hold other lines, and has none.
+// checkValue doubts a key that exists only to hold other lines, and has none. yq and jq print null for a key that their input lacks.
 func (p *parser) checkValue(e entry) {
-	if isOmitted(e.value) {
+	if isNull(e.value) {
 		text := fmt.Sprintf("%.100q has no value, as if the file were cut off; complete it, or remove the line", e.name)
 		p.doubts = append(p.doubts, doubt{at: p.place(e.key), text: text})
 	}
@@ -27,6 +28,10 @@ func (p *parser) checkEnd(f File, documents []*yaml.Node) {
 	}
 	if len(documents) == 0 {
 		add(0, "the file is empty or has only comments; restore it, remove it, or write {} into it")
+		return
+	}
+	if i := slices.IndexFunc(documents, func(n *yaml.Node) bool { return isNull(n) && !isOmitted(n) }); i >= 0 {
+		add(documents[i].Line, "the document is null, as if a program had not found it; restore it, remove it, or write {} in its place")
 		return
 	}
 	last := documents[len(documents)-1]

@@ -90,7 +90,7 @@ func (t Target) checkUnsets(ctx context.Context, m *Manifest, changes []Change) 
 
 // Cost measures the records that the planned changes destroy.
 func (t Target) Cost(ctx context.Context, changes []Change) (kafkaadmin.Cost, error) {
-	losses, err := t.configLosses(ctx, nil, alterations(changes, func(Change, Setting) bool { return true }))
+	losses, err := t.configLosses(ctx, nil, alterations(changes, everySetting))
 	for _, c := range changes {
 		if c.Status == Planned && c.Kind == Topic && c.Action == Delete {
 			losses = append(losses, kafkaadmin.Deletions(c.Name)...)
@@ -108,6 +108,8 @@ func (t Target) configLosses(ctx context.Context, given, altered []kafkaadmin.Al
 	}
 	return losses, nil
 }
+
+func everySetting(Change, Setting) bool { return true }
 
 // alterations returns the chosen ones of the settings that are planned for existing resources.
 func alterations(changes []Change, chosen func(Change, Setting) bool) (all []kafkaadmin.Alteration) {

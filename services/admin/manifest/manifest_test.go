@@ -184,6 +184,11 @@ func TestEveryCutThatCanBeToldIsDoubted(t *testing.T) {
 			t.Errorf("%q: doubted is %v, want %v", cut, got, want)
 		}
 	}
+	for _, text := range []string{"null\n", "~\n", "topics: null\n", "null\n---\ntopics: {a: {}}\n"} {
+		if m, err := parse(text); err != nil || len(m.doubts) == 0 {
+			t.Errorf("%q: got %+v, %v; want a doubt", text, m, err)
+		}
+	}
 	for _, text := range []string{"{}", "{\n\"topics\": {\"a\": null}\n}", "manages: {topics: a}", "topics:\r\n  a: {}\r\n"} {
 		if m, err := parse(text); err != nil || len(m.doubts) > 0 {
 			t.Errorf("%q: got %+v, %v; want no doubt", text, m, err)
@@ -203,5 +208,29 @@ func TestRulesOnOtherTeamsResourcesStay(t *testing.T) {
 		if got := len(m.leaveOthersACLs(live.declared)) > 0; got != want {
 			t.Errorf("%s: left alone is %v, want %v", rule, got, want)
 		}
+	}
+}
+
+func TestFilesThatManageOnlyTopicsLeaveRulesOnGroups(t *testing.T) {
+	m, _ := parse("manages: {topics: shop.*, acls: shop}")
+	live, _ := parse("acls: [{principal: shop, operations: read, group: billing, permission: deny}]")
+	if left := m.leaveOthersACLs(live.declared); len(left) != 1 {
+		t.Errorf("%v is left alone, want the denial", left)
+	}
+}
+
+func TestDefaultsThatKeepLessAreChangedAfterTheTopics(t *testing.T) {
+	live, _ := parse("cluster: {log.retention.ms: -1, log.retention.bytes: 5}\ntopics: {a: {configs: {retention.bytes: 9}}}")
+	want, _ := parse("cluster: {log.retention.ms: 7, message.max.bytes: 1}\ntopics: {a: {configs: {retention.ms: -1}}}")
+	changes, err := diff(want.declared, live.declared, Options{Prune: true})
+	var got []string
+	for _, c := range orderDefaults(changes, func(c Change) bool { return c.Settings[0].Key == "log.retention.ms" }) {
+		for _, s := range c.Settings {
+			got = append(got, string(c.Action)+" "+s.Key)
+		}
+	}
+	order := []string{"update message.max.bytes", "unset log.retention.bytes", "update retention.ms", "update log.retention.ms", "unset retention.bytes"}
+	if err != nil || !slices.Equal(got, order) {
+		t.Errorf("got %q (%v), want %q", got, err, order)
 	}
 }

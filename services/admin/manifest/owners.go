@@ -32,7 +32,7 @@ func (m *Manifest) leaveOthersACLs(live resources) (left []string) {
 // onOthersResource reports whether the files limit themselves to some topics or groups, and a rule reaches beyond those.
 func (m *Manifest) onOthersResource(a kafkaadmin.ACL) bool {
 	kind := map[kmsg.ACLResourceType]Kind{kmsg.ACLResourceTypeTopic: Topic, kmsg.ACLResourceTypeGroup: Group}[a.ResourceType]
-	if len(m.manages[kind]) == 0 {
+	if kind == "" || len(m.manages[Topic])+len(m.manages[Group]) == 0 {
 		return false
 	}
 	prefixed := a.Pattern == kmsg.ACLResourcePatternTypePrefixed

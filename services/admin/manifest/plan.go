@@ -102,7 +102,11 @@ func (t Target) Plan(ctx context.Context, m *Manifest, o Options) (changes []Cha
 	}
 	others = m.leaveOthersACLs(live)
 	changes, err = diff(m.declared, live, o)
-	return changes, others, err
+	loses := func(c Change) bool {
+		losses, err := t.configLosses(ctx, nil, alterations([]Change{c}, everySetting))
+		return len(losses) > 0 || err != nil
+	}
+	return orderDefaults(changes, loses), others, err
 }
 
 // matcher tests the owners of resources. As in ACLs themselves, the pattern of a principal may leave out "User:".
