@@ -27,7 +27,7 @@ func judge(f *facts) []Finding {
 	c := &findings{byCause: map[[2]string]*draft{}}
 	for _, rule := range []func(*facts, *findings){
 		checkServices, checkLinks, checkMissing, checkDisks, checkHungDisks, checkDamages, checkStrays,
-		checkOffline, checkTruncations, checkMinISR, checkRefusals, checkReplicas, checkAckWaits,
+		checkOffline, checkLostPartitions, checkTruncations, checkMinISR, checkRefusals, checkReplicas, checkAckWaits,
 		checkTransactions, checkGroups, checkTiering, checkThrottles, checkHotPartitions, checkVoters, checkUnanswered,
 		checkTenantLimits, checkZones, checkRacks, checkBalancer, checkMirrorLinks, checkMirrors,
 	} {

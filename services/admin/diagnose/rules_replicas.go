@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/report"
 )
 
@@ -49,8 +52,31 @@ func checkOffline(f *facts, c *findings) {
 	}
 }
 
+func checkLostPartitions(f *facts, c *findings) {
+	var entries []string
+	for _, t := range f.truncations {
+		if !t.All {
+			continue
+		}
+		c.partition(Finding{
+			Severity: Critical, Check: "records-lost", Summary: "emptied by the loss of the last copy", Runbook: "lost-records",
+			Cause: "A node has returned without the only copy of a partition, which has begun again at offset 0.",
+			Next:  "Tell the owners of the topics, and reset the groups that read them. Then accept the loss.",
+		}, t.TopicPartition, "node %d had the last copy", t.Node)
+		entries = append(entries, configdef.LossOfAll(kafka.TopicPartition(t.TopicPartition)).String())
+	}
+	for _, d := range c.all {
+		if d.Check == "records-lost" { // One command names them all, also those that the proof leaves out.
+			d.Commands = []string{"chancery configs set cluster log.accepted.losses+=" + strings.Join(entries, ",")}
+		}
+	}
+}
+
 func checkTruncations(f *facts, c *findings) {
 	for _, t := range f.truncations {
+		if t.All {
+			continue
+		}
 		finding := Finding{
 			Severity: Warning, Check: "truncated", Summary: "truncated below the high watermark", Runbook: "lost-records",
 			Cause: "A replica that lacked committed records became leader, and the others have dropped them too.",

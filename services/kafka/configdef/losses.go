@@ -14,6 +14,9 @@ type Loss struct {
 	FirstOffset, LastOffset int64
 }
 
+// LossOfAll is the entry for a partition whose last copy is gone, and with it the knowledge of its offsets.
+func LossOfAll(p kafka.TopicPartition) Loss { return Loss{TopicPartition: p} }
+
 // String returns the entry, such as "orders:3:1200-1499".
 func (l Loss) String() string {
 	return fmt.Sprintf("%s:%d:%d-%d", l.Topic, l.Partition, l.FirstOffset, l.LastOffset)

@@ -13,7 +13,8 @@ const (
 	LaggingReplicas Kind[ReplicaLag] = "lagging-replicas"
 	// Refusals lists the partitions that refused appends in the last minute.
 	Refusals Kind[Refusal] = "refusals"
-	// Truncations lists the replicas that lost committed records within TruncationWindow, and since their node started.
+	// Truncations lists the replicas that lost committed records within TruncationWindow, and since their node started. A
+	// loss of all records is listed until it is accepted.
 	Truncations Kind[Truncation] = "truncations"
 	// OpenTransactions lists the transactions that hold back last stable offsets, oldest first. Like DescribeProducers, it needs
 	// Read on the topic.
@@ -151,4 +152,6 @@ type Truncation struct {
 	EndOffset     int64   `json:"end_offset"`
 	HighWatermark int64   `json:"high_watermark"`
 	AgeSeconds    float64 `json:"age_seconds"`
+	// All means that the partition has begun again without records, because no copy was left. The offsets and the age are not known.
+	All bool `json:"all,omitempty"`
 }

@@ -5,10 +5,14 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 func (m *Monitor) truncations(_ context.Context, q report.Query) (out report.Result[report.Truncation]) {
 	for _, r := range m.selected(q) {
+		if l := r.Log(); l != nil && l.LostAll() {
+			out.Rows = append(out.Rows, report.Truncation{TopicPartition: nameOf(r), Node: m.id, Leader: metadata.NoLeader, All: true})
+		}
 		if t := r.Activity.LastTruncation.Load(); t != nil && time.Since(t.At) < report.TruncationWindow {
 			out.Rows = append(out.Rows, report.Truncation{
 				TopicPartition: nameOf(r), Node: m.id, Leader: t.Leader, EndOffset: t.EndOffset, HighWatermark: t.HighWatermark,

@@ -158,7 +158,8 @@ type Log struct {
 	// failed is the first write error. After it nothing more is written, since the files may not match the in-memory state.
 	failed atomic.Pointer[error]
 	closed atomic.Bool
-	lost   atomic.Bool
+	// lost and lostAll stand for the markers in the directory.
+	lost, lostAll atomic.Bool
 	// highestEpoch is what HighestEpoch returns.
 	highestEpoch atomic.Int32
 

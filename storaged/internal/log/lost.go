@@ -3,6 +3,8 @@ package log
 import (
 	"os"
 	"path/filepath"
+
+	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 // lostMarkerName is an empty file in the directory of a log that replaces a lost one. Kafka ignores it.
@@ -29,4 +31,22 @@ func (l *Log) ClearLost() error {
 		return nil
 	}
 	return l.fail("remove "+lostMarkerName, removeIfExists(l.fs, filepath.Join(l.dir, lostMarkerName)))
+}
+
+// lostAllMarkerName takes the place of the other marker if there was nothing to copy from. Kafka ignores it.
+const lostAllMarkerName = "records-lost"
+
+// LostAll reports whether the log has begun again in the place of a partition's last copy, and nobody has accepted that yet.
+func (l *Log) LostAll() bool { return l.lostAll.Load() }
+
+// MarkLostAll records that. It must precede ClearLost. Writer only.
+func (l *Log) MarkLostAll() error {
+	l.lostAll.Store(true)
+	return l.fail("write "+lostAllMarkerName, vfs.WriteFileAtomically(l.fs, filepath.Join(l.dir, lostAllMarkerName), nil, true))
+}
+
+// AcceptLostAll ends LostAll. Writer only.
+func (l *Log) AcceptLostAll() error {
+	l.lostAll.Store(false)
+	return l.fail("remove "+lostAllMarkerName, removeIfExists(l.fs, filepath.Join(l.dir, lostAllMarkerName)))
 }

@@ -37,6 +37,7 @@ func (l *Log) sideFiles() (files []sideFile) {
 	add(l.LastPurge().Below > 0, purgedName, l.LastPurge().encode())
 	add(l.historyMarked, historyMarkerName, nil)
 	add(l.Lost(), lostMarkerName, nil)
+	add(l.LostAll(), lostAllMarkerName, nil)
 	for _, offset := range l.snapshots {
 		if due := l.producers.due.Load(); due == nil || due.offset != offset {
 			files = append(files, sideFile{name: filepath.Base(segmentPath(l.dir, offset, snapshotSuffix)), snapshot: offset})

@@ -3,6 +3,7 @@ package replica
 import (
 	"slices"
 
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/heartbeat"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -28,11 +29,37 @@ func (r *Replica) ReportLog(image metadata.Reader) (heartbeat.Log, bool) {
 	return out, true
 }
 
-// noteInSync removes the mark of a lost log once the replica has everything that its leader has.
+// noteInSync removes the mark of a lost log once the replica has everything that its leader has. If it is that leader itself, with
+// nothing, the loss is the partition's.
 func (r *Replica) noteInSync(self int32, reg *metadata.Partition) {
-	if r.usable() && reg.Leader != metadata.NoLeader && slices.Contains(reg.ISR, self) {
-		if err := r.Log().ClearLost(); err != nil {
+	if !r.usable() || reg.Leader == metadata.NoLeader || !slices.Contains(reg.ISR, self) {
+		return
+	}
+	var err error
+	if l := r.Log(); l.Lost() && len(reg.ISR) == 1 && l.LogEndOffset() == 0 {
+		r.env.Logger.Error("the last copy of a partition is lost, and it begins again at offset 0; see docs/runbooks/lost-records.md",
+			"partition", r.String())
+		err = l.MarkLostAll()
+	}
+	if err == nil {
+		err = r.Log().ClearLost()
+	}
+	if err != nil {
+		r.fail(err)
+	}
+}
+
+// AcceptLosses ends the report that the partition has lost all its records, if the operator has named that loss.
+func (r *Replica) AcceptLosses(accepted []configdef.Loss) {
+	if l := r.Log(); l == nil || !l.LostAll() || !slices.Contains(accepted, configdef.LossOfAll(r.Name())) {
+		return
+	}
+	r.post(event{do: func() {
+		if !r.usable() {
+			return
+		}
+		if err := r.Log().AcceptLostAll(); err != nil {
 			r.fail(err)
 		}
-	}
+	}})
 }

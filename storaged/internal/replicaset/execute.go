@@ -65,6 +65,10 @@ func (s *Set) reconfigure(config *configdef.Node) {
 	s.quotas.configure(config)
 	s.fetchers.Reconfigure(config.Int("num.replica.fetchers"))
 	s.reconfigureCleaner(before, config)
+	accepted := config.AcceptedLosses()
+	for _, r := range s.All() {
+		r.AcceptLosses(accepted)
+	}
 	for _, path := range config.List("cordoned.log.dirs") {
 		known := func(d *logdir.Dir) bool { return sameDir(path, d.Path()) }
 		if path != "*" && !slices.ContainsFunc(s.dirs.All(), known) {
