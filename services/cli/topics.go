@@ -16,7 +16,7 @@ import (
 func (e Env) topics() *cobra.Command {
 	return noun("topics", "List, describe, create, copy and delete topics",
 		e.topicsList(), e.topicsDescribe(), e.topicsCreate(), e.topicsDelete(), e.topicsAddPartitions(), e.topicsSetReplicas(),
-		e.topicsTrim(), e.topicsCopy(), e.topicsHot(), e.topicsCrossZone())
+		e.topicsTrim(), e.topicsCopy(), e.topicsVerify(), e.topicsRecopy(), e.topicsHot(), e.topicsCrossZone())
 }
 
 func topicName(t kafkaadmin.Topic) string { return t.Name }

@@ -1,6 +1,7 @@
 package e2e_test
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -8,7 +9,9 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
@@ -91,4 +94,62 @@ func TestTruncationBelowHighWatermarkIsReported(t *testing.T) {
 	if got, _ := o.try("gateway-1", testkit.ManualCommands(t, "docs/runbooks/lost-records.md", "Find the records")[0]); !strings.Contains(got, want) {
 		t.Errorf("diagnose says %s, want %q", got, want)
 	}
+}
+
+// A node returns without the only replica of one topic, and without a tombstone of another, as under release 0.6.
+func TestLostAndDivergedReplicasAreFound(t *testing.T) {
+	t.Parallel()
+	o := startOperator(t, testkit.PlaygroundOptions{Controllers: 1, Storage: 2, Properties: map[string]string{"min.insync.replicas": "1"}})
+	run := func(line string) { o.run("gateway-1", "chancery "+line+" -b gateway:9092") }
+	client := newClient(t, o.Bootstrap)
+	adm := kadm.NewClient(client)
+	createTopics(t.Context(), t, adm, 1, 1, nil, "orders")
+	createTopics(t.Context(), t, adm, 1, 2, map[string]*string{"cleanup.policy": new("compact")}, "prices")
+	run("nodes reassign orders:0=2 prices:0=1,2 --execute")
+	fill(t, o.Bootstrap, "orders", 0, 0, 10)
+	for _, r := range []*kgo.Record{kgo.KeyStringRecord("erased", "1"), {Key: []byte("erased")}, kgo.KeyStringRecord("kept", "1")} {
+		if r.Topic = "prices"; client.ProduceSync(t.Context(), r).FirstErr() != nil {
+			t.Fatal("cannot produce")
+		}
+	}
+	run("topics verify")
+	o.Stop("storage-2")
+	o.refused("gateway-1", "chancery topics verify prices -b gateway:9092", "1 replica could not be compared")
+	segment := filepath.Join(o.replicaDir("storage-2", "prices"), "00000000000000000000.log")
+	data, err := os.ReadFile(segment)
+	var kept []byte
+	for it := recordbatch.Iterate(data); it.Next(); {
+		if it.Header().BaseOffset() != 1 {
+			kept = append(kept, it.Bytes()...)
+		}
+	}
+	if err := errors.Join(err, os.WriteFile(segment, kept, 0o644), os.RemoveAll(o.replicaDir("storage-2", "orders"))); err != nil {
+		t.Fatal(err)
+	}
+	o.Restart("storage-2")
+	awaitInSync(t, adm, "orders")
+	o.Stop("storage-2") // The loss must outlast a restart.
+	o.Restart("storage-2")
+	awaitInSync(t, adm, "orders")
+	awaitInSync(t, adm, "prices")
+
+	const diagnose = "chancery diagnose --topic orders -b gateway:9092"
+	wait.For(t, "the finding", func() bool {
+		got, err := o.try("gateway-1", diagnose)
+		return err != nil && strings.Contains(got, "log.accepted.losses+=orders:0:0-0")
+	})
+	accept := testkit.ManualCommands(t, "docs/runbooks/lost-records.md", "The last copy is gone")
+	o.run("gateway-1", accept[0])
+	wait.Until(t, "the end of the finding", func() error {
+		_, err := o.try("gateway-1", diagnose)
+		return err
+	})
+	o.run("gateway-1", accept[1])
+
+	o.refused("gateway-1", "chancery topics verify prices -b gateway:9092", "differ from those of node 1: 1 more, 0 fewer")
+	o.refused("gateway-1", "chancery topics recopy prices:0 --node 1 --execute -b gateway:9092", "node 1 leads it")
+	run("topics recopy prices:0 --node 2")
+	o.refused("gateway-1", "chancery topics verify prices -b gateway:9092", "differences in 1 replica")
+	run("topics recopy prices:0 --node 2 --execute")
+	run("topics verify")
 }

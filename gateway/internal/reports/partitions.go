@@ -101,6 +101,20 @@ func truncations(ctx context.Context, r request) (report.Result[report.Truncatio
 	return gatherPartitions(ctx, r, mtls.Storage, report.Truncations, acl.Describe), nil
 }
 
+func contents(ctx context.Context, r request) (out report.Result[report.ReplicaContents], _ error) {
+	if len(r.query.Topics) != 1 || r.query.Read == nil {
+		return out, errcode.InvalidRequest.Errorf("This report needs one topic and one partition.")
+	}
+	if topic := r.query.Topics[0]; r.Access.Denies(acl.Read, acl.Topic, topic) {
+		return out, errcode.TopicAuthorizationFailed.Errorf("This report needs Read permission on topic %.249q.", r.Tenant.Cut(topic))
+	}
+	out = gatherPartitions(ctx, r, mtls.Storage, report.Contents, acl.Read)
+	for i := range out.Rows {
+		r.redact(&out.Rows[i].Error)
+	}
+	return out, nil
+}
+
 func openTransactions(ctx context.Context, r request) (report.Result[report.OpenTransaction], error) {
 	out := gatherPartitions(ctx, r, mtls.Storage, report.OpenTransactions, acl.Read)
 	slices.SortStableFunc(out.Rows, func(a, b report.OpenTransaction) int { return cmp.Compare(b.AgeSeconds, a.AgeSeconds) })

@@ -34,6 +34,7 @@ func table() []row {
 		serve(report.HungDisks, hungDisks),
 		serve(report.Strays, strays),
 		serve(report.Damages, damages),
+		serve(report.Contents, contents),
 		serve(report.Services, services),
 		serve(report.Reachability, reachability),
 		serve(report.Throttles, throttles),

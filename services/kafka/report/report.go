@@ -53,6 +53,7 @@ type Query struct {
 	Link         string       `json:"link,omitempty"`
 	ProposedLink *mirror.Link `json:"proposed_link,omitempty"`
 	Positions    []Position   `json:"positions,omitempty"`
+	Read         *ReplicaRead `json:"read,omitempty"`
 	// From and To are the first and the last day, as YYYY-MM-DD in UTC.
 	From string `json:"from,omitempty"`
 	To   string `json:"to,omitempty"`

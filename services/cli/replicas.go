@@ -1,0 +1,130 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+)
+
+func (e Env) topicsVerify() *cobra.Command {
+	return e.build(command{
+		use: "verify [TOPIC[:PARTITIONS]...]", short: "Compare the replicas of topics; the exit code is 3 if they differ",
+		long: "It compares what each replica would give a read_committed consumer: all records, or the last value of each key of a\n" +
+			"compacted topic. The nodes read their logs whole, and the command needs about 100 bytes for each key of each replica\n" +
+			"of one compacted partition. Without a topic it verifies all, internal ones too. " + patternHelp,
+		examples: []string{"topics verify prices", "topics verify"}, complete: topicNames, unbounded: true,
+		run: func(ctx context.Context, s *session, args []string) error {
+			step, cancel := s.step(ctx)
+			defer cancel()
+			selections, err := s.selections(step, args)
+			if err != nil {
+				return err
+			}
+			partitions, err := s.admin.Partitions(step, selections...)
+			if err != nil {
+				return err
+			}
+			checks, err := s.verifyReplicas(ctx, partitions)
+			const header = "PARTITION NODE LEADER RECORDS FINGERPRINT RESULT"
+			return list(s, "replicas", checks, err, header, func(c kafkaadmin.ReplicaCheck) row {
+				return row{c.Name(), c.Node, c.Leader, c.Records, c.Fingerprint, cmp.Or(c.Difference, c.Error, "ok")}
+			})
+		},
+	})
+}
+
+func (s *session) verifyReplicas(ctx context.Context, partitions []kafkaadmin.Partition) (all []kafkaadmin.ReplicaCheck, err error) {
+	bar := s.progress()
+	defer bar.clear()
+	for _, p := range partitions {
+		var checks []kafkaadmin.ReplicaCheck
+		checks, err = s.admin.VerifyReplicas(ctx, p, func(left int64) {
+			bar.update(time.Now(), left, fmt.Sprintf("%s: %s left", p.Name(), count(left, "offset")))
+		})
+		if all = append(all, checks...); err != nil {
+			break
+		}
+	}
+	var different, unread int
+	for _, c := range all {
+		if c.Difference != "" {
+			different++
+		} else if c.Error != "" {
+			unread++
+		}
+	}
+	if unread > 0 {
+		err = errors.Join(err, fmt.Errorf("%s could not be compared", count(unread, "replica")))
+	}
+	if different > 0 {
+		err = errors.Join(err, fmt.Errorf("%w differences in %s; the leader may be the wrong one: see docs/runbooks/damaged-records.md",
+			ErrFound, count(different, "replica")))
+	}
+	return all, err
+}
+
+func (e Env) topicsRecopy() *cobra.Command {
+	var node int32
+	var execute bool
+	return e.build(command{
+		use: "recopy TOPIC[:PARTITIONS]... --node N", short: "Replace a node's replicas by new copies of their leaders', after a preview",
+		long: "It repairs what 'chancery topics verify' has found. Make sure first that the leader is the right one. The partitions\n" +
+			"take turns, and each has one replica fewer while it is copied.\n" +
+			"The balancer leaves them where they are until 'chancery balancer release'.",
+		examples: []string{"topics recopy prices:0 --node 3", "topics recopy prices:0,4 --node 3 --execute"},
+		complete: topicNames, unbounded: true, destructive: true,
+		flags: func(f *pflag.FlagSet) {
+			f.Int32Var(&node, "node", 0, "the `N` of the node whose replicas are wrong")
+			executeFlag(f, &execute)
+		},
+		run: func(ctx context.Context, s *session, args []string) error {
+			if err := s.require("node"); err != nil {
+				return err
+			}
+			plan, err := s.planRecopy(ctx, node, args...)
+			if err != nil {
+				return err
+			}
+			if execute {
+				for i, m := range plan {
+					if err := s.recopy(ctx, node, m.Name()); err != nil {
+						return fmt.Errorf("%d of %s were copied again: %w", i, count(len(plan), "partition"), err)
+					}
+				}
+			}
+			defer s.previewNote(execute)
+			shown := tableOf(plan, "PARTITION REPLACED-ON KEPT-ON", func(m kafkaadmin.Move) row { return row{m.Name(), node, m.To} })
+			return s.print(change[kafkaadmin.Move]{execute, plan}, shown)
+		},
+	})
+}
+
+func (s *session) planRecopy(ctx context.Context, node int32, args ...string) ([]kafkaadmin.Move, error) {
+	ctx, cancel := s.step(ctx)
+	defer cancel()
+	selections, err := s.selections(ctx, args)
+	if err != nil {
+		return nil, err
+	}
+	return s.admin.PlanRecopy(ctx, node, selections...)
+}
+
+// recopy checks a partition once more, since those before it may have taken hours.
+func (s *session) recopy(ctx context.Context, node int32, partition string) error {
+	plan, err := s.planRecopy(ctx, node, partition)
+	if err != nil {
+		return err
+	}
+	back, err := s.admin.Recopy(ctx, plan[0])
+	if err != nil {
+		return err
+	}
+	return s.awaitMoves(ctx, []kafkaadmin.Move{back}, false)
+}
