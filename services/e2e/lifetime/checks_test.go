@@ -74,7 +74,7 @@ func (l *life) checkAbsenceIsReported() {
 	}
 }
 
-// checkLosses sees that each loss is reported. It then repairs what has another copy, and deletes the ruined topics.
+// checkLosses sees that each lost object is reported. It then repairs what has another copy, and deletes the ruined topics.
 func (l *life) checkLosses() {
 	s := l.primary
 	for _, t := range l.allTopics() {
@@ -85,10 +85,6 @@ func (l *life) checkLosses() {
 					return r.want(exitFound)
 				}
 				return nil
-			})
-		} else if t.ruined {
-			l.await(ruleReport, "diagnose to report the lost replica of "+t.name, func() error {
-				return s.run("diagnose", "--topic", s.stored(t)).want(exitFound)
 			})
 		}
 		if t.ruined {

@@ -98,7 +98,8 @@ func (l *life) mayDestroyACopy() bool {
 	return true
 }
 
-// loseDisk restarts a node with an empty disk. That ruins the topics whose only replica was there.
+// loseDisk restarts a node with an empty disk. That ruins the topics whose only replica was there, which diagnose must report
+// at once, before another action moves the empty replica.
 func (l *life) loseDisk(t *topic, n int) {
 	s := l.primary
 	single := slices.DeleteFunc(l.allTopics(), func(t *topic) bool { return !t.has(oneReplica) })
@@ -108,12 +109,22 @@ func (l *life) loseDisk(t *topic, n int) {
 	s.mustRun("balancer", "pause")
 	s.awaitInSync()
 	node := s.replica(t, n)
-	for _, t := range single {
-		t.ruined = t.ruined || slices.ContainsFunc(s.describe(t).Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader == node })
-	}
+	ruined := slices.DeleteFunc(single, func(t *topic) bool {
+		return !slices.ContainsFunc(s.describe(t).Partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Leader == node })
+	})
 	s.Kill(nodeName(node))
 	l.must("lose a disk", os.RemoveAll(s.disk(node)))
 	s.Restart(nodeName(node))
+	for _, t := range ruined {
+		t.ruined = true
+		l.await(ruleReport, "diagnose to report the lost replica of "+t.name, func() error {
+			r := s.run("diagnose", "--topic", s.stored(t), "-o", "json")
+			if !strings.Contains(r.out, `"records-lost"`) {
+				return fmt.Errorf("it says %s", r.out)
+			}
+			return r.want(exitFound)
+		})
+	}
 	s.mustRun("balancer", "resume")
 }
 

@@ -103,8 +103,6 @@ type exclusion struct {
 
 func exclusions() []exclusion {
 	all := []exclusion{
-		{"a damaged checkpoint stops the node, or moves the log's start", []string{"damage-checkpoint"}},
-		{"the loss of the only replica is not reported", []string{oneReplica, "lose-disk"}},
 		{"an archive obeys its source's retention.bytes", []string{archive, sizeBound}},
 	}
 	each := func(fault string, these []string, those ...string) {
