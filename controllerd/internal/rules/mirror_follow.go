@@ -35,6 +35,9 @@ func (m *Manager) follow(q *mirrorRequest, c *mirror.Change) ([]metarecord.Recor
 		return nil, errcode.InvalidRequest.Errorf("The source's configs have %d bytes, want at most %d.", size, maxFollowedBytes)
 	}
 	t := m.image.TopicByName(c.Topic)
+	if t == nil && m.wasDeletedHere(link, c) {
+		return nil, errcode.PolicyViolation.Errorf("Topic '%s' was deleted here after its mirror had ended.", c.Topic)
+	}
 	if t == nil {
 		return m.createMirror(q, link, c)
 	}
@@ -56,6 +59,9 @@ func (m *Manager) follow(q *mirrorRequest, c *mirror.Change) ([]metarecord.Recor
 // linkOfTopic returns the link of a change that makes a topic a mirror, if the topic can be one of that link's.
 func (m *Manager) linkOfTopic(q *mirrorRequest, c *mirror.Change) (*mirror.Link, error) {
 	link, err := m.mirrorLink(c.LinkName)
+	if q.triesLink(c) {
+		link, err = c.Link, nil
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -112,6 +118,24 @@ func (m *Manager) createMirror(q *mirrorRequest, link *mirror.Link, c *mirror.Ch
 	q.ids[result.TopicID] = true
 	startPartitions(records, state, c)
 	return append(records, m.storeMirrorState(result.TopicID, state)...), nil
+}
+
+// outcomeOf returns the JSON of the mirror.Outcome of the records that create a mirror.
+func outcomeOf(records []metarecord.Record) string {
+	o := mirror.Outcome{Configs: map[string]string{}}
+	for _, record := range records {
+		switch r := record.(type) {
+		case *metarecord.PartitionRecord:
+			o.Replicas = len(r.Replicas)
+		case *metarecord.ConfigRecord:
+			if r.ResourceType != mirror.ResourceType {
+				o.Configs[r.Name] = *r.Value
+			} else if r.Name == mirror.ValueKey {
+				o.Followed = mirror.ParseTopic(map[string]string{r.Name: *r.Value}).Followed
+			}
+		}
+	}
+	return mirror.Encode(o)
 }
 
 // mirrorReplicas returns as many of the source's replicas as the nodes and policies allow, and at least the default.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
@@ -87,7 +88,15 @@ func (m *Manager) alterLink(link mirror.Link) ([]metarecord.Record, error) {
 	if err := m.completeLink(&link, old); err != nil {
 		return nil, err
 	}
-	return m.storeLink(&link), nil
+	// Excluding a topic that was deleted here, and selecting it again, is the way to mirror it once more.
+	records, ledger := m.storeLink(&link), mirror.CreatedResource(link.Name)
+	selects := selector(&link)
+	for _, key := range slices.Sorted(maps.Keys(m.image.Config(metadata.ResourceMirror, ledger))) {
+		if topic, deleted := strings.CutPrefix(key, mirror.DeletedPrefix); deleted && !selects(topic) {
+			records = append(records, mirrorRecord(ledger, key, nil))
+		}
+	}
+	return records, nil
 }
 
 // deleteLink leaves the ACLs and quotas that the link has created, since the promoted topics' clients need them.
@@ -147,13 +156,10 @@ func (m *Manager) rememberCreated(name string, entries map[string]string) (recor
 	return records, nil
 }
 
-// checkNotMirroredAgain refuses to delete a topic that would be back within seconds.
+// checkNotMirroredAgain refuses to delete a mirror that would be back within seconds.
 func (m *Manager) checkNotMirroredAgain(t *metadata.Topic) error {
 	state := m.image.Mirrors().Topic(t.ID)
-	if state == nil {
-		return nil
-	}
-	if !m.linkSelects(state.Link, t.Name) {
+	if !state.IsReadOnly() || !m.linkSelects(state.Link, t.Name) {
 		return nil
 	}
 	for _, p := range state.Partitions {
@@ -165,12 +171,31 @@ func (m *Manager) checkNotMirroredAgain(t *metadata.Topic) error {
 		state.Link, t.Name)
 }
 
+// noteDeleted returns the record that keeps a link from bringing back a topic which is deleted after its mirror has ended.
+func (m *Manager) noteDeleted(t *metadata.Topic) []metarecord.Record {
+	state := m.image.Mirrors().Topic(t.ID)
+	if state == nil || state.IsReadOnly() || !m.linkSelects(state.Link, t.Name) {
+		return nil
+	}
+	key := mirror.DeletedPrefix + m.image.Mirrors().Link(state.Link).Prefix.Cut(t.Name)
+	return m.storeMirrorValue(mirror.CreatedResource(state.Link), key, mirror.DeletedValue(state.SourceID))
+}
+
+func (m *Manager) wasDeletedHere(link *mirror.Link, c *mirror.Change) bool {
+	ledger := m.image.Config(metadata.ResourceMirror, mirror.CreatedResource(link.Name))
+	return ledger[mirror.DeletedPrefix+link.Prefix.Cut(c.Topic)] == mirror.DeletedValue(c.SourceID)
+}
+
 func (m *Manager) linkSelects(name, topic string) bool {
 	link := m.image.Mirrors().Link(name)
-	if link == nil || !link.Prefix.Owns(topic) {
-		return false
-	}
+	return link != nil && link.Prefix.Owns(topic) && selector(link)(link.Prefix.Cut(topic))
+}
+
+// selector returns a test for whether a link selects a topic of its source.
+func selector(link *mirror.Link) func(name string) bool {
 	matcher, _ := link.Topics.Compile() // It was checked before it was stored.
-	selected, _ := matcher.Selects(context.Background(), link.Prefix.Cut(topic))
-	return selected
+	return func(name string) bool {
+		selected, _ := matcher.Selects(context.Background(), name)
+		return selected
+	}
 }

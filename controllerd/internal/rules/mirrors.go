@@ -28,12 +28,20 @@ type mirrorRequest struct {
 	topics   map[string]int
 	links    map[string][]mirror.Action
 	newLinks int
+	// validateOnly is that of the request.
+	validateOnly bool
+}
+
+// triesLink reports whether a change asks what a link would do that is not stored.
+func (q *mirrorRequest) triesLink(c *mirror.Change) bool {
+	return q.validateOnly && c.Action == mirror.Follow && c.Link != nil
 }
 
 // changeMirrors decides on a mirror.Request.
 func (m *Manager) changeMirrors(req *kmsg.IncrementalAlterConfigsRequest) Decision {
 	q := &mirrorRequest{
 		granted: grants{}, planned: map[string]string{}, ids: map[uuid.UUID]bool{}, topics: map[string]int{}, links: map[string][]mirror.Action{},
+		validateOnly: req.ValidateOnly,
 	}
 	changes, errs := make([]mirror.Change, len(req.Resources)), make([]error, len(req.Resources))
 	for i := range req.Resources {
@@ -63,6 +71,9 @@ func (m *Manager) changeMirrors(req *kmsg.IncrementalAlterConfigsRequest) Decisi
 		}
 		out := kmsg.IncrementalAlterConfigsResponseResource{ResourceType: r.ResourceType, ResourceName: r.ResourceName}
 		out.ErrorCode, out.ErrorMessage = fail(err)
+		if err == nil && q.triesLink(c) && m.image.TopicByName(c.Topic) == nil {
+			out.ErrorMessage = new(outcomeOf(records))
+		}
 		resp.Resources = append(resp.Resources, out)
 	}
 	if !req.ValidateOnly {

@@ -490,3 +490,38 @@ func TestAMirrorKeepsItsSourcesReplicas(t *testing.T) {
 		}
 	}
 }
+
+func TestATopicWhoseMirrorHasEndedCanBeDeletedForGood(t *testing.T) {
+	w := linked(t, nil)
+	w.mustMirror(following("t", 1), onTopic(mirror.FailOver), finished())
+	if got := w.deleteTopic("t"); got != errcode.None {
+		t.Fatalf("deleting it: got %s, want success", got.Name())
+	}
+	w.mustMirror(mirror.Change{Action: mirror.AlterLink, Link: testLink("old", func(l *mirror.Link) { l.BytesPerSec = 1 })})
+	w.wantRefusal(following("t", 1), errcode.PolicyViolation, "was deleted here")
+
+	later := following("t", 1)
+	later.SourceID = uuid.UUID{8}.String()
+	if d, _ := w.m.Handle(mirror.Request(false, later), "", true); len(d.Records) == 0 {
+		t.Errorf("a later topic of that name got %+v, want it mirrored", d.Reply)
+	}
+	without := testLink("old", func(l *mirror.Link) { l.Topics.Exclude = []string{"t"} })
+	w.mustMirror(mirror.Change{Action: mirror.AlterLink, Link: without}, mirror.Change{Action: mirror.AlterLink, Link: testLink("old")}, following("t", 1))
+}
+
+func TestALinkIsTriedBeforeItIsStored(t *testing.T) {
+	w := newWorld(t, nil)
+	w.up(1, 2)
+	c := following("t", 1, "cleanup.policy", "compact", "segment.bytes", "1")
+	c.Link, c.SourceReplicas = testLink("old", func(l *mirror.Link) { l.Configs = map[string]string{"flush.ms": "5"} }), 3
+	d, _ := w.m.Handle(mirror.Request(true, c), "", true)
+	want := mirror.Encode(mirror.Outcome{
+		Replicas: 2, Configs: map[string]string{"cleanup.policy": "compact", "flush.ms": "5"}, Followed: map[string]string{"cleanup.policy": "compact"},
+	})
+	if got := d.Reply.(*kmsg.IncrementalAlterConfigsResponse).Resources[0]; got.ErrorCode != 0 || *got.ErrorMessage != want || len(d.Records) > 0 {
+		t.Errorf("got the code %d, %s and %d records; want %s and none", got.ErrorCode, *got.ErrorMessage, len(d.Records), want)
+	}
+	if d, _ = w.m.Handle(mirror.Request(false, c), "", true); len(d.Records) > 0 {
+		t.Errorf("a link that is not stored wrote %d records, want none", len(d.Records))
+	}
+}

@@ -58,6 +58,7 @@ func (m *Manager) DeleteTopics(req *kmsg.DeleteTopicsRequest) Decision {
 			continue
 		}
 		d.Records = append(d.Records, &metarecord.RemoveTopicRecord{TopicID: t.ID})
+		d.Records = append(d.Records, m.noteDeleted(t)...)
 		deleted = append(deleted, t.ID)
 		m.logger.Info("deleting a topic", "topic", t.Name, "id", t.ID.String(), "partitions", len(t.Partitions))
 	}

@@ -54,8 +54,7 @@ func mirrorLinks(ctx context.Context, r request) (report.Result[report.MirrorLin
 			}
 		}
 		row.Link = *link
-		// Instances get no credentials with the metadata, so they list every user.
-		row.UsersWithoutLogin = slices.DeleteFunc(row.UsersWithoutLogin, func(user string) bool { return image.HasScramUser(link.Prefix.Add(user)) })
+		row.UsersWithoutLogin = withoutLogin(image, link, row.UsersWithoutLogin)
 		out.Rows = append(out.Rows, row)
 	}
 	return out, nil
@@ -96,6 +95,9 @@ func mirrorsInImage(r request) []report.Mirror {
 			continue
 		}
 		row := report.Mirror{Name: t.Name, TopicID: id.String(), Topic: *state}
+		if link := image.Mirrors().Link(state.Link); link != nil {
+			row.SourceClusterID = link.SourceClusterID
+		}
 		for n := range int32(len(t.Partitions)) {
 			row.Copies = append(row.Copies, report.Copy{
 				Number: n, Partition: state.Partitions[n], Instance: -1, EndOffset: -1, SourceEnd: -1, LagMs: -1, CatchUpMs: -1,
@@ -129,32 +131,6 @@ func addProgress(rows, parts []report.Mirror, links []report.MirrorLink) {
 			}
 		}
 	}
-}
-
-func linkPreview(ctx context.Context, r request) (out report.Result[report.SourceTopic], _ error) {
-	link := r.query.ProposedLink
-	if err := r.MayChangeLink(link); err != nil {
-		return out, err
-	}
-	if link == nil {
-		return out, errcode.InvalidRequest.Errorf("This report needs a proposed link.")
-	}
-	link.Prefix, link.SourceClusterID = "", ""
-	if err := link.Check(); err != nil {
-		return out, err
-	}
-	if link.Tenant != "" {
-		t := r.from.Image().Tenants().Named(link.Tenant)
-		if t == nil {
-			return out, errcode.ResourceNotFound.Errorf("There is no tenant %.100q.", link.Tenant)
-		}
-		link.Prefix = t.Prefix
-	}
-	out, found := reportrpc.AskOne(ctx, r.from, mtls.Mirroring, report.LinkPreview, r.query)
-	if !found {
-		return out, noInstance()
-	}
-	return out, nil
 }
 
 func mirrorComparisons(ctx context.Context, r request) (out report.Result[report.Comparison], err error) {

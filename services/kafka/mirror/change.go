@@ -49,7 +49,8 @@ const (
 	// Identify records Change.Link.SourceClusterID, if there is none.
 	Identify Action = "identify"
 	// Follow creates or updates a mirror topic of the link Change.LinkName. It takes SourceID, PartitionCount, Configs, and the
-	// partitions' SourceEpoch and StartOffset. The start counts only for a partition that it creates.
+	// partitions' SourceEpoch and StartOffset. The start counts only for a partition that it creates. A request that only
+	// validates may bring a Change.Link that is not stored, and is then answered with an Outcome.
 	Follow Action = "follow"
 	// RaiseEpochs takes the partitions' SourceEpoch.
 	RaiseEpochs Action = "raise-epochs"
@@ -91,6 +92,14 @@ func (c *Change) DropsRecords(followsStart bool) bool {
 	return c.Recreate || slices.ContainsFunc(c.Partitions, func(p PartitionChange) bool {
 		return p.CutOffset != nil || p.StartOffset > 0 && followsStart
 	})
+}
+
+// Outcome is what a mirror is like. Its JSON is the message of a successful Follow that has a Link and would create the topic.
+type Outcome struct {
+	Replicas int `json:"replicas"`
+	// Configs are the topic's own, and Followed those of its state.
+	Configs  map[string]string `json:"configs"`
+	Followed map[string]string `json:"followed"`
 }
 
 // PartitionChange is one partition's part of a Change. The action says which fields count.

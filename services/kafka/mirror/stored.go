@@ -29,9 +29,6 @@ const (
 // TopicResource returns the name of a topic's resource.
 func TopicResource(id uuid.UUID) string { return TopicPrefix + id.String() }
 
-// CreatedResource returns the name of the resource that lists the ACLs and quotas which a link has created.
-func CreatedResource(link string) string { return "created:" + link }
-
 // UsedIDsResource has a key for each deleted topic whose id a mirror must not take, with the time of the deletion.
 const UsedIDsResource = "used-ids"
 
@@ -69,7 +66,7 @@ func ParseTopic(configs map[string]string) *Topic {
 }
 
 // Encode returns the stored form of a value.
-func Encode[T *Link | *Topic | Partition](value T) string {
+func Encode[T *Link | *Topic | Partition | Outcome](value T) string {
 	text, _ := json.Marshal(value) // They hold only strings and integers.
 	return string(text)
 }

@@ -19,9 +19,11 @@ type MirrorLink struct {
 	Error     string `json:"error,omitempty"`
 	// SourceIsChancery says whether a promotion can fence the source without an ACL.
 	SourceIsChancery bool `json:"source_is_chancery"`
-	// OffsetsMs is when the group offsets that were last committed here were read at the source; 0 for never.
+	// OffsetsMs is when the source had the oldest group offsets that are here; 0 if none is known.
 	OffsetsMs      int64 `json:"offsets_ms"`
 	GroupsFollowed int   `json:"groups_followed"`
+	// StaleGroups has the groups whose offsets have not followed yet, or are late. The oldest come first.
+	StaleGroups []StaleGroup `json:"stale_groups,omitempty"`
 	// Skipped has what is selected but does not follow.
 	Skipped []Skipped `json:"skipped,omitempty"`
 	// UsersWithoutLogin have ACLs or quotas that follow, and no password here.
@@ -43,6 +45,15 @@ func (l MirrorLink) Status() string {
 	return "connected"
 }
 
+// StaleGroup is a group whose offsets here are older than the source's.
+type StaleGroup struct {
+	Group string `json:"group"`
+	// BehindMs counts back from the last reading of the source's groups. With Never it is only a lower bound.
+	BehindMs int64 `json:"behind_ms"`
+	// Never says that the link's instance has not yet committed all of the group's offsets.
+	Never bool `json:"never,omitempty"`
+}
+
 // Skipped is something that a link leaves out.
 type Skipped struct {
 	// Kind is one of the constants below.
@@ -59,6 +70,12 @@ const (
 	SkippedOffsets = "offsets"
 	SkippedACL     = "acl"
 	SkippedQuota   = "quota"
+	// SkippedGroupConfig names a group and a config.
+	SkippedGroupConfig = "group-config"
+	// SkippedLoop names a topic that came from this cluster or was deleted here, and so does not count as selected.
+	SkippedLoop = "loop"
+	// SkippedFeature names what cannot be done for lack of a right or an API. Only LinkCheck has it.
+	SkippedFeature = "feature"
 )
 
 // Ending is the progress of a topic whose mirror ends.
@@ -71,7 +88,7 @@ type Ending struct {
 }
 
 // LinkPreview has a row for each topic that the link Query.ProposedLink would select. It needs the right to create the link. A
-// source that cannot be used is an error in Missing.
+// source that cannot be used is an error in Missing. It is the part of LinkCheck that release 0.6 knows.
 const LinkPreview Kind[SourceTopic] = "link-preview"
 
 // SourceTopic is a topic at a link's source.
@@ -94,6 +111,8 @@ type Mirror struct {
 	Name    string `json:"topic"`
 	TopicID string `json:"topic_id"`
 	mirror.Topic
+	// SourceClusterID is that of its link.
+	SourceClusterID string `json:"source_cluster_id,omitempty"`
 	// WaitsFor and SourceGrewBy are those of the link's Ending.
 	WaitsFor     string `json:"waits_for,omitempty"`
 	SourceGrewBy int64  `json:"source_grew_by,omitempty"`

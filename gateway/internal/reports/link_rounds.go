@@ -1,0 +1,132 @@
+package reports
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/mtls"
+	"chancery.example/chancery.git/services/lib/reportrpc"
+)
+
+// withoutLogin takes out the users who have a password. Instances get no credentials with the metadata, so they list every user.
+func withoutLogin(image metadata.Reader, link *mirror.Link, users []string) []string {
+	return slices.DeleteFunc(users, func(user string) bool { return image.HasScramUser(link.Prefix.Add(user)) })
+}
+
+// fromOlderRelease tells whether a sentence of Result.Missing is about an instance that lacks the report.
+func fromOlderRelease(sentence string) bool {
+	return strings.HasSuffix(sentence, reportrpc.Explain(errcode.UnsupportedVersion.Err()))
+}
+
+// tryLink has one instance connect to the source of a proposed link.
+func tryLink[T any](ctx context.Context, r request, kind report.Kind[T]) (out report.Result[T], _ error) {
+	link := r.query.ProposedLink
+	if err := r.MayChangeLink(link); err != nil {
+		return out, err
+	}
+	if link == nil {
+		return out, errcode.InvalidRequest.Errorf("This report needs a proposed link.")
+	}
+	link.Prefix, link.SourceClusterID = "", ""
+	if err := link.Check(); err != nil {
+		return out, err
+	}
+	if link.Tenant != "" {
+		t := r.from.Image().Tenants().Named(link.Tenant)
+		if t == nil {
+			return out, errcode.ResourceNotFound.Errorf("There is no tenant %.100q.", link.Tenant)
+		}
+		link.Prefix = t.Prefix
+	}
+	out, found := reportrpc.AskOne(ctx, r.from, mtls.Mirroring, kind, r.query)
+	if !found {
+		return out, noInstance()
+	}
+	return out, nil
+}
+
+func linkPreview(ctx context.Context, r request) (report.Result[report.SourceTopic], error) {
+	return tryLink(ctx, r, report.LinkPreview)
+}
+
+func linkCheck(ctx context.Context, r request) (report.Result[report.Round], error) {
+	out, err := tryLink(ctx, r, report.LinkCheck)
+	if slices.ContainsFunc(out.Missing, fromOlderRelease) {
+		return out, report.ErrUnsupported
+	}
+	for i := range out.Rows {
+		row, link := &out.Rows[i], r.query.ProposedLink
+		row.UsersWithoutLogin = withoutLogin(r.from.Image(), link, row.UsersWithoutLogin)
+		if len(link.ACLs.Include) > 0 && r.from.Node.String("authorizer.class.name") == "" {
+			const why = "this cluster has no authorizer.class.name, so it would not enforce them"
+			row.Skipped = append(row.Skipped, report.Skipped{Kind: report.SkippedFeature, Name: "ACLs", Reason: why})
+		}
+	}
+	return out, err
+}
+
+func linkRounds(ctx context.Context, r request) (report.Result[report.Round], error) {
+	out, seen := report.Result[report.Round]{Rows: []report.Round{}}, map[string]bool{}
+	for _, m := range mirrorsInImage(r) {
+		seen[m.Link] = true
+	}
+	links := slices.DeleteFunc(r.from.Image().Mirrors().Links(), func(l *mirror.Link) bool {
+		return cmp.Or(r.query.Link, l.Name) != l.Name || !seen[l.Name] && !r.isOperator()
+	})
+	if len(links) == 0 {
+		return out, nil
+	}
+	parts := fromInstances(ctx, r, report.LinkRounds, r.query)
+	if slices.ContainsFunc(parts.Missing, fromOlderRelease) {
+		return out, report.ErrUnsupported
+	}
+	for _, link := range links {
+		row := report.Round{Link: link.Name, AgeMs: -1, Error: strings.Join(parts.Missing, "; ")}
+		for _, part := range parts.Rows { // Two instances answer while a link moves between them.
+			if part.Link == link.Name && (row.AgeMs < 0 || part.AgeMs >= 0 && part.AgeMs < row.AgeMs) {
+				row = part
+			}
+		}
+		r.hide(&row.Error)
+		row.Topics = keep(row.Topics, func(t *report.SourceTopic) bool {
+			r.hide(&t.Skipped)
+			t.Topic = link.Prefix.Add(t.Topic)
+			return r.reveal(acl.Describe, acl.Topic, &t.Topic)
+		})
+		out.Rows = append(out.Rows, row)
+	}
+	return out, nil
+}
+
+func revocations(_ context.Context, r request) (report.Result[report.Revoked], error) {
+	out, image := report.Result[report.Revoked]{Rows: []report.Revoked{}}, r.from.Image()
+	if err := r.needCluster(acl.Describe); err != nil {
+		return out, err
+	}
+	tookOver := map[string]bool{}
+	for _, state := range image.Mirrors().Topics() {
+		tookOver[state.Link] = tookOver[state.Link] || !state.IsReadOnly()
+	}
+	for _, link := range image.Mirrors().Links() {
+		if link.Prefix != r.Tenant || !tookOver[link.Name] {
+			continue
+		}
+		row := report.Revoked{SourceClusterID: link.SourceClusterID}
+		for key, value := range image.Config(metadata.ResourceMirror, mirror.CreatedResource(link.Name)) {
+			b, isACL := mirror.ParseACLKey(key)
+			if isACL && b.Permission == acl.Allow && value != mirror.ACLCreating && !image.ACLIndex().Contains(b) {
+				b.Principal = link.Prefix.CutFromPrincipal(b.Principal)
+				row.ACLs = append(row.ACLs, mirror.ACLKey(b))
+			}
+		}
+		out.Rows = append(out.Rows, row)
+	}
+	return out, nil
+}

@@ -1,0 +1,40 @@
+package mirror
+
+import (
+	"cmp"
+	"fmt"
+
+	"chancery.example/chancery.git/services/kafka/acl"
+)
+
+// CreatedResource returns the name of a link's ledger. That resource lists what the link has made, and so may remove.
+func CreatedResource(link string) string { return "created:" + link }
+
+// The values of an ACL in a ledger.
+const (
+	// ACLCreating may not have been created yet.
+	ACLCreating = "creating"
+	ACLCreated  = "created"
+	// ACLAdopted was found in both clusters.
+	ACLAdopted = "adopted"
+)
+
+const aclKeyFormat = "acl:%d %d %d %d %q %q %q"
+
+// ACLKey returns the key of an ACL in a ledger.
+func ACLKey(b acl.Binding) string {
+	return fmt.Sprintf(aclKeyFormat, b.Permission, b.Operation, b.Type, b.PatternType, b.Name, b.Principal, b.Host)
+}
+
+// ParseACLKey reverses ACLKey, and reports whether the key is one of those.
+func ParseACLKey(key string) (b acl.Binding, ok bool) {
+	_, err := fmt.Sscanf(key, aclKeyFormat, &b.Permission, &b.Operation, &b.Type, &b.PatternType, &b.Name, &b.Principal, &b.Host)
+	return b, err == nil
+}
+
+// DeletedPrefix and a topic's name at the source are the key by which a ledger knows that the topic was deleted here after its
+// mirror had ended. The link does not mirror it again.
+const DeletedPrefix = "deleted:"
+
+// DeletedValue returns the value of such a key, which tells the topic from a later one of that name if the source has topic ids.
+func DeletedValue(sourceID string) string { return cmp.Or(sourceID, "any") }
