@@ -27,24 +27,33 @@ func remembered(key, value string) metarecord.Record {
 }
 
 func TestACLs(t *testing.T) {
+	const creating, created, adopted = mirror.ACLCreating, mirror.ACLCreated, mirror.ACLAdopted
 	for _, c := range []struct {
-		name, user, topic              string
-		fence, atSource, here, created bool
-		// want has c for create, r for remember, d for delete, f for forget and s for skip.
-		want string
+		name, user, topic, entry       string
+		fence, atSource, here, revoked bool
+		// want has c for create, r for remember, d for delete, f for settle and s for skip.
+		want, settled string
 	}{
-		{name: "new", user: "alice", topic: "in", atSource: true, want: "cr"},
-		{name: "wildcards", user: "*", topic: "*", atSource: true, want: "cr"},
-		{name: "a crash after remembering", user: "alice", topic: "in", atSource: true, created: true, want: "c"},
-		{name: "in step", user: "alice", topic: "in", atSource: true, here: true, created: true},
-		{name: "the operator's is not adopted", user: "alice", topic: "in", atSource: true, here: true},
-		{name: "nor deleted", user: "alice", topic: "in", here: true},
-		{name: "deleted at the source", user: `CN=a "b", O=c`, topic: "in", here: true, created: true, want: "df"},
+		{name: "new", user: "alice", topic: "in", atSource: true, want: "crf", settled: created},
+		{name: "wildcards", user: "*", topic: "*", atSource: true, want: "crf", settled: created},
+		{name: "a crash after remembering", user: "alice", topic: "in", atSource: true, entry: creating, want: "cf", settled: created},
+		{name: "in step", user: "alice", topic: "in", atSource: true, here: true, entry: created},
+		{name: "both have it", user: "alice", topic: "in", atSource: true, here: true, want: "f", settled: adopted},
+		{name: "only the operator's", user: "alice", topic: "in", here: true},
+		{name: "deleted at the source", user: `CN=a "b", O=c`, topic: "in", here: true, entry: created, want: "df"},
+		{name: "deleted here", user: "alice", topic: "in", atSource: true, entry: created, want: "s"},
+		{name: "revoked after a failover", user: "alice", topic: "in", here: true, revoked: true, want: "d"},
+		{name: "granted again", user: "alice", topic: "in", atSource: true, here: true, revoked: true, entry: adopted},
+		{name: "revoked for a topic that is not reversed", user: "alice", topic: "local", here: true, revoked: true},
 		{name: "not selected", user: "root", topic: "in", atSource: true},
-		{name: "no longer selected", user: "root", topic: "in", here: true, created: true, want: "f"},
-		{name: "a promoted topic's", user: "alice", topic: "out", here: true, created: true, want: "f"},
+		{name: "no longer selected", user: "root", topic: "in", here: true, entry: created, want: "f"},
+		{name: "a promoted topic's", user: "alice", topic: "out", here: true, entry: created},
+		{name: "revoked after the promotion", user: "alice", topic: "out", atSource: true, entry: created},
+		{name: "and at the source", user: "alice", topic: "out", entry: created, want: "f"},
 		{name: "new after the promotion", user: "alice", topic: "out", atSource: true},
 		{name: "an unrelated local topic's", user: "alice", topic: "local", atSource: true, want: "s"},
+		{name: "copied before that topic", user: "alice", topic: "local", atSource: true, here: true, entry: created, want: "dfs"},
+		{name: "the operator's, before that topic", user: "alice", topic: "local", atSource: true, here: true, entry: adopted, want: "fs"},
 		{name: "the fence", fence: true, user: "*", topic: "in", atSource: true, want: "s"},
 	} {
 		b := FenceACL(c.topic)
@@ -53,22 +62,58 @@ func TestACLs(t *testing.T) {
 		}
 		stored := b
 		stored.Principal = "User:" + prefix + c.user
-		var source []acl.Binding
+		source := SourceACLs{Revoked: map[string]bool{mirror.ACLKey(b): c.revoked}}
 		var records []metarecord.Record
 		if c.atSource {
-			source = append(source, b)
+			source.Bindings = append(source.Bindings, b)
 		}
 		if c.here {
 			records = append(records, stored.Record(uuid.UUID{1}))
 		}
-		if c.created {
-			records = append(records, remembered(ACLKey(stored), "created"))
+		if c.entry != "" {
+			records = append(records, remembered(mirror.ACLKey(stored), c.entry))
 		}
 		p := accessOf(t, records...).ACLs(source)
 		got := letters("crdfs", len(p.Create), len(p.Remember), len(p.Delete), len(p.Settle), len(p.Skipped))
-		if got != c.want || slices.ContainsFunc(slices.Concat(p.Create, p.Delete), func(b acl.Binding) bool { return b != stored }) {
-			t.Errorf("%s: got %q, %+v; want %q for %v", c.name, got, p, c.want, stored)
+		others := slices.ContainsFunc(slices.Concat(p.Create, p.Delete), func(b acl.Binding) bool { return b != stored })
+		if got != c.want || others || p.Settle[mirror.ACLKey(stored)] != c.settled {
+			t.Errorf("%s: got %q, %+v; want %q and %q for %v", c.name, got, p, c.want, c.settled, stored)
 		}
+	}
+}
+
+func TestWhichDenyLimitsAnAllow(t *testing.T) {
+	allow := acl.Binding{
+		Pattern:   acl.Pattern{Type: acl.Topic, Name: "pay", PatternType: acl.Prefixed},
+		Principal: "User:bob", Host: acl.Wildcard, Operation: acl.Read, Permission: acl.Allow,
+	}
+	for name, c := range map[string]struct {
+		edit func(*acl.Binding)
+		want bool
+	}{
+		"one of its topics":  {func(b *acl.Binding) { b.Name, b.PatternType = "payroll", acl.Literal }, true},
+		"a shorter prefix":   {func(b *acl.Binding) { b.Name = "p" }, true},
+		"all topics":         {func(b *acl.Binding) { b.Name, b.PatternType = acl.Wildcard, acl.Literal }, true},
+		"everyone":           {func(b *acl.Binding) { b.Principal = acl.Everyone }, true},
+		"what it implies":    {func(b *acl.Binding) { b.Operation = acl.Describe }, true},
+		"a shorter name":     {func(b *acl.Binding) { b.Name, b.PatternType = "p", acl.Literal }, false},
+		"another user":       {func(b *acl.Binding) { b.Principal = "User:carol" }, false},
+		"another operation":  {func(b *acl.Binding) { b.Operation = acl.Write }, false},
+		"groups of the name": {func(b *acl.Binding) { b.Type = acl.Group }, false},
+	} {
+		deny := allow
+		deny.Permission = acl.Deny
+		if c.edit(&deny); limits(deny, allow) != c.want {
+			t.Errorf("%s: got %t, want %t", name, !c.want, c.want)
+		}
+	}
+}
+
+func TestNoAllowFollowsWithoutItsDeny(t *testing.T) {
+	allow, deny := FenceACL(acl.Wildcard), FenceACL(strings.Repeat("x", maxKeyBytes))
+	allow.Permission, deny.Operation = acl.Allow, acl.All
+	if p := accessOf(t).ACLs(SourceACLs{Bindings: []acl.Binding{allow, deny}}); len(p.Create) > 0 || len(p.Skipped) != 2 {
+		t.Errorf("got %d ACLs to create and %d skipped, want both skipped", len(p.Create), len(p.Skipped))
 	}
 }
 
@@ -120,11 +165,11 @@ func TestQuotas(t *testing.T) {
 func FuzzLedgerKeys(f *testing.F) {
 	f.Add("User:CN=a \"b\",\n\xff", "", `acl:3 4 2 3 "a`)
 	f.Fuzz(func(t *testing.T, a, b, junk string) {
-		parseACLKey(junk)
+		mirror.ParseACLKey(junk)
 		parseQuotaKey(junk)
 		binding := FenceACL(a)
 		binding.Principal, binding.Host, binding.Operation = b, junk, acl.TwoPhaseCommit
-		if got, ok := parseACLKey(ACLKey(binding)); !ok || got != binding {
+		if got, ok := mirror.ParseACLKey(mirror.ACLKey(binding)); !ok || got != binding {
 			t.Errorf("got %+v, want %+v", got, binding)
 		}
 		quota := Quota{metadata.QuotaEntity{User: metadata.QuotaName{Set: true, Name: a}, ClientID: metadata.QuotaName{Default: true, Name: b}}, junk}

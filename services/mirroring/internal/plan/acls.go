@@ -2,47 +2,12 @@ package plan
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/mirror"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
-
-// maxKeyBytes is the longest key that mirror.Remember takes.
-const maxKeyBytes = 4000
-
-// Access is what the decisions about ACLs and quotas need.
-type Access struct {
-	Image   metadata.Reader
-	Link    *mirror.Link
-	Mirrors Mirrors
-	// Selects applies the link's selection of ACLs, or of quotas.
-	Selects func(name string) bool
-}
-
-// Created returns what a link has made here or at its source, and so may remove.
-func Created(image metadata.Reader, link *mirror.Link) map[string]string {
-	return image.Config(metadata.ResourceMirror, mirror.CreatedResource(link.Name))
-}
-
-// Over reports whether all of a link's mirrors have ended. Nothing follows then, because the source is about to be taken apart.
-func (all Mirrors) Over() bool { return len(all) > 0 && len(all.Running()) == 0 }
-
-// Ledger is the part of a plan that is about the link itself. Remember is stored before the plan is carried out and Settle after it,
-// so that a crash in between leaves nothing that the link has made but does not know.
-type Ledger struct {
-	Remember, Settle map[string]string
-	Skipped          map[string]string
-	// Users are those that have something which follows.
-	Users map[string]bool
-}
-
-func newLedger() Ledger {
-	return Ledger{map[string]string{}, map[string]string{}, map[string]string{}, map[string]bool{}}
-}
 
 // FenceACL returns the ACL that denies all writes to a topic.
 func FenceACL(topic string) acl.Binding {
@@ -52,90 +17,222 @@ func FenceACL(topic string) acl.Binding {
 	}
 }
 
+// ACLName names an ACL for people.
+func ACLName(b acl.Binding) string {
+	return fmt.Sprintf("%s %s %s from %s on %s %s %s", b.Permission, b.Operation, b.Principal, b.Host, b.PatternType, b.Type, b.Name)
+}
+
+// SourceACLs is what a source says of its ACLs.
+type SourceACLs struct {
+	Bindings []acl.Binding
+	// TookOver is set if the source has ended a mirror of this cluster. Revoked then has the keys of the rights that both clusters
+	// had, and that it has deleted.
+	TookOver bool
+	Revoked  map[string]bool
+}
+
 // ACLPlan has the ACLs to create and to delete, in their stored form.
 type ACLPlan struct {
 	Ledger
 	Create, Delete []acl.Binding
 }
 
-const aclKeyFormat = "acl:%d %d %d %d %q %q %q"
-
-// ACLKey returns the key by which a link remembers an ACL.
-func ACLKey(b acl.Binding) string {
-	return fmt.Sprintf(aclKeyFormat, b.Permission, b.Operation, b.Type, b.PatternType, b.Name, b.Principal, b.Host)
+// knownACL is an ACL that the source, this cluster or the link's ledger has, by the source's names.
+type knownACL struct {
+	acl.Binding
+	stored      acl.Binding
+	key         string
+	there, here bool
 }
 
-func parseACLKey(key string) (b acl.Binding, ok bool) {
-	_, err := fmt.Sscanf(key, aclKeyFormat, &b.Permission, &b.Operation, &b.Type, &b.PatternType, &b.Name, &b.Principal, &b.Host)
-	return b, err == nil
-}
-
-// ACLName names an ACL for people.
-func ACLName(b acl.Binding) string {
-	return fmt.Sprintf("%s %s %s from %s on %s %s %s", b.Permission, b.Operation, b.Principal, b.Host, b.PatternType, b.Type, b.Name)
+// aclPlanner makes one ACLPlan.
+type aclPlanner struct {
+	Access
+	ACLPlan
+	source SourceACLs
+	// over is that of the mirrors.
+	over bool
+	// following are the ALLOWs that follow, and stranded those that stay here although the source lacks them.
+	following, stranded []acl.Binding
+	// lost are the DENYs that cannot be copied.
+	lost []acl.Binding
 }
 
 // ACLs plans for the source's ACLs. Only the principal gets a tenant's prefix: that alone confines an ACL to the tenant, with its
 // wildcards.
-func (a Access) ACLs(source []acl.Binding) ACLPlan {
-	p := ACLPlan{Ledger: newLedger()}
-	created, wanted := Created(a.Image, a.Link), map[string]bool{}
-	for _, b := range source {
-		_, user, _ := strings.Cut(b.Principal, ":")
-		if !Visible(a.Link, user) || a.hasEnded(b) {
-			continue
-		}
-		if !a.Selects(b.Principal) {
-			if b.Principal == acl.Everyone && b.Permission == acl.Deny && b != FenceACL(b.Name) && len(a.Link.ACLs.Include) > 0 {
-				p.Skipped[ACLName(b)] = "it limits the selected principals too, but the link does not select " + acl.Everyone
-			}
-			continue
-		}
-		stored := b
-		stored.Principal = a.Link.Prefix.AddToPrincipal(b.Principal)
-		key := ACLKey(stored)
-		if why := a.unfit(b, key); why != "" {
-			p.Skipped[ACLName(b)] = why
-			continue
-		}
-		if wanted[key] = true; strings.HasPrefix(b.Principal, "User:") && user != acl.Wildcard {
-			p.Users[user] = true
-		}
-		if !a.Image.ACLIndex().Contains(stored) {
-			if p.Create = append(p.Create, stored); created[key] == "" {
-				p.Remember[key] = "created"
-			}
+func (a Access) ACLs(source SourceACLs) ACLPlan {
+	p := aclPlanner{Access: a, ACLPlan: ACLPlan{Ledger: a.newLedger()}, source: source, over: a.Mirrors.Over()}
+	all := p.known()
+	for _, k := range all {
+		if k.Permission == acl.Deny && k.there && len(k.key) > maxKeyBytes {
+			p.lost = append(p.lost, k.Binding)
 		}
 	}
-	for _, key := range slices.Sorted(maps.Keys(created)) {
-		b, isACL := parseACLKey(key)
-		if !isACL || wanted[key] {
-			continue
-		}
-		// What the link no longer follows stays as it is.
-		if p.Settle[key] = ""; a.Selects(a.Link.Prefix.CutFromPrincipal(b.Principal)) && !a.hasEnded(b) && a.Image.ACLIndex().Contains(b) {
-			p.Delete = append(p.Delete, b)
+	for _, k := range all {
+		if k.Permission != acl.Deny {
+			p.planAllow(k)
 		}
 	}
-	return p
+	for _, k := range all {
+		if k.Permission == acl.Deny {
+			p.planDeny(k)
+		}
+	}
+	return p.ACLPlan
+}
+
+func (p *aclPlanner) known() (all []knownACL) {
+	seen := map[acl.Binding]bool{}
+	add := func(stored acl.Binding, there bool) {
+		k := knownACL{stored, stored, mirror.ACLKey(stored), there, p.Image.ACLIndex().Contains(stored)}
+		if _, user, _ := strings.Cut(stored.Principal, ":"); !seen[stored] && p.Link.Prefix.Owns(user) {
+			k.Principal = p.Link.Prefix.CutFromPrincipal(stored.Principal)
+			all, seen[stored] = append(all, k), true
+		}
+	}
+	for _, b := range p.source.Bindings {
+		if _, user, _ := strings.Cut(b.Principal, ":"); Visible(p.Link, user) {
+			b.Principal = p.Link.Prefix.AddToPrincipal(b.Principal)
+			add(b, true)
+		}
+	}
+	for key := range p.created {
+		if b, isACL := mirror.ParseACLKey(key); isACL {
+			add(b, false)
+		}
+	}
+	for record := range p.Image.ACLs() {
+		add(acl.FromRecord(record), false)
+	}
+	return all
+}
+
+// planAllow lets a right end wherever it is revoked, in either cluster.
+func (p *aclPlanner) planAllow(k knownACL) {
+	entry, name, unfit := p.created[k.key], ACLName(k.Binding), p.unfit(k)
+	switch {
+	case !p.Selects(k.Principal):
+		if p.forget(k); k.there {
+			p.Unselected = append(p.Unselected, name)
+		}
+	case p.isFrozen(k.Binding):
+		// The entry of one that is deleted here tells the source so, if it becomes a mirror.
+		if !k.there && !k.here {
+			p.forget(k)
+		}
+	case k.there && unfit != "":
+		p.Skipped[name] = unfit
+		if p.forget(k); entry != "" && entry != mirror.ACLAdopted {
+			p.remove(k)
+		}
+	case k.there:
+		p.followAllow(k)
+	case entry != "", unfit == "" && p.source.Revoked[mirror.ACLKey(k.Binding)]:
+		p.remove(k)
+		return
+	case p.source.TookOver:
+		p.Skipped[name] = "only this cluster has it; delete it unless it is to apply here again"
+	}
+	if k.here && !k.there {
+		p.stranded = append(p.stranded, k.Binding)
+	}
+}
+
+func (p *aclPlanner) followAllow(k knownACL) {
+	switch entry := p.created[k.key]; {
+	case k.here && entry == "":
+		p.Settle[k.key] = mirror.ACLAdopted
+	case entry == "":
+		p.Create, p.Remember[k.key], p.Settle[k.key] = append(p.Create, k.stored), mirror.ACLCreating, mirror.ACLCreated
+	case entry == mirror.ACLCreating:
+		if p.Settle[k.key] = mirror.ACLCreated; !k.here {
+			p.Create = append(p.Create, k.stored)
+		}
+	case !k.here:
+		p.Skipped[ACLName(k.Binding)] = "it was deleted here; delete it at the source too, or add it here again"
+		return
+	}
+	p.following = append(p.following, k.Binding)
+	if user, isUser := strings.CutPrefix(k.Principal, "User:"); isUser && user != acl.Wildcard {
+		p.Users[user] = true
+	}
+}
+
+// planDeny copies and keeps a DENY for as long as an ALLOW that it limits, whether or not the link selects it.
+func (p *aclPlanner) planDeny(k knownACL) {
+	entry, name, unfit := p.created[k.key], ACLName(k.Binding), p.unfit(k)
+	limited := func(allow acl.Binding) bool { return limits(k.Binding, allow) }
+	selected, frozen := p.Selects(k.Principal), p.isFrozen(k.Binding)
+	needed := !isFence(k.Binding) && len(k.key) <= maxKeyBytes && slices.ContainsFunc(p.following, limited)
+	switch {
+	case k.there && (needed || selected && !frozen && unfit == ""):
+		if !k.here {
+			p.Create = append(p.Create, k.stored)
+		}
+		if !k.here && entry == "" {
+			p.Remember[k.key] = mirror.ACLCreated
+		}
+	case !selected && !needed:
+		if p.forget(k); k.there {
+			p.Unselected = append(p.Unselected, name)
+		}
+	case !k.there && !k.here:
+		p.forget(k)
+	case frozen:
+	case k.there:
+		p.Skipped[name] = unfit
+	case entry == "":
+	case slices.ContainsFunc(p.stranded, limited):
+		p.Skipped[name] = "the source has deleted it, but it limits an ALLOW that only this cluster has"
+	default:
+		p.remove(k)
+	}
+}
+
+func (p *aclPlanner) forget(k knownACL) {
+	if p.created[k.key] != "" {
+		p.Settle[k.key] = ""
+	}
+}
+
+func (p *aclPlanner) remove(k knownACL) {
+	if p.forget(k); k.here {
+		p.Delete = append(p.Delete, k.stored)
+	}
+}
+
+// isFrozen reports whether an ACL stays as it is, because the mirrors that it is about have ended.
+func (p *aclPlanner) isFrozen(b acl.Binding) bool {
+	return p.over || isOneTopic(b) && p.Mirrors[b.Name].Local != nil && !p.Mirrors[b.Name].IsMirror()
+}
+
+func (p *aclPlanner) unfit(k knownACL) string {
+	switch {
+	case isFence(k.Binding):
+		return "it is what fences a source"
+	case isOneTopic(k.Binding) && p.Mirrors[k.Name].Local == nil && p.Image.TopicByName(p.Link.Prefix.Add(k.Name)) != nil:
+		return "the topic of that name here is not the link's"
+	case len(k.key) > maxKeyBytes:
+		return "its names are too long"
+	case slices.ContainsFunc(p.lost, func(deny acl.Binding) bool { return limits(deny, k.Binding) }):
+		return "a DENY that limits it cannot be copied"
+	}
+	return ""
 }
 
 func isOneTopic(b acl.Binding) bool {
 	return b.Type == acl.Topic && b.PatternType == acl.Literal && b.Name != acl.Wildcard
 }
 
-func (a Access) hasEnded(b acl.Binding) bool {
-	return isOneTopic(b) && a.Mirrors[b.Name].Local != nil && !a.Mirrors[b.Name].IsMirror()
-}
+func isFence(b acl.Binding) bool { return isOneTopic(b) && b == FenceACL(b.Name) }
 
-func (a Access) unfit(b acl.Binding, key string) string {
-	switch {
-	case isOneTopic(b) && b == FenceACL(b.Name):
-		return "it is what fences a source"
-	case isOneTopic(b) && a.Mirrors[b.Name].Local == nil && a.Image.TopicByName(a.Link.Prefix.Add(b.Name)) != nil:
-		return "the topic of that name here is not the link's"
-	case len(key) > maxKeyBytes:
-		return "its names are too long"
+// limits reports whether a DENY may refuse a request that an ALLOW permits. It takes all hosts to overlap, and every operation to
+// imply describing.
+func limits(deny, allow acl.Binding) bool {
+	if deny.Principal != allow.Principal && deny.Principal != acl.Everyone && allow.Principal != acl.Everyone {
+		return false
 	}
-	return ""
+	resources := deny.Type == allow.Type && (deny.Covers(allow.Name) || allow.Covers(deny.Name))
+	operations := []acl.Operation{acl.All, acl.Describe, acl.DescribeConfigs, allow.Operation}
+	return resources && (allow.Operation == acl.All || slices.Contains(operations, deny.Operation))
 }

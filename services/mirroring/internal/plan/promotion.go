@@ -55,6 +55,8 @@ type progress struct {
 	fencedSince time.Time
 	// endsSince and offsetsSince are when those were first seen, readySince when nothing was left to wait for.
 	endsSince, offsetsSince, readySince time.Time
+	// hadOpen is set if a transaction was open at the last look, whose marker passes any fence. leaks is set once records have.
+	hadOpen, leaks bool
 }
 
 // Verdict is what to do after an observation.
@@ -155,8 +157,10 @@ func (ps *Promotions) advance(name string, p *progress, offsets GroupOffsets, o 
 		}
 	}
 	if p.ends == nil || !maps.Equal(ends, p.ends) {
+		p.leaks = p.leaks || fence.Holds && !fence.ByState && p.ends != nil && !p.hadOpen && o.Began.Sub(p.fencedSince) > ps.Quiet
 		p.ends, p.endsSince = ends, o.Ended
 	}
+	p.hadOpen, fence.Holds = len(open) > 0, fence.Holds && !p.leaks
 	if p.offsets == nil || !maps.EqualFunc(offsets, p.offsets, maps.Equal) {
 		p.offsets, p.offsetsSince = offsets, o.Ended
 	}
@@ -169,6 +173,8 @@ func (ps *Promotions) advance(name string, p *progress, offsets GroupOffsets, o 
 	switch {
 	case still < quiet && fence.Holds:
 		return "the source's last writes"
+	case still < quiet && p.leaks:
+		return "the source's producers that ignore the fence, as super users do, to stop or move"
 	case still < quiet:
 		return "the source's producers to stop or move"
 	case len(open) > 0:

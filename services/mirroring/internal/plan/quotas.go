@@ -3,7 +3,6 @@ package plan
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -48,46 +47,37 @@ func (q Quota) String() string {
 	if q.Entity.ClientID.Set {
 		name += " client " + cmp.Or(q.Entity.ClientID.Name, defaultName)
 	}
+	if q.Entity.IP.Set {
+		name += " address " + cmp.Or(q.Entity.IP.Name, defaultName)
+	}
 	return name
 }
 
-// Quotas plans for the source's quotas. The link remembers the values that it has set: any other local value is an override, and
-// stays. Quotas on addresses belong to a cluster's network, and do not follow.
+// Quotas plans for the source's quotas. Those on addresses belong to a cluster's network, and do not follow.
 func (a Access) Quotas(source map[Quota]float64) QuotaPlan {
-	p := QuotaPlan{Ledger: newLedger(), Set: map[Quota]float64{}}
-	created, wanted := Created(a.Image, a.Link), map[string]bool{}
+	p, wanted := QuotaPlan{Ledger: a.newLedger(), Set: map[Quota]float64{}}, map[string]bool{}
 	for q, value := range source {
-		if q.Entity.IP.Set || !Visible(a.Link, q.Entity.User.Name) || !Visible(a.Link, q.Entity.ClientID.Name) || !a.selectsEntity(q.Entity, "") {
+		if !Visible(a.Link, q.Entity.User.Name) || !Visible(a.Link, q.Entity.ClientID.Name) {
+			continue
+		}
+		if q.Entity.IP.Set || !a.selectsEntity(q.Entity, "") {
+			p.Unselected = append(p.Unselected, q.String())
 			continue
 		}
 		stored := Quota{metadata.QuotaEntity{User: a.storedName(q.Entity.User), ClientID: a.storedName(q.Entity.ClientID)}, q.Key}
-		key := stored.LedgerKey()
-		local, exists := a.Image.ClientQuota(stored.Entity)[q.Key]
-		ours := exists && slices.Contains(strings.Fields(created[key]), quotaText(local))
-		if wanted[key] = true; q.Entity.User.Name != "" {
+		if wanted[stored.LedgerKey()] = true; q.Entity.User.Name != "" {
 			p.Users[q.Entity.User.Name] = true
 		}
-		switch {
-		case len(key) > maxKeyBytes:
-			p.Skipped[q.String()] = "its names are too long"
-		case exists && local == value:
-		case exists && !ours:
-			p.Skipped[q.String()] = "it is set to " + quotaText(local) + " here"
-		default:
-			p.Set[stored], p.Remember[key], p.Settle[key] = value, quotaText(value), quotaText(value)
-			if ours {
-				p.Remember[key] += " " + quotaText(local)
-			}
+		if p.follow(stored.LedgerKey(), q.String(), quotaText(value), a.localQuota(stored)) {
+			p.Set[stored] = value
 		}
 	}
-	for key, values := range created {
+	for key := range p.created {
 		q, isQuota := parseQuotaKey(key)
 		if !isQuota || wanted[key] {
 			continue
 		}
-		local, exists := a.Image.ClientQuota(q.Entity)[q.Key]
-		ours := exists && slices.Contains(strings.Fields(values), quotaText(local))
-		if p.Settle[key] = ""; ours && a.selectsEntity(q.Entity, string(a.Link.Prefix)) {
+		if p.Settle[key] = ""; p.hasSet(key, a.localQuota(q)) && a.selectsEntity(q.Entity, string(a.Link.Prefix)) {
 			p.Remove = append(p.Remove, q)
 		}
 	}
@@ -95,6 +85,13 @@ func (a Access) Quotas(source map[Quota]float64) QuotaPlan {
 }
 
 func quotaText(value float64) string { return strconv.FormatFloat(value, 'f', -1, 64) }
+
+func (a Access) localQuota(stored Quota) string {
+	if value, exists := a.Image.ClientQuota(stored.Entity)[stored.Key]; exists {
+		return quotaText(value)
+	}
+	return ""
+}
 
 // selectsEntity reports whether each of an entity's names is selected, without a prefix.
 func (a Access) selectsEntity(e metadata.QuotaEntity, prefix string) bool {

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/mirror"
@@ -30,6 +31,10 @@ type SourceTopic struct {
 	Epochs []int32
 	// Replicas is the fewest that a partition has, since one that is moving has more. MinISR is 0 until the configs are read.
 	Replicas, MinISR int
+	// Own has the configs that are set on the topic itself, once they are read.
+	Own map[string]string
+	// Denied has a bit for each acl.Operation that the link is known to lack.
+	Denied int32
 }
 
 // Mirror is a local topic that is or was a link's mirror.
@@ -126,6 +131,18 @@ func Eligible(link *mirror.Link, t SourceTopic) bool {
 	return !internal && Visible(link, t.Name)
 }
 
+// Loop says why mirroring a topic would bring back what this cluster has given away or deleted; it is empty if it would not.
+// MirrorOf is the id of the cluster that the source mirrors the topic from, if any.
+func Loop(image metadata.Reader, link *mirror.Link, t SourceTopic, mirrorOf string) string {
+	switch {
+	case mirrorOf != "" && mirrorOf == image.ClusterID():
+		return "the source has it as a mirror of this cluster"
+	case Created(image, link)[mirror.DeletedPrefix+t.Name] == mirror.DeletedValue(t.ID):
+		return "it was deleted here after its mirror had ended; to mirror it again, exclude it from the link and then select it"
+	}
+	return ""
+}
+
 // Obstacle says why a selected topic that is not the link's cannot become a mirror; it is empty if it can.
 func Obstacle(image metadata.Reader, link *mirror.Link, t SourceTopic) string {
 	if tenant.PrefixOf(t.Name) != "" {
@@ -140,6 +157,9 @@ func Obstacle(image metadata.Reader, link *mirror.Link, t SourceTopic) string {
 	}
 	if t.Code != errcode.None {
 		return "the source answers " + t.Code.Name()
+	}
+	if t.Denied&(1<<acl.Read) != 0 {
+		return "the link lacks Read on it at the source"
 	}
 	return ""
 }
@@ -161,24 +181,15 @@ func (m Mirror) Loss(t SourceTopic) *mirror.Stop {
 	}
 }
 
-// StopAll returns the change that stops the partitions which are not stopped yet, and whether there are any.
+// StopAll returns the change that stops the partitions which are not stopped for that reason yet, and whether there are any.
 func (m Mirror) StopAll(stop mirror.Stop) (mirror.Change, bool) {
 	c := m.Change(mirror.StopPartitions)
 	for p := range int32(len(m.Local.Partitions)) {
-		if m.Partitions[p].Stop == nil {
+		if earlier := m.Partitions[p].Stop; earlier == nil || earlier.Reason != stop.Reason {
 			c.Partitions = append(c.Partitions, mirror.PartitionChange{Number: p, Partition: mirror.Partition{Stop: &stop}})
 		}
 	}
 	return c, len(c.Partitions) > 0
-}
-
-// Shortfall says that a mirror has fewer replicas than its source, unless the link asks for that. Otherwise it is empty.
-func (m Mirror) Shortfall(link *mirror.Link, t SourceTopic) string {
-	replicas := len(m.Local.Partitions[0].Replicas)
-	if link.ReplicationFactor != 0 || replicas >= t.Replicas {
-		return ""
-	}
-	return fmt.Sprintf("the source has %d and the mirror %d; 'chancery topics set-replicas' adds more", t.Replicas, replicas)
 }
 
 // Follow returns the change that creates a mirror or brings it up to date, and whether it is needed. The mirror is zero for a new

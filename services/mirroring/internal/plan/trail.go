@@ -22,6 +22,8 @@ type Reading struct {
 	Ends    map[kafka.TopicPartition]int64
 	// NoTransactions has partitions that were found afterwards to have no transactional producer.
 	NoTransactions map[kafka.TopicPartition]bool
+	// AsOf is set by Take. It says when the source had offsets no newer than these, for each group of which none is left out.
+	AsOf map[Group]time.Time
 }
 
 // Trail holds readings back until the last stable offsets here have reached their ends.
@@ -44,6 +46,8 @@ type mark struct {
 	at  time.Time
 	// lagging stays set until the partition reaches a mark in time.
 	lagging bool
+	// passed is the time of the last mark that it has reached.
+	passed time.Time
 }
 
 // Add adds a reading, which is newer than all before.
@@ -77,8 +81,8 @@ func (t *Trail) Since() (time.Time, bool) {
 	return t.pending[0].At, true
 }
 
-// Take returns the newest reading that may be committed, or nil, without the offsets that are left out. It also says why
-// partitions are left out or waited for beyond MaxWait. The mirrors must be at least as new as the last stable offsets.
+// Take returns the newest reading that may be committed, or nil, with the offsets whose records are here. It also says why
+// partitions are left behind or waited for beyond MaxWait. The mirrors must be at least as new as the last stable offsets.
 func (t *Trail) Take(now time.Time, mirrors Mirrors, stable map[kafka.TopicPartition]int64) (*Reading, map[kafka.TopicPartition]string) {
 	troubles := map[kafka.TopicPartition]string{}
 	for p, m := range t.behind {
@@ -91,7 +95,7 @@ func (t *Trail) Take(now time.Time, mirrors Mirrors, stable map[kafka.TopicParti
 		if !m.at.IsZero() {
 			late := now.Sub(m.at) > t.MaxWait
 			if reached(stable, p, m.end) {
-				m = mark{lagging: late}
+				m = mark{lagging: late, passed: m.at}
 			} else {
 				m.lagging = m.lagging || late
 			}
@@ -108,13 +112,35 @@ func (t *Trail) Take(now time.Time, mirrors Mirrors, stable map[kafka.TopicParti
 		if t.waitsFor(r, stable, troubles) {
 			continue
 		}
-		r.Offsets = r.Offsets.Within(r.Ends).Where(func(_ Group, p kafka.TopicPartition) bool {
-			return mirrors[p.Topic].Partitions[p.Partition].Stop == nil && reached(stable, p, r.Ends[p])
-		})
+		r.Offsets, r.AsOf = t.arrived(r, mirrors, stable)
 		t.pending = slices.Delete(t.pending, 0, i+1)
 		return &r, troubles
 	}
 	return nil, troubles
+}
+
+// arrived returns a reading's offsets as far as the logs here go. A partition in which some transaction is always open never has
+// its last stable offset at the end, and its readers must follow all the same.
+func (t *Trail) arrived(r Reading, mirrors Mirrors, stable map[kafka.TopicPartition]int64) (GroupOffsets, map[Group]time.Time) {
+	offsets, asOf := GroupOffsets{}, map[Group]time.Time{}
+	for g, positions := range r.Offsets.Within(r.Ends) {
+		at := r.At
+		for p, c := range positions {
+			limit, known := stable[p]
+			if state := mirrors[p.Topic].Partitions[p.Partition]; !known || state.Stop != nil || state.CutOffset != nil {
+				at = time.Time{}
+				continue
+			}
+			if passed := t.behind[p].passed; c.Offset > limit && passed.Before(at) {
+				at = passed
+			}
+			offsets.Set(g, p, Committed{min(c.Offset, limit), c.Metadata})
+		}
+		if !at.IsZero() {
+			asOf[g] = at
+		}
+	}
+	return offsets, asOf
 }
 
 // insists reports whether a reading waits for a partition that is in trouble.

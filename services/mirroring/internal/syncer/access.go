@@ -5,42 +5,53 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 )
 
 // The versions of requests to the controller.
 const (
-	aclsVersion   = 3
-	quotasVersion = 1
+	aclsVersion    = 3
+	quotasVersion  = 1
+	configsVersion = 1
 )
 
 // everything is the name under which a source is skipped that gives no ACLs or quotas at all.
 const everything = "*"
 
-// followAccess lets ACLs and quotas follow.
-func (w *worker) followAccess(ctx context.Context) error {
-	if w.mirrors.Over() {
-		return nil
-	}
+// followAccess lets ACLs, quotas and the configs of groups follow.
+func (w *worker) followAccess(ctx context.Context, groups *groupView) error {
 	acls, aclErr := w.followACLs(ctx)
+	if w.mirrors.Over() { // The plan has only tidied the ledger.
+		return aclErr
+	}
 	quotas, quotaErr := w.followQuotas(ctx)
-	w.status.skip(report.SkippedACL, acls.Skipped)
-	w.status.skip(report.SkippedQuota, quotas.Skipped)
+	configs, configErr := w.followGroupConfigs(ctx, groups)
+	w.status.skip(report.SkippedACL, w.leftOut(acls, w.link.ACLs))
+	w.status.skip(report.SkippedQuota, w.leftOut(quotas, w.link.Quotas))
+	w.status.skip(report.SkippedGroupConfig, configs.Skipped)
 	users := slices.Compact(slices.Sorted(slices.Values(slices.Concat(sortedKeys(acls.Users), sortedKeys(quotas.Users)))))
 	// Only gateways have the logins. They take out the users who have one.
 	w.status.update(func(row *report.MirrorLink) { row.UsersWithoutLogin = users })
-	return errors.Join(aclErr, quotaErr)
+	return errors.Join(aclErr, quotaErr, configErr)
+}
+
+// leftOut returns what a plan skips, and in a dry run also what the link does not select.
+func (w *worker) leftOut(l plan.Ledger, selection mirror.Selection) reasons {
+	switch {
+	case !w.home.dry || len(l.Unselected) == 0:
+		return l.Skipped
+	case len(selection.Include) == 0:
+		return reasons{everything: fmt.Sprintf("the source has %d, and the link selects none", len(l.Unselected))}
+	}
+	return reasons(l.Skipped).all(l.Unselected, "the link does not select it")
 }
 
 // access returns the input of a plan. After a cancellation the selection is wrong, but nothing can be carried out either.
@@ -56,11 +67,34 @@ func unreadable(err error) plan.Ledger {
 	return plan.Ledger{Skipped: reasons{everything: "they cannot be read: " + err.Error()}}
 }
 
+// reads reports whether the source is asked for ACLs or quotas. A dry run also names those that are not selected.
+func (w *worker) reads(selection mirror.Selection) bool {
+	return len(selection.Include) > 0 || w.home.dry
+}
+
+// readACLs asks for the revocations first, so that a right which is granted again is among the bindings.
+func (w *worker) readACLs(ctx context.Context) (source plan.SourceACLs, err error) {
+	rows, _, err := askChancery(ctx, w.remote, report.Revocations, report.Query{})
+	source.Revoked = map[string]bool{}
+	for _, row := range rows {
+		if row.SourceClusterID == w.home.Metadata.Image().ClusterID() {
+			source.TookOver = true
+			for _, key := range row.ACLs {
+				source.Revoked[key] = true
+			}
+		}
+	}
+	if err == nil {
+		source.Bindings, err = w.remote.acls(ctx, kmsg.ACLResourceTypeAny)
+	}
+	return source, err
+}
+
 func (w *worker) followACLs(ctx context.Context) (plan.Ledger, error) {
-	var source []acl.Binding
+	var source plan.SourceACLs
 	var err error
-	if len(w.link.ACLs.Include) > 0 {
-		if source, err = w.remote.acls(ctx, kmsg.ACLResourceTypeAny); err != nil {
+	if w.reads(w.link.ACLs) {
+		if source, err = w.readACLs(ctx); err != nil && (len(w.link.ACLs.Include) > 0 || errcode.Of(err) != errcode.SecurityDisabled) {
 			return unreadable(err), nil
 		}
 	}
@@ -69,33 +103,56 @@ func (w *worker) followACLs(ctx context.Context) (plan.Ledger, error) {
 		return plan.Ledger{}, err
 	}
 	p := access.ACLs(source)
+	noteRefused := func(refused map[acl.Binding]error) {
+		for b, why := range refused {
+			delete(p.Settle, mirror.ACLKey(b))
+			b.Principal = w.link.Prefix.CutFromPrincipal(b.Principal)
+			p.Skipped[plan.ACLName(b)] = errcode.Text(why)
+		}
+	}
+	if w.home.dry {
+		noteRefused(w.home.tryACLs(p.Create))
+		noteRefused(removals(p.Delete))
+		return p.Ledger, nil
+	}
 	if err := w.home.remember(ctx, w.link, p.Remember); err != nil {
 		return p.Ledger, err
 	}
-	// In this order, nobody has more rights on the way than before or after. That is also why a refusal ends the work.
+	// In this order, nobody has more rights on the way than before or after. So only revocations go on after a refusal.
+	refusedSome := false
 	for _, step := range []struct {
 		create     bool
 		permission kmsg.ACLPermissionType
 	}{{true, acl.Deny}, {false, acl.Allow}, {true, acl.Allow}, {false, acl.Deny}} {
+		if refusedSome && step.create {
+			p.Skipped[everything] = "no right is added while a DENY or a revocation is refused"
+			return p.Ledger, nil
+		}
 		bindings := p.Delete
 		if step.create {
 			bindings = p.Create
 		}
 		bindings = slices.DeleteFunc(slices.Clone(bindings), func(b acl.Binding) bool { return b.Permission != step.permission })
-		refused, err := w.home.changeACLs(ctx, step.create, bindings)
-		for b, why := range refused {
-			b.Principal = w.link.Prefix.CutFromPrincipal(b.Principal)
-			p.Skipped[plan.ACLName(b)] = errcode.Text(why)
+		for _, b := range bindings {
+			if !step.create {
+				w.logger.Info("deleting an ACL that the source has revoked, or that no longer follows", "acl", plan.ACLName(b))
+			}
 		}
-		if err != nil || len(refused) > 0 && !step.create {
+		refused, err := w.home.changeACLs(ctx, step.create, bindings)
+		if noteRefused(refused); err != nil {
 			return p.Ledger, err
 		}
-		if len(refused) > 0 && step.permission == acl.Deny {
-			p.Skipped[everything] = "no ACL follows while one that denies is refused"
-			return p.Ledger, nil
-		}
+		refusedSome = refusedSome || len(refused) > 0
 	}
 	return p.Ledger, w.home.remember(ctx, w.link, p.Settle)
+}
+
+func removals(bindings []acl.Binding) map[acl.Binding]error {
+	why := map[acl.Binding]error{}
+	for _, b := range bindings {
+		why[b] = errors.New("it would be deleted here, as at the source")
+	}
+	return why
 }
 
 // changeACLs creates or deletes ACLs, and returns those that are refused.
@@ -187,85 +244,4 @@ func (r remote) acls(ctx context.Context, on acl.ResourceType) (bindings []acl.B
 		}
 	}
 	return bindings, refusal(resp.ErrorCode, resp.ErrorMessage)
-}
-
-// quotas returns the source's quotas. Kafka answers from 2.6 on.
-func (r remote) quotas(ctx context.Context) (map[plan.Quota]float64, error) {
-	resp, err := kmsg.NewPtrDescribeClientQuotasRequest().RequestWith(ctx, r)
-	if err != nil {
-		return nil, err
-	}
-	quotas := map[plan.Quota]float64{}
-	for _, e := range resp.Entries {
-		var parts []metarecord.QuotaEntity
-		for _, part := range e.Entity {
-			parts = append(parts, metarecord.QuotaEntity{Type: part.Type, Name: part.Name})
-		}
-		entity, err := metadata.QuotaEntityOf(parts)
-		if err != nil {
-			continue // It is of a type that only the source knows.
-		}
-		for _, v := range e.Values {
-			quotas[plan.Quota{Entity: entity, Key: v.Key}] = v.Value
-		}
-	}
-	return quotas, refusal(resp.ErrorCode, resp.ErrorMessage)
-}
-
-func (w *worker) followQuotas(ctx context.Context) (plan.Ledger, error) {
-	var source map[plan.Quota]float64
-	var err error
-	if len(w.link.Quotas.Include) > 0 {
-		if source, err = w.remote.quotas(ctx); err != nil {
-			return unreadable(err), nil
-		}
-	}
-	access, err := w.access(ctx, w.link.Quotas)
-	if err != nil {
-		return plan.Ledger{}, err
-	}
-	p := access.Quotas(source)
-	if err := w.home.remember(ctx, w.link, p.Remember); err != nil {
-		return p.Ledger, err
-	}
-	// A request may name an entity only once, and one key that is refused would take the others with it.
-	byKey := map[string][]plan.Quota{}
-	for _, q := range slices.Concat(slices.Collect(maps.Keys(p.Set)), p.Remove) {
-		byKey[q.Key] = append(byKey[q.Key], q)
-	}
-	for _, quotas := range byKey {
-		for some := range slices.Chunk(quotas, itemsPerRequest) {
-			if err := w.alterQuotas(ctx, &p, some); err != nil {
-				return p.Ledger, err
-			}
-		}
-	}
-	return p.Ledger, w.home.remember(ctx, w.link, p.Settle)
-}
-
-// alterQuotas carries out a part of a plan, and notes in it what is refused.
-func (w *worker) alterQuotas(ctx context.Context, p *plan.QuotaPlan, quotas []plan.Quota) error {
-	req := &kmsg.AlterClientQuotasRequest{Version: quotasVersion}
-	for _, q := range quotas {
-		value, set := p.Set[q]
-		entry := kmsg.AlterClientQuotasRequestEntry{Ops: []kmsg.AlterClientQuotasRequestEntryOp{{Key: q.Key, Value: value, Remove: !set}}}
-		for _, part := range q.Entity.Parts() {
-			entry.Entity = append(entry.Entity, kmsg.AlterClientQuotasRequestEntryEntity{Type: part.Type, Name: part.Name})
-		}
-		req.Entries = append(req.Entries, entry)
-	}
-	resp, err := askController[*kmsg.AlterClientQuotasResponse](ctx, w.home, req)
-	if err != nil {
-		return err
-	}
-	if len(resp.Entries) != len(quotas) {
-		return fmt.Errorf("the controller has answered for %d of %d quotas", len(resp.Entries), len(quotas))
-	}
-	for i, e := range resp.Entries {
-		if refused := refusal(e.ErrorCode, e.ErrorMessage); refused != nil {
-			p.Skipped[w.link.Prefix.CutFromText(quotas[i].String())] = errcode.Text(refused)
-			delete(p.Settle, quotas[i].LedgerKey())
-		}
-	}
-	return nil
 }

@@ -47,7 +47,7 @@ func (w *worker) fence(ctx context.Context, promoting plan.Mirrors) map[string]p
 		}
 	}
 	if len(open) > 0 {
-		states, isChancery, err := w.remote.states(ctx, open)
+		states, isChancery, err := w.remote.mirrors(ctx, open)
 		switch {
 		case err != nil:
 			refuseFences(fences, open, err)
@@ -65,7 +65,10 @@ func (w *worker) fence(ctx context.Context, promoting plan.Mirrors) map[string]p
 	return fences
 }
 
-func holding(kind string) plan.Fence { return plan.Fence{Holds: true, ByState: kind == byState} }
+// holding returns a fence that is in place. At Amazon MSK the writers may log in with IAM even if the link does not.
+func (w *worker) holding(kind string) plan.Fence {
+	return plan.Fence{Holds: kind == byState || !isMSK(w.link), ByState: kind == byState}
+}
 
 func refuseFences(fences map[string]plan.Fence, names []string, err error) {
 	for _, name := range names {
@@ -93,21 +96,23 @@ func (w *worker) setFences(ctx context.Context, fences map[string]plan.Fence, na
 			continue
 		}
 		for i, name := range some {
-			if fences[name] = holding(kind); refusals[i] != nil {
+			if fences[name] = w.holding(kind); refusals[i] != nil {
 				fences[name] = plan.Fence{Problem: refusals[i].Error()}
 			}
 		}
 	}
 }
 
-func (w *worker) fenceByState(ctx context.Context, fences map[string]plan.Fence, names []string, states map[string]*mirror.Topic) {
+func (w *worker) fenceByState(ctx context.Context, fences map[string]plan.Fence, names []string, states map[string]*report.Mirror) {
 	names = slices.DeleteFunc(names, func(name string) bool {
 		switch state := states[name]; {
+		case state == nil:
+			return false
 		case state.RefusesClients(): // In a chain, the writers are further up.
 		case state.HoldsClients() && state.State != mirror.Fenced:
 			fences[name] = plan.Fence{Problem: "its own mirror is being promoted"}
 		case state.HoldsClients():
-			fences[name] = holding(byState)
+			fences[name] = w.holding(byState)
 		default:
 			return false
 		}
@@ -133,10 +138,7 @@ func (w *worker) fenceByACL(ctx context.Context, fences map[string]plan.Fence, n
 	if len(names) == 0 {
 		return
 	}
-	existing, err := w.remote.acls(ctx, acl.Topic)
-	if errcode.Of(err) == errcode.SecurityDisabled {
-		err = errors.New("it has no authorizer, and so no ACLs; resume and promote without a fence")
-	}
+	existing, err := w.fenceableACLs(ctx)
 	if err != nil {
 		refuseFences(fences, names, err)
 		return
@@ -144,8 +146,8 @@ func (w *worker) fenceByACL(ctx context.Context, fences map[string]plan.Fence, n
 	names = slices.DeleteFunc(names, func(name string) bool {
 		switch {
 		case slices.Contains(existing, plan.FenceACL(name)):
-			fences[name] = holding(byACL)
-		case !slices.ContainsFunc(existing, func(b acl.Binding) bool { return b.Covers(name) }):
+			fences[name] = w.holding(byACL)
+		case !hasACL(existing, name):
 			fences[name] = plan.Fence{Problem: "the topic has no ACL there, so with allow.everyone.if.no.acl.found the first one would lock " +
 				"out its consumers and this link; allow them with an ACL, or resume and promote without a fence"}
 		default:
@@ -157,6 +159,30 @@ func (w *worker) fenceByACL(ctx context.Context, fences map[string]plan.Fence, n
 		resp, err := createACLsRequest(fenceACLs(some)).RequestWith(ctx, w.remote)
 		return createRefusals(resp, len(some), err)
 	})
+}
+
+// fenceableACLs returns the source's ACLs on topics, or why an ACL would not stop its writers.
+func (w *worker) fenceableACLs(ctx context.Context) ([]acl.Binding, error) {
+	const wayOut = "; stop the writers there, and resume and promote without a fence"
+	if login := w.remote.mechanism(); login == "AWS_MSK_IAM" || login == "OAUTHBEARER" && isMSK(w.link) {
+		return nil, errors.New("it takes IAM logins, to which Amazon MSK applies no ACLs" + wayOut)
+	}
+	existing, err := w.remote.acls(ctx, acl.Topic)
+	if errcode.Of(err) == errcode.SecurityDisabled {
+		err = errors.New("it has no authorizer, and so no ACLs" + wayOut)
+	}
+	return existing, err
+}
+
+// isMSK tells Amazon MSK by its addresses.
+func isMSK(link *mirror.Link) bool {
+	return slices.ContainsFunc(link.Source, func(address string) bool {
+		return strings.Contains(address, ".kafka") && strings.Contains(address, ".amazonaws.com")
+	})
+}
+
+func hasACL(bindings []acl.Binding, topic string) bool {
+	return slices.ContainsFunc(bindings, func(b acl.Binding) bool { return b.Covers(topic) })
 }
 
 func fenceACLs(names []string) []acl.Binding {
@@ -221,8 +247,8 @@ func (w *worker) removeFences(ctx context.Context, kind string, names []string) 
 		if refusals, err = w.changeSource(ctx, mirror.Unfence, names); err != nil || errors.Join(refusals...) == nil {
 			return refusals, err
 		}
-		var states map[string]*mirror.Topic
-		states, _, err = w.remote.states(ctx, names)
+		var states map[string]*report.Mirror
+		states, _, err = w.remote.mirrors(ctx, names)
 		stands = func(name string) bool { return states[name] != nil && states[name].State == mirror.Fenced }
 	}
 	for i, name := range names {
@@ -233,22 +259,28 @@ func (w *worker) removeFences(ctx context.Context, kind string, names []string) 
 	return refusals, nil
 }
 
-// states returns the mirror states of a source's topics, and whether it is a Chancery that has such states.
-func (r remote) states(ctx context.Context, names []string) (map[string]*mirror.Topic, bool, error) {
-	versions, err := kmsg.NewPtrApiVersionsRequest().RequestWith(ctx, r)
-	if err != nil {
+// mirrors returns the mirror states of a source's topics, and whether it is a Chancery that has such states.
+func (r remote) mirrors(ctx context.Context, names []string) (map[string]*report.Mirror, bool, error) {
+	if len(names) > itemsPerRequest {
+		names = nil // All of them.
+	}
+	rows, isChancery, err := askChancery(ctx, r, report.Mirrors, report.Query{Topics: names})
+	states := map[string]*report.Mirror{}
+	for i, row := range rows {
+		states[row.Name] = &rows[i]
+	}
+	return states, isChancery, err
+}
+
+// askChancery returns a report of the source, and whether that is a Chancery which has it.
+func askChancery[T any](ctx context.Context, r remote, kind report.Kind[T], q report.Query) ([]T, bool, error) {
+	versions, err := r.versions(ctx)
+	if _, has := versions[kmsg.DescribeCluster]; !has {
 		return nil, false, err
 	}
-	if !slices.ContainsFunc(versions.ApiKeys, func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == kmsg.DescribeCluster.Int16() }) {
-		return nil, false, refusal(versions.ErrorCode, nil)
-	}
-	result, err := report.Mirrors.Get(ctx, r, report.Query{Topics: names})
+	result, err := kind.Get(ctx, r, q)
 	if errors.Is(err, report.ErrUnsupported) || errcode.Of(err) == errcode.UnsupportedVersion {
 		return nil, false, nil
 	}
-	states := map[string]*mirror.Topic{}
-	for i, row := range result.Rows {
-		states[row.Name] = &result.Rows[i].Topic
-	}
-	return states, err == nil, err
+	return result.Rows, err == nil, err
 }

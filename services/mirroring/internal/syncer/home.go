@@ -3,11 +3,14 @@ package syncer
 import (
 	"cmp"
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/mirroring/internal/local"
@@ -17,6 +20,8 @@ import (
 type home struct {
 	*local.Cluster
 	prefix tenant.Prefix
+	// dry is set for the check of a link. Its changes are only validated.
+	dry bool
 }
 
 // change asks the controller for changes. It returns the refusal of each, or nil, and an error if an outcome is unknown.
@@ -33,6 +38,39 @@ func (h home) change(ctx context.Context, changes []mirror.Change) (refusals []e
 	return refusals, nil
 }
 
+// follow asks for the creation or update of mirrors. In a dry run it also returns what the new ones would be like.
+func (h home) follow(ctx context.Context, link *mirror.Link, changes []mirror.Change) (map[string]mirror.Outcome, []error, error) {
+	outcomes := map[string]mirror.Outcome{}
+	if !h.dry || len(changes) == 0 {
+		refusals, err := h.change(ctx, changes)
+		return outcomes, refusals, err
+	}
+	// One request has all changes, since only that adds them up against a tenant's limits. So it does without the selections.
+	brief := *link
+	brief.Topics, brief.Groups, brief.ACLs, brief.Quotas = mirror.Selection{}, mirror.Selection{}, mirror.Selection{}, mirror.Selection{}
+	for i := range changes {
+		changes[i].Link = &brief
+	}
+	req := mirror.Request(true, changes...)
+	resp, err := askController[*kmsg.IncrementalAlterConfigsResponse](ctx, h, req)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, r := range resp.Resources {
+		var o mirror.Outcome
+		if errcode.Code(r.ErrorCode) == errcode.ResourceNotFound {
+			return nil, nil, errOlderController
+		}
+		if r.ErrorCode == 0 && r.ErrorMessage != nil && json.Unmarshal([]byte(*r.ErrorMessage), &o) == nil {
+			outcomes[h.prefix.Cut(r.ResourceName)] = o
+		}
+	}
+	refusals, err := mirror.Refusals(req, resp)
+	return outcomes, refusals, err
+}
+
+var errOlderController = errors.New("the controller cannot check a link until it is upgraded")
+
 // changeAll is change for a caller to which a refusal is a failure.
 func (h home) changeAll(ctx context.Context, changes ...mirror.Change) error {
 	refusals, err := h.change(ctx, changes)
@@ -46,6 +84,9 @@ func (h home) changeAll(ctx context.Context, changes ...mirror.Change) error {
 
 // remember changes the list of what a link has made. An empty value removes its key.
 func (h home) remember(ctx context.Context, link *mirror.Link, entries map[string]string) error {
+	if h.dry {
+		return nil
+	}
 	for keys := range slices.Chunk(sortedKeys(entries), itemsPerRequest) {
 		c := mirror.Change{Action: mirror.Remember, LinkName: link.Name, Configs: map[string]string{}}
 		for _, key := range keys {

@@ -6,25 +6,33 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/mirroring/internal/plan"
 )
 
 // Collect adds the metrics of the links that this instance serves.
 func (s *Syncer) Collect(to *telemetry.Scrape) {
+	image := s.cluster.Metadata.Image()
 	for name, w := range s.running() {
-		w.status.collect(to, name, w.home.prefix)
+		link := image.Mirrors().Link(name)
+		hasOffsets := link != nil && len(link.Groups.Include) > 0 && len(plan.MirrorsOf(image, link).Running()) > 0
+		w.status.collect(to, name, w.home.prefix, hasOffsets)
 	}
 }
 
-func (s *status) collect(to *telemetry.Scrape, link string, prefix tenant.Prefix) {
+func (s *status) collect(to *telemetry.Scrape, link string, prefix tenant.Prefix, hasOffsets bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.tried {
 		to.Gauge("chancery_mirroring_source_reachable", "1 while the link's source answers, and is the cluster that it was at first.",
 			telemetry.OneIf(s.reachable), "link", link)
 	}
+	var age time.Duration
+	if hasOffsets {
+		age = time.Since(time.UnixMilli(cmp.Or(s.row.OffsetsMs, s.started.UnixMilli())))
+	}
 	to.FloatGauge("chancery_mirroring_group_offsets_age_seconds",
-		"Time since the group offsets that were last committed here were read at the source, or since the instance took the link.",
-		time.Since(time.UnixMilli(cmp.Or(s.row.OffsetsMs, s.started.UnixMilli()))).Seconds(), "link", link)
+		"Time since the source had the oldest group offsets that are here, or since the instance took the link; 0 if none are to follow.",
+		age.Seconds(), "link", link)
 	for name, offsets := range s.growth {
 		to.Gauge("chancery_mirroring_source_grew_offsets", "Offsets that the source has written to a topic after its promotion.",
 			offsets, "link", link, "topic", prefix.Add(name))

@@ -10,7 +10,6 @@ import (
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
@@ -26,14 +25,13 @@ type groupState struct {
 	withTransactions map[kafka.TopicPartition]bool
 	handled          plan.GroupOffsets
 	// unread are the groups that the source did not give in the last round.
-	unread reasons
+	unread    reasons
+	freshness plan.Freshness
 }
 
 type trail struct {
 	plan.Trail
-	// committed is when the last reading that was committed whole was made.
-	committed time.Time
-	// groups counts those in that reading. refused and troubles are those of the last attempt.
+	// groups counts those that the last reading has committed. refused and troubles are those of the last attempt.
 	groups   int
 	refused  reasons
 	troubles map[kafka.TopicPartition]string
@@ -44,9 +42,17 @@ type trail struct {
 func (w *worker) addReading(ctx context.Context, at time.Time, v *groupView, topics sourceTopics, complete, checkTransactions bool) error {
 	intact, g := w.intact(topics), &w.groups
 	all := v.offsets.Where(func(_ plan.Group, p kafka.TopicPartition) bool { return intact[p.Topic].Local != nil })
-	g.unread = reasons{}
-	for group, err := range v.failures {
-		g.unread[group.Name] = "its offsets cannot be read: " + err.Error()
+	g.unread = v.unread()
+	g.freshness.List(at, slices.AppendSeq(slices.Collect(maps.Keys(all)), maps.Keys(v.failures)), complete)
+	// A group that stands still is up to date, whatever its trail waits for.
+	moving := all.Where(func(group plan.Group, p kafka.TopicPartition) bool {
+		handled, known := g.handled[group][p]
+		return !known || handled != all[group][p]
+	})
+	for group := range all {
+		if moving[group] == nil && v.failures[group] == nil {
+			g.freshness.Reach(group, at)
+		}
 	}
 	if complete {
 		g.handled = g.handled.Where(func(group plan.Group, p kafka.TopicPartition) bool {
@@ -141,8 +147,10 @@ func (w *worker) commitReadings(ctx context.Context) (next time.Time) {
 			for group, err := range failures {
 				t.refused[group.Name] = err.Error()
 			}
-			if !slices.ContainsFunc(slices.Collect(maps.Values(failures)), isTemporary) {
-				t.committed = reading.At
+			for group, at := range reading.AsOf {
+				if failures[group] == nil || errors.Is(failures[group], errMembers) {
+					g.freshness.Reach(group, at)
+				}
 			}
 		}
 		if since, waits := t.Since(); waits {
@@ -159,9 +167,10 @@ func (w *worker) commitReadings(ctx context.Context) (next time.Time) {
 	}
 	w.status.skip(report.SkippedOffsets, troubles)
 	w.status.skip(report.SkippedGroup, merged(g.plain.refused, g.strict.refused, g.unread))
+	stale := g.freshness.Stale(w.offsetsMaxWait)
 	w.status.update(func(row *report.MirrorLink) {
 		row.GroupsFollowed = g.plain.groups + g.strict.groups
-		row.OffsetsMs = max(min(g.plain.committed.UnixMilli(), g.strict.committed.UnixMilli()), 0)
+		row.OffsetsMs, row.StaleGroups = max(g.freshness.Oldest().UnixMilli(), 0), stale[:min(len(stale), maxSkipped)]
 	})
 	return next
 }
@@ -202,10 +211,4 @@ func merged(all ...reasons) reasons {
 		maps.Copy(sum, some)
 	}
 	return sum
-}
-
-// isTemporary tells a coordinator that is away from one that refuses a group.
-func isTemporary(err error) bool {
-	code := errcode.Of(err)
-	return !errors.Is(err, errMembers) && (code.Retriable() || code == errcode.UnknownServerError || code == errcode.InvalidReplicationFactor)
 }

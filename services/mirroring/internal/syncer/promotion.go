@@ -148,11 +148,15 @@ func (w *worker) watchPromoted(ctx context.Context, topics sourceTopics) error {
 	}
 	if len(grown) > 0 {
 		// A source that was reversed grows by what it copies from here.
-		states, _, err := w.remote.states(ctx, grown)
+		states, _, err := w.remote.mirrors(ctx, grown)
 		if err != nil {
 			return err
 		}
-		maps.DeleteFunc(growth, func(name string, _ int64) bool { return states[name].IsMirror() || states[name].HoldsClients() })
+		for name, state := range states {
+			if state.IsMirror() || state.HoldsClients() {
+				delete(growth, name)
+			}
+		}
 	}
 	w.status.setGrowth(growth)
 	return nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl"
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -21,21 +22,51 @@ import (
 // itemsPerRequest bounds the topics, groups or changes in one request.
 const itemsPerRequest = 200
 
-// remote is the connection to a link's source.
-type remote struct{ *kgo.Client }
-
-func openRemote(credentialsDir string, link *mirror.Link) (remote, error) {
-	// Few retries: the next round is one too, and the other partitions and groups wait meanwhile.
-	client, err := source.Open(credentialsDir, link, kgo.RequestRetries(2), kgo.MetadataMinAge(time.Second),
-		kgo.RetryBackoffFn(func(int) time.Duration { return 2 * fastPoll }))
-	return remote{client}, err
+// connection is a client of a link's source.
+type connection interface {
+	kmsg.Requestor
+	RequestSharded(ctx context.Context, req kmsg.Request) []kgo.ResponseShard
+	Close()
+	// brokers returns those that the source has listed.
+	brokers() []kmsg.Requestor
+	// mechanism is that of the login; empty for none.
+	mechanism() string
 }
+
+type client struct{ *kgo.Client }
+
+func openClient(credentialsDir string, link *mirror.Link) (connection, error) {
+	// Few retries: the next round is one too, and the other partitions and groups wait meanwhile.
+	c, err := source.Open(credentialsDir, link, kgo.RequestRetries(2), kgo.MetadataMinAge(time.Second),
+		kgo.RetryBackoffFn(func(int) time.Duration { return 2 * fastPoll }))
+	if err != nil {
+		return nil, err
+	}
+	return client{c}, nil
+}
+
+func (c client) brokers() (all []kmsg.Requestor) {
+	for _, b := range c.DiscoveredBrokers() {
+		all = append(all, b)
+	}
+	return all
+}
+
+func (c client) mechanism() string {
+	if logins, _ := c.OptValue(kgo.SASL).([]sasl.Mechanism); len(logins) > 0 {
+		return logins[0].Name()
+	}
+	return ""
+}
+
+// remote is a link's source.
+type remote struct{ connection }
 
 // Request implements kmsg.Requestor, with a limit on the time.
 func (r remote) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	resp, err := r.Client.Request(ctx, req)
+	resp, err := r.connection.Request(ctx, req)
 	if err != nil {
 		return nil, fmt.Errorf("%s at the source: %w", kmsg.NameForKey(req.Key()), err)
 	}
@@ -65,13 +96,26 @@ func refusal(code int16, message *string) error {
 	return errcode.Code(code).Err()
 }
 
+// versions returns the highest version of each API that the source has.
+func (r remote) versions(ctx context.Context) (map[kmsg.Key]int16, error) {
+	resp, err := kmsg.NewPtrApiVersionsRequest().RequestWith(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	highest := map[kmsg.Key]int16{}
+	for _, k := range resp.ApiKeys {
+		highest[kmsg.Key(k.ApiKey)] = k.MaxVersion
+	}
+	return highest, refusal(resp.ErrorCode, nil)
+}
+
 // sourceTopics has topics by name.
 type sourceTopics map[string]plan.SourceTopic
 
-// describeTopics returns the named topics, or all for nil, and the cluster's id.
-func describeTopics(ctx context.Context, broker kmsg.Requestor, link *mirror.Link, names []string) (sourceTopics, string, error) {
+// describeTopics returns the named topics, or all for nil, and the cluster's id. Telling the link's rights costs the source more.
+func describeTopics(ctx context.Context, broker kmsg.Requestor, link *mirror.Link, names []string, rights bool) (sourceTopics, string, error) {
 	req := kmsg.NewPtrMetadataRequest()
-	req.AllowAutoTopicCreation = false
+	req.AllowAutoTopicCreation, req.IncludeTopicAuthorizedOperations = false, rights
 	if names != nil {
 		req.Topics = make([]kmsg.MetadataRequestTopic, len(names))
 		for i := range names {
@@ -94,6 +138,9 @@ func describeTopics(ctx context.Context, broker kmsg.Requestor, link *mirror.Lin
 		if topic.Code == errcode.None && len(t.Partitions) == 0 {
 			topic.Code = errcode.LeaderNotAvailable
 		}
+		if rights && t.AuthorizedOperations > 0 { // Otherwise the source does not tell.
+			topic.Denied = ^t.AuthorizedOperations
+		}
 		for i, p := range t.Partitions {
 			if i == 0 || len(p.Replicas) < topic.Replicas {
 				topic.Replicas = len(p.Replicas)
@@ -107,41 +154,47 @@ func describeTopics(ctx context.Context, broker kmsg.Requestor, link *mirror.Lin
 	return topics, *resp.ClusterID, nil
 }
 
-// configs returns the effective configs of topics, and why each of the others has none.
-func (r remote) configs(ctx context.Context, names []string) (configs map[string]map[string]string, failures map[string]error) {
-	configs, failures = map[string]map[string]string{}, map[string]error{}
-	wanted := append(slices.Clone(plan.FollowedConfigs), plan.OldTimestampLimit, mirror.MinISRConfig)
+// configs returns the configs of topics or groups, and why each of the others has none.
+func (r remote) configs(ctx context.Context, kind kmsg.ConfigResourceType, names []string) (map[string]plan.Described, map[string]error) {
+	configs, failures := map[string]plan.Described{}, map[string]error{}
 	var err error
 	for some := range slices.Chunk(names, itemsPerRequest) {
 		req := kmsg.NewPtrDescribeConfigsRequest()
 		for _, name := range some {
-			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{
-				ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name, ConfigNames: wanted,
-			})
+			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name})
 		}
 		var resp *kmsg.DescribeConfigsResponse
 		if resp, err = req.RequestWith(ctx, r); err != nil {
 			break
 		}
-		for _, t := range resp.Resources {
-			if t.ErrorCode != 0 {
-				failures[t.ResourceName] = refusal(t.ErrorCode, t.ErrorMessage)
-				continue
-			}
-			configs[t.ResourceName] = map[string]string{}
-			for _, c := range t.Configs {
-				if c.Value != nil {
-					configs[t.ResourceName][c.Name] = *c.Value
-				}
+		for _, x := range resp.Resources {
+			if x.ErrorCode != 0 {
+				failures[x.ResourceName] = refusal(x.ErrorCode, x.ErrorMessage)
+			} else {
+				configs[x.ResourceName] = described(x.Configs)
 			}
 		}
 	}
 	for _, name := range names {
-		if configs[name] == nil && failures[name] == nil {
+		if configs[name].Effective == nil && failures[name] == nil {
 			failures[name] = orNoAnswer(err)
 		}
 	}
 	return configs, failures
+}
+
+func described(configs []kmsg.DescribeConfigsResponseResourceConfig) plan.Described {
+	d := plan.Described{Effective: map[string]string{}, Own: map[string]string{}}
+	for _, c := range configs {
+		if c.Value == nil {
+			continue
+		}
+		d.Effective[c.Name] = *c.Value
+		if c.Source == kmsg.ConfigSourceDynamicTopicConfig || c.Source == kmsg.ConfigSourceGroupConfig {
+			d.Own[c.Name] = *c.Value
+		}
+	}
+	return d
 }
 
 var errNoAnswer = errors.New("there was no answer")

@@ -25,11 +25,13 @@ type groupView struct {
 	unstable map[plan.Group][]kafka.TopicPartition
 	// failures has the groups whose offsets are not known.
 	failures map[plan.Group]error
+	// asked has all groups, also those without offsets.
+	asked []plan.Group
 }
 
 // newGroupView returns a view in which none of the groups has answered.
 func newGroupView(groups []plan.Group) *groupView {
-	v := &groupView{plan.GroupOffsets{}, map[plan.Group][]kafka.TopicPartition{}, make(map[plan.Group]error, len(groups))}
+	v := &groupView{plan.GroupOffsets{}, map[plan.Group][]kafka.TopicPartition{}, make(map[plan.Group]error, len(groups)), groups}
 	for _, g := range groups {
 		v.failures[g] = errNoAnswer
 	}
@@ -43,6 +45,15 @@ func (v *groupView) unanswered(groups []plan.Group, err error) {
 			v.failures[g] = orNoAnswer(err)
 		}
 	}
+}
+
+// unread says why the offsets of groups are not known.
+func (v *groupView) unread() reasons {
+	why := reasons{}
+	for g, err := range v.failures {
+		why[g.Name] = "its offsets cannot be read: " + err.Error()
+	}
+	return why
 }
 
 func (v *groupView) begin(g plan.Group, err error) {

@@ -6,17 +6,16 @@ import (
 	"maps"
 	"time"
 
-	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/reportrpc"
-	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 )
 
 // Provide adds the reports about links.
 func (s *Syncer) Provide(sources *reportrpc.Sources) {
 	reportrpc.Provide(sources, report.Links, s.links)
+	reportrpc.Provide(sources, report.LinkRounds, s.rounds)
+	reportrpc.Provide(sources, report.LinkCheck, s.check)
 	reportrpc.Provide(sources, report.LinkPreview, s.preview)
 }
 
@@ -39,63 +38,44 @@ func (s *Syncer) links(_ context.Context, q report.Query) (result report.Result[
 	return result
 }
 
-func (s *Syncer) preview(ctx context.Context, q report.Query) (result report.Result[report.SourceTopic]) {
+func (s *Syncer) rounds(_ context.Context, q report.Query) (result report.Result[report.Round]) {
+	for name, w := range s.running() {
+		if cmp.Or(q.Link, name) == name && q.Tenant.Owns(string(w.home.prefix)) {
+			result.Rows = append(result.Rows, w.status.round(name))
+			w.hurry.Store(true)
+			w.wake.send()
+		}
+	}
+	return result
+}
+
+func (s *Syncer) check(ctx context.Context, q report.Query) (result report.Result[report.Round]) {
 	if q.ProposedLink == nil {
 		return result
 	}
 	// The reason for a silent source must reach the gateway before that gives up.
 	ctx, cancel := context.WithTimeout(ctx, reportrpc.Timeout-time.Second/2)
 	defer cancel()
-	var err error
-	if result.Rows, err = s.previewLink(ctx, *q.ProposedLink); err != nil {
-		result.Missing = []string{"The source cannot be used: " + err.Error() + "."}
+	link := *q.ProposedLink
+	if link.Prefix = ""; link.Tenant != "" {
+		t := s.cluster.Metadata.Image().Tenants().Named(link.Tenant)
+		if t == nil {
+			return report.Result[report.Round]{Missing: []string{"The mirroring instance does not know the tenant yet."}}
+		}
+		link.Prefix = t.Prefix
 	}
-	return result
+	row, err := newWorker(s, &link).dryRun(ctx)
+	if err != nil {
+		return report.Result[report.Round]{Missing: []string{"The source cannot be used: " + err.Error() + "."}}
+	}
+	return report.Result[report.Round]{Rows: []report.Round{row}}
 }
 
-func (s *Syncer) previewLink(ctx context.Context, link mirror.Link) (rows []report.SourceTopic, err error) {
-	image := s.cluster.Metadata.Image()
-	if link.Prefix = ""; image.Tenants().Named(link.Tenant) != nil {
-		link.Prefix = image.Tenants().Named(link.Tenant).Prefix
+func (s *Syncer) preview(ctx context.Context, q report.Query) report.Result[report.SourceTopic] {
+	checked := s.check(ctx, q)
+	result := report.Result[report.SourceTopic]{Missing: checked.Missing}
+	for _, row := range checked.Rows {
+		result.Rows = row.Topics
 	}
-	r, err := openRemote(s.settings.credentialsDir, &link)
-	if err != nil {
-		return nil, err
-	}
-	defer r.Close()
-	topics, _, err := describeTopics(ctx, r, &link, nil)
-	if err != nil {
-		return nil, err
-	}
-	names, err := selectTopics(ctx, &link, topics)
-	if err != nil {
-		return nil, err
-	}
-	var partitions []kafka.TopicPartition
-	for _, name := range names {
-		partitions = append(partitions, plan.PartitionsOf(name, 0, len(topics[name].Epochs))...)
-	}
-	_, unreadable := r.configs(ctx, names)
-	starts, startErr := r.starts(ctx, partitions, link.Start())
-	ends, endErr := r.listOffsets(ctx, partitions, mirror.Latest, storage.ReadUncommitted)
-	own := plan.MirrorsOf(image, &link)
-	for _, name := range names {
-		row := report.SourceTopic{Topic: name, Partitions: int32(len(topics[name].Epochs)), Replicas: topics[name].Replicas}
-		if own[name].Local == nil {
-			row.Skipped = plan.Obstacle(image, &link, topics[name])
-		}
-		if err := unreadable[name]; err != nil && row.Skipped == "" {
-			row.Skipped = "its configs cannot be read: " + err.Error()
-		}
-		for _, p := range plan.PartitionsOf(name, 0, int(row.Partitions)) {
-			start, hasStart := starts[p]
-			if end, hasEnd := ends[p]; hasStart && hasEnd {
-				row.Records += max(end-start, 0)
-			} else if row.Skipped == "" {
-				row.Skipped = "its offsets are not known: " + orNoAnswer(cmp.Or(startErr, endErr)).Error()
-			}
-		}
-		rows = append(rows, row)
-	}
-	return rows, nil
+	return result
 }

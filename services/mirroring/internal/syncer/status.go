@@ -35,6 +35,9 @@ type status struct {
 	tried, reachable bool
 	started          time.Time
 	skipped          map[string]reasons
+	// selected has the topics that the link selected at the source at selectedAt. It is never changed in place.
+	selected   []report.SourceTopic
+	selectedAt time.Time
 	// waits has what the topics in each state wait for, and growth how far the source has grown since a promotion.
 	waits  map[mirror.State]reasons
 	growth map[string]int64
@@ -51,6 +54,21 @@ func (s *status) setWaits(state mirror.State, waitsFor reasons) {
 
 func (s *status) setGrowth(growth map[string]int64) {
 	s.update(func(*report.MirrorLink) { s.growth = growth })
+}
+
+func (s *status) setSelected(at time.Time, topics []report.SourceTopic) {
+	s.update(func(*report.MirrorLink) { s.selectedAt, s.selected = at, topics })
+}
+
+// round returns what the last round has selected.
+func (s *status) round(link string) report.Round {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := report.Round{Link: link, AgeMs: -1, Error: s.row.Error, Topics: s.selected}
+	if !s.selectedAt.IsZero() {
+		r.AgeMs = time.Since(s.selectedAt).Milliseconds() + 1 // It must not seem newer than it is.
+	}
+	return r
 }
 
 func (s *status) update(change func(row *report.MirrorLink)) {

@@ -25,7 +25,6 @@ const (
 )
 
 type settings struct {
-	credentialsDir            string
 	interval, configsInterval time.Duration
 	offsetsMaxWait            time.Duration
 	// quiet and abortAfter are those of plan.Promotions. watch is how long a source is watched after a promotion.
@@ -36,6 +35,7 @@ type settings struct {
 type Syncer struct {
 	cluster  *local.Cluster
 	settings settings
+	open     func(*mirror.Link) (connection, error)
 
 	mu      sync.Mutex
 	workers map[string]*worker
@@ -44,8 +44,10 @@ type Syncer struct {
 // New creates a syncer, which does nothing until it runs.
 func New(cluster *local.Cluster) *Syncer {
 	node := cluster.Node
-	return &Syncer{cluster: cluster, workers: map[string]*worker{}, settings: settings{
-		credentialsDir:  node.String("mirroring.credentials.dir"),
+	open := func(link *mirror.Link) (connection, error) {
+		return openClient(node.String("mirroring.credentials.dir"), link)
+	}
+	return &Syncer{cluster: cluster, open: open, workers: map[string]*worker{}, settings: settings{
 		interval:        node.Duration("mirroring.sync.interval.ms"),
 		configsInterval: node.Duration("mirroring.configs.interval.ms"),
 		offsetsMaxWait:  node.Duration("mirroring.offsets.max.wait.ms"),

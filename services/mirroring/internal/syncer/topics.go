@@ -9,10 +9,13 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/workers"
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
@@ -36,97 +39,183 @@ func selectTopics(ctx context.Context, link *mirror.Link, topics sourceTopics) (
 	return names, nil
 }
 
+// topicRound is one round's work on the topics.
+type topicRound struct {
+	topics sourceTopics
+	// selected has all that count as the link's, and fresh those of them that are to become mirrors.
+	selected, fresh         []string
+	skipped, skippedConfigs reasons
+	// configs has those that are to follow, for the mirrors and the fresh topics.
+	configs map[string]map[string]string
+}
+
 // followTopics creates the mirrors of new topics, and brings partitions and leader epochs up to date, and configs too if asked.
-func (w *worker) followTopics(ctx context.Context, topics sourceTopics, withConfigs bool) error {
-	selected, err := selectTopics(ctx, w.link, topics)
-	if err != nil {
+// The topics are those that the source had at a time.
+func (w *worker) followTopics(ctx context.Context, at time.Time, topics sourceTopics, withConfigs bool) error {
+	r := &topicRound{topics: topics, skipped: reasons{}, skippedConfigs: reasons{}, configs: map[string]map[string]string{}}
+	if err := w.sortTopics(ctx, r); err != nil {
 		return err
 	}
-	image, skipped := w.home.Metadata.Image(), reasons{}
-	var fresh []string
-	for _, name := range selected {
-		if w.mirrors[name].Local != nil {
-			continue
-		}
-		if obstacle := plan.Obstacle(image, w.link, topics[name]); obstacle != "" {
-			skipped[name] = obstacle
-		} else {
-			fresh = append(fresh, name)
-		}
-	}
 	existing := w.intact(topics).Names()
-	described := fresh
 	if withConfigs {
-		described = slices.Concat(fresh, existing)
+		w.readConfigs(ctx, r, slices.Concat(r.fresh, existing))
+	} else {
+		w.readConfigs(ctx, r, r.fresh)
 	}
-	configs, minISRs, skippedConfigs := w.readConfigs(ctx, described)
-	var first, added []kafka.TopicPartition
-	for _, name := range fresh {
-		first = append(first, plan.PartitionsOf(name, 0, len(topics[name].Epochs))...)
-	}
-	for _, name := range existing {
-		added = append(added, plan.PartitionsOf(name, len(w.mirrors[name].Local.Partitions), len(topics[name].Epochs))...)
-	}
-	starts, firstErr := w.remote.starts(ctx, first, w.link.Start())
-	addedStarts, addedErr := w.remote.starts(ctx, added, mirror.Earliest)
-	maps.Copy(starts, addedStarts)
-	startErr := cmp.Or(firstErr, addedErr)
-	for _, p := range slices.Concat(first, added) {
-		if _, known := starts[p]; !known {
-			skipped[p.Topic] = "the start of a new partition is not known: " + orNoAnswer(startErr).Error()
-		}
-	}
+	starts, startErr := w.readStarts(ctx, r, existing)
+	image := w.home.Metadata.Image()
 	var changes []mirror.Change
-	for _, name := range slices.Concat(fresh, existing) {
+	for _, name := range slices.Concat(r.fresh, existing) {
 		m := w.mirrors[name]
-		switch {
-		case configs[name] != nil:
-		case m.Local != nil:
-			configs[name] = m.Followed
-		default:
-			// With this cluster's defaults, retention could delete what the source keeps.
-			skipped[name] = skippedConfigs[name]
-			delete(skippedConfigs, name)
+		if r.configs[name] == nil && m.Local != nil {
+			r.configs[name] = m.Followed
 		}
-		source := topics[name]
-		source.MinISR = minISRs[name]
-		if change, needed := plan.Follow(image, w.link, m, source, configs[name], starts); needed && skipped[name] == "" {
+		if change, needed := plan.Follow(image, w.link, m, topics[name], r.configs[name], starts); needed && r.skipped[name] == "" {
 			changes = append(changes, change)
 		}
 	}
-	refusals, err := w.home.change(ctx, changes)
+	outcomes, refusals, err := w.home.follow(ctx, w.link, changes)
 	for i, refused := range refusals {
 		if refused != nil {
-			skipped[w.link.Prefix.Cut(changes[i].Topic)] = errcode.Text(refused)
+			r.skipped[w.link.Prefix.Cut(changes[i].Topic)] = errcode.Text(refused)
 		}
 	}
-	w.status.skip(report.SkippedTopic, skipped)
-	w.look()
-	if err == nil {
-		w.noteRejected(configs, skipped, skippedConfigs)
+	if w.look(); err == nil {
+		w.noteDifferences(r, outcomes)
 	}
-	for name, m := range w.intact(topics) {
-		if why := m.Shortfall(w.link, topics[name]); why != "" {
-			skippedConfigs[name+" replicas"] = why
-		}
-	}
+	w.status.setSelected(at, w.selection(r))
+	w.status.skip(report.SkippedTopic, r.skipped)
 	if withConfigs {
-		w.status.skip(report.SkippedConfig, skippedConfigs)
+		w.status.skip(report.SkippedConfig, r.skippedConfigs)
 	} else {
-		w.status.skipMore(report.SkippedConfig, skippedConfigs)
+		w.status.skipMore(report.SkippedConfig, r.skippedConfigs)
 	}
 	return errors.Join(err, startErr)
 }
 
-// noteRejected adds the configs that the controller has left out of a change which it accepted.
-func (w *worker) noteRejected(configs map[string]map[string]string, skippedTopics, skipped reasons) {
-	for name, m := range w.mirrors.Running() {
-		for config, value := range configs[name] {
-			if have, ok := m.Followed[config]; skippedTopics[name] == "" && (!ok || have != value) {
-				skipped[name+" "+config] = "a policy or the topic's other configs do not allow " + value
+// sortTopics finds the topics that the link selects, and those of them that can become mirrors.
+func (w *worker) sortTopics(ctx context.Context, r *topicRound) error {
+	matching, err := selectTopics(ctx, w.link, r.topics)
+	if err != nil {
+		return err
+	}
+	var states map[string]*report.Mirror
+	var statesErr error
+	if others := slices.DeleteFunc(slices.Clone(matching), func(name string) bool { return w.mirrors[name].Local != nil }); len(others) > 0 {
+		states, _, statesErr = w.remote.mirrors(ctx, others)
+	}
+	image, loops := w.home.Metadata.Image(), reasons{}
+	for _, name := range matching {
+		if w.mirrors[name].Local != nil {
+			r.selected = append(r.selected, name)
+			continue
+		}
+		var mirrorOf string
+		if state := states[name]; state != nil && state.IsReadOnly() {
+			mirrorOf = state.SourceClusterID
+		}
+		if why := plan.Loop(image, w.link, r.topics[name], mirrorOf); why != "" {
+			if image.TopicByName(w.link.Prefix.Add(name)) == nil { // Otherwise it is just a primary's topic.
+				loops[name] = why
+			}
+			continue
+		}
+		r.selected = append(r.selected, name)
+		if obstacle := plan.Obstacle(image, w.link, r.topics[name]); obstacle != "" {
+			r.skipped[name] = obstacle
+		} else if statesErr != nil {
+			r.skipped[name] = "it may be a mirror of this cluster: " + statesErr.Error()
+		} else {
+			r.fresh = append(r.fresh, name)
+		}
+	}
+	w.status.skip(report.SkippedLoop, loops)
+	return nil
+}
+
+// readConfigs reads the configs of some of a round's topics.
+func (w *worker) readConfigs(ctx context.Context, r *topicRound, names []string) {
+	described, failures := w.remote.configs(ctx, kmsg.ConfigResourceTypeTopic, names)
+	for name, err := range failures {
+		if why := "its configs cannot be read: " + err.Error(); w.mirrors[name].Local == nil {
+			r.skipped[name] = why // With this cluster's defaults, retention could delete what the source keeps.
+		} else {
+			r.skippedConfigs[name] = why
+		}
+	}
+	for _, name := range names {
+		if failures[name] != nil {
+			continue
+		}
+		t, d := r.topics[name], described[name]
+		t.MinISR, _ = strconv.Atoi(d.Effective[mirror.MinISRConfig]) // A source that does not tell demands none.
+		t.Own = d.Own
+		configs, invalid := plan.Configs(d.Effective)
+		w.mirrors[name].AddChosen(configs, d)
+		r.topics[name], r.configs[name] = t, configs
+		for config, why := range invalid {
+			r.skippedConfigs[name+" "+config] = why
+		}
+	}
+}
+
+// readStarts returns where the partitions begin that do not exist here.
+func (w *worker) readStarts(ctx context.Context, r *topicRound, existing []string) (offsets, error) {
+	var first, added []kafka.TopicPartition
+	for _, name := range r.fresh {
+		first = append(first, plan.PartitionsOf(name, 0, len(r.topics[name].Epochs))...)
+	}
+	for _, name := range existing {
+		added = append(added, plan.PartitionsOf(name, len(w.mirrors[name].Local.Partitions), len(r.topics[name].Epochs))...)
+	}
+	starts, firstErr := w.remote.starts(ctx, first, w.link.Start())
+	addedStarts, addedErr := w.remote.starts(ctx, added, mirror.Earliest)
+	maps.Copy(starts, addedStarts)
+	err := cmp.Or(firstErr, addedErr)
+	for _, p := range slices.Concat(first, added) {
+		if _, known := starts[p]; !known && r.skipped[p.Topic] == "" {
+			r.skipped[p.Topic] = "the start of a new partition is not known: " + orNoAnswer(err).Error()
+		}
+	}
+	return starts, err
+}
+
+// noteDifferences names the settings in which mirrors are not like the source's topics. Outcomes has those that a dry run would create.
+func (w *worker) noteDifferences(r *topicRound, outcomes map[string]mirror.Outcome) {
+	image := w.home.Metadata.Image()
+	for name, o := range outcomes {
+		for config, value := range w.link.Configs {
+			if o.Configs[config] != value {
+				r.skippedConfigs[name+" "+config] = "the source's configs do not go with the link's value, " + value
 			}
 		}
 	}
+	for name, m := range w.intact(r.topics) {
+		if outcomes[name] = m.Outcome(image); w.home.dry || r.skipped[name] != "" {
+			delete(r.configs, name) // It has not been given them.
+		}
+	}
+	node := w.home.Node.WithDynamic(image.Config(metadata.ResourceBroker, ""), nil)
+	for name, o := range outcomes {
+		for config, why := range plan.Differences(w.link, r.topics[name], r.configs[name], o, node) {
+			r.skippedConfigs[name+" "+config] = why
+		}
+	}
+}
+
+// selection returns a row for each selected topic. It is called after the round's changes.
+func (w *worker) selection(r *topicRound) []report.SourceTopic {
+	rows := make([]report.SourceTopic, len(r.selected))
+	for i, name := range r.selected {
+		t, m := r.topics[name], w.mirrors[name]
+		if m.IsMirror() && t.Code != errcode.None {
+			r.skipped[name] = "the source answers " + t.Code.Name()
+		} else if m.IsMirror() && !m.Matches(t) {
+			r.skipped[name] = "the mirror here is of an earlier topic of that name, and is kept until 'chancery mirrors resync'"
+		}
+		rows[i] = report.SourceTopic{Topic: name, Partitions: int32(len(t.Epochs)), Replicas: t.Replicas, Skipped: r.skipped[name]}
+	}
+	return rows
 }
 
 // intact returns the running mirrors whose topics the source still has.
@@ -135,24 +224,6 @@ func (w *worker) intact(topics sourceTopics) plan.Mirrors {
 		t, listed := topics[w.link.Prefix.Cut(m.Local.Name)]
 		return listed && m.IsMirror() && m.Matches(t)
 	})
-}
-
-// readConfigs returns the configs that follow, each topic's min.insync.replicas, and why topics or single configs are left out.
-func (w *worker) readConfigs(ctx context.Context, names []string) (map[string]map[string]string, map[string]int, reasons) {
-	configs, failures := w.remote.configs(ctx, names)
-	minISRs, skipped := map[string]int{}, reasons{}
-	for name, err := range failures {
-		skipped[name] = "its configs cannot be read: " + err.Error()
-	}
-	for name, effective := range configs {
-		minISRs[name], _ = strconv.Atoi(effective[mirror.MinISRConfig]) // A source that does not tell demands none.
-		var invalid map[string]string
-		configs[name], invalid = plan.Configs(effective)
-		for config, why := range invalid {
-			skipped[name+" "+config] = why
-		}
-	}
-	return configs, minISRs, skipped
 }
 
 // starts returns where new partitions begin. Those that begin at the end do so before the transactions that are open.
@@ -182,8 +253,12 @@ func (w *worker) stopLost(ctx context.Context, topics sourceTopics) error {
 		if !m.IsMirror() || listed && m.Matches(t) {
 			return false
 		}
-		_, copies := m.StopAll(mirror.Stop{})
-		return copies
+		suspicion := mirror.Stop{Reason: mirror.Deleted}
+		if listed {
+			suspicion.Reason = mirror.Recreated
+		}
+		_, isNews := m.StopAll(suspicion)
+		return isNews
 	})
 	earlier, unseen := w.suspects, reasons{}
 	w.suspects = map[string]time.Time{}
@@ -204,8 +279,7 @@ func (w *worker) stopLost(ctx context.Context, topics sourceTopics) error {
 			continue
 		}
 		w.suspects[name] = cmp.Or(earlier[name], time.Now())
-		if time.Since(w.suspects[name]) >= w.interval/2 {
-			change, _ := m.StopAll(*stop)
+		if change, isNews := m.StopAll(*stop); isNews && time.Since(w.suspects[name]) >= w.interval/2 {
 			changes = append(changes, change)
 			w.logger.Warn("stopping a mirror", "topic", m.Local.Name, "reason", stop.Reason, "detail", stop.Detail)
 		}
@@ -221,10 +295,10 @@ func (r remote) opinions(ctx context.Context, link *mirror.Link, names []string)
 	}
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	brokers := r.DiscoveredBrokers()
+	brokers := r.brokers()
 	views := make([]sourceTopics, len(brokers))
 	workers.Each(len(brokers), fanOut, func(i int) {
-		views[i], _, _ = describeTopics(ctx, brokers[i], link, names)
+		views[i], _, _ = describeTopics(ctx, brokers[i], link, names, false)
 	})
 	return slices.DeleteFunc(views, func(view sourceTopics) bool { return view == nil })
 }

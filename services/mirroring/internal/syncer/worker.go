@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/mirror"
@@ -15,10 +16,14 @@ import (
 	"chancery.example/chancery.git/services/mirroring/internal/source"
 )
 
+// minRest is the pause before a round that a client asks for, so that none can keep the source busy.
+const minRest = 200 * time.Millisecond
+
 // worker serves one link.
 type worker struct {
 	settings
 	home   home
+	open   func(*mirror.Link) (connection, error)
 	logger *slog.Logger
 	// first is the link as it was at the worker's start.
 	first  *mirror.Link
@@ -26,6 +31,8 @@ type worker struct {
 	status status
 	// wake is for the goroutine that runs follow, and wakeEnd for the one that runs end.
 	wake, wakeEnd signal
+	// hurry asks for an early round.
+	hurry atomic.Bool
 	// notified belongs to the caller of notify.
 	notified *metadata.Mirrors
 
@@ -35,7 +42,8 @@ type worker struct {
 	link                   *mirror.Link
 	mirrors                plan.Mirrors
 	nextRound, nextConfigs time.Time
-	failingSince           time.Time
+	// lastRound is when the last one ended.
+	lastRound, failingSince time.Time
 	// suspects are the topics that the source's brokers have called deleted or recreated, and since when.
 	suspects   map[string]time.Time
 	groups     groupState
@@ -47,16 +55,21 @@ type worker struct {
 	abortErr  error
 }
 
-func startWorker(ctx context.Context, s *Syncer, link *mirror.Link, running *sync.WaitGroup) *worker {
+func newWorker(s *Syncer, link *mirror.Link) *worker {
 	w := &worker{
-		settings: s.settings, home: home{s.cluster, link.Prefix}, logger: s.cluster.Logger.With("link", link.Name), first: link,
-		wake: make(signal, 1), wakeEnd: make(signal, 1),
+		settings: s.settings, home: home{Cluster: s.cluster, prefix: link.Prefix}, open: s.open, first: link,
+		logger: s.cluster.Logger.With("link", link.Name), wake: make(signal, 1), wakeEnd: make(signal, 1),
 		promotions: plan.Promotions{Quiet: s.settings.quiet, AbortAfter: s.settings.abortAfter},
 		groups:     groupState{transactional: map[plan.Group]bool{}, handled: plan.GroupOffsets{}},
 	}
 	w.groups.plain.MaxWait = w.offsetsMaxWait
 	w.groups.strict.MaxWait, w.groups.strict.Strict = w.offsetsMaxWait, true
 	w.status.started = time.Now()
+	return w
+}
+
+func startWorker(ctx context.Context, s *Syncer, link *mirror.Link, running *sync.WaitGroup) *worker {
+	w := newWorker(s, link)
 	ctx, w.cancel = context.WithCancel(ctx)
 	running.Go(func() { w.follow(ctx) })
 	running.Go(func() { w.end(ctx) })
@@ -83,6 +96,9 @@ func (w *worker) follow(ctx context.Context) {
 func (w *worker) look() bool {
 	image := w.home.Metadata.Image()
 	link := image.Mirrors().Link(w.first.Name)
+	if w.home.dry {
+		link = w.first
+	}
 	if link == nil {
 		return false
 	}
@@ -112,9 +128,13 @@ func (w *worker) step(ctx context.Context) time.Duration {
 		waitsFor = w.promote(ctx, promoting)
 	}
 	w.status.setWaits(mirror.Promoting, waitsFor)
+	if early := w.lastRound.Add(minRest); w.hurry.Swap(false) && early.Before(w.nextRound) {
+		w.nextRound = early
+	}
 	if !time.Now().Before(w.nextRound) {
 		w.nextRound = time.Now().Add(w.interval)
 		w.conclude(ctx, w.round(ctx))
+		w.lastRound = time.Now()
 	}
 	if !w.nextCommit.IsZero() && !time.Now().Before(w.nextCommit) {
 		w.nextCommit = w.commitReadings(ctx)
@@ -156,14 +176,14 @@ func (w *worker) conclude(ctx context.Context, err error) {
 }
 
 func (w *worker) connect() (err error) {
-	if w.remote.Client == nil {
-		w.remote, err = openRemote(w.credentialsDir, w.link)
+	if w.remote.connection == nil {
+		w.remote.connection, err = w.open(w.link)
 	}
 	return err
 }
 
 func (w *worker) disconnect() {
-	if w.remote.Client != nil {
+	if w.remote.connection != nil {
 		w.remote.Close()
 		w.remote = remote{}
 	}
@@ -182,6 +202,7 @@ func (w *worker) round(ctx context.Context) error {
 	if len(w.mirrors.Running()) > 0 {
 		groups, groupsErr = w.remote.groups(ctx, w.link)
 	}
+	listedAt := time.Now()
 	topics, err := w.contact(ctx, nil)
 	if err != nil {
 		return err
@@ -190,15 +211,15 @@ func (w *worker) round(ctx context.Context) error {
 	if withConfigs {
 		w.nextConfigs = time.Now().Add(w.configsInterval)
 	}
-	topicsErr := w.followTopics(ctx, topics, withConfigs)
+	topicsErr := w.followTopics(ctx, listedAt, topics, withConfigs)
 	var endsErr, accessErr error
 	if hadMirrors || len(w.mirrors.Running()) == 0 {
 		endsErr = w.addReading(ctx, readAt, groups, topics, groupsErr == nil && topicsErr == nil, withConfigs)
 		w.nextCommit = time.Now()
 	}
 	if withConfigs {
-		accessErr = w.followAccess(ctx)
-		if _, isChancery, err := w.remote.states(ctx, []string{noTopic}); err == nil {
+		accessErr = w.followAccess(ctx, groups)
+		if _, isChancery, err := w.remote.mirrors(ctx, []string{noTopic}); err == nil {
 			w.status.update(func(row *report.MirrorLink) { row.SourceIsChancery = isChancery })
 		}
 	}
@@ -214,10 +235,10 @@ func (w *worker) contact(ctx context.Context, names []string) (sourceTopics, err
 	var clusterID string
 	err := w.connect()
 	if err == nil {
-		topics, clusterID, err = describeTopics(ctx, w.remote, w.link, names)
+		topics, clusterID, err = describeTopics(ctx, w.remote, w.link, names, w.home.dry)
 	}
 	w.status.setReachable(err == nil)
-	if err != nil || w.link.SourceClusterID != "" {
+	if err != nil || w.link.SourceClusterID != "" || w.home.dry {
 		return topics, err
 	}
 	link := *w.link

@@ -1,0 +1,64 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// Described are a resource's configs at the source.
+type Described struct {
+	// Effective has all values, and Own those that are set on the resource itself.
+	Effective, Own map[string]string
+}
+
+// chosenConfigs follow only where somebody has set them, so that this cluster's defaults and policies apply to the other topics.
+var chosenConfigs = []string{
+	"compression.gzip.level", "compression.lz4.level", "compression.zstd.level", configdef.DeletionProtection,
+	"errors.deadletterqueue.group.enable", "max.decompressed.message.bytes",
+}
+
+// AddChosen adds to a topic's configs those that follow because they are set at the source, or have been.
+func (m Mirror) AddChosen(configs map[string]string, source Described) {
+	for _, name := range chosenConfigs {
+		if value := source.Effective[name]; value != "" && (source.Own[name] != "" || m.Local != nil && m.Followed[name] != "") {
+			configs[name] = value
+		}
+	}
+}
+
+// Outcome returns what a mirror is like.
+func (m Mirror) Outcome(image metadata.Reader) mirror.Outcome {
+	configs := image.Config(metadata.ResourceTopic, m.Local.Name)
+	return mirror.Outcome{Replicas: len(m.Local.Partitions[0].Replicas), Configs: configs, Followed: m.Followed}
+}
+
+// Differences says, by config, why a mirror is not like its source's topic. Wanted has the configs that were to follow, and the node
+// has this cluster's defaults.
+func Differences(link *mirror.Link, t SourceTopic, wanted map[string]string, have mirror.Outcome, node *configdef.Node) map[string]string {
+	why := map[string]string{}
+	if link.ReplicationFactor == 0 && have.Replicas < t.Replicas {
+		why["replicas"] = fmt.Sprintf("the source has %d and the mirror %d; 'chancery topics set-replicas' adds more", t.Replicas, have.Replicas)
+	}
+	for name, value := range wanted {
+		if followed, ok := have.Followed[name]; !ok || followed != value {
+			why[name] = "a policy or the topic's other configs do not allow " + value
+		}
+	}
+	for name, value := range t.Own {
+		if slices.Contains(FollowedConfigs, name) || wanted[name] != "" || name == OldTimestampLimit || strings.HasSuffix(name, ".throttled.replicas") {
+			continue
+		}
+		here := node.Layers(have.Configs).Describe(configdef.TopicResource, []string{name})
+		if len(here) == 0 || here[0].Value == nil {
+			why[name] = "it does not follow: the source has " + value
+		} else if !strings.EqualFold(*here[0].Value, value) {
+			why[name] = "it does not follow: the source has " + value + " and the mirror " + *here[0].Value
+		}
+	}
+	return why
+}

@@ -1,0 +1,68 @@
+package plan
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/report"
+)
+
+// Freshness knows how old each group's offsets here are.
+type Freshness struct {
+	// first and last are the times of the first reading of the source's groups and of the last that was complete.
+	first, last time.Time
+	groups      map[Group]freshness
+}
+
+type freshness struct {
+	// asOf is a time at which the source had nothing newer than is here; zero if none is known.
+	asOf     time.Time
+	followed bool
+}
+
+// List takes in the groups that have offsets to follow, or may have. A complete list has all of them.
+func (f *Freshness) List(at time.Time, groups []Group, complete bool) {
+	earlier := f.groups
+	if complete || f.groups == nil {
+		f.groups = make(map[Group]freshness, len(groups))
+	}
+	for _, g := range groups {
+		f.groups[g] = cmp.Or(earlier[g], freshness{asOf: f.last})
+	}
+	if f.first = cmp.Or(f.first, at); complete {
+		f.last = at
+	}
+}
+
+// Reach notes that a group's offsets here are those that the source had at a time.
+func (f *Freshness) Reach(g Group, at time.Time) {
+	if state, listed := f.groups[g]; listed && !at.Before(state.asOf) {
+		f.groups[g] = freshness{at, true}
+	}
+}
+
+// Oldest returns a time at which the source had no newer offsets than are here, in any group; zero if none is known.
+func (f *Freshness) Oldest() time.Time {
+	oldest := f.last
+	for _, state := range f.groups {
+		if state.asOf.Before(oldest) {
+			oldest = state.asOf
+		}
+	}
+	return oldest
+}
+
+// Stale returns the groups that have never followed, or were further behind than a limit at the last reading. The oldest come first.
+func (f *Freshness) Stale(limit time.Duration) (stale []report.StaleGroup) {
+	for g, state := range f.groups {
+		if behind := max(f.last.Sub(cmp.Or(state.asOf, f.first)), 0); behind > limit || !state.followed {
+			stale = append(stale, report.StaleGroup{Group: g.Name, BehindMs: behind.Milliseconds(), Never: !state.followed})
+		}
+	}
+	slices.SortFunc(stale, func(a, b report.StaleGroup) int {
+		return cmp.Or(cmp.Compare(b.BehindMs, a.BehindMs), strings.Compare(a.Group, b.Group))
+	})
+	return stale
+}

@@ -1,0 +1,61 @@
+package plan
+
+import (
+	"fmt"
+
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// GroupConfig is one config of a group.
+type GroupConfig struct{ Group, Key string }
+
+const groupConfigKeyFormat = "group-config:%q %q"
+
+// LedgerKey returns the key by which a link remembers the config.
+func (c GroupConfig) LedgerKey() string { return fmt.Sprintf(groupConfigKeyFormat, c.Group, c.Key) }
+
+func (c GroupConfig) String() string { return c.Group + " " + c.Key }
+
+// GroupConfigPlan has the values to write. An empty one removes its config.
+type GroupConfigPlan struct {
+	Ledger
+	Set map[GroupConfig]string
+}
+
+// FollowedGroupConfigs returns the configs that a link has set.
+func (a Access) FollowedGroupConfigs() (all []GroupConfig) {
+	for key := range Created(a.Image, a.Link) {
+		var c GroupConfig
+		if _, err := fmt.Sscanf(key, groupConfigKeyFormat, &c.Group, &c.Key); err == nil {
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
+// GroupConfigs plans for the configs that are set on selected groups at the source. A group that was not read stays as it is.
+func (a Access) GroupConfigs(source map[string]map[string]string) GroupConfigPlan {
+	p := GroupConfigPlan{Ledger: a.newLedger(), Set: map[GroupConfig]string{}}
+	local := func(c GroupConfig) string {
+		return a.Image.Config(metadata.ResourceGroup, a.Link.Prefix.Add(c.Group))[c.Key]
+	}
+	for group, configs := range source {
+		for key, value := range configs {
+			if c := (GroupConfig{group, key}); value != "" && p.follow(c.LedgerKey(), c.String(), value, local(c)) {
+				p.Set[c] = value
+			}
+		}
+	}
+	for _, c := range a.FollowedGroupConfigs() {
+		configs, read := source[c.Group]
+		switch {
+		case !a.Selects(c.Group):
+			p.Settle[c.LedgerKey()] = ""
+		case read && configs[c.Key] == "":
+			if p.Settle[c.LedgerKey()] = ""; p.hasSet(c.LedgerKey(), local(c)) {
+				p.Set[c] = ""
+			}
+		}
+	}
+	return p
+}

@@ -1,0 +1,151 @@
+package syncer
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/mirroring/internal/plan"
+)
+
+const prefix = "_t4k3x9q-"
+
+// withACLs is a setup in which the link selects the given ACLs and all others.
+func withACLs(bindings ...acl.Binding) func(*world) {
+	return func(w *world) { w.link.ACLs, w.source.acls = everyName(), bindings }
+}
+
+func aclRow(b acl.Binding) string { return "acl " + plan.ACLName(b) }
+
+func TestADenyFollowsWithTheAllowThatItLimits(t *testing.T) {
+	wanted := []acl.Binding{allow("bob", "*"), deny("bob", "payroll"), deny("bob", "salaries"), deny("*", "secrets")}
+	inWorld(t, func(w *world) {
+		w.link.ACLs.Include, w.source.acls = []string{"User:bob"}, append([]acl.Binding{deny("carol", "orders")}, wanted...)
+		w.createTopic("payroll")
+	}, func(w *world) {
+		w.wantACLs(wanted...)
+		w.after(aConfigRound, func() { w.createTopic("salaries") })
+		w.wantACLs(wanted...)
+		w.after(aConfigRound, func() { w.source.acls = wanted[:1] })
+		w.wantACLs(wanted[0])
+	})
+}
+
+func TestADenyOutlastsItsSourceWhileAnAllowDoes(t *testing.T) {
+	all := []acl.Binding{allow("bob", "orders"), deny("bob", "*")}
+	inWorld(t, func(w *world) {
+		withACLs(all...)(w)
+		w.source.create("running")
+	}, func(w *world) {
+		w.after(aConfigRound, func() { w.enter("orders", mirror.Sealed, false) })
+		w.after(aConfigRound, func() { w.source.acls = nil })
+		w.wantACLs(all...)
+		w.wantSkipped(w.report().Skipped, aclRow(all[1]), "limits an ALLOW")
+		w.after(aConfigRound, func() { w.deleteACLs(all[0]) })
+		w.wantACLs()
+	})
+}
+
+func TestARefusedDenyHoldsUpNewRightsButNoRevocation(t *testing.T) {
+	inWorld(t, withACLs(allow("leaver", "orders")), func(w *world) {
+		w.after(aConfigRound, func() {
+			w.refused["User:*"] = true
+			w.source.acls = []acl.Binding{allow("bob", "*"), deny("*", "secrets")}
+		})
+		w.wantACLs()
+		w.after(aConfigRound, func() { clear(w.refused) })
+		w.wantACLs(allow("bob", "*"), deny("*", "secrets"))
+	})
+}
+
+func TestARightThatBothClustersHaveIsRevokedInBoth(t *testing.T) {
+	inWorld(t, func(w *world) {
+		withACLs(allow("leaver", "orders"))(w)
+		w.addACLs(allow("leaver", "orders"), allow("local", "orders"))
+	}, func(w *world) {
+		w.after(aConfigRound, func() { w.source.acls = nil })
+		w.wantACLs(allow("local", "orders"))
+	})
+}
+
+func TestARightThatIsRevokedHereDoesNotComeBack(t *testing.T) {
+	right := allow("leaver", "orders")
+	inWorld(t, withACLs(right), func(w *world) {
+		w.after(aConfigRound, func() { w.enter("orders", mirror.Sealed, false) })
+		w.after(aConfigRound, func() { w.deleteACLs(right) })
+		w.restart()
+		w.after(aConfigRound, func() { w.enter("orders", mirror.Mirroring, false) })
+		w.wantACLs()
+		w.wantSkipped(w.report().Skipped, aclRow(right), "deleted here")
+
+		w.after(aConfigRound, func() { w.source.acls = nil })
+		w.after(aConfigRound, func() { w.source.acls = []acl.Binding{right} })
+		w.wantACLs(right)
+	})
+}
+
+func TestAFormerPrimaryLosesTheRightsThatWereRevokedMeanwhile(t *testing.T) {
+	revoked, uncopied, others := allow("leaver", "*"), allow("newcomer", "*"), allow("third", "*")
+	inWorld(t, func(w *world) {
+		withACLs()(w)
+		w.addACLs(revoked, uncopied, others)
+		w.source.chancery, w.source.revoked = true, []report.Revoked{
+			{SourceClusterID: "here", ACLs: []string{mirror.ACLKey(revoked)}}, {SourceClusterID: "third", ACLs: []string{mirror.ACLKey(others)}},
+		}
+	}, func(w *world) {
+		w.wantACLs(uncopied, others)
+		w.wantSkipped(w.report().Skipped, aclRow(uncopied), "only this cluster", aclRow(others), "only this cluster")
+	})
+}
+
+func TestNothingFollowsOnceTheLastMirrorHasEnded(t *testing.T) {
+	inWorld(t, func(w *world) {
+		withACLs(allow("bob", "*"))(w)
+		w.link.Quotas, w.source.quotas = everyName(), map[string]float64{"alice": 5}
+	}, func(w *world) {
+		w.want("the users", w.report().UsersWithoutLogin, "[alice bob]")
+		w.after(aRound, func() { w.enter("orders", mirror.Sealed, false) })
+		w.after(aConfigRound, func() { w.source.acls, w.source.quotas = []acl.Binding{allow("carol", "*"), deny("bob", "x")}, nil })
+		w.wantACLs(allow("bob", "*"))
+		w.want("the quota", w.Image().ClientQuota(metadata.QuotaEntity{User: metadata.QuotaName{Set: true, Name: "alice"}})[quotaKey], 5)
+	})
+}
+
+func TestGroupConfigsFollowIntoATenant(t *testing.T) {
+	const level, tags, limit = "share.isolation.level", "streams.rack.aware.assignment.tags", "share.delivery.count.limit"
+	inWorld(t, func(w *world) {
+		w.link.Prefix, w.link.Groups.Exclude, w.refused[limit] = prefix, []string{"private"}, true
+		w.source.groupConfigs["workers"] = map[string]string{level: "read_committed", tags: "a, b", limit: "99"}
+		w.source.groupConfigs["private"] = map[string]string{level: "read_committed"}
+	}, func(w *world) {
+		configs := func() any { return w.Image().Config(metadata.ResourceGroup, prefix+"workers") }
+		w.want("the groups with configs", w.Image().ConfigResources(metadata.ResourceGroup), []string{prefix + "workers"})
+		w.want("the configs", configs(), map[string]string{level: "read_committed", tags: "a, b"})
+		w.wantSkipped(w.report().Skipped, "group-config workers "+limit, "polic")
+
+		w.after(aConfigRound, func() {
+			w.set(metadata.ResourceGroup, prefix+"workers", level, "read_uncommitted")
+			w.source.groupConfigs["workers"] = map[string]string{level: "read_committed", tags: "c"}
+		})
+		w.wantSkipped(w.report().Skipped, "group-config workers "+level, "set to read_uncommitted here")
+		w.want("the changed configs", configs(), map[string]string{level: "read_uncommitted", tags: "c"})
+		w.after(aConfigRound, func() { clear(w.source.groupConfigs) })
+		w.want("the configs that are left", configs(), map[string]string{level: "read_uncommitted"})
+	})
+}
+
+func TestAnOldSourceIsNotAskedForGroupConfigs(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.source.before4 = true
+		w.source.commit("app", "orders", 1)
+	}, func(w *world) {
+		w.after(aConfigRound-aRound, func() { clear(w.source.requests) })
+		w.do(func() {
+			w.want("the requests for configs, with the topic's", w.source.requests[kmsg.DescribeConfigs], 1)
+		})
+	})
+}

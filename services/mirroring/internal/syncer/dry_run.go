@@ -1,0 +1,141 @@
+package syncer
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/feature"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/mirroring/internal/plan"
+)
+
+// dryRun goes through a round of a link that need not exist, and changes nothing. It fails if the source's topics cannot be read.
+func (w *worker) dryRun(ctx context.Context) (report.Round, error) {
+	w.home.dry = true
+	w.look()
+	defer w.disconnect()
+	topics, err := w.contact(ctx, nil)
+	if err != nil {
+		return report.Round{}, err
+	}
+	lacks := reasons{}
+	if err := w.followTopics(ctx, time.Now(), topics, true); err != nil {
+		lacks["checking the topics"] = err.Error()
+	}
+	round := w.status.round(w.link.Name)
+	w.countRecords(ctx, round.Topics)
+	groups, err := w.remote.groups(ctx, w.link)
+	if err != nil {
+		lacks["group offsets"] = err.Error()
+	}
+	w.status.skip(report.SkippedGroup, groups.unread())
+	if err := w.followAccess(ctx, groups); err != nil {
+		lacks["checking ACLs, quotas and group configs"] = err.Error()
+	}
+	w.findLacks(ctx, topics, round.Topics, lacks)
+	w.status.skip(report.SkippedFeature, lacks)
+	row := w.status.report(nil)
+	round.Skipped = slices.DeleteFunc(row.Skipped, func(k report.Skipped) bool { return k.Kind == report.SkippedTopic })
+	users := append(row.UsersWithoutLogin, w.remote.users(ctx)...)
+	round.UsersWithoutLogin = slices.Compact(slices.Sorted(slices.Values(users)))
+	return round, nil
+}
+
+// countRecords completes the rows of the selected topics.
+func (w *worker) countRecords(ctx context.Context, rows []report.SourceTopic) {
+	var partitions []kafka.TopicPartition
+	for _, row := range rows {
+		partitions = append(partitions, plan.PartitionsOf(row.Topic, 0, int(row.Partitions))...)
+	}
+	starts, startErr := w.remote.starts(ctx, partitions, w.link.Start())
+	ends, endErr := w.remote.listOffsets(ctx, partitions, mirror.Latest, storage.ReadUncommitted)
+	for i := range rows {
+		row := &rows[i]
+		for _, p := range plan.PartitionsOf(row.Topic, 0, int(row.Partitions)) {
+			start, hasStart := starts[p]
+			if end, hasEnd := ends[p]; hasStart && hasEnd {
+				row.Records += max(end-start, 0)
+			} else if row.Skipped == "" {
+				row.Skipped = "its offsets are not known: " + orNoAnswer(cmp.Or(startErr, endErr)).Error()
+			}
+		}
+	}
+}
+
+// findLacks names what a missing right or API at the source would prevent later.
+func (w *worker) findLacks(ctx context.Context, topics sourceTopics, selected []report.SourceTopic, lacks reasons) {
+	versions, err := w.remote.versions(ctx)
+	_, isChancery, statesErr := w.remote.mirrors(ctx, []string{noTopic})
+	if err = cmp.Or(err, statesErr); err != nil {
+		lacks["checking the source's APIs"] = err.Error()
+		return
+	}
+	const transactional = "knowing transactional groups"
+	if _, has := versions[kmsg.DescribeProducers]; !has && len(w.link.Groups.Include) > 0 {
+		lacks[transactional] = "the source has no DescribeProducers, so their offsets can get ahead of a topic that is far behind"
+	} else if topics[internaltopic.ConsumerOffsets].Denied&(1<<acl.Read) != 0 && len(w.link.Groups.Include) > 0 {
+		lacks[transactional] = "the link lacks Read on " + internaltopic.ConsumerOffsets
+	}
+	for _, row := range selected {
+		if t := topics[row.Topic]; row.Skipped == "" && isChancery && t.Denied&(1<<acl.Alter) != 0 {
+			lacks["promoting "+row.Topic] = "the link lacks Alter on it at the source"
+		} else if row.Skipped == "" && t.ID == "" {
+			lacks["keeping topic ids"] = "the source has none, as before Kafka 2.8"
+		}
+	}
+	if isChancery {
+		return
+	}
+	existing, err := w.fenceableACLs(ctx)
+	if err != nil {
+		lacks["promote --fence"] = err.Error()
+		return
+	}
+	if _, has := versions[kmsg.ListTransactions]; !has {
+		lacks["promote --fence"] = "the source has no ListTransactions, so an open transaction must time out"
+	}
+	for _, row := range selected {
+		if row.Skipped == "" && !hasACL(existing, row.Topic) {
+			lacks["promote --fence of "+row.Topic] = "the topic has no ACL at the source"
+		}
+	}
+}
+
+// users returns those that have a password at the source, if it tells.
+func (r remote) users(ctx context.Context) (names []string) {
+	resp, err := kmsg.NewPtrDescribeUserSCRAMCredentialsRequest().RequestWith(ctx, r)
+	if err != nil {
+		return nil
+	}
+	for _, u := range resp.Results {
+		if u.ErrorCode == 0 && tenant.PrefixOf(u.User) == "" {
+			names = append(names, u.User)
+		}
+	}
+	return names
+}
+
+// tryACLs returns the new ACLs that the controller would refuse. Their request cannot be validated.
+func (h home) tryACLs(bindings []acl.Binding) map[acl.Binding]error {
+	image, refused := h.Metadata.Image(), map[acl.Binding]error{}
+	t, used := image.Tenants().Get(h.prefix), image.TenantUsage(h.prefix)[tenant.ACLs]
+	for _, b := range bindings {
+		if err := b.Validate(image.FeatureLevel(feature.MetadataVersion)); err != nil {
+			refused[b] = err
+		} else if used++; t != nil && t.Limits[tenant.ACLs] > 0 && used > t.Limits[tenant.ACLs] {
+			refused[b] = fmt.Errorf("the tenant's %s is %d", tenant.ACLs.Key(), t.Limits[tenant.ACLs])
+		}
+	}
+	return refused
+}

@@ -1,0 +1,107 @@
+package syncer
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/mirroring/internal/plan"
+)
+
+// configuredGroups returns the groups that may have configs. Kafka has such configs from 4.0 on, and lists their groups from 4.1 on
+// to a user with DescribeConfigs on the cluster. Otherwise they are looked for in the groups that exist.
+func (r remote) configuredGroups(ctx context.Context, existing []plan.Group) (names []string, err error) {
+	versions, err := r.versions(ctx)
+	if versions[kmsg.ConsumerGroupHeartbeat] < 1 {
+		return nil, err
+	}
+	if versions[kmsg.ListConfigResources] >= 1 {
+		req := kmsg.NewPtrListConfigResourcesRequest()
+		req.ResourceTypes = []int8{int8(kmsg.ConfigResourceTypeGroupConfig)}
+		if resp, err := req.RequestWith(ctx, r); err == nil && resp.ErrorCode == 0 {
+			for _, x := range resp.ConfigResources {
+				names = append(names, x.Name)
+			}
+			return names, nil
+		}
+	}
+	for _, g := range existing {
+		names = append(names, g.Name)
+	}
+	return names, nil
+}
+
+func (w *worker) followGroupConfigs(ctx context.Context, groups *groupView) (plan.Ledger, error) {
+	access, err := w.access(ctx, w.link.Groups)
+	if err != nil {
+		return plan.Ledger{}, err
+	}
+	var names []string
+	if len(w.link.Groups.Include) > 0 {
+		if names, err = w.remote.configuredGroups(ctx, groups.asked); err != nil {
+			return unreadable(err), nil
+		}
+	}
+	for _, c := range access.FollowedGroupConfigs() {
+		names = append(names, c.Group)
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return !access.Selects(name) || !plan.Visible(w.link, name) })
+	slices.Sort(names)
+	described, failures := w.remote.configs(ctx, kmsg.ConfigResourceTypeGroupConfig, slices.Compact(names))
+	source := map[string]map[string]string{}
+	for name, d := range described {
+		source[name] = d.Own
+	}
+	p := access.GroupConfigs(source)
+	for name, err := range failures {
+		p.Skipped[name] = "its configs cannot be read: " + err.Error()
+	}
+	if err := w.home.remember(ctx, w.link, p.Remember); err != nil {
+		return p.Ledger, err
+	}
+	// One key that is refused would take the group's others with it. Those that are valid only together follow in two rounds.
+	byKey := map[string][]plan.GroupConfig{}
+	for c := range p.Set {
+		byKey[c.Key] = append(byKey[c.Key], c)
+	}
+	for _, key := range sortedKeys(byKey) {
+		for some := range slices.Chunk(byKey[key], itemsPerRequest) {
+			if err := w.alterGroupConfigs(ctx, &p, some); err != nil {
+				return p.Ledger, err
+			}
+		}
+	}
+	return p.Ledger, w.home.remember(ctx, w.link, p.Settle)
+}
+
+// alterGroupConfigs carries out a part of a plan, and notes in it what is refused.
+func (w *worker) alterGroupConfigs(ctx context.Context, p *plan.GroupConfigPlan, configs []plan.GroupConfig) error {
+	req := &kmsg.IncrementalAlterConfigsRequest{Version: configsVersion, ValidateOnly: w.home.dry}
+	for _, c := range configs {
+		change := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: c.Key, Op: kmsg.IncrementalAlterConfigOpDelete}
+		if value := p.Set[c]; value != "" {
+			change.Op, change.Value = kmsg.IncrementalAlterConfigOpSet, &value
+		}
+		req.Resources = append(req.Resources, kmsg.IncrementalAlterConfigsRequestResource{
+			ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: w.link.Prefix.Add(c.Group),
+			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{change},
+		})
+	}
+	resp, err := askController[*kmsg.IncrementalAlterConfigsResponse](ctx, w.home, req)
+	if err != nil {
+		return err
+	}
+	if len(resp.Resources) != len(configs) {
+		return fmt.Errorf("the controller has answered for %d of %d groups", len(resp.Resources), len(configs))
+	}
+	for i, r := range resp.Resources {
+		if refused := refusal(r.ErrorCode, r.ErrorMessage); refused != nil {
+			p.Skipped[configs[i].String()] = errcode.Text(refused)
+			delete(p.Settle, configs[i].LedgerKey())
+		}
+	}
+	return nil
+}

@@ -1,0 +1,96 @@
+package syncer
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/mirroring/internal/plan"
+)
+
+// quotas returns the source's quotas. Kafka answers from 2.6 on.
+func (r remote) quotas(ctx context.Context) (map[plan.Quota]float64, error) {
+	resp, err := kmsg.NewPtrDescribeClientQuotasRequest().RequestWith(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	quotas := map[plan.Quota]float64{}
+	for _, e := range resp.Entries {
+		var parts []metarecord.QuotaEntity
+		for _, part := range e.Entity {
+			parts = append(parts, metarecord.QuotaEntity{Type: part.Type, Name: part.Name})
+		}
+		entity, err := metadata.QuotaEntityOf(parts)
+		if err != nil {
+			continue // It is of a type that only the source knows.
+		}
+		for _, v := range e.Values {
+			quotas[plan.Quota{Entity: entity, Key: v.Key}] = v.Value
+		}
+	}
+	return quotas, refusal(resp.ErrorCode, resp.ErrorMessage)
+}
+
+func (w *worker) followQuotas(ctx context.Context) (plan.Ledger, error) {
+	var source map[plan.Quota]float64
+	var err error
+	if w.reads(w.link.Quotas) {
+		if source, err = w.remote.quotas(ctx); err != nil {
+			return unreadable(err), nil
+		}
+	}
+	access, err := w.access(ctx, w.link.Quotas)
+	if err != nil {
+		return plan.Ledger{}, err
+	}
+	p := access.Quotas(source)
+	if err := w.home.remember(ctx, w.link, p.Remember); err != nil {
+		return p.Ledger, err
+	}
+	// A request may name an entity only once, and one key that is refused would take the others with it.
+	byKey := map[string][]plan.Quota{}
+	for _, q := range slices.Concat(slices.Collect(maps.Keys(p.Set)), p.Remove) {
+		byKey[q.Key] = append(byKey[q.Key], q)
+	}
+	for _, quotas := range byKey {
+		for some := range slices.Chunk(quotas, itemsPerRequest) {
+			if err := w.alterQuotas(ctx, &p, some); err != nil {
+				return p.Ledger, err
+			}
+		}
+	}
+	return p.Ledger, w.home.remember(ctx, w.link, p.Settle)
+}
+
+// alterQuotas carries out a part of a plan, and notes in it what is refused.
+func (w *worker) alterQuotas(ctx context.Context, p *plan.QuotaPlan, quotas []plan.Quota) error {
+	req := &kmsg.AlterClientQuotasRequest{Version: quotasVersion, ValidateOnly: w.home.dry}
+	for _, q := range quotas {
+		value, set := p.Set[q]
+		entry := kmsg.AlterClientQuotasRequestEntry{Ops: []kmsg.AlterClientQuotasRequestEntryOp{{Key: q.Key, Value: value, Remove: !set}}}
+		for _, part := range q.Entity.Parts() {
+			entry.Entity = append(entry.Entity, kmsg.AlterClientQuotasRequestEntryEntity{Type: part.Type, Name: part.Name})
+		}
+		req.Entries = append(req.Entries, entry)
+	}
+	resp, err := askController[*kmsg.AlterClientQuotasResponse](ctx, w.home, req)
+	if err != nil {
+		return err
+	}
+	if len(resp.Entries) != len(quotas) {
+		return fmt.Errorf("the controller has answered for %d of %d quotas", len(resp.Entries), len(quotas))
+	}
+	for i, e := range resp.Entries {
+		if refused := refusal(e.ErrorCode, e.ErrorMessage); refused != nil {
+			p.Skipped[w.link.Prefix.CutFromText(quotas[i].String())] = errcode.Text(refused)
+			delete(p.Settle, quotas[i].LedgerKey())
+		}
+	}
+	return nil
+}
