@@ -129,7 +129,8 @@ func TestNamesAndLabelsAreScraped(t *testing.T) {
 	others += documentedSeries(t, "chancery_tiering_relay_suspended", "chancery_gateway_relay_bytes_total")
 	others += documentedSeries(t, "chancery_cross_zone_bytes_total", "chancery_cross_zone_topic_bytes_total", "chancery_cross_zone_tenant_bytes_total")
 	others += documentedSeries(t, "chancery_mirroring_bytes_total", "chancery_mirroring_lag_records", "chancery_mirroring_lag_seconds",
-		"chancery_mirroring_stopped_partitions", "chancery_mirroring_source_reachable", "chancery_mirroring_source_grew_offsets")
+		"chancery_mirroring_stopped_partitions", "chancery_mirroring_source_reachable", "chancery_mirroring_source_grew_offsets",
+		"chancery_mirroring_group_offsets_age_seconds")
 	createTenant(t, all)
 	wait.Until(t, "all series of the alerts and panels", func() error {
 		var lacks []string

@@ -23,6 +23,14 @@ func mirroring() []signal {
 				action:   "`chancery mirrors resync` shows what it takes to go on. Their records are kept until then.",
 				runbooks: runbooks,
 			}}},
+		{title: "Age of mirrored group offsets", unit: "s", legend: "link",
+			query: "max by (CLUSTER, link) (chancery_mirroring_group_offsets_age_seconds)",
+			alerts: []alert{{
+				name: "MirrorOffsetsStale", severity: warning, pending: "10m", when: "> 900",
+				summary:  "Group offsets of link {link} are more than 15 minutes older than the source's.",
+				action:   "`chancery links describe` names the groups and what they wait for. After a failover they would repeat that much.",
+				runbooks: runbooks,
+			}}},
 		{title: "Sources that answer", unit: "short", legend: "link",
 			query: "max by (CLUSTER, link) (chancery_mirroring_source_reachable)",
 			alerts: []alert{{

@@ -155,7 +155,7 @@ func TestACopyKeepsItsReplicas(t *testing.T) {
 	expect(t, shell, "chancery configs get topic b min.insync.replicas -o json", `"value": "2"`)
 	small := testkit.StartAll(t, testkit.AllOptions{}).Bootstrap
 	expect(t, shell, "chancery topics copy a --create --to-bootstrap-server "+small, "gets 1 replica instead of the source's 3")
-	expect(t, shell, "chancery links create l --topics a --source "+p.Bootstrap[0]+" -b "+small, "1 mirror will have fewer replicas")
+	expect(t, shell, "chancery links create l --topics a --source "+p.Bootstrap[0]+" -b "+small, "and the mirror 1;")
 	expect(t, shell, "until chancery links describe l -b "+small+" | grep 'a replicas'; do :; done", "the source has 3 and the mirror 1")
 }
 

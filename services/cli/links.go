@@ -58,7 +58,7 @@ func (e Env) linksList() *cobra.Command {
 func (e Env) linksDescribe() *cobra.Command {
 	return e.build(command{
 		use: "describe LINK", short: "Show a link's settings, its topics, and what it leaves out", complete: linkNames,
-		long:     "OFFSETS-AGE is how long ago the group offsets that this cluster has were read at the source.",
+		long:     "OFFSETS-AGE is how long ago the source had the oldest group offsets that are here. It is empty if that is not known.",
 		examples: []string{"links describe old"},
 		run: func(ctx context.Context, s *session, args []string) error {
 			l, missing, err := s.admin.Link(ctx, args[0])
@@ -80,13 +80,24 @@ func (e Env) linksDescribe() *cobra.Command {
 				l.Name, l.Status(), l.Error, l.Source, l.SourceClusterID, l.Credentials, l.Tenant, l.Topics, l.Groups,
 				l.ACLs, l.Quotas, configs, rate, ageOf(l.ContactMs), l.GroupsFollowed, ageOf(l.OffsetsMs), l.UsersWithoutLogin,
 			})
-			skipped := tableOf(l.Skipped, "LEFT-OUT NAME REASON", func(k report.Skipped) row { return row{k.Kind, k.Name, k.Reason} })
+			stale := tableOf(l.StaleGroups, "STALE-GROUP BEHIND", func(g report.StaleGroup) row { return row{g.Group, staleness(g)} })
 			return s.print(struct {
 				report.MirrorLink
 				Mirrors []kafkaadmin.Mirror `json:"mirrors"`
-			}{l, mirrors}, summary, mirrorTable(mirrors), skipped)
+			}{l, mirrors}, summary, mirrorTable(mirrors), skippedTable(l.Skipped), stale)
 		},
 	})
+}
+
+func skippedTable(skipped []report.Skipped) table {
+	return tableOf(skipped, "LEFT-OUT NAME REASON", func(k report.Skipped) row { return row{k.Kind, k.Name, k.Reason} })
+}
+
+func staleness(g report.StaleGroup) string {
+	if g.Never {
+		return "not copied in full"
+	}
+	return age(float64(g.BehindMs) / 1000)
 }
 
 // linkFlags are the settings of a link, as changes to those that it has.
@@ -148,7 +159,7 @@ func (l *linkFlags) add(f *pflag.FlagSet) {
 		return func(link *mirror.Link) { link.ReplicationFactor = int16(n) }, err
 	})
 	l.parsed(f, "config", "c", "a config of new mirrors as `KEY=VALUE`, in place of the source's; repeatable", parseLinkConfig)
-	f.BoolVar(&l.dryRun, "dry-run", false, "only connect to the source, and list the topics that the link selects")
+	f.BoolVar(&l.dryRun, "dry-run", false, "only check the source, and list what would not follow; the exit code is 3 if that is a topic")
 	f.BoolVar(&l.unchecked, "unchecked", false, "do not connect to the source first")
 }
 
@@ -190,7 +201,9 @@ func parseLinkConfig(text string) (func(*mirror.Link), error) {
 // linkOutcome is the output of a link's creation or change.
 type linkOutcome struct {
 	outcome
-	Topics []report.SourceTopic `json:"topics"`
+	Topics            []report.SourceTopic `json:"topics"`
+	Skipped           []report.Skipped     `json:"skipped,omitempty"`
+	UsersWithoutLogin []string             `json:"users_without_login,omitempty"`
 }
 
 // apply has the controller check the link before the source is dialled, and stores it only if the source answers.
@@ -203,14 +216,18 @@ func (l *linkFlags) apply(ctx context.Context, s *session, action mirror.Action,
 	}
 	out := linkOutcome{outcome: outcome{link.Name, "valid"}}
 	if !l.unchecked {
-		var err error
-		if out.Topics, err = s.admin.PreviewLink(ctx, link); err != nil {
+		round, err := s.admin.CheckLink(ctx, link)
+		if err != nil {
 			return errors.Join(err, errors.New("nothing was changed; --unchecked stores a link whose source is away"))
 		}
+		out.Topics, out.Skipped, out.UsersWithoutLogin = round.Topics, round.Skipped, round.UsersWithoutLogin
 		if len(out.Topics) == 0 {
 			s.say("warning: no topic at the source matches %s; it is a regular expression for the whole name", link.Topics)
 		}
-		warnOfFewerReplicas(ctx, s, link, out.Topics)
+	}
+	var found error
+	if n := len(leftOutOf(out.Topics)); l.dryRun && n > 0 {
+		out.Status, found = "incomplete", fmt.Errorf("%w %s that the link would leave out", ErrFound, count(n, "topic"))
 	}
 	if !l.dryRun {
 		if err := s.admin.ChangeLink(ctx, action, link, false); err != nil {
@@ -219,21 +236,12 @@ func (l *linkFlags) apply(ctx context.Context, s *session, action mirror.Action,
 		out.Status = status
 		defer s.note("To follow the copying: %s", s.suggest("chancery mirrors list --link "+shellWord(link.Name)))
 	}
-	return s.print(out, table{header: "LINK STATUS", rows: []row{{out.Name, out.Status}}},
-		tableOf(out.Topics, "TOPIC PARTITIONS RECORDS LEFT-OUT", func(t report.SourceTopic) row { return row{t.Topic, t.Partitions, t.Records, t.Skipped} }))
-}
-
-func warnOfFewerReplicas(ctx context.Context, s *session, link mirror.Link, topics []report.SourceTopic) {
-	cluster, err := s.admin.Cluster(ctx)
-	if err != nil || link.ReplicationFactor != 0 { // 'links describe' tells later.
-		return
-	}
-	nodes := len(cluster.Nodes)
-	fewer := slices.DeleteFunc(slices.Clone(topics), func(t report.SourceTopic) bool { return t.Skipped != "" || t.Replicas <= nodes })
-	if len(fewer) > 0 {
-		const text = "warning: with %s here, %s will have fewer replicas than at the source, where %q has %d"
-		s.say(text, count(nodes, "node"), count(len(fewer), "mirror"), fewer[0].Topic, fewer[0].Replicas)
-	}
+	topics := tableOf(out.Topics, "TOPIC PARTITIONS RECORDS LEFT-OUT", func(t report.SourceTopic) row {
+		return row{t.Topic, t.Partitions, t.Records, t.Skipped}
+	})
+	users := tableOf(out.UsersWithoutLogin, "USER-WITHOUT-LOGIN", func(user string) row { return row{user} })
+	summary := table{header: "LINK STATUS", rows: []row{{out.Name, out.Status}}}
+	return errors.Join(found, s.print(out, summary, topics, skippedTable(out.Skipped), users))
 }
 
 func (e Env) linksCreate() *cobra.Command {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,14 +14,13 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/report"
 )
 
 // ending is a promotion or a failover.
 type ending struct {
 	mirrorScope
 	execute, noWait, hold bool
-	// missing is set by findMirrors, and says what the link leaves out.
-	missing string
 }
 
 func (n *ending) flags(f *pflag.FlagSet) {
@@ -31,9 +31,6 @@ func (n *ending) flags(f *pflag.FlagSet) {
 // run checks all topics before it changes any, since an application needs all of its topics in one cluster. It returns them as they
 // are afterwards. Those whose end has begun get no change, so that a repeated command only waits.
 func (n *ending) run(ctx context.Context, s *session, mirrors []kafkaadmin.Mirror, change func(*kafkaadmin.Mirror) mirror.Change) ([]kafkaadmin.Mirror, error) {
-	if n.missing != "" {
-		s.say("warning: %s", n.missing)
-	}
 	open := slices.DeleteFunc(slices.Clone(mirrors), func(m kafkaadmin.Mirror) bool { return m.Ended() || m.State == mirror.Sealed })
 	if _, err := s.changeMirrors(ctx, true, open, change); err != nil || !n.execute {
 		return mirrors, err
@@ -73,9 +70,6 @@ const slowEnding = 10 * time.Second
 // findMirrors leaves out the fenced topics that a link or a pattern stands for.
 func (n *ending) findMirrors(ctx context.Context, s *session) ([]kafkaadmin.Mirror, error) {
 	mirrors, err := n.find(ctx, s)
-	if err == nil {
-		n.missing = n.leftOut(ctx, s, mirrors)
-	}
 	mirrors = slices.DeleteFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.State == mirror.Fenced && !slices.Contains(n.topics, m.Name) })
 	if err == nil && len(mirrors) == 0 {
 		err = errors.New("these topics are fenced, and no mirrors: run this command on the cluster that mirrors them")
@@ -99,12 +93,10 @@ func (e Env) mirrorsPromote() *cobra.Command {
 			n.flags(f)
 		},
 		run: func(ctx context.Context, s *session, _ []string) error {
-			mirrors, err := n.findMirrors(ctx, s)
+			scope := n.mirrorScope
+			mirrors, gap, err := n.findAll(ctx, s)
 			if err != nil {
 				return err
-			}
-			if n.execute && n.missing != "" && slices.ContainsFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.RefusesClients() }) {
-				return fmt.Errorf("nothing was changed, because %s\nSee 'chancery links describe', or name '*' to promote the others", n.missing)
 			}
 			if err := n.checkLag(ctx, s, mirrors); err != nil {
 				return err
@@ -117,11 +109,49 @@ func (e Env) mirrorsPromote() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if n.execute && !n.hold && !n.noWait && scope.isOpen() {
+				gap = leftBehind(ctx, s, scope)
+			}
 			defer s.previewNote(n.execute)
 			defer s.noteTrouble(mirrors)
-			return s.print(mirrors, mirrorTable(mirrors))
+			return errors.Join(gap, s.print(mirrors, mirrorTable(mirrors)))
 		},
 	})
+}
+
+// isOpen reports whether a topic that is created at the source can belong to the scope.
+func (m *mirrorScope) isOpen() bool {
+	return len(m.topics) == 0 || slices.ContainsFunc(m.topics, func(name string) bool { return strings.ContainsAny(name, "*?") })
+}
+
+// findAll is findMirrors for a promotion, which must have all that the links select at this moment. If they lack some, none begins
+// to be promoted. Those that have begun go on, because their clients wait, and the gap is returned.
+func (n *ending) findAll(ctx context.Context, s *session) (mirrors []kafkaadmin.Mirror, gap, err error) {
+	covered := coverage{scope: n.mirrorScope}
+	if n.isOpen() {
+		if _, err := covered.await(ctx, s); err != nil {
+			return nil, nil, err
+		}
+	}
+	mirrors, err = n.findMirrors(ctx, s)
+	begun := slices.ContainsFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.HoldsClients() })
+	if covered.gap != nil && n.execute && !begun && slices.ContainsFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.RefusesClients() }) {
+		err = fmt.Errorf("nothing was changed, because %w\nSee 'chancery links describe', or name '*' to promote the others", covered.gap)
+	}
+	return mirrors, covered.gap, err
+}
+
+// leftBehind returns an error unless everything that the links select after a promotion takes writes.
+func leftBehind(ctx context.Context, s *session, scope mirrorScope) error {
+	covered := coverage{scope: scope}
+	mirrors, err := covered.await(ctx, s)
+	errs := []error{err, covered.gap}
+	for _, m := range mirrors {
+		if m.IsReadOnly() {
+			errs = append(errs, fmt.Errorf("topic %q has appeared during the promotion, and is still a mirror: run this command again", m.Name))
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // checkLag keeps the writers from waiting for as long as a mirror needs to catch up.
@@ -157,6 +187,8 @@ func (e Env) mirrorsFailover() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			n.warnLeftOut(ctx, s, mirrors)
+			warnOfStaleCopies(ctx, s, mirrors)
 			var lagSeconds float64
 			for _, m := range mirrors {
 				lagSeconds = max(lagSeconds, *cmp.Or(m.LagSeconds, new(float64)))
@@ -186,4 +218,28 @@ func (e Env) mirrorsFailover() *cobra.Command {
 			}), aborted)
 		},
 	})
+}
+
+// warnOfStaleCopies names what a failover would open in an older state than the lag suggests.
+func warnOfStaleCopies(ctx context.Context, s *session, mirrors []kafkaadmin.Mirror) {
+	running := map[string]bool{}
+	for _, m := range mirrors {
+		running[m.Link] = running[m.Link] || m.IsMirror()
+		if i := slices.IndexFunc(m.Copies, func(c report.Copy) bool { return c.Stop != nil }); i >= 0 {
+			s.say("warning: topic %q has stopped following its source (%s)", m.Name, m.Copies[i].Stop.Reason)
+		}
+	}
+	ctx, cancel := s.step(ctx)
+	defer cancel()
+	links, _, _ := s.admin.Links(ctx) // Tenants may not see links, and a failover must not depend on the answer.
+	for _, l := range links {
+		switch {
+		case !running[l.Name] || len(l.Groups.Include) == 0:
+		case len(l.StaleGroups) > 0:
+			names := mapped(l.StaleGroups, func(g report.StaleGroup) string { return fmt.Sprintf("%q (%s)", g.Group, staleness(g)) })
+			s.say("warning: the offsets of %s are older than the source's: %s", count(len(names), "group"), strings.Join(names, ", "))
+		case l.OffsetsMs == 0:
+			s.say("warning: link %q does not know how old the group offsets here are", l.Name)
+		}
+	}
 }

@@ -107,11 +107,16 @@ func (m *mirrorScope) leftOut(ctx context.Context, s *session, mirrors []kafkaad
 	for _, m := range mirrors {
 		mirrored[m.Name] = true
 	}
-	missing := slices.DeleteFunc(link.Skipped, func(k report.Skipped) bool { return k.Kind != report.SkippedTopic || mirrored[link.Prefix.Add(k.Name)] })
+	var missing []report.SourceTopic
+	for _, k := range link.Skipped {
+		if k.Kind == report.SkippedTopic && !mirrored[link.Prefix.Add(k.Name)] {
+			missing = append(missing, report.SourceTopic{Topic: k.Name, Skipped: k.Reason})
+		}
+	}
 	if len(missing) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("link %q selects %s that it does not mirror, such as %q: %s", m.link, count(len(missing), "topic"), missing[0].Name, missing[0].Reason)
+	return leftOutSentence(m.link, missing)
 }
 
 func (m *mirrorScope) warnLeftOut(ctx context.Context, s *session, mirrors []kafkaadmin.Mirror) {
@@ -224,9 +229,10 @@ func (e Env) mirrorsList() *cobra.Command {
 		examples: []string{"mirrors list", "mirrors list 'orders.*' --partitions", "mirrors list --link old --wait"},
 		flags: func(f *pflag.FlagSet) {
 			f.BoolVarP(&partitions, "partitions", "p", false, "show each partition")
-			f.BoolVar(&wait, "wait", false, "first wait until the mirrors exist, and are at most "+kafkaadmin.CaughtUpLag.String()+" behind")
+			f.BoolVar(&wait, "wait", false, "first wait until all that is selected at the source is at most "+kafkaadmin.CaughtUpLag.String()+" behind")
 		},
 		run: func(ctx context.Context, s *session, _ []string) error {
+			covered := coverage{scope: scope}
 			if wait {
 				if err := scope.checkLink(ctx, s); err != nil {
 					return err
@@ -236,7 +242,10 @@ func (e Env) mirrorsList() *cobra.Command {
 					if len(mirrors) < max(len(scope.topics), 1) && time.Since(began) < s.timeout {
 						return "there is no such mirror yet", nil
 					}
-					return untilCaughtUp(mirrors)
+					if pending, err := untilCaughtUp(mirrors); pending != "" || err != nil {
+						return pending, err
+					}
+					return covered.check(ctx, s, mirrors), nil
 				}); err != nil {
 					return err
 				}
@@ -245,14 +254,17 @@ func (e Env) mirrorsList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			switch scope.warnLeftOut(ctx, s, mirrors); {
+			if !wait {
+				scope.warnLeftOut(ctx, s, mirrors)
+			}
+			switch {
 			case len(mirrors) == 0:
 				s.note("No mirrors.")
 			case partitions:
-				return s.print(mirrors, copyTable(mirrors))
+				return errors.Join(covered.gap, s.print(mirrors, copyTable(mirrors)))
 			}
 			defer s.noteTrouble(mirrors)
-			return s.print(mirrors, mirrorTable(mirrors))
+			return errors.Join(covered.gap, s.print(mirrors, mirrorTable(mirrors)))
 		},
 	})
 }

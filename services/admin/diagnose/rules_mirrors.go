@@ -66,6 +66,7 @@ func checkMirrorLinks(f *facts, c *findings) {
 			}
 			c.add(finding, "link", "%s: the source %s", plain(l.Name), contact)
 		default:
+			checkStaleGroups(f, c, l)
 			finding.Severity, finding.Check, finding.Summary = Info, "mirror-left-out", "left out by a link"
 			finding.Cause, finding.Next = "A link selects them, but cannot mirror them.", "Remove the obstacle, or exclude them from the link."
 			for _, s := range l.Skipped {
@@ -73,6 +74,20 @@ func checkMirrorLinks(f *facts, c *findings) {
 					c.add(finding, "topic", "%s: %s", plain(s.Name), plain(s.Reason))
 				}
 			}
+		}
+	}
+}
+
+func checkStaleGroups(f *facts, c *findings, l report.MirrorLink) {
+	finding := Finding{
+		Severity: Warning, Check: "mirror-offsets-stale", Summary: "with older offsets than at the source", Runbook: mirrorRunbook,
+		Cause:    "Offsets wait for a partition that is stopped or far behind, or cannot be read or committed.",
+		Next:     "Remove the obstacle that the link names. After a failover these groups would repeat that much, or have no offsets.",
+		Commands: command("links describe", l.Name),
+	}
+	for _, g := range l.StaleGroups {
+		if seconds := float64(g.BehindMs) / 1000; f.tooLong(seconds) && !f.narrowed() {
+			c.add(finding, "group", "%s: %s behind", plain(g.Group), durationText(seconds))
 		}
 	}
 }

@@ -68,3 +68,14 @@ func TestOnlyAMirrorWithASourceIsToBeResynced(t *testing.T) {
 		}
 	}
 }
+
+func TestGroupsWithStaleOffsetsAreNamed(t *testing.T) {
+	f := &facts{Options: Options{OlderThan: DefaultOlderThan}, services: []report.Service{{Kind: "coordinator"}, {Kind: "mirroring instance"}}}
+	f.mirrorLinks = []report.MirrorLink{{
+		Link:        mirror.Link{Name: "old"},
+		StaleGroups: []report.StaleGroup{{Group: "billing", BehindMs: 3_600_000}, {Group: "new", BehindMs: 5000, Never: true}},
+	}}
+	if got := judge(f); len(got) != 1 || got[0].Severity != Warning || fmt.Sprint(got[0].Proof) != "[billing: 1h0m0s behind]" {
+		t.Errorf("got %+v, want one warning that names billing", got)
+	}
+}

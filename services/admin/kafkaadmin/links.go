@@ -31,13 +31,27 @@ func (a *Admin) Link(ctx context.Context, name string) (link report.MirrorLink, 
 	return links[i], missing, nil
 }
 
-// PreviewLink has a mirroring instance connect to a link's source, and returns the topics that the link selects there.
-func (a *Admin) PreviewLink(ctx context.Context, link mirror.Link) ([]report.SourceTopic, error) {
+// CheckLink has a mirroring instance go through a round of a link that changes nothing.
+func (a *Admin) CheckLink(ctx context.Context, link mirror.Link) (round report.Round, err error) {
 	gateway, err := a.oneGateway(ctx)
 	if err != nil {
-		return nil, err
+		return round, err
 	}
-	return whole(report.LinkPreview.Get(ctx, gateway, report.Query{ProposedLink: &link}))
+	q := report.Query{ProposedLink: &link}
+	rounds, err := whole(report.LinkCheck.Get(ctx, gateway, q))
+	if errors.Is(err, report.ErrUnsupported) {
+		round.Skipped = []report.Skipped{{Kind: report.SkippedFeature, Name: "the full check", Reason: "it needs release 0.7"}}
+		round.Topics, err = whole(report.LinkPreview.Get(ctx, gateway, q))
+	} else if len(rounds) > 0 {
+		round = rounds[0]
+	}
+	return round, err
+}
+
+// LinkRounds returns what a link, or each for "", has last found at its source, and makes it look again soon.
+func (a *Admin) LinkRounds(ctx context.Context, link string) ([]report.Round, error) {
+	result, err := report.LinkRounds.Get(ctx, a.client, report.Query{Link: link})
+	return result.Rows, err
 }
 
 // ChangeLink creates, alters or deletes a link.

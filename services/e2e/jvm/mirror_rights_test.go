@@ -45,7 +45,7 @@ func TestMirrorWithTheDocumentedRights(t *testing.T) {
 	}
 	allow("app", kadm.NewACLs().Topics("orders").TransactionalIDs("writer"), kadm.OpWrite)
 	allow("mirror", kadm.NewACLs().Topics("orders"), kadm.OpRead, kadm.OpDescribeConfigs)
-	allow("mirror", kadm.NewACLs().Groups("readers"), kadm.OpDescribe)
+	allow("mirror", kadm.NewACLs().Groups("readers"), kadm.OpDescribe, kadm.OpDescribeConfigs)
 	allow("mirror", kadm.NewACLs().Topics("__consumer_offsets"), kadm.OpRead)
 	allow("mirror", kadm.NewACLs().Clusters(), kadm.OpDescribe, kadm.OpDescribeConfigs)
 	_, err := there.AlterClientQuotas(t.Context(), []kadm.AlterClientQuotaEntry{{

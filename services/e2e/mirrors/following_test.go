@@ -132,45 +132,6 @@ func TestTopicsAndConfigsFollow(t *testing.T) {
 	target.awaitCommitted("g", "kept", 2)
 }
 
-func TestATopicThatTheLinkMayNotDescribeIsNotDeleted(t *testing.T) {
-	t.Parallel()
-	source, target := startOne(t, map[string]string{
-		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found": "true",
-	}), startOne(t, nil)
-	source.createTopic("orders", 1)
-	source.write("orders", 0, "a")
-	target.run("links create old --source %s --topics '.*'", source.address)
-	target.awaitCopy(source, "orders")
-
-	source.run("acls add --principal alice --consumer --topic orders --group billing")
-	source.run("acls add --principal ANONYMOUS --topic blind --operation create,read")
-	source.createTopic("blind", 1)
-	target.awaitSkipped("old", report.SkippedTopic, "orders", "TOPIC_AUTHORIZATION_FAILED")
-	target.awaitSkipped("old", report.SkippedTopic, "blind", "its configs cannot be read")
-	target.awaitRounds("old")
-	source.run("acls add --principal ANONYMOUS --topic orders --topic blind --operation all")
-	source.write("orders", 0, "b")
-	target.awaitCopy(source, "orders", "blind")
-}
-
-func TestALinkStopsAtAnotherCluster(t *testing.T) {
-	t.Parallel()
-	source, other, target := startOne(t, nil), startOne(t, nil), startOne(t, nil)
-	source.createTopic("orders", 1)
-	other.createTopic("orders", 1)
-	other.createTopic("foreign", 1)
-	target.run("links create old --source %s --topics '.*'", source.address)
-	target.awaitCopy(source, "orders")
-	target.run("links alter old --source %s --unchecked", other.address)
-	target.awaitLink("old", "to refuse the cluster", func(l report.MirrorLink) bool { return strings.Contains(l.Error, "another cluster") })
-	target.run("mirrors promote orders --no-wait --execute")
-	target.awaitWaitsFor("orders", "another cluster")
-	other.write("orders", 0, "not fenced")
-	if _, err := target.endOffsets("foreign"); err == nil {
-		t.Error("a topic of the other cluster is mirrored")
-	}
-}
-
 func TestMirrorsBeginWhereTheLinkSays(t *testing.T) {
 	t.Parallel()
 	source, target := startOne(t, nil), startOne(t, nil)
@@ -325,6 +286,9 @@ func TestALinkToItselfMovesTopicsAndRightsIntoATenant(t *testing.T) {
 	allow(c, "User:root", "*")
 	c.setQuota(new("alice"), 2e6)
 	c.setQuota(nil, 3e6)
+	c.run("configs set group workers share.isolation.level=read_committed")
+	preview := c.shell.Run("chancery links create self --source " + operator + " --topics '.*' --tenant acme --acls User:alice --dry-run")
+	wantOutput(t, preview, `^surplus .*max\.topics`, `^acl .*User:root.* does not select it$`, `^alice$`, `exit status 3`)
 
 	c.run(`links create self --source %s --topics '.*' --tenant acme --acls 'User:(alice|bob|\*)' --quotas '.*'`, operator)
 	acme.awaitCopy(c, "orders")
@@ -332,6 +296,8 @@ func TestALinkToItselfMovesTopicsAndRightsIntoATenant(t *testing.T) {
 	c.awaitSkipped("self", report.SkippedTopic, "surplus", "max.topics")
 	awaitValue(t, "the tenant's ACLs", "User:*/* User:alice/orders User:bob/orders", acme.aclNames)
 	awaitValue(t, "the tenant's quotas", "{user=<default>}=3000000 {user=alice}=2000000", acme.quotaValues)
+	wait.For(t, "the group's config", func() bool { return strings.Contains(acme.run("configs get group workers"), "read_committed") })
+	wantOutput(t, acme.shell.Run("chancery mirrors list --link self --wait"), `such as "surplus": an error that only the operator`, "exit status 1")
 	link := c.awaitLink("self", "to name the users", func(l report.MirrorLink) bool { return slices.Equal(l.UsersWithoutLogin, []string{"alice", "bob"}) })
 	if len(link.Skipped) != 1 {
 		t.Errorf("the link skips %+v, want it not even to select its own mirror", link.Skipped)
@@ -343,7 +309,7 @@ func TestALinkToItselfMovesTopicsAndRightsIntoATenant(t *testing.T) {
 	}
 	c.setQuota(new("alice"), 0)
 	c.setQuota(nil, 4e6)
-	awaitValue(t, "the removal of only the link's ACL", "User:*/* User:bob/orders", acme.aclNames)
+	awaitValue(t, "the revocations", "User:*/*", acme.aclNames)
 	awaitValue(t, "the changed quotas", "{user=<default>}=4000000", acme.quotaValues)
 
 	acme.run("mirrors promote orders --execute")
@@ -352,7 +318,7 @@ func TestALinkToItselfMovesTopicsAndRightsIntoATenant(t *testing.T) {
 	_, err := c.admin.DeleteACLs(limited(t), read("User:*", "*"))
 	must(t, err)
 	c.awaitRounds("self")
-	if got := acme.aclNames(); got != "User:*/* User:bob/orders" {
+	if got := acme.aclNames(); got != "User:*/*" {
 		t.Errorf("the ACLs are %s after the promotion, want them left alone", got)
 	}
 }

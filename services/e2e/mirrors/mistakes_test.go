@@ -57,23 +57,31 @@ func TestALinkFromTheEndMissesNothingOfLaterTopics(t *testing.T) {
 
 func TestALinkIsNotPromotedInPart(t *testing.T) {
 	t.Parallel()
-	source, here := startOne(t, nil), startOne(t, nil)
+	source, here := startOne(t, nil), startOne(t, map[string]string{"mirroring.sync.interval.ms": "3600000"})
 	for _, topic := range []string{"orders", "taken", "excluded"} {
 		source.createTopic(topic, 1)
 	}
 	here.createTopic("taken", 1)
 	here.run("links create old --source %s --topics '.*'", source.address)
-	here.awaitSkipped("old", report.SkippedTopic, "taken", "exists here")
 	here.awaitCopy(source, "orders", "excluded")
-	here.refuses("mirrors promote --link old --execute", `"taken"`)
-	for _, command := range []string{"list --wait", "verify", "promote", "failover"} {
-		if out := here.run("mirrors %s --link old", command); !strings.Contains(out, `"taken"`) {
-			t.Errorf("%s does not name the topic that is left out:\n%s", command, out)
-		}
+	for _, command := range []string{"list --wait", "promote --execute"} {
+		here.refuses("mirrors "+command+" --link old", `"taken"`)
 	}
-	here.run("links alter old --exclude-topics excluded")
+	for _, command := range []string{"list", "failover"} {
+		wantOutput(t, here.run("mirrors %s --link old", command), `^warning: .*"taken"`)
+	}
+	here.run("links alter old --exclude-topics 'excluded|taken'")
 	here.refuses("mirrors resync excluded --recreate --discard --execute", "no longer selects")
-	here.run("mirrors promote '*' --link old --execute")
+	here.run("mirrors list --link old --wait")
+
+	// No round is due that would find these.
+	source.run("topics add-partitions orders --total 2")
+	wantOutput(t, here.run("mirrors list --link old --wait"), `^orders +old +mirroring +2 `)
+	here.run("mirrors promote --link old --hold --execute")
+	source.createTopic("late", 1)
+	source.write("late", 0, "a")
+	wantOutput(t, here.run("mirrors promote --link old --execute"), `^late +old +promoted `)
+	here.wantValues("late", "a")
 }
 
 func TestReversalWithPartitionsThatWereAddedOnBothSides(t *testing.T) {

@@ -131,26 +131,6 @@ func TestPromotionFromASourceThatIsNotChancery(t *testing.T) {
 	target.wantValues("unfenced", "open")
 }
 
-func TestAFenceAtASourceWithoutACLsNamesTheWayOut(t *testing.T) {
-	t.Parallel()
-	f, backend := cutover.StartFront(t, withoutReports), testkit.FreeAddress(t)
-	f.SwitchTo(backend)
-	testkit.StartAll(t, testkit.AllOptions{Properties: quick(map[string]string{
-		"listeners": "PLAINTEXT://" + backend, "advertised.listeners": "PLAINTEXT://" + f.Address(),
-	})})
-	source, target := connectTo(t, f.Address()), startOne(t, nil)
-	source.createTopic("orders", 1)
-	source.write("orders", 0, "a")
-	target.run("links create old --source %s --topics orders", source.address)
-	target.awaitCopy(source, "orders")
-
-	target.run("mirrors promote orders --fence --no-wait --execute")
-	target.awaitWaitsFor("orders", "resume and promote without a fence")
-	target.run("mirrors resume orders")
-	target.run("mirrors promote orders --execute")
-	target.awaitState("orders", mirror.Promoted)
-}
-
 func TestEndingsSurviveCrashes(t *testing.T) {
 	t.Parallel()
 	// At first no promotion can end.

@@ -394,6 +394,15 @@ groups:
           summary: "Partitions of link {{ $labels.link }} cannot follow their source: {{ $labels.reason }}."
           description: "`chancery mirrors resync` shows what it takes to go on. Their records are kept until then."
           runbook: "docs/runbooks/mirror-stopped.md"
+      - alert: ChanceryMirrorOffsetsStale
+        expr: "(max by (namespace, job, link) (chancery_mirroring_group_offsets_age_seconds)) > 900"
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Group offsets of link {{ $labels.link }} are more than 15 minutes older than the source's."
+          description: "`chancery links describe` names the groups and what they wait for. After a failover they would repeat that much."
+          runbook: "docs/runbooks/mirror-stopped.md"
       - alert: ChanceryMirrorSourceUnreachable
         expr: "(max by (namespace, job, link) (chancery_mirroring_source_reachable)) == 0"
         for: 5m
