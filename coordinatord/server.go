@@ -69,9 +69,8 @@ type Server struct {
 	lagHistory        lagHistory
 
 	// image is the newest image that has been published here; it may be ahead of Deps.Metadata.Image.
-	image atomic.Pointer[metadata.Image]
-	// gone holds the last maxGone topics whose deletion this instance has seen.
-	gone goneTopics
+	image     atomic.Pointer[metadata.Image]
+	deletions metadata.Deletions
 
 	tenantGroups tenantGroups
 	groups       *groupShards
@@ -257,6 +256,7 @@ func (s *Server) Ready() error { return s.member.Ready() }
 
 // publish reacts to shard assignments and topic deletions.
 func (s *Server) publish(ctx context.Context, delta *metadata.Delta, image *metadata.Image) {
+	s.deletions.Note(delta)
 	s.image.Store(image)
 	s.groups.Follow(ctx, delta, image)
 	s.transactions.Follow(ctx, delta, image)
@@ -291,7 +291,6 @@ func (s *Server) forgetTopics(delta *metadata.Delta) {
 	gone, tenants := map[topic]bool{}, map[tenant.Prefix]bool{}
 	for c := range delta.Topics() {
 		if c.New == nil {
-			s.gone.add(c.Old.ID)
 			tenants[tenant.PrefixOf(c.Old.Name)] = true
 			gone[topic{c.Old.Name, c.Old.ID}] = true
 			gone[topic{c.Old.Name, uuid.Zero}] = true
@@ -363,44 +362,14 @@ func (s *Server) logOf(topic string, spec shards.Spec, fetchBytes int32) *statem
 // pruneTopics has a freshly loaded shard delete the offsets of topics that were deleted while it had no owner.
 //
 // A different id alone does not prove that a topic was recreated: logs taken over from another cluster carry that cluster's
-// ids, and their groups must keep their offsets.
+// ids, and their groups must keep their offsets. For that reason offsets go by name, and those of a topic that the metadata merely
+// lacks cannot stay: a new topic of that name would be read from them.
 func (s *Server) pruneTopics(sh *shard) {
-	image, gone := s.image.Load(), s.gone.all()
+	image := s.image.Load()
 	sh.Tell(&group.TopicsGone{Gone: func(name string, id uuid.UUID) bool {
 		if image.TopicByName(name) == nil {
 			return id.IsZero() || image.Topic(id) == nil
 		}
-		return gone[id]
+		return s.deletions.Has(image, id)
 	}})
-}
-
-// maxGone limits how many deleted topics are remembered.
-const maxGone = 10_000
-
-// goneTopics remembers the topics that were deleted last.
-type goneTopics struct {
-	mu   sync.Mutex
-	ids  []uuid.UUID
-	next int
-}
-
-func (g *goneTopics) add(id uuid.UUID) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if len(g.ids) < maxGone {
-		g.ids = append(g.ids, id)
-		return
-	}
-	g.ids[g.next] = id
-	g.next = (g.next + 1) % maxGone
-}
-
-func (g *goneTopics) all() map[uuid.UUID]bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	out := make(map[uuid.UUID]bool, len(g.ids))
-	for _, id := range g.ids {
-		out[id] = true
-	}
-	return out
 }

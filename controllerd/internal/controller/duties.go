@@ -147,7 +147,8 @@ func (t *activeTerm) maybeSnapshot() {
 		})
 		if err == nil {
 			c.Feed.Snapshotted(grown)
-			c.Logger.Info("stored a snapshot of the metadata", "offset", image.Offset(), "took", time.Since(begin))
+			c.Logger.Info("stored a snapshot of the metadata, and dropped the log that the previous one covers",
+				"offset", image.Offset(), "took", time.Since(begin))
 		}
 		t.snapshotDone <- err
 	})

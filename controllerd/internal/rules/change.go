@@ -135,6 +135,10 @@ func (c *change) completeReassignment() {
 		c.giveNotice(metadata.NoLeader)
 		return
 	}
+	if len(c.removing) > 0 {
+		c.m.logger.Info("removing replicas, because a reassignment is complete", "topic_id", c.topicID.String(), "partition", c.partition,
+			"nodes", c.removing, "in_sync", isr)
+	}
 	c.isr, c.replicas, c.removing, c.adding = isr, replicas, nil, nil
 }
 

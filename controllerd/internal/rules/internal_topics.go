@@ -3,6 +3,7 @@ package rules
 import (
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -57,6 +58,12 @@ func guardInternalConfig(r resourceName, current map[string]string, c configdef.
 		if tiered != sameValue(current[c.Name], "true") {
 			return c, errcode.PolicyViolation.Errorf("Topic '%s' is internal, and its %s cannot be changed: its state is read only "+
 				"from the storage nodes.", r.name, c.Name)
+		}
+	}
+	if c.Name == "max.message.bytes" && c.Value != nil {
+		if n, err := strconv.Atoi(strings.TrimSpace(*c.Value)); err == nil && n < internaltopic.MinMessageBytes {
+			return c, errcode.PolicyViolation.Errorf("Topic '%s' is internal, and its %s must be at least %d: with less, its state "+
+				"cannot be written.", r.name, c.Name, internaltopic.MinMessageBytes)
 		}
 	}
 	required, ok := internaltopic.Required(r.name)[c.Name]

@@ -55,6 +55,8 @@ func TestRequestsCannotBreakInternalTopics(t *testing.T) {
 				{"a size limit", change("retention.bytes", set, "1000"), limit},
 				{"a deleted policy", change("cleanup.policy", opDelete, ""), errcode.None},
 				{"replaced configs", replace, errcode.None},
+				{"tiny batches", change("max.message.bytes", set, "50"), refused},
+				{"large batches", change("max.message.bytes", set, "5000000"), errcode.None},
 				{"syncs", change("flush.messages", set, "1"), errcode.None},
 			} {
 				if got := w.outcomeFor("User:admin", c.req); got != c.want {

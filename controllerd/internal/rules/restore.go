@@ -36,7 +36,7 @@ func (m *Manager) RaiseEpochs() Decision {
 	floor := m.epochFloor()
 	records := []metarecord.Record{&metarecord.ProducerIDsRecord{
 		BrokerID: -1, BrokerEpoch: noBrokerEpoch, NextProducerID: m.restoredProducerID(),
-	}}
+	}, metadata.RestoreRecord(floor)}
 	for record := range m.image.Records() {
 		switch r := record.(type) {
 		case *metarecord.PartitionRecord:
@@ -53,6 +53,15 @@ func (m *Manager) RaiseEpochs() Decision {
 	}
 	m.logger.Warn("the metadata was restored from a backup; raising leader epochs, shard epochs and producer ids", "epoch", floor)
 	return Decision{Records: records, Atomic: true, Reply: &controllerv1.RaiseEpochsResponse{}}
+}
+
+// firstEpoch is the leader epoch of a partition that is added to a topic. If the topic was restored, the partition may have existed
+// after the backup, and what is left of it in the object store must not pass for the new one's records.
+func firstEpoch(t *metadata.Topic) int32 {
+	if epoch := t.Partitions[0].LeaderEpoch; epoch >= minEpochFloor {
+		return epoch
+	}
+	return 0
 }
 
 // restored returns the first records of a log that continues from a backup. Controllers and stateless services are left out, since

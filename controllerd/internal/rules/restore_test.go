@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 func TestARestoreWithinOneSecondReusesNoProducerID(t *testing.T) {
@@ -24,5 +25,38 @@ func TestARestoreWithinOneSecondReusesNoProducerID(t *testing.T) {
 	backup.apply(backup.m.RaiseEpochs())
 	if got, used := firstID(backup), firstID(lost)+producerIDBlock; got < used {
 		t.Errorf("got producer id %d after the restore, want at least %d", got, used)
+	}
+}
+
+func TestAPartitionThatIsAddedAfterARestoreStartsAboveLostEpochs(t *testing.T) {
+	w := newWorld(t, nil)
+	w.up(1)
+	w.mustCreate(newTopic("a", 1, 1))
+	add := func(count int32) int32 {
+		w.apply(w.m.CreatePartitions(&kmsg.CreatePartitionsRequest{Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "a", Count: count}}}))
+		return w.m.Image().TopicByName("a").Partitions[count-1].LeaderEpoch
+	}
+	if got := add(2); got != 0 {
+		t.Errorf("got the epoch %d without a restore, want 0", got)
+	}
+	w.apply(w.m.RaiseEpochs())
+	if got, restore := add(3), metadata.RestoreEpoch(w.m.Image()); got < minEpochFloor || got != restore {
+		t.Errorf("got the epoch %d after a restore to %d, want the same, and at least %d", got, restore, minEpochFloor)
+	}
+}
+
+func TestADeletionIsOnRecordAndOutlastsARestore(t *testing.T) {
+	w := newWorld(t, nil)
+	w.up(1)
+	w.mustCreate(newTopic("a", 1, 1))
+	id := w.m.Image().TopicByName("a").ID
+	w.deleteTopic("a")
+	records := restored(w.m.Image()).Records
+	delta, err := metadata.Empty("c").Apply(int64(len(records)), 1, records...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !new(metadata.Deletions).Has(delta.Image(), id) {
+		t.Error("the deletion is not on record")
 	}
 }

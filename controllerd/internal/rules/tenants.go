@@ -111,6 +111,9 @@ func (m *Manager) deleteTenant(t *tenant.Tenant, withTopics bool) (records []met
 			records = append(records, undo)
 		}
 	}
+	for _, id := range deleted {
+		m.logger.Info("deleting a topic, because a request deletes its tenant", "topic", m.image.Topic(id).Name, "id", id.String())
+	}
 	if len(t.Principals) > 0 {
 		m.logger.Warn("the principals of a deleted tenant can log in elsewhere; revoke their credentials", "tenant", t.Name, "principals", t.Principals)
 	}

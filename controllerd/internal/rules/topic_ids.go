@@ -38,19 +38,31 @@ func (m *Manager) hasUsedTopicID(id uuid.UUID) bool {
 
 // retire returns the records that go with the deletion of topics: they remove their mirror states, and remember their ids.
 func (m *Manager) retire(ids []uuid.UUID) (records []metarecord.Record) {
-	added := 0
+	var foreign []uuid.UUID
 	for _, id := range ids {
 		records = append(records, m.removeMirrorResource(mirror.TopicResource(id))...)
 		if id != m.withChecksum(id) {
-			records = append(records, mirrorRecord(mirror.UsedIDsResource, id.String(), new(strconv.FormatInt(m.now.UnixMilli(), 10))))
-			added++
+			foreign = append(foreign, id)
 		}
 	}
-	used := m.image.Config(metadata.ResourceMirror, mirror.UsedIDsResource)
-	if excess := min(len(used)+added-maxUsedIDs, len(used)); excess > 0 {
-		oldest := slices.SortedFunc(maps.Keys(used), func(a, b string) int { return cmp.Or(cmp.Compare(used[a], used[b]), cmp.Compare(a, b)) })
-		for _, id := range oldest[:excess] {
-			records = append(records, mirrorRecord(mirror.UsedIDsResource, id, nil))
+	return slices.Concat(records,
+		m.listIDs(metadata.ResourceMirror, mirror.UsedIDsResource, foreign, maxUsedIDs),
+		m.listIDs(metadata.ResourcePast, metadata.DeletedTopics, ids, metadata.MaxDeletedTopics))
+}
+
+// listIDs returns the records that add ids to a list, and drop its oldest beyond a limit.
+func (m *Manager) listIDs(kind metadata.ResourceType, list string, ids []uuid.UUID, limit int) (records []metarecord.Record) {
+	set := func(id string, value *string) {
+		records = append(records, &metarecord.ConfigRecord{ResourceType: int8(kind), ResourceName: list, Name: id, Value: value})
+	}
+	for _, id := range ids {
+		set(id.String(), new(strconv.FormatInt(m.now.UnixMilli(), 10)))
+	}
+	listed := m.image.Config(kind, list)
+	if excess := min(len(listed)+len(ids)-limit, len(listed)); excess > 0 {
+		byAge := func(a, b string) int { return cmp.Or(cmp.Compare(listed[a], listed[b]), cmp.Compare(a, b)) }
+		for _, id := range slices.SortedFunc(maps.Keys(listed), byAge)[:excess] {
+			set(id, nil)
 		}
 	}
 	return records

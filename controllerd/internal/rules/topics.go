@@ -60,7 +60,7 @@ func (m *Manager) DeleteTopics(req *kmsg.DeleteTopicsRequest) Decision {
 		d.Records = append(d.Records, &metarecord.RemoveTopicRecord{TopicID: t.ID})
 		d.Records = append(d.Records, m.noteDeleted(t)...)
 		deleted = append(deleted, t.ID)
-		m.logger.Info("deleting a topic", "topic", t.Name, "id", t.ID.String(), "partitions", len(t.Partitions))
+		m.logger.Info("deleting a topic at a client's request", "topic", t.Name, "id", t.ID.String(), "partitions", len(t.Partitions))
 	}
 	if err := tooMany(d.Records); err != nil {
 		resp.Topics = nil
@@ -220,6 +220,7 @@ func (m *Manager) createPartitions(req *kmsg.CreatePartitionsRequestTopic, grant
 				return nil, assignedFenced(index)
 			}
 		}
+		p.LeaderEpoch = firstEpoch(t)
 		records = append(records, p.Record(t.ID, index))
 	}
 	if err := m.grantPartitions(granted, t.Name, additional); err != nil {

@@ -194,7 +194,7 @@ func (m *Machine) deleteOffsets(c *DeleteOffsets, out *Effects) CommitReply {
 	if classic, ok := g.(*Group); ok && !g.isEmpty() && classic.protocolType != consumerProtocolType {
 		return CommitReply{Code: errcode.NonEmptyGroup}
 	}
-	codes := make([]errcode.Code, len(c.Partitions))
+	codes, before := make([]errcode.Code, len(c.Partitions)), len(out.Records())
 	for i, k := range c.Partitions {
 		switch {
 		case g.SubscribedTo(k.Topic):
@@ -202,6 +202,9 @@ func (m *Machine) deleteOffsets(c *DeleteOffsets, out *Effects) CommitReply {
 		case m.offsets.Newest(c.Group, k) != nil || m.offsets.IsOpen(c.Group, k):
 			out.Append(offsetTombstone(g, k))
 		}
+	}
+	if n := len(out.Records()) - before; n > 0 {
+		m.config.Logger.Info("deleting offsets at a client's request", "group", c.Group, "offsets", n)
 	}
 	return CommitReply{Codes: codes}
 }

@@ -103,7 +103,7 @@ func checkResource(img metadata.Reader, r altered, loggers bool) error {
 			return err
 		}
 	case metadata.ResourceTenant, metadata.ResourcePolicy, metadata.ResourceBill, metadata.ResourceLinks, metadata.ResourceBalancer,
-		metadata.ResourceMirror, metadata.ResourceNotices, metadata.ResourceRemovals: // Kafka has no such resources.
+		metadata.ResourceMirror, metadata.ResourceNotices, metadata.ResourceRemovals, metadata.ResourcePast: // Kafka has no such resources.
 	}
 	return errcode.InvalidRequest.Errorf("Unknown resource type %d", int8(r.kind))
 }

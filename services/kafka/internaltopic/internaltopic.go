@@ -20,6 +20,9 @@ const (
 	ClusterMetadata = "__cluster_metadata"
 )
 
+// MinMessageBytes is the least max.message.bytes with which the services can write their state.
+const MinMessageBytes = 256 << 10
+
 // ShardKind identifies an internal topic whose partitions are shards: each has one owner, which alone may append to it.
 // The numbers are stored in the metadata log and match proto/coordinator/v1.
 type ShardKind int8

@@ -41,6 +41,8 @@ const (
 	ResourceMirror ResourceType = mirror.ResourceType
 	// ResourceLinks is our own: its configs are the broken links between members.
 	ResourceLinks ResourceType = 120
+	// ResourcePast is our own: its configs are the topics that were deleted, and the last restore.
+	ResourcePast ResourceType = 112
 	// ResourceNotices is our own: its configs name the leaders that are about to be replaced.
 	ResourceNotices ResourceType = 111
 	// ResourceRemovals is our own: its configs are the replicas that a storage node has yet to delete.

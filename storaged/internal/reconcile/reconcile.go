@@ -224,6 +224,9 @@ func (m *Machine) topicConfig(plan *Plan, topic string) *configdef.Topic {
 		return m.defaults
 	}
 	config, err := m.config.Topic(overrides)
+	if internaltopic.Is(topic) {
+		config.MaxMessageBytes = max(config.MaxMessageBytes, internaltopic.MinMessageBytes)
+	}
 	if len(overrides) == 0 {
 		m.defaults = &config
 	}

@@ -99,9 +99,12 @@ func TestInternalTopicsIgnoreHarmfulConfigs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	static := configdef.NewNode(map[string]string{"log.retention.bytes": "1", "log.cleanup.policy": "compact"})
+	static := configdef.NewNode(map[string]string{"log.retention.bytes": "1", "log.cleanup.policy": "compact", "message.max.bytes": "50"})
 	c := New(1, static).Next(delta.Image(), nil, 0).Open[0].Config
 	if c.RetentionMs != -1 || c.RetentionBytes != -1 || c.CleanupCompact {
 		t.Errorf("got a retention of %d ms and %d bytes, and compaction=%t; want none", c.RetentionMs, c.RetentionBytes, c.CleanupCompact)
+	}
+	if c.MaxMessageBytes != 256<<10 {
+		t.Errorf("got a limit of %d bytes for batches, want 256 KiB", c.MaxMessageBytes)
 	}
 }
