@@ -38,6 +38,10 @@ func (n *Node) CheckTopic(configs, existing map[string]string) error {
 		return errcode.InvalidConfig.Errorf("Tiered Storage functionality is disabled in the broker. " +
 			"Topic cannot be configured with remote log storage.")
 	}
+	if slices.Contains(n.Layers(configs).effective(topicTable.get("cleanup.policy")).List, "compact") {
+		return errcode.InvalidConfig.Errorf("Remote log storage only supports topics with cleanup.policy=delete or cleanup.policy " +
+			"being an empty list.")
+	}
 	return t.checkRemote()
 }
 
@@ -67,10 +71,6 @@ func firstBad(r Resource, configs map[string]string) error {
 
 // checkRemote checks a topic with tiered storage.
 func (t *Topic) checkRemote() error {
-	if t.CleanupCompact {
-		return errcode.InvalidConfig.Errorf("Remote log storage only supports topics with cleanup.policy=delete or cleanup.policy " +
-			"being an empty list.")
-	}
 	limits := []remoteLimits{
 		{"retention.bytes", "local.retention.bytes", "remote.copy.lag.bytes", t.RetentionBytes, t.LocalRetentionBytes, t.RemoteCopyLagBytes},
 		{"retention.ms", "local.retention.ms", "remote.copy.lag.ms", t.RetentionMs, t.LocalRetentionMs, t.RemoteCopyLagMs},

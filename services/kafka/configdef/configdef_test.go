@@ -354,3 +354,14 @@ func TestNode(t *testing.T) {
 		}
 	}
 }
+
+func TestATieredTopicIsNeverCompacted(t *testing.T) {
+	n := NewNode(map[string]string{"log.cleanup.policy": "compact", "remote.log.storage.system.enable": "true"})
+	configs := map[string]string{"remote.storage.enable": "true"}
+	if topic, err := n.Topic(configs); err != nil || topic.CleanupCompact || topic.CleanupDelete {
+		t.Errorf("got %+v, %v; want a topic that keeps everything", topic, err)
+	}
+	if err := n.CheckTopic(configs, nil); errcode.Of(err) != errcode.InvalidConfig {
+		t.Errorf("got %v for a new topic, want a refusal", err)
+	}
+}

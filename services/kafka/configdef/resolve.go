@@ -100,7 +100,8 @@ func (l Layers) effective(d *Def) Value {
 
 // Topic are all configs of a topic, resolved.
 type Topic struct {
-	// CleanupCompact and CleanupDelete are the entries of cleanup.policy; without either, everything is kept.
+	// CleanupCompact and CleanupDelete are the entries of cleanup.policy; without either, everything is kept. A tiered topic
+	// is not compacted, even if it inherits that policy: its objects would keep what compaction removes.
 	CleanupCompact bool
 	CleanupDelete  bool
 	// CompressionType is producer, uncompressed, gzip, snappy, lz4 or zstd.
@@ -228,7 +229,7 @@ func (n *Node) Topic(configs map[string]string) (Topic, error) {
 		DeadLetterQueueEnable:       flag("errors.deadletterqueue.group.enable"),
 	}
 	for _, policy := range get("cleanup.policy").List {
-		t.CleanupCompact = t.CleanupCompact || policy == "compact"
+		t.CleanupCompact = t.CleanupCompact || policy == "compact" && !t.RemoteStorageEnable
 		t.CleanupDelete = t.CleanupDelete || policy == "delete"
 	}
 	if v := get("internal.segment.bytes"); !v.Null {

@@ -18,6 +18,10 @@ const historyMarkerName = "history-wanted"
 // reachesBack reports whether the log may start before its first segment. Writer only.
 func (l *Log) reachesBack() bool { return l.tiered() || l.historyMarked }
 
+// tierUndecided reports whether the topic is not tiered, although nobody has asked to delete its remote part. For a log that has one,
+// that means that the metadata was restored from before the topic became tiered. Writer only.
+func (l *Log) tierUndecided() bool { return !l.tiered() && !l.config.RemoteLogDeleteOnDisable }
+
 // HistoryExpired reports whether the history is known to be past local retention. Writer only.
 func (l *Log) HistoryExpired() bool { return !l.historyMarked && !l.historyInDoubt }
 
@@ -44,6 +48,11 @@ func (l *Log) unmarkHistory() error {
 		return nil
 	}
 	l.historyMarked = false
+	if !l.tiered() { // The copy of the epochs would stand in for the marker.
+		if err := removeIfExists(l.fs, filepath.Join(l.dir, epochCopyName)); err != nil {
+			return err
+		}
+	}
 	return removeIfExists(l.fs, filepath.Join(l.dir, historyMarkerName))
 }
 

@@ -29,7 +29,7 @@ func (l *Log) load(clean, verified bool) error {
 	has := func(name string) bool { return names[name] }
 	l.lost.Store(has(lostMarkerName))
 	l.lostAll.Store(has(lostAllMarkerName))
-	l.historyMarked = has(historyMarkerName)
+	l.historyMarked = has(historyMarkerName) || has(epochCopyName) && l.tierUndecided()
 	if err := l.findSegments(entries); err != nil {
 		return err
 	}

@@ -14,6 +14,8 @@ import (
 // leader epochs still reach back to the log start, so that every offset's epoch is known locally. The caller tells the log
 // which segments are remote; only those may be deleted by local retention.
 
+const leftTierMessage = "giving up the records that local retention has deleted, because the topic is no longer tiered"
+
 // tiered reports whether the log's older part may be in the remote tier only. Writer only.
 func (l *Log) tiered() bool { return l.config.RemoteStorageEnable }
 
@@ -24,6 +26,9 @@ func (l *Log) copied() bool { return l.tiered() && !l.config.RemoteLogCopyDisabl
 // the log start offset checkpoint, is written on every change.
 func (l *Log) loadedStart(epochsKnown bool) int64 {
 	if !l.reachesBack() {
+		if l.config.RemoteLogDeleteOnDisable && len(l.epochs) > 0 && max(l.logStart, l.epochs[0].StartOffset) < l.segments[0].base {
+			l.logger.Info(leftTierMessage, "from", l.epochs[0].StartOffset, "to", l.segments[0].base)
+		}
 		return max(l.logStart, l.segments[0].base)
 	}
 	if epochsKnown {
@@ -82,8 +87,7 @@ func (l *Log) DropRemote() (bool, error) {
 	if err := l.writable(); err != nil {
 		return false, err
 	}
-	l.logger.Info("giving up the records that local retention has deleted, because the topic is no longer tiered",
-		"from", l.logStart, "to", l.segments[0].base)
+	l.logger.Info(leftTierMessage, "from", l.logStart, "to", l.segments[0].base)
 	return true, l.fail("move the log start", l.moveStart(l.segments[0].base))
 }
 

@@ -41,6 +41,7 @@ func TestLocalRetention(t *testing.T) {
 		{"some is remote", func(f *fixture) { f.SetRemoteEndOffset(4) }, 0, 4},
 		{"a part of a segment is not enough", func(f *fixture) { f.append(4, spec{records: 3}); f.SetRemoteEndOffset(9) }, 0, 9},
 		{"all is remote", func(f *fixture) { f.SetRemoteEndOffset(10) }, 0, 10},
+		{"no cleanup policy", func(f *fixture) { f.SetRemoteEndOffset(4); f.config.CleanupDelete = false }, 0, 4},
 		{"local time", func(f *fixture) { f.SetRemoteEndOffset(9); f.clock = time.UnixMilli(13_001) }, 0, 3},
 		{"local size", func(f *fixture) {
 			f.SetRemoteEndOffset(9)
@@ -144,6 +145,24 @@ func TestLeaveTheTier(t *testing.T) {
 	}
 	if moved, err := f.DropRemote(); moved || err != nil {
 		t.Fatalf("got %v, %v, want no further move", moved, err)
+	}
+}
+
+// TestLoadWithoutTiering is a node that starts with metadata from before the topic became tiered, or from after it has ceased to be.
+func TestLoadWithoutTiering(t *testing.T) {
+	for deleteOnDisable, want := range map[bool]int64{false: 0, true: 5} {
+		f := tieredLog(t)
+		f.SetRemoteEndOffset(5)
+		if _, err := f.ApplyRetention(f.clock); err != nil {
+			t.Fatal(err)
+		}
+		f.o.Config.RemoteStorageEnable, f.o.Config.RemoteLogDeleteOnDisable = false, deleteOnDisable
+		for _, crash := range []bool{false, true} {
+			if f.reopen(crash); f.LogStartOffset() != want || f.Epochs()[0].StartOffset != want {
+				t.Errorf("with remote.log.delete.on.disable=%t the log starts at %d with the epochs %v, want %d",
+					deleteOnDisable, f.LogStartOffset(), f.Epochs(), want)
+			}
+		}
 	}
 }
 

@@ -344,7 +344,7 @@ func (l *Log) ApplyRetention(now time.Time) (bool, error) {
 	}
 	before := l.logStart
 	err := l.deleteHidden()
-	if err == nil && l.config.CleanupDelete {
+	if err == nil && (l.config.CleanupDelete || l.copied()) {
 		maxMs, maxBytes := l.localRetention()
 		err = l.deleteBySize(maxBytes)
 		if err == nil {

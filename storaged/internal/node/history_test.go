@@ -88,6 +88,8 @@ type history struct {
 
 const remoteEnd = 8
 
+var untiered = map[string]string{"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"}
+
 func newHistory(t *testing.T, abortAt int) history {
 	store := &bucket{batches: map[int64][]byte{}}
 	c := newTieredCluster(t, 3, nil, store)
@@ -264,6 +266,17 @@ func TestUntieringKeepsLocalRetention(t *testing.T) {
 			h.elect(h.id, 2, 1, 2, 3)
 			h.store.change(func() { clear(h.store.batches) })
 		}},
+		"the objects are gone, and the only whole replica is away": {
+			before: func(_ *testing.T, h history) {
+				h.stop(1)
+				h.elect(h.id, 2, 2, 3)
+				h.store.change(func() { clear(h.store.batches) })
+			},
+			after: func(_ *testing.T, h history) {
+				pass(time.Minute)
+				h.start(1)
+			},
+		},
 		"all have skipped": {before: replaceAll},
 		"a limit of time":  {before: replaceAll, configs: map[string]string{"local.retention.ms": "570000"}, start: 1},
 		"a limit of bytes": {before: replaceAll, configs: map[string]string{"local.retention.bytes": "600"}, start: 1},
@@ -292,7 +305,7 @@ func TestUntieringKeepsLocalRetention(t *testing.T) {
 				if test.configs != nil {
 					h.setTopic("a", test.configs)
 				}
-				h.setTopic("a", map[string]string{"remote.storage.enable": "false"})
+				h.setTopic("a", untiered)
 				if test.after != nil {
 					test.after(t, h)
 				}

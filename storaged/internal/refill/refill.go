@@ -1,6 +1,6 @@
 // Package refill completes the replicas of a topic that has ceased to be tiered: it fetches the records that they had skipped.
 //
-// It owns the choice of where such a log starts. It must never give up a record that an in-sync replica has locally, or that is
+// It owns the choice of where such a log starts. It must never give up a record that any replica has locally, or that is
 // within local retention.
 package refill
 

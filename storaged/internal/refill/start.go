@@ -12,7 +12,7 @@ import (
 
 // Evidence is what a leader can learn about its history.
 type Evidence struct {
-	// KeptFrom is the lowest local log start offset among the in-sync replicas.
+	// KeptFrom is the lowest local log start offset among the replicas that have records.
 	KeptFrom int64
 	// FirstSince returns the first offset of the history in the remote tier with at least a timestamp, or the history's end.
 	FirstSince func(ctx context.Context, timestampMs int64) (int64, error)

@@ -59,6 +59,11 @@ func (r *Replica) deleteBelow(offset int64, pruneShard bool) (int64, error) {
 		return 0, errcode.OffsetOutOfRange.Err()
 	}
 	if offset > r.machine.LogStart() {
+		reason := "a client has sent DeleteRecords"
+		if pruneShard {
+			reason = "later snapshots in the shard's log supersede them"
+		}
+		r.env.Logger.Info("deleting records", "partition", r.String(), "from", r.machine.LogStart(), "to", offset, "reason", reason)
 		if err := r.Log().SetLogStartOffset(offset); err != nil {
 			r.fail(fmt.Errorf("delete records below %d: %w", offset, err))
 			return 0, errcode.KafkaStorageError.Wrap(err)

@@ -63,6 +63,8 @@ func (s *Set) refill(r *replica.Replica) error {
 	}()
 	var err error
 	switch v := r.View(); {
+	case v.Leads() && !r.Log().Config().RemoteLogDeleteOnDisable:
+		// The objects stay, and consumers read them.
 	case v.Leads():
 		err = s.refillLeader(ctx, r, v)
 	case v.Leader >= 0:
@@ -83,12 +85,15 @@ func (s *Set) refillLeader(ctx context.Context, r *replica.Replica, v *replica.V
 		return s.readTier(ctx, r, start, end)
 	}}
 	e := refill.Evidence{KeptFrom: v.LocalStart, Copies: append(s.copiesOf(r), tier)}
-	for _, id := range v.ISR {
+	// A replica that is out of sync may have the last copy, so the store's answer alone gives nothing up.
+	for _, id := range v.Replicas {
 		d, err := s.describePeer(ctx, id, k, math.MaxInt64)
 		if err != nil {
 			return err
 		}
-		e.KeptFrom = min(e.KeptFrom, d.GetLocalLogStartOffset())
+		if d.GetLocalLogStartOffset() < d.GetLogEndOffset() {
+			e.KeptFrom = min(e.KeptFrom, d.GetLocalLogStartOffset())
+		}
 	}
 	e.FirstSince = func(ctx context.Context, timestampMs int64) (int64, error) {
 		if s.o.Tiering == nil {
