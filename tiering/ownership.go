@@ -32,6 +32,7 @@ func (s *Server) guardOf(o ownedShard) *owner.Guard {
 		maps.DeleteFunc(s.guards, func(old ownedShard, _ *owner.Guard) bool { return old.Context().Err() != nil })
 		s.guards[o] = owner.New(owner.Config{
 			Claims: s.claims, Shard: o, Number: o.Number, Epoch: o.Epoch, Interval: s.settings.interval, Logger: s.deps.Logger,
+			RestoreEpoch: metadata.RestoreEpoch(s.image.Load()),
 		})
 	}
 	return s.guards[o]
@@ -109,6 +110,7 @@ func (s *Server) TakeOver(ctx context.Context) (*tieringclient.TakeOverReport, e
 		return nil, errors.New("this instance has no object store, or is starting or stopping")
 	}
 	report := &tieringclient.TakeOverReport{ShardsInAll: shardCount(s.image.Load())}
+	report.Expiring = slices.DeleteFunc(s.Status(), func(p tieringclient.PartitionStatus) bool { return p.ExpiredSegments == 0 })
 	for number, o := range s.serving() {
 		if err := s.takeOverShard(ctx, o); err != nil {
 			return nil, fmt.Errorf("take over shard %d of %s: %w", number, internaltopic.RemoteLogMetadata, err)
@@ -131,8 +133,8 @@ func (s *Server) takeOverShard(ctx context.Context, o ownedShard) error {
 	return guard.TakeOver(ctx)
 }
 
-// releaseUnwanted turns the segments that passes would remove into orphans, which are kept. Restored metadata lacks the topics that
-// were created after its backup, and that is no evidence that they were deleted.
+// releaseUnwanted turns the segments that passes would remove into orphans, which are kept. What a cluster has deleted while it did
+// not own the store, as in a drill, the owner may have gone on using.
 func (s *Server) releaseUnwanted(ctx context.Context, o ownedShard) error {
 	views, err := o.list(ctx)
 	if err != nil {
@@ -144,7 +146,7 @@ func (s *Server) releaseUnwanted(ctx context.Context, o ownedShard) error {
 		if v.Deleting || !unwanted(image, p) {
 			continue
 		}
-		if err := p.Release(ctx); err != nil {
+		if err := p.Release(ctx, "the metadata had no such tiered partition when the store was taken over"); err != nil {
 			return err
 		}
 	}

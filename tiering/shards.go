@@ -23,7 +23,7 @@ type shard = statemachine.Shard[remotestate.Command, remotelog.Record, remotesta
 
 const (
 	// maxBatchBytes bounds a batch of records, each of which takes a few hundred bytes.
-	maxBatchBytes = 256 << 10
+	maxBatchBytes = internaltopic.MinMessageBytes
 	// maxQueuedBytes bounds the records of one shard that wait for its log.
 	maxQueuedBytes = 4 << 20
 	// fetchBytes is how much of a shard's log is read at a time.
@@ -82,6 +82,7 @@ func (i images) Image() metadata.Reader { return i.Metadata.Image() }
 
 // publish tracks shard ownership, and wakes the loop for partitions whose leader or configs have changed.
 func (s *Server) publish(ctx context.Context, delta *metadata.Delta, image *metadata.Image) {
+	s.deletions.Note(delta)
 	s.image.Store(image)
 	for resource := range delta.Configs() {
 		if resource.Type == metadata.ResourceBroker {

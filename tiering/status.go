@@ -25,6 +25,7 @@ func (s *Server) Status() []tieringclient.PartitionStatus {
 			Topic: t.topic, Partition: p.Partition, RemoteSegments: t.lag.RemoteSegments, RemoteBytes: t.lag.RemoteBytes, CopyLagSegments: t.lag.CopySegments,
 			CopyLagBytes: t.lag.CopyBytes, Reason: t.lag.Reason, Failure: t.lag.Failure, DeleteLagSegments: t.lag.DeleteSegments, Failures: t.failures,
 			Unreadable: unreadable[p], LostOffsets: t.lag.LostOffsets, StoreFailure: storeFailure, NotOwner: notOwner[number],
+			ExpiredSegments: t.lag.ExpiredSegments, ExpiredBytes: t.lag.ExpiredBytes,
 		})
 	}
 	slices.SortFunc(out, func(a, b tieringclient.PartitionStatus) int {

@@ -11,6 +11,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
@@ -112,7 +113,7 @@ type job struct {
 // startDue finds the partitions of the owned shards and starts as many passes as there are slots.
 func (s *Server) startDue(ctx context.Context, passes *sync.WaitGroup) {
 	// Read the image second: one that predates our ownership of a shard might lack the shard's topics, which would then look
-	// deleted.
+	// lost.
 	owned := s.serving()
 	image := s.image.Load()
 	jobs := s.jobs(ctx, image, owned)
@@ -262,7 +263,7 @@ func (s *Server) newPass(j job, image *metadata.Image) *keeper.Pass {
 	return &keeper.Pass{
 		Env: s.env, Metadata: j.shard, Owner: s.guardOf(j.shard), Partition: j.partition, Topic: j.topic,
 		Config: s.topicConfig(image, j.topic), Shard: j.shard.Number, ShardEpoch: j.shard.Epoch, MetadataOffset: image.Offset(),
-		Outdated: func() bool { return s.outdated(j.task) },
+		RestoreEpoch: metadata.RestoreEpoch(image), Outdated: func() bool { return s.outdated(j.task) },
 		Report: func(lag keeper.Lag) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
@@ -279,14 +280,19 @@ func (s *Server) pass(ctx context.Context, j job, image *metadata.Image, lag *ke
 		return err
 	}
 	switch {
-	case image.Topic(j.partition.TopicID) == nil || view != nil && view.Deleting:
-		return p.Remove(ctx, lag)
+	case s.deletions.Has(image, j.partition.TopicID):
+		return p.Remove(ctx, lag, "the topic was deleted")
+	case view != nil && view.Deleting:
+		return p.Remove(ctx, lag, "an earlier pass has begun to delete them")
+	case image.Partition(j.partition.TopicID, j.partition.Partition) == nil:
+		return p.Disown(ctx, lag)
 	case unwanted(image, p):
 		return s.removeUntiered(ctx, p, image, view, lag)
 	case !p.Config.RemoteStorageEnable:
 		*lag = keeper.Lag{}
 		if view != nil {
 			lag.CountRemote(view)
+			lag.Reason = report.UntieredReason
 		}
 		return nil
 	}
@@ -301,9 +307,10 @@ func (s *Server) pass(ctx context.Context, j job, image *metadata.Image, lag *ke
 	return err
 }
 
-// unwanted reports whether a partition's topic is gone, or has had tiering switched off with the wish to delete.
+// unwanted reports whether the metadata lacks a partition, or its topic has had tiering switched off with the wish to delete.
 func unwanted(image *metadata.Image, p *keeper.Pass) bool {
-	return image.Topic(p.Partition.TopicID) == nil || !p.Config.RemoteStorageEnable && p.Config.RemoteLogDeleteOnDisable
+	unknown := image.Partition(p.Partition.TopicID, p.Partition.Partition) == nil
+	return unknown || !p.Config.RemoteStorageEnable && p.Config.RemoteLogDeleteOnDisable
 }
 
 // leaderOf returns the node that leads a partition.

@@ -62,7 +62,8 @@ type Server struct {
 	// monitor is the store, once it is open, if it knows its own state.
 	monitor atomic.Pointer[objectstore.Monitor]
 	// image is the newest image that has been published here; it may be ahead of Deps.Metadata.Image.
-	image atomic.Pointer[metadata.Image]
+	image     atomic.Pointer[metadata.Image]
+	deletions metadata.Deletions
 
 	shards *shardSet
 

@@ -13,26 +13,27 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
-// removeUntiered deletes the remote part of a partition that is no longer tiered, once no in-sync replica needs it. One that was
-// moved has skipped records within local retention, and fetches them first.
+// removeUntiered deletes the remote part of a partition that is no longer tiered, once no replica needs it. One that was moved has
+// skipped records within local retention, and fetches them first. One that is away may be such a replica.
 func (s *Server) removeUntiered(
 	ctx context.Context, p *keeper.Pass, image *metadata.Image, view *remotestate.View, lag *keeper.Lag,
 ) error {
+	const reason = "tiering was switched off with remote.log.delete.on.disable, and no replica needs them"
 	at := image.Partition(p.Partition.TopicID, p.Partition.Partition)
-	if view == nil || at == nil {
-		return p.Remove(ctx, lag)
+	if view == nil {
+		return p.Remove(ctx, lag, reason)
 	}
 	*lag = keeper.Lag{}
 	lag.CountRemote(view)
 	if _, err := s.leaderOf(image, p.Partition); err != nil {
 		return err
 	}
-	for _, id := range at.ISR {
+	for _, id := range at.Replicas {
 		if complete, err := s.hasWholeLog(ctx, id, p.Partition, image.Offset()); !complete {
 			return err
 		}
 	}
-	return p.Remove(ctx, lag)
+	return p.Remove(ctx, lag, reason)
 }
 
 // hasWholeLog reports whether a node has its replica's records locally, from the log start offset on.

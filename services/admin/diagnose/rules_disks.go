@@ -97,7 +97,8 @@ func checkStrays(f *facts, c *findings) {
 		c.add(Finding{
 			Severity: Warning, Check: "stray-replicas", Summary: "kept on disk without a use", Runbook: "stray-replicas",
 			Cause: "A node has replicas that the metadata does not assign to it. It keeps them, because they may be the last copy of records.",
-			Next:  "If the topic was deleted, or its partition has all its records, delete the directory. The node can keep running.",
+			Next: "If its partition lacks records, as it may after a restore of the metadata, put the directory back before clients write. " +
+				"If the topic was deleted, or its partition has all its records, delete the directory. The node can keep running.",
 		}, "replica", "node %d, %s: %s; %s", s.Node, plain(s.Path), bytesText(s.Bytes), plain(s.Reason))
 	}
 }

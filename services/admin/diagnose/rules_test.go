@@ -175,6 +175,8 @@ func TestRules(t *testing.T) {
 		`warning 1 partition in an object store that this cluster does not own.*take-over.*`: func() {
 			f.tiers[0].NotOwner = "it was restored"
 		},
+		`warning 1 partition with remote segments, although tiering is off.*`: func() { f.tiers[0].Reason = report.UntieredReason },
+		`warning 1 partition not tiered.*__remote_log_metadata.*`:             func() { f.tiers[0].CopyLagSegments, f.tiers[0].Failures = 1, 3 },
 		`warning 1 partition not tiered.*node 2 is full in about 1m0s.*`: func() {
 			f.tiers[0].StoreUnavailable, f.dirs[1].Replicas = true, []kafkaadmin.Replica{{TopicPartition: p.TopicPartition}}
 		},

@@ -49,11 +49,20 @@ func whyNotTiered(f *facts, t report.TierState, held *transaction, outlook strin
 	case t.NotOwner != "":
 		out.Check, out.Summary, out.Runbook = "store-not-owned", "in an object store that this cluster does not own", "restore-cluster"
 		out.Cause = "This cluster is a copy, was restored, or was replaced: " + plain(t.NotOwner) + "."
-		out.Next = "In a drill, do nothing. If this cluster is to own the store, run `chancery tiering take-over`." + outlook
+		out.Next = "In a drill, do nothing. If this cluster is to own the store, see in `chancery tiering status` what its retention " +
+			"would delete, and run `chancery tiering take-over`." + outlook
+	case t.Reason == report.UntieredReason:
+		out.Check, out.Summary, out.Runbook = "remote-untiered", "with remote segments, although tiering is off", "metadata-backup"
+		out.Cause = "Nobody has asked to delete them. The metadata may have been restored from before the topic became tiered."
+		out.Next = "Set the topic's retention and remote.storage.enable=true again, or remote.log.delete.on.disable=true to delete them."
+		proof = counted(t.RemoteSegments, "segment")
 	case !t.StoreUnavailable && t.CopyLagSegments > 0 && f.damaged(t.TopicPartition):
 		out.Cause, out.Next = "A damaged segment is not copied.", "See the finding about the damage; copying then resumes."
 		out.Runbook = "damaged-records"
-	case t.StoreUnavailable, t.CopyLagSegments > 0 && t.Failures >= persistentFailures:
+	case !t.StoreUnavailable && t.CopyLagSegments > 0 && t.Failures >= persistentFailures:
+		out.Cause = "Copies fail. Segments stay on the local disks until they are copied."
+		out.Next = "Remove the failure that the proof names, in the object store or in __remote_log_metadata; copying then resumes." + outlook
+	case t.StoreUnavailable:
 		out.Cause = "Requests to the object store fail. Segments stay on the local disks until they are copied."
 		out.Next = "Restore the store or the access to it; copying then resumes." + outlook
 	case t.UnreadableSegments > 0:

@@ -83,6 +83,7 @@ func tieringTakeOverCommand() *cobra.Command {
 		Short: "Make a restored cluster the owner of its objects in the store",
 		Long: "Make this cluster the owner of its objects in the store, so that it copies and deletes segments again.\n" +
 			"Any other cluster with the same cluster id stops doing so, and loses the records that this one deletes.\n" +
+			"This cluster's retention applies from then on: 'chancery tiering status' shows beforehand what that deletes.\n" +
 			"Never run it in a drill. Name all tiering instances. It has to run on their own machines,\n" +
 			"or with an admin certificate (--keystore).",
 		Args: cli.NoArgs,

@@ -27,6 +27,9 @@ func TakeOver(ctx context.Context, out io.Writer, of Instances) error {
 		shards, all = shards+r.Shards, max(all, r.ShardsInAll)
 		if !of.JSON {
 			fmt.Fprintf(out, "%s: took over the objects of %d of %d shards\n", address, r.Shards, r.ShardsInAll)
+			for _, p := range r.Expiring {
+				fmt.Fprintln(out, expiring(p))
+			}
 		}
 	}
 	if of.JSON {

@@ -79,6 +79,9 @@ func printStatus(out io.Writer, all []tieringclient.PartitionStatus) error {
 		for _, u := range p.Unreadable {
 			fmt.Fprintf(out, "%s-%d offsets %d-%d cannot be read (%s): %s\n", p.Topic, p.Partition, u.StartOffset, u.EndOffset, u.Reason, u.Failure)
 		}
+		if p.ExpiredSegments > 0 {
+			fmt.Fprintln(out, expiring(p))
+		}
 		if p.LostOffsets > 0 {
 			fmt.Fprintf(out, "%s-%d has lost %d offsets, which consumers skip\n", p.Topic, p.Partition, p.LostOffsets)
 		}
@@ -87,6 +90,11 @@ func printStatus(out io.Writer, all []tieringclient.PartitionStatus) error {
 		}
 	}
 	return nil
+}
+
+func expiring(p tieringclient.PartitionStatus) string {
+	return fmt.Sprintf("%s-%d has %d of %d remote segments (%d bytes) past its retention, which a take-over deletes",
+		p.Topic, p.Partition, p.ExpiredSegments, p.RemoteSegments, p.ExpiredBytes)
 }
 
 func notOwner(reason string) string {

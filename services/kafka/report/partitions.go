@@ -119,6 +119,10 @@ type OpenTransaction struct {
 	Late bool `json:"late"`
 }
 
+// UntieredReason is the Reason of a partition that has remote segments, although its topic is not tiered and nobody has asked to
+// delete them.
+const UntieredReason = "tiering is off, and remote.log.delete.on.disable is not set"
+
 // TierState is a partition's state in the remote tier.
 type TierState struct {
 	TopicPartition

@@ -102,9 +102,9 @@ func (p *Pass) deleteNow(ctx context.Context, due []remotestate.Entry) error {
 
 // Remove deletes all remote data of a partition that was deleted or is no longer tiered. If interrupted, it resumes where it left off.
 // Whatever it could not delete is reported in lag.
-func (p *Pass) Remove(ctx context.Context, lag *Lag) error {
+func (p *Pass) Remove(ctx context.Context, lag *Lag, reason string) error {
 	*lag = Lag{}
-	err := p.remove(ctx)
+	err := p.remove(ctx, reason)
 	if p.reload(ctx) == nil {
 		lag.CountRemote(p.view)
 	}
@@ -114,7 +114,7 @@ func (p *Pass) Remove(ctx context.Context, lag *Lag) error {
 	return err
 }
 
-func (p *Pass) remove(ctx context.Context) error {
+func (p *Pass) remove(ctx context.Context, reason string) error {
 	// A cluster that is not the owner marks nothing either: its metadata may be older than the topic.
 	standing, err := p.Owner.Standing(ctx)
 	if err != nil || !standing.Owns() {
@@ -132,6 +132,9 @@ func (p *Pass) remove(ctx context.Context) error {
 			return err
 		}
 	}
+	if !p.view.Deleting {
+		p.Env.Logger.Info("marked all remote segments of a partition for deletion", "partition", p.name(), "reason", reason)
+	}
 	for e := range p.view.Segments.All() {
 		if e.State != remotelog.DeleteStarted {
 			if err := p.update(ctx, e.ID, remotelog.DeleteStarted, nil); err != nil {
@@ -147,14 +150,7 @@ func (p *Pass) remove(ctx context.Context) error {
 		return err
 	}
 	p.Env.Logger.Info("deleted all remote segments of a partition", "partition", p.name(), "topic_id", p.Partition.TopicID,
-		"segments", len(segments), "reason", "the topic was deleted, or tiering was switched off with remote.log.delete.on.disable")
-	return p.mark(ctx, remotelog.PartitionFinished)
-}
-
-// Release drops a partition's segments from the metadata, and leaves their objects in the store.
-func (p *Pass) Release(ctx context.Context) error {
-	p.Env.Logger.Warn("the metadata has no such tiered partition; its objects are kept as orphans",
-		"partition", p.name(), "topic_id", p.Partition.TopicID)
+		"segments", len(segments), "reason", reason)
 	return p.mark(ctx, remotelog.PartitionFinished)
 }
 

@@ -73,6 +73,8 @@ type Pass struct {
 	// Node is the leader's node, and MetadataOffset the offset it must catch up to before rejecting a request.
 	Node           Node
 	MetadataOffset int64
+	// RestoreEpoch is metadata.RestoreEpoch.
+	RestoreEpoch int32
 	// Uploader, if set, copies from the leader in place of this instance. After its first failure the pass goes on without it.
 	Uploader Uploader
 	// Report, if set, is notified of the lag while the pass copies.
@@ -96,6 +98,9 @@ var errOutdated = errors.New("the topic, its configs or its leader have changed"
 func (p *Pass) Run(ctx context.Context, lag *Lag) error {
 	// 1. Load the remote segments and the leader's log.
 	if err := p.load(ctx); err != nil {
+		return err
+	}
+	if err := p.releaseShadowed(ctx); err != nil {
 		return err
 	}
 	// 2. Adopt objects that the metadata has lost. Until that has succeeded nothing is given up, but copies go on.
@@ -202,9 +207,21 @@ func (p *Pass) expire(ctx context.Context, lag *Lag) error {
 			localBytes += s.SizeBytes
 		}
 	}
-	limits := remotestate.Limits{Ms: p.Config.RetentionMs, Bytes: p.Config.RetentionBytes}
+	limits := remotestate.Limits{Ms: -1, Bytes: -1}
+	if p.Config.CleanupDelete {
+		limits = remotestate.Limits{Ms: p.Config.RetentionMs, Bytes: p.Config.RetentionBytes}
+	}
 	gone := remotestate.Expire(&p.line, &p.leader.log, limits, localBytes, p.Env.Now().UnixMilli())
 	lag.CountRemote(p.view)
+	lag.ExpiredSegments, lag.ExpiredBytes = 0, 0
+	// The retention of a cluster that is not the owner may be that of an old backup.
+	if standing, err := p.Owner.Standing(ctx); err != nil || !standing.Owns() {
+		for _, e := range gone.Segments {
+			lag.ExpiredSegments++
+			lag.ExpiredBytes += int64(e.SizeBytes)
+		}
+		return err
+	}
 	oldStart := p.leader.log.Start
 	if gone.LogStart > p.leader.log.Start {
 		if err := p.updateLeader(ctx, gone.LogStart); err != nil {

@@ -72,7 +72,7 @@ func newWorld(t *testing.T) *world {
 	t.Cleanup(func() { _ = store.Close() })
 	w.store = store.(objectstore.InventoryManager)
 	w.leader = &fakeLeader{world: w, epoch: 4, epochs: []*storagev1.EpochStart{{Epoch: 2}, {Epoch: 4, StartOffset: 25}}}
-	w.config = configdef.Topic{RemoteStorageEnable: true, RetentionMs: -1, RetentionBytes: -1}
+	w.config = configdef.Topic{CleanupDelete: true, RemoteStorageEnable: true, RetentionMs: -1, RetentionBytes: -1}
 	w.env = &Env{
 		Store: store, Inventory: w.store, BrokerID: 1, Copying: ratelimit.NewLimiter(ratelimit.Unlimited, 10*time.Second), Forget: func(...*objectstore.SegmentMetadata) {}, MaxCustom: 128,
 		Metrics: &Metrics{}, Now: func() time.Time { return w.now }, NewID: uuid.Random, Logger: slog.New(slog.DiscardHandler),
@@ -424,7 +424,7 @@ func TestRemoval(t *testing.T) {
 			w.fuse.left.Store(at - 1)
 		}
 		before := w.fuse.left.Load()
-		err := w.pass().Remove(t.Context(), &Lag{})
+		err := w.pass().Remove(t.Context(), &Lag{}, "a test")
 		if at == 0 {
 			steps = before - w.fuse.left.Load()
 		}
@@ -432,7 +432,7 @@ func TestRemoval(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.fuse.left.Store(1 << 40)
-		if err := w.pass().Remove(t.Context(), &Lag{}); err != nil {
+		if err := w.pass().Remove(t.Context(), &Lag{}, "a test"); err != nil {
 			t.Fatalf("after a crash at step %d: %v", at, err)
 		}
 		if left := w.checkBucket(); len(left) > 0 {

@@ -21,6 +21,8 @@ type Lag struct {
 	Failure string
 	// DeleteSegments and DeleteBytes count segments whose deletion has begun.
 	DeleteSegments, DeleteBytes int64
+	// ExpiredSegments and ExpiredBytes count segments that stay only because this cluster does not own the store.
+	ExpiredSegments, ExpiredBytes int64
 	// RemoteSegments and RemoteBytes count the segments whose copy is finished.
 	RemoteSegments, RemoteBytes int64
 	// KnownSegments counts all segments in the metadata. SizeBytes is the size of the remote data, including pending deletions, as

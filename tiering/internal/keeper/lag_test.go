@@ -105,11 +105,11 @@ func TestRemovalThatFails(t *testing.T) {
 	w.mustRun()
 	store.away = true
 	var lag Lag
-	if err := w.pass().Remove(t.Context(), &lag); err == nil || lag.DeleteSegments != 2 || lag.RemoteSegments != 0 || lag.Failure == "" {
+	if err := w.pass().Remove(t.Context(), &lag, "a test"); err == nil || lag.DeleteSegments != 2 || lag.RemoteSegments != 0 || lag.Failure == "" {
 		t.Fatalf("got %v: %+v, want a failure with 2 segments being deleted", err, lag)
 	}
 	store.away = false
-	if err := w.pass().Remove(t.Context(), &lag); err != nil || lag != (Lag{}) {
+	if err := w.pass().Remove(t.Context(), &lag, "a test"); err != nil || lag != (Lag{}) {
 		t.Fatalf("got %v: %+v, want no error and no lag", err, lag)
 	}
 }

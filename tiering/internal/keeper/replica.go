@@ -62,6 +62,7 @@ func (l *replica) describe(ctx context.Context, from int64) error {
 	}
 	l.epoch, l.remoteEnd, l.lastStable = d.GetLeaderEpoch(), d.GetRemoteEndOffset(), d.GetLastStableOffset()
 	l.log = remotestate.Log{Start: d.GetLogStartOffset(), LocalStart: d.GetLocalLogStartOffset(), End: d.GetLogEndOffset(), Epochs: Epochs(d.GetEpochs())}
+	l.log.RestoreEpoch = p.RestoreEpoch
 	l.segments = l.segments[:0]
 	for _, s := range d.GetSegments() {
 		l.segments = append(l.segments, Local{s.GetBaseOffset(), s.GetEndOffset(), s.GetSizeBytes(), s.GetMaxTimestampMs()})

@@ -52,6 +52,8 @@ type Config struct {
 	Claims        Claims
 	Shard         Shard
 	Number, Epoch int32
+	// RestoreEpoch is metadata.RestoreEpoch.
+	RestoreEpoch int32
 	// Interval is remote.log.manager.task.interval.ms.
 	Interval time.Duration
 	Logger   *slog.Logger
@@ -238,14 +240,14 @@ func (g *Guard) look(ctx context.Context, prefixes []string) (remotelog.Claim, e
 	for _, prefix := range prefixes {
 		claim, err := g.config.Claims.read(ctx, prefix, g.config.Number)
 		if err != nil {
-			g.standing.CompareAndSwap(nil, new(remotestate.StandingOf(recorded, g.config.Epoch, g.incumbent, stored)))
+			g.standing.CompareAndSwap(nil, new(remotestate.StandingOf(recorded, g.config.Epoch, g.config.RestoreEpoch, g.incumbent, stored)))
 			return recorded, fmt.Errorf("read the claim %s: %w", g.config.Claims.key(prefix, g.config.Number), err)
 		}
 		if claim.Number > 0 {
 			stored = append(stored, claim)
 		}
 	}
-	standing := remotestate.StandingOf(recorded, g.config.Epoch, g.incumbent, stored)
+	standing := remotestate.StandingOf(recorded, g.config.Epoch, g.config.RestoreEpoch, g.incumbent, stored)
 	if !standing.Owns() && standing.Problem() != g.Problem() {
 		g.config.Logger.Error("this cluster does not own the object store; if it is to replace the owner, run 'chancery tiering take-over'",
 			"shard", g.config.Number, "reason", standing.Problem())

@@ -116,6 +116,7 @@ func (r *Relay) deleteOld() (kept int, err error) {
 		if kept += len(page) - len(old); len(old) == 0 {
 			return nil
 		}
+		r.deps.Logger.Debug("deleting relay objects that are older than relay.retention.ms", "objects", len(old))
 		for _, err := range r.deps.Delete(ctx, old) {
 			if failure == nil {
 				failure = err

@@ -16,6 +16,8 @@ type Log struct {
 	Epochs []kafka.EpochStart
 	// Start and LocalStart are where the log begins, and where its local part does; End is where it ends.
 	Start, LocalStart, End int64
+	// RestoreEpoch is the first leader epoch after the last restore of the metadata; 0 for none.
+	RestoreEpoch int32
 }
 
 // Span is a remote segment that belongs to a log's history, with the offsets that are read from it: those of the history that no

@@ -27,6 +27,8 @@ func (l *Lineage) JudgeOrphan(s *remotelog.Segment, log *Log) Verdict {
 	held := log.holdsUntil(s)
 	fills := func(g Gap) bool { return max(g.Start, s.StartOffset) <= min(g.End-1, held) }
 	switch {
+	case log.restoredAfter(s):
+		return Verdict{Keep, "it is from before a restore of the metadata, and the partition's log begins after that"}
 	case s.EndOffset < log.Start:
 		return Verdict{Delete, "its offsets are below the log start offset"}
 	case slices.ContainsFunc(l.Lacks(log), fills):
@@ -53,4 +55,17 @@ func JudgeUntieredOrphan(removed bool) Verdict {
 		return Verdict{Delete, "this cluster has deleted the partition's remote segments"}
 	}
 	return Verdict{Keep, "this cluster has no such tiered partition, and no record of deleting it"}
+}
+
+// restoredAfter reports whether the metadata was restored between a segment and all that the log has.
+func (log *Log) restoredAfter(s *remotelog.Segment) bool {
+	older := len(s.LeaderEpochs) > 0 && s.LeaderEpochs[len(s.LeaderEpochs)-1].Epoch < log.RestoreEpoch
+	return older && (len(log.Epochs) == 0 || log.Epochs[0].Epoch >= log.RestoreEpoch)
+}
+
+// Shadowed reports whether the log has begun anew after a restore of the metadata, and reuses the offsets of remote segments. That
+// happens if the backup lacks the partition, or assigns it to nodes that it has left. The log's start says nothing about those.
+func (l *Lineage) Shadowed(log *Log) bool {
+	reused := func(e Entry) bool { return e.EndOffset >= log.Start && log.restoredAfter(e.Segment) }
+	return len(l.runs) == 0 && slices.ContainsFunc(l.strays, reused)
 }

@@ -19,7 +19,8 @@ const (
 	RestoredUnclaimed
 )
 
-// restoreLeap tells a restore from moves of a shard. Each move adds one to its epoch, and a restore raises it to a count of seconds.
+// restoreLeap tells a restore from moves of a shard, if a controller of an older release has kept no record of it. Each move adds one
+// to the shard's epoch, and a restore raises it to a count of seconds.
 const restoreLeap = 1 << 16
 
 // A new holder of a shard first makes a tentative claim, which adds one to the number. Only a firm claim allows deletions, and its
@@ -36,7 +37,7 @@ func FirmAfter(number, steps int64) int64 { return (number/firmStep + steps) * f
 //
 // A claim is written to the log first, so the store may be behind the log. It is ahead only if somebody else has written. An
 // incumbent is a holder that has stored a claim itself. A tentative claim on top of that is from a copy that has started later.
-func StandingOf(recorded remotelog.Claim, shardEpoch int32, incumbent bool, stored []remotelog.Claim) Standing {
+func StandingOf(recorded remotelog.Claim, shardEpoch, restoreEpoch int32, incumbent bool, stored []remotelog.Claim) Standing {
 	for _, c := range stored {
 		if incumbent && !IsFirm(c) && FirmAfter(c.Number, 0) <= recorded.Number {
 			continue
@@ -45,7 +46,8 @@ func StandingOf(recorded remotelog.Claim, shardEpoch int32, incumbent bool, stor
 			return Superseded
 		}
 	}
-	restored := shardEpoch < recorded.ShardEpoch || shardEpoch-recorded.ShardEpoch >= restoreLeap
+	restored := shardEpoch < recorded.ShardEpoch || shardEpoch-recorded.ShardEpoch >= restoreLeap ||
+		recorded.ShardEpoch < restoreEpoch && restoreEpoch <= shardEpoch
 	switch {
 	case recorded.Number == 0 && restored:
 		return RestoredUnclaimed

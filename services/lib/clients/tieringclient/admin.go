@@ -51,6 +51,8 @@ type TakeOverReport struct {
 	// Instance is the admin port that was asked.
 	Instance            string
 	Shards, ShardsInAll int
+	// Expiring are the partitions with segments that retention deletes now.
+	Expiring []PartitionStatus `json:",omitempty"`
 }
 
 // PartitionStatus is how the remote tier of a partition is.
@@ -72,6 +74,8 @@ type PartitionStatus struct {
 	StoreFailure string `json:",omitempty"`
 	// NotOwner is why this cluster does not own the partition's objects; empty if it does.
 	NotOwner string `json:",omitempty"`
+	// ExpiredSegments and ExpiredBytes are what retention deletes once this cluster owns them.
+	ExpiredSegments, ExpiredBytes int64 `json:",omitempty"`
 }
 
 // UnreadableSegment is a remote segment that could not be read.

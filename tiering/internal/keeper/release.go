@@ -1,0 +1,40 @@
+package keeper
+
+import (
+	"context"
+
+	"chancery.example/chancery.git/services/kafka/remotelog"
+)
+
+// Segments that the cluster's metadata cannot account for become orphans. Those are kept, fsck reports them, and a log that lacks
+// their offsets adopts them again.
+
+// Release drops a partition's segments from the shard, and leaves their objects in the store.
+func (p *Pass) Release(ctx context.Context, reason string) error {
+	p.Env.Logger.Warn("keeping the objects of a partition as orphans; 'chancery tiering fsck' lists them",
+		"partition", p.name(), "topic_id", p.Partition.TopicID, "reason", reason)
+	return p.mark(ctx, remotelog.PartitionFinished)
+}
+
+// Disown is the pass over a partition that the metadata lacks without a record of its deletion.
+func (p *Pass) Disown(ctx context.Context, lag *Lag) error {
+	*lag = Lag{}
+	if standing, err := p.Owner.Standing(ctx); err != nil || !standing.Owns() {
+		return err
+	}
+	return p.Release(ctx, "the metadata has neither the partition nor a record of its deletion")
+}
+
+// releaseShadowed takes the segments of a lost history out of the reach of the new log's retention, before that log is copied.
+func (p *Pass) releaseShadowed(ctx context.Context) error {
+	if !p.line.Shadowed(&p.leader.log) {
+		return nil
+	}
+	if standing, err := p.Owner.Standing(ctx); err != nil || !standing.MayCopy() {
+		return err
+	}
+	if err := p.Release(ctx, "its log has begun anew after a restore of the metadata"); err != nil {
+		return err
+	}
+	return p.reload(ctx)
+}
