@@ -36,7 +36,8 @@ func (m *Manager) follow(q *mirrorRequest, c *mirror.Change) ([]metarecord.Recor
 	}
 	t := m.image.TopicByName(c.Topic)
 	if t == nil && m.wasDeletedHere(link, c) {
-		return nil, errcode.PolicyViolation.Errorf("Topic '%s' was deleted here after its mirror had ended.", c.Topic)
+		return nil, errcode.PolicyViolation.Errorf("Topic '%s' was deleted here after its mirror had ended. Exclude it from the link; "+
+			"selecting it afterwards mirrors it again.", c.Topic)
 	}
 	if t == nil {
 		return m.createMirror(q, link, c)

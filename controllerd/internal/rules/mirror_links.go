@@ -172,9 +172,10 @@ func (m *Manager) checkNotMirroredAgain(t *metadata.Topic) error {
 }
 
 // noteDeleted returns the record that keeps a link from bringing back a topic which is deleted after its mirror has ended.
+// A fenced one lives on in another cluster, and is welcome as a mirror.
 func (m *Manager) noteDeleted(t *metadata.Topic) []metarecord.Record {
 	state := m.image.Mirrors().Topic(t.ID)
-	if state == nil || state.IsReadOnly() || !m.linkSelects(state.Link, t.Name) {
+	if state == nil || state.IsReadOnly() || state.State == mirror.Fenced || !m.linkSelects(state.Link, t.Name) {
 		return nil
 	}
 	key := mirror.DeletedPrefix + m.image.Mirrors().Link(state.Link).Prefix.Cut(t.Name)

@@ -507,6 +507,12 @@ func TestATopicWhoseMirrorHasEndedCanBeDeletedForGood(t *testing.T) {
 	}
 	without := testLink("old", func(l *mirror.Link) { l.Topics.Exclude = []string{"t"} })
 	w.mustMirror(mirror.Change{Action: mirror.AlterLink, Link: without}, mirror.Change{Action: mirror.AlterLink, Link: testLink("old")}, following("t", 1))
+
+	w.mustMirror(onTopic(mirror.FailOver), finished(), onTopic(mirror.Fence))
+	if got := w.deleteTopic("t"); got != errcode.None {
+		t.Fatalf("deleting it while it is fenced: got %s, want success", got.Name())
+	}
+	w.mustMirror(following("t", 1))
 }
 
 func TestALinkIsTriedBeforeItIsStored(t *testing.T) {

@@ -58,11 +58,17 @@ func TestMirrorWithTheDocumentedRights(t *testing.T) {
 	offsets.Add(kadm.Offset{Topic: "orders", At: 12, LeaderEpoch: -1})
 	m.check(there.CommitAllOffsets(t.Context(), "readers", offsets))
 
+	m.run("chancery configs set group readers consumer.session.timeout.ms=50000 -b " + m.source)
+	m.create("unreadable", nil)
+	allow("mirror", kadm.NewACLs().Topics("unreadable"), kadm.OpDescribe, kadm.OpDescribeConfigs)
+
 	credentials := filepath.Join(p.Dir(), "credentials")
 	m.check(os.MkdirAll(credentials, 0o700))
 	m.check(os.WriteFile(filepath.Join(credentials, "old.properties"),
 		[]byte("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\nsasl.username=mirror\nsasl.password="+password+"\n"), 0o600))
-	m.run("chancery links create old --topics '.*' --credentials old --acls '.*app' --quotas '.*' --source " + secured).says(`^orders +1 +20 `)
+	m.run("! chancery links create old --topics '.*' --credentials old --dry-run --source " + secured).
+		says(`^unreadable .* lacks Read`, `^acl .* selects none$`, `^app$`).never(`^feature`)
+	m.run("chancery links create old --topics orders --credentials old --acls '.*app' --quotas '.*' --source " + secured).says(`^orders +1 +20 `)
 	m.run("chancery mirrors list --link old --wait && chancery mirrors verify").says(` equal$`)
 	m.run("chancery configs get topic orders retention.ms -o json").says(`"123456789"`)
 	wait.Until(t, "the offset and the quota", func() error {
@@ -73,6 +79,7 @@ func TestMirrorWithTheDocumentedRights(t *testing.T) {
 		}
 		return nil
 	})
+	m.run("until chancery configs get group readers consumer.session.timeout.ms -o json | grep 50000; do :; done")
 	m.run("chancery links describe old").says(`\bapp\b`).never(password, `(?i)authoriz`)
 
 	allow("mirror", kadm.NewACLs().Clusters(), kadm.OpAlter)

@@ -72,7 +72,7 @@ const (
 	SkippedQuota   = "quota"
 	// SkippedGroupConfig names a group and a config.
 	SkippedGroupConfig = "group-config"
-	// SkippedLoop names a topic that came from this cluster or was deleted here, and so does not count as selected.
+	// SkippedLoop names a topic that the source mirrors from this cluster. It does not count as selected.
 	SkippedLoop = "loop"
 	// SkippedFeature names what cannot be done for lack of a right or an API. Only LinkCheck has it.
 	SkippedFeature = "feature"

@@ -84,11 +84,12 @@ func (a Access) ACLs(source SourceACLs) ACLPlan {
 func (p *aclPlanner) known() (all []knownACL) {
 	seen := map[acl.Binding]bool{}
 	add := func(stored acl.Binding, there bool) {
-		k := knownACL{stored, stored, mirror.ACLKey(stored), there, p.Image.ACLIndex().Contains(stored)}
-		if _, user, _ := strings.Cut(stored.Principal, ":"); !seen[stored] && p.Link.Prefix.Owns(user) {
-			k.Principal = p.Link.Prefix.CutFromPrincipal(stored.Principal)
-			all, seen[stored] = append(all, k), true
+		if _, user, _ := strings.Cut(stored.Principal, ":"); seen[stored] || !p.Link.Prefix.Owns(user) {
+			return
 		}
+		k := knownACL{stored, stored, mirror.ACLKey(stored), there, p.Image.ACLIndex().Contains(stored)}
+		k.Principal = p.Link.Prefix.CutFromPrincipal(stored.Principal)
+		all, seen[stored] = append(all, k), true
 	}
 	for _, b := range p.source.Bindings {
 		if _, user, _ := strings.Cut(b.Principal, ":"); Visible(p.Link, user) {

@@ -131,18 +131,6 @@ func Eligible(link *mirror.Link, t SourceTopic) bool {
 	return !internal && Visible(link, t.Name)
 }
 
-// Loop says why mirroring a topic would bring back what this cluster has given away or deleted; it is empty if it would not.
-// MirrorOf is the id of the cluster that the source mirrors the topic from, if any.
-func Loop(image metadata.Reader, link *mirror.Link, t SourceTopic, mirrorOf string) string {
-	switch {
-	case mirrorOf != "" && mirrorOf == image.ClusterID():
-		return "the source has it as a mirror of this cluster"
-	case Created(image, link)[mirror.DeletedPrefix+t.Name] == mirror.DeletedValue(t.ID):
-		return "it was deleted here after its mirror had ended; to mirror it again, exclude it from the link and then select it"
-	}
-	return ""
-}
-
 // Obstacle says why a selected topic that is not the link's cannot become a mirror; it is empty if it can.
 func Obstacle(image metadata.Reader, link *mirror.Link, t SourceTopic) string {
 	if tenant.PrefixOf(t.Name) != "" {

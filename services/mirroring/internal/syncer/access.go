@@ -26,7 +26,7 @@ const (
 // everything is the name under which a source is skipped that gives no ACLs or quotas at all.
 const everything = "*"
 
-// followAccess lets ACLs, quotas and the configs of groups follow.
+// followAccess lets ACLs, quotas and the configs of groups follow. Groups is nil if they were not read in full.
 func (w *worker) followAccess(ctx context.Context, groups *groupView) error {
 	acls, aclErr := w.followACLs(ctx)
 	if w.mirrors.Over() { // The plan has only tidied the ledger.
@@ -99,7 +99,7 @@ func (w *worker) followACLs(ctx context.Context) (plan.Ledger, error) {
 		}
 	}
 	access, err := w.access(ctx, w.link.ACLs)
-	if err != nil {
+	if err != nil || !w.reads(w.link.ACLs) && len(plan.Created(access.Image, w.link)) == 0 {
 		return plan.Ledger{}, err
 	}
 	p := access.ACLs(source)

@@ -120,7 +120,10 @@ func TestGroupConfigsFollowIntoATenant(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.link.Prefix, w.link.Groups.Exclude, w.refused[limit] = prefix, []string{"private"}, true
 		w.source.groupConfigs["workers"] = map[string]string{level: "read_committed", tags: "a, b", limit: "99"}
-		w.source.groupConfigs["private"] = map[string]string{level: "read_committed"}
+		for _, group := range []string{"private", "elsewhere", "_t7k3x9q-foreign"} {
+			w.source.groupConfigs[group] = map[string]string{level: "read_committed"}
+		}
+		w.source.commit("elsewhere", "unselected", 1)
 	}, func(w *world) {
 		configs := func() any { return w.Image().Config(metadata.ResourceGroup, prefix+"workers") }
 		w.want("the groups with configs", w.Image().ConfigResources(metadata.ResourceGroup), []string{prefix + "workers"})

@@ -7,7 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 )
 
@@ -34,9 +36,22 @@ func (r remote) configuredGroups(ctx context.Context, existing []plan.Group) (na
 	return names, nil
 }
 
+// unrelatedGroups returns the groups that read other topics than the link mirrors. A group here may have the same name.
+func (w *worker) unrelatedGroups(groups *groupView) map[string]bool {
+	mirrored, unrelated := map[string]bool{}, map[string]bool{}
+	for _, t := range w.status.round(w.link.Name).Topics {
+		mirrored[t.Topic] = w.mirrors[t.Topic].IsMirror() || w.mirrors[t.Topic].Local == nil && t.Skipped == ""
+	}
+	related := groups.offsets.Where(func(_ plan.Group, p kafka.TopicPartition) bool { return mirrored[p.Topic] })
+	for _, g := range groups.asked {
+		unrelated[g.Name] = groups.failures[g] != nil || groups.offsets[g] != nil && related[g] == nil
+	}
+	return unrelated
+}
+
 func (w *worker) followGroupConfigs(ctx context.Context, groups *groupView) (plan.Ledger, error) {
 	access, err := w.access(ctx, w.link.Groups)
-	if err != nil {
+	if err != nil || groups == nil {
 		return plan.Ledger{}, err
 	}
 	var names []string
@@ -48,7 +63,8 @@ func (w *worker) followGroupConfigs(ctx context.Context, groups *groupView) (pla
 	for _, c := range access.FollowedGroupConfigs() {
 		names = append(names, c.Group)
 	}
-	names = slices.DeleteFunc(names, func(name string) bool { return !access.Selects(name) || !plan.Visible(w.link, name) })
+	unrelated := w.unrelatedGroups(groups)
+	names = slices.DeleteFunc(names, func(name string) bool { return !access.Selects(name) || unrelated[name] || tenant.PrefixOf(name) != "" })
 	slices.Sort(names)
 	described, failures := w.remote.configs(ctx, kmsg.ConfigResourceTypeGroupConfig, slices.Compact(names))
 	source := map[string]map[string]string{}

@@ -45,28 +45,33 @@ func (h home) follow(ctx context.Context, link *mirror.Link, changes []mirror.Ch
 		refusals, err := h.change(ctx, changes)
 		return outcomes, refusals, err
 	}
-	// One request has all changes, since only that adds them up against a tenant's limits. So it does without the selections.
 	brief := *link
 	brief.Topics, brief.Groups, brief.ACLs, brief.Quotas = mirror.Selection{}, mirror.Selection{}, mirror.Selection{}, mirror.Selection{}
 	for i := range changes {
 		changes[i].Link = &brief
 	}
-	req := mirror.Request(true, changes...)
-	resp, err := askController[*kmsg.IncrementalAlterConfigsResponse](ctx, h, req)
-	if err != nil {
-		return nil, nil, err
+	size := itemsPerRequest
+	if h.prefix != "" {
+		size = len(changes) // Only one request adds them up against a tenant's limits.
 	}
-	for _, r := range resp.Resources {
-		var o mirror.Outcome
-		if errcode.Code(r.ErrorCode) == errcode.ResourceNotFound {
-			return nil, nil, errOlderController
+	var refusals []error
+	for some := range slices.Chunk(changes, size) {
+		resp, err := askController[*kmsg.IncrementalAlterConfigsResponse](ctx, h, mirror.Request(true, some...))
+		if err != nil {
+			return nil, nil, err
 		}
-		if r.ErrorCode == 0 && r.ErrorMessage != nil && json.Unmarshal([]byte(*r.ErrorMessage), &o) == nil {
-			outcomes[h.prefix.Cut(r.ResourceName)] = o
+		for _, r := range resp.Resources {
+			var o mirror.Outcome
+			if errcode.Code(r.ErrorCode) == errcode.ResourceNotFound {
+				return nil, nil, errOlderController
+			}
+			if r.ErrorCode == 0 && r.ErrorMessage != nil && json.Unmarshal([]byte(*r.ErrorMessage), &o) == nil {
+				outcomes[h.prefix.Cut(r.ResourceName)] = o
+			}
+			refusals = append(refusals, refusal(r.ErrorCode, r.ErrorMessage))
 		}
 	}
-	refusals, err := mirror.Refusals(req, resp)
-	return outcomes, refusals, err
+	return outcomes, refusals, nil
 }
 
 var errOlderController = errors.New("the controller cannot check a link until it is upgraded")

@@ -110,6 +110,20 @@ func TestTheReadersOfAStoppedPartitionAreStale(t *testing.T) {
 	})
 }
 
+func TestTransactionalGroupsAreStaleWhileANewTopicCannotBeMirrored(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.source.commit("exactly-once", "orders", 1)
+		w.source.unstable["exactly-once"] = true
+	}, func(w *world) {
+		w.after(time.Hour, func() {
+			w.source.create("out").logs[0].offline = true
+			w.source.commit("exactly-once", "orders", 2)
+		})
+		w.wantOffset("exactly-once", "orders", 1)
+		w.want("the stale groups", w.staleGroups(), "[exactly-once]")
+	})
+}
+
 func TestAGroupThatHasMovedHereIsLeftAlone(t *testing.T) {
 	inWorld(t, func(w *world) { w.source.commit("app", "orders", 1) }, func(w *world) {
 		w.after(time.Hour, func() {

@@ -24,8 +24,8 @@ import (
 type fakeLog struct {
 	end int64
 	// openSince is the first offset of an open transaction, or 0 for none.
-	openSince     int64
-	transactional bool
+	openSince              int64
+	transactional, offline bool
 }
 
 func (l *fakeLog) stable() int64 {
@@ -220,7 +220,9 @@ func (s *fakeSource) listOffsets(q *kmsg.ListOffsetsRequest) kmsg.Response {
 		out := kmsg.ListOffsetsResponseTopic{Topic: t.Topic}
 		for _, p := range t.Partitions {
 			l, found := s.topics[t.Topic].logs[p.Partition], kmsg.ListOffsetsResponseTopicPartition{Partition: p.Partition}
-			if p.Timestamp == mirror.Latest && q.IsolationLevel == storage.ReadCommitted {
+			if l.offline {
+				found.ErrorCode = int16(errcode.LeaderNotAvailable)
+			} else if p.Timestamp == mirror.Latest && q.IsolationLevel == storage.ReadCommitted {
 				found.Offset = l.stable()
 			} else if p.Timestamp == mirror.Latest {
 				found.Offset = l.end

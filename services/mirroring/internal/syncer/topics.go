@@ -110,13 +110,9 @@ func (w *worker) sortTopics(ctx context.Context, r *topicRound) error {
 			r.selected = append(r.selected, name)
 			continue
 		}
-		var mirrorOf string
-		if state := states[name]; state != nil && state.IsReadOnly() {
-			mirrorOf = state.SourceClusterID
-		}
-		if why := plan.Loop(image, w.link, r.topics[name], mirrorOf); why != "" {
+		if there := states[name]; there != nil && there.IsReadOnly() && there.SourceClusterID == image.ClusterID() {
 			if image.TopicByName(w.link.Prefix.Add(name)) == nil { // Otherwise it is just a primary's topic.
-				loops[name] = why
+				loops[name] = "the source has it as a mirror of this cluster"
 			}
 			continue
 		}

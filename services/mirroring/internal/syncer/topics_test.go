@@ -127,13 +127,10 @@ func TestALinkBringsNothingBack(t *testing.T) {
 			w.source.create(name).state = &state
 		}
 		w.createTopic("ours")
-		w.set(metadata.ResourceMirror, mirror.CreatedResource("old"), mirror.DeletedPrefix+"orders", w.source.topics["orders"].id.String())
 	}, func(w *world) {
-		w.want("the mirrors", w.mirrors().Names(), "[chained taken-over]")
-		w.want("the number of selected topics", len(w.round().Topics), 2)
-		w.wantSkipped(w.report().Skipped, "loop deleted", "mirror of this cluster", "loop orders", "deleted here")
-		w.after(aRound, func() { w.source.create("orders") })
-		w.want("the mirrors with a new topic of that name", w.mirrors().Names(), "[chained orders taken-over]")
+		w.want("the mirrors", w.mirrors().Names(), "[chained orders taken-over]")
+		w.want("the number of selected topics", len(w.round().Topics), 3)
+		w.wantSkipped(w.report().Skipped, "loop deleted", "mirror of this cluster")
 	})
 }
 

@@ -217,6 +217,12 @@ func (w *worker) round(ctx context.Context) error {
 		endsErr = w.addReading(ctx, readAt, groups, topics, groupsErr == nil && topicsErr == nil, withConfigs)
 		w.nextCommit = time.Now()
 	}
+	if !hadMirrors || groupsErr != nil {
+		groups = nil
+	}
+	if !hadMirrors && len(w.mirrors.Running()) > 0 {
+		w.nextConfigs = time.Time{} // The next round is the first with the groups.
+	}
 	if withConfigs {
 		accessErr = w.followAccess(ctx, groups)
 		if _, isChancery, err := w.remote.mirrors(ctx, []string{noTopic}); err == nil {
