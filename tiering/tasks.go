@@ -219,7 +219,11 @@ func (s *Server) forgetTasks(jobs []job) {
 // topicConfig returns a topic's effective config.
 func (s *Server) topicConfig(image *metadata.Image, name string) *configdef.Topic {
 	// An unparsable value is treated as unset; the controller rejects such values.
-	c, _ := s.settings.node.WithDynamic(image.Config(metadata.ResourceBroker, ""), nil).Topic(image.Config(metadata.ResourceTopic, name))
+	own := image.Config(metadata.ResourceTopic, name)
+	c, _ := s.settings.node.WithDynamic(image.Config(metadata.ResourceBroker, ""), nil).Topic(own)
+	if t := image.TopicByName(name); t != nil {
+		c = image.Mirrors().Topic(t.ID).Retaining(c, own)
+	}
 	return &c
 }
 

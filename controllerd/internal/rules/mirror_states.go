@@ -157,6 +157,8 @@ func (e *mirrorEdit) applyToMirror(c *mirror.Change) error {
 		return e.stop(c)
 	case mirror.Resync:
 		return e.resync(c)
+	case mirror.Review:
+		return e.review(c)
 	default:
 		return errcode.InvalidRequest.Errorf("The action %s is not for a topic.", c.Action)
 	}
@@ -220,6 +222,7 @@ func (e *mirrorEdit) resync(c *mirror.Change) error {
 			}
 			state.CutOffset = new(min(*p.CutOffset, *cmp.Or(state.CutOffset, p.CutOffset)))
 			state.StartOffset = min(state.StartOffset, *state.CutOffset)
+			state.Unproven = state.Unproven || e.compacts()
 		}
 		state.StartOffset = cmp.Or(p.StartOffset, state.StartOffset)
 		e.state.Partitions[p.Number] = state
@@ -315,6 +318,9 @@ func (e *mirrorEdit) seal(c *mirror.Change) error {
 			state.SourceEndOffset = listed[number].SourceEndOffset
 		} else if state.CutOffset != nil {
 			return errcode.PolicyViolation.Errorf("Partition %d of topic '%s' has yet to drop the records from offset %d.", number, e.topic.Name, *state.CutOffset)
+		} else if state.Unproven {
+			return errcode.PolicyViolation.Errorf("The keys of partition %d of topic '%s' are still being compared with the source's.",
+				number, e.topic.Name)
 		}
 		state.SealEpoch = e.nextEpoch(number, listed[number].SourceEpoch).LeaderEpoch
 		e.state.Partitions[number] = state
@@ -340,8 +346,11 @@ func (e *mirrorEdit) open(c *mirror.Change) error {
 		}
 		end.AbortedCount = max(end.AbortedCount, len(end.Aborted))
 		end.Aborted = end.Aborted[:min(len(end.Aborted), mirror.MaxAborted)]
-		e.state.Partitions[number] = mirror.Partition{SealEpoch: state.SealEpoch, SourceEndOffset: state.SourceEndOffset, End: end}
+		e.state.Partitions[number] = mirror.Partition{
+			StartOffset: state.StartOffset, SealEpoch: state.SealEpoch, SourceEndOffset: state.SourceEndOffset, End: end,
+		}
 	}
+	e.state.FollowedStart = e.state.FollowsStart(e.configs())
 	e.enter(e.ended())
 	return nil
 }
@@ -391,8 +400,12 @@ func (e *mirrorEdit) reverse(q *mirrorRequest, c *mirror.Change) error {
 		} else if err := e.cut(p); err != nil {
 			return err
 		}
-		e.state.Partitions[number] = mirror.Partition{CutOffset: p.CutOffset, StartOffset: p.StartOffset}
+		e.state.Partitions[number] = mirror.Partition{CutOffset: p.CutOffset, StartOffset: p.StartOffset, Unproven: e.compacts()}
 	}
+	if c.KeepHistory {
+		e.keepLimits()
+	}
+	e.state.FollowedStart = false
 	e.enter(mirror.Mirroring)
 	e.state.BeganMs = e.state.SinceMs
 	e.state.Link, e.state.SourceID, e.state.Fence, e.state.Failover = link.Name, c.SourceID, false, false

@@ -39,8 +39,8 @@ const (
 	// Fence makes an ordinary topic Fenced, and Unfence takes that back. Fence also needs Read on the topic, or a link's rights.
 	Fence   Action = "fence"
 	Unfence Action = "unfence"
-	// Reverse makes a fenced topic a mirror of the link Change.LinkName, and takes SourceID and the partitions' CutOffset,
-	// StartOffset and SourceEpoch. It needs the rights of a link's actions.
+	// Reverse makes a fenced topic a mirror of the link Change.LinkName, and takes SourceID, KeepHistory and the partitions'
+	// CutOffset, StartOffset and SourceEpoch. It needs the rights of a link's actions.
 	Reverse Action = "reverse"
 )
 
@@ -56,6 +56,8 @@ const (
 	RaiseEpochs Action = "raise-epochs"
 	// StopPartitions takes the partitions' Stop.
 	StopPartitions Action = "stop"
+	// Review takes the partitions' Unproven, and the CutOffset of those that must be copied again.
+	Review Action = "review"
 	// ConfirmCut clears the CutOffset of the listed partitions, whose leaders have truncated and whose groups are not beyond it.
 	ConfirmCut Action = "confirm-cut"
 	// Seal ends the copying of a promotion. It takes the partitions' SourceEpoch.
@@ -82,6 +84,8 @@ type Change struct {
 	Hold           bool              `json:"hold,omitempty"`
 	Recreate       bool              `json:"recreate,omitempty"`
 	Partitions     []PartitionChange `json:"partitions,omitempty"`
+	// KeepHistory makes a topic that is reversed an archive, with the limits that it has now.
+	KeepHistory bool `json:"keep_history,omitempty"`
 	// SourceReplicas and SourceMinISR count for a topic that Follow creates. They are 0 if the instance does not tell.
 	SourceReplicas int `json:"source_replicas,omitempty"`
 	SourceMinISR   int `json:"source_min_isr,omitempty"`

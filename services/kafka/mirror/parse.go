@@ -29,7 +29,7 @@ func (a Action) Scope() Scope {
 		return OfLink
 	case Pause, Resume, Promote, FailOver, Resync, Fence, Unfence:
 		return OfTopic
-	case Identify, Follow, RaiseEpochs, StopPartitions, ConfirmCut, Seal, Finish, Remember:
+	case Identify, Follow, RaiseEpochs, StopPartitions, Review, ConfirmCut, Seal, Finish, Remember:
 		return OfInstance
 	default:
 		return Unknown

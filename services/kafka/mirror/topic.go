@@ -58,6 +58,8 @@ type Topic struct {
 	Followed map[string]string `json:"followed,omitempty"`
 	// Overridden has the configs that were found to be overrides. They remain so if the source comes to have the same value.
 	Overridden []string `json:"overridden,omitempty"`
+	// FollowedStart says of a mirror that has ended that it kept whatever its source did, from its partitions' StartOffset on.
+	FollowedStart bool `json:"followed_start,omitempty"`
 	// Partitions has only those with something to remember. They are stored apart, one in each record.
 	Partitions map[int32]Partition `json:"-"`
 }
@@ -78,11 +80,6 @@ func (t *Topic) Overrides(key string, local map[string]string) bool {
 	}
 	followed, ok := t.Followed[key]
 	return !ok || value != followed || slices.Contains(t.Overridden, key)
-}
-
-// FollowsStart reports whether the log's start moves with the source's. local has the topic's own configs.
-func (t *Topic) FollowsStart(local map[string]string) bool {
-	return !slices.ContainsFunc([]string{"retention.ms", "retention.bytes", "cleanup.policy"}, func(key string) bool { return t.Overrides(key, local) })
 }
 
 // Copies reports whether a partition takes mirrored appends.
@@ -106,10 +103,14 @@ func (t *Topic) StandsStill(now time.Time) bool {
 // Partition is what the metadata knows of one partition of a Topic.
 type Partition struct {
 	// StartOffset is where copying goes on if the log ends below it: the link's start, or the end of a gap that was accepted.
+	// Records below it may be missing here.
 	StartOffset int64 `json:"start_offset,omitempty"`
 	Stop        *Stop `json:"stop,omitempty"`
 	// CutOffset asks the leader to drop the records from this offset on. It is then the only in-sync replica, in a new epoch.
 	CutOffset *int64 `json:"cut_offset,omitempty"`
+	// Unproven says that compaction may have left the log with other keys or values than its source. It cannot be promoted until an
+	// instance has compared them.
+	Unproven bool `json:"unproven,omitempty"`
 	// SealEpoch is the first leader epoch after the mirror. Every mirrored batch has a lower one.
 	SealEpoch int32 `json:"seal_epoch,omitempty"`
 	// SourceEndOffset is the last end of the source's log that was known at a failover.
@@ -129,7 +130,7 @@ const (
 	Deleted   Reason = "deleted"
 	// Overtaken means that the source's retention removed records before they were copied.
 	Overtaken Reason = "overtaken"
-	// Compacted means that the source may have removed tombstones or markers before they were copied.
+	// Compacted means that the source has removed tombstones or markers before they were copied.
 	Compacted Reason = "compacted"
 	// Unreadable means that the source sent a batch that cannot be stored.
 	Unreadable Reason = "unreadable"

@@ -1,6 +1,10 @@
 package report
 
-import "chancery.example/chancery.git/services/kafka/mirror"
+import (
+	"fmt"
+
+	"chancery.example/chancery.git/services/kafka/mirror"
+)
 
 // Links has a row for each link to another cluster, or for the one named by Query.Link. It needs Describe on the cluster, and is
 // refused to tenants.
@@ -137,6 +141,11 @@ type Copy struct {
 	// Restamped and Converted count the batches that got a leader epoch, and those that came in message format 0 or 1.
 	Restamped int64 `json:"restamped,omitempty"`
 	Converted int64 `json:"converted,omitempty"`
+	// Missing counts the source's oldest offsets that are not here, although no start or retention here has asked for that.
+	Missing int64 `json:"missing,omitempty"`
+	// Skipped counts the offsets that the source has deleted before this instance could copy them, the last of them at SkippedMs.
+	Skipped   int64 `json:"skipped,omitempty"`
+	SkippedMs int64 `json:"skipped_ms,omitempty"`
 	// Error is a failure that is being retried.
 	Error string `json:"error,omitempty"`
 }
@@ -146,15 +155,22 @@ func (c *Copy) LagRecords() int64 {
 	if c.EndOffset < 0 || c.SourceEnd < 0 {
 		return -1
 	}
-	return max(c.SourceEnd-c.EndOffset, 0)
+	return max(c.SourceEnd-c.EndOffset, 0) + c.Missing
 }
 
-// Problem says why the partition does not advance; empty if it does.
+// Problem says why the partition does not advance or is not complete; empty if neither is so.
 func (c *Copy) Problem() string {
-	if c.Stop != nil {
+	switch {
+	case c.Stop != nil:
 		return string(c.Stop.Reason) + ": " + c.Stop.Detail
+	case c.Error != "":
+		return c.Error
+	case c.Missing > 0:
+		return fmt.Sprintf("the source has %d older offsets that are not here; 'chancery mirrors resync --recreate' copies them", c.Missing)
+	case c.Unproven:
+		return "its keys must be compared with the source's, which may have compacted records that were not copied"
 	}
-	return c.Error
+	return ""
 }
 
 // MirrorComparisons has a row for each partition of the one topic in Query.Topics. It compares the local log with the source of
@@ -176,6 +192,8 @@ type Comparison struct {
 	KeepsOlder bool `json:"keeps_older,omitempty"`
 	// SourceEnded is how the source's topic ended, if it was a mirror. It names the transactions that a failover has aborted there.
 	SourceEnded *mirror.End `json:"source_ended,omitempty"`
+	// OnlyHere says that this log begins before the source's, and that the source is not known to have had those records to delete.
+	OnlyHere bool `json:"only_here,omitempty"`
 	// Unrelated says why the source's topic is not a continuation of this one.
 	Unrelated string `json:"unrelated,omitempty"`
 	// Error says why the logs could not be compared.
@@ -193,7 +211,7 @@ const MirrorChecks Kind[Check] = "mirror-checks"
 type Position struct {
 	Partition int32 `json:"partition"`
 	Offset    int64 `json:"offset"`
-	// EndOffset is -1 for the end of what was mirrored.
+	// EndOffset is -1 for the source's end, or for where the mirror has ended.
 	EndOffset int64 `json:"end_offset"`
 }
 

@@ -142,7 +142,7 @@ func (m *Machine) Next(image *metadata.Image, delta *metadata.Delta, brokerEpoch
 	return plan
 }
 
-// planMirrors adds the roles in the topics whose state as a mirror has changed.
+// planMirrors adds the configs and roles of the topics whose state as a mirror has changed.
 func (m *Machine) planMirrors(plan *Plan, before *metadata.Mirrors) {
 	after := m.image.Mirrors()
 	if before == after {
@@ -151,6 +151,9 @@ func (m *Machine) planMirrors(plan *Plan, before *metadata.Mirrors) {
 	for id := range m.hosted {
 		if before.Topic(id) == after.Topic(id) {
 			continue
+		}
+		if before.Topic(id).IsReadOnly() || after.Topic(id).IsReadOnly() {
+			plan.Configure[id] = m.topicConfig(plan, m.image.Topic(id))
 		}
 		for i, p := range m.image.Topic(id).Partitions {
 			if m.hosts(p) {
@@ -212,26 +215,29 @@ func (m *Machine) planConfigs(plan *Plan, delta *metadata.Delta) {
 	plan.Configure = map[uuid.UUID]*configdef.Topic{}
 	for _, topic := range changed {
 		if topic != nil && m.hosted[topic.ID] > 0 {
-			plan.Configure[topic.ID] = m.topicConfig(plan, topic.Name)
+			plan.Configure[topic.ID] = m.topicConfig(plan, topic)
 		}
 	}
 }
 
-func (m *Machine) topicConfig(plan *Plan, topic string) *configdef.Topic {
+func (m *Machine) topicConfig(plan *Plan, topic *metadata.Topic) *configdef.Topic {
 	// A controller of an older release accepts any config of an internal topic.
-	overrides := internaltopic.WithRequired(topic, m.image.Config(metadata.ResourceTopic, topic))
-	if len(overrides) == 0 && m.defaults != nil {
+	overrides := internaltopic.WithRequired(topic.Name, m.image.Config(metadata.ResourceTopic, topic.Name))
+	state := m.image.Mirrors().Topic(topic.ID)
+	plain := len(overrides) == 0 && state == nil
+	if plain && m.defaults != nil {
 		return m.defaults
 	}
 	config, err := m.config.Topic(overrides)
-	if internaltopic.Is(topic) {
+	if internaltopic.Is(topic.Name) {
 		config.MaxMessageBytes = max(config.MaxMessageBytes, internaltopic.MinMessageBytes)
 	}
-	if len(overrides) == 0 {
+	config = state.Retaining(config, overrides)
+	if plain {
 		m.defaults = &config
 	}
 	if err != nil {
-		plan.InvalidConfigs = errors.Join(plan.InvalidConfigs, fmt.Errorf("topic %s: %w", topic, err))
+		plan.InvalidConfigs = errors.Join(plan.InvalidConfigs, fmt.Errorf("topic %s: %w", topic.Name, err))
 	}
 	return &config
 }
@@ -254,7 +260,7 @@ func (m *Machine) planTopic(plan *Plan, topic metadata.TopicChange) {
 			continue
 		}
 		if config == nil {
-			config = m.topicConfig(plan, topic.New.Name)
+			config = m.topicConfig(plan, topic.New)
 		}
 		plan.Open = append(plan.Open, NewReplica{role, kafka.TopicPartition{Topic: topic.New.Name, Partition: p.Partition}, config, plan.First})
 		m.hosted[id]++

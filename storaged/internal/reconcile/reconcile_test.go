@@ -7,6 +7,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -59,6 +60,9 @@ func TestPlans(t *testing.T) {
 	set := func(kind metadata.ResourceType, resource, name, value string) records {
 		return records{&metarecord.ConfigRecord{ResourceType: int8(kind), ResourceName: resource, Name: name, Value: &value}}
 	}
+	state := func(id uuid.UUID, state mirror.State) records {
+		return set(metadata.ResourceMirror, mirror.TopicResource(id), mirror.ValueKey, mirror.Encode(&mirror.Topic{State: state}))
+	}
 	const epoch = 2
 	m, image := New(1, configdef.NewNode(map[string]string{"log.retention.ms": "5"})), metadata.Empty("cluster")
 	for _, step := range []struct {
@@ -75,6 +79,8 @@ func TestPlans(t *testing.T) {
 		{"topic config", set(metadata.ResourceTopic, "t", "retention.ms", "9"), "configure a retention=9"},
 		{"election", assign(a, 2, 1), "a led by 2"},
 		{"topic recreated", append(records{&metarecord.RemoveTopicRecord{TopicID: a}}, create("t", c, 1)...), "remove a, open c as t-0 retention=8, c led by 1"},
+		{"mirror", state(c, mirror.Mirroring), "configure c retention=-1, c led by 1"},
+		{"promoted", state(c, mirror.Promoted), "configure c retention=8, c led by 1"},
 		{"reassigned here", assign(b, 2, 1), "open b as other-0 retention=6, b led by 2"},
 		{"reassigned away", assign(b, 2), "remove b"},
 	} {

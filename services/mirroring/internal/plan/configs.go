@@ -1,8 +1,12 @@
 package plan
 
 import (
+	"maps"
+
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // FollowedConfigs give the data its meaning. Their effective values are copied, because the defaults of two clusters differ.
@@ -33,4 +37,23 @@ func Configs(effective map[string]string) (configs, invalid map[string]string) {
 		}
 	}
 	return configs, invalid
+}
+
+// WithoutInheritedLimits returns the configs that a mirror takes from its source. An archive takes no limit, which would empty it
+// at its promotion. The mirror is zero for a new topic.
+func WithoutInheritedLimits(image metadata.Reader, link *mirror.Link, m Mirror, configs map[string]string) map[string]string {
+	local := link.Configs
+	if m.Local != nil {
+		local = image.Config(metadata.ResourceTopic, m.Local.Name)
+	}
+	if configs == nil || m.FollowsStart(local) {
+		return configs
+	}
+	configs = maps.Clone(configs)
+	for _, key := range []string{mirror.RetentionMs, mirror.RetentionBytes} {
+		if !m.Overrides(key, local) {
+			configs[key] = "-1"
+		}
+	}
+	return configs
 }

@@ -70,6 +70,7 @@ func (w *worker) followTopics(ctx context.Context, at time.Time, topics sourceTo
 		if r.configs[name] == nil && m.Local != nil {
 			r.configs[name] = m.Followed
 		}
+		r.configs[name] = plan.WithoutInheritedLimits(image, w.link, m, r.configs[name])
 		if change, needed := plan.Follow(image, w.link, m, topics[name], r.configs[name], starts); needed && r.skipped[name] == "" {
 			changes = append(changes, change)
 		}

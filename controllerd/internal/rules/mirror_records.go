@@ -1,0 +1,58 @@
+package rules
+
+import (
+	"slices"
+	"strconv"
+
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// configs returns the topic's own.
+func (e *mirrorEdit) configs() map[string]string {
+	return e.m.image.Config(metadata.ResourceTopic, e.topic.Name)
+}
+
+// compacts reports whether a cut can lose a key's older value, which has given way to one of the dropped records.
+func (e *mirrorEdit) compacts() bool {
+	config, _ := e.m.node().Topic(e.configs()) // An invalid value counts as not set, as on the storage nodes.
+	return config.CleanupCompact
+}
+
+// keepLimits turns the retention that applies now into overrides, so that no source's start or limit replaces it.
+func (e *mirrorEdit) keepLimits() {
+	config, _ := e.m.node().Topic(e.configs())
+	keep := func(key string, limit int64) {
+		e.records = append(e.records, &metarecord.ConfigRecord{
+			ResourceType: int8(metadata.ResourceTopic), ResourceName: e.topic.Name, Name: key, Value: new(strconv.FormatInt(limit, 10)),
+		})
+		if !slices.Contains(e.state.Overridden, key) {
+			e.state.Overridden = append(slices.Clip(e.state.Overridden), key)
+		}
+	}
+	keep(mirror.RetentionBytes, config.RetentionBytes)
+	keep(mirror.RetentionMs, config.RetentionMs)
+}
+
+// review records what an instance has found out about compacted partitions.
+func (e *mirrorEdit) review(c *mirror.Change) error {
+	for _, p := range c.Partitions {
+		state := e.state.Partitions[p.Number]
+		if state.Stop != nil || state.CutOffset != nil {
+			continue // The finding is about the log as it was before.
+		}
+		if p.CutOffset != nil {
+			if configdef.IsProtected(e.configs()) {
+				return protected(e.topic.Name, "no record was dropped")
+			}
+			if err := e.cut(p); err != nil {
+				return err
+			}
+		}
+		state.Unproven, state.CutOffset = p.Unproven, p.CutOffset
+		e.state.Partitions[p.Number] = state
+	}
+	return nil
+}

@@ -1,0 +1,34 @@
+package rules
+
+import (
+	"testing"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+func TestAReversalCanKeepTheTopicsOwnLimits(t *testing.T) {
+	w := linked(t, nil)
+	w.mustCreate(newTopic("t", 1, 1, "retention.ms", "-1"))
+	reverse := onTopic(mirror.Reverse)
+	reverse.KeepHistory = true
+	w.mustMirror(onTopic(mirror.Fence), reverse, following("t", 1, "retention.ms", "5", "retention.bytes", "6"))
+	configs := w.m.image.Config(metadata.ResourceTopic, "t")
+	if w.mirrorState("t").FollowsStart(configs) || configs["retention.ms"] != "-1" || configs["retention.bytes"] != "-1" {
+		t.Errorf("got %+v with %v, want an archive without limits", w.mirrorState("t"), configs)
+	}
+}
+
+func TestAReversedCompactedTopicIsPromotedOnlyOnceItIsProven(t *testing.T) {
+	w := linked(t, nil)
+	w.mustCreate(newTopic("t", 1, 1, "cleanup.policy", "compact"))
+	w.mustMirror(onTopic(mirror.Fence), onTopic(mirror.Reverse, cutAt(70)), onTopic(mirror.ConfirmCut, cutAt(70)), onTopic(mirror.Promote))
+	w.wantRefusal(onTopic(mirror.Seal), errcode.PolicyViolation, "still being compared")
+	w.setTopicConfig("t", "deletion.protection.enable", new("true"))
+	w.wantRefusal(onTopic(mirror.Review, cutAt(0)), errcode.PolicyViolation, "no record was dropped")
+	w.setTopicConfig("t", "deletion.protection.enable", nil)
+	w.mustMirror(onTopic(mirror.Review, cutAt(0)))
+	w.wantRefusal(onTopic(mirror.Seal), errcode.PolicyViolation, "has yet to drop")
+	w.mustMirror(onTopic(mirror.ConfirmCut, cutAt(0)), onTopic(mirror.Seal))
+}
