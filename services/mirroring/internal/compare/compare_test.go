@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
@@ -98,11 +99,15 @@ func TestVerify(t *testing.T) {
 		offset, batches, uncompared int64
 		difference                  string
 	}{
-		{"0ab 1c", "0ab 1c 1d", nil, 3, 2, 0, ""},
-		{"0ab 1c", "0ab 1x", nil, 2, 1, 0, "checksum"},
+		{"0ab 1c", "0ab 1c", nil, 3, 2, 0, ""},
+		{"0ab 1c", "0ab 1c 1d", nil, 3, 2, 0, "the source goes on to offset 4"},
+		{"0ab 0c", "0ab 0c", func(p *Pair) { p.Local.(*log).start = 2 }, 0, 0, 0, "older records"},
+		{"0ab 0c", "0ab 0c", func(p *Pair) { p.Local.(*log).start, p.SkippedBelow = 2, 2 }, 3, 1, 2, ""},
+		{"- - 0c", "- - 0c", func(p *Pair) { p.Local.(*log).start = 2 }, 3, 1, 2, ""},
+		{"0ab 1c", "0ab 1x", nil, 2, 1, 0, "the record differs"},
 		{"0ab 0c", "0ab 1c", nil, 2, 1, 0, "leader epoch"},
 		{"1ab 1c", "1ab 0c", nil, 3, 2, 0, ""},
-		{"0ab", "0a 0b", nil, 0, 0, 0, "checksum"},
+		{"0ab", "0a 0b", nil, 2, 1, 0, ""},
 		{"0ab 0c", "0ab", nil, 2, 1, 0, "the source ends"},
 		{"0a 0b 0c", "0a - 0c", nil, 1, 1, 0, "the source lacks"},
 		{"0a - 0c", "0a 0b 0c", nil, 1, 1, 0, "missing here"},
@@ -121,7 +126,8 @@ func TestVerify(t *testing.T) {
 		if c.change != nil {
 			c.change(p)
 		}
-		got := p.Verify(t.Context(), report.Position{EndOffset: -1})
+		var got report.Check
+		synctest.Test(t, func(t *testing.T) { got = p.Verify(t.Context(), report.Position{EndOffset: -1}) })
 		if got.Offset != c.offset || got.Batches != c.batches || got.Uncompared != c.uncompared || got.Error != "" ||
 			!strings.Contains(got.Difference, c.difference) || (got.Difference == "") != (c.difference == "") {
 			t.Errorf("got %+v, want %+v", got, c)
@@ -149,6 +155,7 @@ func TestCommon(t *testing.T) {
 		{"0a 5b", "0a 0x", -1, 1, false},
 		{"3a", "1x 4y", -1, 0, false},
 		{"0a 0b", "0x 0y", -1, 2, true},
+		{"0ab", "0a 0bc", -1, 2, false},
 		{"3a 3b", "3a 1b", -1, 2, false},
 		{"0a 0..", "0a - 1.", -1, 3, false},
 		// Both clusters have counted up to epoch 9.

@@ -35,6 +35,8 @@ type Pair struct {
 	LocalCompacts, SourceCompacts bool
 	// SkippedBelow is mirror.Partition.StartOffset: below it, the local log may lack records.
 	SkippedBelow int64
+	// Pace, if set, is called with the size of each read from the source.
+	Pace func(ctx context.Context, bytes int)
 }
 
 // MaxDecompressedBytes bounds a batch that has to be converted or compared record by record.
@@ -53,9 +55,20 @@ func (p *Pair) cursors(maxBytes int32) (here, there *cursor) {
 	here = &cursor{codecs: p.Codecs, read: func(ctx context.Context, offset int64) ([]byte, error) { return p.Local.Read(ctx, offset, maxBytes) }}
 	there = &cursor{codecs: p.Codecs, read: func(ctx context.Context, offset int64) ([]byte, error) {
 		chunk, err := p.Source.Read(ctx, offset, maxBytes)
+		if p.Pace != nil {
+			p.Pace(ctx, len(chunk.Batches))
+		}
 		return chunk.Batches, err
 	}}
 	return here, there
+}
+
+// both returns each side's first batch that ends after an offset.
+func both(ctx context.Context, here, there *cursor, offset int64) (a, b []byte, err error) {
+	if a, err = here.from(ctx, offset); err == nil {
+		b, err = there.from(ctx, offset)
+	}
+	return a, b, err
 }
 
 // from returns the first batch that ends after an offset, or nil. The offsets of successive calls must not fall.

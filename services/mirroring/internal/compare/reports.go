@@ -58,6 +58,7 @@ func NewPair(cluster *local.Cluster, codecs *recordbatch.Codecs, image metadata.
 			p.SourceCompacts = SourceCompacts(state)
 		}
 	}
+	at.Compacts = p.SourceCompacts
 	return p
 }
 
@@ -208,6 +209,9 @@ func (t *topic) checks(ctx context.Context) (rows []report.Check) {
 		} else if t.hasTime() {
 			*row = pair.Verify(ctx, row.Position)
 		}
+		if t.state.Partitions[row.Partition].Unproven && row.Offset == row.EndOffset && row.Difference+row.Error == "" {
+			row.Error = "compaction may have left other keys here than at the source, which the mirror is still checking"
+		}
 	})
 	return rows
 }
@@ -304,5 +308,10 @@ func (t *topic) compare(ctx context.Context, row *report.Comparison, past *repor
 	row.CommonOffset, row.Unrelated = f.Common, f.Mismatch
 	// The configs of a topic that was never a mirror count as the source's once it is reversed.
 	row.KeepsOlder = t.state.Link != "" && !t.state.FollowsStart(t.cluster.TopicConfigs(t.image, t.here.Name).Resource)
+	if !t.state.IsMirror() && f.Start < min(f.SourceStart, f.Common) {
+		// A source that had all of this log has deleted those records as the primary, which stands.
+		n := int(row.Partition)
+		row.OnlyHere = !past.FollowedStart || n >= len(past.Copies) || past.Copies[n].StartOffset > f.Start
+	}
 	return nil
 }

@@ -2,6 +2,7 @@ package compare
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -22,14 +23,20 @@ type span struct {
 // afterEpoch is where the bytes of a batch begin that a mirror never changes, apart from the offset.
 const afterEpoch = 16
 
-// compareSpan compares two batches, of which one may be nil, from an offset up to a limit.
-func (p *Pair) compareSpan(here, there []byte, from, limit int64) (span, error) {
-	s := span{end: limit}
+// spanEnd returns where the first of two batches ends, which may be nil, or else a limit.
+func spanEnd(here, there []byte, limit int64) int64 {
 	for _, batch := range [][]byte{here, there} {
 		if batch != nil {
-			s.end = min(s.end, recordbatch.Header(batch).NextOffset())
+			limit = min(limit, recordbatch.Header(batch).NextOffset())
 		}
 	}
+	return limit
+}
+
+// compareSpan compares two batches, of which one may be nil, from an offset up to a limit. Where their bytes differ it compares the
+// records, because compaction rewrites batches, and some brokers build them anew for each fetch.
+func (p *Pair) compareSpan(here, there []byte, from, limit int64) (span, error) {
+	s := span{end: spanEnd(here, there, limit)}
 	a, b := recordbatch.Header(here), recordbatch.Header(there)
 	overlap := here != nil && there != nil && max(a.BaseOffset(), b.BaseOffset()) < s.end
 	same := overlap && a.BaseOffset() == b.BaseOffset() && bytes.Equal(here[afterEpoch:], there[afterEpoch:])
@@ -46,8 +53,7 @@ func (p *Pair) compareSpan(here, there []byte, from, limit int64) (span, error) 
 			s.equal = true
 			return s, nil
 		}
-		trimmed := a.BaseOffset() > b.BaseOffset() && a.NextOffset() == b.NextOffset()
-		if !trimmed && !p.LocalCompacts && !p.SourceCompacts || a.ProducerID() != b.ProducerID() || a.IsControl() != b.IsControl() {
+		if a.ProducerID() != b.ProducerID() || a.IsControl() != b.IsControl() || a.IsTransactional() != b.IsTransactional() {
 			return span{end: at, difference: fmt.Sprintf("the batch of the offsets %d to %d has the checksum %08x, the source's of %d to %d has %08x",
 				a.BaseOffset(), a.LastOffset(), a.CRC(), b.BaseOffset(), b.LastOffset(), b.CRC())}, nil
 		}
@@ -87,14 +93,19 @@ func (r *records) next() {
 	}
 }
 
+func unreadable(from int64, a, b *records) error {
+	if err := cmp.Or(a.all.Err(), b.all.Err()); err != nil {
+		return fmt.Errorf("the records from offset %d on cannot be read: %w", from, err)
+	}
+	return nil
+}
+
 func (p *Pair) compareRecords(here, there []byte, from int64, s span) (span, error) {
 	a, b := p.records(here, from, s.end), p.records(there, from, s.end)
 	for {
 		offset := min(a.offset, b.offset)
-		for _, side := range []*records{a, b} {
-			if err := side.all.Err(); err != nil {
-				return s, fmt.Errorf("the records from offset %d on cannot be read: %w", from, err)
-			}
+		if err := unreadable(from, a, b); err != nil {
+			return s, err
 		}
 		switch {
 		case offset == math.MaxInt64:

@@ -4,63 +4,97 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/report"
 )
 
-// verifyBytes is how much is read from each side at a time.
-const verifyBytes = 1 << 20
+const (
+	// verifyBytes is how much is read from each side at a time.
+	verifyBytes = 1 << 20
+	// copyPatience is how long the source's last records may take to arrive.
+	copyPatience = 1200 * time.Millisecond
+)
 
-// Verify compares a range until it is done, the logs differ, or the context ends. An end of the context is no error once the
-// position has moved.
+// Verify compares a range until it is done, the logs differ, or the context ends. An end of the context is no error: the
+// position says what is left.
 func (p *Pair) Verify(ctx context.Context, at report.Position) report.Check {
 	check := report.Check{Position: at}
 	err := p.verify(ctx, &check)
 	if errors.Is(err, errcode.OffsetOutOfRange.Err()) { // Retention has moved a start meanwhile.
 		err = p.verify(ctx, &check)
 	}
-	if err != nil && (ctx.Err() == nil || check.Offset == at.Offset) {
+	if err != nil && ctx.Err() == nil {
 		check.Error = err.Error()
 	}
 	return check
 }
 
 func (p *Pair) verify(ctx context.Context, c *report.Check) error {
+	// In this order, a start that follows the source's is never found ahead of it.
 	log, err := p.Local.Describe(ctx)
 	if err != nil {
 		return err
-	}
-	if c.EndOffset < 0 {
-		c.EndOffset = log.GetHighWatermark()
-	}
-	if c.EndOffset > log.GetHighWatermark() {
-		return fmt.Errorf("the local log ends at offset %d, before %d", log.GetHighWatermark(), c.EndOffset)
 	}
 	start, end, err := p.Source.Bounds(ctx)
 	if err != nil {
 		return err
 	}
-	c.Offset = min(max(c.Offset, min(start, log.GetStartOffset())), c.EndOffset)
-	if both := min(max(start, log.GetStartOffset()), c.EndOffset); both > c.Offset {
-		c.Uncompared, c.Offset = c.Uncompared+both-c.Offset, both
+	copied := log.GetHighWatermark()
+	if c.EndOffset < 0 {
+		c.EndOffset = max(copied, end)
 	}
-	here, there := p.cursors(verifyBytes)
-	for c.Offset < c.EndOffset {
-		if c.Offset >= end {
-			c.Difference = fmt.Sprintf("the source ends at offset %d, and this log goes on to %d", end, c.EndOffset)
-			return nil
+	skipTo := func(offset int64) {
+		if offset = min(offset, c.EndOffset); offset > c.Offset {
+			c.Uncompared, c.Offset = c.Uncompared+offset-c.Offset, offset
 		}
-		a, err := here.from(ctx, c.Offset)
-		if err != nil {
-			return err
-		}
+	}
+	c.Offset = min(max(c.Offset, min(start, log.GetStartOffset())), c.EndOffset)
+	skipTo(max(start, min(p.SkippedBelow, log.GetStartOffset())))
+	if first := min(log.GetStartOffset(), c.EndOffset); c.Offset < min(first, end) {
+		_, there := p.cursors(1)
 		b, err := there.from(ctx, c.Offset)
 		if err != nil {
 			return err
 		}
-		s, err := p.compareSpan(a, b, c.Offset, min(c.EndOffset, end))
+		if b != nil && recordbatch.Header(b).BaseOffset() < first {
+			c.Difference = fmt.Sprintf("the source has older records, and this log starts at offset %d", log.GetStartOffset())
+			return nil
+		}
+	}
+	skipTo(log.GetStartOffset())
+	if err := p.verifyTo(ctx, c, min(copied, c.EndOffset), end); err != nil || c.Difference != "" || c.Offset == c.EndOffset {
+		return err
+	}
+	patience, cancel := context.WithTimeout(ctx, copyPatience)
+	defer cancel()
+	reached, err := p.awaitCopy(patience, c.EndOffset)
+	switch {
+	case err == nil:
+		return p.verifyTo(ctx, c, c.EndOffset, end)
+	case ctx.Err() != nil || patience.Err() == nil:
+		return err
+	case reached <= copied: // Otherwise the next report goes on.
+		c.Difference = fmt.Sprintf("the source goes on to offset %d, and this log ends at %d", c.EndOffset, copied)
+	}
+	return nil
+}
+
+// verifyTo compares the batches below an offset that the local log has reached.
+func (p *Pair) verifyTo(ctx context.Context, c *report.Check, to, sourceEnd int64) error {
+	here, there := p.cursors(verifyBytes)
+	for counted := int64(-1); c.Offset < to; {
+		if c.Offset >= sourceEnd {
+			c.Difference = fmt.Sprintf("the source ends at offset %d, and this log goes on to %d", sourceEnd, to)
+			return nil
+		}
+		a, b, err := both(ctx, here, there, c.Offset)
+		if err != nil {
+			return err
+		}
+		s, err := p.compareSpan(a, b, c.Offset, min(to, sourceEnd))
 		if err != nil {
 			return err
 		}
@@ -68,13 +102,14 @@ func (p *Pair) verify(ctx context.Context, c *report.Check) error {
 		if s.difference != "" {
 			return nil
 		}
-		if s.equal && !recordbatch.CheckCRC(a) {
-			c.Offset, c.Difference = recordbatch.Header(a).BaseOffset(), "the batch does not match its checksum"
+		if !s.equal || recordbatch.Header(a).BaseOffset() == counted {
+			continue
+		}
+		if counted = recordbatch.Header(a).BaseOffset(); !recordbatch.CheckCRC(a) {
+			c.Offset, c.Difference = counted, "the batch does not match its checksum"
 			return nil
 		}
-		if s.equal {
-			c.Batches, c.Bytes = c.Batches+1, c.Bytes+int64(len(a))
-		}
+		c.Batches, c.Bytes = c.Batches+1, c.Bytes+int64(len(a))
 	}
 	return nil
 }

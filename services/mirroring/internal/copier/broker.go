@@ -44,6 +44,8 @@ type broker struct {
 	answeredAt time.Time
 	// heldAt is when a partition last left the session for a short time.
 	heldAt time.Time
+	// starvedAt is when a partition in the session was last seen to be behind and to get nothing. A remote tier needs the whole wait.
+	starvedAt time.Time
 
 	askingEnds bool
 	endsAt     time.Time
@@ -153,7 +155,7 @@ func (l *link) fetch(b *broker) {
 		return
 	}
 	wait := idleWait
-	if len(b.session.reads) < len(b.partitions) {
+	if len(b.session.reads) < len(b.partitions) && l.now.Sub(b.starvedAt) > idleWait {
 		wait = min(max(l.now.Sub(b.heldAt), shortestWait), idleWait)
 	}
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(wait.Milliseconds()), 1, maxBytes

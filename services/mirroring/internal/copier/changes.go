@@ -27,6 +27,12 @@ func (l *link) change(p *partition, action mirror.Action) {
 	switch action {
 	case mirror.StopPartitions:
 		c.Stop = p.stop
+	case mirror.Review:
+		if p.stale {
+			c.CutOffset = new(int64)
+		} else {
+			c.Unproven = !p.suspectAt.IsZero()
+		}
 	default:
 		c.SourceEpoch = p.sourceEpoch
 	}

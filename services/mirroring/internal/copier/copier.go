@@ -1,8 +1,8 @@
 // Package copier fetches the batches of mirror topics from their sources, and appends them to the local leaders.
 //
 // Each link has one goroutine that owns its partitions. Everything that waits runs elsewhere and posts its result there, so that no
-// partition, leader or broker delays another. The copier must never skip a record or drop a local one unasked: it stops the
-// partition instead.
+// partition, leader or broker delays another. The copier must never skip a record that the source has, or drop history
+// that only this cluster is meant to keep: it stops the partition instead.
 package copier
 
 import (
@@ -34,6 +34,8 @@ type Copier struct {
 	// open connects to the broker at an address, or without one to any.
 	open func(link *mirror.Link, address string) (connection, error)
 
+	// audits has a token for each comparison of keys that is running.
+	audits chan struct{}
 	// images has the newest image that Run has not seen.
 	images chan *metadata.Image
 
@@ -44,7 +46,7 @@ type Copier struct {
 // New creates a copier that follows the cluster's metadata.
 func New(cluster *local.Cluster) *Copier {
 	c := &Copier{cluster: cluster, codecs: recordbatch.NewCodecs(), images: make(chan *metadata.Image, 1), links: map[string]*link{}}
-	c.open = c.dial
+	c.open, c.audits = c.dial, make(chan struct{}, maxAudits)
 	cluster.Metadata.Subscribe(metadata.PublisherFunc(func(_ context.Context, _ *metadata.Delta, image *metadata.Image) {
 		select {
 		case <-c.images:

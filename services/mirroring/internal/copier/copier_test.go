@@ -171,7 +171,11 @@ func TestRateIsDividedAndFair(t *testing.T) {
 		w.link.BytesPerSec = rate
 	}, func(w *world) {
 		w.startInstance(2)
-		time.Sleep(15 * time.Second)
+		time.Sleep(time.Second)
+		if c := w.copies()[0]; c.LagMs != -1 {
+			t.Errorf("got %+v, want no lag in time from records that are a second old", c)
+		}
+		time.Sleep(14 * time.Second)
 		var records int64
 		for _, c := range w.copies() {
 			records += c.EndOffset
@@ -276,8 +280,43 @@ func TestRecreatedTopic(t *testing.T) {
 }
 
 func TestRetentionAtTheSource(t *testing.T) {
-	t.Run("overtakes", func(t *testing.T) {
+	t.Run("overtakes a standby", func(t *testing.T) {
 		inBothEras(t, 1, twoBatches, func(w *world) {
+			w.wantCopied(time.Second)
+			w.do(func() {
+				twoBatches(w)
+				l := w.source.logs[0]
+				l.start, l.batches = 6, l.batches[3:]
+			})
+			w.wantCopied(time.Second)
+			if c := w.copies()[0]; c.Skipped != 2 || c.SkippedMs == 0 || c.Problem() != "" || c.LagRecords() != 0 {
+				w.t.Errorf("got %+v, want 2 skipped offsets, no problem and no lag", c)
+			}
+		})
+	})
+	t.Run("overtakes a protected topic", func(t *testing.T) {
+		inWorld(t, 1, func(w *world) { twoBatches(w); w.configs["deletion.protection.enable"] = "true" }, func(w *world) {
+			w.wantCopied(time.Second)
+			w.do(func() { twoBatches(w); w.source.logs[0].start = 6 })
+			w.wantStop(mirror.Overtaken, "the offsets 4 to 5", 4)
+		})
+	})
+	t.Run("is behind the local start", func(t *testing.T) {
+		inWorld(t, 1, twoBatches, func(w *world) {
+			w.wantCopied(time.Second)
+			w.do(func() { w.logs[0].start = 3 })
+			for asked, missing := range map[int64]int64{0: 3, 3: 0} {
+				w.edit(func() { w.state.Partitions[0] = mirror.Partition{StartOffset: asked} })
+				w.restart()
+				time.Sleep(2 * time.Second)
+				if c := w.copies()[0]; c.Missing != missing || c.LagRecords() != missing {
+					w.t.Errorf("from offset %d: got %+v, want %d missing offsets in the lag", asked, c, missing)
+				}
+			}
+		})
+	})
+	t.Run("overtakes an archive", func(t *testing.T) {
+		inBothEras(t, 1, func(w *world) { twoBatches(w); w.configs["retention.ms"] = "-1" }, func(w *world) {
 			w.wantCopied(time.Second)
 			w.do(func() { twoBatches(w); w.source.logs[0].start = 6 })
 			w.wantStop(mirror.Overtaken, "the offsets 4 to 5", 4)
@@ -333,8 +372,15 @@ func TestStart(t *testing.T) {
 	}
 }
 
+// compacted is twoBatches in a topic that keeps tombstones for ten minutes.
+func compacted(w *world) {
+	twoBatches(w)
+	w.state.Followed = map[string]string{"cleanup.policy": "compact", "delete.retention.ms": "600000"}
+	w.configs["cleanup.policy"] = "compact"
+}
+
 func TestGapAtTheEndIsSkipped(t *testing.T) {
-	inBothEras(t, 1, twoBatches, func(w *world) {
+	inBothEras(t, 1, compacted, func(w *world) {
 		w.do(func() { w.source.logs[0].elect(1); w.source.logs[0].end = 10 })
 		w.wantCopied(5 * time.Second)
 		w.restart()
@@ -345,52 +391,126 @@ func TestGapAtTheEndIsSkipped(t *testing.T) {
 }
 
 func TestSlowRemoteTierIsNoGap(t *testing.T) {
-	inWorld(t, 1, func(w *world) { twoBatches(w); w.source.logs[0].cold, w.source.logs[0].localStart = true, 2 }, func(w *world) {
-		time.Sleep(time.Minute)
-		w.do(func() { w.source.logs[0].cold = false })
-		w.wantCopied(10 * time.Second)
+	for _, setup := range []func(*world){twoBatches, compacted} {
+		inBothEras(t, 1, func(w *world) { setup(w); w.source.logs[0].cold, w.source.logs[0].localStart = true, 2 }, func(w *world) {
+			time.Sleep(time.Minute)
+			w.do(func() { w.source.logs[0].cold = false })
+			w.wantCopied(10 * time.Second)
+		})
+	}
+}
+
+func TestRemoteTierIsCopiedAsFastAsAConsumerReadsIt(t *testing.T) {
+	const partitions, batches, remoteTime = 12, 5, 300 * time.Millisecond
+	inWorld(t, partitions, func(w *world) {
+		for n := range partitions {
+			backlog(w, n, batches, 900<<10)
+			w.source.logs[n].leader = 0
+		}
+		w.source.remoteTime = remoteTime
+	}, func(w *world) { w.wantCopied(partitions*batches*remoteTime + time.Second) })
+}
+
+func TestSourceWithoutEpochQueries(t *testing.T) {
+	inWorld(t, 1, func(w *world) { twoBatches(w); w.source.old, w.source.lacksEpochs = true, true }, func(w *world) {
+		w.wantCopied(time.Second)
+		w.restart()
+		w.write(0, "e")
+		w.wantCopied(time.Second)
 	})
 }
 
 func TestCompactionWhileBehind(t *testing.T) {
 	for name, c := range map[string]struct {
-		away           time.Duration
-		hole, restarts bool
-		stops          bool
+		// While the link is away, the source loses the keys a and b. It then gets the keys in written.
+		written, config string
+		restarts        bool
+		recopies        int
+		stop            string
 	}{
-		"briefly": {time.Second, true, false, false}, "long, nothing removed": {time.Hour, false, false, false},
-		"long": {time.Hour, true, false, true}, "long, another instance": {time.Hour, true, true, true},
+		"newer values":              {written: "ab"},
+		"deleted key":               {written: "a", recopies: 1},
+		"deleted, another instance": {written: "a", restarts: true, recopies: 1},
+		"deleted, protected":        {written: "a", config: "deletion.protection.enable=true", stop: "protected"},
+		"deleted, archive":          {written: "a", config: "cleanup.policy=delete", stop: "history"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, 1, func(w *world) {
-				twoBatches(w)
-				w.state.Followed = map[string]string{"cleanup.policy": "compact", "delete.retention.ms": "600000"}
+				compacted(w)
+				if key, value, ok := strings.Cut(c.config, "="); ok {
+					w.configs[key] = value
+				}
 			}, func(w *world) {
 				w.wantCopied(time.Second)
 				if c.restarts {
 					w.stops[1]()
 				}
 				w.do(func() { w.source.down[0] = true })
-				time.Sleep(c.away)
+				time.Sleep(time.Hour)
+				l := w.source.logs[0]
 				w.do(func() {
-					l := w.source.logs[0]
-					if w.source.down[0] = false; c.hole {
-						l.end++
-					}
-					l.write("e")
+					w.source.down[0], l.batches, l.end = false, l.batches[1:], l.end+1
+					l.write(strings.Split(c.written, "")...)
 				})
 				if c.restarts {
-					w.edit(func() { w.state.SinceMs = time.Now().UnixMilli() }) // It was paused, and is resumed only now.
 					w.restart()
 				}
-				if c.stops {
-					w.wantStop(mirror.Compacted, "from offset 4 on", 4)
-					w.edit(func() { delete(w.state.Partitions, 0) })
+				if c.stop != "" {
+					w.wantStop(mirror.Compacted, c.stop, 6)
+					return
 				}
-				w.wantCopied(10 * time.Second)
+				time.Sleep(time.Minute)
+				if got := w.copies()[0]; got.EndOffset != l.end || got.Problem() != "" || got.LagMs != 0 || w.recopies != c.recopies {
+					t.Errorf("got %+v after %d new copies, want offset %d and no problem after %d", got, w.recopies, l.end, c.recopies)
+				}
+				if c.recopies > 0 {
+					w.wantCopied(0)
+				}
 			})
 		})
 	}
+}
+
+func TestFirstCopyMayOutlastTheTombstones(t *testing.T) {
+	for _, deletes := range []bool{false, true} {
+		inWorld(t, 1, func(w *world) {
+			compacted(w)
+			w.state.Followed["delete.retention.ms"], w.link.BytesPerSec = "1000", 100<<10
+			for key := range byte(30) {
+				w.source.logs[0].end++
+				w.source.logs[0].write(string('A'+key) + strings.Repeat("x", 100<<10))
+			}
+		}, func(w *world) {
+			time.Sleep(15 * time.Second)
+			if c := w.copies()[0]; !c.Unproven || c.Stop != nil {
+				w.t.Errorf("got %+v, want a partition that goes on unproven", c)
+			}
+			if !deletes {
+				w.restart()
+				w.wantCopied(2 * time.Minute)
+				if c := w.copies()[0]; c.Problem() != "" || w.recopies > 0 {
+					w.t.Errorf("got %+v after %d new copies, want no problem and none", c, w.recopies)
+				}
+				return
+			}
+			for range 16 { // Each copy has keys that are deleted before it ends.
+				w.do(func() { w.source.logs[0].batches = w.source.logs[0].batches[1:] })
+				time.Sleep(8 * time.Second)
+			}
+			w.wantStop(mirror.Compacted, "Raise delete.retention.ms", 64)
+		})
+	}
+}
+
+func TestUnprovenPartitionGetsWhatItHasCompactedAway(t *testing.T) {
+	inWorld(t, 1, compacted, func(w *world) {
+		w.wantCopied(time.Second)
+		w.edit(func() {
+			w.logs[0].batches = w.logs[0].batches[1:] // They gave way to records that a reversal has dropped.
+			w.state.Partitions[0] = mirror.Partition{Unproven: true}
+		})
+		w.wantCopied(5 * time.Second)
+	})
 }
 
 func TestUnreadableBatch(t *testing.T) {

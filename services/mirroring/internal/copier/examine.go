@@ -57,6 +57,18 @@ func (l *link) examine(p *partition) {
 	l.startExaminations(p.broker)
 }
 
+// pair returns the ways to read a partition that has a broker, outside the link's goroutine.
+func (l *link) pair(p *partition) (*compare.Pair, *source.Partition) {
+	t := p.topic
+	at := &source.Partition{
+		Leader: p.broker.questions, Topic: t.sourceName, TopicID: t.sourceID, Number: p.number, LeaderEpoch: p.fenceEpoch,
+	}
+	if l.routing.byName {
+		at.TopicID = [16]byte{}
+	}
+	return compare.NewPair(l.cluster, l.codecs, l.image, t.here, at), at
+}
+
 func (l *link) startExaminations(b *broker) {
 	for ; len(b.unexamined) > 0 && b.examinations < maxExaminations; b.unexamined = b.unexamined[1:] {
 		c := b.unexamined[0]
@@ -64,11 +76,8 @@ func (l *link) startExaminations(b *broker) {
 			continue
 		}
 		b.examinations++
-		at := &source.Partition{Leader: b.questions, Topic: c.topic.sourceName, TopicID: c.topic.sourceID, Number: c.number, LeaderEpoch: c.fenceEpoch}
-		if l.routing.byName {
-			at.TopicID = [16]byte{}
-		}
-		pair, doubt, offset, routeEpoch := compare.NewPair(l.cluster, l.codecs, l.image, c.topic.here, at), c.doubt, c.next, c.routeEpoch
+		pair, at := l.pair(c.partition)
+		doubt, offset, routeEpoch := c.doubt, c.next, c.routeEpoch
 		maxBytes := max(l.fetchBytes(b)/maxExaminations, 1)
 		l.start(func(ctx context.Context) func() {
 			var (
@@ -112,7 +121,7 @@ func (l *link) readAlone(p *partition, chunk source.Chunk) {
 	p.doubt = none
 	p.observe(l.now, chunk.End)
 	if len(chunk.Batches) == 0 && chunk.End > p.next {
-		if l.mayHaveMissedTombstones(p, p.next) {
+		if !l.mayPassHole(p, p.next) {
 			return
 		}
 		p.next, p.fetchEpoch = chunk.End, -1
@@ -155,6 +164,8 @@ func (l *link) judge(p *partition, f compare.Finding) {
 	case f.SourceStart > p.next && p.isEmpty() && p.end <= p.state.StartOffset:
 		// Nothing was copied yet, so the mirror only begins later.
 		p.next, p.floor, p.doubt = f.SourceStart, f.SourceStart, none
+	case f.SourceStart > p.next && p.topic.followsStart && !p.topic.protected:
+		l.skipToStart(p, f)
 	case f.SourceStart > p.next:
 		p.halt(l.now, mirror.Overtaken, "The source has removed the offsets %d to %d before they were copied.", p.next, f.SourceStart-1)
 	default:
@@ -165,4 +176,18 @@ func (l *link) judge(p *partition, f compare.Finding) {
 			p.fetchEpoch = -1
 		}
 	}
+}
+
+// skipToStart lets a partition follow a start that has passed its end. The log is emptied first, and examined again. An empty log
+// starts anew on all replicas, which ends the transactions whose markers were in the gap.
+func (l *link) skipToStart(p *partition, f compare.Finding) {
+	if p.sourceStart = f.SourceStart; !p.isEmpty() {
+		return
+	}
+	l.logger.Warn("the source has deleted records before they were copied, and the mirror goes on after them",
+		"topic", p.topic.here.Name, "partition", p.number, "from", p.next, "to", f.SourceStart)
+	gap := f.SourceStart - p.next
+	p.skipped, p.skippedAt, p.topic.skipped = p.skipped+gap, l.now, p.topic.skipped+gap
+	p.next, p.floor, p.fetchEpoch, p.doubt = f.SourceStart, f.SourceStart, -1, none
+	l.take(p, source.Chunk{Start: f.SourceStart, End: f.SourceEnd}, &response{})
 }

@@ -164,7 +164,7 @@ func (l *link) take(p *partition, chunk source.Chunk, from *response) {
 		l.unreadable(p, got.unreadable)
 		return
 	}
-	if got.hole >= 0 && l.mayHaveMissedTombstones(p, got.hole) {
+	if got.hole >= 0 && !l.mayPassHole(p, got.hole) {
 		return
 	}
 	if p.sourceStart = chunk.Start; p.isEmpty() && got.bytes > 0 {

@@ -143,10 +143,14 @@ func (l *link) tick() {
 				p.retryAt = time.Time{}
 				l.advance(p)
 			}
+			if p.next < p.sourceEnd && p.inSession && l.now.Sub(p.movedAt) >= tickInterval {
+				p.broker.starvedAt = l.now
+			}
 			if p.next < p.sourceEnd && l.isStalled(p) {
 				p.doubt = unanswered
 				l.advance(p)
 			}
+			l.startAudit(p)
 		}
 	}
 	for _, b := range l.brokers {

@@ -13,7 +13,7 @@ type topicFigures struct {
 	link, topic                         string
 	bytes, restamped, converted, errors int64
 	lagRecords, lagMs, catchUpMs        int64
-	failing                             int64
+	skipped, failing                    int64
 	stopped                             map[mirror.Reason]int64
 }
 
@@ -21,7 +21,7 @@ func (l *link) figures() (all []topicFigures) {
 	for _, t := range l.topics {
 		f := topicFigures{
 			link: l.settings.Name, topic: t.here.Name, bytes: t.bytes, restamped: t.restamped, converted: t.converted, errors: t.errors,
-			stopped: map[mirror.Reason]int64{},
+			skipped: t.skipped, stopped: map[mirror.Reason]int64{},
 		}
 		for _, c := range l.copies(t) {
 			f.lagRecords, f.lagMs = f.lagRecords+max(c.LagRecords(), 0), max(f.lagMs, c.LagMs)
@@ -50,6 +50,8 @@ func (c *Copier) Collect(to *telemetry.Scrape) {
 		to.Counter("chancery_mirroring_bytes_total", "Bytes copied from the source.", f.bytes, "link", f.link, "topic", f.topic)
 		to.Counter("chancery_mirroring_restamped_batches_total", "Batches whose missing or falling leader epoch was replaced.", f.restamped, "link", f.link, "topic", f.topic)
 		to.Counter("chancery_mirroring_converted_batches_total", "Batches converted from the message formats 0 and 1.", f.converted, "link", f.link, "topic", f.topic)
+		to.Counter("chancery_mirroring_skipped_offsets_total", "Offsets that the source has deleted before they were copied.",
+			f.skipped, "link", f.link, "topic", f.topic)
 		to.Counter("chancery_mirroring_errors_total", "Failures after which a partition was tried again.", f.errors, "link", f.link, "topic", f.topic)
 		to.Gauge("chancery_mirroring_failing_partitions", "Partitions of this instance whose last attempt failed.", f.failing, "link", f.link, "topic", f.topic)
 		to.Gauge("chancery_mirroring_lag_records", "Offsets that this instance's partitions have not copied yet.", f.lagRecords, "link", f.link, "topic", f.topic)

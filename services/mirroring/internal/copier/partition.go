@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -24,14 +25,16 @@ type topic struct {
 	tombstoneLife time.Duration
 	// cutsUnasked says that a divergence is cut off without an operator.
 	cutsUnasked, tiered bool
+	// compacts and protected are the local topic's settings.
+	compacts, protected bool
 	// noRoom is the error of a tenant at its storage limit.
 	noRoom        error
 	roomCheckedAt time.Time
 	// partitions has nil for those of other instances.
 	partitions []*partition
 
-	bytes, restamped, converted, errors int64
-	loggedAt                            time.Time
+	bytes, restamped, converted, skipped, errors int64
+	loggedAt                                     time.Time
 }
 
 // partition is one that this instance owns, whether or not it is being copied.
@@ -42,6 +45,8 @@ type partition struct {
 	state        mirror.Partition
 	registration *metadata.Partition
 	copies       bool
+	// followedStart is the topic's followsStart when the position was last asked for. An archive's start moves unseen.
+	followedStart bool
 
 	// generation grows when the position is given up. Results of earlier generations are ignored.
 	generation int
@@ -62,8 +67,12 @@ type partition struct {
 	routeEpoch, fenceEpoch int32
 	// sourceEpoch is the highest leader epoch that was seen at the source.
 	sourceEpoch int32
+	// sourceStart is -1 until the source has told it.
 	sourceStart int64
-	doubt       doubt
+	// skipped counts the offsets that the source has deleted before they were copied, the last of them at skippedAt.
+	skipped   int64
+	skippedAt time.Time
+	doubt     doubt
 	// provenAt is when the source last accepted the position.
 	provenAt time.Time
 	// shortSince is when the source's log was first found shorter than this one, without proof by epochs.
@@ -81,6 +90,7 @@ type partition struct {
 	failures int
 	retryAt  time.Time
 	progress
+	audit
 }
 
 // position is where a partition's copying stands.
@@ -108,6 +118,7 @@ func (l *link) followTopic(here *metadata.Topic, state *mirror.Topic) *topic {
 	configs := l.cluster.TopicConfigs(l.image, here.Name)
 	t.followsStart = state.FollowsStart(configs.Resource)
 	t.cutsUnasked, t.tiered = configs.TopicValue("unclean.leader.election.enable").Bool, configs.TopicValue("remote.storage.enable").Bool
+	t.compacts, t.protected = slices.Contains(configs.TopicValue("cleanup.policy").List, "compact"), configdef.IsProtected(configs.Resource)
 	if t.tombstoneLife = -1; compare.SourceCompacts(state) {
 		ms, err := strconv.ParseInt(state.Followed["delete.retention.ms"], 10, 64)
 		if err != nil {
@@ -127,23 +138,27 @@ func (l *link) followPartition(t *topic, number int32, mine bool) {
 		return
 	}
 	if p == nil {
-		p = &partition{topic: t, number: number, sourceEpoch: -1, position: position{end: -1}, progress: progress{sourceEnd: -1}}
+		p = &partition{
+			topic: t, number: number, sourceEpoch: -1, sourceStart: -1, position: position{end: -1}, progress: progress{sourceEnd: -1},
+		}
 		t.partitions[number] = p
 	}
 	state, registration, copies := t.state.Partitions[number], t.here.Partitions[number], t.state.Copies(number)
 	old := p.registration
 	moved := old == nil || old.Leader != registration.Leader || old.LeaderEpoch != registration.LeaderEpoch
 	changed := copies != p.copies || state.StartOffset != p.state.StartOffset || (state.CutOffset == nil) != (p.state.CutOffset == nil)
+	if changed = changed || state.Unproven != p.state.Unproven; changed {
+		p.restartAudit(l.now, state.Unproven)
+	}
 	switch {
-	case p.state.Stop != nil && p.state.Stop.Reason == mirror.Compacted && state.Stop == nil:
-		p.safeSince = l.now // The operator has accepted what may be missing.
 	case p.safeSince.IsZero() && state.Stop != nil:
 		p.safeSince = time.UnixMilli(state.Stop.SinceMs)
 	case p.safeSince.IsZero() && t.state.State == mirror.Paused:
 		p.safeSince = time.UnixMilli(t.state.SinceMs)
 	}
 	p.state, p.registration, p.copies = state, registration, copies
-	if moved || changed {
+	if moved || changed || p.followedStart != t.followsStart {
+		p.followedStart = t.followsStart
 		l.reset(p)
 		p.err, p.failures, p.retryAt = nil, 0, time.Time{}
 		l.setLeader(p, registration.Leader)
@@ -155,6 +170,7 @@ func (l *link) followPartition(t *topic, number int32, mine bool) {
 func (l *link) release(p *partition) {
 	if p != nil {
 		p.copies = false
+		p.cancelAudit()
 		l.reset(p)
 		l.setBroker(p, nil)
 		l.setLeader(p, metadata.NoLeader)
@@ -211,6 +227,8 @@ func (l *link) advance(p *partition) {
 		p.leader.undescribed = append(p.leader.undescribed, claim{p, p.generation})
 	case p.stop != nil && settled:
 		l.change(p, mirror.StopPartitions)
+	case p.needsReview() && p.copies && p.stop == nil:
+		l.change(p, mirror.Review)
 	case p.sourceEpoch >= 0 && int64(p.sourceEpoch)+mirror.MinEpochLead > int64(p.registration.LeaderEpoch) && p.copies:
 		l.change(p, mirror.RaiseEpochs)
 	case p.doubt != none && p.copies && settled && p.broker != nil && p.topic.noRoom == nil:
@@ -221,7 +239,7 @@ func (l *link) advance(p *partition) {
 // isFetched reports whether a partition belongs in its broker's fetch session.
 func (p *partition) isFetched() bool {
 	return p.copies && p.described && !p.busy && p.doubt == none && p.stop == nil && p.retryAt.IsZero() && !p.waitsForRoom &&
-		p.queuedBytes < maxAppendBytes && len(p.queue) < maxQueuedFetches && p.topic.noRoom == nil
+		p.queuedBytes < maxAppendBytes && len(p.queue) < maxQueuedFetches && p.topic.noRoom == nil && !p.needsReview()
 }
 
 // claim names a partition as it was when some work began.

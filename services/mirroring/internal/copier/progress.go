@@ -70,10 +70,13 @@ func (p *progress) copied(now time.Time, end, bytes, timestampMs int64) {
 		p.bytesRate.add(now, float64(bytes))
 		p.copyRate.add(now, float64(end-p.copiedEnd))
 	}
+	if end < p.copiedEnd {
+		p.copiedAsOf = time.Time{} // The log was cut.
+	}
 	p.copiedEnd = end
 	p.reach()
-	// Until an end has been reached, the records' own times are all that is known.
-	if at := time.UnixMilli(timestampMs); timestampMs >= 0 && len(p.marks) > 0 && at.Before(p.marks[0].at) {
+	// Until an end has been reached, the records' own times are all that is known. Recent ones must not pass for having caught up.
+	if at := time.UnixMilli(timestampMs); timestampMs >= 0 && len(p.marks) > 0 && at.Before(p.marks[0].at) && now.Sub(at) > rateWindow {
 		p.advanceTo(at)
 	}
 }

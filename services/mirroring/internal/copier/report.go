@@ -70,6 +70,15 @@ func (l *link) copies(t *topic) (copies []report.Copy) {
 		if !p.contactAt.IsZero() {
 			row.ContactMs = p.contactAt.UnixMilli()
 		}
+		if row.Skipped = p.skipped; p.skipped > 0 {
+			row.SkippedMs = p.skippedAt.UnixMilli()
+		}
+		if t.followsStart && p.sourceStart >= 0 {
+			row.Missing = max(p.start-max(p.sourceStart, p.state.StartOffset), 0)
+		}
+		if !p.suspectAt.IsZero() && row.LagMs >= 0 {
+			row.LagMs = max(row.LagMs, l.now.Sub(p.suspectAt).Milliseconds())
+		}
 		if err := l.obstacle(p); err != nil {
 			row.Error = err.Error()
 		}

@@ -87,6 +87,10 @@ type fakeSource struct {
 	old, declinesSessions, deniesEpochs bool
 	id                                  uuid.UUID
 	logs                                []*sourceLog
+	// lacksEpochs takes OffsetForLeaderEpoch from its APIs.
+	lacksEpochs bool
+	// remoteTime, if set, is how long a fetch takes that finds records. It brings those of one partition, and none if it may not wait.
+	remoteTime time.Duration
 	// A broker that is down refuses connections, and one that hangs answers nothing.
 	down, hangs map[int32]bool
 	sessions    map[int32]*fakeSession
@@ -147,7 +151,14 @@ func (b *fakeBroker) Request(ctx context.Context, req kmsg.Request) (kmsg.Respon
 			})
 		}
 		return resp, nil
+	case *kmsg.ApiVersionsRequest:
+		if s.lacksEpochs {
+			return &kmsg.ApiVersionsResponse{}, nil
+		}
 	case *kmsg.OffsetForLeaderEpochRequest:
+		if s.lacksEpochs {
+			return nil, errors.New("broker is too old")
+		}
 		p := req.Topics[0].Partitions[0]
 		answer := kmsg.OffsetForLeaderEpochResponseTopicPartition{ErrorCode: int16(b.refusal(s.logs[p.Partition], p.CurrentLeaderEpoch))}
 		if answer.LeaderEpoch, answer.EndOffset = s.logs[p.Partition].epochEnd(p.LeaderEpoch); s.deniesEpochs {
@@ -219,6 +230,16 @@ func (b *fakeBroker) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.Fe
 		answers = b.read(session, int(req.MaxBytes))
 		return slices.ContainsFunc(answers, isNews)
 	})
+	if s.remoteTime > 0 && slices.ContainsFunc(answers, isNews) {
+		wait := time.Duration(req.MaxWaitMillis) * time.Millisecond
+		b.w.wait(ctx, b.closed, time.Now().Add(min(wait, s.remoteTime)), func() bool { return false })
+		first := slices.IndexFunc(answers, isNews)
+		for i := range answers {
+			if i != first || wait < s.remoteTime {
+				answers[i].RecordBatches = nil
+			}
+		}
+	}
 	topic := kmsg.FetchResponseTopic{Topic: topicName, TopicID: s.id}
 	for _, a := range answers {
 		if now := [2]int64{a.HighWatermark + 1, a.LogStartOffset}; isNews(a) || now != session.told[a.Partition] {

@@ -1,14 +1,55 @@
 package copier
 
 import (
+	"context"
+	"fmt"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/mirroring/internal/compare"
 )
 
 // A compacted source removes a tombstone or a marker delete.retention.ms after it has removed the records that it ends. A mirror
 // that has those records and comes later keeps them for good. That needs both a hole in what is fetched, and that much time since
-// progress.safeSince.
+// progress.safeSince. Such a partition is marked as unproven, goes on, and compares its keys with the source's once it has caught up.
+
+// maxAudits is how many partitions of an instance compare their keys at once.
+const maxAudits = 2
+
+// audit is the state of that comparison.
+type audit struct {
+	// suspectAt is when tombstones may last have been missed; zero once the keys are known to be right.
+	suspectAt time.Time
+	// stopAudit is set while a comparison runs.
+	stopAudit context.CancelFunc
+	// stale says that it has found a difference, for which the log is not cut yet.
+	stale bool
+	// recopyEnd is where the log ended when it was last cut.
+	recopyEnd int64
+}
+
+func (a *audit) cancelAudit() {
+	if a.stopAudit != nil {
+		a.stopAudit()
+		a.stopAudit = nil
+	}
+}
+
+// restartAudit is called when the partition's state has changed, which may mean that its log has.
+func (p *partition) restartAudit(now time.Time, unproven bool) {
+	switch p.cancelAudit(); {
+	case unproven:
+		p.suspectAt = now
+	case p.stale: // The cut has been granted.
+		p.suspectAt, p.recopyEnd = time.Time{}, p.end
+	}
+	p.stale = false
+}
+
+// needsReview reports whether the metadata lacks what is known here. Nothing is copied meanwhile, so no crash can lose a suspicion.
+func (p *partition) needsReview() bool {
+	return p.stale || p.suspectAt.IsZero() == p.state.Unproven
+}
 
 func (p *partition) tombstonesUnknown() bool { return p.safeSince.IsZero() }
 
@@ -28,13 +69,86 @@ func (p *partition) learnTombstones(now time.Time, lastTimestampMs int64) {
 	}
 }
 
-// mayHaveMissedTombstones stops a partition whose source has a hole at an offset, if it is too far behind.
-func (l *link) mayHaveMissedTombstones(p *partition, offset int64) bool {
-	life, behind := p.topic.tombstoneLife, l.now.Sub(p.safeSince)
-	if life < 0 || p.isEmpty() || p.tombstonesUnknown() || behind <= life {
-		return false
+// mayPassHole reports whether a partition can be copied beyond a hole at an offset, or must first be marked as unproven.
+func (l *link) mayPassHole(p *partition, offset int64) bool {
+	if life := p.topic.tombstoneLife; life < 0 || p.isEmpty() || p.tombstonesUnknown() || l.now.Sub(p.safeSince) <= life {
+		return true
 	}
-	p.halt(l.now, mirror.Compacted, "The source has compacted records from offset %d on while the mirror was %s behind, more than its delete.retention.ms of %s. "+
-		"Tombstones or transaction markers may be missing.", offset, behind.Round(time.Millisecond), life)
-	return true
+	if p.suspectAt.IsZero() && offset >= p.recopyEnd {
+		p.recopyEnd = 0 // That copy has succeeded.
+	}
+	p.suspectAt = l.now
+	p.cancelAudit()
+	return p.state.Unproven
+}
+
+// startAudit compares the keys of an unproven partition that has caught up.
+func (l *link) startAudit(p *partition) {
+	if p.suspectAt.IsZero() || p.stopAudit != nil || p.broker == nil || !p.isFetched() {
+		return
+	}
+	if p.confirm(); p.copiedAsOf.Before(p.suspectAt) {
+		return
+	}
+	select {
+	case l.audits <- struct{}{}:
+	default:
+		return
+	}
+	ctx, cancel := context.WithCancel(l.ctx)
+	p.stopAudit = cancel
+	pair, _ := l.pair(p)
+	pair.Pace = l.pace
+	l.jobs.Go(func() {
+		difference, sourceStart, err := auditKeys(ctx, pair)
+		<-l.audits
+		l.post(func() {
+			if ctx.Err() == nil {
+				p.cancelAudit()
+				l.audited(p, difference, sourceStart, err)
+				l.advance(p)
+			}
+		})
+	})
+}
+
+func auditKeys(ctx context.Context, pair *compare.Pair) (difference string, sourceStart int64, err error) {
+	if difference, err = pair.Keys(ctx); err == nil {
+		sourceStart, _, err = pair.Source.Bounds(ctx)
+	}
+	return difference, sourceStart, err
+}
+
+// pace counts bytes that were read outside the link's goroutine against its rate, and waits until that allows more.
+func (l *link) pace(ctx context.Context, bytes int) {
+	allowed := make(chan struct{})
+	l.post(func() {
+		l.rate.Take(l.now, int64(bytes))
+		time.AfterFunc(l.rate.Delay(l.now), func() { close(allowed) })
+	})
+	select {
+	case <-allowed:
+	case <-ctx.Done():
+	}
+}
+
+func (l *link) audited(p *partition, difference string, sourceStart int64, err error) {
+	stop := func(why string) {
+		p.halt(l.now, mirror.Compacted, "Compaction has left other keys here than at the source: %s. %s", difference, why)
+	}
+	switch t := p.topic; {
+	case err != nil:
+		l.fail(p, fmt.Errorf("comparing the keys with the source's: %w", err))
+	case difference == "":
+		p.suspectAt, p.recopyEnd = time.Time{}, 0
+	case t.protected:
+		stop("The topic is protected from deletion.")
+	case !t.followsStart && (!t.compacts || p.start < sourceStart):
+		stop("A new copy would lose the history that only this cluster has.")
+	case p.recopyEnd > 0:
+		stop("A new copy was no better. Raise delete.retention.ms at the source above the time that a copy takes.")
+	default:
+		l.logger.Warn("dropping a compacted partition to copy it again", "topic", t.here.Name, "partition", p.number, "reason", difference)
+		p.stale = true
+	}
 }

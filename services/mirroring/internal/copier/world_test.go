@@ -45,6 +45,8 @@ type world struct {
 
 	source fakeSource
 	logs   []*fakeLog
+	// recopies counts the logs that the copier has had emptied.
+	recopies int
 	// appendTime is how long a node takes for an append.
 	appendTime [2]time.Duration
 
@@ -211,6 +213,12 @@ func (w *world) Handle(_ context.Context, e *commonv1.Envelope) (*commonv1.Envel
 				p.Stop, p.CutOffset = nil, change.CutOffset
 				w.epochs[change.Number]++
 				w.logs[change.Number].cut(*change.CutOffset)
+			case mirror.Review:
+				if p.Unproven = change.Unproven; change.CutOffset != nil {
+					w.epochs[change.Number]++
+					*w.logs[change.Number] = fakeLog{}
+					w.recopies++
+				}
 			default:
 				panic("the copier must not ask for " + c.Action)
 			}
@@ -270,7 +278,7 @@ func (n fakeNode) append(p *storage.PartitionAppend) errcode.Code {
 		n.w.t.Error("an append ends with a part of a batch")
 	}
 	if p.SkipTo > l.end && l.start == l.end {
-		l.start = p.SkipTo
+		l.start, l.batches = p.SkipTo, nil
 	}
 	l.start, l.end = max(l.start, min(p.StartOffset, l.end)), max(l.end, p.SkipTo)
 	*n.w.logs[p.Partition] = l
@@ -311,12 +319,13 @@ func (n fakeNode) Fetch(_ context.Context, req *storage.FetchRequest) (*storage.
 	return result, nil
 }
 
+// batchOf gives each record the first letter of its value as its key.
 func batchOf(offset int64, epoch int32, values ...string) []byte {
 	opts := recordbatch.NewOptions()
 	opts.BaseOffset, opts.LeaderEpoch = offset, epoch
 	b := recordbatch.NewBuilder(nil, opts)
 	for _, value := range values {
-		b.Append(time.Now().UnixMilli(), nil, []byte(value))
+		b.Append(time.Now().UnixMilli(), []byte(value)[:min(len(value), 1)], []byte(value))
 	}
 	batch, _ := b.Build()
 	return batch

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -21,6 +22,8 @@ type Partition struct {
 	TopicID     uuid.UUID
 	Number      int32
 	LeaderEpoch int32
+	// Compacts says that the log may end with offsets that have no batch.
+	Compacts bool
 }
 
 // The positions of ListOffsets.
@@ -92,7 +95,9 @@ func (p *Partition) EpochEnd(ctx context.Context, epoch int32) (found int32, end
 		{Partition: p.Number, CurrentLeaderEpoch: p.LeaderEpoch, LeaderEpoch: epoch},
 	}}}
 	resp, err := req.RequestWith(ctx, p.Leader)
-	if err != nil {
+	if err != nil && p.lacks(ctx, req.Key()) {
+		return -1, -1, nil
+	} else if err != nil {
 		return 0, 0, err
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
@@ -105,6 +110,15 @@ func (p *Partition) EpochEnd(ctx context.Context, epoch int32) (found int32, end
 	return answer.LeaderEpoch, answer.EndOffset, Refusal(answer.ErrorCode)
 }
 
+// lacks reports whether the leader lists its APIs without one. The client's error for that cannot be told from others.
+func (p *Partition) lacks(ctx context.Context, key int16) bool {
+	req := kmsg.NewPtrApiVersionsRequest()
+	req.ClientSoftwareName, req.ClientSoftwareVersion = "chancery", "1"
+	resp, err := req.RequestWith(ctx, p.Leader)
+	return err == nil && resp.ErrorCode == 0 &&
+		!slices.ContainsFunc(resp.ApiKeys, func(api kmsg.ApiVersionsResponseApiKey) bool { return api.ApiKey == key })
+}
+
 // Chunk is what a log has from an offset on.
 type Chunk struct {
 	// Batches may end with a part of one. If there are none, the log has no record from the offset to End.
@@ -112,16 +126,16 @@ type Chunk struct {
 	Start, End int64
 }
 
-// emptyReadsOfGap is how many fetches in a row must be empty before offsets count as a gap.
-const emptyReadsOfGap = 3
+// A fetch first waits as long as a consumer's. A remote tier may answer with nothing if it needs longer, so the wait then grows.
+const firstWait, longestWait = 500 * time.Millisecond, 4 * time.Second
 
 // Read returns at least one batch, if the log has any from the offset on.
 //
 // An empty answer below the high watermark may also mean a throttle or a slow remote tier. Taking that for a gap would lose
 // records, so Read asks until it is sure or the context ends.
 func (p *Partition) Read(ctx context.Context, offset int64, maxBytes int32) (Chunk, error) {
-	for empty := 0; ; {
-		chunk, throttled, err := p.fetch(ctx, offset, maxBytes)
+	for wait := firstWait; ; wait = min(2*wait, longestWait) {
+		chunk, throttled, err := p.fetch(ctx, offset, maxBytes, wait)
 		if it := recordbatch.Iterate(chunk.Batches); err != nil || it.Next() || it.Err() != nil {
 			return chunk, err
 		}
@@ -131,15 +145,8 @@ func (p *Partition) Read(ctx context.Context, offset int64, maxBytes int32) (Chu
 		if chunk.End <= offset {
 			return chunk, nil
 		}
-		if empty++; throttled {
-			empty = 0
-		}
-		if empty >= emptyReadsOfGap {
-			localStart, version, err := p.offset(ctx, earliestLocal)
-			if version > 0 && version < 8 { // Such a broker has no remote tier.
-				return chunk, nil
-			}
-			if err != nil || localStart <= offset {
+		if p.Compacts && !throttled && wait > firstWait {
+			if gap, err := p.endsWithGap(ctx, offset, chunk.End); gap || err != nil {
 				return chunk, err
 			}
 		}
@@ -151,11 +158,25 @@ func (p *Partition) Read(ctx context.Context, offset int64, maxBytes int32) (Chu
 	}
 }
 
-func (p *Partition) fetch(ctx context.Context, offset int64, maxBytes int32) (chunk Chunk, throttled bool, err error) {
+// endsWithGap reports whether compaction explains why nothing comes from an offset on: it is not in a remote tier, and the log's
+// last offset has no batch either. A gap elsewhere shows itself by the batch that follows it.
+func (p *Partition) endsWithGap(ctx context.Context, offset, end int64) (bool, error) {
+	localStart, version, err := p.offset(ctx, earliestLocal)
+	if tells := version == 0 || version >= firstListOffsetsWithTiers; tells && (err != nil || localStart > offset) {
+		return false, err
+	}
+	last, throttled, err := p.fetch(ctx, end-1, 1, firstWait)
+	return err == nil && !throttled && len(last.Batches) == 0, err
+}
+
+// firstListOffsetsWithTiers is the version that knows earliestLocal.
+const firstListOffsetsWithTiers = 8
+
+func (p *Partition) fetch(ctx context.Context, offset int64, maxBytes int32, wait time.Duration) (chunk Chunk, throttled bool, err error) {
 	read := kmsg.NewFetchRequestTopicPartition()
 	read.Partition, read.CurrentLeaderEpoch, read.FetchOffset, read.PartitionMaxBytes = p.Number, p.LeaderEpoch, offset, maxBytes
 	req := kmsg.NewPtrFetchRequest()
-	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = 100, 1, maxBytes
+	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(wait.Milliseconds()), 1, maxBytes
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: p.Topic, TopicID: p.TopicID, Partitions: []kmsg.FetchRequestTopicPartition{read}}}
 	resp, err := Fetch(ctx, p.Leader, req, p.TopicID.IsZero())
 	switch {

@@ -1,0 +1,211 @@
+package compare
+
+import (
+	"context"
+	"fmt"
+	"hash/maphash"
+	"maps"
+	"math"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+)
+
+// Two logs that are compacted at different times have different records, and must still restore the same keys and values. They do if
+// each key's last committed record, in the union of both, is in both or is a tombstone.
+
+const (
+	// maxLoneKeys bounds the memory of one comparison. Beyond it, the logs are read again for each share of the keys.
+	maxLoneKeys = 1 << 19
+	// maxUndecided bounds the records that wait behind an open transaction.
+	maxUndecided = 1 << 20
+	// pollInterval is how often the local end is looked at while a comparison waits for the copying.
+	pollInterval = 100 * time.Millisecond
+)
+
+// Keys reads both logs, and describes a record by which they restore different keys or values. The text is empty if there is none.
+// It waits for the copying, because only a record that is not here yet may explain what the source has removed.
+func (p *Pair) Keys(ctx context.Context) (difference string, err error) {
+	return p.keys(ctx, maxLoneKeys)
+}
+
+func (p *Pair) keys(ctx context.Context, limit int) (string, error) {
+	seed := maphash.MakeSeed()
+	for first := uint64(0); ; {
+		t := &table{seed: seed, first: first, last: math.MaxUint64, limit: limit, lone: map[uint64]entry{}, open: map[int64]*outcome{}}
+		if err := p.fill(ctx, t); err != nil {
+			return "", err
+		}
+		if difference := t.difference(); difference != "" || t.last == math.MaxUint64 {
+			return difference, nil
+		}
+		first = t.last + 1
+	}
+}
+
+func (p *Pair) fill(ctx context.Context, t *table) error {
+	log, err := p.Local.Describe(ctx)
+	if err != nil {
+		return err
+	}
+	start, _, err := p.Source.Bounds(ctx)
+	if err != nil {
+		return err
+	}
+	start, t.judgedBelow = max(start, log.GetStartOffset(), p.SkippedBelow), log.GetHighWatermark()
+	if err := p.merge(ctx, start, t.judgedBelow, t); err != nil {
+		return err
+	}
+	// Whatever has replaced a record that was found missing is below the end that the source has now.
+	_, end, err := p.Source.Bounds(ctx)
+	if err != nil {
+		return err
+	}
+	if _, err := p.awaitCopy(ctx, end); err != nil {
+		return err
+	}
+	return p.merge(ctx, max(start, t.judgedBelow), end, t)
+}
+
+// awaitCopy returns the local high watermark once it has reached an offset, or the last one that it saw with an error.
+func (p *Pair) awaitCopy(ctx context.Context, offset int64) (reached int64, err error) {
+	for {
+		log, err := p.Local.Describe(ctx)
+		if err != nil {
+			return reached, err
+		}
+		if reached = log.GetHighWatermark(); reached >= offset {
+			return reached, nil
+		}
+		select {
+		case <-ctx.Done():
+			return reached, ctx.Err()
+		case <-time.After(pollInterval):
+		}
+	}
+}
+
+// merge gives a table the records of both logs in a range of offsets, in order.
+func (p *Pair) merge(ctx context.Context, from, to int64, t *table) error {
+	here, there := p.cursors(verifyBytes)
+	for from < to {
+		a, b, err := both(ctx, here, there, from)
+		if err != nil {
+			return err
+		}
+		end := spanEnd(a, b, to)
+		local, remote := p.records(a, from, end), p.records(b, from, end)
+		for offset := min(local.offset, remote.offset); offset < end; offset = min(local.offset, remote.offset) {
+			e := entry{offset: offset, here: local.offset == offset, there: remote.offset == offset}
+			if e.here {
+				t.add(e, a, local.all.Record())
+				local.next()
+			} else {
+				t.add(e, b, remote.all.Record())
+			}
+			if e.there {
+				remote.next()
+			}
+		}
+		if err := unreadable(from, local, remote); err != nil {
+			return err
+		}
+		from = end
+	}
+	return nil
+}
+
+// entry is a record in the union of both logs.
+type entry struct {
+	offset                 int64
+	key                    uint64
+	here, there, tombstone bool
+	// outcome is nil outside transactions.
+	outcome *outcome
+}
+
+// outcome is shared by the records of one transaction in one partition.
+type outcome struct{ ended, committed bool }
+
+// table has the keys whose last committed record is a value that only one log has.
+type table struct {
+	seed maphash.Seed
+	// It takes the keys with a hash from first to last. The latter falls until at most limit of them are lone.
+	first, last uint64
+	limit       int
+	lone        map[uint64]entry
+	// Records from judgedBelow on can only replace earlier ones.
+	judgedBelow int64
+	// undecided begins with a record of an open transaction. open has those transactions by producer.
+	undecided []entry
+	open      map[int64]*outcome
+	// unended is a record that only one log has, and whose transaction has no marker.
+	unended *entry
+}
+
+func (t *table) add(e entry, h recordbatch.Header, r *recordbatch.Record) {
+	producer := h.ProducerID()
+	if h.IsControl() {
+		marker, err := recordbatch.ParseEndTxnMarker(r)
+		if o := t.open[producer]; o != nil && err == nil {
+			o.ended, o.committed = true, marker.Type == recordbatch.Commit
+			delete(t.open, producer)
+		}
+	} else if r.Key != nil {
+		if h.IsTransactional() {
+			if t.open[producer] == nil {
+				t.open[producer] = new(outcome)
+			}
+			e.outcome = t.open[producer]
+		}
+		e.key, e.tombstone = maphash.Bytes(t.seed, r.Key), r.Value == nil
+		t.undecided = append(t.undecided, e)
+	}
+	t.decide(maxUndecided)
+}
+
+// decide applies the waiting records in order. It gives up on open transactions while more than keep records wait.
+func (t *table) decide(keep int) {
+	for ; len(t.undecided) > 0; t.undecided = t.undecided[1:] {
+		e := t.undecided[0]
+		lone := e.here != e.there && e.offset < t.judgedBelow
+		switch open := e.outcome != nil && !e.outcome.ended; {
+		case open && len(t.undecided) <= keep:
+			return
+		case open && lone: // Compaction never touches an open transaction, so its marker was missed.
+			t.unended = new(e)
+		case e.outcome != nil && !e.outcome.committed, e.key < t.first, e.key > t.last:
+		case lone && !e.tombstone:
+			t.lone[e.key] = e
+			t.shrink()
+		default:
+			delete(t.lone, e.key)
+		}
+	}
+}
+
+func (t *table) shrink() {
+	for len(t.lone) > t.limit {
+		t.last = t.first + (t.last-t.first)/2
+		maps.DeleteFunc(t.lone, func(key uint64, _ entry) bool { return key > t.last })
+	}
+}
+
+func (t *table) difference() string {
+	if t.decide(0); t.unended != nil {
+		return fmt.Sprintf("the transaction of the record at offset %d has lost its marker", t.unended.offset)
+	}
+	oldest := entry{offset: math.MaxInt64}
+	for _, e := range t.lone {
+		if e.offset < oldest.offset {
+			oldest = e
+		}
+	}
+	switch {
+	case oldest.here:
+		return fmt.Sprintf("the source has deleted the key of the record at offset %d", oldest.offset)
+	case oldest.there:
+		return fmt.Sprintf("the source's record at offset %d is the last of its key, and is not here", oldest.offset)
+	}
+	return ""
+}
