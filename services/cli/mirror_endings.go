@@ -32,6 +32,11 @@ func (n *ending) flags(f *pflag.FlagSet) {
 // are afterwards. Those whose end has begun get no change, so that a repeated command only waits.
 func (n *ending) run(ctx context.Context, s *session, mirrors []kafkaadmin.Mirror, change func(*kafkaadmin.Mirror) mirror.Change) ([]kafkaadmin.Mirror, error) {
 	open := slices.DeleteFunc(slices.Clone(mirrors), func(m kafkaadmin.Mirror) bool { return m.Ended() || m.State == mirror.Sealed })
+	if !n.execute || slices.ContainsFunc(open, func(m kafkaadmin.Mirror) bool { return m.RefusesClients() }) { // No client waits for it.
+		s.showCost(ctx, func(ctx context.Context) (kafkaadmin.Cost, error) {
+			return s.admin.RetentionCost(ctx, mapped(open, mirrorName)), nil
+		})
+	}
 	if _, err := s.changeMirrors(ctx, true, open, change); err != nil || !n.execute {
 		return mirrors, err
 	}
@@ -79,7 +84,7 @@ func (n *ending) findMirrors(ctx context.Context, s *session) ([]kafkaadmin.Mirr
 
 func (e Env) mirrorsPromote() *cobra.Command {
 	var n ending
-	var fence bool
+	var fence, partial bool
 	return e.buildMirror(&n.mirrorScope, true, command{
 		use: "promote [TOPIC...]", short: "Make mirrors writable without losing a record, after a preview", destructive: true,
 		long: "Producers and the followed groups wait in this cluster until the source's offsets stand still, its transactions have ended,\n" +
@@ -89,6 +94,7 @@ func (e Env) mirrorsPromote() *cobra.Command {
 		examples: []string{"mirrors promote --link old", "mirrors promote --link old --hold --execute", "mirrors promote orders --fence --execute"},
 		flags: func(f *pflag.FlagSet) {
 			f.BoolVar(&fence, "fence", false, "deny writes to the topics at the source with an ACL")
+			f.BoolVar(&partial, "partial", false, "also promote mirrors that lack the source's oldest records")
 			f.BoolVar(&n.hold, "hold", false, "only make clients wait here, so that you can move them; run it again without --hold to finish")
 			n.flags(f)
 		},
@@ -100,6 +106,11 @@ func (e Env) mirrorsPromote() *cobra.Command {
 			}
 			if err := n.checkLag(ctx, s, mirrors); err != nil {
 				return err
+			}
+			if now, _, err := n.read(ctx, s); err != nil { // A mirror that has just begun to copy may not have known.
+				return err
+			} else if err := checkComplete(now); err != nil && !partial {
+				return fmt.Errorf("nothing was changed, because %w\nAdd --partial to do without them", err)
 			}
 			mirrors, err = n.run(ctx, s, mirrors, func(m *kafkaadmin.Mirror) mirror.Change {
 				change := m.Change(mirror.Promote)

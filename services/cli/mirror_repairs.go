@@ -40,6 +40,12 @@ func (r *repairing) run(ctx context.Context, s *session, plans []kafkaadmin.Repa
 	s.showCost(ctx, func(ctx context.Context) (kafkaadmin.Cost, error) {
 		return s.admin.Cost(ctx, kafkaadmin.RepairLosses(repairs)...), nil
 	})
+	for _, p := range plans {
+		if p.Change.KeepHistory {
+			s.say("Topic %q has older records than its new source, so it keeps its own retention. To drop them and follow the source's, "+
+				"later remove its retention.ms and retention.bytes with 'chancery configs delete'.", p.Change.Topic)
+		}
+	}
 	if r.execute {
 		if err := change(true); err != nil {
 			return err

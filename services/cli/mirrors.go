@@ -161,6 +161,8 @@ func untilCaughtUp(mirrors []kafkaadmin.Mirror) (string, error) {
 		case m.State == mirror.Paused:
 			return "", fmt.Errorf("topic %q is paused: see 'chancery mirrors resume'", m.Name)
 		case m.State != mirror.Mirroring || m.CaughtUp():
+		case slices.ContainsFunc(m.Copies, func(c report.Copy) bool { return c.Unproven && c.LagRecords() == 0 }):
+			return fmt.Sprintf("the keys of topic %q are being compared with the source's", m.Name), nil
 		case m.LagRecords == nil:
 			return fmt.Sprintf("the lag of topic %q is not known", m.Name), nil
 		case m.CatchUpSeconds != nil && *m.CatchUpSeconds > 0:
@@ -170,6 +172,10 @@ func untilCaughtUp(mirrors []kafkaadmin.Mirror) (string, error) {
 		}
 	}
 	return "", nil
+}
+
+func checkComplete(mirrors []kafkaadmin.Mirror) error {
+	return errors.Join(mapped(mirrors, func(m kafkaadmin.Mirror) error { return m.CheckComplete() })...)
 }
 
 func secondsText(seconds *float64) string { return age(*cmp.Or(seconds, new(-1.0))) }
@@ -242,6 +248,9 @@ func (e Env) mirrorsList() *cobra.Command {
 					if len(mirrors) < max(len(scope.topics), 1) && time.Since(began) < s.timeout {
 						return "there is no such mirror yet", nil
 					}
+					if err := checkComplete(mirrors); err != nil {
+						return "", err
+					}
 					if pending, err := untilCaughtUp(mirrors); pending != "" || err != nil {
 						return pending, err
 					}
@@ -291,15 +300,22 @@ func (e Env) mirrorsVerify() *cobra.Command {
 	var scope mirrorScope
 	return e.buildMirror(&scope, false, command{
 		use: "verify [TOPIC...]", short: "Compare every batch of mirrors with the source's; the exit code is 3 if one differs",
-		long: "It reads both logs whole, up to the end of what is mirrored. NOT-COMPARED counts the offsets that retention or compaction\n" +
-			"has removed on one side. " + patternHelp,
+		long: "It reads all that the source has, from its first offset or the link's --from to its last. What is not here is a\n" +
+			"difference. A mirror that has ended is compared up to that end. NOT-COMPARED counts the offsets that only this cluster has,\n" +
+			"that lie before --from, or that compaction has removed on one side. " + patternHelp,
 		examples: []string{"mirrors verify orders", "mirrors verify --link old"}, flags: func(*pflag.FlagSet) {},
 		run: func(ctx context.Context, s *session, _ []string) error {
+			covered := coverage{scope: scope}
+			if _, err := covered.await(ctx, s); err != nil {
+				return err
+			}
 			mirrors, err := scope.find(ctx, s)
 			if mirrors = slices.DeleteFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.Link == "" }); err == nil && len(mirrors) == 0 {
 				err = errors.New("there is no mirror to verify: see 'chancery mirrors list'")
 			}
-			scope.warnLeftOut(ctx, s, mirrors)
+			if covered.gap != nil && err == nil {
+				err = fmt.Errorf("%w that %w", ErrFound, covered.gap)
+			}
 			var results []verified
 			errs, differences, bar := []error{err}, 0, s.progress()
 			for _, m := range mirrors {

@@ -134,6 +134,29 @@ func checkMirrors(f *facts, c *findings) {
 			finding, proof := mirrorBehind(&m)
 			topic(finding, "%s", proof)
 		}
+		checkGaps(f, &m, c)
+	}
+}
+
+// recentGapSeconds is for how long a gap is reported that needs no repair.
+const recentGapSeconds = 24 * 60 * 60
+
+func checkGaps(f *facts, m *kafkaadmin.Mirror, c *findings) {
+	for _, p := range m.Copies {
+		switch at := (topicPartition{Topic: m.Name, Partition: p.Number}); {
+		case p.Missing > 0:
+			c.partition(Finding{
+				Severity: Warning, Check: "mirror-incomplete", Summary: "without the source's oldest records", Runbook: mirrorRunbook,
+				Cause: "They were deleted here while the source kept them.", Commands: command("mirrors resync --recreate", m.Name),
+				Next: "Copy the topic again, or wait until they expire at the source.",
+			}, at, "%s", counted(p.Missing, "offset"))
+		case p.Skipped > 0 && f.secondsSince(p.SkippedMs) < recentGapSeconds:
+			c.partition(Finding{
+				Severity: Info, Check: "mirror-gap", Summary: "overtaken by the source", Runbook: mirrorRunbook,
+				Cause: "The source has deleted records before they were copied, and the mirror has gone on after them.",
+				Next:  "Nothing, unless consumers here needed them.",
+			}, at, "%s, the last %s ago", counted(p.Skipped, "offset"), durationText(f.secondsSince(p.SkippedMs)))
+		}
 	}
 }
 

@@ -30,6 +30,8 @@ func TestMirrorFindings(t *testing.T) {
 		{what: "it catches up", state: mirror.Mirroring, copy: catchingUp, want: "info mirror-behind t: 8 records and 10m0s behind, about 1m30s to go"},
 		{what: "it retries", state: mirror.Mirroring, copy: failing, want: "warning mirror-behind t: 8 records and 10m0s behind; the source refuses"},
 		{what: "it has stopped", state: mirror.Mirroring, copy: stopped, want: "warning mirror-stopped t:0: from offset 4"},
+		{what: "it lacks history", state: mirror.Mirroring, copy: report.Copy{Missing: 2}, want: "warning mirror-incomplete t:0: 2 offsets"},
+		{what: "it was overtaken", state: mirror.Mirroring, copy: report.Copy{Skipped: 2}, want: "info mirror-gap t:0: 2 offsets, the last 16m40s ago"},
 		{what: "it is paused", state: mirror.Paused, copy: behind, want: "info mirror-paused t: for 1m0s"},
 		{what: "a promotion waits", state: mirror.Promoting, copy: upToDate, want: "critical promotion-waits t: for 1m0s it waits for a mirroring instance"},
 		{what: "the source grows", state: mirror.Promoted, grew: 3, want: "critical source-grew t: 3 offsets since the promotion"},

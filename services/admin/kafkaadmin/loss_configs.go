@@ -93,6 +93,26 @@ func (a *Admin) ConfigLosses(ctx context.Context, given, alterations []Alteratio
 	return losses, err
 }
 
+// RetentionCost measures what the topics' retention would delete now. A mirror keeps those records only until it ends.
+func (a *Admin) RetentionCost(ctx context.Context, topics []string) Cost {
+	var losses []Loss
+	described, now := a.describeLayers(ctx, topics), time.Now()
+	for _, name := range topics {
+		l := Loss{Cause: "its configs cannot be read", unknown: true}
+		if configs, answered := described[name]; answered {
+			unlimited := configs.alter(name, nil)
+			unlimited["retention.ms"], unlimited["retention.bytes"] = "-1", "-1"
+			l = configLoss(unlimited, configs.alter(name, nil), now)
+		}
+		if l.Topic = name; l.Cause != "" {
+			losses = append(losses, l)
+		}
+	}
+	c := a.Cost(ctx, losses...)
+	c.topics = slices.DeleteFunc(c.topics, func(t topicCost) bool { return t.records != nil && *t.records == 0 })
+	return c
+}
+
 // layers has a topic's values of keepingKeys, by key and then by the source that sets them. It is nil if the topic does not exist.
 type layers map[string]map[string]string
 

@@ -162,6 +162,9 @@ func (p *RepairPlan) align(c report.Comparison) {
 		repair.aborted, repair.allAborted = end.Aborted, end.AbortedCount <= len(end.Aborted)
 	}
 	change := mirror.PartitionChange{Number: c.Partition}
+	if p.Change.Action == mirror.Reverse {
+		change.StartOffset = min(c.StartOffset, c.CommonOffset) // What this cluster has deleted as the primary does not come back.
+	}
 	if repair.Skipped > 0 {
 		repair.Remedy, change.StartOffset = Skip, next
 		if !c.KeepsOlder {
@@ -186,7 +189,9 @@ func (a *Admin) PlanReverse(ctx context.Context, topic, link string) (RepairPlan
 		return RepairPlan{}, err
 	}
 	plan := RepairPlan{Change: mirror.Change{Action: mirror.Reverse, Topic: topic, LinkName: link, SourceID: comparisons[0].SourceID}}
+	plan.Change.KeepHistory = slices.ContainsFunc(comparisons, func(c report.Comparison) bool { return c.OnlyHere })
 	for _, c := range comparisons {
+		c.KeepsOlder = c.KeepsOlder || plan.Change.KeepHistory
 		if problem := cmp.Or(c.Error, c.Unrelated); problem != "" {
 			return RepairPlan{}, fmt.Errorf("topic %q cannot follow the source of link %q: partition %d: %s", topic, link, c.Partition, problem)
 		}

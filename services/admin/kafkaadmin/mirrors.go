@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -53,7 +54,19 @@ func SummarizeMirror(row report.Mirror) Mirror {
 
 // CaughtUp reports whether the mirror is at most CaughtUpLag behind its source.
 func (m *Mirror) CaughtUp() bool {
-	return m.Stopped == 0 && m.LagSeconds != nil && *m.LagSeconds <= CaughtUpLag.Seconds()
+	incomplete := slices.ContainsFunc(m.Copies, func(c report.Copy) bool { return c.Unproven || c.CutOffset != nil })
+	return m.Stopped == 0 && !incomplete && m.LagSeconds != nil && *m.LagSeconds <= CaughtUpLag.Seconds()
+}
+
+// CheckComplete fails for a mirror that lacks its source's oldest records. No waiting brings those.
+func (m *Mirror) CheckComplete() error {
+	for _, c := range m.Copies {
+		if c.Missing > 0 && m.IsMirror() {
+			return fmt.Errorf("%s:%d lacks %d of the source's oldest offsets, which 'chancery mirrors resync --recreate' copies",
+				m.Name, c.Number, c.Missing)
+		}
+	}
+	return nil
 }
 
 // Status is the topic's state, or what is wrong with it.
@@ -65,6 +78,8 @@ func (m *Mirror) Status() string {
 		return "retrying"
 	case m.State == mirror.Mirroring && !m.CaughtUp():
 		return "catching-up"
+	case m.State == mirror.Mirroring && m.CheckComplete() != nil:
+		return "incomplete"
 	}
 	return string(m.State)
 }

@@ -243,19 +243,19 @@ func TestSourceOutrunsTheMirror(t *testing.T) {
 	here.run("mirrors resume overtaken compacted recreated")
 
 	here.awaitStop("overtaken", mirror.Overtaken, "the offsets 3 to 4")
-	here.awaitStop("compacted", mirror.Compacted, "from offset 3 on")
+	here.run("mirrors list compacted --wait") // No key was deleted meanwhile.
 	here.awaitMirror("recreated", "to stop", func(m report.Mirror) bool { return m.Copies[0].Stop != nil })
 	here.awaitStart("follows", 2)
 	source.write("archive", 0, "d")
 	here.awaitCopy(source, "archive")
-	for topic, want := range map[string]int{"archive": 4, "overtaken": 3, "compacted": 3, "recreated": 3} {
+	for topic, want := range map[string]int{"archive": 4, "overtaken": 3, "recreated": 3} {
 		ends, err := here.endOffsets(topic)
 		if must(t, err); ends[0] != int64(want) || len(here.readUpTo(topic, ends[0], kgo.ReadUncommitted())) != want {
 			t.Errorf("%s ends at %v, want all of its %d records", topic, ends, want)
 		}
 	}
 
-	here.run("mirrors resync overtaken compacted --discard --execute")
+	here.run("mirrors resync overtaken --discard --execute")
 	here.awaitCopy(source, "overtaken", "compacted")
 	if got := here.readUpTo("overtaken", 6, kgo.ReadUncommitted()); len(got) != 4 || !strings.HasPrefix(got[3], "5 ") {
 		t.Errorf("after the resync: got %q, want the offsets 0 to 2 and 5", got)

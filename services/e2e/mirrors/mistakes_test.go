@@ -22,7 +22,7 @@ func TestResyncSavesWhatTheSourcesStartRemoves(t *testing.T) {
 	source, here := startOne(t, nil), startOne(t, nil)
 	source.createTopic("orders", 1)
 	source.write("orders", 0, "a", "b", "c")
-	here.run("links create old --source %s --topics orders", source.address)
+	here.run("links create old --source %s --topics orders -c deletion.protection.enable=true", source.address)
 	here.awaitCopy(source, "orders")
 	here.run("mirrors pause orders")
 	source.write("orders", 0, "d", "e")
@@ -30,6 +30,7 @@ func TestResyncSavesWhatTheSourcesStartRemoves(t *testing.T) {
 	source.deleteBelow("orders", 5)
 	here.run("mirrors resume orders")
 	here.awaitStop("orders", mirror.Overtaken, "the offsets 3 to 4")
+	here.run("configs set topic orders deletion.protection.enable=false")
 	here.run("mirrors resync orders --save dropped --execute")
 	here.awaitStart("orders", 5)
 	here.wantSaved("dropped", 3)
@@ -64,7 +65,7 @@ func TestALinkIsNotPromotedInPart(t *testing.T) {
 	here.createTopic("taken", 1)
 	here.run("links create old --source %s --topics '.*'", source.address)
 	here.awaitCopy(source, "orders", "excluded")
-	for _, command := range []string{"list --wait", "promote --execute"} {
+	for _, command := range []string{"list --wait", "verify", "promote --execute"} {
 		here.refuses("mirrors "+command+" --link old", `"taken"`)
 	}
 	for _, command := range []string{"list", "failover"} {

@@ -1,0 +1,126 @@
+package mirrors
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
+)
+
+func TestAReversalKeepsWhatTheStandbyNeverHad(t *testing.T) {
+	t.Parallel()
+	a, b := startOne(t, nil), startOne(t, nil)
+	for _, topic := range []string{"ledger", "purged"} {
+		a.createTopic(topic, 1, "retention.ms=-1")
+		a.write(topic, 0, "a", "b")
+	}
+	b.run("links create a --source %s --topics ledger --from end", a.address)
+	b.run("links create whole --source %s --topics purged", a.address)
+	b.awaitCopy(a, "ledger", "purged")
+	b.run("mirrors failover '*' --execute")
+	b.deleteBelow("purged", 1)
+	b.write("ledger", 0, "c")
+
+	a.run("links create b --source %s --topics '.*'", b.address)
+	if out := a.run("mirrors reverse '*' --link b --execute"); !strings.Contains(out, `"ledger" has older`) || strings.Contains(out, `"purged" has`) {
+		t.Errorf("want only ledger to keep its own retention:\n%s", out)
+	}
+	a.awaitCopy(b, "ledger")
+	a.awaitStart("purged", 1)
+	a.wantValues("ledger", "a", "b", "c")
+	a.run("configs delete topic ledger retention.ms retention.bytes")
+	a.awaitStart("ledger", 2)
+}
+
+func TestAPromotionNamesWhatIsMissingAndWhatExpires(t *testing.T) {
+	t.Parallel()
+	source := startOne(t, map[string]string{"log.initial.task.delay.ms": "3600000"})
+	here := startOne(t, map[string]string{"log.initial.task.delay.ms": "0", "log.retention.check.interval.ms": "100"})
+	for _, topic := range []string{"standby", "short"} {
+		source.createTopic(topic, 1)
+		old := &kgo.Record{Topic: topic, Value: []byte("old"), Timestamp: time.Now().Add(-30 * 24 * time.Hour)}
+		must(t, source.client.ProduceSync(limited(t), old).FirstErr())
+	}
+	here.run("links create old --source %s --topics '.*'", source.address)
+	here.awaitCopy(source, "standby", "short")
+	here.run("configs set topic short retention.ms=1d")
+	here.awaitStart("short", 1)
+	here.wantValues("standby", "old")
+	if out := here.run("mirrors promote standby"); !strings.Contains(out, `"standby" loses up to 1 record`) {
+		t.Errorf("the preview does not say what retention deletes:\n%s", out)
+	}
+
+	here.refuses("mirrors verify short", "older records")
+	here.run("configs delete topic short retention.ms")
+	here.awaitMirror("short", "to lack a record", func(m report.Mirror) bool { return m.Copies[0].LagRecords() == 1 })
+	here.refuses("mirrors list short --wait", "oldest offsets")
+	here.refuses("mirrors promote short --execute", "--partial")
+	here.run("mirrors promote short --partial --execute")
+}
+
+// TestAllReplicasOfAStandbyRecoverByThemselves loses a transaction's marker in a gap, and a tombstone to compaction.
+func TestAllReplicasOfAStandbyRecoverByThemselves(t *testing.T) {
+	t.Parallel()
+	source := startOne(t, map[string]string{"log.cleaner.backoff.ms": "100"})
+	c := startProcesses(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1})
+	source.createTopic("purged", 1)
+	source.createTopic("table", 1, "cleanup.policy=compact", "segment.ms=100", "min.cleanable.dirty.ratio=0.01", "delete.retention.ms=1")
+	writer := newClient(t, source.address, kgo.TransactionalID("writer"))
+	must(t, writer.BeginTransaction())
+	writeWith(t, writer, "purged", 0, "open")
+	source.write("table", 0, "kept", "erased")
+	c.run("links create old --source %s --topics '.*' -r 2 -c min.insync.replicas=2", source.address)
+	c.awaitCopy(source, "purged", "table")
+	c.run("mirrors pause '*'")
+
+	must(t, writer.EndTransaction(limited(t), true))
+	wait.For(t, "the marker", func() bool { ends, err := source.endOffsets("purged"); return err == nil && ends[0] == 2 })
+	source.deleteBelow("purged", 2)
+	source.write("purged", 0, "after")
+	must(t, source.client.ProduceSync(limited(t), &kgo.Record{Topic: "table", Key: []byte("erased")}).FirstErr())
+	keys := func(c *cluster) string { return c.run("consume table -o json") }
+	wait.For(t, "the tombstone to go", func() bool {
+		source.write("table", 0, "tick")
+		return !strings.Contains(keys(source), "erased")
+	})
+	c.run("mirrors resume '*'")
+	c.run("mirrors list --wait")
+	c.run("mirrors verify")
+
+	for range 2 {
+		if got := keys(c); strings.Contains(got, "erased") || !strings.Contains(got, "kept") {
+			t.Errorf("the table has %s, want the key kept and not erased", got)
+		}
+		if got := c.committedUpTo("purged", "after"); fmt.Sprint(got) != "[after]" {
+			t.Errorf("got %q, want only the record after the gap", got)
+		}
+		c.swapLeaders("purged", "table")
+	}
+}
+
+// swapLeaders lets the other of two replicas lead partition 0.
+func (c *cluster) swapLeaders(topics ...string) {
+	c.t.Helper()
+	for _, topic := range topics {
+		described, err := c.admin.ListTopics(limited(c.t), topic)
+		must(c.t, err)
+		p := described[topic].Partitions[0]
+		other := p.Replicas[0] + p.Replicas[1] - p.Leader
+		_, err = c.admin.AlterPartitionAssignments(limited(c.t), kadm.AlterPartitionAssignmentsReq{topic: {0: {other, p.Leader}}})
+		must(c.t, err)
+		wait.Until(c.t, "another leader of "+topic, func() error {
+			c.admin.ElectLeaders(limited(c.t), kadm.ElectPreferredReplica, kadm.TopicsSet{topic: {0: {}}})
+			if now, err := c.admin.ListTopics(limited(c.t), topic); err != nil || now[topic].Partitions[0].Leader != other {
+				return fmt.Errorf("got %+v (%w), want node %d", now[topic].Partitions[0], err, other)
+			}
+			return nil
+		})
+	}
+}
