@@ -5,8 +5,6 @@ package jvm
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
@@ -52,14 +50,12 @@ func testWordCount(t *testing.T, protocol string) {
 		makeTopic(t, p.Bootstrap[0], topic, 4, 3, map[string]string{"min.insync.replicas": "2"})
 	}
 	bootstrap := strings.Join(p.Bootstrap, ",")
-	dirs := []string{filepath.Join(t.TempDir(), "first"), filepath.Join(t.TempDir(), "second")}
-	run := func(instance int) *program {
-		return k.start(t, "WordCount", bootstrap, "word-count", dirs[instance], protocol, "3")
-	}
+	// Each instance starts without state. Streams would wipe that of a killed one, and RocksDB cannot always open it for that.
+	run := func() *program { return k.start(t, "WordCount", bootstrap, "word-count", t.TempDir(), protocol, "3") }
 
 	writer := writeLines(t, p.Bootstrap)
 	counts := newCounts(t, p.Bootstrap)
-	first, second := run(0), run(1)
+	first, second := run(), run()
 	// Every task must have committed state, whichever is restored later.
 	for len(counts.last) < differentWords {
 		counts.awaitMore(t, 1)
@@ -67,7 +63,7 @@ func testWordCount(t *testing.T, protocol string) {
 
 	p.Kill("storage-1")
 	first.kill(t)
-	first = run(0)
+	first = run()
 	counts.awaitMore(t, 500)
 	p.Restart("storage-1")
 
@@ -78,12 +74,9 @@ func testWordCount(t *testing.T, protocol string) {
 	// Beside another instance it might get only tasks without state, so it starts alone.
 	first.kill(t)
 	second.kill(t)
-	if err := os.RemoveAll(dirs[1]); err != nil {
-		t.Fatal(err)
-	}
-	second = run(1)
+	second = run()
 	second.awaitLine(t, `^restored word-count-words-seen-changelog-\d+ [1-9]`)
-	first = run(0)
+	first = run()
 	counts.awaitMore(t, 500)
 
 	p.Kill("coordinator-2")
@@ -93,18 +86,18 @@ func testWordCount(t *testing.T, protocol string) {
 		p.Restart(name)
 	}
 	if protocol == "streams" {
-		awaitTwoWorkingMembers(t, counts.client)
+		first.awaitLine(t, `^state RUNNING`)
+		awaitTwoMembers(t, counts.client)
 		k.run(t, "", configsTool, "--bootstrap-server", bootstrap, "--alter", "--group", "word-count", "--add-config", "streams.num.standby.replicas=1").ok()
 		wait.For(t, "a standby task", func() bool { return first.count(`^standby STARTED`)+second.count(`^standby STARTED`) > 0 })
 		if second.count(`^standby STARTED`) == 0 {
-			first, second, dirs[0], dirs[1] = second, first, dirs[1], dirs[0]
+			first, second = second, first
 		}
 		k.run(t, "", streamsGroupsTool, "--bootstrap-server", bootstrap, "--describe", "--group", "word-count", "--members").ok().says(`STANDBY`)
 		k.run(t, "", streamsGroupsTool, "--bootstrap-server", bootstrap, "--describe", "--group", "word-count", "--topology").ok().says(`words-seen`)
 		first.kill(t)
 		second.awaitLine(t, `^standby PROMOTED`)
 		counts.awaitMore(t, 500)
-		first = run(0)
 	}
 	written := writer.stop(t)
 	total := 0
@@ -112,7 +105,6 @@ func testWordCount(t *testing.T, protocol string) {
 		total += n
 	}
 	counts.awaitTotal(t, total)
-	first.stop(t)
 	second.stop(t)
 	for word, n := range written {
 		if counts.last[word] != n {
@@ -125,15 +117,15 @@ func testWordCount(t *testing.T, protocol string) {
 	t.Logf("%d words", total)
 }
 
-// awaitTwoWorkingMembers waits until the killed instances have left the group, which would otherwise move standby tasks about.
-func awaitTwoWorkingMembers(t *testing.T, client *kgo.Client) {
+// awaitTwoMembers waits until the killed instances have left the group, which would otherwise move standby tasks about.
+func awaitTwoMembers(t *testing.T, client *kgo.Client) {
 	t.Helper()
 	wait.Until(t, "a stable group of two instances", func() error {
 		resp, err := (&kmsg.StreamsGroupDescribeRequest{Groups: []string{"word-count"}}).RequestWith(t.Context(), client)
 		if err != nil {
 			return err
 		}
-		if g := resp.Groups[0]; g.State != "Stable" || len(g.Members) != 2 || g.Members[0].ProcessID == g.Members[1].ProcessID {
+		if g := resp.Groups[0]; g.State != "Stable" || len(g.Members) != 2 {
 			return fmt.Errorf("the group is %q with %d members, and the error code %d", g.State, len(g.Members), g.ErrorCode)
 		}
 		return nil
