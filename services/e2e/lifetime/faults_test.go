@@ -43,7 +43,7 @@ func (s *site) heal() {
 func absence(begin func(*site, int32)) func(*life, *topic, int) {
 	return func(l *life, t *topic, n int) {
 		s := l.primary
-		if s.lacksANode() || l.copyDestroyed {
+		if l.skips(s.lacksANode() || l.copyDestroyed) {
 			return
 		}
 		s.awaitInSync()
@@ -103,7 +103,7 @@ func (l *life) mayDestroyACopy() bool {
 func (l *life) loseDisk(t *topic, n int) {
 	s := l.primary
 	single := slices.DeleteFunc(l.allTopics(), func(t *topic) bool { return !t.has(oneReplica) })
-	if l.has(mirrored) && (len(single) > 0 || l.link != nil && l.link.has(defaultReplicas)) || !l.mayDestroyACopy() {
+	if l.skips(l.has(mirrored) && (len(single) > 0 || l.link != nil && l.link.has(defaultReplicas)) || !l.mayDestroyACopy()) {
 		return
 	}
 	s.mustRun("balancer", "pause")
@@ -132,7 +132,7 @@ func (l *life) loseDisk(t *topic, n int) {
 func damaging(suffixes ...string) func(*life, *topic, int) {
 	return func(l *life, t *topic, n int) {
 		s := l.primary
-		if len(s.describe(t).Partitions[0].Replicas) < 3 || !l.mayDestroyACopy() {
+		if l.skips(len(s.describe(t).Partitions[0].Replicas) < 3 || !l.mayDestroyACopy()) {
 			return
 		}
 		node := s.replica(t, n)
@@ -164,7 +164,7 @@ func (l *life) crashService(t *topic, n int) {
 	s := l.sites()[n%len(l.sites())]
 	services := []string{"controllerd", "coordinatord", "tiering", "gateway", "mirroring"}
 	processes := s.processesOf(services[l.random.IntN(len(services))])
-	if len(processes) == 0 || !s.isWhole() {
+	if l.skips(len(processes) == 0 || !s.isWhole()) {
 		return
 	}
 	name := processes[l.random.IntN(len(processes))].Name
@@ -182,7 +182,7 @@ func (s *site) killAll() {
 
 // outage kills all processes of the primary at once, and starts them again.
 func (l *life) outage(*topic, int) {
-	if s := l.primary; s.isWhole() && !l.copyDestroyed {
+	if s := l.primary; !l.skips(!s.isWhole() || l.copyDestroyed) {
 		s.killAll()
 		s.heal()
 	}

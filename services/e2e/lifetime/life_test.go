@@ -145,6 +145,8 @@ type life struct {
 	copyDestroyed bool
 	// faulted is set after the first fault.
 	faulted bool
+	// skipped is set if the current step does nothing.
+	skipped bool
 }
 
 func (l *life) step(s step) {
@@ -164,14 +166,23 @@ func (l *life) step(s step) {
 		a, _ := findAction(s[0])
 		n, _ := strconv.Atoi(s[2])
 		t := l.topics[s[1]]
-		if t == nil || t.ruined || a.needs == mirrored && l.link == nil {
-			l.t.Logf("skipping %v: its topic or link is not there", s)
-			return
+		if !l.skips(t == nil || t.ruined || a.needs == mirrored && l.link == nil) {
+			l.random = rand.New(rand.NewPCG(uint64(n), 1))
+			l.faulted = l.faulted || a.class == fault
+			a.run(l, t, n)
 		}
-		l.random = rand.New(rand.NewPCG(uint64(n), 1))
-		l.faulted = l.faulted || a.class == fault
-		a.run(l, t, n)
+		if l.skipped {
+			l.t.Logf("skipped %v, which does not fit the moment", s)
+		} else if a.class != frame {
+			l.t.Logf("played %v", s)
+		}
 	}
+}
+
+// skips returns its argument, and notes that the current step does nothing if that is true.
+func (l *life) skips(unfit bool) bool {
+	l.skipped = unfit
+	return unfit
 }
 
 func (l *life) has(trait string) bool { return slices.Contains(l.traits, trait) }

@@ -120,7 +120,7 @@ func (l *life) switched() {
 }
 
 func (l *life) promote(*topic, int) {
-	if !l.maySwitch() || !l.link.works(l) || !l.primary.isWhole() {
+	if l.skips(!l.maySwitch() || !l.link.works(l) || !l.primary.isWhole()) {
 		return
 	}
 	l.standby.mustRun("mirrors", "list", "--link", l.primary.name, "--wait")
@@ -130,14 +130,14 @@ func (l *life) promote(*topic, int) {
 
 // failover kills the primary. What the standby has not copied by then is stranded.
 func (l *life) failover(*topic, int) {
-	if !l.maySwitch() || l.primary.lacksANode() {
+	if l.skips(!l.maySwitch() || l.primary.lacksANode()) {
 		return
 	}
 	s := l.standby
 	for _, t := range l.allTopics() {
 		if s.isWhole() {
 			s.describe(t)
-		} else if len(s.metadata()[s.stored(t)].Partitions) != len(t.partitions) {
+		} else if l.skips(len(s.metadata()[s.stored(t)].Partitions) != len(t.partitions)) {
 			return
 		}
 	}

@@ -19,7 +19,7 @@ func rotated(replicas []int32, by int) []int32 {
 // place gives the first partition the replicas that a function derives from its current ones, under a writer.
 func (l *life) place(t *topic, n int, derive func([]int32) []int32) {
 	s := l.primary
-	if !s.isWhole() {
+	if l.skips(!s.isWhole()) {
 		return
 	}
 	s.withoutBalancer(func() {
@@ -46,7 +46,7 @@ func (l *life) reassign(t *topic, n int) {
 // drain has the balancer empty a node, and then lets it fill the node again.
 func (l *life) drain(t *topic, n int) {
 	s := l.primary
-	if !s.isWhole() || len(s.nodes()) <= 3 {
+	if l.skips(!s.isWhole() || len(s.nodes()) <= 3) {
 		return
 	}
 	s.awaitInSync()
@@ -58,7 +58,7 @@ func (l *life) drain(t *topic, n int) {
 // replaceNode adds a node, and removes one of the same zone for good.
 func (l *life) replaceNode(t *topic, n int) {
 	s := l.primary
-	if !s.isWhole() || s.addedNodes == maxAddedNodes {
+	if l.skips(!s.isWhole() || s.addedNodes == maxAddedNodes) {
 		return
 	}
 	s.awaitInSync()

@@ -123,7 +123,7 @@ type reader struct {
 func reading(kind readerKind) func(*life, *topic, int) {
 	return func(l *life, t *topic, n int) {
 		s := l.primary
-		if !s.serves(t) || t.tieredAt[s.name] && !s.readsStore() || t.lostObject != "" {
+		if l.skips(!s.serves(t) || t.tieredAt[s.name] && !s.readsStore() || t.lostObject != "") {
 			return
 		}
 		if t.readers[kind] == nil {

@@ -30,7 +30,7 @@ func (s *site) objects(topic, partition string) []string {
 
 // storeAway unmounts a store that is in use. An unused one could not be told from the empty mount point.
 func (l *life) storeAway(*topic, int) {
-	if s := l.primary; s.readsStore() && len(s.objects("*", "*")) > 0 {
+	if s := l.primary; !l.skips(!s.readsStore() || len(s.objects("*", "*")) == 0) {
 		s.mountVolume(unmounted)
 		s.away["store"] = func() { s.mountVolume(mounted) }
 	}
@@ -50,12 +50,12 @@ func (l *life) loseObject(t *topic, _ int) {
 	s := l.primary
 	t.allowRemovals()
 	objects := s.objects(s.stored(t), "0")
-	if !t.tieredAt[s.name] || t.shrunk || len(objects) < 2 || l.has(mirrored) || filepath.Dir(objects[0]) != filepath.Dir(objects[len(objects)-1]) {
+	if l.skips(!t.tieredAt[s.name] || t.shrunk || len(objects) < 2 || l.has(mirrored) || filepath.Dir(objects[0]) != filepath.Dir(objects[len(objects)-1])) {
 		return
 	}
 	// A later segment proves that the first one's copy has finished.
 	first := objects[0][:len(filepath.Dir(objects[0]))+1+offsetDigits]
-	if strings.HasPrefix(objects[len(objects)-1], first) || !l.mayDestroyACopy() {
+	if l.skips(strings.HasPrefix(objects[len(objects)-1], first) || !l.mayDestroyACopy()) {
 		return
 	}
 	s.withoutBalancer(func() {
@@ -82,7 +82,7 @@ func (t *topic) lacksObject() bool {
 func (s *site) sweepNow() result { return s.fsck("--repair", "--older-than", "1s") }
 
 func (l *life) sweep(*topic, int) {
-	if l.primary.readsStore() {
+	if !l.skips(!l.primary.readsStore()) {
 		l.primary.sweepNow()
 	}
 }
@@ -99,7 +99,7 @@ func (s *site) disks() (disks []string) {
 // clusters have the same addresses, so they run in turn.
 func (l *life) drill(*topic, int) {
 	s := l.primary
-	if !s.isWhole() || l.has(mirrored) || l.copyDestroyed {
+	if l.skips(!s.isWhole() || l.has(mirrored) || l.copyDestroyed) {
 		return
 	}
 	l.faulted = true

@@ -160,7 +160,7 @@ func (l *life) changePolicy(t *topic, change func(*policy)) {
 
 // switchCompaction leaves topics alone that are or were tiered, because Kafka's rules forbid the two together.
 func (l *life) switchCompaction(t *topic, _ int) {
-	if len(t.tieredAt) == 0 {
+	if !l.skips(len(t.tieredAt) > 0) {
 		l.changePolicy(t, func(p *policy) { p.compact = !p.compact })
 	}
 }
@@ -176,7 +176,7 @@ func (l *life) switchSizeBound(t *topic, _ int) {
 // switchTiering gives up what is past local retention when it switches tiering off.
 func (l *life) switchTiering(t *topic, _ int) {
 	s := l.primary
-	if slices.ContainsFunc(t.policies, func(p policy) bool { return p.compact }) || !s.isWhole() || t.lostObject != "" {
+	if l.skips(slices.ContainsFunc(t.policies, func(p policy) bool { return p.compact }) || !s.isWhole() || t.lostObject != "") {
 		return
 	}
 	on := !t.tieredAt[s.name]
@@ -207,7 +207,7 @@ func (l *life) switchHarmless(t *topic, n int) {
 
 // trim deletes the older half of the first partition, or all of it.
 func (l *life) trim(t *topic, n int) {
-	if t.policy().configs()["cleanup.policy"] == "compact" || !l.primary.serves(t) {
+	if l.skips(t.policy().configs()["cleanup.policy"] == "compact" || !l.primary.serves(t)) {
 		return
 	}
 	p := t.partitions[0]
@@ -225,7 +225,7 @@ func (l *life) trim(t *topic, n int) {
 }
 
 func (l *life) addPartition(t *topic, _ int) {
-	if len(t.partitions) == maxPartitions || l.primary.lacksANode() {
+	if l.skips(len(t.partitions) == maxPartitions || l.primary.lacksANode()) {
 		return
 	}
 	t.partitions = append(t.partitions, &partition{})
@@ -234,7 +234,7 @@ func (l *life) addPartition(t *topic, _ int) {
 }
 
 func (l *life) recreate(t *topic, _ int) {
-	if l.link != nil && !l.link.works(l) || l.primary.lacksANode() && !l.has(spareNode) {
+	if l.skips(l.link != nil && !l.link.works(l) || l.primary.lacksANode() && !l.has(spareNode)) {
 		return
 	}
 	l.delete(t)
