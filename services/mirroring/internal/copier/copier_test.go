@@ -391,8 +391,8 @@ func TestGapAtTheEndIsSkipped(t *testing.T) {
 }
 
 func TestSlowRemoteTierIsNoGap(t *testing.T) {
-	for _, setup := range []func(*world){twoBatches, compacted} {
-		inBothEras(t, 1, func(w *world) { setup(w); w.source.logs[0].cold, w.source.logs[0].localStart = true, 2 }, func(w *world) {
+	for localStart, setup := range map[int64]func(*world){4: twoBatches, 2: compacted} {
+		inBothEras(t, 1, func(w *world) { setup(w); w.source.logs[0].cold, w.source.logs[0].localStart = true, localStart }, func(w *world) {
 			time.Sleep(time.Minute)
 			w.do(func() { w.source.logs[0].cold = false })
 			w.wantCopied(10 * time.Second)
@@ -408,7 +408,14 @@ func TestRemoteTierIsCopiedAsFastAsAConsumerReadsIt(t *testing.T) {
 			w.source.logs[n].leader = 0
 		}
 		w.source.remoteTime = remoteTime
-	}, func(w *world) { w.wantCopied(partitions*batches*remoteTime + time.Second) })
+	}, func(w *world) {
+		w.wantCopied(partitions*batches*remoteTime + time.Second)
+		w.do(func() {
+			if w.source.abandoned > 1 {
+				t.Errorf("%d fetches did not wait for the remote tier, want only the first, which asks for the ends", w.source.abandoned)
+			}
+		})
+	})
 }
 
 func TestSourceWithoutEpochQueries(t *testing.T) {

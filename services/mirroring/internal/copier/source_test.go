@@ -91,6 +91,8 @@ type fakeSource struct {
 	lacksEpochs bool
 	// remoteTime, if set, is how long a fetch takes that finds records. It brings those of one partition, and none if it may not wait.
 	remoteTime time.Duration
+	// abandoned counts the remote reads for which a fetch did not wait.
+	abandoned int
 	// A broker that is down refuses connections, and one that hangs answers nothing.
 	down, hangs map[int32]bool
 	sessions    map[int32]*fakeSession
@@ -233,6 +235,9 @@ func (b *fakeBroker) fetch(ctx context.Context, req *kmsg.FetchRequest) *kmsg.Fe
 	if s.remoteTime > 0 && slices.ContainsFunc(answers, isNews) {
 		wait := time.Duration(req.MaxWaitMillis) * time.Millisecond
 		b.w.wait(ctx, b.closed, time.Now().Add(min(wait, s.remoteTime)), func() bool { return false })
+		if wait < s.remoteTime {
+			s.abandoned++
+		}
 		first := slices.IndexFunc(answers, isNews)
 		for i := range answers {
 			if i != first || wait < s.remoteTime {
