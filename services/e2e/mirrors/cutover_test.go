@@ -4,6 +4,8 @@ import (
 	"io"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/testkit/cutover"
 )
@@ -27,4 +29,23 @@ func TestCutoverUnderLoad(t *testing.T) {
 	}
 	target.run("mirrors promote %s --execute", cutover.Topic)
 	clients.Check(func() []string { return target.readCommitted(cutover.Topic) })
+}
+
+func TestAQueueWithoutLagGoesOnAtTheEnd(t *testing.T) {
+	t.Parallel()
+	source, target := startOne(t, nil), startOne(t, nil)
+	source.createTopic("jobs", 1)
+	source.write("jobs", 0, "a", "b", "c")
+	source.run("configs set group workers share.auto.offset.reset=earliest")
+	worker := newClient(t, source.address, kgo.ShareGroup("workers"), kgo.ConsumeTopics("jobs"))
+	for _, r := range worker.PollFetches(limited(t)).Records() {
+		r.Ack(kgo.AckAccept)
+	}
+	must(t, worker.FlushAcks(limited(t)))
+	target.run("links create old --source %s --topics jobs", source.address)
+	target.run("mirrors promote --link old --execute")
+	target.write("jobs", 0, "new")
+	if got := readValues(t, newClient(t, target.address, kgo.ShareGroup("workers"), kgo.ConsumeTopics("jobs")), 1); got[0] != "new" {
+		t.Errorf("got %v, want only the new job", got)
+	}
 }
