@@ -351,6 +351,8 @@ func (e *mirrorEdit) open(c *mirror.Change) error {
 		}
 	}
 	e.state.FollowedStart = e.state.FollowsStart(e.configs())
+	follows := func(key string) bool { return !e.state.Overrides(key, e.configs()) }
+	e.state.Overridden = slices.DeleteFunc(slices.Sorted(maps.Keys(e.state.Followed)), follows)
 	e.enter(e.ended())
 	return nil
 }
@@ -387,11 +389,11 @@ func (e *mirrorEdit) reverse(q *mirrorRequest, c *mirror.Change) error {
 	case !e.is(mirror.Fenced):
 		return e.refuse(c.Action, "a fenced topic")
 	}
-	if e.state.Link == "" {
-		// The other cluster took its configs from this topic, so they are no overrides.
-		e.state.Followed = maps.Clone(e.m.image.Config(metadata.ResourceTopic, e.topic.Name))
-		maps.DeleteFunc(e.state.Followed, func(key, value string) bool { return len(value) > maxFollowedValueBytes || link.Configs[key] == value })
-	}
+	// The other cluster took its configs from this topic, so they are no overrides, unless they were when its last mirror ended.
+	e.state.Followed = maps.Clone(e.configs())
+	maps.DeleteFunc(e.state.Followed, func(key, value string) bool {
+		return len(value) > maxFollowedValueBytes || link.Configs[key] == value || slices.Contains(e.state.Overridden, key)
+	})
 	listed := listedPartitions(c)
 	for number := range int32(len(e.topic.Partitions)) {
 		p := listed[number]

@@ -380,6 +380,18 @@ func TestAResyncDropsNoRecordOfAProtectedTopic(t *testing.T) {
 	w.mustMirror(onTopic(mirror.Resync, skip)) // An archive keeps what it has.
 }
 
+func TestOnlyWhatWasSetOnAMirrorIsAnOverrideAfterItsReversal(t *testing.T) {
+	w := linked(t, nil)
+	w.mustMirror(following("t", 1, "retention.ms", "5", "segment.ms", "5"))
+	w.setTopicConfig("t", "segment.ms", new("6"))
+	w.mustMirror(onTopic(mirror.FailOver), finished())
+	w.setTopicConfig("t", "retention.ms", new("6"))
+	w.mustMirror(onTopic(mirror.Fence), onTopic(mirror.Reverse, cutAt(70)), following("t", 1, "retention.ms", "7", "segment.ms", "7"))
+	if got := w.m.image.Config(metadata.ResourceTopic, "t"); got["retention.ms"] != "7" || got["segment.ms"] != "6" {
+		t.Errorf("got %v, want the source's retention and the local segment.ms", got)
+	}
+}
+
 func TestATopicGoesBackAndForth(t *testing.T) {
 	w := linked(t, nil)
 	w.mustCreate(newTopic("t", 1, 1, "retention.ms", "5"))
