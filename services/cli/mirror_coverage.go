@@ -91,7 +91,9 @@ func (c *coverage) lack(r report.Round, mirrors []kafkaadmin.Mirror, fresh bool)
 		}
 	}
 	// A pattern stands for mirrors, and so is the way to do without the topics that cannot become one.
-	leftOut := slices.DeleteFunc(leftOutOf(selected), func(t report.SourceTopic) bool { return len(c.scope.topics) > 0 && own[t.Topic].Name == "" })
+	leftOut := slices.DeleteFunc(leftOutOf(selected), func(t report.SourceTopic) bool {
+		return len(c.scope.topics) > 0 && own[t.Topic].Name == ""
+	})
 	if len(leftOut) > 0 {
 		return leftOutSentence(r.Link, leftOut), true
 	}

@@ -146,7 +146,8 @@ func (n *ending) findAll(ctx context.Context, s *session) (mirrors []kafkaadmin.
 	}
 	mirrors, err = n.findMirrors(ctx, s)
 	begun := slices.ContainsFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.HoldsClients() })
-	if covered.gap != nil && n.execute && !begun && slices.ContainsFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.RefusesClients() }) {
+	open := slices.ContainsFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.RefusesClients() })
+	if covered.gap != nil && n.execute && open && !begun {
 		err = fmt.Errorf("nothing was changed, because %w\nSee 'chancery links describe', or name '*' to promote the others", covered.gap)
 	}
 	return mirrors, covered.gap, err
@@ -159,7 +160,7 @@ func leftBehind(ctx context.Context, s *session, scope mirrorScope) error {
 	errs := []error{err, covered.gap}
 	for _, m := range mirrors {
 		if m.IsReadOnly() {
-			errs = append(errs, fmt.Errorf("topic %q has appeared during the promotion, and is still a mirror: run this command again", m.Name))
+			errs = append(errs, fmt.Errorf("topic %q has appeared meanwhile, and is still a mirror: run this command again", m.Name))
 		}
 	}
 	return errors.Join(errs...)

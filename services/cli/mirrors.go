@@ -235,7 +235,7 @@ func (e Env) mirrorsList() *cobra.Command {
 		examples: []string{"mirrors list", "mirrors list 'orders.*' --partitions", "mirrors list --link old --wait"},
 		flags: func(f *pflag.FlagSet) {
 			f.BoolVarP(&partitions, "partitions", "p", false, "show each partition")
-			f.BoolVar(&wait, "wait", false, "first wait until all that is selected at the source is at most "+kafkaadmin.CaughtUpLag.String()+" behind")
+			f.BoolVar(&wait, "wait", false, "first wait until all that the links select is at most "+kafkaadmin.CaughtUpLag.String()+" behind")
 		},
 		run: func(ctx context.Context, s *session, _ []string) error {
 			covered := coverage{scope: scope}

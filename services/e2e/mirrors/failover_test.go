@@ -137,10 +137,9 @@ func TestFailoverReportsWhatWasNotCopied(t *testing.T) {
 	source.commitOffset("billing", "orders", 40, "")
 	target.run("links create primary --source %s --topics orders --rate 100KB", source.address)
 	target.awaitMirror("orders", "to lag", func(m report.Mirror) bool { return m.Copies[0].SourceEnd == 40 && m.Copies[0].EndOffset > 0 })
+	target.awaitLink("primary", "to know the group", func(l report.MirrorLink) bool { return len(l.StaleGroups) > 0 })
 	source.all.Stop()
-	if out := target.run("mirrors failover orders"); !strings.Contains(out, "auto.offset.reset=earliest") {
-		t.Errorf("the preview does not warn of groups without offsets:\n%s", out)
-	}
+	wantOutput(t, target.run("mirrors failover orders"), "auto.offset.reset=earliest", `^warning: .*"billing" \(not copied in full\)`)
 	var losses []struct {
 		EndOffset int64 `json:"end_offset"`
 		NotCopied int64 `json:"not_copied"`

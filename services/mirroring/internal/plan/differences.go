@@ -42,7 +42,8 @@ func (m Mirror) Outcome(image metadata.Reader) mirror.Outcome {
 func Differences(link *mirror.Link, t SourceTopic, wanted map[string]string, have mirror.Outcome, node *configdef.Node) map[string]string {
 	why := map[string]string{}
 	if link.ReplicationFactor == 0 && have.Replicas < t.Replicas {
-		why["replicas"] = fmt.Sprintf("the source has %d and the mirror %d; 'chancery topics set-replicas' adds more", t.Replicas, have.Replicas)
+		const text = "the source has %d and the mirror %d; 'chancery topics set-replicas' adds more"
+		why["replicas"] = fmt.Sprintf(text, t.Replicas, have.Replicas)
 	}
 	for name, value := range wanted {
 		if followed, ok := have.Followed[name]; !ok || followed != value {
@@ -50,7 +51,8 @@ func Differences(link *mirror.Link, t SourceTopic, wanted map[string]string, hav
 		}
 	}
 	for name, value := range t.Own {
-		if slices.Contains(FollowedConfigs, name) || wanted[name] != "" || name == OldTimestampLimit || strings.HasSuffix(name, ".throttled.replicas") {
+		follows := slices.Contains(FollowedConfigs, name) || wanted[name] != "" || name == OldTimestampLimit
+		if follows || strings.HasSuffix(name, ".throttled.replicas") {
 			continue
 		}
 		here := node.Layers(have.Configs).Describe(configdef.TopicResource, []string{name})

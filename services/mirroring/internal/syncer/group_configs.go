@@ -64,7 +64,9 @@ func (w *worker) followGroupConfigs(ctx context.Context, groups *groupView) (pla
 		names = append(names, c.Group)
 	}
 	unrelated := w.unrelatedGroups(groups)
-	names = slices.DeleteFunc(names, func(name string) bool { return !access.Selects(name) || unrelated[name] || tenant.PrefixOf(name) != "" })
+	names = slices.DeleteFunc(names, func(name string) bool {
+		return !access.Selects(name) || unrelated[name] || tenant.PrefixOf(name) != ""
+	})
 	slices.Sort(names)
 	described, failures := w.remote.configs(ctx, kmsg.ConfigResourceTypeGroupConfig, slices.Compact(names))
 	source := map[string]map[string]string{}

@@ -113,7 +113,9 @@ func (r remote) versions(ctx context.Context) (map[kmsg.Key]int16, error) {
 type sourceTopics map[string]plan.SourceTopic
 
 // describeTopics returns the named topics, or all for nil, and the cluster's id. Telling the link's rights costs the source more.
-func describeTopics(ctx context.Context, broker kmsg.Requestor, link *mirror.Link, names []string, rights bool) (sourceTopics, string, error) {
+func describeTopics(
+	ctx context.Context, broker kmsg.Requestor, link *mirror.Link, names []string, rights bool,
+) (sourceTopics, string, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.AllowAutoTopicCreation, req.IncludeTopicAuthorizedOperations = false, rights
 	if names != nil {
