@@ -313,6 +313,9 @@ func TestCutEndsAtABatch(t *testing.T) {
 		m.copy(storage.PartitionAppend{}, at(7, 5), at(20, 5))
 		m.start(3)
 		m.expect("from 0: 0-1@3, empty 2-6@5, 7-8@5, 20-21@5")
+		if lost := m.node(2).Replicas().Env().Metrics.TruncatedByLeader.Load(); lost != 0 {
+			t.Errorf("%d truncations count as a loss of records, want none for a cut", lost)
+		}
 	})
 }
 

@@ -14,8 +14,8 @@ type Truncation struct {
 // noteTruncation must precede a truncation to an offset that makes the log match its leader's.
 func (r *Replica) noteTruncation(to int64) {
 	highWatermark := r.machine.HighWatermark()
-	// An empty mirror may have skipped ahead.
-	if to >= highWatermark || r.mirror.IsMirror() && r.machine.LogStart() == r.machine.LogEnd() {
+	// A mirror's leader lacks records because they were cut on request, or it copies them again.
+	if to >= highWatermark || r.mirror.IsMirror() {
 		return
 	}
 	r.env.Logger.Warn("truncating below the high watermark: the leader lacks committed records, which are now lost", "partition", r.String(),
