@@ -192,7 +192,7 @@ func (s *site) diagnosedHealthy() error {
 			continue
 		}
 		code = exitFound
-		known := s.l.faulted && slices.Contains(aftermath, f.Check) || s.droppedRecords && f.Check == "truncated"
+		known := s.l.faulted && slices.Contains(aftermath, f.Check)
 		if !known {
 			return fmt.Errorf("it finds %+v", f)
 		}

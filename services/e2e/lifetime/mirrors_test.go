@@ -198,7 +198,6 @@ func (l *life) reverse() {
 		t.allowRemovals()
 		for _, p := range t.partitions {
 			for _, r := range p.records {
-				s.droppedRecords = s.droppedRecords || r.outcome == stranded
 				switch {
 				case !saved[r.id]:
 				case r.outcome == aborted || r.wasAborted:

@@ -66,8 +66,6 @@ type site struct {
 	// away has the processes and things that a fault has taken away, and what brings each back.
 	away       map[string]func()
 	addedNodes int
-	// droppedRecords is set once a reversal has dropped committed records here.
-	droppedRecords bool
 	// backup is a directory with earlier copies of all disks.
 	backup string
 }

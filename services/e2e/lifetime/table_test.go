@@ -101,25 +101,4 @@ type exclusion struct {
 	of    []string
 }
 
-func exclusions() []exclusion {
-	all := []exclusion{
-		{"an archive obeys its source's retention.bytes", []string{archive, sizeBound}},
-	}
-	each := func(fault string, these []string, those ...string) {
-		for _, a := range these {
-			for _, b := range those {
-				all = append(all, exclusion{fault, []string{a, b}})
-			}
-		}
-	}
-	switches := []string{"promote", "failover"}
-	each("a reversal drops history that only the old primary has", switches, fromEnd)
-	each("with links in both directions a topic cannot be deleted", switches, "recreate")
-	each("a queue's configs do not follow", switches, "queue")
-	each("a reversal misses deleted keys", []string{"failover"}, compacted)
-	each("a reversal saves the wrong records of transactions", []string{"failover"}, "commit", "abort", "long-transaction")
-	each("a group keeps an offset into dropped records", []string{"failover"}, "classic-group", "consumer-group")
-	each("a mirror that falls behind its source's cleanup stops", []string{mirrored}, expiring, sizeBound, "trim")
-	each("a mirror that falls behind its source's cleanup stops", []string{"cut-link"}, compacted, "switch-tiering")
-	return all
-}
+func exclusions() []exclusion { return nil }
